@@ -24,6 +24,7 @@ var mayImport = map[string]string{
 	"promote/preflight": "discover promote promote/cluster promote/etcd",
 	"proxy":             "proxy/admin proxy/control proxy/director proxy/h1 proxy/h2 proxy/policy proxy/socket proxy/stats",
 	"discover/datadir":  "",
+	"discover/dial":     "",
 	"discover/member":   "",
 	"proxy/admin":       "proxy/control",
 	"proxy/control":     "",
@@ -36,7 +37,7 @@ var mayImport = map[string]string{
 }
 
 // leaves contains the packages that import none of our packages. Any package may import them.
-var leaves = []string{"discover/datadir", "discover/member"}
+var leaves = []string{"discover/datadir", "discover/dial", "discover/member"}
 
 // testTools are packages that only tests and scripts/bench import.
 var testTools = []string{"commands/scripttest", "proxy/proxytest/", "scripts/"}
