@@ -1,0 +1,159 @@
+package commands
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/urfave/cli/v2"
+
+	"etcdops/commands/config"
+	"etcdops/commands/flags"
+	"etcdops/promote"
+	"etcdops/promote/etcd"
+)
+
+const releasedFile = "../testdata/released.txt"
+
+var releasing = flag.Bool("release", false, "add the current surface to testdata/released.txt")
+
+// TestReleased checks that etcdops still has everything that was released, because scripts, units,
+// config files and dashboards rely on it.
+func TestReleased(t *testing.T) {
+	text, err := os.ReadFile(releasedFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	env, _, _ := testEnv()
+	root, code, s := program(newApp(env)), parseProduct(t), surface{}
+	s.addCommand(root.Name, root)
+	s.addBuiltInWords(root)
+	s.addSettings(t, code)
+	s.addDocuments(t)
+	s.addFixedValues(code)
+	s.addProxy(t, code)
+
+	for line := range strings.Lines(string(text)) {
+		if line = strings.TrimSpace(line); line != "" && !s[line] {
+			t.Errorf("released, but missing now: %s", line)
+		}
+	}
+	if t.Failed() {
+		t.Fatal(`keep the old names working: see "What was released" in CONTRIBUTING.md`)
+	}
+	if *releasing { // nothing is missing, so this removes no line
+		lines := slices.Sorted(maps.Keys(s))
+		if err := os.WriteFile(releasedFile, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// surface is a set of lines. Each line states one fact, so that a new feature changes no old line.
+type surface map[string]bool
+
+func (s surface) add(format string, args ...any) { s[fmt.Sprintf(format, args...)] = true }
+
+// addCommand adds a command with its flags and subcommands, including the hidden ones.
+func (s surface) addCommand(name string, command *cli.Command) {
+	s.add("command %s", name)
+	if command.ArgsUsage != "" {
+		s.add("command %s ARGUMENT", name)
+	}
+	for _, f := range command.Flags {
+		value := ""
+		if f.(cli.DocGenerationFlag).TakesValue() {
+			value = " VALUE"
+		}
+		for _, alias := range f.Names() {
+			s.add("flag %s %s%s", name, flags.Dashed(alias), value)
+			if choice, ok := f.(*flags.Choice); ok {
+				for _, allowed := range slices.Concat(choice.Values, choice.Also) {
+					s.add("flag %s %s=%s", name, flags.Dashed(alias), allowed)
+				}
+			}
+		}
+	}
+	for _, sub := range command.Subcommands {
+		for _, alias := range sub.Names() {
+			s.addCommand(name+" "+alias, sub)
+		}
+	}
+}
+
+// addBuiltInWords adds the words that package flags knows, and that no command declares.
+func (s surface) addBuiltInWords(root *cli.Command) {
+	for word, kind := range map[string]string{"help": "command", "-h": "flag", "--help": "flag", "--help-all": "flag", "--version": "flag"} {
+		if _, err := flags.Parse(root, []string{word}); err == nil {
+			s.add("%s %s %s", kind, root.Name, word)
+		}
+	}
+	for _, shell := range flags.Complete(root, []string{"completion", ""}) {
+		if _, err := flags.CompletionScript(shell); err == nil {
+			s.add("command %s completion %s", root.Name, shell)
+		}
+	}
+}
+
+// addSettings adds the variables and config keys that config.Read accepts, and the variables that a
+// promotion prints.
+func (s surface) addSettings(t *testing.T, code source) {
+	t.Helper()
+	noFlags := cli.NewContext(nil, new(flag.FlagSet), nil)
+	read := func(variable, value string) (config.Values, error) {
+		env, _, _ := testEnv(variable + "=" + value)
+		return config.Read(noFlags, env.Getenv)
+	}
+
+	keys := code.in("commands/config").literals(regexp.MustCompile(`^[a-z][a-z0-9.-]*$`))
+	flagsOf := map[string][]string{} // a setting may have several names
+	for _, f := range config.Flags(nil) {
+		for _, name := range f.Names() {
+			keys = append(keys, name)
+			values, _ := read(etcd.Variable(name), os.DevNull) // also a valid config file
+			for setting := range values {
+				s.add("variable %s", etcd.Variable(name))
+				flagsOf[setting] = append(flagsOf[setting], name)
+			}
+		}
+	}
+	for _, key := range keys {
+		if rest, ok := strings.CutPrefix(key, "peer-transport-security."); ok {
+			keys = append(keys, "peer-transport-security.peer-"+rest) // as in etcd up to 3.3
+		}
+	}
+
+	dir := t.TempDir()
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		file := filepath.Join(dir, key)
+		yaml := strings.ReplaceAll(key, ".", ": {") + ": x" + strings.Repeat("}", strings.Count(key, "."))
+		if err := os.WriteFile(file, []byte(yaml), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		values, err := read(etcd.Variable(config.FileFlag), file)
+		if err != nil {
+			continue
+		}
+		s.add("key %s", key)
+		delete(values, config.FileFlag)
+		for setting := range values {
+			for _, name := range flagsOf[setting] {
+				if name != key {
+					s.add("key %s sets --%s", key, name)
+				}
+			}
+		}
+	}
+
+	for _, entry := range new(promote.Promoter).Variables(&promote.Plan{WALDir: "wal"}, "").Set {
+		name, _, _ := strings.Cut(entry, "=")
+		s.add("variable %s printed by proxy promote", name)
+	}
+}
