@@ -58,7 +58,7 @@ func Parse(program *cli.Command, words []string) (*Line, error) {
 		case len(command.Subcommands) > 0:
 			i := slices.IndexFunc(command.Subcommands, func(sub *cli.Command) bool { return sub.HasName(word) })
 			if i < 0 {
-				return l, l.unknownCommand(word)
+				return l, l.unknownCommand(word, words)
 			}
 			l.Path, l.flags = append(l.Path, command.Subcommands[i]), append(l.flags, nil)
 		default:
@@ -174,10 +174,22 @@ var etcdCommands = map[string]string{
 	"gateway": "proxy start", "grpc-proxy": "proxy start",
 }
 
-// etcdctlCommands are commands of etcdctl that have no counterpart here.
-const etcdctlCommands = " alarm auth compaction defrag del elect get lease lock move-leader put role snapshot txn user watch "
+// etcdctlCommands are commands of etcdctl that have no counterpart here, and that any member can serve.
+const etcdctlCommands = " alarm auth compaction del elect get lease lock put role txn user watch "
 
-func (l *Line) unknownCommand(word string) error {
+// oneMemberHints contains the hints for commands of etcdctl that are meant for one certain member, or for
+// its files. The proxy is the wrong endpoint for them, because it may pick any member.
+var oneMemberHints = map[string]string{
+	// After its default time limit of 5 s, etcdctl would start on the next member while the last one is still blocked.
+	"defrag":           "to do all members in turn: etcdctl defrag --cluster --command-timeout 10m",
+	"endpoint hashkv":  "ask all members: etcdctl endpoint hashkv --cluster --command-timeout 10m",
+	"move-leader":      "ask the leader: etcdctl --endpoints LEADER_URL move-leader NEW_LEADER_ID; for URLs and IDs: etcdops proxy members -o wide",
+	"snapshot":         "ask a healthy member: etcdctl --endpoints URL snapshot save backup.db; for URLs: etcdops proxy members",
+	"snapshot restore": "use etcdutl on each member's machine: etcdutl snapshot restore --help",
+	"snapshot status":  "use etcdutl for that: etcdutl snapshot status FILE",
+}
+
+func (l *Line) unknownCommand(word string, next []string) error {
 	program, names := l.Path[0], map[string]string{}
 	for _, leaf := range slices.Backward(slices.Concat(leaves(l.Command(), strings.TrimPrefix(l.Name()+" ", program.Name+" ")), leaves(program, ""))) {
 		names[leaf.Name] = leaf.name
@@ -186,13 +198,25 @@ func (l *Line) unknownCommand(word string) error {
 	if near == "" {
 		near = names[Nearest(word, slices.Sorted(maps.Keys(names)))]
 	}
-	switch {
+	switch forOne := oneMemberHint(word, next); {
+	case forOne != "":
+		hint = forOne
 	case strings.Contains(etcdctlCommands, " "+word+" "):
 		hint = "use etcdctl for that, with this machine's proxy as the endpoint"
 	case near != "":
 		hint = fmt.Sprintf("did you mean %s %s? Or %s", program.Name, near, hint)
 	}
 	return console.UsageError(hint, "unknown command %q for %s", word, l.Name())
+}
+
+// oneMemberHint returns the entry of oneMemberHints for a command and the words after it, or "".
+func oneMemberHint(command string, next []string) string {
+	for _, word := range next { // flags may precede the subcommand
+		if hint, ok := oneMemberHints[command+" "+word]; ok {
+			return hint
+		}
+	}
+	return oneMemberHints[command]
 }
 
 func (l *Line) unknownFlag(written, name string) error {
