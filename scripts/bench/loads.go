@@ -55,6 +55,18 @@ func loads() []*workload {
 			},
 		},
 		{
+			name: "tls-10", summary: "v3 range, 100 streams on 10 connections, closed loop, https to the member",
+			run: rate{conns: 10, streams: 10}.runTLS, limits: tlsLimits(0.95, 0.9, 1.05),
+		},
+		{
+			name: "tls-100", summary: "v3 range, 100 streams on 100 connections, closed loop, https to the member",
+			run: rate{conns: 100, streams: 1}.runTLS, limits: tlsLimits(0.9, 0.85, 0.9),
+		},
+		{
+			name: "tls-1000", summary: "v3 range, 1,000 streams on 1,000 connections, closed loop, https to the member",
+			run: rate{conns: 1000, streams: 1}.runTLS, limits: tlsLimits(1.05, 1, 0.6),
+		},
+		{
 			name: "v2-get", summary: "v2 GET, 64 connections, closed loop, etcd 3.5",
 			run: rate{conns: 64, streams: 1, v2: true}.run, limits: v2Limits,
 		},

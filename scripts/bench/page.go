@@ -44,6 +44,8 @@ more than 10 % of the machine's CPU time, the results are not reliable.
   HAProxy with a thread per core, in HTTP/2 mode for gRPC and in HTTP mode for v2.
 - direct-few is like direct, but all streams share one connection per core. etcdops connects
   to etcd in the same way, and no proxy can save etcd more CPU time than direct-few does.
+- In the tls loads, the member and direct clients speak https. Clients speak http to etcdops, and
+  https to ` + overTLS + `. The handshakes are complete before a measurement begins.
 - CPU is user and system time of all threads per answered request, in µs. Work that the
   kernel does in softirqs is charged to the process that it interrupts.
 - The client is grpc-go without clientv3, or plain HTTP/1.1 for v2. It checks every

@@ -75,6 +75,12 @@ func (l *lab) startMembers(ctx context.Context, count int, program, flags string
 	if l.network, err = peers.NewNetwork(ctx, targets); err != nil {
 		return nil, err
 	}
+	var secure *tls.Config
+	if strings.Contains(flags, serveTLS) {
+		if secure, err = l.makeCerts(hosts); err != nil {
+			return nil, err
+		}
+	}
 	for n, host := range hosts {
 		name := fmt.Sprintf("m%d", n+1)
 		command := program + " --name NAME --data-dir NAME.etcd --log-level error --unsafe-no-fsync" +
@@ -84,7 +90,7 @@ func (l *lab) startMembers(ctx context.Context, count int, program, flags string
 		if err != nil {
 			return nil, err
 		}
-		members = append(members, &variant{name: "direct", address: host + ":2379", etcd: p, v2: strings.Contains(flags, "--enable-v2")})
+		members = append(members, &variant{name: "direct", address: host + ":2379", etcd: p, tls: secure, v2: strings.Contains(flags, "--enable-v2")})
 	}
 	for _, m := range members {
 		if err := l.until(ctx, m.ready); err != nil {
