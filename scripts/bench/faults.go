@@ -14,6 +14,13 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
+)
+
+const (
+	withoutProxy = "clientv3"      // the variant whose clients use all members directly
+	faultClients = 12              // for each variant
+	beforeFault  = 2 * time.Second // how long clients work before a fault begins
 )
 
 // fault is a way to stop a member from serving.
@@ -57,19 +64,28 @@ func allFaults() []fault {
 func faultLimits() (limits []limit) {
 	for _, f := range allFaults() {
 		// Clients pause between requests, so a smaller difference isn't significant.
-		limits = append(limits, limit{metric: f.metric, atMost: f.atMost, of: "clientv3", plus: milliseconds(workerPause)})
+		limits = append(limits, limit{metric: f.metric, atMost: f.atMost, of: withoutProxy, plus: milliseconds(workerPause)})
 	}
-	return limits
+	return append(limits, networkFaultLimits()...)
 }
 
-// faults measures how long clients have to wait after a fault in a follower. After a fault in the
-// leader, all clients would have to wait for an election anyway.
+// faults measures the faults of networks and of members. Networks come first, so that a machine
+// without namespaces fails early.
 func faults(ctx context.Context, l *lab, r *result) error {
+	if err := networkFaults(ctx, l, r); err != nil {
+		return err
+	}
+	return memberFaults(ctx, l, r)
+}
+
+// memberFaults measures how long clients have to wait after a fault in a follower. After a fault in
+// the leader, all clients would have to wait for an election anyway.
+func memberFaults(ctx context.Context, l *lab, r *result) error {
 	members, err := l.startMembers(ctx, 3, "etcdops etcd", "--unsafe-no-fsync=false")
 	if err != nil {
 		return err
 	}
-	proxy, err := l.startProxy(ctx, members[0], ours, commands[ours]+" --listen-metrics-urls http://HOST:2381")
+	routes, proxy, err := l.startRoutes(ctx, members, "HOST:2379")
 	if err != nil {
 		return err
 	}
@@ -83,13 +99,30 @@ func faults(ctx context.Context, l *lab, r *result) error {
 			if err := l.until(ctx, proxy.usesAllMembers); err != nil {
 				return err
 			}
-			if err := r.measureFault(ctx, l, f, members, proxy); err != nil {
+			if err := r.measureFault(ctx, l, f, members, routes); err != nil {
 				return fmt.Errorf("%s: %w", f.metric, err)
 			}
 			members = slices.Concat(members[1:], members[:1])
 		}
 	}
 	return nil
+}
+
+// route holds the endpoints that the clients of a variant use.
+type route struct {
+	name      string
+	endpoints []string
+}
+
+// startRoutes starts a proxy. It returns the direct route, which leads to the address that each member
+// advertises (see expand), and the route through the proxy.
+func (l *lab) startRoutes(ctx context.Context, members []*variant, advertised string) (routes []route, proxy *variant, err error) {
+	proxy, err = l.startProxy(ctx, members[0], ours, commands[ours]+" --listen-metrics-urls http://HOST:2381")
+	if err != nil {
+		return nil, nil, err
+	}
+	routes = []route{{withoutProxy, expandAll(members, advertised)}, {ours, []string{proxy.address}}}
+	return routes, proxy, l.until(ctx, proxy.usesAllMembers)
 }
 
 func (v *variant) usesAllMembers(ctx context.Context) error {
@@ -100,41 +133,49 @@ func (v *variant) usesAllMembers(ctx context.Context) error {
 	return err
 }
 
-// measureFault runs clients of both variants at the same time. For each variant, it adds the
-// longest time that a client had to wait, up to r.time.
-func (r *result) measureFault(ctx context.Context, l *lab, f fault, members []*variant, proxy *variant) error {
-	const workers = 12 // for each variant
+// measureFault measures a fault in a follower, and then ends the fault.
+func (r *result) measureFault(ctx context.Context, l *lab, f fault, members []*variant, routes []route) error {
 	m, err := follower(ctx, members)
 	if err != nil {
 		return err
 	}
-	names, endpoints := []string{"clientv3", ours}, [][]string{nil, {proxy.address}}
-	for _, m := range members {
-		endpoints[0] = append(endpoints[0], m.address)
+	var end func() error
+	err = r.measureWorkers(ctx, f.metric, routes, func() (err error) {
+		end, err = f.begin(ctx, l, m)
+		return err
+	})
+	if err != nil {
+		return err
 	}
+	return end()
+}
+
+// measureWorkers runs clients of both variants at the same time, and begins a fault. For each
+// variant, it adds the longest time that a client had to wait, up to r.time.
+func (r *result) measureWorkers(ctx context.Context, metric string, routes []route, begin func() error) error {
 	working, stop := context.WithCancel(ctx)
 	defer stop()
 	var faulty atomic.Bool
-	served, errs := make([]time.Time, len(names)*workers), make([]error, len(names)*workers)
+	served, errs := make([]time.Time, len(routes)*faultClients), make([]error, len(routes)*faultClients)
 	var all sync.WaitGroup
 	for i := range served {
-		all.Go(func() { served[i], errs[i] = work(working, endpoints[i/workers], fmt.Sprint("worker/", i), &faulty) })
+		endpoints := routes[i/faultClients].endpoints
+		all.Go(func() { served[i], errs[i] = work(working, endpoints, fmt.Sprint("worker/", i), &faulty) })
 	}
-	_ = pause(ctx, 2*time.Second)
+	_ = pause(ctx, beforeFault)
 	began := time.Now()
 	faulty.Store(true)
-	end, err := f.begin(ctx, l, m)
-	if err != nil {
+	if err := begin(); err != nil {
 		return err
 	}
 	_ = pause(ctx, r.time)
 	stop()
 	all.Wait()
-	for i, name := range names {
-		last := slices.MaxFunc(served[i*workers:(i+1)*workers], time.Time.Compare)
-		r.add(name, f.metric, milliseconds(min(last.Sub(began), r.time)))
+	for i, route := range routes {
+		last := slices.MaxFunc(served[i*faultClients:(i+1)*faultClients], time.Time.Compare)
+		r.add(route.name, metric, milliseconds(min(last.Sub(began), r.time)))
 	}
-	return errors.Join(append(errs, end(), ctx.Err())...)
+	return errors.Join(append(errs, ctx.Err())...)
 }
 
 func follower(ctx context.Context, members []*variant) (*variant, error) {
@@ -164,16 +205,15 @@ type worker struct {
 // the first success after the last failure that the fault caused. If requests kept failing, it
 // returns the time of the last failure.
 func work(ctx context.Context, endpoints []string, key string, faulty *atomic.Bool) (served time.Time, err error) {
-	c, err := clientv3.New(clientv3.Config{
-		Endpoints: endpoints, DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 3 * time.Second, Logger: zap.NewNop(),
-	})
+	open, closeClient := context.WithCancel(context.WithoutCancel(ctx)) // the last request may finish
+	defer closeClient()
+	c, err := newClientv3(open, endpoints)
 	if err != nil {
 		return served, err
 	}
-	defer c.Close()
 	w := &worker{Client: c, key: key}
 	for settled := false; ctx.Err() == nil; _ = pause(ctx, workerPause) {
-		err := w.request(context.WithoutCancel(ctx))
+		err := w.request(open)
 		if err != nil || !settled {
 			served = time.Now()
 		}
@@ -209,4 +249,17 @@ func (w *worker) request(ctx context.Context) error {
 			return limited.Err()
 		}
 	}
+}
+
+// newClientv3 returns a client that checks its connections with PINGs. It is closed when ctx is
+// cancelled.
+func newClientv3(ctx context.Context, endpoints []string, options ...grpc.DialOption) (*clientv3.Client, error) {
+	c, err := clientv3.New(clientv3.Config{
+		Endpoints: endpoints, DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 3 * time.Second,
+		DialOptions: append(options, grpc.WithNoProxy()), Logger: zap.NewNop(),
+	})
+	if err == nil {
+		context.AfterFunc(ctx, func() { _ = c.Close() })
+	}
+	return c, err
 }

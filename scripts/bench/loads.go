@@ -111,9 +111,14 @@ func loads() []*workload {
 			},
 		},
 		{
-			name: "faults", summary: "One of three members has a fault. Clients use etcdops or, with clientv3, all members directly. 18,000 ms means that clients fail until the end",
+			name: "faults", summary: "The network or one of three members has a fault. Clients use etcdops or, with clientv3, all members directly. 60,000 ms or 18,000 ms means that clients fail until the end",
 			run: faults, rounds: 10, time: 18 * time.Second,
 			limits: faultLimits(),
+		},
+		{
+			name: "network-faults", summary: "The first four faults of the faults load. 60,000 ms means that clients fail until the end",
+			run: networkFaults, extra: true, rounds: 10, time: time.Minute,
+			limits: networkFaultLimits(),
 		},
 		{
 			name: "aborting-clients", summary: "1,000 clients with an open JSON watch disconnect at the same time",

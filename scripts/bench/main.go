@@ -6,7 +6,8 @@
 //	go run ./scripts/bench [-load NAME,...] [-rounds N] [-time D] [-against BINARY]
 //	go run ./scripts/bench >all.md    # docs/benchmarks.md has the main figures
 //
-// A run of all loads takes about an hour. Don't use the machine for anything else during this time.
+// A run of all loads takes about 90 minutes. Don't use the machine for anything else during this time.
+// The faults load requires strace, unshare, ip and nft, and either root or user namespaces.
 //
 // To add a load, add an entry to loads.go. Its run function starts processes in a lab and adds figures
 // to the result. The entry's limits apply to these figures. To test that clients are served while the
@@ -38,7 +39,12 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal stops this program at once
+	if name := os.Getenv(faultVariable); name != "" {
+		exitOn(runInNamespace(ctx, name, flag.Arg(0), *length))
+		return
+	}
 	chosen, err := choose(*names)
+	exitOn(err)
 	for _, l := range chosen {
 		l.rounds, l.time = cmp.Or(*rounds, l.rounds, 35), cmp.Or(*length, l.time, 400*time.Millisecond)
 		if *against != "" {
@@ -48,9 +54,10 @@ func main() {
 	if *names == "" {
 		fmt.Print(introduction)
 	}
-	if err == nil {
-		err = run(ctx, chosen, *against)
-	}
+	exitOn(run(ctx, chosen, *against))
+}
+
+func exitOn(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)

@@ -45,7 +45,7 @@ more than 10 % of the machine's CPU time, the results are not reliable.
 - direct-few is like direct, but all streams share one connection per core. etcdops connects
   to etcd in the same way, and no proxy can save etcd more CPU time than direct-few does.
 - In the tls loads, the member and direct clients speak https. Clients speak http to etcdops, and
-  https to ` + overTLS + `. The handshakes are complete before a measurement begins.
+  https to "etcdops with TLS". The handshakes are complete before a measurement begins.
 - CPU is user and system time of all threads per answered request, in µs. Work that the
   kernel does in softirqs is charged to the process that it interrupts.
 - The client is grpc-go without clientv3, or plain HTTP/1.1 for v2. It checks every
@@ -55,5 +55,17 @@ more than 10 % of the machine's CPU time, the results are not reliable.
   12 clients repeatedly puts a value, reads it and waits for its event on a watch. This fails if
   it takes more than 2 s. The figure is the time from the fault until no client has failures any
   more. clientv3 sends requests to all members in turn, even to one that doesn't answer.
+  All clients send a PING after 10 s of silence, and wait 3 s for the answer.
+- Four of the faults last a minute and run at the same time, each with its own cluster, proxy and
+  network namespace:
+  - lost connections: the packets of all open connections to the members' client ports are
+    dropped. New connections work.
+  - hanging member: the clients only hold locks with a TTL of 30 s. A follower that both variants
+    use is stopped 2 s after a keep-alive, so the next one is due 8 s after the fault.
+  - quiet watch: the clients only watch a key, which is written at the end. A load balancer in
+    front of each member closes connections after 20 s without data. The history is compacted, so
+    a watch that is cut can't be resumed. A missed event counts as 2,000 ms.
+  - moved address: the names that the members advertise get new addresses, and the packets to and
+    from the old client ports are dropped.
 
 `

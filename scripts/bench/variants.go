@@ -85,8 +85,8 @@ func (l *lab) startMembers(ctx context.Context, count int, program, flags string
 		name := fmt.Sprintf("m%d", n+1)
 		command := program + " --name NAME --data-dir NAME.etcd --log-level error --unsafe-no-fsync" +
 			" --listen-client-urls http://HOST:2379 --advertise-client-urls http://HOST:2379" +
-			" --listen-peer-urls http://HOST:12380 --initial-advertise-peer-urls http://HOST:2380 --initial-cluster CLUSTER " + flags
-		p, err := l.start(ctx, name, strings.NewReplacer("NAME", name, "HOST", host, "CLUSTER", l.cluster).Replace(command))
+			" --listen-peer-urls http://HOST:12380 --initial-advertise-peer-urls http://HOST:2380 --initial-cluster " + l.cluster + " " + flags
+		p, err := l.start(ctx, name, expand(command, name, host))
 		if err != nil {
 			return nil, err
 		}
@@ -98,6 +98,22 @@ func (l *lab) startMembers(ctx context.Context, count int, program, flags string
 		}
 	}
 	return members, nil
+}
+
+// expand replaces NAME and HOST with a member's name and IP address, and SPARE with a second address
+// that nobody else uses.
+func expand(text, name, host string) string {
+	spare := net.ParseIP(host).To4()
+	spare[2] += 128
+	return strings.NewReplacer("NAME", name, "HOST", host, "SPARE", spare.String()).Replace(text)
+}
+
+// expandAll expands the text once for each member.
+func expandAll(members []*variant, text string) (texts []string) {
+	for _, m := range members {
+		texts = append(texts, expand(text, m.etcd.name, strings.TrimSuffix(m.address, ":2379")))
+	}
+	return texts
 }
 
 // startProxy starts a proxy for the same kind of clients as the given direct variant. If the command is

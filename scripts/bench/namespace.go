@@ -1,0 +1,111 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// faultVariable is set in a copy of this program that measures one network fault. Its value is
+	// the fault's name. The copy runs in network and mount namespaces of its own, so its firewall
+	// rules and its name server don't affect the machine.
+	faultVariable = "BENCH_FAULT"
+	// figureFormat is a line of the file NAME.figures, which the copy writes: variant, metric, value.
+	figureFormat = "%q %q %g\n"
+)
+
+// unshareCommand returns the command that runs a program in new namespaces, after trying it.
+func unshareCommand(ctx context.Context) (string, error) {
+	flags := "--net --mount --propagation private"
+	if os.Geteuid() != 0 {
+		flags += " --map-root-user"
+	}
+	if _, err := output(ctx, "unshare", append(strings.Fields(flags), "sh", "-c", "ip link && nft list tables")...); err != nil {
+		return "", errors.New("network faults require root or user namespaces, and unshare, ip and nft in PATH")
+	}
+	return "unshare " + flags, nil
+}
+
+// measureNetworkFaults measures one round of all network faults. Their clients mostly wait, so the
+// faults run at the same time, each with its own cluster and proxy.
+func (r *result) measureNetworkFaults(ctx context.Context, l *lab) error {
+	unshare, unshareErr := unshareCommand(ctx)
+	self, selfErr := os.Executable()
+	etcdops, buildErr := l.program(ctx, "etcdops")
+	if err := errors.Join(unshareErr, selfErr, buildErr); err != nil {
+		return err
+	}
+	for _, f := range allNetworkFaults() {
+		// The C library's resolver might ask a daemon outside the namespaces.
+		command := fmt.Sprintf("GODEBUG=netdns=go %s=%s %s %s -time %v %s", faultVariable, f.name, unshare, self, max(r.time, time.Minute), etcdops)
+		if _, err := l.start(ctx, f.name, command); err != nil {
+			return err
+		}
+	}
+	for _, p := range l.processes {
+		<-p.done
+		if err := errors.Join(ctx.Err(), p.failure()); err != nil {
+			return err
+		}
+		if err := r.readFigures(filepath.Join(l.dir, p.name+".figures")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runInNamespace is the main function of the copy. Its files are in the working directory.
+func runInNamespace(ctx context.Context, name, etcdops string, length time.Duration) error {
+	interfaces, listErr := net.Interfaces()
+	dir, dirErr := os.Getwd()
+	if err := errors.Join(listErr, dirErr); err != nil {
+		return err
+	}
+	// In a new network namespace, all interfaces are down.
+	inUse := slices.ContainsFunc(interfaces, func(i net.Interface) bool { return i.Flags&net.FlagUp != 0 })
+	i := slices.IndexFunc(allNetworkFaults(), func(f networkFault) bool { return f.name == name })
+	if inUse || i < 0 {
+		return fmt.Errorf("%s is for internal use: unset it", faultVariable)
+	}
+	if _, err := output(ctx, "ip", "link", "set", "lo", "up"); err != nil {
+		return err
+	}
+	b := &bench{dir: dir, programs: map[string]string{"etcdops": etcdops}}
+	r := &result{workload: &workload{time: length}}
+	if err := b.inLab(ctx, func(ctx context.Context, l *lab) error { return allNetworkFaults()[i].run(ctx, l, r) }); err != nil {
+		return err
+	}
+	return r.writeFigures(name + ".figures")
+}
+
+func (r *result) writeFigures(path string) error {
+	var text []byte
+	for _, f := range r.figures {
+		text = fmt.Appendf(text, figureFormat, f.variant, f.metric, f.value)
+	}
+	return os.WriteFile(path, text, 0o600)
+}
+
+func (r *result) readFigures(path string) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	for line := range strings.Lines(string(text)) {
+		var f figure
+		if _, err := fmt.Sscanf(line, figureFormat, &f.variant, &f.metric, &f.value); err != nil {
+			return fmt.Errorf("read %s: %w", path, err)
+		}
+		r.add(f.variant, f.metric, f.value)
+	}
+	return nil
+}
