@@ -38,10 +38,13 @@ func unshareCommand(ctx context.Context) (string, error) {
 // measureNetworkFaults measures one round of all network faults. Their clients mostly wait, so the
 // faults run at the same time, each with its own cluster and proxy.
 func (r *result) measureNetworkFaults(ctx context.Context, l *lab) error {
-	unshare, unshareErr := unshareCommand(ctx)
+	unshare, err := unshareCommand(ctx)
+	if err != nil {
+		return err
+	}
 	self, selfErr := os.Executable()
 	etcdops, buildErr := l.program(ctx, "etcdops")
-	if err := errors.Join(unshareErr, selfErr, buildErr); err != nil {
+	if err := errors.Join(selfErr, buildErr); err != nil {
 		return err
 	}
 	for _, f := range allNetworkFaults() {
