@@ -61,7 +61,9 @@ func quietWatch(ctx context.Context, l *lab, r *result) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(compact(ctx, writer), pause(ctx, r.time)); err != nil {
+	// The event takes milliseconds, so wait until the clients of the other faults have stopped.
+	const longer = 7 * time.Second
+	if err := errors.Join(compact(ctx, writer), pause(ctx, r.time+longer)); err != nil {
 		return err
 	}
 	written := time.Now()
