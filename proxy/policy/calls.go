@@ -28,7 +28,8 @@ const (
 )
 
 // calls contains all gRPC methods of etcd 3.7 (api/v3/etcdserverpb/rpc.proto, v3lock.proto,
-// v3election.proto). The first entry is for unknown methods.
+// v3election.proto). The first entry is for unknown methods. docs/proxy.md, "State at one member", lists the
+// calls for which it matters which member gets them: check that for each new call.
 var calls = [...]call{
 	{"/other", nil, refused},
 	{"/etcdserverpb.KV/Range", []string{"/kv/range"}, read},
@@ -145,4 +146,9 @@ const NoUser = "no-user"
 // IsLogin reports whether the call returns a token. It needs no user, and etcd 3.4 refuses it with NoUser.
 func (c Call) IsLogin() bool {
 	return calls[c].method == etcdserverpb.Auth_Authenticate_FullMethodName
+}
+
+// Defragments reports whether the call blocks its member until it is complete, even if it is cancelled.
+func (c Call) Defragments() bool {
+	return calls[c].method == etcdserverpb.Maintenance_Defragment_FullMethodName
 }

@@ -8,12 +8,17 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"os/signal"
+	"sync/atomic"
+	"syscall"
 	"time"
 )
 
 // Forward is the program "forward" of the scripts. It forwards connections, so that a port can
 // disappear while the process behind it continues to run. It prints "forwarding" once it is
-// listening.
+// listening. After SIGHUP, it prints "forgotten", and the open connections stay silent, as if a NAT had
+// forgotten them.
 //
 //	forward [-rate BYTES] LISTEN TARGET
 func Forward(args []string) error {
@@ -26,12 +31,27 @@ func Forward(args []string) error {
 	if err != nil {
 		return err
 	}
+	var hangups atomic.Int64
+	hangup := make(chan os.Signal, 1)
+	signal.Notify(hangup, syscall.SIGHUP)
+	go func() {
+		for range hangup {
+			hangups.Add(1)
+			fmt.Println("forgotten")
+		}
+	}()
 	fmt.Println("forwarding")
 	for {
 		c, err := l.Accept()
 		if err != nil {
 			return err
 		}
+		before := hangups.Load()
+		c = &peerConn{c, c, func() {
+			if hangups.Load() != before {
+				select {}
+			}
+		}}
 		go forward(c, flags.Arg(1), *rate)
 	}
 }
