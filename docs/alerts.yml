@@ -142,7 +142,7 @@ groups:
             proxy status.
 
       - alert: EtcdopsConnectionsRefused
-        expr: sum by (job, instance) (increase(etcdops_proxy_refusals_total{reason=~"connections|streams|memory"}[10m])) > 0
+        expr: sum by (job, instance) (increase(etcdops_proxy_refusals_total{reason=~"connections|idle|streams|memory"}[10m])) > 0
         for: 5m
         labels:
           severity: warning

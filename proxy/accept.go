@@ -36,14 +36,10 @@ func (s *Server) accept(ctx context.Context, l *listener) {
 		}
 		c := socket.New(nc, s.watcher)
 		c.Count = &s.clientBytes
-		evicted, ok := s.conns.add(c)
-		switch {
-		case !ok:
-			s.counters.Refusals.Refuse(stats.Connections, l.url.String(), nc.RemoteAddr().String())
+		if !s.conns.add(c, l.url.String()) {
+			s.conns.remove(c)
 			_ = nc.Close()
 			continue
-		case evicted != nil:
-			s.counters.Refusals.Refuse(stats.Silent, l.url.String(), evicted.RemoteAddr().String())
 		}
 		go func() {
 			defer s.conns.remove(c)
@@ -87,7 +83,7 @@ func (s *Server) serve(ctx context.Context, l *listener, c *socket.Conn) error {
 	case l.secure && conn.(*tls.Conn).ConnectionState().NegotiatedProtocol == "h2": // but there is no preface (RFC 9113 section 3.4)
 		s.counters.Refusals.Refuse(stats.Malformed, "preface", c.RemoteAddr().String())
 		_ = conn.Close() // sends TLS's close_notify
-	default:
+	case s.conns.addHTTP1(c):
 		s.h1.Serve(ctx, conn, first)
 	}
 	return nil

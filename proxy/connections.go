@@ -10,7 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"etcdops/proxy/director"
 	"etcdops/proxy/socket"
+	"etcdops/proxy/stats"
 )
 
 const (
@@ -20,105 +22,207 @@ const (
 	// After reading data, the proxy has readGrace to process it before the connection can be evicted.
 	readGrace = 10 * time.Millisecond
 
-	reservedFiles  = 100 // open files for everything except clients
-	filesPerClient = 2   // a client's connection, and one to a member
-	mostFiles      = 1 << 20
+	// firstRequestTime is how long a new client may take for its first request before it counts as silent.
+	firstRequestTime = time.Second
+	idleSample       = 1000 // how many idle connections are compared to find the one to evict
+
+	reservedFiles = 100 // open files for everything except clients
+	mostFiles     = 1 << 20
 )
 
-// connections tracks a server's client connections, up to max. At the limit, a new connection
-// evicts the oldest one that hasn't sent a request yet, so that a flood of silent connections can't
-// lock out other clients.
+// connections tracks a server's client connections. When all places are taken, a new connection evicts
+// the first of these that exists, or else it is refused:
+//
+//  1. The oldest connection without a request, if it is silent or such connections have a quarter of the
+//     places. So a flood of them can't lock out other clients.
+//  2. The longest idle connection of the host that has most connections, and no fewer than the new one's host.
+//  3. The oldest connection without a request.
 //
 // A client must not lose its connection because the proxy is slow. So a connection isn't evicted
 // while it has unread data, and each stage that it reaches, such as the end of its TLS handshake,
 // makes it the newest. If the oldest connection has unread data, the new one waits, and evicts it
 // anyway after evictionWait.
 type connections struct {
-	max     int
-	private *atomic.Int64 // member connections with only one client; max includes them
+	max      int
+	files    int           // how many files all clients may use: one each, and a second one for HTTP/1.1
+	private  *atomic.Int64 // HTTP/2 member connections with only one client; max and files include them
+	pooled   *atomic.Int64 // HTTP/1.1 member connections, which may outlast their clients
+	refusals *stats.Refusals
 
 	mu     sync.Mutex
-	open   int
-	idle   list.List                      // of *idleConn; the first is evicted next
-	places map[*socket.Conn]*list.Element // elements of idle; nil between eviction and removal
+	open   int // including evicted connections that are being closed
+	http1  int
+	places map[*socket.Conn]*place
+	hosts  map[string]int // places by host
+	fresh  list.List      // of *place, for connections without a request; the first is the oldest
 }
 
-type idleConn struct {
+// place is the entry of one client connection.
+type place struct {
 	*socket.Conn
+	url    string // of the listener
+	host   string // the client's IP address; "" for unix sockets
+	http1  bool
+	client director.Client // nil until the first request
+
+	fresh  *list.Element
+	since  time.Time // when it reached its last stage
 	unread time.Time // when it last had unread data
 }
 
-// add adds a connection and returns the one that it evicted, if any. ok is false if the limit is
-// reached and no connection can be evicted.
-func (c *connections) add(s *socket.Conn) (evicted *socket.Conn, ok bool) {
+// add adds a connection, and reports whether there is a place for it. Either way, the caller must call remove.
+func (c *connections) add(s *socket.Conn, url string) bool { return c.makeRoom(c.enter(s, url)) }
+
+func (c *connections) enter(s *socket.Conn, url string) *place {
+	p := &place{Conn: s, url: url, since: time.Now()}
+	if address, ok := s.RemoteAddr().(*net.TCPAddr); ok {
+		p.host = address.IP.String()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.places == nil {
+		c.places, c.hosts = map[*socket.Conn]*place{}, map[string]int{}
+	}
+	c.open++
+	c.hosts[p.host]++
+	c.places[s], p.fresh = p, c.fresh.PushBack(p)
+	return p
+}
+
+// addHTTP1 reports whether there is a file for the member connection of an HTTP/1.1 client.
+func (c *connections) addHTTP1(s *socket.Conn) bool {
+	c.mu.Lock()
+	p, before := c.places[s], c.limitLocked()
+	if p != nil {
+		p.http1 = true
+		c.http1++
+	}
+	fits := c.limitLocked() == before
+	c.mu.Unlock()
+	return p != nil && (fits || c.makeRoom(p))
+}
+
+// limit returns how many places there are, with the current number of HTTP/1.1 clients.
+func (c *connections) limit() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.limitLocked()
+}
+
+func (c *connections) limitLocked() int {
+	return min(c.max, c.files-max(c.http1, int(c.pooled.Load())))
+}
+
+// makeRoom evicts a connection if p is one too many. It reports whether p keeps its place.
+func (c *connections) makeRoom(p *place) bool {
 	for began := time.Now(); ; time.Sleep(evictionPause) {
 		now := time.Now()
-		evicted, ok, retry := c.tryAdd(s, now, now.Sub(began) >= evictionWait)
+		evicted, reason, retry := c.tryEvict(p, now, now.Sub(began) >= evictionWait)
+		if evicted != nil {
+			c.refusals.Refuse(reason, evicted.url, evicted.RemoteAddr().String())
+		}
 		if !retry {
-			return evicted, ok
+			return evicted != p
 		}
 	}
 }
 
-// tryAdd makes one attempt to add a connection. It returns retry = true if the oldest connection is
-// still waiting for the proxy. With force = true, it evicts that connection anyway.
-func (c *connections) tryAdd(s *socket.Conn, now time.Time, force bool) (evicted *socket.Conn, ok, retry bool) {
+// tryEvict returns the connection that has lost its place, which may be p itself or nil. It returns retry = true
+// if the connection to evict is still waiting for the proxy, unless force is set.
+func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *place, reason stats.Reason, retry bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	beingClosed := len(c.places) - c.idle.Len()
-	if c.open-beingClosed+int(c.private.Load()) >= c.max {
-		oldest := c.idle.Front()
-		if oldest == nil {
-			return nil, false, false
-		}
-		conn := oldest.Value.(*idleConn)
-		if conn.Ended() {
-			conn.unread = now
-		}
-		if now.Sub(conn.unread) < readGrace && !force {
-			return nil, false, true
-		}
-		c.idle.Remove(oldest)
-		evicted = conn.Conn
-		c.places[evicted] = nil
-		_ = evicted.Close()
+	if c.places[p.Conn] == nil || len(c.places)+int(c.private.Load()) <= c.limitLocked() {
+		return nil, 0, false
 	}
-	c.open++
-	c.places[s] = c.idle.PushBack(&idleConn{Conn: s})
-	return evicted, true, false
+	oldest := c.fresh.Front().Value.(*place) // p, if there is no older one
+	if oldest == p || now.Sub(oldest.since) < firstRequestTime && c.fresh.Len() <= len(c.places)/4 {
+		switch idle := c.mostIdle(p); {
+		case idle == nil:
+		case idle.client.Evict():
+			c.forget(idle)
+			return idle, stats.Idle, false
+		case !force:
+			return nil, 0, true
+		}
+	}
+	if oldest == p {
+		c.forget(p)
+		return p, stats.Connections, false
+	}
+	if oldest.Ended() {
+		oldest.unread = now
+	}
+	if now.Sub(oldest.unread) < readGrace && !force {
+		return nil, 0, true
+	}
+	c.forget(oldest)
+	_ = oldest.Close()
+	return oldest, stats.Silent, false
+}
+
+// mostIdle returns the idle connection that a new one may replace, or nil. The caller must hold c.mu.
+func (c *connections) mostIdle(newcomer *place) (best *place) {
+	var bestSince time.Time
+	most, seen := c.hosts[newcomer.host]-1, 0
+	for _, p := range c.places { // in random order
+		n := c.hosts[p.host]
+		if p.client == nil || n < most {
+			continue
+		}
+		since, idle := p.client.IdleSince()
+		if !idle {
+			continue
+		}
+		if best == nil || n > most || since.Before(bestSince) {
+			best, bestSince, most = p, since, n
+		}
+		if seen++; seen == idleSample {
+			break
+		}
+	}
+	return best
 }
 
 // makeNewest is called after a connection's TLS handshake, and once its protocol is known.
 func (c *connections) makeNewest(s *socket.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if place := c.places[s]; place != nil {
-		c.idle.MoveToBack(place)
+	if p := c.places[s]; p != nil {
+		p.since = time.Now()
+		c.fresh.MoveToBack(p.fresh)
 	}
 }
 
-// noteRequest records the first request on a connection. After that, the connection isn't evicted.
-func (c *connections) noteRequest(nc net.Conn) {
+// noteRequest records the first request on a connection. After that, it is only evicted while it is idle.
+func (c *connections) noteRequest(nc net.Conn, client director.Client) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s := socket.Of(nc); c.places[s] != nil {
-		c.forget(s)
+	if p := c.places[socket.Of(nc)]; p != nil {
+		p.client = client
+		c.fresh.Remove(p.fresh)
 	}
 }
 
 func (c *connections) remove(s *socket.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.forget(s)
+	if p := c.places[s]; p != nil {
+		c.forget(p)
+	}
 	c.open--
 }
 
-// forget removes a connection from the idle list. The caller must hold c.mu.
-func (c *connections) forget(s *socket.Conn) {
-	if place := c.places[s]; place != nil {
-		c.idle.Remove(place)
+// forget frees a place. The caller must hold c.mu.
+func (c *connections) forget(p *place) {
+	c.fresh.Remove(p.fresh) // does nothing after the first request
+	delete(c.places, p.Conn)
+	if c.hosts[p.host]--; c.hosts[p.host] == 0 {
+		delete(c.hosts, p.host)
 	}
-	delete(c.places, s)
+	if p.http1 {
+		c.http1--
+	}
 }
 
 func (c *connections) count() int {
@@ -147,11 +251,11 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// affordableConnections returns how many clients the limit on open files allows. The Go runtime has
+// filesForClients returns what the limit on open files leaves for clients. The Go runtime has
 // already raised that limit to its maximum.
-func affordableConnections() int {
+func filesForClients() int {
 	var limit unix.Rlimit
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) // can't fail
 	files := int(min(limit.Cur, mostFiles))
-	return max(reservedFiles, (files-reservedFiles)/filesPerClient)
+	return max(reservedFiles, files-reservedFiles)
 }

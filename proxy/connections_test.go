@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"container/list"
 	"io"
 	"net"
 	"sync/atomic"
@@ -39,17 +38,27 @@ func TestEviction(t *testing.T) {
 		}
 		wait.Until(t, "the byte has arrived", s.Ended)
 	}
-	c := &connections{max: 2, private: new(atomic.Int64), places: map[*socket.Conn]*list.Element{}}
+	c := &connections{max: 2, private: new(atomic.Int64), pooled: new(atomic.Int64), files: 100}
+	try := func(s *socket.Conn, now time.Time, force bool) (evicted *socket.Conn, ok, retry bool) {
+		if c.places[s] == nil {
+			c.enter(s, "")
+		}
+		p, _, retry := c.tryEvict(c.places[s], now, force)
+		if p != nil {
+			evicted = p.Conn
+		}
+		return evicted, evicted != s && !retry, retry
+	}
 	now := time.Now()
 	taken := func(name string, s *socket.Conn, must bool, want *socket.Conn) {
 		t.Helper()
-		if evicted, ok, late := c.tryAdd(s, now, must); !ok || late || evicted != want {
+		if evicted, ok, late := try(s, now, must); !ok || late || evicted != want {
 			t.Fatalf("%s: evicted %p, ok %t, wait %t; want %p to be evicted", name, evicted, ok, late, want)
 		}
 	}
 	late := func(name string, s *socket.Conn) {
 		t.Helper()
-		if evicted, ok, late := c.tryAdd(s, now, false); ok || !late || evicted != nil {
+		if evicted, ok, late := try(s, now, false); ok || !late || evicted != nil {
 			t.Fatalf("%s: evicted %p, ok %t, wait %t; want to wait", name, evicted, ok, late)
 		}
 	}
@@ -80,8 +89,8 @@ func TestEviction(t *testing.T) {
 	for _, s := range []*socket.Conn{first, second, fourth, fifth, sixth} {
 		c.remove(s)
 	}
-	if c.open != 0 || c.idle.Len() != 0 || len(c.places) != 0 {
-		t.Errorf("%d open, %d idle, %d places left", c.open, c.idle.Len(), len(c.places))
+	if c.open != 0 || c.fresh.Len() != 0 || len(c.hosts) != 0 || len(c.places) != 0 {
+		t.Errorf("%d open, %d new, %d places left", c.open, c.fresh.Len(), len(c.places))
 	}
 }
 

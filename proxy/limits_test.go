@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"golang.org/x/net/http2"
 
 	"etcdops/proxy/h2"
 	"etcdops/proxy/proxytest/frames"
@@ -47,7 +48,13 @@ type rawClient struct {
 
 func (p *running) dial(t *testing.T) *rawClient {
 	t.Helper()
-	c, err := net.Dial("tcp", p.addr)
+	return p.dialFrom(t, 1)
+}
+
+// dialFrom connects from the address 127.0.0.host.
+func (p *running) dialFrom(t *testing.T, host byte) *rawClient {
+	t.Helper()
+	c, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, host)}}).Dial("tcp", p.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,42 +93,104 @@ func (c *rawClient) ends() {
 
 const goodRequest = "GET /version HTTP/1.1\r\nHost: x\r\n\r\n"
 
-// At the limit, the oldest connection without a request is evicted. If there is none, the new
+// busyRequest stays open, because its body is missing.
+const busyRequest = "POST /version HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n"
+
+// served sends a request, and waits until the proxy knows that this many clients are idle.
+func (p *running) served(c *rawClient, idle int) *rawClient {
+	c.t.Helper()
+	c.send(goodRequest)
+	c.answered(200, "ok")
+	p.waitForIdle(c.t, idle)
+	return c
+}
+
+func (p *running) waitForIdle(t *testing.T, want int) {
+	t.Helper()
+	wait.Until(t, fmt.Sprint(want, " clients are idle"), func() bool {
+		p.conns.mu.Lock()
+		defer p.conns.mu.Unlock()
+		n := 0
+		for _, place := range p.conns.places {
+			if place.client == nil {
+				continue
+			}
+			if _, idle := place.client.IdleSince(); idle {
+				n++
+			}
+		}
+		return n == want
+	})
+}
+
+// At the limit, a connection without a request is evicted, or else an idle one. If all are busy, the new
 // connection is refused.
 func TestMaxConnections(t *testing.T) {
-	p := startLimited(t, func(s *Server) { s.MaxConnections = 3 })
-	proved := func() *rawClient {
-		c := p.dial(t)
-		c.send(goodRequest)
-		c.answered(200, "ok")
-		return c
-	}
-	good := []*rawClient{proved()}
-	oldest := p.dial(t)
-	wait.Until(t, "the oldest is connected", func() bool { return p.conns.count() == 2 })
-	p.dial(t)
-	wait.Until(t, "three clients are connected", func() bool { return p.conns.count() == 3 })
-	good = append(good, proved())
-	oldest.ends()
-	good = append(good, proved())
-	for range 3 {
-		p.dial(t).ends()
-	}
-	for _, c := range good {
-		c.send(goodRequest)
+	p := startLimited(t, func(s *Server) { s.MaxConnections = 2 })
+	first, silent := p.served(p.dial(t), 1), p.dial(t)
+	second := p.served(p.dial(t), 2)
+	silent.ends()
+	third := p.served(p.dial(t), 2)
+	first.ends()
+	second.send(busyRequest)
+	third.send(busyRequest)
+	p.waitForIdle(t, 0)
+	p.dial(t).ends()
+	for _, c := range []*rawClient{second, third} {
+		c.send("x")
 		c.answered(200, "ok")
 	}
-	if silent, over := p.refusedFor(stats.Silent), p.refusedFor(stats.Connections); silent != 2 || over != 3 {
-		t.Errorf("%d evicted, %d refused; want 2 and 3", silent, over)
-	}
-	for _, reason := range []string{"silent", "connections"} {
-		if p.log.count("msg=refused reason="+reason+" ") == 0 {
-			t.Errorf("the reason %s is not in the log:\n%s", reason, p.log)
+	for _, reason := range []stats.Reason{stats.Silent, stats.Idle, stats.Connections} {
+		if n := p.refusedFor(reason); n != 1 || p.log.count("msg=refused reason="+reason.String()+" ") != 1 {
+			t.Errorf("%v is counted %d times, with this log:\n%s", reason, n, p.log)
 		}
 	}
-	good[0].Close()
-	wait.Until(t, "the closed connection is removed", func() bool { return p.conns.count() == 2 })
-	proved()
+}
+
+func TestHostWithMostConnectionsLosesOne(t *testing.T) {
+	p := startLimited(t, func(s *Server) { s.MaxConnections = 4 })
+	modest := p.served(p.dialFrom(t, 2), 1)
+	greedy := []*rawClient{p.served(p.dial(t), 2), p.served(p.dial(t), 3), p.served(p.dial(t), 4)}
+	p.served(p.dialFrom(t, 3), 4)
+	greedy[0].ends()
+	greedy[1].send(busyRequest)
+	greedy[2].send(busyRequest)
+	p.waitForIdle(t, 2)
+	p.dial(t).ends() // it can't take the place of a host with fewer connections
+	p.served(modest, 2)
+}
+
+// A gRPC client needs one file, and an HTTP/1.1 client two. An evicted gRPC client gets GOAWAY.
+func TestFilesOfClients(t *testing.T) {
+	member := peers.NewMember(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
+	p := startFor(t, member.URL, nil)
+	if limit := p.Stats().ConnectionLimit; limit != filesForClients() {
+		t.Errorf("%d places for %d files", limit, filesForClients())
+	}
+	p.conns.mu.Lock()
+	p.conns.files = 2
+	p.conns.mu.Unlock()
+	var clients []*frames.Conn
+	for i := range 2 {
+		f, err := frames.NewClient(p.dial(t).Conn)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = f.Headers(1, true, ":method", "GET", ":scheme", "http", ":path", h2.TestPath, ":authority", "x")
+		p.waitForIdle(t, i+1)
+		clients = append(clients, f)
+	}
+	p.served(p.dial(t), 1)
+	for _, f := range clients {
+		for frame, _ := f.Next(); ; frame, _ = f.Next() {
+			if frame == nil {
+				t.Fatal("closed without GOAWAY")
+			}
+			if g, ok := frame.(*http2.GoAwayFrame); ok && g.LastStreamID == 1 {
+				break
+			}
+		}
+	}
 }
 
 // MaxConnections includes member connections that serve a single client.

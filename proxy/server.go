@@ -7,7 +7,6 @@
 package proxy
 
 import (
-	"container/list"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -67,7 +66,7 @@ type Options struct {
 	FailureWait     time.Duration // before a failed endpoint is checked again
 	DrainTimeout    time.Duration // for open requests, after Wait's context is done
 
-	MaxConnections int // of clients; 0 means half of the files that the process may open
+	MaxConnections int // of clients; 0 means as many as the limit on open files allows
 	director.Limits
 }
 
@@ -197,13 +196,15 @@ func (s *Server) setDefaults() {
 	}
 	s.logLimit = limitLog(s.Logger.Handler())
 	s.Logger = slog.New(s.logLimit)
-	if files := affordableConnections(); s.MaxConnections == 0 {
+	files := filesForClients()
+	if s.MaxConnections == 0 {
 		s.MaxConnections = files
 	} else if s.MaxConnections > files {
 		s.Logger.Warn("the limit on open files is too low for all client connections", "max_connections", s.MaxConnections, "enough_for", files)
 	}
 	s.MaxStreams = min(s.MaxStreams, math.MaxInt32)
-	s.conns.max, s.counters.Refusals.Logger = s.MaxConnections, s.Logger
+	s.counters.Refusals.Logger = s.Logger
+	s.conns.max, s.conns.files, s.conns.refusals = s.MaxConnections, files, &s.counters.Refusals
 }
 
 func (s *Server) lockDataDir(context.Context) error {
@@ -230,8 +231,8 @@ func (s *Server) startRelays(ctx context.Context) (err error) {
 		Director: s.director, Proxy: relayOwner{s}, Instance: instance, Limits: s.Limits, Counters: &s.counters, Logger: s.Logger,
 	}
 	s.h1 = &h1.Relay{RelayOptions: options, CORS: s.CORS}
-	s.h2 = &h2.Relay{RelayOptions: options}
-	s.conns.private, s.conns.places = &s.h2.Stats.Private, map[*socket.Conn]*list.Element{}
+	s.h2 = &h2.Relay{RelayOptions: options, Pings: h2.DefaultPings}
+	s.conns.private, s.conns.pooled = &s.h2.Stats.Private, &s.h1.Stats.ToMembers
 	s.director.Relays = []director.Relay{s.h1, s.h2}
 	var stop context.CancelFunc
 	s.running, stop = context.WithCancel(context.WithoutCancel(ctx))

@@ -22,7 +22,7 @@ func (s *Server) Stats() control.Stats {
 		Refreshes:       []control.Count{{Reason: "ok", Count: s.refreshed.Load()}, {Reason: "failed", Count: s.refreshFailed.Load()}},
 		Open:            []control.Count{{Reason: "http", Count: max(requests-waits, 0)}, {Reason: "http_wait", Count: waits}},
 		Connections:     []control.Count{{Reason: "http1", Count: http1}, {Reason: "http2", Count: http2}, {Reason: "none", Count: max(int64(s.conns.count())-http1-http2, 0)}},
-		ConnectionLimit: s.MaxConnections,
+		ConnectionLimit: s.conns.limit(),
 		Certificates:    slices.Concat(certificates("listener", s.listenTLS.Load()), certificates("members", s.memberTLS.Load()), certificates("peers", s.peerTLS.Load())),
 		TLSLoads:        s.lastTLSLoads(),
 	}

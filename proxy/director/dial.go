@@ -10,19 +10,17 @@ import (
 	"net"
 	"time"
 
+	"etcdops/discover/dial"
 	"etcdops/proxy/socket"
 )
 
 // handshakeTimeout limits the TLS handshake with a member, as in etcd's proxy.
 const handshakeTimeout = 10 * time.Second
 
-// keepAlive detects a dead host within 25 s, but not a hanging etcd, because the kernel answers.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: 5 * time.Second, Count: 3}
-
 // DialError reports that connecting to a member failed, so nothing was sent.
 type DialError struct {
 	URL  string
-	Step string // the step that failed: "dial", "TLS handshake", "verify" or "HTTP/2 set-up"
+	Step string // the step that failed: "dial", "TLS handshake", "verify", "HTTP" or "HTTP/2 set-up"
 	Err  error
 }
 
@@ -32,20 +30,30 @@ func (e *DialError) Unwrap() error { return e.Err }
 
 // Dial connects to the endpoint for an application protocol, "h2" or "http/1.1", and verifies that
 // a member of the cluster answers there. Every error is a *DialError, which wraps a
-// *member.WrongClusterError if a member of another cluster answers.
+// *member.WrongClusterError if a member of another cluster answers, or ErrOnlyGRPC.
 //
 // The kernel accepts connections even if the member's process hangs. So if dialling takes a long
 // time, Dial requests a check, and returns an error if the check fails.
 func (e *Endpoint) Dial(ctx context.Context, proto string) (net.Conn, error) {
-	defer time.AfterFunc(graceTime, e.RequestCheck).Stop()
+	defer time.AfterFunc(graceTime+e.trips(checkTrips), e.RequestCheck).Stop()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if l := e.link.Load(); l != nil && l.ctx.Err() == nil {
-		defer context.AfterFunc(l.ctx, func() { cancel(errGone) })()
+		defer context.AfterFunc(l.ctx, func() {
+			if !l.lost.Load() {
+				cancel(errGone)
+			}
+		})()
 	}
 	c, err := e.dial(ctx, proto)
 	if err == nil {
 		err = e.verify(ctx, c.RemoteAddr())
+	}
+	if err == nil && proto != "h2" && e.refusesHTTP(ctx) {
+		if err = e.verify(ctx, c.RemoteAddr()); err == nil { // otherwise, the member has just exited
+			_ = c.Close()
+			return nil, &DialError{e.URL, "HTTP", ErrOnlyGRPC}
+		}
 	}
 	if ctx.Err() == nil && (err != nil || !e.Usable()) {
 		e.RequestCheck()
@@ -91,7 +99,7 @@ func (e *Endpoint) verify(ctx context.Context, address net.Addr) error {
 	if e.ClusterID == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(e.d.AnswerTimeout, defaultAnswerTimeout), errSilent)
+	ctx, cancel := context.WithTimeoutCause(ctx, e.answerTimeout(), errSilent)
 	defer cancel()
 	l, err := e.ask(ctx, address)
 	if err == nil && l != e.link.Load() {
@@ -102,9 +110,7 @@ func (e *Endpoint) verify(ctx context.Context, address net.Addr) error {
 
 // dial connects to the endpoint, without verifying who answers.
 func (e *Endpoint) dial(ctx context.Context, proto string) (net.Conn, error) {
-	dialer := net.Dialer{Timeout: e.d.DialTimeout, KeepAliveConfig: keepAlive}
-	dialer.SetMultipathTCP(false)
-	nc, err := dialer.DialContext(ctx, e.Network, e.Address)
+	nc, err := dial.Dial(ctx, e.Network, e.Address, e.d.DialTimeout)
 	if err != nil {
 		if op, ok := errors.AsType[*net.OpError](err); ok {
 			err = op.Err // DialError already has the address

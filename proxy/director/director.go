@@ -33,6 +33,8 @@ type Relay interface {
 	EndpointDown(*Endpoint)
 	// EndpointLeft is called when the endpoint has been removed from the member list.
 	EndpointLeft(*Endpoint)
+	// Doubt is called when connections that have been silent since that time may be lost.
+	Doubt(since time.Time)
 }
 
 // Director chooses the members. Set its exported fields before Run.
@@ -62,6 +64,9 @@ type Director struct {
 
 	pause atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
 	held  atomic.Int64                  // requests in Hold
+
+	defrag atomic.Pointer[Defrag] // nil if there is none
+	tokens tokenUses
 
 	ignored map[string]bool // "URL member" pairs that Update ignores, because another member has the URL
 

@@ -56,6 +56,8 @@ func (r relay) EndpointLeft(e *Endpoint) {
 	}
 }
 
+func (relay) Doubt(time.Time) {}
+
 func members(urls ...string) (list []member.Member) {
 	for i, u := range urls {
 		list = append(list, member.Member{ClusterID: 7, ID: member.MemberID(i + 1), Name: fmt.Sprintf("m%d", i+1), ClientURLs: []string{u}})

@@ -40,6 +40,8 @@ type Endpoint struct {
 	otherAnswered atomic.Bool          // another member answered during the check
 	refusesNoUser atomic.Bool          // the member refuses policy.NoUser although auth is off
 
+	path
+
 	// These are guarded by d.mu.
 	reason       error     // why the endpoint is not serving
 	failed       time.Time // when the endpoint stopped serving

@@ -28,6 +28,7 @@ const (
 	checkInterval             = 45 * time.Second // between two checks of a serving member that has clients
 	loopWait                  = 5 * time.Minute  // between two checks after a loop was detected
 	requestInterval           = 5 * time.Second  // limits FailureWait for checks that relays request
+	checkTrips                = 6                // round trips of a check on a new connection
 )
 
 // errOthersAnswer ends a check when other members have answered and this one hasn't.
@@ -76,8 +77,8 @@ func (e *Endpoint) probe() (l *link, h health, err error) {
 	e.otherAnswered.Store(false)
 	ctx, cancel := context.WithCancelCause(e.ctx)
 	defer cancel(nil)
-	defer time.AfterFunc(cmp.Or(e.d.AnswerTimeout, defaultAnswerTimeout), func() { cancel(errSilent) }).Stop()
-	defer time.AfterFunc(compareAfter, func() { e.compare(ctx, cancel) }).Stop()
+	defer time.AfterFunc(e.answerTimeout(), func() { cancel(errSilent) }).Stop()
+	defer time.AfterFunc(compareAfter+e.trips(2), func() { e.compare(ctx, cancel) }).Stop()
 	if l, err = e.ask(ctx, nil); err != nil {
 		return nil, down, e.checkURL(err)
 	}
@@ -86,6 +87,10 @@ func (e *Endpoint) probe() (l *link, h health, err error) {
 	}
 	if err != nil {
 		l.close()
+		if l.lost.Load() {
+			cancel(nil)
+			return e.probe()
+		}
 		return nil, reachable, err
 	}
 	return l, serving, nil
@@ -101,16 +106,21 @@ func (e *Endpoint) compare(ctx context.Context, cancel context.CancelCauseFunc) 
 	if known {
 		return
 	}
-	began := time.Now()
+	began, wasServing := time.Now(), e.is(serving)
 	for _, other := range e.d.Endpoints() {
-		if l := other.link.Load(); l != nil && other != e {
-			go func() {
-				if l.read(ctx) == nil {
-					e.otherAnswered.Store(true)
-					time.AfterFunc(max(graceTime, 4*time.Since(began)), func() { cancel(errOthersAnswer) })
-				}
-			}()
-		}
+		go func() {
+			switch l := other.link.Load(); {
+			case other == e:
+				return
+			case l != nil && l.read(ctx) == nil:
+			case l == nil && wasServing && !errors.Is(other.Reason(), ErrLoop) && other.readOnce(ctx) == nil:
+				other.check() // it has come back since its last check
+			default:
+				return
+			}
+			e.otherAnswered.Store(true)
+			time.AfterFunc(max(graceTime+e.trips(checkTrips), 4*time.Since(began)), func() { cancel(errOthersAnswer) })
+		}()
 	}
 }
 
@@ -118,25 +128,25 @@ func (e *Endpoint) compare(ctx context.Context, cancel context.CancelCauseFunc) 
 // unless address is set and different, for example after a DNS change.
 func (e *Endpoint) ask(ctx context.Context, address net.Addr) (*link, error) {
 	if l := e.link.Load(); l != nil && l.ctx.Err() == nil && (address == nil || address.String() == l.conn.RemoteAddr().String()) {
+		asked, reads := time.Now(), l.conn.reads.Load()
+		defer time.AfterFunc(doubtAfter+e.trips(2), func() { l.closeIfLost(asked, reads) }).Stop()
 		if err := l.checkCluster(ctx); err == nil || ctx.Err() != nil {
 			return l, err
 		}
 	}
-	l, err := e.connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if err := l.checkCluster(ctx); err != nil {
-		l.close()
-		return nil, err
-	}
-	return l, nil
+	return e.newLink(ctx)
+}
+
+// answerTimeout returns the time limit for a check.
+func (e *Endpoint) answerTimeout() time.Duration {
+	return cmp.Or(e.d.AnswerTimeout, defaultAnswerTimeout) + e.trips(checkTrips)
 }
 
 // Only follow may call setLink.
 func (e *Endpoint) setLink(l *link) {
 	if old := e.link.Swap(l); old != nil && old != l {
 		old.close()
+		e.servesHTTP.Store(false)
 	}
 }
 
@@ -165,7 +175,8 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	}
 	if h == serving && health(d.best.Load()) < serving {
 		for _, other := range d.order { // the others may have a leader again, too
-			if other.is(reachable) && other != e {
+			if other != e && (other.is(reachable) || !d.AnyUsable() && silent(other.reason)) {
+				other.rechecking.Store(!other.disconnected)
 				other.check()
 			}
 		}
@@ -175,6 +186,9 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	e.health.Store(int32(h))
 	e.reason, e.disconnected = reason, h < serving && e.disconnected
 	d.updateBest()
+	if h == serving || len(e.request) == 0 { // otherwise, this check began during the outage
+		e.rechecking.Store(false)
+	}
 	clients := d.toDisconnect(e, answeredElsewhere)
 	if h == serving {
 		e.served.Store(true)
@@ -218,6 +232,7 @@ func (d *Director) toDisconnect(checked *Endpoint, answeredElsewhere bool) (list
 		hangs := e.is(down) && errors.Is(e.reason, errSilent)
 		if !e.disconnected && (e == checked && answeredElsewhere || hangs && answered) {
 			e.disconnected = true
+			e.rechecking.Store(false)
 			list = append(list, e)
 		}
 	}

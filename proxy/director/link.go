@@ -51,6 +51,22 @@ type link struct {
 	cc     *grpc.ClientConn
 	ctx    context.Context // done when the member loses its leader, shuts down, or can't be reached
 	cancel context.CancelFunc
+
+	doubted atomic.Bool // closeIfLost is running
+	lost    atomic.Bool // closeIfLost has closed the link: the member itself is fine
+}
+
+// newLink returns a new link on which a member of the cluster has just answered.
+func (e *Endpoint) newLink(ctx context.Context) (*link, error) {
+	l, err := e.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.checkCluster(ctx); err != nil {
+		l.close()
+		return nil, err
+	}
+	return l, nil
 }
 
 func (e *Endpoint) connect(ctx context.Context) (*link, error) {
@@ -100,6 +116,7 @@ func (l *link) checkCluster(ctx context.Context) error {
 	if certUser {
 		ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, policy.NoUser)
 	}
+	began := time.Now()
 	answer, trailer, err := l.watchNothing(ctx)
 	var id member.ClusterID
 	if err == nil {
@@ -109,6 +126,7 @@ func (l *link) checkCluster(ctx context.Context) error {
 	} else {
 		return l.explain(ctx, err, trailer)
 	}
+	l.e.measured(time.Since(began))
 	if certUser {
 		refuses := answer == nil || isForbidden(answer) && l.hasNoAuth(ctx)
 		if ctx.Err() == nil { // if ctx is done, hasNoAuth may have failed
@@ -155,7 +173,7 @@ func (l *link) hasNoAuth(ctx context.Context) bool {
 
 // stillAnswers reports whether the member still answers, within a second.
 func (l *link) stillAnswers() bool {
-	ctx, cancel := context.WithTimeout(l.ctx, graceTime)
+	ctx, cancel := context.WithTimeout(l.ctx, graceTime+l.e.trips(2))
 	defer cancel()
 	return l.checkCluster(ctx) == nil
 }
@@ -206,6 +224,18 @@ func (l *link) read(ctx context.Context) error {
 	return nil
 }
 
+// readOnce does a linearizable read on a new connection.
+func (e *Endpoint) readOnce(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, e.answerTimeout())
+	defer cancel()
+	l, err := e.newLink(ctx)
+	if err != nil {
+		return err
+	}
+	defer l.close()
+	return l.read(ctx)
+}
+
 func (l *link) explain(ctx context.Context, err error, trailer metadata.MD) error {
 	closed := l.conn.failed.Load()
 	switch {
@@ -228,9 +258,9 @@ func (l *link) explain(ctx context.Context, err error, trailer metadata.MD) erro
 // the handshake (RFC 8446 section 4.4.2.4), and gRPC may have stopped reading by then.
 type linkConn struct {
 	net.Conn
-	reading  sync.Mutex // gRPC may read while it closes the connection
-	answered atomic.Bool
-	failed   atomic.Pointer[error]
+	reading sync.Mutex   // gRPC may read while it closes the connection
+	reads   atomic.Int64 // successful ones
+	failed  atomic.Pointer[error]
 }
 
 func (c *linkConn) Read(p []byte) (int, error) {
@@ -239,7 +269,7 @@ func (c *linkConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	switch {
 	case err == nil:
-		c.answered.Store(true)
+		c.reads.Add(1)
 	case !errors.Is(err, os.ErrDeadlineExceeded):
 		c.failed.CompareAndSwap(nil, &err)
 	}
@@ -247,7 +277,7 @@ func (c *linkConn) Read(p []byte) (int, error) {
 }
 
 func (c *linkConn) Close() error {
-	if !c.answered.Load() && c.SetReadDeadline(time.Now().Add(alertWait)) == nil {
+	if c.reads.Load() == 0 && c.SetReadDeadline(time.Now().Add(alertWait)) == nil {
 		_, _ = c.Read(make([]byte, 1))
 	}
 	return c.Conn.Close()

@@ -45,5 +45,13 @@ type Proxy interface {
 	// ClusterID returns the ID of the cluster, or 0. Other proxies ask for it when they check this proxy.
 	ClusterID() member.ClusterID
 	// FirstRequest is called after the first valid request on a connection.
-	FirstRequest(c net.Conn)
+	FirstRequest(c net.Conn, client Client)
+}
+
+// Client is a client connection that a relay serves.
+type Client interface {
+	// IdleSince returns the time of the last request, and whether none is open.
+	IdleSince() (last time.Time, idle bool)
+	// Evict closes the connection unless a request has begun, and reports whether it did. It doesn't block.
+	Evict() bool
 }

@@ -1,75 +1,153 @@
 package director
 
 import (
+	"hash/maphash"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 )
+
+// TokenTime is how long etcd's simple auth tokens last by default. Only the member that receives a token
+// renews it (server/auth/simple_token.go), so its client counts as idle only after this time without a call.
+const TokenTime = 5 * time.Minute
+
+// Token identifies an auth token without containing it. 0 is an unknown one.
+type Token uint64
+
+var tokenSeed = maphash.MakeSeed()
+
+// TokenOf returns the Token for the value of a header field.
+func TokenOf(value string) Token { return Token(maphash.String(tokenSeed, value)) }
+
+// tokenUses remembers where tokens were last used, for clients that reconnect. A new entry may replace any other.
+type tokenUses [1 << 12]atomic.Pointer[tokenUse]
+
+type tokenUse struct {
+	token Token
+	at    *Endpoint
+}
+
+func (u *tokenUses) slot(t Token) *atomic.Pointer[tokenUse] { return &u[t%Token(len(u))] }
 
 // Session keeps requests on one member, so that clients read their own writes. Concurrent use is safe.
 type Session struct {
 	d *Director
 
-	mu      sync.Mutex
-	ep      *Endpoint
-	shuffle uint64 // d.shuffle when ep was chosen
-	closed  bool
+	mu       sync.Mutex
+	ep       *Endpoint
+	shuffle  uint64 // d.shuffle when ep was chosen
+	hasToken bool
+	token    Token
+	closed   bool
 }
 
 // NewSession returns a session that has not chosen a member yet.
 func (d *Director) NewSession() *Session { return &Session{d: d} }
+
+// UseToken records that the client has an auth token. From now on, the session avoids other members
+// while its own can serve. A new session begins at the member that last received the token.
+func (s *Session) UseToken(t Token) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.hasToken = true; t == s.token {
+		return
+	}
+	s.token = t
+	if last := s.d.tokens.slot(t).Load(); s.ep == nil && last != nil && last.token == t {
+		s.use(last.at)
+	} else {
+		s.noteToken()
+	}
+}
+
+func (s *Session) noteToken() {
+	if s.token != 0 && s.ep != nil {
+		s.d.tokens.slot(s.token).Store(&tokenUse{s.token, s.ep})
+	}
+}
 
 // Endpoint returns the session's member. It chooses another one if the current one is no longer
 // usable, or if the client is idle and the list was shuffled. The only error is ErrNoEndpoints.
 func (s *Session) Endpoint(idle bool) (*Endpoint, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	stays := s.ep != nil && (s.ep.Usable() || !s.ep.Left() && !s.d.AnyUsable())
+	stays := s.ep != nil && (s.ep.Usable() || s.mayRecover() || !s.ep.Left() && !s.d.AnyUsable())
 	if stays && (!idle || s.shuffle == s.d.shuffle.Load()) {
 		return s.ep, nil
 	}
 	return s.move(nil)
 }
 
+// mayRecover reports whether a session with a token waits for its member, because no other member is
+// better or because another one was merely checked first.
+func (s *Session) mayRecover() bool {
+	return s.hasToken && !s.ep.Left() && (s.ep.rechecking.Load() || !s.d.AnyUsable())
+}
+
 // Next returns a member for a request that failed at the members in tried. The session keeps its
-// own member as long as that member is usable. The only error is ErrNoEndpoints.
+// own member as long as that member is usable. With a token, that member gets a second attempt,
+// because perhaps only a connection has failed. The only error is ErrNoEndpoints.
 func (s *Session) Next(tried []*Endpoint) (*Endpoint, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.ep == nil || !s.ep.Usable():
+	case s.ep == nil || !s.ep.Usable() && !s.mayRecover():
 		return s.move(tried)
+	case s.hasToken && len(tried) == 1 && s.ep.Usable():
 	case slices.Contains(tried, s.ep):
 		return s.d.choose(tried, true)
 	}
 	return s.ep, nil
 }
 
+// Avoid moves the session away from a member that can't serve this kind of client, if one is left to try.
+func (s *Session) Avoid(unfit *Endpoint, tried []*Endpoint) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ep == unfit {
+		_, _ = s.move(tried)
+	}
+}
+
+// move chooses another endpoint. If the current one has failed, it prefers another URL of the same member.
 func (s *Session) move(tried []*Endpoint) (*Endpoint, error) {
-	shuffle := s.d.shuffle.Load()
-	if s.ep != nil {
-		s.ep.load.Add(-1) // this session must not influence the choice
+	old := s.ep
+	if old != nil && !old.Usable() && old.MemberID != 0 {
+		for _, e := range s.d.Endpoints() {
+			if e.MemberID == old.MemberID && e.Usable() && !slices.Contains(tried, e) {
+				s.use(e)
+				return e, nil
+			}
+		}
+	}
+	if old != nil {
+		old.load.Add(-1) // this session must not influence the choice
+		defer old.load.Add(1)
 	}
 	next, err := s.d.choose(tried, false)
-	if err != nil {
-		if s.ep != nil {
-			s.ep.load.Add(1)
-		}
-		return nil, err
+	if err == nil {
+		s.use(next)
 	}
-	s.ep = nil
-	if !s.closed {
-		next.load.Add(1)
-		s.ep, s.shuffle = next, shuffle
+	return next, err
+}
+
+// use replaces the session's endpoint. A closed session has none.
+func (s *Session) use(e *Endpoint) {
+	if s.ep != nil {
+		s.ep.load.Add(-1)
 	}
-	return next, nil
+	if s.ep = nil; !s.closed {
+		e.load.Add(1)
+		s.ep, s.shuffle = e, s.d.shuffle.Load()
+		s.noteToken()
+	}
 }
 
 // Close ends the session's use of its member. It may be called more than once.
 func (s *Session) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ep != nil {
-		s.ep.load.Add(-1)
-	}
-	s.ep, s.closed = nil, true
+	s.closed = true
+	s.use(nil)
 }

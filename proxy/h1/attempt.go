@@ -43,8 +43,27 @@ func (a *attempt) run() (open bool, err error) {
 	if err != nil {
 		err = a.cause(err)
 	}
-	reusable := x.body.ended.Load() && a.response.ended.Load() && !a.head.last && r.Buffered() == 0 && w.Flush() == nil
+	reusable := !a.m.defrag.Load() && x.body.ended.Load() && a.response.ended.Load() && !a.head.last && r.Buffered() == 0 && w.Flush() == nil
 	x.release(a.m, reusable)
+	return open, err
+}
+
+// defragment is like run, but first waits until no member is being defragmented: see director.Defrag.
+func (a *attempt) defragment() (open bool, err error) {
+	x, m := a.x, a.m
+	m.due.Store(false)
+	defrag, err := m.ep.BeginDefrag(func() bool { return m.ctx.Err() != nil })
+	if err != nil {
+		x.release(m, false)
+		return false, a.cause(err)
+	}
+	if !x.body.ended.Load() { // a client that never completes its request must not block the others
+		x.cl.readWithin(x.r.HeaderTimeout)
+	}
+	m.defrag.Store(true)
+	_ = m.c.SetReadDeadline(time.Time{})
+	open, err = a.run()
+	defrag.End(!a.begun || a.head.status != http.StatusOK)
 	return open, err
 }
 
@@ -163,7 +182,7 @@ func (a *attempt) Read(p []byte) (int, error) {
 	if a.x.buf.Writer.Flush() != nil {
 		return 0, errClientLeft
 	}
-	if limit := a.x.r.ReadTimeout; limit > 0 {
+	if limit := a.x.r.ReadTimeout; limit > 0 && !a.m.defrag.Load() {
 		_ = a.m.c.SetReadDeadline(time.Now().Add(limit)) // if this fails, the read fails too
 	}
 	return a.m.c.Read(p)

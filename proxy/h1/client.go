@@ -17,14 +17,9 @@ import (
 	"etcdops/proxy/stats"
 )
 
-const (
-	// lingerTime is how long we read from a connection before we close it. If there were unread
-	// data, the kernel would reset the connection, and the client might lose our response.
-	lingerTime = 500 * time.Millisecond
-	// watchAfter is how long a request may take before we watch for its client to disconnect. If
-	// there is still no response after another checkAfter, the member is checked.
-	watchAfter, checkAfter = 100 * time.Millisecond, time.Second
-)
+// lingerTime is how long we read from a connection before we close it. If there were unread
+// data, the kernel would reset the connection, and the client might lose our response.
+const lingerTime = 500 * time.Millisecond
 
 type client struct {
 	r            *Relay
@@ -108,7 +103,7 @@ func (cl *client) serveOne(ctx context.Context) (open bool) {
 		return ok && x.refuse(no)
 	}
 	if !cl.hasRequested {
-		cl.r.Proxy.FirstRequest(cl.c)
+		cl.r.Proxy.FirstRequest(cl.c, cl)
 	}
 	cl.hasRequested = true
 	x.begin()
@@ -179,7 +174,7 @@ func (cl *client) cancelRequest() {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
 	cl.closed.Store(true)
-	if cl.member != nil {
+	if cl.member != nil && !cl.member.defrag.Load() {
 		cl.member.cancel(errClientLeft)
 	}
 }
@@ -194,6 +189,25 @@ func (cl *client) closeIfIdle() {
 	}
 }
 
+// IdleSince implements director.Client.
+func (cl *client) IdleSince() (time.Time, bool) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	return cl.since, cl.idle
+}
+
+// Evict implements director.Client.
+func (cl *client) Evict() bool {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	if !cl.idle || socket.Of(cl.c).Ended() {
+		return false
+	}
+	cl.closed.Store(true)
+	_ = socket.Of(cl.c).Close() // not TLS's Close, which may block
+	return true
+}
+
 // setMember sets the member connection that is closed when the client disconnects.
 func (cl *client) setMember(m *memberConn) {
 	cl.mu.Lock()
@@ -206,8 +220,9 @@ func (cl *client) setMember(m *memberConn) {
 	if m == nil {
 		return
 	}
-	m.sent = false
+	m.sent, m.checked = false, false
 	m.due.Store(!cl.x.waits)
+	m.lock = cl.x.waits && !cl.x.call.ChangesNothing() && cl.x.api == stats.JSON
 	if cl.closed.Load() {
 		m.cancel(errClientLeft)
 	}
@@ -216,34 +231,6 @@ func (cl *client) setMember(m *memberConn) {
 		cl.armed = true
 		cl.slow.Reset(watchAfter)
 	}
-}
-
-// watch is called when a request takes a long time, and starts watching for the client to disconnect. If a
-// response is due, the member is checked at a disconnect, or when watch is called again.
-func (cl *client) watch() {
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	m := cl.member
-	if m == nil {
-		cl.armed = false
-		return
-	}
-	if left := watchAfter - time.Since(cl.since); left > 0 {
-		cl.slow.Reset(left)
-		return
-	}
-	check := func() {
-		if m.due.Load() {
-			m.ep.RequestCheck()
-		}
-	}
-	if cl.unwatch != nil {
-		check()
-		cl.armed = false
-		return
-	}
-	cl.unwatch = socket.Of(cl.c).NotifyGone(func() { check(); cl.cancelRequest() })
-	cl.slow.Reset(checkAfter)
 }
 
 func closeWrite(c net.Conn) error { return c.(interface{ CloseWrite() error }).CloseWrite() }

@@ -78,9 +78,15 @@ func (x *exchange) begin() {
 // longCalls are how JSON gateway paths end if their calls wait for an event (etcd api/v3, rpc.pb.gw.go).
 var longCalls = []string{"/watch", "/lock/lock", "/election/campaign", "/election/observe"}
 
+// checkField marks another proxy's test of whether we serve HTTP.
+var checkField = http.CanonicalHeaderKey(director.ClusterIDField)
+
 // run refuses the request, responds to it, or forwards it to a member.
 func (x *exchange) run(ctx context.Context) (open bool) {
 	defer x.dropReplay()
+	if x.path == "*" && x.head.has(checkField) {
+		return x.reply(http.StatusOK, http.Header{}, nil)
+	}
 	var err error
 	// Buffer a short body for a second member, unless a member has to send 100 Continue first.
 	if !x.head.chunked && x.head.length <= replayLimit && !x.expect {
@@ -164,7 +170,7 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 			x.r.Stats.Left.Add(1)
 			return false
 		case err != nil:
-			return x.nobodyLeft(t.last)
+			return x.nobodyLeft(&t)
 		}
 		m, err := x.r.pool.take(ctx, e, x.cl)
 		left, down := x.cl.closed.Load(), x.r.downs.Load() != downs && !e.Usable() // down since choose
@@ -176,16 +182,20 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 			x.r.Stats.Left.Add(1)
 			return false
 		case err != nil:
-			t.add(e, err, stats.NotConnected)
+			x.notConnected(e, err, &t)
 			continue
 		case down:
 			continue
-		case len(t.failed) > 0:
+		case len(t.failed) > 0 || t.resent:
 			x.r.Retries[t.why].Add(1)
 		}
 		a := &x.try
 		*a = attempt{x: x, m: m, buf: a.buf, head: a.head}
-		open, err := a.run()
+		if x.call.Defragments() {
+			open, err = a.defragment()
+		} else {
+			open, err = a.run()
+		}
 		if err == nil {
 			return open
 		}
@@ -197,12 +207,13 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 
 // retryState records which members were tried for a request.
 type retryState struct {
-	failed []*director.Endpoint
-	resent bool  // the request was sent to a second member
-	last   error // why the last member failed, with its name
-	why    stats.Cause
-	sent   bool      // a member may have received part of the request
-	held   time.Time // when hold was first called
+	failed   []*director.Endpoint
+	onlyGRPC []*director.Endpoint // those in failed that serve no HTTP
+	resent   bool                 // the request was sent to a second member
+	last     error                // why the last member failed, with its name
+	why      stats.Cause
+	sent     bool      // a member may have received part of the request
+	held     time.Time // when hold was first called
 }
 
 // add records that a member failed. ErrLoop doesn't replace another error.
@@ -215,13 +226,25 @@ func (t *retryState) add(e *director.Endpoint, err error, why stats.Cause) {
 	}
 }
 
+// notConnected records a member that has received nothing.
+func (x *exchange) notConnected(e *director.Endpoint, err error, t *retryState) {
+	t.add(e, err, stats.NotConnected)
+	if errors.Is(err, director.ErrOnlyGRPC) {
+		t.onlyGRPC = append(t.onlyGRPC, e)
+		x.r.session.Avoid(e, t.failed)
+	}
+}
+
 func (x *exchange) choose(t *retryState) (*director.Endpoint, error) {
 	if err := x.r.Proxy.Unavailable(); err != nil {
 		return nil, err
 	}
 	if t.last == nil {
+		if x.api == stats.JSON && x.head.has("Authorization") {
+			x.r.session.UseToken(0)
+		}
 		last := x.r.lastRequest.Swap(time.Now().Unix())
-		return x.r.session.Endpoint(time.Since(time.Unix(last, 0)) > sessionTime)
+		return x.r.session.Endpoint(time.Since(time.Unix(last, 0)) > director.TokenTime)
 	}
 	return x.r.session.Next(t.failed)
 }
@@ -231,8 +254,11 @@ func (x *exchange) hold(t *retryState) bool {
 	if t.sent || x.cl.closed.Load() || errors.Is(t.last, director.ErrLoop) {
 		return false
 	}
+	if len(t.failed) > 0 && len(t.onlyGRPC) == len(t.failed) {
+		return false
+	}
 	defer socket.Of(x.cl.c).NotifyGone(x.cl.cancelRequest)()
-	t.failed = nil
+	t.failed, t.onlyGRPC = nil, nil
 	return x.r.Director.Hold(&t.held, math.MaxInt64)
 }
 
@@ -275,19 +301,23 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 	case read && !streamed && !x.answered && !t.resent:
 		t.resent = true
 		t.add(e, err, stats.Unanswered)
+		if errors.Is(err, errLost) { // the same member may answer on a new connection
+			t.failed = t.failed[:len(t.failed)-1]
+		}
 		return false, false
 	}
 	x.r.Stats.Failed.Add(1)
 	x.r.Logger.Warn("no response to a request", "endpoint", e.String(), "method", x.head.method, "error", err)
 	text := fmt.Sprintf("the request was sent to %s, which did not answer: %v", e, err)
-	if !read {
+	if read = read || x.r.ReadOnly; !read {
 		text = "outcome unknown: " + text
 	}
 	return x.replyJSON(http.StatusBadGateway, text, read || strings.HasSuffix(x.path, "/lease/keepalive")), true
 }
 
 // nobodyLeft responds if no member is left to try. None has received the request, or it is a read.
-func (x *exchange) nobodyLeft(last error) (open bool) {
+func (x *exchange) nobodyLeft(t *retryState) (open bool) {
+	last := t.last
 	if errors.Is(last, director.ErrLoop) {
 		return x.refuse(loop(last.Error()))
 	}
@@ -303,6 +333,9 @@ func (x *exchange) nobodyLeft(last error) (open bool) {
 		return x.replyJSON(http.StatusServiceUnavailable, "no member of the cluster is known", true)
 	}
 	x.r.Logger.Warn("no member answered", "method", x.head.method, "error", last)
+	if len(t.onlyGRPC) > 0 && !t.sent {
+		return x.replyJSON(http.StatusBadGateway, fmt.Sprintf("the request was not sent to %s: %v", t.onlyGRPC[0], director.ErrOnlyGRPC), true)
+	}
 	return x.replyJSON(http.StatusBadGateway, fmt.Sprintf("no member answered; the last one tried was %v", last), true)
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"etcdops/proxy/director"
 	"etcdops/proxy/proxytest/wait"
 )
 
@@ -231,7 +232,7 @@ func TestClientsShareOneMember(t *testing.T) {
 	}
 	wait.Until(t, "the clients move", func() bool {
 		g.follow(a, b)
-		g.relay.lastRequest.Add(-int64(sessionTime/time.Second) - 1)
+		g.relay.lastRequest.Add(-int64(director.TokenTime/time.Second) - 1)
 		g.dial(t).expect(get, 200, "")
 		return b.hits.Load() > 0
 	})

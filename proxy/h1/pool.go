@@ -37,6 +37,14 @@ type memberConn struct {
 	timeout time.Duration // time limit for one write; 0 means no limit
 	sent    bool          // any byte of the current request was passed to write()
 	due     atomic.Bool   // the current request should get a response soon
+	defrag  atomic.Bool   // the current request is a director.Defrag
+
+	// For client.watch.
+	sock    atomic.Pointer[socket.Conn] // below c
+	dialled time.Time                   // set before sock
+	lock    bool                        // the current request waits for a lock or an election
+	checked bool                        // the current request has had its member checked
+	owes    time.Time                   // since when an acknowledgement is missing, or zero
 }
 
 // Write implements io.Writer. The request counts as sent even after an error. A timeout closes the
@@ -75,7 +83,11 @@ func (p *pool) take(ctx context.Context, e *director.Endpoint, cl *client) (*mem
 	var err error
 	if m.c == nil {
 		if m.c, err = e.Dial(m.ctx, "http/1.1"); err == nil {
-			context.AfterFunc(m.ctx, func() { _ = m.c.Close() })
+			m.dialled = time.Now()
+			m.sock.Store(socket.Of(m.c))
+			open := &cl.r.Stats.ToMembers
+			open.Add(1)
+			context.AfterFunc(m.ctx, func() { _ = m.c.Close(); open.Add(-1) })
 		}
 	}
 	if m.ctx.Err() != nil {
@@ -157,7 +169,7 @@ func (r *Relay) EndpointDown(e *director.Endpoint) {
 	r.pool.mu.Lock()
 	defer r.pool.mu.Unlock()
 	for m := range r.pool.all {
-		if m.ep == e {
+		if m.ep == e && !m.defrag.Load() {
 			m.cancel(errDown)
 		}
 	}

@@ -4,7 +4,8 @@
 //
 // client.go waits for a request, request_head.go parses it, exchange.go decides what happens to it
 // and which members to try, and attempt.go sends it to a member and relays the response.
-// response.go writes the proxy's own responses, and the headers of the members' responses.
+// response.go writes the proxy's own responses, and the headers of the members' responses. liveness.go
+// watches requests that take long.
 //
 // The relay doesn't use http.Server and http.Transport, because they retry some requests, change
 // headers, and need several times as much CPU (docs/benchmarks.md, v2).
@@ -15,7 +16,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"etcdops/proxy/director"
 )
@@ -41,6 +41,7 @@ type Relay struct {
 // Stats contains totals since the relay's start, and how many connections and requests are open.
 type Stats struct {
 	Connections atomic.Int64 // open client connections
+	ToMembers   atomic.Int64 // open member connections
 	Requests    atomic.Int64 // requests with a valid header
 	Inflight    atomic.Int64 // open requests
 	Waits       atomic.Int64 // open requests that wait for an event: long polls, watches, locks and elections
@@ -61,10 +62,6 @@ func (r *Relay) Serve(ctx context.Context, c net.Conn, buffered []byte) {
 	defer context.AfterFunc(ctx, cl.close)()
 	cl.serve(ctx)
 }
-
-// After sessionTime without any request, the clients may move to another member. etcd's simple tokens expire
-// after this time, and only the member that receives them renews them (etcd 3.5, auth/simple_token.go).
-const sessionTime = 5 * time.Minute
 
 // Drain closes idle client connections immediately, and the others after their next response.
 func (r *Relay) Drain() {

@@ -183,7 +183,7 @@ func (readyProxy) Unavailable() error { return nil }
 
 func (readyProxy) ClusterID() cluster.ClusterID { return 0 }
 
-func (readyProxy) FirstRequest(net.Conn) {}
+func (readyProxy) FirstRequest(net.Conn, director.Client) {}
 
 func (g *rig) follow(peers ...*peer) {
 	var members []cluster.Member

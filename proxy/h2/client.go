@@ -28,16 +28,15 @@ type clientConn struct {
 	// Used only by the reader.
 	up           *memberConn // the shared member connection of the last request
 	hasRequested bool        // the client has sent a request
+	hasToken     bool        // the client has sent an auth token, or has logged in
 	last         *requestHead
 	waste        allowance // for streams that end without a response, see flood.go
 	noise        allowance // for useless frames
 	work         int       // what requestEarns and earnPiece had allowed at the last renewal of noise
 
-	// Used only by check.
-	busyID uint32    // nextID at the last check
-	busyAt time.Time // when check last found an open or new stream
-
 	// Guarded by conn.mu.
+	busyID         uint32    // nextID at the last check
+	busyAt         time.Time // when check last found an open or new stream
 	sentGoAway     bool
 	sentLastGoAway bool   // the second GOAWAY, which has the last stream's ID
 	abuse          string // why enhanceYourCalm closed the connection
@@ -132,6 +131,9 @@ func (cc *clientConn) check(now time.Time) {
 	cc.mu.Lock()
 	cc.abandoned = 0
 	cc.free = nil
+	if cc.busy() {
+		cc.busyID, cc.busyAt = cc.nextID, now
+	}
 	cc.mu.Unlock()
 	late := cc.rd.late.Load()
 	switch {
@@ -145,6 +147,9 @@ func (cc *clientConn) check(now time.Time) {
 		cc.endIdle(now, cc.r.IdleTimeout)
 	}
 }
+
+// busy reports whether a stream is open, or has been since the last check. The caller must hold mu.
+func (cc *clientConn) busy() bool { return len(cc.streams) > 0 || cc.nextID != cc.busyID }
 
 // collect returns the open streams, or only those that won't end on their own. A lease keep-alive may be for a
 // single response, so it only counts after that. The caller must hold mu.
@@ -162,6 +167,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	cc.mu.Lock()
 	hs, streams := cc.streams[id], len(cc.streams)
 	old, excluded := id < cc.nextID, cc.sentLastGoAway || cc.closed // excluded by our GOAWAY
+	mayMove := streams == 0 && (!cc.hasToken || !cc.busy() && time.Since(cc.busyAt) > director.TokenTime)
 	wasReset := old && cc.wasReset(id)
 	if !old && id%2 == 1 {
 		cc.nextID = id + 2
@@ -195,6 +201,10 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 		return cc.resetStream(id, http2.ErrCodeHTTP11Required)
 	}
 	cc.mu.Lock()
+	if cc.closed { // evicted a moment ago
+		cc.mu.Unlock()
+		return nil
+	}
 	s := cc.blank()
 	s.path, s.call, s.toCome, s.read = h.path, h.call, h.length, h.call.ChangesNothing()
 	s.replayable, s.end, s.head, s.timeout, s.check = true, end, h.fields, timeout, h.check
@@ -210,7 +220,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	cc.r.Stats.Requests.Add(1)
 	if !cc.hasRequested {
 		cc.hasRequested = true
-		cc.r.Proxy.FirstRequest(cc.nc)
+		cc.r.Proxy.FirstRequest(cc.nc, cc)
 	}
 	switch {
 	case tooLarge:
@@ -221,7 +231,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 		s.finish(&cc.rd.b)
 		cc.answerTest(s, end)
 	default:
-		cc.route(s, h, streams == 0)
+		cc.route(s, h, mayMove)
 	}
 	return nil
 }
@@ -240,6 +250,10 @@ func (cc *clientConn) request(fields []hpack.HeaderField) (h *requestHead, timeo
 	}
 	if h, ok = parseRequest(fields, cc.r.via); ok && short {
 		cc.last = h
+	}
+	if ok && h.hasToken() {
+		cc.hasToken = true
+		cc.session.UseToken(h.token)
 	}
 	return h, valueOf(fields, timeoutField), ok
 }

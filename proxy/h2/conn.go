@@ -9,7 +9,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -43,8 +42,6 @@ type conn struct {
 	// The connection is either to a client or to a member, so one of these is nil.
 	client *clientConn
 	member *memberConn
-
-	lastRead atomic.Int64 // unix milliseconds
 
 	mu        sync.Mutex
 	out       []byte // frames that are not written yet
@@ -86,7 +83,6 @@ func newConn(r *Relay, nc net.Conn, window int64) *conn {
 		buffered: policy.Share{Of: &policy.ReplayMemory}, granted: policy.Share{Of: &granted},
 	}
 	c.enc = newEncoder()
-	c.lastRead.Store(time.Now().UnixMilli())
 	c.movedAt = time.Now()
 	return c
 }

@@ -14,7 +14,11 @@ func (rd *reader) ping(f *frame) {
 		rd.c.mu.Lock()
 		rd.c.appendFrame(http2.FramePing, http2.FlagPingAck, 0, f.payload)
 		rd.c.mu.Unlock()
-	} else if rd.c.client != nil && bytes.Equal(f.payload, drainPing) {
+	} else if m := rd.c.member; m != nil {
+		m.mu.Lock()
+		m.pongs++
+		m.mu.Unlock()
+	} else if bytes.Equal(f.payload, drainPing) {
 		rd.c.client.lastGoAway()
 	}
 }
@@ -25,6 +29,9 @@ func (rd *reader) windowUpdate(f *frame) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	hs := c.streams[f.id]
+	if hs != nil && c.member != nil {
+		c.member.progress = true // the member is reading a long request
+	}
 	switch {
 	case f.id == 0 && n == 0:
 		return connError{http2.ErrCodeProtocol, "WINDOW_UPDATE with increment 0"}

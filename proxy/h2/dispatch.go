@@ -46,7 +46,7 @@ func (cc *clientConn) route(s *stream, h *requestHead, quiet bool) {
 
 // dispatch places the request on an open connection, or looks for a member in the background.
 func (cc *clientConn) dispatch(s *stream, quiet bool) {
-	if ep, err := cc.session.Endpoint(quiet); err == nil && !s.private && cc.r.Proxy.Unavailable() == nil {
+	if ep, err := cc.session.Endpoint(quiet); err == nil && !s.private && !s.call.Defragments() && cc.r.Proxy.Unavailable() == nil {
 		if cc.up != nil && cc.up.ep == ep && s.place(cc.up, &cc.rd.b) {
 			return
 		}
@@ -129,24 +129,31 @@ func (cc *clientConn) tryMembers(s *stream, b *batch) error {
 		if err != nil {
 			return err
 		}
-		for err == nil {
-			var m *memberConn
-			if m, err = cc.pool(ep, s.private).get(cc.ctx); err != nil {
-				break
-			}
-			if s.place(m, b) {
-				return nil
-			}
-			// Other requests may have taken the slot in the meantime, so try again.
-			m.mu.Lock()
-			if m.overShare(s) {
-				err = errNoSlot
-			}
-			m.mu.Unlock()
+		if err = cc.tryMember(s, ep, b); err == nil {
+			return nil
 		}
 		s.blame(ep, err)
 	}
 	return nil
+}
+
+// tryMember places the request on a connection to one member. After an error, nothing was sent.
+func (cc *clientConn) tryMember(s *stream, ep *director.Endpoint, b *batch) error {
+	if s.call.Defragments() {
+		return cc.defragment(s, ep, b)
+	}
+	for { // other requests may take a free slot first
+		m, err := cc.pool(ep, s.private).get(cc.ctx)
+		if err != nil || s.place(m, b) {
+			return err
+		}
+		m.mu.Lock()
+		over := m.overShare(s)
+		m.mu.Unlock()
+		if over {
+			return errNoSlot
+		}
+	}
 }
 
 // loopText is the error message for a request that came back to this proxy. The response also

@@ -11,6 +11,8 @@
 // that doesn't read can't block the reader of another connection. A goroutine that holds a stream's
 // mu may lock a connection's mu, but it must never hold the mu of two connections at the same time.
 //
+// liveness.go notices connections that the network has lost, and calls that a member doesn't answer.
+//
 // # When a request is retried
 //
 // A write reaches at most one member, at most once. "Sent" means that any byte of the request's
@@ -39,7 +41,7 @@
 //	                                 | write          | the same with "outcome unknown"; clients with
 //	                                 |                | a retry policy don't retry it
 //	is lost during the response      | any            | trailers with UNAVAILABLE
-//	sends RST_STREAM                 | any            | the same RST_STREAM
+//	sends RST_STREAM, or no trailers | any            | the same
 //	completes the response before    | any            | the response, and RST_STREAM with NO_ERROR
 //	the request is complete          |                |
 //	sends grpc-go's first GOAWAY,    | any            | nothing: the stream continues

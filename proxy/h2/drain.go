@@ -29,9 +29,6 @@ const idleGrace = 10 * time.Second
 // if the client doesn't do so within idleGrace. PINGs don't count as activity.
 func (cc *clientConn) endIdle(now time.Time, limit time.Duration) {
 	cc.mu.Lock()
-	if len(cc.streams) > 0 || cc.nextID != cc.busyID {
-		cc.busyID, cc.busyAt = cc.nextID, now
-	}
 	idle, sentGoAway := now.Sub(cc.busyAt), cc.sentGoAway
 	cc.mu.Unlock()
 	switch {
@@ -40,6 +37,34 @@ func (cc *clientConn) endIdle(now time.Time, limit time.Duration) {
 	case idle > limit:
 		cc.drain()
 	}
+}
+
+// IdleSince implements director.Client.
+func (cc *clientConn) IdleSince() (time.Time, bool) {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	if cc.busy() {
+		return time.Now(), cc.isIdle()
+	}
+	return cc.busyAt, cc.isIdle()
+}
+
+// isIdle reports whether all responses have been written. The caller must hold mu.
+func (cc *clientConn) isIdle() bool {
+	return len(cc.streams) == 0 && len(cc.out) == 0 && !cc.flushing && cc.sock.Pending() == 0
+}
+
+// Evict implements director.Client. The GOAWAY tells the client that it can repeat a call that is on its way.
+func (cc *clientConn) Evict() bool {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	if !cc.isIdle() || cc.sock.Ended() {
+		return false
+	}
+	cc.appendGoAway(cc.lastID, http2.ErrCodeNo, "too many connections")
+	_, _ = cc.nc.Write(cc.out) // never blocks
+	cc.closeLocked()
+	return true
 }
 
 // lastGoAway sends the second GOAWAY, with the ID of the last stream that is served.

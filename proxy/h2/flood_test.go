@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"etcdops/discover/member"
+	"etcdops/proxy/director"
 	"etcdops/proxy/proxytest/wait"
 	"etcdops/proxy/stats"
 )
@@ -308,4 +309,4 @@ func (firstRequests) Unavailable() error { return nil }
 
 func (firstRequests) ClusterID() member.ClusterID { return 0 }
 
-func (f firstRequests) FirstRequest(c net.Conn) { f(c) }
+func (f firstRequests) FirstRequest(c net.Conn, _ director.Client) { f(c) }

@@ -33,7 +33,9 @@ type halfStream struct {
 	use     creditUse
 	gotEnd  bool // END_STREAM or RST_STREAM was received
 	replied bool // a member's HEADERS were received
-	overdue bool // no HEADERS had arrived at the last check
+	asking  bool // data was sent to a member, and none has been received since
+	overdue bool // a member's answer was already missing at the last check
+	checked bool // a lock or an election has caused a check of its member
 
 	detached bool // removed from the connection
 }

@@ -246,12 +246,16 @@ func TestIdleClientThatStays(t *testing.T) {
 			})
 			limit, now := time.Minute, time.Now()
 			look := func(after time.Duration) {
-				if pings {
-					cc.lastRead.Store(now.Add(after).UnixMilli())
+				if pings && after <= limit {
+					_ = c.fr.WritePing(false, [8]byte{})
+					c.pong(nil)
 				}
 				cc.endIdle(now.Add(after), limit)
 			}
-			look(0)
+			cc.check(now)
+			cc.mu.Lock()
+			now = cc.busyAt // the relay's own check may have been first
+			cc.mu.Unlock()
 			look(limit)
 			if cc.sentGoAway {
 				t.Fatal("GOAWAY was sent too early")

@@ -1,14 +1,20 @@
 package h2
 
 import (
-	"maps"
+	"io"
+	"net"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"golang.org/x/net/http2"
+	"google.golang.org/grpc"
 
+	"etcdops/proxy/policy"
 	"etcdops/proxy/proxytest/wait"
+	"etcdops/proxy/stats"
 )
 
 func TestPing(t *testing.T) {
@@ -32,33 +38,188 @@ func TestPing(t *testing.T) {
 	})
 }
 
-// A member is checked if a call, except a watch or a lock, has been waiting since the last check.
+const pathKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive"
+
+// A member is checked if a call has been waiting since the last check. For a lock, it is checked only once.
 func TestOverdue(t *testing.T) {
-	m := startMember(t, behave(func(*peer, uint32) {}))
-	m.armed.Store(true)
-	r := startRig(t, m.url)
-	c := dialRig(t, r.addr)
 	for _, test := range []struct {
 		path string
-		want bool
-	}{{pathWatch, false}, {"/v3lockpb.Lock/Lock", false}, {pathRange, true}} {
-		c.open(test.path, false)
-		wait.Until(t, test.path+" has arrived", func() bool { return m.count(test.path) == 1 })
-		conn := r.relay.poolList()[0].list()[0]
-		wait.Until(t, test.path+" has been sent completely", func() bool {
+		half halfStream
+		want string // for three checks: calls, locks or nothing
+	}{
+		{pathRange, halfStream{sentEnd: true}, "-cc"},
+		{pathRange, halfStream{}, "---"},
+		{pathRange, halfStream{sentEnd: true, replied: true}, "---"},
+		{pathWatch, halfStream{asking: true}, "---"},
+		{pathKeepAlive, halfStream{asking: true, replied: true}, "-cc"},
+		{pathKeepAlive, halfStream{replied: true}, "---"},
+		{"/v3lockpb.Lock/Lock", halfStream{sentEnd: true}, "-cl"},
+		{"/v3electionpb.Election/Campaign", halfStream{sentEnd: true}, "-cl"},
+	} {
+		test.half.s = &stream{path: test.path}
+		m := &memberConn{conn: &conn{streams: map[uint32]*halfStream{1: &test.half}}}
+		for i, want := range test.want {
+			if calls, locks := m.overdue(); calls != (want == 'c') || locks != (want == 'l') {
+				t.Errorf("%s, check %d of %s: calls %v, locks %v", test.path, i+1, test.want, calls, locks)
+			}
+		}
+	}
+}
+
+// fastPings never close a connection that works, even on a busy machine.
+func fastPings(r *Relay) {
+	r.Pings = Pings{Overdue: 20 * time.Millisecond, Quiet: 20 * time.Millisecond, Timeout: patience}
+}
+
+// startForgetful starts a member whose first connection is lost once a request has arrived on it.
+func startForgetful(t *testing.T) *fakeMember {
+	t.Helper()
+	var lost atomic.Bool
+	return startMember(t, func(m *fakeMember, p *peer) {
+		if lost.Swap(true) {
+			behave(nil)(m, p)
+		} else if h, ok := p.next().(*http2.MetaHeadersFrame); ok {
+			m.saw(h)
+			_, _ = io.Copy(io.Discard, p.nc)
+		}
+	})
+}
+
+func TestLostConnection(t *testing.T) {
+	for _, test := range []struct {
+		path, status, message string
+		arrives               int
+	}{
+		{pathRange, "0", "", 2},
+		{pathPut, "14", "outcome unknown: no answer to a PING", 1},
+	} {
+		t.Run(test.path, func(t *testing.T) {
+			t.Parallel()
+			m := startForgetful(t)
+			c := dialRig(t, startRigWith(t, func(r *Relay) { r.Pings = DefaultPings }, m.url).addr)
+			o := c.wait(c.open(test.path, false))
+			if o.fields["grpc-status"] != test.status || !strings.HasSuffix(o.fields["grpc-message"], test.message) || m.count(test.path) != test.arrives {
+				t.Errorf("got %+v; the call arrived %d times", o, m.count(test.path))
+			}
+		})
+	}
+}
+
+// New calls don't wait until the connection is closed, and it is noticed even if clients give up at once.
+func TestSilentConnectionGetsNoCalls(t *testing.T) {
+	for _, givesUp := range []bool{false, true} {
+		m := startForgetful(t)
+		r := startRigWith(t, fastPings, m.url)
+		c := dialRig(t, r.addr)
+		id := c.open(pathPut, false)
+		wait.Until(t, "the call has arrived", func() bool { return m.count(pathPut) == 1 })
+		if givesUp {
+			c.reset(id, http2.ErrCodeCancel)
+		}
+		wait.Until(t, "the connection is out of use", func() bool { return !slices.ContainsFunc(r.relay.memberList(), (*memberConn).usable) })
+		if o := c.wait(c.open(pathPut, false)); o.fields["grpc-status"] != "0" {
+			t.Errorf("got %+v", o)
+		}
+	}
+}
+
+func TestNoPingWithoutStreams(t *testing.T) {
+	r := startRigWith(t, func(r *Relay) { r.Pings = Pings{patience, patience, patience} }, startMember(t, behave(nil)).url)
+	c := dialRig(t, r.addr)
+	c.wait(c.open(pathRange, false))
+	m := r.relay.memberList()[0]
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.asked = time.Time{} // the fake member may answer before the request is complete
+	if m.step(time.Now().Add(time.Hour)); !m.pinged.IsZero() || m.closed {
+		t.Errorf("pinged at %v, closed %v", m.pinged, m.closed)
+	}
+}
+
+// grpc-go's server accepts one PING in five minutes by default, unless it sends responses in between.
+func TestPingsNeverCloseAQuietStream(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var calls atomic.Int64
+	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error {
+		if method, _ := grpc.MethodFromServerStream(s); method == pathWatch {
+			calls.Add(1)
+			<-s.Context().Done()
+		}
+		return nil
+	}))
+	go server.Serve(l)
+	defer server.Stop()
+	r := startRigWith(t, func(r *Relay) { r.Pings = Pings{patience, patience, patience} }, "http://"+l.Addr().String())
+	dialRig(t, r.addr).open(pathWatch, true)
+	wait.Until(t, "the watch has arrived", func() bool { return calls.Load() == 1 })
+	m, sent := r.relay.memberList()[0], 0
+	wait.Until(t, "many PINGs have been sent", func() bool {
+		defer m.onDrain()
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.pongs == sent%freePings { // all answers have arrived
+			sent++
+			m.ping(time.Now())
+		}
+		return sent > 5*freePings
+	})
+	if n := r.director.Endpoints()[0].PingBackoff.Load(); n != 0 || r.relay.Open()["watch"] != 1 {
+		t.Errorf("too_many_pings %d times; open: %v", n, r.relay.Open())
+	}
+}
+
+// A connection with a stream gets a PING after Pings.Quiet, and twice as late after each too_many_pings.
+func TestTooManyPings(t *testing.T) {
+	m := startMember(t, func(_ *fakeMember, p *peer) {
+		for f, err := p.Next(); err == nil; f, err = p.Next() {
+			switch f := f.(type) {
+			case *http2.DataFrame:
+				p.Headers(f.StreamID, false, ":status", "200")
+			case *http2.PingFrame:
+				_ = p.fr.WriteGoAway(1, http2.ErrCodeEnhanceYourCalm, []byte("too_many_pings"))
+				return
+			}
+		}
+	})
+	r := startRigWith(t, func(r *Relay) { r.Pings = Pings{time.Hour, time.Hour, time.Hour} }, m.url)
+	c := dialRig(t, r.addr)
+	for i := range 3 {
+		id := c.open(pathWatch, true)
+		for c.next().Header().StreamID != id {
+		}
+		conn := r.relay.memberList()[0]
+		pingsAfter := func(silence time.Duration) bool {
 			conn.mu.Lock()
 			defer conn.mu.Unlock()
-			return !slices.ContainsFunc(slices.Collect(maps.Values(conn.streams)), func(hs *halfStream) bool { return !hs.sentEnd })
+			conn.step(conn.heard.Add(silence))
+			return !conn.pinged.IsZero()
+		}
+		if pingsAfter(time.Hour<<i-time.Second) || !pingsAfter(time.Hour<<i) {
+			t.Fatalf("the PING isn't sent after exactly %v", time.Hour<<i)
+		}
+		conn.onDrain()
+		c.wait(id)
+	}
+}
+
+func TestStreamWithoutTrailersIsCounted(t *testing.T) {
+	for name, end := range map[string]func(p *peer, id uint32){
+		"END_STREAM": func(p *peer, id uint32) { p.Data(id, true, nil) },
+		"RST_STREAM": func(p *peer, id uint32) { p.reset(id, http2.ErrCodeInternal) },
+	} {
+		m := startMember(t, behave(func(p *peer, id uint32) { p.Headers(id, false, ":status", "200"); end(p, id) }))
+		m.armed.Store(true)
+		r := startRig(t, m.url)
+		c := dialRig(t, r.addr)
+		if o := c.wait(c.open(pathWatch, true)); o.blocks != 1 {
+			t.Errorf("%s: got %+v", name, o)
+		}
+		wait.Until(t, name+" is counted", func() bool {
+			return r.relay.Stats.Failed.Load() == 1 && total(r.director.Endpoints()[0].Answers[stats.GRPC][policy.CallOf(pathWatch)][:]) == 1
 		})
-		conn.mu.Lock()
-		for _, hs := range conn.streams {
-			hs.overdue = false // the relay's own check may already have set this
-		}
-		first, second := conn.overdue(), conn.overdue()
-		conn.mu.Unlock()
-		if first || second != test.want {
-			t.Errorf("%s: overdue %v, then %v", test.path, first, second)
-		}
 	}
 }
 

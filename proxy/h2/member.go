@@ -23,14 +23,20 @@ type memberConn struct {
 	rd          *reader
 	ep          *director.Endpoint
 	pool        *pool
-	gotSettings context.Context // done once the first SETTINGS have arrived or the connection has failed
+	defrag      *director.Defrag // set if the connection is only for this defragmentation, which ends with it
+	gotSettings context.Context  // done once the first SETTINGS have arrived or the connection has failed
 
 	announce context.CancelFunc // cancels gotSettings
 
 	// Guarded by conn.mu.
-	maxStreams int64 // the member's MAX_CONCURRENT_STREAMS
-	abandoned  int   // calls reset without a response since the last check, which may still run
-	goaway     bool  // the connection accepts no new streams, and closes after its last stream
+	maxStreams int64     // the member's MAX_CONCURRENT_STREAMS
+	abandoned  int       // calls reset without a response since the last check, which may still run
+	goaway     bool      // the connection accepts no new streams, and closes after its last stream
+	cause      error     // why we closed the connection, or nil
+	answered   bool      // the member has begun a response
+	progress   bool      // a stream has advanced since the last check
+	progressAt time.Time // when a check last saw that, or no stream
+	liveness
 
 	provoked bool // the member closed the connection, perhaps because of a request; used only by the reader
 
@@ -40,14 +46,16 @@ type memberConn struct {
 // memberHeaderBytes is the largest header list that we accept from a member, in bytes.
 const memberHeaderBytes = 256 << 10
 
-// dialMember waits for the member's SETTINGS, because even a hanging etcd accepts connections.
-func dialMember(ctx context.Context, p *pool) (*memberConn, error) {
+// dialMember waits for the member's SETTINGS, because even a hanging etcd accepts connections. It takes
+// care of ending defrag, which may be nil.
+func dialMember(ctx context.Context, p *pool, defrag *director.Defrag) (*memberConn, error) {
 	nc, err := p.ep.Dial(ctx, "h2")
 	if err != nil {
+		defrag.End(false)
 		return nil, err
 	}
 	c := newConn(p.r, nc, memberWindow)
-	m := &memberConn{conn: c, ep: p.ep, pool: p, maxStreams: maxWindow}
+	m := &memberConn{conn: c, ep: p.ep, pool: p, defrag: defrag, maxStreams: maxWindow, progress: true}
 	m.gotSettings, m.announce = context.WithCancel(context.WithoutCancel(ctx))
 	c.member = m
 	m.rd = newReader(c, m, memberHeaderBytes)
@@ -101,7 +109,8 @@ func (m *memberConn) serve() {
 	if errors.Is(err, io.EOF) {
 		m.err = errors.New("connection closed by the member")
 	}
-	given := m.given
+	m.err = cmp.Or(m.cause, m.err)
+	given, unanswered := m.given, m.wasOpened(1) && !m.answered
 	byMember := (!m.closed || m.lost) && ce.code != http2.ErrCodeEnhanceYourCalm
 	m.goaway = true
 	if sentGoAway {
@@ -118,6 +127,10 @@ func (m *memberConn) serve() {
 	m.announce()
 	m.mu.Unlock()
 	m.pool.remove(m)
+	m.defrag.End(unanswered)
+	if errors.Is(m.err, errNoPong) {
+		m.r.Logger.Warn("connection to a member closed", "endpoint", m.ep.String(), "error", m.err, "open_requests", len(lost))
+	}
 	if len(lost) > 0 || !m.rd.settled {
 		m.ep.RequestCheck()
 	}
@@ -138,17 +151,33 @@ func (m *memberConn) serve() {
 func (m *memberConn) usable() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return !m.closed && !m.goaway
+	return m.usableLocked()
+}
+
+func (m *memberConn) usableLocked() bool { return !m.closed && !m.goaway && !m.doubted }
+
+// closeBecause closes the connection. Its clients are told the cause. The caller must hold mu.
+func (m *memberConn) closeBecause(cause error) {
+	m.cause = cmp.Or(m.cause, cause)
+	m.closeLocked()
+}
+
+// newStreamID returns the ID for the next stream. The caller must hold mu.
+func (m *memberConn) newStreamID() uint32 {
+	if m.nextID += 2; m.nextID > maxStreamID-2 {
+		m.goaway = true // the IDs are used up: the connection closes after its last stream
+	}
+	return m.nextID - 2
 }
 
 // admit reports whether the connection accepts a new stream now. The caller must hold mu.
 func (m *memberConn) admit() bool {
-	return !m.closed && !m.goaway && int64(len(m.streams)+m.abandoned) < m.maxStreams && len(m.out) < outLimit
+	return m.usableLocked() && int64(len(m.streams)+m.abandoned) < m.maxStreams && len(m.out) < outLimit
 }
 
 // streamGone closes the connection after its last stream if it accepts no new ones; the caller must hold mu.
 func (m *memberConn) streamGone() {
-	if m.goaway && len(m.streams) == 0 {
+	if (m.goaway || m.defrag != nil) && len(m.streams) == 0 {
 		m.closeLocked()
 	}
 }
@@ -157,8 +186,8 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 	m.mu.Lock()
 	hs := m.streams[id]
 	known := m.wasOpened(id)
-	if hs != nil {
-		hs.replied, hs.overdue = true, false
+	if m.pongs = 0; hs != nil {
+		hs.replied, hs.overdue, m.answered, m.progress = true, false, true, true
 		hs.gotEnd = hs.gotEnd || end
 	}
 	m.mu.Unlock()
@@ -179,6 +208,9 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 		return nil
 	}
 	if !s.beginResponse(hs) {
+		if m.defrag != nil { // its client has left
+			m.close()
+		}
 		return nil
 	}
 	if end && s.noUser && valueOf(fields, "grpc-message") == invalidToken {
@@ -242,12 +274,20 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) error {
 	c.mu.Unlock()
 	m.rd.b.add(c)
 	m.mu.Lock()
+	hs.asking, hs.overdue, m.pongs, m.progress = false, false, 0, true
 	hs.consumed(int64(done), done == len(p))
 	if end {
+		m.countIncomplete(hs.s)
 		hs.conclude()
 	}
 	m.mu.Unlock()
 	return nil
+}
+
+// countIncomplete counts a call that the member has ended without trailers, as https members do when they stop.
+func (m *memberConn) countIncomplete(s *stream) {
+	m.ep.Answers.GRPC(s.call, "")
+	m.r.Stats.Failed.Add(1)
 }
 
 func (m *memberConn) onReset(hs *halfStream, code http2.ErrCode) error {
@@ -258,6 +298,11 @@ func (m *memberConn) onReset(hs *halfStream, code http2.ErrCode) error {
 	s := hs.s
 	if !s.beginResponse(hs) {
 		return nil
+	}
+	if code == http2.ErrCodeCancel { // the client's deadline has passed
+		m.ep.Answers.GRPC(s.call, grpcCancelled)
+	} else {
+		m.countIncomplete(s)
 	}
 	c := s.client.c
 	c.mu.Lock()
@@ -288,7 +333,9 @@ func (m *memberConn) onGoAway(last uint32, code http2.ErrCode, debug string) {
 	}
 	m.streamGone()
 	m.mu.Unlock()
-	if code != http2.ErrCodeNo {
+	if debug == "too_many_pings" {
+		m.pingLessOften()
+	} else if code != http2.ErrCodeNo {
 		m.provoked = true
 		m.r.Logger.Warn("member closes connection", "endpoint", m.ep.String(), "code", uint32(code), "reason", debug)
 	}

@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"time"
 
 	"etcdops/proxy/director"
 )
@@ -54,7 +53,7 @@ func (p *pool) pick() *memberConn {
 	for _, m := range p.conns {
 		m.mu.Lock()
 		n, free := len(m.streams), m.admit()
-		if !m.closed && !m.goaway {
+		if m.usableLocked() {
 			usable++
 		}
 		m.mu.Unlock()
@@ -106,7 +105,7 @@ func (p *pool) connect() *dial {
 	d := &dial{done: make(chan struct{})}
 	p.dial = d
 	p.r.tasks.Go(func() {
-		d.conn, d.err = dialMember(p.r.ctx, p)
+		d.conn, d.err = dialMember(p.r.ctx, p, nil)
 		p.mu.Lock()
 		if d.err == nil && d.conn.usable() { // otherwise, remove may already have been called
 			p.conns = append(p.conns, d.conn)
@@ -129,33 +128,6 @@ func (p *pool) list() []*memberConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.conns)
-}
-
-// check is called every second. It closes the connection if nothing was received for too long while
-// streams are open, and requests a check of the member if a unary call has waited for a second or
-// longer. If the pool is unused, the connection closes after its last stream.
-func (m *memberConn) check(now time.Time, unused bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.abandoned = 0; unused {
-		m.goaway = true
-		m.streamGone()
-	}
-	switch readTimeout := m.r.ReadTimeout; {
-	case readTimeout > 0 && len(m.streams) > 0 && now.Sub(time.UnixMilli(m.lastRead.Load())) > readTimeout:
-		m.closeLocked()
-	case m.overdue():
-		m.ep.RequestCheck()
-	}
-}
-
-// overdue reports whether a unary call has waited since the last check. The caller must hold mu.
-func (m *memberConn) overdue() (since bool) {
-	for _, hs := range m.streams {
-		since = since || hs.overdue
-		hs.overdue = hs.sentEnd && !hs.replied && kindOf(hs.s.path) == "unary"
-	}
-	return since
 }
 
 // Clients share the connections to a member. A client must not be able to make the member, or this

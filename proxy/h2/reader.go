@@ -112,7 +112,9 @@ func (rd *reader) run() error {
 		if err := rd.in.Receive(rd.c.nc); err != nil && rd.in.Len() == before { // TLS may return both bytes and an error
 			return err
 		}
-		rd.c.lastRead.Store(time.Now().UnixMilli())
+		if m := rd.c.member; m != nil {
+			m.onRead()
+		}
 	}
 }
 

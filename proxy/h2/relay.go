@@ -28,6 +28,7 @@ type Stats struct {
 // Relay relays the HTTP/2 connections of clients. Set its exported fields before Run.
 type Relay struct {
 	director.RelayOptions
+	Pings Pings
 	Stats Stats
 
 	ctx   context.Context
@@ -192,9 +193,12 @@ func (r *Relay) Abort(message string) {
 
 // EndpointDown closes the connections to a member that can no longer serve.
 func (r *Relay) EndpointDown(e *director.Endpoint) {
+	reason := e.Reason()
 	for _, m := range r.memberList() {
 		if m.ep == e {
-			m.close()
+			m.mu.Lock()
+			m.closeBecause(reason)
+			m.mu.Unlock()
 		}
 	}
 }

@@ -23,8 +23,9 @@ type requestHead struct {
 	method, scheme, path, authority string
 	contentType                     string
 	via                             []string
-	check                           bool  // the request is another proxy's check of its endpoint
-	length                          int64 // content-length, or -1
+	token                           director.Token // 0 if there is none
+	check                           bool           // the request is another proxy's check of its endpoint
+	length                          int64          // content-length, or -1
 }
 
 // timeoutField contains the deadline of a call, which is different in each call.
@@ -51,6 +52,9 @@ func (h *requestHead) repeatedBy(fields []hpack.HeaderField) (timeout string, ok
 func (h *requestHead) grpc() bool {
 	return strings.Contains(h.contentType, "application/grpc")
 }
+
+// hasToken reports whether the request has an auth token, or asks for one.
+func (h *requestHead) hasToken() bool { return h.token != 0 || h.call.IsLogin() }
 
 // asksCluster reports whether another proxy asks for the ID of our cluster.
 func (h *requestHead) asksCluster() bool { return h.check && h.path == director.ClusterIDCall }
@@ -101,7 +105,9 @@ func parseRequest(fields []hpack.HeaderField, via string) (h *requestHead, ok bo
 				h.authority = f.Value
 			}
 		case rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger:
-			h.ours = 1
+			if h.ours = 1; f.Value != policy.NoUser {
+				h.token = director.TokenOf(f.Value)
+			}
 		}
 	}
 	if h.call = policy.CallOf(h.path); h.call.IsLogin() {

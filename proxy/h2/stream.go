@@ -31,6 +31,9 @@ const (
 	grpcUnavailable        = 14
 )
 
+// grpcCancelled is the status that is counted for a call that its client has given up.
+const grpcCancelled = "1"
+
 // safeToRetry is the text that tells etcd's clientv3 that a write was not sent (client/v3/retry.go,
 // isSafeRetryMutableRPC). It must not be changed.
 const safeToRetry = "there is no address available"
@@ -65,7 +68,7 @@ type stream struct {
 
 	// The retry state is used by one goroutine at a time: the one that looks for a member.
 	tried   []*director.Endpoint
-	back    *director.Endpoint // the member in tried that closed its connection; another connection to it may work
+	back    *director.Endpoint // the member in tried whose connection was closed; another connection to it may work
 	lastErr error
 
 	holders atomic.Int32 // see freelist.go
@@ -112,11 +115,9 @@ func (s *stream) place(m *memberConn, b *batch) bool {
 		return false
 	}
 	s.holders.Add(1)
-	up.start(s, m.conn, m.nextID)
-	if m.nextID += 2; m.nextID > maxStreamID-2 {
-		m.goaway = true // the stream IDs are used up: the connection closes after its last stream
-	}
-	up.peer = &s.client
+	up.start(s, m.conn, m.newStreamID())
+	up.peer, up.asking = &s.client, len(s.data) > 0
+	m.expect()
 	s.mark = m.totalOut()
 	bare := s.end && len(s.data) == 0
 	head, last := s.head, len(s.head)-1
@@ -163,6 +164,10 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 	done := 0
 	if m := s.member; m != nil {
 		m.c.mu.Lock()
+		if len(p) > 0 && !m.detached {
+			m.asking = true
+			m.c.member.expect()
+		}
 		done = m.send(p, end)
 		m.c.mu.Unlock()
 		b.add(m.c)
@@ -209,13 +214,16 @@ func (s *stream) cancel(b *batch) {
 	defer m.mu.Unlock()
 	b.add(m.conn)
 	if first && !hs.gotEnd { // otherwise, the member's response has already been counted
-		m.ep.Answers.GRPC(s.call, "1") // CANCELLED
+		m.ep.Answers.GRPC(s.call, grpcCancelled)
 	}
 	if !hs.replied {
+		if m.defrag != nil {
+			return
+		}
 		m.abandoned++
 	}
 	hs.rst(http2.ErrCodeCancel)
-	if hs.overdue { // the next check of the connection would no longer find this stream
+	if hs.overdue && !hs.checked { // the next check of the connection would no longer find this stream
 		m.ep.RequestCheck()
 	}
 }
@@ -229,7 +237,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 		return
 	}
 	ep := from.c.member.ep
-	if errors.Is(cause, errAboveGoAway) && !slices.Contains(s.tried, ep) {
+	if (errors.Is(cause, errAboveGoAway) || errors.Is(cause, errNoPong)) && !slices.Contains(s.tried, ep) {
 		s.back = ep
 	}
 	s.blame(ep, cause)
@@ -254,7 +262,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 	message, more := safeToRetry, []hpack.HeaderField(nil)
 	if answered || sent {
 		unknown := ", outcome unknown"
-		if s.read {
+		if s.read || s.inspected {
 			unknown = ""
 		}
 		message, more = fmt.Sprintf("etcdops: lost member %s during %s%s: %v", ep, s.path, unknown, cause), s.noRetry()
@@ -271,7 +279,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 
 // noRetry returns the trailer that prevents retries of a write whose outcome is unknown (grpc/proposal, A6).
 func (s *stream) noRetry() []hpack.HeaderField {
-	if s.read {
+	if s.read || s.inspected {
 		return nil
 	}
 	return []hpack.HeaderField{{Name: "grpc-retry-pushback-ms", Value: "-1"}}

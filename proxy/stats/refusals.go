@@ -20,6 +20,7 @@ const (
 	TLSHandshake                // the client's TLS handshake failed
 	Connections                 // the limit of client connections is reached
 	Silent                      // a connection without a request was evicted for a new one
+	Idle                        // an idle connection was evicted for a new one
 	Streams                     // the client opened too many streams
 	Memory                      // the buffers for requests are full
 	NoCluster                   // no member is known
@@ -32,7 +33,7 @@ const (
 // String returns the reason's name as a label.
 func (r Reason) String() string {
 	return [numReasons]string{
-		"readonly", "loop", "malformed", "abuse", "header_too_long", "header_timeout", "tls_handshake", "connections", "silent", "streams",
+		"readonly", "loop", "malformed", "abuse", "header_too_long", "header_timeout", "tls_handshake", "connections", "silent", "idle", "streams",
 		"memory", "no_cluster", "wrong_cluster", "draining", "http_version",
 	}[r]
 }

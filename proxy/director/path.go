@@ -1,0 +1,84 @@
+package director
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// doubtAfter is how long a link may be silent, not counting round trips, before a new connection is tried.
+	doubtAfter = 250 * time.Millisecond
+	// QuietTime is how long a member may be silent while clients wait there, before the proxy tests it.
+	// AnswerTime is how long a connection may take to answer such a test. Both are typical of clientv3's users.
+	QuietTime, AnswerTime = 10 * time.Second, 3 * time.Second
+)
+
+// path is what an endpoint has learned about the way to its member.
+type path struct {
+	trip       atomic.Int64              // the usual time for a call, as a time.Duration
+	lost       atomic.Pointer[time.Time] // when the network last lost a link
+	tested     atomic.Bool               // ClientsWait has tested the member within QuietTime
+	servesHTTP atomic.Bool               // the process behind the current link has answered in HTTP/1.1
+	rechecking atomic.Bool               // an outage of all members has ended, and this one's check hasn't
+
+	// PingBackoff is how often the time between two PINGs has been doubled, because the member refused them.
+	PingBackoff atomic.Int32
+}
+
+// measured records the time of a call. One slow call at most doubles the estimate.
+func (p *path) measured(trip time.Duration) {
+	p.trip.Store(min(int64(trip), cmp.Or(2*p.trip.Load(), int64(time.Second))))
+}
+
+// trips returns the time for n calls in a row. Time limits include it, so that a far member isn't taken for a silent one.
+func (p *path) trips(n int64) time.Duration { return time.Duration(n * p.trip.Load()) }
+
+// LostAt returns when the network last lost a connection to the member while new ones worked, or the zero time.
+func (p *path) LostAt() time.Time { return *cmp.Or(p.lost.Load(), &time.Time{}) }
+
+// closeIfLost closes the link if the member answers on a new connection, while the link has received nothing
+// since it was asked. That happens if a NAT has forgotten the link, or the member has another address now.
+func (l *link) closeIfLost(asked time.Time, reads int64) {
+	if l.conn.reads.Load() != reads || l.doubted.Swap(true) {
+		return
+	}
+	defer l.doubted.Store(false)
+	ctx, cancel := context.WithTimeout(l.ctx, l.e.answerTimeout())
+	defer cancel()
+	other, err := l.e.newLink(ctx)
+	if err != nil {
+		return
+	}
+	other.close()
+	if l.conn.reads.Load() == reads {
+		l.lost.Store(true)
+		l.e.lost.Store(new(time.Now()))
+		l.close()
+		l.e.d.Doubt(asked)
+	}
+}
+
+// Doubt makes the relays test their connections, because one has been silent since it was asked. A
+// network that loses one connection has often lost all, and each would otherwise cost a request.
+func (d *Director) Doubt(asked time.Time) {
+	for _, relay := range d.Relays {
+		relay.Doubt(asked)
+	}
+}
+
+// ClientsWait tests whether the member still answers, for requests that may rightly wait for hours. It does
+// so at most once per QuietTime, needs no quorum, and doesn't block.
+func (e *Endpoint) ClientsWait() {
+	l := e.link.Load()
+	if l == nil || e.tested.Swap(true) {
+		return
+	}
+	time.AfterFunc(QuietTime-graceTime, func() { e.tested.Store(false) })
+	go func() {
+		if !l.stillAnswers() {
+			e.check()
+		}
+	}()
+}

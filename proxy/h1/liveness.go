@@ -1,0 +1,97 @@
+package h1
+
+import (
+	"errors"
+	"time"
+
+	"etcdops/proxy/director"
+	"etcdops/proxy/socket"
+)
+
+// watchAfter is how long a request may take before we watch for its client to disconnect. If
+// there is still no response after another checkAfter, the member is checked.
+const watchAfter, checkAfter = 100 * time.Millisecond, time.Second
+
+var errLost = errors.New("the network has lost the connection")
+
+// watch is called repeatedly while a request takes a long time. It watches for the client to disconnect, and
+// for the member or the connection to it to fail.
+func (cl *client) watch() {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	m, since := cl.member, cl.since
+	if m == nil {
+		cl.armed = false
+		return
+	}
+	waited := time.Since(since)
+	if waited < watchAfter {
+		cl.slow.Reset(watchAfter - waited)
+		return
+	}
+	check := func() {
+		if m.due.Load() {
+			m.ep.RequestCheck()
+			cl.r.Doubt(since)
+		}
+	}
+	switch {
+	case cl.unwatch == nil:
+		cl.unwatch = socket.Of(cl.c).NotifyGone(func() { check(); cl.cancelRequest() })
+	case !m.checked:
+		m.checked = true
+		if check(); m.lock {
+			m.ep.RequestCheck()
+		}
+	case waited >= director.QuietTime/2:
+		m.ep.ClientsWait()
+	}
+	lost, next := m.isLost(since)
+	if lost {
+		m.cancel(errLost)
+		go cl.r.Director.Doubt(m.owes)
+		return
+	}
+	if !m.checked {
+		next = checkAfter
+	}
+	cl.slow.Reset(next)
+}
+
+// isLost reports whether the network has lost the connection of a request that began at that time, or when to
+// ask again. HTTP/1.1 has no PING. In its place, the member's kernel must acknowledge the request, and the
+// keep-alive probe after director.QuietTime, within director.AnswerTime.
+func (m *memberConn) isLost(began time.Time) (lost bool, next time.Duration) {
+	sock := m.sock.Load()
+	if sock == nil {
+		return false, checkAfter
+	}
+	now := time.Now()
+	silent, owes := sock.Silence()
+	if !owes || now.Sub(m.owes) > silent+watchAfter {
+		m.owes = time.Time{}
+	}
+	if owes && m.owes.IsZero() {
+		m.owes = now
+	}
+	switch link := m.ep.LostAt(); {
+	case owes:
+		return now.Sub(m.owes) >= director.AnswerTime, checkAfter
+	case m.due.Load(): // a balancer acknowledges data even if its own connection is lost
+		return link.After(began) && link.After(m.dialled) && now.Sub(link) >= director.AnswerTime, checkAfter
+	}
+	return false, max(checkAfter, director.QuietTime-silent)
+}
+
+// Doubt closes the connections that have been idle since that time. They can't be tested, and new ones are cheap.
+func (r *Relay) Doubt(since time.Time) {
+	r.pool.mu.Lock()
+	defer r.pool.mu.Unlock()
+	for _, idle := range r.pool.idle {
+		for _, m := range idle {
+			if m.since.Before(since) {
+				m.cancel(errUnused)
+			}
+		}
+	}
+}

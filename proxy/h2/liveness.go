@@ -1,0 +1,245 @@
+package h2
+
+import (
+	"errors"
+	"time"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"etcdops/proxy/director"
+)
+
+// Pings are the times after which the relay tests a member connection. The PINGs of clients end at the proxy, so
+// it sends its own. The zero value sends none. Any data from the member counts as an answer.
+//
+//	no answer …                  | for     | then
+//	-----------------------------+---------+---------------------------------------------------------
+//	to a request                 | Overdue | PING; or, if no stream is left, the connection is closed
+//	while streams are open       | Quiet   | PING
+//	to a PING                    | Overdue | new calls use another connection; the member is checked,
+//	                             |         | and all other silent connections are tested
+//	to a PING                    | Timeout | the connection is closed
+type Pings struct {
+	Overdue time.Duration // in addition to two round trips
+	Quiet   time.Duration // doubled each time the member says too_many_pings
+	Timeout time.Duration
+}
+
+// DefaultPings notice a dead connection no later than clientv3 does.
+var DefaultPings = Pings{Overdue: 500 * time.Millisecond, Quiet: director.QuietTime, Timeout: director.AnswerTime}
+
+// freePings is how many PINGs a member accepts after each response, whatever its --grpc-keepalive-min-time.
+// At the next one, it may close the connection (grpc-go, internal/transport/http2_server.go, handlePing).
+const freePings = 3
+
+var errNoPong = errors.New("no answer to a PING")
+
+// liveness is what a member connection is waiting for. The connection's mu guards it.
+type liveness struct {
+	heard   time.Time // when data was last received
+	asked   time.Time // when the first request after that was sent, or zero
+	pinged  time.Time // when a PING was sent after that, or zero
+	doubted bool      // the PING is overdue
+	induced bool      // the PING was sent because another connection is silent
+	pongs   int       // PINGs that the member has acknowledged since its last response
+	backoff int32     // the endpoint's PingBackoff at the last PING
+
+	timer *time.Timer // calls watch
+	due   time.Time   // when the timer fires; zero if it doesn't run
+}
+
+// onRead records that data was received.
+func (m *memberConn) onRead() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.heard, m.asked, m.pinged, m.doubted = time.Now(), time.Time{}, time.Time{}, false
+}
+
+// expect records that a request, or a part of one, was sent. The caller must hold mu.
+func (m *memberConn) expect() {
+	if m.asked.IsZero() {
+		m.asked = time.Now()
+		m.watchBy(m.asked.Add(m.patience()))
+	}
+}
+
+func (m *memberConn) patience() time.Duration {
+	return min(m.r.Pings.Overdue+2*m.trip.shortest, m.r.Pings.Timeout)
+}
+
+// watchBy makes watch run no later than at t. A timer that fires earlier is kept, because resetting it for
+// each request costs CPU. The caller must hold mu.
+func (m *memberConn) watchBy(t time.Time) {
+	switch {
+	case m.r.Pings == Pings{} || !m.due.IsZero() && !t.Before(m.due):
+	case m.timer == nil:
+		m.due, m.timer = t, time.AfterFunc(time.Until(t), m.watch)
+	default:
+		m.due = t
+		m.timer.Reset(time.Until(t))
+	}
+}
+
+// watch takes the next step in the table of Pings.
+func (m *memberConn) watch() {
+	m.mu.Lock()
+	m.due = time.Time{}
+	silentSince := m.step(time.Now())
+	induced := m.induced
+	m.mu.Unlock()
+	m.onDrain()
+	if !silentSince.IsZero() {
+		m.ep.RequestCheck()
+		if !induced {
+			m.r.Director.Doubt(silentSince)
+		}
+	}
+}
+
+// step returns when the connection was asked, if it has just begun to look dead. The caller must hold mu.
+func (m *memberConn) step(now time.Time) (silentSince time.Time) {
+	// waits reports whether a time is still to come, and then has step called again.
+	waits := func(since time.Time, limit time.Duration) bool {
+		if now.Sub(since) < limit {
+			m.watchBy(since.Add(limit))
+		}
+		return now.Sub(since) < limit
+	}
+	pinged, asked := !m.pinged.IsZero(), !m.asked.IsZero()
+	switch {
+	case m.closed:
+	case pinged && waits(m.pinged, m.patience()):
+	case pinged && m.sock.Ended(): // the answer has arrived, but this machine is too busy to read it
+		m.watchBy(now.Add(m.patience()))
+	case pinged && !m.doubted:
+		m.doubted = true
+		m.watchBy(m.pinged.Add(m.r.Pings.Timeout))
+		return m.pinged
+	case pinged:
+		if !waits(m.pinged, m.r.Pings.Timeout) {
+			m.closeBecause(errNoPong)
+		}
+	case asked && waits(m.asked, m.patience()):
+	case asked && len(m.streams) == 0:
+		m.induced = false
+		m.closeLocked()
+		return m.asked
+	case asked && m.pingEarly(now):
+	case len(m.streams) > 0 && !waits(m.heard, m.r.Pings.Quiet<<m.ep.PingBackoff.Load()):
+		m.ping(now)
+	}
+	return time.Time{}
+}
+
+// pingEarly sends a PING before Pings.Quiet has passed, unless the member might refuse it. A defragmentation
+// is expected to take long. The caller must hold mu, and a stream must be open: etcd refuses PINGs otherwise.
+func (m *memberConn) pingEarly(now time.Time) (sent bool) {
+	if m.r.Pings == (Pings{}) || !m.pinged.IsZero() || m.pongs >= freePings>>m.ep.PingBackoff.Load() || m.defrag != nil {
+		return false
+	}
+	m.ping(now)
+	return true
+}
+
+// ping sends a PING. The last free one is followed by a cheap call, whose response allows more PINGs. The
+// reader ignores that response, like one to a stream that was reset. The caller must hold mu.
+func (m *memberConn) ping(now time.Time) {
+	m.pinged, m.induced, m.backoff = now, false, m.ep.PingBackoff.Load()
+	m.appendFrame(http2.FramePing, 0, 0, make([]byte, 8))
+	m.watchBy(now.Add(m.patience()))
+	if m.pongs < freePings-1 || !m.admit() {
+		return
+	}
+	id := m.newStreamID()
+	m.abandoned++ // the call takes a slot for a moment
+	m.appendHeaders(id, []hpack.HeaderField{
+		{Name: ":method", Value: "POST"},
+		{Name: ":scheme", Value: "http"},
+		{Name: ":path", Value: healthpb.Health_Check_FullMethodName},
+		{Name: ":authority", Value: m.ep.HostHeader()},
+		{Name: "content-type", Value: "application/grpc"},
+		{Name: "te", Value: "trailers"},
+		{Name: "via", Value: m.r.via},
+	}, "", false)
+	message := make([]byte, max(0, min(5, m.sendWin, m.initWin))) // an empty one, as far as the windows allow
+	m.sendWin -= int64(len(message))
+	m.appendFrame(http2.FrameData, http2.FlagDataEndStream, id, message)
+}
+
+// pingLessOften handles too_many_pings. Connections that are closed for the same rate count once.
+func (m *memberConn) pingLessOften() {
+	const most = 10
+	m.mu.Lock()
+	refused := m.backoff
+	m.mu.Unlock()
+	if refused < most && m.ep.PingBackoff.CompareAndSwap(refused, refused+1) {
+		m.r.Logger.Warn("member says too_many_pings, sending half as many", "endpoint", m.ep.String(), "interval", m.r.Pings.Quiet<<(refused+1))
+	}
+}
+
+// Doubt tests the connections that have received nothing since that time. It closes those without streams.
+func (r *Relay) Doubt(since time.Time) {
+	for _, m := range r.memberList() {
+		m.mu.Lock()
+		switch {
+		case m.heard.After(since):
+		case len(m.streams) == 0:
+			m.closeLocked()
+		case m.pingEarly(time.Now()):
+			m.induced = true
+		}
+		m.mu.Unlock()
+		m.onDrain()
+	}
+}
+
+// check is called every second. It looks for calls that are overdue although the connection may work, and
+// applies ReadTimeout. If the pool is unused, the connection closes after its last stream.
+func (m *memberConn) check(now time.Time, unused bool) {
+	defer m.onDrain()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.abandoned = 0; unused {
+		m.goaway = true
+		m.streamGone()
+	}
+	if m.progress || len(m.streams) == 0 {
+		m.progress, m.progressAt = false, now
+	}
+	if limit := m.r.ReadTimeout; limit > 0 && now.Sub(m.progressAt) > limit {
+		m.closeBecause(errors.New("no response within --proxy-read-timeout"))
+		return
+	}
+	calls, locks := m.overdue()
+	if calls {
+		m.ep.RequestCheck()
+		if now.Sub(m.heard) > m.patience() {
+			m.pingEarly(time.Now())
+		}
+	} else if locks {
+		m.ep.ClientsWait()
+	}
+}
+
+// overdue reports whether unary calls or lease keep-alives have waited since the last check. Locks and elections
+// count as such calls only once, and then as locks: they may wait for hours, and each check of a member needs
+// a quorum. The caller must hold mu.
+func (m *memberConn) overdue() (calls, locks bool) {
+	for _, hs := range m.streams {
+		kind := kindOf(hs.s.path)
+		if hs.overdue && hs.checked {
+			locks = true
+		} else if hs.overdue {
+			calls, hs.checked = true, kind == "wait"
+		}
+		switch kind {
+		case "unary", "wait":
+			hs.overdue = hs.sentEnd && !hs.replied
+		case "lease_keepalive":
+			hs.overdue = hs.asking
+		}
+	}
+	return calls, locks
+}
