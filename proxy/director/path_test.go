@@ -42,7 +42,8 @@ func TestClientsWait(t *testing.T) {
 	}
 }
 
-// After an outage of all members, a client with a token doesn't move to the one that is checked first.
+// After an outage of all members, a client with a token doesn't move to the one that is checked first. If it has
+// to move, it returns only if its token is refused.
 func TestTokenAfterOutage(t *testing.T) {
 	d := unchecked(3)
 	s := d.NewSession()
@@ -60,5 +61,13 @@ func TestTokenAfterOutage(t *testing.T) {
 	own.setHealth(down, errSilent)
 	if e, _ := s.Endpoint(false); e != other {
 		t.Errorf("got %s, although only %s serves", e, other)
+	}
+	own.setHealth(serving, nil)
+	if e, _ := s.Endpoint(false); e != other {
+		t.Errorf("moved to %s without need", e)
+	}
+	s.TokenRefused()
+	if e, _ := s.Endpoint(false); e != own {
+		t.Errorf("stays at %s, where its token has ended", e)
 	}
 }

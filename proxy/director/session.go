@@ -40,6 +40,10 @@ type Session struct {
 	hasToken bool
 	token    Token
 	closed   bool
+
+	home     *Endpoint // the member that the session had to leave with its token, or nil
+	leftHome time.Time
+	refused  bool // another member has refused the token since then
 }
 
 // NewSession returns a session that has not chosen a member yet.
@@ -53,13 +57,24 @@ func (s *Session) UseToken(t Token) {
 	if s.hasToken = true; t == s.token {
 		return
 	}
-	s.token = t
+	s.token, s.home = t, nil
 	if last := s.d.tokens.slot(t).Load(); s.ep == nil && last != nil && last.token == t {
 		s.use(last.at)
 	} else {
 		s.noteToken()
 	}
 }
+
+// TokenRefused records that a member has refused the client's token. If the session had to leave the
+// member where the token is still valid, it returns as soon as that member can serve.
+func (s *Session) TokenRefused() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refused = true
+}
+
+// hasHome reports whether the token can still be valid at a member that the session has left.
+func (s *Session) hasHome() bool { return s.home != nil && time.Since(s.leftHome) < TokenTime }
 
 func (s *Session) noteToken() {
 	if s.token != 0 && s.ep != nil {
@@ -72,6 +87,10 @@ func (s *Session) noteToken() {
 func (s *Session) Endpoint(idle bool) (*Endpoint, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.refused && s.hasHome() && s.home.Usable() {
+		s.use(s.home)
+		s.home = nil
+	}
 	stays := s.ep != nil && (s.ep.Usable() || s.mayRecover() || !s.ep.Left() && !s.d.AnyUsable())
 	if stays && (!idle || s.shuffle == s.d.shuffle.Load()) {
 		return s.ep, nil
@@ -120,6 +139,9 @@ func (s *Session) move(tried []*Endpoint) (*Endpoint, error) {
 				return e, nil
 			}
 		}
+	}
+	if old != nil && s.hasToken && !old.Usable() && !s.hasHome() {
+		s.home, s.leftHome, s.refused = old, time.Now(), false
 	}
 	if old != nil {
 		old.load.Add(-1) // this session must not influence the choice

@@ -154,6 +154,9 @@ func (a *attempt) receive() (open bool, err error) {
 		_, _ = io.CopyN(io.Discard, &a.response, replayLimit) // so that the connection can be reused
 		return false, director.ErrLoop
 	}
+	if h.status == http.StatusUnauthorized && x.hasToken() {
+		x.r.session.TokenRefused()
+	}
 	return a.relay()
 }
 

@@ -240,7 +240,7 @@ func (x *exchange) choose(t *retryState) (*director.Endpoint, error) {
 		return nil, err
 	}
 	if t.last == nil {
-		if x.api == stats.JSON && x.head.has("Authorization") {
+		if x.hasToken() {
 			x.r.session.UseToken(0)
 		}
 		last := x.r.lastRequest.Swap(time.Now().Unix())
@@ -248,6 +248,9 @@ func (x *exchange) choose(t *retryState) (*director.Endpoint, error) {
 	}
 	return x.r.session.Next(t.failed)
 }
+
+// hasToken reports whether the request has an auth token. In the v2 API, the field contains a password instead.
+func (x *exchange) hasToken() bool { return x.api == stats.JSON && x.head.has("Authorization") }
 
 // hold reports whether to try all members again, after a short pause.
 func (x *exchange) hold(t *retryState) bool {

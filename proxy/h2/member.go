@@ -213,10 +213,14 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 		}
 		return nil
 	}
-	if end && s.noUser && valueOf(fields, "grpc-message") == invalidToken {
-		explainNoUser(fields)
-	}
 	c := s.client.c
+	if end && valueOf(fields, "grpc-message") == invalidToken {
+		if s.noUser {
+			explainNoUser(fields)
+		} else {
+			c.client.session.TokenRefused()
+		}
+	}
 	c.mu.Lock()
 	bad := s.client.began && !end || !s.client.began && valueOf(fields, ":status") == ""
 	if !bad {
