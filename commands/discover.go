@@ -71,6 +71,7 @@ func runProxyDiscover(ctx context.Context, env *Env, conf *config.Proxy, format 
 			c.Used, c.Why = false, control.WhyOwnAddress
 		}
 	}
+	resolution.CheckFallbacks(ctx, &sources.Inspector, isOwn)
 	if printErr := env.Print(format, resolution, resolutionPage(&env.Console, resolution)); printErr != nil {
 		return printErr
 	}

@@ -3,7 +3,6 @@ package commands
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -30,6 +29,11 @@ import (
 // membersPath is the URL path at which the control socket reports the members.
 const membersPath = "/v1/members"
 
+const (
+	refreshWait    = 5 * time.Second  // for a new member list; after that, the report uses the last one
+	membersTimeout = 30 * time.Second // longer than it takes the proxy to ask distant members
+)
+
 // membersQuery describes which proxy or cluster to ask for the members, and how.
 type membersQuery struct {
 	env            *Env
@@ -46,6 +50,7 @@ type membersReport struct {
 	RefreshError string                  `json:"refresh_error,omitempty"`
 	Health       member.Health           `json:"health"`
 	Members      []discover.MemberStatus `json:"members"`
+	Fallbacks    []string                `json:"fallbacks,omitempty"` // the URLs that the proxy uses instead of the advertised ones
 }
 
 func newProxyMembersCommand(env *Env) *cli.Command {
@@ -166,6 +171,8 @@ func (q *membersQuery) byDataDir(ctx context.Context) (*membersReport, error) {
 }
 
 func membersByControl(ctx context.Context, client *control.Client, user, password string) (*membersReport, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, membersTimeout, control.ErrNoAnswer)
+	defer cancel()
 	var report membersReport
 	err := client.Get(ctx, membersPath, func(r *http.Request) {
 		if user != "" {
@@ -188,54 +195,6 @@ func (r *membersReport) summarize() {
 	slices.SortFunc(r.Members, func(a, b discover.MemberStatus) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// serveMembers answers requests for membersPath in the proxy's process.
-func (p *proxyProcess) serveMembers(w http.ResponseWriter, r *http.Request) {
-	p.server.CheckMembers() // runs at the same time as Inspect, so that both results agree
-	status := p.server.Status()
-	report := membersReport{
-		Via:       fmt.Sprintf("proxy process %d (%s)", status.PID, status.DataDir),
-		ClusterID: status.ClusterID, RefreshError: cmp.Or(status.RefreshError, status.Waiting),
-	}
-	if status.ListAt != nil {
-		report.ListAt = *status.ListAt
-		user, password, _ := r.BasicAuth()
-		last, _ := p.follower.Refresh(r.Context()) // after an error, this is the last good list
-		report.Members = p.follower.Inspector(user, password).Inspect(r.Context(), last.Members)
-		markUsed(report.Members, p.server.Status().Endpoints)
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(report)
-}
-
-// markUsed replaces Used and Why with what the running proxy reports. Inspect only derives them from the
-// member list.
-func markUsed(members []discover.MemberStatus, endpoints []control.Endpoint) {
-	for i := range members {
-		m := &members[i]
-		m.Used, m.Why = false, ""
-		var why []string
-		for _, e := range endpoints {
-			if e.MemberID != m.ID || m.ID == 0 && e.MemberName != m.Name {
-				continue
-			}
-			if e.Why != "" && len(m.ClientURLs) > 1 {
-				e.Why = e.URL + ": " + e.Why
-			}
-			switch {
-			case e.Used:
-				m.Used = true
-			case e.Foreign != 0:
-				m.Reason = "" // the reason is about a member of another cluster
-				why = append(why, e.Why+"; see: etcdops proxy accept-cluster --help")
-			case m.Reason != "" && (e.Reason == "" || e.Reason == control.Unstarted): // m.Reason explains it in more detail
-			default:
-				why = append(why, e.Why)
-			}
-		}
-		m.Why = strings.Join(why, "; ")
-	}
-}
-
 func (q *membersQuery) bySources(ctx context.Context) (*membersReport, error) {
 	t, err := q.conf.LoadTLS(slog.New(slog.DiscardHandler), config.Peers, config.Members, config.Discovery)
 	if err != nil {
@@ -256,7 +215,7 @@ func (q *membersQuery) bySources(ctx context.Context) (*membersReport, error) {
 	}
 	report := &membersReport{
 		Via: via, ClusterID: resolution.ClusterID, ListAt: time.Now(),
-		Members: sources.Inspector.Inspect(ctx, resolution.Members),
+		Members: sources.Inspector.InspectWithFallbacks(ctx, resolution.Members, resolution.Fallbacks),
 	}
 	report.summarize()
 	return report, nil
@@ -280,6 +239,7 @@ func membersPage(c *console.Console, r *membersReport) console.Page {
 			m.ID, []string(m.PeerURLs), m.Used, m.RaftTerm, m.RaftIndex)
 	}
 	noteMembers(&page, r.Members)
+	noteFallbacks(&page, r.Fallbacks)
 	if r.RefreshError != "" {
 		page.Note("", fmt.Sprintf("This list is %v old. The last refresh failed: %s", time.Since(r.ListAt).Round(time.Second), r.RefreshError))
 	}
@@ -295,6 +255,18 @@ func noteMembers(page *console.Page, members []discover.MemberStatus) {
 		for _, text := range []string{m.Reason, m.Why, m.Skew} {
 			page.Note(m.Name, text)
 		}
+		if m.Fallback != "" {
+			page.Note(m.Name, "it answers at "+m.Fallback+", but not at a client URL of its own")
+		}
+		if m.GRPCOnly {
+			page.Note(m.Name, "it serves only gRPC at its client URL (--listen-client-http-urls), so HTTP requests to it fail")
+		}
+	}
+}
+
+func noteFallbacks(page *console.Page, urls []string) {
+	if len(urls) > 0 {
+		page.Note("", "No advertised client URL can be reached. Until one can, the proxy uses "+strings.Join(urls, ", ")+".")
 	}
 }
 

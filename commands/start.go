@@ -332,6 +332,7 @@ func (p *proxyProcess) prepareServer() error {
 func (p *proxyProcess) followMembers() error {
 	sources := p.conf.Discovery(p.tls, p.logger)
 	sources.Waiting = func(w *discover.WaitingError) { p.server.Waiting(w.Error()) }
+	sources.UsesFallback = p.server.UsesFallback
 	if journal := p.promoter.Journal; journal != nil {
 		sources.ClusterFile, sources.Known = journal.ClusterFile(), journal.Member()
 		sources.ClusterID = cmp.Or(sources.ClusterID, journal.Plan.ClusterID)

@@ -72,6 +72,11 @@ func runProxyStatus(ctx context.Context, env *Env, opts statusOptions) error {
 			return err
 		}
 		r.Health, r.members = cluster.Health, cluster.Members
+		// The proxy has just checked the members too, so its state may have changed.
+		r.Report = control.Report{}
+		if err := client.Get(ctx, control.ReportPath, nil, &r.Report); err != nil {
+			return controlFailure(opts.DataDir, err)
+		}
 	}
 	var promotion promotionState
 	if err := client.Get(ctx, promotionPath, nil, &promotion); err != nil {
@@ -121,6 +126,7 @@ func statusPage(c *console.Console, r *statusReport) console.Page {
 			humanize.Bytes(uint64(bytes[m.Name].Received)), humanize.Bytes(uint64(bytes[m.Name].Sent)))
 	}
 	noteMembers(&page, r.members)
+	noteFallbacks(&page, usedFallbacks(r.Status.Endpoints))
 	page.Note("", r.Promotion)
 	for _, load := range stats.TLSLoads {
 		if load.Error != "" {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"etcdops/discover/dial"
 	"etcdops/discover/member"
 )
 
@@ -36,6 +36,7 @@ func connect(ctx context.Context, d dialer, clientURL string, config clientv3.Co
 	case err == nil && speaksTLS(answer):
 		err = errors.New("it speaks TLS: is its URL https?")
 	}
+	answer.noHTTP = answer.status == 0
 	var decoded struct {
 		Version string `json:"etcdserver"`
 	}
@@ -58,7 +59,7 @@ func newClient(clientURL string, config clientv3.Config, httpErr error) (*client
 	}
 	config.Logger = zap.NewNop()
 	config.MaxUnaryRetries = 1 // the operator needs to see the first failure
-	config.DialOptions = []grpc.DialOption{grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(
+	config.DialOptions = []grpc.DialOption{grpc.WithNoProxy(), grpc.WithContextDialer(dial.GRPC(dialContext)), grpc.WithChainUnaryInterceptor(
 		func(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
 			err := explainCall(ctx, invoke(ctx, method, request, reply, conn, options...))
 			if httpErr != nil && (errors.As(err, new(*timeoutError)) || status.Code(err) == codes.Unavailable) {
@@ -66,11 +67,6 @@ func newClient(clientURL string, config clientv3.Config, httpErr error) (*client
 			}
 			return err
 		})}
-	if !strings.HasPrefix(clientURL, "unix") {
-		config.DialOptions = append(config.DialOptions, grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			return dialContext(ctx, "tcp", address)
-		}))
-	}
 	return clientv3.New(config)
 }
 

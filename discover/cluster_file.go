@@ -20,6 +20,7 @@ import (
 type clusterFile struct {
 	PeerURLs   []string         `json:"PeerURLs"`
 	ClientURLs []string         `json:"client_urls,omitempty"` // if not empty, these are asked instead of PeerURLs
+	Endpoints  []string         `json:"endpoints,omitempty"`   // see search.given
 	ClusterID  member.ClusterID `json:"cluster_id,omitempty"`
 	Flags      string           `json:"flags,omitempty"` // "" if etcd's own proxy wrote the file
 	Written    time.Time        `json:"written,omitzero"`
@@ -75,6 +76,12 @@ func decodeClusterFile(content []byte) (clusterFile, error) {
 		}
 		clientURLs = appendNew(clientURLs, clientURL)
 	}
+	for i, raw := range f.Endpoints {
+		var err error
+		if f.Endpoints[i], err = ParseEndpoint(raw, false); err != nil {
+			return clusterFile{}, fmt.Errorf("bad endpoint %w", err)
+		}
+	}
 	if len(peerURLs)+len(clientURLs) == 0 {
 		return clusterFile{}, errors.New("it has no PeerURLs")
 	}
@@ -104,6 +111,7 @@ func (w *clusterFileWriter) write(next clusterFile) error {
 		return nil
 	}
 	next.PeerURLs, next.ClientURLs = slices.Sorted(slices.Values(next.PeerURLs)), slices.Sorted(slices.Values(next.ClientURLs))
+	next.Endpoints = slices.Sorted(slices.Values(next.Endpoints))
 	next.Written = next.Written.UTC().Truncate(time.Second)
 	path := clusterFilePath(w.dataDir)
 	last, err := readClusterFile(path)

@@ -49,11 +49,14 @@ type Config struct {
 	// Endpoints are client URLs of members, for machines that can't reach the peer URLs. The other
 	// members are then also asked at their client URLs.
 	Endpoints []string
+	// UsesFallback reports whether requests go to member.List.Fallbacks now. A Follower then asks
+	// these first. It may be nil.
+	UsesFallback func() bool
 
 	Inspector   Inspector              // connects to client URLs
 	PeerTLS     *tls.Config            // for https peer URLs; nil = the system's CAs, and no client certificate
 	ExplainPeer func(err error) string // like Inspector.Explain, for peer URLs
-	DialTimeout time.Duration          // for connecting to a peer, including the TLS handshake; 0 = no limit
+	DialTimeout time.Duration          // for connecting to one address of a peer; 0 = no limit
 
 	DataDir string          // contains the cluster file, proxy/cluster; "" = there is none
 	Known   []member.Member // asked by Follower before the sources

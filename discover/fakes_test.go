@@ -131,11 +131,16 @@ const silentURL = "http://127.0.0.1:1"
 func dialPipes(t *testing.T, pipes map[string]func(context.Context) (net.Conn, error)) {
 	t.Helper()
 	network := dialContext
-	dialContext = func(ctx context.Context, kind, address string) (net.Conn, error) {
+	dialContext = func(ctx context.Context, kind, address string, timeout time.Duration) (net.Conn, error) {
 		if dial := pipes[address]; dial != nil {
+			if timeout > 0 {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, timeout)
+				defer cancel()
+			}
 			return dial(ctx)
 		}
-		return network(ctx, kind, address)
+		return network(ctx, kind, address, timeout)
 	}
 	t.Cleanup(func() { dialContext = network })
 }

@@ -31,6 +31,7 @@ type Follower struct {
 type goodList struct {
 	member.List
 	access access
+	given  []string // see search.given
 }
 
 // ErrDisagree is wrapped by errors of Refresh if two members return different member lists. The
@@ -43,7 +44,7 @@ const disagreeLimit = 2 // consecutive refreshes
 func NewFollower(config Config) *Follower {
 	f := &Follower{pin: config.ClusterID, pinnedBy: pinnedByConfig}
 	f.file.dataDir, f.file.stopped = config.DataDir, config.ClusterFile != ""
-	f.last.Store(&goodList{List: member.List{Members: config.Known}})
+	f.last.Store(&goodList{List: member.List{Members: config.Known}, given: config.Endpoints})
 	f.config.Store(&config)
 	f.SetTLS(config.PeerTLS, config.Inspector.TLS, config.DiscoveryTLS)
 	return f
@@ -81,7 +82,7 @@ func (f *Follower) Refresh(ctx context.Context) (member.List, error) {
 	if err != nil {
 		return f.Last(), err
 	}
-	return f.keep(s), nil
+	return f.keep(ctx, s), nil
 }
 
 // search asks the last known members. If none of them answers, it asks the sources.
@@ -90,14 +91,8 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 	if len(last.Members) > 0 {
 		// Only the first search waits for a bootstrap: later, the known members may come back.
 		s.config.BootstrapWait = -1
-		voters, others := askableURLs(last.Members, last.access.isClient)
-		if len(voters)+len(others) == 0 && !last.access.isClient {
-			voters = last.PeerURLs
-		}
-		if len(voters) > 0 { // start with another voter each time, to spread the load and to notice an outdated list soon
-			turn := f.rounds % len(voters)
-			voters = slices.Concat(voters[turn:], voters[:turn])
-		}
+		voters, others := last.urls(f.rounds, f.UsesFallback())
+		s.given, s.assumed = last.given, clientURLsOf(last.Members)
 		f.rounds++
 		s.ask(ctx, voters, last.access)
 		switch {
@@ -119,6 +114,31 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 		s.log.Warn("following a different cluster from the one in the cluster file", "before", was, "now", s.found.ClusterID)
 	}
 	return nil
+}
+
+// urls returns the URLs to ask in a round, and those to ask if none of them answers. Each round
+// starts with another voter, to spread the load and to notice an outdated list soon.
+func (l *goodList) urls(round int, usesFallback bool) (first, others []string) {
+	rotate := func(urls []string) []string {
+		turn := round % max(len(urls), 1)
+		return slices.Concat(urls[turn:], urls[:turn])
+	}
+	voters, others := askableURLs(l.Members, l.access.isClient)
+	switch {
+	case l.access.isClient && usesFallback:
+		return rotate(clientURLsOf(l.Fallbacks)), append(voters, others...)
+	case l.access.isClient:
+		return appendNew(rotate(voters), clientURLsOf(l.Fallbacks)...), others
+	case len(voters)+len(others) == 0:
+		return rotate(l.PeerURLs), nil
+	}
+	return rotate(voters), others
+}
+
+// UsesFallback returns the result of Config.UsesFallback.
+func (f *Follower) UsesFallback() bool {
+	uses := f.config.Load().UsesFallback
+	return uses != nil && uses()
 }
 
 // compare returns ErrDisagree if two voters disagree. After disagreeLimit of these errors, it
@@ -143,11 +163,12 @@ func (f *Follower) compare(s *search) error {
 	return nil
 }
 
-func (f *Follower) keep(s *search) member.List {
-	m := s.list()
+func (f *Follower) keep(ctx context.Context, s *search) member.List {
+	m, last := s.list(), f.Last()
+	s.identify(ctx, m.Fallbacks, last.Fallbacks, last.ClusterID != m.ClusterID || f.UsesFallback())
 	f.pin, f.pinnedBy = s.pin, s.pinnedBy
-	f.last.Store(&goodList{m, s.found.access})
-	file := clusterFile{PeerURLs: m.PeerURLs, ClusterID: m.ClusterID, Flags: s.config.canonicalFlags(), Written: m.At, ServerName: s.found.ServerName}
+	f.last.Store(&goodList{m, s.found.access, s.given})
+	file := clusterFile{PeerURLs: m.PeerURLs, Endpoints: s.given, ClusterID: m.ClusterID, Flags: s.config.canonicalFlags(), Written: m.At, ServerName: s.found.ServerName}
 	if s.found.isClient {
 		file.ClientURLs = s.urls(true)
 	}
@@ -169,7 +190,7 @@ func (f *Follower) Accept(ctx context.Context, clusterID member.ClusterID) error
 	}
 	if err == nil {
 		f.differed = 0
-		f.keep(s)
+		f.keep(ctx, s)
 	}
 	return err
 }
@@ -182,7 +203,7 @@ func (f *Follower) Last() member.List { return f.last.Load().List }
 func (f *Follower) Inspector(user, password string) *Inspector {
 	inspector := f.config.Load().Inspector
 	inspector.Username, inspector.Password = user, password
-	return &inspector
+	return inspector.forName(f.last.Load().access.clientName())
 }
 
 // SetTLS replaces the TLS configurations for peers, client URLs and discovery services, starting
@@ -207,7 +228,11 @@ func (f *Follower) CheckPeer(ctx context.Context, peerURL string) error {
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	config := f.config.Load()
-	if _, err := (dialer{tls: config.PeerTLS, timeout: config.DialTimeout, serverName: f.last.Load().access.ServerName}).getPeer(ctx, peerURL, "/version"); err != nil {
+	d := dialer{tls: config.PeerTLS, timeout: config.DialTimeout}
+	if by := f.last.Load().access; !by.isClient {
+		d.serverName = by.ServerName
+	}
+	if _, err := d.getPeer(ctx, peerURL, "/version"); err != nil {
 		return errors.New(cause(err))
 	}
 	return nil

@@ -249,11 +249,11 @@ func TestFollowerAsksASlowVoterAgain(t *testing.T) {
 	dial := dialContext
 	t.Cleanup(func() { dialContext = dial })
 	var slow sync.Once
-	dialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+	dialContext = func(ctx context.Context, network, address string, timeout time.Duration) (net.Conn, error) {
 		if "http://"+address == one.URL {
 			slow.Do(func() { time.Sleep(2 * headStart) })
 		}
-		return dial(ctx, network, address)
+		return dial(ctx, network, address, timeout)
 	}
 	if m, err := ask(t, f.Refresh); !errors.Is(err, ErrDisagree) || len(m.Members) != 2 {
 		t.Errorf("got %+v, %v", m.Members, err)

@@ -13,22 +13,26 @@ import (
 	"net/url"
 	"time"
 
+	"etcdops/discover/dial"
 	"etcdops/discover/member"
 )
 
 const (
 	headerLimit = 64 << 10 // maximum size of an HTTP response's header, in bytes
 	bodyLimit   = 4 << 20  // maximum size of its body, in bytes
+
+	stepTimeout = 2 * time.Second // for a TLS handshake or a simple response of a nearby member
 )
 
 // dialContext is a variable so that tests can replace the network with pipes. Timeouts then use
 // the clock of testing/synctest.
-var dialContext = new(net.Dialer).DialContext
+var dialContext = dial.Dial
 
 // dialer connects to members. It ignores HTTP_PROXY: members are reached directly.
 type dialer struct {
 	tls        *tls.Config
-	timeout    time.Duration // for the TCP and TLS handshakes together; 0 = none
+	timeout    time.Duration // for connecting to one address; 0 = none
+	impatient  bool          // the response must arrive within stepLimit
 	serverName string        // the name that certificates must have; "" = the host
 }
 
@@ -39,7 +43,9 @@ type reply struct {
 	status      int
 	header      http.Header
 	body        []byte
-	version     string // etcd's version; only set by connect
+	version     string        // etcd's version; only set by connect
+	noHTTP      bool          // the connection ended without an HTTP response; only set by connect
+	took        time.Duration // for connecting and the response
 }
 
 // get sends one HTTP/1.1 request on a new connection. It doesn't follow redirects.
@@ -49,11 +55,16 @@ func (d dialer) get(ctx context.Context, to *url.URL, path string) (answer reply
 		request.URL.Host = "localhost"
 	}
 	d.serverName = cmp.Or(d.serverName, request.URL.Hostname())
+	start := time.Now()
+	defer func() { answer.took = time.Since(start) }()
 	conn, err := d.dial(ctx, to, &answer)
 	if err != nil {
 		return answer, err
 	}
 	defer conn.Close()
+	if d.impatient {
+		_ = conn.SetDeadline(time.Now().Add(stepLimit(start)))
+	}
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 	_ = request.Write(conn) // if this fails, reading the response returns the cause, such as a TLS alert
 	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, headerLimit+bodyLimit)), &request)
@@ -75,16 +86,17 @@ func (d dialer) get(ctx context.Context, to *url.URL, path string) (answer reply
 
 // dial connects to a member, and sets answer.connected and answer.certificate.
 func (d dialer) dial(ctx context.Context, to *url.URL, answer *reply) (net.Conn, error) {
-	if d.timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, d.timeout)
-		defer cancel()
-	}
+	start := time.Now()
 	network, address := member.Address(to)
-	conn, err := dialContext(ctx, network, address)
+	conn, err := dialContext(ctx, network, address, d.timeout)
 	if err != nil || !member.IsSecure(to) {
 		answer.connected = err == nil
 		return conn, explainTimeout(ctx, err, "connection")
+	}
+	if d.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, max(d.timeout, stepLimit(start)))
+		defer cancel()
 	}
 	config := cmp.Or(d.tls, &tls.Config{}).Clone()
 	config.ServerName = cmp.Or(config.ServerName, d.serverName)
@@ -107,6 +119,10 @@ func (d dialer) dial(ctx context.Context, to *url.URL, answer *reply) (net.Conn,
 	}
 	return nil, explainTimeout(ctx, err, "TLS handshake")
 }
+
+// stepLimit returns the time limit for the next step on a connection. It grows with the time that
+// the earlier steps took, so a distant member gets more time than a nearby one that hangs.
+func stepLimit(start time.Time) time.Duration { return stepTimeout + 2*time.Since(start) }
 
 // timeoutError reports a timeout and what was expected. Its text doesn't contain the duration,
 // because the log only leaves out repeated errors if their text is the same.

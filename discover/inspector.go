@@ -1,6 +1,7 @@
 package discover
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -15,11 +16,15 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/metadata"
 
 	"etcdops/discover/member"
 )
 
-const inspectTimeout = 3 * time.Second // for one member
+const (
+	callsTimeout   = 3 * time.Second  // for all gRPC calls to a nearby member; see callsLimit
+	inspectTimeout = 20 * time.Second // for a member, however far away it is
+)
 
 // ErrNeedsUser means that the cluster has auth enabled, and no user was given.
 var ErrNeedsUser = errors.New("the cluster requires authentication")
@@ -29,7 +34,7 @@ type Inspector struct {
 	TLS                *tls.Config            // for https client URLs; nil = the system's CAs, and no client certificate
 	Explain            func(err error) string // describes a TLS error for an operator, "" for other errors; nil = TLSCause
 	Username, Password string                 // for members that require authentication
-	DialTimeout        time.Duration          // for connecting, including the TLS handshake; 0 = only inspectTimeout applies
+	DialTimeout        time.Duration          // for connecting to one address; Inspect allows at most 3 s
 }
 
 // list gets the member list from one client URL. It needs no quorum. If auth is enabled and no user
@@ -41,7 +46,7 @@ func (i *Inspector) list(ctx context.Context, clientURL string, isKnown bool) (i
 	if isKnown {
 		c, err = newClient(clientURL, clientv3.Config{Context: ctx, TLS: i.TLS}, nil)
 	} else {
-		c, answer, err = i.connect(ctx, clientURL)
+		c, answer, err = connect(ctx, dialer{tls: i.TLS, timeout: i.DialTimeout}, clientURL, clientv3.Config{Context: ctx})
 	}
 	if err != nil {
 		return 0, nil, answer, err
@@ -50,14 +55,13 @@ func (i *Inspector) list(ctx context.Context, clientURL string, isKnown bool) (i
 	if answer.status == http.StatusServiceUnavailable && strings.Contains(string(answer.body), "etcdops: ") {
 		return 0, nil, answer, errors.New("it is a proxy that has found no cluster: use the members' own client URLs")
 	}
-	listCtx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	listCtx, cancel := context.WithTimeout(ctx, callsLimit(answer))
 	defer cancel()
 	list, err := c.MemberList(listCtx, clientv3.WithSerializable())
 	if isDenied(err) {
-		var user *clientv3.Client
-		if user, err = i.logIn(listCtx, clientURL); err == nil {
-			defer user.Close()
-			list, err = user.MemberList(listCtx, clientv3.WithSerializable())
+		var asUser context.Context
+		if asUser, err = i.logIn(listCtx, c); err == nil {
+			list, err = c.MemberList(asUser, clientv3.WithSerializable())
 		}
 	}
 	switch {
@@ -78,41 +82,49 @@ func (i *Inspector) list(ctx context.Context, clientURL string, isKnown bool) (i
 	return id, member.FromEtcd(id, list.Members), answer, nil
 }
 
-// Inspect asks all members at the same time, each at its client URLs, and returns their status in
+// Inspect asks all members at the same time, each at its own client URLs, and returns their status in
 // the same order. It needs no quorum. If a field is unknown, Reason explains why.
 func (i *Inspector) Inspect(ctx context.Context, members []member.Member) []MemberStatus {
 	rows := make([]MemberStatus, len(members))
 	var all sync.WaitGroup
 	for n, m := range members {
-		all.Go(func() { rows[n] = i.inspect(ctx, m) })
+		all.Go(func() { rows[n] = i.inspect(ctx, m, m.OwnURLs(members)) })
 	}
 	all.Wait()
 	markSkew(rows)
 	return rows
 }
 
-func (i *Inspector) inspect(ctx context.Context, m member.Member) MemberStatus {
+// inspect asks a member at all these URLs at the same time, and returns the first answer.
+func (i *Inspector) inspect(ctx context.Context, m member.Member, clientURLs []string) MemberStatus {
 	row := newMemberStatus(m)
-	if !m.Started() || len(m.ClientURLs) == 0 {
+	if !m.Started() || len(clientURLs) == 0 {
 		return row
 	}
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	var causes []string
-	for _, clientURL := range m.ClientURLs {
-		asked := row
-		err := i.askMember(ctx, clientURL, m, &asked)
-		if err == nil {
-			return asked
-		}
-		text := explain(i.Explain, err)
-		if len(m.ClientURLs) > 1 {
-			text = clientURL + ": " + text
-		}
-		if hint := m.URLHint(clientURL, err); hint != "" {
-			text += ": " + hint
-		}
-		causes = append(causes, text)
+	answers, causes := make(chan MemberStatus, len(clientURLs)), make([]string, len(clientURLs))
+	var all sync.WaitGroup
+	for n, clientURL := range clientURLs {
+		all.Go(func() {
+			asked := row
+			err := i.forName(m.ServerName).askMember(ctx, clientURL, m, &asked)
+			if err == nil {
+				answers <- asked
+				cancel()
+				return
+			}
+			causes[n] = explain(i.Explain, err)
+			if len(m.ClientURLs) > 1 {
+				causes[n] = clientURL + ": " + causes[n]
+			}
+			if hint := m.URLHint(clientURL, err); hint != "" && m.ID != 0 { // without an ID, the URL isn't from a member list
+				causes[n] += ": " + hint
+			}
+		})
+	}
+	if all.Wait(); len(answers) > 0 {
+		return <-answers
 	}
 	row.Status, row.Reason = member.Unreachable, strings.Join(causes, "; ")
 	return row
@@ -121,14 +133,19 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member) MemberStatus {
 // askMember fills the row with the member's answers at one client URL. An error means that the
 // member can't be reached there.
 func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Member, row *MemberStatus) error {
-	c, answer, err := i.connect(ctx, clientURL)
+	d := dialer{tls: i.TLS, timeout: min(cmp.Or(i.DialTimeout, callsTimeout), callsTimeout), impatient: true}
+	c, answer, err := connect(ctx, d, clientURL, clientv3.Config{Context: ctx})
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	row.Version = answer.version
+	row.Version, row.GRPCOnly = answer.version, answer.noHTTP
+	ctx, cancel := context.WithTimeout(ctx, callsLimit(answer))
+	defer cancel()
 
-	status, err := c.Status(ctx, clientURL)
+	// c.Status would open another connection.
+	maintenance := clientv3.NewMaintenanceFromMaintenanceClient(pb.NewMaintenanceClient(c.ActiveConnection()), c)
+	status, err := maintenance.Status(ctx, clientURL)
 	denied := isDenied(err)
 	header := (*pb.StatusResponse)(status).GetHeader()
 	if denied {
@@ -140,6 +157,7 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 	if err != nil {
 		return err
 	}
+	row.answeredBy, row.answeredAt = member.MemberID(header.GetMemberId()), clientURL
 	if !denied {
 		row.fill(status)
 	}
@@ -148,10 +166,9 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 		return nil
 	}
 	// Log in after the read, because without a quorum a login blocks until the time limit.
-	user, err := i.logIn(ctx, clientURL)
+	asUser, err := i.logIn(ctx, c)
 	if err == nil {
-		defer user.Close()
-		status, err = user.Status(ctx, clientURL)
+		status, err = maintenance.Status(asUser, clientURL)
 	}
 	if err != nil {
 		row.NeedsUser = errors.Is(err, ErrNeedsUser) || errors.Is(err, rpctypes.ErrAuthFailed) || isDenied(err)
@@ -164,27 +181,21 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 	return nil
 }
 
-// connect connects to a member without logging in. ctx must have a deadline. The version request
-// may take up to two thirds of the time, so that a slow member has a third left for the other
-// requests.
-func (i *Inspector) connect(ctx context.Context, clientURL string) (*clientv3.Client, reply, error) {
-	deadline, _ := ctx.Deadline()
-	versionCtx, cancel := context.WithTimeout(ctx, time.Until(deadline)*2/3)
-	defer cancel()
-	return connect(versionCtx, dialer{tls: i.TLS, timeout: i.DialTimeout}, clientURL, clientv3.Config{Context: ctx})
-}
+// callsLimit returns the time limit for the gRPC calls to a member. With the handshakes and a login,
+// they take up to four times as many round trips as the request for its version.
+func callsLimit(version reply) time.Duration { return callsTimeout + 4*version.took }
 
-// logIn connects to a member that has already answered, and logs in. The error is ErrNeedsUser if
-// no user is set.
-func (i *Inspector) logIn(ctx context.Context, clientURL string) (*clientv3.Client, error) {
+// logIn logs in, and returns a context for calls as that user. The error is ErrNeedsUser if no user
+// is set.
+func (i *Inspector) logIn(ctx context.Context, c *clientv3.Client) (context.Context, error) {
 	if i.Username == "" || i.Password == "" {
 		return nil, ErrNeedsUser
 	}
-	c, err := newClient(clientURL, clientv3.Config{Context: ctx, TLS: i.TLS, Username: i.Username, Password: i.Password}, nil)
+	answer, err := c.Authenticate(ctx, i.Username, i.Password)
 	if err != nil {
 		return nil, fmt.Errorf("log in as %s: %w", i.Username, err)
 	}
-	return c, nil
+	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, answer.Token), nil
 }
 
 // checkIdentity returns an error unless the header is from this member. It also compares the

@@ -2,6 +2,7 @@ package discover
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/test/bufconn"
 
 	"etcdops/discover/member"
@@ -25,22 +27,32 @@ import (
 // fakeMember is a member's client port, with HTTP and gRPC. The scripts proxy-members-*.txtar test
 // real members.
 type fakeMember struct {
+	pb.UnimplementedAuthServer
 	pb.UnimplementedClusterServer
 	pb.UnimplementedKVServer
 	pb.UnimplementedMaintenanceServer
 	pb.UnimplementedWatchServer
 
-	status *pb.StatusResponse
-	denied error                       // if not nil, the answer to all requests
-	read   func(context.Context) error // returns the answer to reads; nil = success
+	status     *pb.StatusResponse
+	denied     error                       // if not nil, the answer to all requests
+	read       func(context.Context) error // returns the answer to reads; nil = success
+	tls        *tls.Config                 // nil = http
+	advertised []string
 }
 
-func (f *fakeMember) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+func (f *fakeMember) Authenticate(context.Context, *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
+	return &pb.AuthenticateResponse{Token: "token"}, nil
+}
+
+func (f *fakeMember) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
+	if len(metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameGRPC)) > 0 {
+		return f.status, nil
+	}
 	return f.status, f.denied
 }
 
 func (f *fakeMember) MemberList(context.Context, *pb.MemberListRequest) (*pb.MemberListResponse, error) {
-	return &pb.MemberListResponse{Header: f.status.Header, Members: []*pb.Member{{ID: 1, Name: "m1"}}}, f.denied
+	return &pb.MemberListResponse{Header: f.status.Header, Members: []*pb.Member{{ID: 1, Name: "m1", ClientURLs: f.advertised}}}, f.denied
 }
 
 func (f *fakeMember) Range(ctx context.Context, _ *pb.RangeRequest) (*pb.RangeResponse, error) {
@@ -60,6 +72,7 @@ func (f *fakeMember) Watch(watch pb.Watch_WatchServer) error {
 func (f *fakeMember) inspector(t *testing.T) *Inspector {
 	t.Helper()
 	calls := grpc.NewServer()
+	pb.RegisterAuthServer(calls, f)
 	pb.RegisterClusterServer(calls, f)
 	pb.RegisterKVServer(calls, f)
 	pb.RegisterMaintenanceServer(calls, f)
@@ -74,7 +87,12 @@ func (f *fakeMember) inspector(t *testing.T) *Inspector {
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
 	listener := bufconn.Listen(64 << 10)
-	go func() { _ = server.Serve(listener) }()
+	server.Protocols.SetHTTP2(true)
+	if server.TLSConfig = f.tls; f.tls != nil {
+		go func() { _ = server.ServeTLS(listener, "", "") }()
+	} else {
+		go func() { _ = server.Serve(listener) }()
+	}
 	t.Cleanup(func() { _ = server.Close() })
 	dialPipes(t, map[string]func(context.Context) (net.Conn, error){
 		"m1:2379": listener.DialContext,

@@ -56,6 +56,14 @@ type access struct {
 	isClient   bool   // the URLs are client URLs, not peer URLs
 }
 
+// clientName returns the name that certificates at client URLs must have; "" = the host.
+func (a access) clientName() string {
+	if a.isClient {
+		return a.ServerName
+	}
+	return ""
+}
+
 // Certificate describes a peer's certificate.
 type Certificate struct {
 	Subject  string        `json:"subject"`
@@ -100,7 +108,7 @@ func (s *search) ask(ctx context.Context, urls []string, by access) {
 		case a := <-answers:
 			busy--
 			if a.err == nil && len(a.list) == 0 {
-				s.addMembers(&a, urls)
+				s.addMembers(&a)
 			}
 			switch good := s.record(a); {
 			case good && s.config.AskAll:
@@ -137,9 +145,9 @@ func (s *search) ask(ctx context.Context, urls []string, by access) {
 func (s *search) record(a PeerAnswer) (good bool) {
 	switch {
 	case a.err != nil:
-		tlsCause := s.config.ExplainPeer
+		tlsCause, caFlag := s.config.ExplainPeer, "--peer-trusted-ca-file"
 		if a.isClient {
-			tlsCause = s.config.Inspector.Explain
+			tlsCause, caFlag = s.config.Inspector.Explain, "--cacert"
 		}
 		a.State, a.Reason = PeerFailed, explain(tlsCause, a.err)
 		switch isTLS := TLSCause(a.err) != ""; { // the client port and the peer port may have different certificates
@@ -149,7 +157,7 @@ func (s *search) record(a PeerAnswer) (good bool) {
 			a.Reason += "; if this is a client URL, use --endpoints"
 		}
 		if a.ServerName != "" && errors.As(a.err, new(x509.HostnameError)) {
-			a.Reason += "; with --discovery-srv, the certificate must be valid for the domain unless --peer-trusted-ca-file is set"
+			a.Reason += "; with --discovery-srv, the certificate must be valid for the domain unless " + caFlag + " is set"
 		}
 	case s.pin != 0 && a.ClusterID != s.pin:
 		a.State = PeerRefused
@@ -193,7 +201,10 @@ func (s *search) askOne(ctx context.Context, url string, by access) PeerAnswer {
 	a := PeerAnswer{URL: url, access: by}
 	var answer reply
 	if by.isClient {
-		a.ClusterID, a.list, answer, a.err = s.config.Inspector.list(ctx, url, len(s.known) > 0)
+		a.ClusterID, a.list, answer, a.err = s.config.Inspector.forName(by.ServerName).list(ctx, url, len(s.known) > 0)
+		for i := range a.list {
+			a.list[i].ServerName = by.ServerName
+		}
 	} else if answer, a.err = (dialer{tls: s.config.PeerTLS, timeout: s.config.DialTimeout, serverName: by.ServerName}).getPeer(ctx, url, "/members"); a.err == nil {
 		a.ClusterID, a.list, a.err = decodeMembers(answer.header, answer.body)
 	}
@@ -211,15 +222,20 @@ func (s *search) askOne(ctx context.Context, url string, by access) PeerAnswer {
 // addMembers adds members to an answer without a member list. If auth is enabled, etcd returns the
 // list only to a logged-in user. In that case, the last known members are used or, if there are
 // none, one member for each client URL that was given.
-func (s *search) addMembers(a *PeerAnswer, clientURLs []string) {
+func (s *search) addMembers(a *PeerAnswer) {
 	if len(s.known) > 0 {
 		a.ClusterID, a.list = s.known[0].ClusterID, s.known
 		return
 	}
-	for _, clientURL := range clientURLs {
-		_, host, _ := strings.Cut(clientURL, "://")
-		a.list = append(a.list, member.Member{ClusterID: a.ClusterID, Name: host, ClientURLs: []string{clientURL}})
+	for _, clientURL := range s.assumed {
+		a.list = append(a.list, a.unknownMember(clientURL))
 	}
+}
+
+// unknownMember returns a member of the peer's cluster of which only a client URL is known.
+func (a *PeerAnswer) unknownMember(clientURL string) member.Member {
+	_, host, _ := strings.Cut(clientURL, "://")
+	return member.Member{ClusterID: a.ClusterID, Name: host, ClientURLs: []string{clientURL}, ServerName: a.clientName()}
 }
 
 func (d dialer) getPeer(ctx context.Context, peerURL, path string) (reply, error) {

@@ -47,7 +47,10 @@ func newURLRegistry(config Config) (*urlRegistry, error) {
 		return nil, err
 	}
 	transport := &http.Transport{
-		DialContext: dialContext, TLSClientConfig: config.DiscoveryTLS, Proxy: http.ProxyURL(proxy),
+		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			return dialContext(ctx, network, address, 0)
+		},
+		TLSClientConfig: config.DiscoveryTLS, Proxy: http.ProxyURL(proxy),
 		DisableCompression: true, DisableKeepAlives: true, MaxResponseHeaderBytes: headerLimit,
 	}
 	return &urlRegistry{token: *token, client: &http.Client{Transport: transport, CheckRedirect: checkRedirect}}, nil

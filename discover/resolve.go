@@ -21,6 +21,8 @@ type Resolution struct {
 	Members   Array[member.Member] `json:"members"`
 	PeerURLs  Array[string]        `json:"peer_urls"` // of the members, without duplicates
 	Clients   Array[ClientURL]     `json:"clients"`
+
+	Fallbacks []member.Member `json:"-"` // see member.List
 }
 
 // ClientURL is a client URL of the cluster. A member without client URLs has one entry with an
@@ -29,8 +31,9 @@ type ClientURL struct {
 	URL      string          `json:"url"`
 	Member   string          `json:"member"` // name; "" if the member hasn't started
 	MemberID member.MemberID `json:"member_id"`
-	Used     bool            `json:"used"` // whether the proxy would use it
-	Why      string          `json:"why"`  // why the proxy wouldn't use it, or why requests to it will probably fail
+	Used     bool            `json:"used"`               // whether the proxy would use it
+	Why      string          `json:"why"`                // why the proxy wouldn't use it, or why requests to it will probably fail
+	Fallback bool            `json:"fallback,omitempty"` // see Resolution.CheckFallbacks
 }
 
 // Resolve finds the cluster once, without changing anything. It tries the sources in the order of
@@ -45,6 +48,7 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	if err == nil {
 		m := s.list()
 		r.ClusterID, r.Members, r.PeerURLs, r.Clients = m.ClusterID, m.Members, m.PeerURLs, clientURLs(m.Members)
+		r.Fallbacks = m.Fallbacks
 	}
 	for _, peer := range s.peers { // members of another cluster get no client requests
 		for _, c := range clientURLs(peer.list) {
@@ -66,9 +70,13 @@ func clientURLs(members []member.Member) []ClientURL {
 		}
 		for _, rawURL := range m.ClientURLs {
 			row := ClientURL{URL: rawURL, Member: m.Name, MemberID: m.ID, Used: usable, Why: why}
-			if _, err := member.ParseURL(rawURL); usable && err != nil {
+			switch _, err := member.ParseURL(rawURL); {
+			case !usable:
+			case err != nil:
 				row.Used, row.Why = false, err.Error()
-			} else if usable {
+			case !slices.Contains(m.OwnURLs(members), rawURL):
+				row.Used, row.Why = false, member.WhyShared
+			default:
 				row.Why = m.URLHint(rawURL, nil)
 			}
 			all = append(all, row)
@@ -92,6 +100,8 @@ type search struct {
 	pin      member.ClusterID // the cluster that peers must belong to; 0 = any
 	pinnedBy string
 	known    []member.Member // the last good list; see isBehind and addMembers
+	given    []string        // client URLs from --endpoints or from SRV records
+	assumed  []string        // client URLs that count as the members if etcd returns no list
 
 	file     clusterFile
 	filePath string // "" if no data directory is set
@@ -192,7 +202,7 @@ func groupByCause(names, causes []string) string {
 }
 
 func (s *search) list() member.List {
-	return member.List{ClusterID: s.found.ClusterID, Members: s.found.list, PeerURLs: s.urls(false), At: time.Now()}
+	return member.List{ClusterID: s.found.ClusterID, Members: s.found.list, PeerURLs: s.urls(false), At: time.Now(), Fallbacks: s.fallbacks()}
 }
 
 func (s *search) urls(ofClients bool) []string {
@@ -213,7 +223,7 @@ func askableURLs(members []member.Member, ofClients bool) (voters, others []stri
 	for _, m := range members {
 		urls := m.PeerURLs
 		if ofClients {
-			urls = m.ClientURLs
+			urls = m.OwnURLs(members)
 		}
 		for _, raw := range urls {
 			askable, err := parsePeerURL(raw)

@@ -66,17 +66,10 @@ func (s *search) plan() error {
 		s.sources = []Source{{Name: SourceInitialCluster, State: SourceFailed, Reason: err.Error()}}
 		return err
 	}
-	srv := Source{Name: SourceDiscoverySRV}
-	if c.PeerTLS == nil || c.PeerTLS.RootCAs == nil {
-		// An attacker who can forge SRV records could point them to a host with a valid certificate
-		// of its own. So unless the operator has set a CA, the certificate must be for the domain
-		// (server/embed/config.go, PeerURLsMapAndToken).
-		srv.access.ServerName = strings.TrimSuffix(c.SRVDomain, ".")
-	}
 	flags := []Source{
 		{Name: SourceDiscovery},
 		{Name: SourceDiscoveryToken},
-		srv,
+		{Name: SourceDiscoverySRV},
 		{Name: SourceInitialCluster, URLs: peerURLs},
 		{Name: SourceEndpoints, URLs: c.Endpoints, access: access{isClient: true}},
 	}
@@ -123,7 +116,8 @@ func (s *search) planFile(anySet bool) Source {
 	}
 	source.URLs, source.access.ServerName = f.PeerURLs, f.ServerName
 	if len(f.ClientURLs) > 0 {
-		source.URLs, source.access = f.ClientURLs, access{isClient: true}
+		// The endpoints come first, because the advertised URLs may never have worked here.
+		source.URLs, source.access.isClient = appendNew(slices.Clone(s.savedEndpoints()), f.ClientURLs...), true
 	}
 	source.File = &FileReport{Path: s.filePath, Written: f.Written, Flags: f.Flags, ClusterID: f.ClusterID}
 	if !f.Written.IsZero() {
@@ -154,14 +148,24 @@ func (s *search) planFile(anySet bool) Source {
 	return source
 }
 
+// savedEndpoints returns the endpoints that belong to the cluster file. Older files don't list them.
+func (s *search) savedEndpoints() []string {
+	if len(s.file.Endpoints) == 0 && s.file.Flags == s.config.canonicalFlags() {
+		return s.config.Endpoints
+	}
+	return s.file.Endpoints
+}
+
 // try gets the source's peer URLs, asks the peers, and sets the state of the source. It returns the
 // reason why no other source may be tried, or "".
 func (s *search) try(ctx context.Context, source *Source) (over string) {
 	start := time.Now()
 	defer func() { source.Took = Milliseconds(time.Since(start)) }()
 	var err error
+	s.given, s.assumed = s.config.Endpoints, s.config.Endpoints
 	switch source.Name {
 	case SourceClusterFile:
+		s.given, s.assumed = s.savedEndpoints(), s.file.ClientURLs
 		// Check the cluster ID, because another cluster may use these addresses now.
 		if s.pin == 0 && s.file.ClusterID != 0 && !s.config.AnyCluster {
 			s.pin, s.pinnedBy = s.file.ClusterID, "the cluster file "+s.filePath
@@ -169,7 +173,7 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 	case SourceDiscovery, SourceDiscoveryToken:
 		err = s.readRegistry(ctx, source)
 	case SourceDiscoverySRV:
-		source.DNS, source.URLs, err = findPeers(ctx, s.config.SRVDomain, s.config.SRVName)
+		err = s.readSRV(ctx, source)
 	}
 	if errors.As(err, &s.waitsFor) {
 		source.settle(SourceWaiting, "the cluster has not bootstrapped: "+s.waitsFor.Progress)

@@ -1,7 +1,10 @@
 package discover
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -43,16 +46,58 @@ type SRVRecord struct {
 	Priority  uint16        `json:"priority"`
 	Weight    uint16        `json:"weight"`
 	Addresses Array[string] `json:"addresses"` // of the target
-	PeerURL   string        `json:"peer_url"`  // "" if it is skipped
+	PeerURL   string        `json:"peer_url"`  // a client URL in the record of a client port; "" if it is skipped
 	State     string        `json:"state"`     // RecordUsed or RecordSkipped
 	Reason    string        `json:"reason"`    // why it is skipped
+}
+
+// clientService is how the names of the records of client ports begin.
+const clientService = "_etcd-client"
+
+// readSRV sets the URLs of the source, and how to ask them. Client ports are used like --endpoints.
+func (s *search) readSRV(ctx context.Context, source *Source) (err error) {
+	if source.DNS, source.URLs, err = findPeers(ctx, s.config.SRVDomain, s.config.SRVName); err != nil {
+		return err
+	}
+	conf := s.config.PeerTLS
+	if slices.ContainsFunc(source.DNS, func(n DNSName) bool { return strings.HasPrefix(n.Name, clientService) }) {
+		conf, source.access.isClient = s.config.Inspector.TLS, true
+		s.given, s.assumed = source.URLs, source.URLs
+	}
+	if conf == nil || conf.RootCAs == nil {
+		// An attacker who can forge SRV records could point them to a host with a valid certificate
+		// of its own. So unless the operator has set a CA, the certificate must be for the domain
+		// (server/embed/config.go, PeerURLsMapAndToken).
+		source.access.ServerName = strings.TrimSuffix(s.config.SRVDomain, ".")
+	}
+	return nil
+}
+
+// forName returns an Inspector that requires certificates for this name instead of the URL's host.
+// It returns i if the name is empty, or if the TLS configuration has its own rule for names.
+func (i *Inspector) forName(name string) *Inspector {
+	if name == "" || i.TLS != nil && i.TLS.InsecureSkipVerify {
+		return i
+	}
+	named := *i
+	named.TLS = cmp.Or(i.TLS, &tls.Config{}).Clone()
+	named.TLS.InsecureSkipVerify = true // ServerName isn't enough, because gRPC replaces it with the host
+	named.TLS.VerifyConnection = func(state tls.ConnectionState) error {
+		options := x509.VerifyOptions{DNSName: name, Roots: named.TLS.RootCAs, Intermediates: x509.NewCertPool()}
+		for _, issuer := range state.PeerCertificates[1:] {
+			options.Intermediates.AddCert(issuer)
+		}
+		_, err := state.PeerCertificates[0].Verify(options)
+		return err
+	}
+	return &named
 }
 
 // findPeers looks up the https and http services of a domain at the same time, and returns the
 // https URLs first, as etcd does for a bootstrap (client/pkg/srv/srv.go; server/embed/config.go,
 // GetDNSClusterNames). We don't use etcd's function because it doesn't report which records are
-// missing, or why. If both services are missing, findPeers looks up similar names, to report a
-// misspelt record.
+// missing, or why. Without usable records of peers, findPeers returns the URLs of client ports.
+// If these are missing too, it looks up similar names, to report a misspelt record.
 func findPeers(ctx context.Context, domain, suffix string) (names []DNSName, peerURLs []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
 	defer cancel()
@@ -61,13 +106,17 @@ func findPeers(ctx context.Context, domain, suffix string) (names []DNSName, pee
 		end = "-" + suffix + end
 	}
 	names = lookUpAll(ctx, []srvQuestion{{"_etcd-server-ssl" + end, "https", ""}, {"_etcd-server" + end, "http", ""}})
-	var failures []string
-	for _, name := range names {
-		for _, record := range name.Records {
-			if record.State == RecordUsed {
-				peerURLs = appendNew(peerURLs, record.PeerURL)
+	if len(recordURLs(names)) == 0 {
+		clients := lookUpAll(ctx, []srvQuestion{{clientService + "-ssl" + end, "https", ""}, {clientService + end, "http", ""}})
+		for _, name := range clients {
+			if name.State == DNSFound || name.State == DNSFailed && names[0].State != DNSFailed {
+				names = append(names, name)
 			}
 		}
+	}
+	peerURLs = recordURLs(names)
+	var failures []string
+	for _, name := range names {
 		switch name.State {
 		case DNSFailed:
 			failures = append(failures, name.Name+": "+name.Reason)
@@ -93,11 +142,21 @@ func findPeers(ctx context.Context, domain, suffix string) (names []DNSName, pee
 	return names, nil, errors.New(text)
 }
 
+func recordURLs(names []DNSName) (urls []string) {
+	for _, name := range names {
+		for _, record := range name.Records {
+			if record.State == RecordUsed {
+				urls = appendNew(urls, record.PeerURL)
+			}
+		}
+	}
+	return urls
+}
+
 func nearMisses(domain, suffix, end string) []srvQuestion {
 	const (
 		underscore = "it needs a hyphen between etcd and server"
 		noProto    = "it lacks ._tcp"
-		clients    = "it lists client ports, and a proxy needs peer ports"
 		noSuffix   = "it lacks the name in --discovery-srv-name"
 	)
 	withoutProto := strings.Replace(end, "._tcp", "", 1)
@@ -106,12 +165,12 @@ func nearMisses(domain, suffix, end string) []srvQuestion {
 		{"_etcd_server" + end, "", underscore},
 		{"_etcd-server-ssl" + withoutProto, "", noProto},
 		{"_etcd-server" + withoutProto, "", noProto},
-		{"_etcd-client-ssl" + end, "", clients},
-		{"_etcd-client" + end, "", clients},
-		{"_etcd_client" + end, "", clients + "; it is also misspelt"},
+		{"_etcd_client" + end, "", "it needs a hyphen between etcd and client"},
 	}
 	if suffix != "" {
-		questions = append(questions, srvQuestion{"_etcd-server-ssl._tcp." + domain, "", noSuffix}, srvQuestion{"_etcd-server._tcp." + domain, "", noSuffix})
+		for _, service := range []string{"_etcd-server-ssl", "_etcd-server", clientService + "-ssl", clientService} {
+			questions = append(questions, srvQuestion{service + "._tcp." + domain, "", noSuffix})
+		}
 	}
 	return questions
 }

@@ -45,6 +45,12 @@ type MemberStatus struct {
 	Reason    string `json:"reason"`         // why the member isn't healthy, or why fields are unknown
 	Skew      string `json:"skew,omitempty"` // names a member whose version differs by more than one minor version
 	NeedsUser bool   `json:"needs_user"`     // fields are unknown, because auth is enabled and there is no user, or a wrong one
+
+	Fallback string `json:"fallback,omitempty"`  // the URL at which it answered, if not at its own; see member.List.Fallbacks
+	GRPCOnly bool   `json:"grpc_only,omitempty"` // it serves no HTTP at its client URL
+
+	answeredBy member.MemberID
+	answeredAt string // a client URL; "" if there was no answer
 }
 
 func newMemberStatus(m member.Member) MemberStatus {

@@ -18,7 +18,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -297,9 +296,9 @@ func (p *Promoter) run(user User, stall time.Duration, work func(context.Context
 
 func (p *Promoter) connect(ctx context.Context, user User) *cluster.Cluster {
 	last := p.Follower.Last()
-	for began := time.Now(); len(cluster.ClientURLs(last.Members)) == 0 && time.Since(began) < clusterReady && ctx.Err() == nil; { // the process has just started
+	for began := time.Now(); len(cluster.ClientURLs(last.Members, 0)) == 0 && time.Since(began) < clusterReady && ctx.Err() == nil; { // the process has just started
 		var err error
-		if last, err = p.Follower.Refresh(ctx); err != nil || len(cluster.ClientURLs(last.Members)) == 0 {
+		if last, err = p.Follower.Refresh(ctx); err != nil || len(cluster.ClientURLs(last.Members, 0)) == 0 {
 			_ = sleep(ctx, restartPause)
 		}
 	}
@@ -308,7 +307,7 @@ func (p *Promoter) connect(ctx context.Context, user User) *cluster.Cluster {
 		id, own = p.Journal.Plan.ClusterID, p.Journal.MemberID
 	}
 	c := &cluster.Cluster{ID: id, TLS: p.Follower.Inspector("", "").TLS, Username: user.Name, Password: user.Password, Reporter: p}
-	c.Endpoints = cluster.ClientURLs(slices.DeleteFunc(slices.Clone(last.Members), func(m member.Member) bool { return m.ID == own }))
+	c.Endpoints = cluster.ClientURLs(last.Members, own)
 	return c
 }
 

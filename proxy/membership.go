@@ -132,7 +132,7 @@ func (s *Server) adopt(list member.List) {
 	next := &membership{list: list, hasList: true}
 	var members []member.Member
 	for _, m := range list.Members {
-		dm := member.Member{ClusterID: list.ClusterID, ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs}
+		dm := member.Member{ClusterID: list.ClusterID, ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ServerName: m.ServerName}
 		for _, raw := range m.ClientURLs {
 			e := control.Endpoint{URL: raw, MemberID: m.ID, MemberName: m.Name}
 			_, err := member.ParseURL(raw)
@@ -141,6 +141,8 @@ func (s *Server) adopt(list member.List) {
 				e.Reason, e.Why = control.Learner, "learner"
 			case err != nil:
 				e.Reason, e.Why = control.Unreadable, err.Error()
+			case !slices.Contains(m.OwnURLs(list.Members), raw):
+				e.Reason, e.Why = control.Duplicate, member.WhyShared
 			case s.isOwnURL(raw) && s.handover.stage.Load() != stageDrained: // after that, etcd is listening there
 				e.Reason, e.Why = control.OwnAddress, control.WhyOwnAddress
 				handingOver := s.handover.stage.Load() != stageNone
@@ -160,8 +162,15 @@ func (s *Server) adopt(list member.List) {
 			members = append(members, dm)
 		}
 	}
-	s.director.Update(members)
+	fallbacks := slices.DeleteFunc(slices.Clone(list.Fallbacks), func(m member.Member) bool { return s.isOwnURL(m.ClientURLs[0]) })
+	s.director.Update(members, fallbacks...)
 	s.membership.Store(next)
+}
+
+// UsesFallback reports whether requests go to member.List.Fallbacks. It may be called before Start.
+func (s *Server) UsesFallback() bool {
+	v := s.membership.Load()
+	return v != nil && v.hasList && s.director.UsesFallback()
 }
 
 // logOwnAddress logs an address, unless the last member list had the same one. Only the new member that
@@ -179,20 +188,25 @@ func (s *Server) logOwnAddress(e control.Endpoint, hint string, handingOver bool
 
 // unavailable returns the reason why no request can be served now, or nil.
 func (s *Server) unavailable() error {
-	if s.director.AnyUsable() {
+	v := s.membership.Load() // it has no list until the director has decided whether it needs fallbacks
+	if v.hasList && s.director.AnyUsable() {
 		return nil
 	}
 	var foreign *member.WrongClusterError
-	for _, e := range s.director.Endpoints() {
-		if foreign = wrongCluster(e.Reason()); foreign == nil {
+	endpoints := s.director.Endpoints()
+	for _, e := range endpoints {
+		wrong := wrongCluster(e.Reason())
+		if wrong == nil && v.hasList && !e.Fallback {
 			return nil // a request may still succeed there
 		}
+		foreign = cmp.Or(wrong, foreign)
 	}
-	v := s.membership.Load()
 	reason := cmp.Or(v.err, errors.New("no member reached yet"))
 	switch {
 	case foreign != nil:
 		return withAcceptHint(foreign)
+	case v.hasList && len(endpoints) > 0: // or at a fallback
+		return nil
 	case wrongCluster(v.err) != nil:
 		return v.err
 	case v.hasList:

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +47,7 @@ func (s *Server) Status() control.Status {
 	}
 	st.ClusterID, st.ListAt = v.list.ClusterID, &v.list.At
 	st.PeerURLs = append(st.PeerURLs, v.list.PeerURLs...)
-	endpoints := s.director.Endpoints()
+	endpoints, usesFallback := s.director.Endpoints(), s.director.UsesFallback()
 	for _, e := range v.endpoints {
 		i := slices.IndexFunc(endpoints, func(now *director.Endpoint) bool { return now.URL == e.URL })
 		switch {
@@ -55,8 +56,18 @@ func (s *Server) Status() control.Status {
 			e.Reason, e.Why = control.Duplicate, "member "+endpoints[i].MemberName+" has this URL"
 		default:
 			addHealth(&e, endpoints[i])
+			if usesFallback {
+				e.Reason = cmp.Or(e.Reason, control.Unreachable)
+			}
 		}
 		st.Endpoints = append(st.Endpoints, e)
+	}
+	for _, from := range endpoints {
+		if from.Fallback && usesFallback {
+			e := control.Endpoint{URL: from.URL, MemberID: from.MemberID, MemberName: from.MemberName, Fallback: true}
+			addHealth(&e, from)
+			st.Endpoints = append(st.Endpoints, e)
+		}
 	}
 	return st
 }

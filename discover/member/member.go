@@ -21,6 +21,7 @@ type Member struct {
 	PeerURLs   []string  `json:"peer_urls"`
 	ClientURLs []string  `json:"client_urls"` // empty until the member has started
 	IsLearner  bool      `json:"is_learner"`
+	ServerName string    `json:"-"` // the name that certificates at ClientURLs must have; "" = the host
 }
 
 // List is the member list of a cluster.
@@ -29,6 +30,11 @@ type List struct {
 	Members   []Member
 	PeerURLs  []string  // the members' usable peer URLs, without duplicates
 	At        time.Time // when the list was received
+
+	// Fallbacks serve while no member can be reached at its own client URLs. They are the endpoints
+	// that the operator gave, and the URLs that several members advertise. Each has one client URL.
+	// If the member behind it is unknown, its ID is 0 and its name is the address.
+	Fallbacks []Member
 }
 
 // FromEtcd converts the members in a response from etcd.

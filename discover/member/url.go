@@ -53,9 +53,36 @@ func Address(u *url.URL) (network, address string) {
 // IsSecure reports whether a URL uses TLS.
 func IsSecure(u *url.URL) bool { return u.Scheme == "https" || u.Scheme == "unixs" }
 
+// WhyShared explains why OwnURLs leaves out a URL.
+const WhyShared = "several members advertise this URL, so their own URLs are used"
+
+// OwnURLs returns the member's client URLs without those that it shares with other members of the
+// list, such as the URL of a load balancer. If no valid URL would be left, it returns all.
+func (m Member) OwnURLs(members []Member) []string {
+	own := slices.DeleteFunc(slices.Clone(m.ClientURLs), func(raw string) bool { return Advertisers(members, raw) > 1 })
+	if slices.ContainsFunc(own, func(raw string) bool { _, err := ParseURL(raw); return err == nil }) {
+		return own
+	}
+	return m.ClientURLs
+}
+
+// Advertisers returns how many members advertise a client URL.
+func Advertisers(members []Member, clientURL string) (count int) {
+	for _, m := range members {
+		if slices.ContainsFunc(m.ClientURLs, func(raw string) bool { return strings.EqualFold(raw, clientURL) }) {
+			count++
+		}
+	}
+	return count
+}
+
 // AdvertiseHint tells the operator how to correct a client URL that the member advertises. A
-// restart is enough, because etcd publishes its URLs at each start.
+// restart is enough, because etcd publishes its URLs at each start. The zero Member stands for an
+// endpoint that the operator gave.
 func (m Member) AdvertiseHint(clientURL string) string {
+	if !m.Started() {
+		return "correct --endpoints"
+	}
 	u, err := ParseURL(clientURL)
 	if err != nil || u.Port() == "" {
 		u = &url.URL{Scheme: "http", Host: ":2379"}

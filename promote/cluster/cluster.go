@@ -106,9 +106,10 @@ type Cluster struct {
 	clients  map[string]*clientv3.Client // by endpoint
 	leader   string                      // endpoint of the leader, when status was last called
 	leaderID member.MemberID
-	index    uint64    // the last known index of the log
-	silent   error     // why some endpoints didn't answer the last status request; nil = all answered
-	moved    time.Time // when index last grew
+	index    uint64        // the last known index of the log
+	silent   error         // why some endpoints didn't answer the last status request; nil = all answered
+	moved    time.Time     // when index last grew
+	setUp    time.Duration // how long Members took on a new connection; long if the voters are far away
 }
 
 // Add adds the member as a learner. If an earlier attempt has already added it, and it has never
@@ -181,7 +182,7 @@ func (c *Cluster) Remove(ctx context.Context, id member.MemberID, onlyLearner bo
 		case onlyLearner && !members[i].IsLearner:
 			return false, &VoterError{id}
 		case !onlyLearner:
-			c.Endpoints = ClientURLs(slices.Delete(members, i, i+1))
+			c.Endpoints = ClientURLs(members, id)
 		}
 		return false, nil
 	}
@@ -282,11 +283,11 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 	}
 }
 
-// ClientURLs returns the client URLs of all usable members.
-func ClientURLs(members []member.Member) (urls []string) {
+// ClientURLs returns the own client URLs of all usable members, except for one; 0 means none.
+func ClientURLs(members []member.Member, except member.MemberID) (urls []string) {
 	for _, m := range members {
-		if usable, _ := m.Usable(); usable {
-			urls = append(urls, m.ClientURLs...)
+		if usable, _ := m.Usable(); usable && (except == 0 || m.ID != except) {
+			urls = append(urls, m.OwnURLs(members)...)
 		}
 	}
 	return urls

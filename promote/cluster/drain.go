@@ -47,7 +47,8 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 			}
 			to.TLS.InsecureSkipVerify = true // the certificate may not contain the address for listening
 		}
-		client, err := to.connect(context.WithoutCancel(ctx), url)
+		// No PINGs: a local connection can't get lost, and a late answer would end the drain early.
+		client, err := to.connect(context.WithoutCancel(ctx), url, 0)
 		if err == nil {
 			one := &openRequests{client: client}
 			d.open = append(d.open, one)

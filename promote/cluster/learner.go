@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"etcdops/discover/dial"
 	"etcdops/discover/member"
 	"etcdops/promote/etcd"
 )
@@ -80,10 +81,10 @@ func (l *Learner) get(ctx context.Context, path string) (status int, body []byte
 		return 0, nil, err
 	}
 	request.Host = l.Host
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", l.Socket)
+	connect := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return dial.Dial(ctx, "unix", l.Socket, 0)
 	}
-	answer, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(request)
+	answer, err := (&http.Transport{DialContext: connect, DisableKeepAlives: true}).RoundTrip(request)
 	if err != nil {
 		return 0, nil, err
 	}

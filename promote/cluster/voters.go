@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"etcdops/discover/dial"
 	"etcdops/discover/member"
 )
 
@@ -25,10 +26,14 @@ const (
 	// changeTimeout is the time limit for a change. If etcd forwards the request to the leader, its
 	// own limit is seven seconds (ReqTimeout, server/config/config.go).
 	changeTimeout = 10 * time.Second
-	// statusTimeout is the time limit for a voter's status. A voter that hangs delays each check of
-	// the cluster by this long.
+	// statusTimeout is the time limit for a voter's status, in addition to Cluster.setUp. A voter that
+	// hangs delays each check of the cluster by this long.
 	statusTimeout = time.Second
 	noOpInterval  = time.Second // how long the log may stay unchanged before status adds an entry
+
+	// While a request is open, a connection gets a PING after pingInterval of silence. It is closed
+	// if there is no answer within pingTimeout.
+	pingInterval, pingTimeout = 10 * time.Second, 3 * time.Second
 )
 
 // Members returns the members. It asks one voter after another until one answers. The read is
@@ -39,6 +44,7 @@ func (c *Cluster) Members(ctx context.Context) (members []member.Member, err err
 	}
 	var causes []error
 	for range c.Endpoints {
+		began, isNew := time.Now(), c.clients[c.voter()] == nil
 		err := c.call(ctx, c.voter(), readTimeout, func(ctx context.Context, client *clientv3.Client) error {
 			// In etcd 3.4, listing members isn't linearizable. But after this read, the list
 			// includes every change that was made before it, even if the user has no permission to
@@ -53,6 +59,9 @@ func (c *Cluster) Members(ctx context.Context) (members []member.Member, err err
 			}
 			return err
 		})
+		if err == nil && isNew {
+			c.setUp = time.Since(began)
+		}
 		switch {
 		case err == nil, isFinal(err):
 			return members, err
@@ -82,7 +91,7 @@ func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err e
 	var causes []error
 	for _, endpoint := range c.Endpoints {
 		var now *clientv3.StatusResponse
-		err := c.call(ctx, endpoint, statusTimeout, func(ctx context.Context, client *clientv3.Client) (err error) {
+		err := c.call(ctx, endpoint, statusTimeout+c.setUp, func(ctx context.Context, client *clientv3.Client) (err error) {
 			now, err = client.Status(ctx, endpoint)
 			return err
 		})
@@ -106,7 +115,7 @@ func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err e
 	case index != c.index:
 		c.index, c.moved = index, time.Now()
 	case time.Since(c.moved) >= noOpInterval:
-		_ = c.call(ctx, c.leader, statusTimeout, func(ctx context.Context, client *clientv3.Client) error {
+		_ = c.call(ctx, c.leader, statusTimeout+c.setUp, func(ctx context.Context, client *clientv3.Client) error {
 			_, err := client.AlarmList(ctx)
 			return err
 		})
@@ -122,7 +131,7 @@ func (c *Cluster) call(ctx context.Context, endpoint string, timeout time.Durati
 	client := c.clients[endpoint]
 	if client == nil {
 		var err error
-		if client, err = c.connect(ctx, endpoint); err != nil {
+		if client, err = c.connect(ctx, endpoint, pingInterval); err != nil {
 			return authProblem(err)
 		}
 		if c.clients == nil {
@@ -141,14 +150,15 @@ func (c *Cluster) call(ctx context.Context, endpoint string, timeout time.Durati
 }
 
 // connect returns a client for an endpoint, and logs in if there is a user. The client can be used until
-// ctx is done.
-func (c *Cluster) connect(ctx context.Context, endpoint string) (*clientv3.Client, error) {
+// ctx is done. If pingAfter is 0, it sends no PINGs.
+func (c *Cluster) connect(ctx context.Context, endpoint string, pingAfter time.Duration) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{
 		Endpoints: []string{endpoint}, TLS: c.TLS, Username: c.Username, Password: c.Password, Context: ctx,
+		DialKeepAliveTime: pingAfter, DialKeepAliveTimeout: pingTimeout,
 		DialTimeout:     loginTimeout, // for the login; without a user, clientv3 connects at the first request
 		Logger:          zap.NewNop(),
 		MaxUnaryRetries: 1, // we retry ourselves
-		DialOptions:     []grpc.DialOption{grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(c.intercept)},
+		DialOptions:     []grpc.DialOption{grpc.WithNoProxy(), grpc.WithContextDialer(dial.GRPC(dial.Dial)), grpc.WithChainUnaryInterceptor(c.intercept)},
 	})
 }
 

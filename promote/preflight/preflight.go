@@ -59,6 +59,9 @@ func Run(ctx context.Context, p *promote.Promoter, r promote.Request, user promo
 	if noEtcd != nil {
 		c.refuseHere("add --etcd PATH, or --etcd embedded for the etcd that is built into etcdops", "%v", noEtcd)
 	}
+	if p.Follower.UsesFallback() { // a member that advertises the proxy's address looks healthy
+		c.refuse("correct the members' --advertise-client-urls; see: etcdops proxy members", "no member can be reached at its own client URL")
+	}
 	c.cluster()
 	c.urls()
 	c.ports(ctx)
@@ -77,7 +80,7 @@ func Run(ctx context.Context, p *promote.Promoter, r promote.Request, user promo
 	for _, m := range c.members {
 		if m.Role == discover.RoleVoter {
 			preview.Members++
-			preview.Endpoint = cmp.Or(preview.Endpoint, strings.Join(m.ClientURLs, ","))
+			preview.Endpoint = cmp.Or(preview.Endpoint, strings.Join(member.Member{ClientURLs: m.ClientURLs}.OwnURLs(last.Members), ","))
 		}
 	}
 	return preview, ctx.Err()

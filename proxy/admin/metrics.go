@@ -54,7 +54,9 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	members, used, unused := map[string]bool{}, 0, map[string]int{}
 	seen := map[[2]string]bool{} // if two members have the same name and URL, there is only one sample
 	for _, e := range status.Endpoints {
-		members[e.MemberID.String()] = true
+		if !e.Fallback {
+			members[e.MemberID.String()] = true
+		}
 		name := cmp.Or(e.MemberName, e.MemberID.String())
 		key := [2]string{name, e.URL}
 		switch {

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	getTimeout  = 10 * time.Second // longer than it takes to ask all members
+	getTimeout  = 10 * time.Second
 	postTimeout = 30 * time.Second // longer than it takes to run "etcd --version"
 	answerLimit = 16 << 20         // bytes
 )
@@ -49,9 +49,13 @@ func Socket(dataDir string) string {
 }
 
 // Get sends a GET request and decodes the JSON response into v. If editRequest isn't nil, Get calls
-// it before it sends the request. The timeout is 10 s.
+// it before it sends the request. The timeout is 10 s, unless ctx has a deadline.
 func (c *Client) Get(ctx context.Context, path string, editRequest func(*http.Request), v any) error {
-	return c.do(ctx, http.MethodGet, path, getTimeout, nil, editRequest, v)
+	timeout := getTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = time.Until(deadline)
+	}
+	return c.do(ctx, http.MethodGet, path, timeout, nil, editRequest, v)
 }
 
 // Post sends a POST request with a JSON body, and decodes the response into v. Both values may be

@@ -46,20 +46,22 @@ type Endpoint struct {
 	Reason     string          `json:"reason,omitempty"` // why the URL is never used: one of Unused, or Unstarted
 	Why        string          `json:"why,omitempty"`    // what is wrong with the URL, as a sentence for operators
 
-	Foreign member.ClusterID `json:"foreign,omitempty"` // the other cluster that answers at the URL, if any
+	Foreign  member.ClusterID `json:"foreign,omitempty"`  // the other cluster that answers at the URL, if any
+	Fallback bool             `json:"fallback,omitempty"` // the URL replaces the advertised ones, which can't be reached
 }
 
 // These are the reasons why a client URL never gets requests.
 const (
-	Learner    = "learner"
-	OwnAddress = "own_address"
-	Loop       = "loop"
-	Duplicate  = "duplicate" // another member has the same URL
-	Unreadable = "unreadable"
+	Learner     = "learner"
+	OwnAddress  = "own_address"
+	Loop        = "loop"
+	Duplicate   = "duplicate" // another member has the same URL
+	Unreadable  = "unreadable"
+	Unreachable = "unreachable" // only while fallbacks serve instead
 )
 
 // Unused lists the reasons above.
-var Unused = []string{Learner, OwnAddress, Loop, Duplicate, Unreadable}
+var Unused = []string{Learner, OwnAddress, Loop, Duplicate, Unreadable, Unreachable}
 
 // Unstarted is the reason for a member that has no client URL yet.
 const Unstarted = "unstarted"

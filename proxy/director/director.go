@@ -72,10 +72,11 @@ type Director struct {
 
 	ctx context.Context // Run's context; nil before Run
 
-	mu      sync.RWMutex
-	members []member.Member // the list from the last update
-	order   []*Endpoint     // shuffled at each update
-	tasks   sync.WaitGroup
+	mu       sync.RWMutex
+	members  []member.Member // the list from the last update
+	fallback fallback
+	order    []*Endpoint // shuffled at each update
+	tasks    sync.WaitGroup
 
 	loggedOutage bool
 }
@@ -93,8 +94,12 @@ func (d *Director) Run(ctx context.Context, ready chan<- struct{}) {
 // the same URL, the first to do so keeps it.
 //
 // Members without client URLs are only used by Health. Only one goroutine may call Update.
-func (d *Director) Update(members []member.Member) {
-	old := d.Endpoints()
+//
+// The fallbacks are used while no member can be reached: see member.List. If there are any, Update
+// may block for a second to find out whether they are needed.
+func (d *Director) Update(members []member.Member, fallbacks ...member.Member) {
+	all := d.Endpoints()
+	old := slices.DeleteFunc(slices.Clone(all), func(e *Endpoint) bool { return e.Fallback })
 	list := slices.DeleteFunc(slices.Clone(old), func(e *Endpoint) bool {
 		return !slices.ContainsFunc(members, func(m member.Member) bool { return e.sameMember(m) && slices.Contains(m.ClientURLs, e.URL) })
 	})
@@ -109,7 +114,7 @@ func (d *Director) Update(members []member.Member) {
 				}
 				continue
 			}
-			e, err := d.newEndpoint(m, raw, slices.Concat(old, list))
+			e, err := d.newEndpoint(m, raw, slices.Concat(all, list))
 			if err != nil {
 				d.Logger.Warn("client url not usable", "member", m.Name, "url", raw, "error", err)
 				continue
@@ -120,7 +125,8 @@ func (d *Director) Update(members []member.Member) {
 	rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	d.ignored = ignored
 	d.mu.Lock()
-	d.members, d.order = members, list
+	d.members, d.order, d.fallback.members = members, slices.Concat(list, d.fallback.endpoints), fallbacks
+	c := d.adjustFallback(false)
 	d.shuffle.Add(1)
 	d.updateBest()
 	gone := slices.DeleteFunc(slices.Clone(old), func(e *Endpoint) bool { return slices.Contains(list, e) })
@@ -128,8 +134,22 @@ func (d *Director) Update(members []member.Member) {
 		e.left.Store(true)
 	}
 	d.mu.Unlock()
+	c.added, c.gone = append(c.added, added...), append(c.gone, gone...)
+	d.announce(c)
+	d.awaitFirstChecks()
+}
 
-	for _, e := range gone {
+// change is a change of the list of endpoints.
+type change struct {
+	added, gone []*Endpoint
+	fellBack    []string // the URLs of the fallbacks, if they have just begun to serve
+	recovered   bool     // the fallbacks have served, and are no longer needed
+}
+
+// announce logs a change, tells the relays, and starts and stops the checks. The caller must not hold d.mu.
+func (d *Director) announce(c change) {
+	d.logFallback(c)
+	for _, e := range c.gone {
 		if e.stop != nil {
 			e.stop()
 		}
@@ -138,7 +158,7 @@ func (d *Director) Update(members []member.Member) {
 			relay.EndpointLeft(e)
 		}
 	}
-	for _, e := range added {
+	for _, e := range c.added {
 		d.Logger.Info("endpoint found", "endpoint", e.String())
 		if e.ctx != nil {
 			d.tasks.Go(e.follow)
@@ -153,6 +173,7 @@ func (d *Director) newEndpoint(m member.Member, raw string, others []*Endpoint) 
 		return nil, err
 	}
 	e.d, e.member, e.ClusterID, e.MemberID, e.MemberName = d, m, m.ClusterID, m.ID, m.Name
+	e.Host = cmp.Or(m.ServerName, e.Host)
 	e.Answers, e.Bytes = &stats.Answers{}, &socket.Bytes{}
 	if i := slices.IndexFunc(others, func(o *Endpoint) bool { return o.sameMember(m) }); i >= 0 {
 		e.Answers, e.Bytes = others[i].Answers, others[i].Bytes
@@ -192,6 +213,12 @@ func (d *Director) Health() (h member.Health) {
 			}
 		}
 		h.Add(state)
+	}
+	if h.Answering == 0 && d.fallback.serves { // it is unknown which member answers
+		h.Answering = 1
+		if health(d.best.Load()) == serving {
+			h.Healthy = 1
+		}
 	}
 	return h
 }

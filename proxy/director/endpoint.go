@@ -22,6 +22,7 @@ type Endpoint struct {
 	Address    string           // host:port or path
 	Host       string           // the name that a TLS certificate must be valid for
 	TLS        bool
+	Fallback   bool // only in the list while no other endpoint can be reached; MemberID may be 0
 
 	// All endpoints of a member share these counters.
 	Answers *stats.Answers // of the member's responses
