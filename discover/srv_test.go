@@ -134,7 +134,9 @@ func TestSRV(t *testing.T) {
 			"for clients",
 			[]string{"_etcd-client._tcp.example.test. 1 IN SRV 0 0 2379 a.example.test."},
 			"", "", nil,
-			"_etcd-server-ssl._tcp=absent\n_etcd-server._tcp=absent\n_etcd-client._tcp=found http://a.example.test:2379", []string{"http://a.example.test:2379"}, "",
+			"_etcd-server-ssl._tcp=absent\n_etcd-server._tcp=absent\n_etcd-client._tcp=found http://a.example.test:2379",
+			[]string{"http://a.example.test:2379"},
+			"",
 		},
 		{
 			"without _tcp",

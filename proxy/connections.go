@@ -24,7 +24,7 @@ const (
 
 	// firstRequestTime is how long a new client may take for its first request before it counts as silent.
 	firstRequestTime = time.Second
-	idleSample       = 1000 // how many idle connections are compared to find the one to evict
+	idleSample       = 2000 // how many connections are compared to find an idle one to evict
 
 	reservedFiles = 100 // open files for everything except clients
 	mostFiles     = 1 << 20
@@ -35,7 +35,7 @@ const (
 //
 //  1. The oldest connection without a request, if it is silent or such connections have a quarter of the
 //     places. So a flood of them can't lock out other clients.
-//  2. The longest idle connection of the host that has most connections, and no fewer than the new one's host.
+//  2. An idle connection: the longest idle one of the host with most connections, if the new one's has no more.
 //  3. The oldest connection without a request.
 //
 // A client must not lose its connection because the proxy is slow. So a connection isn't evicted
@@ -170,15 +170,15 @@ func (c *connections) mostIdle(newcomer *place) (best *place) {
 		if p.client == nil || n < most {
 			continue
 		}
+		if seen++; seen > idleSample {
+			break
+		}
 		since, idle := p.client.IdleSince()
 		if !idle {
 			continue
 		}
 		if best == nil || n > most || since.Before(bestSince) {
 			best, bestSince, most = p, since, n
-		}
-		if seen++; seen == idleSample {
-			break
 		}
 	}
 	return best

@@ -80,6 +80,12 @@ func (d *Director) adjustFallback(overdue bool) (c change) {
 	switch {
 	case f.logged && len(next) == 0:
 		f.logged, c.recovered = false, true
+		for _, e := range d.order { // the other members can probably be reached, too
+			if !e.is(serving) {
+				e.rechecking.Store(true)
+				e.check()
+			}
+		}
 	case !f.logged && f.serves && !slices.ContainsFunc(d.order, func(e *Endpoint) bool { return !e.Fallback && e.isUnchecked() }):
 		f.logged = true
 		for _, e := range d.order {
@@ -94,10 +100,13 @@ func (d *Director) adjustFallback(overdue bool) (c change) {
 }
 
 // neededFallbacks returns the fallbacks that aren't endpoints anyway, or none if a member answers at
-// an advertised URL. The caller must hold d.mu.
+// an advertised URL. One without a leader doesn't replace a fallback that serves. The caller must hold d.mu.
 func (d *Director) neededFallbacks() []member.Member {
+	serves := slices.ContainsFunc(d.fallback.endpoints, func(e *Endpoint) bool { return e.is(serving) })
 	return slices.DeleteFunc(slices.Clone(d.fallback.members), func(m member.Member) bool {
-		return slices.ContainsFunc(d.order, func(e *Endpoint) bool { return !e.Fallback && (e.hasAnswered() || e.URL == m.ClientURLs[0]) })
+		return slices.ContainsFunc(d.order, func(e *Endpoint) bool {
+			return !e.Fallback && (e.is(serving) || e.hasAnswered() && !serves || e.URL == m.ClientURLs[0])
+		})
 	})
 }
 

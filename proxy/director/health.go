@@ -185,7 +185,8 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	last := e.reason
 	e.health.Store(int32(h))
 	e.reason, e.disconnected = reason, h < serving && e.disconnected
-	defer d.announce(d.adjustFallback(false))
+	changed := d.adjustFallback(false)
+	defer d.announce(changed)
 	d.updateBest()
 	if h == serving || len(e.request) == 0 { // otherwise, this check began during the outage
 		e.rechecking.Store(false)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"time"
 )
 
@@ -27,10 +28,11 @@ func (e *Endpoint) refusesHTTP(ctx context.Context) bool {
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })()
 	// net/http answers this request without asking etcd. Other proxies do the same because of ClusterIDField.
 	_, _ = fmt.Fprintf(c, "OPTIONS * HTTP/1.1\r\nHost: %s\r\n%s: ?\r\nConnection: close\r\n\r\n", e.HostHeader(), ClusterIDField)
-	first, _ := io.ReadAll(io.LimitReader(c, int64(len("HTTP/"))))
+	first, err := io.ReadAll(io.LimitReader(c, int64(len("HTTP/"))))
 	if string(first) == "HTTP/" {
 		e.servesHTTP.Store(true)
 		return false
 	}
-	return ctx.Err() == nil
+	op, _ := errors.AsType[*net.OpError](err)
+	return ctx.Err() == nil && (op == nil || op.Op != "remote error") // a TLS alert, for example about our certificate
 }

@@ -11,13 +11,14 @@ const (
 	// doubtAfter is how long a link may be silent, not counting round trips, before a new connection is tried.
 	doubtAfter = 250 * time.Millisecond
 	// QuietTime is how long a member may be silent while clients wait there, before the proxy tests it.
+	QuietTime = 10 * time.Second
 	// AnswerTime is how long a connection may take to answer such a test. Both are typical of clientv3's users.
-	QuietTime, AnswerTime = 10 * time.Second, 3 * time.Second
+	AnswerTime = 3 * time.Second
 )
 
 // path is what an endpoint has learned about the way to its member.
 type path struct {
-	trip       atomic.Int64              // the usual time for a call, as a time.Duration
+	trip       atomic.Int64              // the estimated time for a call, as a time.Duration
 	lost       atomic.Pointer[time.Time] // when the network last lost a link
 	tested     atomic.Bool               // ClientsWait has tested the member within QuietTime
 	servesHTTP atomic.Bool               // the process behind the current link has answered in HTTP/1.1
@@ -27,7 +28,7 @@ type path struct {
 	PingBackoff atomic.Int32
 }
 
-// measured records the time of a call. One slow call at most doubles the estimate.
+// measured records the time of a call. One slow call at most doubles the estimate, which begins at 1 s or less.
 func (p *path) measured(trip time.Duration) {
 	p.trip.Store(min(int64(trip), cmp.Or(2*p.trip.Load(), int64(time.Second))))
 }
@@ -60,11 +61,14 @@ func (l *link) closeIfLost(asked time.Time, reads int64) {
 	}
 }
 
-// Doubt makes the relays test their connections, because one has been silent since it was asked. A
+// Doubt tests all connections to members, because one has been silent since it was asked. A
 // network that loses one connection has often lost all, and each would otherwise cost a request.
 func (d *Director) Doubt(asked time.Time) {
 	for _, relay := range d.Relays {
 		relay.Doubt(asked)
+	}
+	for _, e := range d.Endpoints() {
+		e.ClientsWait()
 	}
 }
 

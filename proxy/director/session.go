@@ -54,11 +54,12 @@ func (d *Director) NewSession() *Session { return &Session{d: d} }
 func (s *Session) UseToken(t Token) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	first := !s.hasToken
 	if s.hasToken = true; t == s.token {
 		return
 	}
 	s.token, s.home = t, nil
-	if last := s.d.tokens.slot(t).Load(); s.ep == nil && last != nil && last.token == t {
+	if last := s.d.tokens.slot(t).Load(); first && last != nil && last.token == t {
 		s.use(last.at)
 	} else {
 		s.noteToken()
@@ -70,6 +71,9 @@ func (s *Session) UseToken(t Token) {
 func (s *Session) TokenRefused() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !s.refused && s.hasHome() {
+		s.home.check()
+	}
 	s.refused = true
 }
 
@@ -87,9 +91,11 @@ func (s *Session) noteToken() {
 func (s *Session) Endpoint(idle bool) (*Endpoint, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.refused && s.hasHome() && s.home.Usable() {
-		s.use(s.home)
-		s.home = nil
+	if s.refused && s.hasHome() {
+		if e := s.sameMember(s.home, nil); e != nil {
+			s.use(e)
+			s.home = nil
+		}
 	}
 	stays := s.ep != nil && (s.ep.Usable() || s.mayRecover() || !s.ep.Left() && !s.d.AnyUsable())
 	if stays && (!idle || s.shuffle == s.d.shuffle.Load()) {
@@ -132,16 +138,14 @@ func (s *Session) Avoid(unfit *Endpoint, tried []*Endpoint) {
 // move chooses another endpoint. If the current one has failed, it prefers another URL of the same member.
 func (s *Session) move(tried []*Endpoint) (*Endpoint, error) {
 	old := s.ep
-	if old != nil && !old.Usable() && old.MemberID != 0 {
-		for _, e := range s.d.Endpoints() {
-			if e.MemberID == old.MemberID && e.Usable() && !slices.Contains(tried, e) {
-				s.use(e)
-				return e, nil
-			}
+	if old != nil && !old.Usable() {
+		if e := s.sameMember(old, tried); e != nil {
+			s.use(e)
+			return e, nil
 		}
-	}
-	if old != nil && s.hasToken && !old.Usable() && !s.hasHome() {
-		s.home, s.leftHome, s.refused = old, time.Now(), false
+		if s.hasToken && !s.hasHome() {
+			s.home, s.leftHome, s.refused = old, time.Now(), false
+		}
 	}
 	if old != nil {
 		old.load.Add(-1) // this session must not influence the choice
@@ -152,6 +156,17 @@ func (s *Session) move(tried []*Endpoint) (*Endpoint, error) {
 		s.use(next)
 	}
 	return next, err
+}
+
+// sameMember returns an endpoint of old's member that the session can use, or nil.
+func (s *Session) sameMember(old *Endpoint, tried []*Endpoint) *Endpoint {
+	for _, e := range s.d.Endpoints() {
+		same := e == old || e.MemberID == old.MemberID && e.MemberID != 0
+		if same && (e.Usable() || s.hasToken && e.rechecking.Load()) && !slices.Contains(tried, e) {
+			return e
+		}
+	}
+	return nil
 }
 
 // use replaces the session's endpoint. A closed session has none.

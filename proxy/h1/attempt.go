@@ -48,15 +48,9 @@ func (a *attempt) run() (open bool, err error) {
 	return open, err
 }
 
-// defragment is like run, but first waits until no member is being defragmented: see director.Defrag.
-func (a *attempt) defragment() (open bool, err error) {
+// defragment is like run, but keeps the member connection until the response, and then ends defrag.
+func (a *attempt) defragment(defrag *director.Defrag) (open bool, err error) {
 	x, m := a.x, a.m
-	m.due.Store(false)
-	defrag, err := m.ep.BeginDefrag(func() bool { return m.ctx.Err() != nil })
-	if err != nil {
-		x.release(m, false)
-		return false, a.cause(err)
-	}
 	if !x.body.ended.Load() { // a client that never completes its request must not block the others
 		x.cl.readWithin(x.r.HeaderTimeout)
 	}
@@ -153,9 +147,6 @@ func (a *attempt) receive() (open bool, err error) {
 	if x.r.Instance.Refused(h.joined("Proxy-Status", "")) {
 		_, _ = io.CopyN(io.Discard, &a.response, replayLimit) // so that the connection can be reused
 		return false, director.ErrLoop
-	}
-	if h.status == http.StatusUnauthorized && x.hasToken() {
-		x.r.session.TokenRefused()
 	}
 	return a.relay()
 }

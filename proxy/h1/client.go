@@ -222,7 +222,8 @@ func (cl *client) setMember(m *memberConn) {
 	}
 	m.sent, m.checked = false, false
 	m.due.Store(!cl.x.waits)
-	m.lock = cl.x.waits && !cl.x.call.ChangesNothing() && cl.x.api == stats.JSON
+	m.read = cl.x.call.ChangesNothing() || cl.x.head.method == http.MethodGet
+	m.lock = cl.x.waits && !m.read
 	if cl.closed.Load() {
 		m.cancel(errClientLeft)
 	}

@@ -172,10 +172,12 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 		case err != nil:
 			return x.nobodyLeft(&t)
 		}
+		defrag := x.beginDefrag(e)
 		m, err := x.r.pool.take(ctx, e, x.cl)
 		left, down := x.cl.closed.Load(), x.r.downs.Load() != downs && !e.Usable() // down since choose
 		if left || down || err != nil {
 			x.release(m, false)
+			defrag.End(false)
 		}
 		switch {
 		case left:
@@ -191,8 +193,8 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 		}
 		a := &x.try
 		*a = attempt{x: x, m: m, buf: a.buf, head: a.head}
-		if x.call.Defragments() {
-			open, err = a.defragment()
+		if defrag != nil {
+			open, err = a.defragment(defrag)
 		} else {
 			open, err = a.run()
 		}
@@ -240,7 +242,7 @@ func (x *exchange) choose(t *retryState) (*director.Endpoint, error) {
 		return nil, err
 	}
 	if t.last == nil {
-		if x.hasToken() {
+		if x.api == stats.JSON && x.head.has("Authorization") {
 			x.r.session.UseToken(0)
 		}
 		last := x.r.lastRequest.Swap(time.Now().Unix())
@@ -249,8 +251,15 @@ func (x *exchange) choose(t *retryState) (*director.Endpoint, error) {
 	return x.r.session.Next(t.failed)
 }
 
-// hasToken reports whether the request has an auth token. In the v2 API, the field contains a password instead.
-func (x *exchange) hasToken() bool { return x.api == stats.JSON && x.head.has("Authorization") }
+// beginDefrag blocks until a defragmentation may be sent. It returns nil for other calls, and if the client has left.
+func (x *exchange) beginDefrag(e *director.Endpoint) *director.Defrag {
+	if !x.call.Defragments() {
+		return nil
+	}
+	defer socket.Of(x.cl.c).NotifyGone(x.cl.cancelRequest)()
+	defrag, _ := e.BeginDefrag(x.cl.closed.Load)
+	return defrag
+}
 
 // hold reports whether to try all members again, after a short pause.
 func (x *exchange) hold(t *retryState) bool {

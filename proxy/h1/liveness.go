@@ -77,7 +77,7 @@ func (m *memberConn) isLost(began time.Time) (lost bool, next time.Duration) {
 	switch link := m.ep.LostAt(); {
 	case owes:
 		return now.Sub(m.owes) >= director.AnswerTime, checkAfter
-	case m.due.Load(): // a balancer acknowledges data even if its own connection is lost
+	case m.due.Load() && m.read: // a balancer acknowledges data even if its own connection is lost; a guess only costs a retry
 		return link.After(began) && link.After(m.dialled) && now.Sub(link) >= director.AnswerTime, checkAfter
 	}
 	return false, max(checkAfter, director.QuietTime-silent)

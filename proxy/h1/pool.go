@@ -42,6 +42,7 @@ type memberConn struct {
 	// For client.watch.
 	sock    atomic.Pointer[socket.Conn] // below c
 	dialled time.Time                   // set before sock
+	read    bool                        // the current request changes nothing
 	lock    bool                        // the current request waits for a lock or an election
 	checked bool                        // the current request has had its member checked
 	owes    time.Time                   // since when an acknowledgement is missing, or zero

@@ -37,6 +37,7 @@ type clientConn struct {
 	// Guarded by conn.mu.
 	busyID         uint32    // nextID at the last check
 	busyAt         time.Time // when check last found an open or new stream
+	startedID      uint32    // the last stream that may have been forwarded
 	sentGoAway     bool
 	sentLastGoAway bool   // the second GOAWAY, which has the last stream's ID
 	abuse          string // why enhanceYourCalm closed the connection
@@ -205,6 +206,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 		cc.mu.Unlock()
 		return nil
 	}
+	cc.startedID = id
 	s := cc.blank()
 	s.path, s.call, s.toCome, s.read = h.path, h.call, h.length, h.call.ChangesNothing()
 	s.replayable, s.end, s.head, s.timeout, s.check = true, end, h.fields, timeout, h.check

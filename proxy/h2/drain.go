@@ -61,7 +61,7 @@ func (cc *clientConn) Evict() bool {
 	if !cc.isIdle() || cc.sock.Ended() {
 		return false
 	}
-	cc.appendGoAway(cc.lastID, http2.ErrCodeNo, "too many connections")
+	cc.appendGoAway(cc.startedID, http2.ErrCodeNo, "too many connections")
 	_, _ = cc.nc.Write(cc.out) // never blocks
 	cc.closeLocked()
 	return true

@@ -136,7 +136,7 @@ func (m *memberConn) step(now time.Time) (silentSince time.Time) {
 // pingEarly sends a PING before Pings.Quiet has passed, unless the member might refuse it. A defragmentation
 // is expected to take long. The caller must hold mu, and a stream must be open: etcd refuses PINGs otherwise.
 func (m *memberConn) pingEarly(now time.Time) (sent bool) {
-	if m.r.Pings == (Pings{}) || !m.pinged.IsZero() || m.pongs >= freePings>>m.ep.PingBackoff.Load() || m.defrag != nil {
+	if m.r.Pings == (Pings{}) || !m.pinged.IsZero() || m.pongs >= max(1, freePings>>m.ep.PingBackoff.Load()) || m.defrag != nil {
 		return false
 	}
 	m.ping(now)
@@ -213,12 +213,18 @@ func (m *memberConn) check(now time.Time, unused bool) {
 		return
 	}
 	calls, locks := m.overdue()
-	if calls {
+	if !calls {
+		m.promptAt = now
+	}
+	switch {
+	case calls && m.ep.Fallback && m.ep.Left() && now.Sub(m.promptAt) >= director.AnswerTime: // nobody checks it any more
+		m.closeBecause(errors.New("no answer at a former endpoint"))
+	case calls:
 		m.ep.RequestCheck()
 		if now.Sub(m.heard) > m.patience() {
 			m.pingEarly(time.Now())
 		}
-	} else if locks {
+	case locks:
 		m.ep.ClientsWait()
 	}
 }

@@ -3,7 +3,6 @@ package h2
 import (
 	"io"
 	"net"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -96,8 +95,20 @@ func TestLostConnection(t *testing.T) {
 		t.Run(test.path, func(t *testing.T) {
 			t.Parallel()
 			m := startForgetful(t)
-			c := dialRig(t, startRigWith(t, func(r *Relay) { r.Pings = DefaultPings }, m.url).addr)
-			o := c.wait(c.open(test.path, false))
+			r := startRigWith(t, fastPings, m.url)
+			c := dialRig(t, r.addr)
+			id := c.open(test.path, false)
+			wait.Until(t, "the call has arrived", func() bool { return m.count(test.path) == 1 })
+			conn := r.relay.memberList()[0]
+			wait.Until(t, "the connection is closed at the time limit", func() bool {
+				conn.mu.Lock()
+				defer conn.mu.Unlock()
+				if conn.doubted {
+					conn.step(conn.pinged.Add(r.relay.Pings.Timeout))
+				}
+				return conn.closed
+			})
+			o := c.wait(id)
 			if o.fields["grpc-status"] != test.status || !strings.HasSuffix(o.fields["grpc-message"], test.message) || m.count(test.path) != test.arrives {
 				t.Errorf("got %+v; the call arrived %d times", o, m.count(test.path))
 			}
@@ -113,10 +124,14 @@ func TestSilentConnectionGetsNoCalls(t *testing.T) {
 		c := dialRig(t, r.addr)
 		id := c.open(pathPut, false)
 		wait.Until(t, "the call has arrived", func() bool { return m.count(pathPut) == 1 })
-		if givesUp {
-			c.reset(id, http2.ErrCodeCancel)
-		}
-		wait.Until(t, "the connection is out of use", func() bool { return !slices.ContainsFunc(r.relay.memberList(), (*memberConn).usable) })
+		conn := r.relay.memberList()[0]
+		wait.Until(t, "the connection is out of use", func() bool {
+			if givesUp {
+				c.reset(id, http2.ErrCodeCancel)
+				id = c.open(pathPut, false)
+			}
+			return !conn.usable()
+		})
 		if o := c.wait(c.open(pathPut, false)); o.fields["grpc-status"] != "0" {
 			t.Errorf("got %+v", o)
 		}

@@ -71,3 +71,26 @@ func TestTokenAfterOutage(t *testing.T) {
 		t.Errorf("stays at %s, where its token has ended", e)
 	}
 }
+
+// A member without a leader doesn't end the fallback. When it ends, a client with a token keeps its member.
+func TestTokenAfterFallback(t *testing.T) {
+	d := unchecked(2)
+	m1, m2 := find(d, urls(2)[0]), find(d, urls(2)[1])
+	m1.setHealth(down, errSilent)
+	m2.setHealth(down, errSilent)
+	d.Update(members(urls(2)...), members("http://tunnel:2379")...)
+	tunnel := find(d, "http://tunnel:2379")
+	tunnel.setHealth(serving, nil)
+	s := d.NewSession()
+	s.UseToken(TokenOf("a.1"))
+	<-m1.request
+	m1.setHealth(down, errSilent)
+	m2.setHealth(reachable, errSilent)
+	if e, _ := s.Endpoint(false); e != tunnel {
+		t.Fatalf("got %s, want %s", e, tunnel)
+	}
+	m2.setHealth(serving, nil)
+	if e, _ := s.Endpoint(false); e != m1 {
+		t.Errorf("got %s, want %s", e, m1)
+	}
+}
