@@ -238,8 +238,8 @@ func membersPage(c *console.Console, r *membersReport) console.Page {
 		t.Add(m.Name, paint(c.Out, m.Status), role, m.Version, size, []string(m.ClientURLs),
 			m.ID, []string(m.PeerURLs), m.Used, m.RaftTerm, m.RaftIndex)
 	}
-	noteMembers(&page, r.Members)
 	noteFallbacks(&page, r.Fallbacks)
+	noteMembers(&page, r.Members)
 	if r.RefreshError != "" {
 		page.Note("", fmt.Sprintf("This list is %v old. The last refresh failed: %s", time.Since(r.ListAt).Round(time.Second), r.RefreshError))
 	}
@@ -255,18 +255,21 @@ func noteMembers(page *console.Page, members []discover.MemberStatus) {
 		for _, text := range []string{m.Reason, m.Why, m.Skew} {
 			page.Note(m.Name, text)
 		}
+		if m.ID == 0 {
+			page.Note("", "These are the given endpoints, because the member list needs a login. There may be more members: ask with --endpoints and --user.")
+		}
 		if m.Fallback != "" {
 			page.Note(m.Name, "it answers at "+m.Fallback+", but not at a client URL of its own")
 		}
 		if m.GRPCOnly {
-			page.Note(m.Name, "it serves only gRPC at its client URL (--listen-client-http-urls), so HTTP requests to it fail")
+			page.Note(m.Name, "the client URL serves only gRPC, no HTTP (--listen-client-http-urls)")
 		}
 	}
 }
 
 func noteFallbacks(page *console.Page, urls []string) {
 	if len(urls) > 0 {
-		page.Note("", "No advertised client URL can be reached. Until one can, the proxy uses "+strings.Join(urls, ", ")+".")
+		page.Note("", "The proxy uses "+strings.Join(urls, ", ")+" until it reaches a member at its own URL. Check firewalls and the members' --advertise-client-urls.")
 	}
 }
 

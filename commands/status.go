@@ -125,8 +125,11 @@ func statusPage(c *console.Console, r *statusReport) console.Page {
 		members.Add(m.Name, paint(c.Out, m.Status), humanize.Comma(requests[m.Name]), humanize.Comma(connections[m.Name]), []string(m.ClientURLs),
 			humanize.Bytes(uint64(bytes[m.Name].Received)), humanize.Bytes(uint64(bytes[m.Name].Sent)))
 	}
-	noteMembers(&page, r.members)
 	noteFallbacks(&page, usedFallbacks(r.Status.Endpoints))
+	noteMembers(&page, r.members)
+	if limit := int64(stats.ConnectionLimit); limit > 0 && sum(stats.Connections, "") >= limit {
+		page.Note("", "All places for clients are taken: a new client replaces an idle one, or is refused. Raise --max-connections or the limit on open files.")
+	}
 	page.Note("", r.Promotion)
 	for _, load := range stats.TLSLoads {
 		if load.Error != "" {
@@ -191,7 +194,7 @@ func statusVerdict(p console.Palette, r *statusReport) string {
 		up = fmt.Sprintf("%d days", days)
 	}
 	return fmt.Sprintf("%s%s\n%s in %s: %s failed, %s refused. %s, %s.", first, health, counted(answered, "request"), up, humanize.Comma(stats.Failed),
-		humanize.Comma(sum(stats.Refusals, "")), counted(sum(stats.Connections, ""), "client"), counted(sum(stats.Open, "watch"), "watch"))
+		humanize.Comma(sum(stats.Refusals, "")-sum(stats.Refusals, "idle")), counted(sum(stats.Connections, ""), "client"), counted(sum(stats.Open, "watch"), "watch"))
 }
 
 func counted(n int64, word string) string {

@@ -24,10 +24,13 @@ import (
 const (
 	callsTimeout   = 3 * time.Second  // for all gRPC calls to a nearby member; see callsLimit
 	inspectTimeout = 20 * time.Second // for a member, however far away it is
+	balancerTries  = 10               // for each other member that advertises the same URL
 )
 
 // ErrNeedsUser means that the cluster has auth enabled, and no user was given.
 var ErrNeedsUser = errors.New("the cluster requires authentication")
+
+var errOtherMember = errors.New("answers at this URL")
 
 // Inspector gets the status of members from their client URLs. The zero value doesn't log in.
 type Inspector struct {
@@ -88,16 +91,16 @@ func (i *Inspector) Inspect(ctx context.Context, members []member.Member) []Memb
 	rows := make([]MemberStatus, len(members))
 	var all sync.WaitGroup
 	for n, m := range members {
-		all.Go(func() { rows[n] = i.inspect(ctx, m, m.OwnURLs(members)) })
+		all.Go(func() { rows[n] = i.inspect(ctx, m, members) })
 	}
 	all.Wait()
 	markSkew(rows)
 	return rows
 }
 
-// inspect asks a member at all these URLs at the same time, and returns the first answer.
-func (i *Inspector) inspect(ctx context.Context, m member.Member, clientURLs []string) MemberStatus {
-	row := newMemberStatus(m)
+// inspect asks a member at all its own URLs at the same time, and returns the first answer.
+func (i *Inspector) inspect(ctx context.Context, m member.Member, members []member.Member) MemberStatus {
+	row, clientURLs := newMemberStatus(m), m.OwnURLs(members)
 	if !m.Started() || len(clientURLs) == 0 {
 		return row
 	}
@@ -108,7 +111,14 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, clientURLs []s
 	for n, clientURL := range clientURLs {
 		all.Go(func() {
 			asked := row
-			err := i.forName(m.ServerName).askMember(ctx, clientURL, m, &asked)
+			var err error
+			// At a URL of several members, a load balancer decides which one answers.
+			for tries, began := balancerTries*(member.Advertisers(members, clientURL)-1), time.Now(); ; tries-- {
+				err = i.forName(m.ServerName).askMember(ctx, clientURL, m, &asked)
+				if !errors.Is(err, errOtherMember) || tries <= 0 || time.Since(began) > inspectTimeout/4 {
+					break
+				}
+			}
 			if err == nil {
 				answers <- asked
 				cancel()
@@ -210,7 +220,7 @@ func checkIdentity(header *pb.ResponseHeader, m member.Member) error {
 	case m.IsLearner:
 		return errors.New("it is joining the cluster: until it can vote, the proxy answers at this URL")
 	default:
-		return fmt.Errorf("member %s answers at this URL, not %s: unless %[2]s has just joined, check --advertise-client-urls of both", seen, m.Name)
+		return fmt.Errorf("member %s %w, not %s: unless %[3]s has just joined, check --advertise-client-urls of both", seen, errOtherMember, m.Name)
 	}
 }
 

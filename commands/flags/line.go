@@ -181,7 +181,7 @@ const etcdctlCommands = " alarm auth compaction del elect get lease lock put rol
 // its files. The proxy is the wrong endpoint for them, because it may pick any member.
 var oneMemberHints = map[string]string{
 	// After its default time limit of 5 s, etcdctl would start on the next member while the last one is still blocked.
-	"defrag":           "to do all members in turn: etcdctl defrag --cluster --command-timeout 10m",
+	"defrag":           "for each member in turn: etcdctl defrag --cluster --command-timeout 10m",
 	"endpoint hashkv":  "ask all members: etcdctl endpoint hashkv --cluster --command-timeout 10m",
 	"move-leader":      "ask the leader: etcdctl --endpoints LEADER_URL move-leader NEW_LEADER_ID; for URLs and IDs: etcdops proxy members -o wide",
 	"snapshot":         "ask a healthy member: etcdctl --endpoints URL snapshot save backup.db; for URLs: etcdops proxy members",

@@ -18,14 +18,14 @@ import (
 // Forward is the program "forward" of the scripts. It forwards connections, so that a port can
 // disappear while the process behind it continues to run. It prints "forwarding" once it is
 // listening. After SIGHUP, it prints "forgotten", and the open connections stay silent, as if a NAT had
-// forgotten them.
+// forgotten them. Several targets take turns.
 //
-//	forward [-rate BYTES] LISTEN TARGET
+//	forward [-rate BYTES] LISTEN TARGET...
 func Forward(args []string) error {
 	flags := flag.NewFlagSet("forward", flag.ContinueOnError)
 	rate := flags.Int("rate", 0, "bytes per second to TARGET; 0 means no limit")
-	if err := flags.Parse(args); err != nil || flags.NArg() != 2 {
-		return errors.New("usage: forward [-rate BYTES] LISTEN TARGET")
+	if err := flags.Parse(args); err != nil || flags.NArg() < 2 {
+		return errors.New("usage: forward [-rate BYTES] LISTEN TARGET...")
 	}
 	l, err := net.Listen("tcp", flags.Arg(0))
 	if err != nil {
@@ -41,7 +41,7 @@ func Forward(args []string) error {
 		}
 	}()
 	fmt.Println("forwarding")
-	for {
+	for n := 0; ; n++ {
 		c, err := l.Accept()
 		if err != nil {
 			return err
@@ -52,7 +52,7 @@ func Forward(args []string) error {
 				select {}
 			}
 		}}
-		go forward(c, flags.Arg(1), *rate)
+		go forward(c, flags.Arg(1+n%(flags.NArg()-1)), *rate)
 	}
 }
 
