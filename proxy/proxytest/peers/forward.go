@@ -20,12 +20,12 @@ import (
 // listening. After SIGHUP, it prints "forgotten", and the open connections stay silent, as if a NAT had
 // forgotten them. Several targets take turns.
 //
-//	forward [-rate BYTES] LISTEN TARGET...
+//	forward [-rate BYTES] LISTEN TARGET [TARGET...]
 func Forward(args []string) error {
 	flags := flag.NewFlagSet("forward", flag.ContinueOnError)
 	rate := flags.Int("rate", 0, "bytes per second to TARGET; 0 means no limit")
 	if err := flags.Parse(args); err != nil || flags.NArg() < 2 {
-		return errors.New("usage: forward [-rate BYTES] LISTEN TARGET...")
+		return errors.New("usage: forward [-rate BYTES] LISTEN TARGET [TARGET...]")
 	}
 	l, err := net.Listen("tcp", flags.Arg(0))
 	if err != nil {
