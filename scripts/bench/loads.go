@@ -64,7 +64,7 @@ func loads() []*workload {
 		},
 		{
 			name: "tls-1000", summary: "v3 range, 1,000 streams on 1,000 connections, closed loop, https to the member",
-			run: rate{conns: 1000, streams: 1}.runTLS, limits: tlsLimits(1.05, 1, 0.6),
+			run: rate{conns: 1000, streams: 1}.runTLS, limits: tlsLimits(1, 0.85, 0.85),
 			rounds: 15, time: time.Second, // a request takes too long for shorter measurements
 		},
 		{
