@@ -13,7 +13,7 @@ import (
 // Imports go one way, from commands down to the leaves. New packages must be added here.
 var mayImport = map[string]string{
 	"":                  "commands",
-	"commands":          "commands/config commands/console commands/flags discover promote promote/cluster promote/etcd promote/preflight proxy proxy/admin proxy/control",
+	"commands":          "commands/config commands/console commands/flags discover promote promote/cluster promote/etcd promote/preflight proxy proxy/admin proxy/control proxy/ports",
 	"commands/config":   "commands/console commands/flags discover promote/etcd proxy",
 	"commands/console":  "",
 	"commands/flags":    "commands/console",
@@ -22,7 +22,7 @@ var mayImport = map[string]string{
 	"promote/cluster":   "discover promote/etcd",
 	"promote/etcd":      "",
 	"promote/preflight": "discover promote promote/cluster promote/etcd",
-	"proxy":             "proxy/admin proxy/control proxy/director proxy/h1 proxy/h2 proxy/policy proxy/socket proxy/stats",
+	"proxy":             "proxy/admin proxy/control proxy/director proxy/h1 proxy/h2 proxy/policy proxy/ports proxy/socket proxy/stats",
 	"discover/datadir":  "",
 	"discover/dial":     "",
 	"discover/member":   "",
@@ -32,6 +32,7 @@ var mayImport = map[string]string{
 	"proxy/h1":          "proxy/director proxy/policy proxy/socket proxy/stats",
 	"proxy/h2":          "proxy/director proxy/policy proxy/socket proxy/stats",
 	"proxy/policy":      "",
+	"proxy/ports":       "",
 	"proxy/socket":      "",
 	"proxy/stats":       "proxy/policy",
 }

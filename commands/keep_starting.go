@@ -22,7 +22,7 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
-	"etcdops/proxy"
+	"etcdops/proxy/ports"
 )
 
 const (
@@ -77,7 +77,7 @@ func explainStart(conf *config.Proxy, err error) (patience time.Duration, _ erro
 		return 0, nil
 	}
 	var failure *console.Failure
-	var listen *proxy.ListenError
+	var listen *ports.ListenError
 	var lookup *net.DNSError
 	var locked *datadir.LockedError
 	var exit *etcd.ExitError
@@ -90,7 +90,7 @@ func explainStart(conf *config.Proxy, err error) (patience time.Duration, _ erro
 			patience = 0
 		}
 		return patience, err
-	case errors.As(err, &listen) && listen.InUse():
+	case errors.As(err, &listen) && errors.Is(err, syscall.EADDRINUSE):
 		patience, hint = shortPatience, "another process is listening there: find it with ss -ltnp, or choose another "+listen.Setting
 	case errors.As(err, &listen) && errors.Is(err, syscall.EACCES) && !strings.HasPrefix(listen.URL, "unix"):
 		patience, hint = 0, "choose port 1024 or higher in "+listen.Setting+", or add to the unit: AmbientCapabilities=CAP_NET_BIND_SERVICE"

@@ -11,7 +11,7 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
-	"etcdops/proxy"
+	"etcdops/proxy/ports"
 )
 
 // Each new error restarts the patience period. A proxy that has waited for a file still retries when a
@@ -50,10 +50,10 @@ func TestExplainStart(t *testing.T) {
 		patience time.Duration
 		hint     string
 	}{
-		{"an address that comes late", &proxy.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRNOTAVAIL}, forever, "choose an address of this host"},
-		{"an address in use", &proxy.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRINUSE}, shortPatience, "ss -ltnp"},
-		{"a port for root", &proxy.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EACCES}, 0, "CAP_NET_BIND_SERVICE"},
-		{"a folder for root", &proxy.ListenError{URL: "unix:///run/p", Err: syscall.EACCES}, forever, "where a socket can be created"},
+		{"an address that comes late", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRNOTAVAIL}, forever, "choose an address of this host"},
+		{"an address in use", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRINUSE}, shortPatience, "ss -ltnp"},
+		{"a port for root", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EACCES}, 0, "CAP_NET_BIND_SERVICE"},
+		{"a folder for root", &ports.ListenError{URL: "unix:///run/p", Err: syscall.EACCES}, forever, "where a socket can be created"},
 		{"a mistake", console.UsageError("write a", "b"), 0, "write a"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

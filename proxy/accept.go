@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"etcdops/proxy/h2"
+	"etcdops/proxy/ports"
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
 )
@@ -19,24 +20,20 @@ import (
 // acceptPause is the delay after a failed accept, for example because too many files are open.
 const acceptPause = 50 * time.Millisecond
 
-func (s *Server) accept(ctx context.Context, l *listener) {
+func (s *Server) accept(ctx context.Context, l *ports.Listener) {
 	for {
 		nc, err := l.Accept()
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) || ctx.Err() != nil {
 				return
 			}
-			s.Logger.Warn("accept failed", "url", l.url.String(), "error", err)
+			s.Logger.Warn("accept failed", "url", l.URL, "error", err)
 			sleep(ctx, acceptPause)
-			continue
-		}
-		if s.handover.probes.isProbe(nc.RemoteAddr()) {
-			_ = nc.Close()
 			continue
 		}
 		c := socket.New(nc, s.watcher)
 		c.Count = &s.clientBytes
-		if !s.conns.add(c, l.url.String()) {
+		if !s.conns.add(c, l.URL) {
 			s.conns.remove(c)
 			_ = nc.Close()
 			continue
@@ -52,10 +49,10 @@ func (s *Server) accept(ctx context.Context, l *listener) {
 }
 
 // serve passes a connection to the relay for its protocol.
-func (s *Server) serve(ctx context.Context, l *listener, c *socket.Conn) error {
+func (s *Server) serve(ctx context.Context, l *ports.Listener, c *socket.Conn) error {
 	var conn net.Conn = c
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
-	if l.secure {
+	if l.Secure {
 		secure, err := s.handshake(ctx, c)
 		if err != nil {
 			stop()
@@ -75,12 +72,12 @@ func (s *Server) serve(ctx context.Context, l *listener, c *socket.Conn) error {
 		return err
 	case err != nil:
 		return err
-	case first[0] == recordHandshake && !l.secure:
+	case first[0] == recordHandshake && !l.Secure:
 		s.counters.Refusals.Refuse(stats.TLSHandshake, "TLS on an http URL", c.RemoteAddr().String())
 		refuseInClear(conn, "Client sent a TLS handshake to an HTTP server.")
 	case isHTTP2:
 		s.h2.Serve(ctx, conn, first)
-	case l.secure && conn.(*tls.Conn).ConnectionState().NegotiatedProtocol == "h2": // but there is no preface (RFC 9113 section 3.4)
+	case l.Secure && conn.(*tls.Conn).ConnectionState().NegotiatedProtocol == "h2": // but there is no preface (RFC 9113 section 3.4)
 		s.counters.Refusals.Refuse(stats.Malformed, "preface", c.RemoteAddr().String())
 		_ = conn.Close() // sends TLS's close_notify
 	case s.conns.addHTTP1(c):

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -17,6 +18,7 @@ const (
 	// handoverGrace is how long the listeners stay open after a hand-over, for clients that have already
 	// started to connect.
 	handoverGrace = time.Second
+	pauseLimit    = time.Second // how long Pause waits for open requests
 )
 
 // drain ends gRPC watches and lease keep-alives, waits up to DrainTimeout for other open requests, and
@@ -35,7 +37,7 @@ func (s *Server) drain(ctx context.Context, handedOver bool) (failed int) {
 	s.h2.EndWatches(stoppingMessage)
 	s.startDraining()
 	if handedOver {
-		s.waitForHandover(limit)
+		sleep(limit, time.Until(s.HandedOver().Add(handoverGrace)))
 		defer context.AfterFunc(ctx, cancel)()
 		s.conns.wait(limit)
 		s.stopAccepting()
@@ -47,17 +49,8 @@ func (s *Server) drain(ctx context.Context, handedOver bool) (failed int) {
 }
 
 func (s *Server) stopAccepting() {
-	for _, l := range s.listeners {
-		_ = l.Close()
-	}
+	s.Group.Close()
 	s.accepting.Wait()
-}
-
-func (s *Server) waitForHandover(limit context.Context) {
-	s.handover.mu.Lock()
-	left := time.Until(s.handover.handed.Add(handoverGrace))
-	s.handover.mu.Unlock()
-	sleep(limit, left)
 }
 
 func (s *Server) abortRequests() (failed int) {
@@ -74,3 +67,35 @@ func (s *Server) abortRequests() (failed int) {
 	s.conns.wait(s.kill)
 	return all - streams
 }
+
+// errPaused makes the relays hold requests. Clients never see it.
+var errPaused = errors.New("etcdops: requests are held for a moment")
+
+// Pause holds new requests until resume is called, for example while the leader changes. It returns when
+// the members have answered the others, except watches, or after pauseLimit.
+func (s *Server) Pause(ctx context.Context) (resume func()) {
+	resume = s.director.Pause()
+	ctx, cancel := context.WithTimeout(ctx, pauseLimit)
+	defer cancel()
+	for s.h1.Stats.Inflight.Load()-s.h1.Stats.Waits.Load()+s.h2.Open()["unary"] > s.director.Held() && sleep(ctx, pollInterval) {
+	}
+	return resume
+}
+
+// Drain drains the client connections and closes the listeners, but the server keeps running. It
+// returns how many requests failed because they were still open after DrainTimeout or when ctx was done.
+func (s *Server) Drain(ctx context.Context) (failed int, err error) {
+	s.drainOnce.Do(func() {
+		s.failed = s.drain(ctx, true)
+		s.drained.Store(true)
+		s.RefreshSoon()
+		s.notify("STATUS=etcd serves the clients")
+	})
+	if !s.drained.Load() || s.kill.Err() != nil {
+		return 0, errors.New("the proxy is stopping")
+	}
+	return s.failed, nil
+}
+
+// Clients returns the number of client connections.
+func (s *Server) Clients() int { return s.conns.count() }

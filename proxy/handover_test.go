@@ -1,154 +1,43 @@
 package proxy
 
 import (
-	"bufio"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"etcdops/discover/datadir"
 	"etcdops/discover/member"
+	"etcdops/proxy/proxytest/loopback"
 	"etcdops/proxy/proxytest/wait"
 )
 
-// hold, release and handOver retry, because the proxy's probes may time out on a busy machine.
-func (p *running) hold(t *testing.T)    { t.Helper(); p.must(t, p.Hold) }
-func (p *running) release(t *testing.T) { t.Helper(); p.must(t, p.Release) }
-func (p *running) handOver(t *testing.T, sockets map[string]string) {
-	t.Helper()
-	p.must(t, func(ctx context.Context) error { return p.HandOver(ctx, sockets) })
+// startEtcd starts a fake etcd on the proxy's port.
+func (p *running) startEtcd(t *testing.T) (stop func()) {
+	l := loopback.ListenShared(t, p.addr)
+	go http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "etcd") }))
+	return func() { l.Close() }
 }
 
-func (p *running) must(t *testing.T, do func(context.Context) error) {
-	t.Helper()
-	for limit := time.Now().Add(patience); ; {
-		err := do(t.Context())
-		if err == nil {
-			return
-		}
-		if !tooBusy(err) || time.Now().After(limit) {
-			t.Fatal(err)
-		}
-	}
+// hold and handOver retry, because the proxy's probes may time out on a busy machine.
+func (p *running) hold(t *testing.T) {
+	wait.Until(t, "the ports are held", func() bool { return p.Group.Hold(t.Context()) == nil })
 }
 
-// checkRefusal checks that the method fails with an error that contains the text.
-func (p *running) checkRefusal(t *testing.T, method func(context.Context) error, text string) {
-	t.Helper()
-	for limit := time.Now().Add(patience); ; {
-		err := method(t.Context())
-		if err != nil && strings.Contains(err.Error(), text) {
-			return
-		}
-		if err == nil || !tooBusy(err) || time.Now().After(limit) {
-			t.Fatalf("got %v, want %s", err, text)
-		}
-	}
+func (p *running) handOver(t *testing.T) {
+	wait.Until(t, "the ports are handed over", func() bool { return p.Group.HandOver(t.Context(), nil) == nil })
 }
 
-// handOverCall returns a call of HandOver that can be passed to p.checkRefusal.
-func (p *running) handOverCall(sockets map[string]string) func(context.Context) error {
-	return func(ctx context.Context) error { return p.HandOver(ctx, sockets) }
-}
-
-// tooBusy reports whether a call may have failed only because a probe has timed out.
-func tooBusy(err error) bool {
-	return regexp.MustCompile("do not reach this proxy|timeout|deadline exceeded").MatchString(err.Error())
-}
-
-func overUnix(t *testing.T, path string) string {
-	t.Helper()
-	c, err := datadir.DialSocket(t.Context(), path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(patience))
-	if _, err := io.WriteString(c, "GET /version HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"); err != nil {
-		t.Fatal(err)
-	}
-	res, err := http.ReadResponse(bufio.NewReader(c), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer res.Body.Close()
-	body, err := io.ReadAll(res.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(body)
-}
-
-func unixEtcd(t *testing.T, path string) {
-	t.Helper()
-	l, err := net.Listen("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "etcd") })}
-	go func() { _ = srv.Serve(l) }()
-	t.Cleanup(func() { srv.Close() })
-}
-
-func TestUnixHandOver(t *testing.T) {
-	dir := t.TempDir()
-	path, side := filepath.Join(dir, "client.sock"), filepath.Join(dir, "side.sock")
-	member := httpMember(t, "proxied")
-	start := func(beside bool) *running {
-		return startFor(t, member, func(s *Server) {
-			s.ListenClientURLs = []url.URL{{Scheme: "unix", Path: path}}
-			s.BesideMember = beside
-		})
-	}
-	p := start(false)
-	is := func(want string) {
-		t.Helper()
-		if got := overUnix(t, path); got != want {
-			t.Fatalf("%s answered, want %s", got, want)
-		}
-	}
-	is("proxied")
+// handOverInVain hands the port over to an etcd that exits, so new connections still reach the proxy.
+func (p *running) handOverInVain(t *testing.T) {
+	defer p.startEtcd(t)()
 	p.hold(t)
-	given := map[string]string{p.ListenClientURLs[0].String(): side}
-	for _, sockets := range []map[string]string{nil, given} {
-		p.checkRefusal(t, p.handOverCall(sockets), "etcd doesn't answer at")
-	}
-	is("proxied")
-	unixEtcd(t, side)
-	for range 2 { // a hand-over must also work after it has been undone
-		for range 2 {
-			p.handOver(t, given)
-			is("etcd")
-		}
-		p.hold(t)
-		is("proxied")
-	}
-	p.handOver(t, given)
-
-	// A restarted proxy takes over the path until the next hand-over.
-	p.end()
-	is("etcd")
-	p = start(true)
-	is("proxied")
-	p.handOver(t, given)
-	is("etcd")
-	p.end()
-	is("etcd")
-	entries, err := os.ReadDir(dir)
-	if err != nil || len(entries) != 2 {
-		t.Errorf("left behind: %v %v", entries, err)
-	}
+	p.handOver(t)
 }
 
 // waitingMember starts a member that answers immediately, except for paths below /wait.
@@ -193,7 +82,7 @@ func isDraining(p *running) func() bool { return func() bool { return p.draining
 func TestDrainByRequest(t *testing.T) {
 	leave := make(chan struct{})
 	p := startFor(t, waitingMember(t, leave), func(s *Server) { s.DrainTimeout = patience })
-	p.hold(t)
+	p.handOverInVain(t)
 	slow := p.startRequest(t)
 	mute, err := net.Dial("tcp", p.addr) // never sends anything
 	if err != nil {
@@ -211,10 +100,6 @@ func TestDrainByRequest(t *testing.T) {
 		}()
 	}
 	wait.Until(t, "the proxy is draining", isDraining(p))
-	// The listeners are about to be closed, so Release must fail.
-	for _, do := range []func(context.Context) error{p.Hold, p.Release, p.handOverCall(nil)} {
-		p.checkRefusal(t, do, "stopped serving clients")
-	}
 	for range 3 {
 		c := http.Client{Timeout: patience}
 		began := time.Now()
@@ -238,40 +123,25 @@ func TestDrainByRequest(t *testing.T) {
 	if first != 0 || second != 0 {
 		t.Errorf("failed: %d, %d", first, second)
 	}
-	if stage := p.handover.stage.Load(); stage != stageDrained {
-		t.Errorf("stage %q", stage)
-	}
 	if c, err := net.Dial("tcp", p.addr); err == nil {
 		c.Close()
 		t.Error("a drained proxy still listens")
 	}
-	for _, do := range []func(context.Context) error{p.Hold, p.Release, p.handOverCall(nil)} {
-		p.checkRefusal(t, do, "stopped serving clients")
-	}
 	p.end()
 }
 
-// If etcd exits after the hand-over, requests that take less than handoverGrace still succeed.
+// If etcd exits after the hand-over, open requests are only aborted after handoverGrace.
 func TestDrainEndsEarly(t *testing.T) {
-	leave := make(chan struct{})
-	p := startFor(t, waitingMember(t, leave), func(s *Server) { s.DrainTimeout = patience })
-	p.handover.handed = time.Now().Add(patience) // handoverGrace doesn't end during the test
+	p := startFor(t, waitingMember(t, nil), nil)
 	answer := p.startRequest(t)
+	p.handOverInVain(t)
+	handed := p.Group.HandedOver()
 	ended, end := context.WithCancel(t.Context())
 	end()
 	go func() { _, _ = p.Drain(ended) }()
-	wait.Until(t, "the proxy is draining", isDraining(p))
-	close(leave)
-	if got := <-answer; got != "proxied" || p.log.count("drain limit reached") > 0 {
-		t.Errorf("got %q", got)
+	if got := <-answer; got == "proxied" || time.Since(handed) < handoverGrace || p.log.count("drain limit reached") != 1 {
+		t.Errorf("got %q after %v", got, time.Since(handed))
 	}
-	synctest.Test(t, func(t *testing.T) {
-		s := &Server{handover: handover{handed: time.Now()}}
-		s.waitForHandover(t.Context())
-		if got := time.Since(s.handover.handed); got != handoverGrace {
-			t.Errorf("open requests may be aborted after %v", got)
-		}
-	})
 }
 
 func TestDrainCounts(t *testing.T) {
@@ -320,4 +190,94 @@ func TestOwnAddressDuringAPromotion(t *testing.T) {
 	if e := p.Status().Endpoints; len(e) != 2 || e[1].Used {
 		t.Errorf("endpoints %+v", e)
 	}
+}
+
+func TestHandOverLosesNoClient(t *testing.T) {
+	p := startFor(t, httpMember(t, "proxied"), nil)
+	p.startEtcd(t)
+	p.hold(t)
+	var mu sync.Mutex
+	counts := map[string]int{}
+	ctx, cancel := context.WithCancel(t.Context())
+	var clients sync.WaitGroup
+	for range 20 {
+		clients.Go(func() {
+			c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}
+			for ctx.Err() == nil {
+				body := "failed"
+				res, err := c.Get("http://" + p.addr + "/version")
+				if err == nil {
+					var all []byte
+					all, err = io.ReadAll(res.Body)
+					res.Body.Close()
+					body = string(all)
+				}
+				if err != nil {
+					t.Error(err)
+				}
+				mu.Lock()
+				counts[body]++
+				mu.Unlock()
+			}
+		})
+	}
+	seen := func(who string, n int) func() bool {
+		return func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			return counts[who] > n
+		}
+	}
+	wait.Until(t, "clients are served by the proxy", seen("proxied", 200))
+	p.handOver(t)
+	wait.Until(t, "clients are served by etcd", seen("etcd", 200))
+	failed, err := p.Drain(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	mu.Lock()
+	n := counts["etcd"]
+	mu.Unlock()
+	wait.Until(t, "clients are still served by etcd", seen("etcd", n+200))
+	cancel()
+	clients.Wait()
+	if len(counts) != 2 || failed != 0 {
+		t.Errorf("answers %v, %d failed", counts, failed)
+	}
+	t.Logf("answers %v", counts)
+}
+
+// A client that started to connect before the hand-over is still served, even if a signal follows.
+func TestSignalAfterTheHandOver(t *testing.T) {
+	for limit := time.Now().Add(patience); !signalAfterTheHandOver(t); {
+		if time.Now().After(limit) {
+			t.Fatal("the machine was too busy to connect in time")
+		}
+	}
+}
+
+// signalAfterTheHandOver returns false if its client connected too late.
+func signalAfterTheHandOver(t *testing.T) bool {
+	p := startFor(t, httpMember(t, "proxied"), nil)
+	p.handOverInVain(t)
+	handed := p.Group.HandedOver()
+	ended := make(chan struct{})
+	go func() { defer close(ended); p.end() }()
+	wait.Until(t, "the proxy is draining", isDraining(p))
+	c, err := net.Dial("tcp", p.addr) // like a client whose TCP handshake was in progress
+	if err != nil {
+		if time.Since(handed) < handoverGrace {
+			t.Error(err)
+		}
+		return false
+	}
+	defer c.Close()
+	_, err = io.WriteString(c, "GET /version HTTP/1.1\r\nHost: x\r\n\r\n")
+	inTime := time.Since(handed) < min(handoverGrace, drainFirstByte)
+	answer, readErr := io.ReadAll(c)
+	if err := errors.Join(err, readErr); inTime && (err != nil || !strings.HasSuffix(string(answer), "proxied")) {
+		t.Errorf("got %q, %v", answer, err)
+	}
+	<-ended
+	return inTime
 }

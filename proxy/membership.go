@@ -81,7 +81,7 @@ func (s *Server) refresh(ctx context.Context) (changed bool) {
 		s.notify(fmt.Sprintf("STATUS=member list is %v old: %v", time.Since(old.list.At).Round(time.Second), err))
 	default:
 		// Without listeners, this process runs a member. Its etcd is still starting, so don't warn.
-		if len(s.listeners) > 0 && (old.err == nil || old.err.Error() != err.Error()) {
+		if len(s.Listeners) > 0 && (old.err == nil || old.err.Error() != err.Error()) {
 			s.Logger.Warn("no cluster found yet, trying every second", "error", err, "hint", "to see each step, run etcdops proxy discover with the flags of this proxy")
 		}
 		s.membership.Store(&membership{err: err})
@@ -98,10 +98,10 @@ func (s *Server) warnOpen() {
 		return
 	}
 	var open []string
-	for _, l := range s.listeners {
-		checksClients := l.secure && s.listenTLS.Load().ClientAuth == tls.RequireAndVerifyClientCert
-		if !checksClients && (l.path == "" || isOpen(l.path)) {
-			open = append(open, l.url.String())
+	for _, l := range s.Listeners {
+		checksClients := l.Secure && s.listenTLS.Load().ClientAuth == tls.RequireAndVerifyClientCert
+		if !checksClients && l.IsOpen() {
+			open = append(open, l.URL)
 		}
 	}
 	if len(open) == 0 {
@@ -143,9 +143,9 @@ func (s *Server) adopt(list member.List) {
 				e.Reason, e.Why = control.Unreadable, err.Error()
 			case !slices.Contains(m.OwnURLs(list.Members), raw):
 				e.Reason, e.Why = control.Duplicate, member.WhyShared
-			case s.isOwnURL(raw) && s.handover.stage.Load() != stageDrained: // after that, etcd is listening there
+			case s.isOwnURL(raw) && !s.drained.Load(): // after that, etcd is listening there
 				e.Reason, e.Why = control.OwnAddress, control.WhyOwnAddress
-				handingOver := s.handover.stage.Load() != stageNone
+				handingOver := s.Shared()
 				if handingOver {
 					e.Why = "the URL is this proxy's own address, which will be handed over to " + m.Name
 				}

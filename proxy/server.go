@@ -11,7 +11,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"math"
 	"net"
@@ -33,6 +32,7 @@ import (
 	"etcdops/proxy/h1"
 	"etcdops/proxy/h2"
 	"etcdops/proxy/policy"
+	"etcdops/proxy/ports"
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
 )
@@ -47,12 +47,7 @@ const firstRefresh = 5 * time.Second
 type Options struct {
 	// DataDir contains our lock and control socket in etcdops/, and the cluster file in proxy/.
 	DataDir string
-	// ListenClientURLs have the scheme http, https, unix or unixs.
-	ListenClientURLs []url.URL
-	// SocketMode is the mode of unix sockets; 0 leaves it to the umask. SocketOwner is their user
-	// ID and group ID; -1 leaves an ID unchanged, and nil leaves both unchanged.
-	SocketMode  fs.FileMode
-	SocketOwner []int
+	ports.Options
 	// ListenMetricsURLs serve /livez, /readyz and /metrics. They have the scheme http or https.
 	ListenMetricsURLs []url.URL
 	// CORS lists the origins of --cors; nil leaves CORS to the members.
@@ -82,6 +77,7 @@ type MemberList interface {
 // Server is one proxy. Before Start, set the exported fields and call SetTLS.
 type Server struct {
 	Options
+	*ports.Group // set by Start
 
 	// ExplainMember describes a TLS error from a member: see director.Director.
 	ExplainMember func(err error) string
@@ -113,12 +109,12 @@ type Server struct {
 	h2           *h2.Relay
 	watcher      *socket.Watcher
 	started      time.Time
-	listeners    []*listener
 	isOwnURL     func(string) bool // reports whether one of the listeners gets requests to a URL
 	membership   atomic.Pointer[membership]
 	conns        connections
 	clientBytes  socket.Bytes // on the clients' connections
-	handover     handover
+	drained      atomic.Bool
+	failed       int           // requests that Drain aborted
 	refreshing   sync.Mutex    // held during a refresh
 	memberFailed chan struct{} // requests a refresh
 
@@ -139,7 +135,7 @@ type Server struct {
 	undo             []func()
 }
 
-// Start returns once clients can connect. Its error may be a *ListenError or *datadir.LockedError.
+// Start returns once clients can connect. Its error may be a *ports.ListenError or *datadir.LockedError.
 // Call Wait next, with the same ctx, and Close at the end. When killCtx is done, everything stops
 // immediately.
 func (s *Server) Start(ctx, killCtx context.Context) error {
@@ -167,11 +163,11 @@ func (s *Server) Wait(ctx context.Context) {
 	case <-ctx.Done():
 	}
 	s.drainOnce.Do(func() {
-		if len(s.listeners) == 0 { // etcd serves the clients
+		if len(s.Listeners) == 0 { // etcd serves the clients
 			return
 		}
 		s.notify("STOPPING=1\nSTATUS=draining")
-		s.drain(context.WithoutCancel(ctx), s.handover.stage.Load() == stageHandedOver)
+		s.drain(context.WithoutCancel(ctx), !s.HandedOver().IsZero())
 		s.Logger.Info("stopped")
 	})
 	s.stopFollowing()
@@ -247,11 +243,8 @@ func (s *Server) startRelays(ctx context.Context) (err error) {
 	return nil
 }
 
-// openControl starts answering other commands, probes and Prometheus. It locks handover.mu, and
-// acceptClients unlocks it, so that no promotion starts in between.
+// openControl starts answering other commands, probes and Prometheus.
 func (s *Server) openControl(context.Context) error {
-	s.handover.wake = make(chan struct{}, 1)
-	s.handover.mu.Lock()
 	stop, err := admin.Serve(s.running, s.DataDir, s.controlHandlers(), s.Logger)
 	if err != nil {
 		return err
@@ -278,12 +271,11 @@ func (s *Server) openControl(context.Context) error {
 	return nil
 }
 
-// startFollowing starts refreshing the member list and, during a promotion, guarding the ports.
+// startFollowing starts refreshing the member list.
 func (s *Server) startFollowing(ctx context.Context) error {
 	ctx, s.stopFollowing = context.WithCancel(ctx)
 	var following sync.WaitGroup
 	following.Go(func() { s.follow(ctx) })
-	following.Go(func() { s.guard(ctx) })
 	s.atEnd(func() { s.stopFollowing(); following.Wait() })
 	return nil
 }
@@ -292,22 +284,20 @@ func (s *Server) acceptClients(context.Context) error {
 	var ctx context.Context
 	ctx, s.closeConns = context.WithCancel(s.running)
 	s.atEnd(s.closeConns)
-	for _, l := range s.listeners {
-		s.Logger.Info("listening", "url", l.url.String(), "address", l.Addr().String())
+	for _, l := range s.Listeners {
+		s.Logger.Info("listening", "url", l.URL, "address", l.Addr().String())
 		s.accepting.Go(func() { s.accept(ctx, l) })
 	}
 	if s.BesideMember {
-		s.startGuard()
 		// etcd may be serving clients, so find the other members before taking its place.
 		first, cancel := context.WithTimeout(ctx, firstRefresh)
 		s.refresh(first)
 		cancel()
 		// A killed proxy may have left a BPF program that sends all connections to an unready etcd.
-		if err := s.takePorts(ctx); err != nil {
+		if err := s.Hold(ctx); err != nil {
 			s.Logger.Warn("new connections may not reach this proxy yet", "error", err) // the guard tries again
 		}
 	}
-	s.handover.mu.Unlock()
 	if runtime.GOOS != "linux" {
 		s.Logger.Info("not on Linux: the proxy notices late, or not at all, that a client has disconnected", "os", runtime.GOOS)
 	}

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,6 +25,7 @@ import (
 	"etcdops/discover/member"
 	"etcdops/proxy/control"
 	"etcdops/proxy/director"
+	"etcdops/proxy/ports"
 	"etcdops/proxy/proxytest/loopback"
 	"etcdops/proxy/proxytest/peers"
 	"etcdops/proxy/proxytest/wait"
@@ -75,7 +77,7 @@ func startServer(t *testing.T, change func(s *Server)) *running {
 	log := &logBook{}
 	s := &Server{
 		Options: Options{
-			DataDir: t.TempDir(), ListenClientURLs: []url.URL{{Scheme: "http", Host: reserve(t)}},
+			DataDir: t.TempDir(), Options: ports.Options{ListenClientURLs: []url.URL{{Scheme: "http", Host: reserve(t)}}},
 			RefreshInterval: 20 * time.Millisecond, DrainTimeout: patience,
 			Limits: director.Limits{DialTimeout: patience, MaxStreams: 10000, MaxHeaderBytes: 64 << 10, HeaderTimeout: patience, IdleTimeout: patience},
 		},
@@ -193,7 +195,7 @@ func TestRefreshTimes(t *testing.T) {
 		log := slog.New(slog.DiscardHandler)
 		s := &Server{
 			Options: Options{RefreshInterval: 30 * time.Second}, Logger: log, director: &director.Director{Logger: log}, memberFailed: make(chan struct{}, 1),
-			isOwnURL: func(string) bool { return false },
+			Group: &ports.Group{}, isOwnURL: func(string) bool { return false },
 			Members: refreshFunc(func(context.Context) (member.List, error) {
 				times = append(times, time.Now())
 				return member.List{At: time.Now(), Members: []member.Member{{ID: 1, ClientURLs: []string{"http://127.0.0.1:1"}}}}, nil
@@ -265,7 +267,7 @@ func TestRefusals(t *testing.T) {
 	first := startServer(t, nil)
 	start := func(change func(s *Server)) error {
 		s := &Server{
-			Options: Options{DataDir: filepath.Join(t.TempDir(), "data"), ListenClientURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}},
+			Options: Options{DataDir: filepath.Join(t.TempDir(), "data"), Options: ports.Options{ListenClientURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}}},
 			Logger:  slog.New(slog.DiscardHandler),
 		}
 		change(s)
@@ -282,10 +284,10 @@ func TestRefusals(t *testing.T) {
 		}
 	})
 	t.Run("same port", func(t *testing.T) {
-		var listen *ListenError
+		var listen *ports.ListenError
 		dir := filepath.Join(t.TempDir(), "data")
 		err := start(func(s *Server) { s.DataDir = dir; s.ListenClientURLs[0].Host = first.addr })
-		if !errors.As(err, &listen) || !listen.InUse() {
+		if !errors.As(err, &listen) || !errors.Is(err, syscall.EADDRINUSE) {
 			t.Fatalf("got %v", err)
 		}
 		if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {

@@ -89,7 +89,7 @@ func addHealth(e *control.Endpoint, from *director.Endpoint) {
 // notReady returns why /readyz fails. The list is empty if it succeeds.
 func (s *Server) notReady() []string {
 	reasons := []string{}
-	if s.draining.Err() != nil && s.handover.stage.Load() != stageDrained { // after a hand-over, etcd serves
+	if s.draining.Err() != nil && !s.drained.Load() { // after a hand-over, etcd serves
 		reasons = append(reasons, "draining: the proxy is stopping")
 	}
 	switch err := s.unavailable(); {
@@ -129,7 +129,7 @@ func (s *Server) acceptCluster(ctx context.Context, r control.AcceptRequest) (co
 	switch v := s.membership.Load(); {
 	case id == 0:
 		return a, errors.New("the request has no cluster ID")
-	case s.handover.stage.Load() != stageNone:
+	case s.Shared():
 		return a, errors.New("a promotion is in progress: finish or undo the promotion first")
 	case v.hasList:
 		a.Before = v.list.ClusterID

@@ -1,4 +1,4 @@
-package proxy
+package ports
 
 import (
 	"context"
@@ -18,7 +18,7 @@ func TestSocketAccess(t *testing.T) {
 		t.Fatal(err)
 	}
 	group := append(groups, os.Getgid())[0]
-	l := &listener{path: filepath.Join(dir, "p.sock")}
+	l := &Listener{path: filepath.Join(dir, "p.sock")}
 	check := func() {
 		t.Helper()
 		info, err := os.Lstat(l.path)
@@ -30,7 +30,7 @@ func TestSocketAccess(t *testing.T) {
 		}
 		l.socket = info
 	}
-	s := &Server{Options: Options{SocketMode: 0o620, SocketOwner: []int{-1, group}}}
+	s := &Group{options: Options{SocketMode: 0o620, SocketOwner: []int{-1, group}}}
 	if l.Listener, err = s.listenUnix(t.Context(), l.path); err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestSocketIsNeverOpen(t *testing.T) {
 		}
 		seen <- all
 	}()
-	s := &Server{Options: Options{SocketMode: 0o600}}
+	s := &Group{options: Options{SocketMode: 0o600}}
 	for range 300 {
 		l, err := s.listenUnix(t.Context(), path)
 		if err != nil {
@@ -97,7 +97,7 @@ func TestIsOpen(t *testing.T) {
 		if err := os.Chmod(path, test.socket); err != nil {
 			t.Fatal(err)
 		}
-		if isOpen(path) != test.want {
+		if (&Listener{path: path}).IsOpen() != test.want {
 			t.Errorf("%o in %o: %v", test.socket, test.folder, !test.want)
 		}
 	}

@@ -1,4 +1,4 @@
-package proxy
+package ports
 
 import (
 	"bufio"
@@ -14,13 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listenTCP listens like net.Listen, which etcd uses too, so that both bind the same address. It
+// ListenTCP listens like net.Listen, which etcd uses too, so that both bind the same address. It
 // binds the socket without SO_REUSEPORT, and therefore fails if the port is in use. It sets the
 // option afterwards, so that etcd can share the port later. This only works if the kernel has
 // already created the group of sockets that share the port, which it does when a program is
 // attached (Linux, net/core/sock_reuseport.c, reuseport_attach_prog). If join is set, the socket
 // joins an existing group.
-func listenTCP(ctx context.Context, address string, join bool) (net.Listener, error) {
+func ListenTCP(ctx context.Context, address string, join bool) (net.Listener, error) {
 	lc := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		return withSocket(c, func(fd int) error {
 			if err := reusePort(fd, 1); err != nil || join {

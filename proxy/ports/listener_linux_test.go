@@ -1,14 +1,14 @@
-package proxy
+package ports
 
 import (
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
 	"syscall"
 	"testing"
 	"time"
 
+	"etcdops/proxy/proxytest/loopback"
 	"etcdops/proxy/proxytest/wait"
 )
 
@@ -19,23 +19,23 @@ func TestListenTCP(t *testing.T) {
 			address := host + ":" + port
 			theirs, err := net.Listen("tcp", address)
 			if err != nil {
-				if _, ours := listenTCP(t.Context(), address, false); ours == nil {
-					t.Fatalf("listenTCP succeeds where net.Listen fails: %v", err)
+				if _, ours := ListenTCP(t.Context(), address, false); ours == nil {
+					t.Fatalf("ListenTCP succeeds where net.Listen fails: %v", err)
 				}
 				return
 			}
 			theirs.Close()
-			ours, err := listenTCP(t.Context(), address, false)
+			ours, err := ListenTCP(t.Context(), address, false)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer ours.Close()
 			if ours.Addr().String() != theirs.Addr().String() {
-				t.Fatalf("listenTCP bound %s, net.Listen %s", ours.Addr(), theirs.Addr())
+				t.Fatalf("ListenTCP bound %s, net.Listen %s", ours.Addr(), theirs.Addr())
 			}
 			// This socket shares the port, like etcd's during a promotion. The BPF program selects
 			// it for new connections.
-			beside := listenShared(t, address)
+			beside := loopback.ListenShared(t, address)
 			if err := attach(ours, 1); err != nil {
 				t.Fatal(err)
 			}
@@ -59,18 +59,18 @@ func TestListenTCP(t *testing.T) {
 		})
 	}
 	t.Run("others can't use the port", func(t *testing.T) {
-		first, err := listenTCP(t.Context(), "127.0.0.1:0", false)
+		first, err := ListenTCP(t.Context(), "127.0.0.1:0", false)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer first.Close()
-		if _, err := listenTCP(t.Context(), first.Addr().String(), false); !errors.Is(err, syscall.EADDRINUSE) {
+		if _, err := ListenTCP(t.Context(), first.Addr().String(), false); !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("a second proxy: %v", err)
 		}
 		if l, err := net.Listen("tcp", first.Addr().String()); !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("another program: %v %v", l, err)
 		}
-		if l, err := listenTCP(t.Context(), first.Addr().String(), true); err != nil {
+		if l, err := ListenTCP(t.Context(), first.Addr().String(), true); err != nil {
 			t.Errorf("a proxy next to a member: %v", err)
 		} else {
 			l.Close()
@@ -82,14 +82,14 @@ func TestListenTCP(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer alone.Close()
-		if _, err := listenTCP(t.Context(), alone.Addr().String(), true); !errors.Is(err, syscall.EADDRINUSE) {
+		if _, err := ListenTCP(t.Context(), alone.Addr().String(), true); !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("got %v", err)
 		}
 	})
 }
 
 func TestQueued(t *testing.T) {
-	l, err := listenTCP(t.Context(), "127.0.0.1:0", false)
+	l, err := ListenTCP(t.Context(), "127.0.0.1:0", false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,11 +105,10 @@ func TestQueued(t *testing.T) {
 }
 
 func TestOneListenerPerAddress(t *testing.T) {
-	p := startServer(t, func(s *Server) {
-		_, port, _ := net.SplitHostPort(s.ListenClientURLs[0].Host)
-		s.ListenClientURLs = append(s.ListenClientURLs, url.URL{Scheme: "http", Host: "localhost:" + port})
-	})
-	if len(p.listeners) != 1 || p.CanHandOver() != nil {
-		t.Fatalf("%d listeners, %v", len(p.listeners), p.CanHandOver())
+	addr := reserve(t)
+	_, port, _ := net.SplitHostPort(addr)
+	p := start(t, false, "http://"+addr, "http://localhost:"+port)
+	if len(p.Listeners) != 1 || p.CanHandOver() != nil {
+		t.Fatalf("%d listeners, %v", len(p.Listeners), p.CanHandOver())
 	}
 }

@@ -1,4 +1,4 @@
-package proxy
+package ports
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"sync"
 	"syscall"
 	"time"
 
@@ -32,45 +31,41 @@ const (
 // first is short, because new connections reach another process while a wrong index is tried.
 var searchWaits = []time.Duration{25 * time.Millisecond, 250 * time.Millisecond}
 
-// probes are connections to our own ports, to find out which process accepts them.
-type probes struct {
-	seen sync.Map // maps a probe's local address to the function that ends probe.unseen
-}
-
 // isProbe reports whether an accepted connection is a probe. Call it only once for each connection.
-func (p *probes) isProbe(from net.Addr) bool {
-	seen, ok := p.seen.LoadAndDelete(from.String())
+func (l *Listener) isProbe(from net.Addr) bool {
+	seen, ok := l.probes.LoadAndDelete(from.String())
 	if ok {
 		seen.(context.CancelFunc)()
 	}
 	return ok
 }
 
+// probe is a connection to our own port, to find out which process accepts it.
 type probe struct {
 	net.Conn
 	unseen context.Context // done when our own accept gets the probe
 	end    func()          // closes the connection
 }
 
-// dialSelf registers its local address before it connects, so that accept recognises the probe.
-func (p *probes) dialSelf(ctx context.Context, l *listener) (*probe, error) {
+// dialSelf registers its local address before it connects, so that Accept recognises the probe.
+func (l *Listener) dialSelf(ctx context.Context) (*probe, error) {
 	var from netip.AddrPort
 	unseen, seen := context.WithCancel(context.WithoutCancel(ctx))
 	target := selfAddr(l)
 	d := net.Dialer{KeepAlive: -1, Control: func(_, _ string, raw syscall.RawConn) (err error) {
 		if from, err = bindTo(target.Addr(), raw); err == nil {
-			p.seen.Store(from.String(), seen)
+			l.probes.Store(from.String(), seen)
 		}
 		return err
 	}}
 	d.SetMultipathTCP(false)
 	conn, err := d.DialContext(ctx, "tcp", target.String())
 	if err != nil {
-		p.seen.Delete(from.String())
+		l.probes.Delete(from.String())
 		return nil, err
 	}
 	return &probe{conn, unseen, func() {
-		p.seen.Delete(from.String())
+		l.probes.Delete(from.String())
 		_ = conn.(*net.TCPConn).SetLinger(0) // sends RST, so that neither side keeps state
 		_ = conn.Close()
 	}}, nil
@@ -112,10 +107,10 @@ func bindTo(ip netip.Addr, c syscall.RawConn) (from netip.AddrPort, err error) {
 
 // reachesUs reports whether our own accept gets a new connection in time. It waits longer while the
 // accept queue isn't empty.
-func (p *probes) reachesUs(ctx context.Context, l *listener, wait time.Duration) bool {
+func (l *Listener) reachesUs(ctx context.Context, wait time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, busyLimit)
 	defer cancel()
-	c, err := p.dialSelf(ctx, l)
+	c, err := l.dialSelf(ctx)
 	if err != nil {
 		return false
 	}
@@ -136,7 +131,7 @@ func (p *probes) reachesUs(ctx context.Context, l *listener, wait time.Duration)
 
 // takePort makes new connections reach this proxy, even if other processes share the port. It tests
 // all indexes, because they change when a socket joins or leaves the port's SO_REUSEPORT group.
-func (p *probes) takePort(ctx context.Context, l *listener) error {
+func (l *Listener) takePort(ctx context.Context) error {
 	if isOnlyListener(l.Listener) {
 		// Every index works now, but once another socket joins, only the first one is ours. A probe
 		// isn't needed, and could fail just because this process is slow.
@@ -150,7 +145,7 @@ func (p *probes) takePort(ctx context.Context, l *listener) error {
 			}
 			ours := true
 			for i := 0; i < sureTries && ours; i++ {
-				ours = p.reachesUs(ctx, l, wait)
+				ours = l.reachesUs(ctx, wait)
 			}
 			if ours {
 				l.ownIndex = index
@@ -163,7 +158,7 @@ func (p *probes) takePort(ctx context.Context, l *listener) error {
 
 // givePort makes new connections reach the other socket on the port, if its process is serving
 // requests. After an error, call takePort, because connections may reach any socket.
-func (p *probes) givePort(ctx context.Context, l *listener) error {
+func (l *Listener) givePort(ctx context.Context) error {
 	for _, index := range indexes(l.etcdIndex) {
 		if index == l.ownIndex {
 			continue
@@ -173,7 +168,7 @@ func (p *probes) givePort(ctx context.Context, l *listener) error {
 		}
 		var err error
 		for i := 0; i < sureTries && err == nil; i++ {
-			err = p.otherAnswers(ctx, l)
+			err = l.otherAnswers(ctx)
 		}
 		if !errors.Is(err, errOurs) {
 			l.etcdIndex = index
@@ -198,15 +193,15 @@ var errOurs = errors.New("new connections reach this proxy")
 
 // otherAnswers returns nil if another process answers a probe. An accepted connection isn't enough,
 // because etcd accepts connections before it serves requests.
-func (p *probes) otherAnswers(ctx context.Context, l *listener) error {
+func (l *Listener) otherAnswers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	c, err := p.dialSelf(ctx, l)
+	c, err := l.dialSelf(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.end()
-	err = awaitAnswer(ctx, c, l.secure)
+	err = awaitAnswer(ctx, c, l.Secure)
 	if err == nil {
 		return nil
 	}

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package proxy
+package ports
 
 import (
 	"context"
@@ -8,8 +8,8 @@ import (
 	"net"
 )
 
-// listenTCP listens on an address. Sharing a port with etcd needs Linux.
-func listenTCP(ctx context.Context, address string, _ bool) (net.Listener, error) {
+// ListenTCP listens on an address. Sharing a port with etcd needs Linux.
+func ListenTCP(ctx context.Context, address string, _ bool) (net.Listener, error) {
 	var lc net.ListenConfig
 	return lc.Listen(ctx, "tcp", address)
 }

@@ -1,4 +1,4 @@
-package proxy
+package ports
 
 import (
 	"context"
@@ -21,15 +21,15 @@ const (
 	newSuffix   = ".new"     // a link that is about to replace the socket
 )
 
-// During a promotion, listenUnix replaces the socket of another process, which keeps its
+// Beside etcd, listenUnix replaces the socket of another process, which keeps its
 // connections.
-func (s *Server) listenUnix(ctx context.Context, path string) (net.Listener, error) {
+func (g *Group) listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	if err := datadir.Delete(path + proxySuffix); err != nil { // left by a killed proxy
 		return nil, err
 	}
 	bindPath := path
 	switch err := removeStale(ctx, path); {
-	case s.BesideMember && errors.Is(err, unix.EADDRINUSE):
+	case g.Shared() && errors.Is(err, unix.EADDRINUSE):
 		bindPath = path + newSuffix
 		if err := removeStale(ctx, bindPath); err != nil {
 			return nil, err
@@ -38,10 +38,10 @@ func (s *Server) listenUnix(ctx context.Context, path string) (net.Listener, err
 		return nil, err
 	}
 	user, group := -1, -1
-	if s.SocketOwner != nil {
-		user, group = s.SocketOwner[0], s.SocketOwner[1]
+	if owner := g.options.SocketOwner; owner != nil {
+		user, group = owner[0], owner[1]
 	}
-	l, err := datadir.ListenSocket(ctx, bindPath, user, group, s.SocketMode)
+	l, err := datadir.ListenSocket(ctx, bindPath, user, group, g.options.SocketMode)
 	if err != nil || bindPath == path {
 		return l, err
 	}
@@ -51,9 +51,12 @@ func (s *Server) listenUnix(ctx context.Context, path string) (net.Listener, err
 	return l, nil
 }
 
-// isOpen reports whether every user of this machine can connect to a unix socket (unix(7)).
-func isOpen(path string) bool {
-	path, err := filepath.Abs(path)
+// IsOpen reports whether every user of this machine can connect. For a unix socket, see unix(7).
+func (l *Listener) IsOpen() bool {
+	if l.path == "" {
+		return true
+	}
+	path, err := filepath.Abs(l.path)
 	for needed := fs.FileMode(0o002); err == nil; needed = 0o001 {
 		var info fs.FileInfo
 		if info, err = os.Stat(path); err != nil || info.Mode()&needed == 0 {
@@ -69,7 +72,7 @@ func isOpen(path string) bool {
 
 // givePath atomically replaces our path with a link to etcd's unix socket. Another link keeps our
 // own socket for takePath.
-func (l *listener) givePath(etcdPath string) error {
+func (l *Listener) givePath(etcdPath string) error {
 	theirs, err := os.Lstat(etcdPath)
 	if err != nil {
 		return err
@@ -100,20 +103,20 @@ func (l *listener) givePath(etcdPath string) error {
 	return datadir.Replace(next, l.path)
 }
 
-func (l *listener) takePath() error {
+func (l *Listener) takePath() error {
 	if l.isOurs(l.path) {
 		return nil
 	}
 	return datadir.Replace(l.path+proxySuffix, l.path)
 }
 
-func (l *listener) isOurs(path string) bool {
+func (l *Listener) isOurs(path string) bool {
 	info, err := os.Lstat(path)
 	return err == nil && os.SameFile(info, l.socket)
 }
 
 // Close stops listening, and deletes all links to our own unix socket.
-func (l *listener) Close() error {
+func (l *Listener) Close() error {
 	if l.path != "" {
 		for _, name := range []string{l.path, l.path + proxySuffix} {
 			if l.isOurs(name) {
