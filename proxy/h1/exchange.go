@@ -8,7 +8,6 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -67,16 +66,12 @@ func (x *exchange) begin() {
 	case strings.HasPrefix(x.path, "/v2/"):
 		x.api = stats.V2
 	case strings.HasPrefix(x.path, "/v3"):
-		x.api = stats.JSON
-		x.waits = slices.ContainsFunc(longCalls, func(end string) bool { return strings.HasSuffix(x.path, end) })
+		x.api, x.waits = stats.JSON, x.call.Waits()
 	}
 	x.expect = h.minor > 0 && h.has("Expect") // RFC 9110 section 10.1.1
 	x.upgrade = h.wantsWebSocket()
 	x.body.open(x.buf.Reader, max(h.length, 0), h.chunked)
 }
-
-// longCalls are how JSON gateway paths end if their calls wait for an event (etcd api/v3, rpc.pb.gw.go).
-var longCalls = []string{"/watch", "/lock/lock", "/election/campaign", "/election/observe"}
 
 // checkField marks another proxy's test of whether we serve HTTP.
 var checkField = http.CanonicalHeaderKey(director.ClusterIDField)
@@ -324,7 +319,7 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 	if read = read || x.r.ReadOnly; !read {
 		text = "outcome unknown: " + text
 	}
-	return x.replyJSON(http.StatusBadGateway, text, read || strings.HasSuffix(x.path, "/lease/keepalive")), true
+	return x.replyJSON(http.StatusBadGateway, text, read || x.call.Kind() == policy.KeepAlive), true
 }
 
 // nobodyLeft responds if no member is left to try. None has received the request, or it is a read.

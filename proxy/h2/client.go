@@ -13,6 +13,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
 )
 
@@ -156,7 +157,7 @@ func (cc *clientConn) busy() bool { return len(cc.streams) > 0 || cc.nextID != c
 // single response, so it only counts after that. The caller must hold mu.
 func (cc *clientConn) collect(onlyEndless bool) (open []*stream) {
 	for _, hs := range cc.streams {
-		if kind := kindOf(hs.s.path); !onlyEndless || kind == "watch" || kind == "lease_keepalive" && hs.began {
+		if kind := hs.s.call.Kind(); !onlyEndless || kind == policy.Watch || kind == policy.KeepAlive && hs.began {
 			hs.s.holders.Add(1)
 			open = append(open, hs.s)
 		}
@@ -208,7 +209,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	}
 	cc.startedID = id
 	s := cc.blank()
-	s.path, s.call, s.toCome, s.read = h.path, h.call, h.length, h.call.ChangesNothing()
+	s.path, s.call, s.toCome = h.path, h.call, h.length
 	s.replayable, s.end, s.head, s.timeout, s.check = true, end, h.fields, timeout, h.check
 	// Shorter headers aren't counted, because several requests may share one.
 	if cc.rd.listSize > lastLimit && !tooLarge {

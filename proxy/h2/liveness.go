@@ -9,6 +9,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/policy"
 )
 
 // Pings are the times after which the relay tests a member connection. The PINGs of clients end at the proxy, so
@@ -234,16 +235,16 @@ func (m *memberConn) check(now time.Time, unused bool) {
 // a quorum. The caller must hold mu.
 func (m *memberConn) overdue() (calls, locks bool) {
 	for _, hs := range m.streams {
-		kind := kindOf(hs.s.path)
+		kind := hs.s.call.Kind()
 		if hs.overdue && hs.checked {
 			locks = true
 		} else if hs.overdue {
-			calls, hs.checked = true, kind == "wait"
+			calls, hs.checked = true, kind == policy.Wait
 		}
 		switch kind {
-		case "unary", "wait":
+		case policy.Unary, policy.Wait:
 			hs.overdue = hs.sentEnd && !hs.replied
-		case "lease_keepalive":
+		case policy.KeepAlive:
 			hs.overdue = hs.asking
 		}
 	}

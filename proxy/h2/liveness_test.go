@@ -55,7 +55,7 @@ func TestOverdue(t *testing.T) {
 		{"/v3lockpb.Lock/Lock", halfStream{sentEnd: true}, "-cl"},
 		{"/v3electionpb.Election/Campaign", halfStream{sentEnd: true}, "-cl"},
 	} {
-		test.half.s = &stream{path: test.path}
+		test.half.s = &stream{call: policy.CallOf(test.path)}
 		m := &memberConn{conn: &conn{streams: map[uint32]*halfStream{1: &test.half}}}
 		for i, want := range test.want {
 			if calls, locks := m.overdue(); calls != (want == 'c') || locks != (want == 'l') {

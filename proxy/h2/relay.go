@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/http2"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
 )
 
@@ -143,24 +144,11 @@ func (r *Relay) EndWatches(message string) {
 	}
 }
 
-// kindOf returns the kind of a call. All kinds except "unary" may stay open for a long time (etcd
-// api/v3, etcdserverpb/rpc.proto; server/v3, etcdserver/api).
-func kindOf(path string) string {
-	switch path {
-	case "/etcdserverpb.Watch/Watch":
-		return "watch"
-	case "/etcdserverpb.Lease/LeaseKeepAlive":
-		return "lease_keepalive"
-	case "/etcdserverpb.Maintenance/Snapshot", "/etcdserverpb.KV/RangeStream", "/v3electionpb.Election/Observe", "/grpc.health.v1.Health/Watch":
-		return "stream"
-	case "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign":
-		return "wait"
-	}
-	return "unary"
-}
+// kindNames contains the name under which each kind of call is counted.
+var kindNames = [...]string{policy.Unary: "unary", policy.Stream: "stream", policy.Watch: "watch", policy.KeepAlive: "lease_keepalive", policy.Wait: "wait", policy.Observe: "stream"}
 
 // Kinds are the kinds of calls. "wait" is for locks and elections, "stream" for all other streams.
-var Kinds = []string{"unary", "stream", "watch", "lease_keepalive", "wait"}
+var Kinds = kindNames[:policy.Observe]
 
 // Open returns the number of open gRPC requests of each kind.
 func (r *Relay) Open() map[string]int64 {
@@ -168,7 +156,7 @@ func (r *Relay) Open() map[string]int64 {
 	for _, cc := range r.clientList() {
 		cc.mu.Lock()
 		for _, hs := range cc.streams {
-			count[kindOf(hs.s.path)]++
+			count[kindNames[hs.s.call.Kind()]]++
 		}
 		cc.mu.Unlock()
 	}

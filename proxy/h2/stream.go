@@ -44,7 +44,6 @@ type stream struct {
 	path          string
 	call          policy.Call
 	toCome        int64 // rest of the content-length, or -1; used only by the client's reader
-	read          bool  // the request changes nothing, so it may be sent to a second member
 	private       bool  // the request uses a member connection that only its client uses
 	clientStreams int   // open and recently reset streams of the client when the request began
 	resent        bool  // sent to a second member, although the first one may have received it
@@ -241,7 +240,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 		s.back = ep
 	}
 	s.blame(ep, cause)
-	if !s.answered && s.replayable && (!sent || s.read && !s.resent) {
+	if !s.answered && s.replayable && (!sent || s.call.ChangesNothing() && !s.resent) {
 		s.resent = s.resent || sent
 		s.private = s.private || from.c.member.provoked
 		s.member = nil // from now on, new data from the client is added to the replay buffer
@@ -262,7 +261,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 	message, more := safeToRetry, []hpack.HeaderField(nil)
 	if answered || sent {
 		unknown := ", outcome unknown"
-		if s.read || s.inspected {
+		if s.call.ChangesNothing() || s.inspected {
 			unknown = ""
 		}
 		message, more = fmt.Sprintf("etcdops: lost member %s during %s%s: %v", ep, s.path, unknown, cause), s.noRetry()
@@ -279,7 +278,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 
 // noRetry returns the trailer that prevents retries of a write whose outcome is unknown (grpc/proposal, A6).
 func (s *stream) noRetry() []hpack.HeaderField {
-	if s.read || s.inspected {
+	if s.call.ChangesNothing() || s.inspected {
 		return nil
 	}
 	return []hpack.HeaderField{{Name: "grpc-retry-pushback-ms", Value: "-1"}}
@@ -302,7 +301,7 @@ func (s *stream) failUnplaced(cause error, b *batch) {
 	switch {
 	case errors.Is(s.lastErr, director.ErrLoop):
 		status, message = grpcFailedPrecondition, loopText
-	case s.wasPlaced() && !s.read:
+	case s.wasPlaced() && !s.call.ChangesNothing():
 		message = safeToRetry // the proxy holds the client's next attempt
 	case s.lastErr != nil:
 		message = fmt.Sprintf("etcdops: no member answered %s: %v", s.path, s.lastErr)

@@ -3,89 +3,113 @@
 // limits the memory that each client may use for buffered requests.
 package policy
 
-import "go.etcd.io/etcd/api/v3/etcdserverpb"
+import (
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+)
 
 // call is one of etcd's gRPC methods, with its paths in the JSON gateway.
 type call struct {
-	method string   // full: /package.Service/Method
-	paths  []string // after the gateway's prefix; the HTTP method is always POST
-	kind   kind
+	method  string   // full: /package.Service/Method
+	paths   []string // after the gateway's prefix; the HTTP method is always POST
+	access  access
+	kind    Kind
+	member  affinity
+	login   bool
+	request proto.Message // the type of the message, if the call is inspected
 }
 
-// kind is how a proxy must treat a call. The zero value is the safe one.
-type kind uint8
+// access is what a call may change, and so whether a read-only proxy refuses it. The zero value is the safe one.
+type access uint8
 
 const (
-	// refused calls may change something.
-	refused kind = iota
-	// read calls change nothing, and may be sent to a second member.
-	read
-	// A read-only proxy refuses repeatable calls, because they return all data, or only make sense
-	// together with a refused call. They change nothing, so they may be sent to a second member.
-	repeatable
-	// inspected calls are reads or writes, depending on their message.
-	inspected
+	refused    access = iota // may change something
+	read                     // changes nothing
+	repeatable               // changes nothing, but is refused: it returns all data, or is useless without a refused call
+	inspected                // a read or a write, depending on its message
+)
+
+// Kind is how a call is answered. All kinds except Unary may stay open for a long time.
+type Kind uint8
+
+// The kinds of calls. Clients resume Watch and KeepAlive on another connection.
+const (
+	Unary     Kind = iota // one response
+	Stream                // several responses, without waiting for an event
+	Watch                 // a stream of events
+	KeepAlive             // a stream with one response to each message, which may be repeated
+	Wait                  // one response, when a lock or an election is won
+	Observe               // a stream of events that clients don't resume
+)
+
+// affinity is why it matters which member gets a call (docs/proxy.md, "State at one member"). 0 means that it doesn't.
+type affinity uint8
+
+const (
+	ownCopy         affinity = iota + 1 // the member may answer from its own copy, which may be behind
+	describesMember                     // the response is about that member
+	blocksMember                        // the call takes long, and the member serves nobody meanwhile
+	leaderOnly                          // other members refuse the call
 )
 
 // calls contains all gRPC methods of etcd 3.7 (api/v3/etcdserverpb/rpc.proto, v3lock.proto,
-// v3election.proto). The first entry is for unknown methods. docs/proxy.md, "State at one member", lists the
-// calls for which it matters which member gets them: check that for each new call.
+// v3election.proto). The first entry is for unknown methods.
 var calls = [...]call{
-	{"/other", nil, refused},
-	{"/etcdserverpb.KV/Range", []string{"/kv/range"}, read},
-	{"/etcdserverpb.KV/RangeStream", nil, read},
-	{"/etcdserverpb.KV/Put", []string{"/kv/put"}, refused},
-	{"/etcdserverpb.KV/DeleteRange", []string{"/kv/deleterange"}, refused},
-	{"/etcdserverpb.KV/Txn", []string{"/kv/txn"}, inspected},
-	{"/etcdserverpb.KV/Compact", []string{"/kv/compaction"}, refused},
-	{"/etcdserverpb.Watch/Watch", []string{"/watch"}, read},
-	{"/etcdserverpb.Lease/LeaseGrant", []string{"/lease/grant"}, refused},
-	{"/etcdserverpb.Lease/LeaseRevoke", []string{"/lease/revoke", "/kv/lease/revoke"}, refused},
-	{"/etcdserverpb.Lease/LeaseKeepAlive", []string{"/lease/keepalive"}, refused},
-	{"/etcdserverpb.Lease/LeaseTimeToLive", []string{"/lease/timetolive", "/kv/lease/timetolive"}, read},
-	{"/etcdserverpb.Lease/LeaseLeases", []string{"/lease/leases", "/kv/lease/leases"}, read},
-	{"/etcdserverpb.Cluster/MemberAdd", []string{"/cluster/member/add"}, refused},
-	{"/etcdserverpb.Cluster/MemberRemove", []string{"/cluster/member/remove"}, refused},
-	{"/etcdserverpb.Cluster/MemberUpdate", []string{"/cluster/member/update"}, refused},
-	{"/etcdserverpb.Cluster/MemberList", []string{"/cluster/member/list"}, read},
-	{"/etcdserverpb.Cluster/MemberPromote", []string{"/cluster/member/promote"}, refused},
-	{"/etcdserverpb.Maintenance/Alarm", []string{"/maintenance/alarm"}, inspected},
-	{"/etcdserverpb.Maintenance/Status", []string{"/maintenance/status"}, read},
-	{"/etcdserverpb.Maintenance/Defragment", []string{"/maintenance/defragment"}, refused},
-	{"/etcdserverpb.Maintenance/Hash", []string{"/maintenance/hash"}, read},
-	{"/etcdserverpb.Maintenance/HashKV", []string{"/maintenance/hashkv"}, read},
-	{"/etcdserverpb.Maintenance/Snapshot", []string{"/maintenance/snapshot"}, repeatable},
-	{"/etcdserverpb.Maintenance/MoveLeader", []string{"/maintenance/transfer-leadership"}, refused},
-	{"/etcdserverpb.Maintenance/Downgrade", []string{"/maintenance/downgrade"}, refused},
-	{"/etcdserverpb.Auth/AuthEnable", []string{"/auth/enable"}, refused},
-	{"/etcdserverpb.Auth/AuthDisable", []string{"/auth/disable"}, refused},
-	{"/etcdserverpb.Auth/AuthStatus", []string{"/auth/status"}, read},
-	{"/etcdserverpb.Auth/Authenticate", []string{"/auth/authenticate"}, read},
-	{"/etcdserverpb.Auth/UserAdd", []string{"/auth/user/add"}, refused},
-	{"/etcdserverpb.Auth/UserGet", []string{"/auth/user/get"}, read},
-	{"/etcdserverpb.Auth/UserList", []string{"/auth/user/list"}, read},
-	{"/etcdserverpb.Auth/UserDelete", []string{"/auth/user/delete"}, refused},
-	{"/etcdserverpb.Auth/UserChangePassword", []string{"/auth/user/changepw"}, refused},
-	{"/etcdserverpb.Auth/UserGrantRole", []string{"/auth/user/grant"}, refused},
-	{"/etcdserverpb.Auth/UserRevokeRole", []string{"/auth/user/revoke"}, refused},
-	{"/etcdserverpb.Auth/RoleAdd", []string{"/auth/role/add"}, refused},
-	{"/etcdserverpb.Auth/RoleGet", []string{"/auth/role/get"}, read},
-	{"/etcdserverpb.Auth/RoleList", []string{"/auth/role/list"}, read},
-	{"/etcdserverpb.Auth/RoleDelete", []string{"/auth/role/delete"}, refused},
-	{"/etcdserverpb.Auth/RoleGrantPermission", []string{"/auth/role/grant"}, refused},
-	{"/etcdserverpb.Auth/RoleRevokePermission", []string{"/auth/role/revoke"}, refused},
-	{"/v3lockpb.Lock/Lock", []string{"/lock/lock"}, refused},
-	{"/v3lockpb.Lock/Unlock", []string{"/lock/unlock"}, refused},
-	{"/v3electionpb.Election/Campaign", []string{"/election/campaign"}, refused},
-	{"/v3electionpb.Election/Proclaim", []string{"/election/proclaim"}, refused},
-	{"/v3electionpb.Election/Leader", []string{"/election/leader"}, repeatable},
-	{"/v3electionpb.Election/Observe", []string{"/election/observe"}, repeatable},
-	{"/v3electionpb.Election/Resign", []string{"/election/resign"}, refused},
-	{"/grpc.health.v1.Health/Check", nil, read},
-	{"/grpc.health.v1.Health/List", nil, read},
-	{"/grpc.health.v1.Health/Watch", nil, read},
-	{"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", nil, read},
-	{"/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", nil, read},
+	{method: "/other"},
+	{method: "/etcdserverpb.KV/Range", paths: []string{"/kv/range"}, access: read, member: ownCopy},
+	{method: "/etcdserverpb.KV/RangeStream", access: read, kind: Stream},
+	{method: "/etcdserverpb.KV/Put", paths: []string{"/kv/put"}},
+	{method: "/etcdserverpb.KV/DeleteRange", paths: []string{"/kv/deleterange"}},
+	{method: "/etcdserverpb.KV/Txn", paths: []string{"/kv/txn"}, access: inspected, member: ownCopy, request: &etcdserverpb.TxnRequest{}},
+	{method: "/etcdserverpb.KV/Compact", paths: []string{"/kv/compaction"}, member: describesMember},
+	{method: "/etcdserverpb.Watch/Watch", paths: []string{"/watch"}, access: read, kind: Watch},
+	{method: "/etcdserverpb.Lease/LeaseGrant", paths: []string{"/lease/grant"}},
+	{method: "/etcdserverpb.Lease/LeaseRevoke", paths: []string{"/lease/revoke", "/kv/lease/revoke"}},
+	{method: "/etcdserverpb.Lease/LeaseKeepAlive", paths: []string{"/lease/keepalive"}, kind: KeepAlive},
+	{method: "/etcdserverpb.Lease/LeaseTimeToLive", paths: []string{"/lease/timetolive", "/kv/lease/timetolive"}, access: read},
+	{method: "/etcdserverpb.Lease/LeaseLeases", paths: []string{"/lease/leases", "/kv/lease/leases"}, access: read, member: ownCopy},
+	{method: "/etcdserverpb.Cluster/MemberAdd", paths: []string{"/cluster/member/add"}},
+	{method: "/etcdserverpb.Cluster/MemberRemove", paths: []string{"/cluster/member/remove"}},
+	{method: "/etcdserverpb.Cluster/MemberUpdate", paths: []string{"/cluster/member/update"}},
+	{method: "/etcdserverpb.Cluster/MemberList", paths: []string{"/cluster/member/list"}, access: read, member: ownCopy},
+	{method: "/etcdserverpb.Cluster/MemberPromote", paths: []string{"/cluster/member/promote"}},
+	{method: "/etcdserverpb.Maintenance/Alarm", paths: []string{"/maintenance/alarm"}, access: inspected, request: &etcdserverpb.AlarmRequest{}},
+	{method: "/etcdserverpb.Maintenance/Status", paths: []string{"/maintenance/status"}, access: read, member: describesMember},
+	{method: "/etcdserverpb.Maintenance/Defragment", paths: []string{"/maintenance/defragment"}, member: blocksMember},
+	{method: "/etcdserverpb.Maintenance/Hash", paths: []string{"/maintenance/hash"}, access: read, member: describesMember},
+	{method: "/etcdserverpb.Maintenance/HashKV", paths: []string{"/maintenance/hashkv"}, access: read, member: describesMember},
+	{method: "/etcdserverpb.Maintenance/Snapshot", paths: []string{"/maintenance/snapshot"}, access: repeatable, kind: Stream, member: describesMember},
+	{method: "/etcdserverpb.Maintenance/MoveLeader", paths: []string{"/maintenance/transfer-leadership"}, member: leaderOnly},
+	{method: "/etcdserverpb.Maintenance/Downgrade", paths: []string{"/maintenance/downgrade"}},
+	{method: "/etcdserverpb.Auth/AuthEnable", paths: []string{"/auth/enable"}},
+	{method: "/etcdserverpb.Auth/AuthDisable", paths: []string{"/auth/disable"}},
+	{method: "/etcdserverpb.Auth/AuthStatus", paths: []string{"/auth/status"}, access: read},
+	{method: "/etcdserverpb.Auth/Authenticate", paths: []string{"/auth/authenticate"}, access: read, login: true},
+	{method: "/etcdserverpb.Auth/UserAdd", paths: []string{"/auth/user/add"}},
+	{method: "/etcdserverpb.Auth/UserGet", paths: []string{"/auth/user/get"}, access: read},
+	{method: "/etcdserverpb.Auth/UserList", paths: []string{"/auth/user/list"}, access: read},
+	{method: "/etcdserverpb.Auth/UserDelete", paths: []string{"/auth/user/delete"}},
+	{method: "/etcdserverpb.Auth/UserChangePassword", paths: []string{"/auth/user/changepw"}},
+	{method: "/etcdserverpb.Auth/UserGrantRole", paths: []string{"/auth/user/grant"}},
+	{method: "/etcdserverpb.Auth/UserRevokeRole", paths: []string{"/auth/user/revoke"}},
+	{method: "/etcdserverpb.Auth/RoleAdd", paths: []string{"/auth/role/add"}},
+	{method: "/etcdserverpb.Auth/RoleGet", paths: []string{"/auth/role/get"}, access: read},
+	{method: "/etcdserverpb.Auth/RoleList", paths: []string{"/auth/role/list"}, access: read},
+	{method: "/etcdserverpb.Auth/RoleDelete", paths: []string{"/auth/role/delete"}},
+	{method: "/etcdserverpb.Auth/RoleGrantPermission", paths: []string{"/auth/role/grant"}},
+	{method: "/etcdserverpb.Auth/RoleRevokePermission", paths: []string{"/auth/role/revoke"}},
+	{method: "/v3lockpb.Lock/Lock", paths: []string{"/lock/lock"}, kind: Wait},
+	{method: "/v3lockpb.Lock/Unlock", paths: []string{"/lock/unlock"}},
+	{method: "/v3electionpb.Election/Campaign", paths: []string{"/election/campaign"}, kind: Wait},
+	{method: "/v3electionpb.Election/Proclaim", paths: []string{"/election/proclaim"}},
+	{method: "/v3electionpb.Election/Leader", paths: []string{"/election/leader"}, access: repeatable},
+	{method: "/v3electionpb.Election/Observe", paths: []string{"/election/observe"}, access: repeatable, kind: Observe},
+	{method: "/v3electionpb.Election/Resign", paths: []string{"/election/resign"}},
+	{method: "/grpc.health.v1.Health/Check", access: read, member: describesMember},
+	{method: "/grpc.health.v1.Health/List", access: read, member: describesMember},
+	{method: "/grpc.health.v1.Health/Watch", access: read, kind: Observe, member: describesMember},
+	{method: "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", access: read},
+	{method: "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", access: read},
 }
 
 // The JSON gateway is at /v3alpha in etcd 3.2, at /v3beta in 3.3, and at /v3 since 3.4.
@@ -122,16 +146,17 @@ func init() {
 	}
 }
 
-func (c Call) kind() kind { return calls[c].kind }
+// Kind returns how the call is answered.
+func (c Call) Kind() Kind { return calls[c].kind }
+
+// Waits reports whether the call waits for an event, so that a late response is no sign of a failure.
+func (c Call) Waits() bool { return c.Kind() == Watch || c.Kind() == Wait || c.Kind() == Observe }
 
 // ChangesNothing reports whether the call may be sent to a second member.
-func (c Call) ChangesNothing() bool {
-	k := c.kind()
-	return k == read || k == repeatable
-}
+func (c Call) ChangesNothing() bool { return calls[c].access == read || calls[c].access == repeatable }
 
 // Inspected reports whether a read-only proxy must inspect the message before it accepts the call.
-func (c Call) Inspected() bool { return c.kind() == inspected }
+func (c Call) Inspected() bool { return calls[c].access == inspected }
 
 // NoUser is the token that the proxy adds to requests without a token. If auth is enabled, members
 // refuse it. Otherwise they ignore it, or the proxy doesn't send it (director, NeedsNoUser).
@@ -144,11 +169,7 @@ func (c Call) Inspected() bool { return c.kind() == inspected }
 const NoUser = "no-user"
 
 // IsLogin reports whether the call returns a token. It needs no user, and etcd 3.4 refuses it with NoUser.
-func (c Call) IsLogin() bool {
-	return calls[c].method == etcdserverpb.Auth_Authenticate_FullMethodName
-}
+func (c Call) IsLogin() bool { return calls[c].login }
 
 // Defragments reports whether the call blocks its member until it is complete, even if it is cancelled.
-func (c Call) Defragments() bool {
-	return calls[c].method == etcdserverpb.Maintenance_Defragment_FullMethodName
-}
+func (c Call) Defragments() bool { return calls[c].member == blocksMember }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -80,7 +81,7 @@ func TestReadonlyPageIsTheTable(t *testing.T) {
 	for _, c := range calls {
 		service, method := path.Split(c.method)
 		service = strings.TrimPrefix(path.Ext(strings.TrimSuffix(service, "/")), ".")
-		switch c.kind {
+		switch c.access {
 		case read:
 			passing[service] = append(passing[service], "`"+method+"`")
 		case inspected:
@@ -102,4 +103,53 @@ func TestReadonlyPageIsTheTable(t *testing.T) {
 	if err := os.WriteFile(file, []byte(before+begin+table.String()+end+after), 0o644); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// TestStatePageIsTheTable checks which calls each row of "State at one member" in docs/proxy.md names.
+func TestStatePageIsTheTable(t *testing.T) {
+	text, err := os.ReadFile("../../docs/proxy.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(text), "### State at one member\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	rows := map[string]func(call) bool{ // by how the second column begins
+		"the open stream":        func(c call) bool { return c.kind != Unary && !strings.HasPrefix(c.method, "/grpc.") },
+		"its own copy":           func(c call) bool { return c.member == ownCopy },
+		"the response describes": func(c call) bool { return c.member == describesMember },
+		"it blocks":              func(c call) bool { return c.member == blocksMember },
+		"only the leader":        func(c call) bool { return c.member == leaderOnly },
+	}
+	callName := regexp.MustCompile("`([A-Z]\\w+)`")
+	for _, row := range regexp.MustCompile(`(?m)^\| (.*?) \| (.*?) \|`).FindAllStringSubmatch(section, -1) {
+		onPage, inTable := map[string]bool{}, map[string]bool{}
+		for _, name := range callName.FindAllStringSubmatch(row[1], -1) {
+			onPage[name[1]] = true
+		}
+		for begin, belongs := range rows {
+			if !strings.HasPrefix(row[2], begin) {
+				continue
+			}
+			delete(rows, begin)
+			for _, c := range calls {
+				if belongs(c) {
+					inTable[nameOnPage(c)] = true
+				}
+			}
+		}
+		if !maps.Equal(onPage, inTable) {
+			t.Errorf("%q: the page has %q, but the table has %q", row[2], slices.Sorted(maps.Keys(onPage)), slices.Sorted(maps.Keys(inTable)))
+		}
+	}
+	for begin := range rows {
+		t.Errorf("the page has no row for %q", begin)
+	}
+}
+
+// nameOnPage returns the name of a call in docs/proxy.md, which has one name for all health calls.
+func nameOnPage(c call) string {
+	if strings.HasPrefix(c.method, "/grpc.health.") {
+		return "Health"
+	}
+	return path.Base(c.method)
 }

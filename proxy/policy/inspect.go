@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
@@ -20,13 +19,6 @@ const (
 
 	inspectDepth = 32 // the maximum nesting depth of messages
 )
-
-// requests maps the inspected calls to their message types. The messages are scanned instead of
-// decoded, because decoding can take 30 times their size in memory.
-var requests = map[string]protoreflect.MessageDescriptor{
-	"etcdserverpb.KV/Txn":            (&etcdserverpb.TxnRequest{}).ProtoReflect().Descriptor(),
-	"etcdserverpb.Maintenance/Alarm": (&etcdserverpb.AlarmRequest{}).ProtoReflect().Descriptor(),
-}
 
 // readMessages are the types of nested messages that change nothing. Any other type is refused.
 var readMessages = map[protoreflect.FullName]bool{
@@ -68,12 +60,13 @@ func InspectGRPC(fullMethod string, body []byte) (refusal string) {
 	case uint64(binary.BigEndian.Uint32(body[1:])) != uint64(len(body)-prefix):
 		return fullMethod + " without exactly one message is refused: this endpoint is read-only"
 	}
-	if err := inspectWire(requests[fullMethod[1:]], body[prefix:], inspectDepth); err != nil {
+	if err := inspectWire(calls[CallOf(fullMethod)].request.ProtoReflect().Descriptor(), body[prefix:], inspectDepth); err != nil {
 		return fmt.Sprintf("%s is refused because %v: this endpoint is read-only", fullMethod, err)
 	}
 	return ""
 }
 
+// inspectWire scans a message instead of decoding it, because decoding can take 30 times its size in memory.
 func inspectWire(message protoreflect.MessageDescriptor, wire []byte, depth int) error {
 	if depth == 0 {
 		return errTooDeep
@@ -120,7 +113,7 @@ func inspectWire(message protoreflect.MessageDescriptor, wire []byte, depth int)
 func InspectJSON(path string, body []byte) (refusal string) {
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.UseNumber()
-	err := inspectJSON(requests[CallAt(path).String()], false, decoder, inspectDepth)
+	err := inspectJSON(calls[CallAt(path)].request.ProtoReflect().Descriptor(), false, decoder, inspectDepth)
 	if err == nil {
 		if _, end := decoder.Token(); !errors.Is(end, io.EOF) {
 			err = errors.New("there is more data after the JSON object")

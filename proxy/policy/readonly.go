@@ -19,7 +19,7 @@ var safeMethods = []string{"GET", "HEAD", "OPTIONS"}
 // ReadonlyGRPC returns the reason why a read-only proxy refuses a gRPC call, or "" if it accepts the call or has
 // to inspect the message first ([Call.Inspected]). It refuses everything that isn't known to be a read.
 func ReadonlyGRPC(fullMethod string) (refusal string) {
-	if kind := CallOf(fullMethod).kind(); kind == read || kind == inspected {
+	if access := calls[CallOf(fullMethod)].access; access == read || access == inspected {
 		return ""
 	}
 	return fullMethod + " is refused: this endpoint is read-only"
@@ -45,15 +45,15 @@ func ReadonlyHTTP(method, rawPath, override string, webSocket bool) (refusal, in
 	if err != nil {
 		return "an invalid path is refused" + readonly, ""
 	}
-	gateway, kind := likeGateway(decoded), CallAt(decoded).kind()
+	gateway, access := likeGateway(decoded), calls[CallAt(decoded)].access
 	switch {
 	case override != "":
 		return "X-HTTP-Method-Override is refused" + readonly, ""
 	case webSocket && rawPath != "/v3/watch":
 		return "a WebSocket at " + rawPath + " is refused" + readonly, ""
-	case gateway && kind == inspected:
+	case gateway && access == inspected:
 		return "", decoded
-	case gateway && kind == read, !gateway && slices.Contains(safeMethods, method):
+	case gateway && access == read, !gateway && slices.Contains(safeMethods, method):
 		return "", ""
 	case gateway:
 		method += " " + decoded

@@ -1,0 +1,62 @@
+package h1
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+
+	"etcdops/proxy/proxytest/wait"
+)
+
+// A request counts as waiting if its response may be late although the member works.
+func TestRequestsThatWait(t *testing.T) {
+	for target, want := range map[string]int64{
+		"/v2/keys/a?wait=true":       1,
+		"/v2/keys/watch":             0,
+		"/v3/watch":                  1,
+		"/v3beta/watch":              1,
+		"/v3alpha/lock/lock":         1,
+		"/v3/election/campaign":      1,
+		"/v3/election/observe":       1,
+		"/v3/kv/range?wait=true":     0,
+		"/v3/lease/keepalive":        0,
+		"/v3/maintenance/snapshot":   0,
+		"/v3/maintenance/defragment": 0,
+		"/v3/unknown/watch":          0,
+	} {
+		t.Run(target, func(t *testing.T) {
+			p := newPeer(t, func(net.Conn, *http.Request) bool {
+				<-t.Context().Done()
+				return false
+			})
+			g := newRig(t, nil, p.url)
+			g.dial(t).send(emptyPost(target))
+			wait.Until(t, "the request has arrived", func() bool { return p.hits.Load() == 1 })
+			if got := g.relay.Stats.Waits.Load(); got != want {
+				t.Errorf("%d requests wait, want %d", got, want)
+			}
+		})
+	}
+}
+
+// A keep-alive is the only write that a client is told to repeat if its outcome is unknown.
+func TestUnansweredKeepAliveMayBeRepeated(t *testing.T) {
+	for target, want := range map[string]bool{"/v3/lease/keepalive": true, "/v3beta/lease/keepalive": true, "/v3/lease/grant": false} {
+		p := newPeer(t, func(_ net.Conn, req *http.Request) bool {
+			_, _ = io.Copy(io.Discard, req.Body)
+			return false
+		})
+		c := newRig(t, nil, p.url).dial(t)
+		c.send(emptyPost(target))
+		if _, body := c.whole("POST"); !strings.Contains(body, "outcome unknown") || strings.Contains(body, `"code":14`) != want {
+			t.Errorf("%s: %s", target, body)
+		}
+	}
+}
+
+func emptyPost(target string) string {
+	return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", target)
+}
