@@ -21,6 +21,8 @@ func TestOpenCountsByKind(t *testing.T) {
 		pathKeepAlive:                          "lease_keepalive",
 		"/v3lockpb.Lock/Lock":                  "wait",
 		"/v3electionpb.Election/Campaign":      "wait",
+
+		"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo": "stream",
 	} {
 		cc := &clientConn{conn: &conn{streams: map[uint32]*halfStream{1: {s: &stream{call: policy.CallOf(path)}}}}}
 		r := &Relay{clients: map[*clientConn]bool{cc: true}}

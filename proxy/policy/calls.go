@@ -108,8 +108,8 @@ var calls = [...]call{
 	{method: "/grpc.health.v1.Health/Check", access: read, member: describesMember},
 	{method: "/grpc.health.v1.Health/List", access: read, member: describesMember},
 	{method: "/grpc.health.v1.Health/Watch", access: read, kind: Observe, member: describesMember},
-	{method: "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", access: read},
-	{method: "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", access: read},
+	{method: "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", access: read, kind: Stream},
+	{method: "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", access: read, kind: Stream},
 }
 
 // The JSON gateway is at /v3alpha in etcd 3.2, at /v3beta in 3.3, and at /v3 since 3.4.

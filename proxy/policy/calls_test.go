@@ -153,3 +153,24 @@ func nameOnPage(c call) string {
 	}
 	return path.Base(c.method)
 }
+
+// TestCallsMatchTheirDescriptors compares the kind and the inspected message of each call with its definition.
+func TestCallsMatchTheirDescriptors(t *testing.T) {
+	for _, c := range calls[1:] {
+		found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.Replace(c.method[1:], "/", ".", 1)))
+		if err != nil {
+			t.Fatalf("%s: %v", c.method, err)
+		}
+		method := found.(protoreflect.MethodDescriptor)
+		if streams := method.IsStreamingClient() || method.IsStreamingServer(); streams != (c.kind != Unary && c.kind != Wait) {
+			t.Errorf("%s has kind %d, but streaming is %v", c.method, c.kind, streams)
+		}
+		var want protoreflect.FullName
+		if c.access == inspected {
+			want = method.Input().FullName()
+		}
+		if got := proto.MessageName(c.request); got != want {
+			t.Errorf("%s is inspected as %q, want %q", c.method, got, want)
+		}
+	}
+}
