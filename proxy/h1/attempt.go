@@ -52,7 +52,7 @@ func (a *attempt) run() (open bool, err error) {
 func (a *attempt) defragment(defrag *director.Defrag) (open bool, err error) {
 	x, m := a.x, a.m
 	if !x.body.ended.Load() { // a client that never completes its request must not block the others
-		x.cl.readWithin(x.r.HeaderTimeout)
+		x.cc.readWithin(x.r.HeaderTimeout)
 	}
 	m.defrag.Store(true)
 	_ = m.c.SetReadDeadline(time.Time{})
@@ -99,7 +99,7 @@ func (a *attempt) stopBody() {
 		}
 	default:
 		a.m.cancel(errUnused)
-		_ = a.x.cl.c.SetReadDeadline(time.Unix(1, 0))
+		_ = a.x.cc.c.SetReadDeadline(time.Unix(1, 0))
 	}
 	<-a.sending
 }
@@ -211,8 +211,8 @@ func (a *attempt) count(status int) {
 
 // relayTunnel sends the 101 response, and then copies data until both sides have closed.
 func (a *attempt) relayTunnel() {
-	x, cl, w := a.x, a.x.cl, a.x.buf.Writer
-	cl.setMember(nil) // a client that closes its side can still receive data
+	x, cc, w := a.x, a.x.cc, a.x.buf.Writer
+	cc.setMember(nil) // a client that closes its side can still receive data
 	_ = a.m.c.SetReadDeadline(time.Time{})
 	a.begun = true
 	a.count(a.head.status)
@@ -228,10 +228,10 @@ func (a *attempt) relayTunnel() {
 	}()
 	err := w.Flush()
 	if err == nil {
-		_, err = io.Copy(cl.c, a.m.c)
+		_, err = io.Copy(cc.c, a.m.c)
 	}
-	if err != nil || closeWrite(cl.c) != nil {
-		cl.close()
+	if err != nil || closeWrite(cc.c) != nil {
+		cc.close()
 		a.m.cancel(errClientLeft)
 	}
 	<-sent

@@ -152,11 +152,11 @@ func (x *exchange) fillReplay(limit int) error {
 		}
 		n, err := x.body.Read(x.replay[len(x.replay):cap(x.replay)])
 		x.replay = x.replay[:len(x.replay)+n]
-		x.cl.replay.Add(n)
+		x.cc.replay.Add(n)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return clientFault(err)
 		}
-		if x.cl.replay.Full() {
+		if x.cc.replay.Full() {
 			return &refusal{stats.Memory, http.StatusServiceUnavailable, "too many requests are being buffered"}
 		}
 	}
@@ -164,6 +164,6 @@ func (x *exchange) fillReplay(limit int) error {
 }
 
 func (x *exchange) dropReplay() {
-	x.cl.replay.Add(-len(x.replay))
+	x.cc.replay.Add(-len(x.replay))
 	x.replay = nil
 }

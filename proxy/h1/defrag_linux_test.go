@@ -20,8 +20,8 @@ func TestDefragment(t *testing.T) {
 	member := wait.Receive(t, "the first defragmentation", began)
 	first.Close()
 	wait.Until(t, "its client has left", func() (left bool) {
-		for cl := range g.relay.clients.Range {
-			left = left || cl.(*client).closed.Load()
+		for cc := range g.relay.clientConns.Range {
+			left = left || cc.(*clientConn).closed.Load()
 		}
 		return left
 	})

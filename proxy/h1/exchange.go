@@ -21,7 +21,7 @@ import (
 
 // exchange is one request and its response, with the buffers for both connections.
 type exchange struct {
-	cl   *client
+	cc   *clientConn
 	r    *Relay
 	buf  *bufio.ReadWriter // for the client's connection
 	head requestHead
@@ -50,9 +50,9 @@ var exchanges = sync.Pool{New: func() any {
 	return &exchange{buf: newBuffer(), try: attempt{buf: newBuffer()}}
 }}
 
-func (x *exchange) reset(cl *client) {
+func (x *exchange) reset(cc *clientConn) {
 	*x = exchange{
-		cl: cl, r: cl.r, buf: x.buf, api: stats.Other, head: x.head,
+		cc: cc, r: cc.r, buf: x.buf, api: stats.Other, head: x.head,
 		try: attempt{buf: x.try.buf, head: x.try.head},
 	}
 }
@@ -161,15 +161,15 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 		switch {
 		case err != nil && x.hold(&t):
 			continue
-		case err != nil && x.cl.closed.Load():
+		case err != nil && x.cc.closed.Load():
 			x.r.Stats.Left.Add(1)
 			return false
 		case err != nil:
 			return x.nobodyLeft(&t)
 		}
 		defrag := x.beginDefrag(e)
-		m, err := x.r.pool.take(ctx, e, x.cl)
-		left, down := x.cl.closed.Load(), x.r.downs.Load() != downs && !e.Usable() // down since choose
+		m, err := x.r.pool.take(ctx, e, x.cc)
+		left, down := x.cc.closed.Load(), x.r.downs.Load() != downs && !e.Usable() // down since choose
 		if left || down || err != nil {
 			x.release(m, false)
 			defrag.End(false)
@@ -251,20 +251,20 @@ func (x *exchange) beginDefrag(e *director.Endpoint) *director.Defrag {
 	if !x.call.Defragments() {
 		return nil
 	}
-	defer socket.Of(x.cl.c).NotifyGone(x.cl.cancelRequest)()
-	defrag, _ := e.BeginDefrag(x.cl.closed.Load)
+	defer socket.Of(x.cc.c).NotifyGone(x.cc.cancelRequest)()
+	defrag, _ := e.BeginDefrag(x.cc.closed.Load)
 	return defrag
 }
 
 // hold reports whether to try all members again, after a short pause.
 func (x *exchange) hold(t *retryState) bool {
-	if t.sent || x.cl.closed.Load() || errors.Is(t.last, director.ErrLoop) {
+	if t.sent || x.cc.closed.Load() || errors.Is(t.last, director.ErrLoop) {
 		return false
 	}
 	if len(t.failed) > 0 && len(t.onlyGRPC) == len(t.failed) {
 		return false
 	}
-	defer socket.Of(x.cl.c).NotifyGone(x.cl.cancelRequest)()
+	defer socket.Of(x.cc.c).NotifyGone(x.cc.cancelRequest)()
 	t.failed, t.onlyGRPC = nil, nil
 	return x.r.Director.Hold(&t.held, math.MaxInt64)
 }
@@ -277,7 +277,7 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 	switch {
 	case isRefused && !x.answered:
 		return x.refuse(no), true
-	case errors.Is(err, errClientLeft) || isRefused || x.cl.closed.Load():
+	case errors.Is(err, errClientLeft) || isRefused || x.cc.closed.Load():
 		a.count(0)
 		x.r.Stats.Left.Add(1)
 		return false, true
@@ -297,7 +297,7 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 		x.r.Stats.Failed.Add(1)
 		x.r.Logger.Warn("response truncated", "endpoint", e.String(), "error", err)
 		// If the end of the connection marks the end of the response, send RST instead of FIN.
-		if c, ok := socket.Of(x.cl.c).Conn.(*net.TCPConn); ok && a.response.left < 0 && x.head.minor == 0 {
+		if c, ok := socket.Of(x.cc.c).Conn.(*net.TCPConn); ok && a.response.left < 0 && x.head.minor == 0 {
 			_ = c.SetLinger(0)
 			_ = c.Close() // not TLS's Close, which would end the stream cleanly
 		}
@@ -348,7 +348,7 @@ func (x *exchange) nobodyLeft(t *retryState) (open bool) {
 
 // release returns a member connection to the pool, or closes it if it can't be reused.
 func (x *exchange) release(m *memberConn, reusable bool) {
-	x.cl.setMember(nil)
+	x.cc.setMember(nil)
 	if !reusable {
 		m.cancel(errUnused)
 	}

@@ -180,7 +180,7 @@ func FuzzHead(f *testing.F) {
 		if err != nil {
 			return
 		}
-		x := &exchange{r: &Relay{}, cl: new(client), buf: newBuffer()}
+		x := &exchange{r: &Relay{}, cc: new(clientConn), buf: newBuffer()}
 		if x.head.parse(seen) != nil {
 			return
 		}

@@ -16,28 +16,28 @@ var errLost = errors.New("the network has lost the connection")
 
 // watch is called repeatedly while a request takes a long time. It watches for the client to disconnect, and
 // for the member or the connection to it to fail.
-func (cl *client) watch() {
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	m, since := cl.member, cl.since
+func (cc *clientConn) watch() {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	m, since := cc.member, cc.since
 	if m == nil {
-		cl.armed = false
+		cc.armed = false
 		return
 	}
 	waited := time.Since(since)
 	if waited < watchAfter {
-		cl.slow.Reset(watchAfter - waited)
+		cc.slow.Reset(watchAfter - waited)
 		return
 	}
 	check := func() {
 		if m.due.Load() {
 			m.ep.RequestCheck()
-			cl.r.Doubt(since)
+			cc.r.Doubt(since)
 		}
 	}
 	switch {
-	case cl.unwatch == nil:
-		cl.unwatch = socket.Of(cl.c).NotifyGone(func() { check(); cl.cancelRequest() })
+	case cc.unwatch == nil:
+		cc.unwatch = socket.Of(cc.c).NotifyGone(func() { check(); cc.cancelRequest() })
 	case !m.checked:
 		m.checked = true
 		if check(); m.lock {
@@ -49,13 +49,13 @@ func (cl *client) watch() {
 	lost, next := m.isLost(since)
 	if lost {
 		m.cancel(errLost)
-		go cl.r.Director.Doubt(m.owes)
+		go cc.r.Director.Doubt(m.owes)
 		return
 	}
 	if !m.checked {
 		next = checkAfter
 	}
-	cl.slow.Reset(next)
+	cc.slow.Reset(next)
 }
 
 // isLost reports whether the network has lost the connection of a request that began at that time, or when to

@@ -39,7 +39,7 @@ type memberConn struct {
 	due     atomic.Bool   // the current request should get a response soon
 	defrag  atomic.Bool   // the current request is a director.Defrag
 
-	// For client.watch.
+	// For clientConn.watch.
 	sock    atomic.Pointer[socket.Conn] // below c
 	dialled time.Time                   // set before sock
 	read    bool                        // the current request changes nothing
@@ -70,7 +70,7 @@ type pool struct {
 }
 
 // take returns an idle connection to e, or a new one. If take returns an error, nothing was sent.
-func (p *pool) take(ctx context.Context, e *director.Endpoint, cl *client) (*memberConn, error) {
+func (p *pool) take(ctx context.Context, e *director.Endpoint, cc *clientConn) (*memberConn, error) {
 	m := p.pop(e)
 	for m != nil && socket.Of(m.c).Ended() {
 		m.cancel(errUnused)
@@ -78,15 +78,15 @@ func (p *pool) take(ctx context.Context, e *director.Endpoint, cl *client) (*mem
 	}
 	if m == nil {
 		m = p.add(ctx, e)
-		m.timeout = cl.r.WriteTimeout
+		m.timeout = cc.r.WriteTimeout
 	}
-	cl.setMember(m)
+	cc.setMember(m)
 	var err error
 	if m.c == nil {
 		if m.c, err = e.Dial(m.ctx, "http/1.1"); err == nil {
 			m.dialled = time.Now()
 			m.sock.Store(socket.Of(m.c))
-			open := &cl.r.Stats.ToMembers
+			open := &cc.r.Stats.ToMembers
 			open.Add(1)
 			context.AfterFunc(m.ctx, func() { _ = m.c.Close(); open.Add(-1) })
 		}

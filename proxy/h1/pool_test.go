@@ -16,12 +16,12 @@ func TestIdleConnectionsHoldNoBuffers(t *testing.T) {
 	g := newRig(t, nil, p.url)
 	g.dial(t).expect(get, 200, "x")
 	wait.Until(t, "the buffers are returned", func() bool {
-		for key := range g.relay.clients.Range {
-			cl := key.(*client)
-			cl.mu.Lock()
-			idle := cl.idle
-			cl.mu.Unlock()
-			if !idle || cl.x != nil {
+		for key := range g.relay.clientConns.Range {
+			cc := key.(*clientConn)
+			cc.mu.Lock()
+			idle := cc.idle
+			cc.mu.Unlock()
+			if !idle || cc.x != nil {
 				return false
 			}
 		}

@@ -2,7 +2,7 @@
 // /health and /version. Call [Relay.Serve] with each client connection. Package h2 is the relay for gRPC. In
 // both, package policy checks requests, and package director chooses members.
 //
-// client.go waits for a request, request_head.go parses it, exchange.go decides what happens to it
+// client_conn.go waits for a request, request_head.go parses it, exchange.go decides what happens to it
 // and which members to try, and attempt.go sends it to a member and relays the response.
 // response.go writes the proxy's own responses, and the headers of the members' responses. liveness.go
 // watches requests that take long.
@@ -34,7 +34,7 @@ type Relay struct {
 	lastRequest atomic.Int64      // Unix time, in seconds
 	pool        pool
 	downs       atomic.Uint64 // counts the calls to EndpointDown
-	clients     sync.Map      // of *client
+	clientConns sync.Map      // of *clientConn
 	draining    atomic.Bool
 }
 
@@ -54,19 +54,19 @@ type Stats struct {
 // done, the connection and the member connections that were opened for it are closed immediately.
 func (r *Relay) Serve(ctx context.Context, c net.Conn, buffered []byte) {
 	r.setUp.Do(func() { r.session = r.Director.NewSession() })
-	cl := newClient(r, c, buffered)
-	r.clients.Store(cl, nil)
-	defer r.clients.Delete(cl)
+	cc := newClientConn(r, c, buffered)
+	r.clientConns.Store(cc, nil)
+	defer r.clientConns.Delete(cc)
 	r.Stats.Connections.Add(1)
 	defer r.Stats.Connections.Add(-1)
-	defer context.AfterFunc(ctx, cl.close)()
-	cl.serve(ctx)
+	defer context.AfterFunc(ctx, cc.close)()
+	cc.serve(ctx)
 }
 
 // Drain closes idle client connections immediately, and the others after their next response.
 func (r *Relay) Drain() {
 	r.draining.Store(true)
-	for cl := range r.clients.Range {
-		cl.(*client).closeIfIdle()
+	for cc := range r.clientConns.Range {
+		cc.(*clientConn).closeIfIdle()
 	}
 }

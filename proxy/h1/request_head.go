@@ -119,7 +119,7 @@ func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn) {
 		put(w, "Cookie: token=", policy.NoUser, "\r\n")
 	}
 	put(w, "Via: ", h.joined("Via", x.r.Instance.Via([]string{"1.0", "1.1"}[h.minor])), "\r\n")
-	if from := h.joined("X-Forwarded-For", x.cl.ip); from != "" {
+	if from := h.joined("X-Forwarded-For", x.cc.ip); from != "" {
 		put(w, "X-Forwarded-For: ", from, "\r\n")
 	}
 	if x.upgrade {

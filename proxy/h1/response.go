@@ -19,7 +19,7 @@ func (x *exchange) refuse(no *refusal) (open bool) {
 	if x.head.method == "" { // the header is invalid
 		what, _, _ = strings.Cut(no.text, ": ") // the rest may contain data from the client
 	}
-	x.r.Refusals.Refuse(no.reason, what, x.cl.c.RemoteAddr().String())
+	x.r.Refusals.Refuse(no.reason, what, x.cc.c.RemoteAddr().String())
 	return x.replyJSON(no.status, no.text, true)
 }
 

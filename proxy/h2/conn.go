@@ -40,8 +40,8 @@ type conn struct {
 	nc   net.Conn
 	sock *socket.Conn
 	// The connection is either to a client or to a member, so one of these is nil.
-	client *clientConn
-	member *memberConn
+	clientConn *clientConn
+	member     *memberConn
 
 	mu        sync.Mutex
 	out       []byte // frames that are not written yet

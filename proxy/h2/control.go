@@ -19,7 +19,7 @@ func (rd *reader) ping(f *frame) {
 		m.pongs++
 		m.mu.Unlock()
 	} else if bytes.Equal(f.payload, drainPing) {
-		rd.c.client.lastGoAway()
+		rd.c.clientConn.lastGoAway()
 	}
 }
 

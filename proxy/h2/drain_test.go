@@ -65,7 +65,7 @@ func TestDrainKeepsResponseComplete(t *testing.T) {
 			c.window(0, 1<<30)
 			id := c.open(pathRange, false)
 			wait.Until(t, "the response has begun", func() bool {
-				list := r.relay.clientList()
+				list := r.relay.clientConnList()
 				if len(list) == 0 {
 					return false
 				}

@@ -162,7 +162,7 @@ func (r *Relay) relieve() {
 				most, held = c, c.counted
 			}
 		}
-		for _, cc := range r.clientList() {
+		for _, cc := range r.clientConnList() {
 			look(cc.conn)
 		}
 		for _, m := range r.memberList() {
@@ -176,7 +176,7 @@ func (r *Relay) relieve() {
 			most.close()
 		default:
 			r.Logger.Warn("client reads too slowly, connection closed", "client", most.nc.RemoteAddr().String(), "bytes", held)
-			most.client.enhanceYourCalm("the client reads too slowly")
+			most.clientConn.enhanceYourCalm("the client reads too slowly")
 		}
 	}
 }

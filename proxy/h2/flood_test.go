@@ -98,7 +98,7 @@ func otherClient(t *testing.T, r *rig, m *fakeMember) (check func()) {
 // noTimePasses stops the clock for a client's allowances. Otherwise, a client on a slow machine
 // might never exceed them. Use noTimePasses as Proxy.FirstRequest, which the client's reader calls.
 func noTimePasses(r *Relay, nc net.Conn) {
-	for _, cc := range r.clientList() {
+	for _, cc := range r.clientConnList() {
 		if cc.nc == nc {
 			later := time.Now().Add(time.Hour)
 			cc.waste.at, cc.noise.at = later, later
@@ -244,7 +244,7 @@ func TestFloods(t *testing.T) {
 func (g *rig) clientOf(c *testClient) (cc *clientConn) {
 	c.t.Helper()
 	wait.Until(c.t, "the relay has the connection", func() bool {
-		list := g.relay.clientList()
+		list := g.relay.clientConnList()
 		at := slices.IndexFunc(list, func(cc *clientConn) bool { return cc.nc.RemoteAddr().String() == c.nc.LocalAddr().String() })
 		if at >= 0 {
 			cc = list[at]
@@ -278,7 +278,7 @@ func TestManyCancelledCalls(t *testing.T) {
 	if err := call(); err != nil {
 		t.Fatal(err)
 	}
-	before := r.relay.clientList()
+	before := r.relay.clientConnList()
 	var wg sync.WaitGroup
 	for range 50 {
 		wg.Go(func() {
@@ -294,7 +294,7 @@ func TestManyCancelledCalls(t *testing.T) {
 	if n := r.refused(stats.Abuse); n != 0 {
 		t.Errorf("the client was disconnected %d times", n)
 	}
-	if after := r.relay.clientList(); len(before) != 1 || len(after) != 1 || after[0] != before[0] {
+	if after := r.relay.clientConnList(); len(before) != 1 || len(after) != 1 || after[0] != before[0] {
 		t.Error("the client had to reconnect")
 	}
 	if n := m.count(pathWatch); n < 5000 {

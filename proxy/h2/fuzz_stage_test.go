@@ -63,7 +63,7 @@ func (stage *fuzzStage) bounded() error {
 			m.mu.Unlock()
 		}
 	}
-	for _, cc := range stage.relay.clientList() {
+	for _, cc := range stage.relay.clientConnList() {
 		cc.mu.Lock()
 		queued, streams := cc.queued, len(cc.streams)
 		cc.mu.Unlock()

@@ -129,7 +129,7 @@ func (hs *halfStream) conclude() {
 	case !hs.sentEnd:
 	case hs.gotEnd:
 		hs.forget()
-	case hs.c.client != nil:
+	case hs.c.clientConn != nil:
 		hs.rst(http2.ErrCodeNo)
 	}
 }
@@ -167,7 +167,7 @@ func (hs *halfStream) rst(code http2.ErrCode) {
 	if hs.detached {
 		return
 	}
-	if cc := hs.c.client; cc != nil && !hs.gotEnd {
+	if cc := hs.c.clientConn; cc != nil && !hs.gotEnd {
 		cc.noteReset(hs.id)
 	}
 	hs.c.appendUint32(http2.FrameRSTStream, hs.id, uint32(code))
@@ -197,8 +197,8 @@ func (hs *halfStream) forget() {
 	if hs.c.member != nil {
 		hs.c.member.streamGone()
 	} else {
-		hs.c.client.recycle(hs.s)
-		hs.c.client.streamGone()
+		hs.c.clientConn.recycle(hs.s)
+		hs.c.clientConn.streamGone()
 	}
 }
 

@@ -217,7 +217,7 @@ func TestHeldRequestOfDisconnectedClient(t *testing.T) {
 	c.open(pathPut, false)
 	var cc *clientConn
 	wait.Until(t, "the request is held", func() bool {
-		for _, cc = range r.relay.clientList() {
+		for _, cc = range r.relay.clientConnList() {
 			return cc.searching.Load() == 1
 		}
 		return false

@@ -87,7 +87,7 @@ func TestHeaderLimit(t *testing.T) {
 			if o := c.wait(c.open(pathRange, false)); o.fields["grpc-status"] != "0" {
 				t.Fatalf("the next request got %+v", o)
 			}
-			if n := cap(r.relay.clientList()[0].rd.fields); n > tc.limit/32 { // RFC 9113 section 6.5.2: a field counts as at least 32 bytes
+			if n := cap(r.relay.clientConnList()[0].rd.fields); n > tc.limit/32 { // RFC 9113 section 6.5.2: a field counts as at least 32 bytes
 				t.Errorf("memory for %d fields is kept", n)
 			}
 		})
@@ -239,7 +239,7 @@ func TestIdleClientThatStays(t *testing.T) {
 			c.wait(c.open(pathRange, false))
 			var cc *clientConn
 			wait.Until(t, "the client is idle", func() bool {
-				cc = r.relay.clientList()[0]
+				cc = r.relay.clientConnList()[0]
 				cc.mu.Lock()
 				defer cc.mu.Unlock()
 				return len(cc.streams) == 0

@@ -98,7 +98,7 @@ const defaultSettingsWait = 10 * time.Second
 // serve reads until the connection is closed, and then calls stream.onLost for its streams.
 func (m *memberConn) serve() {
 	defer context.AfterFunc(m.r.ctx, m.close)()
-	if m.pool.client != nil {
+	if m.pool.clientConn != nil {
 		m.r.Stats.Private.Add(1)
 		defer m.r.Stats.Private.Add(-1)
 	}
@@ -219,7 +219,7 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 		if s.noUser {
 			explainNoUser(fields)
 		} else {
-			c.client.session.TokenRefused()
+			c.clientConn.session.TokenRefused()
 		}
 	}
 	c.mu.Lock()

@@ -19,8 +19,8 @@ var (
 )
 
 type poolKey struct {
-	ep     *director.Endpoint
-	client *clientConn // the only client that uses the pool, or nil if the pool is shared
+	ep         *director.Endpoint
+	clientConn *clientConn // the only one that uses the pool, or nil if the pool is shared
 }
 
 // pool contains connections to one member. A shared pool has up to one per core, and more only if no
@@ -61,7 +61,7 @@ func (p *pool) pick() *memberConn {
 			best, least = m, n
 		}
 	}
-	if best != nil && least > 0 && usable < runtime.GOMAXPROCS(0) && p.client == nil && p.dial == nil {
+	if best != nil && least > 0 && usable < runtime.GOMAXPROCS(0) && p.clientConn == nil && p.dial == nil {
 		p.connect()
 	}
 	return best
@@ -94,7 +94,7 @@ func (p *pool) start() (*dial, error) {
 	case p.dial != nil:
 		return p.dial, nil
 	case len(p.conns) >= poolCap, // including those that accept no new streams
-		p.client != nil && slices.ContainsFunc(p.conns, (*memberConn).usable):
+		p.clientConn != nil && slices.ContainsFunc(p.conns, (*memberConn).usable):
 		return nil, errNoSlot
 	}
 	return p.connect(), nil
@@ -152,7 +152,7 @@ const (
 	// sharedLimit is the maximum size of a header list that is sent on a shared connection, in
 	// bytes (RFC 9113 section 6.5.2). It fits into one HEADERS frame.
 	sharedLimit = 8000
-	clientShare = 4 // a client may use 1/clientShare of the streams that a member accepts on all connections
+	connShare   = 4 // a client connection may use 1/connShare of the streams that a member accepts on all connections
 )
 
 // shared reports whether a request with a header list of this size may use a shared connection.
@@ -165,5 +165,5 @@ func (h *requestHead) shared(size int) bool {
 
 // overShare reports whether the client has used up its share of the member's slots. The caller must hold mu.
 func (m *memberConn) overShare(s *stream) bool {
-	return int64(s.clientStreams) >= m.maxStreams*poolCap/clientShare
+	return int64(s.connStreams) >= m.maxStreams*poolCap/connShare
 }

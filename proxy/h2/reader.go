@@ -99,7 +99,7 @@ func (rd *reader) run() error {
 			}
 		}
 		rd.flush()
-		if rd.c.client != nil {
+		if rd.c.clientConn != nil {
 			for rd.c.unread(outLimit) {
 				time.Sleep(10 * time.Millisecond)
 			}
@@ -153,8 +153,8 @@ func (rd *reader) sendError(err error) error {
 		} else if hs != nil {
 			hs.s.cancel(&rd.b)
 		}
-		if c.client != nil {
-			err = c.client.countWasted()
+		if c.clientConn != nil {
+			err = c.clientConn.countWasted()
 		}
 	}
 	if ce, ok := errors.AsType[connError](err); ok {
@@ -175,7 +175,7 @@ func (rd *reader) handle(f *frame) error {
 	if rd.blockID != 0 && (f.typ != http2.FrameContinuation || f.id != rd.blockID) {
 		return connError{http2.ErrCodeProtocol, "a header block was interrupted"}
 	}
-	if cc, cost := rd.c.client, f.cost(); cc != nil && cost > 0 {
+	if cc, cost := rd.c.clientConn, f.cost(); cc != nil && cost > 0 {
 		if err := cc.countUseless(cost); err != nil {
 			return err
 		}
@@ -241,7 +241,7 @@ func (rd *reader) receive(id uint32, flow, padding int64, end bool) (hs *halfStr
 		return nil, connError{http2.ErrCodeFlowControl, "connection window exceeded"}
 	case !c.wasOpened(id):
 		return nil, connError{http2.ErrCodeProtocol, "DATA on an idle stream"}
-	case hs == nil && (c.member != nil || c.client.wasReset(id)):
+	case hs == nil && (c.member != nil || c.clientConn.wasReset(id)):
 		return nil, nil
 	case hs == nil || hs.gotEnd:
 		return nil, http2.StreamError{StreamID: id, Code: http2.ErrCodeStreamClosed}
@@ -309,7 +309,7 @@ func (rd *reader) gather(p []byte) error {
 	if len(rd.partial)+len(p) > overLimit*rd.limit {
 		return connError{http2.ErrCodeEnhanceYourCalm, "header list too large"}
 	}
-	if len(rd.partial) > 0 && rd.c.client != nil && rd.c.buffered.Full() {
+	if len(rd.partial) > 0 && rd.c.clientConn != nil && rd.c.buffered.Full() {
 		return connError{http2.ErrCodeEnhanceYourCalm, "too many long header blocks at the same time"}
 	}
 	rd.c.buffered.Add(len(p))

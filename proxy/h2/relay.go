@@ -41,9 +41,9 @@ type Relay struct {
 
 	relieving sync.Mutex
 
-	mu      sync.Mutex
-	clients map[*clientConn]bool
-	pools   map[poolKey]*pool
+	mu          sync.Mutex
+	clientConns map[*clientConn]bool
+	pools       map[poolKey]*pool
 }
 
 // Run checks the connections every second until ctx is done, and then waits until all member
@@ -51,7 +51,7 @@ type Relay struct {
 func (r *Relay) Run(ctx context.Context, ready chan<- struct{}) {
 	r.ctx = ctx
 	r.via = r.Instance.Via("2")
-	r.clients = map[*clientConn]bool{}
+	r.clientConns = map[*clientConn]bool{}
 	r.pools = map[poolKey]*pool{}
 	close(ready)
 	for seconds := time.Tick(time.Second); ; {
@@ -66,7 +66,7 @@ func (r *Relay) Run(ctx context.Context, ready chan<- struct{}) {
 }
 
 func (r *Relay) check(now time.Time) {
-	for _, cc := range r.clientList() {
+	for _, cc := range r.clientConnList() {
 		cc.check(now)
 	}
 	for _, p := range r.poolList() {
@@ -85,7 +85,7 @@ func (r *Relay) checkPool(p *pool, now time.Time) {
 func (r *Relay) unused(p *pool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !p.ep.Left() && (p.client == nil || r.clients[p.client] && p.client.private == p.ep) {
+	if !p.ep.Left() && (p.clientConn == nil || r.clientConns[p.clientConn] && p.clientConn.private == p.ep) {
 		return false
 	}
 	p.mu.Lock()
@@ -100,15 +100,15 @@ func (r *Relay) unused(p *pool) bool {
 // read from nc: at least the Preface. When ctx is done, the connection is closed immediately.
 func (r *Relay) Serve(ctx context.Context, nc net.Conn, buffered []byte) {
 	defer nc.Close()
-	cc := r.newClient(ctx, nc, buffered[len(Preface):])
+	cc := r.newClientConn(ctx, nc, buffered[len(Preface):])
 	defer context.AfterFunc(ctx, cc.close)()
 	r.mu.Lock()
-	r.clients[cc] = true
+	r.clientConns[cc] = true
 	r.mu.Unlock()
 	r.Stats.Connections.Add(1)
 	err := cc.serve()
 	r.mu.Lock()
-	delete(r.clients, cc)
+	delete(r.clientConns, cc)
 	private := r.pools[poolKey{cc.private, cc}]
 	r.mu.Unlock()
 	if private != nil {
@@ -130,7 +130,7 @@ func (r *Relay) Serve(ctx context.Context, nc net.Conn, buffered []byte) {
 // Drain tells clients to send no more requests: new clients within a second. Open requests continue.
 func (r *Relay) Drain() {
 	r.draining.Store(true)
-	for _, cc := range r.clientList() {
+	for _, cc := range r.clientConnList() {
 		cc.drain()
 	}
 }
@@ -139,7 +139,7 @@ func (r *Relay) Drain() {
 // connection. It also ends those that clients open during the drain. Call it after Drain.
 func (r *Relay) EndWatches(message string) {
 	r.watchesEnd.Store(&message)
-	for _, cc := range r.clientList() {
+	for _, cc := range r.clientConnList() {
 		cc.endWatches()
 	}
 }
@@ -153,7 +153,7 @@ var Kinds = kindNames[:policy.Observe]
 // Open returns the number of open gRPC requests of each kind.
 func (r *Relay) Open() map[string]int64 {
 	count := map[string]int64{}
-	for _, cc := range r.clientList() {
+	for _, cc := range r.clientConnList() {
 		cc.mu.Lock()
 		for _, hs := range cc.streams {
 			count[kindNames[hs.s.call.Kind()]]++
@@ -174,7 +174,7 @@ func (r *Relay) MemberConnections() map[*director.Endpoint]int {
 
 // Abort answers all open requests with UNAVAILABLE and closes the connections.
 func (r *Relay) Abort(message string) {
-	for _, cc := range r.clientList() {
+	for _, cc := range r.clientConnList() {
 		cc.abort(message)
 	}
 }
@@ -201,7 +201,7 @@ func (cc *clientConn) pool(e *director.Endpoint, private bool) *pool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if private {
-		key.client, cc.private = cc, e
+		key.clientConn, cc.private = cc, e
 	}
 	p := r.pools[key]
 	if p == nil {
@@ -211,10 +211,10 @@ func (cc *clientConn) pool(e *director.Endpoint, private bool) *pool {
 	return p
 }
 
-func (r *Relay) clientList() []*clientConn {
+func (r *Relay) clientConnList() []*clientConn {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Collect(maps.Keys(r.clients))
+	return slices.Collect(maps.Keys(r.clientConns))
 }
 
 func (r *Relay) memberList() (all []*memberConn) {

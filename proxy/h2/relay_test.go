@@ -25,7 +25,7 @@ func TestOpenCountsByKind(t *testing.T) {
 		"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo": "stream",
 	} {
 		cc := &clientConn{conn: &conn{streams: map[uint32]*halfStream{1: {s: &stream{call: policy.CallOf(path)}}}}}
-		r := &Relay{clients: map[*clientConn]bool{cc: true}}
+		r := &Relay{clientConns: map[*clientConn]bool{cc: true}}
 		if open := r.Open(); !maps.Equal(open, map[string]int64{kind: 1}) || !slices.Contains(Kinds, kind) {
 			t.Errorf("%s is counted as %v, want %s of %q", path, open, kind, Kinds)
 		}

@@ -15,9 +15,9 @@ import (
 func (g *rig) setChecked(cc *clientConn, so bool) {
 	g.relay.mu.Lock()
 	defer g.relay.mu.Unlock()
-	delete(g.relay.clients, cc)
+	delete(g.relay.clientConns, cc)
 	if so {
-		g.relay.clients[cc] = true
+		g.relay.clientConns[cc] = true
 	}
 }
 

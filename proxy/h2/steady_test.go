@@ -207,7 +207,7 @@ func TestNothingIsAllocated(t *testing.T) {
 			}
 			round()
 			// Turn off the relay's check of the client, because it allocates.
-			rig.setChecked(rig.relay.clientList()[0], false)
+			rig.setChecked(rig.relay.clientConnList()[0], false)
 			bound := most
 			if c.deadline {
 				bound++

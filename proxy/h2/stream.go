@@ -40,16 +40,16 @@ const safeToRetry = "there is no address available"
 
 // stream is one request of a client.
 type stream struct {
-	client        halfStream
-	path          string
-	call          policy.Call
-	toCome        int64 // rest of the content-length, or -1; used only by the client's reader
-	private       bool  // the request uses a member connection that only its client uses
-	clientStreams int   // open and recently reset streams of the client when the request began
-	resent        bool  // sent to a second member, although the first one may have received it
-	inspected     bool  // the proxy is read-only, and inspects the request before forwarding it
-	noUser        bool  // the request was sent with the token policy.NoUser
-	check         bool  // the request is another proxy's check of its endpoint
+	client      halfStream
+	path        string
+	call        policy.Call
+	toCome      int64 // rest of the content-length, or -1; used only by the client's reader
+	private     bool  // the request uses a member connection that only its client uses
+	connStreams int   // open and recently reset streams of the client connection when the request began
+	resent      bool  // sent to a second member, although the first one may have received it
+	inspected   bool  // the proxy is read-only, and inspects the request before forwarding it
+	noUser      bool  // the request was sent with the token policy.NoUser
+	check       bool  // the request is another proxy's check of its endpoint
 
 	// mu guards these fields, and ensures that the member gets the buffered data before newer data.
 	mu         sync.Mutex
@@ -250,7 +250,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 			why = stats.Unanswered
 		}
 		s.client.c.r.Retries[why].Add(1)
-		s.client.c.client.find(s)
+		s.client.c.clientConn.find(s)
 		return
 	}
 	answered := s.answered

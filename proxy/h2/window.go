@@ -75,7 +75,7 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 	if c.closed {
 		return false
 	}
-	if c.client != nil {
+	if c.clientConn != nil {
 		wrote = c.refill(n)
 	}
 	if hs.detached || hs.gotEnd {
@@ -117,7 +117,7 @@ func (hs *halfStream) credit(n int, dry bool, b *batch) {
 func (hs *halfStream) grow() (more int64) {
 	c, share := hs.c, &hs.s.client.c.granted
 	limit := min(maxStreamWindow, max(nearWindow, int64(c.trip.shortest.Seconds()*streamRate)))
-	if c.client != nil {
+	if c.clientConn != nil {
 		limit = min(limit, clientWindow) // all streams of a client share its connection window
 	}
 	if hs.window >= limit || share.Full() {

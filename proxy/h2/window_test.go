@@ -28,7 +28,7 @@ func checkWindows(t *testing.T, r *rig) {
 	t.Helper()
 	wait.Until(t, "the client has its whole window back", func() bool {
 		missing := int64(0)
-		for _, cc := range r.relay.clientList() {
+		for _, cc := range r.relay.clientConnList() {
 			cc.mu.Lock()
 			missing = clientWindow - cc.recvLeft - cc.recvOwed
 			cc.mu.Unlock()
@@ -53,7 +53,7 @@ func TestWindowAfterUnplacedRequests(t *testing.T) {
 		c.Data(id, true, nil)
 		p := wait.Receive(t, "the request", cut)
 		wait.Until(t, "the data is queued", func() bool {
-			cc := r.relay.clientList()[0]
+			cc := r.relay.clientConnList()[0]
 			cc.mu.Lock()
 			defer cc.mu.Unlock()
 			return clientWindow-cc.recvLeft-cc.recvOwed == 60000
@@ -105,7 +105,7 @@ func TestWindowAfterCancelOnADeadConnection(t *testing.T) {
 	id := c.open(pathPut, true)
 	wait.Until(t, "the request has arrived", func() bool { return m.count(pathPut) == 1 })
 	c.Data(id, false, make([]byte, 15000))
-	cc := r.relay.clientList()[0]
+	cc := r.relay.clientConnList()[0]
 	wait.Until(t, "the data is queued", func() bool {
 		cc.mu.Lock()
 		defer cc.mu.Unlock()

@@ -72,10 +72,10 @@ func (cc *clientConn) countRefusal(reason stats.Reason, description string) {
 // wasReset reports whether we have reset a stream recently. The caller must hold mu.
 func (cc *clientConn) wasReset(id uint32) bool { return slices.Contains(cc.resets[:], id) }
 
-func (r *Relay) newClient(ctx context.Context, nc net.Conn, first []byte) *clientConn {
+func (r *Relay) newClientConn(ctx context.Context, nc net.Conn, first []byte) *clientConn {
 	c := newConn(r, nc, clientWindow)
 	cc := &clientConn{conn: c, session: r.Director.NewSession(), ctx: ctx, busyAt: time.Now()}
-	c.client = cc
+	c.clientConn = cc
 	cc.rd = newReader(c, cc, r.MaxHeaderBytes)
 	cc.waste = allowance{resetBurst * max(r.MaxStreams, leastResets), cc.busyAt}
 	cc.noise = allowance{uselessBurst, cc.busyAt}
@@ -216,7 +216,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 		s.large = cc.rd.listSize
 		cc.buffered.Add(s.large)
 	}
-	s.private, s.clientStreams = !h.shared(cc.rd.listSize), streams+cc.abandoned
+	s.private, s.connStreams = !h.shared(cc.rd.listSize), streams+cc.abandoned
 	s.client.start(s, cc.conn, id)
 	s.client.gotEnd = end
 	cc.mu.Unlock()

@@ -1,0 +1,238 @@
+package h1
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"etcdops/proxy/policy"
+	"etcdops/proxy/socket"
+	"etcdops/proxy/stats"
+)
+
+// lingerTime is how long we read from a connection before we close it. If there were unread
+// data, the kernel would reset the connection, and the client might lose our response.
+const lingerTime = 500 * time.Millisecond
+
+// clientConn is one connection from a client.
+type clientConn struct {
+	r            *Relay
+	c            net.Conn
+	ip           string
+	received     socket.Buffer // data received while x is nil
+	x            *exchange     // nil while the connection is idle
+	hasRequested bool          // the client has sent a valid request
+	inHead       bool          // the next read is the first one for a header
+	replay       policy.Share
+
+	closed atomic.Bool // by the client or by us; set while mu is held
+
+	mu      sync.Mutex
+	idle    bool        // waiting for a request
+	member  *memberConn // the member connection in use
+	since   time.Time   // when member was set
+	slow    *time.Timer // calls watch
+	armed   bool        // the timer is running
+	unwatch func()      // set by watch; stops watching for the client to disconnect
+}
+
+func newClientConn(r *Relay, c net.Conn, first []byte) *clientConn {
+	cc := &clientConn{r: r, c: c, replay: policy.Share{Of: &policy.ReplayMemory}}
+	cc.ip, _, _ = net.SplitHostPort(c.RemoteAddr().String()) // "" for a unix socket
+	cc.received.Fill(first)
+	cc.slow = time.AfterFunc(watchAfter, cc.watch) // does nothing while cc.member is nil
+	return cc
+}
+
+// serve runs in the connection's only goroutine, except while a body or a WebSocket is relayed.
+func (cc *clientConn) serve(ctx context.Context) {
+	for cc.await() && cc.serveOne(ctx) {
+	}
+	cc.endExchange()
+	if closeWrite(cc.c) == nil {
+		cc.readWithin(lingerTime)
+		_, _ = io.Copy(io.Discard, cc.c)
+	}
+	cc.received.Drop()
+	cc.close()
+}
+
+// await blocks until a request begins. Meanwhile, the connection uses no buffer.
+func (cc *clientConn) await() bool {
+	if cc.x != nil && cc.x.buf.Reader.Buffered() > 0 {
+		return true
+	}
+	cc.endExchange()
+	cc.readWithin(cc.r.IdleTimeout)
+	if !cc.setIdle(true) {
+		return false
+	}
+	var err error
+	if cc.received.Len() == 0 {
+		err = cc.received.Receive(cc.c)
+	}
+	return cc.setIdle(false) && err == nil
+}
+
+// setIdle sets cc.idle, and reports whether the connection may continue.
+func (cc *clientConn) setIdle(idle bool) bool {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	cc.idle = idle
+	return !cc.closed.Load() && (!idle || !cc.r.draining.Load() || cc.received.Len() > 0)
+}
+
+// serveOne reads one request and answers it, and reports whether the connection stays open.
+func (cc *clientConn) serveOne(ctx context.Context) (open bool) {
+	if cc.x == nil {
+		cc.x = exchanges.Get().(*exchange)
+		cc.x.buf.Reader.Reset(cc)
+		cc.x.buf.Writer.Reset(cc.c)
+	}
+	x, count := cc.x, &cc.r.Stats
+	x.reset(cc)
+	if err := cc.readRequest(&x.head); err != nil {
+		x.head = requestHead{minor: 1} // the header is invalid
+		no, ok := errors.AsType[*refusal](err)
+		return ok && x.refuse(no)
+	}
+	if !cc.hasRequested {
+		cc.r.Proxy.FirstRequest(cc.c, cc)
+	}
+	cc.hasRequested = true
+	x.begin()
+	count.Requests.Add(1)
+	count.Inflight.Add(1)
+	defer count.Inflight.Add(-1)
+	if x.waits {
+		count.Waits.Add(1)
+		defer count.Waits.Add(-1)
+	}
+	return x.run(ctx)
+}
+
+// If the client should get a response, the error of readRequest is a *refusal.
+func (cc *clientConn) readRequest(h *requestHead) error {
+	cc.inHead = true
+	raw, err := readHead(cc.x.buf.Reader, cc.r.MaxHeaderBytes)
+	switch {
+	case errors.Is(err, errHeadTooLong):
+		return &refusal{stats.HeaderTooLong, http.StatusRequestHeaderFieldsTooLarge, fmt.Sprintf("the request's header is longer than %d bytes", cc.r.MaxHeaderBytes)}
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return &refusal{stats.HeaderTimeout, http.StatusRequestTimeout, "the request's header took too long"}
+	case err != nil:
+		return err
+	}
+	if no := h.parse(raw); no != nil {
+		return no
+	}
+	if cc.inHead = false; h.length > 0 || h.chunked || h.has("Upgrade") {
+		return cc.c.SetReadDeadline(time.Time{}) // there is no time limit for a body
+	}
+	return nil
+}
+
+// readWithin sets a read deadline. If that fails, the next read fails too.
+func (cc *clientConn) readWithin(limit time.Duration) {
+	_ = cc.c.SetReadDeadline(time.Now().Add(limit))
+}
+
+// Read implements io.Reader for the exchange's buffer.
+func (cc *clientConn) Read(p []byte) (int, error) {
+	if cc.received.Len() == 0 {
+		if cc.inHead {
+			cc.inHead = false
+			cc.readWithin(cc.r.HeaderTimeout)
+		}
+		return cc.c.Read(p)
+	}
+	n := copy(p, cc.received.Bytes())
+	cc.received.Consume(n)
+	cc.received.Return()
+	return n, nil
+}
+
+func (cc *clientConn) endExchange() {
+	if cc.x != nil {
+		exchanges.Put(cc.x)
+		cc.x = nil
+	}
+}
+
+func (cc *clientConn) close() {
+	_ = cc.c.Close()
+	cc.cancelRequest()
+}
+
+func (cc *clientConn) cancelRequest() {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	cc.closed.Store(true)
+	if cc.member != nil && !cc.member.defrag.Load() {
+		cc.member.cancel(errClientLeft)
+	}
+}
+
+// closeIfIdle closes the connection unless a request is being handled.
+func (cc *clientConn) closeIfIdle() {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	// If a request has just arrived, it gets a response with Connection: close.
+	if cc.idle && !socket.Of(cc.c).Ended() {
+		_ = cc.c.SetReadDeadline(time.Unix(1, 0)) // not Close, because a request may just have been read
+	}
+}
+
+// IdleSince implements director.Client.
+func (cc *clientConn) IdleSince() (time.Time, bool) {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	return cc.since, cc.idle
+}
+
+// Evict implements director.Client.
+func (cc *clientConn) Evict() bool {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	if !cc.idle || socket.Of(cc.c).Ended() {
+		return false
+	}
+	cc.closed.Store(true)
+	_ = socket.Of(cc.c).Close() // not TLS's Close, which may block
+	return true
+}
+
+// setMember sets the member connection that is closed when the client disconnects.
+func (cc *clientConn) setMember(m *memberConn) {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	if cc.unwatch != nil {
+		cc.unwatch()
+		cc.unwatch, cc.armed = nil, false
+	}
+	cc.member = m
+	if m == nil {
+		return
+	}
+	m.sent, m.checked = false, false
+	m.due.Store(!cc.x.waits)
+	m.read = cc.x.call.ChangesNothing() || cc.x.head.method == http.MethodGet
+	m.lock = cc.x.waits && !m.read
+	if cc.closed.Load() {
+		m.cancel(errClientLeft)
+	}
+	cc.since = time.Now()
+	if !cc.armed { // a running timer is kept, because starting one for each request costs CPU
+		cc.armed = true
+		cc.slow.Reset(watchAfter)
+	}
+}
+
+func closeWrite(c net.Conn) error { return c.(interface{ CloseWrite() error }).CloseWrite() }
