@@ -63,7 +63,7 @@ type place struct {
 	url    string // of the listener
 	host   string // the client's IP address; "" for unix sockets
 	http1  bool
-	client director.Client // nil until the first request
+	client director.ClientConn // nil until the first request
 
 	fresh  *list.Element
 	since  time.Time // when it reached its last stage
@@ -195,7 +195,7 @@ func (c *connections) makeNewest(s *socket.Conn) {
 }
 
 // noteRequest records the first request on a connection. After that, it is only evicted while it is idle.
-func (c *connections) noteRequest(nc net.Conn, client director.Client) {
+func (c *connections) noteRequest(nc net.Conn, client director.ClientConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p := c.places[socket.Of(nc)]; p != nil {

@@ -240,7 +240,7 @@ func (o relayOwner) Unavailable() error {
 }
 
 // FirstRequest implements h1.Proxy and h2.Proxy.
-func (o relayOwner) FirstRequest(c net.Conn, cl director.Client) { o.s.conns.noteRequest(c, cl) }
+func (o relayOwner) FirstRequest(c net.Conn, cl director.ClientConn) { o.s.conns.noteRequest(c, cl) }
 
 // ClusterID implements h2.Proxy.
 func (o relayOwner) ClusterID() member.ClusterID {

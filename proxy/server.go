@@ -224,7 +224,7 @@ func (s *Server) startRelays(ctx context.Context) (err error) {
 		Instance: instance, Failed: s.memberFailed, Logger: s.Logger,
 	}
 	options := director.RelayOptions{
-		Director: s.director, Proxy: relayOwner{s}, Instance: instance, Limits: s.Limits, Counters: &s.counters, Logger: s.Logger,
+		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits, Counters: &s.counters, Logger: s.Logger,
 	}
 	s.h1 = &h1.Relay{RelayOptions: options, CORS: s.CORS}
 	s.h2 = &h2.Relay{RelayOptions: options, Pings: h2.DefaultPings}

@@ -13,7 +13,7 @@ import (
 // RelayOptions are the exported fields that the relays for HTTP/1.1 and HTTP/2 have in common.
 type RelayOptions struct {
 	Director *Director
-	Proxy    Proxy
+	Owner    Owner
 	// Instance marks our requests in the Via header, to detect loops.
 	Instance policy.Instance
 	Limits
@@ -38,18 +38,18 @@ type Limits struct {
 	IdleTimeout    time.Duration // after which a client connection without a request is closed
 }
 
-// Proxy is the proxy that a relay belongs to.
-type Proxy interface {
+// Owner is the proxy that a relay belongs to.
+type Owner interface {
 	// Unavailable returns the reason why no request for the cluster can be served now, or nil.
 	Unavailable() error
 	// ClusterID returns the ID of the cluster, or 0. Other proxies ask for it when they check this proxy.
 	ClusterID() member.ClusterID
 	// FirstRequest is called after the first valid request on a connection.
-	FirstRequest(c net.Conn, client Client)
+	FirstRequest(c net.Conn, cc ClientConn)
 }
 
-// Client is a client connection that a relay serves.
-type Client interface {
+// ClientConn is a client connection that a relay serves.
+type ClientConn interface {
 	// IdleSince returns the time of the last request, and whether none is open.
 	IdleSince() (last time.Time, idle bool)
 	// Evict closes the connection unless a request has begun, and reports whether it did. It doesn't block.

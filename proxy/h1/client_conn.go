@@ -104,7 +104,7 @@ func (cc *clientConn) serveOne(ctx context.Context) (open bool) {
 		return ok && x.refuse(no)
 	}
 	if !cc.hasRequested {
-		cc.r.Proxy.FirstRequest(cc.c, cc)
+		cc.r.Owner.FirstRequest(cc.c, cc)
 	}
 	cc.hasRequested = true
 	x.begin()
@@ -190,14 +190,14 @@ func (cc *clientConn) closeIfIdle() {
 	}
 }
 
-// IdleSince implements director.Client.
+// IdleSince implements director.ClientConn.
 func (cc *clientConn) IdleSince() (time.Time, bool) {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
 	return cc.since, cc.idle
 }
 
-// Evict implements director.Client.
+// Evict implements director.ClientConn.
 func (cc *clientConn) Evict() bool {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()

@@ -233,7 +233,7 @@ func (x *exchange) notConnected(e *director.Endpoint, err error, t *retryState) 
 }
 
 func (x *exchange) choose(t *retryState) (*director.Endpoint, error) {
-	if err := x.r.Proxy.Unavailable(); err != nil {
+	if err := x.r.Owner.Unavailable(); err != nil {
 		return nil, err
 	}
 	if t.last == nil {
@@ -329,7 +329,7 @@ func (x *exchange) nobodyLeft(t *retryState) (open bool) {
 		return x.refuse(loop(last.Error()))
 	}
 	x.r.Stats.Failed.Add(1)
-	if err := x.r.Proxy.Unavailable(); err != nil {
+	if err := x.r.Owner.Unavailable(); err != nil {
 		reason := stats.NoCluster
 		if _, ok := errors.AsType[*member.WrongClusterError](err); ok {
 			reason = stats.WrongCluster

@@ -219,7 +219,7 @@ func TestOwnResponses(t *testing.T) {
 		"readonly gRPC over 1.1":   {set: readonly, request: "POST /etcdserverpb.KV/Put HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}", status: 501, body: `{"message":"`},
 		"readonly post, long body": {set: readonly, request: "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n", status: 501, closed: true},
 		"refused": {
-			set:     func(r *Relay) { r.Proxy = refusingProxy{} },
+			set:     func(r *Relay) { r.Owner = refusingOwner{} },
 			request: get + "\r\n", status: 503, body: `{"message":"no list yet"}`, header: map[string]string{"Content-Type": "application/json"},
 		},
 		"endpoints": {
@@ -274,6 +274,6 @@ func TestOwnResponses(t *testing.T) {
 	}
 }
 
-type refusingProxy struct{ readyProxy }
+type refusingOwner struct{ readyOwner }
 
-func (refusingProxy) Unavailable() error { return errors.New("no list yet") }
+func (refusingOwner) Unavailable() error { return errors.New("no list yet") }

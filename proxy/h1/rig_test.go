@@ -129,7 +129,7 @@ func newRig(t *testing.T, set func(*Relay), urls ...string) *rig {
 	d := &director.Director{TLS: new(atomic.Pointer[tls.Config]), DialTimeout: patience, Logger: slog.New(slog.DiscardHandler)}
 	r := &Relay{RelayOptions: director.RelayOptions{
 		Director: d, Instance: policy.NewInstance(), Limits: director.Limits{HeaderTimeout: patience, IdleTimeout: patience, MaxHeaderBytes: headLimit},
-		Proxy: readyProxy{}, Logger: d.Logger, Counters: &stats.Counters{Refusals: stats.Refusals{Logger: d.Logger}},
+		Owner: readyOwner{}, Logger: d.Logger, Counters: &stats.Counters{Refusals: stats.Refusals{Logger: d.Logger}},
 	}}
 	if set != nil {
 		set(r)
@@ -177,13 +177,13 @@ func newRig(t *testing.T, set func(*Relay), urls ...string) *rig {
 	return g
 }
 
-type readyProxy struct{}
+type readyOwner struct{}
 
-func (readyProxy) Unavailable() error { return nil }
+func (readyOwner) Unavailable() error { return nil }
 
-func (readyProxy) ClusterID() cluster.ClusterID { return 0 }
+func (readyOwner) ClusterID() cluster.ClusterID { return 0 }
 
-func (readyProxy) FirstRequest(net.Conn, director.Client) {}
+func (readyOwner) FirstRequest(net.Conn, director.ClientConn) {}
 
 func (g *rig) follow(peers ...*peer) {
 	var members []cluster.Member

@@ -223,7 +223,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	cc.r.Stats.Requests.Add(1)
 	if !cc.hasRequested {
 		cc.hasRequested = true
-		cc.r.Proxy.FirstRequest(cc.nc, cc)
+		cc.r.Owner.FirstRequest(cc.nc, cc)
 	}
 	switch {
 	case tooLarge:

@@ -25,7 +25,7 @@ func (cc *clientConn) route(s *stream, h *requestHead, quiet bool) {
 		return
 	}
 	if h.asksCluster() {
-		if id := cc.r.Proxy.ClusterID(); id != 0 {
+		if id := cc.r.Owner.ClusterID(); id != 0 {
 			s.fail(0, "", &cc.rd.b, hpack.HeaderField{Name: director.ClusterIDField, Value: id.String()})
 			return
 		}
@@ -46,7 +46,7 @@ func (cc *clientConn) route(s *stream, h *requestHead, quiet bool) {
 
 // dispatch places the request on an open connection, or looks for a member in the background.
 func (cc *clientConn) dispatch(s *stream, quiet bool) {
-	if ep, err := cc.session.Endpoint(quiet); err == nil && !s.private && !s.call.Defragments() && cc.r.Proxy.Unavailable() == nil {
+	if ep, err := cc.session.Endpoint(quiet); err == nil && !s.private && !s.call.Defragments() && cc.r.Owner.Unavailable() == nil {
 		if cc.up != nil && cc.up.ep == ep && s.place(cc.up, &cc.rd.b) {
 			return
 		}
@@ -113,7 +113,7 @@ func (cc *clientConn) search(s *stream, b *batch) {
 
 func (cc *clientConn) tryMembers(s *stream, b *batch) error {
 	for !s.cancelled.Load() {
-		if err := cc.r.Proxy.Unavailable(); err != nil {
+		if err := cc.r.Owner.Unavailable(); err != nil {
 			return err
 		}
 		var ep *director.Endpoint

@@ -39,7 +39,7 @@ func (cc *clientConn) endIdle(now time.Time, limit time.Duration) {
 	}
 }
 
-// IdleSince implements director.Client.
+// IdleSince implements director.ClientConn.
 func (cc *clientConn) IdleSince() (time.Time, bool) {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
@@ -54,7 +54,7 @@ func (cc *clientConn) isIdle() bool {
 	return len(cc.streams) == 0 && len(cc.out) == 0 && !cc.flushing && cc.sock.Pending() == 0
 }
 
-// Evict implements director.Client. The GOAWAY tells the client that it can repeat a call that is on its way.
+// Evict implements director.ClientConn. The GOAWAY tells the client that it can repeat a call that is on its way.
 func (cc *clientConn) Evict() bool {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()

@@ -96,7 +96,7 @@ func otherClient(t *testing.T, r *rig, m *fakeMember) (check func()) {
 }
 
 // noTimePasses stops the clock for a client's allowances. Otherwise, a client on a slow machine
-// might never exceed them. Use noTimePasses as Proxy.FirstRequest, which the client's reader calls.
+// might never exceed them. Use noTimePasses as Owner.FirstRequest, which the client's reader calls.
 func noTimePasses(r *Relay, nc net.Conn) {
 	for _, cc := range r.clientConnList() {
 		if cc.nc == nc {
@@ -212,7 +212,7 @@ func TestFloods(t *testing.T) {
 			m := startMember(t, behave(nil))
 			r := startRigWith(t, func(r *Relay) {
 				r.MaxStreams = leastResets
-				r.Proxy = firstRequests(func(nc net.Conn) { noTimePasses(r, nc) })
+				r.Owner = firstRequests(func(nc net.Conn) { noTimePasses(r, nc) })
 			}, m.url)
 			check := otherClient(t, r, m)
 			c := dialRig(t, r.addr)
@@ -302,11 +302,11 @@ func TestManyCancelledCalls(t *testing.T) {
 	}
 }
 
-// firstRequests is a Proxy that only implements FirstRequest.
+// firstRequests is an Owner that only implements FirstRequest.
 type firstRequests func(net.Conn)
 
 func (firstRequests) Unavailable() error { return nil }
 
 func (firstRequests) ClusterID() member.ClusterID { return 0 }
 
-func (f firstRequests) FirstRequest(c net.Conn, _ director.Client) { f(c) }
+func (f firstRequests) FirstRequest(c net.Conn, _ director.ClientConn) { f(c) }

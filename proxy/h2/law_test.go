@@ -204,14 +204,14 @@ func TestHeldRequest(t *testing.T) {
 	}
 }
 
-type unavailableProxy struct{ firstRequests }
+type unavailableOwner struct{ firstRequests }
 
-func (unavailableProxy) Unavailable() error { return errors.New("no member list") }
+func (unavailableOwner) Unavailable() error { return errors.New("no member list") }
 
 func TestHeldRequestOfDisconnectedClient(t *testing.T) {
 	r := startRigWith(t, func(r *Relay) {
 		r.Director.HoldTime = time.Hour
-		r.Proxy = unavailableProxy{func(net.Conn) {}}
+		r.Owner = unavailableOwner{func(net.Conn) {}}
 	})
 	c := dialRig(t, r.addr)
 	c.open(pathPut, false)
