@@ -16,8 +16,8 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdmain"
 
 	"etcdops/commands"
+	"etcdops/commands/control"
 	"etcdops/commands/scripttest"
-	"etcdops/proxy/control"
 	"etcdops/proxy/proxytest/certs"
 	"etcdops/proxy/proxytest/clients"
 	"etcdops/proxy/proxytest/hostile"

@@ -10,8 +10,8 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/commands/flags"
-	"etcdops/proxy/control"
 )
 
 type acceptOptions struct {
@@ -59,8 +59,7 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 	if err != nil {
 		return err
 	}
-	var answer control.AcceptAnswer
-	err = client.Post(ctx, control.AcceptPath, control.AcceptRequest{ClusterID: id}, &answer)
+	answer, err := client.AcceptCluster(ctx, id)
 	var refused *control.RefusedError
 	switch {
 	case errors.As(err, &refused):

@@ -14,9 +14,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/commands/flags"
 	"etcdops/discover/datadir"
-	"etcdops/proxy/control"
 )
 
 const programName = "etcdops"

@@ -18,9 +18,9 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/discover/datadir"
 	"etcdops/promote/etcd"
-	"etcdops/proxy/control"
 )
 
 const (
@@ -74,7 +74,7 @@ type demo struct {
 	folder  *datadir.Dir
 	lock    *os.File // see deleteDeadDemos
 	members []*demoMember
-	conf    *config.Proxy
+	conf    *config.Config
 	proxy   *etcd.Process // this binary, as a second process
 }
 
@@ -148,7 +148,7 @@ func (d *demo) plan(ctx context.Context) error {
 		"initial-cluster":    {Text: strings.Join(cluster, ",")},
 		"listen-client-urls": {Text: d.ListenURLs, Where: "--listen-client-urls"},
 	}
-	if d.conf, err = values.Proxy(); err != nil {
+	if d.conf, err = values.Parse(); err != nil {
 		return err
 	}
 	for _, u := range d.conf.ListenClientURLs {

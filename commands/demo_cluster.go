@@ -15,10 +15,11 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
+	"etcdops/promote"
 	"etcdops/promote/etcd"
-	"etcdops/proxy/control"
 )
 
 func (d *demo) start(ctx context.Context) (err error) {
@@ -89,7 +90,7 @@ func (d *demo) waitHealthy(ctx context.Context) error {
 
 // leaderIfHealthy returns the leader. It returns an error if the proxy doesn't use all members.
 func (d *demo) leaderIfHealthy(ctx context.Context) (leader *demoMember, err error) {
-	report, err := membersByControl(ctx, &control.Client{Path: control.Socket(d.conf.DataDir)}, "", "")
+	report, err := membersByControl(ctx, &control.Client{Path: control.Socket(d.conf.DataDir)}, promote.User{})
 	if err != nil {
 		return nil, err
 	}

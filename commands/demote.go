@@ -3,12 +3,16 @@ package commands
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/promote"
+	"etcdops/promote/preflight"
 )
 
 func newProxyDemoteCommand(env *Env) *cli.Command {
@@ -24,46 +28,81 @@ Examples:
   etcdops proxy demote
   etcdops proxy demote --continue
   etcdops proxy demote --abort`,
-		Flags: append(roleFlags("keep the member; only possible until it has left the cluster"),
+		Flags: append(changeFlags("keep the member; only possible until it has left the cluster"),
 			&cli.BoolFlag{Name: "discard-data", Usage: "delete the member's data when it has left the cluster"}),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
-			opts := readRoleOptions(c)
+			opts := readChangeOptions(c)
 			opts.Request, opts.Discard = promote.Request{Demote: true}, c.Bool("discard-data")
 			if opts.Continue && opts.Abort {
 				return console.UsageError("use one of them", "--continue and --abort contradict each other")
 			}
-			return opts.completeHint(runProxyPromote(ctx, env, opts))
+			err := runChange(ctx, env, opts, runProxyDemote)
+			if errors.Is(err, errNoProxy) {
+				return console.Fail(console.ExitNoProxy, err, "if the member wasn't made with proxy promote, run: etcdctl member remove ID; then start a proxy with the member's data directory and --discard-data")
+			}
+			return err
 		}),
 	}
 }
 
-// checkDemotion is like checkState, but for a demotion.
-func (o *promoteOptions) checkDemotion(state *promotionState) error {
-	hint, problem := "see the members with: etcdops proxy members", ""
-	switch {
-	case state.Plan == nil && o.Abort:
-		problem = "too late: this machine is already a proxy"
-	case state.Plan != nil && !state.Member && !state.Demoting:
-		hint, problem = "continue or undo that with: etcdops proxy promote", state.Plan.Name+" is still being promoted"
-	case state.Member && !state.Running && (o.Continue || o.Abort):
-		hint, problem = "start one with: etcdops proxy demote", "no demotion is in progress"
+// runProxyDemote starts a demotion. If one is already in progress, it continues it, undoes it or shows its progress.
+func runProxyDemote(ctx context.Context, t *changeTerminal, state *control.State) (err error) {
+	switch isResumed := t.opts.Continue || t.opts.Abort; {
+	case state.Phase == promote.PhaseProxy && t.opts.Abort:
+		return refusal("see the members with: etcdops proxy members", "too late: this machine is already a proxy")
+	case state.Phase == promote.PhaseProxy:
+		t.sayf("this machine is a proxy")
+		if err := t.document("proxy", state); err != nil || t.opts.DryRun || !t.opts.Discard {
+			return err
+		}
+		if err := t.confirm(ctx, "Delete the data of members that have left the cluster?"); err != nil {
+			return err
+		}
+		return t.discard(ctx)
+	case state.Phase == promote.PhaseMember && !isResumed:
+		state, err = t.start(ctx, t.showDemotionPlan)
+	case state.Phase == promote.PhaseMember && !state.Running:
+		return refusal("start one with: etcdops proxy demote", "no demotion is in progress")
+	case state.Phase == promote.PhaseMember, state.Phase.IsDemotion():
+		state, err = t.resume(ctx, state)
 	default:
-		return nil
+		return refusal("continue or undo that with: etcdops proxy promote", "%s is still being promoted", state.Plan.Name)
 	}
-	return console.Fail(console.ExitRefused, errors.New(problem), hint)
+	switch {
+	case state == nil:
+		return err
+	case state.Phase.IsMember():
+		t.sayf("%s stays a member", state.Plan.Name)
+		return t.undone("member", state)
+	case state.Phase != promote.PhaseProxy:
+		return t.restarted()
+	}
+	t.sayf("%s this machine is a proxy again, and %s has left the cluster (%v)", t.env.Err.Good.Sprint("✓"), t.plan.Name, state.Took.Round(10*time.Millisecond))
+	if err := t.document("proxy", state); err != nil || t.opts.Abort || !t.opts.Discard {
+		return err
+	}
+	return t.discard(ctx)
 }
 
-// discard deletes the data that demotions have kept, if the user wants that.
-func (t *promotionTerminal) discard(ctx context.Context) error {
-	if !t.opts.Discard {
-		return nil
+func (t *changeTerminal) showDemotionPlan(preview *preflight.Preview) {
+	plan, now := preview.Plan, preview.Members
+	t.sayf("%s leaves cluster %s, which shrinks from %d to %d members.\n", plan.Name, plan.ClusterID, now, now-1)
+	data := fmt.Sprintf("kept in %s/member.%s", plan.DataDir, preview.MemberID)
+	if t.opts.Discard {
+		data = "deleted"
 	}
-	_, err := t.ask(ctx, "discard")
+	rows := [][2]string{clientURLRow(preview), {"quorum", quorum(now - 1)}, {"data", data}}
+	if len(preview.Closed) > 0 {
+		rows = append(rows, [2]string{"closes", strings.Join(preview.Closed, ",") + ", because the proxy doesn't listen there"})
+	}
+	t.showRows(rows)
+}
+
+// discard deletes the data that demotions have kept.
+func (t *changeTerminal) discard(ctx context.Context) error {
+	_, err := t.ask(ctx, control.Discard)
 	if err == nil {
 		t.sayf("deleted the data of members that have left the cluster")
 	}
 	return err
 }
-
-// forDemotion changes the words of a promotion's message.
-var forDemotion = strings.NewReplacer("no promotion is in progress", "the member has already left the cluster", "promotion undone", "demotion undone", "the promotion", "the demotion", "proxy promote", "proxy demote")

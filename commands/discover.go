@@ -20,7 +20,7 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/member"
 	"etcdops/proxy"
-	"etcdops/proxy/control"
+	"etcdops/proxy/admin"
 )
 
 const bootstrapWait = 10 * time.Second // only "proxy start" waits without a limit
@@ -51,8 +51,8 @@ Examples:
 	}
 }
 
-func runProxyDiscover(ctx context.Context, env *Env, conf *config.Proxy, format string) error {
-	if err := checkDataDir(conf); err != nil {
+func runProxyDiscover(ctx context.Context, env *Env, conf *config.Config, format string) error {
+	if err := conf.CheckDataDir(); err != nil {
 		return err
 	}
 	t, err := conf.LoadTLS(slog.New(slog.DiscardHandler), config.Peers, config.Members, config.Discovery)
@@ -68,7 +68,7 @@ func runProxyDiscover(ctx context.Context, env *Env, conf *config.Proxy, format 
 	isOwn := proxy.IsOwnURL(ctx, conf.ListenClientURLs)
 	for i := range resolution.Clients {
 		if c := &resolution.Clients[i]; c.Used && isOwn(c.URL) { // a proxy doesn't forward requests to itself
-			c.Used, c.Why = false, control.WhyOwnAddress
+			c.Used, c.Why = false, admin.WhyOwnAddress
 		}
 	}
 	resolution.CheckFallbacks(ctx, &sources.Inspector, isOwn)
@@ -81,7 +81,7 @@ func runProxyDiscover(ctx context.Context, env *Env, conf *config.Proxy, format 
 	return nil
 }
 
-func noClusterHint(conf *config.Proxy, r *discover.Resolution, err error) string {
+func noClusterHint(conf *config.Config, r *discover.Resolution, err error) string {
 	var wrong *member.WrongClusterError
 	switch {
 	case errors.As(err, &wrong):

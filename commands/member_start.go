@@ -9,10 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"etcdops/commands/agent"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/flags"
@@ -72,10 +72,10 @@ type memberStart struct {
 	fallback string   // fallbackProxy or fallbackExit
 	args     []string // etcd's flags
 
-	values   config.Values // etcd's settings, from flags, variables or config file
-	conf     *config.Proxy // the same settings for a proxy; nil until they are needed
-	proxyErr error         // why a proxy can't use these settings
-	tls      *config.TLS   // for the discovery service
+	values   config.Values  // etcd's settings, from flags, variables or config file
+	conf     *config.Config // the same settings for a proxy; nil until they are needed
+	proxyErr error          // why a proxy can't use these settings
+	tls      *config.TLS    // for the discovery service
 	binary   etcd.Binary
 	logger   *slog.Logger
 }
@@ -105,11 +105,8 @@ func (m *memberStart) run(ctx context.Context) error {
 	if err != nil {
 		return console.Fail(console.ExitRefused, fmt.Errorf("read the data directory: %w", err), "run this command as a user who can read the data directory")
 	}
-	journal, err := promote.OpenJournal(dataDir)
-	isPromoting := err == nil && !journal.IsMember() || err != nil && !errors.Is(err, os.ErrNotExist)
-	if err == nil {
-		journal.Close()
-	}
+	phase, _, err := promote.ReadPhase(dataDir)
+	isPromoting := err != nil || phase != promote.PhaseProxy && !phase.IsMember()
 	if isMember && !isPromoting {
 		return m.becomeEtcd(ctx)
 	}
@@ -132,10 +129,10 @@ func (m *memberStart) run(ctx context.Context) error {
 	if m.fallback != fallbackProxy && m.fallback != fallbackExit {
 		return console.UsageError("use one of: proxy, exit", "%s: %q is neither proxy nor exit", values[fallbackFlag].Where, m.fallback)
 	}
-	if m.conf, m.proxyErr = values.Proxy(); m.conf == nil {
+	if m.conf, m.proxyErr = values.Parse(); m.conf == nil {
 		return m.proxyErr
 	}
-	m.logger = newLogger(m.env.Stderr, m.conf)
+	m.logger = m.conf.Logger(m.env.Stderr)
 	switch {
 	case isPromoting:
 		return m.becomeProxy(ctx)
@@ -181,9 +178,9 @@ func (m *memberStart) checkDiscovery(ctx context.Context) (err error) {
 			return m.conf.Bad(other, "remove this setting or the discovery flags", "etcd doesn't accept this setting together with discovery")
 		}
 	}
-	return keepStarting(ctx, nil, m.logger, func() (time.Duration, error) {
+	return agent.Retry(ctx, m.conf, m.env.Stderr, func() error {
 		m.tls, err = m.conf.LoadTLS(m.logger, config.Discovery)
-		return explainStart(m.conf, err)
+		return err
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,38 +18,21 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/commands/flags"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
-	"etcdops/proxy/control"
-)
-
-// membersPath is the URL path at which the control socket reports the members.
-const membersPath = "/v1/members"
-
-const (
-	refreshWait    = 5 * time.Second  // for a new member list; after that, the report uses the last one
-	membersTimeout = 30 * time.Second // longer than it takes the proxy to ask distant members
+	"etcdops/promote"
 )
 
 // membersQuery describes which proxy or cluster to ask for the members, and how.
 type membersQuery struct {
-	env            *Env
-	conf           *config.Proxy
-	namesCluster   bool // a flag names the cluster
-	namesDataDir   bool // --data-dir is set
-	user, password string
-}
-
-type membersReport struct {
-	Via          string                  `json:"via"` // which proxy or source was asked
-	ClusterID    member.ClusterID        `json:"cluster_id"`
-	ListAt       time.Time               `json:"list_at"` // when the member list was received
-	RefreshError string                  `json:"refresh_error,omitempty"`
-	Health       member.Health           `json:"health"`
-	Members      []discover.MemberStatus `json:"members"`
-	Fallbacks    []string                `json:"fallbacks,omitempty"` // the URLs that the proxy uses instead of the advertised ones
+	env          *Env
+	conf         *config.Config
+	namesCluster bool // a flag names the cluster
+	namesDataDir bool // --data-dir is set
+	user         promote.User
 }
 
 func newProxyMembersCommand(env *Env) *cli.Command {
@@ -82,7 +64,7 @@ Examples:
 			if c.IsSet("endpoints") {
 				q.askOnly(conf.Sources.Endpoints)
 			}
-			if q.user, q.password, err = credentials(env, c.String("user"), c.String("password-file")); err != nil {
+			if q.user, err = credentials(env, c.String("user"), c.String("password-file")); err != nil {
 				return err
 			}
 			return runProxyMembers(ctx, q, c.Bool("check"), c.String(flags.Output))
@@ -102,8 +84,8 @@ func runProxyMembers(ctx context.Context, q *membersQuery, check bool, format st
 		return err
 	}
 	for _, m := range report.Members {
-		if q.user != "" && m.NeedsUser {
-			return console.Fail(console.ExitFailed, fmt.Errorf("member %s, for user %s: %s", m.Name, q.user, m.Reason), "check --user and --password-file")
+		if q.user.Name != "" && m.NeedsUser {
+			return console.Fail(console.ExitFailed, fmt.Errorf("member %s, for user %s: %s", m.Name, q.user.Name, m.Reason), "check --user and --password-file")
 		}
 	}
 	if !check {
@@ -128,7 +110,7 @@ func (q *membersQuery) askOnly(endpoints []string) {
 
 // find asks the cluster or proxy that the flags name. Without such flags, it asks the proxy on this
 // machine. If none is running, it finds the cluster as "proxy start" would.
-func (q *membersQuery) find(ctx context.Context) (*membersReport, error) {
+func (q *membersQuery) find(ctx context.Context) (*control.Members, error) {
 	switch {
 	case q.namesCluster:
 		return q.bySources(ctx)
@@ -144,7 +126,7 @@ func (q *membersQuery) find(ctx context.Context) (*membersReport, error) {
 		q.askOnly(running[0].ListenClientURLs)
 		return q.bySources(ctx)
 	case len(running) == 1:
-		return membersByControl(ctx, &control.Client{Path: running[0].Control}, q.user, q.password)
+		return membersByControl(ctx, &control.Client{Path: running[0].Control}, q.user)
 	}
 	if info, err := os.Stat(q.conf.DataDir); err == nil && !datadir.Trusted(info) {
 		q.conf.DataDir = "" // another user owns the folder, and may have put other servers into its cluster file
@@ -154,9 +136,9 @@ func (q *membersQuery) find(ctx context.Context) (*membersReport, error) {
 
 // byDataDir asks the proxy in the data directory. If none is running, it asks the cluster in its
 // cluster file.
-func (q *membersQuery) byDataDir(ctx context.Context) (*membersReport, error) {
+func (q *membersQuery) byDataDir(ctx context.Context) (*control.Members, error) {
 	dir := q.conf.DataDir
-	report, err := membersByControl(ctx, &control.Client{Path: control.Socket(dir), Named: true}, q.user, q.password)
+	report, err := membersByControl(ctx, &control.Client{Path: control.Socket(dir), Named: true}, q.user)
 	if err == nil || !noProxyThere(err) {
 		return report, err
 	}
@@ -170,39 +152,35 @@ func (q *membersQuery) byDataDir(ctx context.Context) (*membersReport, error) {
 	return q.bySources(ctx)
 }
 
-func membersByControl(ctx context.Context, client *control.Client, user, password string) (*membersReport, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, membersTimeout, control.ErrNoAnswer)
-	defer cancel()
-	var report membersReport
-	err := client.Get(ctx, membersPath, func(r *http.Request) {
-		if user != "" {
-			r.SetBasicAuth(user, password)
-		}
-	}, &report)
+func membersByControl(ctx context.Context, client *control.Client, user promote.User) (*control.Members, error) {
+	report, err := client.Members(ctx, user)
 	if errors.Is(err, os.ErrPermission) {
 		return nil, console.Fail(console.ExitFailed, err, "run this command as the proxy's user or as root, or add --endpoints URL")
 	}
-	if err == nil && report.ClusterID == 0 {
+	if err != nil {
+		return nil, err
+	}
+	if report.ClusterID == 0 {
 		return nil, console.Fail(console.ExitNoCluster, fmt.Errorf("%s has found no cluster yet: %s", report.Via, report.RefreshError),
 			"to see why, run etcdops proxy discover with the flags of that proxy")
 	}
-	report.summarize()
-	return &report, err
+	return summarize(report), nil
 }
 
-func (r *membersReport) summarize() {
+func summarize(r *control.Members) *control.Members {
 	r.Health = discover.Health(r.Members)
 	slices.SortFunc(r.Members, func(a, b discover.MemberStatus) int { return cmp.Compare(a.Name, b.Name) })
+	return r
 }
 
-func (q *membersQuery) bySources(ctx context.Context) (*membersReport, error) {
+func (q *membersQuery) bySources(ctx context.Context) (*control.Members, error) {
 	t, err := q.conf.LoadTLS(slog.New(slog.DiscardHandler), config.Peers, config.Members, config.Discovery)
 	if err != nil {
 		return nil, err
 	}
 	sources := q.conf.Discovery(t, nil)
 	sources.BootstrapWait = bootstrapWait
-	sources.Inspector.Username, sources.Inspector.Password = q.user, q.password
+	sources.Inspector.Username, sources.Inspector.Password = q.user.Name, q.user.Password
 	resolution, err := discover.Resolve(ctx, sources)
 	if err != nil {
 		return nil, console.Fail(console.ExitNoCluster, err, "see each step with: etcdops proxy discover; or set a source with --initial-cluster, --data-dir or --endpoints")
@@ -213,15 +191,14 @@ func (q *membersQuery) bySources(ctx context.Context) (*membersReport, error) {
 			via = s.Name
 		}
 	}
-	report := &membersReport{
+	report := &control.Members{
 		Via: via, ClusterID: resolution.ClusterID, ListAt: time.Now(),
 		Members: sources.Inspector.InspectWithFallbacks(ctx, resolution.Members, resolution.Fallbacks),
 	}
-	report.summarize()
-	return report, nil
+	return summarize(report), nil
 }
 
-func membersPage(c *console.Console, r *membersReport) console.Page {
+func membersPage(c *console.Console, r *control.Members) console.Page {
 	page := console.Page{Verdict: paintHealth(c.Out, r.Health)}
 	t := console.Table{
 		Header: []string{"NAME", "STATUS", "ROLE", "VERSION", "DB SIZE", "CLIENT URL"},
@@ -306,30 +283,31 @@ func accessFlags() []cli.Flag {
 
 // credentials returns the user and the password from --user and --password-file. If there is a
 // terminal, it asks for a missing password.
-func credentials(env *Env, nameFlag, file string) (user, password string, err error) {
-	user, password, inLine := strings.Cut(nameFlag, ":")
+func credentials(env *Env, nameFlag, file string) (promote.User, error) {
+	name, password, inLine := strings.Cut(nameFlag, ":")
+	user := promote.User{Name: name, Password: password}
 	switch {
-	case user == "" && file != "":
-		return "", "", console.UsageError("add --user NAME", "--password-file requires --user")
-	case user == "" || inLine:
-		return user, password, nil
+	case name == "" && file != "":
+		return user, console.UsageError("add --user NAME", "--password-file requires --user")
+	case name == "" || inLine:
+		return user, nil
 	case file != "":
 		text, err := os.ReadFile(file)
 		if err != nil {
-			return "", "", console.UsageError("check the path and the permissions with: ls -l "+file, "--password-file: %v", err)
+			return user, console.UsageError("check the path and the permissions with: ls -l "+file, "--password-file: %v", err)
 		}
 		line, _, _ := strings.Cut(string(text), "\n")
-		if line = strings.TrimRight(line, "\r"); line == "" {
-			return "", "", console.UsageError("write the password on the first line of that file", "no password in --password-file %s", file)
+		if user.Password = strings.TrimRight(line, "\r"); user.Password == "" {
+			return user, console.UsageError("write the password on the first line of that file", "no password in --password-file %s", file)
 		}
-		return user, line, nil
+		return user, nil
 	}
 	stdin, ok := env.Stdin.(*os.File)
 	if !ok || !env.StdinTTY {
-		return "", "", console.UsageError("add --password-file FILE", "--user requires a password, and there is no terminal to ask for it")
+		return user, console.UsageError("add --password-file FILE", "--user requires a password, and there is no terminal to ask for it")
 	}
-	fmt.Fprintf(env.Stderr, "password for %s: ", user)
+	fmt.Fprintf(env.Stderr, "password for %s: ", name)
 	typed, err := term.ReadPassword(int(stdin.Fd()))
 	fmt.Fprintln(env.Stderr)
-	return user, string(typed), err
+	return promote.User{Name: name, Password: string(typed)}, err
 }

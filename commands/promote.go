@@ -2,38 +2,20 @@ package commands
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/commands/flags"
 	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
-
-type promoteOptions struct {
-	DataDir      string // "" = the only proxy on this machine
-	Request      promote.Request
-	StallTimeout time.Duration
-	DryRun       bool
-	Yes          bool
-	Continue     bool
-	Abort        bool
-	Discard      bool // after a demotion
-	EnvFormat    string
-	Output       string
-	User         string
-	PasswordFile string
-}
 
 func newProxyPromoteCommand(env *Env) *cli.Command {
 	return &cli.Command{
@@ -56,28 +38,9 @@ Examples:
 			if err != nil {
 				return err
 			}
-			return opts.completeHint(runProxyPromote(ctx, env, opts))
+			return runChange(ctx, env, opts, runProxyPromote)
 		}),
 	}
-}
-
-// completeHint adapts an error to the command, and adds --data-dir to the hint if the user has set it.
-func (o *promoteOptions) completeHint(err error) error {
-	var failure *console.Failure
-	if !errors.As(err, &failure) {
-		return err
-	}
-	complete := *failure
-	if o.Request.Demote {
-		complete.Message, complete.Hint = forDemotion.Replace(failure.Message), forDemotion.Replace(failure.Hint)
-		if strings.HasPrefix(failure.Message, "no proxy is running") {
-			complete.Hint = "if the member wasn't made with proxy promote, run: etcdctl member remove ID; then start a proxy with the member's data directory and --discard-data"
-		}
-	}
-	if o.DataDir != "" {
-		complete.Hint = regexp.MustCompile("etcdops proxy (promote|demote)").ReplaceAllString(complete.Hint, "$0 --data-dir "+o.DataDir)
-	}
-	return &complete
 }
 
 func promoteFlags() []cli.Flag {
@@ -94,32 +57,11 @@ func promoteFlags() []cli.Flag {
 		&cli.DurationFlag{Name: "stall-timeout", Value: promote.DefaultStallTimeout, Usage: "undo the promotion if the new member gets no data for this `TIME`"},
 		choice("env-format", promote.FormatShell, "print the variables as `FORMAT`",
 			promote.FormatShell, promote.FormatEnvFile, promote.FormatSystemd, promote.FormatJSON),
-	}, roleFlags("undo a promotion; only possible until the new member can vote")...)
+	}, changeFlags("undo a promotion; only possible until the new member can vote")...)
 }
 
-// roleFlags returns the flags that promote and demote have in common.
-func roleFlags(abortUsage string) []cli.Flag {
-	return []cli.Flag{
-		&cli.BoolFlag{Name: "dry-run", Usage: "show the plan, but change nothing"},
-		&cli.BoolFlag{Name: "yes", Usage: "don't ask for confirmation"},
-		&cli.BoolFlag{Name: "continue", Usage: "continue after an interruption"},
-		&cli.BoolFlag{Name: "abort", Usage: abortUsage},
-		&cli.StringFlag{Name: "data-dir", Usage: "`DIR` of the proxy or member, needed if it runs as another user or if several run here"},
-		&cli.StringFlag{Name: "user", Usage: "`NAME` or NAME:PASSWORD of an etcd user that has the root role, if the cluster has auth enabled"},
-		&cli.StringFlag{Name: "password-file", Usage: "`FILE` with the user's password on its first line"},
-		flags.OutputFlag(console.FormatJSON),
-	}
-}
-
-func readRoleOptions(c *cli.Context) *promoteOptions {
-	return &promoteOptions{
-		DataDir: c.String("data-dir"), DryRun: c.Bool("dry-run"), Yes: c.Bool("yes"), Continue: c.Bool("continue"), Abort: c.Bool("abort"),
-		Output: c.String(flags.Output), User: c.String("user"), PasswordFile: c.String("password-file"),
-	}
-}
-
-func readPromoteOptions(c *cli.Context) (*promoteOptions, error) {
-	opts := readRoleOptions(c)
+func readPromoteOptions(c *cli.Context) (*changeOptions, error) {
+	opts := readChangeOptions(c)
 	opts.StallTimeout, opts.EnvFormat = c.Duration("stall-timeout"), c.String("env-format")
 	opts.Request = promote.Request{
 		PeerURLs: config.SplitList(c.String("initial-advertise-peer-urls")), ListenPeerURLs: config.SplitList(c.String("listen-peer-urls")),
@@ -136,7 +78,7 @@ func readPromoteOptions(c *cli.Context) (*promoteOptions, error) {
 	return opts, opts.check()
 }
 
-func (o *promoteOptions) check() error {
+func (o *changeOptions) check() error {
 	r := &o.Request
 	for _, pair := range []struct {
 		both        bool
@@ -187,111 +129,58 @@ func checkEtcdPath(path string) error {
 	return nil
 }
 
-// runProxyPromote gets the plan from the proxy, asks for confirmation, and shows the steps that the
-// proxy takes. If a promotion is already in progress, the command continues it, undoes it or shows its progress.
-func runProxyPromote(ctx context.Context, env *Env, opts *promoteOptions) error {
-	client, err := runningProxy(ctx, env, opts.DataDir)
-	if err != nil {
+// runProxyPromote starts a promotion. If one is already in progress, it continues it, undoes it or shows its progress.
+func runProxyPromote(ctx context.Context, t *changeTerminal, state *control.State) (err error) {
+	if err := t.opts.checkPromotion(state); err != nil {
 		return err
 	}
-	t := &promotionTerminal{env: env, opts: opts, client: client}
-	state, err := t.state(ctx)
-	if err != nil {
-		return controlFailure(opts.DataDir, err)
-	}
-	if err := opts.checkState(state); err != nil {
-		return err
-	}
-	action, question := "start", "Continue?"
 	switch {
-	case state.Plan == nil && opts.Request.Demote:
-		t.sayf("this machine is a proxy")
-		if err := t.document("proxy", state); err != nil || opts.DryRun || !opts.Discard {
-			return err
-		}
-		if err := t.confirm(ctx, "Delete the data of members that have left the cluster?"); err != nil {
-			return err
-		}
-		return t.discard(ctx)
-	case state.Plan == nil, state.Member && opts.Request.Demote:
-		preview, err := t.preview(ctx)
-		if err != nil {
-			return err
-		}
-		if opts.DryRun {
-			return t.dryRun(preview)
-		}
-	case state.Member && state.Running:
-		return t.follow(ctx)
-	case state.Member && len(state.Left) == 0:
+	case state.Phase == promote.PhaseProxy:
+		state, err = t.start(ctx, t.showPromotionPlan)
+	case state.Phase.IsMember() && state.Running:
+		state, err = t.follow(ctx)
+	case state.Phase == promote.PhaseMember:
 		t.sayf("%s is a member of cluster %s (member ID %s)", state.Plan.Name, state.Plan.ClusterID, state.MemberID)
 		return t.document("member", state)
 	default:
-		opts.Abort = opts.Abort || state.Undoing && !state.Demoting
-		if action = "continue"; opts.Abort {
-			action, question = "abort", "Undo it?"
-		}
-		t.showState(state)
-		switch {
-		case opts.DryRun:
-			return t.document("under way", state)
-		case state.Running && action == "continue":
-			return t.follow(ctx)
-		}
-		if err := t.logIn(); err != nil {
-			return err
-		}
+		t.opts.Abort = t.opts.Abort || state.Phase.IsUndo()
+		state, err = t.resume(ctx, state)
 	}
-	if err := t.confirm(ctx, question); err != nil {
+	if state == nil {
 		return err
 	}
-	answer, err := t.ask(ctx, action)
-	if err != nil {
-		return err
-	}
-	if answer.Preview != nil { // something has changed since the user was asked
-		return t.refuse(answer.Preview)
-	}
-	if err := t.follow(ctx); err != nil || opts.Abort {
-		return err
-	}
-	return t.discard(ctx)
+	return t.finishPromotion(state)
 }
 
-func (o *promoteOptions) checkState(state *promotionState) error {
+// checkPromotion returns an error if the options don't fit the phase.
+func (o *changeOptions) checkPromotion(state *control.State) error {
 	r, plan := &o.Request, state.Plan
-	if r.Demote {
-		return o.checkDemotion(state)
-	}
-	refuse := func(hint, message string, args ...any) error {
-		return console.Fail(console.ExitRefused, fmt.Errorf(message, args...), hint)
-	}
 	switch {
 	case plan == nil && state.Running: // usually with --stage env, which has no journal
-		return refuse("run this command again in a few seconds", "another command is adding a member")
+		return refusal("run this command again in a few seconds", "another command is adding a member")
 	case plan == nil && r.Name == "" && state.Failure != nil: // how the last promotion ended
 		return state.Failure
 	case plan == nil && (o.Continue || o.Abort):
-		return refuse("start one with: etcdops proxy promote NAME; to remove a learner that was added with --stage env: etcdctl member remove ID", "no promotion is in progress")
+		return refusal("start one with: etcdops proxy promote NAME; to remove a learner that was added with --stage env: etcdctl member remove ID", "no promotion is in progress")
 	case plan == nil && r.Name == "":
 		return console.UsageError("for example: etcdops proxy promote m4 --initial-advertise-peer-urls http://10.0.0.4:2380", "the new member needs a name")
 	case plan == nil && len(r.PeerURLs) == 0:
 		return console.UsageError("set it to the URL at which the other members can reach this machine, such as http://10.0.0.4:2380", "--initial-advertise-peer-urls is required")
 	case plan == nil:
 		return nil
-	case state.Demoting:
-		return refuse("see its progress with: etcdops proxy demote", "%s is becoming a proxy", plan.Name)
+	case state.Phase.IsDemotion():
+		return refusal("see its progress with: etcdops proxy demote", "%s is becoming a proxy", plan.Name)
 	case r.AddOnly, r.Name != "" && r.Name != plan.Name:
 		now := "being promoted to "
-		if state.Member {
+		if state.Phase.IsMember() {
 			now = "member "
 		}
-		return refuse("see its state with: etcdops proxy promote", "this machine is already %s%s", now, plan.Name)
-	case state.Member && o.Abort:
-		return refuse("to run a proxy here again: etcdops proxy demote", "%s is already a member", plan.Name)
+		return refusal("see its state with: etcdops proxy promote", "this machine is already %s%s", now, plan.Name)
+	case state.Phase.IsMember() && o.Abort:
+		return refusal("to run a proxy here again: etcdops proxy demote", "%s is already a member", plan.Name)
 	}
-	if flag := otherFlag(r, &plan.Request); flag != "" && !state.Member {
-		return refuse("continue it with: etcdops proxy promote --continue; or undo it with --abort and start again",
+	if flag := otherFlag(r, &plan.Request); flag != "" && !state.Phase.IsMember() {
+		return refusal("continue it with: etcdops proxy promote --continue; or undo it with --abort and start again",
 			"%s is already being promoted with a different %s", plan.Name, flag)
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/promote"
 	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
@@ -33,7 +34,7 @@ func TestConfirm(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			env, stdout, _ := testEnv()
 			env.Stdin, env.StdinTTY = strings.NewReader(test.typed), test.terminal
-			err := (&promotionTerminal{env: env, opts: &promoteOptions{Yes: test.yes}}).confirm(t.Context(), "Continue?")
+			err := (&changeTerminal{env: env, opts: &changeOptions{Yes: test.yes}}).confirm(t.Context(), "Continue?")
 			var failure *console.Failure
 			if refused := errors.As(err, &failure) && failure.Code == console.ExitRefused; refused != test.refused {
 				t.Errorf("got %v", err)
@@ -47,7 +48,7 @@ func TestConfirm(t *testing.T) {
 
 // TestAddingMember tests a command that starts while --stage env adds a member.
 func TestAddingMember(t *testing.T) {
-	err := new(promoteOptions).checkState(&promotionState{State: promote.State{Running: true}})
+	err := new(changeOptions).checkPromotion(&control.State{State: promote.State{Phase: promote.PhaseProxy, Running: true}})
 	if want := "run this command again in a few seconds"; err == nil || console.Hint(err) != want {
 		t.Errorf("got %v, want the hint %q", err, want)
 	}
@@ -73,7 +74,7 @@ func TestConfirmIsInterrupted(t *testing.T) {
 	env.Stdin, env.StdinTTY = reader, true
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := (&promotionTerminal{env: env, opts: &promoteOptions{}}).confirm(ctx, "Continue?"); !errors.Is(err, context.Canceled) {
+	if err := (&changeTerminal{env: env, opts: &changeOptions{}}).confirm(ctx, "Continue?"); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 	if want := "Continue? [y/N] \n"; stderr.String() != want {
@@ -88,8 +89,8 @@ func TestPlanFits(t *testing.T) {
 	plan := &promote.Plan{}
 	plan.PeerURLs = []string{"http://10.0.0.4:2380"}
 	plan.Binary = etcd.Binary{Version: "3.7.3", Path: "/opt/" + strings.Repeat("a", 50) + "/etcd", Args: []string{"etcd"}}
-	terminal := &promotionTerminal{env: env, opts: &promoteOptions{}}
-	terminal.showPreview(&preflight.Preview{Plan: plan, Members: 3})
+	terminal := &changeTerminal{env: env, opts: &changeOptions{}}
+	terminal.showPromotionPlan(&preflight.Preview{Plan: plan, Members: 3})
 	if want := "/etcd\n              etcd\n  quorum"; !strings.Contains(stderr.String(), want) {
 		t.Errorf("%q is missing in\n%s", want, stderr)
 	}

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"etcdops/commands/control"
 	"etcdops/discover"
-	"etcdops/proxy/control"
 )
 
 // documents contains what each command prints with -o json.
@@ -17,7 +17,7 @@ var documents = map[string]reflect.Type{
 	"proxy accept-cluster": reflect.TypeFor[control.AcceptAnswer](),
 	"proxy demote":         reflect.TypeFor[promoteReport](),
 	"proxy discover":       reflect.TypeFor[discover.Resolution](),
-	"proxy members":        reflect.TypeFor[membersReport](),
+	"proxy members":        reflect.TypeFor[control.Members](),
 	"proxy promote":        reflect.TypeFor[promoteReport](),
 	"proxy status":         reflect.TypeFor[statusReport](),
 	"version":              reflect.TypeFor[versions](),

@@ -1,12 +1,8 @@
 package commands
 
 import (
-	"context"
-	"crypto/tls"
-	"crypto/x509"
-	"errors"
+	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -16,11 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"etcdops/commands/agent"
 	"etcdops/commands/config"
-	"etcdops/discover/member"
-	"etcdops/proxy"
+	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/proxy/policy"
+	"etcdops/proxy/proxytest/certs"
 	"etcdops/proxy/proxytest/loopback"
+	"etcdops/proxy/proxytest/peers"
 	"etcdops/proxy/proxytest/wait"
 	"etcdops/proxy/stats"
 )
@@ -38,8 +37,7 @@ var freeLabels = []string{"cluster_id", "go_version", "member", "subject", "url"
 // addProxy adds the routes that a running proxy answers itself, and its metrics.
 func (s surface) addProxy(t *testing.T, code source) {
 	t.Helper()
-	server := startSampleProxy(t)
-	clientURL, metricsURL := server.ListenClientURLs[0].String(), server.ListenMetricsURLs[0].String()
+	clientURL, metricsURL := startSampleProxy(t)
 	s.addRoutes(t, "--listen-client-urls", clientURL, code.in("proxy/h1"))
 	s.addRoutes(t, "--listen-metrics-urls", metricsURL, code.in("proxy/admin"))
 	_, page := fetch(t, metricsURL+"/metrics")
@@ -93,7 +91,7 @@ func (s surface) addRequestLabels() {
 }
 
 // startSampleProxy starts a proxy that has a sample of every metric. Its member always answers 404.
-func startSampleProxy(t *testing.T) *proxy.Server {
+func startSampleProxy(t *testing.T) (clientURL, metricsURL string) {
 	t.Helper()
 	check := func(err error) {
 		t.Helper()
@@ -101,39 +99,41 @@ func startSampleProxy(t *testing.T) *proxy.Server {
 			t.Fatal(err)
 		}
 	}
-	peer := httptest.NewServer(http.NotFoundHandler())
+	m1 := peers.NewMember(t, http.NotFound)
+	m1.ClusterID.Store(7)
+	peer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Etcd-Cluster-Id", "7")
+		fmt.Fprintf(w, `[{"id":1,"name":"m1","peerURLs":["http://%s"],"clientURLs":[%q]}]`, r.Host, m1.URL)
+	}))
 	t.Cleanup(peer.Close)
 
-	values := config.Values{"data-dir": {Text: t.TempDir()}, "proxy-dial-timeout": {Text: "1m"}}
-	for _, name := range []string{"listen-client-urls", "listen-metrics-urls"} {
+	dir := t.TempDir()
+	check(certs.Make(dir, "127.0.0.1"))
+	cert, key := config.Value{Text: dir + "/server.pem"}, config.Value{Text: dir + "/server-key.pem"}
+	values := config.Values{
+		"data-dir": {Text: dir + "/p.etcd"}, "initial-cluster": {Text: "m1=" + peer.URL}, "proxy-dial-timeout": {Text: "1m"},
+		"cert-file": cert, "key-file": key, "peer-cert-file": cert, "peer-key-file": key, // only for the metrics
+	}
+	urls := []string{"http://", "https://", "http://"}
+	for i := range urls {
 		addr, err := loopback.Reserve(t.Context())
 		check(err)
-		values[name] = config.Value{Text: "http://" + addr}
+		urls[i] += addr
 	}
-	conf, err := values.Proxy()
+	values["listen-client-urls"], values["listen-metrics-urls"] = config.Value{Text: urls[0] + "," + urls[1]}, config.Value{Text: urls[2]}
+	conf, err := values.Parse()
 	check(err)
-	server := &proxy.Server{Options: conf.Options, Members: onlyMember(peer.URL), Logger: slog.New(slog.DiscardHandler)}
-
-	secure := &tls.Config{Certificates: []tls.Certificate{{Leaf: new(x509.Certificate)}}} // only for the metrics
-	server.SetTLS(secure, secure, secure)
-	for _, use := range config.TLSUses {
-		server.TLSLoaded(use, nil)
-	}
-
-	check(server.Start(t.Context(), t.Context()))
-	t.Cleanup(server.Close)
-	wait.Until(t, "the proxy has a member", func() bool { return server.Status().ListAt != nil && len(server.Stats().MemberBytes) > 0 })
-	return server
+	ended := make(chan error)
+	go func() {
+		ended <- agent.Run(t.Context(), agent.Env{Console: &console.Console{Stderr: io.Discard}, RunDir: dir}, conf)
+	}()
+	t.Cleanup(func() { check(<-ended) })
+	wait.Until(t, "the proxy has a member", func() bool {
+		report, err := (&control.Client{Path: control.Socket(conf.DataDir)}).Report(t.Context())
+		return err == nil && report.Status.ListAt != nil && len(report.Stats.MemberBytes) > 0
+	})
+	return urls[0], urls[2]
 }
-
-// onlyMember is a member list with one client URL.
-type onlyMember string
-
-func (url onlyMember) Refresh(context.Context) (member.List, error) {
-	return member.List{At: time.Now(), Members: []member.Member{{ID: 1, Name: "m1", ClientURLs: []string{string(url)}}}}, nil
-}
-
-func (onlyMember) Accept(context.Context, member.ClusterID) error { return errors.ErrUnsupported }
 
 func fetch(t *testing.T, url string) (status int, body []byte) {
 	t.Helper()

@@ -24,8 +24,8 @@ var fixedValues = []struct{ field, pkg, constant string }{
 	{"proxy members .members[].role", "discover", "RoleVoter"},
 	{"proxy members .members[].status", "discover/member", "Healthy"},
 	{"proxy promote .done[]", "promote", "StepAdd"},
-	{"proxy status .status.endpoints[].reason", "proxy/control", "Learner"},
-	{"proxy status .status.endpoints[].reason", "proxy/control", "Unstarted"},
+	{"proxy status .status.endpoints[].reason", "proxy/admin", "Learner"},
+	{"proxy status .status.endpoints[].reason", "proxy/admin", "Unstarted"},
 }
 
 // addFixedValues adds what a running program can't list: exit codes, the values of JSON fields, and
@@ -40,7 +40,7 @@ func (s surface) addFixedValues(code source) {
 		}
 	}
 
-	states := code.in("commands").firstArguments("document")
+	states := code.in("commands").firstArguments("document", "undone")
 	for _, report := range nodes[*ast.CompositeLit](code.in("commands")) {
 		for _, element := range report.Elts {
 			field, ok := element.(*ast.KeyValueExpr)

@@ -9,13 +9,15 @@ import (
 	"syscall"
 
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/promote"
-	"etcdops/proxy/control"
 )
 
 // startAgain is the hint for a proxy or member that has exited. With other flags, it might use other
 // ports, or find no cluster.
 const startAgain = "restart the proxy with the same flags as before"
+
+var errNoProxy = errors.New("no proxy is running")
 
 // runningProxy returns a client for the proxy in a data directory. If dataDir is "", it uses the only
 // proxy on this machine.
@@ -25,7 +27,7 @@ func runningProxy(ctx context.Context, env *Env, dataDir string) (*control.Clien
 	}
 	switch running := control.Registered(ctx, env.RunDirs); len(running) {
 	case 0:
-		return nil, console.Fail(console.ExitNoProxy, errors.New("no proxy is running on this machine"),
+		return nil, console.Fail(console.ExitNoProxy, fmt.Errorf("%w on this machine", errNoProxy),
 			"start one with: etcdops proxy start; if it can't start yet, see its log or systemctl status etcdops; if it runs as another user, add its --data-dir, such as /var/lib/etcdops for etcdops.service")
 	case 1:
 		return &control.Client{Path: running[0].Control}, nil
@@ -48,19 +50,14 @@ func controlFailure(dataDir string, err error) error {
 }
 
 func noProxyIn(dataDir string) error {
-	journal, err := promote.OpenJournal(dataDir)
-	if err != nil {
-		return errors.New("no proxy is running in " + dataDir)
+	switch phase, name, _ := promote.ReadPhase(dataDir); {
+	case phase == promote.PhaseProxy:
+		return fmt.Errorf("%w in %s", errNoProxy, dataDir)
+	case phase.IsMember():
+		return fmt.Errorf("member %s isn't running in %s", name, dataDir)
+	default:
+		return fmt.Errorf("the %s of %s was interrupted, and no proxy is running in %s", control.ChangeOf(phase.IsDemotion()).Noun, name, dataDir)
 	}
-	defer journal.Close()
-	if journal.IsMember() {
-		return fmt.Errorf("member %s isn't running in %s", journal.Plan.Name, dataDir)
-	}
-	what := "promotion"
-	if journal.Demoting() {
-		what = "demotion"
-	}
-	return fmt.Errorf("the %s of %s was interrupted, and no proxy is running in %s", what, journal.Plan.Name, dataDir)
 }
 
 func severalRun(running []*control.Registration) error {

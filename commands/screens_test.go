@@ -14,9 +14,10 @@ import (
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
 
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/discover"
 	"etcdops/discover/member"
-	"etcdops/proxy/control"
+	"etcdops/proxy/admin"
 )
 
 var update = flag.Bool("update", false, "write the screens to testdata/screens")
@@ -26,7 +27,7 @@ var update = flag.Bool("update", false, "write the screens to testdata/screens")
 func TestScreens(t *testing.T) {
 	for name, print := range map[string]func(*console.Console, screenCluster) error{
 		"members": func(c *console.Console, in screenCluster) error {
-			r := &membersReport{ClusterID: 0x6f0216a79109344e, Health: discover.Health(in.members), Members: in.members}
+			r := &control.Members{ClusterID: 0x6f0216a79109344e, Health: discover.Health(in.members), Members: in.members}
 			return c.Print("", r, membersPage(c, r))
 		},
 		"status": func(c *console.Console, in screenCluster) error {
@@ -124,18 +125,18 @@ func on(name, clientURL string, change func(*discover.MemberStatus)) func(*disco
 
 func (in screenCluster) report() *statusReport {
 	r := &statusReport{Health: discover.Health(in.members), members: in.members}
-	r.Status = control.Status{Mode: "on", ListenClientURLs: []string{"http://127.0.0.1:2379"}, Started: time.Now().Add(-12 * 24 * time.Hour)}
+	r.Status = admin.Status{Mode: "on", ListenClientURLs: []string{"http://127.0.0.1:2379"}, Started: time.Now().Add(-12 * 24 * time.Hour)}
 	if len(in.members) == 0 {
 		r.Status.NotReady = []string{"no member reached: http://127.0.0.1:2380: connection refused"}
 		return r
 	}
 	r.Status.ClusterID = 0x6f0216a79109344e
 	for _, m := range in.members {
-		r.Stats.Requests = append(r.Stats.Requests, control.RequestCount{API: "grpc", Method: "etcdserverpb.KV/Range", Result: "OK", Member: m.Name, Count: 128422})
-		r.Stats.MemberConnections = append(r.Stats.MemberConnections, control.ConnectionCount{Member: m.Name, Protocol: "http2", Count: 2})
+		r.Stats.Requests = append(r.Stats.Requests, admin.RequestCount{API: "grpc", Method: "etcdserverpb.KV/Range", Result: "OK", Member: m.Name, Count: 128422})
+		r.Stats.MemberConnections = append(r.Stats.MemberConnections, admin.ConnectionCount{Member: m.Name, Protocol: "http2", Count: 2})
 	}
-	r.Stats.Connections = []control.Count{{Reason: "http2", Count: 214}}
-	r.Stats.Open = []control.Count{{Reason: "watch", Count: 1932}, {Reason: "unary", Count: 3}}
+	r.Stats.Connections = []admin.Count{{Reason: "http2", Count: 214}}
+	r.Stats.Open = []admin.Count{{Reason: "watch", Count: 1932}, {Reason: "unary", Count: 3}}
 	return r
 }
 

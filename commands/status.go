@@ -12,10 +12,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/commands/flags"
 	"etcdops/discover"
 	"etcdops/discover/member"
-	"etcdops/proxy/control"
+	"etcdops/promote"
+	"etcdops/proxy/admin"
 )
 
 type statusOptions struct {
@@ -50,7 +52,7 @@ Examples:
 }
 
 type statusReport struct {
-	control.Report
+	admin.Report
 	Health    member.Health `json:"health"`
 	Promotion string        `json:"promotion,omitempty"` // if one is in progress or was interrupted
 	members   []discover.MemberStatus
@@ -62,31 +64,27 @@ func runProxyStatus(ctx context.Context, env *Env, opts statusOptions) error {
 		return err
 	}
 	var r statusReport
-	if err := client.Get(ctx, control.ReportPath, nil, &r.Report); err != nil {
-		return controlFailure(opts.DataDir, err)
-	}
-	s := &r.Status
-	if s.ClusterID != 0 {
-		cluster, err := membersByControl(ctx, client, "", "")
-		if err != nil {
-			return err
+	report, err := client.Report(ctx)
+	if err == nil && report.Status.ClusterID != 0 {
+		cluster, membersErr := membersByControl(ctx, client, promote.User{})
+		if membersErr != nil {
+			return membersErr
 		}
 		r.Health, r.members = cluster.Health, cluster.Members
-		// The proxy has just checked the members too, so its state may have changed.
-		r.Report = control.Report{}
-		if err := client.Get(ctx, control.ReportPath, nil, &r.Report); err != nil {
-			return controlFailure(opts.DataDir, err)
-		}
+		report, err = client.Report(ctx) // the proxy has just checked the members too, so its state may have changed
 	}
-	var promotion promotionState
-	if err := client.Get(ctx, promotionPath, nil, &promotion); err != nil {
+	var state *control.State
+	if err == nil {
+		state, err = client.State(ctx)
+	}
+	if err != nil {
 		return controlFailure(opts.DataDir, err)
 	}
-	switch {
-	case promotion.Demoting:
-		r.Promotion = fmt.Sprintf("The demotion of %s isn't finished: see etcdops proxy demote%s", promotion.Plan.Name, forDataDir(opts.DataDir))
-	case promotion.Plan != nil && !promotion.Member:
-		r.Promotion = fmt.Sprintf("The promotion of %s isn't finished: see etcdops proxy promote%s", promotion.Plan.Name, forDataDir(opts.DataDir))
+	r.Report = *report
+	s := &r.Status
+	if state.Phase != promote.PhaseProxy && !state.Phase.IsMember() {
+		change := control.ChangeOf(state.Phase.IsDemotion())
+		r.Promotion = fmt.Sprintf("The %s of %s isn't finished: see %s%s", change.Noun, state.Plan.Name, change.Command, forDataDir(opts.DataDir))
 	}
 	if err := env.Print(opts.Output, &r, statusPage(&env.Console, &r)); err != nil {
 		return err
@@ -102,10 +100,10 @@ func runProxyStatus(ctx context.Context, env *Env, opts statusOptions) error {
 
 func statusPage(c *console.Console, r *statusReport) console.Page {
 	page, stats := console.Page{Verdict: statusVerdict(c.Out, r)}, &r.Stats
-	if strings.HasPrefix(r.Status.Mode, memberMode) {
+	if strings.HasPrefix(r.Status.Mode, admin.MemberMode) {
 		return page // etcd serves the clients
 	}
-	requests, connections, bytes := map[string]int64{}, map[string]int64{}, map[string]control.ByteCount{}
+	requests, connections, bytes := map[string]int64{}, map[string]int64{}, map[string]admin.ByteCount{}
 	results := console.Table{Wide: []string{"API", "METHOD", "RESULT", "MEMBER", "REQUESTS"}}
 	for _, q := range stats.Requests {
 		requests[q.Member] += q.Count
@@ -125,7 +123,7 @@ func statusPage(c *console.Console, r *statusReport) console.Page {
 		members.Add(m.Name, paint(c.Out, m.Status), humanize.Comma(requests[m.Name]), humanize.Comma(connections[m.Name]), []string(m.ClientURLs),
 			humanize.Bytes(uint64(bytes[m.Name].Received)), humanize.Bytes(uint64(bytes[m.Name].Sent)))
 	}
-	noteFallbacks(&page, usedFallbacks(r.Status.Endpoints))
+	noteFallbacks(&page, r.Status.UsedFallbacks())
 	noteMembers(&page, r.members)
 	if limit := int64(stats.ConnectionLimit); limit > 0 && sum(stats.Connections, "") >= limit {
 		page.Note("", "All places for clients are taken: a new client replaces an idle one, or is refused. Raise --max-connections or the limit on open files.")
@@ -139,7 +137,7 @@ func statusPage(c *console.Console, r *statusReport) console.Page {
 	counters := console.Table{Wide: []string{"COUNTER", "REASON", "COUNT"}}
 	for _, counter := range []struct {
 		name   string
-		counts []control.Count
+		counts []admin.Count
 	}{
 		{"clients", stats.Connections},
 		{"open requests", stats.Open},
@@ -161,9 +159,6 @@ func statusPage(c *console.Console, r *statusReport) console.Page {
 	return page
 }
 
-// memberMode is how Status.Mode begins after a promotion. The member's name follows.
-const memberMode = "member "
-
 // statusVerdict returns one line each for the proxy, the cluster and the clients.
 func statusVerdict(p console.Palette, r *statusReport) string {
 	s, stats := &r.Status, &r.Stats
@@ -171,7 +166,7 @@ func statusVerdict(p console.Palette, r *statusReport) string {
 	if s.ClusterID != 0 {
 		health = "\n" + paintHealth(p, r.Health)
 	}
-	if name, isMember := strings.CutPrefix(s.Mode, memberMode); isMember {
+	if name, isMember := strings.CutPrefix(s.Mode, admin.MemberMode); isMember {
 		return fmt.Sprintf("%s belongs to member %s of cluster %s.%s", urls, name, s.ClusterID, health)
 	}
 	first := p.Bad.Sprint("Not ready: " + console.OneLine(strings.Join(s.NotReady, "; ")))
@@ -202,7 +197,7 @@ func counted(n int64, word string) string {
 }
 
 // sum returns the total of the counts for a reason, or of all counts if reason is "".
-func sum(counts []control.Count, reason string) (total int64) {
+func sum(counts []admin.Count, reason string) (total int64) {
 	for _, c := range counts {
 		if reason == "" || c.Reason == reason {
 			total += c.Count

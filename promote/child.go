@@ -11,8 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
+
 	"etcdops/discover/datadir"
-	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
 )
 
@@ -22,6 +23,11 @@ const (
 	// clusterReady is how long a cluster may take until it accepts the new member. A new cluster usually
 	// decides on its version within 5 seconds (monitorVersionInterval in server/etcdserver/server.go).
 	clusterReady = 20 * time.Second
+	// stopGrace is how long a member may take to stop. A leader first transfers its leadership,
+	// which takes up to 7 s.
+	stopGrace = time.Minute
+	// startPatience is how long a starting member may wait for a quorum.
+	startPatience = 365 * 24 * time.Hour
 )
 
 // startEtcd starts etcd. During a promotion, etcd shares its client URLs with the proxy, and later with the
@@ -41,7 +47,7 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 			p.socket = filepath.Join(dir, "member.sock")
 		}
 	}
-	plan := &p.Journal.Plan
+	plan := &p.journal.Plan
 	binary := plan.Binary
 	if plan.Etcd == etcd.Embedded { // this program may have been moved since the plan was made
 		if self, err := os.Executable(); err == nil {
@@ -49,8 +55,8 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 		}
 	}
 	cmd := binary.Command(plan.EtcdFlags...)
-	cmd.Env = append(etcd.Environment(p.Environ), p.Variables(plan, p.Journal.InitialCluster).Set...)
-	if p.EtcdMetrics = p.Journal.IsMember(); p.EtcdMetrics {
+	cmd.Env = append(etcd.Environment(p.Environ), p.Variables(plan, p.journal.InitialCluster).Set...)
+	if p.etcdMetrics = p.Phase().IsMember(); p.etcdMetrics {
 		cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+os.Getenv("NOTIFY_SOCKET"))
 	} else { // the proxy still uses these ports
 		cmd.Env = slices.DeleteFunc(cmd.Env, func(one string) bool { return strings.HasPrefix(one, "ETCD_LISTEN_METRICS_URLS=") })
@@ -58,15 +64,38 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	// If a variable is repeated, the last value is used.
 	cmd.Env = append(cmd.Env, "ETCD_LISTEN_CLIENT_URLS="+strings.Join(p.etcdURLs(), ","), "ETCD_SOCKET_REUSE_PORT=true")
 	process, err := etcd.Start(cmd, p.Log)
-	if err == nil {
-		p.etcd = process
+	if err != nil {
+		return err
 	}
-	return err
+	p.locked(func() { p.etcd = process })
+	go func() {
+		<-process.Done()
+		p.endIfEtcdExited()
+	}()
+	return nil
+}
+
+// EtcdServesMetrics reports whether etcd listens on --listen-metrics-urls, because it was started without
+// a proxy. Only the methods of the Agent may call it.
+func (p *Promoter) EtcdServesMetrics() bool { return p.etcdMetrics }
+
+// stopEtcd stops the etcd of a removed member, and deletes its sockets.
+func (p *Promoter) stopEtcd(ctx context.Context, grace time.Duration) error {
+	if p.etcd != nil {
+		if err := p.etcd.Stop(ctx, grace); err != nil {
+			return err
+		}
+		p.locked(func() { p.etcd = nil })
+	}
+	if err := p.waitForLock(ctx); err != nil {
+		return err
+	}
+	return p.deleteSockets()
 }
 
 // etcdURLs returns the URLs at which etcd listens for clients.
 func (p *Promoter) etcdURLs() []string {
-	urls := append([]string{"unix://" + p.socket}, p.MoreClientURLs(&p.Journal.Plan)...)
+	urls := append([]string{"unix://" + p.socket}, p.MoreClientURLs(&p.journal.Plan)...)
 	for _, raw := range p.ClientURLs {
 		if strings.HasPrefix(raw, "unix") {
 			raw += etcdSuffix
@@ -81,10 +110,10 @@ func (p *Promoter) etcdURLs() []string {
 func (p *Promoter) waitForLock(ctx context.Context) error {
 	database := filepath.Join(etcd.MemberFolder, "snap", "db")
 	for began := time.Now(); ; {
-		if _, err := p.Journal.data.Lstat(database); errors.Is(err, fs.ErrNotExist) {
+		if _, err := p.journal.data.Lstat(database); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
-		lock, err := p.Journal.data.Lock(database)
+		lock, err := p.journal.data.Lock(database)
 		if lock != nil {
 			_ = lock.Close()
 		}
@@ -92,36 +121,9 @@ func (p *Promoter) waitForLock(ctx context.Context) error {
 		case !errors.Is(err, datadir.ErrLocked):
 			return err
 		case time.Since(began) > stopGrace:
-			return fmt.Errorf("another process is using %s", p.Journal.data.Path(etcd.MemberFolder))
+			return fmt.Errorf("another process is using %s", p.journal.data.Path(etcd.MemberFolder))
 		}
 		if err := sleep(ctx, lockInterval); err != nil {
-			return err
-		}
-	}
-}
-
-// keepRunning starts etcd and calls f. If etcd exits before f succeeds, a voter is restarted,
-// because the quorum may need it. A learner is only restarted if a signal killed etcd, or if the cluster
-// isn't ready to accept it. A member that was removed from the cluster is never restarted.
-func (p *Promoter) keepRunning(ctx context.Context, f func(*cluster.Learner) error) error {
-	for began := time.Now(); ; {
-		if err := p.start(ctx); err != nil {
-			return err
-		}
-		err := f(&cluster.Learner{
-			ID: p.Journal.MemberID, Process: p.etcd, Socket: p.socket, Host: p.allowedHost(),
-			DataDir: p.DataDir, WALDir: p.Journal.Plan.WALDir,
-		})
-		if err == nil || p.etcd.IsRunning() || time.Since(began) > p.stall {
-			return err
-		}
-		var exit *etcd.ExitError
-		isEarly := errors.As(p.etcd.Err(), &exit) && exit.ClusterNotReady() && time.Since(began) < clusterReady
-		if _, signal := p.etcd.Exit(); p.wasRemoved() || signal == 0 && !isEarly && !p.Journal.has(StepCatchUp, eventDone) {
-			return err
-		}
-		p.Sayf("starting etcd again: %v", p.etcd.Err())
-		if err := sleep(ctx, restartPause); err != nil {
 			return err
 		}
 	}
@@ -130,46 +132,12 @@ func (p *Promoter) keepRunning(ctx context.Context, f func(*cluster.Learner) err
 // allowedHost returns the first host in --host-whitelist, or "" without that flag. etcd refuses HTTP
 // requests to other hosts, even on a unix socket (ServeHTTP in server/embed/serve.go).
 func (p *Promoter) allowedHost() string {
-	list, isSet := etcd.FlagValue(p.Journal.Plan.EtcdFlags, "host-whitelist")
+	list, isSet := etcd.FlagValue(p.journal.Plan.EtcdFlags, "host-whitelist")
 	if !isSet {
 		list = p.Settings["host-whitelist"]
 	}
 	host, _, _ := strings.Cut(list, ",")
 	return host
-}
-
-func (p *Promoter) wasRemoved() bool {
-	var exit *etcd.ExitError
-	return p.etcd != nil && errors.As(p.etcd.Err(), &exit) && exit.Removed()
-}
-
-// guardVoter restarts etcd whenever it exits, as long as the quorum may need the member: the process is still a
-// proxy, but the member may already be a voter.
-func (p *Promoter) guardVoter(ctx context.Context) {
-	for j := p.Journal; j != nil && !j.IsMember() && j.has(StepCatchUp, eventBegin) && !j.has(stepUndo, eventRemoved); {
-		if p.etcd != nil {
-			select {
-			case <-ctx.Done():
-			case <-p.etcd.Done():
-			}
-			if p.wasRemoved() {
-				return
-			}
-		}
-		if sleep(ctx, restartPause) != nil {
-			return
-		}
-		_ = p.start(ctx) // after an error, the loop tries again
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }
 
 // privateSocket returns the path of the unix socket on which we connect to etcd. The path may be
@@ -204,4 +172,45 @@ func (p *Promoter) deleteSockets() error {
 		failed = errors.Join(failed, datadir.Delete(path))
 	}
 	return failed
+}
+
+// startMember starts etcd without a proxy. etcd gets the current settings of this process, so an
+// operator can change them.
+func (p *Promoter) startMember(ctx context.Context) error {
+	plan := &p.journal.Plan
+	if found, err := etcd.HasLog(p.DataDir, plan.WALDir); err != nil || !found {
+		return errors.Join(err, &LostDataError{plan.Name, p.DataDir})
+	}
+	if err := p.deleteSockets(); err != nil {
+		return err
+	}
+	// etcd isn't ready until the cluster has a quorum, which may take a long time if other members are
+	// down. The service manager must not stop this member in the meantime.
+	_, _ = daemon.SdNotify(false, fmt.Sprintf("STATUS=member %s is starting, which needs a quorum\nEXTEND_TIMEOUT_USEC=%d", plan.Name, startPatience.Microseconds()))
+	if err := p.startEtcd(ctx); err != nil {
+		return err
+	}
+	go p.linkSockets(ctx)
+	return nil
+}
+
+// linkSockets makes etcd's unix sockets available at the proxy's paths, as soon as etcd has created them.
+func (p *Promoter) linkSockets(ctx context.Context) {
+	user, group := -1, -1
+	if p.SocketOwner != nil {
+		user, group = p.SocketOwner[0], p.SocketOwner[1]
+	}
+	for raw, theirs := range p.etcdSockets() {
+		_, path, _ := strings.Cut(raw, "://")
+		_ = p.etcd.Poll(ctx, func(context.Context) (done bool, err error) {
+			next := theirs + ".new"
+			if err = datadir.SetAccess(theirs, user, group, p.SocketMode); err == nil {
+				err = errors.Join(datadir.Delete(next), datadir.Link(theirs, next))
+			}
+			if err == nil {
+				err = datadir.Replace(next, path)
+			}
+			return err == nil, err
+		})
+	}
 }

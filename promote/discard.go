@@ -45,23 +45,24 @@ func setAside(dir *datadir.Dir, walDir string, id member.MemberID) (string, erro
 	return dir.Path(name), errors.Join(dir.Rename(etcd.MemberFolder, name), deleteLog(walDir))
 }
 
-// DiscardMember deletes the data of a removed member and its journal, which may be nil. After that, a proxy can use
-// the directory.
-func DiscardMember(dataDir, walDir string, id member.MemberID, journal *Journal) error {
-	dir, err := datadir.Open(dataDir)
+// DiscardMember deletes the data of a removed member, and the journal if there is one. After that, a proxy
+// can use the directory. Call it before Resume.
+func (p *Promoter) DiscardMember(walDir string, id member.MemberID) error {
+	dir, err := datadir.Open(p.DataDir)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	if journal != nil {
-		if err := journal.delete(); err != nil {
+	if p.journal != nil {
+		if err := p.journal.delete(); err != nil {
 			return err
 		}
+		p.journal = nil
 	}
 	if _, err := setAside(dir, walDir, id); err != nil {
 		return err
 	}
-	return Discard(dataDir)
+	return Discard(p.DataDir)
 }
 
 // Discard deletes the data of members that have left the cluster.

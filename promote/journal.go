@@ -31,21 +31,21 @@ const (
 	StepCatchUp  = "catch-up"  // the learner catches up and becomes a voter
 	StepHandOver = "hand-over" // clients connect to etcd instead of the proxy
 	StepFinish   = "finish"    // the proxy's last requests finish, and its folder is deleted
-	stepUndo     = "undo"
+	stepUndo     = "undo"      // of a promotion; after StepHandOver, its events record a demotion
 )
 
 // Events in the journal.
 const (
 	eventBegin   = "begin"
 	eventDone    = "done"
-	eventRemoved = "removed" // the undo has removed the member from the cluster
-	eventRevoked = "revoked" // the undo has stopped, and the member stays
+	eventRemoved = "removed" // the member has been removed from the cluster
+	eventRevoked = "revoked" // the undo or demotion has stopped, and the member stays
 )
 
-// Journal records a promotion in the data directory, so that it can be continued or undone after a
-// crash. It also determines whether the process starts as a proxy or as a member. It contains the plan,
+// journal records a promotion in the data directory, so that it can be continued or undone after a
+// crash. It determines the phase. It contains the plan,
 // and an entry before and after each step, but no passwords. Each entry is synced to disk.
-type Journal struct {
+type journal struct {
 	Plan           Plan
 	MemberID       member.MemberID // 0 until the member has been added
 	InitialCluster string          // the value for etcd's --initial-cluster; empty until the member has been added
@@ -67,14 +67,14 @@ type entry struct {
 	InitialCluster string          `json:"initial_cluster,omitempty"`
 }
 
-// OpenJournal opens the journal in a data directory. The error is fs.ErrNotExist if there is no
+// openJournal opens the journal in a data directory. The error is fs.ErrNotExist if there is no
 // promotion.
-func OpenJournal(dataDir string) (*Journal, error) {
+func openJournal(dataDir string) (*journal, error) {
 	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateFolder))
 	if err != nil {
 		return nil, err
 	}
-	j := &Journal{dir: dir}
+	j := &journal{dir: dir}
 	if j.data, err = datadir.Open(dataDir); err == nil {
 		j.file, err = dir.OpenFile(journalName, os.O_RDWR)
 	}
@@ -82,13 +82,13 @@ func OpenJournal(dataDir string) (*Journal, error) {
 		err = j.read()
 	}
 	if err != nil {
-		j.Close()
+		j.close()
 		return nil, fmt.Errorf("read the journal: %w", err)
 	}
 	return j, nil
 }
 
-func createJournal(plan *Plan) (*Journal, error) {
+func createJournal(plan *Plan) (*journal, error) {
 	line, err := json.Marshal(plan)
 	if err != nil {
 		return nil, err
@@ -101,12 +101,12 @@ func createJournal(plan *Plan) (*Journal, error) {
 	if err := dir.WriteFile(journalName, append(line, '\n'), 0o600); err != nil {
 		return nil, fmt.Errorf("write the journal: %w", err)
 	}
-	return OpenJournal(plan.DataDir)
+	return openJournal(plan.DataDir)
 }
 
 // read reads all entries. It ignores an incomplete last line, because the process crashed before it
 // acted on that entry. It doesn't change the file, because another process may be writing to it.
-func (j *Journal) read() error {
+func (j *journal) read() error {
 	text, err := io.ReadAll(j.file)
 	if err != nil {
 		return err
@@ -132,7 +132,7 @@ func (j *Journal) read() error {
 	return nil
 }
 
-func (j *Journal) write(step, event string) error {
+func (j *journal) write(step, event string) error {
 	e := entry{time.Now(), step, event, j.MemberID, j.InitialCluster}
 	line, err := json.Marshal(e)
 	if err == nil && !j.writing {
@@ -155,45 +155,13 @@ func (j *Journal) write(step, event string) error {
 	return nil
 }
 
-func (j *Journal) has(step, event string) bool {
+func (j *journal) has(step, event string) bool {
 	return slices.ContainsFunc(j.entries, func(e entry) bool { return e.Step == step && e.Event == event })
 }
 
-// IsMember reports whether etcd has replaced the proxy. If not, a promotion or a demotion is in
-// progress, and the process is a proxy.
-func (j *Journal) IsMember() bool { return j.has(StepHandOver, eventDone) && !j.Undoing() }
-
-// Demoting reports whether the member is becoming a proxy again. This is the undo of a complete
-// promotion.
-func (j *Journal) Demoting() bool { return j.has(StepHandOver, eventDone) && j.Undoing() }
-
-// Undoing reports whether the promotion is being undone.
-func (j *Journal) Undoing() bool {
-	undoing := false
-	for _, e := range j.entries {
-		if e.Step == stepUndo {
-			undoing = e.Event != eventRevoked
-		}
-	}
-	return undoing
-}
-
-// Member returns this machine's member if it has replaced the proxy, so that it can be asked for the other members.
-func (j *Journal) Member() []member.Member {
-	if !j.has(StepHandOver, eventDone) {
-		return nil
-	}
-	return []member.Member{{ClusterID: j.Plan.ClusterID, ID: j.MemberID, Name: j.Plan.Name, PeerURLs: j.Plan.PeerURLs}}
-}
-
-// ClusterFile returns the path of the proxy's cluster file during the promotion.
-func (j *Journal) ClusterFile() string {
-	return filepath.Join(j.Plan.DataDir, j.Plan.renamed(datadir.ProxyFolder), datadir.ClusterFile)
-}
-
-// Steps returns the completed and the remaining steps.
-func (j *Journal) Steps() (done, left []string) {
-	for _, step := range steps {
+// steps returns the completed and the remaining steps of the promotion.
+func (j *journal) steps() (done, left []string) {
+	for _, step := range promotionSteps {
 		if j.has(step.name, eventDone) {
 			done = append(done, step.name)
 		} else {
@@ -204,16 +172,16 @@ func (j *Journal) Steps() (done, left []string) {
 }
 
 // delete deletes the journal. After that, the process is an ordinary proxy again.
-func (j *Journal) delete() error {
+func (j *journal) delete() error {
 	if err := errors.Join(j.dir.Remove(journalName), j.dir.Sync()); err != nil {
 		return fmt.Errorf("delete the journal: %w", err)
 	}
-	j.Close()
+	j.close()
 	return nil
 }
 
-// Close closes the files. The promotion doesn't change.
-func (j *Journal) Close() {
+// close closes the files. The phase doesn't change.
+func (j *journal) close() {
 	_ = j.file.Close() // nil is allowed
 	if j.data != nil {
 		_ = j.data.Close()

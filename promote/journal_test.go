@@ -2,7 +2,6 @@ package promote
 
 import (
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,76 +11,57 @@ import (
 	"etcdops/discover/member"
 )
 
-func newJournal(t *testing.T) *Journal {
+func newJournal(t *testing.T) *journal {
 	t.Helper()
 	j, err := createJournal(&Plan{Request: Request{Name: "m4"}, DataDir: t.TempDir(), Stamp: "now"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(j.Close)
+	t.Cleanup(j.close)
 	return j
 }
 
-func reopen(t *testing.T, j *Journal) *Journal {
+func reopen(t *testing.T, j *journal) *journal {
 	t.Helper()
-	j, err := OpenJournal(j.Plan.DataDir)
+	j, err := openJournal(j.Plan.DataDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(j.Close)
+	t.Cleanup(j.close)
 	return j
 }
 
-type refreshes struct {
-	Proxy
-	count int
-}
-
-func (r *refreshes) RefreshSoon() { r.count++ }
-
-// TestStepRefreshesMembers tests that the proxy sees the new member at once, not only at its next
-// regular refresh.
-func TestStepRefreshesMembers(t *testing.T) {
-	proxy := &refreshes{}
-	p := &Promoter{Proxy: proxy, Journal: newJournal(t), Journaled: io.Discard}
-	if err := p.record(StepAdd, eventDone); err != nil || proxy.count != 1 {
-		t.Errorf("%d refreshes, %v", proxy.count, err)
-	}
-}
-
-// TestJournalDeterminesTheRole reads the journal after each entry of a promotion, like a process
+// TestJournalDeterminesThePhase reads the journal after each entry of a promotion, like a process
 // that starts at that moment.
-func TestJournalDeterminesTheRole(t *testing.T) {
+func TestJournalDeterminesThePhase(t *testing.T) {
 	j := newJournal(t)
 	for _, test := range []struct {
-		step     string
-		event    string
-		member   bool
-		undoing  bool
-		memberID member.MemberID
-		done     int
+		step, event string
+		phase       Phase
+		memberID    member.MemberID
+		done        int
 	}{
-		{StepAdd, eventBegin, false, false, 0, 0},
-		{StepAdd, eventDone, false, false, 0xb9, 1},
-		{stepUndo, eventBegin, false, true, 0xb9, 1},
-		{stepUndo, eventRevoked, false, false, 0xb9, 1},
-		{StepHandOver, eventBegin, false, false, 0xb9, 1},
-		{StepHandOver, eventDone, true, false, 0xb9, 2},
+		{StepAdd, eventBegin, PhasePlanned, 0, 0},
+		{StepAdd, eventDone, PhasePlanned, 0xb9, 1},
+		{stepUndo, eventBegin, PhaseCancelling, 0xb9, 1},
+		{stepUndo, eventRevoked, PhasePlanned, 0xb9, 1},
+		{StepCatchUp, eventDone, PhaseVoter, 0xb9, 2},
+		{StepHandOver, eventDone, PhaseFinishing, 0xb9, 3},
 	} {
 		j.MemberID = test.memberID
 		if err := j.write(test.step, test.event); err != nil {
 			t.Fatal(err)
 		}
 		now := reopen(t, j)
-		done, left := now.Steps()
-		if now.Plan.Name != "m4" || now.IsMember() != test.member || now.Undoing() != test.undoing || now.MemberID != test.memberID || len(done) != test.done || len(done)+len(left) != len(steps) {
+		done, left := now.steps()
+		if now.Plan.Name != "m4" || now.phase() != test.phase || now.MemberID != test.memberID || len(done) != test.done || len(done)+len(left) != len(promotionSteps) {
 			t.Errorf("after %s %s: %+v", test.step, test.event, now)
 		}
 	}
 	if err := j.delete(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenJournal(j.Plan.DataDir); !errors.Is(err, os.ErrNotExist) {
+	if _, err := openJournal(j.Plan.DataDir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -118,7 +98,7 @@ func TestInvalidJournal(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(j.Plan.DataDir, datadir.StateFolder, journalName), []byte(content), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := OpenJournal(j.Plan.DataDir); err == nil || errors.Is(err, os.ErrNotExist) {
+			if _, err := openJournal(j.Plan.DataDir); err == nil || errors.Is(err, os.ErrNotExist) {
 				t.Errorf("got %v", err)
 			}
 		})

@@ -77,7 +77,7 @@ const (
 )
 
 // phase returns the phase that the entries lead to. j may be nil.
-func (j *Journal) phase() Phase {
+func (j *journal) phase() Phase {
 	if j == nil {
 		return PhaseProxy
 	}

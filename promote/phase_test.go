@@ -94,9 +94,9 @@ func (h history) walk(revokes int, visit func(history)) {
 
 // TestPhaseOfEveryJournal checks that each journal means what it meant in the last release.
 func TestPhaseOfEveryJournal(t *testing.T) {
-	seen, count := map[Phase]bool{(*Journal)(nil).phase(): true}, 0
+	seen, count := map[Phase]bool{(*journal)(nil).phase(): true}, 0
 	history{}.walk(3, func(h history) {
-		j := &Journal{}
+		j := &journal{}
 		for _, text := range h {
 			step, event, _ := strings.Cut(text, " ")
 			j.entries = append(j.entries, entry{Step: step, Event: event})
@@ -111,9 +111,6 @@ func TestPhaseOfEveryJournal(t *testing.T) {
 		got := fmt.Sprint(phase.IsMember(), phase.IsDemotion(), phase.IsUndo() || phase.IsDemotion())
 		if want := fmt.Sprint(h.isMember(), h.demoting(), h.undoing()); got != want {
 			t.Errorf("%q is %s: member, demoting and undoing are %s, want %s", h, phase, got, want)
-		}
-		if j.IsMember() != h.isMember() || j.Demoting() != h.demoting() || j.Undoing() != h.undoing() {
-			t.Errorf("%q: the journal and the test disagree", h)
 		}
 		seen[phase] = true
 		count++

@@ -21,55 +21,22 @@ import (
 //
 // The error is a *HalfwayError. If it wraps a *cluster.VoterError or a *ReplacedError, nothing was
 // undone.
-func (p *Promoter) undo(ctx context.Context) error {
-	err := p.undoSteps(ctx)
-	var voter *cluster.VoterError
-	if errors.As(err, &voter) && p.Journal.Undoing() {
+func (p *Promoter) undo(ctx context.Context) (err error) {
+	if p.Phase() != PhaseUndone {
+		err = p.removeLearner(ctx)
+	}
+	if errors.As(err, new(*cluster.VoterError)) && p.Phase().IsUndo() {
 		err = errors.Join(err, p.record(stepUndo, eventRevoked))
 	}
+	if err == nil && p.journal.has(StepStart, eventBegin) {
+		err = p.restoreFolders(ctx)
+	}
 	if err == nil {
-		err = p.deleteJournal()
+		err = p.stayProxy(ctx)
 	}
 	if err != nil {
 		return &HalfwayError{stepUndo, err}
 	}
-	return nil
-}
-
-func (p *Promoter) undoSteps(ctx context.Context) error {
-	if !p.Journal.has(stepUndo, eventRemoved) {
-		if !p.Journal.Demoting() { // otherwise the member has left
-			if err := p.removeLearner(ctx); err != nil {
-				return err
-			}
-		}
-		if err := p.record(stepUndo, eventRemoved); err != nil {
-			return err
-		}
-	}
-	if p.etcd != nil {
-		grace := etcd.DefaultGrace
-		if p.Journal.Demoting() {
-			grace = removedGrace
-		}
-		if err := p.etcd.Stop(ctx, grace); err != nil {
-			return err
-		}
-		p.etcd = nil
-	}
-	if p.Journal.has(StepStart, eventBegin) {
-		if err := p.waitForLock(ctx); err != nil {
-			return err
-		}
-		if err := p.restoreFolders(); err != nil {
-			return err
-		}
-	}
-	if err := p.Proxy.Release(ctx); err != nil {
-		return err
-	}
-	p.Follower.ResumeWriting()
-	p.Proxy.RefreshSoon()
 	return nil
 }
 
@@ -78,7 +45,7 @@ func (p *Promoter) removeLearner(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !p.Journal.Undoing() {
+	if !p.Phase().IsUndo() {
 		if err := p.record(stepUndo, eventBegin); err != nil {
 			return err
 		}
@@ -90,20 +57,26 @@ func (p *Promoter) removeLearner(ctx context.Context) error {
 			return err
 		}
 		p.Sayf("removed learner %s", id)
-	} else if p.Journal.MemberID != 0 {
-		p.Sayf("member %s was already removed from the cluster", p.Journal.MemberID)
+	} else if p.journal.MemberID != 0 {
+		p.Sayf("member %s was already removed from the cluster", p.journal.MemberID)
 	}
-	if old := p.Journal.Plan.Old; old.IsLost() {
+	if old := p.journal.Plan.Old; old.IsLost() {
 		p.Sayf("if %s was removed, it isn't added again", old.Name)
 	}
-	return nil
+	return p.record(stepUndo, eventRemoved)
 }
 
-func (p *Promoter) deleteJournal() error {
-	if err := p.Journal.delete(); err != nil {
+// stayProxy is the last step on each way back to PhaseProxy.
+func (p *Promoter) stayProxy(ctx context.Context) error {
+	if err := p.Agent.Proxy().Release(ctx); err != nil {
 		return err
 	}
-	p.setJournal(nil)
+	p.Follower.ResumeWriting()
+	p.Agent.RefreshSoon()
+	if err := p.journal.delete(); err != nil {
+		return err
+	}
+	p.locked(func() { p.journal = nil })
 	return nil
 }
 
@@ -120,14 +93,14 @@ func (e *ReplacedError) Error() string {
 
 // findLearner returns the ID of the new member, or 0 if it isn't in the cluster.
 func (p *Promoter) findLearner(ctx context.Context) (member.MemberID, error) {
-	if !p.Journal.has(StepAdd, eventBegin) {
+	if !p.journal.has(StepAdd, eventBegin) {
 		return 0, nil
 	}
 	members, err := p.cluster.Members(ctx)
 	if err != nil {
 		return 0, err
 	}
-	plan, id := &p.Journal.Plan, p.Journal.MemberID
+	plan, id := &p.journal.Plan, p.journal.MemberID
 	for _, m := range members {
 		// If the response to the add request was lost, the member's ID is unknown, so compare its
 		// peer URLs.
@@ -144,16 +117,11 @@ func (p *Promoter) findLearner(ctx context.Context) (member.MemberID, error) {
 	return 0, nil
 }
 
-func (p *Promoter) restoreFolders() error {
-	plan, dir := &p.Journal.Plan, p.Journal.data
-	if p.Journal.Demoting() {
-		path, err := setAside(dir, plan.WALDir, p.Journal.MemberID)
-		if err != nil {
-			return err
-		}
-		p.Sayf("kept the member's data in %s", path)
-		return p.deleteSockets()
+func (p *Promoter) restoreFolders(ctx context.Context) error {
+	if err := p.stopEtcd(ctx, etcd.DefaultGrace); err != nil {
+		return err
 	}
+	plan, dir := &p.journal.Plan, p.journal.data
 	// If "member" is still the leftover folder of an earlier join, keep it.
 	if _, err := dir.Lstat(plan.renamed(etcd.MemberFolder)); err == nil || !plan.Leftover {
 		if err := dir.Remove(etcd.MemberFolder); err != nil {
@@ -165,10 +133,7 @@ func (p *Promoter) restoreFolders() error {
 			return err
 		}
 	}
-	if err := deleteLog(plan.WALDir); err != nil {
-		return err
-	}
-	return p.deleteSockets()
+	return deleteLog(plan.WALDir)
 }
 
 // deleteLog deletes etcd's files from a --wal-dir that didn't exist or was empty before the

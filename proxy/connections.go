@@ -60,10 +60,10 @@ type connections struct {
 // place is the entry of one client connection.
 type place struct {
 	*socket.Conn
-	url    string // of the listener
-	host   string // the client's IP address; "" for unix sockets
-	http1  bool
-	client director.ClientConn // nil until the first request
+	url     string // of the listener
+	host    string // the client's IP address; "" for unix sockets
+	http1   bool
+	relayed director.ClientConn // nil until the first request
 
 	fresh  *list.Element
 	since  time.Time // when it reached its last stage
@@ -102,7 +102,7 @@ func (c *connections) addHTTP1(s *socket.Conn) bool {
 	return p != nil && (fits || c.makeRoom(p))
 }
 
-// limit returns how many places there are, with the current number of HTTP/1.1 clients.
+// limit returns how many places there are, with the current number of HTTP/1.1 connections.
 func (c *connections) limit() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -139,7 +139,7 @@ func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *pl
 	if oldest == p || now.Sub(oldest.since) < firstRequestTime && c.fresh.Len() <= len(c.places)/4 {
 		switch idle := c.mostIdle(p); {
 		case idle == nil:
-		case idle.client.Evict():
+		case idle.relayed.Evict():
 			c.forget(idle)
 			return idle, stats.Idle, false
 		case !force:
@@ -167,13 +167,13 @@ func (c *connections) mostIdle(newcomer *place) (best *place) {
 	most, seen := c.hosts[newcomer.host]-1, 0
 	for _, p := range c.places { // in random order
 		n := c.hosts[p.host]
-		if p.client == nil || n < most {
+		if p.relayed == nil || n < most {
 			continue
 		}
 		if seen++; seen > idleSample {
 			break
 		}
-		since, idle := p.client.IdleSince()
+		since, idle := p.relayed.IdleSince()
 		if !idle {
 			continue
 		}
@@ -195,11 +195,11 @@ func (c *connections) makeNewest(s *socket.Conn) {
 }
 
 // noteRequest records the first request on a connection. After that, it is only evicted while it is idle.
-func (c *connections) noteRequest(nc net.Conn, client director.ClientConn) {
+func (c *connections) noteRequest(nc net.Conn, relayed director.ClientConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p := c.places[socket.Of(nc)]; p != nil {
-		p.client = client
+		p.relayed = relayed
 		c.fresh.Remove(p.fresh)
 	}
 }

@@ -23,25 +23,24 @@ const (
 
 // drain ends gRPC watches and lease keep-alives, waits up to DrainTimeout for other open requests, and
 // aborts the rest. It returns how many it aborted, not counting watches and other streams, because
-// clients reopen those. If handedOver is set, the listeners stay open during the drain, for at least
-// handoverGrace, and the drain ends early when ctx is done.
-func (s *Server) drain(ctx context.Context, handedOver bool) (failed int) {
+// clients reopen those. After a hand-over, the listeners stay open during the drain, for at least
+// handoverGrace. After that time, the drain ends early when ctx is done.
+func (s *Server) drain(ctx context.Context) (failed int) {
 	s.Logger.Info("draining", "timeout", s.DrainTimeout)
 	limit, cancel := context.WithTimeout(s.kill, s.DrainTimeout)
 	defer cancel()
-	if !handedOver {
+	handed := s.Ports.HandedOver()
+	if handed.IsZero() {
 		s.stopAccepting()
 	}
 	s.h1.Drain()
 	s.h2.Drain()
 	s.h2.EndWatches(stoppingMessage)
 	s.startDraining()
-	if handedOver {
-		sleep(limit, time.Until(s.HandedOver().Add(handoverGrace)))
-		defer context.AfterFunc(ctx, cancel)()
-		s.conns.wait(limit)
-		s.stopAccepting()
-	}
+	sleep(limit, time.Until(handed.Add(handoverGrace)))
+	defer context.AfterFunc(ctx, cancel)()
+	s.conns.wait(limit)
+	s.stopAccepting()
 	if !s.conns.wait(limit) && s.kill.Err() == nil {
 		failed = s.abortRequests()
 	}
@@ -49,7 +48,7 @@ func (s *Server) drain(ctx context.Context, handedOver bool) (failed int) {
 }
 
 func (s *Server) stopAccepting() {
-	s.Group.Close()
+	s.Ports.Close()
 	s.accepting.Wait()
 }
 
@@ -63,8 +62,6 @@ func (s *Server) abortRequests() (failed int) {
 	grace, cancel := context.WithTimeout(s.kill, abortGrace)
 	defer cancel()
 	s.conns.wait(grace)
-	s.closeConns()
-	s.conns.wait(s.kill)
 	return all - streams
 }
 
@@ -81,21 +78,3 @@ func (s *Server) Pause(ctx context.Context) (resume func()) {
 	}
 	return resume
 }
-
-// Drain drains the client connections and closes the listeners, but the server keeps running. It
-// returns how many requests failed because they were still open after DrainTimeout or when ctx was done.
-func (s *Server) Drain(ctx context.Context) (failed int, err error) {
-	s.drainOnce.Do(func() {
-		s.failed = s.drain(ctx, true)
-		s.drained.Store(true)
-		s.RefreshSoon()
-		s.notify("STATUS=etcd serves the clients")
-	})
-	if !s.drained.Load() || s.kill.Err() != nil {
-		return 0, errors.New("the proxy is stopping")
-	}
-	return s.failed, nil
-}
-
-// Clients returns the number of client connections.
-func (s *Server) Clients() int { return s.conns.count() }

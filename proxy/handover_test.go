@@ -26,11 +26,11 @@ func (p *running) startEtcd(t *testing.T) (stop func()) {
 
 // hold and handOver retry, because the proxy's probes may time out on a busy machine.
 func (p *running) hold(t *testing.T) {
-	wait.Until(t, "the ports are held", func() bool { return p.Group.Hold(t.Context()) == nil })
+	wait.Until(t, "the ports are held", func() bool { return p.Ports.Hold(t.Context()) == nil })
 }
 
 func (p *running) handOver(t *testing.T) {
-	wait.Until(t, "the ports are handed over", func() bool { return p.Group.HandOver(t.Context(), nil) == nil })
+	wait.Until(t, "the ports are handed over", func() bool { return p.Ports.HandOver(t.Context(), nil) == nil })
 }
 
 // handOverInVain hands the port over to an etcd that exits, so new connections still reach the proxy.
@@ -89,16 +89,8 @@ func TestDrainByRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer mute.Close()
-	answers := make(chan int, 2)
-	for range 2 {
-		go func() {
-			failed, err := p.Drain(t.Context())
-			if err != nil {
-				t.Error(err)
-			}
-			answers <- failed
-		}()
-	}
+	failed := make(chan int, 1)
+	go func() { failed <- p.stop() }()
 	wait.Until(t, "the proxy is draining", isDraining(p))
 	for range 3 {
 		c := http.Client{Timeout: patience}
@@ -119,15 +111,13 @@ func TestDrainByRequest(t *testing.T) {
 	if got := <-slow; got != "proxied" {
 		t.Errorf("the open request got %q", got)
 	}
-	first, second := <-answers, <-answers
-	if first != 0 || second != 0 {
-		t.Errorf("failed: %d, %d", first, second)
+	if n := <-failed; n != 0 {
+		t.Errorf("%d requests failed", n)
 	}
 	if c, err := net.Dial("tcp", p.addr); err == nil {
 		c.Close()
 		t.Error("a drained proxy still listens")
 	}
-	p.end()
 }
 
 // If etcd exits after the hand-over, open requests are only aborted after handoverGrace.
@@ -135,10 +125,10 @@ func TestDrainEndsEarly(t *testing.T) {
 	p := startFor(t, waitingMember(t, nil), nil)
 	answer := p.startRequest(t)
 	p.handOverInVain(t)
-	handed := p.Group.HandedOver()
+	handed := p.Ports.HandedOver()
 	ended, end := context.WithCancel(t.Context())
 	end()
-	go func() { _, _ = p.Drain(ended) }()
+	go func() { p.Stop(ended) }()
 	if got := <-answer; got == "proxied" || time.Since(handed) < handoverGrace || p.log.count("drain limit reached") != 1 {
 		t.Errorf("got %q after %v", got, time.Since(handed))
 	}
@@ -161,8 +151,8 @@ func TestDrainCounts(t *testing.T) {
 		all, waits := p.h1.Stats.Inflight.Load(), p.h1.Stats.Waits.Load()
 		return all == 3 && waits == 2
 	})
-	if failed, err := p.Drain(t.Context()); err != nil || failed != 3 {
-		t.Errorf("got %d, %v", failed, err)
+	if failed := p.stop(); failed != 3 {
+		t.Errorf("%d requests failed", failed)
 	}
 	clients.Wait()
 	if p.log.count("aborted=3 streams=0 waits=2") != 1 {
@@ -187,7 +177,7 @@ func TestOwnAddressDuringAPromotion(t *testing.T) {
 	if told, warned := p.log.count(news), p.log.count(warning); told != 1 || warned != 1 {
 		t.Errorf("%d lines about the new member and %d warnings, want 1 and 1", told, warned)
 	}
-	if e := p.Status().Endpoints; len(e) != 2 || e[1].Used {
+	if e := p.Members.Status().Endpoints; len(e) != 2 || e[1].Used {
 		t.Errorf("endpoints %+v", e)
 	}
 }
@@ -231,10 +221,7 @@ func TestHandOverLosesNoClient(t *testing.T) {
 	wait.Until(t, "clients are served by the proxy", seen("proxied", 200))
 	p.handOver(t)
 	wait.Until(t, "clients are served by etcd", seen("etcd", 200))
-	failed, err := p.Drain(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	failed := p.stop()
 	mu.Lock()
 	n := counts["etcd"]
 	mu.Unlock()
@@ -260,9 +247,9 @@ func TestSignalAfterTheHandOver(t *testing.T) {
 func signalAfterTheHandOver(t *testing.T) bool {
 	p := startFor(t, httpMember(t, "proxied"), nil)
 	p.handOverInVain(t)
-	handed := p.Group.HandedOver()
+	handed := p.Ports.HandedOver()
 	ended := make(chan struct{})
-	go func() { defer close(ended); p.end() }()
+	go func() { defer close(ended); p.stop() }()
 	wait.Until(t, "the proxy is draining", isDraining(p))
 	c, err := net.Dial("tcp", p.addr) // like a client whose TCP handshake was in progress
 	if err != nil {

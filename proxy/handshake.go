@@ -31,21 +31,21 @@ var (
 	ErrAllowedName = errors.New("the client certificate has none of the allowed names")
 )
 
-// protocols are the ALPN protocols (RFC 7301) of https listeners. HTTP/1.1 is preferred, because
-// only gRPC needs HTTP/2, and gRPC clients either offer only h2 or use HTTP/2 whatever ALPN selects.
-var protocols = []string{"http/1.1", "h2"}
+// WithALPN returns a listener's configuration, which may be nil, with its protocols (RFC 7301). HTTP/1.1 is
+// preferred, because only gRPC needs HTTP/2, and gRPC clients either offer only h2 or use HTTP/2 whatever ALPN selects.
+func WithALPN(conf *tls.Config) *tls.Config {
+	if conf = conf.Clone(); conf != nil {
+		conf.NextProtos = []string{"http/1.1", "h2"}
+	}
+	return conf
+}
 
 // SetTLS sets the TLS configurations for our https URLs and for connections to members. It may be
 // called while the proxy is running; open connections keep the old configurations. If memberConf is
-// nil, the system's CAs are trusted. peerConf is only used to report when its certificates expire.
-func (s *Server) SetTLS(listenConf, memberConf, peerConf *tls.Config) {
-	if listenConf != nil {
-		listenConf = listenConf.Clone()
-		listenConf.NextProtos = protocols
-	}
-	s.listenTLS.Store(listenConf)
+// nil, the system's CAs are trusted.
+func (s *Server) SetTLS(listenConf, memberConf *tls.Config) {
+	s.listenTLS.Store(WithALPN(listenConf))
 	s.memberTLS.Store(memberConf)
-	s.peerTLS.Store(peerConf)
 }
 
 // handshake counts and logs failures. It logs no data from the client. It ignores clients that just

@@ -56,7 +56,7 @@ func startSecured(t *testing.T, ca authority, auth bool, verify error) *running 
 		if auth {
 			conf.ClientAuth, conf.ClientCAs = tls.RequireAndVerifyClientCert, ca.Pool()
 		}
-		s.SetTLS(conf, nil, nil)
+		s.SetTLS(conf, nil)
 	})
 }
 
@@ -287,7 +287,7 @@ func TestSetTLS(t *testing.T) {
 	}
 	now := p.listenTLS.Load().Clone()
 	now.Certificates, now.ClientCAs = []tls.Certificate{fresh.issue(time.Hour, x509.ExtKeyUsageServerAuth)}, fresh.Pool()
-	p.SetTLS(now, nil, nil)
+	p.SetTLS(now, nil)
 	if got := statusOn(t, before, false); got != "200" {
 		t.Errorf("status %s on the open connection", got)
 	}

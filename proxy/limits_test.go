@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"os"
 	"strings"
 	"testing"
@@ -112,10 +111,10 @@ func (p *running) waitForIdle(t *testing.T, want int) {
 		defer p.conns.mu.Unlock()
 		n := 0
 		for _, place := range p.conns.places {
-			if place.client == nil {
+			if place.relayed == nil {
 				continue
 			}
-			if _, idle := place.client.IdleSince(); idle {
+			if _, idle := place.relayed.IdleSince(); idle {
 				n++
 			}
 		}
@@ -164,7 +163,7 @@ func TestHostWithMostConnectionsLosesOne(t *testing.T) {
 func TestFilesOfClients(t *testing.T) {
 	member := peers.NewMember(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
 	p := startFor(t, member.URL, nil)
-	if limit := p.Stats().ConnectionLimit; limit != filesForClients() {
+	if limit := p.Members.Stats().ConnectionLimit; limit != filesForClients() {
 		t.Errorf("%d places for %d files", limit, filesForClients())
 	}
 	p.conns.mu.Lock()
@@ -288,7 +287,7 @@ func (s *Server) useTLS(t *testing.T) {
 	other := httptest.NewTLSServer(nil)
 	other.Close()
 	s.ListenClientURLs[0].Scheme = "https"
-	s.SetTLS(&tls.Config{Certificates: other.TLS.Certificates}, nil, nil)
+	s.SetTLS(&tls.Config{Certificates: other.TLS.Certificates}, nil)
 }
 
 func TestIdleTimeout(t *testing.T) {
@@ -298,21 +297,6 @@ func TestIdleTimeout(t *testing.T) {
 		if reason := stats.Reason(i); p.refusedFor(reason) != 0 {
 			t.Errorf("refused as %v: an idle connection must not count as a refusal", reason)
 		}
-	}
-}
-
-func TestMetricsPortIsQuiet(t *testing.T) {
-	metrics := reserve(t)
-	p := startLimited(t, func(s *Server) {
-		s.useTLS(t)
-		s.ListenClientURLs[0].Scheme = "http"
-		s.ListenMetricsURLs = []url.URL{{Scheme: "https", Host: metrics}}
-	})
-	c := (&running{addr: metrics}).dial(t)
-	c.send("GET /metrics HTTP/1.0\r\n\r\n")
-	_, _ = io.Copy(io.Discard, c)
-	if p.log.count("handshake") != 0 {
-		t.Errorf("got %s", p.log)
 	}
 }
 

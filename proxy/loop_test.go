@@ -17,7 +17,7 @@ import (
 // follows gives the proxy a member list with a cluster ID, which the proxy then checks.
 func follows(url *atomic.Value) func(s *Server) {
 	return func(s *Server) {
-		s.Members = refreshFunc(func(context.Context) (member.List, error) {
+		s.Members.Source = refreshFunc(func(context.Context) (member.List, error) {
 			return member.List{ClusterID: 7, At: time.Now(), Members: one(url.Load().(string))()}, nil
 		})
 	}
@@ -55,13 +55,13 @@ func TestLoopOfTwoProxies(t *testing.T) {
 	if n := p.log.count(`level=WARN msg="loop detected, endpoint not used" member=m url=http://` + q.addr); n != 1 {
 		t.Errorf("%d warnings", n)
 	}
-	if e := p.Status().Endpoints[0]; e.Used || e.Why != "requests come back to this proxy" {
+	if e := p.Members.Status().Endpoints[0]; e.Used || e.Why != "requests come back to this proxy" {
 		t.Errorf("%+v", e)
 	}
 }
 
 func uses(p *running, addr string) bool {
-	e := p.Status().Endpoints
+	e := p.Members.Status().Endpoints
 	return len(e) == 1 && e[0].URL == "http://"+addr
 }
 

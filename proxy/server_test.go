@@ -11,19 +11,15 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"etcdops/discover/datadir"
 	"etcdops/discover/member"
-	"etcdops/proxy/control"
+	"etcdops/proxy/admin"
 	"etcdops/proxy/director"
 	"etcdops/proxy/ports"
 	"etcdops/proxy/proxytest/loopback"
@@ -58,7 +54,7 @@ type running struct {
 	*Server
 	addr string
 	log  *logBook
-	end  func()
+	stop func() (failed int)
 }
 
 // reserve returns an address, host:port, that no other process will use.
@@ -71,34 +67,37 @@ func reserve(t *testing.T) string {
 	return addr
 }
 
-// startServer runs a proxy that finds no members, unless the function change sets s.Members.
+// startServer runs a proxy that finds no members, unless the function change sets s.Members.Source.
 func startServer(t *testing.T, change func(s *Server)) *running {
 	t.Helper()
 	log := &logBook{}
+	logger := slog.New(slog.NewTextHandler(log, nil))
 	s := &Server{
 		Options: Options{
-			DataDir: t.TempDir(), Options: ports.Options{ListenClientURLs: []url.URL{{Scheme: "http", Host: reserve(t)}}},
-			RefreshInterval: 20 * time.Millisecond, DrainTimeout: patience,
+			Options: ports.Options{ListenClientURLs: []url.URL{{Scheme: "http", Host: reserve(t)}}}, DrainTimeout: patience,
 			Limits: director.Limits{DialTimeout: patience, MaxStreams: 10000, MaxHeaderBytes: 64 << 10, HeaderTimeout: patience, IdleTimeout: patience},
 		},
-		Members: refreshFunc(func(context.Context) (member.List, error) { return member.List{}, errors.New("there are no members") }),
-		Version: "test", Logger: slog.New(slog.NewTextHandler(log, nil)),
+		Members: NewMemberList(20*time.Millisecond, logger), Logger: logger,
 	}
+	s.Members.Source = refreshFunc(func(context.Context) (member.List, error) { return member.List{}, errors.New("there are no members") })
 	if change != nil {
 		change(s)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
-	if err := s.Start(ctx, t.Context()); err != nil {
+	var err error
+	if s.Ports, err = ports.Listen(t.Context(), s.Options.Options, false, logger); err == nil {
+		err = s.Start(t.Context())
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
-	ended := make(chan struct{})
-	go func() { defer close(ended); s.Wait(ctx); s.Close() }()
-	end := func() { cancel(); <-ended }
-	t.Cleanup(end)
-	return &running{s, s.ListenClientURLs[0].Host, log, end}
+	var following sync.WaitGroup
+	following.Go(func() { s.Members.Follow(t.Context()) })
+	stop := sync.OnceValue(func() int { return s.Stop(context.Background()) })
+	t.Cleanup(func() { stop(); following.Wait() })
+	return &running{s, s.ListenClientURLs[0].Host, log, stop}
 }
 
-// refreshFunc is a MemberList that accepts no other cluster.
+// refreshFunc is a Source that accepts no other cluster.
 type refreshFunc func(ctx context.Context) (member.List, error)
 
 func (f refreshFunc) Refresh(ctx context.Context) (member.List, error) { return f(ctx) }
@@ -108,7 +107,7 @@ func (refreshFunc) Accept(context.Context, member.ClusterID) error {
 }
 
 func (s *Server) followMembers(list func() []member.Member) {
-	s.Members = refreshFunc(func(context.Context) (member.List, error) { return member.List{At: time.Now(), Members: list()}, nil })
+	s.Members.Source = refreshFunc(func(context.Context) (member.List, error) { return member.List{At: time.Now(), Members: list()}, nil })
 }
 
 func one(url string) func() []member.Member {
@@ -124,7 +123,7 @@ func startFor(t *testing.T, url string, change func(s *Server)) *running {
 			change(s)
 		}
 	})
-	wait.Until(t, "the proxy has a member list", func() bool { return p.Status().ListAt != nil })
+	wait.Until(t, "the proxy has a member list", func() bool { return p.Members.Status().ListAt != nil })
 	return p
 }
 
@@ -132,7 +131,7 @@ func startFor(t *testing.T, url string, change func(s *Server)) *running {
 func (p *running) refreshed(t *testing.T) {
 	t.Helper()
 	began := time.Now()
-	wait.Until(t, "the member list has been refreshed", func() bool { return p.Status().ListAt.After(began) })
+	wait.Until(t, "the member list has been refreshed", func() bool { return p.Members.Status().ListAt.After(began) })
 }
 
 func get(t *testing.T, url string) (int, string) {
@@ -157,25 +156,25 @@ func TestListStays(t *testing.T) {
 	var fail atomic.Bool
 	fail.Store(true)
 	p := startServer(t, func(s *Server) {
-		s.Members = refreshFunc(func(context.Context) (member.List, error) {
+		s.Members.Source = refreshFunc(func(context.Context) (member.List, error) {
 			if fail.Load() {
 				return member.List{}, errors.New("all peers are down")
 			}
 			return member.List{At: time.Now(), Members: []member.Member{{ID: 1, Name: "m", ClientURLs: []string{url}}}}, nil
 		})
 	})
-	wait.Until(t, "the first refresh failed", func() bool { return p.Status().RefreshError == "all peers are down" })
+	wait.Until(t, "the first refresh failed", func() bool { return p.Members.Status().RefreshError == "all peers are down" })
 	if status, body := get(t, "http://"+p.addr+"/version"); status != 503 || !strings.Contains(body, "all peers are down") {
 		t.Fatalf("got %d %s", status, body)
 	}
 	fail.Store(false)
-	wait.Until(t, "the proxy has a member list", func() bool { return p.Status().ListAt != nil })
+	wait.Until(t, "the proxy has a member list", func() bool { return p.Members.Status().ListAt != nil })
 	fail.Store(true)
-	wait.Until(t, "a refresh has failed again", func() bool { return p.Status().RefreshError != "" })
+	wait.Until(t, "a refresh has failed again", func() bool { return p.Members.Status().RefreshError != "" })
 	if status, body := get(t, "http://"+p.addr+"/version"); status != 200 || body != "a member" {
 		t.Fatalf("got %d %s", status, body)
 	}
-	if p.Status().ListAt == nil {
+	if p.Members.Status().ListAt == nil {
 		t.Fatal("the status has no time for the member list")
 	}
 }
@@ -192,20 +191,15 @@ func TestRefreshTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var times []time.Time
 		ctx, cancel := context.WithCancel(t.Context())
-		log := slog.New(slog.DiscardHandler)
-		s := &Server{
-			Options: Options{RefreshInterval: 30 * time.Second}, Logger: log, director: &director.Director{Logger: log}, memberFailed: make(chan struct{}, 1),
-			Group: &ports.Group{}, isOwnURL: func(string) bool { return false },
-			Members: refreshFunc(func(context.Context) (member.List, error) {
-				times = append(times, time.Now())
-				return member.List{At: time.Now(), Members: []member.Member{{ID: 1, ClientURLs: []string{"http://127.0.0.1:1"}}}}, nil
-			}),
-		}
-		s.membership.Store(&membership{})
-		go s.follow(ctx)
+		l := NewMemberList(30*time.Second, slog.New(slog.DiscardHandler))
+		l.Source = refreshFunc(func(context.Context) (member.List, error) {
+			times = append(times, time.Now())
+			return member.List{At: time.Now(), Members: []member.Member{{ID: 1, ClientURLs: []string{"http://127.0.0.1:1"}}}}, nil
+		})
+		go l.Follow(ctx)
 		for range 2 {
 			time.Sleep(5 * time.Minute)
-			s.memberFailed <- struct{}{}
+			l.RefreshSoon()
 		}
 		cancel()
 		synctest.Wait()
@@ -236,9 +230,9 @@ func TestEndpoints(t *testing.T) {
 			}
 		})
 	})
-	wait.Until(t, "the proxy has a member list", func() bool { return len(p.Status().Endpoints) == 4 })
-	want := map[string]string{"good": "", "learner": "learner", "": "unstarted", "loop": control.WhyOwnAddress}
-	for _, e := range p.Status().Endpoints {
+	wait.Until(t, "the proxy has a member list", func() bool { return len(p.Members.Status().Endpoints) == 4 })
+	want := map[string]string{"good": "", "learner": "learner", "": "unstarted", "loop": admin.WhyOwnAddress}
+	for _, e := range p.Members.Status().Endpoints {
 		if e.Used != (want[e.MemberName] == "") || e.Why != want[e.MemberName] {
 			t.Errorf("%s: used %v, why %q", e.MemberName, e.Used, e.Why)
 		}
@@ -263,82 +257,27 @@ func TestEndpoints(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
-	first := startServer(t, nil)
-	start := func(change func(s *Server)) error {
-		s := &Server{
-			Options: Options{DataDir: filepath.Join(t.TempDir(), "data"), Options: ports.Options{ListenClientURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}}},
-			Logger:  slog.New(slog.DiscardHandler),
-		}
-		change(s)
-		err := s.Start(t.Context(), t.Context())
-		if _, statErr := os.Stat(filepath.Join(s.DataDir, datadir.StateFolder, "control.sock")); statErr == nil && s.DataDir != first.DataDir {
-			t.Error("a failed start left a control socket")
-		}
-		return err
+// The member list and the counters outlive a server, and the next server begins with the last list.
+func TestListOutlivesServer(t *testing.T) {
+	p := startFor(t, httpMember(t, "a member"), nil)
+	get(t, "http://"+p.addr+"/version")
+	p.stop()
+	p.refreshed(t)
+	status, counters := p.Members.Status(), p.Members.Stats()
+	if !status.NoProxy || len(status.Endpoints) != 1 || len(status.NotReady) != 0 || len(counters.Requests) != 1 {
+		t.Errorf("without a server: %+v, %+v", status, counters)
 	}
-	t.Run("same data directory", func(t *testing.T) {
-		var locked *datadir.LockedError
-		if err := start(func(s *Server) { s.DataDir = first.DataDir }); !errors.As(err, &locked) || locked.PID != os.Getpid() {
-			t.Fatalf("got %v", err)
-		}
-	})
-	t.Run("same port", func(t *testing.T) {
-		var listen *ports.ListenError
-		dir := filepath.Join(t.TempDir(), "data")
-		err := start(func(s *Server) { s.DataDir = dir; s.ListenClientURLs[0].Host = first.addr })
-		if !errors.As(err, &listen) || !errors.Is(err, syscall.EADDRINUSE) {
-			t.Fatalf("got %v", err)
-		}
-		if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-			t.Fatalf("a failed start created the data directory: %v", err)
-		}
-	})
-	t.Run("a file at the socket path", func(t *testing.T) {
-		path := filepath.Join(t.TempDir(), "file")
-		if err := os.WriteFile(path, []byte("mine"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if err := start(func(s *Server) { s.ListenClientURLs = []url.URL{{Scheme: "unix", Path: path}} }); err == nil {
-			t.Fatal("the proxy started")
-		}
-		if body, err := os.ReadFile(path); err != nil || string(body) != "mine" {
-			t.Fatalf("the file is %q, %v", body, err)
-		}
-	})
-}
-
-// On Linux, the control socket works even if its path is too long for a unix socket.
-func TestControlAndRegistration(t *testing.T) {
-	run := t.TempDir()
-	dir := filepath.Join(t.TempDir(), strings.Repeat("d", 100), strings.Repeat("e", 100))
-	p := startServer(t, func(s *Server) { s.DataDir, s.RunDir = dir, run })
-	found := control.Registered(t.Context(), []string{filepath.Join(run, "none"), run})
-	if len(found) != 1 || found[0].DataDir != dir || found[0].PID != os.Getpid() || found[0].Forbidden {
-		t.Fatalf("registered: %+v", found)
+	next := &Server{Options: p.Options, Members: p.Members, Logger: p.Logger}
+	var err error
+	if next.Ports, err = ports.Listen(t.Context(), next.Options.Options, false, p.Logger); err == nil {
+		err = next.Start(t.Context())
 	}
-	var report control.Report
-	err := (&control.Client{Path: found[0].Control}).Get(t.Context(), control.ReportPath, nil, &report)
-	if err != nil || report.Status.DataDir != dir || report.Status.Mode != "on" {
-		t.Fatalf("report %+v, %v", report, err)
-	}
-	if info, err := os.Stat(found[0].Control); err != nil || info.Mode().Perm() != 0o600 {
-		t.Fatalf("control socket: %v %v", info, err)
-	}
-	// The registration of a killed proxy is ignored.
-	stale := `{"pid":1,"data_dir":"/gone","control":"` + filepath.Join(run, "gone.sock") + `"}`
-	if err := os.WriteFile(filepath.Join(run, "stale.json"), []byte(stale), 0o600); err != nil {
+	if err != nil {
 		t.Fatal(err)
 	}
-	if found := control.Registered(t.Context(), []string{run}); len(found) != 1 {
-		t.Fatalf("registered: %+v", found)
-	}
-	p.end()
-	if found := control.Registered(t.Context(), []string{run}); len(found) != 0 {
-		t.Fatalf("still registered: %+v", found)
-	}
-	if _, err := os.Stat(found[0].Control); !errors.Is(err, os.ErrNotExist) {
-		t.Fatalf("the control socket still exists: %v", err)
+	defer next.Stop(t.Context())
+	if _, body := get(t, "http://"+p.addr+"/version"); body != "a member" {
+		t.Errorf("the next server answers %q", body)
 	}
 }
 
@@ -378,7 +317,7 @@ func TestForeignMemberBesideADeadOne(t *testing.T) {
 	dead := "http://" + reserve(t)
 	for status, urls := range map[int][]string{http.StatusServiceUnavailable: {foreign.URL}, http.StatusBadGateway: {foreign.URL, dead}} {
 		p := startServer(t, func(s *Server) {
-			s.Members = refreshFunc(func(context.Context) (member.List, error) {
+			s.Members.Source = refreshFunc(func(context.Context) (member.List, error) {
 				v := member.List{ClusterID: 7, At: time.Now()}
 				for i, url := range urls {
 					v.Members = append(v.Members, member.Member{ID: member.MemberID(i + 1), Name: "m", ClientURLs: []string{url}})

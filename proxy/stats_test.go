@@ -15,7 +15,7 @@ import (
 func scrape(t *testing.T, s *Server) string {
 	t.Helper()
 	answer := httptest.NewRecorder()
-	admin.NewHandler(s, s.Logger).ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), "GET", "/metrics", nil))
+	admin.NewHandler(s.Members, s.Logger).ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), "GET", "/metrics", nil))
 	if answer.Code != 200 {
 		t.Fatalf("got %d %s", answer.Code, answer.Body)
 	}
@@ -76,7 +76,7 @@ func TestMetricsOfAMemberThatMoves(t *testing.T) {
 	})
 	count := func() int64 {
 		n := int64(0)
-		for _, r := range p.Stats().Requests {
+		for _, r := range p.Members.Stats().Requests {
 			if r.Member == "m" {
 				n += r.Count
 			}
@@ -91,7 +91,7 @@ func TestMetricsOfAMemberThatMoves(t *testing.T) {
 		})
 		get(t, "http://"+p.addr+"/version")
 		wait.Until(t, "the request is counted", func() bool { return count() == int64(i+1) })
-		if bytes := p.Stats().MemberBytes; len(bytes) != 1 || bytes[0].Received == 0 {
+		if bytes := p.Members.Stats().MemberBytes; len(bytes) != 1 || bytes[0].Received == 0 {
 			t.Errorf("bytes are %+v", bytes)
 		}
 	}

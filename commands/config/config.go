@@ -1,18 +1,23 @@
 // Package config reads the configuration of a proxy from flags, ETCD_ variables and a YAML file.
-// Read returns the settings as text, Values.Proxy parses them, and Proxy.LoadTLS loads the TLS
-// files. To add a flag, add a field to Proxy and an entry to options.
+// Read returns the settings as text, Values.Parse parses them, and Config.LoadTLS loads the TLS
+// files. To add a flag, add a field to Config and an entry to options.
 package config
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"net/url"
+	"os"
+	"os/signal"
 	"os/user"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"etcdops/commands/console"
@@ -22,14 +27,16 @@ import (
 	"etcdops/proxy"
 )
 
-// Proxy is the configuration of a proxy. Each field is a flag: see options.
-type Proxy struct {
+// Config is the configuration of a proxy. Each field is a flag: see options.
+type Config struct {
 	proxy.Options
 	Sources discover.Config // where to find the cluster
 
-	Name, WALDir string
-	LogLevel     slog.Level
-	LogFormat    string // text or json
+	Name, DataDir, WALDir string
+	ListenMetricsURLs     []url.URL
+	RefreshInterval       time.Duration // of the member list
+	LogLevel              slog.Level
+	LogFormat             string // text or json
 
 	CertFile, KeyFile, TrustedCAFile                     string
 	ClientCertFile, ClientKeyFile, CACertFile            string
@@ -63,10 +70,10 @@ type Value struct {
 // Values maps flag names to the settings that were given.
 type Values map[string]Value
 
-// Proxy parses the values. Every error is a usage error that names the setting. If the only error
-// is about allowedCN, Proxy also returns the configuration, for commands that don't start a proxy.
-func (v Values) Proxy() (*Proxy, error) {
-	c := &Proxy{values: v}
+// Parse parses the values. Every error is a usage error that names the setting. If the only error
+// is about allowedCN, Parse also returns the configuration, for commands that don't start a proxy.
+func (v Values) Parse() (*Config, error) {
+	c := &Config{values: v}
 	for _, o := range c.options() {
 		if o.field == nil {
 			continue
@@ -95,7 +102,7 @@ func (v Values) Proxy() (*Proxy, error) {
 	return c, nil
 }
 
-func (c *Proxy) invalid(o *option, text string, err error) error {
+func (c *Config) invalid(o *option, text string, err error) error {
 	if choice := (flags.Choice{Values: o.values, Also: o.also}); len(o.values) > 0 {
 		return choice.Check(c.Where(o.field), text)
 	}
@@ -112,7 +119,7 @@ func (c *Proxy) invalid(o *option, text string, err error) error {
 }
 
 // Where returns the name of a field's setting: the flag, the variable, or the key and its file.
-func (c *Proxy) Where(field any) string {
+func (c *Config) Where(field any) string {
 	name := c.nameOf(field)
 	if given, isSet := c.values[name]; isSet {
 		return given.Where
@@ -127,13 +134,13 @@ func (c *Proxy) Where(field any) string {
 }
 
 // IsSet reports whether a field was set, even if only to its default.
-func (c *Proxy) IsSet(field any) bool {
+func (c *Config) IsSet(field any) bool {
 	_, isSet := c.values[c.nameOf(field)]
 	return isSet
 }
 
 // nameOf returns the name of the flag for a field, given a pointer to the field.
-func (c *Proxy) nameOf(field any) string {
+func (c *Config) nameOf(field any) string {
 	for _, o := range c.options() {
 		if o.field == field {
 			return o.name
@@ -143,22 +150,22 @@ func (c *Proxy) nameOf(field any) string {
 }
 
 // Bad returns the usage error for an invalid value of a field. The hint explains how to correct it.
-func (c *Proxy) Bad(field any, hint, problem string, args ...any) error {
+func (c *Config) Bad(field any, hint, problem string, args ...any) error {
 	return console.UsageError(hint, "%s: %s", c.Where(field), fmt.Errorf(problem, args...))
 }
 
 // BadFile is like Bad, but for a file or directory that may become usable later. For example, a missing
 // file may be created, or a certificate may become valid when the clock is corrected after boot.
-func (c *Proxy) BadFile(field any, hint, problem string, args ...any) error {
+func (c *Config) BadFile(field any, hint, problem string, args ...any) error {
 	return console.MayResolve(c.Bad(field, hint, problem, args...))
 }
 
 // Requires returns the usage error for a field that requires another one.
-func (c *Proxy) Requires(field, other any) error {
+func (c *Config) Requires(field, other any) error {
 	return console.UsageError("add "+c.Where(other), "%s requires %s", c.Where(field), c.Where(other))
 }
 
-func (c *Proxy) checkMetricsURLs() error {
+func (c *Config) checkMetricsURLs() error {
 	for _, u := range c.ListenMetricsURLs {
 		if u.Scheme != "http" && u.Scheme != "https" {
 			return c.Bad(&c.ListenMetricsURLs, "use URLs such as http://127.0.0.1:2381", "%q is neither http nor https", u.String())
@@ -172,7 +179,7 @@ func (c *Proxy) checkMetricsURLs() error {
 	return nil
 }
 
-func (c *Proxy) readSocketAccess() error {
+func (c *Config) readSocketAccess() error {
 	hasSocket := slices.ContainsFunc(c.ListenClientURLs, func(u url.URL) bool { return strings.HasPrefix(u.Scheme, "unix") })
 	for _, field := range []*string{&c.socketMode, &c.socketOwner} {
 		if *field != "" && !hasSocket {
@@ -217,4 +224,33 @@ func ParseClusterID(text string) (member.ClusterID, error) {
 		hint = fmt.Sprintf("use hex: the decimal number %d is %s", n, member.ClusterID(n))
 	}
 	return 0, console.UsageError(hint, "%q is not a cluster ID", text)
+}
+
+// CheckDataDir checks whether we can use the data directory. It creates nothing.
+func (c *Config) CheckDataDir() error {
+	dir := c.DataDir
+	info, err := os.Stat(dir)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return nil
+	case err == nil && !info.IsDir():
+		return c.Bad(&c.DataDir, "choose a directory, or a path that doesn't exist yet", "%s isn't a directory", dir)
+	case err == nil:
+		_, err = os.ReadDir(dir)
+	}
+	if err != nil {
+		return c.BadFile(&c.DataDir, "check the path and the permissions with: ls -ld "+dir, "%v", err)
+	}
+	return nil
+}
+
+// Logger returns the configured logger. It also ignores SIGPIPE, so that the process keeps running if
+// the reader of its log exits, such as an ssh session or systemd-journald.
+func (c *Config) Logger(w io.Writer) *slog.Logger {
+	signal.Ignore(syscall.SIGPIPE)
+	opts := &slog.HandlerOptions{Level: c.LogLevel}
+	if c.LogFormat == "json" {
+		return slog.New(slog.NewJSONHandler(w, opts))
+	}
+	return slog.New(slog.NewTextHandler(w, opts))
 }

@@ -24,7 +24,7 @@ type settings struct {
 	file    string // content of the config file; none if empty
 }
 
-func (s settings) read(t *testing.T) (conf *Proxy, path string, err error) {
+func (s settings) read(t *testing.T) (conf *Config, path string, err error) {
 	t.Helper()
 	getenv := func(name string) string { return s.environ[name] }
 	if s.file != "" {
@@ -37,7 +37,7 @@ func (s settings) read(t *testing.T) (conf *Proxy, path string, err error) {
 	app := &cli.App{Flags: Flags(nil), Action: func(c *cli.Context) error {
 		values, err := Read(c, getenv)
 		if err == nil {
-			conf, err = values.Proxy()
+			conf, err = values.Parse()
 		}
 		return err
 	}}
@@ -46,50 +46,50 @@ func (s settings) read(t *testing.T) (conf *Proxy, path string, err error) {
 }
 
 func TestRead(t *testing.T) {
-	name := func(c *Proxy) any { return &c.Name }
+	name := func(c *Config) any { return &c.Name }
 	for _, test := range []struct {
 		name     string
 		settings settings
-		field    func(c *Proxy) any
+		field    func(c *Config) any
 		want     string // value of the field
 		where    string // FILE stands for the config file
 	}{
 		{"default", settings{}, name, "default", "--name"},
-		{"default with the name", settings{environ: map[string]string{"ETCD_NAME": "p1"}}, func(c *Proxy) any { return &c.DataDir }, "p1.etcd", "--data-dir"},
+		{"default with the name", settings{environ: map[string]string{"ETCD_NAME": "p1"}}, func(c *Config) any { return &c.DataDir }, "p1.etcd", "--data-dir"},
 		{"flag over variable over file", settings{"--name f", map[string]string{"ETCD_NAME": "e"}, "name: c"}, name, "f", "--name"},
 		{"variable over file", settings{environ: map[string]string{"ETCD_NAME": "e"}, file: "name: c"}, name, "e", "ETCD_NAME"},
 		{"file over default", settings{file: "name: c"}, name, "c", "name in FILE"},
-		{"an empty flag is set", settings{args: "--cluster-id= ", environ: map[string]string{"ETCD_CLUSTER_ID": "1"}}, func(c *Proxy) any { return &c.clusterID }, "", "--cluster-id"},
+		{"an empty flag is set", settings{args: "--cluster-id= ", environ: map[string]string{"ETCD_CLUSTER_ID": "1"}}, func(c *Config) any { return &c.clusterID }, "", "--cluster-id"},
 		{"an empty variable isn't set", settings{environ: map[string]string{"ETCD_NAME": ""}, file: "name: c"}, name, "c", "name in FILE"},
-		{"dashes in a variable", settings{environ: map[string]string{"ETCD_LISTEN_CLIENT_URLS": "http://a:1, ,unix:///s"}}, func(c *Proxy) any { return &c.ListenClientURLs }, "[http://a:1 unix:///s]", "ETCD_LISTEN_CLIENT_URLS"},
+		{"dashes in a variable", settings{environ: map[string]string{"ETCD_LISTEN_CLIENT_URLS": "http://a:1, ,unix:///s"}}, func(c *Config) any { return &c.ListenClientURLs }, "[http://a:1 unix:///s]", "ETCD_LISTEN_CLIENT_URLS"},
 		{"quotes that systemd would have removed", settings{environ: map[string]string{"ETCD_NAME": "\"m1\" \r"}}, name, "m1", "ETCD_NAME"},
-		{"a member's mode", settings{environ: map[string]string{"ETCD_PROXY": "off"}}, func(c *Proxy) any { return &c.mode }, "off", "ETCD_PROXY"},
-		{"plain number is milliseconds", settings{file: "proxy-failure-wait: 7000"}, func(c *Proxy) any { return &c.FailureWait }, "7s", "proxy-failure-wait in FILE"},
-		{"duration", settings{args: "--proxy-dial-timeout 1m30s"}, func(c *Proxy) any { return &c.DialTimeout }, "1m30s", "--proxy-dial-timeout"},
-		{"etcd's log level", settings{args: "--log-level fatal"}, func(c *Proxy) any { return &c.LogLevel }, "ERROR", "--log-level"},
-		{"log level in capitals", settings{args: "--log-level WARN"}, func(c *Proxy) any { return &c.LogLevel }, "WARN", "--log-level"},
-		{"etcd's log format", settings{args: "--log-format console"}, func(c *Proxy) any { return &c.LogFormat }, "console", "--log-format"},
-		{"file: YAML 1.1 boolean", settings{file: "auto-tls: on"}, func(c *Proxy) any { return &c.AutoTLS }, "true", "auto-tls in FILE"},
-		{"file: a key of etcd 3.0's sample", settings{file: "peer-transport-security: {peer-trusted-ca-file: /ca}"}, func(c *Proxy) any { return &c.PeerTrustedCAFile }, "/ca", "peer-trusted-ca-file in FILE"},
-		{"file: text that looks like a bool", settings{file: "proxy: on"}, func(c *Proxy) any { return &c.mode }, "on", "proxy in FILE"},
+		{"a member's mode", settings{environ: map[string]string{"ETCD_PROXY": "off"}}, func(c *Config) any { return &c.mode }, "off", "ETCD_PROXY"},
+		{"plain number is milliseconds", settings{file: "proxy-failure-wait: 7000"}, func(c *Config) any { return &c.FailureWait }, "7s", "proxy-failure-wait in FILE"},
+		{"duration", settings{args: "--proxy-dial-timeout 1m30s"}, func(c *Config) any { return &c.DialTimeout }, "1m30s", "--proxy-dial-timeout"},
+		{"etcd's log level", settings{args: "--log-level fatal"}, func(c *Config) any { return &c.LogLevel }, "ERROR", "--log-level"},
+		{"log level in capitals", settings{args: "--log-level WARN"}, func(c *Config) any { return &c.LogLevel }, "WARN", "--log-level"},
+		{"etcd's log format", settings{args: "--log-format console"}, func(c *Config) any { return &c.LogFormat }, "console", "--log-format"},
+		{"file: YAML 1.1 boolean", settings{file: "auto-tls: on"}, func(c *Config) any { return &c.AutoTLS }, "true", "auto-tls in FILE"},
+		{"file: a key of etcd 3.0's sample", settings{file: "peer-transport-security: {peer-trusted-ca-file: /ca}"}, func(c *Config) any { return &c.PeerTrustedCAFile }, "/ca", "peer-trusted-ca-file in FILE"},
+		{"file: text that looks like a bool", settings{file: "proxy: on"}, func(c *Config) any { return &c.mode }, "on", "proxy in FILE"},
 		{"file: text that looks like a number", settings{file: "name: 0123"}, name, "0123", "name in FILE"},
 		{"file: text with spaces, a comment and a Windows line end", settings{file: "\ufeffname:  a b  # x\r\n"}, name, "a b", "name in FILE"},
-		{"file: hexadecimal number", settings{file: "cluster-id: 0x0123"}, func(c *Proxy) any { return &c.clusterID }, "0x0123", "cluster-id in FILE"},
-		{"file: number with an exponent", settings{file: "cluster-id: 1e10"}, func(c *Proxy) any { return &c.clusterID }, "1e10", "cluster-id in FILE"},
-		{"file: several lines", settings{file: "cors: >\n  http://a,\n  http://b,\n"}, func(c *Proxy) any { return &c.CORS }, "[http://a http://b]", "cors in FILE"},
-		{"file: references", settings{file: "name: &a http://a\ncors: [*a, http://b]"}, func(c *Proxy) any { return &c.CORS }, "[http://a http://b]", "cors in FILE"},
-		{"file: list", settings{file: "cors: [http://a, http://b]"}, func(c *Proxy) any { return &c.CORS }, "[http://a http://b]", "cors in FILE"},
+		{"file: hexadecimal number", settings{file: "cluster-id: 0x0123"}, func(c *Config) any { return &c.clusterID }, "0x0123", "cluster-id in FILE"},
+		{"file: number with an exponent", settings{file: "cluster-id: 1e10"}, func(c *Config) any { return &c.clusterID }, "1e10", "cluster-id in FILE"},
+		{"file: several lines", settings{file: "cors: >\n  http://a,\n  http://b,\n"}, func(c *Config) any { return &c.CORS }, "[http://a http://b]", "cors in FILE"},
+		{"file: references", settings{file: "name: &a http://a\ncors: [*a, http://b]"}, func(c *Config) any { return &c.CORS }, "[http://a http://b]", "cors in FILE"},
+		{"file: list", settings{file: "cors: [http://a, http://b]"}, func(c *Config) any { return &c.CORS }, "[http://a http://b]", "cors in FILE"},
 		{"file: no value", settings{file: "name:"}, name, "default", "--name"},
-		{"file: sections", settings{file: "peer-transport-security:\nclient-transport-security: {allowed-hostname: [a, b]}"}, func(c *Proxy) any { return &c.ClientCertAllowedHostnames }, "[a b]", "client-cert-allowed-hostname in FILE"},
+		{"file: sections", settings{file: "peer-transport-security:\nclient-transport-security: {allowed-hostname: [a, b]}"}, func(c *Config) any { return &c.ClientCertAllowedHostnames }, "[a b]", "client-cert-allowed-hostname in FILE"},
 		{"file: keys of members", settings{file: "heartbeat-interval: 100\nsocket-options: {reuse-port: true}\nlog-outputs: [stderr]\nname: c"}, name, "c", "name in FILE"},
-		{"file: discovery", settings{file: "discovery-config: {token: T, client: {endpoints: [a:1, b:1], dial-timeout: 3000000000}}"}, func(c *Proxy) any { return &c.Sources.DiscoveryClient.DialTimeout }, "3s", "discovery-dial-timeout in FILE"},
-		{"file: a user with the password", settings{args: "--discovery-user u:p"}, func(c *Proxy) any { return &c.Sources.DiscoveryClient.Password }, "p", "--discovery-password"},
-		{"etcdctl's name", settings{args: "--cert a --key b", environ: map[string]string{"ETCD_CLIENT_CERT_FILE": "c"}}, func(c *Proxy) any { return &c.ClientCertFile }, "a", "--cert"},
-		{"etcdctl's name in a variable, under a flag", settings{args: "--client-key-file a --client-cert-file b", environ: map[string]string{"ETCD_KEY": "c"}}, func(c *Proxy) any { return &c.ClientKeyFile }, "a", "--client-key-file"},
-		{"etcdctl's name in a variable, over the file", settings{environ: map[string]string{"ETCD_CERT": "a", "ETCD_KEY": "b"}, file: "client-cert-file: c\nclient-key-file: d"}, func(c *Proxy) any { return &c.ClientCertFile }, "a", "ETCD_CERT"},
-		{"a flag over the old name in the file", settings{args: "--trusted-ca-file a", file: "client-transport-security: {ca-file: b}"}, func(c *Proxy) any { return &c.TrustedCAFile }, "a", "--trusted-ca-file"},
-		{"endpoints without a scheme", settings{args: "--endpoints A:1"}, func(c *Proxy) any { return &c.Sources.Endpoints }, "[http://a:1]", "--endpoints"},
-		{"endpoints without a scheme, with a CA", settings{file: "endpoints: [a:1, http://b:1/]\ncacert: ca"}, func(c *Proxy) any { return &c.Sources.Endpoints }, "[https://a:1 http://b:1]", "endpoints in FILE"},
+		{"file: discovery", settings{file: "discovery-config: {token: T, client: {endpoints: [a:1, b:1], dial-timeout: 3000000000}}"}, func(c *Config) any { return &c.Sources.DiscoveryClient.DialTimeout }, "3s", "discovery-dial-timeout in FILE"},
+		{"file: a user with the password", settings{args: "--discovery-user u:p"}, func(c *Config) any { return &c.Sources.DiscoveryClient.Password }, "p", "--discovery-password"},
+		{"etcdctl's name", settings{args: "--cert a --key b", environ: map[string]string{"ETCD_CLIENT_CERT_FILE": "c"}}, func(c *Config) any { return &c.ClientCertFile }, "a", "--cert"},
+		{"etcdctl's name in a variable, under a flag", settings{args: "--client-key-file a --client-cert-file b", environ: map[string]string{"ETCD_KEY": "c"}}, func(c *Config) any { return &c.ClientKeyFile }, "a", "--client-key-file"},
+		{"etcdctl's name in a variable, over the file", settings{environ: map[string]string{"ETCD_CERT": "a", "ETCD_KEY": "b"}, file: "client-cert-file: c\nclient-key-file: d"}, func(c *Config) any { return &c.ClientCertFile }, "a", "ETCD_CERT"},
+		{"a flag over the old name in the file", settings{args: "--trusted-ca-file a", file: "client-transport-security: {ca-file: b}"}, func(c *Config) any { return &c.TrustedCAFile }, "a", "--trusted-ca-file"},
+		{"endpoints without a scheme", settings{args: "--endpoints A:1"}, func(c *Config) any { return &c.Sources.Endpoints }, "[http://a:1]", "--endpoints"},
+		{"endpoints without a scheme, with a CA", settings{file: "endpoints: [a:1, http://b:1/]\ncacert: ca"}, func(c *Config) any { return &c.Sources.Endpoints }, "[https://a:1 http://b:1]", "endpoints in FILE"},
 		{"a member's flags and variables", settings{args: "--enable-v2 --heartbeat-interval 100 --name f", environ: map[string]string{"ETCD_ENABLE_V2": "perhaps"}}, name, "f", "--name"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestBadSettings(t *testing.T) {
 
 func TestOptions(t *testing.T) {
 	seen := map[string]bool{}
-	for _, o := range new(Proxy).options() {
+	for _, o := range new(Config).options() {
 		_, isBool := o.field.(*bool)
 		switch {
 		case seen[o.name]:

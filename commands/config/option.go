@@ -36,7 +36,7 @@ type option struct {
 // Flags returns the flags of "proxy start", or only those that the filter accepts if it isn't nil.
 func Flags(only func(name string) bool) []cli.Flag {
 	var list []cli.Flag
-	for _, o := range new(Proxy).options() {
+	for _, o := range new(Config).options() {
 		text := cli.StringFlag{Name: o.name, Category: o.group, Value: o.value, Usage: o.usage, Hidden: o.field == nil}
 		_, isBool := o.field.(*bool)
 		switch {

@@ -14,7 +14,7 @@ var tlsVersions = []string{"TLS1.2", "TLS1.3"}
 // options returns all flags. The first group has no name, and contains the flags that a new user needs.
 // Only --help-all shows the others. Flags of etcd's proxy have the same names, defaults and units as in
 // etcd: plain numbers are milliseconds (etcd 3.5, server/etcdmain/config.go).
-func (c *Proxy) options() []option {
+func (c *Config) options() []option {
 	d := &c.Sources
 	return slices.Concat(
 		group("",

@@ -10,13 +10,13 @@ import (
 )
 
 // NamesSource reports whether any setting names the cluster or its members.
-func (c *Proxy) NamesSource() bool {
+func (c *Config) NamesSource() bool {
 	d := &c.Sources
 	return d.DiscoveryURL+d.DiscoveryToken+d.SRVDomain+d.InitialCluster != "" || len(d.Endpoints) > 0
 }
 
 // Discovery returns the configuration for finding the cluster and connecting to it.
-func (c *Proxy) Discovery(t *TLS, logger *slog.Logger) discover.Config {
+func (c *Config) Discovery(t *TLS, logger *slog.Logger) discover.Config {
 	sources := c.Sources
 	sources.DataDir, sources.DialTimeout, sources.Logger = c.DataDir, c.DialTimeout, logger
 	sources.PeerTLS, sources.DiscoveryTLS, sources.ExplainPeer = t.Peers, t.Discovery, c.Explain(Peers, t.Peers)
@@ -26,7 +26,7 @@ func (c *Proxy) Discovery(t *TLS, logger *slog.Logger) discover.Config {
 
 // checkSources returns an error if the setting of a source is invalid. Such a source must not be skipped,
 // because the next one could belong to another cluster.
-func (c *Proxy) checkSources() error {
+func (c *Config) checkSources() error {
 	d := &c.Sources
 	parseEndpoint := func(raw string) error { _, err := discover.ParseEndpoint(raw, false); return err }
 	for _, check := range []struct {
@@ -72,6 +72,5 @@ func (c *Proxy) checkSources() error {
 			return c.Bad(&c.clusterID, console.Hint(err), "%w", err)
 		}
 	}
-	c.PinnedCluster = d.ClusterID
 	return nil
 }

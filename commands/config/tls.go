@@ -41,7 +41,7 @@ type TLS struct {
 }
 
 // LoadTLS loads the TLS files for the given uses.
-func (c *Proxy) LoadTLS(logger *slog.Logger, uses ...string) (*TLS, error) {
+func (c *Config) LoadTLS(logger *slog.Logger, uses ...string) (*TLS, error) {
 	t := &TLS{}
 	for _, use := range uses {
 		if err := t.Load(use, c, logger); err != nil {
@@ -52,7 +52,7 @@ func (c *Proxy) LoadTLS(logger *slog.Logger, uses ...string) (*TLS, error) {
 }
 
 // Load loads the files for one use. If it fails, the old configuration stays in use.
-func (t *TLS) Load(use string, c *Proxy, logger *slog.Logger) error {
+func (t *TLS) Load(use string, c *Config, logger *slog.Logger) error {
 	files, names, unverified, loaded := c.memberFiles(), &c.TLSServerNames, new(bool), &t.Members
 	switch use {
 	case Listener:
@@ -91,7 +91,7 @@ func (f tlsFiles) isSet() bool { return *f.cert+*f.key+*f.ca != "" }
 // memberFiles returns the files for connections to members. As in etcd's proxy, it prefers the client
 // certificate, then the listener's certificate, and then the files for peers (etcd 3.5,
 // etcdmain/etcd.go, startProxy).
-func (c *Proxy) memberFiles() tlsFiles {
+func (c *Config) memberFiles() tlsFiles {
 	f := tlsFiles{cert: &c.ClientCertFile, key: &c.ClientKeyFile, ca: &c.CACertFile}
 	if c.ClientCertFile+c.ClientKeyFile == "" {
 		f.cert, f.key, f.isServers = &c.CertFile, &c.KeyFile, true
@@ -105,7 +105,7 @@ func (c *Proxy) memberFiles() tlsFiles {
 	return f
 }
 
-func (c *Proxy) peerFiles() tlsFiles {
+func (c *Config) peerFiles() tlsFiles {
 	f := tlsFiles{cert: &c.PeerClientCertFile, key: &c.PeerClientKeyFile, ca: &c.PeerTrustedCAFile}
 	if c.PeerClientCertFile+c.PeerClientKeyFile == "" {
 		f.cert, f.key, f.isServers = &c.PeerCertFile, &c.PeerKeyFile, true
@@ -113,7 +113,7 @@ func (c *Proxy) peerFiles() tlsFiles {
 	return f
 }
 
-func (c *Proxy) checkPairs() error {
+func (c *Config) checkPairs() error {
 	for _, pair := range [][2]*string{
 		{&c.CertFile, &c.KeyFile},
 		{&c.ClientCertFile, &c.ClientKeyFile},
@@ -135,7 +135,7 @@ func (c *Proxy) checkPairs() error {
 // clientTLS returns the configuration for client connections with these files. If there are names, a
 // server's certificate must be valid for one of them. If *unverified is true, servers are only verified
 // if a CA is set.
-func (c *Proxy) clientTLS(f tlsFiles, names *[]string, unverified *bool, logger *slog.Logger) (*tls.Config, error) {
+func (c *Config) clientTLS(f tlsFiles, names *[]string, unverified *bool, logger *slog.Logger) (*tls.Config, error) {
 	conf, err := c.protocols()
 	if err != nil {
 		return nil, err
@@ -185,7 +185,7 @@ func verifyNames(conf *tls.Config, names []string) {
 	}
 }
 
-func (c *Proxy) loadPair(f tlsFiles, use x509.ExtKeyUsage) (*tls.Certificate, error) {
+func (c *Config) loadPair(f tlsFiles, use x509.ExtKeyUsage) (*tls.Certificate, error) {
 	cert, key := *f.cert, *f.key
 	if cert == "" {
 		return nil, nil
@@ -214,7 +214,7 @@ func (c *Proxy) loadPair(f tlsFiles, use x509.ExtKeyUsage) (*tls.Certificate, er
 }
 
 // loadCA loads the trusted certificates. It returns nil for the system's CAs.
-func (c *Proxy) loadCA(file *string) (*x509.CertPool, error) {
+func (c *Config) loadCA(file *string) (*x509.CertPool, error) {
 	if *file == "" {
 		return nil, nil
 	}
@@ -229,7 +229,7 @@ func (c *Proxy) loadCA(file *string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-func (c *Proxy) unreadable(file *string, err error) error {
+func (c *Config) unreadable(file *string, err error) error {
 	path, _ := filepath.Abs(*file) // a service may have another working directory than the user's shell
 	return c.BadFile(file, "check the path and the permissions with: ls -l "+path, "%v", err)
 }
@@ -237,7 +237,7 @@ func (c *Proxy) unreadable(file *string, err error) error {
 // protocols returns a configuration with the TLS versions and the TLS 1.2 cipher suites for all
 // connections. The cipher suites of TLS 1.3 can't be configured. The rules are the same as etcd's
 // (server/embed/config.go, Validate).
-func (c *Proxy) protocols() (*tls.Config, error) {
+func (c *Config) protocols() (*tls.Config, error) {
 	lowest, _ := tlsutil.GetTLSVersion(c.TLSMinVersion) // 0 if the flag isn't set
 	highest, _ := tlsutil.GetTLSVersion(c.TLSMaxVersion)
 	conf := &tls.Config{MinVersion: max(lowest, tls.VersionTLS12), MaxVersion: highest}
@@ -266,7 +266,7 @@ func plainError(err error) string {
 
 // Explain returns a function that describes a TLS error of a member or peer and names the setting to
 // check. For other errors, that function returns "".
-func (c *Proxy) Explain(use string, conf *tls.Config) func(err error) string {
+func (c *Config) Explain(use string, conf *tls.Config) func(err error) string {
 	f, names, own := c.memberFiles(), &c.TLSServerNames, &c.ClientCertFile
 	if use == Peers {
 		f, names = c.peerFiles(), &c.PeerTLSServerNames
@@ -326,7 +326,7 @@ func nameIn(leaf *x509.Certificate) string {
 }
 
 // Checksum changes when a TLS file changes, and when the certificate for --auto-tls expires.
-func (t *TLS) Checksum(c *Proxy) [sha256.Size]byte {
+func (t *TLS) Checksum(c *Config) [sha256.Size]byte {
 	sum := sha256.New()
 	for _, path := range []string{
 		c.CertFile, c.KeyFile, c.TrustedCAFile, c.ClientCRLFile, c.ClientCertFile, c.ClientKeyFile, c.CACertFile,

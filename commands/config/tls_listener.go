@@ -26,7 +26,7 @@ import (
 	"etcdops/proxy"
 )
 
-func (t *TLS) loadListener(c *Proxy, logger *slog.Logger) error {
+func (t *TLS) loadListener(c *Config, logger *slog.Logger) error {
 	needsCert := c.requiresClientCert()
 	if needsCert && c.TrustedCAFile == "" {
 		return c.Requires(&c.ClientCertAuth, &c.TrustedCAFile)
@@ -81,7 +81,7 @@ func (t *TLS) loadListener(c *Proxy, logger *slog.Logger) error {
 // requiresClientCert reports whether clients of an https URL must have a certificate. As in etcd, they
 // need one if a CA is set (client/pkg/transport/listener.go, ServerConfig). But the proxy also uses the
 // CA to verify members, so --client-cert-auth=false turns the requirement off.
-func (c *Proxy) requiresClientCert() bool {
+func (c *Config) requiresClientCert() bool {
 	if c.IsSet(&c.ClientCertAuth) {
 		return c.ClientCertAuth
 	}
@@ -90,7 +90,7 @@ func (c *Proxy) requiresClientCert() bool {
 
 // clientCheck returns a function that refuses revoked client certificates and client certificates
 // without an allowed name. It returns nil if there is nothing to check.
-func (c *Proxy) clientCheck(needsCert bool) (func(tls.ConnectionState) error, error) {
+func (c *Config) clientCheck(needsCert bool) (func(tls.ConnectionState) error, error) {
 	switch {
 	case !needsCert && c.ClientCRLFile != "":
 		return nil, c.Requires(&c.ClientCRLFile, &c.ClientCertAuth)
@@ -136,7 +136,7 @@ func (c *Proxy) clientCheck(needsCert bool) (func(tls.ConnectionState) error, er
 
 // selfSigned returns the certificate for --auto-tls. It creates a new one if the old one has expired
 // or isn't valid for all hosts that we listen on. A promoted member uses the same files.
-func (c *Proxy) selfSigned(secure []url.URL, logger *slog.Logger) (*tls.Certificate, error) {
+func (c *Config) selfSigned(secure []url.URL, logger *slog.Logger) (*tls.Certificate, error) {
 	cert, _ := etcd.AutoTLSFiles(c.DataDir)
 	var hosts []string
 	for _, u := range secure {
@@ -226,7 +226,7 @@ func loadSelfSigned(dir *datadir.Dir, hosts []string) (*tls.Certificate, error) 
 
 // LogClientCerts logs how the proxy uses client certificates, because a member with the same
 // settings uses them differently.
-func (c *Proxy) LogClientCerts(t *TLS, logger *slog.Logger) {
+func (c *Config) LogClientCerts(t *TLS, logger *slog.Logger) {
 	switch {
 	case t.Listener == nil:
 	case t.Listener.ClientAuth == tls.RequireAndVerifyClientCert:

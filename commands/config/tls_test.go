@@ -83,7 +83,7 @@ func (f *tlsFolder) certificate(name string, change func(*x509.Certificate)) {
 }
 
 // configOf returns the configuration for some flags. "@" stands for the folder.
-func (f *tlsFolder) configOf(flags string) *Proxy {
+func (f *tlsFolder) configOf(flags string) *Config {
 	f.t.Helper()
 	conf, _, err := settings{args: strings.ReplaceAll(flags, "@", f.dir+"/")}.read(f.t)
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 // an empty variable counts as not set. Unlike in etcd, flags and variables override the file.
 func Read(c *cli.Context, getenv func(string) string) (Values, error) {
 	fromFile, fromVariables, fromFlags := Values{}, variables(getenv), Values{}
-	for _, o := range new(Proxy).options() {
+	for _, o := range new(Config).options() {
 		if c.IsSet(o.name) {
 			fromFlags[o.name] = Value{fmt.Sprint(c.Value(o.name)), flags.Dashed(o.name)}
 		}
@@ -88,7 +88,7 @@ func ReadEtcd(args []string, getenv func(string) string) (Values, error) {
 // follows it.
 func (v Values) readArgs(args []string) error {
 	isSwitch := map[string]bool{}
-	for _, o := range new(Proxy).options() {
+	for _, o := range new(Config).options() {
 		_, isBool := o.field.(*bool)
 		isSwitch[o.name] = isBool || o.isBool
 	}
@@ -140,7 +140,7 @@ func (v Values) DataDir() string {
 
 func variables(getenv func(string) string) Values {
 	values := Values{}
-	for _, o := range new(Proxy).options() {
+	for _, o := range new(Config).options() {
 		if text := unquote(getenv(etcd.Variable(o.name))); text != "" {
 			values[o.name] = Value{text, etcd.Variable(o.name)}
 		}
@@ -210,7 +210,7 @@ var fileKeys = map[string]string{
 }
 
 // allowedCN is the key for the only common name that etcd accepts in client certificates. The proxy
-// doesn't check common names, so Values.Proxy returns an error if the key is set.
+// doesn't check common names, so Values.Parse returns an error if the key is set.
 const allowedCN = "client-transport-security.allowed-cn"
 
 // readFile reads a config file. If isMember is set, it ignores keys that don't apply to a proxy.
@@ -225,7 +225,7 @@ func readFile(file Value, isMember bool) (Values, error) {
 		return Values{}, console.UsageError(form, "%s: %s: %v", file.Where, file.Text, err)
 	}
 	r := fileReader{path: file.Text, isMember: isMember, options: map[string]option{}, values: Values{}}
-	for _, o := range new(Proxy).options() {
+	for _, o := range new(Config).options() {
 		r.options[o.name] = o
 	}
 	if len(document.Content) == 0 {
@@ -336,7 +336,7 @@ func (r *fileReader) unknown(key string) error {
 
 // IgnoredVariables returns the names of variables that have no effect: unknown ETCD_ variables, and
 // variables for an HTTP proxy, which etcd's own proxy used.
-func (c *Proxy) IgnoredVariables(environ []string) []string {
+func (c *Config) IgnoredVariables(environ []string) []string {
 	isKnown := map[string]bool{"ETCD_UNSUPPORTED_ARCH": true} // used by a promoted member
 	for _, o := range c.options() {
 		isKnown[etcd.Variable(o.name)] = true
@@ -357,7 +357,7 @@ func (c *Proxy) IgnoredVariables(environ []string) []string {
 
 // EtcdSettings returns the settings that were given and that etcd also has. It maps the names of flags
 // to values. Paths are absolute.
-func (c *Proxy) EtcdSettings() (map[string]string, error) {
+func (c *Config) EtcdSettings() (map[string]string, error) {
 	settings := map[string]string{}
 	for _, o := range c.options() {
 		given, isSet := c.values[o.name]

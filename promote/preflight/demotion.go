@@ -11,9 +11,9 @@ import (
 
 // runDemotion checks whether this machine's member can leave the cluster.
 func runDemotion(ctx context.Context, p *promote.Promoter, user promote.User) (*Preview, error) {
-	state, _ := p.State()
-	if !state.Member {
-		return nil, promote.ErrNoMember
+	state := p.State()
+	if state.Phase != promote.PhaseMember {
+		return nil, &promote.PhaseError{Phase: state.Phase}
 	}
 	last, err := p.Follower.Refresh(ctx)
 	if err != nil {

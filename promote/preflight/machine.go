@@ -111,9 +111,9 @@ func (c *check) limits() {
 	var files unix.Rlimit
 	// Only the hard limit matters, because Go programs raise the soft limit to it.
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err == nil {
-		if clients := c.promoter.Proxy.Clients(); files.Max < uint64(clients+reservedFiles) {
-			c.refuseHere(fmt.Sprintf("raise LimitNOFILE= or ulimit -Hn to more than %d and restart the proxy", clients+reservedFiles),
-				"etcd may open %d files, but needs %d for itself and %d for the clients that are connected now", files.Max, reservedFiles, clients)
+		if open := c.proxy.Connections(); files.Max < uint64(open+reservedFiles) {
+			c.refuseHere(fmt.Sprintf("raise LimitNOFILE= or ulimit -Hn to more than %d and restart the proxy", open+reservedFiles),
+				"etcd may open %d files, but needs %d for itself and %d for the connections that are open now", files.Max, reservedFiles, open)
 		}
 	}
 	// etcd needs memory for its database's pages and for an index of the keys.

@@ -64,7 +64,7 @@ func (c *check) handOver() {
 	const hint = "use --stage env, and start etcd yourself with the printed variables"
 	if etcd.Minor(c.plan.Binary.Version) == "3.4" {
 		c.refuseHere(hint, "etcd 3.4 can't listen on the proxy's ports while the proxy is running")
-	} else if err := c.promoter.Proxy.CanHandOver(); err != nil {
+	} else if err := c.proxy.CanHandOver(); err != nil {
 		c.refuseHere(hint, "%v", err)
 	}
 	if c.promoter.Settings["proxy"] == "readonly" {

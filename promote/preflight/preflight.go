@@ -44,6 +44,12 @@ func Run(ctx context.Context, p *promote.Promoter, r promote.Request, user promo
 	if r.Demote {
 		return runDemotion(ctx, p, user)
 	}
+	proxy := p.Agent.Proxy()
+	if phase := p.Phase(); phase != promote.PhaseProxy {
+		return nil, &promote.PhaseError{Phase: phase}
+	} else if proxy == nil {
+		return nil, promote.ErrNotOpen
+	}
 	binary, noEtcd := etcd.Find(ctx, r.Etcd)
 	last, err := p.Follower.Refresh(ctx)
 	if err != nil {
@@ -54,7 +60,7 @@ func Run(ctx context.Context, p *promote.Promoter, r promote.Request, user promo
 		return !m.Started() && m.IsLearner && discover.SamePeerURLs(m.PeerURLs, r.PeerURLs)
 	})
 	slices.SortFunc(last.Members, func(a, b member.Member) int { return cmp.Compare(a.Name, b.Name) })
-	c := &check{promoter: p, members: p.Follower.Inspector(user.Name, user.Password).Inspect(ctx, last.Members), found: []Refusal{}}
+	c := &check{promoter: p, proxy: proxy, members: p.Follower.Inspector(user.Name, user.Password).Inspect(ctx, last.Members), found: []Refusal{}}
 	c.plan = p.Plan(r, binary, c.members)
 	if noEtcd != nil {
 		c.refuseHere("add --etcd PATH, or --etcd embedded for the etcd that is built into etcdops", "%v", noEtcd)
@@ -88,6 +94,7 @@ func Run(ctx context.Context, p *promote.Promoter, r promote.Request, user promo
 
 type check struct {
 	promoter *promote.Promoter
+	proxy    promote.Proxy
 	plan     *promote.Plan
 	members  []discover.MemberStatus
 	found    []Refusal

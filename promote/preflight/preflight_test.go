@@ -19,17 +19,15 @@ import (
 )
 
 type idleProxy struct {
-	clients int
-	err     error
+	connections int
+	err         error
 }
 
 func (p idleProxy) CanHandOver() error                                { return p.err }
 func (p idleProxy) Hold(context.Context) error                        { return nil }
 func (p idleProxy) Release(context.Context) error                     { return nil }
 func (p idleProxy) HandOver(context.Context, map[string]string) error { return nil }
-func (p idleProxy) Drain(context.Context) (int, error)                { return 0, nil }
-func (p idleProxy) Clients() int                                      { return p.clients }
-func (p idleProxy) RefreshSoon()                                      {}
+func (p idleProxy) Connections() int                                  { return p.connections }
 func (p idleProxy) Pause(context.Context) func()                      { return func() {} }
 
 // TestChecks starts with a promotion without problems, and changes one thing at a time.
@@ -75,7 +73,7 @@ func TestChecks(t *testing.T) {
 		}, ""},
 		"no client URL for other machines": {func(_ *testing.T, c *check) { c.plan.AdvertiseClientURLs = nil }, "other machines can't reach http://10.0.0.4:2379"},
 		"etcd 3.4":                         {func(_ *testing.T, c *check) { c.plan.Binary.Version, c.members[0].Version = "3.4.40", "3.4.1" }, "etcd 3.4 can't listen"},
-		"port not shared":                  {func(_ *testing.T, c *check) { c.promoter.Proxy = idleProxy{err: errors.New("no option")} }, "no option"},
+		"port not shared":                  {func(_ *testing.T, c *check) { c.proxy = idleProxy{err: errors.New("no option")} }, "no option"},
 		"read-only":                        {func(_ *testing.T, c *check) { c.promoter.Settings["proxy"] = "readonly" }, "accept writes"},
 		"a config file":                    {func(_ *testing.T, c *check) { c.plan.EtcdFlags = append(c.plan.EtcdFlags, "--config-file", "x") }, "--config-file can't be set"},
 		"a member's data":                  {func(t *testing.T, c *check) { makeFile(t, filepath.Join(c.plan.DataDir, "member", "wal", "0.wal")) }, "contains the data of a member"},
@@ -88,7 +86,7 @@ func TestChecks(t *testing.T) {
 		}, "user 12345"},
 		"files in --wal-dir": {func(t *testing.T, c *check) { c.plan.WALDir = files }, "etcd would delete"},
 		"no space":           {func(_ *testing.T, c *check) { c.members[0].DBSize = 1 << 60 }, "of free space, but the member needs"},
-		"too many clients":   {func(_ *testing.T, c *check) { c.promoter.Proxy = idleProxy{clients: 1 << 30} }, "clients that are connected now"},
+		"too many clients":   {func(_ *testing.T, c *check) { c.proxy = idleProxy{connections: 1 << 30} }, "connections that are open now"},
 		"a temporary program": {func(_ *testing.T, c *check) {
 			c.plan.Binary.Path, c.plan.EtcdFlags = "/tmp/etcd", nil
 		}, "where the system deletes files"},
@@ -119,7 +117,7 @@ func TestChecks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			c := &check{
-				promoter: &promote.Promoter{DataDir: dir, ClientURLs: []string{"http://10.0.0.4:2379"}, Settings: map[string]string{}, Proxy: idleProxy{}},
+				promoter: &promote.Promoter{DataDir: dir, ClientURLs: []string{"http://10.0.0.4:2379"}, Settings: map[string]string{}}, proxy: idleProxy{},
 				plan: &promote.Plan{DataDir: dir, Binary: etcd.Binary{Path: "/usr/bin/etcd", Version: "3.7.3"}, Request: promote.Request{
 					Name: "m4", PeerURLs: []string{"http://10.0.0.4:2380"}, AdvertiseClientURLs: []string{"http://10.0.0.4:2379"},
 					EtcdFlags: []string{"--unsafe-no-fsync"}, // the test's directory may be in memory

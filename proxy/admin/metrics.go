@@ -2,28 +2,20 @@ package admin
 
 import (
 	"cmp"
-	"fmt"
-	"log/slog"
-	"net/http"
 	"runtime"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-
-	"etcdops/proxy/control"
 )
 
-type collector struct{ proxy Proxy }
+type collector struct{ Reporter }
 
 // Describe implements prometheus.Collector. It sends nothing: Collect describes each metric.
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector. To add a metric, add it here and to docs/metrics.md.
 func (c collector) Collect(to chan<- prometheus.Metric) {
-	status, stats := c.proxy.Status(), c.proxy.Stats()
+	status, stats := c.Status(), c.Stats()
 	gauge, counter := samples{to, prometheus.GaugeValue}, samples{to, prometheus.CounterValue}
 
 	gauge.add("build_info", "The version of the proxy; always 1.", 1, "version", status.Version, "go_version", runtime.Version())
@@ -62,8 +54,9 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		switch {
 		case e.URL == "" || seen[key]:
 		case e.Reason == "":
-			used++
-			gauge.add("endpoint_up", "1 if a client URL gets new requests, 0 if its member can't serve.", oneIf(e.Used), "member", name, "url", e.URL)
+			if used++; !status.NoProxy {
+				gauge.add("endpoint_up", "1 if a client URL gets new requests, 0 if its member can't serve.", oneIf(e.Used), "member", name, "url", e.URL)
+			}
 		default:
 			unused[e.Reason]++
 		}
@@ -71,7 +64,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	}
 	gauge.add("members", "Members on the member list.", float64(len(members)))
 	gauge.add("endpoints", "Client URLs that can get requests.", float64(used))
-	for _, reason := range control.Unused {
+	for _, reason := range Unused {
 		gauge.add("unused_endpoints", "Client URLs that never get requests, by reason.", float64(unused[reason]), "reason", reason)
 	}
 
@@ -111,7 +104,7 @@ func (s samples) add(name, help string, value float64, labels ...string) {
 	s.to <- sample
 }
 
-func (s samples) addAll(name, help, label string, counts []control.Count) {
+func (s samples) addAll(name, help, label string, counts []Count) {
 	for _, c := range counts {
 		s.add(name, help, float64(c.Count), label, c.Reason)
 	}
@@ -122,40 +115,4 @@ func oneIf(yes bool) float64 {
 		return 1
 	}
 	return 0
-}
-
-// Proxy is the running proxy.
-type Proxy interface {
-	Status() control.Status
-	Stats() control.Stats
-}
-
-// NewHandler returns the handler of /livez, /readyz and /metrics.
-func NewHandler(p Proxy, logger *slog.Logger) http.Handler {
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(collector{p}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{
-		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelWarn), ErrorHandling: promhttp.ContinueOnError,
-	}))
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { answerProbe(w, "ok", nil) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		status, ok := p.Status(), "ok"
-		if !status.Health.Writable() { // 503 would take all proxies out of service at once
-			ok = "no quorum: writes fail"
-		}
-		answerProbe(w, ok, status.NotReady)
-	})
-	return mux
-}
-
-func answerProbe(w http.ResponseWriter, ok string, problems []string) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.Header().Set("Cache-Control", "no-store")
-	if len(problems) == 0 {
-		_, _ = fmt.Fprintln(w, ok)
-		return
-	}
-	w.WriteHeader(http.StatusServiceUnavailable)
-	_, _ = fmt.Fprintln(w, "not ready: "+strings.Join(problems, "\nnot ready: "))
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"etcdops/proxy/control"
 	"etcdops/proxy/stats"
 )
 
@@ -23,16 +22,16 @@ var (
 // everything is a proxy with a sample of every metric.
 type everything struct{}
 
-func (everything) Status() control.Status {
-	return control.Status{ListAt: new(time.Time), Endpoints: []control.Endpoint{{URL: "http://m:2379", Used: true}}}
+func (everything) Status() Status {
+	return Status{ListAt: new(time.Time), Endpoints: []Endpoint{{URL: "http://m:2379", Used: true}}}
 }
 
-func (everything) Stats() control.Stats {
-	count := []control.Count{{}}
-	return control.Stats{
-		Requests: []control.RequestCount{{}}, Retries: count, Refusals: count, Open: count, Connections: count, Refreshes: count,
-		MemberConnections: []control.ConnectionCount{{}}, MemberBytes: []control.ByteCount{{}},
-		Certificates: []control.Certificate{{}}, TLSLoads: []control.TLSLoad{{}},
+func (everything) Stats() Stats {
+	count := []Count{{}}
+	return Stats{
+		Requests: []RequestCount{{}}, Retries: count, Refusals: count, Open: count, Connections: count, Refreshes: count,
+		MemberConnections: []ConnectionCount{{}}, MemberBytes: []ByteCount{{}},
+		Certificates: []Certificate{{}}, TLSLoads: []TLSLoad{{}},
 	}
 }
 
@@ -107,7 +106,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	for i := range counters.Retries {
 		causes = append(causes, stats.Cause(i).String())
 	}
-	for label, want := range map[string][]string{"reason of refusals": reasons, "cause": causes, "reason of endpoints": control.Unused} {
+	for label, want := range map[string][]string{"reason of refusals": reasons, "cause": causes, "reason of endpoints": Unused} {
 		if !slices.Equal(values[label], want) {
 			t.Errorf("the values of %s are %q, but the page has %q", label, want, values[label])
 		}

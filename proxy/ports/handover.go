@@ -92,12 +92,13 @@ func (g *Group) hold(ctx context.Context) error {
 func (g *Group) Release(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.Shared() {
-		if err := g.hold(ctx); err != nil {
-			return err
-		}
-		g.stopGuard()
+	if !g.Shared() {
+		return nil
 	}
+	if err := g.hold(ctx); err != nil {
+		return err
+	}
+	g.stopGuard()
 	g.shared.Store(false)
 	g.logger.Info("this proxy keeps its ports")
 	return nil

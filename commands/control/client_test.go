@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"etcdops/promote"
 )
 
 // frozenProxy listens but never accepts, like a suspended proxy.
@@ -30,8 +32,8 @@ func frozenProxy(t *testing.T, dir string) string {
 func TestFrozenProxyTimesOut(t *testing.T) {
 	client := &Client{Path: frozenProxy(t, t.TempDir())}
 	for name, ask := range map[string]func(context.Context) error{
-		"get":  func(ctx context.Context) error { return client.Get(ctx, ReportPath, nil, nil) },
-		"post": func(ctx context.Context) error { return client.Post(ctx, AcceptPath, nil, nil) },
+		"get":  func(ctx context.Context) error { _, err := client.Report(ctx); return err },
+		"post": func(ctx context.Context) error { _, err := client.AcceptCluster(ctx, 1); return err },
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeoutCause(t.Context(), 10*time.Millisecond, ErrNoAnswer)
@@ -48,15 +50,36 @@ func TestFrozenProxyTimesOut(t *testing.T) {
 	}
 }
 
-func TestGetHasATimeout(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	client := &Client{Path: frozenProxy(t, t.TempDir())}
-	_ = client.Get(ctx, ReportPath, func(r *http.Request) {
-		if at, ok := r.Context().Deadline(); !ok || time.Until(at) > getTimeout {
-			t.Errorf("the deadline is %v, %v", at, ok)
+func TestRoutesHaveATimeout(t *testing.T) {
+	soon := reportRoute
+	soon.timeout = time.Millisecond
+	if _, err := soon.call(t.Context(), &Client{Path: frozenProxy(t, t.TempDir())}, struct{}{}); !errors.Is(err, ErrNoAnswer) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// The agent of release 7c1f8e5 reports no phase.
+func TestStateOfAnOldAgent(t *testing.T) {
+	for answer, want := range map[string]promote.Phase{
+		`{"member":false}`:                            promote.PhaseProxy,
+		`{"plan":{},"left":["hand-over","finish"]}`:   promote.PhaseLearner,
+		`{"plan":{},"member":true,"left":["finish"]}`: promote.PhaseFinishing,
+		`{"plan":{},"member":true}`:                   promote.PhaseMember,
+		`{"plan":{},"undoing":true}`:                  promote.PhaseUndoing,
+		`{"plan":{},"undoing":true,"demoting":true}`:  promote.PhaseLeaving,
+		`{"plan":{},"phase":"voter"}`:                 promote.PhaseVoter,
+	} {
+		client := &Client{Path: filepath.Join(t.TempDir(), "control.sock")}
+		l, err := net.Listen("unix", client.Path)
+		if err != nil {
+			t.Fatal(err)
 		}
-		cancel()
-	}, nil)
+		go http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, answer) }))
+		if state, err := client.State(t.Context()); err != nil || state.Phase != want {
+			t.Errorf("%s: got %+v, %v, want %s", answer, state, err, want)
+		}
+		l.Close()
+	}
 }
 
 // Registered asks suspended proxies in parallel, and lists them.

@@ -1,4 +1,4 @@
-package commands
+package agent
 
 import (
 	"errors"
@@ -57,7 +57,7 @@ func TestExplainStart(t *testing.T) {
 		{"a mistake", console.UsageError("write a", "b"), 0, "write a"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			patience, err := explainStart(&config.Proxy{}, test.err)
+			patience, err := explainStart(&config.Config{}, test.err)
 			if patience != test.patience || !strings.Contains(console.Hint(err), test.hint) {
 				t.Errorf("got %v and %q, want %v and %q", patience, console.Hint(err), test.patience, test.hint)
 			}

@@ -1,37 +1,37 @@
-package commands
+package control
 
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"reflect"
 	"strings"
+	"time"
 
 	"etcdops/discover"
 	"etcdops/discover/member"
-	"etcdops/proxy/control"
+	"etcdops/promote"
+	"etcdops/proxy/admin"
 )
 
-// serveMembers answers requests for membersPath in the proxy's process.
-func (p *proxyProcess) serveMembers(w http.ResponseWriter, r *http.Request) {
-	p.server.CheckMembers() // runs at the same time as Inspect, so that both results agree
-	status := p.server.Status()
-	report := membersReport{
+// refreshWait is how long to wait for a new member list. After that, the answer has the last one.
+const refreshWait = 5 * time.Second
+
+func (h *Handlers) members(ctx context.Context, user promote.User) (Members, error) {
+	h.Members.CheckMembers() // runs at the same time as Inspect, so that both results agree
+	status, follower := h.Status(), h.Promoter.Follower
+	report := Members{
 		Via:       fmt.Sprintf("proxy process %d (%s)", status.PID, status.DataDir),
 		ClusterID: status.ClusterID, RefreshError: cmp.Or(status.RefreshError, status.Waiting),
 	}
 	if status.ListAt != nil {
 		report.ListAt = *status.ListAt
-		user, password, _ := r.BasicAuth()
-		report.Members = inspectMembers(r.Context(), p.follower, p.follower.Inspector(user, password))
-		endpoints := p.server.Status().Endpoints
-		markUsed(report.Members, endpoints)
-		report.Fallbacks = usedFallbacks(endpoints)
+		report.Members = inspectMembers(ctx, follower, follower.Inspector(user.Name, user.Password))
+		status = h.Status()
+		markUsed(report.Members, status.Endpoints)
+		report.Fallbacks = status.UsedFallbacks()
 	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(report)
+	return report, nil
 }
 
 // inspectMembers refreshes the member list and asks the members at the same time, because both are
@@ -53,7 +53,7 @@ func inspectMembers(ctx context.Context, follower *discover.Follower, inspector 
 
 // markUsed replaces Used and Why with what the running proxy reports. Inspect only derives them from the
 // member list.
-func markUsed(members []discover.MemberStatus, endpoints []control.Endpoint) {
+func markUsed(members []discover.MemberStatus, endpoints []admin.Endpoint) {
 	for i := range members {
 		m := &members[i]
 		m.Used, m.Why = false, ""
@@ -69,24 +69,15 @@ func markUsed(members []discover.MemberStatus, endpoints []control.Endpoint) {
 			switch {
 			case e.Used:
 				m.Used = true
-			case e.Reason == control.Unreachable && m.Reason != "" && m.Fallback == "": // m.Reason says the same
-			case e.Foreign != 0 && e.Reason != control.Unreachable && !e.Fallback:
+			case e.Reason == admin.Unreachable && m.Reason != "" && m.Fallback == "": // m.Reason says the same
+			case e.Foreign != 0 && e.Reason != admin.Unreachable && !e.Fallback:
 				m.Reason = "" // the reason is about a member of another cluster
 				why = append(why, e.Why+"; see: etcdops proxy accept-cluster --help")
-			case m.Reason != "" && (e.Reason == "" || e.Reason == control.Unstarted): // m.Reason explains it in more detail
+			case m.Reason != "" && (e.Reason == "" || e.Reason == admin.Unstarted): // m.Reason explains it in more detail
 			default:
 				why = append(why, e.Why)
 			}
 		}
 		m.Why = strings.Join(why, "; ")
 	}
-}
-
-func usedFallbacks(endpoints []control.Endpoint) (urls []string) {
-	for _, e := range endpoints {
-		if e.Fallback && e.Used {
-			urls = append(urls, e.URL)
-		}
-	}
-	return urls
 }

@@ -1,15 +1,11 @@
-package control
+// Package admin says what an agent knows about itself. A [Report] contains its state and its counters.
+// [NewHandler] serves it at --listen-metrics-urls, for probes and Prometheus.
+package admin
 
 import (
 	"time"
 
 	"etcdops/discover/member"
-)
-
-// URL paths of the requests to the control socket.
-const (
-	ReportPath = "/v1/report"         // GET returns a Report
-	AcceptPath = "/v1/cluster/accept" // POST takes an AcceptRequest
 )
 
 // Report contains the state and the counters of a running proxy.
@@ -22,7 +18,8 @@ type Report struct {
 type Status struct {
 	Version          string           `json:"version"`
 	PID              int              `json:"pid"`
-	Mode             string           `json:"mode"` // "on", "readonly" or, after a promotion, "member NAME"
+	Phase            string           `json:"phase"` // see promote.Phase; "" if the agent is older than this field
+	Mode             string           `json:"mode"`  // "on", "readonly" or, after a promotion, "member NAME"
 	DataDir          string           `json:"data_dir"`
 	ListenClientURLs []string         `json:"listen_client_urls"`
 	Started          time.Time        `json:"started"`
@@ -33,16 +30,30 @@ type Status struct {
 	PeerURLs         []string         `json:"peer_urls"`
 	Endpoints        []Endpoint       `json:"endpoints"`
 	Health           member.Health    `json:"-"`                       // only for /readyz: commands ask the members
+	NoProxy          bool             `json:"-"`                       // etcd has replaced the proxy, so nothing checks the members
 	NotReady         []string         `json:"not_ready"`               // why /readyz fails; empty if it succeeds
 	WrongCluster     member.ClusterID `json:"wrong_cluster,omitempty"` // the other cluster that answers, if no request can be served
 }
+
+// UsedFallbacks returns the URLs that get requests instead of the advertised ones.
+func (s *Status) UsedFallbacks() (urls []string) {
+	for _, e := range s.Endpoints {
+		if e.Fallback && e.Used {
+			urls = append(urls, e.URL)
+		}
+	}
+	return urls
+}
+
+// MemberMode is how Status.Mode begins after a promotion. The member's name follows.
+const MemberMode = "member "
 
 // Endpoint is one client URL of the cluster.
 type Endpoint struct {
 	URL        string          `json:"url"`
 	MemberID   member.MemberID `json:"member_id"`
 	MemberName string          `json:"member_name"`
-	Used       bool            `json:"used"`             // the URL gets new requests now
+	Used       bool            `json:"used"`             // the URL gets new requests now; on a member: a proxy could use it
 	Reason     string          `json:"reason,omitempty"` // why the URL is never used: one of Unused, or Unstarted
 	Why        string          `json:"why,omitempty"`    // what is wrong with the URL, as a sentence for operators
 
@@ -90,6 +101,12 @@ type Stats struct {
 	ConnectionLimit int `json:"client_connections_limit"`
 }
 
+// NoStats returns the counters of an agent that hasn't had a proxy. Its lists are empty, but not null in JSON.
+func NoStats() Stats {
+	none := []Count{}
+	return Stats{Requests: []RequestCount{}, Retries: none, Refusals: none, Open: none, Connections: none, MemberConnections: []ConnectionCount{}, MemberBytes: []ByteCount{}}
+}
+
 // RequestCount is the number of requests with one result.
 type RequestCount struct {
 	API    string `json:"api"`    // "v2", "json", "grpc" or "other"
@@ -131,18 +148,4 @@ type TLSLoad struct {
 	Use   string    `json:"use"`   // listener, members, peers or discovery
 	At    time.Time `json:"at"`    // when the files that are in use were loaded
 	Error string    `json:"error"` // why the last load failed; "" if it succeeded
-}
-
-// AcceptRequest asks a proxy to follow another cluster.
-type AcceptRequest struct {
-	ClusterID member.ClusterID `json:"cluster_id"`
-}
-
-// AcceptAnswer describes the cluster that the proxy follows after an AcceptRequest.
-type AcceptAnswer struct {
-	Before    member.ClusterID `json:"before"` // 0 if no cluster was known
-	ClusterID member.ClusterID `json:"cluster_id"`
-	Members   int              `json:"members"`
-	Endpoints int              `json:"endpoints"`        // client URLs that can get requests
-	Pinned    member.ClusterID `json:"pinned,omitempty"` // what the proxy's configuration requires at the next start; 0 = any
 }

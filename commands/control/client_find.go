@@ -1,12 +1,9 @@
 package control
 
 import (
-	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,19 +15,6 @@ import (
 	"etcdops/discover/datadir"
 )
 
-// Registration is the content of the file that other commands use to find a running proxy.
-type Registration struct {
-	PID              int       `json:"pid"`
-	DataDir          string    `json:"data_dir"`
-	Control          string    `json:"control"` // path of the control socket
-	ListenClientURLs []string  `json:"listen_client_urls"`
-	Started          time.Time `json:"started"`
-	Network          string    `json:"network,omitempty"` // the network namespace where its addresses are valid; "" if unknown
-
-	Mode      string `json:"-"` // Status.Mode, or "unknown" if the proxy doesn't answer
-	Forbidden bool   `json:"-"` // the proxy belongs to another user, so its control socket can't be used
-}
-
 // RunDirs returns the folders where proxies register: the user's runtime directory first.
 func RunDirs(getenv func(string) string) []string {
 	var dirs []string
@@ -39,29 +23,6 @@ func RunDirs(getenv func(string) string) []string {
 		dirs = append(dirs, filepath.Join(d, "etcdops"))
 	}
 	return append(dirs, "/run/etcdops")
-}
-
-// Register registers this process in a run directory, until unregister is called.
-func Register(runDir string, status *Status) (unregister func(), err error) {
-	dir, err := datadir.Make(runDir, 0o755)
-	if err != nil {
-		return nil, err
-	}
-	defer dir.Close()
-	dataDir, _ := filepath.Abs(status.DataDir) // can't fail: the data directory is open
-	text, _ := json.Marshal(Registration{
-		PID: os.Getpid(), DataDir: dataDir, Control: Socket(dataDir), ListenClientURLs: status.ListenClientURLs,
-		Started: status.Started, Network: networkNamespace(),
-	})
-	path := dir.Path(fmt.Sprintf("%.8x.json", sha256.Sum256([]byte(dataDir))))
-	err = dir.WriteFile(filepath.Base(path), append(text, '\n'), 0o644)
-	return func() { _ = datadir.Delete(path) }, err
-}
-
-// networkNamespace returns the ID of this process's network namespace: namespaces(7).
-func networkNamespace() string {
-	name, _ := os.Readlink("/proc/self/ns/net")
-	return name
 }
 
 // If a proxy doesn't answer within registeredTimeout, it still counts as running.
@@ -108,9 +69,10 @@ func registered(ctx context.Context, dir *datadir.Dir, name string) *Registratio
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, registeredTimeout, ErrNoAnswer)
 	defer cancel()
-	var report Report
-	err = (&Client{Path: r.Control}).Get(ctx, ReportPath, nil, &report)
-	r.Mode = cmp.Or(report.Status.Mode, "unknown")
+	report, err := (&Client{Path: r.Control}).Report(ctx)
+	if r.Mode = "unknown"; err == nil {
+		r.Mode = report.Status.Mode
+	}
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
 		return nil
 	}

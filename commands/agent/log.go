@@ -1,7 +1,9 @@
-package proxy
+package agent
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"log/slog"
 	"sync"
 	"time"
@@ -82,7 +84,10 @@ func (l limitedLog) WithGroup(name string) slog.Handler {
 // run logs the last suppressed warnings at the end of each interval, until ctx is done.
 func (l *logCounts) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		sleep(ctx, logInterval)
+		select {
+		case <-ctx.Done():
+		case <-time.After(logInterval):
+		}
 		l.mu.Lock()
 		lines := l.lines
 		l.lines = map[string]logLine{}
@@ -96,4 +101,27 @@ func (l *logCounts) run(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// startLog buffers log lines until the start succeeds. If the start fails, the lines are dropped: the
+// error is logged, and the next attempt would repeat the lines.
+type startLog struct {
+	mu sync.Mutex
+	to io.Writer // a *bytes.Buffer until succeed is called
+}
+
+func (l *startLog) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.to.Write(line)
+}
+
+// succeed writes the buffered lines and all later ones to w.
+func (l *startLog) succeed(w io.Writer) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if buffered, ok := l.to.(*bytes.Buffer); ok {
+		_, _ = w.Write(buffered.Bytes())
+	}
+	l.to = w
 }

@@ -1,7 +1,6 @@
-package commands
+package agent
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"net"
 	"os"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -36,6 +34,12 @@ const (
 	// its failure isn't retried.
 	startTime = time.Minute
 )
+
+// Retry repeats a step before the start of an agent or of etcd, such as reading a file, for as long as
+// its error may resolve. It returns nil if ctx is done first.
+func Retry(ctx context.Context, conf *config.Config, log io.Writer, step func() error) error {
+	return keepStarting(ctx, nil, conf.Logger(log), func() (time.Duration, error) { return explainStart(conf, step()) })
+}
 
 // keepStarting repeats f until f succeeds, until ctx is done, or until the same error has lasted for the
 // returned patience. SIGHUP ends the pause between two attempts.
@@ -72,7 +76,7 @@ func keepStarting(ctx context.Context, hangups <-chan os.Signal, logger *slog.Lo
 
 // explainStart adds an exit code and a hint to the error of a proxy or member, and returns how long to
 // keep retrying.
-func explainStart(conf *config.Proxy, err error) (patience time.Duration, _ error) {
+func explainStart(conf *config.Config, err error) (patience time.Duration, _ error) {
 	if err == nil {
 		return 0, nil
 	}
@@ -118,27 +122,4 @@ func explainStart(conf *config.Proxy, err error) (patience time.Duration, _ erro
 		}
 	}
 	return patience, console.Fail(code, err, hint)
-}
-
-// startLog buffers log lines until the start succeeds. If the start fails, the lines are dropped: the
-// error is logged, and the next attempt would repeat the lines.
-type startLog struct {
-	mu sync.Mutex
-	to io.Writer // a *bytes.Buffer until succeed is called
-}
-
-func (l *startLog) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.to.Write(line)
-}
-
-// succeed writes the buffered lines and all later ones to w.
-func (l *startLog) succeed(w io.Writer) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if buffered, ok := l.to.(*bytes.Buffer); ok {
-		_, _ = w.Write(buffered.Bytes())
-	}
-	l.to = w
 }

@@ -1,5 +1,3 @@
-// Package control connects commands to a running proxy. [Registered] finds the proxies on this
-// machine. A [Client] sends requests to a proxy's control socket, and package admin answers them.
 package control
 
 import (
@@ -14,20 +12,15 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"strconv"
 	"syscall"
-	"time"
-
-	"github.com/tailscale/peercred"
 
 	"etcdops/discover/datadir"
+	"etcdops/discover/member"
+	"etcdops/promote"
+	"etcdops/proxy/admin"
 )
 
-const (
-	getTimeout  = 10 * time.Second
-	postTimeout = 30 * time.Second // longer than it takes to run "etcd --version"
-	answerLimit = 16 << 20         // bytes
-)
+const answerLimit = 16 << 20 // bytes
 
 // ErrNoAnswer means that a proxy took too long to answer, for example because it is suspended.
 var ErrNoAnswer = errors.New("the proxy does not answer (is its process suspended?)")
@@ -43,29 +36,45 @@ type Client struct {
 	Named bool
 }
 
-// Socket returns the path of the control socket of the proxy in a data directory.
-func Socket(dataDir string) string {
-	return filepath.Join(dataDir, datadir.StateFolder, "control.sock")
+// Report returns the agent's state and counters.
+func (c *Client) Report(ctx context.Context) (*admin.Report, error) {
+	return reportRoute.call(ctx, c, struct{}{})
 }
 
-// Get sends a GET request and decodes the JSON response into v. If editRequest isn't nil, Get calls
-// it before it sends the request. The timeout is 10 s, unless ctx has a deadline.
-func (c *Client) Get(ctx context.Context, path string, editRequest func(*http.Request), v any) error {
-	timeout := getTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		timeout = time.Until(deadline)
-	}
-	return c.do(ctx, http.MethodGet, path, timeout, nil, editRequest, v)
+// Members makes the agent ask the members for their status. The user may be empty.
+func (c *Client) Members(ctx context.Context, user promote.User) (*Members, error) {
+	return membersRoute.call(ctx, c, user)
 }
 
-// Post sends a POST request with a JSON body, and decodes the response into v. Both values may be
-// nil. If the proxy refuses, the error is a *RefusedError. The timeout is 30 s.
-func (c *Client) Post(ctx context.Context, path string, request, v any) error {
-	body, err := json.Marshal(request)
-	if err != nil {
-		return err
+// AcceptCluster makes the agent follow another cluster. If it refuses, the error is a *RefusedError.
+func (c *Client) AcceptCluster(ctx context.Context, id member.ClusterID) (*AcceptAnswer, error) {
+	return acceptRoute.call(ctx, c, acceptRequest{id})
+}
+
+// Change starts, continues or ends a promotion or demotion.
+func (c *Client) Change(ctx context.Context, action Action, r ChangeRequest) (*ChangeAnswer, error) {
+	return changeRoute(action).call(ctx, c, r)
+}
+
+// State returns the agent's phase. If an earlier release reports none, it is one that commands treat alike.
+func (c *Client) State(ctx context.Context) (*State, error) {
+	s, err := stateRoute.call(ctx, c, struct{}{})
+	switch {
+	case err != nil || s.Phase != "":
+	case s.Plan == nil:
+		s.Phase = promote.PhaseProxy
+	case s.Demoting:
+		s.Phase = promote.PhaseLeaving
+	case s.Undoing:
+		s.Phase = promote.PhaseUndoing
+	case !s.Member:
+		s.Phase = promote.PhaseLearner
+	case len(s.Left) > 0:
+		s.Phase = promote.PhaseFinishing
+	default:
+		s.Phase = promote.PhaseMember
 	}
-	return c.do(ctx, http.MethodPost, path, postTimeout, body, nil, v)
+	return s, err
 }
 
 // RefusedError means that the proxy refused a request.
@@ -73,12 +82,13 @@ type RefusedError struct{ Reason string }
 
 func (e *RefusedError) Error() string { return e.Reason }
 
-func (c *Client) do(ctx context.Context, method, path string, timeout time.Duration, asked []byte, editRequest func(*http.Request), v any) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, ErrNoAnswer)
+func (r route[Request, Answer]) call(ctx context.Context, c *Client, request Request) (*Answer, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, r.timeout, ErrNoAnswer)
 	defer cancel()
-	req, _ := http.NewRequestWithContext(ctx, method, "http://proxy"+path, bytes.NewReader(asked)) // can't fail: all paths are constants
-	if editRequest != nil {
-		editRequest(req)
+	asked, _ := json.Marshal(request)                                                                  // can't fail for these types
+	req, _ := http.NewRequestWithContext(ctx, r.method, "http://proxy"+r.path, bytes.NewReader(asked)) // nor for these paths
+	if user, ok := any(request).(promote.User); ok && user.Name != "" {
+		req.SetBasicAuth(user.Name, user.Password)
 	}
 	client := http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
@@ -97,21 +107,20 @@ func (c *Client) do(ctx context.Context, method, path string, timeout time.Durat
 		if errors.Is(context.Cause(ctx), ErrNoAnswer) || errors.Is(err, syscall.EAGAIN) { // connect(2): the socket's queue is full
 			err = ErrNoAnswer
 		}
-		return fmt.Errorf("request to the proxy at %s: %w", c.Path, err)
+		return nil, fmt.Errorf("request to the proxy at %s: %w", c.Path, err)
 	}
 	var refusal struct{ Error string }
 	switch {
 	case res.StatusCode == http.StatusConflict && json.Unmarshal(body, &refusal) == nil && refusal.Error != "":
-		return &RefusedError{refusal.Error}
+		return nil, &RefusedError{refusal.Error}
 	case res.StatusCode != http.StatusOK:
-		return fmt.Errorf("the proxy at %s responded with %s: %s", c.Path, res.Status, body)
-	case v == nil:
-		return nil
+		return nil, fmt.Errorf("the proxy at %s responded with %s: %s", c.Path, res.Status, body)
 	}
-	if err := json.Unmarshal(body, v); err != nil {
-		return fmt.Errorf("read the response of the proxy at %s: %w", c.Path, err)
+	answer := new(Answer)
+	if err := json.Unmarshal(body, answer); err != nil {
+		return nil, fmt.Errorf("read the response of the proxy at %s: %w", c.Path, err)
 	}
-	return nil
+	return answer, nil
 }
 
 // dial connects to the socket. It returns an error if the user that listens there isn't trusted.
@@ -120,7 +129,7 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	uid, err := PeerUID(conn)
+	uid, err := peerUID(conn)
 	if err == nil && uid != os.Geteuid() && !c.isOwner(uid) {
 		err = fmt.Errorf("the socket belongs to user %d: %w", uid, os.ErrPermission)
 	}
@@ -136,14 +145,4 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 func (c *Client) isOwner(uid int) bool {
 	info, err := os.Stat(filepath.Dir(filepath.Dir(c.Path)))
 	return c.Named && os.Geteuid() == 0 && err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == uid
-}
-
-// PeerUID returns the user at the other end of a unix socket.
-func PeerUID(conn net.Conn) (int, error) {
-	creds, err := peercred.Get(conn)
-	if err != nil {
-		return 0, err
-	}
-	id, _ := creds.UserID()
-	return strconv.Atoi(id)
 }

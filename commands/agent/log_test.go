@@ -1,13 +1,11 @@
-package proxy
+package agent
 
 import (
 	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -50,28 +48,4 @@ func TestLogIsLimited(t *testing.T) {
 			t.Errorf("%d lines, want %d:\n%s", got, len(want), out.String())
 		}
 	})
-}
-
-func TestFailedRequestsDontFloodTheLog(t *testing.T) {
-	p := startFor(t, "http://"+reserve(t), nil)
-	began := time.Now()
-	var clients sync.WaitGroup // concurrent, because the proxy holds each request for a while
-	for range 10 * logBurst {
-		clients.Go(func() {
-			res, err := http.Get("http://" + p.addr + "/version")
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			defer res.Body.Close()
-			if res.StatusCode != http.StatusBadGateway {
-				t.Errorf("status %d", res.StatusCode)
-			}
-		})
-	}
-	clients.Wait()
-	intervals := int(time.Since(began)/logInterval) + 2
-	if n := p.log.count("no member answered"); n < 1 || n > intervals*(logBurst+1) {
-		t.Errorf("%d lines in %d intervals", n, intervals)
-	}
 }

@@ -1,0 +1,185 @@
+// Package agent is the process that "etcdops proxy start" runs. Call [Run].
+//
+// The agent itself lives as long as the process: it has the lock, the control socket, the registration,
+// the member list and the metrics. Its two other parts, the proxy and etcd, start and stop as the
+// phase requires: see promote/phase.go. Commands reach the agent through package control.
+package agent
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/daemon"
+
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/commands/control"
+	"etcdops/discover"
+	"etcdops/discover/datadir"
+	"etcdops/promote"
+	"etcdops/promote/etcd"
+	"etcdops/proxy"
+	"etcdops/proxy/ports"
+)
+
+// Env is the environment of the agent.
+type Env struct {
+	*console.Console
+	RunDir    string    // where the agent registers itself
+	Version   string    // of etcdops
+	Journaled io.Writer // see promote.Promoter
+}
+
+type agent struct {
+	Env
+	conf    *config.Config
+	log     *startLog
+	logger  *slog.Logger // writes to log
+	started time.Time
+
+	ctx, kill context.Context // done when the process should stop; and when it should do so at once
+	hangups   <-chan os.Signal
+	tasks     sync.WaitGroup // goroutines that end with ctx
+	undo      []func()       // of the steps of run
+
+	promoter *promote.Promoter
+	members  *proxy.MemberList
+	tls      tlsFiles
+	metrics  []func()                     // close the listeners of --listen-metrics-urls
+	ports    *ports.Group                 // from listen until serve passes them to a proxy
+	server   atomic.Pointer[proxy.Server] // nil if no proxy is running
+}
+
+// Run runs the agent until a signal stops it, or until a member's etcd exits. If it can't start, it
+// tries again for as long as that may help.
+func Run(ctx context.Context, env Env, conf *config.Config) error {
+	drainCtx, killCtx, stop := twoSignals(ctx, env)
+	defer stop()
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
+	err := keepStarting(drainCtx, hangups, conf.Logger(env.Stderr), func() (time.Duration, error) {
+		return explainStart(conf, newAgent(killCtx, env, conf, hangups).run(drainCtx))
+	})
+	if err == nil && killCtx.Err() != nil && ctx.Err() == nil {
+		return console.Fail(console.ExitInterrupted, errors.New("stopped by a second signal, open requests were interrupted"), "")
+	}
+	return err
+}
+
+func newAgent(kill context.Context, env Env, conf *config.Config, hangups <-chan os.Signal) *agent {
+	a := &agent{Env: env, conf: conf, log: &startLog{to: new(bytes.Buffer)}, started: time.Now(), kill: kill, hangups: hangups}
+	a.promoter = &promote.Promoter{Agent: a, Environ: a.Environ, Log: a.Stderr, Journaled: a.Journaled, SocketMode: conf.SocketMode, SocketOwner: conf.SocketOwner}
+	return a
+}
+
+// run is one attempt to start, and the life of the process if it succeeds.
+func (a *agent) run(stop context.Context) error {
+	var end context.CancelFunc
+	a.ctx, end = context.WithCancel(stop)
+	defer func() {
+		end()
+		a.tasks.Wait()
+		for _, undo := range slices.Backward(a.undo) {
+			undo()
+		}
+	}()
+	limited := limitLog(a.conf.Logger(a.log).Handler())
+	a.logger = slog.New(limited)
+	logging, stopLogging := context.WithCancel(context.WithoutCancel(stop)) // the drain logs, too
+	var flushing sync.WaitGroup
+	flushing.Go(func() { limited.run(logging) })
+	a.undo = append(a.undo, flushing.Wait, stopLogging, a.closeMetrics)
+	err := a.openDataDir()
+	if err == nil {
+		err = a.start()
+	}
+	if err == nil {
+		a.log.succeed(a.Stderr)
+		err = a.promoter.Resume(a.ctx, end)
+	}
+	if err == nil {
+		a.notify("READY=1\nSTATUS=looking for the cluster")
+		<-a.ctx.Done()
+		a.notify("STOPPING=1\nSTATUS=draining")
+	}
+	end()
+	closeErr := a.promoter.Close(a.kill)
+	if exit, ok := errors.AsType[*etcd.ExitError](closeErr); ok && stop.Err() != nil && exit.Signal == syscall.SIGTERM {
+		closeErr = nil // the service manager also signals etcd, which may exit first
+	}
+	return errors.Join(err, closeErr)
+}
+
+// start starts the agent and, if the phase requires it, the proxy. Promoter.Resume starts etcd.
+func (a *agent) start() error {
+	if ignored := a.conf.IgnoredVariables(a.Environ); len(ignored) > 0 {
+		a.logger.Warn("variables ignored", "names", strings.Join(ignored, ","))
+	}
+	a.members = proxy.NewMemberList(a.conf.RefreshInterval, a.logger)
+	sources := a.promoter.Sources(a.conf.Discovery(a.tls.now.Load(), a.logger))
+	sources.Waiting = func(w *discover.WaitingError) { a.members.Waiting(w.Error()) }
+	sources.UsesFallback = a.members.UsesFallback
+	a.promoter.Follower = discover.NewFollower(sources)
+	a.members.Source = a.promoter.Follower
+
+	// Taking the ports from etcd or another agent requires the lock. A plain proxy listens first, so that it
+	// creates no data directory if that fails.
+	steps := []func() error{a.lock, a.listen, a.openControl, a.serve}
+	switch phase := a.promoter.Phase(); {
+	case phase == promote.PhaseProxy:
+		steps = []func() error{a.listen, a.lock, a.openControl, a.serve}
+	case phase.IsMember():
+		steps = []func() error{a.lock, a.openControl}
+	}
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	a.tasks.Go(func() { a.members.Follow(a.ctx) })
+	a.tasks.Go(a.watchTLS)
+	return nil
+}
+
+func (a *agent) lock() error {
+	lock, err := datadir.Lock(a.conf.DataDir)
+	if err == nil {
+		a.undo = append(a.undo, func() { _ = lock.Close() })
+	}
+	return err
+}
+
+// openControl starts answering commands, and registers the agent so that they find it.
+func (a *agent) openControl() error {
+	handlers := &control.Handlers{Reporter: a, Members: a.members, Promoter: a.promoter, Pinned: a.conf.Sources.ClusterID}
+	stop, err := handlers.Serve(context.WithoutCancel(a.ctx), a.conf.DataDir, a.logger)
+	if err != nil {
+		return err
+	}
+	a.undo = append(a.undo, stop)
+	if unregister, err := control.Register(a.RunDir, a.Status()); err != nil {
+		a.logger.Warn("not registered: other commands need --data-dir", "error", err)
+	} else {
+		a.undo = append(a.undo, unregister)
+	}
+	return nil
+}
+
+// notify tells the service manager about the proxy (sd_notify(3)). A member's etcd does that itself.
+func (a *agent) notify(state string) {
+	if a.server.Load() != nil {
+		_, _ = daemon.SdNotify(false, state)
+	}
+}

@@ -1,0 +1,77 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"os"
+	"slices"
+
+	"golang.org/x/net/netutil"
+
+	"etcdops/commands/config"
+	"etcdops/proxy"
+	"etcdops/proxy/admin"
+	"etcdops/proxy/ports"
+)
+
+// metricsConnections limits the connections to a metrics URL. More have to wait, so that they don't
+// use the open files that clients need.
+const metricsConnections = 32
+
+// serveMetrics serves --listen-metrics-urls from the first start of a proxy on. In a process that starts
+// as a member, etcd has these URLs until then.
+func (a *agent) serveMetrics(besideEtcd bool) error {
+	for _, u := range a.conf.ListenMetricsURLs[len(a.metrics):] {
+		l, err := ports.ListenTCP(a.ctx, u.Host, besideEtcd)
+		if err != nil {
+			return &ports.ListenError{URL: u.String(), Setting: "--listen-metrics-urls", Err: err}
+		}
+		l = netutil.LimitListener(l, metricsConnections) // below TLS, because net/http must see a *tls.Conn
+		if u.Scheme == "https" {
+			l = tls.NewListener(l, &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+				return proxy.WithALPN(a.tls.now.Load().Listener), nil
+			}})
+		}
+		a.logger.Info("serving /livez, /readyz and /metrics", "url", u.String(), "address", l.Addr().String())
+		a.metrics = append(a.metrics, admin.Serve(context.WithoutCancel(a.ctx), l, admin.NewHandler(a, a.logger), a.conf.IdleTimeout, a.logger))
+	}
+	return nil
+}
+
+func (a *agent) closeMetrics() {
+	for _, stop := range a.metrics {
+		stop()
+	}
+	a.metrics = nil
+}
+
+// Status implements admin.Reporter.
+func (a *agent) Status() admin.Status {
+	st, state := a.members.Status(), a.promoter.State()
+	st.Version, st.PID, st.DataDir, st.Started = a.Version, os.Getpid(), a.conf.DataDir, a.started
+	st.Phase, st.Mode, st.ListenClientURLs = string(state.Phase), "on", a.promoter.ClientURLs
+	if state.Phase.IsMember() {
+		st.Mode = admin.MemberMode + state.Plan.Name
+	} else if a.conf.ReadOnly {
+		st.Mode = "readonly"
+	}
+	if a.ctx.Err() != nil {
+		st.NotReady = append([]string{"draining: the proxy is stopping"}, st.NotReady...)
+	}
+	return st
+}
+
+// Stats implements admin.Reporter.
+func (a *agent) Stats() admin.Stats {
+	st, files := a.members.Stats(), a.tls.now.Load()
+	st.Certificates = []admin.Certificate{}
+	for i, conf := range []*tls.Config{files.Listener, files.Members, files.Peers} {
+		for _, c := range cmp.Or(conf, &tls.Config{}).Certificates {
+			use := []string{config.Listener, config.Members, config.Peers}[i]
+			st.Certificates = append(st.Certificates, admin.Certificate{Use: use, Subject: c.Leaf.Subject.String(), NotAfter: c.Leaf.NotAfter})
+		}
+	}
+	st.TLSLoads = slices.SortedFunc(slices.Values(*a.tls.loads.Load()), func(a, b admin.TLSLoad) int { return cmp.Compare(a.Use, b.Use) })
+	return st
+}

@@ -1,0 +1,106 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"etcdops/commands/config"
+	"etcdops/promote"
+	"etcdops/proxy"
+	"etcdops/proxy/ports"
+)
+
+// firstRefresh is how long a proxy that starts beside etcd waits for the member list.
+const firstRefresh = 5 * time.Second
+
+// StartProxy implements promote.Agent.
+func (a *agent) StartProxy() error {
+	if a.server.Load() != nil {
+		return nil
+	}
+	err := a.loadTLS()
+	if err == nil {
+		err = a.listen()
+	}
+	if err == nil {
+		err = a.serve()
+	}
+	if err != nil {
+		a.logger.Error("the proxy can't start, so this machine stays a member", "error", err)
+		a.StopProxy(a.ctx)
+	}
+	return err
+}
+
+// listen opens the client URLs and the metrics URLs. After an error, call StopProxy.
+func (a *agent) listen() (err error) {
+	// If only some endpoints are our own, as on a machine that was a member, the proxy asks the others.
+	endpoints, isOwn := a.conf.Sources.Endpoints, proxy.IsOwnURL(a.ctx, a.conf.ListenClientURLs)
+	if len(endpoints) > 0 && !slices.ContainsFunc(endpoints, func(u string) bool { return !isOwn(u) }) {
+		return a.conf.Bad(&a.conf.Sources.Endpoints, "use the members' client URLs; if a member is listening there, set other --listen-client-urls for the proxy",
+			"%s is this proxy itself", endpoints[0])
+	}
+	besideEtcd := a.promoter.Phase() != promote.PhaseProxy
+	if a.ports, err = ports.Listen(a.ctx, a.conf.Options.Options, besideEtcd, a.logger); err != nil {
+		return err
+	}
+	return a.serveMetrics(besideEtcd)
+}
+
+// serve starts a proxy on the open ports. Beside etcd, it then takes all new connections.
+func (a *agent) serve() error {
+	s := &proxy.Server{Options: a.conf.Options, Ports: a.ports, Members: a.members, Logger: a.logger}
+	a.tls.mu.Lock() // the server must not miss a reload
+	files := a.tls.now.Load()
+	s.ExplainMember = a.conf.Explain(config.Members, files.Members)
+	s.SetTLS(files.Listener, files.Members)
+	err := s.Start(a.kill)
+	if err == nil {
+		a.server.Store(s)
+	}
+	a.tls.mu.Unlock()
+	if err != nil || !a.ports.Shared() {
+		return err
+	}
+	a.logger.Info("a promotion or demotion is in progress: see etcdops proxy status", "name", a.promoter.State().Plan.Name)
+	first, cancel := context.WithTimeout(a.ctx, firstRefresh)
+	defer cancel()
+	a.members.Refresh(first) // etcd may be serving clients, so find the other members before taking its place
+	if err := a.ports.Hold(a.ctx); err != nil {
+		a.logger.Warn("new connections may not reach this proxy yet", "error", err)
+	}
+	return nil
+}
+
+// StopProxy implements promote.Agent.
+func (a *agent) StopProxy(ctx context.Context) (failed int) {
+	if s := a.server.Load(); s != nil {
+		if failed = s.Stop(ctx); a.ctx.Err() == nil {
+			a.notify("STATUS=etcd serves the clients")
+		}
+		a.server.Store(nil)
+		a.logger.Info("stopped")
+	} else if a.ports != nil {
+		a.ports.Close()
+	}
+	if a.promoter.EtcdServesMetrics() { // a demotion was undone
+		a.closeMetrics()
+	}
+	return failed
+}
+
+// Proxy implements promote.Agent.
+func (a *agent) Proxy() promote.Proxy {
+	s := a.server.Load()
+	if s == nil {
+		return nil
+	}
+	return struct {
+		*proxy.Server
+		*ports.Group
+	}{s, s.Ports}
+}
+
+// RefreshSoon implements promote.Agent.
+func (a *agent) RefreshSoon() { a.members.RefreshSoon() }

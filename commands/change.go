@@ -1,0 +1,209 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"syscall"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"etcdops/commands/console"
+	"etcdops/commands/control"
+	"etcdops/commands/flags"
+	"etcdops/promote"
+	"etcdops/promote/preflight"
+)
+
+// followInterval is the time between two requests for the agent's progress.
+const followInterval = 100 * time.Millisecond
+
+// changeOptions are the options of promote and demote.
+type changeOptions struct {
+	DataDir      string // "" = the only proxy on this machine
+	Request      promote.Request
+	StallTimeout time.Duration
+	DryRun       bool
+	Yes          bool
+	Continue     bool
+	Abort        bool
+	Discard      bool // after a demotion
+	EnvFormat    string
+	Output       string
+	User         string
+	PasswordFile string
+}
+
+// changeFlags returns the flags that promote and demote have in common.
+func changeFlags(abortUsage string) []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "dry-run", Usage: "show the plan, but change nothing"},
+		&cli.BoolFlag{Name: "yes", Usage: "don't ask for confirmation"},
+		&cli.BoolFlag{Name: "continue", Usage: "continue after an interruption"},
+		&cli.BoolFlag{Name: "abort", Usage: abortUsage},
+		&cli.StringFlag{Name: "data-dir", Usage: "`DIR` of the proxy or member, needed if it runs as another user or if several run here"},
+		&cli.StringFlag{Name: "user", Usage: "`NAME` or NAME:PASSWORD of an etcd user that has the root role, if the cluster has auth enabled"},
+		&cli.StringFlag{Name: "password-file", Usage: "`FILE` with the user's password on its first line"},
+		flags.OutputFlag(console.FormatJSON),
+	}
+}
+
+func readChangeOptions(c *cli.Context) *changeOptions {
+	return &changeOptions{
+		DataDir: c.String("data-dir"), DryRun: c.Bool("dry-run"), Yes: c.Bool("yes"), Continue: c.Bool("continue"), Abort: c.Bool("abort"),
+		Output: c.String(flags.Output), User: c.String("user"), PasswordFile: c.String("password-file"),
+	}
+}
+
+// runChange connects to the agent, and calls run with its state. It adds --data-dir to hints if the user has set it.
+func runChange(ctx context.Context, env *Env, opts *changeOptions, run func(context.Context, *changeTerminal, *control.State) error) (err error) {
+	t := &changeTerminal{Change: control.ChangeOf(opts.Request.Demote), env: env, opts: opts}
+	if t.client, err = runningProxy(ctx, env, opts.DataDir); err != nil {
+		return err
+	}
+	state, err := t.state(ctx)
+	if err != nil {
+		return controlFailure(opts.DataDir, err)
+	}
+	err = run(ctx, t, state)
+	if failure, ok := errors.AsType[*console.Failure](err); ok {
+		failure.Hint = changeCommand.ReplaceAllStringFunc(failure.Hint, func(command string) string { return command + forDataDir(opts.DataDir) })
+	}
+	return err
+}
+
+var changeCommand = regexp.MustCompile("etcdops proxy (promote|demote)")
+
+// start shows the plan of a new change, asks for confirmation, and follows the change. Like resume and
+// follow, it returns the state at the end. That is nil after an error or a dry run.
+func (t *changeTerminal) start(ctx context.Context, show func(*preflight.Preview)) (_ *control.State, err error) {
+	if t.user, err = credentials(t.env, t.opts.User, t.opts.PasswordFile); err != nil {
+		return nil, err
+	}
+	preview, err := t.ask(ctx, control.Preview)
+	if err != nil {
+		return nil, err
+	}
+	t.plan, t.endpoint = preview.Plan, preview.Endpoint
+	show(preview)
+	switch {
+	case !t.opts.DryRun:
+		return t.begin(ctx, control.Start)
+	case t.opts.Output == console.FormatJSON:
+		return nil, t.env.PrintJSON(promoteReport{State: "planned", Plan: preview.Plan, Variables: variableMap(preview.Variables), Unset: preview.Variables.Unset})
+	case t.opts.Request.Demote:
+		return nil, nil
+	}
+	return nil, preview.Variables.Format(t.env.Stdout, t.opts.EnvFormat)
+}
+
+// resume follows, continues or aborts a change that another command has started.
+func (t *changeTerminal) resume(ctx context.Context, state *control.State) (_ *control.State, err error) {
+	t.showState(state)
+	switch {
+	case t.opts.DryRun:
+		return nil, t.document("under way", state)
+	case state.Running && !t.opts.Abort:
+		return t.follow(ctx)
+	}
+	if t.user, err = credentials(t.env, t.opts.User, t.opts.PasswordFile); err != nil {
+		return nil, err
+	}
+	if t.opts.Abort {
+		return t.begin(ctx, control.Abort)
+	}
+	return t.begin(ctx, control.Continue)
+}
+
+func (t *changeTerminal) begin(ctx context.Context, action control.Action) (*control.State, error) {
+	if err := t.confirm(ctx, "Continue?"); err != nil {
+		return nil, err
+	}
+	if _, err := t.ask(ctx, action); err != nil {
+		return nil, err
+	}
+	return t.follow(ctx)
+}
+
+// ask sends an action to the agent. Only control.Preview has a result.
+func (t *changeTerminal) ask(ctx context.Context, action control.Action) (*preflight.Preview, error) {
+	answer, err := t.client.Change(ctx, action, control.ChangeRequest{Request: t.opts.Request, Options: promote.Options{User: t.user, StallTimeout: t.opts.StallTimeout}})
+	switch {
+	case ctx.Err() != nil && action != control.Preview:
+		return nil, t.interrupted()
+	case err != nil && action != control.Preview && !errors.Is(err, control.ErrNoAnswer):
+		return nil, errProxyEnded
+	case err != nil:
+		return nil, controlFailure(t.opts.DataDir, err)
+	case answer.Failure != nil:
+		return nil, answer.Failure
+	case answer.Preview != nil && len(answer.Preview.Refusals) > 0:
+		return nil, t.refuse(answer.Preview)
+	}
+	return answer.Preview, nil
+}
+
+// follow shows the agent's progress until its operation has ended.
+func (t *changeTerminal) follow(ctx context.Context) (*control.State, error) {
+	defer t.endLine()
+	for {
+		state, err := t.state(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil, t.interrupted()
+		case errors.Is(err, control.ErrNoAnswer):
+		case err != nil && errors.Is(syscall.Kill(t.pid, 0), syscall.ESRCH):
+			return nil, errProxyEnded
+		case err != nil: // for a moment, while the agent starts again
+		default:
+			if err := t.show(state); err != nil {
+				return nil, err
+			}
+			if !state.Running && state.Failure != nil {
+				t.endLine()
+				return nil, errors.Join(t.document("failed", state), state.Failure)
+			} else if !state.Running {
+				return state, nil
+			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(followInterval):
+		}
+	}
+}
+
+func (t *changeTerminal) state(ctx context.Context) (*control.State, error) {
+	state, err := t.client.State(ctx)
+	if err == nil {
+		t.pid, t.plan = state.PID, cmp.Or(state.Plan, t.plan)
+	}
+	return state, err
+}
+
+var errProxyEnded = console.Fail(console.ExitHalfway, errors.New("the proxy has exited"), "start it again with the same flags as before, then repeat this command")
+
+func (t *changeTerminal) interrupted() error {
+	return console.Fail(console.ExitInterrupted, errors.New("interrupted, but the proxy continues without this command"),
+		fmt.Sprintf("run this command again to see the progress; undo the %s with: %s --abort", t.Noun, t.Command))
+}
+
+// restarted returns the error for a change that has stopped half-way without an error.
+func (t *changeTerminal) restarted() error {
+	return console.Fail(console.ExitHalfway, errors.New("the proxy was restarted, which interrupted the "+t.Noun), t.ContinueHint())
+}
+
+// undone ends a command whose change was undone. That is only a success with --abort.
+func (t *changeTerminal) undone(name string, state *control.State) error {
+	if err := t.document(name, state); err != nil || t.opts.Abort {
+		return err
+	}
+	return console.Fail(console.ExitFailed, errors.New("another command has undone the "+t.Noun), "run the same command again to start over")
+}
+
+func refusal(hint, message string, args ...any) error {
+	return console.Fail(console.ExitRefused, fmt.Errorf(message, args...), hint)
+}

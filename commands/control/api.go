@@ -1,0 +1,157 @@
+// Package control is the API between commands and the agent: JSON over HTTP on a unix socket in the
+// data directory. api.go lists the requests with their types.
+//
+// A command finds agents with [Registered], and calls the methods of a [Client]. The agent calls
+// [Handlers.Serve] and [Register]. New commands must work with the agents of earlier releases.
+package control
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/tailscale/peercred"
+
+	"etcdops/commands/console"
+	"etcdops/discover"
+	"etcdops/discover/datadir"
+	"etcdops/discover/member"
+	"etcdops/promote"
+	"etcdops/promote/preflight"
+	"etcdops/proxy/admin"
+)
+
+// route is one request, with the types of its body and of its answer.
+type route[Request, Answer any] struct {
+	method, path string
+	timeout      time.Duration
+}
+
+const (
+	quick = 10 * time.Second
+	slow  = 30 * time.Second // longer than it takes to ask distant members, or to run "etcd --version"
+)
+
+// The requests. Each has a method of Client in client.go, and one of Handlers.
+var (
+	reportRoute  = route[struct{}, admin.Report]{"GET", "/v1/report", quick}
+	membersRoute = route[promote.User, Members]{"GET", "/v1/members", slow}
+	acceptRoute  = route[acceptRequest, AcceptAnswer]{"POST", "/v1/cluster/accept", slow}
+	stateRoute   = route[struct{}, State]{"GET", "/v1/promotion", quick}
+)
+
+func changeRoute(action Action) route[ChangeRequest, ChangeAnswer] {
+	return route[ChangeRequest, ChangeAnswer]{"POST", "/v1/promotion/" + string(action), slow}
+}
+
+// Socket returns the path of the control socket in a data directory.
+func Socket(dataDir string) string {
+	return filepath.Join(dataDir, datadir.StateFolder, "control.sock")
+}
+
+// Members is the status of a cluster's members.
+type Members struct {
+	Via          string                  `json:"via"` // which proxy or source was asked
+	ClusterID    member.ClusterID        `json:"cluster_id"`
+	ListAt       time.Time               `json:"list_at"` // when the member list was received
+	RefreshError string                  `json:"refresh_error,omitempty"`
+	Health       member.Health           `json:"health"`
+	Members      []discover.MemberStatus `json:"members"`
+	Fallbacks    []string                `json:"fallbacks,omitempty"` // the URLs that the proxy uses instead of the advertised ones
+}
+
+type acceptRequest struct {
+	ClusterID member.ClusterID `json:"cluster_id"`
+}
+
+// AcceptAnswer describes the cluster that the proxy follows after Client.AcceptCluster.
+type AcceptAnswer struct {
+	Before    member.ClusterID `json:"before"` // 0 if no cluster was known
+	ClusterID member.ClusterID `json:"cluster_id"`
+	Members   int              `json:"members"`
+	Endpoints int              `json:"endpoints"`        // client URLs that can get requests
+	Pinned    member.ClusterID `json:"pinned,omitempty"` // what the proxy's configuration requires at the next start; 0 = any
+}
+
+// State is the agent's phase, and the progress of its promotion or demotion.
+type State struct {
+	promote.State
+	Failure *console.Failure `json:"failure,omitempty"` // of the last operation
+	PID     int              `json:"pid"`
+
+	// Earlier releases have these fields instead of the phase.
+	Member   bool `json:"member"`
+	Undoing  bool `json:"undoing,omitempty"` // also during a demotion
+	Demoting bool `json:"demoting,omitempty"`
+}
+
+// Action is what to do about a promotion or demotion.
+type Action string
+
+// The actions.
+const (
+	Preview  Action = "preview"
+	Start    Action = "start"
+	Continue Action = "continue"
+	Abort    Action = "abort"
+	Discard  Action = "discard" // delete the data that demotions have kept
+)
+
+// ChangeRequest describes a promotion or demotion.
+type ChangeRequest struct {
+	promote.Request
+	promote.Options
+}
+
+// ChangeAnswer is empty if the action has begun.
+type ChangeAnswer struct {
+	Preview *preflight.Preview `json:"preview,omitempty"` // for Preview, and for Start if it is refused
+	Failure *console.Failure   `json:"failure,omitempty"`
+}
+
+// Change has the words for messages about a promotion or a demotion.
+type Change struct{ Noun, Command string }
+
+// ContinueHint says what to type after an interruption.
+func (c Change) ContinueHint() string {
+	return "continue with: " + c.Command + " --continue; or undo it with --abort"
+}
+
+// ChangeOf returns the words for a demotion, or else for a promotion.
+func ChangeOf(isDemotion bool) Change {
+	if isDemotion {
+		return Change{"demotion", "etcdops proxy demote"}
+	}
+	return Change{"promotion", "etcdops proxy promote"}
+}
+
+// peerUID returns the user at the other end of a unix socket.
+func peerUID(conn net.Conn) (int, error) {
+	creds, err := peercred.Get(conn)
+	if err != nil {
+		return 0, err
+	}
+	id, _ := creds.UserID()
+	return strconv.Atoi(id)
+}
+
+// networkNamespace returns the ID of this process's network namespace: namespaces(7).
+func networkNamespace() string {
+	name, _ := os.Readlink("/proc/self/ns/net")
+	return name
+}
+
+// Registration is the content of the file that other commands use to find a running proxy.
+type Registration struct {
+	PID              int       `json:"pid"`
+	DataDir          string    `json:"data_dir"`
+	Control          string    `json:"control"` // path of the control socket
+	ListenClientURLs []string  `json:"listen_client_urls"`
+	Started          time.Time `json:"started"`
+	Network          string    `json:"network,omitempty"` // the network namespace where its addresses are valid; "" if unknown
+
+	Mode      string `json:"-"` // Status.Mode, or "unknown" if the proxy doesn't answer
+	Forbidden bool   `json:"-"` // the proxy belongs to another user, so its control socket can't be used
+}

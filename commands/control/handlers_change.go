@@ -1,0 +1,86 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"etcdops/commands/console"
+	"etcdops/discover"
+	"etcdops/promote"
+	"etcdops/promote/cluster"
+	"etcdops/promote/preflight"
+)
+
+func (h *Handlers) state(context.Context, struct{}) (State, error) {
+	s := h.Promoter.State()
+	return State{
+		State: s, Failure: explain(s.Err, ChangeOf(s.OfDemotion)), PID: os.Getpid(),
+		Member: s.Phase.IsMember(), Undoing: s.Phase.IsUndo() || s.Phase.IsDemotion(), Demoting: s.Phase.IsDemotion(),
+	}, nil
+}
+
+// change begins an action. It returns a preview if that was requested, or if Start is refused.
+func (h *Handlers) change(ctx context.Context, action Action, r ChangeRequest) (*preflight.Preview, error) {
+	p := h.Promoter
+	switch action {
+	case Continue:
+		return nil, p.Continue(r.Options)
+	case Abort:
+		return nil, p.Abort(r.Options)
+	case Discard:
+		return nil, promote.Discard(p.DataDir)
+	}
+	preview, err := preflight.Run(ctx, p, r.Request, r.User)
+	switch {
+	case err != nil || len(preview.Refusals) > 0 || action == Preview:
+		return preview, err
+	case r.Demote:
+		return nil, p.Demote(r.Options)
+	}
+	return nil, p.Start(preview.Plan, r.Options)
+}
+
+// explain adds an exit code and a hint to the error of a promotion or demotion.
+func explain(err error, change Change) *console.Failure {
+	if err == nil {
+		return nil
+	}
+	var (
+		other    *promote.PhaseError
+		half     *promote.HalfwayError
+		undone   *promote.UndoneError
+		voter    *cluster.VoterError
+		unknown  *cluster.UnknownOutcomeError
+		replaced *promote.ReplacedError
+	)
+	f := &console.Failure{Code: console.ExitRefused, Message: console.OneLine(err.Error())}
+	needsUser := errors.Is(err, discover.ErrNeedsUser) || errors.Is(err, cluster.ErrNeedsRoot) || errors.Is(err, cluster.ErrWrongPassword)
+	switch {
+	case errors.Is(err, promote.ErrRunning), errors.As(err, &other) && other.Phase != promote.PhaseProxy && other.Phase != promote.PhaseMember:
+		f.Code, f.Hint = console.ExitLocked, "see its progress with: "+change.Command
+	case errors.As(err, &voter):
+		f.Hint = fmt.Sprintf("continue with: etcdops proxy promote --continue; or remove the member yourself: etcdctl member remove %s", voter.ID)
+	case errors.As(err, &replaced):
+		f.Hint = "if you want to keep that member, stop this proxy and delete " + replaced.Journal
+	case errors.As(err, &undone) && undone.Refused:
+		f.Message, f.Hint = "refused, nothing was changed: "+f.Message, "if another member is joining, wait for it; otherwise fix the cause; then run this command again"
+		if needsUser {
+			f.Hint = "add --user NAME --password-file FILE for an etcd user that has the root role"
+		}
+	case errors.As(err, &undone):
+		f.Code, f.Message, f.Hint = console.ExitFailed, change.Noun+" undone: "+f.Message, "fix the cause, then run this command again; etcd's log is in the proxy's log"
+	case errors.As(err, &half) && needsUser:
+		f.Code, f.Hint = console.ExitHalfway, "run this command again with --user NAME --password-file FILE for an etcd user that has the root role"
+	case errors.As(err, &half):
+		f.Code, f.Hint = console.ExitHalfway, change.ContinueHint()
+	case errors.As(err, &unknown):
+		f.Code, f.Hint = console.ExitHalfway, "to see whether the new member was added: etcdops proxy members"
+	case errors.Is(err, os.ErrPermission):
+		f.Hint = "check the permissions of the proxy's user"
+	default:
+		f.Hint = "see the members with: etcdops proxy members"
+	}
+	return f
+}

@@ -1,0 +1,169 @@
+package promote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+)
+
+const (
+	// leaveTries is how often to stop etcd. Only the first time does it have clients, and one that waits for an
+	// HTTP/1.1 response, such as a watch, may use up all the time that etcd takes to stop.
+	leaveTries = 3
+	// drainGrace is how long the clients of a stopping etcd may take to complete their requests and move
+	// to the proxy, before the leader changes.
+	drainGrace = time.Second
+	// removedGrace is how long a removed member may take to stop. Watches get no events there, so they should
+	// end soon.
+	removedGrace = time.Second
+)
+
+// demotionSteps has one step for each phase of a demotion. Each step ends by beginning the next phase.
+var demotionSteps = []struct {
+	phase Phase
+	take  work
+}{
+	{PhaseMember, (*Promoter).takeClients},
+	{PhaseLeaving, (*Promoter).removeMember},
+	{PhaseLeft, (*Promoter).keepData},
+}
+
+// demote takes the remaining steps of a demotion. The error is an *UndoneError or a *HalfwayError.
+func (p *Promoter) demote(ctx context.Context) error {
+	for _, step := range demotionSteps {
+		if p.Phase() != step.phase {
+			continue
+		}
+		err := step.take(p, ctx)
+		if _, isUndone := errors.AsType[*UndoneError](err); isUndone {
+			return err
+		} else if err != nil {
+			return &HalfwayError{string(step.phase), err}
+		}
+	}
+	return nil
+}
+
+// takeClients starts a proxy, which gets all new connections.
+func (p *Promoter) takeClients(ctx context.Context) (err error) {
+	if err = p.cluster.AwaitStable(ctx); err == nil {
+		// Connect to etcd now: later, new connections to its client URLs reach the proxy.
+		p.drain, err = p.cluster.OpenDrain(ctx, p.etcdURLs())
+	}
+	if err != nil {
+		return &UndoneError{Err: err, Refused: true}
+	}
+	if err = p.Agent.StartProxy(); err == nil {
+		err = p.record(stepUndo, eventBegin)
+	}
+	if err != nil {
+		return &UndoneError{Err: errors.Join(err, p.keepMember(ctx))}
+	}
+	return nil
+}
+
+// removeMember removes this machine's member from the cluster. If that fails, the member stays.
+func (p *Promoter) removeMember(ctx context.Context) error {
+	err := p.leave(ctx)
+	for tries := 1; err != nil && ctx.Err() == nil && (p.etcd == nil || !p.etcd.IsRunning()) && tries < leaveTries; tries++ {
+		p.Sayf("trying again: %v", err)
+		err = p.leave(ctx)
+	}
+	if err != nil {
+		if ctx.Err() != nil {
+			return errInterrupted
+		}
+		keepErr := p.keepMember(ctx)
+		if keepErr == nil {
+			return &UndoneError{Err: err}
+		}
+		if next, listErr := p.successor(ctx, p.journal.MemberID); next != 0 || listErr != nil { // it wasn't removed after all
+			return fmt.Errorf("%w; the member can't continue either: %w", err, keepErr)
+		}
+	}
+	p.Sayf("removed %s (%s)", p.journal.Plan.Name, p.journal.MemberID)
+	return p.record(stepUndo, eventRemoved)
+}
+
+// leave removes the member. First its clients move to the proxy, because etcd is stopping. Then the leader
+// changes if necessary, and the proxy holds the clients' requests in the meantime.
+func (p *Promoter) leave(ctx context.Context) (err error) {
+	if err := errors.Join(p.waitServing(ctx), p.cluster.AwaitStable(ctx)); err != nil {
+		return err
+	}
+	next, err := p.successor(ctx, p.journal.MemberID)
+	if next == 0 || err != nil {
+		return err
+	}
+	if p.drain == nil { // etcd was started again, so it has no clients
+		if p.drain, err = p.cluster.OpenDrain(ctx, []string{"unix://" + p.socket}); err != nil {
+			return err
+		}
+	}
+	drain, etcd := p.drain, p.etcd
+	defer func() {
+		p.endDrain()
+		if err != nil {
+			err = errors.Join(err, etcd.Stop(context.WithoutCancel(ctx), stopGrace))
+		}
+	}()
+	ctx, cancel := p.whileEtcdRuns(ctx) // the cluster may need its vote
+	defer cancel(nil)
+	if err := etcd.Signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	p.Sayf("etcd is stopping, and its clients move to the proxy")
+	if err := drain.Wait(ctx); err != nil {
+		return err
+	}
+	if err := sleep(ctx, drainGrace); err != nil {
+		return err
+	}
+	if err := p.pause(ctx, func(ctx context.Context) error { return drain.MoveLeader(ctx, next) }); err != nil {
+		return fmt.Errorf("make member %s the leader: %w", next, err)
+	}
+	return p.cluster.Remove(ctx, p.journal.MemberID, false)
+}
+
+// keepData renames the folder of the member that has left.
+func (p *Promoter) keepData(ctx context.Context) error {
+	if err := p.stopEtcd(ctx, removedGrace); err != nil {
+		return err
+	}
+	path, err := setAside(p.journal.data, p.journal.Plan.WALDir, p.journal.MemberID)
+	if err != nil {
+		return err
+	}
+	p.Sayf("kept the member's data in %s", path)
+	return p.stayProxy(ctx)
+}
+
+// keepMember ends a demotion before the member has been removed: etcd gets the client URLs back, and the
+// proxy stops. The error is a *HalfwayError.
+func (p *Promoter) keepMember(ctx context.Context) error {
+	p.endDrain()
+	isLeaving := p.Phase() == PhaseLeaving
+	if !isLeaving && p.Agent.Proxy() == nil {
+		return nil
+	}
+	err := p.waitServing(ctx)
+	if err == nil {
+		err = p.givePorts(ctx)
+	}
+	if err == nil {
+		if p.stopProxy(ctx); isLeaving {
+			err = p.record(stepUndo, eventRevoked)
+		}
+	}
+	if err != nil {
+		return &HalfwayError{stepUndo, err}
+	}
+	return nil
+}
+
+func (p *Promoter) endDrain() {
+	p.drain.End()
+	p.drain = nil
+}

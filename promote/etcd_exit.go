@@ -1,0 +1,88 @@
+package promote
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"etcdops/promote/cluster"
+	"etcdops/promote/etcd"
+)
+
+// keepRunning starts etcd and calls f. If etcd exits before f succeeds, it follows the phase's exitRule.
+// etcd hasn't failed on its own if a signal killed it, or if the cluster isn't ready to accept it.
+func (p *Promoter) keepRunning(ctx context.Context, f func(*cluster.Learner) error) error {
+	for began := time.Now(); ; {
+		if err := p.start(ctx); err != nil {
+			return err
+		}
+		err := f(&cluster.Learner{
+			ID: p.journal.MemberID, Process: p.etcd, Socket: p.socket, Host: p.allowedHost(),
+			DataDir: p.DataDir, WALDir: p.journal.Plan.WALDir,
+		})
+		if err == nil || p.etcd.IsRunning() || time.Since(began) > p.stall {
+			return err
+		}
+		var exit *etcd.ExitError
+		isEarly := errors.As(p.etcd.Err(), &exit) && exit.ClusterNotReady() && time.Since(began) < clusterReady
+		if _, signal := p.etcd.Exit(); p.wasRemoved() || signal == 0 && !isEarly && phases[p.Phase()].onExit != restarts {
+			return err
+		}
+		p.Sayf("starting etcd again: %v", p.etcd.Err())
+		if err := sleep(ctx, restartPause); err != nil {
+			return err
+		}
+	}
+}
+
+// guardEtcd follows the phase's exitRule while no operation is running.
+func (p *Promoter) guardEtcd(ctx context.Context) {
+	for rule := phases[p.Phase()].onExit; rule == restarts || rule == restartsOrUndoes; {
+		if p.etcd != nil {
+			select {
+			case <-ctx.Done():
+			case <-p.etcd.Done():
+			}
+		}
+		if p.wasRemoved() || sleep(ctx, restartPause) != nil {
+			return
+		}
+		_ = p.start(ctx) // after an error, the loop tries again
+	}
+}
+
+// endIfEtcdExited follows the rule endsProcess. It is called when etcd exits, and when the phase changes.
+func (p *Promoter) endIfEtcdExited() {
+	p.locked(func() {
+		if phases[p.journal.phase()].onExit == endsProcess && p.etcd != nil && !p.etcd.IsRunning() {
+			p.end()
+		}
+	})
+}
+
+func (p *Promoter) wasRemoved() bool {
+	var exit *etcd.ExitError
+	return p.etcd != nil && errors.As(p.etcd.Err(), &exit) && exit.Removed()
+}
+
+// whileEtcdRuns returns a context that is also done when etcd exits.
+func (p *Promoter) whileEtcdRuns(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	go func(exited <-chan struct{}) {
+		select {
+		case <-exited:
+			cancel(errors.New("etcd exited too early"))
+		case <-ctx.Done():
+		}
+	}(p.etcd.Done())
+	return ctx, cancel
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}

@@ -1,0 +1,197 @@
+package promote
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/promote/cluster"
+)
+
+// DefaultStallTimeout is how long a learner may go without progress if the operator sets no limit.
+const DefaultStallTimeout = 10 * time.Minute
+
+// Options are for one operation: a Start, Demote, Continue or Abort. Each of these runs in the background,
+// and State returns its progress and result.
+type Options struct {
+	User         User          `json:"user"`
+	StallTimeout time.Duration `json:"stall_timeout_ns"`
+}
+
+// User is an etcd user that has the root role. It is only needed if the cluster has auth enabled, and
+// is never written to disk.
+type User struct {
+	Name     string `json:"name"`
+	Password string `json:"password"`
+}
+
+// work is what an operation does.
+type work func(*Promoter, context.Context) error
+
+var workOf = map[action]work{
+	promotes: (*Promoter).promote, undoes: (*Promoter).undo, demotes: (*Promoter).demote, keepsMember: (*Promoter).keepMember,
+}
+
+// Start starts a promotion.
+func (p *Promoter) Start(plan *Plan, o Options) error {
+	return p.begin(o, onlyIn(PhaseProxy, func(p *Promoter, ctx context.Context) error { return p.promoteNew(ctx, plan) }))
+}
+
+// Demote starts a demotion.
+func (p *Promoter) Demote(o Options) error {
+	return p.begin(o, onlyIn(PhaseMember, (*Promoter).demote))
+}
+
+// Continue continues an interrupted promotion, undo or demotion.
+func (p *Promoter) Continue(o Options) error {
+	return p.begin(o, func(now Phase) work { return workOf[phases[now].onContinue] })
+}
+
+// Abort undoes a promotion or demotion, if that is still possible. It interrupts the current operation.
+func (p *Promoter) Abort(o Options) error {
+	if phases[p.Phase()].onAbort != refuses {
+		p.Sayf("interrupted by --abort")
+		p.running.Load().end()
+	}
+	return p.begin(o, func(now Phase) work { return workOf[phases[now].onAbort] })
+}
+
+func onlyIn(phase Phase, w work) func(Phase) work {
+	return func(now Phase) work { return map[Phase]work{phase: w}[now] }
+}
+
+// begin begins an operation. choose returns its work in a phase, or nil if it is refused there.
+func (p *Promoter) begin(o Options, choose func(Phase) work) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	phase := p.journal.phase()
+	w := choose(phase)
+	switch {
+	case p.ctx == nil || p.ctx.Err() != nil:
+		return ErrNotOpen
+	case p.last.Running:
+		return ErrRunning
+	case w == nil:
+		return &PhaseError{phase}
+	}
+	p.run(o, w)
+	return nil
+}
+
+// run runs an operation in the background. The caller must hold p.mu.
+func (p *Promoter) run(o Options, w work) {
+	phase, began := p.journal.phase(), time.Now()
+	p.last = State{Running: true, OfDemotion: phase == PhaseMember || phase.IsDemotion()}
+	p.operate(func(ctx context.Context) {
+		p.cluster, p.stall = p.connect(ctx, o.User), cmp.Or(o.StallTimeout, DefaultStallTimeout)
+		err := w(p, ctx)
+		p.cluster.Close()
+		p.locked(func() { p.last.Running, p.last.Err, p.last.Took = false, err, time.Since(began) })
+		p.guardEtcd(ctx)
+	})
+}
+
+// operation is the goroutine that does the work, and then calls guardEtcd until the next operation.
+type operation struct {
+	cancel context.CancelFunc
+	done   chan struct{}
+}
+
+// operate interrupts the current operation and then runs the next one, in the background. The
+// caller must hold p.mu.
+func (p *Promoter) operate(f func(context.Context)) {
+	ctx, cancel := context.WithCancel(p.ctx)
+	next := &operation{cancel, make(chan struct{})}
+	last := p.running.Swap(next)
+	go func() {
+		defer close(next.done)
+		defer cancel()
+		last.end()
+		f(ctx)
+	}()
+}
+
+// end interrupts the operation, if there is one, and waits until it has stopped.
+func (o *operation) end() {
+	if o != nil {
+		o.cancel()
+		<-o.done
+	}
+}
+
+func (p *Promoter) connect(ctx context.Context, user User) *cluster.Cluster {
+	last := p.Follower.Last()
+	for began := time.Now(); len(cluster.ClientURLs(last.Members, 0)) == 0 && time.Since(began) < clusterReady && ctx.Err() == nil; { // the process has just started
+		var err error
+		if last, err = p.Follower.Refresh(ctx); err != nil || len(cluster.ClientURLs(last.Members, 0)) == 0 {
+			_ = sleep(ctx, restartPause)
+		}
+	}
+	id, own := last.ClusterID, member.MemberID(0)
+	if p.journal != nil { // the proxy may follow another cluster now
+		id, own = p.journal.Plan.ClusterID, p.journal.MemberID
+	}
+	c := &cluster.Cluster{ID: id, TLS: p.Follower.Inspector("", "").TLS, Username: user.Name, Password: user.Password, Reporter: p}
+	c.Endpoints = cluster.ClientURLs(last.Members, own)
+	return c
+}
+
+// record writes an entry to the journal, which may begin the next phase. It requests a refresh of the
+// member list, because the step may have changed it.
+func (p *Promoter) record(step, event string) (err error) {
+	p.locked(func() { err = p.journal.write(step, event) })
+	p.Agent.RefreshSoon()
+	if err == nil {
+		fmt.Fprintln(p.Journaled, step, event)
+		p.endIfEtcdExited()
+	}
+	return err
+}
+
+// State is the phase, and the progress of a promotion or demotion.
+type State struct {
+	Phase    Phase           `json:"phase"`
+	Plan     *Plan           `json:"plan,omitempty"` // nil in PhaseProxy
+	MemberID member.MemberID `json:"member_id,omitempty"`
+	Done     []string        `json:"done,omitempty"` // steps of the promotion
+	Left     []string        `json:"left,omitempty"`
+
+	// The following fields are about the last operation.
+	Running    bool              `json:"running"`
+	Err        error             `json:"-"`
+	OfDemotion bool              `json:"-"`
+	Lines      []string          `json:"lines,omitempty"` // the events so far
+	Progress   *cluster.Progress `json:"progress,omitempty"`
+	Variables  Variables         `json:"variables"`                 // settings of the new member; empty until it has been added
+	Failed     int               `json:"failed_requests,omitempty"` // requests that were aborted when the proxy stopped
+	Took       time.Duration     `json:"took_ns,omitempty"`
+}
+
+// State returns the current state.
+func (p *Promoter) State() State {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s, j := p.last, p.journal
+	if s.Phase = j.phase(); j != nil {
+		s.Plan, s.MemberID = new(j.Plan), j.MemberID
+		s.Done, s.Left = j.steps()
+		if j.MemberID != 0 {
+			s.Variables = p.Variables(s.Plan, j.InitialCluster)
+		}
+	}
+	return s
+}
+
+// Sayf adds a line to State.Lines.
+func (p *Promoter) Sayf(format string, args ...any) {
+	p.locked(func() {
+		if p.last.Running { // otherwise nobody reads the line
+			p.last.Lines = append(p.last.Lines, fmt.Sprintf(format, args...))
+		}
+	})
+}
+
+// Progress sets State.Progress.
+func (p *Promoter) Progress(now *cluster.Progress) { p.locked(func() { p.last.Progress = now }) }

@@ -1,0 +1,179 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+
+	"etcdops/discover/member"
+	"etcdops/proxy/admin"
+	"etcdops/proxy/director"
+	"etcdops/proxy/policy"
+)
+
+// endpoints returns the client URLs of a list, with the reasons why some are never used. It passes the
+// others to the server, if there is one. The caller must hold l.mu.
+func (l *MemberList) endpoints(list member.List) (endpoints []admin.Endpoint) {
+	s := l.server.Load()
+	var voters []member.Member
+	for _, m := range list.Members {
+		dm := member.Member{ClusterID: list.ClusterID, ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ServerName: m.ServerName}
+		for _, raw := range m.ClientURLs {
+			e := admin.Endpoint{URL: raw, MemberID: m.ID, MemberName: m.Name}
+			_, err := member.ParseURL(raw)
+			switch {
+			case m.IsLearner:
+				e.Reason, e.Why = admin.Learner, "learner"
+			case err != nil:
+				e.Reason, e.Why = admin.Unreadable, err.Error()
+			case !slices.Contains(m.OwnURLs(list.Members), raw):
+				e.Reason, e.Why = admin.Duplicate, member.WhyShared
+			case s != nil && s.isOwnURL(raw):
+				s.dropOwnAddress(&e, m)
+			default:
+				dm.ClientURLs = append(dm.ClientURLs, raw)
+			}
+			endpoints = append(endpoints, e)
+		}
+		if len(m.ClientURLs) == 0 {
+			endpoints = append(endpoints, admin.Endpoint{MemberID: m.ID, MemberName: m.Name, Reason: admin.Unstarted, Why: admin.Unstarted})
+		}
+		if !m.IsLearner {
+			voters = append(voters, dm)
+		}
+	}
+	if s != nil {
+		s.director.Update(voters, slices.DeleteFunc(slices.Clone(list.Fallbacks), func(m member.Member) bool { return s.isOwnURL(m.ClientURLs[0]) })...)
+		s.warned.Do(s.warnOpen)
+	}
+	return endpoints
+}
+
+// dropOwnAddress marks one of this proxy's addresses as unused, and logs that unless the last list had it,
+// too. Only a member that shares the ports may advertise such an address. For any other, this is a mistake.
+func (s *Server) dropOwnAddress(e *admin.Endpoint, m member.Member) {
+	e.Reason, e.Why = admin.OwnAddress, admin.WhyOwnAddress
+	isShared := s.Ports.Shared()
+	if isShared {
+		e.Why = "the URL is this proxy's own address, which will be handed over to " + m.Name
+	}
+	switch {
+	case slices.Contains(s.Members.now.Load().endpoints, *e):
+	case isShared:
+		s.Logger.Info("new member advertises this port, which will be handed over to it", "member", m.Name, "url", e.URL)
+	default:
+		s.Logger.Warn("member advertises this proxy, endpoint dropped", "member", m.Name, "url", e.URL, "hint", m.AdvertiseHint(e.URL))
+	}
+}
+
+// IsOwnURL returns a function that reports whether requests to a client URL would reach a proxy
+// that listens on the given URLs.
+func IsOwnURL(ctx context.Context, listen []url.URL) func(raw string) bool {
+	self := policy.Self{}
+	for _, u := range listen {
+		network, address := member.Address(&u)
+		if network == "unix" {
+			self.Listeners = append(self.Listeners, &net.UnixAddr{Name: address, Net: network})
+		} else if at, err := net.ResolveTCPAddr(network, address); err == nil {
+			if at.IP == nil {
+				at.IP = net.IPv6unspecified
+			}
+			self.Listeners = append(self.Listeners, at)
+		}
+	}
+	return func(raw string) bool {
+		u, err := member.ParseURL(raw)
+		return err == nil && self.Is(ctx, u)
+	}
+}
+
+// warnOpen logs a warning if clients without a certificate can use the proxy's certificate.
+func (s *Server) warnOpen() {
+	conf := s.memberTLS.Load()
+	if conf == nil || len(conf.Certificates) == 0 || !slices.ContainsFunc(s.director.Endpoints(), func(e *director.Endpoint) bool { return e.TLS }) {
+		return
+	}
+	var open []string
+	for _, l := range s.Ports.Listeners {
+		checksClients := l.Secure && s.listenTLS.Load().ClientAuth == tls.RequireAndVerifyClientCert
+		if !checksClients && l.IsOpen() {
+			open = append(open, l.URL)
+		}
+	}
+	if len(open) == 0 {
+		return
+	}
+	why := "unless auth is enabled, members accept every request that has the proxy's certificate"
+	if s.AllowClientCertCN {
+		why = "clients can do everything that the user in the proxy's certificate may do"
+	}
+	s.Logger.Warn("anybody who can connect here may use the cluster", "urls", strings.Join(open, ","),
+		"certificate", conf.Certificates[0].Leaf.Subject.String(), "reason", why,
+		"hint", "to let only some users connect, use a unix socket with --unix-socket-mode and --unix-socket-owner; see docs/security.md")
+}
+
+// unavailable returns the reason why no request can be served now, or nil.
+func (s *Server) unavailable() error {
+	v := s.Members.now.Load() // it has no list until the director has decided whether it needs fallbacks
+	if v.hasList && s.director.AnyUsable() {
+		return nil
+	}
+	var foreign *member.WrongClusterError
+	endpoints := s.director.Endpoints()
+	for _, e := range endpoints {
+		wrong := wrongCluster(e.Reason())
+		if wrong == nil && v.hasList && !e.Fallback {
+			return nil // a request may still succeed there
+		}
+		foreign = cmp.Or(wrong, foreign)
+	}
+	switch {
+	case foreign != nil:
+		return withAcceptHint(foreign)
+	case v.hasList && len(endpoints) > 0: // or at a fallback
+		return nil
+	}
+	return cmp.Or(v.problem(), errors.New("etcdops: no member has a usable client URL; to see why, run: etcdops proxy members"))
+}
+
+// wrongCluster returns the *member.WrongClusterError in err, or nil.
+func wrongCluster(err error) *member.WrongClusterError {
+	wrong, _ := errors.AsType[*member.WrongClusterError](err)
+	return wrong
+}
+
+// withAcceptHint adds the command that makes the proxy follow the other cluster.
+func withAcceptHint(wrong *member.WrongClusterError) error {
+	return fmt.Errorf("etcdops: %w; if this is expected, for example after a restore, run: etcdops proxy accept-cluster %s", wrong, wrong.Seen)
+}
+
+// relayOwner implements director.Owner.
+type relayOwner struct{ s *Server }
+
+// Unavailable implements director.Owner.
+func (o relayOwner) Unavailable() error {
+	if o.s.director.Paused() {
+		return errPaused
+	}
+	return o.s.unavailable()
+}
+
+// FirstRequest implements director.Owner.
+func (o relayOwner) FirstRequest(c net.Conn, conn director.ClientConn) {
+	o.s.conns.noteRequest(c, conn)
+}
+
+// ClusterID implements director.Owner.
+func (o relayOwner) ClusterID() member.ClusterID {
+	m := o.s.Members.now.Load()
+	if !m.hasList || o.s.unavailable() != nil {
+		return 0
+	}
+	return m.list.ClusterID
+}
