@@ -28,6 +28,7 @@ var mayImport = map[string]string{
 	"discover/datadir":  "",
 	"discover/dial":     "",
 	"discover/member":   "",
+	"discover/remote":   "discover/dial discover/member",
 	"proxy/admin":       "",
 	"proxy/director":    "proxy/policy proxy/socket proxy/stats",
 	"proxy/h1":          "proxy/director proxy/policy proxy/socket proxy/stats",
@@ -38,8 +39,8 @@ var mayImport = map[string]string{
 	"proxy/stats":       "proxy/policy",
 }
 
-// leaves contains the packages that import none of our packages. Any package may import them.
-var leaves = []string{"discover/datadir", "discover/dial", "discover/member"}
+// leaves contains the packages that import none of our packages except other leaves. Any package may import them.
+var leaves = []string{"discover/datadir", "discover/dial", "discover/member", "discover/remote"}
 
 // testTools are packages that only tests and scripts/bench import.
 var testTools = []string{"commands/scripttest", "proxy/proxytest/", "scripts/"}

@@ -15,9 +15,8 @@ import (
 	"strings"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 // defaultPeerURLs are only used if no source is set. They are etcd 2's defaults (release-2.3,
@@ -36,10 +35,10 @@ type Config struct {
 	DiscoveryURL   string // etcd's --discovery, a v2 discovery URL
 	DiscoveryProxy string // HTTP proxy for requests to DiscoveryURL; "" = none
 
-	DiscoveryToken          string          // etcd's --discovery-token, for v3 discovery
-	DiscoveryEndpoints      []string        // client URLs of the cluster that stores the token
-	DiscoveryClient         clientv3.Config // timeouts and user for the endpoints
-	DiscoveryRequestTimeout time.Duration   // for each request to an endpoint
+	DiscoveryToken          string        // etcd's --discovery-token, for v3 discovery
+	DiscoveryEndpoints      []string      // client URLs of the cluster that stores the token
+	DiscoveryClient         remote.Dialer // timeouts and user for the endpoints
+	DiscoveryRequestTimeout time.Duration // for each request to an endpoint
 
 	DiscoveryTLS *tls.Config // for v2 and v3 discovery; nil = the system's CAs, and http for endpoints without a scheme
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 // ask calls a function such as Resolve in a testing/synctest bubble. The bubble's clock stops while
@@ -130,8 +131,8 @@ const silentURL = "http://127.0.0.1:1"
 // dialPipes replaces the network with pipes for some addresses, until the test ends.
 func dialPipes(t *testing.T, pipes map[string]func(context.Context) (net.Conn, error)) {
 	t.Helper()
-	network := dialContext
-	dialContext = func(ctx context.Context, kind, address string, timeout time.Duration) (net.Conn, error) {
+	network := remote.Dial
+	remote.Dial = func(ctx context.Context, kind, address string, timeout time.Duration) (net.Conn, error) {
 		if dial := pipes[address]; dial != nil {
 			if timeout > 0 {
 				var cancel context.CancelFunc
@@ -142,7 +143,7 @@ func dialPipes(t *testing.T, pipes map[string]func(context.Context) (net.Conn, e
 		}
 		return network(ctx, kind, address, timeout)
 	}
-	t.Cleanup(func() { dialContext = network })
+	t.Cleanup(func() { remote.Dial = network })
 }
 
 // dialSilence makes connections to silentURL succeed, but no request gets a response.

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"etcdops/discover/member"
 )
 
@@ -50,24 +48,15 @@ func (s *search) identify(ctx context.Context, fallbacks, last []member.Member, 
 			set(last[i].ID)
 		}
 		if f.ID == 0 && mayAsk && members[0].ID != 0 {
-			all.Go(func() { set(s.config.Inspector.memberBehind(ctx, *f)) })
+			all.Go(func() {
+				if c, id, err := s.config.Inspector.dialer(f.ServerName).Open(ctx, *f, f.ClientURLs[0]); err == nil {
+					_ = c.Close()
+					set(id)
+				}
+			})
 		}
 	}
 	all.Wait()
-}
-
-// memberBehind returns the member that answers at a fallback, or 0.
-func (i *Inspector) memberBehind(ctx context.Context, fallback member.Member) member.MemberID {
-	c, err := newClient(fallback.ClientURLs[0], clientv3.Config{Context: ctx, TLS: i.forName(fallback.ServerName).TLS}, nil)
-	if err != nil {
-		return 0
-	}
-	defer c.Close()
-	header, err := headerWithoutUser(ctx, c)
-	if err != nil || checkIdentity(header, fallback) != nil {
-		return 0
-	}
-	return member.MemberID(header.GetMemberId())
 }
 
 // InspectWithFallbacks is like Inspect. But if no voter answers at a URL of its own, it does what

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 // Follower keeps the member list of a cluster up to date. Its methods are safe for concurrent use.
@@ -203,7 +204,8 @@ func (f *Follower) Last() member.List { return f.last.Load().List }
 func (f *Follower) Inspector(user, password string) *Inspector {
 	inspector := f.config.Load().Inspector
 	inspector.Username, inspector.Password = user, password
-	return inspector.forName(f.last.Load().access.clientName())
+	inspector.TLS = remote.ForName(inspector.TLS, f.last.Load().access.clientName())
+	return &inspector
 }
 
 // SetTLS replaces the TLS configurations for peers, client URLs and discovery services, starting
@@ -227,15 +229,8 @@ func resumable(conf *tls.Config) *tls.Config {
 func (f *Follower) CheckPeer(ctx context.Context, peerURL string) error {
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
-	config := f.config.Load()
-	d := dialer{tls: config.PeerTLS, timeout: config.DialTimeout}
-	if by := f.last.Load().access; !by.isClient {
-		d.serverName = by.ServerName
-	}
-	if _, err := d.getPeer(ctx, peerURL, "/version"); err != nil {
-		return errors.New(cause(err))
-	}
-	return nil
+	_, err := getPeer(ctx, f.config.Load().peerDialer(f.last.Load().access), peerURL, "/version")
+	return remote.Explain(nil, err)
 }
 
 // StopWriting stops writing the cluster file until ResumeWriting is called. When it returns, no

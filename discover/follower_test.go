@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 func refresh(t *testing.T, f *Follower) member.List {
@@ -246,10 +247,10 @@ func TestFollowerAsksASlowVoterAgain(t *testing.T) {
 	f := NewFollower(Config{InitialCluster: cluster(one.URL)})
 	refresh(t, f)
 	two.set(func(p *fakePeer) { p.members = before[:1] })
-	dial := dialContext
-	t.Cleanup(func() { dialContext = dial })
+	dial := remote.Dial
+	t.Cleanup(func() { remote.Dial = dial })
 	var slow sync.Once
-	dialContext = func(ctx context.Context, network, address string, timeout time.Duration) (net.Conn, error) {
+	remote.Dial = func(ctx context.Context, network, address string, timeout time.Duration) (net.Conn, error) {
 		if "http://"+address == one.URL {
 			slow.Do(func() { time.Sleep(2 * headStart) })
 		}

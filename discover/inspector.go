@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net/http"
 	"regexp"
 	"strconv"
@@ -16,9 +15,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/metadata"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 const (
@@ -27,56 +26,62 @@ const (
 	balancerTries  = 10               // for each other member that advertises the same URL
 )
 
-// ErrNeedsUser means that the cluster has auth enabled, and no user was given.
-var ErrNeedsUser = errors.New("the cluster requires authentication")
+// ErrNeedsUser is remote.ErrNeedsUser.
+var ErrNeedsUser = remote.ErrNeedsUser
 
-var errOtherMember = errors.New("answers at this URL")
+// TLSCause is remote.TLSCause.
+func TLSCause(err error) string { return remote.TLSCause(err) }
 
 // Inspector gets the status of members from their client URLs. The zero value doesn't log in.
 type Inspector struct {
 	TLS                *tls.Config            // for https client URLs; nil = the system's CAs, and no client certificate
-	Explain            func(err error) string // describes a TLS error for an operator, "" for other errors; nil = TLSCause
+	Explain            func(err error) string // describes a TLS error for an operator, "" for other errors; nil = remote.TLSCause
 	Username, Password string                 // for members that require authentication
 	DialTimeout        time.Duration          // for connecting to one address; Inspect allows at most 3 s
+}
+
+// dialer returns a Dialer that requires certificates for serverName; "" = the host.
+func (i *Inspector) dialer(serverName string) remote.Dialer {
+	return remote.Dialer{TLS: remote.ForName(i.TLS, serverName), DialTimeout: i.DialTimeout, WaitForReady: true}
 }
 
 // list gets the member list from one client URL. It needs no quorum. If auth is enabled and no user
 // is set, it returns only the cluster ID. If isKnown is set, the caller already knows the cluster,
 // and the returned ID may be 0. This costs the member half as much, because list doesn't get
 // /version first.
-func (i *Inspector) list(ctx context.Context, clientURL string, isKnown bool) (id member.ClusterID, members []member.Member, answer reply, err error) {
+func (i *Inspector) list(ctx context.Context, clientURL, serverName string, isKnown bool) (id member.ClusterID, members []member.Member, answer remote.Response, err error) {
 	var c *clientv3.Client
 	if isKnown {
-		c, err = newClient(clientURL, clientv3.Config{Context: ctx, TLS: i.TLS}, nil)
+		c, err = i.dialer(serverName).Connect(ctx, clientURL)
 	} else {
-		c, answer, err = connect(ctx, dialer{tls: i.TLS, timeout: i.DialTimeout}, clientURL, clientv3.Config{Context: ctx})
+		c, answer, err = i.dialer(serverName).Probe(ctx, clientURL)
 	}
 	if err != nil {
 		return 0, nil, answer, err
 	}
 	defer c.Close()
-	if answer.status == http.StatusServiceUnavailable && strings.Contains(string(answer.body), "etcdops: ") {
+	if answer.Status == http.StatusServiceUnavailable && strings.Contains(string(answer.Body), "etcdops: ") {
 		return 0, nil, answer, errors.New("it is a proxy that has found no cluster: use the members' own client URLs")
 	}
 	listCtx, cancel := context.WithTimeout(ctx, callsLimit(answer))
 	defer cancel()
 	list, err := c.MemberList(listCtx, clientv3.WithSerializable())
-	if isDenied(err) {
+	if remote.IsDenied(err) {
 		var asUser context.Context
-		if asUser, err = i.logIn(listCtx, c); err == nil {
+		if asUser, err = remote.LogIn(listCtx, c, i.Username, i.Password); err == nil {
 			list, err = c.MemberList(asUser, clientv3.WithSerializable())
 		}
 	}
 	switch {
-	case errors.Is(err, ErrNeedsUser) && isKnown:
+	case errors.Is(err, remote.ErrNeedsUser) && isKnown:
 		return 0, nil, answer, nil
-	case errors.Is(err, ErrNeedsUser):
-		header, err := headerWithoutUser(listCtx, c)
+	case errors.Is(err, remote.ErrNeedsUser):
+		header, err := remote.Header(listCtx, c)
 		return member.ClusterID(header.GetClusterId()), nil, answer, err
 	case err != nil && isKnown:
-		return i.list(ctx, clientURL, false) // this call returns the cause
+		return i.list(ctx, clientURL, serverName, false) // this call returns the cause
 	case err != nil:
-		if peer, peerErr := (dialer{tls: i.TLS, timeout: i.DialTimeout}).getPeer(ctx, clientURL, "/members"); peerErr == nil && peer.header.Get(clusterIDHeader) != "" {
+		if peer, peerErr := getPeer(ctx, i.dialer(serverName), clientURL, "/members"); peerErr == nil && peer.Header.Get(clusterIDHeader) != "" {
 			err = errors.New("this is a peer URL: use --initial-cluster NAME=URL")
 		}
 		return 0, nil, answer, err
@@ -114,8 +119,8 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 			var err error
 			// At a URL of several members, a load balancer decides which one answers.
 			for tries, began := balancerTries*(member.Advertisers(members, clientURL)-1), time.Now(); ; tries-- {
-				err = i.forName(m.ServerName).askMember(ctx, clientURL, m, &asked)
-				if !errors.Is(err, errOtherMember) || tries <= 0 || time.Since(began) > inspectTimeout/4 {
+				err = i.askMember(ctx, clientURL, m, &asked)
+				if !errors.Is(err, remote.ErrOtherMember) || tries <= 0 || time.Since(began) > inspectTimeout/4 {
 					break
 				}
 			}
@@ -124,7 +129,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 				cancel()
 				return
 			}
-			causes[n] = explain(i.Explain, err)
+			causes[n] = remote.Explain(i.Explain, err).Error()
 			if len(m.ClientURLs) > 1 {
 				causes[n] = clientURL + ": " + causes[n]
 			}
@@ -143,26 +148,24 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 // askMember fills the row with the member's answers at one client URL. An error means that the
 // member can't be reached there.
 func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Member, row *MemberStatus) error {
-	d := dialer{tls: i.TLS, timeout: min(cmp.Or(i.DialTimeout, callsTimeout), callsTimeout), impatient: true}
-	c, answer, err := connect(ctx, d, clientURL, clientv3.Config{Context: ctx})
+	d := i.dialer(m.ServerName)
+	d.DialTimeout, d.Impatient = min(cmp.Or(i.DialTimeout, callsTimeout), callsTimeout), true
+	c, answer, err := d.Probe(ctx, clientURL)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	row.Version, row.GRPCOnly = answer.version, answer.noHTTP
+	row.Version, row.GRPCOnly = answer.Version, answer.Status == 0
 	ctx, cancel := context.WithTimeout(ctx, callsLimit(answer))
 	defer cancel()
-
-	// c.Status would open another connection.
-	maintenance := clientv3.NewMaintenanceFromMaintenanceClient(pb.NewMaintenanceClient(c.ActiveConnection()), c)
-	status, err := maintenance.Status(ctx, clientURL)
-	denied := isDenied(err)
+	status, err := c.Status(ctx, clientURL)
+	denied := remote.IsDenied(err)
 	header := (*pb.StatusResponse)(status).GetHeader()
 	if denied {
-		header, err = headerWithoutUser(ctx, c)
+		header, err = remote.Header(ctx, c)
 	}
 	if err == nil {
-		err = checkIdentity(header, m)
+		err = remote.CheckMember(header, m)
 	}
 	if err != nil {
 		return err
@@ -176,14 +179,14 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 		return nil
 	}
 	// Log in after the read, because without a quorum a login blocks until the time limit.
-	asUser, err := i.logIn(ctx, c)
+	asUser, err := remote.LogIn(ctx, c, i.Username, i.Password)
 	if err == nil {
-		status, err = maintenance.Status(asUser, clientURL)
+		status, err = c.Status(asUser, clientURL)
 	}
 	if err != nil {
-		row.NeedsUser = errors.Is(err, ErrNeedsUser) || errors.Is(err, rpctypes.ErrAuthFailed) || isDenied(err)
+		row.NeedsUser = remote.IsDenied(err) || errors.Is(err, rpctypes.ErrAuthFailed)
 		if row.Reason == "" {
-			row.Reason = cause(err)
+			row.Reason = remote.Cause(err)
 		}
 		return nil
 	}
@@ -193,36 +196,7 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 
 // callsLimit returns the time limit for the gRPC calls to a member. With the handshakes and a login,
 // they take up to four times as many round trips as the request for its version.
-func callsLimit(version reply) time.Duration { return callsTimeout + 4*version.took }
-
-// logIn logs in, and returns a context for calls as that user. The error is ErrNeedsUser if no user
-// is set.
-func (i *Inspector) logIn(ctx context.Context, c *clientv3.Client) (context.Context, error) {
-	if i.Username == "" || i.Password == "" {
-		return nil, ErrNeedsUser
-	}
-	answer, err := c.Authenticate(ctx, i.Username, i.Password)
-	if err != nil {
-		return nil, fmt.Errorf("log in as %s: %w", i.Username, err)
-	}
-	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, answer.Token), nil
-}
-
-// checkIdentity returns an error unless the header is from this member. It also compares the
-// cluster IDs, because members of different clusters can have the same ID.
-func checkIdentity(header *pb.ResponseHeader, m member.Member) error {
-	if seen := member.ClusterID(header.GetClusterId()); m.ClusterID != 0 && seen != m.ClusterID {
-		return &member.WrongClusterError{Pinned: m.ClusterID, Seen: seen}
-	}
-	switch seen := member.MemberID(header.GetMemberId()); {
-	case m.ID == 0 || seen == m.ID:
-		return nil
-	case m.IsLearner:
-		return errors.New("it is joining the cluster: until it can vote, the proxy answers at this URL")
-	default:
-		return fmt.Errorf("member %s %w, not %s: unless %[3]s has just joined, check --advertise-client-urls of both", seen, errOtherMember, m.Name)
-	}
-}
+func callsLimit(version remote.Response) time.Duration { return callsTimeout + 4*version.Took }
 
 // readHealth sets the health of the row by reading a key, like `etcdctl endpoint health`
 // (etcdctl/ctlv3/command/ep_command.go). For a voter, this needs a quorum. status is nil if the
@@ -242,12 +216,12 @@ func readHealth(ctx context.Context, c *clientv3.Client, m member.Member, status
 	switch {
 	// etcd checks the permission only after it has confirmed the quorum (Range in
 	// server/etcdserver/v3_server.go).
-	case err == nil || isDenied(err):
+	case err == nil || remote.IsDenied(err):
 		row.Status = member.Healthy
-	case errors.As(err, new(*timeoutError)):
+	case errors.Is(err, remote.ErrNoResponse):
 		row.Reason = err.Error() + " to a read that needs a quorum: is the quorum lost?"
 	default:
-		row.Reason = cause(err)
+		row.Reason = remote.Cause(err)
 	}
 }
 
@@ -263,7 +237,7 @@ func statusProblem(status *clientv3.StatusResponse) string {
 		case strings.Contains(problem, "CORRUPT"):
 			problem = "alarm CORRUPT: members have different data"
 		}
-		problems = append(problems, oneLine(problem))
+		problems = append(problems, remote.OneLine(problem))
 	}
 	return strings.Join(problems, "; ")
 }
@@ -283,10 +257,4 @@ func alarms(problems []string) []string {
 		found = append(found, strings.TrimSpace(parts[2]+" "+member.MemberID(id).String()))
 	}
 	return found
-}
-
-// isDenied reports whether the member refused the request because it came without a user, or
-// because the user lacks a permission.
-func isDenied(err error) bool {
-	return errors.Is(err, rpctypes.ErrPermissionDenied) || errors.Is(err, rpctypes.ErrUserEmpty)
 }

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 // fakeMember is a member's client port, with HTTP and gRPC. The scripts proxy-members-*.txtar test
@@ -140,7 +141,7 @@ func TestInspect(t *testing.T) {
 		}, "unhealthy true 3.7.1 4096 2 10 9 []", "no response in time to a read that needs a quorum"},
 		{"auth enabled", func(f *fakeMember, _ *member.Member) {
 			f.denied = rpctypes.ErrGRPCUserEmpty
-		}, "healthy false 3.7.1 -1 0 0 0 []", ErrNeedsUser.Error()},
+		}, "healthy false 3.7.1 -1 0 0 0 []", remote.ErrNeedsUser.Error()},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -162,7 +163,7 @@ func TestInspect(t *testing.T) {
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				clusterID, listed, _, err := inspector.list(ctx, good, false)
+				clusterID, listed, _, err := inspector.list(ctx, good, "", false)
 				if err != nil || uint64(clusterID) != f.status.Header.ClusterId || (len(listed) == 0) != denied {
 					t.Errorf("member list: %x, %+v, %v", clusterID, listed, err)
 				}

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 func newLeader() *fakeMember {
@@ -53,7 +54,7 @@ func TestFarMemberWithTLSAndAuth(t *testing.T) {
 			inspector.TLS, inspector.DialTimeout = trusting(issuer), time.Second
 			dialPipes(t, map[string]func(context.Context) (net.Conn, error){"example.com:2379": func(ctx context.Context) (net.Conn, error) {
 				time.Sleep(connecting)
-				conn, err := dialContext(ctx, "tcp", "m1:2379", 0)
+				conn, err := remote.Dial(ctx, "tcp", "m1:2379", 0)
 				return &farConn{Conn: conn, delay: roundTrip}, err
 			}})
 			found, err := Resolve(t.Context(), Config{Endpoints: []string{"https://example.com:2379"}, Inspector: *inspector})
@@ -76,8 +77,8 @@ func TestInspectSilentURLs(t *testing.T) {
 		took             time.Duration
 	}{
 		{[]string{silentURL, good}, silentURL, member.Healthy, 0},
-		{[]string{silentURL}, good, member.Healthy, stepTimeout},
-		{[]string{silentURL}, silentURL, member.Unreachable, stepTimeout},
+		{[]string{silentURL}, good, member.Healthy, remote.StepTimeout},
+		{[]string{silentURL}, silentURL, member.Unreachable, remote.StepTimeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			dialSilence(t)
@@ -118,10 +119,10 @@ func TestServerNameWithGRPC(t *testing.T) {
 		f.tls = &tls.Config{Certificates: issuer.TLS.Certificates}
 		inspector := f.inspector(t)
 		inspector.TLS = trusting(issuer)
-		if _, _, _, err := inspector.forName("example.com").list(t.Context(), "https://m1:2379", true); err != nil {
+		if _, _, _, err := inspector.list(t.Context(), "https://m1:2379", "example.com", true); err != nil {
 			t.Error(err)
 		}
-		if _, _, _, err := inspector.forName("other.test").list(t.Context(), "https://m1:2379", true); err == nil || !strings.Contains(err.Error(), "not other.test") {
+		if _, _, _, err := inspector.list(t.Context(), "https://m1:2379", "other.test", true); err == nil || !strings.Contains(err.Error(), "not other.test") {
 			t.Errorf("got %v", err)
 		}
 	})

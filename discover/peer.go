@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 const (
@@ -124,7 +125,7 @@ func (s *search) ask(ctx context.Context, urls []string, by access) {
 	for ; busy > 0; busy-- {
 		a := <-answers
 		a.cancelled = s.found != nil
-		a.err = &timeoutError{"response"}
+		a.err = remote.ErrNoResponse
 		s.record(a)
 	}
 	for i := range s.peers {
@@ -149,8 +150,8 @@ func (s *search) record(a PeerAnswer) (good bool) {
 		if a.isClient {
 			tlsCause, caFlag = s.config.Inspector.Explain, "--cacert"
 		}
-		a.State, a.Reason = PeerFailed, explain(tlsCause, a.err)
-		switch isTLS := TLSCause(a.err) != ""; { // the client port and the peer port may have different certificates
+		a.State, a.Reason = PeerFailed, remote.Explain(tlsCause, a.err).Error()
+		switch isTLS := remote.TLSCause(a.err) != ""; { // the client port and the peer port may have different certificates
 		case isTLS && a.isClient && strings.HasSuffix(a.URL, ":2380"):
 			a.Reason += "; if this is a peer URL, use --initial-cluster"
 		case isTLS && !a.isClient && strings.HasSuffix(a.URL, ":2379"):
@@ -199,21 +200,21 @@ func (s *search) askOne(ctx context.Context, url string, by access) PeerAnswer {
 	defer cancel()
 	start := time.Now()
 	a := PeerAnswer{URL: url, access: by}
-	var answer reply
+	var answer remote.Response
 	if by.isClient {
-		a.ClusterID, a.list, answer, a.err = s.config.Inspector.forName(by.ServerName).list(ctx, url, len(s.known) > 0)
+		a.ClusterID, a.list, answer, a.err = s.config.Inspector.list(ctx, url, by.ServerName, len(s.known) > 0)
 		for i := range a.list {
 			a.list[i].ServerName = by.ServerName
 		}
-	} else if answer, a.err = (dialer{tls: s.config.PeerTLS, timeout: s.config.DialTimeout, serverName: by.ServerName}).getPeer(ctx, url, "/members"); a.err == nil {
-		a.ClusterID, a.list, a.err = decodeMembers(answer.header, answer.body)
+	} else if answer, a.err = getPeer(ctx, s.config.peerDialer(by), url, "/members"); a.err == nil {
+		a.ClusterID, a.list, a.err = decodeMembers(answer.Header, answer.Body)
 	}
-	if c := answer.certificate; c != nil {
+	if c := answer.Certificate; c != nil {
 		names := slices.Clone(c.DNSNames)
 		for _, ip := range c.IPAddresses {
 			names = append(names, ip.String())
 		}
-		a.Certificate = &Certificate{Subject: oneLine(c.Subject.String()), Names: names, Issuer: oneLine(c.Issuer.String()), NotAfter: c.NotAfter}
+		a.Certificate = &Certificate{Subject: remote.OneLine(c.Subject.String()), Names: names, Issuer: remote.OneLine(c.Issuer.String()), NotAfter: c.NotAfter}
 	}
 	a.Members, a.Took = len(a.list), Milliseconds(time.Since(start))
 	return a
@@ -238,30 +239,27 @@ func (a *PeerAnswer) unknownMember(clientURL string) member.Member {
 	return member.Member{ClusterID: a.ClusterID, Name: host, ClientURLs: []string{clientURL}, ServerName: a.clientName()}
 }
 
-func (d dialer) getPeer(ctx context.Context, peerURL, path string) (reply, error) {
-	to, err := member.ParseURL(peerURL)
-	if err != nil {
-		return reply{}, err
+func (c Config) peerDialer(by access) remote.Dialer {
+	if by.isClient { // the name is that of the client URLs
+		by.ServerName = ""
 	}
-	answer, err := d.get(ctx, to, path)
-	if err != nil || answer.status == http.StatusOK {
+	return remote.Dialer{TLS: remote.ForName(c.PeerTLS, by.ServerName), DialTimeout: c.DialTimeout}
+}
+
+// getPeer gets a path from a peer URL. Any status except 200 is an error.
+func getPeer(ctx context.Context, d remote.Dialer, peerURL, path string) (remote.Response, error) {
+	answer, err := d.Get(ctx, peerURL, path)
+	if err != nil || answer.Status == http.StatusOK {
 		return answer, err
 	}
 	hint := ""
 	switch {
-	case answer.status >= 300 && answer.status < 400:
+	case answer.Status >= 300 && answer.Status < 400:
 		hint = ": redirects from peers are not followed"
-	case speaksTLS(answer):
-		hint = ": it speaks TLS: is its URL https?"
-	case answer.status == http.StatusNotFound:
+	case answer.Status == http.StatusNotFound:
 		hint = ": is this a client port? If so, use --endpoints"
 	}
-	return answer, fmt.Errorf("responded with status %d%s", answer.status, hint)
-}
-
-// speaksTLS reports whether this is net/http's response to an unencrypted request on a TLS port.
-func speaksTLS(answer reply) bool {
-	return answer.status == http.StatusBadRequest && strings.Contains(string(answer.body), "HTTPS server")
+	return answer, fmt.Errorf("responded with status %d%s", answer.Status, hint)
 }
 
 const clusterIDHeader = "X-Etcd-Cluster-Id"

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 func resolvePeers(t *testing.T, config Config, peerURLs ...string) (*Resolution, error) {
@@ -47,7 +48,7 @@ func TestPeerAnswers(t *testing.T) {
 		{"ID is a string", 200, "a1", `[{"id":"1"}]`, "not a list of members"},
 		{"ID too large", 200, "a1", `[{"id":18446744073709551616}]`, "not a list of members"},
 		{"wrong type", 200, "a1", `[{"id":1,"clientURLs":"http://a:2379"}]`, "not a list of members"},
-		{"huge", 200, "a1", "[" + strings.Repeat(" ", bodyLimit) + "]", "not a list of members"},
+		{"huge", 200, "a1", "[" + strings.Repeat(" ", remote.BodyLimit) + "]", "not a list of members"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -169,12 +170,12 @@ func TestPeerServerName(t *testing.T) {
 			list, _ := ask(t, func(ctx context.Context) (PeerAnswer, error) {
 				return s.askOne(ctx, secure.URL, access{ServerName: test.srv}), nil
 			})
-			if (list.err == nil) != (test.reason == "") || list.err != nil && !strings.HasPrefix(cause(list.err), test.reason) {
+			if (list.err == nil) != (test.reason == "") || list.err != nil && !strings.HasPrefix(remote.Cause(list.err), test.reason) {
 				t.Errorf("got %v, want %q", list.err, test.reason)
 			}
 		})
 	}
-	said := Config{PeerTLS: trust("op.test"), ExplainPeer: func(err error) string { return TLSCause(err) + ": see the flag" }}
+	said := Config{PeerTLS: trust("op.test"), ExplainPeer: func(err error) string { return remote.TLSCause(err) + ": see the flag" }}
 	resolution, _ := resolvePeers(t, said, secure.URL)
 	if reason := resolution.Peers[0].Reason; !strings.HasSuffix(reason, "not op.test: see the flag") {
 		t.Errorf("got %q", reason)
@@ -230,7 +231,7 @@ func FuzzDecodeMembers(f *testing.F) {
 		header := http.Header{"X-Etcd-Cluster-Id": {clusterID}}
 		id, members, err := decodeMembers(header, body)
 		if err != nil {
-			_ = cause(err)
+			_ = remote.Cause(err)
 			return
 		}
 		if id == 0 || len(members) == 0 {

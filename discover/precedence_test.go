@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
+	"etcdops/discover/remote"
 )
 
 // The behaviours of a source in this test.
@@ -194,7 +194,7 @@ func TestTokenComesAfterTheURL(t *testing.T) {
 	peer := newPeer(t, clusterA)
 	resolution, err := resolve(t, Config{
 		DiscoveryURL: refusingURL(t) + "/token", DiscoveryToken: "T", DiscoveryEndpoints: []string{refusingURL(t)},
-		DiscoveryClient: clientv3.Config{DialTimeout: time.Minute}, DiscoveryRequestTimeout: time.Minute,
+		DiscoveryClient: remote.Dialer{DialTimeout: time.Minute}, DiscoveryRequestTimeout: time.Minute,
 		InitialCluster: cluster(peer.URL),
 	})
 	want := "cluster file=not set discovery=failed discovery-token=failed initial-cluster=used default=not used"

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"etcdops/discover/remote"
 )
 
 // Registry is what a discovery service knows about a token: the size of the new cluster, and which
@@ -61,7 +63,7 @@ func look(ctx context.Context, service registryService) (*Registry, error) {
 	defer cancel()
 	registry, err := service.look(ctx)
 	if err != nil && !errors.As(err, new(*RegistryError)) {
-		err = errors.New(cause(explainTimeout(ctx, err, "response")))
+		err = errors.New(remote.Cause(err))
 	}
 	return registry, err
 }
@@ -181,13 +183,13 @@ func newRegistry(value string, members []Registration) (*Registry, error) {
 
 // newRegistration parses an entry, whose value is name=peerURL[,name=peerURL…].
 func newRegistration(id, value string, created uint64) Registration {
-	r := Registration{ID: oneLine(id), Created: created}
+	r := Registration{ID: remote.OneLine(id), Created: created}
 	for entry := range strings.SplitSeq(value, ",") {
 		name, peerURL, err := parseEntry(strings.TrimSpace(entry))
 		if err != nil {
-			return Registration{ID: r.ID, Created: created, Problem: oneLine(err.Error())}
+			return Registration{ID: r.ID, Created: created, Problem: remote.OneLine(err.Error())}
 		}
-		r.Name, r.PeerURLs = oneLine(name), appendNew(r.PeerURLs, peerURL)
+		r.Name, r.PeerURLs = remote.OneLine(name), appendNew(r.PeerURLs, peerURL)
 	}
 	return r
 }

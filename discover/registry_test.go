@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"etcdops/discover/remote"
 )
 
 func readRegistry(t *testing.T, config Config) (*Registry, error) {
@@ -25,7 +27,7 @@ func readRegistry(t *testing.T, config Config) (*Registry, error) {
 func TestURLRegistryCauses(t *testing.T) {
 	var bomb bytes.Buffer
 	packer := gzip.NewWriter(&bomb)
-	_, _ = packer.Write(make([]byte, 2*bodyLimit))
+	_, _ = packer.Write(make([]byte, 2*remote.BodyLimit))
 	_ = packer.Close()
 	answer := func(status int, body string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
@@ -56,7 +58,7 @@ func TestURLRegistryCauses(t *testing.T) {
 		{"unavailable", answer(503, ""), "", nil, "responded with status 503", false},
 		{"too many requests", answer(429, ""), "", nil, "responded with status 429", false},
 		{"the token is a key with a value", answer(200, `{"node":{"value":"3"}}`), "", nil, "not a folder", true},
-		{"huge", answer(200, `{"node":{"value":"`+strings.Repeat("x", bodyLimit)+`"}}`), "", nil, "not in the format of", true},
+		{"huge", answer(200, `{"node":{"value":"`+strings.Repeat("x", remote.BodyLimit)+`"}}`), "", nil, "not in the format of", true},
 		{"a gzip bomb", func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Encoding", "gzip")
 			_, _ = w.Write(bomb.Bytes())

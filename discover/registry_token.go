@@ -12,6 +12,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"etcdops/discover/remote"
 )
 
 // registryPrefix is the prefix of the keys of v3 discovery
@@ -42,7 +44,7 @@ func (r *tokenRegistry) look(ctx context.Context) (*Registry, error) {
 			return registry, err
 		}
 		r.close()
-		causes = append(causes, r.endpoints[0]+": "+cause(err))
+		causes = append(causes, r.endpoints[0]+": "+remote.Cause(err))
 		r.endpoints = slices.Concat(r.endpoints[1:], r.endpoints[:1])
 	}
 	return nil, errors.New(strings.Join(causes, "; "))
@@ -55,12 +57,11 @@ func (r *tokenRegistry) lookAtFirst(ctx context.Context, untried int) (*Registry
 	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/time.Duration(untried))
 	defer cancel()
 	if r.client == nil {
-		config := r.config.DiscoveryClient
-		config.Context = context.WithoutCancel(ctx) // the client is used until close is called
-		connectCtx, cancel := context.WithTimeout(ctx, config.DialTimeout+r.config.DiscoveryRequestTimeout)
+		d := r.config.DiscoveryClient
+		d.TLS, d.WaitForReady = r.config.DiscoveryTLS, true
+		connectCtx, cancel := context.WithTimeout(ctx, d.DialTimeout+r.config.DiscoveryRequestTimeout)
 		defer cancel()
-		clientURL := endpointURL(r.endpoints[0], r.config.DiscoveryTLS != nil)
-		c, _, err := connect(connectCtx, dialer{tls: r.config.DiscoveryTLS, timeout: config.DialTimeout}, clientURL, config)
+		c, _, err := d.Probe(connectCtx, endpointURL(r.endpoints[0], d.TLS != nil))
 		if err != nil {
 			return nil, err
 		}
@@ -77,8 +78,8 @@ func (r *tokenRegistry) lookAtFirst(ctx context.Context, untried int) (*Registry
 	switch {
 	case status.Code(err) == codes.Unimplemented:
 		return nil, notDiscovery(r.endpoints[0] + " does not speak etcd's v3 API")
-	case isDenied(err):
-		return nil, fmt.Errorf("%s: check --discovery-user", cause(err))
+	case remote.IsDenied(err):
+		return nil, fmt.Errorf("%s: check --discovery-user", remote.Cause(err))
 	case err != nil:
 		return nil, err
 	case len(size.Kvs)+len(entries.Kvs) == 0:

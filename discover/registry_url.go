@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"path"
 	"strconv"
+
+	"etcdops/discover/remote"
 )
 
 const (
@@ -48,10 +50,10 @@ func newURLRegistry(config Config) (*urlRegistry, error) {
 	}
 	transport := &http.Transport{
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			return dialContext(ctx, network, address, 0)
+			return remote.Dial(ctx, network, address, 0)
 		},
 		TLSClientConfig: config.DiscoveryTLS, Proxy: http.ProxyURL(proxy),
-		DisableCompression: true, DisableKeepAlives: true, MaxResponseHeaderBytes: headerLimit,
+		DisableCompression: true, DisableKeepAlives: true, MaxResponseHeaderBytes: remote.HeaderLimit,
 	}
 	return &urlRegistry{token: *token, client: &http.Client{Transport: transport, CheckRedirect: checkRedirect}}, nil
 }
@@ -117,13 +119,13 @@ func (r *urlRegistry) get(ctx context.Context, key string, query url.Values) (*k
 	u.RawQuery = query.Encode()
 	response, err := r.client.Do((&http.Request{Method: http.MethodGet, URL: &u}).WithContext(ctx))
 	if operation, ok := errors.AsType[*net.OpError](err); ok && operation.Op == "proxyconnect" {
-		return nil, fmt.Errorf("through the discovery proxy: %s", cause(operation.Err))
+		return nil, fmt.Errorf("through the discovery proxy: %s", remote.Cause(operation.Err))
 	}
 	if err != nil {
 		return nil, err
 	}
 	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, bodyLimit))
+	body, err := io.ReadAll(io.LimitReader(response.Body, remote.BodyLimit))
 	if err != nil {
 		return nil, err
 	}

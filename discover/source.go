@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"etcdops/discover/remote"
 )
 
 // The names of the sources. The first four are flags of etcd, and the fifth is a flag of etcdctl.
@@ -195,7 +197,7 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 		source.settle(SourceUsed, s.found.URL+" answered")
 		return source.Name + " answered first"
 	}
-	source.settle(SourceFailed, printable(err.Error()))
+	source.settle(SourceFailed, remote.Printable(err.Error()))
 	if s.config.Strict && source.Name != SourceClusterFile && source.Name != SourceDefault {
 		return "the " + source.Name + " source failed, so no other source is tried"
 	}

@@ -1,10 +1,7 @@
 package discover
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -14,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"etcdops/discover/remote"
 )
 
 // The states of a DNS name that was looked up.
@@ -71,26 +70,6 @@ func (s *search) readSRV(ctx context.Context, source *Source) (err error) {
 		source.access.ServerName = strings.TrimSuffix(s.config.SRVDomain, ".")
 	}
 	return nil
-}
-
-// forName returns an Inspector that requires certificates for this name instead of the URL's host.
-// It returns i if the name is empty, or if the TLS configuration has its own rule for names.
-func (i *Inspector) forName(name string) *Inspector {
-	if name == "" || i.TLS != nil && i.TLS.InsecureSkipVerify {
-		return i
-	}
-	named := *i
-	named.TLS = cmp.Or(i.TLS, &tls.Config{}).Clone()
-	named.TLS.InsecureSkipVerify = true // ServerName isn't enough, because gRPC replaces it with the host
-	named.TLS.VerifyConnection = func(state tls.ConnectionState) error {
-		options := x509.VerifyOptions{DNSName: name, Roots: named.TLS.RootCAs, Intermediates: x509.NewCertPool()}
-		for _, issuer := range state.PeerCertificates[1:] {
-			options.Intermediates.AddCert(issuer)
-		}
-		_, err := state.PeerCertificates[0].Verify(options)
-		return err
-	}
-	return &named
 }
 
 // findPeers looks up the https and http services of a domain at the same time, and returns the
@@ -204,7 +183,7 @@ func (q srvQuestion) lookUp(ctx context.Context) DNSName {
 	case errors.As(err, &dns) && dns.IsNotFound, err == nil:
 		answer.State, answer.Reason = DNSAbsent, "no such SRV record"
 	case errors.As(err, &dns) && !dns.IsTimeout: // use only the text, because the field Server may name the wrong server
-		answer.State, answer.Reason = DNSFailed, oneLine(dnsCause(dns))
+		answer.State, answer.Reason = DNSFailed, remote.OneLine(remote.DNSCause(dns))
 	default:
 		answer.State, answer.Reason = DNSFailed, "no response from the name server in time"
 	}
@@ -232,7 +211,7 @@ func (r *SRVRecord) resolve(ctx context.Context, scheme string) {
 		addresses, err = net.DefaultResolver.LookupNetIP(ctx, "ip", r.Target)
 	}
 	if err != nil {
-		r.Reason = cause(err)
+		r.Reason = remote.Cause(err)
 		return
 	}
 	r.State, r.PeerURL = RecordUsed, peerURL

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 func srvStates(names []DNSName) string {
@@ -244,7 +245,7 @@ func FuzzSRV(f *testing.F) {
 		record := SRVRecord{Target: strings.TrimSuffix(target, "."), Port: port}
 		peerURL, err := record.peerURL(scheme)
 		if err != nil {
-			if cause(err) == "" || peerURL != "" {
+			if remote.Cause(err) == "" || peerURL != "" {
 				t.Fatalf("no reason: %+v", record)
 			}
 			return

@@ -1,4 +1,4 @@
-package discover
+package remote
 
 import (
 	"context"
@@ -44,14 +44,30 @@ func TestCause(t *testing.T) {
 		{"not HTTP", errors.New(`net/http: malformed HTTP response "\x15\x03"`), "it does not speak HTTP/1.1: is its URL https?"},
 		{"etcd error", rpctypes.ErrAuthFailed, "authentication failed, invalid user ID or password"},
 		{"gRPC status", status.Error(codes.Unavailable, "etcdserver: no leader"), "no leader"},
-		{"timeout", &timeoutError{"response"}, "no response in time"},
+		{"alert in a gRPC status", status.Error(codes.Unavailable, `connection error: desc = "error reading server preface: remote error: tls: bad certificate"`), "TLS handshake rejected: bad certificate"},
+		{"dial error in a gRPC status", status.Error(codes.Unavailable, `connection error: desc = "transport: Error while dialing: connection refused"`), "connection refused"},
+		{"deadline", fmt.Errorf("x: %w", context.DeadlineExceeded), "no response in time"},
+		{"timeout", dialed(os.ErrDeadlineExceeded), "no response in time"},
 		{"control characters", errors.New("a\nb\x1b[31m \"c\""), `a b\x1b[31m "c"`},
 		{"long", errors.New(strings.Repeat("é", 150)), strings.Repeat("é", 100) + "…"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			if got := cause(test.err); got != test.want {
+			if got := Cause(test.err); got != test.want {
 				t.Errorf("got %q, want %q", got, test.want)
 			}
 		})
+	}
+}
+
+func TestExplain(t *testing.T) {
+	refused := &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+	for description, want := range map[string]string{"": "connection refused", "see the flag": "see the flag"} {
+		err := Explain(func(error) string { return description }, refused)
+		if err.Error() != want || !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("got %q, want %q", err, want)
+		}
+	}
+	if err := Explain(nil, nil); err != nil {
+		t.Errorf("got %v", err)
 	}
 }

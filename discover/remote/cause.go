@@ -1,6 +1,7 @@
-package discover
+package remote
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -17,18 +18,30 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-func explain(tlsCause func(error) string, err error) string {
-	if tlsCause != nil {
-		if text := tlsCause(err); text != "" {
-			return text
-		}
+// These texts contain no durations, because the log only leaves out repeated errors if their text is the same.
+var (
+	ErrNoResponse = errors.New("no response in time")
+	ErrClosed     = errors.New("connection closed without a response")
+	// ErrClosedWithoutTLS is how etcd's TLS ports respond to a request without TLS.
+	ErrClosedWithoutTLS = errors.New(ErrClosed.Error() + ": is its URL https?")
+)
+
+// Explain returns an error that wraps err, and whose text is its Cause. describe may return a better
+// text, for example one that names a flag, or "". Both arguments may be nil.
+func Explain(describe func(error) string, err error) error {
+	if err == nil {
+		return nil
 	}
-	return cause(err)
+	text := Cause(err)
+	if describe != nil {
+		text = cmp.Or(describe(err), text)
+	}
+	return fmt.Errorf("%s%.0w", text, err) // %.0w wraps err without printing it
 }
 
-// cause returns the part of an error that an operator needs: the message from the kernel, the
+// Cause returns the part of an error that an operator needs: the message from the kernel, the
 // certificate check or the member, without the context that each package added.
-func cause(err error) string {
+func Cause(err error) string {
 	if text := TLSCause(err); text != "" {
 		return text
 	}
@@ -43,7 +56,9 @@ func cause(err error) string {
 	case errors.As(err, &dns) && dns.IsTimeout:
 		return "DNS lookup of " + dns.Name + " timed out"
 	case errors.As(err, &dns):
-		return "DNS lookup of " + dns.Name + ": " + dnsCause(dns)
+		return "DNS lookup of " + dns.Name + ": " + DNSCause(dns)
+	case isTimeout(err):
+		return ErrNoResponse.Error()
 	case errors.As(err, &errno):
 		return errno.Error()
 	case errors.As(err, &etcd):
@@ -51,22 +66,43 @@ func cause(err error) string {
 	case errors.Is(err, context.Canceled):
 		return "cancelled"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return "connection closed without a response"
+		return ErrClosed.Error()
 	case strings.Contains(err.Error(), "HTTP response to HTTPS client"):
 		return "it does not speak TLS: is its URL http?"
 	case strings.Contains(err.Error(), "malformed HTTP"):
 		return "it does not speak HTTP/1.1: is its URL https?"
 	case isStatus:
-		return oneLine(strings.TrimPrefix(carried.Message(), "etcdserver: "))
+		if _, text, found := strings.Cut(carried.Message(), "transport: Error while dialing: "); found {
+			return OneLine(strings.TrimSuffix(text, `"`))
+		}
+		return OneLine(strings.TrimPrefix(carried.Message(), "etcdserver: "))
 	case errors.As(err, &inURL):
 		err = inURL.Err
 	}
-	return oneLine(err.Error())
+	return OneLine(err.Error())
 }
 
-// dnsCause returns the text of a DNS error without our source port. The port is different each
+// explainTimeout returns late instead of an error that is a timeout.
+func explainTimeout(ctx context.Context, err, late error) error {
+	switch {
+	case err == nil, errors.As(err, new(*net.DNSError)):
+		return err
+	case errors.Is(ctx.Err(), context.Canceled):
+		return ctx.Err()
+	case isTimeout(err):
+		return late
+	}
+	return err
+}
+
+func isTimeout(err error) bool {
+	timeout, ok := errors.AsType[net.Error](err)
+	return ok && timeout.Timeout() || errors.Is(err, context.DeadlineExceeded)
+}
+
+// DNSCause returns the text of a DNS error without our source port. The port is different each
 // time, so the log would not recognise a repeated message.
-func dnsCause(err *net.DNSError) string {
+func DNSCause(err *net.DNSError) string {
 	if _, server, isNetwork := strings.Cut(err.Err, "->"); isNetwork {
 		return "name server " + server
 	}
@@ -94,23 +130,23 @@ func TLSCause(err error) string {
 	}
 	// Alerts sent by the peer have no exported type (crypto/tls/alert.go).
 	if _, text, found := strings.Cut(err.Error(), "remote error: tls: "); found {
-		return "TLS handshake rejected: " + oneLine(text)
+		return "TLS handshake rejected: " + OneLine(strings.TrimSuffix(text, `"`)) // gRPC quotes its causes
 	}
 	return ""
 }
 
-// oneLine shortens a text from an untrusted source and escapes characters that could break a table
+// OneLine shortens a text from an untrusted source and escapes characters that could break a table
 // or a terminal.
-func oneLine(text string) string {
+func OneLine(text string) string {
 	const limit = 200
 	if len(text) > limit {
 		text = strings.ToValidUTF8(text[:limit], "") + "…"
 	}
-	return printable(text)
+	return Printable(text)
 }
 
-// printable is like oneLine, but doesn't shorten the text.
-func printable(text string) string {
+// Printable is like OneLine, but doesn't shorten the text.
+func Printable(text string) string {
 	quoted := fmt.Sprintf("%q", text)
 	if quoted == `"`+text+`"` {
 		return text

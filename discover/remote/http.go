@@ -1,0 +1,135 @@
+package remote
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+
+	"etcdops/discover/dial"
+	"etcdops/discover/member"
+)
+
+// The limits for an HTTP response.
+const (
+	HeaderLimit = 64 << 10        // bytes
+	BodyLimit   = 4 << 20         // bytes
+	StepTimeout = 2 * time.Second // for a TLS handshake or a simple response of a nearby member
+)
+
+// Dial is a variable so that tests can replace the network with pipes. Timeouts then use the clock
+// of testing/synctest.
+var Dial = dial.Dial
+
+// Response is an HTTP response. After an error, it contains the part that was received.
+type Response struct {
+	Certificate *x509.Certificate // the member's certificate, even if it was refused; nil without TLS
+	Status      int               // 0 if there was no response
+	Header      http.Header
+	Body        []byte
+	Version     string        // etcd's version; only set by Probe
+	Took        time.Duration // for connecting and the response
+	connected   bool
+}
+
+// Get sends one HTTP/1.1 request to a client or peer URL, on a new connection. It doesn't follow redirects.
+func (d Dialer) Get(ctx context.Context, rawURL, path string) (answer Response, err error) {
+	to, err := member.ParseURL(rawURL)
+	if err != nil {
+		return answer, err
+	}
+	request := http.Request{Method: http.MethodGet, URL: &url.URL{Host: to.Host, Path: path}, Host: d.Host, Close: true}
+	if network, _ := member.Address(to); network == "unix" {
+		request.URL.Host = "localhost"
+	}
+	start := time.Now()
+	defer func() { answer.Took = time.Since(start) }()
+	conn, err := d.dial(ctx, to, request.URL.Hostname(), &answer)
+	if err != nil {
+		return answer, err
+	}
+	defer conn.Close()
+	if answer.connected = true; d.Impatient {
+		_ = conn.SetDeadline(time.Now().Add(stepLimit(start)))
+	}
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
+	_ = request.Write(conn) // if this fails, reading the response returns the cause, such as a TLS alert
+	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, HeaderLimit+BodyLimit)), &request)
+	switch {
+	case errors.Is(err, io.ErrUnexpectedEOF) && !member.IsSecure(to):
+		return answer, ErrClosedWithoutTLS
+	case err != nil:
+		return answer, explainTimeout(ctx, err, ErrNoResponse)
+	}
+	defer response.Body.Close()
+	answer.Status, answer.Header = response.StatusCode, response.Header
+	answer.Body, err = io.ReadAll(io.LimitReader(response.Body, BodyLimit))
+	switch {
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return answer, errors.New("response is incomplete")
+	case answer.Status == http.StatusBadRequest && bytes.Contains(answer.Body, []byte("HTTPS server")): // from net/http
+		return answer, errors.New("it speaks TLS: is its URL https?")
+	}
+	return answer, explainTimeout(ctx, err, ErrNoResponse)
+}
+
+// dial connects to a member, and sets answer.Certificate.
+func (d Dialer) dial(ctx context.Context, to *url.URL, host string, answer *Response) (net.Conn, error) {
+	start := time.Now()
+	network, address := member.Address(to)
+	conn, err := Dial(ctx, network, address, d.DialTimeout)
+	if err != nil || !member.IsSecure(to) {
+		return conn, explainTimeout(ctx, err, errors.New("no connection in time"))
+	}
+	if d.DialTimeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, max(d.DialTimeout, stepLimit(start)))
+		defer cancel()
+	}
+	secured, err := Handshake(ctx, conn, d.TLS, host)
+	chain := secured.ConnectionState().PeerCertificates
+	if unverified, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		chain = unverified.UnverifiedCertificates
+	}
+	if len(chain) > 0 {
+		answer.Certificate = chain[0]
+	}
+	if err != nil {
+		_ = conn.Close()
+	}
+	return secured, explainTimeout(ctx, err, errors.New("no TLS handshake in time"))
+}
+
+// Handshake starts TLS on a connection to a member and offers these application protocols. The
+// certificate must be valid for serverName, unless config has its own name. After an error, the
+// caller must close conn, and the result only shows how far the handshake got.
+func Handshake(ctx context.Context, conn net.Conn, config *tls.Config, serverName string, protocols ...string) (*tls.Conn, error) {
+	config = ForName(config, serverName)
+	config.NextProtos = protocols
+	secured := tls.Client(conn, config)
+	err := secured.HandshakeContext(ctx)
+	if errors.Is(err, io.EOF) {
+		err = errors.New("connection closed in the TLS handshake: is its URL http?")
+	}
+	return secured, err
+}
+
+// ForName returns a copy of config, which may be nil, that requires certificates for this name
+// instead of the URL's host. If config already has a name, the copy keeps it.
+func ForName(config *tls.Config, name string) *tls.Config {
+	config = cmp.Or(config, &tls.Config{}).Clone()
+	config.ServerName = cmp.Or(config.ServerName, name)
+	return config
+}
+
+// stepLimit returns the time limit for the next step on a connection. It grows with the time that
+// the earlier steps took, so a distant member gets more time than a nearby one that hangs.
+func stepLimit(start time.Time) time.Duration { return StepTimeout + 2*time.Since(start) }

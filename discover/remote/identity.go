@@ -1,0 +1,87 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"etcdops/discover/member"
+)
+
+var (
+	// ErrNeedsUser means that the cluster has auth enabled, and no user was given.
+	ErrNeedsUser = errors.New("the cluster requires authentication")
+	// ErrOtherMember is wrapped by CheckMember if another member of the same cluster answers.
+	ErrOtherMember = errors.New("answers at this URL")
+)
+
+// Header returns a response header, which names the member and its cluster, even without a user.
+func Header(ctx context.Context, c *clientv3.Client) (*pb.ResponseHeader, error) {
+	answer, _, err := WatchNothing(ctx, c.ActiveConnection())
+	return answer.GetHeader(), explainCall(ctx, err)
+}
+
+// WatchNothing requests a watch of no keys, and returns the response and the trailer. Every member
+// refuses it, even without a quorum or permissions, with a response that has a header (etcd 3.4 to
+// 3.7, server/etcdserver/api/v3rpc/watch.go).
+func WatchNothing(ctx context.Context, conn *grpc.ClientConn) (*pb.WatchResponse, metadata.MD, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watch, err := pb.NewWatchClient(conn).Watch(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	empty := &pb.WatchCreateRequest{Key: []byte("b"), RangeEnd: []byte("a")}
+	_ = watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: empty}}) // if this fails, Recv returns the cause
+	answer, err := watch.Recv()
+	return answer, watch.Trailer(), err
+}
+
+// CheckMember returns an error unless the header is from this member. It also compares the
+// cluster IDs, because members of different clusters can have the same ID.
+func CheckMember(header *pb.ResponseHeader, m member.Member) error {
+	err := CheckCluster(m.ClusterID, member.ClusterID(header.GetClusterId()))
+	switch seen := member.MemberID(header.GetMemberId()); {
+	case err != nil, m.ID == 0, seen == m.ID:
+		return err
+	case m.IsLearner:
+		return errors.New("it is joining the cluster: until it can vote, the proxy answers at this URL")
+	default:
+		return fmt.Errorf("member %s %w, not %s: unless %[3]s has just joined, check --advertise-client-urls of both", seen, ErrOtherMember, m.Name)
+	}
+}
+
+// CheckCluster returns an error unless a response has the pinned cluster ID or, if that is 0, any ID.
+func CheckCluster(pinned, seen member.ClusterID) error {
+	switch {
+	case seen == 0:
+		return errors.New("the response has no cluster ID")
+	case pinned != 0 && seen != pinned:
+		return &member.WrongClusterError{Pinned: pinned, Seen: seen}
+	}
+	return nil
+}
+
+// LogIn logs in on a client without a user, and returns a context for calls as that user. Unlike
+// Dialer.Username, it lets the caller first make the calls that need no quorum, which a login does.
+func LogIn(ctx context.Context, c *clientv3.Client, user, password string) (context.Context, error) {
+	if user == "" || password == "" {
+		return nil, ErrNeedsUser
+	}
+	answer, err := c.Authenticate(ctx, user, password)
+	if err != nil {
+		return nil, fmt.Errorf("log in as %s: %w", user, err)
+	}
+	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, answer.Token), nil
+}
+
+// IsDenied reports whether a call was refused because it had no user, or the user lacks a permission.
+func IsDenied(err error) bool {
+	return errors.Is(err, ErrNeedsUser) || errors.Is(err, rpctypes.ErrPermissionDenied)
+}
