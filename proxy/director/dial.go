@@ -6,11 +6,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"time"
 
 	"etcdops/discover/dial"
+	"etcdops/discover/remote"
 	"etcdops/proxy/socket"
 )
 
@@ -125,19 +125,12 @@ func (e *Endpoint) dial(ctx context.Context, proto string) (net.Conn, error) {
 	if !e.TLS {
 		return c, nil
 	}
-	conf := e.d.memberTLS()
-	if conf.ServerName == "" {
-		conf.ServerName = e.Host
-	}
-	conf.NextProtos = []string{proto}
+	conf := e.d.TLS.Load()
 	c.CertUser = e.d.hidesUser(conf)
-	t := tls.Client(c, conf)
 	hctx, cancel := context.WithTimeoutCause(ctx, handshakeTimeout, errSilent)
 	defer cancel()
-	err = t.HandshakeContext(hctx)
+	t, err := remote.Handshake(hctx, c, conf, e.Host, proto)
 	switch {
-	case errors.Is(err, io.EOF):
-		err = errors.New("the member closed the connection: is its URL http?")
 	case err != nil && hctx.Err() != nil:
 		err = context.Cause(hctx)
 	case err == nil && proto == "h2" && t.ConnectionState().NegotiatedProtocol != proto:
@@ -145,28 +138,12 @@ func (e *Endpoint) dial(ctx context.Context, proto string) (net.Conn, error) {
 	}
 	if err != nil {
 		_ = nc.Close()
-		return nil, &DialError{e.URL, "TLS handshake", e.explain(err)}
+		return nil, &DialError{e.URL, "TLS handshake", remote.Explain(e.d.Explain, err)}
 	}
 	return t, nil
 }
 
-func (d *Director) memberTLS() *tls.Config {
-	if conf := d.TLS.Load(); conf != nil {
-		return conf.Clone()
-	}
-	return &tls.Config{MinVersion: tls.VersionTLS12}
-}
-
 // hidesUser reports whether members must ignore the user in our certificate.
 func (d *Director) hidesUser(conf *tls.Config) bool {
-	return !d.AllowClientCertCN && len(conf.Certificates) > 0
-}
-
-func (e *Endpoint) explain(err error) error {
-	if e.d.Explain != nil {
-		if text := e.d.Explain(err); text != "" {
-			return errors.New(text)
-		}
-	}
-	return err
+	return !d.AllowClientCertCN && conf != nil && len(conf.Certificates) > 0
 }

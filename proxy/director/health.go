@@ -9,6 +9,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"etcdops/discover/remote"
 )
 
 // health describes what an endpoint can do. Only the endpoints with the best health get requests.
@@ -259,7 +261,7 @@ func (e *Endpoint) shouldLog(last error) bool {
 // exiting can cause any of these errors, and each would otherwise be logged as a new reason.
 func silent(reason error) bool {
 	failed, ok := errors.AsType[*DialError](reason)
-	return ok && failed.Step == "dial" || errors.Is(reason, errSilent) || errors.Is(reason, errClosed)
+	return ok && failed.Step == "dial" || errors.Is(reason, errSilent) || errors.Is(reason, remote.ErrClosed)
 }
 
 // outage returns why no member answers linearizable reads, or nil if one may. The caller must hold d.mu.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/proxytest/peers"
 	"etcdops/proxy/proxytest/wait"
@@ -122,7 +123,7 @@ func TestHealthLog(t *testing.T) {
 	}{
 		{m1, serving, nil, ""},
 		{m2, serving, nil, ""},
-		{m2, down, errClosed, `level=WARN msg="endpoint down" endpoint="m2 http://m2:2379" error="connection closed without a response"`},
+		{m2, down, remote.ErrClosed, `level=WARN msg="endpoint down" endpoint="m2 http://m2:2379" error="connection closed without a response"`},
 		{m2, down, &DialError{m2, "dial", errors.New("refused")}, ""},
 		{m2, down, errOthersAnswer, ""},
 		{m2, down, &DialError{m2, "TLS handshake", errors.New("expired")}, `level=WARN msg="endpoint down" endpoint="m2 http://m2:2379" error="TLS handshake http://m2:2379: expired"`},

@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/proxy/policy"
 )
 
@@ -40,7 +41,6 @@ var (
 	ErrLoop = errors.New("requests come back to this proxy")
 
 	errSilent = errors.New("no answer")
-	errClosed = errors.New("connection closed without a response")
 	errGone   = errors.New("the member is no longer serving requests")
 )
 
@@ -103,21 +103,15 @@ func (l *link) mark(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, "via", l.e.d.Instance.Via("2"), ClusterIDField, "?")
 }
 
-// emptyRange requests a watch of no keys. Every member refuses it, even without a quorum or permissions, with
-// a response that contains the cluster ID (etcd 3.4 to 3.7, server/etcdserver/api/v3rpc/watch.go).
-var emptyRange = &etcdserverpb.WatchRequest{RequestUnion: &etcdserverpb.WatchRequest_CreateRequest{
-	CreateRequest: &etcdserverpb.WatchCreateRequest{Key: []byte("b"), RangeEnd: []byte("a")},
-}}
-
 // checkCluster returns nil if a member of the endpoint's cluster answers.
 func (l *link) checkCluster(ctx context.Context) error {
 	ctx = l.mark(ctx)
-	certUser := l.e.TLS && l.e.d.hidesUser(l.e.d.memberTLS()) // even if the link is older than the certificate
+	certUser := l.e.TLS && l.e.d.hidesUser(l.e.d.TLS.Load()) // even if the link is older than the certificate
 	if certUser {
 		ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, policy.NoUser)
 	}
 	began := time.Now()
-	answer, trailer, err := l.watchNothing(ctx)
+	answer, trailer, err := remote.WatchNothing(ctx, l.cc)
 	var id member.ClusterID
 	if err == nil {
 		id = member.ClusterID(answer.GetHeader().GetClusterId())
@@ -133,25 +127,7 @@ func (l *link) checkCluster(ctx context.Context) error {
 			l.e.refusesNoUser.Store(refuses)
 		}
 	}
-	switch pinned := l.e.ClusterID; {
-	case id == 0:
-		return errors.New("the response has no cluster ID")
-	case pinned != 0 && id != pinned:
-		return &member.WrongClusterError{Pinned: pinned, Seen: id}
-	}
-	return nil
-}
-
-func (l *link) watchNothing(ctx context.Context) (*etcdserverpb.WatchResponse, metadata.MD, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	w, err := etcdserverpb.NewWatchClient(l.cc).Watch(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	_ = w.Send(emptyRange) // if this fails, Recv returns the error
-	answer, err := w.Recv()
-	return answer, w.Trailer(), err
+	return remote.CheckCluster(l.e.ClusterID, id)
 }
 
 // isForbidden reports whether a member refused a watch because of the request's user. Only in this
@@ -167,7 +143,7 @@ func (l *link) hasNoAuth(ctx context.Context) bool {
 	sent = sent.Copy()
 	sent.Delete(rpctypes.TokenFieldNameGRPC)
 	sent.Set("grpcgateway-accept", "*/*")
-	answer, _, err := l.watchNothing(metadata.NewOutgoingContext(ctx, sent))
+	answer, _, err := remote.WatchNothing(metadata.NewOutgoingContext(ctx, sent), l.cc)
 	return err == nil && !isForbidden(answer)
 }
 
@@ -247,11 +223,11 @@ func (l *link) explain(ctx context.Context, err error, trailer metadata.MD) erro
 		return errors.New(status.Convert(err).Message())
 	case errors.Is(*closed, io.EOF), errors.Is(*closed, syscall.ECONNRESET):
 		if l.e.TLS || l.e.served.Load() {
-			return errClosed
+			return remote.ErrClosed
 		}
-		return errors.New(errClosed.Error() + ": is its URL https?")
+		return remote.ErrClosedWithoutTLS
 	}
-	return l.e.explain(*closed)
+	return remote.Explain(l.e.d.Explain, *closed)
 }
 
 // linkConn remembers why a read failed. With TLS 1.3, a member rejects our certificate only after

@@ -54,7 +54,7 @@ func TestTLSMistakes(t *testing.T) {
 		{"client certificate required", secure(&tls.Config{ClientAuth: tls.RequireAnyClientCert, NextProtos: []string{"h2"}}), false, "explained: remote error: tls: certificate required"},
 		{"only old versions", secure(&tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11}), false, "TLS handshake URL: explained: remote error: tls: protocol version not supported"},
 		{"http server at an https URL", strings.Replace(clear.URL, "http:", "https:", 1), false, "TLS handshake URL: explained: tls: first record does not look like a TLS handshake"},
-		{"closing server at an https URL", "https://" + closing.Addr().String(), false, "TLS handshake URL: the member closed the connection: is its URL http?"},
+		{"closing server at an https URL", "https://" + closing.Addr().String(), false, "TLS handshake URL: connection closed in the TLS handshake: is its URL http?"},
 		{"https server at an http URL", strings.Replace(url, "https:", "http:", 1), false, "connection closed without a response: is its URL https?"},
 		{"closing server at an http URL", "http://" + closing.Addr().String(), false, "connection closed without a response: is its URL https?"},
 		{"only HTTP/1.1", clear.URL, false, `connection error: desc = "error reading server preface: http2: failed reading the frame payload: http2: frame too large, note that the frame header looked like an HTTP/1.1 header`},
