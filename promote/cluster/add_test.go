@@ -17,6 +17,7 @@ import (
 
 	"etcdops/discover"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 var ourURLs = []string{"http://192.0.2.4:2380", "http://192.0.2.5:2380"}
@@ -83,7 +84,7 @@ func TestAddAnswers(t *testing.T) {
 		"not enough started":               {answers: []step{{err: rpctypes.ErrGRPCMemberNotEnoughStarted}}, wantAsked: 1, want: says("the cluster refused: ")},
 		"not enough started, code unknown": {answers: []step{{err: status.Error(codes.Unknown, "etcdserver: re-configuration failed due to not enough started members")}}, wantAsked: 1, want: says("the cluster refused: ")},
 		"no such method":                   {answers: []step{{err: status.Error(codes.Unimplemented, "unknown method")}}, wantAsked: 1, want: says("the cluster refused: ")},
-		"requires authentication":          {answers: []step{{err: rpctypes.ErrGRPCUserEmpty}}, wantAsked: 1, want: is(discover.ErrNeedsUser)},
+		"requires authentication":          {answers: []step{{err: rpctypes.ErrGRPCUserEmpty}}, wantAsked: 1, want: is(remote.ErrNeedsUser)},
 		"wrong password":                   {answers: []step{{err: rpctypes.ErrGRPCAuthFailed}}, wantAsked: 1, want: is(ErrWrongPassword)},
 		"user without the root role":       {answers: []step{{err: rpctypes.ErrGRPCPermissionDenied}}, wantAsked: 1, want: is(ErrNeedsRoot)},
 		"answer lost, added":               {answers: []step{{cut: true, apply: true}}, wantAsked: 1},
@@ -99,8 +100,8 @@ func TestAddAnswers(t *testing.T) {
 		"leader lost, not added":                       {answers: []step{{err: rpctypes.ErrGRPCTimeoutDueToLeaderFail}}, wantAsked: 2},
 		"first list request fails":                     {lists: []error{timeout}, wantAsked: 1},
 		"all list requests fail":                       {lists: slices.Repeat([]error{timeout}, 99), want: says("gave up after ")},
-		"list requires authentication":                 {lists: []error{rpctypes.ErrGRPCUserEmpty}, want: is(discover.ErrNeedsUser)},
-		"added, then the list requires authentication": {lists: []error{nil, rpctypes.ErrGRPCUserEmpty}, wantAsked: 1, want: is(discover.ErrNeedsUser)},
+		"list requires authentication":                 {lists: []error{rpctypes.ErrGRPCUserEmpty}, want: is(remote.ErrNeedsUser)},
+		"added, then the list requires authentication": {lists: []error{nil, rpctypes.ErrGRPCUserEmpty}, wantAsked: 1, want: is(remote.ErrNeedsUser)},
 		"already in the list":                          {members: []*pb.Member{{ID: 0xb9, PeerURLs: ourURLs, IsLearner: true}}},
 		"already in the list, URLs in another order":   {members: []*pb.Member{{ID: 0xb9, PeerURLs: []string{ourURLs[1], ourURLs[0]}, IsLearner: true}}},
 		"already in the list as a voter":               {members: []*pb.Member{{ID: 0xb9, PeerURLs: ourURLs}}, want: says("already has that peer URL")},

@@ -17,8 +17,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"etcdops/discover"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
 )
 
@@ -88,7 +88,7 @@ func TestCatchUpAnswers(t *testing.T) {
 		"removed":                               {applied: []uint64{near}, answers: []step{{err: rpctypes.ErrGRPCMemberNotFound}}, meanwhile: removed, wantAsked: 1, want: says("was removed from the cluster")},
 		"not found, but in the list":            {applied: []uint64{near}, answers: []step{{err: rpctypes.ErrGRPCMemberNotFound}}, wantAsked: 2},
 		"no permission":                         {applied: []uint64{near}, answers: []step{{err: rpctypes.ErrGRPCPermissionDenied}}, wantAsked: 1, want: is(ErrNeedsRoot)},
-		"requires authentication":               {applied: []uint64{near}, answers: []step{{err: rpctypes.ErrGRPCUserEmpty}}, wantAsked: 1, want: is(discover.ErrNeedsUser)},
+		"requires authentication":               {applied: []uint64{near}, answers: []step{{err: rpctypes.ErrGRPCUserEmpty}}, wantAsked: 1, want: is(remote.ErrNeedsUser)},
 		"slow, but never stops":                 {applied: []uint64{1, 2, 3, near}, wantAsked: 1, wantPolls: 5},
 		"stops before it has caught up":         {applied: []uint64{1, 2, 3}, want: says("got no data")},
 		"ahead of the voters' last known index": {applied: []uint64{20000}, wantAsked: 1, wantPolls: 2},

@@ -70,7 +70,7 @@ type Reporter interface {
 //	member not found, exists,      the same. The list shows whether the member is ours. If not, etcd chose
 //	  or its URLs exist              the ID of a removed member. It derives IDs from the URLs and the time in
 //	                                 seconds, so a later request gets another ID.
-//	auth required, wrong password, fail with discover.ErrNeedsUser, ErrWrongPassword,
+//	auth required, wrong password, fail with remote.ErrNeedsUser, ErrWrongPassword,
 //	  permission denied              ErrNeedsRoot
 //	from another cluster           fail with *member.WrongClusterError
 //	any other refusal              fail

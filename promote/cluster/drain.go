@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -33,22 +32,15 @@ type openRequests struct {
 	move, wait grpc.ClientStream
 }
 
-const moveLeader = "/etcdserverpb.Maintenance/MoveLeader"
-
 // OpenDrain opens the requests at all URLs where etcd listens for clients. Call End when the member has been removed.
 func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) {
+	dialer := c.dialer()
+	dialer.TLS = cmp.Or(c.TLS, &tls.Config{}).Clone()
+	dialer.TLS.InsecureSkipVerify = true // the certificate may not contain the address for listening
+	dialer.DialKeepAliveTime = 0         // a local connection can't get lost, and a late answer would end the drain early
 	d := &Drain{}
 	for _, url := range urls {
-		to := Cluster{ID: c.ID, Username: c.Username, Password: c.Password}
-		if strings.HasPrefix(url, "https") || strings.HasPrefix(url, "unixs") {
-			to.TLS = &tls.Config{}
-			if c.TLS != nil {
-				to.TLS = c.TLS.Clone()
-			}
-			to.TLS.InsecureSkipVerify = true // the certificate may not contain the address for listening
-		}
-		// No PINGs: a local connection can't get lost, and a late answer would end the drain early.
-		client, err := to.connect(context.WithoutCancel(ctx), url, 0)
+		client, err := dialer.Connect(context.WithoutCancel(ctx), url)
 		if err == nil {
 			one := &openRequests{client: client}
 			d.open = append(d.open, one)
@@ -65,7 +57,7 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 func (r *openRequests) begin(ctx context.Context) (err error) {
 	kind := &grpc.StreamDesc{ClientStreams: true}
 	for _, stream := range []*grpc.ClientStream{&r.move, &r.wait} {
-		if *stream, err = r.client.ActiveConnection().NewStream(r.client.Ctx(), kind, moveLeader); err != nil {
+		if *stream, err = r.client.ActiveConnection().NewStream(r.client.Ctx(), kind, pb.Maintenance_MoveLeader_FullMethodName); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,12 +10,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"etcdops/discover"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 // Errors for a wrong user, if the cluster has auth enabled. If the user is missing, the error is
-// discover.ErrNeedsUser.
+// remote.ErrNeedsUser.
 var (
 	ErrWrongPassword = errors.New("wrong user name or password")
 	ErrNeedsRoot     = errors.New("only an etcd user that has the root role can change the members")
@@ -84,10 +83,6 @@ func classify(err error) outcome {
 
 func authProblem(err error) error {
 	switch {
-	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrUserNotFound):
-		// This means that --user is missing: a wrong user would cause ErrAuthFailed. Without --user,
-		// etcd uses the name in our certificate, and returns ErrUserNotFound if there is no such user.
-		return discover.ErrNeedsUser
 	case errors.Is(err, rpctypes.ErrAuthFailed):
 		return ErrWrongPassword
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
@@ -97,7 +92,7 @@ func authProblem(err error) error {
 }
 
 func isAuth(err error) bool {
-	return errors.Is(err, discover.ErrNeedsUser) || errors.Is(err, ErrWrongPassword) || errors.Is(err, ErrNeedsRoot)
+	return errors.Is(err, remote.ErrNeedsUser) || errors.Is(err, ErrWrongPassword) || errors.Is(err, ErrNeedsRoot)
 }
 
 // isFinal reports whether a retry would be pointless, even with another voter.
@@ -107,21 +102,8 @@ func isFinal(err error) bool {
 	return isAuth(err) || errors.As(err, &wrong) || errors.As(err, &learner)
 }
 
-// Plain returns the text of an error without the details that only a developer needs.
-func Plain(err error) string {
-	if errors.Is(err, context.DeadlineExceeded) {
-		return "no response in time"
-	}
-	text := strings.ReplaceAll(err.Error(), "\n", "; ") // joined errors have one line each
-	if carried, ok := status.FromError(err); ok {
-		text = carried.Message()
-	}
-	text = strings.TrimPrefix(text, "etcdserver: ")
-	if _, cause, found := strings.Cut(text, "transport: Error while dialing: "); found {
-		return strings.TrimSuffix(cause, `"`)
-	}
-	return text
-}
+// Plain returns the text of an error in one line. Joined errors have one line each.
+func Plain(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
 
 // Describe returns the name and ID of a member for a message.
 func Describe(m member.Member) string {

@@ -6,9 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -16,16 +14,12 @@ import (
 	"strings"
 	"time"
 
-	"etcdops/discover/dial"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
 )
 
-const (
-	learnerTimeout = 2 * time.Second // for a request to the learner
-	// answerLimit is the maximum size of a response, in bytes. etcd's metrics take about 100 kB.
-	answerLimit = 4 << 20
-)
+const learnerTimeout = 2 * time.Second // for a request to the learner
 
 // Learner is the new member. Requests to it use a private unix socket without TLS, and don't require
 // authentication.
@@ -42,13 +36,13 @@ type Learner struct {
 // server/etcdserver/api/etcdhttp/health.go), so it can serve requests. The member list may
 // already show it as started seven seconds before that.
 func (l *Learner) askHealth(ctx context.Context) error {
-	status, body, err := l.get(ctx, "/health")
+	response, err := l.get(ctx, "/health")
 	if err != nil {
 		return err
 	}
 	var answer struct{ Health, Reason string }
-	if err := json.Unmarshal(body, &answer); err != nil {
-		return fmt.Errorf("response with status %d: %w", status, err)
+	if err := json.Unmarshal(response.Body, &answer); err != nil {
+		return fmt.Errorf("response with status %d: %w", response.Status, err)
 	}
 	if answer.Health != "true" {
 		return errors.New("not healthy: " + answer.Reason)
@@ -61,36 +55,24 @@ func (l *Learner) askHealth(ctx context.Context) error {
 var appliedMetric = regexp.MustCompile(`(?m)^etcd_server_proposals_applied_total (\S+)$`)
 
 func (l *Learner) applied(ctx context.Context) (uint64, error) {
-	status, metrics, err := l.get(ctx, "/metrics")
+	metrics, err := l.get(ctx, "/metrics")
 	if err != nil {
-		return 0, fmt.Errorf("the new member doesn't answer: %w", etcd.Cause(err))
+		return 0, fmt.Errorf("the new member doesn't answer: %w", err)
 	}
-	found := appliedMetric.FindSubmatch(metrics)
+	found := appliedMetric.FindSubmatch(metrics.Body)
 	if found == nil {
-		return 0, fmt.Errorf("the new member's metrics don't contain its index (status %d)", status)
+		return 0, fmt.Errorf("the new member's metrics don't contain its index (status %d)", metrics.Status)
 	}
 	index, err := strconv.ParseFloat(string(found[1]), 64)
 	return uint64(index), err
 }
 
-func (l *Learner) get(ctx context.Context, path string) (status int, body []byte, err error) {
+func (l *Learner) get(ctx context.Context, path string) (remote.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, learnerTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+path, http.NoBody)
-	if err != nil {
-		return 0, nil, err
-	}
-	request.Host = l.Host
-	connect := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return dial.Dial(ctx, "unix", l.Socket, 0)
-	}
-	answer, err := (&http.Transport{DialContext: connect, DisableKeepAlives: true}).RoundTrip(request)
-	if err != nil {
-		return 0, nil, err
-	}
-	defer answer.Body.Close()
-	body, err = io.ReadAll(io.LimitReader(answer.Body, answerLimit))
-	return answer.StatusCode, body, err
+	socket := url.URL{Scheme: "unix", Path: l.Socket}
+	response, err := remote.Dialer{Host: l.Host}.Get(ctx, socket.String(), path)
+	return response, remote.Explain(nil, err)
 }
 
 type received struct {

@@ -6,14 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
-	"google.golang.org/grpc"
 
-	"etcdops/discover/dial"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 const (
@@ -50,7 +46,7 @@ func (c *Cluster) Members(ctx context.Context) (members []member.Member, err err
 			// includes every change that was made before it, even if the user has no permission to
 			// read the key.
 			_, err := client.Get(ctx, "health", clientv3.WithCountOnly())
-			if err != nil && !errors.Is(err, rpctypes.ErrPermissionDenied) && !errors.Is(err, rpctypes.ErrUserEmpty) {
+			if err != nil && !remote.IsDenied(err) {
 				return err
 			}
 			list, err := client.MemberList(ctx)
@@ -131,7 +127,7 @@ func (c *Cluster) call(ctx context.Context, endpoint string, timeout time.Durati
 	client := c.clients[endpoint]
 	if client == nil {
 		var err error
-		if client, err = c.connect(ctx, endpoint, pingInterval); err != nil {
+		if client, err = c.dialer().Connect(ctx, endpoint); err != nil {
 			return authProblem(err)
 		}
 		if c.clients == nil {
@@ -149,31 +145,11 @@ func (c *Cluster) call(ctx context.Context, endpoint string, timeout time.Durati
 	return authProblem(err)
 }
 
-// connect returns a client for an endpoint, and logs in if there is a user. The client can be used until
-// ctx is done. If pingAfter is 0, it sends no PINGs.
-func (c *Cluster) connect(ctx context.Context, endpoint string, pingAfter time.Duration) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{
-		Endpoints: []string{endpoint}, TLS: c.TLS, Username: c.Username, Password: c.Password, Context: ctx,
-		DialKeepAliveTime: pingAfter, DialKeepAliveTimeout: pingTimeout,
-		DialTimeout:     loginTimeout, // for the login; without a user, clientv3 connects at the first request
-		Logger:          zap.NewNop(),
-		MaxUnaryRetries: 1, // we retry ourselves
-		DialOptions:     []grpc.DialOption{grpc.WithNoProxy(), grpc.WithContextDialer(dial.GRPC(dial.Dial)), grpc.WithChainUnaryInterceptor(c.intercept)},
-	})
-}
-
-// intercept checks that each response is from the right cluster, except for MoveLeader, because its response has
-// an empty header. If the connection fails, intercept also makes the request fail at once, with the cause. By
-// default, clientv3 would wait until the deadline (defaultWaitForReady).
-func (c *Cluster) intercept(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
-	if err := invoke(ctx, method, request, reply, conn, append(options, grpc.WaitForReady(false))...); err != nil {
-		return err
+func (c *Cluster) dialer() remote.Dialer {
+	return remote.Dialer{
+		TLS: c.TLS, ClusterID: c.ID, Username: c.Username, Password: c.Password,
+		DialTimeout: loginTimeout, DialKeepAliveTime: pingInterval, DialKeepAliveTimeout: pingTimeout,
 	}
-	answer := reply.(interface{ GetHeader() *pb.ResponseHeader }) // all of etcd's responses have a header
-	if seen := member.ClusterID(answer.GetHeader().GetClusterId()); seen != c.ID && method != moveLeader {
-		return &member.WrongClusterError{Pinned: c.ID, Seen: seen}
-	}
-	return nil
 }
 
 // Close closes all connections.
