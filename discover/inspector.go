@@ -26,12 +26,6 @@ const (
 	balancerTries  = 10               // for each other member that advertises the same URL
 )
 
-// ErrNeedsUser is remote.ErrNeedsUser.
-var ErrNeedsUser = remote.ErrNeedsUser
-
-// TLSCause is remote.TLSCause.
-func TLSCause(err error) string { return remote.TLSCause(err) }
-
 // Inspector gets the status of members from their client URLs. The zero value doesn't log in.
 type Inspector struct {
 	TLS                *tls.Config            // for https client URLs; nil = the system's CAs, and no client certificate

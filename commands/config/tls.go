@@ -18,7 +18,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
 
-	"etcdops/discover"
+	"etcdops/discover/remote"
 )
 
 // The uses of TLS. Metrics and "proxy status" show these names.
@@ -276,7 +276,7 @@ func (c *Config) Explain(use string, conf *tls.Config) func(err error) string {
 	}
 	isShown := conf != nil && len(conf.Certificates) > 0
 	return func(err error) string {
-		text := discover.TLSCause(err)
+		text := remote.TLSCause(err)
 		if use == Peers && isShown && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) && nameIn(conf.Certificates[0].Leaf) != "" {
 			// A member closes the connection without an alert if no name in our certificate
 			// resolves to the address from which we connect (client/pkg/transport/listener_tls.go,

@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"etcdops/commands/console"
-	"etcdops/discover"
+	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/promote/cluster"
 	"etcdops/promote/preflight"
@@ -56,7 +56,7 @@ func explain(err error, change Change) *console.Failure {
 		replaced *promote.ReplacedError
 	)
 	f := &console.Failure{Code: console.ExitRefused, Message: console.OneLine(err.Error())}
-	needsUser := errors.Is(err, discover.ErrNeedsUser) || errors.Is(err, cluster.ErrNeedsRoot) || errors.Is(err, cluster.ErrWrongPassword)
+	needsUser := errors.Is(err, remote.ErrNeedsUser) || errors.Is(err, cluster.ErrNeedsRoot) || errors.Is(err, cluster.ErrWrongPassword)
 	switch {
 	case errors.Is(err, promote.ErrRunning), errors.As(err, &other) && other.Phase != promote.PhaseProxy && other.Phase != promote.PhaseMember:
 		f.Code, f.Hint = console.ExitLocked, "see its progress with: "+change.Command
