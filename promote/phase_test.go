@@ -2,6 +2,7 @@ package promote
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -119,4 +120,25 @@ func TestPhaseOfEveryJournal(t *testing.T) {
 		t.Errorf("%d journals only reach %v", count, seen)
 	}
 	t.Logf("%d journals", count)
+}
+
+// TestContributingHasTheTable checks the table of phases in CONTRIBUTING.md.
+func TestContributingHasTheTable(t *testing.T) {
+	text, err := os.ReadFile("../CONTRIBUTING.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	runs := map[parts]string{proxyPart: "proxy", etcdPart: "etcd", proxyPart | etcdPart: "proxy, etcd"}
+	does := map[action]string{waits: "waits", refuses: "refuses", promotes: "promotes", undoes: "undoes", demotes: "demotes", keepsMember: "keeps the member"}
+	exits := map[exitRule]string{staysDown: "stays down", restartsOrUndoes: "restarts or undoes", restarts: "restarts", endsProcess: "ends the process"}
+	for phase, r := range phases {
+		onExit := exits[r.onExit]
+		if r.runs == proxyPart {
+			onExit = "–"
+		}
+		row := fmt.Sprintf("| `%s` | %s | %s | %s | %s | %s |\n", phase, runs[r.runs], does[r.onRestart], does[r.onContinue], does[r.onAbort], onExit)
+		if !strings.Contains(string(text), row) {
+			t.Errorf("this row is missing: %s", row)
+		}
+	}
 }
