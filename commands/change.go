@@ -135,7 +135,7 @@ func (t *changeTerminal) ask(ctx context.Context, action control.Action) (*prefl
 	case ctx.Err() != nil && action != control.Preview:
 		return nil, t.interrupted()
 	case err != nil && action != control.Preview && !errors.Is(err, control.ErrNoAnswer):
-		return nil, errProxyEnded
+		return nil, proxyEnded()
 	case err != nil:
 		return nil, controlFailure(t.opts.DataDir, err)
 	case answer.Failure != nil:
@@ -156,7 +156,7 @@ func (t *changeTerminal) follow(ctx context.Context) (*control.State, error) {
 			return nil, t.interrupted()
 		case errors.Is(err, control.ErrNoAnswer):
 		case err != nil && errors.Is(syscall.Kill(t.pid, 0), syscall.ESRCH):
-			return nil, errProxyEnded
+			return nil, proxyEnded()
 		case err != nil: // for a moment, while the agent starts again
 		default:
 			if err := t.show(state); err != nil {
@@ -184,7 +184,9 @@ func (t *changeTerminal) state(ctx context.Context) (*control.State, error) {
 	return state, err
 }
 
-var errProxyEnded = console.Fail(console.ExitHalfway, errors.New("the proxy has exited"), "start it again with the same flags as before, then repeat this command")
+func proxyEnded() error {
+	return console.Fail(console.ExitHalfway, errors.New("the proxy has exited"), "start it again with the same flags as before, then repeat this command")
+}
 
 func (t *changeTerminal) interrupted() error {
 	return console.Fail(console.ExitInterrupted, errors.New("interrupted, but the proxy continues without this command"),

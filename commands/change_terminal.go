@@ -123,7 +123,7 @@ func (t *changeTerminal) show(state *control.State) error {
 	if len(state.Variables.Set) > 0 && !t.printed && !t.opts.Abort && !t.opts.Request.Demote && !state.Phase.IsUndo() && t.opts.Output != console.FormatJSON {
 		t.printed = true
 		if t.env.StdoutWidth > 0 {
-			t.sayf("%s uses these variables:", state.Plan.Name)
+			t.sayf("%s uses these variables:", t.plan.Name)
 		}
 		if err := state.Variables.Format(t.env.Stdout, t.opts.EnvFormat); err != nil {
 			return err

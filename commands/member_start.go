@@ -106,7 +106,7 @@ func (m *memberStart) run(ctx context.Context) error {
 		return console.Fail(console.ExitRefused, fmt.Errorf("read the data directory: %w", err), "run this command as a user who can read the data directory")
 	}
 	phase, _, err := promote.ReadPhase(dataDir)
-	isPromoting := err != nil || phase != promote.PhaseProxy && !phase.IsMember()
+	isPromoting := err != nil || phase.IsChanging() && !phase.IsMember()
 	if isMember && !isPromoting {
 		return m.becomeEtcd(ctx)
 	}
@@ -178,7 +178,7 @@ func (m *memberStart) checkDiscovery(ctx context.Context) (err error) {
 			return m.conf.Bad(other, "remove this setting or the discovery flags", "etcd doesn't accept this setting together with discovery")
 		}
 	}
-	return agent.Retry(ctx, m.conf, m.env.Stderr, func() error {
+	return agent.Retry(ctx, nil, m.conf, m.env.Stderr, func() error {
 		m.tls, err = m.conf.LoadTLS(m.logger, config.Discovery)
 		return err
 	})

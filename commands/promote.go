@@ -154,19 +154,19 @@ func runProxyPromote(ctx context.Context, t *changeTerminal, state *control.Stat
 
 // checkPromotion returns an error if the options don't fit the phase.
 func (o *changeOptions) checkPromotion(state *control.State) error {
-	r, plan := &o.Request, state.Plan
+	r, plan, isProxy := &o.Request, state.Plan, state.Phase == promote.PhaseProxy
 	switch {
-	case plan == nil && state.Running: // usually with --stage env, which has no journal
+	case isProxy && state.Running: // usually with --stage env, which has no journal
 		return refusal("run this command again in a few seconds", "another command is adding a member")
-	case plan == nil && r.Name == "" && state.Failure != nil: // how the last promotion ended
+	case isProxy && r.Name == "" && state.Failure != nil: // how the last promotion ended
 		return state.Failure
-	case plan == nil && (o.Continue || o.Abort):
+	case isProxy && (o.Continue || o.Abort):
 		return refusal("start one with: etcdops proxy promote NAME; to remove a learner that was added with --stage env: etcdctl member remove ID", "no promotion is in progress")
-	case plan == nil && r.Name == "":
+	case isProxy && r.Name == "":
 		return console.UsageError("for example: etcdops proxy promote m4 --initial-advertise-peer-urls http://10.0.0.4:2380", "the new member needs a name")
-	case plan == nil && len(r.PeerURLs) == 0:
+	case isProxy && len(r.PeerURLs) == 0:
 		return console.UsageError("set it to the URL at which the other members can reach this machine, such as http://10.0.0.4:2380", "--initial-advertise-peer-urls is required")
-	case plan == nil:
+	case isProxy:
 		return nil
 	case state.Phase.IsDemotion():
 		return refusal("see its progress with: etcdops proxy demote", "%s is becoming a proxy", plan.Name)

@@ -95,3 +95,14 @@ func TestPlanFits(t *testing.T) {
 		t.Errorf("%q is missing in\n%s", want, stderr)
 	}
 }
+
+// With --stage env, there is no journal, so the state has variables but no plan.
+func TestVariablesOnATerminal(t *testing.T) {
+	env, stdout, stderr := testEnv()
+	env.StdoutWidth = 80
+	terminal := &changeTerminal{env: env, opts: &changeOptions{EnvFormat: promote.FormatShell}, plan: &promote.Plan{Request: promote.Request{Name: "m4"}}}
+	err := terminal.show(&control.State{State: promote.State{Phase: promote.PhaseProxy, Variables: promote.Variables{Set: []string{"ETCD_NAME=m4"}}}})
+	if err != nil || stderr.String() != "m4 uses these variables:\n" || stdout.String() != "export ETCD_NAME='m4'\n" {
+		t.Errorf("got %q, %q, %v", stderr, stdout, err)
+	}
+}

@@ -44,7 +44,7 @@ Examples:
 func waitForConfig(c *cli.Context, env *Env) (conf *config.Config, err error) {
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	err = agent.Retry(ctx, &config.Config{}, env.Stderr, func() error {
+	err = agent.Retry(ctx, nil, &config.Config{}, env.Stderr, func() error {
 		conf, err = readConfig(c, env)
 		return err
 	})

@@ -55,6 +55,7 @@ type statusReport struct {
 	admin.Report
 	Health    member.Health `json:"health"`
 	Promotion string        `json:"promotion,omitempty"` // if one is in progress or was interrupted
+	member    string        // the name of this machine's member, if it has replaced the proxy
 	members   []discover.MemberStatus
 }
 
@@ -82,7 +83,10 @@ func runProxyStatus(ctx context.Context, env *Env, opts statusOptions) error {
 	}
 	r.Report = *report
 	s := &r.Status
-	if state.Phase != promote.PhaseProxy && !state.Phase.IsMember() {
+	if state.Phase.IsMember() {
+		r.member = state.Plan.Name
+	}
+	if state.Phase.IsChanging() {
 		change := control.ChangeOf(state.Phase.IsDemotion())
 		r.Promotion = fmt.Sprintf("The %s of %s isn't finished: see %s%s", change.Noun, state.Plan.Name, change.Command, forDataDir(opts.DataDir))
 	}
@@ -100,7 +104,8 @@ func runProxyStatus(ctx context.Context, env *Env, opts statusOptions) error {
 
 func statusPage(c *console.Console, r *statusReport) console.Page {
 	page, stats := console.Page{Verdict: statusVerdict(c.Out, r)}, &r.Stats
-	if strings.HasPrefix(r.Status.Mode, admin.MemberMode) {
+	page.Note("", r.Promotion)
+	if r.member != "" {
 		return page // etcd serves the clients
 	}
 	requests, connections, bytes := map[string]int64{}, map[string]int64{}, map[string]admin.ByteCount{}
@@ -126,9 +131,8 @@ func statusPage(c *console.Console, r *statusReport) console.Page {
 	noteFallbacks(&page, r.Status.UsedFallbacks())
 	noteMembers(&page, r.members)
 	if limit := int64(stats.ConnectionLimit); limit > 0 && sum(stats.Connections, "") >= limit {
-		page.Note("", "All places for clients are taken: a new client replaces an idle one, or is refused. Raise --max-connections or the limit on open files.")
+		page.Note("", "All places for connections are taken: a new one replaces an idle one, or is refused. Raise --max-connections or the limit on open files.")
 	}
-	page.Note("", r.Promotion)
 	for _, load := range stats.TLSLoads {
 		if load.Error != "" {
 			page.Note("TLS files for "+load.Use, "the old ones are still in use: "+load.Error)
@@ -166,8 +170,8 @@ func statusVerdict(p console.Palette, r *statusReport) string {
 	if s.ClusterID != 0 {
 		health = "\n" + paintHealth(p, r.Health)
 	}
-	if name, isMember := strings.CutPrefix(s.Mode, admin.MemberMode); isMember {
-		return fmt.Sprintf("%s belongs to member %s of cluster %s.%s", urls, name, s.ClusterID, health)
+	if r.member != "" {
+		return fmt.Sprintf("%s belongs to member %s of cluster %s.%s", urls, r.member, s.ClusterID, health)
 	}
 	first := p.Bad.Sprint("Not ready: " + console.OneLine(strings.Join(s.NotReady, "; ")))
 	if len(s.NotReady) == 0 {

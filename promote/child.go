@@ -98,7 +98,7 @@ func (p *Promoter) etcdURLs() []string {
 	urls := append([]string{"unix://" + p.socket}, p.MoreClientURLs(&p.journal.Plan)...)
 	for _, raw := range p.ClientURLs {
 		if strings.HasPrefix(raw, "unix") {
-			raw += etcdSuffix
+			raw += datadir.EtcdSuffix
 		}
 		urls = append(urls, raw)
 	}
@@ -146,19 +146,14 @@ func (p *Promoter) privateSocket() string {
 	return filepath.Join(p.DataDir, datadir.StateFolder, "member.sock")
 }
 
-// etcdSuffix is added to the paths of the proxy's unix sockets to get the paths of etcd's sockets. With
-// the same paths, etcd would delete the proxy's sockets (client/pkg/transport/unix_listener.go).
-const etcdSuffix = ".etcd"
-
-// etcdSockets maps the proxy's unix:// URLs to the paths that etcd listens on.
-func (p *Promoter) etcdSockets() map[string]string {
-	sockets := map[string]string{}
+// socketPaths returns the paths of the unix:// client URLs.
+func (p *Promoter) socketPaths() (paths []string) {
 	for _, raw := range p.ClientURLs {
 		if scheme, path, _ := strings.Cut(raw, "://"); strings.HasPrefix(scheme, "unix") {
-			sockets[raw] = path + etcdSuffix
+			paths = append(paths, path)
 		}
 	}
-	return sockets
+	return paths
 }
 
 // deleteSockets deletes etcd's unix sockets, except the links at the proxy's paths. etcd must not be running.
@@ -168,8 +163,8 @@ func (p *Promoter) deleteSockets() error {
 		failed = errors.Join(failed, datadir.DeleteFolder(filepath.Dir(p.socket)))
 	}
 	p.socket = ""
-	for _, path := range p.etcdSockets() {
-		failed = errors.Join(failed, datadir.Delete(path))
+	for _, path := range p.socketPaths() {
+		failed = errors.Join(failed, datadir.Delete(path+datadir.EtcdSuffix))
 	}
 	return failed
 }
@@ -179,7 +174,7 @@ func (p *Promoter) deleteSockets() error {
 func (p *Promoter) startMember(ctx context.Context) error {
 	plan := &p.journal.Plan
 	if found, err := etcd.HasLog(p.DataDir, plan.WALDir); err != nil || !found {
-		return errors.Join(err, &LostDataError{plan.Name, p.DataDir})
+		return errors.Join(err, fmt.Errorf("%s is a member, but %w in %s", plan.Name, ErrLostData, p.DataDir))
 	}
 	if err := p.deleteSockets(); err != nil {
 		return err
@@ -190,26 +185,15 @@ func (p *Promoter) startMember(ctx context.Context) error {
 	if err := p.startEtcd(ctx); err != nil {
 		return err
 	}
-	go p.linkSockets(ctx)
+	go p.linkSockets(ctx, p.etcd)
 	return nil
 }
 
 // linkSockets makes etcd's unix sockets available at the proxy's paths, as soon as etcd has created them.
-func (p *Promoter) linkSockets(ctx context.Context) {
-	user, group := -1, -1
-	if p.SocketOwner != nil {
-		user, group = p.SocketOwner[0], p.SocketOwner[1]
-	}
-	for raw, theirs := range p.etcdSockets() {
-		_, path, _ := strings.Cut(raw, "://")
-		_ = p.etcd.Poll(ctx, func(context.Context) (done bool, err error) {
-			next := theirs + ".new"
-			if err = datadir.SetAccess(theirs, user, group, p.SocketMode); err == nil {
-				err = errors.Join(datadir.Delete(next), datadir.Link(theirs, next))
-			}
-			if err == nil {
-				err = datadir.Replace(next, path)
-			}
+func (p *Promoter) linkSockets(ctx context.Context, process *etcd.Process) {
+	for _, path := range p.socketPaths() {
+		_ = process.Poll(ctx, func(context.Context) (done bool, err error) {
+			err = datadir.LinkEtcdSocket(path, p.SocketAccess)
 			return err == nil, err
 		})
 	}

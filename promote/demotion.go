@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"syscall"
 	"time"
+
+	"etcdops/discover/datadir"
 )
 
 const (
@@ -20,30 +22,22 @@ const (
 	removedGrace = time.Second
 )
 
-// demotionSteps has one step for each phase of a demotion. Each step ends by beginning the next phase.
-var demotionSteps = []struct {
-	phase Phase
-	take  work
-}{
-	{PhaseMember, (*Promoter).takeClients},
-	{PhaseLeaving, (*Promoter).removeMember},
-	{PhaseLeft, (*Promoter).keepData},
-}
-
-// demote takes the remaining steps of a demotion. The error is an *UndoneError or a *HalfwayError.
-func (p *Promoter) demote(ctx context.Context) error {
-	for _, step := range demotionSteps {
-		if p.Phase() != step.phase {
-			continue
-		}
-		err := step.take(p, ctx)
-		if _, isUndone := errors.AsType[*UndoneError](err); isUndone {
-			return err
-		} else if err != nil {
-			return &HalfwayError{string(step.phase), err}
-		}
+// demote takes the remaining steps of a demotion. Each step ends by beginning the next phase. The error is
+// an *UndoneError or a *HalfwayError.
+func (p *Promoter) demote(ctx context.Context) (err error) {
+	if p.Phase() == PhaseMember {
+		err = p.takeClients(ctx)
 	}
-	return nil
+	if err == nil && p.Phase() == PhaseLeaving {
+		err = p.removeMember(ctx)
+	}
+	if err == nil {
+		err = p.keepData(ctx)
+	}
+	if errors.As(err, new(*UndoneError)) {
+		return err
+	}
+	return halfway(string(p.Phase()), err)
 }
 
 // takeClients starts a proxy, which gets all new connections.
@@ -55,10 +49,14 @@ func (p *Promoter) takeClients(ctx context.Context) (err error) {
 	if err != nil {
 		return &UndoneError{Err: err, Refused: true}
 	}
-	if err = p.Agent.StartProxy(); err == nil {
-		err = p.record(stepUndo, eventBegin)
+	if err := p.Agent.StartProxy(); err != nil {
+		p.endDrain()
+		for _, path := range p.socketPaths() { // the proxy may have taken some before it failed
+			err = errors.Join(err, datadir.LinkEtcdSocket(path, p.SocketAccess))
+		}
+		return &UndoneError{Err: err}
 	}
-	if err != nil {
+	if err := p.record(stepUndo, eventBegin); err != nil {
 		return &UndoneError{Err: errors.Join(err, p.keepMember(ctx))}
 	}
 	return nil
@@ -144,23 +142,20 @@ func (p *Promoter) keepData(ctx context.Context) error {
 // proxy stops. The error is a *HalfwayError.
 func (p *Promoter) keepMember(ctx context.Context) error {
 	p.endDrain()
-	isLeaving := p.Phase() == PhaseLeaving
-	if !isLeaving && p.Agent.Proxy() == nil {
+	if p.Agent.Proxy() == nil { // the demotion had not begun
 		return nil
 	}
 	err := p.waitServing(ctx)
 	if err == nil {
 		err = p.givePorts(ctx)
 	}
+	if err == nil && p.Phase() == PhaseLeaving {
+		err = p.record(stepUndo, eventRevoked)
+	}
 	if err == nil {
-		if p.stopProxy(ctx); isLeaving {
-			err = p.record(stepUndo, eventRevoked)
-		}
+		p.stopProxy(ctx)
 	}
-	if err != nil {
-		return &HalfwayError{stepUndo, err}
-	}
-	return nil
+	return halfway(stepUndo, err)
 }
 
 func (p *Promoter) endDrain() {

@@ -3,6 +3,7 @@ package promote
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"regexp"
 	"slices"
 
@@ -66,15 +67,20 @@ func (p *Promoter) DiscardMember(walDir string, id member.MemberID) error {
 }
 
 // Discard deletes the data of members that have left the cluster.
-func Discard(dataDir string) error {
-	dir, err := datadir.Open(dataDir)
-	if err != nil {
+func Discard(dataDir string) error { return deleteMatching(dataDir, keptFolder) }
+
+// deleteMatching deletes the entries of a directory, which may be missing, whose names match.
+func deleteMatching(path string, pattern *regexp.Regexp) error {
+	dir, err := datadir.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	defer dir.Close()
 	names, err := dir.Names()
 	for _, name := range names {
-		if keptFolder.MatchString(name) {
+		if pattern.MatchString(name) {
 			err = errors.Join(err, dir.Remove(name))
 		}
 	}

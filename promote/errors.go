@@ -2,7 +2,6 @@ package promote
 
 import (
 	"errors"
-	"fmt"
 )
 
 // Errors returned when an operation can't begin.
@@ -11,13 +10,17 @@ var (
 	ErrNotOpen = errors.New("this process is starting or stopping")
 )
 
+// ErrLostData means that a member's data is missing. The member must not start with an empty
+// directory, because it would forget its votes.
+var ErrLostData = errors.New("its data is missing")
+
 var errInterrupted = errors.New("interrupted")
 
 // PhaseError reports that an operation isn't possible in the current phase.
 type PhaseError struct{ Phase Phase }
 
 func (e *PhaseError) Error() string {
-	return "another command was faster: this machine is now in the phase " + string(e.Phase)
+	return "this is not possible in the phase " + string(e.Phase)
 }
 
 // HalfwayError reports that a promotion or demotion was interrupted, or can't continue now.
@@ -29,6 +32,14 @@ type HalfwayError struct {
 func (e *HalfwayError) Error() string { return e.Step + ": " + e.Err.Error() }
 func (e *HalfwayError) Unwrap() error { return e.Err }
 
+// halfway returns a *HalfwayError, or nil if err is nil.
+func halfway(step string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &HalfwayError{step, err}
+}
+
 // UndoneError reports that a promotion or demotion has failed and was undone.
 type UndoneError struct {
 	Err     error
@@ -37,14 +48,3 @@ type UndoneError struct {
 
 func (e *UndoneError) Error() string { return e.Err.Error() }
 func (e *UndoneError) Unwrap() error { return e.Err }
-
-// LostDataError reports that a member's data is missing. The member must not start with an empty
-// directory, because it would forget its votes.
-type LostDataError struct {
-	Member  string
-	DataDir string
-}
-
-func (e *LostDataError) Error() string {
-	return fmt.Sprintf("%s is a member, but its data is missing in %s", e.Member, e.DataDir)
-}

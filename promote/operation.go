@@ -36,12 +36,13 @@ var workOf = map[action]work{
 
 // Start starts a promotion.
 func (p *Promoter) Start(plan *Plan, o Options) error {
-	return p.begin(o, onlyIn(PhaseProxy, func(p *Promoter, ctx context.Context) error { return p.promoteNew(ctx, plan) }))
+	promote := func(p *Promoter, ctx context.Context) error { return p.promoteNew(ctx, plan) }
+	return p.begin(o, func(now Phase) work { return map[Phase]work{PhaseProxy: promote}[now] })
 }
 
 // Demote starts a demotion.
 func (p *Promoter) Demote(o Options) error {
-	return p.begin(o, onlyIn(PhaseMember, (*Promoter).demote))
+	return p.begin(o, func(now Phase) work { return map[Phase]work{PhaseMember: (*Promoter).demote}[now] })
 }
 
 // Continue continues an interrupted promotion, undo or demotion.
@@ -56,10 +57,6 @@ func (p *Promoter) Abort(o Options) error {
 		p.running.Load().end()
 	}
 	return p.begin(o, func(now Phase) work { return workOf[phases[now].onAbort] })
-}
-
-func onlyIn(phase Phase, w work) func(Phase) work {
-	return func(now Phase) work { return map[Phase]work{phase: w}[now] }
 }
 
 // begin begins an operation. choose returns its work in a phase, or nil if it is refused there.

@@ -58,7 +58,7 @@ const (
 type action int
 
 const (
-	waits       action = iota // for a command
+	waits       action = iota // for --continue or --abort, if a change is in progress
 	refuses                   // the command
 	promotes                  // takes the remaining steps of the promotion
 	undoes                    // the promotion; this is refused if the cluster lists the new member as a voter
@@ -121,3 +121,6 @@ func (p Phase) IsUndo() bool { return phases[p].onContinue == undoes }
 
 // IsDemotion reports whether a member is becoming a proxy again.
 func (p Phase) IsDemotion() bool { return phases[p].onContinue == demotes }
+
+// IsChanging reports whether a promotion, its undo or a demotion is in progress, or was interrupted.
+func (p Phase) IsChanging() bool { return phases[p].onContinue != refuses }

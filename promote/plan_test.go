@@ -42,9 +42,6 @@ ETCD_CLIENT_CERT_AUTH=false`
 	if unset := v.Unset; !slices.Contains(unset, "ETCD_PROXY_DIAL_TIMEOUT") || !slices.Contains(unset, "ETCD_DISCOVERY") || !slices.IsSorted(unset) {
 		t.Errorf("unset %q", unset)
 	}
-	if own := p.etcdSockets(); len(own) != 1 || own["unix:///run/etcd.sock"] != "/run/etcd.sock.etcd" {
-		t.Errorf("sockets %q", own)
-	}
 }
 
 func TestPlan(t *testing.T) {

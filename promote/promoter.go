@@ -41,18 +41,16 @@ type Proxy interface {
 	CanHandOver() error
 	Hold(ctx context.Context) error
 	Release(ctx context.Context) error
-	HandOver(ctx context.Context, etcdPaths map[string]string) error
+	HandOver(ctx context.Context) error
 	Pause(ctx context.Context) (resume func())
 	Connections() int
 }
 
 // Promoter promotes the proxy in this process, and demotes the member.
 type Promoter struct {
-	DataDir    string   // absolute
-	ClientURLs []string // the URLs that the proxy listens on; the member will use them, too
-	// SocketMode and SocketOwner are the access to unix sockets: see ports.Options.
-	SocketMode  fs.FileMode
-	SocketOwner []int
+	DataDir      string         // absolute
+	ClientURLs   []string       // the URLs that the proxy listens on; the member will use them, too
+	SocketAccess datadir.Access // for those of unix sockets
 	// Settings maps the names of etcd's flags, such as "data-dir", to the values that the proxy was
 	// started with. Paths are absolute.
 	Settings map[string]string
@@ -129,9 +127,7 @@ func (p *Promoter) Resume(ctx context.Context, end context.CancelFunc) (err erro
 			return err
 		}
 	case proxyPart | etcdPart:
-		if err = p.start(ctx); err != nil {
-			err = &HalfwayError{StepStart, err}
-		}
+		err = halfway(StepStart, p.start(ctx))
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -123,9 +123,6 @@ func (p *Promoter) add(ctx context.Context) error {
 // still running.
 func (p *Promoter) start(ctx context.Context) error {
 	p.Follower.StopWriting()
-	if err := p.Agent.StartProxy(); err != nil { // only missing if keepMember has failed at its very end
-		return err
-	}
 	if err := p.Agent.Proxy().Hold(ctx); err != nil {
 		return err
 	}
@@ -200,7 +197,7 @@ func (p *Promoter) handOver(ctx context.Context) error {
 }
 
 func (p *Promoter) givePorts(ctx context.Context) error {
-	if err := p.Agent.Proxy().HandOver(ctx, p.etcdSockets()); err != nil {
+	if err := p.Agent.Proxy().HandOver(ctx); err != nil {
 		return err
 	}
 	p.Sayf("clients now connect to etcd instead of the proxy")

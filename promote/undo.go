@@ -3,10 +3,9 @@ package promote
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"path/filepath"
+	"regexp"
 	"slices"
-	"strings"
 
 	"etcdops/discover"
 	"etcdops/discover/datadir"
@@ -34,10 +33,7 @@ func (p *Promoter) undo(ctx context.Context) (err error) {
 	if err == nil {
 		err = p.stayProxy(ctx)
 	}
-	if err != nil {
-		return &HalfwayError{stepUndo, err}
-	}
-	return nil
+	return halfway(stepUndo, err)
 }
 
 func (p *Promoter) removeLearner(ctx context.Context) error {
@@ -142,20 +138,6 @@ func deleteLog(walDir string) error {
 	if walDir == "" {
 		return nil
 	}
-	dir, err := datadir.Open(walDir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	names, err := dir.Names()
-	for _, name := range names {
-		// These are all the files that etcd creates there (server/storage/wal).
-		if etcd.IsLog(name) || strings.HasSuffix(name, ".wal.broken") || strings.HasSuffix(name, ".tmp") {
-			err = errors.Join(err, dir.Remove(name))
-		}
-	}
-	return err
+	// These are all the files that etcd creates there (server/storage/wal).
+	return deleteMatching(walDir, regexp.MustCompile(`\.(wal|wal\.broken|tmp)$`))
 }

@@ -22,11 +22,11 @@ const (
 	// After reading data, the proxy has readGrace to process it before the connection can be evicted.
 	readGrace = 10 * time.Millisecond
 
-	// firstRequestTime is how long a new client may take for its first request before it counts as silent.
+	// firstRequestTime is how long a new connection may take for its first request before it counts as silent.
 	firstRequestTime = time.Second
 	idleSample       = 2000 // how many connections are compared to find an idle one to evict
 
-	reservedFiles = 100 // open files for everything except clients
+	reservedFiles = 100 // open files for everything except client connections
 	mostFiles     = 1 << 20
 )
 
@@ -44,9 +44,9 @@ const (
 // anyway after evictionWait.
 type connections struct {
 	max      int
-	files    int           // how many files all clients may use: one each, and a second one for HTTP/1.1
-	private  *atomic.Int64 // HTTP/2 member connections with only one client; max and files include them
-	pooled   *atomic.Int64 // HTTP/1.1 member connections, which may outlast their clients
+	files    int           // how many files the connections may use: one each, and a second one for HTTP/1.1
+	private  *atomic.Int64 // HTTP/2 member connections for only one client connection; max and files include them
+	pooled   *atomic.Int64 // HTTP/1.1 member connections, which may outlast their client connections
 	refusals *stats.Refusals
 
 	mu     sync.Mutex
@@ -89,7 +89,7 @@ func (c *connections) enter(s *socket.Conn, url string) *place {
 	return p
 }
 
-// addHTTP1 reports whether there is a file for the member connection of an HTTP/1.1 client.
+// addHTTP1 reports whether there is a file for the member connection of an HTTP/1.1 client connection.
 func (c *connections) addHTTP1(s *socket.Conn) bool {
 	c.mu.Lock()
 	p, before := c.places[s], c.limitLocked()
@@ -251,9 +251,9 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// filesForClients returns what the limit on open files leaves for clients. The Go runtime has
+// filesForConns returns what the limit on open files leaves for client connections. The Go runtime has
 // already raised that limit to its maximum.
-func filesForClients() int {
+func filesForConns() int {
 	var limit unix.Rlimit
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) // can't fail
 	files := int(min(limit.Cur, mostFiles))

@@ -11,7 +11,7 @@ import (
 const stoppingMessage = "etcdops: the proxy is stopping"
 
 const (
-	// During a drain, a client that doesn't send its first byte within drainFirstByte is disconnected.
+	// During a drain, a connection without a first byte within drainFirstByte is closed.
 	drainFirstByte = 500 * time.Millisecond
 	// abortGrace is the time limit for clients to receive the responses to aborted requests.
 	abortGrace = 500 * time.Millisecond

@@ -30,7 +30,7 @@ func (p *running) hold(t *testing.T) {
 }
 
 func (p *running) handOver(t *testing.T) {
-	wait.Until(t, "the ports are handed over", func() bool { return p.Ports.HandOver(t.Context(), nil) == nil })
+	wait.Until(t, "the ports are handed over", func() bool { return p.Ports.HandOver(t.Context()) == nil })
 }
 
 // handOverInVain hands the port over to an etcd that exits, so new connections still reach the proxy.

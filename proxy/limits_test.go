@@ -163,8 +163,8 @@ func TestHostWithMostConnectionsLosesOne(t *testing.T) {
 func TestFilesOfClients(t *testing.T) {
 	member := peers.NewMember(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
 	p := startFor(t, member.URL, nil)
-	if limit := p.Members.Stats().ConnectionLimit; limit != filesForClients() {
-		t.Errorf("%d places for %d files", limit, filesForClients())
+	if limit := p.Members.Stats().ConnectionLimit; limit != filesForConns() {
+		t.Errorf("%d places for %d files", limit, filesForConns())
 	}
 	p.conns.mu.Lock()
 	p.conns.files = 2

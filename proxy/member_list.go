@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -166,12 +167,9 @@ func (l *MemberList) UsesFallback() bool {
 	return s != nil && l.now.Load().hasList && s.director.UsesFallback()
 }
 
-// Endpoints returns the number of client URLs that the server may use.
+// Endpoints returns the number of client URLs that can get requests.
 func (l *MemberList) Endpoints() int {
-	if s := l.server.Load(); s != nil {
-		return len(s.director.Endpoints())
-	}
-	return 0
+	return len(slices.DeleteFunc(l.Status().Endpoints, func(e admin.Endpoint) bool { return e.Reason != "" }))
 }
 
 // serve passes the list to a server from now on, or to none if s is nil.

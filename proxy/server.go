@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"etcdops/proxy/admin"
 	"etcdops/proxy/director"
 	"etcdops/proxy/h1"
 	"etcdops/proxy/h2"
@@ -36,7 +37,7 @@ type Options struct {
 	FailureWait  time.Duration // before a failed endpoint is checked again
 	DrainTimeout time.Duration // for open requests, when the server stops
 
-	MaxConnections int // of clients; 0 means as many as the limit on open files allows
+	MaxConnections int // from clients; 0 means as many as the limit on open files allows
 	director.Limits
 }
 
@@ -101,7 +102,9 @@ func (s *Server) Stop(ctx context.Context) (failed int) {
 	failed = s.drain(ctx)
 	s.closeConns()
 	s.conns.wait(s.kill)
-	s.Members.stats.Store(new(s.stats()))
+	last := s.stats()
+	last.MemberConnections = []admin.ConnectionCount{} // they are about to be closed
+	s.Members.stats.Store(&last)
 	s.Members.serve(nil)
 	s.stopTasks()
 	s.tasks.Wait()
@@ -112,7 +115,7 @@ func (s *Server) Stop(ctx context.Context) (failed int) {
 func (s *Server) Connections() int { return s.conns.count() }
 
 func (s *Server) setLimits() {
-	files := filesForClients()
+	files := filesForConns()
 	if s.MaxConnections == 0 {
 		s.MaxConnections = files
 	} else if s.MaxConnections > files {

@@ -24,6 +24,7 @@ func (s *Server) stats() admin.Stats {
 	http1, http2 := s.h1.Stats.Connections.Load(), s.h2.Stats.Connections.Load()
 	requests, waits := s.h1.Stats.Inflight.Load(), s.h1.Stats.Waits.Load()
 	st := admin.Stats{
+		Requests: []admin.RequestCount{}, MemberConnections: []admin.ConnectionCount{}, MemberBytes: []admin.ByteCount{},
 		Failed:          s.h1.Stats.Failed.Load() + s.h2.Stats.Failed.Load(),
 		Bytes:           admin.ByteCount{Received: s.clientBytes.Read.Load(), Sent: s.clientBytes.Written.Load()},
 		Open:            []admin.Count{{Reason: "http", Count: max(requests-waits, 0)}, {Reason: "http_wait", Count: waits}},
@@ -66,20 +67,19 @@ func (s *Server) addMembers(st *admin.Stats) {
 		sum := bytes[member] // members may have the same name
 		bytes[member] = admin.ByteCount{Member: member, Received: sum.Received + e.Bytes.Read.Load(), Sent: sum.Sent + e.Bytes.Written.Load()}
 	}
-	st.Requests, st.MemberConnections, st.MemberBytes = []admin.RequestCount{}, []admin.ConnectionCount{}, []admin.ByteCount{}
-	for _, r := range slices.SortedFunc(maps.Keys(requests), func(a, b admin.RequestCount) int {
-		return cmp.Or(cmp.Compare(a.API, b.API), cmp.Compare(a.Method, b.Method), cmp.Compare(a.Result, b.Result), cmp.Compare(a.Member, b.Member))
-	}) {
-		r.Count = requests[r]
+	for r, n := range requests {
+		r.Count = n
 		st.Requests = append(st.Requests, r)
 	}
-	for _, c := range slices.SortedFunc(maps.Keys(connections), func(a, b admin.ConnectionCount) int {
-		return cmp.Or(cmp.Compare(a.Member, b.Member), cmp.Compare(a.Protocol, b.Protocol))
-	}) {
-		c.Count = connections[c]
-		st.MemberConnections = append(st.MemberConnections, c)
+	for _, name := range slices.Sorted(maps.Keys(bytes)) {
+		st.MemberBytes = append(st.MemberBytes, bytes[name])
+		for _, protocol := range []string{"http1", "http2"} {
+			c := admin.ConnectionCount{Member: name, Protocol: protocol}
+			c.Count = connections[c]
+			st.MemberConnections = append(st.MemberConnections, c)
+		}
 	}
-	for _, member := range slices.Sorted(maps.Keys(bytes)) {
-		st.MemberBytes = append(st.MemberBytes, bytes[member])
-	}
+	slices.SortFunc(st.Requests, func(a, b admin.RequestCount) int {
+		return cmp.Or(cmp.Compare(a.API, b.API), cmp.Compare(a.Method, b.Method), cmp.Compare(a.Result, b.Result), cmp.Compare(a.Member, b.Member))
+	})
 }

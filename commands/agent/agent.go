@@ -12,7 +12,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"os/signal"
 	"slices"
 	"strings"
 	"sync"
@@ -55,7 +54,8 @@ type agent struct {
 
 	promoter *promote.Promoter
 	members  *proxy.MemberList
-	tls      tlsFiles
+	tls      atomic.Pointer[tlsFiles]
+	loading  sync.Mutex                   // held while tls is replaced
 	metrics  []func()                     // close the listeners of --listen-metrics-urls
 	ports    *ports.Group                 // from listen until serve passes them to a proxy
 	server   atomic.Pointer[proxy.Server] // nil if no proxy is running
@@ -64,14 +64,9 @@ type agent struct {
 // Run runs the agent until a signal stops it, or until a member's etcd exits. If it can't start, it
 // tries again for as long as that may help.
 func Run(ctx context.Context, env Env, conf *config.Config) error {
-	drainCtx, killCtx, stop := twoSignals(ctx, env)
+	drainCtx, killCtx, hangups, stop := watchSignals(ctx, env)
 	defer stop()
-	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP)
-	defer signal.Stop(hangups)
-	err := keepStarting(drainCtx, hangups, conf.Logger(env.Stderr), func() (time.Duration, error) {
-		return explainStart(conf, newAgent(killCtx, env, conf, hangups).run(drainCtx))
-	})
+	err := Retry(drainCtx, hangups, conf, env.Stderr, func() error { return newAgent(killCtx, env, conf, hangups).run(drainCtx) })
 	if err == nil && killCtx.Err() != nil && ctx.Err() == nil {
 		return console.Fail(console.ExitInterrupted, errors.New("stopped by a second signal, open requests were interrupted"), "")
 	}
@@ -80,7 +75,9 @@ func Run(ctx context.Context, env Env, conf *config.Config) error {
 
 func newAgent(kill context.Context, env Env, conf *config.Config, hangups <-chan os.Signal) *agent {
 	a := &agent{Env: env, conf: conf, log: &startLog{to: new(bytes.Buffer)}, started: time.Now(), kill: kill, hangups: hangups}
-	a.promoter = &promote.Promoter{Agent: a, Environ: a.Environ, Log: a.Stderr, Journaled: a.Journaled, SocketMode: conf.SocketMode, SocketOwner: conf.SocketOwner}
+	limited := limitLog(conf.Logger(a.log).Handler())
+	a.logger, a.undo = slog.New(limited), []func(){func() { limited.flush(kill) }}
+	a.promoter = &promote.Promoter{Agent: a, Environ: a.Environ, Log: a.Stderr, Journaled: a.Journaled, SocketAccess: conf.SocketAccess}
 	return a
 }
 
@@ -91,16 +88,11 @@ func (a *agent) run(stop context.Context) error {
 	defer func() {
 		end()
 		a.tasks.Wait()
+		a.closeMetrics()
 		for _, undo := range slices.Backward(a.undo) {
 			undo()
 		}
 	}()
-	limited := limitLog(a.conf.Logger(a.log).Handler())
-	a.logger = slog.New(limited)
-	logging, stopLogging := context.WithCancel(context.WithoutCancel(stop)) // the drain logs, too
-	var flushing sync.WaitGroup
-	flushing.Go(func() { limited.run(logging) })
-	a.undo = append(a.undo, flushing.Wait, stopLogging, a.closeMetrics)
 	err := a.openDataDir()
 	if err == nil {
 		err = a.start()
@@ -128,7 +120,7 @@ func (a *agent) start() error {
 		a.logger.Warn("variables ignored", "names", strings.Join(ignored, ","))
 	}
 	a.members = proxy.NewMemberList(a.conf.RefreshInterval, a.logger)
-	sources := a.promoter.Sources(a.conf.Discovery(a.tls.now.Load(), a.logger))
+	sources := a.promoter.Sources(a.conf.Discovery(&a.tls.Load().TLS, a.logger))
 	sources.Waiting = func(w *discover.WaitingError) { a.members.Waiting(w.Error()) }
 	sources.UsesFallback = a.members.UsesFallback
 	a.promoter.Follower = discover.NewFollower(sources)

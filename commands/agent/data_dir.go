@@ -55,7 +55,7 @@ func (a *agent) openDataDir() (err error) {
 // isForeign means that etcdops didn't promote this member, so the agent can't start while the data exists.
 func (a *agent) discardMember(isForeign bool) error {
 	dir, walDir := a.conf.DataDir, a.conf.WALDir
-	sources := a.conf.Discovery(a.tls.now.Load(), a.logger)
+	sources := a.conf.Discovery(&a.tls.Load().TLS, a.logger)
 	sources.DataDir, sources.BootstrapWait = "", -1
 	id, err := promote.RemovedMember(a.ctx, dir, walDir, discover.NewFollower(sources))
 	switch {

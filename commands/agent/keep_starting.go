@@ -35,10 +35,10 @@ const (
 	startTime = time.Minute
 )
 
-// Retry repeats a step before the start of an agent or of etcd, such as reading a file, for as long as
-// its error may resolve. It returns nil if ctx is done first.
-func Retry(ctx context.Context, conf *config.Config, log io.Writer, step func() error) error {
-	return keepStarting(ctx, nil, conf.Logger(log), func() (time.Duration, error) { return explainStart(conf, step()) })
+// Retry repeats an attempt to start the agent or etcd, or a step before that, for as long as its error may
+// resolve. It returns nil if ctx is done first. hangups may be nil.
+func Retry(ctx context.Context, hangups <-chan os.Signal, conf *config.Config, log io.Writer, attempt func() error) error {
+	return keepStarting(ctx, hangups, conf.Logger(log), func() (time.Duration, error) { return explainStart(conf, attempt()) })
 }
 
 // keepStarting repeats f until f succeeds, until ctx is done, or until the same error has lasted for the
@@ -83,9 +83,7 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 	var failure *console.Failure
 	var listen *ports.ListenError
 	var lookup *net.DNSError
-	var locked *datadir.LockedError
 	var exit *etcd.ExitError
-	var lost *promote.LostDataError
 	dir := conf.DataDir
 	patience, code, hint := forever, console.ExitFailed, "check the permissions of "+dir+", then start again"
 	switch {
@@ -106,9 +104,9 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 		hint = "choose a path in " + listen.Setting + " where a socket can be created"
 	case errors.As(err, &listen):
 		hint = "choose an address of this host in " + listen.Setting
-	case errors.As(err, &locked):
+	case errors.As(err, new(*datadir.LockedError)):
 		patience, code, hint = shortPatience, console.ExitLocked, "stop that process, or use another --data-dir for this proxy"
-	case errors.As(err, &lost): // the data may be on a disk that isn't mounted yet
+	case errors.Is(err, promote.ErrLostData): // the data may be on a disk that isn't mounted yet
 		patience, code, hint = shortPatience, console.ExitRefused, "restore the data; to run a proxy here instead, run: etcdctl member remove ID; then: mv "+dir+" "+dir+".old"
 	case errors.As(err, &exit) && exit.Removed():
 		patience, code, hint = 0, console.ExitRefused, discardHint

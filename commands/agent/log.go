@@ -16,7 +16,7 @@ const (
 	logInterval = 10 * time.Second
 )
 
-// limitedLog is a slog.Handler that suppresses repeated warnings. Its run method must be running.
+// limitedLog is a slog.Handler that suppresses repeated warnings. Call flush at the end.
 type limitedLog struct {
 	slog.Handler
 	*logCounts
@@ -44,6 +44,9 @@ func (l limitedLog) Handle(ctx context.Context, r slog.Record) error {
 	}
 	key := logKey(r)
 	l.mu.Lock()
+	if len(l.lines) == 0 {
+		time.AfterFunc(logInterval, func() { l.flush(ctx) })
+	}
 	line := l.lines[key]
 	line.count++
 	written := line.count <= logBurst
@@ -81,24 +84,18 @@ func (l limitedLog) WithGroup(name string) slog.Handler {
 	return limitedLog{l.Handler.WithGroup(name), l.logCounts}
 }
 
-// run logs the last suppressed warnings at the end of each interval, until ctx is done.
-func (l *logCounts) run(ctx context.Context) {
-	for ctx.Err() == nil {
-		select {
-		case <-ctx.Done():
-		case <-time.After(logInterval):
+// flush ends the interval, and logs the last suppressed warnings.
+func (l *logCounts) flush(ctx context.Context) {
+	l.mu.Lock()
+	lines := l.lines
+	l.lines = map[string]logLine{}
+	l.mu.Unlock()
+	for _, line := range lines {
+		if suppressed := line.count - logBurst - 1; suppressed > 0 {
+			line.last.AddAttrs(slog.Int("suppressed", suppressed))
 		}
-		l.mu.Lock()
-		lines := l.lines
-		l.lines = map[string]logLine{}
-		l.mu.Unlock()
-		for _, line := range lines {
-			if line.count > logBurst {
-				if suppressed := line.count - logBurst - 1; suppressed > 0 {
-					line.last.AddAttrs(slog.Int("suppressed", suppressed))
-				}
-				_ = line.to.Handle(context.WithoutCancel(ctx), line.last)
-			}
+		if line.count > logBurst {
+			_ = line.to.Handle(ctx, line.last)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -16,8 +15,6 @@ func TestLogIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		h := limitLog(slog.NewTextHandler(&out, nil))
-		ctx, cancel := context.WithCancel(t.Context())
-		go h.run(ctx)
 		log := slog.New(h).With("proxy", 1)
 		for i := range 1000 {
 			log.Warn("refused", "reason", "loop", "n", i)
@@ -29,8 +26,7 @@ func TestLogIsLimited(t *testing.T) {
 		}
 		time.Sleep(logInterval + time.Second)
 		log.Warn("refused", "reason", "loop", "n", "new")
-		cancel()
-		synctest.Wait()
+		h.flush(t.Context())
 		want := []string{`msg=refused proxy=1 reason=readonly`, `msg="endpoint down" proxy=1`}
 		for i := range 2 * logBurst {
 			want = append(want, fmt.Sprintf("member=m1 url=%d\n", i))

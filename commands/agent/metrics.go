@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"maps"
 	"os"
 	"slices"
 
@@ -30,7 +31,7 @@ func (a *agent) serveMetrics(besideEtcd bool) error {
 		l = netutil.LimitListener(l, metricsConnections) // below TLS, because net/http must see a *tls.Conn
 		if u.Scheme == "https" {
 			l = tls.NewListener(l, &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-				return proxy.WithALPN(a.tls.now.Load().Listener), nil
+				return proxy.WithALPN(a.tls.Load().Listener), nil
 			}})
 		}
 		a.logger.Info("serving /livez, /readyz and /metrics", "url", u.String(), "address", l.Addr().String())
@@ -52,7 +53,7 @@ func (a *agent) Status() admin.Status {
 	st.Version, st.PID, st.DataDir, st.Started = a.Version, os.Getpid(), a.conf.DataDir, a.started
 	st.Phase, st.Mode, st.ListenClientURLs = string(state.Phase), "on", a.promoter.ClientURLs
 	if state.Phase.IsMember() {
-		st.Mode = admin.MemberMode + state.Plan.Name
+		st.Mode = "member " + state.Plan.Name
 	} else if a.conf.ReadOnly {
 		st.Mode = "readonly"
 	}
@@ -64,7 +65,7 @@ func (a *agent) Status() admin.Status {
 
 // Stats implements admin.Reporter.
 func (a *agent) Stats() admin.Stats {
-	st, files := a.members.Stats(), a.tls.now.Load()
+	st, files := a.members.Stats(), a.tls.Load()
 	st.Certificates = []admin.Certificate{}
 	for i, conf := range []*tls.Config{files.Listener, files.Members, files.Peers} {
 		for _, c := range cmp.Or(conf, &tls.Config{}).Certificates {
@@ -72,6 +73,6 @@ func (a *agent) Stats() admin.Stats {
 			st.Certificates = append(st.Certificates, admin.Certificate{Use: use, Subject: c.Leaf.Subject.String(), NotAfter: c.Leaf.NotAfter})
 		}
 	}
-	st.TLSLoads = slices.SortedFunc(slices.Values(*a.tls.loads.Load()), func(a, b admin.TLSLoad) int { return cmp.Compare(a.Use, b.Use) })
+	st.TLSLoads = slices.SortedFunc(maps.Values(files.loads), func(a, b admin.TLSLoad) int { return cmp.Compare(a.Use, b.Use) })
 	return st
 }

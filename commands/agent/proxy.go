@@ -51,19 +51,20 @@ func (a *agent) listen() (err error) {
 // serve starts a proxy on the open ports. Beside etcd, it then takes all new connections.
 func (a *agent) serve() error {
 	s := &proxy.Server{Options: a.conf.Options, Ports: a.ports, Members: a.members, Logger: a.logger}
-	a.tls.mu.Lock() // the server must not miss a reload
-	files := a.tls.now.Load()
+	a.loading.Lock() // the server must not miss a reload
+	files := a.tls.Load()
 	s.ExplainMember = a.conf.Explain(config.Members, files.Members)
 	s.SetTLS(files.Listener, files.Members)
 	err := s.Start(a.kill)
 	if err == nil {
 		a.server.Store(s)
 	}
-	a.tls.mu.Unlock()
-	if err != nil || !a.ports.Shared() {
+	a.loading.Unlock()
+	state := a.promoter.State()
+	if err != nil || state.Phase == promote.PhaseProxy {
 		return err
 	}
-	a.logger.Info("a promotion or demotion is in progress: see etcdops proxy status", "name", a.promoter.State().Plan.Name)
+	a.logger.Info("a promotion or demotion is in progress: see etcdops proxy status", "name", state.Plan.Name)
 	first, cancel := context.WithTimeout(a.ctx, firstRefresh)
 	defer cancel()
 	a.members.Refresh(first) // etcd may be serving clients, so find the other members before taking its place
@@ -90,16 +91,17 @@ func (a *agent) StopProxy(ctx context.Context) (failed int) {
 	return failed
 }
 
+type runningProxy struct {
+	*proxy.Server
+	*ports.Group
+}
+
 // Proxy implements promote.Agent.
 func (a *agent) Proxy() promote.Proxy {
-	s := a.server.Load()
-	if s == nil {
-		return nil
+	if s := a.server.Load(); s != nil {
+		return runningProxy{s, s.Ports}
 	}
-	return struct {
-		*proxy.Server
-		*ports.Group
-	}{s, s.Ports}
+	return nil
 }
 
 // RefreshSoon implements promote.Agent.

@@ -12,31 +12,26 @@ import (
 // sends a signal to the process and then to its process group.
 const sameSignal = 20 * time.Millisecond
 
-// twoSignals returns two contexts. The first SIGINT or SIGTERM cancels drainCtx, and the second one
-// cancels killCtx. SIGHUP normally reloads TLS files, but cancels drainCtx if the terminal has been
-// closed.
-func twoSignals(ctx context.Context, env Env) (drainCtx, killCtx context.Context, stop func()) {
-	drainCtx, endDrain := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-	hangups := make(chan os.Signal, 1)
+// watchSignals returns two contexts. The first SIGINT or SIGTERM cancels drainCtx, and the second one
+// cancels killCtx. SIGHUP is passed on to hangups, but cancels drainCtx if the terminal has been closed.
+func watchSignals(ctx context.Context, env Env) (drainCtx, killCtx context.Context, hangups chan os.Signal, stop func()) {
+	killCtx, kill := context.WithCancel(ctx)
+	drainCtx, drain := context.WithCancel(killCtx)
+	signals, hangups := make(chan os.Signal, 4), make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
+	signal.Notify(signals, syscall.SIGHUP, os.Interrupt, syscall.SIGTERM)
 	go func() {
-		for drainCtx.Err() == nil {
-			select {
-			case <-drainCtx.Done():
-			case <-hangups:
-				if env.TerminalClosed() {
-					endDrain()
-				}
+		var first time.Time
+		for sig := range signals {
+			switch {
+			case sig == syscall.SIGHUP && (!first.IsZero() || !env.TerminalClosed()):
+			case first.IsZero():
+				first = time.Now()
+				drain()
+			case time.Since(first) > sameSignal:
+				kill()
 			}
 		}
 	}()
-	killCtx, endKill := context.WithCancel(ctx)
-	context.AfterFunc(drainCtx, func() {
-		time.Sleep(sameSignal)
-		second, stop := signal.NotifyContext(killCtx, os.Interrupt, syscall.SIGTERM)
-		defer stop()
-		<-second.Done()
-		endKill()
-	})
-	return drainCtx, killCtx, func() { endDrain(); endKill() }
+	return drainCtx, killCtx, hangups, func() { signal.Stop(hangups); signal.Stop(signals); close(signals); kill() }
 }

@@ -3,8 +3,6 @@ package agent
 import (
 	"cmp"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"etcdops/commands/config"
@@ -14,27 +12,26 @@ import (
 
 const tlsCheckInterval = 5 * time.Second
 
-// tlsFiles are the loaded TLS files. A reload replaces both values.
+// tlsFiles are the loaded TLS files. A reload replaces the whole value.
 type tlsFiles struct {
-	mu    sync.Mutex // held while they are loaded
-	now   atomic.Pointer[config.TLS]
-	loads atomic.Pointer[[]admin.TLSLoad]
+	config.TLS
+	loads map[string]admin.TLSLoad // by use
 }
 
 // loadTLS loads all files, which a proxy needs in order to start.
-func (a *agent) loadTLS() error {
-	if _, failed := a.reloadTLS(); len(failed) > 0 {
-		return failed[0].err
+func (a *agent) loadTLS() (err error) {
+	a.reloadTLS(func(_ string, failure error) { err = cmp.Or(err, failure) })
+	if err == nil {
+		a.conf.LogClientCerts(&a.tls.Load().TLS, a.logger)
 	}
-	a.conf.LogClientCerts(a.tls.now.Load(), a.logger)
-	return nil
+	return err
 }
 
 // watchTLS reloads the files when they change, and on SIGHUP, until the process stops.
 func (a *agent) watchTLS() {
 	ticker := time.NewTicker(tlsCheckInterval)
 	defer ticker.Stop()
-	for checksum := a.tls.now.Load().Checksum(a.conf); ; {
+	for checksum := a.tls.Load().Checksum(a.conf); ; {
 		isAsked := false
 		select {
 		case <-a.ctx.Done():
@@ -43,49 +40,41 @@ func (a *agent) watchTLS() {
 			isAsked = true
 		case <-ticker.C:
 		}
-		now := a.tls.now.Load().Checksum(a.conf)
+		now := a.tls.Load().Checksum(a.conf)
 		if !isAsked && now == checksum {
 			continue
 		}
 		checksum = now // if a file is incomplete, it will change again
-		loaded, failed := a.reloadTLS()
-		for _, f := range failed {
-			a.logger.Error("TLS files not reloaded, keeping the old ones", "use", f.use, "error", f.err, "hint", console.Hint(f.err))
-		}
+		loaded := a.reloadTLS(func(use string, err error) {
+			a.logger.Error("TLS files not reloaded, keeping the old ones", "use", use, "error", err, "hint", console.Hint(err))
+		})
 		if len(loaded) > 0 {
 			a.logger.Info("TLS files reloaded", "use", strings.Join(loaded, ","))
 		}
 	}
 }
 
-type tlsFailure struct {
-	use string
-	err error
-}
-
 // reloadTLS loads the files for each use of TLS, and passes them on. If a file is invalid, that use keeps
 // its old configuration.
-func (a *agent) reloadTLS() (loaded []string, failed []tlsFailure) {
-	a.tls.mu.Lock()
-	defer a.tls.mu.Unlock()
-	files, loads := *cmp.Or(a.tls.now.Load(), &config.TLS{}), make([]admin.TLSLoad, len(config.TLSUses))
-	if last := a.tls.loads.Load(); last != nil {
-		copy(loads, *last)
-	}
-	for i, use := range config.TLSUses {
+func (a *agent) reloadTLS(failed func(use string, err error)) (loaded []string) {
+	a.loading.Lock()
+	defer a.loading.Unlock()
+	old := cmp.Or(a.tls.Load(), &tlsFiles{})
+	files := &tlsFiles{old.TLS, map[string]admin.TLSLoad{}}
+	for _, use := range config.TLSUses {
 		if err := files.Load(use, a.conf, a.logger); err != nil {
-			failed, loads[i] = append(failed, tlsFailure{use, err}), admin.TLSLoad{Use: use, At: loads[i].At, Error: err.Error()}
+			files.loads[use] = admin.TLSLoad{Use: use, At: old.loads[use].At, Error: err.Error()}
+			failed(use, err)
 		} else {
-			loaded, loads[i] = append(loaded, use), admin.TLSLoad{Use: use, At: time.Now()}
+			files.loads[use], loaded = admin.TLSLoad{Use: use, At: time.Now()}, append(loaded, use)
 		}
 	}
-	a.tls.now.Store(&files)
-	a.tls.loads.Store(&loads)
+	a.tls.Store(files)
 	if s := a.server.Load(); s != nil {
 		s.SetTLS(files.Listener, files.Members)
 	}
 	if f := a.promoter.Follower; f != nil {
 		f.SetTLS(files.Peers, files.Members, files.Discovery)
 	}
-	return loaded, failed
+	return loaded
 }

@@ -191,7 +191,7 @@ func (c *Config) readSocketAccess() error {
 		if err != nil || mode == 0 || mode > 0o777 {
 			return c.Bad(&c.socketMode, "use an octal number such as 0660", "%q isn't a file mode", c.socketMode)
 		}
-		c.SocketMode = fs.FileMode(mode)
+		c.SocketAccess.Mode = fs.FileMode(mode)
 	}
 	if c.socketOwner == "" {
 		return nil
@@ -208,7 +208,7 @@ func (c *Config) readSocketAccess() error {
 		if err != nil {
 			return c.Bad(&c.socketOwner, "use USER:GROUP or :GROUP, with IDs, or with names from /etc/passwd and /etc/group", "there is no %q", id)
 		}
-		c.SocketOwner = append(c.SocketOwner, number)
+		c.SocketAccess.Owner = append(c.SocketAccess.Owner, number)
 	}
 	return nil
 }

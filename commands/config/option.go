@@ -19,7 +19,7 @@ import (
 type option struct {
 	name    string
 	group   string // heading in the help; "": always shown
-	field   any    // pointer to a field of Proxy; nil for flags that only a member uses
+	field   any    // pointer to a field of Config; nil for flags that only a member uses
 	value   string // default
 	usage   string // the word in backquotes is a placeholder for the value
 	example string // example URLs, for hints

@@ -47,7 +47,7 @@ func (h *Handlers) Serve(ctx context.Context, dataDir string, logger *slog.Logge
 	if err := datadir.Delete(path); err != nil {
 		return nil, fmt.Errorf("delete the old control socket: %w", err)
 	}
-	l, err := datadir.ListenSocket(ctx, path, -1, -1, 0o600)
+	l, err := datadir.ListenSocket(ctx, path, datadir.Access{Mode: 0o600})
 	if err != nil {
 		return nil, fmt.Errorf("open the control socket: %w", err)
 	}
@@ -92,7 +92,7 @@ func (h *Handlers) acceptCluster(ctx context.Context, r acceptRequest) (AcceptAn
 	switch phase := h.Promoter.Phase(); {
 	case r.ClusterID == 0:
 		return AcceptAnswer{}, errors.New("the request has no cluster ID")
-	case phase != promote.PhaseProxy && phase != promote.PhaseMember:
+	case phase.IsChanging():
 		return AcceptAnswer{}, fmt.Errorf("a %s is in progress: finish or undo it first", ChangeOf(phase.IsDemotion()).Noun)
 	}
 	before, err := h.Members.Accept(ctx, r.ClusterID)

@@ -52,13 +52,12 @@ func explain(err error, change Change) *console.Failure {
 		half     *promote.HalfwayError
 		undone   *promote.UndoneError
 		voter    *cluster.VoterError
-		unknown  *cluster.UnknownOutcomeError
 		replaced *promote.ReplacedError
 	)
 	f := &console.Failure{Code: console.ExitRefused, Message: console.OneLine(err.Error())}
 	needsUser := errors.Is(err, remote.ErrNeedsUser) || errors.Is(err, cluster.ErrNeedsRoot) || errors.Is(err, cluster.ErrWrongPassword)
 	switch {
-	case errors.Is(err, promote.ErrRunning), errors.As(err, &other) && other.Phase != promote.PhaseProxy && other.Phase != promote.PhaseMember:
+	case errors.Is(err, promote.ErrRunning), errors.As(err, &other) && other.Phase.IsChanging():
 		f.Code, f.Hint = console.ExitLocked, "see its progress with: "+change.Command
 	case errors.As(err, &voter):
 		f.Hint = fmt.Sprintf("continue with: etcdops proxy promote --continue; or remove the member yourself: etcdctl member remove %s", voter.ID)
@@ -75,7 +74,7 @@ func explain(err error, change Change) *console.Failure {
 		f.Code, f.Hint = console.ExitHalfway, "run this command again with --user NAME --password-file FILE for an etcd user that has the root role"
 	case errors.As(err, &half):
 		f.Code, f.Hint = console.ExitHalfway, change.ContinueHint()
-	case errors.As(err, &unknown):
+	case errors.As(err, new(*cluster.UnknownOutcomeError)):
 		f.Code, f.Hint = console.ExitHalfway, "to see whether the new member was added: etcdops proxy members"
 	case errors.Is(err, os.ErrPermission):
 		f.Hint = "check the permissions of the proxy's user"

@@ -151,28 +151,28 @@ func TestPublicFolder(t *testing.T) {
 	}
 }
 
-// TestSocketAccess checks that SetAccess changes only sockets, not links or other files.
+// TestSocketAccess checks that setAccess changes only sockets, not links or other files.
 func TestSocketAccess(t *testing.T) {
 	path := filepath.Join(t.TempDir(), strings.Repeat("long", 30), "socket")
 	dir, err := Make(filepath.Dir(path), 0o700)
 	must(t, err)
 	defer dir.Close()
-	l, err := ListenSocket(t.Context(), path, -1, -1, 0o600)
+	l, err := ListenSocket(t.Context(), path, Access{Mode: 0o600})
 	must(t, err)
 	defer l.Close()
-	must(t, SetAccess(path, -1, -1, 0o640))
+	must(t, setAccess(path, Access{Mode: 0o640}))
 	must(t, os.Symlink("socket", dir.Path("link")))
 	must(t, os.WriteFile(dir.Path("file"), nil, 0o640))
 	if _, err := DialSocket(t.Context(), dir.Path("link")); err == nil {
 		t.Error("a link was followed")
 	}
 	for _, name := range []string{"link", "file"} {
-		if SetAccess(dir.Path(name), -1, -1, 0o666) == nil {
+		if setAccess(dir.Path(name), Access{Mode: 0o666}) == nil {
 			t.Errorf("the mode of the %s was changed", name)
 		}
 	}
 	must(t, os.Link(path, dir.Path("second")))
-	if SetAccess(path, -1, -1, 0o666) == nil {
+	if setAccess(path, Access{Mode: 0o666}) == nil {
 		t.Error("the mode of a hard link was changed")
 	}
 	if info, err := os.Lstat(path); err != nil || info.Mode().Perm() != 0o640 {

@@ -16,6 +16,14 @@ import (
 // oPath is O_PATH of Linux (open(2)): the descriptor refers to the file without opening it.
 const oPath = 0x200000
 
+// While etcd runs, there are more files beside the socket of a client URL, with these suffixes.
+const (
+	// EtcdSuffix is for etcd's own socket. etcd deletes any file at its path (client/pkg/transport/unix_listener.go).
+	EtcdSuffix  = ".etcd"
+	ProxySuffix = ".etcdops" // another link to the proxy's socket
+	NewSuffix   = ".new"     // a link that is about to replace the socket
+)
+
 // DialSocket connects to a unix socket. On Linux, its path may be longer than MaxSocketPath.
 func DialSocket(ctx context.Context, path string) (conn net.Conn, err error) {
 	err = withSocket(path, func(short string) error {
@@ -28,9 +36,14 @@ func DialSocket(ctx context.Context, path string) (conn net.Conn, err error) {
 	return conn, err
 }
 
-// ListenSocket listens on a unix socket with the given owner and mode (see SetAccess). Like
-// DialSocket, it accepts long paths. Close doesn't delete the socket.
-func ListenSocket(ctx context.Context, path string, user, group int, mode fs.FileMode) (l net.Listener, err error) {
+// Access says who may connect to a unix socket. The zero value leaves that to the umask.
+type Access struct {
+	Mode  fs.FileMode
+	Owner []int // nil, or the user ID and the group ID; -1 leaves an ID unchanged
+}
+
+// ListenSocket listens on a unix socket. Like DialSocket, it accepts long paths. Close doesn't delete the socket.
+func ListenSocket(ctx context.Context, path string, access Access) (l net.Listener, err error) {
 	err = inFolder(path, func(folder *os.Root, name string) error {
 		short := path
 		if len(path) > MaxSocketPath {
@@ -45,7 +58,7 @@ func ListenSocket(ctx context.Context, path string, user, group int, mode fs.Fil
 			short = fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), name)
 		}
 		lc := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-			if mode == 0 {
+			if access.Mode == 0 {
 				return nil
 			}
 			// Nobody else may connect until the owner and the mode are set. Only Linux supports
@@ -59,15 +72,32 @@ func ListenSocket(ctx context.Context, path string, user, group int, mode fs.Fil
 		return nil, err
 	}
 	l.(*net.UnixListener).SetUnlinkOnClose(false) // the path may no longer be valid
-	if err := SetAccess(path, user, group, mode); err != nil {
+	if err := setAccess(path, access); err != nil {
 		return nil, errors.Join(err, l.Close(), Delete(path))
 	}
 	return l, nil
 }
 
-// SetAccess changes the owner, the group and the mode of a unix socket. A user or group of -1, or a
-// mode of 0, leaves that property unchanged.
-func SetAccess(path string, user, group int, mode fs.FileMode) error {
+// LinkEtcdSocket atomically replaces a path with a link to etcd's socket beside it, unless it is one already.
+func LinkEtcdSocket(path string, access Access) error {
+	theirs, err := os.Lstat(path + EtcdSuffix)
+	if at, _ := os.Lstat(path); err != nil || os.SameFile(at, theirs) {
+		return err
+	}
+	if err := errors.Join(Delete(path+NewSuffix), setAccess(path+EtcdSuffix, access)); err != nil {
+		return err
+	}
+	if err := Link(path+EtcdSuffix, path+NewSuffix); err != nil {
+		return err
+	}
+	return Replace(path+NewSuffix, path)
+}
+
+func setAccess(path string, access Access) error {
+	user, group, mode := -1, -1, access.Mode
+	if access.Owner != nil {
+		user, group = access.Owner[0], access.Owner[1]
+	}
 	return withSocket(path, func(path string) error {
 		info, err := os.Stat(path)
 		if err != nil {

@@ -28,7 +28,7 @@ func TestSocketOwner(t *testing.T) {
 		sets[0].Effective &^= 1 << unix.CAP_FOWNER
 		if err = errors.Join(err, unix.Capset(&header, &sets[0])); err == nil {
 			var l net.Listener
-			if l, err = ListenSocket(t.Context(), path, user, group, 0o660); err == nil {
+			if l, err = ListenSocket(t.Context(), path, Access{0o660, []int{user, group}}); err == nil {
 				err = l.Close()
 			}
 		}

@@ -30,7 +30,7 @@ type Status struct {
 	PeerURLs         []string         `json:"peer_urls"`
 	Endpoints        []Endpoint       `json:"endpoints"`
 	Health           member.Health    `json:"-"`                       // only for /readyz: commands ask the members
-	NoProxy          bool             `json:"-"`                       // etcd has replaced the proxy, so nothing checks the members
+	NoProxy          bool             `json:"-"`                       // no proxy is running, so nothing checks the members
 	NotReady         []string         `json:"not_ready"`               // why /readyz fails; empty if it succeeds
 	WrongCluster     member.ClusterID `json:"wrong_cluster,omitempty"` // the other cluster that answers, if no request can be served
 }
@@ -44,9 +44,6 @@ func (s *Status) UsedFallbacks() (urls []string) {
 	}
 	return urls
 }
-
-// MemberMode is how Status.Mode begins after a promotion. The member's name follows.
-const MemberMode = "member "
 
 // Endpoint is one client URL of the cluster.
 type Endpoint struct {

@@ -193,7 +193,7 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	if h == serving || len(e.request) == 0 { // otherwise, this check began during the outage
 		e.rechecking.Store(false)
 	}
-	clients := d.toDisconnect(e, answeredElsewhere)
+	lost := d.toDisconnect(e, answeredElsewhere)
 	if h == serving {
 		e.served.Store(true)
 	}
@@ -219,7 +219,7 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	} else if wasOutage && h == serving {
 		d.Logger.Info("writes work again", "health", d.Health())
 	}
-	for _, e := range clients {
+	for _, e := range lost {
 		for _, relay := range d.Relays {
 			relay.EndpointDown(e)
 		}

@@ -24,11 +24,11 @@ const (
 type Group struct {
 	Listeners []*Listener
 
-	options Options
-	logger  *slog.Logger
-	open    context.Context // done when Close is called
-	close   context.CancelFunc
-	shared  atomic.Bool
+	access datadir.Access
+	logger *slog.Logger
+	open   context.Context // done when Close is called
+	close  context.CancelFunc
+	shared atomic.Bool
 
 	mu        sync.Mutex // held during each change and each check of the guard
 	stopGuard func()     // nil unless the ports are held
@@ -56,14 +56,20 @@ func (g *Group) CanHandOver() error {
 }
 
 // Hold makes all new connections reach the proxy, even if other processes listen on its ports,
-// until Release or HandOver. After an error, the guard keeps trying.
+// until Release or HandOver. If they were shared before, the guard keeps trying after an error.
 func (g *Group) Hold(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.shared.Swap(true) {
+	err := g.hold(ctx)
+	switch {
+	case g.Shared():
+	case err != nil:
+		g.stopGuard()
+	default:
+		g.shared.Store(true)
 		g.logger.Info("holding the ports while etcd uses them, too")
 	}
-	return g.hold(ctx)
+	return err
 }
 
 // hold makes new connections reach this proxy, and starts the guard. The caller must hold mu.
@@ -141,15 +147,14 @@ func (g *Group) checkPort(ctx context.Context, l *Listener) {
 }
 
 // HandOver makes new connections to all client URLs reach etcd. If it can't hand over one of them,
-// it takes the others back. For each of our unix URLs, sockets contains the path that etcd listens
-// on: etcd can't use our path, because it deletes any file that it finds there.
-func (g *Group) HandOver(ctx context.Context, sockets map[string]string) error {
+// it takes the others back. For our unix URLs, etcd must listen at the path with datadir.EtcdSuffix.
+func (g *Group) HandOver(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.Shared() {
 		return errors.New("the ports are not held")
 	}
-	if err := g.etcdServes(ctx, sockets); err != nil {
+	if err := g.etcdServes(ctx); err != nil {
 		return err
 	}
 	for _, l := range g.Listeners {
@@ -157,7 +162,7 @@ func (g *Group) HandOver(ctx context.Context, sockets map[string]string) error {
 		if l.path == "" {
 			err = l.givePort(ctx)
 		} else {
-			err = l.givePath(sockets[l.URL])
+			err = l.givePath(g.access)
 		}
 		if err == nil {
 			continue
@@ -177,20 +182,20 @@ func (g *Group) HandOver(ctx context.Context, sockets map[string]string) error {
 }
 
 // etcdServes checks that etcd answers at its unix sockets. TCP ports are checked during the hand-over.
-func (g *Group) etcdServes(ctx context.Context, sockets map[string]string) error {
+func (g *Group) etcdServes(ctx context.Context) error {
 	for _, l := range g.Listeners {
 		if l.path == "" {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 		defer cancel()
-		c, err := datadir.DialSocket(ctx, sockets[l.URL])
+		c, err := datadir.DialSocket(ctx, l.path+datadir.EtcdSuffix)
 		if err == nil {
 			err = awaitAnswer(ctx, c, l.Secure)
 			_ = c.Close()
 		}
 		if err != nil {
-			return fmt.Errorf("hand %s over: etcd doesn't answer at %q: %w", l.URL, sockets[l.URL], err)
+			return fmt.Errorf("hand %s over: etcd doesn't answer at %q: %w", l.URL, l.path+datadir.EtcdSuffix, err)
 		}
 	}
 	return g.CanHandOver()

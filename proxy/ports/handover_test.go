@@ -121,15 +121,15 @@ func TestHandOver(t *testing.T) {
 	for name, secure := range map[string]*tls.Config{"http": nil, "https": {Certificates: ts.TLS.Certificates, ClientAuth: tls.RequireAnyClientCert}} {
 		t.Run(name, func(t *testing.T) {
 			p := start(t, false, name+"://"+reserve(t))
-			p.checkRefusal(t, p.handOverCall(nil), "not held")
+			p.checkRefusal(t, p.HandOver, "not held")
 			if err := p.CanHandOver(); err != nil {
 				t.Fatal(err)
 			}
 			p.hold(t)
-			p.checkRefusal(t, p.handOverCall(nil), "no other process listens")
+			p.checkRefusal(t, p.HandOver, "no other process listens")
 			startShared(t, p.addr, secure)
 			for range 2 {
-				p.handOver(t, nil)
+				p.handOver(t)
 				if p.HandedOver().IsZero() {
 					t.Fatal("the ports weren't handed over")
 				}
@@ -160,7 +160,7 @@ func TestHandOverToASilentPeer(t *testing.T) {
 	p := start(t, false, "http://"+reserve(t))
 	loopback.ListenShared(t, p.addr)
 	p.hold(t)
-	p.checkRefusal(t, p.handOverCall(nil), "hand "+p.Listeners[0].URL+" over: the other process is not serving")
+	p.checkRefusal(t, p.HandOver, "hand "+p.Listeners[0].URL+" over: the other process is not serving")
 	if !p.Shared() || !p.HandedOver().IsZero() {
 		t.Fatal("the ports aren't held")
 	}
@@ -188,7 +188,7 @@ func TestHandOverIsAllOrNothing(t *testing.T) {
 	p := start(t, false, "http://"+reserve(t), "http://"+second)
 	p.hold(t)
 	startShared(t, p.addr, nil)
-	p.checkRefusal(t, p.handOverCall(nil), second)
+	p.checkRefusal(t, p.HandOver, second)
 	p.reach(t, "proxied")
 	p.reachAt(t, second, "proxied")
 }
@@ -229,7 +229,7 @@ func unixEtcd(t *testing.T, path string) {
 
 func TestUnixHandOver(t *testing.T) {
 	dir := t.TempDir()
-	path, side := filepath.Join(dir, "client.sock"), filepath.Join(dir, "side.sock")
+	path, side := filepath.Join(dir, "client.sock"), filepath.Join(dir, "client.sock.etcd")
 	p := start(t, false, "unix://"+path)
 	is := func(want string) {
 		t.Helper()
@@ -239,28 +239,25 @@ func TestUnixHandOver(t *testing.T) {
 	}
 	is("proxied")
 	p.hold(t)
-	given := map[string]string{p.Listeners[0].URL: side}
-	for _, sockets := range []map[string]string{nil, given} {
-		p.checkRefusal(t, p.handOverCall(sockets), "etcd doesn't answer at")
-	}
+	p.checkRefusal(t, p.HandOver, "etcd doesn't answer at")
 	is("proxied")
 	unixEtcd(t, side)
 	for range 2 { // a hand-over must also work after it has been undone
 		for range 2 {
-			p.handOver(t, given)
+			p.handOver(t)
 			is("etcd")
 		}
 		p.hold(t)
 		is("proxied")
 	}
-	p.handOver(t, given)
+	p.handOver(t)
 
 	// A restarted proxy takes over the path until the next hand-over.
 	p.Close()
 	is("etcd")
 	p = start(t, true, "unix://"+path)
 	is("proxied")
-	p.handOver(t, given)
+	p.handOver(t)
 	is("etcd")
 	p.Close()
 	is("etcd")

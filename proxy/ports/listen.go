@@ -9,7 +9,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
 	"net/url"
@@ -18,6 +17,7 @@ import (
 	"sync"
 	"syscall"
 
+	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 )
 
@@ -25,10 +25,7 @@ import (
 type Options struct {
 	// ListenClientURLs have the scheme http, https, unix or unixs.
 	ListenClientURLs []url.URL
-	// SocketMode is the mode of unix sockets; 0 leaves it to the umask. SocketOwner is their user
-	// ID and group ID; -1 leaves an ID unchanged, and nil leaves both unchanged.
-	SocketMode  fs.FileMode
-	SocketOwner []int
+	SocketAccess     datadir.Access
 }
 
 // Listener is one bound client URL.
@@ -69,7 +66,7 @@ func (e *ListenError) Unwrap() error { return e.Err }
 // Listen listens on all client URLs. If besideEtcd is set, an etcd process may already be listening
 // there: call Hold next. The error is a *ListenError.
 func Listen(ctx context.Context, o Options, besideEtcd bool, logger *slog.Logger) (*Group, error) {
-	g := &Group{options: o, logger: logger}
+	g := &Group{access: o.SocketAccess, logger: logger}
 	g.open, g.close = context.WithCancel(context.WithoutCancel(ctx))
 	g.shared.Store(besideEtcd)
 	for _, u := range o.ListenClientURLs {

@@ -22,9 +22,6 @@ const (
 	// doesn't exist, the kernel distributes connections by hash, so a few probes may reach the same
 	// process by chance.
 	sureTries = 8
-	// groupLimit is how many socket indexes are tried. Normally, two sockets share a port, but a socket
-	// that is being closed may still count.
-	groupLimit = 8
 )
 
 // searchWaits are the time limits for a probe in the two rounds of the search for our index. The
@@ -178,15 +175,10 @@ func (l *Listener) givePort(ctx context.Context) error {
 	return fmt.Errorf("no other process listens on %s", l.Addr())
 }
 
-// indexes returns all possible indexes, starting with the likely one.
+// indexes returns the socket indexes to try, starting with the likely one. Normally, two sockets share a
+// port, but a socket that is being closed may still count.
 func indexes(likely int) []int {
-	list := []int{likely}
-	for i := range groupLimit {
-		if !slices.Contains(list, i) {
-			list = append(list, i)
-		}
-	}
-	return list
+	return append([]int{likely}, slices.DeleteFunc([]int{0, 1, 2, 3, 4, 5, 6, 7}, func(i int) bool { return i == likely })...)
 }
 
 var errOurs = errors.New("new connections reach this proxy")

@@ -82,12 +82,9 @@ func get(t *testing.T, url string) string {
 }
 
 // hold, release and handOver retry, because the proxy's probes may time out on a busy machine.
-func (p *running) hold(t *testing.T)    { t.Helper(); p.must(t, p.Hold) }
-func (p *running) release(t *testing.T) { t.Helper(); p.must(t, p.Release) }
-func (p *running) handOver(t *testing.T, sockets map[string]string) {
-	t.Helper()
-	p.must(t, func(ctx context.Context) error { return p.HandOver(ctx, sockets) })
-}
+func (p *running) hold(t *testing.T)     { t.Helper(); p.must(t, p.Hold) }
+func (p *running) release(t *testing.T)  { t.Helper(); p.must(t, p.Release) }
+func (p *running) handOver(t *testing.T) { t.Helper(); p.must(t, p.HandOver) }
 
 func (p *running) must(t *testing.T, do func(context.Context) error) {
 	t.Helper()
@@ -114,11 +111,6 @@ func (p *running) checkRefusal(t *testing.T, method func(context.Context) error,
 			t.Fatalf("got %v, want %s", err, text)
 		}
 	}
-}
-
-// handOverCall returns a call of HandOver that can be passed to p.checkRefusal.
-func (p *running) handOverCall(sockets map[string]string) func(context.Context) error {
-	return func(ctx context.Context) error { return p.HandOver(ctx, sockets) }
 }
 
 // tooBusy reports whether a call may have failed only because a probe has timed out.

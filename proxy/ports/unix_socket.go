@@ -15,33 +15,23 @@ import (
 	"etcdops/discover/datadir"
 )
 
-// During a hand-over, there are additional files next to a unix socket, with these suffixes.
-const (
-	proxySuffix = ".etcdops" // another link to our own socket
-	newSuffix   = ".new"     // a link that is about to replace the socket
-)
-
 // Beside etcd, listenUnix replaces the socket of another process, which keeps its
 // connections.
 func (g *Group) listenUnix(ctx context.Context, path string) (net.Listener, error) {
-	if err := datadir.Delete(path + proxySuffix); err != nil { // left by a killed proxy
+	if err := datadir.Delete(path + datadir.ProxySuffix); err != nil { // left by a killed proxy
 		return nil, err
 	}
 	bindPath := path
 	switch err := removeStale(ctx, path); {
 	case g.Shared() && errors.Is(err, unix.EADDRINUSE):
-		bindPath = path + newSuffix
+		bindPath = path + datadir.NewSuffix
 		if err := removeStale(ctx, bindPath); err != nil {
 			return nil, err
 		}
 	case err != nil:
 		return nil, err
 	}
-	user, group := -1, -1
-	if owner := g.options.SocketOwner; owner != nil {
-		user, group = owner[0], owner[1]
-	}
-	l, err := datadir.ListenSocket(ctx, bindPath, user, group, g.options.SocketMode)
+	l, err := datadir.ListenSocket(ctx, bindPath, g.access)
 	if err != nil || bindPath == path {
 		return l, err
 	}
@@ -70,44 +60,23 @@ func (l *Listener) IsOpen() bool {
 	return false
 }
 
-// givePath atomically replaces our path with a link to etcd's unix socket. Another link keeps our
-// own socket for takePath.
-func (l *Listener) givePath(etcdPath string) error {
-	theirs, err := os.Lstat(etcdPath)
-	if err != nil {
-		return err
-	}
-	if at, err := os.Lstat(l.path); err == nil && os.SameFile(at, theirs) {
-		return nil
-	}
-	if !l.isOurs(l.path) {
-		return fmt.Errorf("%s is no longer this proxy's socket", l.path)
-	}
-	backup, next := l.path+proxySuffix, l.path+newSuffix
-	for _, name := range []string{backup, next} {
-		if err := datadir.Delete(name); err != nil {
+// givePath replaces our path with a link to etcd's unix socket. Another link keeps our own socket for takePath.
+func (l *Listener) givePath(access datadir.Access) error {
+	if backup := l.path + datadir.ProxySuffix; l.isOurs(l.path) {
+		if err := errors.Join(datadir.Delete(backup), datadir.Link(l.path, backup)); err != nil {
 			return err
 		}
+	} else if !l.isOurs(backup) {
+		return fmt.Errorf("%s is no longer this proxy's socket", l.path)
 	}
-	// etcd created its socket with a mode that depends on the umask.
-	owner := l.socket.Sys().(*syscall.Stat_t)
-	if err := datadir.SetAccess(etcdPath, int(owner.Uid), int(owner.Gid), l.socket.Mode().Perm()); err != nil {
-		return err
-	}
-	if err := datadir.Link(l.path, backup); err != nil {
-		return err
-	}
-	if err := datadir.Link(etcdPath, next); err != nil {
-		return err
-	}
-	return datadir.Replace(next, l.path)
+	return datadir.LinkEtcdSocket(l.path, access)
 }
 
 func (l *Listener) takePath() error {
 	if l.isOurs(l.path) {
 		return nil
 	}
-	return datadir.Replace(l.path+proxySuffix, l.path)
+	return datadir.Replace(l.path+datadir.ProxySuffix, l.path)
 }
 
 func (l *Listener) isOurs(path string) bool {
@@ -118,7 +87,7 @@ func (l *Listener) isOurs(path string) bool {
 // Close stops listening, and deletes all links to our own unix socket.
 func (l *Listener) Close() error {
 	if l.path != "" {
-		for _, name := range []string{l.path, l.path + proxySuffix} {
+		for _, name := range []string{l.path, l.path + datadir.ProxySuffix} {
 			if l.isOurs(name) {
 				_ = datadir.Delete(name) // if this fails, the next start deletes the file
 			}

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"etcdops/discover/datadir"
 )
 
 // A unix socket has the configured mode and group, even after etcd has taken over its path.
@@ -30,7 +32,7 @@ func TestSocketAccess(t *testing.T) {
 		}
 		l.socket = info
 	}
-	s := &Group{options: Options{SocketMode: 0o620, SocketOwner: []int{-1, group}}}
+	s := &Group{access: datadir.Access{Mode: 0o620, Owner: []int{-1, group}}}
 	if l.Listener, err = s.listenUnix(t.Context(), l.path); err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +43,7 @@ func TestSocketAccess(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer etcd.Close()
-	if err := l.givePath(l.path + ".etcd"); err != nil {
+	if err := l.givePath(s.access); err != nil {
 		t.Fatal(err)
 	}
 	check()
@@ -62,7 +64,7 @@ func TestSocketIsNeverOpen(t *testing.T) {
 		}
 		seen <- all
 	}()
-	s := &Group{options: Options{SocketMode: 0o600}}
+	s := &Group{access: datadir.Access{Mode: 0o600}}
 	for range 300 {
 		l, err := s.listenUnix(t.Context(), path)
 		if err != nil {
