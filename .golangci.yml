@@ -43,6 +43,8 @@ linters:
           msg: "the relays work on raw connections"
         - pattern: ^httputil\.(NewSingleHost)?ReverseProxy$
           msg: "we relay requests ourselves"
+        - pattern: ^slog\.Logger\.With(Group)?$
+          msg: "a derived logger would bypass the agent's limit on repeated warnings"
         - pattern: ^context\.(Background|TODO)$
           msg: "a context comes from main"
         - pattern: ^os\.(Create|CreateTemp|WriteFile|OpenFile|OpenRoot|CopyFS|Rename|Remove|RemoveAll|Mkdir|MkdirAll|MkdirTemp|Chmod|Chown|Lchown|Chtimes|Link|Symlink|Truncate|File\.Chmod|File\.Chown)$

@@ -60,6 +60,9 @@ func readChangeOptions(c *cli.Context) *changeOptions {
 
 // runChange connects to the agent, and calls run with its state. It adds --data-dir to hints if the user has set it.
 func runChange(ctx context.Context, env *Env, opts *changeOptions, run func(context.Context, *changeTerminal, *control.State) error) (err error) {
+	if opts.Continue && opts.Abort {
+		return console.UsageError("use one of them", "--continue and --abort contradict each other")
+	}
 	t := &changeTerminal{Change: control.ChangeOf(opts.Request.Demote), env: env, opts: opts}
 	if t.client, err = runningProxy(ctx, env, opts.DataDir); err != nil {
 		return err

@@ -33,9 +33,6 @@ Examples:
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			opts := readChangeOptions(c)
 			opts.Request, opts.Discard = promote.Request{Demote: true}, c.Bool("discard-data")
-			if opts.Continue && opts.Abort {
-				return console.UsageError("use one of them", "--continue and --abort contradict each other")
-			}
 			err := runChange(ctx, env, opts, runProxyDemote)
 			if errors.Is(err, errNoProxy) {
 				return console.Fail(console.ExitNoProxy, err, "if the member wasn't made with proxy promote, run: etcdctl member remove ID; then start a proxy with the member's data directory and --discard-data")

@@ -19,8 +19,8 @@ import (
 	"etcdops/commands/flags"
 	"etcdops/discover"
 	"etcdops/discover/member"
-	"etcdops/proxy"
 	"etcdops/proxy/admin"
+	"etcdops/proxy/policy"
 )
 
 const bootstrapWait = 10 * time.Second // only "proxy start" waits without a limit
@@ -65,7 +65,7 @@ func runProxyDiscover(ctx context.Context, env *Env, conf *config.Config, format
 	if err != nil && !errors.Is(err, discover.ErrNoCluster) {
 		return err
 	}
-	isOwn := proxy.IsOwnURL(ctx, conf.ListenClientURLs)
+	isOwn := policy.IsOwnURL(ctx, conf.ListenClientURLs)
 	for i := range resolution.Clients {
 		if c := &resolution.Clients[i]; c.Used && isOwn(c.URL) { // a proxy doesn't forward requests to itself
 			c.Used, c.Why = false, admin.WhyOwnAddress

@@ -84,7 +84,6 @@ func (o *changeOptions) check() error {
 		both        bool
 		first, last string
 	}{
-		{o.Continue && o.Abort, "--continue", "--abort"},
 		{o.Continue && r.AddOnly, "--continue", "--stage"},
 		{o.Abort && r.AddOnly, "--abort", "--stage"},
 		{o.Abort && o.DryRun, "--abort", "--dry-run"},

@@ -17,8 +17,8 @@ func (t *changeTerminal) showPromotionPlan(preview *preflight.Preview) {
 	plan, now := preview.Plan, preview.Members
 	members := func(n int) string { return english.Plural(n, "member", "") + "; " + survives(n) }
 	var rows [][2]string
-	switch old := plan.Old; {
-	case old == nil:
+	switch old := plan.Old; old {
+	case nil:
 		t.sayf("%s joins cluster %s, which grows from %d to %d members.\n", plan.Name, plan.ClusterID, now, now+1)
 		rows = [][2]string{{"quorum", quorum(now + 1)}}
 		if now > 1 && now/2 == (now-1)/2 {

@@ -200,6 +200,11 @@ func (f *Follower) Accept(ctx context.Context, clusterID member.ClusterID) error
 // in progress.
 func (f *Follower) Last() member.List { return f.last.Load().List }
 
+// Dialer returns what connects to one of the members. It logs in unless the user name is empty.
+func (f *Follower) Dialer(user, password string) remote.Dialer {
+	return remote.Dialer{TLS: f.Inspector("", "").TLS, ClusterID: f.Last().ClusterID, Username: user, Password: password}
+}
+
 // Inspector returns an Inspector for the members. It logs in unless the user name is empty.
 func (f *Follower) Inspector(user, password string) *Inspector {
 	inspector := f.config.Load().Inspector

@@ -39,7 +39,7 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	}
 	if p.socket == "" {
 		p.socket = p.privateSocket()
-		if len(p.socket) > datadir.MaxSocketPath {
+		if len(p.socket) > datadir.MaxSocketPath || strings.ContainsAny(p.socket, ",#?%") { // etcd reads it from a list of URLs
 			dir, err := datadir.Temp("etcdops-")
 			if err != nil {
 				return err
@@ -140,8 +140,8 @@ func (p *Promoter) allowedHost() string {
 	return host
 }
 
-// privateSocket returns the path of the unix socket on which we connect to etcd. The path may be
-// too long for etcd: see startEtcd.
+// privateSocket returns the path of the unix socket on which we connect to etcd. etcd may be
+// unable to use it: see startEtcd.
 func (p *Promoter) privateSocket() string {
 	return filepath.Join(p.DataDir, datadir.StateFolder, "member.sock")
 }

@@ -130,7 +130,7 @@ func (p *Promoter) connect(ctx context.Context, user User) *cluster.Cluster {
 	if p.journal != nil { // the proxy may follow another cluster now
 		id, own = p.journal.Plan.ClusterID, p.journal.MemberID
 	}
-	c := &cluster.Cluster{ID: id, TLS: p.Follower.Inspector("", "").TLS, Username: user.Name, Password: user.Password, Reporter: p}
+	c := &cluster.Cluster{ID: id, TLS: p.Follower.Dialer("", "").TLS, Username: user.Name, Password: user.Password, Reporter: p}
 	c.Endpoints = cluster.ClientURLs(last.Members, own)
 	return c
 }

@@ -145,7 +145,7 @@ func phaseCases() map[string]phaseCase {
 			reach:      demoteUntil("undo begin"),
 			restart:    outcome{"", "Hold", state{"leaving", both, "member", withVoter}},
 			onContinue: outcome{"", "Pause, Unpause, remove m3, undo removed, Release", isDemoted},
-			onAbort:    outcome{"", "HandOver, StopProxy, undo revoked", isMember},
+			onAbort:    outcome{"", "HandOver, undo revoked, StopProxy", isMember},
 			onExit:     restarts,
 		},
 		"left": {
@@ -292,7 +292,7 @@ func TestMemberWithoutDataDoesNotStart(t *testing.T) {
 	m := newMachine(t)
 	m.crash(start, "finish done")
 	must(t, os.RemoveAll(filepath.Join(m.plan.DataDir, "member")))
-	if err := m.boot(); !errors.As(err, new(*promote.LostDataError)) {
-		t.Errorf("got %v, want a LostDataError", err)
+	if err := m.boot(); !errors.Is(err, promote.ErrLostData) {
+		t.Errorf("got %v, want ErrLostData", err)
 	}
 }

@@ -174,7 +174,7 @@ func TestDemotion(t *testing.T) {
 	}{
 		"of the leader":     {m3, "", outcome{"", leaving + "Pause, leader m1, Unpause, remove m3, undo removed, Release", isDemoted}},
 		"proxy can't start": {m1, "StartProxy", outcome{"undone", "StartProxy refused", isMember}},
-		"removal refused":   {m1, "remove m3", outcome{"undone", leaving + strings.Repeat(refusal, 3) + "HandOver, StopProxy, undo revoked", isMember}},
+		"removal refused":   {m1, "remove m3", outcome{"undone", leaving + strings.Repeat(refusal, 3) + "HandOver, undo revoked, StopProxy", isMember}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMachine(t)
@@ -234,4 +234,14 @@ func TestCommandsNeedARunningProcess(t *testing.T) {
 			}
 		}
 	}
+}
+
+// etcd's private socket is in a list of URLs, but the data directory may have any name.
+func TestCommaInDataDir(t *testing.T) {
+	t.Run("a,b", func(t *testing.T) { // the name is part of the directory's path
+		m := newMachine(t)
+		if m.run(start); !strings.Contains(m.DataDir, ",") || m.Phase() != promote.PhaseMember {
+			t.Errorf("%s is in the phase %s", m.DataDir, m.Phase())
+		}
+	})
 }

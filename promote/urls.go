@@ -1,13 +1,13 @@
 package promote
 
 import (
-	"net"
 	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 
 	"etcdops/discover"
+	"etcdops/discover/member"
 )
 
 // IsReachable reports whether the other members can probably connect to a URL. If all members are
@@ -74,19 +74,9 @@ func listenURLs(advertised []string) []string {
 // which often only contain localhost. URLs of other machines, such as load balancers, are left out.
 func moreClientURLs(proxyURLs, advertised []string) []string {
 	return listenURLs(slices.DeleteFunc(slices.Clone(advertised), func(raw string) bool {
-		return scope(raw) != everywhere || !isHere(raw) || anyCovers(proxyURLs, raw)
+		_, ip, _ := split(raw) // a name may belong to this machine
+		return scope(raw) != everywhere || ip.IsValid() && !member.IsOwnAddress(ip.AsSlice()) || anyCovers(proxyURLs, raw)
 	}))
-}
-
-// isHere reports whether a URL may belong to this machine: its host is a name, or the address of
-// one of this machine's network interfaces.
-func isHere(raw string) bool {
-	_, ip, _ := split(raw)
-	addresses, _ := net.InterfaceAddrs()
-	return !ip.IsValid() || slices.ContainsFunc(addresses, func(a net.Addr) bool {
-		network, err := netip.ParsePrefix(a.String())
-		return err == nil && network.Addr() == ip
-	})
 }
 
 func anyCovers(listen []string, advertised string) bool {

@@ -2,19 +2,16 @@ package proxy
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
 	"slices"
 	"strings"
 
 	"etcdops/discover/member"
 	"etcdops/proxy/admin"
 	"etcdops/proxy/director"
-	"etcdops/proxy/policy"
 )
 
 // endpoints returns the client URLs of a list, with the reasons why some are never used. It passes the
@@ -69,27 +66,6 @@ func (s *Server) dropOwnAddress(e *admin.Endpoint, m member.Member) {
 		s.Logger.Info("new member advertises this port, which will be handed over to it", "member", m.Name, "url", e.URL)
 	default:
 		s.Logger.Warn("member advertises this proxy, endpoint dropped", "member", m.Name, "url", e.URL, "hint", m.AdvertiseHint(e.URL))
-	}
-}
-
-// IsOwnURL returns a function that reports whether requests to a client URL would reach a proxy
-// that listens on the given URLs.
-func IsOwnURL(ctx context.Context, listen []url.URL) func(raw string) bool {
-	self := policy.Self{}
-	for _, u := range listen {
-		network, address := member.Address(&u)
-		if network == "unix" {
-			self.Listeners = append(self.Listeners, &net.UnixAddr{Name: address, Net: network})
-		} else if at, err := net.ResolveTCPAddr(network, address); err == nil {
-			if at.IP == nil {
-				at.IP = net.IPv6unspecified
-			}
-			self.Listeners = append(self.Listeners, at)
-		}
-	}
-	return func(raw string) bool {
-		u, err := member.ParseURL(raw)
-		return err == nil && self.Is(ctx, u)
 	}
 }
 

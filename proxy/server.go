@@ -81,7 +81,7 @@ func (s *Server) Start(kill context.Context) (err error) {
 	s.kill = kill
 	s.draining, s.startDraining = context.WithCancel(ctx)
 	ctx, s.stopTasks = context.WithCancel(ctx)
-	s.isOwnURL = IsOwnURL(ctx, s.ListenClientURLs)
+	s.isOwnURL = policy.IsOwnURL(ctx, s.ListenClientURLs)
 	s.setLimits()
 	s.startRelays(ctx)
 	s.Members.serve(s)

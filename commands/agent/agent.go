@@ -12,6 +12,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"os/signal"
 	"slices"
 	"strings"
 	"sync"
@@ -75,7 +76,7 @@ func Run(ctx context.Context, env Env, conf *config.Config) error {
 
 func newAgent(kill context.Context, env Env, conf *config.Config, hangups <-chan os.Signal) *agent {
 	a := &agent{Env: env, conf: conf, log: &startLog{to: new(bytes.Buffer)}, started: time.Now(), kill: kill, hangups: hangups}
-	limited := limitLog(conf.Logger(a.log).Handler())
+	limited := &limitedLog{Handler: conf.Logger(a.log).Handler()}
 	a.logger, a.undo = slog.New(limited), []func(){func() { limited.flush(kill) }}
 	a.promoter = &promote.Promoter{Agent: a, Environ: a.Environ, Log: a.Stderr, Journaled: a.Journaled, SocketAccess: conf.SocketAccess}
 	return a
@@ -93,12 +94,11 @@ func (a *agent) run(stop context.Context) error {
 			undo()
 		}
 	}()
-	err := a.openDataDir()
-	if err == nil {
-		err = a.start()
-	}
+	err := inOrder(a.openDataDir, a.prepareMembers, a.start)
 	if err == nil {
 		a.log.succeed(a.Stderr)
+		a.tasks.Go(func() { a.members.Follow(a.ctx) })
+		a.tasks.Go(a.watchTLS)
 		err = a.promoter.Resume(a.ctx, end)
 	}
 	if err == nil {
@@ -114,8 +114,8 @@ func (a *agent) run(stop context.Context) error {
 	return errors.Join(err, closeErr)
 }
 
-// start starts the agent and, if the phase requires it, the proxy. Promoter.Resume starts etcd.
-func (a *agent) start() error {
+// prepareMembers prepares the member list. It sends no requests yet.
+func (a *agent) prepareMembers() error {
 	if ignored := a.conf.IgnoredVariables(a.Environ); len(ignored) > 0 {
 		a.logger.Warn("variables ignored", "names", strings.Join(ignored, ","))
 	}
@@ -125,36 +125,37 @@ func (a *agent) start() error {
 	sources.UsesFallback = a.members.UsesFallback
 	a.promoter.Follower = discover.NewFollower(sources)
 	a.members.Source = a.promoter.Follower
+	return nil
+}
 
-	// Taking the ports from etcd or another agent requires the lock. A plain proxy listens first, so that it
-	// creates no data directory if that fails.
-	steps := []func() error{a.lock, a.listen, a.openControl, a.serve}
+// start starts the agent and, if the phase requires it, the proxy. Promoter.Resume starts etcd.
+func (a *agent) start() error {
 	switch phase := a.promoter.Phase(); {
-	case phase == promote.PhaseProxy:
-		steps = []func() error{a.listen, a.lock, a.openControl, a.serve}
 	case phase.IsMember():
-		steps = []func() error{a.lock, a.openControl}
+		return a.openControl()
+	case phase == promote.PhaseProxy: // if it can't listen, it creates no data directory
+		return inOrder(a.listen, a.openControl, a.serve)
 	}
+	return inOrder(a.openControl, a.listen, a.serve) // only the holder of the lock may take the ports from another process
+}
+
+// inOrder takes steps until one fails.
+func inOrder(steps ...func() error) error {
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return err
 		}
 	}
-	a.tasks.Go(func() { a.members.Follow(a.ctx) })
-	a.tasks.Go(a.watchTLS)
 	return nil
 }
 
-func (a *agent) lock() error {
-	lock, err := datadir.Lock(a.conf.DataDir)
-	if err == nil {
-		a.undo = append(a.undo, func() { _ = lock.Close() })
-	}
-	return err
-}
-
-// openControl starts answering commands, and registers the agent so that they find it.
+// openControl locks the data directory, starts answering commands, and registers the agent so that they find it.
 func (a *agent) openControl() error {
+	lock, err := datadir.Lock(a.conf.DataDir)
+	if err != nil {
+		return err
+	}
+	a.undo = append(a.undo, func() { _ = lock.Close() })
 	handlers := &control.Handlers{Reporter: a, Members: a.members, Promoter: a.promoter, Pinned: a.conf.Sources.ClusterID}
 	stop, err := handlers.Serve(context.WithoutCancel(a.ctx), a.conf.DataDir, a.logger)
 	if err != nil {
@@ -174,4 +175,32 @@ func (a *agent) notify(state string) {
 	if a.server.Load() != nil {
 		_, _ = daemon.SdNotify(false, state)
 	}
+}
+
+// sameSignal is the time within which two signals count as one, because GNU's timeout command
+// sends a signal to the process and then to its process group.
+const sameSignal = 20 * time.Millisecond
+
+// watchSignals returns two contexts. The first SIGINT or SIGTERM cancels drainCtx, and the second one
+// cancels killCtx. SIGHUP is passed on to hangups, but cancels drainCtx if the terminal has been closed.
+func watchSignals(ctx context.Context, env Env) (drainCtx, killCtx context.Context, hangups chan os.Signal, stop func()) {
+	killCtx, kill := context.WithCancel(ctx)
+	drainCtx, drain := context.WithCancel(killCtx)
+	signals, hangups := make(chan os.Signal, 4), make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	signal.Notify(signals, syscall.SIGHUP, os.Interrupt, syscall.SIGTERM)
+	go func() {
+		var first time.Time
+		for sig := range signals {
+			switch {
+			case sig == syscall.SIGHUP && (!first.IsZero() || !env.TerminalClosed()):
+			case first.IsZero():
+				first = time.Now()
+				drain()
+			case time.Since(first) > sameSignal:
+				kill()
+			}
+		}
+	}()
+	return drainCtx, killCtx, hangups, func() { signal.Stop(hangups); signal.Stop(signals); close(signals); kill() }
 }

@@ -19,10 +19,6 @@ const (
 // limitedLog is a slog.Handler that suppresses repeated warnings. Call flush at the end.
 type limitedLog struct {
 	slog.Handler
-	*logCounts
-}
-
-type logCounts struct {
 	mu    sync.Mutex
 	lines map[string]logLine // warnings in this interval, by logKey
 }
@@ -30,28 +26,24 @@ type logCounts struct {
 type logLine struct {
 	count int
 	last  slog.Record
-	to    slog.Handler
-}
-
-func limitLog(h slog.Handler) limitedLog {
-	return limitedLog{h, &logCounts{lines: map[string]logLine{}}}
 }
 
 // Handle implements slog.Handler.
-func (l limitedLog) Handle(ctx context.Context, r slog.Record) error {
+func (l *limitedLog) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level < slog.LevelWarn {
 		return l.Handler.Handle(ctx, r)
 	}
 	key := logKey(r)
 	l.mu.Lock()
-	if len(l.lines) == 0 {
+	if l.lines == nil {
+		l.lines = map[string]logLine{}
 		time.AfterFunc(logInterval, func() { l.flush(ctx) })
 	}
 	line := l.lines[key]
 	line.count++
 	written := line.count <= logBurst
 	if !written {
-		line.last, line.to = r.Clone(), l.Handler
+		line.last = r.Clone()
 	}
 	l.lines[key] = line
 	l.mu.Unlock()
@@ -74,28 +66,18 @@ func logKey(r slog.Record) string {
 	return key
 }
 
-// WithAttrs implements slog.Handler.
-func (l limitedLog) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return limitedLog{l.Handler.WithAttrs(attrs), l.logCounts}
-}
-
-// WithGroup implements slog.Handler.
-func (l limitedLog) WithGroup(name string) slog.Handler {
-	return limitedLog{l.Handler.WithGroup(name), l.logCounts}
-}
-
 // flush ends the interval, and logs the last suppressed warnings.
-func (l *logCounts) flush(ctx context.Context) {
+func (l *limitedLog) flush(ctx context.Context) {
 	l.mu.Lock()
 	lines := l.lines
-	l.lines = map[string]logLine{}
+	l.lines = nil
 	l.mu.Unlock()
 	for _, line := range lines {
 		if suppressed := line.count - logBurst - 1; suppressed > 0 {
 			line.last.AddAttrs(slog.Int("suppressed", suppressed))
 		}
 		if line.count > logBurst {
-			_ = line.to.Handle(ctx, line.last)
+			_ = l.Handler.Handle(ctx, line.last)
 		}
 	}
 }

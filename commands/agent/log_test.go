@@ -14,8 +14,8 @@ import (
 func TestLogIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
-		h := limitLog(slog.NewTextHandler(&out, nil))
-		log := slog.New(h).With("proxy", 1)
+		h := &limitedLog{Handler: slog.NewTextHandler(&out, nil)}
+		log := slog.New(h)
 		for i := range 1000 {
 			log.Warn("refused", "reason", "loop", "n", i)
 		}
@@ -27,12 +27,12 @@ func TestLogIsLimited(t *testing.T) {
 		time.Sleep(logInterval + time.Second)
 		log.Warn("refused", "reason", "loop", "n", "new")
 		h.flush(t.Context())
-		want := []string{`msg=refused proxy=1 reason=readonly`, `msg="endpoint down" proxy=1`}
+		want := []string{`msg=refused reason=readonly`, `msg="endpoint down"`}
 		for i := range 2 * logBurst {
 			want = append(want, fmt.Sprintf("member=m1 url=%d\n", i))
 		}
 		for i := range logBurst {
-			want = append(want, fmt.Sprintf("msg=refused proxy=1 reason=loop n=%d\n", i))
+			want = append(want, fmt.Sprintf("msg=refused reason=loop n=%d\n", i))
 		}
 		want = append(want, fmt.Sprintf("reason=loop n=999 suppressed=%d", 999-logBurst), "reason=loop n=new")
 		for _, line := range want {

@@ -8,6 +8,7 @@ import (
 	"etcdops/commands/config"
 	"etcdops/promote"
 	"etcdops/proxy"
+	"etcdops/proxy/policy"
 	"etcdops/proxy/ports"
 )
 
@@ -19,13 +20,7 @@ func (a *agent) StartProxy() error {
 	if a.server.Load() != nil {
 		return nil
 	}
-	err := a.loadTLS()
-	if err == nil {
-		err = a.listen()
-	}
-	if err == nil {
-		err = a.serve()
-	}
+	err := inOrder(a.loadTLS, a.listen, a.serve)
 	if err != nil {
 		a.logger.Error("the proxy can't start, so this machine stays a member", "error", err)
 		a.StopProxy(a.ctx)
@@ -36,7 +31,7 @@ func (a *agent) StartProxy() error {
 // listen opens the client URLs and the metrics URLs. After an error, call StopProxy.
 func (a *agent) listen() (err error) {
 	// If only some endpoints are our own, as on a machine that was a member, the proxy asks the others.
-	endpoints, isOwn := a.conf.Sources.Endpoints, proxy.IsOwnURL(a.ctx, a.conf.ListenClientURLs)
+	endpoints, isOwn := a.conf.Sources.Endpoints, policy.IsOwnURL(a.ctx, a.conf.ListenClientURLs)
 	if len(endpoints) > 0 && !slices.ContainsFunc(endpoints, func(u string) bool { return !isOwn(u) }) {
 		return a.conf.Bad(&a.conf.Sources.Endpoints, "use the members' client URLs; if a member is listening there, set other --listen-client-urls for the proxy",
 			"%s is this proxy itself", endpoints[0])

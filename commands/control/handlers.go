@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -12,10 +13,18 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"reflect"
+	"strings"
+	"time"
 
+	"etcdops/commands/console"
+	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/promote"
+	"etcdops/promote/cluster"
+	"etcdops/promote/preflight"
 	"etcdops/proxy"
 	"etcdops/proxy/admin"
 )
@@ -97,6 +106,145 @@ func (h *Handlers) acceptCluster(ctx context.Context, r acceptRequest) (AcceptAn
 	}
 	before, err := h.Members.Accept(ctx, r.ClusterID)
 	return AcceptAnswer{before, r.ClusterID, len(h.Promoter.Follower.Last().Members), h.Members.Endpoints(), h.Pinned}, err
+}
+
+// refreshWait is how long to wait for a new member list. After that, the answer has the last one.
+const refreshWait = 5 * time.Second
+
+func (h *Handlers) members(ctx context.Context, user promote.User) (Members, error) {
+	h.Members.CheckMembers() // runs at the same time as Inspect, so that both results agree
+	status, follower := h.Status(), h.Promoter.Follower
+	report := Members{
+		Via:       fmt.Sprintf("proxy process %d (%s)", status.PID, status.DataDir),
+		ClusterID: status.ClusterID, RefreshError: cmp.Or(status.RefreshError, status.Waiting),
+	}
+	if status.ListAt != nil {
+		report.ListAt = *status.ListAt
+		report.Members = inspectMembers(ctx, follower, follower.Inspector(user.Name, user.Password))
+		status = h.Status()
+		markUsed(report.Members, status.Endpoints)
+		report.Fallbacks = status.UsedFallbacks()
+	}
+	return report, nil
+}
+
+// inspectMembers refreshes the member list and asks the members at the same time, because both are
+// slow if members hang or are far away. If the list has changed, it asks again.
+func inspectMembers(ctx context.Context, follower *discover.Follower, inspector *discover.Inspector) []discover.MemberStatus {
+	last := follower.Last()
+	refreshing, done := context.WithTimeout(ctx, refreshWait)
+	go func() {
+		defer done()
+		_, _ = follower.Refresh(refreshing) // after an error, the last list stays
+	}()
+	rows := inspector.InspectWithFallbacks(ctx, last.Members, last.Fallbacks)
+	<-refreshing.Done()
+	if now := follower.Last(); !reflect.DeepEqual(now.Members, last.Members) {
+		return inspector.InspectWithFallbacks(ctx, now.Members, now.Fallbacks)
+	}
+	return rows
+}
+
+// markUsed replaces Used and Why with what the running proxy reports. Inspect only derives them from the
+// member list.
+func markUsed(members []discover.MemberStatus, endpoints []admin.Endpoint) {
+	for i := range members {
+		m := &members[i]
+		m.Used, m.Why = false, ""
+		var why []string
+		for _, e := range endpoints {
+			m.Used = m.Used || e.Used && e.URL == m.Fallback
+			if e.MemberID != m.ID || m.ID == 0 && e.MemberName != m.Name || e.Why == member.WhyShared {
+				continue
+			}
+			if e.Why != "" && (len(m.ClientURLs) > 1 || e.Fallback) {
+				e.Why = e.URL + ": " + e.Why
+			}
+			switch {
+			case e.Used:
+				m.Used = true
+			case e.Reason == admin.Unreachable && m.Reason != "" && m.Fallback == "": // m.Reason says the same
+			case e.Foreign != 0 && e.Reason != admin.Unreachable && !e.Fallback:
+				m.Reason = "" // the reason is about a member of another cluster
+				why = append(why, e.Why+"; see: etcdops proxy accept-cluster --help")
+			case m.Reason != "" && (e.Reason == "" || e.Reason == admin.Unstarted): // m.Reason explains it in more detail
+			default:
+				why = append(why, e.Why)
+			}
+		}
+		m.Why = strings.Join(why, "; ")
+	}
+}
+
+func (h *Handlers) state(context.Context, struct{}) (State, error) {
+	s := h.Promoter.State()
+	return State{
+		State: s, Failure: explain(s.Err, ChangeOf(s.OfDemotion)), PID: os.Getpid(),
+		Member: s.Phase.IsMember(), Undoing: s.Phase.IsUndo() || s.Phase.IsDemotion(), Demoting: s.Phase.IsDemotion(),
+	}, nil
+}
+
+// change begins an action. It returns a preview if that was requested, or if Start is refused.
+func (h *Handlers) change(ctx context.Context, action Action, r ChangeRequest) (*preflight.Preview, error) {
+	p := h.Promoter
+	switch action {
+	case Continue:
+		return nil, p.Continue(r.Options)
+	case Abort:
+		return nil, p.Abort(r.Options)
+	case Discard:
+		return nil, promote.Discard(p.DataDir)
+	}
+	preview, err := preflight.Run(ctx, p, r.Request, r.User)
+	switch {
+	case err != nil || len(preview.Refusals) > 0 || action == Preview:
+		return preview, err
+	case r.Demote:
+		return nil, p.Demote(r.Options)
+	}
+	return nil, p.Start(preview.Plan, r.Options)
+}
+
+// explain adds an exit code and a hint to the error of a promotion or demotion.
+func explain(err error, change Change) *console.Failure {
+	if err == nil {
+		return nil
+	}
+	var (
+		other    *promote.PhaseError
+		half     *promote.HalfwayError
+		undone   *promote.UndoneError
+		voter    *cluster.VoterError
+		replaced *promote.ReplacedError
+	)
+	f := &console.Failure{Code: console.ExitRefused, Message: console.OneLine(err.Error())}
+	needsUser := errors.Is(err, remote.ErrNeedsUser) || errors.Is(err, cluster.ErrNeedsRoot) || errors.Is(err, cluster.ErrWrongPassword)
+	switch {
+	case errors.Is(err, promote.ErrRunning), errors.As(err, &other) && other.Phase.IsChanging():
+		f.Code, f.Hint = console.ExitLocked, "see its progress with: "+change.Command
+	case errors.As(err, &voter):
+		f.Hint = fmt.Sprintf("continue with: etcdops proxy promote --continue; or remove the member yourself: etcdctl member remove %s", voter.ID)
+	case errors.As(err, &replaced):
+		f.Hint = "if you want to keep that member, stop this proxy and delete " + replaced.Journal
+	case errors.As(err, &undone) && undone.Refused:
+		f.Message, f.Hint = "refused, nothing was changed: "+f.Message, "if another member is joining, wait for it; otherwise fix the cause; then run this command again"
+		if needsUser {
+			f.Hint = "add --user NAME --password-file FILE for an etcd user that has the root role"
+		}
+	case errors.As(err, &undone):
+		f.Code, f.Message, f.Hint = console.ExitFailed, change.Noun+" undone: "+f.Message, "fix the cause, then run this command again; etcd's log is in the proxy's log"
+	case errors.As(err, &half) && needsUser:
+		f.Code, f.Hint = console.ExitHalfway, "run this command again with --user NAME --password-file FILE for an etcd user that has the root role"
+	case errors.As(err, &half):
+		f.Code, f.Hint = console.ExitHalfway, change.ContinueHint()
+	case errors.As(err, new(*cluster.UnknownOutcomeError)):
+		f.Code, f.Hint = console.ExitHalfway, "to see whether the new member was added: etcdops proxy members"
+	case errors.Is(err, os.ErrPermission):
+		f.Hint = "check the permissions of the proxy's user"
+	default:
+		f.Hint = "see the members with: etcdops proxy members"
+	}
+	return f
 }
 
 // guardedListener only accepts connections from root and the agent's own user.

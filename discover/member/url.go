@@ -124,8 +124,13 @@ func leadsHere(u *url.URL) bool {
 	if ip == nil {
 		return u.Port() == "" || u.Hostname() == "localhost" // a unix socket has no port
 	}
+	return ip.IsLoopback() || ip.IsUnspecified() || IsOwnAddress(ip)
+}
+
+// IsOwnAddress reports whether one of this machine's network interfaces has an address.
+func IsOwnAddress(ip net.IP) bool {
 	own, _ := net.InterfaceAddrs()
-	return ip.IsLoopback() || ip.IsUnspecified() || slices.ContainsFunc(own, func(a net.Addr) bool {
+	return slices.ContainsFunc(own, func(a net.Addr) bool {
 		n, ok := a.(*net.IPNet)
 		return ok && n.IP.Equal(ip)
 	})

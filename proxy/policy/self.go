@@ -10,12 +10,35 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"etcdops/discover/member"
 )
 
 const lookupTimeout = time.Second
 
 // Self detects URLs that reach one of our own listeners.
 type Self struct{ Listeners []net.Addr }
+
+// IsOwnURL returns a function that reports whether requests to a client URL would reach a proxy
+// that listens on the given URLs.
+func IsOwnURL(ctx context.Context, listen []url.URL) func(raw string) bool {
+	self := Self{}
+	for _, u := range listen {
+		network, address := member.Address(&u)
+		if network == "unix" {
+			self.Listeners = append(self.Listeners, &net.UnixAddr{Name: address, Net: network})
+		} else if at, err := net.ResolveTCPAddr(network, address); err == nil {
+			if at.IP == nil {
+				at.IP = net.IPv6unspecified
+			}
+			self.Listeners = append(self.Listeners, at)
+		}
+	}
+	return func(raw string) bool {
+		u, err := member.ParseURL(raw)
+		return err == nil && self.Is(ctx, u)
+	}
+}
 
 // Is reports whether connections to u reach one of the listeners: u has the same port, and an
 // address that the listener accepts. An unspecified address in u means this host. The zones of IPv6
