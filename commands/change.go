@@ -125,8 +125,9 @@ func (t *changeTerminal) begin(ctx context.Context, action control.Action) (*con
 	if err := t.confirm(ctx, "Continue?"); err != nil {
 		return nil, err
 	}
-	if _, err := t.ask(ctx, action); err != nil {
-		return nil, err
+	_, err := t.ask(ctx, action)
+	if failure, ok := errors.AsType[*console.Failure](err); err != nil && (!ok || failure.Code != console.ExitLocked || action != control.Abort) {
+		return nil, err // otherwise, another --abort was faster
 	}
 	return t.follow(ctx)
 }

@@ -35,7 +35,7 @@ Examples:
 			opts.Request, opts.Discard = promote.Request{Demote: true}, c.Bool("discard-data")
 			err := runChange(ctx, env, opts, runProxyDemote)
 			if errors.Is(err, errNoProxy) {
-				return console.Fail(console.ExitNoProxy, err, "if the member wasn't made with proxy promote, run: etcdctl member remove ID; then start a proxy with the member's data directory and --discard-data")
+				return console.Fail(console.ExitNoProxy, err, "if it has exited, "+startAgain+"; for a member that wasn't made with proxy promote, run: etcdctl member remove ID; then start a proxy with the member's data directory and --discard-data")
 			}
 			return err
 		}),
@@ -46,7 +46,7 @@ Examples:
 func runProxyDemote(ctx context.Context, t *changeTerminal, state *control.State) (err error) {
 	switch isResumed := t.opts.Continue || t.opts.Abort; {
 	case state.Phase == promote.PhaseProxy && t.opts.Abort:
-		return refusal("see the members with: etcdops proxy members", "too late: this machine is already a proxy")
+		return refusal("see the members with: etcdops proxy members", "no demotion is in progress: this machine is a proxy")
 	case state.Phase == promote.PhaseProxy:
 		t.sayf("this machine is a proxy")
 		if err := t.document("proxy", state); err != nil || t.opts.DryRun || !t.opts.Discard {

@@ -65,7 +65,7 @@ func severalRun(running []*control.Registration) error {
 	for _, r := range running {
 		dirs = append(dirs, fmt.Sprintf("%s (process %d, mode %s)", r.DataDir, r.PID, r.Mode))
 	}
-	return console.UsageError("add --data-dir DIR", "%d etcdops processes are running here: %s", len(running), strings.Join(dirs, ", "))
+	return console.UsageError("add --data-dir DIR", "%d proxies or members are running here: %s", len(running), strings.Join(dirs, ", "))
 }
 
 // forDataDir returns the --data-dir flag for a command in a hint, or "" if the user hasn't set it.

@@ -93,6 +93,14 @@ func (p *Promoter) stopEtcd(ctx context.Context, grace time.Duration) error {
 	return p.deleteSockets()
 }
 
+func (p *Promoter) killEtcd() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.etcd != nil {
+		_ = p.etcd.Kill()
+	}
+}
+
 // etcdURLs returns the URLs at which etcd listens for clients.
 func (p *Promoter) etcdURLs() []string {
 	urls := append([]string{"unix://" + p.socket}, p.MoreClientURLs(&p.journal.Plan)...)

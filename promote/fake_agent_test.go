@@ -55,6 +55,7 @@ func (e *events) take() string {
 type fakeAgent struct {
 	events      *events
 	refresh     func()
+	paused      func() // may be nil
 	runs, holds atomic.Bool
 }
 
@@ -99,6 +100,8 @@ func (a *fakeAgent) HandOver(context.Context) error {
 }
 
 func (a *fakeAgent) Pause(context.Context) func() {
-	a.events.add("Pause")
+	if a.events.add("Pause"); a.paused != nil {
+		a.paused()
+	}
 	return func() { a.events.add("Unpause") }
 }

@@ -144,6 +144,7 @@ func (p *Promoter) Resume(ctx context.Context, end context.CancelFunc) (err erro
 // the context of Resume first. When ctx is done, etcd gets SIGKILL. If etcd was a member and exited on its
 // own, the error is an *etcd.ExitError.
 func (p *Promoter) Close(ctx context.Context) error {
+	defer context.AfterFunc(ctx, p.killEtcd)() // the operation may be waiting for etcd to stop
 	p.running.Load().end()
 	p.Agent.StopProxy(context.WithoutCancel(ctx))
 	if p.journal != nil {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"etcdops/discover/member"
@@ -244,4 +245,25 @@ func TestCommaInDataDir(t *testing.T) {
 			t.Errorf("%s is in the phase %s", m.DataDir, m.Phase())
 		}
 	})
+}
+
+// After a second signal, Close kills etcd without waiting for the operation, which may be waiting for etcd.
+func TestCloseKillsEtcdFirst(t *testing.T) {
+	m := newMachine(t)
+	m.becomeMember()
+	var pid int
+	for _, line := range m.State().Lines {
+		fmt.Sscanf(line, "started etcd 3.7.3, process %d", &pid)
+	}
+	paused, resume, closed := make(chan bool), make(chan bool), make(chan error, 1)
+	m.agent.paused = func() { close(paused); <-resume }
+	must(t, demote(m))
+	wait.Receive(t, "etcd is stopping", paused)
+	m.end()
+	p := m.Promoter
+	m.Promoter = nil
+	go func() { closed <- p.Close(m.ctx) }()
+	wait.Until(t, "etcd has been killed", func() bool { return syscall.Kill(pid, 0) != nil })
+	close(resume)
+	must(t, wait.Receive(t, "Close has returned", closed))
 }

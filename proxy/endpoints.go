@@ -58,12 +58,12 @@ func (s *Server) dropOwnAddress(e *admin.Endpoint, m member.Member) {
 	e.Reason, e.Why = admin.OwnAddress, admin.WhyOwnAddress
 	isShared := s.Ports.Shared()
 	if isShared {
-		e.Why = "the URL is this proxy's own address, which will be handed over to " + m.Name
+		e.Why = "this proxy serves the URL while " + m.Name + " joins or leaves the cluster"
 	}
 	switch {
 	case slices.Contains(s.Members.now.Load().endpoints, *e):
 	case isShared:
-		s.Logger.Info("new member advertises this port, which will be handed over to it", "member", m.Name, "url", e.URL)
+		s.Logger.Info("a member that joins or leaves shares this port", "member", m.Name, "url", e.URL)
 	default:
 		s.Logger.Warn("member advertises this proxy, endpoint dropped", "member", m.Name, "url", e.URL, "hint", m.AdvertiseHint(e.URL))
 	}

@@ -169,7 +169,7 @@ func TestOwnAddressDuringAPromotion(t *testing.T) {
 			return append(one(url)(), member.Member{ID: 2, Name: "new", ClientURLs: []string{own}})
 		})
 	})
-	const warning, news = `level=WARN msg="member advertises this proxy`, `level=INFO msg="new member advertises this port`
+	const warning, news = `level=WARN msg="member advertises this proxy`, `level=INFO msg="a member that joins or leaves shares this port`
 	wait.Until(t, "the proxy logs a warning", func() bool { return p.log.count(warning) > 0 })
 	p.hold(t)
 	wait.Until(t, "the proxy logs the new member", func() bool { return p.log.count(news) > 0 })

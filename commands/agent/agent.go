@@ -69,7 +69,7 @@ func Run(ctx context.Context, env Env, conf *config.Config) error {
 	defer stop()
 	err := Retry(drainCtx, hangups, conf, env.Stderr, func() error { return newAgent(killCtx, env, conf, hangups).run(drainCtx) })
 	if err == nil && killCtx.Err() != nil && ctx.Err() == nil {
-		return console.Fail(console.ExitInterrupted, errors.New("stopped by a second signal, open requests were interrupted"), "")
+		return console.Fail(console.ExitInterrupted, errors.New("stopped by a second signal, open requests were interrupted"), "to let requests finish, send only one signal")
 	}
 	return err
 }

@@ -74,9 +74,11 @@ func (a *agent) StopProxy(ctx context.Context) (failed int) {
 	if s := a.server.Load(); s != nil {
 		if failed = s.Stop(ctx); a.ctx.Err() == nil {
 			a.notify("STATUS=etcd serves the clients")
+			a.logger.Info("the proxy has stopped, and etcd serves the clients")
+		} else {
+			a.logger.Info("stopped")
 		}
 		a.server.Store(nil)
-		a.logger.Info("stopped")
 	} else if a.ports != nil {
 		a.ports.Close()
 	}

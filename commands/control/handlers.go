@@ -167,6 +167,8 @@ func markUsed(members []discover.MemberStatus, endpoints []admin.Endpoint) {
 			case e.Foreign != 0 && e.Reason != admin.Unreachable && !e.Fallback:
 				m.Reason = "" // the reason is about a member of another cluster
 				why = append(why, e.Why+"; see: etcdops proxy accept-cluster --help")
+			case e.Reason == admin.OwnAddress && e.Why != admin.WhyOwnAddress && len(m.ClientURLs) == 1 && m.Role == discover.RoleVoter:
+				m.Reason = e.Why // instead of a guess why another member answers there
 			case m.Reason != "" && (e.Reason == "" || e.Reason == admin.Unstarted): // m.Reason explains it in more detail
 			default:
 				why = append(why, e.Why)
