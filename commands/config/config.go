@@ -33,6 +33,7 @@ type Config struct {
 	Sources discover.Config // where to find the cluster
 
 	Name, DataDir, WALDir string
+	ListenClientHTTPURLs  []url.URL // for clients, like ListenClientURLs; a member serves only HTTP there
 	ListenMetricsURLs     []url.URL
 	RefreshInterval       time.Duration // of the member list
 	LogLevel              slog.Level
@@ -170,7 +171,7 @@ func (c *Config) checkMetricsURLs() error {
 		if u.Scheme != "http" && u.Scheme != "https" {
 			return c.Bad(&c.ListenMetricsURLs, "use URLs such as http://127.0.0.1:2381", "%q is neither http nor https", u.String())
 		}
-		for _, client := range c.ListenClientURLs {
+		for _, client := range slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs) {
 			if client.Host == u.Host {
 				return c.Bad(&c.ListenMetricsURLs, "use a separate port", "%s is also a client URL", u.Host)
 			}
@@ -180,7 +181,7 @@ func (c *Config) checkMetricsURLs() error {
 }
 
 func (c *Config) readSocketAccess() error {
-	hasSocket := slices.ContainsFunc(c.ListenClientURLs, func(u url.URL) bool { return strings.HasPrefix(u.Scheme, "unix") })
+	hasSocket := slices.ContainsFunc(slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs), func(u url.URL) bool { return strings.HasPrefix(u.Scheme, "unix") })
 	for _, field := range []*string{&c.socketMode, &c.socketOwner} {
 		if *field != "" && !hasSocket {
 			return c.Bad(field, "add one to --listen-client-urls, such as unix:///run/etcdops/etcd.sock", "there is no unix socket")

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -71,6 +70,8 @@ func TestRead(t *testing.T) {
 		{"etcd's log format", settings{args: "--log-format console"}, func(c *Config) any { return &c.LogFormat }, "console", "--log-format"},
 		{"file: YAML 1.1 boolean", settings{file: "auto-tls: on"}, func(c *Config) any { return &c.AutoTLS }, "true", "auto-tls in FILE"},
 		{"file: a key of etcd 3.0's sample", settings{file: "peer-transport-security: {peer-trusted-ca-file: /ca}"}, func(c *Config) any { return &c.PeerTrustedCAFile }, "/ca", "peer-trusted-ca-file in FILE"},
+		{"file: milliseconds with an exponent", settings{file: "proxy-failure-wait: 7e3"}, func(c *Config) any { return &c.FailureWait }, "7s", "proxy-failure-wait in FILE"},
+		{"file: our own numbers aren't octal", settings{file: "drain-timeout: 010"}, func(c *Config) any { return &c.DrainTimeout }, "10ms", "drain-timeout in FILE"},
 		{"file: text that looks like a bool", settings{file: "proxy: on"}, func(c *Config) any { return &c.mode }, "on", "proxy in FILE"},
 		{"file: text that looks like a number", settings{file: "name: 0123"}, name, "0123", "name in FILE"},
 		{"file: text with spaces, a comment and a Windows line end", settings{file: "\ufeffname:  a b  # x\r\n"}, name, "a b", "name in FILE"},
@@ -162,6 +163,8 @@ func TestBadSettings(t *testing.T) {
 		{"file: not YAML", settings{file: "name: [a"}, "--config-file: FILE: yaml: line 1: did not find expected ',' or ']'", `write one "flag-name: value" on each line`},
 		{"file: a key twice", settings{file: "name: a\nname: b"}, `name in FILE is set twice, the second time on line 2`, "remove one of them"},
 		{"file: a section that contains itself", settings{file: "name: &a {b: *a}"}, `name.b.b.b.b in FILE: unknown key`, "remove this key; valid keys are flag names without the leading dashes: see etcdops proxy start --help-all"},
+		{"file: a section that is merged into itself", settings{file: "name: &a {<<: *a}"}, `name.<<.<<.<<.<< in FILE: unknown key`, "remove this key; valid keys are flag names without the leading dashes: see etcdops proxy start --help-all"},
+		{"HTTP URL without a port", settings{args: "--listen-client-http-urls http://a"}, `--listen-client-http-urls: "http://a" has no valid port`, "use URLs such as http://127.0.0.1:2382"},
 		{"file: a list", settings{file: "- name"}, `FILE has no keys`, `write one "flag-name: value" on each line`},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -202,7 +205,7 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-// If this fails after an update of etcd, add the flag to memberSwitches or memberValues.
+// If this fails after an update of etcd, add the flag to one of the lists in memberOptions.
 func TestOptionsHaveEtcdFlags(t *testing.T) {
 	takesValue := map[string]bool{}
 	for _, f := range Flags(nil) {
@@ -270,18 +273,6 @@ func TestReadEtcd(t *testing.T) {
 				t.Errorf("got %q, %v, want %q", value.Text, err, test.value)
 			}
 		})
-	}
-}
-
-// A promoted member gets the settings that exist in etcd, with absolute paths.
-func TestEtcdSettings(t *testing.T) {
-	conf, _, err := settings{args: "--max-connections 9 --cert-file /c --key-file /k --quota-backend-bytes 5", environ: map[string]string{"ETCD_NAME": "p"}}.read(t)
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := conf.EtcdSettings()
-	if want := map[string]string{"cert-file": "/c", "key-file": "/k", "quota-backend-bytes": "5", "name": "p"}; err != nil || !maps.Equal(got, want) {
-		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }
 

@@ -23,7 +23,7 @@ type option struct {
 	value   string // default
 	usage   string // the word in backquotes is a placeholder for the value
 	example string // example URLs, for hints
-	isBool  bool   // set for boolean flags without a field
+	kind    kind   // follows from the field, if there is one
 
 	proxyOnly bool // doesn't exist in etcd, so a promoted member doesn't get it
 
@@ -33,15 +33,39 @@ type option struct {
 	least, most int // limits of a number, or of a duration in milliseconds
 }
 
+// kind is the type of a setting's value.
+type kind int
+
+const (
+	kindText kind = iota
+	kindSwitch
+	kindNumber
+	kindTime
+	kindList
+)
+
+func kindOf(field any) kind {
+	switch field.(type) {
+	case *bool:
+		return kindSwitch
+	case *int:
+		return kindNumber
+	case *time.Duration:
+		return kindTime
+	case *[]string, *[]url.URL:
+		return kindList
+	}
+	return kindText
+}
+
 // Flags returns the flags of "proxy start", or only those that the filter accepts if it isn't nil.
 func Flags(only func(name string) bool) []cli.Flag {
 	var list []cli.Flag
 	for _, o := range new(Config).options() {
 		text := cli.StringFlag{Name: o.name, Category: o.group, Value: o.value, Usage: o.usage, Hidden: o.field == nil}
-		_, isBool := o.field.(*bool)
 		switch {
 		case only != nil && !only(o.name):
-		case isBool || o.isBool:
+		case o.kind == kindSwitch:
 			list = append(list, &boolFlag{cli.BoolFlag{Name: o.name, Category: o.group, Usage: o.usage, Hidden: o.field == nil}})
 		case len(o.values) > 0:
 			list = append(list, &flags.Choice{StringFlag: text, Values: o.values, Also: o.also})
@@ -125,6 +149,31 @@ func (o *option) set(text string) error {
 	return err
 }
 
+// etcdText returns the given text of a parsed option for etcd's flag. etcd reads 010 as octal, requires
+// a unit in times, and keeps the spaces and empty parts of a list.
+func (o *option) etcdText(given string) string {
+	switch field := o.field.(type) {
+	case *bool:
+		return strconv.FormatBool(*field)
+	case *int:
+		return strconv.Itoa(*field)
+	case *time.Duration:
+		if !strings.HasPrefix(o.name, "proxy-") { // those are milliseconds
+			return field.String()
+		}
+	case *[]url.URL:
+		var urls []string
+		for _, u := range *field {
+			urls = append(urls, u.String())
+		}
+		return strings.Join(urls, ",")
+	}
+	if o.kind == kindList {
+		return strings.Join(SplitList(given), ",")
+	}
+	return given
+}
+
 // SplitList splits a text at commas, trims spaces and drops empty parts.
 func SplitList(text string) []string {
 	var list []string
@@ -155,6 +204,8 @@ func parseListenURLs(text string) ([]url.URL, error) {
 			return nil, fmt.Errorf("%q has no valid port", raw)
 		case u.Path != "" && u.Path != "/":
 			return nil, fmt.Errorf("%q has a path", raw)
+		default:
+			u.Path = "" // etcd refuses even "/"
 		}
 		urls = append(urls, *u)
 	}

@@ -70,6 +70,7 @@ func (c *Config) options() []option {
 			option{name: "proxy-refresh-interval", field: &c.RefreshInterval, value: "30s", least: 100, usage: "`TIME` between two refreshes of the member list"}),
 
 		group("Connections from clients",
+			option{name: "listen-client-http-urls", field: &c.ListenClientHTTPURLs, example: "http://127.0.0.1:2382", usage: "also listen on these `URLS`; a promoted member serves HTTP only there, and only gRPC at --listen-client-urls"},
 			option{name: "cert-file", field: &c.CertFile, usage: "certificate `FILE` for the https listeners"},
 			option{name: "key-file", field: &c.KeyFile, usage: "private key `FILE` for --cert-file"},
 			option{name: "trusted-ca-file", field: &c.TrustedCAFile, usage: "`FILE` with the CA that signed the clients' certificates; without --cacert, also used for members"},
@@ -91,7 +92,7 @@ func (c *Config) options() []option {
 		group("All connections",
 			option{name: "tls-min-version", field: &c.TLSMinVersion, value: "TLS1.2", values: tlsVersions, also: []string{""}, usage: "minimum `VERSION` of TLS"},
 			option{name: "tls-max-version", field: &c.TLSMaxVersion, values: tlsVersions, also: []string{""}, usage: "maximum `VERSION` of TLS"},
-			option{name: "cipher-suites", field: &c.CipherSuites, usage: "`SUITES` of TLS 1.2; if not set, those that Go considers secure"}),
+			option{name: "cipher-suites", field: &c.CipherSuites, usage: "`SUITES` of TLS 1.2; if not set, those that Go considers secure. Those of TLS 1.3 are always enabled"}),
 
 		group("Process",
 			option{name: FileFlag, field: new(string), usage: "YAML `FILE` with these flags as keys; flags and ETCD_ variables override it"},
@@ -111,7 +112,7 @@ func (c *Config) options() []option {
 
 func group(name string, options ...option) []option {
 	for i := range options {
-		options[i].group = name
+		options[i].group, options[i].kind = name, kindOf(options[i].field)
 	}
 	return options
 }
@@ -120,11 +121,10 @@ func group(name string, options ...option) []option {
 // only the command has to be changed. A flag stays here after etcd has removed it.
 func memberOptions() []option {
 	var list []option
-	for _, name := range strings.Fields(memberSwitches) {
-		list = append(list, option{name: name, isBool: true})
-	}
-	for _, name := range strings.Fields(memberValues) {
-		list = append(list, option{name: name})
+	for k, names := range []string{kindText: memberTexts, kindSwitch: memberSwitches, kindNumber: memberNumbers, kindTime: memberTimes, kindList: memberLists} {
+		for name := range strings.FieldsSeq(names) {
+			list = append(list, option{name: name, kind: kind(k)})
+		}
 	}
 	return list
 }
@@ -141,24 +141,34 @@ const memberSwitches = `
 	peer-heartbeat-interval peer-skip-client-san-verification pre-vote retry-interval snapshot socket-reuse-address
 	socket-reuse-port strict-reconfig-check unsafe-no-fsync v vv`
 
-// memberValues are the flags that need a value.
-const memberValues = `
-	advertise-client-urls auth-token auth-token-ttl auto-compaction-mode auto-compaction-retention
-	backend-batch-interval backend-batch-limit backend-bbolt-freelist-type bcrypt-cost
-	bootstrap-defrag-threshold-megabytes ca-file compact-hash-check-time compaction-batch-limit
-	compaction-sleep-interval corrupt-check-time discovery-fallback distributed-tracing-address
-	distributed-tracing-instance-id distributed-tracing-sampling-rate distributed-tracing-service-name
-	downgrade-check-time election-timeout experimental-backend-bbolt-freelist-type
-	experimental-bootstrap-defrag-threshold-megabytes experimental-compact-hash-check-time
-	experimental-compaction-batch-limit experimental-compaction-sleep-interval experimental-corrupt-check-time
-	experimental-distributed-tracing-address experimental-distributed-tracing-instance-id
-	experimental-distributed-tracing-sampling-rate experimental-distributed-tracing-service-name
-	experimental-downgrade-check-time experimental-enable-v2v3 experimental-snapshot-catchup-entries
-	experimental-warning-apply-duration experimental-warning-unary-request-duration
-	experimental-watch-progress-notify-interval feature-gates grpc-keepalive-interval grpc-keepalive-min-time
-	grpc-keepalive-timeout heartbeat-interval host-whitelist initial-advertise-peer-urls initial-cluster-state
-	initial-cluster-token listen-client-http-urls listen-peer-urls log-output log-outputs log-package-levels
-	log-rotation-config-json logger max-learners max-request-bytes max-snapshots max-txn-ops max-wals metrics
-	peer-ca-file peer-cert-allowed-cn peer-cert-allowed-hostname peer-crl-file quota-backend-bytes
-	raft-read-timeout raft-write-timeout snapshot-catchup-entries snapshot-count v2-deprecation
-	warning-apply-duration warning-unary-request-duration watch-progress-notify-interval`
+// memberNumbers are the flags for whole numbers. Three of them are times in a fixed unit:
+// auth-token-ttl, election-timeout and heartbeat-interval.
+const memberNumbers = `
+	auth-token-ttl backend-batch-limit bcrypt-cost bootstrap-defrag-threshold-megabytes compaction-batch-limit
+	distributed-tracing-sampling-rate election-timeout experimental-bootstrap-defrag-threshold-megabytes
+	experimental-compaction-batch-limit experimental-distributed-tracing-sampling-rate
+	experimental-snapshot-catchup-entries heartbeat-interval max-learners max-request-bytes max-snapshots
+	max-txn-ops max-wals quota-backend-bytes snapshot-catchup-entries snapshot-count`
+
+// memberTimes are the flags for durations such as 5s.
+const memberTimes = `
+	backend-batch-interval compact-hash-check-time compaction-sleep-interval corrupt-check-time downgrade-check-time
+	experimental-compact-hash-check-time experimental-compaction-sleep-interval experimental-corrupt-check-time
+	experimental-downgrade-check-time experimental-warning-apply-duration
+	experimental-warning-unary-request-duration experimental-watch-progress-notify-interval grpc-keepalive-interval
+	grpc-keepalive-min-time grpc-keepalive-timeout raft-read-timeout raft-write-timeout warning-apply-duration
+	warning-unary-request-duration watch-progress-notify-interval`
+
+// memberLists are the flags for lists with commas.
+const memberLists = `
+	advertise-client-urls host-whitelist initial-advertise-peer-urls listen-peer-urls log-outputs
+	peer-cert-allowed-cn peer-cert-allowed-hostname`
+
+// memberTexts are the other flags that need a value.
+const memberTexts = `
+	auth-token auto-compaction-mode auto-compaction-retention backend-bbolt-freelist-type ca-file discovery-fallback
+	distributed-tracing-address distributed-tracing-instance-id distributed-tracing-service-name
+	experimental-backend-bbolt-freelist-type experimental-distributed-tracing-address
+	experimental-distributed-tracing-instance-id experimental-distributed-tracing-service-name
+	experimental-enable-v2v3 feature-gates initial-cluster-state initial-cluster-token log-output log-package-levels
+	log-rotation-config-json logger metrics peer-ca-file peer-crl-file v2-deprecation`

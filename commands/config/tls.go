@@ -235,14 +235,17 @@ func (c *Config) unreadable(file *string, err error) error {
 }
 
 // protocols returns a configuration with the TLS versions and the TLS 1.2 cipher suites for all
-// connections. The cipher suites of TLS 1.3 can't be configured. The rules are the same as etcd's
-// (server/embed/config.go, Validate).
+// connections. Suites of TLS 1.3 may be listed, but Go always enables them all. The rules are the same
+// as etcd's (server/embed/config.go, Validate).
 func (c *Config) protocols() (*tls.Config, error) {
 	lowest, _ := tlsutil.GetTLSVersion(c.TLSMinVersion) // 0 if the flag isn't set
 	highest, _ := tlsutil.GetTLSVersion(c.TLSMaxVersion)
 	conf := &tls.Config{MinVersion: max(lowest, tls.VersionTLS12), MaxVersion: highest}
 	if highest != 0 && conf.MinVersion > highest {
 		return nil, c.Bad(&c.TLSMaxVersion, "set --tls-max-version to "+c.TLSMinVersion+", or remove it", "%s is lower than --tls-min-version %s", c.TLSMaxVersion, c.TLSMinVersion)
+	}
+	if conf.MinVersion == tls.VersionTLS13 && len(c.CipherSuites) > 0 {
+		return nil, c.Bad(&c.CipherSuites, "remove it, or set --tls-min-version to TLS1.2", "the suites of TLS 1.3 can't be configured, and no other version is enabled")
 	}
 	var suites []string
 	for _, suite := range tls.CipherSuites() {
@@ -252,8 +255,8 @@ func (c *Config) protocols() (*tls.Config, error) {
 	}
 	for _, name := range c.CipherSuites {
 		id, isKnown := tlsutil.GetCipherSuite(name)
-		if !isKnown || strings.HasPrefix(name, "TLS_AES") || strings.HasPrefix(name, "TLS_CHACHA20") || conf.MinVersion == tls.VersionTLS13 {
-			return nil, c.Bad(&c.CipherSuites, "choose from: "+strings.Join(suites, ", ")+"; the suites of TLS 1.3 can't be configured", "%q can't be configured", name)
+		if !isKnown {
+			return nil, c.Bad(&c.CipherSuites, "choose from: "+strings.Join(suites, ", "), "%q isn't a cipher suite", name)
 		}
 		conf.CipherSuites = append(conf.CipherSuites, id)
 	}

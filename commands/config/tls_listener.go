@@ -32,7 +32,7 @@ func (t *TLS) loadListener(c *Config, logger *slog.Logger) error {
 		return c.Requires(&c.ClientCertAuth, &c.TrustedCAFile)
 	}
 	isSecure := func(u url.URL) bool { return member.IsSecure(&u) }
-	secure := slices.DeleteFunc(slices.Concat(c.ListenClientURLs, c.ListenMetricsURLs), func(u url.URL) bool { return !isSecure(u) })
+	secure := slices.DeleteFunc(slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs), func(u url.URL) bool { return !isSecure(u) })
 	if len(secure) == 0 {
 		for _, field := range []*bool{&c.ClientCertAuth, &c.AutoTLS} {
 			if *field {
@@ -54,10 +54,8 @@ func (t *TLS) loadListener(c *Config, logger *slog.Logger) error {
 	case pair != nil && c.AutoTLS:
 		logger.Warn("setting has no effect: another certificate is set", "setting", c.Where(&c.AutoTLS), "given", c.Where(&c.CertFile))
 	case pair == nil && !c.AutoTLS:
-		field := any(&c.ListenClientURLs)
-		if !slices.ContainsFunc(c.ListenClientURLs, isSecure) {
-			field = &c.ListenMetricsURLs
-		}
+		fields := []*[]url.URL{&c.ListenClientURLs, &c.ListenClientHTTPURLs, &c.ListenMetricsURLs}
+		field := fields[slices.IndexFunc(fields, func(urls *[]url.URL) bool { return slices.ContainsFunc(*urls, isSecure) })]
 		return c.Bad(field, "add --cert-file and --key-file, or --auto-tls", "https needs a certificate")
 	case pair == nil:
 		if pair, err = c.selfSigned(secure, logger); err != nil {

@@ -2,16 +2,13 @@ package config
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
-	"go.yaml.in/yaml/v3"
 
 	"etcdops/commands/console"
 	"etcdops/commands/flags"
@@ -89,8 +86,7 @@ func ReadEtcd(args []string, getenv func(string) string) (Values, error) {
 func (v Values) readArgs(args []string) error {
 	isSwitch := map[string]bool{}
 	for _, o := range new(Config).options() {
-		_, isBool := o.field.(*bool)
-		isSwitch[o.name] = isBool || o.isBool
+		isSwitch[o.name] = o.kind == kindSwitch
 	}
 	for len(args) > 0 {
 		word := args[0]
@@ -111,26 +107,6 @@ func (v Values) readArgs(args []string) error {
 		v[name] = Value{value, flags.Dashed(name)}
 	}
 	return nil
-}
-
-// SetFileKey returns the content of an etcd config file with a new value for a key.
-func SetFileKey(path, key, value string) ([]byte, error) {
-	text, err := os.ReadFile(path)
-	var document yaml.Node // preserves the format of the other values
-	if err = errors.Join(err, yaml.Unmarshal(text, &document)); err != nil {
-		return nil, err
-	}
-	if len(document.Content) == 0 {
-		return fmt.Appendf(nil, "%s: %s\n", key, value), nil
-	}
-	keys := document.Content[0]
-	for i := 0; i < len(keys.Content); i += 2 {
-		if keys.Content[i].Value == key {
-			keys.Content = slices.Delete(keys.Content, i, i+2)
-		}
-	}
-	keys.Content = append(keys.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, &yaml.Node{Kind: yaml.ScalarNode, Value: value})
-	return yaml.Marshal(&document)
 }
 
 // DataDir returns --data-dir, or its default.
@@ -158,182 +134,6 @@ func unquote(text string) string {
 	return text
 }
 
-// fileKeys maps the keys in the sections of etcd's config file to flags (server/embed/config.go,
-// securityConfig and DiscoveryCfg; client/v3/config.go, ConfigSpec). Keys with an empty flag don't
-// apply to a proxy.
-var fileKeys = map[string]string{
-	"client-transport-security.cert-file":        "cert-file",
-	"client-transport-security.key-file":         "key-file",
-	"client-transport-security.client-cert-file": "client-cert-file",
-	"client-transport-security.client-key-file":  "client-key-file",
-	"client-transport-security.client-cert-auth": "client-cert-auth",
-	"client-transport-security.trusted-ca-file":  "trusted-ca-file",
-	"client-transport-security.auto-tls":         "auto-tls",
-	"client-transport-security.allowed-hostname": "client-cert-allowed-hostname",
-
-	"client-transport-security.ca-file":                      "ca-file",
-	"client-transport-security.skip-client-san-verification": "",
-
-	"peer-transport-security.cert-file":        "peer-cert-file",
-	"peer-transport-security.key-file":         "peer-key-file",
-	"peer-transport-security.client-cert-file": "peer-client-cert-file",
-	"peer-transport-security.client-key-file":  "peer-client-key-file",
-	"peer-transport-security.client-cert-auth": "peer-client-cert-auth",
-	"peer-transport-security.trusted-ca-file":  "peer-trusted-ca-file",
-	"peer-transport-security.auto-tls":         "peer-auto-tls",
-	"peer-transport-security.allowed-cn":       "peer-cert-allowed-cn",
-	"peer-transport-security.allowed-hostname": "peer-cert-allowed-hostname",
-
-	"peer-transport-security.ca-file":                      "peer-ca-file",
-	"peer-transport-security.skip-client-san-verification": "peer-skip-client-san-verification",
-
-	"discovery-config.token":                                  "discovery-token",
-	"discovery-config.client.endpoints":                       "discovery-endpoints",
-	"discovery-config.client.dial-timeout":                    "discovery-dial-timeout",
-	"discovery-config.client.request-timeout":                 "discovery-request-timeout",
-	"discovery-config.client.keepalive-time":                  "discovery-keepalive-time",
-	"discovery-config.client.keepalive-timeout":               "discovery-keepalive-timeout",
-	"discovery-config.client.max-request-bytes":               "",
-	"discovery-config.client.max-recv-bytes":                  "",
-	"discovery-config.client.secure.cert":                     "discovery-cert",
-	"discovery-config.client.secure.key":                      "discovery-key",
-	"discovery-config.client.secure.cacert":                   "discovery-cacert",
-	"discovery-config.client.secure.server-name":              "",
-	"discovery-config.client.secure.insecure-transport":       "discovery-insecure-transport",
-	"discovery-config.client.secure.insecure-skip-tls-verify": "discovery-insecure-skip-tls-verify",
-	"discovery-config.client.auth.username":                   "discovery-user",
-	"discovery-config.client.auth.password":                   "discovery-password",
-
-	"experimental-snapshot-catch-up-entries": "",
-	"socket-options.reuse-port":              "",
-	"socket-options.reuse-address":           "",
-}
-
-// allowedCN is the key for the only common name that etcd accepts in client certificates. The proxy
-// doesn't check common names, so Values.Parse returns an error if the key is set.
-const allowedCN = "client-transport-security.allowed-cn"
-
-// readFile reads a config file. If isMember is set, it ignores keys that don't apply to a proxy.
-func readFile(file Value, isMember bool) (Values, error) {
-	text, err := os.ReadFile(file.Text)
-	if err != nil {
-		return Values{}, console.MayResolve(console.UsageError("use a YAML file that this user can read, with etcd's flag names as keys", "%s: %v", file.Where, err))
-	}
-	const form = `write one "flag-name: value" on each line`
-	var document yaml.Node
-	if err := yaml.Unmarshal(text, &document); err != nil {
-		return Values{}, console.UsageError(form, "%s: %s: %v", file.Where, file.Text, err)
-	}
-	r := fileReader{path: file.Text, isMember: isMember, options: map[string]option{}, values: Values{}}
-	for _, o := range new(Config).options() {
-		r.options[o.name] = o
-	}
-	if len(document.Content) == 0 {
-		return r.values, nil
-	}
-	if document.Content[0].Kind != yaml.MappingNode {
-		return r.values, console.UsageError(form, "%s has no keys", file.Text)
-	}
-	return r.values, r.read("", document.Content[0])
-}
-
-type fileReader struct {
-	path     string
-	isMember bool
-	options  map[string]option
-	values   Values
-}
-
-// read reads the value of a key, or the keys below it. It uses the text of each value, because YAML
-// interprets "on" as true and 0123 as 83.
-func (r *fileReader) read(key string, node *yaml.Node) error {
-	if node.Kind == yaml.AliasNode {
-		node = node.Alias
-	}
-	switch {
-	case node.Tag == "!!null":
-		return nil // a key without a value isn't set
-	case node.Kind != yaml.MappingNode:
-		return r.store(key, node)
-	case strings.Count(key, ".") > 3: // deeper than any etcd key: an alias may contain itself
-		return r.unknown(key)
-	}
-	prefix := ""
-	if key != "" {
-		prefix = key + "."
-	}
-	var first error
-	seen := map[string]bool{}
-	for pair := range slices.Chunk(node.Content, 2) {
-		name := pair[0].Value
-		if seen[name] && !r.isMember {
-			return console.UsageError("remove one of them", "%s in %s is set twice, the second time on line %d", prefix+name, r.path, pair[0].Line)
-		}
-		seen[name] = true
-		if err := r.read(prefix+name, pair[1]); err != nil && first == nil {
-			first = err
-		}
-	}
-	return first
-}
-
-func (r *fileReader) store(key string, node *yaml.Node) error {
-	var texts []string
-	if node.Decode(&texts) != nil { // the value isn't a list
-		texts = []string{node.Value}
-	}
-	text := strings.Join(texts, ",")
-	// In etcd's sample files up to 3.3, the keys in this section have a prefix: peer-cert-file
-	// instead of cert-file.
-	name, isNested := fileKeys[strings.Replace(key, "peer-transport-security.peer-", "peer-transport-security.", 1)]
-	if !isNested {
-		name = key
-	}
-	o, isFlag := r.options[name]
-	switch {
-	case isNested && name == "":
-		return nil
-	case key == allowedCN:
-		if text != "" {
-			r.values[allowedCN] = Value{text, key + " in " + r.path}
-		}
-		return nil
-	case r.isMember && !isNested && slices.Contains(slices.Collect(maps.Values(fileKeys)), name) && strings.HasPrefix(name, "discovery-"):
-		return console.UsageError("write discovery-config: {token: TOKEN, client: {endpoints: [http://host:2379]}}", "%s in %s: etcd reads this key only in the section discovery-config", key, r.path)
-	case !isFlag || name == FileFlag:
-		if r.isMember && !strings.HasPrefix(key, "discovery-config.") {
-			return nil
-		}
-		return r.unknown(key)
-	}
-	if _, isBool := o.field.(*bool); isBool {
-		text = cmp.Or(yamlBools[strings.ToLower(text)], text)
-	}
-	if isNested && node.Tag == "!!int" && (strings.HasSuffix(key, "-time") || strings.HasSuffix(key, "-timeout")) {
-		text += "ns" // a plain number is a Go time.Duration, in nanoseconds
-	}
-	r.values[name] = Value{text, name + " in " + r.path}
-	return nil
-}
-
-// yamlBools are the other boolean values of YAML 1.1, which etcd accepts.
-var yamlBools = map[string]string{"yes": "true", "on": "true", "y": "true", "no": "false", "off": "false", "n": "false"}
-
-func (r *fileReader) unknown(key string) error {
-	var names []string
-	for name, o := range r.options {
-		if o.field != nil && name != FileFlag {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	hint := "remove this key; valid keys are flag names without the leading dashes: see etcdops proxy start --help-all"
-	if near := flags.Nearest(key[strings.LastIndex(key, ".")+1:], names); near != "" {
-		hint = fmt.Sprintf("did you mean %s?", near)
-	}
-	return console.UsageError(hint, "%s in %s: unknown key", key, r.path)
-}
-
 // IgnoredVariables returns the names of variables that have no effect: unknown ETCD_ variables, and
 // variables for an HTTP proxy, which etcd's own proxy used.
 func (c *Config) IgnoredVariables(environ []string) []string {
@@ -356,7 +156,7 @@ func (c *Config) IgnoredVariables(environ []string) []string {
 }
 
 // EtcdSettings returns the settings that were given and that etcd also has. It maps the names of flags
-// to values. Paths are absolute.
+// to values, written so that etcd's flags and variables mean the same by them. Paths are absolute.
 func (c *Config) EtcdSettings() (map[string]string, error) {
 	settings := map[string]string{}
 	for _, o := range c.options() {
@@ -364,7 +164,7 @@ func (c *Config) EtcdSettings() (map[string]string, error) {
 		if !isSet || o.proxyOnly {
 			continue
 		}
-		text := given.Text
+		text := o.etcdText(given.Text)
 		if isPath := strings.HasSuffix(o.name, "-file") || strings.HasSuffix(o.name, "-dir"); isPath && text != "" {
 			var err error
 			if text, err = filepath.Abs(text); err != nil {
