@@ -20,19 +20,24 @@ type member struct {
 	name, ip string
 	memberOptions
 	network *peers.Network // nil if the cluster isn't partitionable
+	machine *machine       // nil if the script has no machines
 }
 
-// memberOptions are [etcd=PATH] [tls=DIR] [FLAG...].
+// memberOptions are [plain|kubeadm] [etcd=PATH] [tls=DIR] [FLAG...].
 type memberOptions struct {
 	etcd  string   // path of the program; "etcd" = the etcd in the test binary
 	tls   string   // directory created by the certs program; "" = no TLS
 	flags []string // etcd's flags
+
+	kubeadm bool // the member uses the TLS files of its machine
 }
 
 func parseOptions(ts *testscript.TestScript, args []string) memberOptions {
 	o := memberOptions{etcd: "etcd"}
 	for i, arg := range args {
 		switch name, value, _ := strings.Cut(arg, "="); name {
+		case "plain", "kubeadm":
+			o.kubeadm = name == "kubeadm"
 		case "etcd":
 			o.etcd = value
 		case "tls":
@@ -45,18 +50,29 @@ func parseOptions(ts *testscript.TestScript, args []string) memberOptions {
 	return o
 }
 
-func (m *member) url(port int) string {
-	scheme := "http"
-	if m.tls != "" {
-		scheme = "https"
+func (o memberOptions) scheme() string {
+	if o.tls != "" || o.kubeadm {
+		return "https"
 	}
-	return fmt.Sprintf("%s://%s:%d", scheme, m.ip, port)
+	return "http"
 }
+
+// newMember returns a member. If the script has machines, it runs on the one whose $IP is ip.
+func newMember(ts *testscript.TestScript, name, ip string, options []string) *member {
+	m := &member{name: name, ip: ip, memberOptions: parseOptions(ts, options)}
+	if len(processesOf(ts).machines) > 0 {
+		check(ts, m.tls == "", "on machines, use kubeadm instead of tls=DIR")
+		m.machine = machineAt(ts, strings.TrimPrefix(ip, subnet))
+	}
+	return m
+}
+
+func (m *member) url(port int) string { return fmt.Sprintf("%s://%s:%d", m.scheme(), m.ip, port) }
 
 func (m *member) file(name string) string { return filepath.Join(m.tls, name) }
 
 func cluster(ts *testscript.TestScript, neg bool, args []string) {
-	const usage = "cluster N [partitionable] [etcd=PATH] [tls=DIR] [FLAG...]"
+	const usage = "cluster N [partitionable] [plain|kubeadm] [etcd=PATH] [tls=DIR] [FLAG...]"
 	check(ts, !neg && len(args) >= 1, usage)
 	var n int
 	_, err := fmt.Sscan(args[0], &n)
@@ -69,14 +85,19 @@ func cluster(ts *testscript.TestScript, neg bool, args []string) {
 	var members []*member
 	var initial, endpoints []string
 	for i := 1; i <= n; i++ {
-		m := &member{name: fmt.Sprintf("m%d", i), ip: ts.Getenv(fmt.Sprintf("IP%d", i)), memberOptions: parseOptions(ts, options)}
+		m := newMember(ts, fmt.Sprintf("m%d", i), ts.Getenv(fmt.Sprintf("IP%d", i)), options)
 		members = append(members, m)
 		initial, endpoints = append(initial, m.name+"="+m.url(2380)), append(endpoints, m.url(2379))
 	}
 	ts.Setenv("CLUSTER", strings.Join(initial, ","))
 	ts.Setenv("MEMBERS", strings.Join(endpoints, ","))
+	first := members[0]
+	export(ts, "SCHEME", first.scheme())
 	if partitionable {
 		addNetwork(ts, members)
+	}
+	if first.kubeadm {
+		equipLikeKubeadm(ts)
 	}
 	for _, m := range members {
 		m.start(ts, ts.Getenv("CLUSTER"), "new")
@@ -87,6 +108,9 @@ func cluster(ts *testscript.TestScript, neg bool, args []string) {
 		for _, m := range members {
 			m.awaitHealthy(ts)
 		}
+	}
+	if first.kubeadm {
+		enableLogin(ts, first.url(2379))
 	}
 }
 
@@ -108,6 +132,9 @@ func (m *member) start(ts *testscript.TestScript, initialCluster, state string) 
 		line = append(line, "--trusted-ca-file", m.file("ca.pem"), "--cert-file", m.file("server.pem"), "--key-file", m.file("server-key.pem"),
 			"--peer-trusted-ca-file", m.file("ca.pem"), "--peer-cert-file", m.file("server.pem"), "--peer-key-file", m.file("server-key.pem"))
 	}
+	if m.machine != nil {
+		line = append(m.machine.on(line...), "@member", "--listen-client-urls", m.scheme()+"://127.0.0.1:2379,"+m.url(2379)) // the last value of a flag is used
+	}
 	run(ts, m.name, append(line, m.flags...), m)
 }
 
@@ -119,25 +146,36 @@ func healthy(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 func (m *member) awaitHealthy(ts *testscript.TestScript) {
+	p, healthy := find(ts, m.name), false
+	eventually(func() bool {
+		healthy = strings.Contains(m.health(ts), `"true"`)
+		return healthy || p.ended()
+	})
+	if !healthy {
+		ts.Fatalf("%s is not healthy after %v: %v\n%s", m.name, timeout, p.cmd.ProcessState, p.output())
+	}
+}
+
+// health returns the member's answer to GET /health, or "" if there is none.
+func (m *member) health(ts *testscript.TestScript) string {
+	url := m.url(2379) + "/health"
+	if m.machine != nil {
+		stdout, _, _ := output(ts, m.machine.on("http", "@client", "GET", url))
+		return stdout
+	}
 	transport := &http.Transport{DisableKeepAlives: true}
 	if m.tls != "" {
 		conf, err := certs.Client(m.file("ca.pem"), m.file("client.pem"), m.file("client-key.pem"))
 		ts.Check(err)
 		transport.TLSClientConfig = conf
 	}
-	client := &http.Client{Timeout: timeout, Transport: transport}
-	p, healthy := find(ts, m.name), false
-	eventually(func() bool {
-		if res, err := client.Get(m.url(2379) + "/health"); err == nil {
-			body, _ := io.ReadAll(res.Body)
-			res.Body.Close()
-			healthy = strings.Contains(string(body), `"true"`)
-		}
-		return healthy || p.ended()
-	})
-	if !healthy {
-		ts.Fatalf("%s is not healthy after %v: %v\n%s", m.name, timeout, p.cmd.ProcessState, p.output())
+	res, err := (&http.Client{Timeout: timeout, Transport: transport}).Get(url)
+	if err != nil {
+		return ""
 	}
+	defer res.Body.Close()
+	body, _ := io.ReadAll(res.Body)
+	return string(body)
 }
 
 func advertise(ts *testscript.TestScript, neg bool, args []string) {
@@ -147,9 +185,13 @@ func advertise(ts *testscript.TestScript, neg bool, args []string) {
 	run(ts, args[0], append(slices.Clone(old.line), "--advertise-client-urls", args[1]), old.member) // the last value of a flag is used
 }
 
-// etcdctl runs etcdctl, with TLS if tlsDir isn't empty.
+// etcdctl runs etcdctl, with TLS if tlsDir isn't empty. If the script has machines, it runs on
+// machine 0, with the certificate and the user that the cluster requires.
 func etcdctl(ts *testscript.TestScript, endpoints, tlsDir string, args ...string) (stdout, stderr string, err error) {
 	line := []string{"etcdctl", "--endpoints", endpoints}
+	if machines := processesOf(ts).machines; len(machines) > 0 {
+		line = append(machines[0].on(line...), "@client", "@user")
+	}
 	if tlsDir != "" {
 		line = append(line, "--cacert", filepath.Join(tlsDir, "ca.pem"), "--cert", filepath.Join(tlsDir, "client.pem"), "--key", filepath.Join(tlsDir, "client-key.pem"))
 	}
@@ -159,8 +201,8 @@ func etcdctl(ts *testscript.TestScript, endpoints, tlsDir string, args ...string
 var printedCluster = regexp.MustCompile(`ETCD_INITIAL_CLUSTER="([^"]*)"`)
 
 func join(ts *testscript.TestScript, neg bool, args []string) {
-	check(ts, !neg && len(args) >= 3, "join NAME IP ENDPOINT [etcd=PATH] [tls=DIR] [FLAG...]")
-	m := &member{name: args[0], ip: args[1], memberOptions: parseOptions(ts, args[3:])}
+	check(ts, !neg && len(args) >= 3, "join NAME IP ENDPOINT [plain|kubeadm] [etcd=PATH] [tls=DIR] [FLAG...]")
+	m := newMember(ts, args[0], args[1], args[3:])
 	var stdout, stderr string
 	var err error
 	eventually(func() bool {
@@ -210,6 +252,7 @@ func auth(ts *testscript.TestScript, neg bool, args []string) {
 // addNetwork makes each member listen on a different peer port from the one that it advertises. The
 // two ports are connected by a network that can partition the members.
 func addNetwork(ts *testscript.TestScript, members []*member) {
+	check(ts, members[0].machine == nil, "on machines, use firewall instead of partitionable")
 	targets := map[string]string{}
 	for _, m := range members {
 		targets[m.url(2380)] = m.ip + ":12380"

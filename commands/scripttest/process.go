@@ -11,11 +11,16 @@ import (
 	"syscall"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"etcdops/proxy/proxytest/certs"
 )
 
 type processes struct {
 	environ []string // of all processes; "env" in a script doesn't change it
 	byName  map[string]*process
+
+	machines []*machine       // by number; empty if the script has no machines
+	ca       *certs.Authority // nil until a certificate is needed
 }
 
 type processesKey struct{}

@@ -1,44 +1,3 @@
-// Package scripttest runs the scripts in testdata against real etcd clusters. Main registers the
-// programs that scripts can start, and Run runs a directory of scripts.
-//
-// Scripts can use testscript's commands and the ones below. Commands that wait for something wait
-// up to a minute, so no script depends on the speed of the machine. "env" sets variables only for
-// "exec". For "start", "until" and others, pass variables as arguments: start p VAR=VALUE etcdops …
-//
-//	start NAME [VAR=VALUE...] CMD [ARG...]  runs CMD in the background, with its output in NAME.log
-//	startmany N NAME FIRST CMD [ARG...]     starts NAME1 to NAMEN together; in arguments, %n is the number and %ip the address, beginning with $IPFIRST
-//	again NAME [VAR=VALUE...]               restarts a process that has exited, with the same arguments
-//	restart NAME...                         sends TERM to all, waits until they have exited, and starts them again
-//	signal NAME SIG                         sends INT, TERM, HUP, KILL, STOP or CONT
-//	exited NAME CODE                        waits until the process has exited, and compares its exit code; CODE is "signal" if a signal killed it
-//	pid NAME VAR                            sets VAR to the process ID
-//	until [!] [VAR=VALUE...] CMD [ARG...]   repeats CMD until it succeeds (with !: fails), and keeps the last output for "stdout" and "stderr"
-//	untillog NAME REGEXP [COUNT]            waits until NAME.log has COUNT matches
-//	cluster N [partitionable] [etcd=PATH] [tls=DIR] [FLAG...]
-//	                                        starts members m1 to mN at $IP1 to $IPN, with client port 2379 and peer port 2380;
-//	                                        sets $CLUSTER for --initial-cluster, and $MEMBERS to their endpoints
-//	partition NAME                          stops all data between a member of a partitionable cluster and the others
-//	heal NAME                               ends the partition of a member
-//	join NAME IP ENDPOINT [etcd=PATH] [tls=DIR] [FLAG...]
-//	                                        adds a member and starts it, as described in etcd's documentation
-//	healthy NAME...                         waits until members are healthy
-//	advertise NAME URL,...                  restarts a member with other --advertise-client-urls
-//	leader VAR FOLLOWER                     sets VAR to the name of the leader, and FOLLOWER to the name of another member
-//	auth ENDPOINT [tls=DIR]                 enables authentication; root's password is "secret"
-//	snapshot FILE [user=NAME:PASSWORD] [but=GLOB]... DIR...
-//	                                        records the members, the files in DIR, and the script's processes and sockets
-//	publicdir VAR                           makes a directory that every user can read
-//
-// Scripts that run under a real systemd ("scripts/verify systemd") can also use:
-//
-//	unit NAME [VAR=VALUE...] CMD...  runs CMD, an etcdops or etcd command, as a hardened service with the data directory /var/lib/NAME
-//
-// With a line "#each VAR: VALUE | VALUE" at the top, the script runs once for each value, as
-// TestScripts/SCRIPT/VALUE.
-//
-// Each script has its own loopback addresses, $IP1 to $IP12, so it can use fixed ports. $ANYPORT is
-// a port that is free on all addresses. $HOSTIP is a non-loopback address of this machine, or
-// 127.0.0.1 if there is none.
 package scripttest
 
 import (
@@ -88,6 +47,7 @@ var commands = map[string]func(ts *testscript.TestScript, neg bool, args []strin
 	"cluster": cluster, "join": join, "healthy": healthy, "advertise": advertise, "partition": partition, "heal": heal, "leader": leader, "auth": auth,
 	"snapshot": snapshot,
 	"unit":     unit,
+	"machines": machines, "firewall": firewall, "nat": nat, "address": address, "certificate": certificate,
 }
 
 // Main runs the tests of m. If the binary was started under the name of a program, Main runs that program
@@ -105,10 +65,16 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 	}
 	programs["nobody"] = func(args []string) error { return nobody(programs, args) }
 	programs["running"] = running
+	programs["on"] = on
+	programs["hold-namespace"] = holdNamespace
 	mains := map[string]func(){}
 	for name, main := range programs {
 		mains[name] = func() {
-			if err := main(os.Args[1:]); err != nil {
+			args := os.Args[1:]
+			if name != "on" && outsideMachines() { // on the host, it would send packets to the host's network
+				main, args = on, slices.Concat([]string{"0"}, os.Args)
+			}
+			if err := main(args); err != nil {
 				fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
 				os.Exit(1)
 			}

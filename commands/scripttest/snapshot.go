@@ -107,13 +107,22 @@ func killLeftovers(dir string) {
 
 // listeningSockets maps the names of sockets in /proc/PID/fd to their addresses.
 func listeningSockets(ts *testscript.TestScript) map[string]string {
+	found := map[string]string{}
+	addListeningSockets(ts, found, "/proc/self")
+	for _, m := range processesOf(ts).machines {
+		addListeningSockets(ts, found, fmt.Sprintf("/proc/%d", m.pid))
+	}
+	return found
+}
+
+// addListeningSockets adds the sockets in the network namespace of the process with the folder dir.
+func addListeningSockets(ts *testscript.TestScript, found map[string]string, dir string) {
 	const (
 		tcpListen  = 0x0a    // TCP_LISTEN in the kernel's include/net/tcp_states.h
 		unixListen = 1 << 16 // __SO_ACCEPTCON in include/uapi/linux/net.h
 	)
-	proc, err := procfs.NewDefaultFS()
+	proc, err := procfs.NewFS(dir)
 	ts.Check(err)
-	found := map[string]string{}
 	for _, table := range []func() (procfs.NetTCP, error){proc.NetTCP, proc.NetTCP6} {
 		sockets, err := table()
 		ts.Check(err)
@@ -132,5 +141,4 @@ func listeningSockets(ts *testscript.TestScript) map[string]string {
 			found[fmt.Sprintf("socket:[%d]", s.Inode)] = "unix " + filepath.Base(s.Path)
 		}
 	}
-	return found
 }

@@ -9,7 +9,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"flag"
 	"math/big"
@@ -64,10 +63,7 @@ func create(dir string, begin time.Time, hosts []string) error {
 }
 
 func write(dir, name string, pair tls.Certificate) error {
-	key, err := x509.MarshalECPrivateKey(pair.PrivateKey.(*ecdsa.PrivateKey))
-	return errors.Join(err,
-		os.WriteFile(filepath.Join(dir, name+".pem"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: pair.Certificate[0]}), 0o600),
-		os.WriteFile(filepath.Join(dir, name+"-key.pem"), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: key}), 0o600))
+	return writePair(filepath.Join(dir, name+".pem"), filepath.Join(dir, name+"-key.pem"), pair)
 }
 
 // Authority is a certificate authority (CA).
