@@ -49,7 +49,7 @@ Examples:
   etcdops proxy members --endpoints http://127.0.0.1:2379 -o json
   etcdops proxy members --check`,
 		Flags: slices.Concat([]cli.Flag{
-			&cli.BoolFlag{Name: "check", Usage: "exit with 1 unless every member has started and is healthy, and there is a leader"},
+			&cli.BoolFlag{Name: "check", Usage: "exit with 1 unless every member has started and is healthy, there is a leader, and no member is cut off from it"},
 			flags.OutputFlag(console.FormatWide, console.FormatJSON),
 		}, accessFlags(), config.SourceFlags()),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
@@ -95,6 +95,8 @@ func runProxyMembers(ctx context.Context, q *membersQuery, check bool, format st
 	for _, m := range report.Members {
 		if m.Status != member.Healthy {
 			problems = append(problems, fmt.Sprintf("%s: %s", m.Name, cmp.Or(m.Reason, m.Why)))
+		} else if m.PeerLink == discover.LinkDown {
+			problems = append(problems, fmt.Sprintf("%s: %s", m.Name, m.PeerLinkReason))
 		}
 	}
 	if len(problems) > 0 || !report.Health.IsGood() {
@@ -195,6 +197,7 @@ func (q *membersQuery) bySources(ctx context.Context) (*control.Members, error) 
 		Via: via, ClusterID: resolution.ClusterID, ListAt: time.Now(),
 		Members: sources.Inspector.InspectWithFallbacks(ctx, resolution.Members, resolution.Fallbacks),
 	}
+	new(discover.Links).Mark(ctx, &sources.Inspector, report.Members)
 	return summarize(report), nil
 }
 
@@ -212,7 +215,7 @@ func membersPage(c *console.Console, r *control.Members) console.Page {
 		if m.DBSize != discover.DBSizeUnknown {
 			size = humanize.Bytes(uint64(m.DBSize))
 		}
-		t.Add(m.Name, paint(c.Out, m.Status), role, m.Version, size, []string(m.ClientURLs),
+		t.Add(m.Name, paintStatus(c.Out, &m), role, m.Version, size, []string(m.ClientURLs),
 			m.ID, []string(m.PeerURLs), m.Used, m.RaftTerm, m.RaftIndex)
 	}
 	noteFallbacks(&page, r.Fallbacks)
@@ -229,7 +232,7 @@ func noteMembers(page *console.Page, members []discover.MemberStatus) {
 		if m.NeedsUser && m.Status == member.Healthy {
 			m.Reason += ": run etcdops proxy members --user NAME"
 		}
-		for _, text := range []string{m.Reason, m.Why, m.Skew} {
+		for _, text := range []string{m.Reason, m.Why, m.Skew, m.PeerLinkReason} {
 			page.Note(m.Name, text)
 		}
 		if m.ID == 0 {
@@ -258,6 +261,14 @@ func paintHealth(p console.Palette, h member.Health) string {
 		return p.Warn.Sprint(h)
 	}
 	return p.Bad.Sprint(h)
+}
+
+// paintStatus returns a member's cell in the column STATUS.
+func paintStatus(p console.Palette, m *discover.MemberStatus) string {
+	if m.PeerLink == discover.LinkDown {
+		return p.Bad.Sprint("cut off")
+	}
+	return paint(p, m.Status)
 }
 
 // paint returns the state of a member, source, peer or DNS name in its colour.

@@ -84,6 +84,7 @@ var clusters = []screenCluster{
 	{"one member down", newMembers(healthy, healthy, down)},
 	{"no quorum", newMembers(noLeader, down, down)},
 	{"a learner", newMembers(healthy, learner)},
+	{"one member cut off", newMembers(healthy, healthy, cutOff)},
 	{"IPv6", newMembers(healthy, on("m2", "https://[2001:db8:85a3:1234:5678:8a2e:370:7334]:2379", healthy), on("m3", "https://[2001:db8:85a3:1234:5678:8a2e:370:7335]:2379", down))},
 	{"long names", newMembers(healthy, healthy, on("etcd-2.etcd-headless.production.svc.cluster.local", "https://etcd-2.etcd-headless.production.svc.cluster.local:2379", down))},
 	{"nothing found", nil},
@@ -110,6 +111,11 @@ func learner(m *discover.MemberStatus) {
 func down(m *discover.MemberStatus) {
 	m.Status, m.Reason, m.Version, m.DBSize = member.Unreachable, "connection refused", "", discover.DBSizeUnknown
 	m.Leader, m.Used = false, false
+}
+
+func cutOff(m *discover.MemberStatus) {
+	m.Status, m.PeerLink = member.Healthy, discover.LinkDown
+	m.PeerLinkReason = "the leader can't reach it at http://10.0.0.3:2380 (asked 12s ago, and at most once a minute). Open port 2380 in the firewall, or correct a wrong peer URL: etcdctl member update 8e9e05c52164694f --peer-urls URL"
 }
 
 func noLeader(m *discover.MemberStatus) {

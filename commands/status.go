@@ -125,7 +125,7 @@ func statusPage(c *console.Console, r *statusReport) console.Page {
 		Wide:   []string{"RECEIVED", "SENT"},
 	}
 	for _, m := range r.members {
-		members.Add(m.Name, paint(c.Out, m.Status), humanize.Comma(requests[m.Name]), humanize.Comma(connections[m.Name]), []string(m.ClientURLs),
+		members.Add(m.Name, paintStatus(c.Out, &m), humanize.Comma(requests[m.Name]), humanize.Comma(connections[m.Name]), []string(m.ClientURLs),
 			humanize.Bytes(uint64(bytes[m.Name].Received)), humanize.Bytes(uint64(bytes[m.Name].Sent)))
 	}
 	noteFallbacks(&page, r.Status.UsedFallbacks())

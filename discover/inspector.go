@@ -39,6 +39,13 @@ func (i *Inspector) dialer(serverName string) remote.Dialer {
 	return remote.Dialer{TLS: remote.ForName(i.TLS, serverName), DialTimeout: i.DialTimeout, WaitForReady: true}
 }
 
+// impatientDialer is like dialer, with the short time limits for an operator who is waiting.
+func (i *Inspector) impatientDialer(serverName string) remote.Dialer {
+	d := i.dialer(serverName)
+	d.DialTimeout, d.Impatient = min(cmp.Or(i.DialTimeout, callsTimeout), callsTimeout), true
+	return d
+}
+
 // list gets the member list from one client URL. It needs no quorum. If auth is enabled and no user
 // is set, it returns only the cluster ID. If isKnown is set, the caller already knows the cluster,
 // and the returned ID may be 0. This costs the member half as much, because list doesn't get
@@ -142,9 +149,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 // askMember fills the row with the member's answers at one client URL. An error means that the
 // member can't be reached there.
 func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Member, row *MemberStatus) error {
-	d := i.dialer(m.ServerName)
-	d.DialTimeout, d.Impatient = min(cmp.Or(i.DialTimeout, callsTimeout), callsTimeout), true
-	c, answer, err := d.Probe(ctx, clientURL)
+	c, answer, err := i.impatientDialer(m.ServerName).Probe(ctx, clientURL)
 	if err != nil {
 		return err
 	}
@@ -164,7 +169,7 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 	if err != nil {
 		return err
 	}
-	row.answeredBy, row.answeredAt = member.MemberID(header.GetMemberId()), clientURL
+	row.answeredBy, row.answeredAt, row.serverName = member.MemberID(header.GetMemberId()), clientURL, m.ServerName
 	if !denied {
 		row.fill(status)
 	}

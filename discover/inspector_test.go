@@ -39,6 +39,7 @@ type fakeMember struct {
 	read       func(context.Context) error // returns the answer to reads; nil = success
 	tls        *tls.Config                 // nil = http
 	advertised []string
+	metrics    http.HandlerFunc
 }
 
 func (f *fakeMember) Authenticate(context.Context, *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
@@ -81,6 +82,10 @@ func (f *fakeMember) inspector(t *testing.T) *Inspector {
 	server := &http.Server{Protocols: new(http.Protocols), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/version" {
 			_ = json.NewEncoder(w).Encode(map[string]string{"etcdserver": "3.7.1"})
+			return
+		}
+		if r.URL.Path == "/metrics" {
+			f.metrics(w, r)
 			return
 		}
 		calls.ServeHTTP(w, r)

@@ -49,8 +49,14 @@ type MemberStatus struct {
 	Fallback string `json:"fallback,omitempty"`  // the URL at which it answered, if not at its own; see member.List.Fallbacks
 	GRPCOnly bool   `json:"grpc_only,omitempty"` // it serves no HTTP at its client URL
 
+	// PeerLink is LinkUp, LinkDown or LinkUnconfirmed: see Links. It is "" for the leader, and for
+	// members that aren't healthy.
+	PeerLink       string `json:"peer_link,omitempty"`
+	PeerLinkReason string `json:"peer_link_reason,omitempty"` // why it isn't LinkUp
+
 	answeredBy member.MemberID
 	answeredAt string // a client URL; "" if there was no answer
+	serverName string // for the certificate at answeredAt
 }
 
 func newMemberStatus(m member.Member) MemberStatus {
@@ -112,6 +118,12 @@ func Health(members []MemberStatus) member.Health {
 	for _, m := range members {
 		if m.Role == RoleVoter {
 			h.Add(m.Status)
+			switch m.PeerLink {
+			case LinkDown:
+				h.CutOff++
+			case LinkUnconfirmed:
+				h.Unconfirmed++
+			}
 		}
 		alarms := strings.Join(m.Alarms, " ")
 		switch {

@@ -27,6 +27,8 @@ func TestHealth(t *testing.T) {
 	})
 	nearlyFull := with(func(m *MemberStatus) { m.DBSize, m.DBQuota = 19, 20 })
 	secret := with(func(m *MemberStatus) { m.NeedsUser = true })
+	cutOff := with(func(m *MemberStatus) { m.PeerLink = LinkDown })
+	unconfirmed := with(func(m *MemberStatus) { m.PeerLink = LinkUnconfirmed })
 	for _, test := range []struct {
 		members          []MemberStatus
 		isGood, writable bool
@@ -41,6 +43,10 @@ func TestHealth(t *testing.T) {
 		{[]MemberStatus{voter, voter, down}, false, true, "2 of 3 members healthy. Writes work; losing one more stops them."},
 		{[]MemberStatus{voter, voter, voter, unstarted}, false, true, "3 of 4 members healthy. Writes work; losing one more stops them."},
 		{[]MemberStatus{voter, voter, voter, voter, down}, false, true, "4 of 5 members healthy. Writes survive the loss of 1."},
+		{[]MemberStatus{voter, voter, cutOff}, false, true, "2 of 3 members healthy, 1 cut off. Writes work; losing one more stops them."},
+		{[]MemberStatus{voter, cutOff, cutOff}, false, true, "1 of 3 members healthy, 2 cut off. Writes work; losing one more stops them."},
+		{[]MemberStatus{voter, voter, voter, voter, cutOff}, false, true, "4 of 5 members healthy, 1 cut off. Writes survive the loss of 1."},
+		{[]MemberStatus{voter, unconfirmed, unconfirmed}, true, true, "3 members, all healthy. Writes survive the loss of 1."},
 		{[]MemberStatus{voter, down, down}, false, true, "1 of 3 members healthy. Writes work, but most members can't be reached from here."},
 		{[]MemberStatus{leaderless, down, down}, false, false, "0 of 3 members healthy. No quorum: writes fail."},
 		{[]MemberStatus{leaderless, leaderless, down}, false, false, "0 of 3 members healthy. No leader: writes fail."},

@@ -35,6 +35,7 @@ type Handlers struct {
 	Members  *proxy.MemberList
 	Promoter *promote.Promoter
 	Pinned   member.ClusterID // the cluster that the operator told the agent to follow; 0 means any
+	links    discover.Links
 }
 
 // Serve answers requests on the control socket of a data directory until stop is called. The caller
@@ -121,6 +122,7 @@ func (h *Handlers) members(ctx context.Context, user promote.User) (Members, err
 	if status.ListAt != nil {
 		report.ListAt = *status.ListAt
 		report.Members = inspectMembers(ctx, follower, follower.Inspector(user.Name, user.Password))
+		h.links.Mark(ctx, follower.Inspector("", ""), report.Members)
 		status = h.Status()
 		markUsed(report.Members, status.Endpoints)
 		report.Fallbacks = status.UsedFallbacks()

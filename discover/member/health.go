@@ -21,6 +21,9 @@ type Health struct {
 	Answering int    `json:"answering"`         // voters that are Healthy or Unhealthy
 	Alarm     string `json:"alarm,omitempty"`   // why writes fail although there is a quorum
 	Warning   string `json:"warning,omitempty"` // what may stop writes later
+
+	CutOff      int `json:"cut_off,omitempty"`     // healthy voters that the leader can't reach at their peer URLs
+	Unconfirmed int `json:"unconfirmed,omitempty"` // healthy voters for which that is unknown
 }
 
 // Add counts a voter with this state, such as Healthy.
@@ -38,16 +41,19 @@ func (h *Health) Add(state string) {
 // reach the others.
 func (h Health) Writable() bool { return h.Healthy > 0 && h.Alarm == "" }
 
-// IsGood reports whether all voters are healthy and writes work.
-func (h Health) IsGood() bool { return h.Writable() && h.Healthy == h.Voters }
+// IsGood reports whether all voters are healthy, none is cut off, and writes work.
+func (h Health) IsGood() bool { return h.Writable() && h.Healthy-h.CutOff == h.Voters }
 
 // String returns a verdict of one to three sentences.
 func (h Health) String() string {
-	text := fmt.Sprintf("%d of %d members healthy.", h.Healthy, h.Voters)
-	if h.Healthy == h.Voters {
+	good := h.Healthy - h.CutOff
+	text := fmt.Sprintf("%d of %d members healthy.", good, h.Voters)
+	if h.CutOff > 0 {
+		text = fmt.Sprintf("%d of %d members healthy, %d cut off.", good, h.Voters, h.CutOff)
+	} else if good == h.Voters {
 		text = fmt.Sprintf("%d members, all healthy.", h.Voters)
 	}
-	spare := h.Healthy - h.Voters/2 - 1
+	spare := good - h.Voters/2 - 1
 	switch {
 	case h.Voters == 0:
 		return "No members."
@@ -65,7 +71,7 @@ func (h Health) String() string {
 		text += fmt.Sprintf(" Writes survive the loss of %d.", spare)
 	case spare < 0 && h.Answering <= h.Voters/2:
 		text += " Writes work, but most members can't be reached from here."
-	case h.Healthy < h.Voters:
+	case good < h.Voters:
 		text += " Writes work; losing one more stops them."
 	default:
 		text += " Losing one stops writes."
