@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 	"syscall"
 	"time"
 
@@ -67,12 +68,14 @@ func runChange(ctx context.Context, env *Env, opts *changeOptions, run func(cont
 	if t.client, err = runningProxy(ctx, env, opts.DataDir); err != nil {
 		return err
 	}
-	state, err := t.state(ctx)
-	if err != nil {
-		return controlFailure(opts.DataDir, err)
+	if opts.Request.Update { // it also works without an agent
+		err = t.update(ctx)
+	} else if state, stateErr := t.state(ctx); stateErr != nil {
+		return controlFailure(opts.DataDir, stateErr)
+	} else {
+		err = run(ctx, t, state)
 	}
-	err = run(ctx, t, state)
-	if failure, ok := errors.AsType[*console.Failure](err); ok {
+	if failure, ok := errors.AsType[*console.Failure](err); ok && !strings.Contains(failure.Hint, forDataDir(opts.DataDir)+" ") {
 		failure.Hint = changeCommand.ReplaceAllStringFunc(failure.Hint, func(command string) string { return command + forDataDir(opts.DataDir) })
 	}
 	return err
@@ -96,7 +99,7 @@ func (t *changeTerminal) start(ctx context.Context, show func(*preflight.Preview
 	case !t.opts.DryRun:
 		return t.begin(ctx, control.Start)
 	case t.opts.Output == console.FormatJSON:
-		return nil, t.env.PrintJSON(promoteReport{State: "planned", Plan: preview.Plan, Variables: variableMap(preview.Variables), Unset: preview.Variables.Unset})
+		return nil, t.env.PrintJSON(promoteReport{State: "planned", Plan: preview.Plan, Variables: variableMap(preview.Variables), Unset: preview.Variables.Unset, MustBeEqual: preview.MustBeEqual, Notes: preview.Notes})
 	case t.opts.Request.Demote:
 		return nil, nil
 	}
@@ -137,7 +140,7 @@ func (t *changeTerminal) ask(ctx context.Context, action control.Action) (*prefl
 	answer, err := t.client.Change(ctx, action, control.ChangeRequest{Request: t.opts.Request, Options: promote.Options{User: t.user, StallTimeout: t.opts.StallTimeout}})
 	switch {
 	case ctx.Err() != nil && action != control.Preview:
-		return nil, t.interrupted()
+		return nil, t.interrupted(ctx)
 	case err != nil && action != control.Preview && !errors.Is(err, control.ErrNoAnswer):
 		return nil, proxyEnded()
 	case err != nil:
@@ -157,7 +160,7 @@ func (t *changeTerminal) follow(ctx context.Context) (*control.State, error) {
 		state, err := t.state(ctx)
 		switch {
 		case ctx.Err() != nil:
-			return nil, t.interrupted()
+			return nil, t.interrupted(ctx)
 		case errors.Is(err, control.ErrNoAnswer):
 		case err != nil && errors.Is(syscall.Kill(t.pid, 0), syscall.ESRCH):
 			return nil, proxyEnded()
@@ -183,7 +186,7 @@ func (t *changeTerminal) follow(ctx context.Context) (*control.State, error) {
 func (t *changeTerminal) state(ctx context.Context) (*control.State, error) {
 	state, err := t.client.State(ctx)
 	if err == nil {
-		t.pid, t.plan = state.PID, cmp.Or(state.Plan, t.plan)
+		t.pid, t.phase, t.plan = state.PID, state.Phase, cmp.Or(state.Plan, t.plan)
 	}
 	return state, err
 }
@@ -192,14 +195,24 @@ func proxyEnded() error {
 	return console.Fail(console.ExitHalfway, errors.New("the proxy has exited"), "start it again with the same flags as before, then repeat this command")
 }
 
-func (t *changeTerminal) interrupted() error {
-	return console.Fail(console.ExitInterrupted, errors.New("interrupted, but the proxy continues without this command"),
-		fmt.Sprintf("run this command again to see the progress; undo the %s with: %s --abort", t.Noun, t.Command))
+// lastLook is how long an interrupted command waits for the current phase.
+const lastLook = time.Second
+
+func (t *changeTerminal) interrupted(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLook)
+	defer cancel()
+	_, _ = t.state(ctx) // otherwise, the last known phase counts
+	hint := "run this command again to see the progress"
+	if t.phase.CanAbort() {
+		until := map[bool]string{false: "until the new member can vote", true: "until the member has left"}[t.opts.Request.Demote]
+		hint += fmt.Sprintf("; %s, undo the %s with: %s --abort", until, t.Noun, t.Command)
+	}
+	return console.Fail(console.ExitInterrupted, errors.New("interrupted, but the proxy continues without this command"), hint)
 }
 
 // restarted returns the error for a change that has stopped half-way without an error.
 func (t *changeTerminal) restarted() error {
-	return console.Fail(console.ExitHalfway, errors.New("the proxy was restarted, which interrupted the "+t.Noun), t.ContinueHint())
+	return console.Fail(console.ExitHalfway, errors.New("the proxy was restarted, which interrupted the "+t.Noun), t.ContinueHint(t.phase))
 }
 
 // undone ends a command whose change was undone. That is only a success with --abort.

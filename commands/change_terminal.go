@@ -32,6 +32,7 @@ type changeTerminal struct {
 
 	endpoint string        // client URL of a member
 	plan     *promote.Plan // the last known one
+	phase    promote.Phase // the last known one
 	pid      int           // of the proxy
 
 	lines   int       // number of lines shown
@@ -54,6 +55,9 @@ func (t *changeTerminal) endLine() {
 
 func (t *changeTerminal) refuse(preview *preflight.Preview) error {
 	all, others := preview.Refusals, preview.Refusals[1:]
+	if preview.Proposal != nil {
+		all[0].Hint = strings.TrimPrefix(all[0].Hint+"; then ", "; then ") + "run: " + t.opts.commandLine(preview.Proposal, preview.NeedsUser)
+	}
 	if t.opts.Output == console.FormatJSON {
 		if err := t.env.PrintJSON(promoteReport{State: "refused", Plan: preview.Plan, Refusals: all}); err != nil {
 			return err
@@ -120,10 +124,11 @@ func (t *changeTerminal) show(state *control.State) error {
 		t.sayf("%s", line)
 	}
 	t.lines = len(state.Lines)
-	if len(state.Variables.Set) > 0 && !t.printed && !t.opts.Abort && !t.opts.Request.Demote && !state.Phase.IsUndo() && t.opts.Output != console.FormatJSON {
+	isWanted := t.env.StdoutWidth == 0 || t.opts.Request.AddOnly // on a terminal, they would only push the plan off the screen
+	if len(state.Variables.Set) > 0 && isWanted && !t.printed && !t.opts.Abort && !t.opts.Request.Demote && !state.Phase.IsUndo() && t.opts.Output != console.FormatJSON {
 		t.printed = true
 		if t.env.StdoutWidth > 0 {
-			t.sayf("%s uses these variables:", t.plan.Name)
+			t.sayf("%s uses these variables:", t.opts.Request.Name)
 		}
 		if err := state.Variables.Format(t.env.Stdout, t.opts.EnvFormat); err != nil {
 			return err
@@ -165,16 +170,18 @@ func describeProgress(p *cluster.Progress) string {
 }
 
 type promoteReport struct {
-	State     string              `json:"state"` // planned, refused, under way, added, member, proxy, undone or failed
-	Plan      *promote.Plan       `json:"plan,omitempty"`
-	MemberID  member.MemberID     `json:"member_id,omitempty"`
-	Done      []string            `json:"done,omitempty"`
-	Left      []string            `json:"left,omitempty"`
-	Variables map[string]string   `json:"variables,omitempty"`
-	Unset     []string            `json:"unset,omitempty"`
-	Refusals  []preflight.Refusal `json:"refusals,omitempty"`
-	Failed    int                 `json:"failed_requests"`
-	Error     string              `json:"error,omitempty"`
+	State       string              `json:"state"` // planned, refused, under way, added, member, proxy, undone, updated or failed
+	Plan        *promote.Plan       `json:"plan,omitempty"`
+	MemberID    member.MemberID     `json:"member_id,omitempty"`
+	Done        []string            `json:"done,omitempty"`
+	Left        []string            `json:"left,omitempty"`
+	Variables   map[string]string   `json:"variables,omitempty"`
+	Unset       []string            `json:"unset,omitempty"`
+	Refusals    []preflight.Refusal `json:"refusals,omitempty"`
+	MustBeEqual []string            `json:"must_be_equal,omitempty"`
+	Notes       []string            `json:"notes,omitempty"`
+	Failed      int                 `json:"failed_requests"`
+	Error       string              `json:"error,omitempty"`
 }
 
 func (t *changeTerminal) document(name string, state *control.State) error {

@@ -24,14 +24,15 @@ func newProxyPromoteCommand(env *Env) *cli.Command {
 		Usage:     "make this machine a member of the cluster",
 		ArgsUsage: "NAME [-- etcd's flags]",
 		Description: `Turns the proxy on this machine into the member NAME. No client request fails. The command
-first shows the plan and asks for confirmation. It prints the new member's variables to
-standard output. Ctrl-C stops only this command. The promotion continues: to see its
-progress, run the command again.
+first shows the plan and asks for confirmation. If the member needs more than the proxy has,
+such as certificates, it prints the complete command. Ctrl-C stops only this command. The
+promotion continues: to see its progress, run the command again.
 
 Examples:
   etcdops proxy promote m4 --initial-advertise-peer-urls http://10.0.0.4:2380
   etcdops proxy promote --continue
-  etcdops proxy promote --abort`,
+  etcdops proxy promote --abort
+  etcdops proxy promote --update -- --quota-backend-bytes=8000000000`,
 		Flags: promoteFlags(),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			opts, err := readPromoteOptions(c)
@@ -50,6 +51,7 @@ func promoteFlags() []cli.Flag {
 	return append([]cli.Flag{
 		&cli.StringFlag{Name: "initial-advertise-peer-urls", Usage: "`URLS` at which the other members can reach this machine"},
 		&cli.StringFlag{Name: "replace", Usage: "take the place of the member with this `NAME` or ID, which is removed"},
+		&cli.BoolFlag{Name: "update", Usage: "change the URLs, the etcd or the flags of this machine's member for its next start; \"-- --NAME=\" removes a flag"},
 		choice("stage", "", "stop after this `STAGE`: \"env\" only adds the member and prints its variables, so that you can start etcd yourself", "env"),
 		&cli.StringFlag{Name: "listen-peer-urls", Usage: "`URLS` to listen on for other members (default: the advertised ones)"},
 		&cli.StringFlag{Name: "advertise-client-urls", Usage: "`URLS` at which clients can reach this machine (default: the proxy's)"},
@@ -66,6 +68,7 @@ func readPromoteOptions(c *cli.Context) (*changeOptions, error) {
 	opts.Request = promote.Request{
 		PeerURLs: config.SplitList(c.String("initial-advertise-peer-urls")), ListenPeerURLs: config.SplitList(c.String("listen-peer-urls")),
 		AdvertiseClientURLs: config.SplitList(c.String("advertise-client-urls")), Etcd: c.String("etcd"), AddOnly: c.String("stage") != "", Replace: c.String("replace"),
+		Update: c.Bool("update"),
 	}
 	words := c.Args().Slice()
 	if len(words) > 0 && !strings.HasPrefix(words[0], "-") {
@@ -74,7 +77,12 @@ func readPromoteOptions(c *cli.Context) (*changeOptions, error) {
 	if len(words) > 0 && !strings.HasPrefix(words[0], "-") {
 		return nil, console.UsageError("use one name for the member, and put etcd's own flags after --", "unexpected argument %q", words[0])
 	}
-	opts.Request.EtcdFlags = words
+	for _, flag := range etcd.SplitFlags(words) {
+		if flag.Name == "" {
+			return nil, console.UsageError("write etcd's flags as --NAME=VALUE", "unexpected argument %q", flag.Words[0])
+		}
+		opts.Request.EtcdFlags = append(opts.Request.EtcdFlags, withAbsolutePaths(flag)...)
+	}
 	return opts, opts.check()
 }
 
@@ -87,6 +95,10 @@ func (o *changeOptions) check() error {
 		{o.Continue && r.AddOnly, "--continue", "--stage"},
 		{o.Abort && r.AddOnly, "--abort", "--stage"},
 		{o.Abort && o.DryRun, "--abort", "--dry-run"},
+		{r.Update && o.Continue, "--update", "--continue"},
+		{r.Update && o.Abort, "--update", "--abort"},
+		{r.Update && r.AddOnly, "--update", "--stage"},
+		{r.Update && r.Replace != "", "--update", "--replace"},
 		{r.AddOnly && r.Replace != "", "--stage", "--replace"},
 		{r.AddOnly && len(r.EtcdFlags) > 0, "--stage env", "etcd's own flags"}, // --stage env doesn't start etcd
 	} {
@@ -178,11 +190,18 @@ func (o *changeOptions) checkPromotion(state *control.State) error {
 	case state.Phase.IsMember() && o.Abort:
 		return refusal("to run a proxy here again: etcdops proxy demote", "%s is already a member", plan.Name)
 	}
-	if flag := otherFlag(r, &plan.Request); flag != "" && !state.Phase.IsMember() {
-		return refusal("continue it with: etcdops proxy promote --continue; or undo it with --abort and start again",
-			"%s is already being promoted with a different %s", plan.Name, flag)
+	switch flag := otherFlag(r, &plan.Request); {
+	case flag == "", state.Phase.IsMember() && flag == "--replace":
+		return nil
+	case state.Phase.IsMember():
+		return refusal("to change it, add --update", "%s is already a member, with a different %s", plan.Name, flag)
+	default:
+		hint := "continue it with: etcdops proxy promote --continue"
+		if state.Phase.CanAbort() {
+			hint += "; or undo it with --abort and start again"
+		}
+		return refusal(hint, "%s is already being promoted with a different %s", plan.Name, flag)
 	}
-	return nil
 }
 
 // otherFlag returns a flag that was set differently for the promotion in progress, or "".

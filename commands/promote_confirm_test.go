@@ -96,12 +96,17 @@ func TestPlanFits(t *testing.T) {
 	}
 }
 
-// With --stage env, there is no journal, so the state has variables but no plan.
+// On a terminal, the variables are only printed for an operator who starts etcd.
 func TestVariablesOnATerminal(t *testing.T) {
 	env, stdout, stderr := testEnv()
 	env.StdoutWidth = 80
-	terminal := &changeTerminal{env: env, opts: &changeOptions{EnvFormat: promote.FormatShell}, plan: &promote.Plan{Request: promote.Request{Name: "m4"}}}
-	err := terminal.show(&control.State{State: promote.State{Phase: promote.PhaseProxy, Variables: promote.Variables{Set: []string{"ETCD_NAME=m4"}}}})
+	terminal := &changeTerminal{env: env, opts: &changeOptions{EnvFormat: promote.FormatShell, Request: promote.Request{Name: "m4"}}}
+	state := &control.State{State: promote.State{Phase: promote.PhaseProxy, Variables: promote.Variables{Set: []string{"ETCD_NAME=m4"}}}}
+	if err := terminal.show(state); err != nil || stderr.String()+stdout.String() != "" {
+		t.Errorf("without --stage env: got %q, %q, %v", stderr, stdout, err)
+	}
+	terminal.opts.Request.AddOnly = true
+	err := terminal.show(state)
 	if err != nil || stderr.String() != "m4 uses these variables:\n" || stdout.String() != "export ETCD_NAME='m4'\n" {
 		t.Errorf("got %q, %q, %v", stderr, stdout, err)
 	}

@@ -1,7 +1,9 @@
 package commands
 
 import (
+	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -9,6 +11,7 @@ import (
 
 	"etcdops/commands/control"
 	"etcdops/promote"
+	"etcdops/promote/etcd"
 	"etcdops/promote/preflight"
 )
 
@@ -33,14 +36,35 @@ func (t *changeTerminal) showPromotionPlan(preview *preflight.Preview) {
 	}
 	machine := [][2]string{{"peer URL", strings.Join(plan.PeerURLs, ",")}}
 	if !plan.AddOnly {
-		machine = append(machine, clientURLRow(preview), [2]string{"etcd", plan.Binary.Version + "  " + strings.Join(append([]string{plan.Binary.Path}, plan.Binary.Args...), " ")})
+		machine = append(machine, clientURLRow(preview), etcdRow(plan.Binary))
 		boot := "no systemd service: make sure that something starts this proxy"
 		if preview.Unit != "" {
 			boot = "started by " + preview.Unit + ", like the proxy"
 		}
 		rows = append(rows, [2]string{"after boot", boot})
 	}
+	if len(plan.Inherited) > 0 {
+		rows = append(rows, [2]string{"takes over", strings.Join(asFlags(plan.Inherited), " ") + " from the other members"})
+	}
+	if len(preview.MustBeEqual) > 0 {
+		rows = append(rows, [2]string{"check", "these must be equal on all members, but can't be read there: " + strings.Join(preview.MustBeEqual, " ")})
+	}
+	for _, note := range preview.Notes {
+		rows = append(rows, [2]string{"note", note})
+	}
 	t.showRows(append(machine, rows...))
+}
+
+func etcdRow(b etcd.Binary) [2]string {
+	return [2]string{"etcd", b.Version + "  " + strings.Join(append([]string{b.Path}, b.Args...), " ")}
+}
+
+// asFlags returns settings as flags, sorted by name.
+func asFlags(settings map[string]string) (flags []string) {
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		flags = append(flags, "--"+name+"="+settings[name])
+	}
+	return flags
 }
 
 func (t *changeTerminal) finishPromotion(state *control.State) error {

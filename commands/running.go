@@ -40,6 +40,8 @@ func controlFailure(dataDir string, err error) error {
 	switch {
 	case errors.Is(err, os.ErrPermission):
 		return console.Fail(console.ExitFailed, err, "run this command as the proxy's user or as root")
+	case errors.Is(err, control.ErrOldAgent):
+		return console.Fail(console.ExitRefused, err, "restart it, then run this command again")
 	case noProxyThere(err):
 		if dataDir != "" {
 			err = noProxyIn(dataDir)

@@ -57,8 +57,7 @@ type Config struct {
 	ExplainPeer func(err error) string // like Inspector.Explain, for peer URLs
 	DialTimeout time.Duration          // for connecting to one address of a peer; 0 = no limit
 
-	DataDir string          // contains the cluster file, proxy/cluster; "" = there is none
-	Known   []member.Member // asked by Follower before the sources
+	DataDir string // contains the cluster file, proxy/cluster; "" = there is none
 
 	// ClusterFile, if it exists, is read instead of the one in DataDir. A promotion renames the
 	// folder "proxy", but a proxy that starts during the promotion still needs the file. If
@@ -79,7 +78,8 @@ type Config struct {
 	// ClusterID is the cluster that peers must belong to. 0 means the cluster in the cluster file
 	// or, without a file, the first one that answers.
 	ClusterID  member.ClusterID
-	AnyCluster bool // ignore the cluster ID in the cluster file
+	PinnedBy   string // where ClusterID comes from, for messages; "" = --cluster-id
+	AnyCluster bool   // ignore the cluster ID in the cluster file
 }
 
 // canonicalFlags returns the source flags as the cluster file stores them: without secrets, and

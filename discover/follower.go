@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -18,7 +20,8 @@ import (
 // Follower keeps the member list of a cluster up to date. Its methods are safe for concurrent use.
 type Follower struct {
 	config atomic.Pointer[Config]
-	last   atomic.Pointer[goodList] // the last good list; empty until there is one
+	last   atomic.Pointer[goodList]  // the last good list; empty until there is one
+	own    atomic.Pointer[ownMember] // nil unless this machine has run a member
 	file   clusterFileWriter
 
 	mu       sync.Mutex // held by Refresh and Accept
@@ -33,6 +36,15 @@ type goodList struct {
 	member.List
 	access access
 	given  []string // see search.given
+	// isHidden means that auth is enabled, and etcd didn't return the list. So the members are those
+	// of the last list, or only their endpoints are known.
+	isHidden bool
+}
+
+// ownMember is the member on this machine.
+type ownMember struct {
+	peerURLs []string
+	peerTLS  *tls.Config // nil = Config.PeerTLS
 }
 
 // ErrDisagree is wrapped by errors of Refresh if two members return different member lists. The
@@ -43,9 +55,9 @@ const disagreeLimit = 2 // consecutive refreshes
 
 // NewFollower returns a Follower. It sends no requests before the first Refresh.
 func NewFollower(config Config) *Follower {
-	f := &Follower{pin: config.ClusterID, pinnedBy: pinnedByConfig}
+	f := &Follower{pin: config.ClusterID, pinnedBy: cmp.Or(config.PinnedBy, pinnedByConfig)}
 	f.file.dataDir, f.file.stopped = config.DataDir, config.ClusterFile != ""
-	f.last.Store(&goodList{List: member.List{Members: config.Known}, given: config.Endpoints})
+	f.last.Store(&goodList{given: config.Endpoints})
 	f.config.Store(&config)
 	f.SetTLS(config.PeerTLS, config.Inspector.TLS, config.DiscoveryTLS)
 	return f
@@ -89,7 +101,13 @@ func (f *Follower) Refresh(ctx context.Context) (member.List, error) {
 // search asks the last known members. If none of them answers, it asks the sources.
 func (f *Follower) search(ctx context.Context, s *search) error {
 	last := f.last.Load()
-	if len(last.Members) > 0 {
+	if own := f.own.Load(); own != nil {
+		s.config.BootstrapWait, s.config.PeerTLS, s.given = -1, cmp.Or(own.peerTLS, s.config.PeerTLS), last.given
+		if len(last.Members) == 0 || last.isHidden {
+			s.ask(ctx, own.peerURLs, access{})
+		}
+	}
+	if len(last.Members) > 0 && s.found == nil {
 		// Only the first search waits for a bootstrap: later, the known members may come back.
 		s.config.BootstrapWait = -1
 		voters, others := last.urls(f.rounds, f.UsesFallback())
@@ -168,9 +186,9 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 	m, last := s.list(), f.Last()
 	s.identify(ctx, m.Fallbacks, last.Fallbacks, last.ClusterID != m.ClusterID || f.UsesFallback())
 	f.pin, f.pinnedBy = s.pin, s.pinnedBy
-	f.last.Store(&goodList{m, s.found.access, s.given})
+	f.last.Store(&goodList{m, s.found.access, s.given, s.found.Members == 0})
 	file := clusterFile{PeerURLs: m.PeerURLs, Endpoints: s.given, ClusterID: m.ClusterID, Flags: s.config.canonicalFlags(), Written: m.At, ServerName: s.found.ServerName}
-	if s.found.isClient {
+	if own := f.own.Load(); s.found.isClient || own != nil && own.peerTLS != nil { // the next process won't have the member's certificate
 		file.ClientURLs = s.urls(true)
 	}
 	if err := f.file.write(file); err != nil {
@@ -200,6 +218,36 @@ func (f *Follower) Accept(ctx context.Context, clusterID member.ClusterID) error
 // in progress.
 func (f *Follower) Last() member.List { return f.last.Load().List }
 
+// LastFor is like Last, but logs in if the members only return their list to a user. If that fails,
+// it returns the last list and the error, which is remote.ErrNeedsUser if the user name is empty.
+func (f *Follower) LastFor(ctx context.Context, user, password string) (list member.List, err error) {
+	last := f.last.Load()
+	if list = last.List; !last.isHidden {
+		return list, nil
+	} else if user == "" {
+		return list, remote.ErrNeedsUser
+	}
+	first, others := last.urls(0, f.UsesFallback())
+	for _, clientURL := range append(first, others...) {
+		asking, cancel := context.WithTimeout(ctx, membersTimeout)
+		id, members, _, listErr := f.Inspector(user, password).list(asking, clientURL, last.access.ServerName, false)
+		cancel()
+		if err = cmp.Or(listErr, remote.CheckCluster(list.ClusterID, id)); err == nil {
+			list.Members = members
+		}
+		if err == nil || errors.Is(err, rpctypes.ErrAuthFailed) {
+			break
+		}
+	}
+	return list, err
+}
+
+// SetOwnMember tells f about the member on this machine. Its peer URLs are asked first while f has no
+// list, because they need neither sources nor a login. Unless peerTLS is nil, it is used for all peer URLs.
+func (f *Follower) SetOwnMember(peerURLs []string, peerTLS *tls.Config) {
+	f.own.Store(&ownMember{peerURLs, peerTLS})
+}
+
 // Dialer returns what connects to one of the members. It logs in unless the user name is empty.
 func (f *Follower) Dialer(user, password string) remote.Dialer {
 	return remote.Dialer{TLS: f.Inspector("", "").TLS, ClusterID: f.Last().ClusterID, Username: user, Password: password}
@@ -228,14 +276,6 @@ func resumable(conf *tls.Config) *tls.Config {
 	conf = cmp.Or(conf, &tls.Config{}).Clone()
 	conf.ClientSessionCache = tls.NewLRUClientSessionCache(0)
 	return conf
-}
-
-// CheckPeer connects to a peer URL as another member would, and returns an error if that fails.
-func (f *Follower) CheckPeer(ctx context.Context, peerURL string) error {
-	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
-	defer cancel()
-	_, err := getPeer(ctx, f.config.Load().peerDialer(f.last.Load().access), peerURL, "/version")
-	return remote.Explain(nil, err)
 }
 
 // StopWriting stops writing the cluster file until ResumeWriting is called. When it returns, no

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -114,6 +115,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 	defer cancel()
 	answers, causes := make(chan MemberStatus, len(clientURLs)), make([]string, len(clientURLs))
 	var all sync.WaitGroup
+	var foreign atomic.Uint64
 	for n, clientURL := range clientURLs {
 		all.Go(func() {
 			asked := row
@@ -130,6 +132,9 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 				cancel()
 				return
 			}
+			if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok {
+				foreign.Store(uint64(wrong.Seen))
+			}
 			causes[n] = remote.Explain(i.Explain, err).Error()
 			if len(m.ClientURLs) > 1 {
 				causes[n] = clientURL + ": " + causes[n]
@@ -142,7 +147,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 	if all.Wait(); len(answers) > 0 {
 		return <-answers
 	}
-	row.Status, row.Reason = member.Unreachable, strings.Join(causes, "; ")
+	row.Status, row.Reason, row.Foreign = member.Unreachable, strings.Join(causes, "; "), member.ClusterID(foreign.Load())
 	return row
 }
 

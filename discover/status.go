@@ -54,10 +54,15 @@ type MemberStatus struct {
 	PeerLink       string `json:"peer_link,omitempty"`
 	PeerLinkReason string `json:"peer_link_reason,omitempty"` // why it isn't LinkUp
 
+	Foreign member.ClusterID `json:"foreign,omitempty"` // the other cluster that answers at its client URL, if any
+
 	answeredBy member.MemberID
 	answeredAt string // a client URL; "" if there was no answer
 	serverName string // for the certificate at answeredAt
 }
+
+// AnsweredAt returns the client URL at which the member has answered, or "".
+func (s *MemberStatus) AnsweredAt() string { return s.answeredAt }
 
 func newMemberStatus(m member.Member) MemberStatus {
 	row := MemberStatus{

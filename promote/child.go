@@ -48,13 +48,7 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 		}
 	}
 	plan := &p.journal.Plan
-	binary := plan.Binary
-	if plan.Etcd == etcd.Embedded { // this program may have been moved since the plan was made
-		if self, err := os.Executable(); err == nil {
-			binary.Path = self
-		}
-	}
-	cmd := binary.Command(plan.EtcdFlags...)
+	cmd := plan.Program().Command(etcd.WithoutFlag(plan.EtcdFlags, httpURLsFlag)...)
 	cmd.Env = append(etcd.Environment(p.Environ), p.Variables(plan, p.journal.InitialCluster).Set...)
 	if p.etcdMetrics = p.Phase().IsMember(); p.etcdMetrics {
 		cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+os.Getenv("NOTIFY_SOCKET"))
@@ -63,6 +57,9 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	}
 	// If a variable is repeated, the last value is used.
 	cmd.Env = append(cmd.Env, "ETCD_LISTEN_CLIENT_URLS="+strings.Join(p.etcdURLs(), ","), "ETCD_SOCKET_REUSE_PORT=true")
+	if urls := p.HTTPURLs(plan); len(urls) > 0 {
+		cmd.Env = append(cmd.Env, etcd.Variable(httpURLsFlag)+"="+strings.Join(besideProxy(p.httpSocket(), urls), ","))
+	}
 	process, err := etcd.Start(cmd, p.Log)
 	if err != nil {
 		return err
@@ -101,16 +98,30 @@ func (p *Promoter) killEtcd() {
 	}
 }
 
-// etcdURLs returns the URLs at which etcd listens for clients.
-func (p *Promoter) etcdURLs() []string {
-	urls := append([]string{"unix://" + p.socket}, p.MoreClientURLs(&p.journal.Plan)...)
-	for _, raw := range p.ClientURLs {
+// etcdURLs returns the URLs at which etcd listens for gRPC clients.
+func (p *Promoter) etcdURLs() []string { return besideProxy(p.socket, p.GRPCURLs(&p.journal.Plan)) }
+
+// besideProxy returns the URLs of a private socket and of the client URLs. etcd can't share a unix socket with
+// the proxy, so it gets another path.
+func besideProxy(private string, clientURLs []string) []string {
+	urls := []string{"unix://" + private}
+	for _, raw := range clientURLs {
 		if strings.HasPrefix(raw, "unix") {
 			raw += datadir.EtcdSuffix
 		}
 		urls = append(urls, raw)
 	}
 	return urls
+}
+
+const httpSocketName = "http.sock"
+
+// httpSocket returns the private socket at which etcd serves HTTP.
+func (p *Promoter) httpSocket() string {
+	if len(p.HTTPURLs(&p.journal.Plan)) == 0 {
+		return p.socket
+	}
+	return filepath.Join(filepath.Dir(p.socket), httpSocketName)
 }
 
 // waitForLock waits until no etcd process uses the data directory. After a crash of etcdops, the old
@@ -140,11 +151,7 @@ func (p *Promoter) waitForLock(ctx context.Context) error {
 // allowedHost returns the first host in --host-whitelist, or "" without that flag. etcd refuses HTTP
 // requests to other hosts, even on a unix socket (ServeHTTP in server/embed/serve.go).
 func (p *Promoter) allowedHost() string {
-	list, isSet := etcd.FlagValue(p.journal.Plan.EtcdFlags, "host-whitelist")
-	if !isSet {
-		list = p.Settings["host-whitelist"]
-	}
-	host, _, _ := strings.Cut(list, ",")
+	host, _, _ := strings.Cut(p.MemberSettings(&p.journal.Plan)["host-whitelist"], ",")
 	return host
 }
 
@@ -166,7 +173,7 @@ func (p *Promoter) socketPaths() (paths []string) {
 
 // deleteSockets deletes etcd's unix sockets, except the links at the proxy's paths. etcd must not be running.
 func (p *Promoter) deleteSockets() error {
-	failed := datadir.Delete(p.privateSocket())
+	failed := errors.Join(datadir.Delete(p.privateSocket()), datadir.Delete(filepath.Join(p.DataDir, datadir.StateFolder, httpSocketName)))
 	if p.socket != "" && p.socket != p.privateSocket() {
 		failed = errors.Join(failed, datadir.DeleteFolder(filepath.Dir(p.socket)))
 	}
@@ -181,7 +188,7 @@ func (p *Promoter) deleteSockets() error {
 // operator can change them.
 func (p *Promoter) startMember(ctx context.Context) error {
 	plan := &p.journal.Plan
-	if found, err := etcd.HasLog(p.DataDir, plan.WALDir); err != nil || !found {
+	if _, err := etcd.HasLog(p.DataDir, plan.WALDir); !etcd.HasLogAt(p.DataDir, plan.WALDir) {
 		return errors.Join(err, fmt.Errorf("%s is a member, but %w in %s", plan.Name, ErrLostData, p.DataDir))
 	}
 	if err := p.deleteSockets(); err != nil {

@@ -1,6 +1,7 @@
 package promote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -10,19 +11,21 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
 )
 
 // RemovedMember returns the ID of the member whose log is in a directory, if that member was removed from
-// the cluster that f finds. Otherwise it returns 0.
+// the cluster that f finds. Otherwise it returns 0. If f finds another cluster, the error is a
+// *member.WrongClusterError.
 func RemovedMember(ctx context.Context, dataDir, walDir string, f *discover.Follower) (member.MemberID, error) {
 	id, clusterID, err := etcd.ReadIDs(dataDir, walDir)
 	if err != nil {
 		return 0, err
 	}
 	last, err := f.Refresh(ctx)
-	if err != nil {
+	if err = cmp.Or(err, remote.CheckCluster(clusterID, last.ClusterID)); err != nil {
 		return 0, err
 	}
 	// That list may be outdated, so ask for it again with a linearizable read.
@@ -46,24 +49,34 @@ func setAside(dir *datadir.Dir, walDir string, id member.MemberID) (string, erro
 	return dir.Path(name), errors.Join(dir.Rename(etcd.MemberFolder, name), deleteLog(walDir))
 }
 
-// DiscardMember deletes the data of a removed member, and the journal if there is one. After that, a proxy
-// can use the directory. Call it before Resume.
-func (p *Promoter) DiscardMember(walDir string, id member.MemberID) error {
+// SetMemberAside renames the data of a member that has no place in the cluster, and deletes the journal if
+// there is one. After that, a proxy can use the directory. Call it before Resume.
+func (p *Promoter) SetMemberAside() (path string, err error) {
+	walDir := p.WALDir()
+	id, _, err := etcd.ReadIDs(p.DataDir, walDir)
+	if err != nil {
+		return "", err
+	}
 	dir, err := datadir.Open(p.DataDir)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer dir.Close()
 	if p.journal != nil {
 		if err := p.journal.delete(); err != nil {
-			return err
+			return "", err
 		}
 		p.journal = nil
 	}
-	if _, err := setAside(dir, walDir, id); err != nil {
-		return err
+	return setAside(dir, walDir, id)
+}
+
+// WALDir returns the folder of the member's log, or "" if it is in the data directory. Call it before Resume.
+func (p *Promoter) WALDir() string {
+	if p.journal != nil {
+		return p.journal.Plan.WALDir
 	}
-	return Discard(p.DataDir)
+	return p.Settings["wal-dir"]
 }
 
 // Discard deletes the data of members that have left the cluster.

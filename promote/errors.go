@@ -14,6 +14,9 @@ var (
 // directory, because it would forget its votes.
 var ErrLostData = errors.New("its data is missing")
 
+// LeftBehindHint says how a member whose cluster was restored without it becomes a proxy.
+const LeftBehindHint = "stop this service, and start it with --discard-data and with the new cluster's --cluster-id"
+
 var errInterrupted = errors.New("interrupted")
 
 // PhaseError reports that an operation isn't possible in the current phase.

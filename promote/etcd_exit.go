@@ -17,7 +17,7 @@ func (p *Promoter) keepRunning(ctx context.Context, f func(*cluster.Learner) err
 			return err
 		}
 		err := f(&cluster.Learner{
-			ID: p.journal.MemberID, Process: p.etcd, Socket: p.socket, Host: p.allowedHost(),
+			ID: p.journal.MemberID, Process: p.etcd, Socket: p.httpSocket(), Host: p.allowedHost(),
 			DataDir: p.DataDir, WALDir: p.journal.Plan.WALDir,
 		})
 		if err == nil || p.etcd.IsRunning() || time.Since(began) > p.stall {

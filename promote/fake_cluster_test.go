@@ -35,6 +35,7 @@ type fakeCluster struct {
 	mu       sync.Mutex
 	members  map[uint64]fakeMember
 	leader   uint64
+	blocked  uint64      // the voter that can't connect to m3
 	isBehind bool        // the learner can't become a voter yet
 	failure  string      // if set, etcd fails at its start with this cause
 	starts   int         // how often etcd has joined
@@ -64,6 +65,8 @@ func newFakeCluster(t *testing.T, e *events) *fakeCluster {
 		pb.RegisterClusterServer(calls, v)
 		pb.RegisterMaintenanceServer(calls, v)
 		pages.HandleFunc("/members", c.serveMembers)
+		pb.RegisterLeaseServer(calls, v)
+		pages.HandleFunc("GET /metrics", v.serveMetrics)
 		pages.HandleFunc("/join", c.serveJoin)
 		pages.HandleFunc("/leader/{id}", c.serveLeader)
 		server := newServer(calls, pages)
@@ -171,10 +174,25 @@ func (c *fakeCluster) moveLeader(from, to uint64) error {
 // fakeVoter answers the gRPC calls to m1 or m2.
 type fakeVoter struct {
 	pb.UnimplementedKVServer
+	pb.UnimplementedLeaseServer
 	pb.UnimplementedClusterServer
 	pb.UnimplementedMaintenanceServer
 	*fakeCluster
 	id uint64
+}
+
+func (v *fakeVoter) serveMetrics(w http.ResponseWriter, _ *http.Request) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	fmt.Fprintf(w, "etcd_server_id{server_id=\"%x\"} 1\n", v.id)
+	if v.exit != nil && v.id != v.blocked {
+		fmt.Fprintf(w, "etcd_network_active_peers{Local=\"%x\",Remote=\"%x\"} 1\n", v.id, m3)
+	}
+}
+
+// LeaseGrant returns a lease without time, which means that there is no election timeout to wait for.
+func (v *fakeVoter) LeaseGrant(context.Context, *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
+	return &pb.LeaseGrantResponse{Header: header(v.id)}, nil
 }
 
 func (v *fakeVoter) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, error) {

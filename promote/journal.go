@@ -32,6 +32,7 @@ const (
 	StepHandOver = "hand-over" // clients connect to etcd instead of the proxy
 	StepFinish   = "finish"    // the proxy's last requests finish, and its folder is deleted
 	stepUndo     = "undo"      // of a promotion; after StepHandOver, its events record a demotion
+	stepUpdate   = "update"    // its entry contains a plan that replaces the earlier one
 )
 
 // Events in the journal.
@@ -46,7 +47,8 @@ const (
 // crash. It determines the phase. It contains the plan,
 // and an entry before and after each step, but no passwords. Each entry is synced to disk.
 type journal struct {
-	Plan           Plan
+	Plan           Plan            // as this process uses it: see Promoter.settle
+	stored         Plan            // as the next process will read it
 	MemberID       member.MemberID // 0 until the member has been added
 	InitialCluster string          // the value for etcd's --initial-cluster; empty until the member has been added
 
@@ -65,6 +67,7 @@ type entry struct {
 
 	MemberID       member.MemberID `json:"member_id,omitempty"`
 	InitialCluster string          `json:"initial_cluster,omitempty"`
+	Plan           *Plan           `json:"plan,omitempty"`
 }
 
 // openJournal opens the journal in a data directory. The error is fs.ErrNotExist if there is no
@@ -128,12 +131,27 @@ func (j *journal) read() error {
 		if e.MemberID != 0 {
 			j.MemberID, j.InitialCluster = e.MemberID, e.InitialCluster
 		}
+		if e.Plan != nil {
+			j.Plan = *e.Plan
+		}
 	}
+	j.stored = j.Plan
 	return nil
 }
 
-func (j *journal) write(step, event string) error {
-	e := entry{time.Now(), step, event, j.MemberID, j.InitialCluster}
+func (j *journal) write(step, event string) error { return j.append(entry{Step: step, Event: event}) }
+
+// store replaces the stored plan. Earlier releases ignore the entry.
+func (j *journal) store(plan Plan) error {
+	err := j.append(entry{Step: stepUpdate, Event: eventDone, Plan: &plan})
+	if err == nil {
+		j.stored = plan
+	}
+	return err
+}
+
+func (j *journal) append(e entry) error {
+	e.Time, e.MemberID, e.InitialCluster = time.Now(), j.MemberID, j.InitialCluster
 	line, err := json.Marshal(e)
 	if err == nil && !j.writing {
 		err = j.file.Truncate(j.end)

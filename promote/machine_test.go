@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -70,14 +71,14 @@ func anotherMachine(t *testing.T) *machine {
 func (m *machine) boot() error {
 	ctx, end := context.WithCancel(m.t.Context())
 	p := &promote.Promoter{
-		DataDir: m.plan.DataDir, ClientURLs: m.plan.AdvertiseClientURLs, Log: m.t.Output(), Journaled: m,
+		DataDir: m.plan.DataDir, ClientURLs: m.plan.AdvertiseClientURLs, Log: m.t.Output(), Journaled: m, Logger: slog.New(slog.DiscardHandler),
 		Environ: []string{"GORACE=atexit_sleep_ms=0", "GOCOVERDIR=" + m.t.TempDir()},
 	}
 	agent := &fakeAgent{events: m.events, refresh: func() { p.Follower.Refresh(ctx) }}
 	p.Agent = agent
 	m.Promoter, m.agent, m.ctx, m.end = p, agent, ctx, end
 	must(m.t, p.Open())
-	p.Follower = discover.NewFollower(p.Sources(discover.Config{InitialCluster: "m1=" + m.cluster.urls[m1], DataDir: p.DataDir}))
+	p.Follow(discover.Config{InitialCluster: "m1=" + m.cluster.urls[m1], DataDir: p.DataDir})
 	agent.runs.Store(!p.Phase().IsMember())
 	agent.refresh()
 	return p.Resume(ctx, end)

@@ -126,6 +126,7 @@ func (p *Promoter) connect(ctx context.Context, user User) *cluster.Cluster {
 			_ = sleep(ctx, restartPause)
 		}
 	}
+	last, _ = p.Follower.LastFor(ctx, user.Name, user.Password) // the first request reports the same error
 	id, own := last.ClusterID, member.MemberID(0)
 	if p.journal != nil { // the proxy may follow another cluster now
 		id, own = p.journal.Plan.ClusterID, p.journal.MemberID

@@ -124,3 +124,8 @@ func (p Phase) IsDemotion() bool { return phases[p].onContinue == demotes }
 
 // IsChanging reports whether a promotion, its undo or a demotion is in progress, or was interrupted.
 func (p Phase) IsChanging() bool { return phases[p].onContinue != refuses }
+
+// CanAbort reports whether --abort may still undo the change in progress.
+func (p Phase) CanAbort() bool {
+	return p != PhaseVoter && p != PhaseMember && (phases[p].onAbort == undoes || phases[p].onAbort == keepsMember)
+}

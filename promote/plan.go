@@ -24,6 +24,7 @@ type Request struct {
 	AddOnly             bool     `json:"add_only,omitempty"`    // only add the member to the cluster; the operator starts etcd
 	Replace             string   `json:"replace,omitempty"`     // name or ID of a member to remove
 	Demote              bool     `json:"demote,omitempty"`      // make the member a proxy again; the other fields are unused
+	Update              bool     `json:"update,omitempty"`      // change the settings of the member; empty fields stay as they are
 }
 
 // Plan describes what a promotion will do. It is the first line of the journal, as JSON.
@@ -39,6 +40,12 @@ type Plan struct {
 	Old            *Old        `json:"old,omitempty"`      // the member to remove; nil if there is none
 	Leftover       bool        `json:"leftover,omitempty"` // an earlier, failed join left a folder "member" behind
 	Stamp          string      `json:"stamp"`              // part of the names of renamed folders
+
+	// Inherited are settings of the other members. They apply unless the service or a flag has a value.
+	Inherited map[string]string `json:"inherited,omitempty"`
+	// Service has the service's own values of the settings that the plan overrides, as they were
+	// when the plan was made. If one of them changes, it overrides the plan.
+	Service map[string]string `json:"service,omitempty"`
 }
 
 // Old is a member that the new member replaces.
@@ -57,7 +64,9 @@ func (p *Promoter) Plan(r Request, binary etcd.Binary, members []discover.Member
 		r.ListenPeerURLs = listenURLs(r.PeerURLs)
 	}
 	if len(r.AdvertiseClientURLs) == 0 {
-		r.AdvertiseClientURLs = slices.DeleteFunc(slices.Clone(p.ClientURLs), func(raw string) bool { return !IsReachable(raw, members) })
+		r.AdvertiseClientURLs = slices.DeleteFunc(slices.Clone(p.ClientURLs), func(raw string) bool {
+			return !IsReachable(raw, members) || slices.Contains(p.HTTPURLs(&Plan{Request: r}), raw)
+		})
 	}
 	_, noLeftover := os.Lstat(filepath.Join(p.DataDir, etcd.MemberFolder))
 	var old *Old
@@ -69,14 +78,36 @@ func (p *Promoter) Plan(r Request, binary etcd.Binary, members []discover.Member
 	return &Plan{
 		Leftover: noLeftover == nil, Old: old,
 		Request: r, DataDir: p.DataDir, WALDir: p.Settings["wal-dir"], Binary: binary, Stamp: etcd.Stamp(),
-		MoreClientURLs: moreClientURLs(p.ClientURLs, r.AdvertiseClientURLs),
+		MoreClientURLs: moreClientURLs(p.ClientURLs, &r),
 		ClusterID:      p.Follower.Last().ClusterID,
 	}
 }
 
-// MoreClientURLs returns plan.MoreClientURLs without the URLs that the proxy listens on now.
+// MoreClientURLs returns the URLs at which the member listens for clients, but the proxy doesn't.
 func (p *Promoter) MoreClientURLs(plan *Plan) []string {
-	return slices.DeleteFunc(slices.Clone(plan.MoreClientURLs), func(raw string) bool { return anyCovers(p.ClientURLs, raw) })
+	more := slices.DeleteFunc(slices.Clone(plan.MoreClientURLs), func(raw string) bool { return anyCovers(p.ClientURLs, raw) })
+	return append(more, without(p.HTTPURLs(plan), p.ClientURLs)...)
+}
+
+// HTTPURLs returns the member's --listen-client-http-urls. If there are any, only these serve HTTP.
+func (p *Promoter) HTTPURLs(plan *Plan) []string {
+	return splitList(p.MemberSettings(plan)[httpURLsFlag])
+}
+
+// GRPCURLs returns the member's --listen-client-urls.
+func (p *Promoter) GRPCURLs(plan *Plan) []string {
+	return without(slices.Concat(p.ClientURLs, p.MoreClientURLs(plan)), p.HTTPURLs(plan))
+}
+
+const httpURLsFlag = "listen-client-http-urls"
+
+// Program returns the etcd to run.
+func (p *Plan) Program() etcd.Binary {
+	binary := p.Binary
+	if self, err := os.Executable(); p.Etcd == etcd.Embedded && err == nil { // this program may have been moved since the plan was made
+		binary.Path = self
+	}
+	return binary
 }
 
 // renamed returns the name that a folder in the data directory has during the promotion.
@@ -94,7 +125,7 @@ func (p *Promoter) Variables(plan *Plan, initialCluster string) Variables {
 			"ETCD_INITIAL_ADVERTISE_PEER_URLS=" + list(plan.PeerURLs),
 			"ETCD_INITIAL_CLUSTER_STATE=existing",
 			"ETCD_LISTEN_PEER_URLS=" + list(plan.ListenPeerURLs),
-			"ETCD_LISTEN_CLIENT_URLS=" + list(slices.Concat(p.ClientURLs, p.MoreClientURLs(plan))),
+			"ETCD_LISTEN_CLIENT_URLS=" + list(p.GRPCURLs(plan)),
 			"ETCD_ADVERTISE_CLIENT_URLS=" + list(plan.AdvertiseClientURLs),
 			"ETCD_DATA_DIR=" + plan.DataDir,
 		},
@@ -103,7 +134,7 @@ func (p *Promoter) Variables(plan *Plan, initialCluster string) Variables {
 	if plan.WALDir != "" {
 		v.Set = append(v.Set, "ETCD_WAL_DIR="+plan.WALDir)
 	}
-	settings := p.MemberSettings()
+	settings := p.MemberSettings(plan)
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		// etcd refuses to start if a flag and its variable are both set.
 		if !etcd.HasFlag(plan.EtcdFlags, name) {
@@ -124,15 +155,20 @@ func isForProxies(name string) bool {
 	return strings.HasPrefix(name, "proxy") || strings.HasPrefix(name, "discovery")
 }
 
-// MemberSettings returns the proxy's settings that also apply to a member.
-func (p *Promoter) MemberSettings() map[string]string {
-	settings := maps.Clone(p.Settings)
-	maps.DeleteFunc(settings, func(name, value string) bool {
-		return value == "" || NotForMembers[name] || isForProxies(name)
-	})
+// MemberSettings returns the settings that the member really gets, apart from those in NotForMembers. The
+// flags after -- override the service's settings, and these override the inherited ones.
+func (p *Promoter) MemberSettings(plan *Plan) map[string]string {
+	settings := map[string]string{}
+	maps.Copy(settings, plan.Inherited)
+	for name, value := range p.Settings {
+		if value != "" && !NotForMembers[name] && !isForProxies(name) && (value != "0" || settings[name] == "") { // 0 means etcd's default
+			settings[name] = value
+		}
+	}
+	maps.Copy(settings, etcd.FlagValues(plan.EtcdFlags))
 	// With --trusted-ca-file, a member requires client certificates even if --client-cert-auth is
 	// false (ServerConfig in client/pkg/transport/listener.go).
-	if auth, err := strconv.ParseBool(settings["client-cert-auth"]); err == nil && !auth {
+	if auth, err := strconv.ParseBool(settings["client-cert-auth"]); err == nil && !auth && !etcd.HasFlag(plan.EtcdFlags, "trusted-ca-file") {
 		delete(settings, "trusted-ca-file")
 	}
 	return settings

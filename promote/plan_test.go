@@ -93,7 +93,7 @@ func TestListenURLs(t *testing.T) {
 		{"http://10.0.0.4:2379", "http://m4.example:4001", "http://0.0.0.0:4001"},
 		{"http://10.0.0.4:2379", "http://192.0.2.1:2379", ""}, // another machine's address
 	} {
-		if got := strings.Join(moreClientURLs([]string{test.proxy}, []string{test.advertised}), ","); got != test.want {
+		if got := strings.Join(moreClientURLs([]string{test.proxy}, &Request{AdvertiseClientURLs: []string{test.advertised}}), ","); got != test.want {
 			t.Errorf("%s, advertised as %s: also listens on %q, want %q", test.proxy, test.advertised, got, test.want)
 		}
 	}

@@ -8,19 +8,20 @@
 package promote
 
 import (
-	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"io/fs"
+	"log/slog"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"etcdops/discover"
 	"etcdops/discover/datadir"
-	"etcdops/discover/member"
 	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
 )
@@ -54,12 +55,14 @@ type Promoter struct {
 	// Settings maps the names of etcd's flags, such as "data-dir", to the values that the proxy was
 	// started with. Paths are absolute.
 	Settings map[string]string
-	Environ  []string  // of this process; etcd gets most of it: see etcd.Environment
+	Environ  []string // of this process; etcd gets most of it: see etcd.Environment
+	CAFile   string   // that the proxy trusts for the members; absolute, or ""
+	Logger   *slog.Logger
 	Log      io.Writer // receives etcd's log
 	// Journaled receives a line "STEP EVENT" after each new entry in the journal.
 	Journaled io.Writer
 	Agent     Agent
-	Follower  *discover.Follower // must be set before Resume: see Sources
+	Follower  *discover.Follower // set by Follow
 
 	running atomic.Pointer[operation] // nil before Resume
 
@@ -82,6 +85,8 @@ type Promoter struct {
 func (p *Promoter) Open() (err error) {
 	if p.journal, err = openJournal(p.DataDir); errors.Is(err, fs.ErrNotExist) {
 		return nil
+	} else if err == nil {
+		p.readChanges()
 	}
 	return err
 }
@@ -103,23 +108,41 @@ func (p *Promoter) Phase() Phase {
 	return p.journal.phase()
 }
 
-// Sources adds what the journal knows about the cluster to the configured sources.
-func (p *Promoter) Sources(sources discover.Config) discover.Config {
+// Follow sets p.Follower. It adds what the journal knows about the cluster to the configured sources. Call
+// it before Resume.
+func (p *Promoter) Follow(sources discover.Config) {
 	if j := p.journal; j != nil {
-		sources.ClusterID = cmp.Or(sources.ClusterID, j.Plan.ClusterID)
+		if sources.ClusterID == 0 {
+			sources.ClusterID, sources.PinnedBy = j.Plan.ClusterID, "the data of "+j.Plan.Name
+		}
 		sources.ClusterFile = filepath.Join(j.Plan.DataDir, j.Plan.renamed(datadir.ProxyFolder), datadir.ClusterFile)
-		if phase := j.phase(); phase.IsMember() || phase.IsDemotion() { // the cluster file may have been deleted
-			sources.Known = []member.Member{{ClusterID: j.Plan.ClusterID, ID: j.MemberID, Name: j.Plan.Name, PeerURLs: j.Plan.PeerURLs}}
+	}
+	p.Follower = discover.NewFollower(sources)
+	if phase := p.Phase(); phase.IsMember() || phase.IsDemotion() { // the cluster file may have been deleted
+		p.followAsMember()
+	}
+}
+
+// followAsMember lets the Follower ask the peers as the member does, because the proxy may have no peer certificate.
+func (p *Promoter) followAsMember() {
+	plan := &p.journal.Plan
+	var conf *tls.Config
+	for name := range etcd.FlagValues(plan.EtcdFlags) {
+		if strings.HasPrefix(name, "peer-") {
+			conf, _ = etcd.PeerTLS(p.MemberSettings(plan)) // etcd reports the error
 		}
 	}
-	return sources
+	p.Follower.SetOwnMember(plan.PeerURLs, conf)
 }
 
 // Resume starts etcd if the phase requires it, and does what the table says for a restart. Unless the
 // phase is a member's, the proxy must be running. The Promoter calls end, which must cancel ctx, if the
 // process has to exit because etcd has.
 func (p *Promoter) Resume(ctx context.Context, end context.CancelFunc) (err error) {
-	p.end = end
+	if p.end = end; p.journal != nil {
+		p.storeChanges()
+		p.logOverrides()
+	}
 	rules := phases[p.Phase()]
 	switch rules.runs {
 	case etcdPart:

@@ -4,15 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"etcdops/discover/datadir"
 	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
 )
-
-// peerPatience is how long etcd may take to answer at its peer URL. It usually takes under a second.
-const peerPatience = time.Minute
 
 var promotionSteps = []struct {
 	name string
@@ -35,12 +31,13 @@ func (p *Promoter) promoteNew(ctx context.Context, plan *Plan) error {
 		}
 		return err
 	}
-	journal, err := createJournal(plan)
+	journal, err := createJournal(new(p.withService(*plan)))
 	if err != nil {
 		return err
 	}
 	p.locked(func() { p.journal = journal })
 	fmt.Fprintln(p.Journaled, "plan")
+	p.logOverrides()
 	return p.promote(ctx)
 }
 
@@ -161,14 +158,8 @@ func (p *Promoter) renameFolders() error {
 
 func (p *Promoter) catchUp(ctx context.Context) error {
 	err := p.keepRunning(ctx, func(l *cluster.Learner) error {
-		for _, peerURL := range p.journal.Plan.PeerURLs { // the other members connect to these URLs
-			problem := "the new member can't be reached at its peer URL " + peerURL
-			err := p.cluster.Wait(ctx, l, min(p.stall, peerPatience), "etcd to answer at "+peerURL, problem, func(ctx context.Context) error {
-				return p.Follower.CheckPeer(ctx, peerURL)
-			})
-			if err != nil {
-				return err
-			}
+		if err := p.awaitReached(ctx, l); err != nil {
+			return err
 		}
 		return p.cluster.CatchUp(ctx, l, p.stall)
 	})
@@ -206,6 +197,7 @@ func (p *Promoter) givePorts(ctx context.Context) error {
 
 // finish stops the proxy and deletes its folder.
 func (p *Promoter) finish(ctx context.Context) error {
+	p.followAsMember()
 	p.stopProxy(ctx)
 	if err := p.etcd.Err(); err != nil {
 		return err

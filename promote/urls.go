@@ -1,6 +1,7 @@
 package promote
 
 import (
+	"net"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -60,8 +61,7 @@ func listenURLs(advertised []string) []string {
 	var urls []string
 	for _, raw := range advertised {
 		if host, ip, port := split(raw); host != "localhost" && !ip.IsValid() {
-			scheme, _, _ := strings.Cut(raw, "://")
-			raw = scheme + "://0.0.0.0:" + port
+			raw = Scheme(raw) + "://0.0.0.0:" + port
 		}
 		if !anyCovers(urls, raw) {
 			urls = append(slices.DeleteFunc(urls, func(other string) bool { return covers(raw, other) }), raw)
@@ -72,11 +72,67 @@ func listenURLs(advertised []string) []string {
 
 // moreClientURLs returns the URLs that the member must listen on in addition to the proxy's URLs,
 // which often only contain localhost. URLs of other machines, such as load balancers, are left out.
-func moreClientURLs(proxyURLs, advertised []string) []string {
-	return listenURLs(slices.DeleteFunc(slices.Clone(advertised), func(raw string) bool {
-		_, ip, _ := split(raw) // a name may belong to this machine
-		return scope(raw) != everywhere || ip.IsValid() && !member.IsOwnAddress(ip.AsSlice()) || anyCovers(proxyURLs, raw)
-	}))
+func moreClientURLs(proxyURLs []string, r *Request) []string {
+	var urls []string
+	for _, raw := range r.AdvertiseClientURLs {
+		if scope(raw) == nowhere || anyCovers(proxyURLs, raw) {
+			continue
+		}
+		// If a name or a NAT leads to the peer port, it leads to the same address for clients.
+		host, _, port := split(raw)
+		if len(r.PeerURLs) == 1 && len(r.ListenPeerURLs) == 1 && Host(r.PeerURLs[0]) == host && scope(r.ListenPeerURLs[0]) == everywhere {
+			raw = Scheme(raw) + "://" + net.JoinHostPort(Host(r.ListenPeerURLs[0]), port)
+		} else if IsForeign(raw) {
+			continue
+		}
+		if !anyCovers(proxyURLs, raw) {
+			urls = append(urls, raw)
+		}
+	}
+	return listenURLs(urls)
+}
+
+// Listeners returns the URLs in listen at which connections to an advertised URL may arrive.
+func Listeners(listen []string, advertised string) []string {
+	found := slices.DeleteFunc(slices.Clone(listen), func(one string) bool { return !covers(one, advertised) })
+	if _, ip, _ := split(advertised); len(found) > 0 || ip.IsValid() && !IsForeign(advertised) {
+		return found
+	}
+	// A NAT or a load balancer may forward to any port that other machines can reach.
+	return slices.DeleteFunc(slices.Clone(listen), func(one string) bool { return !IsPublic(one) })
+}
+
+// IsForeign reports whether a URL has an IP address that this machine doesn't have.
+func IsForeign(raw string) bool {
+	_, ip, _ := split(raw)
+	return ip.IsValid() && !ip.IsLoopback() && !member.IsOwnAddress(ip.AsSlice())
+}
+
+// IsPublic reports whether other machines can connect to a program that listens on a URL.
+func IsPublic(listen string) bool { return Port(listen) != "" && scope(listen) != thisMachine }
+
+// Scheme returns the scheme of a URL.
+func Scheme(raw string) string {
+	scheme, _, _ := strings.Cut(raw, "://")
+	return scheme
+}
+
+// Host returns the name or address in a URL, or "" for a unix socket.
+func Host(raw string) string {
+	host, _, _ := split(raw)
+	return host
+}
+
+// Port returns the port of a URL, or "" for a unix socket.
+func Port(raw string) string {
+	_, _, port := split(raw)
+	return port
+}
+
+func splitList(text string) []string { return strings.Fields(strings.ReplaceAll(text, ",", " ")) }
+
+func without(urls, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(urls), func(raw string) bool { return slices.Contains(others, raw) })
 }
 
 func anyCovers(listen []string, advertised string) bool {

@@ -47,6 +47,7 @@ type agent struct {
 	log     *startLog
 	logger  *slog.Logger // writes to log
 	started time.Time
+	removal removal // for --discard-data
 
 	ctx, kill context.Context // done when the process should stop; and when it should do so at once
 	hangups   <-chan os.Signal
@@ -67,7 +68,16 @@ type agent struct {
 func Run(ctx context.Context, env Env, conf *config.Config) error {
 	drainCtx, killCtx, hangups, stop := watchSignals(ctx, env)
 	defer stop()
-	err := Retry(drainCtx, hangups, conf, env.Stderr, func() error { return newAgent(killCtx, env, conf, hangups).run(drainCtx) })
+	err := Retry(drainCtx, hangups, conf, env.Stderr, func() error {
+		a := newAgent(killCtx, env, conf, hangups)
+		err := a.run(drainCtx)
+		if exit, ok := errors.AsType[*etcd.ExitError](err); ok && exit.Removed() && a.removal == unconfirmed {
+			a = newAgent(killCtx, env, conf, hangups)
+			a.removal = confirmed
+			return a.run(drainCtx)
+		}
+		return err
+	})
 	if err == nil && killCtx.Err() != nil && ctx.Err() == nil {
 		return console.Fail(console.ExitInterrupted, errors.New("stopped by a second signal, open requests were interrupted"), "to let requests finish, send only one signal")
 	}
@@ -78,7 +88,7 @@ func newAgent(kill context.Context, env Env, conf *config.Config, hangups <-chan
 	a := &agent{Env: env, conf: conf, log: &startLog{to: new(bytes.Buffer)}, started: time.Now(), kill: kill, hangups: hangups}
 	limited := &limitedLog{Handler: conf.Logger(a.log).Handler()}
 	a.logger, a.undo = slog.New(limited), []func(){func() { limited.flush(kill) }}
-	a.promoter = &promote.Promoter{Agent: a, Environ: a.Environ, Log: a.Stderr, Journaled: a.Journaled, SocketAccess: conf.SocketAccess}
+	a.promoter = &promote.Promoter{Agent: a, Environ: a.Environ, Log: a.Stderr, Logger: a.logger, Journaled: a.Journaled, SocketAccess: conf.SocketAccess}
 	return a
 }
 
@@ -120,10 +130,10 @@ func (a *agent) prepareMembers() error {
 		a.logger.Warn("variables ignored", "names", strings.Join(ignored, ","))
 	}
 	a.members = proxy.NewMemberList(a.conf.RefreshInterval, a.logger)
-	sources := a.promoter.Sources(a.conf.Discovery(&a.tls.Load().TLS, a.logger))
+	sources := a.conf.Discovery(&a.tls.Load().TLS, a.logger)
 	sources.Waiting = func(w *discover.WaitingError) { a.members.Waiting(w.Error()) }
 	sources.UsesFallback = a.members.UsesFallback
-	a.promoter.Follower = discover.NewFollower(sources)
+	a.promoter.Follow(sources)
 	a.members.Source = a.promoter.Follower
 	return nil
 }

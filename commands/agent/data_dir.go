@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 
 	"etcdops/commands/console"
 	"etcdops/discover"
+	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
@@ -25,7 +27,10 @@ func (a *agent) openDataDir() (err error) {
 	if p.Settings, err = a.conf.EtcdSettings(); err != nil {
 		return err
 	}
-	for _, u := range a.conf.ListenClientURLs {
+	if ca := cmp.Or(a.conf.CACertFile, a.conf.TrustedCAFile, a.conf.PeerTrustedCAFile); ca != "" {
+		p.CAFile, _ = filepath.Abs(ca) // this has just worked for the data directory
+	}
+	for _, u := range a.listenOptions().ListenClientURLs {
 		p.ClientURLs = append(p.ClientURLs, u.String())
 	}
 	journalErr, hasLog := p.Open(), false
@@ -54,27 +59,58 @@ func (a *agent) openDataDir() (err error) {
 // discardMember deletes the data of a member that was removed from the cluster, if --discard-data is set.
 // isForeign means that etcdops didn't promote this member, so the agent can't start while the data exists.
 func (a *agent) discardMember(isForeign bool) error {
-	dir, walDir := a.conf.DataDir, a.conf.WALDir
+	dir, walDir, discards := a.conf.DataDir, a.promoter.WALDir(), a.conf.DiscardData
 	sources := a.conf.Discovery(&a.tls.Load().TLS, a.logger)
 	sources.DataDir, sources.BootstrapWait = "", -1
 	id, err := promote.RemovedMember(a.ctx, dir, walDir, discover.NewFollower(sources))
+	other, isRestored := errors.AsType[*member.WrongClusterError](err)
+	hint := "check that --initial-cluster contains current members; if auth is enabled and you are sure, run: mv " + dir + " " + dir + ".old"
+	if isRestored {
+		hint = "if the cluster was restored without this machine, also add --cluster-id " + other.Seen.String()
+	}
 	switch {
-	case id == 0 && !isForeign:
+	case discards && isRestored && other.Seen == sources.ClusterID:
+		// Nobody has confirmed that the data is no longer needed, so keep it.
+		path, err := a.promoter.SetMemberAside()
+		if err == nil {
+			a.logger.Info("kept the data of a member of another cluster", "path", path, "hint", "to delete it: etcdops proxy demote --discard-data")
+		}
+		return err
+	case discards && (id != 0 || a.removal == confirmed):
+	case !isForeign && err != nil:
+		a.removal = unconfirmed
+		a.logger.Warn("--discard-data has no effect: it is unknown whether the member was removed", "error", err, "hint", hint)
 		return nil
-	case err != nil && a.conf.DiscardData:
-		return console.Fail(console.ExitRefused, fmt.Errorf("can't find out whether the member in %s was removed from the cluster: %w", dir, err),
-			"check that --initial-cluster contains current members")
+	case !isForeign:
+		a.logger.Info("--discard-data has no effect: the member hasn't been removed")
+		return nil
+	case err != nil && discards:
+		return console.Fail(console.ExitRefused, fmt.Errorf("can't find out whether the member in %s was removed from the cluster: %w", dir, err), hint)
 	case id == 0:
-		return console.Fail(console.ExitRefused, errors.New("an etcd member that etcdops didn't promote has its data in "+cmp.Or(walDir, dir)),
+		return console.Fail(console.ExitRefused, errors.New("an etcd member that etcdops didn't promote has its data in "+cmp.Or(a.conf.WALDir, dir)),
 			"start etcd with that data directory, or use another --data-dir for the proxy; if the member was removed from the cluster, add --discard-data")
-	case !a.conf.DiscardData:
+	default:
 		return console.Fail(console.ExitRefused, fmt.Errorf("member %s was removed from the cluster, but its data is still in %s", id, dir), discardHint)
 	}
-	if err := a.promoter.DiscardMember(walDir, id); err != nil {
-		return fmt.Errorf("discard the data of member %s: %w", id, err)
+	path, err := a.promoter.SetMemberAside()
+	if err == nil {
+		err = promote.Discard(dir)
 	}
-	a.logger.Info("deleted the data of a removed member", "member_id", id)
+	if err != nil {
+		return fmt.Errorf("discard the data of the removed member: %w", err)
+	}
+	a.logger.Info("deleted the data of a removed member", "member_id", strings.TrimPrefix(filepath.Ext(path), "."))
 	return nil
 }
+
+// removal is what is known about a member's removal if the cluster can't be asked, for example because
+// auth is enabled. Its etcd finds out when it starts.
+type removal int
+
+const (
+	notAsked removal = iota
+	unconfirmed
+	confirmed // by etcd
+)
 
 const discardHint = "to delete this data and run a proxy here, add --discard-data"

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"math"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -84,7 +86,10 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 	var listen *ports.ListenError
 	var lookup *net.DNSError
 	var exit *etcd.ExitError
+	var path *fs.PathError
 	dir := conf.DataDir
+	absolute, _ := filepath.Abs(dir)
+	update := "etcdops proxy promote --update --data-dir " + absolute
 	patience, code, hint := forever, console.ExitFailed, "check the permissions of "+dir+", then start again"
 	switch {
 	case errors.As(err, &failure):
@@ -110,8 +115,15 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 		patience, code, hint = shortPatience, console.ExitRefused, "restore the data; to run a proxy here instead, run: etcdctl member remove ID; then: mv "+dir+" "+dir+".old"
 	case errors.As(err, &exit) && exit.Removed():
 		patience, code, hint = 0, console.ExitRefused, discardHint
+	case errors.As(err, &path) && path.Op == "fork/exec":
+		hint = "install etcd there, or choose another one: " + update + " --etcd PATH"
 	case errors.As(err, &exit):
 		code, hint = max(exit.Code, console.ExitFailed), "see etcd's log above"
+		if exit.BadAddress() {
+			hint = "if this machine has a new address, run: " + update + " --initial-advertise-peer-urls URL --advertise-client-urls URL"
+		} else if exit.Code > 0 {
+			hint += "; to change the member's flags: " + update + " -- FLAGS"
+		}
 		if exit.Signal != 0 {
 			code = 128 + int(exit.Signal)
 		}

@@ -28,16 +28,24 @@ func (a *agent) StartProxy() error {
 	return err
 }
 
+// listenOptions returns the options of the proxy. It serves all protocols at each URL, also at those that a
+// member only uses for HTTP.
+func (a *agent) listenOptions() proxy.Options {
+	options := a.conf.Options
+	options.ListenClientURLs = slices.Concat(options.ListenClientURLs, a.conf.ListenClientHTTPURLs)
+	return options
+}
+
 // listen opens the client URLs and the metrics URLs. After an error, call StopProxy.
 func (a *agent) listen() (err error) {
 	// If only some endpoints are our own, as on a machine that was a member, the proxy asks the others.
-	endpoints, isOwn := a.conf.Sources.Endpoints, policy.IsOwnURL(a.ctx, a.conf.ListenClientURLs)
+	endpoints, isOwn := a.conf.Sources.Endpoints, policy.IsOwnURL(a.ctx, a.listenOptions().ListenClientURLs)
 	if len(endpoints) > 0 && !slices.ContainsFunc(endpoints, func(u string) bool { return !isOwn(u) }) {
 		return a.conf.Bad(&a.conf.Sources.Endpoints, "use the members' client URLs; if a member is listening there, set other --listen-client-urls for the proxy",
 			"%s is this proxy itself", endpoints[0])
 	}
 	besideEtcd := a.promoter.Phase() != promote.PhaseProxy
-	if a.ports, err = ports.Listen(a.ctx, a.conf.Options.Options, besideEtcd, a.logger); err != nil {
+	if a.ports, err = ports.Listen(a.ctx, a.listenOptions().Options, besideEtcd, a.logger); err != nil {
 		return err
 	}
 	return a.serveMetrics(besideEtcd)
@@ -45,7 +53,7 @@ func (a *agent) listen() (err error) {
 
 // serve starts a proxy on the open ports. Beside etcd, it then takes all new connections.
 func (a *agent) serve() error {
-	s := &proxy.Server{Options: a.conf.Options, Ports: a.ports, Members: a.members, Logger: a.logger}
+	s := &proxy.Server{Options: a.listenOptions(), Ports: a.ports, Members: a.members, Logger: a.logger}
 	a.loading.Lock() // the server must not miss a reload
 	files := a.tls.Load()
 	s.ExplainMember = a.conf.Explain(config.Members, files.Members)

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/olekukonko/tablewriter"
-	"github.com/olekukonko/tablewriter/pkg/twwarp"
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
 	"github.com/olekukonko/tablewriter/renderer"
 	"github.com/olekukonko/tablewriter/tw"
@@ -137,28 +136,6 @@ func writeJSON(w io.Writer, value any) error {
 		return fmt.Errorf("print the result: %w", err)
 	}
 	return nil
-}
-
-// unit matches what Wrap keeps on one line: a word, or a command that people copy, up to a semicolon.
-var unit = regexp.MustCompile(`(?:etcdops|etcdctl|curl|dig|journalctl|ls|mv|openssl|ss|systemctl) [^;]*;?|\S+`)
-
-// Wrap breaks a text into lines of at most width columns, unless a single word or command is longer. If
-// width is 0, it returns the text.
-func Wrap(text string, width int) string {
-	if width == 0 {
-		return text
-	}
-	var lines []string
-	for line := range strings.SplitSeq(text, "\n") {
-		if twwidth.Width(line) <= width {
-			lines = append(lines, line)
-			continue
-		}
-		for _, words := range twwarp.WrapWords(unit.FindAllString(line, -1), 1, width, 1e5) {
-			lines = append(lines, strings.Join(words, " "))
-		}
-	}
-	return strings.Join(lines, "\n")
 }
 
 const columnGap = 2 // spaces between two columns

@@ -97,6 +97,7 @@ const (
 	Continue Action = "continue"
 	Abort    Action = "abort"
 	Discard  Action = "discard" // delete the data that demotions have kept
+	Update   Action = "update"  // store other settings for the member
 )
 
 // ChangeRequest describes a promotion or demotion.
@@ -107,16 +108,20 @@ type ChangeRequest struct {
 
 // ChangeAnswer is empty if the action has begun.
 type ChangeAnswer struct {
-	Preview *preflight.Preview `json:"preview,omitempty"` // for Preview, and for Start if it is refused
+	Preview *preflight.Preview `json:"preview,omitempty"` // for Preview and Update, and for Start if it is refused
 	Failure *console.Failure   `json:"failure,omitempty"`
 }
 
 // Change has the words for messages about a promotion or a demotion.
 type Change struct{ Noun, Command string }
 
-// ContinueHint says what to type after an interruption.
-func (c Change) ContinueHint() string {
-	return "continue with: " + c.Command + " --continue; or undo it with --abort"
+// ContinueHint says what to type after an interruption in a phase.
+func (c Change) ContinueHint(phase promote.Phase) string {
+	hint := "continue with: " + c.Command + " --continue"
+	if phase.CanAbort() {
+		hint += "; or undo it with --abort"
+	}
+	return hint
 }
 
 // ChangeOf returns the words for a demotion, or else for a promotion.

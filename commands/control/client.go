@@ -29,6 +29,9 @@ const answerLimit = 16 << 20 // bytes
 // ErrNoAnswer means that a proxy took too long to answer, for example because it is suspended.
 var ErrNoAnswer = errors.New("the proxy does not answer (is its process suspended?)")
 
+// ErrOldAgent means that the running proxy doesn't know a request.
+var ErrOldAgent = errors.New("this proxy still runs an earlier version of etcdops")
+
 // Client sends requests to a running proxy. Its errors wrap os.ErrPermission if the socket belongs
 // to another user, os.ErrNotExist or ECONNREFUSED if no proxy is running, and ErrNoAnswer after a
 // timeout.
@@ -117,6 +120,8 @@ func (r route[Request, Answer]) call(ctx context.Context, c *Client, request Req
 	switch {
 	case res.StatusCode == http.StatusConflict && json.Unmarshal(body, &refusal) == nil && refusal.Error != "":
 		return nil, &RefusedError{refusal.Error}
+	case res.StatusCode == http.StatusNotFound:
+		return nil, ErrOldAgent
 	case res.StatusCode != http.StatusOK:
 		return nil, fmt.Errorf("the proxy at %s responded with %s: %s", c.Path, res.Status, body)
 	}

@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,10 +22,7 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
-	"etcdops/discover/remote"
 	"etcdops/promote"
-	"etcdops/promote/cluster"
-	"etcdops/promote/preflight"
 	"etcdops/proxy"
 	"etcdops/proxy/admin"
 )
@@ -46,10 +44,10 @@ func (h *Handlers) Serve(ctx context.Context, dataDir string, logger *slog.Logge
 	membersRoute.handle(mux, h.members)
 	acceptRoute.handle(mux, h.acceptCluster)
 	stateRoute.handle(mux, h.state)
-	for _, action := range []Action{Preview, Start, Continue, Abort, Discard} {
+	for _, action := range []Action{Preview, Start, Continue, Abort, Discard, Update} {
 		changeRoute(action).handle(mux, func(ctx context.Context, r ChangeRequest) (ChangeAnswer, error) {
 			preview, err := h.change(ctx, action, r)
-			return ChangeAnswer{preview, explain(err, ChangeOf(r.Demote))}, nil
+			return ChangeAnswer{preview, explain(err, ChangeOf(r.Demote), h.Promoter.Phase())}, nil
 		})
 	}
 
@@ -99,11 +97,14 @@ func (h *Handlers) report(context.Context, struct{}) (admin.Report, error) {
 }
 
 func (h *Handlers) acceptCluster(ctx context.Context, r acceptRequest) (AcceptAnswer, error) {
-	switch phase := h.Promoter.Phase(); {
+	state := h.Promoter.State()
+	switch phase := state.Phase; {
 	case r.ClusterID == 0:
 		return AcceptAnswer{}, errors.New("the request has no cluster ID")
 	case phase.IsChanging():
 		return AcceptAnswer{}, fmt.Errorf("a %s is in progress: finish or undo it first", ChangeOf(phase.IsDemotion()).Noun)
+	case phase.IsMember() && r.ClusterID != state.Plan.ClusterID:
+		return AcceptAnswer{}, fmt.Errorf("the data of member %s belongs to cluster %s; restore it too, or %s", state.Plan.Name, state.Plan.ClusterID, promote.LeftBehindHint)
 	}
 	before, err := h.Members.Accept(ctx, r.ClusterID)
 	return AcceptAnswer{before, r.ClusterID, len(h.Promoter.Follower.Last().Members), h.Members.Endpoints(), h.Pinned}, err
@@ -125,6 +126,7 @@ func (h *Handlers) members(ctx context.Context, user promote.User) (Members, err
 		h.links.Mark(ctx, follower.Inspector("", ""), report.Members)
 		status = h.Status()
 		markUsed(report.Members, status.Endpoints)
+		markOwn(report.Members, h.Promoter.State())
 		report.Fallbacks = status.UsedFallbacks()
 	}
 	return report, nil
@@ -133,7 +135,8 @@ func (h *Handlers) members(ctx context.Context, user promote.User) (Members, err
 // inspectMembers refreshes the member list and asks the members at the same time, because both are
 // slow if members hang or are far away. If the list has changed, it asks again.
 func inspectMembers(ctx context.Context, follower *discover.Follower, inspector *discover.Inspector) []discover.MemberStatus {
-	last := follower.Last()
+	last, _ := follower.LastFor(ctx, inspector.Username, inspector.Password) // the rows show the same error
+	before := follower.Last()
 	refreshing, done := context.WithTimeout(ctx, refreshWait)
 	go func() {
 		defer done()
@@ -141,7 +144,7 @@ func inspectMembers(ctx context.Context, follower *discover.Follower, inspector 
 	}()
 	rows := inspector.InspectWithFallbacks(ctx, last.Members, last.Fallbacks)
 	<-refreshing.Done()
-	if now := follower.Last(); !reflect.DeepEqual(now.Members, last.Members) {
+	if now := follower.Last(); !reflect.DeepEqual(now.Members, before.Members) {
 		return inspector.InspectWithFallbacks(ctx, now.Members, now.Fallbacks)
 	}
 	return rows
@@ -180,75 +183,21 @@ func markUsed(members []discover.MemberStatus, endpoints []admin.Endpoint) {
 	}
 }
 
-func (h *Handlers) state(context.Context, struct{}) (State, error) {
-	s := h.Promoter.State()
-	return State{
-		State: s, Failure: explain(s.Err, ChangeOf(s.OfDemotion)), PID: os.Getpid(),
-		Member: s.Phase.IsMember(), Undoing: s.Phase.IsUndo() || s.Phase.IsDemotion(), Demoting: s.Phase.IsDemotion(),
-	}, nil
-}
-
-// change begins an action. It returns a preview if that was requested, or if Start is refused.
-func (h *Handlers) change(ctx context.Context, action Action, r ChangeRequest) (*preflight.Preview, error) {
-	p := h.Promoter
-	switch action {
-	case Continue:
-		return nil, p.Continue(r.Options)
-	case Abort:
-		return nil, p.Abort(r.Options)
-	case Discard:
-		return nil, promote.Discard(p.DataDir)
+// markOwn says what to do if this machine's member and the cluster disagree.
+func markOwn(members []discover.MemberStatus, state promote.State) {
+	i := slices.IndexFunc(members, func(m discover.MemberStatus) bool { return m.ID == state.MemberID })
+	if i < 0 || !state.Phase.IsMember() {
+		return
 	}
-	preview, err := preflight.Run(ctx, p, r.Request, r.User)
-	switch {
-	case err != nil || len(preview.Refusals) > 0 || action == Preview:
-		return preview, err
-	case r.Demote:
-		return nil, p.Demote(r.Options)
+	own, advice := &members[i], ""
+	switch listed, used := strings.Join(own.PeerURLs, ","), strings.Join(state.Plan.PeerURLs, ","); {
+	case own.Status != member.Healthy && slices.ContainsFunc(members, func(m discover.MemberStatus) bool { return m.Foreign != 0 }):
+		advice = "if the cluster was restored without this machine, " + promote.LeftBehindHint
+	case !discover.SamePeerURLs(own.PeerURLs, state.Plan.PeerURLs):
+		advice = fmt.Sprintf("the cluster has the peer URL %s, but this machine uses %s; if the cluster is right, run this and restart the service: "+
+			"etcdops proxy promote --update --initial-advertise-peer-urls %[1]s --data-dir %[3]s; otherwise: etcdctl member update %s --peer-urls %[2]s", listed, used, state.Plan.DataDir, own.ID)
 	}
-	return nil, p.Start(preview.Plan, r.Options)
-}
-
-// explain adds an exit code and a hint to the error of a promotion or demotion.
-func explain(err error, change Change) *console.Failure {
-	if err == nil {
-		return nil
-	}
-	var (
-		other    *promote.PhaseError
-		half     *promote.HalfwayError
-		undone   *promote.UndoneError
-		voter    *cluster.VoterError
-		replaced *promote.ReplacedError
-	)
-	f := &console.Failure{Code: console.ExitRefused, Message: console.OneLine(err.Error())}
-	needsUser := errors.Is(err, remote.ErrNeedsUser) || errors.Is(err, cluster.ErrNeedsRoot) || errors.Is(err, cluster.ErrWrongPassword)
-	switch {
-	case errors.Is(err, promote.ErrRunning), errors.As(err, &other) && other.Phase.IsChanging():
-		f.Code, f.Hint = console.ExitLocked, "see its progress with: "+change.Command
-	case errors.As(err, &voter):
-		f.Hint = fmt.Sprintf("continue with: etcdops proxy promote --continue; or remove the member yourself: etcdctl member remove %s", voter.ID)
-	case errors.As(err, &replaced):
-		f.Hint = "if you want to keep that member, stop this proxy and delete " + replaced.Journal
-	case errors.As(err, &undone) && undone.Refused:
-		f.Message, f.Hint = "refused, nothing was changed: "+f.Message, "if another member is joining, wait for it; otherwise fix the cause; then run this command again"
-		if needsUser {
-			f.Hint = "add --user NAME --password-file FILE for an etcd user that has the root role"
-		}
-	case errors.As(err, &undone):
-		f.Code, f.Message, f.Hint = console.ExitFailed, change.Noun+" undone: "+f.Message, "fix the cause, then run this command again; etcd's log is in the proxy's log"
-	case errors.As(err, &half) && needsUser:
-		f.Code, f.Hint = console.ExitHalfway, "run this command again with --user NAME --password-file FILE for an etcd user that has the root role"
-	case errors.As(err, &half):
-		f.Code, f.Hint = console.ExitHalfway, change.ContinueHint()
-	case errors.As(err, new(*cluster.UnknownOutcomeError)):
-		f.Code, f.Hint = console.ExitHalfway, "to see whether the new member was added: etcdops proxy members"
-	case errors.Is(err, os.ErrPermission):
-		f.Hint = "check the permissions of the proxy's user"
-	default:
-		f.Hint = "see the members with: etcdops proxy members"
-	}
-	return f
+	own.Reason = console.OneLine(own.Reason + "\n" + advice)
 }
 
 // guardedListener only accepts connections from root and the agent's own user.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 )
 
 // Delete deletes a file or an empty directory. A missing one is not an error.
@@ -109,4 +110,13 @@ func Lock(dataDir string) (*os.File, error) {
 		return nil, fmt.Errorf("lock the data directory: %w", err)
 	}
 	return file, nil
+}
+
+// BecomeOwner makes a process of root run as the user and the group that own a path, until it exits.
+func BecomeOwner(path string) error {
+	info, err := os.Stat(path)
+	if err != nil || os.Geteuid() != 0 || owner(info) == 0 {
+		return err
+	}
+	return errors.Join(syscall.Setgroups(nil), syscall.Setgid(int(info.Sys().(*syscall.Stat_t).Gid)), syscall.Setuid(int(owner(info))))
 }

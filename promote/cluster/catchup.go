@@ -26,7 +26,7 @@ const (
 //
 // After a *LearnerError, or after the learner's process has exited, the learner can't become a voter.
 func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Duration) error {
-	if voter, err := c.isVoter(ctx, l.ID); voter || isFinal(err) {
+	if voter, err := c.IsVoter(ctx, l.ID); voter || isFinal(err) {
 		return err
 	}
 	defer c.Reporter.Progress(nil)
@@ -42,6 +42,11 @@ func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Dur
 		progress := pace.progress(dbSize)
 		c.Reporter.Progress(&progress)
 		switch err = errors.Join(err, learnerErr); {
+		case c.isFull && !isUnknown: // it would never report that it is healthy
+			return true, &LearnerError{
+				"a member's database has reached its space quota, so writes fail (alarm NOSPACE)",
+				"make room, or raise --quota-backend-bytes on all members; then run: etcdctl alarm disarm",
+			}
 		case err != nil:
 			near = 0
 		case progress.Behind > readyBehind:
@@ -65,7 +70,7 @@ func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Dur
 			}
 		}
 		if idle := pace.idle(); idle >= stallTimeout {
-			return true, &LearnerError{fmt.Sprintf("the new member got no data for %s: %s", idle.Round(time.Second), Plain(err))}
+			return true, &LearnerError{Reason: fmt.Sprintf("the new member got no data for %s: %s", idle.Round(time.Second), Plain(err))}
 		}
 		return false, err
 	})
@@ -84,21 +89,22 @@ func (c *Cluster) promote(ctx context.Context, id member.MemberID) error {
 		return err
 	})
 	if errors.Is(err, rpctypes.ErrMemberNotLearner) || errors.Is(err, rpctypes.ErrMemberNotFound) {
-		if voter, listErr := c.isVoter(ctx, id); voter || isFinal(listErr) {
+		if voter, listErr := c.IsVoter(ctx, id); voter || isFinal(listErr) {
 			return listErr
 		}
 	}
 	return err
 }
 
-func (c *Cluster) isVoter(ctx context.Context, id member.MemberID) (bool, error) {
+// IsVoter reports whether a member is a voter. If it was removed, the error is a *LearnerError.
+func (c *Cluster) IsVoter(ctx context.Context, id member.MemberID) (bool, error) {
 	members, err := c.Members(ctx)
 	if err != nil {
 		return false, err
 	}
 	i := slices.IndexFunc(members, func(m member.Member) bool { return m.ID == id })
 	if i < 0 {
-		return false, &LearnerError{fmt.Sprintf("member %s was removed from the cluster", id)}
+		return false, &LearnerError{Reason: fmt.Sprintf("member %s was removed from the cluster", id)}
 	}
 	return !members[i].IsLearner, nil
 }
@@ -129,7 +135,7 @@ func (c *Cluster) Wait(ctx context.Context, l *Learner, timeout time.Duration, w
 		case err == nil:
 			return true, nil
 		case time.Since(began) >= timeout:
-			return true, &LearnerError{problem + ": " + Plain(err)}
+			return true, &LearnerError{Reason: problem + ": " + Plain(err)}
 		case time.Since(said) >= sayInterval:
 			said = time.Now()
 			c.Reporter.Sayf("waiting for %s, %v so far: %s", what, time.Since(began).Round(time.Second), Plain(err))

@@ -106,7 +106,7 @@ func TestCatchUpAnswers(t *testing.T) {
 			defer c.Close()
 			polls, stall := 0, time.Minute
 			c.Reporter = &recorder{progress: func() { polls++ }}
-			if test.want != nil && test.want(&LearnerError{"the new member got no data"}) {
+			if test.want != nil && test.want(&LearnerError{Reason: "the new member got no data"}) {
 				stall = time.Second
 			}
 			err := c.CatchUp(t.Context(), newFakeLearner(t, test.applied...), stall)

@@ -21,6 +21,9 @@ var (
 	ErrNeedsRoot     = errors.New("only an etcd user that has the root role can change the members")
 )
 
+// UserHint says what to do about these errors.
+const UserHint = "add --user NAME --password-file FILE for an etcd user that has the root role"
+
 // UnknownOutcomeError reports that a change was requested, but it is unknown whether the cluster has
 // made the change or will still make it. The member list will show the result.
 type UnknownOutcomeError struct{ Err error }
@@ -39,7 +42,10 @@ func (e *VoterError) Error() string {
 }
 
 // LearnerError reports why the new member can't become a voter, or doesn't serve requests.
-type LearnerError struct{ Reason string }
+type LearnerError struct {
+	Reason string
+	Hint   string // what to do; may be empty
+}
 
 func (e *LearnerError) Error() string { return e.Reason }
 

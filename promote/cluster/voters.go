@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -85,6 +86,7 @@ func (c *Cluster) voter() string { return c.Endpoints[c.next%len(c.Endpoints)] }
 func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err error) {
 	var best *clientv3.StatusResponse
 	var causes []error
+	c.led = map[member.MemberID]string{}
 	for _, endpoint := range c.Endpoints {
 		var now *clientv3.StatusResponse
 		err := c.call(ctx, endpoint, statusTimeout+c.setUp, func(ctx context.Context, client *clientv3.Client) (err error) {
@@ -98,7 +100,9 @@ func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err e
 			causes = append(causes, fmt.Errorf("%s: %s", endpoint, Plain(err)))
 			continue
 		}
-		index = max(index, now.RaftIndex)
+		if index = max(index, now.RaftIndex); now.Leader != 0 {
+			c.led[member.MemberID(now.Header.MemberId)] = endpoint
+		}
 		// After an election, the old leader may still think that it is the leader.
 		if best == nil || now.Leader == now.Header.MemberId && now.RaftTerm >= best.RaftTerm {
 			best, c.leader, c.leaderID = now, endpoint, member.MemberID(now.Leader)
@@ -107,6 +111,7 @@ func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err e
 	if c.silent = errors.Join(causes...); best == nil {
 		return 0, 0, fmt.Errorf("no voter answers: %w", c.silent)
 	}
+	c.isFull = strings.Contains(strings.Join(best.Errors, " "), "NOSPACE")
 	switch {
 	case index != c.index:
 		c.index, c.moved = index, time.Now()
@@ -158,4 +163,12 @@ func (c *Cluster) Close() {
 		_ = client.Close() // no request is in progress
 	}
 	c.clients = nil
+}
+
+// NeedsUser reports whether the cluster refuses changes because the user is missing or wrong. It changes nothing.
+func (c *Cluster) NeedsUser(ctx context.Context) bool {
+	return len(c.Endpoints) > 0 && isAuth(c.call(ctx, c.voter(), readTimeout, func(ctx context.Context, client *clientv3.Client) error {
+		_, err := client.RoleList(ctx) // like a change, this needs the root role
+		return err
+	}))
 }

@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -37,6 +38,13 @@ func HasLog(dataDir, walDir string) (bool, error) {
 	return false, nil
 }
 
+// HasLogAt reports whether there is a member's log where etcd looks for it: in walDir, or in the data
+// directory if walDir is empty.
+func HasLogAt(dataDir, walDir string) bool {
+	entries, _ := os.ReadDir(cmp.Or(walDir, filepath.Join(dataDir, MemberFolder, "wal")))
+	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return IsLog(entry.Name()) })
+}
+
 // IsLog reports whether a file is part of a member's log (Exist in
 // server/storage/wal/util.go).
 func IsLog(name string) bool { return strings.HasSuffix(name, ".wal") }
@@ -58,29 +66,3 @@ func SetAsideFailedStart(dataDir string) (string, error) {
 
 // Stamp returns the current time in the format for the names of renamed folders.
 func Stamp() string { return time.Now().UTC().Format("20060102T150405Z") }
-
-// HasFlag reports whether one of etcd's flags is among the arguments.
-func HasFlag(args []string, name string) bool {
-	_, isSet := FlagValue(args, name)
-	return isSet
-}
-
-// FlagValue returns the value of one of etcd's flags, and whether the flag is among the arguments.
-func FlagValue(args []string, name string) (string, bool) {
-	for i, arg := range args {
-		flag, value, hasValue := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(arg, "-"), "-"), "=")
-		if !strings.HasPrefix(arg, "-") || flag != name {
-			continue
-		}
-		if !hasValue && i+1 < len(args) {
-			value = args[i+1]
-		}
-		return value, true
-	}
-	return "", false
-}
-
-// Variable returns the name of the environment variable for one of etcd's flags.
-func Variable(flag string) string {
-	return "ETCD_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}

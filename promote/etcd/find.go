@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -46,17 +47,9 @@ func Find(ctx context.Context, path string) (Binary, error) {
 	case err != nil:
 		return Binary{}, fmt.Errorf("no program %s: %w", path, Cause(err))
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, binaryTimeout, errors.New("no response in time"))
-	defer cancel()
-	cmd := exec.CommandContext(ctx, b.Path, append(slices.Clone(b.Args), "--version")...)
-	cmd.Env = Environment(os.Environ()) // without ETCD_ variables, which would change its settings
-	cmd.WaitDelay = binaryTimeout       // a child process may keep the pipe open
-	answer, err := cmd.CombinedOutput()
-	if ctx.Err() != nil {
-		err = context.Cause(ctx)
-	}
+	answer, err := b.version(ctx, nil)
 	if err != nil {
-		return Binary{}, fmt.Errorf("run %s --version: %w", b.Path, Cause(err))
+		return Binary{}, err
 	}
 	found := versionLine.FindSubmatch(answer)
 	if found == nil {
@@ -64,6 +57,32 @@ func Find(ctx context.Context, path string) (Binary, error) {
 	}
 	b.Version = string(found[1])
 	return b, nil
+}
+
+// CheckFlags returns an error if this etcd doesn't know one of the flags, or can't parse its value.
+func (b Binary) CheckFlags(ctx context.Context, flags []string) error {
+	answer, err := b.version(ctx, flags)
+	for line := range strings.Lines(string(answer)) {
+		if _, cause := explain(strings.TrimSpace(line)); cause != "" && err != nil {
+			return errors.New(cause)
+		}
+	}
+	return err
+}
+
+// version returns the output of etcd --version. etcd parses the other flags first.
+func (b Binary) version(ctx context.Context, flags []string) ([]byte, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, binaryTimeout, errors.New("no response in time"))
+	defer cancel()
+	cmd := exec.CommandContext(ctx, b.Path, slices.Concat(b.Args, []string{"--version"}, flags)...)
+	cmd.Env = Environment(os.Environ())                  // without ETCD_ variables, which would change its settings
+	cmd.WaitDelay = binaryTimeout                        // a child process may keep the pipe open
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // the path may be from another user, and the terminal root's
+	answer, err := cmd.CombinedOutput()
+	if err = cmp.Or(context.Cause(ctx), err); err != nil {
+		return answer, fmt.Errorf("run %s --version: %w", b.Path, Cause(err))
+	}
+	return answer, nil
 }
 
 // Command returns the command that runs this etcd. The caller must set its environment: see

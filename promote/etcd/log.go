@@ -61,6 +61,20 @@ func (l *lastLines) cause() string {
 	return cause
 }
 
+// rejection returns why etcd last refused a TLS handshake at a peer URL, or "".
+func (l *lastLines) rejection() (cause string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, line := range l.lines {
+		var entry struct{ Msg, Error string }
+		if json.Unmarshal([]byte(line), &entry) == nil && entry.Error != "EOF" &&
+			(entry.Msg == "rejected connection" || entry.Msg == "rejected connection on peer endpoint") {
+			cause = entry.Error
+		}
+	}
+	return cause
+}
+
 // RemovedText is what etcd logs after its member has been removed from the cluster (api/rafthttp/util.go
 // in server/etcdserver).
 const RemovedText = "the member has been permanently removed from the cluster"
@@ -77,7 +91,7 @@ func explain(line string) (rank int, cause string) {
 		// etcd doesn't log this as an error, but then waits without a time limit
 		// (server/storage/backend.go).
 		return 4, "the data directory is in use by another process"
-	case begins("flag provided but not defined"), begins("invalid value "): // from package flag
+	case begins("flag provided but not defined"), begins("invalid value "), begins("invalid boolean value "): // from package flag
 		return 3, line
 	case begins("panic: "), begins("fatal error: "):
 		return 1, line

@@ -119,6 +119,9 @@ func (e *ExitError) Error() string { return e.Text }
 // Removed reports whether the member was removed from the cluster.
 func (e *ExitError) Removed() bool { return strings.Contains(e.Text, RemovedText) }
 
+// BadAddress reports whether etcd couldn't listen on an address that this machine doesn't have.
+func (e *ExitError) BadAddress() bool { return strings.Contains(e.Text, syscall.EADDRNOTAVAIL.Error()) }
+
 // ClusterNotReady reports whether etcd refused to join because the cluster hasn't decided on its version
 // yet, or because a member hasn't applied the change that added the new member. etcd reports the same
 // errors if the versions are incompatible (isCompatibleWithVers in server/etcdserver/cluster_util.go), or
@@ -135,6 +138,9 @@ func (p *Process) Err() error {
 	}
 	return p.err
 }
+
+// Rejection returns why a TLS handshake at a peer URL has recently failed, or "".
+func (p *Process) Rejection() string { return p.lastLog.rejection() }
 
 // Poll repeats f until f reports that it is done, and returns the error of the last call. If the process
 // exits or ctx is done first, Poll returns the reason.

@@ -1,43 +1,56 @@
 package preflight
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"net/url"
 	"os"
 	"slices"
-	"strconv"
-	"strings"
 
 	"etcdops/promote/etcd"
 )
 
-// certificate checks that the member can use the proxy's certificate.
-func (c *check) certificate() {
-	settings := c.promoter.MemberSettings()
-	certFile, keyFile := settings["cert-file"], settings["key-file"]
-	if auto, _ := strconv.ParseBool(settings["auto-tls"]); auto && certFile == "" {
-		certFile, keyFile = etcd.AutoTLSFiles(c.plan.DataDir)
-	}
-	if certFile == "" || etcd.HasFlag(c.plan.EtcdFlags, "cert-file") {
+// serverCertificate checks that clients will accept the member's certificate, and that it will accept theirs.
+func (c *check) serverCertificate() {
+	if !hasHTTPS(slices.Concat(c.promoter.ClientURLs, c.promoter.MoreClientURLs(c.Plan))) {
 		return
 	}
-	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
-	if err != nil {
-		return // etcd reports this error when it starts
-	}
-	for _, raw := range c.plan.AdvertiseClientURLs {
-		if u, err := url.Parse(raw); err == nil && u.Scheme == "https" && pair.Leaf.VerifyHostname(u.Hostname()) != nil {
-			c.refuseHere("get a certificate that also covers this name", "clients would refuse %s: %s isn't valid for that name", raw, certFile)
+	client := c.promoter.Follower.Dialer("", "").TLS // other proxies probably have the same settings
+	roots := client.RootCAs
+	if etcd.IsOn(c.settings["auto-tls"]) && c.settings["cert-file"] == "" {
+		cert, key := etcd.AutoTLSFiles(c.Plan.DataDir)
+		if _, err := os.Stat(cert); err != nil {
+			return // etcd creates it
 		}
+		c.settings["cert-file"], c.settings["key-file"], roots = cert, key, nil
 	}
+	chain := c.loadPair("cert-file", "key-file")
+	if chain == nil || !c.usable("cert-file", chain, x509.ExtKeyUsageServerAuth) {
+		return
+	}
+	hasOtherName := client.VerifyConnection != nil && client.VerifyConnection(tls.ConnectionState{PeerCertificates: chain}) == nil // --tls-server-name
+	if raw := wrongName(chain[0], c.Plan.AdvertiseClientURLs); raw != "" && !hasOtherName {
+		c.refuseHere("get a certificate that also covers this name", "clients would refuse %s: %s isn't valid for that name%s", raw, c.file("cert-file"), namesOf(chain[0]))
+	} else if err := verify(chain, roots, x509.ExtKeyUsageServerAuth); err != nil && roots != nil && hasHTTPS(c.Plan.AdvertiseClientURLs) {
+		c.refuseHere("get a certificate from the members' CA", "clients would refuse %s: it isn't signed by the CA in %s", c.file("cert-file"), c.promoter.CAFile)
+	}
+	if clients := c.loadCA("trusted-ca-file"); clients != nil {
+		c.clientCertificates(chain, clients)
+	}
+}
+
+// clientCertificates checks a member that requires client certificates.
+func (c *check) clientCertificates(chain []*x509.Certificate, roots *x509.CertPool) {
 	// Unlike etcd, the proxy also accepts a revocation list in PEM (checkCRL in
 	// client/pkg/transport/listener_tls.go).
 	revoked := &x509.RevocationList{}
-	if path := settings["client-crl-file"]; path != "" && !etcd.HasFlag(c.plan.EtcdFlags, "client-crl-file") {
-		text, _ := os.ReadFile(path)
-		if revoked, err = x509.ParseRevocationList(text); err != nil {
+	if path := c.settings["client-crl-file"]; path != "" {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			c.unreadable("client-crl-file", err)
+			return
+		} else if revoked, err = x509.ParseRevocationList(text); err != nil {
 			c.refuseHere("convert it with: openssl crl -outform DER -in "+path+" -out "+path+".der; then restart the proxy with that file",
 				"etcd would refuse all clients, because --client-crl-file %s isn't in DER format: %v", path, err)
 			return
@@ -46,52 +59,27 @@ func (c *check) certificate() {
 	// To serve JSON requests, etcd connects to its own port over gRPC. It uses its client certificate
 	// or, if there is none, the port's server certificate (grpcGatewayDial in server/embed/etcd.go;
 	// baseConfig in client/pkg/transport/listener.go).
-	hasGateway := !etcd.HasFlag(c.plan.EtcdFlags, "enable-grpc-gateway") && settings["enable-grpc-gateway"] != "false"
-	if settings["trusted-ca-file"] == "" || !hasGateway || !strings.Contains(strings.Join(c.promoter.ClientURLs, ","), "https://") {
-		return
+	certFile := c.settings["cert-file"]
+	if c.settings["client-cert-file"] != "" {
+		if certFile, chain = c.settings["client-cert-file"], c.loadPair("client-cert-file", "client-key-file"); chain == nil {
+			return
+		}
+	}
+	err := verify(chain, roots, x509.ExtKeyUsageClientAuth)
+	if slices.ContainsFunc(revoked.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return e.SerialNumber.Cmp(chain[0].SerialNumber) == 0 }) {
+		err = errors.New("it was revoked")
 	}
 	const without = "if no client uses JSON, add: -- --enable-grpc-gateway=false"
-	if settings["client-cert-allowed-hostname"] != "" || etcd.HasFlag(c.plan.EtcdFlags, "client-cert-allowed-hostname") {
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)) && etcd.HasFlag(c.Plan.EtcdFlags, "trusted-ca-file") && c.settings["client-cert-file"] != "":
+		c.refuseHere("use the same CA as the other members", "etcd would refuse clients such as this proxy: %s isn't signed by the CA in %s", certFile, c.file("trusted-ca-file"))
+	case !etcd.IsOn(cmp.Or(c.settings["enable-grpc-gateway"], "true")):
+	case c.settings["client-cert-allowed-hostname"] != "":
 		// This setting also applies to etcd's connection to its own port. It makes etcd refuse
 		// every certificate that wasn't verified, and on this connection, etcd verifies none.
 		c.refuseHere("remove that setting; or, "+without, "etcd would refuse all JSON requests because of --client-cert-allowed-hostname")
-		return
-	}
-	if settings["client-cert-file"] != "" {
-		certFile = settings["client-cert-file"]
-		if pair, err = tls.LoadX509KeyPair(certFile, settings["client-key-file"]); err != nil {
-			return // unlikely, because the proxy has loaded the same files
-		}
-	}
-	if err := acceptsAsClient(pair, settings["trusted-ca-file"], revoked); err != nil {
+	case err != nil:
 		c.refuseHere("get a certificate that is also valid for clients (clientAuth); or, "+without,
 			"etcd would refuse all JSON requests, because it wouldn't accept %s as a client certificate: %v", certFile, err)
 	}
-}
-
-// acceptsAsClient returns an error if a listener with this CA would refuse the certificate as a
-// client certificate.
-func acceptsAsClient(pair tls.Certificate, caFile string, revoked *x509.RevocationList) error {
-	text, err := os.ReadFile(caFile)
-	if err != nil {
-		return nil //nolint:nilerr // etcd reports this error when it starts
-	}
-	options := x509.VerifyOptions{
-		Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-	}
-	options.Roots.AppendCertsFromPEM(text)
-	for _, der := range pair.Certificate[1:] {
-		if one, err := x509.ParseCertificate(der); err == nil {
-			options.Intermediates.AddCert(one)
-		}
-	}
-	if _, err := pair.Leaf.Verify(options); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(revoked.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool {
-		return e.SerialNumber.Cmp(pair.Leaf.SerialNumber) == 0
-	}) {
-		return errors.New("it was revoked")
-	}
-	return nil
 }

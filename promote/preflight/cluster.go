@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"go.etcd.io/etcd/api/v3/version"
+
 	"etcdops/discover"
 	"etcdops/discover/member"
 	"etcdops/promote/etcd"
@@ -14,12 +16,12 @@ import (
 // cluster checks that all members are healthy and have joined, so that the cluster doesn't lose its
 // quorum when the new member joins.
 func (c *check) cluster() {
-	members, old := c.members, c.plan.Old
+	members, old := c.members, c.Plan.Old
 	health := discover.Health(members)
 	switch {
-	case c.plan.Replace == "":
+	case c.Plan.Replace == "":
 	case old == nil:
-		c.refuse("see the members with: etcdops proxy members", "no member has the name or ID %s", c.plan.Replace)
+		c.refuse("see the members with: etcdops proxy members", "no member has the name or ID %s", c.Plan.Replace)
 	case !old.IsLost(): // it is removed last
 	case old.Status == member.Unknown:
 		c.refuse("see the reason with: etcdops proxy members", "it is unknown whether %s is lost", old.Name)
@@ -48,18 +50,59 @@ func (c *check) cluster() {
 		if i > 0 && m.Name == members[i-1].Name && m.Status != member.Unstarted {
 			c.refuse("restart one of them with another --name", "two members have the name %s, so etcd's --initial-cluster can't list them", m.Name)
 		}
-		if m.Name == c.plan.Name {
+		if m.Name == c.Plan.Name {
 			c.refuse("choose another name", "%s already has that name", who)
 		}
-		if slices.ContainsFunc(c.plan.PeerURLs, func(u string) bool { return slices.Contains(m.PeerURLs, u) }) {
+		if slices.ContainsFunc(c.Plan.PeerURLs, func(u string) bool { return slices.Contains(m.PeerURLs, u) }) {
 			hint := "use this machine's own address"
 			if m.Status != member.Healthy {
 				hint += ", or replace the old member: add --replace " + cmp.Or(m.Name, m.ID.String())
 			}
 			c.refuse(hint, "%s already has that peer URL", who)
 		}
-		if ours := c.plan.Binary.Version; m.Version != "" && ours != "" && etcd.Minor(m.Version) != etcd.Minor(ours) {
-			c.refuseHere("use --etcd with an etcd "+etcd.Minor(m.Version), "%s runs etcd %s, but %s is etcd %s", who, m.Version, c.plan.Binary.Path, ours)
+	}
+}
+
+// upgradeFix is the first release of etcd 3.5 that repairs what earlier ones forget: that a learner has
+// become a voter. Without that, etcd 3.6 doesn't start (etcd-io/etcd#19557 and #20793).
+const upgradeFix = 26
+
+// version checks that the new member's etcd fits those of the others.
+func (c *check) version() {
+	binary := c.Plan.Binary
+	var versions, minors []string
+	for _, m := range c.members {
+		if m.Version != "" && !slices.Contains(versions, m.Version) {
+			versions, minors = append(versions, m.Version), append(minors, etcd.Minor(m.Version))
+		}
+	}
+	slices.Sort(minors)
+	minors = slices.Compact(minors)
+	hint := "use --etcd PATH with an etcd " + strings.Join(minors, "")
+	switch {
+	case len(minors) > 1:
+		hint = "finish the upgrade of the members first"
+	case slices.Contains(minors, "3.4"):
+		hint = stageHint
+	case slices.Contains(minors, etcd.Minor(version.Version)):
+		hint = "add --etcd embedded for the built-in etcd " + version.Version + ", or " + hint
+	default:
+		hint += "; --etcd embedded doesn't fit either: it is etcd " + version.Version
+	}
+	switch ours := etcd.Minor(binary.Version); {
+	case ours != "" && slices.ContainsFunc(minors, func(minor string) bool { return minor != ours }):
+		c.refuseHere(hint, "the cluster runs etcd %s, but %s is etcd %s", strings.Join(versions, " and "), binary.Path, binary.Version)
+	case ours == "3.4":
+		c.refuseHere(stageHint, "etcd 3.4 can't listen on the proxy's ports while the proxy is running")
+	}
+	if !c.Plan.AddOnly {
+		versions = append(versions, binary.Version)
+	}
+	for _, one := range versions {
+		var patch int
+		if _, err := fmt.Sscanf(one, "3.5.%d", &patch); err == nil && patch < upgradeFix {
+			c.note("etcd %s can't be upgraded directly to 3.6 after a promotion: upgrade all members to 3.5.%d or later first", one, upgradeFix)
+			return
 		}
 	}
 }

@@ -2,37 +2,45 @@ package preflight
 
 import (
 	"context"
-	"fmt"
 
 	"etcdops/discover"
 	"etcdops/discover/member"
 	"etcdops/promote"
+	"etcdops/promote/cluster"
 )
 
-// runDemotion checks whether this machine's member can leave the cluster.
-func runDemotion(ctx context.Context, p *promote.Promoter, user promote.User) (*Preview, error) {
-	state := p.State()
+// demotion checks whether this machine's member can leave the cluster.
+func (c *check) demotion(ctx context.Context) error {
+	state := c.promoter.State()
 	if state.Phase != promote.PhaseMember {
-		return nil, &promote.PhaseError{Phase: state.Phase}
+		return &promote.PhaseError{Phase: state.Phase}
 	}
-	last, err := p.Follower.Refresh(ctx)
+	members, err := c.list(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("get the member list: %w", err)
+		return err
 	}
-	c := &check{found: []Refusal{}}
-	preview := &Preview{Plan: state.Plan, MemberID: state.MemberID, Closed: p.MoreClientURLs(state.Plan), Variables: state.Variables}
-	for _, m := range p.Follower.Inspector(user.Name, user.Password).Inspect(ctx, last.Members) {
+	c.Plan, c.MemberID, c.Closed, c.Variables = state.Plan, state.MemberID, c.promoter.MoreClientURLs(state.Plan), state.Variables
+	if c.loginErr != nil {
+		c.refuse(cluster.UserHint, "%v", c.loginErr)
+		return nil
+	}
+	c.inspect(ctx, members)
+	if discover.Health(c.members).Healthy == 0 {
+		c.refuse("start the other members; if the cluster was restored without this machine, "+promote.LeftBehindHint,
+			"%s can't leave the cluster now: %s", c.Plan.Name, discover.Health(c.members))
+		return nil
+	}
+	for _, m := range c.members {
 		if m.Role == discover.RoleLearner {
 			continue
 		}
-		preview.Members++
+		c.Members++
 		if m.ID != state.MemberID && m.Status != member.Healthy {
 			c.refuse("fix that first; or, if the member is lost, remove it: etcdctl member remove "+m.ID.String(), "member %s (%s) is %s: %s", m.Name, m.ID, m.Status, m.Reason)
 		}
 	}
-	if preview.Members == 1 {
+	if c.Members == 1 {
 		c.refuse("first make another machine a member", "%s is the only voter, and holds all data", state.Plan.Name)
 	}
-	preview.Refusals = c.found
-	return preview, ctx.Err()
+	return nil
 }

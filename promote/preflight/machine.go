@@ -36,7 +36,7 @@ const (
 // dataDir checks that there is enough space for the member's data, that the data survives a reboot,
 // and that no other data is overwritten.
 func (c *check) dataDir() {
-	dir, wal := c.plan.DataDir, c.plan.WALDir
+	dir, wal := c.Plan.DataDir, c.Plan.WALDir
 	if found, err := etcd.HasLog(dir, wal); err != nil || found {
 		c.refuseHere("use an etcdops proxy with another --data-dir", "%s contains the data of a member", dir)
 	}
@@ -59,18 +59,18 @@ func (c *check) dataDir() {
 	if free < need {
 		c.refuseHere("free some space", "%s has %s of free space, but the member needs %s", dir, humanize.IBytes(free), humanize.IBytes(need))
 	}
-	if etcd.HasFlag(c.plan.EtcdFlags, "unsafe-no-fsync") {
+	c.permanent(dir, "start the proxy with a --data-dir on a disk")
+	c.permanent(wal, "start the proxy with a --wal-dir on a disk")
+	c.permanent(c.Plan.Binary.Path, "copy it to /usr/local/bin, for example")
+}
+
+// permanent checks that a path, which may be empty, survives a reboot.
+func (c *check) permanent(path, hint string) {
+	if path == "" || etcd.IsOn(c.settings["unsafe-no-fsync"]) {
 		return // with this flag, the data doesn't survive a crash anyway
 	}
-	const hint = "; for a test, add: -- --unsafe-no-fsync"
-	for _, one := range []struct{ path, hint string }{
-		{dir, "start the proxy with a --data-dir on a disk"},
-		{wal, "start the proxy with a --wal-dir on a disk"},
-		{c.plan.Binary.Path, "copy it to /usr/local/bin, for example"},
-	} {
-		if problem := temporary(one.path); one.path != "" && problem != "" {
-			c.refuseHere(one.hint+hint, "%s is %s", one.path, problem)
-		}
+	if problem := temporary(path); problem != "" {
+		c.refuseHere(hint+"; for a test, add: -- --unsafe-no-fsync", "%s is %s", path, problem)
 	}
 }
 

@@ -15,18 +15,47 @@ import (
 
 // urls checks that other machines can reach the addresses that the new member advertises.
 func (c *check) urls() {
-	if len(c.plan.AdvertiseClientURLs) == 0 {
-		c.refuse("add --advertise-client-urls with the address of this machine", "other machines can't reach %s", strings.Join(c.promoter.ClientURLs, ","))
-	}
 	for _, list := range []struct {
 		flag string
 		urls []string
-	}{{"--initial-advertise-peer-urls", c.plan.PeerURLs}, {"--advertise-client-urls", c.plan.AdvertiseClientURLs}} {
+	}{{"--initial-advertise-peer-urls", c.Plan.PeerURLs}, {"--advertise-client-urls", c.Plan.AdvertiseClientURLs}} {
 		for _, raw := range list.urls {
 			if !promote.IsReachable(raw, c.members) {
 				c.refuse("use the address of this machine", "%s %s: other machines can't reach it", list.flag, raw)
 			}
 		}
+	}
+	for _, raw := range c.Plan.AdvertiseClientURLs {
+		if promote.IsReachable(raw, c.members) {
+			c.clientURL(raw)
+		}
+	}
+	if urls := c.promoter.HTTPURLs(c.Plan); len(urls) > 0 {
+		c.note("clients that use HTTP or JSON must change to %s: with --listen-client-http-urls, the other URLs serve only gRPC", strings.Join(urls, ","))
+	}
+}
+
+// clientURL checks that etcd will listen for an advertised client URL.
+func (c *check) clientURL(raw string) {
+	for _, m := range c.members {
+		switch isTheirs := slices.ContainsFunc(m.PeerURLs, func(peer string) bool { return promote.Host(peer) == promote.Host(raw) }); {
+		case !slices.Contains(m.ClientURLs, raw) || c.Plan.Old.IsLost() && m.ID == c.Plan.Old.ID:
+		case isTheirs:
+			c.refuse("use this machine's own address", "member %s (%s) already has the client URL %s", m.Name, m.ID, raw)
+			return
+		default:
+			return // a load balancer
+		}
+	}
+	scheme, port := promote.Scheme(raw), promote.Port(raw)
+	listeners := promote.Listeners(c.promoter.GRPCURLs(c.Plan), raw)
+	switch {
+	case len(listeners) == 0:
+		c.refuseHere("use an address of this machine; behind a NAT, start the proxy with --listen-client-urls "+scheme+"://0.0.0.0:"+port,
+			"etcd wouldn't listen for %s: port %s would only be open at %s", raw, port, strings.Join(c.promoter.GRPCURLs(c.Plan), ","))
+	case !slices.ContainsFunc(listeners, func(one string) bool { return promote.Scheme(one) == scheme || promote.Port(one) != port }):
+		c.refuseHere("advertise the same scheme, or another port; or change the proxy's --listen-client-urls",
+			"etcd wouldn't listen for %s: like the proxy, it would serve %s on port %s", raw, promote.Scheme(listeners[0]), port)
 	}
 }
 
@@ -36,7 +65,7 @@ func (c *check) ports(ctx context.Context) {
 	try := func(urls []string, hint string) {
 		for _, raw := range urls {
 			u, err := url.Parse(raw)
-			if err != nil {
+			if err != nil || u.Port() == "" {
 				continue // etcd reports this error when it starts
 			}
 			listener, err := new(net.ListenConfig).Listen(ctx, "tcp", u.Host)
@@ -47,35 +76,28 @@ func (c *check) ports(ctx context.Context) {
 			defer listener.Close() // not earlier, so that URLs that conflict with each other are found
 		}
 	}
-	// Without a certificate, etcd can't listen on https URLs (newTLSListener in
-	// client/pkg/transport/listener_tls.go).
-	hasCert := slices.ContainsFunc([]string{"peer-cert-file", "peer-auto-tls"}, func(flag string) bool {
-		value := c.promoter.Settings[flag]
-		return value != "" && value != "false" || etcd.HasFlag(c.plan.EtcdFlags, flag)
-	})
-	if !hasCert && strings.Contains(strings.Join(c.plan.ListenPeerURLs, ","), "https://") {
-		c.refuseHere("for example, add: -- --peer-cert-file FILE --peer-key-file FILE --peer-trusted-ca-file FILE", "etcd can't listen on %s without a certificate", strings.Join(c.plan.ListenPeerURLs, ","))
-	}
-	try(c.plan.ListenPeerURLs, "use an address of this machine and a free port")
-	try(c.plan.MoreClientURLs, "advertise this machine's IP address, or start the proxy with --listen-client-urls http://0.0.0.0:2379")
+	try(c.Plan.ListenPeerURLs, "use an address of this machine and a free port")
+	try(c.promoter.MoreClientURLs(c.Plan), "advertise this machine's IP address, or start the proxy with --listen-client-urls http://0.0.0.0:2379")
 }
 
+const stageHint = "use --stage env, and start etcd yourself with the printed variables"
+
 func (c *check) handOver() {
-	const hint = "use --stage env, and start etcd yourself with the printed variables"
-	if etcd.Minor(c.plan.Binary.Version) == "3.4" {
-		c.refuseHere(hint, "etcd 3.4 can't listen on the proxy's ports while the proxy is running")
-	} else if err := c.proxy.CanHandOver(); err != nil {
-		c.refuseHere(hint, "%v", err)
+	if err := c.proxy.CanHandOver(); err != nil {
+		c.refuseHere(stageHint, "%v", err)
 	}
 	if c.promoter.Settings["proxy"] == "readonly" {
 		c.refuseHere("to allow writes, restart the proxy with --proxy=on first", "this proxy is read-only, but the member would accept writes")
 	}
+	if runtime.GOOS != "linux" {
+		c.refuseHere(stageHint, "promotion requires Linux")
+	}
+}
+
+func (c *check) flags() {
 	for _, flag := range slices.Sorted(maps.Keys(promote.NotForMembers)) {
-		if etcd.HasFlag(c.plan.EtcdFlags, flag) {
+		if etcd.HasFlag(c.Plan.EtcdFlags, flag) {
 			c.refuseHere("remove this flag", "--%s can't be set for the new member", flag)
 		}
-	}
-	if runtime.GOOS != "linux" {
-		c.refuseHere(hint, "promotion requires Linux")
 	}
 }

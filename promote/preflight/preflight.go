@@ -3,8 +3,9 @@
 //
 // To add a check, write a method of check in the file for its subject, and call it in Run. Check
 // for problems that could cost the quorum, data or client requests, or that only show up when the
-// new member is a voter and can no longer be removed. Don't check for errors that etcd reports
-// when it starts: package promote undoes a failed start.
+// new member is a voter and can no longer be removed. Apart from certificates, don't check for
+// errors that etcd reports when it starts: package promote undoes a failed start. Use check.settings,
+// which has the values that will take effect.
 package preflight
 
 import (
@@ -31,6 +32,14 @@ type Preview struct {
 	Unit      string            `json:"unit"`      // the systemd service of this process, or ""
 	Variables promote.Variables `json:"variables"` // expected settings of the new member
 	Refusals  []Refusal         `json:"refusals"`
+
+	// MustBeEqual are the new member's values of settings that can't be read from the others, as flags.
+	MustBeEqual []string `json:"must_be_equal,omitempty"`
+	Notes       []string `json:"notes,omitempty"` // what the operator should know, but is no reason to refuse
+	// Proposal is the request with the settings that it lacks. The first refusal then says what they are,
+	// and its hint only what to do first, if anything.
+	Proposal  *promote.Request `json:"proposal,omitempty"`
+	NeedsUser bool             `json:"needs_user,omitempty"` // in addition to the Proposal
 }
 
 // Refusal is a reason not to start a promotion.
@@ -39,29 +48,52 @@ type Refusal struct {
 	Hint    string `json:"hint"` // what to do
 }
 
-// Run plans the requested promotion or demotion and checks it.
+// Run plans the requested promotion, demotion or update, and checks it.
 func Run(ctx context.Context, p *promote.Promoter, r promote.Request, user promote.User) (*Preview, error) {
+	c := &check{promoter: p, request: r, user: user, Preview: Preview{Unit: serviceUnit(), Refusals: []Refusal{}}}
+	run := c.promotion
 	if r.Demote {
-		return runDemotion(ctx, p, user)
+		run = c.demotion
+	} else if r.Update {
+		run = c.update
 	}
-	proxy := p.Agent.Proxy()
-	if phase := p.Phase(); phase != promote.PhaseProxy {
-		return nil, &promote.PhaseError{Phase: phase}
-	} else if proxy == nil {
-		return nil, promote.ErrNotOpen
+	if err := run(ctx); err != nil {
+		return nil, err
+	}
+	return &c.Preview, ctx.Err()
+}
+
+// check collects a Preview.
+type check struct {
+	Preview
+	promoter *promote.Promoter
+	proxy    promote.Proxy
+	request  promote.Request
+	user     promote.User
+	settings map[string]string // of the new member: see promote.Promoter.MemberSettings
+	members  []discover.MemberStatus
+	loginErr error // why only the members' endpoints are known
+}
+
+func (c *check) promotion(ctx context.Context) error {
+	p, r := c.promoter, c.request
+	if c.proxy = p.Agent.Proxy(); p.Phase() != promote.PhaseProxy {
+		return &promote.PhaseError{Phase: p.Phase()}
+	} else if c.proxy == nil {
+		return promote.ErrNotOpen
 	}
 	binary, noEtcd := etcd.Find(ctx, r.Etcd)
-	last, err := p.Follower.Refresh(ctx)
+	members, err := c.list(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("get the member list: %w", err)
+		return err
 	}
-	last.Members = slices.DeleteFunc(slices.Clone(last.Members), func(m member.Member) bool {
+	members = slices.DeleteFunc(members, func(m member.Member) bool {
 		// Leave out the new member if an earlier attempt has already added it.
 		return !m.Started() && m.IsLearner && discover.SamePeerURLs(m.PeerURLs, r.PeerURLs)
 	})
-	slices.SortFunc(last.Members, func(a, b member.Member) int { return cmp.Compare(a.Name, b.Name) })
-	c := &check{promoter: p, proxy: proxy, members: p.Follower.Inspector(user.Name, user.Password).Inspect(ctx, last.Members), found: []Refusal{}}
-	c.plan = p.Plan(r, binary, c.members)
+	c.inspect(ctx, members)
+	c.setPlan(p.Plan(r, binary, c.members))
+	c.missing(ctx)
 	if noEtcd != nil {
 		c.refuseHere("add --etcd PATH, or --etcd embedded for the etcd that is built into etcdops", "%v", noEtcd)
 	}
@@ -69,45 +101,65 @@ func Run(ctx context.Context, p *promote.Promoter, r promote.Request, user promo
 		c.refuse("correct the members' --advertise-client-urls; see: etcdops proxy members", "no member can be reached at its own client URL")
 	}
 	c.cluster()
+	c.version()
+	c.shared(ctx)
 	c.urls()
 	c.ports(ctx)
 	c.handOver()
+	c.flags()
 	c.dataDir()
 	c.limits()
-	c.certificate()
+	c.serverCertificate()
+	if c.peerCertificate() && c.Proposal == nil {
+		c.peers(ctx)
+	}
 
-	if old := c.plan.Old; old.IsLost() {
-		last.Members = slices.DeleteFunc(last.Members, func(m member.Member) bool { return m.ID == old.ID })
+	if old := c.Plan.Old; old.IsLost() {
+		members = slices.DeleteFunc(members, func(m member.Member) bool { return m.ID == old.ID })
 	}
-	preview := &Preview{
-		Plan: c.plan, Unit: serviceUnit(), Refusals: c.found,
-		Variables: p.Variables(c.plan, cluster.InitialCluster(last.Members, r.Name, r.PeerURLs)),
-	}
+	c.Variables = p.Variables(c.Plan, cluster.InitialCluster(members, r.Name, r.PeerURLs))
 	for _, m := range c.members {
 		if m.Role == discover.RoleVoter {
-			preview.Members++
-			preview.Endpoint = cmp.Or(preview.Endpoint, strings.Join(member.Member{ClientURLs: m.ClientURLs}.OwnURLs(last.Members), ","))
+			c.Members++
+			c.Endpoint = cmp.Or(c.Endpoint, strings.Join(member.Member{ClientURLs: m.ClientURLs}.OwnURLs(members), ","))
 		}
 	}
-	return preview, ctx.Err()
+	return nil
 }
 
-type check struct {
-	promoter *promote.Promoter
-	proxy    promote.Proxy
-	plan     *promote.Plan
-	members  []discover.MemberStatus
-	found    []Refusal
+// list returns a copy of the current member list, sorted by name.
+func (c *check) list(ctx context.Context) ([]member.Member, error) {
+	last, err := c.promoter.Follower.Refresh(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("get the member list: %w", err)
+	}
+	last, c.loginErr = c.promoter.Follower.LastFor(ctx, c.user.Name, c.user.Password)
+	return slices.SortedFunc(slices.Values(last.Members), func(a, b member.Member) int { return cmp.Compare(a.Name, b.Name) }), nil
 }
+
+func (c *check) inspect(ctx context.Context, members []member.Member) {
+	c.members = c.promoter.Follower.Inspector(c.user.Name, c.user.Password).Inspect(ctx, members)
+}
+
+func (c *check) setPlan(plan *promote.Plan) {
+	c.Plan, c.settings = plan, c.promoter.MemberSettings(plan)
+}
+
+// healthy returns the members that are healthy.
+func (c *check) healthy() []discover.MemberStatus {
+	return slices.DeleteFunc(slices.Clone(c.members), func(m discover.MemberStatus) bool { return m.Status != member.Healthy })
+}
+
+func (c *check) note(text string, args ...any) { c.Notes = append(c.Notes, fmt.Sprintf(text, args...)) }
 
 func (c *check) refuse(hint, problem string, args ...any) {
-	c.found = append(c.found, Refusal{Problem: fmt.Sprintf(problem, args...), Hint: hint})
+	c.Refusals = append(c.Refusals, Refusal{Problem: fmt.Sprintf(problem, args...), Hint: hint})
 }
 
 // refuseHere is like refuse, but for problems that only matter if etcdops starts etcd on this machine.
 // With AddOnly, the operator starts etcd.
 func (c *check) refuseHere(hint, problem string, args ...any) {
-	if !c.plan.AddOnly {
+	if !c.Plan.AddOnly {
 		c.refuse(hint, problem, args...)
 	}
 }

@@ -36,8 +36,9 @@ func TestChecks(t *testing.T) {
 	if err := errors.Join(certs.Make(files, "10.0.0.4"), certs.Make(others, "10.0.0.4")); err != nil {
 		t.Fatal(err)
 	}
-	tls := func(p *promote.Promoter) {
-		p.ClientURLs = []string{"https://10.0.0.4:2379"}
+	tls := func(c *check) {
+		p := c.promoter
+		p.ClientURLs, c.Plan.AdvertiseClientURLs = []string{"https://10.0.0.4:2379"}, []string{"https://10.0.0.4:2379"}
 		p.Settings["cert-file"], p.Settings["key-file"] = filepath.Join(files, "server.pem"), filepath.Join(files, "server-key.pem")
 	}
 	makeFile := func(t *testing.T, path string) {
@@ -54,88 +55,97 @@ func TestChecks(t *testing.T) {
 		want   string // a part of the problem; "" = none
 	}{
 		"nothing":                    {func(*testing.T, *check) {}, ""},
-		"name taken":                 {func(_ *testing.T, c *check) { c.plan.Name = "m1" }, "already has that name"},
+		"name taken":                 {func(_ *testing.T, c *check) { c.Plan.Name = "m1" }, "already has that name"},
 		"two members with one name":  {func(_ *testing.T, c *check) { c.members = append(c.members, c.members[0]) }, "two members have the name m1"},
-		"peer URL taken":             {func(_ *testing.T, c *check) { c.plan.PeerURLs = []string{"http://10.0.0.1:2380"} }, "already has that peer URL"},
+		"peer URL taken":             {func(_ *testing.T, c *check) { c.Plan.PeerURLs = []string{"http://10.0.0.1:2380"} }, "already has that peer URL"},
 		"another learner":            {func(_ *testing.T, c *check) { c.members[0].Role = discover.RoleLearner }, "is still joining"},
 		"an unreachable member":      {func(_ *testing.T, c *check) { c.members[0].Status = member.Unreachable }, "is unreachable: "},
 		"never started":              {func(_ *testing.T, c *check) { c.members[0].Status = member.Unstarted }, "has never started"},
 		"another version":            {func(_ *testing.T, c *check) { c.members[0].Version = "3.6.9" }, "runs etcd 3.6.9, but"},
-		"peer port in use":           {func(_ *testing.T, c *check) { c.plan.ListenPeerURLs = []string{busy} }, "can't listen on " + busy + ": address already in use"},
-		"address of another machine": {func(_ *testing.T, c *check) { c.plan.ListenPeerURLs = []string{"http://192.0.2.1:2380"} }, "cannot assign"},
-		"loopback":                   {func(_ *testing.T, c *check) { c.plan.PeerURLs = []string{"http://127.0.0.1:2380"} }, "other machines can't reach it"},
-		"no peer certificate":        {func(_ *testing.T, c *check) { c.plan.ListenPeerURLs = []string{"https://127.0.0.1:0"} }, "without a certificate"},
-		"a peer certificate": {func(_ *testing.T, c *check) {
-			c.plan.ListenPeerURLs, c.promoter.Settings["peer-cert-file"] = []string{"https://127.0.0.1:0"}, "x"
-		}, ""},
+		"peer port in use":           {func(_ *testing.T, c *check) { c.Plan.ListenPeerURLs = []string{busy} }, "can't listen on " + busy + ": address already in use"},
+		"address of another machine": {func(_ *testing.T, c *check) { c.Plan.ListenPeerURLs = []string{"http://192.0.2.1:2380"} }, "cannot assign"},
+		"loopback":                   {func(_ *testing.T, c *check) { c.Plan.PeerURLs = []string{"http://127.0.0.1:2380"} }, "other machines can't reach it"},
+		"no peer certificate":        {func(_ *testing.T, c *check) { c.Plan.ListenPeerURLs = []string{"https://127.0.0.1:0"} }, "needs a peer certificate"},
+		"a peer certificate without its key": {func(_ *testing.T, c *check) {
+			c.Plan.ListenPeerURLs, c.promoter.Settings["peer-cert-file"] = []string{"https://127.0.0.1:0"}, "x"
+		}, "needs the key for x"},
 		"a self-signed peer certificate": {func(_ *testing.T, c *check) {
-			c.plan.ListenPeerURLs, c.plan.EtcdFlags = []string{"https://127.0.0.1:0"}, append(c.plan.EtcdFlags, "--peer-auto-tls")
+			c.Plan.ListenPeerURLs, c.Plan.EtcdFlags = []string{"https://127.0.0.1:0"}, append(c.Plan.EtcdFlags, "--peer-auto-tls")
 		}, ""},
-		"no client URL for other machines": {func(_ *testing.T, c *check) { c.plan.AdvertiseClientURLs = nil }, "other machines can't reach http://10.0.0.4:2379"},
-		"etcd 3.4":                         {func(_ *testing.T, c *check) { c.plan.Binary.Version, c.members[0].Version = "3.4.40", "3.4.1" }, "etcd 3.4 can't listen"},
-		"port not shared":                  {func(_ *testing.T, c *check) { c.proxy = idleProxy{err: errors.New("no option")} }, "no option"},
-		"read-only":                        {func(_ *testing.T, c *check) { c.promoter.Settings["proxy"] = "readonly" }, "accept writes"},
-		"a config file":                    {func(_ *testing.T, c *check) { c.plan.EtcdFlags = append(c.plan.EtcdFlags, "--config-file", "x") }, "--config-file can't be set"},
-		"a member's data":                  {func(t *testing.T, c *check) { makeFile(t, filepath.Join(c.plan.DataDir, "member", "wal", "0.wal")) }, "contains the data of a member"},
-		"a failed join":                    {func(t *testing.T, c *check) { makeFile(t, filepath.Join(c.plan.DataDir, "member", "snap", "db")) }, ""},
+		"no client URL for other machines":                     {func(_ *testing.T, c *check) { c.Plan.AdvertiseClientURLs = nil }, "needs a client URL that other machines can reach"},
+		"a client URL with another scheme":                     {func(_ *testing.T, c *check) { c.Plan.AdvertiseClientURLs = []string{"https://10.0.0.4:2379"} }, "it would serve http on port 2379"},
+		"a client URL behind a NAT":                            {func(_ *testing.T, c *check) { c.Plan.AdvertiseClientURLs = []string{"http://192.0.2.1:12379"} }, ""},
+		"a client URL behind a NAT, with a proxy on localhost": {func(_ *testing.T, c *check) { c.promoter.ClientURLs = []string{"http://localhost:2379"} }, "etcd wouldn't listen for http://10.0.0.4:2379"},
+		"another member's client URL": {func(_ *testing.T, c *check) {
+			c.Plan.AdvertiseClientURLs, c.members[0].ClientURLs = []string{"http://10.0.0.1:2379"}, []string{"http://10.0.0.1:2379"}
+		}, "already has the client URL"},
+		"etcd 3.4":        {func(_ *testing.T, c *check) { c.Plan.Binary.Version, c.members[0].Version = "3.4.40", "3.4.1" }, "etcd 3.4 can't listen"},
+		"port not shared": {func(_ *testing.T, c *check) { c.proxy = idleProxy{err: errors.New("no option")} }, "no option"},
+		"read-only":       {func(_ *testing.T, c *check) { c.promoter.Settings["proxy"] = "readonly" }, "accept writes"},
+		"a config file":   {func(_ *testing.T, c *check) { c.Plan.EtcdFlags = append(c.Plan.EtcdFlags, "--config-file", "x") }, "--config-file can't be set"},
+		"a member's data": {func(t *testing.T, c *check) { makeFile(t, filepath.Join(c.Plan.DataDir, "member", "wal", "0.wal")) }, "contains the data of a member"},
+		"a failed join":   {func(t *testing.T, c *check) { makeFile(t, filepath.Join(c.Plan.DataDir, "member", "snap", "db")) }, ""},
 		"another user's directory": {func(t *testing.T, c *check) {
 			t.Helper()
-			if os.Chown(c.plan.DataDir, 12345, -1) != nil { // this check can only be tested as root
+			if os.Chown(c.Plan.DataDir, 12345, -1) != nil { // this check can only be tested as root
 				c.refuse("only root can change the owner", "user 12345")
 			}
 		}, "user 12345"},
-		"files in --wal-dir": {func(t *testing.T, c *check) { c.plan.WALDir = files }, "etcd would delete"},
+		"files in --wal-dir": {func(t *testing.T, c *check) { c.Plan.WALDir = files }, "etcd would delete"},
 		"no space":           {func(_ *testing.T, c *check) { c.members[0].DBSize = 1 << 60 }, "of free space, but the member needs"},
 		"too many clients":   {func(_ *testing.T, c *check) { c.proxy = idleProxy{connections: 1 << 30} }, "connections that are open now"},
 		"a temporary program": {func(_ *testing.T, c *check) {
-			c.plan.Binary.Path, c.plan.EtcdFlags = "/tmp/etcd", nil
+			c.Plan.Binary.Path, c.Plan.EtcdFlags = "/tmp/etcd", nil
 		}, "where the system deletes files"},
-		"a log in memory": {func(_ *testing.T, c *check) { c.plan.WALDir, c.plan.EtcdFlags = "/dev/shm/etcdops-test/wal", nil }, "the next reboot"},
-		"TLS":             {func(_ *testing.T, c *check) { tls(c.promoter) }, ""},
+		"a log in memory": {func(_ *testing.T, c *check) { c.Plan.WALDir, c.Plan.EtcdFlags = "/dev/shm/etcdops-test/wal", nil }, "the next reboot"},
+		"TLS":             {func(_ *testing.T, c *check) { tls(c) }, ""},
 		"certificate for another name": {func(_ *testing.T, c *check) {
-			tls(c.promoter)
-			c.plan.AdvertiseClientURLs = []string{"https://10.0.0.5:2379"}
+			tls(c)
+			c.Plan.AdvertiseClientURLs = []string{"https://10.0.0.5:2379"}
 		}, "isn't valid for that name"},
 		"clients need certificates": {func(_ *testing.T, c *check) {
-			tls(c.promoter)
+			tls(c)
 			c.promoter.Settings["trusted-ca-file"] = filepath.Join(files, "ca.pem")
 		}, ""},
 		"the gateway has another client certificate": {func(_ *testing.T, c *check) {
-			tls(c.promoter)
+			tls(c)
 			c.promoter.Settings["trusted-ca-file"] = filepath.Join(files, "ca.pem")
 			c.promoter.Settings["client-cert-file"], c.promoter.Settings["client-key-file"] = filepath.Join(others, "client.pem"), filepath.Join(others, "client-key.pem")
 		}, "wouldn't accept " + filepath.Join(others, "client.pem")},
 		"clients need one of these names": {func(_ *testing.T, c *check) {
-			tls(c.promoter)
+			tls(c)
 			c.promoter.Settings["trusted-ca-file"], c.promoter.Settings["client-cert-allowed-hostname"] = filepath.Join(files, "ca.pem"), "10.0.0.4"
 		}, "refuse all JSON requests"},
 		"revoked certificates in PEM": {func(_ *testing.T, c *check) {
-			tls(c.promoter)
+			tls(c)
 			c.promoter.Settings["trusted-ca-file"], c.promoter.Settings["client-crl-file"] = filepath.Join(files, "ca.pem"), filepath.Join(files, "ca.pem")
 		}, "isn't in DER format"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			c := &check{
-				promoter: &promote.Promoter{DataDir: dir, ClientURLs: []string{"http://10.0.0.4:2379"}, Settings: map[string]string{}}, proxy: idleProxy{},
-				plan: &promote.Plan{DataDir: dir, Binary: etcd.Binary{Path: "/usr/bin/etcd", Version: "3.7.3"}, Request: promote.Request{
+				promoter: &promote.Promoter{DataDir: dir, ClientURLs: []string{"http://10.0.0.4:2379"}, Settings: map[string]string{}, Follower: discover.NewFollower(discover.Config{})}, proxy: idleProxy{},
+				Preview: Preview{Plan: &promote.Plan{DataDir: dir, Binary: etcd.Binary{Path: "/usr/bin/etcd", Version: "3.7.3"}, Request: promote.Request{
 					Name: "m4", PeerURLs: []string{"http://10.0.0.4:2380"}, AdvertiseClientURLs: []string{"http://10.0.0.4:2379"},
 					EtcdFlags: []string{"--unsafe-no-fsync"}, // the test's directory may be in memory
-				}},
+				}}},
 				members: []discover.MemberStatus{{
 					ID: 1, Name: "m1", Status: member.Healthy, Role: discover.RoleVoter, Version: "3.7.1", DBSize: 1 << 20,
 					PeerURLs: []string{"http://10.0.0.1:2380"},
 				}},
 			}
 			test.change(t, c)
-			for _, look := range []func(){c.cluster, c.urls, func() { c.ports(t.Context()) }, c.handOver, c.dataDir, c.limits, c.certificate} {
+			c.setPlan(c.Plan)
+			c.request = c.Plan.Request
+			c.missing(t.Context())
+			for _, look := range []func(){c.cluster, c.version, c.urls, func() { c.ports(t.Context()) }, c.handOver, c.flags, c.dataDir, c.limits, c.serverCertificate, func() { c.peerCertificate() }} {
 				look()
 			}
 			switch {
-			case test.want == "" && len(c.found) > 0:
-				t.Errorf("got %+v", c.found)
-			case test.want != "" && (len(c.found) == 0 || !strings.Contains(c.found[len(c.found)-1].Problem, test.want) || c.found[0].Hint == ""):
-				t.Errorf("got %+v, want %q", c.found, test.want)
+			case test.want == "" && len(c.Refusals) > 0:
+				t.Errorf("got %+v", c.Refusals)
+			case test.want != "" && (len(c.Refusals) == 0 || !strings.Contains(c.Refusals[len(c.Refusals)-1].Problem, test.want) || c.Refusals[0].Hint == "" && c.Proposal == nil):
+				t.Errorf("got %+v, want %q", c.Refusals, test.want)
 			}
 		})
 	}
@@ -173,5 +183,27 @@ func TestMemoryLimit(t *testing.T) {
 	}
 	if got := memoryLimit(root, []procfs.Cgroup{{Path: "/a.slice/b.service/c"}}); got != 1000 {
 		t.Errorf("the limit of the parent: got %d, want 1000", got)
+	}
+}
+
+func TestVersions(t *testing.T) {
+	for _, test := range []struct{ members, ours, problem, hint, note string }{
+		{"3.7.1 3.7.1 3.7.1", "3.4.23", "the cluster runs etcd 3.7.1, but /etcd is etcd 3.4.23", "add --etcd embedded", ""},
+		{"3.6.9 3.6.9", "3.7.3", "the cluster runs etcd 3.6.9, but", "with an etcd 3.6; --etcd embedded doesn't fit either", ""},
+		{"3.6.9 3.7.1", "3.7.3", "3.6.9 and 3.7.1", "finish the upgrade", ""},
+		{"3.5.16", "3.5.35", "", "", "etcd 3.5.16 can't be upgraded directly to 3.6 after a promotion: upgrade all members to 3.5.26 or later first"},
+		{"3.5.35", "3.5.25", "", "", "etcd 3.5.25 can't"},
+		{"3.5.26", "3.5.26", "", "", ""},
+	} {
+		c := &check{Preview: Preview{Plan: &promote.Plan{Binary: etcd.Binary{Path: "/etcd", Version: test.ours}}}}
+		for _, version := range strings.Fields(test.members) {
+			c.members = append(c.members, discover.MemberStatus{Version: version})
+		}
+		c.version()
+		found, notes := append(c.Refusals, Refusal{})[0], strings.Join(c.Notes, "")
+		if len(c.Refusals) != min(len(test.problem), 1) || !strings.Contains(found.Problem, test.problem) || !strings.Contains(found.Hint, test.hint) ||
+			len(c.Notes) != min(len(test.note), 1) || !strings.HasPrefix(notes, test.note) {
+			t.Errorf("%+v: got %+v and %q", test, c.Refusals, c.Notes)
+		}
 	}
 }

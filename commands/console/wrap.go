@@ -1,0 +1,63 @@
+package console
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/olekukonko/tablewriter/pkg/twwarp"
+	"github.com/olekukonko/tablewriter/pkg/twwidth"
+)
+
+// unit matches what Wrap keeps on one line: a word, or a command that people copy, up to a semicolon.
+var unit = regexp.MustCompile(`(?:etcdops|etcdctl|curl|dig|journalctl|ls|mv|openssl|ss|systemctl) [^;]*;?|\S+`)
+
+// Wrap breaks a text into lines of at most width columns, unless a single word or flag is longer. If
+// width is 0, it returns the text.
+func Wrap(text string, width int) string {
+	if width == 0 {
+		return text
+	}
+	var lines []string
+	for line := range strings.SplitSeq(text, "\n") {
+		if twwidth.Width(line) <= width {
+			lines = append(lines, line)
+			continue
+		}
+		for _, words := range twwarp.WrapWords(unit.FindAllString(line, -1), 1, width, 1e5) {
+			if line := strings.Join(words, " "); twwidth.Width(line) > width {
+				lines = append(lines, continued(line, width)...)
+			} else {
+				lines = append(lines, line)
+			}
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// continued breaks a command before its flags. Each line but the last ends with a backslash.
+func continued(command string, width int) (lines []string) {
+	parts := strings.Split(command, " --")
+	line := parts[0]
+	for _, part := range parts[1:] {
+		// A backslash would become a part of a quoted word.
+		if twwidth.Width(line+" --"+part+` \`) > width && strings.Count(line, "'")%2 == 0 {
+			lines, line = append(lines, line+` \`), " "
+		}
+		line += " --" + part
+	}
+	return append(lines, line)
+}
+
+var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+// Quote returns a command line for a shell.
+func Quote(words ...string) string {
+	quoted := slices.Clone(words)
+	for i, word := range quoted {
+		if !plainWord.MatchString(word) {
+			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'"'"'`) + "'"
+		}
+	}
+	return strings.Join(quoted, " ")
+}

@@ -1,0 +1,121 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"etcdops/commands/console"
+	"etcdops/discover/datadir"
+	"etcdops/discover/remote"
+	"etcdops/promote"
+	"etcdops/promote/cluster"
+	"etcdops/promote/preflight"
+)
+
+func (h *Handlers) state(context.Context, struct{}) (State, error) {
+	s := h.Promoter.State()
+	return State{
+		State: s, Failure: explain(s.Err, ChangeOf(s.OfDemotion), s.Phase), PID: os.Getpid(),
+		Member: s.Phase.IsMember(), Undoing: s.Phase.IsUndo() || s.Phase.IsDemotion(), Demoting: s.Phase.IsDemotion(),
+	}, nil
+}
+
+// change begins an action. It returns a preview if that was requested, or if Start is refused.
+func (h *Handlers) change(ctx context.Context, action Action, r ChangeRequest) (*preflight.Preview, error) {
+	p := h.Promoter
+	switch action {
+	case Continue:
+		return nil, p.Continue(r.Options)
+	case Abort:
+		return nil, p.Abort(r.Options)
+	case Discard:
+		return nil, promote.Discard(p.DataDir)
+	}
+	return checkAndBegin(ctx, p, action, r)
+}
+
+func checkAndBegin(ctx context.Context, p *promote.Promoter, action Action, r ChangeRequest) (*preflight.Preview, error) {
+	preview, err := preflight.Run(ctx, p, r.Request, r.User)
+	switch {
+	case err != nil || len(preview.Refusals) > 0 || action == Preview:
+		return preview, err
+	case r.Update:
+		return preview, p.Update(r.Request, preview.Plan.Binary)
+	case r.Demote:
+		return nil, p.Demote(r.Options)
+	}
+	return nil, p.Start(preview.Plan, r.Options)
+}
+
+// UpdateStopped is like Client.Change with Preview or Update, for a member whose agent isn't running. Root
+// becomes the owner of the data directory first. If an agent holds the lock, the error is a *datadir.LockedError.
+func UpdateStopped(ctx context.Context, dataDir string, action Action, r ChangeRequest) (answer *ChangeAnswer, err error) {
+	p := &promote.Promoter{}
+	if p.DataDir, err = filepath.Abs(dataDir); err != nil {
+		return nil, err
+	}
+	if err := datadir.BecomeOwner(filepath.Join(p.DataDir, datadir.StateFolder)); err != nil {
+		return nil, err
+	}
+	lock, err := datadir.Lock(p.DataDir)
+	if err != nil {
+		return nil, err
+	}
+	defer lock.Close()
+	if err := p.Open(); err != nil {
+		return nil, err
+	}
+	preview, err := checkAndBegin(ctx, p, action, r)
+	return &ChangeAnswer{preview, explain(err, ChangeOf(false), p.Phase())}, nil
+}
+
+// explain adds an exit code and a hint to the error of a promotion or demotion.
+func explain(err error, change Change, phase promote.Phase) *console.Failure {
+	if err == nil {
+		return nil
+	}
+	var (
+		other    *promote.PhaseError
+		half     *promote.HalfwayError
+		undone   *promote.UndoneError
+		voter    *cluster.VoterError
+		replaced *promote.ReplacedError
+	)
+	f := &console.Failure{Code: console.ExitRefused, Message: console.OneLine(err.Error())}
+	needsUser := errors.Is(err, remote.ErrNeedsUser) || errors.Is(err, cluster.ErrNeedsRoot) || errors.Is(err, cluster.ErrWrongPassword)
+	switch {
+	case errors.Is(err, promote.ErrRunning), errors.As(err, &other) && other.Phase.IsChanging():
+		f.Code, f.Hint = console.ExitLocked, "see its progress with: "+change.Command
+	case other != nil && other.Phase == promote.PhaseProxy:
+		f.Message, f.Hint = "this machine is a proxy, not a member", "make it a member with: etcdops proxy promote NAME"
+	case errors.As(err, &voter):
+		f.Hint = fmt.Sprintf("continue with: etcdops proxy promote --continue; or remove the member yourself: etcdctl member remove %s", voter.ID)
+	case errors.As(err, &replaced):
+		f.Hint = "if you want to keep that member, stop this proxy and delete " + replaced.Journal
+	case errors.As(err, &undone) && undone.Refused:
+		f.Message, f.Hint = "refused, nothing was changed: "+f.Message, "if another member is joining, wait for it; otherwise fix the cause; then run this command again"
+		if needsUser {
+			f.Hint = cluster.UserHint
+		}
+	case errors.As(err, &undone):
+		f.Code, f.Message, f.Hint = console.ExitFailed, change.Noun+" undone: "+f.Message, "fix the cause, then run this command again; etcd's log is in the proxy's log"
+		if learner, ok := errors.AsType[*cluster.LearnerError](err); ok {
+			f.Hint = cmp.Or(learner.Hint, f.Hint)
+		}
+	case errors.As(err, &half) && needsUser:
+		f.Code, f.Hint = console.ExitHalfway, "run this command again with --user NAME --password-file FILE for an etcd user that has the root role"
+	case errors.As(err, &half):
+		f.Code, f.Hint = console.ExitHalfway, change.ContinueHint(phase)
+	case errors.As(err, new(*cluster.UnknownOutcomeError)):
+		f.Code, f.Hint = console.ExitHalfway, "to see whether the new member was added: etcdops proxy members"
+	case errors.Is(err, os.ErrPermission):
+		f.Hint = "check the permissions of the proxy's user"
+	default:
+		f.Hint = "see the members with: etcdops proxy members"
+	}
+	return f
+}

@@ -1,0 +1,77 @@
+package commands
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"etcdops/commands/console"
+	"etcdops/promote"
+	"etcdops/promote/etcd"
+)
+
+// pathIn matches the paths in the value of --auth-token.
+var pathIn = regexp.MustCompile(`(?:pub|priv)-key=([^,]+)`)
+
+// withAbsolutePaths returns the words of a flag with absolute paths for files that exist here, because etcd
+// runs in the proxy's working directory.
+func withAbsolutePaths(flag etcd.Flag) []string {
+	absolute := func(path string) string {
+		if abs, err := filepath.Abs(path); err == nil && path != "" && !filepath.IsAbs(path) && exists(path) {
+			return abs
+		}
+		return path
+	}
+	value := flag.Value
+	if strings.HasSuffix(flag.Name, "-file") {
+		value = absolute(value)
+	} else if flag.Name == "auth-token" {
+		value = pathIn.ReplaceAllStringFunc(value, func(pair string) string {
+			key, path, _ := strings.Cut(pair, "=")
+			return key + "=" + absolute(path)
+		})
+	}
+	if value == flag.Value {
+		return flag.Words
+	}
+	return []string{"--" + flag.Name + "=" + value}
+}
+
+// commandLine returns the command that makes a request with these options. It contains no password.
+func (o *changeOptions) commandLine(r *promote.Request, needsUser bool) string {
+	user, _, _ := strings.Cut(o.User, ":")
+	if needsUser {
+		user = "root"
+	}
+	words := []string{"etcdops", "proxy", "promote", r.Name}
+	for _, flag := range [][2]string{
+		{"data-dir", o.DataDir},
+		{"initial-advertise-peer-urls", strings.Join(r.PeerURLs, ",")},
+		{"listen-peer-urls", strings.Join(r.ListenPeerURLs, ",")},
+		{"advertise-client-urls", strings.Join(r.AdvertiseClientURLs, ",")},
+		{"replace", r.Replace},
+		{"etcd", r.Etcd},
+		{"user", user},
+		{"password-file", o.PasswordFile},
+	} {
+		if flag[1] != "" {
+			words = append(words, "--"+flag[0], flag[1])
+		}
+	}
+	for _, flag := range []struct {
+		isSet bool
+		word  string
+	}{
+		{r.AddOnly, "--stage=env"},
+		{o.EnvFormat != promote.FormatShell, "--env-format=" + o.EnvFormat},
+		{o.StallTimeout != promote.DefaultStallTimeout, "--stall-timeout=" + o.StallTimeout.String()},
+		{o.DryRun, "--dry-run"},
+		{o.Yes, "--yes"},
+		{len(r.EtcdFlags) > 0, "--"},
+	} {
+		if flag.isSet {
+			words = append(words, flag.word)
+		}
+	}
+	return console.Quote(append(words, r.EtcdFlags...)...)
+}

@@ -1,0 +1,86 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"syscall"
+	"time"
+
+	"etcdops/commands/console"
+	"etcdops/commands/control"
+	"etcdops/discover/datadir"
+	"etcdops/promote"
+	"etcdops/promote/preflight"
+)
+
+// updatePatience is how long an update waits for an agent that is starting or stopping.
+const updatePatience = 10 * time.Second
+
+// update stores other settings for this machine's member, and shows them.
+func (t *changeTerminal) update(ctx context.Context) error {
+	r := &t.opts.Request
+	if len(r.PeerURLs)+len(r.ListenPeerURLs)+len(r.AdvertiseClientURLs)+len(r.EtcdFlags)+len(r.Etcd) == 0 {
+		return console.UsageError("for example: etcdops proxy promote --update -- --quota-backend-bytes=8000000000", "--update needs URLs, --etcd, or etcd's flags after --")
+	}
+	answer, err := t.askUpdate(ctx)
+	for began := time.Now(); isChanging(answer, err) && time.Since(began) < updatePatience && ctx.Err() == nil; {
+		time.Sleep(followInterval)
+		answer, err = t.askUpdate(ctx)
+	}
+	switch {
+	case err != nil:
+		return controlFailure(t.opts.DataDir, err)
+	case answer.Failure != nil:
+		return answer.Failure
+	case len(answer.Preview.Refusals) > 0:
+		return t.refuse(answer.Preview)
+	}
+	t.showUpdate(answer.Preview)
+	name := map[bool]string{true: "planned", false: "updated"}[t.opts.DryRun]
+	return t.document(name, &control.State{State: promote.State{Plan: answer.Preview.Plan, MemberID: answer.Preview.MemberID}})
+}
+
+// askUpdate asks the agent. If none is running, it does the agent's work.
+func (t *changeTerminal) askUpdate(ctx context.Context) (*control.ChangeAnswer, error) {
+	action, request := control.Update, control.ChangeRequest{Request: t.opts.Request}
+	if t.opts.DryRun {
+		action = control.Preview
+	}
+	answer, err := t.client.Change(ctx, action, request)
+	if noProxyThere(err) && t.opts.DataDir != "" {
+		return control.UpdateStopped(ctx, t.opts.DataDir, action, request)
+	}
+	return answer, err
+}
+
+// isChanging reports whether an agent was starting or stopping. One whose etcd fails does that every second.
+func isChanging(answer *control.ChangeAnswer, err error) bool {
+	return errors.As(err, new(*datadir.LockedError)) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
+		err == nil && answer.Failure != nil && answer.Failure.Message == promote.ErrNotOpen.Error()
+}
+
+func (t *changeTerminal) showUpdate(preview *preflight.Preview) {
+	plan := preview.Plan
+	t.sayf("%s %s these settings at its next start.\n", plan.Name, map[bool]string{true: "would get", false: "gets"}[t.opts.DryRun])
+	rows := [][2]string{
+		{"peer URL", strings.Join(plan.PeerURLs, ",") + ", listening on " + strings.Join(plan.ListenPeerURLs, ",")},
+		{"client URL", strings.Join(plan.AdvertiseClientURLs, ",")},
+		etcdRow(plan.Binary),
+	}
+	if len(plan.EtcdFlags) > 0 {
+		rows = append(rows, [2]string{"flags", console.Quote(plan.EtcdFlags...)})
+	}
+	if t.showRows(rows); t.opts.DryRun {
+		return
+	}
+	if len(t.opts.Request.PeerURLs) > 0 {
+		t.sayf("If the cluster doesn't know this peer URL yet, run: etcdctl member update %s --peer-urls %s", preview.MemberID, strings.Join(plan.PeerURLs, ","))
+	}
+	if preview.Unit != "" {
+		t.sayf("To apply them, run: systemctl restart %s", preview.Unit)
+	} else {
+		t.sayf("To apply them, %s.", startAgain)
+	}
+}

@@ -1,0 +1,142 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/prometheus/procfs"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"etcdops/discover/member"
+)
+
+const (
+	linkInterval = 400 * time.Millisecond // between two readings of the voters' metrics
+	// longElection is assumed as the members' election timeout if they don't reveal it.
+	longElection = 5 * time.Second
+	established  = 1 // the state of a socket in proc_net(5)
+)
+
+// UnreachedError reports that voters can't connect to the new member.
+type UnreachedError struct{ By []string }
+
+func (e *UnreachedError) Error() string { return strings.Join(e.By, ", ") + " can't connect to it" }
+
+// link is a voter's connection to the learner. It has been up since a time if token is still the same.
+type link struct {
+	token uint64
+	since time.Time
+}
+
+// AwaitReached waits until the voters can connect to the learner, which listens for them on these ports. A
+// voter's link also comes up when the learner connects, so it has to stay up until the voter's own attempt
+// would have timed out: see remote.Metrics.Link. If patience ends first, the error is an *UnreachedError.
+func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, ports []string, patience time.Duration) error {
+	began, names := time.Now(), map[member.MemberID]string{0: "the other members"}
+	members, _ := c.Members(ctx) // only for messages
+	for _, m := range members {
+		names[m.ID] = m.Name
+	}
+	dialTimeout, links, said := time.Second+c.electionTimeout(ctx), map[member.MemberID]link{}, began
+	return l.Process.Poll(ctx, func(ctx context.Context) (bool, error) {
+		if _, _, err := c.status(ctx); err != nil {
+			return isFinal(err) || time.Since(began) > patience+dialTimeout, err
+		}
+		asked, unreached, left := time.Now(), &UnreachedError{}, time.Duration(0)
+		tokens, unread := c.links(ctx, l.ID, ports)
+		for _, id := range slices.Sorted(maps.Keys(tokens)) {
+			if links[id].token != tokens[id] || tokens[id] == 0 {
+				links[id] = link{tokens[id], time.Now()}
+			}
+			if left = max(left, dialTimeout-asked.Sub(links[id].since)); tokens[id] == 0 {
+				unreached.By = append(unreached.By, cmp.Or(names[id], id.String()))
+			}
+		}
+		switch took := time.Since(began); {
+		case left == 0 && unread != nil:
+			c.Reporter.Sayf("other machines connect to the new member; not confirmed by the leader, whose metrics can't be read: %s", Plain(unread))
+			return true, nil
+		case left == 0:
+			c.Reporter.Sayf("the other members can reach it")
+			return true, nil
+		case len(unreached.By) > 0 && took > patience:
+			return true, unreached
+		case took > patience+2*dialTimeout: // the links go down again and again
+			return true, &UnreachedError{[]string{names[0]}}
+		case len(unreached.By) > 0 && time.Since(said) >= sayInterval:
+			said = time.Now()
+			c.Reporter.Sayf("waiting for port %s, %v so far: %v", strings.Join(ports, ","), took.Round(time.Second), unreached)
+		}
+		if len(unreached.By) == 0 || time.Since(began) > sayInterval {
+			select {
+			case <-ctx.Done():
+			case <-time.After(min(left, linkInterval)):
+			}
+		}
+		return false, errors.New("the other members haven't reached it yet")
+	})
+}
+
+// links returns a token for the link of each voter that has a leader and metrics. It is 0 if the link is down,
+// and changes if it was down in between. If the leader's metrics can't be read, unread is the cause, and the
+// oldest connection to one of the ports takes the place of its link, with the ID 0.
+func (c *Cluster) links(ctx context.Context, learner member.MemberID, ports []string) (tokens map[member.MemberID]uint64, unread error) {
+	tokens, unread = map[member.MemberID]uint64{}, errors.New("it doesn't answer")
+	for id, endpoint := range c.led {
+		asking, cancel := context.WithTimeout(ctx, readTimeout)
+		metrics, err := c.dialer().Metrics(asking, id, endpoint)
+		cancel()
+		if id == c.leaderID {
+			unread = err
+		}
+		if isUp, losses := metrics.Link(id, learner); isUp {
+			tokens[id] = uint64(1 + losses)
+		} else if err == nil {
+			tokens[id] = 0
+		}
+	}
+	if unread != nil {
+		tokens[0] = oldestConnection(ports)
+	}
+	return tokens, unread
+}
+
+// oldestConnection returns the inode of the oldest connection that was accepted on one of the ports, or 0.
+func oldestConnection(ports []string) (inode uint64) {
+	self, err := procfs.NewFS("/proc/self")
+	if err != nil {
+		return 0
+	}
+	v4, _ := self.NetTCP()
+	v6, _ := self.NetTCP6() // missing if IPv6 is switched off
+	for _, s := range append(v4, v6...) {
+		if s.St == established && s.Inode != 0 && slices.Contains(ports, strconv.FormatUint(s.LocalPort, 10)) {
+			inode = min(cmp.Or(inode, s.Inode), s.Inode)
+		}
+	}
+	return inode
+}
+
+// electionTimeout returns an upper limit for the members' election timeout. They don't report it, but their
+// shortest lease lasts one and a half times as long (minTTL in server/etcdserver/server.go).
+func (c *Cluster) electionTimeout(ctx context.Context) time.Duration {
+	limit := longElection
+	if len(c.Endpoints) == 0 {
+		return limit
+	}
+	_ = c.call(ctx, c.voter(), changeTimeout, func(ctx context.Context, client *clientv3.Client) error {
+		lease, err := client.Grant(ctx, 1)
+		if err == nil {
+			limit = time.Duration(lease.TTL) * time.Second * 2 / 3
+			_, err = client.Revoke(ctx, lease.ID)
+		}
+		return err
+	})
+	return limit
+}

@@ -1,0 +1,169 @@
+package preflight
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"etcdops/discover"
+	"etcdops/promote/etcd"
+)
+
+const (
+	quotaFlag    = "quota-backend-bytes"
+	defaultQuota = 2 << 30 // DefaultQuotaBytes in server/storage/quota.go
+	// quotaSlack is how much of the others' quota is enough, because people write 8 GB for 8 GiB.
+	quotaSlack = 0.9
+	// smallQuota is enough if nobody has chosen the others' quota, and so nobody expects that much data.
+	smallQuota = 1e9
+	askTimeout = 3 * time.Second // for one question to a member
+)
+
+// unreadable are the settings that members must share but don't reveal, with etcd's defaults.
+var unreadable = [][2]string{
+	{"max-request-bytes", "1572864"},
+	{"max-txn-ops", "128"},
+	{"heartbeat-interval", "100"},
+	{"election-timeout", "1000"},
+	{"auto-compaction-retention", "0"},
+	{"auth-token", "simple"},
+}
+
+// shared compares the settings that all members must share, and lets the new member inherit those it has no value for.
+func (c *check) shared(ctx context.Context) {
+	members := c.healthy()
+	if len(members) == 0 {
+		return
+	}
+	isQuotaKnown := c.quota(ctx, members)
+	c.v2(ctx, members[0])
+	c.tokens(ctx, members[0])
+	for _, one := range unreadable {
+		c.MustBeEqual = append(c.MustBeEqual, "--"+one[0]+"="+cmp.Or(c.settings[one[0]], one[1]))
+	}
+	if !isQuotaKnown {
+		c.MustBeEqual = append(c.MustBeEqual, "--"+quotaFlag+"="+cmp.Or(c.settings[quotaFlag], strconv.Itoa(defaultQuota)))
+	}
+}
+
+func (c *check) inherit(name, value string) {
+	if c.Plan.Inherited == nil {
+		c.Plan.Inherited = map[string]string{}
+	}
+	c.Plan.Inherited[name] = value
+	c.setPlan(c.Plan)
+}
+
+// quota checks the space quota, and reports whether a member has revealed its own. The first member that
+// reaches its quota stops all writes, so the new one must not have the smallest.
+func (c *check) quota(ctx context.Context, members []discover.MemberStatus) bool {
+	var quotas []int64
+	for _, m := range members {
+		if m.DBQuota == 0 { // before etcd 3.6, or without a login
+			asking, cancel := context.WithTimeout(ctx, askTimeout)
+			metrics, _ := c.promoter.Follower.Dialer("", "").Metrics(asking, m.ID, m.AnsweredAt())
+			cancel()
+			m.DBQuota = int64(metrics["etcd_server_quota_backend_bytes"])
+		}
+		if m.DBQuota != 0 {
+			quotas = append(quotas, limitOf(m.DBQuota))
+		}
+	}
+	if len(quotas) == 0 {
+		c.fitsDatabase()
+		return false
+	}
+	least, most := slices.Min(quotas), strconv.FormatInt(slices.Max(quotas), 10)
+	if slices.Max(quotas) == math.MaxInt64 {
+		most = "-1"
+	}
+	if own := c.settings[quotaFlag]; (own == "" || own == "0") && most != strconv.Itoa(defaultQuota) {
+		c.inherit(quotaFlag, most)
+	}
+	enough := int64(quotaSlack * float64(least))
+	if least == defaultQuota {
+		enough = smallQuota
+	}
+	switch own := c.ownQuota(); {
+	case own < least && own < max(enough, spaceFactor*c.database()):
+		c.refuse(fmt.Sprintf("remove the smaller quota, or add: -- --%s=%s", quotaFlag, most),
+			"%s would have a space quota of %s, but the others have %s: when it is full, writes stop on all members", c.Plan.Name, size(own), size(least))
+	case own < least:
+		c.note("its space quota of %s is below the others' %s: when it is full, writes stop on all members", size(own), size(least))
+	}
+	return true
+}
+
+// fitsDatabase checks that the member's quota has room for the data.
+func (c *check) fitsDatabase() {
+	if own := c.ownQuota(); own <= c.database() {
+		c.refuse("add the value that the other members have: -- --"+quotaFlag+"=BYTES",
+			"%s would have a space quota of %s, but the database has %s: writes would stop on all members", c.Plan.Name, size(own), size(c.database()))
+	}
+}
+
+func (c *check) ownQuota() int64 {
+	quota, _ := strconv.ParseInt(c.settings[quotaFlag], 0, 64) // etcd reports an error when it starts
+	return limitOf(cmp.Or(quota, defaultQuota))
+}
+
+// limitOf returns the number of bytes that a quota allows. A negative one means no limit.
+func limitOf(quota int64) int64 {
+	if quota < 0 {
+		return math.MaxInt64
+	}
+	return quota
+}
+
+func size(bytes int64) string {
+	if bytes == math.MaxInt64 {
+		return "no limit"
+	}
+	return humanize.Bytes(uint64(bytes))
+}
+
+// v2 makes the new member serve the v2 API if the others do. etcd 3.6 has removed it.
+func (c *check) v2(ctx context.Context, m discover.MemberStatus) {
+	if c.settings["enable-v2"] != "" || !slices.Contains([]string{"3.4", "3.5"}, etcd.Minor(m.Version)) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if answer, _ := c.promoter.Follower.Dialer("", "").Get(ctx, m.AnsweredAt(), "/v2/stats/self"); answer.Status == http.StatusOK {
+		c.inherit("enable-v2", "true")
+	}
+}
+
+// tokens checks that the new member will issue the same kind of auth token as the others. A client may log
+// in at one member and use the token at another.
+func (c *check) tokens(ctx context.Context, m discover.MemberStatus) {
+	if c.user.Name == "" {
+		return
+	}
+	client, err := c.promoter.Follower.Dialer("", "").Connect(ctx, m.AnsweredAt())
+	if err != nil {
+		return
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	login, err := client.Authenticate(ctx, c.user.Name, c.user.Password)
+	if err != nil {
+		return // auth is disabled, or the request to add the member reports the same error
+	}
+	theirs, hint := "simple", "add: -- --auth-token=simple"
+	if strings.Count(login.Token, ".") == 2 { // RFC 7519
+		theirs, hint = "jwt", "copy the members' keys, and add their value: -- --auth-token=jwt,pub-key=FILE,priv-key=FILE,sign-method=METHOD"
+	}
+	if ours, _, _ := strings.Cut(cmp.Or(c.settings["auth-token"], "simple"), ","); ours != theirs {
+		c.refuseHere(hint, "%s would refuse the other members' auth tokens: they use %s tokens, but it would use %s tokens", c.Plan.Name, theirs, ours)
+	}
+}

@@ -1,0 +1,127 @@
+package preflight
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/user"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"etcdops/discover/remote"
+	"etcdops/promote"
+	"etcdops/promote/etcd"
+)
+
+// file returns a setting and its path, for a message.
+func (c *check) file(flag string) string {
+	return "--" + flag + " " + cmp.Or(c.settings[flag], "(not set)")
+}
+
+// loadPair returns the certificates in a file, or nil if they aren't set or were refused.
+func (c *check) loadPair(certFlag, keyFlag string) []*x509.Certificate {
+	cert, key := c.settings[certFlag], c.settings[keyFlag]
+	if cert == "" || key == "" {
+		return nil
+	}
+	pair, err := tls.LoadX509KeyPair(cert, key)
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		c.unreadable(map[string]string{key: keyFlag, cert: certFlag}[failed.Path], err)
+		return nil
+	} else if err != nil {
+		c.refuseHere("use a certificate in PEM, and its own key", "etcd can't use %s with %s: %s", c.file(certFlag), c.file(keyFlag), strings.TrimPrefix(err.Error(), "tls: "))
+		return nil
+	}
+	if leaf, now := pair.Leaf, time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
+		c.refuseHere("renew the certificate, or check this machine's clock with: date -u", "%s is only valid from %s to %s",
+			c.file(certFlag), leaf.NotBefore.UTC().Format(time.RFC3339), leaf.NotAfter.UTC().Format(time.RFC3339))
+		return nil
+	}
+	return readChain(cert)
+}
+
+// loadCA returns the CAs in a file, or nil if it isn't set or was refused.
+func (c *check) loadCA(flag string) *x509.CertPool {
+	if c.settings[flag] == "" {
+		return nil
+	}
+	if _, err := os.ReadFile(c.settings[flag]); err != nil {
+		c.unreadable(flag, err)
+		return nil
+	}
+	return poolOf(readChain(c.settings[flag]))
+}
+
+// unreadable refuses a file. etcd runs as the same user as this process.
+func (c *check) unreadable(flag string, err error) {
+	name := strconv.Itoa(os.Geteuid())
+	if found, err := user.LookupId(name); err == nil {
+		name = found.Username
+	}
+	c.refuseHere("check the path and the permissions with: ls -l "+c.settings[flag], "etcd runs as user %s, and can't read %s: %v", name, c.file(flag), etcd.Cause(err))
+}
+
+// usable checks a certificate's extended key usage. One that lists none is valid for all (RFC 5280, 4.2.1.12).
+func (c *check) usable(flag string, chain []*x509.Certificate, use x509.ExtKeyUsage) bool {
+	uses := chain[0].ExtKeyUsage
+	if len(uses) == 0 || slices.Contains(uses, use) || slices.Contains(uses, x509.ExtKeyUsageAny) {
+		return true
+	}
+	role := map[x509.ExtKeyUsage]string{x509.ExtKeyUsageClientAuth: "client", x509.ExtKeyUsageServerAuth: "server"}[use]
+	c.refuseHere("get a certificate with the extended key usages serverAuth and clientAuth", "%s can't be used by a %s: it lacks %s", c.file(flag), role, use)
+	return false
+}
+
+// wrongName returns an https URL for whose host a certificate isn't valid, or "".
+func wrongName(leaf *x509.Certificate, urls []string) string {
+	for _, raw := range urls {
+		if promote.Scheme(raw) == "https" && leaf.VerifyHostname(promote.Host(raw)) != nil {
+			return raw
+		}
+	}
+	return ""
+}
+
+// namesOf returns the end of a message that lists the names in a certificate.
+func namesOf(leaf *x509.Certificate) string {
+	names := slices.Clone(leaf.DNSNames)
+	for _, ip := range leaf.IPAddresses {
+		names = append(names, ip.String())
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", only for %s", remote.OneLine(strings.Join(names, ", ")))
+}
+
+// verify verifies a certificate that is followed by its issuers. If roots is nil, the system's CAs are trusted.
+func verify(chain []*x509.Certificate, roots *x509.CertPool, use x509.ExtKeyUsage) error {
+	_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: poolOf(chain[1:]), KeyUsages: []x509.ExtKeyUsage{use}})
+	return err
+}
+
+// readChain returns the certificates in a PEM file. It returns none if the file can't be read.
+func readChain(path string) (chain []*x509.Certificate) {
+	text, _ := os.ReadFile(path)
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if one, err := x509.ParseCertificate(block.Bytes); err == nil {
+			chain = append(chain, one)
+		}
+	}
+	return chain
+}
+
+func poolOf(certificates []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, one := range certificates {
+		pool.AddCert(one)
+	}
+	return pool
+}

@@ -1,0 +1,91 @@
+package promote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+	"etcdops/promote/cluster"
+)
+
+const (
+	// reachPatience is how long it may take until the new member can be reached. It usually takes under a second.
+	reachPatience = time.Minute
+	// connectTimeout is for a connection to one of this machine's own URLs.
+	connectTimeout = 3 * time.Second
+)
+
+// awaitReached waits until the new member can be reached at the URLs that it advertises. If it can't, the
+// error is a *cluster.LearnerError that names the likely cause.
+func (p *Promoter) awaitReached(ctx context.Context, l *cluster.Learner) error {
+	plan, patience := &p.journal.Plan, min(p.stall, reachPatience)
+	if isVoter, err := p.cluster.IsVoter(ctx, l.ID); isVoter || errors.As(err, new(*cluster.LearnerError)) {
+		return err
+	}
+	var ports []string
+	for _, raw := range plan.ListenPeerURLs {
+		ports = append(ports, Port(raw))
+	}
+	err := p.cluster.AwaitReached(ctx, l, ports, patience)
+	if unreached, ok := errors.AsType[*cluster.UnreachedError](err); ok {
+		return p.explainUnreached(ctx, l, unreached)
+	} else if err != nil {
+		return err
+	}
+	for _, raw := range p.unconfirmedURLs(ctx) {
+		err := p.cluster.Wait(ctx, l, patience, "a connection to "+raw, "the new member can't be reached at "+raw, func(ctx context.Context) error { return connect(ctx, raw) })
+		if failed, ok := errors.AsType[*cluster.LearnerError](err); ok {
+			failed.Hint = addressHint(raw)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unconfirmedURLs returns the advertised URLs that only this machine can try: members use no client URL, and
+// only one of the peer URLs.
+func (p *Promoter) unconfirmedURLs(ctx context.Context) []string {
+	plan := &p.journal.Plan
+	urls := slices.Concat(plan.PeerURLs, plan.AdvertiseClientURLs)
+	others := slices.DeleteFunc(slices.Clone(p.Follower.Last().Members), func(m member.Member) bool { return m.ID == p.journal.MemberID })
+	// A machine behind a NAT may be unable to reach its own public address, although the members can.
+	isBehindNAT := !slices.ContainsFunc(plan.PeerURLs, func(raw string) bool { return connect(ctx, raw) == nil })
+	return slices.DeleteFunc(urls, func(raw string) bool {
+		return member.Advertisers(others, raw) > 0 || isBehindNAT && slices.ContainsFunc(plan.PeerURLs, func(peer string) bool { return Host(peer) == Host(raw) })
+	})
+}
+
+func (p *Promoter) explainUnreached(ctx context.Context, l *cluster.Learner, unreached *cluster.UnreachedError) error {
+	peerURLs := p.journal.Plan.PeerURLs
+	port := Port(peerURLs[0])
+	cause := fmt.Sprintf("%v: is port %s open in the firewall?", unreached, port)
+	hint := "let all members connect to port " + port + " of this machine, then run this command again"
+	if rejection := l.Process.Rejection(); rejection != "" {
+		cause = "the TLS handshake fails: " + rejection
+		hint = "check --peer-cert-file and --peer-trusted-ca-file, here and on the other members; then run this command again"
+	} else if err := connect(ctx, peerURLs[0]); err != nil {
+		cause, hint = err.Error(), addressHint(peerURLs[0])
+	}
+	return &cluster.LearnerError{Reason: "the new member can't be reached at its peer URL " + strings.Join(peerURLs, ",") + ": " + cause, Hint: hint}
+}
+
+func addressHint(raw string) string {
+	return fmt.Sprintf("check that %s leads to this machine, and that the firewall or NAT lets port %s in; then run this command again", Host(raw), Port(raw))
+}
+
+// connect opens a TCP connection to a URL, and closes it.
+func connect(ctx context.Context, raw string) error {
+	conn, err := remote.Dial(ctx, "tcp", net.JoinHostPort(Host(raw), Port(raw)), connectTimeout)
+	if err != nil {
+		return remote.Explain(nil, err)
+	}
+	return conn.Close()
+}

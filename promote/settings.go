@@ -1,0 +1,217 @@
+package promote
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"etcdops/discover/member"
+	"etcdops/promote/etcd"
+)
+
+// A member's settings have three origins. The first one that has a value counts:
+//
+//  1. a setting of the service that has changed since the promotion or the last update
+//  2. the plan in the journal: the URLs, the name, and the flags after --
+//  3. the other settings of the service, and then those that were inherited from the other members
+//
+// The IDs of the member and the cluster are those in the member's log, because a restore changes them.
+
+const (
+	peerURLsFlag, listenPeerURLsFlag     = "initial-advertise-peer-urls", "listen-peer-urls"
+	clientURLsFlag, listenClientURLsFlag = "advertise-client-urls", "listen-client-urls"
+)
+
+// overrides returns the settings for which a request has a value.
+func (r *Request) overrides() map[string]string {
+	values := etcd.FlagValues(r.EtcdFlags)
+	for name, list := range map[string][]string{
+		"name": {r.Name}, peerURLsFlag: r.PeerURLs, listenPeerURLsFlag: r.ListenPeerURLs, clientURLsFlag: r.AdvertiseClientURLs,
+	} {
+		if text := strings.Join(list, ","); text != "" {
+			values[name] = text
+		}
+	}
+	return values
+}
+
+// withService returns the plan with the values that Plan.Service lacks. A plan of an earlier release has none.
+func (p *Promoter) withService(plan Plan) Plan {
+	if len(p.ClientURLs) == 0 { // the service isn't running, so its next start adds them
+		return plan
+	}
+	service := map[string]string{listenClientURLsFlag: strings.Join(p.ClientURLs, ",")}
+	for name := range plan.overrides() {
+		service[name] = p.Settings[name]
+	}
+	maps.Copy(service, plan.Service)
+	plan.Service = service
+	return plan
+}
+
+// with returns the plan with the values of a request. A flag with an empty value is removed. URLs that were
+// derived from other URLs change with them.
+func (p Plan) with(r Request) Plan {
+	before := p.Request
+	p.Name = cmp.Or(r.Name, p.Name)
+	if len(r.PeerURLs) > 0 {
+		p.PeerURLs = r.PeerURLs
+		if slices.Equal(p.ListenPeerURLs, listenURLs(before.PeerURLs)) {
+			p.ListenPeerURLs = listenURLs(p.PeerURLs)
+		}
+	}
+	if len(r.ListenPeerURLs) > 0 {
+		p.ListenPeerURLs = r.ListenPeerURLs
+	}
+	if len(r.AdvertiseClientURLs) > 0 {
+		p.AdvertiseClientURLs = r.AdvertiseClientURLs
+	}
+	if !reflect.DeepEqual(p.Request, before) {
+		p.MoreClientURLs = moreClientURLs(splitList(p.Service[listenClientURLsFlag]), &p.Request)
+	}
+	for _, flag := range etcd.SplitFlags(r.EtcdFlags) {
+		if p.EtcdFlags = etcd.WithoutFlag(p.EtcdFlags, flag.Name); flag.Value != "" {
+			p.EtcdFlags = append(p.EtcdFlags, flag.Words...)
+		}
+	}
+	return p
+}
+
+// settle returns the plan that the member is started with, given the stored one.
+func (p *Promoter) settle(plan Plan) Plan {
+	plan.DataDir = p.DataDir // it may have been moved
+	if walDir := p.Settings["wal-dir"]; walDir != plan.WALDir && etcd.HasLogAt(p.DataDir, walDir) {
+		plan.WALDir = walDir
+	}
+	var changed Request
+	for name := range plan.overrides() {
+		switch value := p.Settings[name]; {
+		case value == "" || value == plan.Service[name]:
+		case name == "name":
+			changed.Name = value
+		case name == peerURLsFlag:
+			changed.PeerURLs = splitList(value)
+		case name == listenPeerURLsFlag:
+			changed.ListenPeerURLs = splitList(value)
+		case name == clientURLsFlag:
+			changed.AdvertiseClientURLs = splitList(value)
+		default:
+			plan.EtcdFlags = etcd.WithoutFlag(plan.EtcdFlags, name)
+		}
+	}
+	listened := splitList(plan.Service[listenClientURLsFlag])
+	plan = plan.with(changed)
+	if len(listened) == 0 || slices.Equal(listened, p.ClientURLs) {
+		return plan
+	}
+	if old := plan.AdvertiseClientURLs; len(old) > 0 && len(without(old, listened)) == 0 && len(without(old, p.ClientURLs)) > 0 { // the proxy's URLs were advertised
+		now := slices.DeleteFunc(without(p.ClientURLs, p.HTTPURLs(&plan)), func(raw string) bool { return scope(raw) < scope(old[0]) })
+		if len(now) > 0 {
+			plan.AdvertiseClientURLs = now
+		}
+	}
+	plan.MoreClientURLs = moreClientURLs(p.ClientURLs, &plan.Request)
+	return plan
+}
+
+// readChanges applies to the journal what has changed since it was written. Resume stores the result.
+func (p *Promoter) readChanges() {
+	j := p.journal
+	if j.MemberID == 0 {
+		return
+	}
+	j.Plan = p.settle(p.withService(j.stored))
+	if phase := j.phase(); phase.IsMember() || phase == PhaseLeaving {
+		if id, cluster, err := etcd.ReadIDs(p.DataDir, j.Plan.WALDir); err == nil {
+			j.MemberID, j.Plan.ClusterID = id, cluster
+		}
+	}
+}
+
+// storeChanges stores what readChanges has found. The process must hold the directory's lock.
+func (p *Promoter) storeChanges() {
+	j := p.journal
+	plan := p.withService(j.stored)
+	if plan.ClusterID != j.Plan.ClusterID {
+		p.Logger.Info("the member's data was restored", "cluster_id", j.Plan.ClusterID, "member_id", j.MemberID)
+		plan.ClusterID = j.Plan.ClusterID
+	}
+	if reflect.DeepEqual(plan, j.stored) {
+		return
+	}
+	var err error
+	if p.locked(func() { err = j.store(plan) }); err != nil {
+		p.Logger.Warn("journal not updated", "error", err)
+	}
+}
+
+// logOverrides logs each setting of the service that the member doesn't get, and each one that overrides the plan.
+func (p *Promoter) logOverrides() {
+	plan, stored := &p.journal.Plan, p.journal.stored.overrides()
+	used := plan.overrides()
+	used["wal-dir"] = plan.WALDir
+	for _, name := range slices.Sorted(maps.Keys(p.Settings)) {
+		value, hint := p.Settings[name], ""
+		switch other, isOverridden := used[name]; {
+		case value == "":
+		case name == "wal-dir" && other != value:
+			hint = "stop the service, and move the member's log there"
+		case isOverridden && other != value && name != "name": // it also names the data directory
+			hint = "the member has " + other + "; to change that: etcdops proxy promote --update"
+		case name == "proxy" && value == "readonly":
+			hint = "a member accepts writes; to run a proxy again: etcdops proxy demote"
+		case name == "force-new-cluster" && value != "false":
+			hint = "stop the service, and start etcd once by hand with this flag"
+		case stored[name] != "" && stored[name] != value && name != "name":
+			p.Logger.Info("setting has changed, and overrides the promotion's", "setting", "--"+name, "value", value, "before", stored[name])
+		}
+		if hint != "" {
+			p.Logger.Warn("setting has no effect on the member", "setting", "--"+name, "value", value, "hint", hint)
+		}
+	}
+}
+
+// Updated returns the plan with which the member would start after Update.
+func (p *Promoter) Updated(r Request, binary etcd.Binary) (*Plan, member.MemberID, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	plan, err := p.updated(r, binary)
+	if err != nil {
+		return nil, 0, err
+	}
+	return new(p.settle(plan)), p.journal.MemberID, nil
+}
+
+// Update stores other settings for the member's next start. binary is only used if the request names an
+// etcd. The process must hold the directory's lock.
+func (p *Promoter) Update(r Request, binary etcd.Binary) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	plan, err := p.updated(r, binary)
+	if err != nil {
+		return err
+	}
+	return p.journal.store(plan)
+}
+
+func (p *Promoter) updated(r Request, binary etcd.Binary) (Plan, error) {
+	if phase := p.journal.phase(); !phase.IsMember() {
+		return Plan{}, &PhaseError{phase}
+	} else if p.last.Running {
+		return Plan{}, ErrRunning
+	} else if p.Agent != nil && (p.ctx == nil || p.ctx.Err() != nil) {
+		return Plan{}, ErrNotOpen
+	}
+	r.Name = ""
+	plan := p.withService(p.journal.stored).with(r)
+	if r.Etcd != "" {
+		plan.Etcd, plan.Binary = r.Etcd, binary
+	}
+	plan.Service = maps.Clone(plan.Service)
+	for name := range r.overrides() { // these values are newer than the service's
+		delete(plan.Service, name)
+	}
+	return p.withService(plan), nil
+}
