@@ -106,6 +106,7 @@ func statusPage(c *console.Console, r *statusReport) console.Page {
 	page, stats := console.Page{Verdict: statusVerdict(c.Out, r)}, &r.Stats
 	page.Note("", r.Promotion)
 	if r.member != "" {
+		noteMembers(&page, r.members)
 		return page // etcd serves the clients
 	}
 	requests, connections, bytes := map[string]int64{}, map[string]int64{}, map[string]admin.ByteCount{}

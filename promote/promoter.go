@@ -57,6 +57,7 @@ type Promoter struct {
 	Settings map[string]string
 	Environ  []string // of this process; etcd gets most of it: see etcd.Environment
 	CAFile   string   // that the proxy trusts for the members; absolute, or ""
+	LendsCN  bool     // the proxy has --allow-client-cert-cn
 	Logger   *slog.Logger
 	Log      io.Writer // receives etcd's log
 	// Journaled receives a line "STEP EVENT" after each new entry in the journal.

@@ -164,6 +164,8 @@ func (p *Promoter) logOverrides() {
 			hint = "a member accepts writes; to run a proxy again: etcdops proxy demote"
 		case name == "force-new-cluster" && value != "false":
 			hint = "stop the service, and start etcd once by hand with this flag"
+		case name == "socket-reuse-address" && value != "false":
+			hint = "remove it: etcd gets --socket-reuse-port, to share its ports with the proxy"
 		case stored[name] != "" && stored[name] != value && name != "name":
 			p.Logger.Info("setting has changed, and overrides the promotion's", "setting", "--"+name, "value", value, "before", stored[name])
 		}

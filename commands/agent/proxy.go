@@ -32,7 +32,11 @@ func (a *agent) StartProxy() error {
 // member only uses for HTTP.
 func (a *agent) listenOptions() proxy.Options {
 	options := a.conf.Options
-	options.ListenClientURLs = slices.Concat(options.ListenClientURLs, a.conf.ListenClientHTTPURLs)
+	for _, u := range a.conf.ListenClientHTTPURLs {
+		if !slices.Contains(options.ListenClientURLs, u) {
+			options.ListenClientURLs = append(slices.Clip(options.ListenClientURLs), u)
+		}
+	}
 	return options
 }
 

@@ -14,6 +14,8 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"etcdops/discover"
+	"etcdops/discover/remote"
+	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
 
@@ -45,7 +47,7 @@ func (c *check) shared(ctx context.Context) {
 	}
 	isQuotaKnown := c.quota(ctx, members)
 	c.v2(ctx, members[0])
-	c.tokens(ctx, members[0])
+	c.auth(ctx, members[0])
 	for _, one := range unreadable {
 		c.MustBeEqual = append(c.MustBeEqual, "--"+one[0]+"="+cmp.Or(c.settings[one[0]], one[1]))
 	}
@@ -142,12 +144,9 @@ func (c *check) v2(ctx context.Context, m discover.MemberStatus) {
 	}
 }
 
-// tokens checks that the new member will issue the same kind of auth token as the others. A client may log
-// in at one member and use the token at another.
-func (c *check) tokens(ctx context.Context, m discover.MemberStatus) {
-	if c.user.Name == "" {
-		return
-	}
+// auth checks that clients will still be able to log in. One may log in at one member and use the token at
+// another, so the new member must issue the same kind of token.
+func (c *check) auth(ctx context.Context, m discover.MemberStatus) {
 	client, err := c.promoter.Follower.Dialer("", "").Connect(ctx, m.AnsweredAt())
 	if err != nil {
 		return
@@ -155,6 +154,15 @@ func (c *check) tokens(ctx context.Context, m discover.MemberStatus) {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
+	if plain := slices.IndexFunc(c.promoter.ClientURLs, func(raw string) bool { return !strings.HasSuffix(promote.Scheme(raw), "s") }); c.promoter.LendsCN && plain >= 0 {
+		if status, err := client.AuthStatus(ctx); remote.IsDenied(err) || err == nil && status.Enabled {
+			c.refuseHere("give these clients a user or a certificate of their own, and restart the proxy without that flag",
+				"etcd would refuse clients at %s that don't log in: only the proxy has --allow-client-cert-cn", c.promoter.ClientURLs[plain])
+		}
+	}
+	if c.user.Name == "" {
+		return
+	}
 	login, err := client.Authenticate(ctx, c.user.Name, c.user.Password)
 	if err != nil {
 		return // auth is disabled, or the request to add the member reports the same error
