@@ -32,6 +32,9 @@ type Config struct {
 	Rounds int
 	// ReadOnly makes each client write one key and then only read it.
 	ReadOnly bool
+	// OnlyGRPC leaves out the client of the JSON gateway. With auth enabled, etcd refuses its
+	// requests if they come with a client certificate that has a common name.
+	OnlyGRPC bool
 	TLS      *tls.Config
 	// Username and Password are empty if auth is disabled.
 	Username, Password string
@@ -63,6 +66,9 @@ func Run(ctx context.Context, c Config, ready func()) (*Report, error) {
 	for _, endpoint := range c.Endpoints {
 		names := []string{"first", "second", "connecting", "other connecting", "JSON"}
 		ways := []client{nil, nil, l.connecting(endpoint), l.connecting(endpoint), l.gateway(endpoint)}
+		if l.OnlyGRPC {
+			ways = ways[:len(ways)-1]
+		}
 		for i := range 2 {
 			c, err := l.connect(endpoint, 0)
 			if err != nil {
