@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -49,10 +50,15 @@ func (t *changeTerminal) askUpdate(ctx context.Context) (*control.ChangeAnswer, 
 		action = control.Preview
 	}
 	answer, err := t.client.Change(ctx, action, request)
-	if noProxyThere(err) && t.opts.DataDir != "" {
-		return control.UpdateStopped(ctx, t.opts.DataDir, action, request)
+	if !noProxyThere(err) || t.opts.DataDir == "" {
+		return answer, err
 	}
-	return answer, err
+	dir, err := datadir.BecomeOwner(filepath.Dir(filepath.Dir(t.client.Path)))
+	if err != nil {
+		return nil, err
+	}
+	t.client.Path = control.Socket(dir) // for another attempt
+	return control.UpdateStopped(ctx, dir, action, request)
 }
 
 // isChanging reports whether an agent was starting or stopping. One whose etcd fails does that every second.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"etcdops/discover/member"
 	"etcdops/promote"
@@ -40,6 +41,17 @@ func TestPromotionAndDemotion(t *testing.T) {
 	}
 	_, err := os.Stat(filepath.Join(m.DataDir, "member.0000000000000003/wal/0.wal"))
 	must(t, err)
+}
+
+// A follower that can't connect to the new member is enough to undo the promotion.
+func TestUnreached(t *testing.T) {
+	m := newMachine(t)
+	m.cluster.blocked = m2
+	err := m.run(func(m *machine) error { return m.Start(m.plan, promote.Options{StallTimeout: time.Second}) })
+	m.expect(err, outcome{"undone", adding + starting + undoing, isProxy})
+	if !strings.Contains(err.Error(), "can't be reached at its peer URL") {
+		t.Errorf("got %v", err)
+	}
 }
 
 func TestPromotion(t *testing.T) {

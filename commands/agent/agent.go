@@ -88,8 +88,10 @@ func newAgent(kill context.Context, env Env, conf *config.Config, hangups <-chan
 	a := &agent{Env: env, conf: conf, log: &startLog{to: new(bytes.Buffer)}, started: time.Now(), kill: kill, hangups: hangups}
 	limited := &limitedLog{Handler: conf.Logger(a.log).Handler()}
 	a.logger, a.undo = slog.New(limited), []func(){func() { limited.flush(kill) }}
-	a.promoter = &promote.Promoter{Agent: a, Environ: a.Environ, Log: a.Stderr, Logger: a.logger, Journaled: a.Journaled, SocketAccess: conf.SocketAccess,
-		LendsCN: conf.AllowClientCertCN}
+	a.promoter = &promote.Promoter{
+		Agent: a, Environ: a.Environ, Log: a.Stderr, Logger: a.logger, Journaled: a.Journaled, SocketAccess: conf.SocketAccess,
+		LendsCN: conf.AllowClientCertCN,
+	}
 	return a
 }
 

@@ -41,7 +41,7 @@ func continued(command string, width int) (lines []string) {
 	line := parts[0]
 	for _, part := range parts[1:] {
 		// A backslash would become a part of a quoted word.
-		if twwidth.Width(line+" --"+part+` \`) > width && strings.Count(line, "'")%2 == 0 {
+		if twwidth.Width(line+" --"+part+` \`) > width && !isInQuotes(line) {
 			lines, line = append(lines, line+` \`), " "
 		}
 		line += " --" + part
@@ -49,14 +49,22 @@ func continued(command string, width int) (lines []string) {
 	return append(lines, line)
 }
 
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+func isInQuotes(text string) bool {
+	return strings.Count(strings.ReplaceAll(text, `'\''`, ""), "'")%2 == 1
+}
+
+var (
+	plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+	flagName  = regexp.MustCompile(`^--[\w-]+=`)
+)
 
 // Quote returns a command line for a shell.
 func Quote(words ...string) string {
 	quoted := slices.Clone(words)
 	for i, word := range quoted {
 		if !plainWord.MatchString(word) {
-			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'"'"'`) + "'"
+			flag := flagName.FindString(word)
+			quoted[i] = flag + "'" + strings.ReplaceAll(word[len(flag):], "'", `'\''`) + "'"
 		}
 	}
 	return strings.Join(quoted, " ")

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"etcdops/commands/console"
 	"etcdops/discover/datadir"
@@ -51,16 +50,10 @@ func checkAndBegin(ctx context.Context, p *promote.Promoter, action Action, r Ch
 	return nil, p.Start(preview.Plan, r.Options)
 }
 
-// UpdateStopped is like Client.Change with Preview or Update, for a member whose agent isn't running. Root
-// becomes the owner of the data directory first. If an agent holds the lock, the error is a *datadir.LockedError.
-func UpdateStopped(ctx context.Context, dataDir string, action Action, r ChangeRequest) (answer *ChangeAnswer, err error) {
-	p := &promote.Promoter{}
-	if p.DataDir, err = filepath.Abs(dataDir); err != nil {
-		return nil, err
-	}
-	if err := datadir.BecomeOwner(filepath.Join(p.DataDir, datadir.StateFolder)); err != nil {
-		return nil, err
-	}
+// UpdateStopped is like Client.Change with Preview or Update, for a member whose agent isn't running. dataDir
+// is from datadir.BecomeOwner. If an agent holds the lock, the error is a *datadir.LockedError.
+func UpdateStopped(ctx context.Context, dataDir string, action Action, r ChangeRequest) (*ChangeAnswer, error) {
+	p := &promote.Promoter{DataDir: dataDir}
 	lock, err := datadir.Lock(p.DataDir)
 	if err != nil {
 		return nil, err

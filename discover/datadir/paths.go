@@ -112,11 +112,20 @@ func Lock(dataDir string) (*os.File, error) {
 	return file, nil
 }
 
-// BecomeOwner makes a process of root run as the user and the group that own a path, until it exits.
-func BecomeOwner(path string) error {
-	info, err := os.Stat(path)
-	if err != nil || os.Geteuid() != 0 || owner(info) == 0 {
-		return err
+// BecomeOwner makes a process of root run as the user and the group of a data directory's agent, until it
+// exits. It returns an absolute path by which the process can then reach the directory.
+func BecomeOwner(dataDir string) (path string, err error) {
+	if path, err = filepath.Abs(dataDir); err != nil {
+		return "", err
 	}
-	return errors.Join(syscall.Setgroups(nil), syscall.Setgid(int(info.Sys().(*syscall.Stat_t).Gid)), syscall.Setuid(int(owner(info))))
+	info, err := os.Stat(filepath.Join(path, StateFolder))
+	if err != nil || os.Geteuid() != 0 || owner(info) == 0 {
+		return path, err
+	}
+	// With systemd's DynamicUser=, only root may enter the folder above.
+	err = errors.Join(os.Chdir(path), syscall.Setgroups(nil), syscall.Setgid(int(info.Sys().(*syscall.Stat_t).Gid)), syscall.Setuid(int(owner(info))))
+	if _, hidden := os.Stat(path); hidden != nil {
+		path = "/proc/self/cwd"
+	}
+	return path, err
 }

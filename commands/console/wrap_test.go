@@ -1,0 +1,23 @@
+package console
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// A long command fits the terminal, and a shell reads the same words from it.
+func TestLongCommand(t *testing.T) {
+	words := []string{"etcdops", "proxy", "promote", "m4", "--data-dir", "/var/lib/it's --here", "--", "--cert-file=/etc/etcd/server.crt", "--key-file=/etc/etcd/$key", "--client-cert-auth"}
+	const width = 50
+	text := Wrap("hint: run: "+Quote(words...), width)
+	for line := range strings.Lines(text) {
+		if len(strings.TrimSuffix(line, "\n")) > width+len(" --here'") {
+			t.Errorf("%q is too long", line)
+		}
+	}
+	got, err := exec.Command("sh", "-c", `printf '%s\n' `+strings.TrimPrefix(text, "hint: run:\n")).Output()
+	if want := strings.Join(words, "\n") + "\n"; err != nil || string(got) != want {
+		t.Errorf("the shell read %q from\n%s\n%v", got, text, err)
+	}
+}
