@@ -80,7 +80,7 @@ func (g *Group) hold(ctx context.Context) error {
 		if l.path != "" {
 			err = l.takePath()
 		} else if l.notShareable == nil {
-			err = l.takePort(ctx)
+			err = l.takePort(context.WithoutCancel(ctx)) // an interrupted search would send clients to the wrong process
 		}
 		if err != nil {
 			failed = append(failed, fmt.Errorf("take over %s: %w", l.URL, err))
