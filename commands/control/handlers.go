@@ -122,7 +122,7 @@ func (h *Handlers) members(ctx context.Context, user promote.User) (Members, err
 	}
 	if status.ListAt != nil {
 		report.ListAt = *status.ListAt
-		report.Members = inspectMembers(ctx, follower, follower.Inspector(user.Name, user.Password))
+		report.Members = h.inspectMembers(ctx, follower.Inspector(user.Name, user.Password))
 		h.links.Mark(ctx, follower.Inspector("", ""), report.Members)
 		status = h.Status()
 		markUsed(report.Members, status.Endpoints)
@@ -134,7 +134,8 @@ func (h *Handlers) members(ctx context.Context, user promote.User) (Members, err
 
 // inspectMembers refreshes the member list and asks the members at the same time, because both are
 // slow if members hang or are far away. If the list has changed, it asks again.
-func inspectMembers(ctx context.Context, follower *discover.Follower, inspector *discover.Inspector) []discover.MemberStatus {
+func (h *Handlers) inspectMembers(ctx context.Context, inspector *discover.Inspector) []discover.MemberStatus {
+	follower := h.Promoter.Follower
 	last, _ := follower.LastFor(ctx, inspector.Username, inspector.Password) // the rows show the same error
 	before := follower.Last()
 	refreshing, done := context.WithTimeout(ctx, refreshWait)
@@ -145,6 +146,9 @@ func inspectMembers(ctx context.Context, follower *discover.Follower, inspector 
 	rows := inspector.InspectWithFallbacks(ctx, last.Members, last.Fallbacks)
 	<-refreshing.Done()
 	if now := follower.Last(); !reflect.DeepEqual(now.Members, before.Members) {
+		again, done := context.WithTimeout(ctx, refreshWait)
+		defer done()
+		h.Members.Refresh(again) // otherwise the proxy would report on the old list
 		return inspector.InspectWithFallbacks(ctx, now.Members, now.Fallbacks)
 	}
 	return rows

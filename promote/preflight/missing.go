@@ -59,6 +59,10 @@ func (c *check) missing(ctx context.Context) {
 	if len(p.create) > 0 {
 		hint = "create " + english.WordSeries(p.create, "and") + " for " + promote.Host(cmp.Or(p.PeerURLs...)) + ", signed by the members' CA, for serverAuth and clientAuth"
 	}
+	if len(p.needs) == 1 && len(c.Plan.AdvertiseClientURLs) == 0 { // one flag needs no complete line
+		c.refuse("add --advertise-client-urls with the address of this machine", "other machines can't reach %s", strings.Join(c.promoter.ClientURLs, ","))
+		return
+	}
 	c.Proposal = &p.Request
 	c.Refusals = slices.Insert(c.Refusals, 0, Refusal{p.Name + " needs " + english.OxfordWordSeries(p.needs, "and"), hint})
 }
