@@ -55,8 +55,10 @@ func (t *changeTerminal) endLine() {
 
 func (t *changeTerminal) refuse(preview *preflight.Preview) error {
 	all, others := preview.Refusals, preview.Refusals[1:]
-	if preview.Proposal != nil {
-		all[0].Hint = strings.TrimPrefix(all[0].Hint+"; then ", "; then ") + "run: " + t.opts.commandLine(preview.Proposal, preview.NeedsUser)
+	for i, r := range all {
+		if r.Proposal != nil {
+			all[i].Hint, all[i].Proposal = r.Hint+": "+t.opts.commandLine(r.Proposal), nil
+		}
 	}
 	if t.opts.Output == console.FormatJSON {
 		if err := t.env.PrintJSON(promoteReport{State: "refused", Plan: preview.Plan, Refusals: all}); err != nil {

@@ -81,8 +81,8 @@ func readPromoteOptions(c *cli.Context) (*changeOptions, error) {
 		if flag.Name == "" {
 			return nil, console.UsageError("write etcd's flags as --NAME=VALUE", "unexpected argument %q", flag.Words[0])
 		}
-		opts.Request.EtcdFlags = append(opts.Request.EtcdFlags, withAbsolutePaths(flag)...)
 	}
+	opts.Request.EtcdFlags = withAbsolutePaths(words)
 	return opts, opts.check()
 }
 
@@ -152,6 +152,9 @@ func runProxyPromote(ctx context.Context, t *changeTerminal, state *control.Stat
 		state, err = t.follow(ctx)
 	case state.Phase == promote.PhaseMember:
 		t.sayf("%s is a member of cluster %s (member ID %s)", state.Plan.Name, state.Plan.ClusterID, state.MemberID)
+		if flag := otherFlag(&t.opts.Request, &state.Plan.Request); flag != "" {
+			t.sayf("note: the different %s has no effect; to change a member's settings, add --update", flag)
+		}
 		return t.document("member", state)
 	default:
 		t.opts.Abort = t.opts.Abort || state.Phase.IsUndo()
@@ -190,18 +193,14 @@ func (o *changeOptions) checkPromotion(state *control.State) error {
 	case state.Phase.IsMember() && o.Abort:
 		return refusal("to run a proxy here again: etcdops proxy demote", "%s is already a member", plan.Name)
 	}
-	switch flag := otherFlag(r, &plan.Request); {
-	case flag == "", state.Phase.IsMember() && flag == "--replace":
-		return nil
-	case state.Phase.IsMember():
-		return refusal("to change it, add --update", "%s is already a member, with a different %s", plan.Name, flag)
-	default:
+	if flag := otherFlag(r, &plan.Request); flag != "" && !state.Phase.IsMember() {
 		hint := "continue it with: etcdops proxy promote --continue"
 		if state.Phase.CanAbort() {
 			hint += "; or undo it with --abort and start again"
 		}
 		return refusal(hint, "%s is already being promoted with a different %s", plan.Name, flag)
 	}
+	return nil
 }
 
 // otherFlag returns a flag that was set differently for the promotion in progress, or "".
@@ -213,7 +212,7 @@ func otherFlag(asked, has *promote.Request) string {
 		{"--initial-advertise-peer-urls", asked.PeerURLs, has.PeerURLs},
 		{"--listen-peer-urls", asked.ListenPeerURLs, has.ListenPeerURLs},
 		{"--advertise-client-urls", asked.AdvertiseClientURLs, has.AdvertiseClientURLs},
-		{"flag after --", asked.EtcdFlags, has.EtcdFlags},
+		{"flag after --", asked.EtcdFlags, withAbsolutePaths(has.EtcdFlags)},
 		{"--etcd", strings.Fields(asked.Etcd), strings.Fields(has.Etcd)},
 		{"--replace", strings.Fields(asked.Replace), strings.Fields(has.Replace)},
 	} {

@@ -8,42 +8,46 @@ import (
 	"etcdops/commands/console"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
+	"etcdops/promote/preflight"
 )
 
 // pathIn matches the paths in the value of --auth-token.
 var pathIn = regexp.MustCompile(`(?:pub|priv)-key=([^,]+)`)
 
-// withAbsolutePaths returns the words of a flag with absolute paths for files that exist here, because etcd
-// runs in the proxy's working directory.
-func withAbsolutePaths(flag etcd.Flag) []string {
+// withAbsolutePaths returns etcd's flags with absolute paths for files that exist here, because etcd runs in
+// the proxy's working directory.
+func withAbsolutePaths(args []string) (words []string) {
 	absolute := func(path string) string {
-		if abs, err := filepath.Abs(path); err == nil && path != "" && !filepath.IsAbs(path) && exists(path) {
+		if abs, err := filepath.Abs(path); err == nil && !filepath.IsAbs(path) && exists(path) {
 			return abs
 		}
 		return path
 	}
-	value := flag.Value
-	if strings.HasSuffix(flag.Name, "-file") {
-		value = absolute(value)
-	} else if flag.Name == "auth-token" {
-		value = pathIn.ReplaceAllStringFunc(value, func(pair string) string {
-			key, path, _ := strings.Cut(pair, "=")
-			return key + "=" + absolute(path)
-		})
+	for _, flag := range etcd.SplitFlags(args) {
+		value := flag.Value
+		if strings.HasSuffix(flag.Name, "-file") {
+			value = absolute(value)
+		} else if flag.Name == "auth-token" {
+			value = pathIn.ReplaceAllStringFunc(value, func(pair string) string {
+				key, path, _ := strings.Cut(pair, "=")
+				return key + "=" + absolute(path)
+			})
+		}
+		if value != flag.Value {
+			flag.Words = []string{"--" + flag.Name + "=" + value}
+		}
+		words = append(words, flag.Words...)
 	}
-	if value == flag.Value {
-		return flag.Words
-	}
-	return []string{"--" + flag.Name + "=" + value}
+	return words
 }
 
 // commandLine returns the command that makes a request with these options. It contains no password.
-func (o *changeOptions) commandLine(r *promote.Request, needsUser bool) string {
+func (o *changeOptions) commandLine(r *preflight.Proposal) string {
 	user, _, _ := strings.Cut(o.User, ":")
-	if needsUser {
+	if r.NeedsUser {
 		user = "root"
 	}
-	words := []string{"etcdops", "proxy", "promote", r.Name}
+	words := strings.Fields("etcdops proxy promote " + r.Name)
 	for _, flag := range [][2]string{
 		{"data-dir", o.DataDir},
 		{"initial-advertise-peer-urls", strings.Join(r.PeerURLs, ",")},
@@ -62,6 +66,7 @@ func (o *changeOptions) commandLine(r *promote.Request, needsUser bool) string {
 		isSet bool
 		word  string
 	}{
+		{r.Update, "--update"},
 		{r.AddOnly, "--stage=env"},
 		{o.EnvFormat != promote.FormatShell, "--env-format=" + o.EnvFormat},
 		{o.StallTimeout != promote.DefaultStallTimeout, "--stall-timeout=" + o.StallTimeout.String()},

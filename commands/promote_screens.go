@@ -43,7 +43,11 @@ func (t *changeTerminal) showPromotionPlan(preview *preflight.Preview) {
 		}
 		rows = append(rows, [2]string{"after boot", boot})
 	}
-	if len(plan.Inherited) > 0 {
+	t.showRows(slices.Concat(machine, rows, settingsRows(preview)))
+}
+
+func settingsRows(preview *preflight.Preview) (rows [][2]string) {
+	if plan := preview.Plan; len(plan.Inherited) > 0 {
 		rows = append(rows, [2]string{"takes over", strings.Join(asFlags(plan.Inherited), " ") + " from the other members"})
 	}
 	if len(preview.MustBeEqual) > 0 {
@@ -52,7 +56,7 @@ func (t *changeTerminal) showPromotionPlan(preview *preflight.Preview) {
 	for _, note := range preview.Notes {
 		rows = append(rows, [2]string{"note", note})
 	}
-	t.showRows(append(machine, rows...))
+	return rows
 }
 
 func etcdRow(b etcd.Binary) [2]string {

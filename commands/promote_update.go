@@ -26,7 +26,7 @@ func (t *changeTerminal) update(ctx context.Context) error {
 		return console.UsageError("for example: etcdops proxy promote --update -- --quota-backend-bytes=8000000000", "--update needs URLs, --etcd, or etcd's flags after --")
 	}
 	answer, err := t.askUpdate(ctx)
-	for began := time.Now(); isChanging(answer, err) && time.Since(began) < updatePatience && ctx.Err() == nil; {
+	for began := time.Now(); isRestarting(answer, err) && time.Since(began) < updatePatience && ctx.Err() == nil; {
 		time.Sleep(followInterval)
 		answer, err = t.askUpdate(ctx)
 	}
@@ -45,11 +45,8 @@ func (t *changeTerminal) update(ctx context.Context) error {
 
 // askUpdate asks the agent. If none is running, it does the agent's work.
 func (t *changeTerminal) askUpdate(ctx context.Context) (*control.ChangeAnswer, error) {
-	action, request := control.Update, control.ChangeRequest{Request: t.opts.Request}
-	if t.opts.DryRun {
-		action = control.Preview
-	}
-	answer, err := t.client.Change(ctx, action, request)
+	request := control.ChangeRequest{Request: t.opts.Request, DryRun: t.opts.DryRun}
+	answer, err := t.client.Change(ctx, control.Update, request)
 	if !noProxyThere(err) || t.opts.DataDir == "" {
 		return answer, err
 	}
@@ -58,11 +55,11 @@ func (t *changeTerminal) askUpdate(ctx context.Context) (*control.ChangeAnswer, 
 		return nil, err
 	}
 	t.client.Path = control.Socket(dir) // for another attempt
-	return control.UpdateStopped(ctx, dir, action, request)
+	return control.UpdateStopped(ctx, dir, request)
 }
 
-// isChanging reports whether an agent was starting or stopping. One whose etcd fails does that every second.
-func isChanging(answer *control.ChangeAnswer, err error) bool {
+// isRestarting reports whether an agent was starting or stopping. One whose etcd fails does that every second.
+func isRestarting(answer *control.ChangeAnswer, err error) bool {
 	return errors.As(err, new(*datadir.LockedError)) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
 		err == nil && answer.Failure != nil && answer.Failure.Message == promote.ErrNotOpen.Error()
 }
@@ -78,7 +75,7 @@ func (t *changeTerminal) showUpdate(preview *preflight.Preview) {
 	if len(plan.EtcdFlags) > 0 {
 		rows = append(rows, [2]string{"flags", console.Quote(plan.EtcdFlags...)})
 	}
-	if t.showRows(rows); t.opts.DryRun {
+	if t.showRows(append(rows, settingsRows(preview)...)); t.opts.DryRun {
 		return
 	}
 	if len(t.opts.Request.PeerURLs) > 0 {

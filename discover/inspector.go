@@ -115,7 +115,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 	defer cancel()
 	answers, causes := make(chan MemberStatus, len(clientURLs)), make([]string, len(clientURLs))
 	var all sync.WaitGroup
-	var foreign atomic.Uint64
+	var otherCluster atomic.Uint64
 	for n, clientURL := range clientURLs {
 		all.Go(func() {
 			asked := row
@@ -133,7 +133,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 				return
 			}
 			if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok {
-				foreign.Store(uint64(wrong.Seen))
+				otherCluster.Store(uint64(wrong.Seen))
 			}
 			causes[n] = remote.Explain(i.Explain, err).Error()
 			if len(m.ClientURLs) > 1 {
@@ -147,7 +147,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 	if all.Wait(); len(answers) > 0 {
 		return <-answers
 	}
-	row.Status, row.Reason, row.Foreign = member.Unreachable, strings.Join(causes, "; "), member.ClusterID(foreign.Load())
+	row.Status, row.Reason, row.OtherClusterID = member.Unreachable, strings.Join(causes, "; "), member.ClusterID(otherCluster.Load())
 	return row
 }
 

@@ -54,7 +54,7 @@ type MemberStatus struct {
 	PeerLink       string `json:"peer_link,omitempty"`
 	PeerLinkReason string `json:"peer_link_reason,omitempty"` // why it isn't LinkUp
 
-	Foreign member.ClusterID `json:"foreign,omitempty"` // the other cluster that answers at its client URL, if any
+	OtherClusterID member.ClusterID `json:"other_cluster_id,omitempty"` // the other cluster that answers at its client URL, if any
 
 	answeredBy member.MemberID
 	answeredAt string // a client URL; "" if there was no answer

@@ -1,6 +1,7 @@
 package promote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -188,8 +189,10 @@ func (p *Promoter) deleteSockets() error {
 // operator can change them.
 func (p *Promoter) startMember(ctx context.Context) error {
 	plan := &p.journal.Plan
-	if _, err := etcd.HasLog(p.DataDir, plan.WALDir); !etcd.HasLogAt(p.DataDir, plan.WALDir) {
-		return errors.Join(err, fmt.Errorf("%s is a member, but %w in %s", plan.Name, ErrLostData, p.DataDir))
+	if err := etcd.FindLog(p.DataDir, plan.WALDir); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s is a member, but %w in %s", plan.Name, ErrLostData, cmp.Or(plan.WALDir, p.DataDir))
+	} else if err != nil {
+		return err
 	}
 	if err := p.deleteSockets(); err != nil {
 		return err

@@ -51,24 +51,25 @@ func setAside(dir *datadir.Dir, walDir string, id member.MemberID) (string, erro
 
 // SetMemberAside renames the data of a member that has no place in the cluster, and deletes the journal if
 // there is one. After that, a proxy can use the directory. Call it before Resume.
-func (p *Promoter) SetMemberAside() (path string, err error) {
+func (p *Promoter) SetMemberAside() (member.MemberID, error) {
 	walDir := p.WALDir()
 	id, _, err := etcd.ReadIDs(p.DataDir, walDir)
 	if err != nil {
-		return "", err
+		return 0, err
 	}
 	dir, err := datadir.Open(p.DataDir)
 	if err != nil {
-		return "", err
+		return 0, err
 	}
 	defer dir.Close()
 	if p.journal != nil {
 		if err := p.journal.delete(); err != nil {
-			return "", err
+			return 0, err
 		}
 		p.journal = nil
 	}
-	return setAside(dir, walDir, id)
+	_, err = setAside(dir, walDir, id)
+	return id, err
 }
 
 // WALDir returns the folder of the member's log, or "" if it is in the data directory. Call it before Resume.

@@ -26,6 +26,11 @@ func (e *PhaseError) Error() string {
 	return "this is not possible in the phase " + string(e.Phase)
 }
 
+// NoFlagError reports that an update removes a flag that isn't in the journal.
+type NoFlagError struct{ Name string }
+
+func (e *NoFlagError) Error() string { return "the member has no flag --" + e.Name + " to remove" }
+
 // HalfwayError reports that a promotion or demotion was interrupted, or can't continue now.
 type HalfwayError struct {
 	Step string

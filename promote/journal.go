@@ -47,7 +47,7 @@ const (
 // crash. It determines the phase. It contains the plan,
 // and an entry before and after each step, but no passwords. Each entry is synced to disk.
 type journal struct {
-	Plan           Plan            // as this process uses it: see Promoter.settle
+	Plan           Plan            // as this process uses it: see Promoter.effectivePlan
 	stored         Plan            // as the next process will read it
 	MemberID       member.MemberID // 0 until the member has been added
 	InitialCluster string          // the value for etcd's --initial-cluster; empty until the member has been added

@@ -43,9 +43,9 @@ type Plan struct {
 
 	// Inherited are settings of the other members. They apply unless the service or a flag has a value.
 	Inherited map[string]string `json:"inherited,omitempty"`
-	// Service has the service's own values of the settings that the plan overrides, as they were
+	// ServiceSettings are the service's own values of the settings that the plan overrides, as they were
 	// when the plan was made. If one of them changes, it overrides the plan.
-	Service map[string]string `json:"service,omitempty"`
+	ServiceSettings map[string]string `json:"service_settings,omitempty"`
 }
 
 // Old is a member that the new member replaces.

@@ -87,6 +87,8 @@ func TestIsReachable(t *testing.T) {
 func TestListenURLs(t *testing.T) {
 	for _, test := range []struct{ proxy, advertised, want string }{
 		{"http://127.0.0.1:2379", "http://127.0.0.1:2379", ""},
+		{"http://localhost:2379", "http://127.0.0.1:2379", ""},
+		{"http://localhost:2379", "http://127.0.0.4:2379", "http://127.0.0.4:2379"},
 		{"http://0.0.0.0:2379", "http://m4.example:2379", ""},
 		{"http://10.0.0.4:2379", "http://m4.example:2379", ""},
 		{"http://127.0.0.1:2379", "https://m4.example:2379", "https://0.0.0.0:2379"},

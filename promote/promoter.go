@@ -15,6 +15,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -54,12 +55,12 @@ type Promoter struct {
 	SocketAccess datadir.Access // for those of unix sockets
 	// Settings maps the names of etcd's flags, such as "data-dir", to the values that the proxy was
 	// started with. Paths are absolute.
-	Settings map[string]string
-	Environ  []string // of this process; etcd gets most of it: see etcd.Environment
-	CAFile   string   // that the proxy trusts for the members; absolute, or ""
-	LendsCN  bool     // the proxy has --allow-client-cert-cn
-	Logger   *slog.Logger
-	Log      io.Writer // receives etcd's log
+	Settings          map[string]string
+	Environ           []string // of this process; etcd gets most of it: see etcd.Environment
+	CAFile            string   // that the proxy trusts for the members; absolute, or ""
+	AllowClientCertCN bool     // of the proxy
+	Logger            *slog.Logger
+	Log               io.Writer // receives etcd's log
 	// Journaled receives a line "STEP EVENT" after each new entry in the journal.
 	Journaled io.Writer
 	Agent     Agent
@@ -128,10 +129,8 @@ func (p *Promoter) Follow(sources discover.Config) {
 func (p *Promoter) followAsMember() {
 	plan := &p.journal.Plan
 	var conf *tls.Config
-	for name := range etcd.FlagValues(plan.EtcdFlags) {
-		if strings.HasPrefix(name, "peer-") {
-			conf, _ = etcd.PeerTLS(p.MemberSettings(plan)) // etcd reports the error
-		}
+	if slices.ContainsFunc(etcd.SplitFlags(plan.EtcdFlags), func(f etcd.Flag) bool { return strings.HasPrefix(f.Name, "peer-") }) {
+		conf, _ = etcd.PeerTLS(p.MemberSettings(plan)) // etcd reports the error
 	}
 	p.Follower.SetOwnMember(plan.PeerURLs, conf)
 }

@@ -31,7 +31,7 @@ func (p *Promoter) promoteNew(ctx context.Context, plan *Plan) error {
 		}
 		return err
 	}
-	journal, err := createJournal(new(p.withService(*plan)))
+	journal, err := createJournal(new(p.recordService(*plan)))
 	if err != nil {
 		return err
 	}

@@ -17,8 +17,9 @@ import (
 const (
 	// reachPatience is how long it may take until the new member can be reached. It usually takes under a second.
 	reachPatience = time.Minute
-	// connectTimeout is for a connection to one of this machine's own URLs.
-	connectTimeout = 3 * time.Second
+	// connectTimeout is for a connection to one of this machine's own URLs. Linux needs three seconds to find
+	// out that nobody on the local network has an address.
+	connectTimeout = 5 * time.Second
 )
 
 // awaitReached waits until the new member can be reached at the URLs that it advertises. If it can't, the
@@ -28,18 +29,21 @@ func (p *Promoter) awaitReached(ctx context.Context, l *cluster.Learner) error {
 	if isVoter, err := p.cluster.IsVoter(ctx, l.ID); isVoter || errors.As(err, new(*cluster.LearnerError)) {
 		return err
 	}
-	var ports []string
-	for _, raw := range plan.ListenPeerURLs {
-		ports = append(ports, Port(raw))
-	}
-	err := p.cluster.AwaitReached(ctx, l, ports, patience)
+	err := p.cluster.AwaitReached(ctx, l, plan.ListenPeerURLs, patience)
 	if unreached, ok := errors.AsType[*cluster.UnreachedError](err); ok {
 		return p.explainUnreached(ctx, l, unreached)
 	} else if err != nil {
 		return err
 	}
 	for _, raw := range p.unconfirmedURLs(ctx) {
-		err := p.cluster.Wait(ctx, l, patience, "a connection to "+raw, "the new member can't be reached at "+raw, func(ctx context.Context) error { return connect(ctx, raw) })
+		err := p.cluster.Wait(ctx, l, patience, "a connection to "+raw, "the new member can't be reached at "+raw, func(ctx context.Context) error {
+			err := connect(ctx, raw)
+			if isSilence(err) && isElsewhere(raw) { // as behind a NAT
+				p.Sayf("not confirmed: %s doesn't answer from this machine; try it from another one", raw)
+				return nil
+			}
+			return remote.Explain(nil, err)
+		})
 		if failed, ok := errors.AsType[*cluster.LearnerError](err); ok {
 			failed.Hint = addressHint(raw)
 		}
@@ -72,7 +76,7 @@ func (p *Promoter) explainUnreached(ctx context.Context, l *cluster.Learner, unr
 		cause = "the TLS handshake fails: " + rejection
 		hint = "check --peer-cert-file and --peer-trusted-ca-file, here and on the other members; then run this command again"
 	} else if err := connect(ctx, peerURLs[0]); err != nil {
-		cause, hint = err.Error(), addressHint(peerURLs[0])
+		cause, hint = remote.Cause(err), addressHint(peerURLs[0])
 	}
 	return &cluster.LearnerError{Reason: "the new member can't be reached at its peer URL " + strings.Join(peerURLs, ",") + ": " + cause, Hint: hint}
 }
@@ -85,7 +89,12 @@ func addressHint(raw string) string {
 func connect(ctx context.Context, raw string) error {
 	conn, err := remote.Dial(ctx, "tcp", net.JoinHostPort(Host(raw), Port(raw)), connectTimeout)
 	if err != nil {
-		return remote.Explain(nil, err)
+		return err
 	}
 	return conn.Close()
+}
+
+func isSilence(err error) bool {
+	failure, ok := errors.AsType[net.Error](err)
+	return ok && failure.Timeout()
 }

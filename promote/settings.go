@@ -37,8 +37,9 @@ func (r *Request) overrides() map[string]string {
 	return values
 }
 
-// withService returns the plan with the values that Plan.Service lacks. A plan of an earlier release has none.
-func (p *Promoter) withService(plan Plan) Plan {
+// recordService returns the plan with the service's current values in ServiceSettings, so that later changes
+// can be noticed. Values that are already there stay. A plan of an earlier release has none.
+func (p *Promoter) recordService(plan Plan) Plan {
 	if len(p.ClientURLs) == 0 { // the service isn't running, so its next start adds them
 		return plan
 	}
@@ -46,14 +47,14 @@ func (p *Promoter) withService(plan Plan) Plan {
 	for name := range plan.overrides() {
 		service[name] = p.Settings[name]
 	}
-	maps.Copy(service, plan.Service)
-	plan.Service = service
+	maps.Copy(service, plan.ServiceSettings)
+	plan.ServiceSettings = service
 	return plan
 }
 
-// with returns the plan with the values of a request. A flag with an empty value is removed. URLs that were
+// apply returns the plan with the values of a request. A flag with an empty value is removed. URLs that were
 // derived from other URLs change with them.
-func (p Plan) with(r Request) Plan {
+func (p Plan) apply(r Request) Plan {
 	before := p.Request
 	p.Name = cmp.Or(r.Name, p.Name)
 	if len(r.PeerURLs) > 0 {
@@ -69,9 +70,11 @@ func (p Plan) with(r Request) Plan {
 		p.AdvertiseClientURLs = r.AdvertiseClientURLs
 	}
 	if !reflect.DeepEqual(p.Request, before) {
-		p.MoreClientURLs = moreClientURLs(splitList(p.Service[listenClientURLsFlag]), &p.Request)
+		p.MoreClientURLs = moreClientURLs(splitList(p.ServiceSettings[listenClientURLsFlag]), &p.Request)
 	}
+	p.Inherited = maps.Clone(p.Inherited)
 	for _, flag := range etcd.SplitFlags(r.EtcdFlags) {
+		delete(p.Inherited, flag.Name)
 		if p.EtcdFlags = etcd.WithoutFlag(p.EtcdFlags, flag.Name); flag.Value != "" {
 			p.EtcdFlags = append(p.EtcdFlags, flag.Words...)
 		}
@@ -79,16 +82,16 @@ func (p Plan) with(r Request) Plan {
 	return p
 }
 
-// settle returns the plan that the member is started with, given the stored one.
-func (p *Promoter) settle(plan Plan) Plan {
+// effectivePlan returns the plan that the member is started with, given the stored one.
+func (p *Promoter) effectivePlan(plan Plan) Plan {
 	plan.DataDir = p.DataDir // it may have been moved
-	if walDir := p.Settings["wal-dir"]; walDir != plan.WALDir && etcd.HasLogAt(p.DataDir, walDir) {
+	if walDir := p.Settings["wal-dir"]; walDir != plan.WALDir && etcd.FindLog(p.DataDir, walDir) == nil {
 		plan.WALDir = walDir
 	}
 	var changed Request
 	for name := range plan.overrides() {
 		switch value := p.Settings[name]; {
-		case value == "" || value == plan.Service[name]:
+		case value == "" || value == plan.ServiceSettings[name]:
 		case name == "name":
 			changed.Name = value
 		case name == peerURLsFlag:
@@ -101,12 +104,13 @@ func (p *Promoter) settle(plan Plan) Plan {
 			plan.EtcdFlags = etcd.WithoutFlag(plan.EtcdFlags, name)
 		}
 	}
-	listened := splitList(plan.Service[listenClientURLsFlag])
-	plan = plan.with(changed)
+	listened := splitList(plan.ServiceSettings[listenClientURLsFlag])
+	plan = plan.apply(changed)
 	if len(listened) == 0 || slices.Equal(listened, p.ClientURLs) {
 		return plan
 	}
-	if old := plan.AdvertiseClientURLs; len(old) > 0 && len(without(old, listened)) == 0 && len(without(old, p.ClientURLs)) > 0 { // the proxy's URLs were advertised
+	old := plan.AdvertiseClientURLs
+	if wereTheProxys, areGone := len(without(old, listened)) == 0, len(without(old, p.ClientURLs)) > 0; wereTheProxys && areGone {
 		now := slices.DeleteFunc(without(p.ClientURLs, p.HTTPURLs(&plan)), func(raw string) bool { return scope(raw) < scope(old[0]) })
 		if len(now) > 0 {
 			plan.AdvertiseClientURLs = now
@@ -122,7 +126,7 @@ func (p *Promoter) readChanges() {
 	if j.MemberID == 0 {
 		return
 	}
-	j.Plan = p.settle(p.withService(j.stored))
+	j.Plan = p.effectivePlan(p.recordService(j.stored))
 	if phase := j.phase(); phase.IsMember() || phase == PhaseLeaving {
 		if id, cluster, err := etcd.ReadIDs(p.DataDir, j.Plan.WALDir); err == nil {
 			j.MemberID, j.Plan.ClusterID = id, cluster
@@ -133,7 +137,7 @@ func (p *Promoter) readChanges() {
 // storeChanges stores what readChanges has found. The process must hold the directory's lock.
 func (p *Promoter) storeChanges() {
 	j := p.journal
-	plan := p.withService(j.stored)
+	plan := p.recordService(j.stored)
 	if plan.ClusterID != j.Plan.ClusterID {
 		p.Logger.Info("the member's data was restored", "cluster_id", j.Plan.ClusterID, "member_id", j.MemberID)
 		plan.ClusterID = j.Plan.ClusterID
@@ -183,7 +187,7 @@ func (p *Promoter) Updated(r Request, binary etcd.Binary) (*Plan, member.MemberI
 	if err != nil {
 		return nil, 0, err
 	}
-	return new(p.settle(plan)), p.journal.MemberID, nil
+	return new(p.effectivePlan(plan)), p.journal.MemberID, nil
 }
 
 // Update stores other settings for the member's next start. binary is only used if the request names an
@@ -206,14 +210,20 @@ func (p *Promoter) updated(r Request, binary etcd.Binary) (Plan, error) {
 	} else if p.Agent != nil && (p.ctx == nil || p.ctx.Err() != nil) {
 		return Plan{}, ErrNotOpen
 	}
+	stored := etcd.FlagValues(p.journal.stored.EtcdFlags)
+	for name, value := range etcd.FlagValues(r.EtcdFlags) {
+		if value+stored[name]+p.journal.stored.Inherited[name] == "" {
+			return Plan{}, &NoFlagError{name}
+		}
+	}
 	r.Name = ""
-	plan := p.withService(p.journal.stored).with(r)
+	plan := p.recordService(p.journal.stored).apply(r)
 	if r.Etcd != "" {
 		plan.Etcd, plan.Binary = r.Etcd, binary
 	}
-	plan.Service = maps.Clone(plan.Service)
+	plan.ServiceSettings = maps.Clone(plan.ServiceSettings)
 	for name := range r.overrides() { // these values are newer than the service's
-		delete(plan.Service, name)
+		delete(plan.ServiceSettings, name)
 	}
-	return p.withService(plan), nil
+	return p.recordService(plan), nil
 }

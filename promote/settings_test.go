@@ -43,7 +43,7 @@ func promoted(t *testing.T, settings string, isOld bool) string {
 		AdvertiseClientURLs: p.ClientURLs, EtcdFlags: []string{"--max-wals", "1", "--pre-vote"},
 	}}
 	if !isOld {
-		plan = p.withService(plan)
+		plan = p.recordService(plan)
 	}
 	j, err := createJournal(&plan)
 	if err != nil {

@@ -82,7 +82,7 @@ func moreClientURLs(proxyURLs []string, r *Request) []string {
 		host, _, port := split(raw)
 		if len(r.PeerURLs) == 1 && len(r.ListenPeerURLs) == 1 && Host(r.PeerURLs[0]) == host && scope(r.ListenPeerURLs[0]) == everywhere {
 			raw = Scheme(raw) + "://" + net.JoinHostPort(Host(r.ListenPeerURLs[0]), port)
-		} else if IsForeign(raw) {
+		} else if isElsewhere(raw) {
 			continue
 		}
 		if !anyCovers(proxyURLs, raw) {
@@ -95,15 +95,15 @@ func moreClientURLs(proxyURLs []string, r *Request) []string {
 // Listeners returns the URLs in listen at which connections to an advertised URL may arrive.
 func Listeners(listen []string, advertised string) []string {
 	found := slices.DeleteFunc(slices.Clone(listen), func(one string) bool { return !covers(one, advertised) })
-	if _, ip, _ := split(advertised); len(found) > 0 || ip.IsValid() && !IsForeign(advertised) {
+	if _, ip, _ := split(advertised); len(found) > 0 || ip.IsValid() && !isElsewhere(advertised) {
 		return found
 	}
 	// A NAT or a load balancer may forward to any port that other machines can reach.
 	return slices.DeleteFunc(slices.Clone(listen), func(one string) bool { return !IsPublic(one) })
 }
 
-// IsForeign reports whether a URL has an IP address that this machine doesn't have.
-func IsForeign(raw string) bool {
+// isElsewhere reports whether a URL has an IP address that this machine doesn't have.
+func isElsewhere(raw string) bool {
 	_, ip, _ := split(raw)
 	return ip.IsValid() && !ip.IsLoopback() && !member.IsOwnAddress(ip.AsSlice())
 }
@@ -144,5 +144,6 @@ func covers(listen, advertised string) bool {
 	host, ip, port := split(listen)
 	toHost, toIP, toPort := split(advertised)
 	from := scope(listen)
-	return port == toPort && (from == nowhere || from == everywhere && !toIP.IsValid() || host == toHost || ip.IsValid() && ip == toIP)
+	isLocalhost := func(host string) bool { return host == "localhost" || host == "127.0.0.1" || host == "::1" }
+	return port == toPort && (isLocalhost(host) && isLocalhost(toHost) && ip.IsValid() != toIP.IsValid() || from == nowhere || from == everywhere && !toIP.IsValid() || host == toHost || ip.IsValid() && ip == toIP)
 }

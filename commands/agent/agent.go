@@ -90,7 +90,7 @@ func newAgent(kill context.Context, env Env, conf *config.Config, hangups <-chan
 	a.logger, a.undo = slog.New(limited), []func(){func() { limited.flush(kill) }}
 	a.promoter = &promote.Promoter{
 		Agent: a, Environ: a.Environ, Log: a.Stderr, Logger: a.logger, Journaled: a.Journaled, SocketAccess: conf.SocketAccess,
-		LendsCN: conf.AllowClientCertCN,
+		AllowClientCertCN: conf.AllowClientCertCN,
 	}
 	return a
 }

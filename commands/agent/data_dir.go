@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 
 	"etcdops/commands/console"
 	"etcdops/discover"
+	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
@@ -57,6 +57,7 @@ func (a *agent) openDataDir() (err error) {
 }
 
 // discardMember deletes the data of a member that was removed from the cluster, if --discard-data is set.
+// If --cluster-id also names another cluster, which answers, it only sets the data aside.
 // isForeign means that etcdops didn't promote this member, so the agent can't start while the data exists.
 func (a *agent) discardMember(isForeign bool) error {
 	dir, walDir, discards := a.conf.DataDir, a.promoter.WALDir(), a.conf.DiscardData
@@ -65,17 +66,12 @@ func (a *agent) discardMember(isForeign bool) error {
 	id, err := promote.RemovedMember(a.ctx, dir, walDir, discover.NewFollower(sources))
 	other, isRestored := errors.AsType[*member.WrongClusterError](err)
 	hint := "check that --initial-cluster contains current members; if auth is enabled and you are sure, run: mv " + dir + " " + dir + ".old"
-	if isRestored {
+	if isRestored = isRestored && !isForeign; isRestored {
 		hint = "if the cluster was restored without this machine, also add --cluster-id " + other.Seen.String()
 	}
 	switch {
 	case discards && isRestored && other.Seen == sources.ClusterID:
-		// Nobody has confirmed that the data is no longer needed, so keep it.
-		path, err := a.promoter.SetMemberAside()
-		if err == nil {
-			a.logger.Info("kept the data of a member of another cluster", "path", path, "hint", "to delete it: etcdops proxy demote --discard-data")
-		}
-		return err
+		return a.keepOldData()
 	case discards && (id != 0 || a.removal == confirmed):
 	case !isForeign && err != nil:
 		a.removal = unconfirmed
@@ -92,15 +88,29 @@ func (a *agent) discardMember(isForeign bool) error {
 	default:
 		return console.Fail(console.ExitRefused, fmt.Errorf("member %s was removed from the cluster, but its data is still in %s", id, dir), discardHint)
 	}
-	path, err := a.promoter.SetMemberAside()
-	if err == nil {
+	if id, err = a.promoter.SetMemberAside(); err == nil {
 		err = promote.Discard(dir)
 	}
 	if err != nil {
 		return fmt.Errorf("discard the data of the removed member: %w", err)
 	}
-	a.logger.Info("deleted the data of a removed member", "member_id", strings.TrimPrefix(filepath.Ext(path), "."))
+	a.logger.Info("deleted the data of a removed member", "member_id", id)
 	return nil
+}
+
+// keepOldData sets aside the data of a member whose cluster was restored without it. Nobody has confirmed
+// that the data is no longer needed, or that the member has stopped.
+func (a *agent) keepOldData() error {
+	lock, err := datadir.Lock(a.conf.DataDir)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	id, err := a.promoter.SetMemberAside()
+	if err == nil {
+		a.logger.Info("kept the data of a member of another cluster", "member_id", id, "hint", "to delete it: etcdops proxy demote --discard-data")
+	}
+	return err
 }
 
 // removal is what is known about a member's removal if the cluster can't be asked, for example because

@@ -40,7 +40,7 @@ func (h *Handlers) change(ctx context.Context, action Action, r ChangeRequest) (
 func checkAndBegin(ctx context.Context, p *promote.Promoter, action Action, r ChangeRequest) (*preflight.Preview, error) {
 	preview, err := preflight.Run(ctx, p, r.Request, r.User)
 	switch {
-	case err != nil || len(preview.Refusals) > 0 || action == Preview:
+	case err != nil || len(preview.Refusals) > 0 || action == Preview || r.DryRun:
 		return preview, err
 	case r.Update:
 		return preview, p.Update(r.Request, preview.Plan.Binary)
@@ -50,9 +50,9 @@ func checkAndBegin(ctx context.Context, p *promote.Promoter, action Action, r Ch
 	return nil, p.Start(preview.Plan, r.Options)
 }
 
-// UpdateStopped is like Client.Change with Preview or Update, for a member whose agent isn't running. dataDir
+// UpdateStopped is like Client.Change with Update, for a member whose agent isn't running. dataDir
 // is from datadir.BecomeOwner. If an agent holds the lock, the error is a *datadir.LockedError.
-func UpdateStopped(ctx context.Context, dataDir string, action Action, r ChangeRequest) (*ChangeAnswer, error) {
+func UpdateStopped(ctx context.Context, dataDir string, r ChangeRequest) (*ChangeAnswer, error) {
 	p := &promote.Promoter{DataDir: dataDir}
 	lock, err := datadir.Lock(p.DataDir)
 	if err != nil {
@@ -62,7 +62,7 @@ func UpdateStopped(ctx context.Context, dataDir string, action Action, r ChangeR
 	if err := p.Open(); err != nil {
 		return nil, err
 	}
-	preview, err := checkAndBegin(ctx, p, action, r)
+	preview, err := checkAndBegin(ctx, p, Update, r)
 	return &ChangeAnswer{preview, explain(err, ChangeOf(false), p.Phase())}, nil
 }
 
@@ -85,6 +85,8 @@ func explain(err error, change Change, phase promote.Phase) *console.Failure {
 		f.Code, f.Hint = console.ExitLocked, "see its progress with: "+change.Command
 	case other != nil && other.Phase == promote.PhaseProxy:
 		f.Message, f.Hint = "this machine is a proxy, not a member", "make it a member with: etcdops proxy promote NAME"
+	case errors.As(err, new(*promote.NoFlagError)):
+		f.Hint = "check its spelling; if it is a setting of the service, remove it there"
 	case errors.As(err, &voter):
 		f.Hint = fmt.Sprintf("continue with: etcdops proxy promote --continue; or remove the member yourself: etcdctl member remove %s", voter.ID)
 	case errors.As(err, &replaced):

@@ -149,6 +149,7 @@ func (h *Handlers) inspectMembers(ctx context.Context, inspector *discover.Inspe
 		again, done := context.WithTimeout(ctx, refreshWait)
 		defer done()
 		h.Members.Refresh(again) // otherwise the proxy would report on the old list
+		now, _ = follower.LastFor(ctx, inspector.Username, inspector.Password)
 		return inspector.InspectWithFallbacks(ctx, now.Members, now.Fallbacks)
 	}
 	return rows
@@ -195,7 +196,7 @@ func markOwn(members []discover.MemberStatus, state promote.State) {
 	}
 	own, advice := &members[i], ""
 	switch listed, used := strings.Join(own.PeerURLs, ","), strings.Join(state.Plan.PeerURLs, ","); {
-	case own.Status != member.Healthy && slices.ContainsFunc(members, func(m discover.MemberStatus) bool { return m.Foreign != 0 }):
+	case own.Status != member.Healthy && slices.ContainsFunc(members, func(m discover.MemberStatus) bool { return m.OtherClusterID != 0 }):
 		advice = "if the cluster was restored without this machine, " + promote.LeftBehindHint
 	case !discover.SamePeerURLs(own.PeerURLs, state.Plan.PeerURLs):
 		advice = fmt.Sprintf("the cluster has the peer URL %s, but this machine uses %s; if the cluster is right, run this and restart the service: "+

@@ -107,7 +107,7 @@ type Cluster struct {
 	clients  map[string]*clientv3.Client // by endpoint
 	leader   string                      // endpoint of the leader, when status was last called
 	leaderID member.MemberID
-	led      map[member.MemberID]string // the endpoints of the voters that had a leader then
+	inQuorum map[member.MemberID]string // the endpoints of the voters that had a leader then
 	isFull   bool                       // the alarm NOSPACE was active then
 	index    uint64                     // the last known index of the log
 	silent   error                      // why some endpoints didn't answer the last status request; nil = all answered

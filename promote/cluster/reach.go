@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,17 +30,20 @@ type UnreachedError struct{ By []string }
 
 func (e *UnreachedError) Error() string { return strings.Join(e.By, ", ") + " can't connect to it" }
 
-// link is a voter's connection to the learner. It has been up since a time if token is still the same.
+// link is a voter's connection to the learner.
 type link struct {
-	token uint64
-	since time.Time
+	serial uint64    // 0 if it is down; changes if it was down in between
+	since  time.Time // when this serial was first seen
 }
 
-// AwaitReached waits until the voters can connect to the learner, which listens for them on these ports. A
+// anyMember stands for the voters if the leader's link is unknown.
+const anyMember member.MemberID = 0
+
+// AwaitReached waits until the voters can connect to the learner, which listens for them on these URLs. A
 // voter's link also comes up when the learner connects, so it has to stay up until the voter's own attempt
 // would have timed out: see remote.Metrics.Link. If patience ends first, the error is an *UnreachedError.
-func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, ports []string, patience time.Duration) error {
-	began, names := time.Now(), map[member.MemberID]string{0: "the other members"}
+func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []string, patience time.Duration) error {
+	began, names := time.Now(), map[member.MemberID]string{anyMember: "the other members"}
 	members, _ := c.Members(ctx) // only for messages
 	for _, m := range members {
 		names[m.ID] = m.Name
@@ -49,12 +54,12 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, ports []string, 
 			return isFinal(err) || time.Since(began) > patience+dialTimeout, err
 		}
 		asked, unreached, left := time.Now(), &UnreachedError{}, time.Duration(0)
-		tokens, unread := c.links(ctx, l.ID, ports)
-		for _, id := range slices.Sorted(maps.Keys(tokens)) {
-			if links[id].token != tokens[id] || tokens[id] == 0 {
-				links[id] = link{tokens[id], time.Now()}
+		serials, unread := c.links(ctx, l.ID, listenURLs)
+		for _, id := range slices.Sorted(maps.Keys(serials)) {
+			if links[id].serial != serials[id] || serials[id] == 0 {
+				links[id] = link{serials[id], time.Now()}
 			}
-			if left = max(left, dialTimeout-asked.Sub(links[id].since)); tokens[id] == 0 {
+			if left = max(left, dialTimeout-asked.Sub(links[id].since)); serials[id] == 0 {
 				unreached.By = append(unreached.By, cmp.Or(names[id], id.String()))
 			}
 		}
@@ -68,10 +73,10 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, ports []string, 
 		case len(unreached.By) > 0 && took > patience:
 			return true, unreached
 		case took > patience+2*dialTimeout: // the links go down again and again
-			return true, &UnreachedError{[]string{names[0]}}
+			return true, &UnreachedError{[]string{names[anyMember]}}
 		case len(unreached.By) > 0 && time.Since(said) >= sayInterval:
 			said = time.Now()
-			c.Reporter.Sayf("waiting for port %s, %v so far: %v", strings.Join(ports, ","), took.Round(time.Second), unreached)
+			c.Reporter.Sayf("waiting for connections to %s, %v so far: %v", strings.Join(listenURLs, ","), took.Round(time.Second), unreached)
 		}
 		if len(unreached.By) == 0 || time.Since(began) > sayInterval {
 			select {
@@ -83,12 +88,11 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, ports []string, 
 	})
 }
 
-// links returns a token for the link of each voter that has a leader and metrics. It is 0 if the link is down,
-// and changes if it was down in between. If the leader's metrics can't be read, unread is the cause, and the
-// oldest connection to one of the ports takes the place of its link, with the ID 0.
-func (c *Cluster) links(ctx context.Context, learner member.MemberID, ports []string) (tokens map[member.MemberID]uint64, unread error) {
-	tokens, unread = map[member.MemberID]uint64{}, errors.New("it doesn't answer")
-	for id, endpoint := range c.led {
+// links returns the serial of the link of each voter that has a leader and metrics. If the leader's metrics
+// can't be read, unread is the cause, and the oldest connection to the learner counts as anyMember's link.
+func (c *Cluster) links(ctx context.Context, learner member.MemberID, listenURLs []string) (serials map[member.MemberID]uint64, unread error) {
+	serials, unread = map[member.MemberID]uint64{}, errors.New("it doesn't answer")
+	for id, endpoint := range c.inQuorum {
 		asking, cancel := context.WithTimeout(ctx, readTimeout)
 		metrics, err := c.dialer().Metrics(asking, id, endpoint)
 		cancel()
@@ -96,28 +100,33 @@ func (c *Cluster) links(ctx context.Context, learner member.MemberID, ports []st
 			unread = err
 		}
 		if isUp, losses := metrics.Link(id, learner); isUp {
-			tokens[id] = uint64(1 + losses)
+			serials[id] = uint64(1 + losses)
 		} else if err == nil {
-			tokens[id] = 0
+			serials[id] = 0
 		}
 	}
 	if unread != nil {
-		tokens[0] = oldestConnection(ports)
+		serials[anyMember] = oldestConnection(listenURLs)
 	}
-	return tokens, unread
+	return serials, unread
 }
 
-// oldestConnection returns the inode of the oldest connection that was accepted on one of the ports, or 0.
-func oldestConnection(ports []string) (inode uint64) {
+// oldestConnection returns the inode of the oldest connection that was accepted at one of the URLs, or 0.
+func oldestConnection(listenURLs []string) (inode uint64) {
 	self, err := procfs.NewFS("/proc/self")
 	if err != nil {
 		return 0
 	}
 	v4, _ := self.NetTCP()
 	v6, _ := self.NetTCP6() // missing if IPv6 is switched off
-	for _, s := range append(v4, v6...) {
-		if s.St == established && s.Inode != 0 && slices.Contains(ports, strconv.FormatUint(s.LocalPort, 10)) {
-			inode = min(cmp.Or(inode, s.Inode), s.Inode)
+	for _, raw := range listenURLs {
+		u, _ := url.Parse(raw) // etcd listens there
+		ip := net.ParseIP(u.Hostname())
+		for _, s := range slices.Concat(v4, v6) {
+			isThere := ip.IsUnspecified() || ip.Equal(s.LocalAddr) || ip == nil && s.LocalAddr.IsLoopback()
+			if s.St == established && s.Inode != 0 && isThere && u.Port() == strconv.FormatUint(s.LocalPort, 10) {
+				inode = min(cmp.Or(inode, s.Inode), s.Inode)
+			}
 		}
 	}
 	return inode

@@ -86,7 +86,7 @@ func (c *Cluster) voter() string { return c.Endpoints[c.next%len(c.Endpoints)] }
 func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err error) {
 	var best *clientv3.StatusResponse
 	var causes []error
-	c.led = map[member.MemberID]string{}
+	c.inQuorum = map[member.MemberID]string{}
 	for _, endpoint := range c.Endpoints {
 		var now *clientv3.StatusResponse
 		err := c.call(ctx, endpoint, statusTimeout+c.setUp, func(ctx context.Context, client *clientv3.Client) (err error) {
@@ -101,7 +101,7 @@ func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err e
 			continue
 		}
 		if index = max(index, now.RaftIndex); now.Leader != 0 {
-			c.led[member.MemberID(now.Header.MemberId)] = endpoint
+			c.inQuorum[member.MemberID(now.Header.MemberId)] = endpoint
 		}
 		// After an election, the old leader may still think that it is the leader.
 		if best == nil || now.Leader == now.Header.MemberId && now.RaftTerm >= best.RaftTerm {

@@ -38,11 +38,14 @@ func HasLog(dataDir, walDir string) (bool, error) {
 	return false, nil
 }
 
-// HasLogAt reports whether there is a member's log where etcd looks for it: in walDir, or in the data
-// directory if walDir is empty.
-func HasLogAt(dataDir, walDir string) bool {
-	entries, _ := os.ReadDir(cmp.Or(walDir, filepath.Join(dataDir, MemberFolder, "wal")))
-	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return IsLog(entry.Name()) })
+// FindLog returns nil if there is a member's log where etcd looks for it: in walDir, or in the data
+// directory if walDir is empty. If there is none, the error is fs.ErrNotExist.
+func FindLog(dataDir, walDir string) error {
+	entries, err := os.ReadDir(cmp.Or(walDir, filepath.Join(dataDir, MemberFolder, "wal")))
+	if err == nil && !slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return IsLog(entry.Name()) }) {
+		return fs.ErrNotExist
+	}
+	return err
 }
 
 // IsLog reports whether a file is part of a member's log (Exist in

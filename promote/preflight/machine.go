@@ -59,13 +59,13 @@ func (c *check) dataDir() {
 	if free < need {
 		c.refuseHere("free some space", "%s has %s of free space, but the member needs %s", dir, humanize.IBytes(free), humanize.IBytes(need))
 	}
-	c.permanent(dir, "start the proxy with a --data-dir on a disk")
-	c.permanent(wal, "start the proxy with a --wal-dir on a disk")
-	c.permanent(c.Plan.Binary.Path, "copy it to /usr/local/bin, for example")
+	c.survivesReboot(dir, "start the proxy with a --data-dir on a disk")
+	c.survivesReboot(wal, "start the proxy with a --wal-dir on a disk")
+	c.survivesReboot(c.Plan.Binary.Path, "copy it to /usr/local/bin, for example")
 }
 
-// permanent checks that a path, which may be empty, survives a reboot.
-func (c *check) permanent(path, hint string) {
+// survivesReboot checks that a path, which may be empty, survives a reboot.
+func (c *check) survivesReboot(path, hint string) {
 	if path == "" || etcd.IsOn(c.settings["unsafe-no-fsync"]) {
 		return // with this flag, the data doesn't survive a crash anyway
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -13,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/dustin/go-humanize/english"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/discover/remote"
 	"etcdops/promote"
@@ -21,20 +19,13 @@ import (
 	"etcdops/promote/etcd"
 )
 
-// proposal is a request, and what was added to it.
-type proposal struct {
-	promote.Request
-	needs  []string // for people
-	create []string // certificates that weren't found
-}
-
-// missing finds all that a member needs and the proxy doesn't have, and proposes a complete request.
-func (c *check) missing(ctx context.Context) {
+// missingSettings finds all that a member needs and the proxy doesn't have, and proposes a complete request.
+func (c *check) missingSettings(ctx context.Context) (isComplete bool) {
 	var clientURL, peerURL string // of another member
 	if members := c.healthy(); len(members) > 0 {
 		clientURL, peerURL = members[0].AnsweredAt(), cmp.Or(members[0].PeerURLs...)
 	}
-	p, plan := &proposal{Request: c.request}, c.Plan
+	p, plan := &Proposal{Request: c.request}, c.Plan
 	if len(plan.AdvertiseClientURLs) == 0 {
 		p.AdvertiseClientURLs = []string{c.proposeClientURL(clientURL)}
 		p.needs, plan = append(p.needs, "a client URL that other machines can reach"), c.promoter.Plan(p.Request, plan.Binary, c.members)
@@ -43,35 +34,34 @@ func (c *check) missing(ctx context.Context) {
 		c.missingForClients(p, plan, probe(ctx, clientURL))
 		c.missingForPeers(p, probe(ctx, peerURL))
 	}
+	if c.loginErr != nil && (len(p.needs) == 0 || c.user.Name != "") {
+		c.refuse(cluster.UserHint, "%v", c.loginErr)
+	}
 	if len(p.needs) == 0 {
-		if c.loginErr != nil {
-			c.refuse(cluster.UserHint, "%s", explainLogin(c.loginErr))
-		}
-		return
+		return true
 	}
 	follower := c.promoter.Follower
 	voters := &cluster.Cluster{TLS: follower.Dialer("", "").TLS, Endpoints: cluster.ClientURLs(follower.Last().Members, 0)}
 	defer voters.Close()
-	if c.NeedsUser = c.user.Name == "" && voters.NeedsUser(ctx); c.NeedsUser {
+	if p.NeedsUser = c.user.Name == "" && voters.NeedsUser(ctx); p.NeedsUser {
 		p.needs = append(p.needs, "an etcd user that has the root role")
-	}
-	hint := ""
-	if len(p.create) > 0 {
-		hint = "create " + english.WordSeries(p.create, "and") + " for " + promote.Host(cmp.Or(p.PeerURLs...)) + ", signed by the members' CA, for serverAuth and clientAuth"
 	}
 	if len(p.needs) == 1 && len(c.Plan.AdvertiseClientURLs) == 0 { // one flag needs no complete line
 		c.refuse("add --advertise-client-urls with the address of this machine", "other machines can't reach %s", strings.Join(c.promoter.ClientURLs, ","))
-		return
+	} else {
+		c.propose(p)
 	}
-	c.Proposal = &p.Request
-	c.Refusals = slices.Insert(c.Refusals, 0, Refusal{p.Name + " needs " + english.OxfordWordSeries(p.needs, "and"), hint})
+	return false
 }
 
-func explainLogin(err error) error {
-	if errors.Is(err, rpctypes.ErrAuthFailed) {
-		return cluster.ErrWrongPassword
+// propose adds the refusal for a proposal. The first refusal is shown last, next to the prompt.
+func (c *check) propose(p *Proposal) {
+	hint := "run this command with them"
+	if len(p.create) > 0 {
+		hint = "create " + english.WordSeries(p.create, "and") + " for " + promote.Host(cmp.Or(c.Plan.PeerURLs...)) +
+			", signed by the members' CA, for serverAuth and clientAuth; then " + hint
 	}
-	return err
+	c.Refusals = slices.Insert(c.Refusals, 0, Refusal{c.Plan.Name + " needs " + english.OxfordWordSeries(p.needs, "and"), hint, p})
 }
 
 // proposeClientURL returns a client URL with the host of the peer URL, like another member's.
@@ -84,12 +74,12 @@ func (c *check) proposeClientURL(like string) string {
 	return cmp.Or(promote.Scheme(like), "http") + "://" + net.JoinHostPort(promote.Host(cmp.Or(c.Plan.PeerURLs...)), cmp.Or(promote.Port(like), "2379"))
 }
 
-func (c *check) missingForClients(p *proposal, plan *promote.Plan, theirs port) {
+func (c *check) missingForClients(p *Proposal, plan *promote.Plan, theirs handshake) {
 	more := c.promoter.MoreClientURLs(plan) // on the proxy's own URLs, clients keep the access they have
 	isAuthOff := c.settings["client-cert-auth"] != "" && !etcd.IsOn(c.settings["client-cert-auth"])
 	for _, raw := range more {
 		if theirs.wantsCertificate && promote.Scheme(raw) == "http" && promote.IsPublic(raw) && !isAuthOff {
-			c.refuse("advertise an https URL", "the members require client certificates, but anybody could use %s", raw)
+			c.refuse("advertise an https URL; or, if that is what you want, add: -- --client-cert-auth=false", "the members require client certificates, but anybody could use %s", raw)
 		}
 	}
 	if !hasHTTPS(more) {
@@ -104,7 +94,7 @@ func (c *check) missingForClients(p *proposal, plan *promote.Plan, theirs port) 
 	}
 }
 
-func (c *check) missingForPeers(p *proposal, theirs port) {
+func (c *check) missingForPeers(p *Proposal, theirs handshake) {
 	if theirs.wantsCertificate && !hasHTTPS(c.Plan.PeerURLs) {
 		c.refuse("use an https URL", "the members require peer certificates, but anybody could use %s", cmp.Or(c.Plan.PeerURLs...))
 		return
@@ -132,7 +122,7 @@ func (c *check) missingForPeers(p *proposal, theirs port) {
 }
 
 // proposePair adds a certificate for the URLs and its key, unless they are set. role is "server" or "peer".
-func (c *check) proposePair(p *proposal, role, prefix, ca string, urls []string) {
+func (c *check) proposePair(p *Proposal, role, prefix, ca string, urls []string) {
 	cert := c.settings[prefix+"cert-file"]
 	if cert == "" {
 		if cert = c.findCertificate(role, ca, urls); cert == "" {
@@ -149,7 +139,7 @@ func (c *check) proposePair(p *proposal, role, prefix, ca string, urls []string)
 }
 
 // findCA returns the file with the CA that signed a member's certificate. given may be empty.
-func (c *check) findCA(theirs port, given string) string {
+func (c *check) findCA(theirs handshake, given string) string {
 	for _, path := range c.nearbyFiles() {
 		if chain := readChain(path); given == "" && theirs.chain != nil && len(chain) > 0 && chain[0].IsCA && verify(theirs.chain, poolOf(chain), x509.ExtKeyUsageAny) == nil {
 			return path
@@ -199,18 +189,18 @@ func keyOf(cert string) string {
 	return base + ".key"
 }
 
-// port is what a TLS handshake reveals about a member's URL.
-type port struct {
+// handshake is what TLS reveals about a member's URL.
+type handshake struct {
 	chain            []*x509.Certificate // nil without TLS
 	wantsCertificate bool
 }
 
-func (p port) isSelfSigned() bool {
+func (p handshake) isSelfSigned() bool {
 	return len(p.chain) == 1 && slices.Equal(p.chain[0].RawIssuer, p.chain[0].RawSubject)
 }
 
 // probe begins a TLS handshake at a URL, which may be empty. It sends no certificate and no request.
-func probe(ctx context.Context, raw string) (found port) {
+func probe(ctx context.Context, raw string) (found handshake) {
 	if !hasHTTPS([]string{raw}) {
 		return found
 	}

@@ -26,7 +26,7 @@ func (c *check) urls() {
 		}
 	}
 	for _, raw := range c.Plan.AdvertiseClientURLs {
-		if promote.IsReachable(raw, c.members) {
+		if len(c.promoter.ClientURLs) > 0 && promote.IsReachable(raw, c.members) { // an update of a stopped member doesn't know them
 			c.clientURL(raw)
 		}
 	}

@@ -1,7 +1,7 @@
 // Package preflight plans a promotion, and finds reasons to refuse it before anything is changed.
 // Call Run.
 //
-// To add a check, write a method of check in the file for its subject, and call it in Run. Check
+// To add a check, write a method of check in the file for its subject, and call it in check.promotion. Check
 // for problems that could cost the quorum, data or client requests, or that only show up when the
 // new member is a voter and can no longer be removed. Apart from certificates, don't check for
 // errors that etcd reports when it starts: package promote undoes a failed start. Use check.settings,
@@ -11,12 +11,16 @@ package preflight
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
 	"etcdops/discover"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
@@ -36,16 +40,23 @@ type Preview struct {
 	// MustBeEqual are the new member's values of settings that can't be read from the others, as flags.
 	MustBeEqual []string `json:"must_be_equal,omitempty"`
 	Notes       []string `json:"notes,omitempty"` // what the operator should know, but is no reason to refuse
-	// Proposal is the request with the settings that it lacks. The first refusal then says what they are,
-	// and its hint only what to do first, if anything.
-	Proposal  *promote.Request `json:"proposal,omitempty"`
-	NeedsUser bool             `json:"needs_user,omitempty"` // in addition to the Proposal
 }
 
 // Refusal is a reason not to start a promotion.
 type Refusal struct {
 	Problem string `json:"problem"`
 	Hint    string `json:"hint"` // what to do
+	// Proposal solves the problem. The command adds its command line to Hint, and then removes it.
+	Proposal *Proposal `json:"proposal,omitempty"`
+}
+
+// Proposal is a request with the settings that it lacked.
+type Proposal struct {
+	promote.Request
+	NeedsUser bool `json:"needs_user"` // in addition to the request
+
+	needs  []string // for people
+	create []string // certificates that weren't found
 }
 
 // Run plans the requested promotion, demotion or update, and checks it.
@@ -93,7 +104,7 @@ func (c *check) promotion(ctx context.Context) error {
 	})
 	c.inspect(ctx, members)
 	c.setPlan(p.Plan(r, binary, c.members))
-	c.missing(ctx)
+	isComplete := c.missingSettings(ctx)
 	if noEtcd != nil {
 		c.refuseHere("add --etcd PATH, or --etcd embedded for the etcd that is built into etcdops", "%v", noEtcd)
 	}
@@ -102,7 +113,7 @@ func (c *check) promotion(ctx context.Context) error {
 	}
 	c.cluster()
 	c.version()
-	c.shared(ctx)
+	c.sharedSettings(ctx)
 	c.urls()
 	c.ports(ctx)
 	c.handOver()
@@ -110,7 +121,7 @@ func (c *check) promotion(ctx context.Context) error {
 	c.dataDir()
 	c.limits()
 	c.serverCertificate()
-	if c.peerCertificate() && c.Proposal == nil {
+	if c.peerCertificate() && isComplete {
 		c.peers(ctx)
 	}
 
@@ -133,7 +144,14 @@ func (c *check) list(ctx context.Context) ([]member.Member, error) {
 	if err != nil {
 		return nil, fmt.Errorf("get the member list: %w", err)
 	}
-	last, c.loginErr = c.promoter.Follower.LastFor(ctx, c.user.Name, c.user.Password)
+	switch last, err = c.promoter.Follower.LastFor(ctx, c.user.Name, c.user.Password); {
+	case errors.Is(err, rpctypes.ErrAuthFailed):
+		c.loginErr = cluster.ErrWrongPassword
+	case errors.Is(err, remote.ErrNeedsUser):
+		c.loginErr = err
+	case err != nil:
+		return nil, fmt.Errorf("get the member list: %w", err)
+	}
 	return slices.SortedFunc(slices.Values(last.Members), func(a, b member.Member) int { return cmp.Compare(a.Name, b.Name) }), nil
 }
 

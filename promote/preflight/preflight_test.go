@@ -137,14 +137,14 @@ func TestChecks(t *testing.T) {
 			test.change(t, c)
 			c.setPlan(c.Plan)
 			c.request = c.Plan.Request
-			c.missing(t.Context())
+			c.missingSettings(t.Context())
 			for _, look := range []func(){c.cluster, c.version, c.urls, func() { c.ports(t.Context()) }, c.handOver, c.flags, c.dataDir, c.limits, c.serverCertificate, func() { c.peerCertificate() }} {
 				look()
 			}
 			switch {
 			case test.want == "" && len(c.Refusals) > 0:
 				t.Errorf("got %+v", c.Refusals)
-			case test.want != "" && (len(c.Refusals) == 0 || !strings.Contains(c.Refusals[len(c.Refusals)-1].Problem, test.want) || c.Refusals[0].Hint == "" && c.Proposal == nil):
+			case test.want != "" && (len(c.Refusals) == 0 || !strings.Contains(c.Refusals[len(c.Refusals)-1].Problem, test.want) || c.Refusals[0].Hint == ""):
 				t.Errorf("got %+v, want %q", c.Refusals, test.want)
 			}
 		})

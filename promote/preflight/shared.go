@@ -29,8 +29,8 @@ const (
 	askTimeout = 3 * time.Second // for one question to a member
 )
 
-// unreadable are the settings that members must share but don't reveal, with etcd's defaults.
-var unreadable = [][2]string{
+// unreported are the settings that members must share but don't reveal, with etcd's defaults.
+var unreported = [][2]string{
 	{"max-request-bytes", "1572864"},
 	{"max-txn-ops", "128"},
 	{"heartbeat-interval", "100"},
@@ -39,16 +39,16 @@ var unreadable = [][2]string{
 	{"auth-token", "simple"},
 }
 
-// shared compares the settings that all members must share, and lets the new member inherit those it has no value for.
-func (c *check) shared(ctx context.Context) {
+// sharedSettings compares the settings that all members must share, and lets the new member inherit those it has no value for.
+func (c *check) sharedSettings(ctx context.Context) {
 	members := c.healthy()
 	if len(members) == 0 {
 		return
 	}
 	isQuotaKnown := c.quota(ctx, members)
-	c.v2(ctx, members[0])
+	c.inheritV2(ctx, members[0])
 	c.auth(ctx, members[0])
-	for _, one := range unreadable {
+	for _, one := range unreported {
 		c.MustBeEqual = append(c.MustBeEqual, "--"+one[0]+"="+cmp.Or(c.settings[one[0]], one[1]))
 	}
 	if !isQuotaKnown {
@@ -87,7 +87,7 @@ func (c *check) quota(ctx context.Context, members []discover.MemberStatus) bool
 	if slices.Max(quotas) == math.MaxInt64 {
 		most = "-1"
 	}
-	if own := c.settings[quotaFlag]; (own == "" || own == "0") && most != strconv.Itoa(defaultQuota) {
+	if own := c.settings[quotaFlag]; (own == "" || own == "0") && !c.request.Update && most != strconv.Itoa(defaultQuota) {
 		c.inherit(quotaFlag, most)
 	}
 	enough := int64(quotaSlack * float64(least))
@@ -96,7 +96,11 @@ func (c *check) quota(ctx context.Context, members []discover.MemberStatus) bool
 	}
 	switch own := c.ownQuota(); {
 	case own < least && own < max(enough, spaceFactor*c.database()):
-		c.refuse(fmt.Sprintf("remove the smaller quota, or add: -- --%s=%s", quotaFlag, most),
+		hint := "remove the smaller quota"
+		if !c.Plan.AddOnly {
+			hint += fmt.Sprintf(", or add: -- --%s=%s", quotaFlag, most)
+		}
+		c.refuse(hint,
 			"%s would have a space quota of %s, but the others have %s: when it is full, writes stop on all members", c.Plan.Name, size(own), size(least))
 	case own < least:
 		c.note("its space quota of %s is below the others' %s: when it is full, writes stop on all members", size(own), size(least))
@@ -107,7 +111,7 @@ func (c *check) quota(ctx context.Context, members []discover.MemberStatus) bool
 // fitsDatabase checks that the member's quota has room for the data.
 func (c *check) fitsDatabase() {
 	if own := c.ownQuota(); own <= c.database() {
-		c.refuse("add the value that the other members have: -- --"+quotaFlag+"=BYTES",
+		c.refuse("add the other members' --"+quotaFlag+", after -- or to the proxy's flags",
 			"%s would have a space quota of %s, but the database has %s: writes would stop on all members", c.Plan.Name, size(own), size(c.database()))
 	}
 }
@@ -132,8 +136,8 @@ func size(bytes int64) string {
 	return humanize.Bytes(uint64(bytes))
 }
 
-// v2 makes the new member serve the v2 API if the others do. etcd 3.6 has removed it.
-func (c *check) v2(ctx context.Context, m discover.MemberStatus) {
+// inheritV2 makes the new member serve the v2 API if the others do. etcd 3.6 has removed it.
+func (c *check) inheritV2(ctx context.Context, m discover.MemberStatus) {
 	if c.settings["enable-v2"] != "" || !slices.Contains([]string{"3.4", "3.5"}, etcd.Minor(m.Version)) {
 		return
 	}
@@ -154,7 +158,7 @@ func (c *check) auth(ctx context.Context, m discover.MemberStatus) {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if plain := slices.IndexFunc(c.promoter.ClientURLs, func(raw string) bool { return !strings.HasSuffix(promote.Scheme(raw), "s") }); c.promoter.LendsCN && plain >= 0 {
+	if plain := slices.IndexFunc(c.promoter.ClientURLs, func(raw string) bool { return !strings.HasSuffix(promote.Scheme(raw), "s") }); c.promoter.AllowClientCertCN && plain >= 0 {
 		if status, err := client.AuthStatus(ctx); remote.IsDenied(err) || err == nil && status.Enabled {
 			c.refuseHere("give these clients a user or a certificate of their own, and restart the proxy without that flag",
 				"etcd would refuse clients at %s that don't log in: only the proxy has --allow-client-cert-cn", c.promoter.ClientURLs[plain])

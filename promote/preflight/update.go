@@ -2,7 +2,14 @@ package preflight
 
 import (
 	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 
+	"etcdops/discover"
 	"etcdops/promote/etcd"
 )
 
@@ -29,14 +36,37 @@ func (c *check) update(ctx context.Context) error {
 		c.refuse("correct the flag, or remove it with: -- --NAME=; for another etcd, add --etcd PATH", "etcd wouldn't start: %v", err)
 	}
 	c.flags()
-	c.permanent(binary.Path, "copy it to /usr/local/bin, for example")
-	if c.promoter.Follower == nil { // the service isn't running, so its own settings are unknown
-		c.Unit = ""
+	c.survivesReboot(binary.Path, "copy it to /usr/local/bin, for example")
+	if c.promoter.Follower == nil {
+		c.updateStopped()
 		return nil
 	}
 	c.inspect(ctx, c.promoter.Follower.Last().Members)
-	c.fitsDatabase()
+	isOwn := func(m discover.MemberStatus) bool { return m.ID == id || m.ID == 0 }
+	if etcd.HasFlag(c.request.EtcdFlags, quotaFlag) {
+		c.quota(ctx, slices.DeleteFunc(c.healthy(), isOwn))
+	}
+	c.members = slices.DeleteFunc(c.members, isOwn)
+	if len(c.request.PeerURLs)+len(c.request.AdvertiseClientURLs) > 0 {
+		c.urls()
+	}
+	p := &Proposal{Request: c.request}
+	c.missingForClients(p, plan, handshake{})
+	if c.missingForPeers(p, handshake{}); len(p.needs) > 0 {
+		c.propose(p)
+	}
 	c.serverCertificate()
 	c.peerCertificate()
 	return nil
+}
+
+// updateStopped checks what is possible while the service isn't running, and its own settings are unknown.
+func (c *check) updateStopped() {
+	c.Unit = ""
+	c.urls()
+	for _, flag := range etcd.SplitFlags(c.request.EtcdFlags) {
+		if _, err := os.Stat(flag.Value); strings.HasSuffix(flag.Name, "-file") && filepath.IsAbs(flag.Value) && errors.Is(err, fs.ErrNotExist) {
+			c.unreadable(flag.Name, err)
+		}
+	}
 }
