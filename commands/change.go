@@ -59,7 +59,7 @@ func readChangeOptions(c *cli.Context) *changeOptions {
 	}
 }
 
-// runChange connects to the agent, and calls run with its state. It adds --data-dir to hints if the user has set it.
+// runChange connects to the agent, and calls run with its state. It adds --data-dir and --user to hints if they are set.
 func runChange(ctx context.Context, env *Env, opts *changeOptions, run func(context.Context, *changeTerminal, *control.State) error) (err error) {
 	if opts.Continue && opts.Abort {
 		return console.UsageError("use one of them", "--continue and --abort contradict each other")
@@ -75,10 +75,23 @@ func runChange(ctx context.Context, env *Env, opts *changeOptions, run func(cont
 	} else {
 		err = run(ctx, t, state)
 	}
-	if failure, ok := errors.AsType[*console.Failure](err); ok && !strings.Contains(failure.Hint, forDataDir(opts.DataDir)+" ") {
-		failure.Hint = changeCommand.ReplaceAllStringFunc(failure.Hint, func(command string) string { return command + forDataDir(opts.DataDir) })
+	if failure, ok := errors.AsType[*console.Failure](err); ok && !t.proposed {
+		failure.Hint = changeCommand.ReplaceAllStringFunc(failure.Hint, func(command string) string {
+			return command + forDataDir(opts.DataDir) + opts.forUser()
+		})
 	}
 	return err
+}
+
+// forUser returns the flags for logging in, for a command in a hint. They contain no password.
+func (o *changeOptions) forUser() (flags string) {
+	if name, _, _ := strings.Cut(o.User, ":"); name != "" {
+		flags = " --user " + console.Quote(name)
+	}
+	if o.PasswordFile != "" {
+		flags += " --password-file " + console.Quote(o.PasswordFile)
+	}
+	return flags
 }
 
 var changeCommand = regexp.MustCompile("etcdops proxy (promote|demote)")
@@ -102,6 +115,9 @@ func (t *changeTerminal) start(ctx context.Context, show func(*preflight.Preview
 		return nil, t.env.PrintJSON(promoteReport{State: "planned", Plan: preview.Plan, Variables: variableMap(preview.Variables), Unset: preview.Variables.Unset, MustBeEqual: preview.MustBeEqual, Notes: preview.Notes})
 	case t.opts.Request.Demote:
 		return nil, nil
+	}
+	if len(preview.Plan.EtcdFlags) > 0 && t.env.StdoutWidth > 0 {
+		t.sayf("etcd gets the flags after --, and these variables:")
 	}
 	return nil, preview.Variables.Format(t.env.Stdout, t.opts.EnvFormat)
 }
@@ -137,7 +153,7 @@ func (t *changeTerminal) begin(ctx context.Context, action control.Action) (*con
 
 // ask sends an action to the agent. Only control.Preview has a result.
 func (t *changeTerminal) ask(ctx context.Context, action control.Action) (*preflight.Preview, error) {
-	answer, err := t.client.Change(ctx, action, control.ChangeRequest{Request: t.opts.Request, Options: promote.Options{User: t.user, StallTimeout: t.opts.StallTimeout}})
+	answer, err := t.client.Change(ctx, action, control.ChangeRequest{Request: t.opts.Request, Options: promote.Options{User: t.user, StallTimeout: t.opts.StallTimeout}, DryRun: t.opts.DryRun})
 	switch {
 	case ctx.Err() != nil && action != control.Preview:
 		return nil, t.interrupted(ctx)

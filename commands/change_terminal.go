@@ -35,10 +35,11 @@ type changeTerminal struct {
 	phase    promote.Phase // the last known one
 	pid      int           // of the proxy
 
-	lines   int       // number of lines shown
-	printed bool      // the variables were printed
-	open    bool      // the last line shows progress, and will be overwritten
-	last    time.Time // when progress was last shown
+	lines    int       // number of lines shown
+	proposed bool      // a hint contains a complete command
+	printed  bool      // the variables were printed
+	open     bool      // the last line shows progress, and will be overwritten
+	last     time.Time // when progress was last shown
 }
 
 func (t *changeTerminal) sayf(format string, args ...any) {
@@ -57,6 +58,7 @@ func (t *changeTerminal) refuse(preview *preflight.Preview) error {
 	all, others := preview.Refusals, preview.Refusals[1:]
 	for i, r := range all {
 		if r.Proposal != nil {
+			t.proposed = true
 			all[i].Hint, all[i].Proposal = r.Hint+": "+t.opts.commandLine(r.Proposal), nil
 		}
 	}

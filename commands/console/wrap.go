@@ -25,11 +25,15 @@ func Wrap(text string, width int) string {
 			continue
 		}
 		for _, words := range twwarp.WrapWords(unit.FindAllString(line, -1), 1, width, 1e5) {
-			if line := strings.Join(words, " "); twwidth.Width(line) > width {
-				lines = append(lines, continued(line, width)...)
-			} else {
+			line := strings.Join(words, " ")
+			if twwidth.Width(line) <= width || !strings.Contains(line, " --") {
 				lines = append(lines, line)
+				continue
 			}
+			if last := len(words) - 1; last > 0 && strings.Contains(words[last], " --") { // a command begins its own line
+				lines, line = append(lines, strings.Join(words[:last], " ")), words[last]
+			}
+			lines = append(lines, continued(line, width)...)
 		}
 	}
 	return strings.Join(lines, "\n")

@@ -104,7 +104,7 @@ const (
 type ChangeRequest struct {
 	promote.Request
 	promote.Options
-	DryRun bool `json:"dry_run,omitempty"` // for Update, which earlier releases don't know, unlike Preview
+	DryRun bool `json:"dry_run,omitempty"` // for Preview and Update
 }
 
 // ChangeAnswer is empty if the action has begun.

@@ -38,7 +38,7 @@ func (h *Handlers) change(ctx context.Context, action Action, r ChangeRequest) (
 }
 
 func checkAndBegin(ctx context.Context, p *promote.Promoter, action Action, r ChangeRequest) (*preflight.Preview, error) {
-	preview, err := preflight.Run(ctx, p, r.Request, r.User)
+	preview, err := preflight.Run(ctx, p, r.Request, r.User, r.DryRun)
 	switch {
 	case err != nil || len(preview.Refusals) > 0 || action == Preview || r.DryRun:
 		return preview, err

@@ -199,8 +199,8 @@ func markOwn(members []discover.MemberStatus, state promote.State) {
 	case own.Status != member.Healthy && slices.ContainsFunc(members, func(m discover.MemberStatus) bool { return m.OtherClusterID != 0 }):
 		advice = "if the cluster was restored without this machine, " + promote.LeftBehindHint
 	case !discover.SamePeerURLs(own.PeerURLs, state.Plan.PeerURLs):
-		advice = fmt.Sprintf("the cluster has the peer URL %s, but this machine uses %s; if the cluster is right, run this and restart the service: "+
-			"etcdops proxy promote --update --initial-advertise-peer-urls %[1]s --data-dir %[3]s; otherwise: etcdctl member update %s --peer-urls %[2]s", listed, used, state.Plan.DataDir, own.ID)
+		advice = fmt.Sprintf("the cluster has the peer URL %s, but this machine uses %s. Correct the cluster with etcdctl's \"member update %s\", or run this and restart the service: %s",
+			listed, used, own.ID, console.Quote("etcdops", "proxy", "promote", "--update", "--initial-advertise-peer-urls", listed, "--data-dir", state.Plan.DataDir))
 	}
 	own.Reason = console.OneLine(own.Reason + "\n" + advice)
 }

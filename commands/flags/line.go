@@ -231,6 +231,8 @@ func (l *Line) unknownFlag(written, name string) error {
 		hint = fmt.Sprintf("did you mean %s %s?", l.Name(), name)
 	case near != "":
 		hint = fmt.Sprintf("did you mean %s?", Dashed(near))
+	case strings.Contains(l.Command().ArgsUsage, "etcd's flags"):
+		hint = "put etcd's own flags after --; see the others with: " + l.Name() + " --help"
 	}
 	return console.UsageError(hint, "unknown flag %s for %s", written, l.Name())
 }

@@ -165,10 +165,15 @@ func (c *Cluster) Close() {
 	c.clients = nil
 }
 
-// NeedsUser reports whether the cluster refuses changes because the user is missing or wrong. It changes nothing.
-func (c *Cluster) NeedsUser(ctx context.Context) bool {
-	return len(c.Endpoints) > 0 && isAuth(c.call(ctx, c.voter(), readTimeout, func(ctx context.Context, client *clientv3.Client) error {
+// CheckUser returns an error if the cluster would refuse a change because the user is missing or wrong. It
+// changes nothing, and ignores all other errors.
+func (c *Cluster) CheckUser(ctx context.Context) error {
+	err := c.call(ctx, c.voter(), readTimeout, func(ctx context.Context, client *clientv3.Client) error {
 		_, err := client.RoleList(ctx) // like a change, this needs the root role
 		return err
-	}))
+	})
+	if !isAuth(err) {
+		return nil
+	}
+	return err
 }

@@ -70,13 +70,11 @@ const upgradeFix = 26
 // version checks that the new member's etcd fits those of the others.
 func (c *check) version() {
 	binary := c.Plan.Binary
-	var versions, minors []string
-	for _, m := range c.members {
-		if m.Version != "" && !slices.Contains(versions, m.Version) {
-			versions, minors = append(versions, m.Version), append(minors, etcd.Minor(m.Version))
-		}
+	versions := c.versions()
+	var minors []string
+	for _, one := range versions {
+		minors = append(minors, etcd.Minor(one))
 	}
-	slices.Sort(minors)
 	minors = slices.Compact(minors)
 	hint := "use --etcd PATH with an etcd " + strings.Join(minors, "")
 	switch {
@@ -89,7 +87,11 @@ func (c *check) version() {
 	default:
 		hint += "; --etcd embedded doesn't fit either: it is etcd " + version.Version
 	}
-	switch ours := etcd.Minor(binary.Version); {
+	ours := etcd.Minor(binary.Version)
+	if p := c.proposal(); p != nil && !p.AddOnly && ours != etcd.Minor(version.Version) && slices.Equal(minors, []string{etcd.Minor(version.Version)}) {
+		p.Etcd = etcd.Embedded
+	}
+	switch {
 	case ours != "" && slices.ContainsFunc(minors, func(minor string) bool { return minor != ours }):
 		c.refuseHere(hint, "the cluster runs etcd %s, but %s is etcd %s", strings.Join(versions, " and "), binary.Path, binary.Version)
 	case ours == "3.4":
@@ -98,11 +100,28 @@ func (c *check) version() {
 	if !c.Plan.AddOnly {
 		versions = append(versions, binary.Version)
 	}
+	c.noteUpgrade(versions)
+}
+
+// versions returns the members' versions, sorted and without duplicates.
+func (c *check) versions() (versions []string) {
+	for _, m := range c.members {
+		if m.Version != "" {
+			versions = append(versions, m.Version)
+		}
+	}
+	slices.Sort(versions)
+	return slices.Compact(versions)
+}
+
+// noteUpgrade adds a note if one of the versions is before upgradeFix, and reports whether it did.
+func (c *check) noteUpgrade(versions []string) bool {
 	for _, one := range versions {
 		var patch int
 		if _, err := fmt.Sscanf(one, "3.5.%d", &patch); err == nil && patch < upgradeFix {
 			c.note("etcd %s can't be upgraded directly to 3.6 after a promotion: upgrade all members to 3.5.%d or later first", one, upgradeFix)
-			return
+			return true
 		}
 	}
+	return false
 }

@@ -6,7 +6,6 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/member"
 	"etcdops/promote"
-	"etcdops/promote/cluster"
 )
 
 // demotion checks whether this machine's member can leave the cluster.
@@ -20,11 +19,11 @@ func (c *check) demotion(ctx context.Context) error {
 		return err
 	}
 	c.Plan, c.MemberID, c.Closed, c.Variables = state.Plan, state.MemberID, c.promoter.MoreClientURLs(state.Plan), state.Variables
-	if c.loginErr != nil {
-		c.refuse(cluster.UserHint, "%v", c.loginErr)
+	c.inspect(ctx, members)
+	c.logIn(ctx)
+	if c.refuseLogin(); c.isHidden {
 		return nil
 	}
-	c.inspect(ctx, members)
 	if discover.Health(c.members).Healthy == 0 {
 		c.refuse("start the other members; if the cluster was restored without this machine, "+promote.LeftBehindHint,
 			"%s can't leave the cluster now: %s", c.Plan.Name, discover.Health(c.members))

@@ -3,19 +3,15 @@ package preflight
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize/english"
 
-	"etcdops/discover/remote"
 	"etcdops/promote"
-	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
 )
 
@@ -27,24 +23,24 @@ func (c *check) missingSettings(ctx context.Context) (isComplete bool) {
 	}
 	p, plan := &Proposal{Request: c.request}, c.Plan
 	if len(plan.AdvertiseClientURLs) == 0 {
-		p.AdvertiseClientURLs = []string{c.proposeClientURL(clientURL)}
-		p.needs, plan = append(p.needs, "a client URL that other machines can reach"), c.promoter.Plan(p.Request, plan.Binary, c.members)
+		p.needs, p.AdvertiseClientURLs = append(p.needs, "a client URL that other machines can reach"), []string{c.proposeClientURL(clientURL)}
 	}
 	if !plan.AddOnly {
-		c.missingForClients(p, plan, probe(ctx, clientURL))
-		c.missingForPeers(p, probe(ctx, peerURL))
+		clients, peers := probe(ctx, clientURL), probe(ctx, peerURL)
+		c.missingHTTPS(p, clients, peers)
+		if len(p.needs) > 0 {
+			plan = c.promoter.Plan(p.Request, plan.Binary, c.members)
+		}
+		c.missingForClients(p, plan, clients)
+		c.missingForPeers(p, plan, peers)
 	}
-	if c.loginErr != nil && (len(p.needs) == 0 || c.user.Name != "") {
-		c.refuse(cluster.UserHint, "%v", c.loginErr)
+	if p.NeedsUser = len(p.needs) > 0 && c.loginErr != nil && c.user.Name == ""; p.NeedsUser {
+		p.needs = append(p.needs, "an etcd user that has the root role")
+	} else {
+		c.refuseLogin()
 	}
 	if len(p.needs) == 0 {
 		return true
-	}
-	follower := c.promoter.Follower
-	voters := &cluster.Cluster{TLS: follower.Dialer("", "").TLS, Endpoints: cluster.ClientURLs(follower.Last().Members, 0)}
-	defer voters.Close()
-	if p.NeedsUser = c.user.Name == "" && voters.NeedsUser(ctx); p.NeedsUser {
-		p.needs = append(p.needs, "an etcd user that has the root role")
 	}
 	if len(p.needs) == 1 && len(c.Plan.AdvertiseClientURLs) == 0 { // one flag needs no complete line
 		c.refuse("add --advertise-client-urls with the address of this machine", "other machines can't reach %s", strings.Join(c.promoter.ClientURLs, ","))
@@ -64,6 +60,14 @@ func (c *check) propose(p *Proposal) {
 	c.Refusals = slices.Insert(c.Refusals, 0, Refusal{c.Plan.Name + " needs " + english.OxfordWordSeries(p.needs, "and"), hint, p})
 }
 
+// proposal returns the one that propose has added, or nil.
+func (c *check) proposal() *Proposal {
+	if len(c.Refusals) == 0 {
+		return nil
+	}
+	return c.Refusals[0].Proposal
+}
+
 // proposeClientURL returns a client URL with the host of the peer URL, like another member's.
 func (c *check) proposeClientURL(like string) string {
 	for _, raw := range c.promoter.ClientURLs {
@@ -74,14 +78,30 @@ func (c *check) proposeClientURL(like string) string {
 	return cmp.Or(promote.Scheme(like), "http") + "://" + net.JoinHostPort(promote.Host(cmp.Or(c.Plan.PeerURLs...)), cmp.Or(promote.Port(like), "2379"))
 }
 
+// missingHTTPS changes new URLs to https if the other members require certificates there. Otherwise, anybody could use them.
+func (c *check) missingHTTPS(p *Proposal, clients, peers handshake) {
+	secure := func(urls []string) (changed []string) {
+		for _, raw := range urls {
+			changed = append(changed, strings.Replace(raw, "http://", "https://", 1))
+		}
+		return changed
+	}
+	isOpen := func(raw string) bool { return promote.Scheme(raw) == "http" && promote.IsPublic(raw) }
+	if clients.wantsCertificate && slices.ContainsFunc(c.Plan.MoreClientURLs, isOpen) && !c.isCertAuthOff() {
+		p.needs, p.AdvertiseClientURLs = append(p.needs, "https for clients like the other members"), secure(c.Plan.AdvertiseClientURLs)
+	}
+	if peers.wantsCertificate && !hasHTTPS(p.PeerURLs) {
+		p.needs, p.PeerURLs, p.ListenPeerURLs = append(p.needs, "https for peers like the other members"), secure(p.PeerURLs), secure(p.ListenPeerURLs)
+	}
+}
+
+// isCertAuthOff reports whether the operator has decided that clients need no certificate.
+func (c *check) isCertAuthOff() bool {
+	return c.settings["client-cert-auth"] != "" && !etcd.IsOn(c.settings["client-cert-auth"])
+}
+
 func (c *check) missingForClients(p *Proposal, plan *promote.Plan, theirs handshake) {
 	more := c.promoter.MoreClientURLs(plan) // on the proxy's own URLs, clients keep the access they have
-	isAuthOff := c.settings["client-cert-auth"] != "" && !etcd.IsOn(c.settings["client-cert-auth"])
-	for _, raw := range more {
-		if theirs.wantsCertificate && promote.Scheme(raw) == "http" && promote.IsPublic(raw) && !isAuthOff {
-			c.refuse("advertise an https URL; or, if that is what you want, add: -- --client-cert-auth=false", "the members require client certificates, but anybody could use %s", raw)
-		}
-	}
 	if !hasHTTPS(more) {
 		return
 	}
@@ -89,30 +109,26 @@ func (c *check) missingForClients(p *Proposal, plan *promote.Plan, theirs handsh
 	if !etcd.IsOn(c.settings["auto-tls"]) {
 		c.proposePair(p, "server", "", ca, plan.AdvertiseClientURLs)
 	}
-	if theirs.wantsCertificate && c.settings["trusted-ca-file"] == "" && !isAuthOff {
+	if theirs.wantsCertificate && c.settings["trusted-ca-file"] == "" && !c.isCertAuthOff() {
 		p.needs, p.EtcdFlags = append(p.needs, "a CA for clients"), append(p.EtcdFlags, "--trusted-ca-file="+ca, "--client-cert-auth")
 	}
 }
 
-func (c *check) missingForPeers(p *Proposal, theirs handshake) {
-	if theirs.wantsCertificate && !hasHTTPS(c.Plan.PeerURLs) {
-		c.refuse("use an https URL", "the members require peer certificates, but anybody could use %s", cmp.Or(c.Plan.PeerURLs...))
-		return
-	}
+func (c *check) missingForPeers(p *Proposal, plan *promote.Plan, theirs handshake) {
 	hasCert := c.settings["peer-cert-file"] != ""
 	switch {
-	case !hasHTTPS(c.Plan.ListenPeerURLs) && theirs.chain == nil, !hasCert && etcd.IsOn(c.settings["peer-auto-tls"]):
+	case !hasHTTPS(plan.ListenPeerURLs) && theirs.chain == nil, !hasCert && etcd.IsOn(c.settings["peer-auto-tls"]):
 		return
 	case !hasCert && theirs.isSelfSigned() && !theirs.wantsCertificate:
 		p.needs, p.EtcdFlags = append(p.needs, "a self-signed peer certificate"), append(p.EtcdFlags, "--peer-auto-tls")
 		return
 	}
 	ca := c.findCA(theirs, c.settings["peer-trusted-ca-file"])
-	if hasHTTPS(c.Plan.ListenPeerURLs) || theirs.wantsCertificate {
-		c.proposePair(p, "peer", "peer-", ca, c.Plan.PeerURLs)
+	if hasHTTPS(plan.ListenPeerURLs) || theirs.wantsCertificate {
+		c.proposePair(p, "peer", "peer-", ca, plan.PeerURLs)
 	}
 	// If the members' peer URLs are only known after a login, assume that they are like ours.
-	isLikely := c.loginErr != nil && c.promoter.CAFile != ""
+	isLikely := c.isHidden && c.promoter.CAFile != ""
 	if c.settings["peer-trusted-ca-file"] == "" && (isLikely || theirs.wantsCertificate || theirs.chain != nil && verify(theirs.chain, nil, x509.ExtKeyUsageServerAuth) != nil) {
 		p.needs, p.EtcdFlags = append(p.needs, "a CA for peers"), append(p.EtcdFlags, "--peer-trusted-ca-file="+ca)
 		if isLikely || theirs.wantsCertificate {
@@ -136,90 +152,6 @@ func (c *check) proposePair(p *Proposal, role, prefix, ca string, urls []string)
 	if c.settings[prefix+"key-file"] == "" {
 		p.EtcdFlags = append(p.EtcdFlags, "--"+prefix+"key-file="+keyOf(cert))
 	}
-}
-
-// findCA returns the file with the CA that signed a member's certificate. given may be empty.
-func (c *check) findCA(theirs handshake, given string) string {
-	for _, path := range c.nearbyFiles() {
-		if chain := readChain(path); given == "" && theirs.chain != nil && len(chain) > 0 && chain[0].IsCA && verify(theirs.chain, poolOf(chain), x509.ExtKeyUsageAny) == nil {
-			return path
-		}
-	}
-	return cmp.Or(given, c.promoter.CAFile, "/etc/etcd/ca.crt")
-}
-
-// findCertificate returns a certificate that has a key, and is valid for the hosts of the URLs. It prefers a
-// file that is named after the role.
-func (c *check) findCertificate(role, ca string, urls []string) (found string) {
-	roots := poolOf(readChain(ca))
-	for _, path := range c.nearbyFiles() {
-		chain := readChain(path)
-		_, noKey := os.Stat(keyOf(path))
-		if noKey != nil || len(chain) == 0 || chain[0].IsCA || verify(chain, roots, x509.ExtKeyUsageServerAuth) != nil || wrongName(chain[0], urls) != "" {
-			continue
-		}
-		if found == "" || strings.Contains(filepath.Base(path), role) {
-			found = path
-		}
-	}
-	return found
-}
-
-// nearbyFiles returns the proxy's CA, and the files in the folders of the known certificates.
-func (c *check) nearbyFiles() []string {
-	files := []string{c.promoter.CAFile}
-	for _, known := range []string{c.promoter.CAFile, c.settings["client-cert-file"], c.settings["cert-file"], c.settings["peer-cert-file"]} {
-		entries, _ := os.ReadDir(filepath.Dir(known))
-		for _, entry := range entries {
-			path := filepath.Join(filepath.Dir(known), entry.Name())
-			if known != "" && slices.Contains([]string{".crt", ".pem", ".cert"}, filepath.Ext(path)) && !slices.Contains(files, path) {
-				files = append(files, path)
-			}
-		}
-	}
-	return files
-}
-
-// keyOf returns the usual name of a certificate's key: as kubeadm names it, or as cfssl does.
-func keyOf(cert string) string {
-	base := strings.TrimSuffix(cert, filepath.Ext(cert))
-	if _, err := os.Stat(base + "-key.pem"); err == nil {
-		return base + "-key.pem"
-	}
-	return base + ".key"
-}
-
-// handshake is what TLS reveals about a member's URL.
-type handshake struct {
-	chain            []*x509.Certificate // nil without TLS
-	wantsCertificate bool
-}
-
-func (p handshake) isSelfSigned() bool {
-	return len(p.chain) == 1 && slices.Equal(p.chain[0].RawIssuer, p.chain[0].RawSubject)
-}
-
-// probe begins a TLS handshake at a URL, which may be empty. It sends no certificate and no request.
-func probe(ctx context.Context, raw string) (found handshake) {
-	if !hasHTTPS([]string{raw}) {
-		return found
-	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	conn, err := remote.Dial(ctx, "tcp", net.JoinHostPort(promote.Host(raw), promote.Port(raw)), 0)
-	if err != nil {
-		return found
-	}
-	defer conn.Close()
-	_, _ = remote.Handshake(ctx, conn, &tls.Config{
-		InsecureSkipVerify: true, // the certificate only serves to find its CA among the local files
-		VerifyConnection:   func(state tls.ConnectionState) error { found.chain = state.PeerCertificates; return nil },
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			found.wantsCertificate = true
-			return &tls.Certificate{}, nil
-		},
-	}, promote.Host(raw))
-	return found
 }
 
 func hasHTTPS(urls []string) bool {

@@ -94,7 +94,13 @@ func (c *check) handOver() {
 	}
 }
 
-func (c *check) flags() {
+// flags checks the flags after --.
+func (c *check) flags(ctx context.Context) {
+	if flags := c.Plan.EtcdFlags; c.Plan.Binary.Path != "" && (len(flags) > 0 || c.request.Update) {
+		if err := c.Plan.Program().CheckFlags(ctx, flags); err != nil {
+			c.refuseHere("correct the flag after --, or choose another etcd with --etcd PATH", "etcd wouldn't start: %v", err)
+		}
+	}
 	for _, flag := range slices.Sorted(maps.Keys(promote.NotForMembers)) {
 		if etcd.HasFlag(c.Plan.EtcdFlags, flag) {
 			c.refuseHere("remove this flag", "--%s can't be set for the new member", flag)

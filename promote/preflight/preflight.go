@@ -60,8 +60,8 @@ type Proposal struct {
 }
 
 // Run plans the requested promotion, demotion or update, and checks it.
-func Run(ctx context.Context, p *promote.Promoter, r promote.Request, user promote.User) (*Preview, error) {
-	c := &check{promoter: p, request: r, user: user, Preview: Preview{Unit: serviceUnit(), Refusals: []Refusal{}}}
+func Run(ctx context.Context, p *promote.Promoter, r promote.Request, user promote.User, isDryRun bool) (*Preview, error) {
+	c := &check{promoter: p, request: r, user: user, isDryRun: isDryRun, Preview: Preview{Unit: serviceUnit(), Refusals: []Refusal{}}}
 	run := c.promotion
 	if r.Demote {
 		run = c.demotion
@@ -81,9 +81,11 @@ type check struct {
 	proxy    promote.Proxy
 	request  promote.Request
 	user     promote.User
+	isDryRun bool
 	settings map[string]string // of the new member: see promote.Promoter.MemberSettings
 	members  []discover.MemberStatus
-	loginErr error // why only the members' endpoints are known
+	isHidden bool  // only the members' endpoints are known, because of loginErr
+	loginErr error // why the cluster would refuse a change
 }
 
 func (c *check) promotion(ctx context.Context) error {
@@ -103,6 +105,7 @@ func (c *check) promotion(ctx context.Context) error {
 		return !m.Started() && m.IsLearner && discover.SamePeerURLs(m.PeerURLs, r.PeerURLs)
 	})
 	c.inspect(ctx, members)
+	c.logIn(ctx)
 	c.setPlan(p.Plan(r, binary, c.members))
 	isComplete := c.missingSettings(ctx)
 	if noEtcd != nil {
@@ -117,12 +120,16 @@ func (c *check) promotion(ctx context.Context) error {
 	c.urls()
 	c.ports(ctx)
 	c.handOver()
-	c.flags()
+	c.flags(ctx)
 	c.dataDir()
 	c.limits()
 	c.serverCertificate()
 	if c.peerCertificate() && isComplete {
 		c.peers(ctx)
+	}
+
+	if c.proposal() != nil && len(c.Refusals) > 1 {
+		c.Refusals[0].Hint = "see the other refusals, too; then " + c.Refusals[0].Hint
 	}
 
 	if old := c.Plan.Old; old.IsLost() {
@@ -152,11 +159,34 @@ func (c *check) list(ctx context.Context) ([]member.Member, error) {
 	case err != nil:
 		return nil, fmt.Errorf("get the member list: %w", err)
 	}
+	c.isHidden = c.loginErr != nil
 	return slices.SortedFunc(slices.Values(last.Members), func(a, b member.Member) int { return cmp.Compare(a.Name, b.Name) }), nil
 }
 
 func (c *check) inspect(ctx context.Context, members []member.Member) {
 	c.members = c.promoter.Follower.Inspector(c.user.Name, c.user.Password).Inspect(ctx, members)
+}
+
+// logIn sets loginErr.
+func (c *check) logIn(ctx context.Context) {
+	if members := c.healthy(); len(members) > 0 && c.loginErr == nil {
+		voter := &cluster.Cluster{TLS: c.promoter.Follower.Dialer("", "").TLS, Endpoints: []string{members[0].AnsweredAt()}, Username: c.user.Name, Password: c.user.Password}
+		defer voter.Close()
+		c.loginErr = voter.CheckUser(ctx)
+	}
+}
+
+// refuseLogin reports loginErr, if there is one.
+func (c *check) refuseLogin() {
+	switch {
+	case c.loginErr == nil:
+	case c.user.Name != "":
+		c.refuse("check --user and --password-file: the user needs the root role", "user %s: %v", c.user.Name, c.loginErr)
+	case c.isDryRun && !c.isHidden:
+		c.note("auth is enabled: %s", cluster.UserHint)
+	default:
+		c.refuse(cluster.UserHint, "%v", c.loginErr)
+	}
 }
 
 func (c *check) setPlan(plan *promote.Plan) {

@@ -3,6 +3,7 @@ package preflight
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -125,7 +126,7 @@ func TestChecks(t *testing.T) {
 			dir := t.TempDir()
 			c := &check{
 				promoter: &promote.Promoter{DataDir: dir, ClientURLs: []string{"http://10.0.0.4:2379"}, Settings: map[string]string{}, Follower: discover.NewFollower(discover.Config{})}, proxy: idleProxy{},
-				Preview: Preview{Plan: &promote.Plan{DataDir: dir, Binary: etcd.Binary{Path: "/usr/bin/etcd", Version: "3.7.3"}, Request: promote.Request{
+				Preview: Preview{Plan: &promote.Plan{DataDir: dir, Binary: etcd.Binary{Path: "/usr/bin/true", Version: "3.7.3"}, Request: promote.Request{
 					Name: "m4", PeerURLs: []string{"http://10.0.0.4:2380"}, AdvertiseClientURLs: []string{"http://10.0.0.4:2379"},
 					EtcdFlags: []string{"--unsafe-no-fsync"}, // the test's directory may be in memory
 				}}},
@@ -138,7 +139,7 @@ func TestChecks(t *testing.T) {
 			c.setPlan(c.Plan)
 			c.request = c.Plan.Request
 			c.missingSettings(t.Context())
-			for _, look := range []func(){c.cluster, c.version, c.urls, func() { c.ports(t.Context()) }, c.handOver, c.flags, c.dataDir, c.limits, c.serverCertificate, func() { c.peerCertificate() }} {
+			for _, look := range []func(){c.cluster, c.version, c.urls, func() { c.ports(t.Context()) }, c.handOver, func() { c.flags(t.Context()) }, c.dataDir, c.limits, c.serverCertificate, func() { c.peerCertificate() }} {
 				look()
 			}
 			switch {
@@ -204,6 +205,23 @@ func TestVersions(t *testing.T) {
 		if len(c.Refusals) != min(len(test.problem), 1) || !strings.Contains(found.Problem, test.problem) || !strings.Contains(found.Hint, test.hint) ||
 			len(c.Notes) != min(len(test.note), 1) || !strings.HasPrefix(notes, test.note) {
 			t.Errorf("%+v: got %+v and %q", test, c.Refusals, c.Notes)
+		}
+	}
+}
+
+func TestNextVersion(t *testing.T) {
+	for _, test := range []struct{ old, next, want string }{
+		{"3.6.1", "3.6.9", ""},
+		{"3.6.9", "3.7.3", ""},
+		{"3.5.35", "3.7.3", "upgrade by one minor version at a time"},
+		{"3.5.35", "3.4.40", "upgrade by one minor version at a time"},
+		{"3.5.16", "3.6.9", "3.5.26 or later first"},
+		{"3.6.9", "3.5.35", "etcdctl downgrade enable 3.5"},
+	} {
+		c := &check{request: promote.Request{Etcd: "/next"}, Preview: Preview{Plan: &promote.Plan{Binary: etcd.Binary{Version: test.next}}}}
+		c.nextVersion(t.Context(), etcd.Binary{Path: "/missing", Version: test.old})
+		if got := fmt.Sprint(c.Refusals, c.Notes); !strings.Contains(got, test.want) || test.want == "" && got != "[] []" {
+			t.Errorf("%+v: got %s", test, got)
 		}
 	}
 }

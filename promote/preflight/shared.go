@@ -117,7 +117,10 @@ func (c *check) fitsDatabase() {
 }
 
 func (c *check) ownQuota() int64 {
-	quota, _ := strconv.ParseInt(c.settings[quotaFlag], 0, 64) // etcd reports an error when it starts
+	quota, err := strconv.ParseInt(cmp.Or(c.settings[quotaFlag], "0"), 0, 64)
+	if err != nil {
+		return math.MaxInt64 // nothing to compare: etcd refuses the value
+	}
 	return limitOf(cmp.Or(quota, defaultQuota))
 }
 

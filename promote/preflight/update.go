@@ -1,8 +1,10 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,6 +12,7 @@ import (
 	"strings"
 
 	"etcdops/discover"
+	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
 
@@ -29,19 +32,24 @@ func (c *check) update(ctx context.Context) error {
 		c.refuse("leave out the name", "this machine is member %s, not %s", plan.Name, c.request.Name)
 	}
 	if c.setPlan(plan); noEtcd != nil {
-		c.refuse("check the path, or use --etcd embedded for the etcd that is built into etcdops", "%v", noEtcd)
+		c.refuse("check the path with: ls -l "+c.request.Etcd, "%v", noEtcd)
 		return nil
 	}
-	if err := plan.Program().CheckFlags(ctx, plan.EtcdFlags); err != nil {
-		c.refuse("correct the flag, or remove it with: -- --NAME=; for another etcd, add --etcd PATH", "etcd wouldn't start: %v", err)
-	}
-	c.flags()
+	c.flags(ctx)
 	c.survivesReboot(binary.Path, "copy it to /usr/local/bin, for example")
+	before := c.promoter.State().Plan
+	for _, raw := range plan.AdvertiseClientURLs {
+		if old := promote.Host(cmp.Or(before.PeerURLs...)); promote.Host(raw) == old && promote.Host(cmp.Or(plan.PeerURLs...)) != old {
+			c.note("the client URL still has the old address: see --advertise-client-urls")
+		}
+	}
 	if c.promoter.Follower == nil {
+		c.nextVersion(ctx, before.Program())
 		c.updateStopped()
 		return nil
 	}
 	c.inspect(ctx, c.promoter.Follower.Last().Members)
+	c.nextVersion(ctx, before.Program())
 	isOwn := func(m discover.MemberStatus) bool { return m.ID == id || m.ID == 0 }
 	if etcd.HasFlag(c.request.EtcdFlags, quotaFlag) {
 		c.quota(ctx, slices.DeleteFunc(c.healthy(), isOwn))
@@ -52,12 +60,44 @@ func (c *check) update(ctx context.Context) error {
 	}
 	p := &Proposal{Request: c.request}
 	c.missingForClients(p, plan, handshake{})
-	if c.missingForPeers(p, handshake{}); len(p.needs) > 0 {
+	if c.missingForPeers(p, plan, handshake{}); len(p.needs) > 0 {
 		c.propose(p)
 	}
 	c.serverCertificate()
 	c.peerCertificate()
 	return nil
+}
+
+// nextVersion checks that another etcd can take over from the old one. etcd changes by one minor version at a time.
+func (c *check) nextVersion(ctx context.Context, old etcd.Binary) {
+	if c.request.Etcd == "" {
+		return
+	}
+	versions := c.versions()
+	if len(versions) == 0 {
+		if now, err := etcd.Find(ctx, old.Path); err == nil && old.Args == nil { // the file may have been replaced
+			old = now
+		}
+		versions = []string{old.Version}
+	}
+	ours := c.Plan.Binary
+	for _, version := range versions {
+		switch step := minorOf(ours.Version) - minorOf(version); {
+		case step > 1 || step < -1 || etcd.Minor(ours.Version) == "3.4":
+			c.refuse("use an etcd "+etcd.Minor(version)+"; upgrade by one minor version at a time", "the cluster runs etcd %s, but %s is etcd %s", version, ours.Path, ours.Version)
+			return
+		case step < 0:
+			c.note("an older etcd only starts after: etcdctl downgrade enable %s", etcd.Minor(ours.Version))
+			return
+		case step > 0 && c.noteUpgrade(versions):
+			return
+		}
+	}
+}
+
+func minorOf(version string) (minor int) {
+	_, _ = fmt.Sscanf(version, "3.%d", &minor)
+	return minor
 }
 
 // updateStopped checks what is possible while the service isn't running, and its own settings are unknown.
@@ -67,6 +107,11 @@ func (c *check) updateStopped() {
 	for _, flag := range etcd.SplitFlags(c.request.EtcdFlags) {
 		if _, err := os.Stat(flag.Value); strings.HasSuffix(flag.Name, "-file") && filepath.IsAbs(flag.Value) && errors.Is(err, fs.ErrNotExist) {
 			c.unreadable(flag.Name, err)
+		}
+	}
+	for flag, urls := range map[string][]string{"cert-file": c.Plan.AdvertiseClientURLs, "peer-cert-file": c.Plan.PeerURLs} {
+		if chain := readChain(c.settings[flag]); len(chain) > 0 && wrongName(chain[0], urls) != "" {
+			c.refuse("get a certificate that also covers this name", "%s isn't valid for %s%s", c.file(flag), wrongName(chain[0], urls), namesOf(chain[0]))
 		}
 	}
 }
