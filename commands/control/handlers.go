@@ -136,8 +136,7 @@ func (h *Handlers) members(ctx context.Context, user promote.User) (Members, err
 // slow if members hang or are far away. If the list has changed, it asks again.
 func (h *Handlers) inspectMembers(ctx context.Context, inspector *discover.Inspector) []discover.MemberStatus {
 	follower := h.Promoter.Follower
-	last, _ := follower.LastFor(ctx, inspector.Username, inspector.Password) // the rows show the same error
-	before := follower.Last()
+	last := follower.Last()
 	refreshing, done := context.WithTimeout(ctx, refreshWait)
 	go func() {
 		defer done()
@@ -145,11 +144,10 @@ func (h *Handlers) inspectMembers(ctx context.Context, inspector *discover.Inspe
 	}()
 	rows := inspector.InspectWithFallbacks(ctx, last.Members, last.Fallbacks)
 	<-refreshing.Done()
-	if now := follower.Last(); !reflect.DeepEqual(now.Members, before.Members) {
+	if now := follower.Last(); !reflect.DeepEqual(now.Members, last.Members) {
 		again, done := context.WithTimeout(ctx, refreshWait)
 		defer done()
 		h.Members.Refresh(again) // otherwise the proxy would report on the old list
-		now, _ = follower.LastFor(ctx, inspector.Username, inspector.Password)
 		return inspector.InspectWithFallbacks(ctx, now.Members, now.Fallbacks)
 	}
 	return rows
