@@ -28,7 +28,6 @@ func (p *Promoter) keepRunning(ctx context.Context, f func(*cluster.Learner) err
 		if _, signal := p.etcd.Exit(); p.wasRemoved() || signal == 0 && !isEarly && phases[p.Phase()].onExit != restarts {
 			return err
 		}
-		p.Sayf("starting etcd again: %v", p.etcd.Err())
 		if err := sleep(ctx, restartPause); err != nil {
 			return err
 		}

@@ -130,6 +130,8 @@ func (p *Promoter) start(ctx context.Context) error {
 	}
 	if p.etcd != nil && p.etcd.IsRunning() {
 		return nil
+	} else if p.etcd != nil && p.etcd.Err() != nil {
+		p.Sayf("starting etcd again: %v", p.etcd.Err())
 	}
 	if err := p.startEtcd(ctx); err != nil {
 		return err
