@@ -99,6 +99,10 @@ func TestListenURLs(t *testing.T) {
 			t.Errorf("%s, advertised as %s: also listens on %q, want %q", test.proxy, test.advertised, got, test.want)
 		}
 	}
+	r := &Request{ListenPeerURLs: []string{"http://10.0.0.4:2380"}, AdvertiseClientURLs: []string{"https://m4.example:2379"}}
+	if got := moreClientURLs([]string{"http://localhost:2379"}, r); !slices.Equal(got, []string{"https://10.0.0.4:2379"}) {
+		t.Errorf("a name beside a proxy on localhost: also listens on %q", got)
+	}
 	for advertised, want := range map[string]string{
 		"http://10.0.0.4:2380":                          "http://10.0.0.4:2380",
 		"http://m4:2380,http://10.0.0.4:2380":           "http://0.0.0.0:2380",

@@ -78,9 +78,11 @@ func moreClientURLs(proxyURLs []string, r *Request) []string {
 		if scope(raw) == nowhere || anyCovers(proxyURLs, raw) {
 			continue
 		}
-		// If a name or a NAT leads to the peer port, it leads to the same address for clients.
+		// If a name or a NAT leads to the peer port, it leads to the same address for clients. That
+		// address is also the best guess if etcd can't listen on all addresses.
 		host, _, port := split(raw)
-		if len(r.PeerURLs) == 1 && len(r.ListenPeerURLs) == 1 && Host(r.PeerURLs[0]) == host && scope(r.ListenPeerURLs[0]) == everywhere {
+		isPeerHost := len(r.PeerURLs) == 1 && Host(r.PeerURLs[0]) == host
+		if (isPeerHost || NeedsAddress(proxyURLs, raw)) && len(r.ListenPeerURLs) == 1 && scope(r.ListenPeerURLs[0]) == everywhere {
 			raw = Scheme(raw) + "://" + net.JoinHostPort(Host(r.ListenPeerURLs[0]), port)
 		} else if isElsewhere(raw) {
 			continue
@@ -90,6 +92,14 @@ func moreClientURLs(proxyURLs []string, r *Request) []string {
 		}
 	}
 	return listenURLs(urls)
+}
+
+// NeedsAddress reports whether an advertised URL has a name, and a port that the proxy only has open on
+// localhost. etcd can listen neither on a name nor, beside the proxy, on all addresses.
+func NeedsAddress(proxyURLs []string, advertised string) bool {
+	_, ip, port := split(advertised)
+	return !ip.IsValid() && scope(advertised) == everywhere && !anyCovers(proxyURLs, advertised) &&
+		slices.ContainsFunc(proxyURLs, func(raw string) bool { return Port(raw) == port })
 }
 
 // Listeners returns the URLs in listen at which connections to an advertised URL may arrive.

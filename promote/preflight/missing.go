@@ -11,6 +11,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
@@ -28,6 +29,7 @@ func (c *check) missingSettings(ctx context.Context) (isComplete bool) {
 	if !plan.AddOnly {
 		clients, peers := probe(ctx, clientURL), probe(ctx, peerURL)
 		c.missingHTTPS(p, clients, peers)
+		c.missingAddress(ctx, p)
 		if len(p.needs) > 0 {
 			plan = c.promoter.Plan(p.Request, plan.Binary, c.members)
 		}
@@ -78,7 +80,25 @@ func (c *check) proposeClientURL(like string) string {
 	return cmp.Or(promote.Scheme(like), "http") + "://" + net.JoinHostPort(promote.Host(cmp.Or(c.Plan.PeerURLs...)), cmp.Or(promote.Port(like), "2379"))
 }
 
-// missingHTTPS changes new URLs to https if the other members require certificates there. Otherwise, anybody could use them.
+// missingAddress adds the address that this machine's name stands for, if etcd has to listen there.
+func (c *check) missingAddress(ctx context.Context, p *Proposal) {
+	needs := func(raw string) bool { return promote.NeedsAddress(c.promoter.ClientURLs, raw) }
+	if len(p.ListenPeerURLs) > 0 || len(p.PeerURLs) != 1 || !slices.ContainsFunc(p.AdvertiseClientURLs, needs) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	peerURL := p.PeerURLs[0]
+	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", promote.Host(peerURL))
+	i := slices.IndexFunc(ips, func(ip net.IP) bool { return ip.IsGlobalUnicast() && member.IsOwnAddress(ip) })
+	if i >= 0 && net.ParseIP(promote.Host(peerURL)) == nil {
+		p.needs = append(p.needs, "an address to listen on")
+		p.ListenPeerURLs = []string{promote.Scheme(peerURL) + "://" + net.JoinHostPort(ips[i].String(), promote.Port(peerURL))}
+	}
+}
+
+// missingHTTPS changes new URLs to https if the other members require certificates there. Otherwise,
+// anybody could use them.
 func (c *check) missingHTTPS(p *Proposal, clients, peers handshake) {
 	secure := func(urls []string) (changed []string) {
 		for _, raw := range urls {

@@ -77,6 +77,9 @@ func (c *check) ports(ctx context.Context) {
 		}
 	}
 	try(c.Plan.ListenPeerURLs, "use an address of this machine and a free port")
+	if c.proposal() != nil { // it may change these URLs
+		return
+	}
 	try(c.promoter.MoreClientURLs(c.Plan), "advertise this machine's IP address, or start the proxy with --listen-client-urls http://0.0.0.0:2379")
 }
 
