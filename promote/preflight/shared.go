@@ -52,7 +52,7 @@ func (c *check) sharedSettings(ctx context.Context) {
 		c.MustBeEqual = append(c.MustBeEqual, "--"+one[0]+"="+cmp.Or(c.settings[one[0]], one[1]))
 	}
 	if !isQuotaKnown {
-		c.MustBeEqual = append(c.MustBeEqual, "--"+quotaFlag+"="+cmp.Or(c.settings[quotaFlag], strconv.Itoa(defaultQuota)))
+		c.MustBeEqual = append(c.MustBeEqual, "--"+quotaFlag+"="+cmp.Or(c.settings[quotaFlag], strconv.FormatInt(defaultQuota, 10)))
 	}
 }
 
@@ -87,7 +87,7 @@ func (c *check) quota(ctx context.Context, members []discover.MemberStatus) bool
 	if slices.Max(quotas) == math.MaxInt64 {
 		most = "-1"
 	}
-	if own := c.settings[quotaFlag]; (own == "" || own == "0") && !c.request.Update && most != strconv.Itoa(defaultQuota) {
+	if own := c.settings[quotaFlag]; (own == "" || own == "0") && !c.request.Update && most != strconv.FormatInt(defaultQuota, 10) {
 		c.inherit(quotaFlag, most)
 	}
 	enough := int64(quotaSlack * float64(least))
