@@ -94,9 +94,9 @@ func (s *MemberStatus) fill(status *clientv3.StatusResponse) {
 // must be upgraded one minor version at a time (https://etcd.io/docs/v3.6/upgrades/).
 func markSkew(rows []MemberStatus) {
 	for i := range rows {
-		worst, own := 1, minorOf(rows[i].Version)
+		worst, own := 1, MinorOf(rows[i].Version)
 		for _, other := range rows {
-			theirs := minorOf(other.Version)
+			theirs := MinorOf(other.Version)
 			if distance := max(own-theirs, theirs-own); own > 0 && theirs > 0 && distance > worst {
 				worst = distance
 				rows[i].Skew = fmt.Sprintf("version %s, but %s has %s: members may only be one minor version apart", rows[i].Version, other.Name, other.Version)
@@ -105,8 +105,8 @@ func markSkew(rows []MemberStatus) {
 	}
 }
 
-// minorOf returns a number for the major and minor version, or 0 if it is unknown.
-func minorOf(version string) int {
+// MinorOf returns a number for the major and minor version, or 0 if it is unknown.
+func MinorOf(version string) int {
 	var major, minor int
 	if n, _ := fmt.Sscanf(version, "%d.%d", &major, &minor); n < 2 {
 		return 0

@@ -90,6 +90,8 @@ func (c *check) version() {
 	ours := etcd.Minor(binary.Version)
 	if p := c.proposal(); p != nil && !p.AddOnly && ours != etcd.Minor(version.Version) && slices.Equal(minors, []string{etcd.Minor(version.Version)}) {
 		p.Etcd = etcd.Embedded
+		c.Refusals[0].Problem += "; it also needs etcd " + minors[0] + ", such as the built-in one"
+		return
 	}
 	switch {
 	case ours != "" && slices.ContainsFunc(minors, func(minor string) bool { return minor != ours }):

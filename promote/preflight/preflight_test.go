@@ -225,3 +225,12 @@ func TestNextVersion(t *testing.T) {
 		}
 	}
 }
+
+// A proposed command that selects the built-in etcd needs no second refusal.
+func TestProposalSelectsEtcd(t *testing.T) {
+	c := &check{Preview: Preview{Plan: &promote.Plan{Binary: etcd.Binary{Version: "3.4.23"}}}, members: []discover.MemberStatus{{Version: "3.7.1"}}}
+	c.propose(&Proposal{})
+	if c.version(); len(c.Refusals) != 1 || c.proposal().Etcd != etcd.Embedded || !strings.Contains(c.Refusals[0].Problem, "etcd 3.7") {
+		t.Errorf("got %+v", c.Refusals)
+	}
+}

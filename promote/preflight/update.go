@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -82,7 +81,7 @@ func (c *check) nextVersion(ctx context.Context, old etcd.Binary) {
 	}
 	ours := c.Plan.Binary
 	for _, version := range versions {
-		switch step := minorOf(ours.Version) - minorOf(version); {
+		switch step := discover.MinorOf(ours.Version) - discover.MinorOf(version); {
 		case step > 1 || step < -1 || etcd.Minor(ours.Version) == "3.4":
 			c.refuse("use an etcd "+etcd.Minor(version)+"; upgrade by one minor version at a time", "the cluster runs etcd %s, but %s is etcd %s", version, ours.Path, ours.Version)
 			return
@@ -93,11 +92,6 @@ func (c *check) nextVersion(ctx context.Context, old etcd.Binary) {
 			return
 		}
 	}
-}
-
-func minorOf(version string) (minor int) {
-	_, _ = fmt.Sscanf(version, "3.%d", &minor)
-	return minor
 }
 
 // updateStopped checks what is possible while the service isn't running, and its own settings are unknown.
