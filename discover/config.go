@@ -48,6 +48,9 @@ type Config struct {
 	// Endpoints are client URLs of members, for machines that can't reach the peer URLs. The other
 	// members are then also asked at their client URLs.
 	Endpoints []string
+	// IgnoresEndpoints is set if ETCD_ENDPOINTS is ignored. 7c1f8e5 used it, so a cluster file that was
+	// written for the same flags and some endpoints is valid.
+	IgnoresEndpoints bool
 	// UsesFallback reports whether requests go to member.List.Fallbacks now. A Follower then asks
 	// these first. It may be nil.
 	UsesFallback func() bool
@@ -105,6 +108,27 @@ func (c Config) canonicalFlags() string {
 	add("initial-cluster", sortedList(peerURLs))
 	add("endpoints", sortedList(c.Endpoints))
 	return cmp.Or(strings.Join(flags, " "), "default")
+}
+
+// updateFlags returns the flags of a cluster file as canonicalFlags would write them now. ba54547 kept the
+// capital letters of hosts, which also affected the order of the peers.
+func (c Config) updateFlags(saved string) string {
+	var flags []string
+	for flag := range strings.SplitSeq(saved, " ") {
+		switch name, value, _ := strings.Cut(flag, "="); {
+		case name == "discovery":
+			flag = Config{DiscoveryURL: value}.canonicalFlags()
+		case name == "initial-cluster":
+			flag = Config{InitialCluster: "m=" + strings.ReplaceAll(value, ",", ",m=")}.canonicalFlags()
+		case name == "endpoints" && c.IgnoresEndpoints:
+			continue
+		}
+		flags = append(flags, flag)
+	}
+	if updated := strings.Join(flags, " "); updated == c.canonicalFlags() && updated != "default" {
+		return updated
+	}
+	return saved
 }
 
 func sortedList(list []string) string { return strings.Join(slices.Sorted(slices.Values(list)), ",") }

@@ -176,29 +176,41 @@ func (s *search) failure() noMemberError {
 		}
 	}
 	if peersOnly && len(causes) == 1 {
-		return noMemberError(causes[0])
+		return noMemberError(causes[0] + s.unusedFile())
 	}
-	return noMemberError(groupByCause(failed, causes))
+	return noMemberError(groupByCause(failed, causes) + s.unusedFile())
+}
+
+// unusedFile describes a cluster file that wasn't tried because of its flags, or returns "". It leaves out
+// these flags, because clients see the text and a discovery token is a secret.
+func (s *search) unusedFile() string {
+	file := s.sources[0]
+	if file.State != SourceNotUsed {
+		return ""
+	}
+	return fmt.Sprintf("; the cluster file isn't used: %s; if its members are still the right ones, name one in the flags: %s", file.cause, joinSome(file.URLs, ", "))
 }
 
 // groupByCause returns "NAME, NAME: CAUSE; NAME: CAUSE", with each cause once. Long lists end with "…".
 func groupByCause(names, causes []string) string {
-	join := func(list []string, separator string) string {
-		const most = 5
-		if len(list) > most {
-			list = append(list[:most], "…")
-		}
-		return strings.Join(list, separator)
-	}
 	var groups []string
 	namesOf := map[string][]string{}
 	for i, cause := range causes {
 		namesOf[cause] = append(namesOf[cause], names[i])
 	}
 	for _, cause := range appendNew(nil, causes...) {
-		groups = append(groups, join(namesOf[cause], ", ")+": "+cause)
+		groups = append(groups, joinSome(namesOf[cause], ", ")+": "+cause)
 	}
-	return join(groups, "; ")
+	return joinSome(groups, "; ")
+}
+
+// joinSome is like strings.Join, but ends a long list with "…".
+func joinSome(list []string, separator string) string {
+	const most = 5
+	if len(list) > most {
+		list = append(list[:most:most], "…")
+	}
+	return strings.Join(list, separator)
 }
 
 func (s *search) list() member.List {

@@ -196,8 +196,8 @@ func TestErrorHasEachCauseOnce(t *testing.T) {
 		{
 			"a file for other flags",
 			Config{InitialCluster: cluster(a)},
-			file("other"),
-			a + ": connection refused",
+			file("discovery-token=secret"),
+			a + ": connection refused; the cluster file isn't used: FILE was written for other flags; if its members are still the right ones, name one in the flags: " + a,
 		},
 		{"a source without peers", Config{DiscoveryURL: a + "/token"}, "", "discovery: connection refused"},
 	} {
@@ -207,7 +207,7 @@ func TestErrorHasEachCauseOnce(t *testing.T) {
 				writeFile(t, test.config.DataDir, test.file)
 			}
 			_, err := resolve(t, test.config)
-			want := "no member reached: " + test.want
+			want := "no member reached: " + strings.ReplaceAll(test.want, "FILE", clusterFilePath(test.config.DataDir))
 			if !errors.Is(err, ErrNoCluster) || err.Error() != want {
 				t.Errorf("got  %v\nwant %s", err, want)
 			}
@@ -338,6 +338,35 @@ func TestResolutionAsJSON(t *testing.T) {
 	} {
 		if !strings.Contains(string(encoded), want) {
 			t.Errorf("no %s in %s", want, encoded)
+		}
+	}
+}
+
+func TestFlagsOfEarlierReleases(t *testing.T) {
+	for _, test := range []struct {
+		name   string
+		config Config
+		saved  string
+		same   bool
+	}{
+		{"capital letters, in their order", Config{InitialCluster: "a=http://a:1,b=http://B:1"}, "initial-cluster=http://B:1,http://a:1", true},
+		{"one peer in two cases", Config{InitialCluster: "a=http://a:1,b=http://A:1"}, "initial-cluster=http://A:1,http://a:1", true},
+		{"IPv6", Config{InitialCluster: "a=http://[FE80::1%25Eth0]:1"}, "initial-cluster=http://[FE80::1%25Eth0]:1", true},
+		{"another peer", Config{InitialCluster: "a=http://a:1"}, "initial-cluster=http://B:1", false},
+		{"a discovery URL", Config{DiscoveryURL: "https://u:p@Disco.test/Token/"}, "discovery=https://Disco.test/Token", true},
+		{"the case of its token counts", Config{DiscoveryURL: "https://disco.test/token"}, "discovery=https://disco.test/Token", false},
+		{
+			"all sources",
+			Config{DiscoveryURL: "http://D/T", DiscoveryToken: "T 1", DiscoveryEndpoints: []string{"http://e:1", "E:1"}, SRVDomain: "S.test.", SRVName: "N", InitialCluster: "a=http://A:1"},
+			"discovery=http://D/T discovery-token=T 1 discovery-endpoints=E:1,http://e:1 discovery-srv=s.test discovery-srv-name=n initial-cluster=http://A:1", true,
+		},
+		{"no source", Config{}, "default", true},
+		{"unreadable flags", Config{}, "initial-cluster=?", false},
+		{"ETCD_ENDPOINTS no longer counts", Config{InitialCluster: "a=http://a:1", IgnoresEndpoints: true}, "initial-cluster=http://a:1 endpoints=http://a:2", true},
+		{"--endpoints was removed", Config{InitialCluster: "a=http://a:1"}, "initial-cluster=http://a:1 endpoints=http://a:2", false},
+	} {
+		if got := test.config.updateFlags(test.saved); (got == test.config.canonicalFlags()) != test.same {
+			t.Errorf("%s: got %q for %q", test.name, got, test.config.canonicalFlags())
 		}
 	}
 }

@@ -108,6 +108,7 @@ func (s *search) planFile(anySet bool) Source {
 		}
 	}
 	f := &s.file
+	f.Flags = s.config.updateFlags(f.Flags)
 	switch {
 	case s.filePath == "":
 		source.settle(SourceNotSet, "no data directory is set")
