@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v2"
@@ -71,5 +72,7 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 		fmt.Fprintf(env.Stderr, "note: that proxy was started with --cluster-id %s: change this flag, or the proxy will refuse the new cluster at its next start\n", answer.Pinned)
 	}
 	verdict := fmt.Sprintf("The proxy now follows cluster %s, with %s.", answer.ClusterID, english.Plural(answer.Members, "member", ""))
-	return env.Print(opts.Output, answer, console.Page{Verdict: verdict})
+	page := console.Page{Verdict: verdict}
+	page.Lines.Add(answer.ClusterID, answer.Before, strconv.Itoa(answer.Members), strconv.Itoa(answer.Endpoints))
+	return env.Print(opts.Output, answer, page)
 }

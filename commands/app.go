@@ -16,6 +16,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/flags"
+	"etcdops/commands/former"
 	"etcdops/discover/datadir"
 )
 
@@ -65,12 +66,21 @@ func runApp(ctx context.Context, env *Env, app *cli.App, argv []string) int {
 		argv, err = line.Argv()
 	}
 	if err == nil {
+		env.Command = line.Name()
+		env.note(line.Notes)
 		err = app.RunContext(ctx, argv)
 	}
 	if err != nil {
 		return env.Report(line.Name(), err, line.Output == console.FormatJSON)
 	}
 	return console.ExitDone
+}
+
+// note prints one line for each note.
+func (env *Env) note(notes former.Notes) {
+	for _, note := range notes {
+		fmt.Fprintln(env.Stderr, console.Wrap(note.String(), env.StderrWidth))
+	}
 }
 
 // Categories of commands, in the order of the help.
@@ -103,6 +113,7 @@ func newApp(env *Env) *cli.App {
 	}
 	app.Commands = append(app.Commands, newCompleteCommand(env, app), newManCommand(app))
 	prepare(app.Commands)
+	flags.AddFormer(program(app), programName)
 	return app
 }
 

@@ -26,8 +26,9 @@ import (
 const (
 	defaultDemoMembers = 3
 	maxDemoMembers     = 9
-	demoPatience       = time.Minute     // how long the cluster may take to become healthy
-	demoPrefix         = "etcdops-demo-" // of the names of all demo folders
+	demoPatience       = time.Minute      // how long the cluster may take to become healthy
+	demoRequests       = 10 * time.Second // time limit for one round of the requests of --once
+	demoPrefix         = "etcdops-demo-"  // of the names of all demo folders
 	demoLock           = "lock"
 )
 
@@ -37,6 +38,7 @@ type demoOptions struct {
 	ListenURLs string
 	KillEvery  time.Duration // 0: never
 	Command    []string      // nil: run until a signal
+	Once       bool          // check the proxy and exit: see former.Names
 }
 
 func newDemoCommand(env *Env) *cli.Command {
@@ -62,7 +64,7 @@ Examples:
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			return runDemo(ctx, env, demoOptions{
 				Size: c.Int("members"), Keep: c.String("keep"), ListenURLs: c.String("listen-client-urls"),
-				KillEvery: c.Duration("kill-leader-every"), Command: c.Args().Slice(),
+				KillEvery: c.Duration("kill-leader-every"), Command: c.Args().Slice(), Once: c.Bool("once"),
 			})
 		}),
 	}
@@ -97,6 +99,9 @@ func runDemo(ctx context.Context, env *Env, opts demoOptions) (err error) {
 	if err := d.start(ctx); err != nil {
 		return err
 	}
+	if d.Once {
+		return d.smokeTest(ctx)
+	}
 	if d.KillEvery > 0 {
 		var killing sync.WaitGroup
 		killing.Go(func() { d.killLeaders(ctx) })
@@ -123,6 +128,8 @@ func (d *demo) check(context.Context) error {
 		return console.UsageError("for example: --kill-leader-every=10s", "--kill-leader-every must be greater than zero")
 	case d.KillEvery > 0 && d.Size < defaultDemoMembers:
 		return console.UsageError("use --members=3 or more", "--kill-leader-every: a cluster of %d loses its quorum without the leader", d.Size)
+	case d.Once && (len(d.Command) > 0 || d.KillEvery > 0):
+		return console.UsageError("remove --once: with a command, the demo ends when the command does", "--once runs its own checks, without a command or --kill-leader-every")
 	case len(d.Command) == 0:
 		return nil
 	}

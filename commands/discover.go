@@ -17,6 +17,7 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/flags"
+	"etcdops/commands/simple"
 	"etcdops/discover"
 	"etcdops/discover/member"
 	"etcdops/proxy/admin"
@@ -46,6 +47,7 @@ Examples:
 			if err != nil {
 				return err
 			}
+			env.note(conf.Notes)
 			return runProxyDiscover(ctx, env, conf, c.String(flags.Output))
 		}),
 	}
@@ -90,7 +92,9 @@ func noClusterHint(conf *config.Config, r *discover.Resolution, err error) strin
 		return "start the missing members; to wait for them without a time limit, run: etcdops proxy start"
 	case !conf.NamesSource():
 		return "set a source: --initial-cluster, --endpoints, --discovery, --discovery-token or --discovery-srv"
-	case slices.ContainsFunc(r.Peers, func(p discover.PeerAnswer) bool { return strings.Contains(p.Reason, ": see ") }):
+	case slices.ContainsFunc(r.Peers, func(p discover.PeerAnswer) bool {
+		return strings.Contains(p.Reason, ": see ") || strings.Contains(p.Reason, " is ignored, because ")
+	}):
 		return "correct the TLS flags named in the error"
 	case len(r.Peers) > 0:
 		return "check the URL, and whether a member is listening there"
@@ -116,7 +120,7 @@ func sayWaiting(env *Env) func(*discover.WaitingError) {
 }
 
 func resolutionPage(c *console.Console, r *discover.Resolution) console.Page {
-	page := console.Page{Verdict: c.Out.Bad.Sprint("No cluster found.")}
+	page := console.Page{Verdict: c.Out.Bad.Sprint("No cluster found."), Lines: simple.Resolution(r)}
 	sources := console.Table{Header: []string{"SOURCE", "STATE"}, Wide: []string{"TIME", "URL"}}
 	dns := console.Table{Wide: []string{"DNS NAME", "STATE", "TARGET", "PRIORITY", "ADDRESS", "PEER URL", "TIME"}}
 	registered := console.Table{Wide: []string{"REGISTERED", "NAME", "PEER URL", "CREATED", "IN CLUSTER"}}

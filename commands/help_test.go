@@ -9,6 +9,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/flags"
+	"etcdops/commands/former"
 )
 
 func TestHelp(t *testing.T) {
@@ -83,4 +84,23 @@ func TestExamplesWork(t *testing.T) {
 		}
 	}
 	check(root, root.Name)
+}
+
+func TestFormerNamesAreHidden(t *testing.T) {
+	env, _, _ := testEnv()
+	root := program(newApp(env))
+	pages := flags.ManPages(root, "1", "2026-01-02")
+	for _, command := range []string{"demo", "version", "proxy start", "proxy members", "proxy status", "proxy discover", "proxy promote", "proxy accept-cluster"} {
+		words := strings.Fields(command)
+		shown := strings.ReplaceAll(pages["etcdops-"+strings.Join(words, "-")+".1"], `\-`, "-") + run(t, append(words, "--help-all")...).stdout +
+			strings.Join(slices.Concat(flags.Complete(root, append(words, "--")), flags.Complete(root, append(words, "--output="))), " ") + " "
+		for _, row := range former.Of(command, former.Switch, former.Flag, former.Setting, former.Value) {
+			if _, value, _ := strings.Cut(row.Name, "="); strings.Contains(shown, "--"+row.Name+" ") || value != "" && strings.Contains(shown, "|"+value) {
+				t.Errorf("%s shows %s", command, row.Name)
+			}
+		}
+		if got, want := strings.Contains(shown, "The other flags of an etcd member"), command == "proxy start" || command == "proxy discover"; got != want {
+			t.Errorf("%s mentions ignored flags: %v", command, got)
+		}
+	}
 }

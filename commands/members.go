@@ -20,6 +20,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/flags"
+	"etcdops/commands/simple"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
@@ -57,6 +58,7 @@ Examples:
 			if err != nil {
 				return err
 			}
+			env.note(conf.Notes)
 			q := &membersQuery{
 				env: env, conf: conf,
 				namesCluster: slices.ContainsFunc(clusterFlags, c.IsSet), namesDataDir: c.IsSet("data-dir"),
@@ -202,7 +204,7 @@ func (q *membersQuery) bySources(ctx context.Context) (*control.Members, error) 
 }
 
 func membersPage(c *console.Console, r *control.Members) console.Page {
-	page := console.Page{Verdict: paintHealth(c.Out, r.Health)}
+	page := console.Page{Verdict: paintHealth(c.Out, r.Health), Lines: simple.Members(r.Members)}
 	t := console.Table{
 		Header: []string{"NAME", "STATUS", "ROLE", "VERSION", "DB SIZE", "CLIENT URL"},
 		Wide:   []string{"ID", "PEER URL", "USED", "RAFT TERM", "RAFT INDEX"},

@@ -39,7 +39,9 @@ Examples:
 			if err != nil {
 				return err
 			}
-			return runChange(ctx, env, opts, runProxyPromote)
+			return runChange(ctx, env, opts, func(ctx context.Context, t *changeTerminal, state *control.State) error {
+				return runProxyPromote(ctx, t, state, readExpected(c))
+			})
 		}),
 	}
 }
@@ -83,6 +85,9 @@ func readPromoteOptions(c *cli.Context) (*changeOptions, error) {
 		}
 	}
 	opts.Request.EtcdFlags = withAbsolutePaths(words)
+	if err := checkFormerFlags(c); err != nil {
+		return nil, err
+	}
 	return opts, opts.check()
 }
 
@@ -141,12 +146,18 @@ func checkEtcdPath(path string) error {
 }
 
 // runProxyPromote starts a promotion. If one is already in progress, it continues it, undoes it or shows its progress.
-func runProxyPromote(ctx context.Context, t *changeTerminal, state *control.State) (err error) {
+func runProxyPromote(ctx context.Context, t *changeTerminal, state *control.State, want expected) (err error) {
+	if r := &t.opts.Request; state.Phase == promote.PhaseProxy && len(r.PeerURLs) == 0 {
+		r.PeerURLs = r.ListenPeerURLs
+	}
 	if err := t.opts.checkPromotion(state); err != nil {
 		return err
 	}
 	switch {
 	case state.Phase == promote.PhaseProxy:
+		if err := t.checkExpected(ctx, want); err != nil {
+			return err
+		}
 		state, err = t.start(ctx, t.showPromotionPlan)
 	case state.Phase.IsMember() && state.Running:
 		state, err = t.follow(ctx)

@@ -34,7 +34,12 @@ func (s surface) addDocuments(t *testing.T) {
 	}
 	for command, document := range documents {
 		env, stdout, _ := testEnv()
-		if err := env.PrintJSON(filled(document).Addr().Interface()); err != nil {
+		env.Command = command
+		value := filled(document).Addr().Interface()
+		if report, ok := value.(*promoteReport); ok {
+			report.State = "member" // only a success has all fields
+		}
+		if err := env.PrintJSON(value); err != nil {
 			t.Fatal(err)
 		}
 		s.addJSON(command, stdout.Bytes())

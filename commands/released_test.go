@@ -15,11 +15,28 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/flags"
+	"etcdops/commands/former"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
 
-const releasedFile = "../testdata/released.txt"
+const (
+	releasedFile = "../testdata/released.txt"
+	earlierFile  = "../testdata/released-ba54547.txt" // the lines of ba54547 that aren't in releasedFile
+)
+
+// staysDifferent lists the lines in earlierFile that no longer hold: see docs/upgrading.md. It maps the
+// beginning of a line to the words that may follow.
+var staysDifferent = map[string][]string{
+	"variable ": {"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"},
+	"value proxy discover .sources[].state = ": {"not reached"},
+	"value proxy promote .state = ":            {"promoted", "half-way"},
+	"json proxy status .status.":               {"uid", "gid", "listeners", "promotion"},
+	"json proxy promote .":                     {"etcd_log", "members", "quorum", "risk", "refusals[].check"},
+	"json proxy promote .result.":              {"dark_ms", "took_ms", "hand_over", "drained.refused", "log", "unit", "stopped_after"},
+	"json proxy promote .plan.":                {"dropped", "hand_over", "why_no_hand_over", "keep_proxy_dir", "members", "proxy", "socket", "steps", "supervisor", "voter", "wal_dir_there"},
+	"json proxy promote .plan.service.":        {"binary.embedded", "binary.file", "dir", "drop_in", "gid", "uid", "unit", "log_path", "unset", "variables"},
+}
 
 var releasing = flag.Bool("release", false, "add the current surface to testdata/released.txt")
 
@@ -34,7 +51,7 @@ func TestReleased(t *testing.T) {
 	root, code, s := program(newApp(env)), parseProduct(t), surface{}
 	s.addCommand(root.Name, root)
 	s.addBuiltInWords(root)
-	s.addSettings(t, code)
+	s.addSettings(t, root, code)
 	s.addDocuments(t)
 	s.addFixedValues(code)
 	s.addProxy(t, code)
@@ -44,6 +61,7 @@ func TestReleased(t *testing.T) {
 			t.Errorf("released, but missing now: %s", line)
 		}
 	}
+	s.checkEarlier(t, root)
 	if t.Failed() {
 		t.Fatal(`keep the old names working: see "What was released" in CONTRIBUTING.md`)
 	}
@@ -51,6 +69,32 @@ func TestReleased(t *testing.T) {
 		lines := slices.Sorted(maps.Keys(s))
 		if err := os.WriteFile(releasedFile, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
+		}
+	}
+}
+
+// checkEarlier checks that exactly the lines in staysDifferent are missing.
+func (s surface) checkEarlier(t *testing.T, root *cli.Command) {
+	t.Helper()
+	text, err := os.ReadFile(earlierFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		line = strings.TrimSpace(line)
+		holds := s[line]
+		if words, isFlag := strings.CutPrefix(line, "flag etcdops "); isFlag && strings.Contains(words, "=") {
+			_, err := flags.Parse(root, strings.Fields(words)) // a former flag doesn't list its values
+			holds = err == nil
+		}
+		differs := false
+		for start, rests := range staysDifferent {
+			differs = differs || slices.ContainsFunc(rests, func(rest string) bool { return strings.HasPrefix(line, start+rest) })
+		}
+		if !holds && !differs {
+			t.Errorf("released in ba54547, but missing now: %s", line)
+		} else if holds && differs {
+			t.Errorf("works again, so remove it from staysDifferent: %s", line)
 		}
 	}
 }
@@ -103,7 +147,7 @@ func (s surface) addBuiltInWords(root *cli.Command) {
 
 // addSettings adds the variables and config keys that config.Read accepts, and the variables that a
 // promotion prints.
-func (s surface) addSettings(t *testing.T, code source) {
+func (s surface) addSettings(t *testing.T, root *cli.Command, code source) {
 	t.Helper()
 	noFlags := cli.NewContext(nil, new(flag.FlagSet), nil)
 	read := func(variable, value string) (config.Values, error) {
@@ -113,7 +157,11 @@ func (s surface) addSettings(t *testing.T, code source) {
 
 	keys := code.in("commands/config").literals(regexp.MustCompile(`^[a-z][a-z0-9.-]*$`))
 	flagsOf := map[string][]string{} // a setting may have several names
-	for _, f := range config.Flags(nil) {
+	for _, row := range former.Of("proxy start", former.Key) {
+		keys = append(keys, strings.ReplaceAll(row.Name, "*", "NAME"))
+	}
+	start, _ := flags.Parse(root, []string{"proxy", "start"})
+	for _, f := range start.Command().Flags {
 		for _, name := range f.Names() {
 			keys = append(keys, name)
 			values, _ := read(etcd.Variable(name), os.DevNull) // also a valid config file

@@ -60,5 +60,8 @@ func readConfig(c *cli.Context, env *Env) (*config.Config, error) {
 }
 
 func runProxyStart(ctx context.Context, env *Env, conf *config.Config) error {
+	for _, note := range conf.Notes {
+		conf.Logger(env.Stderr).Warn("setting ignored", "setting", note.Where, "reason", note.Reason, "hint", note.Hint)
+	}
 	return agent.Run(ctx, agent.Env{Console: &env.Console, RunDir: env.RunDirs[0], Version: readVersions().Etcdops, Journaled: env.Journaled}, conf)
 }

@@ -14,6 +14,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/flags"
+	"etcdops/commands/simple"
 	"etcdops/discover"
 	"etcdops/discover/member"
 	"etcdops/promote"
@@ -103,7 +104,7 @@ func runProxyStatus(ctx context.Context, env *Env, opts statusOptions) error {
 }
 
 func statusPage(c *console.Console, r *statusReport) console.Page {
-	page, stats := console.Page{Verdict: statusVerdict(c.Out, r)}, &r.Stats
+	page, stats := console.Page{Verdict: statusVerdict(c.Out, r), Lines: simple.Status(&r.Report)}, &r.Stats
 	page.Note("", r.Promotion)
 	if r.member != "" {
 		noteMembers(&page, r.members)

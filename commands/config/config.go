@@ -22,6 +22,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/flags"
+	"etcdops/commands/former"
 	"etcdops/discover"
 	"etcdops/discover/member"
 	"etcdops/proxy"
@@ -57,6 +58,8 @@ type Config struct {
 
 	DiscardData bool
 
+	Notes former.Notes // about the settings that are ignored
+
 	mode, clusterID         string
 	socketMode, socketOwner string
 	values                  Values
@@ -83,10 +86,11 @@ func (v Values) Parse() (*Config, error) {
 		if given, isSet := v[o.name]; isSet {
 			text = given.Text
 		}
-		if err := o.set(text); err != nil {
+		if err := o.set(text); err != nil && !c.tolerate(&o, err) {
 			return nil, c.invalid(&o, text, err)
 		}
 	}
+	c.noteFormer()
 	c.ReadOnly = c.mode == "readonly"
 	c.DataDir = v.DataDir()
 	if client := &c.Sources.DiscoveryClient; client.Password == "" {
@@ -171,7 +175,7 @@ func (c *Config) checkMetricsURLs() error {
 		if u.Scheme != "http" && u.Scheme != "https" {
 			return c.Bad(&c.ListenMetricsURLs, "use URLs such as http://127.0.0.1:2381", "%q is neither http nor https", u.String())
 		}
-		for _, client := range slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs) {
+		for _, client := range c.ListenClientURLs {
 			if client.Host == u.Host {
 				return c.Bad(&c.ListenMetricsURLs, "use a separate port", "%s is also a client URL", u.Host)
 			}

@@ -164,7 +164,6 @@ func TestBadSettings(t *testing.T) {
 		{"file: a key twice", settings{file: "name: a\nname: b"}, `name in FILE is set twice, the second time on line 2`, "remove one of them"},
 		{"file: a section that contains itself", settings{file: "name: &a {b: *a}"}, `name.b.b.b.b in FILE: unknown key`, "remove this key; valid keys are flag names without the leading dashes: see etcdops proxy start --help-all"},
 		{"file: a section that is merged into itself", settings{file: "name: &a {<<: *a}"}, `name.<<.<<.<<.<< in FILE: unknown key`, "remove this key; valid keys are flag names without the leading dashes: see etcdops proxy start --help-all"},
-		{"HTTP URL without a port", settings{args: "--listen-client-http-urls http://a"}, `--listen-client-http-urls: "http://a" has no valid port`, "use URLs such as http://127.0.0.1:2382"},
 		{"file: a list", settings{file: "- name"}, `FILE has no keys`, `write one "flag-name: value" on each line`},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/flags"
+	"etcdops/commands/former"
 )
 
 // fileKeys maps the keys of etcd's config file to flags, where their names differ (server/embed/config.go,
@@ -167,6 +168,8 @@ func (r *fileReader) store(key string, node *yaml.Node) error {
 		name = key
 	}
 	o, isFlag := r.options[name]
+	_, isFormer := former.Find(formerCommand, key, former.Setting, former.Key)
+	section, _, isSection := strings.Cut(key, ".")
 	switch {
 	case isNested && name == "":
 		return nil
@@ -177,6 +180,11 @@ func (r *fileReader) store(key string, node *yaml.Node) error {
 		return nil
 	case r.isMember && !isNested && slices.Contains(slices.Collect(maps.Values(fileKeys)), name) && strings.HasPrefix(name, "discovery-"):
 		return console.UsageError("write discovery-config: {token: TOKEN, client: {endpoints: [http://host:2379]}}", "%s in %s: etcd reads this key only in the section discovery-config", key, r.path)
+	case !isFlag && isFormer:
+		r.values[key] = Value{cmp.Or(yamlBools[strings.ToLower(text)], text), key + " in " + r.path}
+		return nil
+	case !isFlag && isSection && r.isIgnored(section): // a value such as {"maxsize": 100} without quotes
+		return nil
 	case !isFlag || name == FileFlag:
 		if r.isMember && !strings.HasPrefix(key, "discovery-config.") {
 			return nil
@@ -185,6 +193,12 @@ func (r *fileReader) store(key string, node *yaml.Node) error {
 	}
 	r.values[name] = Value{o.flagText(text, isNested), name + " in " + r.path}
 	return nil
+}
+
+// isIgnored reports whether a key is a flag that only a member uses.
+func (r *fileReader) isIgnored(key string) bool {
+	o, isFlag := r.options[key]
+	return isFlag && o.field == nil
 }
 
 // flagText returns what the flag needs in order to mean the same as a text in etcd's config file. A text

@@ -100,6 +100,11 @@ type boolFlag struct{ cli.BoolFlag }
 
 func (f *boolFlag) Names() []string { return []string{f.Name} }
 
+// tooSmallError reports a value below an option's minimum.
+type tooSmallError string
+
+func (e tooSmallError) Error() string { return string(e) }
+
 func (o *option) set(text string) error {
 	if len(o.values) > 0 && !slices.Contains(o.values, text) && !slices.Contains(o.also, text) {
 		return errors.New("not an allowed value")
@@ -127,7 +132,7 @@ func (o *option) set(text string) error {
 		case err != nil || *field < 0:
 			return fmt.Errorf("%q isn't a whole number", text)
 		case *field < o.least:
-			return fmt.Errorf("must be at least %d", o.least)
+			return tooSmallError(fmt.Sprintf("must be at least %d", o.least))
 		case o.most > 0 && *field > o.most:
 			return fmt.Errorf("must be at most %d", o.most)
 		}
@@ -143,7 +148,7 @@ func (o *option) set(text string) error {
 		case o.least > 0 && *field == 0:
 			return errors.New("must be greater than zero")
 		case *field < time.Duration(o.least)*time.Millisecond:
-			return fmt.Errorf("%v is shorter than %v", *field, time.Duration(o.least)*time.Millisecond)
+			return tooSmallError(fmt.Sprintf("%v is shorter than %v", *field, time.Duration(o.least)*time.Millisecond))
 		}
 	}
 	return err

@@ -19,9 +19,9 @@ import (
 // an empty variable counts as not set. Unlike in etcd, flags and variables override the file.
 func Read(c *cli.Context, getenv func(string) string) (Values, error) {
 	fromFile, fromVariables, fromFlags := Values{}, variables(getenv), Values{}
-	for _, o := range new(Config).options() {
-		if c.IsSet(o.name) {
-			fromFlags[o.name] = Value{fmt.Sprint(c.Value(o.name)), flags.Dashed(o.name)}
+	for _, name := range settingNames() {
+		if c.IsSet(name) {
+			fromFlags[name] = Value{fmt.Sprint(c.Value(name)), flags.Dashed(name)}
 		}
 	}
 	if file := cmp.Or(fromFlags[FileFlag], fromVariables[FileFlag]); file.Text != "" {
@@ -30,6 +30,7 @@ func Read(c *cli.Context, getenv func(string) string) (Values, error) {
 			return nil, err
 		}
 	}
+	fromVariables.leaveToOthers(fromFile, fromVariables, fromFlags)
 	values := Values{}
 	for _, level := range []Values{fromFile, fromVariables, fromFlags} {
 		if err := level.replaceOtherNames(); err != nil {
@@ -71,6 +72,7 @@ func ReadEtcd(args []string, getenv func(string) string) (Values, error) {
 	argsErr := values.readArgs(args)
 	file := values[FileFlag]
 	if file.Text == "" {
+		values.leaveToOthers(values)
 		return values, argsErr
 	}
 	values, err := readFile(file, true)
@@ -116,9 +118,9 @@ func (v Values) DataDir() string {
 
 func variables(getenv func(string) string) Values {
 	values := Values{}
-	for _, o := range new(Config).options() {
-		if text := unquote(getenv(etcd.Variable(o.name))); text != "" {
-			values[o.name] = Value{text, etcd.Variable(o.name)}
+	for _, name := range settingNames() {
+		if text := unquote(getenv(etcd.Variable(name))); text != "" {
+			values[name] = Value{text, etcd.Variable(name)}
 		}
 	}
 	return values
@@ -138,8 +140,8 @@ func unquote(text string) string {
 // variables for an HTTP proxy, which etcd's own proxy used.
 func (c *Config) IgnoredVariables(environ []string) []string {
 	isKnown := map[string]bool{"ETCD_UNSUPPORTED_ARCH": true} // used by a promoted member
-	for _, o := range c.options() {
-		isKnown[etcd.Variable(o.name)] = true
+	for _, name := range settingNames() {
+		isKnown[etcd.Variable(name)] = true
 	}
 	var names []string
 	for _, entry := range environ {

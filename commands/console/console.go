@@ -19,6 +19,7 @@ type Console struct {
 	Stderr io.Writer // everything else
 
 	Environ []string // NAME=value, as os.Environ returns them
+	Command string   // the full name of the command that is running
 
 	StdinTTY                 bool
 	StdoutWidth, StderrWidth int     // in columns; 0 if the stream isn't a terminal

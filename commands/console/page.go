@@ -1,6 +1,7 @@
 package console
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -13,18 +14,22 @@ import (
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
 	"github.com/olekukonko/tablewriter/renderer"
 	"github.com/olekukonko/tablewriter/tw"
+
+	"etcdops/commands/former"
 )
 
 // Formats of Print. The format "" shows only the most important columns.
 const (
-	FormatWide = "wide" // all columns and tables
-	FormatJSON = "json"
+	FormatWide   = "wide" // all columns and tables
+	FormatJSON   = "json"
+	FormatSimple = "simple" // Page.Lines
 )
 
 // Page is a result in the form that people read.
 type Page struct {
 	Verdict string // the most important fact, in a sentence or two
 	Tables  []Table
+	Lines   Lines // for FormatSimple
 	notes   []note
 }
 
@@ -80,11 +85,31 @@ func (t *Table) Add(cells ...any) {
 	t.Rows = append(t.Rows, row)
 }
 
+// Lines is a result for cut and awk.
+type Lines []string
+
+// Add adds a line with tabs between the cells. They are written as in Table.Add, but with commas in lists.
+func (l *Lines) Add(cells ...any) {
+	var t Table
+	t.Add(cells...)
+	row := t.Rows[0]
+	for i := range row {
+		row[i] = strings.NewReplacer("\n", ",", "\t", " ").Replace(row[i])
+	}
+	*l = append(*l, strings.Join(row, "\t")+"\n")
+}
+
 // Print prints a result to standard output. With FormatJSON, it prints the value, otherwise the page. A
 // page isn't wider than the terminal, except with FormatWide.
 func (c *Console) Print(format string, value any, page Page) error {
 	if format == FormatJSON {
 		return c.PrintJSON(value)
+	}
+	if format == FormatSimple {
+		if _, err := io.WriteString(c.Stdout, strings.Join(page.Lines, "")); err != nil {
+			return fmt.Errorf("print the result: %w", err)
+		}
+		return nil
 	}
 	width := c.StdoutWidth
 	if format == FormatWide {
@@ -125,8 +150,16 @@ func (c *Console) Print(format string, value any, page Page) error {
 	return nil
 }
 
-// PrintJSON prints a value to standard output.
-func (c *Console) PrintJSON(value any) error { return writeJSON(c.Stdout, value) }
+// PrintJSON prints a value to standard output, with the command's former fields.
+func (c *Console) PrintJSON(value any) error {
+	var text bytes.Buffer
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(value); err != nil {
+		return fmt.Errorf("print the result: %w", err)
+	}
+	return writeJSON(c.Stdout, json.RawMessage(former.AddFields(c.Command, bytes.TrimSpace(text.Bytes()))))
+}
 
 func writeJSON(w io.Writer, value any) error {
 	encoder := json.NewEncoder(w)

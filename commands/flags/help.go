@@ -122,11 +122,11 @@ func (d *description) addFlags(l *Line) {
 	const first = "Flags"
 	hasHidden := false
 	for _, flag := range slices.Concat(l.Command().Flags, l.Path[0].Flags) {
+		title, documented := cmp.Or(flag.(cli.CategorizableFlag).GetCategory(), first), flag.(cli.DocGenerationFlag)
 		if !isVisible(flag) {
-			hasHidden = true
+			hasHidden = hasHidden || title != formerCategory
 			continue
 		}
-		title, documented := cmp.Or(flag.(cli.CategorizableFlag).GetCategory(), first), flag.(cli.DocGenerationFlag)
 		d.sections = addRow(d.sections, title, flagSyntax(documented), flagUsage(documented))
 	}
 	if len(d.sections) > 1 && !l.HelpAll {

@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/console"
+	"etcdops/commands/former"
 )
 
 // Line is a command line.
@@ -22,6 +23,7 @@ type Line struct {
 	HelpAll bool           // --help-all was given
 	Color   string         // value of --color
 	Output  string         // value of --output
+	Notes   former.Notes   // about former flags that have no effect
 
 	flags [][]string // for each command in Path
 	args  []string
@@ -120,6 +122,10 @@ func (l *Line) addFlag(word string, next []string) ([]string, error) {
 		return nil, console.UsageError(fmt.Sprintf("use %s VALUE", Dashed(name)), "%s needs a value", Dashed(name))
 	}
 	if err := checkValue(flag, Dashed(name), value); err != nil {
+		return nil, err
+	}
+	value, err := l.applyFormer(flag.Names()[0], value)
+	if err != nil {
 		return nil, err
 	}
 	switch flag.Names()[0] {

@@ -1,0 +1,74 @@
+package config
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+
+	"etcdops/commands/former"
+	"etcdops/promote/etcd"
+)
+
+// formerCommand selects the rows of former.Names. All commands that read settings have the same ones.
+const formerCommand = "proxy start"
+
+// settingNames returns the names of all flags, variables and keys, including the former ones.
+func settingNames() (names []string) {
+	for _, o := range new(Config).options() {
+		names = append(names, o.name)
+	}
+	for _, row := range former.Of(formerCommand, former.Setting) {
+		names = append(names, row.Name)
+	}
+	return names
+}
+
+// leaveToOthers renames the variables that other programs use too, so that they only cause a note. They
+// still count if no other source is set, or if a flag or a key sets the endpoints. levels are all settings,
+// with the lowest precedence first.
+func (v Values) leaveToOthers(levels ...Values) {
+	merged, hasEndpoints := Values{}, false
+	for _, level := range levels {
+		maps.Copy(merged, level)
+		endpoints := level["endpoints"]
+		hasEndpoints = hasEndpoints || endpoints.Text != "" && endpoints.Where != etcd.Variable("endpoints")
+	}
+	if hasEndpoints || merged["initial-cluster"].Text+merged["discovery"].Text+merged["discovery-token"].Text+merged["discovery-srv"].Text == "" {
+		return
+	}
+	for name, given := range maps.Clone(v) {
+		if _, found := former.Find(formerCommand, given.Where, former.Variable); found {
+			delete(v, name)
+			v[given.Where] = given
+		}
+	}
+}
+
+// noteFormer adds a note for each former name among the values.
+func (c *Config) noteFormer() {
+	for _, name := range slices.Sorted(maps.Keys(c.values)) {
+		given := c.values[name]
+		row, found := former.Find(formerCommand, name, former.Setting, former.Key, former.Variable)
+		if isOn, _ := strconv.ParseBool(given.Text); found && (isOn || row.Kind != former.Setting) {
+			c.Notes.Add(given.Where, row.Now, row.Hint)
+		}
+	}
+	_, c.Sources.IgnoresEndpoints = c.values[etcd.Variable("endpoints")]
+}
+
+// tolerate reports whether a proxy starts although an option has this error, because a release did. It
+// then corrects the field and adds a note.
+func (c *Config) tolerate(o *option, err error) bool {
+	where := c.Where(o.field)
+	if o.field == &c.ListenClientHTTPURLs {
+		c.Notes.Add(where, err.Error(), "use URLs such as "+o.example)
+		return true
+	}
+	row, found := former.Find(formerCommand, o.name, former.Minimum)
+	if !found || !errors.As(err, new(tooSmallError)) {
+		return false
+	}
+	c.Notes.Add(where, row.Now, row.Hint)
+	return o.set(strconv.Itoa(o.least)) == nil
+}

@@ -1,0 +1,52 @@
+package flags
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"etcdops/commands/console"
+	"etcdops/commands/former"
+)
+
+// AddFormer adds the flags and values in former.Names to a command and its subcommands. Help and
+// completion don't show them. name is the command's full name.
+func AddFormer(command *cli.Command, name string) {
+	for _, row := range former.Of(name, former.Switch, former.Setting) {
+		command.Flags = append(command.Flags, &cli.BoolFlag{Name: row.Name, Hidden: true, Category: formerCategory})
+	}
+	for _, row := range former.Of(name, former.Flag) {
+		command.Flags = append(command.Flags, &cli.StringFlag{Name: row.Name, Hidden: true, Category: formerCategory})
+	}
+	for _, row := range former.Of(name, former.Value) {
+		flagName, value, _ := strings.Cut(row.Name, "=")
+		for _, flag := range command.Flags {
+			if choice, ok := flag.(*Choice); ok && choice.Name == flagName {
+				choice.Also = append(choice.Also, value)
+			}
+		}
+	}
+	for _, sub := range command.Subcommands {
+		AddFormer(sub, name+" "+sub.Name)
+	}
+}
+
+// formerCategory tells former flags from the other hidden ones.
+const formerCategory = "former"
+
+// applyFormer does what former.Names says about a flag and its value. It returns the value to use.
+func (l *Line) applyFormer(name, value string) (string, error) {
+	if row, found := former.Find(l.Name(), name+"="+value, former.Value); found {
+		return row.Now, nil
+	}
+	row, found := former.Find(l.Name(), name, former.Switch, former.Flag)
+	switch isOn, _ := strconv.ParseBool(value); {
+	case !found, row.Kind == former.Switch && !isOn, value == "", value == "0": // these were the defaults
+	case row.Effect == former.Nothing:
+		l.Notes.Add(Dashed(name), row.Now, row.Hint)
+	case row.Effect == former.Error:
+		return "", console.UsageError(row.Hint, "%s was removed: %s", Dashed(name), row.Now)
+	}
+	return value, nil
+}
