@@ -2,10 +2,15 @@ package agent
 
 import (
 	"context"
+	"errors"
+	"net/url"
 	"slices"
+	"strings"
+	"syscall"
 	"time"
 
 	"etcdops/commands/config"
+	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/proxy"
 	"etcdops/proxy/policy"
@@ -43,21 +48,63 @@ func (a *agent) listenOptions() proxy.Options {
 // listen opens the client URLs and the metrics URLs. After an error, call StopProxy.
 func (a *agent) listen() (err error) {
 	// If only some endpoints are our own, as on a machine that was a member, the proxy asks the others.
-	endpoints, isOwn := a.conf.Sources.Endpoints, policy.IsOwnURL(a.ctx, a.listenOptions().ListenClientURLs)
+	endpoints, isOwn := a.conf.Sources.Endpoints, policy.IsOwnURL(a.ctx, a.conf.ListenClientURLs)
 	if len(endpoints) > 0 && !slices.ContainsFunc(endpoints, func(u string) bool { return !isOwn(u) }) {
 		return a.conf.Bad(&a.conf.Sources.Endpoints, "use the members' client URLs; if a member is listening there, set other --listen-client-urls for the proxy",
 			"%s is this proxy itself", endpoints[0])
 	}
-	besideEtcd := a.promoter.Phase() != promote.PhaseProxy
-	if a.ports, err = ports.Listen(a.ctx, a.listenOptions().Options, besideEtcd, a.logger); err != nil {
-		return err
+	besideEtcd, options := a.promoter.Phase() != promote.PhaseProxy, a.listenOptions().Options
+	skip := func(isSkipped func(url.URL) bool) bool {
+		before := len(options.ListenClientURLs)
+		options.ListenClientURLs = a.withoutHTTPURLs(options.ListenClientURLs, isSkipped)
+		if !besideEtcd && len(options.ListenClientURLs) < before { // the control socket isn't open yet, so nobody else reads them
+			a.promoter.ClientURLs = urlStrings(options.ListenClientURLs)
+		}
+		return len(options.ListenClientURLs) < before
 	}
-	return a.serveMetrics(besideEtcd)
+	skip(func(u url.URL) bool { return member.IsSecure(&u) && a.tls.Load().Listener == nil }) // loadTLS has logged why
+	for {
+		if a.ports, err = ports.Listen(a.ctx, options, besideEtcd, a.logger); err == nil {
+			err = a.serveMetrics(besideEtcd)
+		}
+		failed, ok := errors.AsType[*ports.ListenError](err)
+		if !ok || !skip(func(u url.URL) bool { return isCause(u, failed) }) {
+			return err
+		}
+		a.logger.Warn("not listening on a URL of this setting", "setting", a.conf.Where(&a.conf.ListenClientHTTPURLs), "error", err, "hint", "use a free port on this machine, or remove the setting")
+		if a.ports != nil {
+			a.ports.Close()
+		}
+	}
+}
+
+// withoutHTTPURLs returns urls without those that match and are only in --listen-client-http-urls. The
+// proxy starts without such URLs, because ba54547 and 7c1f8e5 ignored that flag.
+func (a *agent) withoutHTTPURLs(urls []url.URL, matches func(url.URL) bool) []url.URL {
+	return slices.DeleteFunc(slices.Clone(urls), func(u url.URL) bool { return !slices.Contains(a.conf.ListenClientURLs, u) && matches(u) })
+}
+
+// isCause reports whether a client URL is the one that failed, or has taken the port of a metrics URL.
+func isCause(u url.URL, failed *ports.ListenError) bool {
+	if failed.Setting == "--listen-metrics-urls" {
+		return errors.Is(failed, syscall.EADDRINUSE) && strings.HasSuffix(failed.URL, ":"+u.Port())
+	}
+	return failed.URL == u.String()
+}
+
+func urlStrings(urls []url.URL) (texts []string) {
+	for _, u := range urls {
+		texts = append(texts, u.String())
+	}
+	return texts
 }
 
 // serve starts a proxy on the open ports. Beside etcd, it then takes all new connections.
 func (a *agent) serve() error {
 	s := &proxy.Server{Options: a.listenOptions(), Ports: a.ports, Members: a.members, Logger: a.logger}
+	s.ListenClientURLs = a.withoutHTTPURLs(s.ListenClientURLs, func(u url.URL) bool { // a member may be listening there
+		return !slices.ContainsFunc(a.ports.Listeners, func(l *ports.Listener) bool { return l.URL == u.String() })
+	})
 	a.loading.Lock() // the server must not miss a reload
 	files := a.tls.Load()
 	s.ExplainMember = a.conf.Explain(config.Members, files.Members)

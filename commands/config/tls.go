@@ -18,6 +18,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
 
+	"etcdops/commands/console"
 	"etcdops/discover/remote"
 )
 
@@ -56,7 +57,7 @@ func (t *TLS) Load(use string, c *Config, logger *slog.Logger) error {
 	files, names, unverified, loaded := c.memberFiles(), &c.TLSServerNames, new(bool), &t.Members
 	switch use {
 	case Listener:
-		return t.loadListener(c, logger)
+		return t.loadListenerIfNeeded(c, logger)
 	case Peers:
 		files, names, loaded = c.peerFiles(), &c.PeerTLSServerNames, &t.Peers
 		if *files.cert == "" { // etcd also ignores peer-auto-tls if there is a certificate (server/embed/config.go, PeerSelfCert)
@@ -76,6 +77,22 @@ func (t *TLS) Load(use string, c *Config, logger *slog.Logger) error {
 		*loaded = conf
 	}
 	return err
+}
+
+// loadListenerIfNeeded is like loadListener. But if only --listen-client-http-urls needs the files that
+// can't be loaded, it logs the error and leaves Listener nil, because the proxy can serve without these URLs.
+func (t *TLS) loadListenerIfNeeded(c *Config, logger *slog.Logger) error {
+	err := t.loadListener(c, logger)
+	if err == nil || t.Listener != nil {
+		return err
+	}
+	without := *c
+	without.ListenClientHTTPURLs = nil
+	if needed := t.loadListener(&without, slog.New(slog.DiscardHandler)); needed != nil {
+		return needed
+	}
+	logger.Warn("not listening on the https URLs of this setting", "setting", c.Where(&c.ListenClientHTTPURLs), "error", err, "hint", console.Hint(err))
+	return nil
 }
 
 // tlsFiles are the fields for one use of TLS.
@@ -291,10 +308,15 @@ func (c *Config) Explain(use string, conf *tls.Config) func(err error) string {
 		switch {
 		case text == "":
 			return ""
+		case use == Peers && c.PeerAutoTLS && errors.As(err, new(x509.UnknownAuthorityError)):
+			return text + ": " + c.explainPeerAutoTLS()
 		case errors.As(err, new(x509.UnknownAuthorityError)):
 			field = f.ca
 		case errors.As(err, &hostname):
 			field = names
+			if use == Peers && c.PeerAutoTLS && isSelfSigned(hostname.Certificate) {
+				return text + ": " + c.explainPeerAutoTLS()
+			}
 			if name := nameIn(hostname.Certificate); name != "" {
 				return text + ": add " + name + " to " + c.Where(field)
 			}
@@ -312,6 +334,20 @@ func (c *Config) Explain(use string, conf *tls.Config) func(err error) string {
 		return text + ": see " + c.Where(field)
 	}
 }
+
+// explainPeerAutoTLS says why peers are verified although --peer-auto-tls is set.
+func (c *Config) explainPeerAutoTLS() string {
+	var given []string
+	for _, file := range []*string{&c.PeerTrustedCAFile, &c.PeerCertFile, &c.PeerClientCertFile} {
+		if *file != "" {
+			given = append(given, c.Where(file))
+		}
+	}
+	return fmt.Sprintf("%s is ignored, because peers are always verified with %s; if their certificates are self-signed, remove the peer files",
+		c.Where(&c.PeerAutoTLS), strings.Join(given, " or "))
+}
+
+func isSelfSigned(cert *x509.Certificate) bool { return slices.Equal(cert.RawIssuer, cert.RawSubject) }
 
 // nameIn returns the name or address in a certificate that identifies its server, or "".
 func nameIn(leaf *x509.Certificate) string {

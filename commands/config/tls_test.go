@@ -113,7 +113,6 @@ func TestBadTLS(t *testing.T) {
 		{"a key as the CA", "--trusted-ca-file @good-key.pem", "--trusted-ca-file: there is no PEM certificate in @good-key.pem"},
 		{"no host", https + "--cert-file @hostless.pem --key-file @hostless-key.pem", "--cert-file: the subjectAltName of @hostless.pem contains no host, and a common name isn't enough"},
 		{"https without a certificate", https, "--listen-client-urls: https needs a certificate"},
-		{"HTTP URL without a certificate", "--listen-client-http-urls https://127.0.0.1:2382", "--listen-client-http-urls: https needs a certificate"},
 		{"metrics without a certificate", "--listen-metrics-urls https://127.0.0.1:2381", "--listen-metrics-urls: https needs a certificate"},
 		{"client certificates without a CA", "--client-cert-auth", "--client-cert-auth requires --trusted-ca-file"},
 		{"minimum version above the maximum", "--tls-min-version TLS1.3 --tls-max-version TLS1.2", "--tls-max-version: TLS1.2 is lower than --tls-min-version TLS1.3"},
@@ -220,8 +219,8 @@ func TestVerification(t *testing.T) {
 		{"an address as the name", "--trusted-ca-file @ca --tls-server-name ::1,127.0.0.1", Members, "good", ""},
 		{"no name", "--trusted-ca-file @ca", Members, "m1", "cannot validate certificate for 127.0.0.1 because it doesn't contain any IP SANs: add m1.test to --tls-server-name"},
 		{"peers with --auto-tls", "--peer-auto-tls --peer-tls-server-name x", Peers, "m1", ""},
-		{"a CA overrides --peer-auto-tls", "--peer-auto-tls --peer-trusted-ca-file @good.pem", Peers, "other", "certificate signed by unknown authority: see --peer-trusted-ca-file"},
-		{"a certificate overrides --peer-auto-tls", "--peer-auto-tls --peer-cert-file @good.pem --peer-key-file @good-key.pem", Peers, "other", "certificate signed by unknown authority: see --peer-trusted-ca-file"},
+		{"a CA overrides --peer-auto-tls", "--peer-auto-tls --peer-trusted-ca-file @good.pem", Peers, "other", "certificate signed by unknown authority: --peer-auto-tls is ignored, because peers are always verified with --peer-trusted-ca-file; if their certificates are self-signed, remove the peer files"},
+		{"a certificate overrides --peer-auto-tls", "--peer-auto-tls --peer-cert-file @good.pem --peer-key-file @good-key.pem", Peers, "other", "certificate signed by unknown authority: --peer-auto-tls is ignored, because peers are always verified with --peer-cert-file; if their certificates are self-signed, remove the peer files"},
 		{"a CA overrides --discovery-insecure-skip-tls-verify", "--discovery-insecure-skip-tls-verify --discovery-cacert @good.pem", Discovery, "other", "certificate signed by unknown authority: see --cacert"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
