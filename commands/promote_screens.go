@@ -150,6 +150,7 @@ func (t *changeTerminal) finishPromotion(state *control.State) error {
 		t.sayf("    etcdctl --endpoints %s member promote %s", t.endpoint, state.MemberID)
 		t.sayf("To undo this instead:")
 		t.sayf("    etcdctl --endpoints %s member remove %s", t.endpoint, state.MemberID)
+		state.Plan = t.plan // the agent keeps none for --stage env
 		return t.document("added", state)
 	}
 	t.sayf("%s promotion undone: this machine is still a proxy", done)

@@ -105,7 +105,11 @@ func addCounts(lines *console.Lines, kind string, counts []admin.Count) {
 // Resolution returns the lines of "proxy discover". The first column is the kind of the line.
 func Resolution(r *discover.Resolution) console.Lines {
 	var sources, files, dns, registered, rest console.Lines
-	for _, s := range r.Sources {
+	all := []discover.Source(r.Sources)
+	if len(all) > 0 && all[0].Name == discover.SourceClusterFile && (all[0].State == discover.SourceNotSet || all[0].State == discover.SourceNotUsed) {
+		all = slices.Concat(all[1:], all[:1]) // as in ba54547, a file that isn't tried first comes last
+	}
+	for _, s := range all {
 		if s.Name != discover.SourceEndpoints || s.State != discover.SourceNotSet { // ba54547 didn't have this source
 			sources.Add("source", s.Name, s.State, []string(s.URLs), took(s.Took), console.OneLine(s.Reason))
 		}
