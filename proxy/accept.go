@@ -77,13 +77,27 @@ func (s *Server) serve(ctx context.Context, l *ports.Listener, c *socket.Conn) e
 		refuseInClear(conn, "Client sent a TLS handshake to an HTTP server.")
 	case isHTTP2:
 		s.h2.Serve(ctx, conn, first)
-	case l.Secure && conn.(*tls.Conn).ConnectionState().NegotiatedProtocol == "h2": // but there is no preface (RFC 9113 section 3.4)
+	case l.Secure && conn.(*tls.Conn).ConnectionState().NegotiatedProtocol == "h2" && !isHTTP(first):
+		// The preface is missing (RFC 9113 section 3.4). Clients that offer h2 but can only use HTTP/1.1 are served.
 		s.counters.Refusals.Refuse(stats.Malformed, "preface", c.RemoteAddr().String())
 		_ = conn.Close() // sends TLS's close_notify
 	case s.conns.addHTTP1(c):
 		s.h1.Serve(ctx, conn, first)
 	}
 	return nil
+}
+
+// ServeBridge implements h2.BridgeServer. It frees the request's place before the response ends, so that the
+// client's next request can have it.
+func (o relayOwner) ServeBridge(ctx context.Context, b *h2.Bridge, client net.Conn) {
+	if !o.s.conns.addBridge(b, socket.Of(client)) {
+		o.s.conns.remove(b)
+		b.Refuse()
+		return
+	}
+	trailer, complete := o.s.h1.ServeStream(ctx, b)
+	o.s.conns.remove(b)
+	b.End(trailer, complete)
 }
 
 // receiveFirst calls sniff with a time limit for the first byte, which is shorter during a drain.

@@ -42,6 +42,9 @@ const (
 // while it has unread data, and each stage that it reaches, such as the end of its TLS handshake,
 // makes it the newest. If the oldest connection has unread data, the new one waits, and evicts it
 // anyway after evictionWait.
+//
+// An HTTP/2 request that isn't gRPC needs a member connection of its own, so it takes a place, too. Such
+// requests are cheap to send, so they evict a connection without a request only if it is silent.
 type connections struct {
 	max      int
 	files    int           // how many files the connections may use: one each, and a second one for HTTP/1.1
@@ -49,19 +52,21 @@ type connections struct {
 	pooled   *atomic.Int64 // HTTP/1.1 member connections, which may outlast their client connections
 	refusals *stats.Refusals
 
-	mu     sync.Mutex
-	open   int // including evicted connections that are being closed
-	http1  int
-	places map[*socket.Conn]*place
-	hosts  map[string]int // places by host
-	fresh  list.List      // of *place, for connections without a request; the first is the oldest
+	mu      sync.Mutex
+	open    int // including evicted connections that are being closed
+	http1   int
+	bridges int // places of HTTP/2 requests; their only file is the member connection
+	places  map[net.Conn]*place
+	hosts   map[string]int // places by host
+	fresh   list.List      // of *place, for connections without a request; the first is the oldest
 }
 
-// place is the entry of one client connection.
+// place is the entry of one client connection, or of one request on it.
 type place struct {
 	*socket.Conn
-	url     string // of the listener
-	host    string // the client's IP address; "" for unix sockets
+	key     net.Conn // in places: Conn, or the request's bridge
+	url     string   // of the listener
+	host    string   // the client's IP address; "" for unix sockets
 	http1   bool
 	relayed director.ClientConn // nil until the first request
 
@@ -74,14 +79,14 @@ type place struct {
 func (c *connections) add(s *socket.Conn, url string) bool { return c.makeRoom(c.enter(s, url)) }
 
 func (c *connections) enter(s *socket.Conn, url string) *place {
-	p := &place{Conn: s, url: url, since: time.Now()}
+	p := &place{Conn: s, key: s, url: url, since: time.Now()}
 	if address, ok := s.RemoteAddr().(*net.TCPAddr); ok {
 		p.host = address.IP.String()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.places == nil {
-		c.places, c.hosts = map[*socket.Conn]*place{}, map[string]int{}
+		c.places, c.hosts = map[net.Conn]*place{}, map[string]int{}
 	}
 	c.open++
 	c.hosts[p.host]++
@@ -102,6 +107,25 @@ func (c *connections) addHTTP1(s *socket.Conn) bool {
 	return p != nil && (fits || c.makeRoom(p))
 }
 
+// addBridge is like add, for a request on the connection s.
+func (c *connections) addBridge(bridge net.Conn, s *socket.Conn) bool {
+	c.mu.Lock()
+	c.open++
+	client := c.places[s]
+	if client == nil {
+		c.mu.Unlock()
+		return false
+	}
+	p := &place{Conn: s, key: bridge, url: client.url, host: client.host}
+	c.places[bridge] = p
+	c.hosts[p.host]++
+	c.bridges++
+	c.mu.Unlock()
+	return c.makeRoom(p)
+}
+
+func (p *place) isBridge() bool { return p.fresh == nil }
+
 // limit returns how many places there are, with the current number of HTTP/1.1 connections.
 func (c *connections) limit() int {
 	c.mu.Lock()
@@ -110,7 +134,7 @@ func (c *connections) limit() int {
 }
 
 func (c *connections) limitLocked() int {
-	return min(c.max, c.files-max(c.http1, int(c.pooled.Load())))
+	return min(c.max, c.files-max(c.http1, int(c.pooled.Load())-c.bridges))
 }
 
 // makeRoom evicts a connection if p is one too many. It reports whether p keeps its place.
@@ -132,10 +156,16 @@ func (c *connections) makeRoom(p *place) bool {
 func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *place, reason stats.Reason, retry bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.places[p.Conn] == nil || len(c.places)+int(c.private.Load()) <= c.limitLocked() {
+	if c.places[p.key] == nil || len(c.places)+int(c.private.Load()) <= c.limitLocked() {
 		return nil, 0, false
 	}
-	oldest := c.fresh.Front().Value.(*place) // p, if there is no older one
+	oldest := p
+	if front := c.fresh.Front(); front != nil {
+		oldest = front.Value.(*place) // p, if there is no older one
+	}
+	if p.isBridge() && now.Sub(oldest.since) < firstRequestTime {
+		oldest = p
+	}
 	if oldest == p || now.Sub(oldest.since) < firstRequestTime && c.fresh.Len() <= len(c.places)/4 {
 		switch idle := c.mostIdle(p); {
 		case idle == nil:
@@ -204,7 +234,7 @@ func (c *connections) noteRequest(nc net.Conn, relayed director.ClientConn) {
 	}
 }
 
-func (c *connections) remove(s *socket.Conn) {
+func (c *connections) remove(s net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p := c.places[s]; p != nil {
@@ -215,8 +245,12 @@ func (c *connections) remove(s *socket.Conn) {
 
 // forget frees a place. The caller must hold c.mu.
 func (c *connections) forget(p *place) {
-	c.fresh.Remove(p.fresh) // does nothing after the first request
-	delete(c.places, p.Conn)
+	if p.isBridge() {
+		c.bridges--
+	} else {
+		c.fresh.Remove(p.fresh) // does nothing after the first request
+	}
+	delete(c.places, p.key)
 	if c.hosts[p.host]--; c.hosts[p.host] == 0 {
 		delete(c.hosts, p.host)
 	}

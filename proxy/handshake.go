@@ -31,11 +31,13 @@ var (
 	ErrAllowedName = errors.New("the client certificate has none of the allowed names")
 )
 
-// WithALPN returns a listener's configuration, which may be nil, with its protocols (RFC 7301). HTTP/1.1 is
-// preferred, because only gRPC needs HTTP/2, and gRPC clients either offer only h2 or use HTTP/2 whatever ALPN selects.
-func WithALPN(conf *tls.Config) *tls.Config {
+// WithALPN returns the configuration for a metrics URL, which may be nil, with its protocols (RFC 7301).
+// HTTP/1.1 is preferred, because net/http refuses HTTP/2 with some of the suites in --cipher-suites.
+func WithALPN(conf *tls.Config) *tls.Config { return withProtocols(conf, "http/1.1", "h2") }
+
+func withProtocols(conf *tls.Config, protocols ...string) *tls.Config {
 	if conf = conf.Clone(); conf != nil {
-		conf.NextProtos = []string{"http/1.1", "h2"}
+		conf.NextProtos = protocols
 	}
 	return conf
 }
@@ -44,7 +46,7 @@ func WithALPN(conf *tls.Config) *tls.Config {
 // called while the proxy is running; open connections keep the old configurations. If memberConf is
 // nil, the system's CAs are trusted.
 func (s *Server) SetTLS(listenConf, memberConf *tls.Config) {
-	s.listenTLS.Store(WithALPN(listenConf))
+	s.listenTLS.Store(withProtocols(listenConf, "h2", "http/1.1")) // in etcd's order
 	s.memberTLS.Store(memberConf)
 }
 
@@ -65,7 +67,7 @@ func (s *Server) handshake(ctx context.Context, c net.Conn) (net.Conn, error) {
 		return nil, err
 	}
 	s.counters.Refusals.Refuse(stats.TLSHandshake, "TLS handshake: "+handshakeFailure(err), c.RemoteAddr().String())
-	if record, ok := errors.AsType[tls.RecordHeaderError](err); ok && record.Conn != nil && isHTTP(record.RecordHeader) {
+	if record, ok := errors.AsType[tls.RecordHeaderError](err); ok && record.Conn != nil && isHTTP(record.RecordHeader[:]) {
 		refuseInClear(record.Conn, "Client sent an HTTP request to an HTTPS server.")
 	}
 	return nil, err
@@ -82,8 +84,8 @@ func refuseInClear(c net.Conn, text string) {
 }
 
 // isHTTP is like tlsRecordHeaderLooksLikeHTTP in net/http/server.go.
-func isHTTP(first [5]byte) bool {
-	switch string(first[:]) {
+func isHTTP(first []byte) bool {
+	switch string(first[:min(len(first), 5)]) {
 	case "GET /", "HEAD ", "POST ", "PUT /", "OPTIO", "DELET", "PATCH":
 		return true
 	}
@@ -113,7 +115,7 @@ var handshakeFailures = []struct{ part, description string }{
 func handshakeFailure(err error) string {
 	record, noTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
-	case noTLS && isHTTP(record.RecordHeader):
+	case noTLS && isHTTP(record.RecordHeader[:]):
 		return "HTTP without TLS on an https URL"
 	case noTLS && string(record.RecordHeader[:]) == "PRI *":
 		return "HTTP/2 without TLS on an https URL, for example from a gRPC client with an http endpoint"

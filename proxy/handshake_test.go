@@ -197,9 +197,8 @@ func TestWrongScheme(t *testing.T) {
 	})
 }
 
-// ALPN selects h2 only if the client offers nothing else. But the proxy serves the protocol that
-// the client then uses, even if ALPN has selected the other one. A grpc-go client that shares its
-// tls.Config with net/http offers both, and then uses HTTP/2.
+// ALPN selects h2 if the client offers it. But the proxy serves the protocol that the client then uses.
+// A WebSocket client that shares its tls.Config with net/http offers both, and then uses HTTP/1.1.
 func TestVersionsAndProtocols(t *testing.T) {
 	ca := newAuthority(t)
 	p := startSecured(t, ca, false, nil)
@@ -211,8 +210,8 @@ func TestVersionsAndProtocols(t *testing.T) {
 			two    bool // the client uses HTTP/2
 		}{
 			{"h2", []string{"h2"}, "h2", true},
-			{"both, HTTP/1.1", []string{"h2", "http/1.1"}, "http/1.1", false},
-			{"both, HTTP/2", []string{"h2", "http/1.1"}, "http/1.1", true},
+			{"both, HTTP/1.1", []string{"h2", "http/1.1"}, "h2", false},
+			{"both, HTTP/2", []string{"http/1.1", "h2"}, "h2", true},
 			{"http/1.1", []string{"http/1.1"}, "http/1.1", false},
 			{"http/1.1 and an unknown one", []string{"h3", "http/1.1"}, "http/1.1", false},
 			{"nothing, HTTP/1.1", nil, "", false},
@@ -245,7 +244,7 @@ func statusOn(t *testing.T, c net.Conn, two bool) string {
 	}
 	var res *http.Response
 	if two {
-		req.URL.Scheme, req.URL.Path = "http", h2.TestPath // c already uses TLS
+		req.URL.Scheme = "http" // c already uses TLS
 		client := &http.Transport{Protocols: new(http.Protocols), DialContext: func(context.Context, string, string) (net.Conn, error) { return c, nil }}
 		client.Protocols.SetUnencryptedHTTP2(true)
 		if res, err = client.RoundTrip(req); err != nil {

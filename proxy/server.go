@@ -137,7 +137,7 @@ func (s *Server) startRelays(ctx context.Context) {
 		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits, Counters: &s.counters, Logger: s.Logger,
 	}
 	s.h1 = &h1.Relay{RelayOptions: options, CORS: s.CORS}
-	s.h2 = &h2.Relay{RelayOptions: options, Pings: h2.DefaultPings}
+	s.h2 = &h2.Relay{RelayOptions: options, Bridges: relayOwner{s}, Pings: h2.DefaultPings}
 	s.conns.private, s.conns.pooled = &s.h2.Stats.Private, &s.h1.Stats.ToMembers
 	s.director.Relays = []director.Relay{s.h1, s.h2}
 	s.tasks.Go(func() { s.watcher.Run(ctx) })

@@ -185,7 +185,7 @@ func (a *attempt) Read(p []byte) (int, error) {
 // relay sends a member's final response to the client.
 func (a *attempt) relay() (open bool, err error) {
 	x, w, h := a.x, a.x.buf.Writer, &a.head
-	chunked := a.response.left < 0 && x.head.minor > 0
+	chunked := a.response.left < 0 && x.head.minor > 0 && x.cc.stream == nil
 	open = x.staysOpen()
 	a.begun, x.answered = true, true
 	x.writeResponse(w, h)
@@ -198,7 +198,7 @@ func (a *attempt) relay() (open bool, err error) {
 	if w.Flush() != nil { // even if the response is truncated
 		return false, errClientLeft
 	}
-	if err == nil {
+	if x.complete = err == nil; x.complete {
 		a.count(h.status)
 	}
 	return open, err

@@ -25,6 +25,7 @@ const lingerTime = 500 * time.Millisecond
 type clientConn struct {
 	r            *Relay
 	c            net.Conn
+	stream       Stream // c, if it is one; or nil
 	ip           string
 	received     socket.Buffer // data received while x is nil
 	x            *exchange     // nil while the connection is idle
@@ -44,6 +45,7 @@ type clientConn struct {
 }
 
 func newClientConn(r *Relay, c net.Conn, first []byte) *clientConn {
+	r.setUp.Do(func() { r.session = r.Director.NewSession() })
 	cc := &clientConn{r: r, c: c, replay: policy.Share{Of: &policy.ReplayMemory}}
 	cc.ip, _, _ = net.SplitHostPort(c.RemoteAddr().String()) // "" for a unix socket
 	cc.received.Fill(first)
@@ -169,6 +171,14 @@ func (cc *clientConn) endExchange() {
 func (cc *clientConn) close() {
 	_ = cc.c.Close()
 	cc.cancelRequest()
+}
+
+// notifyGone calls f when the client disconnects, or resets its stream.
+func (cc *clientConn) notifyGone(f func()) (stop func()) {
+	if cc.stream != nil {
+		return cc.stream.NotifyGone(f)
+	}
+	return socket.Of(cc.c).NotifyGone(f)
 }
 
 func (cc *clientConn) cancelRequest() {

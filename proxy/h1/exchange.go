@@ -36,6 +36,7 @@ type exchange struct {
 	waits    bool   // the request waits for an event
 	replay   []byte // the body, if it can be sent again
 	answered bool   // the client has received part of a response
+	complete bool   // the whole response was written
 }
 
 // bufferSize is the size of a read or write buffer, in bytes. Longer pieces of a body bypass it.
@@ -70,7 +71,11 @@ func (x *exchange) begin() {
 	}
 	x.expect = h.minor > 0 && h.has("Expect") // RFC 9110 section 10.1.1
 	x.upgrade = h.wantsWebSocket()
-	x.body.open(x.buf.Reader, max(h.length, 0), h.chunked)
+	if h.chunked && x.cc.stream != nil {
+		x.body.open(x.buf.Reader, -1, false)
+	} else {
+		x.body.open(x.buf.Reader, max(h.length, 0), h.chunked)
+	}
 }
 
 // checkField marks another proxy's test of whether we serve HTTP.
@@ -122,8 +127,8 @@ func (x *exchange) permit() error {
 			}
 		}
 	}
-	if policy.CallOf(x.path) != 0 {
-		return &refusal{stats.HTTPVersion, http.StatusHTTPVersionNotSupported, "gRPC needs HTTP/2: configure the client, or the load balancer in front of the proxy, to offer only h2 in ALPN"}
+	if policy.CallOf(x.path) != 0 && x.cc.stream == nil {
+		return &refusal{stats.HTTPVersion, http.StatusHTTPVersionNotSupported, "gRPC needs HTTP/2: configure the client, or the load balancer in front of the proxy, to offer h2 in ALPN"}
 	}
 	return nil
 }
@@ -251,7 +256,7 @@ func (x *exchange) beginDefrag(e *director.Endpoint) *director.Defrag {
 	if !x.call.Defragments() {
 		return nil
 	}
-	defer socket.Of(x.cc.c).NotifyGone(x.cc.cancelRequest)()
+	defer x.cc.notifyGone(x.cc.cancelRequest)()
 	defrag, _ := e.BeginDefrag(x.cc.closed.Load)
 	return defrag
 }
@@ -264,7 +269,7 @@ func (x *exchange) hold(t *retryState) bool {
 	if len(t.failed) > 0 && len(t.onlyGRPC) == len(t.failed) {
 		return false
 	}
-	defer socket.Of(x.cc.c).NotifyGone(x.cc.cancelRequest)()
+	defer x.cc.notifyGone(x.cc.cancelRequest)()
 	t.failed, t.onlyGRPC = nil, nil
 	return x.r.Director.Hold(&t.held, math.MaxInt64)
 }
@@ -296,8 +301,11 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 		a.count(0)
 		x.r.Stats.Failed.Add(1)
 		x.r.Logger.Warn("response truncated", "endpoint", e.String(), "error", err)
-		// If the end of the connection marks the end of the response, send RST instead of FIN.
-		if c, ok := socket.Of(x.cc.c).Conn.(*net.TCPConn); ok && a.response.left < 0 && x.head.minor == 0 {
+		if a.response.left >= 0 || x.head.minor > 0 {
+			return false, true
+		}
+		// The end of the connection marks the end of the response, so send RST instead of FIN.
+		if c, ok := socket.Of(x.cc.c).Conn.(*net.TCPConn); ok {
 			_ = c.SetLinger(0)
 			_ = c.Close() // not TLS's Close, which would end the stream cleanly
 		}

@@ -319,7 +319,7 @@ func TestGRPCNeedsHTTP2(t *testing.T) {
 	p := newPeer(t, respond(ok("x")))
 	c := newRig(t, nil, p.url).dial(t)
 	c.send("POST /etcdserverpb.KV/Range HTTP/1.1\r\nHost: a\r\nContent-Type: application/grpc\r\nContent-Length: 0\r\n\r\n")
-	if res, body := c.whole("POST"); res.StatusCode != 505 || !strings.Contains(body, "offer only h2") || p.hits.Load() != 0 {
+	if res, body := c.whole("POST"); res.StatusCode != 505 || !strings.Contains(body, "offer h2") || p.hits.Load() != 0 {
 		t.Errorf("%d %s", res.StatusCode, body)
 	}
 }

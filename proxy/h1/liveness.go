@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"etcdops/proxy/director"
-	"etcdops/proxy/socket"
 )
 
 // watchAfter is how long a request may take before we watch for its client to disconnect. If
@@ -37,7 +36,7 @@ func (cc *clientConn) watch() {
 	}
 	switch {
 	case cc.unwatch == nil:
-		cc.unwatch = socket.Of(cc.c).NotifyGone(func() { check(); cc.cancelRequest() })
+		cc.unwatch = cc.notifyGone(func() { check(); cc.cancelRequest() })
 	case !m.checked:
 		m.checked = true
 		if check(); m.lock {

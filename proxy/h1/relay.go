@@ -1,6 +1,7 @@
 // Package h1 relays HTTP/1.1 between clients and the members of a cluster: etcd's v2 API, its JSON gateway,
-// /health and /version. Call [Relay.Serve] with each client connection. Package h2 is the relay for gRPC. In
-// both, package policy checks requests, and package director chooses members.
+// /health and /version. Call [Relay.Serve] with each client connection. Package h2 is the relay for gRPC; its
+// other requests come to [Relay.ServeStream]. In both relays, package policy checks requests, and package
+// director chooses members.
 //
 // client_conn.go waits for a request, request_head.go parses it, exchange.go decides what happens to it
 // and which members to try, and attempt.go sends it to a member and relays the response.
@@ -53,7 +54,6 @@ type Stats struct {
 // *tls.Conn on top of one. buffered contains the data that was already read from c. When ctx is
 // done, the connection and the member connections that were opened for it are closed immediately.
 func (r *Relay) Serve(ctx context.Context, c net.Conn, buffered []byte) {
-	r.setUp.Do(func() { r.session = r.Director.NewSession() })
 	cc := newClientConn(r, c, buffered)
 	r.clientConns.Store(cc, nil)
 	defer r.clientConns.Delete(cc)

@@ -118,7 +118,11 @@ func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn) {
 		// none there, from a cookie (grpc-websocket-proxy, wsproxy/websocket_proxy.go).
 		put(w, "Cookie: token=", policy.NoUser, "\r\n")
 	}
-	put(w, "Via: ", h.joined("Via", x.r.Instance.Via([]string{"1.0", "1.1"}[h.minor])), "\r\n")
+	version := []string{"1.0", "1.1"}[h.minor]
+	if x.cc.stream != nil {
+		version = "2"
+	}
+	put(w, "Via: ", h.joined("Via", x.r.Instance.Via(version)), "\r\n")
 	if from := h.joined("X-Forwarded-For", x.cc.ip); from != "" {
 		put(w, "X-Forwarded-For: ", from, "\r\n")
 	}

@@ -77,7 +77,8 @@ func (x *exchange) reply(status int, h http.Header, body []byte) (open bool) {
 	if x.head.method != http.MethodHead {
 		_, _ = w.Write(body)
 	}
-	return w.Flush() == nil && open
+	x.complete = w.Flush() == nil
+	return x.complete && open
 }
 
 // staysOpen reports whether the client's connection stays open for another request.

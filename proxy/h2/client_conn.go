@@ -39,9 +39,11 @@ type clientConn struct {
 	busyID         uint32    // nextID at the last check
 	busyAt         time.Time // when check last found an open or new stream
 	startedID      uint32    // the last stream that may have been forwarded
+	hasBridged     bool      // the client has sent a request that isn't gRPC
 	sentGoAway     bool
-	sentLastGoAway bool   // the second GOAWAY, which has the last stream's ID
-	abuse          string // why enhanceYourCalm closed the connection
+	goAwayAt       time.Time // when drain sent it
+	sentLastGoAway bool      // the second GOAWAY, which has the last stream's ID
+	abuse          string    // why enhanceYourCalm closed the connection
 	free           []*stream
 	abandoned      int // calls that the client has reset without a response since the last check
 	resets         [rememberedResets]uint32
@@ -129,6 +131,7 @@ func (cc *clientConn) check(now time.Time) {
 	if cc.r.draining.Load() {
 		cc.drain()
 		cc.endWatches() // those that the client opened before it received the GOAWAY
+		cc.closeUnattended(now)
 	}
 	cc.mu.Lock()
 	cc.abandoned = 0
@@ -195,13 +198,10 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 		return cc.resetStream(id, http2.ErrCodeRefusedStream)
 	}
 	h, timeout, ok := cc.request(fields)
-	switch {
-	case !tooLarge && (!ok || end && h.length > 0):
+	if !tooLarge && (!ok || end && h.length > 0) {
 		return cc.resetStream(id, http2.ErrCodeProtocol)
-	case !h.grpc() && h.path != TestPath:
-		cc.countRefusal(stats.HTTPVersion, h.method+" "+h.path)
-		return cc.resetStream(id, http2.ErrCodeHTTP11Required)
 	}
+	bridged := !h.grpc() && h.path != TestPath
 	cc.mu.Lock()
 	if cc.closed { // evicted a moment ago
 		cc.mu.Unlock()
@@ -219,6 +219,10 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	s.private, s.connStreams = !h.shared(cc.rd.listSize), streams+cc.abandoned
 	s.client.start(s, cc.conn, id)
 	s.client.gotEnd = end
+	if bridged {
+		cc.hasBridged = true
+		s.call, s.bridge = 0, newBridge(&s.client, h, fields, end)
+	}
 	cc.mu.Unlock()
 	cc.r.Stats.Requests.Add(1)
 	if !cc.hasRequested {
@@ -233,6 +237,8 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	case h.path == TestPath:
 		s.finish(&cc.rd.b)
 		cc.answerTest(s, end)
+	case bridged:
+		cc.r.tasks.Go(func() { cc.r.Bridges.ServeBridge(cc.ctx, s.bridge, cc.nc) })
 	default:
 		cc.route(s, h, mayMove)
 	}
@@ -254,7 +260,7 @@ func (cc *clientConn) request(fields []hpack.HeaderField) (h *requestHead, timeo
 	if h, ok = parseRequest(fields, cc.r.via); ok && short {
 		cc.last = h
 	}
-	if ok && h.hasToken() {
+	if ok && h.hasToken() && h.grpc() {
 		cc.hasToken = true
 		cc.session.UseToken(h.token)
 	}
@@ -272,7 +278,7 @@ func (cc *clientConn) onTrailers(hs *halfStream, fields []hpack.HeaderField, end
 	case !end || slices.ContainsFunc(fields, invalid):
 		return http2.StreamError{StreamID: hs.id, Code: http2.ErrCodeProtocol}
 	}
-	// Drop the trailers: gRPC clients don't send any, and etcd doesn't read them.
+	// Drop the trailers: etcd doesn't read them.
 	return cc.onData(hs, nil, true)
 }
 
@@ -285,6 +291,12 @@ func (cc *clientConn) onData(hs *halfStream, p []byte, end bool) error {
 	}
 	if s.inspected {
 		cc.inspect(s, p, end)
+		return nil
+	}
+	if s.bridge != nil && !s.cancelled.Load() {
+		cc.mu.Lock()
+		s.bridge.receive(p, end)
+		cc.mu.Unlock()
 		return nil
 	}
 	s.receive(p, end, &cc.rd.b)

@@ -3,7 +3,9 @@ package h2
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"golang.org/x/net/http2/hpack"
@@ -58,13 +60,23 @@ func (cc *clientConn) dispatch(s *stream, quiet bool) {
 }
 
 func (cc *clientConn) refuse(s *stream, reason stats.Reason, status int, message string) {
-	s.count(status)
 	cc.countRefusal(reason, s.path)
-	s.fail(status, message, &cc.rd.b)
+	if s.bridge == nil {
+		s.count(status)
+		s.fail(status, message, &cc.rd.b)
+		return
+	}
+	if status = http.StatusServiceUnavailable; reason == stats.HeaderTooLong {
+		status = http.StatusRequestHeaderFieldsTooLarge
+	}
+	cc.r.Answers.HTTP(stats.Other, 0, "", status)
+	s.endWith(func(hs *halfStream) {
+		hs.headers([]hpack.HeaderField{{Name: ":status", Value: strconv.Itoa(status)}}, true)
+	})
 }
 
 // TestPath is answered with testResponse, without gRPC, for conformance tests such as h2spec.
-const TestPath, testResponse = "/etcdops/http2", "HTTP/2 works here. etcd's JSON and v2 APIs need HTTP/1.1.\n"
+const TestPath, testResponse = "/etcdops/http2", "HTTP/2 works here.\n"
 
 func (cc *clientConn) answerTest(s *stream, end bool) {
 	if !end {

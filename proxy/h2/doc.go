@@ -6,6 +6,8 @@
 // dispatch asks the director for a member and places the stream on a connection to it. The stream
 // then has a halfStream on each connection, which forwards data and flow-control credit.
 //
+// A request that isn't gRPC gets a [Bridge] instead of a member, and the HTTP/1.1 relay serves it.
+//
 // Each connection has one goroutine that reads. It handles all frames in its buffer, and then
 // flushes each connection that it wrote to, once. A flush never blocks (see socket.Conn), so a peer
 // that doesn't read can't block the reader of another connection. A goroutine that holds a stream's
@@ -13,7 +15,7 @@
 //
 // liveness.go notices connections that the network has lost, and calls that a member doesn't answer.
 //
-// # When a request is retried
+// # When a gRPC request is retried
 //
 // A write reaches at most one member, at most once. "Sent" means that any byte of the request's
 // HEADERS was passed to write(). "Buffered" means that the replay buffer contains the whole request

@@ -14,12 +14,25 @@ var drainPing = []byte("etcdops\x00")
 func (cc *clientConn) drain() {
 	cc.mu.Lock()
 	if !cc.sentGoAway && !cc.closed {
-		cc.sentGoAway = true
+		cc.sentGoAway, cc.goAwayAt = true, time.Now()
 		cc.appendGoAway(maxStreamID, http2.ErrCodeNo, "")
 		cc.appendFrame(http2.FramePing, 0, 0, drainPing)
 	}
 	cc.mu.Unlock()
 	cc.onDrain()
+}
+
+// drainGrace is how long an idle HTTP client may take to react to the GOAWAY of a drain.
+const drainGrace = time.Second
+
+// closeUnattended keeps an idle connection from delaying a drain. Unlike gRPC clients, HTTP clients such
+// as libcurl don't read from a connection between two requests.
+func (cc *clientConn) closeUnattended(now time.Time) {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	if cc.hasBridged && !cc.busy() && now.Sub(cc.goAwayAt) >= drainGrace && !cc.sock.Unsent() {
+		cc.closeIfIdle("")
+	}
 }
 
 // idleGrace is how long a client may take to close the connection after GOAWAY.
@@ -54,14 +67,20 @@ func (cc *clientConn) isIdle() bool {
 	return len(cc.streams) == 0 && len(cc.out) == 0 && !cc.flushing && cc.sock.Pending() == 0
 }
 
-// Evict implements director.ClientConn. The GOAWAY tells the client that it can repeat a call that is on its way.
+// Evict implements director.ClientConn.
 func (cc *clientConn) Evict() bool {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
+	return cc.closeIfIdle("too many connections")
+}
+
+// closeIfIdle reports whether it has closed the connection. Its GOAWAY tells the client that it can repeat
+// a request that is on its way. The caller must hold mu.
+func (cc *clientConn) closeIfIdle(reason string) bool {
 	if !cc.isIdle() || cc.sock.Ended() {
 		return false
 	}
-	cc.appendGoAway(cc.startedID, http2.ErrCodeNo, "too many connections")
+	cc.appendGoAway(cc.startedID, http2.ErrCodeNo, reason)
 	_, _ = cc.nc.Write(cc.out) // never blocks
 	cc.closeLocked()
 	return true
@@ -95,12 +114,16 @@ func (cc *clientConn) endWatches() {
 	}
 }
 
-// end answers the open requests, or only the endless ones, with UNAVAILABLE.
+// end answers the open requests, or only the endless ones, with UNAVAILABLE. It resets those that aren't gRPC.
 func (cc *clientConn) end(message string, onlyEndless bool, b *batch) {
 	cc.mu.Lock()
 	open := cc.collect(onlyEndless)
 	cc.mu.Unlock()
 	for _, s := range open {
+		if s.bridge != nil {
+			s.bridge.End("", false)
+			continue
+		}
 		s.cancel(b)
 		s.fail(grpcUnavailable, message, b, s.noRetry()...)
 	}

@@ -97,7 +97,7 @@ func startFuzzRelay(f *testing.F, accept func(nc *net.TCPConn)) *Relay {
 	ctx, cancel := context.WithCancel(f.Context())
 	log := slog.New(slog.DiscardHandler)
 	d := &director.Director{DialTimeout: time.Second, Logger: log}
-	r := &Relay{RelayOptions: director.RelayOptions{
+	r := &Relay{Bridges: mirror{}, RelayOptions: director.RelayOptions{
 		Director: d, Instance: policy.NewInstance(), Owner: firstRequests(func(net.Conn) {}),
 		Limits:   director.Limits{DialTimeout: 50 * time.Millisecond, MaxStreams: 10000, MaxHeaderBytes: 256 << 10},
 		Counters: &stats.Counters{Refusals: stats.Refusals{Logger: log}}, Logger: log,

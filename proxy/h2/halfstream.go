@@ -182,6 +182,10 @@ func (hs *halfStream) detach() {
 	hs.c.queued -= hs.q.Len()
 	hs.s.client.c.granted.Add(int(streamWindow - hs.window))
 	hs.window = streamWindow
+	if b := hs.s.bridge; b != nil {
+		b.cancel()
+		b.changed.Broadcast()
+	}
 }
 
 // forget detaches the stream and drops its queue.

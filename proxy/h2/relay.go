@@ -29,8 +29,9 @@ type Stats struct {
 // Relay relays the HTTP/2 connections of clients. Set its exported fields before Run.
 type Relay struct {
 	director.RelayOptions
-	Pings Pings
-	Stats Stats
+	Bridges BridgeServer
+	Pings   Pings
+	Stats   Stats
 
 	ctx   context.Context
 	via   string
@@ -156,7 +157,9 @@ func (r *Relay) Open() map[string]int64 {
 	for _, cc := range r.clientConnList() {
 		cc.mu.Lock()
 		for _, hs := range cc.streams {
-			count[kindNames[hs.s.call.Kind()]]++
+			if hs.s.bridge == nil {
+				count[kindNames[hs.s.call.Kind()]]++
+			}
 		}
 		cc.mu.Unlock()
 	}
@@ -172,7 +175,7 @@ func (r *Relay) MemberConnections() map[*director.Endpoint]int {
 	return count
 }
 
-// Abort answers all open requests with UNAVAILABLE and closes the connections.
+// Abort answers all open gRPC requests with UNAVAILABLE, resets the others, and closes the connections.
 func (r *Relay) Abort(message string) {
 	for _, cc := range r.clientConnList() {
 		cc.abort(message)

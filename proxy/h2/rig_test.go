@@ -3,8 +3,10 @@ package h2
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -51,7 +53,7 @@ func startRigWith(t *testing.T, change func(r *Relay), urls ...string) *rig {
 	ctx, cancel := context.WithCancel(t.Context())
 	log := slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	d := &director.Director{DialTimeout: patience, Logger: log} // without Run, it assumes that all members are healthy
-	r := &Relay{RelayOptions: director.RelayOptions{
+	r := &Relay{Bridges: mirror{}, RelayOptions: director.RelayOptions{
 		Director: d, Instance: policy.NewInstance(), Owner: firstRequests(func(net.Conn) {}),
 		Limits:   director.Limits{DialTimeout: patience, MaxStreams: 10000, MaxHeaderBytes: 256 << 10},
 		Counters: &stats.Counters{Refusals: stats.Refusals{Logger: log}}, Logger: log,
@@ -96,6 +98,14 @@ func startRigWith(t *testing.T, change func(r *Relay), urls ...string) *rig {
 	d.Update(members)
 	t.Cleanup(func() { cancel(); l.Close(); wg.Wait() })
 	return &rig{r, d, l.Addr().String()}
+}
+
+// mirror responds to a request that isn't gRPC with that request.
+type mirror struct{}
+
+func (mirror) ServeBridge(_ context.Context, b *Bridge, _ net.Conn) {
+	_, err := io.Copy(b, io.MultiReader(strings.NewReader("HTTP/1.1 200 OK\r\n\r\n"), b))
+	b.End("", err == nil)
 }
 
 type testWriter struct{ t *testing.T }

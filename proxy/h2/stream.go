@@ -41,6 +41,7 @@ const safeToRetry = "there is no address available"
 // stream is one request of a client.
 type stream struct {
 	client      halfStream
+	bridge      *Bridge // set if the request isn't gRPC; it then never has a member half
 	path        string
 	call        policy.Call
 	toCome      int64 // rest of the content-length, or -1; used only by the client's reader

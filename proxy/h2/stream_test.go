@@ -175,7 +175,7 @@ func TestHTTPRequests(t *testing.T) {
 		c.Data(id, true, []byte("{}"))
 		return c.wait(id)
 	}
-	if o := get("/v3/kv/range"); o.reset != http2.ErrCodeHTTP11Required {
+	if o := get("/v3/kv/range"); o.fields[":status"] != "200" || !strings.HasPrefix(o.text, "POST /v3/kv/range HTTP/1.1\r\nHost: x\r\n") || !strings.HasSuffix(o.text, "\r\n\r\n{}") {
 		t.Errorf("got %+v", o)
 	}
 	if o := get(TestPath); o.fields[":status"] != "200" || o.text != testResponse {

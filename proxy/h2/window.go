@@ -137,11 +137,13 @@ type credit struct {
 	dry  bool
 }
 
-// owe adds a credit for the sender. The proxy's own responses have no sender.
+// owe adds a credit for the sender, or lets a bridge continue. The proxy's own responses have no sender.
 func (hs *halfStream) owe(n int, dry bool) {
 	if hs.peer != nil {
 		hs.s.holders.Add(1)
 		hs.c.credits = append(hs.c.credits, credit{hs.peer, n, dry})
+	} else if dry && hs.s.bridge != nil {
+		hs.s.bridge.changed.Broadcast()
 	}
 }
 

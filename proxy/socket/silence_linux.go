@@ -18,3 +18,13 @@ func (c *Conn) Silence() (silent time.Duration, owes bool) {
 	})
 	return silent, owes
 }
+
+// Unsent reports whether the kernel has data that the peer hasn't acknowledged. If the connection is closed
+// and the peer then sends something, that data is lost.
+func (c *Conn) Unsent() (unsent bool) {
+	_ = c.raw.Control(func(fd uintptr) {
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		unsent = err == nil && (info.Unacked > 0 || info.Notsent_bytes > 0)
+	})
+	return unsent
+}

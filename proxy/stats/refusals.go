@@ -26,7 +26,7 @@ const (
 	NoCluster                   // no member is known
 	WrongCluster                // another cluster answers
 	Draining                    // the proxy is stopping
-	HTTPVersion                 // a gRPC request over HTTP/1.1, or any other request over HTTP/2
+	HTTPVersion                 // a gRPC request over HTTP/1.1
 	numReasons
 )
 

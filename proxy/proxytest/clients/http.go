@@ -29,7 +29,7 @@ func HTTP(args []string) error {
 	unix := flags.String("unix", "", "connect to this socket")
 	loadTLS := certs.Flags(flags)
 	version := flags.String("tls", "", "maximum TLS version")
-	h2 := flags.Bool("h2", false, "offer HTTP/2")
+	h2 := flags.Bool("h2", false, "offer HTTP/2; without TLS, use it")
 	authorization := flags.String("authorization", "", "value of the Authorization field")
 	limit := flags.Duration("limit", 10*time.Minute, "time limit for the request")
 	if err := flags.Parse(args); err != nil || flags.NArg() < 2 || flags.NArg() > 3 {
@@ -43,6 +43,10 @@ func HTTP(args []string) error {
 		conf.MaxVersion = tls.VersionTLS12
 	}
 	transport := &http.Transport{DisableKeepAlives: true, ForceAttemptHTTP2: *h2, TLSClientConfig: conf}
+	if *h2 && strings.HasPrefix(flags.Arg(1), "http:") {
+		transport.Protocols = new(http.Protocols)
+		transport.Protocols.SetUnencryptedHTTP2(true)
+	}
 	if *unix != "" {
 		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", *unix)

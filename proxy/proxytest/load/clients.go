@@ -39,23 +39,25 @@ func (l *loader) connecting(endpoint string) client {
 	}
 }
 
-// gateway returns a client for the JSON gateway. It makes a new connection for each request.
-func (l *loader) gateway(endpoint string) client {
+// gateway returns a client for the JSON gateway. If kept is nil, it makes a new connection for each request.
+func (l *loader) gateway(endpoint string, kept *http.Transport) client {
 	return func(ctx context.Context, op clientv3.Op) (clientv3.OpResponse, error) {
 		if op.IsPut() {
 			var res etcdserverpb.PutResponse
-			err := l.post(ctx, endpoint, "/v3/kv/put", &etcdserverpb.PutRequest{Key: op.KeyBytes(), Value: op.ValueBytes()}, &res)
+			err := l.post(ctx, kept, endpoint, "/v3/kv/put", &etcdserverpb.PutRequest{Key: op.KeyBytes(), Value: op.ValueBytes()}, &res)
 			return (*clientv3.PutResponse)(&res).OpResponse(), err
 		}
 		var res etcdserverpb.RangeResponse
-		err := l.post(ctx, endpoint, "/v3/kv/range", &etcdserverpb.RangeRequest{Key: op.KeyBytes()}, &res)
+		err := l.post(ctx, kept, endpoint, "/v3/kv/range", &etcdserverpb.RangeRequest{Key: op.KeyBytes()}, &res)
 		return (*clientv3.GetResponse)(&res).OpResponse(), err
 	}
 }
 
-func (l *loader) post(ctx context.Context, endpoint, path string, request, response proto.Message) error {
-	transport := &http.Transport{TLSClientConfig: l.TLS.Clone()}
-	defer transport.CloseIdleConnections()
+func (l *loader) post(ctx context.Context, transport *http.Transport, endpoint, path string, request, response proto.Message) error {
+	if transport == nil {
+		transport = &http.Transport{TLSClientConfig: l.TLS.Clone()}
+		defer transport.CloseIdleConnections()
+	}
 	if socket, ok := strings.CutPrefix(endpoint, "unix://"); ok {
 		endpoint = "http://localhost"
 		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {

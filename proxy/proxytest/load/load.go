@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"net/http"
 	"os"
 	"regexp"
 	"strings"
@@ -35,7 +36,9 @@ type Config struct {
 	// OnlyGRPC leaves out the client of the JSON gateway. With auth enabled, etcd refuses its
 	// requests if they come with a client certificate that has a common name.
 	OnlyGRPC bool
-	TLS      *tls.Config
+	// HTTP2 adds a client of the JSON gateway that keeps an HTTP/2 connection. It needs https.
+	HTTP2 bool
+	TLS   *tls.Config
 	// Username and Password are empty if auth is disabled.
 	Username, Password string
 	// Tolerate matches errors that don't count as failures. It may be nil.
@@ -65,9 +68,14 @@ func Run(ctx context.Context, c Config, ready func()) (*Report, error) {
 	var clients, watches sync.WaitGroup
 	for _, endpoint := range c.Endpoints {
 		names := []string{"first", "second", "connecting", "other connecting", "JSON"}
-		ways := []client{nil, nil, l.connecting(endpoint), l.connecting(endpoint), l.gateway(endpoint)}
+		ways := []client{nil, nil, l.connecting(endpoint), l.connecting(endpoint), l.gateway(endpoint, nil)}
 		if l.OnlyGRPC {
 			ways = ways[:len(ways)-1]
+		}
+		if l.HTTP2 {
+			kept := &http.Transport{TLSClientConfig: l.TLS.Clone(), ForceAttemptHTTP2: true}
+			defer kept.CloseIdleConnections()
+			names, ways = append(names[:len(ways)], "HTTP/2 JSON"), append(ways, l.gateway(endpoint, kept))
 		}
 		for i := range 2 {
 			c, err := l.connect(endpoint, 0)
