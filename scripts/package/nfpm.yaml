@@ -15,7 +15,6 @@ contents:
   - {src: "etcdops-linux-${ARCH}", dst: /usr/bin/etcdops, expand: true}
   - {src: etcdops.service, dst: /usr/lib/systemd/system/etcdops.service}
   - {src: sysusers.conf, dst: /usr/lib/sysusers.d/etcdops.conf}
-  - {src: tmpfiles.conf, dst: /usr/lib/tmpfiles.d/etcdops.conf}
   - {src: proxy.yaml, dst: /etc/etcdops/proxy.yaml, type: config|noreplace}
   - {src: environment, dst: /etc/default/etcdops, type: config|noreplace}
   - {src: completion.bash, dst: /usr/share/bash-completion/completions/etcdops}
@@ -29,10 +28,10 @@ contents:
   - {src: changelog.gz, dst: /usr/share/doc/etcdops/changelog.gz, packager: deb}
   - {src: lintian-overrides, dst: /usr/share/lintian/overrides/etcdops, packager: deb}
   - {src: LICENSE, dst: /usr/share/licenses/etcdops/LICENSE, packager: rpm, type: license}
-  - {dst: /etc/etcdops, packager: rpm, type: dir}
   - {dst: /usr/share/doc/etcdops, packager: rpm, type: dir}
   - {dst: /usr/share/licenses/etcdops, packager: rpm, type: dir}
 scripts:
+  preinstall: preinstall.sh
   postinstall: postinstall.sh
   preremove: preremove.sh
   postremove: postremove.sh

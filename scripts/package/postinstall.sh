@@ -1,10 +1,22 @@
 #!/bin/sh
 set -e
 systemd-sysusers etcdops.conf
-systemd-tmpfiles --create etcdops.conf || true # may fail while an image is built; each boot repeats it
+if [ -e /etc/etcdops/.new ]; then # the service's user must be able to read certificates and keys there
+	chgrp etcdops /etc/etcdops
+	rm /etc/etcdops/.new
+fi
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
-if [ -e /var/lib/etcdops/etcdops/promotion.journal ]; then
+
+# runs_member also succeeds for a unit of the same name with another data directory. Then etcd is the child
+# of the main process or, after a promotion by ba54547, the main process itself.
+runs_member() {
+	[ -e /var/lib/etcdops/member ] || [ -e /var/lib/etcdops/etcdops/promotion.journal ] && return
+	pid=$(systemctl show --property MainPID --value etcdops) && [ "${pid:-0}" != 0 ] || return
+	grep -qsx "PPid:.$pid" /proc/[0-9]*/status || ! grep -qszx start "/proc/$pid/cmdline"
+}
+
+if runs_member; then
 	echo "etcdops: the member on this machine uses the new version after: systemctl restart etcdops"
 else
 	systemctl --no-block try-restart etcdops || true # a proxy first completes its open requests

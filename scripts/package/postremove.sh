@@ -2,7 +2,7 @@
 set -e
 case $1 in
 purge) rm -rf /etc/etcdops ;;
-0) ;; # rpm, which keeps changed settings
+0) rmdir /etc/etcdops 2>/dev/null || true ;; # rpm, which keeps changed settings
 *) exit 0 ;;
 esac
 [ -d /var/lib/etcdops ] || exit 0
