@@ -133,16 +133,19 @@ func (c *Config) clientCheck(needsCert bool) (func(tls.ConnectionState) error, e
 }
 
 // selfSigned returns the certificate for --auto-tls. It creates a new one if the old one has expired
-// or isn't valid for all hosts that we listen on. A promoted member uses the same files.
+// or isn't valid for the hosts of the client and metrics URLs. A promoted member uses the same files.
 func (c *Config) selfSigned(secure []url.URL, logger *slog.Logger) (*tls.Certificate, error) {
 	cert, _ := etcd.AutoTLSFiles(c.DataDir)
-	var hosts []string
+	var hosts, required []string
 	for _, u := range secure {
 		host := u.Hostname()
 		if host == "" || u.Scheme == "unixs" { // clients on this machine use localhost
 			host = "localhost"
 		}
 		hosts = append(hosts, host)
+		if slices.Contains(c.ListenClientURLs, u) || slices.Contains(c.ListenMetricsURLs, u) { // the releases ignored other URLs
+			required = append(required, host)
+		}
 	}
 	fail := func(err error) (*tls.Certificate, error) {
 		return nil, console.Fail(console.ExitFailed, fmt.Errorf("create the certificate for --auto-tls: %w", err), "check the permissions of "+c.DataDir)
@@ -152,7 +155,10 @@ func (c *Config) selfSigned(secure []url.URL, logger *slog.Logger) (*tls.Certifi
 		return fail(err)
 	}
 	defer dir.Close()
-	pair, reason := loadSelfSigned(dir, hosts)
+	if err := c.copyFormerCert(dir); err != nil {
+		return fail(err)
+	}
+	pair, reason := loadSelfSigned(dir, required)
 	if reason == nil {
 		return pair, nil
 	}
@@ -174,6 +180,40 @@ func (c *Config) selfSigned(secure []url.URL, logger *slog.Logger) (*tls.Certifi
 	}
 	logger.Info("created a certificate for --auto-tls: clients need this file to trust it", "reason", reason, "file", cert, "not_after", pair.Leaf.NotAfter.UTC())
 	return pair, nil
+}
+
+// copyFormerCert copies the certificate of ba54547 from where that release had it, once, because clients trust
+// it. It doesn't replace one that they have seen since: that of 7c1f8e5, or of a member that ba54547 has made.
+func (c *Config) copyFormerCert(to *datadir.Dir) error {
+	const marker = "moved"
+	from, err := datadir.Open(filepath.Join(c.DataDir, datadir.StateFolder, "auto-tls"))
+	if err != nil {
+		return nil //nolint:nilerr // there is none
+	}
+	defer from.Close()
+	_, unusable := loadSelfSigned(from, nil)
+	if _, err := from.Lstat(marker); err == nil || unusable != nil {
+		return nil
+	}
+	names := []string{"key.pem", "cert.pem"}
+	if now, err := loadSelfSigned(to, nil); err == nil {
+		key, _ := now.Leaf.PublicKey.(*ecdsa.PublicKey)
+		isEtcds := key != nil && key.Curve == elliptic.P521() // a learner creates one too, but no client sees it
+		hasLog, _ := etcd.HasLog(c.DataDir, c.WALDir)
+		if !isEtcds || hasLog && len(datadir.DoneJournals(c.DataDir)) > 0 {
+			names = nil
+		}
+	}
+	for _, name := range names {
+		text, err := from.ReadFile(name)
+		if err == nil {
+			err = to.WriteFile(name, text, 0o600)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return from.WriteFile(marker, []byte("The certificate is now in "+to.Path("")+".\n"), 0o600)
 }
 
 // newSelfSigned creates the same certificate as etcd's SelfCert (client/pkg/transport/listener.go).

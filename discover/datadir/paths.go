@@ -51,6 +51,13 @@ const (
 	ClusterFile = "cluster" // in ProxyFolder, the last known member list
 )
 
+// DoneJournals returns the names of the files in StateFolder that the release ba54547 left after each
+// promotion, the oldest first.
+func DoneJournals(dataDir string) []string {
+	names, _ := fs.Glob(os.DirFS(filepath.Join(dataDir, StateFolder)), "promotion-done-*.journal")
+	return names
+}
+
 // MaxSocketPath is the maximum length of a unix socket's path on all platforms, in bytes
 // (sun_path with the final zero has 104 on darwin and 108 on Linux).
 const MaxSocketPath = 103
