@@ -61,6 +61,7 @@ func TestScripts(t *testing.T) {
 // etcdops runs etcdops with these additional variables for scripts:
 //
 //	NAME_SERVER        host:port to ask instead of the system's name server
+//	SERVICE_DATA_DIR   instead of /var/lib/etcdops
 //	STDIN_IS_TERMINAL  treat standard input as a terminal
 //
 // The value of the following variables is an entry in a promotion's journal, such as add-done.
@@ -72,7 +73,7 @@ func TestScripts(t *testing.T) {
 func etcdops([]string) error {
 	env := commands.NewEnv(os.Stdin, os.Stdout, os.Stderr)
 	env.StdinTTY = env.StdinTTY || os.Getenv("STDIN_IS_TERMINAL") != ""
-	env.RunDirs = control.RunDirs(env.Getenv)[:1] // only the script's proxies, not the others on this machine
+	env.RunDirs, env.ServiceDataDir = control.RunDirs(env.Getenv)[:1], os.Getenv("SERVICE_DATA_DIR") // only the script's proxies, not the others on this machine
 	if server := os.Getenv("NAME_SERVER"); server != "" {
 		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, server)

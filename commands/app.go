@@ -28,6 +28,8 @@ type Env struct {
 
 	// RunDirs are the folders where running proxies are registered. The first one is preferred.
 	RunDirs []string
+	// ServiceDataDir is where commands look for a proxy if none is registered; "" means nowhere.
+	ServiceDataDir string
 
 	// Journaled receives a line "STEP EVENT" after each new entry in a promotion's journal. Tests
 	// use these lines to interrupt promotions.
@@ -40,7 +42,7 @@ type Env struct {
 // NewEnv returns the environment of this process.
 func NewEnv(stdin io.Reader, stdout, stderr io.Writer) *Env {
 	env := &Env{Console: console.New(stdin, stdout, stderr), Journaled: io.Discard, Etcd: runBuiltInEtcd}
-	env.RunDirs = control.RunDirs(env.Getenv)
+	env.RunDirs, env.ServiceDataDir = control.RunDirs(env.Getenv), control.ServiceDataDir
 	return env
 }
 

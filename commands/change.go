@@ -70,10 +70,12 @@ func runChange(ctx context.Context, env *Env, opts *changeOptions, run func(cont
 	}
 	if opts.Request.Update { // it also works without an agent
 		err = t.update(ctx)
-	} else if state, stateErr := t.state(ctx); stateErr != nil {
-		return controlFailure(opts.DataDir, stateErr)
-	} else {
+	} else if state, stateErr := t.state(ctx); stateErr == nil {
 		err = run(ctx, t, state)
+	} else if !noProxyThere(stateErr) {
+		return controlFailure(opts.DataDir, stateErr)
+	} else if err = t.withoutAgent(ctx); errors.Is(err, errNoProxy) {
+		return controlFailure(opts.DataDir, stateErr)
 	}
 	if failure, ok := errors.AsType[*console.Failure](err); ok && !t.proposed {
 		failure.Hint = changeCommand.ReplaceAllStringFunc(failure.Hint, func(command string) string {

@@ -105,8 +105,8 @@ func (m *memberStart) run(ctx context.Context) error {
 	if err != nil {
 		return console.Fail(console.ExitRefused, fmt.Errorf("read the data directory: %w", err), "run this command as a user who can read the data directory")
 	}
-	phase, _, err := promote.ReadPhase(dataDir)
-	isPromoting := err != nil || phase.IsChanging() && !phase.IsMember()
+	state, _, err := promote.ReadState(dataDir)
+	isPromoting := err != nil || state.Phase.IsChanging() && !state.Phase.IsMember()
 	if isMember && !isPromoting {
 		return m.becomeEtcd(ctx)
 	}

@@ -121,7 +121,7 @@ func (q *membersQuery) find(ctx context.Context) (*control.Members, error) {
 	case q.namesDataDir:
 		return q.byDataDir(ctx)
 	}
-	switch running := control.Registered(ctx, q.env.RunDirs); {
+	switch running := q.env.runningProxies(ctx); {
 	case len(running) > 1:
 		return nil, severalRun(running)
 	case len(running) == 1 && running[0].Forbidden:
@@ -130,7 +130,10 @@ func (q *membersQuery) find(ctx context.Context) (*control.Members, error) {
 		q.askOnly(running[0].ListenClientURLs)
 		return q.bySources(ctx)
 	case len(running) == 1:
-		return membersByControl(ctx, &control.Client{Path: running[0].Control}, q.user)
+		return membersByControl(ctx, running[0].Client(), q.user)
+	}
+	if other := q.env.otherUsersProxy(); other != nil {
+		fmt.Fprintln(q.env.Stderr, "note:", other)
 	}
 	if info, err := os.Stat(q.conf.DataDir); err == nil && !datadir.Trusted(info) {
 		q.conf.DataDir = "" // another user owns the folder, and may have put other servers into its cluster file
@@ -148,10 +151,9 @@ func (q *membersQuery) byDataDir(ctx context.Context) (*control.Members, error) 
 	}
 	file := filepath.Join(dir, datadir.ProxyFolder, datadir.ClusterFile)
 	if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) && !q.conf.NamesSource() {
-		return nil, console.Fail(console.ExitNoProxy, noProxyIn(dir),
-			"use the proxy's --data-dir, or name the cluster with --initial-cluster or --endpoints; or "+startAgain)
+		return nil, noProxyFailure(dir, "use the proxy's --data-dir, or name the cluster with --initial-cluster or --endpoints; or "+startAgain)
 	}
-	fmt.Fprintf(q.env.Stderr, "note: %v; using the cluster file in that directory\n", noProxyIn(dir))
+	fmt.Fprintf(q.env.Stderr, "note: %v; using the cluster file in that directory\n", noProxyIn(dir, dir))
 	q.conf.Sources.PreferFile = true
 	return q.bySources(ctx)
 }

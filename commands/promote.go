@@ -147,6 +147,9 @@ func checkEtcdPath(path string) error {
 
 // runProxyPromote starts a promotion. If one is already in progress, it continues it, undoes it or shows its progress.
 func runProxyPromote(ctx context.Context, t *changeTerminal, state *control.State, want expected) (err error) {
+	if state.Staged != nil && !state.Running && (t.opts.Continue || t.opts.Abort) {
+		return t.resumeStaged(ctx, state.Staged)
+	}
 	if r := &t.opts.Request; state.Phase == promote.PhaseProxy && len(r.PeerURLs) == 0 {
 		r.PeerURLs = r.ListenPeerURLs
 	}

@@ -79,6 +79,9 @@ func runProxyStatus(ctx context.Context, env *Env, opts statusOptions) error {
 	if err == nil {
 		state, err = client.State(ctx)
 	}
+	if errors.As(err, new(*control.OldAgentError)) { // ba54547 is always a proxy
+		state, err = &control.State{State: promote.State{Phase: promote.PhaseProxy}}, nil
+	}
 	if err != nil {
 		return controlFailure(opts.DataDir, err)
 	}

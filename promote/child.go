@@ -35,7 +35,14 @@ const (
 // proxy of a demotion. So we connect to it on a private socket.
 func (p *Promoter) startEtcd(ctx context.Context) error {
 	p.endDrain()
+	plan := &p.journal.Plan
+	if !plan.Binary.SharesPorts() && !p.Phase().IsMember() { // only ba54547 began such promotions
+		return errors.New("etcd 3.4 can't listen on the proxy's ports while the proxy is running: undo the promotion, and use --stage env")
+	}
 	if err := p.waitForLock(ctx); err != nil {
+		return err
+	}
+	if err := p.adopt(); err != nil {
 		return err
 	}
 	if p.socket == "" {
@@ -48,7 +55,6 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 			p.socket = filepath.Join(dir, "member.sock")
 		}
 	}
-	plan := &p.journal.Plan
 	cmd := plan.Program().Command(etcd.WithoutFlag(plan.EtcdFlags, httpURLsFlag)...)
 	cmd.Env = append(etcd.Environment(p.Environ), p.Variables(plan, p.journal.InitialCluster).Set...)
 	if p.etcdMetrics = p.Phase().IsMember(); p.etcdMetrics {
@@ -100,7 +106,13 @@ func (p *Promoter) killEtcd() {
 }
 
 // etcdURLs returns the URLs at which etcd listens for gRPC clients.
-func (p *Promoter) etcdURLs() []string { return besideProxy(p.socket, p.GRPCURLs(&p.journal.Plan)) }
+func (p *Promoter) etcdURLs() []string {
+	urls := besideProxy(p.socket, p.GRPCURLs(&p.journal.Plan))
+	if !p.journal.Plan.Binary.SharesPorts() { // it doesn't need a private socket, and can't listen on a path
+		return urls[1:]
+	}
+	return urls
+}
 
 // besideProxy returns the URLs of a private socket and of the client URLs. etcd can't share a unix socket with
 // the proxy, so it gets another path.
@@ -128,16 +140,11 @@ func (p *Promoter) httpSocket() string {
 // waitForLock waits until no etcd process uses the data directory. After a crash of etcdops, the old
 // etcd needs some seconds to stop. When it stops, it would delete the unix sockets of a new etcd.
 func (p *Promoter) waitForLock(ctx context.Context) error {
-	database := filepath.Join(etcd.MemberFolder, "snap", "db")
+	if err := p.stopOutside(); err != nil {
+		return err
+	}
 	for began := time.Now(); ; {
-		if _, err := p.journal.data.Lstat(database); errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		lock, err := p.journal.data.Lock(database)
-		if lock != nil {
-			_ = lock.Close()
-		}
-		switch {
+		switch err := p.journal.tryLock(); {
 		case !errors.Is(err, datadir.ErrLocked):
 			return err
 		case time.Since(began) > stopGrace:

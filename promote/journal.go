@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
+	"etcdops/promote/etcd"
 )
 
 const (
@@ -54,10 +56,14 @@ type journal struct {
 
 	data    *datadir.Dir // the data directory
 	dir     *datadir.Dir // the folder StateFolder in data
+	name    string       // of the file in dir
 	file    *os.File
 	end     int64 // offset after the last complete line
 	writing bool
 	entries []entry
+
+	isFormat1 bool    // the file has yet to be converted
+	staged    *Staged // set if a journal of format 1 only records this
 }
 
 type entry struct {
@@ -73,16 +79,28 @@ type entry struct {
 // openJournal opens the journal in a data directory. The error is fs.ErrNotExist if there is no
 // promotion.
 func openJournal(dataDir string) (*journal, error) {
+	j, err := openJournalFile(dataDir, journalName)
+	if errors.Is(err, fs.ErrNotExist) {
+		return openDone(dataDir)
+	}
+	return j, err
+}
+
+func openJournalFile(dataDir, name string) (*journal, error) {
 	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateFolder))
 	if err != nil {
 		return nil, err
 	}
-	j := &journal{dir: dir}
+	j := &journal{dir: dir, name: name}
 	if j.data, err = datadir.Open(dataDir); err == nil {
-		j.file, err = dir.OpenFile(journalName, os.O_RDWR)
+		j.file, err = dir.OpenFile(name, os.O_RDWR)
 	}
 	if err == nil {
 		err = j.read()
+	} else if errors.Is(err, fs.ErrPermission) && j.data != nil { // root wrote format 1 for the user of a service
+		if j.file, _ = dir.OpenFile(name, os.O_RDONLY); j.file != nil && j.read() == nil && j.isFormat1 {
+			err = nil
+		}
 	}
 	if err != nil {
 		j.close()
@@ -122,7 +140,8 @@ func (j *journal) read() error {
 	if err := json.Unmarshal(plan, &j.Plan); err != nil {
 		return fmt.Errorf("plan: %w", err)
 	}
-	for line := range bytes.Lines(entries) {
+	lines := slices.Collect(bytes.Lines(entries))
+	for _, line := range lines {
 		var e entry
 		if err := json.Unmarshal(line, &e); err != nil {
 			return fmt.Errorf("entry %d: %w", len(j.entries)+1, err)
@@ -135,8 +154,9 @@ func (j *journal) read() error {
 			j.Plan = *e.Plan
 		}
 	}
+	err = j.translate(plan, lines)
 	j.stored = j.Plan
-	return nil
+	return err
 }
 
 func (j *journal) write(step, event string) error { return j.append(entry{Step: step, Event: event}) }
@@ -153,6 +173,9 @@ func (j *journal) store(plan Plan) error {
 func (j *journal) append(e entry) error {
 	e.Time, e.MemberID, e.InitialCluster = time.Now(), j.MemberID, j.InitialCluster
 	line, err := json.Marshal(e)
+	if err == nil && j.isFormat1 {
+		err = j.convert()
+	}
 	if err == nil && !j.writing {
 		err = j.file.Truncate(j.end)
 		_ = fileutil.Preallocate(j.file, journalSpace, false) // not all file systems support this
@@ -189,9 +212,21 @@ func (j *journal) steps() (done, left []string) {
 	return done, left
 }
 
+// tryLock returns datadir.ErrLocked if an etcd process uses the data directory.
+func (j *journal) tryLock() error {
+	if _, err := j.data.Lstat(etcd.Database); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	lock, err := j.data.Lock(etcd.Database)
+	if lock != nil {
+		_ = lock.Close()
+	}
+	return err
+}
+
 // delete deletes the journal. After that, the process is an ordinary proxy again.
 func (j *journal) delete() error {
-	if err := errors.Join(j.dir.Remove(journalName), j.dir.Sync()); err != nil {
+	if err := errors.Join(j.dir.Remove(j.name), j.dir.Sync()); err != nil {
 		return fmt.Errorf("delete the journal: %w", err)
 	}
 	j.close()

@@ -101,7 +101,8 @@ func (m *machine) shutDown() error {
 func (m *machine) Write(line []byte) (int, error) {
 	entry := strings.TrimSpace(string(line))
 	m.events.add(entry)
-	phase, _, err := promote.ReadPhase(m.plan.DataDir)
+	state, _, err := promote.ReadState(m.plan.DataDir)
+	phase := state.Phase
 	if err == nil {
 		m.phases = slices.Compact(append(m.phases, phase))
 	}
@@ -241,7 +242,8 @@ func (m *machine) expect(err error, want outcome) {
 	for _, one := range m.cluster.list() {
 		members = append(members, name(one.ID)+map[bool]string{true: "(learner)"}[one.IsLearner])
 	}
-	onDisk, _, err := promote.ReadPhase(m.DataDir)
+	read, _, err := promote.ReadState(m.DataDir)
+	onDisk := read.Phase
 	must(m.t, err)
 	if got := (state{onDisk, strings.Join(runs, " "), strings.Join(folders, " "), strings.Join(members, " ")}); got != want.state {
 		m.t.Fatalf("\n got %q\nwant %q", got, want.state)

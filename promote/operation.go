@@ -56,7 +56,12 @@ func (p *Promoter) Abort(o Options) error {
 		p.Sayf("interrupted by --abort")
 		p.running.Load().end()
 	}
-	return p.begin(o, func(now Phase) work { return workOf[phases[now].onAbort] })
+	return p.begin(o, func(now Phase) work {
+		if now == PhaseProxy && p.staged != nil {
+			return (*Promoter).unstage
+		}
+		return workOf[phases[now].onAbort]
+	})
 }
 
 // begin begins an operation. choose returns its work in a phase, or nil if it is refused there.
@@ -65,13 +70,15 @@ func (p *Promoter) begin(o Options, choose func(Phase) work) error {
 	defer p.mu.Unlock()
 	phase := p.journal.phase()
 	w := choose(phase)
-	switch {
+	switch outside := p.journal.outside(); {
 	case p.ctx == nil || p.ctx.Err() != nil:
 		return ErrNotOpen
 	case p.last.Running:
 		return ErrRunning
 	case w == nil:
 		return &PhaseError{phase}
+	case outside != nil && !outside.canStop():
+		return outside
 	}
 	p.run(o, w)
 	return nil
@@ -155,6 +162,7 @@ type State struct {
 	MemberID member.MemberID `json:"member_id,omitempty"`
 	Done     []string        `json:"done,omitempty"` // steps of the promotion
 	Left     []string        `json:"left,omitempty"`
+	Staged   *Staged         `json:"staged,omitempty"` // only in PhaseProxy
 
 	// The following fields are about the last operation.
 	Running    bool              `json:"running"`
@@ -172,7 +180,7 @@ func (p *Promoter) State() State {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s, j := p.last, p.journal
-	if s.Phase = j.phase(); j != nil {
+	if s.Phase, s.Staged = j.phase(), p.staged; j != nil {
 		s.Plan, s.MemberID = new(j.Plan), j.MemberID
 		s.Done, s.Left = j.steps()
 		if j.MemberID != 0 {

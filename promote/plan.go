@@ -46,6 +46,7 @@ type Plan struct {
 	// ServiceSettings are the service's own values of the settings that the plan overrides, as they were
 	// when the plan was made. If one of them changes, it overrides the plan.
 	ServiceSettings map[string]string `json:"service_settings,omitempty"`
+	Outside         *Outside          `json:"outside,omitempty"` // if ba54547 began the promotion, until the agent starts etcd
 }
 
 // Old is a member that the new member replaces.

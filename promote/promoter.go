@@ -71,6 +71,7 @@ type Promoter struct {
 	mu      sync.Mutex      // protects the next fields; only the current operation changes journal and etcd
 	ctx     context.Context // from Resume
 	journal *journal        // nil in PhaseProxy
+	staged  *Staged         // nil in the other phases
 	etcd    *etcd.Process   // nil until it is started
 	last    State           // only the fields about the last operation
 
@@ -85,22 +86,28 @@ type Promoter struct {
 
 // Open reads the journal, if there is one. After an error, the phase is PhaseProxy.
 func (p *Promoter) Open() (err error) {
-	if p.journal, err = openJournal(p.DataDir); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err == nil {
+	switch p.journal, err = openJournal(p.DataDir); {
+	case errors.Is(err, fs.ErrNotExist):
+		p.staged = readStaged(p.DataDir)
+	case err != nil:
+		return err
+	case p.journal.staged != nil:
+		p.journal.close()
+		p.journal, p.staged = nil, p.journal.staged
+	default:
 		p.readChanges()
 	}
-	return err
+	return nil
 }
 
-// ReadPhase returns the phase of a data directory, and the name of its member unless it is PhaseProxy.
-func ReadPhase(dataDir string) (phase Phase, name string, err error) {
+// ReadState returns the state of a data directory without its agent, and what else runs its etcd, if anything.
+func ReadState(dataDir string) (State, *OutsideError, error) {
 	p := &Promoter{DataDir: dataDir}
-	if err := p.Open(); err != nil || p.journal == nil {
-		return PhaseProxy, "", err
+	err := p.Open()
+	if p.journal != nil {
+		defer p.journal.close()
 	}
-	defer p.journal.close()
-	return p.Phase(), p.journal.Plan.Name, nil
+	return p.State(), p.Outside(), err
 }
 
 // Phase returns the current phase.
@@ -144,6 +151,10 @@ func (p *Promoter) Resume(ctx context.Context, end context.CancelFunc) (err erro
 		p.logOverrides()
 	}
 	rules := phases[p.Phase()]
+	if outside := p.Outside(); outside != nil {
+		p.Logger.Warn("the promotion waits: see etcdops proxy promote", "reason", outside)
+		rules.runs, rules.onRestart = proxyPart, waits
+	}
 	switch rules.runs {
 	case etcdPart:
 		if err := p.startMember(ctx); err != nil {

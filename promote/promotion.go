@@ -24,11 +24,9 @@ var promotionSteps = []struct {
 // promoteNew writes a journal and takes all steps. With AddOnly, it only adds the member.
 func (p *Promoter) promoteNew(ctx context.Context, plan *Plan) error {
 	if plan.AddOnly {
-		id, initialCluster, err := p.cluster.Add(ctx, plan.Name, plan.PeerURLs)
-		if err == nil {
-			p.Agent.RefreshSoon()
-			p.locked(func() { p.last.MemberID, p.last.Variables = id, p.Variables(plan, initialCluster) })
-		}
+		return p.stage(ctx, plan)
+	}
+	if err := p.setStaged(nil); err != nil {
 		return err
 	}
 	journal, err := createJournal(new(p.recordService(*plan)))

@@ -124,6 +124,9 @@ func (p *Promoter) restoreFolders(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := dir.Remove(plan.renamed(etcd.MemberFolder + ".undone")); err != nil { // from an undo by ba54547
+		return err
+	}
 	for _, folder := range []string{etcd.MemberFolder, datadir.ProxyFolder} {
 		if err := dir.Rename(plan.renamed(folder), folder); err != nil {
 			return err

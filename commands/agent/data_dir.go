@@ -51,7 +51,12 @@ func (a *agent) openDataDir() (err error) {
 		a.logger.Warn("TLS files not loaded, etcdops might be unable to reach the other members", "error", err)
 	}
 	if hasLog || p.Phase().IsMember() && a.conf.DiscardData {
-		return a.discardMember(hasLog)
+		if err := a.discardMember(hasLog); err != nil {
+			return err
+		}
+	}
+	if outside := p.InTheWay(); outside != nil {
+		return console.Fail(console.ExitRefused, outside, outside.TakeOverHint())
 	}
 	return nil
 }

@@ -7,7 +7,6 @@ package control
 
 import (
 	"net"
-	"os"
 	"path/filepath"
 	"strconv"
 	"time"
@@ -141,23 +140,4 @@ func peerUID(conn net.Conn) (int, error) {
 	}
 	id, _ := creds.UserID()
 	return strconv.Atoi(id)
-}
-
-// networkNamespace returns the ID of this process's network namespace: namespaces(7).
-func networkNamespace() string {
-	name, _ := os.Readlink("/proc/self/ns/net")
-	return name
-}
-
-// Registration is the content of the file that other commands use to find a running proxy.
-type Registration struct {
-	PID              int       `json:"pid"`
-	DataDir          string    `json:"data_dir"`
-	Control          string    `json:"control"` // path of the control socket
-	ListenClientURLs []string  `json:"listen_client_urls"`
-	Started          time.Time `json:"started"`
-	Network          string    `json:"network,omitempty"` // the network namespace where its addresses are valid; "" if unknown
-
-	Mode      string `json:"-"` // Status.Mode, or "unknown" if the proxy doesn't answer
-	Forbidden bool   `json:"-"` // the proxy belongs to another user, so its control socket can't be used
 }

@@ -77,6 +77,7 @@ func explain(err error, change Change, phase promote.Phase) *console.Failure {
 		undone   *promote.UndoneError
 		voter    *cluster.VoterError
 		replaced *promote.ReplacedError
+		outside  *promote.OutsideError
 	)
 	f := &console.Failure{Code: console.ExitRefused, Message: console.OneLine(err.Error())}
 	needsUser := errors.Is(err, remote.ErrNeedsUser) || errors.Is(err, cluster.ErrNeedsRoot) || errors.Is(err, cluster.ErrWrongPassword)
@@ -87,6 +88,8 @@ func explain(err error, change Change, phase promote.Phase) *console.Failure {
 		f.Message, f.Hint = "this machine is a proxy, not a member", "make it a member with: etcdops proxy promote NAME"
 	case errors.As(err, new(*promote.NoFlagError)):
 		f.Hint = "check its spelling; if it is a setting of the service, remove it there"
+	case errors.As(err, &outside):
+		f.Hint = outside.StopHint() + "; then repeat this command"
 	case errors.As(err, &voter):
 		f.Hint = fmt.Sprintf("continue with: etcdops proxy promote --continue; or remove the member yourself: etcdctl member remove %s", voter.ID)
 	case errors.As(err, &replaced):

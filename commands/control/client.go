@@ -12,11 +12,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
-	"sync"
 	"syscall"
-	"time"
 
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
@@ -29,12 +25,9 @@ const answerLimit = 16 << 20 // bytes
 // ErrNoAnswer means that a proxy took too long to answer, for example because it is suspended.
 var ErrNoAnswer = errors.New("the proxy does not answer (is its process suspended?)")
 
-// ErrOldAgent means that the running proxy doesn't know a request.
-var ErrOldAgent = errors.New("this proxy still runs an earlier version of etcdops")
-
 // Client sends requests to a running proxy. Its errors wrap os.ErrPermission if the socket belongs
 // to another user, os.ErrNotExist or ECONNREFUSED if no proxy is running, and ErrNoAnswer after a
-// timeout.
+// timeout. They are an *OldAgentError if the proxy must be restarted first.
 type Client struct {
 	Path string // of the control socket
 	// Named means that the operator named the data directory. In this case, root also sends requests
@@ -45,7 +38,11 @@ type Client struct {
 
 // Report returns the agent's state and counters.
 func (c *Client) Report(ctx context.Context) (*admin.Report, error) {
-	return reportRoute.call(ctx, c, struct{}{})
+	report, err := reportRoute.call(ctx, c, struct{}{})
+	if errors.Is(err, errUnknownRoute) {
+		return c.formerReport(ctx)
+	}
+	return report, err
 }
 
 // Members makes the agent ask the members for their status. The user may be empty.
@@ -60,7 +57,8 @@ func (c *Client) AcceptCluster(ctx context.Context, id member.ClusterID) (*Accep
 
 // Change starts, continues or ends a promotion or demotion.
 func (c *Client) Change(ctx context.Context, action Action, r ChangeRequest) (*ChangeAnswer, error) {
-	return changeRoute(action).call(ctx, c, r)
+	answer, err := changeRoute(action).call(ctx, c, r)
+	return answer, c.oldAgent(ctx, err)
 }
 
 // State returns the agent's phase. If an earlier release reports none, it is one that commands treat alike.
@@ -81,7 +79,7 @@ func (c *Client) State(ctx context.Context) (*State, error) {
 	default:
 		s.Phase = promote.PhaseMember
 	}
-	return s, err
+	return s, c.oldAgent(ctx, err)
 }
 
 // RefusedError means that the proxy refused a request.
@@ -121,7 +119,7 @@ func (r route[Request, Answer]) call(ctx context.Context, c *Client, request Req
 	case res.StatusCode == http.StatusConflict && json.Unmarshal(body, &refusal) == nil && refusal.Error != "":
 		return nil, &RefusedError{refusal.Error}
 	case res.StatusCode == http.StatusNotFound:
-		return nil, ErrOldAgent
+		return nil, errUnknownRoute
 	case res.StatusCode != http.StatusOK:
 		return nil, fmt.Errorf("the proxy at %s responded with %s: %s", c.Path, res.Status, body)
 	}
@@ -154,73 +152,4 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 func (c *Client) isOwner(uid int) bool {
 	info, err := os.Stat(filepath.Dir(filepath.Dir(c.Path)))
 	return c.Named && os.Geteuid() == 0 && err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == uid
-}
-
-// RunDirs returns the folders where proxies register: the user's runtime directory first.
-func RunDirs(getenv func(string) string) []string {
-	var dirs []string
-	d := getenv("XDG_RUNTIME_DIR")
-	if info, err := os.Stat(d); filepath.IsAbs(d) && (err != nil || datadir.Trusted(info)) { // after sudo -E, it belongs to another user
-		dirs = append(dirs, filepath.Join(d, "etcdops"))
-	}
-	return append(dirs, "/run/etcdops")
-}
-
-// If a proxy doesn't answer within registeredTimeout, it still counts as running.
-const registeredTimeout = 2 * time.Second
-
-// Registered returns the proxies that are running in this network namespace, from the first
-// directory in dirs that lists any. It ignores the files of dead proxies, and files that a user
-// other than root or the current one could have written.
-func Registered(ctx context.Context, dirs []string) []*Registration {
-	for _, path := range dirs {
-		dir, err := datadir.Open(path)
-		if err != nil {
-			continue
-		}
-		defer dir.Close()
-		info, err := dir.Lstat(".")
-		if err != nil || !datadir.Trusted(info) {
-			continue
-		}
-		names, _ := dir.Names()
-		found := make([]*Registration, len(names))
-		var asking sync.WaitGroup
-		for i, name := range names {
-			asking.Go(func() { found[i] = registered(ctx, dir, name) })
-		}
-		asking.Wait()
-		if found = slices.DeleteFunc(found, func(r *Registration) bool { return r == nil }); len(found) > 0 {
-			return found
-		}
-	}
-	return nil
-}
-
-// registered reads one registration. It returns nil if the proxy is no longer running.
-func registered(ctx context.Context, dir *datadir.Dir, name string) *Registration {
-	file, err := dir.OpenFile(name, os.O_RDONLY)
-	if err != nil {
-		return nil
-	}
-	defer file.Close()
-	var r Registration
-	if json.NewDecoder(file).Decode(&r) != nil || strings.TrimSpace(r.Control) == "" || r.Network != networkNamespace() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, registeredTimeout, ErrNoAnswer)
-	defer cancel()
-	report, err := (&Client{Path: r.Control}).Report(ctx)
-	if r.Mode = "unknown"; err == nil {
-		r.Mode = report.Status.Mode
-	}
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
-		return nil
-	}
-	r.Forbidden = errors.Is(err, os.ErrPermission)
-	info, err := file.Stat()
-	if err != nil || r.Forbidden && int(info.Sys().(*syscall.Stat_t).Uid) == os.Geteuid() {
-		return nil // our proxy has exited, and the socket now belongs to another user
-	}
-	return &r
 }

@@ -3,7 +3,6 @@ package control
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -44,6 +42,7 @@ func (h *Handlers) Serve(ctx context.Context, dataDir string, logger *slog.Logge
 	membersRoute.handle(mux, h.members)
 	acceptRoute.handle(mux, h.acceptCluster)
 	stateRoute.handle(mux, h.state)
+	h.handleFormer(mux)
 	for _, action := range []Action{Preview, Start, Continue, Abort, Discard, Update} {
 		changeRoute(action).handle(mux, func(ctx context.Context, r ChangeRequest) (ChangeAnswer, error) {
 			preview, err := h.change(ctx, action, r)
@@ -223,21 +222,4 @@ func (g *guardedListener) Accept() (net.Conn, error) {
 		g.logger.Debug("control socket: connection refused", "uid", uid, "error", err)
 		_ = conn.Close()
 	}
-}
-
-// Register registers this process in a run directory, until unregister is called.
-func Register(runDir string, status admin.Status) (unregister func(), err error) {
-	dir, err := datadir.Make(runDir, 0o755)
-	if err != nil {
-		return nil, err
-	}
-	defer dir.Close()
-	dataDir, _ := filepath.Abs(status.DataDir) // can't fail: the data directory is open
-	text, _ := json.Marshal(Registration{
-		PID: os.Getpid(), DataDir: dataDir, Control: Socket(dataDir), ListenClientURLs: status.ListenClientURLs,
-		Started: status.Started, Network: networkNamespace(),
-	})
-	path := dir.Path(fmt.Sprintf("%.8x.json", sha256.Sum256([]byte(dataDir))))
-	err = dir.WriteFile(filepath.Base(path), append(text, '\n'), 0o644)
-	return func() { _ = datadir.Delete(path) }, err
 }

@@ -39,6 +39,8 @@ const (
 	etcdopsVariable = "ETCDOPS"
 	// etcdsVariable is the path of a directory with other versions of etcd: 3.5/etcd and so on.
 	etcdsVariable = "ETCDS"
+	// releasesVariable is the path of a directory with test binaries of the releases: ba54547/etcdops and so on.
+	releasesVariable = "RELEASES"
 )
 
 var commands = map[string]func(ts *testscript.TestScript, neg bool, args []string){
@@ -168,12 +170,14 @@ func setUp(env *testscript.Env) error {
 	for name, value := range map[string]string{
 		"XDG_RUNTIME_DIR": run, "NO_COLOR": "1", "GORACE": "atexit_sleep_ms=0 log_path=" + filepath.Join(env.WorkDir, "data-race"),
 		"DOCS": filepath.Join(root, "docs"), "REQUESTS": filepath.Join(root, "testdata", "requests"),
-		"HOSTIP": hostIP(),
+		"DATA_DIRS": filepath.Join(root, "testdata", "data-dirs"), "HOSTIP": hostIP(),
 	} {
 		env.Setenv(name, value)
 	}
-	if etcds := os.Getenv(etcdsVariable); etcds != "" {
-		env.Setenv(etcdsVariable, etcds)
+	for _, name := range []string{etcdsVariable, releasesVariable} {
+		if dir := os.Getenv(name); dir != "" {
+			env.Setenv(name, dir)
+		}
 	}
 	if etcdops := os.Getenv(etcdopsVariable); etcdops != "" {
 		env.Setenv("PATH", filepath.Dir(etcdops)+string(filepath.ListSeparator)+env.Getenv("PATH"))

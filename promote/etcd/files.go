@@ -3,6 +3,7 @@ package etcd
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,6 +16,26 @@ import (
 
 // MemberFolder is the folder in the data directory where etcd keeps a member's data.
 const MemberFolder = "member"
+
+// Database is the file in the data directory that a running etcd holds a lock on.
+const Database = MemberFolder + "/snap/db"
+
+// LockHolder returns the ID of the process that holds a lock on a file, or 0 if that is unknown (fdinfo in proc(5)).
+func LockHolder(path string) (pid int) {
+	links, _ := filepath.Glob("/proc/[0-9]*/fd/*")
+	file, _ := os.Stat(path)
+	for _, link := range links {
+		if target, _ := os.Readlink(link); filepath.Base(target) != filepath.Base(path) {
+			continue
+		}
+		open, _ := os.Stat(link)
+		info, _ := os.ReadFile(strings.Replace(link, "/fd/", "/fdinfo/", 1))
+		if os.SameFile(file, open) && strings.Contains(string(info), "lock:") {
+			_, _ = fmt.Sscanf(link, "/proc/%d/", &pid)
+		}
+	}
+	return pid
+}
 
 // AutoTLSFiles returns the paths of the certificate and the key for etcd's --auto-tls
 // (server/embed/config.go; SelfCert in client/pkg/transport). etcd uses these files if they exist.

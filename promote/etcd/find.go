@@ -59,6 +59,9 @@ func Find(ctx context.Context, path string) (Binary, error) {
 	return b, nil
 }
 
+// SharesPorts reports whether this etcd has --socket-reuse-port, so that it can listen beside a proxy.
+func (b Binary) SharesPorts() bool { return Minor(b.Version) != "3.4" }
+
 // CheckFlags returns an error if this etcd doesn't know one of the flags, or can't parse its value.
 func (b Binary) CheckFlags(ctx context.Context, flags []string) error {
 	answer, err := b.version(ctx, flags)

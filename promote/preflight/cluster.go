@@ -96,7 +96,7 @@ func (c *check) version() {
 	switch {
 	case ours != "" && slices.ContainsFunc(minors, func(minor string) bool { return minor != ours }):
 		c.refuseHere(hint, "the cluster runs etcd %s, but %s is etcd %s", strings.Join(versions, " and "), binary.Path, binary.Version)
-	case ours == "3.4":
+	case !c.Plan.Binary.SharesPorts():
 		c.refuseHere(stageHint, "etcd 3.4 can't listen on the proxy's ports while the proxy is running")
 	}
 	if !c.Plan.AddOnly {

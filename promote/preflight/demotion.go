@@ -14,11 +14,15 @@ func (c *check) demotion(ctx context.Context) error {
 	if state.Phase != promote.PhaseMember {
 		return &promote.PhaseError{Phase: state.Phase}
 	}
+	if c.Plan = state.Plan; !c.Plan.Binary.SharesPorts() {
+		c.refuse("run: etcdctl member remove "+state.MemberID.String()+"; then restart this service with --discard-data", "a proxy can't listen on the ports of etcd 3.4")
+		return nil
+	}
 	members, err := c.list(ctx)
 	if err != nil {
 		return err
 	}
-	c.Plan, c.MemberID, c.Closed, c.Variables = state.Plan, state.MemberID, c.promoter.MoreClientURLs(state.Plan), state.Variables
+	c.MemberID, c.Closed, c.Variables = state.MemberID, c.promoter.MoreClientURLs(state.Plan), state.Variables
 	c.inspect(ctx, members)
 	c.logIn(ctx)
 	if c.refuseLogin(); c.isHidden {

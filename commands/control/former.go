@@ -1,0 +1,85 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"etcdops/proxy/admin"
+)
+
+// After an upgrade, a command meets the agent of an earlier release until that is restarted. After a
+// roll-back, it is the other way round. 7c1f8e5 has today's requests, except Update. ba54547 has
+// membersRoute, acceptRoute and those below.
+
+// OldAgentError means that the running agent doesn't know a request.
+type OldAgentError struct{ Version string }
+
+func (e *OldAgentError) Error() string {
+	return "this proxy still runs version " + e.Version + ": restart it"
+}
+
+var errUnknownRoute = errors.New("the proxy doesn't know this request")
+
+var (
+	figuresRoute = route[struct{}, figures]{"GET", "/v1/figures", quick}
+	statusRoute  = route[struct{}, admin.Status]{"GET", "/v1/status", quick}
+)
+
+// figures is ba54547's admin.Report. It has other fields for what is called Used today.
+type figures struct {
+	Status struct {
+		admin.Status
+		Endpoints []formerEndpoint `json:"endpoints"`
+	} `json:"status"`
+	Figures admin.Stats `json:"figures"`
+}
+
+type formerEndpoint struct {
+	admin.Endpoint
+	Healthy bool `json:"healthy"`
+}
+
+// formerReport asks an agent of ba54547 for its report.
+func (c *Client) formerReport(ctx context.Context) (*admin.Report, error) {
+	f, err := figuresRoute.call(ctx, c, struct{}{})
+	if err != nil {
+		return nil, err
+	}
+	report := &admin.Report{Status: f.Status.Status, Stats: f.Figures}
+	report.Status.Endpoints = []admin.Endpoint{}
+	for _, e := range f.Status.Endpoints {
+		e.Used = e.Used && e.Healthy
+		report.Status.Endpoints = append(report.Status.Endpoints, e.Endpoint)
+	}
+	return report, nil
+}
+
+// oldAgent replaces errUnknownRoute with an *OldAgentError.
+func (c *Client) oldAgent(ctx context.Context, err error) error {
+	if !errors.Is(err, errUnknownRoute) {
+		return err
+	}
+	report, err := c.Report(ctx)
+	if err != nil {
+		return err
+	}
+	return &OldAgentError{report.Status.Version}
+}
+
+// handleFormer answers the commands of ba54547. Its promote would run the steps itself, so its first request
+// is refused.
+func (h *Handlers) handleFormer(mux *http.ServeMux) {
+	statusRoute.handle(mux, func(context.Context, struct{}) (admin.Status, error) { return h.Status(), nil })
+	figuresRoute.handle(mux, func(context.Context, struct{}) (f figures, _ error) {
+		f.Status.Status, f.Figures = h.Status(), h.Stats()
+		for _, e := range f.Status.Status.Endpoints {
+			f.Status.Endpoints = append(f.Status.Endpoints, formerEndpoint{e, e.Used})
+		}
+		return f, nil
+	})
+	route[struct{}, struct{}]{"GET", "/v1/standing", quick}.handle(mux, func(context.Context, struct{}) (struct{}, error) {
+		return struct{}{}, fmt.Errorf("this proxy runs version %s, which is newer than this command", h.Status().Version)
+	})
+}

@@ -1,0 +1,167 @@
+package control
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"etcdops/discover/datadir"
+	"etcdops/proxy/admin"
+)
+
+// Registration is the content of the file that other commands use to find a running proxy.
+type Registration struct {
+	PID              int       `json:"pid"`
+	DataDir          string    `json:"data_dir"`
+	Control          string    `json:"control"` // path of the control socket
+	ListenClientURLs []string  `json:"listen_client_urls"`
+	Started          time.Time `json:"started"`
+	Network          string    `json:"network,omitempty"` // the network namespace where its addresses are valid; "" if unknown, as with ba54547
+
+	Mode      string `json:"-"` // Status.Mode, or "unknown" if the proxy doesn't answer
+	Forbidden bool   `json:"-"` // the proxy belongs to another user, so its control socket can't be used
+	named     bool   // see Client.Named
+}
+
+// Client returns a client for the proxy.
+func (r *Registration) Client() *Client { return &Client{Path: r.Control, Named: r.named} }
+
+// Register registers this process in a run directory, until unregister is called.
+func Register(runDir string, status admin.Status) (unregister func(), err error) {
+	dir, err := datadir.Make(runDir, 0o755)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	dataDir, _ := filepath.Abs(status.DataDir) // can't fail: the data directory is open
+	text, _ := json.Marshal(Registration{
+		PID: os.Getpid(), DataDir: dataDir, Control: Socket(dataDir), ListenClientURLs: status.ListenClientURLs,
+		Started: status.Started, Network: networkNamespace(),
+	})
+	path := dir.Path(fmt.Sprintf("%.8x.json", sha256.Sum256([]byte(dataDir))))
+	err = dir.WriteFile(filepath.Base(path), append(text, '\n'), 0o644)
+	return func() { _ = datadir.Delete(path) }, err
+}
+
+// RunDirs returns the folders where proxies register: the user's runtime directory first.
+func RunDirs(getenv func(string) string) []string {
+	var dirs []string
+	d := getenv("XDG_RUNTIME_DIR")
+	if info, err := os.Stat(d); filepath.IsAbs(d) && (err != nil || datadir.Trusted(info)) { // after sudo -E, it belongs to another user
+		dirs = append(dirs, filepath.Join(d, "etcdops"))
+	}
+	return append(dirs, "/run/etcdops")
+}
+
+// If a proxy doesn't answer within registeredTimeout, it still counts as running.
+const registeredTimeout = 2 * time.Second
+
+// Registered returns the proxies that are running in this network namespace, from the first
+// directory in dirs that lists any. It ignores the files of dead proxies, and files that a user
+// other than root or the current one could have written.
+func Registered(ctx context.Context, dirs []string) []*Registration {
+	for _, path := range dirs {
+		dir, err := datadir.Open(path)
+		if err != nil {
+			continue
+		}
+		defer dir.Close()
+		info, err := dir.Lstat(".")
+		if err != nil || !datadir.Trusted(info) {
+			continue
+		}
+		names, _ := dir.Names()
+		found := make([]*Registration, len(names))
+		var asking sync.WaitGroup
+		for i, name := range names {
+			asking.Go(func() { found[i] = registered(ctx, dir, name) })
+		}
+		asking.Wait()
+		if found = slices.DeleteFunc(found, func(r *Registration) bool { return r == nil }); len(found) > 0 {
+			return found
+		}
+	}
+	return nil
+}
+
+// registered reads one registration. It returns nil if the proxy is no longer running.
+func registered(ctx context.Context, dir *datadir.Dir, name string) *Registration {
+	file, err := dir.OpenFile(name, os.O_RDONLY)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	var r Registration
+	if json.NewDecoder(file).Decode(&r) != nil || strings.TrimSpace(r.Control) == "" || r.Network != "" && r.Network != networkNamespace() {
+		return nil
+	}
+	if !r.ask(ctx) {
+		return nil
+	}
+	info, err := file.Stat()
+	if err != nil || r.Forbidden && int(info.Sys().(*syscall.Stat_t).Uid) == os.Geteuid() {
+		return nil // our proxy has exited, and the socket now belongs to another user
+	}
+	return &r
+}
+
+// ask sets Mode and Forbidden, and reports whether the proxy may be running.
+func (r *Registration) ask(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeoutCause(ctx, registeredTimeout, ErrNoAnswer)
+	defer cancel()
+	report, err := r.Client().Report(ctx)
+	if r.Mode = "unknown"; err == nil {
+		r.Mode = report.Status.Mode
+	}
+	r.Forbidden = errors.Is(err, os.ErrPermission)
+	return !errors.Is(err, os.ErrNotExist) && !errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// ServiceDataDir is the data directory of the packaged service, and of the unit in ba54547's docs.
+const ServiceDataDir = "/var/lib/etcdops"
+
+// InDataDir returns the proxy in a data directory that counts as named by the operator. It returns nil if
+// there is none that this user may ask.
+func InDataDir(ctx context.Context, dataDir string) *Registration {
+	r := &Registration{DataDir: dataDir, Control: Socket(dataDir), named: true}
+	if !r.ask(ctx) || r.Forbidden {
+		return nil
+	}
+	return r
+}
+
+// OfOtherUsers returns the data directories of the proxies that Registered ignores because of their owner.
+// That user may have written anything, so they can only be shown.
+func OfOtherUsers(dirs []string) (dataDirs []string) {
+	for _, path := range dirs {
+		dir, err := datadir.Open(path)
+		if err != nil {
+			continue
+		}
+		defer dir.Close()
+		names, _ := dir.Names()
+		for _, name := range names {
+			var r Registration
+			text, _ := dir.ReadFile(name)
+			if info, err := dir.Lstat(name); err == nil && !datadir.Trusted(info) && json.Unmarshal(text, &r) == nil && r.DataDir != "" {
+				dataDirs = append(dataDirs, r.DataDir)
+			}
+		}
+	}
+	return dataDirs
+}
+
+// networkNamespace returns the ID of this process's network namespace: namespaces(7).
+func networkNamespace() string {
+	name, _ := os.Readlink("/proc/self/ns/net")
+	return name
+}

@@ -1,0 +1,108 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/commands/control"
+	"etcdops/discover"
+	"etcdops/discover/datadir"
+	"etcdops/discover/member"
+	"etcdops/promote"
+	"etcdops/promote/etcd"
+)
+
+// This file is about members whose etcd isn't the agent's child: the operator has started it after
+// --stage env, or the release ba54547 has.
+
+// withoutAgent answers "proxy promote" from a data directory in which no agent is running. It returns
+// errNoProxy unless there is such a member.
+func (t *changeTerminal) withoutAgent(ctx context.Context) error {
+	o := t.opts
+	if o.DataDir == "" || o.Abort || o.Request.Demote || o.Request.AddOnly {
+		return errNoProxy
+	}
+	dir, err := datadir.BecomeOwner(o.DataDir)
+	if err != nil {
+		return errNoProxy
+	}
+	state, outside, _ := promote.ReadState(dir)
+	isAskedFor := func(name string) bool { return o.Request.Name == "" || o.Request.Name == name }
+	switch plan := state.Plan; {
+	case state.Staged != nil && isAskedFor(state.Staged.Name) && (o.Continue || exists(filepath.Join(dir, etcd.MemberFolder))):
+		if err := t.finishStaged(ctx, state.Staged); !errors.Is(err, errNotStarted) {
+			return err
+		}
+	case state.Phase.IsMember() && plan.Outside != nil && isAskedFor(plan.Name):
+		t.sayf("%s is a member of cluster %s (member ID %s)", plan.Name, plan.ClusterID, state.MemberID)
+		if outside != nil {
+			t.sayf("note: its etcd is run by %s, not by etcdops", outside.RunBy)
+		} else {
+			t.sayf("note: its etcd isn't running; to start it, %s", startAgain)
+		}
+		return t.document("member", &control.State{State: state})
+	}
+	return errNoProxy
+}
+
+// resumeStaged runs --abort or --continue after --stage env. If nobody has started the member, --continue
+// promotes it as usual.
+func (t *changeTerminal) resumeStaged(ctx context.Context, staged *promote.Staged) (err error) {
+	if name := t.opts.Request.Name; name != "" && name != staged.Name {
+		return refusal("leave out the name", "--stage env has added %s, not %s", staged.Name, name)
+	}
+	var state *control.State
+	if t.opts.Abort {
+		if t.user, err = credentials(t.env, t.opts.User, t.opts.PasswordFile); err == nil {
+			state, err = t.begin(ctx, control.Abort)
+		}
+	} else if err = t.finishStaged(ctx, staged); errors.Is(err, errNotStarted) {
+		typed := t.opts.Request // --stage env needed neither an etcd nor its flags
+		t.opts.Request = staged.Request
+		t.opts.Request.Etcd, t.opts.Request.EtcdFlags = cmp.Or(typed.Etcd, staged.Etcd), append(staged.EtcdFlags, typed.EtcdFlags...)
+		state, err = t.start(ctx, t.showPromotionPlan)
+	}
+	if state == nil {
+		return err
+	}
+	return t.finishPromotion(state)
+}
+
+var errNotStarted = errors.New("the member hasn't started")
+
+// finishStaged asks the cluster what has become of a staged member, and returns nil if it is a voter.
+func (t *changeTerminal) finishStaged(ctx context.Context, staged *promote.Staged) (err error) {
+	values := config.Values{}
+	for name, text := range staged.TLS {
+		values[name] = config.Value{Text: text, Where: "the proxy's --" + name}
+	}
+	q := &membersQuery{env: t.env}
+	if q.conf, err = values.Parse(); err != nil {
+		return err
+	}
+	if q.user, err = credentials(t.env, t.opts.User, t.opts.PasswordFile); err != nil {
+		return err
+	}
+	q.askOnly(staged.Endpoints)
+	report, err := q.bySources(ctx)
+	if err != nil {
+		return err
+	}
+	switch i := slices.IndexFunc(report.Members, func(m discover.MemberStatus) bool { return m.ID == staged.MemberID }); {
+	case i < 0:
+		return refusal("start a promotion with: etcdops proxy promote NAME", "%s was added with --stage env, but is no longer in the cluster", staged.Name)
+	case report.Members[i].Status == member.Unstarted:
+		return errNotStarted
+	case report.Members[i].Role == discover.RoleLearner:
+		return console.Fail(console.ExitHalfway, fmt.Errorf("%s has started, but is still a learner", staged.Name),
+			fmt.Sprintf("when it has caught up, run: etcdctl --endpoints %s member promote %s", staged.Endpoints[0], staged.MemberID))
+	}
+	t.sayf("%s is a member of cluster %s (member ID %s)", staged.Name, report.ClusterID, staged.MemberID)
+	return t.document("member", &control.State{State: promote.State{Plan: &promote.Plan{Request: staged.Request, ClusterID: report.ClusterID}, MemberID: staged.MemberID}})
+}

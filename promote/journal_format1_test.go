@@ -1,0 +1,168 @@
+package promote
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"etcdops/discover/datadir"
+	"etcdops/promote/etcd"
+)
+
+const (
+	handedOver = "ba54547/etcdops/promotion-done-20261225T233416Z.journal"
+	stopped    = "ba54547/etcdops/promotion-done-20261225T233429Z.journal" // with other client URLs, so without a hand-over
+	undone     = "ba54547/etcdops/promotion-undone-20261225T233446Z.journal"
+)
+
+// cutJournal returns a data directory with the plan and the first n entries of a journal that a release wrote.
+func cutJournal(t *testing.T, name string, n int, replace ...string) (dataDir string, isWhole bool) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../testdata/data-dirs", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines := slices.Collect(strings.Lines(strings.NewReplacer(replace...).Replace(string(text))))
+	dataDir = t.TempDir()
+	put(t, filepath.Join(dataDir, datadir.StateFolder, journalName), strings.Join(lines[:n+1], ""))
+	return dataDir, n+1 == len(lines)
+}
+
+func put(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func openDir(t *testing.T, dataDir string) *Promoter {
+	t.Helper()
+	p := &Promoter{DataDir: dataDir}
+	if err := p.Open(); err != nil {
+		t.Fatal(err)
+	}
+	if p.journal != nil {
+		t.Cleanup(p.journal.close)
+	}
+	return p
+}
+
+// TestReleasedJournals opens the journals of both releases after each entry, and again after one of ours.
+func TestReleasedJournals(t *testing.T) {
+	const added = "planned planned staged staged staged " // plan, add, print
+	for name, want := range map[string]string{
+		handedOver: added + "learner learner learner learner maybe-voter voter voter voter voter voter voter voter voter member",
+		stopped:    added + "learner learner learner learner learner learner maybe-voter finishing finishing finishing finishing member",
+		undone:     added + "learner learner learner learner undoing undone undone",
+
+		"7c1f8e5-demoted.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member leaving left",
+	} {
+		var got []string
+		for n, isWhole := 0, false; !isWhole; n++ {
+			var dir string
+			dir, isWhole = cutJournal(t, name, n)
+			p := openDir(t, dir)
+			state := p.State()
+			if s := state.Staged; s != nil && state.Phase == PhaseProxy && s.Name == "m2" && s.MemberID != 0 && len(s.Endpoints) == 1 {
+				got = append(got, "staged")
+				continue
+			}
+			got = append(got, string(state.Phase))
+			if (state.MemberID != 0) != (n >= 2) || state.Plan.Binary.Path == "" || len(state.Plan.EtcdFlags) != 2 {
+				t.Errorf("%s after %d entries: %+v with %+v", name, n, state, state.Plan)
+			}
+			if err := p.journal.store(p.journal.stored); err != nil {
+				t.Fatal(err)
+			}
+			if again := openDir(t, dir); again.journal.isFormat1 || !reflect.DeepEqual(again.State(), state) {
+				t.Errorf("%s after %d entries and one of ours:\n%+v, was\n%+v", name, n, again.State(), state)
+			}
+		}
+		if text := strings.Join(got, " "); text != want {
+			t.Errorf("%s has the phases\n%s, want\n%s", name, text, want)
+		}
+	}
+}
+
+// The member keeps the settings that ba54547 gave it, even if the service doesn't have them.
+func TestFormat1Variables(t *testing.T) {
+	dir, _ := cutJournal(t, handedOver, 18)
+	before, _ := os.ReadFile(filepath.Join(dir, datadir.StateFolder, journalName))
+	got := openDir(t, dir).State().Variables.Set
+	want := []string{
+		"ETCD_NAME=m2", "ETCD_INITIAL_CLUSTER=m1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380",
+		"ETCD_INITIAL_ADVERTISE_PEER_URLS=http://127.0.0.2:2380", "ETCD_INITIAL_CLUSTER_STATE=existing",
+		"ETCD_LISTEN_PEER_URLS=http://127.0.0.2:2380", "ETCD_LISTEN_CLIENT_URLS=http://127.0.0.2:2379,https://localhost:12379",
+		"ETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.2:2379", "ETCD_DATA_DIR=" + dir, "ETCD_AUTO_TLS=true", "ETCD_SELF_SIGNED_CERT_VALIDITY=100",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got  %q\nwant %q", got, want)
+	}
+	if after, _ := os.ReadFile(filepath.Join(dir, datadir.StateFolder, journalName)); !bytes.Equal(before, after) {
+		t.Error("reading has changed the journal")
+	}
+}
+
+// The folder of a failed join is set aside and put back, but a learner's folder is deleted by an undo.
+func TestFormat1Leftover(t *testing.T) {
+	for _, test := range []struct {
+		entries int
+		file    string
+		want    bool
+	}{
+		{5, "member/snap/db", true}, // aside begin
+		{5, "member/wal/0.wal", false},
+		{8, "member/snap/db", false}, // start done
+		{8, "member.STAMP/snap/db", true},
+	} {
+		dir, _ := cutJournal(t, handedOver, test.entries)
+		stamp := openDir(t, dir).State().Plan.Stamp
+		put(t, filepath.Join(dir, strings.Replace(test.file, "STAMP", stamp, 1)), "")
+		if got := openDir(t, dir).State().Plan.Leftover; got != test.want {
+			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}
+
+func TestOutside(t *testing.T) {
+	was := unitFolder
+	t.Cleanup(func() { unitFolder = was })
+	for _, test := range []struct {
+		service, file string
+		isLocked      bool
+		want          string
+	}{
+		{"", "", false, ""},
+		{"", "", true, "run: kill "},
+		{`"unit":"etcd-m2.service",`, "", false, ""},
+		{`"unit":"etcd-m2.service",`, "multi-user.target.wants/etcd-m2.service", false, "run: systemctl disable --now etcd-m2.service; then"},
+		{`"unit":"p.service","drop_in":true,`, "p.service.d/zz-etcdops-member.conf", true, "zz-etcdops-member.conf && systemctl daemon-reload && systemctl restart p.service; then"},
+	} {
+		if unitFolder = t.TempDir(); test.file != "" {
+			put(t, filepath.Join(unitFolder, test.file), "")
+		}
+		dir, _ := cutJournal(t, handedOver, 18, `"service":{`, `"service":{`+test.service)
+		put(t, filepath.Join(dir, etcd.Database), "")
+		p := openDir(t, dir)
+		if test.isLocked {
+			lock, err := p.journal.data.Lock(etcd.Database)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer lock.Close()
+		}
+		if e := p.InTheWay(); (e == nil) != (test.want == "") || e != nil && !strings.Contains(e.TakeOverHint(), test.want) {
+			t.Errorf("%+v: got %+v", test, e)
+		}
+		if err := p.adopt(); err != nil || openDir(t, dir).Outside() != nil {
+			t.Errorf("%+v: still outside after adopt (%v)", test, err)
+		}
+	}
+}

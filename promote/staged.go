@@ -1,0 +1,105 @@
+package promote
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"os"
+	"path/filepath"
+
+	"etcdops/discover/datadir"
+	"etcdops/discover/member"
+)
+
+const stagedName = "staged.json"
+
+// Staged is the member that the last --stage env has added. The operator starts its etcd, so the phase
+// remains PhaseProxy. It is only remembered for --abort and --continue.
+type Staged struct {
+	Request
+	MemberID  member.MemberID `json:"member_id"`
+	Endpoints []string        `json:"endpoints"` // of the other members
+	// TLS contains the proxy's settings for the Endpoints, so that a command can ask them without the proxy.
+	TLS map[string]string `json:"tls"`
+
+	file string // in the folder StateFolder
+}
+
+func newStaged(plan *Plan, id member.MemberID, endpoints []string, settings map[string]string) *Staged {
+	s := &Staged{Request: plan.Request, MemberID: id, Endpoints: endpoints, TLS: map[string]string{}, file: stagedName}
+	for _, name := range []string{"cacert", "trusted-ca-file", "cert-file", "key-file", "client-cert-file", "client-key-file"} {
+		if settings[name] != "" {
+			s.TLS[name] = settings[name]
+		}
+	}
+	s.AddOnly = false
+	return s
+}
+
+// readStaged returns nil if no member was staged in a data directory.
+func readStaged(dataDir string) *Staged {
+	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateFolder))
+	if err != nil {
+		return nil
+	}
+	defer dir.Close()
+	file, err := dir.OpenFile(stagedName, os.O_RDONLY)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	s := &Staged{file: stagedName}
+	if json.NewDecoder(file).Decode(s) != nil {
+		return nil
+	}
+	return s
+}
+
+// stage only adds the member.
+func (p *Promoter) stage(ctx context.Context, plan *Plan) error {
+	id, initialCluster, err := p.cluster.Add(ctx, plan.Name, plan.PeerURLs)
+	if err != nil {
+		return err
+	}
+	p.Agent.RefreshSoon()
+	p.locked(func() { p.last.MemberID, p.last.Variables = id, p.Variables(plan, initialCluster) })
+	settings := map[string]string{"cacert": p.CAFile}
+	maps.Copy(settings, p.Settings)
+	if err := p.setStaged(newStaged(plan, id, p.cluster.Endpoints, settings)); err != nil {
+		p.Sayf("--abort and --continue won't know this member: %v", err)
+	}
+	return nil
+}
+
+// unstage removes the staged member, but only while it is a learner.
+func (p *Promoter) unstage(ctx context.Context) error {
+	if err := p.cluster.Remove(ctx, p.staged.MemberID, true); err != nil {
+		return halfway(stepUndo, err)
+	}
+	p.Sayf("learner %s is no longer in the cluster", p.staged.MemberID)
+	p.Agent.RefreshSoon()
+	return halfway(stepUndo, p.setStaged(nil))
+}
+
+// setStaged replaces the staged member. s may be nil.
+func (p *Promoter) setStaged(s *Staged) error {
+	if s == nil && p.staged == nil {
+		return nil
+	}
+	dir, err := datadir.Make(filepath.Join(p.DataDir, datadir.StateFolder), 0o700)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if p.staged != nil {
+		err = dir.Remove(p.staged.file)
+	}
+	if s != nil && err == nil {
+		text, _ := json.Marshal(s) // can't fail for this type
+		err = dir.WriteFile(stagedName, append(text, '\n'), 0o600)
+	}
+	if err == nil {
+		p.locked(func() { p.staged = s })
+	}
+	return err
+}
