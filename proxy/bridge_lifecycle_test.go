@@ -17,6 +17,7 @@ import (
 	"golang.org/x/net/http2"
 
 	"etcdops/proxy/admin"
+	"etcdops/proxy/policy"
 	"etcdops/proxy/proxytest/peers"
 	"etcdops/proxy/proxytest/wait"
 	"etcdops/proxy/stats"
@@ -198,4 +199,17 @@ func TestBridgeDrains(t *testing.T) {
 	if n := wait.Receive(t, "the drain ends", failed); n != 1 {
 		t.Errorf("%d requests failed", n)
 	}
+}
+
+// Each of these bodies would fit the share of a connection, but all of them are from one client.
+func TestBridgedRequestsShareMemory(t *testing.T) {
+	const others = 63 << 20
+	policy.ReplayMemory.Used.Add(others)
+	defer policy.ReplayMemory.Used.Add(-others)
+	p := startLimited(t, nil)
+	c := speakHTTP2(p.dial(t))
+	for range 40 {
+		_ = c.Data(c.open("POST", "/v3/kv/put", false, "content-length", "60000"), false, make([]byte, 16<<10))
+	}
+	wait.Until(t, "a request is refused", func() bool { return p.refusedFor(stats.Memory) > 0 })
 }

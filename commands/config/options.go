@@ -83,7 +83,7 @@ func (c *Config) options() []option {
 			option{name: "unix-socket-owner", proxyOnly: true, field: &c.socketOwner, usage: "`USER:GROUP` of unix sockets, as for chown; :GROUP changes only the group"},
 			option{name: "cors", field: &c.CORS, usage: "`ORIGINS` from which browsers may send requests, * for all; if not set, the members decide"},
 			option{name: "max-connections", proxyOnly: true, field: &c.MaxConnections, value: "0", usage: "maximum `NUMBER` of connections; 0: as many as the limit on open files allows"},
-			option{name: "max-concurrent-streams", field: &c.MaxStreams, value: "10000", least: 1, usage: "maximum `NUMBER` of gRPC streams on one connection"},
+			option{name: "max-concurrent-streams", field: &c.MaxStreams, value: "10000", least: 1, usage: "maximum `NUMBER` of open requests on one HTTP/2 connection"},
 			option{name: "max-header-bytes", proxyOnly: true, field: &c.MaxHeaderBytes, value: "65536", least: 1 << 10, most: 1 << 20, usage: "maximum number of `BYTES` in a request's header"},
 			option{name: "client-header-timeout", proxyOnly: true, field: &c.HeaderTimeout, value: "10s", least: 1, usage: "`TIME` limit for receiving a request's header, and for a TLS handshake"},
 			option{name: "client-idle-timeout", proxyOnly: true, field: &c.IdleTimeout, value: "5m", least: 1, usage: "close a connection after this `TIME` without a request"},

@@ -31,7 +31,7 @@ type clientConn struct {
 	x            *exchange     // nil while the connection is idle
 	hasRequested bool          // the client has sent a valid request
 	inHead       bool          // the next read is the first one for a header
-	replay       policy.Share
+	replay       *policy.Share
 
 	closed atomic.Bool // by the client or by us; set while mu is held
 
@@ -46,7 +46,7 @@ type clientConn struct {
 
 func newClientConn(r *Relay, c net.Conn, first []byte) *clientConn {
 	r.setUp.Do(func() { r.session = r.Director.NewSession() })
-	cc := &clientConn{r: r, c: c, replay: policy.Share{Of: &policy.ReplayMemory}}
+	cc := &clientConn{r: r, c: c, replay: &policy.Share{Of: &policy.ReplayMemory}}
 	cc.ip, _, _ = net.SplitHostPort(c.RemoteAddr().String()) // "" for a unix socket
 	cc.received.Fill(first)
 	cc.slow = time.AfterFunc(watchAfter, cc.watch) // does nothing while cc.member is nil

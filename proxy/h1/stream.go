@@ -5,6 +5,8 @@ import (
 	"context"
 	"net"
 	"strings"
+
+	"etcdops/proxy/policy"
 )
 
 // Stream is one request of an HTTP/2 client. Read returns it in the syntax of HTTP/1.1, and Write takes the
@@ -14,13 +16,15 @@ type Stream interface {
 	net.Conn
 	// NotifyGone is like socket.Conn.NotifyGone.
 	NotifyGone(f func()) (stop func())
+	// Replay returns the share of policy.ReplayMemory that all streams of the connection use together.
+	Replay() *policy.Share
 }
 
 // ServeStream serves a stream, which counts as a connection. It returns the field lines of the response's
 // trailer, and whether the response is complete. ctx is the same as for Serve.
 func (r *Relay) ServeStream(ctx context.Context, s Stream) (trailer string, complete bool) {
 	cc := newClientConn(r, s, nil)
-	cc.stream, cc.hasRequested = s, true // the HTTP/2 relay reports the first request
+	cc.stream, cc.replay, cc.hasRequested = s, s.Replay(), true // the HTTP/2 relay reports the first request
 	r.Stats.Connections.Add(1)
 	defer r.Stats.Connections.Add(-1)
 	defer cc.slow.Stop()

@@ -15,6 +15,8 @@ import (
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"etcdops/proxy/policy"
 )
 
 // BridgeServer serves the requests that aren't gRPC.
@@ -106,6 +108,9 @@ func (b *Bridge) Read(p []byte) (int, error) {
 	}
 	return 0, net.ErrClosed
 }
+
+// Replay implements h1.Stream.
+func (b *Bridge) Replay() *policy.Share { return &b.hs.c.buffered }
 
 // SetReadDeadline implements net.Conn.
 func (b *Bridge) SetReadDeadline(t time.Time) error {
