@@ -10,7 +10,7 @@ import (
 )
 
 // unit matches what Wrap keeps on one line: a word, or a command that people copy, up to a semicolon.
-var unit = regexp.MustCompile(`(?:etcdops|etcdctl|curl|dig|journalctl|ls|mv|openssl|ss|systemctl) [^;]*;?|\S+`)
+var unit = regexp.MustCompile(`(?:etcdops (?:proxy|member|demo|etcd|version|completion|help|-)|kill \d|rm /|(?:etcdctl|curl|dig|journalctl|ls|mv|openssl|ss|systemctl) )[^;]*;?|\S+`)
 
 // Wrap breaks a text into lines of at most width columns, unless a single word or flag is longer. If
 // width is 0, it returns the text.

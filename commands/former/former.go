@@ -72,7 +72,7 @@ var Names = []Name{
 	{Flag, promote, "cert", Nothing, ownTLS, ownTLSHint},
 	{Flag, promote, "key", Nothing, ownTLS, ownTLSHint},
 	{Flag, promote, "cacert", Nothing, ownTLS, ownTLSHint},
-	{Flag, promote, "pid", Error, "etcd's own proxy can't be promoted", "stop it, run etcdops proxy start with the same flags, then repeat this command without --pid"},
+	{Flag, promote, "pid", Error, "etcd's own proxy can't be promoted", "stop it, and use its flags for: etcdops proxy start; then repeat this command without --pid"},
 
 	{Value, printing + "," + promote, "output=table", Same, "", ""}, // the text for people
 	{Value, printing, "output=simple", Same, "simple", ""},          // see package simple
