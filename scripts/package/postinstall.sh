@@ -4,6 +4,8 @@ systemd-sysusers etcdops.conf
 if [ -e /etc/etcdops/.new ]; then # the service's user must be able to read certificates and keys there
 	chgrp etcdops /etc/etcdops
 	rm /etc/etcdops/.new
+elif ! runuser -u etcdops -- test -x /etc/etcdops 2>/dev/null; then
+	echo "etcdops: /etc/etcdops is unchanged, but the packaged service needs: chgrp etcdops /etc/etcdops; chmod g+rx /etc/etcdops"
 fi
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
@@ -16,8 +18,8 @@ runs_member() {
 	grep -qsx "PPid:.$pid" /proc/[0-9]*/status || ! grep -qszx start "/proc/$pid/cmdline"
 }
 
-if runs_member; then
-	echo "etcdops: the member on this machine uses the new version after: systemctl restart etcdops"
-else
+if ! runs_member; then
 	systemctl --no-block try-restart etcdops || true # a proxy first completes its open requests
+elif systemctl --quiet is-active etcdops; then
+	echo "etcdops: the member on this machine uses the new version after: systemctl restart etcdops"
 fi

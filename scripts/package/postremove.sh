@@ -1,7 +1,7 @@
 #!/bin/sh
 set -e
 case $1 in
-purge) rm -rf /etc/etcdops ;;
+purge) [ "$(stat -c %G /etc/etcdops 2>/dev/null)" != etcdops ] || rm -rf /etc/etcdops ;; # otherwise it isn't ours
 0) rmdir /etc/etcdops 2>/dev/null || true ;; # rpm, which keeps changed settings
 *) exit 0 ;;
 esac
