@@ -56,7 +56,7 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 	if err != nil {
 		return err
 	}
-	client, err := runningProxy(ctx, env, opts.DataDir)
+	client, err := runningProxy(ctx, env, &opts.DataDir)
 	if err != nil {
 		return err
 	}

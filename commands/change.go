@@ -65,7 +65,7 @@ func runChange(ctx context.Context, env *Env, opts *changeOptions, run func(cont
 		return console.UsageError("use one of them", "--continue and --abort contradict each other")
 	}
 	t := &changeTerminal{Change: control.ChangeOf(opts.Request.Demote), env: env, opts: opts}
-	if t.client, err = runningProxy(ctx, env, opts.DataDir); err != nil {
+	if t.client, err = runningProxy(ctx, env, &opts.DataDir); err != nil {
 		return err
 	}
 	if opts.Request.Update { // it also works without an agent
@@ -101,7 +101,7 @@ var changeCommand = regexp.MustCompile("etcdops proxy (promote|demote)")
 // start shows the plan of a new change, asks for confirmation, and follows the change. Like resume and
 // follow, it returns the state at the end. That is nil after an error or a dry run.
 func (t *changeTerminal) start(ctx context.Context, show func(*preflight.Preview)) (_ *control.State, err error) {
-	if t.user, err = credentials(t.env, t.opts.User, t.opts.PasswordFile); err != nil {
+	if err := t.logIn(); err != nil {
 		return nil, err
 	}
 	preview, err := t.ask(ctx, control.Preview)
@@ -133,13 +133,21 @@ func (t *changeTerminal) resume(ctx context.Context, state *control.State) (_ *c
 	case state.Running && !t.opts.Abort:
 		return t.follow(ctx)
 	}
-	if t.user, err = credentials(t.env, t.opts.User, t.opts.PasswordFile); err != nil {
+	if err := t.logIn(); err != nil {
 		return nil, err
 	}
 	if t.opts.Abort {
 		return t.begin(ctx, control.Abort)
 	}
 	return t.begin(ctx, control.Continue)
+}
+
+// logIn reads the password of --user, once.
+func (t *changeTerminal) logIn() (err error) {
+	if t.user.Name == "" {
+		t.user, err = credentials(t.env, t.opts.User, t.opts.PasswordFile)
+	}
+	return err
 }
 
 func (t *changeTerminal) begin(ctx context.Context, action control.Action) (*control.State, error) {

@@ -28,6 +28,9 @@ func (t *changeTerminal) withoutAgent(ctx context.Context) error {
 	if o.DataDir == "" || o.Abort || o.Request.Demote || o.Request.AddOnly {
 		return errNoProxy
 	}
+	if o.PasswordFile != "" {
+		_ = t.logIn() // while root can still read the file; finishStaged reports the error
+	}
 	dir, err := datadir.BecomeOwner(o.DataDir)
 	if err != nil {
 		return errNoProxy
@@ -57,11 +60,12 @@ func (t *changeTerminal) resumeStaged(ctx context.Context, staged *promote.Stage
 	if name := t.opts.Request.Name; name != "" && name != staged.Name {
 		return refusal("leave out the name", "--stage env has added %s, not %s", staged.Name, name)
 	}
+	if err := t.logIn(); err != nil {
+		return err
+	}
 	var state *control.State
 	if t.opts.Abort {
-		if t.user, err = credentials(t.env, t.opts.User, t.opts.PasswordFile); err == nil {
-			state, err = t.begin(ctx, control.Abort)
-		}
+		state, err = t.begin(ctx, control.Abort)
 	} else if err = t.finishStaged(ctx, staged); errors.Is(err, errNotStarted) {
 		typed := t.opts.Request // --stage env needed neither an etcd nor its flags
 		t.opts.Request = staged.Request
@@ -78,15 +82,15 @@ var errNotStarted = errors.New("the member hasn't started")
 
 // finishStaged asks the cluster what has become of a staged member, and returns nil if it is a voter.
 func (t *changeTerminal) finishStaged(ctx context.Context, staged *promote.Staged) (err error) {
+	if err := t.logIn(); err != nil {
+		return err
+	}
 	values := config.Values{}
 	for name, text := range staged.TLS {
 		values[name] = config.Value{Text: text, Where: "the proxy's --" + name}
 	}
-	q := &membersQuery{env: t.env}
+	q := &membersQuery{env: t.env, user: t.user}
 	if q.conf, err = values.Parse(); err != nil {
-		return err
-	}
-	if q.user, err = credentials(t.env, t.opts.User, t.opts.PasswordFile); err != nil {
 		return err
 	}
 	q.askOnly(staged.Endpoints)

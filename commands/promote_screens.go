@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"context"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -9,70 +8,12 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize/english"
-	"github.com/urfave/cli/v2"
 
-	"etcdops/commands/config"
-	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 	"etcdops/promote/preflight"
 )
-
-// checkFormerFlags returns an error if ignoring a flag in former.Names would give another result.
-func checkFormerFlags(c *cli.Context) error {
-	switch {
-	case c.Bool("voter") && c.IsSet("stage"):
-		return console.UsageError("remove --voter; when etcd has caught up, run: etcdctl member promote ID", "--voter was removed: --stage env adds a learner")
-	case c.IsSet("listen-client-urls") && c.Bool("update"):
-		return console.UsageError("change --listen-client-urls of etcdops proxy start, and restart it", "--update can't change --listen-client-urls")
-	}
-	return nil
-}
-
-// expected is what flags in former.Names expect of a plan. They can't change it.
-type expected struct {
-	listenURLs []string
-	service    bool // a systemd service starts the member after a boot
-}
-
-func readExpected(c *cli.Context) expected {
-	return expected{
-		listenURLs: config.SplitList(c.String("listen-client-urls")),
-		service:    c.String("supervisor") == "systemd" && !c.IsSet("unit") && !c.IsSet("stage"),
-	}
-}
-
-// checkExpected returns an error if the plan isn't as expected.
-func (t *changeTerminal) checkExpected(ctx context.Context, want expected) error {
-	if len(want.listenURLs) == 0 && !want.service {
-		return nil
-	}
-	answer, err := t.client.Change(ctx, control.Preview, control.ChangeRequest{Request: t.opts.Request, DryRun: true})
-	if err != nil {
-		return controlFailure(t.opts.DataDir, err)
-	} else if answer.Failure != nil {
-		return answer.Failure
-	}
-	if want.service && answer.Preview.Unit == "" {
-		return console.UsageError("run the proxy as a systemd service first, or remove --supervisor",
-			"--supervisor systemd: no unit is written for etcd, and this proxy has none, so nothing would start the member after a boot")
-	}
-	planned := variableMap(answer.Preview.Variables)["ETCD_LISTEN_CLIENT_URLS"]
-	if len(want.listenURLs) > 0 && !slices.Equal(urlSet(want.listenURLs), urlSet(config.SplitList(planned))) {
-		return console.UsageError("remove this flag; for other URLs, first restart the proxy with --listen-client-urls "+strings.Join(want.listenURLs, ","),
-			"--listen-client-urls can't be chosen here: the member will listen on %s", planned)
-	}
-	return nil
-}
-
-func urlSet(urls []string) (set []string) {
-	for _, u := range urls {
-		set = append(set, strings.TrimSuffix(u, "/"))
-	}
-	slices.Sort(set)
-	return slices.Compact(set)
-}
 
 // showPromotionPlan shows what a promotion will do.
 func (t *changeTerminal) showPromotionPlan(preview *preflight.Preview) {

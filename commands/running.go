@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -12,22 +13,30 @@ import (
 	"etcdops/commands/control"
 	"etcdops/discover/datadir"
 	"etcdops/promote"
+	"etcdops/promote/etcd"
 )
 
 // startAgain is the hint for a proxy or member that has exited. With other flags, it might use other
 // ports, or find no cluster.
 const startAgain = "restart the proxy with the same flags as before"
 
-var errNoProxy = errors.New("no proxy is running")
+var (
+	errNoProxy       = errors.New("no proxy is running")
+	errStartedByHand = errors.New("its member was added with --stage env, so etcdops doesn't run it")
+)
 
 // runningProxy returns a client for the proxy in a data directory. If dataDir is "", it uses the only
-// proxy on this machine.
-func runningProxy(ctx context.Context, env *Env, dataDir string) (*control.Client, error) {
-	if dataDir != "" {
-		return &control.Client{Path: control.Socket(dataDir), Named: true}, nil
+// proxy on this machine. If there is none, but the service has a member's data, it sets dataDir.
+func runningProxy(ctx context.Context, env *Env, dataDir *string) (*control.Client, error) {
+	if *dataDir != "" {
+		return &control.Client{Path: control.Socket(*dataDir), Named: true}, nil
 	}
 	switch running := env.runningProxies(ctx); len(running) {
 	case 0:
+		if _, err := os.Lstat(filepath.Join(env.ServiceDataDir, etcd.MemberFolder)); err == nil && env.ServiceDataDir != "" {
+			*dataDir = env.ServiceDataDir
+			return runningProxy(ctx, env, dataDir)
+		}
 		if other := env.otherUsersProxy(); other != nil {
 			return nil, other
 		}
@@ -84,6 +93,10 @@ func noProxyFailure(dataDir, hint string) error {
 	err := noProxyIn(dataDir, path)
 	if outside, ok := errors.AsType[*promote.OutsideError](err); ok {
 		hint = outside.TakeOverHint()
+	} else if errors.Is(err, errStartedByHand) {
+		hint = "see the members with: etcdops proxy members --endpoints URL"
+	} else if !errors.Is(err, errNoProxy) && hint == otherDirHint { // it is the right directory
+		hint = startAgain
 	}
 	return console.Fail(console.ExitNoProxy, err, hint)
 }
@@ -91,6 +104,8 @@ func noProxyFailure(dataDir, hint string) error {
 // noProxyIn says what a data directory without an agent contains. This process reaches it at path.
 func noProxyIn(dataDir, path string) error {
 	switch state, outside, _ := promote.ReadState(path); {
+	case state.Staged != nil && exists(filepath.Join(path, etcd.MemberFolder)):
+		return fmt.Errorf("%w in %s: %w", errNoProxy, dataDir, errStartedByHand)
 	case state.Phase == promote.PhaseProxy:
 		return fmt.Errorf("%w in %s", errNoProxy, dataDir)
 	case outside != nil && (state.Phase.IsMember() || !state.Plan.Outside.SharesPorts):

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -61,7 +62,7 @@ type statusReport struct {
 }
 
 func runProxyStatus(ctx context.Context, env *Env, opts statusOptions) error {
-	client, err := runningProxy(ctx, env, opts.DataDir)
+	client, err := runningProxy(ctx, env, &opts.DataDir)
 	if err != nil {
 		return err
 	}
@@ -79,8 +80,9 @@ func runProxyStatus(ctx context.Context, env *Env, opts statusOptions) error {
 	if err == nil {
 		state, err = client.State(ctx)
 	}
-	if errors.As(err, new(*control.OldAgentError)) { // ba54547 is always a proxy
-		state, err = &control.State{State: promote.State{Phase: promote.PhaseProxy}}, nil
+	if errors.As(err, new(*control.OldAgentError)) { // the agent of ba54547 doesn't know the journal
+		onDisk, _, _ := promote.ReadState(filepath.Dir(filepath.Dir(client.Path)))
+		state, err = &control.State{State: onDisk}, nil
 	}
 	if err != nil {
 		return controlFailure(opts.DataDir, err)

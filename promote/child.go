@@ -37,7 +37,7 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	p.endDrain()
 	plan := &p.journal.Plan
 	if !plan.Binary.SharesPorts() && !p.Phase().IsMember() { // only ba54547 began such promotions
-		return errors.New("etcd 3.4 can't listen on the proxy's ports while the proxy is running: undo the promotion, and use --stage env")
+		return errors.New("etcd 3.4 can't listen on the proxy's ports while the proxy is running: undo the promotion, and use --stage env; if the member can already vote, stop the proxy and start etcd with its variables")
 	}
 	if err := p.waitForLock(ctx); err != nil {
 		return err
@@ -140,7 +140,7 @@ func (p *Promoter) httpSocket() string {
 // waitForLock waits until no etcd process uses the data directory. After a crash of etcdops, the old
 // etcd needs some seconds to stop. When it stops, it would delete the unix sockets of a new etcd.
 func (p *Promoter) waitForLock(ctx context.Context) error {
-	if err := p.stopOutside(); err != nil {
+	if err := p.stopOutside(ctx); err != nil {
 		return err
 	}
 	for began := time.Now(); ; {

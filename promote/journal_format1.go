@@ -65,9 +65,11 @@ func (j *journal) translate(plan []byte, entries [][]byte) error {
 		}
 	}
 	j.isFormat1 = true
-	j.translatePlan(&old)
-	// --stage env stopped here. If the journal has ended nevertheless, the operator has started etcd.
-	if j.MemberID != 0 && !j.has("aside", eventBegin) && !j.has(stepUndo, eventBegin) && (!old.Voter || j.name != journalName) {
+	hasLog, _ := etcd.HasLog(j.data.Path(""), j.Plan.WALDir)
+	j.translatePlan(&old, hasLog)
+	// --stage env stopped before "aside". A log that is there before "start" is that of the operator's own etcd.
+	isWaiting := !j.has("aside", eventBegin) && !j.has(stepUndo, eventBegin) && !old.Voter
+	if j.MemberID != 0 && !j.has(StepStart, eventBegin) && (isWaiting || hasLog) {
 		var endpoints []string
 		for _, m := range old.Members {
 			endpoints = append(endpoints, m.ClientURLs...)
@@ -79,7 +81,7 @@ func (j *journal) translate(plan []byte, entries [][]byte) error {
 	return nil
 }
 
-func (j *journal) translatePlan(old *plan1) {
+func (j *journal) translatePlan(old *plan1, hasLog bool) {
 	plan, service := &j.Plan, &old.Service
 	plan.Binary, plan.Etcd, plan.EtcdFlags = service.Binary.Binary, service.Binary.Path, service.Flags
 	if service.Binary.Embedded {
@@ -102,7 +104,6 @@ func (j *journal) translatePlan(old *plan1) {
 	// Format 1 doesn't say whether a failed join had left a folder behind.
 	_, notRenamed := j.data.Lstat(plan.renamed(etcd.MemberFolder))
 	_, missing := j.data.Lstat(etcd.MemberFolder)
-	hasLog, _ := etcd.HasLog(j.data.Path(""), "")
 	plan.Leftover = notRenamed == nil || missing == nil && !hasLog && (!j.has("aside", eventDone) || j.has(stepUndo, eventBegin))
 }
 

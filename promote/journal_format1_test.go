@@ -117,8 +117,7 @@ func TestFormat1Leftover(t *testing.T) {
 		file    string
 		want    bool
 	}{
-		{5, "member/snap/db", true}, // aside begin
-		{5, "member/wal/0.wal", false},
+		{5, "member/snap/db", true},  // aside begin
 		{8, "member/snap/db", false}, // start done
 		{8, "member.STAMP/snap/db", true},
 	} {
@@ -127,6 +126,52 @@ func TestFormat1Leftover(t *testing.T) {
 		put(t, filepath.Join(dir, strings.Replace(test.file, "STAMP", stamp, 1)), "")
 		if got := openDir(t, dir).State().Plan.Leftover; got != test.want {
 			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}
+
+// If the operator has started etcd after --stage env, no undo may delete its data, whatever ba54547 did later.
+func TestFormat1StartedByHand(t *testing.T) {
+	for _, replace := range [][]string{
+		nil,
+		{`"voter":false`, `"voter":true`},
+		{`"step":"aside"`, `"step":"undo"`},
+	} {
+		for _, entries := range []int{4, 5} { // print done, aside begin
+			dir, _ := cutJournal(t, handedOver, entries, replace...)
+			put(t, filepath.Join(dir, "member/wal/0.wal"), "")
+			if state := openDir(t, dir).State(); state.Phase != PhaseProxy || state.Staged == nil {
+				t.Errorf("%q after %d entries: %+v", replace, entries, state)
+			}
+		}
+	}
+}
+
+func TestFormat1Variants(t *testing.T) {
+	walDir := t.TempDir()
+	put(t, filepath.Join(walDir, "0.wal"), "")
+	for _, test := range []struct {
+		entries        int
+		old, new, more string
+		want           Phase
+	}{
+		{4, `"voter":false`, `"voter":true`, "", PhasePlanned},
+		{8, `"voter":false`, `"wal_dir":"` + walDir + `"`, `{"at":"2026-12-25T00:00:00Z","step":"undo","event":"begin"}`, PhaseUndoing},
+		{9, "", "", `{"step":"undo","event":"begin"}` + "\n" + `{"step":"undo","event":"revoked"}`, PhaseMaybeVoter},
+		{8, "", "", `{"time":"2026-12-25T00:00:00Z","step":"undo","event":"removed"}`, PhaseUndone}, // added by 7c1f8e5
+	} {
+		dir, _ := cutJournal(t, handedOver, test.entries, test.old, test.new)
+		if path := filepath.Join(dir, datadir.StateFolder, journalName); test.more != "" {
+			text, _ := os.ReadFile(path)
+			put(t, path, string(text)+test.more+"\n")
+		}
+		if test.want == PhaseUndoing {
+			put(t, filepath.Join(dir, etcd.Database), "") // the learner's, whose log is elsewhere
+		}
+		p := openDir(t, dir)
+		p.storeChanges()
+		if state := p.State(); state.Phase != test.want || state.MemberID == 0 || state.Plan.Leftover || !p.journal.isFormat1 {
+			t.Errorf("%+v: got %+v with %+v", test, state, state.Plan)
 		}
 	}
 }
@@ -142,6 +187,8 @@ func TestOutside(t *testing.T) {
 		{"", "", false, ""},
 		{"", "", true, "run: kill "},
 		{`"unit":"etcd-m2.service",`, "", false, ""},
+		{`"unit":"x; reboot",`, "multi-user.target.wants/x; reboot", false, ""},
+		{`"unit":"ssh.service",`, "multi-user.target.wants/ssh.service", false, ""},
 		{`"unit":"etcd-m2.service",`, "multi-user.target.wants/etcd-m2.service", false, "run: systemctl disable --now etcd-m2.service; then"},
 		{`"unit":"p.service","drop_in":true,`, "p.service.d/zz-etcdops-member.conf", true, "zz-etcdops-member.conf && systemctl daemon-reload && systemctl restart p.service; then"},
 	} {

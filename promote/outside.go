@@ -1,13 +1,18 @@
 package promote
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"syscall"
 
+	"etcdops/discover"
 	"etcdops/discover/datadir"
+	"etcdops/discover/member"
 	"etcdops/promote/etcd"
 )
 
@@ -63,22 +68,28 @@ func (j *journal) outside() *OutsideError {
 		e.pid = etcd.LockHolder(j.data.Path(etcd.Database))
 		e.running = e.pid != 0 || errors.Is(err, datadir.ErrLocked)
 	}
+	// Root is told to run the command, but the service's user can write the journal.
 	_, missing := os.Lstat(o.file())
-	e.hasUnit = o.Unit != "" && missing == nil
-	switch e.startsProxy = e.hasUnit && o.ProxyUnit != ""; {
+	e.hasUnit = missing == nil && unitName.MatchString(o.Unit) && (o.DropIn || strings.HasPrefix(o.Unit, "etcd-"))
+	hasProxyUnit := unitName.MatchString(o.ProxyUnit)
+	switch e.startsProxy = e.hasUnit && hasProxyUnit; {
 	case e.hasUnit && o.DropIn:
-		e.RunBy, e.command = o.Unit, fmt.Sprintf("rm %s && systemctl daemon-reload && systemctl restart %s", o.file(), o.Unit)
+		e.RunBy, e.command = o.Unit, "rm "+o.file()+" && systemctl daemon-reload && systemctl restart "+o.Unit
 	case e.hasUnit:
-		if e.RunBy, e.command = o.Unit, "systemctl disable --now "+o.Unit; o.ProxyUnit != "" {
+		if e.RunBy, e.command = o.Unit, "systemctl disable --now "+o.Unit; hasProxyUnit {
 			e.command += " && systemctl enable --now " + o.ProxyUnit
 		}
 	case !e.running:
 		return nil
 	case e.pid != 0:
-		e.RunBy, e.command = fmt.Sprint("process ", e.pid), fmt.Sprint("kill ", e.pid)
+		if e.RunBy, e.command = fmt.Sprint("process ", e.pid), fmt.Sprint("kill ", e.pid); hasProxyUnit {
+			e.command += " && systemctl enable " + o.ProxyUnit
+		}
 	}
 	return e
 }
+
+var unitName = regexp.MustCompile(`^\w[\w@:.-]*\.service$`)
 
 // StopHint says how to stop that etcd for good.
 func (e *OutsideError) StopHint() string {
@@ -107,20 +118,46 @@ func (p *Promoter) InTheWay() *OutsideError {
 	return nil
 }
 
-// stopOutside tells an etcd that ba54547 started to stop, but only for --continue and --abort.
-func (p *Promoter) stopOutside() error {
+// stopOutside tells an etcd that ba54547 started to stop, but only for --continue and --abort, and only if
+// the agent can start it again and the cluster can do without it in the meantime.
+func (p *Promoter) stopOutside(ctx context.Context) error {
 	var isAsked bool
 	p.locked(func() { isAsked = p.last.Running })
-	switch e := p.Outside(); {
+	e := p.Outside()
+	switch {
 	case e == nil:
 		return nil
 	case e.hasUnit || !isAsked:
 		return e
-	case e.pid != 0: // otherwise it is exiting
-		p.Sayf("stopping the etcd that an earlier version of etcdops started, process %d", e.pid)
-		_ = syscall.Kill(e.pid, syscall.SIGTERM) // the caller waits for its lock
+	case e.pid == 0: // it is exiting
+		return nil
 	}
+	if plan := &p.journal.Plan; !p.Phase().IsUndo() {
+		if err := plan.Program().CheckFlags(ctx, plan.EtcdFlags); err != nil {
+			return err
+		}
+		if p.Phase() != PhaseLearner && !p.hasQuorumWithout(ctx) {
+			return fmt.Errorf("%w; writes will fail while it restarts", e)
+		}
+	}
+	p.Sayf("stopping the etcd that an earlier version of etcdops started, process %d", e.pid)
+	_ = syscall.Kill(e.pid, syscall.SIGTERM) // the caller waits for its lock
 	return nil
+}
+
+// hasQuorumWithout reports whether the other voters are known to be a healthy majority.
+func (p *Promoter) hasQuorumWithout(ctx context.Context) bool {
+	last, err := p.Follower.Refresh(ctx)
+	voters, healthy := 0, 0
+	for _, m := range p.Follower.Inspector("", "").Inspect(ctx, last.Members) {
+		if m.Role != discover.RoleVoter {
+			continue
+		}
+		if voters++; m.ID != p.journal.MemberID && m.Status == member.Healthy {
+			healthy++
+		}
+	}
+	return err == nil && healthy > voters/2
 }
 
 // adopt records that the member's etcd is the agent's child from now on. Any other etcd in its data directory

@@ -26,9 +26,6 @@ func (p *Promoter) promoteNew(ctx context.Context, plan *Plan) error {
 	if plan.AddOnly {
 		return p.stage(ctx, plan)
 	}
-	if err := p.setStaged(nil); err != nil {
-		return err
-	}
 	journal, err := createJournal(new(p.recordService(*plan)))
 	if err != nil {
 		return err
@@ -36,6 +33,11 @@ func (p *Promoter) promoteNew(ctx context.Context, plan *Plan) error {
 	p.locked(func() { p.journal = journal })
 	fmt.Fprintln(p.Journaled, "plan")
 	p.logOverrides()
+	if p.staged != nil { // from now on, an undo looks for its learner
+		if err := errors.Join(p.record(StepAdd, eventBegin), p.setStaged(nil)); err != nil {
+			return &HalfwayError{StepAdd, err}
+		}
+	}
 	return p.promote(ctx)
 }
 

@@ -91,12 +91,14 @@ func (p *Promoter) setStaged(s *Staged) error {
 		return err
 	}
 	defer dir.Close()
-	if p.staged != nil {
-		err = dir.Remove(p.staged.file)
-	}
-	if s != nil && err == nil {
+	if s != nil {
 		text, _ := json.Marshal(s) // can't fail for this type
 		err = dir.WriteFile(stagedName, append(text, '\n'), 0o600)
+	}
+	if old := p.staged; err == nil && old != nil {
+		if isReplaced := s != nil && old.file == stagedName || p.journal != nil && old.file == journalName; !isReplaced {
+			err = dir.Remove(old.file)
+		}
 	}
 	if err == nil {
 		p.locked(func() { p.staged = s })

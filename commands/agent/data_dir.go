@@ -50,13 +50,11 @@ func (a *agent) openDataDir() (err error) {
 	} else if err != nil { // etcd must run even if a file that only the proxy needs is missing
 		a.logger.Warn("TLS files not loaded, etcdops might be unable to reach the other members", "error", err)
 	}
-	if hasLog || p.Phase().IsMember() && a.conf.DiscardData {
-		if err := a.discardMember(hasLog); err != nil {
-			return err
-		}
-	}
 	if outside := p.InTheWay(); outside != nil {
 		return console.Fail(console.ExitRefused, outside, outside.TakeOverHint())
+	}
+	if hasLog || p.Phase().IsMember() && a.conf.DiscardData {
+		return a.discardMember(hasLog)
 	}
 	return nil
 }

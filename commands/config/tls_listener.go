@@ -216,7 +216,7 @@ func (c *Config) copyFormerCert(to *datadir.Dir) error {
 	return from.WriteFile(marker, []byte("The certificate is now in "+to.Path("")+".\n"), 0o600)
 }
 
-// newSelfSigned creates the same certificate as etcd's SelfCert (client/pkg/transport/listener.go).
+// newSelfSigned creates a certificate like etcd's SelfCert (client/pkg/transport/listener.go), but with P-256.
 // We don't call SelfCert, because it follows symbolic links of other users when it writes the
 // files.
 func newSelfSigned(hosts []string, years int) (cert, key []byte, err error) {
