@@ -104,7 +104,8 @@ func (j *journal) translatePlan(old *plan1, hasLog bool) {
 	// Format 1 doesn't say whether a failed join had left a folder behind.
 	_, notRenamed := j.data.Lstat(plan.renamed(etcd.MemberFolder))
 	_, missing := j.data.Lstat(etcd.MemberFolder)
-	plan.Leftover = notRenamed == nil || missing == nil && !hasLog && (!j.has("aside", eventDone) || j.has(stepUndo, eventBegin))
+	isLearners := j.has("aside", eventDone) && !j.has(stepUndo, "cleared") && !j.has(stepUndo, eventDone)
+	plan.Leftover = notRenamed == nil || missing == nil && !hasLog && !isLearners
 }
 
 // translateEntries keeps the entries that begin a phase. An unfinished hand-over is repeated, because the

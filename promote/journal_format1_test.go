@@ -119,9 +119,11 @@ func TestFormat1Leftover(t *testing.T) {
 	}{
 		{5, "member/snap/db", true},  // aside begin
 		{8, "member/snap/db", false}, // start done
+		{9, "member/snap/db", false}, // undo begin
+		{10, "member/snap/db", true}, // undo cleared
 		{8, "member.STAMP/snap/db", true},
 	} {
-		dir, _ := cutJournal(t, handedOver, test.entries)
+		dir, _ := cutJournal(t, undone, test.entries)
 		stamp := openDir(t, dir).State().Plan.Stamp
 		put(t, filepath.Join(dir, strings.Replace(test.file, "STAMP", stamp, 1)), "")
 		if got := openDir(t, dir).State().Plan.Leftover; got != test.want {
