@@ -22,6 +22,7 @@ type attempt struct {
 	response body          // the body of the final response
 	sending  chan struct{} // closed when sendBody has returned; nil if it wasn't started
 	begun    bool          // the client has received the header of the final response
+	sent     bool          // m.sent at the end of run; after that, m may belong to another request
 }
 
 // run sends the request and relays the response, and reports whether the client's connection stays
@@ -44,6 +45,7 @@ func (a *attempt) run() (open bool, err error) {
 		err = a.cause(err)
 	}
 	reusable := !a.m.defrag.Load() && x.body.ended.Load() && a.response.ended.Load() && !a.head.last && r.Buffered() == 0 && w.Flush() == nil
+	a.sent = a.m.sent
 	x.release(a.m, reusable)
 	return open, err
 }

@@ -277,7 +277,7 @@ func (x *exchange) hold(t *retryState) bool {
 // failed handles a failed attempt. If it returns final = false, the caller tries the next member.
 func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final bool) {
 	e, streamed := a.m.ep, a.sending != nil
-	t.sent = t.sent || a.m.sent
+	t.sent = t.sent || a.sent
 	no, isRefused := errors.AsType[*refusal](err)
 	switch {
 	case isRefused && !x.answered:
@@ -310,7 +310,7 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 			_ = c.Close() // not TLS's Close, which would end the stream cleanly
 		}
 		return false, true
-	case !a.m.sent:
+	case !a.sent:
 		t.add(e, err, stats.Unprocessed)
 		return false, false
 	case read && !streamed && !x.answered && !t.resent:
