@@ -7,17 +7,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"net/url"
 	"os"
-	"os/signal"
 	"os/user"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"etcdops/commands/console"
@@ -247,15 +244,4 @@ func (c *Config) CheckDataDir() error {
 		return c.BadFile(&c.DataDir, "check the path and the permissions with: ls -ld "+dir, "%v", err)
 	}
 	return nil
-}
-
-// Logger returns the configured logger. It also ignores SIGPIPE, so that the process keeps running if
-// the reader of its log exits, such as an ssh session or systemd-journald.
-func (c *Config) Logger(w io.Writer) *slog.Logger {
-	signal.Ignore(syscall.SIGPIPE)
-	opts := &slog.HandlerOptions{Level: c.LogLevel}
-	if c.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(w, opts))
-	}
-	return slog.New(slog.NewTextHandler(w, opts))
 }
