@@ -7,19 +7,36 @@ import (
 	"strings"
 )
 
-// Exit codes. They must never change, because scripts rely on them.
+// Exit codes. They must never change, because scripts rely on them. ExitCodes has their meanings.
 const (
-	ExitDone        = 0   // success
-	ExitFailed      = 1   // the command or a check failed
-	ExitUsage       = 2   // the command line, the environment or the config file is wrong
-	ExitNoCluster   = 3   // no cluster was found
-	ExitRefused     = 4   // refused, nothing was changed
-	ExitHalfway     = 5   // interrupted after some steps: continue or undo
-	ExitClusterFull = 6   // the cluster already has all its members
-	ExitLocked      = 7   // another process holds the lock
-	ExitNoProxy     = 8   // no proxy is running here
-	ExitInterrupted = 130 // stopped by SIGINT or SIGTERM
+	ExitDone        = 0
+	ExitFailed      = 1
+	ExitUsage       = 2
+	ExitNoCluster   = 3
+	ExitRefused     = 4
+	ExitHalfway     = 5
+	ExitClusterFull = 6
+	ExitLocked      = 7
+	ExitNoProxy     = 8
+	ExitInterrupted = 130
 )
+
+// ExitCodes is the table of exit codes in the man page. README.md has the same rows.
+var ExitCodes = []struct {
+	Code    int
+	Meaning string
+}{
+	{ExitDone, "success"},
+	{ExitFailed, "the command failed, or a check found a problem"},
+	{ExitUsage, "the command line, an environment variable or the config file is wrong"},
+	{ExitNoCluster, "no cluster was found"},
+	{ExitRefused, "the command was refused, and nothing was changed"},
+	{ExitHalfway, "the command was interrupted after some steps: continue or undo them"},
+	{ExitClusterFull, "the cluster already has all its members"},
+	{ExitLocked, "another process is using the data directory, or a promotion is already running"},
+	{ExitNoProxy, "no proxy is running on this machine, or in this data directory"},
+	{ExitInterrupted, "stopped by SIGINT or SIGTERM"},
+}
 
 // Failure is an error with an exit code and a hint.
 //
