@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"etcdops/commands/console"
+	"etcdops/commands/flags"
 )
 
 func TestFlagsStandAnywhere(t *testing.T) {
@@ -60,5 +61,29 @@ func TestEtcdGetsItsLineRaw(t *testing.T) {
 				t.Errorf("got %+v, want %s", got, want)
 			}
 		})
+	}
+}
+
+func TestConfigIsConfigFile(t *testing.T) {
+	env, _, _ := testEnv()
+	for line, want := range map[string]string{
+		"proxy start --config a.yml":            "--config-file=a.yml",
+		"proxy start -config=a.yml --name n":    "--config-file=a.yml --name=n",
+		"proxy discover --config a.yml":         "--config-file=a.yml",
+		"proxy members --config a.yml":          "--config-file=a.yml",
+		"proxy members --config=a.yml":          "--config-file=a.yml",
+		"proxy start --config":                  "--config=true", // etcd's old switch
+		"proxy start --config --name n":         "--config=true --name=n",
+		"proxy discover -config -name n":        "--config=true --name=n",
+		"proxy start --config=true":             "--config=true",
+		"proxy start --config=0 --config a.yml": "--config=0 --config-file=a.yml",
+	} {
+		parsed, err := flags.Parse(program(newApp(env)), strings.Fields(line))
+		if err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+		if argv, err := parsed.Argv(); err != nil || strings.Join(argv[3:], " ") != want {
+			t.Errorf("%s: got %q, %v, want %s", line, argv, err, want)
+		}
 	}
 }

@@ -40,6 +40,9 @@ func Color() cli.Flag {
 	}
 }
 
+// ConfigFile is the name of the flag for a config file. It can also be written as --config.
+const ConfigFile = "config-file"
+
 // Output is the name of the flag that OutputFlag returns.
 const Output = "output"
 

@@ -109,6 +109,9 @@ func (l *Line) addFlag(word string, next []string) ([]string, error) {
 		l.Help, l.HelpAll = true, l.HelpAll || name == "help-all"
 		return next, nil
 	}
+	if name == "config" && l.meansConfigFile(value, hasValue, next) {
+		name = ConfigFile
+	}
 	flag, level := l.find(name)
 	switch {
 	case flag == nil:
@@ -136,6 +139,21 @@ func (l *Line) addFlag(word string, next []string) ([]string, error) {
 	}
 	l.flags[level] = append(l.flags[level], fmt.Sprintf("--%s=%s", name, value))
 	return next, nil
+}
+
+// meansConfigFile reports whether --config stands for --config-file. Some commands also have etcd's
+// old switch --config, which is ignored. It has no value, or true or false after "=".
+func (l *Line) meansConfigFile(value string, hasValue bool, next []string) bool {
+	file, _ := l.find(ConfigFile)
+	oldSwitch, _ := l.find("config")
+	switch {
+	case file == nil || oldSwitch == nil:
+		return file != nil
+	case hasValue:
+		_, notBool := strconv.ParseBool(value)
+		return notBool != nil
+	}
+	return len(next) > 0 && !strings.HasPrefix(next[0], "-")
 }
 
 func checkValue(flag cli.Flag, name, value string) (err error) {
