@@ -50,7 +50,7 @@ func refuseBadInput(t *testing.T, inputs map[string]badInput) {
 const (
 	memberHint   = "use scheme, host and port, such as http://10.0.0.4:2380"
 	urlHint      = "use URLs such as http://127.0.0.1:2379 or unix:///run/etcd.sock"
-	clusterForm  = "use the form name=http://host:2380"
+	clusterForm  = "use the form http://host:2380 or name=http://host:2380"
 	startHint    = "run etcdops proxy start --help for its flags and examples"
 	durationHint = "use a time such as 5s"
 )
@@ -171,9 +171,17 @@ var badInputs = map[string]badInput{
 		`proxy start --log-level loud`, nil, console.ExitUsage,
 		`--log-level: "loud" is not one of debug, info, warn, error`, "use one of: debug, info, warn, error",
 	},
-	"initial cluster without names": {
-		`proxy start --initial-cluster http://127.0.0.1:2380`, nil, console.ExitUsage,
-		`--initial-cluster: bad entry "http://127.0.0.1:2380": it has no "=" between a name and a peer URL`, clusterForm,
+	"initial cluster of a member without names": {
+		`member start -- --name m1 --initial-cluster m1=http://127.0.0.1:2380,http://127.0.0.2:2380`, nil, console.ExitUsage,
+		"--initial-cluster: http://127.0.0.2:2380 has no name, and a member needs the names", "put each member's --name before its URL: NAME=http://127.0.0.2:2380",
+	},
+	"--config for a member": {
+		`member start -- --config none.yml`, nil, console.ExitUsage,
+		"etcd's --config takes no file", "did you mean --config-file?",
+	},
+	"--config without a file": {
+		`proxy members --config`, nil, console.ExitUsage,
+		"--config-file needs a value", "use --config-file VALUE",
 	},
 	"initial cluster without scheme": {
 		`proxy start --initial-cluster m1=127.0.0.1:2380`, nil, console.ExitUsage,
@@ -191,7 +199,7 @@ var badInputs = map[string]badInput{
 		`proxy members`,
 		[]string{"ETCD_INITIAL_CLUSTER=m1"},
 		console.ExitUsage,
-		`ETCD_INITIAL_CLUSTER: bad entry "m1": it has no "=" between a name and a peer URL`, clusterForm,
+		`ETCD_INITIAL_CLUSTER: bad entry "m1": the URL has no scheme: http:// or https:// is missing`, clusterForm,
 	},
 	"config file that is not there": {
 		`proxy discover --config-file none.yml`, nil, console.ExitUsage,

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
@@ -16,6 +17,7 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/flags"
+	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
@@ -123,6 +125,9 @@ func (m *memberStart) run(ctx context.Context) error {
 	case !isPromoting && !discovers && wasProxy:
 		return m.refuseProxyFolder()
 	case !isPromoting && !discovers:
+		if err := checkNames(values["initial-cluster"]); err != nil {
+			return err
+		}
 		return m.becomeEtcd(ctx)
 	}
 	m.fallback = cmp.Or(m.fallback, values[fallbackFlag].Text, fallbackProxy)
@@ -149,6 +154,17 @@ func (m *memberStart) run(ctx context.Context) error {
 		return err
 	}
 	return m.join(ctx, wasProxy)
+}
+
+// checkNames returns an error if a peer URL in --initial-cluster has no name. A proxy accepts that, but
+// etcd would only report an empty URL.
+func checkNames(initialCluster config.Value) error {
+	for _, entry := range config.SplitList(initialCluster.Text) {
+		if urls, err := discover.ParseInitialCluster(entry); err == nil && !strings.Contains(entry, "=") {
+			return console.UsageError("put each member's --name before its URL: NAME="+urls[0], "%s: %s has no name, and a member needs the names", initialCluster.Where, urls[0])
+		}
+	}
+	return nil
 }
 
 func (m *memberStart) findEtcd(ctx context.Context) (err error) {

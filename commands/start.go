@@ -39,18 +39,22 @@ Examples:
 	}
 }
 
-// waitForConfig is like readConfig, but waits for a missing config file. It returns nil if a signal
-// arrives first.
+// waitForConfig reads the proxy's settings, and waits for a missing config file. It returns nil if a
+// signal arrives first.
 func waitForConfig(c *cli.Context, env *Env) (conf *config.Config, err error) {
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	err = agent.Retry(ctx, nil, &config.Config{}, env.Stderr, func() error {
-		conf, err = readConfig(c, env)
+		values, err := config.ReadForStart(c, env.Getenv)
+		if err == nil {
+			conf, err = values.Parse()
+		}
 		return err
 	})
 	return conf, err
 }
 
+// readConfig reads the settings of a command that doesn't start a proxy.
 func readConfig(c *cli.Context, env *Env) (*config.Config, error) {
 	values, err := config.Read(c, env.Getenv)
 	if err != nil {

@@ -43,7 +43,7 @@ type Config struct {
 	DiscoveryTLS *tls.Config // for v2 and v3 discovery; nil = the system's CAs, and http for endpoints without a scheme
 
 	SRVDomain, SRVName string // etcd's --discovery-srv and --discovery-srv-name
-	InitialCluster     string // etcd's --initial-cluster, "name=peerURL,…"
+	InitialCluster     string // etcd's --initial-cluster, "name=peerURL,…"; the names are optional
 
 	// Endpoints are client URLs of members, for machines that can't reach the peer URLs. The other
 	// members are then also asked at their client URLs.
@@ -119,7 +119,7 @@ func (c Config) updateFlags(saved string) string {
 		case name == "discovery":
 			flag = Config{DiscoveryURL: value}.canonicalFlags()
 		case name == "initial-cluster":
-			flag = Config{InitialCluster: "m=" + strings.ReplaceAll(value, ",", ",m=")}.canonicalFlags()
+			flag = Config{InitialCluster: value}.canonicalFlags()
 		case name == "endpoints" && c.IgnoresEndpoints:
 			continue
 		}

@@ -125,7 +125,8 @@ func ParseSRVDomain(raw string) error {
 
 // ParseInitialCluster returns the peer URLs in the value of --initial-cluster, in the given order
 // and without duplicates. As in etcd, names may be repeated, entries may be surrounded by white
-// space, and empty entries are ignored (client/pkg/types/urlsmap.go).
+// space, and empty entries are ignored (client/pkg/types/urlsmap.go). Unlike in etcd, names may be
+// left out, because the peers tell the real ones.
 func ParseInitialCluster(value string) ([]string, error) {
 	var peerURLs []string
 	for entry := range strings.SplitSeq(value, ",") {
@@ -139,31 +140,32 @@ func ParseInitialCluster(value string) ([]string, error) {
 		peerURLs = appendNew(peerURLs, peerURL)
 	}
 	if len(peerURLs) == 0 {
-		return nil, badSource(strings.TrimSpace(value), "it lists no members", "use --initial-cluster name=http://host:2380,… or leave it out")
+		return nil, badSource(strings.TrimSpace(value), "it lists no members", "use --initial-cluster http://host:2380,… or leave it out")
 	}
 	return peerURLs, nil
 }
 
-// parseEntry reads name=peerURL. An error is a *BadSourceError.
+// parseEntry reads name=peerURL, or only a peer URL. An error is a *BadSourceError.
 func parseEntry(entry string) (name, peerURL string, err error) {
 	name, rawURL, found := strings.Cut(entry, "=")
-	name, rawURL = strings.TrimSpace(name), strings.TrimSpace(rawURL)
-	switch {
-	case !found:
-		err = errors.New(`it has no "=" between a name and a peer URL`)
-	case name == "":
-		err = errors.New(`it has no name before the "="`)
-	case rawURL == "":
+	if !found {
+		name, rawURL = "", entry
+	}
+	if rawURL = strings.TrimSpace(rawURL); rawURL == "" {
 		err = errors.New(`it has no peer URL after the "="`)
-	default:
+	} else {
 		peerURL, err = parsePeerURL(rawURL)
 	}
 	if err != nil {
-		bad := badSource(entry, err.Error(), "use the form name=http://host:2380")
-		bad.Problem = "bad entry " + bad.Problem
-		return "", "", bad
+		return "", "", badEntry(entry, err.Error())
 	}
-	return name, peerURL, nil
+	return strings.TrimSpace(name), peerURL, nil
+}
+
+func badEntry(entry, reason string) *BadSourceError {
+	bad := badSource(entry, reason, "use the form http://host:2380 or name=http://host:2380")
+	bad.Problem = "bad entry " + bad.Problem
+	return bad
 }
 
 // parsePeerURL accepts the same peer URLs as etcd, except unix sockets, because a proxy asks its

@@ -29,6 +29,7 @@ func TestParseInitialCluster(t *testing.T) {
 			"white space and empty entries", " a = http://a:2380 ,\n b=http://b:2380 , ,",
 			[]string{"http://a:2380", "http://b:2380"},
 		},
+		{"without names", "http://a:2380, b=http://b:2380,=http://c:2380", []string{"http://a:2380", "http://b:2380", "http://c:2380"}},
 		{"repeated URLs", "a=http://a:2380,b=http://a:2380", []string{"http://a:2380"}},
 		{"ipv6 with a zone", "a=http://[fe80::1%25eth0]:2380", []string{"http://[fe80::1%25eth0]:2380"}},
 		{"scheme in capitals", "a=HTTP://a:2380", []string{"http://a:2380"}},
@@ -49,8 +50,8 @@ func TestParseInitialClusterNamesTheBadEntry(t *testing.T) {
 		entry  string
 		reason string
 	}{
-		{"no equals sign", "a=http://a:2380,http://b:2380", "http://b:2380", `no "="`},
-		{"no name", "=http://a:2380", "=http://a:2380", "no name"},
+		{"only a name", "a=http://a:2380,b", "b", "no scheme"},
+		{"no name, no port", "http://a", "http://a", "no port"},
 		{"no URL", "a= ,b=http://b:2380", "a=", "no peer URL"},
 		{"no scheme, a name", "a=host:2380", "a=host:2380", "no scheme"},
 		{"no scheme, an address", "a=10.0.0.1:2380", "a=10.0.0.1:2380", "no scheme"},
@@ -132,4 +133,19 @@ func FuzzParseInitialCluster(f *testing.F) {
 			t.Fatal("no error and no peer URL")
 		}
 	})
+}
+
+func TestNamesDoNotMatterToTheClusterFile(t *testing.T) {
+	named := Config{InitialCluster: "a=http://a:2380,b=http://b:2380"}.canonicalFlags()
+	if got := (Config{InitialCluster: "http://b:2380,x=http://a:2380"}).canonicalFlags(); got != named {
+		t.Errorf("got %q, want %q", got, named)
+	}
+}
+
+func TestRegistrationsNeedNames(t *testing.T) {
+	for _, value := range []string{"http://a:2380", "=http://a:2380"} {
+		if r := newRegistration("1", value, 1); !strings.Contains(r.Problem, "no name") {
+			t.Errorf("%s: got %+v", value, r)
+		}
+	}
 }

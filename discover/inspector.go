@@ -84,7 +84,7 @@ func (i *Inspector) list(ctx context.Context, clientURL, serverName string, isKn
 		return i.list(ctx, clientURL, serverName, false) // this call returns the cause
 	case err != nil:
 		if peer, peerErr := getPeer(ctx, i.dialer(serverName), clientURL, "/members"); peerErr == nil && peer.Header.Get(clusterIDHeader) != "" {
-			err = errors.New("this is a peer URL: use --initial-cluster NAME=URL")
+			err = errors.New("this is a peer URL: use --initial-cluster")
 		}
 		return 0, nil, answer, err
 	}

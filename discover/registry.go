@@ -185,7 +185,11 @@ func newRegistry(value string, members []Registration) (*Registry, error) {
 func newRegistration(id, value string, created uint64) Registration {
 	r := Registration{ID: remote.OneLine(id), Created: created}
 	for entry := range strings.SplitSeq(value, ",") {
-		name, peerURL, err := parseEntry(strings.TrimSpace(entry))
+		entry = strings.TrimSpace(entry)
+		name, peerURL, err := parseEntry(entry)
+		if err == nil && name == "" { // etcd needs it
+			err = badEntry(entry, "it has no name before the peer URL")
+		}
 		if err != nil {
 			return Registration{ID: r.ID, Created: created, Problem: remote.OneLine(err.Error())}
 		}

@@ -34,7 +34,7 @@ func (s settings) read(t *testing.T) (conf *Config, path string, err error) {
 		s.args += " --config-file=" + path
 	}
 	app := &cli.App{Flags: Flags(nil), Action: func(c *cli.Context) error {
-		values, err := Read(c, getenv)
+		values, err := ReadForStart(c, getenv)
 		if err == nil {
 			conf, err = values.Parse()
 		}
@@ -91,6 +91,9 @@ func TestRead(t *testing.T) {
 		{"a flag over the old name in the file", settings{args: "--trusted-ca-file a", file: "client-transport-security: {ca-file: b}"}, func(c *Config) any { return &c.TrustedCAFile }, "a", "--trusted-ca-file"},
 		{"endpoints without a scheme", settings{args: "--endpoints A:1"}, func(c *Config) any { return &c.Sources.Endpoints }, "[http://a:1]", "--endpoints"},
 		{"endpoints without a scheme, with a CA", settings{file: "endpoints: [a:1, http://b:1/]\ncacert: ca"}, func(c *Config) any { return &c.Sources.Endpoints }, "[https://a:1 http://b:1]", "endpoints in FILE"},
+		{"etcd's old switch config", settings{args: "--config", environ: map[string]string{"ETCD_CONFIG": "none.yml"}, file: "config: none.yml"}, name, "default", "--name"},
+		{"a peer URL without a name, in a variable", settings{environ: map[string]string{"ETCD_INITIAL_CLUSTER": "http://a:1"}}, func(c *Config) any { return &c.Sources.InitialCluster }, "http://a:1", "ETCD_INITIAL_CLUSTER"},
+		{"file: peer URLs with and without a name", settings{file: "initial-cluster: [http://a:1, b=http://b:1]"}, func(c *Config) any { return &c.Sources.InitialCluster }, "http://a:1,b=http://b:1", "initial-cluster in FILE"},
 		{"a member's flags and variables", settings{args: "--enable-v2 --heartbeat-interval 100 --name f", environ: map[string]string{"ETCD_ENABLE_V2": "perhaps"}}, name, "f", "--name"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

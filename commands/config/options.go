@@ -3,10 +3,12 @@ package config
 import (
 	"slices"
 	"strings"
+
+	"etcdops/commands/flags"
 )
 
 // FileFlag is the flag for the config file.
-const FileFlag = "config-file"
+const FileFlag = flags.ConfigFile
 
 // tlsVersions are etcd's names (client/pkg/tlsutil/versions.go).
 var tlsVersions = []string{"TLS1.2", "TLS1.3"}
@@ -18,7 +20,7 @@ func (c *Config) options() []option {
 	d := &c.Sources
 	return slices.Concat(
 		group("",
-			option{name: "initial-cluster", field: &d.InitialCluster, usage: "find the cluster through the peer URLs of these members: `NAME=URL`,…"},
+			option{name: "initial-cluster", field: &d.InitialCluster, usage: "find the cluster through these peer `URLS`, with or without NAME= before each"},
 			option{name: "endpoints", proxyOnly: true, field: &d.Endpoints, usage: "or through these client `URLS`, if this machine can't reach the peer URLs"},
 			option{name: "discovery-srv", field: &d.SRVDomain, usage: "or through the SRV records of this DNS `DOMAIN`"},
 			option{name: "listen-client-urls", field: &c.ListenClientURLs, value: "http://localhost:2379", example: "http://127.0.0.1:2379 or unix:///run/etcd.sock", usage: "listen for clients on these `URLS`: http, https or unix"},
@@ -95,7 +97,7 @@ func (c *Config) options() []option {
 			option{name: "cipher-suites", field: &c.CipherSuites, usage: "`SUITES` of TLS 1.2; if not set, those that Go considers secure. Those of TLS 1.3 are always enabled"}),
 
 		group("Process",
-			option{name: FileFlag, field: new(string), usage: "YAML `FILE` with these flags as keys; flags and ETCD_ variables override it"},
+			option{name: FileFlag, field: new(string), usage: "YAML `FILE` with these flags as keys; flags and ETCD_ variables override it. Short form: --config"},
 			option{name: "listen-metrics-urls", field: &c.ListenMetricsURLs, example: "http://127.0.0.1:2381", usage: "serve /livez, /readyz and /metrics on these `URLS`: http or https"},
 			option{
 				name: "log-level", field: &c.LogLevel, value: "info", values: []string{"debug", "info", "warn", "error"},

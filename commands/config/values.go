@@ -17,7 +17,20 @@ import (
 
 // Read returns the settings in a command's flags, the environment and the config file. As in etcd,
 // an empty variable counts as not set. Unlike in etcd, flags and variables override the file.
+//
+// Relative paths in the file start in the file's folder, so that a command can read the config file of a
+// service from anywhere. If a path exists only in the current folder, that one is used.
 func Read(c *cli.Context, getenv func(string) string) (Values, error) {
+	return read(c, getenv, true)
+}
+
+// ReadForStart is like Read, but all relative paths start in the current folder, as in etcd. A proxy
+// creates its data directory, so the place must not depend on what exists.
+func ReadForStart(c *cli.Context, getenv func(string) string) (Values, error) {
+	return read(c, getenv, false)
+}
+
+func read(c *cli.Context, getenv func(string) string, resolvesPaths bool) (Values, error) {
 	fromFile, fromVariables, fromFlags := Values{}, variables(getenv), Values{}
 	for _, name := range settingNames() {
 		if c.IsSet(name) {
@@ -28,6 +41,9 @@ func Read(c *cli.Context, getenv func(string) string) (Values, error) {
 		var err error
 		if fromFile, err = readFile(file, false); err != nil {
 			return nil, err
+		}
+		if resolvesPaths {
+			fromFile.resolvePaths(file.Text)
 		}
 	}
 	fromVariables.leaveToOthers(fromFile, fromVariables, fromFlags)
@@ -101,6 +117,8 @@ func (v Values) readArgs(args []string) error {
 		case name == "etcd":
 			return console.UsageError("put --etcd before the --, for example: etcdops member start --etcd PATH -- --name m1", "--etcd isn't a flag of etcd")
 		case hasValue:
+		case name == "config" && len(args) > 0 && !strings.HasPrefix(args[0], "-"):
+			return console.UsageError("did you mean --config-file?", "etcd's --config takes no file")
 		case isBool, !isKnown && (len(args) == 0 || strings.HasPrefix(args[0], "-")):
 			value = "true"
 		case len(args) > 0:
@@ -167,7 +185,7 @@ func (c *Config) EtcdSettings() (map[string]string, error) {
 			continue
 		}
 		text := o.etcdText(given.Text)
-		if isPath := strings.HasSuffix(o.name, "-file") || strings.HasSuffix(o.name, "-dir"); isPath && text != "" {
+		if isPath(o.name) && text != "" {
 			var err error
 			if text, err = filepath.Abs(text); err != nil {
 				return nil, err

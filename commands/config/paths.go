@@ -1,0 +1,36 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// isPath reports whether a setting is the path of a file or a directory.
+func isPath(name string) bool {
+	last := name[strings.LastIndex(name, "-")+1:]
+	return slices.Contains([]string{"file", "dir", "cert", "key", "cacert"}, last)
+}
+
+// resolvePaths makes the relative paths in the values of a config file start in that file's folder. A path
+// that exists only in the current folder stays as it is, because scripts rely on that.
+func (v Values) resolvePaths(file string) {
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+		return // a pipe has no folder
+	}
+	folder := filepath.Dir(file)
+	for name, given := range v {
+		if !isPath(name) || given.Text == "" || filepath.IsAbs(given.Text) {
+			continue
+		}
+		if path := filepath.Join(folder, given.Text); exists(path) || !exists(given.Text) {
+			v[name] = Value{path, given.Where}
+		}
+	}
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
