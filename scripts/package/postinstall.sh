@@ -7,6 +7,13 @@ if [ -e /etc/etcdops/.new ]; then # the service's user must be able to read cert
 elif ! runuser -u etcdops -- test -x /etc/etcdops 2>/dev/null; then
 	echo "etcdops: /etc/etcdops is unchanged, but the packaged service needs: chgrp etcdops /etc/etcdops; chmod g+rx /etc/etcdops"
 fi
+# In a first installation, dpkg passes no previous version, and rpm passes the number of versions.
+case $1:${2:-} in
+configure: | 1:)
+	systemctl --quiet is-active etcdops 2>/dev/null || # somebody's own unit may have the same name
+		echo "etcdops: edit /etc/etcdops/proxy.yaml, then run: systemctl enable --now etcdops"
+	;;
+esac
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
 

@@ -1,22 +1,42 @@
 #!/bin/sh
 set -e
+has_our_group() { [ "$(stat -c %G /etc/etcdops 2>/dev/null)" = etcdops ]; }
 case $1 in
-purge) [ "$(stat -c %G /etc/etcdops 2>/dev/null)" != etcdops ] || rm -rf /etc/etcdops ;; # otherwise it isn't ours
-0) rmdir /etc/etcdops 2>/dev/null || true ;; # rpm, which keeps changed settings
+purge) ! has_our_group || rm -rf /etc/etcdops ;; # otherwise it isn't ours
+0) rmdir /etc/etcdops 2>/dev/null || true ;;     # rpm, which keeps changed settings
 *) exit 0 ;;
 esac
-[ -d /var/lib/etcdops ] || exit 0
-# The service's user controls this directory, so root opens no file there.
-if kept=$(find /var/lib/etcdops/ -name '*.wal' -o -name db -o -name promotion.journal) && [ -z "$kept" ]; then
+
+# may_have_member_data opens no file, because the service's user controls the directory.
+may_have_member_data() {
+	[ -e /var/lib/etcdops ] || [ -L /var/lib/etcdops ] || return
+	found=$(find /var/lib/etcdops/ -name '*.wal' -o -name db -o -name promotion.journal) || return 0
+	[ -n "$found" ]
+}
+
+rest= # the folders that are kept
+if ! may_have_member_data; then
 	rm -rf /var/lib/etcdops || true # may be a mount point
-	[ "$1" = 0 ] || userdel etcdops || true
-	exit 0
+else
+	rest=" /var/lib/etcdops"
+	cat <<-'MESSAGE'
+		etcdops: the data of an etcd member is still in /var/lib/etcdops. If this machine won't be a member again,
+		run on another machine of the cluster:
+		  etcdctl member list
+		  etcdctl member remove ID
+		and here:
+	MESSAGE
 fi
-cat <<'MESSAGE'
-etcdops: the data of an etcd member is still in /var/lib/etcdops. If this machine won't be a member again,
-run on another machine of the cluster:
-  etcdctl member list
-  etcdctl member remove ID
-and here:
-  rm -r /var/lib/etcdops
-MESSAGE
+if has_our_group; then
+	[ -n "$rest" ] || echo "etcdops: your files in /etc/etcdops are kept. If you no longer need them, run:"
+	rest="$rest /etc/etcdops"
+fi
+[ -z "$rest" ] || echo "  rm -r$rest"
+
+# Only the user from sysusers.conf is ours. It stays as long as its files do: a new user might get its ID.
+getent passwd etcdops | grep -q ':etcdops proxy or member:' || exit 0
+if [ -z "$rest" ]; then
+	userdel etcdops || true
+else
+	echo "  userdel etcdops"
+fi
