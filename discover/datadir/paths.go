@@ -75,7 +75,11 @@ func Unnamed(content []byte) (*os.File, error) {
 	}
 	removeErr := os.Remove(file.Name())
 	_, err = file.WriteAt(content, 0)
-	return file, errors.Join(removeErr, err)
+	if err = errors.Join(removeErr, err); err != nil {
+		_ = file.Close()
+		return nil, err
+	}
+	return file, nil
 }
 
 // LockedError means that another process is using the data directory.
@@ -107,14 +111,12 @@ func Lock(dataDir string) (*os.File, error) {
 		pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
 		return nil, &LockedError{dataDir, pid}
 	}
-	if err == nil {
-		err = file.Truncate(0)
-	}
-	if err == nil {
-		_, err = fmt.Fprintln(file, os.Getpid())
-	}
 	if err != nil {
 		return nil, fmt.Errorf("lock the data directory: %w", err)
+	}
+	// The process ID is only for LockedError, so a full disk doesn't prevent the lock.
+	if file.Truncate(0) == nil {
+		_, _ = fmt.Fprintln(file, os.Getpid())
 	}
 	return file, nil
 }
