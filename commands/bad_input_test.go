@@ -93,7 +93,7 @@ var badInputs = map[string]badInput{
 	},
 	"data directory below a file": {
 		`proxy discover --data-dir file/p.etcd`, nil, console.ExitUsage,
-		"--data-dir: stat file/p.etcd: not a directory", "check the path and the permissions with: ls -ld file/p.etcd",
+		"--data-dir: stat file/p.etcd: not a directory", "$DIR/file must be a directory: move that file away, or use another path",
 	},
 	"data directory is a file, discover": {
 		`proxy discover --data-dir file`, nil, console.ExitUsage,

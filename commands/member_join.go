@@ -124,7 +124,7 @@ func (m *memberStart) fallBack(ctx context.Context, registry *discover.Registry)
 func (m *memberStart) runEtcd() (isAsked bool, err error) {
 	cmd, err := m.joiningEtcd()
 	if err != nil {
-		return false, console.Fail(console.ExitFailed, err, "check the permissions of "+os.TempDir())
+		return false, console.Fail(console.ExitFailed, err, datadir.Hint(err, os.TempDir()))
 	}
 	for _, file := range cmd.ExtraFiles {
 		defer file.Close()

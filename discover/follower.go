@@ -13,6 +13,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -192,7 +193,7 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 		file.ClientURLs = s.urls(true)
 	}
 	if err := f.file.write(file); err != nil {
-		s.log.Warn("cluster file not written", "error", err)
+		s.log.Warn("cluster file not written", "error", err, "hint", datadir.Hint(err, s.config.DataDir))
 	}
 	return m
 }

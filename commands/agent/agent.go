@@ -176,7 +176,7 @@ func (a *agent) openControl() error {
 	}
 	a.undo = append(a.undo, stop)
 	if unregister, err := control.Register(a.RunDir, a.Status()); err != nil {
-		a.logger.Warn("not registered: other commands need --data-dir", "error", err)
+		a.logger.Warn("not registered: other commands need --data-dir", "error", err, "hint", datadir.Hint(err, a.RunDir))
 	} else {
 		a.undo = append(a.undo, unregister)
 	}

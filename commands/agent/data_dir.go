@@ -39,9 +39,9 @@ func (a *agent) openDataDir() (err error) {
 	}
 	switch {
 	case err != nil:
-		return console.Fail(console.ExitRefused, fmt.Errorf("look for a member's data: %w", err), "check the permissions of "+a.conf.DataDir)
+		return console.Fail(console.ExitRefused, fmt.Errorf("look for a member's data: %w", err), datadir.Hint(err, a.conf.DataDir))
 	case journalErr != nil && hasLog:
-		return console.Fail(console.ExitRefused, journalErr, "check the permissions of that file, which shows whether this machine is a member")
+		return console.Fail(console.ExitRefused, journalErr, cmp.Or(datadir.Hint(journalErr, a.conf.DataDir), "restore that file, which shows whether this machine is a member"))
 	case journalErr != nil:
 		a.logger.Error("the journal of a promotion can't be read: starting as a proxy", "error", journalErr)
 	}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,7 +91,8 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 	dir := conf.DataDir
 	absolute, _ := filepath.Abs(dir)
 	update := "etcdops proxy promote --update --data-dir " + absolute
-	patience, code, hint := forever, console.ExitFailed, "check the permissions of "+dir+", then start again"
+	patience, code, hint := forever, console.ExitFailed, cmp.Or(datadir.Hint(err, dir), "fix the cause, then start again")
+	diskErr := datadir.DiskError(err.Error())
 	switch {
 	case errors.As(err, &failure):
 		if failure.Code != console.ExitFailed && !failure.MayResolve {
@@ -105,6 +107,9 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 		patience, hint = 0, "only root can give a socket to another user: set only a group of the proxy's user, for example: --unix-socket-owner=:GROUP"
 	case errors.As(err, &listen) && errors.As(err, &lookup):
 		hint = "add " + lookup.Name + " to /etc/hosts, or use an IP address in " + listen.Setting
+	case errors.As(err, &listen) && strings.HasPrefix(listen.URL, "unix") && diskErr != nil:
+		_, socket, _ := strings.Cut(listen.URL, "://")
+		hint = datadir.Hint(diskErr, socket)
 	case errors.As(err, &listen) && strings.HasPrefix(listen.URL, "unix"):
 		hint = "choose a path in " + listen.Setting + " where a socket can be created"
 	case errors.As(err, &listen):
@@ -121,6 +126,8 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 		code, hint = max(exit.Code, console.ExitFailed), "see etcd's log above"
 		if exit.BadAddress() {
 			hint = "if this machine has a new address, run: " + update + " --initial-advertise-peer-urls URL --advertise-client-urls URL"
+		} else if diskErr != nil {
+			hint = datadir.Hint(diskErr, etcdFolder(conf, exit))
 		} else if exit.Code > 0 {
 			hint += "; to change the member's flags: " + update + " -- FLAGS"
 		}
@@ -132,4 +139,12 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 		}
 	}
 	return patience, console.Fail(code, err, hint)
+}
+
+// etcdFolder returns the folder that an error of etcd's disk is about.
+func etcdFolder(conf *config.Config, exit *etcd.ExitError) string {
+	if conf.WALDir != "" && strings.Contains(exit.Text, conf.WALDir) {
+		return conf.WALDir
+	}
+	return conf.DataDir
 }

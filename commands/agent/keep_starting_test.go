@@ -2,6 +2,7 @@ package agent
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"syscall"
@@ -11,6 +12,7 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/promote/etcd"
 	"etcdops/proxy/ports"
 )
 
@@ -54,6 +56,12 @@ func TestExplainStart(t *testing.T) {
 		{"an address in use", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRINUSE}, shortPatience, "ss -ltnp"},
 		{"a port for root", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EACCES}, 0, "CAP_NET_BIND_SERVICE"},
 		{"a folder for root", &ports.ListenError{URL: "unix:///run/p", Err: syscall.EACCES}, forever, "where a socket can be created"},
+		{"a socket on a full disk", &ports.ListenError{URL: "unix:///p", Err: syscall.ENOSPC}, forever, "the disk is full"},
+		{"a quota", fmt.Errorf("lock: %w", syscall.EDQUOT), forever, "the disk quota is used up"},
+		{"a failing disk", fmt.Errorf("lock: %w", syscall.EIO), forever, "journalctl -k"},
+		{"too many open files", fmt.Errorf("lock: %w", syscall.EMFILE), forever, "LimitNOFILE="},
+		{"etcd's disk is full", &etcd.ExitError{Code: 1, Text: "etcd exited: open wal: no space left on device"}, forever, "the disk is full"},
+		{"no file", errors.New("unknown"), forever, "fix the cause"},
 		{"a mistake", console.UsageError("write a", "b"), 0, "write a"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"etcdops/commands/flags"
 	"etcdops/commands/former"
 	"etcdops/discover"
+	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/proxy"
 )
@@ -241,7 +242,7 @@ func (c *Config) CheckDataDir() error {
 		_, err = os.ReadDir(dir)
 	}
 	if err != nil {
-		return c.BadFile(&c.DataDir, "check the path and the permissions with: ls -ld "+dir, "%v", err)
+		return c.BadFile(&c.DataDir, datadir.Hint(err, dir), "%v", err)
 	}
 	return nil
 }

@@ -148,7 +148,7 @@ func (c *Config) selfSigned(secure []url.URL, logger *slog.Logger) (*tls.Certifi
 		}
 	}
 	fail := func(err error) (*tls.Certificate, error) {
-		return nil, console.Fail(console.ExitFailed, fmt.Errorf("create the certificate for --auto-tls: %w", err), "check the permissions of "+c.DataDir)
+		return nil, console.Fail(console.ExitFailed, fmt.Errorf("create the certificate for --auto-tls: %w", err), datadir.Hint(err, c.DataDir))
 	}
 	dir, err := datadir.Make(filepath.Dir(cert), 0o700)
 	if err != nil {

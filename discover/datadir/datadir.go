@@ -114,6 +114,8 @@ func (d *Dir) folder(name string, mode fs.FileMode) (folder *Dir, err error) {
 		return nil, err
 	case before.Mode().Type() == fs.ModeSymlink:
 		return nil, errLink
+	case !before.IsDir():
+		return nil, syscall.ENOTDIR
 	case !Trusted(before):
 		// If every user can write to the parent, another user may have created this directory to
 		// trick us. An ordinary user only checks this if the parent has the sticky bit, like /tmp.

@@ -1,0 +1,72 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Hint returns what an operator can do about an error from a file operation, or "" if err has another
+// cause. The hint is about the path in err, or about path if err has none or only the name of an entry.
+func Hint(err error, path string) string {
+	failed, hasPath := errors.AsType[*fs.PathError](err)
+	if hasPath && strings.Contains(failed.Path, "/") {
+		path = failed.Path
+	}
+	path, _ = filepath.Abs(path) // a service may have another working directory than the user's shell
+	found := existing(path)
+	switch {
+	case errors.Is(err, syscall.ENOSPC) && lacksInodes(found):
+		return "the file system has no free inodes: delete some files; check with: df -i " + found
+	case errors.Is(err, syscall.ENOSPC):
+		return "the disk is full: free some space; check with: df -h " + found
+	case errors.Is(err, syscall.EDQUOT):
+		return fmt.Sprintf("the disk quota is used up: delete files of user %d on the file system of %s, or raise the quota", os.Geteuid(), found)
+	case errors.Is(err, syscall.EROFS):
+		return found + " is on a read-only file system: use another path, mount it read-write, or add it to the unit's ReadWritePaths="
+	case errors.Is(err, syscall.ENOTDIR):
+		return found + " must be a directory: move that file away, or use another path"
+	case errors.Is(err, syscall.EIO):
+		return "the disk of " + found + " may be failing; see the kernel's log with: journalctl -k"
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
+		return "raise the limit on open files: ulimit -n, or LimitNOFILE= in the unit"
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Sprintf("user %d needs access; check the owner and the permissions with: ls -ld %s", os.Geteuid(), found)
+	case hasPath:
+		return "check the path with: ls -ld " + found
+	}
+	return ""
+}
+
+// DiskError returns the error of a full, read-only or failing disk that a text mentions, such as a line
+// in etcd's log, or nil.
+func DiskError(text string) error {
+	for _, err := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO} {
+		if strings.Contains(text, err.Error()) {
+			return err
+		}
+	}
+	return nil
+}
+
+// existing returns the longest part of an absolute path that this process can see.
+func existing(path string) string {
+	for {
+		if _, err := os.Lstat(path); err == nil || path == filepath.Dir(path) {
+			return path
+		}
+		path = filepath.Dir(path)
+	}
+}
+
+// lacksInodes reports whether a file system has space, but can't create another file.
+func lacksInodes(path string) bool {
+	var stat unix.Statfs_t
+	return unix.Statfs(path, &stat) == nil && stat.Files > 0 && stat.Ffree == 0 && stat.Bavail > 0
+}
