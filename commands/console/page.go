@@ -39,10 +39,10 @@ type note struct {
 }
 
 // Note explains a row, in a line below the tables. Rows with the same explanation share a line. If
-// row is "", the text stands alone. An empty text is ignored.
+// row is "", the text stands alone. A text that is empty, or only repeats the row's name, is ignored.
 func (p *Page) Note(row, text string) {
 	text = OneLine(text)
-	if text == "" {
+	if text == "" || text == row {
 		return
 	}
 	i := slices.IndexFunc(p.notes, func(n note) bool { return n.text == text })
@@ -100,7 +100,7 @@ func (l *Lines) Add(cells ...any) {
 }
 
 // Print prints a result to standard output. With FormatJSON, it prints the value, otherwise the page. A
-// page isn't wider than the terminal, except with FormatWide.
+// page isn't wider than the terminal: columns that don't fit continue in another table.
 func (c *Console) Print(format string, value any, page Page) error {
 	if format == FormatJSON {
 		return c.PrintJSON(value)
@@ -112,9 +112,6 @@ func (c *Console) Print(format string, value any, page Page) error {
 		return nil
 	}
 	width := c.StdoutWidth
-	if format == FormatWide {
-		width = 0
-	}
 	if page.Verdict != "" {
 		fmt.Fprintln(c.Stdout, Wrap(page.Verdict, width))
 	}

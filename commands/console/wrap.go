@@ -9,9 +9,6 @@ import (
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
 )
 
-// unit matches what Wrap keeps on one line: a word, or a command that people copy, up to a semicolon.
-var unit = regexp.MustCompile(`(?:etcdops (?:proxy|member|demo|etcd|version|completion|help|-)|kill \d|rm /|(?:etcdctl|curl|dig|journalctl|ls|mv|openssl|ss|systemctl) )[^;]*;?|\S+`)
-
 // Wrap breaks a text into lines of at most width columns, unless a single word or flag is longer. If
 // width is 0, it returns the text.
 func Wrap(text string, width int) string {
@@ -24,7 +21,7 @@ func Wrap(text string, width int) string {
 			lines = append(lines, line)
 			continue
 		}
-		for _, words := range twwarp.WrapWords(unit.FindAllString(line, -1), 1, width, 1e5) {
+		for _, words := range twwarp.WrapWords(units(line), 1, width, 1e5) {
 			line := strings.Join(words, " ")
 			if twwidth.Width(line) <= width || !strings.Contains(line, " --") {
 				lines = append(lines, line)
@@ -37,6 +34,40 @@ func Wrap(text string, width int) string {
 		}
 	}
 	return strings.Join(lines, "\n")
+}
+
+var (
+	// commandStart matches a text that begins with a command that people copy.
+	commandStart = regexp.MustCompile(`^(?:etcdops (?:(?:proxy|member|demo|etcd|version|completion|help)\b|-)|kill \d|rm /|(?:etcdctl|curl|dig|journalctl|ls|mv|openssl|ss|systemctl) )`)
+	// commandEnd matches the punctuation or the word with which a sentence continues after a command.
+	commandEnd = regexp.MustCompile(`;|\w[?,.:] | (?:and|for|if|in|on|or|shows|to|with) `)
+	firstWord  = regexp.MustCompile(`^\S+`)
+)
+
+// units splits a line into what Wrap keeps on one line: words and commands.
+func units(line string) (list []string) {
+	for line = strings.TrimSpace(line); line != ""; {
+		unit := firstWord.FindString(line)
+		if commandStart.MatchString(line) {
+			unit = firstCommand(line)
+		}
+		list, line = append(list, unit), strings.TrimSpace(line[len(unit):])
+	}
+	return list
+}
+
+// firstCommand returns the command with which a text begins, and the punctuation after it.
+func firstCommand(text string) string {
+	for _, end := range commandEnd.FindAllStringIndex(text, -1) {
+		switch before := text[:end[0]]; {
+		case isInQuotes(before) && text[end[0]] != ';':
+		case text[end[0]] != ' ':
+			return strings.TrimSpace(text[:end[1]])
+		case !strings.HasPrefix(text[end[1]:], "-"): // before a flag, the word is a name or a value
+			return before
+		}
+	}
+	return text
 }
 
 // continued breaks a command before its flags. Each line but the last ends with a backslash.

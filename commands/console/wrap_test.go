@@ -21,3 +21,17 @@ func TestLongCommand(t *testing.T) {
 		t.Errorf("the shell read %q from\n%s\n%v", got, text, err)
 	}
 }
+
+func TestWrapKeepsOnlyCommandsTogether(t *testing.T) {
+	for _, want := range []string{
+		"hint: did you mean etcdops proxy start? Or\nrun etcdops proxy to list all commands",
+		"hint: run etcdops proxy start --help for its\nflags and examples",
+		"etcdops: 2 etcdops processes are running\nhere",
+		"hint: continue the promotion with:\netcdops proxy promote on --data-dir 'a or b'",
+		"hint: start the other proxy again with:\netcdops proxy start --proxy on",
+	} {
+		if got := Wrap(strings.ReplaceAll(want, "\n", " "), 44); got != want {
+			t.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+	}
+}

@@ -1,0 +1,41 @@
+package console
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWideFitsATerminal(t *testing.T) {
+	table := Table{Header: []string{"NAME", "STATUS"}, Wide: []string{"ID", "PEER URL"}}
+	table.Add("m1", "healthy", "8e9e05c52164694d", "http://10.0.0.1:2380")
+	for width, want := range map[int]string{
+		0: `
+NAME  STATUS   ID                PEER URL
+m1    healthy  8e9e05c52164694d  http://10.0.0.1:2380
+`,
+		40: `
+NAME  STATUS   ID
+m1    healthy  8e9e05c52164694d
+
+NAME  PEER URL
+m1    http://10.0.0.1:2380
+`,
+	} {
+		var got strings.Builder
+		c := Console{Stdout: &got, StdoutWidth: width}
+		if err := c.Print(FormatWide, nil, Page{Tables: []Table{table}}); err != nil || got.String() != want {
+			t.Errorf("%d columns: %v\n%s", width, err, &got)
+		}
+	}
+}
+
+func TestNoteThatRepeatsTheName(t *testing.T) {
+	var page Page
+	page.Note("unstarted", "it was added, but has never started")
+	page.Note("unstarted", "unstarted")
+	var got strings.Builder
+	c := Console{Stdout: &got}
+	if err := c.Print("", nil, page); err != nil || got.String() != "unstarted: it was added, but has never started\n" {
+		t.Errorf("got %q, %v", &got, err)
+	}
+}
