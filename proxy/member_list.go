@@ -62,7 +62,7 @@ type membership struct {
 func NewMemberList(interval time.Duration, logger *slog.Logger) *MemberList {
 	l := &MemberList{interval: interval, logger: logger, soon: make(chan struct{}, 1)}
 	l.now.Store(&membership{err: errors.New("the member list has not been requested yet")})
-	l.stats.Store(new(admin.NoStats()))
+	l.stats.Store(&admin.Stats{})
 	return l
 }
 

@@ -3,6 +3,7 @@
 package admin
 
 import (
+	"encoding/json"
 	"time"
 
 	"etcdops/discover/member"
@@ -98,10 +99,44 @@ type Stats struct {
 	ConnectionLimit int `json:"client_connections_limit"`
 }
 
-// NoStats returns the counters of an agent that hasn't had a proxy. Its lists are empty, but not null in JSON.
-func NoStats() Stats {
-	none := []Count{}
-	return Stats{Requests: []RequestCount{}, Retries: none, Refusals: none, Open: none, Connections: none, MemberConnections: []ConnectionCount{}, MemberBytes: []ByteCount{}}
+// MarshalJSON writes empty lists as [], not as null. If the label of a count in /metrics isn't "reason",
+// it adds a field with the label's name.
+func (s Stats) MarshalJSON() ([]byte, error) {
+	type fields Stats // without this method
+	s.Requests, s.Retries, s.Refusals = orEmpty(s.Requests), orEmpty(s.Retries), orEmpty(s.Refusals)
+	s.MemberConnections, s.MemberBytes = orEmpty(s.MemberConnections), orEmpty(s.MemberBytes)
+	s.Certificates, s.TLSLoads = orEmpty(s.Certificates), orEmpty(s.TLSLoads)
+	open, connections, refreshes := []labeledCount{}, []labeledCount{}, []labeledCount{}
+	for _, c := range s.Open {
+		open = append(open, labeledCount{Kind: c.Reason, Count: c})
+	}
+	for _, c := range s.Connections {
+		connections = append(connections, labeledCount{Protocol: c.Reason, Count: c})
+	}
+	for _, c := range s.Refreshes {
+		refreshes = append(refreshes, labeledCount{Result: c.Reason, Count: c})
+	}
+	return json.Marshal(struct {
+		fields
+		Open        []labeledCount `json:"open_requests"`
+		Connections []labeledCount `json:"client_connections"`
+		Refreshes   []labeledCount `json:"refreshes"`
+	}{fields(s), open, connections, refreshes})
+}
+
+// labeledCount is a Count with a copy of its reason in one of the other fields.
+type labeledCount struct {
+	Kind     string `json:"kind,omitempty"`
+	Protocol string `json:"protocol,omitempty"`
+	Result   string `json:"result,omitempty"`
+	Count
+}
+
+func orEmpty[T any](list []T) []T {
+	if list == nil {
+		return []T{}
+	}
+	return list
 }
 
 // RequestCount is the number of requests with one result.
