@@ -67,7 +67,7 @@ func (c *check) cluster() {
 // become a voter. Without that, etcd 3.6 doesn't start (etcd-io/etcd#19557 and #20793).
 const upgradeFix = 26
 
-// version checks that the new member's etcd fits those of the others.
+// version checks that there is an etcd for the new member, and that it fits those of the others.
 func (c *check) version() {
 	binary := c.Plan.Binary
 	versions := c.versions()
@@ -78,6 +78,8 @@ func (c *check) version() {
 	minors = slices.Compact(minors)
 	hint := "use --etcd PATH with an etcd " + strings.Join(minors, "")
 	switch {
+	case len(minors) == 0:
+		hint = "add --etcd PATH, or --etcd embedded for the built-in etcd " + version.Version
 	case len(minors) > 1:
 		hint = "finish the upgrade of the members first"
 	case slices.Contains(minors, "3.4"):
@@ -88,12 +90,15 @@ func (c *check) version() {
 		hint += "; --etcd embedded doesn't fit either: it is etcd " + version.Version
 	}
 	ours := etcd.Minor(binary.Version)
-	if p := c.proposal(); p != nil && !p.AddOnly && ours != etcd.Minor(version.Version) && slices.Equal(minors, []string{etcd.Minor(version.Version)}) {
+	isWrongPath := c.noEtcd != nil && c.request.Etcd != ""
+	if p := c.proposal(); p != nil && !p.AddOnly && !isWrongPath && ours != etcd.Minor(version.Version) && slices.Equal(minors, []string{etcd.Minor(version.Version)}) {
 		p.Etcd = etcd.Embedded
 		c.Refusals[0].Problem += "; it also needs etcd " + minors[0] + ", such as the built-in one"
 		return
 	}
 	switch {
+	case c.noEtcd != nil:
+		c.refuseHere(hint, "%v", c.noEtcd)
 	case ours != "" && slices.ContainsFunc(minors, func(minor string) bool { return minor != ours }):
 		c.refuseHere(hint, "the cluster runs etcd %s, but %s is etcd %s", strings.Join(versions, " and "), binary.Path, binary.Version)
 	case !c.Plan.Binary.SharesPorts():

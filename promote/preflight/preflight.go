@@ -85,6 +85,7 @@ type check struct {
 	settings map[string]string // of the new member: see promote.Promoter.MemberSettings
 	members  []discover.MemberStatus
 	isHidden bool  // only the members' endpoints are known, because of loginErr
+	noEtcd   error // why the plan has no etcd program
 	loginErr error // why the cluster would refuse a change
 }
 
@@ -95,7 +96,8 @@ func (c *check) promotion(ctx context.Context) error {
 	} else if c.proxy == nil {
 		return promote.ErrNotOpen
 	}
-	binary, noEtcd := etcd.Find(ctx, r.Etcd)
+	var binary etcd.Binary
+	binary, c.noEtcd = etcd.Find(ctx, r.Etcd)
 	members, err := c.list(ctx)
 	if err != nil {
 		return err
@@ -108,9 +110,6 @@ func (c *check) promotion(ctx context.Context) error {
 	c.logIn(ctx)
 	c.setPlan(p.Plan(r, binary, c.members))
 	isComplete := c.missingSettings(ctx)
-	if noEtcd != nil {
-		c.refuseHere("add --etcd PATH, or --etcd embedded for the etcd that is built into etcdops", "%v", noEtcd)
-	}
 	if p.Follower.UsesFallback() { // a member that advertises the proxy's address looks healthy
 		c.refuse("correct the members' --advertise-client-urls; see: etcdops proxy members", "no member can be reached at its own client URL")
 	}

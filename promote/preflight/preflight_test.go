@@ -191,12 +191,18 @@ func TestVersions(t *testing.T) {
 	for _, test := range []struct{ members, ours, problem, hint, note string }{
 		{"3.7.1 3.7.1 3.7.1", "3.4.23", "the cluster runs etcd 3.7.1, but /etcd is etcd 3.4.23", "add --etcd embedded", ""},
 		{"3.6.9 3.6.9", "3.7.3", "the cluster runs etcd 3.6.9, but", "with an etcd 3.6; --etcd embedded doesn't fit either", ""},
+		{"3.7.1 3.7.1", "", "no etcd on PATH", "add --etcd embedded", ""},
+		{"3.6.9 3.6.9", "", "no etcd on PATH", "with an etcd 3.6; --etcd embedded doesn't fit either", ""},
+		{"", "", "no etcd on PATH", "or --etcd embedded", ""},
 		{"3.6.9 3.7.1", "3.7.3", "3.6.9 and 3.7.1", "finish the upgrade", ""},
 		{"3.5.16", "3.5.35", "", "", "etcd 3.5.16 can't be upgraded directly to 3.6 after a promotion: upgrade all members to 3.5.26 or later first"},
 		{"3.5.35", "3.5.25", "", "", "etcd 3.5.25 can't"},
 		{"3.5.26", "3.5.26", "", "", ""},
 	} {
 		c := &check{Preview: Preview{Plan: &promote.Plan{Binary: etcd.Binary{Path: "/etcd", Version: test.ours}}}}
+		if test.ours == "" {
+			c.noEtcd = errors.New("there is no etcd on PATH")
+		}
 		for _, version := range strings.Fields(test.members) {
 			c.members = append(c.members, discover.MemberStatus{Version: version})
 		}
@@ -231,6 +237,14 @@ func TestProposalSelectsEtcd(t *testing.T) {
 	c := &check{Preview: Preview{Plan: &promote.Plan{Binary: etcd.Binary{Version: "3.4.23"}}}, members: []discover.MemberStatus{{Version: "3.7.1"}}}
 	c.propose(&Proposal{})
 	if c.version(); len(c.Refusals) != 1 || c.proposal().Etcd != etcd.Embedded || !strings.Contains(c.Refusals[0].Problem, "etcd 3.7") {
+		t.Errorf("got %+v", c.Refusals)
+	}
+}
+
+func TestProposalHidesNoWrongPath(t *testing.T) {
+	c := &check{request: promote.Request{Etcd: "/typo"}, noEtcd: errors.New("no program /typo"), Preview: Preview{Plan: &promote.Plan{}}, members: []discover.MemberStatus{{Version: "3.7.1"}}}
+	c.propose(&Proposal{})
+	if c.version(); len(c.Refusals) != 2 || c.Refusals[1].Problem != "no program /typo" {
 		t.Errorf("got %+v", c.Refusals)
 	}
 }
