@@ -115,11 +115,18 @@ func (t *changeTerminal) showState(state *control.State) {
 		how = "is running"
 	}
 	t.sayf("The %s of %s %s.", what, state.Plan.Name, how)
-	if len(state.Done) > 0 {
-		t.sayf("  done  %s", strings.Join(state.Done, ", "))
-	}
-	if len(state.Left) > 0 {
-		t.sayf("  left  %s", strings.Join(state.Left, ", "))
+	t.showSteps("done", state.Done)
+	t.showSteps("left", state.Left)
+}
+
+// showSteps describes each step on a terminal. A pipe gets the steps' names, as in JSON.
+func (t *changeTerminal) showSteps(heading string, steps []string) {
+	if t.env.StderrWidth > 0 {
+		for _, step := range steps {
+			t.sayf("  %s  %s", heading, promote.DescribeStep(step))
+		}
+	} else if len(steps) > 0 {
+		t.sayf("  %s  %s", heading, strings.Join(steps, ", "))
 	}
 }
 

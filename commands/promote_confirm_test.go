@@ -111,3 +111,23 @@ func TestVariablesOnATerminal(t *testing.T) {
 		t.Errorf("got %q, %q, %v", stderr, stdout, err)
 	}
 }
+
+func TestStepsOnATerminal(t *testing.T) {
+	env, _, stderr := testEnv()
+	env.StderrWidth = 80
+	terminal := &changeTerminal{Change: control.ChangeOf(false), env: env, opts: &changeOptions{}}
+	terminal.showState(&control.State{State: promote.State{
+		Phase: promote.PhaseMaybeVoter, Plan: &promote.Plan{Request: promote.Request{Name: "m4"}},
+		Done: []string{promote.StepAdd, promote.StepStart}, Left: []string{promote.StepCatchUp, promote.StepHandOver, promote.StepFinish},
+	}})
+	const want = `The promotion of m4 was interrupted.
+  done  add the member
+  done  start etcd
+  left  copy the data and become a voter
+  left  move the clients to etcd
+  left  stop the proxy and clean up
+`
+	if stderr.String() != want {
+		t.Errorf("got\n%s", stderr)
+	}
+}

@@ -37,7 +37,7 @@ type HalfwayError struct {
 	Err  error
 }
 
-func (e *HalfwayError) Error() string { return e.Step + ": " + e.Err.Error() }
+func (e *HalfwayError) Error() string { return DescribeStep(e.Step) + ": " + e.Err.Error() }
 func (e *HalfwayError) Unwrap() error { return e.Err }
 
 // halfway returns a *HalfwayError, or nil if err is nil.

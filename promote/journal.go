@@ -1,6 +1,7 @@
 package promote
 
 import (
+	"cmp"
 	"bytes"
 	"encoding/json"
 	"errors"
@@ -36,6 +37,19 @@ const (
 	stepUndo     = "undo"      // of a promotion; after StepHandOver, its events record a demotion
 	stepUpdate   = "update"    // its entry contains a plan that replaces the earlier one
 )
+
+// DescribeStep says what a step does, for operators. The journal and JSON contain the names.
+func DescribeStep(name string) string {
+	return cmp.Or(stepTexts[name], name)
+}
+
+var stepTexts = map[string]string{
+	StepAdd:      "add the member",
+	StepStart:    "start etcd",
+	StepCatchUp:  "copy the data and become a voter",
+	StepHandOver: "move the clients to etcd",
+	StepFinish:   "stop the proxy and clean up",
+}
 
 // Events in the journal.
 const (
