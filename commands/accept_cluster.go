@@ -34,14 +34,14 @@ must be reachable.
 Examples:
   etcdops proxy accept-cluster cdf818194e3a8c32
   etcdops proxy accept-cluster cdf818194e3a8c32 --data-dir /tmp/proxy.etcd`,
-		ArgsUsage: "HEX",
+		ArgsUsage: "CLUSTER_ID",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "data-dir", Usage: "`DIR` of the proxy, needed if it runs as another user or if several proxies run here"},
 			flags.OutputFlag(console.FormatJSON),
 		},
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			if c.Args().Len() != 1 {
-				return console.UsageError("add the cluster's ID: etcdops proxy accept-cluster HEX; requests that fail with status 503 show the ID",
+				return console.UsageError("add the cluster's ID: etcdops proxy accept-cluster CLUSTER_ID; requests that fail with status 503 show the ID",
 					"expected one cluster ID, got %d", c.Args().Len())
 			}
 			return runProxyAcceptCluster(ctx, env, acceptOptions{

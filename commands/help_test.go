@@ -104,3 +104,12 @@ func TestFormerNamesAreHidden(t *testing.T) {
 		}
 	}
 }
+
+func TestHelpUsesPlainWords(t *testing.T) {
+	shown := run(t, "proxy", "start", "--help-all").stdout + run(t, "proxy", "accept-cluster", "--help").stdout
+	for _, word := range []string{"HEX", "NAME.etcd", " source"} {
+		if strings.Contains(shown, word) {
+			t.Errorf("the help contains %q", word)
+		}
+	}
+}

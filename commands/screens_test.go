@@ -119,7 +119,7 @@ func cutOff(m *discover.MemberStatus) {
 }
 
 func noLeader(m *discover.MemberStatus) {
-	m.Status, m.Reason, m.Leader = member.Unhealthy, "it has no leader: the quorum is lost or an election is in progress", false
+	m.Status, m.Reason, m.Leader = member.Unhealthy, "it has no leader: electing one takes 2 of the 3 members, but only 1 can be reached from here", false
 }
 
 func on(name, clientURL string, change func(*discover.MemberStatus)) func(*discover.MemberStatus) {

@@ -59,7 +59,7 @@ func readClusterFile(path string) (clusterFile, error) {
 func decodeClusterFile(content []byte) (clusterFile, error) {
 	var f clusterFile
 	if err := json.Unmarshal(content, &f); err != nil {
-		return clusterFile{}, fmt.Errorf("not a cluster file: %w", err)
+		return clusterFile{}, fmt.Errorf("not a member list: %w", err)
 	}
 	var peerURLs, clientURLs []string
 	for _, raw := range f.PeerURLs {

@@ -124,15 +124,15 @@ func TestBadClusterFiles(t *testing.T) {
 		make   func(t *testing.T, dataDir string)
 		reason string
 	}{
-		{"not JSON", content("peers: a"), "not a cluster file"},
+		{"not JSON", content("peers: a"), "not a member list"},
 		{"empty", content(""), "unexpected end"},
 		{"incomplete", content(`{"PeerURLs":["http://a:2380"`), "unexpected end"},
-		{"an array", content(`["http://a:2380"]`), "not a cluster file"},
-		{"wrong type", content(`{"PeerURLs":"http://a:2380"}`), "not a cluster file"},
+		{"an array", content(`["http://a:2380"]`), "not a member list"},
+		{"wrong type", content(`{"PeerURLs":"http://a:2380"}`), "not a member list"},
 		{"no peers", content(`{"PeerURLs":[]}`), "no PeerURLs"},
 		{"bad peer", content(`{"PeerURLs":["a:2380"]}`), "no scheme"},
 		{"bad cluster ID", content(`{"PeerURLs":["http://a:2380"],"cluster_id":"xyz"}`), `bad ID "xyz"`},
-		{"bad time", content(`{"PeerURLs":["http://a:2380"],"written":"now"}`), "not a cluster file"},
+		{"bad time", content(`{"PeerURLs":["http://a:2380"],"written":"now"}`), "not a member list"},
 		{"oversized", content(`{"PeerURLs":["http://a:2380"]}` + strings.Repeat(" ", 1<<20)), "larger than 1048576 bytes"},
 		{"a folder", func(t *testing.T, dataDir string) {
 			if err := os.MkdirAll(filepath.Join(dataDir, "proxy", "cluster"), 0o700); err != nil {

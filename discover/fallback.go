@@ -93,6 +93,7 @@ func (i *Inspector) InspectWithFallbacks(ctx context.Context, members, fallbacks
 		}
 	}
 	markSkew(rows)
+	explainNoLeader(rows)
 	return rows
 }
 

@@ -102,6 +102,7 @@ func (i *Inspector) Inspect(ctx context.Context, members []member.Member) []Memb
 	}
 	all.Wait()
 	markSkew(rows)
+	explainNoLeader(rows)
 	return rows
 }
 
@@ -231,7 +232,7 @@ func readHealth(ctx context.Context, c *clientv3.Client, m member.Member, status
 
 func statusProblem(status *clientv3.StatusResponse) string {
 	if status.Leader == 0 {
-		return "it has no leader: the quorum is lost or an election is in progress"
+		return noLeader
 	}
 	var problems []string
 	for _, problem := range status.Errors {

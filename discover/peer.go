@@ -134,7 +134,7 @@ func (s *search) ask(ctx context.Context, urls []string, by access) {
 		case s.found != nil:
 			peer.Reason = s.found.URL + " answered first"
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
-			peer.Reason = "the time limit of its source was reached"
+			peer.Reason = "the time limit for asking these peers was reached"
 		default:
 			peer.Reason = "cancelled"
 		}

@@ -171,7 +171,11 @@ func (s *search) failure() noMemberError {
 	peersOnly := true
 	for _, source := range s.sources {
 		if source.State == SourceFailed {
-			failed, causes = append(failed, source.Name), append(causes, source.cause)
+			name := source.Name
+			if name == SourceClusterFile {
+				name = "saved member list"
+			}
+			failed, causes = append(failed, name), append(causes, source.cause)
 			peersOnly = peersOnly && len(source.URLs) > 0
 		}
 	}
@@ -188,7 +192,7 @@ func (s *search) unusedFile() string {
 	if file.State != SourceNotUsed {
 		return ""
 	}
-	return fmt.Sprintf("; the cluster file isn't used: %s; if its members are still the right ones, name one in the flags: %s", file.cause, joinSome(file.URLs, ", "))
+	return fmt.Sprintf("; the saved member list isn't used: %s; if its members are still the right ones, name one in the flags: %s", file.cause, joinSome(file.URLs, ", "))
 }
 
 // groupByCause returns "NAME, NAME: CAUSE; NAME: CAUSE", with each cause once. Long lists end with "…".

@@ -83,12 +83,12 @@ func (s *search) plan() error {
 	}
 	anySet := slices.Contains(isSet, true)
 	file := s.planFile(anySet)
-	fallback := Source{Name: SourceDefault, URLs: defaultPeerURLs, Reason: "no source is set"}
+	fallback := Source{Name: SourceDefault, URLs: defaultPeerURLs, Reason: "no flag says where the cluster is"}
 	switch {
 	case anySet:
-		fallback.State, fallback.Reason = SourceNotUsed, "only used if no source is set"
+		fallback.State, fallback.Reason = SourceNotUsed, "only used if no flag says where the cluster is"
 	case file.State == "" && s.file.Flags != c.canonicalFlags():
-		fallback.State, fallback.Reason = SourceNotUsed, "only used if there is no cluster file"
+		fallback.State, fallback.Reason = SourceNotUsed, "only used if no member list was saved"
 	}
 	s.sources = slices.Concat([]Source{file}, flags, []Source{fallback})
 	return nil
@@ -131,15 +131,15 @@ func (s *search) planFile(anySet bool) Source {
 		if inPath, ok := errors.AsType[*fs.PathError](err); ok {
 			err = inPath.Err // the message already contains the path
 		}
-		source.settle(SourceFailed, fmt.Sprintf("%s: %s; delete or repair the file; the other sources are tried instead", s.filePath, err))
+		source.settle(SourceFailed, fmt.Sprintf("%s: %s; delete or repair this saved member list; the flags are used instead", s.filePath, err))
 	case f.Flags == s.config.canonicalFlags():
 		source.Reason = s.filePath + " was written for the same flags"
 	case s.config.PreferFile:
 		source.Reason = "only the data directory was given"
 	case f.Flags == "" && !anySet:
-		source.Reason = s.filePath + " is from etcd's own proxy, and no source is set"
+		source.Reason = s.filePath + " is from etcd's own proxy, and no flag says where the cluster is"
 	case f.Flags == "":
-		source.settle(SourceNotUsed, s.filePath+" is from etcd's own proxy, and a source is set now")
+		source.settle(SourceNotUsed, s.filePath+" is from etcd's own proxy, and a flag now says where the cluster is")
 	default:
 		source.settle(SourceNotUsed, s.filePath+" was written for other flags")
 	}
@@ -171,7 +171,7 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 		s.given, s.assumed = s.savedEndpoints(), s.file.ClientURLs
 		// Check the cluster ID, because another cluster may use these addresses now.
 		if s.pin == 0 && s.file.ClusterID != 0 && !s.config.AnyCluster {
-			s.pin, s.pinnedBy = s.file.ClusterID, "the cluster file "+s.filePath
+			s.pin, s.pinnedBy = s.file.ClusterID, "the saved member list "+s.filePath
 		}
 	case SourceDiscovery, SourceDiscoveryToken:
 		err = s.readRegistry(ctx, source)
@@ -180,7 +180,7 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 	}
 	if errors.As(err, &s.waitsFor) {
 		source.settle(SourceWaiting, "the cluster has not bootstrapped: "+s.waitsFor.Progress)
-		return "waiting for the cluster of the " + source.Name + " source"
+		return "waiting for the cluster of --" + source.Name
 	}
 	if err == nil {
 		askCtx, cancel := context.WithTimeout(ctx, sourceTimeout)
@@ -200,7 +200,7 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 	}
 	source.settle(SourceFailed, remote.Printable(err.Error()))
 	if s.config.Strict && source.Name != SourceClusterFile && source.Name != SourceDefault {
-		return "the " + source.Name + " source failed, so no other source is tried"
+		return "--" + source.Name + " failed, and --strict-sources forbids trying other flags"
 	}
 	return ""
 }

@@ -105,6 +105,28 @@ func markSkew(rows []MemberStatus) {
 	}
 }
 
+// noLeader begins the reason of a member that knows no leader.
+const noLeader = "it has no leader"
+
+// explainNoLeader says why members have no leader, as far as the other members' answers show it.
+func explainNoLeader(rows []MemberStatus) {
+	h := Health(rows)
+	needed, why := h.Voters/2+1, ""
+	switch {
+	case h.Healthy > 0:
+		why = ", but others have one: it has just started, or can't reach their peer URLs"
+	case h.Answering < needed:
+		why = fmt.Sprintf(": electing one takes %d of the %d members, but only %d can be reached from here", needed, h.Voters, h.Answering)
+	default:
+		why = ", although enough members are running: if an election doesn't end that within seconds, check their peer URLs"
+	}
+	for i := range rows {
+		if strings.HasPrefix(rows[i].Reason, noLeader) {
+			rows[i].Reason = noLeader + why
+		}
+	}
+}
+
 // MinorOf returns a number for the major and minor version, or 0 if it is unknown.
 func MinorOf(version string) int {
 	var major, minor int

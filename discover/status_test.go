@@ -76,3 +76,21 @@ func TestMemberStatusAsJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestExplainNoLeader(t *testing.T) {
+	for _, test := range []struct{ second, third, want string }{
+		{member.Healthy, member.Healthy, "it has no leader, but others have one: "},
+		{member.Unreachable, member.Unreachable, "it has no leader: electing one takes 2 of the 3 members, but only 1 can be reached from here"},
+		{member.Unhealthy, member.Unreachable, "it has no leader, although enough members are running: "},
+	} {
+		rows := []MemberStatus{
+			{Role: RoleVoter, Status: member.Unhealthy, Reason: noLeader},
+			{Role: RoleVoter, Status: test.second},
+			{Role: RoleVoter, Status: test.third, Reason: "other"},
+			{Role: RoleLearner, Status: member.Healthy},
+		}
+		if explainNoLeader(rows); !strings.HasPrefix(rows[0].Reason, test.want) || rows[2].Reason != "other" {
+			t.Errorf("got %q and %q, want %q", rows[0].Reason, rows[2].Reason, test.want)
+		}
+	}
+}

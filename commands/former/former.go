@@ -55,7 +55,7 @@ const (
 	inService   = "etcd runs as the proxy's child, in the proxy's own service"
 	ownTLS      = "the proxy connects to the members with its own TLS files"
 	ownTLSHint  = "set them for etcdops proxy start; if auth is enabled, add --user"
-	notOurs     = "another source is set, so these variables are left to other programs"
+	notOurs     = "another setting says where the cluster is, so these variables are left to other programs"
 	notOursHint = "for the proxy, use the flags --endpoints, --cacert, --cert and --key, or these keys in --config-file"
 )
 
