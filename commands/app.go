@@ -17,6 +17,7 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/flags"
 	"etcdops/commands/former"
+	"etcdops/commands/logs"
 	"etcdops/discover/datadir"
 )
 
@@ -73,6 +74,7 @@ func runApp(ctx context.Context, env *Env, app *cli.App, argv []string) int {
 		err = app.RunContext(ctx, argv)
 	}
 	if err != nil {
+		env.Stderr = logs.Errors(&env.Console)
 		return env.Report(line.Name(), err, line.Output == console.FormatJSON)
 	}
 	return console.ExitDone

@@ -13,13 +13,14 @@ import (
 // Imports go one way, from commands down to the leaves. New packages must be added here.
 var mayImport = map[string]string{
 	"":                  "commands",
-	"commands":          "commands/agent commands/config commands/console commands/control commands/flags commands/former commands/simple discover promote promote/cluster promote/etcd promote/preflight proxy/admin proxy/policy",
-	"commands/agent":    "commands/config commands/console commands/control discover promote promote/etcd proxy proxy/admin proxy/policy proxy/ports",
+	"commands":          "commands/agent commands/config commands/console commands/control commands/flags commands/former commands/logs commands/simple discover promote promote/cluster promote/etcd promote/preflight proxy/admin proxy/policy",
+	"commands/agent":    "commands/config commands/console commands/control commands/logs discover promote promote/etcd proxy proxy/admin proxy/policy proxy/ports",
 	"commands/control":  "commands/console discover promote promote/cluster promote/preflight proxy proxy/admin",
-	"commands/config":   "commands/console commands/flags commands/former discover promote/etcd proxy",
+	"commands/config":   "commands/console commands/flags commands/former commands/logs discover promote/etcd proxy",
 	"commands/console":  "commands/former",
 	"commands/flags":    "commands/console commands/former",
 	"commands/former":   "",
+	"commands/logs":     "commands/console",
 	"commands/simple":   "commands/console discover proxy/admin",
 	"discover":          "",
 	"promote":           "discover promote/cluster promote/etcd",

@@ -137,7 +137,7 @@ func (m *memberStart) run(ctx context.Context) error {
 	if m.conf, m.proxyErr = values.Parse(); m.conf == nil {
 		return m.proxyErr
 	}
-	m.logger = m.conf.Logger(m.env.Stderr)
+	m.logger = m.conf.Log(&m.env.Console).Logger()
 	switch {
 	case isPromoting:
 		return m.becomeProxy(ctx)
@@ -194,7 +194,7 @@ func (m *memberStart) checkDiscovery(ctx context.Context) (err error) {
 			return m.conf.Bad(other, "remove this setting or the discovery flags", "etcd doesn't accept this setting together with discovery")
 		}
 	}
-	return agent.Retry(ctx, nil, m.conf, m.env.Stderr, func() error {
+	return agent.Retry(ctx, nil, m.conf, &m.env.Console, func() error {
 		m.tls, err = m.conf.LoadTLS(m.logger, config.Discovery)
 		return err
 	})

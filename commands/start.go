@@ -44,7 +44,7 @@ Examples:
 func waitForConfig(c *cli.Context, env *Env) (conf *config.Config, err error) {
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	err = agent.Retry(ctx, nil, &config.Config{}, env.Stderr, func() error {
+	err = agent.Retry(ctx, nil, &config.Config{}, &env.Console, func() error {
 		values, err := config.ReadForStart(c, env.Getenv)
 		if err == nil {
 			conf, err = values.Parse()
@@ -64,8 +64,5 @@ func readConfig(c *cli.Context, env *Env) (*config.Config, error) {
 }
 
 func runProxyStart(ctx context.Context, env *Env, conf *config.Config) error {
-	for _, note := range conf.Notes {
-		conf.Logger(env.Stderr).Warn("setting ignored", "setting", note.Where, "reason", note.Reason, "hint", note.Hint)
-	}
 	return agent.Run(ctx, agent.Env{Console: &env.Console, RunDir: env.RunDirs[0], Version: readVersions().Etcdops, Journaled: env.Journaled}, conf)
 }

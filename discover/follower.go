@@ -23,6 +23,7 @@ type Follower struct {
 	config atomic.Pointer[Config]
 	last   atomic.Pointer[goodList]  // the last good list; empty until there is one
 	own    atomic.Pointer[ownMember] // nil unless this machine has run a member
+	source atomic.Value              // see Source
 	file   clusterFileWriter
 
 	mu       sync.Mutex // held by Refresh and Accept
@@ -130,6 +131,11 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 	if err := s.resolve(ctx); err != nil {
 		return err
 	}
+	for _, source := range s.sources {
+		if source.State == SourceUsed {
+			f.source.Store(source.Name)
+		}
+	}
 	if was := s.file.ClusterID; len(last.Members) == 0 && was != 0 && was != s.found.ClusterID {
 		s.log.Warn("following a different cluster from the one in the cluster file", "before", was, "now", s.found.ClusterID)
 	}
@@ -218,6 +224,12 @@ func (f *Follower) Accept(ctx context.Context, clusterID member.ClusterID) error
 // Last returns the last good list, which is empty if there was none. It doesn't wait for a Refresh
 // in progress.
 func (f *Follower) Last() member.List { return f.last.Load().List }
+
+// Source returns the name of the source through which the cluster was last found, or "" if none was needed.
+func (f *Follower) Source() string {
+	name, _ := f.source.Load().(string)
+	return name
+}
 
 // LastFor is like Last, but logs in if the members only return their list to a user. If that fails,
 // it returns the last list and the error, which is remote.ErrNeedsUser if the user name is empty.

@@ -20,11 +20,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/coreos/go-systemd/v22/daemon"
-
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
+	"etcdops/commands/logs"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/promote"
@@ -45,7 +44,8 @@ type agent struct {
 	Env
 	conf    *config.Config
 	log     *startLog
-	logger  *slog.Logger // writes to log
+	out     logs.Output  // writes to log
+	logger  *slog.Logger // writes to out
 	started time.Time
 	removal removal // for --discard-data
 
@@ -68,7 +68,10 @@ type agent struct {
 func Run(ctx context.Context, env Env, conf *config.Config) error {
 	drainCtx, killCtx, hangups, stop := watchSignals(ctx, env)
 	defer stop()
-	err := Retry(drainCtx, hangups, conf, env.Stderr, func() error {
+	if out := conf.Log(env.Console); !out.IsForPerson() { // on a terminal, they follow the greeting
+		logNotes(conf, out.Logger())
+	}
+	err := Retry(drainCtx, hangups, conf, env.Console, func() error {
 		a := newAgent(killCtx, env, conf, hangups)
 		err := a.run(drainCtx)
 		if exit, ok := errors.AsType[*etcd.ExitError](err); ok && exit.Removed() && a.removal == unconfirmed {
@@ -86,13 +89,23 @@ func Run(ctx context.Context, env Env, conf *config.Config) error {
 
 func newAgent(kill context.Context, env Env, conf *config.Config, hangups <-chan os.Signal) *agent {
 	a := &agent{Env: env, conf: conf, log: &startLog{to: new(bytes.Buffer)}, started: time.Now(), kill: kill, hangups: hangups}
-	limited := &limitedLog{Handler: conf.Logger(a.log).Handler()}
+	a.out = conf.Log(env.Console)
+	if a.out.To = a.log; a.out.IsForPerson() {
+		logNotes(conf, a.out.Logger())
+	}
+	limited := &limitedLog{Handler: a.out.Logger().Handler()}
 	a.logger, a.undo = slog.New(limited), []func(){func() { limited.flush(kill) }}
 	a.promoter = &promote.Promoter{
-		Agent: a, Environ: a.Environ, Log: a.Stderr, Logger: a.logger, Journaled: a.Journaled, SocketAccess: conf.SocketAccess,
+		Agent: a, Environ: a.Environ, Log: a.out.Etcd(), Logger: a.logger, Journaled: a.Journaled, SocketAccess: conf.SocketAccess,
 		AllowClientCertCN: conf.AllowClientCertCN,
 	}
 	return a
+}
+
+func logNotes(conf *config.Config, logger *slog.Logger) {
+	for _, note := range conf.Notes {
+		logger.Warn("setting ignored", "setting", note.Where, "reason", note.Reason, "hint", note.Hint)
+	}
 }
 
 // run is one attempt to start, and the life of the process if it succeeds.
@@ -109,12 +122,13 @@ func (a *agent) run(stop context.Context) error {
 	}()
 	err := inOrder(a.openDataDir, a.prepareMembers, a.start)
 	if err == nil {
-		a.log.succeed(a.Stderr)
+		a.showLog()
 		a.tasks.Go(func() { a.members.Follow(a.ctx) })
 		a.tasks.Go(a.watchTLS)
 		err = a.promoter.Resume(a.ctx, end)
 	}
 	if err == nil {
+		a.greetAsMember()
 		a.notify("READY=1\nSTATUS=looking for the cluster")
 		<-a.ctx.Done()
 		a.notify("STOPPING=1\nSTATUS=draining")
@@ -181,13 +195,6 @@ func (a *agent) openControl() error {
 		a.undo = append(a.undo, unregister)
 	}
 	return nil
-}
-
-// notify tells the service manager about the proxy (sd_notify(3)). A member's etcd does that itself.
-func (a *agent) notify(state string) {
-	if a.server.Load() != nil {
-		_, _ = daemon.SdNotify(false, state)
-	}
 }
 
 // sameSignal is the time within which two signals count as one, because GNU's timeout command

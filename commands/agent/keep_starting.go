@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"math"
@@ -40,8 +39,8 @@ const (
 
 // Retry repeats an attempt to start the agent or etcd, or a step before that, for as long as its error may
 // resolve. It returns nil if ctx is done first. hangups may be nil.
-func Retry(ctx context.Context, hangups <-chan os.Signal, conf *config.Config, log io.Writer, attempt func() error) error {
-	return keepStarting(ctx, hangups, conf.Logger(log), func() (time.Duration, error) { return explainStart(conf, attempt()) })
+func Retry(ctx context.Context, hangups <-chan os.Signal, conf *config.Config, c *console.Console, attempt func() error) error {
+	return keepStarting(ctx, hangups, conf.Log(c).Logger(), func() (time.Duration, error) { return explainStart(conf, attempt()) })
 }
 
 // keepStarting repeats f until f succeeds, until ctx is done, or until the same error has lasted for the

@@ -1,19 +1,16 @@
 package config
 
 import (
-	"io"
-	"log/slog"
 	"os/signal"
 	"syscall"
+
+	"etcdops/commands/console"
+	"etcdops/commands/logs"
 )
 
-// Logger returns the configured logger. It also ignores SIGPIPE, so that the process keeps running if
-// the reader of its log exits, such as an ssh session or systemd-journald.
-func (c *Config) Logger(w io.Writer) *slog.Logger {
+// Log returns the configured log on a console's standard error. It also ignores SIGPIPE, so that the
+// process keeps running if the reader of its log exits, such as an ssh session or systemd-journald.
+func (c *Config) Log(to *console.Console) logs.Output {
 	signal.Ignore(syscall.SIGPIPE)
-	opts := &slog.HandlerOptions{Level: c.LogLevel}
-	if c.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(w, opts))
-	}
-	return slog.New(slog.NewTextHandler(w, opts))
+	return logs.New(to, c.LogLevel, c.LogFormat == "json")
 }

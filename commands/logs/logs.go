@@ -1,0 +1,92 @@
+// Package logs writes the log of the agent, and that of its etcd, in the form that suits standard error:
+//
+//	a pipe or a file  lines of key=value pairs, or JSON
+//	the journal       the same lines, each with its priority: see journal.go
+//	a terminal        short lines that fit its width, unless they are JSON: see terminal.go
+//
+// Call [New], and then [Output.Logger].
+package logs
+
+import (
+	"bytes"
+	"io"
+	"log/slog"
+	"sync"
+
+	"etcdops/commands/console"
+)
+
+// Output is where a log is written, and in which form.
+type Output struct {
+	// To is standard error at first. It may be replaced with a writer that passes the lines on to it.
+	To io.Writer
+
+	level    slog.Level
+	isJSON   bool
+	journal  bool
+	terminal *console.Console // nil unless the log is formatted for a terminal
+}
+
+// New returns the Output for the standard error of a console.
+func New(c *console.Console, level slog.Level, isJSON bool) Output {
+	o := Output{To: c.Stderr, level: level, isJSON: isJSON, journal: isJournal(c)}
+	if c.StderrWidth > 0 && !isJSON {
+		o.terminal = c
+	}
+	return o
+}
+
+// IsForPerson reports whether the log is formatted for a terminal.
+func (o Output) IsForPerson() bool { return o.terminal != nil }
+
+// Logger returns a logger that writes to o.
+func (o Output) Logger() *slog.Logger {
+	w, opts := o.To, &slog.HandlerOptions{Level: o.level}
+	if o.journal {
+		w = &lineWriter{to: w, convert: withPriority}
+	}
+	switch {
+	case o.isJSON:
+		return slog.New(slog.NewJSONHandler(w, opts))
+	case o.terminal != nil:
+		return slog.New(&terminalHandler{Output: o})
+	}
+	return slog.New(slog.NewTextHandler(w, opts))
+}
+
+// Etcd returns a writer for the output of an etcd process.
+func (o Output) Etcd() io.Writer {
+	switch {
+	case o.journal:
+		return &lineWriter{to: o.To, convert: withPriority}
+	case o.terminal != nil:
+		return &lineWriter{to: o.To, convert: func(line string) string { return etcdForTerminal(o.terminal, line) }}
+	}
+	return o.To
+}
+
+// maxLine is the length at which a line is written although it is incomplete. It is the journal's
+// default for LineMax=.
+const maxLine = 48 << 10
+
+// lineWriter converts each line, and writes it in one piece.
+type lineWriter struct {
+	to      io.Writer
+	convert func(line string) string // both without the newline
+
+	mu      sync.Mutex
+	partial []byte
+}
+
+func (w *lineWriter) Write(p []byte) (n int, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for piece := range bytes.Lines(p) {
+		piece, ended := bytes.CutSuffix(piece, []byte("\n"))
+		if w.partial = append(w.partial, piece...); ended || len(w.partial) >= maxLine {
+			_, err = io.WriteString(w.to, w.convert(string(w.partial))+"\n")
+			w.partial = w.partial[:0]
+		}
+	}
+	return len(p), err
+}

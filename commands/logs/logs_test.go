@@ -1,0 +1,64 @@
+package logs
+
+import (
+	"io"
+	"log/slog"
+	"regexp"
+	"strings"
+	"testing"
+
+	"etcdops/commands/console"
+)
+
+func TestPriorities(t *testing.T) {
+	for line, want := range map[string]string{
+		`time=2026-01-02T03:04:05.678Z level=WARN msg=a`:                  warning,
+		`time=2026-01-02T03:04:05.678Z level=DEBUG msg=a`:                 debug,
+		`time=2026-01-02T03:04:05.678Z level=INFO msg="a level=ERROR"`:    "",
+		`{"time":"2026-01-02T03:04:05.678+01:00","level":"ERROR"}`:        failure,
+		`{"level":"warn","ts":"2026-01-02T03:04:05.678Z","msg":"a"}`:      warning,
+		`{"level":"fatal","ts":"2026-01-02T03:04:05.678Z","msg":"a"}`:     critical,
+		`{"level":"info","ts":"2026-01-02T03:04:05.678Z","msg":"panic:"}`: "",
+		"2026-01-02T03:04:05.678Z\twarn\tembed/config.go:1\ta":            warning,
+		`2026-01-02 03:04:05.917775 E | etcdmain: a`:                      failure,
+		`panic: a`:                critical,
+		`fatal error: a`:          critical,
+		`goroutine 1 [running]: `: "",
+	} {
+		// A pipe delivers etcd's lines in pieces of any size.
+		var out strings.Builder
+		w := Output{To: &out, journal: true}.Etcd()
+		io.WriteString(w, line[:3])
+		io.WriteString(w, line[3:]+"\n"+line+"\n")
+		if want := strings.Repeat(want+line+"\n", 2); out.String() != want {
+			t.Errorf("got %q, want %q", out.String(), want)
+		}
+	}
+}
+
+func TestTerminal(t *testing.T) {
+	var out strings.Builder
+	c := &console.Console{Stderr: &out, StderrWidth: 40}
+	c.SetColor(console.ColorNever)
+	o := New(c, slog.LevelInfo, false)
+	o.Logger().Debug("hidden")
+	o.Logger().Info("listening", "url", "http://localhost:2379", "n", 1)
+	o.Logger().Warn("refused", "hint", "wait", "error", "the member at this address didn't answer in time", "path", "/\x1b[2J")
+	o.Logger().Error("long", "url", "http://"+strings.Repeat("x", 40))
+	io.WriteString(o.Etcd(), `{"level":"fatal","ts":"x","caller":"y","msg":"lost","id":12345678901234567890}`+"\ngoroutine 1\n")
+	want := `00:00:00 INFO listening
+         url=http://localhost:2379 n=1
+00:00:00 WARN refused error="the member
+         at this address didn't answer
+         in time" path="/\x1b[2J"
+         hint: wait
+00:00:00 ERROR long url=http://xxxxxxxxx
+         xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx
+00:00:00 ERROR etcd: lost
+         id=12345678901234567890
+goroutine 1
+`
+	if got := regexp.MustCompile(`\d\d:\d\d:\d\d`).ReplaceAllString(out.String(), "00:00:00"); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
