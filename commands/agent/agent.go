@@ -132,6 +132,7 @@ func (a *agent) run(stop context.Context) error {
 		a.notify("READY=1\nSTATUS=looking for the cluster")
 		<-a.ctx.Done()
 		a.notify("STOPPING=1\nSTATUS=draining")
+		defer a.extendStop()()
 	}
 	end()
 	closeErr := a.promoter.Close(a.kill)
