@@ -13,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"etcdops/commands/agent"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/flags"
@@ -38,11 +39,14 @@ type Env struct {
 
 	// Etcd runs the built-in etcd, and may exit the process. argv[0] is the program's name.
 	Etcd func(argv []string)
+
+	kept agent.KeptPorts
 }
 
 // NewEnv returns the environment of this process.
 func NewEnv(stdin io.Reader, stdout, stderr io.Writer) *Env {
-	env := &Env{Console: console.New(stdin, stdout, stderr), Journaled: io.Discard, Etcd: runBuiltInEtcd}
+	kept := agent.TakePorts() // before the variables are copied
+	env := &Env{Console: console.New(stdin, stdout, stderr), kept: kept, Journaled: io.Discard, Etcd: runBuiltInEtcd}
 	env.RunDirs, env.ServiceDataDir = control.RunDirs(env.Getenv), control.ServiceDataDir
 	return env
 }

@@ -64,5 +64,5 @@ func readConfig(c *cli.Context, env *Env) (*config.Config, error) {
 }
 
 func runProxyStart(ctx context.Context, env *Env, conf *config.Config) error {
-	return agent.Run(ctx, agent.Env{Console: &env.Console, RunDir: env.RunDirs[0], Version: readVersions().Etcdops, Journaled: env.Journaled}, conf)
+	return agent.Run(ctx, agent.Env{Console: &env.Console, RunDir: env.RunDirs[0], Version: readVersions().Etcdops, Journaled: env.Journaled, Kept: env.kept}, conf)
 }

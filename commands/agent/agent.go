@@ -38,6 +38,7 @@ type Env struct {
 	RunDir    string    // where the agent registers itself
 	Version   string    // of etcdops
 	Journaled io.Writer // see promote.Promoter
+	Kept      KeptPorts // from TakePorts
 }
 
 type agent struct {
@@ -160,6 +161,7 @@ func (a *agent) prepareMembers() error {
 func (a *agent) start() error {
 	switch phase := a.promoter.Phase(); {
 	case phase.IsMember():
+		a.Kept.Close()
 		return a.openControl()
 	case phase == promote.PhaseProxy: // if it can't listen, it creates no data directory
 		return inOrder(a.listen, a.openControl, a.serve)

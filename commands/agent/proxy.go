@@ -54,6 +54,7 @@ func (a *agent) listen() (err error) {
 			"%s is this proxy itself", endpoints[0])
 	}
 	besideEtcd, options := a.promoter.Phase() != promote.PhaseProxy, a.listenOptions().Options
+	options.Kept = a.Kept
 	skip := func(isSkipped func(url.URL) bool) bool {
 		before := len(options.ListenClientURLs)
 		options.ListenClientURLs = a.withoutHTTPURLs(options.ListenClientURLs, isSkipped)
@@ -105,6 +106,7 @@ func (a *agent) serve() error {
 	s.ListenClientURLs = a.withoutHTTPURLs(s.ListenClientURLs, func(u url.URL) bool { // a member may be listening there
 		return !slices.ContainsFunc(a.ports.Listeners, func(l *ports.Listener) bool { return l.URL == u.String() })
 	})
+	a.acceptSoon()
 	a.loading.Lock() // the server must not miss a reload
 	files := a.tls.Load()
 	s.ExplainMember = a.conf.Explain(config.Members, files.Members)
@@ -131,7 +133,9 @@ func (a *agent) serve() error {
 // StopProxy implements promote.Agent.
 func (a *agent) StopProxy(ctx context.Context) (failed int) {
 	if s := a.server.Load(); s != nil {
-		if failed = s.Stop(ctx); a.ctx.Err() == nil {
+		store := a.keepPorts()
+		failed = s.Stop(ctx)
+		if store(); a.ctx.Err() == nil {
 			a.notify("STATUS=etcd serves the clients")
 			a.logger.Info("the proxy has stopped, and etcd serves the clients")
 		} else {

@@ -26,6 +26,7 @@ type Options struct {
 	// ListenClientURLs have the scheme http, https, unix or unixs.
 	ListenClientURLs []url.URL
 	SocketAccess     datadir.Access
+	Kept             *Kept // Listen uses or closes its sockets; may be nil
 }
 
 // Listener is one bound client URL.
@@ -36,6 +37,9 @@ type Listener struct {
 
 	path   string      // of a unix socket
 	socket os.FileInfo // of a unix socket, to check whether the path is still ours
+
+	wasKept bool            // the socket is from Options.Kept
+	delay   <-chan struct{} // see DelayKept; may be nil
 
 	// For TCP ports, see probe.go. Group.mu guards the indexes.
 	probes       sync.Map // maps a probe's local address to the function that ends probe.unseen
@@ -69,8 +73,12 @@ func Listen(ctx context.Context, o Options, besideEtcd bool, logger *slog.Logger
 	g := &Group{access: o.SocketAccess, logger: logger}
 	g.open, g.close = context.WithCancel(context.WithoutCancel(ctx))
 	g.shared.Store(besideEtcd)
+	if besideEtcd {
+		o.Kept.Close()
+	}
+	defer o.Kept.Close()
 	for _, u := range o.ListenClientURLs {
-		if err := g.listen(ctx, u); err != nil {
+		if err := g.listen(ctx, u, o.Kept); err != nil {
 			g.Close()
 			return nil, &ListenError{u.String(), "--listen-client-urls", err}
 		}
@@ -79,7 +87,7 @@ func Listen(ctx context.Context, o Options, besideEtcd bool, logger *slog.Logger
 }
 
 // listen listens on a client URL, unless another URL has the same address.
-func (g *Group) listen(ctx context.Context, u url.URL) (err error) {
+func (g *Group) listen(ctx context.Context, u url.URL, kept *Kept) (err error) {
 	network, address := member.Address(&u)
 	l := &Listener{URL: u.String(), Secure: member.IsSecure(&u)}
 	if network == "unix" {
@@ -96,12 +104,20 @@ func (g *Group) listen(ctx context.Context, u url.URL) (err error) {
 	}
 	l.Listener, err = ListenTCP(ctx, address, false)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		if g.hasBound(err) {
+		failed, _ := errors.AsType[*net.OpError](err)
+		wanted := failed.Addr.(*net.TCPAddr)
+		switch {
+		case slices.ContainsFunc(g.Listeners, func(own *Listener) bool { return isBoundTo(own, wanted) }):
 			return nil
-		}
-		if g.Shared() {
+		case g.Shared():
 			if l.Listener, err = ListenTCP(ctx, address, true); err == nil {
 				g.logger.Info("sharing the port with another process", "address", l.Addr().String())
+			}
+		case kept != nil:
+			if l.Listener, err = kept.take(wanted), nil; l.Listener != nil {
+				l.wasKept = true
+			} else {
+				l.Listener, err = ListenTCP(ctx, address, false)
 			}
 		}
 	}
@@ -114,19 +130,18 @@ func (g *Group) listen(ctx context.Context, u url.URL) (err error) {
 	return nil
 }
 
-// hasBound reports whether ListenTCP failed because one of our own listeners uses the address.
-func (g *Group) hasBound(err error) bool {
-	failed, _ := errors.AsType[*net.OpError](err)
-	wanted := failed.Addr.(*net.TCPAddr)
-	return slices.ContainsFunc(g.Listeners, func(l *Listener) bool {
-		bound, ok := l.Addr().(*net.TCPAddr)
-		isSame := ok && bound.IP.Equal(wanted.IP) || ok && bound.IP.IsUnspecified() && (wanted.IP == nil || wanted.IP.IsUnspecified())
-		return isSame && bound.Port == wanted.Port
-	})
+// isBoundTo reports whether a listener has an address.
+func isBoundTo(l net.Listener, wanted *net.TCPAddr) bool {
+	bound, ok := l.Addr().(*net.TCPAddr)
+	isSame := ok && bound.IP.Equal(wanted.IP) || ok && bound.IP.IsUnspecified() && (wanted.IP == nil || wanted.IP.IsUnspecified())
+	return isSame && bound.Port == wanted.Port
 }
 
 // Accept returns the next connection that isn't one of our own probes.
 func (l *Listener) Accept() (net.Conn, error) {
+	if l.delay != nil {
+		<-l.delay
+	}
 	for {
 		c, err := l.Listener.Accept()
 		if err != nil || !l.isProbe(c.RemoteAddr()) {
