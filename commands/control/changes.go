@@ -110,6 +110,8 @@ func explain(err error, change Change, phase promote.Phase) *console.Failure {
 		f.Code, f.Hint = console.ExitHalfway, change.ContinueHint(phase)
 	case errors.As(err, new(*cluster.UnknownOutcomeError)):
 		f.Code, f.Hint = console.ExitHalfway, "to see whether the new member was added: etcdops proxy members"
+	case errors.As(err, new(*os.PathError)):
+		f.Hint = datadir.Hint(err, ".")
 	case errors.Is(err, os.ErrPermission):
 		f.Hint = "check the permissions of the proxy's user"
 	default:

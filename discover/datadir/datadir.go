@@ -236,7 +236,7 @@ func (d *Dir) WriteFile(name string, body []byte, mode fs.FileMode) error {
 		return err
 	}
 	file, err := d.root.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
-	if err != nil {
+	if d.wrapOpenError(temp, &err); err != nil {
 		return err
 	}
 	_, err = file.Write(body)
