@@ -12,6 +12,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/flags"
+	"etcdops/proxy/proxytest/watchdog"
 )
 
 // mainVariable makes the test binary run as etcdops.
@@ -21,6 +22,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(mainVariable) != "" {
 		os.Exit(Main(os.Args, os.Stdin, os.Stdout, os.Stderr))
 	}
+	watchdog.Start()
 	os.Exit(m.Run())
 }
 

@@ -19,6 +19,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+
+	"etcdops/proxy/proxytest/watchdog"
 )
 
 // asEtcd is the argument that makes the test binary run as a fake etcd.
@@ -38,6 +40,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	watchdog.Start()
 	// The tests mostly wait for the Promoter's timers, so the number of CPUs is too low a default.
 	flag.Set("test.parallel", "16")
 	m.Run()

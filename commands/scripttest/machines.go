@@ -57,14 +57,9 @@ func export(ts *testscript.TestScript, name, value string) {
 
 // newMachine starts the process that holds a new network namespace, and makes the machine's folder.
 func newMachine(ts *testscript.TestScript, name string) *machine {
-	work, err := filepath.EvalSymlinks(ts.Getenv("WORK"))
-	ts.Check(err)
-	holder := exec.Command("hold-namespace", work)
+	holder := exec.Command("sleep", "infinity")
 	holder.Dir = "/" // so it doesn't count as one of the script's processes
-	// With its own process group, it outlives a Ctrl-C that ends the tests, and can clean up.
-	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Setpgid: true}
-	_, err = holder.StdinPipe()
-	ts.Check(err)
+	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	if err := holder.Start(); err != nil {
 		ts.Fatalf("make a network namespace, which needs root: %v", err)
 	}

@@ -3,7 +3,6 @@ package scripttest
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -81,18 +80,4 @@ func outsideMachines() bool {
 	}
 	_, err := os.Lstat(filepath.Join(machineDir(work, "0"), namespaceFile))
 	return err == nil
-}
-
-// holdNamespace implements the program "hold-namespace", which keeps its network namespace alive.
-// Its input ends only if the test binary has died. It then kills the processes in the script's
-// directory, so that the kernel deletes the namespaces.
-//
-//	hold-namespace DIR
-func holdNamespace(args []string) error {
-	if len(args) != 1 {
-		return errors.New("usage: hold-namespace DIR")
-	}
-	_, err := io.Copy(io.Discard, os.Stdin)
-	killLeftovers(args[0])
-	return err
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"etcdops/proxy/proxytest/loopback"
+	"etcdops/proxy/proxytest/watchdog"
 )
 
 const (
@@ -53,7 +54,7 @@ var commands = map[string]func(ts *testscript.TestScript, neg bool, args []strin
 }
 
 // Main runs the tests of m. If the binary was started under the name of a program, Main runs that program
-// instead.
+// instead. No process of a script outlives the tests: see package watchdog.
 func Main(m *testing.M, programs map[string]func(args []string) error) {
 	// Scripts use a directory in memory, because etcd syncs its log to disk after every write.
 	var shm syscall.Statfs_t
@@ -68,7 +69,6 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 	programs["nobody"] = func(args []string) error { return nobody(programs, args) }
 	programs["running"] = running
 	programs["on"] = on
-	programs["hold-namespace"] = holdNamespace
 	mains := map[string]func(){}
 	for name, main := range programs {
 		mains[name] = func() {
@@ -81,6 +81,9 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 				os.Exit(1)
 			}
 		}
+	}
+	if mains[filepath.Base(os.Args[0])] == nil {
+		watchdog.Start()
 	}
 	testscript.Main(m, mains)
 }

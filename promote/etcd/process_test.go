@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"etcdops/proxy/proxytest/wait"
+	"etcdops/proxy/proxytest/watchdog"
 )
 
 // roleVariable makes the test binary run as another program.
@@ -26,6 +27,7 @@ func TestMain(m *testing.M) {
 		fmt.Println("etcd Version: 3.7.3\n  --data-dir 'default.etcd'")
 		return
 	}
+	watchdog.Start()
 	flag.Parse()
 	if err := flag.Set("test.parallel", "32"); err != nil { // parallel tests mostly wait for timers
 		panic(err)
