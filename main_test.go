@@ -14,12 +14,14 @@ import (
 	"go.etcd.io/etcd/etcdctl/v3/ctlv3"
 	"go.etcd.io/etcd/etcdutl/v3/etcdutl"
 	"go.etcd.io/etcd/server/v3/etcdmain"
+	"go.etcd.io/etcd/server/v3/storage/wal"
 
 	"etcdops/commands"
 	"etcdops/commands/control"
 	"etcdops/commands/scripttest"
 	"etcdops/proxy/proxytest/certs"
 	"etcdops/proxy/proxytest/clients"
+	"etcdops/proxy/proxytest/faststart"
 	"etcdops/proxy/proxytest/hostile"
 	"etcdops/proxy/proxytest/load"
 	"etcdops/proxy/proxytest/peers"
@@ -33,9 +35,12 @@ var (
 
 // TestMain lets this test binary run as each of the programs that the scripts start.
 func TestMain(m *testing.M) {
+	// etcd allocates two log files when it starts. With the default size of 64 MB, they would fill the
+	// scripts' directory in memory, which also takes much CPU time.
+	wal.SegmentSizeBytes = 1 << 20
 	scripttest.Main(m, map[string]func(args []string) error{
 		"etcdops": etcdops,
-		"etcd":    func([]string) error { etcdmain.Main(os.Args); return nil },
+		"etcd":    etcd,
 		"etcdctl": etcdctl,
 		"etcdutl": etcdutlSnapshot,
 
@@ -70,7 +75,10 @@ func TestScripts(t *testing.T) {
 //	CRASH_AFTER        the proxy is killed
 //	CRASH_ETCD_AFTER   etcd is killed
 //	WAIT_AFTER         the proxy creates the file "waiting" in its working directory, and waits for a file "go"
-func etcdops([]string) error {
+func etcdops(args []string) error {
+	if slices.Contains(args, "start") || slices.Contains(args, "etcd") {
+		faststart.Finish()
+	}
 	env := commands.NewEnv(os.Stdin, os.Stdout, os.Stderr)
 	env.StdinTTY = env.StdinTTY || os.Getenv("STDIN_IS_TERMINAL") != ""
 	env.RunDirs, env.ServiceDataDir = control.RunDirs(env.Getenv)[:1], os.Getenv("SERVICE_DATA_DIR") // only the script's proxies, not the others on this machine
@@ -104,6 +112,12 @@ func (journaled) Write(entry []byte) (int, error) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	return len(entry), err
+}
+
+func etcd([]string) error {
+	faststart.Finish()
+	etcdmain.Main(os.Args)
+	return nil
 }
 
 // etcdctl runs etcdctl with a time limit of a minute, because the default of 5 s may be too short

@@ -27,7 +27,7 @@ import (
 const (
 	timeout   = time.Minute            // how long a script waits for a condition
 	pause     = 50 * time.Millisecond  // between two checks of a condition
-	longPause = 400 * time.Millisecond // maximum between two runs of a program; each costs 20 ms of CPU
+	longPause = 800 * time.Millisecond // maximum between two runs of a program; each costs 15 ms of CPU
 )
 
 // RetriedVariable is set in the environment of commands that "until" repeats.
@@ -62,8 +62,9 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 	if err == nil && shm.Bavail > 4<<30/4096 && os.Getenv("GOTMPDIR") == "" {
 		os.Setenv("GOTMPDIR", "/dev/shm")
 	}
-	// Scripts mostly wait, so many can run in parallel. The -parallel flag overrides this.
-	if err := flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))); err != nil {
+	// A script waits for timers most of the time, so it takes about six to keep a core busy. The
+	// -parallel flag overrides this.
+	if err := flag.Set("test.parallel", strconv.Itoa(min(6*runtime.GOMAXPROCS(0), 48))); err != nil {
 		panic(err)
 	}
 	programs["nobody"] = func(args []string) error { return nobody(programs, args) }

@@ -1,0 +1,45 @@
+// Package faststart shortens the start of a test binary that contains etcd, and that scripts run
+// thousands of times. A program that runs etcd or an agent calls Finish first. Short commands don't.
+//
+// etcd registers its metrics while its packages are initialized, and each registration waits for a
+// new goroutine. During initialization, the main goroutine is locked to its thread, so the process
+// switches threads hundreds of times. On a busy machine, each switch waits for a core. This package
+// postpones the registrations, and the first garbage collection.
+//
+// It is initialized before etcd's packages, because its import path sorts first and it imports only
+// what they import too.
+package faststart
+
+import (
+	"runtime/debug"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// registerer keeps the collectors that are passed to MustRegister.
+type registerer struct {
+	prometheus.Registerer
+	collectors []prometheus.Collector
+}
+
+var (
+	postponed = &registerer{Registerer: prometheus.DefaultRegisterer}
+	gcPercent int // the normal value
+)
+
+func init() {
+	prometheus.DefaultRegisterer = postponed
+	gcPercent = debug.SetGCPercent(400)
+}
+
+func (r *registerer) MustRegister(collectors ...prometheus.Collector) {
+	r.collectors = append(r.collectors, collectors...)
+}
+
+// Finish registers the postponed metrics, and restores the setting of the garbage collector. The
+// process then behaves as it would without this package.
+func Finish() {
+	debug.SetGCPercent(gcPercent)
+	prometheus.DefaultRegisterer = postponed.Registerer
+	prometheus.MustRegister(postponed.collectors...)
+}
