@@ -66,6 +66,7 @@ func TestScripts(t *testing.T) {
 // etcdops runs etcdops with these additional variables for scripts:
 //
 //	NAME_SERVER        host:port to ask instead of the system's name server
+//	PROC_DIR           instead of /proc, to find proxies that aren't registered
 //	SERVICE_DATA_DIR   instead of /var/lib/etcdops
 //	STDIN_IS_TERMINAL  treat standard input as a terminal
 //
@@ -81,7 +82,8 @@ func etcdops(args []string) error {
 	}
 	env := commands.NewEnv(os.Stdin, os.Stdout, os.Stderr)
 	env.StdinTTY = env.StdinTTY || os.Getenv("STDIN_IS_TERMINAL") != ""
-	env.RunDirs, env.ServiceDataDir = control.RunDirs(env.Getenv)[:1], os.Getenv("SERVICE_DATA_DIR") // only the script's proxies, not the others on this machine
+	// Commands find only the script's proxies, not the others on this machine.
+	env.Machine = control.Machine{RunDirs: env.RunDirs[:1], ServiceDataDir: os.Getenv("SERVICE_DATA_DIR"), ProcDir: os.Getenv("PROC_DIR")}
 	if server := os.Getenv("NAME_SERVER"); server != "" {
 		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, server)

@@ -36,7 +36,7 @@ Examples:
   etcdops proxy accept-cluster cdf818194e3a8c32 --data-dir /tmp/proxy.etcd`,
 		ArgsUsage: "CLUSTER_ID",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "data-dir", Usage: "`DIR` of the proxy, needed if it runs as another user or if several proxies run here"},
+			dataDirFlag(),
 			flags.OutputFlag(console.FormatJSON),
 		},
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
@@ -45,7 +45,7 @@ Examples:
 					"expected one cluster ID, got %d", c.Args().Len())
 			}
 			return runProxyAcceptCluster(ctx, env, acceptOptions{
-				ClusterID: c.Args().First(), DataDir: c.String("data-dir"), Output: c.String(flags.Output),
+				ClusterID: c.Args().First(), DataDir: env.namedDataDir(c), Output: c.String(flags.Output),
 			})
 		}),
 	}
@@ -56,23 +56,24 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 	if err != nil {
 		return err
 	}
-	client, err := runningProxy(ctx, env, &opts.DataDir)
+	proxy, err := env.controlledProxy(ctx, &opts.DataDir)
 	if err != nil {
 		return err
 	}
-	answer, err := client.AcceptCluster(ctx, id)
+	answer, err := proxy.Client().AcceptCluster(ctx, id)
 	var refused *control.RefusedError
 	switch {
 	case errors.As(err, &refused):
 		return console.Fail(console.ExitRefused, err, "nothing was changed; to see which members answer: etcdops proxy status"+forDataDir(opts.DataDir))
 	case err != nil:
-		return controlFailure(opts.DataDir, err)
+		return env.controlFailure(ctx, opts.DataDir, err)
 	}
 	if answer.Pinned != 0 && answer.Pinned != answer.ClusterID {
 		fmt.Fprintf(env.Stderr, "note: that proxy was started with --cluster-id %s: change this flag, or the proxy will refuse the new cluster at its next start\n", answer.Pinned)
 	}
 	verdict := fmt.Sprintf("The proxy now follows cluster %s, with %s.", answer.ClusterID, english.Plural(answer.Members, "member", ""))
 	page := console.Page{Verdict: verdict}
+	page.Note("", "It is "+describeProxy(ctx, proxy)+".")
 	page.Lines.Add(answer.ClusterID, answer.Before, strconv.Itoa(answer.Members), strconv.Itoa(answer.Endpoints))
 	return env.Print(opts.Output, answer, page)
 }

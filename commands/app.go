@@ -27,11 +27,7 @@ const programName = "etcdops"
 // Env is the environment of a command.
 type Env struct {
 	console.Console
-
-	// RunDirs are the folders where running proxies are registered. The first one is preferred.
-	RunDirs []string
-	// ServiceDataDir is where commands look for a proxy if none is registered; "" means nowhere.
-	ServiceDataDir string
+	control.Machine
 
 	// Journaled receives a line "STEP EVENT" after each new entry in a promotion's journal. Tests
 	// use these lines to interrupt promotions.
@@ -47,7 +43,7 @@ type Env struct {
 func NewEnv(stdin io.Reader, stdout, stderr io.Writer) *Env {
 	kept := agent.TakePorts() // before the variables are copied
 	env := &Env{Console: console.New(stdin, stdout, stderr), kept: kept, Journaled: io.Discard, Etcd: runBuiltInEtcd}
-	env.RunDirs, env.ServiceDataDir = control.RunDirs(env.Getenv), control.ServiceDataDir
+	env.Machine = control.Machine{RunDirs: control.RunDirs(env.Getenv), ServiceDataDir: control.ServiceDataDir, ProcDir: "/proc"}
 	return env
 }
 
@@ -89,6 +85,11 @@ func (env *Env) note(notes former.Notes) {
 	for _, note := range notes {
 		fmt.Fprintln(env.Stderr, console.Wrap(note.String(), env.StderrWidth))
 	}
+}
+
+// notef prints a line about how the command works.
+func (env *Env) notef(format string, args ...any) {
+	fmt.Fprintln(env.Stderr, console.Wrap("note: "+fmt.Sprintf(format, args...), env.StderrWidth))
 }
 
 // Categories of commands, in the order of the help.

@@ -45,16 +45,16 @@ func changeFlags(abortUsage string) []cli.Flag {
 		&cli.BoolFlag{Name: "yes", Usage: "don't ask for confirmation"},
 		&cli.BoolFlag{Name: "continue", Usage: "continue after an interruption"},
 		&cli.BoolFlag{Name: "abort", Usage: abortUsage},
-		&cli.StringFlag{Name: "data-dir", Usage: "`DIR` of the proxy or member, needed if it runs as another user or if several run here"},
+		dataDirFlag(),
 		&cli.StringFlag{Name: "user", Usage: "`NAME` or NAME:PASSWORD of an etcd user that has the root role, if the cluster has auth enabled"},
 		&cli.StringFlag{Name: "password-file", Usage: "`FILE` with the user's password on its first line"},
 		flags.OutputFlag(console.FormatJSON),
 	}
 }
 
-func readChangeOptions(c *cli.Context) *changeOptions {
+func readChangeOptions(env *Env, c *cli.Context) *changeOptions {
 	return &changeOptions{
-		DataDir: c.String("data-dir"), DryRun: c.Bool("dry-run"), Yes: c.Bool("yes"), Continue: c.Bool("continue"), Abort: c.Bool("abort"),
+		DataDir: env.namedDataDir(c), DryRun: c.Bool("dry-run"), Yes: c.Bool("yes"), Continue: c.Bool("continue"), Abort: c.Bool("abort"),
 		Output: c.String(flags.Output), User: c.String("user"), PasswordFile: c.String("password-file"),
 	}
 }
@@ -65,17 +65,18 @@ func runChange(ctx context.Context, env *Env, opts *changeOptions, run func(cont
 		return console.UsageError("use one of them", "--continue and --abort contradict each other")
 	}
 	t := &changeTerminal{Change: control.ChangeOf(opts.Request.Demote), env: env, opts: opts}
-	if t.client, err = runningProxy(ctx, env, &opts.DataDir); err != nil {
+	if t.proxy, err = env.controlledProxy(ctx, &opts.DataDir); err != nil {
 		return err
 	}
+	t.client = t.proxy.Client()
 	if opts.Request.Update { // it also works without an agent
 		err = t.update(ctx)
 	} else if state, stateErr := t.state(ctx); stateErr == nil {
 		err = run(ctx, t, state)
 	} else if !noProxyThere(stateErr) {
-		return controlFailure(opts.DataDir, stateErr)
+		return env.controlFailure(ctx, opts.DataDir, stateErr)
 	} else if err = t.withoutAgent(ctx); errors.Is(err, errNoProxy) {
-		return controlFailure(opts.DataDir, stateErr)
+		return env.controlFailure(ctx, opts.DataDir, stateErr)
 	}
 	if failure, ok := errors.AsType[*console.Failure](err); ok && !t.proposed {
 		failure.Hint = changeCommand.ReplaceAllStringFunc(failure.Hint, func(command string) string {
@@ -109,6 +110,7 @@ func (t *changeTerminal) start(ctx context.Context, show func(*preflight.Preview
 		return nil, err
 	}
 	t.plan, t.endpoint = preview.Plan, preview.Endpoint
+	t.through = describeProxy(ctx, t.proxy)
 	show(preview)
 	switch {
 	case !t.opts.DryRun:
@@ -170,7 +172,7 @@ func (t *changeTerminal) ask(ctx context.Context, action control.Action) (*prefl
 	case err != nil && action != control.Preview && !errors.Is(err, control.ErrNoAnswer):
 		return nil, proxyEnded()
 	case err != nil:
-		return nil, controlFailure(t.opts.DataDir, err)
+		return nil, t.env.controlFailure(ctx, t.opts.DataDir, err)
 	case answer.Failure != nil:
 		return nil, answer.Failure
 	case answer.Preview != nil && len(answer.Preview.Refusals) > 0:

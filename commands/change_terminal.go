@@ -27,9 +27,11 @@ type changeTerminal struct {
 	control.Change
 	env    *Env
 	opts   *changeOptions
+	proxy  *control.Registration
 	client *control.Client
 	user   promote.User
 
+	through  string        // describes the proxy, for the plan
 	endpoint string        // client URL of a member
 	plan     *promote.Plan // the last known one
 	phase    promote.Phase // the last known one
@@ -220,6 +222,9 @@ func variableMap(variables promote.Variables) map[string]string {
 
 // showRows shows the table of a plan.
 func (t *changeTerminal) showRows(rows [][2]string) {
+	if t.through != "" {
+		rows = append([][2]string{{"through", t.through}}, rows...)
+	}
 	for _, row := range rows {
 		value := console.Wrap(row[1], max(t.env.StderrWidth-14, 0))
 		t.sayf("  %-11s %s", row[0], strings.ReplaceAll(value, "\n", "\n"+strings.Repeat(" ", 14)))

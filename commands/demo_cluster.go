@@ -92,7 +92,7 @@ func (d *demo) waitHealthy(ctx context.Context) error {
 
 // leaderIfHealthy returns the leader. It returns an error if the proxy doesn't use all members.
 func (d *demo) leaderIfHealthy(ctx context.Context) (leader *demoMember, err error) {
-	report, err := membersByControl(ctx, &control.Client{Path: control.Socket(d.conf.DataDir)}, promote.User{})
+	report, err := control.Named(d.conf.DataDir).Client().Members(ctx, promote.User{})
 	if err != nil {
 		return nil, err
 	}

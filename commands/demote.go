@@ -31,7 +31,7 @@ Examples:
 		Flags: append(changeFlags("keep the member; only possible until it has left the cluster"),
 			&cli.BoolFlag{Name: "discard-data", Usage: "delete the member's data when it has left the cluster"}),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
-			opts := readChangeOptions(c)
+			opts := readChangeOptions(env, c)
 			opts.Request, opts.Discard = promote.Request{Demote: true}, c.Bool("discard-data")
 			err := runChange(ctx, env, opts, runProxyDemote)
 			if errors.Is(err, errNoProxy) {

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,97 +14,98 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/commands/flags"
 	"etcdops/commands/simple"
 	"etcdops/discover"
-	"etcdops/discover/member"
-	"etcdops/proxy/admin"
-	"etcdops/proxy/policy"
 )
-
-const bootstrapWait = 10 * time.Second // only "proxy start" waits without a limit
 
 func newProxyDiscoverCommand(env *Env) *cli.Command {
 	return &cli.Command{
 		Name:     "discover",
 		Category: categoryLook,
 		Usage:    "how the proxy finds its cluster, or why it can't",
-		Description: `Takes the same flags as "proxy start". It shows the sources in the order in which they are
-tried, the peers that were asked, and the client URLs. With -o wide, it also shows the
+		Description: `Without flags, the proxy on this machine repeats its search. To try other settings, add the
+flags of "proxy start". The command shows the places that may know the cluster (the sources) in the
+order in which they are tried, the peers that were asked, and the client URLs. With -o wide, it also shows the
 responses of DNS and discovery services. It changes nothing. It exits with 3 if no cluster
 is found, or if the cluster doesn't bootstrap within 10 s.
 
 Examples:
-  etcdops proxy discover --initial-cluster m1=http://127.0.0.1:2380
+  etcdops proxy discover
+  etcdops proxy discover --initial-cluster http://127.0.0.1:2380
   etcdops proxy discover --discovery-srv example.org
   etcdops proxy discover --discovery http://127.0.0.1:2379/v2/keys/T
   etcdops proxy discover --discovery-srv example.org -o json`,
 		Flags: append([]cli.Flag{flags.OutputFlag(console.FormatWide, console.FormatJSON)}, config.Flags(nil)...),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
-			conf, err := readConfig(c, env)
+			t, err := findTarget(ctx, env, c)
 			if err != nil {
 				return err
 			}
-			env.note(conf.Notes)
-			return runProxyDiscover(ctx, env, conf, c.String(flags.Output))
+			return runProxyDiscover(ctx, t, c.String(flags.Output))
 		}),
 	}
 }
 
-func runProxyDiscover(ctx context.Context, env *Env, conf *config.Config, format string) error {
-	if err := conf.CheckDataDir(); err != nil {
-		return err
-	}
-	t, err := conf.LoadTLS(slog.New(slog.DiscardHandler), config.Peers, config.Members, config.Discovery)
+func runProxyDiscover(ctx context.Context, t *target, format string) error {
+	d, err := t.discover(ctx)
 	if err != nil {
 		return err
 	}
-	sources := conf.Discovery(t, nil)
-	sources.AskAll, sources.BootstrapWait, sources.Waiting = true, bootstrapWait, sayWaiting(env)
-	resolution, err := discover.Resolve(ctx, sources)
-	if err != nil && !errors.Is(err, discover.ErrNoCluster) {
+	if t.isLimited() && d.Failure != nil {
+		return t.limitedFailure(ctx, d.Failure)
+	}
+	origin := ""
+	switch source := usedSource(d.Resolution); {
+	case t.isLimited():
+		origin = "The endpoint is " + t.describe(ctx, source) + "."
+	case t.proxy != nil:
+		origin = "This is the search of " + t.describe(ctx, source) + "."
+	case source != "" && !strings.HasPrefix(t.describe(ctx, source), "--"):
+		origin = "That is " + t.describe(ctx, source) + "."
+	}
+	if err := t.env.Print(format, d.Resolution, resolutionPage(&t.env.Console, d.Resolution, origin)); err != nil {
 		return err
 	}
-	isOwn := policy.IsOwnURL(ctx, conf.ListenClientURLs)
-	for i := range resolution.Clients {
-		if c := &resolution.Clients[i]; c.Used && isOwn(c.URL) { // a proxy doesn't forward requests to itself
-			c.Used, c.Why = false, admin.WhyOwnAddress
-		}
+	if t.isLimited() {
+		t.noteLimited("the proxy's own search")
 	}
-	resolution.CheckFallbacks(ctx, &sources.Inspector, isOwn)
-	if printErr := env.Print(format, resolution, resolutionPage(&env.Console, resolution)); printErr != nil {
-		return printErr
-	}
-	if err != nil {
-		return console.FailShown(console.ExitNoCluster, err, noClusterHint(conf, resolution, err))
+	if d.Failure != nil {
+		return console.FailShown(d.Failure.Code, d.Failure, d.Failure.Hint)
 	}
 	return nil
 }
 
-func noClusterHint(conf *config.Config, r *discover.Resolution, err error) string {
-	var wrong *member.WrongClusterError
-	switch {
-	case errors.As(err, &wrong):
-		return fmt.Sprintf("if that is the right cluster, for example after a restore, run this on the proxy's machine: etcdops proxy accept-cluster %s", wrong.Seen)
-	case errors.As(err, new(*discover.WaitingError)):
-		return "start the missing members; to wait for them without a time limit, run: etcdops proxy start"
-	case !conf.NamesSource():
-		return "set a source: --initial-cluster, --endpoints, --discovery, --discovery-token or --discovery-srv"
-	case slices.ContainsFunc(r.Peers, func(p discover.PeerAnswer) bool {
-		return strings.Contains(p.Reason, ": see ") || strings.Contains(p.Reason, " is ignored, because ")
-	}):
-		return "correct the TLS flags named in the error"
-	case len(r.Peers) > 0:
-		return "check the URL, and whether a member is listening there"
-	case conf.Sources.DiscoveryURL != "":
-		u, _ := discover.ParseDiscoveryURL(conf.Sources.DiscoveryURL) // the URL has already been checked
-		return "check the token with: curl -i " + u.Redacted() + "/_config/size"
-	case conf.Sources.DiscoveryToken != "":
-		return fmt.Sprintf("check the token with: etcdctl --endpoints %s get --prefix /_etcd/registry/%s",
-			strings.Join(conf.Sources.DiscoveryEndpoints, ","), conf.Sources.DiscoveryToken)
-	default:
-		return "check the records with: dig +short SRV _etcd-server._tcp." + conf.Sources.SRVDomain
+// discover lets the proxy search. If that isn't possible, this command searches itself.
+func (t *target) discover(ctx context.Context) (*control.Discovery, error) {
+	if t.proxy != nil && !t.isLimited() {
+		d, err := t.proxy.Client().Discover(ctx)
+		old, isOld := errors.AsType[*control.OldAgentError](err)
+		switch {
+		case err == nil:
+			return d, nil
+		case isOld:
+			t.env.notef("%s runs version %s, which can't show its search; using its saved member list", describeProxy(ctx, t.proxy), old.Version)
+			t.conf.DataDir, t.conf.Sources.PreferFile = t.proxy.DataDir, true
+		case t.dataDir == "" || errors.Is(err, control.ErrNoAnswer):
+			return nil, t.env.controlFailure(ctx, t.dataDir, err)
+		}
+		t.proxy = nil
 	}
+	if err := t.conf.CheckDataDir(); err != nil {
+		return nil, err
+	}
+	sources, err := t.sources()
+	if err != nil {
+		return nil, err
+	}
+	sources.Waiting = sayWaiting(t.env)
+	if t.isLimited() {
+		t.conf.ListenClientURLs = nil // the endpoint may be at the default URL
+	}
+	d, err := control.Discover(ctx, sources, t.conf.ListenClientURLs)
+	return &d, err
 }
 
 func sayWaiting(env *Env) func(*discover.WaitingError) {
@@ -119,8 +118,12 @@ func sayWaiting(env *Env) func(*discover.WaitingError) {
 	}
 }
 
-func resolutionPage(c *console.Console, r *discover.Resolution) console.Page {
+func resolutionPage(c *console.Console, r *discover.Resolution, origin string) console.Page {
 	page := console.Page{Verdict: c.Out.Bad.Sprint("No cluster found."), Lines: simple.Resolution(r)}
+	if source := usedSource(r); source != "" {
+		page.Verdict = c.Out.Good.Sprintf("Found cluster %s through %s: %s.", r.ClusterID, source, english.Plural(len(r.Members), "member", ""))
+	}
+	addOrigin(c, &page, origin)
 	sources := console.Table{Header: []string{"SOURCE", "STATE"}, Wide: []string{"TIME", "URL"}}
 	dns := console.Table{Wide: []string{"DNS NAME", "STATE", "TARGET", "PRIORITY", "ADDRESS", "PEER URL", "TIME"}}
 	registered := console.Table{Wide: []string{"REGISTERED", "NAME", "PEER URL", "CREATED", "IN CLUSTER"}}
@@ -129,9 +132,7 @@ func resolutionPage(c *console.Console, r *discover.Resolution) console.Page {
 			continue
 		}
 		sources.Add(s.Name, paint(c.Out, s.State), rounded(s.Took), []string(s.URLs))
-		if s.State == discover.SourceUsed {
-			page.Verdict = c.Out.Good.Sprintf("Found cluster %s through %s: %s.", r.ClusterID, s.Name, english.Plural(len(r.Members), "member", ""))
-		} else if s.State != discover.SourceFailed || len(s.URLs) == 0 { // otherwise the notes on its peers explain the failure
+		if s.State != discover.SourceUsed && (s.State != discover.SourceFailed || len(s.URLs) == 0) { // otherwise the notes on its peers explain the failure
 			page.Note(s.Name, s.Reason)
 		}
 		for _, name := range s.DNS {

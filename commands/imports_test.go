@@ -15,7 +15,7 @@ var mayImport = map[string]string{
 	"":                  "commands",
 	"commands":          "commands/agent commands/config commands/console commands/control commands/flags commands/former commands/logs commands/simple discover promote promote/cluster promote/etcd promote/preflight proxy/admin proxy/policy",
 	"commands/agent":    "commands/config commands/console commands/control commands/logs discover promote promote/etcd proxy proxy/admin proxy/policy proxy/ports",
-	"commands/control":  "commands/console discover promote promote/cluster promote/preflight proxy proxy/admin",
+	"commands/control":  "commands/console discover promote promote/cluster promote/preflight proxy proxy/admin proxy/policy",
 	"commands/config":   "commands/console commands/flags commands/former commands/logs discover promote/etcd proxy",
 	"commands/console":  "commands/former",
 	"commands/flags":    "commands/console commands/former",

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/commands/flags"
 	"etcdops/proxy/proxytest/watchdog"
 )
@@ -36,7 +37,7 @@ func testEnv(environ ...string) (env *Env, stdout, stderr *bytes.Buffer) {
 	stdout, stderr = new(bytes.Buffer), new(bytes.Buffer)
 	env = &Env{
 		Console: console.Console{Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stderr, Environ: environ},
-		RunDirs: []string{"/dev/null/nobody registers here"},
+		Machine: control.Machine{RunDirs: []string{"/dev/null/nobody registers here"}},
 		Etcd:    func(argv []string) { fmt.Fprintf(stdout, "etcd runs %q\n", argv) },
 	}
 	env.SetColor(console.ColorNever)

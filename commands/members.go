@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,21 +26,13 @@ import (
 	"etcdops/promote"
 )
 
-// membersQuery describes which proxy or cluster to ask for the members, and how.
-type membersQuery struct {
-	env          *Env
-	conf         *config.Config
-	namesCluster bool // a flag names the cluster
-	namesDataDir bool // --data-dir is set
-	user         promote.User
-}
-
 func newProxyMembersCommand(env *Env) *cli.Command {
 	return &cli.Command{
 		Name:     "members",
 		Category: categoryLook,
 		Usage:    "is the cluster healthy?",
-		Description: `Without flags, the command asks the proxy on this machine. It works even if the cluster has no
+		Description: `Asks the proxy on this machine, unless flags or ETCD_ variables name a cluster. Without a proxy,
+it uses ETCDCTL_ENDPOINTS and the other variables of etcdctl. It works even if the cluster has no
 quorum. If something is unknown, it shows the reason.
 
 Examples:
@@ -54,44 +45,43 @@ Examples:
 			flags.OutputFlag(console.FormatWide, console.FormatJSON),
 		}, accessFlags(), config.SourceFlags()),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
-			conf, err := readConfig(c, env)
+			t, err := findTarget(ctx, env, c)
 			if err != nil {
 				return err
 			}
-			env.note(conf.Notes)
-			q := &membersQuery{
-				env: env, conf: conf,
-				namesCluster: slices.ContainsFunc(clusterFlags, c.IsSet), namesDataDir: c.IsSet("data-dir"),
-			}
 			if c.IsSet("endpoints") {
-				q.askOnly(conf.Sources.Endpoints)
+				t.askOnly(t.conf.Sources.Endpoints)
 			}
-			if q.user, err = credentials(env, c.String("user"), c.String("password-file")); err != nil {
+			user, err := credentials(env, c.String("user"), c.String("password-file"))
+			if err != nil {
 				return err
 			}
-			return runProxyMembers(ctx, q, c.Bool("check"), c.String(flags.Output))
+			return runProxyMembers(ctx, t, user, c.Bool("check"), c.String(flags.Output))
 		}),
 	}
 }
 
-// clusterFlags are the flags that name the cluster. If one of them is set, no running proxy is asked.
-var clusterFlags = []string{"config-file", "discovery", "discovery-token", "discovery-endpoints", "discovery-srv", "initial-cluster", "endpoints"}
-
-func runProxyMembers(ctx context.Context, q *membersQuery, check bool, format string) error {
-	report, err := q.find(ctx)
+func runProxyMembers(ctx context.Context, t *target, user promote.User, check bool, format string) error {
+	report, err := t.members(ctx, user)
 	if err != nil {
 		return err
 	}
-	if err := q.env.Print(format, report, membersPage(&q.env.Console, report)); err != nil {
+	if err := t.env.Print(format, report, membersPage(&t.env.Console, report)); err != nil {
 		return err
 	}
+	if t.isLimited() {
+		t.noteLimited("the proxy's own view")
+	}
 	for _, m := range report.Members {
-		if q.user.Name != "" && m.NeedsUser {
-			return console.Fail(console.ExitFailed, fmt.Errorf("member %s, for user %s: %s", m.Name, q.user.Name, m.Reason), "check --user and --password-file")
+		if user.Name != "" && m.NeedsUser {
+			return console.Fail(console.ExitFailed, fmt.Errorf("member %s, for user %s: %s", m.Name, user.Name, m.Reason), "check --user and --password-file")
 		}
 	}
 	if !check {
 		return nil
+	}
+	if report.Health.Limit != "" {
+		return console.FailShown(console.ExitFailed, errors.New(report.Health.String()), asRoot)
 	}
 	var problems []string
 	for _, m := range report.Members {
@@ -107,68 +97,38 @@ func runProxyMembers(ctx context.Context, q *membersQuery, check bool, format st
 	return nil
 }
 
-// askOnly replaces all sources with these client URLs.
-func (q *membersQuery) askOnly(endpoints []string) {
-	q.conf.Sources, q.conf.DataDir = discover.Config{Endpoints: endpoints}, ""
+// members asks the proxy. If none is running in the named data directory, it asks the saved members.
+func (t *target) members(ctx context.Context, user promote.User) (*control.Members, error) {
+	if t.proxy == nil || t.isLimited() {
+		return t.membersBySources(ctx, user)
+	}
+	report, err := t.membersByControl(ctx, user)
+	switch dir := t.dataDir; {
+	case err == nil:
+		report.Through = describeProxy(ctx, t.proxy)
+		return report, nil
+	case dir == "" || !noProxyThere(err):
+		return nil, t.env.controlFailure(ctx, dir, err)
+	}
+	if _, err := os.Stat(filepath.Join(t.dataDir, datadir.ProxyFolder, datadir.ClusterFile)); errors.Is(err, os.ErrNotExist) {
+		return nil, t.env.noProxyFailure(ctx, t.dataDir, "use the proxy's --data-dir, or name the cluster with --initial-cluster or --endpoints; or "+startAgain)
+	}
+	t.env.notef("no proxy answers in %s; using the saved member list there", t.dataDir)
+	t.proxy, t.conf.Sources.PreferFile = nil, true
+	return t.membersBySources(ctx, user)
 }
 
-// find asks the cluster or proxy that the flags name. Without such flags, it asks the proxy on this
-// machine. If none is running, it finds the cluster as "proxy start" would.
-func (q *membersQuery) find(ctx context.Context) (*control.Members, error) {
-	switch {
-	case q.namesCluster:
-		return q.bySources(ctx)
-	case q.namesDataDir:
-		return q.byDataDir(ctx)
-	}
-	switch running := q.env.runningProxies(ctx); {
-	case len(running) > 1:
-		return nil, severalRun(running)
-	case len(running) == 1 && running[0].Forbidden:
-		fmt.Fprintf(q.env.Stderr, "note: this user can't use the proxy's control socket; asking its client URL %s\n",
-			strings.Join(running[0].ListenClientURLs, ","))
-		q.askOnly(running[0].ListenClientURLs)
-		return q.bySources(ctx)
-	case len(running) == 1:
-		return membersByControl(ctx, running[0].Client(), q.user)
-	}
-	if other := q.env.otherUsersProxy(); other != nil {
-		fmt.Fprintln(q.env.Stderr, "note:", other)
-	}
-	if info, err := os.Stat(q.conf.DataDir); err == nil && !datadir.Trusted(info) {
-		q.conf.DataDir = "" // another user owns the folder, and may have put other servers into its cluster file
-	}
-	return q.bySources(ctx)
-}
-
-// byDataDir asks the proxy in the data directory. If none is running, it asks the cluster in its
-// cluster file.
-func (q *membersQuery) byDataDir(ctx context.Context) (*control.Members, error) {
-	dir := q.conf.DataDir
-	report, err := membersByControl(ctx, &control.Client{Path: control.Socket(dir), Named: true}, q.user)
-	if err == nil || !noProxyThere(err) {
-		return report, err
-	}
-	file := filepath.Join(dir, datadir.ProxyFolder, datadir.ClusterFile)
-	if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) && !q.conf.NamesSource() {
-		return nil, noProxyFailure(dir, "use the proxy's --data-dir, or name the cluster with --initial-cluster or --endpoints; or "+startAgain)
-	}
-	fmt.Fprintf(q.env.Stderr, "note: %v; using the cluster file in that directory\n", noProxyIn(dir, dir))
-	q.conf.Sources.PreferFile = true
-	return q.bySources(ctx)
-}
-
-func membersByControl(ctx context.Context, client *control.Client, user promote.User) (*control.Members, error) {
-	report, err := client.Members(ctx, user)
+func (t *target) membersByControl(ctx context.Context, user promote.User) (*control.Members, error) {
+	report, err := t.proxy.Client().Members(ctx, user)
 	if errors.Is(err, os.ErrPermission) {
-		return nil, console.Fail(console.ExitFailed, err, "run this command as the proxy's user or as root, or add --endpoints URL")
+		return nil, console.Fail(console.ExitFailed, err, asRoot+", or add --endpoints URL")
 	}
 	if err != nil {
 		return nil, err
 	}
 	if report.ClusterID == 0 {
 		return nil, console.Fail(console.ExitNoCluster, fmt.Errorf("%s has found no cluster yet: %s", report.Via, report.RefreshError),
-			"to see why, run etcdops proxy discover with the flags of that proxy")
+			"see why with: etcdops proxy discover"+forDataDir(t.dataDir))
 	}
 	return summarize(report), nil
 }
@@ -179,34 +139,38 @@ func summarize(r *control.Members) *control.Members {
 	return r
 }
 
-func (q *membersQuery) bySources(ctx context.Context) (*control.Members, error) {
-	t, err := q.conf.LoadTLS(slog.New(slog.DiscardHandler), config.Peers, config.Members, config.Discovery)
+func (t *target) membersBySources(ctx context.Context, user promote.User) (*control.Members, error) {
+	sources, err := t.sources()
 	if err != nil {
 		return nil, err
 	}
-	sources := q.conf.Discovery(t, nil)
-	sources.BootstrapWait = bootstrapWait
-	sources.Inspector.Username, sources.Inspector.Password = q.user.Name, q.user.Password
-	resolution, err := discover.Resolve(ctx, sources)
-	if err != nil {
-		return nil, console.Fail(console.ExitNoCluster, err, "see each step with: etcdops proxy discover; or set a source with --initial-cluster, --data-dir or --endpoints")
+	inspector := &sources.Inspector
+	if user.Name != "" {
+		inspector.Username, inspector.Password = user.Name, user.Password
 	}
-	via := "sources"
-	for _, s := range resolution.Sources {
-		if s.State == discover.SourceUsed {
-			via = s.Name
-		}
+	r, err := discover.Resolve(ctx, sources)
+	inspect := inspector.InspectWithFallbacks
+	switch {
+	case err != nil && t.isLimited():
+		return nil, t.limitedFailure(ctx, err)
+	case err != nil:
+		return nil, console.Fail(console.ExitNoCluster, err, "see each step with: etcdops proxy discover; or name the cluster with --initial-cluster, --endpoints or --data-dir")
+	case t.isLimited():
+		inspect = inspector.InspectThroughProxy
 	}
 	report := &control.Members{
-		Via: via, ClusterID: resolution.ClusterID, ListAt: time.Now(),
-		Members: sources.Inspector.InspectWithFallbacks(ctx, resolution.Members, resolution.Fallbacks),
+		Via: usedSource(r), Through: t.describe(ctx, usedSource(r)), ClusterID: r.ClusterID, ListAt: time.Now(),
+		Members: inspect(ctx, r.Members, r.Fallbacks),
 	}
-	new(discover.Links).Mark(ctx, &sources.Inspector, report.Members)
+	if summarize(report).Health.Limit == "" {
+		new(discover.Links).Mark(ctx, inspector, report.Members)
+	}
 	return summarize(report), nil
 }
 
 func membersPage(c *console.Console, r *control.Members) console.Page {
 	page := console.Page{Verdict: paintHealth(c.Out, r.Health), Lines: simple.Members(r.Members)}
+	addOrigin(c, &page, fmt.Sprintf("Cluster %s, through %s.", r.ClusterID, r.Through))
 	t := console.Table{
 		Header: []string{"NAME", "STATUS", "ROLE", "VERSION", "DB SIZE", "CLIENT URL"},
 		Wide:   []string{"ID", "PEER URL", "USED", "RAFT TERM", "RAFT INDEX"},

@@ -35,7 +35,7 @@ Examples:
   etcdops proxy promote --update -- --quota-backend-bytes=8000000000`,
 		Flags: promoteFlags(),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
-			opts, err := readPromoteOptions(c)
+			opts, err := readPromoteOptions(env, c)
 			if err != nil {
 				return err
 			}
@@ -64,8 +64,8 @@ func promoteFlags() []cli.Flag {
 	}, changeFlags("undo a promotion; only possible until the new member can vote")...)
 }
 
-func readPromoteOptions(c *cli.Context) (*changeOptions, error) {
-	opts := readChangeOptions(c)
+func readPromoteOptions(env *Env, c *cli.Context) (*changeOptions, error) {
+	opts := readChangeOptions(env, c)
 	opts.StallTimeout, opts.EnvFormat = c.Duration("stall-timeout"), c.String("env-format")
 	opts.Request = promote.Request{
 		PeerURLs: config.SplitList(c.String("initial-advertise-peer-urls")), ListenPeerURLs: config.SplitList(c.String("listen-peer-urls")),
@@ -268,7 +268,7 @@ func (t *changeTerminal) checkExpected(ctx context.Context, want expected) error
 	}
 	answer, err := t.client.Change(ctx, control.Preview, control.ChangeRequest{Request: t.opts.Request, DryRun: true})
 	if err != nil {
-		return controlFailure(t.opts.DataDir, err)
+		return t.env.controlFailure(ctx, t.opts.DataDir, err)
 	} else if answer.Failure != nil {
 		return answer.Failure
 	}

@@ -89,12 +89,12 @@ func (t *changeTerminal) finishStaged(ctx context.Context, staged *promote.Stage
 	for name, text := range staged.TLS {
 		values[name] = config.Value{Text: text, Where: "the proxy's --" + name}
 	}
-	q := &membersQuery{env: t.env, user: t.user}
-	if q.conf, err = values.Parse(); err != nil {
+	cluster := &target{env: t.env}
+	if cluster.conf, err = values.Parse(); err != nil {
 		return err
 	}
-	q.askOnly(staged.Endpoints)
-	report, err := q.bySources(ctx)
+	cluster.askOnly(staged.Endpoints)
+	report, err := cluster.membersBySources(ctx, t.user)
 	if err != nil {
 		return err
 	}

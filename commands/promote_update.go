@@ -32,7 +32,7 @@ func (t *changeTerminal) update(ctx context.Context) error {
 	}
 	switch {
 	case err != nil:
-		return controlFailure(t.opts.DataDir, err)
+		return t.env.controlFailure(ctx, t.opts.DataDir, err)
 	case answer.Failure != nil:
 		return answer.Failure
 	case len(answer.Preview.Refusals) > 0:

@@ -1,17 +1,25 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/user"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 
+	"github.com/urfave/cli/v2"
+
+	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/discover/datadir"
+	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
@@ -25,61 +33,160 @@ var (
 	errStartedByHand = errors.New("its member was added with --stage env, so etcdops doesn't run it")
 )
 
-// runningProxy returns a client for the proxy in a data directory. If dataDir is "", it uses the only
-// proxy on this machine. If there is none, but the service has a member's data, it sets dataDir.
-func runningProxy(ctx context.Context, env *Env, dataDir *string) (*control.Client, error) {
+// dataDirFlag is the flag that selects a proxy.
+func dataDirFlag() cli.Flag {
+	return &cli.StringFlag{Name: "data-dir", Usage: "`DIR` of the proxy or member, if several run here or another user has started it"}
+}
+
+// namedDataDir returns --data-dir, or else the data directory in the variables and the config file. Those
+// may be meant for an etcd on this machine, so they only count if etcdops has used that directory.
+func (env *Env) namedDataDir(c *cli.Context) string {
+	if c.IsSet("data-dir") {
+		return c.String("data-dir")
+	}
+	values, _ := config.Read(c, env.Getenv) // a command that needs more than this setting reports the error
+	if dir := values["data-dir"].Text; dir != "" && exists(filepath.Join(dir, datadir.StateFolder)) {
+		return dir
+	}
+	return ""
+}
+
+// runningProxy returns the proxy in a data directory. If dataDir is "", it returns the only proxy on this
+// machine. If there is none, but the service has a member's data, it sets dataDir.
+func (env *Env) runningProxy(ctx context.Context, dataDir *string) (*control.Registration, error) {
 	if *dataDir != "" {
-		return &control.Client{Path: control.Socket(*dataDir), Named: true}, nil
+		return control.Named(*dataDir), nil
 	}
-	switch running := env.runningProxies(ctx); len(running) {
-	case 0:
-		if _, err := os.Lstat(filepath.Join(env.ServiceDataDir, etcd.MemberFolder)); err == nil && env.ServiceDataDir != "" {
-			*dataDir = env.ServiceDataDir
-			return runningProxy(ctx, env, dataDir)
-		}
-		if other := env.otherUsersProxy(); other != nil {
-			return nil, other
-		}
-		return nil, console.Fail(console.ExitNoProxy, fmt.Errorf("%w on this machine", errNoProxy),
-			"start one with: etcdops proxy start; if it can't start yet, see its log or systemctl status etcdops; if it runs as another user, add its --data-dir, such as /var/lib/etcdops for etcdops.service")
-	case 1:
-		return running[0].Client(), nil
-	default:
-		return nil, severalRun(running)
-	}
-}
-
-// runningProxies returns the registered proxies, or else that of the service.
-func (env *Env) runningProxies(ctx context.Context) []*control.Registration {
-	running := control.Registered(ctx, env.RunDirs)
-	if len(running) == 0 && env.ServiceDataDir != "" {
-		if service := control.InDataDir(ctx, env.ServiceDataDir); service != nil {
-			running = append(running, service)
-		}
-	}
-	return running
-}
-
-// otherUsersProxy returns an error that names the proxies of other users, or nil if none is registered.
-func (env *Env) otherUsersProxy() error {
-	dirs := control.OfOtherUsers(env.RunDirs)
-	if len(dirs) == 0 {
-		return nil
-	}
-	return console.Fail(console.ExitNoProxy, fmt.Errorf("another user has registered a proxy in %.200q, which is only asked if it is named", dirs[0]),
-		"as root or as that user, add this directory as --data-dir")
-}
-
-func controlFailure(dataDir string, err error) error {
+	found := env.Search(ctx)
 	switch {
+	case len(found.Proxies) > 0:
+		return env.onlyProxy(found)
+	case env.ServiceDataDir != "" && exists(filepath.Join(env.ServiceDataDir, etcd.MemberFolder)):
+		*dataDir = env.ServiceDataDir
+		return control.Named(*dataDir), nil
+	case len(found.Others) > 0:
+		return nil, obstacleFailure(found.Others)
+	case found.Hidden:
+		return nil, console.Fail(console.ExitNoProxy, errors.New("found no proxy, but this user can't see all processes"), "run this command as root, or add the proxy's --data-dir")
+	}
+	return nil, console.Fail(console.ExitNoProxy, fmt.Errorf("%w on this machine", errNoProxy), "start one with: etcdops proxy start; if it is a service, see: systemctl status etcdops")
+}
+
+// onlyProxy returns the proxy that a search has found, or nil. It prints a line for the others.
+func (env *Env) onlyProxy(found control.Found) (*control.Registration, error) {
+	if len(found.Proxies) > 1 {
+		var all []string
+		for _, r := range found.Proxies {
+			all = append(all, fmt.Sprintf("%s at %s (%s, mode %s)", r.DataDir, address(r), processName(r), cmp.Or(r.Mode, "unknown")))
+		}
+		return nil, console.UsageError("add --data-dir DIR", "%d proxies or members are running here: %s", len(all), remote.Printable(strings.Join(all, ", ")))
+	}
+	if len(found.Others) > 0 {
+		other := obstacleFailure(found.Others)
+		env.notef("%v; %s", other, console.Hint(other))
+	}
+	if len(found.Proxies) == 0 {
+		return nil, nil
+	}
+	return found.Proxies[0], nil
+}
+
+// mostOthers limits the list of other proxies, because every user can start any number of them.
+const mostOthers = 5
+
+// obstacleFailure lists the proxies that a command doesn't use. The hint is for the first one.
+func obstacleFailure(others []*control.Registration) error {
+	slices.SortStableFunc(others, func(a, b *control.Registration) int { return cmp.Compare(a.Obstacle, b.Obstacle) })
+	var texts, hints []string
+	for _, r := range others[:min(len(others), mostOthers)] {
+		name, flag := processName(r), "its --data-dir"
+		if r.DataDir != "" {
+			flag = remote.OneLine(console.Quote("--data-dir", r.DataDir))
+		}
+		text, hint := fmt.Sprintf("%s runs a proxy too (%s)", name, flag), "to use it, add that flag"
+		switch r.Obstacle {
+		case control.NotStarted:
+			text, hint = name+" is running, but can't start yet or is stopping", "see its log"
+			if r.Unit != "" {
+				hint = "see why with: systemctl status " + r.Unit
+			}
+		case control.Silent:
+			text, hint = name+" is running, but doesn't answer this user", asRoot
+		case control.OtherUser:
+			text, hint = fmt.Sprintf("user %s runs a proxy (%s), which is only asked with %s", userName(r.UID), name, flag), "as root or as that user, add that flag"
+		case control.InContainer:
+			text, hint = name+" runs a proxy in a container, or in a private folder", "run this command there, for example with kubectl exec"
+		case control.NoObstacle:
+		}
+		texts, hints = append(texts, text), append(hints, hint)
+	}
+	if more := len(others) - len(texts); more > 0 {
+		texts = append(texts, fmt.Sprintf("and %d more", more))
+	}
+	code := console.ExitNoProxy
+	if slices.ContainsFunc(others, func(r *control.Registration) bool { return r.Obstacle != control.NotStarted }) {
+		code = console.ExitFailed
+	}
+	return console.Fail(code, errors.New(strings.Join(texts, "; ")), hints[0])
+}
+
+func processName(r *control.Registration) string {
+	return cmp.Or(r.Unit, fmt.Sprint("process ", r.PID))
+}
+
+func userName(uid int) string {
+	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
+		return u.Username
+	}
+	return strconv.Itoa(uid)
+}
+
+// address returns the first client URL of a proxy, as short as possible.
+func address(r *control.Registration) string {
+	if len(r.ListenClientURLs) == 0 {
+		return "an unknown address"
+	}
+	return strings.TrimPrefix(r.ListenClientURLs[0], "http://")
+}
+
+// describeProxy names a proxy for a screen: "the proxy at localhost:2379 (etcdops.service)".
+func describeProxy(ctx context.Context, r *control.Registration) string {
+	if r.ListenClientURLs == nil {
+		r.Ask(ctx)
+	}
+	text := "the proxy"
+	if strings.HasPrefix(r.Mode, "member ") {
+		text = r.Mode
+	}
+	if text += " at " + address(r); r.Unit != "" {
+		text += " (" + r.Unit + ")"
+	}
+	return text
+}
+
+// controlledProxy is like runningProxy, for a command that needs the control socket.
+func (env *Env) controlledProxy(ctx context.Context, dataDir *string) (*control.Registration, error) {
+	r, err := env.runningProxy(ctx, dataDir)
+	if err == nil && r.Forbidden {
+		return nil, console.Fail(console.ExitFailed, fmt.Errorf("this user may not control %s: %w", describeProxy(ctx, r), os.ErrPermission), asRoot)
+	}
+	return r, err
+}
+
+const asRoot = "run this command as the proxy's user or as root"
+
+func (env *Env) controlFailure(ctx context.Context, dataDir string, err error) error {
+	switch {
+	case errors.As(err, new(*console.Failure)):
+		return err
 	case errors.Is(err, os.ErrPermission):
-		return console.Fail(console.ExitFailed, err, "run this command as the proxy's user or as root")
+		return console.Fail(console.ExitFailed, err, asRoot)
 	case errors.As(err, new(*control.OldAgentError)):
 		return console.Fail(console.ExitRefused, err, "if it is a service: systemctl restart NAME; then run this command again")
 	case noProxyThere(err) && dataDir != "":
-		return noProxyFailure(dataDir, otherDirHint)
-	case noProxyThere(err):
-		return console.Fail(console.ExitNoProxy, err, otherDirHint)
+		return env.noProxyFailure(ctx, dataDir, otherDirHint)
+	case noProxyThere(err), errors.Is(err, control.ErrExiting): // a moment ago, it was there
+		return console.Fail(console.ExitFailed, control.ErrExiting, "if it is being restarted, run this command again")
 	}
 	return console.Fail(console.ExitFailed, err, "check the proxy's log, and whether its process is running")
 }
@@ -88,7 +195,13 @@ const otherDirHint = "add the --data-dir of a running proxy, or " + startAgain
 
 // noProxyFailure ends a command that has found no agent in a data directory. Root becomes the directory's
 // owner, because it doesn't read the files of other users.
-func noProxyFailure(dataDir, hint string) error {
+func (env *Env) noProxyFailure(ctx context.Context, dataDir, hint string) error {
+	absolute, _ := filepath.Abs(dataDir)
+	for _, r := range env.Search(ctx).Others {
+		if r.Obstacle == control.NotStarted && (r.DataDir == absolute || r.DataDir == "" && r.Unit == "etcdops.service" && absolute == env.ServiceDataDir) {
+			return obstacleFailure([]*control.Registration{r})
+		}
+	}
 	path, _ := datadir.BecomeOwner(dataDir) // after an error, the text is less exact
 	err := noProxyIn(dataDir, path)
 	if outside, ok := errors.AsType[*promote.OutsideError](err); ok {
@@ -115,14 +228,6 @@ func noProxyIn(dataDir, path string) error {
 	default:
 		return fmt.Errorf("the %s of %s was interrupted, and no proxy is running in %s", control.ChangeOf(state.Phase.IsDemotion()).Noun, state.Plan.Name, dataDir)
 	}
-}
-
-func severalRun(running []*control.Registration) error {
-	var dirs []string
-	for _, r := range running {
-		dirs = append(dirs, fmt.Sprintf("%s (process %d, mode %s)", r.DataDir, r.PID, r.Mode))
-	}
-	return console.UsageError("add --data-dir DIR", "%d proxies or members are running here: %s", len(running), strings.Join(dirs, ", "))
 }
 
 // forDataDir returns the --data-dir flag for a command in a hint, or "" if the user hasn't set it.

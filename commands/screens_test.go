@@ -22,12 +22,14 @@ import (
 
 var update = flag.Bool("update", false, "write the screens to testdata/screens")
 
+const through = "the proxy at localhost:2379"
+
 // TestScreens compares all pages with testdata/screens, in terminals of three widths. To update the
 // files, run `go test ./commands -run TestScreens -update`, and read the diff.
 func TestScreens(t *testing.T) {
 	for name, print := range map[string]func(*console.Console, screenCluster) error{
 		"members": func(c *console.Console, in screenCluster) error {
-			r := &control.Members{ClusterID: 0x6f0216a79109344e, Health: discover.Health(in.members), Members: in.members}
+			r := &control.Members{Through: through, ClusterID: 0x6f0216a79109344e, Health: discover.Health(in.members), Members: in.members}
 			return c.Print("", r, membersPage(c, r))
 		},
 		"status": func(c *console.Console, in screenCluster) error {
@@ -36,7 +38,7 @@ func TestScreens(t *testing.T) {
 		},
 		"discover": func(c *console.Console, in screenCluster) error {
 			r := in.resolution()
-			return c.Print("", r, resolutionPage(c, r))
+			return c.Print("", r, resolutionPage(c, r, "This is the search of "+through+"."))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -130,13 +132,13 @@ func on(name, clientURL string, change func(*discover.MemberStatus)) func(*disco
 }
 
 func (in screenCluster) report() *statusReport {
-	r := &statusReport{Health: discover.Health(in.members), members: in.members}
-	r.Status = admin.Status{Mode: "on", ListenClientURLs: []string{"http://127.0.0.1:2379"}, Started: time.Now().Add(-12 * 24 * time.Hour)}
+	r := &statusReport{Unit: "etcdops.service", Health: discover.Health(in.members), members: in.members}
+	r.Status = admin.Status{PID: 812, DataDir: "/var/lib/etcdops", Mode: "on", ListenClientURLs: []string{"http://127.0.0.1:2379"}, Started: time.Now().Add(-12 * 24 * time.Hour)}
 	if len(in.members) == 0 {
 		r.Status.NotReady = []string{"no member reached: http://127.0.0.1:2380: connection refused"}
 		return r
 	}
-	r.Status.ClusterID = 0x6f0216a79109344e
+	r.Status.ClusterID, r.Source = 0x6f0216a79109344e, discover.SourceInitialCluster
 	for _, m := range in.members {
 		r.Stats.Requests = append(r.Stats.Requests, admin.RequestCount{API: "grpc", Method: "etcdserverpb.KV/Range", Result: "OK", Member: m.Name, Count: 128422})
 		r.Stats.MemberConnections = append(r.Stats.MemberConnections, admin.ConnectionCount{Member: m.Name, Protocol: "http2", Count: 2})

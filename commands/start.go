@@ -44,7 +44,11 @@ Examples:
 func waitForConfig(c *cli.Context, env *Env) (conf *config.Config, err error) {
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	err = agent.Retry(ctx, nil, &config.Config{}, &env.Console, func() error {
+	hangups := make(chan os.Signal, 1)
+	if env.StderrWidth == 0 { // otherwise, it means that the terminal is closed
+		signal.Notify(hangups, syscall.SIGHUP) // never stopped: until the agent runs, SIGHUP would end the process
+	}
+	err = agent.Retry(ctx, hangups, &config.Config{}, &env.Console, func() error {
 		values, err := config.ReadForStart(c, env.Getenv)
 		if err == nil {
 			conf, err = values.Parse()

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +12,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v2"
 
+	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/flags"
@@ -33,21 +34,22 @@ func newProxyStatusCommand(env *Env) *cli.Command {
 		Name:     "status",
 		Category: categoryLook,
 		Usage:    "is the proxy ready, and what is it doing?",
-		Description: `Asks the proxy through its control socket. Shows the health of the members, and the same
-data as /metrics at --listen-metrics-urls.
+		Description: `Finds the proxy on this machine, also if it is a service. Shows the health of the members, and
+the same data as /metrics at --listen-metrics-urls. Users other than root and the proxy's own only
+see what its client URL tells them.
 
 Examples:
   etcdops proxy status
   etcdops proxy status --data-dir /tmp/proxy.etcd -o json
   etcdops proxy status --check`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "data-dir", Usage: "`DIR` of the proxy, needed if it runs as another user or if several proxies run here"},
+			dataDirFlag(),
 			&cli.BoolFlag{Name: "check", Usage: "exit with 0 if the proxy is ready and writes work, 8 if no proxy is running, and otherwise 1"},
 			flags.OutputFlag(console.FormatWide, console.FormatJSON),
 		},
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			return runProxyStatus(ctx, env, statusOptions{
-				DataDir: c.String("data-dir"), Check: c.Bool("check"), Output: c.String(flags.Output),
+				DataDir: env.namedDataDir(c), Check: c.Bool("check"), Output: c.String(flags.Output),
 			})
 		}),
 	}
@@ -57,63 +59,103 @@ type statusReport struct {
 	admin.Report
 	Health    member.Health `json:"health"`
 	Promotion string        `json:"promotion,omitempty"` // if one is in progress or was interrupted
+	Unit      string        `json:"unit,omitempty"`      // the systemd service
+	Source    string        `json:"source,omitempty"`    // see control.Members
+	Limited   bool          `json:"limited,omitempty"`   // only the client URL was asked, so there are no counters
 	member    string        // the name of this machine's member, if it has replaced the proxy
 	members   []discover.MemberStatus
 }
 
 func runProxyStatus(ctx context.Context, env *Env, opts statusOptions) error {
-	client, err := runningProxy(ctx, env, &opts.DataDir)
+	proxy, err := env.runningProxy(ctx, &opts.DataDir)
 	if err != nil {
 		return err
 	}
-	var r statusReport
-	report, err := client.Report(ctx)
-	if err == nil && report.Status.ClusterID != 0 {
-		cluster, membersErr := membersByControl(ctx, client, promote.User{})
-		if membersErr != nil {
-			return membersErr
-		}
-		r.Health, r.members = cluster.Health, cluster.Members
-		report, err = client.Report(ctx) // the proxy has just checked the members too, so its state may have changed
+	t := &target{env: env, proxy: proxy, dataDir: opts.DataDir}
+	status := t.status
+	if t.isLimited() {
+		status = t.limitedStatus
 	}
-	var state *control.State
-	if err == nil {
-		state, err = client.State(ctx)
-	}
-	if errors.As(err, new(*control.OldAgentError)) { // the agent of ba54547 doesn't know the journal
-		onDisk, _, _ := promote.ReadState(filepath.Dir(filepath.Dir(client.Path)))
-		state, err = &control.State{State: onDisk}, nil
-	}
+	r, err := status(ctx)
 	if err != nil {
-		return controlFailure(opts.DataDir, err)
-	}
-	r.Report = *report
-	s := &r.Status
-	if state.Phase.IsMember() {
-		r.member = state.Plan.Name
-	}
-	if state.Phase.IsChanging() {
-		change := control.ChangeOf(state.Phase.IsDemotion())
-		r.Promotion = fmt.Sprintf("The %s of %s isn't finished: see %s%s", change.Noun, state.Plan.Name, change.Command, forDataDir(opts.DataDir))
-	}
-	if err := env.Print(opts.Output, &r, statusPage(&env.Console, &r)); err != nil {
 		return err
 	}
-	switch {
-	case opts.Check && len(s.NotReady) > 0:
-		return console.FailShown(console.ExitFailed, errors.New("not ready: "+strings.Join(s.NotReady, "; ")), "to see each step, run etcdops proxy discover with the flags of that proxy")
+	r.Unit = proxy.Unit
+	if err := env.Print(opts.Output, r, statusPage(&env.Console, r)); err != nil {
+		return err
+	}
+	if t.isLimited() {
+		t.noteLimited("the proxy's counters")
+	}
+	switch notReady := r.Status.NotReady; {
+	case opts.Check && len(notReady) > 0:
+		return console.FailShown(console.ExitFailed, errors.New("not ready: "+strings.Join(notReady, "; ")), "see each step with: etcdops proxy discover"+forDataDir(opts.DataDir))
 	case opts.Check && !r.Health.Writable():
 		return console.FailShown(console.ExitFailed, errors.New(r.Health.String()), "see the members' own logs")
 	}
 	return nil
 }
 
+// status asks the proxy through its control socket.
+func (t *target) status(ctx context.Context) (*statusReport, error) {
+	r, client := &statusReport{}, t.proxy.Client()
+	report, err := client.Report(ctx)
+	if err == nil && report.Status.ClusterID != 0 {
+		var cluster *control.Members
+		if cluster, err = t.membersByControl(ctx, promote.User{}); err == nil {
+			r.Health, r.members, r.Source = cluster.Health, cluster.Members, cluster.Source
+			report, err = client.Report(ctx) // the proxy has just checked the members too, so its state may have changed
+		}
+	}
+	var state *control.State
+	if err == nil {
+		state, err = client.State(ctx)
+	}
+	if errors.As(err, new(*control.OldAgentError)) { // the agent of ba54547 doesn't know the journal
+		onDisk, _, _ := promote.ReadState(t.proxy.DataDir)
+		state, err = &control.State{State: onDisk}, nil
+	}
+	if err != nil {
+		return nil, t.env.controlFailure(ctx, t.dataDir, err)
+	}
+	r.Report = *report
+	if state.Phase.IsMember() {
+		r.member = state.Plan.Name
+	}
+	if state.Phase.IsChanging() {
+		change := control.ChangeOf(state.Phase.IsDemotion())
+		r.Promotion = fmt.Sprintf("The %s of %s isn't finished: see %s%s", change.Noun, state.Plan.Name, change.Command, forDataDir(t.dataDir))
+	}
+	return r, nil
+}
+
+// limitedStatus asks the proxy at its client URLs.
+func (t *target) limitedStatus(ctx context.Context) (*statusReport, error) {
+	p := t.proxy
+	r := &statusReport{Limited: true, Report: admin.Report{Status: admin.Status{
+		PID: p.PID, Mode: "unknown", DataDir: p.DataDir, ListenClientURLs: p.ListenClientURLs, Started: p.Started,
+		PeerURLs: []string{}, Endpoints: []admin.Endpoint{}, NotReady: []string{},
+	}}}
+	t.conf, _ = config.Values{}.Parse() // the defaults are valid
+	t.askClientURL()
+	switch cluster, err := t.membersBySources(ctx, promote.User{}); {
+	case errors.Is(err, errCannotServe):
+		r.Status.NotReady = []string{err.Error()}
+	case err != nil:
+		return nil, console.Fail(console.ExitFailed, err, console.Hint(err))
+	default:
+		r.Status.ClusterID, r.Health, r.members = cluster.ClusterID, cluster.Health, cluster.Members
+	}
+	return r, nil
+}
+
 func statusPage(c *console.Console, r *statusReport) console.Page {
 	page, stats := console.Page{Verdict: statusVerdict(c.Out, r), Lines: simple.Status(&r.Report)}, &r.Stats
+	addOrigin(c, &page, r.origin())
 	page.Note("", r.Promotion)
-	if r.member != "" {
-		noteMembers(&page, r.members)
-		return page // etcd serves the clients
+	if r.member != "" || r.Limited {
+		noteMembers(&page, slices.DeleteFunc(slices.Clone(r.members), func(m discover.MemberStatus) bool { return r.Limited && m.ID == 0 }))
+		return page // there are no counters
 	}
 	requests, connections, bytes := map[string]int64{}, map[string]int64{}, map[string]admin.ByteCount{}
 	results := console.Table{Wide: []string{"API", "METHOD", "RESULT", "MEMBER", "REQUESTS"}}
@@ -170,6 +212,18 @@ func statusPage(c *console.Console, r *statusReport) console.Page {
 	return page
 }
 
+// origin says which proxy was asked, and how it has found the cluster.
+func (r *statusReport) origin() string {
+	name := processName(&control.Registration{PID: r.Status.PID, Unit: r.Unit})
+	switch r.Source {
+	case "":
+		return fmt.Sprintf("This is %s (data in %s).", name, r.Status.DataDir)
+	case discover.SourceClusterFile:
+		return fmt.Sprintf("Found by %s through the saved member list in %s.", name, r.Status.DataDir)
+	}
+	return fmt.Sprintf("Found by %s through %s (data in %s).", name, r.Source, r.Status.DataDir)
+}
+
 // statusVerdict returns one line each for the proxy, the cluster and the clients.
 func statusVerdict(p console.Palette, r *statusReport) string {
 	s, stats := &r.Status, &r.Stats
@@ -190,6 +244,9 @@ func statusVerdict(p console.Palette, r *statusReport) string {
 			ready = p.Warn
 		}
 		first = fmt.Sprintf("%s %s %s cluster %s.", ready.Sprint("Ready."), urls, does, s.ClusterID)
+	}
+	if r.Limited {
+		return first + health
 	}
 	answered := int64(0)
 	for _, q := range stats.Requests {

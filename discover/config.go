@@ -85,6 +85,11 @@ type Config struct {
 	AnyCluster bool   // ignore the cluster ID in the cluster file
 }
 
+// NamesCluster reports whether any source is set.
+func (c Config) NamesCluster() bool {
+	return c.DiscoveryURL+c.DiscoveryToken+c.SRVDomain+c.InitialCluster != "" || len(c.Endpoints) > 0
+}
+
 // canonicalFlags returns the source flags as the cluster file stores them: without secrets, and
 // independent of the order and the case of the peers. If the flags differ in any other way, the
 // cluster file is ignored: the operator may mean a different cluster, and the peers in the new

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 // fallbacks returns member.List.Fallbacks, without the members behind them.
@@ -94,6 +96,31 @@ func (i *Inspector) InspectWithFallbacks(ctx context.Context, members, fallbacks
 	}
 	markSkew(rows)
 	explainNoLeader(rows)
+	return rows
+}
+
+// InspectThroughProxy is like InspectWithFallbacks, if the fallbacks are a proxy whose certificates the caller
+// doesn't have. A failed TLS handshake then says nothing about a member.
+func (i *Inspector) InspectThroughProxy(ctx context.Context, members, proxy []member.Member) []MemberStatus {
+	const noCertificate = "it can't be asked without certificates"
+	guest := *i
+	guest.Explain = func(err error) string {
+		if remote.TLSCause(err) == "" {
+			return ""
+		}
+		return noCertificate
+	}
+	rows := guest.InspectWithFallbacks(ctx, members, proxy)
+	for n := range rows {
+		switch row := &rows[n]; {
+		case row.ID == 0: // it is the proxy itself
+			row.limit = "The member list needs a login."
+		case row.Fallback != "":
+			row.Fallback, row.Why = "", ""
+		case strings.Contains(row.Reason, noCertificate):
+			row.Status, row.Reason, row.limit = member.Unknown, "", "Without certificates, only one member can be asked."
+		}
+	}
 	return rows
 }
 

@@ -261,6 +261,19 @@ func (f *Follower) SetOwnMember(peerURLs []string, peerTLS *tls.Config) {
 	f.own.Store(&ownMember{peerURLs, peerTLS})
 }
 
+// Sources returns the configuration with which Resolve searches like f, without logging.
+func (f *Follower) Sources() Config {
+	config := *f.config.Load()
+	config.Logger, config.Waiting = nil, nil
+	if id := f.Last().ClusterID; id != 0 && id != config.ClusterID {
+		config.ClusterID, config.PinnedBy = id, "the running proxy"
+	}
+	if own := f.own.Load(); own != nil {
+		config.PeerTLS = cmp.Or(own.peerTLS, config.PeerTLS)
+	}
+	return config
+}
+
 // Dialer returns what connects to one of the members. It logs in unless the user name is empty.
 func (f *Follower) Dialer(user, password string) remote.Dialer {
 	return remote.Dialer{TLS: f.Inspector("", "").TLS, ClusterID: f.Last().ClusterID, Username: user, Password: password}

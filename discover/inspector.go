@@ -27,6 +27,9 @@ const (
 	balancerTries  = 10               // for each other member that advertises the same URL
 )
 
+// ProxyWithoutCluster begins the reason of an endpoint that is a proxy and can't serve.
+const ProxyWithoutCluster = "it is a proxy that has found no cluster"
+
 // Inspector gets the status of members from their client URLs. The zero value doesn't log in.
 type Inspector struct {
 	TLS                *tls.Config            // for https client URLs; nil = the system's CAs, and no client certificate
@@ -63,7 +66,7 @@ func (i *Inspector) list(ctx context.Context, clientURL, serverName string, isKn
 	}
 	defer c.Close()
 	if answer.Status == http.StatusServiceUnavailable && strings.Contains(string(answer.Body), "etcdops: ") {
-		return 0, nil, answer, errors.New("it is a proxy that has found no cluster: use the members' own client URLs")
+		return 0, nil, answer, errors.New(ProxyWithoutCluster + ": use the members' own client URLs")
 	}
 	listCtx, cancel := context.WithTimeout(ctx, callsLimit(answer))
 	defer cancel()

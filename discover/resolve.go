@@ -42,7 +42,7 @@ type ClientURL struct {
 // peers that answered belong to another cluster, or a *WaitingError if the cluster hasn't
 // bootstrapped in time. If --initial-cluster is invalid, the error is a *BadSourceError.
 func Resolve(ctx context.Context, config Config) (*Resolution, error) {
-	s := newSearch(config, config.ClusterID, pinnedByConfig)
+	s := newSearch(config, config.ClusterID, cmp.Or(config.PinnedBy, pinnedByConfig))
 	err := s.resolve(ctx)
 	r := &Resolution{Sources: s.sources, Peers: s.peers}
 	if err == nil {
@@ -267,4 +267,12 @@ type Milliseconds time.Duration
 // MarshalJSON implements json.Marshaler.
 func (m Milliseconds) MarshalJSON() ([]byte, error) {
 	return json.Marshal(float64(time.Duration(m).Round(time.Microsecond)) / float64(time.Millisecond))
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (m *Milliseconds) UnmarshalJSON(text []byte) error {
+	var number float64
+	err := json.Unmarshal(text, &number)
+	*m = Milliseconds(number * float64(time.Millisecond))
+	return err
 }

@@ -1,6 +1,7 @@
 package discover
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -56,6 +57,7 @@ type MemberStatus struct {
 
 	OtherClusterID member.ClusterID `json:"other_cluster_id,omitempty"` // the other cluster that answers at its client URL, if any
 
+	limit      string // see member.Health.Limit
 	answeredBy member.MemberID
 	answeredAt string // a client URL; "" if there was no answer
 	serverName string // for the certificate at answeredAt
@@ -152,6 +154,7 @@ func Health(members []MemberStatus) member.Health {
 				h.Unconfirmed++
 			}
 		}
+		h.Limit = cmp.Or(h.Limit, m.limit)
 		alarms := strings.Join(m.Alarms, " ")
 		switch {
 		case strings.Contains(alarms, "CORRUPT"):

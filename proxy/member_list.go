@@ -123,7 +123,7 @@ func (l *MemberList) Refresh(ctx context.Context) (changed bool) {
 	default:
 		// Without a server, this process runs a member. Its etcd is still starting, so don't warn.
 		if l.server.Load() != nil && old.err.Error() != err.Error() {
-			l.logger.Warn("no cluster found yet, trying every second", "error", err, "hint", "to see each step, run etcdops proxy discover with the flags of this proxy")
+			l.logger.Warn("no cluster found yet, trying every second", "error", err, "hint", "see each step with: etcdops proxy discover")
 		}
 		l.notify("no cluster found yet: " + err.Error())
 	}

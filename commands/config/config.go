@@ -60,6 +60,7 @@ type Config struct {
 
 	mode, clusterID         string
 	socketMode, socketOwner string
+	user, password          string // see WithEtcdctl
 	values                  Values
 }
 
@@ -123,7 +124,11 @@ func (c *Config) invalid(o *option, text string, err error) error {
 
 // Where returns the name of a field's setting: the flag, the variable, or the key and its file.
 func (c *Config) Where(field any) string {
-	name := c.nameOf(field)
+	return c.WhereName(c.nameOf(field))
+}
+
+// WhereName is like Where, for the name of a flag.
+func (c *Config) WhereName(name string) string {
 	if given, isSet := c.values[name]; isSet {
 		return given.Where
 	}

@@ -9,18 +9,12 @@ import (
 	"etcdops/discover"
 )
 
-// NamesSource reports whether any setting names the cluster or its members.
-func (c *Config) NamesSource() bool {
-	d := &c.Sources
-	return d.DiscoveryURL+d.DiscoveryToken+d.SRVDomain+d.InitialCluster != "" || len(d.Endpoints) > 0
-}
-
 // Discovery returns the configuration for finding the cluster and connecting to it.
 func (c *Config) Discovery(t *TLS, logger *slog.Logger) discover.Config {
 	sources := c.Sources
 	sources.DataDir, sources.DialTimeout, sources.Logger = c.DataDir, c.DialTimeout, logger
 	sources.PeerTLS, sources.DiscoveryTLS, sources.ExplainPeer = t.Peers, t.Discovery, c.Explain(Peers, t.Peers)
-	sources.Inspector = discover.Inspector{TLS: t.Members, Explain: c.Explain(Members, t.Members), DialTimeout: c.DialTimeout}
+	sources.Inspector = discover.Inspector{TLS: t.Members, Explain: c.Explain(Members, t.Members), DialTimeout: c.DialTimeout, Username: c.user, Password: c.password}
 	return sources
 }
 

@@ -154,8 +154,8 @@ func unquote(text string) string {
 	return text
 }
 
-// IgnoredVariables returns the names of variables that have no effect: unknown ETCD_ variables, and
-// variables for an HTTP proxy, which etcd's own proxy used.
+// IgnoredVariables returns the names of variables that have no effect: unknown ETCD_ variables, those of
+// etcdctl, and variables for an HTTP proxy, which etcd's own proxy used.
 func (c *Config) IgnoredVariables(environ []string) []string {
 	isKnown := map[string]bool{"ETCD_UNSUPPORTED_ARCH": true} // used by a promoted member
 	for _, name := range settingNames() {
@@ -167,7 +167,8 @@ func (c *Config) IgnoredVariables(environ []string) []string {
 		isProxy := slices.Contains([]string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"}, strings.ToUpper(name))
 		// For a service named "etcd", Kubernetes sets ETCD_SERVICE_HOST, ETCD_PORT and others.
 		isService := strings.Contains(name, "_SERVICE_") || strings.Contains(name+"_", "_PORT_")
-		if value != "" && (isProxy || strings.HasPrefix(name, "ETCD_") && !isKnown[name] && !isService) {
+		_, isEtcdctls := etcdctlSettings[name]
+		if value != "" && (isProxy || isEtcdctls || strings.HasPrefix(name, "ETCD_") && !isKnown[name] && !isService) {
 			names = append(names, name)
 		}
 	}

@@ -1,7 +1,7 @@
 // Package control is the API between commands and the agent: JSON over HTTP on a unix socket in the
 // data directory. api.go lists the requests with their types.
 //
-// A command finds agents with [Registered], and calls the methods of a [Client]. The agent calls
+// A command finds agents with [Machine.Search], and calls the methods of a [Client]. The agent calls
 // [Handlers.Serve] and [Register]. New commands must work with the agents of earlier releases.
 package control
 
@@ -35,10 +35,11 @@ const (
 
 // The requests. Each has a method of Client in client.go, and one of Handlers.
 var (
-	reportRoute  = route[struct{}, admin.Report]{"GET", "/v1/report", quick}
-	membersRoute = route[promote.User, Members]{"GET", "/v1/members", slow}
-	acceptRoute  = route[acceptRequest, AcceptAnswer]{"POST", "/v1/cluster/accept", slow}
-	stateRoute   = route[struct{}, State]{"GET", "/v1/promotion", quick}
+	reportRoute    = route[struct{}, admin.Report]{"GET", "/v1/report", quick}
+	membersRoute   = route[promote.User, Members]{"GET", "/v1/members", slow}
+	acceptRoute    = route[acceptRequest, AcceptAnswer]{"POST", "/v1/cluster/accept", slow}
+	discoveryRoute = route[struct{}, Discovery]{"GET", "/v1/discovery", 4 * slow} // each source has its own time limits
+	stateRoute     = route[struct{}, State]{"GET", "/v1/promotion", quick}
 )
 
 func changeRoute(action Action) route[ChangeRequest, ChangeAnswer] {
@@ -52,7 +53,9 @@ func Socket(dataDir string) string {
 
 // Members is the status of a cluster's members.
 type Members struct {
-	Via          string                  `json:"via"` // which proxy or source was asked
+	Via          string                  `json:"via"`              // which proxy or source was asked
+	Through      string                  `json:"through"`          // the same, as the screen says it; set by the command
+	Source       string                  `json:"source,omitempty"` // through which the proxy has found the cluster, such as discover.SourceEndpoints
 	ClusterID    member.ClusterID        `json:"cluster_id"`
 	ListAt       time.Time               `json:"list_at"` // when the member list was received
 	RefreshError string                  `json:"refresh_error,omitempty"`

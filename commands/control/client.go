@@ -25,6 +25,9 @@ const answerLimit = 16 << 20 // bytes
 // ErrNoAnswer means that a proxy took too long to answer, for example because it is suspended.
 var ErrNoAnswer = errors.New("the proxy does not answer (is its process suspended?)")
 
+// ErrExiting means that a proxy has closed the connection without an answer.
+var ErrExiting = errors.New("the proxy is exiting, and didn't answer")
+
 // Client sends requests to a running proxy. Its errors wrap os.ErrPermission if the socket belongs
 // to another user, os.ErrNotExist or ECONNREFUSED if no proxy is running, and ErrNoAnswer after a
 // timeout. They are an *OldAgentError if the proxy must be restarted first.
@@ -34,6 +37,8 @@ type Client struct {
 	// to a proxy of the directory's owner. Otherwise, requests are only sent to proxies of the same
 	// user, because they may contain a password.
 	Named bool
+
+	serviceUser int // root also trusts the user of an active service
 }
 
 // Report returns the agent's state and counters.
@@ -48,6 +53,12 @@ func (c *Client) Report(ctx context.Context) (*admin.Report, error) {
 // Members makes the agent ask the members for their status. The user may be empty.
 func (c *Client) Members(ctx context.Context, user promote.User) (*Members, error) {
 	return membersRoute.call(ctx, c, user)
+}
+
+// Discover makes the agent search for its cluster once more, as it does at a start.
+func (c *Client) Discover(ctx context.Context) (*Discovery, error) {
+	answer, err := discoveryRoute.call(ctx, c, struct{}{})
+	return answer, c.oldAgent(ctx, err)
 }
 
 // AcceptCluster makes the agent follow another cluster. If it refuses, the error is a *RefusedError.
@@ -111,6 +122,8 @@ func (r route[Request, Answer]) call(ctx context.Context, c *Client, request Req
 		}
 		if errors.Is(context.Cause(ctx), ErrNoAnswer) || errors.Is(err, syscall.EAGAIN) { // connect(2): the socket's queue is full
 			err = ErrNoAnswer
+		} else if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
+			return nil, ErrExiting
 		}
 		return nil, fmt.Errorf("request to the proxy at %s: %w", c.Path, err)
 	}
@@ -147,9 +160,9 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 	return conn, nil
 }
 
-// isOwner reports whether the user owns the data directory that the operator named. Only root trusts
-// that user.
+// isOwner reports whether the user runs the service, or owns the data directory that the operator named.
+// Only root trusts that user.
 func (c *Client) isOwner(uid int) bool {
 	info, err := os.Stat(filepath.Dir(filepath.Dir(c.Path)))
-	return c.Named && os.Geteuid() == 0 && err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == uid
+	return os.Geteuid() == 0 && (uid == c.serviceUser || c.Named && err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == uid)
 }

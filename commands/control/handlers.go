@@ -40,6 +40,7 @@ func (h *Handlers) Serve(ctx context.Context, dataDir string, logger *slog.Logge
 	mux := http.NewServeMux()
 	reportRoute.handle(mux, h.report)
 	membersRoute.handle(mux, h.members)
+	discoveryRoute.handle(mux, h.discovery)
 	acceptRoute.handle(mux, h.acceptCluster)
 	stateRoute.handle(mux, h.state)
 	h.handleFormer(mux)
@@ -116,8 +117,8 @@ func (h *Handlers) members(ctx context.Context, user promote.User) (Members, err
 	h.Members.CheckMembers() // runs at the same time as Inspect, so that both results agree
 	status, follower := h.Status(), h.Promoter.Follower
 	report := Members{
-		Via:       fmt.Sprintf("proxy process %d (%s)", status.PID, status.DataDir),
-		ClusterID: status.ClusterID, RefreshError: cmp.Or(status.RefreshError, status.Waiting),
+		Via:    fmt.Sprintf("proxy process %d (%s)", status.PID, status.DataDir),
+		Source: follower.Source(), ClusterID: status.ClusterID, RefreshError: cmp.Or(status.RefreshError, status.Waiting),
 	}
 	if status.ListAt != nil {
 		report.ListAt = *status.ListAt

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -27,29 +28,44 @@ type Registration struct {
 	Started          time.Time `json:"started"`
 	Network          string    `json:"network,omitempty"` // the network namespace where its addresses are valid; "" if unknown, as with ba54547
 
-	Mode      string `json:"-"` // Status.Mode, or "unknown" if the proxy doesn't answer
-	Forbidden bool   `json:"-"` // the proxy belongs to another user, so its control socket can't be used
-	named     bool   // see Client.Named
+	Mode      string   `json:"-"` // Status.Mode, or "unknown" if the proxy doesn't answer
+	Forbidden bool     `json:"-"` // the proxy belongs to another user, so its control socket can't be used
+	Unit      string   `json:"-"` // its systemd service, or ""
+	UID       int      `json:"-"` // its user, if it was found in the process table
+	Obstacle  Obstacle `json:"-"`
+	named     bool     // see Client.Named
 }
 
 // Client returns a client for the proxy.
-func (r *Registration) Client() *Client { return &Client{Path: r.Control, Named: r.named} }
+func (r *Registration) Client() *Client {
+	return &Client{Path: r.Control, Named: r.named, serviceUser: r.UID}
+}
 
-// Register registers this process in a run directory, until unregister is called.
+// Named returns the proxy in a data directory that the operator has named. It may not be running.
+func Named(dataDir string) *Registration {
+	return &Registration{DataDir: dataDir, Control: Socket(dataDir), named: true}
+}
+
+// Register lets other commands find this process, until unregister is called. It announces the process, and
+// writes a file into a run directory. It only fails if neither is possible.
 func Register(runDir string, status admin.Status) (unregister func(), err error) {
-	dir, err := datadir.Make(runDir, 0o755)
-	if err != nil {
-		return nil, err
-	}
-	defer dir.Close()
 	dataDir, _ := filepath.Abs(status.DataDir) // can't fail: the data directory is open
 	text, _ := json.Marshal(Registration{
 		PID: os.Getpid(), DataDir: dataDir, Control: Socket(dataDir), ListenClientURLs: status.ListenClientURLs,
 		Started: status.Started, Network: networkNamespace(),
 	})
-	path := dir.Path(fmt.Sprintf("%.8x.json", sha256.Sum256([]byte(dataDir))))
-	err = dir.WriteFile(filepath.Base(path), append(text, '\n'), 0o644)
-	return func() { _ = datadir.Delete(path) }, err
+	name := fmt.Sprintf("%.8x.json", sha256.Sum256([]byte(dataDir)))
+	dir, err := datadir.Make(runDir, 0o755)
+	if err == nil {
+		defer dir.Close()
+		err = dir.WriteFile(name, append(text, '\n'), 0o644)
+	}
+	remove := func() { _ = datadir.Delete(filepath.Join(runDir, name)) }
+	stop, announceErr := announce(os.Getpid(), text)
+	if announceErr != nil {
+		return remove, err
+	}
+	return func() { remove(); stop() }, nil
 }
 
 // RunDirs returns the folders where proxies register: the user's runtime directory first.
@@ -104,7 +120,7 @@ func registered(ctx context.Context, dir *datadir.Dir, name string) *Registratio
 	if json.NewDecoder(file).Decode(&r) != nil || strings.TrimSpace(r.Control) == "" || r.Network != "" && r.Network != networkNamespace() {
 		return nil
 	}
-	if !r.ask(ctx) {
+	if !r.Ask(ctx) {
 		return nil
 	}
 	info, err := file.Stat()
@@ -114,50 +130,17 @@ func registered(ctx context.Context, dir *datadir.Dir, name string) *Registratio
 	return &r
 }
 
-// ask sets Mode and Forbidden, and reports whether the proxy may be running.
-func (r *Registration) ask(ctx context.Context) bool {
+// Ask sets the fields that the proxy reports, and Forbidden. It reports whether the proxy may be running.
+func (r *Registration) Ask(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeoutCause(ctx, registeredTimeout, ErrNoAnswer)
 	defer cancel()
 	report, err := r.Client().Report(ctx)
 	if r.Mode = "unknown"; err == nil {
-		r.Mode = report.Status.Mode
+		s := &report.Status
+		r.Mode, r.PID, r.ListenClientURLs = s.Mode, cmp.Or(r.PID, s.PID), s.ListenClientURLs
 	}
 	r.Forbidden = errors.Is(err, os.ErrPermission)
 	return !errors.Is(err, os.ErrNotExist) && !errors.Is(err, syscall.ECONNREFUSED)
-}
-
-// ServiceDataDir is the data directory of the packaged service, and of the unit in ba54547's docs.
-const ServiceDataDir = "/var/lib/etcdops"
-
-// InDataDir returns the proxy in a data directory that counts as named by the operator. It returns nil if
-// there is none that this user may ask.
-func InDataDir(ctx context.Context, dataDir string) *Registration {
-	r := &Registration{DataDir: dataDir, Control: Socket(dataDir), named: true}
-	if !r.ask(ctx) || r.Forbidden {
-		return nil
-	}
-	return r
-}
-
-// OfOtherUsers returns the data directories of the proxies that Registered ignores because of their owner.
-// That user may have written anything, so they can only be shown.
-func OfOtherUsers(dirs []string) (dataDirs []string) {
-	for _, path := range dirs {
-		dir, err := datadir.Open(path)
-		if err != nil {
-			continue
-		}
-		defer dir.Close()
-		names, _ := dir.Names()
-		for _, name := range names {
-			var r Registration
-			text, _ := dir.ReadFile(name)
-			if info, err := dir.Lstat(name); err == nil && !datadir.Trusted(info) && json.Unmarshal(text, &r) == nil && r.DataDir != "" {
-				dataDirs = append(dataDirs, r.DataDir)
-			}
-		}
-	}
-	return dataDirs
 }
 
 // networkNamespace returns the ID of this process's network namespace: namespaces(7).

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -24,6 +25,10 @@ type Health struct {
 
 	CutOff      int `json:"cut_off,omitempty"`     // healthy voters that the leader can't reach at their peer URLs
 	Unconfirmed int `json:"unconfirmed,omitempty"` // healthy voters for which that is unknown
+
+	// Limit says what the caller, who can only ask a proxy, doesn't know. The numbers then prove nothing
+	// about the other members.
+	Limit string `json:"limit,omitempty"`
 }
 
 // Add counts a voter with this state, such as Healthy.
@@ -42,7 +47,7 @@ func (h *Health) Add(state string) {
 func (h Health) Writable() bool { return h.Healthy > 0 && h.Alarm == "" }
 
 // IsGood reports whether all voters are healthy, none is cut off, and writes work.
-func (h Health) IsGood() bool { return h.Writable() && h.Healthy-h.CutOff == h.Voters }
+func (h Health) IsGood() bool { return h.Writable() && h.Healthy-h.CutOff == h.Voters && h.Limit == "" }
 
 // String returns a verdict of one to three sentences.
 func (h Health) String() string {
@@ -57,6 +62,10 @@ func (h Health) String() string {
 	switch {
 	case h.Voters == 0:
 		return "No members."
+	case h.Limit != "" && h.Writable():
+		text = "Writes work. " + h.Limit
+	case h.Limit != "":
+		text = cmp.Or(h.Alarm, "Writes fail.") + " " + h.Limit
 	case h.Answering == 0:
 		return "No member can be reached from here: requests fail."
 	case h.Healthy == 0 && h.Answering <= h.Voters/2:

@@ -1,0 +1,44 @@
+package config
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// etcdctlSettings maps etcdctl's variables to our settings. The last two are no settings of a proxy.
+var etcdctlSettings = map[string]string{
+	"ETCDCTL_ENDPOINTS": "endpoints", "ETCDCTL_DISCOVERY_SRV": "discovery-srv", "ETCDCTL_DISCOVERY_SRV_NAME": "discovery-srv-name",
+	"ETCDCTL_CACERT": "cacert", "ETCDCTL_CERT": "client-cert-file", "ETCDCTL_KEY": "client-key-file",
+	"ETCDCTL_USER": "", "ETCDCTL_PASSWORD": "",
+}
+
+// EtcdctlVariables returns the names of the variables that are set and tell etcdctl how to reach a cluster.
+func EtcdctlVariables(getenv func(string) string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(etcdctlSettings)), func(name string) bool { return getenv(name) == "" })
+}
+
+// WithEtcdctl returns the configuration for the cluster that etcdctl would use. Our own settings override
+// etcdctl's variables. It has no data directory.
+func (c *Config) WithEtcdctl(getenv func(string) string) (*Config, error) {
+	values := maps.Clone(c.values)
+	for _, variable := range EtcdctlVariables(getenv) {
+		if name := etcdctlSettings[variable]; name != "" && values[name].Text == "" {
+			values[name] = Value{unquote(getenv(variable)), variable}
+		}
+	}
+	if values["endpoints"].Text+values["discovery-srv"].Text == "" {
+		values["endpoints"] = Value{"127.0.0.1:2379", "etcdctl's default endpoint"}
+	}
+	with, err := values.Parse()
+	if err != nil {
+		return nil, err
+	}
+	with.DataDir = ""
+	name, password, _ := strings.Cut(getenv("ETCDCTL_USER"), ":")
+	if password = cmp.Or(getenv("ETCDCTL_PASSWORD"), password); password != "" {
+		with.user, with.password = name, password
+	}
+	return with, nil
+}

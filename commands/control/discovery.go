@@ -1,0 +1,83 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"etcdops/commands/console"
+	"etcdops/discover"
+	"etcdops/discover/member"
+	"etcdops/proxy/admin"
+	"etcdops/proxy/policy"
+)
+
+// BootstrapWait is how long a command waits for a new cluster. Only "proxy start" waits without a limit.
+const BootstrapWait = 10 * time.Second
+
+// Discovery is the result of one search for the cluster.
+type Discovery struct {
+	Resolution *discover.Resolution `json:"resolution"`
+	Failure    *console.Failure     `json:"failure,omitempty"` // if no cluster was found
+}
+
+// Discover searches like a proxy with these sources and client URLs, but changes nothing. It runs in the
+// agent, or in a command that has the proxy's flags.
+func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL) (Discovery, error) {
+	sources.AskAll, sources.BootstrapWait = true, BootstrapWait
+	r, err := discover.Resolve(ctx, sources)
+	if err != nil && !errors.Is(err, discover.ErrNoCluster) {
+		return Discovery{}, err
+	}
+	isOwn := policy.IsOwnURL(ctx, listenURLs)
+	for i := range r.Clients {
+		if c := &r.Clients[i]; c.Used && isOwn(c.URL) { // a proxy doesn't forward requests to itself
+			c.Used, c.Why = false, admin.WhyOwnAddress
+		}
+	}
+	r.CheckFallbacks(ctx, &sources.Inspector, isOwn)
+	if err != nil {
+		return Discovery{r, &console.Failure{Code: console.ExitNoCluster, Message: err.Error(), Hint: noClusterHint(&sources, r, err)}}, nil
+	}
+	return Discovery{Resolution: r}, nil
+}
+
+func (h *Handlers) discovery(ctx context.Context, _ struct{}) (Discovery, error) {
+	var listenURLs []url.URL
+	for _, raw := range h.Status().ListenClientURLs {
+		if u, err := url.Parse(raw); err == nil && !h.Promoter.Phase().IsMember() { // otherwise etcd listens there
+			listenURLs = append(listenURLs, *u)
+		}
+	}
+	return Discover(ctx, h.Promoter.Follower.Sources(), listenURLs)
+}
+
+func noClusterHint(sources *discover.Config, r *discover.Resolution, err error) string {
+	var wrong *member.WrongClusterError
+	switch {
+	case errors.As(err, &wrong):
+		return fmt.Sprintf("if that is the right cluster, for example after a restore, run this on the proxy's machine: etcdops proxy accept-cluster %s", wrong.Seen)
+	case errors.As(err, new(*discover.WaitingError)):
+		return "start the missing members; to wait for them without a time limit, run: etcdops proxy start"
+	case !sources.NamesCluster():
+		return "name the cluster with --initial-cluster, --endpoints, --discovery, --discovery-token or --discovery-srv"
+	case slices.ContainsFunc(r.Peers, func(p discover.PeerAnswer) bool {
+		return strings.Contains(p.Reason, ": see ") || strings.Contains(p.Reason, " is ignored, because ")
+	}):
+		return "correct the TLS flags named in the error"
+	case len(r.Peers) > 0:
+		return "check the URL, and whether a member is listening there"
+	case sources.DiscoveryURL != "":
+		u, _ := discover.ParseDiscoveryURL(sources.DiscoveryURL) // the URL has already been checked
+		return "check the token with: curl -i " + u.Redacted() + "/_config/size"
+	case sources.DiscoveryToken != "":
+		return fmt.Sprintf("check the token with: etcdctl --endpoints %s get --prefix /_etcd/registry/%s",
+			strings.Join(sources.DiscoveryEndpoints, ","), sources.DiscoveryToken)
+	default:
+		return "check the records with: dig +short SRV _etcd-server._tcp." + sources.SRVDomain
+	}
+}

@@ -1,0 +1,166 @@
+package control
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/prometheus/procfs"
+
+	"etcdops/discover/datadir"
+)
+
+// processTable finds the agents that can't register, such as those of services with User=. Any user can
+// give a process any name and any open files. Only its user and its control group are reliable.
+type processTable struct {
+	dir      string
+	all      procfs.Procs
+	isHidden bool
+}
+
+func readProcessTable(dir string) *processTable {
+	t := &processTable{dir: dir}
+	if dir == "" {
+		return t
+	}
+	if fs, err := procfs.NewFS(dir); err == nil {
+		t.all, _ = fs.AllProcs()
+	}
+	_, err := os.ReadFile(filepath.Join(dir, "1", "cmdline")) // fails with hidepid=
+	t.isHidden = err != nil
+	return t
+}
+
+// process is a process that looks like an agent.
+type process struct {
+	pid, uid   int
+	args       []string
+	unit       string // the service that root has set up for it, or ""
+	dataDir    string // the one that it has locked; "" if there is none, or if this user can't see it
+	hasDataDir bool   // dataDir is the same directory for this process
+}
+
+// agents returns the processes in this network namespace that look like agents.
+func (t *processTable) agents() (agents []*process) {
+	for _, proc := range t.all {
+		args, _ := proc.CmdLine()
+		line, dir := strings.Join(args, " ")+" ", filepath.Join(t.dir, strconv.Itoa(proc.PID))
+		if !agentCommand.MatchString(line) || !sameFile(dir+"/net/dev", "/proc/self/net/dev") {
+			continue
+		}
+		p := &process{pid: proc.PID, uid: userOf(proc), args: args}
+		p.dataDir, p.hasDataDir = lockedDataDir(dir)
+		isStarting := strings.Contains(filepath.Base(args[0]), "etcdops") && strings.Contains(line, " proxy start ")
+		if p.uid >= 0 && (p.dataDir != "" || isStarting) {
+			p.unit = t.unitOf(proc, p.uid)
+			agents = append(agents, p)
+		}
+	}
+	return agents
+}
+
+var agentCommand = regexp.MustCompile(` (proxy start|member start|demo) `)
+
+// userOf returns the effective user of a process, or -1 if it has exited.
+func userOf(proc procfs.Proc) int {
+	status, err := proc.NewStatus()
+	if err != nil {
+		return -1
+	}
+	return int(status.UIDs[1])
+}
+
+// lockedDataDir returns the data directory whose lock file is open in a process, and reports whether that
+// path is valid here.
+func lockedDataDir(processDir string) (dataDir string, isValid bool) {
+	files, err := os.Open(processDir + "/fd")
+	if err != nil {
+		return "", false
+	}
+	defer files.Close()
+	names, _ := files.Readdirnames(earlyFiles)
+	for _, name := range names {
+		link := filepath.Join(processDir, "fd", name)
+		path, _ := os.Readlink(link)
+		if dataDir, found := strings.CutSuffix(path, "/"+datadir.StateFolder+"/lock"); found {
+			return dataDir, sameFile(link, path)
+		}
+	}
+	return "", false
+}
+
+// earlyFiles is more than the number of files that an agent opens before it takes the lock.
+const earlyFiles = 1000
+
+// systemService matches the control group of a service. Services below a user's own systemd don't match.
+var systemService = regexp.MustCompile(`^(/[^/]+\.slice)+/([^/]+\.service)$`)
+
+// unitOf returns the active service that runs a process, if all its processes belong to that user. So a
+// user's job doesn't count as cron.service.
+func (t *processTable) unitOf(proc procfs.Proc, uid int) string {
+	group := controlGroup(proc)
+	parts := systemService.FindStringSubmatch(group)
+	if parts == nil || strings.HasPrefix(group, "/user.slice/") {
+		return ""
+	}
+	_, err := os.Lstat("/run/systemd/units/invocation:" + parts[2]) // systemd deletes it when the unit stops
+	if err != nil || uid != 0 && t.isHidden || slices.ContainsFunc(t.all, func(other procfs.Proc) bool {
+		return controlGroup(other) == group && !slices.Contains([]int{uid, -1}, userOf(other))
+	}) {
+		return ""
+	}
+	return parts[2]
+}
+
+// controlGroup returns the control group in which systemd has put a process: cgroups(7).
+func controlGroup(proc procfs.Proc) (path string) {
+	groups, _ := proc.Cgroups()
+	for _, group := range groups {
+		if group.HierarchyID == 0 && group.Path != "/" { // cgroup v2
+			return group.Path
+		} else if slices.Contains(group.Controllers, "name=systemd") {
+			path = group.Path
+		}
+	}
+	return path
+}
+
+// registration returns what is known about the process without asking it.
+func (p *process) registration() *Registration {
+	r := &Registration{PID: p.pid, DataDir: p.dataDir, Unit: p.unit, UID: p.uid}
+	for i, arg := range p.args {
+		if name, dir, hasValue := strings.Cut(arg, "="); r.DataDir == "" && strings.TrimLeft(name, "-") == "data-dir" {
+			if !hasValue && i+1 < len(p.args) {
+				dir = p.args[i+1]
+			}
+			if filepath.IsAbs(dir) {
+				r.DataDir = dir
+			}
+		}
+	}
+	return r
+}
+
+// contact completes r as far as this user may ask the process.
+func (p *process) contact(ctx context.Context, r *Registration) {
+	switch self := os.Geteuid(); {
+	case p.dataDir != "" && !p.hasDataDir:
+		r.Obstacle = InContainer
+	case p.uid != 0 && p.uid != self && p.unit == "":
+		r.Obstacle = OtherUser
+	case p.uid != self && self != 0:
+		if r.Forbidden = true; !r.readAnnouncement(ctx) {
+			r.Obstacle = Silent
+		}
+	case p.dataDir == "":
+		r.Obstacle = NotStarted
+	default:
+		if r.Control = Socket(p.dataDir); !r.Ask(ctx) {
+			r.Obstacle = NotStarted
+		}
+	}
+}
