@@ -23,11 +23,11 @@ to the members. Each flag can also be set as an ETCD_ variable. In a systemd uni
 "etcd --proxy on ...", just replace "etcd" with "etcdops proxy start".
 
 Examples:
-  etcdops proxy start --initial-cluster m1=http://127.0.0.1:2380
+  etcdops proxy start --initial-cluster http://127.0.0.1:2380
   etcdops proxy start --endpoints https://m1:2379 --cacert ca.crt
   etcdops proxy start --discovery-srv example.org --data-dir /tmp/proxy.etcd
   etcdops proxy start --proxy readonly
-  ETCD_INITIAL_CLUSTER=m1=http://127.0.0.1:2380 etcdops proxy start`,
+  ETCD_INITIAL_CLUSTER=http://127.0.0.1:2380 etcdops proxy start`,
 		Flags: config.Flags(nil),
 		Action: func(c *cli.Context) error {
 			conf, err := waitForConfig(c, env)

@@ -69,6 +69,8 @@ func noClusterHint(sources *discover.Config, r *discover.Resolution, err error) 
 		return strings.Contains(p.Reason, ": see ") || strings.Contains(p.Reason, " is ignored, because ")
 	}):
 		return "correct the TLS flags named in the error"
+	case slices.ContainsFunc(r.Peers, func(p discover.PeerAnswer) bool { return strings.Contains(p.Reason, " use --") }):
+		return "use --initial-cluster for peer URLs (usually port 2380), and --endpoints for client URLs (2379)"
 	case len(r.Peers) > 0:
 		return "check the URL, and whether a member is listening there"
 	case sources.DiscoveryURL != "":

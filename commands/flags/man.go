@@ -36,7 +36,7 @@ func service() string {
 	return roff(".SH SERVICE\n%s\n.PP\n.RS\n.nf\n%s\n.fi\n.RE\n.PP\n%s\n",
 		"The service etcdops.service runs a proxy as the user etcdops.\n"+
 			"Name a member of your cluster in its config file, and start it:",
-		"echo 'initial-cluster: m1=http://10.0.0.1:2380' \\\n"+
+		"echo 'initial-cluster: http://10.0.0.1:2380' \\\n"+
 			"    >> /etc/etcdops/proxy.yaml\n"+
 			"systemctl enable --now etcdops\n"+
 			"etcdops proxy status",

@@ -3,4 +3,4 @@
 data-dir: /var/lib/etcdops
 
 # To find the cluster, the proxy needs the peer URL of at least one member:
-#initial-cluster: m1=http://10.0.0.1:2380
+#initial-cluster: http://10.0.0.1:2380
