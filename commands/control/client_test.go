@@ -50,6 +50,24 @@ func TestFrozenProxyTimesOut(t *testing.T) {
 	}
 }
 
+func TestExitingProxy(t *testing.T) {
+	client := &Client{Path: filepath.Join(t.TempDir(), "control.sock")}
+	l, err := net.Listen("unix", client.Path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	go func() {
+		if conn, err := l.Accept(); err == nil {
+			_, _ = conn.Read(make([]byte, 4096))
+			_ = conn.Close()
+		}
+	}()
+	if _, err := client.Report(t.Context()); !errors.Is(err, ErrExiting) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestRoutesHaveATimeout(t *testing.T) {
 	soon := reportRoute
 	soon.timeout = time.Millisecond

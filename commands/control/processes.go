@@ -96,25 +96,32 @@ func lockedDataDir(processDir string) (dataDir string, isValid bool) {
 // earlyFiles is more than the number of files that an agent opens before it takes the lock.
 const earlyFiles = 1000
 
-// systemService matches the control group of a service. Services below a user's own systemd don't match.
-var systemService = regexp.MustCompile(`^(/[^/]+\.slice)+/([^/]+\.service)$`)
-
 // unitOf returns the active service that runs a process, if all its processes belong to that user. So a
 // user's job doesn't count as cron.service.
 func (t *processTable) unitOf(proc procfs.Proc, uid int) string {
 	group := controlGroup(proc)
-	parts := systemService.FindStringSubmatch(group)
-	if parts == nil || strings.HasPrefix(group, "/user.slice/") {
+	unit := systemService(group)
+	if unit == "" {
 		return ""
 	}
-	_, err := os.Lstat("/run/systemd/units/invocation:" + parts[2]) // systemd deletes it when the unit stops
+	_, err := os.Lstat("/run/systemd/units/invocation:" + unit) // systemd deletes it when the unit stops
 	if err != nil || uid != 0 && t.isHidden || slices.ContainsFunc(t.all, func(other procfs.Proc) bool {
 		return controlGroup(other) == group && !slices.Contains([]int{uid, -1}, userOf(other))
 	}) {
 		return ""
 	}
-	return parts[2]
+	return unit
 }
+
+// systemService returns the service that a control group belongs to, or "" if a user can make such a group.
+func systemService(group string) string {
+	if !serviceGroup.MatchString(group) || strings.HasPrefix(group, "/user.slice/") {
+		return ""
+	}
+	return filepath.Base(group)
+}
+
+var serviceGroup = regexp.MustCompile(`^(/[^/]+\.slice)+/[^/]+\.service$`)
 
 // controlGroup returns the control group in which systemd has put a process: cgroups(7).
 func controlGroup(proc procfs.Proc) (path string) {
