@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -39,13 +40,24 @@ Examples:
   etcdops proxy discover --discovery-srv example.org -o json`,
 		Flags: append([]cli.Flag{flags.OutputFlag(console.FormatWide, console.FormatJSON)}, config.Flags(nil)...),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
-			t, err := findTarget(ctx, env, c)
+			t, err := targetToDiscover(ctx, env, c)
 			if err != nil {
 				return err
 			}
 			return runProxyDiscover(ctx, t, c.String(flags.Output))
 		}),
 	}
+}
+
+// targetToDiscover is like findTarget. But a running proxy can't try other settings, so if flags contain
+// any, the command searches itself.
+func targetToDiscover(ctx context.Context, env *Env, c *cli.Context) (*target, error) {
+	isSetting := func(flag cli.Flag) bool { name := flag.Names()[0]; return name != "data-dir" && c.IsSet(name) }
+	t, err := findTarget(ctx, env, c)
+	if err == nil && !t.isLimited() && slices.ContainsFunc(config.Flags(nil), isSetting) && !c.IsSet(config.FileFlag) {
+		t.proxy = nil
+	}
+	return t, err
 }
 
 func runProxyDiscover(ctx context.Context, t *target, format string) error {
@@ -57,7 +69,7 @@ func runProxyDiscover(ctx context.Context, t *target, format string) error {
 		return t.limitedFailure(ctx, d.Failure)
 	}
 	origin := ""
-	switch source := usedSource(d.Resolution); {
+	switch source := d.Resolution.UsedSource(); {
 	case t.isLimited():
 		origin = "The endpoint is " + t.describe(ctx, source) + "."
 	case t.proxy != nil:
@@ -113,14 +125,14 @@ func sayWaiting(env *Env) func(*discover.WaitingError) {
 	return func(w *discover.WaitingError) {
 		if text := w.Error(); text != said {
 			said = text
-			fmt.Fprintf(env.Stderr, "note: %s\n", console.OneLine(text))
+			env.notef("%s", console.OneLine(text))
 		}
 	}
 }
 
 func resolutionPage(c *console.Console, r *discover.Resolution, origin string) console.Page {
 	page := console.Page{Verdict: c.Out.Bad.Sprint("No cluster found."), Lines: simple.Resolution(r)}
-	if source := usedSource(r); source != "" {
+	if source := r.UsedSource(); source != "" {
 		page.Verdict = c.Out.Good.Sprintf("Found cluster %s through %s: %s.", r.ClusterID, source, english.Plural(len(r.Members), "member", ""))
 	}
 	addOrigin(c, &page, origin)

@@ -110,7 +110,7 @@ func (t *target) members(ctx context.Context, user promote.User) (*control.Membe
 	case dir == "" || !noProxyThere(err):
 		return nil, t.env.controlFailure(ctx, dir, err)
 	}
-	if _, err := os.Stat(filepath.Join(t.dataDir, datadir.ProxyFolder, datadir.ClusterFile)); errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(t.dataDir, datadir.ProxyFolder, datadir.ClusterFile)); errors.Is(err, os.ErrNotExist) && !t.conf.Sources.NamesCluster() {
 		return nil, t.env.noProxyFailure(ctx, t.dataDir, "use the proxy's --data-dir, or name the cluster with --initial-cluster or --endpoints; or "+startAgain)
 	}
 	t.env.notef("no proxy answers in %s; using the saved member list there", t.dataDir)
@@ -153,16 +153,18 @@ func (t *target) membersBySources(ctx context.Context, user promote.User) (*cont
 	switch {
 	case err != nil && t.isLimited():
 		return nil, t.limitedFailure(ctx, err)
+	case err != nil && t.usesDefaults():
+		return nil, console.Fail(console.ExitNoCluster, err, noProxyHint)
 	case err != nil:
 		return nil, console.Fail(console.ExitNoCluster, err, "see each step with: etcdops proxy discover; or name the cluster with --initial-cluster, --endpoints or --data-dir")
 	case t.isLimited():
 		inspect = inspector.InspectThroughProxy
 	}
 	report := &control.Members{
-		Via: usedSource(r), Through: t.describe(ctx, usedSource(r)), ClusterID: r.ClusterID, ListAt: time.Now(),
+		Via: r.UsedSource(), Through: t.describe(ctx, r.UsedSource()), ClusterID: r.ClusterID, ListAt: time.Now(),
 		Members: inspect(ctx, r.Members, r.Fallbacks),
 	}
-	if summarize(report).Health.Limit == "" {
+	if discover.Health(report.Members).Limit == "" {
 		new(discover.Links).Mark(ctx, inspector, report.Members)
 	}
 	return summarize(report), nil

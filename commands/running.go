@@ -44,11 +44,20 @@ func (env *Env) namedDataDir(c *cli.Context) string {
 	if c.IsSet("data-dir") {
 		return c.String("data-dir")
 	}
-	values, _ := config.Read(c, env.Getenv) // a command that needs more than this setting reports the error
-	if dir := values["data-dir"].Text; dir != "" && exists(filepath.Join(dir, datadir.StateFolder)) {
+	values, err := config.Read(c, env.Getenv)
+	if err != nil {
+		env.notef("the variables are ignored: %v", err)
+	}
+	if dir := values["data-dir"].Text; hasVisible(dir, datadir.StateFolder) {
 		return dir
 	}
 	return ""
+}
+
+// hasVisible reports whether this user can see an entry in a directory.
+func hasVisible(dir, name string) bool {
+	_, err := os.Lstat(filepath.Join(dir, name))
+	return dir != "" && err == nil
 }
 
 // runningProxy returns the proxy in a data directory. If dataDir is "", it returns the only proxy on this
@@ -61,18 +70,19 @@ func (env *Env) runningProxy(ctx context.Context, dataDir *string) (*control.Reg
 	switch {
 	case len(found.Proxies) > 0:
 		return env.onlyProxy(found)
-	case env.ServiceDataDir != "" && exists(filepath.Join(env.ServiceDataDir, etcd.MemberFolder)):
+	case hasVisible(env.ServiceDataDir, etcd.MemberFolder):
 		*dataDir = env.ServiceDataDir
 		return control.Named(*dataDir), nil
 	case len(found.Others) > 0:
 		return nil, obstacleFailure(found.Others)
 	case found.Hidden:
-		return nil, console.Fail(console.ExitNoProxy, errors.New("found no proxy, but this user can't see all processes"), "run this command as root, or add the proxy's --data-dir")
+		return nil, console.Fail(console.ExitNoProxy, errors.New("found no proxy, but can't see all processes"), "if one is running, add its --data-dir, or run this command as root")
 	}
 	return nil, console.Fail(console.ExitNoProxy, fmt.Errorf("%w on this machine", errNoProxy), "start one with: etcdops proxy start; if it is a service, see: systemctl status etcdops")
 }
 
-// onlyProxy returns the proxy that a search has found, or nil. It prints a line for the others.
+// onlyProxy returns the proxy that a search has found, and prints a line for the others. It returns nil if
+// all of them belong to other users or containers.
 func (env *Env) onlyProxy(found control.Found) (*control.Registration, error) {
 	if len(found.Proxies) > 1 {
 		var all []string
@@ -83,6 +93,9 @@ func (env *Env) onlyProxy(found control.Found) (*control.Registration, error) {
 	}
 	if len(found.Others) > 0 {
 		other := obstacleFailure(found.Others)
+		if len(found.Proxies) == 0 && found.Others[0].Obstacle <= control.Silent {
+			return nil, other
+		}
 		env.notef("%v; %s", other, console.Hint(other))
 	}
 	if len(found.Proxies) == 0 {
@@ -94,7 +107,7 @@ func (env *Env) onlyProxy(found control.Found) (*control.Registration, error) {
 // mostOthers limits the list of other proxies, because every user can start any number of them.
 const mostOthers = 5
 
-// obstacleFailure lists the proxies that a command doesn't use. The hint is for the first one.
+// obstacleFailure sorts and lists the proxies that a command doesn't use. The hint is for the first one.
 func obstacleFailure(others []*control.Registration) error {
 	slices.SortStableFunc(others, func(a, b *control.Registration) int { return cmp.Compare(a.Obstacle, b.Obstacle) })
 	var texts, hints []string
@@ -124,8 +137,8 @@ func obstacleFailure(others []*control.Registration) error {
 		texts = append(texts, fmt.Sprintf("and %d more", more))
 	}
 	code := console.ExitNoProxy
-	if slices.ContainsFunc(others, func(r *control.Registration) bool { return r.Obstacle != control.NotStarted }) {
-		code = console.ExitFailed
+	if slices.ContainsFunc(others, func(r *control.Registration) bool { return r.Obstacle == control.Silent }) {
+		code = console.ExitFailed // a script must not restart it
 	}
 	return console.Fail(code, errors.New(strings.Join(texts, "; ")), hints[0])
 }

@@ -27,6 +27,7 @@ type statusOptions struct {
 	DataDir string // "" if not set
 	Check   bool
 	Output  string
+	Config  func() (*config.Config, error) // for the TLS files in the variables
 }
 
 func newProxyStatusCommand(env *Env) *cli.Command {
@@ -44,12 +45,13 @@ Examples:
   etcdops proxy status --check`,
 		Flags: []cli.Flag{
 			dataDirFlag(),
-			&cli.BoolFlag{Name: "check", Usage: "exit with 0 if the proxy is ready and writes work, 8 if no proxy is running, and otherwise 1"},
+			&cli.BoolFlag{Name: "check", Usage: "exit with 0 if the proxy is ready and writes work, 8 if none is found, and otherwise 1"},
 			flags.OutputFlag(console.FormatWide, console.FormatJSON),
 		},
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			return runProxyStatus(ctx, env, statusOptions{
 				DataDir: env.namedDataDir(c), Check: c.Bool("check"), Output: c.String(flags.Output),
+				Config: func() (*config.Config, error) { return readConfig(c, env) },
 			})
 		}),
 	}
@@ -74,6 +76,9 @@ func runProxyStatus(ctx context.Context, env *Env, opts statusOptions) error {
 	t := &target{env: env, proxy: proxy, dataDir: opts.DataDir}
 	status := t.status
 	if t.isLimited() {
+		if t.conf, err = opts.Config(); err != nil {
+			return err
+		}
 		status = t.limitedStatus
 	}
 	r, err := status(ctx)
@@ -136,7 +141,6 @@ func (t *target) limitedStatus(ctx context.Context) (*statusReport, error) {
 		PID: p.PID, Mode: "unknown", DataDir: p.DataDir, ListenClientURLs: p.ListenClientURLs, Started: p.Started,
 		PeerURLs: []string{}, Endpoints: []admin.Endpoint{}, NotReady: []string{},
 	}}}
-	t.conf, _ = config.Values{}.Parse() // the defaults are valid
 	t.askClientURL()
 	switch cluster, err := t.membersBySources(ctx, promote.User{}); {
 	case errors.Is(err, errCannotServe):

@@ -26,8 +26,11 @@ type target struct {
 	dataDir string                // "" unless it selects the proxy
 }
 
-// findTarget takes the first of these that exists: the cluster in the settings, their data directory, the
-// proxy on this machine, etcdctl's variables, and the defaults of "proxy start".
+// clusterFlags are the flags that name a cluster.
+var clusterFlags = []string{"config-file", "discovery", "discovery-token", "discovery-srv", "initial-cluster", "endpoints"}
+
+// findTarget takes the first of these that exists: the cluster or else the data directory in the flags, the same
+// in the variables, the proxy on this machine, etcdctl's variables, and the defaults of "proxy start".
 func findTarget(ctx context.Context, env *Env, c *cli.Context) (_ *target, err error) {
 	t := &target{env: env}
 	if t.conf, err = readConfig(c, env); err != nil {
@@ -36,19 +39,23 @@ func findTarget(ctx context.Context, env *Env, c *cli.Context) (_ *target, err e
 	env.note(t.conf.Notes)
 	variables, unused := config.EtcdctlVariables(env.Getenv), "other settings name the cluster"
 	switch dataDir := env.namedDataDir(c); {
-	case t.conf.Sources.NamesCluster():
+	case t.conf.Sources.NamesCluster() && (!c.IsSet("data-dir") || slices.ContainsFunc(clusterFlags, c.IsSet)):
 	case dataDir != "":
 		t.proxy, t.dataDir = control.Named(dataDir), dataDir
 	default:
-		if t.proxy, err = env.onlyProxy(env.Search(ctx)); err != nil {
-			return nil, err
-		} else if t.proxy == nil && len(variables) > 0 {
-			t.conf, err = t.conf.WithEtcdctl(env.Getenv)
-			return t, err
-		}
-		unused = "a proxy is running here"
 		if info, err := os.Stat(t.conf.DataDir); err == nil && !datadir.Trusted(info) {
 			t.conf.DataDir = "" // another user owns the folder, and may have put other servers into its cluster file
+		}
+		switch t.proxy, err = env.onlyProxy(env.Search(ctx)); {
+		case err != nil:
+			return nil, err
+		case t.proxy != nil:
+			unused = "a proxy is running here"
+		case config.EtcdctlNamesCluster(env.Getenv):
+			t.conf, err = t.conf.WithEtcdctl(env.Getenv)
+			return t, err
+		default:
+			unused = "ETCDCTL_ENDPOINTS isn't set"
 		}
 	}
 	if len(variables) > 0 {
@@ -58,6 +65,14 @@ func findTarget(ctx context.Context, env *Env, c *cli.Context) (_ *target, err e
 		t.askClientURL()
 	}
 	return t, nil
+}
+
+// noProxyHint is the hint if neither a proxy nor a setting has named the cluster.
+const noProxyHint = "no proxy was found either; if it is a service, see: systemctl status etcdops; or name the cluster with --initial-cluster, --endpoints or --config-file"
+
+// usesDefaults reports whether the command has found nothing better than the defaults of "proxy start".
+func (t *target) usesDefaults() bool {
+	return t.proxy == nil && t.dataDir == "" && !t.conf.Sources.NamesCluster()
 }
 
 // isLimited reports whether this user can only reach the proxy at its client URLs.
@@ -98,12 +113,14 @@ var errCannotServe = errors.New("it reaches no member")
 
 // limitedFailure replaces the error of a search that could only ask the proxy's client URLs.
 func (t *target) limitedFailure(ctx context.Context, err error) error {
+	hint := asRoot
 	if strings.Contains(err.Error(), discover.ProxyWithoutCluster) {
 		err = fmt.Errorf("%s is running, but %w", describeProxy(ctx, t.proxy), errCannotServe)
 	} else {
+		hint += "; for an https URL, other users can set ETCD_CACERT, ETCD_CERT and ETCD_KEY"
 		err = fmt.Errorf("%s is running, but doesn't answer this user: %s", describeProxy(ctx, t.proxy), strings.TrimPrefix(err.Error(), "no member reached: "))
 	}
-	return console.Fail(console.ExitNoCluster, err, asRoot)
+	return console.Fail(console.ExitNoCluster, err, hint)
 }
 
 // describe says how the cluster was found: through the proxy, or through the setting of a source.
@@ -117,16 +134,6 @@ func (t *target) describe(ctx context.Context, source string) string {
 		return "etcd's default peer URLs on localhost"
 	}
 	return t.conf.WhereName(source)
-}
-
-// usedSource returns the name of the source that has found the cluster, or "".
-func usedSource(r *discover.Resolution) string {
-	for _, s := range r.Sources {
-		if s.State == discover.SourceUsed {
-			return s.Name
-		}
-	}
-	return ""
 }
 
 // addOrigin adds the line that says what a new page is about. In a pipe, it follows the tables, so that these

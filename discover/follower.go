@@ -131,11 +131,7 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 	if err := s.resolve(ctx); err != nil {
 		return err
 	}
-	for _, source := range s.sources {
-		if source.State == SourceUsed {
-			f.source.Store(source.Name)
-		}
-	}
+	f.source.Store(usedSource(s.sources))
 	if was := s.file.ClusterID; len(last.Members) == 0 && was != 0 && was != s.found.ClusterID {
 		s.log.Warn("following a different cluster from the one in the cluster file", "before", was, "now", s.found.ClusterID)
 	}

@@ -25,6 +25,18 @@ type Resolution struct {
 	Fallbacks []member.Member `json:"-"` // see member.List
 }
 
+// UsedSource returns the name of the source that has found the cluster, or "".
+func (r *Resolution) UsedSource() string { return usedSource(r.Sources) }
+
+func usedSource(sources []Source) string {
+	for _, s := range sources {
+		if s.State == SourceUsed {
+			return s.Name
+		}
+	}
+	return ""
+}
+
 // ClientURL is a client URL of the cluster. A member without client URLs has one entry with an
 // empty URL.
 type ClientURL struct {

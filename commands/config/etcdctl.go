@@ -19,6 +19,11 @@ func EtcdctlVariables(getenv func(string) string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(etcdctlSettings)), func(name string) bool { return getenv(name) == "" })
 }
 
+// EtcdctlNamesCluster reports whether etcdctl's variables say where a cluster is.
+func EtcdctlNamesCluster(getenv func(string) string) bool {
+	return getenv("ETCDCTL_ENDPOINTS")+getenv("ETCDCTL_DISCOVERY_SRV") != ""
+}
+
 // WithEtcdctl returns the configuration for the cluster that etcdctl would use. Our own settings override
 // etcdctl's variables. It has no data directory.
 func (c *Config) WithEtcdctl(getenv func(string) string) (*Config, error) {
@@ -27,9 +32,6 @@ func (c *Config) WithEtcdctl(getenv func(string) string) (*Config, error) {
 		if name := etcdctlSettings[variable]; name != "" && values[name].Text == "" {
 			values[name] = Value{unquote(getenv(variable)), variable}
 		}
-	}
-	if values["endpoints"].Text+values["discovery-srv"].Text == "" {
-		values["endpoints"] = Value{"127.0.0.1:2379", "etcdctl's default endpoint"}
 	}
 	with, err := values.Parse()
 	if err != nil {

@@ -12,5 +12,9 @@ import (
 // process keeps running if the reader of its log exits, such as an ssh session or systemd-journald.
 func (c *Config) Log(to *console.Console) logs.Output {
 	signal.Ignore(syscall.SIGPIPE)
+	if c.LogFormat == "text" && c.IsSet(&c.LogFormat) { // a program reads this terminal
+		plain := *to
+		plain.StderrWidth, to = 0, &plain
+	}
 	return logs.New(to, c.LogLevel, c.LogFormat == "json")
 }

@@ -34,7 +34,7 @@ var ExitCodes = []struct {
 	{ExitHalfway, "the command was interrupted after some steps: continue or undo them"},
 	{ExitClusterFull, "the cluster already has all its members"},
 	{ExitLocked, "another process is using the data directory, or a promotion is already running"},
-	{ExitNoProxy, "no proxy is running on this machine, or in this data directory"},
+	{ExitNoProxy, "the command found no proxy to ask, on this machine or in this data directory"},
 	{ExitInterrupted, "stopped by SIGINT or SIGTERM"},
 }
 

@@ -54,7 +54,7 @@ func Socket(dataDir string) string {
 // Members is the status of a cluster's members.
 type Members struct {
 	Via          string                  `json:"via"`              // which proxy or source was asked
-	Through      string                  `json:"through"`          // the same, as the screen says it; set by the command
+	Through      string                  `json:"-"`                // the same, as the screen says it; set by the command
 	Source       string                  `json:"source,omitempty"` // through which the proxy has found the cluster, such as discover.SourceEndpoints
 	ClusterID    member.ClusterID        `json:"cluster_id"`
 	ListAt       time.Time               `json:"list_at"` // when the member list was received

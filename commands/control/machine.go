@@ -26,7 +26,7 @@ type Found struct {
 // Obstacle is why commands don't use an agent that they have found.
 type Obstacle int
 
-// The obstacles.
+// The obstacles. Up to Silent, the agent belongs to this user, to root or to a service.
 const (
 	NoObstacle  Obstacle = iota // another agent is preferred
 	NotStarted                  // it can't start yet, or is stopping
@@ -51,8 +51,7 @@ func (m *Machine) Search(ctx context.Context) Found {
 		r := p.registration()
 		if i := slices.IndexFunc(all, func(known *Registration) bool { return known.PID == r.PID || p.hasDataDir && r.sameDataDir(known) }); i >= 0 {
 			all[i].Unit = r.Unit
-		} else {
-			p.contact(ctx, r)
+		} else if p.contact(ctx, r) {
 			all = append(all, r)
 		}
 	}

@@ -39,12 +39,13 @@ func readProcessTable(dir string) *processTable {
 type process struct {
 	pid, uid   int
 	args       []string
+	isAgent    bool   // otherwise it may be another program, such as sudo
 	unit       string // the service that root has set up for it, or ""
 	dataDir    string // the one that it has locked; "" if there is none, or if this user can't see it
 	hasDataDir bool   // dataDir is the same directory for this process
 }
 
-// agents returns the processes in this network namespace that look like agents.
+// agents returns the processes in this network namespace that may be agents.
 func (t *processTable) agents() (agents []*process) {
 	for _, proc := range t.all {
 		args, _ := proc.CmdLine()
@@ -55,7 +56,7 @@ func (t *processTable) agents() (agents []*process) {
 		p := &process{pid: proc.PID, uid: userOf(proc), args: args}
 		p.dataDir, p.hasDataDir = lockedDataDir(dir)
 		isStarting := strings.Contains(filepath.Base(args[0]), "etcdops") && strings.Contains(line, " proxy start ")
-		if p.uid >= 0 && (p.dataDir != "" || isStarting) {
+		if p.isAgent = p.dataDir != "" || isStarting; p.uid >= 0 {
 			p.unit = t.unitOf(proc, p.uid)
 			agents = append(agents, p)
 		}
@@ -96,21 +97,31 @@ func lockedDataDir(processDir string) (dataDir string, isValid bool) {
 // earlyFiles is more than the number of files that an agent opens before it takes the lock.
 const earlyFiles = 1000
 
-// unitOf returns the active service that runs a process, if all its processes belong to that user. So a
-// user's job doesn't count as cron.service.
+// unitOf returns the active service whose main process is the given one, or a shell that has started it. So a
+// job doesn't count as the service that runs jobs, such as cron.service.
 func (t *processTable) unitOf(proc procfs.Proc, uid int) string {
 	group := controlGroup(proc)
 	unit := systemService(group)
-	if unit == "" {
+	own, err := proc.Stat()
+	if unit == "" || err != nil || uid != 0 && t.isHidden {
 		return ""
 	}
-	_, err := os.Lstat("/run/systemd/units/invocation:" + unit) // systemd deletes it when the unit stops
-	if err != nil || uid != 0 && t.isHidden || slices.ContainsFunc(t.all, func(other procfs.Proc) bool {
-		return controlGroup(other) == group && !slices.Contains([]int{uid, -1}, userOf(other))
-	}) {
+	if _, err := os.Lstat("/run/systemd/units/invocation:" + unit); err != nil { // systemd deletes it when the unit stops
 		return ""
+	}
+	for _, other := range t.all {
+		stat, err := other.Stat()
+		isOlder := err == nil && (stat.Starttime < own.Starttime || other.PID == own.PPID)
+		if isOlder && controlGroup(other) == group && (other.PID != own.PPID || userOf(other) != uid || !isShell(other)) {
+			return ""
+		}
 	}
 	return unit
+}
+
+func isShell(proc procfs.Proc) bool {
+	args, _ := proc.CmdLine() // for a script, the first one is its interpreter
+	return len(args) > 0 && slices.Contains([]string{"sh", "bash", "dash"}, filepath.Base(args[0]))
 }
 
 // systemService returns the service that a control group belongs to, or "" if a user can make such a group.
@@ -152,22 +163,25 @@ func (p *process) registration() *Registration {
 	return r
 }
 
-// contact completes r as far as this user may ask the process.
-func (p *process) contact(ctx context.Context, r *Registration) {
-	switch self := os.Geteuid(); {
+// contact completes r as far as this user may ask the process, and reports whether that is an agent.
+func (p *process) contact(ctx context.Context, r *Registration) bool {
+	self := os.Geteuid()
+	switch {
 	case p.dataDir != "" && !p.hasDataDir:
 		r.Obstacle = InContainer
+		return true
 	case p.uid != 0 && p.uid != self && p.unit == "":
 		r.Obstacle = OtherUser
-	case p.uid != self && self != 0:
-		if r.Forbidden = true; !r.readAnnouncement(ctx) {
-			r.Obstacle = Silent
-		}
-	case p.dataDir == "":
-		r.Obstacle = NotStarted
-	default:
-		if r.Control = Socket(p.dataDir); !r.Ask(ctx) {
+		return p.isAgent
+	}
+	isFound := p.dataDir != "" || r.readAnnouncement(ctx)
+	switch r.Forbidden = p.uid != self && self != 0; {
+	case r.Forbidden && !isFound:
+		r.Obstacle = Silent
+	case !r.Forbidden:
+		if r.Control = Socket(r.DataDir); !isFound || !r.Ask(ctx) {
 			r.Obstacle = NotStarted
 		}
 	}
+	return p.isAgent || isFound
 }

@@ -27,7 +27,7 @@ const program = "test-watchdog"
 // Start starts a process that waits until this one has ended, and then kills all its descendants. That
 // process is the test binary again, so it must reach this call too.
 func Start() {
-	if os.Args[0] == program {
+	if os.Args[0] == program && len(os.Args[1]) >= 9 { // a shorter mark could match other processes
 		watch(os.Args[1])
 		syscall.Exit(0) // os.Exit would let the race detector sleep for a second
 	}
