@@ -27,7 +27,7 @@ const indent = "         "
 //
 //	14:02:07 WARN no cluster found yet, trying every second
 //	         error="no peer answered"
-//	         hint: to see each step, run etcdops proxy discover
+//	         hint: see each step with: etcdops proxy discover
 type terminalHandler struct {
 	Output
 	attrs []slog.Attr
