@@ -65,13 +65,10 @@ func runProxyDiscover(ctx context.Context, t *target, format string) error {
 	if err != nil {
 		return err
 	}
-	if t.isLimited() && d.Failure != nil {
-		return t.limitedFailure(ctx, d.Failure)
-	}
 	origin := ""
 	switch source := d.Resolution.UsedSource(); {
 	case t.isLimited():
-		origin = "The endpoint is " + t.describe(ctx, source) + "."
+		origin = "This only shows the answer of " + t.describe(ctx, source) + "."
 	case t.proxy != nil:
 		origin = "This is the search of " + t.describe(ctx, source) + "."
 	case source != "" && !strings.HasPrefix(t.describe(ctx, source), "--"):
@@ -84,7 +81,7 @@ func runProxyDiscover(ctx context.Context, t *target, format string) error {
 		t.noteLimited("the proxy's own search")
 	}
 	if d.Failure != nil {
-		return console.FailShown(d.Failure.Code, d.Failure, d.Failure.Hint)
+		return console.FailShown(d.Failure.Code, d.Failure, t.noClusterHint(d.Failure.Hint))
 	}
 	return nil
 }
@@ -113,8 +110,12 @@ func (t *target) discover(ctx context.Context) (*control.Discovery, error) {
 		return nil, err
 	}
 	sources.Waiting = sayWaiting(t.env)
-	if t.isLimited() {
-		t.conf.ListenClientURLs = nil // the endpoint may be at the default URL
+	if t.isLimited() { // without the proxy's certificates, a check of the client URLs would prove nothing
+		r, err := discover.Resolve(ctx, sources)
+		if err != nil {
+			return nil, t.limitedFailure(ctx, err)
+		}
+		return &control.Discovery{Resolution: r}, nil
 	}
 	d, err := control.Discover(ctx, sources, t.conf.ListenClientURLs)
 	return &d, err

@@ -153,10 +153,10 @@ func (t *target) membersBySources(ctx context.Context, user promote.User) (*cont
 	switch {
 	case err != nil && t.isLimited():
 		return nil, t.limitedFailure(ctx, err)
-	case err != nil && t.usesDefaults():
-		return nil, console.Fail(console.ExitNoCluster, err, noProxyHint)
+	case err != nil && sources.NamesCluster():
+		return nil, console.Fail(console.ExitNoCluster, err, "to see each step, run etcdops proxy discover with the same settings")
 	case err != nil:
-		return nil, console.Fail(console.ExitNoCluster, err, "see each step with: etcdops proxy discover; or name the cluster with --initial-cluster, --endpoints or --data-dir")
+		return nil, console.Fail(console.ExitNoCluster, err, t.noClusterHint("start a proxy, or name the cluster with --initial-cluster, --endpoints or --config-file"))
 	case t.isLimited():
 		inspect = inspector.InspectThroughProxy
 	}

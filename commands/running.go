@@ -6,10 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/user"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 
@@ -64,7 +62,7 @@ func hasVisible(dir, name string) bool {
 // machine. If there is none, but the service has a member's data, it sets dataDir.
 func (env *Env) runningProxy(ctx context.Context, dataDir *string) (*control.Registration, error) {
 	if *dataDir != "" {
-		return control.Named(*dataDir), nil
+		return env.proxyIn(ctx, *dataDir), nil
 	}
 	found := env.Search(ctx)
 	switch {
@@ -78,7 +76,34 @@ func (env *Env) runningProxy(ctx context.Context, dataDir *string) (*control.Reg
 	case found.Hidden:
 		return nil, console.Fail(console.ExitNoProxy, errors.New("found no proxy, but can't see all processes"), "if one is running, add its --data-dir, or run this command as root")
 	}
-	return nil, console.Fail(console.ExitNoProxy, fmt.Errorf("%w on this machine", errNoProxy), "start one with: etcdops proxy start; if it is a service, see: systemctl status etcdops")
+	hint := "start one with: etcdops proxy start; if it is a service, see: systemctl status etcdops"
+	if env.hasService() {
+		hint = serviceHint
+	}
+	return nil, console.Fail(console.ExitNoProxy, fmt.Errorf("%w on this machine", errNoProxy), hint)
+}
+
+// serviceHint is for a packaged service that isn't running.
+const serviceHint = "see why the service has stopped with: journalctl -u etcdops -n 20; start it with: systemctl start etcdops"
+
+// hasService reports whether the packaged service has run on this machine.
+func (env *Env) hasService() bool {
+	return env.ServiceDataDir != "" && exists(env.ServiceDataDir) && exists("/run/systemd/system")
+}
+
+// proxyIn returns the proxy in a data directory. If this user can't enter that, a search may still find
+// the proxy's client URLs.
+func (env *Env) proxyIn(ctx context.Context, dataDir string) *control.Registration {
+	if _, err := os.Lstat(control.Socket(dataDir)); errors.Is(err, os.ErrPermission) {
+		absolute, _ := filepath.Abs(dataDir)
+		found := env.Search(ctx)
+		for _, r := range slices.Concat(found.Proxies, found.Others) {
+			if r.Forbidden && r.Obstacle == control.NoObstacle && r.DataDir == absolute {
+				return r
+			}
+		}
+	}
+	return control.Named(dataDir)
 }
 
 // onlyProxy returns the proxy that a search has found, and prints a line for the others. It returns nil if
@@ -87,7 +112,11 @@ func (env *Env) onlyProxy(found control.Found) (*control.Registration, error) {
 	if len(found.Proxies) > 1 {
 		var all []string
 		for _, r := range found.Proxies {
-			all = append(all, fmt.Sprintf("%s at %s (%s, mode %s)", r.DataDir, address(r), processName(r), cmp.Or(r.Mode, "unknown")))
+			mode := ""
+			if !slices.Contains([]string{"", "on", "unknown"}, r.Mode) {
+				mode = ", " + r.Mode
+			}
+			all = append(all, fmt.Sprintf("%s at %s (%s%s)", r.DataDir, address(r), processName(r), mode))
 		}
 		return nil, console.UsageError("add --data-dir DIR", "%d proxies or members are running here: %s", len(all), remote.Printable(strings.Join(all, ", ")))
 	}
@@ -126,7 +155,7 @@ func obstacleFailure(others []*control.Registration) error {
 		case control.Silent:
 			text, hint = name+" is running, but doesn't answer this user", asRoot
 		case control.OtherUser:
-			text, hint = fmt.Sprintf("user %s runs a proxy (%s), which is only asked with %s", userName(r.UID), name, flag), "as root or as that user, add that flag"
+			text, hint = fmt.Sprintf("user %s runs a proxy (%s), which is only asked with %s", datadir.UserName(r.UID), name, flag), "as root or as that user, add that flag"
 		case control.InContainer:
 			text, hint = name+" runs a proxy in a container, or in a private folder", "run this command there, for example with kubectl exec"
 		case control.NoObstacle:
@@ -145,13 +174,6 @@ func obstacleFailure(others []*control.Registration) error {
 
 func processName(r *control.Registration) string {
 	return cmp.Or(r.Unit, fmt.Sprint("process ", r.PID))
-}
-
-func userName(uid int) string {
-	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
-		return u.Username
-	}
-	return strconv.Itoa(uid)
 }
 
 // address returns the first client URL of a proxy, as short as possible.
@@ -221,6 +243,8 @@ func (env *Env) noProxyFailure(ctx context.Context, dataDir, hint string) error 
 		hint = outside.TakeOverHint()
 	} else if errors.Is(err, errStartedByHand) {
 		hint = "see the members with: etcdops proxy members --endpoints URL"
+	} else if absolute == env.ServiceDataDir && env.hasService() {
+		hint = serviceHint
 	} else if !errors.Is(err, errNoProxy) && hint == otherDirHint { // it is the right directory
 		hint = startAgain
 	}

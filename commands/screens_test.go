@@ -132,8 +132,8 @@ func on(name, clientURL string, change func(*discover.MemberStatus)) func(*disco
 }
 
 func (in screenCluster) report() *statusReport {
-	r := &statusReport{Unit: "etcdops.service", Health: discover.Health(in.members), members: in.members}
-	r.Status = admin.Status{PID: 812, DataDir: "/var/lib/etcdops", Mode: "on", ListenClientURLs: []string{"http://127.0.0.1:2379"}, Started: time.Now().Add(-12 * 24 * time.Hour)}
+	r := &statusReport{Unit: "etcdops.service", dataDir: "/var/lib/etcdops", Health: discover.Health(in.members), members: in.members}
+	r.Status = admin.Status{PID: 812, Mode: "on", ListenClientURLs: []string{"http://127.0.0.1:2379"}, Started: time.Now().Add(-12 * 24 * time.Hour)}
 	if len(in.members) == 0 {
 		r.Status.NotReady = []string{"no member reached: http://127.0.0.1:2380: connection refused"}
 		return r

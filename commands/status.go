@@ -65,6 +65,7 @@ type statusReport struct {
 	Source    string        `json:"source,omitempty"`    // see control.Members
 	Limited   bool          `json:"limited,omitempty"`   // only the client URL was asked, so there are no counters
 	member    string        // the name of this machine's member, if it has replaced the proxy
+	dataDir   string        // unlike Status.DataDir, it is valid in this process's folder
 	members   []discover.MemberStatus
 }
 
@@ -85,7 +86,7 @@ func runProxyStatus(ctx context.Context, env *Env, opts statusOptions) error {
 	if err != nil {
 		return err
 	}
-	r.Unit = proxy.Unit
+	r.Unit, r.dataDir = proxy.Unit, proxy.DataDir
 	if err := env.Print(opts.Output, r, statusPage(&env.Console, r)); err != nil {
 		return err
 	}
@@ -221,11 +222,11 @@ func (r *statusReport) origin() string {
 	name := processName(&control.Registration{PID: r.Status.PID, Unit: r.Unit})
 	switch r.Source {
 	case "":
-		return fmt.Sprintf("This is %s (data in %s).", name, r.Status.DataDir)
+		return fmt.Sprintf("This is %s (data in %s).", name, r.dataDir)
 	case discover.SourceClusterFile:
-		return fmt.Sprintf("Found by %s through the saved member list in %s.", name, r.Status.DataDir)
+		return fmt.Sprintf("Found by %s through the saved member list in %s.", name, r.dataDir)
 	}
-	return fmt.Sprintf("Found by %s through %s (data in %s).", name, r.Source, r.Status.DataDir)
+	return fmt.Sprintf("Found by %s through %s (data in %s).", name, r.Source, r.dataDir)
 }
 
 // statusVerdict returns one line each for the proxy, the cluster and the clients.

@@ -41,7 +41,7 @@ func findTarget(ctx context.Context, env *Env, c *cli.Context) (_ *target, err e
 	switch dataDir := env.namedDataDir(c); {
 	case t.conf.Sources.NamesCluster() && (!c.IsSet("data-dir") || slices.ContainsFunc(clusterFlags, c.IsSet)):
 	case dataDir != "":
-		t.proxy, t.dataDir = control.Named(dataDir), dataDir
+		t.proxy, t.dataDir = env.proxyIn(ctx, dataDir), dataDir
 	default:
 		if info, err := os.Stat(t.conf.DataDir); err == nil && !datadir.Trusted(info) {
 			t.conf.DataDir = "" // another user owns the folder, and may have put other servers into its cluster file
@@ -67,12 +67,12 @@ func findTarget(ctx context.Context, env *Env, c *cli.Context) (_ *target, err e
 	return t, nil
 }
 
-// noProxyHint is the hint if neither a proxy nor a setting has named the cluster.
-const noProxyHint = "no proxy was found either; if it is a service, see: systemctl status etcdops; or name the cluster with --initial-cluster, --endpoints or --config-file"
-
-// usesDefaults reports whether the command has found nothing better than the defaults of "proxy start".
-func (t *target) usesDefaults() bool {
-	return t.proxy == nil && t.dataDir == "" && !t.conf.Sources.NamesCluster()
+// noClusterHint returns a better hint if the command has found nothing but the defaults of "proxy start".
+func (t *target) noClusterHint(hint string) string {
+	if t.proxy != nil || t.dataDir != "" || t.conf.Sources.NamesCluster() || !t.env.hasService() {
+		return hint
+	}
+	return "the service isn't running: see journalctl -u etcdops -n 20; to ask its cluster without it, add: --config /etc/etcdops/proxy.yaml"
 }
 
 // isLimited reports whether this user can only reach the proxy at its client URLs.
@@ -114,7 +114,7 @@ var errCannotServe = errors.New("it reaches no member")
 // limitedFailure replaces the error of a search that could only ask the proxy's client URLs.
 func (t *target) limitedFailure(ctx context.Context, err error) error {
 	hint := asRoot
-	if strings.Contains(err.Error(), discover.ProxyWithoutCluster) {
+	if text := err.Error(); strings.Contains(text, discover.ProxyWithoutCluster) || strings.Contains(text, "no member answered") { // the proxy's own words
 		err = fmt.Errorf("%s is running, but %w", describeProxy(ctx, t.proxy), errCannotServe)
 	} else {
 		hint += "; for an https URL, other users can set ETCD_CACERT, ETCD_CERT and ETCD_KEY"

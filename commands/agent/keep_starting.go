@@ -113,6 +113,8 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 		hint = "choose a path in " + listen.Setting + " where a socket can be created"
 	case errors.As(err, &listen):
 		hint = "choose an address of this host in " + listen.Setting
+	case errors.Is(err, fs.ErrPermission) && errors.As(err, &path) && path.Path == absolute && !conf.IsSet(&conf.DataDir):
+		hint = "set --data-dir to a directory of user " + datadir.UserName(os.Geteuid()) + ", such as one that StateDirectory= in its unit creates"
 	case errors.As(err, new(*datadir.LockedError)):
 		patience, code, hint = shortPatience, console.ExitLocked, "stop that process, or use another --data-dir for this proxy"
 	case errors.Is(err, promote.ErrLostData): // the data may be on a disk that isn't mounted yet

@@ -19,6 +19,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
 
 	"etcdops/commands/console"
+	"etcdops/discover/datadir"
 	"etcdops/discover/remote"
 )
 
@@ -248,7 +249,15 @@ func (c *Config) loadCA(file *string) (*x509.CertPool, error) {
 
 func (c *Config) unreadable(file *string, err error) error {
 	path, _ := filepath.Abs(*file) // a service may have another working directory than the user's shell
-	return c.BadFile(file, "check the path and the permissions with: ls -l "+path, "%v", err)
+	hint := "check the path and the permissions with: ls -l " + path
+	beside := filepath.Join(filepath.Dir(c.values[FileFlag].Text), *file)
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		hint = "user " + datadir.UserName(os.Geteuid()) + " must be able to read it, for example through its group; " + hint
+	case errors.Is(err, fs.ErrNotExist) && !filepath.IsAbs(*file) && exists(beside):
+		hint = "a proxy reads relative paths from the current folder: start it in " + filepath.Dir(c.values[FileFlag].Text) + ", or use the path " + beside
+	}
+	return c.BadFile(file, hint, "%v", err)
 }
 
 // protocols returns a configuration with the TLS versions and the TLS 1.2 cipher suites for all

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/user"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -36,12 +38,27 @@ func Hint(err error, path string) string {
 		return "the disk of " + found + " may be failing; see the kernel's log with: journalctl -k"
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		return "raise the limit on open files: ulimit -n, or LimitNOFILE= in the unit"
+	case errors.Is(err, fs.ErrPermission) && isOwnedBy(found, 0) && isOwnedBy(filepath.Dir(found), os.Geteuid()) && os.Geteuid() != 0:
+		return fmt.Sprintf("root has created %s, perhaps by starting a proxy by hand; give it back with: chown -R %s: %s", found, UserName(os.Geteuid()), filepath.Dir(found))
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Sprintf("user %d needs access; check the owner and the permissions with: ls -ld %s", os.Geteuid(), found)
+		return fmt.Sprintf("user %s needs access; check the owner and the permissions with: ls -ld %s", UserName(os.Geteuid()), found)
 	case hasPath:
 		return "check the path with: ls -ld " + found
 	}
 	return ""
+}
+
+// UserName returns the name of a user, or else its number.
+func UserName(uid int) string {
+	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
+		return u.Username
+	}
+	return strconv.Itoa(uid)
+}
+
+func isOwnedBy(path string, uid int) bool {
+	info, err := os.Lstat(path)
+	return err == nil && int(owner(info)) == uid
 }
 
 // DiskError returns the error of a full, read-only or failing disk that a text mentions, such as a line

@@ -2,8 +2,8 @@
 set -e
 has_our_group() { [ "$(stat -c %G /etc/etcdops 2>/dev/null)" = etcdops ]; }
 case $1 in
-purge) ! has_our_group || rm -rf /etc/etcdops ;; # otherwise it isn't ours
-0) rmdir /etc/etcdops 2>/dev/null || true ;;     # rpm, which keeps changed settings
+purge) ! has_our_group || { rm -rf /etc/etcdops && echo "etcdops: deleted /etc/etcdops, with any certificates and keys in it"; } ;; # otherwise it isn't ours
+0) rmdir /etc/etcdops 2>/dev/null || true ;; # rpm, which keeps changed settings
 *) exit 0 ;;
 esac
 
@@ -20,8 +20,8 @@ if ! may_have_member_data; then
 else
 	rest=" /var/lib/etcdops"
 	cat <<-'MESSAGE'
-		etcdops: the data of an etcd member is still in /var/lib/etcdops. If this machine won't be a member again,
-		run on another machine of the cluster:
+		etcdops: the data of an etcd member is still in /var/lib/etcdops.
+		If this machine won't be a member again, run on another machine of the cluster:
 		  etcdctl member list
 		  etcdctl member remove ID
 		and here:
