@@ -138,7 +138,11 @@ func addListeningSockets(ts *testscript.TestScript, found map[string]string, dir
 		if s.Flags&unixListen != 0 {
 			// Only the last part of the path is comparable, because the rest may contain the number
 			// of a file descriptor: see datadir.ListenSocket.
-			found[fmt.Sprintf("socket:[%d]", s.Inode)] = "unix " + filepath.Base(s.Path)
+			name := filepath.Base(s.Path)
+			if strings.HasPrefix(s.Path, "@etcdops/") { // the last part is the process ID
+				name = "@etcdops"
+			}
+			found[fmt.Sprintf("socket:[%d]", s.Inode)] = "unix " + name
 		}
 	}
 }
