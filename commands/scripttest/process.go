@@ -132,6 +132,9 @@ func run(ts *testscript.TestScript, name string, line []string, m *member) {
 // command returns the command for a line: VAR=VALUE..., a program and its arguments.
 func command(ctx context.Context, ts *testscript.TestScript, line []string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "env", line...) // env replaces itself with the program
+	// Linux divides the CPU equally between sessions: sched(7), autogroup. In one session, all members and
+	// proxies together would get as much as one busy program in another terminal.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Dir, cmd.Env = ts.MkAbs("."), processesOf(ts).environ
 	return cmd
 }
