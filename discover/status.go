@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -46,6 +47,8 @@ type MemberStatus struct {
 	Reason    string `json:"reason"`         // why the member isn't healthy, or why fields are unknown
 	Skew      string `json:"skew,omitempty"` // names a member whose version differs by more than one minor version
 	NeedsUser bool   `json:"needs_user"`     // fields are unknown, because auth is enabled and there is no user, or a wrong one
+
+	Since *time.Time `json:"since,omitempty"` // when it stopped being healthy, if the running proxy saw that
 
 	Fallback string `json:"fallback,omitempty"`  // the URL at which it answered, if not at its own; see member.List.Fallbacks
 	GRPCOnly bool   `json:"grpc_only,omitempty"` // it serves no HTTP at its client URL

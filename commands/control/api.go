@@ -62,6 +62,11 @@ type Members struct {
 	Health       member.Health           `json:"health"`
 	Members      []discover.MemberStatus `json:"members"`
 	Fallbacks    []string                `json:"fallbacks,omitempty"` // the URLs that the proxy uses instead of the advertised ones
+
+	WritesFailSince *time.Time `json:"writes_fail_since,omitempty"` // if they fail, and the running proxy saw that begin
+	// RefusedAsFull is when a member last refused a client's write because the database is full. It is
+	// nil if a write that needs space has succeeded since then.
+	RefusedAsFull *time.Time `json:"refused_as_full,omitempty"`
 }
 
 type acceptRequest struct {

@@ -84,6 +84,7 @@ type Stats struct {
 	Failed   int64          `json:"failed"` // requests without a complete response from a member
 	Retries  []Count        `json:"retries"`
 	Refusals []Count        `json:"refusals"`
+	Failures *Failures      `json:"failures,omitempty"` // nil if the agent is older than this field
 
 	Open              []Count           `json:"open_requests"`      // now, by kind
 	Connections       []Count           `json:"client_connections"` // now, by protocol; "none" before any data
@@ -146,6 +147,14 @@ type RequestCount struct {
 	Result string `json:"result"` // the gRPC code, the class of the HTTP status, or "none"
 	Member string `json:"member"` // the member that answered; "none" is the proxy itself
 	Count  int64  `json:"count"`
+}
+
+// Failures counts the requests that have failed for their clients. No request is counted twice.
+type Failures struct {
+	Errors   int64      `json:"errors"`   // a member responded that it can't serve the request
+	Timeouts int64      `json:"timeouts"` // the member or the client stopped waiting
+	Lost     int64      `json:"lost"`     // the proxy has no complete response from a member; the same as Stats.Failed
+	Last     *time.Time `json:"last,omitempty"`
 }
 
 // Count is a count by reason, kind or result.
