@@ -31,6 +31,17 @@ type Page struct {
 	Tables  []Table
 	Lines   Lines // for FormatSimple
 	notes   []note
+	advice  []advice
+}
+
+type advice struct {
+	text     string
+	commands []string
+}
+
+// Advise says what to do, at the end of the page. Each command, a result of Quote, begins its own line.
+func (p *Page) Advise(text string, commands ...string) {
+	p.advice = append(p.advice, advice{OneLine(text), commands})
 }
 
 type note struct {
@@ -143,6 +154,15 @@ func (c *Console) Print(format string, value any, page Page) error {
 			text = strings.Join(n.rows, ", ") + ": " + text
 		}
 		fmt.Fprintln(c.Stdout, Wrap(text, width))
+	}
+	if len(page.advice) > 0 {
+		fmt.Fprintln(c.Stdout)
+	}
+	for _, a := range page.advice {
+		fmt.Fprintln(c.Stdout, Wrap(a.text, width))
+		for _, command := range a.commands {
+			fmt.Fprintln(c.Stdout, indented(command, width))
+		}
 	}
 	return nil
 }

@@ -39,3 +39,18 @@ func TestNoteThatRepeatsTheName(t *testing.T) {
 		t.Errorf("got %q, %v", &got, err)
 	}
 }
+
+func TestAdvise(t *testing.T) {
+	page := Page{Verdict: "Writes fail."}
+	page.Advise("Make room:", Quote("etcdctl", "defrag", "--endpoints", "https://10.0.0.1:2379", "--cacert", "/etc/a --b/ca.crt"), "true")
+	for width, want := range map[int]string{
+		0:  "  etcdctl defrag --endpoints https://10.0.0.1:2379 --cacert '/etc/a --b/ca.crt'\n",
+		40: "  etcdctl defrag \\\n    --endpoints https://10.0.0.1:2379 \\\n    --cacert '/etc/a --b/ca.crt'\n",
+	} {
+		var out strings.Builder
+		c := Console{Stdout: &out, StdoutWidth: width}
+		if err := c.Print("", nil, page); err != nil || out.String() != "Writes fail.\n\nMake room:\n"+want+"  true\n" {
+			t.Errorf("%d columns: %v\n%s", width, err, &out)
+		}
+	}
+}

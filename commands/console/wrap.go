@@ -84,6 +84,15 @@ func continued(command string, width int) (lines []string) {
 	return append(lines, line)
 }
 
+// indented returns a command that stands alone, in lines of at most width columns. If width is 0, it is one line.
+func indented(command string, width int) string {
+	const indent = "  "
+	if width == 0 || twwidth.Width(indent+command) <= width {
+		return indent + command
+	}
+	return indent + strings.Join(continued(command, width-len(indent)), "\n"+indent)
+}
+
 func isInQuotes(text string) bool {
 	return strings.Count(strings.ReplaceAll(text, `'\''`, ""), "'")%2 == 1
 }
