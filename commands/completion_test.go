@@ -16,7 +16,10 @@ func TestComplete(t *testing.T) {
 		words string // | is the cursor
 		want  []string
 	}{
-		"commands":                {"|", []string{"demo", "proxy", "member", "etcd", "version", "completion", "group"}},
+		"commands":                {"|", []string{"demo", "proxy", "member", "etcd", "version", "completion", "group", "help"}},
+		"topics":                  {"help no|", []string{"no-quorum"}},
+		"help for a command":      {"help pro|", []string{"proxy"}},
+		"behind a topic":          {"help no-quorum |", nil},
 		"begun command":           {"ver|", []string{"version"}},
 		"commands of a group":     {"group |", []string{"show", "start"}},
 		"behind a global flag":    {"--color never gr|", []string{"group"}},

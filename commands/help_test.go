@@ -18,7 +18,7 @@ func TestHelp(t *testing.T) {
 		want []string
 		not  []string
 	}{
-		"program":            {"--help", []string{"\nStart here\n  demo ", "\n  proxy start ", "\n  member start ", "\n  group show "}, []string{"__complete", "secret"}},
+		"program":            {"--help", []string{"\nStart here\n  demo ", "\n  proxy start ", "\n  member start ", "\n  group show ", "in trouble: etcdops help ", "no-quorum"}, []string{"__complete", "secret"}},
 		"nothing":            {"", []string{"\nStart here\n  demo "}, nil},
 		"short":              {"-h", []string{"\nStart here\n"}, nil},
 		"one dash":           {"-help", []string{"\nStart here\n"}, nil},
@@ -31,6 +31,9 @@ func TestHelp(t *testing.T) {
 		"before the command": {"--help group show", []string{"Usage: etcdops group show [flags] [word...]"}, nil},
 		"behind an argument": {"group show a --help", []string{"Usage: etcdops group show [flags] [word...]"}, nil},
 		"between flags":      {"version -o json --help", []string{"Usage: etcdops version [flags]", "etcdops version -o json"}, nil},
+		"topic":              {"help no-quorum", []string{"Without a quorum\n\n", "\n1. Start ", "\n    etcdops proxy members\n", "see restore.md."}, []string{"Start here"}},
+		"topic after a flag": {"--help no-quorum --color never", []string{"Without a quorum\n\n"}, nil},
+		"help for a group":   {"help proxy", []string{"\n  promote "}, []string{"no-quorum"}},
 		"built-in etcd":      {"help etcd", []string{"Usage: etcdops etcd [etcd's flags]"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -49,6 +52,21 @@ func TestHelp(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestUnknownTopic(t *testing.T) {
+	for line, want := range map[string]string{
+		"help no-qourum":      "did you mean etcdops help no-quorum?",
+		"help quorum":         "did you mean etcdops help no-quorum?",
+		"no-quorum":           "did you mean etcdops help no-quorum?",
+		"help qqq":            `unknown command or topic "qqq"`,
+		"help promote":        "did you mean etcdops proxy promote?",
+		"help no-quorum more": `unexpected argument "more"`,
+	} {
+		if got := run(t, strings.Fields(line)...); got.code != console.ExitUsage || got.stdout != "" || !strings.Contains(got.stderr, want) {
+			t.Errorf("%s: got %+v, want %q", line, got, want)
+		}
 	}
 }
 

@@ -40,6 +40,12 @@ func Complete(program *cli.Command, words []string) []string {
 		return matches("--", strings.TrimLeft(last, "-"), l.flagNames())
 	case len(words) > 1 && l.awaitsValue(words[len(words)-2]):
 		return matches("", last, l.values(words[len(words)-2]))
+	case l.topic != "":
+		return nil
+	case len(l.Path) == 1 && slices.Contains(words[:len(words)-1], "help"):
+		return matches("", last, append(topicNames(), visible(command)...))
+	case len(l.Path) == 1:
+		return matches("", last, append(visible(command), "help"))
 	case len(command.Subcommands) > 0:
 		return matches("", last, visible(command))
 	case strings.Contains(command.ArgsUsage, "|"):

@@ -11,9 +11,14 @@ import (
 	"etcdops/commands/console"
 )
 
-// PrintHelp prints the help of a line's command. Flags with a category are only shown with --help-all.
+// PrintHelp prints a line's topic, or the help of its command. Flags with a category are only shown with
+// --help-all.
 func PrintHelp(c *console.Console, l *Line) {
 	h := help{c, cmp.Or(c.StdoutWidth, 80)}
+	if l.topic != "" {
+		h.printTopic(l.topic)
+		return
+	}
 	d := describe(l)
 	if len(l.Command().Subcommands) == 0 {
 		d.text = "Usage: " + d.synopsis + "\n\n" + d.text
@@ -47,6 +52,9 @@ func describe(l *Line) description {
 			d.sections = addRow(d.sections, leaf.Category, leaf.name, leaf.Usage)
 		}
 		d.note = d.synopsis + " --help shows a command's flags and examples."
+		if len(l.Path) == 1 {
+			d.note += "\nIf the cluster is in trouble: " + l.Name() + " help " + strings.Join(topicNames(), "|")
+		}
 	case !command.SkipFlagParsing:
 		d.synopsis += " [flags]"
 		d.addFlags(l)

@@ -27,6 +27,7 @@ type Line struct {
 
 	flags [][]string // for each command in Path
 	args  []string
+	topic string // a key of topics, or ""
 }
 
 // Parse parses the words after the program's name. A flag begins with one or two dashes. Its value
@@ -57,6 +58,10 @@ func Parse(program *cli.Command, words []string) (*Line, error) {
 			}
 		case len(command.Subcommands) > 0 && word == "help":
 			l.Help = true
+		case l.takesTopic() && topics[word] != "":
+			l.topic = word
+		case l.topic != "":
+			return l, console.UsageError("run "+program.Name+" help "+l.topic, "unexpected argument %q", word)
 		case len(command.Subcommands) > 0:
 			i := slices.IndexFunc(command.Subcommands, func(sub *cli.Command) bool { return sub.HasName(word) })
 			if i < 0 {
@@ -222,6 +227,9 @@ func (l *Line) unknownCommand(word string, next []string) error {
 	if near == "" {
 		near = names[Nearest(word, slices.Sorted(maps.Keys(names)))]
 	}
+	if topic := nearTopic(word); near == "" && topic != "" {
+		near = "help " + topic
+	}
 	switch forOne := oneMemberHint(word, next); {
 	case forOne != "":
 		hint = forOne
@@ -229,6 +237,9 @@ func (l *Line) unknownCommand(word string, next []string) error {
 		hint = "use etcdctl for that, with this machine's proxy as the endpoint"
 	case near != "":
 		hint = fmt.Sprintf("did you mean %s %s? Or %s", program.Name, near, hint)
+	}
+	if l.takesTopic() {
+		return console.UsageError(hint, "unknown command or topic %q", word)
 	}
 	return console.UsageError(hint, "unknown command %q for %s", word, l.Name())
 }

@@ -1,0 +1,67 @@
+package flags
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"etcdops/docs"
+)
+
+// topics maps each word that "etcdops help" accepts to a heading in docs/trouble.md.
+var topics = map[string]string{
+	"no-quorum": "Without a quorum",
+}
+
+func topicNames() []string { return slices.Sorted(maps.Keys(topics)) }
+
+// takesTopic reports whether the next word on the line may be a topic.
+func (l *Line) takesTopic() bool { return l.Help && len(l.Path) == 1 && l.topic == "" }
+
+// nearTopic returns the topic that a word probably stands for, or "". The word may also be one part
+// of a topic, such as "quorum".
+func nearTopic(word string) string {
+	for _, name := range topicNames() {
+		if slices.Contains(strings.Split(name, "-"), word) {
+			return name
+		}
+	}
+	return Nearest(word, topicNames())
+}
+
+// printTopic prints a topic's section. Its lines are already short enough for a terminal.
+func (h help) printTopic(name string) {
+	for line := range strings.Lines(markdownSection(docs.Trouble, topics[name])) {
+		if line = strings.TrimSuffix(line, "\n"); strings.HasPrefix(line, "#") {
+			line = h.Out.Strong.Sprint(strings.TrimLeft(line, "# "))
+		} else if !strings.HasPrefix(line, "    ") { // commands are printed as they are
+			line = plainText(line)
+		}
+		fmt.Fprintln(h.Stdout, line)
+	}
+}
+
+// markdownSection returns the second-level heading with this title, and the text up to the next one.
+func markdownSection(page, title string) string {
+	heading := "## " + title + "\n"
+	_, text, _ := strings.Cut(page, "\n"+heading)
+	text, _, _ = strings.Cut(text, "\n## ")
+	return heading + strings.TrimRight(text, "\n")
+}
+
+var markdownLink = regexp.MustCompile(`\[([^]]*)\]\(([^)#]*)[^)]*\)`)
+
+// plainText removes Markdown's markup from a line, without making it longer. A link to another page
+// is followed by that page's name, unless the name is the link's text.
+func plainText(line string) string {
+	line = markdownLink.ReplaceAllStringFunc(line, func(link string) string {
+		parts := markdownLink.FindStringSubmatch(link)
+		if text, page := parts[1], parts[2]; !strings.HasSuffix(text, page) {
+			return text + " (" + page + ")"
+		}
+		return parts[1]
+	})
+	return strings.NewReplacer("`", "", "**", "").Replace(line)
+}
