@@ -156,19 +156,29 @@ groups:
             --max-concurrent-streams, or let the client use more connections.
 
       - alert: EtcdopsCertificateEnds
-        expr: etcdops_proxy_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: >-
+          etcdops_proxy_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          or etcdops_proxy_certificate_expiry_timestamp_seconds{use="member_server"} - time() < 30 * 86400
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: A certificate of the etcd proxy at {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+          summary: >-
+            A certificate of {{ if $labels.member }}etcd member {{ $labels.member }}{{ else }}the etcd
+            proxy at {{ $labels.instance }}{{ end }} {{ if lt $value 0.0 }}has expired{{ else }}expires
+            in {{ $value | humanizeDuration }}{{ end }}
           description: >-
-            The certificate {{ $labels.subject }} is used for connections with {{ if eq $labels.use
+            {{ if $labels.member }}Member {{ $labels.member }} presents the certificate {{
+            $labels.subject }} to its clients. On the machine of {{ $labels.member }}, replace the
+            files in etcd's --cert-file and --key-file, and check --peer-cert-file too. etcd needs no
+            restart. The proxy at {{ $labels.instance }} sees the new certificate within about an
+            hour. To list the certificates, run: etcdops proxy status -o wide.{{ else
+            }}The certificate {{ $labels.subject }} is used for connections with {{ if eq $labels.use
             "listener" }}clients{{ else }}{{ $labels.use }}{{ end }}. Replace the file in
             --cert-file, --client-cert-file or --peer-cert-file. The proxy loads the new file within
             seconds. With --auto-tls, delete fixtures/client in the proxy's data directory, and run:
             systemctl reload etcdops. If the alert continues, look for the reason in the log, in
-            lines with "TLS files not reloaded".
+            lines with "TLS files not reloaded".{{ end }}
 
       - alert: EtcdopsTLSNotReloaded
         expr: etcdops_proxy_tls_last_reload_successful == 0

@@ -332,6 +332,37 @@ tests:
           - labels: ALERTS{alertname="EtcdopsCertificateEnds", alertstate="firing", severity="warning", job="etcdops", instance="a:2381", use="peers", subject="CN=a"}
             value: 1
 
+  # Thirty days are left for a member's certificate, and for one of the proxy. Another member's has expired.
+  - interval: 1m
+    input_series:
+      - series: etcdops_proxy_certificate_expiry_timestamp_seconds{job="etcdops", instance="a:2381", use="member_server", member="m1", subject="CN=a"}
+        values: 2595600x120
+      - series: etcdops_proxy_certificate_expiry_timestamp_seconds{job="etcdops", instance="a:2381", use="members", subject="CN=a"}
+        values: 2595600x120
+      - series: etcdops_proxy_certificate_expiry_timestamp_seconds{job="etcdops", instance="a:2381", use="member_server", member="m2", subject="CN=a"}
+        values: 0x20 9000000x99
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1h9m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1h11m
+        exp_samples:
+          - labels: ALERTS{alertname="EtcdopsCertificateEnds", alertstate="firing", severity="warning", job="etcdops", instance="a:2381", use="member_server", member="m1", subject="CN=a"}
+            value: 1
+    alert_rule_test:
+      - alertname: EtcdopsCertificateEnds
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcdops, instance: "a:2381", use: member_server, member: m2, subject: CN=a}
+            exp_annotations:
+              summary: A certificate of etcd member m2 has expired
+              description: >-
+                Member m2 presents the certificate CN=a to its clients. On the machine of m2, replace
+                the files in etcd's --cert-file and --key-file, and check --peer-cert-file too. etcd
+                needs no restart. The proxy at a:2381 sees the new certificate within about an hour.
+                To list the certificates, run: etcdops proxy status -o wide.
+
   # A certificate can't be loaded for twenty minutes; another one for three.
   - interval: 1m
     input_series:

@@ -102,12 +102,47 @@ func (l *MemberList) CheckMembers() {
 	}
 }
 
+type (
+	// Evidence is what is known about a state that is good or bad.
+	Evidence = stats.Evidence
+	// ClusterEvidence is the evidence for each state of the cluster.
+	ClusterEvidence = director.Evidence
+)
+
+// Evidence returns what the server has seen of the cluster. Without a server, it is empty.
+func (l *MemberList) Evidence() (seen ClusterEvidence) {
+	if s := l.server.Load(); s != nil {
+		seen = s.director.Evidence()
+		seen.Space = s.counters.Outcomes.Space.Evidence()
+	}
+	return seen
+}
+
+// Certificates returns the certificates that the members have presented to the server, if there is one. Of
+// those with the same member name and subject, it returns the one that expires first.
+func (l *MemberList) Certificates() (list []admin.Certificate) {
+	s := l.server.Load()
+	if s == nil {
+		return nil
+	}
+	for _, e := range s.director.Endpoints() {
+		if c := e.Certificate(); c != nil {
+			list = append(list, admin.Certificate{Use: admin.MemberServer, Member: cmp.Or(e.MemberName, e.MemberID.String()), Subject: c.Subject, NotAfter: c.NotAfter})
+		}
+	}
+	slices.SortFunc(list, func(a, b admin.Certificate) int {
+		return cmp.Or(cmp.Compare(a.Member, b.Member), cmp.Compare(a.Subject, b.Subject), a.NotAfter.Compare(b.NotAfter))
+	})
+	return slices.CompactFunc(list, func(a, b admin.Certificate) bool { return a.Member == b.Member && a.Subject == b.Subject })
+}
+
 // Stats returns the counters of the list and its server. Without a server, they are the last one's.
 func (l *MemberList) Stats() admin.Stats {
 	st := *l.stats.Load()
 	if s := l.server.Load(); s != nil {
 		st = s.stats()
 	}
+	st.Failures = cmp.Or(st.Failures, &admin.Failures{})
 	st.Refreshes = []admin.Count{{Reason: "ok", Count: l.refreshed.Load()}, {Reason: "failed", Count: l.refreshFailed.Load()}}
 	return st
 }
@@ -123,6 +158,8 @@ func (s *Server) stats() admin.Stats {
 		Connections:     []admin.Count{{Reason: "http1", Count: http1}, {Reason: "http2", Count: http2}, {Reason: "none", Count: max(int64(s.conns.count())-http1-http2, 0)}},
 		ConnectionLimit: s.conns.limit(),
 	}
+	outcomes := &s.counters.Outcomes
+	st.Failures = &admin.Failures{Errors: outcomes.Errors.Load(), Timeouts: outcomes.Timeouts.Load(), Lost: st.Failed, Last: outcomes.Last.Load()}
 	open := s.h2.Open()
 	for _, kind := range h2.Kinds {
 		st.Open = append(st.Open, admin.Count{Reason: kind, Count: open[kind]})

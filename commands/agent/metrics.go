@@ -73,6 +73,7 @@ func (a *agent) Stats() admin.Stats {
 			st.Certificates = append(st.Certificates, admin.Certificate{Use: use, Subject: c.Leaf.Subject.String(), NotAfter: c.Leaf.NotAfter})
 		}
 	}
+	st.Certificates = append(st.Certificates, a.members.Certificates()...)
 	st.TLSLoads = slices.SortedFunc(maps.Values(files.loads), func(a, b admin.TLSLoad) int { return cmp.Compare(a.Use, b.Use) })
 	return st
 }

@@ -65,7 +65,7 @@ type Members struct {
 
 	WritesFailSince *time.Time `json:"writes_fail_since,omitempty"` // if they fail, and the running proxy saw that begin
 	// RefusedAsFull is when a member last refused a client's write because the database is full. It is
-	// nil if a write that needs space has succeeded since then.
+	// nil if a write that needs space has succeeded since then, or a member has shown that there is no alarm.
 	RefusedAsFull *time.Time `json:"refused_as_full,omitempty"`
 }
 

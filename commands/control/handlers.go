@@ -32,6 +32,7 @@ type Handlers struct {
 	Promoter *promote.Promoter
 	Pinned   member.ClusterID // the cluster that the operator told the agent to follow; 0 means any
 	links    discover.Links
+	timeline timeline
 }
 
 // Serve answers requests on the control socket of a data directory until stop is called. The caller
@@ -114,6 +115,7 @@ func (h *Handlers) acceptCluster(ctx context.Context, r acceptRequest) (AcceptAn
 const refreshWait = 5 * time.Second
 
 func (h *Handlers) members(ctx context.Context, user promote.User) (Members, error) {
+	began := time.Now()
 	h.Members.CheckMembers() // runs at the same time as Inspect, so that both results agree
 	status, follower := h.Status(), h.Promoter.Follower
 	report := Members{
@@ -128,6 +130,9 @@ func (h *Handlers) members(ctx context.Context, user promote.User) (Members, err
 		markUsed(report.Members, status.Endpoints)
 		markOwn(report.Members, h.Promoter.State())
 		report.Fallbacks = status.UsedFallbacks()
+		if ctx.Err() == nil { // otherwise, the members only seem to be unreachable
+			h.timeline.mark(&report, began, h.Members.Evidence())
+		}
 	}
 	return report, nil
 }

@@ -61,7 +61,11 @@ func Status(r *admin.Report) (lines console.Lines) {
 	addCounts(&lines, "refused", stats.Refusals)
 	addCounts(&lines, "refreshed", stats.Refreshes)
 	for _, c := range stats.Certificates {
-		lines.Add("certificate", c.Use, c.Subject, date(c.NotAfter), fmt.Sprintf("%d days", time.Until(c.NotAfter)/(24*time.Hour)))
+		kind, owner := "certificate", c.Use
+		if c.Use == admin.MemberServer { // scripts take each "certificate" for one of the proxy's own
+			kind, owner = "member-certificate", c.Member
+		}
+		lines.Add(kind, owner, c.Subject, date(c.NotAfter), fmt.Sprintf("%d days", time.Until(c.NotAfter)/(24*time.Hour)))
 	}
 	for _, load := range stats.TLSLoads {
 		if load.Error != "" {

@@ -35,6 +35,9 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 			float64(r.Count), "api", r.API, "method", r.Method, "result", r.Result, "member", r.Member)
 	}
 	counter.add("failed_requests_total", "Requests without a complete response from a member.", float64(stats.Failed))
+	failures := cmp.Or(stats.Failures, &Failures{})
+	counter.addAll("client_failures_total", "Requests that failed for their clients, by kind.", "kind",
+		[]Count{{"error", failures.Errors}, {"timeout", failures.Timeouts}, {"lost", failures.Lost}})
 	counter.addAll("retries_total", "Requests that were retried on another member, by cause.", "cause", stats.Retries)
 	counter.addAll("refusals_total", "Requests and connections that the proxy refused, by reason.", "reason", stats.Refusals)
 	gauge.addAll("open_requests", "Open requests, by kind.", "kind", stats.Open)
@@ -85,7 +88,11 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	gauge.add("wrong_cluster", "1 if no request is served because another cluster answers, else 0.", oneIf(status.WrongCluster != 0))
 
 	for _, c := range stats.Certificates {
-		gauge.add("certificate_expiry_timestamp_seconds", "When one of the proxy's certificates expires, as Unix time.", float64(c.NotAfter.Unix()), "use", c.Use, "subject", c.Subject)
+		labels := []string{"use", c.Use, "subject", c.Subject}
+		if c.Member != "" {
+			labels = append(labels, "member", c.Member)
+		}
+		gauge.add("certificate_expiry_timestamp_seconds", "When a certificate of the proxy or of a member expires, as Unix time.", float64(c.NotAfter.Unix()), labels...)
 	}
 	for _, l := range stats.TLSLoads {
 		gauge.add("tls_last_reload_successful", "1 if the last load of the TLS files succeeded, else 0.", oneIf(l.Error == ""), "use", l.Use)

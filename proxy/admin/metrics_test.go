@@ -31,7 +31,7 @@ func (everything) Stats() Stats {
 	return Stats{
 		Requests: []RequestCount{{}}, Retries: count, Refusals: count, Open: count, Connections: count, Refreshes: count,
 		MemberConnections: []ConnectionCount{{}}, MemberBytes: []ByteCount{{}},
-		Certificates: []Certificate{{}}, TLSLoads: []TLSLoad{{}},
+		Certificates: []Certificate{{Member: "m"}}, TLSLoads: []TLSLoad{{}},
 	}
 }
 

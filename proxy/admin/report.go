@@ -177,9 +177,13 @@ type ByteCount struct {
 	Sent     int64  `json:"sent"`
 }
 
-// Certificate is one of the proxy's own certificates.
+// MemberServer is the use of a certificate that a member presents at its client URL.
+const MemberServer = "member_server"
+
+// Certificate is one of the proxy's own certificates, or a member's.
 type Certificate struct {
-	Use      string    `json:"use"` // listener, members or peers
+	Use      string    `json:"use"`              // listener, members, peers or MemberServer
+	Member   string    `json:"member,omitempty"` // only for MemberServer
 	Subject  string    `json:"subject"`
 	NotAfter time.Time `json:"not_after"`
 }

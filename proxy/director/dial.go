@@ -130,6 +130,7 @@ func (e *Endpoint) dial(ctx context.Context, proto string) (net.Conn, error) {
 	hctx, cancel := context.WithTimeoutCause(ctx, handshakeTimeout, errSilent)
 	defer cancel()
 	t, err := remote.Handshake(hctx, c, conf, e.Host, proto)
+	e.recordCertificate(t, err)
 	switch {
 	case err != nil && hctx.Err() != nil:
 		err = context.Cause(hctx)

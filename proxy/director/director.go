@@ -67,6 +67,7 @@ type Director struct {
 
 	defrag atomic.Pointer[Defrag] // nil if there is none
 	tokens tokenUses
+	quorum stats.History // whether any endpoint serves
 
 	ignored map[string]bool // "URL member" pairs that Update ignores, because another member has the URL
 

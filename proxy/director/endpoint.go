@@ -41,6 +41,9 @@ type Endpoint struct {
 	otherAnswered atomic.Bool          // another member answered during the check
 	refusesNoUser atomic.Bool          // the member refuses policy.NoUser although auth is off
 
+	history     stats.History // whether the endpoint serves
+	certificate atomic.Pointer[Certificate]
+
 	path
 
 	// These are guarded by d.mu.

@@ -42,12 +42,15 @@ var errOthersAnswer = fmt.Errorf("%w, while other members answer", errSilent)
 func (e *Endpoint) follow() {
 	defer e.setLink(nil)
 	for {
+		began := time.Now()
 		l, h, err := e.probe()
 		e.setLink(l)
 		if e.ctx.Err() != nil {
 			return
 		}
-		e.waitForCheck(l, e.setHealth(h, err))
+		wait := e.setHealth(h, err)
+		e.recordCheck(began, h, err)
+		e.waitForCheck(l, wait)
 	}
 }
 
@@ -70,6 +73,7 @@ func (e *Endpoint) waitForCheck(l *link, wait time.Duration) {
 			if l == nil || (e.load.Load() > 0 || e.refusesNoUser.Load()) && !l.stillAnswers() {
 				return
 			}
+			e.lookForRenewal()
 		}
 	}
 }

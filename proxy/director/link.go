@@ -151,7 +151,11 @@ func (l *link) hasNoAuth(ctx context.Context) bool {
 func (l *link) stillAnswers() bool {
 	ctx, cancel := context.WithTimeout(l.ctx, graceTime+l.e.trips(2))
 	defer cancel()
-	return l.checkCluster(ctx) == nil
+	if l.checkCluster(ctx) != nil {
+		return false
+	}
+	l.recordOpen()
+	return true
 }
 
 // watchLeader opens a stream; l.ctx ends with it. A member without a leader refuses the stream, or closes it
@@ -173,11 +177,13 @@ func (l *link) watchLeader(ctx context.Context) error {
 	l.e.d.tasks.Go(func() {
 		defer l.cancel()
 		_, _ = stream.Recv() // returns when the status changes or the stream ends
+		l.recordOpen()
 	})
 	// A member that shuts down sends GOAWAY and waits up to 7 s for this stream to end.
 	l.e.d.tasks.Go(func() {
 		defer l.cancel()
 		l.cc.WaitForStateChange(l.ctx, connectivity.Ready)
+		l.recordOpen()
 	})
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/stats"
 )
 
 // attempt sends a request on one member connection.
@@ -196,12 +197,15 @@ func (a *attempt) relay() (open bool, err error) {
 		put(w, "Connection: close\r\n")
 	}
 	put(w, "\r\n")
+	start, _ := a.buf.Peek(a.buf.Reader.Buffered()) // members send a short body together with the header
+	outcome := stats.HTTPOutcome(x.api, x.call, h.status, start)
 	err = a.response.copyTo(w, chunked, false)
 	if w.Flush() != nil { // even if the response is truncated
 		return false, errClientLeft
 	}
 	if x.complete = err == nil; x.complete {
 		a.count(h.status)
+		x.r.Record(a.m.ep, outcome, x.began)
 	}
 	return open, err
 }

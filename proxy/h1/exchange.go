@@ -31,6 +31,7 @@ type exchange struct {
 	path     string // the target without the query
 	api      stats.API
 	call     policy.Call
+	began    time.Time
 	expect   bool   // the client may wait for 100 Continue
 	upgrade  bool   // the request asks for a WebSocket
 	waits    bool   // the request waits for an event
@@ -61,7 +62,7 @@ func (x *exchange) reset(cc *clientConn) {
 func (x *exchange) begin() {
 	h := &x.head
 	x.path, _, _ = strings.Cut(h.target, "?")
-	x.call = policy.CallAt(x.path)
+	x.call, x.began = policy.CallAt(x.path), time.Now()
 	x.waits = strings.Contains(h.target[len(x.path):], "wait=true") // a v2 long poll (etcd 3.5, v2http)
 	switch {
 	case strings.HasPrefix(x.path, "/v2/"):
@@ -167,7 +168,7 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 		case err != nil && x.hold(&t):
 			continue
 		case err != nil && x.cc.closed.Load():
-			x.r.Stats.Left.Add(1)
+			x.countLeft(false)
 			return false
 		case err != nil:
 			return x.nobodyLeft(&t)
@@ -181,7 +182,7 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 		}
 		switch {
 		case left:
-			x.r.Stats.Left.Add(1)
+			x.countLeft(false)
 			return false
 		case err != nil:
 			x.notConnected(e, err, &t)
@@ -245,7 +246,7 @@ func (x *exchange) choose(t *retryState) (*director.Endpoint, error) {
 		if x.api == stats.JSON && x.head.has("Authorization") {
 			x.r.session.UseToken(0)
 		}
-		last := x.r.lastRequest.Swap(time.Now().Unix())
+		last := x.r.lastRequest.Swap(x.began.Unix())
 		return x.r.session.Endpoint(time.Since(time.Unix(last, 0)) > director.TokenTime)
 	}
 	return x.r.session.Next(t.failed)
@@ -284,7 +285,7 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 		return x.refuse(no), true
 	case errors.Is(err, errClientLeft) || isRefused || x.cc.closed.Load():
 		a.count(0)
-		x.r.Stats.Left.Add(1)
+		x.countLeft(a.begun)
 		return false, true
 	case errors.Is(err, director.ErrLoop):
 		e.LoopDetected()
@@ -299,7 +300,7 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 	switch {
 	case a.begun:
 		a.count(0)
-		x.r.Stats.Failed.Add(1)
+		x.countLost()
 		x.r.Logger.Warn("response truncated", "endpoint", e.String(), "error", err)
 		if a.response.left >= 0 || x.head.minor > 0 {
 			return false, true
@@ -321,7 +322,7 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 		}
 		return false, false
 	}
-	x.r.Stats.Failed.Add(1)
+	x.countLost()
 	x.r.Logger.Warn("no response to a request", "endpoint", e.String(), "method", x.head.method, "error", err)
 	text := fmt.Sprintf("the request was sent to %s, which did not answer: %v", e, err)
 	if read = read || x.r.ReadOnly; !read {
@@ -336,7 +337,7 @@ func (x *exchange) nobodyLeft(t *retryState) (open bool) {
 	if errors.Is(last, director.ErrLoop) {
 		return x.refuse(loop(last.Error()))
 	}
-	x.r.Stats.Failed.Add(1)
+	x.countLost()
 	if err := x.r.Owner.Unavailable(); err != nil {
 		reason := stats.NoCluster
 		if _, ok := errors.AsType[*member.WrongClusterError](err); ok {
@@ -352,6 +353,19 @@ func (x *exchange) nobodyLeft(t *retryState) (open bool) {
 		return x.replyJSON(http.StatusBadGateway, fmt.Sprintf("the request was not sent to %s: %v", t.onlyGRPC[0], director.ErrOnlyGRPC), true)
 	}
 	return x.replyJSON(http.StatusBadGateway, fmt.Sprintf("no member answered; the last one tried was %v", last), true)
+}
+
+// countLeft counts a request whose client has disconnected. begun is set if the final response has begun.
+func (x *exchange) countLeft(begun bool) {
+	x.r.Stats.Left.Add(1)
+	if !begun && !x.waits && x.api != stats.Other && x.body.ended.Load() && time.Since(x.began) >= stats.Patience {
+		x.r.Outcomes.Add(stats.TimedOut, x.began)
+	}
+}
+
+func (x *exchange) countLost() {
+	x.r.Stats.Failed.Add(1)
+	x.r.Outcomes.Add(stats.Lost, x.began)
 }
 
 // release returns a member connection to the pool, or closes it if it can't be reused.

@@ -209,7 +209,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	}
 	cc.startedID = id
 	s := cc.blank()
-	s.path, s.call, s.toCome = h.path, h.call, h.length
+	s.path, s.call, s.toCome, s.began = h.path, h.call, h.length, time.Now()
 	s.replayable, s.end, s.head, s.timeout, s.check = true, end, h.fields, timeout, h.check
 	// Shorter headers aren't counted, because several requests may share one.
 	if cc.rd.listSize > lastLimit && !tooLarge {

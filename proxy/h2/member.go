@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/stats"
 )
 
 type memberConn struct {
@@ -214,8 +215,8 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 		}
 		return nil
 	}
-	c := s.client.c
-	if end && valueOf(fields, "grpc-message") == invalidToken {
+	c, message := s.client.c, valueOf(fields, "grpc-message")
+	if end && message == invalidToken {
 		if s.noUser {
 			explainNoUser(fields)
 		} else {
@@ -236,7 +237,11 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 	}
 	m.rd.b.add(c)
 	if end {
-		m.ep.Answers.GRPC(s.call, valueOf(fields, "grpc-status"))
+		code := valueOf(fields, "grpc-status")
+		m.ep.Answers.GRPC(s.call, code)
+		if !s.check {
+			m.r.Record(m.ep, stats.GRPCOutcome(s.call, code, message), s.began)
+		}
 		if m.closeHalf(hs) {
 			s.holders.Add(-1) // see freelist.go
 		}
@@ -279,6 +284,9 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) error {
 	c.mu.Unlock()
 	m.rd.b.add(c)
 	m.mu.Lock()
+	if hs.asking && stats.GRPCStored(hs.s.call, p) {
+		m.r.Record(m.ep, stats.Stored, hs.s.began)
+	}
 	hs.asking, hs.overdue, m.pongs, m.progress = false, false, 0, true
 	hs.consumed(int64(done), done == len(p))
 	if end {
@@ -292,7 +300,7 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) error {
 // countIncomplete counts a call that the member has ended without trailers, as https members do when they stop.
 func (m *memberConn) countIncomplete(s *stream) {
 	m.ep.Answers.GRPC(s.call, "")
-	m.r.Stats.Failed.Add(1)
+	s.countLost()
 }
 
 func (m *memberConn) onReset(hs *halfStream, code http2.ErrCode) error {
@@ -301,11 +309,15 @@ func (m *memberConn) onReset(hs *halfStream, code http2.ErrCode) error {
 		return nil
 	}
 	s := hs.s
+	waited := s.awaitsResponse()
 	if !s.beginResponse(hs) {
 		return nil
 	}
 	if code == http2.ErrCodeCancel { // the client's deadline has passed
 		m.ep.Answers.GRPC(s.call, grpcCancelled)
+		if waited {
+			m.r.Outcomes.Add(stats.TimedOut, s.began)
+		}
 	} else {
 		m.countIncomplete(s)
 	}

@@ -44,6 +44,7 @@ type stream struct {
 	bridge      *Bridge // set if the request isn't gRPC; it then never has a member half
 	path        string
 	call        policy.Call
+	began       time.Time
 	toCome      int64 // rest of the content-length, or -1; used only by the client's reader
 	private     bool  // the request uses a member connection that only its client uses
 	connStreams int   // open and recently reset streams of the client connection when the request began
@@ -205,7 +206,11 @@ func (s *stream) finish(b *batch) (m *halfStream, first bool) {
 
 // cancel ends the request because the client reset it or disconnected.
 func (s *stream) cancel(b *batch) {
+	patience := min(s.patience(), stats.Patience) // finish forgets the deadline
 	hs, first := s.finish(b)
+	if first && s.awaitsResponse() && time.Since(s.began) >= patience {
+		s.client.c.r.Outcomes.Add(stats.TimedOut, s.began)
+	}
 	if hs == nil {
 		return
 	}
@@ -226,6 +231,13 @@ func (s *stream) cancel(b *batch) {
 	if hs.overdue && !hs.checked { // the next check of the connection would no longer find this stream
 		m.ep.RequestCheck()
 	}
+}
+
+// awaitsResponse reports whether the request is a client's complete unary call, and no response has begun.
+func (s *stream) awaitsResponse() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.end && !s.answered && !s.check && s.bridge == nil && s.call.Kind() == policy.Unary
 }
 
 // onLost retries or answers the request after its member connection was lost, or after the member refused it.
@@ -268,7 +280,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 		message, more = fmt.Sprintf("etcdops: lost member %s during %s%s: %v", ep, s.path, unknown, cause), s.noRetry()
 	}
 	r := s.client.c.r
-	r.Stats.Failed.Add(1)
+	s.countLost()
 	ep.Answers.GRPC(s.call, "")
 	if errors.Is(s.lastErr, director.ErrLoop) && !r.Director.AnyUsable() {
 		s.fail(grpcFailedPrecondition, loopText, b)
@@ -308,13 +320,19 @@ func (s *stream) failUnplaced(cause error, b *batch) {
 		message = fmt.Sprintf("etcdops: no member answered %s: %v", s.path, s.lastErr)
 	}
 	r := s.client.c.r
-	r.Stats.Failed.Add(1)
+	s.countLost()
 	if !errors.Is(cause, context.Canceled) {
 		path, _, _ := strings.Cut(s.path, "?")
 		r.Logger.Debug("no member accepted the request", "call", path, "error", cause)
 	}
 	s.count(status)
 	s.fail(status, message, b)
+}
+
+func (s *stream) countLost() {
+	r := s.client.c.r
+	r.Stats.Failed.Add(1)
+	r.Outcomes.Add(stats.Lost, s.began)
 }
 
 func (s *stream) count(status int) {

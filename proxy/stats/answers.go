@@ -1,5 +1,6 @@
 // Package stats counts responses by call and result, and retries and refusals by reason. The relays add to
-// [Counters], and /metrics reads them. Counting takes one atomic addition.
+// [Counters], and /metrics reads them. Counting takes one atomic addition. A [History] records since
+// when a state has been bad.
 package stats
 
 import (
@@ -17,6 +18,7 @@ type Counters struct {
 	Answers  Answers  // the proxy's own responses
 	Refusals Refusals // refused requests and connections
 	Retries  Retries  // requests that were sent to another member
+	Outcomes Outcomes // requests that failed for their clients
 }
 
 // API is one of etcd's APIs.

@@ -1,0 +1,76 @@
+package director
+
+import (
+	"errors"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/proxy/stats"
+)
+
+// leaderLag is how long a link may stay open after its member has lost the leader.
+const leaderLag = 15 * time.Second
+
+// Evidence is what a proxy has seen of the cluster, in its checks and in its clients' responses.
+type Evidence struct {
+	Members map[member.MemberID]stats.Evidence // whether each voter can serve
+	Quorum  stats.Evidence                     // whether any member can serve
+	Space   stats.Evidence                     // whether the database has space
+}
+
+// Evidence returns what the director has seen, which doesn't include Space.
+func (d *Director) Evidence() Evidence {
+	all := Evidence{Members: map[member.MemberID]stats.Evidence{}, Quorum: d.quorum.Evidence()}
+	for _, e := range d.Endpoints() {
+		seen := e.history.Evidence()
+		if other, ok := all.Members[e.MemberID]; ok { // a member fails when its last URL does
+			both := stats.Evidence{Good: stats.Later(seen.Good, other.Good)}
+			if seen.IsBad() && other.IsBad() {
+				both.FirstBad, both.LastBad = stats.Later(seen.FirstBad, other.FirstBad), stats.Later(seen.LastBad, other.LastBad)
+			}
+			seen = both
+		}
+		all.Members[e.MemberID] = seen
+	}
+	return all
+}
+
+// Record records the outcome of a request that began at that time, and that this endpoint has answered.
+func (o *RelayOptions) Record(e *Endpoint, outcome stats.Outcome, began time.Time) {
+	if o.Outcomes.Add(outcome, began); outcome == stats.Stored {
+		e.sawServing(began)
+	}
+}
+
+func (e *Endpoint) sawServing(at time.Time) {
+	e.history.Good(at)
+	e.d.quorum.Good(at)
+}
+
+// recordCheck records the result of a check that began at that time. Call it after setHealth.
+func (e *Endpoint) recordCheck(began time.Time, h health, reason error) {
+	if h == serving {
+		e.sawServing(time.Now())
+		return
+	}
+	e.history.Bad(began)
+	e.d.mu.RLock()
+	defer e.d.mu.RUnlock()
+	// Members that hang may still count as serving, but compare has just asked them in vain.
+	nobodyReads := h == reachable && errors.Is(reason, errSilent) && !e.otherAnswered.Load() && !e.disconnected
+	if nobodyReads || e.d.outage() != nil {
+		e.d.quorum.Bad(began)
+	}
+}
+
+// recordOpen records that the member has kept the link open until now, so it had a leader a moment ago.
+// A member that hangs does that too, so the link doesn't prove that an outage has ended.
+func (l *link) recordOpen() {
+	if l.ctx.Err() != nil {
+		return
+	}
+	at := time.Now().Add(-leaderLag)
+	if l.e.history.Good(at); !l.e.d.quorum.Evidence().IsBad() {
+		l.e.d.quorum.Good(at)
+	}
+}
