@@ -167,7 +167,7 @@ func (p *Promoter) logOverrides() {
 		case name == "proxy" && value == "readonly":
 			hint = "a member accepts writes; to run a proxy again: etcdops proxy demote"
 		case name == "force-new-cluster" && value != "false":
-			hint = "stop the service, and start etcd once by hand with this flag"
+			hint = ForceNewClusterHint
 		case name == "socket-reuse-address" && value != "false":
 			hint = "remove it: etcd gets --socket-reuse-port, to share its ports with the proxy"
 		case stored[name] != "" && stored[name] != value && name != "name":

@@ -10,6 +10,7 @@ import (
 
 	"etcdops/discover"
 	"etcdops/discover/member"
+	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
 
@@ -19,6 +20,9 @@ func (c *check) cluster() {
 	members, old := c.members, c.Plan.Old
 	health := discover.Health(members)
 	switch {
+	case lacksQuorum(health): // so --replace can't work either
+		c.refuse(promote.NoQuorumHint, "no member can be added or replaced now: %s", health)
+		return
 	case c.Plan.Replace == "":
 	case old == nil:
 		c.refuse("see the members with: etcdops proxy members", "no member has the name or ID %s", c.Plan.Replace)
@@ -26,7 +30,7 @@ func (c *check) cluster() {
 	case old.Status == member.Unknown:
 		c.refuse("see the reason with: etcdops proxy members", "it is unknown whether %s is lost", old.Name)
 	case !health.Writable():
-		c.refuse("start the lost members again, or restore the cluster: see docs/restore.md", "no member can be replaced now: %s", health)
+		c.refuse("see the reason with: etcdops proxy members", "no member can be replaced now: %s", health)
 		return
 	default:
 		members = slices.DeleteFunc(slices.Clone(members), func(m discover.MemberStatus) bool { return m.ID == old.ID })
@@ -61,6 +65,11 @@ func (c *check) cluster() {
 			c.refuse(hint, "%s already has that peer URL", who)
 		}
 	}
+}
+
+// lacksQuorum reports whether some voters answer, but too few to elect a leader.
+func lacksQuorum(h member.Health) bool {
+	return h.Healthy == 0 && h.Answering > 0 && h.Answering <= h.Voters/2
 }
 
 // upgradeFix is the first release of etcd 3.5 that repairs what earlier ones forget: that a learner has

@@ -29,7 +29,7 @@ func (c *check) demotion(ctx context.Context) error {
 		return nil
 	}
 	if discover.Health(c.members).Healthy == 0 {
-		c.refuse("start the other members; if the cluster was restored without this machine, "+promote.LeftBehindHint,
+		c.refuse(promote.NoQuorumHint+"; if the cluster was restored without this machine, "+promote.LeftBehindHint,
 			"%s can't leave the cluster now: %s", c.Plan.Name, discover.Health(c.members))
 		return nil
 	}

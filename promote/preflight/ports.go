@@ -106,7 +106,11 @@ func (c *check) flags(ctx context.Context) {
 	}
 	for _, flag := range slices.Sorted(maps.Keys(promote.NotForMembers)) {
 		if etcd.HasFlag(c.Plan.EtcdFlags, flag) {
-			c.refuseHere("remove this flag", "--%s can't be set for the new member", flag)
+			hint := "remove this flag"
+			if flag == "force-new-cluster" {
+				hint = promote.ForceNewClusterHint
+			}
+			c.refuseHere(hint, "--%s can't be set for the new member", flag)
 		}
 	}
 }
