@@ -31,7 +31,7 @@ func TestHelp(t *testing.T) {
 		"before the command": {"--help group show", []string{"Usage: etcdops group show [flags] [word...]"}, nil},
 		"behind an argument": {"group show a --help", []string{"Usage: etcdops group show [flags] [word...]"}, nil},
 		"between flags":      {"version -o json --help", []string{"Usage: etcdops version [flags]", "etcdops version -o json"}, nil},
-		"topic":              {"help no-quorum", []string{"Without a quorum\n\n", "\n1. Start ", "\n    etcdops proxy members\n", "see restore.md."}, []string{"Start here"}},
+		"topic":              {"help no-quorum", []string{"Without a quorum\n\n", "\n1. Start ", "\n    etcdops proxy members\n", "see restore.md in"}, []string{"Start here"}},
 		"topic after a flag": {"--help no-quorum --color never", []string{"Without a quorum\n\n"}, nil},
 		"help for a group":   {"help proxy", []string{"\n  promote "}, []string{"no-quorum"}},
 		"built-in etcd":      {"help etcd", []string{"Usage: etcdops etcd [etcd's flags]"}, nil},
