@@ -70,6 +70,7 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 	programs["nobody"] = func(args []string) error { return nobody(programs, args) }
 	programs["running"] = running
 	programs["on"] = on
+	programs["terminal"], programs["follow"] = terminal, follow
 	mains := map[string]func(){}
 	for name, main := range programs {
 		mains[name] = func() {

@@ -20,31 +20,36 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 )
 
+const year = 365 * 24 * time.Hour
+
 // Main is the program "certs" of the scripts. It creates DIR with the CA certificate ca.pem and two
 // certificates signed by this CA: client.pem and server.pem. The server certificate is valid for
 // the hosts and 127.0.0.1, and etcd's peers can also use it as a client certificate. The keys are
 // in NAME-key.pem. Unlike client.pem, server.pem has a common name, "server", which etcd uses as
 // the user if auth is enabled. With "later", client.pem and server.pem only become
-// valid after five seconds.
+// valid after five seconds. With "ending", they expire in ten and a half days, and otherwise in a year.
 //
-//	certs [later] DIR HOST...
+//	certs [later|ending] DIR HOST...
 func Main(args []string) error {
-	begin := time.Now().Add(-time.Hour)
+	begin, end := time.Now().Add(-time.Hour), time.Now().Add(year)
+	if len(args) > 0 && args[0] == "ending" {
+		end, args = time.Now().Add(252*time.Hour), args[1:]
+	}
 	if len(args) > 0 && args[0] == "later" {
 		begin, args = time.Now().Add(5*time.Second), args[1:]
 	}
 	if len(args) < 2 {
-		return errors.New("usage: certs [later] DIR HOST [HOST...]")
+		return errors.New("usage: certs [later|ending] DIR HOST [HOST...]")
 	}
-	return create(args[0], begin, args[1:])
+	return create(args[0], begin, end, args[1:])
 }
 
 // Make creates the files that Main describes. The CA is named after the last element of dir.
 func Make(dir string, hosts ...string) error {
-	return create(dir, time.Now().Add(-time.Hour), hosts)
+	return create(dir, time.Now().Add(-time.Hour), time.Now().Add(year), hosts)
 }
 
-func create(dir string, begin time.Time, hosts []string) error {
+func create(dir string, begin, end time.Time, hosts []string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -54,6 +59,7 @@ func create(dir string, begin time.Time, hosts []string) error {
 	}
 	client, server := template(""), template("server", append(hosts, "127.0.0.1")...)
 	client.NotBefore, server.NotBefore = begin, begin
+	client.NotAfter, server.NotAfter = end, end
 	client.Subject.Organization = []string{"client"}
 	client.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	server.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
@@ -101,7 +107,7 @@ func (a *Authority) Issue(end time.Time, usages ...x509.ExtKeyUsage) (tls.Certif
 func template(name string, hosts ...string) *x509.Certificate {
 	cert := &x509.Certificate{
 		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: name},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(year),
 		KeyUsage: x509.KeyUsageDigitalSignature,
 	}
 	for _, host := range hosts {

@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"os/signal"
+	"regexp"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -18,14 +20,15 @@ import (
 // Forward is the program "forward" of the scripts. It forwards connections, so that a port can
 // disappear while the process behind it continues to run. It prints "forwarding" once it is
 // listening. After SIGHUP, it prints "forgotten", and the open connections stay silent, as if a NAT had
-// forgotten them. Several targets take turns.
+// forgotten them. Several targets take turns. With -clock, it changes the Date of HTTP responses.
 //
-//	forward [-rate BYTES] LISTEN TARGET [TARGET...]
+//	forward [-rate BYTES] [-clock TIME] LISTEN TARGET [TARGET...]
 func Forward(args []string) error {
 	flags := flag.NewFlagSet("forward", flag.ContinueOnError)
 	rate := flags.Int("rate", 0, "bytes per second to TARGET; 0 means no limit")
+	clock := flags.Duration("clock", 0, "how far the target's clock seems to be ahead")
 	if err := flags.Parse(args); err != nil || flags.NArg() < 2 {
-		return errors.New("usage: forward [-rate BYTES] LISTEN TARGET [TARGET...]")
+		return errors.New("usage: forward [-rate BYTES] [-clock TIME] LISTEN TARGET [TARGET...]")
 	}
 	l, err := net.Listen("tcp", flags.Arg(0))
 	if err != nil {
@@ -47,6 +50,9 @@ func Forward(args []string) error {
 			return err
 		}
 		before := hangups.Load()
+		if *clock != 0 {
+			c = wrongClock{c, *clock}
+		}
 		c = &peerConn{c, c, func() {
 			if hangups.Load() != before {
 				select {}
@@ -68,6 +74,18 @@ func forward(in net.Conn, target string, rate int) {
 		_ = out.Close()
 	}()
 	_, _ = io.Copy(in, out)
+}
+
+// wrongClock changes the header field Date in what is written to it.
+type wrongClock struct {
+	net.Conn
+	ahead time.Duration
+}
+
+var dateField = regexp.MustCompile(`\r\nDate: [^\r]+ GMT`)
+
+func (c wrongClock) Write(p []byte) (int, error) {
+	return c.Conn.Write(dateField.ReplaceAllLiteral(p, []byte("\r\nDate: "+time.Now().Add(c.ahead).UTC().Format(http.TimeFormat))))
 }
 
 // slowWriter writes at most rate bytes per second; 0 means no limit.
