@@ -80,6 +80,13 @@ func runApp(ctx context.Context, env *Env, app *cli.App, argv []string) int {
 	return console.ExitDone
 }
 
+// with returns a copy that uses another console.
+func (env *Env) with(c console.Console) *Env {
+	copied := *env
+	copied.Console = c
+	return &copied
+}
+
 // note prints one line for each note.
 func (env *Env) note(notes former.Notes) {
 	for _, note := range notes {

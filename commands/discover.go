@@ -17,6 +17,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/flags"
+	"etcdops/commands/look"
 	"etcdops/commands/simple"
 	"etcdops/discover"
 )
@@ -136,7 +137,7 @@ func resolutionPage(c *console.Console, r *discover.Resolution, origin string) c
 	if source := r.UsedSource(); source != "" {
 		page.Verdict = c.Out.Good.Sprintf("Found cluster %s through %s: %s.", r.ClusterID, source, english.Plural(len(r.Members), "member", ""))
 	}
-	addOrigin(c, &page, origin)
+	look.AddOrigin(c, &page, origin)
 	sources := console.Table{Header: []string{"SOURCE", "STATE"}, Wide: []string{"TIME", "URL"}}
 	dns := console.Table{Wide: []string{"DNS NAME", "STATE", "TARGET", "PRIORITY", "ADDRESS", "PEER URL", "TIME"}}
 	registered := console.Table{Wide: []string{"REGISTERED", "NAME", "PEER URL", "CREATED", "IN CLUSTER"}}
@@ -144,12 +145,12 @@ func resolutionPage(c *console.Console, r *discover.Resolution, origin string) c
 		if s.State == discover.SourceNotSet || s.Name == discover.SourceDefault && s.State == discover.SourceNotUsed {
 			continue
 		}
-		sources.Add(s.Name, paint(c.Out, s.State), rounded(s.Took), []string(s.URLs))
+		sources.Add(s.Name, look.Paint(c.Out, s.State), rounded(s.Took), []string(s.URLs))
 		if s.State != discover.SourceUsed && (s.State != discover.SourceFailed || len(s.URLs) == 0) { // otherwise the notes on its peers explain the failure
 			page.Note(s.Name, s.Reason)
 		}
 		for _, name := range s.DNS {
-			state, took := paint(c.Out, name.State), rounded(name.Took)
+			state, took := look.Paint(c.Out, name.State), rounded(name.Took)
 			if len(name.Records) == 0 {
 				dns.Add(name.Name, state, "", "", "", "", took)
 			}
@@ -175,7 +176,7 @@ func resolutionPage(c *console.Console, r *discover.Resolution, origin string) c
 		if cert := p.Certificate; cert != nil {
 			subject, expires = cmp.Or(cert.Subject, strings.Join(cert.Names, " ")), cert.NotAfter.UTC().Format(time.DateOnly)
 		}
-		peers.Add(p.URL, paint(c.Out, p.State), rounded(p.Took), p.ClusterID, p.Members, subject, expires)
+		peers.Add(p.URL, look.Paint(c.Out, p.State), rounded(p.Took), p.ClusterID, p.Members, subject, expires)
 		page.Note(p.URL, p.Reason)
 	}
 	clients := console.Table{Header: []string{"CLIENT URL", "MEMBER", "USED"}, Wide: []string{"MEMBER ID"}}

@@ -13,7 +13,9 @@ import (
 // Imports go one way, from commands down to the leaves. New packages must be added here.
 var mayImport = map[string]string{
 	"":                  "commands",
-	"commands":          "commands/agent commands/config commands/console commands/control commands/flags commands/former commands/logs commands/simple discover promote promote/cluster promote/etcd promote/preflight proxy/admin proxy/policy",
+	"commands":          "commands/advice commands/agent commands/config commands/console commands/control commands/flags commands/former commands/logs commands/look commands/simple discover promote promote/cluster promote/etcd promote/preflight proxy/admin proxy/policy",
+	"commands/advice":   "commands/console commands/control discover",
+	"commands/look":     "commands/advice commands/console commands/control commands/flags commands/simple discover proxy/admin",
 	"commands/agent":    "commands/config commands/console commands/control commands/logs discover promote promote/etcd proxy proxy/admin proxy/policy proxy/ports",
 	"commands/control":  "commands/console discover promote promote/cluster promote/preflight proxy proxy/admin proxy/policy",
 	"commands/config":   "commands/console commands/flags commands/former commands/logs discover promote/etcd proxy",

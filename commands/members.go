@@ -11,15 +11,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"etcdops/commands/advice"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/flags"
-	"etcdops/commands/simple"
+	"etcdops/commands/look"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
@@ -33,68 +33,131 @@ func newProxyMembersCommand(env *Env) *cli.Command {
 		Usage:    "is the cluster healthy?",
 		Description: `Asks the proxy on this machine, unless flags or ETCD_ variables name a cluster. Without a proxy,
 it uses ETCDCTL_ENDPOINTS and the other variables of etcdctl. It works even if the cluster has no
-quorum. If something is unknown, it shows the reason.
+quorum. If something fails, the last lines say what to do.
 
 Examples:
   etcdops proxy members
   etcdops proxy members --data-dir /tmp/proxy.etcd
   etcdops proxy members --endpoints http://127.0.0.1:2379 -o json
-  etcdops proxy members --check`,
+  etcdops proxy members --check
+  etcdops proxy members --may-stop m2 --wait 5m`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "check", Usage: "exit with 1 unless every member has started and is healthy, there is a leader, and no member is cut off from it"},
-			flags.OutputFlag(console.FormatWide, console.FormatJSON),
-		}, accessFlags(), config.SourceFlags()),
+			&cli.StringFlag{Name: "may-stop", Usage: "exit with 0 if the cluster survives without the member `NAME`, and otherwise with 1"},
+		}, look.RepeatFlags("--check or --may-stop"), []cli.Flag{flags.OutputFlag(console.FormatWide, console.FormatJSON)}, accessFlags(), config.SourceFlags()),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
-			t, err := findTarget(ctx, env, c)
-			if err != nil {
+			if err := look.CheckModes(c, "check", "may-stop"); err != nil {
 				return err
 			}
-			if c.IsSet("endpoints") {
-				t.askOnly(t.conf.Sources.Endpoints)
+			if c.IsSet("may-stop") && c.String("may-stop") == "" {
+				return console.UsageError("see the names with: etcdops proxy members", "--may-stop requires a member's name")
 			}
 			user, err := credentials(env, c.String("user"), c.String("password-file"))
 			if err != nil {
 				return err
 			}
-			return runProxyMembers(ctx, t, user, c.Bool("check"), c.String(flags.Output))
+			var links discover.Links
+			return look.Repeat(ctx, c, &env.Console, func(ctx context.Context, out console.Console) error {
+				t, err := findTarget(ctx, env.with(out), c)
+				if err != nil {
+					return err
+				}
+				if c.IsSet("endpoints") {
+					t.askOnly(t.conf.Sources.Endpoints)
+				}
+				t.links = &links
+				return runProxyMembers(ctx, t, user, c)
+			})
 		}),
 	}
 }
 
-func runProxyMembers(ctx context.Context, t *target, user promote.User, check bool, format string) error {
-	report, err := t.members(ctx, user)
+func runProxyMembers(ctx context.Context, t *target, user promote.User, c *cli.Context) error {
+	answers, err := t.members(ctx, user)
 	if err != nil {
 		return err
 	}
-	if err := t.env.Print(format, report, membersPage(&t.env.Console, report)); err != nil {
-		return err
+	r, format := t.summarize(answers, user), c.String(flags.Output)
+	if c.IsSet("may-stop") {
+		return mayStop(t, r, user, c.String("may-stop"), format)
 	}
 	if t.isLimited() {
 		t.noteLimited("the proxy's own view")
 	}
-	for _, m := range report.Members {
-		if user.Name != "" && m.NeedsUser {
-			return console.Fail(console.ExitFailed, fmt.Errorf("member %s, for user %s: %s", m.Name, user.Name, m.Reason), "check --user and --password-file")
-		}
+	if err := t.env.Print(format, r, r.Page(&t.env.Console, format)); err != nil {
+		return err
 	}
-	if !check {
-		return nil
+	if err := loginFailure(r, user); err != nil || !c.Bool("check") {
+		return err
 	}
-	if report.Health.Limit != "" {
-		return console.FailShown(console.ExitFailed, errors.New(report.Health.String()), asRoot)
+	if r.Health.Limit != "" {
+		return console.Final(console.FailShown(console.ExitFailed, errors.New(r.Health.String()), asRoot))
 	}
 	var problems []string
-	for _, m := range report.Members {
+	for _, m := range r.Rows() {
 		if m.Status != member.Healthy {
 			problems = append(problems, fmt.Sprintf("%s: %s", m.Name, cmp.Or(m.Reason, m.Why)))
 		} else if m.PeerLink == discover.LinkDown {
 			problems = append(problems, fmt.Sprintf("%s: %s", m.Name, m.PeerLinkReason))
 		}
 	}
-	if len(problems) > 0 || !report.Health.IsGood() {
-		return console.FailShown(console.ExitFailed, errors.New(report.Health.String()+" "+strings.Join(problems, "; ")), "see the members' own logs")
+	if len(problems) > 0 || !r.Health.IsGood() {
+		return checkFailure(errors.New(r.Health.String()+" "+strings.Join(problems, "; ")), r.Advice, troubleHint)
 	}
 	return nil
+}
+
+const troubleHint = "see etcdops help trouble"
+
+// checkFailure is the error of a check. Its hint is the most urgent advice, for logs that only have errors.
+func checkFailure(err error, list []console.Advice, otherHint string) error {
+	if len(list) == 0 {
+		return console.FailShown(console.ExitFailed, err, otherHint)
+	}
+	last := list[len(list)-1]
+	return console.FailAdvised(console.ExitFailed, err, last.Text+" "+strings.Join(last.Commands, "; "))
+}
+
+// loginFailure returns an error if a member has refused the user.
+func loginFailure(r *look.Members, user promote.User) error {
+	for _, m := range r.Rows() {
+		if user.Name != "" && m.NeedsUser {
+			return console.Final(console.Fail(console.ExitFailed, fmt.Errorf("member %s, for user %s: %s", m.Name, user.Name, m.Reason), "check --user and --password-file"))
+		}
+	}
+	return nil
+}
+
+// mayStop answers --may-stop for the member with this name or ID.
+func mayStop(t *target, r *look.Members, user promote.User, name, format string) error {
+	named := r.Rows().Where(func(m *discover.MemberStatus) bool {
+		return m.Name == name || fmt.Sprintf("%016s", name) == m.ID.String()
+	})
+	switch err := loginFailure(r, user); {
+	case err != nil:
+		return err
+	case r.Health.Limit != "":
+		return console.Final(console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop. "+r.Health.Limit), asRoot))
+	case slices.ContainsFunc(r.Rows(), func(m discover.MemberStatus) bool { return m.ID == 0 }):
+		err = console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop: the member list needs a login"), "ask with --endpoints and --user")
+		if user.Name == "" { // with a user, the list returns with the quorum
+			err = console.Final(err)
+		}
+		return err
+	case len(named) == 0:
+		return console.UsageError("use "+r.Rows().Names("or"), "--may-stop: the cluster has no member %q", name)
+	case len(named) > 1:
+		return console.UsageError("use the ID that -o wide shows", "--may-stop: %d members have the name %q", len(named), name)
+	}
+	stop := advice.MayStop(r.Rows(), named[0])
+	r.Stop = &stop
+	switch err := t.env.Print(format, r, r.StopPage(&t.env.Console)); {
+	case err != nil || stop.MayStop:
+		return err
+	case len(stop.PreventedBy) == 0:
+		return console.Final(console.FailShown(console.ExitFailed, errors.New(stop.Reason), "first grow the cluster to 3 members with: etcdops proxy promote"))
+	}
+	return checkFailure(errors.New(stop.Reason), r.Advice, "ask again with --wait 5m")
 }
 
 // members asks the proxy. If none is running in the named data directory, it asks the saved members.
@@ -130,13 +193,16 @@ func (t *target) membersByControl(ctx context.Context, user promote.User) (*cont
 		return nil, console.Fail(console.ExitNoCluster, fmt.Errorf("%s has found no cluster yet: %s", report.Via, report.RefreshError),
 			"see why with: etcdops proxy discover"+forDataDir(t.dataDir))
 	}
-	return summarize(report), nil
+	return report, nil
 }
 
-func summarize(r *control.Members) *control.Members {
-	r.Health = discover.Health(r.Members)
-	slices.SortFunc(r.Members, func(a, b discover.MemberStatus) int { return cmp.Compare(a.Name, b.Name) })
-	return r
+// summarize adds the verdict, and commands that reach the cluster as this one has.
+func (t *target) summarize(answers *control.Members, user promote.User) *look.Members {
+	caller := advice.Caller{User: user.Name, Environ: t.env.Environ}
+	if t.proxy != nil {
+		caller.HasProxy, caller.DataDir = true, t.dataDir
+	}
+	return look.NewMembers(answers, caller)
 }
 
 func (t *target) membersBySources(ctx context.Context, user promote.User) (*control.Members, error) {
@@ -164,94 +230,13 @@ func (t *target) membersBySources(ctx context.Context, user promote.User) (*cont
 		Via: r.UsedSource(), Through: t.describe(ctx, r.UsedSource()), ClusterID: r.ClusterID, ListAt: time.Now(),
 		Members: inspect(ctx, r.Members, r.Fallbacks),
 	}
+	if !t.isLimited() {
+		report.TLSFiles = &inspector.Files
+	}
 	if discover.Health(report.Members).Limit == "" {
-		new(discover.Links).Mark(ctx, inspector, report.Members)
+		cmp.Or(t.links, new(discover.Links)).Mark(ctx, inspector, report.Members)
 	}
-	return summarize(report), nil
-}
-
-func membersPage(c *console.Console, r *control.Members) console.Page {
-	page := console.Page{Verdict: paintHealth(c.Out, r.Health), Lines: simple.Members(r.Members)}
-	addOrigin(c, &page, fmt.Sprintf("Cluster %s, through %s.", r.ClusterID, r.Through))
-	t := console.Table{
-		Header: []string{"NAME", "STATUS", "ROLE", "VERSION", "DB SIZE", "CLIENT URL"},
-		Wide:   []string{"ID", "PEER URL", "USED", "RAFT TERM", "RAFT INDEX"},
-	}
-	for _, m := range r.Members {
-		role, size := m.Role, ""
-		if m.Leader {
-			role = "leader"
-		}
-		if m.DBSize != discover.DBSizeUnknown {
-			size = humanize.Bytes(uint64(m.DBSize))
-		}
-		t.Add(m.Name, paintStatus(c.Out, &m), role, m.Version, size, []string(m.ClientURLs),
-			m.ID, []string(m.PeerURLs), m.Used, m.RaftTerm, m.RaftIndex)
-	}
-	noteFallbacks(&page, r.Fallbacks)
-	noteMembers(&page, r.Members)
-	if r.RefreshError != "" {
-		page.Note("", fmt.Sprintf("This list is %v old. The last refresh failed: %s", time.Since(r.ListAt).Round(time.Second), r.RefreshError))
-	}
-	page.Tables = []console.Table{t}
-	return page
-}
-
-func noteMembers(page *console.Page, members []discover.MemberStatus) {
-	for _, m := range members {
-		if m.NeedsUser && m.Status == member.Healthy {
-			m.Reason += ": run etcdops proxy members --user NAME"
-		}
-		for _, text := range []string{m.Reason, m.Why, m.Skew, m.PeerLinkReason} {
-			page.Note(m.Name, text)
-		}
-		if m.ID == 0 {
-			page.Note("", "These are the given endpoints, because the member list needs a login. There may be more members: ask with --endpoints and --user.")
-		}
-		if m.Fallback != "" {
-			page.Note(m.Name, "it answers at "+m.Fallback+", but not at a client URL of its own")
-		}
-		if m.GRPCOnly {
-			page.Note(m.Name, "the client URL serves only gRPC, no HTTP (--listen-client-http-urls)")
-		}
-	}
-}
-
-func noteFallbacks(page *console.Page, urls []string) {
-	if len(urls) > 0 {
-		page.Note("", "The proxy uses "+strings.Join(urls, ", ")+" until it reaches a member at its own URL. Check firewalls and the members' --advertise-client-urls.")
-	}
-}
-
-func paintHealth(p console.Palette, h member.Health) string {
-	switch {
-	case h.IsGood() && h.Warning == "":
-		return p.Good.Sprint(h)
-	case h.Writable():
-		return p.Warn.Sprint(h)
-	}
-	return p.Bad.Sprint(h)
-}
-
-// paintStatus returns a member's cell in the column STATUS.
-func paintStatus(p console.Palette, m *discover.MemberStatus) string {
-	if m.PeerLink == discover.LinkDown {
-		return p.Bad.Sprint("cut off")
-	}
-	return paint(p, m.Status)
-}
-
-// paint returns the state of a member, source, peer or DNS name in its colour.
-func paint(p console.Palette, state string) string {
-	switch state {
-	case member.Healthy, discover.SourceUsed, discover.PeerAnswered, discover.DNSFound:
-		return p.Good.Sprint(state)
-	case member.Unstarted, member.Unknown:
-		return p.Warn.Sprint(state)
-	case member.Unhealthy, member.Unreachable, discover.SourceFailed, discover.PeerRefused, discover.DNSNearMiss:
-		return p.Bad.Sprint(state)
-	}
-	return p.Faint.Sprint(state)
+	return report, nil
 }
 
 // accessFlags returns flags for connecting to members, as in etcdctl.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcdops/commands/control"
+	"etcdops/commands/look"
 	"etcdops/discover"
 )
 
@@ -17,9 +18,9 @@ var documents = map[string]reflect.Type{
 	"proxy accept-cluster": reflect.TypeFor[control.AcceptAnswer](),
 	"proxy demote":         reflect.TypeFor[promoteReport](),
 	"proxy discover":       reflect.TypeFor[discover.Resolution](),
-	"proxy members":        reflect.TypeFor[control.Members](),
+	"proxy members":        reflect.TypeFor[look.Members](),
 	"proxy promote":        reflect.TypeFor[promoteReport](),
-	"proxy status":         reflect.TypeFor[statusReport](),
+	"proxy status":         reflect.TypeFor[look.Status](),
 	"version":              reflect.TypeFor[versions](),
 }
 

@@ -272,7 +272,7 @@ func forDataDir(dataDir string) string {
 	if dataDir == "" {
 		return ""
 	}
-	return " --data-dir " + dataDir
+	return " " + console.Quote("--data-dir", dataDir)
 }
 
 // noProxyThere reports whether err means that no process listens on the control socket.

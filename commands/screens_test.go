@@ -7,14 +7,17 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
 
+	"etcdops/commands/advice"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
+	"etcdops/commands/look"
 	"etcdops/discover"
 	"etcdops/discover/member"
 	"etcdops/proxy/admin"
@@ -29,12 +32,12 @@ const through = "the proxy at localhost:2379"
 func TestScreens(t *testing.T) {
 	for name, print := range map[string]func(*console.Console, screenCluster) error{
 		"members": func(c *console.Console, in screenCluster) error {
-			r := &control.Members{Through: through, ClusterID: 0x6f0216a79109344e, Health: discover.Health(in.members), Members: in.members}
-			return c.Print("", r, membersPage(c, r))
+			r := in.cluster()
+			return c.Print("", r, r.Page(c, ""))
 		},
 		"status": func(c *console.Console, in screenCluster) error {
 			r := in.report()
-			return c.Print("", r, statusPage(c, r))
+			return c.Print("", r, r.Page(c, ""))
 		},
 		"discover": func(c *console.Console, in screenCluster) error {
 			r := in.resolution()
@@ -84,7 +87,9 @@ type screenCluster struct {
 var clusters = []screenCluster{
 	{"healthy", newMembers(healthy, healthy, healthy)},
 	{"one member down", newMembers(healthy, healthy, down)},
-	{"no quorum", newMembers(noLeader, down, down)},
+	{"no quorum", newMembers(down, down, down, noLeader, noLeader)},
+	{"database full", newMembers(full(2e8), full(2e8), full(2e8))},
+	{"database full, nothing free", newMembers(full(2e9), full(2e9), full(2e9))},
 	{"a learner", newMembers(healthy, learner)},
 	{"one member cut off", newMembers(healthy, healthy, cutOff)},
 	{"IPv6", newMembers(healthy, on("m2", "https://[2001:db8:85a3:1234:5678:8a2e:370:7334]:2379", healthy), on("m3", "https://[2001:db8:85a3:1234:5678:8a2e:370:7335]:2379", down))},
@@ -121,7 +126,16 @@ func cutOff(m *discover.MemberStatus) {
 }
 
 func noLeader(m *discover.MemberStatus) {
-	m.Status, m.Reason, m.Leader = member.Unhealthy, "it has no leader: electing one takes 2 of the 3 members, but only 1 can be reached from here", false
+	m.Status, m.Problem, m.Reason, m.Leader = member.Unhealthy, discover.NoLeader, "it has no leader", false
+	m.RaftIndex = 3112 * (10 - uint64(m.Name[1]-'0'))
+}
+
+func full(inUse int64) func(*discover.MemberStatus) {
+	return func(m *discover.MemberStatus) {
+		m.Status, m.Problem, m.Reason = member.Unhealthy, discover.Full, "alarm NOSPACE: the database has reached its space quota"
+		m.Alarms, m.DBSize, m.DBInUse, m.DBQuota, m.Revision = discover.Array[string]{"NOSPACE"}, 1<<31, inUse, 1<<31, 7340211
+		m.ClientURLs[0] = strings.Replace(m.ClientURLs[0], "http", "https", 1)
+	}
 }
 
 func on(name, clientURL string, change func(*discover.MemberStatus)) func(*discover.MemberStatus) {
@@ -131,14 +145,29 @@ func on(name, clientURL string, change func(*discover.MemberStatus)) func(*disco
 	}
 }
 
-func (in screenCluster) report() *statusReport {
-	r := &statusReport{Unit: "etcdops.service", dataDir: "/var/lib/etcdops", Health: discover.Health(in.members), members: in.members}
+func (in screenCluster) cluster() *look.Members {
+	since := time.Now().Add(-12 * time.Minute)
+	members := slices.Clone(in.members)
+	for i := range members {
+		if members[i].Status != member.Healthy {
+			members[i].Since = &since
+		}
+	}
+	return look.NewMembers(&control.Members{
+		Through: through, Source: discover.SourceInitialCluster, ClusterID: 0x6f0216a79109344e, Members: members, WritesFailSince: &since,
+		TLSFiles: &discover.TLSFiles{CA: "/etc/etcdops/ca.crt", Cert: "/etc/etcdops/client.crt", Key: "/etc/etcdops/client.key"},
+	}, advice.Caller{HasProxy: true})
+}
+
+func (in screenCluster) report() *look.Status {
+	r := &look.Status{Process: "etcdops.service", DataDir: "/var/lib/etcdops"}
+	defer r.Summarize("etcdops proxy discover")
 	r.Status = admin.Status{PID: 812, Mode: "on", ListenClientURLs: []string{"http://127.0.0.1:2379"}, Started: time.Now().Add(-12 * 24 * time.Hour)}
 	if len(in.members) == 0 {
 		r.Status.NotReady = []string{"no member reached: http://127.0.0.1:2380: connection refused"}
 		return r
 	}
-	r.Status.ClusterID, r.Source = 0x6f0216a79109344e, discover.SourceInitialCluster
+	r.Status.ClusterID, r.Cluster = 0x6f0216a79109344e, *in.cluster()
 	for _, m := range in.members {
 		r.Stats.Requests = append(r.Stats.Requests, admin.RequestCount{API: "grpc", Method: "etcdserverpb.KV/Range", Result: "OK", Member: m.Name, Count: 128422})
 		r.Stats.MemberConnections = append(r.Stats.MemberConnections, admin.ConnectionCount{Member: m.Name, Protocol: "http2", Count: 2})

@@ -24,6 +24,7 @@ type target struct {
 	conf    *config.Config
 	proxy   *control.Registration // nil if the command uses conf
 	dataDir string                // "" unless it selects the proxy
+	links   *discover.Links       // kept while a command asks repeatedly; may be nil
 }
 
 // clusterFlags are the flags that name a cluster.
@@ -134,14 +135,4 @@ func (t *target) describe(ctx context.Context, source string) string {
 		return "etcd's default peer URLs on localhost"
 	}
 	return t.conf.WhereName(source)
-}
-
-// addOrigin adds the line that says what a new page is about. In a pipe, it follows the tables, so that these
-// begin in the same line as in earlier releases.
-func addOrigin(c *console.Console, page *console.Page, text string) {
-	if c.StdoutWidth == 0 {
-		page.Note("", text)
-	} else if text != "" {
-		page.Verdict += "\n" + text
-	}
 }

@@ -63,7 +63,7 @@ func (s *search) identify(ctx context.Context, fallbacks, last []member.Member, 
 
 // InspectWithFallbacks is like Inspect. But if no voter answers at a URL of its own, it does what
 // the proxy does, and asks at the fallbacks. If the IDs of the members are unknown, because auth
-// is enabled, the rows are then those of the fallbacks.
+// is enabled, the rows are then those of the fallbacks. Otherwise, it also compares the members' data.
 func (i *Inspector) InspectWithFallbacks(ctx context.Context, members, fallbacks []member.Member) []MemberStatus {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -74,7 +74,8 @@ func (i *Inspector) InspectWithFallbacks(ctx context.Context, members, fallbacks
 	answers := make(chan []MemberStatus, 1)
 	go func() { answers <- i.Inspect(ctx, fallbacks) }() // now, so that the time limits don't add up
 	rows := i.Inspect(ctx, members)
-	if slices.ContainsFunc(rows, func(r MemberStatus) bool { return r.Used && member.Advertisers(members, r.answeredAt) == 1 }) {
+	if slices.ContainsFunc(rows, func(r MemberStatus) bool { return r.Used && member.Advertisers(members, r.AnsweredAt) == 1 }) {
+		i.markDiffering(ctx, members, rows)
 		return rows
 	}
 	others := <-answers
@@ -82,7 +83,7 @@ func (i *Inspector) InspectWithFallbacks(ctx context.Context, members, fallbacks
 		return others
 	}
 	for _, answer := range others {
-		answer.Fallback = answer.answeredAt
+		answer.Fallback = answer.AnsweredAt
 		switch n := slices.IndexFunc(rows, func(r MemberStatus) bool { return r.ID == answer.answeredBy }); {
 		case !answered(answer):
 		case n < 0: // the list is outdated
@@ -118,7 +119,7 @@ func (i *Inspector) InspectThroughProxy(ctx context.Context, members, proxy []me
 		case row.Fallback != "":
 			row.Fallback, row.Why = "", ""
 		case strings.Contains(row.Reason, noCertificate):
-			row.Status, row.Reason, row.limit = member.Unknown, "", "Without certificates, only one member can be asked."
+			row.Status, row.Problem, row.Reason, row.limit = member.Unknown, "", "", "Without certificates, only one member can be asked."
 		}
 	}
 	return rows

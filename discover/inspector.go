@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -34,8 +35,16 @@ const ProxyWithoutCluster = "it is a proxy that has found no cluster"
 type Inspector struct {
 	TLS                *tls.Config            // for https client URLs; nil = the system's CAs, and no client certificate
 	Explain            func(err error) string // describes a TLS error for an operator, "" for other errors; nil = remote.TLSCause
+	Files              TLSFiles               // from which TLS was loaded
 	Username, Password string                 // for members that require authentication
 	DialTimeout        time.Duration          // for connecting to one address; Inspect allows at most 3 s
+}
+
+// TLSFiles are the absolute paths with which another program, such as etcdctl, reaches the members. Each may be "".
+type TLSFiles struct {
+	CA   string `json:"cacert,omitempty"`
+	Cert string `json:"cert,omitempty"`
+	Key  string `json:"key,omitempty"`
 }
 
 // dialer returns a Dialer that requires certificates for serverName; "" = the host.
@@ -118,6 +127,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	answers, causes := make(chan MemberStatus, len(clientURLs)), make([]string, len(clientURLs))
+	problems := make([]Problem, len(clientURLs))
 	var all sync.WaitGroup
 	var otherCluster atomic.Uint64
 	for n, clientURL := range clientURLs {
@@ -139,12 +149,12 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 			if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok {
 				otherCluster.Store(uint64(wrong.Seen))
 			}
-			causes[n] = remote.Explain(i.Explain, err).Error()
+			causes[n], problems[n] = remote.Explain(i.Explain, err).Error(), connectionProblem(err)
 			if len(m.ClientURLs) > 1 {
 				causes[n] = clientURL + ": " + causes[n]
 			}
 			if hint := m.URLHint(clientURL, err); hint != "" && m.ID != 0 { // without an ID, the URL isn't from a member list
-				causes[n] += ": " + hint
+				causes[n], problems[n] = causes[n]+": "+hint, ""
 			}
 		})
 	}
@@ -152,18 +162,23 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 		return <-answers
 	}
 	row.Status, row.Reason, row.OtherClusterID = member.Unreachable, strings.Join(causes, "; "), member.ClusterID(otherCluster.Load())
+	row.Problem = cmp.Or(problems...)
 	return row
 }
 
 // askMember fills the row with the member's answers at one client URL. An error means that the
 // member can't be reached there.
 func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Member, row *MemberStatus) error {
+	asked := time.Now()
 	c, answer, err := i.impatientDialer(m.ServerName).Probe(ctx, clientURL)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	row.Version, row.GRPCOnly = answer.Version, answer.Status == 0
+	row.Version, row.GRPCOnly, row.ClockOffset = answer.Version, answer.Status == 0, clockOffset(answer.Header, asked, time.Now())
+	if to, err := member.ParseURL(clientURL); err == nil && answer.Certificate != nil {
+		row.Certificate = &MemberCertificate{NotAfter: answer.Certificate.NotAfter, OtherName: answer.Certificate.VerifyHostname(to.Hostname()) != nil}
+	}
 	ctx, cancel := context.WithTimeout(ctx, callsLimit(answer))
 	defer cancel()
 	status, err := c.Status(ctx, clientURL)
@@ -178,7 +193,8 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 	if err != nil {
 		return err
 	}
-	row.answeredBy, row.answeredAt, row.serverName = member.MemberID(header.GetMemberId()), clientURL, m.ServerName
+	row.answeredBy, row.AnsweredAt, row.serverName = member.MemberID(header.GetMemberId()), clientURL, m.ServerName
+	row.Revision, row.Auth = header.GetRevision(), denied
 	if !denied {
 		row.fill(status)
 	}
@@ -199,6 +215,10 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 		return nil
 	}
 	row.fill(status)
+	row.laterRevision = 0 // the read was earlier
+	if problem, reason := statusProblem(status); problem != "" {
+		row.Status, row.Problem, row.Reason = member.Unhealthy, problem, reason
+	}
 	return nil
 }
 
@@ -212,7 +232,7 @@ func callsLimit(version remote.Response) time.Duration { return callsTimeout + 4
 func readHealth(ctx context.Context, c *clientv3.Client, m member.Member, status *clientv3.StatusResponse, row *MemberStatus) {
 	row.Status = member.Unhealthy
 	if status != nil {
-		if row.Reason = statusProblem(status); row.Reason != "" {
+		if row.Problem, row.Reason = statusProblem(status); row.Reason != "" {
 			return
 		}
 	}
@@ -220,34 +240,37 @@ func readHealth(ctx context.Context, c *clientv3.Client, m member.Member, status
 	if m.IsLearner { // learners don't serve linearizable reads
 		options = append(options, clientv3.WithSerializable())
 	}
-	_, err := c.Get(ctx, "health", options...)
+	answer, err := c.Get(ctx, "health", options...)
+	row.laterRevision = (*pb.RangeResponse)(answer).GetHeader().GetRevision()
 	switch {
 	// etcd checks the permission only after it has confirmed the quorum (Range in
 	// server/etcdserver/v3_server.go).
 	case err == nil || remote.IsDenied(err):
-		row.Status = member.Healthy
+		row.Status, row.Auth = member.Healthy, row.Auth || err != nil
 	case errors.Is(err, remote.ErrNoResponse):
-		row.Reason = err.Error() + " to a read that needs a quorum: is the quorum lost?"
+		row.Problem, row.Reason = Slow, err.Error()+" to a read that needs a quorum"
 	default:
 		row.Reason = remote.Cause(err)
 	}
 }
 
-func statusProblem(status *clientv3.StatusResponse) string {
+func statusProblem(status *clientv3.StatusResponse) (problem Problem, reason string) {
 	if status.Leader == 0 {
-		return noLeader
+		return NoLeader, noLeader
 	}
-	var problems []string
-	for _, problem := range status.Errors {
+	var reasons []string
+	for _, text := range status.Errors {
 		switch {
-		case strings.Contains(problem, "NOSPACE"):
-			problem = "alarm NOSPACE: the database has reached its space quota"
-		case strings.Contains(problem, "CORRUPT"):
-			problem = "alarm CORRUPT: members have different data"
+		case strings.Contains(text, "NOSPACE"):
+			problem, text = cmp.Or(problem, Full), "alarm NOSPACE: the database has reached its space quota"
+		case strings.Contains(text, "CORRUPT"):
+			problem, text = Corrupt, "alarm CORRUPT: members have different data"
 		}
-		problems = append(problems, remote.OneLine(problem))
+		if text = remote.OneLine(text); !slices.Contains(reasons, text) { // each member may have raised the alarm
+			reasons = append(reasons, text)
+		}
 	}
-	return strings.Join(problems, "; ")
+	return problem, strings.Join(reasons, "; ")
 }
 
 // alarmText matches an AlarmMember in the errors of a status response

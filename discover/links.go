@@ -68,7 +68,10 @@ func (l *Links) Mark(ctx context.Context, inspector *Inspector, rows []MemberSta
 	}
 }
 
-const notConfirmed = "not confirmed that the leader can reach it: "
+// NotConfirmed begins the reason for LinkUnconfirmed.
+const NotConfirmed = "not confirmed that the leader can reach it"
+
+const notConfirmed = NotConfirmed + ": "
 
 func (l *Links) noteTrouble(rows []MemberStatus) {
 	if l.troubled == nil {
@@ -112,7 +115,7 @@ func (l *Links) read(ctx context.Context, inspector *Inspector, leader *MemberSt
 	defer cancel()
 	maps.DeleteFunc(l.troubled, func(_ member.MemberID, at time.Time) bool { return time.Since(at) > linkSettles })
 	l.last = linkReading{at: time.Now(), leader: *leader, members: slices.Clone(rows)}
-	l.last.metrics, l.last.err = inspector.impatientDialer(leader.serverName).Metrics(ctx, leader.ID, leader.answeredAt)
+	l.last.metrics, l.last.err = inspector.impatientDialer(leader.serverName).Metrics(ctx, leader.ID, leader.AnsweredAt)
 	if errors.Is(l.last.err, remote.ErrOtherMember) {
 		l.last.err = errors.New("another server answered at its URL")
 	}
@@ -121,7 +124,7 @@ func (l *Links) read(ctx context.Context, inspector *Inspector, leader *MemberSt
 	var suspects []member.Member
 	for _, row := range rows {
 		if isUp, _ := l.last.metrics.Link(leader.ID, row.ID); l.last.err == nil && !isUp && row.ID != leader.ID && row.Status == member.Healthy {
-			suspects = append(suspects, member.Member{ID: row.ID, Name: row.Name, IsLearner: row.Role == RoleLearner, ClientURLs: []string{row.answeredAt}, ServerName: row.serverName})
+			suspects = append(suspects, member.Member{ID: row.ID, Name: row.Name, IsLearner: row.Role == RoleLearner, ClientURLs: []string{row.AnsweredAt}, ServerName: row.serverName})
 		}
 	}
 	l.noteTrouble(inspector.Inspect(ctx, suspects))

@@ -52,7 +52,7 @@ func (c *linkedCluster) mark(ctx context.Context, change rowsChange) (links, rea
 	var rows []MemberStatus
 	for id := range member.MemberID(3) {
 		name := fmt.Sprintf("m%d", id+1)
-		rows = append(rows, MemberStatus{ID: id + 1, Name: name, Status: member.Healthy, Leader: id == 0, PeerURLs: []string{"http://" + name + ":2380"}, answeredAt: "http://m1:2379"})
+		rows = append(rows, MemberStatus{ID: id + 1, Name: name, Status: member.Healthy, Leader: id == 0, PeerURLs: []string{"http://" + name + ":2380"}, AnsweredAt: "http://m1:2379"})
 	}
 	if change != nil {
 		rows = change(rows)

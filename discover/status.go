@@ -1,9 +1,7 @@
 package discover
 
 import (
-	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -23,17 +21,19 @@ const DBSizeUnknown = -1
 // MemberStatus is a row of the members table.
 type MemberStatus struct {
 	ID        member.MemberID `json:"id"`
-	Name      string          `json:"name"`     // "unstarted" if it has none
-	Status    string          `json:"status"`   // [member.Healthy], …
-	Leader    bool            `json:"leader"`   // according to the member itself
-	Role      string          `json:"role"`     // RoleVoter or RoleLearner
-	Version   string          `json:"version"`  // "" = unknown
-	DBSize    int64           `json:"db_size"`  // bytes allocated, or DBSizeUnknown
-	DBQuota   int64           `json:"db_quota"` // bytes; 0 = unknown, as with etcd before 3.6
+	Name      string          `json:"name"`      // "unstarted" if it has none
+	Status    string          `json:"status"`    // [member.Healthy], …
+	Leader    bool            `json:"leader"`    // according to the member itself
+	Role      string          `json:"role"`      // RoleVoter or RoleLearner
+	Version   string          `json:"version"`   // "" = unknown
+	DBSize    int64           `json:"db_size"`   // bytes allocated, or DBSizeUnknown
+	DBInUse   int64           `json:"db_in_use"` // bytes that a defragmentation would leave; 0 = unknown
+	DBQuota   int64           `json:"db_quota"`  // bytes; 0 = unknown, as with etcd before 3.6
 	RaftTerm  uint64          `json:"raft_term"`
 	RaftIndex uint64          `json:"raft_index"` // of the last committed entry
 
 	RaftAppliedIndex uint64 `json:"raft_applied_index"` // of the last entry that the member has applied; 0 = unknown, as with etcd before 3.4
+	Revision         int64  `json:"revision"`           // of its data; 0 = unknown
 
 	PeerURLs   Array[string] `json:"peer_urls"`
 	ClientURLs Array[string] `json:"client_urls"`
@@ -48,10 +48,16 @@ type MemberStatus struct {
 	Skew      string `json:"skew,omitempty"` // names a member whose version differs by more than one minor version
 	NeedsUser bool   `json:"needs_user"`     // fields are unknown, because auth is enabled and there is no user, or a wrong one
 
-	Since *time.Time `json:"since,omitempty"` // when it stopped being healthy, if the running proxy saw that
+	Problem Problem    `json:"problem,omitempty"` // only DataDiffers leaves a member healthy
+	Since   *time.Time `json:"since,omitempty"`   // when it stopped being healthy, if the running proxy saw that
 
-	Fallback string `json:"fallback,omitempty"`  // the URL at which it answered, if not at its own; see member.List.Fallbacks
-	GRPCOnly bool   `json:"grpc_only,omitempty"` // it serves no HTTP at its client URL
+	Auth        bool               `json:"auth,omitempty"`                 // it has refused a request without a user
+	ClockOffset int64              `json:"clock_offset_seconds,omitempty"` // how far its clock is ahead, if that is certainly more than a second
+	Certificate *MemberCertificate `json:"certificate,omitempty"`          // nil without TLS
+
+	AnsweredAt string `json:"answered_at,omitempty"` // a client URL; "" if there was no answer
+	Fallback   string `json:"fallback,omitempty"`    // the URL at which it answered, if not at its own; see member.List.Fallbacks
+	GRPCOnly   bool   `json:"grpc_only,omitempty"`   // it serves no HTTP at its client URL
 
 	// PeerLink is LinkUp, LinkDown or LinkUnconfirmed: see Links. It is "" for the leader, and for
 	// members that aren't healthy.
@@ -60,14 +66,22 @@ type MemberStatus struct {
 
 	OtherClusterID member.ClusterID `json:"other_cluster_id,omitempty"` // the other cluster that answers at its client URL, if any
 
-	limit      string // see member.Health.Limit
-	answeredBy member.MemberID
-	answeredAt string // a client URL; "" if there was no answer
-	serverName string // for the certificate at answeredAt
+	limit         string // see member.Health.Limit
+	answeredBy    member.MemberID
+	serverName    string // for the certificate at AnsweredAt
+	laterRevision int64  // from a response after the status; 0 = unknown
 }
 
-// AnsweredAt returns the client URL at which the member has answered, or "".
-func (s *MemberStatus) AnsweredAt() string { return s.answeredAt }
+// MemberCertificate is the certificate at a member's client URL.
+type MemberCertificate struct {
+	NotAfter  time.Time `json:"not_after"`
+	OtherName bool      `json:"other_name,omitempty"` // it isn't valid for the URL's host, but for a name in our settings
+}
+
+// EndsSoon reports whether the certificate expires within 30 days. c may be nil.
+func (c *MemberCertificate) EndsSoon() bool {
+	return c != nil && time.Until(c.NotAfter) < 30*24*time.Hour
+}
 
 func newMemberStatus(m member.Member) MemberStatus {
 	row := MemberStatus{
@@ -90,7 +104,7 @@ func newMemberStatus(m member.Member) MemberStatus {
 
 func (s *MemberStatus) fill(status *clientv3.StatusResponse) {
 	s.Leader, s.Version = status.Leader == status.Header.GetMemberId(), status.Version
-	s.DBSize, s.DBQuota = status.DbSize, status.DbSizeQuota
+	s.DBSize, s.DBInUse, s.DBQuota, s.Revision = status.DbSize, status.DbSizeInUse, status.DbSizeQuota, status.Header.GetRevision()
 	s.RaftTerm, s.RaftIndex, s.RaftAppliedIndex = status.RaftTerm, status.RaftIndex, status.RaftAppliedIndex
 	s.Alarms = alarms(status.Errors)
 }
@@ -113,21 +127,14 @@ func markSkew(rows []MemberStatus) {
 // noLeader begins the reason of a member that knows no leader.
 const noLeader = "it has no leader"
 
-// explainNoLeader says why members have no leader, as far as the other members' answers show it.
+// explainNoLeader says why a member has no leader if others have one. Otherwise, Health says why.
 func explainNoLeader(rows []MemberStatus) {
-	h := Health(rows)
-	needed, why := h.Voters/2+1, ""
-	switch {
-	case h.Healthy > 0:
-		why = ", but others have one: it has just started, or can't reach their peer URLs"
-	case h.Answering < needed:
-		why = fmt.Sprintf(": electing one takes %d of the %d members, but only %d can be reached from here", needed, h.Voters, h.Answering)
-	default:
-		why = ", although enough members are running: if an election doesn't end that within seconds, check their peer URLs"
+	if Health(rows).Healthy == 0 {
+		return
 	}
 	for i := range rows {
-		if strings.HasPrefix(rows[i].Reason, noLeader) {
-			rows[i].Reason = noLeader + why
+		if rows[i].Problem == NoLeader {
+			rows[i].Reason = noLeader + ", but others have one: it has just started, or can't reach their peer URLs"
 		}
 	}
 }
@@ -139,39 +146,4 @@ func MinorOf(version string) int {
 		return 0
 	}
 	return major*1000 + minor
-}
-
-// nearlyFull is the percentage of the quota at which Health warns about the size of a database.
-const nearlyFull = 80
-
-// Health counts the voters by status, and reports alarms and warnings of all members.
-func Health(members []MemberStatus) member.Health {
-	var h member.Health
-	for _, m := range members {
-		if m.Role == RoleVoter {
-			h.Add(m.Status)
-			switch m.PeerLink {
-			case LinkDown:
-				h.CutOff++
-			case LinkUnconfirmed:
-				h.Unconfirmed++
-			}
-		}
-		h.Limit = cmp.Or(h.Limit, m.limit)
-		alarms := strings.Join(m.Alarms, " ")
-		switch {
-		case strings.Contains(alarms, "CORRUPT"):
-			h.Alarm = "Requests fail: members have different data (alarm CORRUPT)."
-		case strings.Contains(alarms, "NOSPACE") && h.Alarm == "":
-			h.Alarm = "Writes fail: the database is full (alarm NOSPACE)."
-		case m.NeedsUser:
-			h.Warning = "Alarms are unknown, because auth is enabled."
-		case m.DBQuota > 0 && m.DBSize*100/m.DBQuota >= nearlyFull:
-			h.Warning = fmt.Sprintf("The database of %s is %d%% full; writes stop at 100%%.", m.Name, m.DBSize*100/m.DBQuota)
-		}
-	}
-	if h.Alarm != "" {
-		h.Warning = ""
-	}
-	return h
 }

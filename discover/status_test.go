@@ -36,7 +36,7 @@ func TestHealth(t *testing.T) {
 	}{
 		{nil, false, false, "No members."},
 		{[]MemberStatus{voter}, true, true, "1 member, healthy."},
-		{[]MemberStatus{down}, false, false, "No member can be reached from here: requests fail."},
+		{[]MemberStatus{down}, false, false, "Writes fail: no member can be reached from here. Reads fail too."},
 		{[]MemberStatus{voter, learner}, true, true, "1 member, healthy."},
 		{[]MemberStatus{voter, voter}, true, true, "2 members, all healthy. Losing one stops writes."},
 		{[]MemberStatus{voter, voter, voter, learner}, true, true, "3 members, all healthy. Writes survive the loss of 1."},
@@ -48,11 +48,11 @@ func TestHealth(t *testing.T) {
 		{[]MemberStatus{voter, voter, voter, voter, cutOff}, false, true, "4 of 5 members healthy, 1 cut off. Writes survive the loss of 1."},
 		{[]MemberStatus{voter, unconfirmed, unconfirmed}, true, true, "3 members, all healthy. Writes survive the loss of 1."},
 		{[]MemberStatus{voter, down, down}, false, true, "1 of 3 members healthy. Writes work, but most members can't be reached from here."},
-		{[]MemberStatus{leaderless, down, down}, false, false, "0 of 3 members healthy. No quorum: writes fail."},
-		{[]MemberStatus{leaderless, leaderless, down}, false, false, "0 of 3 members healthy. No leader: writes fail."},
-		{[]MemberStatus{full, corrupt, full}, false, false, "0 of 3 members healthy. Requests fail: members have different data (alarm CORRUPT)."},
-		{[]MemberStatus{full, full, full}, false, false, "0 of 3 members healthy. Writes fail: the database is full (alarm NOSPACE)."},
-		{[]MemberStatus{full, down, down}, false, false, "0 of 3 members healthy. No quorum: writes fail."},
+		{[]MemberStatus{leaderless, down, down}, false, false, "Writes fail: 1 of 3 members answers, and 2 are needed."},
+		{[]MemberStatus{leaderless, leaderless, down}, false, false, "Writes fail: there is no working leader, although 2 of 3 members answer."},
+		{[]MemberStatus{full, corrupt, full}, false, false, "Writes fail: members have different data (alarm CORRUPT). Reads fail too."},
+		{[]MemberStatus{full, full, full}, false, false, "Writes fail: the database is full (alarm NOSPACE)."},
+		{[]MemberStatus{full, down, down}, false, false, "Writes fail: 1 of 3 members answers, and 2 are needed."},
 		{[]MemberStatus{nearlyFull}, true, true, "1 member, healthy. The database of m1 is 95% full; writes stop at 100%."},
 		{[]MemberStatus{secret, secret}, true, true, "2 members, all healthy. Losing one stops writes. Alarms are unknown, because auth is enabled."},
 	} {
@@ -80,11 +80,10 @@ func TestMemberStatusAsJSON(t *testing.T) {
 func TestExplainNoLeader(t *testing.T) {
 	for _, test := range []struct{ second, third, want string }{
 		{member.Healthy, member.Healthy, "it has no leader, but others have one: "},
-		{member.Unreachable, member.Unreachable, "it has no leader: electing one takes 2 of the 3 members, but only 1 can be reached from here"},
-		{member.Unhealthy, member.Unreachable, "it has no leader, although enough members are running: "},
+		{member.Unreachable, member.Unreachable, noLeader},
 	} {
 		rows := []MemberStatus{
-			{Role: RoleVoter, Status: member.Unhealthy, Reason: noLeader},
+			{Role: RoleVoter, Status: member.Unhealthy, Problem: NoLeader, Reason: noLeader},
 			{Role: RoleVoter, Status: test.second},
 			{Role: RoleVoter, Status: test.third, Reason: "other"},
 			{Role: RoleLearner, Status: member.Healthy},

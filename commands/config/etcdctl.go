@@ -3,8 +3,11 @@ package config
 import (
 	"cmp"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
+
+	"etcdops/discover"
 )
 
 // etcdctlSettings maps etcdctl's variables to our settings. The last two are no settings of a proxy.
@@ -43,4 +46,15 @@ func (c *Config) WithEtcdctl(getenv func(string) string) (*Config, error) {
 		with.user, with.password = name, password
 	}
 	return with, nil
+}
+
+// absolute returns the paths for a command of etcdctl.
+func (f tlsFiles) absolute() discover.TLSFiles {
+	abs := func(path string) string {
+		if path != "" {
+			path, _ = filepath.Abs(path)
+		}
+		return path
+	}
+	return discover.TLSFiles{CA: abs(*f.ca), Cert: abs(*f.cert), Key: abs(*f.key)}
 }

@@ -14,7 +14,9 @@ func (c *Config) Discovery(t *TLS, logger *slog.Logger) discover.Config {
 	sources := c.Sources
 	sources.DataDir, sources.DialTimeout, sources.Logger = c.DataDir, c.DialTimeout, logger
 	sources.PeerTLS, sources.DiscoveryTLS, sources.ExplainPeer = t.Peers, t.Discovery, c.Explain(Peers, t.Peers)
-	sources.Inspector = discover.Inspector{TLS: t.Members, Explain: c.Explain(Members, t.Members), DialTimeout: c.DialTimeout, Username: c.user, Password: c.password}
+	sources.Inspector = discover.Inspector{
+		TLS: t.Members, Files: c.memberFiles().absolute(), Explain: c.Explain(Members, t.Members), DialTimeout: c.DialTimeout, Username: c.user, Password: c.password,
+	}
 	return sources
 }
 

@@ -48,6 +48,7 @@ type Failure struct {
 
 	MayResolve bool `json:"-"` // the same command may work later, without a configuration change
 	shown      bool // the printed page already shows the error
+	advised    bool // and what to do
 	err        error
 }
 
@@ -62,6 +63,11 @@ func Fail(code int, err error, hint string) error {
 // FailShown is Fail for an error that the printed page already shows.
 func FailShown(code int, err error, hint string) error {
 	return &Failure{Code: code, Message: err.Error(), Hint: hint, err: err, shown: true}
+}
+
+// FailAdvised is Fail for an error for which the printed page also says what to do.
+func FailAdvised(code int, err error, hint string) error {
+	return &Failure{Code: code, Message: err.Error(), Hint: hint, err: err, shown: true, advised: true}
 }
 
 // Exit returns an error that makes the program exit with a code and print nothing.
@@ -125,7 +131,9 @@ func (c *Console) Report(command string, err error, asJSON bool) int {
 	if !f.shown || c.StdoutWidth == 0 {
 		fmt.Fprintln(c.Stderr, Wrap(c.Err.Bad.Sprint("etcdops:")+" "+f.Message, c.StderrWidth))
 	}
-	fmt.Fprintln(c.Stderr, Wrap(c.Err.Strong.Sprint("hint:")+" "+f.Hint, c.StderrWidth))
+	if !f.advised || c.StdoutWidth == 0 {
+		fmt.Fprintln(c.Stderr, Wrap(c.Err.Strong.Sprint("hint:")+" "+f.Hint, c.StderrWidth))
+	}
 	return f.Code
 }
 

@@ -29,19 +29,20 @@ const (
 type Page struct {
 	Verdict string // the most important fact, in a sentence or two
 	Tables  []Table
-	Lines   Lines // for FormatSimple
+	Lines   Lines    // for FormatSimple
+	Advice  []Advice // at the end
 	notes   []note
-	advice  []advice
 }
 
-type advice struct {
-	text     string
-	commands []string
+// Advice says what to do about one problem.
+type Advice struct {
+	Text     string   `json:"text"`
+	Commands []string `json:"commands"` // for a shell: see Quote
 }
 
-// Advise says what to do, at the end of the page. Each command, a result of Quote, begins its own line.
+// Advise adds to Advice.
 func (p *Page) Advise(text string, commands ...string) {
-	p.advice = append(p.advice, advice{OneLine(text), commands})
+	p.Advice = append(p.Advice, Advice{OneLine(text), append([]string{}, commands...)})
 }
 
 type note struct {
@@ -155,12 +156,12 @@ func (c *Console) Print(format string, value any, page Page) error {
 		}
 		fmt.Fprintln(c.Stdout, Wrap(text, width))
 	}
-	if len(page.advice) > 0 {
+	if len(page.Advice) > 0 {
 		fmt.Fprintln(c.Stdout)
 	}
-	for _, a := range page.advice {
-		fmt.Fprintln(c.Stdout, Wrap(a.text, width))
-		for _, command := range a.commands {
+	for _, a := range page.Advice {
+		fmt.Fprintln(c.Stdout, Wrap(a.Text, width))
+		for _, command := range a.Commands {
 			fmt.Fprintln(c.Stdout, indented(command, width))
 		}
 	}

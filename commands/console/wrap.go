@@ -70,18 +70,38 @@ func firstCommand(text string) string {
 	return text
 }
 
-// continued breaks a command before its flags. Each line but the last ends with a backslash.
+// continued breaks a command before its flags and pipes, and elsewhere if that isn't enough. Each line but the
+// last ends with a backslash.
 func continued(command string, width int) (lines []string) {
-	parts := strings.Split(command, " --")
+	fits := func(text string) bool { return twwidth.Width(text+` \`) <= width }
+	var parts []string
+	for _, part := range splitBefore(command, " -", " | ") {
+		if len(parts) == 0 || fits(" "+part) {
+			parts = append(parts, part)
+		} else {
+			parts = append(parts, splitBefore(part, " ")...)
+		}
+	}
 	line := parts[0]
 	for _, part := range parts[1:] {
 		// A backslash would become a part of a quoted word.
-		if twwidth.Width(line+" --"+part+` \`) > width && !isInQuotes(line) {
+		if !fits(line+part) && !isInQuotes(line) {
 			lines, line = append(lines, line+` \`), " "
 		}
-		line += " --" + part
+		line += part
 	}
 	return append(lines, line)
+}
+
+// splitBefore splits a text into parts that begin with one of the separators, except the first.
+func splitBefore(text string, separators ...string) (parts []string) {
+	from := 0
+	for i := 1; i < len(text); i++ {
+		if slices.ContainsFunc(separators, func(s string) bool { return strings.HasPrefix(text[i:], s) }) {
+			parts, from = append(parts, text[from:i]), i
+		}
+	}
+	return append(parts, text[from:])
 }
 
 // indented returns a command that stands alone, in lines of at most width columns. If width is 0, it is one line.

@@ -62,6 +62,7 @@ type Members struct {
 	Health       member.Health           `json:"health"`
 	Members      []discover.MemberStatus `json:"members"`
 	Fallbacks    []string                `json:"fallbacks,omitempty"` // the URLs that the proxy uses instead of the advertised ones
+	TLSFiles     *discover.TLSFiles      `json:"tls_files,omitempty"` // nil if they are unknown
 
 	WritesFailSince *time.Time `json:"writes_fail_since,omitempty"` // if they fail, and the running proxy saw that begin
 	// RefusedAsFull is when a member last refused a client's write because the database is full. It is

@@ -121,6 +121,7 @@ func (h *Handlers) members(ctx context.Context, user promote.User) (Members, err
 	report := Members{
 		Via:    fmt.Sprintf("proxy process %d (%s)", status.PID, status.DataDir),
 		Source: follower.Source(), ClusterID: status.ClusterID, RefreshError: cmp.Or(status.RefreshError, status.Waiting),
+		TLSFiles: &follower.Inspector("", "").Files,
 	}
 	if status.ListAt != nil {
 		report.ListAt = *status.ListAt

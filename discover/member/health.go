@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // The states of a member.
@@ -22,6 +24,7 @@ type Health struct {
 	Answering int    `json:"answering"`         // voters that are Healthy or Unhealthy
 	Alarm     string `json:"alarm,omitempty"`   // why writes fail although there is a quorum
 	Warning   string `json:"warning,omitempty"` // what may stop writes later
+	Differs   string `json:"differs,omitempty"` // says which members have other data than the rest
 
 	CutOff      int `json:"cut_off,omitempty"`     // healthy voters that the leader can't reach at their peer URLs
 	Unconfirmed int `json:"unconfirmed,omitempty"` // healthy voters for which that is unknown
@@ -47,9 +50,14 @@ func (h *Health) Add(state string) {
 func (h Health) Writable() bool { return h.Healthy > 0 && h.Alarm == "" }
 
 // IsGood reports whether all voters are healthy, none is cut off, and writes work.
-func (h Health) IsGood() bool { return h.Writable() && h.Healthy-h.CutOff == h.Voters && h.Limit == "" }
+func (h Health) IsGood() bool {
+	return h.Writable() && h.Healthy-h.CutOff == h.Voters && h.Limit+h.Differs == ""
+}
 
-// String returns a verdict of one to three sentences.
+// Quorum returns how many voters are needed for writes.
+func (h Health) Quorum() int { return h.Voters/2 + 1 }
+
+// String returns the verdict. If writes fail, it begins with that and the reason.
 func (h Health) String() string {
 	good := h.Healthy - h.CutOff
 	text := fmt.Sprintf("%d of %d members healthy.", good, h.Voters)
@@ -58,7 +66,7 @@ func (h Health) String() string {
 	} else if good == h.Voters {
 		text = fmt.Sprintf("%d members, all healthy.", h.Voters)
 	}
-	spare := good - h.Voters/2 - 1
+	spare := good - h.Quorum()
 	switch {
 	case h.Voters == 0:
 		return "No members."
@@ -67,18 +75,20 @@ func (h Health) String() string {
 	case h.Limit != "":
 		text = cmp.Or(h.Alarm, "Writes fail.") + " " + h.Limit
 	case h.Answering == 0:
-		return "No member can be reached from here: requests fail."
-	case h.Healthy == 0 && h.Answering <= h.Voters/2:
-		text += " No quorum: writes fail."
+		return "Writes fail: no member can be reached from here. Reads fail too."
+	case h.Healthy == 0 && h.Answering < h.Quorum():
+		return fmt.Sprintf("Writes fail: %d of %d members %s, and %d are needed.", h.Answering, h.Voters, english.PluralWord(h.Answering, "answers", "answer"), h.Quorum())
 	case h.Alarm != "":
-		text += " " + h.Alarm
+		return h.Alarm
 	case h.Healthy == 0:
-		text += " No leader: writes fail."
+		return fmt.Sprintf("Writes fail: there is no working leader, although %d of %d members answer.", h.Answering, h.Voters)
+	case h.Differs != "":
+		text = h.Differs + " Writes work."
 	case h.Voters == 1:
 		text = "1 member, healthy."
 	case spare > 0:
 		text += fmt.Sprintf(" Writes survive the loss of %d.", spare)
-	case spare < 0 && h.Answering <= h.Voters/2:
+	case spare < 0 && h.Answering < h.Quorum():
 		text += " Writes work, but most members can't be reached from here."
 	case good < h.Voters:
 		text += " Writes work; losing one more stops them."

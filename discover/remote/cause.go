@@ -20,8 +20,10 @@ import (
 
 // These texts contain no durations, because the log only leaves out repeated errors if their text is the same.
 var (
-	ErrNoResponse = errors.New("no response in time")
-	ErrClosed     = errors.New("connection closed without a response")
+	ErrNoResponse   = errors.New("no response in time")
+	ErrNoConnection = errors.New("no connection in time")
+	ErrNoHandshake  = errors.New("no TLS handshake in time")
+	ErrClosed       = errors.New("connection closed without a response")
 	// ErrClosedWithoutTLS is how etcd's TLS ports respond to a request without TLS.
 	ErrClosedWithoutTLS = errors.New(ErrClosed.Error() + ": is its URL https?")
 )

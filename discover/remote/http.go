@@ -87,7 +87,7 @@ func (d Dialer) dial(ctx context.Context, to *url.URL, host string, answer *Resp
 	network, address := member.Address(to)
 	conn, err := Dial(ctx, network, address, d.DialTimeout)
 	if err != nil || !member.IsSecure(to) {
-		return conn, explainTimeout(ctx, err, errors.New("no connection in time"))
+		return conn, explainTimeout(ctx, err, ErrNoConnection)
 	}
 	if d.DialTimeout > 0 {
 		var cancel context.CancelFunc
@@ -105,7 +105,7 @@ func (d Dialer) dial(ctx context.Context, to *url.URL, host string, answer *Resp
 	if err != nil {
 		_ = conn.Close()
 	}
-	return secured, explainTimeout(ctx, err, errors.New("no TLS handshake in time"))
+	return secured, explainTimeout(ctx, err, ErrNoHandshake)
 }
 
 // Handshake starts TLS on a connection to a member and offers these application protocols. The

@@ -20,7 +20,7 @@ import (
 func (c *check) missingSettings(ctx context.Context) (isComplete bool) {
 	var clientURL, peerURL string // of another member
 	if members := c.healthy(); len(members) > 0 {
-		clientURL, peerURL = members[0].AnsweredAt(), cmp.Or(members[0].PeerURLs...)
+		clientURL, peerURL = members[0].AnsweredAt, cmp.Or(members[0].PeerURLs...)
 	}
 	p, plan := &Proposal{Request: c.request}, c.Plan
 	if len(plan.AdvertiseClientURLs) == 0 {

@@ -169,7 +169,7 @@ func (c *check) inspect(ctx context.Context, members []member.Member) {
 // logIn sets loginErr.
 func (c *check) logIn(ctx context.Context) {
 	if members := c.healthy(); len(members) > 0 && c.loginErr == nil {
-		voter := &cluster.Cluster{TLS: c.promoter.Follower.Dialer("", "").TLS, Endpoints: []string{members[0].AnsweredAt()}, Username: c.user.Name, Password: c.user.Password}
+		voter := &cluster.Cluster{TLS: c.promoter.Follower.Dialer("", "").TLS, Endpoints: []string{members[0].AnsweredAt}, Username: c.user.Name, Password: c.user.Password}
 		defer voter.Close()
 		c.loginErr = voter.CheckUser(ctx)
 	}

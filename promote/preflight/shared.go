@@ -71,7 +71,7 @@ func (c *check) quota(ctx context.Context, members []discover.MemberStatus) bool
 	for _, m := range members {
 		if m.DBQuota == 0 { // before etcd 3.6, or without a login
 			asking, cancel := context.WithTimeout(ctx, askTimeout)
-			metrics, _ := c.promoter.Follower.Dialer("", "").Metrics(asking, m.ID, m.AnsweredAt())
+			metrics, _ := c.promoter.Follower.Dialer("", "").Metrics(asking, m.ID, m.AnsweredAt)
 			cancel()
 			m.DBQuota = int64(metrics["etcd_server_quota_backend_bytes"])
 		}
@@ -146,7 +146,7 @@ func (c *check) inheritV2(ctx context.Context, m discover.MemberStatus) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if answer, _ := c.promoter.Follower.Dialer("", "").Get(ctx, m.AnsweredAt(), "/v2/stats/self"); answer.Status == http.StatusOK {
+	if answer, _ := c.promoter.Follower.Dialer("", "").Get(ctx, m.AnsweredAt, "/v2/stats/self"); answer.Status == http.StatusOK {
 		c.inherit("enable-v2", "true")
 	}
 }
@@ -154,7 +154,7 @@ func (c *check) inheritV2(ctx context.Context, m discover.MemberStatus) {
 // auth checks that clients will still be able to log in. One may log in at one member and use the token at
 // another, so the new member must issue the same kind of token.
 func (c *check) auth(ctx context.Context, m discover.MemberStatus) {
-	client, err := c.promoter.Follower.Dialer("", "").Connect(ctx, m.AnsweredAt())
+	client, err := c.promoter.Follower.Dialer("", "").Connect(ctx, m.AnsweredAt)
 	if err != nil {
 		return
 	}

@@ -127,7 +127,7 @@ func TestHealthLog(t *testing.T) {
 		{m2, down, &DialError{m2, "dial", errors.New("refused")}, ""},
 		{m2, down, errOthersAnswer, ""},
 		{m2, down, &DialError{m2, "TLS handshake", errors.New("expired")}, `level=WARN msg="endpoint down" endpoint="m2 http://m2:2379" error="TLS handshake http://m2:2379: expired"`},
-		{m1, reachable, noLeader, `level=WARN msg="no member can serve writes" health="0 of 2 members healthy. No quorum: writes fail." error="no leader"`},
+		{m1, reachable, noLeader, `level=WARN msg="no member can serve writes" health="Writes fail: 1 of 2 members answers, and 2 are needed." error="no leader"`},
 		{m1, reachable, noLeader, ""},
 		{m2, reachable, noLeader, ""},
 		{m2, serving, nil, "level=INFO msg=\"endpoint up again\" endpoint=\"m2 http://m2:2379\"\nlevel=INFO msg=\"writes work again\" health=\"1 of 2 members healthy. Writes work; losing one more stops them.\""},

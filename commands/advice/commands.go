@@ -1,0 +1,107 @@
+package advice
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"etcdops/commands/console"
+	"etcdops/discover"
+	"etcdops/discover/member"
+)
+
+// members returns "etcdops proxy members" for the same cluster, with more flags.
+func (a *adviser) members(flags ...string) string {
+	words := append([]string{"etcdops", "proxy", "members"}, flags...)
+	switch answering := a.all.Answering(); {
+	case a.DataDir != "":
+		words = append(words, "--data-dir", a.DataDir)
+	case !a.HasProxy && len(answering) > 0:
+		var urls []string
+		for _, m := range answering {
+			if urls = append(urls, clientURL(m)); m.ID != 0 { // it returns the member list
+				break
+			}
+		}
+		words = append(words, "--endpoints", strings.Join(urls, ","))
+		for _, flag := range a.tlsFlags(answering) {
+			words = append(words, "--"+flag.name, flag.value)
+		}
+	}
+	return console.Quote(words...)
+}
+
+// flag is a flag of etcdctl.
+type flag struct{ name, value string }
+
+// etcdctl returns a command for these members, in this order.
+//
+// etcdctl refuses a flag whose variable is also set (pkg/flags/flag.go). So a flag is left out if the operator's
+// variable has the same value. Otherwise, the command runs without the variable.
+func (a *adviser) etcdctl(to discover.Members, args []string, flags ...flag) string {
+	for _, m := range to {
+		flags = append(flags, flag{"endpoints", clientURL(m)}) // a list couldn't continue in the next line
+	}
+	flags = append(flags, a.tlsFlags(to)...)
+	if slices.ContainsFunc(to, func(m discover.MemberStatus) bool { return m.Certificate != nil && m.Certificate.OtherName }) {
+		flags = append(flags, flag{"insecure-skip-tls-verify", "true"}) // etcdctl can't expect another name
+	}
+	if _, hasUser := a.variable("user"); !hasUser && (a.User != "" || slices.ContainsFunc(a.all, func(m discover.MemberStatus) bool { return m.Auth })) {
+		flags = append(flags, flag{"user", cmp.Or(a.User, "root")})
+	}
+	var unset []string
+	words := append([]string{"etcdctl"}, args...)
+	if _, isSet := a.variable("discovery-srv"); isSet { // it excludes --endpoints
+		unset = append(unset, "-u", variableOf("discovery-srv"))
+	}
+	for _, f := range flags {
+		value, isSet := a.variable(f.name)
+		if isSet && value == f.value && f.name != "endpoints" {
+			continue
+		}
+		if isSet && !slices.Contains(unset, variableOf(f.name)) {
+			unset = append(unset, "-u", variableOf(f.name))
+		}
+		if words = append(words, "--"+f.name); f.value != "true" {
+			words = append(words, f.value)
+		}
+	}
+	if len(unset) > 0 {
+		words = slices.Concat([]string{"env"}, unset, words)
+	}
+	return console.Quote(words...)
+}
+
+func variableOf(flag string) string {
+	return "ETCDCTL_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// variable returns the operator's variable for a flag of etcdctl.
+func (a *adviser) variable(flag string) (value string, isSet bool) {
+	for _, entry := range a.Environ {
+		if value, isSet = strings.CutPrefix(entry, variableOf(flag)+"="); isSet {
+			return value, true
+		}
+	}
+	return "", false
+}
+
+// clientURL returns the URL at which a member has answered. An earlier release doesn't report that.
+func clientURL(m discover.MemberStatus) string {
+	return cmp.Or(append([]string{m.AnsweredAt}, m.ClientURLs...)...)
+}
+
+func usesTLS(members discover.Members) bool {
+	return slices.ContainsFunc(members, func(m discover.MemberStatus) bool {
+		u, err := member.ParseURL(clientURL(m))
+		return err == nil && member.IsSecure(u)
+	})
+}
+
+func (a *adviser) tlsFlags(to discover.Members) []flag {
+	files := a.report.TLSFiles
+	if files == nil || !usesTLS(to) {
+		return nil
+	}
+	return slices.DeleteFunc([]flag{{"cacert", files.CA}, {"cert", files.Cert}, {"key", files.Key}}, func(f flag) bool { return f.value == "" })
+}

@@ -1,0 +1,74 @@
+package advice
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"etcdops/discover"
+)
+
+func (a *adviser) nearlyFull() {
+	if a.report.Health.Alarm == "" && len(a.all.Where((*discover.MemberStatus).IsNearlyFull)) > 0 {
+		a.Advise("Make room before writes stop: see etcdops help database-full")
+	}
+}
+
+// full is for the alarm NOSPACE. Compacting frees space in the file, defragmenting makes the file smaller, and
+// the alarm stays until it is disarmed.
+func (a *adviser) full() {
+	if !strings.HasPrefix(a.report.Health.Alarm, discover.FullAlarm) || a.lacksQuorum() {
+		return
+	}
+	members := a.all.Where(func(m *discover.MemberStatus) bool { return m.DBSize > 0 })
+	if len(members) == 0 {
+		a.Advise("To see the sizes and the commands that make room, log in:", a.members("--user", "root"))
+		return
+	}
+	largest := slices.MaxFunc(members, func(a, b discover.MemberStatus) int { return cmp.Compare(a.DBSize, b.DBSize) })
+	free := uint64(max(largest.DBSize-largest.DBInUse, 0))
+	voter := members.Voters()[:min(len(members.Voters()), 1)]
+	disarm := a.etcdctl(voter, []string{"alarm", "disarm"})
+	order, names := defragOrder(members)
+	defrag := a.etcdctl(order, []string{"defrag"}, flag{"command-timeout", "10m"})
+
+	switch {
+	case largest.DBInUse == 0 || a.report.TLSFiles == nil && usesTLS(members): // the agent is an earlier release
+		a.Advise("Compact, defragment " + names + ", and disarm the alarm: see etcdops help database-full")
+	case largest.DBQuota > 0 && len(members.Where((*discover.MemberStatus).IsNearlyFull)) == 0:
+		a.Advise("There is room again, but the alarm stays until you disarm it:", disarm)
+	case int64(free) >= largest.DBSize/5: // then it is no longer nearly full
+		a.Advise(fmt.Sprintf("%s of it is free space. Defragment %s, and disarm the alarm:", humanize.Bytes(free), names), defrag, disarm)
+	default:
+		text := fmt.Sprintf("Only %s is free space. Compact (this deletes the keys' history), defragment %s, and disarm the alarm:",
+			humanize.Bytes(free), names)
+		if largest.DBQuota == 0 {
+			text = "If you have already made room, only run the last command. " + text
+		}
+		// The member that is defragmented first must have finished.
+		first := order.Voters()[:len(voter)]
+		compact := a.etcdctl(first, []string{"compact", strconv.FormatInt(largest.Revision, 10), "--physical"}, flag{"command-timeout", "10m"})
+		a.Advise("If the keys themselves fill it, see etcdops help database-full")
+		a.Advise(text, compact, defrag, disarm)
+	}
+}
+
+// defragOrder puts the leader last, because a member serves nobody while it is defragmented. etcdctl follows
+// the order of its endpoints.
+func defragOrder(members discover.Members) (order discover.Members, names string) {
+	leader := members.Leader()
+	if leader == nil || len(members) == 1 {
+		return members, members.Names("and")
+	}
+	var others []string
+	for _, m := range members {
+		if m.ID != leader.ID {
+			order, others = append(order, m), append(others, m.Name)
+		}
+	}
+	return append(order, *leader), strings.Join(others, ", ") + " and then the leader, " + leader.Name
+}

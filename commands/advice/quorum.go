@@ -1,0 +1,70 @@
+package advice
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/dustin/go-humanize/english"
+
+	"etcdops/commands/console"
+	"etcdops/discover"
+	"etcdops/discover/member"
+)
+
+// lacksQuorum reports whether writes fail because too few voters answer.
+func (a *adviser) lacksQuorum() bool {
+	h := a.report.Health
+	return h.Voters > 0 && h.Healthy == 0 && h.Answering < h.Quorum()
+}
+
+// noQuorum says which members to start, and from which one to recover if they are lost.
+func (a *adviser) noQuorum() {
+	if !a.lacksQuorum() {
+		return
+	}
+	h, voters := a.report.Health, a.all.Voters()
+	missing := voters.Where(func(m *discover.MemberStatus) bool { return m.Status != member.Unhealthy })
+	toStart := missing.Where(func(m *discover.MemberStatus) bool {
+		return m.Problem == discover.Stopped || m.Problem == discover.NoConnection && h.Answering > 0
+	})
+	// If nothing shows that members are gone, the fault may be this machine's. If another cluster answers, they were restored.
+	if h.Answering+len(toStart) == 0 || slices.ContainsFunc(missing, func(m discover.MemberStatus) bool { return m.OtherClusterID != 0 }) {
+		return
+	}
+	start, lost := "", missing.Names("and")+" "+english.PluralWord(len(missing), "is", "are")
+	switch needed := h.Quorum() - h.Answering; {
+	case len(toStart) == 0:
+	case needed >= len(toStart):
+		start = "Start etcd on " + toStart.Names("and") + ". "
+	case needed == 1:
+		start = "Start etcd on " + toStart.Names("or") + ". "
+	default:
+		start = fmt.Sprintf("Start etcd on %d of %s. ", needed, toStart.Names("and"))
+	}
+	if len(toStart) == len(missing) {
+		lost = english.PluralWord(len(missing), "it is", "they are")
+	}
+	a.Advise(fmt.Sprintf("%sIf %s lost, %ssee etcdops help no-quorum", start, lost, newest(voters.Answering())))
+}
+
+// newest says which survivor has the newest data. Without a quorum nobody can log in, so with auth only the
+// revisions may be known.
+func newest(survivors discover.Members) string {
+	position, unit := func(m discover.MemberStatus) int64 { return int64(m.RaftIndex) }, "entry"
+	if slices.ContainsFunc(survivors, func(m discover.MemberStatus) bool { return m.RaftIndex == 0 }) {
+		position, unit = func(m discover.MemberStatus) int64 { return m.Revision }, "revision"
+	}
+	slices.SortStableFunc(survivors, func(a, b discover.MemberStatus) int { return cmp.Compare(position(b), position(a)) })
+	best := survivors.Where(func(m *discover.MemberStatus) bool { return position(*m) == position(survivors[0]) })
+	switch {
+	case len(survivors) == 1:
+		return survivors[0].Name + " has the newest data that is left: "
+	case len(survivors) == 0 || position(survivors[len(survivors)-1]) == 0:
+		return ""
+	case len(best) == len(survivors):
+		return fmt.Sprintf("%s has the newest data (the same as %s): ", best[0].Name, best[1:].Names("and"))
+	}
+	next := survivors[len(best)]
+	return fmt.Sprintf("%s has the newest data (%s more than %s): ", best[0].Name, console.Counted(position(best[0])-position(next), unit), next.Name)
+}

@@ -1,0 +1,187 @@
+// Package look makes the screens of "proxy members" and "proxy status". [Members] and [Status] are what the
+// commands print as JSON, and their method Page is the same for people. [Repeat] implements --wait and --watch.
+package look
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"etcdops/commands/advice"
+	"etcdops/commands/console"
+	"etcdops/commands/control"
+	"etcdops/commands/simple"
+	"etcdops/discover"
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+)
+
+// Members is the result of "proxy members".
+type Members struct {
+	control.Members
+	Writes bool             `json:"writes"` // the cluster accepts writes
+	Advice []console.Advice `json:"advice"`
+	Stop   *advice.Stop     `json:"may_stop,omitempty"`
+}
+
+// refusalCounts is how long a client's refused write proves that the database is full.
+const refusalCounts = time.Minute
+
+// NewMembers adds the verdict and what to do to the members' answers.
+func NewMembers(answers *control.Members, caller advice.Caller) *Members {
+	r := &Members{Members: *answers}
+	rows := slices.Clone(answers.Members)
+	slices.SortStableFunc(rows, func(a, b discover.MemberStatus) int { return cmp.Compare(a.Name, b.Name) })
+	for i := range rows {
+		m := &rows[i]
+		if m.Name = remote.Printable(m.Name); m.Reason == "connection refused" { // an earlier release reports no problems
+			m.Problem = discover.Stopped
+		}
+	}
+	r.Members.Members, r.Health = rows, discover.Health(rows)
+	knowsAlarms := slices.ContainsFunc(rows, func(m discover.MemberStatus) bool { return m.DBSize != discover.DBSizeUnknown })
+	if at := r.RefusedAsFull; at != nil && time.Since(*at) < refusalCounts && !knowsAlarms && r.Health.Writable() {
+		r.Health.Alarm, r.Health.Warning = discover.FullAlarm+" Reads work.", ""
+	}
+	if r.Writes = r.Health.Writable(); r.Writes {
+		r.WritesFailSince = nil
+	}
+	r.Advice = advice.For(&r.Members, caller)
+	return r
+}
+
+// Rows returns the members, sorted by name.
+func (r *Members) Rows() discover.Members { return r.Members.Members }
+
+// Page returns the screen for a format.
+func (r *Members) Page(c *console.Console, format string) console.Page {
+	page := console.Page{Verdict: r.verdict(c.Out), Lines: simple.Members(r.Rows()), Advice: r.Advice}
+	AddOrigin(c, &page, fmt.Sprintf("Cluster %s, through %s.", r.ClusterID, r.Through))
+	t := console.Table{
+		Header: []string{"NAME", "STATUS", "ROLE", "VERSION", "DB SIZE", "CLIENT URL"},
+		Wide:   []string{"ID", "PEER URL", "USED", "RAFT TERM", "RAFT INDEX"},
+	}
+	for _, m := range r.Rows() {
+		role, size := m.Role, ""
+		if m.Leader {
+			role = "leader"
+		}
+		if m.DBSize != discover.DBSizeUnknown {
+			size = humanize.Bytes(uint64(m.DBSize))
+		}
+		t.Add(m.Name, statusCell(c, &m), role, m.Version, size, []string(m.ClientURLs),
+			m.ID, []string(m.PeerURLs), m.Used, m.RaftTerm, m.RaftIndex)
+	}
+	noteFallbacks(&page, r.Fallbacks)
+	r.note(c, &page, r.Rows(), format)
+	if r.RefreshError != "" {
+		page.Note("", fmt.Sprintf("This list is %v old. The last refresh failed: %s", time.Since(r.ListAt).Round(time.Second), r.RefreshError))
+	}
+	page.Tables = []console.Table{t}
+	return page
+}
+
+// StopPage returns the screen of --may-stop.
+func (r *Members) StopPage(c *console.Console) console.Page {
+	if r.Stop.MayStop {
+		return console.Page{Verdict: c.Out.Good.Sprint(r.Stop.Name+" may stop:") + " " + r.Stop.Reason + ".", Lines: simple.Members(r.Rows())}
+	}
+	return console.Page{Verdict: c.Out.Bad.Sprint(r.Stop.Name+" must not stop:") + " " + r.Stop.Reason + ".", Lines: simple.Members(r.Rows()), Advice: r.Advice}
+}
+
+// verdict says how the cluster is, and since when writes fail.
+func (r *Members) verdict(p console.Palette) string {
+	switch h := r.Health; {
+	case h.IsGood() && h.Warning == "":
+		return p.Good.Sprint(h)
+	case h.Writable():
+		return p.Warn.Sprint(h)
+	case r.WritesFailSince != nil && h.Voters > 0:
+		return p.Bad.Sprint(h) + " It began " + console.Duration(time.Since(*r.WritesFailSince)) + " ago."
+	}
+	return p.Bad.Sprint(r.Health)
+}
+
+// statusCell returns a member's cell in the column STATUS. In a pipe, it has no time, so that the later
+// columns are the same fields for awk as in earlier releases.
+func statusCell(c *console.Console, m *discover.MemberStatus) string {
+	cell := Paint(c.Out, m.Status)
+	switch {
+	case m.Problem == discover.DataDiffers && m.Status == member.Healthy:
+		cell = c.Out.Bad.Sprint("differs")
+	case m.PeerLink == discover.LinkDown:
+		cell = c.Out.Bad.Sprint("cut off")
+	}
+	if m.Since != nil && c.StdoutWidth > 0 {
+		cell += " for " + console.Duration(time.Since(*m.Since))
+	}
+	return cell
+}
+
+// note adds what the table doesn't say about these members.
+func (r *Members) note(c *console.Console, page *console.Page, members discover.Members, format string) {
+	for _, m := range members {
+		if m.Problem == discover.Full && r.Health.String() == r.Health.Alarm {
+			m.Reason = "" // it is the verdict
+		}
+		if m.NeedsUser && m.Status == member.Healthy {
+			m.Reason += ": run etcdops proxy members --user NAME"
+		}
+		if m.PeerLink == discover.LinkUnconfirmed && format != console.FormatWide { // no sign of a problem: one short line at most
+			if m.PeerLinkReason = discover.NotConfirmed; m.NeedsUser || len(r.Advice) > 0 {
+				m.PeerLinkReason = ""
+			}
+		}
+		for _, text := range []string{m.Reason, m.Why, m.Skew, m.PeerLinkReason} {
+			page.Note(m.Name, text)
+		}
+		if m.Problem == discover.DataDiffers {
+			page.Note(m.Name, fmt.Sprintf("its revision %d doesn't fit the others' at entry %d of the log (asked twice)", m.Revision, m.RaftAppliedIndex))
+		}
+		if m.Since != nil && c.StdoutWidth == 0 {
+			page.Note(m.Name, "not healthy for "+console.Duration(time.Since(*m.Since)))
+		}
+		if m.ID == 0 {
+			page.Note("", "These are the given endpoints, because the member list needs a login. There may be more members: ask with --endpoints and --user.")
+		}
+		if m.Fallback != "" {
+			page.Note(m.Name, "it answers at "+m.Fallback+", but not at a client URL of its own")
+		}
+		if m.GRPCOnly {
+			page.Note(m.Name, "the client URL serves only gRPC, no HTTP (--listen-client-http-urls)")
+		}
+	}
+}
+
+func noteFallbacks(page *console.Page, urls []string) {
+	if len(urls) > 0 {
+		page.Note("", "The proxy uses "+strings.Join(urls, ", ")+" until it reaches a member at its own URL. Check firewalls and the members' --advertise-client-urls.")
+	}
+}
+
+// Paint returns the state of a member, source, peer or DNS name in its colour.
+func Paint(p console.Palette, state string) string {
+	switch state {
+	case member.Healthy, discover.SourceUsed, discover.PeerAnswered, discover.DNSFound:
+		return p.Good.Sprint(state)
+	case member.Unstarted, member.Unknown:
+		return p.Warn.Sprint(state)
+	case member.Unhealthy, member.Unreachable, discover.SourceFailed, discover.PeerRefused, discover.DNSNearMiss:
+		return p.Bad.Sprint(state)
+	}
+	return p.Faint.Sprint(state)
+}
+
+// AddOrigin adds the line that says what a new page is about. In a pipe, it follows the tables, so that these
+// begin in the same line as in earlier releases.
+func AddOrigin(c *console.Console, page *console.Page, text string) {
+	if c.StdoutWidth == 0 {
+		page.Note("", text)
+	} else if text != "" {
+		page.Verdict += "\n" + text
+	}
+}

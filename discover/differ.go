@@ -1,0 +1,74 @@
+package discover
+
+import (
+	"context"
+	"slices"
+
+	"etcdops/discover/member"
+)
+
+// loadMargin is how many entries a busy member may apply while it writes one status response.
+const loadMargin = 100
+
+// markDiffering sets DataDiffers for members whose data can't come from the same log as the others'. It only
+// sends requests if the rows already show that: then it asks all members again, and both answers must agree.
+func (i *Inspector) markDiffering(ctx context.Context, members []member.Member, rows []MemberStatus) {
+	if !slices.Contains(differing(rows), true) {
+		return
+	}
+	first, second := slices.Clone(rows), i.Inspect(ctx, members)
+	for n := range second {
+		if first[n].laterRevision == 0 {
+			first[n].laterRevision = second[n].Revision
+		}
+	}
+	was, is := differing(first), differing(second)
+	for n := range second {
+		if was[n] && is[n] {
+			rows[n].Problem = DataDiffers
+		}
+	}
+}
+
+// differing reports for each member whether its data differs from that of most others. If there is no such
+// majority, that is true for all that have a conflict.
+func differing(rows []MemberStatus) []bool {
+	conflicts, most := make([]int, len(rows)), 0
+	for a := range rows {
+		for b := range rows {
+			if isAhead(&rows[a], &rows[b]) || isAhead(&rows[b], &rows[a]) {
+				conflicts[a]++
+			}
+		}
+		most = max(most, conflicts[a])
+	}
+	known := 0
+	for _, row := range rows {
+		if row.RaftAppliedIndex != 0 {
+			known++
+		}
+	}
+	differs := make([]bool, len(rows))
+	for n, count := range conflicts {
+		differs[n] = count > 0 && (count == most || 2*count >= known)
+	}
+	return differs
+}
+
+// isAhead reports whether a's revision is further ahead of b's than its log is. Each entry of the log raises
+// the revision by one at most, so this can't happen with the same data.
+//
+// etcd doesn't read a status in one step, but the revision first (server/etcdserver/api/v3rpc/maintenance.go).
+// So a's revision comes from entries up to its committed index, but b may have applied entries that its
+// revision doesn't show yet. A later revision of b includes them.
+func isAhead(a, b *MemberStatus) bool {
+	if a.RaftAppliedIndex == 0 || b.RaftAppliedIndex == 0 {
+		return false
+	}
+	entries := max(int64(max(a.RaftIndex, a.RaftAppliedIndex))-int64(b.RaftAppliedIndex), 0)
+	highest := max(b.Revision, b.laterRevision)
+	if b.laterRevision == 0 && a.RaftAppliedIndex != b.RaftAppliedIndex {
+		highest += loadMargin
+	}
+	return a.Revision-highest > entries
+}
