@@ -1,9 +1,11 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -12,6 +14,8 @@ import (
 
 // Metrics are the values on a member's page /metrics, by their names and labels as etcd prints them.
 type Metrics map[string]float64
+
+const startTime = "process_start_time_seconds"
 
 // Metrics gets a member's metrics, which needs no permissions. Unless id is 0, that member must answer.
 func (d Dialer) Metrics(ctx context.Context, id member.MemberID, clientURL string) (Metrics, error) {
@@ -24,7 +28,7 @@ func (d Dialer) Metrics(ctx context.Context, id member.MemberID, clientURL strin
 	}
 	metrics := Metrics{}
 	for line := range strings.Lines(string(answer.Body)) {
-		if end := strings.LastIndexByte(line, ' '); end > 0 && strings.HasPrefix(line, "etcd_") {
+		if end := strings.LastIndexByte(line, ' '); end > 0 && (strings.HasPrefix(line, "etcd_") || strings.HasPrefix(line, startTime)) {
 			metrics[line[:end]], _ = strconv.ParseFloat(strings.TrimSpace(line[end:]), 64)
 		}
 	}
@@ -43,4 +47,74 @@ func (d Dialer) Metrics(ctx context.Context, id member.MemberID, clientURL strin
 func (m Metrics) Link(from, to member.MemberID) (isUp bool, losses int) {
 	labels := fmt.Sprintf(`{Local="%x",Remote="%x"}`, uint64(from), uint64(to))
 	return m["etcd_network_active_peers"+labels] > 0, int(m["etcd_network_disconnected_peers_total"+labels])
+}
+
+// Member returns the ID of the member with these metrics, or 0 if they aren't those of a member.
+func (m Metrics) Member() (id member.MemberID) {
+	for name := range m {
+		if rest, found := strings.CutPrefix(name, `etcd_server_id{server_id="`); found {
+			_ = id.UnmarshalText([]byte(strings.TrimSuffix(rest, `"}`)))
+		}
+	}
+	return id
+}
+
+// RestartedSince reports whether the member has restarted since it returned the earlier metrics.
+func (m Metrics) RestartedSince(earlier Metrics) bool {
+	for name, value := range earlier {
+		if strings.HasPrefix(name, "etcd_disk_") && strings.Contains(name, "_bucket{") && m[name] < value {
+			return true
+		}
+	}
+	// The start time is computed from the time of the boot, which changes by a second if the clock is adjusted.
+	return m[startTime]-earlier[startTime] > 1
+}
+
+// Since returns by how much each value has grown. That only has a meaning for counters and histograms.
+func (m Metrics) Since(earlier Metrics) Metrics {
+	grown := Metrics{}
+	for name, value := range m {
+		grown[name] = value - earlier[name]
+	}
+	return grown
+}
+
+// Total returns the sum of a counter over all its labels.
+func (m Metrics) Total(counter string) (total int) {
+	for name, value := range m {
+		if name == counter || strings.HasPrefix(name, counter+"{") {
+			total += int(value)
+		}
+	}
+	return total
+}
+
+// Bucket is a part of a histogram.
+type Bucket struct {
+	UpTo  float64 // +Inf for the last bucket
+	Count int     // includes those of the earlier buckets
+}
+
+// Buckets returns the buckets of a histogram that has no labels, in ascending order.
+func (m Metrics) Buckets(histogram string) (buckets []Bucket) {
+	for name, value := range m {
+		if rest, found := strings.CutPrefix(name, histogram+`_bucket{le="`); found {
+			if upTo, err := strconv.ParseFloat(strings.TrimSuffix(rest, `"}`), 64); err == nil {
+				buckets = append(buckets, Bucket{upTo, int(value)})
+			}
+		}
+	}
+	slices.SortFunc(buckets, func(a, b Bucket) int { return cmp.Compare(a.UpTo, b.UpTo) })
+	return buckets
+}
+
+// RoundTrip returns the mean time of a round trip to another member, in seconds, or 0 if it is unknown.
+// etcd records a moving average every 30 s (server/etcdserver/api/rafthttp/probing_status.go).
+func (m Metrics) RoundTrip(to member.MemberID) float64 {
+	const name = `etcd_network_peer_round_trip_time_seconds_%s{To="%x"}`
+	count := m[fmt.Sprintf(name, "count", uint64(to))]
+	if count <= 0 {
+		return 0
+	}
+	return m[fmt.Sprintf(name, "sum", uint64(to))] / count
 }
