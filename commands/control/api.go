@@ -42,6 +42,11 @@ var (
 	stateRoute     = route[struct{}, State]{"GET", "/v1/promotion", quick}
 )
 
+// measureRoute is a GET, so that the agent stops measuring when the command ends.
+func measureRoute(d time.Duration) route[measureRequest, discover.Measurement] {
+	return route[measureRequest, discover.Measurement]{"GET", "/v1/measurement", d + 2*slow}
+}
+
 func changeRoute(action Action) route[ChangeRequest, ChangeAnswer] {
 	return route[ChangeRequest, ChangeAnswer]{"POST", "/v1/promotion/" + string(action), slow}
 }

@@ -13,7 +13,9 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
+	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/promote"
@@ -53,6 +55,12 @@ func (c *Client) Report(ctx context.Context) (*admin.Report, error) {
 // Members makes the agent ask the members for their status. The user may be empty.
 func (c *Client) Members(ctx context.Context, user promote.User) (*Members, error) {
 	return membersRoute.call(ctx, c, user)
+}
+
+// Measure makes the agent read the members' metrics twice, d apart. The user may be empty.
+func (c *Client) Measure(ctx context.Context, user promote.User, d time.Duration) (*discover.Measurement, error) {
+	answer, err := measureRoute(d).call(ctx, c, measureRequest{user, d})
+	return answer, c.oldAgent(ctx, err)
 }
 
 // Discover makes the agent search for its cluster once more, as it does at a start.

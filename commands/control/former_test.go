@@ -10,8 +10,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"etcdops/discover/datadir"
+	"etcdops/promote"
 	"etcdops/proxy/admin"
 )
 
@@ -47,7 +49,8 @@ func TestFirstAgent(t *testing.T) {
 	}
 	_, stateErr := client.State(t.Context())
 	_, changeErr := client.Change(t.Context(), Update, ChangeRequest{})
-	for _, err := range []error{stateErr, changeErr} {
+	_, measureErr := client.Measure(t.Context(), promote.User{}, time.Second)
+	for _, err := range []error{stateErr, changeErr, measureErr} {
 		if !errors.As(err, new(*OldAgentError)) || err.Error() != "this proxy still runs version 0.1.0: restart it" {
 			t.Errorf("got %v", err)
 		}
