@@ -57,6 +57,22 @@ const (
 
 // badInputs contains invalid command lines. The last two are only noticed when the proxy starts.
 var badInputs = map[string]badInput{
+	"wait for nothing": {
+		line: "proxy members --wait 1m", code: console.ExitUsage,
+		message: "--wait requires --check or --may-stop", hint: "for example: etcdops proxy members --check --wait 5m",
+	},
+	"negative wait": {
+		line: "proxy status --check --wait -1s", code: console.ExitUsage, message: "--wait must not be negative", hint: "for example: --wait 5m",
+	},
+	"watch a check": {
+		line: "proxy status --watch --check", code: console.ExitUsage, message: "--check can't be used with --watch", hint: "remove one of them",
+	},
+	"measure a stop": {
+		line: "proxy members --may-stop m1 --measure 10s", code: console.ExitUsage, message: "--may-stop can't be used with --measure", hint: "remove one of them",
+	},
+	"stop nobody": {
+		line: "proxy members --may-stop=", code: console.ExitUsage, message: "--may-stop requires a member's name", hint: "see the names with: etcdops proxy members",
+	},
 	"url without scheme": {
 		`proxy start --listen-client-urls localhost:2379`, nil, console.ExitUsage,
 		`--listen-client-urls: "localhost:2379" has no scheme`, urlHint,

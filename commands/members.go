@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -17,11 +16,9 @@ import (
 	"etcdops/commands/advice"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
-	"etcdops/commands/control"
 	"etcdops/commands/flags"
 	"etcdops/commands/look"
 	"etcdops/discover"
-	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/promote"
 )
@@ -40,10 +37,12 @@ Examples:
   etcdops proxy members --data-dir /tmp/proxy.etcd
   etcdops proxy members --endpoints http://127.0.0.1:2379 -o json
   etcdops proxy members --check
-  etcdops proxy members --may-stop m2 --wait 5m`,
+  etcdops proxy members --may-stop m2 --wait 5m
+  etcdops proxy members --measure 10s`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "check", Usage: "exit with 1 unless every member has started and is healthy, there is a leader, and no member is cut off from it"},
 			&cli.StringFlag{Name: "may-stop", Usage: "exit with 0 if the cluster survives without the member `NAME`, and otherwise with 1"},
+			&cli.DurationFlag{Name: "measure", Usage: "name the members whose disk or network is slow during this `TIME`, such as 10s"},
 		}, look.RepeatFlags("--check or --may-stop"), []cli.Flag{flags.OutputFlag(console.FormatWide, console.FormatJSON)}, accessFlags(), config.SourceFlags()),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			if err := look.CheckModes(c, "check", "may-stop"); err != nil {
@@ -51,6 +50,9 @@ Examples:
 			}
 			if c.IsSet("may-stop") && c.String("may-stop") == "" {
 				return console.UsageError("see the names with: etcdops proxy members", "--may-stop requires a member's name")
+			}
+			if d := c.Duration("measure"); c.IsSet("measure") && (d < time.Second || d > 10*time.Minute) {
+				return console.UsageError("use a time such as 10s", "--measure must be between 1s and 10m")
 			}
 			user, err := credentials(env, c.String("user"), c.String("password-file"))
 			if err != nil {
@@ -65,7 +67,9 @@ Examples:
 				if c.IsSet("endpoints") {
 					t.askOnly(t.conf.Sources.Endpoints)
 				}
-				t.links = &links
+				if t.links = &links; c.IsSet("measure") {
+					return runMeasure(ctx, t, user, c.Duration("measure"), c.String(flags.Output))
+				}
 				return runProxyMembers(ctx, t, user, c)
 			})
 		}),
@@ -160,83 +164,28 @@ func mayStop(t *target, r *look.Members, user promote.User, name, format string)
 	return checkFailure(errors.New(stop.Reason), r.Advice, "ask again with --wait 5m")
 }
 
-// members asks the proxy. If none is running in the named data directory, it asks the saved members.
-func (t *target) members(ctx context.Context, user promote.User) (*control.Members, error) {
-	if t.proxy == nil || t.isLimited() {
-		return t.membersBySources(ctx, user)
-	}
-	report, err := t.membersByControl(ctx, user)
-	switch dir := t.dataDir; {
-	case err == nil:
-		report.Through = describeProxy(ctx, t.proxy)
-		return report, nil
-	case dir == "" || !noProxyThere(err):
-		return nil, t.env.controlFailure(ctx, dir, err)
-	}
-	if _, err := os.Stat(filepath.Join(t.dataDir, datadir.ProxyFolder, datadir.ClusterFile)); errors.Is(err, os.ErrNotExist) && !t.conf.Sources.NamesCluster() {
-		return nil, t.env.noProxyFailure(ctx, t.dataDir, "use the proxy's --data-dir, or name the cluster with --initial-cluster or --endpoints; or "+startAgain)
-	}
-	t.env.notef("no proxy answers in %s; using the saved member list there", t.dataDir)
-	t.proxy, t.conf.Sources.PreferFile = nil, true
-	return t.membersBySources(ctx, user)
-}
-
-func (t *target) membersByControl(ctx context.Context, user promote.User) (*control.Members, error) {
-	report, err := t.proxy.Client().Members(ctx, user)
-	if errors.Is(err, os.ErrPermission) {
-		return nil, console.Fail(console.ExitFailed, err, asRoot+", or add --endpoints URL")
-	}
+// runMeasure watches the members for d, and names those that are slow. It only fails if it can measure none.
+func runMeasure(ctx context.Context, t *target, user promote.User, d time.Duration, format string) error {
+	fmt.Fprintf(t.env.Stderr, "measuring for %s\n", look.TypedDuration(d))
+	m, err := t.measure(ctx, user, d)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if report.ClusterID == 0 {
-		return nil, console.Fail(console.ExitNoCluster, fmt.Errorf("%s has found no cluster yet: %s", report.Via, report.RefreshError),
-			"see why with: etcdops proxy discover"+forDataDir(t.dataDir))
+	var reasons []string
+	hint := "see the members' state: run this command without --measure"
+	for n := range m.Members {
+		row := &m.Members[n]
+		if row.NeedsCertificate && t.isLimited() {
+			row.Reason, hint = "it can't be asked without certificates", asRoot
+		}
+		if !row.Measured {
+			reasons = append(reasons, row.Name+": "+row.Reason)
+		}
 	}
-	return report, nil
-}
-
-// summarize adds the verdict, and commands that reach the cluster as this one has.
-func (t *target) summarize(answers *control.Members, user promote.User) *look.Members {
-	caller := advice.Caller{User: user.Name, Environ: t.env.Environ}
-	if t.proxy != nil {
-		caller.HasProxy, caller.DataDir = true, t.dataDir
+	if len(reasons) == len(m.Members) {
+		return console.Fail(console.ExitFailed, errors.New("no member could be measured: "+strings.Join(reasons, "; ")), hint)
 	}
-	return look.NewMembers(answers, caller)
-}
-
-func (t *target) membersBySources(ctx context.Context, user promote.User) (*control.Members, error) {
-	sources, err := t.sources()
-	if err != nil {
-		return nil, err
-	}
-	inspector := &sources.Inspector
-	if user.Name != "" {
-		inspector.Username, inspector.Password = user.Name, user.Password
-	}
-	r, err := discover.Resolve(ctx, sources)
-	inspect := inspector.InspectWithFallbacks
-	switch {
-	case err != nil && t.isLimited():
-		return nil, t.limitedFailure(ctx, err)
-	case err != nil && sources.NamesCluster():
-		return nil, console.Fail(console.ExitNoCluster, err, "to see each step, run etcdops proxy discover with the same settings")
-	case err != nil:
-		return nil, console.Fail(console.ExitNoCluster, err, t.noClusterHint("start a proxy, or name the cluster with --initial-cluster, --endpoints or --config-file"))
-	case t.isLimited():
-		inspect = inspector.InspectThroughProxy
-	}
-	report := &control.Members{
-		Via: r.UsedSource(), Through: t.describe(ctx, r.UsedSource()), ClusterID: r.ClusterID, ListAt: time.Now(),
-		Members: inspect(ctx, r.Members, r.Fallbacks),
-	}
-	if !t.isLimited() {
-		report.TLSFiles = &inspector.Files
-	}
-	if discover.Health(report.Members).Limit == "" {
-		cmp.Or(t.links, new(discover.Links)).Mark(ctx, inspector, report.Members)
-	}
-	return report, nil
+	return t.env.Print(format, m, look.MeasurePage(t.env.Out, m))
 }
 
 // accessFlags returns flags for connecting to members, as in etcdctl.

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,6 +41,7 @@ type fakeMember struct {
 	tls        *tls.Config                 // nil = http
 	advertised []string
 	metrics    http.HandlerFunc
+	requests   atomic.Int64
 }
 
 func (f *fakeMember) Authenticate(context.Context, *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
@@ -80,7 +82,7 @@ func (f *fakeMember) inspector(t *testing.T) *Inspector {
 	pb.RegisterMaintenanceServer(calls, f)
 	pb.RegisterWatchServer(calls, f)
 	server := &http.Server{Protocols: new(http.Protocols), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/version" {
+		if f.requests.Add(1); r.URL.Path == "/version" {
 			_ = json.NewEncoder(w).Encode(map[string]string{"etcdserver": "3.7.1"})
 			return
 		}

@@ -41,6 +41,7 @@ func (h *Handlers) Serve(ctx context.Context, dataDir string, logger *slog.Logge
 	mux := http.NewServeMux()
 	reportRoute.handle(mux, h.report)
 	membersRoute.handle(mux, h.members)
+	measureRoute(0).handle(mux, h.measure)
 	discoveryRoute.handle(mux, h.discovery)
 	acceptRoute.handle(mux, h.acceptCluster)
 	stateRoute.handle(mux, h.state)

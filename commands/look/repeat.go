@@ -31,7 +31,7 @@ func CheckModes(c *cli.Context, conditions ...string) error {
 	case len(modes) > 1:
 		return console.UsageError("remove one of them", "%s can't be used with %s", modes[0], modes[1])
 	case c.IsSet("wait") && !hasCondition:
-		return console.UsageError("for example: "+c.Command.HelpName+" --check --wait 5m", "--wait requires --%s", strings.Join(conditions, " or --"))
+		return console.UsageError("for example: etcdops proxy "+c.Command.Name+" --check --wait 5m", "--wait requires --%s", strings.Join(conditions, " or --"))
 	case c.Duration("wait") < 0:
 		return console.UsageError("for example: --wait 5m", "--wait must not be negative")
 	}

@@ -1,0 +1,162 @@
+package advice
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"etcdops/commands/control"
+	"etcdops/discover"
+	"etcdops/discover/member"
+)
+
+type change = func(*discover.MemberStatus)
+
+// cluster returns m1, which is the leader unless it has a problem, m2 and so on.
+func cluster(changes ...change) (all discover.Members) {
+	for i, change := range changes {
+		m := discover.MemberStatus{
+			ID: member.MemberID(i + 1), Name: fmt.Sprint("m", i+1), Status: member.Healthy, Role: discover.RoleVoter, Leader: i == 0,
+			PeerURLs: []string{fmt.Sprintf("https://10.0.0.%d:2380", i+1)}, ClientURLs: []string{fmt.Sprintf("https://10.0.0.%d:2379", i+1)},
+			RaftIndex: 50000, RaftAppliedIndex: 50000, Revision: 700, DBSize: 1000, DBInUse: 100,
+		}
+		change(&m)
+		all = append(all, m)
+	}
+	return all
+}
+
+func fine(*discover.MemberStatus) {}
+
+func learner(m *discover.MemberStatus) { m.Role = discover.RoleLearner }
+
+func unreachable(problem discover.Problem) change {
+	return func(m *discover.MemberStatus) {
+		*m = discover.MemberStatus{
+			ID: m.ID, Name: m.Name, Role: m.Role, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs,
+			Status: member.Unreachable, Problem: problem, Reason: "why", DBSize: discover.DBSizeUnknown,
+		}
+	}
+}
+
+var stopped = unreachable(discover.Stopped)
+
+func unhealthy(problem discover.Problem, index uint64, revision int64) change {
+	return func(m *discover.MemberStatus) {
+		m.Status, m.Problem, m.Reason, m.Leader = member.Unhealthy, problem, "why", false
+		m.RaftIndex, m.RaftAppliedIndex, m.Revision = index, index, revision
+	}
+}
+
+func survivor(index uint64, revision int64) change {
+	return unhealthy(discover.NoLeader, index, revision)
+}
+
+func full(more change) change {
+	return func(m *discover.MemberStatus) {
+		m.Status, m.Problem, m.Alarms = member.Unhealthy, discover.Full, []string{"NOSPACE 01"}
+		more(m)
+	}
+}
+
+func TestFor(t *testing.T) {
+	ahead := func(m *discover.MemberStatus) { m.ClockOffset = 300 }
+	restored := func(m *discover.MemberStatus) { unreachable("")(m); m.OtherClusterID = 7 }
+	for name, test := range map[string]struct {
+		members discover.Members
+		caller  Caller
+		want    string // the end of the advice; "" = none
+	}{
+		"healthy": {members: cluster(fine, fine, learner)},
+		"one to start": {
+			members: cluster(stopped, stopped, stopped, survivor(100, 9), survivor(3212, 9)),
+			want:    "Start etcd on m1, m2 or m3. If they are lost, m5 has the newest data (3,112 entries more than m4): see etcdops help no-quorum",
+		},
+		"two to start": {
+			members: cluster(stopped, stopped, stopped, stopped, survivor(1, 1)),
+			want:    "Start etcd on 2 of m1, m2, m3 and m4. If they are lost, m5 has the newest data that is left: see etcdops help no-quorum",
+		},
+		"with auth, only revisions are known": {
+			members: cluster(stopped, stopped, stopped, survivor(0, 8), survivor(0, 9)),
+			want:    "m5 has the newest data (1 revision more than m4): see etcdops help no-quorum",
+		},
+		"equal survivors, and one hangs": {
+			members: cluster(stopped, stopped, unreachable(discover.Hangs), survivor(5, 5), survivor(5, 5)),
+			want:    "Start etcd on m1 or m2. If m1, m2 and m3 are lost, m4 has the newest data (the same as m5): see etcdops help no-quorum",
+		},
+		"a learner is no survivor": {
+			members: cluster(stopped, func(m *discover.MemberStatus) { survivor(5, 5)(m); learner(m) }),
+			want:    "Start etcd on m1. If it is lost, see etcdops help no-quorum",
+		},
+		"this machine may be cut off": {
+			members: cluster(unreachable(discover.NoConnection), unreachable(discover.NoConnection)),
+			want:    "Check that m1 (10.0.0.1) and m2 (10.0.0.2) are up, and that no firewall blocks port 2379:\nping -c 3 10.0.0.1",
+		},
+		"another cluster answers": {members: cluster(restored, restored, stopped)},
+		"nobody has a leader": {
+			members: cluster(survivor(1, 1), survivor(1, 1), survivor(1, 1)),
+			want:    "nc -vz -w 3 10.0.0.2 2380\nnc -vz -w 3 10.0.0.3 2380\n" + showLog,
+		},
+		"slow, without a proxy": {
+			members: cluster(fine, fine, unhealthy(discover.Slow, 1, 1)),
+			want:    "etcdops proxy members --measure 10s --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
+		},
+		"slow, with a proxy": {
+			members: cluster(fine, fine, unhealthy(discover.Slow, 1, 1)), caller: Caller{HasProxy: true, DataDir: "p"},
+			want: "etcdops proxy members --measure 10s --data-dir p",
+		},
+		"our clock": {members: cluster(ahead, ahead, ahead), want: "This machine's clock is 5m behind the members'. Check that it is synchronized:\ntimedatectl"},
+		"only the alarm is left": {
+			members: cluster(full(func(m *discover.MemberStatus) { m.DBQuota, m.DBInUse = 8000, 1000 })),
+			want:    "until you disarm it:\netcdctl alarm disarm --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
+		},
+		"variables, auth and another name": {
+			members: cluster(full(func(m *discover.MemberStatus) {
+				m.Auth, m.Certificate = true, &discover.MemberCertificate{NotAfter: time.Now().AddDate(1, 0, 0), OtherName: true}
+			})),
+			caller: Caller{Environ: []string{"ETCDCTL_ENDPOINTS=", "ETCDCTL_CACERT=/my ca.crt"}},
+			want:   "env -u ETCDCTL_ENDPOINTS etcdctl alarm disarm --endpoints https://10.0.0.1:2379 --insecure-skip-tls-verify --user root",
+		},
+		"a URL stays text": {
+			members: cluster(full(func(m *discover.MemberStatus) { m.AnsweredAt = "unix://$(x):0" })),
+			want:    "etcdctl alarm disarm --endpoints 'unix://$(x):0'",
+		},
+	} {
+		report := &control.Members{Members: test.members, Health: discover.Health(test.members), TLSFiles: &discover.TLSFiles{CA: "/my ca.crt"}}
+		var lines []string
+		for _, a := range For(report, test.caller) {
+			lines = append(append(lines, a.Text), a.Commands...)
+		}
+		if got := strings.Join(lines, "\n"); !strings.HasSuffix(got, test.want) || (got == "") != (test.want == "") {
+			t.Errorf("%s: got\n%s\nwant\n%s", name, got, test.want)
+		}
+	}
+}
+
+func TestMayStop(t *testing.T) {
+	behind := func(m *discover.MemberStatus) { m.RaftAppliedIndex -= 48121 }
+	cutOff := func(m *discover.MemberStatus) { m.PeerLink = discover.LinkDown }
+	for _, test := range []struct {
+		members discover.Members // m2 is to stop
+		want    string
+	}{
+		{cluster(fine, fine, fine), "true [] m1 and m3 are healthy and have all the data"},
+		{cluster(fine, stopped, fine), "true [] m1 and m3 are healthy and have all the data"},
+		{cluster(fine, fine, stopped), "false [m3] m3 is unreachable (why)"},
+		{cluster(fine, fine, behind), "false [m3] m3 is 48,121 entries behind"},
+		{cluster(fine, fine, unhealthy(discover.Slow, 49990, 1)), "false [m3] m3 is 10 entries behind"},
+		{cluster(fine, fine, cutOff), "false [m3] m3 is cut off: the leader can't reach it"},
+		{cluster(fine, fine, learner), "false [] a cluster of 2 voters has no quorum without it"},
+		{cluster(fine, learner), "true [] it is a learner, and the cluster doesn't need it for a quorum"},
+		{cluster(fine, fine, fine, stopped), "false [m4] m4 is unreachable (why)"},
+		{cluster(fine, fine, fine, fine, stopped), "true [] m1, m3 and m4 are healthy and have all the data. But m5 is unreachable (why)"},
+		{cluster(fine, fine, fine, behind, stopped), "false [m4 m5] m4 is 48,121 entries behind; m5 is unreachable (why)"},
+		{cluster(full(fine), full(fine), full(fine)), "true [] m1 and m3 have a leader and all the data"},
+	} {
+		stop := MayStop(test.members, test.members[1])
+		if got := fmt.Sprintf("%v %v %s", stop.MayStop, stop.PreventedBy, stop.Reason); got != test.want {
+			t.Errorf("got %q, want %q", got, test.want)
+		}
+	}
+}
