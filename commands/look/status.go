@@ -1,6 +1,7 @@
 package look
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -102,7 +103,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	}
 	certificates := console.Table{Wide: []string{"CERTIFICATE", "SUBJECT", "EXPIRES"}}
 	for _, cert := range stats.Certificates {
-		certificates.Add(cert.Use, cert.Subject, cert.NotAfter.UTC().Format(time.DateOnly))
+		certificates.Add(cmp.Or(cert.Member, cert.Use), cert.Subject, cert.NotAfter.UTC().Format(time.DateOnly))
 	}
 	page.Tables = []console.Table{members, results, counters, certificates}
 	return page
