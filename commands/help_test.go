@@ -1,6 +1,9 @@
 package commands
 
 import (
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +21,7 @@ func TestHelp(t *testing.T) {
 		want []string
 		not  []string
 	}{
-		"program":            {"--help", []string{"\nStart here\n  demo ", "\n  proxy start ", "\n  member start ", "\n  group show ", "in trouble: etcdops help ", "no-quorum"}, []string{"__complete", "secret"}},
+		"program":            {"--help", []string{"\nStart here\n  demo ", "\n  proxy start ", "\n  member start ", "\n  group show ", "in trouble: etcdops help ", "help trouble"}, []string{"__complete", "secret"}},
 		"nothing":            {"", []string{"\nStart here\n  demo "}, nil},
 		"short":              {"-h", []string{"\nStart here\n"}, nil},
 		"one dash":           {"-help", []string{"\nStart here\n"}, nil},
@@ -128,6 +131,20 @@ func TestHelpUsesPlainWords(t *testing.T) {
 	for _, word := range []string{"HEX", "NAME.etcd", " source"} {
 		if strings.Contains(shown, word) {
 			t.Errorf("the help contains %q", word)
+		}
+	}
+}
+
+// Advice, hints and the pages themselves refer to topics.
+func TestTopicsExist(t *testing.T) {
+	files, _ := filepath.Glob("../*/*.*")
+	deeper, _ := filepath.Glob("../*/*/*.go")
+	for _, file := range slices.Concat(files, deeper, []string{"../README.md"}) {
+		text, _ := os.ReadFile(file)
+		for _, found := range regexp.MustCompile(`etcdops help ([a-z-]+)`).FindAllSubmatch(text, -1) {
+			if !strings.HasSuffix(file, "_test.go") && run(t, "help", string(found[1])).code != 0 {
+				t.Errorf("%s: there is no %s", file, found[0])
+			}
 		}
 	}
 }

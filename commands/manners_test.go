@@ -50,7 +50,7 @@ func TestBadLines(t *testing.T) {
 		"no shell":                   {"completion", "expected bash, zsh or fish", "for example: etcdops completion bash"},
 		"two shells":                 {"completion bash zsh", "expected bash, zsh or fish", "for example: etcdops completion bash"},
 		"unknown shell":              {"completion csh", "expected bash, zsh or fish", "for example: etcdops completion bash"},
-		"help for nothing":           {"help vresion", `unknown command "vresion" for etcdops`, "did you mean etcdops version? Or run etcdops to list all commands"},
+		"help for nothing":           {"help vresion", `unknown command or topic "vresion"`, "did you mean etcdops version? Or run etcdops to list all commands"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := runSample(t, strings.Fields(test.line)...)

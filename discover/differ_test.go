@@ -90,8 +90,13 @@ func TestClockOffset(t *testing.T) {
 		ahead, took time.Duration
 		want        int64
 	}{
-		{0, 0, 0}, {time.Second, 0, 0}, {-time.Second, 0, 0}, {3 * time.Second, 3 * time.Second, 0},
-		{3 * time.Second, 0, 3}, {-3 * time.Second, 0, -3}, {time.Hour, 0, 3600},
+		{0, 0, 0},
+		{time.Second, 0, 0},
+		{-time.Second, 0, 0},
+		{3 * time.Second, 3 * time.Second, 0},
+		{3 * time.Second, 0, 3},
+		{-3 * time.Second, 0, -3},
+		{time.Hour, 0, 3600},
 	} {
 		header := http.Header{"Date": {asked.Add(test.ahead).Format(http.TimeFormat)}}
 		if got := clockOffset(header, asked, asked.Add(test.took)); got != test.want {

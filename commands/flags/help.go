@@ -53,7 +53,7 @@ func describe(l *Line) description {
 		}
 		d.note = d.synopsis + " --help shows a command's flags and examples."
 		if len(l.Path) == 1 {
-			d.note += "\nIf the cluster is in trouble: " + l.Name() + " help " + strings.Join(topicNames(), "|")
+			d.note += "\nIf the cluster is in trouble: " + l.Name() + " help trouble"
 		}
 	case !command.SkipFlagParsing:
 		d.synopsis += " [flags]"

@@ -12,7 +12,12 @@ import (
 
 // topics maps each word that "etcdops help" accepts to a heading in docs/trouble.md.
 var topics = map[string]string{
-	"no-quorum": "Without a quorum",
+	"trouble":       "Symptoms",
+	"database-full": "Database full",
+	"no-quorum":     "Without a quorum",
+	"slow":          "Slow requests",
+	"data-differs":  "Data differs",
+	"restart":       "Restarting members",
 }
 
 func topicNames() []string { return slices.Sorted(maps.Keys(topics)) }
