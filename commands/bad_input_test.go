@@ -71,7 +71,11 @@ var badInputs = map[string]badInput{
 		line: "proxy members --may-stop m1 --measure 10s", code: console.ExitUsage, message: "--may-stop can't be used with --measure", hint: "remove one of them",
 	},
 	"stop nobody": {
-		line: "proxy members --may-stop=", code: console.ExitUsage, message: "--may-stop requires a member's name", hint: "see the names with: etcdops proxy members",
+		line: "proxy members --may-stop=", code: console.ExitUsage, message: "--may-stop requires the name of one member", hint: "see the names with: etcdops proxy members",
+	},
+	"stop two": {
+		line: "proxy members --may-stop m1 --may-stop m2", code: console.ExitUsage,
+		message: "--may-stop requires the name of one member", hint: "see the names with: etcdops proxy members",
 	},
 	"url without scheme": {
 		`proxy start --listen-client-urls localhost:2379`, nil, console.ExitUsage,

@@ -41,15 +41,15 @@ Examples:
   etcdops proxy members --measure 10s`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "check", Usage: "exit with 1 unless every member has started and is healthy, there is a leader, and no member is cut off from it"},
-			&cli.StringFlag{Name: "may-stop", Usage: "exit with 0 if the cluster survives without the member `NAME`, and otherwise with 1"},
+			&cli.StringSliceFlag{Name: "may-stop", Usage: "exit with 0 if the cluster survives without the member `NAME`, and otherwise with 1"},
 			&cli.DurationFlag{Name: "measure", Usage: "name the members whose disk or network is slow during this `TIME`, such as 10s"},
 		}, look.RepeatFlags("--check or --may-stop"), []cli.Flag{flags.OutputFlag(console.FormatWide, console.FormatJSON)}, accessFlags(), config.SourceFlags()),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			if err := look.CheckModes(c, "check", "may-stop"); err != nil {
 				return err
 			}
-			if c.IsSet("may-stop") && c.String("may-stop") == "" {
-				return console.UsageError("see the names with: etcdops proxy members", "--may-stop requires a member's name")
+			if names := c.StringSlice("may-stop"); c.IsSet("may-stop") && (len(names) != 1 || names[0] == "") {
+				return console.UsageError("see the names with: etcdops proxy members", "--may-stop requires the name of one member")
 			}
 			if d := c.Duration("measure"); c.IsSet("measure") && (d < time.Second || d > 10*time.Minute) {
 				return console.UsageError("use a time such as 10s", "--measure must be between 1s and 10m")
@@ -83,7 +83,7 @@ func runProxyMembers(ctx context.Context, t *target, user promote.User, c *cli.C
 	}
 	r, format := t.summarize(answers, user), c.String(flags.Output)
 	if c.IsSet("may-stop") {
-		return mayStop(t, r, user, c.String("may-stop"), format)
+		return mayStop(t, r, user, c.StringSlice("may-stop")[0], format)
 	}
 	if t.isLimited() {
 		t.noteLimited("the proxy's own view")
@@ -115,10 +115,10 @@ const troubleHint = "see etcdops help trouble"
 
 // checkFailure is the error of a check. Its hint is the most urgent advice, for logs that only have errors.
 func checkFailure(err error, list []console.Advice, otherHint string) error {
-	if len(list) == 0 {
+	last := console.Urgent(list)
+	if last == nil {
 		return console.FailShown(console.ExitFailed, err, otherHint)
 	}
-	last := list[len(list)-1]
 	return console.FailAdvised(console.ExitFailed, err, last.Text+" "+strings.Join(last.Commands, "; "))
 }
 

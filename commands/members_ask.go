@@ -26,19 +26,28 @@ func (t *target) members(ctx context.Context, user promote.User) (*control.Membe
 		return t.membersBySources(ctx, user)
 	}
 	report, err := t.membersByControl(ctx, user)
-	switch dir := t.dataDir; {
-	case err == nil:
+	if err == nil {
 		report.Through = describeProxy(ctx, t.proxy)
 		return report, nil
-	case dir == "" || !noProxyThere(err):
-		return nil, t.env.controlFailure(ctx, dir, err)
+	}
+	if err := t.useSavedList(ctx, err); err != nil {
+		return nil, err
+	}
+	return t.membersBySources(ctx, user)
+}
+
+// useSavedList replaces a proxy that isn't running with the member list in its data directory. If there is
+// none, or the request to the proxy has failed for another reason, it returns the command's error.
+func (t *target) useSavedList(ctx context.Context, failure error) error {
+	if t.dataDir == "" || !noProxyThere(failure) {
+		return t.env.controlFailure(ctx, t.dataDir, failure)
 	}
 	if _, err := os.Stat(filepath.Join(t.dataDir, datadir.ProxyFolder, datadir.ClusterFile)); errors.Is(err, os.ErrNotExist) && !t.conf.Sources.NamesCluster() {
-		return nil, t.env.noProxyFailure(ctx, t.dataDir, "use the proxy's --data-dir, or name the cluster with --initial-cluster or --endpoints; or "+startAgain)
+		return t.env.noProxyFailure(ctx, t.dataDir, "use the proxy's --data-dir, or name the cluster with --initial-cluster or --endpoints; or "+startAgain)
 	}
 	t.env.notef("no proxy answers in %s; using the saved member list there", t.dataDir)
 	t.proxy, t.conf.Sources.PreferFile = nil, true
-	return t.membersBySources(ctx, user)
+	return nil
 }
 
 func (t *target) membersByControl(ctx context.Context, user promote.User) (*control.Members, error) {
@@ -125,12 +134,11 @@ func (t *target) measure(ctx context.Context, user promote.User, d time.Duration
 		err = control.ErrExiting
 	case isRefused:
 		return nil, console.Fail(console.ExitFailed, fmt.Errorf("get the member list: %w", err), "check --user and --password-file, or leave them out")
-	case noProxyThere(err) && t.dataDir != "" && hasVisible(filepath.Join(t.dataDir, datadir.ProxyFolder), datadir.ClusterFile):
-		t.env.notef("no proxy answers in %s; using the saved member list there", t.dataDir)
-		t.proxy, t.conf.Sources.PreferFile = nil, true
-		return t.measureBySources(ctx, user, d)
 	}
-	return nil, t.env.controlFailure(ctx, t.dataDir, err)
+	if err := t.useSavedList(ctx, err); err != nil {
+		return nil, err
+	}
+	return t.measureBySources(ctx, user, d)
 }
 
 func (t *target) measureBySources(ctx context.Context, user promote.User, d time.Duration) (*discover.Measurement, error) {

@@ -12,9 +12,6 @@ import (
 	"etcdops/discover/member"
 )
 
-// FullAlarm is member.Health.Alarm for a full database.
-const FullAlarm = "Writes fail: the database is full (alarm NOSPACE)."
-
 // Health counts the voters by status, and reports alarms and warnings of all members.
 func Health(members []MemberStatus) member.Health {
 	var h member.Health
@@ -31,13 +28,12 @@ func Health(members []MemberStatus) member.Health {
 		h.Limit = cmp.Or(h.Limit, m.limit)
 	}
 	all := Members(members)
+	h.HasLeader = len(all.With(Full))+len(all.With(Corrupt)) > 0
 	switch {
 	case len(all.WithAlarm("CORRUPT")) > 0:
 		h.Alarm = "Writes fail: members have different data (alarm CORRUPT). Reads fail too."
-	case len(all.With(Full)) > 0: // they have a leader
-		h.Alarm = FullAlarm + " Reads work."
 	case len(all.WithAlarm("NOSPACE")) > 0:
-		h.Alarm = FullAlarm
+		h.SetFull()
 	default:
 		h.Warning = warning(all)
 	}
@@ -105,7 +101,14 @@ func (ms Members) Answering() Members {
 }
 
 // Leader returns the leader of the latest term, or nil.
-func (ms Members) Leader() *MemberStatus { return leaderOf(ms) }
+func (ms Members) Leader() (leader *MemberStatus) {
+	for n, row := range ms {
+		if row.Leader && (leader == nil || row.RaftTerm > leader.RaftTerm) {
+			leader = &ms[n]
+		}
+	}
+	return leader
+}
 
 // WrongClocks returns the members whose clocks differ from ours. If several answer and all of them agree
 // with each other, it is our clock that is wrong.

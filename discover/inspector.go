@@ -233,6 +233,10 @@ func readHealth(ctx context.Context, c *clientv3.Client, m member.Member, status
 	row.Status = member.Unhealthy
 	if status != nil {
 		if row.Problem, row.Reason = statusProblem(status); row.Reason != "" {
+			if row.Problem == Full && row.Leader { // the commands that make room must know whether to log in
+				_, err := c.Get(ctx, "health", clientv3.WithSerializable())
+				row.Auth = remote.IsDenied(err)
+			}
 			return
 		}
 	}

@@ -51,7 +51,7 @@ func (l *Links) Mark(ctx context.Context, inspector *Inspector, rows []MemberSta
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.noteTrouble(rows)
-	leader := leaderOf(rows)
+	leader := Members(rows).Leader()
 	for n := range rows {
 		row := &rows[n]
 		if len(rows) == 1 || row == leader || row.Status != member.Healthy {
@@ -68,10 +68,7 @@ func (l *Links) Mark(ctx context.Context, inspector *Inspector, rows []MemberSta
 	}
 }
 
-// NotConfirmed begins the reason for LinkUnconfirmed.
-const NotConfirmed = "not confirmed that the leader can reach it"
-
-const notConfirmed = NotConfirmed + ": "
+const notConfirmed = "not confirmed that the leader can reach it: "
 
 func (l *Links) noteTrouble(rows []MemberStatus) {
 	if l.troubled == nil {
@@ -82,16 +79,6 @@ func (l *Links) noteTrouble(rows []MemberStatus) {
 			l.troubled[row.ID] = time.Now()
 		}
 	}
-}
-
-// leaderOf returns the leader of the latest term, or nil.
-func leaderOf(rows []MemberStatus) (leader *MemberStatus) {
-	for n, row := range rows {
-		if row.Leader && (leader == nil || row.RaftTerm > leader.RaftTerm) {
-			leader = &rows[n]
-		}
-	}
-	return leader
 }
 
 // whyUnreadable returns why it is useless to request the leader's metrics, or "".

@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -74,6 +72,11 @@ func (i *Inspector) Measure(ctx context.Context, list member.List, d time.Durati
 	}
 	reading.Wait()
 	slices.SortStableFunc(all, func(a, b readings) int { return cmp.Compare(a.Name, b.Name) })
+	for n, r := range all { // findings refer to members by name
+		if r.Started() && slices.ContainsFunc(list.Members, func(m member.Member) bool { return m.Name == r.Name && m.ID != r.ID && m.ID != 0 }) {
+			all[n].Name += "/" + r.ID.String()
+		}
+	}
 	measurement := compare(all, d)
 	measurement.ClusterID = list.ClusterID
 	measurement.PartialList = slices.ContainsFunc(list.Members, func(m member.Member) bool { return m.ID == 0 })
@@ -184,15 +187,4 @@ func (i *Inspector) readMetrics(ctx context.Context, m member.Member) (remote.Me
 		return nil, fmt.Errorf("%w: %s", err, hint)
 	}
 	return nil, err
-}
-
-// machineOf returns the name or address of a member's machine. Peer URLs come first, because a client
-// URL may be that of a load balancer, or localhost.
-func machineOf(m member.Member) string {
-	for _, raw := range slices.Concat(m.PeerURLs, m.ClientURLs) {
-		if u, err := url.Parse(raw); err == nil && strings.HasPrefix(u.Scheme, "http") {
-			return remote.OneLine(u.Hostname())
-		}
-	}
-	return ""
 }

@@ -101,7 +101,8 @@ func (r readings) name() string { return cmp.Or(remote.OneLine(r.Name), r.ID.Str
 
 // row returns the figures of one member. isEnough says that the cluster has made EnoughWrites.
 func (r readings) row(all []readings, d time.Duration, isEnough bool) MeasuredMember {
-	row := MeasuredMember{ID: r.ID, Name: r.name(), Host: machineOf(r.Member), Role: RoleVoter}
+	row := MeasuredMember{ID: r.ID, Name: r.name(), Role: RoleVoter}
+	row.Host, _ = member.HostPort(r.PeerURLs, r.ClientURLs)
 	if r.IsLearner || r.second["etcd_server_is_learner"] > 0 {
 		row.Role = RoleLearner
 	}

@@ -4,6 +4,7 @@
 package advice
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"strings"
@@ -40,10 +41,13 @@ func For(report *control.Members, caller Caller) []console.Advice {
 		a.Advise("To see why and what to do, run this command as root.")
 		return a.Advice
 	}
-	for _, step := range []func(){
-		a.endingCertificates, a.wrongClocks, a.nearlyFull, a.refusedCertificates, a.down, a.hanging, a.slow, a.withoutLeader,
-		a.differing, a.full, a.noQuorum,
-	} {
+	a.endingCertificates()
+	a.wrongClocks()
+	a.nearlyFull()
+	for i := range a.Advice {
+		a.Advice[i].Warning = true
+	}
+	for _, step := range []func(){a.refusedCertificates, a.unstarted, a.down, a.hanging, a.slow, a.withoutLeader, a.differing, a.full, a.noQuorum} {
 		step()
 	}
 	return a.Advice
@@ -78,7 +82,7 @@ func (a *adviser) refusedCertificates() {
 	if refused := a.all.With(discover.ItsCertificate); len(refused) > 0 {
 		var commands []string
 		for _, m := range refused {
-			if host, port := hostPort(m.ClientURLs); port != "" {
+			if host, port := member.HostPort(m.ClientURLs); port != "" {
 				commands = append(commands, console.Quote("openssl", "s_client", "-connect", net.JoinHostPort(host, port))+
 					" </dev/null 2>&1 | openssl x509 -noout -issuer -dates -ext subjectAltName")
 			}
@@ -95,15 +99,23 @@ func (a *adviser) refusedCertificates() {
 	}
 }
 
+func (a *adviser) unstarted() {
+	for _, m := range a.all.Voters() {
+		if host, _ := member.HostPort(m.PeerURLs); m.Status == member.Unstarted {
+			a.Advise("Start etcd for the new member on " + cmp.Or(host, "its machine") + ": the quorum already counts it.")
+		}
+	}
+}
+
 // down is for members that don't run or can't be reached. Without a quorum, noQuorum says which to start.
 func (a *adviser) down() {
-	if stopped := a.all.With(discover.Stopped); len(stopped) > 0 && !a.lacksQuorum() {
+	if stopped := a.all.With(discover.Stopped); len(stopped) > 0 && !a.report.Health.LacksQuorum() {
 		a.Advise("Start etcd on "+machines(stopped)+". Its log there says why it has stopped; if it hasn't, check the firewall:", showLog)
 	}
-	if silent := a.all.With(discover.NoConnection); len(silent) > 0 && (!a.lacksQuorum() || a.report.Health.Answering == 0) {
-		host, port := hostPort(silent[0].ClientURLs)
+	if silent := a.all.With(discover.NoConnection); len(silent) > 0 && (!a.report.Health.LacksQuorum() || a.report.Health.Answering == 0) {
+		host, port := member.HostPort(silent[0].ClientURLs)
 		a.Advise(fmt.Sprintf("Check that %s %s up, and that no firewall blocks port %s:", machines(silent), english.PluralWord(len(silent), "is", "are"), port),
-			console.Quote("ping", "-c", "3", host))
+			console.Quote("ping", "-c", "3", cmp.Or(host, "localhost")))
 	}
 }
 
@@ -115,22 +127,22 @@ func (a *adviser) hanging() {
 	if len(hanging) == 0 {
 		return
 	}
-	then := "Restart it, unless it is being defragmented:"
-	if a.lacksQuorum() { // it serves no clients before the cluster has stored its URLs
-		then = "If it was just started, it is waiting for a quorum:"
+	otherwise := "Otherwise, restart it, unless it is being defragmented:"
+	if a.report.Health.LacksQuorum() { // it serves no clients before the cluster has stored its URLs
+		otherwise = "If it was just started, it is waiting for a quorum:"
 	}
-	a.Advise("On "+machines(hanging)+", see whether etcd is suspended (STAT is T) or waits for its disk (D). "+then, "ps -C etcd,etcdops -o pid,stat,comm")
+	a.Advise("On "+machines(hanging)+", see whether etcd waits for its disk (STAT is D) or is suspended (T; kill -CONT continues it). "+otherwise, "ps -C etcd,etcdops -o pid,stat,comm")
 }
 
 func (a *adviser) slow() {
-	if slow := a.all.With(discover.Slow); len(slow) > 0 && !a.lacksQuorum() {
+	if slow := a.all.With(discover.Slow); len(slow) > 0 && !a.report.Health.LacksQuorum() {
 		a.Advise("Check the disk and the network of "+machines(slow)+". This shows which of them is slow:", a.members("--measure", "10s"))
 	}
 }
 
 func (a *adviser) withoutLeader() {
 	without := a.all.With(discover.NoLeader)
-	if len(without) == 0 || a.lacksQuorum() {
+	if len(without) == 0 || a.report.Health.LacksQuorum() {
 		return
 	}
 	from, whom := without, "the leader"
@@ -141,7 +153,7 @@ func (a *adviser) withoutLeader() {
 	}
 	var commands []string
 	for _, m := range to {
-		if host, port := hostPort(m.PeerURLs); port != "" {
+		if host, port := member.HostPort(m.PeerURLs); port != "" {
 			commands = append(commands, console.Quote("nc", "-vz", "-w", "3", host, port))
 		}
 	}
@@ -151,6 +163,8 @@ func (a *adviser) withoutLeader() {
 func (a *adviser) differing() {
 	odd := a.all.With(discover.DataDiffers)
 	switch answering := a.all.Answering(); {
+	case len(odd) > 0 && 2*len(odd) < len(answering) && !MayStop(a.all, odd[0]).MayStop:
+		a.Advise("Don't stop " + odd.Names("or") + " before the other members are healthy, or writes fail. Then see etcdops help data-differs")
 	case len(odd) > 0 && 2*len(odd) < len(answering):
 		a.Advise("Stop etcd on " + machines(odd) + ", keep a copy of its data, and replace the member: see etcdops help data-differs")
 	case len(odd) > 0 || len(a.all.WithAlarm("CORRUPT")) > 0:
@@ -168,18 +182,8 @@ func machines(members discover.Members) string {
 }
 
 func machine(m discover.MemberStatus) string {
-	if host, _ := hostPort(append(m.PeerURLs[:len(m.PeerURLs):len(m.PeerURLs)], m.ClientURLs...)); host != "" && !strings.HasPrefix(m.Name, host) {
+	if host, _ := member.HostPort(m.PeerURLs, m.ClientURLs); host != "" && !strings.HasPrefix(m.Name, host) {
 		return m.Name + " (" + host + ")"
 	}
 	return m.Name
-}
-
-// hostPort returns the address in the first URL that isn't a unix socket, or "".
-func hostPort(urls []string) (host, port string) {
-	for _, raw := range urls {
-		if u, err := member.ParseURL(raw); err == nil && strings.HasPrefix(u.Scheme, "http") && !strings.HasPrefix(u.Hostname(), "-") {
-			return u.Hostname(), u.Port()
-		}
-	}
-	return "", ""
 }

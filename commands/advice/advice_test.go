@@ -81,9 +81,13 @@ func TestFor(t *testing.T) {
 			members: cluster(stopped, stopped, stopped, survivor(0, 8), survivor(0, 9)),
 			want:    "m5 has the newest data (1 revision more than m4): see etcdops help no-quorum",
 		},
-		"equal survivors, and one hangs": {
+		"a survivor doesn't answer": {
 			members: cluster(stopped, stopped, unreachable(discover.Hangs), survivor(5, 5), survivor(5, 5)),
-			want:    "Start etcd on m1 or m2. If m1, m2 and m3 are lost, m4 has the newest data (the same as m5): see etcdops help no-quorum",
+			want:    "Start etcd on m1 or m2. If they are lost, the newest data is unknown while m3 can't be asked: see etcdops help no-quorum",
+		},
+		"equal survivors": {
+			members: cluster(stopped, stopped, survivor(5, 5), survivor(5, 5)),
+			want:    "Start etcd on m1 or m2. If they are lost, m3 has the newest data (the same as m4): see etcdops help no-quorum",
 		},
 		"a learner is no survivor": {
 			members: cluster(stopped, func(m *discover.MemberStatus) { survivor(5, 5)(m); learner(m) }),
@@ -92,6 +96,28 @@ func TestFor(t *testing.T) {
 		"this machine may be cut off": {
 			members: cluster(unreachable(discover.NoConnection), unreachable(discover.NoConnection)),
 			want:    "Check that m1 (10.0.0.1) and m2 (10.0.0.2) are up, and that no firewall blocks port 2379:\nping -c 3 10.0.0.1",
+		},
+		"added, but never started": {
+			members: cluster(survivor(5, 5), func(m *discover.MemberStatus) { unreachable("")(m); m.Status = member.Unstarted }),
+			want:    "Start etcd for the new member on 10.0.0.2: the quorum already counts it.",
+		},
+		"full, with a leader that can't be reached from here": {
+			members: cluster(stopped, full(fine), stopped),
+			want:    "etcdctl alarm disarm --endpoints https://10.0.0.2:2379 --cacert '/my ca.crt'",
+		},
+		"a learner can't be defragmented": {
+			members: cluster(full(fine), full(learner)),
+			want:    "etcdctl defrag --command-timeout 10m --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'\netcdctl alarm disarm --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
+		},
+		"the quorum needs the member that differs": {
+			members: cluster(fine, fine, func(m *discover.MemberStatus) { m.Problem = discover.DataDiffers }, stopped, stopped),
+			want:    "Don't stop m3 before the other members are healthy, or writes fail. Then see etcdops help data-differs",
+		},
+		"a host stays text": {
+			members: cluster(fine, fine, func(m *discover.MemberStatus) {
+				m.ClockOffset, m.PeerURLs, m.ClientURLs = 5, []string{"http://a%C2%9B2J:2380"}, []string{"http://-f:2379"}
+			}),
+			want: "On m3, the clock is 5s ahead of this machine's. Check there that it is synchronized:\ntimedatectl",
 		},
 		"another cluster answers": {members: cluster(restored, restored, stopped)},
 		"nobody has a leader": {
@@ -143,6 +169,7 @@ func TestMayStop(t *testing.T) {
 	}{
 		{cluster(fine, fine, fine), "true [] m1 and m3 are healthy and have all the data"},
 		{cluster(fine, stopped, fine), "true [] m1 and m3 are healthy and have all the data"},
+		{cluster(survivor(50000, 1), func(m *discover.MemberStatus) { m.Leader = true }, fine, fine, fine), "true [] m3, m4 and m5 are healthy and have all the data. But m1 is unhealthy (why). m2 is the leader: if several must stop, stop it last"},
 		{cluster(fine, fine, stopped), "false [m3] m3 is unreachable (why)"},
 		{cluster(fine, fine, behind), "false [m3] m3 is 48,121 entries behind"},
 		{cluster(fine, fine, unhealthy(discover.Slow, 49990, 1)), "false [m3] m3 is 10 entries behind"},
@@ -152,6 +179,7 @@ func TestMayStop(t *testing.T) {
 		{cluster(fine, fine, fine, stopped), "false [m4] m4 is unreachable (why)"},
 		{cluster(fine, fine, fine, fine, stopped), "true [] m1, m3 and m4 are healthy and have all the data. But m5 is unreachable (why)"},
 		{cluster(fine, fine, fine, behind, stopped), "false [m4 m5] m4 is 48,121 entries behind; m5 is unreachable (why)"},
+		{cluster(full(fine), full(fine), full(func(m *discover.MemberStatus) { m.RaftAppliedIndex -= 200 })), "false [m3] m3 is 200 entries behind"},
 		{cluster(full(fine), full(fine), full(fine)), "true [] m1 and m3 have a leader and all the data"},
 	} {
 		stop := MayStop(test.members, test.members[1])

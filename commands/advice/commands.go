@@ -43,8 +43,8 @@ func (a *adviser) etcdctl(to discover.Members, args []string, flags ...flag) str
 		flags = append(flags, flag{"endpoints", clientURL(m)}) // a list couldn't continue in the next line
 	}
 	flags = append(flags, a.tlsFlags(to)...)
-	if slices.ContainsFunc(to, func(m discover.MemberStatus) bool { return m.Certificate != nil && m.Certificate.OtherName }) {
-		flags = append(flags, flag{"insecure-skip-tls-verify", "true"}) // etcdctl can't expect another name
+	if slices.ContainsFunc(to, hasOtherName) {
+		flags = append(flags, flag{"insecure-skip-tls-verify", "true"})
 	}
 	if _, hasUser := a.variable("user"); !hasUser && (a.User != "" || slices.ContainsFunc(a.all, func(m discover.MemberStatus) bool { return m.Auth })) {
 		flags = append(flags, flag{"user", cmp.Or(a.User, "root")})
@@ -70,6 +70,10 @@ func (a *adviser) etcdctl(to discover.Members, args []string, flags ...flag) str
 		words = slices.Concat([]string{"env"}, unset, words)
 	}
 	return console.Quote(words...)
+}
+
+func hasOtherName(m discover.MemberStatus) bool {
+	return m.Certificate != nil && m.Certificate.OtherName
 }
 
 func variableOf(flag string) string {

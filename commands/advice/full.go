@@ -21,18 +21,23 @@ func (a *adviser) nearlyFull() {
 // full is for the alarm NOSPACE. Compacting frees space in the file, defragmenting makes the file smaller, and
 // the alarm stays until it is disarmed.
 func (a *adviser) full() {
-	if !strings.HasPrefix(a.report.Health.Alarm, discover.FullAlarm) || a.lacksQuorum() {
+	if !a.report.Health.Full || a.report.Health.LacksQuorum() {
 		return
 	}
-	members := a.all.Where(func(m *discover.MemberStatus) bool { return m.DBSize > 0 })
+	members := a.all.Voters().Where(func(m *discover.MemberStatus) bool { return m.DBSize > 0 })
 	if len(members) == 0 {
 		a.Advise("To see the sizes and the commands that make room, log in:", a.members("--user", "root"))
 		return
 	}
+	if learners := a.all.Answering().Where(func(m *discover.MemberStatus) bool { return m.Role == discover.RoleLearner }); len(learners) > 0 {
+		a.Advise("etcd doesn't defragment learners. If the alarm returns, remove " + learners.Names("and") + " from the cluster, and add it again later.")
+	}
+	if slices.ContainsFunc(members, hasOtherName) {
+		a.Advise("etcdctl can't expect another name than the URL's, so these commands don't verify the members' certificates. Only use them in a network that you trust.")
+	}
 	largest := slices.MaxFunc(members, func(a, b discover.MemberStatus) int { return cmp.Compare(a.DBSize, b.DBSize) })
 	free := uint64(max(largest.DBSize-largest.DBInUse, 0))
-	voter := members.Voters()[:min(len(members.Voters()), 1)]
-	disarm := a.etcdctl(voter, []string{"alarm", "disarm"})
+	disarm := a.etcdctl(members[:1], []string{"alarm", "disarm"})
 	order, names := defragOrder(members)
 	defrag := a.etcdctl(order, []string{"defrag"}, flag{"command-timeout", "10m"})
 
@@ -50,8 +55,7 @@ func (a *adviser) full() {
 			text = "If you have already made room, only run the last command. " + text
 		}
 		// The member that is defragmented first must have finished.
-		first := order.Voters()[:len(voter)]
-		compact := a.etcdctl(first, []string{"compact", strconv.FormatInt(largest.Revision, 10), "--physical"}, flag{"command-timeout", "10m"})
+		compact := a.etcdctl(order[:1], []string{"compact", strconv.FormatInt(largest.Revision, 10), "--physical"}, flag{"command-timeout", "10m"})
 		a.Advise("If the keys themselves fill it, see etcdops help database-full")
 		a.Advise(text, compact, defrag, disarm)
 	}

@@ -12,9 +12,13 @@ import (
 	"etcdops/discover/member"
 )
 
-// mostBehind is how many entries a member may still have to apply. With more, etcd refuses new writes at that
-// member (server/etcdserver/v3_server.go, maxGapBetweenApplyAndCommitIndex).
-const mostBehind = 5000
+// The members aren't asked at the same moment, so their indexes may differ by this many entries.
+const (
+	// With more, etcd refuses new writes at that member (server/etcdserver/v3_server.go, maxGapBetweenApplyAndCommitIndex).
+	mostBehind = 5000
+	// With a full database, no read confirms that a member has the data, but the log grows slowly.
+	mostBehindIfFull = 100
+)
 
 // Stop is the answer to "proxy members --may-stop".
 type Stop struct {
@@ -56,6 +60,9 @@ func MayStop(all discover.Members, m discover.MemberStatus) Stop {
 		if len(reasons) > 0 {
 			stop.Reason += ". But " + strings.Join(reasons, "; ")
 		}
+		if m.Leader {
+			stop.Reason += ". " + m.Name + " is the leader: if several must stop, stop it last"
+		}
 	}
 	return stop
 }
@@ -68,7 +75,7 @@ func whyNotReady(m discover.MemberStatus, leader *discover.MemberStatus) string 
 		behind = int64(leader.RaftIndex) - int64(m.RaftAppliedIndex)
 	}
 	switch {
-	case behind > mostBehind, behind > 0 && m.Problem == discover.Slow:
+	case behind > mostBehind, behind > 0 && m.Problem == discover.Slow, behind > mostBehindIfFull && m.Problem == discover.Full:
 		return "is " + console.Counted(behind, "entry") + " behind"
 	case m.Problem == discover.DataDiffers:
 		return "has other data than the rest"

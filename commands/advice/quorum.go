@@ -12,25 +12,32 @@ import (
 	"etcdops/discover/member"
 )
 
-// lacksQuorum reports whether writes fail because too few voters answer.
-func (a *adviser) lacksQuorum() bool {
-	h := a.report.Health
-	return h.Voters > 0 && h.Healthy == 0 && h.Answering < h.Quorum()
-}
-
 // noQuorum says which members to start, and from which one to recover if they are lost.
 func (a *adviser) noQuorum() {
-	if !a.lacksQuorum() {
+	if !a.report.Health.LacksQuorum() {
 		return
 	}
 	h, voters := a.report.Health, a.all.Voters()
-	missing := voters.Where(func(m *discover.MemberStatus) bool { return m.Status != member.Unhealthy })
+	missing := voters.Where(func(m *discover.MemberStatus) bool {
+		return m.Status != member.Unhealthy && m.Status != member.Unstarted
+	})
 	toStart := missing.Where(func(m *discover.MemberStatus) bool {
 		return m.Problem == discover.Stopped || m.Problem == discover.NoConnection && h.Answering > 0
 	})
 	// If nothing shows that members are gone, the fault may be this machine's. If another cluster answers, they were restored.
-	if h.Answering+len(toStart) == 0 || slices.ContainsFunc(missing, func(m discover.MemberStatus) bool { return m.OtherClusterID != 0 }) {
+	if len(missing) == 0 || h.Answering+len(toStart) == 0 || slices.ContainsFunc(missing, func(m discover.MemberStatus) bool { return m.OtherClusterID != 0 }) {
 		return
+	}
+	// A member that was restarted without a quorum seems to hang.
+	silent := missing.With(discover.Hangs)
+	missing = missing.Where(func(m *discover.MemberStatus) bool { return m.Problem != discover.Hangs })
+	if len(missing) == 0 {
+		a.Advise("If " + silent.Names("and") + " can't be brought back, see etcdops help no-quorum")
+		return
+	}
+	choice := newest(voters.Answering())
+	if len(silent) > 0 {
+		choice = "the newest data is unknown while " + silent.Names("and") + " can't be asked: "
 	}
 	start, lost := "", missing.Names("and")+" "+english.PluralWord(len(missing), "is", "are")
 	switch needed := h.Quorum() - h.Answering; {
@@ -45,7 +52,7 @@ func (a *adviser) noQuorum() {
 	if len(toStart) == len(missing) {
 		lost = english.PluralWord(len(missing), "it is", "they are")
 	}
-	a.Advise(fmt.Sprintf("%sIf %s lost, %ssee etcdops help no-quorum", start, lost, newest(voters.Answering())))
+	a.Advise(fmt.Sprintf("%sIf %s lost, %ssee etcdops help no-quorum", start, lost, choice))
 }
 
 // newest says which survivor has the newest data. Without a quorum nobody can log in, so with auth only the

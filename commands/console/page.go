@@ -37,12 +37,23 @@ type Page struct {
 // Advice says what to do about one problem.
 type Advice struct {
 	Text     string   `json:"text"`
-	Commands []string `json:"commands"` // for a shell: see Quote
+	Commands []string `json:"commands"`          // for a shell: see Quote
+	Warning  bool     `json:"warning,omitempty"` // nothing fails because of it yet
+}
+
+// Urgent returns the last advice that isn't a warning, or nil.
+func Urgent(list []Advice) *Advice {
+	for i, a := range slices.Backward(list) {
+		if !a.Warning {
+			return &list[i]
+		}
+	}
+	return nil
 }
 
 // Advise adds to Advice.
 func (p *Page) Advise(text string, commands ...string) {
-	p.Advice = append(p.Advice, Advice{OneLine(text), append([]string{}, commands...)})
+	p.Advice = append(p.Advice, Advice{Text: OneLine(text), Commands: append([]string{}, commands...)})
 }
 
 type note struct {

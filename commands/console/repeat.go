@@ -66,7 +66,7 @@ func (c *Console) Wait(ctx context.Context, limit time.Duration, attempt Attempt
 		if !sleep(limited, waitInterval) {
 			break
 		}
-		if next := c.record(limited, attempt); next.err == nil || limited.Err() == nil {
+		if next := c.record(limited, attempt); limited.Err() == nil { // otherwise, answers may be missing
 			last = next
 		}
 	}

@@ -178,6 +178,8 @@ func markUsed(members []discover.MemberStatus, endpoints []admin.Endpoint) {
 			switch {
 			case e.Used:
 				m.Used = true
+			case m.Status == member.Healthy && m.AnsweredAt == e.URL && strings.HasPrefix(e.Why, "dial "):
+				why = append(why, "it has just come back, and the proxy uses it after its next check")
 			case e.Reason == admin.Unreachable && m.Reason != "" && m.Fallback == "": // m.Reason says the same
 			case e.Foreign != 0 && e.Reason != admin.Unreachable && !e.Fallback:
 				m.Reason = "" // the reason is about a member of another cluster

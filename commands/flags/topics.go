@@ -38,13 +38,17 @@ func nearTopic(word string) string {
 
 // printTopic prints a topic's section. Its lines are already short enough for a terminal.
 func (h help) printTopic(name string) {
-	for line := range strings.Lines(markdownSection(docs.Trouble, topics[name])) {
+	section := markdownSection(docs.Trouble, topics[name])
+	for line := range strings.Lines(section) {
 		if line = strings.TrimSuffix(line, "\n"); strings.HasPrefix(line, "#") {
 			line = h.Out.Strong.Sprint(strings.TrimLeft(line, "# "))
 		} else if !strings.HasPrefix(line, "    ") { // commands are printed as they are
 			line = plainText(line)
 		}
 		fmt.Fprintln(h.Stdout, line)
+	}
+	if h.StdoutWidth > 0 && strings.Count(section, "\n") >= 23 { // its beginning may have left the screen
+		fmt.Fprintln(h.Stdout, "\n"+h.Out.Faint.Sprint("To read this from the top: etcdops help "+name+" | less"))
 	}
 }
 

@@ -30,6 +30,7 @@ func MeasurePage(p console.Palette, m *discover.Measurement) console.Page {
 		}
 		table.Add(row.Name, role, latencyCell(p, row.LogWrite), latencyCell(p, row.DBCommit), countCell(row.SlowApplies), countCell(row.LateHeartbeats),
 			tripsCell(row.ToPeers), operations(row.LogWrite), operations(row.DBCommit), row.Host, row.ID)
+		page.Lines = append(page.Lines, strings.Join(table.Rows[len(table.Rows)-1], "\t")+"\n")
 		page.Note(row.Name, row.Reason)
 		if m.Enough && len(m.Findings) == 0 {
 			noteDoubt(&page, row.Name, "log writes", row.LogWrite, discover.LogWriteLimit)

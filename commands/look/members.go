@@ -45,7 +45,7 @@ func NewMembers(answers *control.Members, caller advice.Caller) *Members {
 	r.Members.Members, r.Health = rows, discover.Health(rows)
 	knowsAlarms := slices.ContainsFunc(rows, func(m discover.MemberStatus) bool { return m.DBSize != discover.DBSizeUnknown })
 	if at := r.RefusedAsFull; at != nil && time.Since(*at) < refusalCounts && !knowsAlarms && r.Health.Writable() {
-		r.Health.Alarm, r.Health.Warning = discover.FullAlarm+" Reads work.", ""
+		r.Health.SetFull()
 	}
 	if r.Writes = r.Health.Writable(); r.Writes {
 		r.WritesFailSince = nil
@@ -125,16 +125,14 @@ func statusCell(c *console.Console, m *discover.MemberStatus) string {
 // note adds what the table doesn't say about these members.
 func (r *Members) note(c *console.Console, page *console.Page, members discover.Members, format string) {
 	for _, m := range members {
-		if m.Problem == discover.Full && r.Health.String() == r.Health.Alarm {
+		if m.Problem == discover.Full && r.Health.Full {
 			m.Reason = "" // it is the verdict
 		}
 		if m.NeedsUser && m.Status == member.Healthy {
 			m.Reason += ": run etcdops proxy members --user NAME"
 		}
-		if m.PeerLink == discover.LinkUnconfirmed && format != console.FormatWide { // no sign of a problem: one short line at most
-			if m.PeerLinkReason = discover.NotConfirmed; m.NeedsUser || len(r.Advice) > 0 {
-				m.PeerLinkReason = ""
-			}
+		if m.PeerLink == discover.LinkUnconfirmed && format != console.FormatWide {
+			m.PeerLinkReason = "" // there is no sign of a problem
 		}
 		for _, text := range []string{m.Reason, m.Why, m.Skew, m.PeerLinkReason} {
 			page.Note(m.Name, text)

@@ -23,7 +23,7 @@ func CheckModes(c *cli.Context, conditions ...string) error {
 	var modes []string
 	hasCondition := false
 	for _, name := range append(conditions, "watch", "measure") {
-		if c.IsSet(name) && c.Value(name) != false {
+		if c.IsSet(name) && !isOff(c.Value(name)) {
 			modes, hasCondition = append(modes, "--"+name), hasCondition || name != "watch" && name != "measure"
 		}
 	}
@@ -36,6 +36,11 @@ func CheckModes(c *cli.Context, conditions ...string) error {
 		return console.UsageError("for example: --wait 5m", "--wait must not be negative")
 	}
 	return nil
+}
+
+func isOff(value any) bool {
+	on, isSwitch := value.(bool)
+	return isSwitch && !on
 }
 
 // Repeat runs an attempt once, or as often as --wait or --watch say.

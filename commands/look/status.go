@@ -12,6 +12,7 @@ import (
 	"etcdops/commands/simple"
 	"etcdops/discover"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/proxy/admin"
 )
 
@@ -39,7 +40,7 @@ type Status struct {
 func (r *Status) Summarize(discoverCommand string) {
 	r.Ready, r.Writes = len(r.Status.NotReady) == 0, r.Cluster.Writes
 	r.Health, r.WritesFailSince, r.Source = r.Cluster.Health, r.Cluster.WritesFailSince, r.Cluster.Source
-	if r.Advice = append([]console.Advice{}, r.Cluster.Advice...); !r.Ready && len(r.Advice) == 0 && !r.Limited {
+	if r.Advice = append([]console.Advice{}, r.Cluster.Advice...); !r.Ready && console.Urgent(r.Advice) == nil && !r.Limited {
 		r.Advice = append(r.Advice, console.Advice{Text: "To see each step of the search for the cluster:", Commands: []string{discoverCommand}})
 	}
 }
@@ -103,7 +104,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	}
 	certificates := console.Table{Wide: []string{"CERTIFICATE", "SUBJECT", "EXPIRES"}}
 	for _, cert := range stats.Certificates {
-		certificates.Add(cmp.Or(cert.Member, cert.Use), cert.Subject, cert.NotAfter.UTC().Format(time.DateOnly))
+		certificates.Add(remote.Printable(cmp.Or(cert.Member, cert.Use)), cert.Subject, cert.NotAfter.UTC().Format(time.DateOnly))
 	}
 	page.Tables = []console.Table{members, results, counters, certificates}
 	return page

@@ -26,6 +26,9 @@ type Health struct {
 	Warning   string `json:"warning,omitempty"` // what may stop writes later
 	Differs   string `json:"differs,omitempty"` // says which members have other data than the rest
 
+	Full      bool `json:"-"` // the alarm is NOSPACE
+	HasLeader bool `json:"-"` // a member with an alarm has one, although it isn't healthy
+
 	CutOff      int `json:"cut_off,omitempty"`     // healthy voters that the leader can't reach at their peer URLs
 	Unconfirmed int `json:"unconfirmed,omitempty"` // healthy voters for which that is unknown
 
@@ -57,6 +60,19 @@ func (h Health) IsGood() bool {
 // Quorum returns how many voters are needed for writes.
 func (h Health) Quorum() int { return h.Voters/2 + 1 }
 
+// LacksQuorum reports whether writes fail because too few voters answer.
+func (h Health) LacksQuorum() bool {
+	return h.Voters > 0 && h.Healthy == 0 && !h.HasLeader && h.Answering < h.Quorum()
+}
+
+// SetFull records the alarm NOSPACE.
+func (h *Health) SetFull() {
+	h.Full, h.Alarm, h.Warning = true, "Writes fail: the database is full (alarm NOSPACE).", ""
+	if h.HasLeader || h.Healthy > 0 {
+		h.Alarm += " Reads work."
+	}
+}
+
 // String returns the verdict. If writes fail, it begins with that and the reason.
 func (h Health) String() string {
 	good := h.Healthy - h.CutOff
@@ -76,7 +92,7 @@ func (h Health) String() string {
 		text = cmp.Or(h.Alarm, "Writes fail.") + " " + h.Limit
 	case h.Answering == 0:
 		return "Writes fail: no member can be reached from here. Reads fail too."
-	case h.Healthy == 0 && h.Answering < h.Quorum():
+	case h.LacksQuorum():
 		return fmt.Sprintf("Writes fail: %d of %d members %s, and %d are needed.", h.Answering, h.Voters, english.PluralWord(h.Answering, "answers", "answer"), h.Quorum())
 	case h.Alarm != "":
 		return h.Alarm

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -134,4 +135,18 @@ func IsOwnAddress(ip net.IP) bool {
 		n, ok := a.(*net.IPNet)
 		return ok && n.IP.Equal(ip)
 	})
+}
+
+// plainHost matches the names and addresses that are safe on a screen and as a program's argument.
+var plainHost = regexp.MustCompile(`^[\w:][\w.:%-]*$`)
+
+// HostPort returns the address in the first of the URLs that has one, or "". For a member's machine, pass its
+// peer URLs first, because a client URL may be that of a load balancer, or localhost.
+func HostPort(urls ...[]string) (host, port string) {
+	for _, raw := range slices.Concat(urls...) {
+		if u, err := ParseURL(raw); err == nil && strings.HasPrefix(u.Scheme, "http") && plainHost.MatchString(u.Hostname()) {
+			return u.Hostname(), u.Port()
+		}
+	}
+	return "", ""
 }
