@@ -62,9 +62,11 @@ func startRigWith(t *testing.T, change func(r *Relay), urls ...string) *rig {
 	if change != nil {
 		change(r)
 	}
-	var wg sync.WaitGroup
+	var wg, running sync.WaitGroup
 	ready := make(chan struct{})
-	wg.Go(func() { r.Run(ctx, ready) })
+	runCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	running.Go(func() { r.Run(runCtx, ready) })
+	t.Cleanup(func() { stop(); running.Wait() }) // as in a server: after the connections, which may still start tasks
 	<-ready
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
