@@ -161,7 +161,7 @@ func (in screenCluster) cluster() *look.Members {
 
 func (in screenCluster) report() *look.Status {
 	r := &look.Status{Process: "etcdops.service", DataDir: "/var/lib/etcdops"}
-	defer r.Summarize("etcdops proxy discover")
+	defer r.Summarize("")
 	r.Status = admin.Status{PID: 812, Mode: "on", ListenClientURLs: []string{"http://127.0.0.1:2379"}, Started: time.Now().Add(-12 * 24 * time.Hour)}
 	if len(in.members) == 0 {
 		r.Status.NotReady = []string{"no member reached: http://127.0.0.1:2380: connection refused"}

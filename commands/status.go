@@ -63,7 +63,7 @@ func runProxyStatus(ctx context.Context, env *Env, c *cli.Context) (err error) {
 		return err
 	}
 	r.Unit, r.DataDir, r.Process = t.proxy.Unit, t.proxy.DataDir, processName(&control.Registration{PID: r.Status.PID, Unit: t.proxy.Unit})
-	r.Summarize("etcdops proxy discover" + forDataDir(t.dataDir))
+	r.Summarize(forDataDir(t.dataDir))
 	if t.isLimited() {
 		t.noteLimited("the proxy's counters")
 	}

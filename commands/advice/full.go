@@ -33,7 +33,7 @@ func (a *adviser) full() {
 		a.Advise("etcd doesn't defragment learners. If the alarm returns, remove " + learners.Names("and") + " from the cluster, and add it again later.")
 	}
 	if slices.ContainsFunc(members, hasOtherName) {
-		a.Advise("etcdctl can't expect another name than the URL's, so these commands don't verify the members' certificates. Only use them in a network that you trust.")
+		a.Advise("The members' certificates aren't valid for their URLs, so these commands don't verify them. Only use them in a network that you trust.")
 	}
 	largest := slices.MaxFunc(members, func(a, b discover.MemberStatus) int { return cmp.Compare(a.DBSize, b.DBSize) })
 	free := uint64(max(largest.DBSize-largest.DBInUse, 0))
@@ -56,7 +56,7 @@ func (a *adviser) full() {
 		}
 		// The member that is defragmented first must have finished.
 		compact := a.etcdctl(order[:1], []string{"compact", strconv.FormatInt(largest.Revision, 10), "--physical"}, flag{"command-timeout", "10m"})
-		a.Advise("If the keys themselves fill it, see etcdops help database-full")
+		a.Advise("If these steps don't free enough space, see etcdops help database-full")
 		a.Advise(text, compact, defrag, disarm)
 	}
 }

@@ -68,7 +68,7 @@ func MayStop(all discover.Members, m discover.MemberStatus) Stop {
 }
 
 // whyNotReady returns why the cluster can't rely on a voter, or "". A healthy member has served a linearizable
-// read, for which it needs all the data. A full database doesn't count, because a restart with a higher quota cures it.
+// read, for which it needs all the data. A full database doesn't count, because a restart with a higher quota fixes it.
 func whyNotReady(m discover.MemberStatus, leader *discover.MemberStatus) string {
 	behind := int64(0)
 	if leader != nil && m.RaftAppliedIndex != 0 {

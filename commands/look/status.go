@@ -34,20 +34,28 @@ type Status struct {
 	Member  string  `json:"-"` // the name of this machine's member, if it has replaced the proxy
 	Process string  `json:"-"` // the unit or the process ID
 	DataDir string  `json:"-"` // unlike Status.DataDir, it is valid in this process's folder
+
+	dataDirFlag string
 }
 
-// Summarize sets the fields that follow from the report and the cluster. discoverCommand shows the proxy's search.
-func (r *Status) Summarize(discoverCommand string) {
+// Summarize sets the fields that follow from the report and the cluster. dataDirFlag selects the same
+// proxy in other commands; it is "", or begins with a space.
+func (r *Status) Summarize(dataDirFlag string) {
+	r.dataDirFlag = dataDirFlag
 	r.Ready, r.Writes = len(r.Status.NotReady) == 0, r.Cluster.Writes
 	r.Health, r.WritesFailSince, r.Source = r.Cluster.Health, r.Cluster.WritesFailSince, r.Cluster.Source
 	if r.Advice = append([]console.Advice{}, r.Cluster.Advice...); !r.Ready && console.Urgent(r.Advice) == nil && !r.Limited {
-		r.Advice = append(r.Advice, console.Advice{Text: "To see each step of the search for the cluster:", Commands: []string{discoverCommand}})
+		r.Advice = append(r.Advice, console.Advice{Text: "To see each step of the search for the cluster:", Commands: []string{"etcdops proxy discover" + dataDirFlag}})
 	}
 }
 
 // Page returns the screen for a format.
 func (r *Status) Page(c *console.Console, format string) console.Page {
 	page, stats := console.Page{Verdict: r.verdict(c.Out), Lines: simple.Status(&r.Report), Advice: r.Advice}, &r.Stats
+	if last := console.Urgent(r.Advice); c.StdoutWidth > 0 && r.Health.Full && last != nil && len(last.Commands) > 2 {
+		page.Advice = nil // with the counters, these commands would push the verdict off 24 rows
+		page.Advise("To see the commands that make room:", "etcdops proxy members"+r.dataDirFlag)
+	}
 	AddOrigin(c, &page, r.origin())
 	page.Note("", r.Promotion)
 	if r.Member != "" || r.Limited {
