@@ -175,9 +175,9 @@ func (d *Director) newEndpoint(m member.Member, raw string, others []*Endpoint) 
 	}
 	e.d, e.member, e.ClusterID, e.MemberID, e.MemberName = d, m, m.ClusterID, m.ID, m.Name
 	e.Host = cmp.Or(m.ServerName, e.Host)
-	e.Answers, e.Bytes = &stats.Answers{}, &socket.Bytes{}
+	e.Answers, e.Latency, e.Bytes = &stats.Answers{}, &stats.Latency{}, &socket.Bytes{}
 	if i := slices.IndexFunc(others, func(o *Endpoint) bool { return o.sameMember(m) }); i >= 0 {
-		e.Answers, e.Bytes = others[i].Answers, others[i].Bytes
+		e.Answers, e.Latency, e.Bytes = others[i].Answers, others[i].Latency, others[i].Bytes
 	}
 	e.health.Store(int32(reachable))
 	e.request = make(chan struct{}, 1)

@@ -26,6 +26,7 @@ type Endpoint struct {
 
 	// All endpoints of a member share these counters.
 	Answers *stats.Answers // of the member's responses
+	Latency *stats.Latency // of the member's responses
 	Bytes   *socket.Bytes  // on the connections to the member
 
 	d             *Director

@@ -151,6 +151,7 @@ func (a *attempt) receive() (open bool, err error) {
 		_, _ = io.CopyN(io.Discard, &a.response, replayLimit) // so that the connection can be reused
 		return false, director.ErrLoop
 	}
+	a.countLatency()
 	return a.relay()
 }
 

@@ -285,7 +285,9 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 		return x.refuse(no), true
 	case errors.Is(err, errClientLeft) || isRefused || x.cc.closed.Load():
 		a.count(0)
-		x.countLeft(a.begun)
+		if x.countLeft(a.begun) {
+			a.countLatency() // otherwise, the slowest requests would be missing
+		}
 		return false, true
 	case errors.Is(err, director.ErrLoop):
 		e.LoopDetected()
@@ -353,19 +355,6 @@ func (x *exchange) nobodyLeft(t *retryState) (open bool) {
 		return x.replyJSON(http.StatusBadGateway, fmt.Sprintf("the request was not sent to %s: %v", t.onlyGRPC[0], director.ErrOnlyGRPC), true)
 	}
 	return x.replyJSON(http.StatusBadGateway, fmt.Sprintf("no member answered; the last one tried was %v", last), true)
-}
-
-// countLeft counts a request whose client has disconnected. begun is set if the final response has begun.
-func (x *exchange) countLeft(begun bool) {
-	x.r.Stats.Left.Add(1)
-	if !begun && !x.waits && x.api != stats.Other && x.body.ended.Load() && time.Since(x.began) >= stats.Patience {
-		x.r.Outcomes.Add(stats.TimedOut, x.began)
-	}
-}
-
-func (x *exchange) countLost() {
-	x.r.Stats.Failed.Add(1)
-	x.r.Outcomes.Add(stats.Lost, x.began)
 }
 
 // release returns a member connection to the pool, or closes it if it can't be reused.

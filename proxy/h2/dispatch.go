@@ -156,6 +156,9 @@ func (cc *clientConn) tryMember(s *stream, ep *director.Endpoint, b *batch) erro
 	}
 	for { // other requests may take a free slot first
 		m, err := cc.pool(ep, s.private).get(cc.ctx)
+		s.mu.Lock()
+		s.asked = time.Since(s.began) // the search isn't this member's latency
+		s.mu.Unlock()
 		if err != nil || s.place(m, b) {
 			return err
 		}

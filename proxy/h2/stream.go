@@ -65,7 +65,8 @@ type stream struct {
 	timeout    string              // value of grpc-timeout
 	large      int                 // size of a long header, counted in policy.ReplayMemory; or 0
 	data       []byte
-	end        bool // END_STREAM was received from the client
+	end        bool          // END_STREAM was received from the client
+	asked      time.Duration // from began until the member had the whole request
 
 	// The retry state is used by one goroutine at a time: the one that looks for a member.
 	tried   []*director.Endpoint
@@ -169,6 +170,9 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 			m.asking = true
 			m.c.member.expect()
 		}
+		if end {
+			s.asked = time.Since(s.began)
+		}
 		done = m.send(p, end)
 		m.c.mu.Unlock()
 		b.add(m.c)
@@ -187,6 +191,7 @@ func (s *stream) beginResponse(from *halfStream) bool {
 	}
 	if !s.answered {
 		s.answered = true
+		s.countLatency()
 		s.forgetRequest()
 	}
 	return true
@@ -210,6 +215,9 @@ func (s *stream) cancel(b *batch) {
 	hs, first := s.finish(b)
 	if first && s.awaitsResponse() && time.Since(s.began) >= patience {
 		s.client.c.r.Outcomes.Add(stats.TimedOut, s.began)
+		s.mu.Lock()
+		s.countLatency() // otherwise, the slowest requests would be missing
+		s.mu.Unlock()
 	}
 	if hs == nil {
 		return
