@@ -26,3 +26,17 @@ func Duration(d time.Duration) string {
 	}
 	return fmt.Sprintf("%d days", d/(24*time.Hour))
 }
+
+// Latency returns a short form of the time that a request takes: 0.4 ms, 128 ms, 1.2 s, or as Duration.
+func Latency(d time.Duration) string {
+	const tenth = 100 * time.Microsecond
+	switch d = max(d, 0); { // round first, or 9.99 ms would be "10.0 ms"
+	case d.Round(tenth) < 10*time.Millisecond:
+		return fmt.Sprintf("%.1f ms", d.Round(tenth).Seconds()*1000)
+	case d.Round(time.Millisecond) < time.Second:
+		return fmt.Sprintf("%d ms", d.Round(time.Millisecond).Milliseconds())
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%.1f s", d.Seconds())
+	}
+	return Duration(d)
+}
