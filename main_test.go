@@ -48,6 +48,7 @@ func TestMain(m *testing.M) {
 		"http":     clients.HTTP,
 		"grpc":     clients.GRPC,
 		"fill":     clients.Fill,
+		"steady":   clients.Steady,
 		"load":     load.Main,
 		"hostile":  hostile.Main,
 		"compare":  requests.CompareMain,
