@@ -102,11 +102,13 @@ func (b *bench) inLab(ctx context.Context, run func(ctx context.Context, l *lab)
 	return run(ctx, l)
 }
 
-// start runs a command in the background until ctx is cancelled. The command may begin with VAR=VALUE.
+// start runs a command in the background until ctx is cancelled. The command may begin with VAR=VALUE,
+// and end with >/dev/null.
 func (l *lab) start(ctx context.Context, name, command string) (*process, error) {
 	// ETCD_ variables would change the settings of the programs.
 	environ := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ETCD") })
-	words := strings.Fields(command)
+	arguments, discard := strings.CutSuffix(command, ">/dev/null")
+	words := strings.Fields(arguments)
 	i := slices.IndexFunc(words, func(word string) bool { return !strings.Contains(word, "=") })
 	var err error
 	if words[i], err = l.program(ctx, words[i]); err != nil {
@@ -120,6 +122,9 @@ func (l *lab) start(ctx context.Context, name, command string) (*process, error)
 	defer log.Close()
 	p.Cmd = exec.CommandContext(ctx, "env", words...) // env replaces itself with the program
 	p.Dir, p.Env, p.Stdout, p.Stderr = l.dir, append(environ, "XDG_RUNTIME_DIR="+l.dir), log, log
+	if discard {
+		p.Stdout = nil
+	}
 	// Pdeathsig kills the process when this program exits, even if it was killed. Setpgid keeps
 	// Ctrl-C from reaching the process directly.
 	p.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}

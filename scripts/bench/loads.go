@@ -152,6 +152,9 @@ func loads() []*workload {
 }
 
 var (
+	// listenedLoads have the variant "listened" if -against is given.
+	listenedLoads = []string{"range-10", "put-10", "range-100", "watch"}
+
 	fewConnections = []limit{
 		{metric: throughput, atLeast: 0.85, of: "direct"},
 		{metric: proxyCPU, atMost: 1.8, of: "gateway"},

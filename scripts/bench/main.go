@@ -9,6 +9,11 @@
 // A run of all loads takes about 90 minutes. Don't use the machine for anything else during this time.
 // The faults load requires strace, unshare, ip and nft, and either root or user namespaces.
 //
+// With -against, the only other proxy is an older etcdops, and the limit is 5 % more CPU time than it
+// uses. The loads range-10, put-10, range-100 and watch then also have the variant "listened": the
+// current proxy while "etcdops proxy requests >/dev/null" listens to it. Its limit is 15 % more CPU
+// time. The command's own CPU time is reported, but has no limit.
+//
 // To add a load, add an entry to loads.go. Its run function starts processes in a lab and adds figures
 // to the result. The entry's limits apply to these figures. To test that clients are served while the
 // cluster changes, use underLoad. To compare another program, add its path to lab.go and its command
@@ -34,7 +39,7 @@ func main() {
 	names := flag.String("load", "", "run only the loads `NAME,...`")
 	rounds := flag.Int("rounds", 0, "measure each variant `N` times (default: depends on the load)")
 	length := flag.Duration("time", 0, "length `D` of one measurement, or of the soak load (default: depends on the load)")
-	against := flag.String("against", "", "compare only with an older `BINARY`; the limit is 5 % more CPU time")
+	against := flag.String("against", "", "compare only with an older `BINARY`; the limit is 5 % more CPU time, or 15 % while a command listens")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -49,6 +54,9 @@ func main() {
 		l.rounds, l.time = cmp.Or(*rounds, l.rounds, 35), cmp.Or(*length, l.time, 400*time.Millisecond)
 		if *against != "" {
 			l.limits = []limit{{metric: proxyCPU, atMost: 1.05, of: before}}
+			if slices.Contains(listenedLoads, l.name) {
+				l.limits = append(l.limits, limit{variant: listened, metric: proxyCPU, atMost: 1.15, of: before})
+			}
 		}
 	}
 	if *names == "" {

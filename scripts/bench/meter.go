@@ -27,13 +27,14 @@ const (
 	proxyCPU      = "proxy CPU µs"
 	etcdCPU       = "etcd CPU µs"
 	clientCPU     = "client CPU µs"
+	listenerCPU   = "listener CPU µs"
 	otherCPU      = "other processes %"
 )
 
 // usage is the CPU time used so far, in seconds.
 type usage struct {
-	at                           time.Time
-	proxy, etcd, client, machine float64
+	at                                     time.Time
+	proxy, etcd, client, listener, machine float64
 }
 
 // addRequests adds the figures for the requests that were completed between two calls of v.usage.
@@ -57,7 +58,16 @@ func (r *result) addRequests(v *variant, before, after usage, latencies []time.D
 	}
 	r.add(v.name, etcdCPU, etcd*1e6/count)
 	r.add(v.name, clientCPU, client*1e6/count)
-	r.add(v.name, otherCPU, max(0, 100*(after.machine-before.machine-proxy-etcd-client)/elapsed/float64(runtime.NumCPU())))
+	listener := after.listener - before.listener
+	if v.listener != nil {
+		select {
+		case <-v.listener.done:
+			return errors.Join(errors.New("the listener has exited"), v.listener.failure())
+		default:
+			r.add(v.name, listenerCPU, listener*1e6/count)
+		}
+	}
+	r.add(v.name, otherCPU, max(0, 100*(after.machine-before.machine-proxy-etcd-client-listener)/elapsed/float64(runtime.NumCPU())))
 	return nil
 }
 
@@ -67,6 +77,9 @@ func (v *variant) usage() usage {
 	u := usage{at: time.Now(), etcd: v.etcd.cpu(), client: seconds(unix.CLOCK_PROCESS_CPUTIME_ID)}
 	if v.proxy != nil {
 		u.proxy = v.proxy.cpu()
+	}
+	if v.listener != nil {
+		u.listener = v.listener.cpu()
 	}
 	fs, _ := procfs.NewDefaultFS()
 	stat, _ := fs.Stat() // Linux always has /proc/stat

@@ -42,7 +42,7 @@ func (r *result) turns(ctx context.Context, variants []*variant, measure func(ct
 			one, end := context.WithCancel(ctx)
 			err := measure(one, r, v)
 			end()
-			if err != nil && (v.proxy == nil || v.name == ours || v.name == overTLS || ctx.Err() != nil) {
+			if err != nil && (v.proxy == nil || v.name == ours || v.name == listened || v.name == overTLS || ctx.Err() != nil) {
 				return fmt.Errorf("%s: %w", v.name, err)
 			}
 			if err != nil {

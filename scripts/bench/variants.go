@@ -6,11 +6,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 
 	"etcdops/proxy/proxytest/peers"
@@ -18,19 +20,21 @@ import (
 
 // variant is a way from the clients to the cluster: direct, or through a proxy.
 type variant struct {
-	name    string
-	address string // host:port
-	v2      bool   // clients use the v2 API
-	idle    bool   // no requests are sent to it
-	tls     *tls.Config
-	conns   int // number of connections for all streams; 0 = the load's number
-	proxy   *process
-	etcd    *process // a member behind the variant
+	name     string
+	address  string // host:port
+	v2       bool   // clients use the v2 API
+	idle     bool   // no requests are sent to it
+	tls      *tls.Config
+	conns    int // number of connections for all streams; 0 = the load's number
+	proxy    *process
+	etcd     *process // a member behind the variant
+	listener *process // "proxy requests" for the proxy
 }
 
 const (
-	ours   = "etcdops" // the limits are for this variant
-	before = "before"  // an older etcdops: see -against
+	ours     = "etcdops"  // the limits are for this variant
+	before   = "before"   // an older etcdops: see -against
+	listened = "listened" // etcdops while a command listens: see -against
 )
 
 var commands = map[string]string{
@@ -156,7 +160,32 @@ func (l *lab) startVariants(ctx context.Context, r *result, program, flags strin
 		}
 		variants = append(variants, v)
 	}
+	if l.programs[before] != "" && slices.Contains(listenedLoads, r.name) {
+		v, err := l.startListened(ctx, variants[0])
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", listened, err)
+		}
+		variants = append(variants, v)
+	}
 	return variants, nil
+}
+
+// startListened starts etcdops and "proxy requests", and waits until the proxy sends to the command.
+func (l *lab) startListened(ctx context.Context, direct *variant) (*variant, error) {
+	v, err := l.startProxy(ctx, direct, listened, commands[ours])
+	if err != nil {
+		return nil, err
+	}
+	if v.listener, err = l.start(ctx, "listener", "etcdops proxy requests --data-dir "+listened+".etcd >/dev/null"); err != nil {
+		return nil, err
+	}
+	return v, l.until(ctx, func(context.Context) error {
+		log, err := os.ReadFile(v.listener.log)
+		if err == nil && !strings.Contains(string(log), "Listening to") {
+			err = errors.New("the listener isn't listening")
+		}
+		return err
+	})
 }
 
 func (v *variant) url() string {
