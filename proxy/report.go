@@ -176,7 +176,7 @@ func (s *Server) stats() admin.Stats {
 
 func (s *Server) addMembers(st *admin.Stats) {
 	requests, connections, bytes := map[admin.RequestCount]int64{}, map[admin.ConnectionCount]int64{}, map[string]admin.ByteCount{}
-	counted := map[*stats.Answers]bool{}
+	counted, latencies := map[*stats.Answers]bool{}, map[string][]*stats.Latency{}
 	add := func(a *stats.Answers, member string) {
 		counted[a] = true
 		a.Each(func(api stats.API, method, result string, n int64) {
@@ -193,6 +193,7 @@ func (s *Server) addMembers(st *admin.Stats) {
 			continue // already counted with another URL of this member
 		}
 		add(e.Answers, member)
+		latencies[member] = append(latencies[member], e.Latency)
 		sum := bytes[member] // members may have the same name
 		bytes[member] = admin.ByteCount{Member: member, Received: sum.Received + e.Bytes.Read.Load(), Sent: sum.Sent + e.Bytes.Written.Load()}
 	}
@@ -207,8 +208,30 @@ func (s *Server) addMembers(st *admin.Stats) {
 			c.Count = connections[c]
 			st.MemberConnections = append(st.MemberConnections, c)
 		}
+		for _, kind := range []stats.Timed{stats.Read, stats.Write} {
+			if l := sumLatency(name, kind, latencies[name]); l.Count > 0 { // most proxies use one member, and a histogram has 18 series
+				st.MemberLatency = append(st.MemberLatency, l)
+			}
+		}
 	}
 	slices.SortFunc(st.Requests, func(a, b admin.RequestCount) int {
 		return cmp.Or(cmp.Compare(a.API, b.API), cmp.Compare(a.Method, b.Method), cmp.Compare(a.Result, b.Result), cmp.Compare(a.Member, b.Member))
 	})
+}
+
+// sumLatency returns the sum of the histograms of all members that have one name.
+func sumLatency(member string, kind stats.Timed, from []*stats.Latency) admin.Latency {
+	l := admin.Latency{Member: member, Kind: kind.String()}
+	for i := range stats.NumBuckets + 1 { // each bucket is read once, so Count agrees with them while requests end
+		for _, one := range from {
+			l.Count += one[kind].Buckets[i].Load()
+		}
+		if i < stats.NumBuckets {
+			l.Buckets = append(l.Buckets, admin.Bucket{UpTo: float64(stats.FirstBucket<<i) / float64(time.Second), Count: l.Count})
+		}
+	}
+	for _, one := range from {
+		l.Sum += time.Duration(one[kind].Sum.Load()).Seconds()
+	}
+	return l
 }

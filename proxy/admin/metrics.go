@@ -41,6 +41,9 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	counter.addAll("retries_total", "Requests that were retried on another member, by cause.", "cause", stats.Retries)
 	counter.addAll("refusals_total", "Requests and connections that the proxy refused, by reason.", "reason", stats.Refusals)
 	gauge.addAll("open_requests", "Open requests, by kind.", "kind", stats.Open)
+	for _, l := range stats.MemberLatency {
+		to <- histogram("member_latency_seconds", "Time from when a member has a whole read or write until its response begins.", l)
+	}
 
 	gauge.addAll("client_connections", "Client connections, by protocol; protocol=none means that the client has sent nothing yet.", "protocol", stats.Connections)
 	gauge.add("client_connections_limit", "Maximum number of client connections.", float64(stats.ConnectionLimit))
@@ -124,6 +127,19 @@ func (s samples) addAll(name, help, label string, counts []Count) {
 	for _, c := range counts {
 		s.add(name, help, float64(c.Count), label, c.Reason)
 	}
+}
+
+func histogram(name, help string, l Latency) prometheus.Metric {
+	buckets := make(map[float64]uint64, len(l.Buckets))
+	for _, b := range l.Buckets {
+		buckets[b.UpTo] = uint64(b.Count)
+	}
+	desc := prometheus.NewDesc("etcdops_proxy_"+name, help, []string{"member", "kind"}, nil)
+	sample, err := prometheus.NewConstHistogram(desc, uint64(l.Count), l.Sum, buckets, l.Member, l.Kind)
+	if err != nil {
+		return prometheus.NewInvalidMetric(desc, err)
+	}
+	return sample
 }
 
 func oneIf(yes bool) float64 {

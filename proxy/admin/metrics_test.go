@@ -30,7 +30,7 @@ func (everything) Stats() Stats {
 	count := []Count{{}}
 	return Stats{
 		Requests: []RequestCount{{}}, Retries: count, Refusals: count, Open: count, Connections: count, Refreshes: count,
-		MemberConnections: []ConnectionCount{{}}, MemberBytes: []ByteCount{{}},
+		MemberConnections: []ConnectionCount{{}}, MemberBytes: []ByteCount{{}}, MemberLatency: []Latency{{}},
 		Certificates: []Certificate{{Member: "m"}}, TLSLoads: []TLSLoad{{}},
 	}
 }
@@ -47,6 +47,9 @@ func described(t *testing.T) (rows, names []string) {
 		labels := strings.FieldsFunc(found[2], func(r rune) bool { return r == ',' })
 		slices.Sort(labels)
 		rows, names = append(rows, strings.TrimSpace(found[1]+" "+strings.Join(labels, " "))), append(names, found[1])
+		if strings.HasSuffix(found[1], "_latency_seconds") {
+			names = append(names, found[1]+"_bucket", found[1]+"_count", found[1]+"_sum")
+		}
 	}
 	slices.Sort(rows)
 	return slices.Compact(rows), names

@@ -93,6 +93,8 @@ type Stats struct {
 	Bytes       ByteCount   `json:"client_bytes"`
 	MemberBytes []ByteCount `json:"member_bytes"`
 
+	MemberLatency []Latency `json:"member_latency"` // only those with requests; none if the agent is older than this field
+
 	Refreshes    []Count       `json:"refreshes"` // of the member list, by result
 	Certificates []Certificate `json:"certificates"`
 	TLSLoads     []TLSLoad     `json:"tls_loads"`
@@ -106,7 +108,7 @@ func (s Stats) MarshalJSON() ([]byte, error) {
 	type fields Stats // without this method
 	s.Requests, s.Retries, s.Refusals = orEmpty(s.Requests), orEmpty(s.Retries), orEmpty(s.Refusals)
 	s.MemberConnections, s.MemberBytes = orEmpty(s.MemberConnections), orEmpty(s.MemberBytes)
-	s.Certificates, s.TLSLoads = orEmpty(s.Certificates), orEmpty(s.TLSLoads)
+	s.MemberLatency, s.Certificates, s.TLSLoads = orEmpty(s.MemberLatency), orEmpty(s.Certificates), orEmpty(s.TLSLoads)
 	open, connections, refreshes := []labeledCount{}, []labeledCount{}, []labeledCount{}
 	for _, c := range s.Open {
 		open = append(open, labeledCount{Kind: c.Reason, Count: c})
