@@ -114,7 +114,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	for _, cert := range stats.Certificates {
 		certificates.Add(remote.Printable(cmp.Or(cert.Member, cert.Use)), cert.Subject, cert.NotAfter.UTC().Format(time.DateOnly))
 	}
-	page.Tables = []console.Table{members, results, counters, certificates}
+	page.Tables = []console.Table{members, results, counters, certificates, latencyTable(stats.MemberLatency)}
 	return page
 }
 
