@@ -141,6 +141,40 @@ groups:
             each request: journalctl -u etcdops -p warning. To see the members' state, run: etcdops
             proxy status.
 
+      # A proxy sends most requests to one member, so these rules add up all proxies of a cluster.
+      # topk prevents an error if a proxy that has accepted another cluster briefly has both IDs.
+      - record: cluster_member:etcdops_proxy_member_latency_seconds_bucket:rate5m
+        expr: >-
+          sum by (job, cluster_id, member, kind, le) (
+            rate(etcdops_proxy_member_latency_seconds_bucket[5m])
+            * on (job, instance) group_left (cluster_id) topk by (job, instance) (1, etcdops_proxy_cluster_info)
+          )
+
+      # For each member, the requests to all other members of its cluster.
+      - record: cluster_other_members:etcdops_proxy_member_latency_seconds_bucket:rate5m
+        expr: >-
+          sum without (member) (cluster_member:etcdops_proxy_member_latency_seconds_bucket:rate5m)
+          - ignoring (member) group_right () cluster_member:etcdops_proxy_member_latency_seconds_bucket:rate5m
+
+      # 0.1 requests per second are 30 in 5 minutes.
+      - alert: EtcdopsMemberSlow
+        expr: >-
+          histogram_quantile(0.5, cluster_member:etcdops_proxy_member_latency_seconds_bucket:rate5m) > 0.025
+          > 4 * histogram_quantile(0.5, cluster_other_members:etcdops_proxy_member_latency_seconds_bucket:rate5m)
+          and ignoring (le) cluster_member:etcdops_proxy_member_latency_seconds_bucket:rate5m{le="+Inf"} >= 0.1
+          and ignoring (le) cluster_other_members:etcdops_proxy_member_latency_seconds_bucket:rate5m{le="+Inf"} >= 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.member }} of etcd cluster {{ $labels.cluster_id }} is slower than the others for {{ $labels.kind }}s
+          description: >-
+            Half of its {{ $labels.kind }}s take about {{ $value | humanizeDuration }} or more. The other
+            members are over 4 times as fast. To check the members' disks and the network between
+            them, run on a proxy's machine: etcdops proxy members --measure 10s. If that finds
+            nothing, check the member's CPU load, the network between the proxies and the member,
+            and whether its clients send larger requests than the others.
+
       - alert: EtcdopsConnectionsRefused
         expr: sum by (job, instance) (increase(etcdops_proxy_refusals_total{reason=~"connections|idle|streams|memory"}[10m])) > 0
         for: 5m

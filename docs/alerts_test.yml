@@ -402,3 +402,221 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 1h31m
         exp_samples: []
+
+  # One member is slow for writes for 20 minutes, and gets most of them. Each proxy uses one member. Reads
+  # are fast. These tests have only the buckets that they need.
+  - interval: 1m
+    input_series:
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="a:2381", cluster_id="c1"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="write", le="0.004"}
+        values: 0+60x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="write", le="0.128"}
+        values: 0+60x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="write", le="+Inf"}
+        values: 0+60x40
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="b:2381", cluster_id="c1"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="write", le="0.004"}
+        values: 0+60x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="write", le="0.128"}
+        values: 0+60x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="write", le="+Inf"}
+        values: 0+60x40
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="c:2381", cluster_id="c1"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="c:2381", member="m3", kind="write", le="0.004"}
+        values: 0x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="c:2381", member="m3", kind="write", le="0.128"}
+        values: 0+600x20 12000x19
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="c:2381", member="m3", kind="write", le="+Inf"}
+        values: 0+600x20 12000x19
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="c:2381", member="m3", kind="read", le="0.004"}
+        values: 0+6000x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="c:2381", member="m3", kind="read", le="0.128"}
+        values: 0+6000x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="c:2381", member="m3", kind="read", le="+Inf"}
+        values: 0+6000x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="0.004"}
+        values: 0+6000x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="0.128"}
+        values: 0+6000x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="+Inf"}
+        values: 0+6000x40
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: ALERTS{alertname="EtcdopsMemberSlow", alertstate="firing", severity="warning", job="etcdops", cluster_id="c1", member="m3", kind="write"}
+            value: 1
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 30m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: EtcdopsMemberSlow
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: etcdops, cluster_id: c1, member: m3, kind: write }
+            exp_annotations:
+              summary: Member m3 of etcd cluster c1 is slower than the others for writes
+              description: >-
+                Half of its writes take about 66ms or more. The other members are over 4 times as
+                fast. To check the members' disks and the network between them, run on a proxy's
+                machine: etcdops proxy members --measure 10s. If that finds nothing, check the
+                member's CPU load, the network between the proxies and the member, and whether its
+                clients send larger requests than the others.
+
+  # No alert: all members are slow.
+  - interval: 1m
+    input_series:
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="a:2381", cluster_id="c1"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="write", le="0.004"}
+        values: 0x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="write", le="0.128"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="write", le="+Inf"}
+        values: 0+600x40
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="b:2381", cluster_id="c1"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="write", le="0.004"}
+        values: 0x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="write", le="0.128"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="write", le="+Inf"}
+        values: 0+600x40
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+        exp_samples: []
+
+  # No alert: the only member is slow, and its writes are much slower than its reads.
+  - interval: 1m
+    input_series:
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="a:2381", cluster_id="c1"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="write", le="0.004"}
+        values: 0x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="write", le="0.128"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="write", le="+Inf"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="0.004"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="0.128"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="+Inf"}
+        values: 0+600x40
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+        exp_samples: []
+
+  # No alert: the slow member has very few reads, and the fast one very few writes.
+  - interval: 1m
+    input_series:
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="a:2381", cluster_id="c1"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="0.004"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="0.128"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="+Inf"}
+        values: 0+600x40
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="b:2381", cluster_id="c1"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="read", le="0.004"}
+        values: 0x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="read", le="0.128"}
+        values: 0+2x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="read", le="+Inf"}
+        values: 0+2x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="write", le="0.004"}
+        values: 0+2x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="write", le="0.128"}
+        values: 0+2x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="write", le="+Inf"}
+        values: 0+2x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="write", le="0.004"}
+        values: 0x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="write", le="0.128"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="write", le="+Inf"}
+        values: 0+600x40
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+        exp_samples: []
+
+  # No alert: one member takes 6 times as long, but the difference is about a millisecond.
+  - interval: 1m
+    input_series:
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="a:2381", cluster_id="c1"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="0.0005"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="0.001"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="0.002"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="+Inf"}
+        values: 0+600x40
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="b:2381", cluster_id="c1"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="read", le="0.0005"}
+        values: 0x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="read", le="0.001"}
+        values: 0x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="read", le="0.002"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="read", le="+Inf"}
+        values: 0+600x40
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+        exp_samples: []
+
+  # Two clusters have the same member names. In c1, m2 is slow. In c2, both members are.
+  - interval: 1m
+    input_series:
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="a:2381", cluster_id="c1"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="0.004"}
+        values: 0+6000x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="0.128"}
+        values: 0+6000x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="a:2381", member="m1", kind="read", le="+Inf"}
+        values: 0+6000x40
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="b:2381", cluster_id="c1"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="read", le="0.004"}
+        values: 0x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="read", le="0.128"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="b:2381", member="m2", kind="read", le="+Inf"}
+        values: 0+600x40
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="c:2381", cluster_id="c2"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="c:2381", member="m1", kind="read", le="0.004"}
+        values: 0x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="c:2381", member="m1", kind="read", le="0.128"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="c:2381", member="m1", kind="read", le="+Inf"}
+        values: 0+600x40
+      - series: etcdops_proxy_cluster_info{job="etcdops", instance="d:2381", cluster_id="c2"}
+        values: 1x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="d:2381", member="m2", kind="read", le="0.004"}
+        values: 0x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="d:2381", member="m2", kind="read", le="0.128"}
+        values: 0+600x40
+      - series: etcdops_proxy_member_latency_seconds_bucket{job="etcdops", instance="d:2381", member="m2", kind="read", le="+Inf"}
+        values: 0+600x40
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+        exp_samples:
+          - labels: ALERTS{alertname="EtcdopsMemberSlow", alertstate="firing", severity="warning", job="etcdops", cluster_id="c1", member="m2", kind="read"}
+            value: 1
