@@ -33,6 +33,9 @@ const (
 	numAPIs
 )
 
+// V2Keys is the path below which the v2 API has its keys.
+const V2Keys = "/v2/keys"
+
 // String returns the API's name as a label.
 func (a API) String() string { return [numAPIs]string{"v2", "json", "grpc", "other"}[a] }
 

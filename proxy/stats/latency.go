@@ -39,7 +39,7 @@ func TimedCall(call policy.Call) Timed { return timed[call] }
 // TimedV2 returns the kind of a request of the v2 API that isn't a long poll.
 func TimedV2(method, path string) Timed {
 	switch {
-	case !strings.HasPrefix(path, "/v2/keys"):
+	case !strings.HasPrefix(path, V2Keys):
 		return Untimed
 	case method == http.MethodGet || method == http.MethodHead:
 		return Read

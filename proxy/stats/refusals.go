@@ -48,11 +48,14 @@ type Refusals struct {
 }
 
 // Refuse counts a refusal and logs it with a description of the request or, for TLSHandshake, of the failure. It
-// removes the query. The description must contain no other secrets: no body and no header values.
+// removes the query, and the key of a v2 request. The description must contain no other secrets: no body and no header values.
 func (r *Refusals) Refuse(reason Reason, description, client string) {
 	r.Counts[reason].Add(1)
 	if query := strings.IndexAny(description, "?#;&%"); query >= 0 {
 		description = description[:query]
+	}
+	if before, _, isKey := strings.Cut(description, V2Keys); isKey {
+		description = before + V2Keys
 	}
 	description = description[:min(len(description), longestRequest)]
 	switch reason {

@@ -13,7 +13,7 @@ func TestRefusals(t *testing.T) {
 	r.Refuse(Readonly, "PUT /v2/keys/foo?value=secret", "10.0.0.1:1")
 	r.Refuse(TLSHandshake, "TLS handshake: no certificate", "10.0.0.1:2")
 	for _, want := range []string{
-		`msg=refused reason=readonly request="PUT /v2/keys/foo" client=10.0.0.1:1`,
+		`msg=refused reason=readonly request="PUT /v2/keys" client=10.0.0.1:1`,
 		`msg=refused reason="TLS handshake: no certificate" client=10.0.0.1:2`,
 	} {
 		if !strings.Contains(log.String(), want) {
