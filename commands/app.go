@@ -176,6 +176,8 @@ func newProxyCommand(env *Env) *cli.Command {
 			newProxyStatusCommand(env),
 			newProxyMembersCommand(env),
 			newProxyDiscoverCommand(env),
+			newProxyClientsCommand(env),
+			newProxyRequestsCommand(env),
 			newProxyPromoteCommand(env),
 			newProxyDemoteCommand(env),
 			newProxyAcceptClusterCommand(env),

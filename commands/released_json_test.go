@@ -10,12 +10,15 @@ import (
 
 	"etcdops/commands/control"
 	"etcdops/commands/look"
+	"etcdops/commands/who"
 	"etcdops/discover"
 )
 
 // documents contains what each command prints with -o json.
 var documents = map[string]reflect.Type{
 	"proxy accept-cluster": reflect.TypeFor[control.AcceptAnswer](),
+	"proxy clients":        reflect.TypeFor[who.Report](),
+	"proxy requests":       reflect.TypeFor[who.Line](),
 	"proxy demote":         reflect.TypeFor[promoteReport](),
 	"proxy discover":       reflect.TypeFor[discover.Resolution](),
 	"proxy members":        reflect.TypeFor[look.Members](),

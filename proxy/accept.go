@@ -51,6 +51,7 @@ func (s *Server) accept(ctx context.Context, l *ports.Listener) {
 // serve passes a connection to the relay for its protocol.
 func (s *Server) serve(ctx context.Context, l *ports.Listener, c *socket.Conn) error {
 	var conn net.Conn = c
+	s.tap.Connected(c)
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	if l.Secure {
 		secure, err := s.handshake(ctx, c)
@@ -59,6 +60,9 @@ func (s *Server) serve(ctx context.Context, l *ports.Listener, c *socket.Conn) e
 			return fmt.Errorf("TLS handshake: %w", err)
 		}
 		conn = secure
+		if certs := conn.(*tls.Conn).ConnectionState().PeerCertificates; len(certs) > 0 {
+			c.CertName = certs[0].Subject.CommonName
+		}
 		s.conns.makeNewest(c)
 	}
 	first, isHTTP2, err := s.receiveFirst(conn)

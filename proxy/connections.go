@@ -259,6 +259,18 @@ func (c *connections) forget(p *place) {
 	}
 }
 
+// Clients implements traffic.Clients.
+func (c *connections) Clients() (list []*socket.Conn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.places {
+		if p.relayed != nil {
+			list = append(list, p.Conn)
+		}
+	}
+	return list
+}
+
 func (c *connections) count() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,6 +13,7 @@ import (
 	"etcdops/proxy/director"
 	"etcdops/proxy/h2"
 	"etcdops/proxy/stats"
+	"etcdops/proxy/traffic"
 )
 
 // After staleIntervals refresh intervals without success, /readyz reports a stale member list.
@@ -136,6 +137,20 @@ func (l *MemberList) Certificates() (list []admin.Certificate) {
 	return slices.CompactFunc(list, func(a, b admin.Certificate) bool { return a.Member == b.Member && a.Subject == b.Subject })
 }
 
+// ErrNoServer means that no requests pass through this process.
+var ErrNoServer = errors.New("no proxy is running in this process")
+
+// Listen returns a listener for the server's requests. The error is ErrNoServer or traffic.ErrTooMany.
+func (l *MemberList) Listen(filter traffic.Filter) (*traffic.Listener, error) {
+	l.mu.Lock() // so that a server that is stopping closes this listener, too
+	defer l.mu.Unlock()
+	s := l.server.Load()
+	if s == nil {
+		return nil, ErrNoServer
+	}
+	return s.tap.Listen(filter, &s.conns)
+}
+
 // Stats returns the counters of the list and its server. Without a server, they are the last one's.
 func (l *MemberList) Stats() admin.Stats {
 	st := *l.stats.Load()
@@ -157,6 +172,7 @@ func (s *Server) stats() admin.Stats {
 		Open:            []admin.Count{{Reason: "http", Count: max(requests-waits, 0)}, {Reason: "http_wait", Count: waits}},
 		Connections:     []admin.Count{{Reason: "http1", Count: http1}, {Reason: "http2", Count: http2}, {Reason: "none", Count: max(int64(s.conns.count())-http1-http2, 0)}},
 		ConnectionLimit: s.conns.limit(),
+		Watches:         s.tap.Watches(),
 	}
 	outcomes := &s.counters.Outcomes
 	st.Failures = &admin.Failures{Errors: outcomes.Errors.Load(), Timeouts: outcomes.Timeouts.Load(), Lost: st.Failed, Last: outcomes.Last.Load()}

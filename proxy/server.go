@@ -24,6 +24,7 @@ import (
 	"etcdops/proxy/ports"
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
+	"etcdops/proxy/traffic"
 )
 
 // Options configure a Server.
@@ -61,6 +62,7 @@ type Server struct {
 	warned      sync.Once         // see warnOpen
 	conns       connections
 	counters    stats.Counters
+	tap         traffic.Tap
 	clientBytes socket.Bytes // on the clients' connections
 
 	kill          context.Context // when it is done, a drain ends immediately
@@ -106,6 +108,7 @@ func (s *Server) Stop(ctx context.Context) (failed int) {
 	last.MemberConnections = []admin.ConnectionCount{} // they are about to be closed
 	s.Members.stats.Store(&last)
 	s.Members.serve(nil)
+	s.tap.Close()
 	s.stopTasks()
 	s.tasks.Wait()
 	return failed
@@ -134,7 +137,7 @@ func (s *Server) startRelays(ctx context.Context) {
 		Instance: instance, Failed: s.Members.soon, Logger: s.Logger,
 	}
 	options := director.RelayOptions{
-		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits, Counters: &s.counters, Logger: s.Logger,
+		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits, Counters: &s.counters, Tap: &s.tap, Logger: s.Logger,
 	}
 	s.h1 = &h1.Relay{RelayOptions: options, CORS: s.CORS}
 	s.h2 = &h2.Relay{RelayOptions: options, Bridges: relayOwner{s}, Pings: h2.DefaultPings}

@@ -18,8 +18,9 @@ import (
 type Attempt func(ctx context.Context, c Console) error
 
 const (
-	waitInterval  = time.Second
-	watchInterval = 2 * time.Second
+	waitInterval = time.Second
+	// WatchInterval is the time between two results of Watch.
+	WatchInterval = 2 * time.Second
 	// progressInterval is the time after which Wait repeats a reason in which only numbers have changed.
 	progressInterval = 10 * time.Second
 )
@@ -109,7 +110,7 @@ func (c *Console) Watch(ctx context.Context, asJSON bool, attempt Attempt) error
 		if _, err := io.WriteString(c.Stdout, text); err != nil {
 			return fmt.Errorf("print the result: %w", err)
 		}
-		if !sleep(ctx, watchInterval-time.Since(began)) {
+		if !sleep(ctx, WatchInterval-time.Since(began)) {
 			return Exit(ExitInterrupted)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"etcdops/promote"
 	"etcdops/promote/preflight"
 	"etcdops/proxy/admin"
+	"etcdops/proxy/traffic"
 )
 
 // route is one request, with the types of its body and of its answer.
@@ -40,6 +41,7 @@ var (
 	acceptRoute    = route[acceptRequest, AcceptAnswer]{"POST", "/v1/cluster/accept", slow}
 	discoveryRoute = route[struct{}, Discovery]{"GET", "/v1/discovery", 4 * slow} // each source has its own time limits
 	stateRoute     = route[struct{}, State]{"GET", "/v1/promotion", quick}
+	trafficRoute   = route[traffic.Filter, traffic.Record]{"GET", "/v1/traffic", quick} // the answer is a stream: see traffic.go
 )
 
 // measureRoute is a GET, so that the agent stops measuring when the command ends.

@@ -109,6 +109,24 @@ func (e *RefusedError) Error() string { return e.Reason }
 func (r route[Request, Answer]) call(ctx context.Context, c *Client, request Request) (*Answer, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, r.timeout, ErrNoAnswer)
 	defer cancel()
+	res, err := r.send(ctx, c, request, new(net.Conn))
+	if err != nil {
+		return nil, err
+	}
+	defer res.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(res.Body, answerLimit))
+	if err != nil {
+		return nil, c.failure(ctx, err)
+	}
+	answer := new(Answer)
+	if err := json.Unmarshal(body, answer); err != nil {
+		return nil, fmt.Errorf("read the response of the proxy at %s: %w", c.Path, err)
+	}
+	return answer, nil
+}
+
+// send returns a successful response, whose body the caller must close, and sets conn to its connection.
+func (r route[Request, Answer]) send(ctx context.Context, c *Client, request Request, conn *net.Conn) (*http.Response, error) {
 	asked, _ := json.Marshal(request)                                                                  // can't fail for these types
 	req, _ := http.NewRequestWithContext(ctx, r.method, "http://proxy"+r.path, bytes.NewReader(asked)) // nor for these paths
 	if user, ok := any(request).(promote.User); ok && user.Name != "" {
@@ -116,39 +134,46 @@ func (r route[Request, Answer]) call(ctx context.Context, c *Client, request Req
 	}
 	client := http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
-		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx) },
+		DialContext: func(ctx context.Context, _, _ string) (_ net.Conn, err error) {
+			*conn, err = c.dial(ctx)
+			return *conn, err
+		},
 	}}
 	res, err := client.Do(req)
-	var body []byte
-	if err == nil {
-		defer res.Body.Close()
-		body, err = io.ReadAll(io.LimitReader(res.Body, answerLimit))
-	}
 	if err != nil {
-		if request, ok := errors.AsType[*url.Error](err); ok { // its URL means nothing to users
-			err = request.Err
-		}
-		if errors.Is(context.Cause(ctx), ErrNoAnswer) || errors.Is(err, syscall.EAGAIN) { // connect(2): the socket's queue is full
-			err = ErrNoAnswer
-		} else if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
-			return nil, ErrExiting
-		}
-		return nil, fmt.Errorf("request to the proxy at %s: %w", c.Path, err)
+		return nil, c.failure(ctx, err)
+	} else if res.StatusCode == http.StatusOK {
+		return res, nil
 	}
+	defer res.Body.Close()
 	var refusal struct{ Error string }
+	body, err := io.ReadAll(io.LimitReader(res.Body, answerLimit))
 	switch {
+	case err != nil:
+		return nil, c.failure(ctx, err)
 	case res.StatusCode == http.StatusConflict && json.Unmarshal(body, &refusal) == nil && refusal.Error != "":
 		return nil, &RefusedError{refusal.Error}
 	case res.StatusCode == http.StatusNotFound:
 		return nil, errUnknownRoute
-	case res.StatusCode != http.StatusOK:
-		return nil, fmt.Errorf("the proxy at %s responded with %s: %s", c.Path, res.Status, body)
 	}
-	answer := new(Answer)
-	if err := json.Unmarshal(body, answer); err != nil {
-		return nil, fmt.Errorf("read the response of the proxy at %s: %w", c.Path, err)
+	return nil, fmt.Errorf("the proxy at %s responded with %s: %s", c.Path, res.Status, body)
+}
+
+// failure explains why a request has no complete response.
+func (c *Client) failure(ctx context.Context, err error) error {
+	if request, ok := errors.AsType[*url.Error](err); ok { // its URL means nothing to users
+		err = request.Err
 	}
-	return answer, nil
+	if errors.Is(context.Cause(ctx), ErrNoAnswer) || errors.Is(err, syscall.EAGAIN) { // connect(2): the socket's queue is full
+		err = ErrNoAnswer
+	} else if isClosed(err) {
+		return ErrExiting
+	}
+	return fmt.Errorf("request to the proxy at %s: %w", c.Path, err)
+}
+
+func isClosed(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
 // dial connects to the socket. It returns an error if the user that listens there isn't trusted.

@@ -10,7 +10,8 @@ import (
 )
 
 // After an upgrade, a command meets the agent of an earlier release until that is restarted. After a
-// roll-back, it is the other way round. 7c1f8e5 has today's requests, except Update and discoveryRoute. ba54547 has
+// roll-back, it is the other way round. 7c1f8e5 has today's requests, except Update, discoveryRoute,
+// measureRoute and trafficRoute. ba54547 has
 // membersRoute, acceptRoute and those below.
 
 // OldAgentError means that the running agent doesn't know a request.

@@ -45,6 +45,7 @@ func (h *Handlers) Serve(ctx context.Context, dataDir string, logger *slog.Logge
 	discoveryRoute.handle(mux, h.discovery)
 	acceptRoute.handle(mux, h.acceptCluster)
 	stateRoute.handle(mux, h.state)
+	mux.HandleFunc(trafficRoute.method+" "+trafficRoute.path, h.traffic)
 	h.handleFormer(mux)
 	for _, action := range []Action{Preview, Start, Continue, Abort, Discard, Update} {
 		changeRoute(action).handle(mux, func(ctx context.Context, r ChangeRequest) (ChangeAnswer, error) {
@@ -86,12 +87,16 @@ func (r route[Request, Answer]) handle(mux *http.ServeMux, f func(context.Contex
 		}
 		answer, err := f(ctx, asked)
 		if err != nil {
-			w.WriteHeader(http.StatusConflict)
-			_ = json.NewEncoder(w).Encode(map[string]string{"error": err.Error()})
+			refuse(w, err)
 			return
 		}
 		_ = json.NewEncoder(w).Encode(answer)
 	})
+}
+
+func refuse(w http.ResponseWriter, reason error) {
+	w.WriteHeader(http.StatusConflict)
+	_ = json.NewEncoder(w).Encode(map[string]string{"error": reason.Error()})
 }
 
 func (h *Handlers) report(context.Context, struct{}) (admin.Report, error) {

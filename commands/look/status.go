@@ -174,7 +174,8 @@ func (r *Status) traffic() string {
 		up = fmt.Sprintf("%d days", days)
 	}
 	return fmt.Sprintf("%s in %s: %s failed, %s refused. %s, %s.", console.Counted(answered, "request"), up, humanize.Comma(failed),
-		humanize.Comma(sum(stats.Refusals, "")-sum(stats.Refusals, "idle")), console.Counted(sum(stats.Connections, ""), "client"), console.Counted(sum(stats.Open, "watch"), "watch"))
+		humanize.Comma(sum(stats.Refusals, "")-sum(stats.Refusals, "idle")), console.Counted(sum(stats.Connections, ""), "connection"),
+		console.Counted(cmp.Or(stats.Watches, sum(stats.Open, "watch")), "watch")) // earlier releases only count the streams
 }
 
 // failures says how requests have failed, or returns "".

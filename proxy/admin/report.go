@@ -99,7 +99,8 @@ type Stats struct {
 	Certificates []Certificate `json:"certificates"`
 	TLSLoads     []TLSLoad     `json:"tls_loads"`
 
-	ConnectionLimit int `json:"client_connections_limit"`
+	ConnectionLimit int   `json:"client_connections_limit"`
+	Watches         int64 `json:"watches"` // now; unlike Open, it counts each watch on a gRPC stream, and those of all APIs
 }
 
 // MarshalJSON writes empty lists as [], not as null. If the label of a count in /metrics isn't "reason",

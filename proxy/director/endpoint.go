@@ -96,6 +96,14 @@ func (e *Endpoint) Reason() error {
 // Left reports whether the member no longer advertises this URL or has left the cluster.
 func (e *Endpoint) Left() bool { return e.left.Load() }
 
+// Name returns the member's name or, if it has none, its ID.
+func (e *Endpoint) Name() string {
+	if e.MemberName == "" {
+		return e.MemberID.String()
+	}
+	return e.MemberName
+}
+
 // String returns the member's name and the URL, for logs.
 func (e *Endpoint) String() string {
 	return strings.TrimSpace(e.MemberName + " " + e.URL)

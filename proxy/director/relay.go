@@ -8,6 +8,7 @@ import (
 	"etcdops/discover/member"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
+	"etcdops/proxy/traffic"
 )
 
 // RelayOptions are the exported fields that the relays for HTTP/1.1 and HTTP/2 have in common.
@@ -18,6 +19,7 @@ type RelayOptions struct {
 	Instance policy.Instance
 	Limits
 	*stats.Counters
+	Tap    *traffic.Tap // must be set
 	Logger *slog.Logger // must be set
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"etcdops/proxy/director"
 	"etcdops/proxy/stats"
+	"etcdops/proxy/traffic"
 )
 
 // attempt sends a request on one member connection.
@@ -183,7 +184,11 @@ func (a *attempt) Read(p []byte) (int, error) {
 	if limit := a.x.r.ReadTimeout; limit > 0 && !a.m.defrag.Load() {
 		_ = a.m.c.SetReadDeadline(time.Now().Add(limit)) // if this fails, the read fails too
 	}
-	return a.m.c.Read(p)
+	n, err := a.m.c.Read(p)
+	if w := a.x.noted.Watch; w != nil {
+		w.ResponseBytes.Add(int64(n))
+	}
+	return n, err
 }
 
 // relay sends a member's final response to the client.
@@ -200,12 +205,14 @@ func (a *attempt) relay() (open bool, err error) {
 	put(w, "\r\n")
 	start, _ := a.buf.Peek(a.buf.Reader.Buffered()) // members send a short body together with the header
 	outcome := stats.HTTPOutcome(x.api, x.call, h.status, start)
+	x.noted.Else = h.status == http.StatusOK && traffic.JSONElse(x.call, start)
 	err = a.response.copyTo(w, chunked, false)
 	if w.Flush() != nil { // even if the response is truncated
 		return false, errClientLeft
 	}
 	if x.complete = err == nil; x.complete {
 		a.count(h.status)
+		x.noted.Status = h.status
 		x.r.Record(a.m.ep, outcome, x.began)
 	}
 	return open, err
@@ -223,6 +230,7 @@ func (a *attempt) relayTunnel() {
 	_ = a.m.c.SetReadDeadline(time.Time{})
 	a.begun = true
 	a.count(a.head.status)
+	x.noted.Status = a.head.status
 	x.writeResponse(w, &a.head)
 	put(w, "Connection: Upgrade\r\nUpgrade: ", a.head.joined("Upgrade", ""), "\r\n\r\n")
 	_, _ = io.CopyN(w, a.buf.Reader, int64(a.buf.Reader.Buffered()))

@@ -20,6 +20,7 @@ import (
 type body struct {
 	br      *bufio.Reader
 	left    int64     // remaining bytes; -1 if unknown
+	read    int64     // bytes so far
 	chunks  io.Reader // set if the body is chunked
 	trailer []field   // of a chunked body; set after the end
 	err     error     // set after the end, or if the body is invalid
@@ -57,7 +58,7 @@ func (b *body) Read(p []byte) (n int, err error) {
 			b.err = io.ErrUnexpectedEOF
 		}
 	}
-	if errors.Is(b.err, io.EOF) {
+	if b.read += int64(n); errors.Is(b.err, io.EOF) {
 		b.ended.Store(true)
 	}
 	return n, b.err

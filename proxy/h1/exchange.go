@@ -17,6 +17,7 @@ import (
 	"etcdops/proxy/policy"
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
+	"etcdops/proxy/traffic"
 )
 
 // exchange is one request and its response, with the buffers for both connections.
@@ -38,6 +39,8 @@ type exchange struct {
 	replay   []byte // the body, if it can be sent again
 	answered bool   // the client has received part of a response
 	complete bool   // the whole response was written
+
+	noted traffic.Request // see record.go
 }
 
 // bufferSize is the size of a read or write buffer, in bytes. Longer pieces of a body bypass it.
@@ -88,6 +91,7 @@ func (x *exchange) run(ctx context.Context) (open bool) {
 	if x.path == "*" && x.head.has(checkField) {
 		return x.reply(http.StatusOK, http.Header{}, nil)
 	}
+	defer x.record()
 	var err error
 	// Buffer a short body for a second member, unless a member has to send 100 Continue first.
 	if !x.head.chunked && x.head.length <= replayLimit && !x.expect {
@@ -101,13 +105,14 @@ func (x *exchange) run(ctx context.Context) (open bool) {
 	}
 	switch {
 	case err != nil:
-		x.r.Stats.Left.Add(1)
+		x.countLeft(false)
 		return false
 	case x.path == endpointsPath:
 		return x.listEndpoints()
 	case x.r.CORS != nil && x.head.method == http.MethodOptions:
 		return x.reply(http.StatusOK, http.Header{}, nil)
 	}
+	defer x.beginWatch()()
 	return x.forward(ctx)
 }
 
@@ -193,6 +198,7 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 			x.r.Retries[t.why].Add(1)
 		}
 		a := &x.try
+		x.noted.Member = e.Name()
 		*a = attempt{x: x, m: m, buf: a.buf, head: a.head}
 		if defrag != nil {
 			open, err = a.defragment(defrag)
@@ -298,6 +304,9 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 		return false, false
 	}
 	e.RequestCheck()
+	if a.sent && !a.begun && time.Since(x.cc.since) >= stats.Patience {
+		a.countLatency() // otherwise, a member that hangs would look fast
+	}
 	read := policy.HTTPRead(x.head.method, x.path) && !x.upgrade
 	switch {
 	case a.begun:

@@ -64,6 +64,7 @@ func (x *exchange) listEndpoints() (open bool) {
 func (x *exchange) reply(status int, h http.Header, body []byte) (open bool) {
 	open = x.staysOpen()
 	x.r.Answers.HTTP(x.api, x.call, x.head.method, status)
+	x.noted.Status = status
 	h.Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	if !open {

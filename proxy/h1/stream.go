@@ -18,6 +18,8 @@ type Stream interface {
 	NotifyGone(f func()) (stop func())
 	// Replay returns the share of policy.ReplayMemory that all streams of the connection use together.
 	Replay() *policy.Share
+	// NetConn returns the client's connection.
+	NetConn() net.Conn
 }
 
 // ServeStream serves a stream, which counts as a connection. It returns the field lines of the response's

@@ -112,6 +112,9 @@ func (b *Bridge) Read(p []byte) (int, error) {
 // Replay implements h1.Stream.
 func (b *Bridge) Replay() *policy.Share { return &b.hs.c.buffered }
 
+// NetConn implements h1.Stream.
+func (b *Bridge) NetConn() net.Conn { return b.Conn }
+
 // SetReadDeadline implements net.Conn.
 func (b *Bridge) SetReadDeadline(t time.Time) error {
 	b.changed.L.Lock()

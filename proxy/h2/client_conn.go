@@ -222,6 +222,8 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	if bridged {
 		cc.hasBridged = true
 		s.call, s.bridge = 0, newBridge(&s.client, h, fields, end)
+	} else if s.call.Kind() == policy.Watch {
+		s.watch = cc.r.Tap.BeginWatch(cc.sock, stats.GRPC, s.call, nil)
 	}
 	cc.mu.Unlock()
 	cc.r.Stats.Requests.Add(1)
@@ -298,6 +300,9 @@ func (cc *clientConn) onData(hs *halfStream, p []byte, end bool) error {
 		s.bridge.receive(p, end)
 		cc.mu.Unlock()
 		return nil
+	}
+	if s.watch != nil {
+		s.watch.Receive(p)
 	}
 	s.receive(p, end, &cc.rd.b)
 	if s.path == TestPath {

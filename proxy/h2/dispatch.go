@@ -195,7 +195,7 @@ func (s *stream) inspect(p []byte, end bool) (status int, reason stats.Reason, r
 	if s.cancelled.Load() { // by enhanceYourCalm, in another goroutine
 		return 0, 0, ""
 	}
-	s.end = end
+	s.end, s.received = end, s.received+int64(len(p))
 	switch {
 	case len(s.data)+len(p) > policy.InspectLimit:
 		return grpcResourceExhausted, stats.Readonly, fmt.Sprintf("%s with more than %d bytes is refused: this endpoint is read-only and can't inspect it", s.path, policy.InspectLimit)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
+	"google.golang.org/grpc/codes"
 )
 
 // drainPing is the payload of the PING after the first GOAWAY. A client that acknowledges it has
@@ -124,6 +125,7 @@ func (cc *clientConn) end(message string, onlyEndless bool, b *batch) {
 			s.bridge.End("", false)
 			continue
 		}
+		s.record(codes.Unavailable)
 		s.cancel(b)
 		s.fail(grpcUnavailable, message, b, s.noRetry()...)
 	}

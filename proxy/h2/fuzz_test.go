@@ -18,6 +18,7 @@ import (
 	"etcdops/proxy/policy"
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
+	"etcdops/proxy/traffic"
 )
 
 type sink struct {
@@ -98,6 +99,7 @@ func startFuzzRelay(f *testing.F, accept func(nc *net.TCPConn)) *Relay {
 	log := slog.New(slog.DiscardHandler)
 	d := &director.Director{DialTimeout: time.Second, Logger: log}
 	r := &Relay{Bridges: mirror{}, RelayOptions: director.RelayOptions{
+		Tap:      &traffic.Tap{},
 		Director: d, Instance: policy.NewInstance(), Owner: firstRequests(func(net.Conn) {}),
 		Limits:   director.Limits{DialTimeout: 50 * time.Millisecond, MaxStreams: 10000, MaxHeaderBytes: 256 << 10},
 		Counters: &stats.Counters{Refusals: stats.Refusals{Logger: log}}, Logger: log,

@@ -186,6 +186,9 @@ func (hs *halfStream) detach() {
 		b.cancel()
 		b.changed.Broadcast()
 	}
+	if w := hs.s.watch; w != nil && hs.c.member == nil {
+		w.End()
+	}
 }
 
 // forget detaches the stream and drops its queue.

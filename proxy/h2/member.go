@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"etcdops/proxy/director"
@@ -223,6 +224,9 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 			c.clientConn.session.TokenRefused()
 		}
 	}
+	if end {
+		s.recordTrailers(fields)
+	}
 	c.mu.Lock()
 	bad := s.client.began && !end || !s.client.began && valueOf(fields, ":status") == ""
 	if !bad {
@@ -275,6 +279,9 @@ func (m *memberConn) closeHalf(hs *halfStream) (gone bool) {
 
 func (m *memberConn) onData(hs *halfStream, p []byte, end bool) error {
 	c := hs.s.client.c
+	if hs.s.noteResponse(p); end {
+		hs.s.record(codes.Internal) // as grpc-go reports a response without trailers
+	}
 	c.mu.Lock()
 	if !hs.s.client.began {
 		c.mu.Unlock()
@@ -314,11 +321,13 @@ func (m *memberConn) onReset(hs *halfStream, code http2.ErrCode) error {
 		return nil
 	}
 	if code == http2.ErrCodeCancel { // the client's deadline has passed
+		s.record(codes.DeadlineExceeded)
 		m.ep.Answers.GRPC(s.call, grpcCancelled)
 		if waited {
 			m.r.Outcomes.Add(stats.TimedOut, s.began)
 		}
 	} else {
+		s.record(codes.Internal)
 		m.countIncomplete(s)
 	}
 	c := s.client.c

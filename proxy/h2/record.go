@@ -1,14 +1,98 @@
 package h2
 
 import (
+	"strconv"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc/codes"
+
 	"etcdops/proxy/stats"
+	"etcdops/proxy/traffic"
 )
+
+// noted is what a stream keeps for the listeners of package traffic.
+type noted struct {
+	watch *traffic.Watch // nil for other calls
+	sent  atomic.Int64   // bytes of the response, unless it is a watch
+
+	// Guarded by stream.mu.
+	received int64
+	request  *traffic.Request // nil until somebody listens; reused with the stream
+	hasKeys  bool             // request is about this call
+	recorded bool
+}
+
+// keepKeys copies the keys from the replay buffer, if somebody listens. The caller must hold s.mu.
+func (s *stream) keepKeys() {
+	if s.hasKeys || !s.client.c.r.Tap.Listening() {
+		return
+	}
+	if s.request == nil {
+		s.request = &traffic.Request{}
+	}
+	*s.request, s.hasKeys = traffic.Request{Keys: s.request.Keys}, true
+	s.request.Keys.ReadGRPC(s.call, s.data)
+}
+
+// noteResponse notes the next data of the response.
+func (s *stream) noteResponse(p []byte) {
+	if s.watch != nil {
+		s.watch.ResponseBytes.Add(int64(len(p)))
+	} else if s.sent.Add(int64(len(p))) == int64(len(p)) && s.client.c.r.Tap.Listening() && traffic.GRPCElse(s.call, p) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.hasKeys {
+			s.request.Else = true
+		}
+	}
+}
+
+func (s *stream) recordTrailers(fields []hpack.HeaderField) {
+	if s.client.c.r.Tap.Listening() {
+		code, err := strconv.ParseUint(valueOf(fields, "grpc-status"), 10, 8)
+		if err != nil {
+			code = uint64(codes.Unknown)
+		}
+		s.record(codes.Code(code))
+	}
+}
+
+// record passes the call to the listeners, with its first result. The caller must hold no lock.
+func (s *stream) record(code codes.Code) {
+	c := s.client.c
+	if !c.r.Tap.Listening() || s.bridge != nil || s.check {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.keepKeys(); s.recorded || !s.hasKeys {
+		return
+	}
+	s.recorded = true
+	r := s.request
+	r.Conn, r.Began, r.API, r.Call, r.Path, r.Watch = c.sock, s.began, stats.GRPC, s.call, s.path, s.watch
+	r.Code, r.RequestBytes, r.ResponseBytes = code, s.received, s.sent.Load()
+	if s.member != nil {
+		r.Member = s.member.c.member.ep.Name()
+	}
+	c.r.Tap.Add(r)
+}
 
 // countLatency counts how long the member has had the whole request. The caller must hold s.mu.
 func (s *stream) countLatency() {
 	if s.member != nil && s.end {
 		s.member.c.member.ep.Latency.Add(stats.TimedCall(s.call), time.Since(s.began)-s.asked)
 	}
+}
+
+func (s *stream) countLost() {
+	r := s.client.c.r
+	r.Stats.Failed.Add(1)
+	r.Outcomes.Add(stats.Lost, s.began)
+}
+
+func (s *stream) count(status int) {
+	s.client.c.r.Answers.GRPC(s.call, strconv.Itoa(status))
 }

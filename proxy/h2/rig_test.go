@@ -21,6 +21,7 @@ import (
 	"etcdops/proxy/proxytest/loopback"
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
+	"etcdops/proxy/traffic"
 )
 
 // patience is how long the tests wait for a condition.
@@ -54,6 +55,7 @@ func startRigWith(t *testing.T, change func(r *Relay), urls ...string) *rig {
 	log := slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	d := &director.Director{DialTimeout: patience, Logger: log} // without Run, it assumes that all members are healthy
 	r := &Relay{Bridges: mirror{}, RelayOptions: director.RelayOptions{
+		Tap:      &traffic.Tap{},
 		Director: d, Instance: policy.NewInstance(), Owner: firstRequests(func(net.Conn) {}),
 		Limits:   director.Limits{DialTimeout: patience, MaxStreams: 10000, MaxHeaderBytes: 256 << 10},
 		Counters: &stats.Counters{Refusals: stats.Refusals{Logger: log}}, Logger: log,

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc/codes"
 
 	"etcdops/proxy/director"
 	"etcdops/proxy/policy"
@@ -52,6 +53,7 @@ type stream struct {
 	inspected   bool  // the proxy is read-only, and inspects the request before forwarding it
 	noUser      bool  // the request was sent with the token policy.NoUser
 	check       bool  // the request is another proxy's check of its endpoint
+	noted             // see record.go
 
 	// mu guards these fields, and ensures that the member gets the buffered data before newer data.
 	mu         sync.Mutex
@@ -149,7 +151,7 @@ func (s *stream) place(m *memberConn, b *batch) bool {
 // receive handles the next data from the client. The slice p is only valid during the call.
 func (s *stream) receive(p []byte, end bool, b *batch) {
 	s.mu.Lock()
-	s.end = s.end || end
+	s.end, s.received = s.end || end, s.received+int64(len(p))
 	if s.cancelled.Load() {
 		s.mu.Unlock()
 		s.client.credit(len(p), false, b)
@@ -212,6 +214,7 @@ func (s *stream) finish(b *batch) (m *halfStream, first bool) {
 // cancel ends the request because the client reset it or disconnected.
 func (s *stream) cancel(b *batch) {
 	patience := min(s.patience(), stats.Patience) // finish forgets the deadline
+	s.record(codes.Canceled)
 	hs, first := s.finish(b)
 	if first && s.awaitsResponse() && time.Since(s.began) >= patience {
 		s.client.c.r.Outcomes.Add(stats.TimedOut, s.began)
@@ -261,6 +264,9 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 		s.back = ep
 	}
 	s.blame(ep, cause)
+	if sent && !s.answered && time.Since(s.began)-s.asked >= stats.Patience {
+		s.countLatency() // otherwise, a member that hangs would look fast
+	}
 	if !s.answered && s.replayable && (!sent || s.call.ChangesNothing() && !s.resent) {
 		s.resent = s.resent || sent
 		s.private = s.private || from.c.member.provoked
@@ -337,19 +343,10 @@ func (s *stream) failUnplaced(cause error, b *batch) {
 	s.fail(status, message, b)
 }
 
-func (s *stream) countLost() {
-	r := s.client.c.r
-	r.Stats.Failed.Add(1)
-	r.Outcomes.Add(stats.Lost, s.began)
-}
-
-func (s *stream) count(status int) {
-	s.client.c.r.Answers.GRPC(s.call, strconv.Itoa(status))
-}
-
 // fail answers the client with a gRPC status and more fields. If the response has already begun,
 // the status and the fields are sent as trailers.
 func (s *stream) fail(status int, message string, b *batch, more ...hpack.HeaderField) {
+	s.record(codes.Code(status))
 	s.finish(b)
 	c, hs := s.client.c, &s.client
 	c.mu.Lock()
@@ -378,6 +375,7 @@ func (s *stream) buffer(p []byte) {
 
 // forgetRequest frees the replay buffer. The caller must hold s.mu.
 func (s *stream) forgetRequest() {
+	s.keepKeys()
 	s.client.c.buffered.Add(-len(s.data) - s.large)
 	s.replayable, s.head, s.timeout, s.large = false, nil, "", 0
 	if s.data = s.data[:0]; cap(s.data) > freeData {

@@ -26,6 +26,10 @@ type Conn struct {
 	Count *Bytes
 	// CertUser: requests without a token need policy.NoUser, so that they don't run as the user in our certificate.
 	CertUser bool
+	// CertName is the common name in a client's certificate. It is set before the first request.
+	CertName string
+
+	peer atomic.Pointer[Peer]
 
 	in transfer // used only by the reader
 

@@ -1,0 +1,72 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/urfave/cli/v2"
+
+	"etcdops/commands/console"
+	"etcdops/commands/flags"
+	"etcdops/commands/who"
+	"etcdops/proxy/traffic"
+)
+
+func newProxyRequestsCommand(env *Env) *cli.Command {
+	return &cli.Command{
+		Name:     "requests",
+		Category: categoryLook,
+		Usage:    "print each request with its client and key, as it ends",
+		Description: `Prints the requests that pass through this machine's proxy, until Ctrl-C. It never shows values,
+and never delays a client. Only root and the proxy's user can use it. See also: etcdops help who-changed
+
+Examples:
+  etcdops proxy requests --writes --key /jobs/7
+  etcdops proxy requests --client confd --for 10s
+  etcdops proxy requests --slower 100ms -o json`,
+		Flags: []cli.Flag{
+			dataDirFlag(),
+			keyFlag(),
+			&cli.StringFlag{Name: "client", Usage: "only this `CLIENT`: a program, process ID, user, address or certificate's common name"},
+			&cli.BoolFlag{Name: "writes", Usage: "only requests that may change something"},
+			&cli.DurationFlag{Name: "slower", Usage: "only requests that take at least this `TIME`, except watches and locks"},
+			&cli.BoolFlag{Name: "failed", Usage: "only requests whose result is an error"},
+			&cli.DurationFlag{Name: "for", Usage: "stop after this `TIME`"},
+			flags.OutputFlag(console.FormatWide, console.FormatJSON),
+		},
+		Action: interruptible(func(ctx context.Context, c *cli.Context) error { return runProxyRequests(ctx, env, c) }),
+	}
+}
+
+func runProxyRequests(ctx context.Context, env *Env, c *cli.Context) error {
+	if c.IsSet("slower") && c.Duration("slower") <= 0 {
+		return console.UsageError("for example: --slower 100ms", "--slower must be greater than zero")
+	} else if c.IsSet("client") && c.String("client") == "" {
+		return console.UsageError("see the clients with: etcdops proxy clients", "--client must not be empty")
+	}
+	log := &who.Log{
+		Console: &env.Console, Programs: who.NewPrograms(env.ProcDir),
+		Format: c.String(flags.Output), Client: c.String("client"), HasKey: c.IsSet("key"),
+	}
+	l, err := env.listen(ctx, c, traffic.Filter{Writes: c.Bool("writes"), Failed: c.Bool("failed"), Slower: c.Duration("slower")})
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	l.announce(c.Duration("for"))
+	if err := log.Start(); err != nil {
+		return err
+	}
+	_, err = l.receive(ctx, c.Duration("for"), func(r *traffic.Record) error {
+		if ctx.Err() != nil && env.StdoutWidth > 0 { // a slow terminal would continue for minutes
+			log.Skip(r)
+		} else if log.Add(r); !l.Buffered() {
+			return log.Flush()
+		}
+		return nil
+	})
+	if err = cmp.Or(err, log.Flush()); err == nil && ctx.Err() != nil {
+		return console.Exit(console.ExitInterrupted)
+	}
+	return err
+}

@@ -1,0 +1,227 @@
+package who
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"etcdops/proxy/traffic"
+)
+
+const (
+	// These limit the memory. What doesn't fit is still counted: in the row "(others)", or under a shorter prefix.
+	mostRows = 20_000
+	mostUses = 100_000 // of all rows together
+	// A folder with more folders than mostFolders gets one row, because their names are probably IDs.
+	mostFolders = 200
+	mostNames   = 4 // of APIs and of certificates, in a row
+
+	others = "(others)"
+	noKey  = "(no key)"
+)
+
+// Tally adds up records by client or by key prefix. Set the exported fields, call Add, and then Report.
+type Tally struct {
+	Programs *Programs
+	ByKey    bool
+	Prefix   []byte // of the proxy's filter
+
+	rows    map[string]*row  // by the client's name, or by prefix
+	folders map[string]int   // how many rows there are below a first folder
+	before  map[uint64]int64 // the response bytes of each watch at the beginning
+	uses    int
+	dropped int64
+	unread  int64 // requests that Prefix may or may not select
+}
+
+// row contains the sums for one client or prefix.
+type row struct {
+	Counts
+	client       *Client
+	apis         []string
+	certificates []string
+	uses         map[use]*Counts
+	times        latencies
+}
+
+// use is a call with a prefix or, in the row of a prefix, with a client.
+type use struct{ call, with string }
+
+// Counts are totals for the time of a report, except Watches and Connections, which are those at its end.
+type Counts struct {
+	Requests      int64 `json:"requests"`
+	Writes        int64 `json:"writes"`
+	Failed        int64 `json:"failed"`
+	Watches       int64 `json:"watches"`
+	Connections   int64 `json:"connections"`
+	RequestBytes  int64 `json:"request_bytes"`
+	ResponseBytes int64 `json:"response_bytes"`
+}
+
+func (c *Counts) add(o *Counts) {
+	c.Requests += o.Requests
+	c.Writes += o.Writes
+	c.Failed += o.Failed
+	c.Watches += o.Watches
+	c.Connections += o.Connections
+	c.RequestBytes += o.RequestBytes
+	c.ResponseBytes += o.ResponseBytes
+}
+
+// Add counts a record.
+func (t *Tally) Add(r *traffic.Record) {
+	if t.rows == nil {
+		t.rows, t.folders, t.before = map[string]*row{}, map[string]int{}, map[uint64]int64{}
+	}
+	switch {
+	case r.Kind == traffic.Connected:
+		t.Programs.Connected(&r.Peer)
+	case r.Kind == traffic.Dropped:
+		t.dropped += r.Count
+	case r.Kind == traffic.WasOpen:
+		t.Programs.Client(&r.Peer) // before the program ends
+		t.before[r.Watch] = r.ResponseBytes
+	case r.Unread && len(t.Prefix) > 0:
+		t.unread++
+	case r.Kind == traffic.IsOpen && r.Watch == 0:
+		if !t.ByKey {
+			t.count(r, Counts{Connections: 1})
+		}
+	case r.Kind == traffic.IsOpen:
+		t.count(r, Counts{Watches: r.Watches, ResponseBytes: r.ResponseBytes - t.before[r.Watch]})
+	case r.Kind == traffic.Ended:
+		t.count(r, Counts{
+			Requests: 1, Writes: oneIf(r.Write), Failed: oneIf(r.Failed),
+			RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes - t.before[r.Watch],
+		})
+	}
+}
+
+func oneIf(yes bool) int64 {
+	if yes {
+		return 1
+	}
+	return 0
+}
+
+func (t *Tally) count(r *traffic.Record, counts Counts) {
+	client, prefix := t.Programs.Client(&r.Peer), string(prefixOf(r, len(t.Prefix)))
+	var into *row
+	with := prefix
+	if t.ByKey {
+		into, with = t.rowOfPrefix(prefix), cmp.Or(client.Program, client.Name)
+	} else {
+		into = t.row(client.Name, client)
+	}
+	into.Counts.add(&counts)
+	into.apis, into.certificates = addNames(into.apis, r.API), addNames(into.certificates, r.Certificate)
+	if r.Kind == traffic.Ended && !r.Lasting {
+		into.times.add(r.Duration)
+	}
+	if r.Call != "" {
+		t.use(into, use{r.Call, with}).add(&counts)
+	}
+}
+
+func addNames(list []string, names ...string) []string {
+	for _, name := range names {
+		if name != "" && len(list) < mostNames && !slices.Contains(list, name) {
+			list = append(list, name)
+		}
+	}
+	return list
+}
+
+func (t *Tally) row(name string, client *Client) *row {
+	if t.rows[name] == nil && len(t.rows) >= mostRows {
+		name, client = others, &Client{Name: others}
+	}
+	if t.rows[name] == nil {
+		t.rows[name] = &row{client: client, uses: map[use]*Counts{}}
+	}
+	return t.rows[name]
+}
+
+func (t *Tally) rowOfPrefix(prefix string) *row {
+	if parent := parentOf(prefix); t.rows[prefix] == nil && parent != prefix && len(t.Prefix) == 0 && len(t.rows) < mostRows {
+		if t.folders[parent]++; t.folders[parent] > mostFolders {
+			prefix = parent
+		}
+	}
+	return t.row(cmp.Or(prefix, noKey), nil)
+}
+
+// use returns the counts for a use. Once there are many, it is a less exact one. A few are left for
+// each row, so that a client with many prefixes doesn't hide what the others do.
+func (t *Tally) use(r *row, u use) *Counts {
+	const leastUses = 4
+	for i, u := range []use{u, {u.call, parentOf(u.with)}, {u.call, ""}} {
+		if c := r.uses[u]; c != nil {
+			return c
+		}
+		if t.uses < mostUses && len(r.uses) < (i+1)*mostFolders || len(r.uses) < (i+1)*leastUses {
+			t.uses++
+			r.uses[u] = &Counts{}
+			return r.uses[u]
+		}
+	}
+	return &Counts{}
+}
+
+// fold merges the rows of a program's ended processes, and those below a folder that has too many.
+func (t *Tally) fold() {
+	for _, name := range slices.Collect(maps.Keys(t.rows)) {
+		from, into := t.rows[name], name
+		var client *Client
+		if t.ByKey && t.folders[parentOf(name)] > mostFolders {
+			into = parentOf(name)
+		} else if !t.ByKey && t.Programs.hasEnded(from.client) {
+			client = Client{Program: from.client.Program, UID: from.client.UID, User: from.client.User}.named()
+			into = client.Name
+		}
+		if into != name {
+			delete(t.rows, name)
+			t.merge(t.row(into, client), from)
+		}
+	}
+}
+
+func (t *Tally) merge(into, from *row) {
+	into.Counts.add(&from.Counts)
+	into.apis, into.certificates = addNames(into.apis, from.apis...), addNames(into.certificates, from.certificates...)
+	for i, n := range from.times {
+		into.times[i] += n
+	}
+	t.uses -= len(from.uses)
+	for u, counts := range from.uses {
+		t.use(into, u).add(counts)
+	}
+}
+
+// latencies is a histogram whose buckets grow by 9 %, from shortest to about 100 s.
+type latencies [20 * perDoubling]uint32
+
+const (
+	shortest    = 100 * time.Microsecond
+	perDoubling = 8
+)
+
+func (l *latencies) add(d time.Duration) {
+	l[min(int(math.Ceil(perDoubling*math.Log2(float64(max(d, shortest))/float64(shortest)))), len(l)-1)]++
+}
+
+// p99 returns the time within which 99 % of the requests have ended, or 0 if there were none.
+func (l *latencies) p99() time.Duration {
+	var total, seen int64
+	for _, n := range l {
+		total += int64(n)
+	}
+	for i, n := range l {
+		if seen += int64(n); n > 0 && 100*seen >= 99*total {
+			return time.Duration(float64(shortest) * math.Exp2(float64(i)/perDoubling)).Round(time.Microsecond)
+		}
+	}
+	return 0
+}

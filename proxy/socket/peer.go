@@ -1,0 +1,38 @@
+package socket
+
+import (
+	"net"
+	"strconv"
+
+	"github.com/tailscale/peercred"
+)
+
+// Peer is what the kernel knows about the other end of a connection.
+type Peer struct {
+	Address string // host and port; "" for a unix socket
+	UID     int    // -1 unless the peer is on this machine
+	PID     int    // of the process that has connected to a unix socket, or 0
+	Inode   uint32 // of the peer's TCP socket, as in /proc/PID/fd, or 0
+}
+
+// Peer asks the kernel at its first call, which must be before the peer closes the connection.
+func (c *Conn) Peer() *Peer {
+	if p := c.peer.Load(); p != nil {
+		return p
+	}
+	p := &Peer{UID: -1}
+	if remote, ok := c.RemoteAddr().(*net.TCPAddr); ok {
+		p.Address = remote.String()
+		if local := c.LocalAddr().(*net.TCPAddr); remote.IP.IsLoopback() || remote.IP.Equal(local.IP) {
+			p.UID, p.Inode = ownerOf(remote.AddrPort(), local.AddrPort())
+		}
+	} else if creds, err := peercred.Get(c.Conn); err == nil {
+		user, _ := creds.UserID()
+		if uid, err := strconv.Atoi(user); err == nil {
+			p.UID = uid
+		}
+		p.PID, _ = creds.PID()
+	}
+	c.peer.CompareAndSwap(nil, p)
+	return c.peer.Load()
+}

@@ -1,0 +1,121 @@
+package traffic
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"path"
+	"strings"
+
+	"etcdops/proxy/policy"
+	"etcdops/proxy/stats"
+)
+
+func isV2Key(path string) bool { return strings.HasPrefix(path, stats.V2Keys) }
+
+// ReadHTTP reads the keys of a request that isn't gRPC. target has the path and the query. body is nil if it is streamed.
+func (k *Keys) ReadHTTP(call policy.Call, method, target string, body []byte) {
+	k.Reset()
+	path, query, _ := strings.Cut(target, "?")
+	switch s := shapes[call]; {
+	case isV2Key(path):
+		k.readV2(method, path[len(stats.V2Keys):], query)
+	case call == alarmCall:
+		k.complete, k.changes = true, policy.InspectJSON(path, body) != ""
+	case s != nil && len(body) <= policy.LeastShare:
+		decoder := json.NewDecoder(bytes.NewReader(body))
+		for k.complete = len(body) > 0; k.complete && decoder.More(); { // a watch may have several messages
+			k.complete = k.readJSON(s, always, decoder, deepest)
+			k.messages++
+		}
+	}
+}
+
+func (k *Keys) readV2(method, escaped, query string) {
+	name, _ := url.PathUnescape(escaped) // the relay has checked it
+	next := key{start: []byte(path.Clean("/" + name))}
+	if values, _ := url.ParseQuery(query); values.Get("recursive") == "true" {
+		next.start, next.end = folder(next.start)
+	}
+	switch method {
+	case http.MethodPut, http.MethodPost:
+		next.then = Put
+	case http.MethodDelete:
+		next.then = Delete
+	}
+	k.add(next)
+	k.complete = true
+}
+
+// readJSON reads a message, a list of messages, or null. It reports whether that was valid.
+func (k *Keys) readJSON(s *shape, in branch, decoder *json.Decoder, depth int) bool {
+	first, err := decoder.Token()
+	if _, isDelim := first.(json.Delim); !isDelim || depth == 0 {
+		return err == nil && first == nil
+	}
+	var fields jsonKey
+	for valid := true; decoder.More(); {
+		if first == json.Delim('[') {
+			valid = k.readJSON(s, in, decoder, depth-1)
+		} else {
+			valid = k.readJSONField(s, in, decoder, depth, &fields)
+		}
+		if !valid {
+			return false
+		}
+	}
+	if first == json.Delim('{') && s.key != 0 {
+		k.addFrom(s, in, fromBase64(fields.start), fromBase64(fields.end))
+	}
+	_, err = decoder.Token()
+	return err == nil
+}
+
+type jsonKey struct{ start, end string }
+
+func (k *Keys) readJSONField(s *shape, in branch, decoder *json.Decoder, depth int, fields *jsonKey) bool {
+	token, _ := decoder.Token()
+	name, isName := token.(string)
+	name = strings.ToLower(strings.ReplaceAll(name, "_", "")) // the gateway accepts range_end and rangeEnd
+	for _, field := range s.inner {
+		if field.name == name {
+			return k.readJSON(field.shape, cmp.Or(in, field.branch), decoder, depth-1)
+		}
+	}
+	var into any = &skipped{}
+	switch {
+	case name == "key" && !s.isName, name == "name" && s.isName:
+		into = &fields.start
+	case name == "rangeend" && s.end != 0:
+		into = &fields.end
+	}
+	return isName && decoder.Decode(into) == nil
+}
+
+// skipped is any JSON value.
+type skipped struct{}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (*skipped) UnmarshalJSON([]byte) error { return nil }
+
+// fromBase64 accepts both alphabets, with or without padding, as the gateway does.
+func fromBase64(text string) []byte {
+	encoding := base64.RawStdEncoding
+	if strings.ContainsAny(text, "-_") {
+		encoding = base64.RawURLEncoding
+	}
+	decoded, _ := encoding.DecodeString(strings.TrimRight(text, "=")) // if it is invalid, the request fails
+	return decoded
+}
+
+// JSONElse reports whether the start of a successful response shows that the comparison of a Txn has failed.
+func JSONElse(call policy.Call, start []byte) bool {
+	if call != txnCall {
+		return false
+	}
+	_, afterHeader, found := bytes.Cut(start, []byte("}"))
+	return found && !bytes.Contains(afterHeader[:min(len(afterHeader), 32)], []byte(`"succeeded"`))
+}

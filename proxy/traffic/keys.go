@@ -1,0 +1,93 @@
+package traffic
+
+import (
+	"bytes"
+	"slices"
+)
+
+// LongestKey is how much of a key is read, in bytes.
+const LongestKey = 1 << 10
+
+const (
+	keysLimit = 16 << 10 // for all keys of a request, in bytes; further keys are only counted
+	mostKeys  = 128      // etcd's default limit on the operations of a Txn
+)
+
+// Change is what a request does to a key.
+type Change uint8
+
+// The changes. A Txn may have both.
+const (
+	Put Change = 1 << iota
+	Delete
+)
+
+// key is a key, or a range as in etcd's RangeRequest.
+type key struct {
+	start, end      []byte
+	then, otherwise Change // if the comparison of a Txn succeeds, and if it fails
+}
+
+// noEnd is the end of a range that contains all keys from its start on.
+const noEnd = "\x00"
+
+// overlaps reports whether the key has a prefix, or the range can contain a key that has it.
+func (k *key) overlaps(prefix []byte) bool {
+	return bytes.HasPrefix(k.start, prefix) ||
+		bytes.Compare(k.start, prefix) < 0 && (string(k.end) == noEnd || bytes.Compare(k.end, prefix) > 0)
+}
+
+// PrefixEnd returns the end of the range of all keys with a prefix.
+func PrefixEnd(prefix []byte) []byte {
+	for i, c := range slices.Backward(prefix) {
+		if c < 0xff {
+			return append(slices.Clone(prefix[:i]), c+1)
+		}
+	}
+	return []byte(noEnd)
+}
+
+// Keys contains copies of the different keys of a request. The zero value means that they are unknown.
+type Keys struct {
+	list     []key
+	more     int  // keys that aren't in list
+	messages int  // in a JSON body
+	changes  bool // the request has an operation that changes something
+	complete bool // no key is unknown
+	memory   []byte
+}
+
+// Reset forgets the keys, and keeps the memory of a few short ones.
+func (k *Keys) Reset() {
+	if len(k.list) > 4 || cap(k.memory) > LongestKey {
+		*k = Keys{}
+	}
+	*k = Keys{list: k.list[:0], memory: k.memory[:0]}
+}
+
+func (k *Keys) add(next key) {
+	k.changes = k.changes || next.then|next.otherwise != 0
+	next.start, next.end = next.start[:min(len(next.start), LongestKey)], next.end[:min(len(next.end), LongestKey)]
+	i := slices.IndexFunc(k.list, func(o key) bool { return bytes.Equal(o.start, next.start) && bytes.Equal(o.end, next.end) })
+	switch {
+	case len(next.start) == 0: // the member refuses it
+	case i >= 0:
+		k.list[i].then |= next.then
+		k.list[i].otherwise |= next.otherwise
+	case len(k.list) == mostKeys || len(k.memory) > keysLimit:
+		k.more++
+	default:
+		k.list = append(k.list, key{k.keep(next.start), k.keep(next.end), next.then, next.otherwise})
+	}
+}
+
+func (k *Keys) keep(text []byte) []byte {
+	k.memory = append(k.memory, text...)
+	return k.memory[len(k.memory)-len(text):]
+}
+
+// folder returns the range of the keys below a name, as a lock or a directory of the v2 API has them.
+func folder(name []byte) (start, end []byte) {
+	start = append(slices.Clip(bytes.TrimSuffix(name, []byte("/"))), '/')
+	return start, PrefixEnd(start)
+}

@@ -1,0 +1,164 @@
+package traffic
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	"etcdops/proxy/socket"
+)
+
+// Kind is what a Record is about.
+type Kind uint8
+
+// The kinds. A record of the kind WasOpen or IsOpen is about a watch, or about a connection if Watch is 0.
+const (
+	Ended     Kind = iota // a request
+	Connected             // a program on this machine; the record only has the Peer
+	Dropped               // requests for which the listener was too slow; the record only has the Count
+	WasOpen               // when the listener began
+	IsOpen                // when the listener ended
+)
+
+// Record is one message from the proxy to a listener. Its texts come from clients and may contain any bytes.
+type Record struct {
+	Kind        Kind
+	Peer        socket.Peer
+	Certificate string // the common name in the client's certificate
+
+	Time    int64 // of the request's end, in Unix microseconds
+	API     string
+	Call    string
+	Write   bool
+	Lasting bool // a watch, a lock or another call whose duration isn't the cluster's latency
+
+	Key, End []byte // as in etcd's RangeRequest; empty if there is no key
+	Change   Change // what the request does to Key
+	Count    int64  // of the other keys
+	Unread   bool   // Key is empty because the body is compressed, streamed or invalid
+
+	Result   string // "OK", a gRPC code or an HTTP status
+	Failed   bool
+	Duration time.Duration
+	Member   string
+
+	RequestBytes, ResponseBytes int64
+
+	Watch   uint64 // identifies a Watch, or is 0
+	Watches int64  // how many it has
+}
+
+// code writes or reads the fields. A command may meet another release's agent, so new fields go to the end.
+func (r *Record) code(c *coder) {
+	number(c, &r.Kind)
+	text(c, &r.Peer.Address)
+	number(c, &r.Peer.UID)
+	number(c, &r.Peer.PID)
+	number(c, &r.Peer.Inode)
+	text(c, &r.Certificate)
+	number(c, &r.Time)
+	text(c, &r.API)
+	text(c, &r.Call)
+	c.flag(&r.Write)
+	c.flag(&r.Lasting)
+	text(c, &r.Key)
+	text(c, &r.End)
+	number(c, &r.Change)
+	number(c, &r.Count)
+	c.flag(&r.Unread)
+	text(c, &r.Result)
+	c.flag(&r.Failed)
+	number(c, &r.Duration)
+	text(c, &r.Member)
+	number(c, &r.RequestBytes)
+	number(c, &r.ResponseBytes)
+	number(c, &r.Watch)
+	number(c, &r.Watches)
+}
+
+// coder appends to data, or consumes it. Missing fields are read as zero. encoding/json would take several
+// times as long as this, and each request has a record.
+type coder struct {
+	data    []byte
+	reading bool
+}
+
+func number[T ~uint8 | ~int | ~uint32 | ~int64 | ~uint64](c *coder, field *T) {
+	if !c.reading {
+		c.data = binary.AppendVarint(c.data, int64(*field))
+		return
+	}
+	value, n := binary.Varint(c.data)
+	*field, c.data = T(value), c.data[max(n, 0):]
+}
+
+func text[T string | []byte](c *coder, field *T) {
+	n := len(*field)
+	if number(c, &n); !c.reading {
+		c.data = append(c.data, *field...)
+		return
+	}
+	n = min(max(n, 0), len(c.data))
+	*field, c.data = T(c.data[:n]), c.data[n:]
+}
+
+func (c *coder) flag(field *bool) {
+	var n uint8
+	if *field {
+		n = 1
+	}
+	if number(c, &n); c.reading {
+		*field = n != 0
+	}
+}
+
+const (
+	lengthSize    = 4
+	longestRecord = 1 << 20
+)
+
+// Append appends the record's length and its fields.
+func (r *Record) Append(to []byte) []byte {
+	c := coder{data: append(to, make([]byte, lengthSize)...)}
+	r.code(&c)
+	binary.BigEndian.PutUint32(c.data[len(to):], uint32(len(c.data)-len(to)-lengthSize))
+	return c.data
+}
+
+// Reader reads what Listener.Send has written.
+type Reader struct {
+	in     *bufio.Reader
+	data   []byte
+	record Record
+}
+
+// NewReader returns a Reader with a buffer.
+func NewReader(in io.Reader) *Reader { return &Reader{in: bufio.NewReaderSize(in, 64<<10)} }
+
+// Next returns the next record, which is valid until the next call. After the last one, the error is io.EOF.
+func (r *Reader) Next() (*Record, error) {
+	if err := r.read(lengthSize); err != nil {
+		return nil, err
+	}
+	length := binary.BigEndian.Uint32(r.data)
+	if length > longestRecord {
+		return nil, errors.New("a record is too long")
+	}
+	if err := r.read(int(length)); err != nil {
+		return nil, err
+	}
+	r.record.code(&coder{data: r.data, reading: true})
+	return &r.record, nil
+}
+
+func (r *Reader) read(n int) error {
+	r.data = slices.Grow(r.data[:0], n)[:n]
+	_, err := io.ReadFull(r.in, r.data)
+	return err
+}
+
+// Buffered reports whether the next record has already begun to arrive.
+func (r *Reader) Buffered() bool { return r.in.Buffered() > 0 }

@@ -1,0 +1,106 @@
+package traffic
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"etcdops/proxy/policy"
+	"etcdops/proxy/socket"
+	"etcdops/proxy/stats"
+)
+
+// Request is what a relay knows about a request.
+type Request struct {
+	Conn   *socket.Conn
+	Began  time.Time
+	API    stats.API
+	Call   policy.Call
+	Method string // "" for gRPC
+	Path   string // without the query
+	Keys   Keys
+	Watch  *Watch // nil unless the request is a watch or a long poll
+
+	Status int        // of a complete HTTP response; 0 if Code is the result
+	Code   codes.Code // Canceled if the client has left
+	Else   bool       // the response is that of a Txn whose comparison has failed
+	Member string     // "" if no member had the request
+
+	RequestBytes, ResponseBytes int64 // without headers
+}
+
+// record returns all fields except those that Filter.apply sets.
+func (r *Request) record() Record {
+	now := time.Now()
+	record := Record{
+		Kind: Ended, Peer: *r.Conn.Peer(), Certificate: r.Conn.CertName, Time: now.UnixMicro(), Duration: now.Sub(r.Began),
+		API: r.API.String(), Call: r.name(), Write: r.isWrite(), Lasting: r.Watch != nil || r.Call.Kind() != policy.Unary,
+		Result: r.Code.String(), Member: r.Member, RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes,
+	}
+	givenUp := r.Code == codes.Canceled || r.Code == codes.DeadlineExceeded // which is how a client ends a watch
+	if record.Failed = r.Code != codes.OK && (!record.Lasting || !givenUp); r.Status >= http.StatusBadRequest {
+		record.Result, record.Failed = strconv.Itoa(r.Status), true
+	}
+	if r.Watch != nil {
+		r.Watch.describe(&r.Keys, &record)
+	}
+	return record
+}
+
+// longestPath limits the paths of unknown calls, in bytes.
+const longestPath = 60
+
+// name returns the method of a call, such as "Range", or else an HTTP method and, unless it is a key, the path.
+func (r *Request) name() string {
+	switch name := r.Call.String(); {
+	case r.Call != 0:
+		return name[strings.LastIndexByte(name, '/')+1:]
+	case isV2Key(r.Path):
+		return r.Method[:min(len(r.Method), longestPath)]
+	}
+	name := strings.TrimSpace(r.Method + " " + r.Path)
+	return name[:min(len(name), longestPath)]
+}
+
+// isWrite reports whether the request may change something. A lease's keep-alive doesn't count.
+func (r *Request) isWrite() bool {
+	switch {
+	case r.Call.Inspected():
+		return r.Keys.changes || !r.Keys.complete
+	case r.Call != 0:
+		return !r.Call.ChangesNothing() && r.Call.Kind() != policy.KeepAlive
+	}
+	return !policy.HTTPRead(r.Method, r.Path)
+}
+
+// Filter selects requests. The zero value selects all.
+type Filter struct {
+	Prefix []byte        `json:"prefix"` // the request has a key with this prefix, or a range that may contain one
+	Writes bool          `json:"writes"` // with Prefix: the request may change that key
+	Failed bool          `json:"failed"`
+	Slower time.Duration `json:"slower"` // excludes lasting requests, unless it is 0
+}
+
+// apply reports whether the filter selects a request, and sets the record's key to the first selected one. A
+// request whose keys are unknown is selected by any prefix, and marked as Unread.
+func (f *Filter) apply(r *Request, record *Record) bool {
+	if f.Writes && !record.Write || f.Failed && !record.Failed || f.Slower > 0 && (record.Lasting || record.Duration < f.Slower) {
+		return false
+	}
+	record.Key, record.End, record.Change, record.Count, record.Unread = nil, nil, 0, 0, false
+	for _, key := range r.Keys.list {
+		if len(f.Prefix) > 0 && (!key.overlaps(f.Prefix) || f.Writes && key.then|key.otherwise == 0) {
+			continue
+		}
+		record.Key, record.End, record.Count = key.start, key.end, int64(len(r.Keys.list)+r.Keys.more-1)
+		if record.Change = key.then; r.Else {
+			record.Change = key.otherwise
+		}
+		return true
+	}
+	record.Unread = shapes[r.Call] != nil && (!r.Keys.complete || r.Keys.more > 0)
+	return len(f.Prefix) == 0 || record.Unread
+}
