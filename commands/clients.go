@@ -44,7 +44,7 @@ Examples:
 			if c.Bool("watch") && c.IsSet("for") {
 				return console.UsageError("remove one of them", "--for can't be used with --watch")
 			}
-			programs := who.NewPrograms(env.ProcDir)
+			programs := who.NewPrograms("/proc")
 			return look.Repeat(ctx, c, &env.Console, func(ctx context.Context, out console.Console) error {
 				return runProxyClients(ctx, env.with(out), c, programs)
 			})

@@ -45,7 +45,7 @@ func runProxyRequests(ctx context.Context, env *Env, c *cli.Context) error {
 		return console.UsageError("see the clients with: etcdops proxy clients", "--client must not be empty")
 	}
 	log := &who.Log{
-		Console: &env.Console, Programs: who.NewPrograms(env.ProcDir),
+		Console: &env.Console, Programs: who.NewPrograms("/proc"),
 		Format: c.String(flags.Output), Client: c.String("client"), HasKey: c.IsSet("key"),
 	}
 	l, err := env.listen(ctx, c, traffic.Filter{Writes: c.Bool("writes"), Failed: c.Bool("failed"), Slower: c.Duration("slower")})

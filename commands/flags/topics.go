@@ -41,10 +41,16 @@ func nearTopic(word string) string {
 // printTopic prints a topic's section. Its lines are already short enough for a terminal.
 func (h help) printTopic(name string) {
 	section := markdownSection(docs.Trouble, topics[name])
+	inScreen := false // a screen needs all columns, so it has fences instead of an indent
 	for line := range strings.Lines(section) {
-		if line = strings.TrimSuffix(line, "\n"); strings.HasPrefix(line, "#") {
+		switch line = strings.TrimSuffix(line, "\n"); {
+		case line == "```":
+			inScreen = !inScreen
+			continue
+		case inScreen || strings.HasPrefix(line, "    "): // printed as they are
+		case strings.HasPrefix(line, "#"):
 			line = h.Out.Strong.Sprint(strings.TrimLeft(line, "# "))
-		} else if !strings.HasPrefix(line, "    ") { // commands are printed as they are
+		default:
 			line = plainText(line)
 		}
 		fmt.Fprintln(h.Stdout, line)

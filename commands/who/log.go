@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
-	"github.com/olekukonko/tablewriter/pkg/twwidth"
 
 	"etcdops/commands/console"
 	"etcdops/proxy/traffic"
@@ -51,8 +50,6 @@ type Line struct {
 }
 
 var changes = map[traffic.Change]string{traffic.Put: "put", traffic.Delete: "delete", traffic.Put | traffic.Delete: "put+delete"}
-
-const gap = "  " // between two columns
 
 // The columns that are treated specially.
 const keyColumn, resultColumn, tookColumn = 3, 4, 5
@@ -186,14 +183,6 @@ func (l *Log) join(cells []string, widths []int, failed bool) string {
 		}
 	}
 	return line.String()
-}
-
-// textWidth returns how many columns a text takes. It is fast for ASCII.
-func textWidth(text string) int {
-	if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
-		return twwidth.Width(text)
-	}
-	return len(text)
 }
 
 // indent returns a text as indented lines, each after a line break.

@@ -45,6 +45,14 @@ type Call struct {
 	ResponseBytes int64  `json:"response_bytes"`
 }
 
+// String returns the call as the screen shows it.
+func (c Call) String() string {
+	if c.Client != "" {
+		return c.Call + " by " + c.Client
+	}
+	return strings.TrimSuffix(c.Call+" "+c.Prefix, " ")
+}
+
 const mostCalls = 10 // of a Row
 
 // Report returns the rows, the busiest one first. Add must not be called after it.
@@ -55,7 +63,7 @@ func (t *Tally) Report(began time.Time, length time.Duration) *Report {
 	for name, from := range t.rows {
 		row := Row{
 			Counts: from.Counts, RequestsPerSecond: r.rate(from.Requests), WritesPerSecond: r.rate(from.Writes),
-			P99Seconds: from.times.p99().Seconds(), Mostly: t.mostly(from.uses), Calls: t.calls(from.uses),
+			P99Seconds: from.times.p99().Seconds(), Mostly: t.mostly(from.uses, r.Seconds).String(), Calls: t.calls(from.uses),
 			APIs: escapeAll(from.apis), Certificates: escapeAll(from.certificates),
 		}
 		if t.ByKey {
@@ -102,37 +110,41 @@ func busiestFirst(uses map[use]*Counts) []use {
 func (t *Tally) calls(uses map[use]*Counts) []Call {
 	list := []Call{}
 	for _, u := range busiestFirst(uses)[:min(len(uses), mostCalls)] {
-		c := Call{Call: escape(u.call), Client: u.with, Requests: uses[u].Requests, Watches: uses[u].Watches, ResponseBytes: uses[u].ResponseBytes}
-		if !t.ByKey {
-			c.Client, c.Prefix = "", escape(u.with)
-		}
-		list = append(list, c)
+		list = append(list, t.call(u, uses[u]))
 	}
 	return list
 }
 
-// mostly returns the most frequent call, with the longest prefix, or the client, that has a third of these calls.
-func (t *Tally) mostly(uses map[use]*Counts) string {
-	if len(uses) == 0 {
-		return ""
+func (t *Tally) call(u use, counts *Counts) Call {
+	c := Call{Call: escape(u.call), Client: u.with, Requests: counts.Requests, Watches: counts.Watches, ResponseBytes: counts.ResponseBytes}
+	if !t.ByKey {
+		c.Client, c.Prefix = "", escape(u.with)
 	}
-	calls := sumBy(uses, func(u use) (use, bool) { return use{call: u.call}, true })
+	return c
+}
+
+// mostly returns the most frequent call, with the longest prefix, or the client, that has a third of these calls.
+// Keys say more about a client than its keep-alives, so calls without one need to come once a second to count.
+func (t *Tally) mostly(uses map[use]*Counts, seconds float64) Call {
+	calls := sumBy(uses, func(u use) (use, bool) {
+		return use{call: u.call}, u.with != "" || float64(uses[u].Requests) >= seconds
+	})
+	if len(calls) == 0 {
+		calls = uses
+	}
+	if len(calls) == 0 {
+		return Call{}
+	}
 	top := busiestFirst(calls)[0]
 	all := calls[top]
-	for _, shorten := range []func(string) string{strings.Clone, parentOf} {
-		sums := sumBy(uses, func(u use) (use, bool) { return use{u.call, shorten(u.with)}, u.call == top.call })
-		switch best := busiestFirst(sums)[0]; {
-		case best.with == "" || 3*sums[best].Requests < all.Requests || all.Requests == 0 && 3*sums[best].Watches < all.Watches:
-		case t.ByKey:
-			return escape(top.call) + " by " + best.with
-		default:
-			return escape(top.call + " " + best.with)
-		}
-		if t.ByKey {
-			break
+	for _, group := range []func(string) string{strings.Clone, t.parentOf} {
+		sums := sumBy(uses, func(u use) (use, bool) { return use{u.call, group(u.with)}, u.call == top.call })
+		best := busiestFirst(sums)[0]
+		if part := sums[best]; 3*part.Requests >= all.Requests && (all.Requests > 0 || 3*part.Watches >= all.Watches) {
+			return t.call(best, part)
 		}
 	}
-	return escape(top.call)
+	return t.call(top, all)
 }
 
 // sumBy adds up the uses that belong to the same group, and leaves out those without one.

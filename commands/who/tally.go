@@ -157,7 +157,7 @@ func (t *Tally) rowOfPrefix(prefix string) *row {
 // each row, so that a client with many prefixes doesn't hide what the others do.
 func (t *Tally) use(r *row, u use) *Counts {
 	const leastUses = 4
-	for i, u := range []use{u, {u.call, parentOf(u.with)}, {u.call, ""}} {
+	for i, u := range []use{u, {u.call, t.parentOf(u.with)}, {u.call, ""}} {
 		if c := r.uses[u]; c != nil {
 			return c
 		}
@@ -168,6 +168,14 @@ func (t *Tally) use(r *row, u use) *Counts {
 		}
 	}
 	return &Counts{}
+}
+
+// parentOf returns a less exact use.with. A client has none.
+func (t *Tally) parentOf(with string) string {
+	if t.ByKey {
+		return with
+	}
+	return parentOf(with)
 }
 
 // fold merges the rows of a program's ended processes, and those below a folder that has too many.
