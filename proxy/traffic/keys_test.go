@@ -3,6 +3,7 @@ package traffic
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -195,6 +196,28 @@ func TestLimitsOnKeys(t *testing.T) {
 	} {
 		if got := readAll(t, txnCall, c.txn); len(strings.Fields(got)) != c.words || !strings.HasSuffix(got, c.end) {
 			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}
+
+// Part of a request never yields part of a key, and never passes for the whole request if a key or a range's end is missing.
+func TestTruncatedRequests(t *testing.T) {
+	for _, e := range examples {
+		call := callNamed(e.method)
+		var whole, k Keys
+		whole.ReadGRPC(call, framed(e.request))
+		for i, body := range append(asJSON(e.request), framed(e.request)) {
+			for n := range body {
+				if k.ReadHTTP(call, "POST", "/v3/x", body[:n]); i == 2 {
+					k.ReadGRPC(call, body[:n])
+				}
+				invented := slices.ContainsFunc(k.list, func(a key) bool {
+					return !slices.ContainsFunc(whole.list, func(b key) bool { return slices.Equal(a.start, b.start) })
+				})
+				if invented || k.complete && summary(&k) != e.want {
+					t.Errorf("%s: %q has the keys %q", call, body[:n], summary(&k))
+				}
+			}
 		}
 	}
 }
