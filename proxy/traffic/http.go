@@ -57,7 +57,8 @@ func (k *Keys) readJSON(s *shape, in branch, decoder *json.Decoder, depth int) b
 		return err == nil && first == nil
 	}
 	var fields jsonKey
-	for valid := true; decoder.More(); {
+	for decoder.More() {
+		var valid bool
 		if first == json.Delim('[') {
 			valid = k.readJSON(s, in, decoder, depth-1)
 		} else {
@@ -116,6 +117,8 @@ func JSONElse(call policy.Call, start []byte) bool {
 	if call != txnCall {
 		return false
 	}
-	_, afterHeader, found := bytes.Cut(start, []byte("}"))
-	return found && !bytes.Contains(afterHeader[:min(len(afterHeader), 32)], []byte(`"succeeded"`))
+	// The field "succeeded" follows the header, and is left out if it is false.
+	_, afterHeader, _ := bytes.Cut(start, []byte("}"))
+	next := bytes.TrimLeft(afterHeader, ", \n")
+	return bytes.HasPrefix(next, []byte("}")) || bytes.HasPrefix(next, []byte(`"responses"`))
 }

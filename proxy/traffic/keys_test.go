@@ -253,6 +253,30 @@ func TestHTTPKeys(t *testing.T) {
 	}
 }
 
+// Part of a response may leave the branch unknown, but it never shows the wrong one.
+func TestElse(t *testing.T) {
+	header := &pb.ResponseHeader{ClusterId: 1 << 60, MemberId: 2, Revision: 3, RaftTerm: 4}
+	inner := []*pb.ResponseOp{{Response: &pb.ResponseOp_ResponseTxn{ResponseTxn: &pb.TxnResponse{Succeeded: true}}}}
+	for _, res := range []*pb.TxnResponse{
+		{Header: header},
+		{Header: header, Responses: inner},
+		{Header: header, Succeeded: true},
+		{Header: header, Succeeded: true, Responses: inner},
+	} {
+		for i, isElse := range []func(policy.Call, []byte) bool{GRPCElse, JSONElse} {
+			body := [][]byte{framed(res), asJSON(res)[0]}[i]
+			if isElse(txnCall, body) == res.Succeeded || isElse(rangeCall, body) {
+				t.Errorf("wrong branch for %q", body)
+			}
+			for n := range body {
+				if res.Succeeded && isElse(txnCall, body[:n]) {
+					t.Errorf("wrong branch for the start %q", body[:n])
+				}
+			}
+		}
+	}
+}
+
 func FuzzKeys(f *testing.F) {
 	for _, e := range examples {
 		f.Add(uint8(callNamed(e.method)), framed(e.request))
