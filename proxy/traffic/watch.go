@@ -117,21 +117,27 @@ func (w *Watch) addKeys(keys *Keys) {
 		case w.key.start == nil && len(k.start) <= longestWatched && len(k.end) <= longestWatched:
 			w.key = key{start: slices.Clone(k.start), end: slices.Clone(k.end)}
 		case w.key.start == nil:
-			w.widen(k.start, k.start)
+			w.widen(k, k)
 		case !bytes.Equal(w.key.start, k.start) || !bytes.Equal(w.key.end, k.end):
-			w.widen(w.key.start, k.start)
+			w.widen(w.key, k)
 		}
 	}
 }
 
-func (w *Watch) widen(a, b []byte) {
-	n := 0
-	for n < min(len(a), len(b), longestWatched) && a[n] == b[n] {
-		n++
+// widen sets w.key to the longest prefix that contains both keys or ranges.
+func (w *Watch) widen(a, b key) {
+	for n := min(len(a.start), longestWatched); n > 0 && a.start[0] != 0; n-- {
+		if prefix := a.start[:n]; b.within(prefix) && a.within(prefix) {
+			w.key = key{start: slices.Clone(prefix), end: PrefixEnd(prefix)}
+			return
+		}
 	}
-	if w.key = (key{start: slices.Clone(a[:n]), end: PrefixEnd(a[:n])}); n == 0 || a[0] == 0 {
-		w.key = key{start: []byte{0}, end: []byte(noEnd)} // all keys
-	}
+	w.key = key{start: []byte{0}, end: []byte(noEnd)} // all keys
+}
+
+// within reports whether the key, or each key in the range, has a prefix.
+func (k *key) within(prefix []byte) bool {
+	return bytes.HasPrefix(k.start, prefix) && (len(k.end) == 0 || bytes.HasPrefix(k.end, prefix) || bytes.Equal(k.end, PrefixEnd(prefix)))
 }
 
 // request returns the open watch as a Request.

@@ -37,6 +37,8 @@ func TestWatchReceive(t *testing.T) {
 		"the same range":  {[][]byte{on("/a", "/c"), on("/a", "/c")}, "2 /a../c"},
 		"common prefix":   {[][]byte{on("/a/b/", "/a/b0"), on("/a/c", ""), on("/a/d", ""), cancel}, "2 /a/../a0"},
 		"nothing common":  {[][]byte{on("a", ""), on("b", "")}, "2 \x00..\x00"},
+		"wide range":      {[][]byte{on("/a/1", "/c"), on("/a/2", "")}, "2 /..0"},
+		"no end":          {[][]byte{on("/a/1", ""), on("/a/2", noEnd)}, "2 \x00..\x00"},
 		"all cancelled":   {[][]byte{on("/a", ""), cancel, cancel, on("/b", "")}, "1 /b"},
 		"long key":        {[][]byte{on(long+"1", "")}, "1 " + long + ".." + long[1:] + "l"},
 		"too long":        {[][]byte{on(strings.Repeat(long, 4), "")}, "1 ?"},
