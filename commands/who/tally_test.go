@@ -1,0 +1,133 @@
+package who
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"etcdops/proxy/socket"
+	"etcdops/proxy/traffic"
+)
+
+func remote(host string) socket.Peer { return socket.Peer{Address: "[" + host + "]:1", UID: -1} }
+
+func heap() int64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
+// Among a million keys from 10,000 clients, a busy client begins when all limits have been reached.
+func TestTallyIsBounded(t *testing.T) {
+	const keys, busy, limit = 1_000_000, 50_000, 64 << 20
+	peers := make([]socket.Peer, 10_000)
+	for i := range peers {
+		peers[i] = remote(fmt.Sprintf("fd00::%x", i))
+	}
+	for _, c := range []struct {
+		byKey         bool
+		before, after string // the number in a key
+		want          string
+	}{
+		{false, "/jobs/", "/state", "fd01::1: Range /config/app/"},
+		{false, "job-", "", "fd01::1: Range /config/app/"},
+		{true, "/jobs/", "/state", "/config/app/: Range by fd01::1"},
+		{true, "job-", "", "(others): Put"},
+	} {
+		t.Run(fmt.Sprint(c.byKey, c.before), func(t *testing.T) {
+			before, tally := heap(), Tally{Programs: NewPrograms(t.TempDir()), ByKey: c.byKey}
+			r := traffic.Record{Call: "Put", Write: true, RequestBytes: 3}
+			for i := range keys {
+				r.Peer, r.Key = peers[i%len(peers)], append(strconv.AppendInt(append(r.Key[:0], c.before...), int64(i), 10), c.after...)
+				tally.Add(&r)
+			}
+			r = traffic.Record{Peer: remote("fd01::1"), Call: "Range", Key: []byte("/config/app/a")}
+			for range busy {
+				tally.Add(&r)
+			}
+			used := heap() - before
+			if t.Logf("%d MB", used/1e6); used > limit {
+				t.Errorf("the tally has %d bytes", used)
+			}
+			report := tally.Report(time.Now(), time.Second)
+			if want := (Counts{Requests: keys + busy, Writes: keys, RequestBytes: 3 * keys}); report.Counts != want {
+				t.Errorf("got %+v, want %+v", report.Counts, want)
+			}
+			if top := rowsOf(report)[:2]; !slices.Contains(top, c.want) {
+				t.Errorf("got %q, want %q", top, c.want)
+			}
+		})
+	}
+}
+
+func rowsOf(r *Report) (rows []string) {
+	for _, row := range slices.Concat(r.Clients, r.Keys) {
+		rows = append(rows, row.title()+": "+row.Mostly)
+	}
+	return rows
+}
+
+func TestEndedProcessesAreMerged(t *testing.T) {
+	proc := t.TempDir()
+	var peers []socket.Peer
+	for pid := 1; pid <= 3; pid++ {
+		peers = append(peers, addProcess(t, proc, pid, "etcdctl", "etcdctl"))
+	}
+	tally := Tally{Programs: NewPrograms(proc)}
+	for i, peer := range peers {
+		tally.Add(&traffic.Record{Peer: peer, Call: "Put", Key: []byte("/a/b"), Duration: time.Duration(i) * time.Second})
+	}
+	os.RemoveAll(proc + "/2")
+	os.RemoveAll(proc + "/3")
+	r := tally.Report(time.Now(), time.Second)
+	want := fmt.Sprintf("etcdctl, uid %d: Put /a/; etcdctl, pid 1: Put /a/", os.Geteuid())
+	if got := strings.Join(rowsOf(r), "; "); got != want || r.Clients[0].Requests != 2 || r.Clients[0].P99Seconds < 2 {
+		t.Errorf("got %q with %+v, want %q", got, r.Clients[0], want)
+	}
+}
+
+func TestWatchesCountWhatTheyReceiveMeanwhile(t *testing.T) {
+	tally := Tally{Programs: NewPrograms(t.TempDir())}
+	for _, r := range []traffic.Record{
+		{Kind: traffic.WasOpen, Watch: 1, Watches: 1, ResponseBytes: 1000},
+		{Kind: traffic.WasOpen, Watch: 2, Watches: 1, ResponseBytes: 2000},
+		{Kind: traffic.Ended, Watch: 1, Watches: 1, ResponseBytes: 1001, Lasting: true, Duration: time.Hour},
+		{Kind: traffic.Dropped, Count: 5},
+		{Kind: traffic.IsOpen},
+		{Kind: traffic.IsOpen, Watch: 2, Watches: 3, ResponseBytes: 2020},
+	} {
+		r.Peer = remote("::2")
+		tally.Add(&r)
+	}
+	r := tally.Report(time.Now(), time.Second)
+	if r.Counts != (Counts{Requests: 1, Watches: 3, Connections: 1, ResponseBytes: 21}) || r.Dropped != 5 || r.Clients[0].P99Seconds != 0 {
+		t.Errorf("got %+v", r)
+	}
+}
+
+func TestP99(t *testing.T) {
+	for _, c := range []struct {
+		fast, slow int
+		took, want time.Duration
+	}{
+		{0, 0, 0, 0},
+		{0, 1, -time.Second, shortest},
+		{99, 1, time.Second, time.Millisecond},
+		{98, 2, time.Second, time.Second},
+		{0, 1, 24 * time.Hour, 90 * time.Second},
+	} {
+		var l latencies
+		for _, d := range append(slices.Repeat([]time.Duration{time.Millisecond}, c.fast), slices.Repeat([]time.Duration{c.took}, c.slow)...) {
+			l.add(d)
+		}
+		if got := l.p99(); got < c.want || got > c.want*11/10 {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
