@@ -161,7 +161,9 @@ func (p *Programs) path(pid int, name string) string {
 var (
 	interpreter = regexp.MustCompile(`^(python|pypy|node|ruby|perl|php)[\d.]*$`)
 	// script matches the arguments of an interpreter, but not code in an argument, which may contain secrets.
-	script = regexp.MustCompile(`^[^\0]*\0(?:-[BIOmsSu]+\0|--[\w-]+(?:=[^\0]*)?\0)*(?:[^\0\s]*/)?(\w[\w.-]*)\0`)
+	script = regexp.MustCompile(`^[^\0]*\0(?:-[BIOmsSu]+\0|--[\w-]+(?:=[^\0]*)?\0)*(?:(?:[^\0\s-][^\0\s]*)?/)?(\w[\w.-]*)\0`)
+	// codeOption matches the long options of node and php after which no script follows.
+	codeOption = regexp.MustCompile(`\0--(?:eval|print|run|process-(?:begin|code|end))[=\0]`)
 )
 
 const (
@@ -179,7 +181,7 @@ func (p *Programs) name(pid int) string {
 	if len(name) == longestComm || interpreter.MatchString(name) {
 		args, _ := os.ReadFile(p.path(pid, "cmdline"))
 		first, _, _ := strings.Cut(string(args), "\x00")
-		if file := script.FindSubmatch(args); file != nil && interpreter.MatchString(name) {
+		if file := script.FindSubmatch(args); file != nil && interpreter.MatchString(name) && !codeOption.Match(file[0]) {
 			name = string(file[1])
 		} else if whole := filepath.Base(first); strings.HasPrefix(whole, name) {
 			name = whole
