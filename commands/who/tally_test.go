@@ -73,6 +73,17 @@ func rowsOf(r *Report) (rows []string) {
 	return rows
 }
 
+// An IPv6 address has the separator of a key, but its first part isn't a client.
+func TestManyClientsOfOnePrefix(t *testing.T) {
+	tally := Tally{Programs: NewPrograms(t.TempDir()), ByKey: true}
+	for i := range 5 * mostFolders {
+		tally.Add(&traffic.Record{Peer: remote(fmt.Sprintf("fd00::%x", i)), Call: "Put", Key: []byte("/a/b")})
+	}
+	if got := rowsOf(tally.Report(time.Now(), time.Second)); !slices.Equal(got, []string{"/a/: Put"}) {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestEndedProcessesAreMerged(t *testing.T) {
 	proc := t.TempDir()
 	var peers []socket.Peer
