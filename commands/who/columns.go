@@ -58,8 +58,17 @@ func cutColumn(t *console.Table, column, width int) {
 
 var (
 	firstFolder = regexp.MustCompile(`^( *\S+ |)…?/[^/]+(/.+)`) // after a call, or alone
-	clientID   = regexp.MustCompile(`, [pu]id \d+$`)
+	clientID    = regexp.MustCompile(`, [pu]id \d+$`)
+	word        = regexp.MustCompile(`\S+`)
 )
+
+// cutWords shortens the words that are too long for a line. If width is 0, it returns the text.
+func cutWords(text string, width int) string {
+	if width == 0 {
+		return text
+	}
+	return word.ReplaceAllStringFunc(text, func(w string) string { return cut(w, width) })
+}
 
 // cut shortens a text to a width: it leaves out the first folders, and then the end, except for a client's ID.
 func cut(text string, width int) string {

@@ -153,7 +153,7 @@ func (l *Log) printCells(cells []string, failed bool) {
 		if line = l.join(cells, make([]int, len(cells)), failed); tooLong(line) {
 			cells[keyColumn] = ""
 			if line = l.join(cells, l.widths, failed); tooLong(line) {
-				line = console.Wrap(l.join(cells, make([]int, len(cells)), failed), l.StdoutWidth)
+				line = console.Wrap(cutWords(l.join(cells, make([]int, len(cells)), failed), l.StdoutWidth), l.StdoutWidth)
 			}
 			line += indent(key, l.StdoutWidth)
 		}
@@ -216,7 +216,7 @@ func (l *Log) noteDropped(pause time.Duration) {
 
 func (l *Log) note(text string) {
 	_ = l.out.Flush() // the next Flush returns the error
-	fmt.Fprintln(l.Stderr, console.Wrap("note: "+text, l.StderrWidth))
+	fmt.Fprintln(l.Stderr, console.Wrap(cutWords("note: "+text, l.StderrWidth), l.StderrWidth))
 }
 
 // Flush writes the lines so far, and says how many are missing.

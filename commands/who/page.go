@@ -15,17 +15,32 @@ import (
 )
 
 const (
-	screenRows        = 14      // on a terminal, so that the verdict stays on the screen
+	screenRows        = 14      // on a terminal, at most
+	screenLines       = 23      // so that the verdict stays on the screen, with the prompt
 	longestInSentence = 50      // of a prefix
 	notableData       = 100_000 // bytes per second
 )
 
 // Page returns the screen for a format.
 func (r *Report) Page(c *console.Console, format string) console.Page {
-	page, rows := console.Page{Verdict: r.verdict()}, slices.Concat(r.Clients, r.Keys)
-	isShort := c.StdoutWidth > 0 && format != console.FormatWide
-	if rest := len(rows) - screenRows; isShort && rest > 0 {
-		rows = rows[:screenRows]
+	if c.StdoutWidth == 0 || format == console.FormatWide {
+		return r.page(c, 0)
+	}
+	for limit := screenRows; ; limit-- {
+		var screen strings.Builder
+		page, trial := r.page(c, limit), console.Console{Stdout: &screen, StdoutWidth: c.StdoutWidth}
+		if trial.Print("", nil, page) != nil || strings.Count(screen.String(), "\n") <= screenLines || limit == 1 {
+			return page
+		}
+	}
+}
+
+// page returns the screen with a limited number of rows, or with all if limit is 0.
+func (r *Report) page(c *console.Console, limit int) console.Page {
+	page, rows := console.Page{Verdict: cutWords(r.verdict(), c.StdoutWidth)}, slices.Concat(r.Clients, r.Keys)
+	isShort := limit > 0
+	if rest := len(rows) - limit; isShort && rest > 0 {
+		rows = rows[:limit]
 		page.Note("", fmt.Sprintf("%s more: add -o wide to see all.", humanize.Comma(int64(rest))))
 	}
 	table := console.Table{
@@ -55,6 +70,7 @@ func (r *Report) Page(c *console.Console, format string) console.Page {
 		shorten(&table, c.StdoutWidth)
 	} else if c.StdoutWidth > 0 {
 		cutColumn(&table, 0, c.StdoutWidth/2)
+		cutColumn(&table, len(table.Header)+len(table.Wide)-1, c.StdoutWidth-len(gap)) // certificates
 		cutColumn(&table, len(table.Header)-1, c.StdoutWidth/2-len(gap))
 		cutColumn(&calls, 0, c.StdoutWidth-len("  10,000  WATCHES  RECEIVED/S")-len(gap))
 	}
