@@ -65,7 +65,7 @@ func (c *Client) Listen(ctx context.Context, filter traffic.Filter) (*Traffic, e
 	defer cancel()
 	lasting, abort := context.WithCancelCause(context.WithoutCancel(ctx)) // End still needs the connection
 	defer context.AfterFunc(opening, func() { abort(context.Cause(opening)) })()
-	res, err := trafficRoute.send(lasting, c, filter, &t.conn)
+	res, err := trafficRoute.send(lasting, c, filter, &t.conn) //nolint:bodyclose // Close closes it
 	if err != nil {
 		return nil, c.oldAgent(ctx, err)
 	}
