@@ -23,13 +23,15 @@ import (
 // HTTP is the program "http" of the scripts. It makes a request on a new connection and prints the
 // response as it arrives. It fails if the response is missing or incomplete.
 //
-//	http [-unix PATH] [-cacert FILE] [-cert FILE -key FILE] [-tls 1.2] [-h2] [-authorization TOKEN] [-limit TIME] METHOD URL [BODY]
+//	http [-unix PATH] [-cacert FILE] [-cert FILE -key FILE] [-tls 1.2] [-h2] [-chunked]
+//	     [-authorization TOKEN] [-limit TIME] METHOD URL [BODY]
 func HTTP(args []string) error {
 	flags := flag.NewFlagSet("http", flag.ContinueOnError)
 	unix := flags.String("unix", "", "connect to this socket")
 	loadTLS := certs.Flags(flags)
 	version := flags.String("tls", "", "maximum TLS version")
 	h2 := flags.Bool("h2", false, "offer HTTP/2; without TLS, use it")
+	chunked := flags.Bool("chunked", false, "send the body without its length")
 	authorization := flags.String("authorization", "", "value of the Authorization field")
 	limit := flags.Duration("limit", 10*time.Minute, "time limit for the request")
 	if err := flags.Parse(args); err != nil || flags.NArg() < 2 || flags.NArg() > 3 {
@@ -57,6 +59,9 @@ func HTTP(args []string) error {
 	req, err := http.NewRequestWithContext(ctx, flags.Arg(0), flags.Arg(1), strings.NewReader(flags.Arg(2)))
 	if err != nil {
 		return err
+	}
+	if *chunked {
+		req.ContentLength = -1
 	}
 	if *authorization != "" {
 		req.Header.Set("Authorization", *authorization)
