@@ -149,7 +149,7 @@ func (l *listener) receive(ctx context.Context, length time.Duration, handle fun
 		case errors.Is(err, io.EOF):
 			return <-listened, nil
 		case errors.Is(err, control.ErrExiting):
-			return 0, console.Fail(console.ExitFailed, errors.New(l.proxy+" has stopped"), "if it is being restarted, run this command again")
+			return 0, console.Fail(console.ExitFailed, errors.New(l.proxy+" has stopped"), "unless it has become a member, run this command again after its restart")
 		case err != nil:
 			return 0, l.env.controlFailure(ctx, "", err)
 		}

@@ -66,8 +66,10 @@ func describeKeys(r *traffic.Record) string {
 	return text
 }
 
-// longestPrefix limits the names of groups of keys, in bytes.
-const longestPrefix = 100
+const (
+	separators    = "/:" // end the name of a folder
+	longestPrefix = 100  // in bytes
+)
 
 // prefixOf returns the group of a request's key: its first two folders or, below a selected prefix, the
 // next folder. A key without such a folder is its own group.
@@ -95,7 +97,7 @@ func parentOf(prefix string) string {
 
 // folderEnd returns the position after the first separator from a position on, or 0.
 func folderEnd(key []byte, from int) int {
-	if i := bytes.IndexAny(key[min(from, len(key)):], "/:"); i >= 0 {
+	if i := bytes.IndexAny(key[min(from, len(key)):], separators); i >= 0 {
 		return from + i + 1
 	}
 	return 0

@@ -103,7 +103,7 @@ func (l *Log) addRequest(r *traffic.Record) {
 	switch {
 	case r.Unread && l.HasKey:
 		if !l.unread {
-			l.note(fmt.Sprintf("--key leaves out requests with unknown keys (compressed or streamed), such as a %s from %s", escape(r.Call), client.inSentence()))
+			l.note(fmt.Sprintf("--key leaves out requests with unknown keys (compressed, streamed or refused), such as a %s from %s", escape(r.Call), client.inSentence()))
 		}
 		l.unread = true
 	case l.Format == console.FormatJSON:

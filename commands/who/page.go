@@ -78,7 +78,7 @@ func (r *Report) page(c *console.Console, limit int) console.Page {
 		page.Note("", fmt.Sprintf("The figures are too low: this command was too slow for %s.", console.Counted(r.Dropped, "more request")))
 	}
 	if r.Unread > 0 {
-		page.Note("", fmt.Sprintf("Left out: %s with unknown keys (compressed or streamed).", console.Counted(r.Unread, "request")))
+		page.Note("", fmt.Sprintf("Left out: %s with unknown keys (compressed, streamed or refused).", console.Counted(r.Unread, "request")))
 	}
 	page.Tables = []console.Table{table, calls}
 	return page

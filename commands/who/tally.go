@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"etcdops/proxy/traffic"
@@ -149,6 +150,9 @@ func (t *Tally) rowOfPrefix(prefix string) *row {
 		if t.folders[parent]++; t.folders[parent] > mostFolders {
 			prefix = parent
 		}
+	}
+	if isKey := prefix != "" && !strings.ContainsAny(prefix[len(prefix)-1:], separators); isKey && t.rows[prefix] == nil && len(t.rows) >= mostRows/2 {
+		prefix = others // the other half is for folders
 	}
 	return t.row(cmp.Or(prefix, noKey), nil)
 }

@@ -38,7 +38,7 @@ func TestTallyIsBounded(t *testing.T) {
 		{false, "/jobs/", "/state", "fd01::1: Range /config/app/"},
 		{false, "job-", "", "fd01::1: Range /config/app/"},
 		{true, "/jobs/", "/state", "/config/app/: Range by fd01::1"},
-		{true, "job-", "", "(others): Put"},
+		{true, "job-", "", "/config/app/: Range by fd01::1"},
 	} {
 		t.Run(fmt.Sprint(c.byKey, c.before), func(t *testing.T) {
 			before, tally := heap(), Tally{Programs: NewPrograms(t.TempDir()), ByKey: c.byKey}
