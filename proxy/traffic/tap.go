@@ -22,8 +22,9 @@ import (
 const (
 	mostListeners = 8
 	// bufferLimit is how many bytes of records may wait for a listener, about 25,000 requests. As many may be on their way.
-	bufferLimit  = 2 << 20
-	sendInterval = 25 * time.Millisecond
+	bufferLimit = 2 << 20
+	// sendPause follows each write. Waking up costs far more than a record.
+	sendPause = 100 * time.Millisecond
 )
 
 // ErrTooMany means that no further listener is accepted.
@@ -56,10 +57,14 @@ func (t *Tap) Connected(c *socket.Conn) {
 	}
 	for _, l := range t.list() {
 		l.add(&Record{Kind: Connected, Peer: *c.Peer()})
-		select {
-		case l.urgent <- struct{}{}:
-		default:
-		}
+		signal(l.urgent)
+	}
+}
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }
 
@@ -84,7 +89,8 @@ type Listener struct {
 	tap     *Tap
 	clients Clients
 	filter  Filter
-	urgent  chan struct{}
+	filled  chan struct{} // the buffer is no longer empty
+	urgent  chan struct{} // ends sendPause
 	closed  chan struct{}
 
 	mu      sync.Mutex
@@ -99,7 +105,7 @@ func (t *Tap) Listen(filter Filter, clients Clients) (*Listener, error) {
 	if len(t.list()) == mostListeners {
 		return nil, ErrTooMany
 	}
-	l := &Listener{tap: t, clients: clients, filter: filter, urgent: make(chan struct{}, 1), closed: make(chan struct{})}
+	l := &Listener{tap: t, clients: clients, filter: filter, filled: make(chan struct{}, 1), urgent: make(chan struct{}, 1), closed: make(chan struct{})}
 	t.listeners.Store(new(append(slices.Clone(t.list()), l)))
 	return l, nil
 }
@@ -131,6 +137,9 @@ func (l *Listener) Close() {
 func (l *Listener) add(r *Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if len(l.buffer) == 0 {
+		signal(l.filled)
+	}
 	if len(l.buffer) < bufferLimit {
 		l.buffer = r.Append(l.buffer)
 	} else if r.Kind == Ended {
@@ -144,20 +153,22 @@ func (l *Listener) Send(ctx context.Context, w io.Writer) error {
 	if err := l.sendOpen(w, WasOpen); err != nil {
 		return err
 	}
+	defer context.AfterFunc(ctx, l.Close)()
 	var records []byte
-	for ticks, isLast := time.Tick(sendInterval), false; !isLast; {
+	for isLast := false; !isLast; {
 		select {
-		case <-ticks:
-		case <-l.urgent:
+		case <-l.filled:
 		case <-l.closed:
 			isLast = true
-		case <-ctx.Done():
-			l.Close()
 		}
-		if records = l.take(records[:0]); len(records) > 0 {
-			if _, err := w.Write(records); err != nil {
-				return err
-			}
+		records = l.take(records[:0])
+		if _, err := w.Write(records); err != nil {
+			return err
+		}
+		select {
+		case <-time.After(sendPause):
+		case <-l.urgent:
+		case <-l.closed:
 		}
 	}
 	return l.sendOpen(w, IsOpen)
