@@ -3,6 +3,7 @@ package commands
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/urfave/cli/v2"
 
@@ -17,8 +18,9 @@ func newProxyRequestsCommand(env *Env) *cli.Command {
 		Name:     "requests",
 		Category: categoryLook,
 		Usage:    "print each request with its client and key, as it ends",
-		Description: `Prints the requests that pass through this machine's proxy, until Ctrl-C. It never shows values,
-and never delays a client. Only root and the proxy's user can use it. See also: etcdops help who-changed
+		Description: `Prints the requests that pass through this machine's proxy, until Ctrl-C, also after a restart.
+It never shows values, and never delays a client. Only root and the proxy's user can use it. See
+also: etcdops help who-changed
 
 Examples:
   etcdops proxy requests --writes --key /jobs/7
@@ -52,20 +54,26 @@ func runProxyRequests(ctx context.Context, env *Env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	defer l.Close()
+	defer func() { l.Close() }()
 	l.announce(c.Duration("for"))
 	if err := log.Start(); err != nil {
 		return err
 	}
-	_, err = l.receive(ctx, c.Duration("for"), func(r *traffic.Record) error {
+	handle := func(r *traffic.Record) error {
 		if ctx.Err() != nil && env.StdoutWidth > 0 { // a slow terminal would continue for minutes
 			log.Skip(r)
 		} else if log.Add(r); !l.Buffered() {
 			return log.Flush()
 		}
 		return nil
-	})
-	if err = cmp.Or(err, log.Flush()); err == nil && ctx.Err() != nil {
+	}
+	for err == nil {
+		if _, err = l.receive(ctx, c.Duration("for"), handle); !errors.Is(err, errStopped) {
+			break
+		}
+		err = cmp.Or(log.Flush(), l.resume(ctx, c.Duration("for"), err))
+	}
+	if err = cmp.Or(err, log.End()); ctx.Err() != nil {
 		return console.Exit(console.ExitInterrupted)
 	}
 	return err

@@ -41,7 +41,7 @@ var (
 	acceptRoute    = route[acceptRequest, AcceptAnswer]{"POST", "/v1/cluster/accept", slow}
 	discoveryRoute = route[struct{}, Discovery]{"GET", "/v1/discovery", 4 * slow} // each source has its own time limits
 	stateRoute     = route[struct{}, State]{"GET", "/v1/promotion", quick}
-	trafficRoute   = route[traffic.Filter, traffic.Record]{"GET", "/v1/traffic", quick} // the answer is a stream: see traffic.go
+	trafficRoute   = route[traffic.Filter, struct{}]{"GET", "/v1/traffic", quick} // the answer is a stream: see traffic.go
 )
 
 // measureRoute is a GET, so that the agent stops measuring when the command ends.

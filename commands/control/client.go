@@ -109,7 +109,7 @@ func (e *RefusedError) Error() string { return e.Reason }
 func (r route[Request, Answer]) call(ctx context.Context, c *Client, request Request) (*Answer, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, r.timeout, ErrNoAnswer)
 	defer cancel()
-	res, err := r.send(ctx, c, request, new(net.Conn))
+	res, err := r.send(ctx, c, request)
 	if err != nil {
 		return nil, err
 	}
@@ -125,8 +125,8 @@ func (r route[Request, Answer]) call(ctx context.Context, c *Client, request Req
 	return answer, nil
 }
 
-// send returns a successful response, whose body the caller must close, and sets conn to its connection.
-func (r route[Request, Answer]) send(ctx context.Context, c *Client, request Request, conn *net.Conn) (*http.Response, error) {
+// send returns a successful response, whose body the caller must close.
+func (r route[Request, Answer]) send(ctx context.Context, c *Client, request Request) (*http.Response, error) {
 	asked, _ := json.Marshal(request)                                                                  // can't fail for these types
 	req, _ := http.NewRequestWithContext(ctx, r.method, "http://proxy"+r.path, bytes.NewReader(asked)) // nor for these paths
 	if user, ok := any(request).(promote.User); ok && user.Name != "" {
@@ -134,10 +134,7 @@ func (r route[Request, Answer]) send(ctx context.Context, c *Client, request Req
 	}
 	client := http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (_ net.Conn, err error) {
-			*conn, err = c.dial(ctx)
-			return *conn, err
-		},
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx) },
 	}}
 	res, err := client.Do(req)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"os"
 	"sync/atomic"
 	"time"
@@ -65,7 +66,8 @@ func (c *Client) Listen(ctx context.Context, filter traffic.Filter) (*Traffic, e
 	defer cancel()
 	lasting, abort := context.WithCancelCause(context.WithoutCancel(ctx)) // End still needs the connection
 	defer context.AfterFunc(opening, func() { abort(context.Cause(opening)) })()
-	res, err := trafficRoute.send(lasting, c, filter, &t.conn) //nolint:bodyclose // Close closes it
+	lasting = httptrace.WithClientTrace(lasting, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { t.conn = got.Conn }})
+	res, err := trafficRoute.send(lasting, c, filter) //nolint:bodyclose // Close closes it
 	if err != nil {
 		return nil, c.oldAgent(ctx, err)
 	}

@@ -27,7 +27,7 @@ func remoteClient(peer *socket.Peer) *Client {
 	if err != nil {
 		return &Client{Name: "unix socket"}
 	}
-	return &Client{Name: host, Address: host}
+	return &Client{Name: escape(host), Address: escape(host)}
 }
 
 // named returns a copy of a local client with the Name for its other fields.

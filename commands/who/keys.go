@@ -47,6 +47,9 @@ func isAllKeys(r *traffic.Record) bool { return string(r.Key) == zero && string(
 // describeKeys returns the key or the range of a request, and the number of its other keys.
 func describeKeys(r *traffic.Record) string {
 	text := escape(string(r.Key))
+	if len(r.Key) >= traffic.LongestKey {
+		text += "…"
+	}
 	switch {
 	case len(r.Key) == 0:
 		return "-"
@@ -59,6 +62,9 @@ func describeKeys(r *traffic.Record) string {
 		text += " (and all after it)"
 	default:
 		text += " up to " + escape(string(r.End))
+	}
+	if r.Call == "DeleteRange" && r.Change == 0 && !r.Failed {
+		text += " (not found)"
 	}
 	if r.Count > 0 {
 		text += " +" + strconv.FormatInt(r.Count, 10)

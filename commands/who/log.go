@@ -26,7 +26,8 @@ type Log struct {
 	widths  []int // of the columns; they grow, so that most lines are aligned
 	dropped int64 // since the last note
 	notedAt time.Time
-	unread  bool // a note has been printed about it
+	notes   map[string]bool // the subjects of those that are printed only once
+	printed bool            // a request
 }
 
 // Line is a request in JSON. Keys are escaped as on the screen.
@@ -52,12 +53,15 @@ type Line struct {
 var changes = map[traffic.Change]string{traffic.Put: "put", traffic.Delete: "delete", traffic.Put | traffic.Delete: "put+delete"}
 
 // The columns that are treated specially.
-const keyColumn, resultColumn, tookColumn = 3, 4, 5
+const clientColumn, keyColumn, resultColumn, tookColumn, firstWide = 1, 3, 4, 5, 7
+
+// wideTerminal is the width from which the wide columns are in the same line as the others.
+const wideTerminal = 140
 
 // Start prints the heading.
 func (l *Log) Start() error {
-	l.out = bufio.NewWriterSize(l.Stdout, 32<<10)
-	l.widths = []int{len("15:04:05.000"), len("etcdctl, pid 12345"), len("DeleteRange"), 20, len("RESULT"), len("0.4 ms"), 0, len("other"), len("100 kB"), 0, 0}
+	l.out, l.notes = bufio.NewWriterSize(l.Stdout, 32<<10), map[string]bool{}
+	l.widths = []int{len("15:04:05.000"), len("etcdctl, pid 12345"), len("DeleteRange"), 9, len("RESULT"), len("0.4 ms"), 0, len("other"), len("100 kB"), 0, 0}
 	heading := []string{"TIME", "CLIENT", "CALL", "KEY", "RESULT", "TOOK", "MEMBER"}
 	if l.Format == console.FormatWide {
 		heading = append(heading, "API", "SENT", "RECEIVED", "CERTIFICATE")
@@ -71,8 +75,10 @@ func (l *Log) Start() error {
 // Add prints a record if it is a request.
 func (l *Log) Add(r *traffic.Record) {
 	switch r.Kind {
-	case traffic.Connected, traffic.WasOpen:
+	case traffic.Connected:
 		l.Programs.Connected(&r.Peer)
+	case traffic.WasOpen:
+		l.Programs.Client(&r.Peer) // before the program ends
 	case traffic.Dropped:
 		l.dropped += r.Count
 		l.noteDropped(time.Second)
@@ -96,21 +102,24 @@ func (l *Log) selects(r *traffic.Record) bool {
 }
 
 func (l *Log) addRequest(r *traffic.Record) {
-	if !l.selects(r) {
-		return
-	}
 	client, at := l.Programs.Client(&r.Peer), time.UnixMicro(r.Time)
+	why := client.whyNoName()
 	switch {
+	case !l.selects(r):
+		if why != "" && l.isFirst(why) {
+			l.note(fmt.Sprintf("--client leaves out requests from %s. %s", client.Name, why))
+		}
+		return
 	case r.Unread && l.HasKey:
-		if !l.unread {
+		if l.isFirst("unread") {
 			l.note(fmt.Sprintf("--key leaves out requests with unknown keys (compressed, streamed or refused), such as a %s from %s", escape(r.Call), client.inSentence()))
 		}
-		l.unread = true
+		return
 	case l.Format == console.FormatJSON:
 		l.printJSON(Line{
-			Time: at, Client: *client, Certificate: escape(r.Certificate), API: r.API, Call: escape(r.Call), Write: r.Write,
+			Time: at, Client: *client, Certificate: escape(r.Certificate), API: escape(r.API), Call: escape(r.Call), Write: r.Write,
 			Key: escape(string(r.Key)), RangeEnd: escape(string(r.End)), Change: changes[r.Change], OtherKeys: r.Count,
-			Result: r.Result, Failed: r.Failed, Seconds: r.Duration.Seconds(), Member: escape(r.Member),
+			Result: escape(r.Result), Failed: r.Failed, Seconds: r.Duration.Seconds(), Member: escape(r.Member),
 			RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes,
 		})
 	default:
@@ -118,12 +127,21 @@ func (l *Log) addRequest(r *traffic.Record) {
 		if call == "Txn" && r.Change != 0 {
 			call += " " + changes[r.Change]
 		}
-		cells := []string{at.Format("15:04:05.000"), client.Name, call, describeKeys(r), r.Result, console.Latency(r.Duration), cmp.Or(escape(r.Member), "-")}
+		cells := []string{at.Format("15:04:05.000"), client.Name, call, describeKeys(r), escape(r.Result), console.Latency(r.Duration), cmp.Or(escape(r.Member), "-")}
 		if l.Format == console.FormatWide {
-			cells = append(cells, r.API, humanize.Bytes(uint64(r.RequestBytes)), humanize.Bytes(uint64(r.ResponseBytes)), cmp.Or(escape(r.Certificate), "-"))
+			cells = append(cells, escape(r.API), humanize.Bytes(uint64(r.RequestBytes)), humanize.Bytes(uint64(r.ResponseBytes)), cmp.Or(escape(r.Certificate), "-"))
 		}
 		l.printCells(cells, r.Failed)
+		if why != "" && l.isFirst(why) {
+			l.note(why)
+		}
 	}
+	l.printed = true
+}
+
+func (l *Log) isFirst(subject string) bool {
+	defer func() { l.notes[subject] = true }()
+	return !l.notes[subject]
 }
 
 func (l *Log) printJSON(value any) {
@@ -132,42 +150,45 @@ func (l *Log) printJSON(value any) {
 	_ = encoder.Encode(value) // Flush returns the error
 }
 
-// printCells prints one line. If that is too long for the terminal, the key follows in lines of its own.
+// printCells prints one line. What doesn't fit into the terminal follows in indented lines: the key, and the wide columns.
 func (l *Log) printCells(cells []string, failed bool) {
-	const longestPadded = 40 // a longer cell doesn't widen its column
-	rest := l.StdoutWidth
+	const longestPadded, longestClient = 40, len("kube-apiserver, pid 1234567") // a longer cell doesn't widen its column
+	if l.StdoutWidth > 0 && l.StdoutWidth < 100 {
+		cells[clientColumn] = cut(cells[clientColumn], longestClient)
+	}
+	rest, more := l.StdoutWidth, ""
 	for i, cell := range cells {
-		if width := textWidth(cell); width <= longestPadded && i != resultColumn {
+		if width := textWidth(cell); width <= longestPadded && i != keyColumn && i != resultColumn {
 			l.widths[i] = max(l.widths[i], width)
 		}
-		if i != keyColumn {
-			rest -= l.widths[i] + len(gap)
-		}
+	}
+	if l.StdoutWidth > 0 && l.StdoutWidth < wideTerminal && len(cells) > firstWide {
+		cells, more = cells[:firstWide], indent(l.join(cells, firstWide, false), l.StdoutWidth)
 	}
 	if l.StdoutWidth > 0 {
-		l.widths[keyColumn] = min(rest, 2*longestPadded)
-	}
-	tooLong := func(line string) bool { return l.StdoutWidth > 0 && textWidth(line) > l.StdoutWidth }
-	line := l.join(cells, l.widths, failed)
-	if key := cells[keyColumn]; tooLong(line) {
-		if line = l.join(cells, make([]int, len(cells)), failed); tooLong(line) {
-			cells[keyColumn] = ""
-			if line = l.join(cells, l.widths, failed); tooLong(line) {
-				line = console.Wrap(cutWords(l.join(cells, make([]int, len(cells)), failed), l.StdoutWidth), l.StdoutWidth)
-			}
-			line += indent(key, l.StdoutWidth)
+		for i := range cells {
+			rest -= l.widths[i] + len(gap)
+		}
+		l.widths[keyColumn] = min(l.widths[keyColumn]+rest+len(gap), 2*longestPadded)
+		if key := cells[keyColumn]; textWidth(key)+len(cells[resultColumn]) > l.widths[keyColumn]+l.widths[resultColumn] {
+			cells[keyColumn], more = "", indent(key, l.StdoutWidth)+more
 		}
 	}
-	_, _ = l.out.WriteString(line + "\n") // Flush returns the error
+	line := l.join(cells, 0, failed)
+	if l.StdoutWidth > 0 && textWidth(line) > l.StdoutWidth {
+		line = console.Wrap(cutWords(strings.Join(strings.Fields(line), " "), l.StdoutWidth), l.StdoutWidth)
+	}
+	_, _ = l.out.WriteString(line + more + "\n") // Flush returns the error
 }
 
-// join pads the cells. The key and the result share their columns, because most results are short.
-func (l *Log) join(cells []string, widths []int, failed bool) string {
+// join pads the cells from one column on. The key and the result share their columns, because most results are short.
+func (l *Log) join(cells []string, from int, failed bool) string {
 	var line strings.Builder
-	for i, cell := range cells {
-		missing := widths[i] - textWidth(cell)
+	for i := from; i < len(cells); i++ {
+		cell := cells[i]
+		missing := l.widths[i] - textWidth(cell)
 		if i == keyColumn {
-			missing += widths[resultColumn] - len(cells[resultColumn])
+			missing += l.widths[resultColumn] - len(cells[resultColumn])
 		}
 		padding := strings.Repeat(" ", max(missing, 0))
 		switch {
@@ -201,7 +222,7 @@ func indent(text string, width int) string {
 	return lines.String()
 }
 
-// noteDropped says how many requests are missing, unless the last note is more recent than pause.
+// noteDropped prints how many requests are missing, unless the last note is more recent than pause.
 func (l *Log) noteDropped(pause time.Duration) {
 	if l.dropped == 0 || time.Since(l.notedAt) < pause {
 		return
@@ -219,7 +240,15 @@ func (l *Log) note(text string) {
 	fmt.Fprintln(l.Stderr, console.Wrap(cutWords("note: "+text, l.StderrWidth), l.StderrWidth))
 }
 
-// Flush writes the lines so far, and says how many are missing.
+// End is like Flush, after the last record.
+func (l *Log) End() error {
+	if !l.printed && l.dropped == 0 && l.Format != console.FormatJSON {
+		l.note("there was no such request")
+	}
+	return l.Flush()
+}
+
+// Flush writes the lines so far, and how many are missing.
 func (l *Log) Flush() error {
 	l.noteDropped(0)
 	if err := l.out.Flush(); err != nil {

@@ -15,10 +15,11 @@ import (
 )
 
 const (
-	screenRows        = 14      // on a terminal, at most
-	screenLines       = 23      // so that the verdict stays on the screen, with the prompt
-	longestInSentence = 50      // of a prefix
-	notableData       = 100_000 // bytes per second
+	screenRows        = 14        // on a terminal, at most
+	screenLines       = 23        // so that the verdict stays on the screen, with the prompt
+	longestInSentence = 50        // of a prefix
+	notableData       = 100_000   // bytes per second
+	notableResponse   = 1_000_000 // bytes
 )
 
 // Page returns the screen for a format.
@@ -40,8 +41,12 @@ func (r *Report) page(c *console.Console, limit int) console.Page {
 	page, rows := console.Page{Verdict: cutWords(r.verdict(), c.StdoutWidth)}, slices.Concat(r.Clients, r.Keys)
 	isShort := limit > 0
 	if rest := len(rows) - limit; isShort && rest > 0 {
+		hidden := r.Requests
+		for _, row := range rows[:limit] {
+			hidden -= row.Requests
+		}
 		rows = rows[:limit]
-		page.Note("", fmt.Sprintf("%s more: add -o wide to see all.", humanize.Comma(int64(rest))))
+		page.Note("", fmt.Sprintf("%s more, with %s of the requests: add -o wide to see all.", humanize.Comma(int64(rest)), share(hidden, r.Requests)))
 	}
 	table := console.Table{
 		Header: []string{"CLIENT", "REQ/S", "WRITES/S", "WATCHES", "P99", "MOSTLY"},
@@ -49,6 +54,8 @@ func (r *Report) page(c *console.Console, limit int) console.Page {
 	}
 	if r.Keys != nil {
 		table.Header[0], table.Wide = "PREFIX", table.Wide[:4]
+	} else if c.StdoutWidth > 0 && !slices.ContainsFunc(rows, func(row Row) bool { return len(row.Certificates) > 0 }) {
+		table.Wide = table.Wide[:6]
 	}
 	calls := console.Table{Wide: []string{table.Header[0] + " AND CALL", "REQ/S", "WATCHES", "RECEIVED/S"}}
 	for _, row := range rows {
@@ -118,10 +125,16 @@ func (r *Report) verdict() string {
 	if top := slices.MaxFunc(rows, func(a, b Row) int { return cmp.Compare(a.ResponseBytes, b.ResponseBytes) }); r.rate(top.ResponseBytes) >= notableData {
 		text += fmt.Sprintf("\n%s/s of responses, %s of it for %s.", r.data(r.ResponseBytes), share(top.ResponseBytes, r.ResponseBytes), cmp.Or(cut(top.Prefix, longestInSentence), top.inSentence()))
 	}
+	if l := &r.Largest; l.Bytes >= notableResponse {
+		call := strings.TrimSuffix(l.Call+" "+cut(l.Keys, longestInSentence), " -")
+		text += fmt.Sprintf("\nThe largest response has %s: %s by %s.", humanize.Bytes(uint64(l.Bytes)), call, l.inSentence())
+	}
 	return text
 }
 
-func share(part, all int64) string { return fmt.Sprintf("%.0f %%", 100*float64(part)/float64(all)) }
+func share(part, all int64) string {
+	return fmt.Sprintf("%.0f %%", 100*float64(part)/float64(max(all, 1)))
+}
 
 // perSecond returns a rate with two digits or more, but never 0 for one that isn't.
 func perSecond(rate float64) string {

@@ -29,23 +29,26 @@ type Programs struct {
 	owners    map[uint32]int // process IDs by the inodes of their sockets
 	clients   map[socket.Peer]*Client
 	users     map[int]string
-	busyUntil time.Time // by when the searches so far would have ended at half the speed
+	busyUntil time.Time // each search moves it by twice its duration; see searchBurst
 }
 
 // NewPrograms reads the sockets of all processes in a directory such as /proc.
 func NewPrograms(dir string) *Programs {
 	p := &Programs{dir: dir, owners: map[uint32]int{}, clients: map[socket.Peer]*Client{}, users: map[int]string{}}
-	p.readAll(p.list())
+	for _, pid := range p.list() {
+		p.read(pid)
+	}
 	return p
 }
 
-// Connected searches the likely processes for a new connection, because a short program is about to end.
-func (p *Programs) Connected(peer *socket.Peer) { p.find(peer, false) }
+// Connected finds the program of a new connection now, because it may be about to close it.
+func (p *Programs) Connected(peer *socket.Peer) {
+	delete(p.clients, *peer) // another program may have had its process ID
+	p.Client(peer)
+}
 
 // Client returns the client at the other end of a connection.
-func (p *Programs) Client(peer *socket.Peer) *Client { return p.find(peer, true) }
-
-func (p *Programs) find(peer *socket.Peer, everywhere bool) *Client {
+func (p *Programs) Client(peer *socket.Peer) *Client {
 	if c := p.clients[*peer]; c != nil {
 		return c
 	}
@@ -54,7 +57,7 @@ func (p *Programs) find(peer *socket.Peer, everywhere bool) *Client {
 	}
 	c, pid, isFinal := remoteClient(peer), peer.PID, true
 	if peer.Inode != 0 {
-		pid, isFinal = p.owner(peer.Inode, everywhere)
+		pid, isFinal = p.owner(peer)
 	}
 	if peer.UID >= 0 {
 		if p.users[peer.UID] == "" {
@@ -73,33 +76,42 @@ func (p *Programs) find(peer *socket.Peer, everywhere bool) *Client {
 }
 
 // owner returns the process that has a socket, or 0. isFinal is false if a later search may still find one.
-func (p *Programs) owner(inode uint32, everywhere bool) (pid int, isFinal bool) {
-	began := time.Now()
-	if pid = p.owners[inode]; pid != 0 || p.busyUntil.Sub(began) > 2*searchBurst {
-		return pid, pid != 0
+func (p *Programs) owner(peer *socket.Peer) (pid int, isFinal bool) {
+	began, self := time.Now(), os.Geteuid()
+	switch pid = p.owners[peer.Inode]; {
+	case pid != 0 || self != 0 && peer.UID != self:
+		return pid, true
+	case p.busyUntil.Sub(began) > 2*searchBurst:
+		return 0, false
+	case p.busyUntil.Before(began):
+		p.busyUntil = began
 	}
-	defer func() {
-		if p.busyUntil.Before(began) {
-			p.busyUntil = began
-		}
-		p.busyUntil = p.busyUntil.Add(2 * time.Since(began))
-	}()
+	pid = p.search(peer)
+	p.busyUntil = p.busyUntil.Add(2 * time.Since(began))
+	return pid, true
+}
+
+// search reads one process after another, the likely ones first. It gives up as soon as the socket is closed, so that
+// it isn't too late for the next one, too.
+func (p *Programs) search(peer *socket.Peer) int {
+	const checkEvery = 8 // processes
+	if peer.HasClosed() {
+		return 0
+	}
 	if len(p.owners) >= cacheLimit {
 		clear(p.owners)
 	}
 	all := p.list()
-	for _, likely := range p.likely {
-		if p.read(likely); p.owners[inode] != 0 {
+	slices.Reverse(all) // the kernel's threads last
+	for i, pid := range slices.Concat(p.likely, all) {
+		if p.read(pid); p.owners[peer.Inode] != 0 {
+			p.prefer(pid)
+			return pid
+		} else if i%checkEvery == 0 && peer.HasClosed() {
 			break
 		}
 	}
-	if p.owners[inode] == 0 && everywhere {
-		p.readAll(all)
-	}
-	if pid = p.owners[inode]; pid != 0 {
-		p.prefer(pid)
-	}
-	return pid, pid != 0 || everywhere
+	return 0
 }
 
 // list returns all processes, and makes the new ones likely.
@@ -122,12 +134,6 @@ func (p *Programs) list() (pids []int) {
 func (p *Programs) prefer(pid int) {
 	p.likely = slices.Insert(slices.DeleteFunc(p.likely, func(other int) bool { return other == pid }), 0, pid)
 	p.likely = p.likely[:min(len(p.likely), likelyLimit)]
-}
-
-func (p *Programs) readAll(pids []int) {
-	for _, pid := range pids {
-		p.read(pid)
-	}
 }
 
 // read adds the sockets of a process to owners. A socket that several processes share keeps its first owner.

@@ -74,3 +74,31 @@ func TestClients(t *testing.T) {
 		}
 	}
 }
+
+// A daemon that opens a connection for each request is older than many other processes.
+func TestConnectionOfOldProgram(t *testing.T) {
+	proc := t.TempDir()
+	p := NewPrograms(proc)
+	peer := addProcess(t, proc, 7, "poller", "poller")
+	p.list()
+	for pid := range 2 * likelyLimit {
+		addProcess(t, proc, 100+pid, "other", "other")
+	}
+	p.Connected(&peer)
+	os.Remove(proc + "/7/fd/3")
+	if got := p.Client(&peer); got.Name != "poller, pid 7" {
+		t.Errorf("got %q", got.Name)
+	}
+}
+
+func TestReusedProcessID(t *testing.T) {
+	proc, peer := t.TempDir(), socket.Peer{PID: 7}
+	p := NewPrograms(proc)
+	for _, name := range []string{"first", "second"} {
+		os.RemoveAll(proc + "/7")
+		addProcess(t, proc, 7, name, name)
+		if p.Connected(&peer); p.Client(&peer).Program != name {
+			t.Errorf("got %q, want %s", p.Client(&peer).Name, name)
+		}
+	}
+}

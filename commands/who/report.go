@@ -17,8 +17,17 @@ type Report struct {
 	RequestsPerSecond float64 `json:"requests_per_second"`
 	Dropped           int64   `json:"dropped"` // requests that aren't counted, because the command was too slow
 	Unread            int64   `json:"unread"`  // requests that --key couldn't select, because their keys are unknown
+	Largest           Largest `json:"largest_response,omitzero"`
 	Clients           []Row   `json:"clients,omitzero"`
 	Keys              []Row   `json:"keys,omitzero"`
+}
+
+// Largest is the request with the largest response, except for watches.
+type Largest struct {
+	Client
+	Call  string `json:"call"`
+	Keys  string `json:"keys"` // as "proxy requests" shows them
+	Bytes int64  `json:"bytes"`
 }
 
 // Row is a client or a key prefix.
@@ -58,7 +67,7 @@ const mostCalls = 10 // of a Row
 // Report returns the rows, the busiest one first. Add must not be called after it.
 func (t *Tally) Report(began time.Time, length time.Duration) *Report {
 	t.fold()
-	r := &Report{Began: began, Seconds: length.Seconds(), Dropped: t.dropped, Unread: t.unread}
+	r := &Report{Began: began, Seconds: length.Seconds(), Dropped: t.dropped, Unread: t.unread, Largest: t.largest}
 	rows := []Row{}
 	for name, from := range t.rows {
 		row := Row{
@@ -137,8 +146,13 @@ func (t *Tally) mostly(uses map[use]*Counts, seconds float64) Call {
 	}
 	top := busiestFirst(calls)[0]
 	all := calls[top]
-	for _, group := range []func(string) string{strings.Clone, t.parentOf} {
-		sums := sumBy(uses, func(u use) (use, bool) { return use{u.call, group(u.with)}, u.call == top.call })
+	for _, shorter := range []bool{false, true} {
+		sums := sumBy(uses, func(u use) (use, bool) {
+			if shorter {
+				u.with = t.parentOf(u.with)
+			}
+			return u, u.call == top.call
+		})
 		best := busiestFirst(sums)[0]
 		if part := sums[best]; 3*part.Requests >= all.Requests && (all.Requests > 0 || 3*part.Watches >= all.Watches) {
 			return t.call(best, part)

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"etcdops/proxy/traffic"
@@ -13,14 +12,17 @@ import (
 
 const (
 	// These limit the memory. What doesn't fit is still counted: in the row "(others)", or under a shorter prefix.
-	mostRows = 20_000
-	mostUses = 100_000 // of all rows together
-	// A folder with more folders than mostFolders gets one row, because their names are probably IDs.
+	mostRows  = 20_000
+	mostUses  = 100_000 // of all rows together
+	mostBelow = 5_000   // rows below one folder
+	// If a folder has more rows below it than mostFolders, their names are probably IDs. The report only
+	// keeps those with 1 % of the folder's requests.
 	mostFolders = 200
 	mostNames   = 4 // of APIs and of certificates, in a row
 
-	others = "(others)"
-	noKey  = "(no key)"
+	others   = "(others)"
+	noKey    = "(no key)"
+	noFolder = "(keys without folder)"
 )
 
 // Tally adds up records by client or by key prefix. Set the exported fields, call Add, and then Report.
@@ -30,10 +32,11 @@ type Tally struct {
 	Prefix   []byte // of the proxy's filter
 
 	rows    map[string]*row  // by the client's name, or by prefix
-	folders map[string]int   // how many rows there are below a first folder
+	folders map[string]int   // how many rows there are below a folder
 	before  map[uint64]int64 // the response bytes of each watch at the beginning
 	uses    int
 	dropped int64
+	largest Largest
 	unread  int64 // requests that Prefix may or may not select
 }
 
@@ -87,7 +90,7 @@ func (t *Tally) Add(r *traffic.Record) {
 	case r.Unread && len(t.Prefix) > 0:
 		t.unread++
 	case r.Kind == traffic.IsOpen && r.Watch == 0:
-		if !t.ByKey {
+		if !t.ByKey && len(t.Prefix) == 0 {
 			t.count(r, Counts{Connections: 1})
 		}
 	case r.Kind == traffic.IsOpen:
@@ -121,6 +124,9 @@ func (t *Tally) count(r *traffic.Record, counts Counts) {
 	if r.Kind == traffic.Ended && !r.Lasting {
 		into.times.add(r.Duration)
 	}
+	if r.Watch == 0 && r.ResponseBytes > t.largest.Bytes {
+		t.largest = Largest{*client, escape(r.Call), describeKeys(r), r.ResponseBytes}
+	}
 	if r.Call != "" {
 		t.use(into, use{r.Call, with}).add(&counts)
 	}
@@ -146,15 +152,26 @@ func (t *Tally) row(name string, client *Client) *row {
 }
 
 func (t *Tally) rowOfPrefix(prefix string) *row {
-	if parent := parentOf(prefix); t.rows[prefix] == nil && parent != prefix && len(t.Prefix) == 0 && len(t.rows) < mostRows {
-		if t.folders[parent]++; t.folders[parent] > mostFolders {
-			prefix = parent
+	prefix = cmp.Or(prefix, noKey)
+	if folder := t.folderOf(prefix); t.rows[prefix] == nil && folder != prefix && len(t.rows) < mostRows {
+		if t.folders[folder]++; t.folders[folder] > mostBelow {
+			prefix = folder
 		}
 	}
-	if isKey := prefix != "" && !strings.ContainsAny(prefix[len(prefix)-1:], separators); isKey && t.rows[prefix] == nil && len(t.rows) >= mostRows/2 {
-		prefix = others // the other half is for folders
+	return t.row(prefix, nil)
+}
+
+// folderOf returns the row into which the row of a prefix may be merged, or else the prefix.
+func (t *Tally) folderOf(prefix string) string {
+	switch {
+	case prefix == noKey || prefix == allKeys || prefix == others:
+		return prefix
+	case len(t.Prefix) > 0:
+		return string(t.Prefix)
+	case folderEnd([]byte(prefix), 1) == 0:
+		return noFolder
 	}
-	return t.row(cmp.Or(prefix, noKey), nil)
+	return parentOf(prefix)
 }
 
 // use returns the counts for a use. Once there are many, it is a less exact one. A few are left for
@@ -184,11 +201,15 @@ func (t *Tally) parentOf(with string) string {
 
 // fold merges the rows of a program's ended processes, and those below a folder that has too many.
 func (t *Tally) fold() {
+	requests := map[string]int64{} // by folder
+	for name, r := range t.rows {
+		requests[t.folderOf(name)] += r.Requests
+	}
 	for _, name := range slices.Collect(maps.Keys(t.rows)) {
 		from, into := t.rows[name], name
 		var client *Client
-		if t.ByKey && t.folders[parentOf(name)] > mostFolders {
-			into = parentOf(name)
+		if folder := t.folderOf(name); t.folders[folder] > mostFolders && 100*from.Requests <= requests[folder] {
+			into = folder
 		} else if !t.ByKey && t.Programs.hasEnded(from.client) {
 			client = Client{Program: from.client.Program, UID: from.client.UID, User: from.client.User}.named()
 			into = client.Name

@@ -142,3 +142,20 @@ func TestP99(t *testing.T) {
 		}
 	}
 }
+
+// Many keys or folders that are each used rarely are added up, and a busy one among them keeps its row.
+func TestManyRowsBelowAFolder(t *testing.T) {
+	for _, c := range []struct{ selected, format, sum string }{{"", "job-%d", noFolder}, {"", "/jobs/%d/", "/jobs/"}, {"/jobs/", "/jobs/%d", "/jobs/"}} {
+		tally := Tally{Programs: NewPrograms(t.TempDir()), ByKey: true, Prefix: []byte(c.selected)}
+		for i := range 2 * mostBelow {
+			if i%10 == 9 {
+				i = 7
+			}
+			tally.Add(&traffic.Record{Peer: remote("10.0.0.1"), Call: "Put", Key: fmt.Appendf(nil, c.format, i)})
+		}
+		want := []string{c.sum + ": Put by 10.0.0.1", fmt.Sprintf(c.format, 7) + ": Put by 10.0.0.1"}
+		if got := rowsOf(tally.Report(time.Now(), time.Second)); !slices.Equal(got, want) {
+			t.Errorf("got %.200q, want %q", got, want)
+		}
+	}
+}

@@ -66,7 +66,7 @@ func (x *exchange) begin() {
 	h := &x.head
 	x.path, _, _ = strings.Cut(h.target, "?")
 	x.call, x.began = policy.CallAt(x.path), time.Now()
-	x.waits = strings.Contains(h.target[len(x.path):], "wait=true") // a v2 long poll (etcd 3.5, v2http)
+	x.waits = policy.V2Flag(h.target, "wait") // a long poll
 	switch {
 	case strings.HasPrefix(x.path, "/v2/"):
 		x.api = stats.V2

@@ -8,6 +8,7 @@ import (
 	"etcdops/proxy/policy"
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
+	"etcdops/proxy/traffic"
 )
 
 // beginWatch registers the request if it is a watch or a long poll.
@@ -17,6 +18,7 @@ func (x *exchange) beginWatch() (end func()) {
 	}
 	x.readKeys()
 	x.noted.Watch = x.r.Tap.BeginWatch(socket.Of(x.cc.c), x.api, x.call, &x.noted.Keys)
+	x.noted.Keys = traffic.Keys{} // the watch has what it needs
 	return x.noted.Watch.End
 }
 
@@ -30,7 +32,9 @@ func (x *exchange) record() {
 	r := &x.noted
 	r.Conn, r.Began, r.API, r.Call, r.Method, r.Path = socket.Of(x.cc.c), x.began, x.api, x.call, x.head.method, x.path
 	r.RequestBytes, r.ResponseBytes = x.body.read, x.try.response.read
-	x.readKeys()
+	if r.Watch == nil {
+		x.readKeys()
+	}
 	x.r.Tap.Add(r)
 }
 

@@ -12,6 +12,9 @@ import (
 	"etcdops/proxy/traffic"
 )
 
+// streamsWithAllKeys limits the memory for a client's keys, which aren't part of policy.ReplayMemory.
+const streamsWithAllKeys = 128
+
 // noted is what a stream keeps for the listeners of package traffic.
 type noted struct {
 	watch *traffic.Watch // nil for other calls
@@ -34,6 +37,9 @@ func (s *stream) keepKeys() {
 	}
 	*s.request, s.hasKeys = traffic.Request{Keys: s.request.Keys}, true
 	s.request.Keys.ReadGRPC(s.call, s.data)
+	if s.connStreams > streamsWithAllKeys {
+		s.request.Keys.Shrink()
+	}
 }
 
 // noteResponse notes the next data of the response.

@@ -89,7 +89,10 @@ func TestEachEndHasOneRecord(t *testing.T) {
 		"client leaves":  {(*peer).begin, "leave", "Canceled"},
 		"drain":          {silent, "drain", "Unavailable"},
 	} {
-		for path, call := range map[string]string{pathPut: "Put [/a=put] ", pathWatch: "Watch [/a] "} {
+		for path, call := range map[string]string{pathPut: "Put [/a] ", pathWatch: "Watch [/a] "} {
+			if path == pathPut && c.want == "OK" {
+				call = "Put [/a=put] "
+			}
 			t.Run(name+path, func(t *testing.T) {
 				arrived := make(chan bool, 1)
 				r := startRig(t, startAnswering(t, func(p *peer, id uint32, _ []byte) { c.member(p, id); arrived <- true }).url)
@@ -129,7 +132,7 @@ func TestRecordsOfRefusals(t *testing.T) {
 	c.wait(c.ask(pathPut, "/a")) // refused before its message arrives
 	c.wait(c.ask(pathTxn, "/b"))
 	r.hangUp(c)
-	if got, want := stop(), []string{"Put [] Unimplemented []", "Txn [/b=put] Unimplemented []"}; !slices.Equal(got, want) {
+	if got, want := stop(), []string{"Put [] Unimplemented []", "Txn [/b] Unimplemented []"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -65,4 +66,15 @@ func ReadonlyHTTP(method, rawPath, override string, webSocket bool) (refusal, in
 func likeGateway(decoded string) bool {
 	clean := strings.ToLower(path.Clean("/" + strings.ReplaceAll(decoded, `\`, "/")))
 	return strings.HasPrefix(clean, "/v3") || strings.HasPrefix(clean, "/v4")
+}
+
+// V2Flag reports whether a boolean in the query of a target is true, as etcd 3.5's v2http reads it.
+func V2Flag(target, name string) bool {
+	_, query, _ := strings.Cut(target, "?")
+	if !strings.Contains(query, name) {
+		return false
+	}
+	values, _ := url.ParseQuery(query)
+	on, _ := strconv.ParseBool(values.Get(name))
+	return on
 }

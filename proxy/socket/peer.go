@@ -2,6 +2,7 @@ package socket
 
 import (
 	"net"
+	"net/netip"
 	"strconv"
 
 	"github.com/tailscale/peercred"
@@ -13,6 +14,19 @@ type Peer struct {
 	UID     int    // -1 unless the peer is on this machine
 	PID     int    // of the process that has connected to a unix socket, or 0
 	Inode   uint32 // of the peer's TCP socket, as in /proc/PID/fd, or 0
+	To      string // the host and port that this socket is connected to; only with Inode
+}
+
+// HasClosed reports whether the peer's TCP socket is no longer open in any process. Any process in the same network
+// namespace may ask.
+func (p *Peer) HasClosed() bool {
+	from, err := netip.ParseAddrPort(p.Address)
+	to, err2 := netip.ParseAddrPort(p.To)
+	if err != nil || err2 != nil {
+		return false
+	}
+	_, inode := ownerOf(from, to)
+	return inode != p.Inode
 }
 
 // Peer asks the kernel at its first call, which must be before the peer closes the connection.
@@ -24,7 +38,9 @@ func (c *Conn) Peer() *Peer {
 	if remote, ok := c.RemoteAddr().(*net.TCPAddr); ok {
 		p.Address = remote.String()
 		if local := c.LocalAddr().(*net.TCPAddr); remote.IP.IsLoopback() || remote.IP.Equal(local.IP) {
-			p.UID, p.Inode = ownerOf(remote.AddrPort(), local.AddrPort())
+			if p.UID, p.Inode = ownerOf(remote.AddrPort(), local.AddrPort()); p.Inode != 0 {
+				p.To = local.String()
+			}
 		}
 	} else if creds, err := peercred.Get(c.Conn); err == nil {
 		user, _ := creds.UserID()

@@ -58,11 +58,11 @@ func checkPeer(t *testing.T, l net.Listener, host string) {
 	var stat unix.Stat_t
 	raw, _ := far.SyscallConn()
 	raw.Control(func(fd uintptr) { unix.Fstat(int(fd), &stat) })
-	want := Peer{Address: far.LocalAddr().String(), UID: os.Geteuid(), Inode: uint32(stat.Ino)}
-	if got := *c.Peer(); got != want {
+	want := Peer{Address: far.LocalAddr().String(), UID: os.Geteuid(), Inode: uint32(stat.Ino), To: far.RemoteAddr().String()}
+	if got := *c.Peer(); got != want || got.HasClosed() {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	if far.Close(); *c.Peer() != want {
+	if far.Close(); *c.Peer() != want || !want.HasClosed() {
 		t.Errorf("after the close: %+v", c.Peer())
 	}
 }

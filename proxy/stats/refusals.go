@@ -54,8 +54,8 @@ func (r *Refusals) Refuse(reason Reason, description, client string) {
 	if query := strings.IndexAny(description, "?#;&%"); query >= 0 {
 		description = description[:query]
 	}
-	if before, _, isKey := strings.Cut(description, V2Keys); isKey {
-		description = before + V2Keys
+	if before, _, isKey := strings.Cut(description, "/keys/"); isKey {
+		description = before + "/keys"
 	}
 	description = description[:min(len(description), longestRequest)]
 	switch reason {

@@ -27,6 +27,7 @@ func (k *Keys) ReadGRPC(call policy.Call, body []byte) {
 		whole := k.readWire(s, always, rest[:min(length, int64(len(rest)))], deepest) && length <= int64(len(rest))
 		hasOneKey := s != txnShape && s != watchShape && s.end == 0
 		k.complete = whole || hasOneKey && len(k.list) > 0 // only a value is missing
+		k.copyKeys()
 	}
 }
 
@@ -36,6 +37,9 @@ func (k *Keys) readWire(s *shape, in branch, wire []byte, depth int) (whole bool
 	for whole = depth > 0; whole && len(wire) > 0; {
 		var number protowire.Number
 		var value []byte
+		if k.fields++; k.fields > mostFields {
+			return false
+		}
 		number, value, wire, whole = nextField(wire)
 		switch {
 		case value == nil:
@@ -74,10 +78,11 @@ func nextField(wire []byte) (number protowire.Number, value, rest []byte, whole 
 	return number, wire[:length], wire[length:], true
 }
 
-// GRPCElse reports whether the first data of a response shows that the comparison of a Txn has failed.
+// GRPCElse reports whether the first data of a response shows that the comparison of a Txn has failed, or that a
+// DeleteRange has found no key.
 func GRPCElse(call policy.Call, data []byte) bool {
-	const header, succeeded = 1, 2 // fields of TxnResponse; the second one is left out if it is false
-	if call != txnCall || len(data) < messagePrefix || data[0] != 0 {
+	const header, succeeded = 1, 2 // the second field, "deleted" for DeleteRange, is left out if it is false or 0
+	if call != txnCall && call != deleteCall || len(data) < messagePrefix || data[0] != 0 {
 		return false
 	}
 	first, _, rest, whole := nextField(data[messagePrefix:])

@@ -19,10 +19,10 @@ func isV2Key(path string) bool { return strings.HasPrefix(path, stats.V2Keys) }
 // ReadHTTP reads the keys of a request that isn't gRPC. target has the path and the query. body is nil if it is streamed.
 func (k *Keys) ReadHTTP(call policy.Call, method, target string, body []byte) {
 	k.Reset()
-	path, query, _ := strings.Cut(target, "?")
+	path, _, _ := strings.Cut(target, "?")
 	switch s := shapes[call]; {
 	case isV2Key(path):
-		k.readV2(method, path[len(stats.V2Keys):], query)
+		k.readV2(method, path[len(stats.V2Keys):], policy.V2Flag(target, "recursive"))
 	case call == alarmCall:
 		k.complete, k.changes = true, policy.InspectJSON(path, body) != ""
 	case s != nil && len(body) <= policy.LeastShare:
@@ -34,10 +34,10 @@ func (k *Keys) ReadHTTP(call policy.Call, method, target string, body []byte) {
 	}
 }
 
-func (k *Keys) readV2(method, escaped, query string) {
+func (k *Keys) readV2(method, escaped string, recursive bool) {
 	name, _ := url.PathUnescape(escaped) // the relay has checked it
 	next := key{start: []byte(path.Clean("/" + name))}
-	if values, _ := url.ParseQuery(query); values.Get("recursive") == "true" {
+	if recursive {
 		next.start, next.end = folder(next.start)
 	}
 	switch method {
@@ -59,6 +59,9 @@ func (k *Keys) readJSON(s *shape, in branch, decoder *json.Decoder, depth int) b
 	var fields jsonKey
 	for decoder.More() {
 		var valid bool
+		if k.fields++; k.fields > mostFields {
+			return false
+		}
 		if first == json.Delim('[') {
 			valid = k.readJSON(s, in, decoder, depth-1)
 		} else {
@@ -112,12 +115,12 @@ func fromBase64(text string) []byte {
 	return decoded
 }
 
-// JSONElse reports whether the start of a successful response shows that the comparison of a Txn has failed.
+// JSONElse reports whether the start of a successful response shows the same as in GRPCElse.
 func JSONElse(call policy.Call, start []byte) bool {
-	if call != txnCall {
+	if call != txnCall && call != deleteCall {
 		return false
 	}
-	// The field "succeeded" follows the header, and is left out if it is false.
+	// The field "succeeded" or "deleted" follows the header, and is left out if it is false or 0.
 	_, afterHeader, _ := bytes.Cut(start, []byte("}"))
 	next := bytes.TrimLeft(afterHeader, ", \n")
 	return bytes.HasPrefix(next, []byte("}")) || bytes.HasPrefix(next, []byte(`"responses"`))

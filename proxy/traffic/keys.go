@@ -9,8 +9,9 @@ import (
 const LongestKey = 1 << 10
 
 const (
-	keysLimit = 16 << 10 // for all keys of a request, in bytes; further keys are only counted
-	mostKeys  = 128      // etcd's default limit on the operations of a Txn
+	keysLimit  = 16 << 10      // for all keys of a request, in bytes; further keys are only counted
+	mostKeys   = 128           // etcd's default limit on the operations of a Txn
+	mostFields = 16 * mostKeys // of a request; limits the time for reading it
 )
 
 // Change is what a request does to a key.
@@ -47,10 +48,12 @@ func PrefixEnd(prefix []byte) []byte {
 	return []byte(noEnd)
 }
 
-// Keys contains copies of the different keys of a request. The zero value means that they are unknown.
+// Keys contains the different keys of a request. The zero value means that they are unknown.
 type Keys struct {
 	list     []key
 	more     int  // keys that aren't in list
+	size     int  // of the keys in list, in bytes
+	fields   int  // read so far
 	messages int  // in a JSON body
 	changes  bool // the request has an operation that changes something
 	complete bool // no key is unknown
@@ -59,32 +62,51 @@ type Keys struct {
 
 // Reset forgets the keys, and keeps the memory of a few short ones.
 func (k *Keys) Reset() {
-	if len(k.list) > 4 || cap(k.memory) > LongestKey {
+	if k.isLarge() {
 		*k = Keys{}
 	}
 	*k = Keys{list: k.list[:0], memory: k.memory[:0]}
 }
 
 func (k *Keys) add(next key) {
-	k.changes = k.changes || next.then|next.otherwise != 0
+	if k.changes = k.changes || next.then|next.otherwise != 0; len(next.start) == 0 { // the member refuses it
+		return
+	}
 	next.start, next.end = next.start[:min(len(next.start), LongestKey)], next.end[:min(len(next.end), LongestKey)]
 	i := slices.IndexFunc(k.list, func(o key) bool { return bytes.Equal(o.start, next.start) && bytes.Equal(o.end, next.end) })
 	switch {
-	case len(next.start) == 0: // the member refuses it
 	case i >= 0:
 		k.list[i].then |= next.then
 		k.list[i].otherwise |= next.otherwise
-	case len(k.list) == mostKeys || len(k.memory) > keysLimit:
+	case len(k.list) == mostKeys || k.size > keysLimit:
 		k.more++
 	default:
-		k.list = append(k.list, key{k.keep(next.start), k.keep(next.end), next.then, next.otherwise})
+		k.list, k.size = append(k.list, next), k.size+len(next.start)+len(next.end)
 	}
 }
 
-func (k *Keys) keep(text []byte) []byte {
-	k.memory = append(k.memory, text...)
-	return k.memory[len(k.memory)-len(text):]
+// copyKeys makes the keys independent of the memory that they were read from.
+func (k *Keys) copyKeys() {
+	k.memory = slices.Grow(k.memory, k.size)
+	keep := func(text []byte) []byte {
+		k.memory = append(k.memory, text...)
+		return k.memory[len(k.memory)-len(text):]
+	}
+	for i := range k.list {
+		k.list[i].start, k.list[i].end = keep(k.list[i].start), keep(k.list[i].end)
+	}
 }
+
+// Shrink frees all keys except the first one, if they take much memory. The others are still counted.
+func (k *Keys) Shrink() {
+	if len(k.list) > 1 && k.isLarge() {
+		first := k.list[0]
+		k.list, k.more, k.memory, k.size = []key{first}, k.more+len(k.list)-1, nil, len(first.start)+len(first.end)
+		k.copyKeys()
+	}
+}
+
+func (k *Keys) isLarge() bool { return len(k.list) > 4 || cap(k.memory) > LongestKey }
 
 // folder returns the range of the keys below a name, as a lock or a directory of the v2 API has them.
 func folder(name []byte) (start, end []byte) {

@@ -240,6 +240,7 @@ func TestHTTPKeys(t *testing.T) {
 		{"GET", "/v2/keys/a%20b//c/?recursive=true", "", "/a b/c/../a b/c0"},
 		{"PUT", "/v2/keys/a?value=" + secret, "value=" + secret, "/a=put/"},
 		{"POST", "/v2/keys/a", "", "/a=put/"},
+		{"DELETE", "/v2/keys/a?recursive=True", "", "/a/../a0=delete/"},
 		{"DELETE", "/v2/keys/a?recursive=false", "", "/a=delete/"},
 		{"POST", "/v3/kv/range", `{"key":"-__-","range_end":"/w"}`, "\xfb\xff\xfe..\xff"},
 		{"POST", "/v3/watch", `{"create_request":{"key":"YQ=="}} {"create_request":{"key":"Yg=="}}`, "a b"},

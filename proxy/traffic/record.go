@@ -16,11 +16,11 @@ type Kind uint8
 
 // The kinds. A record of the kind WasOpen or IsOpen is about a watch, or about a connection if Watch is 0.
 const (
-	Ended     Kind = iota // a request
-	Connected             // a program on this machine; the record only has the Peer
-	Dropped               // requests for which the listener was too slow; the record only has the Count
-	WasOpen               // when the listener began
-	IsOpen                // when the listener ended
+	Ended     Kind = iota // a request has ended
+	Connected             // a program on this machine has connected; the record only has the Peer
+	Dropped               // the listener was too slow for some requests; the record only has their Count
+	WasOpen               // a connection or a watch was open when the listener began
+	IsOpen                // a connection or a watch is open when the listener ends
 )
 
 // Record is one message from the proxy to a listener. Its texts come from clients and may contain any bytes.
@@ -36,7 +36,7 @@ type Record struct {
 	Lasting bool // a watch, a lock or another call whose duration isn't the cluster's latency
 
 	Key, End []byte // as in etcd's RangeRequest; empty if there is no key
-	Change   Change // what the request does to Key
+	Change   Change // what the request has done to Key; 0 if it has failed
 	Count    int64  // of the other keys
 	Unread   bool   // Key is empty because the body is compressed, streamed or invalid
 
@@ -48,7 +48,7 @@ type Record struct {
 	RequestBytes, ResponseBytes int64
 
 	Watch   uint64 // identifies a Watch, or is 0
-	Watches int64  // how many it has
+	Watches int64  // the number of watches in that Watch
 }
 
 // code writes or reads the fields. A command may meet another release's agent, so new fields go to the end.
@@ -58,6 +58,7 @@ func (r *Record) code(c *coder) {
 	number(c, &r.Peer.UID)
 	number(c, &r.Peer.PID)
 	number(c, &r.Peer.Inode)
+	text(c, &r.Peer.To)
 	text(c, &r.Certificate)
 	number(c, &r.Time)
 	text(c, &r.API)

@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"bytes"
 	"net/http"
 	"strconv"
 	"strings"
@@ -26,7 +27,7 @@ type Request struct {
 
 	Status int        // of a complete HTTP response; 0 if Code is the result
 	Code   codes.Code // Canceled if the client has left
-	Else   bool       // the response is that of a Txn whose comparison has failed
+	Else   bool       // see GRPCElse
 	Member string     // "" if no member had the request
 
 	RequestBytes, ResponseBytes int64 // without headers
@@ -84,23 +85,51 @@ type Filter struct {
 	Slower time.Duration `json:"slower"` // excludes lasting requests, unless it is 0
 }
 
-// apply reports whether the filter selects a request, and sets the record's key to the first selected one. A
-// request whose keys are unknown is selected by any prefix, and marked as Unread.
+// apply reports whether the filter selects a request, and sets the record's key. A request whose keys are
+// unknown is selected by any prefix, and marked as Unread.
 func (f *Filter) apply(r *Request, record *Record) bool {
 	if f.Writes && !record.Write || f.Failed && !record.Failed || f.Slower > 0 && (record.Lasting || record.Duration < f.Slower) {
 		return false
 	}
 	record.Key, record.End, record.Change, record.Count, record.Unread = nil, nil, 0, 0, false
-	for _, key := range r.Keys.list {
-		if len(f.Prefix) > 0 && (!key.overlaps(f.Prefix) || f.Writes && key.then|key.otherwise == 0) {
-			continue
-		}
-		record.Key, record.End, record.Count = key.start, key.end, int64(len(r.Keys.list)+r.Keys.more-1)
-		if record.Change = key.then; r.Else {
-			record.Change = key.otherwise
-		}
-		return true
+	key := f.choose(r)
+	if key == nil {
+		record.Unread = shapes[r.Call] != nil && (!r.Keys.complete || r.Keys.more > 0)
+		return len(f.Prefix) == 0 || record.Unread
 	}
-	record.Unread = shapes[r.Call] != nil && (!r.Keys.complete || r.Keys.more > 0)
-	return len(f.Prefix) == 0 || record.Unread
+	record.Key, record.End, record.Change, record.Count = key.start, key.end, r.changeOf(key), int64(len(r.Keys.list)+r.Keys.more-1)
+	return true
+}
+
+// choose returns the request's first key, or nil. With a prefix, it returns the most telling of the selected keys:
+// one that was changed, and if possible the prefix itself, because /jobs/7 also selects /jobs/71.
+func (f *Filter) choose(r *Request) (best *key) {
+	bestRank := -1
+	for i := range r.Keys.list {
+		key, rank := &r.Keys.list[i], 0
+		if len(f.Prefix) == 0 {
+			return key
+		}
+		if r.changeOf(key) != 0 {
+			rank += 2
+		}
+		if bytes.Compare(key.start, f.Prefix) <= 0 { // it is the prefix, or contains it
+			rank++
+		}
+		if rank > bestRank && key.overlaps(f.Prefix) && (!f.Writes || key.then|key.otherwise != 0) {
+			best, bestRank = key, rank
+		}
+	}
+	return best
+}
+
+// changeOf returns what the request is known to have done to one of its keys.
+func (r *Request) changeOf(k *key) Change {
+	switch {
+	case r.Code != codes.OK || r.Status >= http.StatusBadRequest || r.Else && r.Call == deleteCall:
+		return 0
+	case r.Else:
+		return k.otherwise
+	}
+	return k.then
 }

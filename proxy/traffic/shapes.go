@@ -7,7 +7,7 @@ import (
 	"etcdops/proxy/policy"
 )
 
-// shape says where a message has its keys (etcd's rpc.proto, v3lock.proto and v3election.proto).
+// shape describes where a message has its keys (etcd's rpc.proto, v3lock.proto and v3election.proto).
 type shape struct {
 	key, end protowire.Number // 0 if there is no such field; in JSON, they are "key" or "name", and "range_end"
 	isName   bool             // the key is the name of a lock or an election
@@ -57,8 +57,9 @@ var (
 const watchCreate, watchCancel = 1, 2
 
 var (
-	txnCall   = policy.CallOf(etcdserverpb.KV_Txn_FullMethodName)
-	alarmCall = policy.CallOf(etcdserverpb.Maintenance_Alarm_FullMethodName)
+	txnCall    = policy.CallOf(etcdserverpb.KV_Txn_FullMethodName)
+	deleteCall = policy.CallOf(etcdserverpb.KV_DeleteRange_FullMethodName)
+	alarmCall  = policy.CallOf(etcdserverpb.Maintenance_Alarm_FullMethodName)
 )
 
 // shapes contains the request of each call that has keys.

@@ -21,7 +21,7 @@ import (
 
 const (
 	mostListeners = 8
-	// bufferLimit is how many bytes of records may wait for a listener, about 25,000 requests. As many may be on their way.
+	// bufferLimit is how many bytes of records may wait for a listener, about 25,000 requests. The write that is in progress may have as many.
 	bufferLimit = 2 << 20
 	// sendPause follows each write. Waking up costs far more than a record.
 	sendPause = 100 * time.Millisecond
@@ -185,7 +185,7 @@ func (l *Listener) take(empty []byte) (records []byte) {
 	return records
 }
 
-// sendOpen writes a record for each selected watch and, without a filter for keys, for each connection.
+// sendOpen writes a record for each connection, and for each selected watch.
 func (l *Listener) sendOpen(w io.Writer, kind Kind) (err error) {
 	var records []byte
 	send := func(r *Record) {
@@ -196,9 +196,7 @@ func (l *Listener) sendOpen(w io.Writer, kind Kind) (err error) {
 		}
 	}
 	for _, c := range l.clients.Clients() {
-		if peer := c.Peer(); len(l.filter.Prefix) == 0 { // either way, the kernel is asked while the connection is open
-			send(&Record{Peer: *peer, Certificate: c.CertName})
-		}
+		send(&Record{Peer: *c.Peer(), Certificate: c.CertName})
 	}
 	for _, watch := range l.tap.openWatches() {
 		r := watch.request()

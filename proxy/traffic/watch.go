@@ -97,7 +97,7 @@ func (w *Watch) missing() int {
 func (w *Watch) readMessage() {
 	switch number, _, _, _ := nextField(w.message[messagePrefix:]); {
 	case w.message[0] != 0: // compressed
-		w.count = 1
+		w.count = max(w.count, 1)
 	case number == watchCreate:
 		if w.count++; w.count == 1 {
 			w.key = key{}
@@ -126,18 +126,29 @@ func (w *Watch) addKeys(keys *Keys) {
 
 // widen sets w.key to the longest prefix that contains both keys or ranges.
 func (w *Watch) widen(a, b key) {
-	for n := min(len(a.start), longestWatched); n > 0 && a.start[0] != 0; n-- {
-		if prefix := a.start[:n]; b.within(prefix) && a.within(prefix) {
-			w.key = key{start: slices.Clone(prefix), end: PrefixEnd(prefix)}
-			return
-		}
+	n := min(commonLength(a.start, b.start), a.prefixLength(), b.prefixLength(), longestWatched)
+	if w.key = (key{start: slices.Clone(a.start[:n]), end: PrefixEnd(a.start[:n])}); n == 0 || a.start[0] == 0 {
+		w.key = key{start: []byte{0}, end: []byte(noEnd)} // all keys
 	}
-	w.key = key{start: []byte{0}, end: []byte(noEnd)} // all keys
 }
 
-// within reports whether the key, or each key in the range, has a prefix.
-func (k *key) within(prefix []byte) bool {
-	return bytes.HasPrefix(k.start, prefix) && (len(k.end) == 0 || bytes.HasPrefix(k.end, prefix) || bytes.Equal(k.end, PrefixEnd(prefix)))
+// prefixLength returns the length of the prefix that all keys in the range have.
+func (k *key) prefixLength() int {
+	n := commonLength(k.start, k.end)
+	switch {
+	case len(k.end) == 0:
+		return len(k.start)
+	case len(k.end) == n+1 && len(k.start) > n && k.start[n] < 0xff && k.end[n] == k.start[n]+1:
+		return n + 1
+	}
+	return n
+}
+
+func commonLength(a, b []byte) (n int) {
+	for n < min(len(a), len(b)) && a[n] == b[n] {
+		n++
+	}
+	return n
 }
 
 // request returns the open watch as a Request.
