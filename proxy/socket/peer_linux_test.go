@@ -13,7 +13,7 @@ func TestPeerOverTCP(t *testing.T) {
 		t.Run(host, func(t *testing.T) {
 			l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
 			if err != nil {
-				t.Skip(err)
+				t.Fatal(err)
 			}
 			checkPeer(t, l, host)
 		})
@@ -24,12 +24,12 @@ func TestPeerOverTCP(t *testing.T) {
 func TestPeerOfDualStackListener(t *testing.T) {
 	fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	file := os.NewFile(uintptr(fd), "listener")
 	defer file.Close()
 	if err := unix.Bind(fd, &unix.SockaddrInet6{Addr: [16]byte(net.IPv4(127, 0, 0, 1))}); err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	if err := unix.Listen(fd, 1); err != nil {
 		t.Fatal(err)
