@@ -16,15 +16,16 @@ import (
 
 // documents contains what each command prints with -o json.
 var documents = map[string]reflect.Type{
-	"proxy accept-cluster": reflect.TypeFor[control.AcceptAnswer](),
-	"proxy clients":        reflect.TypeFor[who.Report](),
-	"proxy requests":       reflect.TypeFor[who.Line](),
-	"proxy demote":         reflect.TypeFor[promoteReport](),
-	"proxy discover":       reflect.TypeFor[discover.Resolution](),
-	"proxy members":        reflect.TypeFor[look.Members](),
-	"proxy promote":        reflect.TypeFor[promoteReport](),
-	"proxy status":         reflect.TypeFor[look.Status](),
-	"version":              reflect.TypeFor[versions](),
+	"proxy accept-cluster":    reflect.TypeFor[control.AcceptAnswer](),
+	"proxy clients":           reflect.TypeFor[who.Report](),
+	"proxy requests":          reflect.TypeFor[who.Line](),
+	"proxy demote":            reflect.TypeFor[promoteReport](),
+	"proxy discover":          reflect.TypeFor[discover.Resolution](),
+	"proxy members":           reflect.TypeFor[look.Members](),
+	"proxy promote":           reflect.TypeFor[promoteReport](),
+	"proxy status":            reflect.TypeFor[look.Status](),
+	"proxy members --measure": reflect.TypeFor[discover.Measurement](),
+	"version":                 reflect.TypeFor[versions](),
 }
 
 // addDocuments adds the JSON fields of results and errors. Call it after addCommand.
