@@ -239,7 +239,7 @@ func clientURLRow(preview *preflight.Preview) [2]string {
 }
 
 func quorum(voters int) string {
-	return fmt.Sprintf("%d of %d; %s", voters/2+1, voters, survives(voters))
+	return fmt.Sprintf("%d of %d; %s", member.Quorum(voters), voters, survives(voters))
 }
 
 // survives describes what a cluster with this number of voters can lose.
@@ -250,5 +250,5 @@ func survives(voters int) string {
 	case 2:
 		return "both must run: losing either one stops writes"
 	}
-	return fmt.Sprintf("survives the loss of %d", (voters-1)/2)
+	return fmt.Sprintf("survives the loss of %d", voters-member.Quorum(voters))
 }

@@ -18,6 +18,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/discover/datadir"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote"
@@ -92,7 +93,7 @@ func (d *demo) waitHealthy(ctx context.Context) error {
 
 // leaderIfHealthy returns the leader. It returns an error if the proxy doesn't use all members.
 func (d *demo) leaderIfHealthy(ctx context.Context) (leader *demoMember, err error) {
-	report, err := control.Named(d.conf.DataDir).Client().Members(ctx, promote.User{})
+	report, err := control.Named(d.conf.DataDir).Client().Members(ctx, promote.User{}, health.Glance)
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,7 @@ import (
 	"etcdops/commands/look"
 	"etcdops/commands/simple"
 	"etcdops/discover"
+	"etcdops/discover/member"
 )
 
 func newProxyDiscoverCommand(env *Env) *cli.Command {
@@ -137,6 +138,10 @@ func resolutionPage(c *console.Console, r *discover.Resolution, origin string) c
 	if source := r.UsedSource(); source != "" {
 		page.Verdict = c.Out.Good.Sprintf("Found cluster %s through %s: %s.", r.ClusterID, source, english.Plural(len(r.Members), "member", ""))
 	}
+	if len(r.Others) > 0 {
+		page.Verdict += " " + c.Out.Bad.Sprint("It is split, and this is only one half.")
+		page.Advise("To see the halves:", "etcdops proxy members")
+	}
 	look.AddOrigin(c, &page, origin)
 	sources := console.Table{Header: []string{"SOURCE", "STATE"}, Wide: []string{"TIME", "URL"}}
 	dns := console.Table{Wide: []string{"DNS NAME", "STATE", "TARGET", "PRIORITY", "ADDRESS", "PEER URL", "TIME"}}
@@ -188,6 +193,6 @@ func resolutionPage(c *console.Console, r *discover.Resolution, origin string) c
 	return page
 }
 
-func rounded(d discover.Milliseconds) time.Duration {
+func rounded(d member.Milliseconds) time.Duration {
 	return time.Duration(d).Round(10 * time.Microsecond)
 }

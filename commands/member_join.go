@@ -18,6 +18,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
+	"etcdops/discover/member"
 	"etcdops/promote/etcd"
 )
 
@@ -92,7 +93,7 @@ func (m *memberStart) checkLost(ctx context.Context, registry *discover.Registry
 	for _, known := range resolution.Members {
 		// The list contains a member's client URLs only after the member has served (publishV3,
 		// server/etcdserver/server.go).
-		if len(known.ClientURLs) > 0 && discover.SamePeerURLs(known.PeerURLs, m.peerURLs()) {
+		if len(known.ClientURLs) > 0 && member.SamePeerURLs(known.PeerURLs, m.peerURLs()) {
 			id := known.ID
 			return console.Fail(console.ExitRefused,
 				fmt.Errorf("member %s (%s) has served this cluster before, but its log is not in %s", known.Name, id, m.conf.DataDir),

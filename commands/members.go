@@ -13,12 +13,11 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
-	"etcdops/commands/advice"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/flags"
 	"etcdops/commands/look"
-	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/promote"
 )
@@ -30,7 +29,8 @@ func newProxyMembersCommand(env *Env) *cli.Command {
 		Usage:    "is the cluster healthy?",
 		Description: `Asks the proxy on this machine, unless flags or ETCD_ variables name a cluster. Without a proxy,
 it uses ETCDCTL_ENDPOINTS and the other variables of etcdctl. It works even if the cluster has no
-quorum. If something fails, the last lines say what to do.
+quorum. If something fails, the last lines say what to do. --check and --may-stop take 3 to 15 s,
+because they wait for heartbeats on the links between the members.
 
 Examples:
   etcdops proxy members
@@ -40,7 +40,7 @@ Examples:
   etcdops proxy members --may-stop m2 --wait 5m
   etcdops proxy members --measure 10s`,
 		Flags: slices.Concat([]cli.Flag{
-			&cli.BoolFlag{Name: "check", Usage: "exit with 1 unless every member has started and is healthy, there is a leader, and no member is cut off from it"},
+			&cli.BoolFlag{Name: "check", Usage: "exit with 1 unless every member has started and is healthy, writes work, and all voters can reach each other"},
 			&cli.StringSliceFlag{Name: "may-stop", Usage: "exit with 0 if the cluster survives without the member `NAME`, and otherwise with 1"},
 			&cli.DurationFlag{Name: "measure", Usage: "name the members whose disk or network is slow during this `TIME`, such as 10s"},
 		}, look.RepeatFlags("--check or --may-stop"), []cli.Flag{flags.OutputFlag(console.FormatWide, console.FormatJSON)}, accessFlags(), config.SourceFlags()),
@@ -58,7 +58,10 @@ Examples:
 			if err != nil {
 				return err
 			}
-			var links discover.Links
+			var collector health.Collector
+			if depthOf(c) == health.Listen && env.StderrWidth > 0 {
+				fmt.Fprintln(env.Stderr, "checking the links between the members")
+			}
 			return look.Repeat(ctx, c, &env.Console, func(ctx context.Context, out console.Console) error {
 				t, err := findTarget(ctx, env.with(out), c)
 				if err != nil {
@@ -67,7 +70,8 @@ Examples:
 				if c.IsSet("endpoints") {
 					t.askOnly(t.conf.Sources.Endpoints)
 				}
-				if t.links = &links; c.IsSet("measure") {
+				t.collector = &collector
+				if c.IsSet("measure") {
 					return runMeasure(ctx, t, user, c.Duration("measure"), c.String(flags.Output))
 				}
 				return runProxyMembers(ctx, t, user, c)
@@ -76,10 +80,21 @@ Examples:
 	}
 }
 
+// depthOf returns how much to ask. Scripts act on --check and --may-stop, so these take the time for a proof.
+func depthOf(c *cli.Context) health.Depth {
+	if c.Bool("check") || c.IsSet("may-stop") {
+		return health.Listen
+	}
+	return health.Look
+}
+
 func runProxyMembers(ctx context.Context, t *target, user promote.User, c *cli.Context) error {
-	answers, err := t.members(ctx, user)
+	answers, err := t.members(ctx, user, depthOf(c))
 	if err != nil {
 		return err
+	}
+	if answers.Depth == health.Glance && depthOf(c) == health.Listen {
+		t.env.notef("%s runs an earlier version, which checks less; restart it, or add --endpoints", answers.Through)
 	}
 	r, format := t.summarize(answers, user), c.String(flags.Output)
 	if c.IsSet("may-stop") {
@@ -94,21 +109,21 @@ func runProxyMembers(ctx context.Context, t *target, user promote.User, c *cli.C
 	if err := loginFailure(r, user); err != nil || !c.Bool("check") {
 		return err
 	}
-	if r.Health.Limit != "" {
+	if r.Limit != health.NoLimit {
 		return console.Final(console.FailShown(console.ExitFailed, errors.New(r.Health.String()), asRoot))
 	}
-	var problems []string
+	if r.Health.State == health.Good {
+		return nil
+	}
+	var reasons []string
 	for _, m := range r.Rows() {
 		if m.Status != member.Healthy {
-			problems = append(problems, fmt.Sprintf("%s: %s", m.Name, cmp.Or(m.Reason, m.Why)))
-		} else if m.PeerLink == discover.LinkDown {
-			problems = append(problems, fmt.Sprintf("%s: %s", m.Name, m.PeerLinkReason))
+			reasons = append(reasons, fmt.Sprintf("%s: %s", m.Name, cmp.Or(m.Reason, m.Why)))
+		} else if m.PeerLink == health.LinkDown {
+			reasons = append(reasons, fmt.Sprintf("%s: %s", m.Name, m.PeerLinkReason))
 		}
 	}
-	if len(problems) > 0 || !r.Health.IsGood() {
-		return checkFailure(errors.New(r.Health.String()+" "+strings.Join(problems, "; ")), r.Advice, troubleHint)
-	}
-	return nil
+	return checkFailure(errors.New(r.Health.String()+" "+strings.Join(reasons, "; ")), r.Advice, troubleHint)
 }
 
 const troubleHint = "see etcdops help trouble"
@@ -134,15 +149,15 @@ func loginFailure(r *look.Members, user promote.User) error {
 
 // mayStop answers --may-stop for the member with this name or ID.
 func mayStop(t *target, r *look.Members, user promote.User, name, format string) error {
-	named := r.Rows().Where(func(m *discover.MemberStatus) bool {
+	named := r.Rows().Where(func(m *health.Row) bool {
 		return m.Name == name || fmt.Sprintf("%016s", name) == m.ID.String()
 	})
 	switch err := loginFailure(r, user); {
 	case err != nil:
 		return err
-	case r.Health.Limit != "":
+	case r.Limit != health.NoLimit:
 		return console.Final(console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop. "+r.Health.Limit), asRoot))
-	case slices.ContainsFunc(r.Rows(), func(m discover.MemberStatus) bool { return m.ID == 0 }):
+	case slices.ContainsFunc(r.Rows(), func(m health.Row) bool { return m.ID == 0 }):
 		err = console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop: the member list needs a login"), "ask with --endpoints and --user")
 		if user.Name == "" { // with a user, the list returns with the quorum
 			err = console.Final(err)
@@ -153,12 +168,12 @@ func mayStop(t *target, r *look.Members, user promote.User, name, format string)
 	case len(named) > 1:
 		return console.UsageError("use the ID that -o wide shows", "--may-stop: %d members have the name %q", len(named), name)
 	}
-	stop := advice.MayStop(r.Rows(), named[0])
+	stop := r.Health.MayStop(named[0])
 	r.Stop = &stop
 	switch err := t.env.Print(format, r, r.StopPage(&t.env.Console)); {
 	case err != nil || stop.MayStop:
 		return err
-	case len(stop.PreventedBy) == 0:
+	case stop.Code == health.TooFewVoters:
 		return console.Final(console.FailShown(console.ExitFailed, errors.New(stop.Reason), "first grow the cluster to 3 members with: etcdops proxy promote"))
 	}
 	return checkFailure(errors.New(stop.Reason), r.Advice, "ask again with --wait 5m")

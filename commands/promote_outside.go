@@ -11,8 +11,8 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/discover"
 	"etcdops/discover/datadir"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
@@ -94,16 +94,16 @@ func (t *changeTerminal) finishStaged(ctx context.Context, staged *promote.Stage
 		return err
 	}
 	cluster.askOnly(staged.Endpoints)
-	report, err := cluster.membersBySources(ctx, t.user)
+	report, err := cluster.membersBySources(ctx, t.user, health.Glance)
 	if err != nil {
 		return err
 	}
-	switch i := slices.IndexFunc(report.Members, func(m discover.MemberStatus) bool { return m.ID == staged.MemberID }); {
+	switch i := slices.IndexFunc(report.Members, func(m health.Row) bool { return m.ID == staged.MemberID }); {
 	case i < 0:
 		return refusal("start a promotion with: etcdops proxy promote NAME", "%s was added with --stage env, but is no longer in the cluster", staged.Name)
 	case report.Members[i].Status == member.Unstarted:
 		return errNotStarted
-	case report.Members[i].Role == discover.RoleLearner:
+	case report.Members[i].Role == health.RoleLearner:
 		return console.Fail(console.ExitHalfway, fmt.Errorf("%s has started, but is still a learner", staged.Name),
 			fmt.Sprintf("when it has caught up, run: etcdctl --endpoints %s member promote %s", staged.Endpoints[0], staged.MemberID))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/commands/control"
+	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 	"etcdops/promote/preflight"
@@ -24,7 +25,7 @@ func (t *changeTerminal) showPromotionPlan(preview *preflight.Preview) {
 	case nil:
 		t.sayf("%s joins cluster %s, which grows from %d to %d members.\n", plan.Name, plan.ClusterID, now, now+1)
 		rows = [][2]string{{"quorum", quorum(now + 1)}}
-		if now > 1 && now/2 == (now-1)/2 {
+		if now > 1 && member.Quorum(now+1) > member.Quorum(now) {
 			rows[0][1] += ", as before"
 		}
 	default:

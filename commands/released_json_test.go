@@ -12,6 +12,7 @@ import (
 	"etcdops/commands/look"
 	"etcdops/commands/who"
 	"etcdops/discover"
+	"etcdops/discover/health"
 )
 
 // documents contains what each command prints with -o json.
@@ -24,7 +25,7 @@ var documents = map[string]reflect.Type{
 	"proxy members":           reflect.TypeFor[look.Members](),
 	"proxy promote":           reflect.TypeFor[promoteReport](),
 	"proxy status":            reflect.TypeFor[look.Status](),
-	"proxy members --measure": reflect.TypeFor[discover.Measurement](),
+	"proxy members --measure": reflect.TypeFor[health.Measurement](),
 	"version":                 reflect.TypeFor[versions](),
 }
 

@@ -21,15 +21,14 @@ var fixedValues = []struct{ field, pkg, constant string }{
 	{"proxy discover .sources[].dns[].state", "discover", "DNSFound"},
 	{"proxy discover .sources[].source", "discover", "SourceDiscovery"},
 	{"proxy discover .sources[].state", "discover", "SourceUsed"},
-	{"proxy members --measure .findings[].problem", "discover", "SlowDisk"},
-	{"proxy members --measure .members[].log_write.state", "discover", "LatencyOK"},
-	{"proxy members .members[].peer_link", "discover", "LinkUp"},
-	{"proxy members .members[].problem", "discover", "Stopped"},
-	{"proxy members .members[].role", "discover", "RoleVoter"},
+	{"proxy members --measure .findings[].problem", "discover/health", "SlowDisk"},
+	{"proxy members --measure .members[].log_write.state", "discover/health", "LatencyOK"},
+	{"proxy members .members[].peer_link", "discover/health", "LinkUp"},
+	{"proxy members .members[].problem", "discover/health", "Stopped"},
+	{"proxy members .members[].role", "discover/health", "RoleVoter"},
 	{"proxy members .members[].status", "discover/member", "Healthy"},
 	{"proxy promote .done[]", "promote", "StepAdd"},
-	{"proxy status .status.endpoints[].reason", "proxy/admin", "Learner"},
-	{"proxy status .status.endpoints[].reason", "proxy/admin", "Unstarted"},
+	{"proxy status .status.endpoints[].reason", "discover/member", "UnusedLearner"},
 }
 
 // addFixedValues adds what a running program can't list: exit codes, the values of JSON fields, and

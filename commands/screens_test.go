@@ -19,11 +19,15 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/look"
 	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/proxy/admin"
 )
 
 var update = flag.Bool("update", false, "write the screens to testdata/screens")
+
+const firstID = 0x8e9e05c52164694d
 
 const through = "the proxy at localhost:2379"
 
@@ -32,7 +36,7 @@ const through = "the proxy at localhost:2379"
 func TestScreens(t *testing.T) {
 	for name, print := range map[string]func(*console.Console, screenCluster) error{
 		"members": func(c *console.Console, in screenCluster) error {
-			r := in.cluster()
+			r := in.cluster(health.Look)
 			return c.Print("", r, r.Page(c, ""))
 		},
 		"status": func(c *console.Console, in screenCluster) error {
@@ -81,7 +85,7 @@ func TestScreens(t *testing.T) {
 
 type screenCluster struct {
 	name    string
-	members []discover.MemberStatus
+	members []health.Row
 }
 
 var clusters = []screenCluster{
@@ -91,17 +95,27 @@ var clusters = []screenCluster{
 	{"database full", newMembers(full(2e8), full(2e8), full(2e8))},
 	{"database full, nothing free", newMembers(full(2e9), full(2e9), full(2e9))},
 	{"a learner", newMembers(healthy, learner)},
-	{"one member cut off", newMembers(healthy, healthy, cutOff)},
+	{"one member cut off", newMembers(cannotReach(3), healthy, cutOff)},
+	{"followers apart", newMembers(healthy, cannotReach(3), cannotReach(2))},
+	{"peer certificates expired", newMembers(expired, expired, expired)},
+	{"split", newMembers(ledBy(1), ledBy(2), ledBy(2))},
+	{"alarm CORRUPT", newMembers(corrupt, corrupt, corrupt)},
 	{"IPv6", newMembers(healthy, on("m2", "https://[2001:db8:85a3:1234:5678:8a2e:370:7334]:2379", healthy), on("m3", "https://[2001:db8:85a3:1234:5678:8a2e:370:7335]:2379", down))},
 	{"long names", newMembers(healthy, healthy, on("etcd-2.etcd-headless.production.svc.cluster.local", "https://etcd-2.etcd-headless.production.svc.cluster.local:2379", down))},
 	{"nothing found", nil},
 }
 
-func newMembers(changes ...func(*discover.MemberStatus)) (members []discover.MemberStatus) {
+func newMembers(changes ...func(*health.Row)) (members []health.Row) {
 	for i, change := range changes {
-		m := discover.MemberStatus{
-			ID: 0x8e9e05c52164694d + member.MemberID(i), Name: fmt.Sprintf("m%d", i+1), Role: discover.RoleVoter, Version: "3.7.3", DBSize: 36864,
-			ClientURLs: discover.Array[string]{fmt.Sprintf("http://10.0.0.%d:2379", i+1)}, Used: true, Leader: i == 0,
+		m := health.Row{
+			ID: firstID + member.MemberID(i), Name: fmt.Sprintf("m%d", i+1), Role: health.RoleVoter, Version: "3.7.3", DBSize: 36864,
+			ClientURLs: member.Array[string]{fmt.Sprintf("http://10.0.0.%d:2379", i+1)}, Used: true, Serves: true, Leader: i == 0,
+			PeerURLs: member.Array[string]{fmt.Sprintf("http://10.0.0.%d:2380", i+1)},
+		}
+		for to := range changes {
+			if to != i {
+				m.Links = append(m.Links, health.Link{To: firstID + member.MemberID(to), State: health.LinkUp})
+			}
 		}
 		change(&m)
 		members = append(members, m)
@@ -109,53 +123,82 @@ func newMembers(changes ...func(*discover.MemberStatus)) (members []discover.Mem
 	return members
 }
 
-func healthy(m *discover.MemberStatus) { m.Status = member.Healthy }
+func healthy(m *health.Row) { m.Status = member.Healthy }
 
-func learner(m *discover.MemberStatus) {
-	m.Status, m.Role, m.Used, m.Why = member.Healthy, discover.RoleLearner, false, "learner: it serves no linearizable reads"
+func learner(m *health.Row) {
+	m.Status, m.Role, m.Used, m.Why = member.Healthy, health.RoleLearner, false, "learner: it serves no linearizable reads"
 }
 
-func down(m *discover.MemberStatus) {
-	m.Status, m.Reason, m.Version, m.DBSize = member.Unreachable, "connection refused", "", discover.DBSizeUnknown
-	m.Leader, m.Used = false, false
+func down(m *health.Row) {
+	m.Status, m.Reason, m.Version, m.DBSize = member.Unreachable, "connection refused", "", health.DBSizeUnknown
+	m.Leader, m.Used, m.Serves, m.Links, m.Problem = false, false, false, nil, health.Stopped
 }
 
-func cutOff(m *discover.MemberStatus) {
-	m.Status, m.PeerLink = member.Healthy, discover.LinkDown
+func cutOff(m *health.Row) {
+	m.Status, m.PeerLink = member.Healthy, health.LinkDown
 	m.PeerLinkReason = "the leader can't reach it at http://10.0.0.3:2380 (asked 12s ago, and at most once a minute). Open port 2380 in the firewall, or correct a wrong peer URL: etcdctl member update 8e9e05c52164694f --peer-urls URL"
 }
 
-func noLeader(m *discover.MemberStatus) {
-	m.Status, m.Problem, m.Reason, m.Leader = member.Unhealthy, discover.NoLeader, "it has no leader", false
+func cannotReach(number member.MemberID) func(*health.Row) {
+	return func(m *health.Row) {
+		healthy(m)
+		m.Links[slices.IndexFunc(m.Links, func(l health.Link) bool { return l.To == firstID+number-1 })].State = health.LinkDown
+	}
+}
+
+func expired(m *health.Row) {
+	m.Status, m.PeerCertificate = member.Healthy, &health.Certificate{NotAfter: time.Now().Add(-time.Hour)}
+}
+
+func ledBy(number member.MemberID) func(*health.Row) {
+	return func(m *health.Row) {
+		m.Status, m.LeaderID = member.Healthy, firstID+number-1
+		m.Leader = m.ID == m.LeaderID
+	}
+}
+
+func corrupt(m *health.Row) {
+	m.Status, m.Problem, m.Reason = member.Unhealthy, health.Corrupt, "alarm CORRUPT: members have different data"
+	m.Alarms = member.Array[string]{"CORRUPT 8e9e05c52164694f"}
+}
+
+func noLeader(m *health.Row) {
+	m.Status, m.Problem, m.Reason, m.Leader = member.Unhealthy, health.NoLeader, "it has no leader", false
+	m.Serves = false
 	m.RaftIndex = 3112 * (10 - uint64(m.Name[1]-'0'))
 }
 
-func full(inUse int64) func(*discover.MemberStatus) {
-	return func(m *discover.MemberStatus) {
-		m.Status, m.Problem, m.Reason = member.Unhealthy, discover.Full, "alarm NOSPACE: the database has reached its space quota"
-		m.Alarms, m.DBSize, m.DBInUse, m.DBQuota, m.Revision = discover.Array[string]{"NOSPACE"}, 1<<31, inUse, 1<<31, 7340211
+func full(inUse int64) func(*health.Row) {
+	return func(m *health.Row) {
+		m.Status, m.Problem, m.Reason = member.Unhealthy, health.Full, "alarm NOSPACE: the database has reached its space quota"
+		m.Alarms, m.DBSize, m.DBInUse, m.DBQuota, m.Revision = member.Array[string]{"NOSPACE 8e9e05c52164694e"}, 1<<31, inUse, 1<<31, 7340211
 		m.ClientURLs[0] = strings.Replace(m.ClientURLs[0], "http", "https", 1)
 	}
 }
 
-func on(name, clientURL string, change func(*discover.MemberStatus)) func(*discover.MemberStatus) {
-	return func(m *discover.MemberStatus) {
+func on(name, clientURL string, change func(*health.Row)) func(*health.Row) {
+	return func(m *health.Row) {
 		change(m)
-		m.Name, m.ClientURLs = name, discover.Array[string]{clientURL}
+		m.PeerURLs = member.Array[string]{strings.NewReplacer("https", "http", "2379", "2380").Replace(clientURL)}
+		m.Name, m.ClientURLs = name, member.Array[string]{clientURL}
 	}
 }
 
-func (in screenCluster) cluster() *look.Members {
+func (in screenCluster) cluster(depth health.Depth) *look.Members {
 	since := time.Now().Add(-12 * time.Minute)
 	members := slices.Clone(in.members)
 	for i := range members {
+		if depth == health.Glance {
+			members[i].Links, members[i].PeerCertificate = nil, nil
+		}
 		if members[i].Status != member.Healthy {
 			members[i].Since = &since
 		}
 	}
 	return look.NewMembers(&control.Members{
-		Through: through, Source: discover.SourceInitialCluster, ClusterID: 0x6f0216a79109344e, Members: members, WritesFailSince: &since,
-		TLSFiles: &discover.TLSFiles{CA: "/etc/etcdops/ca.crt", Cert: "/etc/etcdops/client.crt", Key: "/etc/etcdops/client.key"},
+		Through: through, Source: discover.SourceInitialCluster, ClusterID: 0x6f0216a79109344e,
+		Evidence: health.Evidence{At: time.Now(), Depth: depth, Members: members, WritesFailSince: &since},
+		TLSFiles: &remote.TLSFiles{CA: "/etc/etcdops/ca.crt", Cert: "/etc/etcdops/client.crt", Key: "/etc/etcdops/client.key"},
 	}, advice.Caller{HasProxy: true})
 }
 
@@ -167,7 +210,7 @@ func (in screenCluster) report() *look.Status {
 		r.Status.NotReady = []string{"no member reached: http://127.0.0.1:2380: connection refused"}
 		return r
 	}
-	r.Status.ClusterID, r.Cluster = 0x6f0216a79109344e, *in.cluster()
+	r.Status.ClusterID, r.Cluster = 0x6f0216a79109344e, *in.cluster(health.Glance)
 	for _, m := range in.members {
 		r.Stats.Requests = append(r.Stats.Requests, admin.RequestCount{API: "grpc", Method: "etcdserverpb.KV/Range", Result: "OK", Member: m.Name, Count: 128422})
 		r.Stats.MemberConnections = append(r.Stats.MemberConnections, admin.ConnectionCount{Member: m.Name, Protocol: "http2", Count: 2})
@@ -178,13 +221,13 @@ func (in screenCluster) report() *look.Status {
 }
 
 func (in screenCluster) resolution() *discover.Resolution {
-	r := &discover.Resolution{Sources: discover.Array[discover.Source]{
+	r := &discover.Resolution{Sources: member.Array[discover.Source]{
 		{Name: discover.SourceDiscoverySRV, State: discover.SourceFailed, Reason: "no SRV records: neither _etcd-server-ssl._tcp.example.org nor _etcd-server._tcp.example.org exists"},
-		{Name: discover.SourceInitialCluster, State: discover.SourceFailed, Reason: "no peer answered", URLs: discover.Array[string]{"http://m1:2379"}},
+		{Name: discover.SourceInitialCluster, State: discover.SourceFailed, Reason: "no peer answered", URLs: member.Array[string]{"http://m1:2379"}},
 		{Name: discover.SourceEndpoints, State: discover.SourceNotSet},
 	}}
 	if len(in.members) == 0 {
-		r.Peers = discover.Array[discover.PeerAnswer]{{URL: "http://m1:2379", State: discover.PeerFailed, Reason: "responded with status 404: is this a client port? If so, use --endpoints"}}
+		r.Peers = member.Array[discover.PeerAnswer]{{URL: "http://m1:2379", State: discover.PeerFailed, Reason: "responded with status 404: is this a client port? If so, use --endpoints"}}
 		return r
 	}
 	r.Sources[1].State, r.ClusterID = discover.SourceUsed, 0x6f0216a79109344e
@@ -195,7 +238,7 @@ func (in screenCluster) resolution() *discover.Resolution {
 		}
 		r.Peers = append(r.Peers, peer)
 		r.Members = append(r.Members, member.Member{ID: m.ID, Name: m.Name})
-		r.Clients = append(r.Clients, discover.ClientURL{URL: m.ClientURLs[0], Member: m.Name, MemberID: m.ID, Used: m.Role == discover.RoleVoter, Why: m.Why})
+		r.Clients = append(r.Clients, discover.ClientURL{URL: m.ClientURLs[0], Member: m.Name, MemberID: m.ID, Used: m.Role == health.RoleVoter, Why: m.Why})
 	}
 	return r
 }

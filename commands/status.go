@@ -13,6 +13,8 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/flags"
 	"etcdops/commands/look"
+	"etcdops/discover/health"
+	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/proxy/admin"
 )
@@ -85,7 +87,7 @@ func (t *target) status(ctx context.Context) (*look.Status, error) {
 	report, err := client.Report(ctx)
 	if err == nil && report.Status.ClusterID != 0 {
 		var cluster *control.Members
-		if cluster, err = t.membersByControl(ctx, promote.User{}); err == nil {
+		if cluster, err = t.membersByControl(ctx, promote.User{}, health.Glance); err == nil {
 			r.Cluster = *t.summarize(cluster, promote.User{})
 			report, err = client.Report(ctx) // the proxy has just checked the members too, so its state may have changed
 		}
@@ -117,10 +119,10 @@ func (t *target) limitedStatus(ctx context.Context) (*look.Status, error) {
 	p := t.proxy
 	r := &look.Status{Limited: true, Report: admin.Report{Status: admin.Status{
 		PID: p.PID, Mode: "unknown", DataDir: p.DataDir, ListenClientURLs: p.ListenClientURLs, Started: p.Started,
-		PeerURLs: []string{}, Endpoints: []admin.Endpoint{}, NotReady: []string{},
+		PeerURLs: []string{}, Endpoints: []member.Endpoint{}, NotReady: []string{},
 	}}}
 	t.askClientURL()
-	switch cluster, err := t.membersBySources(ctx, promote.User{}); {
+	switch cluster, err := t.membersBySources(ctx, promote.User{}, health.Glance); {
 	case errors.Is(err, errCannotServe):
 		r.Status.NotReady = []string{err.Error()}
 	case err != nil:

@@ -21,17 +21,18 @@ import (
 	"etcdops/commands/look"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/promote"
 )
 
 // target is the cluster that a command looks at, and how it gets there.
 type target struct {
-	env     *Env
-	conf    *config.Config
-	proxy   *control.Registration // nil if the command uses conf
-	dataDir string                // "" unless it selects the proxy
-	links   *discover.Links       // kept while a command asks repeatedly; may be nil
+	env       *Env
+	conf      *config.Config
+	proxy     *control.Registration // nil if the command uses conf
+	dataDir   string                // "" unless it selects the proxy
+	collector *health.Collector     // kept while a command asks repeatedly; may be nil
 }
 
 // clusterFlags are the flags that name a cluster.
@@ -145,11 +146,11 @@ func (t *target) describe(ctx context.Context, source string) string {
 }
 
 // members asks the proxy. If none is running in the named data directory, it asks the saved members.
-func (t *target) members(ctx context.Context, user promote.User) (*control.Members, error) {
+func (t *target) members(ctx context.Context, user promote.User, depth health.Depth) (*control.Members, error) {
 	if t.proxy == nil || t.isLimited() {
-		return t.membersBySources(ctx, user)
+		return t.membersBySources(ctx, user, depth)
 	}
-	report, err := t.membersByControl(ctx, user)
+	report, err := t.membersByControl(ctx, user, depth)
 	if err == nil {
 		report.Through = describeProxy(ctx, t.proxy)
 		return report, nil
@@ -157,7 +158,7 @@ func (t *target) members(ctx context.Context, user promote.User) (*control.Membe
 	if err := t.useSavedList(ctx, err); err != nil {
 		return nil, err
 	}
-	return t.membersBySources(ctx, user)
+	return t.membersBySources(ctx, user, depth)
 }
 
 // useSavedList replaces a proxy that isn't running with the member list in its data directory. If there is
@@ -174,8 +175,8 @@ func (t *target) useSavedList(ctx context.Context, failure error) error {
 	return nil
 }
 
-func (t *target) membersByControl(ctx context.Context, user promote.User) (*control.Members, error) {
-	report, err := t.proxy.Client().Members(ctx, user)
+func (t *target) membersByControl(ctx context.Context, user promote.User, depth health.Depth) (*control.Members, error) {
+	report, err := t.proxy.Client().Members(ctx, user, depth)
 	if errors.Is(err, os.ErrPermission) {
 		return nil, console.Fail(console.ExitFailed, err, asRoot+", or add --endpoints URL")
 	}
@@ -199,14 +200,15 @@ func (t *target) summarize(answers *control.Members, user promote.User) *look.Me
 }
 
 // resolve finds the cluster without a proxy's help.
-func (t *target) resolve(ctx context.Context, user promote.User) (*discover.Resolution, *discover.Inspector, error) {
+func (t *target) resolve(ctx context.Context, user promote.User) (*discover.Resolution, *health.Inspector, error) {
 	sources, err := t.sources()
 	if err != nil {
 		return nil, nil, err
 	}
 	if user.Name != "" {
-		sources.Inspector.Username, sources.Inspector.Password = user.Name, user.Password
+		sources.Members.Username, sources.Members.Password = user.Name, user.Password
 	}
+	sources.CompareLists = !t.isLimited()
 	r, err := discover.Resolve(ctx, sources)
 	switch {
 	case err == nil:
@@ -217,33 +219,27 @@ func (t *target) resolve(ctx context.Context, user promote.User) (*discover.Reso
 	default:
 		err = console.Fail(console.ExitNoCluster, err, t.noClusterHint("start a proxy, or name the cluster with --initial-cluster, --endpoints or --config-file"))
 	}
-	return r, &sources.Inspector, err
+	return r, sources.Inspector(), err
 }
 
-func (t *target) membersBySources(ctx context.Context, user promote.User) (*control.Members, error) {
+func (t *target) membersBySources(ctx context.Context, user promote.User, depth health.Depth) (*control.Members, error) {
 	r, inspector, err := t.resolve(ctx, user)
 	if err != nil {
 		return nil, err
 	}
-	inspect := inspector.InspectWithFallbacks
-	if t.isLimited() {
-		inspect = inspector.InspectThroughProxy
-	}
+	inspector.ThroughProxy = t.isLimited()
 	report := &control.Members{
 		Via: r.UsedSource(), Through: t.describe(ctx, r.UsedSource()), ClusterID: r.ClusterID, ListAt: time.Now(),
-		Members: inspect(ctx, r.Members, r.Fallbacks),
+		Evidence: cmp.Or(t.collector, new(health.Collector)).Collect(ctx, inspector, r.List(), depth),
 	}
 	if !t.isLimited() {
 		report.TLSFiles = &inspector.Files
-	}
-	if discover.Health(report.Members).Limit == "" {
-		cmp.Or(t.links, new(discover.Links)).Mark(ctx, inspector, report.Members)
 	}
 	return report, nil
 }
 
 // measure lets the proxy measure, because only it has the TLS files. Without one, it asks the members itself.
-func (t *target) measure(ctx context.Context, user promote.User, d time.Duration) (*discover.Measurement, error) {
+func (t *target) measure(ctx context.Context, user promote.User, d time.Duration) (*health.Measurement, error) {
 	if t.proxy == nil || t.isLimited() {
 		return t.measureBySources(ctx, user, d)
 	}
@@ -265,12 +261,12 @@ func (t *target) measure(ctx context.Context, user promote.User, d time.Duration
 	return t.measureBySources(ctx, user, d)
 }
 
-func (t *target) measureBySources(ctx context.Context, user promote.User, d time.Duration) (*discover.Measurement, error) {
+func (t *target) measureBySources(ctx context.Context, user promote.User, d time.Duration) (*health.Measurement, error) {
 	r, inspector, err := t.resolve(ctx, user)
 	if err != nil {
 		return nil, err
 	}
-	list := member.List{ClusterID: r.ClusterID, Members: r.Members, Fallbacks: r.Fallbacks}
+	list := r.List()
 	if t.isLimited() {
 		if !slices.ContainsFunc(r.Members, func(m member.Member) bool { return m.ID != 0 }) {
 			return nil, console.Fail(console.ExitFailed, errors.New("the member list needs a login"), "add --user NAME, or "+asRoot)

@@ -1,11 +1,11 @@
 package discover
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -24,7 +24,8 @@ type clusterFile struct {
 	ClusterID  member.ClusterID `json:"cluster_id,omitempty"`
 	Flags      string           `json:"flags,omitempty"` // "" if etcd's own proxy wrote the file
 	Written    time.Time        `json:"written,omitzero"`
-	ServerName string           `json:"server_name,omitempty"` // see access.ServerName
+	ServerName string           `json:"server_name,omitempty"`  // see access.ServerName
+	Others     []member.Half    `json:"other_halves,omitempty"` // see member.List.Others
 }
 
 // FileReport describes a cluster file.
@@ -63,7 +64,7 @@ func decodeClusterFile(content []byte) (clusterFile, error) {
 	}
 	var peerURLs, clientURLs []string
 	for _, raw := range f.PeerURLs {
-		peerURL, err := parsePeerURL(raw)
+		peerURL, err := member.ParsePeerURL(raw)
 		if err != nil {
 			return clusterFile{}, fmt.Errorf("bad peer URL %.60q: %w", raw, err)
 		}
@@ -115,10 +116,11 @@ func (w *clusterFileWriter) write(next clusterFile) error {
 	next.Written = next.Written.UTC().Truncate(time.Second)
 	path := clusterFilePath(w.dataDir)
 	last, err := readClusterFile(path)
-	if last.Written = next.Written; err == nil && reflect.DeepEqual(last, next) {
+	last.Written = next.Written
+	content, _ := json.Marshal(next) // can't fail for these types
+	if was, _ := json.Marshal(last); err == nil && bytes.Equal(was, content) {
 		return nil
 	}
-	content, _ := json.Marshal(next) // can't fail for these types
 	dir, err := datadir.Make(filepath.Dir(path), 0o700)
 	if err == nil {
 		defer dir.Close()

@@ -2,7 +2,7 @@
 // and asks these peers for the member list.
 //
 // Start with [Resolve], which does this once and reports each step, or with [NewFollower], which
-// keeps the list up to date. An [Inspector] gets the status of the members. The package returns
+// keeps the list up to date. Package health diagnoses the members. The package returns
 // structs with JSON tags and prints nothing. Package member defines the types that all packages share.
 package discover
 
@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -55,9 +56,9 @@ type Config struct {
 	// these first. It may be nil.
 	UsesFallback func() bool
 
-	Inspector   Inspector              // connects to client URLs
+	Members     remote.Access          // for client URLs
 	PeerTLS     *tls.Config            // for https peer URLs; nil = the system's CAs, and no client certificate
-	ExplainPeer func(err error) string // like Inspector.Explain, for peer URLs
+	ExplainPeer func(err error) string // like Members.Explain, for peer URLs
 	DialTimeout time.Duration          // for connecting to one address of a peer; 0 = no limit
 
 	DataDir string // contains the cluster file, proxy/cluster; "" = there is none
@@ -70,6 +71,9 @@ type Config struct {
 	PreferFile bool // use the cluster file even if it was written for other flags: only the data directory was given
 	Strict     bool // if a configured source fails, don't try the next one
 	AskAll     bool // also ask the other peers of the source that answered, to find out whether their lists differ
+	// CompareLists makes Resolve ask all members for their lists. It believes one that has a leader, and
+	// notices a split cluster.
+	CompareLists bool
 
 	// BootstrapWait is how long to wait for a cluster that hasn't bootstrapped yet. A negative value
 	// means not to wait. 0 means the same if a cluster file is used, and otherwise no limit.
@@ -88,6 +92,11 @@ type Config struct {
 // NamesCluster reports whether any source is set.
 func (c Config) NamesCluster() bool {
 	return c.DiscoveryURL+c.DiscoveryToken+c.SRVDomain+c.InitialCluster != "" || len(c.Endpoints) > 0
+}
+
+// Inspector returns an Inspector with these settings.
+func (c Config) Inspector() *health.Inspector {
+	return &health.Inspector{Access: c.Members, PeerTLS: c.PeerTLS}
 }
 
 // canonicalFlags returns the source flags as the cluster file stores them: without secrets, and

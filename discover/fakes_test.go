@@ -4,25 +4,23 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"etcdops/discover/member"
-	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/fake"
 )
 
 // ask calls a function such as Resolve in a testing/synctest bubble. The bubble's clock stops while
 // a goroutine waits for the network, so a slow machine doesn't cause timeouts. If nothing
-// answers at all (see dialSilence), timeouts take no real time.
+// answers at all (see fake.DialSilence), timeouts take no real time.
 func ask[T any](t *testing.T, method func(context.Context) (T, error)) (answer T, err error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { answer, err = method(t.Context()) })
@@ -106,55 +104,6 @@ func voter(id member.MemberID, peerURLs ...string) member.Member {
 	}
 }
 
-// refusingURL returns a URL that refuses connections. Its port stays bound, so no other process can
-// use it.
-func refusingURL(t *testing.T) string {
-	t.Helper()
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { syscall.Close(fd) })
-	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		t.Fatal(err)
-	}
-	bound, err := syscall.Getsockname(fd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return fmt.Sprintf("http://127.0.0.1:%d", bound.(*syscall.SockaddrInet4).Port)
-}
-
-// silentURL is the URL for which dialSilence accepts connections.
-const silentURL = "http://127.0.0.1:1"
-
-// dialPipes replaces the network with pipes for some addresses, until the test ends.
-func dialPipes(t *testing.T, pipes map[string]func(context.Context) (net.Conn, error)) {
-	t.Helper()
-	network := remote.Dial
-	remote.Dial = func(ctx context.Context, kind, address string, timeout time.Duration) (net.Conn, error) {
-		if dial := pipes[address]; dial != nil {
-			if timeout > 0 {
-				var cancel context.CancelFunc
-				ctx, cancel = context.WithTimeout(ctx, timeout)
-				defer cancel()
-			}
-			return dial(ctx)
-		}
-		return network(ctx, kind, address, timeout)
-	}
-	t.Cleanup(func() { remote.Dial = network })
-}
-
-// dialSilence makes connections to silentURL succeed, but no request gets a response.
-func dialSilence(t *testing.T) {
-	t.Helper()
-	dialPipes(t, map[string]func(context.Context) (net.Conn, error){strings.TrimPrefix(silentURL, "http://"): func(context.Context) (net.Conn, error) {
-		conn, _ := net.Pipe()
-		return conn, nil
-	}})
-}
-
 func resolve(t *testing.T, config Config) (*Resolution, error) {
 	t.Helper()
 	return ask(t, func(ctx context.Context) (*Resolution, error) { return Resolve(ctx, config) })
@@ -182,4 +131,9 @@ func hostOf(t *testing.T, rawURL string) string {
 		t.Fatal(err)
 	}
 	return u.Host
+}
+
+func TestMain(m *testing.M) {
+	fake.OnlyLoopback()
+	m.Run()
 }

@@ -154,7 +154,7 @@ func parseEntry(entry string) (name, peerURL string, err error) {
 	if rawURL = strings.TrimSpace(rawURL); rawURL == "" {
 		err = errors.New(`it has no peer URL after the "="`)
 	} else {
-		peerURL, err = parsePeerURL(rawURL)
+		peerURL, err = member.ParsePeerURL(rawURL)
 	}
 	if err != nil {
 		return "", "", badEntry(entry, err.Error())
@@ -166,38 +166,6 @@ func badEntry(entry, reason string) *BadSourceError {
 	bad := badSource(entry, reason, "use the form http://host:2380 or name=http://host:2380")
 	bad.Problem = "bad entry " + bad.Problem
 	return bad
-}
-
-// parsePeerURL accepts the same peer URLs as etcd, except unix sockets, because a proxy asks its
-// peers over the network. It returns the canonical form of the URL.
-func parsePeerURL(raw string) (string, error) {
-	u, err := member.ParseURL(raw)
-	switch {
-	case err != nil:
-		return "", err
-	case u.Scheme != "http" && u.Scheme != "https":
-		return "", fmt.Errorf("the scheme of the URL is %q, not http or https", u.Scheme)
-	case u.User != nil:
-		return "", errors.New("the URL has a user name: peers are asked without one")
-	case u.Path != "" || u.RawQuery != "" || u.ForceQuery || u.Fragment != "":
-		return "", errors.New("the URL must end after the port")
-	}
-	return (&url.URL{Scheme: u.Scheme, Host: strings.ToLower(u.Host)}).String(), nil
-}
-
-// SamePeerURLs reports whether both lists contain the same URLs, in any order. If so, both belong
-// to the same member, because two members can't have the same peer URL.
-func SamePeerURLs(a, b []string) bool { return slices.Equal(peerURLSet(a), peerURLSet(b)) }
-
-func peerURLSet(urls []string) []string {
-	set := slices.Clone(urls)
-	for i, raw := range set {
-		if peerURL, err := parsePeerURL(raw); err == nil {
-			set[i] = peerURL
-		}
-	}
-	slices.Sort(set)
-	return slices.Compact(set)
 }
 
 func appendNew(list []string, more ...string) []string {

@@ -122,7 +122,7 @@ func FuzzParseInitialCluster(f *testing.F) {
 			return
 		}
 		for _, peerURL := range peerURLs {
-			if again, err := parsePeerURL(peerURL); err != nil || again != peerURL {
+			if again, err := member.ParsePeerURL(peerURL); err != nil || again != peerURL {
 				t.Fatalf("%q does not parse to itself: %q, %v", peerURL, again, err)
 			}
 			if _, err := member.ParseURL(peerURL); err != nil {

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/discover/datadir"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -30,7 +31,8 @@ type Follower struct {
 	pin      member.ClusterID
 	pinnedBy string
 	rounds   int
-	differed int // number of consecutive refreshes in which voters disagreed
+	named    []target // see search.namedURLs
+	differed int      // number of consecutive refreshes in which voters disagreed
 }
 
 // goodList is a member list, and how to ask its members for the next one.
@@ -61,7 +63,7 @@ func NewFollower(config Config) *Follower {
 	f.file.dataDir, f.file.stopped = config.DataDir, config.ClusterFile != ""
 	f.last.Store(&goodList{given: config.Endpoints})
 	f.config.Store(&config)
-	f.SetTLS(config.PeerTLS, config.Inspector.TLS, config.DiscoveryTLS)
+	f.SetTLS(config.PeerTLS, config.Members.TLS, config.DiscoveryTLS)
 	return f
 }
 
@@ -82,19 +84,60 @@ func NewFollower(config Config) *Follower {
 // A voter that hasn't caught up, or that belongs to another cluster, counts as not answering. If no
 // voter answers, Refresh asks the other members, and then tries the sources.
 //
+// Members with different lists may be halves of a split cluster: see compareLists. Refresh looks for that at its
+// first answer, if two voters disagree, and if the only voter doesn't list the other named peers. It never
+// moves to another half, until Accept is called.
+//
 // After a change, Refresh writes the cluster file; a failed write is only logged. On an error,
 // Refresh returns the last good list, which is empty if there was none. The errors are those of
 // Resolve, and ErrDisagree.
 func (f *Follower) Refresh(ctx context.Context) (member.List, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := newSearch(*f.config.Load(), f.pin, f.pinnedBy)
-	s.known = f.Last().Members
-	err := f.search(ctx, s)
-	if err == nil {
-		err = f.compare(s)
+	s := f.newSearch()
+	if err := f.search(ctx, s); err != nil {
+		return f.Last(), err
 	}
-	if err != nil {
+	if len(s.known) == 0 || s.differs != nil || len(s.others) > 0 || s.isAloneAmong(f.named) {
+		s.compareLists(ctx, f.named)
+	}
+	return f.finish(ctx, s)
+}
+
+// RefreshAll is like Refresh, for an operator who is about to act. It always compares the lists of all members
+// and of all named peers. If no peer URL can be used, as with expired certificates, it asks at the client URLs,
+// as this user if necessary.
+func (f *Follower) RefreshAll(ctx context.Context, user, password string) (member.List, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s, last := f.newSearch(), f.last.Load()
+	err := f.search(ctx, s)
+	switch {
+	case err == nil:
+		s.compareLists(ctx, f.named)
+	case last.access.isClient:
+		return f.Last(), err
+	default:
+		s.config.Members.Username, s.config.Members.Password, s.given = user, password, last.given
+		voters, _ := askableURLs(last.Members, true)
+		s.ask(ctx, voters, access{isClient: true})
+		if s.found == nil || s.found.Members == 0 {
+			return f.Last(), err
+		}
+		s.found.access = last.access // for the next refresh
+	}
+	return f.finish(ctx, s)
+}
+
+func (f *Follower) newSearch() *search {
+	s := newSearch(*f.config.Load(), f.pin, f.pinnedBy)
+	s.known, s.others = f.Last().Members, f.Last().Others
+	return s
+}
+
+// finish uses the list that a search has found, unless voters disagree.
+func (f *Follower) finish(ctx context.Context, s *search) (member.List, error) {
+	if err := f.compare(s); err != nil {
 		return f.Last(), err
 	}
 	return f.keep(ctx, s), nil
@@ -132,6 +175,7 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 		return err
 	}
 	f.source.Store(usedSource(s.sources))
+	f.named = s.namedURLs()
 	if was := s.file.ClusterID; len(last.Members) == 0 && was != 0 && was != s.found.ClusterID {
 		s.log.Warn("following a different cluster from the one in the cluster file", "before", was, "now", s.found.ClusterID)
 	}
@@ -189,8 +233,16 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 	m, last := s.list(), f.Last()
 	s.identify(ctx, m.Fallbacks, last.Fallbacks, last.ClusterID != m.ClusterID || f.UsesFallback())
 	f.pin, f.pinnedBy = s.pin, s.pinnedBy
+	if others := halfNames(m.Others); others != "" && others != halfNames(last.Others) {
+		s.log.Error("the cluster is split, serving only one half", "cluster_id", m.ClusterID, "serving", names(without(m.Members, m.Others)), "not_serving", others,
+			"reason", "each half has a leader and takes its own writes",
+			"hint", "see etcdops help split; to change the half, stop etcd in this one, and run: etcdops proxy accept-cluster "+m.ClusterID.String())
+	}
 	f.last.Store(&goodList{m, s.found.access, s.given, s.found.Members == 0})
 	file := clusterFile{PeerURLs: m.PeerURLs, Endpoints: s.given, ClusterID: m.ClusterID, Flags: s.config.canonicalFlags(), Written: m.At, ServerName: s.found.ServerName}
+	for _, half := range m.Others {
+		file.Others = append(file.Others, member.Half{Members: half.Members, AskedAt: half.AskedAt})
+	}
 	if own := f.own.Load(); s.found.isClient || own != nil && own.peerTLS != nil { // the next process won't have the member's certificate
 		file.ClientURLs = s.urls(true)
 	}
@@ -201,7 +253,7 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 }
 
 // Accept switches to another cluster if one of the last known members, or a peer from the sources,
-// belongs to it. On an error, nothing changes.
+// belongs to it. It also forgets the other halves of a split cluster. On an error, nothing changes.
 func (f *Follower) Accept(ctx context.Context, clusterID member.ClusterID) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -239,7 +291,7 @@ func (f *Follower) LastFor(ctx context.Context, user, password string) (list mem
 	first, others := last.urls(0, f.UsesFallback())
 	for _, clientURL := range append(first, others...) {
 		asking, cancel := context.WithTimeout(ctx, membersTimeout)
-		id, members, _, listErr := f.Inspector(user, password).list(asking, clientURL, last.access.ServerName, false)
+		id, members, _, listErr := listMembers(asking, &f.Inspector(user, password).Access, clientURL, last.access.ServerName, false)
 		cancel()
 		if err = cmp.Or(listErr, remote.CheckCluster(list.ClusterID, id)); err == nil {
 			list.Members = members
@@ -276,18 +328,18 @@ func (f *Follower) Dialer(user, password string) remote.Dialer {
 }
 
 // Inspector returns an Inspector for the members. It logs in unless the user name is empty.
-func (f *Follower) Inspector(user, password string) *Inspector {
-	inspector := f.config.Load().Inspector
+func (f *Follower) Inspector(user, password string) *health.Inspector {
+	inspector := f.Sources().Inspector()
 	inspector.Username, inspector.Password = user, password
 	inspector.TLS = remote.ForName(inspector.TLS, f.last.Load().access.clientName())
-	return &inspector
+	return inspector
 }
 
 // SetTLS replaces the TLS configurations for peers, client URLs and discovery services, starting
 // with the next Refresh.
 func (f *Follower) SetTLS(peers, members, discovery *tls.Config) {
 	config := *f.config.Load()
-	config.PeerTLS, config.Inspector.TLS, config.DiscoveryTLS = resumable(peers), resumable(members), discovery
+	config.PeerTLS, config.Members.TLS, config.DiscoveryTLS = resumable(peers), resumable(members), discovery
 	f.config.Store(&config)
 }
 

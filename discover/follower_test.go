@@ -18,6 +18,7 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/fake"
 )
 
 func refresh(t *testing.T, f *Follower) member.List {
@@ -74,7 +75,7 @@ func TestFollowerIgnoresTheListOfAJoiningMember(t *testing.T) {
 		{"without its own client URLs", []member.Member{voter(1, old.URL), silent(voter(2, joining.URL))}},
 		{"without any client URLs", []member.Member{silent(voter(1, old.URL)), silent(voter(2, joining.URL))}},
 		{"without those of a known member", []member.Member{silent(voter(1, old.URL)), voter(2, joining.URL)}},
-		{"with a removed member", []member.Member{voter(9, refusingURL(t)), silent(voter(2, joining.URL))}},
+		{"with a removed member", []member.Member{voter(9, fake.RefusingURL(t)), silent(voter(2, joining.URL))}},
 		{"caught up", now},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -154,7 +155,7 @@ func TestFollowerIsPinnedByTheFirstAnswer(t *testing.T) {
 func TestFollowerGoesBackToTheSources(t *testing.T) {
 	// The members advertise an address that can't be reached from here.
 	peer := newPeer(t, clusterA)
-	dead := refusingURL(t)
+	dead := fake.RefusingURL(t)
 	peer.set(func(p *fakePeer) { p.members = []member.Member{voter(1, dead)} })
 	f := NewFollower(Config{InitialCluster: cluster(peer.URL), DataDir: t.TempDir()})
 	for range 3 {
@@ -180,9 +181,9 @@ func TestFollowerAsksAllVotersInTurn(t *testing.T) {
 	for range 7 {
 		refresh(t, f)
 	}
-	// The first refresh asks the source, which names the first member. The other refreshes ask the
-	// voters in turn.
-	for i, want := range []int{3, 2, 2, 0} {
+	// The first refresh asks the source, which names the first member, and compares its list with the
+	// other voters'. The other refreshes ask the voters in turn.
+	for i, want := range []int{3, 3, 3, 0} {
 		if got := peers[i].timesAsked(); got != want {
 			t.Errorf("member %d was asked %d times, want %d", i+1, got, want)
 		}
@@ -193,7 +194,7 @@ func TestFollowerAsksAllVotersInTurn(t *testing.T) {
 func TestFollowerKeepsTheListWhilePeersDisagree(t *testing.T) {
 	one, two := newPeer(t, clusterA), newPeer(t, clusterA)
 	before := []member.Member{voter(1, one.URL), voter(2, two.URL)}
-	after := append(slices.Clone(before), voter(3, refusingURL(t)))
+	after := append(slices.Clone(before), voter(3, fake.RefusingURL(t)))
 	say := func(first, second []member.Member) {
 		one.set(func(p *fakePeer) { p.members = first })
 		two.set(func(p *fakePeer) { p.members = second })
@@ -271,7 +272,7 @@ func TestFollowerWithADisconnectedVoter(t *testing.T) {
 	}
 	f := NewFollower(Config{InitialCluster: cluster(peers[0].URL)})
 	refresh(t, f)
-	after := append(slices.Clone(before), voter(4, refusingURL(t)))
+	after := append(slices.Clone(before), voter(4, fake.RefusingURL(t)))
 	for _, p := range peers[:2] {
 		p.set(func(p *fakePeer) { p.members = after })
 	}
@@ -377,7 +378,7 @@ func TestFollowerStopsWriting(t *testing.T) {
 	f := NewFollower(Config{InitialCluster: cluster(peer.URL), DataDir: dataDir})
 	refresh(t, f)
 	f.StopWriting()
-	added := refusingURL(t)
+	added := fake.RefusingURL(t)
 	if err := os.Rename(filepath.Join(dataDir, "proxy"), filepath.Join(dataDir, "aside")); err != nil {
 		t.Fatal(err)
 	}
@@ -408,7 +409,7 @@ func TestFollowerReadsTheRenamedFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	first.set(func(p *fakePeer) { p.down = true })
-	added := refusingURL(t)
+	added := fake.RefusingURL(t)
 	second.set(func(p *fakePeer) { p.members = []member.Member{voter(2, second.URL), voter(3, added)} })
 
 	config.ClusterFile = filepath.Join(aside, "cluster")

@@ -44,8 +44,8 @@ type PeerAnswer struct {
 	ClusterID member.ClusterID `json:"cluster_id"` // 0 if there was no good answer
 	Members   int              `json:"members"`    // length of the peer's list
 	access
-	Certificate *Certificate `json:"certificate,omitempty"` // nil without TLS
-	Took        Milliseconds `json:"took_ms"`
+	Certificate *Certificate        `json:"certificate,omitempty"` // nil without TLS
+	Took        member.Milliseconds `json:"took_ms"`
 
 	list      []member.Member
 	err       error // why there is no list
@@ -67,10 +67,10 @@ func (a access) clientName() string {
 
 // Certificate describes a peer's certificate.
 type Certificate struct {
-	Subject  string        `json:"subject"`
-	Names    Array[string] `json:"names"` // DNS names and IP addresses
-	Issuer   string        `json:"issuer"`
-	NotAfter time.Time     `json:"not_after"`
+	Subject  string               `json:"subject"`
+	Names    member.Array[string] `json:"names"` // DNS names and IP addresses
+	Issuer   string               `json:"issuer"`
+	NotAfter time.Time            `json:"not_after"`
 }
 
 // ask asks one peer after another for the member list, until one returns a good list. If a peer
@@ -148,7 +148,7 @@ func (s *search) record(a PeerAnswer) (good bool) {
 	case a.err != nil:
 		tlsCause, caFlag := s.config.ExplainPeer, "--peer-trusted-ca-file"
 		if a.isClient {
-			tlsCause, caFlag = s.config.Inspector.Explain, "--cacert"
+			tlsCause, caFlag = s.config.Members.Explain, "--cacert"
 		}
 		a.State, a.Reason = PeerFailed, remote.Explain(tlsCause, a.err).Error()
 		switch isTLS := remote.TLSCause(a.err) != ""; { // the client port and the peer port may have different certificates
@@ -163,6 +163,9 @@ func (s *search) record(a PeerAnswer) (good bool) {
 	case s.pin != 0 && a.ClusterID != s.pin:
 		a.State = PeerRefused
 		a.Reason = fmt.Sprintf("it belongs to cluster %s, but cluster %s is pinned by %s", a.ClusterID, s.pin, s.pinnedBy)
+	case slices.ContainsFunc(s.others, func(h member.Half) bool { return a.isFrom(h, s.known) }):
+		a.State = PeerFailed
+		a.Reason = "it belongs to another half of the cluster; to follow that half, run: etcdops proxy accept-cluster " + a.ClusterID.String()
 	case len(s.known) > 0 && a.isBehind(s.known):
 		a.State, a.Reason = PeerFailed, "it has not caught up with the cluster yet, so its list is outdated"
 	case s.found == nil:
@@ -202,7 +205,7 @@ func (s *search) askOne(ctx context.Context, url string, by access) PeerAnswer {
 	a := PeerAnswer{URL: url, access: by}
 	var answer remote.Response
 	if by.isClient {
-		a.ClusterID, a.list, answer, a.err = s.config.Inspector.list(ctx, url, by.ServerName, len(s.known) > 0)
+		a.ClusterID, a.list, answer, a.err = listMembers(ctx, &s.config.Members, url, by.ServerName, len(s.known) > 0)
 		for i := range a.list {
 			a.list[i].ServerName = by.ServerName
 		}
@@ -216,7 +219,7 @@ func (s *search) askOne(ctx context.Context, url string, by access) PeerAnswer {
 		}
 		a.Certificate = &Certificate{Subject: remote.OneLine(c.Subject.String()), Names: names, Issuer: remote.OneLine(c.Issuer.String()), NotAfter: c.NotAfter}
 	}
-	a.Members, a.Took = len(a.list), Milliseconds(time.Since(start))
+	a.Members, a.Took = len(a.list), member.Milliseconds(time.Since(start))
 	return a
 }
 
@@ -293,7 +296,7 @@ func decodeMembers(header http.Header, body []byte) (member.ClusterID, []member.
 func (a *PeerAnswer) isBehind(known []member.Member) bool {
 	return slices.ContainsFunc(a.list, func(m member.Member) bool {
 		published := slices.ContainsFunc(known, func(k member.Member) bool { return k.ID == m.ID && len(k.ClientURLs) > 0 })
-		return len(m.ClientURLs) == 0 && (published || slices.Contains(peerURLSet(m.PeerURLs), a.URL))
+		return len(m.ClientURLs) == 0 && (published || slices.Contains(member.PeerURLSet(m.PeerURLs), a.URL))
 	})
 }
 

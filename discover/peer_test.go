@@ -13,6 +13,7 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/fake"
 )
 
 func resolvePeers(t *testing.T, config Config, peerURLs ...string) (*Resolution, error) {
@@ -116,7 +117,7 @@ func securePeer(t *testing.T) (server *httptest.Server, clientTLS func(serverNam
 }
 
 func TestPeerFailuresHaveACause(t *testing.T) {
-	dialSilence(t)
+	fake.DialSilence(t)
 	plain := newPeer(t, clusterA)
 	secure, trust := securePeer(t)
 	for _, test := range []struct {
@@ -125,13 +126,13 @@ func TestPeerFailuresHaveACause(t *testing.T) {
 		tls     *tls.Config
 		reason  string // "" = it answers
 	}{
-		{"refused", refusingURL(t), nil, "connection refused"},
+		{"refused", fake.RefusingURL(t), nil, "connection refused"},
 		{"unknown authority", secure.URL, nil, "certificate signed by unknown authority"},
 		{"trusted authority", secure.URL, trust(""), ""},
 		{"other name", secure.URL, trust("etcd.test"), "not etcd.test"},
 		{"https to a plain port", "https://" + hostOf(t, plain.URL), nil, "does not speak TLS"},
 		{"http to a TLS port", "http://" + hostOf(t, secure.URL), nil, "it speaks TLS"},
-		{"TLS to a silent port", "https://" + hostOf(t, silentURL), nil, "no TLS handshake in time"},
+		{"TLS to a silent port", "https://" + hostOf(t, fake.SilentURL), nil, "no TLS handshake in time"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			resolution, err := resolvePeers(t, Config{PeerTLS: test.tls, DialTimeout: 9 * time.Second}, test.peerURL)
@@ -183,14 +184,14 @@ func TestPeerServerName(t *testing.T) {
 }
 
 func TestSilentPeerDelaysTheNextByHeadStart(t *testing.T) {
-	dialSilence(t)
+	fake.DialSilence(t)
 	good := newPeer(t, clusterA)
-	resolution, err := resolvePeers(t, Config{}, silentURL, good.URL, refusingURL(t))
+	resolution, err := resolvePeers(t, Config{}, fake.SilentURL, good.URL, fake.RefusingURL(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	first, answered, after := resolution.Peers[0], resolution.Peers[1], resolution.Peers[2]
-	if first.State != PeerFailed || first.Took != Milliseconds(headStart) || !strings.Contains(first.Reason, "no response in time") {
+	if first.State != PeerFailed || first.Took != member.Milliseconds(headStart) || !strings.Contains(first.Reason, "no response in time") {
 		t.Errorf("first peer: %+v", first)
 	}
 	if answered.State != PeerAnswered || after.State != PeerNotAsked || after.Reason != good.URL+" answered first" {
@@ -199,7 +200,7 @@ func TestSilentPeerDelaysTheNextByHeadStart(t *testing.T) {
 }
 
 func TestFailedPeerDoesNotDelayTheNext(t *testing.T) {
-	config := Config{InitialCluster: cluster(refusingURL(t), refusingURL(t), newPeer(t, clusterA).URL)}
+	config := Config{InitialCluster: cluster(fake.RefusingURL(t), fake.RefusingURL(t), newPeer(t, clusterA).URL)}
 	took, err := ask(t, func(ctx context.Context) (time.Duration, error) {
 		start := time.Now()
 		_, err := Resolve(ctx, config)
@@ -244,7 +245,7 @@ func FuzzDecodeMembers(f *testing.F) {
 		}
 		voters, others := askableURLs(members, false)
 		for _, peerURL := range append(voters, others...) {
-			if _, err := parsePeerURL(peerURL); err != nil {
+			if _, err := member.ParsePeerURL(peerURL); err != nil {
 				t.Fatalf("unusable %q would be asked: %v", peerURL, err)
 			}
 		}

@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/fake"
 )
 
 // The behaviours of a source in this test.
@@ -38,8 +40,8 @@ func newSourceRig(t *testing.T) *sourceRig {
 		t.Fatal(err)
 	}
 	return &sourceRig{
-		urls:    [behaviours]string{"", newRegistryServer(t, "1", "m="+byURL.URL).token(), refusingURL(t) + "/token"},
-		statics: [behaviours]string{"", cluster(static.URL), cluster(refusingURL(t))},
+		urls:    [behaviours]string{"", newRegistryServer(t, "1", "m="+byURL.URL).token(), fake.RefusingURL(t) + "/token"},
+		statics: [behaviours]string{"", cluster(static.URL), cluster(fake.RefusingURL(t))},
 		servers: [behaviours]*fakeDNS{
 			nil,
 			newDNS(t, "here.example.test. 1 IN A 127.0.0.1", fmt.Sprintf("_etcd-server._tcp.example.test. 1 IN SRV 0 0 %s here.example.test.", port)),
@@ -96,11 +98,11 @@ func TestPrecedenceOfAllSources(t *testing.T) {
 func TestSourcesThatHang(t *testing.T) {
 	const limit = 2 * time.Second
 	config := Config{
-		DiscoveryURL: "http://registry.example.test:2379/token", SRVDomain: "example.test", InitialCluster: cluster(silentURL),
+		DiscoveryURL: "http://registry.example.test:2379/token", SRVDomain: "example.test", InitialCluster: cluster(fake.SilentURL),
 		DataDir: t.TempDir(),
 	}
 	limitSources(t, limit)
-	dialSilence(t)
+	fake.DialSilence(t)
 	newDNS(t).set(func(d *fakeDNS) { d.silent = true }).use(t)
 	writeFile(t, config.DataDir, fmt.Sprintf(`{"PeerURLs":[%q],"flags":"others"}`, newPeer(t, clusterA).URL))
 	resolution, err := ask(t, func(ctx context.Context) (*Resolution, error) {
@@ -112,7 +114,7 @@ func TestSourcesThatHang(t *testing.T) {
 		t.Errorf("got %s, %v", got, err)
 	}
 	for _, source := range resolution.Sources {
-		if source.State == SourceFailed && source.Took != Milliseconds(limit) {
+		if source.State == SourceFailed && source.Took != member.Milliseconds(limit) {
 			t.Errorf("%s took %v", source.Name, source.Took)
 		}
 	}
@@ -159,7 +161,7 @@ func expectedStates(file string, behaviour [3]int) (sourceStates, used string) {
 
 func TestStrictSources(t *testing.T) {
 	rig := newSourceRig(t)
-	replaceDefaults(t, refusingURL(t))
+	replaceDefaults(t, fake.RefusingURL(t))
 	for _, test := range []struct {
 		name             string
 		url, srv, static int
@@ -179,7 +181,7 @@ func TestStrictSources(t *testing.T) {
 			case "other":
 				writeFile(t, config.DataDir, fmt.Sprintf(`{"PeerURLs":[%q],"flags":"others"}`, rig.filePeer.URL))
 			case "dead":
-				writeFile(t, config.DataDir, fmt.Sprintf(`{"PeerURLs":[%q],"flags":%q}`, refusingURL(t), config.canonicalFlags()))
+				writeFile(t, config.DataDir, fmt.Sprintf(`{"PeerURLs":[%q],"flags":%q}`, fake.RefusingURL(t), config.canonicalFlags()))
 			}
 			resolution, err := resolve(t, config)
 			if got := sourceStates(resolution.Sources); got != test.want || (err == nil) != strings.Contains(test.want, "=used") {
@@ -193,7 +195,7 @@ func TestStrictSources(t *testing.T) {
 func TestTokenComesAfterTheURL(t *testing.T) {
 	peer := newPeer(t, clusterA)
 	resolution, err := resolve(t, Config{
-		DiscoveryURL: refusingURL(t) + "/token", DiscoveryToken: "T", DiscoveryEndpoints: []string{refusingURL(t)},
+		DiscoveryURL: fake.RefusingURL(t) + "/token", DiscoveryToken: "T", DiscoveryEndpoints: []string{fake.RefusingURL(t)},
 		DiscoveryClient: remote.Dialer{DialTimeout: time.Minute}, DiscoveryRequestTimeout: time.Minute,
 		InitialCluster: cluster(peer.URL),
 	})

@@ -10,24 +10,25 @@ import (
 	"strings"
 	"time"
 
+	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
 
 // Registry is what a discovery service knows about a token: the size of the new cluster, and which
 // members have registered. Members that were added after the bootstrap are not in it.
 type Registry struct {
-	Size    int                 `json:"size"`
-	Members Array[Registration] `json:"members"` // in the order of their creation
+	Size    int                        `json:"size"`
+	Members member.Array[Registration] `json:"members"` // in the order of their creation
 }
 
 // Registration is one entry of a registry.
 type Registration struct {
-	ID        string        `json:"id"` // the last part of the key: etcd's member ID in hex
-	Name      string        `json:"name"`
-	PeerURLs  Array[string] `json:"peer_urls"`
-	Created   uint64        `json:"created"`    // v2 createdIndex, v3 create revision
-	InCluster bool          `json:"in_cluster"` // whether it is one of the first Size entries
-	Problem   string        `json:"problem"`    // why the entry can't be used, or ""
+	ID        string               `json:"id"` // the last part of the key: etcd's member ID in hex
+	Name      string               `json:"name"`
+	PeerURLs  member.Array[string] `json:"peer_urls"`
+	Created   uint64               `json:"created"`    // v2 createdIndex, v3 create revision
+	InCluster bool                 `json:"in_cluster"` // whether it is one of the first Size entries
+	Problem   string               `json:"problem"`    // why the entry can't be used, or ""
 }
 
 // ReadRegistry reads the registry once, without registering. The config must name a discovery
@@ -205,7 +206,7 @@ func (r *Registry) Bootstrapped() bool { return len(r.Members) >= r.Size }
 // Taken reports whether the registry is full, and none of its members has these peer URLs.
 func (r *Registry) Taken(peerURLs []string) bool {
 	return r.Bootstrapped() &&
-		!slices.ContainsFunc(r.Members[:r.Size], func(m Registration) bool { return SamePeerURLs(m.PeerURLs, peerURLs) })
+		!slices.ContainsFunc(r.Members[:r.Size], func(m Registration) bool { return member.SamePeerURLs(m.PeerURLs, peerURLs) })
 }
 
 // Progress returns a text such as "2 of 3 members registered".

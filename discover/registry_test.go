@@ -16,7 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/fake"
 )
 
 func readRegistry(t *testing.T, config Config) (*Registry, error) {
@@ -105,12 +107,12 @@ func TestUnreachableURLRegistry(t *testing.T) {
 		config Config
 		want   string
 	}{
-		"refused":               {Config{DiscoveryURL: refusingURL(t) + "/token"}, "connection refused"},
+		"refused":               {Config{DiscoveryURL: fake.RefusingURL(t) + "/token"}, "connection refused"},
 		"no such host":          {Config{DiscoveryURL: "http://nobody.invalid/token"}, "no such host nobody.invalid"},
 		"unknown authority":     {Config{DiscoveryURL: secure.URL + "/token"}, "certificate signed by unknown authority"},
 		"https on a plain port": {Config{DiscoveryURL: strings.Replace(plain.token(), "http:", "https:", 1)}, "does not speak TLS"},
 		"proxy down": {
-			Config{DiscoveryURL: plain.token(), DiscoveryProxy: strings.TrimPrefix(refusingURL(t), "http://")},
+			Config{DiscoveryURL: plain.token(), DiscoveryProxy: strings.TrimPrefix(fake.RefusingURL(t), "http://")},
 			"through the discovery proxy: connection refused",
 		},
 	} {
@@ -161,7 +163,7 @@ func TestURLRegistryUsesDiscoveryProxy(t *testing.T) {
 		registry.ServeHTTP(w, r)
 	}))
 	defer proxy.Close()
-	t.Setenv("HTTP_PROXY", refusingURL(t)) // must be ignored
+	t.Setenv("HTTP_PROXY", fake.RefusingURL(t)) // must be ignored
 	_, err := readRegistry(t, Config{
 		DiscoveryURL: "http://registry.example" + fakeToken, DiscoveryProxy: strings.TrimPrefix(proxy.URL, "http://"),
 	})
@@ -294,7 +296,7 @@ func TestBootstrapTimeLimit(t *testing.T) {
 	if got := sourceStates(resolution.Sources); got != want || peer.timesAsked() > 0 {
 		t.Errorf("got %s, and the peer was asked %d times", got, peer.timesAsked())
 	}
-	if took := resolution.Sources[1].Took; took < Milliseconds(100*time.Millisecond) {
+	if took := resolution.Sources[1].Took; took < member.Milliseconds(100*time.Millisecond) {
 		t.Errorf("took %v", took)
 	}
 	checkComplete(t, resolution)
@@ -453,7 +455,7 @@ func FuzzRegistryAnswer(f *testing.F) {
 		r := someRegistry(1+len(members)/2, members...)
 		peerURLs, _ := r.peerURLs()
 		for _, peerURL := range peerURLs {
-			if again, err := parsePeerURL(peerURL); err != nil || again != peerURL {
+			if again, err := member.ParsePeerURL(peerURL); err != nil || again != peerURL {
 				t.Fatalf("%q: %q, %v", peerURL, again, err)
 			}
 		}

@@ -3,7 +3,6 @@ package discover
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -15,14 +14,21 @@ import (
 
 // Resolution describes how the cluster was found, or why it wasn't.
 type Resolution struct {
-	Sources   Array[Source]        `json:"sources"`    // in the order of precedence
-	Peers     Array[PeerAnswer]    `json:"peers"`      // in the order in which they were asked
-	ClusterID member.ClusterID     `json:"cluster_id"` // 0 if none was found
-	Members   Array[member.Member] `json:"members"`
-	PeerURLs  Array[string]        `json:"peer_urls"` // of the members, without duplicates
-	Clients   Array[ClientURL]     `json:"clients"`
+	Sources   member.Array[Source]        `json:"sources"`    // in the order of precedence
+	Peers     member.Array[PeerAnswer]    `json:"peers"`      // in the order in which they were asked
+	ClusterID member.ClusterID            `json:"cluster_id"` // 0 if none was found
+	Members   member.Array[member.Member] `json:"members"`
+	PeerURLs  member.Array[string]        `json:"peer_urls"` // of the members, without duplicates
+	Clients   member.Array[ClientURL]     `json:"clients"`
+
+	Others []member.Half `json:"other_halves,omitempty"` // see member.List
 
 	Fallbacks []member.Member `json:"-"` // see member.List
+}
+
+// List returns the member list that was found.
+func (r *Resolution) List() member.List {
+	return member.List{ClusterID: r.ClusterID, Members: r.Members, PeerURLs: r.PeerURLs, Fallbacks: r.Fallbacks, Others: r.Others}
 }
 
 // UsedSource returns the name of the source that has found the cluster, or "".
@@ -58,9 +64,17 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	err := s.resolve(ctx)
 	r := &Resolution{Sources: s.sources, Peers: s.peers}
 	if err == nil {
+		if config.CompareLists {
+			s.compareLists(ctx, s.namedURLs())
+		}
 		m := s.list()
 		r.ClusterID, r.Members, r.PeerURLs, r.Clients = m.ClusterID, m.Members, m.PeerURLs, clientURLs(m.Members)
-		r.Fallbacks = m.Fallbacks
+		r.Fallbacks, r.Others = m.Fallbacks, m.Others
+		for n, c := range r.Clients {
+			if m.IsInOtherHalf(c.URL) {
+				r.Clients[n].Used, r.Clients[n].Why = false, member.WhyOtherHalf
+			}
+		}
 	}
 	for _, peer := range s.peers { // members of another cluster get no client requests
 		for _, c := range clientURLs(peer.list) {
@@ -114,6 +128,7 @@ type search struct {
 	known    []member.Member // the last good list; see isBehind and addMembers
 	given    []string        // client URLs from --endpoints or from SRV records
 	assumed  []string        // client URLs that count as the members if etcd returns no list
+	others   []member.Half   // see member.List.Others
 
 	file     clusterFile
 	filePath string // "" if no data directory is set
@@ -230,7 +245,7 @@ func joinSome(list []string, separator string) string {
 }
 
 func (s *search) list() member.List {
-	return member.List{ClusterID: s.found.ClusterID, Members: s.found.list, PeerURLs: s.urls(false), At: time.Now(), Fallbacks: s.fallbacks()}
+	return member.List{ClusterID: s.found.ClusterID, Members: s.found.list, PeerURLs: s.urls(false), At: time.Now(), Fallbacks: s.fallbacks(), Others: s.others}
 }
 
 func (s *search) urls(ofClients bool) []string {
@@ -254,7 +269,7 @@ func askableURLs(members []member.Member, ofClients bool) (voters, others []stri
 			urls = m.OwnURLs(members)
 		}
 		for _, raw := range urls {
-			askable, err := parsePeerURL(raw)
+			askable, err := member.ParsePeerURL(raw)
 			switch {
 			case err != nil || slices.Contains(voters, askable) || slices.Contains(others, askable):
 			case m.Started() && !m.IsLearner:
@@ -265,26 +280,4 @@ func askableURLs(members []member.Member, ofClients bool) (voters, others []stri
 		}
 	}
 	return voters, others
-}
-
-// Array is a slice that is encoded as an empty JSON array if it is nil, not as null.
-type Array[T any] []T
-
-// MarshalJSON implements json.Marshaler.
-func (a Array[T]) MarshalJSON() ([]byte, error) { return json.Marshal(append([]T{}, a...)) }
-
-// Milliseconds is a duration that is encoded in JSON as a number of milliseconds.
-type Milliseconds time.Duration
-
-// MarshalJSON implements json.Marshaler.
-func (m Milliseconds) MarshalJSON() ([]byte, error) {
-	return json.Marshal(float64(time.Duration(m).Round(time.Microsecond)) / float64(time.Millisecond))
-}
-
-// UnmarshalJSON implements json.Unmarshaler.
-func (m *Milliseconds) UnmarshalJSON(text []byte) error {
-	var number float64
-	err := json.Unmarshal(text, &number)
-	*m = Milliseconds(number * float64(time.Millisecond))
-	return err
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"etcdops/discover/member"
+	"etcdops/scripts/testkit/fake"
 )
 
 func TestDefaultPeerURLs(t *testing.T) {
@@ -20,7 +21,7 @@ func TestDefaultPeerURLs(t *testing.T) {
 
 func TestPrecedence(t *testing.T) {
 	a, b, other := newPeer(t, clusterA), newPeer(t, clusterA), newPeer(t, clusterB)
-	dead := refusingURL(t)
+	dead := fake.RefusingURL(t)
 	replaceDefaults(t, other.URL)
 
 	file := func(peerURL, clusterID, flags string) string {
@@ -169,7 +170,7 @@ func checkComplete(t *testing.T, resolution *Resolution) {
 }
 
 func TestErrorHasEachCauseOnce(t *testing.T) {
-	a, b, broken := refusingURL(t), refusingURL(t), newPeer(t, clusterA)
+	a, b, broken := fake.RefusingURL(t), fake.RefusingURL(t), newPeer(t, clusterA)
 	broken.set(func(p *fakePeer) { p.down = true })
 	replaceDefaults(t, a, b)
 	file := func(flags string) string { return fmt.Sprintf(`{"PeerURLs":[%q],"flags":%q}`, a, flags) }
@@ -244,7 +245,7 @@ func TestPinnedClusterIsKept(t *testing.T) {
 		}
 	})
 	t.Run("all peers belong to another cluster", func(t *testing.T) {
-		_, err := resolvePeers(t, Config{ClusterID: clusterA}, stranger.URL, refusingURL(t))
+		_, err := resolvePeers(t, Config{ClusterID: clusterA}, stranger.URL, fake.RefusingURL(t))
 		var wrong *member.WrongClusterError
 		if !errors.As(err, &wrong) || !errors.Is(err, ErrNoCluster) || wrong.Pinned != clusterA || wrong.Seen != clusterB {
 			t.Errorf("got %v", err)
@@ -253,7 +254,7 @@ func TestPinnedClusterIsKept(t *testing.T) {
 	t.Run("pinned by the cluster file", func(t *testing.T) {
 		dataDir := t.TempDir()
 		writeFile(t, dataDir, fmt.Sprintf(`{"PeerURLs":[%q],"cluster_id":"cdf818194e3a8c32","flags":"initial-cluster=%s"}`,
-			refusingURL(t), stranger.URL))
+			fake.RefusingURL(t), stranger.URL))
 		_, err := resolve(t, Config{InitialCluster: cluster(stranger.URL), DataDir: dataDir})
 		var wrong *member.WrongClusterError
 		if !errors.As(err, &wrong) || !strings.Contains(wrong.PinnedBy, dataDir) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
 
@@ -34,16 +35,16 @@ const (
 
 // Source is a source of peer URLs, and the result of trying it.
 type Source struct {
-	Name   string        `json:"source"` // SourceDiscovery, …
-	State  string        `json:"state"`  // SourceUsed, …
-	URLs   Array[string] `json:"urls"`   // the URLs that are asked for the member list
-	Reason string        `json:"reason"`
+	Name   string               `json:"source"` // SourceDiscovery, …
+	State  string               `json:"state"`  // SourceUsed, …
+	URLs   member.Array[string] `json:"urls"`   // the URLs that are asked for the member list
+	Reason string               `json:"reason"`
 
-	Registry *Registry      `json:"registry,omitempty"` // the discovery service's response
-	DNS      Array[DNSName] `json:"dns"`                // the names whose SRV records were looked up
-	File     *FileReport    `json:"file,omitempty"`     // the cluster file
+	Registry *Registry             `json:"registry,omitempty"` // the discovery service's response
+	DNS      member.Array[DNSName] `json:"dns"`                // the names whose SRV records were looked up
+	File     *FileReport           `json:"file,omitempty"`     // the cluster file
 
-	Took Milliseconds `json:"took_ms"`
+	Took member.Milliseconds `json:"took_ms"`
 
 	access access // how to ask the URLs
 	cause  string // the last part of Reason
@@ -163,12 +164,15 @@ func (s *search) savedEndpoints() []string {
 // reason why no other source may be tried, or "".
 func (s *search) try(ctx context.Context, source *Source) (over string) {
 	start := time.Now()
-	defer func() { source.Took = Milliseconds(time.Since(start)) }()
+	defer func() { source.Took = member.Milliseconds(time.Since(start)) }()
 	var err error
 	s.given, s.assumed = s.config.Endpoints, s.config.Endpoints
 	switch source.Name {
 	case SourceClusterFile:
 		s.given, s.assumed = s.savedEndpoints(), s.file.ClientURLs
+		if s.pinnedBy != pinnedByOperator && len(s.known) == 0 {
+			s.others = s.file.Others
+		}
 		// Check the cluster ID, because another cluster may use these addresses now.
 		if s.pin == 0 && s.file.ClusterID != 0 && !s.config.AnyCluster {
 			s.pin, s.pinnedBy = s.file.ClusterID, "the saved member list "+s.filePath

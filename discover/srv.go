@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
 
@@ -31,23 +32,23 @@ const (
 
 // DNSName is a name whose SRV records were looked up.
 type DNSName struct {
-	Name    string           `json:"name"`
-	State   string           `json:"state"` // DNSFound, …
-	Reason  string           `json:"reason"`
-	Records Array[SRVRecord] `json:"records"`
-	Took    Milliseconds     `json:"took_ms"`
+	Name    string                  `json:"name"`
+	State   string                  `json:"state"` // DNSFound, …
+	Reason  string                  `json:"reason"`
+	Records member.Array[SRVRecord] `json:"records"`
+	Took    member.Milliseconds     `json:"took_ms"`
 }
 
 // SRVRecord is an SRV record that was found.
 type SRVRecord struct {
-	Target    string        `json:"target"` // without the final dot
-	Port      uint16        `json:"port"`
-	Priority  uint16        `json:"priority"`
-	Weight    uint16        `json:"weight"`
-	Addresses Array[string] `json:"addresses"` // of the target
-	PeerURL   string        `json:"peer_url"`  // a client URL in the record of a client port; "" if it is skipped
-	State     string        `json:"state"`     // RecordUsed or RecordSkipped
-	Reason    string        `json:"reason"`    // why it is skipped
+	Target    string               `json:"target"` // without the final dot
+	Port      uint16               `json:"port"`
+	Priority  uint16               `json:"priority"`
+	Weight    uint16               `json:"weight"`
+	Addresses member.Array[string] `json:"addresses"` // of the target
+	PeerURL   string               `json:"peer_url"`  // a client URL in the record of a client port; "" if it is skipped
+	State     string               `json:"state"`     // RecordUsed or RecordSkipped
+	Reason    string               `json:"reason"`    // why it is skipped
 }
 
 // clientService is how the names of the records of client ports begin.
@@ -60,7 +61,7 @@ func (s *search) readSRV(ctx context.Context, source *Source) (err error) {
 	}
 	conf := s.config.PeerTLS
 	if slices.ContainsFunc(source.DNS, func(n DNSName) bool { return strings.HasPrefix(n.Name, clientService) }) {
-		conf, source.access.isClient = s.config.Inspector.TLS, true
+		conf, source.access.isClient = s.config.Members.TLS, true
 		s.given, s.assumed = source.URLs, source.URLs
 	}
 	if conf == nil || conf.RootCAs == nil {
@@ -198,7 +199,7 @@ func (q srvQuestion) lookUp(ctx context.Context) DNSName {
 		}
 	}
 	all.Wait()
-	answer.Took = Milliseconds(time.Since(start))
+	answer.Took = member.Milliseconds(time.Since(start))
 	return answer
 }
 
@@ -225,5 +226,5 @@ func (r *SRVRecord) peerURL(scheme string) (string, error) {
 	if r.Target == "" {
 		return "", errors.New("its target \".\" means that there is no such service") // RFC 2782
 	}
-	return parsePeerURL(scheme + "://" + net.JoinHostPort(r.Target, strconv.Itoa(int(r.Port))))
+	return member.ParsePeerURL(scheme + "://" + net.JoinHostPort(r.Target, strconv.Itoa(int(r.Port))))
 }

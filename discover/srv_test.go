@@ -250,7 +250,7 @@ func FuzzSRV(f *testing.F) {
 			}
 			return
 		}
-		if again, err := parsePeerURL(peerURL); err != nil || again != peerURL {
+		if again, err := member.ParsePeerURL(peerURL); err != nil || again != peerURL {
 			t.Fatalf("%q: %q, %v", peerURL, again, err)
 		}
 		if _, err := member.ParseURL(peerURL); err != nil {

@@ -10,9 +10,8 @@ import (
 	"strings"
 	"syscall"
 
-	"etcdops/discover"
 	"etcdops/discover/datadir"
-	"etcdops/discover/member"
+	"etcdops/discover/health"
 	"etcdops/promote/etcd"
 )
 
@@ -145,19 +144,12 @@ func (p *Promoter) stopOutside(ctx context.Context) error {
 	return nil
 }
 
-// hasQuorumWithout reports whether the other voters are known to be a healthy majority.
+// hasQuorumWithout reports whether this machine's member is known to be free to stop.
 func (p *Promoter) hasQuorumWithout(ctx context.Context) bool {
-	last, err := p.Follower.Refresh(ctx)
-	voters, healthy := 0, 0
-	for _, m := range p.Follower.Inspector("", "").Inspect(ctx, last.Members) {
-		if m.Role != discover.RoleVoter {
-			continue
-		}
-		if voters++; m.ID != p.journal.MemberID && m.Status == member.Healthy {
-			healthy++
-		}
-	}
-	return err == nil && healthy > voters/2
+	list, err := p.Follower.RefreshAll(ctx, "", "")
+	verdict := health.Judge(new(health.Collector).Collect(ctx, p.Follower.Inspector("", ""), list, health.Listen))
+	own := verdict.Members.ByID(p.journal.MemberID)
+	return err == nil && own != nil && verdict.MayStop(*own).MayStop
 }
 
 // adopt records that the member's etcd is the agent's child from now on. Any other etcd in its data directory

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/promote/etcd"
 )
@@ -60,7 +60,7 @@ type Old struct {
 func (o *Old) IsLost() bool { return o != nil && o.Status != member.Healthy }
 
 // Plan returns what a promotion will do. Package preflight checks it.
-func (p *Promoter) Plan(r Request, binary etcd.Binary, members []discover.MemberStatus) *Plan {
+func (p *Promoter) Plan(r Request, binary etcd.Binary, members []health.Row) *Plan {
 	if len(r.ListenPeerURLs) == 0 {
 		r.ListenPeerURLs = listenURLs(r.PeerURLs)
 	}

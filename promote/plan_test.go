@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/promote/etcd"
 )
 
@@ -46,7 +47,7 @@ ETCD_CLIENT_CERT_AUTH=false`
 
 func TestPlan(t *testing.T) {
 	p := &Promoter{DataDir: t.TempDir(), ClientURLs: []string{"http://127.0.0.1:2379", "http://10.0.0.4:2379"}, Follower: discover.NewFollower(discover.Config{})}
-	r, members := Request{PeerURLs: []string{"http://m4:2380"}}, []discover.MemberStatus{{PeerURLs: []string{"http://10.0.0.1:2380"}}}
+	r, members := Request{PeerURLs: []string{"http://m4:2380"}}, []health.Row{{PeerURLs: []string{"http://10.0.0.1:2380"}}}
 	plan := p.Plan(r, etcd.Binary{}, members)
 	if plan.Leftover || !slices.Equal(plan.ListenPeerURLs, []string{"http://0.0.0.0:2380"}) || !slices.Equal(plan.AdvertiseClientURLs, p.ClientURLs[1:]) {
 		t.Errorf("got %+v", plan)
@@ -60,8 +61,8 @@ func TestPlan(t *testing.T) {
 }
 
 func TestIsReachable(t *testing.T) {
-	local := []discover.MemberStatus{{PeerURLs: []string{"http://127.0.0.1:2380", "http://localhost:2380"}}}
-	remote := append(slices.Clone(local), discover.MemberStatus{PeerURLs: []string{"http://10.0.0.1:2380"}})
+	local := []health.Row{{PeerURLs: []string{"http://127.0.0.1:2380", "http://localhost:2380"}}}
+	remote := append(slices.Clone(local), health.Row{PeerURLs: []string{"http://10.0.0.1:2380"}})
 	for raw, want := range map[string]struct{ local, remote bool }{
 		"http://10.0.0.4:2379":        {true, true},
 		"http://host:2379":            {true, true},

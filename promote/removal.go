@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 )
 
@@ -23,10 +23,8 @@ func (p *Promoter) removeOld(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for _, now := range p.inspect(ctx, members) {
-			if now.ID == old.ID && now.Status == member.Healthy {
-				return fmt.Errorf("%s is healthy again", old.Name)
-			}
+		if now := p.judge(ctx, members).Members.ByID(old.ID); now != nil && now.Status == member.Healthy {
+			return fmt.Errorf("%s is healthy again", old.Name)
 		}
 	} else if err := p.moveLeader(ctx); err != nil {
 		return err
@@ -54,8 +52,8 @@ func (p *Promoter) successor(ctx context.Context, id member.MemberID) (member.Me
 	if err != nil || !slices.ContainsFunc(members, func(m member.Member) bool { return m.ID == id }) {
 		return 0, err
 	}
-	for _, m := range p.inspect(ctx, members) {
-		if m.ID != id && m.Role == discover.RoleVoter && m.Status == member.Healthy {
+	for _, m := range p.judge(ctx, members).Reliable() {
+		if m.ID != id {
 			return m.ID, nil
 		}
 	}
@@ -65,8 +63,10 @@ func (p *Promoter) successor(ctx context.Context, id member.MemberID) (member.Me
 	return 0, errors.New("no other voter is healthy")
 }
 
-func (p *Promoter) inspect(ctx context.Context, members []member.Member) []discover.MemberStatus {
-	return p.Follower.Inspector(p.cluster.Username, p.cluster.Password).Inspect(ctx, members)
+// judge returns the verdict from one answer of each member. It is quick, because clients may be waiting.
+func (p *Promoter) judge(ctx context.Context, members []member.Member) *health.Verdict {
+	rows := p.Follower.Inspector(p.cluster.Username, p.cluster.Password).Inspect(ctx, members)
+	return health.Judge(health.Evidence{At: time.Now(), Depth: health.Glance, Members: rows})
 }
 
 // pause holds the requests of the proxy's clients while f changes the leader.

@@ -7,19 +7,19 @@ import (
 	"slices"
 	"strings"
 
-	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 )
 
 // IsReachable reports whether the other members can probably connect to a URL. If all members are
 // on this machine, a loopback address is enough. Names are not resolved, because many machines
 // resolve their own name to a loopback address.
-func IsReachable(raw string, members []discover.MemberStatus) bool {
+func IsReachable(raw string, members []health.Row) bool {
 	switch scope(raw) {
 	case everywhere:
 		return true
 	case thisMachine:
-		return !slices.ContainsFunc(members, func(m discover.MemberStatus) bool {
+		return !slices.ContainsFunc(members, func(m health.Row) bool {
 			return slices.ContainsFunc(slices.Concat(m.PeerURLs, m.ClientURLs), func(u string) bool { return scope(u) == everywhere })
 		})
 	}

@@ -10,27 +10,28 @@ import (
 	"strings"
 
 	"etcdops/discover/member"
-	"etcdops/proxy/admin"
 	"etcdops/proxy/director"
 )
 
 // endpoints returns the client URLs of a list, with the reasons why some are never used. It passes the
 // others to the server, if there is one. The caller must hold l.mu.
-func (l *MemberList) endpoints(list member.List) (endpoints []admin.Endpoint) {
+func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 	s := l.server.Load()
 	var voters []member.Member
 	for _, m := range list.Members {
 		dm := member.Member{ClusterID: list.ClusterID, ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ServerName: m.ServerName}
 		for _, raw := range m.ClientURLs {
-			e := admin.Endpoint{URL: raw, MemberID: m.ID, MemberName: m.Name}
+			e := member.Endpoint{URL: raw, MemberID: m.ID, MemberName: m.Name}
 			_, err := member.ParseURL(raw)
 			switch {
 			case m.IsLearner:
-				e.Reason, e.Why = admin.Learner, "learner"
+				e.Reason, e.Why = member.UnusedLearner, "learner"
+			case list.IsInOtherHalf(raw):
+				e.Reason, e.Why = member.UnusedOtherHalf, member.WhyOtherHalf
 			case err != nil:
-				e.Reason, e.Why = admin.Unreadable, err.Error()
+				e.Reason, e.Why = member.UnusedUnreadable, err.Error()
 			case !slices.Contains(m.OwnURLs(list.Members), raw):
-				e.Reason, e.Why = admin.Duplicate, member.WhyShared
+				e.Reason, e.Why = member.UnusedDuplicate, member.WhyShared
 			case s != nil && s.isOwnURL(raw):
 				s.dropOwnAddress(&e, m)
 			default:
@@ -39,7 +40,7 @@ func (l *MemberList) endpoints(list member.List) (endpoints []admin.Endpoint) {
 			endpoints = append(endpoints, e)
 		}
 		if len(m.ClientURLs) == 0 {
-			endpoints = append(endpoints, admin.Endpoint{MemberID: m.ID, MemberName: m.Name, Reason: admin.Unstarted, Why: admin.Unstarted})
+			endpoints = append(endpoints, member.Endpoint{MemberID: m.ID, MemberName: m.Name, Reason: member.UnusedUnstarted, Why: member.Unstarted})
 		}
 		if !m.IsLearner {
 			voters = append(voters, dm)
@@ -54,8 +55,8 @@ func (l *MemberList) endpoints(list member.List) (endpoints []admin.Endpoint) {
 
 // dropOwnAddress marks one of this proxy's addresses as unused, and logs that unless the last list had it,
 // too. Only a member that shares the ports may advertise such an address. For any other, this is a mistake.
-func (s *Server) dropOwnAddress(e *admin.Endpoint, m member.Member) {
-	e.Reason, e.Why = admin.OwnAddress, admin.WhyOwnAddress
+func (s *Server) dropOwnAddress(e *member.Endpoint, m member.Member) {
+	e.Reason, e.Why = member.UnusedOwnAddress, member.WhyOwnAddress
 	isShared := s.Ports.Shared()
 	if isShared {
 		e.Why = "this proxy serves the URL while " + m.Name + " joins or leaves the cluster"

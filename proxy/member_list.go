@@ -52,10 +52,10 @@ type MemberList struct {
 // membership is what is known about the cluster. It is immutable: a change replaces it.
 type membership struct {
 	list      member.List
-	hasList   bool             // a refresh has succeeded
-	err       error            // why the last refresh failed, or nil
-	endpoints []admin.Endpoint // the list's client URLs, before any health check
-	waiting   string           // what the current refresh is waiting for
+	hasList   bool              // a refresh has succeeded
+	err       error             // why the last refresh failed, or nil
+	endpoints []member.Endpoint // the list's client URLs, before any health check
+	waiting   string            // what the current refresh is waiting for
 }
 
 // NewMemberList returns an empty list that Follow refreshes at this interval.
@@ -66,7 +66,7 @@ func NewMemberList(interval time.Duration, logger *slog.Logger) *MemberList {
 	return l
 }
 
-// Follow refreshes the list until ctx is done: regularly, and immediately when a member fails.
+// Follow refreshes the list until ctx is done: regularly, and immediately when a member fails or comes back.
 // After a failure or a change, the next refreshes are 1, 2, 4 … s apart.
 func (l *MemberList) Follow(ctx context.Context) {
 	pause := time.Duration(0)
@@ -169,7 +169,7 @@ func (l *MemberList) UsesFallback() bool {
 
 // Endpoints returns the number of client URLs that can get requests.
 func (l *MemberList) Endpoints() int {
-	return len(slices.DeleteFunc(l.Status().Endpoints, func(e admin.Endpoint) bool { return e.Reason != "" }))
+	return len(slices.DeleteFunc(l.Status().Endpoints, func(e member.Endpoint) bool { return e.Reason != "" }))
 }
 
 // serve passes the list to a server from now on, or to none if s is nil.

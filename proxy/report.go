@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"etcdops/discover/member"
 	"etcdops/proxy/admin"
 	"etcdops/proxy/director"
 	"etcdops/proxy/h2"
@@ -24,7 +25,7 @@ func (l *MemberList) Status() admin.Status {
 	v, s := l.now.Load(), l.server.Load()
 	st := admin.Status{
 		ClusterID: v.list.ClusterID, Waiting: v.waiting, NoProxy: s == nil,
-		PeerURLs: append([]string{}, v.list.PeerURLs...), Endpoints: []admin.Endpoint{}, NotReady: []string{},
+		PeerURLs: append([]string{}, v.list.PeerURLs...), Endpoints: []member.Endpoint{}, NotReady: []string{},
 	}
 	if v.hasList {
 		st.ListAt = &v.list.At
@@ -64,32 +65,35 @@ func (s *Server) addEndpoints(st *admin.Status, v *membership) {
 		switch {
 		case e.Reason != "" || i < 0:
 		case endpoints[i].MemberID != e.MemberID:
-			e.Reason, e.Why = admin.Duplicate, "member "+endpoints[i].MemberName+" has this URL"
+			e.Reason, e.Why = member.UnusedDuplicate, "member "+endpoints[i].MemberName+" has this URL"
 		default:
 			addHealth(&e, endpoints[i])
 			if usesFallback {
-				e.Reason = cmp.Or(e.Reason, admin.Unreachable)
+				e.Reason = cmp.Or(e.Reason, member.UnusedUnreachable)
 			}
 		}
 		st.Endpoints = append(st.Endpoints, e)
 	}
 	for _, from := range endpoints {
 		if from.Fallback && usesFallback {
-			e := admin.Endpoint{URL: from.URL, MemberID: from.MemberID, MemberName: from.MemberName, Fallback: true}
+			e := member.Endpoint{URL: from.URL, MemberID: from.MemberID, MemberName: from.MemberName, Fallback: true}
 			addHealth(&e, from)
 			st.Endpoints = append(st.Endpoints, e)
 		}
 	}
 }
 
-func addHealth(e *admin.Endpoint, from *director.Endpoint) {
+func addHealth(e *member.Endpoint, from *director.Endpoint) {
 	reason := from.Reason()
 	e.Used = from.Usable()
 	if reason != nil {
 		e.Why = reason.Error()
 	}
+	if failed, ok := errors.AsType[*director.DialError](reason); ok {
+		e.NoConnection = failed.Step == "dial"
+	}
 	if errors.Is(reason, director.ErrLoop) {
-		e.Reason = admin.Loop
+		e.Reason = member.UnusedLoop
 	}
 	if foreign := wrongCluster(reason); foreign != nil {
 		e.Foreign = foreign.Seen
@@ -103,15 +107,8 @@ func (l *MemberList) CheckMembers() {
 	}
 }
 
-type (
-	// Evidence is what is known about a state that is good or bad.
-	Evidence = stats.Evidence
-	// ClusterEvidence is the evidence for each state of the cluster.
-	ClusterEvidence = director.Evidence
-)
-
 // Evidence returns what the server has seen of the cluster. Without a server, it is empty.
-func (l *MemberList) Evidence() (seen ClusterEvidence) {
+func (l *MemberList) Evidence() (seen member.ClusterSightings) {
 	if s := l.server.Load(); s != nil {
 		seen = s.director.Evidence()
 		seen.Space = s.counters.Outcomes.Space.Evidence()

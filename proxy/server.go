@@ -134,7 +134,7 @@ func (s *Server) startRelays(ctx context.Context) {
 	instance := policy.NewInstance()
 	s.director = &director.Director{
 		TLS: &s.memberTLS, AllowClientCertCN: s.AllowClientCertCN, Explain: s.ExplainMember, DialTimeout: s.DialTimeout, FailureWait: s.FailureWait,
-		Instance: instance, Failed: s.Members.soon, Logger: s.Logger,
+		Instance: instance, Changed: s.Members.soon, Logger: s.Logger,
 	}
 	options := director.RelayOptions{
 		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits, Counters: &s.counters, Tap: &s.tap, Logger: s.Logger,

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"etcdops/commands/console"
-	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 )
 
@@ -38,7 +38,7 @@ type flag struct{ name, value string }
 //
 // etcdctl refuses a flag whose variable is also set (pkg/flags/flag.go). So a flag is left out if the operator's
 // variable has the same value. Otherwise, the command runs without the variable.
-func (a *adviser) etcdctl(to discover.Members, args []string, flags ...flag) string {
+func (a *adviser) etcdctl(to health.Rows, args []string, flags ...flag) string {
 	for _, m := range to {
 		flags = append(flags, flag{"endpoints", clientURL(m)}) // a list couldn't continue in the next line
 	}
@@ -46,7 +46,7 @@ func (a *adviser) etcdctl(to discover.Members, args []string, flags ...flag) str
 	if slices.ContainsFunc(to, hasOtherName) {
 		flags = append(flags, flag{"insecure-skip-tls-verify", "true"})
 	}
-	if _, hasUser := a.variable("user"); !hasUser && (a.User != "" || slices.ContainsFunc(a.all, func(m discover.MemberStatus) bool { return m.Auth })) {
+	if _, hasUser := a.variable("user"); !hasUser && (a.User != "" || slices.ContainsFunc(a.all, func(m health.Row) bool { return m.Auth })) {
 		flags = append(flags, flag{"user", cmp.Or(a.User, "root")})
 	}
 	var unset []string
@@ -72,7 +72,7 @@ func (a *adviser) etcdctl(to discover.Members, args []string, flags ...flag) str
 	return console.Quote(words...)
 }
 
-func hasOtherName(m discover.MemberStatus) bool {
+func hasOtherName(m health.Row) bool {
 	return m.Certificate != nil && m.Certificate.OtherName
 }
 
@@ -91,18 +91,18 @@ func (a *adviser) variable(flag string) (value string, isSet bool) {
 }
 
 // clientURL returns the URL at which a member has answered. An earlier release doesn't report that.
-func clientURL(m discover.MemberStatus) string {
+func clientURL(m health.Row) string {
 	return cmp.Or(append([]string{m.AnsweredAt}, m.ClientURLs...)...)
 }
 
-func usesTLS(members discover.Members) bool {
-	return slices.ContainsFunc(members, func(m discover.MemberStatus) bool {
+func usesTLS(members health.Rows) bool {
+	return slices.ContainsFunc(members, func(m health.Row) bool {
 		u, err := member.ParseURL(clientURL(m))
 		return err == nil && member.IsSecure(u)
 	})
 }
 
-func (a *adviser) tlsFlags(to discover.Members) []flag {
+func (a *adviser) tlsFlags(to health.Rows) []flag {
 	files := a.report.TLSFiles
 	if files == nil || !usesTLS(to) {
 		return nil

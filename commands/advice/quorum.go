@@ -8,29 +8,26 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/commands/console"
-	"etcdops/discover"
-	"etcdops/discover/member"
+	"etcdops/discover/health"
 )
 
 // noQuorum says which members to start, and from which one to recover if they are lost.
 func (a *adviser) noQuorum() {
-	if !a.report.Health.LacksQuorum() {
+	if !a.verdict.Has(health.NoQuorum) {
 		return
 	}
-	h, voters := a.report.Health, a.all.Voters()
-	missing := voters.Where(func(m *discover.MemberStatus) bool {
-		return m.Status != member.Unhealthy && m.Status != member.Unstarted
-	})
-	toStart := missing.Where(func(m *discover.MemberStatus) bool {
-		return m.Problem == discover.Stopped || m.Problem == discover.NoConnection && h.Answering > 0
+	h, voters := a.verdict, a.all.Voters()
+	missing := h.With(health.NoQuorum).Without(slices.Concat(h.With(health.Unstarted), h.With(health.OtherHalf))...)
+	toStart := missing.Where(func(m *health.Row) bool {
+		return m.Problem == health.Stopped || m.Problem == health.NoConnection && h.Answering > 0
 	})
 	// If nothing shows that members are gone, the fault may be this machine's. If another cluster answers, they were restored.
-	if len(missing) == 0 || h.Answering+len(toStart) == 0 || slices.ContainsFunc(missing, func(m discover.MemberStatus) bool { return m.OtherClusterID != 0 }) {
+	if len(missing) == 0 || h.Answering+len(toStart) == 0 || slices.ContainsFunc(missing, func(m health.Row) bool { return m.OtherClusterID != 0 }) {
 		return
 	}
 	// A member that was restarted without a quorum seems to hang.
-	silent := missing.With(discover.Hangs)
-	missing = missing.Where(func(m *discover.MemberStatus) bool { return m.Problem != discover.Hangs })
+	silent := missing.Where(h.With(health.Hangs).Has)
+	missing = missing.Without(silent...)
 	if len(missing) == 0 {
 		a.Advise("If " + silent.Names("and") + " can't be brought back, see etcdops help no-quorum")
 		return
@@ -57,13 +54,13 @@ func (a *adviser) noQuorum() {
 
 // newest says which survivor has the newest data. Without a quorum nobody can log in, so with auth only the
 // revisions may be known.
-func newest(survivors discover.Members) string {
-	position, unit := func(m discover.MemberStatus) int64 { return int64(m.RaftIndex) }, "entry"
-	if slices.ContainsFunc(survivors, func(m discover.MemberStatus) bool { return m.RaftIndex == 0 }) {
-		position, unit = func(m discover.MemberStatus) int64 { return m.Revision }, "revision"
+func newest(survivors health.Rows) string {
+	position, unit := func(m health.Row) int64 { return int64(m.RaftIndex) }, "entry"
+	if slices.ContainsFunc(survivors, func(m health.Row) bool { return m.RaftIndex == 0 }) {
+		position, unit = func(m health.Row) int64 { return m.Revision }, "revision"
 	}
-	slices.SortStableFunc(survivors, func(a, b discover.MemberStatus) int { return cmp.Compare(position(b), position(a)) })
-	best := survivors.Where(func(m *discover.MemberStatus) bool { return position(*m) == position(survivors[0]) })
+	slices.SortStableFunc(survivors, func(a, b health.Row) int { return cmp.Compare(position(b), position(a)) })
+	best := survivors.Where(func(m *health.Row) bool { return position(*m) == position(survivors[0]) })
 	switch {
 	case len(survivors) == 1:
 		return survivors[0].Name + " has the newest data that is left: "

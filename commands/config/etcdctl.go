@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"etcdops/discover"
+	"etcdops/discover/remote"
 )
 
 // etcdctlSettings maps etcdctl's variables to our settings. The last two are no settings of a proxy.
@@ -49,12 +49,12 @@ func (c *Config) WithEtcdctl(getenv func(string) string) (*Config, error) {
 }
 
 // absolute returns the paths for a command of etcdctl.
-func (f tlsFiles) absolute() discover.TLSFiles {
+func (f tlsFiles) absolute() remote.TLSFiles {
 	abs := func(path string) string {
 		if path != "" {
 			path, _ = filepath.Abs(path)
 		}
 		return path
 	}
-	return discover.TLSFiles{CA: abs(*f.ca), Cert: abs(*f.cert), Key: abs(*f.key)}
+	return remote.TLSFiles{CA: abs(*f.ca), Cert: abs(*f.cert), Key: abs(*f.key)}
 }

@@ -7,6 +7,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover"
+	"etcdops/discover/remote"
 )
 
 // Discovery returns the configuration for finding the cluster and connecting to it.
@@ -14,7 +15,7 @@ func (c *Config) Discovery(t *TLS, logger *slog.Logger) discover.Config {
 	sources := c.Sources
 	sources.DataDir, sources.DialTimeout, sources.Logger = c.DataDir, c.DialTimeout, logger
 	sources.PeerTLS, sources.DiscoveryTLS, sources.ExplainPeer = t.Peers, t.Discovery, c.Explain(Peers, t.Peers)
-	sources.Inspector = discover.Inspector{
+	sources.Members = remote.Access{
 		TLS: t.Members, Files: c.memberFiles().absolute(), Explain: c.Explain(Members, t.Members), DialTimeout: c.DialTimeout, Username: c.user, Password: c.password,
 	}
 	return sources

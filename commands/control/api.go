@@ -14,9 +14,10 @@ import (
 	"github.com/tailscale/peercred"
 
 	"etcdops/commands/console"
-	"etcdops/discover"
 	"etcdops/discover/datadir"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/promote/preflight"
 	"etcdops/proxy/admin"
@@ -32,12 +33,14 @@ type route[Request, Answer any] struct {
 const (
 	quick = 10 * time.Second
 	slow  = 30 * time.Second // longer than it takes to ask distant members, or to run "etcd --version"
+	// listening is longer than it takes to collect evidence at the depth health.Listen.
+	listening = 2 * time.Minute
 )
 
 // The requests. Each has a method of Client in client.go, and one of Handlers.
 var (
 	reportRoute    = route[struct{}, admin.Report]{"GET", "/v1/report", quick}
-	membersRoute   = route[promote.User, Members]{"GET", "/v1/members", slow}
+	membersRoute   = route[membersRequest, Members]{"GET", "/v1/members", slow} // see Client.Members for its time limit
 	acceptRoute    = route[acceptRequest, AcceptAnswer]{"POST", "/v1/cluster/accept", slow}
 	discoveryRoute = route[struct{}, Discovery]{"GET", "/v1/discovery", 4 * slow} // each source has its own time limits
 	stateRoute     = route[struct{}, State]{"GET", "/v1/promotion", quick}
@@ -45,12 +48,12 @@ var (
 )
 
 // measureRoute is a GET, so that the agent stops measuring when the command ends.
-func measureRoute(d time.Duration) route[measureRequest, discover.Measurement] {
-	return route[measureRequest, discover.Measurement]{"GET", "/v1/measurement", d + 2*slow}
+func measureRoute(d time.Duration) route[measureRequest, health.Measurement] {
+	return route[measureRequest, health.Measurement]{"GET", "/v1/measurement", d + 2*slow}
 }
 
 func changeRoute(action Action) route[ChangeRequest, ChangeAnswer] {
-	return route[ChangeRequest, ChangeAnswer]{"POST", "/v1/promotion/" + string(action), slow}
+	return route[ChangeRequest, ChangeAnswer]{"POST", "/v1/promotion/" + string(action), listening}
 }
 
 // Socket returns the path of the control socket in a data directory.
@@ -58,23 +61,23 @@ func Socket(dataDir string) string {
 	return filepath.Join(dataDir, datadir.StateFolder, "control.sock")
 }
 
-// Members is the status of a cluster's members.
-type Members struct {
-	Via          string                  `json:"via"`              // which proxy or source was asked
-	Through      string                  `json:"-"`                // the same, as the screen says it; set by the command
-	Source       string                  `json:"source,omitempty"` // through which the proxy has found the cluster, such as discover.SourceEndpoints
-	ClusterID    member.ClusterID        `json:"cluster_id"`
-	ListAt       time.Time               `json:"list_at"` // when the member list was received
-	RefreshError string                  `json:"refresh_error,omitempty"`
-	Health       member.Health           `json:"health"`
-	Members      []discover.MemberStatus `json:"members"`
-	Fallbacks    []string                `json:"fallbacks,omitempty"` // the URLs that the proxy uses instead of the advertised ones
-	TLSFiles     *discover.TLSFiles      `json:"tls_files,omitempty"` // nil if they are unknown
+// membersRequest has no Depth if it is from an earlier release.
+type membersRequest struct {
+	promote.User
+	Depth health.Depth `json:"depth"`
+}
 
-	WritesFailSince *time.Time `json:"writes_fail_since,omitempty"` // if they fail, and the running proxy saw that begin
-	// RefusedAsFull is when a member last refused a client's write because the database is full. It is
-	// nil if a write that needs space has succeeded since then, or a member has shown that there is no alarm.
-	RefusedAsFull *time.Time `json:"refused_as_full,omitempty"`
+// Members is the evidence about a cluster, and how the cluster was found.
+type Members struct {
+	Via          string           `json:"via"`              // which proxy or source was asked
+	Through      string           `json:"-"`                // the same, as the screen says it; set by the command
+	Source       string           `json:"source,omitempty"` // through which the proxy has found the cluster, such as discover.SourceEndpoints
+	ClusterID    member.ClusterID `json:"cluster_id"`
+	ListAt       time.Time        `json:"list_at"` // when the member list was received
+	RefreshError string           `json:"refresh_error,omitempty"`
+	Fallbacks    []string         `json:"fallbacks,omitempty"` // the URLs that the proxy uses instead of the advertised ones
+	TLSFiles     *remote.TLSFiles `json:"tls_files,omitempty"` // nil if they are unknown
+	health.Evidence
 }
 
 type acceptRequest struct {

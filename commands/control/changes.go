@@ -9,6 +9,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover/datadir"
+	"etcdops/discover/health"
 	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/promote/cluster"
@@ -38,7 +39,11 @@ func (h *Handlers) change(ctx context.Context, action Action, r ChangeRequest) (
 }
 
 func checkAndBegin(ctx context.Context, p *promote.Promoter, action Action, r ChangeRequest) (*preflight.Preview, error) {
-	preview, err := preflight.Run(ctx, p, r.Request, r.User, r.DryRun)
+	depth := health.Listen
+	if action == Preview && !r.DryRun { // Start checks again
+		depth = health.Look
+	}
+	preview, err := preflight.Run(ctx, p, r.Request, preflight.Options{User: r.User, IsDryRun: r.DryRun, Depth: depth})
 	switch {
 	case err != nil || len(preview.Refusals) > 0 || action == Preview || r.DryRun:
 		return preview, err

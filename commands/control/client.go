@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"etcdops/discover"
 	"etcdops/discover/datadir"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/proxy/admin"
@@ -52,13 +52,21 @@ func (c *Client) Report(ctx context.Context) (*admin.Report, error) {
 	return report, err
 }
 
-// Members makes the agent ask the members for their status. The user may be empty.
-func (c *Client) Members(ctx context.Context, user promote.User) (*Members, error) {
-	return membersRoute.call(ctx, c, user)
+// Members makes the agent collect evidence. The user may be empty. An earlier release only has a health.Glance.
+func (c *Client) Members(ctx context.Context, user promote.User, depth health.Depth) (*Members, error) {
+	route := membersRoute
+	if depth == health.Listen {
+		route.timeout = listening
+	}
+	answer, err := route.call(ctx, c, membersRequest{user, depth})
+	if err == nil && answer.Depth == "" {
+		updateEvidence(&answer.Evidence)
+	}
+	return answer, err
 }
 
 // Measure makes the agent read the members' metrics twice, d apart. The user may be empty.
-func (c *Client) Measure(ctx context.Context, user promote.User, d time.Duration) (*discover.Measurement, error) {
+func (c *Client) Measure(ctx context.Context, user promote.User, d time.Duration) (*health.Measurement, error) {
 	answer, err := measureRoute(d).call(ctx, c, measureRequest{user, d})
 	return answer, c.oldAgent(ctx, err)
 }
@@ -129,8 +137,8 @@ func (r route[Request, Answer]) call(ctx context.Context, c *Client, request Req
 func (r route[Request, Answer]) send(ctx context.Context, c *Client, request Request) (*http.Response, error) {
 	asked, _ := json.Marshal(request)                                                                  // can't fail for these types
 	req, _ := http.NewRequestWithContext(ctx, r.method, "http://proxy"+r.path, bytes.NewReader(asked)) // nor for these paths
-	if user, ok := any(request).(promote.User); ok && user.Name != "" {
-		req.SetBasicAuth(user.Name, user.Password)
+	if r, ok := any(request).(membersRequest); ok && r.Name != "" {
+		req.SetBasicAuth(r.Name, r.Password)
 	}
 	client := http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,

@@ -12,7 +12,6 @@ import (
 	"etcdops/commands/console"
 	"etcdops/discover"
 	"etcdops/discover/member"
-	"etcdops/proxy/admin"
 	"etcdops/proxy/policy"
 )
 
@@ -28,7 +27,7 @@ type Discovery struct {
 // Discover searches like a proxy with these sources and client URLs, but changes nothing. It runs in the
 // agent, or in a command that has the proxy's flags.
 func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL) (Discovery, error) {
-	sources.AskAll, sources.BootstrapWait = true, BootstrapWait
+	sources.AskAll, sources.CompareLists, sources.BootstrapWait = true, true, BootstrapWait
 	r, err := discover.Resolve(ctx, sources)
 	if err != nil && !errors.Is(err, discover.ErrNoCluster) {
 		return Discovery{}, err
@@ -36,10 +35,10 @@ func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL
 	isOwn := policy.IsOwnURL(ctx, listenURLs)
 	for i := range r.Clients {
 		if c := &r.Clients[i]; c.Used && isOwn(c.URL) { // a proxy doesn't forward requests to itself
-			c.Used, c.Why = false, admin.WhyOwnAddress
+			c.Used, c.Why = false, member.WhyOwnAddress
 		}
 	}
-	r.CheckFallbacks(ctx, &sources.Inspector, isOwn)
+	r.CheckFallbacks(ctx, sources.Inspector(), isOwn)
 	if err != nil {
 		return Discovery{r, &console.Failure{Code: console.ExitNoCluster, Message: err.Error(), Hint: noClusterHint(&sources, r, err)}}, nil
 	}

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
+	"etcdops/discover/health"
+	"etcdops/discover/member"
 	"etcdops/proxy/admin"
 )
 
@@ -38,7 +41,7 @@ type figures struct {
 }
 
 type formerEndpoint struct {
-	admin.Endpoint
+	member.Endpoint
 	Healthy bool `json:"healthy"`
 }
 
@@ -49,12 +52,24 @@ func (c *Client) formerReport(ctx context.Context) (*admin.Report, error) {
 		return nil, err
 	}
 	report := &admin.Report{Status: f.Status.Status, Stats: f.Figures}
-	report.Status.Endpoints = []admin.Endpoint{}
+	report.Status.Endpoints = []member.Endpoint{}
 	for _, e := range f.Status.Endpoints {
 		e.Used = e.Used && e.Healthy
 		report.Status.Endpoints = append(report.Status.Endpoints, e.Endpoint)
 	}
 	return report, nil
+}
+
+// updateEvidence adds what the agents up to 96824d5e don't report.
+func updateEvidence(e *health.Evidence) {
+	e.At, e.Depth = time.Now(), health.Glance
+	for n := range e.Members {
+		m := &e.Members[n]
+		m.Serves = m.Status == member.Healthy || len(m.Alarms) > 0 && m.Problem != health.NoLeader && e.Members.Leader() != nil // with an alarm, they don't read
+		if m.Reason == "connection refused" {
+			m.Problem = health.Stopped
+		}
+	}
 }
 
 // oldAgent replaces errUnknownRoute with an *OldAgentError.

@@ -12,13 +12,10 @@ import (
 	"net/http"
 	"os"
 	"reflect"
-	"slices"
-	"strings"
 	"time"
 
-	"etcdops/commands/console"
-	"etcdops/discover"
 	"etcdops/discover/datadir"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/proxy"
@@ -31,8 +28,9 @@ type Handlers struct {
 	Members  *proxy.MemberList
 	Promoter *promote.Promoter
 	Pinned   member.ClusterID // the cluster that the operator told the agent to follow; 0 means any
-	links    discover.Links
-	timeline timeline
+
+	collector health.Collector
+	timeline  health.Timeline
 }
 
 // Serve answers requests on the control socket of a data directory until stop is called. The caller
@@ -78,8 +76,8 @@ func (r route[Request, Answer]) handle(mux *http.ServeMux, f func(context.Contex
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		if user, ok := any(&asked).(*promote.User); ok { // earlier releases send it only in the header
-			user.Name, user.Password, _ = req.BasicAuth()
+		if r, ok := any(&asked).(*membersRequest); ok { // earlier releases send the user only in the header
+			r.Name, r.Password, _ = req.BasicAuth()
 		}
 		ctx := req.Context()
 		if r.method == http.MethodPost {
@@ -120,101 +118,54 @@ func (h *Handlers) acceptCluster(ctx context.Context, r acceptRequest) (AcceptAn
 // refreshWait is how long to wait for a new member list. After that, the answer has the last one.
 const refreshWait = 5 * time.Second
 
-func (h *Handlers) members(ctx context.Context, user promote.User) (Members, error) {
+func (h *Handlers) members(ctx context.Context, r membersRequest) (Members, error) {
 	began := time.Now()
-	h.Members.CheckMembers() // runs at the same time as Inspect, so that both results agree
+	h.Members.CheckMembers() // runs at the same time as the collector, so that both results agree
 	status, follower := h.Status(), h.Promoter.Follower
 	report := Members{
 		Via:    fmt.Sprintf("proxy process %d (%s)", status.PID, status.DataDir),
 		Source: follower.Source(), ClusterID: status.ClusterID, RefreshError: cmp.Or(status.RefreshError, status.Waiting),
 		TLSFiles: &follower.Inspector("", "").Files,
 	}
-	if status.ListAt != nil {
-		report.ListAt = *status.ListAt
-		report.Members = h.inspectMembers(ctx, follower.Inspector(user.Name, user.Password))
-		h.links.Mark(ctx, follower.Inspector("", ""), report.Members)
-		status = h.Status()
-		markUsed(report.Members, status.Endpoints)
-		markOwn(report.Members, h.Promoter.State())
-		report.Fallbacks = status.UsedFallbacks()
-		if ctx.Err() == nil { // otherwise, the members only seem to be unreachable
-			h.timeline.mark(&report, began, h.Members.Evidence())
-		}
+	if status.ListAt == nil {
+		return report, nil
+	}
+	report.ListAt, report.Evidence = *status.ListAt, h.collect(ctx, follower.Inspector(r.Name, r.Password), cmp.Or(r.Depth, health.Glance))
+	status = h.Status()
+	report.AddUse(status.Endpoints)
+	report.Fallbacks = status.UsedFallbacks()
+	if state := h.Promoter.State(); state.Phase.IsMember() {
+		report.Own = &health.Own{ID: state.MemberID, PeerURLs: state.Plan.PeerURLs, DataDir: state.Plan.DataDir}
+	}
+	if ctx.Err() == nil { // otherwise, the members only seem to be unreachable
+		h.timeline.Mark(&report.Evidence, began, h.Members.Evidence())
 	}
 	return report, nil
 }
 
-// inspectMembers refreshes the member list and asks the members at the same time, because both are
+// collect refreshes the member list and asks the members at the same time, because both are
 // slow if members hang or are far away. If the list has changed, it asks again.
-func (h *Handlers) inspectMembers(ctx context.Context, inspector *discover.Inspector) []discover.MemberStatus {
+func (h *Handlers) collect(ctx context.Context, inspector *health.Inspector, depth health.Depth) health.Evidence {
 	follower := h.Promoter.Follower
 	last := follower.Last()
 	refreshing, done := context.WithTimeout(ctx, refreshWait)
 	go func() {
 		defer done()
-		_, _ = follower.Refresh(refreshing) // after an error, the last list stays
+		if depth == health.Glance {
+			_, _ = follower.Refresh(refreshing) // after an error, the last list stays
+		} else {
+			_, _ = follower.RefreshAll(refreshing, inspector.Username, inspector.Password)
+		}
 	}()
-	rows := inspector.InspectWithFallbacks(ctx, last.Members, last.Fallbacks)
+	evidence := h.collector.Collect(ctx, inspector, last, depth)
 	<-refreshing.Done()
-	if now := follower.Last(); !reflect.DeepEqual(now.Members, last.Members) {
+	if now := follower.Last(); !reflect.DeepEqual(now.Members, last.Members) || !reflect.DeepEqual(now.Others, last.Others) {
 		again, done := context.WithTimeout(ctx, refreshWait)
 		defer done()
 		h.Members.Refresh(again) // otherwise the proxy would report on the old list
-		return inspector.InspectWithFallbacks(ctx, now.Members, now.Fallbacks)
+		return h.collector.Collect(ctx, inspector, now, depth)
 	}
-	return rows
-}
-
-// markUsed replaces Used and Why with what the running proxy reports. Inspect only derives them from the
-// member list.
-func markUsed(members []discover.MemberStatus, endpoints []admin.Endpoint) {
-	for i := range members {
-		m := &members[i]
-		m.Used, m.Why = false, ""
-		var why []string
-		for _, e := range endpoints {
-			m.Used = m.Used || e.Used && e.URL == m.Fallback
-			if e.MemberID != m.ID || m.ID == 0 && e.MemberName != m.Name || e.Why == member.WhyShared {
-				continue
-			}
-			if e.Why != "" && (len(m.ClientURLs) > 1 || e.Fallback) {
-				e.Why = e.URL + ": " + e.Why
-			}
-			switch {
-			case e.Used:
-				m.Used = true
-			case m.Status == member.Healthy && m.AnsweredAt == e.URL && strings.HasPrefix(e.Why, "dial "):
-				why = append(why, "it has just come back, and the proxy uses it after its next check")
-			case e.Reason == admin.Unreachable && m.Reason != "" && m.Fallback == "": // m.Reason says the same
-			case e.Foreign != 0 && e.Reason != admin.Unreachable && !e.Fallback:
-				m.Reason = "" // the reason is about a member of another cluster
-				why = append(why, e.Why+"; see: etcdops proxy accept-cluster --help")
-			case e.Reason == admin.OwnAddress && e.Why != admin.WhyOwnAddress && len(m.ClientURLs) == 1 && m.Role == discover.RoleVoter:
-				m.Reason = e.Why // instead of a guess why another member answers there
-			case m.Reason != "" && (e.Reason == "" || e.Reason == admin.Unstarted): // m.Reason explains it in more detail
-			default:
-				why = append(why, e.Why)
-			}
-		}
-		m.Why = strings.Join(why, "; ")
-	}
-}
-
-// markOwn says what to do if this machine's member and the cluster disagree.
-func markOwn(members []discover.MemberStatus, state promote.State) {
-	i := slices.IndexFunc(members, func(m discover.MemberStatus) bool { return m.ID == state.MemberID })
-	if i < 0 || !state.Phase.IsMember() {
-		return
-	}
-	own, advice := &members[i], ""
-	switch listed, used := strings.Join(own.PeerURLs, ","), strings.Join(state.Plan.PeerURLs, ","); {
-	case own.Status != member.Healthy && slices.ContainsFunc(members, func(m discover.MemberStatus) bool { return m.OtherClusterID != 0 }):
-		advice = "if the cluster was restored without this machine, " + promote.LeftBehindHint
-	case !discover.SamePeerURLs(own.PeerURLs, state.Plan.PeerURLs):
-		advice = fmt.Sprintf("the cluster has the peer URL %s, but this machine uses %s. Correct the cluster with etcdctl's \"member update %s\", or run this and restart the service: %s",
-			listed, used, own.ID, console.Quote("etcdops", "proxy", "promote", "--update", "--initial-advertise-peer-urls", listed, "--data-dir", state.Plan.DataDir))
-	}
-	own.Reason = console.OneLine(own.Reason + "\n" + advice)
+	return evidence
 }
 
 // guardedListener only accepts connections from root and the agent's own user.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/remote"
 	"etcdops/promote"
 )
@@ -16,9 +16,9 @@ type measureRequest struct {
 }
 
 // measure returns a measurement without members if the agent has found no cluster yet.
-func (h *Handlers) measure(ctx context.Context, r measureRequest) (discover.Measurement, error) {
+func (h *Handlers) measure(ctx context.Context, r measureRequest) (health.Measurement, error) {
 	if h.Status().ListAt == nil {
-		return discover.Measurement{}, nil
+		return health.Measurement{}, nil
 	}
 	follower := h.Promoter.Follower
 	refreshing, done := context.WithTimeout(ctx, refreshWait)
@@ -26,7 +26,7 @@ func (h *Handlers) measure(ctx context.Context, r measureRequest) (discover.Meas
 	_, _ = follower.Refresh(refreshing) // after an error, the last list stays
 	list, err := follower.LastFor(ctx, r.User.Name, r.User.Password)
 	if err != nil && !errors.Is(err, remote.ErrNeedsUser) {
-		return discover.Measurement{}, remote.Explain(nil, err)
+		return health.Measurement{}, remote.Explain(nil, err)
 	}
 	measurement, err := follower.Inspector("", "").Measure(ctx, list, r.Duration)
 	if err != nil { // if the command has ended instead, nobody gets this answer

@@ -17,6 +17,7 @@ var topics = map[string]string{
 	"no-quorum":     "Without a quorum",
 	"slow":          "Slow requests",
 	"data-differs":  "Data differs",
+	"split":         "Split cluster",
 	"load":          "Who loads my etcd?",
 	"who-changed":   "Who changed this key?",
 	"restart":       "Restarting members",

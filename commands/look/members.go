@@ -3,9 +3,7 @@
 package look
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -16,46 +14,34 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/simple"
 	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
-	"etcdops/discover/remote"
 )
 
 // Members is the result of "proxy members".
 type Members struct {
 	control.Members
-	Writes bool             `json:"writes"` // the cluster accepts writes
-	Advice []console.Advice `json:"advice"`
-	Stop   *advice.Stop     `json:"may_stop,omitempty"`
+	Health    *health.Verdict                `json:"health"`
+	Writes    bool                           `json:"writes"` // the cluster accepts writes
+	Unchecked member.Array[health.Unchecked] `json:"unchecked"`
+	Advice    []console.Advice               `json:"advice"`
+	Stop      *health.Stop                   `json:"may_stop,omitempty"`
 }
 
-// refusalCounts is how long a client's refused write proves that the database is full.
-const refusalCounts = time.Minute
-
-// NewMembers adds the verdict and what to do to the members' answers.
+// NewMembers adds the verdict and what to do to the evidence.
 func NewMembers(answers *control.Members, caller advice.Caller) *Members {
-	r := &Members{Members: *answers}
-	rows := slices.Clone(answers.Members)
-	slices.SortStableFunc(rows, func(a, b discover.MemberStatus) int { return cmp.Compare(a.Name, b.Name) })
-	for i := range rows {
-		m := &rows[i]
-		if m.Name = remote.Printable(m.Name); m.Reason == "connection refused" { // an earlier release reports no problems
-			m.Problem = discover.Stopped
-		}
-	}
-	r.Members.Members, r.Health = rows, discover.Health(rows)
-	knowsAlarms := slices.ContainsFunc(rows, func(m discover.MemberStatus) bool { return m.DBSize != discover.DBSizeUnknown })
-	if at := r.RefusedAsFull; at != nil && time.Since(*at) < refusalCounts && !knowsAlarms && r.Health.Writable() {
-		r.Health.SetFull()
-	}
-	if r.Writes = r.Health.Writable(); r.Writes {
+	verdict := health.Judge(answers.Evidence)
+	r := &Members{Members: *answers, Health: verdict, Writes: verdict.Writes(), Unchecked: verdict.Unchecked}
+	r.Members.Members = verdict.Members
+	if r.Writes {
 		r.WritesFailSince = nil
 	}
-	r.Advice = advice.For(&r.Members, caller)
+	r.Advice = advice.For(verdict, &r.Members, caller)
 	return r
 }
 
 // Rows returns the members, sorted by name.
-func (r *Members) Rows() discover.Members { return r.Members.Members }
+func (r *Members) Rows() health.Rows { return r.Members.Members }
 
 // Page returns the screen for a format.
 func (r *Members) Page(c *console.Console, format string) console.Page {
@@ -70,13 +56,16 @@ func (r *Members) Page(c *console.Console, format string) console.Page {
 		if m.Leader {
 			role = "leader"
 		}
-		if m.DBSize != discover.DBSizeUnknown {
+		if m.DBSize != health.DBSizeUnknown {
 			size = humanize.Bytes(uint64(m.DBSize))
 		}
-		t.Add(m.Name, statusCell(c, &m), role, m.Version, size, []string(m.ClientURLs),
+		t.Add(m.Name, r.statusCell(c, &m), role, m.Version, size, []string(m.ClientURLs),
 			m.ID, []string(m.PeerURLs), m.Used, m.RaftTerm, m.RaftIndex)
 	}
 	noteFallbacks(&page, r.Fallbacks)
+	if format == console.FormatWide && r.Health.Survives > 0 {
+		page.Note("", health.NotChecked(r.Unchecked))
+	}
 	r.note(c, &page, r.Rows(), format)
 	if r.RefreshError != "" {
 		page.Note("", fmt.Sprintf("This list is %v old. The last refresh failed: %s", time.Since(r.ListAt).Round(time.Second), r.RefreshError))
@@ -90,15 +79,19 @@ func (r *Members) StopPage(c *console.Console) console.Page {
 	if r.Stop.MayStop {
 		return console.Page{Verdict: c.Out.Good.Sprint(r.Stop.Name+" may stop:") + " " + r.Stop.Reason + ".", Lines: simple.Members(r.Rows())}
 	}
-	return console.Page{Verdict: c.Out.Bad.Sprint(r.Stop.Name+" must not stop:") + " " + r.Stop.Reason + ".", Lines: simple.Members(r.Rows()), Advice: r.Advice}
+	page := console.Page{Verdict: c.Out.Bad.Sprint(r.Stop.Name+" must not stop:") + " " + r.Stop.Reason + ".", Lines: simple.Members(r.Rows()), Advice: r.Advice}
+	for _, m := range r.Health.With(health.CutOff) {
+		page.Note(m.Name, m.PeerLinkReason)
+	}
+	return page
 }
 
 // verdict says how the cluster is, and since when writes fail.
 func (r *Members) verdict(p console.Palette) string {
 	switch h := r.Health; {
-	case h.IsGood() && h.Warning == "":
+	case h.State == health.Good && h.Warning == "":
 		return p.Good.Sprint(h)
-	case h.Writable():
+	case h.Writes() && !h.Has(health.Split):
 		return p.Warn.Sprint(h)
 	case r.WritesFailSince != nil && h.Voters > 0:
 		return p.Bad.Sprint(h) + " It began " + console.Duration(time.Since(*r.WritesFailSince)) + " ago."
@@ -108,12 +101,14 @@ func (r *Members) verdict(p console.Palette) string {
 
 // statusCell returns a member's cell in the column STATUS. In a pipe, it has no time, so that the later
 // columns are the same fields for awk as in earlier releases.
-func statusCell(c *console.Console, m *discover.MemberStatus) string {
+func (r *Members) statusCell(c *console.Console, m *health.Row) string {
 	cell := Paint(c.Out, m.Status)
 	switch {
-	case m.Problem == discover.DataDiffers && m.Status == member.Healthy:
+	case m.Status == member.Healthy && r.Health.With(health.OtherHalf).Has(m):
+		cell = c.Out.Bad.Sprint("split")
+	case m.Problem == health.DataDiffers && m.Status == member.Healthy:
 		cell = c.Out.Bad.Sprint("differs")
-	case m.PeerLink == discover.LinkDown:
+	case m.PeerLink == health.LinkDown && m.Status == member.Healthy:
 		cell = c.Out.Bad.Sprint("cut off")
 	}
 	if m.Since != nil && c.StdoutWidth > 0 {
@@ -123,21 +118,21 @@ func statusCell(c *console.Console, m *discover.MemberStatus) string {
 }
 
 // note adds what the table doesn't say about these members.
-func (r *Members) note(c *console.Console, page *console.Page, members discover.Members, format string) {
+func (r *Members) note(c *console.Console, page *console.Page, members health.Rows, format string) {
 	for _, m := range members {
-		if m.Problem == discover.Full && r.Health.Full {
-			m.Reason = "" // it is the verdict
+		if m.Serves && len(m.Alarms) > 0 {
+			m.Reason = "" // an alarm is the cluster's, so it is in the verdict
 		}
 		if m.NeedsUser && m.Status == member.Healthy {
 			m.Reason += ": run etcdops proxy members --user NAME"
 		}
-		if m.PeerLink == discover.LinkUnconfirmed && format != console.FormatWide {
+		if m.PeerLink == health.LinkUnconfirmed && format != console.FormatWide {
 			m.PeerLinkReason = "" // there is no sign of a problem
 		}
 		for _, text := range []string{m.Reason, m.Why, m.Skew, m.PeerLinkReason} {
 			page.Note(m.Name, text)
 		}
-		if m.Problem == discover.DataDiffers {
+		if m.Problem == health.DataDiffers {
 			page.Note(m.Name, fmt.Sprintf("its revision %d doesn't fit the others' at entry %d of the log (asked twice)", m.Revision, m.RaftAppliedIndex))
 		}
 		if m.Since != nil && c.StdoutWidth == 0 {

@@ -11,6 +11,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/simple"
 	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/proxy/admin"
@@ -21,10 +22,11 @@ type Status struct {
 	Ready  bool `json:"ready"`  // as at /readyz
 	Writes bool `json:"writes"` // the cluster accepts writes; a read-only proxy still refuses them
 	admin.Report
-	Health          member.Health    `json:"health"`
-	WritesFailSince *time.Time       `json:"writes_fail_since,omitempty"`
-	Advice          []console.Advice `json:"advice"`
-	Source          string           `json:"source,omitempty"` // see control.Members
+	Health          *health.Verdict                `json:"health"`
+	Unchecked       member.Array[health.Unchecked] `json:"unchecked"`
+	WritesFailSince *time.Time                     `json:"writes_fail_since,omitempty"`
+	Advice          []console.Advice               `json:"advice"`
+	Source          string                         `json:"source,omitempty"` // see control.Members
 
 	Promotion string `json:"promotion,omitempty"` // if one is in progress or was interrupted
 	Unit      string `json:"unit,omitempty"`      // the systemd service
@@ -42,6 +44,10 @@ type Status struct {
 // proxy in other commands; it is "", or begins with a space.
 func (r *Status) Summarize(dataDirFlag string) {
 	r.dataDirFlag = dataDirFlag
+	if r.Cluster.Health == nil {
+		r.Cluster.Health = health.Judge(health.Evidence{})
+	}
+	r.Unchecked = r.Cluster.Unchecked
 	r.Ready, r.Writes = len(r.Status.NotReady) == 0, r.Cluster.Writes
 	r.Health, r.WritesFailSince, r.Source = r.Cluster.Health, r.Cluster.WritesFailSince, r.Cluster.Source
 	if r.Advice = append([]console.Advice{}, r.Cluster.Advice...); !r.Ready && console.Urgent(r.Advice) == nil && !r.Limited {
@@ -52,14 +58,14 @@ func (r *Status) Summarize(dataDirFlag string) {
 // Page returns the screen for a format.
 func (r *Status) Page(c *console.Console, format string) console.Page {
 	page, stats := console.Page{Verdict: r.verdict(c.Out), Lines: simple.Status(&r.Report), Advice: r.Advice}, &r.Stats
-	if last := console.Urgent(r.Advice); c.StdoutWidth > 0 && r.Health.Full && last != nil && len(last.Commands) > 2 {
+	if last := console.Urgent(r.Advice); c.StdoutWidth > 0 && r.Health.Has(health.Full) && last != nil && len(last.Commands) > 2 {
 		page.Advice = nil // with the counters, these commands would push the verdict off 24 rows
 		page.Advise("To see the commands that make room:", "etcdops proxy members"+r.dataDirFlag)
 	}
 	AddOrigin(c, &page, r.origin())
 	page.Note("", r.Promotion)
 	if r.Member != "" || r.Limited {
-		r.Cluster.note(c, &page, r.Cluster.Rows().Where(func(m *discover.MemberStatus) bool { return !r.Limited || m.ID != 0 }), format)
+		r.Cluster.note(c, &page, r.Cluster.Rows().Where(func(m *health.Row) bool { return !r.Limited || m.ID != 0 }), format)
 		return page // there are no counters
 	}
 	page.Note("", failures(stats.Failures))
@@ -80,7 +86,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		Wide:   []string{"RECEIVED", "SENT"},
 	}
 	for _, m := range r.Cluster.Rows() {
-		members.Add(m.Name, statusCell(c, &m), humanize.Comma(requests[m.Name]), humanize.Comma(connections[m.Name]), []string(m.ClientURLs),
+		members.Add(m.Name, r.Cluster.statusCell(c, &m), humanize.Comma(requests[m.Name]), humanize.Comma(connections[m.Name]), []string(m.ClientURLs),
 			humanize.Bytes(uint64(bytes[m.Name].Received)), humanize.Bytes(uint64(bytes[m.Name].Sent)))
 	}
 	noteFallbacks(&page, r.Status.UsedFallbacks())
@@ -136,13 +142,14 @@ func (r *Status) verdict(p console.Palette) string {
 	if s.Mode == "readonly" {
 		does = "serves reads of"
 	}
+	isSound := r.Writes && !r.Health.Has(health.DataDiffers) && !r.Health.Has(health.Split)
 	own := fmt.Sprintf("%s %s cluster %s.", urls, does, s.ClusterID)
 	switch {
 	case r.Member != "":
 		own = fmt.Sprintf("%s belongs to member %s of cluster %s.", urls, r.Member, s.ClusterID)
 	case !r.Ready:
 		own = p.Bad.Sprint("Not ready: " + console.OneLine(strings.Join(s.NotReady, "; ")))
-	case r.Writes && r.Health.Differs == "":
+	case isSound:
 		own = p.Good.Sprint("Ready.") + " " + own
 	default:
 		own = "The proxy works: " + own
@@ -151,7 +158,7 @@ func (r *Status) verdict(p console.Palette) string {
 	switch {
 	case s.ClusterID == 0:
 		lines = []string{p.Bad.Sprint("Writes fail: the proxy has no cluster. Reads fail too."), own}
-	case !r.Writes || r.Health.Differs != "":
+	case !isSound:
 		lines[0], lines[1] = lines[1], lines[0]
 	}
 	if r.Member == "" && !r.Limited {

@@ -14,18 +14,20 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover"
+	"etcdops/discover/health"
+	"etcdops/discover/member"
 	"etcdops/proxy/admin"
 )
 
 // Members returns the lines of "proxy members".
-func Members(members []discover.MemberStatus) (lines console.Lines) {
+func Members(members []health.Row) (lines console.Lines) {
 	for _, m := range members {
 		unknown := "?"
 		if m.NeedsUser {
 			unknown = "needs --user"
 		}
 		var leader, size, term, index any = unknown, unknown, unknown, unknown
-		if m.DBSize != discover.DBSizeUnknown {
+		if m.DBSize != health.DBSizeUnknown {
 			leader, size = m.Leader, humanize.Bytes(uint64(m.DBSize))
 		}
 		if m.RaftTerm != 0 {
@@ -168,7 +170,7 @@ func age(t time.Time) string { return time.Since(t).Round(time.Second).String() 
 
 func date(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-func took(d discover.Milliseconds) string {
+func took(d member.Milliseconds) string {
 	if d == 0 {
 		return ""
 	}

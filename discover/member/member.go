@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -35,6 +36,44 @@ type List struct {
 	// that the operator gave, and the URLs that several members advertise. Each has one client URL.
 	// If the member behind it is unknown, its ID is 0 and its name is the address.
 	Fallbacks []Member
+
+	// Others are the other halves of a split cluster. Their members get no requests, even if they are in the list.
+	Others []Half
+}
+
+// IsInOtherHalf reports whether a client URL leads to another half of a split cluster.
+func (l List) IsInOtherHalf(clientURL string) bool {
+	return slices.ContainsFunc(l.Others, func(h Half) bool { return h.IsAt(clientURL) })
+}
+
+// WhyOtherHalf is why a client URL in another half isn't used.
+const WhyOtherHalf = "it belongs to another half of the cluster: see etcdops help split"
+
+// Half is a part of a split cluster: members that have the cluster's ID, but a leader of their own. That happens
+// after --force-new-cluster, or if several machines have each started a cluster with etcd's defaults.
+type Half struct {
+	Members []Member `json:"members"`
+	AskedAt []string `json:"asked_at"`          // URLs at which they have answered, which they may not advertise
+	Answers bool     `json:"answers,omitempty"` // one of them did so at the last refresh
+}
+
+// Has reports whether a member belongs to the half.
+func (h Half) Has(m Member) bool { return slices.ContainsFunc(h.Members, m.Is) }
+
+// IsAt reports whether a client URL or a peer URL leads to one of the half's members.
+func (h Half) IsAt(rawURL string) bool {
+	return slices.Contains(h.AskedAt, rawURL) || slices.ContainsFunc(h.Members, func(m Member) bool { return m.IsAt(rawURL) })
+}
+
+// Is reports whether both entries are about the same process. The ID isn't enough: etcd derives it from the first
+// peer URL, which is localhost by default.
+func (m Member) Is(other Member) bool {
+	return m.ID == other.ID && slices.Equal(m.ClientURLs, other.ClientURLs)
+}
+
+// IsAt reports whether the member advertises a URL, to clients or to peers.
+func (m Member) IsAt(rawURL string) bool {
+	return slices.Contains(m.ClientURLs, rawURL) || slices.Contains(PeerURLSet(m.PeerURLs), rawURL)
 }
 
 // FromEtcd converts the members in a response from etcd.

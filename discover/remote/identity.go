@@ -27,7 +27,7 @@ func Header(ctx context.Context, c *clientv3.Client) (*pb.ResponseHeader, error)
 	return answer.GetHeader(), explainCall(ctx, err)
 }
 
-// WatchNothing requests a watch of no keys, and returns the response and the trailer. Every member
+// WatchNothing requests a watch of no keys, and returns the response and the trailer. Every voter
 // refuses it, even without a quorum or permissions, with a response that has a header (etcd 3.4 to
 // 3.7, server/etcdserver/api/v3rpc/watch.go).
 func WatchNothing(ctx context.Context, conn *grpc.ClientConn) (*pb.WatchResponse, metadata.MD, error) {
@@ -84,4 +84,10 @@ func LogIn(ctx context.Context, c *clientv3.Client, user, password string) (cont
 // IsDenied reports whether a call was refused because it had no user, or the user lacks a permission.
 func IsDenied(err error) bool {
 	return errors.Is(err, ErrNeedsUser) || errors.Is(err, rpctypes.ErrPermissionDenied)
+}
+
+// IsLearner reports whether a call was refused because the member is a learner. The code of this error depends
+// on etcd's version, so only its text is compared.
+func IsLearner(err error) bool {
+	return err != nil && Cause(err) == Cause(rpctypes.ErrGRPCNotSupportedForLearner)
 }

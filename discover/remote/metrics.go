@@ -3,11 +3,13 @@ package remote
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"etcdops/discover/member"
 )
@@ -17,6 +19,9 @@ type Metrics map[string]float64
 
 const startTime = "process_start_time_seconds"
 
+// ErrNoMetrics is wrapped by the error of Dialer.Metrics if the server answers, but not with that page.
+var ErrNoMetrics = errors.New("it serves no /metrics")
+
 // Metrics gets a member's metrics, which needs no permissions. Unless id is 0, that member must answer.
 func (d Dialer) Metrics(ctx context.Context, id member.MemberID, clientURL string) (Metrics, error) {
 	answer, err := d.Get(ctx, clientURL, "/metrics")
@@ -24,7 +29,7 @@ func (d Dialer) Metrics(ctx context.Context, id member.MemberID, clientURL strin
 	case err != nil:
 		return nil, Explain(nil, err)
 	case answer.Status != http.StatusOK:
-		return nil, fmt.Errorf("/metrics has status %d", answer.Status)
+		return nil, fmt.Errorf("%w: it has status %d", ErrNoMetrics, answer.Status)
 	}
 	metrics := Metrics{}
 	for line := range strings.Lines(string(answer.Body)) {
@@ -48,6 +53,26 @@ func (m Metrics) Link(from, to member.MemberID) (isUp bool, losses int) {
 	labels := fmt.Sprintf(`{Local="%x",Remote="%x"}`, uint64(from), uint64(to))
 	return m["etcd_network_active_peers"+labels] > 0, int(m["etcd_network_disconnected_peers_total"+labels])
 }
+
+// Received returns how many bytes the member has received from another member. The heartbeats of all its links
+// count as bytes from member 0.
+func (m Metrics) Received(from member.MemberID) float64 {
+	return m[fmt.Sprintf(`etcd_network_peer_received_bytes_total{From="%x"}`, uint64(from))]
+}
+
+// Sent returns how many bytes the member has sent to another member, including the heartbeats of their link.
+func (m Metrics) Sent(to member.MemberID) float64 {
+	return m[fmt.Sprintf(`etcd_network_peer_sent_bytes_total{To="%x"}`, uint64(to))]
+}
+
+// IsLeader reports whether the member is the leader.
+func (m Metrics) IsLeader() bool { return m["etcd_server_is_leader"] > 0 }
+
+// Quota returns the member's space quota in bytes. It is negative without a limit, and 0 if it is unknown.
+func (m Metrics) Quota() int64 { return int64(m["etcd_server_quota_backend_bytes"]) }
+
+// Started returns when the member's process has started, by its own clock. It is in 1970 if that is unknown.
+func (m Metrics) Started() time.Time { return time.UnixMilli(int64(m[startTime] * 1000)) }
 
 // Member returns the ID of the member with these metrics, or 0 if they aren't those of a member.
 func (m Metrics) Member() (id member.MemberID) {
@@ -108,9 +133,9 @@ func (m Metrics) Buckets(histogram string) (buckets []Bucket) {
 	return buckets
 }
 
-// RoundTrip returns the mean time of a round trip to another member, in seconds, or 0 if it is unknown.
+// ProbeTime returns the mean time of a probe of another member, in seconds, or 0 if it is unknown.
 // etcd records a moving average every 30 s (server/etcdserver/api/rafthttp/probing_status.go).
-func (m Metrics) RoundTrip(to member.MemberID) float64 {
+func (m Metrics) ProbeTime(to member.MemberID) float64 {
 	const name = `etcd_network_peer_round_trip_time_seconds_%s{To="%x"}`
 	count := m[fmt.Sprintf(name, "count", uint64(to))]
 	if count <= 0 {

@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"etcdops/discover"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -133,7 +132,7 @@ func TestAddAnswers(t *testing.T) {
 				t.Fatal(err)
 			}
 			ours := slices.IndexFunc(f.members, func(m *pb.Member) bool { return m.ID == uint64(id) })
-			if ours < 0 || !discover.SamePeerURLs(f.members[ours].PeerURLs, ourURLs) || !f.members[ours].IsLearner {
+			if ours < 0 || !member.SamePeerURLs(f.members[ours].PeerURLs, ourURLs) || !f.members[ours].IsLearner {
 				t.Errorf("member %x is not in the list: %+v", id, f.members)
 			}
 			if !strings.HasPrefix(initialCluster, "m1=http://192.0.2.1:2380,") || !strings.HasSuffix(initialCluster, "m4="+ourURLs[0]+",m4="+ourURLs[1]) {

@@ -17,7 +17,6 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"etcdops/discover"
 	"etcdops/discover/member"
 )
 
@@ -128,7 +127,7 @@ func (c *Cluster) Add(ctx context.Context, name string, peerURLs []string) (id m
 	}
 	isDone := func(members []member.Member) (bool, error) {
 		for _, m := range members {
-			if !m.Started() && m.IsLearner && discover.SamePeerURLs(m.PeerURLs, peerURLs) {
+			if !m.Started() && m.IsLearner && member.SamePeerURLs(m.PeerURLs, peerURLs) {
 				id, initialCluster = m.ID, InitialCluster(members, name, peerURLs)
 				return true, nil
 			}

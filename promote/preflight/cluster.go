@@ -8,68 +8,62 @@ import (
 
 	"go.etcd.io/etcd/api/v3/version"
 
-	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
 
-// cluster checks that all members are healthy and have joined, so that the cluster doesn't lose its
-// quorum when the new member joins.
+// cluster checks that the verdict allows a change, and that the new member collides with no other.
 func (c *check) cluster() {
 	members, old := c.members, c.Plan.Old
-	health := discover.Health(members)
+	var leaving member.MemberID
 	switch {
-	case lacksQuorum(health): // so --replace can't work either
-		c.refuse(promote.NoQuorumHint, "no member can be added or replaced now: %s", health)
+	case c.verdict.Has(health.NoQuorum) && c.verdict.Answering > 0: // so --replace can't work either
+		c.refuse(promote.NoQuorumHint, "no member can be added or replaced now: %s", c.verdict)
 		return
 	case c.Plan.Replace == "":
 	case old == nil:
 		c.refuse("see the members with: etcdops proxy members", "no member has the name or ID %s", c.Plan.Replace)
-	case !old.IsLost(): // it is removed last
 	case old.Status == member.Unknown:
 		c.refuse("see the reason with: etcdops proxy members", "it is unknown whether %s is lost", old.Name)
-	case !health.Writable():
-		c.refuse("see the reason with: etcdops proxy members", "no member can be replaced now: %s", health)
+	case !c.verdict.Writes():
+		c.refuse("see the reason with: etcdops proxy members", "no member can be replaced now: %s", c.verdict)
 		return
 	default:
-		members = slices.DeleteFunc(slices.Clone(members), func(m discover.MemberStatus) bool { return m.ID == old.ID })
-	}
-	for i, m := range members {
-		who, remove := fmt.Sprintf("member %s (%s)", m.Name, m.ID), "etcdctl member remove "+m.ID.String()
-		repair := "fix that first"
-		if len(c.members) > 1 {
-			repair += "; or, if the member is lost, replace it: add --replace " + cmp.Or(m.Name, m.ID.String())
+		leaving = old.ID
+		if wrong := c.verdict.With(health.DataDiffers).ByID(old.ID); wrong != nil && wrong.Leader {
+			c.refuse("stop etcd on "+old.Name+", and run this command again; see etcdops help data-differs",
+				"%s is the leader, so %s would copy its data, which differs from the others'", old.Name, c.Plan.Name)
 		}
-		// Another operator may be promoting a proxy right now.
-		join := "wait until it has started and joined; remove it only if nobody is adding it: " + remove
-		switch {
-		case m.Status == member.Unstarted:
-			c.refuse(join, "the member at %s (%s) was added, but has never started", strings.Join(m.PeerURLs, ","), m.ID)
-		case m.Role == discover.RoleLearner:
-			c.refuse(join, "%s is still joining, as a learner", who)
-		case m.Status != member.Healthy:
-			c.refuse(repair, "%s is %s: %s", who, m.Status, m.Reason)
+		if old.IsLost() { // otherwise it is removed last
+			members = members.Where(func(m *health.Row) bool { return m.ID != old.ID })
+		}
+	}
+	c.refuseProblems(leaving, func(m *health.Row) string {
+		if len(c.members) == 1 {
+			return ""
+		}
+		return "replace it: add --replace " + cmp.Or(m.Name, m.ID.String())
+	})
+	for i, m := range members {
+		if m.Role == health.RoleLearner && m.Status != member.Unstarted {
+			c.refuse(joinHint(&m), "%s is still joining, as a learner", describe(&m))
 		}
 		if i > 0 && m.Name == members[i-1].Name && m.Status != member.Unstarted {
 			c.refuse("restart one of them with another --name", "two members have the name %s, so etcd's --initial-cluster can't list them", m.Name)
 		}
 		if m.Name == c.Plan.Name {
-			c.refuse("choose another name", "%s already has that name", who)
+			c.refuse("choose another name", "%s already has that name", describe(&m))
 		}
 		if slices.ContainsFunc(c.Plan.PeerURLs, func(u string) bool { return slices.Contains(m.PeerURLs, u) }) {
 			hint := "use this machine's own address"
 			if m.Status != member.Healthy {
 				hint += ", or replace the old member: add --replace " + cmp.Or(m.Name, m.ID.String())
 			}
-			c.refuse(hint, "%s already has that peer URL", who)
+			c.refuse(hint, "%s already has that peer URL", describe(&m))
 		}
 	}
-}
-
-// lacksQuorum reports whether some voters answer, but too few to elect a leader.
-func lacksQuorum(h member.Health) bool {
-	return h.Healthy == 0 && h.Answering > 0 && h.Answering <= h.Voters/2
 }
 
 // upgradeFix is the first release of etcd 3.5 that repairs what earlier ones forget: that a learner has

@@ -3,8 +3,7 @@ package preflight
 import (
 	"context"
 
-	"etcdops/discover"
-	"etcdops/discover/member"
+	"etcdops/discover/health"
 	"etcdops/promote"
 )
 
@@ -23,25 +22,18 @@ func (c *check) demotion(ctx context.Context) error {
 		return err
 	}
 	c.MemberID, c.Closed, c.Variables = state.MemberID, c.promoter.MoreClientURLs(state.Plan), state.Variables
-	c.inspect(ctx, members)
+	c.judge(ctx, members, c.depth)
 	c.logIn(ctx)
 	if c.refuseLogin(); c.isHidden {
 		return nil
 	}
-	if discover.Health(c.members).Healthy == 0 {
+	if len(c.members.Voters().Serving()) == 0 {
 		c.refuse(promote.NoQuorumHint+"; if the cluster was restored without this machine, "+promote.LeftBehindHint,
-			"%s can't leave the cluster now: %s", c.Plan.Name, discover.Health(c.members))
+			"%s can't leave the cluster now: %s", c.Plan.Name, c.verdict)
 		return nil
 	}
-	for _, m := range c.members {
-		if m.Role == discover.RoleLearner {
-			continue
-		}
-		c.Members++
-		if m.ID != state.MemberID && m.Status != member.Healthy {
-			c.refuse("fix that first; or, if the member is lost, remove it: etcdctl member remove "+m.ID.String(), "member %s (%s) is %s: %s", m.Name, m.ID, m.Status, m.Reason)
-		}
-	}
+	c.refuseProblems(state.MemberID, func(m *health.Row) string { return "remove it: etcdctl member remove " + m.ID.String() })
+	c.Members = c.verdict.Voters
 	if c.Members == 1 {
 		c.refuse("first make another machine a member", "%s is the only voter, and holds all data", state.Plan.Name)
 	}

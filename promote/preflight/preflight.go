@@ -18,7 +18,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote"
@@ -59,9 +59,16 @@ type Proposal struct {
 	create []string // certificates that weren't found
 }
 
+// Options say how to check.
+type Options struct {
+	User     promote.User
+	IsDryRun bool
+	Depth    health.Depth // of the evidence about the cluster
+}
+
 // Run plans the requested promotion, demotion or update, and checks it.
-func Run(ctx context.Context, p *promote.Promoter, r promote.Request, user promote.User, isDryRun bool) (*Preview, error) {
-	c := &check{promoter: p, request: r, user: user, isDryRun: isDryRun, Preview: Preview{Unit: serviceUnit(), Refusals: []Refusal{}}}
+func Run(ctx context.Context, p *promote.Promoter, r promote.Request, o Options) (*Preview, error) {
+	c := &check{promoter: p, request: r, user: o.User, isDryRun: o.IsDryRun, depth: o.Depth, Preview: Preview{Unit: serviceUnit(), Refusals: []Refusal{}}}
 	run := c.promotion
 	if r.Demote {
 		run = c.demotion
@@ -83,10 +90,12 @@ type check struct {
 	user     promote.User
 	isDryRun bool
 	settings map[string]string // of the new member: see promote.Promoter.MemberSettings
-	members  []discover.MemberStatus
-	isHidden bool  // only the members' endpoints are known, because of loginErr
-	noEtcd   error // why the plan has no etcd program
-	loginErr error // why the cluster would refuse a change
+	depth    health.Depth
+	verdict  *health.Verdict
+	members  health.Rows // those of the verdict
+	isHidden bool        // only the members' endpoints are known, because of loginErr
+	noEtcd   error       // why the plan has no etcd program
+	loginErr error       // why the cluster would refuse a change
 }
 
 func (c *check) promotion(ctx context.Context) error {
@@ -104,9 +113,9 @@ func (c *check) promotion(ctx context.Context) error {
 	}
 	members = slices.DeleteFunc(members, func(m member.Member) bool {
 		// Leave out the new member if an earlier attempt has already added it.
-		return !m.Started() && m.IsLearner && discover.SamePeerURLs(m.PeerURLs, r.PeerURLs)
+		return !m.Started() && m.IsLearner && member.SamePeerURLs(m.PeerURLs, r.PeerURLs)
 	})
-	c.inspect(ctx, members)
+	c.judge(ctx, members, c.depth)
 	c.logIn(ctx)
 	c.setPlan(p.Plan(r, binary, c.members))
 	isComplete := c.missingSettings(ctx)
@@ -136,7 +145,7 @@ func (c *check) promotion(ctx context.Context) error {
 	}
 	c.Variables = p.Variables(c.Plan, cluster.InitialCluster(members, r.Name, r.PeerURLs))
 	for _, m := range c.members {
-		if m.Role == discover.RoleVoter {
+		if m.Role == health.RoleVoter {
 			c.Members++
 			c.Endpoint = cmp.Or(c.Endpoint, strings.Join(member.Member{ClientURLs: m.ClientURLs}.OwnURLs(members), ","))
 		}
@@ -146,7 +155,7 @@ func (c *check) promotion(ctx context.Context) error {
 
 // list returns a copy of the current member list, sorted by name.
 func (c *check) list(ctx context.Context) ([]member.Member, error) {
-	last, err := c.promoter.Follower.Refresh(ctx)
+	last, err := c.promoter.Follower.RefreshAll(ctx, c.user.Name, c.user.Password)
 	if err != nil {
 		return nil, fmt.Errorf("get the member list: %w", err)
 	}
@@ -162,8 +171,12 @@ func (c *check) list(ctx context.Context) ([]member.Member, error) {
 	return slices.SortedFunc(slices.Values(last.Members), func(a, b member.Member) int { return cmp.Compare(a.Name, b.Name) }), nil
 }
 
-func (c *check) inspect(ctx context.Context, members []member.Member) {
-	c.members = c.promoter.Follower.Inspector(c.user.Name, c.user.Password).Inspect(ctx, members)
+// judge takes a new reading of these members, and sets the verdict.
+func (c *check) judge(ctx context.Context, members []member.Member, depth health.Depth) {
+	f := c.promoter.Follower
+	list := member.List{Members: members, Others: f.Last().Others}
+	c.verdict = health.Judge(new(health.Collector).Collect(ctx, f.Inspector(c.user.Name, c.user.Password), list, depth))
+	c.members = c.verdict.Members
 }
 
 // logIn sets loginErr.
@@ -193,8 +206,8 @@ func (c *check) setPlan(plan *promote.Plan) {
 }
 
 // healthy returns the members that are healthy.
-func (c *check) healthy() []discover.MemberStatus {
-	return slices.DeleteFunc(slices.Clone(c.members), func(m discover.MemberStatus) bool { return m.Status != member.Healthy })
+func (c *check) healthy() health.Rows {
+	return c.members.Where(func(m *health.Row) bool { return m.Status == member.Healthy })
 }
 
 func (c *check) note(text string, args ...any) { c.Notes = append(c.Notes, fmt.Sprintf(text, args...)) }

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
@@ -59,7 +60,7 @@ func TestChecks(t *testing.T) {
 		"name taken":                 {func(_ *testing.T, c *check) { c.Plan.Name = "m1" }, "already has that name"},
 		"two members with one name":  {func(_ *testing.T, c *check) { c.members = append(c.members, c.members[0]) }, "two members have the name m1"},
 		"peer URL taken":             {func(_ *testing.T, c *check) { c.Plan.PeerURLs = []string{"http://10.0.0.1:2380"} }, "already has that peer URL"},
-		"another learner":            {func(_ *testing.T, c *check) { c.members[0].Role = discover.RoleLearner }, "is still joining"},
+		"another learner":            {func(_ *testing.T, c *check) { c.members[0].Role = health.RoleLearner }, "is still joining"},
 		"an unreachable member":      {func(_ *testing.T, c *check) { c.members[0].Status = member.Unreachable }, "is unreachable: "},
 		"never started":              {func(_ *testing.T, c *check) { c.members[0].Status = member.Unstarted }, "has never started"},
 		"another version":            {func(_ *testing.T, c *check) { c.members[0].Version = "3.6.9" }, "runs etcd 3.6.9, but"},
@@ -130,12 +131,14 @@ func TestChecks(t *testing.T) {
 					Name: "m4", PeerURLs: []string{"http://10.0.0.4:2380"}, AdvertiseClientURLs: []string{"http://10.0.0.4:2379"},
 					EtcdFlags: []string{"--unsafe-no-fsync"}, // the test's directory may be in memory
 				}}},
-				members: []discover.MemberStatus{{
-					ID: 1, Name: "m1", Status: member.Healthy, Role: discover.RoleVoter, Version: "3.7.1", DBSize: 1 << 20,
+				members: []health.Row{{
+					ID: 1, Name: "m1", Status: member.Healthy, Role: health.RoleVoter, Version: "3.7.1", DBSize: 1 << 20,
 					PeerURLs: []string{"http://10.0.0.1:2380"},
 				}},
 			}
 			test.change(t, c)
+			c.members[0].Serves = c.members[0].Status == member.Healthy
+			c.verdict = health.Judge(health.Evidence{Members: c.members})
 			c.setPlan(c.Plan)
 			c.request = c.Plan.Request
 			c.missingSettings(t.Context())
@@ -204,7 +207,7 @@ func TestVersions(t *testing.T) {
 			c.noEtcd = errors.New("there is no etcd on PATH")
 		}
 		for _, version := range strings.Fields(test.members) {
-			c.members = append(c.members, discover.MemberStatus{Version: version})
+			c.members = append(c.members, health.Row{Version: version})
 		}
 		c.version()
 		found, notes := append(c.Refusals, Refusal{})[0], strings.Join(c.Notes, "")
@@ -234,7 +237,7 @@ func TestNextVersion(t *testing.T) {
 
 // A proposed command that selects the built-in etcd needs no second refusal.
 func TestProposalSelectsEtcd(t *testing.T) {
-	c := &check{Preview: Preview{Plan: &promote.Plan{Binary: etcd.Binary{Version: "3.4.23"}}}, members: []discover.MemberStatus{{Version: "3.7.1"}}}
+	c := &check{Preview: Preview{Plan: &promote.Plan{Binary: etcd.Binary{Version: "3.4.23"}}}, members: []health.Row{{Version: "3.7.1"}}}
 	c.propose(&Proposal{})
 	if c.version(); len(c.Refusals) != 1 || c.proposal().Etcd != etcd.Embedded || !strings.Contains(c.Refusals[0].Problem, "etcd 3.7") {
 		t.Errorf("got %+v", c.Refusals)
@@ -242,7 +245,7 @@ func TestProposalSelectsEtcd(t *testing.T) {
 }
 
 func TestProposalHidesNoWrongPath(t *testing.T) {
-	c := &check{request: promote.Request{Etcd: "/typo"}, noEtcd: errors.New("no program /typo"), Preview: Preview{Plan: &promote.Plan{}}, members: []discover.MemberStatus{{Version: "3.7.1"}}}
+	c := &check{request: promote.Request{Etcd: "/typo"}, noEtcd: errors.New("no program /typo"), Preview: Preview{Plan: &promote.Plan{}}, members: []health.Row{{Version: "3.7.1"}}}
 	c.propose(&Proposal{})
 	if c.version(); len(c.Refusals) != 2 || c.Refusals[1].Problem != "no program /typo" {
 		t.Errorf("got %+v", c.Refusals)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
@@ -45,7 +45,7 @@ func (c *check) sharedSettings(ctx context.Context) {
 	if len(members) == 0 {
 		return
 	}
-	isQuotaKnown := c.quota(ctx, members)
+	isQuotaKnown := c.quota(members)
 	c.inheritV2(ctx, members[0])
 	c.auth(ctx, members[0])
 	for _, one := range unreported {
@@ -66,15 +66,9 @@ func (c *check) inherit(name, value string) {
 
 // quota checks the space quota, and reports whether a member has revealed its own. The first member that
 // reaches its quota stops all writes, so the new one must not have the smallest.
-func (c *check) quota(ctx context.Context, members []discover.MemberStatus) bool {
+func (c *check) quota(members health.Rows) bool {
 	var quotas []int64
 	for _, m := range members {
-		if m.DBQuota == 0 { // before etcd 3.6, or without a login
-			asking, cancel := context.WithTimeout(ctx, askTimeout)
-			metrics, _ := c.promoter.Follower.Dialer("", "").Metrics(asking, m.ID, m.AnsweredAt)
-			cancel()
-			m.DBQuota = int64(metrics["etcd_server_quota_backend_bytes"])
-		}
 		if m.DBQuota != 0 {
 			quotas = append(quotas, limitOf(m.DBQuota))
 		}
@@ -140,7 +134,7 @@ func size(bytes int64) string {
 }
 
 // inheritV2 makes the new member serve the v2 API if the others do. etcd 3.6 has removed it.
-func (c *check) inheritV2(ctx context.Context, m discover.MemberStatus) {
+func (c *check) inheritV2(ctx context.Context, m health.Row) {
 	if c.settings["enable-v2"] != "" || !slices.Contains([]string{"3.4", "3.5"}, etcd.Minor(m.Version)) {
 		return
 	}
@@ -153,7 +147,7 @@ func (c *check) inheritV2(ctx context.Context, m discover.MemberStatus) {
 
 // auth checks that clients will still be able to log in. One may log in at one member and use the token at
 // another, so the new member must issue the same kind of token.
-func (c *check) auth(ctx context.Context, m discover.MemberStatus) {
+func (c *check) auth(ctx context.Context, m health.Row) {
 	client, err := c.promoter.Follower.Dialer("", "").Connect(ctx, m.AnsweredAt)
 	if err != nil {
 		return

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"etcdops/discover"
+	"etcdops/discover/health"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
@@ -47,11 +47,11 @@ func (c *check) update(ctx context.Context) error {
 		c.updateStopped()
 		return nil
 	}
-	c.inspect(ctx, c.promoter.Follower.Last().Members)
+	c.judge(ctx, c.promoter.Follower.Last().Members, health.Look)
 	c.nextVersion(ctx, before.Program())
-	isOwn := func(m discover.MemberStatus) bool { return m.ID == id || m.ID == 0 }
+	isOwn := func(m health.Row) bool { return m.ID == id || m.ID == 0 }
 	if etcd.HasFlag(c.request.EtcdFlags, quotaFlag) {
-		c.quota(ctx, slices.DeleteFunc(c.healthy(), isOwn))
+		c.quota(slices.DeleteFunc(c.healthy(), isOwn))
 	}
 	c.members = slices.DeleteFunc(c.members, isOwn)
 	if len(c.request.PeerURLs)+len(c.request.AdvertiseClientURLs) > 0 {
@@ -81,7 +81,7 @@ func (c *check) nextVersion(ctx context.Context, old etcd.Binary) {
 	}
 	ours := c.Plan.Binary
 	for _, version := range versions {
-		switch step := discover.MinorOf(ours.Version) - discover.MinorOf(version); {
+		switch step := health.MinorOf(ours.Version) - health.MinorOf(version); {
 		case step > 1 || step < -1 || etcd.Minor(ours.Version) == "3.4":
 			c.refuse("use an etcd "+etcd.Minor(version)+"; upgrade by one minor version at a time", "the cluster runs etcd %s, but %s is etcd %s", version, ours.Path, ours.Version)
 			return

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"etcdops/discover/member"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -166,7 +168,7 @@ func NewHandler(p Reporter, logger *slog.Logger) http.Handler {
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { answerProbe(w, "ok", nil) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		status, ok := p.Status(), "ok"
-		if !status.NoProxy && !status.Health.Writable() { // 503 would take all proxies out of service at once
+		if !status.NoProxy && status.Health.Healthy == 0 { // 503 would take all proxies out of service at once
 			ok = "no quorum: writes fail"
 		}
 		answerProbe(w, ok, status.NotReady)
@@ -198,4 +200,10 @@ func Serve(ctx context.Context, l net.Listener, handler http.Handler, idle time.
 		_ = server.Close()
 		serving.Wait()
 	}
+}
+
+// Unused lists the reasons for which the metrics count unused endpoints.
+var Unused = []string{
+	member.UnusedLearner, member.UnusedOwnAddress, member.UnusedLoop, member.UnusedDuplicate,
+	member.UnusedUnreadable, member.UnusedUnreachable, member.UnusedOtherHalf,
 }

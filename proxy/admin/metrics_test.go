@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"etcdops/discover/member"
 	"etcdops/proxy/stats"
 )
 
@@ -23,7 +24,7 @@ var (
 type everything struct{}
 
 func (everything) Status() Status {
-	return Status{ListAt: new(time.Time), Endpoints: []Endpoint{{URL: "http://m:2379", Used: true}}}
+	return Status{ListAt: new(time.Time), Endpoints: []member.Endpoint{{URL: "http://m:2379", Used: true}}}
 }
 
 func (everything) Stats() Stats {

@@ -17,23 +17,23 @@ type Report struct {
 
 // Status is the state of a running proxy.
 type Status struct {
-	Version          string           `json:"version"`
-	PID              int              `json:"pid"`
-	Phase            string           `json:"phase"` // see promote.Phase; "" if the agent is older than this field
-	Mode             string           `json:"mode"`  // "on", "readonly" or, after a promotion, "member NAME"
-	DataDir          string           `json:"data_dir"`
-	ListenClientURLs []string         `json:"listen_client_urls"`
-	Started          time.Time        `json:"started"`
-	ClusterID        member.ClusterID `json:"cluster_id"`              // 0 if unknown
-	ListAt           *time.Time       `json:"list_at,omitempty"`       // when the member list was received
-	RefreshError     string           `json:"refresh_error,omitempty"` // why the last refresh failed
-	Waiting          string           `json:"waiting,omitempty"`       // what the current refresh is waiting for
-	PeerURLs         []string         `json:"peer_urls"`
-	Endpoints        []Endpoint       `json:"endpoints"`
-	Health           member.Health    `json:"-"`                       // only for /readyz: commands ask the members
-	NoProxy          bool             `json:"-"`                       // no proxy is running, so nothing checks the members
-	NotReady         []string         `json:"not_ready"`               // why /readyz fails; empty if it succeeds
-	WrongCluster     member.ClusterID `json:"wrong_cluster,omitempty"` // the other cluster that answers, if no request can be served
+	Version          string            `json:"version"`
+	PID              int               `json:"pid"`
+	Phase            string            `json:"phase"` // see promote.Phase; "" if the agent is older than this field
+	Mode             string            `json:"mode"`  // "on", "readonly" or, after a promotion, "member NAME"
+	DataDir          string            `json:"data_dir"`
+	ListenClientURLs []string          `json:"listen_client_urls"`
+	Started          time.Time         `json:"started"`
+	ClusterID        member.ClusterID  `json:"cluster_id"`              // 0 if unknown
+	ListAt           *time.Time        `json:"list_at,omitempty"`       // when the member list was received
+	RefreshError     string            `json:"refresh_error,omitempty"` // why the last refresh failed
+	Waiting          string            `json:"waiting,omitempty"`       // what the current refresh is waiting for
+	PeerURLs         []string          `json:"peer_urls"`
+	Endpoints        []member.Endpoint `json:"endpoints"`
+	Health           member.Tally      `json:"-"`                       // only for /readyz: commands ask the members
+	NoProxy          bool              `json:"-"`                       // no proxy is running, so nothing checks the members
+	NotReady         []string          `json:"not_ready"`               // why /readyz fails; empty if it succeeds
+	WrongCluster     member.ClusterID  `json:"wrong_cluster,omitempty"` // the other cluster that answers, if no request can be served
 }
 
 // UsedFallbacks returns the URLs that get requests instead of the advertised ones.
@@ -45,38 +45,6 @@ func (s *Status) UsedFallbacks() (urls []string) {
 	}
 	return urls
 }
-
-// Endpoint is one client URL of the cluster.
-type Endpoint struct {
-	URL        string          `json:"url"`
-	MemberID   member.MemberID `json:"member_id"`
-	MemberName string          `json:"member_name"`
-	Used       bool            `json:"used"`             // the URL gets new requests now; on a member: a proxy could use it
-	Reason     string          `json:"reason,omitempty"` // why the URL is never used: one of Unused, or Unstarted
-	Why        string          `json:"why,omitempty"`    // what is wrong with the URL, as a sentence for operators
-
-	Foreign  member.ClusterID `json:"foreign,omitempty"`  // the other cluster that answers at the URL, if any
-	Fallback bool             `json:"fallback,omitempty"` // the URL replaces the advertised ones, which can't be reached
-}
-
-// These are the reasons why a client URL never gets requests.
-const (
-	Learner     = "learner"
-	OwnAddress  = "own_address"
-	Loop        = "loop"
-	Duplicate   = "duplicate" // another member has the same URL
-	Unreadable  = "unreadable"
-	Unreachable = "unreachable" // only while fallbacks serve instead
-)
-
-// Unused lists the reasons above.
-var Unused = []string{Learner, OwnAddress, Loop, Duplicate, Unreadable, Unreachable}
-
-// Unstarted is the reason for a member that has no client URL yet.
-const Unstarted = "unstarted"
-
-// WhyOwnAddress is Endpoint.Why for OwnAddress.
-const WhyOwnAddress = "the URL is this proxy's own address: correct that member's --advertise-client-urls"
 
 // Stats contains the proxy's counters since its start. Current values are marked with "now".
 type Stats struct {

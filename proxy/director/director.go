@@ -52,8 +52,8 @@ type Director struct {
 	EndedTimeout  time.Duration // for Endpoint.Ended; 0 means 100 ms
 	HoldTime      time.Duration // for Hold; 0 means 2.5 s
 	Relays        []Relay
-	// Failed receives a value when a member fails, unless that would block. It may be nil.
-	Failed chan<- struct{}
+	// Changed receives a value when a member fails or comes back, unless that would block. It may be nil.
+	Changed chan<- struct{}
 	// Instance marks our own calls, to detect loops.
 	Instance policy.Instance
 	Logger   *slog.Logger // must be set
@@ -199,7 +199,7 @@ func (d *Director) AnyUsable() bool { return health(d.best.Load()) > down }
 
 // Health returns the health of the members in the last update, which must all be voters. Members
 // that haven't been checked yet count as healthy. The result doesn't include alarms.
-func (d *Director) Health() (h member.Health) {
+func (d *Director) Health() (h member.Tally) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	for _, m := range d.members {

@@ -11,22 +11,15 @@ import (
 // leaderLag is how long a link may stay open after its member has lost the leader.
 const leaderLag = 15 * time.Second
 
-// Evidence is what a proxy has seen of the cluster, in its checks and in its clients' responses.
-type Evidence struct {
-	Members map[member.MemberID]stats.Evidence // whether each voter can serve
-	Quorum  stats.Evidence                     // whether any member can serve
-	Space   stats.Evidence                     // whether the database has space
-}
-
 // Evidence returns what the director has seen, which doesn't include Space.
-func (d *Director) Evidence() Evidence {
-	all := Evidence{Members: map[member.MemberID]stats.Evidence{}, Quorum: d.quorum.Evidence()}
+func (d *Director) Evidence() member.ClusterSightings {
+	all := member.ClusterSightings{Members: map[member.MemberID]member.Sightings{}, Quorum: d.quorum.Evidence()}
 	for _, e := range d.Endpoints() {
 		seen := e.history.Evidence()
 		if other, ok := all.Members[e.MemberID]; ok { // a member fails when its last URL does
-			both := stats.Evidence{Good: stats.Later(seen.Good, other.Good)}
+			both := member.Sightings{Good: member.Later(seen.Good, other.Good)}
 			if seen.IsBad() && other.IsBad() {
-				both.FirstBad, both.LastBad = stats.Later(seen.FirstBad, other.FirstBad), stats.Later(seen.LastBad, other.LastBad)
+				both.FirstBad, both.LastBad = member.Later(seen.FirstBad, other.FirstBad), member.Later(seen.LastBad, other.LastBad)
 			}
 			seen = both
 		}

@@ -20,7 +20,7 @@ func TestFallback(t *testing.T) {
 		t.Helper()
 		for began := time.Now(); ; time.Sleep(time.Millisecond) {
 			e, _ := session.Endpoint(false)
-			if e.URL == url && len(d.Endpoints()) == endpoints && d.UsesFallback() == e.Fallback && d.Health().IsGood() {
+			if e.URL == url && len(d.Endpoints()) == endpoints && d.UsesFallback() == e.Fallback && (d.Health().Healthy == d.Health().Voters) {
 				return
 			}
 			if time.Since(began) > patience {

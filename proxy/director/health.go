@@ -173,9 +173,9 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	if now.Before(e.loopUntil) { // even if this check has reached a member, perhaps through a load balancer
 		h, reason = down, ErrLoop
 	}
-	if e.is(serving) && h < serving {
+	if e.is(serving) && h < serving || h == serving && e.reason != nil { // it may have come back as a cluster of its own
 		select {
-		case d.Failed <- struct{}{}:
+		case d.Changed <- struct{}{}:
 		default:
 		}
 	}

@@ -130,7 +130,7 @@ func TestHealthLog(t *testing.T) {
 		{m1, reachable, noLeader, `level=WARN msg="no member can serve writes" health="Writes fail: 1 of 2 members answers, and 2 are needed." error="no leader"`},
 		{m1, reachable, noLeader, ""},
 		{m2, reachable, noLeader, ""},
-		{m2, serving, nil, "level=INFO msg=\"endpoint up again\" endpoint=\"m2 http://m2:2379\"\nlevel=INFO msg=\"writes work again\" health=\"1 of 2 members healthy. Writes work; losing one more stops them.\""},
+		{m2, serving, nil, "level=INFO msg=\"endpoint up again\" endpoint=\"m2 http://m2:2379\"\nlevel=INFO msg=\"writes work again\" health=\"1 of 2 members healthy.\""},
 		{m1, serving, nil, ""},
 	} {
 		log.Reset()
@@ -214,15 +214,15 @@ func TestOthersAreNotChecked(t *testing.T) {
 }
 
 // When a member fails, the director reports that the member list may have changed.
-func TestFailed(t *testing.T) {
+func TestChanged(t *testing.T) {
 	failed := make(chan struct{}, 1)
-	d := newDirector(t, func(d *Director) { d.Failed = failed })
+	d := newDirector(t, func(d *Director) { d.Changed = failed })
 	m := newMember(t)
 	d.Update(members(m.URL))
 	e := d.Endpoints()[0]
 	wait.Until(t, "the member serves", func() bool { return e.is(serving) })
 	m.Close()
-	wait.Receive(t, "Failed receives a value", failed)
+	wait.Receive(t, "Changed receives a value", failed)
 	wait.Until(t, "the member is down", func() bool { return !e.Usable() })
 	if reason := e.Reason(); !strings.Contains(reason.Error(), "refused") {
 		t.Errorf("reason %v", reason)

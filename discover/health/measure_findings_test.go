@@ -1,4 +1,4 @@
-package discover
+package health
 
 import (
 	"errors"
@@ -144,7 +144,7 @@ func TestFindings(t *testing.T) {
 		"one slow link":           {3, func(c measuredCluster) { c.connect("13") }, "0, slow links [m1 m3]"},
 		"all links are slow":      {3, func(c measuredCluster) { c.connect("12 13 23") }, "0, slow links [m1 m2 m3]"},
 		"two members":             {2, func(c measuredCluster) { c.connect("12") }, "0, slow links [m1 m2]"},
-		"two sites":               {4, func(c measuredCluster) { c.connect("13 14 23 24") }, "0, slow links [m1 m3 m4 m2]"},
+		"two sites":               {4, func(c measuredCluster) { c.connect("13 14 23 24") }, "0, slow links [m1 m2 m3 m4]"},
 		"the last time of a lost one": {2, func(c measuredCluster) {
 			c.connect("12")
 			c[0].second[`etcd_network_active_peers{Local="1",Remote="2"}`] = 0
@@ -176,17 +176,22 @@ func TestFindings(t *testing.T) {
 	}
 }
 
+// The probes take 120 ms, or 1 ms. Without TLS, that is one and a half round trips.
 func TestTripPrefersTheMeasuredTime(t *testing.T) {
 	c := newMeasuredCluster(2)
 	c.connect("12")
 	for _, r := range c {
 		maps.Copy(r.first, r.second)
 	}
-	if got, want := compare(c, time.Second).Members[0].ToPeers[0], (Trip{"m2", Milliseconds(120 * time.Millisecond), true}); got != want {
+	if got, want := compare(c, time.Second).Members[0].ToPeers[0], (Trip{"m2", member.Milliseconds(80 * time.Millisecond), true}); got != want {
 		t.Errorf("without a new time: got %v, want %v", got, want)
 	}
 	c.connect("")
-	if got, want := compare(c, time.Second).Members[0].ToPeers[0], (Trip{"m2", Milliseconds(time.Millisecond), false}); got != want {
+	if got, want := compare(c, time.Second).Members[0].ToPeers[0], (Trip{"m2", member.Milliseconds(667 * time.Microsecond), false}); got != want {
 		t.Errorf("with a new time: got %v, want %v", got, want)
+	}
+	c[1].PeerURLs = []string{"https://m2:2380"}
+	if got, want := compare(c, time.Second).Members[0].ToPeers[0].Time, member.Milliseconds(500*time.Microsecond); got != want {
+		t.Errorf("with TLS: got %v, want %v", got, want)
 	}
 }

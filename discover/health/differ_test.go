@@ -1,4 +1,4 @@
-package discover
+package health
 
 import (
 	"context"
@@ -13,29 +13,30 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/fake"
 )
 
 func TestDiffering(t *testing.T) {
-	at := func(committed, applied uint64, revision, later int64) MemberStatus {
-		return MemberStatus{RaftIndex: committed, RaftAppliedIndex: applied, Revision: revision, laterRevision: later}
+	at := func(committed, applied uint64, revision, later int64) Row {
+		return Row{RaftIndex: committed, RaftAppliedIndex: applied, Revision: revision, laterRevision: later}
 	}
 	same := at(1000, 1000, 500, 500)
 	for name, test := range map[string]struct {
-		rows []MemberStatus
+		rows Rows
 		want string
 	}{
-		"equal":                            {[]MemberStatus{same, same, same}, "[false false false]"},
-		"one is behind":                    {[]MemberStatus{same, same, at(900, 900, 400, 400)}, "[false false false]"},
-		"entries that change nothing":      {[]MemberStatus{same, same, at(900, 900, 500, 500)}, "[false false false]"},
-		"applied after the revision":       {[]MemberStatus{same, same, at(1000, 1000, 480, 510)}, "[false false false]"},
-		"loading a snapshot":               {[]MemberStatus{same, same, at(1000, 10, 500, 0)}, "[false false false]"},
-		"busy, and no later revision":      {[]MemberStatus{at(1000, 1000, 500, 0), at(990, 990, 470, 0)}, "[false false]"},
-		"unknown":                          {[]MemberStatus{same, same, {Revision: 7}}, "[false false false]"},
-		"a write is missing":               {[]MemberStatus{same, same, at(1000, 1000, 499, 499)}, "[false false true]"},
-		"and there is no later revision":   {[]MemberStatus{same, same, at(1000, 1000, 499, 0)}, "[false false true]"},
-		"further apart than their indexes": {[]MemberStatus{at(900, 900, 399, 399), same, same}, "[true false false]"},
-		"behind, with a higher revision":   {[]MemberStatus{at(900, 900, 501, 501), same, same}, "[true false false]"},
-		"no majority":                      {[]MemberStatus{same, at(1000, 1000, 499, 499)}, "[true true]"},
+		"equal":                            {Rows{same, same, same}, "[false false false]"},
+		"one is behind":                    {Rows{same, same, at(900, 900, 400, 400)}, "[false false false]"},
+		"entries that change nothing":      {Rows{same, same, at(900, 900, 500, 500)}, "[false false false]"},
+		"applied after the revision":       {Rows{same, same, at(1000, 1000, 480, 510)}, "[false false false]"},
+		"loading a snapshot":               {Rows{same, same, at(1000, 10, 500, 0)}, "[false false false]"},
+		"busy, and no later revision":      {Rows{at(1000, 1000, 500, 0), at(990, 990, 470, 0)}, "[false false]"},
+		"unknown":                          {Rows{same, same, {Revision: 7}}, "[false false false]"},
+		"a write is missing":               {Rows{same, same, at(1000, 1000, 499, 499)}, "[false false true]"},
+		"and there is no later revision":   {Rows{same, same, at(1000, 1000, 499, 0)}, "[false false true]"},
+		"further apart than their indexes": {Rows{at(900, 900, 399, 399), same, same}, "[true false false]"},
+		"behind, with a higher revision":   {Rows{at(900, 900, 501, 501), same, same}, "[true false false]"},
+		"no majority":                      {Rows{same, at(1000, 1000, 499, 499)}, "[true true]"},
 	} {
 		if got := fmt.Sprint(differing(test.rows)); got != test.want {
 			t.Errorf("%s: got %s, want %s", name, got, test.want)
@@ -49,34 +50,34 @@ func TestDifferingIsAskedTwice(t *testing.T) {
 	for name, test := range map[string]struct {
 		first, second int64 // m2's revisions
 		requests      int64
-		want          Problem
+		want          Code
 	}{
 		"equal": {5, 5, 3, ""}, "once": {9, 5, 6, ""}, "twice": {9, 9, 6, DataDiffers},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var fakes []*fakeMember
+				var fakes []*fake.Member
 				var members []member.Member
 				dialers := map[string]func(context.Context) (net.Conn, error){}
 				for id := range uint64(2) {
-					f := &fakeMember{status: &pb.StatusResponse{
+					f := &fake.Member{Answer: &pb.StatusResponse{
 						Header: &pb.ResponseHeader{ClusterId: clusterA, MemberId: id + 1, Revision: 5}, Leader: 1, RaftIndex: 10, RaftAppliedIndex: 10,
 					}}
-					f.inspector(t)
+					f.Serve(t, "m1:2379")
 					address, dial := fmt.Sprintf("m%d:2379", id+1), remote.Dial
 					dialers[address] = func(ctx context.Context) (net.Conn, error) {
-						if id == 1 && f.requests.Load() == 3 {
-							f.status.Header.Revision = test.second
+						if id == 1 && f.Requests.Load() == 3 {
+							f.Answer.Header.Revision = test.second
 						}
 						return dial(ctx, "tcp", "m1:2379", 0)
 					}
 					fakes = append(fakes, f)
 					members = append(members, member.Member{ClusterID: clusterA, ID: member.MemberID(id + 1), Name: "m", ClientURLs: []string{"http://" + address}})
 				}
-				fakes[1].status.Header.Revision = test.first
-				dialPipes(t, dialers)
-				rows := new(Inspector).InspectWithFallbacks(t.Context(), members, nil)
-				if got := fakes[0].requests.Load(); got != test.requests || rows[1].Problem != test.want || rows[1].Status != member.Healthy {
+				fakes[1].Answer.Header.Revision = test.first
+				fake.DialPipes(t, dialers)
+				rows := new(Inspector).inspectList(t.Context(), member.List{Members: members})
+				if got := fakes[0].Requests.Load(); got != test.requests || rows[1].Problem != test.want || rows[1].Status != member.Healthy {
 					t.Errorf("%d requests, %+v", got, rows[1])
 				}
 			})

@@ -1,4 +1,4 @@
-package discover
+package health
 
 import (
 	"context"
@@ -10,10 +10,10 @@ import (
 // loadMargin is how many entries a busy member may apply while it writes one status response.
 const loadMargin = 100
 
-// markDiffering sets DataDiffers for members whose data can't come from the same log as the others'. It only
-// sends requests if the rows already show that: then it asks all members again, and both answers must agree.
-func (i *Inspector) markDiffering(ctx context.Context, members []member.Member, rows []MemberStatus) {
-	if !slices.Contains(differing(rows), true) {
+// confirm asks all members again if their answers contradict each other, because they weren't given at the
+// same moment. It sets DataDiffers if both answers show that, and keeps only those leaders that were named twice.
+func (i *Inspector) confirm(ctx context.Context, members []member.Member, rows Rows) {
+	if !slices.Contains(differing(rows), true) && len(rows.byLeader()) < 2 {
 		return
 	}
 	first, second := slices.Clone(rows), i.Inspect(ctx, members)
@@ -23,16 +23,19 @@ func (i *Inspector) markDiffering(ctx context.Context, members []member.Member, 
 		}
 	}
 	was, is := differing(first), differing(second)
-	for n := range second {
+	for n, again := range second {
 		if was[n] && is[n] {
 			rows[n].Problem = DataDiffers
+		}
+		if again.LeaderID != rows[n].LeaderID || !again.Serves {
+			rows[n].LeaderID, rows[n].Leader = 0, again.Leader
 		}
 	}
 }
 
 // differing reports for each member whether its data differs from that of most others. If there is no such
 // majority, that is true for all that have a conflict.
-func differing(rows []MemberStatus) []bool {
+func differing(rows Rows) []bool {
 	conflicts, most := make([]int, len(rows)), 0
 	for a := range rows {
 		for b := range rows {
@@ -61,7 +64,7 @@ func differing(rows []MemberStatus) []bool {
 // etcd doesn't read a status in one step, but the revision first (server/etcdserver/api/v3rpc/maintenance.go).
 // So a's revision comes from entries up to its committed index, but b may have applied entries that its
 // revision doesn't show yet. A later revision of b includes them.
-func isAhead(a, b *MemberStatus) bool {
+func isAhead(a, b *Row) bool {
 	if a.RaftAppliedIndex == 0 || b.RaftAppliedIndex == 0 {
 		return false
 	}

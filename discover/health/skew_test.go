@@ -1,4 +1,4 @@
-package discover
+package health
 
 import (
 	"slices"
@@ -21,9 +21,9 @@ func TestSkew(t *testing.T) {
 		{"nonsense", []string{"x", "3", "3.y", "3.7.1"}, nil},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			rows := make([]MemberStatus, len(test.versions))
+			rows := make(Rows, len(test.versions))
 			for i, v := range test.versions {
-				rows[i] = MemberStatus{Name: "m", Version: v}
+				rows[i] = Row{Name: "m", Version: v}
 			}
 			markSkew(rows)
 			var marked []int

@@ -1,4 +1,4 @@
-package discover
+package health
 
 import (
 	"context"
@@ -13,13 +13,14 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/scripts/testkit/fake"
 )
 
 // metricsPages returns parts of two pages /metrics of a real member, from before and after some writes.
 func metricsPages(t *testing.T, version string) (first, second string) {
 	t.Helper()
-	a, errA := os.ReadFile("../testdata/metrics/etcd-" + version + "-first.txt")
-	b, errB := os.ReadFile("../testdata/metrics/etcd-" + version + "-second.txt")
+	a, errA := os.ReadFile("../../testdata/metrics/etcd-" + version + "-first.txt")
+	b, errB := os.ReadFile("../../testdata/metrics/etcd-" + version + "-second.txt")
 	if err := errors.Join(errA, errB); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +65,7 @@ func TestMeasureRealPages(t *testing.T) {
 	} {
 		first, second := metricsPages(t, tc.version)
 		m, err := new(Inspector).Measure(t.Context(), member.List{Members: []member.Member{
-			{ID: tc.peer, Name: "m2", ClientURLs: []string{refusingURL(t)}},
+			{ID: tc.peer, Name: "m2", ClientURLs: []string{fake.RefusingURL(t)}},
 			{ID: tc.id, Name: "m1", ClientURLs: []string{servePages(t, first, second)}, PeerURLs: []string{"https://[::1]:2380"}},
 		}}, time.Millisecond)
 		row := m.Members[0]
@@ -82,14 +83,14 @@ func TestMeasureReasons(t *testing.T) {
 	first, second := metricsPages(t, "3.7")
 	other, _ := metricsPages(t, "3.4")
 	startedLater := strings.Replace(second, "process_start_time_seconds 1.7", "process_start_time_seconds 1.8", 1)
-	shared := refusingURL(t)
+	shared := fake.RefusingURL(t)
 	for name, tc := range map[string]struct {
 		urls     []string
 		fallback string
 		want     string // the start of the reason
 	}{
-		"down":                     {urls: []string{refusingURL(t)}, want: "connection refused"},
-		"one of its URLs works":    {urls: []string{refusingURL(t), servePages(t, first, second)}},
+		"down":                     {urls: []string{fake.RefusingURL(t)}, want: "connection refused"},
+		"one of its URLs works":    {urls: []string{fake.RefusingURL(t), servePages(t, first, second)}},
 		"restarted":                {urls: []string{servePages(t, second, first)}, want: "it restarted"},
 		"restarted, and then busy": {urls: []string{servePages(t, first, startedLater)}, want: "it restarted"},
 		"gone at the end":          {urls: []string{servePages(t, first)}, want: "it answered at the start, but not at the end"},

@@ -1,4 +1,4 @@
-package discover
+package health
 
 import (
 	"context"
@@ -15,16 +15,16 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/discover/member"
+	"etcdops/scripts/testkit/fake"
 )
 
 // linkedCluster has the leader m1, which is connected to m2 but not to m3. One fake serves the metrics of
 // m1 and the status of m3.
 type linkedCluster struct {
-	fakeMember
-	links     Links
-	inspector *Inspector
-	requests  atomic.Int32 // for /metrics
-	page      string       // "" = an error
+	fake.Member
+	links    leaderLinks
+	requests atomic.Int32 // for /metrics
+	page     string       // "" = an error
 }
 
 func newLinkedCluster(t *testing.T) *linkedCluster {
@@ -33,31 +33,31 @@ func newLinkedCluster(t *testing.T) *linkedCluster {
 etcd_network_active_peers{Local="1",Remote="2"} 1
 etcd_network_active_peers{Local="1",Remote="3"} 0
 `}
-	c.status = &pb.StatusResponse{Header: &pb.ResponseHeader{ClusterId: clusterB, MemberId: 3}, Leader: 1}
-	c.metrics = func(w http.ResponseWriter, _ *http.Request) {
+	c.Answer = &pb.StatusResponse{Header: &pb.ResponseHeader{ClusterId: clusterB, MemberId: 3}, Leader: 1}
+	c.Metrics = func(w http.ResponseWriter, _ *http.Request) {
 		if c.requests.Add(1); c.page == "" {
 			w.WriteHeader(http.StatusNotFound)
 		}
 		fmt.Fprint(w, c.page)
 	}
-	c.inspector = c.fakeMember.inspector(t)
+	c.Serve(t, "m1:2379")
 	return c
 }
 
 // rowsChange changes the rows of three healthy members.
-type rowsChange func(rows []MemberStatus) []MemberStatus
+type rowsChange func(rows Rows) Rows
 
 // mark returns the links of all members, and the reason for the last one.
 func (c *linkedCluster) mark(ctx context.Context, change rowsChange) (links, reason string) {
-	var rows []MemberStatus
+	var rows Rows
 	for id := range member.MemberID(3) {
 		name := fmt.Sprintf("m%d", id+1)
-		rows = append(rows, MemberStatus{ID: id + 1, Name: name, Status: member.Healthy, Leader: id == 0, PeerURLs: []string{"http://" + name + ":2380"}, AnsweredAt: "http://m1:2379"})
+		rows = append(rows, Row{ID: id + 1, Name: name, Status: member.Healthy, Serves: true, Leader: id == 0, PeerURLs: []string{"http://" + name + ":2380"}, AnsweredAt: "http://m1:2379"})
 	}
 	if change != nil {
 		rows = change(rows)
 	}
-	c.links.Mark(ctx, c.inspector, rows)
+	c.links.mark(ctx, &Inspector{}, rows)
 	var states []string
 	for _, row := range rows {
 		states = append(states, row.PeerLink)
@@ -66,12 +66,12 @@ func (c *linkedCluster) mark(ctx context.Context, change rowsChange) (links, rea
 }
 
 func TestLinks(t *testing.T) {
-	edit := func(f func(rows []MemberStatus)) rowsChange {
-		return func(rows []MemberStatus) []MemberStatus { f(rows); return rows }
+	edit := func(f func(rows Rows)) rowsChange {
+		return func(rows Rows) Rows { f(rows); return rows }
 	}
-	first := func(n int) rowsChange { return func(rows []MemberStatus) []MemberStatus { return rows[:n] } }
-	m3Down := edit(func(r []MemberStatus) { r[2].Status = member.Unreachable })
-	noUser := edit(func(r []MemberStatus) { r[0].Leader, r[0].NeedsUser = false, true })
+	first := func(n int) rowsChange { return func(rows Rows) Rows { return rows[:n] } }
+	m3Down := edit(func(r Rows) { r[2].Serves = false })
+	noUser := edit(func(r Rows) { r[0].Leader, r[0].NeedsUser = false, true })
 	type step struct {
 		after         time.Duration
 		change        rowsChange
@@ -89,10 +89,10 @@ func TestLinks(t *testing.T) {
 		{"down at the reading", 2, []step{{0, m3Down, ",up,", ""}, {50 * time.Second, nil, ",up,unconfirmed", "it was down or starting (asked 50s ago"}, {10 * time.Second, nil, ",up,down", ""}}},
 		{"started just before the reading", 2, []step{accused, {59 * time.Second, m3Down, ",up,", ""}, {time.Second, nil, ",up,unconfirmed", "it was down or starting"}}},
 		{"restarted after the reading", 1, []step{accused, {time.Second, m3Down, ",up,", ""}, {time.Second, nil, ",up,unconfirmed", "it was down or starting"}}},
-		{"new peer URL", 1, []step{accused, {0, edit(func(r []MemberStatus) { r[2].PeerURLs[0] = "http://m3:1" }), ",up,unconfirmed", "its peer URL has changed"}}},
-		{"new leader", 1, []step{accused, {0, edit(func(r []MemberStatus) { r[1].Leader, r[1].RaftTerm = true, 2 }), "unconfirmed,,unconfirmed", "the leader has changed"}}},
-		{"leader unreachable", 0, []step{{0, edit(func(r []MemberStatus) { r[0].Leader, r[0].Status = false, member.Unreachable }), ",unconfirmed,unconfirmed", "can't be reached from here"}}},
-		{"only gRPC", 0, []step{{0, edit(func(r []MemberStatus) { r[0].GRPCOnly = true }), ",unconfirmed,unconfirmed", "serves no /metrics"}}},
+		{"new peer URL", 1, []step{accused, {0, edit(func(r Rows) { r[2].PeerURLs[0] = "http://m3:1" }), ",up,unconfirmed", "its peer URL has changed"}}},
+		{"new leader", 1, []step{accused, {0, edit(func(r Rows) { r[1].Leader, r[1].RaftTerm = true, 2 }), "unconfirmed,,unconfirmed", "the leader has changed"}}},
+		{"leader unreachable", 0, []step{{0, edit(func(r Rows) { r[0].Leader, r[0].Serves = false, false }), ",unconfirmed,unconfirmed", "can't be reached from here"}}},
+		{"only gRPC", 0, []step{{0, edit(func(r Rows) { r[0].GRPCOnly = true }), ",unconfirmed,unconfirmed", "serves no /metrics"}}},
 		{"auth", 1, []step{accused, {time.Second, noUser, ",up,down", ""}, {time.Minute, noUser, "unconfirmed,unconfirmed,unconfirmed", "without a user"}}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -115,10 +115,10 @@ func TestLinks(t *testing.T) {
 // Concurrent commands share one request a minute, also if it proves nothing.
 func TestLinksNotConfirmed(t *testing.T) {
 	for want, change := range map[string]func(*linkedCluster){
-		"can't read the metrics of m1: /metrics has status 404": func(c *linkedCluster) { c.page = "" },
-		"another server answered":                               func(c *linkedCluster) { c.page = `etcd_server_id{server_id="2"} 1` },
+		"can't read the metrics of m1: it serves no /metrics: it has status 404": func(c *linkedCluster) { c.page = "" },
+		"another server answered": func(c *linkedCluster) { c.page = `etcd_server_id{server_id="2"} 1` },
 		"it was down or starting": func(c *linkedCluster) { // m3 stops between its inspection and the reading
-			c.read = func(context.Context) error { return rpctypes.ErrGRPCStopped }
+			c.Read = func(context.Context) error { return rpctypes.ErrGRPCStopped }
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -1,4 +1,4 @@
-package control
+package health
 
 import (
 	"fmt"
@@ -7,9 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"etcdops/discover"
 	"etcdops/discover/member"
-	"etcdops/proxy"
 	"etcdops/proxy/stats"
 )
 
@@ -42,7 +40,7 @@ func TestTimeline(t *testing.T) {
 
 func runSteps(t *testing.T, steps string) {
 	t.Helper()
-	var line timeline
+	var line Timeline
 	var serves, space stats.History
 	start := time.Now()
 	second := func(at *time.Time) string {
@@ -52,13 +50,13 @@ func runSteps(t *testing.T, steps string) {
 		return fmt.Sprint(at.Sub(start).Seconds())
 	}
 	events := map[string]func(time.Time){"serves": serves.Good, "fails": serves.Bad, "stores": space.Good, "refuses": space.Bad}
-	rows := map[string]discover.MemberStatus{
-		"healthy":     {Status: member.Healthy},
+	rows := map[string]Row{
+		"healthy":     {Serves: true, Status: member.Healthy},
 		"unhealthy":   {Status: member.Unhealthy},
-		"unreachable": {Status: member.Unreachable, DBSize: discover.DBSizeUnknown},
-		"auth":        {Status: member.Healthy, DBSize: discover.DBSizeUnknown},
-		"cut-off":     {Status: member.Healthy, PeerLink: discover.LinkDown},
-		"alarm":       {Status: member.Unhealthy, Leader: true, Alarms: []string{"NOSPACE 1"}},
+		"unreachable": {Status: member.Unreachable, DBSize: DBSizeUnknown},
+		"auth":        {Serves: true, Status: member.Healthy, DBSize: DBSizeUnknown},
+		"cut-off":     {Serves: true, Status: member.Healthy, PeerLink: LinkDown},
+		"alarm":       {Serves: true, Status: member.Unhealthy, Leader: true, Alarms: []string{"NOSPACE 1"}},
 	}
 	for step := range strings.SplitSeq(steps, "; ") {
 		words := strings.Fields(step)
@@ -69,10 +67,10 @@ func runSteps(t *testing.T, steps string) {
 			continue
 		}
 		row := rows[words[1]]
-		row.ID, row.Role = 1, discover.RoleVoter
-		report := Members{Members: []discover.MemberStatus{row}}
-		line.mark(&report, time.Now(), proxy.ClusterEvidence{
-			Members: map[member.MemberID]proxy.Evidence{1: serves.Evidence()}, Quorum: serves.Evidence(), Space: space.Evidence(),
+		row.ID, row.Role = 1, RoleVoter
+		report := Evidence{Members: Rows{row}}
+		line.Mark(&report, time.Now(), member.ClusterSightings{
+			Members: map[member.MemberID]member.Sightings{1: serves.Evidence()}, Quorum: serves.Evidence(), Space: space.Evidence(),
 		})
 		if got := second(report.Members[0].Since) + " " + second(report.WritesFailSince) + " " + second(report.RefusedAsFull); got != strings.Join(words[2:], " ") {
 			t.Errorf("%s: got %s", step, got)
@@ -82,12 +80,12 @@ func runSteps(t *testing.T, steps string) {
 
 // Each poll makes the proxy check the members. If only the poll fails, the time stays the same.
 func TestTimelineIfProxyDisagrees(t *testing.T) {
-	var line timeline
+	var line Timeline
 	start := time.Now()
 	for i, status := range []string{member.Healthy, member.Unreachable, member.Unreachable} {
 		began := start.Add(time.Duration(i) * time.Minute)
-		report := Members{Members: []discover.MemberStatus{{ID: 1, Status: status}}}
-		line.mark(&report, began, proxy.ClusterEvidence{Members: map[member.MemberID]proxy.Evidence{1: {Good: began.Add(time.Millisecond)}}})
+		report := Evidence{Members: Rows{{ID: 1, Status: status, Serves: status == member.Healthy}}}
+		line.Mark(&report, began, member.ClusterSightings{Members: map[member.MemberID]member.Sightings{1: {Good: began.Add(time.Millisecond)}}})
 		if since := report.Members[0].Since; i > 0 && (since == nil || !since.Equal(start.Add(time.Minute))) {
 			t.Errorf("poll %d: got %v", i, since)
 		}

@@ -1,4 +1,4 @@
-package discover
+package health
 
 import (
 	"cmp"
@@ -12,10 +12,10 @@ import (
 
 // The limits of a measurement. Those for disks apply to the 99th percentile, and are from etcd's FAQ.
 const (
-	LogWriteLimit  = Milliseconds(10 * time.Millisecond)
-	DBCommitLimit  = Milliseconds(25 * time.Millisecond)
-	RoundTripLimit = Milliseconds(50 * time.Millisecond) // half of etcd's default time between heartbeats
-	EnoughWrites   = 100                                 // with fewer, a 99th percentile says little
+	LogWriteLimit  = member.Milliseconds(10 * time.Millisecond)
+	DBCommitLimit  = member.Milliseconds(25 * time.Millisecond)
+	RoundTripLimit = member.Milliseconds(50 * time.Millisecond) // half of etcd's default time between heartbeats
+	EnoughWrites   = 100                                        // with fewer, a 99th percentile says little
 )
 
 // The problems that a measurement finds.
@@ -29,9 +29,9 @@ const (
 
 // Finding is a problem that a measurement has found.
 type Finding struct {
-	Problem   string        `json:"problem"`                 // SlowDisk, …
-	Members   Array[string] `json:"members"`                 // names; only SlowLinks has more than one
-	RoundTrip Milliseconds  `json:"round_trip_ms,omitempty"` // the shortest of the slow ones
+	Problem   string               `json:"problem"`                 // SlowDisk, …
+	Members   member.Array[string] `json:"members"`                 // names; only SlowLinks has more than one
+	RoundTrip member.Milliseconds  `json:"round_trip_ms,omitempty"` // the shortest of the slow ones
 }
 
 // How a Latency compares with its limit.
@@ -45,17 +45,17 @@ const (
 // Latency is the 99th percentile of the time for an operation. etcd only counts operations in
 // ranges of time, so it is a range too.
 type Latency struct {
-	Over  Milliseconds `json:"over_ms"`
-	UpTo  Milliseconds `json:"up_to_ms,omitempty"` // 0 = etcd has no range for such a long time
-	Count int          `json:"count"`              // of all operations
-	Slow  int          `json:"count_over"`         // of those that took longer than Over
-	State string       `json:"state"`              // LatencyOK, …
+	Over  member.Milliseconds `json:"over_ms"`
+	UpTo  member.Milliseconds `json:"up_to_ms,omitempty"` // 0 = etcd has no range for such a long time
+	Count int                 `json:"count"`              // of all operations
+	Slow  int                 `json:"count_over"`         // of those that took longer than Over
+	State string              `json:"state"`              // LatencyOK, …
 }
 
-// Trip is the mean time of a round trip to another member.
+// Trip is an estimate of the mean time of a round trip to another member.
 type Trip struct {
-	To   string       `json:"to"`
-	Time Milliseconds `json:"time_ms"`
+	To   string              `json:"to"`
+	Time member.Milliseconds `json:"time_ms"`
 	// SinceStart means that etcd recorded no time during the measurement. Time is then the mean since
 	// the member's start.
 	SinceStart bool `json:"since_start"`
@@ -92,7 +92,7 @@ func compare(all []readings, d time.Duration) Measurement {
 	return m
 }
 
-func (m *Measurement) add(problem string, roundTrip Milliseconds, names ...string) {
+func (m *Measurement) add(problem string, roundTrip member.Milliseconds, names ...string) {
 	m.Findings = append(m.Findings, Finding{problem, names, roundTrip})
 }
 
@@ -111,13 +111,13 @@ func (r readings) row(all []readings, d time.Duration, isEnough bool) MeasuredMe
 		return row
 	}
 	grown := r.second.Since(r.first)
-	row.Measured, row.Leader = true, r.second["etcd_server_is_leader"] > 0
+	row.Measured, row.Leader = true, r.second.IsLeader()
 	row.LogWrite = latency(grown, "etcd_disk_wal_fsync_duration_seconds", LogWriteLimit, d, isEnough)
 	row.DBCommit = latency(grown, "etcd_disk_backend_commit_duration_seconds", DBCommitLimit, d, isEnough)
 	row.SlowApplies = new(grown.Total("etcd_server_slow_apply_total"))
 	row.LateHeartbeats = new(grown.Total("etcd_server_heartbeat_send_failures_total"))
 	for _, other := range all {
-		if trip := r.trip(grown, other.ID); trip.Time > 0 {
+		if trip := r.trip(grown, other.Member); trip.Time > 0 {
 			trip.To = other.name()
 			row.ToPeers = append(row.ToPeers, trip)
 		}
@@ -132,22 +132,32 @@ func (r readings) row(all []readings, d time.Duration, isEnough bool) MeasuredMe
 }
 
 // trip returns the time to another member, or 0 if it is unknown.
-func (r readings) trip(grown remote.Metrics, to member.MemberID) Trip {
-	if isUp, _ := r.second.Link(r.ID, to); !isUp { // etcd keeps recording the last time that it knew
+func (r readings) trip(grown remote.Metrics, to member.Member) Trip {
+	if isUp, _ := r.second.Link(r.ID, to.ID); !isUp { // etcd keeps recording the last time that it knew
 		return Trip{}
 	}
-	if recent := grown.RoundTrip(to); recent > 0 {
-		return Trip{Time: fromSeconds(recent)}
+	if recent := grown.ProbeTime(to.ID); recent > 0 {
+		return Trip{Time: fromSeconds(recent / tripsPerProbe(to))}
 	}
-	return Trip{Time: fromSeconds(r.second.RoundTrip(to)), SinceStart: true}
+	return Trip{Time: fromSeconds(r.second.ProbeTime(to.ID) / tripsPerProbe(to)), SinceStart: true}
 }
 
-func fromSeconds(seconds float64) Milliseconds {
-	return Milliseconds(time.Duration(math.Round(seconds*1e6)) * time.Microsecond)
+// tripsPerProbe returns how many round trips etcd's probes of a member take on average. Half of them use an open
+// connection. The others open one, which takes one more round trip, or two with TLS
+// (server/etcdserver/api/rafthttp/transport.go).
+func tripsPerProbe(to member.Member) float64 {
+	if len(securePeerURLs(to.PeerURLs)) > 0 {
+		return 2
+	}
+	return 1.5
+}
+
+func fromSeconds(seconds float64) member.Milliseconds {
+	return member.Milliseconds(time.Duration(math.Round(seconds*1e6)) * time.Microsecond)
 }
 
 // latency judges what a histogram has counted during d. It returns nil if that is nothing.
-func latency(grown remote.Metrics, histogram string, limit Milliseconds, d time.Duration, isEnough bool) *Latency {
+func latency(grown remote.Metrics, histogram string, limit member.Milliseconds, d time.Duration, isEnough bool) *Latency {
 	buckets := grown.Buckets(histogram)
 	if len(buckets) == 0 || buckets[len(buckets)-1].Count <= 0 {
 		return nil
@@ -198,7 +208,7 @@ func (m *Measurement) judgeDisks() {
 // judgeNetwork names the members that all others see as slow, if they are a minority. For the
 // remaining slow round trips, it names both ends.
 func (m *Measurement) judgeNetwork() {
-	seen := map[string][]Milliseconds{}
+	seen := map[string][]member.Milliseconds{}
 	for _, row := range m.Members {
 		for _, trip := range row.ToPeers {
 			seen[trip.To] = append(seen[trip.To], trip.Time)
@@ -217,15 +227,15 @@ func (m *Measurement) judgeNetwork() {
 		m.add(SlowNetwork, slices.Min(seen[name]), name)
 	}
 	var ends []string
-	var times []Milliseconds
+	var times []member.Milliseconds
 	for _, row := range m.Members {
 		for _, trip := range row.ToPeers {
 			if trip.Time > RoundTripLimit && !slices.Contains(far, row.Name) && !slices.Contains(far, trip.To) {
-				ends, times = appendNew(ends, row.Name, trip.To), append(times, trip.Time)
+				ends, times = append(ends, row.Name, trip.To), append(times, trip.Time)
 			}
 		}
 	}
 	if len(ends) > 0 {
-		m.add(SlowLinks, slices.Min(times), ends...)
+		m.add(SlowLinks, slices.Min(times), slices.Compact(slices.Sorted(slices.Values(ends)))...)
 	}
 }

@@ -1,0 +1,61 @@
+package discover
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+)
+
+// ProxyWithoutCluster begins the reason of an endpoint that is a proxy and can't serve.
+const ProxyWithoutCluster = "it is a proxy that has found no cluster"
+
+// listMembers gets the member list from one client URL. It needs no quorum. If auth is enabled and no user
+// is set, it returns only the cluster ID. If isKnown is set, the caller already knows the cluster,
+// and the returned ID may be 0. This costs the member half as much, because it doesn't get
+// /version first.
+func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName string, isKnown bool) (id member.ClusterID, members []member.Member, answer remote.Response, err error) {
+	var c *clientv3.Client
+	if isKnown {
+		c, err = a.Dialer(serverName).Connect(ctx, clientURL)
+	} else {
+		c, answer, err = a.Dialer(serverName).Probe(ctx, clientURL)
+	}
+	if err != nil {
+		return 0, nil, answer, err
+	}
+	defer c.Close()
+	if answer.Status == http.StatusServiceUnavailable && strings.Contains(string(answer.Body), "etcdops: ") {
+		return 0, nil, answer, errors.New(ProxyWithoutCluster + ": use the members' own client URLs")
+	}
+	listCtx, cancel := context.WithTimeout(ctx, answer.CallsLimit())
+	defer cancel()
+	list, err := c.MemberList(listCtx, clientv3.WithSerializable())
+	if remote.IsDenied(err) {
+		var asUser context.Context
+		if asUser, err = remote.LogIn(listCtx, c, a.Username, a.Password); err == nil {
+			list, err = c.MemberList(asUser, clientv3.WithSerializable())
+		}
+	}
+	switch {
+	case errors.Is(err, remote.ErrNeedsUser) && isKnown:
+		return 0, nil, answer, nil
+	case errors.Is(err, remote.ErrNeedsUser):
+		header, err := remote.Header(listCtx, c)
+		return member.ClusterID(header.GetClusterId()), nil, answer, err
+	case err != nil && isKnown:
+		return listMembers(ctx, a, clientURL, serverName, false) // this call returns the cause
+	case err != nil:
+		if peer, peerErr := getPeer(ctx, a.Dialer(serverName), clientURL, "/members"); peerErr == nil && peer.Header.Get(clusterIDHeader) != "" {
+			err = errors.New("this is a peer URL: use --initial-cluster")
+		}
+		return 0, nil, answer, err
+	}
+	id = member.ClusterID(list.Header.GetClusterId())
+	return id, member.FromEtcd(id, list.Members), answer, nil
+}

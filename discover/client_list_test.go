@@ -1,0 +1,40 @@
+package discover
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"etcdops/scripts/testkit/fake"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+)
+
+// --endpoints is tried after --initial-cluster. If auth is enabled, the endpoints are used as the
+// member list.
+func TestEndpoints(t *testing.T) {
+	for name, test := range map[string]struct {
+		denied error
+		want   string
+	}{
+		"auth off": {nil, "m1"},
+		"auth on":  {rpctypes.ErrGRPCUserEmpty, "m2:2379, m1:2379"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := &fake.Member{Answer: &pb.StatusResponse{Header: &pb.ResponseHeader{ClusterId: clusterA}}, Denied: test.denied}
+				f.Serve(t, "m1:2379")
+				config := Config{
+					DataDir:        t.TempDir(),
+					InitialCluster: cluster(fake.RefusingURL(t)), Endpoints: []string{"http://m2:2379", "http://m1:2379"},
+				}
+				resolution, err := Resolve(t.Context(), config)
+				want := "cluster file=not set initial-cluster=failed endpoints=used default=not used"
+				if got := sourceStates(resolution.Sources); err != nil || got != want || names(resolution.Members) != test.want {
+					t.Errorf("got %s, %s, %v", got, names(resolution.Members), err)
+				}
+				checkComplete(t, resolution)
+			})
+		})
+	}
+}

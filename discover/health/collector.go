@@ -1,0 +1,161 @@
+package health
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"etcdops/discover/member"
+)
+
+// lookLasts is how long a Look may reuse the links and peer certificates.
+const lookLasts = 5 * time.Second
+
+// Collector collects evidence. It remembers its last readings, so that frequent commands cost the members
+// little. The zero value is ready for concurrent use.
+type Collector struct {
+	leaderLinks leaderLinks
+
+	mu     sync.Mutex
+	looked time.Time // when the reading in last began
+	last   Rows
+}
+
+// Collect asks the members of a list. It needs no quorum.
+func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List, depth Depth) Evidence {
+	e := Evidence{Depth: depth, Halves: list.Others, Members: i.inspectList(ctx, list)}
+	if i.ThroughProxy {
+		e.Limit = limitOf(e.Members)
+	}
+	switch {
+	case e.Limit != NoLimit:
+	case depth == Listen:
+		e.Members = c.listen(ctx, i, list, e.Members)
+	case depth == Look:
+		c.look(ctx, i, e.Members)
+	default:
+		e.Depth = Glance
+		c.leaderLinks.mark(ctx, i, e.Members)
+	}
+	for n, m := range e.Members {
+		if list.IsInOtherHalf(m.AnsweredAt) {
+			e.Members[n].Used, e.Members[n].Why = false, member.WhyOtherHalf
+		}
+	}
+	e.At = time.Now()
+	return e
+}
+
+// look adds the last reading to the rows, or a new one if that is old or a member has changed since.
+func (c *Collector) look(ctx context.Context, i *Inspector, rows Rows) {
+	c.mu.Lock()
+	looked, last := c.looked, c.last
+	c.mu.Unlock()
+	if time.Since(looked) >= lookLasts || !slices.EqualFunc(rows, last, sameState) {
+		c.read(ctx, i, rows, false)
+		return
+	}
+	for n, was := range last {
+		row := &rows[n]
+		row.Links, row.PeerLink, row.PeerLinkReason = was.Links, was.PeerLink, was.PeerLinkReason
+		row.PeerCertificate, row.DBQuota = was.PeerCertificate, was.DBQuota
+	}
+}
+
+// listen returns the rows with links that were confirmed by heartbeats. That takes seconds, so it then asks the
+// members again, and starts over if one has changed.
+func (c *Collector) listen(ctx context.Context, i *Inspector, list member.List, rows Rows) Rows {
+	for range 2 {
+		c.read(ctx, i, rows, true)
+		if len(rows.Serving()) < 2 {
+			return rows
+		}
+		now := i.inspectList(ctx, list)
+		if slices.EqualFunc(rows, now, sameState) {
+			return rows
+		}
+		rows = now
+	}
+	c.read(ctx, i, rows, false)
+	for n := range rows {
+		if len(rows[n].Links) > 0 {
+			rows[n].Links = unconfirmedLinks(&rows[n], rows)
+		}
+	}
+	return rows
+}
+
+// read adds new links and peer certificates to the rows.
+func (c *Collector) read(ctx context.Context, i *Inspector, rows Rows, forHeartbeats bool) {
+	began, asked := time.Now(), slices.Clone(rows)
+	i.readPeerCertificates(ctx, rows)
+	leader := i.readLinks(ctx, rows, forHeartbeats)
+	if ctx.Err() != nil {
+		return
+	}
+	c.leaderLinks.remember(leader, rows)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if slices.EqualFunc(rows, asked, sameState) { // otherwise, only the metrics have shown the leaders
+		c.looked, c.last = began, slices.Clone(rows)
+	}
+}
+
+// sameState reports whether a member has given the same answers, apart from its progress.
+func sameState(a, b Row) bool {
+	return a.is(b) && a.Status == b.Status && a.Serves == b.Serves && a.Problem == b.Problem && a.LeaderID == b.LeaderID &&
+		slices.Equal(a.PeerURLs, b.PeerURLs) && slices.Equal(a.Alarms, b.Alarms)
+}
+
+// inspectList is like Inspect. But if no voter answers at a URL of its own, it does what the proxy does, and asks
+// at the fallbacks. If the IDs of the members are unknown, because auth is enabled, the rows are then those of the
+// fallbacks. Otherwise, it also compares the members' answers.
+func (i *Inspector) inspectList(ctx context.Context, list member.List) Rows {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	members, fallbacks := list.Members, slices.Clone(list.Fallbacks)
+	for n := range fallbacks {
+		fallbacks[n].ID = 0 // it may be a load balancer
+	}
+	answers := make(chan Rows, 1)
+	go func() { answers <- i.Inspect(ctx, fallbacks) }() // now, so that the time limits don't add up
+	rows := i.Inspect(ctx, members)
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.Used && member.Advertisers(members, r.AnsweredAt) == 1 }) {
+		i.confirm(ctx, members, rows)
+		return rows
+	}
+	others := <-answers
+	if len(others.Answering()) > 0 && !slices.ContainsFunc(members, func(m member.Member) bool { return m.ID != 0 }) {
+		return others
+	}
+	for _, answer := range others.Answering() {
+		answer.Fallback = answer.AnsweredAt
+		switch n := slices.IndexFunc(rows, func(r Row) bool { return r.ID == answer.AnsweredBy }); {
+		case n < 0: // the list is outdated
+			rows = append(rows, answer)
+		case rows[n].Status == member.Unreachable:
+			own := rows[n]
+			answer.ID, answer.Name, answer.Role, answer.Used, answer.Why = own.ID, own.Name, own.Role, own.Used, own.Reason
+			answer.PeerURLs, answer.ClientURLs = own.PeerURLs, own.ClientURLs
+			rows[n] = answer
+		}
+	}
+	return rows
+}
+
+// limitOf returns what a caller with Inspector.ThroughProxy doesn't know, and removes from the rows what only
+// seems to be wrong for that reason.
+func limitOf(rows Rows) (limit Limit) {
+	for n := range rows {
+		switch row := &rows[n]; {
+		case row.ID == 0: // it is the proxy itself
+			limit = NeedsLogin
+		case row.Fallback != "":
+			row.Fallback, row.Why = "", ""
+		case row.failedTLS:
+			row.Status, row.Problem, row.Reason, limit = member.Unknown, "", "", NeedsCertificates
+		}
+	}
+	return limit
+}

@@ -1,0 +1,155 @@
+// Package health diagnoses a cluster, in two halves.
+//
+// [Collector.Collect] asks the members, and returns [Evidence]: plain data about who answered what, which links
+// are up in which direction, and when certificates end. [Judge] turns that into a [Verdict], without any I/O.
+// All commands and the checks before a promotion or demotion use it, and decide nothing themselves.
+//
+// judge.go says what is wrong with a member and with the cluster, and stop.go whether the cluster could go on
+// without a member. words.go has the sentences. [Inspector.Measure] finds slow disks and networks.
+package health
+
+import (
+	"time"
+
+	"etcdops/discover/member"
+)
+
+// Evidence is what was seen of a cluster.
+type Evidence struct {
+	At      time.Time     `json:"asked_at"` // when the last answer arrived
+	Depth   Depth         `json:"depth"`
+	Members Rows          `json:"members"`
+	Halves  []member.Half `json:"other_halves,omitempty"` // see member.List.Others
+	Limit   Limit         `json:"-"`
+
+	// Only a running proxy knows the rest.
+	Own             *Own       `json:"own_member,omitempty"`
+	WritesFailSince *time.Time `json:"writes_fail_since,omitempty"` // if they fail, and the proxy saw that begin
+	// RefusedAsFull is when a member last refused a client's write because the database is full. It is
+	// nil if a write that needs space has succeeded since then, or a member has shown that there is no alarm.
+	RefusedAsFull *time.Time `json:"refused_as_full,omitempty"`
+}
+
+// Depth says how much is asked. Each includes the earlier ones.
+type Depth string
+
+// The depths.
+const (
+	// Glance gets each member's status and one read, and the leader's links at most once a minute. All
+	// machines may poll at this depth.
+	Glance Depth = "glance"
+	// Look also gets the links and peer certificates of all members, unless they were read within five seconds.
+	Look Depth = "look"
+	// Listen always reads them. It takes from 3 to 15 s, because it waits for the links' heartbeats, and for
+	// the links of a member that has just started.
+	Listen Depth = "listen"
+)
+
+// Limit says why a caller who can only ask a proxy doesn't know the other members.
+type Limit int
+
+// The limits.
+const (
+	NoLimit Limit = iota
+	NeedsLogin
+	NeedsCertificates
+)
+
+// Own is the member that the proxy on this machine has become.
+type Own struct {
+	ID       member.MemberID `json:"id"`
+	PeerURLs []string        `json:"peer_urls"` // that it is started with
+	DataDir  string          `json:"data_dir"`
+}
+
+// The roles of a member.
+const (
+	RoleVoter   = "voter"
+	RoleLearner = "learner"
+)
+
+// DBSizeUnknown is the DBSize of a member whose status is unknown.
+const DBSizeUnknown = -1
+
+// Row is the evidence about one member.
+type Row struct {
+	ID        member.MemberID `json:"id"`
+	Name      string          `json:"name"`   // "unstarted" if it has none
+	Status    string          `json:"status"` // [member.Healthy], …
+	Serves    bool            `json:"serves"` // it is healthy, apart from the cluster's alarms
+	Leader    bool            `json:"leader"` // according to the member itself
+	LeaderID  member.MemberID `json:"leader_id,omitempty"`
+	Role      string          `json:"role"`      // RoleVoter or RoleLearner
+	Version   string          `json:"version"`   // "" = unknown
+	DBSize    int64           `json:"db_size"`   // bytes allocated, or DBSizeUnknown
+	DBInUse   int64           `json:"db_in_use"` // bytes that a defragmentation would leave; 0 = unknown
+	DBQuota   int64           `json:"db_quota"`  // bytes; 0 = unknown
+	RaftTerm  uint64          `json:"raft_term"`
+	RaftIndex uint64          `json:"raft_index"` // of the last committed entry
+
+	RaftAppliedIndex uint64 `json:"raft_applied_index"` // of the last entry that the member has applied; 0 = unknown, as with etcd before 3.4
+	Revision         int64  `json:"revision"`           // of its data; 0 = unknown
+
+	PeerURLs   member.Array[string] `json:"peer_urls"`
+	ClientURLs member.Array[string] `json:"client_urls"`
+
+	// Alarms are the cluster's active alarms, as reported by this member. Each has a kind and the ID
+	// of the member that raised it, such as "NOSPACE 8e9e05c52164694d".
+	Alarms member.Array[string] `json:"alarms"`
+
+	Used      bool   `json:"used"`           // whether the proxy sends requests to it
+	Why       string `json:"why"`            // why the proxy doesn't
+	Reason    string `json:"reason"`         // why the member isn't healthy, or why fields are unknown
+	Skew      string `json:"skew,omitempty"` // names a member whose version differs by more than one minor version
+	NeedsUser bool   `json:"needs_user"`     // fields are unknown, because auth is enabled and there is no user, or a wrong one
+
+	Problem Code       `json:"problem,omitempty"` // only DataDiffers leaves a member healthy
+	Since   *time.Time `json:"since,omitempty"`   // when it stopped being healthy, if the running proxy saw that
+
+	Auth            bool         `json:"auth,omitempty"`                 // it has refused a request without a user
+	ClockOffset     int64        `json:"clock_offset_seconds,omitempty"` // how far its clock is ahead, if that is certainly more than a second
+	Certificate     *Certificate `json:"certificate,omitempty"`          // at its client URL; nil without TLS
+	PeerCertificate *Certificate `json:"peer_certificate,omitempty"`     // nil without TLS, or if it wasn't seen
+
+	AnsweredAt string          `json:"answered_at,omitempty"` // a client URL; "" if there was no answer
+	AnsweredBy member.MemberID `json:"-"`                     // the same as ID, unless that is unknown
+	Fallback   string          `json:"fallback,omitempty"`    // the URL at which it answered, if not at its own; see member.List.Fallbacks
+	GRPCOnly   bool            `json:"grpc_only,omitempty"`   // it serves no HTTP at its client URL
+
+	// Links are its connections to the other members. There are none if it offers no metrics, or at a Glance.
+	Links     []Link `json:"links,omitempty"`
+	Uncounted bool   `json:"links_uncounted,omitempty"` // at the depth Listen, its heartbeats couldn't be counted
+	// PeerLink is the leader's link to this member: LinkUp, LinkDown or LinkUnconfirmed. It is "" for the leader,
+	// and for members that don't serve.
+	PeerLink       string `json:"peer_link,omitempty"`
+	PeerLinkReason string `json:"peer_link_reason,omitempty"` // why it isn't LinkUp
+
+	OtherClusterID member.ClusterID `json:"other_cluster_id,omitempty"` // the other cluster that answers at its client URL, if any
+
+	serverName    string // for the certificate at AnsweredAt
+	laterRevision int64  // from a response after the status; 0 = unknown
+	failedTLS     bool   // that is why it is unreachable
+}
+
+// Link is a member's connection to the peer URL of another member.
+type Link struct {
+	To    member.MemberID `json:"to"`
+	State string          `json:"state"` // LinkUp, …
+}
+
+// The states of a link.
+const (
+	LinkUp          = "up"
+	LinkDown        = "down"        // both members may work all the same, if the other one can connect
+	LinkUnconfirmed = "unconfirmed" // no sign of a problem
+)
+
+// LinkSilent is the state of several links of a member if at least one of them drops all packets.
+const LinkSilent = "silent"
+
+// Certificate is the certificate at a member's URL.
+type Certificate struct {
+	NotAfter  time.Time `json:"not_after"`
+	OtherName bool      `json:"other_name,omitempty"` // it isn't valid for the URL's host, but for a name in our settings
+	AutoTLS   bool      `json:"auto_tls,omitempty"`   // it is from --peer-auto-tls, so no member verifies it
+}

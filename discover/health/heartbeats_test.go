@@ -1,0 +1,167 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/scripts/testkit/fake"
+)
+
+// beatingCluster has members whose metrics count heartbeats as etcd's do. m1 is the leader.
+type beatingCluster struct {
+	versions []string
+	silent   []string      // such as "23": m2 gets nothing on its link to m3, but reports it as up
+	down     []string      // these links are reported as down
+	upAfter  time.Duration // if not 0, m2 has just started, and the links that are down come up after this time
+	frozen   int           // the number of a member
+	interval time.Duration // between heartbeats; 0 = etcd's default
+	pages    atomic.Int64
+
+	began  time.Time
+	phases []time.Duration
+}
+
+// start serves the metrics, and returns the rows of an inspection.
+func (c *beatingCluster) start(t *testing.T, r *rand.Rand) (rows Rows) {
+	t.Helper()
+	c.began = time.Now()
+	delay := time.Duration(r.IntN(150)) * time.Millisecond
+	for n, version := range c.versions {
+		address := fmt.Sprintf("m%d:2379", n+1)
+		row := Row{ID: member.MemberID(n + 1), Name: address[:2], Role: RoleVoter, Status: member.Healthy, Serves: true, Leader: n == 0, Version: version, AnsweredAt: "http://" + address}
+		if n+1 == c.frozen {
+			row.Status, row.Serves, row.Problem = member.Unreachable, false, Hangs
+		}
+		rows, c.phases = append(rows, row), append(c.phases, time.Duration(r.Int64N(int64(beat))))
+		(&fake.Member{Metrics: func(w http.ResponseWriter, _ *http.Request) {
+			time.Sleep(delay)
+			fmt.Fprint(w, c.page(n+1))
+			time.Sleep(delay)
+		}}).Serve(t, address)
+	}
+	return rows
+}
+
+// sizes has the bytes that were measured for one heartbeat on both streams, by receiver and sender.
+var sizes = map[string]int{"3.4 3.4": 60, "3.5 3.5": 60, "3.6 3.6": 40, "3.7 3.7": 4, "3.5 3.6": 60, "3.6 3.5": 52, "3.6 3.7": 40, "3.7 3.6": 22}
+
+func (c *beatingCluster) page(n int) string {
+	c.pages.Add(1)
+	age, beats := time.Since(c.began), 0
+	page := fmt.Sprintf("etcd_server_id{server_id=\"%d\"} 1\netcd_server_quota_backend_bytes 1000\n", n)
+	if n == 1 {
+		page += "etcd_server_is_leader 1\n"
+	}
+	if n == 2 && c.upAfter > 0 {
+		page += fmt.Sprintln("process_start_time_seconds", c.began.Unix())
+	}
+	for to := 1; to <= len(c.versions); to++ {
+		link, since := fmt.Sprint(n*10+to), time.Duration(0)
+		if slices.Contains(c.down, link) {
+			since = c.upAfter
+		}
+		if to == n || slices.Contains(c.down, link) && (c.upAfter == 0 || age < c.upAfter) {
+			continue
+		}
+		page += fmt.Sprintf("etcd_network_active_peers{Local=\"%d\",Remote=\"%d\"} 1\n", n, to)
+		if slices.Contains(c.silent, link) || to == c.frozen {
+			continue
+		}
+		interval, phase := max(c.interval, beat), c.phases[to-1]
+		beats += int((age+phase)/interval-(since+phase)/interval) * sizes[c.versions[n-1]+" "+c.versions[to-1]]
+		if n == 1 || to == 1 {
+			page += fmt.Sprintf("etcd_network_peer_received_bytes_total{From=\"%d\"} %d\n", to, age.Milliseconds())
+		}
+	}
+	return page + fmt.Sprintf("etcd_network_peer_received_bytes_total{From=\"0\"} %d\n", beats)
+}
+
+// Whatever the phases of the heartbeats and the round trip are, live links are up, and dead ones aren't.
+func TestHeartbeats(t *testing.T) {
+	all := func(count int, version string) []string { return slices.Repeat([]string{version}, count) }
+	for name, test := range map[string]struct {
+		cluster func() *beatingCluster
+		want    string // the links that aren't up
+	}{
+		"three":           {func() *beatingCluster { return &beatingCluster{versions: all(3, "3.7")} }, ""},
+		"seven":           {func() *beatingCluster { return &beatingCluster{versions: all(7, "3.4")} }, ""},
+		"an upgrade":      {func() *beatingCluster { return &beatingCluster{versions: []string{"3.6", "3.7", "3.7"}} }, ""},
+		"followers apart": {func() *beatingCluster { return &beatingCluster{versions: all(3, "3.6"), silent: []string{"23", "32"}} }, "23 down, 32 down"},
+		"apart in an upgrade": {func() *beatingCluster {
+			return &beatingCluster{versions: []string{"3.6", "3.7", "3.7"}, silent: []string{"23"}}
+		}, "23 down"},
+		"apart in an earlier upgrade": {func() *beatingCluster {
+			return &beatingCluster{versions: []string{"3.5", "3.6", "3.6"}, silent: []string{"23"}}
+		}, "23 down"},
+		"one of several": {func() *beatingCluster { return &beatingCluster{versions: all(4, "3.5"), silent: []string{"23"}} }, "23 silent, 24 silent"},
+		"frozen":         {func() *beatingCluster { return &beatingCluster{versions: all(4, "3.7"), frozen: 4} }, "14 down, 24 down, 34 down"},
+		"reported":       {func() *beatingCluster { return &beatingCluster{versions: all(3, "3.7"), down: []string{"32"}} }, "32 down"},
+		"restarted": {func() *beatingCluster {
+			return &beatingCluster{versions: all(3, "3.7"), down: []string{"32"}, upAfter: 8 * time.Second}
+		}, ""},
+		"restarted with a wrong address": {func() *beatingCluster {
+			return &beatingCluster{versions: all(3, "3.7"), down: []string{"12", "32"}, upAfter: time.Hour}
+		}, "12 down, 32 down"},
+		"slow heartbeats": {func() *beatingCluster { return &beatingCluster{versions: all(3, "3.7"), interval: 3 * beat} }, "m1 uncounted, m2 uncounted, m3 uncounted"},
+		"unknown version": {func() *beatingCluster { return &beatingCluster{versions: all(2, "4.0")} }, "m1 uncounted, m2 uncounted"},
+	} {
+		for seed := range uint64(10) {
+			t.Run(fmt.Sprint(name, seed), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := test.cluster()
+					rows := c.start(t, rand.New(rand.NewPCG(seed, 0)))
+					new(Inspector).readLinks(t.Context(), rows, true)
+					if got, took := notUp(rows), time.Since(c.began); got != test.want || took > settleTime+beat+time.Second {
+						t.Errorf("got %q after %v, want %q", got, took, test.want)
+					}
+				})
+			})
+		}
+	}
+}
+
+func notUp(rows Rows) string {
+	var texts []string
+	for _, m := range rows {
+		if m.Uncounted {
+			texts = append(texts, m.Name+" uncounted")
+		}
+		for _, link := range m.Links {
+			if link.State != LinkUp {
+				texts = append(texts, fmt.Sprintf("%d%d %s", m.ID, link.To, link.State))
+			}
+		}
+	}
+	return strings.Join(texts, ", ")
+}
+
+// A Look reuses a reading for five seconds, unless a member has changed.
+func TestLookIsReused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &beatingCluster{versions: []string{"3.5", "3.5", "3.5"}, down: []string{"13"}}
+		inspected := c.start(t, rand.New(rand.NewPCG(1, 0)))
+		var collector Collector
+		look := func(ctx context.Context, after time.Duration, pages int64) {
+			time.Sleep(after)
+			rows := slices.Clone(inspected)
+			collector.look(ctx, &Inspector{}, rows)
+			if rows[2].PeerLink != LinkDown || rows[2].DBQuota != 1000 || c.pages.Load() != pages {
+				t.Errorf("after %v: %d requests, %+v", time.Since(c.began), c.pages.Load(), rows[2])
+			}
+		}
+		look(t.Context(), 0, 3)
+		look(t.Context(), 4*time.Second, 3)
+		look(t.Context(), time.Second, 6)
+		inspected[1].LeaderID = 3
+		look(t.Context(), 0, 9)
+	})
+}

@@ -1,0 +1,234 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+)
+
+const (
+	inspectTimeout = 20 * time.Second // for a member, however far away it is
+	balancerTries  = 10               // for each other member that advertises the same URL
+)
+
+// Inspector asks the members. The zero value doesn't log in.
+type Inspector struct {
+	remote.Access
+	PeerTLS *tls.Config // for https peer URLs; may be nil
+
+	// ThroughProxy means that the fallbacks are a proxy whose certificates the caller doesn't have. A
+	// failed TLS handshake then says nothing about a member.
+	ThroughProxy bool
+}
+
+// Inspect asks all members at the same time, each at its own client URLs, and returns their status in
+// the same order. It needs no quorum. If a field is unknown, Reason explains why.
+func (i *Inspector) Inspect(ctx context.Context, members []member.Member) Rows {
+	rows := make(Rows, len(members))
+	var all sync.WaitGroup
+	for n, m := range members {
+		all.Go(func() { rows[n] = i.inspect(ctx, m, members) })
+	}
+	all.Wait()
+	for n := range rows {
+		if rows[n].Role == RoleLearner && rows[n].NeedsUser {
+			i.askLearner(ctx, members[n], &rows[n], rows)
+		}
+	}
+	return rows
+}
+
+// inspect asks a member at all its own URLs at the same time, and returns the first answer.
+func (i *Inspector) inspect(ctx context.Context, m member.Member, members []member.Member) Row {
+	row, clientURLs := newRow(m), m.OwnURLs(members)
+	if !m.Started() || len(clientURLs) == 0 {
+		return row
+	}
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	answers, causes := make(chan Row, len(clientURLs)), make([]string, len(clientURLs))
+	problems := make([]Code, len(clientURLs))
+	var all sync.WaitGroup
+	var otherCluster atomic.Uint64
+	var failedTLS atomic.Bool
+	for n, clientURL := range clientURLs {
+		all.Go(func() {
+			asked := row
+			var err error
+			// At a URL of several members, a load balancer decides which one answers.
+			for tries, began := balancerTries*(member.Advertisers(members, clientURL)-1), time.Now(); ; tries-- {
+				err = i.askMember(ctx, clientURL, m, &asked)
+				if !errors.Is(err, remote.ErrOtherMember) || tries <= 0 || time.Since(began) > inspectTimeout/4 {
+					break
+				}
+			}
+			if err == nil {
+				answers <- asked
+				cancel()
+				return
+			}
+			if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok {
+				otherCluster.Store(uint64(wrong.Seen))
+			}
+			if remote.TLSCause(err) != "" {
+				failedTLS.Store(true)
+			}
+			causes[n], problems[n] = remote.Explain(i.Explain, err).Error(), connectionProblem(err)
+			if len(m.ClientURLs) > 1 {
+				causes[n] = clientURL + ": " + causes[n]
+			}
+			if hint := m.URLHint(clientURL, err); hint != "" && m.ID != 0 { // without an ID, the URL isn't from a member list
+				causes[n], problems[n] = causes[n]+": "+hint, ""
+			}
+		})
+	}
+	all.Wait()
+	if len(answers) > 0 {
+		return <-answers
+	}
+	row.Status, row.Reason, row.OtherClusterID = member.Unreachable, strings.Join(causes, "; "), member.ClusterID(otherCluster.Load())
+	row.Problem, row.failedTLS = cmp.Or(problems...), failedTLS.Load()
+	return row
+}
+
+// askMember fills the row with the member's answers at one client URL. An error means that the
+// member can't be reached there.
+func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Member, row *Row) error {
+	asked := time.Now()
+	c, answer, err := i.ImpatientDialer(m.ServerName).Probe(ctx, clientURL)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	row.Version, row.GRPCOnly, row.ClockOffset = answer.Version, answer.Status == 0, clockOffset(answer.Header, asked, time.Now())
+	if to, err := member.ParseURL(clientURL); err == nil && answer.Certificate != nil {
+		row.Certificate = &Certificate{NotAfter: answer.Certificate.NotAfter, OtherName: answer.Certificate.VerifyHostname(to.Hostname()) != nil}
+	}
+	ctx, cancel := context.WithTimeout(ctx, answer.CallsLimit())
+	defer cancel()
+	status, err := c.Status(ctx, clientURL)
+	denied := remote.IsDenied(err)
+	header := (*pb.StatusResponse)(status).GetHeader()
+	if denied {
+		header, err = remote.Header(ctx, c)
+	}
+	switch {
+	case denied && remote.IsLearner(err): // without a token, none of a learner's answers has a header
+		header, err, row.Role = &pb.ResponseHeader{MemberId: uint64(m.ID)}, nil, RoleLearner
+	case err == nil:
+		err = remote.CheckMember(header, m)
+	}
+	if err != nil {
+		return err
+	}
+	row.AnsweredBy, row.AnsweredAt, row.serverName = member.MemberID(header.GetMemberId()), clientURL, m.ServerName
+	row.Revision, row.Auth = header.GetRevision(), denied
+	if !denied {
+		if status.Leader != 0 {
+			row.read(ctx, c)
+		}
+		row.fill(status)
+		return nil
+	}
+	row.read(ctx, c)
+	if row.Role == RoleLearner { // see askLearner
+		row.logInFailed(remote.ErrNeedsUser)
+		return nil
+	}
+	// Log in after the read, because without a quorum a login blocks until the time limit.
+	asUser, err := remote.LogIn(ctx, c, i.Username, i.Password)
+	if err == nil {
+		status, err = c.Status(asUser, clientURL)
+	}
+	if err != nil {
+		row.logInFailed(err)
+		return nil
+	}
+	row.fill(status)
+	row.laterRevision = 0 // the read was earlier
+	return nil
+}
+
+// askLearner gets the status of a learner that requires a user. A learner refuses logins, but accepts the token
+// of a voter (server/etcdserver/api/v3rpc/interceptor.go).
+func (i *Inspector) askLearner(ctx context.Context, m member.Member, row *Row, all Rows) {
+	voters := all.Voters().Serving()
+	if i.Username == "" || len(voters) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
+	defer cancel()
+	if row.Serves {
+		row.Reason = ""
+	}
+	status, err := i.statusWithToken(ctx, &voters[0], row)
+	if err == nil {
+		err = remote.CheckMember(status.Header, m)
+	}
+	if err != nil {
+		row.logInFailed(err)
+		return
+	}
+	row.NeedsUser = false
+	row.fill(status)
+}
+
+// statusWithToken logs in at one member, and gets the status of another.
+func (i *Inspector) statusWithToken(ctx context.Context, at, of *Row) (*clientv3.StatusResponse, error) {
+	issuer, err := i.Dialer(at.serverName).Connect(ctx, at.AnsweredAt)
+	if err != nil {
+		return nil, err
+	}
+	defer issuer.Close()
+	asUser, err := remote.LogIn(ctx, issuer, i.Username, i.Password)
+	if err != nil {
+		return nil, err
+	}
+	c, err := i.Dialer(of.serverName).Connect(ctx, of.AnsweredAt)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	return c.Status(asUser, of.AnsweredAt)
+}
+
+// logInFailed records why the member's status is unknown.
+func (r *Row) logInFailed(err error) {
+	r.NeedsUser = remote.IsDenied(err) || errors.Is(err, rpctypes.ErrAuthFailed)
+	r.Reason = cmp.Or(r.Reason, remote.Cause(err))
+}
+
+// read reads a key, like `etcdctl endpoint health` (etcdctl/ctlv3/command/ep_command.go). For a voter, this
+// needs a quorum and all the data. It also works during an alarm.
+func (r *Row) read(ctx context.Context, c *clientv3.Client) {
+	var options []clientv3.OpOption
+	if r.Role == RoleLearner { // learners don't serve linearizable reads
+		ctx, options = clientv3.WithRequireLeader(ctx), append(options, clientv3.WithSerializable())
+	}
+	answer, err := c.Get(ctx, "health", options...)
+	r.Status, r.laterRevision = member.Unhealthy, (*pb.RangeResponse)(answer).GetHeader().GetRevision()
+	switch {
+	// etcd checks the permission only after it has confirmed the quorum (Range in
+	// server/etcdserver/v3_server.go).
+	case err == nil || remote.IsDenied(err):
+		r.Status, r.Serves, r.Auth = member.Healthy, true, r.Auth || err != nil
+	case errors.Is(err, rpctypes.ErrNoLeader):
+		r.Problem, r.Reason = NoLeader, noLeader
+	case errors.Is(err, remote.ErrNoResponse):
+		r.Problem, r.Reason = Slow, err.Error()+" to a read that needs a quorum"
+	default:
+		r.Reason = remote.Cause(err)
+	}
+}

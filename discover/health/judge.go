@@ -1,0 +1,291 @@
+package health
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+)
+
+const (
+	// mostBehind is how many entries a member may lack. With more, etcd refuses new writes at that member
+	// (maxGapBetweenApplyAndCommitIndex in server/etcdserver/v3_server.go).
+	mostBehind = 5000
+	// refusalCounts is how long a client's refused write proves that the database is full.
+	refusalCounts = time.Minute
+)
+
+// State is the state of a cluster.
+type State string
+
+// The states.
+const (
+	Good     State = "good"     // there are at most warnings
+	Degraded State = "degraded" // writes work, but there are problems, or most members couldn't be asked
+	Failing  State = "failing"  // writes fail
+)
+
+// Verdict is what follows from the evidence. Learners don't count in its numbers.
+type Verdict struct {
+	State State `json:"state"`
+	member.Tally
+	CutOff      int `json:"cut_off,omitempty"`     // healthy voters that the leader can't reach at their peer URLs
+	Unconfirmed int `json:"unconfirmed,omitempty"` // healthy voters for which that is unknown
+	Survives    int `json:"survives"`              // writes are known to survive the loss of any this many voters
+
+	Problems  member.Array[Problem]   `json:"problems"`
+	Unchecked member.Array[Unchecked] `json:"-"`
+	Members   Rows                    `json:"-"` // sorted by name
+	Halves    []Rows                  `json:"-"` // if the cluster is split: the voters of each half, ours first
+
+	Sentences
+
+	evidence Evidence
+}
+
+// Judge returns the verdict about a cluster. It does no I/O, and doesn't read the clock.
+func Judge(e Evidence) *Verdict {
+	v := &Verdict{evidence: e, Members: e.Members.sorted()}
+	for n := range v.Members {
+		v.Members[n].Name = remote.Printable(v.Members[n].Name)
+	}
+	v.findHalves()
+	v.count()
+	v.findAlarms()
+	v.findMemberProblems()
+	v.findLinkProblems()
+	v.findWarnings()
+	v.Unchecked = v.unchecked(v.Members.Answering(), v.Members.Voters().Serving())
+
+	switch {
+	case len(v.Members.Voters().Serving().Without(v.With(OtherHalf)...)) == 0 || v.HasAlarm(): // one voter's read proves a quorum
+		v.State = Failing
+	case e.Limit != NoLimit || slices.ContainsFunc(v.Problems, func(p Problem) bool { return !p.Warning }):
+		v.State = Degraded
+	default:
+		v.State = Good
+	}
+	if v.Writes() && e.Depth != Glance && !v.Has(Split) {
+		v.Survives = v.survives(v.isLinked)
+	}
+	v.explain()
+	return v
+}
+
+// objection returns why the cluster can't rely on a member, or "". This is where a member is judged.
+func (v *Verdict) objection(m *Row) Code {
+	switch {
+	case v.isInOtherHalf(m):
+		return OtherHalf
+	case m.Status == member.Unstarted:
+		return Unstarted
+	case !m.Serves: // a read needs a leader and all the data; an alarm isn't the fault of those that report it
+		return cmp.Or(m.Problem, Unusable)
+	case v.hasWrongData(m):
+		return DataDiffers
+	case v.behind(m) > mostBehind:
+		return Behind
+	case v.hasExpired(m):
+		return PeerExpired
+	}
+	return ""
+}
+
+// hasWrongData reports whether a member's data differs from the others'. If the revisions don't show that, it believes
+// the alarm CORRUPT, as long as that names a minority. A leader with wrong data names all others (etcd-io/etcd#14849).
+func (v *Verdict) hasWrongData(m *Row) bool {
+	if slices.ContainsFunc(v.Members, func(other Row) bool { return other.Problem == DataDiffers }) {
+		return m.Problem == DataDiffers
+	}
+	named := v.With(Corrupt)
+	return named.Has(m) && v.IsMinority(named)
+}
+
+// behind returns how many of the leader's entries a member hasn't applied, or 0 if that is unknown.
+func (v *Verdict) behind(m *Row) int64 {
+	if leader := v.Members.Leader(); leader != nil && m.RaftAppliedIndex != 0 {
+		return int64(leader.RaftIndex) - int64(m.RaftAppliedIndex)
+	}
+	return 0
+}
+
+// hasExpired reports whether the other members would refuse a member's peer certificate. Open connections stay.
+func (v *Verdict) hasExpired(m *Row) bool {
+	return len(v.Members) > 1 && m.PeerCertificate.endsBefore(v.evidence.At)
+}
+
+// link returns the state of one member's link to another, or "" if there is no evidence.
+func (v *Verdict) link(from, to *Row) string {
+	if state := from.link(to.ID); state != "" || to.PeerLink != LinkDown {
+		return state
+	}
+	return LinkDown // what keeps the leader out probably keeps the others out, too
+}
+
+// findHalves sets Halves if members with this cluster ID follow different leaders, and all of them serve.
+func (v *Verdict) findHalves() {
+	ours := v.Members.Voters().Where(func(m *Row) bool { return !v.isInOtherHalf(m) })
+	v.Halves = ours.byLeader()
+	if len(v.Halves) < 2 {
+		v.Halves = []Rows{ours}
+	}
+	for _, half := range v.evidence.Halves {
+		var others Rows
+		for _, m := range half.Members {
+			m.Name = remote.Printable(m.Name)
+			others = append(others, newRow(m))
+		}
+		if half.Answers || slices.ContainsFunc(v.Members.Serving(), func(m Row) bool { return others.Has(&m) }) {
+			v.Halves = append(v.Halves, others.sorted())
+		}
+	}
+	if len(v.Halves) < 2 {
+		v.Halves = nil
+		return
+	}
+	v.add(Split, slices.Concat(v.Halves...)...)
+	for n := range v.Members { // these follow from the split, and fixing them would join the halves
+		m := &v.Members[n]
+		m.PeerLink, m.PeerLinkReason = "", ""
+		if m.Status == member.Healthy {
+			m.Since = nil
+		}
+		if m.Problem == DataDiffers {
+			m.Problem = ""
+		}
+	}
+}
+
+// isInOtherHalf reports whether a member has been seen in another half than ours, even if that is down now.
+func (v *Verdict) isInOtherHalf(m *Row) bool {
+	return slices.ContainsFunc(v.evidence.Halves, func(half member.Half) bool {
+		return half.Has(member.Member{ID: m.ID, ClientURLs: m.ClientURLs})
+	}) || len(v.Halves) > 1 && slices.Concat(v.Halves[1:]...).Has(m)
+}
+
+// count counts the voters.
+func (v *Verdict) count() {
+	voters := v.Members.Voters()
+	for _, m := range voters {
+		v.Add(m.Status)
+		switch {
+		case m.Status != member.Healthy:
+		case m.PeerLink == LinkDown:
+			v.CutOff++
+		case m.PeerLink == LinkUnconfirmed:
+			v.Unconfirmed++
+		}
+	}
+	if v.Voters > 0 && len(voters.Serving()) == 0 && v.Answering < v.Quorum() {
+		v.add(NoQuorum, voters.Without(voters.Answering()...)...)
+	}
+}
+
+// findAlarms adds the cluster's alarms. If auth hides them, the proxy may have seen a write fail.
+func (v *Verdict) findAlarms() {
+	if named, isActive := v.Members.alarm(alarmCorrupt); isActive {
+		v.add(Corrupt, named...)
+	}
+	named, isActive := v.Members.alarm(alarmNoSpace)
+	areHidden := v.Healthy > 0 && !slices.ContainsFunc(v.Members, func(m Row) bool { return m.DBSize != DBSizeUnknown })
+	if at := v.evidence.RefusedAsFull; isActive || areHidden && at != nil && v.evidence.At.Sub(*at) < refusalCounts {
+		v.add(Full, named...)
+	}
+}
+
+// findMemberProblems adds a problem for each kind of objection.
+func (v *Verdict) findMemberProblems() {
+	for _, p := range v.objections(v.Members) {
+		p.Warning = p.Code == Behind // it has served a read, so it was only asked earlier than the leader, or is catching up
+		v.Problems = append(v.Problems, p)
+	}
+}
+
+// objections groups members by the objections to them.
+func (v *Verdict) objections(members Rows) (problems []Problem) {
+	rest := members.Where(func(m *Row) bool { return v.objection(m) != "" })
+	for len(rest) > 0 {
+		code := v.objection(&rest[0])
+		same := rest.Where(func(m *Row) bool { return v.objection(m) == code })
+		problems, rest = append(problems, newProblem(code, same...)), rest.Without(same...)
+	}
+	return problems
+}
+
+// findLinkProblems adds the links that are down although both members serve.
+func (v *Verdict) findLinkProblems() {
+	if v.Has(Split) {
+		return
+	}
+	serving := v.Members.Serving()
+	cutOff := serving.Where(func(m *Row) bool { return m.PeerLink == LinkDown })
+	if len(cutOff) > 0 {
+		v.add(CutOff, cutOff...)
+	}
+	for _, p := range v.linkProblems(serving.Voters()) {
+		if p.Code == Silent || p.Code == Unlinked && !cutOff.Has(&p.Members[1]) {
+			v.Problems = append(v.Problems, p)
+		}
+	}
+}
+
+// linkProblems returns a problem for each link between these members that is known not to be up.
+func (v *Verdict) linkProblems(members Rows) (problems []Problem) {
+	for _, from := range members {
+		silent := Rows{from}
+		for _, to := range members.Without(from) {
+			switch v.link(&from, &to) {
+			case LinkDown:
+				problems = append(problems, newProblem(Unlinked, from, to))
+			case LinkUnconfirmed:
+				problems = append(problems, newProblem(Unsettled, from, to))
+			case LinkSilent:
+				silent = append(silent, to)
+			}
+		}
+		if len(silent) > 1 {
+			problems = append(problems, newProblem(Silent, silent...))
+		}
+	}
+	return problems
+}
+
+func (v *Verdict) add(code Code, members ...Row) {
+	v.Problems = append(v.Problems, newProblem(code, members...))
+}
+
+// Writes reports whether the cluster accepts writes.
+func (v *Verdict) Writes() bool { return v.State == Good || v.State == Degraded }
+
+// IsMinority reports whether there are some members, and the voters that are left without them are a quorum.
+func (v *Verdict) IsMinority(members Rows) bool {
+	return len(members) > 0 && v.Voters-len(members.Voters()) >= v.Quorum()
+}
+
+// Expired returns the members whose peer certificates have expired, also if that is why they don't serve.
+func (v *Verdict) Expired() Rows { return v.Members.Where(v.hasExpired) }
+
+// HasAlarm reports whether the cluster has an alarm.
+func (v *Verdict) HasAlarm() bool { return v.Has(Full) || v.Has(Corrupt) }
+
+// Has reports whether there is a problem with this code.
+func (v *Verdict) Has(code Code) bool { return len(v.Only(code)) > 0 }
+
+// Only returns the problems with this code.
+func (v *Verdict) Only(code Code) []Problem { return only(v.Problems, code) }
+
+func only(problems []Problem, codes ...Code) []Problem {
+	return slices.DeleteFunc(slices.Clone(problems), func(p Problem) bool { return !slices.Contains(codes, p.Code) })
+}
+
+// With returns the members that the problems with this code concern.
+func (v *Verdict) With(code Code) Rows { return concerned(v.Only(code)) }
+
+func concerned(problems []Problem) (members Rows) {
+	for _, p := range problems {
+		members = append(members, p.Members.Without(members...)...)
+	}
+	return members
+}

@@ -1,0 +1,169 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+)
+
+const (
+	glanceInterval = time.Minute     // between two requests for metrics, which are expensive for the leader
+	linkSettles    = 5 * time.Second // after a member's start, its link may be in either state; see remote.Metrics.Link
+)
+
+// leaderLinks knows which members the leader can reach at their peer URLs. It gets the leader's metrics at most
+// once a minute, even if that fails. The zero value is ready for concurrent use.
+type leaderLinks struct {
+	mu       sync.Mutex
+	last     leaderReading
+	troubled map[member.MemberID]time.Time // when members were last seen down or starting, since shortly before the last reading
+}
+
+// leaderReading is the result of one request for the leader's metrics.
+type leaderReading struct {
+	at      time.Time
+	leader  Row // with its links and its quota
+	members Rows
+	err     error
+}
+
+// mark sets PeerLink and PeerLinkReason for the serving members other than the leader.
+func (l *leaderLinks) mark(ctx context.Context, inspector *Inspector, rows Rows) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.noteTrouble(rows)
+	leader := rows.Leader()
+	for n := range rows {
+		row := &rows[n]
+		if len(rows) == 1 || row == leader || !row.Serves {
+			continue
+		}
+		if time.Since(l.last.at) >= glanceInterval {
+			if why := whyUnreadable(leader, rows, ""); why != "" {
+				row.setPeerLink(LinkUnconfirmed, why)
+				continue
+			}
+			l.read(ctx, inspector, leader, rows)
+		}
+		l.apply(row, leader)
+	}
+	if was := rows.ByID(l.last.leader.ID); was != nil && was.Serves && l.troubled[was.ID].IsZero() {
+		was.DBQuota = cmp.Or(was.DBQuota, l.last.leader.DBQuota)
+	}
+}
+
+// remember replaces the last reading with a deeper one. leader may be nil.
+func (l *leaderLinks) remember(leader *Row, rows Rows) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if leader != nil && len(leader.Links) > 0 {
+		l.last, l.troubled = leaderReading{at: time.Now(), leader: *leader, members: slices.Clone(rows)}, nil
+	}
+	l.noteTrouble(rows)
+}
+
+func (l *leaderLinks) noteTrouble(rows Rows) {
+	if l.troubled == nil {
+		l.troubled = map[member.MemberID]time.Time{}
+	}
+	for _, row := range rows {
+		if !row.Serves {
+			l.troubled[row.ID] = time.Now()
+		}
+	}
+}
+
+// whyUnreadable returns why it is useless to request the leader's metrics, or otherwise.
+func whyUnreadable(leader *Row, rows Rows, otherwise string) string {
+	switch {
+	case leader == nil && slices.ContainsFunc(rows, func(r Row) bool { return r.NeedsUser }):
+		return "without a user, the leader is unknown"
+	case leader == nil:
+		return "the leader is unknown, or can't be reached from here"
+	case leader.ID == 0:
+		return "the member list is unknown"
+	case leader.GRPCOnly:
+		return "the leader's client URL serves no /metrics"
+	}
+	return otherwise
+}
+
+// read replaces the last reading.
+func (l *leaderLinks) read(ctx context.Context, inspector *Inspector, leader *Row, rows Rows) {
+	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
+	defer cancel()
+	maps.DeleteFunc(l.troubled, func(_ member.MemberID, at time.Time) bool { return time.Since(at) > linkSettles })
+	r := inspector.readMetricsOf(ctx, leader)
+	l.last = leaderReading{at: r.asked, leader: *leader, members: slices.Clone(rows), err: r.err}
+	if errors.Is(r.err, remote.ErrOtherMember) {
+		l.last.err = errors.New("another server answered at its URL")
+	}
+	if r.err != nil {
+		return
+	}
+	l.last.leader.Links, l.last.leader.DBQuota = reportedLinks(leader, rows, r.Metrics), r.Quota()
+
+	// A link is also down if the member has stopped since it was inspected.
+	var suspects []member.Member
+	for _, row := range rows.Serving() {
+		if l.last.leader.link(row.ID) == LinkDown {
+			suspects = append(suspects, member.Member{ID: row.ID, Name: row.Name, IsLearner: row.Role == RoleLearner, ClientURLs: []string{row.AnsweredAt}, ServerName: row.serverName})
+		}
+	}
+	l.noteTrouble(inspector.Inspect(ctx, suspects))
+}
+
+// apply sets what the last reading says about a serving member. leader is nil if it is unknown now.
+func (l *leaderLinks) apply(row, leader *Row) {
+	last := &l.last
+	age := ""
+	if since := time.Since(last.at).Truncate(time.Second); since > 0 {
+		age = fmt.Sprintf(" (asked %v ago, and at most once a minute)", since)
+	}
+	var reason string
+	switch then := last.members.ByID(row.ID); {
+	case last.err != nil:
+		reason = fmt.Sprintf("can't read the metrics of %s: %v", last.leader.Name, last.err)
+	case leader != nil && leader.ID != last.leader.ID:
+		reason = "the leader has changed"
+	case row.ID == last.leader.ID:
+		return
+	case then == nil:
+		reason = "it is new"
+	case !l.troubled[row.ID].IsZero():
+		reason = "it was down or starting"
+	case !slices.Equal(row.PeerURLs, then.PeerURLs):
+		reason = "its peer URL has changed"
+	default:
+		row.setPeerLink(last.leader.link(row.ID), age)
+		return
+	}
+	row.setPeerLink(LinkUnconfirmed, reason+age)
+}
+
+// setPeerLink sets the state of the leader's link to the member. detail is the age of the reading, or why the link
+// is unconfirmed.
+func (r *Row) setPeerLink(state, detail string) {
+	switch state {
+	case LinkUp:
+		r.PeerLink, r.PeerLinkReason = LinkUp, ""
+	case LinkDown, LinkSilent: // the leader's links are counted one by one, so all its suspects are down
+		r.PeerLink = LinkDown
+		r.PeerLinkReason = fmt.Sprintf("the leader can't reach it at %s%s. Open port %s in the firewall, or correct a wrong peer URL: etcdctl member update %s --peer-urls URL",
+			strings.Join(r.PeerURLs, ", "), detail, peerPorts(Rows{*r}), r.ID)
+	default:
+		if detail == "" || detail[0] == ' ' {
+			detail = "one of them has just started" + detail
+		}
+		r.PeerLink, r.PeerLinkReason = LinkUnconfirmed, "not confirmed that the leader can reach it: "+detail
+	}
+}

@@ -1,0 +1,177 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+)
+
+const (
+	// settleTime is how long after a member's start a link may be down for no other reason.
+	settleTime = 15 * time.Second
+	// silenceTime is how long to wait for the heartbeats of a link that etcd reports as up. The proof takes longer
+	// in a large cluster.
+	silenceTime = 10 * time.Second
+)
+
+// reading is the result of one request for a member's metrics.
+type reading struct {
+	asked, answered time.Time
+	remote.Metrics
+	err error
+}
+
+// listener finds out the states of the links from the members' metrics.
+type listener struct {
+	rows     Rows
+	readings map[member.MemberID][]reading // of the members that offer metrics, the latest last
+}
+
+// readLinks sets the links of the rows, and what else only the metrics have. It reads them once or, with
+// forHeartbeats, until all links between serving members are confirmed or down. It returns the leader, or nil.
+func (i *Inspector) readLinks(ctx context.Context, rows Rows, forHeartbeats bool) (leader *Row) {
+	l := &listener{rows: rows, readings: map[member.MemberID][]reading{}}
+	forHeartbeats = forHeartbeats && len(rows.Serving()) > 1
+	for began, round := time.Now(), 0; ctx.Err() == nil; round++ {
+		asked := time.Now()
+		l.read(ctx, i, round == 0)
+		if !forHeartbeats {
+			l.setLinks(l.reported)
+			break
+		}
+		isPatient := time.Since(began) < min(max(silenceTime, time.Duration(len(rows)+2)*beat), settleTime)
+		l.setLinks(func(from *Row) []Link { return l.heard(from, isPatient) })
+		if len(l.readings) == 0 || round >= 2 && (l.isSettled() || time.Since(began) >= settleTime) {
+			break
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Until(asked.Add(readingInterval(time.Since(asked))))):
+		}
+	}
+	return l.finish()
+}
+
+// read adds a reading of each member. The first time, it finds out which members offer metrics.
+func (l *listener) read(ctx context.Context, i *Inspector, isFirst bool) {
+	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
+	defer cancel()
+	results := make([]*reading, len(l.rows))
+	var all sync.WaitGroup
+	for n, row := range l.rows {
+		if isFirst && row.Answers() && row.ID != 0 && !row.GRPCOnly || len(l.readings[row.ID]) > 0 {
+			all.Go(func() { results[n] = new(i.readMetricsOf(ctx, &row)) })
+		}
+	}
+	all.Wait()
+	for n, r := range results {
+		if r != nil && (!isFirst || !errors.Is(r.err, remote.ErrNoMetrics) && !errors.Is(r.err, remote.ErrOtherMember)) {
+			l.readings[l.rows[n].ID] = append(l.readings[l.rows[n].ID], *r)
+		}
+	}
+}
+
+func (i *Inspector) readMetricsOf(ctx context.Context, row *Row) reading {
+	r := reading{asked: time.Now()}
+	r.Metrics, r.err = i.ImpatientDialer(row.serverName).Metrics(ctx, row.ID, row.AnsweredAt)
+	r.answered = time.Now()
+	return r
+}
+
+// latest returns a member's last reading. It is empty if the member offers no metrics.
+func (l *listener) latest(id member.MemberID) reading {
+	if all := l.readings[id]; len(all) > 0 {
+		return all[len(all)-1]
+	}
+	return reading{}
+}
+
+// setLinks sets the links of each member that offers metrics.
+func (l *listener) setLinks(linksOf func(from *Row) []Link) {
+	for n := range l.rows {
+		from := &l.rows[n]
+		switch last := l.latest(from.ID); {
+		case last.err != nil:
+			from.Links = unconfirmedLinks(from, l.rows)
+		case last.Metrics != nil:
+			from.Links = linksOf(from)
+		}
+		for k, link := range from.Links {
+			if link.State != LinkUp && (l.isStarting(from) || l.isStarting(l.rows.ByID(link.To))) {
+				from.Links[k].State = LinkUnconfirmed
+			}
+		}
+	}
+}
+
+// isStarting reports whether a member has just started, or has stopped answering since it was inspected.
+func (l *listener) isStarting(m *Row) bool {
+	last := l.latest(m.ID)
+	age := last.answered.Add(time.Duration(m.ClockOffset) * time.Second).Sub(last.Started())
+	return last.err != nil || last.Metrics != nil && age < settleTime
+}
+
+// reported returns a member's links as etcd reports them. One that drops all packets stays up for minutes.
+func (l *listener) reported(from *Row) []Link {
+	return reportedLinks(from, l.rows, l.latest(from.ID).Metrics)
+}
+
+func reportedLinks(from *Row, all Rows, metrics remote.Metrics) []Link {
+	links := unconfirmedLinks(from, all)
+	for n, link := range links {
+		links[n].State = LinkDown
+		if isUp, _ := metrics.Link(from.ID, link.To); isUp {
+			links[n].State = LinkUp
+		}
+	}
+	return links
+}
+
+func unconfirmedLinks(from *Row, all Rows) (links []Link) {
+	for _, to := range all {
+		if to.ID != from.ID && to.ID != 0 {
+			links = append(links, Link{to.ID, LinkUnconfirmed})
+		}
+	}
+	return links
+}
+
+// isSettled reports whether no link from a serving voter to a serving member is unconfirmed.
+func (l *listener) isSettled() bool {
+	serving := l.rows.Serving()
+	return !slices.ContainsFunc(serving.Voters(), func(from Row) bool {
+		return slices.ContainsFunc(serving, func(to Row) bool { return from.link(to.ID) == LinkUnconfirmed })
+	})
+}
+
+// finish adds the quotas and the leader's links to the rows, and returns the leader, or nil.
+func (l *listener) finish() (leader *Row) {
+	leaders := l.rows.Serving().Where(func(m *Row) bool { return l.latest(m.ID).IsLeader() })
+	for n := range l.rows {
+		row := &l.rows[n]
+		if row.DBQuota == 0 { // the status only has it since etcd 3.6.6
+			row.DBQuota = l.latest(row.ID).Quota()
+		}
+		if row.NeedsUser && len(leaders) > 1 && leaders.Has(row) {
+			row.LeaderID = row.ID
+		}
+	}
+	if leader = l.rows.Leader(); leader == nil && len(leaders) > 0 { // without a user, only the metrics name it
+		leader = l.rows.ByID(leaders[0].ID)
+	}
+	for n := range l.rows {
+		switch row := &l.rows[n]; {
+		case len(l.rows) == 1 || row == leader || !row.Serves:
+		case leader == nil || len(leader.Links) == 0:
+			row.setPeerLink(LinkUnconfirmed, whyUnreadable(leader, l.rows, "the leader's client URL serves no /metrics"))
+		default:
+			row.setPeerLink(leader.link(row.ID), "")
+		}
+	}
+	return leader
+}

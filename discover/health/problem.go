@@ -1,0 +1,100 @@
+package health
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"syscall"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+)
+
+// Problem is something that is wrong with the cluster, or will be.
+type Problem struct {
+	Code    Code                 `json:"code"`
+	Names   member.Array[string] `json:"members"`           // of the members that it concerns
+	Warning bool                 `json:"warning,omitempty"` // nothing fails because of it yet
+	Members Rows                 `json:"-"`
+}
+
+func newProblem(code Code, members ...Row) Problem {
+	return Problem{Code: code, Names: Rows(members).names(), Members: members}
+}
+
+// Code is the kind of a problem. It decides what an operator is told.
+type Code string
+
+// The problems that show in a member's answers. Row.Problem is one of them.
+const (
+	Stopped        Code = "stopped"         // its machine refuses connections
+	NoConnection   Code = "no_connection"   // its machine doesn't answer
+	Hangs          Code = "hangs"           // its machine accepts connections, but the process doesn't answer
+	ItsCertificate Code = "its_certificate" // we refuse its certificate
+	OurCertificate Code = "our_certificate" // it refuses ours
+	NoLeader       Code = "no_leader"
+	Slow           Code = "slow"         // it has a leader, but doesn't answer a linearizable read in time
+	Full           Code = "full"         // alarm NOSPACE; a Problem concerns the members that raised it
+	Corrupt        Code = "corrupt"      // alarm CORRUPT; a Problem concerns the members that it names
+	DataDiffers    Code = "data_differs" // see differing
+)
+
+// The problems that only Judge finds.
+const (
+	Split       Code = "split"       // several clusters have this ID, and each has a leader
+	OtherHalf   Code = "other_half"  // its data is that of another half of a split cluster
+	NoQuorum    Code = "no_quorum"   // too few voters answer
+	Unstarted   Code = "unstarted"   // it was added, but has never started
+	Unusable    Code = "unusable"    // it doesn't serve for another reason, which is Row.Reason
+	Behind      Code = "behind"      // it hasn't applied many entries of the log
+	CutOff      Code = "cut_off"     // the leader can't reach it
+	Unlinked    Code = "link_down"   // the first member can't reach the second
+	Silent      Code = "link_silent" // the first member gets no heartbeats from at least one of the others
+	PeerExpired Code = "peer_certificate_expired"
+
+	NearlyFull   Code = "nearly_full"
+	WrongClock   Code = "wrong_clock"
+	OurClock     Code = "our_clock" // all members' clocks differ from this machine's in the same way
+	Expires      Code = "certificate_expires"
+	PeerExpires  Code = "peer_certificate_expires"
+	LeftBehind   Code = "left_behind"    // this machine's member doesn't serve, and another cluster answers
+	OtherPeerURL Code = "other_peer_url" // this machine's member doesn't use the peer URL in the member list
+
+	// These only prevent a member from stopping or leaving.
+	TooFewVoters Code = "too_few_voters"
+	Unsettled    Code = "link_unconfirmed" // the link from the first member to the second may be down
+	CannotReturn Code = "cannot_return"    // these members' peer certificates have expired
+)
+
+// connectionProblem returns the problem of a member that can't be asked because of err, or "".
+func connectionProblem(err error) Code {
+	switch tls := remote.TLSCause(err); {
+	case strings.HasPrefix(tls, "TLS handshake rejected") && strings.Contains(tls, "certificate"):
+		return OurCertificate
+	case strings.Contains(tls, "certificate"):
+		return ItsCertificate
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return Stopped
+	case errors.Is(err, remote.ErrNoConnection), errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+		return NoConnection
+	case errors.Is(err, remote.ErrNoResponse), errors.Is(err, remote.ErrNoHandshake):
+		return Hangs
+	}
+	return ""
+}
+
+// clockTolerance is the difference at which etcd warns about another member's clock
+// (server/etcdserver/api/rafthttp/probing_status.go).
+const clockTolerance = time.Second
+
+// clockOffset returns how many seconds a member's clock is ahead of ours, from the Date of a response that
+// was made between two of our times. It returns 0 unless the difference is certainly above clockTolerance.
+func clockOffset(header http.Header, asked, answered time.Time) int64 {
+	earliest, err := http.ParseTime(header.Get("Date"))
+	latest := earliest.Add(time.Second) // Date has no fractions
+	if err != nil || earliest.Sub(answered) <= clockTolerance && asked.Sub(latest) <= clockTolerance {
+		return 0
+	}
+	return earliest.Unix() - answered.Unix()
+}

@@ -1,0 +1,132 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+
+	"etcdops/discover/member"
+)
+
+// Rows are the evidence about several members.
+type Rows []Row
+
+// Where returns the members for which is returns true.
+func (rs Rows) Where(is func(*Row) bool) Rows {
+	return slices.DeleteFunc(slices.Clone(rs), func(m Row) bool { return !is(&m) })
+}
+
+// Voters returns the members that aren't learners.
+func (rs Rows) Voters() Rows { return rs.Where(func(m *Row) bool { return m.Role == RoleVoter }) }
+
+// Answering returns the members that have answered.
+func (rs Rows) Answering() Rows { return rs.Where((*Row).Answers) }
+
+// Serving returns the members that have served a read.
+func (rs Rows) Serving() Rows { return rs.Where(func(m *Row) bool { return m.Serves }) }
+
+// Without returns the other members.
+func (rs Rows) Without(others ...Row) Rows {
+	return rs.Where(func(m *Row) bool { return !Rows(others).Has(m) })
+}
+
+// Has reports whether m is one of the members.
+func (rs Rows) Has(m *Row) bool { return slices.ContainsFunc(rs, m.is) }
+
+// ByID returns the member with an ID, or nil.
+func (rs Rows) ByID(id member.MemberID) *Row {
+	if n := slices.IndexFunc(rs, func(m Row) bool { return m.ID == id && id != 0 }); n >= 0 {
+		return &rs[n]
+	}
+	return nil
+}
+
+// Leader returns the leader of the latest term, or nil.
+func (rs Rows) Leader() (leader *Row) {
+	for n, row := range rs {
+		if row.Leader && (leader == nil || row.RaftTerm > leader.RaftTerm) {
+			leader = &rs[n]
+		}
+	}
+	return leader
+}
+
+// byLeader returns a group for each leader that serving voters name, the largest first.
+func (rs Rows) byLeader() (groups []Rows) {
+	rest := rs.Voters().Serving().Where(func(m *Row) bool { return m.LeaderID != 0 })
+	for len(rest) > 0 {
+		group := rest.Where(func(m *Row) bool { return m.LeaderID == rest[0].LeaderID })
+		groups, rest = append(groups, group), rest.Without(group...)
+	}
+	slices.SortStableFunc(groups, func(a, b Rows) int { return len(b) - len(a) })
+	return groups
+}
+
+// alarm reports whether the cluster has an alarm of a kind, and returns the members that it names. One that isn't
+// among the rows has its ID as its name. A member that doesn't serve may have missed that an alarm was disarmed, so
+// it only counts if none serves.
+func (rs Rows) alarm(kind string) (named Rows, isActive bool) {
+	witnesses := rs.Voters().Serving()
+	if len(witnesses) == 0 {
+		witnesses = rs
+	}
+	for _, witness := range witnesses {
+		for _, alarm := range witness.Alarms {
+			text, isKind := strings.CutPrefix(alarm, kind)
+			isActive = isActive || isKind
+			var id member.MemberID
+			if !isKind || id.UnmarshalText([]byte(strings.TrimSpace(text))) != nil || id == 0 || named.ByID(id) != nil {
+				continue
+			}
+			if m := rs.ByID(id); m != nil {
+				named = append(named, *m)
+			} else {
+				named = append(named, Row{ID: id, Name: "member " + id.String()})
+			}
+		}
+	}
+	return named.sorted(), isActive
+}
+
+// sorted returns a copy that is sorted by name.
+func (rs Rows) sorted() Rows {
+	return slices.SortedStableFunc(slices.Values(rs), func(a, b Row) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// Names returns the names for a sentence, such as "m1, m2 or m3" for the word "or".
+func (rs Rows) Names(word string) string { return english.WordSeries(rs.names(), word) }
+
+func (rs Rows) names() (names []string) {
+	for _, m := range rs {
+		names = append(names, m.Name)
+	}
+	return names
+}
+
+// Answers reports whether the member has answered.
+func (r *Row) Answers() bool { return r.Status == member.Healthy || r.Status == member.Unhealthy }
+
+// is reports whether both rows are about the same member. Without the member list, the IDs are 0 and the names
+// are addresses. In a split cluster, members on different machines may have the same ID.
+func (r *Row) is(other Row) bool {
+	return r.ID == other.ID && r.Name == other.Name && slices.Equal(r.ClientURLs, other.ClientURLs)
+}
+
+// link returns the state of the member's link to another one, or "" if it is unknown.
+func (r *Row) link(to member.MemberID) string {
+	if n := slices.IndexFunc(r.Links, func(l Link) bool { return l.To == to }); n >= 0 {
+		return r.Links[n].State
+	}
+	return ""
+}
+
+// MinorOf returns a number for the major and minor version, such as 3005 for 3.5.35, or 0 if it is unknown.
+func MinorOf(version string) int {
+	var major, minor int
+	if n, _ := fmt.Sscanf(version, "%d.%d", &major, &minor); n < 2 {
+		return 0
+	}
+	return major*1000 + minor
+}

@@ -1,0 +1,92 @@
+package health
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+)
+
+// newRow returns what the member list says about a member.
+func newRow(m member.Member) Row {
+	row := Row{
+		ID: m.ID, Name: m.Name, Status: member.Unknown, Role: RoleVoter, DBSize: DBSizeUnknown,
+		PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs,
+	}
+	row.Used, row.Why = m.Usable()
+	if m.IsLearner {
+		row.Role = RoleLearner
+	}
+	switch {
+	case !m.Started():
+		row.Name, row.Status = "unstarted", member.Unstarted
+		row.Reason = "it was added, but has never started"
+	case len(m.ClientURLs) == 0:
+		row.Reason = "it advertises no client URL to ask"
+	}
+	return row
+}
+
+// noLeader begins the reason of a member that knows no leader.
+const noLeader = "it has no leader"
+
+// fill adds a member's status to the result of its read.
+func (r *Row) fill(status *clientv3.StatusResponse) {
+	r.Leader, r.LeaderID, r.Version = status.Leader == status.Header.GetMemberId(), member.MemberID(status.Leader), status.Version
+	r.DBSize, r.DBInUse, r.DBQuota, r.Revision = status.DbSize, status.DbSizeInUse, status.DbSizeQuota, status.Header.GetRevision()
+	r.RaftTerm, r.RaftIndex, r.RaftAppliedIndex = status.RaftTerm, status.RaftIndex, status.RaftAppliedIndex
+	r.Alarms = alarms(status.Errors)
+	switch {
+	case status.Leader == 0:
+		r.Status, r.Serves, r.Problem, r.Reason = member.Unhealthy, false, NoLeader, noLeader
+	case r.Serves && len(status.Errors) > 0:
+		r.Status, r.Serves = member.Unhealthy, len(status.Errors) == len(r.Alarms)
+		r.Problem, r.Reason = describeErrors(status.Errors)
+	}
+}
+
+// describeErrors returns the problem in the errors of a status response.
+func describeErrors(errors []string) (problem Code, reason string) {
+	var reasons []string
+	for _, text := range errors {
+		switch {
+		case strings.Contains(text, alarmNoSpace):
+			problem, text = cmp.Or(problem, Full), "alarm NOSPACE: the database has reached its space quota"
+		case strings.Contains(text, alarmCorrupt):
+			problem, text = Corrupt, "alarm CORRUPT: members have different data"
+		}
+		if text = remote.OneLine(text); !slices.Contains(reasons, text) { // each member may have raised the alarm
+			reasons = append(reasons, text)
+		}
+	}
+	return problem, strings.Join(reasons, "; ")
+}
+
+// The kinds of etcd's alarms.
+const (
+	alarmNoSpace = "NOSPACE"
+	alarmCorrupt = "CORRUPT"
+)
+
+// alarmText matches an AlarmMember in the errors of a status response
+// (server/etcdserver/api/v3rpc/maintenance.go). The white space varies.
+var alarmText = regexp.MustCompile(`^(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)`)
+
+func alarms(errors []string) []string {
+	var found []string
+	for _, text := range errors {
+		parts := alarmText.FindStringSubmatch(text)
+		if parts == nil {
+			continue
+		}
+		id, _ := strconv.ParseUint(parts[1], 10, 64)
+		found = append(found, strings.TrimSpace(parts[2]+" "+member.MemberID(id).String()))
+	}
+	return found
+}

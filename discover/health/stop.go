@@ -1,0 +1,142 @@
+package health
+
+import (
+	"slices"
+
+	"etcdops/discover/member"
+)
+
+// Stop says whether a member may stop.
+type Stop struct {
+	Name        string                  `json:"name"`
+	MayStop     bool                    `json:"may_stop"`
+	Code        Code                    `json:"code,omitempty"` // of the first reason against it
+	Reason      string                  `json:"reason"`
+	PreventedBy member.Array[string]    `json:"prevented_by"` // names of members; empty if the cluster is too small
+	Unchecked   member.Array[Unchecked] `json:"unchecked"`
+}
+
+// MayStop judges the cluster that would be left without a member. That needs a quorum of voters that have all the
+// data and could elect a leader. A member that serves must also be able to come back. Expired certificates don't
+// count against stopping a member whose data is wrong: the others' connections stay open, and it won't come back.
+func (v *Verdict) MayStop(m Row) Stop {
+	isRepair := v.hasWrongData(&m)
+	rest := v.Members.Voters().Without(m)
+	ready := rest.Where(func(other *Row) bool {
+		objection := v.objection(other)
+		return objection == "" || objection == PeerExpired && isRepair
+	})
+	flaws := slices.Concat(v.objections(rest.Without(ready...)), v.linkProblems(ready))
+	group := largestGroup(ready, v.isLinked)
+
+	var against []Problem
+	switch expired := v.preventsReturn(&m); {
+	case v.Has(Split):
+		against = v.Only(Split)
+	case m.Role == RoleVoter && len(rest) < v.Quorum():
+		against = []Problem{newProblem(TooFewVoters)}
+	case m.Role == RoleVoter && len(group) < v.Quorum():
+		against = flaws
+	case m.Serves && !isRepair && len(expired) > 0:
+		against = []Problem{newProblem(CannotReturn, expired...)}
+	}
+
+	stop := Stop{Name: m.Name, MayStop: len(against) == 0}
+	if !stop.MayStop {
+		stop.Code, stop.PreventedBy, stop.Reason = against[0].Code, blamed(against).names(), v.describeRefusal(against)
+		return stop
+	}
+	if m.Role == RoleLearner {
+		ready, flaws = nil, nil
+	}
+	stop.Unchecked = v.unchecked(v.Members.Serving(), ready)
+	stop.Reason = v.describeConsent(&m, group, flaws, stop.Unchecked)
+	return stop
+}
+
+// preventsReturn returns the members whose expired peer certificates would keep a member from the leader after a
+// restart. If that may be another one by then, each voter counts.
+func (v *Verdict) preventsReturn(m *Row) Rows {
+	leader := v.Members.Leader()
+	return v.Members.Serving().Where(func(other *Row) bool {
+		mayLead := other.Role == RoleVoter && (leader == nil || leader.is(*m) || leader.is(*other))
+		return v.hasExpired(other) && (mayLead || other.is(*m))
+	})
+}
+
+// AgainstChange returns the reasons not to change the member list now: each problem of the cluster that stays. The
+// member with this ID, if there is one, is to be removed, so its own problems don't count. Nor do expired
+// certificates, because the change may be the repair.
+func (v *Verdict) AgainstChange(leaving member.MemberID) []Problem {
+	if v.Has(Split) {
+		return v.Only(Split)
+	}
+	rest := v.Members.Where(func(m *Row) bool { return m.ID != leaving || leaving == 0 })
+	problems := slices.Concat(only(v.Problems, Corrupt, Full), v.objections(rest), v.linkProblems(rest.Voters().Serving()))
+	return slices.DeleteFunc(problems, func(p Problem) bool {
+		return p.Code == PeerExpired || p.Code == Behind || p.Code == Unsettled && v.evidence.Depth != Listen ||
+			p.Code == Silent && p.Members[0].link(leaving) == LinkSilent // that may be the silent one
+	})
+}
+
+// Reliable returns the voters that have all the data, and a leader.
+func (v *Verdict) Reliable() Rows {
+	return v.Members.Voters().Where(func(m *Row) bool { return v.objection(m) == "" })
+}
+
+// survives returns how many voters may be lost, whichever they are.
+func (v *Verdict) survives(isLinked func(a, b *Row) bool) (losses int) {
+	var canLose func(voters Rows, count int) bool
+	canLose = func(voters Rows, count int) bool {
+		group := largestGroup(voters, isLinked)
+		if len(group) < v.Quorum() || len(group)-count >= v.Quorum() {
+			return len(group) >= v.Quorum()
+		}
+		return !slices.ContainsFunc(group, func(m Row) bool { return !canLose(voters.Without(m), count-1) })
+	}
+	for reliable := v.Reliable(); canLose(reliable, losses+1); {
+		losses++
+	}
+	return losses
+}
+
+// isLinked reports whether two members can connect to each other. If a member never shows its links, they count as up,
+// and the answer says that they weren't checked.
+func (v *Verdict) isLinked(a, b *Row) bool {
+	isUp := func(state string) bool { return state == LinkUp || state == "" }
+	return isUp(v.link(a, b)) && isUp(v.link(b, a))
+}
+
+// mayBeLinked is like isLinked, but also counts links that aren't confirmed yet.
+func (v *Verdict) mayBeLinked(a, b *Row) bool {
+	isDown := func(state string) bool { return state == LinkDown || state == LinkSilent }
+	return !isDown(v.link(a, b)) && !isDown(v.link(b, a))
+}
+
+// largestGroup returns the most voters of which each is linked with each other. If such a group is a quorum, it can
+// elect a leader. It isn't enough that one voter is linked with the rest: they refuse it if its log is shorter.
+func largestGroup(voters Rows, isLinked func(a, b *Row) bool) Rows {
+	if len(voters) == 0 {
+		return nil
+	}
+	first, rest := voters[0], voters[1:]
+	linked := rest.Where(func(m *Row) bool { return isLinked(&first, m) })
+	with := append(Rows{first}, largestGroup(linked, isLinked)...)
+	if len(with) < len(rest) && len(linked) < len(rest) {
+		if without := largestGroup(rest, isLinked); len(without) > len(with) {
+			return without
+		}
+	}
+	return with
+}
+
+// blamed returns the members that cause problems. For a link, that is the one that isn't reached.
+func blamed(problems []Problem) Rows {
+	problems = slices.Clone(problems)
+	for n, p := range problems {
+		if p.Code == Unlinked || p.Code == Unsettled {
+			problems[n].Members = p.Members[1:]
+		}
+	}
+	return concerned(problems).sorted()
+}

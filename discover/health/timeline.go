@@ -1,0 +1,99 @@
+package health
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"etcdops/discover/member"
+)
+
+// Timeline knows since when the cluster's problems have lasted. It combines the results of the
+// Collector, called polls here, with what the proxy has seen between them. The zero value
+// is ready for concurrent use.
+type Timeline struct {
+	mu      sync.Mutex
+	members map[memberKey]memberSightings
+	quorum  member.Sightings // whether any member can serve
+	alarms  member.Sightings // whether the cluster is free of alarms
+}
+
+// memberKey includes the name, because the ID is 0 if the member list is unknown.
+type memberKey struct {
+	id   member.MemberID
+	name string
+}
+
+type memberSightings struct {
+	serves member.Sightings // apart from alarms
+	link   member.Sightings // whether the leader can reach it
+}
+
+// Mark records a poll that began at that time, and sets the times in its evidence. seen is empty if no proxy is running.
+func (t *Timeline) Mark(e *Evidence, began time.Time, seen member.ClusterSightings) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	rows := e.Members
+	hasAlarm := Judge(Evidence{Members: rows}).HasAlarm()
+	showsAlarms := slices.ContainsFunc(rows, func(m Row) bool {
+		return m.Status == member.Healthy && m.DBSize != DBSizeUnknown
+	})
+	if hasAlarm || showsAlarms {
+		t.alarms = afterPoll(t.alarms, !hasAlarm, began, seen.Space)
+	} else {
+		t.alarms = extend(t.alarms, seen.Space)
+	}
+	if seen.Space.LastBad.After(t.alarms.Good) {
+		e.RefusedAsFull = &seen.Space.LastBad
+	}
+
+	hasQuorum, members := len(rows.Voters().Serving()) > 0, map[memberKey]memberSightings{}
+	for i := range rows {
+		row, key := &rows[i], memberKey{rows[i].ID, rows[i].Name}
+		m := t.members[key]
+		m.serves = afterPoll(m.serves, row.Serves, began, seen.Members[row.ID])
+		switch {
+		case row.Status != member.Healthy:
+			m.link = member.Sightings{}
+		case row.PeerLink != LinkUnconfirmed:
+			m.link = afterPoll(m.link, row.PeerLink != LinkDown, began, member.Sightings{})
+		}
+		members[key] = m
+		switch {
+		case !row.Serves:
+			row.Since = m.serves.Since()
+		case len(row.Alarms) > 0:
+			row.Since = t.alarms.Since()
+		case row.PeerLink == LinkDown:
+			row.Since = m.link.Since()
+		}
+	}
+	t.members, t.quorum = members, afterPoll(t.quorum, hasQuorum, began, seen.Quorum)
+
+	switch {
+	case hasAlarm, hasQuorum && e.RefusedAsFull != nil: // a cluster can't raise an alarm after it has lost its quorum
+		e.WritesFailSince = t.alarms.Since()
+	case !hasQuorum:
+		e.WritesFailSince = t.quorum.Since()
+	}
+}
+
+// afterPoll adds the result of a poll, and what the proxy has seen, to the evidence for a state.
+func afterPoll(old member.Sightings, isGood bool, began time.Time, seen member.Sightings) member.Sightings {
+	if isGood {
+		return old.Merge(member.Sightings{Good: began})
+	}
+	if !seen.IsBad() && seen.Good.After(began) { // the proxy disagrees; otherwise each poll would be a new beginning
+		seen = member.Sightings{}
+	}
+	return extend(old, seen.Merge(member.Sightings{FirstBad: began, LastBad: began}))
+}
+
+// extend merges the evidence, but keeps the beginning of a bad state that hasn't ended, so that it never changes.
+func extend(old, more member.Sightings) member.Sightings {
+	merged := old.Merge(more)
+	if old.IsBad() && merged.Good.Before(old.FirstBad) {
+		merged.Good, merged.FirstBad = old.Good, old.FirstBad
+	}
+	return merged
+}

@@ -1,0 +1,65 @@
+package health
+
+import (
+	"slices"
+
+	"etcdops/discover/member"
+)
+
+// Unchecked is evidence that an answer lacks.
+type Unchecked struct {
+	Code   Gap                  `json:"code"`
+	Names  member.Array[string] `json:"members"`
+	Reason string               `json:"reason"` // what wasn't checked and why, for people
+}
+
+// Gap is the kind of evidence that is missing.
+type Gap string
+
+// The gaps.
+const (
+	NotAsked       Gap = "not_asked"         // the depth was Glance
+	NoMetrics      Gap = "links"             // these members don't show their links
+	JustStarted    Gap = "unsettled_links"   // a link may still come up or go down
+	NotListened    Gap = "silent_links"      // the depth was Look, so a link that drops all packets may count as up
+	NoHeartbeats   Gap = "heartbeats"        // the same at the depth Listen: see Row.Uncounted
+	PeerPortClosed Gap = "peer_certificates" // this machine can't reach these members' peer URLs
+	NoUser         Gap = "alarms"            // with auth, a member only shows its alarms and its log to a user
+	NoMembers      Gap = "members"           // see Limit
+)
+
+// unchecked returns what is unknown about the certificates of some members, and about the links between others.
+func (v *Verdict) unchecked(members, linked Rows) (gaps member.Array[Unchecked]) {
+	add := func(code Gap, members Rows) {
+		if len(members) > 0 {
+			gaps = append(gaps, Unchecked{code, members.names(), v.describeGap(code, members)})
+		}
+	}
+	if len(linked) < 2 {
+		linked = nil
+	}
+	switch depth := v.evidence.Depth; {
+	case v.evidence.Limit != NoLimit:
+		add(NoMembers, v.Members)
+	case depth == Glance:
+		add(NotAsked, linked)
+	default:
+		read := linked.Where(func(m *Row) bool { return len(m.Links) > 0 })
+		add(NoMetrics, linked.Without(read...))
+		add(JustStarted, concerned(only(v.linkProblems(linked), Unsettled)).sorted())
+		add(NoHeartbeats, read.Where(func(m *Row) bool { return m.Uncounted }))
+		if depth == Look {
+			add(NotListened, read)
+		}
+		add(PeerPortClosed, members.Where(func(m *Row) bool {
+			return len(v.Members) > 1 && m.PeerCertificate == nil && len(securePeerURLs(m.PeerURLs)) > 0
+		}))
+	}
+	add(NoUser, members.Where(func(m *Row) bool { return m.NeedsUser }))
+	return gaps
+}
+
+// hasGap reports whether this kind of evidence is missing.
+func (v *Verdict) hasGap(code Gap) bool {
+	return slices.ContainsFunc(v.Unchecked, func(u Unchecked) bool { return u.Code == code })
+}

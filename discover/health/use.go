@@ -1,0 +1,45 @@
+package health
+
+import (
+	"strings"
+
+	"etcdops/discover/member"
+)
+
+// AddUse replaces Used and Why with what a running proxy reports. The Collector only derives them from the
+// member list.
+func (e *Evidence) AddUse(endpoints []member.Endpoint) {
+	for n := range e.Members {
+		e.Members[n].addUse(endpoints)
+	}
+}
+
+func (r *Row) addUse(endpoints []member.Endpoint) {
+	r.Used = false
+	var why []string
+	for _, e := range endpoints {
+		r.Used = r.Used || e.Used && e.URL == r.Fallback
+		if e.MemberID != r.ID || r.ID == 0 && e.MemberName != r.Name || e.Why == member.WhyShared {
+			continue
+		}
+		if e.Why != "" && (len(r.ClientURLs) > 1 || e.Fallback) {
+			e.Why = e.URL + ": " + e.Why
+		}
+		switch {
+		case e.Used:
+			r.Used = true
+		case r.Status == member.Healthy && r.AnsweredAt == e.URL && e.NoConnection:
+			why = append(why, "it has just come back, and the proxy uses it after its next check")
+		case e.Reason == member.UnusedUnreachable && r.Reason != "" && r.Fallback == "": // r.Reason says the same
+		case e.Foreign != 0 && e.Reason != member.UnusedUnreachable && !e.Fallback:
+			r.Reason = "" // the reason is about a member of another cluster
+			why = append(why, e.Why+"; see: etcdops proxy accept-cluster --help")
+		case e.Reason == member.UnusedOwnAddress && e.Why != member.WhyOwnAddress && len(r.ClientURLs) == 1 && r.Role == RoleVoter:
+			r.Reason = e.Why // instead of a guess why another member answers there
+		case r.Reason != "" && (e.Reason == "" || e.Reason == member.UnusedUnstarted): // r.Reason explains it in more detail
+		default:
+			why = append(why, e.Why)
+		}
+	}
+	r.Why = strings.Join(why, "; ")
+}

@@ -1,0 +1,74 @@
+package health
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"etcdops/discover/member"
+)
+
+const (
+	nearlyFull  = 80                  // per cent of the quota
+	expiresSoon = 30 * 24 * time.Hour // for a certificate
+)
+
+// findWarnings adds what may stop writes later. The most urgent member comes first in each problem.
+func (v *Verdict) findWarnings() {
+	all := v.Members
+	full := all.Where(func(m *Row) bool { return m.percentFull() >= nearlyFull })
+	slices.SortStableFunc(full, func(a, b Row) int { return cmp.Compare(b.percentFull(), a.percentFull()) })
+	v.warn(NearlyFull, full)
+
+	wrong := all.Where(func(m *Row) bool { return m.ClockOffset != 0 })
+	agree := wrong.Where(func(m *Row) bool {
+		return max(m.ClockOffset-wrong[0].ClockOffset, wrong[0].ClockOffset-m.ClockOffset) <= 2
+	})
+	if len(agree) > 1 && len(agree) == len(all.Answering()) {
+		v.warn(OurClock, wrong)
+	} else {
+		v.warn(WrongClock, wrong)
+	}
+
+	v.warn(Expires, v.expiring(all, func(m *Row) *Certificate { return m.Certificate }))
+	v.warn(PeerExpires, v.expiring(all.Without(v.Expired()...), func(m *Row) *Certificate { return m.PeerCertificate }))
+
+	if v.evidence.Own == nil {
+		return
+	}
+	switch own := all.ByID(v.evidence.Own.ID); {
+	case own == nil:
+	case !own.Serves && slices.ContainsFunc(all, func(m Row) bool { return m.OtherClusterID != 0 }):
+		v.warn(LeftBehind, Rows{*own})
+	case !member.SamePeerURLs(own.PeerURLs, v.evidence.Own.PeerURLs):
+		v.warn(OtherPeerURL, Rows{*own})
+	}
+}
+
+func (v *Verdict) warn(code Code, members Rows) {
+	if len(members) > 0 {
+		p := newProblem(code, members...)
+		p.Warning = true
+		v.Problems = append(v.Problems, p)
+	}
+}
+
+// expiring returns the members with a certificate that expires soon, the earliest first.
+func (v *Verdict) expiring(members Rows, of func(*Row) *Certificate) Rows {
+	ending := members.Where(func(m *Row) bool { return of(m).endsBefore(v.evidence.At.Add(expiresSoon)) })
+	slices.SortStableFunc(ending, func(a, b Row) int { return of(&a).NotAfter.Compare(of(&b).NotAfter) })
+	return ending
+}
+
+// endsBefore reports whether the certificate is refused at that time because of its age. c may be nil.
+func (c *Certificate) endsBefore(t time.Time) bool {
+	return c != nil && !c.AutoTLS && c.NotAfter.Before(t)
+}
+
+// percentFull returns the size of the database in per cent of the quota, or 0 if that is unknown.
+func (r *Row) percentFull() int64 {
+	if r.DBQuota <= 0 {
+		return 0
+	}
+	return max(r.DBSize, 0) * 100 / r.DBQuota
+}

@@ -1,0 +1,344 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+
+	"etcdops/discover/member"
+)
+
+// Sentences are parts of the verdict for people. Each is "" if there is nothing to say.
+type Sentences struct {
+	Split   string `json:"split,omitempty"`
+	Alarm   string `json:"alarm,omitempty"`   // why writes fail although there is a quorum
+	Warning string `json:"warning,omitempty"` // what may stop writes later
+	Differs string `json:"differs,omitempty"` // says which members have other data than the rest
+	Limit   string `json:"limit,omitempty"`   // see the type Limit; the numbers then prove nothing about the other members
+}
+
+// String returns the verdict. It begins with what is worst.
+func (v *Verdict) String() string {
+	var text string
+	switch {
+	case v.Split != "" && !v.Writes() && v.Alarm == "":
+		return v.Split + " Writes fail in the first, which the proxy serves."
+	case v.Split != "":
+		return join(v.Split, v.Alarm)
+	case v.Limit != "" && v.Writes():
+		text = "Writes work. " + v.Limit
+	case v.Limit != "":
+		text = cmp.Or(v.Alarm, "Writes fail.") + " " + v.Limit
+	case v.Alarm != "" && !v.Has(NoQuorum):
+		return v.Alarm
+	case !v.Writes():
+		return v.Tally.String()
+	case v.Differs != "":
+		text = v.Differs + " Writes work."
+	default:
+		text = v.describeMembers()
+	}
+	return join(text, v.Warning)
+}
+
+// describeMembers says how the members of a cluster that accepts writes are, and how many it can lose.
+func (v *Verdict) describeMembers() string {
+	text := v.Tally.String()
+	if v.CutOff > 0 {
+		text = fmt.Sprintf("%d of %d members healthy, %d cut off.", v.Healthy-v.CutOff, v.Voters, v.CutOff)
+	}
+	flaws := only(v.Problems, Unlinked, Silent, PeerExpired)
+	if len(flaws) > 0 {
+		text = strings.TrimSuffix(strings.Replace(text, ", all healthy", " serve", 1), ".") + ", but " + v.describeAll(flaws) + "."
+	}
+	// Each command has these gaps on each cluster, so they are only said where a claim is missing for that reason.
+	routine := []Gap{NotListened, NoUser, NotAsked}
+	switch {
+	case v.Voters == 1:
+	case v.Survives > 0:
+		text += fmt.Sprintf(" Writes survive the loss of %d.", v.Survives)
+	case v.survives(v.mayBeLinked) > 0:
+		text, routine = text+" Writes work.", routine[:2]
+	case v.Answering < v.Quorum():
+		text += " Writes work, but most members can't be reached from here."
+	case len(flaws) > 0:
+		text += " Writes work; losing one may stop them."
+	case v.Healthy-v.CutOff < v.Voters:
+		text += " Writes work; losing one more stops them."
+	default:
+		text += " Losing one stops writes."
+	}
+	return join(text, NotChecked(v.Unchecked, routine...))
+}
+
+// explain sets the sentences, and the reasons in the rows that depend on other members.
+func (v *Verdict) explain() {
+	v.Limit = map[Limit]string{NeedsLogin: "The member list needs a login.", NeedsCertificates: "Without certificates, only one member can be asked."}[v.evidence.Limit]
+	if v.Has(Split) {
+		v.Split = fmt.Sprintf("Split into %d clusters with the same ID: %s. Each has its own data.", len(v.Halves), v.HalfNames())
+	}
+	if differing := v.With(DataDiffers); len(differing) > 0 {
+		v.Differs = "Reads may be wrong: the data of " + differing.Names("and") + " differs."
+	}
+	if v.Alarm = v.describeAlarm(); v.Alarm == "" {
+		v.Warning = v.describeWarnings()
+	}
+	markSkew(v.Members)
+	for n := range v.Members {
+		if m := &v.Members[n]; m.Problem == NoLeader && len(v.Members.Voters().Serving()) > 0 {
+			m.Reason = noLeader + ", but others have one: it has just started, or can't reach their peer URLs"
+		}
+	}
+}
+
+// HalfNames names the members of each half, such as "m2 with m3, and m1". Members of one name get their hosts.
+func (v *Verdict) HalfNames() string {
+	all := slices.Concat(v.Halves...)
+	var halves []string
+	for _, half := range v.Halves {
+		half = slices.Clone(half)
+		for n, m := range half {
+			if host, _ := member.HostPort(m.ClientURLs); len(all.Where(func(other *Row) bool { return other.Name == m.Name })) > 1 {
+				half[n].Name += " at " + host
+			}
+		}
+		if len(half) > 1 {
+			halves = append(halves, half[0].Name+" with "+half[1:].Names("and"))
+		} else {
+			halves = append(halves, half.Names("and"))
+		}
+	}
+	last := len(halves) - 1
+	return strings.Join(halves[:last], ", ") + ", and " + halves[last]
+}
+
+func (v *Verdict) describeAlarm() string {
+	switch odd, named := v.With(DataDiffers), v.With(Corrupt); {
+	case v.Has(Corrupt) && len(odd) > 0:
+		return "Writes fail: the data of " + odd.Names("and") + " differs (alarm CORRUPT). Reads may be wrong."
+	case v.Has(Corrupt) && len(named) > 0:
+		return "Writes fail: members have different data (alarm CORRUPT, which names " + named.Names("and") + "). Reads may be wrong."
+	case v.Has(Corrupt):
+		return "Writes fail: members have different data (alarm CORRUPT). Reads may be wrong."
+	case !v.Has(Full):
+		return ""
+	}
+	text := "Writes fail: the database is full (alarm NOSPACE)."
+	if len(v.Members.Voters().Serving()) > 0 {
+		text += " Reads work."
+	}
+	if named := v.With(Full); len(named) > 0 && len(v.Members) > 1 {
+		text += " " + named.Names("and") + " raised the alarm."
+	}
+	return text
+}
+
+func (v *Verdict) describeWarnings() (text string) {
+	if v.hasGap(NoUser) {
+		text = "Alarms are unknown, because auth is enabled."
+	}
+	for _, p := range v.Problems {
+		switch p.Code {
+		case NearlyFull:
+			text = join(text, fmt.Sprintf("The database of %s is %d%% full; writes stop at 100%%.", p.Names[0], p.Members[0].percentFull()))
+		case OurClock:
+			text = join(text, "This machine's clock is wrong.")
+		case WrongClock:
+			text = join(text, "The clock of "+p.Members.Names("and")+" is wrong.")
+		case Expires:
+			text = join(text, v.describeEnd("certificate", p.Names[0], p.Members[0].Certificate))
+		case PeerExpires:
+			text = join(text, v.describeEnd("peer certificate", p.Names[0], p.Members[0].PeerCertificate))
+		default:
+		}
+	}
+	return text
+}
+
+func (v *Verdict) describeEnd(kind, name string, c *Certificate) string {
+	when := "expires within a day"
+	switch left := c.NotAfter.Sub(v.evidence.At); {
+	case left < 0:
+		when = "has expired"
+	case left.Hours() >= 24:
+		when = "expires in " + english.Plural(int(left.Hours()/24), "day", "")
+	}
+	return fmt.Sprintf("The %s of %s %s.", kind, name, when)
+}
+
+// describeConsent says why a member may stop: because of a group of voters, and in spite of the flaws.
+func (v *Verdict) describeConsent(m *Row, group Rows, flaws []Problem, gaps []Unchecked) string {
+	text := group.Names("and") + " are healthy and have all the data."
+	switch {
+	case m.Role == RoleLearner:
+		text = "it is a learner, and the cluster doesn't need it for a quorum."
+	case v.HasAlarm():
+		text = group.Names("and") + " have a leader and all the data."
+	}
+	if len(flaws) > 0 {
+		text += " But " + v.describeAll(flaws) + "."
+	}
+	if ending := v.With(PeerExpires); len(ending) > 0 {
+		text = join(text, v.describeEnd("peer certificate", ending[0].Name, ending[0].PeerCertificate))
+	}
+	if m.Leader && !v.hasWrongData(m) {
+		text += " " + m.Name + " is the leader: if several must stop, stop it last."
+	}
+	return strings.TrimSuffix(join(text, NotChecked(gaps)), ".")
+}
+
+// describeRefusal says why a member must not stop.
+func (v *Verdict) describeRefusal(against []Problem) string {
+	text := v.describeAll(against)
+	switch last := against[len(against)-1]; {
+	case last.Code == Unlinked && v.link(&last.Members[1], &last.Members[0]) == LinkDown:
+		text += ", so they couldn't elect a leader without it"
+	case last.Code == PeerExpired:
+		text += ", so the members couldn't connect again"
+	}
+	return text
+}
+
+// describeAll describes problems in one sentence, without its full stop.
+func (v *Verdict) describeAll(problems []Problem) string {
+	var texts []string
+	for _, p := range problems {
+		if text := v.Describe(p); !slices.Contains(texts, text) {
+			texts = append(texts, text)
+		}
+	}
+	return strings.Join(texts, "; ")
+}
+
+// Describe returns a problem that isn't a warning as a part of a sentence. Two problems may have the same text.
+func (v *Verdict) Describe(p Problem) string {
+	switch p.Code {
+	case Split:
+		return fmt.Sprintf("the cluster is split into %d with the same ID: %s", len(v.Halves), v.HalfNames())
+	case TooFewVoters:
+		return fmt.Sprintf("a cluster of %s has no quorum without it", english.Plural(v.Voters, "voter", ""))
+	case PeerExpired:
+		return describeExpiry(p.Members)
+	case CannotReturn:
+		return "it couldn't come back, because " + describeExpiry(p.Members)
+	case Unlinked:
+		return v.describeLink(&p.Members[0], &p.Members[1])
+	case Unsettled:
+		return "the link between " + p.Members.sorted().Names("and") + " isn't confirmed yet"
+	case Silent:
+		return p.Names[0] + " gets no heartbeats from " + p.Members[1:].Names("or")
+	default:
+	}
+	var texts []string
+	for _, m := range p.Members {
+		texts = append(texts, m.Name+" "+v.describeMember(p.Code, &m))
+	}
+	return strings.Join(texts, "; ")
+}
+
+func (v *Verdict) describeMember(code Code, m *Row) string {
+	switch behind := v.behind(m); {
+	case code == OtherHalf:
+		return "has the data of another half of the cluster"
+	case code == DataDiffers:
+		return "has other data than the rest"
+	case code == CutOff:
+		return "is cut off: the leader can't reach it"
+	case code == Behind, code == Slow && behind > 0:
+		return "is " + humanize.Comma(behind) + " " + english.PluralWord(int(behind), "entry", "") + " behind"
+	case code == Unstarted:
+		return "member " + m.ID.String() + " was added, but has never started"
+	}
+	return fmt.Sprintf("is %s (%s)", m.Status, cmp.Or(m.Reason, m.Why))
+}
+
+func (v *Verdict) describeLink(from, to *Row) string {
+	switch {
+	case v.link(to, from) == LinkDown:
+		return Rows{*from, *to}.sorted().Names("and") + " can't reach each other"
+	case to.PeerLink == LinkDown && (from.Leader || from.link(to.ID) == ""):
+		return to.Name + " " + v.describeMember(CutOff, to)
+	}
+	return from.Name + " can't reach " + to.Name
+}
+
+func describeExpiry(members Rows) string {
+	if len(members) == 1 {
+		return "the peer certificate of " + members[0].Name + " has expired"
+	}
+	return "the peer certificates of " + members.Names("and") + " have expired"
+}
+
+// NotChecked returns the sentence about the missing evidence, without some kinds, or "".
+func NotChecked(gaps []Unchecked, except ...Gap) string {
+	var texts []string
+	for _, gap := range gaps {
+		if !slices.Contains(except, gap.Code) {
+			texts = append(texts, gap.Reason)
+		}
+	}
+	if len(texts) == 0 {
+		return ""
+	}
+	return "Not checked: " + strings.Join(texts, "; ") + "."
+}
+
+func (v *Verdict) describeGap(code Gap, members Rows) string {
+	names := members.Names("and")
+	switch code {
+	case NotAsked:
+		return "the links between them"
+	case NoMetrics:
+		if members[0].ID == 0 {
+			return "the links between them, because the member list needs a login"
+		}
+		return "the links of " + names + ", because there is no /metrics at the client port"
+	case JustStarted:
+		return "the links between " + names + ", because a member has just started or changed"
+	case NotListened:
+		return "links that drop all packets, which --check and --may-stop wait for"
+	case NoHeartbeats:
+		return "whether links of " + names + " drop all packets, because etcd's version or --raft-read-timeout is unusual"
+	case PeerPortClosed:
+		return "the peer " + english.PluralWord(len(members), "certificate", "") + " of " + names + ", because this machine can't reach port " + peerPorts(members)
+	case NoUser:
+		return "alarms and differing data, because auth is enabled and there is no --user"
+	case NoMembers:
+	}
+	return "the other members, which only root can ask"
+}
+
+// peerPorts lists the ports of the members' peer URLs.
+func peerPorts(members Rows) string {
+	var ports []string
+	for _, m := range members {
+		for _, raw := range m.PeerURLs {
+			if u, err := member.ParseURL(raw); err == nil && !slices.Contains(ports, u.Port()) {
+				ports = append(ports, u.Port())
+			}
+		}
+	}
+	return strings.Join(ports, ", ")
+}
+
+// markSkew sets Skew for members whose versions are more than one minor version apart, because etcd
+// must be upgraded one minor version at a time (https://etcd.io/docs/v3.6/upgrades/).
+func markSkew(rows Rows) {
+	for i := range rows {
+		worst, own := 1, MinorOf(rows[i].Version)
+		for _, other := range rows {
+			theirs := MinorOf(other.Version)
+			if distance := max(own-theirs, theirs-own); own > 0 && theirs > 0 && distance > worst {
+				worst = distance
+				rows[i].Skew = fmt.Sprintf("version %s, but %s has %s: members may only be one minor version apart", rows[i].Version, other.Name, other.Version)
+			}
+		}
+	}
+}
+
+// join joins two sentences, each of which may be "".
+func join(first, second string) string { return strings.TrimSpace(first + " " + second) }

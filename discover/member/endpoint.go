@@ -1,0 +1,30 @@
+package member
+
+// Endpoint is one client URL of the cluster, and how a proxy uses it.
+type Endpoint struct {
+	URL        string   `json:"url"`
+	MemberID   MemberID `json:"member_id"`
+	MemberName string   `json:"member_name"`
+	Used       bool     `json:"used"`             // the URL gets new requests now; on a member: a proxy could use it
+	Reason     string   `json:"reason,omitempty"` // why the URL is never used: UnusedLearner, …
+	Why        string   `json:"why,omitempty"`    // what is wrong with the URL, as a sentence for operators
+
+	Foreign      ClusterID `json:"foreign,omitempty"`  // the other cluster that answers at the URL, if any
+	Fallback     bool      `json:"fallback,omitempty"` // the URL replaces the advertised ones, which can't be reached
+	NoConnection bool      `json:"-"`                  // the proxy's last attempt to connect has failed
+}
+
+// The reasons why a client URL never gets requests.
+const (
+	UnusedLearner     = "learner"
+	UnusedOwnAddress  = "own_address"
+	UnusedLoop        = "loop"
+	UnusedDuplicate   = "duplicate" // another member has the same URL
+	UnusedUnreadable  = "unreadable"
+	UnusedUnreachable = "unreachable" // only while fallbacks serve instead
+	UnusedOtherHalf   = "other_half"  // see Half
+	UnusedUnstarted   = "unstarted"   // the member has no client URL yet
+)
+
+// WhyOwnAddress is Endpoint.Why for UnusedOwnAddress.
+const WhyOwnAddress = "the URL is this proxy's own address: correct that member's --advertise-client-urls"

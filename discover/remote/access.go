@@ -1,0 +1,42 @@
+package remote
+
+import (
+	"cmp"
+	"crypto/tls"
+	"time"
+)
+
+// callsTimeout is for all gRPC calls to a nearby member; see Response.CallsLimit.
+const callsTimeout = 3 * time.Second
+
+// Access has the settings for asking members at their client URLs. The zero value doesn't log in.
+type Access struct {
+	TLS                *tls.Config            // for https client URLs; nil = the system's CAs, and no client certificate
+	Explain            func(err error) string // describes a TLS error for an operator, "" for other errors; nil = TLSCause
+	Files              TLSFiles               // from which TLS was loaded
+	Username, Password string                 // for members that require authentication
+	DialTimeout        time.Duration          // for connecting to one address
+}
+
+// TLSFiles are the absolute paths with which another program, such as etcdctl, reaches the members. Each may be "".
+type TLSFiles struct {
+	CA   string `json:"cacert,omitempty"`
+	Cert string `json:"cert,omitempty"`
+	Key  string `json:"key,omitempty"`
+}
+
+// Dialer returns a Dialer that requires certificates for serverName; "" = the host. It doesn't log in.
+func (a *Access) Dialer(serverName string) Dialer {
+	return Dialer{TLS: ForName(a.TLS, serverName), DialTimeout: a.DialTimeout, WaitForReady: true}
+}
+
+// ImpatientDialer is like Dialer, with the short time limits for an operator who is waiting.
+func (a *Access) ImpatientDialer(serverName string) Dialer {
+	d := a.Dialer(serverName)
+	d.DialTimeout, d.Impatient = min(cmp.Or(a.DialTimeout, callsTimeout), callsTimeout), true
+	return d
+}
+
+// CallsLimit returns the time limit for the gRPC calls to a member that has given this response to Probe.
+// With the handshakes and a login, they take up to four times as many round trips.
+func (r Response) CallsLimit() time.Duration { return callsTimeout + 4*r.Took }
