@@ -17,6 +17,7 @@ const (
 	handedOver = "ba54547/etcdops/promotion-done-20261225T233416Z.journal"
 	stopped    = "ba54547/etcdops/promotion-done-20261225T233429Z.journal" // with other client URLs, so without a hand-over
 	undone     = "ba54547/etcdops/promotion-undone-20261225T233446Z.journal"
+	updated    = "96824d5e-updated.journal"
 )
 
 // cutJournal returns a data directory with the plan and the first n entries of a journal that a release wrote.
@@ -54,7 +55,7 @@ func openDir(t *testing.T, dataDir string) *Promoter {
 	return p
 }
 
-// TestReleasedJournals opens the journals of both releases after each entry, and again after one of ours.
+// TestReleasedJournals opens the journals of the releases after each entry, and again after one of ours.
 func TestReleasedJournals(t *testing.T) {
 	const added = "planned planned staged staged staged " // plan, add, print
 	for name, want := range map[string]string{
@@ -63,7 +64,12 @@ func TestReleasedJournals(t *testing.T) {
 		undone:     added + "learner learner learner learner undoing undone undone",
 
 		"7c1f8e5-demoted.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member leaving left",
+		updated:                   "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
 	} {
+		flags := 2
+		if name == updated {
+			flags = 3
+		}
 		var got []string
 		for n, isWhole := 0, false; !isWhole; n++ {
 			var dir string
@@ -75,7 +81,7 @@ func TestReleasedJournals(t *testing.T) {
 				continue
 			}
 			got = append(got, string(state.Phase))
-			if (state.MemberID != 0) != (n >= 2) || state.Plan.Binary.Path == "" || len(state.Plan.EtcdFlags) != 2 {
+			if (state.MemberID != 0) != (n >= 2) || state.Plan.Binary.Path == "" || len(state.Plan.EtcdFlags) != flags {
 				t.Errorf("%s after %d entries: %+v with %+v", name, n, state, state.Plan)
 			}
 			if err := p.journal.store(p.journal.stored); err != nil {
@@ -88,6 +94,49 @@ func TestReleasedJournals(t *testing.T) {
 		if text := strings.Join(got, " "); text != want {
 			t.Errorf("%s has the phases\n%s, want\n%s", name, text, want)
 		}
+	}
+}
+
+// The update has removed one flag, and replaced an inherited setting with another flag.
+func TestReleasedUpdate(t *testing.T) {
+	for _, test := range []struct {
+		entries        int
+		quota, maxWALs string
+	}{
+		{10, "8000000000", "4"}, // finish done
+		{11, "9000000000", ""},  // update done
+	} {
+		dir, _ := cutJournal(t, updated, test.entries)
+		p := openDir(t, dir)
+		got := p.MemberSettings(p.State().Plan)
+		if got["quota-backend-bytes"] != test.quota || got["max-wals"] != test.maxWALs || got["log-level"] != "warn" {
+			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}
+
+func TestReleasedStaged(t *testing.T) {
+	open := func(name string) State {
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, os.DirFS(filepath.Join("../testdata/data-dirs", name))); err != nil {
+			t.Fatal(err)
+		}
+		return openDir(t, dir).State()
+	}
+	peerURLs := []string{"http://127.0.0.2:2380"}
+	want := &Staged{
+		Request: Request{
+			Name: "m2", PeerURLs: peerURLs, ListenPeerURLs: peerURLs,
+			AdvertiseClientURLs: []string{"http://127.0.0.2:2379", "https://localhost:12379"},
+		},
+		MemberID: 0x9353a6b508f45776, Endpoints: []string{"http://127.0.0.1:2379"}, TLS: map[string]string{}, file: stagedName,
+	}
+	if got := open("96824d5e-staged"); got.Phase != PhaseProxy || !reflect.DeepEqual(got.Staged, want) {
+		t.Errorf("got phase %s with %+v, want %+v", got.Phase, got.Staged, want)
+	}
+	// This directory has both files, and the journal is the newer one.
+	if got := open("96824d5e"); got.Phase != PhasePlanned || got.Staged != nil {
+		t.Errorf("got phase %s with %+v", got.Phase, got.Staged)
 	}
 }
 
