@@ -1,0 +1,126 @@
+//go:build linux
+
+// Claims tests what "etcdops proxy members" says by doing it. Run it as root, in the root of the
+// repository. It requires ip and nft.
+//
+//	go run ./scripts/claims [-seeds N] [-parallel N] [-etcdops PATH] [-etcd PATH,...]
+//	go run ./scripts/claims -first 17 -seeds 1 -v    # repeat one seed; use the same -etcd
+//
+// Each seed starts a cluster with TLS, with each member in its own network namespace, and causes one
+// to three faults. Then it
+//
+//   - asks whether writes work, and compares the answer with real writes before and after it,
+//   - asks whether a member may stop, stops it whatever the answer was, and writes again,
+//   - starts that member again, to see whether it can come back.
+//
+// A seed always has the same plan, but etcd's elections are random, so its outcome can vary.
+//
+// The run fails if an outage was approved, a verdict about writes was wrong, a member was allowed to
+// stop although a visible expired certificate keeps it from coming back, or a seed couldn't be completed.
+//
+// To read the program, begin with trial.go. To add a fault, add an entry to faults.go. That changes
+// the plans of all seeds.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"runtime"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// builtIn stands for "etcdops etcd" in the list of -etcd.
+const builtIn = "built-in"
+
+// errFailed means that the run has failed, and that the reason has been printed.
+var errFailed = errors.New("failed")
+
+// options are the values of the flags.
+type options struct {
+	first, seeds, parallel int
+	etcdops, etcds         string
+	verbose                bool
+}
+
+// The main goroutine stays on the first thread. So that thread never enters a machine's namespace,
+// and never ends before the program does, which would trigger Pdeathsig.
+func init() { runtime.LockOSThread() }
+
+func main() {
+	var opts options
+	flag.IntVar(&opts.seeds, "seeds", 32, "run `N` seeds")
+	flag.IntVar(&opts.first, "first", 1, "begin with seed `N`")
+	flag.IntVar(&opts.parallel, "parallel", min(3*runtime.NumCPU(), 16), "run `N` seeds at once")
+	flag.StringVar(&opts.etcdops, "etcdops", "", "test the binary at `PATH` (default: build this checkout)")
+	flag.StringVar(&opts.etcds, "etcd", builtIn, "use the etcd binaries `PATH,...` in turn; "+builtIn+` is "etcdops etcd"`)
+	flag.BoolVar(&opts.verbose, "v", false, "print the steps and the whole answers, and keep the logs of failed seeds")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, opts)
+	stop()
+	if err == nil {
+		return
+	}
+	if !errors.Is(err, errFailed) {
+		fmt.Fprintln(os.Stderr, "claims:", err)
+	}
+	os.Exit(1)
+}
+
+func run(ctx context.Context, opts options) error {
+	switch {
+	case flag.NArg() > 0:
+		return fmt.Errorf("unexpected argument %q", flag.Arg(0))
+	case opts.seeds < 1 || opts.parallel < 1 || opts.first < 0:
+		return errors.New("-seeds and -parallel must be greater than zero, and -first must not be negative")
+	}
+	dir := os.Getenv(dirVariable)
+	if dir == "" {
+		return runInNamespaces(ctx, opts)
+	}
+	if err := prepareNamespaces(dir); err != nil {
+		return err
+	}
+	return runSeeds(ctx, opts, dir)
+}
+
+// runSeeds prints the result of each seed when it ends, and then the totals.
+func runSeeds(ctx context.Context, opts options, dir string) error {
+	began := time.Now()
+	results := make([]*result, opts.seeds)
+	slots := make(chan struct{}, opts.parallel)
+	var running sync.WaitGroup
+	for i := range results {
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			results[i] = runSeed(ctx, opts, opts.first+i, dir)
+			fmt.Println(results[i].describe(opts.verbose))
+		})
+		time.Sleep(time.Second) // a cluster needs most CPU time when it starts
+	}
+	running.Wait()
+	fmt.Printf("\n%s\ntime: %v\n", totals(results), time.Since(began).Round(time.Second))
+	for _, r := range results {
+		if r.failed() {
+			return errFailed
+		}
+	}
+	return nil
+}
+
+// etcdCommand returns the command that runs etcd for a seed.
+func (o options) etcdCommand(seed int) []string {
+	paths := strings.Split(o.etcds, ",")
+	if path := paths[seed%len(paths)]; path != builtIn {
+		return []string{path}
+	}
+	return []string{o.etcdops, "etcd"}
+}

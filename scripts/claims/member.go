@@ -1,0 +1,94 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"etcdops/proxy/proxytest/certs"
+)
+
+const (
+	clientPort = 2379
+	peerPort   = 2380
+)
+
+// member is an etcd on its own machine.
+type member struct {
+	*machine
+	cluster *cluster
+	name    string
+	learner bool
+	flags   []string // in addition to those of all members; the last value of a flag counts
+	process *process // nil after stop
+
+	// What the faults have done to it:
+	frozen       bool
+	broken       bool // it has a fault of its own, so nobody expects it to come back
+	alone        bool // it was forced to be a cluster of one
+	expired      bool // its peer certificate has expired
+	clientHidden bool // the tool's machine can't reach its client port
+	peerHidden   bool // the same for its peer port
+}
+
+// memberName returns the name of the member with an index in cluster.members.
+func memberName(index int) string { return fmt.Sprintf("m%d", index+1) }
+
+func httpsURL(host string, port int) string { return fmt.Sprintf("https://%s:%d", host, port) }
+
+func (m *member) clientURL() string { return httpsURL(m.address, clientPort) }
+
+func (m *member) peerURL() string { return httpsURL(m.address, peerPort) }
+
+// up reports whether the member's process can answer.
+func (m *member) up() bool { return m.process.running() && !m.frozen }
+
+// start starts etcd, and doesn't wait for it.
+func (m *member) start(ctx context.Context) (err error) {
+	line := slices.Concat(m.cluster.etcd, []string{
+		"--name=" + m.name, "--data-dir=" + m.name, "--unsafe-no-fsync", "--logger=zap",
+		"--listen-client-urls=" + m.clientURL(), "--advertise-client-urls=" + m.clientURL(),
+		"--listen-peer-urls=" + m.peerURL(), "--initial-advertise-peer-urls=" + m.peerURL(),
+		"--cert-file=" + m.name + ".crt", "--key-file=" + m.name + ".key",
+		"--client-cert-auth", "--trusted-ca-file=ca.crt",
+		"--peer-cert-file=" + m.name + "-peer.crt", "--peer-key-file=" + m.name + "-peer.key",
+		"--peer-client-cert-auth", "--peer-trusted-ca-file=ca.crt",
+	}, m.flags)
+	m.process, err = startProcess(ctx, m.machine, m.cluster.dir, m.name, line)
+	return err
+}
+
+// stop blocks until the member has ended. It returns the signal that it has used: a frozen process
+// only reacts to SIGKILL.
+func (m *member) stop(signal syscall.Signal) syscall.Signal {
+	if m.frozen {
+		signal = syscall.SIGKILL
+	}
+	m.process.stop(signal)
+	m.process, m.frozen = nil, false
+	return signal
+}
+
+// restart stops the member, and starts it with additional flags.
+func (m *member) restart(ctx context.Context, flags ...string) error {
+	m.stop(syscall.SIGTERM)
+	m.flags = append(m.flags, flags...)
+	return m.start(ctx)
+}
+
+// writePeerCertificate gives the member a new peer certificate. etcd reads the files for each new
+// connection, so it needs no restart.
+func (m *member) writePeerCertificate(end time.Time) error {
+	return m.cluster.writeCertificate(m.name+"-peer", m.address, end)
+}
+
+// writeCertificate creates NAME.crt and NAME.key for an address. If end is zero, the certificate is
+// valid for a year.
+func (c *cluster) writeCertificate(name, address string, end time.Time) error {
+	return c.authority.WritePair(filepath.Join(c.dir, name), certs.Request{CommonName: name, Hosts: []string{address}, End: end})
+}

@@ -1,0 +1,79 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+)
+
+// stopTimeout is how long a process gets after SIGTERM. A leader that can't hand over needs 7 s.
+const stopTimeout = 20 * time.Second
+
+// process is a program that runs in the background.
+type process struct {
+	cmd  *exec.Cmd
+	done chan struct{} // closed when it has ended
+}
+
+// command returns a command that runs in dir. It gets none of our variables, because those of etcd
+// and etcdctl would change its settings.
+func command(ctx context.Context, dir string, line []string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
+	cmd.Dir = dir
+	cmd.Env = []string{"HOME=" + dir, "XDG_RUNTIME_DIR=" + dir}
+	// In its own session, a process gets its share of CPU time on a busy machine: sched(7), autogroup.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	return cmd
+}
+
+// startProcess starts a program on a machine, and appends its output to NAME.log in dir.
+func startProcess(ctx context.Context, m *machine, dir, name string, line []string) (*process, error) {
+	log, err := os.OpenFile(filepath.Join(dir, name+".log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	defer log.Close()
+	p := &process{cmd: command(ctx, dir, line), done: make(chan struct{})}
+	p.cmd.Stdout, p.cmd.Stderr = log, log
+	if err := m.do(p.cmd.Start); err != nil {
+		return nil, fmt.Errorf("start %s: %w", name, err)
+	}
+	go func() {
+		p.cmd.Wait()
+		close(p.done)
+	}()
+	return p, nil
+}
+
+// running reports whether the process exists. p may be nil.
+func (p *process) running() bool {
+	if p == nil {
+		return false
+	}
+	select {
+	case <-p.done:
+		return false
+	default:
+		return true
+	}
+}
+
+// stop sends a signal and blocks until the process has ended. p may be nil.
+func (p *process) stop(signal syscall.Signal) {
+	if p == nil {
+		return
+	}
+	p.cmd.Process.Signal(signal)
+	select {
+	case <-p.done:
+	case <-time.After(stopTimeout):
+		p.cmd.Process.Kill()
+		<-p.done
+	}
+}
