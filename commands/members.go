@@ -59,9 +59,6 @@ Examples:
 				return err
 			}
 			var collector health.Collector
-			if depthOf(c) == health.Listen && env.StderrWidth > 0 {
-				fmt.Fprintln(env.Stderr, "checking the links between the members")
-			}
 			return look.Repeat(ctx, c, &env.Console, func(ctx context.Context, out console.Console) error {
 				t, err := findTarget(ctx, env.with(out), c)
 				if err != nil {

@@ -67,13 +67,13 @@ func For(verdict *health.Verdict, report *control.Members, caller Caller) []cons
 const until = "2006-01-02 15:04 UTC"
 
 func (a *adviser) endingCertificates() {
-	if ending := a.verdict.With(health.Expires); len(ending) > 0 {
-		a.Advise(fmt.Sprintf("Before %s, replace the files in --cert-file and --key-file on %s. etcd loads them without a restart.",
-			ending[0].Certificate.NotAfter.UTC().Format(until), machines(ending)))
-	}
 	if ending := a.verdict.With(health.PeerExpires); len(ending) > 0 {
 		a.Advise(fmt.Sprintf("Before %s, replace the files in --peer-cert-file and --peer-key-file on %s. etcd loads them without a restart.",
 			ending[0].PeerCertificate.NotAfter.UTC().Format(until), machines(ending)))
+	}
+	if ending := a.verdict.With(health.Expires); len(ending) > 0 {
+		a.Advise(fmt.Sprintf("Before %s, replace the files in --cert-file and --key-file on %s. etcd loads them without a restart.",
+			ending[0].Certificate.NotAfter.UTC().Format(until), machines(ending)))
 	}
 }
 

@@ -54,13 +54,13 @@ func TestMeasureRealPages(t *testing.T) {
 			"3.4", 0xcf37959542c3f9f3, 0x96b3103b3217cb33, 849,
 			Latency{fromSeconds(0.016), fromSeconds(0.032), 729, 41, LatencySlow},
 			Latency{fromSeconds(0.032), fromSeconds(0.064), 51, 4, LatencySlow},
-			Trip{"m2", fromSeconds(0.0016), true},
+			Trip{"m2", fromSeconds(0.001067), true},
 		},
 		{
 			"3.7", 0x54775c8d43d4770f, 0x1a5f2ba101b3e335, 892,
 			Latency{fromSeconds(0.016), fromSeconds(0.032), 813, 20, LatencySlow},
 			Latency{fromSeconds(0.032), fromSeconds(0.064), 54, 2, LatencySlow},
-			Trip{"m2", fromSeconds(0.003779), false},
+			Trip{"m2", fromSeconds(0.00252), false},
 		},
 	} {
 		first, second := metricsPages(t, tc.version)

@@ -10,9 +10,9 @@ import (
 type Stop struct {
 	Name        string                  `json:"name"`
 	MayStop     bool                    `json:"may_stop"`
-	Code        Code                    `json:"code,omitempty"` // of the first reason against it
 	Reason      string                  `json:"reason"`
-	PreventedBy member.Array[string]    `json:"prevented_by"` // names of members; empty if the cluster is too small
+	PreventedBy member.Array[string]    `json:"prevented_by"`   // names of members; empty if the cluster is too small
+	Code        Code                    `json:"code,omitempty"` // of the first reason against it
 	Unchecked   member.Array[Unchecked] `json:"unchecked"`
 }
 

@@ -152,7 +152,9 @@ func (v *Verdict) describeWarnings() (text string) {
 		case Expires:
 			text = join(text, v.describeEnd("certificate", p.Names[0], p.Members[0].Certificate))
 		case PeerExpires:
-			text = join(text, v.describeEnd("peer certificate", p.Names[0], p.Members[0].PeerCertificate))
+			if m := &p.Members[0]; m.Certificate == nil || !m.Certificate.NotAfter.Equal(m.PeerCertificate.NotAfter) { // often, it is the same file
+				text = join(text, v.describeEnd("peer certificate", m.Name, m.PeerCertificate))
+			}
 		default:
 		}
 	}
