@@ -29,7 +29,7 @@ func newProxyMembersCommand(env *Env) *cli.Command {
 		Usage:    "is the cluster healthy?",
 		Description: `Asks the proxy on this machine, unless flags or ETCD_ variables name a cluster. Without a proxy,
 it uses ETCDCTL_ENDPOINTS and the other variables of etcdctl. It works even if the cluster has no
-quorum. If something fails, the last lines say what to do. --check and --may-stop take 3 to 15 s,
+quorum. If something fails, the last lines say what to do. --check and --may-stop take some seconds,
 because they wait for heartbeats on the links between the members.
 
 Examples:

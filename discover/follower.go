@@ -84,8 +84,8 @@ func NewFollower(config Config) *Follower {
 // A voter that hasn't caught up, or that belongs to another cluster, counts as not answering. If no
 // voter answers, Refresh asks the other members, and then tries the sources.
 //
-// Members with different lists may be halves of a split cluster: see compareLists. Refresh looks for that at its
-// first answer, if two voters disagree, and if the only voter doesn't list the other named peers. It never
+// Members with different lists may be halves of a split cluster: see compareLists. Refresh asks all of them at
+// its first answer and if two voters disagree; otherwise, see suspectTargets. It never
 // moves to another half, until Accept is called.
 //
 // After a change, Refresh writes the cluster file; a failed write is only logged. On an error,
@@ -98,9 +98,11 @@ func (f *Follower) Refresh(ctx context.Context) (member.List, error) {
 	if err := f.search(ctx, s); err != nil {
 		return f.Last(), err
 	}
-	if len(s.known) == 0 || s.differs != nil || len(s.others) > 0 || s.isAloneAmong(f.named) {
-		s.compareLists(ctx, f.named)
+	targets := s.suspectTargets(f.named)
+	if s.isFirst() || s.differs != nil {
+		targets = s.allTargets(f.named)
 	}
+	s.compareLists(ctx, targets)
 	return f.finish(ctx, s)
 }
 
@@ -112,20 +114,20 @@ func (f *Follower) RefreshAll(ctx context.Context, user, password string) (membe
 	defer f.mu.Unlock()
 	s, last := f.newSearch(), f.last.Load()
 	err := f.search(ctx, s)
-	switch {
-	case err == nil:
-		s.compareLists(ctx, f.named)
-	case last.access.isClient:
-		return f.Last(), err
-	default:
-		s.config.Members.Username, s.config.Members.Password, s.given = user, password, last.given
+	if !last.access.isClient { // otherwise, the list would come and go with the user
+		s.config.Members.Username, s.config.Members.Password = user, password
+	}
+	if err != nil && !last.access.isClient {
 		voters, _ := askableURLs(last.Members, true)
 		s.ask(ctx, voters, access{isClient: true})
-		if s.found == nil || s.found.Members == 0 {
-			return f.Last(), err
+		if s.found != nil && s.found.Members > 0 {
+			s.found.access, s.given, err = last.access, last.given, nil // for the next refresh
 		}
-		s.found.access = last.access // for the next refresh
 	}
+	if err != nil {
+		return f.Last(), err
+	}
+	s.compareLists(ctx, s.allTargets(f.named))
 	return f.finish(ctx, s)
 }
 
@@ -263,6 +265,10 @@ func (f *Follower) Accept(ctx context.Context, clusterID member.ClusterID) error
 		return fmt.Errorf("no member of cluster %s answered, only members of cluster %s", clusterID, wrong.Seen)
 	}
 	if err == nil {
+		if last := f.Last(); last.ClusterID == clusterID { // while its half has a leader, the proxy stays there
+			s.known = last.Members
+		}
+		s.compareLists(ctx, s.allTargets(f.named))
 		f.differed = 0
 		f.keep(ctx, s)
 	}

@@ -43,16 +43,62 @@ func (s *search) namedURLs() (named []target) {
 	return named
 }
 
-// isAloneAmong reports whether the list has only one voter, although several peers were named.
-func (s *search) isAloneAmong(named []target) bool {
-	return len(named) > 1 && len(votersOf(s.found.list)) == 1
+// allTargets returns the named peers and the URLs of all voters. A member's peer port may be closed to us, so unless
+// clients are waiting for the first list, it is also asked at its client URLs.
+func (s *search) allTargets(named []target) []target {
+	var members []member.Member
+	for _, m := range slices.Concat(s.found.list, s.known) {
+		if !slices.ContainsFunc(members, m.Is) {
+			members = append(members, m)
+		}
+	}
+	if len(members) == 1 { // it has answered
+		members = nil
+	}
+	targets := slices.Concat(named, targetsOf(members, s.found.access), s.otherTargets())
+	if !s.isFirst() && !s.found.isClient {
+		targets = append(targets, targetsOf(members, access{isClient: true})...)
+	}
+	return targets
 }
 
-// compareLists asks the members and the named peers for their lists. If these differ, it finds out which are from
-// members that have a leader, and uses such a list. If two of these members don't both list each other, the cluster
-// is split. It then stays with the half that it knows, or else takes the largest, and adds the rest to s.others.
-func (s *search) compareLists(ctx context.Context, named []target) {
-	answers := s.withoutOthers(s.askAll(ctx, named))
+// suspectTargets returns what a regular refresh has reason to ask, which is usually nothing: the other halves, the
+// named peers if the list has only one voter, and the client URLs of the voters whose peer URLs have just failed.
+func (s *search) suspectTargets(named []target) []target {
+	targets := s.otherTargets()
+	if len(named) > 1 && len(votersOf(s.found.list)) == 1 {
+		return append(targets, named...)
+	}
+	failed := slices.DeleteFunc(slices.Clone(s.found.list), func(m member.Member) bool {
+		return m.IsAt(s.found.URL) || !slices.ContainsFunc(s.peers, func(a PeerAnswer) bool { return a.State == PeerFailed && !a.isClient && m.IsAt(a.URL) })
+	})
+	return append(targets, targetsOf(failed, access{isClient: true})...)
+}
+
+// otherTargets returns the URLs of the known other halves.
+func (s *search) otherTargets() (targets []target) {
+	for _, half := range s.others {
+		targets = slices.Concat(targets, targetsOf(half.Members, s.found.access), targetsOf(half.Members, access{ServerName: s.found.clientName(), isClient: true}))
+	}
+	return targets
+}
+
+func targetsOf(members []member.Member, by access) (targets []target) {
+	voters, _ := askableURLs(members, by.isClient)
+	for _, url := range voters {
+		targets = append(targets, target{url, by})
+	}
+	return targets
+}
+
+// isFirst reports whether this is a proxy's first search.
+func (s *search) isFirst() bool { return len(s.known) == 0 && !s.config.CompareLists }
+
+// compareLists asks for more lists. If these differ, it finds out which are from members that have a leader, and
+// uses such a list. If two of these members don't both list each other, the cluster is split. It then stays with the
+// half that it knows, or else takes the largest, and adds the rest to s.others.
+func (s *search) compareLists(ctx context.Context, targets []target) {
+	answers := s.withoutOthers(s.askAll(ctx, targets))
 	if !slices.ContainsFunc(answers, func(a PeerAnswer) bool { return !sameMembers(a.list, s.found.list) }) {
 		return
 	}
@@ -60,53 +106,56 @@ func (s *search) compareLists(ctx context.Context, named []target) {
 	if len(known) == 0 {
 		known = s.found.list
 	}
+	usual := slices.DeleteFunc(slices.Clone(answers), func(a PeerAnswer) bool { return !sameMembers(a.list, known) })
+	odd := slices.DeleteFunc(answers, func(a PeerAnswer) bool { return sameMembers(a.list, known) })
+
 	// Only a difference costs a read that needs a quorum, and at first only at the members that differ.
-	var usual, odd []PeerAnswer
-	for _, a := range answers {
-		if sameMembers(a.list, known) {
-			usual = append(usual, a)
-		} else {
-			odd = append(odd, a)
-		}
-	}
 	witnesses := s.witnesses(ctx, odd)
 	if len(witnesses) == 0 {
-		if len(usual) > 0 && !sameMembers(s.found.list, known) && s.differs == nil && len(s.witnesses(ctx, usual)) > 0 {
-			s.found = &usual[0]
+		if s.differs == nil && !sameMembers(s.found.list, known) && len(s.witnesses(ctx, usual)) > 0 {
+			s.use(usual[0])
 		}
 		return
 	}
-	halves := groupHalves(append(s.witnesses(ctx, usual), witnesses...))
+	ours := s.witnesses(ctx, usual)
+	if len(ours) == 0 && isMajority(usual, s.known) { // they may be electing a leader
+		s.use(usual[0])
+		return
+	}
+	halves := groupHalves(append(ours, witnesses...))
 	slices.SortStableFunc(halves, func(a, b []witness) int {
 		return cmp.Or(s.countKnown(b)-s.countKnown(a), len(votersOf(b[0].list))-len(votersOf(a[0].list)))
 	})
-	s.found, s.differs = &halves[0][0].PeerAnswer, nil
+	s.use(halves[0][0].PeerAnswer)
 	for _, half := range halves[1:] {
 		s.others = append(s.others, newHalf(half, s.found.list))
 	}
 }
 
-// askAll returns s.found, and the lists of this cluster that the others return soon.
-func (s *search) askAll(ctx context.Context, named []target) []PeerAnswer {
+// use replaces the list that was found. The members are still asked in the same way.
+func (s *search) use(a PeerAnswer) {
+	a.access = s.found.access
+	s.found, s.differs = &a, nil
+}
+
+// isMajority reports whether the answers are from a quorum of the voters in a list.
+func isMajority(answers []PeerAnswer, list []member.Member) bool {
+	voters := votersOf(list)
+	answered := slices.DeleteFunc(slices.Clone(voters), func(m member.Member) bool {
+		return !slices.ContainsFunc(answers, func(a PeerAnswer) bool { return m.IsAt(a.URL) })
+	})
+	return len(answered) >= member.Quorum(len(voters))
+}
+
+// askAll returns s.found, and the lists of this cluster that the targets return soon.
+func (s *search) askAll(ctx context.Context, targets []target) []PeerAnswer {
 	patience := listPatience
-	if len(s.known) == 0 && !s.config.CompareLists { // clients are waiting for the first list
+	if s.isFirst() {
 		patience = firstPatience
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience+2*time.Duration(s.found.Took))
 	defer cancel()
-	targets := slices.Clone(named)
-	members := slices.Concat(s.found.list, s.known)
-	for _, half := range s.others {
-		members = append(members, half.Members...)
-	}
-	var voters []string
-	if members = byIdentity(members); len(members) > 1 { // the only member has answered
-		voters, _ = askableURLs(members, s.found.isClient)
-	}
-	for _, url := range voters {
-		targets = append(targets, target{url, s.found.access})
-	}
-	answers := make([]PeerAnswer, len(targets))
+	answers, unbiased := make([]PeerAnswer, len(targets)), &search{config: s.config} // it checks each cluster ID, and doesn't wait for a stopped member
 	var all sync.WaitGroup
 	for n, t := range targets {
 		switch earlier := s.answer(t.url, t.access); {
@@ -114,7 +163,7 @@ func (s *search) askAll(ctx context.Context, named []target) []PeerAnswer {
 		case earlier != nil && earlier.State != PeerNotAsked && !earlier.cancelled:
 			answers[n] = *earlier
 		default:
-			all.Go(func() { answers[n] = s.askOne(ctx, t.url, t.access) })
+			all.Go(func() { answers[n] = unbiased.askOne(ctx, t.url, t.access) })
 		}
 	}
 	all.Wait()
@@ -177,7 +226,11 @@ func (s *search) confirm(ctx context.Context, a PeerAnswer) member.Member {
 	if len(voters) != 1 {
 		return member.Member{}
 	}
-	row := s.config.Inspector().Inspect(ctx, voters)[0]
+	asked := voters[0]
+	if a.isClient { // it may advertise a URL that only works on its own machine
+		asked.ClientURLs = []string{a.URL}
+	}
+	row := s.config.Inspector().Inspect(ctx, []member.Member{asked})[0]
 	if !row.Serves {
 		return member.Member{}
 	}
@@ -187,8 +240,8 @@ func (s *search) confirm(ctx context.Context, a PeerAnswer) member.Member {
 	if !isCertain {
 		again = s.askOne(ctx, row.AnsweredAt, access{ServerName: voters[0].ServerName, isClient: true})
 	}
-	asked, _ := member.HostPort([]string{a.URL})
-	if host, _ := member.HostPort(row.ClientURLs); isCertain || again.Members == 0 && asked == host {
+	giver, _ := member.HostPort([]string{a.URL})
+	if host, _ := member.HostPort(row.ClientURLs); isCertain || again.Members == 0 && giver == host {
 		again = s.askOne(ctx, a.URL, a.access)
 	}
 	if !sameMembers(again.list, a.list) {
@@ -233,16 +286,6 @@ func newHalf(witnesses []witness, ours []member.Member) member.Half {
 		half.AskedAt = appendNew(half.AskedAt, w.URL)
 	}
 	return half
-}
-
-// byIdentity returns each member once.
-func byIdentity(members []member.Member) (unique []member.Member) {
-	for _, m := range members {
-		if !slices.ContainsFunc(unique, m.Is) {
-			unique = append(unique, m)
-		}
-	}
-	return unique
 }
 
 func votersOf(members []member.Member) []member.Member {

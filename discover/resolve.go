@@ -65,7 +65,7 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	r := &Resolution{Sources: s.sources, Peers: s.peers}
 	if err == nil {
 		if config.CompareLists {
-			s.compareLists(ctx, s.namedURLs())
+			s.compareLists(ctx, s.allTargets(s.namedURLs()))
 		}
 		m := s.list()
 		r.ClusterID, r.Members, r.PeerURLs, r.Clients = m.ClusterID, m.Members, m.PeerURLs, clientURLs(m.Members)

@@ -57,7 +57,7 @@ func For(verdict *health.Verdict, report *control.Members, caller Caller) []cons
 	}
 	for _, step := range []func(){
 		a.otherHalf, a.refusedCertificates, a.unstarted, a.links, a.down, a.hanging, a.slow, a.withoutLeader,
-		a.expiredPeerCertificates, a.differing, a.full, a.noQuorum,
+		a.refusedPeerCertificates, a.differing, a.full, a.noQuorum,
 	} {
 		step()
 	}
@@ -77,9 +77,9 @@ func (a *adviser) endingCertificates() {
 	}
 }
 
-func (a *adviser) expiredPeerCertificates() {
-	if expired := a.verdict.Expired(); len(expired) > 0 {
-		a.Advise("Replace the expired files in --peer-cert-file and --peer-key-file on " + machines(expired) +
+func (a *adviser) refusedPeerCertificates() {
+	if refused := a.verdict.Refused(); len(refused) > 0 {
+		a.Advise("Replace the files in --peer-cert-file and --peer-key-file on " + machines(refused) +
 			". etcd loads them without a restart. Until then, a member that stops may not come back.")
 	}
 }
@@ -115,6 +115,9 @@ func (a *adviser) otherHalf() {
 
 // links is for members that serve, but can't reach each other. The note on a member that is cut off says what to do.
 func (a *adviser) links() {
+	if a.verdict.Has(health.Unsettled) {
+		a.Advise("A member has just started or changed. To wait for its links:", a.members("--check", "--wait", "1m"))
+	}
 	problems := slices.Concat(a.verdict.Only(health.Unlinked), a.verdict.Only(health.Silent))
 	for _, from := range a.all {
 		var to health.Rows

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 	"time"
 
@@ -18,9 +19,16 @@ type tlsFiles struct {
 	loads map[string]admin.TLSLoad // by use
 }
 
-// loadTLS loads all files, which a proxy needs in order to start.
+// loadTLS loads all files, which a proxy needs in order to start. But an expired peer certificate must not
+// keep a member from leaving: its proxy then serves with the member list that it has.
 func (a *agent) loadTLS() (err error) {
-	a.reloadTLS(func(_ string, failure error) { err = cmp.Or(err, failure) })
+	a.reloadTLS(func(use string, failure error) {
+		if use == config.Peers && errors.Is(failure, config.ErrDates) && a.promoter.Phase().IsMember() {
+			a.logger.Warn("the member list can't be refreshed with this certificate", "error", failure, "hint", console.Hint(failure))
+		} else {
+			err = cmp.Or(err, failure)
+		}
+	})
 	if err == nil {
 		a.conf.LogClientCerts(&a.tls.Load().TLS, a.logger)
 	}

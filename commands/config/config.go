@@ -159,7 +159,7 @@ func (c *Config) nameOf(field any) string {
 
 // Bad returns the usage error for an invalid value of a field. The hint explains how to correct it.
 func (c *Config) Bad(field any, hint, problem string, args ...any) error {
-	return console.UsageError(hint, "%s: %s", c.Where(field), fmt.Errorf(problem, args...))
+	return console.UsageError(hint, "%s: %w", c.Where(field), fmt.Errorf(problem, args...))
 }
 
 // BadFile is like Bad, but for a file or directory that may become usable later. For example, a missing
@@ -167,6 +167,9 @@ func (c *Config) Bad(field any, hint, problem string, args ...any) error {
 func (c *Config) BadFile(field any, hint, problem string, args ...any) error {
 	return console.MayResolve(c.Bad(field, hint, problem, args...))
 }
+
+// ErrDates is wrapped by the error for a certificate that has expired, or isn't valid yet.
+var ErrDates = errors.New("is valid")
 
 // Requires returns the usage error for a field that requires another one.
 func (c *Config) Requires(field, other any) error {

@@ -222,8 +222,8 @@ func (c *Config) loadPair(f tlsFiles, use x509.ExtKeyUsage) (*tls.Certificate, e
 	}
 	leaf := pair.Leaf
 	if now := time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
-		return nil, c.BadFile(f.cert, "renew the certificate, or check this machine's clock with: date -u", "%s is valid from %s to %s",
-			cert, leaf.NotBefore.UTC().Format(time.RFC3339), leaf.NotAfter.UTC().Format(time.RFC3339))
+		return nil, c.BadFile(f.cert, "renew the certificate, or check this machine's clock with: date -u", "%s %w from %s to %s",
+			cert, ErrDates, leaf.NotBefore.UTC().Format(time.RFC3339), leaf.NotAfter.UTC().Format(time.RFC3339))
 	}
 	if !f.isServers && !usableFor(leaf, use) {
 		return nil, c.BadFile(f.cert, "create a certificate with the extended key usage "+use.String(), "%s doesn't have the extended key usage %s", cert, use)

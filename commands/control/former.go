@@ -65,7 +65,9 @@ func updateEvidence(e *health.Evidence) {
 	e.At, e.Depth = time.Now(), health.Glance
 	for n := range e.Members {
 		m := &e.Members[n]
-		m.Serves = m.Status == member.Healthy || len(m.Alarms) > 0 && m.Problem != health.NoLeader && e.Members.Leader() != nil // with an alarm, they don't read
+		// With an alarm, they don't read. The log grows slowly then, so a member that follows it is close to the leader.
+		leader := e.Members.Leader()
+		m.Serves = m.Status == member.Healthy || len(m.Alarms) > 0 && m.Problem != health.NoLeader && leader != nil && m.RaftAppliedIndex+100 >= leader.RaftIndex
 		if m.Reason == "connection refused" {
 			m.Problem = health.Stopped
 		}

@@ -147,15 +147,22 @@ func (h *Handlers) members(ctx context.Context, r membersRequest) (Members, erro
 // slow if members hang or are far away. If the list has changed, it asks again.
 func (h *Handlers) collect(ctx context.Context, inspector *health.Inspector, depth health.Depth) health.Evidence {
 	follower := h.Promoter.Follower
-	last := follower.Last()
-	refreshing, done := context.WithTimeout(ctx, refreshWait)
-	go func() {
-		defer done()
+	last, wait := follower.Last(), refreshWait
+	if depth == health.Listen {
+		wait *= 3
+	}
+	refreshed := make(chan error, 1)
+	refreshing, done := context.WithTimeout(ctx, wait)
+	defer done()
+	go func() { // after an error, the last list stays
+		var err error
 		if depth == health.Glance {
-			_, _ = follower.Refresh(refreshing) // after an error, the last list stays
+			_, _ = follower.Refresh(refreshing)
 		} else {
-			_, _ = follower.RefreshAll(refreshing, inspector.Username, inspector.Password)
+			_, err = follower.RefreshAll(refreshing, inspector.Username, inspector.Password)
 		}
+		refreshed <- err
+		done()
 	}()
 	evidence := h.collector.Collect(ctx, inspector, last, depth)
 	<-refreshing.Done()
@@ -165,6 +172,7 @@ func (h *Handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 		h.Members.Refresh(again) // otherwise the proxy would report on the old list
 		return h.collector.Collect(ctx, inspector, now, depth)
 	}
+	evidence.OldList = depth != health.Glance && (len(refreshed) == 0 || <-refreshed != nil)
 	return evidence
 }
 

@@ -106,9 +106,9 @@ func (r *Members) statusCell(c *console.Console, m *health.Row) string {
 	switch {
 	case m.Status == member.Healthy && r.Health.With(health.OtherHalf).Has(m):
 		cell = c.Out.Bad.Sprint("split")
-	case m.Problem == health.DataDiffers && m.Status == member.Healthy:
+	case m.Status == member.Healthy && r.Health.With(health.DataDiffers).Has(m):
 		cell = c.Out.Bad.Sprint("differs")
-	case m.PeerLink == health.LinkDown && m.Status == member.Healthy:
+	case m.Status == member.Healthy && r.Health.With(health.CutOff).Has(m):
 		cell = c.Out.Bad.Sprint("cut off")
 	}
 	if m.Since != nil && c.StdoutWidth > 0 {

@@ -33,7 +33,8 @@ func (i *Inspector) readPeerCertificates(ctx context.Context, rows Rows) {
 				if c := answer.Certificate; c != nil {
 					// See SelfCert in client/pkg/transport/listener.go.
 					isAuto := bytes.Equal(c.RawIssuer, c.RawSubject) && slices.Equal(c.Subject.Organization, []string{"etcd"}) && c.Subject.CommonName == ""
-					row.PeerCertificate = &Certificate{NotAfter: c.NotAfter, AutoTLS: isAuto}
+					host, _ := member.HostPort([]string{peerURL})
+					row.PeerCertificate = &Certificate{NotBefore: c.NotBefore, NotAfter: c.NotAfter, OtherName: c.VerifyHostname(host) != nil, AutoTLS: isAuto}
 					return
 				}
 			}

@@ -105,7 +105,7 @@ func (c *Collector) read(ctx context.Context, i *Inspector, rows Rows, forHeartb
 // sameState reports whether a member has given the same answers, apart from its progress.
 func sameState(a, b Row) bool {
 	return a.is(b) && a.Status == b.Status && a.Serves == b.Serves && a.Problem == b.Problem && a.LeaderID == b.LeaderID &&
-		slices.Equal(a.PeerURLs, b.PeerURLs) && slices.Equal(a.Alarms, b.Alarms)
+		slices.Equal(a.PeerURLs, b.PeerURLs) && (len(a.Alarms) > 0) == (len(b.Alarms) > 0)
 }
 
 // inspectList is like Inspect. But if no voter answers at a URL of its own, it does what the proxy does, and asks

@@ -21,6 +21,7 @@ type Evidence struct {
 	Members Rows          `json:"members"`
 	Halves  []member.Half `json:"other_halves,omitempty"` // see member.List.Others
 	Limit   Limit         `json:"-"`
+	OldList bool          `json:"old_list,omitempty"` // the member list couldn't be refreshed for this reading
 
 	// Only a running proxy knows the rest.
 	Own             *Own       `json:"own_member,omitempty"`
@@ -40,8 +41,8 @@ const (
 	Glance Depth = "glance"
 	// Look also gets the links and peer certificates of all members, unless they were read within five seconds.
 	Look Depth = "look"
-	// Listen always reads them. It takes from 3 to 15 s, because it waits for the links' heartbeats, and for
-	// the links of a member that has just started.
+	// Listen always reads them. It waits 3 to 15 s for the links' heartbeats, and for the links of a member
+	// that has just started. If a member changes meanwhile, it starts over once.
 	Listen Depth = "listen"
 )
 
@@ -150,6 +151,7 @@ const LinkSilent = "silent"
 // Certificate is the certificate at a member's URL.
 type Certificate struct {
 	NotAfter  time.Time `json:"not_after"`
-	OtherName bool      `json:"other_name,omitempty"` // it isn't valid for the URL's host, but for a name in our settings
+	NotBefore time.Time `json:"not_before,omitzero"`  // only for a peer certificate
+	OtherName bool      `json:"other_name,omitempty"` // it isn't valid for the URL's host
 	AutoTLS   bool      `json:"auto_tls,omitempty"`   // it is from --peer-auto-tls, so no member verifies it
 }

@@ -65,12 +65,13 @@ func (l *listener) senders(to *Row) Rows {
 	return l.maySend(to).Where(func(m *Row) bool { return !l.isGone(m) })
 }
 
-// maySend returns the members to which a member reports a link, and those that send it nothing but heartbeats.
+// maySend returns the members to which a member reports a link, and those that still send heartbeats on a link
+// that it reports as lost.
 func (l *listener) maySend(to *Row) Rows {
 	return l.rows.Where(func(m *Row) bool {
-		isUp, _ := l.latest(to.ID).Link(to.ID, m.ID)
+		isUp, losses := l.latest(to.ID).Link(to.ID, m.ID)
 		before, last := l.lastTwo(m.ID)
-		return isUp || last.Sent(to.ID) > before.Sent(to.ID) && !l.getsMessages(to.ID, m.ID)
+		return isUp || losses > 0 && last.Sent(to.ID) > before.Sent(to.ID) && !l.getsMessages(to.ID, m.ID)
 	})
 }
 

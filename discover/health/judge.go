@@ -68,7 +68,7 @@ func Judge(e Evidence) *Verdict {
 		v.State = Good
 	}
 	if v.Writes() && e.Depth != Glance && !v.Has(Split) {
-		v.Survives = v.survives(v.isLinked)
+		v.Survives = v.survives()
 	}
 	v.explain()
 	return v
@@ -85,10 +85,10 @@ func (v *Verdict) objection(m *Row) Code {
 		return cmp.Or(m.Problem, Unusable)
 	case v.hasWrongData(m):
 		return DataDiffers
+	case v.isRefused(m):
+		return PeerRefused
 	case v.behind(m) > mostBehind:
 		return Behind
-	case v.hasExpired(m):
-		return PeerExpired
 	}
 	return ""
 }
@@ -111,9 +111,34 @@ func (v *Verdict) behind(m *Row) int64 {
 	return 0
 }
 
-// hasExpired reports whether the other members would refuse a member's peer certificate. Open connections stay.
-func (v *Verdict) hasExpired(m *Row) bool {
-	return len(v.Members) > 1 && m.PeerCertificate.endsBefore(v.evidence.At)
+// isRefused reports whether the other members would refuse a member's peer certificate. Open connections stay.
+func (v *Verdict) isRefused(m *Row) bool { return v.certificateFlaw(m) != sound }
+
+// flaw is what is wrong with a peer certificate.
+type flaw int
+
+const (
+	sound flaw = iota
+	expired
+	notYetValid
+	wrongName
+)
+
+// certificateFlaw judges a peer certificate by its member's clock. With DNS discovery, the members don't expect their
+// hosts in certificates. So a name only counts as wrong if another member's is right.
+func (v *Verdict) certificateFlaw(m *Row) flaw {
+	c, now := m.PeerCertificate, v.evidence.At.Add(time.Duration(m.ClockOffset)*time.Second)
+	switch {
+	case c == nil || c.AutoTLS || len(v.Members) == 1:
+		return sound
+	case c.NotAfter.Before(now):
+		return expired
+	case c.NotBefore.After(now):
+		return notYetValid
+	case c.OtherName && slices.ContainsFunc(v.Members, func(other Row) bool { return other.PeerCertificate != nil && !other.PeerCertificate.OtherName }):
+		return wrongName
+	}
+	return sound
 }
 
 // link returns the state of one member's link to another, or "" if there is no evidence.
@@ -161,7 +186,7 @@ func (v *Verdict) findHalves() {
 // isInOtherHalf reports whether a member has been seen in another half than ours, even if that is down now.
 func (v *Verdict) isInOtherHalf(m *Row) bool {
 	return slices.ContainsFunc(v.evidence.Halves, func(half member.Half) bool {
-		return half.Has(member.Member{ID: m.ID, ClientURLs: m.ClientURLs})
+		return half.Has(member.Member{ID: m.ID, Name: m.Name, ClientURLs: m.ClientURLs})
 	}) || len(v.Halves) > 1 && slices.Concat(v.Halves[1:]...).Has(m)
 }
 
@@ -214,7 +239,7 @@ func (v *Verdict) objections(members Rows) (problems []Problem) {
 	return problems
 }
 
-// findLinkProblems adds the links that are down although both members serve.
+// findLinkProblems adds the links that aren't up although both members serve.
 func (v *Verdict) findLinkProblems() {
 	if v.Has(Split) {
 		return
@@ -225,7 +250,7 @@ func (v *Verdict) findLinkProblems() {
 		v.add(CutOff, cutOff...)
 	}
 	for _, p := range v.linkProblems(serving.Voters()) {
-		if p.Code == Silent || p.Code == Unlinked && !cutOff.Has(&p.Members[1]) {
+		if p.Code != Unlinked || !cutOff.Has(&p.Members[1]) {
 			v.Problems = append(v.Problems, p)
 		}
 	}
@@ -239,10 +264,11 @@ func (v *Verdict) linkProblems(members Rows) (problems []Problem) {
 			switch v.link(&from, &to) {
 			case LinkDown:
 				problems = append(problems, newProblem(Unlinked, from, to))
-			case LinkUnconfirmed:
-				problems = append(problems, newProblem(Unsettled, from, to))
 			case LinkSilent:
 				silent = append(silent, to)
+			case LinkUp, "":
+			default:
+				problems = append(problems, newProblem(Unsettled, from, to))
 			}
 		}
 		if len(silent) > 1 {
@@ -264,8 +290,8 @@ func (v *Verdict) IsMinority(members Rows) bool {
 	return len(members) > 0 && v.Voters-len(members.Voters()) >= v.Quorum()
 }
 
-// Expired returns the members whose peer certificates have expired, also if that is why they don't serve.
-func (v *Verdict) Expired() Rows { return v.Members.Where(v.hasExpired) }
+// Refused returns the members whose peer certificates aren't valid, also if that is why they don't serve.
+func (v *Verdict) Refused() Rows { return v.Members.Where(v.isRefused) }
 
 // HasAlarm reports whether the cluster has an alarm.
 func (v *Verdict) HasAlarm() bool { return v.Has(Full) || v.Has(Corrupt) }

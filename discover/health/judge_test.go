@@ -77,6 +77,12 @@ func change(t *testing.T, e *Evidence, m *Row, what string, others []string) {
 		m.RaftAppliedIndex -= 48121
 	case "expired", "auto-tls":
 		m.PeerCertificate = &Certificate{NotAfter: now.Add(-time.Second), AutoTLS: what == "auto-tls"}
+	case "other-name":
+		m.PeerCertificate.OtherName = true
+	case "early":
+		m.PeerCertificate.NotBefore = now.Add(time.Hour)
+	case "old-list":
+		e.OldList = true
 	case "expiring":
 		m.PeerCertificate = &Certificate{NotAfter: now.AddDate(0, 0, 29)}
 	case "closed":
@@ -116,7 +122,11 @@ func TestJudge(t *testing.T) {
 		"3; all auto-tls":               "good: 3 members, all healthy. Writes survive the loss of 1.",
 		"3; m2 expiring":                "good: 3 members, all healthy. Writes survive the loss of 1. The peer certificate of m2 expires in 29 days.",
 		"3; all glance":                 "good: 3 members, all healthy. Writes work. Not checked: the links between them.",
-		"3; m2 unconfirmed m3":          "good: 3 members, all healthy. Writes work. Not checked: the links between m2 and m3, because a member has just started or changed.",
+		"3; m2 unconfirmed m3":          "degraded: 3 members serve, but the link between m2 and m3 isn't confirmed yet. Writes work; losing one may stop them.",
+		"3; m2 other-name":              "degraded: 3 members serve, but the peer certificate of m2 is for another host. Writes work; losing one may stop them.",
+		"3; all other-name":             "good: 3 members, all healthy. Writes survive the loss of 1.",
+		"3; m2 early; m2 behind":        "degraded: 3 members serve, but the peer certificate of m2 isn't valid yet. Writes work; losing one may stop them.",
+		"3; all old-list":               "good: 3 members, all healthy. Writes survive the loss of 1. Not checked: whether members were added or removed, because the list can't be refreshed.",
 		"3; m3 no-metrics":              "good: 3 members, all healthy. Writes survive the loss of 1. Not checked: the links of m3, because there is no /metrics at the client port.",
 		"3; m3 closed":                  "good: 3 members, all healthy. Writes survive the loss of 1. Not checked: the peer certificate of m3, because this machine can't reach port 2380.",
 		"3; m2 stopped; m3 stopped":     "degraded: 1 of 3 members healthy. Writes work, but most members can't be reached from here.",
@@ -164,14 +174,14 @@ func TestMayStop(t *testing.T) {
 		"5; m4 behind; m5 stopped":  "behind [m4 m5] m4 is 48,121 entries behind; m5 is unreachable (why)",
 		"3; all NOSPACE m2":         "[] m1 and m3 have a leader and all the data",
 		"3; all CORRUPT m2":         "[] m1 and m3 have a leader and all the data",
-		"3; all CORRUPT m1 m3":      "[] m1 and m3 have a leader and all the data",
+		"3; all CORRUPT m1 m3":      "[] m1 and m3 have a leader and all the data. Not checked: whose data is wrong, because the alarm doesn't say",
 		"3; all CORRUPT m3":         "data_differs [m3] m3 has other data than the rest",
 
 		"3; all follows m2; m1 down m3; m3 down m1":      "link_down [m1 m3] m1 and m3 can't reach each other, so they couldn't elect a leader without it",
 		"3; m1 follows m1; m2 follows m2; m3 follows m2": "split [m1 m2 m3] the cluster is split into 2 with the same ID: m2 with m3, and m1",
 
 		"3; m2 expired":              "cannot_return [m2] it couldn't come back, because the peer certificate of m2 has expired",
-		"3; m3 expired":              "peer_certificate_expired [m3] the peer certificate of m3 has expired, so the members couldn't connect again",
+		"3; m3 expired":              "peer_certificate_invalid [m3] the peer certificate of m3 has expired, so the members couldn't connect again",
 		"5; m1 expired":              "cannot_return [m1] it couldn't come back, because the peer certificate of m1 has expired",
 		"5; m5 expired":              "[] m1, m3 and m4 are healthy and have all the data. But the peer certificate of m5 has expired",
 		"3; all expired; m2 differs": fine,
@@ -186,18 +196,19 @@ func TestMayStop(t *testing.T) {
 
 func TestAgainstChange(t *testing.T) {
 	for description, want := range map[string]string{ // m3 is to leave
-		"3":                         "",
-		"3; all expired":            "",
-		"3; m3 differs":             "",
-		"3; m3 stopped":             "",
-		"3; m1 down m3; m3 down m2": "",
-		"5; m2 silent m3 m4":        "",
-		"5; m2 silent m4 m5":        "link_silent",
-		"3; m2 differs":             "data_differs",
-		"3; m2 down m1":             "link_down",
-		"3; m2 unconfirmed m1":      "link_unconfirmed",
-		"3; all NOSPACE m3":         "full",
-		"3; m3 follows m3":          "split",
+		"3":                                   "",
+		"3; all expired":                      "",
+		"3; m3 differs":                       "",
+		"3; m3 stopped":                       "",
+		"3; m1 down m3; m3 down m2":           "",
+		"5; m2 silent m3 m4; m3 silent m2 m4": "",
+		"5; m2 silent m3 m4; m4 silent m2 m3": "link_silent link_silent",
+		"5; m2 silent m4 m5":                  "link_silent",
+		"3; m2 differs":                       "data_differs",
+		"3; m2 down m1":                       "link_down",
+		"3; m2 unconfirmed m1":                "link_unconfirmed",
+		"3; all NOSPACE m3":                   "full",
+		"3; m3 follows m3":                    "split",
 	} {
 		var codes []string
 		for _, p := range Judge(evidenceOf(t, description)).AgainstChange(3) {

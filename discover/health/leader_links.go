@@ -139,7 +139,7 @@ func (l *leaderLinks) apply(row, leader *Row) {
 		return
 	case then == nil:
 		reason = "it is new"
-	case !l.troubled[row.ID].IsZero():
+	case !l.troubled[row.ID].IsZero(), last.leader.link(row.ID) == LinkUnconfirmed:
 		reason = "it was down or starting"
 	case !slices.Equal(row.PeerURLs, then.PeerURLs):
 		reason = "its peer URL has changed"
@@ -161,9 +161,6 @@ func (r *Row) setPeerLink(state, detail string) {
 		r.PeerLinkReason = fmt.Sprintf("the leader can't reach it at %s%s. Open port %s in the firewall, or correct a wrong peer URL: etcdctl member update %s --peer-urls URL",
 			strings.Join(r.PeerURLs, ", "), detail, peerPorts(Rows{*r}), r.ID)
 	default:
-		if detail == "" || detail[0] == ' ' {
-			detail = "one of them has just started" + detail
-		}
-		r.PeerLink, r.PeerLinkReason = LinkUnconfirmed, "not confirmed that the leader can reach it: "+detail
+		r.PeerLink, r.PeerLinkReason = LinkUnconfirmed, "not confirmed that the leader can reach it: "+cmp.Or(detail, "one of them has just started or changed")
 	}
 }

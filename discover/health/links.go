@@ -54,7 +54,7 @@ func (i *Inspector) readLinks(ctx context.Context, rows Rows, forHeartbeats bool
 		case <-time.After(time.Until(asked.Add(readingInterval(time.Since(asked))))):
 		}
 	}
-	return l.finish()
+	return l.finish(ctx, i)
 }
 
 // read adds a reading of each member. The first time, it finds out which members offer metrics.
@@ -150,8 +150,13 @@ func (l *listener) isSettled() bool {
 }
 
 // finish adds the quotas and the leader's links to the rows, and returns the leader, or nil.
-func (l *listener) finish() (leader *Row) {
-	leaders := l.rows.Serving().Where(func(m *Row) bool { return l.latest(m.ID).IsLeader() })
+func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
+	leads := func(m *Row) bool { return l.latest(m.ID).IsLeader() }
+	leaders := l.rows.Serving().Where(leads)
+	if len(leaders) > 1 { // the leader may just have changed
+		l.read(ctx, i, false)
+		leaders = leaders.Where(leads)
+	}
 	for n := range l.rows {
 		row := &l.rows[n]
 		if row.DBQuota == 0 { // the status only has it since etcd 3.6.6

@@ -60,7 +60,7 @@ func TestMeasureRealPages(t *testing.T) {
 			"3.7", 0x54775c8d43d4770f, 0x1a5f2ba101b3e335, 892,
 			Latency{fromSeconds(0.016), fromSeconds(0.032), 813, 20, LatencySlow},
 			Latency{fromSeconds(0.032), fromSeconds(0.064), 54, 2, LatencySlow},
-			Trip{"m2", fromSeconds(0.00252), false},
+			Trip{"m2", fromSeconds(0.002519), false},
 		},
 	} {
 		first, second := metricsPages(t, tc.version)

@@ -18,6 +18,8 @@ type world struct {
 	dead, expired, wrongData     uint
 	blocked                      [7]uint // for each member, those to which it can't connect
 	hidesLinks, hidesCertificate uint
+	unsure, deaf                 uint // these show their dead links as unconfirmed, or several links as silent
+	isFull                       bool
 }
 
 func has(set uint, n int) bool { return set>>n&1 == 1 }
@@ -27,7 +29,7 @@ func randomWorld(r *rand.Rand) world {
 	w.size = w.voters + r.IntN(3)
 	for range r.IntN(6) {
 		a, b := r.IntN(w.size), r.IntN(w.size)
-		switch r.IntN(8) {
+		switch r.IntN(11) {
 		case 0:
 			w.dead |= 1 << a
 		case 1:
@@ -38,6 +40,12 @@ func randomWorld(r *rand.Rand) world {
 			w.hidesLinks |= 1 << a
 		case 4:
 			w.hidesCertificate |= 1 << a
+		case 6:
+			w.unsure |= 1 << a
+		case 7:
+			w.deaf |= 1 << a
+		case 8:
+			w.isFull = true
 		case 5:
 			w.blocked[a] |= 1 << b
 		default:
@@ -97,7 +105,7 @@ func (w world) isPlain() bool {
 			return false
 		}
 	}
-	return w.hidesLinks|w.hidesCertificate == 0
+	return w.hidesLinks|w.hidesCertificate|w.deaf == 0
 }
 
 // evidence returns what the members show of the world.
@@ -116,6 +124,9 @@ func (w world) evidence() Evidence {
 		default:
 			m.Status, m.Problem = member.Unhealthy, NoLeader
 		}
+		if m.Answers() && w.isFull {
+			m.Status, m.Alarms = member.Unhealthy, []string{"NOSPACE 01"}
+		}
 		if m.Serves && has(w.wrongData, n) {
 			m.Problem = DataDiffers
 		}
@@ -127,7 +138,12 @@ func (w world) evidence() Evidence {
 		}
 		for to := range w.size {
 			link := Link{member.MemberID(to + 1), LinkUp}
-			if has(w.blocked[n]|w.dead, to) {
+			switch isDead := has(w.blocked[n]|w.dead, to); {
+			case has(w.deaf, n) && w.blocked[n]&^(1<<n) != 0 && to != w.leader && n != w.leader:
+				link.State = LinkSilent
+			case isDead && has(w.unsure, n):
+				link.State = LinkUnconfirmed
+			case isDead:
 				link.State = LinkDown
 			}
 			if to != n && m.Answers() && !has(w.hidesLinks, n) {
@@ -166,8 +182,8 @@ func TestJudgeAgreesWithModel(t *testing.T) {
 
 		checked := w.asChecked(v.Unchecked)
 		isFlawless := checked.dead|checked.wrongData|checked.expired == 0 && checked.canLose(w.voters/2)
-		if v.Writes() != (w.leader >= 0) || v.State == Good && !isFlawless ||
-			v.Survives > 0 && !checked.canLose(v.Survives) || w.isPlain() && w.canLose(v.Survives+1) {
+		if v.Writes() != (w.leader >= 0 && !w.isFull) || v.State == Good && !isFlawless ||
+			v.Survives > 0 && !checked.canLose(v.Survives) || w.isPlain() && !w.isFull && w.canLose(v.Survives+1) {
 			fail(v)
 		}
 		for n, m := range v.Members {
@@ -182,6 +198,12 @@ func TestJudgeAgreesWithModel(t *testing.T) {
 				fail(stop)
 			}
 			answers[stop.MayStop]++
+
+			// A demotion or replacement must leave a cluster that can elect a leader.
+			checked = w.asChecked(v.Unchecked)
+			if n < w.voters && len(v.AgainstChange(m.ID)) == 0 && (w.isFull || !checked.canElect(1<<n)) {
+				fail(m.Name + " may leave")
+			}
 		}
 	}
 	if min(answers[true], answers[false]) < 5000 {

@@ -42,16 +42,17 @@ const (
 
 // The problems that only Judge finds.
 const (
-	Split       Code = "split"       // several clusters have this ID, and each has a leader
-	OtherHalf   Code = "other_half"  // its data is that of another half of a split cluster
-	NoQuorum    Code = "no_quorum"   // too few voters answer
-	Unstarted   Code = "unstarted"   // it was added, but has never started
-	Unusable    Code = "unusable"    // it doesn't serve for another reason, which is Row.Reason
-	Behind      Code = "behind"      // it hasn't applied many entries of the log
-	CutOff      Code = "cut_off"     // the leader can't reach it
-	Unlinked    Code = "link_down"   // the first member can't reach the second
-	Silent      Code = "link_silent" // the first member gets no heartbeats from at least one of the others
-	PeerExpired Code = "peer_certificate_expired"
+	Split       Code = "split"            // several clusters have this ID, and each has a leader
+	OtherHalf   Code = "other_half"       // its data is that of another half of a split cluster
+	NoQuorum    Code = "no_quorum"        // too few voters answer
+	Unstarted   Code = "unstarted"        // it was added, but has never started
+	Unusable    Code = "unusable"         // it doesn't serve for another reason, which is Row.Reason
+	Behind      Code = "behind"           // it hasn't applied many entries of the log
+	CutOff      Code = "cut_off"          // the leader can't reach it
+	Unlinked    Code = "link_down"        // the first member can't reach the second
+	Silent      Code = "link_silent"      // the first member gets no heartbeats from at least one of the others
+	Unsettled   Code = "link_unconfirmed" // the link from the first member to the second may be down
+	PeerRefused Code = "peer_certificate_invalid"
 
 	NearlyFull   Code = "nearly_full"
 	WrongClock   Code = "wrong_clock"
@@ -61,10 +62,9 @@ const (
 	LeftBehind   Code = "left_behind"    // this machine's member doesn't serve, and another cluster answers
 	OtherPeerURL Code = "other_peer_url" // this machine's member doesn't use the peer URL in the member list
 
-	// These only prevent a member from stopping or leaving.
+	// These only prevent a member from stopping.
 	TooFewVoters Code = "too_few_voters"
-	Unsettled    Code = "link_unconfirmed" // the link from the first member to the second may be down
-	CannotReturn Code = "cannot_return"    // these members' peer certificates have expired
+	CannotReturn Code = "cannot_return" // these members' peer certificates aren't valid
 )
 
 // connectionProblem returns the problem of a member that can't be asked because of err, or "".

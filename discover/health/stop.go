@@ -17,28 +17,28 @@ type Stop struct {
 }
 
 // MayStop judges the cluster that would be left without a member. That needs a quorum of voters that have all the
-// data and could elect a leader. A member that serves must also be able to come back. Expired certificates don't
+// data and could elect a leader. A member that serves must also be able to come back. Peer certificates don't
 // count against stopping a member whose data is wrong: the others' connections stay open, and it won't come back.
 func (v *Verdict) MayStop(m Row) Stop {
 	isRepair := v.hasWrongData(&m)
 	rest := v.Members.Voters().Without(m)
 	ready := rest.Where(func(other *Row) bool {
 		objection := v.objection(other)
-		return objection == "" || objection == PeerExpired && isRepair
+		return objection == "" || objection == PeerRefused && isRepair && v.behind(other) <= mostBehind
 	})
 	flaws := slices.Concat(v.objections(rest.Without(ready...)), v.linkProblems(ready))
 	group := largestGroup(ready, v.isLinked)
 
 	var against []Problem
-	switch expired := v.preventsReturn(&m); {
+	switch refused := v.preventsReturn(&m); {
 	case v.Has(Split):
 		against = v.Only(Split)
 	case m.Role == RoleVoter && len(rest) < v.Quorum():
 		against = []Problem{newProblem(TooFewVoters)}
 	case m.Role == RoleVoter && len(group) < v.Quorum():
 		against = flaws
-	case m.Serves && !isRepair && len(expired) > 0:
-		against = []Problem{newProblem(CannotReturn, expired...)}
+	case m.Serves && !isRepair && len(refused) > 0:
+		against = []Problem{newProblem(CannotReturn, refused...)}
 	}
 
 	stop := Stop{Name: m.Name, MayStop: len(against) == 0}
@@ -54,28 +54,37 @@ func (v *Verdict) MayStop(m Row) Stop {
 	return stop
 }
 
-// preventsReturn returns the members whose expired peer certificates would keep a member from the leader after a
+// preventsReturn returns the members whose peer certificates would keep a member from the leader after a
 // restart. If that may be another one by then, each voter counts.
 func (v *Verdict) preventsReturn(m *Row) Rows {
 	leader := v.Members.Leader()
 	return v.Members.Serving().Where(func(other *Row) bool {
 		mayLead := other.Role == RoleVoter && (leader == nil || leader.is(*m) || leader.is(*other))
-		return v.hasExpired(other) && (mayLead || other.is(*m))
+		return v.isRefused(other) && (mayLead || other.is(*m))
 	})
 }
 
 // AgainstChange returns the reasons not to change the member list now: each problem of the cluster that stays. The
-// member with this ID, if there is one, is to be removed, so its own problems don't count. Nor do expired
-// certificates, because the change may be the repair.
+// member with this ID, if there is one, is to be removed, so its own problems don't count. Nor do any peer
+// certificates then, because the change may be the repair.
 func (v *Verdict) AgainstChange(leaving member.MemberID) []Problem {
 	if v.Has(Split) {
 		return v.Only(Split)
 	}
-	rest := v.Members.Where(func(m *Row) bool { return m.ID != leaving || leaving == 0 })
+	old := v.Members.ByID(leaving)
+	rest := v.Members.Where(func(m *Row) bool { return old == nil || m.ID != leaving })
 	problems := slices.Concat(only(v.Problems, Corrupt, Full), v.objections(rest), v.linkProblems(rest.Voters().Serving()))
 	return slices.DeleteFunc(problems, func(p Problem) bool {
-		return p.Code == PeerExpired || p.Code == Behind || p.Code == Unsettled && v.evidence.Depth != Listen ||
-			p.Code == Silent && p.Members[0].link(leaving) == LinkSilent // that may be the silent one
+		switch p.Code {
+		case PeerRefused:
+			return old != nil
+		case Unsettled:
+			return v.evidence.Depth != Listen
+		case Silent: // if the old member doesn't hear the first one either, it is their link
+			return old != nil && p.Members[0].link(leaving) == LinkSilent && old.link(p.Members[0].ID) != LinkUp
+		default:
+			return p.Code == Behind
+		}
 	})
 }
 
@@ -85,10 +94,10 @@ func (v *Verdict) Reliable() Rows {
 }
 
 // survives returns how many voters may be lost, whichever they are.
-func (v *Verdict) survives(isLinked func(a, b *Row) bool) (losses int) {
+func (v *Verdict) survives() (losses int) {
 	var canLose func(voters Rows, count int) bool
 	canLose = func(voters Rows, count int) bool {
-		group := largestGroup(voters, isLinked)
+		group := largestGroup(voters, v.isLinked)
 		if len(group) < v.Quorum() || len(group)-count >= v.Quorum() {
 			return len(group) >= v.Quorum()
 		}
@@ -105,12 +114,6 @@ func (v *Verdict) survives(isLinked func(a, b *Row) bool) (losses int) {
 func (v *Verdict) isLinked(a, b *Row) bool {
 	isUp := func(state string) bool { return state == LinkUp || state == "" }
 	return isUp(v.link(a, b)) && isUp(v.link(b, a))
-}
-
-// mayBeLinked is like isLinked, but also counts links that aren't confirmed yet.
-func (v *Verdict) mayBeLinked(a, b *Row) bool {
-	isDown := func(state string) bool { return state == LinkDown || state == LinkSilent }
-	return !isDown(v.link(a, b)) && !isDown(v.link(b, a))
 }
 
 // largestGroup returns the most voters of which each is linked with each other. If such a group is a quorum, it can

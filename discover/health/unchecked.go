@@ -20,7 +20,8 @@ type Gap string
 const (
 	NotAsked       Gap = "not_asked"         // the depth was Glance
 	NoMetrics      Gap = "links"             // these members don't show their links
-	JustStarted    Gap = "unsettled_links"   // a link may still come up or go down
+	OldList        Gap = "member_list"       // see Evidence.OldList
+	WhoseData      Gap = "data"              // the alarm CORRUPT doesn't say whose data is wrong
 	NotListened    Gap = "silent_links"      // the depth was Look, so a link that drops all packets may count as up
 	NoHeartbeats   Gap = "heartbeats"        // the same at the depth Listen: see Row.Uncounted
 	PeerPortClosed Gap = "peer_certificates" // this machine can't reach these members' peer URLs
@@ -46,7 +47,6 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps member.Array[Unchecked])
 	default:
 		read := linked.Where(func(m *Row) bool { return len(m.Links) > 0 })
 		add(NoMetrics, linked.Without(read...))
-		add(JustStarted, concerned(only(v.linkProblems(linked), Unsettled)).sorted())
 		add(NoHeartbeats, read.Where(func(m *Row) bool { return m.Uncounted }))
 		if depth == Look {
 			add(NotListened, read)
@@ -54,6 +54,12 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps member.Array[Unchecked])
 		add(PeerPortClosed, members.Where(func(m *Row) bool {
 			return len(v.Members) > 1 && m.PeerCertificate == nil && len(securePeerURLs(m.PeerURLs)) > 0
 		}))
+	}
+	if v.evidence.OldList {
+		add(OldList, v.Members)
+	}
+	if v.Has(Corrupt) && !slices.ContainsFunc(v.Members, func(m Row) bool { return v.hasWrongData(&m) }) {
+		add(WhoseData, members)
 	}
 	add(NoUser, members.Where(func(m *Row) bool { return m.NeedsUser }))
 	return gaps

@@ -31,7 +31,7 @@ func (v *Verdict) findWarnings() {
 	}
 
 	v.warn(Expires, v.expiring(all, func(m *Row) *Certificate { return m.Certificate }))
-	v.warn(PeerExpires, v.expiring(all.Without(v.Expired()...), func(m *Row) *Certificate { return m.PeerCertificate }))
+	v.warn(PeerExpires, v.expiring(all.Without(v.Refused()...), func(m *Row) *Certificate { return m.PeerCertificate }))
 
 	if v.evidence.Own == nil {
 		return

@@ -47,13 +47,15 @@ func (v *Verdict) String() string {
 
 // describeMembers says how the members of a cluster that accepts writes are, and how many it can lose.
 func (v *Verdict) describeMembers() string {
-	text := v.Tally.String()
-	if v.CutOff > 0 {
+	text, flaws := v.Tally.String(), only(v.Problems, Unlinked, Silent, Unsettled, PeerRefused)
+	switch {
+	case v.CutOff > 0:
 		text = fmt.Sprintf("%d of %d members healthy, %d cut off.", v.Healthy-v.CutOff, v.Voters, v.CutOff)
+	case len(flaws) > 0 && v.Healthy == v.Voters:
+		text = english.Plural(v.Voters, "member serves", "members serve")
 	}
-	flaws := only(v.Problems, Unlinked, Silent, PeerExpired)
 	if len(flaws) > 0 {
-		text = strings.TrimSuffix(strings.Replace(text, ", all healthy", " serve", 1), ".") + ", but " + v.describeAll(flaws) + "."
+		text = strings.TrimSuffix(text, ".") + ", but " + v.describeAll(flaws) + "."
 	}
 	// Each command has these gaps on each cluster, so they are only said where a claim is missing for that reason.
 	routine := []Gap{NotListened, NoUser, NotAsked}
@@ -61,7 +63,7 @@ func (v *Verdict) describeMembers() string {
 	case v.Voters == 1:
 	case v.Survives > 0:
 		text += fmt.Sprintf(" Writes survive the loss of %d.", v.Survives)
-	case v.survives(v.mayBeLinked) > 0:
+	case v.evidence.Depth == Glance && v.survives() > 0:
 		text, routine = text+" Writes work.", routine[:2]
 	case v.Answering < v.Quorum():
 		text += " Writes work, but most members can't be reached from here."
@@ -199,7 +201,7 @@ func (v *Verdict) describeRefusal(against []Problem) string {
 	switch last := against[len(against)-1]; {
 	case last.Code == Unlinked && v.link(&last.Members[1], &last.Members[0]) == LinkDown:
 		text += ", so they couldn't elect a leader without it"
-	case last.Code == PeerExpired:
+	case last.Code == PeerRefused:
 		text += ", so the members couldn't connect again"
 	}
 	return text
@@ -223,10 +225,10 @@ func (v *Verdict) Describe(p Problem) string {
 		return fmt.Sprintf("the cluster is split into %d with the same ID: %s", len(v.Halves), v.HalfNames())
 	case TooFewVoters:
 		return fmt.Sprintf("a cluster of %s has no quorum without it", english.Plural(v.Voters, "voter", ""))
-	case PeerExpired:
-		return describeExpiry(p.Members)
+	case PeerRefused:
+		return v.describeCertificates(p.Members)
 	case CannotReturn:
-		return "it couldn't come back, because " + describeExpiry(p.Members)
+		return "it couldn't come back, because " + v.describeCertificates(p.Members)
 	case Unlinked:
 		return v.describeLink(&p.Members[0], &p.Members[1])
 	case Unsettled:
@@ -268,11 +270,18 @@ func (v *Verdict) describeLink(from, to *Row) string {
 	return from.Name + " can't reach " + to.Name
 }
 
-func describeExpiry(members Rows) string {
-	if len(members) == 1 {
-		return "the peer certificate of " + members[0].Name + " has expired"
+func (v *Verdict) describeCertificates(members Rows) string {
+	var texts []string
+	for kind, verbs := range [][2]string{expired: {"has expired", "have expired"}, notYetValid: {"isn't valid yet", "aren't valid yet"}, wrongName: {"is for another host", "are for other hosts"}} {
+		switch same := members.Where(func(m *Row) bool { return v.certificateFlaw(m) == flaw(kind) }); len(same) {
+		case 0:
+		case 1:
+			texts = append(texts, "the peer certificate of "+same[0].Name+" "+verbs[0])
+		default:
+			texts = append(texts, "the peer certificates of "+same.Names("and")+" "+verbs[1])
+		}
 	}
-	return "the peer certificates of " + members.Names("and") + " have expired"
+	return strings.Join(texts, "; ")
 }
 
 // NotChecked returns the sentence about the missing evidence, without some kinds, or "".
@@ -299,8 +308,10 @@ func (v *Verdict) describeGap(code Gap, members Rows) string {
 			return "the links between them, because the member list needs a login"
 		}
 		return "the links of " + names + ", because there is no /metrics at the client port"
-	case JustStarted:
-		return "the links between " + names + ", because a member has just started or changed"
+	case OldList:
+		return "whether members were added or removed, because the list can't be refreshed"
+	case WhoseData:
+		return "whose data is wrong, because the alarm doesn't say"
 	case NotListened:
 		return "links that drop all packets, which --check and --may-stop wait for"
 	case NoHeartbeats:

@@ -68,7 +68,7 @@ func (h Half) IsAt(rawURL string) bool {
 // Is reports whether both entries are about the same process. The ID isn't enough: etcd derives it from the first
 // peer URL, which is localhost by default.
 func (m Member) Is(other Member) bool {
-	return m.ID == other.ID && slices.Equal(m.ClientURLs, other.ClientURLs)
+	return m.ID == other.ID && m.Name == other.Name && slices.Equal(m.ClientURLs, other.ClientURLs)
 }
 
 // IsAt reports whether the member advertises a URL, to clients or to peers.

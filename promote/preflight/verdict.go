@@ -20,6 +20,8 @@ func (c *check) refuseProblems(leaving member.MemberID, ifLost func(*health.Row)
 			c.refuseOnce("see what to do with: etcdops proxy members", "the cluster has an alarm: "+c.verdict.Alarm)
 		case health.DataDiffers:
 			c.refuse("first replace that member: see etcdops help data-differs", "%s", c.verdict.Describe(p))
+		case health.PeerRefused:
+			c.refuse("first replace the files in --peer-cert-file and --peer-key-file there", "%s", c.verdict.Describe(p))
 		case health.Unlinked, health.Silent:
 			c.refuseOnce("fix that first; see: etcdops proxy members --check", c.verdict.Describe(p))
 		case health.Unsettled:
@@ -30,7 +32,7 @@ func (c *check) refuseProblems(leaving member.MemberID, ifLost func(*health.Row)
 			}
 		}
 	}
-	if gaps := health.NotChecked(c.verdict.Unchecked, health.NotListened, health.JustStarted, health.NoUser); gaps != "" {
+	if gaps := health.NotChecked(c.verdict.Unchecked, health.NotListened, health.NoUser); gaps != "" {
 		c.note("%s", gaps)
 	}
 }
