@@ -4,10 +4,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"etcdops/scripts/testkit/fake"
-
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"etcdops/scripts/testkit/fake"
 )
 
 // --endpoints is tried after --initial-cluster. If auth is enabled, the endpoints are used as the

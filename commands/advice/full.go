@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
-	"etcdops/discover/health"
-
 	"github.com/dustin/go-humanize"
+
+	"etcdops/discover/health"
 )
 
 func (a *adviser) nearlyFull() {

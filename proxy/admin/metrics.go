@@ -12,11 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"etcdops/discover/member"
-
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"etcdops/discover/member"
 )
 
 type collector struct{ Reporter }
