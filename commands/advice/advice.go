@@ -44,6 +44,10 @@ func For(verdict *health.Verdict, report *control.Members, caller Caller) []cons
 	case report.Limit != health.NoLimit && !verdict.Writes():
 		a.Advise("To see why and what to do, run this command as root.")
 		return a.Advice
+	case verdict.Has(health.Split) && !verdict.Writes() && !verdict.HasAlarm() && caller.HasProxy:
+		a.Advise("If this proxy's half was stopped on purpose (see etcdops help split), follow the one that is left:",
+			a.forProxy("accept-cluster", report.ClusterID.String()))
+		return a.Advice
 	case verdict.Has(health.Split): // any other advice could join the halves
 		a.Advise("Don't connect or restart the halves: members would be removed, and their writes lost. Choose the half whose data stays: see etcdops help split")
 		return a.Advice

@@ -31,6 +31,14 @@ func (a *adviser) members(flags ...string) string {
 	return console.Quote(words...)
 }
 
+// forProxy returns another command for the proxy that was asked.
+func (a *adviser) forProxy(args ...string) string {
+	if a.DataDir != "" {
+		args = append(args, "--data-dir", a.DataDir)
+	}
+	return console.Quote(append([]string{"etcdops", "proxy"}, args...)...)
+}
+
 // flag is a flag of etcdctl.
 type flag struct{ name, value string }
 

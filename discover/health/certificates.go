@@ -3,6 +3,9 @@ package health
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -29,18 +32,27 @@ func (i *Inspector) readPeerCertificates(ctx context.Context, rows Rows) {
 		}
 		all.Go(func() {
 			for _, peerURL := range securePeerURLs(row.PeerURLs) {
-				answer, _ := d.Get(ctx, peerURL, "/version")
-				if c := answer.Certificate; c != nil {
-					// See SelfCert in client/pkg/transport/listener.go.
-					isAuto := bytes.Equal(c.RawIssuer, c.RawSubject) && slices.Equal(c.Subject.Organization, []string{"etcd"}) && c.Subject.CommonName == ""
-					host, _ := member.HostPort([]string{peerURL})
-					row.PeerCertificate = &Certificate{NotBefore: c.NotBefore, NotAfter: c.NotAfter, OtherName: c.VerifyHostname(host) != nil, AutoTLS: isAuto}
+				answer, err := d.Get(ctx, peerURL, "/version")
+				row.PeerNoTLS = errors.As(err, new(tls.RecordHeaderError))
+				if answer.Certificate != nil {
+					row.PeerCertificate = describePeer(answer.Certificate, peerURL)
+					row.PeerCertificate.Doubtful = row.PeerCertificate.Doubtful || d.TLS.RootCAs != nil && errors.As(err, new(x509.UnknownAuthorityError))
 					return
 				}
 			}
 		})
 	}
 	all.Wait()
+}
+
+func describePeer(c *x509.Certificate, peerURL string) *Certificate {
+	host, _ := member.HostPort([]string{peerURL})
+	return &Certificate{
+		NotBefore: c.NotBefore, NotAfter: c.NotAfter, OtherName: c.VerifyHostname(host) != nil, Issuer: remote.OneLine(c.Issuer.String()),
+		Doubtful: slices.Equal(c.ExtKeyUsage, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}),
+		// See SelfCert in client/pkg/transport/listener.go.
+		AutoTLS: bytes.Equal(c.RawIssuer, c.RawSubject) && slices.Equal(c.Subject.Organization, []string{"etcd"}) && c.Subject.CommonName == "",
+	}
 }
 
 // securePeerURLs returns the URLs that use TLS.

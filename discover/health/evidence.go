@@ -111,6 +111,7 @@ type Row struct {
 	ClockOffset     int64        `json:"clock_offset_seconds,omitempty"` // how far its clock is ahead, if that is certainly more than a second
 	Certificate     *Certificate `json:"certificate,omitempty"`          // at its client URL; nil without TLS
 	PeerCertificate *Certificate `json:"peer_certificate,omitempty"`     // nil without TLS, or if it wasn't seen
+	PeerNoTLS       bool         `json:"peer_no_tls,omitempty"`          // its peer URL is https, but it answers there without TLS
 
 	AnsweredAt string          `json:"answered_at,omitempty"` // a client URL; "" if there was no answer
 	AnsweredBy member.MemberID `json:"-"`                     // the same as ID, unless that is unknown
@@ -153,5 +154,7 @@ type Certificate struct {
 	NotAfter  time.Time `json:"not_after"`
 	NotBefore time.Time `json:"not_before,omitzero"`  // only for a peer certificate
 	OtherName bool      `json:"other_name,omitempty"` // it isn't valid for the URL's host
+	Issuer    string    `json:"issuer,omitempty"`     // only for a peer certificate
+	Doubtful  bool      `json:"doubtful,omitempty"`   // it isn't from our peer CA, or isn't for clients, as which members connect to each other
 	AutoTLS   bool      `json:"auto_tls,omitempty"`   // it is from --peer-auto-tls, so no member verifies it
 }

@@ -34,24 +34,22 @@ func (l *listener) heard(from *Row, isPatient bool) []Link {
 		from.Uncounted = true
 		return links
 	}
-	senders := l.senders(from)
+	senders := l.senders(from, isPatient)
 	isProven := l.hearsAll(from, senders)
-	var suspects []*Link
+	var suspects Rows
+	if !isProven {
+		suspects = l.suspects(from, senders)
+	}
 	for n := range links {
 		switch link := &links[n]; {
 		case senders.ByID(link.To) == nil:
 			link.State = LinkDown
 		case isProven:
 			link.State = LinkUp // even if etcd has missed that it is up again
-		case link.State != LinkUp || !l.getsMessages(from.ID, link.To):
-			suspects = append(suspects, link)
-		}
-	}
-	for _, link := range suspects {
-		switch {
+		case suspects.ByID(link.To) == nil:
 		case isPatient:
 			link.State = LinkUnconfirmed
-		case len(suspects) == 1:
+		case len(suspects) == 1, l.latest(from.ID).IsLeader() && !l.getsMessages(from.ID, link.To):
 			link.State = LinkDown
 		case link.State == LinkUp:
 			link.State = LinkSilent
@@ -60,9 +58,33 @@ func (l *listener) heard(from *Row, isPatient bool) []Link {
 	return links
 }
 
-// senders returns the members whose heartbeats may arrive at a member.
-func (l *listener) senders(to *Row) Rows {
-	return l.maySend(to).Where(func(m *Row) bool { return !l.isGone(m) })
+// suspects returns the senders whose heartbeats a member may be missing. These are the ones from which it gets no
+// messages. If it gets them from all, one sends them on a connection of its own, and others probably miss that one too.
+func (l *listener) suspects(to *Row, senders Rows) Rows {
+	if quiet := senders.Where(func(m *Row) bool { return !l.getsMessages(to.ID, m.ID) }); len(quiet) > 0 {
+		return quiet
+	}
+	missed := senders.Where(func(m *Row) bool {
+		return slices.ContainsFunc(senders.Without(*m), func(other Row) bool {
+			return l.latest(other.ID).Metrics != nil && !l.senders(&other, false).Has(m)
+		})
+	})
+	if len(missed) > 0 {
+		return missed
+	}
+	return senders
+}
+
+// senders returns the members whose heartbeats may arrive at a member. Without isPatient, it leaves out those that
+// haven't sent it anything since the first reading.
+func (l *listener) senders(to *Row, isPatient bool) Rows {
+	return l.maySend(to).Where(func(m *Row) bool { return !l.isGone(m) && (isPatient || !l.sendsNothing(m, to)) })
+}
+
+// sendsNothing reports whether a member is known to have sent another nothing since the first reading.
+func (l *listener) sendsNothing(from, to *Row) bool {
+	first, last, isKnown := l.span(from.ID)
+	return isKnown && last.Sent(to.ID) == first.Sent(to.ID)
 }
 
 // maySend returns the members to which a member reports a link, and those that still send heartbeats on a link
@@ -87,7 +109,9 @@ func (l *listener) isGone(m *Row) bool {
 // one can have sent. It demands one beat more than that, in case one was very late.
 func (l *listener) hearsAll(m *Row, senders Rows) bool {
 	// A reading is of no use if another link may have brought heartbeats at that time.
-	others := l.rows.Without(senders...).Where(func(other *Row) bool { return other.Problem != Hangs && other.Problem != NoConnection })
+	others := l.rows.Without(senders...).Where(func(other *Row) bool {
+		return other.Problem != Hangs && other.Problem != NoConnection && !l.sendsNothing(other, m)
+	})
 	useful := slices.DeleteFunc(slices.Clone(l.readings[m.ID]), func(r reading) bool {
 		return r.err != nil || slices.ContainsFunc(others, func(other Row) bool { isUp, _ := r.Link(m.ID, other.ID); return isUp })
 	})
@@ -103,23 +127,43 @@ func (l *listener) hearsAll(m *Row, senders Rows) bool {
 	return false
 }
 
-// beatsSlowly reports whether the leader gets too few heartbeats from members whose links certainly work. Then
-// --raft-read-timeout isn't the default, and the counts prove nothing.
+// beatsSlowly reports whether a member has a --raft-read-timeout that isn't the default, so that the counts prove
+// nothing. It then sends too few heartbeats on a link that has stayed up, or, if that can't be seen, nobody
+// gets enough.
 func (l *listener) beatsSlowly() bool {
-	return slices.ContainsFunc(l.rows, func(m Row) bool {
-		last := l.latest(m.ID)
-		if !last.IsLeader() {
-			return false
-		}
-		first := l.readings[m.ID][0]
-		sum, _ := bytesPerBeat(&m, l.rows.Where(func(other *Row) bool {
-			wasUp, earlierLosses := first.Link(m.ID, other.ID)
-			isUp, losses := last.Link(m.ID, other.ID)
-			return wasUp && isUp && losses == earlierLosses && l.getsMessages(m.ID, other.ID)
-		}))
+	for _, m := range l.rows {
+		first, last, isKnown := l.span(m.ID)
 		beats := math.Floor(float64(last.asked.Sub(first.answered)) / float64(beat))
-		return !last.RestartedSince(first.Metrics) && last.Received(0)-first.Received(0) < (beats-1)*sum
+		for _, to := range l.rows {
+			wasUp, earlierLosses := first.Link(m.ID, to.ID)
+			isUp, losses := last.Link(m.ID, to.ID)
+			sent := last.Sent(to.ID) - first.Sent(to.ID)
+			if isKnown && wasUp && isUp && losses == earlierLosses && sent > 0 && sent < (beats-1)*2*beatSizes[MinorOf(m.Version)] {
+				return true
+			}
+		}
+	}
+	return !slices.ContainsFunc(l.rows, func(m Row) bool {
+		return l.hearsAll(&m, l.senders(&m, true)) || len(l.rows) > 2 && l.sendsHeartbeats(&m)
 	})
+}
+
+// sendsHeartbeats reports whether a member that doesn't lead has sent anything to another such member.
+func (l *listener) sendsHeartbeats(m *Row) bool {
+	first, last, isKnown := l.span(m.ID)
+	return isKnown && !last.IsLeader() && slices.ContainsFunc(l.rows, func(to Row) bool {
+		return !l.latest(to.ID).IsLeader() && last.Sent(to.ID) > first.Sent(to.ID)
+	})
+}
+
+// span returns a member's first and last reading, and whether both are from the same process.
+func (l *listener) span(id member.MemberID) (first, last reading, isKnown bool) {
+	all := l.readings[id]
+	if len(all) < 2 {
+		return first, last, false
+	}
+	first, last = all[0], all[len(all)-1]
+	return first, last, first.err == nil && last.err == nil && !last.RestartedSince(first.Metrics)
 }
 
 // bytesPerBeat returns what a member counts for one heartbeat from all senders, and from the smallest. A link has

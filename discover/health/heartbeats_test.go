@@ -22,6 +22,7 @@ type beatingCluster struct {
 	silent   []string      // such as "23": m2 gets nothing on its link to m3, but reports it as up
 	down     []string      // these links are reported as down
 	upAfter  time.Duration // if not 0, m2 has just started, and the links that are down come up after this time
+	reborn   int           // the number of a member that has restarted behind a firewall: the links to it are stale, and it sends on its own
 	frozen   int           // the number of a member
 	interval time.Duration // between heartbeats; 0 = etcd's default
 	pages    atomic.Int64
@@ -69,6 +70,14 @@ func (c *beatingCluster) page(n int) string {
 		if slices.Contains(c.down, link) {
 			since = c.upAfter
 		}
+		interval, phase := max(c.interval, beat), c.phases[to-1]
+		sent := int64((age+c.phases[n-1])/interval) * int64(sizes[c.versions[n-1]+" "+c.versions[n-1]])
+		if n == 1 || to == 1 {
+			sent = age.Milliseconds()
+		} else if n == c.reborn {
+			sent = 0
+		}
+		page += fmt.Sprintf("etcd_network_peer_sent_bytes_total{To=\"%d\"} %d\n", to, sent)
 		if to == n || slices.Contains(c.down, link) && (c.upAfter == 0 || age < c.upAfter) {
 			continue
 		}
@@ -76,8 +85,9 @@ func (c *beatingCluster) page(n int) string {
 		if slices.Contains(c.silent, link) || to == c.frozen {
 			continue
 		}
-		interval, phase := max(c.interval, beat), c.phases[to-1]
-		beats += int((age+phase)/interval-(since+phase)/interval) * sizes[c.versions[n-1]+" "+c.versions[to-1]]
+		if to != c.reborn {
+			beats += int((age+phase)/interval-(since+phase)/interval) * sizes[c.versions[n-1]+" "+c.versions[to-1]]
+		}
 		if n == 1 || to == 1 {
 			page += fmt.Sprintf("etcd_network_peer_received_bytes_total{From=\"%d\"} %d\n", to, age.Milliseconds())
 		}
@@ -102,9 +112,11 @@ func TestHeartbeats(t *testing.T) {
 		"apart in an earlier upgrade": {func() *beatingCluster {
 			return &beatingCluster{versions: []string{"3.5", "3.6", "3.6"}, silent: []string{"23"}}
 		}, "23 down"},
-		"one of several": {func() *beatingCluster { return &beatingCluster{versions: all(4, "3.5"), silent: []string{"23"}} }, "23 silent, 24 silent"},
-		"frozen":         {func() *beatingCluster { return &beatingCluster{versions: all(4, "3.7"), frozen: 4} }, "14 down, 24 down, 34 down"},
-		"reported":       {func() *beatingCluster { return &beatingCluster{versions: all(3, "3.7"), down: []string{"32"}} }, "32 down"},
+		"one of several":              {func() *beatingCluster { return &beatingCluster{versions: all(4, "3.5"), silent: []string{"23"}} }, "23 silent, 24 silent"},
+		"frozen":                      {func() *beatingCluster { return &beatingCluster{versions: all(4, "3.7"), frozen: 4} }, "14 down, 24 down, 34 down"},
+		"restarted behind a firewall": {func() *beatingCluster { return &beatingCluster{versions: all(5, "3.7"), reborn: 2} }, "12 down, 32 down, 42 down, 52 down"},
+		"very slow heartbeats":        {func() *beatingCluster { return &beatingCluster{versions: all(3, "3.7"), interval: time.Hour} }, "m1 uncounted, m2 uncounted, m3 uncounted"},
+		"reported":                    {func() *beatingCluster { return &beatingCluster{versions: all(3, "3.7"), down: []string{"32"}} }, "32 down"},
 		"restarted": {func() *beatingCluster {
 			return &beatingCluster{versions: all(3, "3.7"), down: []string{"32"}, upAfter: 8 * time.Second}
 		}, ""},

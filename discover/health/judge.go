@@ -151,7 +151,7 @@ func (v *Verdict) link(from, to *Row) string {
 
 // findHalves sets Halves if members with this cluster ID follow different leaders, and all of them serve.
 func (v *Verdict) findHalves() {
-	ours := v.Members.Voters().Where(func(m *Row) bool { return !v.isInOtherHalf(m) })
+	ours := v.Members.Voters().Where(func(m *Row) bool { return !v.isInOtherHalf(m) && m.Status != member.Unknown })
 	v.Halves = ours.byLeader()
 	if len(v.Halves) < 2 {
 		v.Halves = []Rows{ours}

@@ -79,6 +79,8 @@ func change(t *testing.T, e *Evidence, m *Row, what string, others []string) {
 		m.PeerCertificate = &Certificate{NotAfter: now.Add(-time.Second), AutoTLS: what == "auto-tls"}
 	case "other-name":
 		m.PeerCertificate.OtherName = true
+	case "other-ca":
+		m.PeerCertificate.Issuer = "CN=other"
 	case "early":
 		m.PeerCertificate.NotBefore = now.Add(time.Hour)
 	case "old-list":
@@ -136,8 +138,8 @@ func TestJudge(t *testing.T) {
 		"3; all CORRUPT m2 m3":          "failing: Writes fail: members have different data (alarm CORRUPT, which names m2 and m3). Reads may be wrong.",
 		"3; all CORRUPT":                "failing: Writes fail: members have different data (alarm CORRUPT). Reads may be wrong.",
 		"3; all CORRUPT m2; m3 differs": "failing: Writes fail: the data of m3 differs (alarm CORRUPT). Reads may be wrong.",
-		"3; all NOSPACE m3; m3 stopped": "failing: Writes fail: the database is full (alarm NOSPACE). Reads work. m3 raised the alarm.",
-		"3; all NOSPACE m9":             "failing: Writes fail: the database is full (alarm NOSPACE). Reads work. member 0000000000000009 raised the alarm.",
+		"3; all NOSPACE m3; m3 stopped": "failing: Writes fail: the database is full (alarm NOSPACE). Reads work. Raised by m3.",
+		"3; all NOSPACE m9":             "failing: Writes fail: the database is full (alarm NOSPACE). Reads work. Raised by the removed member 0000000000000009.",
 		"3; m3 NOSPACE; m3 leaderless":  "degraded: 2 of 3 members healthy. Writes work; losing one more stops them.",
 		"1; m1 nearly-full":             "good: 1 member, healthy. The database of m1 is 95% full; writes stop at 100%.",
 		"2; all auth":                   "good: 2 members, all healthy. Losing one stops writes. Alarms are unknown, because auth is enabled.",
@@ -161,6 +163,7 @@ func TestMayStop(t *testing.T) {
 		"3; all follows m2":         fine + ". m2 is the leader: if several must stop, stop it last",
 		"3; all closed":             fine + ". Not checked: the peer certificates of m1, m2 and m3, because this machine can't reach port 2380",
 		"3; all no-metrics":         fine + ". Not checked: the links of m1 and m3, because there is no /metrics at the client port",
+		"3; m2 other-ca":            fine + ". Not checked: whether the others accept the peer certificate of m2, because the issuer or the key usage is unusual",
 		"3; m3 stopped":             "stopped [m3] m3 is unreachable (why)",
 		"3; m3 behind":              "behind [m3] m3 is 48,121 entries behind",
 		"3; m3 differs":             "data_differs [m3] m3 has other data than the rest",

@@ -139,7 +139,7 @@ func (l *leaderLinks) apply(row, leader *Row) {
 		return
 	case then == nil:
 		reason = "it is new"
-	case !l.troubled[row.ID].IsZero(), last.leader.link(row.ID) == LinkUnconfirmed:
+	case !l.troubled[row.ID].IsZero(), last.leader.link(row.ID) != LinkUp && last.leader.link(row.ID) != LinkDown:
 		reason = "it was down or starting"
 	case !slices.Equal(row.PeerURLs, then.PeerURLs):
 		reason = "its peer URL has changed"
@@ -156,11 +156,11 @@ func (r *Row) setPeerLink(state, detail string) {
 	switch state {
 	case LinkUp:
 		r.PeerLink, r.PeerLinkReason = LinkUp, ""
-	case LinkDown, LinkSilent: // the leader's links are counted one by one, so all its suspects are down
+	case LinkDown:
 		r.PeerLink = LinkDown
 		r.PeerLinkReason = fmt.Sprintf("the leader can't reach it at %s%s. Open port %s in the firewall, or correct a wrong peer URL: etcdctl member update %s --peer-urls URL",
 			strings.Join(r.PeerURLs, ", "), detail, peerPorts(Rows{*r}), r.ID)
 	default:
-		r.PeerLink, r.PeerLinkReason = LinkUnconfirmed, "not confirmed that the leader can reach it: "+cmp.Or(detail, "one of them has just started or changed")
+		r.PeerLink, r.PeerLinkReason = LinkUnconfirmed, "not confirmed that the leader can reach it: "+cmp.Or(detail, "one of them has just started, or heartbeats are missing")
 	}
 }

@@ -102,7 +102,10 @@ func (l *listener) setLinks(linksOf func(from *Row) []Link) {
 			from.Links = linksOf(from)
 		}
 		for k, link := range from.Links {
-			if link.State != LinkUp && (l.isStarting(from) || l.isStarting(l.rows.ByID(link.To))) {
+			switch to := l.rows.ByID(link.To); {
+			case to.PeerNoTLS: // the connection is from before its URL was changed
+				from.Links[k].State = LinkDown
+			case link.State != LinkUp && (l.isStarting(from) || l.isStarting(to)):
 				from.Links[k].State = LinkUnconfirmed
 			}
 		}

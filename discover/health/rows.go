@@ -83,7 +83,7 @@ func (rs Rows) alarm(kind string) (named Rows, isActive bool) {
 			if m := rs.ByID(id); m != nil {
 				named = append(named, *m)
 			} else {
-				named = append(named, Row{ID: id, Name: "member " + id.String()})
+				named = append(named, Row{ID: id, Name: "the removed member " + id.String()})
 			}
 		}
 	}

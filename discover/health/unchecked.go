@@ -25,6 +25,7 @@ const (
 	NotListened    Gap = "silent_links"      // the depth was Look, so a link that drops all packets may count as up
 	NoHeartbeats   Gap = "heartbeats"        // the same at the depth Listen: see Row.Uncounted
 	PeerPortClosed Gap = "peer_certificates" // this machine can't reach these members' peer URLs
+	PeerTrust      Gap = "peer_trust"        // the members may have settings with which they accept these members' unusual certificates
 	NoUser         Gap = "alarms"            // with auth, a member only shows its alarms and its log to a user
 	NoMembers      Gap = "members"           // see Limit
 )
@@ -52,8 +53,9 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps member.Array[Unchecked])
 			add(NotListened, read)
 		}
 		add(PeerPortClosed, members.Where(func(m *Row) bool {
-			return len(v.Members) > 1 && m.PeerCertificate == nil && len(securePeerURLs(m.PeerURLs)) > 0
+			return len(v.Members) > 1 && m.PeerCertificate == nil && !m.PeerNoTLS && len(securePeerURLs(m.PeerURLs)) > 0
 		}))
+		add(PeerTrust, members.Where(v.isDoubtful))
 	}
 	if v.evidence.OldList {
 		add(OldList, v.Members)
@@ -63,6 +65,16 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps member.Array[Unchecked])
 	}
 	add(NoUser, members.Where(func(m *Row) bool { return m.NeedsUser }))
 	return gaps
+}
+
+// isDoubtful reports whether a member's peer certificate only works with another CA or a second certificate.
+func (v *Verdict) isDoubtful(m *Row) bool {
+	c := m.PeerCertificate
+	if c == nil || c.AutoTLS || len(v.Members) == 1 {
+		return false
+	}
+	seen := v.Members.Where(func(other *Row) bool { return other.PeerCertificate != nil })
+	return c.Doubtful || 2*len(seen.Where(func(other *Row) bool { return other.PeerCertificate.Issuer == c.Issuer })) <= len(seen)
 }
 
 // hasGap reports whether this kind of evidence is missing.

@@ -104,7 +104,7 @@ func (v *Verdict) HalfNames() string {
 	for _, half := range v.Halves {
 		half = slices.Clone(half)
 		for n, m := range half {
-			if host, _ := member.HostPort(m.ClientURLs); len(all.Where(func(other *Row) bool { return other.Name == m.Name })) > 1 {
+			if host, _ := member.HostPort(m.ClientURLs, m.PeerURLs); len(all.Where(func(other *Row) bool { return other.Name == m.Name })) > 1 {
 				half[n].Name += " at " + host
 			}
 		}
@@ -134,7 +134,7 @@ func (v *Verdict) describeAlarm() string {
 		text += " Reads work."
 	}
 	if named := v.With(Full); len(named) > 0 && len(v.Members) > 1 {
-		text += " " + named.Names("and") + " raised the alarm."
+		text += " Raised by " + named.Names("and") + "."
 	}
 	return text
 }
@@ -318,6 +318,8 @@ func (v *Verdict) describeGap(code Gap, members Rows) string {
 		return "whether links of " + names + " drop all packets, because etcd's version or --raft-read-timeout is unusual"
 	case PeerPortClosed:
 		return "the peer " + english.PluralWord(len(members), "certificate", "") + " of " + names + ", because this machine can't reach port " + peerPorts(members)
+	case PeerTrust:
+		return "whether the others accept the peer " + english.PluralWord(len(members), "certificate", "") + " of " + names + ", because the issuer or the key usage is unusual"
 	case NoUser:
 		return "alarms and differing data, because auth is enabled and there is no --user"
 	case NoMembers:

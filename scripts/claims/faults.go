@@ -47,6 +47,7 @@ var faultKinds = []struct {
 	{1, clientPortClosed},
 	{1, peerPortsClosed},
 	{3, wrongAddress},
+	{2, behindFirewall},
 	{1, forcedAlone},
 	{2, killed},
 	{2, frozen},

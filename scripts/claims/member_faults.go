@@ -31,6 +31,27 @@ func wrongAddress(d *dice) fault {
 	})
 }
 
+// behindFirewall restarts a member whose peer port drops all packets. The others don't learn that their
+// connections have ended, and get its messages on the ones that it opens.
+func behindFirewall(d *dice) fault {
+	return ownFault(d.victim(false), "restarted behind a firewall", restarts, func(ctx context.Context, m *member) error {
+		for _, other := range m.cluster.members {
+			if other == m {
+				continue
+			}
+			if err := dropped.apply(ctx, other.machine, m.machine, peerPort); err != nil {
+				return err
+			}
+		}
+		m.stop(syscall.SIGKILL)
+		if err := m.restart(ctx); err != nil {
+			return err
+		}
+		m.servesWithin(ctx, readyTimeout)
+		return nil
+	})
+}
+
 // forcedAlone makes a second cluster with the same ID.
 func forcedAlone(d *dice) fault {
 	return ownFault(d.victim(true), "cut off and forced to be a cluster of one", restarts, func(ctx context.Context, m *member) error {

@@ -12,8 +12,7 @@ import (
 	"time"
 )
 
-// stream is the second half of the random generator's seed. With this value, seeds 1 to 16 have each
-// kind of fault, and twice the case that the two members that are left can't reach each other.
+// stream is the second half of the random generator's seed.
 const stream = 448
 
 // route is how the tool reaches the cluster.
