@@ -173,7 +173,7 @@ func mayStop(t *target, r *look.Members, user promote.User, name, format string)
 	case stop.Code == health.TooFewVoters:
 		return console.Final(console.FailShown(console.ExitFailed, errors.New(stop.Reason), "first grow the cluster to 3 members with: etcdops proxy promote"))
 	case stop.Code == health.Unlinked:
-		return checkFailure(errors.New(stop.Reason), r.Advice, "fix that first; see: etcdops proxy members")
+		return checkFailure(errors.New(stop.Reason), r.Advice, "fix that first; see: etcdops proxy members --check")
 	}
 	return checkFailure(errors.New(stop.Reason), r.Advice, "ask again with --wait 5m")
 }

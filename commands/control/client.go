@@ -55,7 +55,7 @@ func (c *Client) Report(ctx context.Context) (*admin.Report, error) {
 // Members makes the agent collect evidence. The user may be empty. An earlier release only has a health.Glance.
 func (c *Client) Members(ctx context.Context, user promote.User, depth health.Depth) (*Members, error) {
 	route := membersRoute
-	if depth == health.Listen {
+	if depth != health.Glance {
 		route.timeout = listening
 	}
 	answer, err := route.call(ctx, c, membersRequest{user, depth})

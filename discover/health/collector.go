@@ -30,8 +30,8 @@ func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List,
 	}
 	switch {
 	case e.Limit != NoLimit:
-	case depth == Listen:
-		e.Members = c.listen(ctx, i, list, e.Members)
+	case depth == Listen, depth == Look && c.knowsHiddenLoss():
+		e.Depth, e.Members = Listen, c.listen(ctx, i, list, e.Members)
 	case depth == Look:
 		c.look(ctx, i, e.Members)
 	default:
@@ -45,6 +45,13 @@ func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List,
 	}
 	e.At = time.Now()
 	return e
+}
+
+// knowsHiddenLoss reports whether a Look would contradict the last reading.
+func (c *Collector) knowsHiddenLoss() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.last, func(m Row) bool { return m.hidesLoss })
 }
 
 // look adds the last reading to the rows, or a new one if that is old or a member has changed since.

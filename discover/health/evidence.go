@@ -40,6 +40,7 @@ const (
 	// machines may poll at this depth.
 	Glance Depth = "glance"
 	// Look also gets the links and peer certificates of all members, unless they were read within five seconds.
+	// While the Collector knows of a link that only Listen finds dead, it listens instead.
 	Look Depth = "look"
 	// Listen always reads them. It waits 3 to 15 s for the links' heartbeats, and for the links of a member
 	// that has just started. If a member changes meanwhile, it starts over once.
@@ -130,6 +131,7 @@ type Row struct {
 
 	serverName    string // for the certificate at AnsweredAt
 	laterRevision int64  // from a response after the status; 0 = unknown
+	hidesLoss     bool   // it reports a link as up that its heartbeats have shown to be dead
 	failedTLS     bool   // that is why it is unreachable
 }
 

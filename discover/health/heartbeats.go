@@ -40,8 +40,11 @@ func (l *listener) heard(from *Row, isPatient bool) []Link {
 	if !isProven {
 		suspects = l.suspects(from, senders)
 	}
+	from.hidesLoss = false
 	for n := range links {
-		switch link := &links[n]; {
+		link := &links[n]
+		wasUp := link.State == LinkUp
+		switch {
 		case senders.ByID(link.To) == nil:
 			link.State = LinkDown
 		case isProven:
@@ -54,6 +57,7 @@ func (l *listener) heard(from *Row, isPatient bool) []Link {
 		case link.State == LinkUp:
 			link.State = LinkSilent
 		}
+		from.hidesLoss = from.hidesLoss || wasUp && link.State != LinkUp && l.rows.ByID(link.To).Serves
 	}
 	return links
 }
