@@ -29,7 +29,7 @@ func newProxyAcceptClusterCommand(env *Env) *cli.Command {
 		Description: `A proxy follows one cluster, identified by its ID. After a restore from a snapshot, the
 cluster has a new ID. Requests then fail with status 503, and the error contains that ID.
 This command makes the proxy follow the new cluster without a restart. At least one member
-must be reachable.
+must be reachable. With the same ID, it ends a split: see etcdops help split.
 
 Examples:
   etcdops proxy accept-cluster cdf818194e3a8c32
