@@ -6,7 +6,7 @@ import (
 	"etcdops/discover/member"
 )
 
-// Stop says whether a member may stop.
+// Stop is the answer to the question whether a member may stop.
 type Stop struct {
 	Name        string                  `json:"name"`
 	MayStop     bool                    `json:"may_stop"`
