@@ -34,6 +34,8 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 				e.Reason, e.Why = member.UnusedDuplicate, member.WhyShared
 			case s != nil && s.isOwnURL(raw):
 				s.dropOwnAddress(&e, m)
+			case s != nil && s.Leaving == m.ID && m.ID != 0:
+				e.Reason, e.Why = member.UnusedOwnAddress, m.Name+" is this machine's member, which leaves the cluster"
 			default:
 				dm.ClientURLs = append(dm.ClientURLs, raw)
 			}

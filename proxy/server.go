@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"etcdops/discover/member"
 	"etcdops/proxy/admin"
 	"etcdops/proxy/director"
 	"etcdops/proxy/h1"
@@ -48,6 +49,9 @@ type Server struct {
 	Options
 	Ports   *ports.Group // Stop closes them
 	Members *MemberList
+	// Leaving is the member that a demotion is about to stop, or 0. It gets no requests, because etcd drops
+	// those that arrive as it closes their connection.
+	Leaving member.MemberID
 	// ExplainMember describes a TLS error from a member: see director.Director.
 	ExplainMember func(err error) string
 	Logger        *slog.Logger

@@ -106,6 +106,10 @@ func (a *agent) serve() error {
 	s.ListenClientURLs = a.withoutHTTPURLs(s.ListenClientURLs, func(u url.URL) bool { // a member may be listening there
 		return !slices.ContainsFunc(a.ports.Listeners, func(l *ports.Listener) bool { return l.URL == u.String() })
 	})
+	state := a.promoter.State()
+	if state.Phase == promote.PhaseMember || state.Phase.IsDemotion() {
+		s.Leaving = state.MemberID
+	}
 	a.acceptSoon()
 	a.loading.Lock() // the server must not miss a reload
 	files := a.tls.Load()
@@ -116,7 +120,6 @@ func (a *agent) serve() error {
 		a.server.Store(s)
 	}
 	a.loading.Unlock()
-	state := a.promoter.State()
 	if err != nil || state.Phase == promote.PhaseProxy {
 		return err
 	}
