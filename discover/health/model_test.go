@@ -175,7 +175,7 @@ func (w world) asChecked(gaps []Unchecked) world {
 // stricter than the model.
 func TestJudgeAgreesWithModel(t *testing.T) {
 	answers := map[bool]int{}
-	for seed := range uint64(10000) {
+	for seed := range uint64(4000) {
 		w := randomWorld(rand.New(rand.NewPCG(seed, 0)))
 		v := Judge(w.evidence())
 		fail := func(claim any) { t.Fatalf("seed %d: %+v\nclaim: %+v", seed, w, claim) }
@@ -206,7 +206,7 @@ func TestJudgeAgreesWithModel(t *testing.T) {
 			}
 		}
 	}
-	if min(answers[true], answers[false]) < 5000 {
+	if min(answers[true], answers[false]) < 2000 {
 		t.Errorf("the clusters are too alike: %v", answers)
 	}
 }

@@ -14,8 +14,13 @@ import (
 type Rows []Row
 
 // Where returns the members for which is returns true.
-func (rs Rows) Where(is func(*Row) bool) Rows {
-	return slices.DeleteFunc(slices.Clone(rs), func(m Row) bool { return !is(&m) })
+func (rs Rows) Where(is func(*Row) bool) (found Rows) {
+	for n := range rs {
+		if is(&rs[n]) {
+			found = append(found, rs[n])
+		}
+	}
+	return found
 }
 
 // Voters returns the members that aren't learners.

@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 const (
@@ -200,7 +201,11 @@ func (c *Cluster) Remove(ctx context.Context, id member.MemberID, onlyLearner bo
 
 // MoveLeader makes a voter the leader if the leader is another member, from.
 func (c *Cluster) MoveLeader(ctx context.Context, from, to member.MemberID) error {
-	if _, _, err := c.status(ctx); err != nil || c.leaderID != from {
+	_, _, err := c.status(ctx)
+	for began := time.Now(); errors.Is(err, remote.ErrNoResponse) && ctx.Err() == nil && time.Since(began) < readTimeout; {
+		_, _, err = c.status(ctx) // its time limit is too short for a busy machine
+	}
+	if err != nil || c.leaderID != from {
 		return err
 	}
 	return c.call(ctx, c.leader, changeTimeout, func(ctx context.Context, client *clientv3.Client) error {

@@ -97,7 +97,7 @@ func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err e
 		case isFinal(err):
 			return 0, 0, err
 		case err != nil:
-			causes = append(causes, fmt.Errorf("%s: %s", endpoint, Plain(err)))
+			causes = append(causes, fmt.Errorf("%s: %s%.0w", endpoint, Plain(err), err))
 			continue
 		}
 		if index = max(index, now.RaftIndex); now.Leader != 0 {

@@ -1,0 +1,12 @@
+package advice
+
+import (
+	"testing"
+
+	"etcdops/proxy/proxytest/watchdog"
+)
+
+func TestMain(m *testing.M) {
+	watchdog.Start()
+	m.Run()
+}
