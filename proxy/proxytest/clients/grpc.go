@@ -46,12 +46,9 @@ func GRPC(args []string) error {
 		return err
 	}
 	defer conn.Close()
-	stream, err := conn.NewStream(context.Background(), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, args[1])
+	stream, err := conn.NewStream(context.Background(), &grpc.StreamDesc{ServerStreams: true, ClientStreams: streams}, args[1])
 	if err == nil {
 		err = stream.SendMsg(in)
-	}
-	if err == nil && !streams {
-		err = stream.CloseSend()
 	}
 	for err == nil || errors.Is(err, io.EOF) { // RecvMsg returns the status of a failed SendMsg
 		if err = stream.RecvMsg(out); err == nil {
