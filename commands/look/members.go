@@ -63,9 +63,6 @@ func (r *Members) Page(c *console.Console, format string) console.Page {
 			m.ID, []string(m.PeerURLs), m.Used, m.RaftTerm, m.RaftIndex)
 	}
 	noteFallbacks(&page, r.Fallbacks)
-	if format == console.FormatWide && r.Health.Survives > 0 {
-		page.Note("", health.NotChecked(r.Unchecked))
-	}
 	r.note(c, &page, r.Rows(), format)
 	if r.RefreshError != "" {
 		page.Note("", fmt.Sprintf("This list is %v old. The last refresh failed: %s", time.Since(r.ListAt).Round(time.Second), r.RefreshError))

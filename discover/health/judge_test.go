@@ -93,6 +93,8 @@ func change(t *testing.T, e *Evidence, m *Row, what string, others []string) {
 		m.Links = nil
 	case "glance":
 		e.Depth, m.Links, m.PeerCertificate = Glance, nil, nil
+	case "look":
+		e.Depth = Look
 	case "auth":
 		m.NeedsUser = true
 	case "nearly-full":
@@ -123,6 +125,8 @@ func TestJudge(t *testing.T) {
 		"3; m2 expired":                 "degraded: 3 members serve, but the peer certificate of m2 has expired. Writes work; losing one may stop them.",
 		"3; all auto-tls":               "good: 3 members, all healthy. Writes survive the loss of 1.",
 		"3; m2 expiring":                "good: 3 members, all healthy. Writes survive the loss of 1. The peer certificate of m2 expires in 29 days.",
+		"3; all look":                   "good: 3 members, all healthy. Writes survive the loss of 1. Not checked: packet loss.",
+		"2; all look":                   "good: 2 members, all healthy. Losing one stops writes.",
 		"3; all glance":                 "good: 3 members, all healthy. Writes work. Not checked: the links between them.",
 		"3; m2 unconfirmed m3":          "degraded: 3 members serve, but the link between m2 and m3 isn't confirmed yet. Writes work; losing one may stop them.",
 		"3; m2 other-name":              "degraded: 3 members serve, but the peer certificate of m2 is for another host. Writes work; losing one may stop them.",

@@ -57,12 +57,13 @@ func (v *Verdict) describeMembers() string {
 	if len(flaws) > 0 {
 		text = strings.TrimSuffix(text, ".") + ", but " + v.describeAll(flaws) + "."
 	}
-	// Each command has these gaps on each cluster, so they are only said where a claim is missing for that reason.
+	// Each command has these gaps on each cluster, so they are only said where they limit a claim.
 	routine := []Gap{NotListened, NoUser, NotAsked}
 	switch {
 	case v.Voters == 1:
 	case v.Survives > 0:
 		text += fmt.Sprintf(" Writes survive the loss of %d.", v.Survives)
+		routine = []Gap{NoUser} // it has a warning of its own
 	case v.evidence.Depth == Glance && v.survives() > 0:
 		text, routine = text+" Writes work.", routine[:2]
 	case v.Answering < v.Quorum():
@@ -313,7 +314,7 @@ func (v *Verdict) describeGap(code Gap, members Rows) string {
 	case WhoseData:
 		return "whose data is wrong, because the alarm doesn't say"
 	case NotListened:
-		return "links that drop all packets, which --check and --may-stop wait for"
+		return "packet loss"
 	case NoHeartbeats:
 		return "whether links of " + names + " drop all packets, because etcd's version or --raft-read-timeout is unusual"
 	case PeerPortClosed:
