@@ -36,7 +36,9 @@ var mayImport = map[string]string{
 	"discover/datadir":  "",
 	"discover/dial":     "",
 	"discover/member":   "",
+	"discover/quote":    "",
 	"discover/remote":   "discover/dial discover/member",
+	"discover/userfile": "discover/quote",
 	"proxy/admin":       "",
 	"proxy/director":    "proxy/policy proxy/socket proxy/stats proxy/traffic",
 	"proxy/h1":          "proxy/director proxy/policy proxy/socket proxy/stats proxy/traffic",
@@ -49,7 +51,7 @@ var mayImport = map[string]string{
 }
 
 // leaves contains the packages that import none of our packages except other leaves. Any package may import them.
-var leaves = []string{"discover/datadir", "discover/dial", "discover/member", "discover/remote"}
+var leaves = []string{"discover/datadir", "discover/dial", "discover/member", "discover/quote", "discover/remote", "discover/userfile"}
 
 // testTools are packages that only tests and scripts/bench import.
 var testTools = []string{"commands/scripttest", "proxy/proxytest/", "scripts/"}

@@ -1,0 +1,92 @@
+// Package userfile reads the files that users name in settings: config files, passwords, certificates and keys.
+// Call [Read], and then [Text] or [PEM], which accept the forms in which editors and other programs save them.
+package userfile
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"sync"
+	"syscall"
+
+	"etcdops/discover/quote"
+)
+
+// Limit is the largest size of a kind of file, in bytes.
+type Limit int64
+
+// The limits. docs/proxy.md states them.
+const (
+	TextLimit Limit = 1 << 20  // a config file or a password file
+	TLSLimit  Limit = 16 << 20 // certificates, a key or revocation lists
+)
+
+// ContentError reports a file that was complete when it was read, and can't be used as it is.
+type ContentError struct {
+	Problem string // begins with the path
+	Hint    string // how to convert or replace the file
+}
+
+func (e *ContentError) Error() string { return e.Problem }
+
+// pipes maps the path of each pipe to its last content, because a pipe can be read only once.
+var pipes sync.Map
+
+// Read returns the content of a file. It waits for the writer of a pipe until ctx is done. If a pipe is read
+// again and has no new writer, Read returns the same content. A file beyond the limit is a *ContentError.
+func Read(ctx context.Context, path string, limit Limit) ([]byte, error) {
+	type result struct {
+		content []byte
+		err     error
+	}
+	done := make(chan result, 1)
+	go func() { // it may outlive ctx, because open(2) can't be cancelled
+		content, err := read(path, limit)
+		done <- result{content, err}
+	}()
+	select {
+	case r := <-done:
+		return r.content, r.err
+	case <-ctx.Done():
+		return nil, &fs.PathError{Op: "waiting for", Path: path, Err: ctx.Err()}
+	}
+}
+
+// ReadStored is like Read, for a file that is checked for changes, or that etcd reads too. It refuses a pipe, and so
+// doesn't wait.
+func ReadStored(path string, limit Limit) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && info.Mode().Type() == fs.ModeNamedPipe {
+		return nil, &ContentError{path + " is a pipe, which can be read only once", "save its content in a file, and use that"}
+	}
+	return read(path, limit)
+}
+
+func read(path string, limit Limit) ([]byte, error) {
+	mode := os.O_RDONLY
+	last, wasPipe := pipes.Load(path)
+	if wasPipe {
+		mode |= syscall.O_NONBLOCK
+	}
+	file, err := os.OpenFile(path, mode, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	info, statErr := file.Stat()
+	content, err := io.ReadAll(io.LimitReader(file, int64(limit)+1))
+	switch err = cmp.Or(err, statErr); {
+	case err != nil:
+		return nil, err
+	case len(content) > int(limit):
+		return nil, &ContentError{fmt.Sprintf("%s is too large: the size limit is %d MiB", path, limit>>20), "check that this is the right file: ls -lL " + quote.Shell(path)}
+	case info.Mode().Type() != fs.ModeNamedPipe:
+	case wasPipe && len(content) == 0:
+		return last.([]byte), nil
+	default:
+		pipes.Store(path, content)
+	}
+	return content, nil
+}
