@@ -156,11 +156,13 @@ func interruptible(run func(ctx context.Context, c *cli.Context) error) cli.Acti
 		if !signal.Ignored(syscall.SIGHUP) { // nohup makes a process ignore SIGHUP
 			signals = append(signals, syscall.SIGHUP)
 		}
-		ctx, stop := signal.NotifyContext(c.Context, signals...)
+		parent := c.Context
+		ctx, stop := signal.NotifyContext(parent, signals...)
 		defer stop()
 		context.AfterFunc(ctx, stop)
+		c.Context = ctx // for config.Read
 		err := run(ctx, c)
-		if err != nil && ctx.Err() != nil && c.Context.Err() == nil {
+		if err != nil && ctx.Err() != nil && parent.Err() == nil {
 			return console.Interrupted(err)
 		}
 		return err

@@ -81,7 +81,7 @@ var badDiscovery = map[string]badInput{
 	},
 	"ca is no certificate": {
 		`proxy discover --discovery-cacert garbage`, nil, console.ExitUsage,
-		"--discovery-cacert: there is no PEM certificate in garbage", "check with: openssl x509 -in garbage -noout -text",
+		"--discovery-cacert: there is no PEM certificate in garbage", "check with: openssl storeutl -noout garbage",
 	},
 	"domain is a url": {
 		`proxy start --discovery-srv http://example.org`, nil, console.ExitUsage,

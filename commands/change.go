@@ -102,7 +102,7 @@ var changeCommand = regexp.MustCompile("etcdops proxy (promote|demote)")
 // start shows the plan of a new change, asks for confirmation, and follows the change. Like resume and
 // follow, it returns the state at the end. That is nil after an error or a dry run.
 func (t *changeTerminal) start(ctx context.Context, show func(*preflight.Preview)) (_ *control.State, err error) {
-	if err := t.logIn(); err != nil {
+	if err := t.logIn(ctx); err != nil {
 		return nil, err
 	}
 	preview, err := t.ask(ctx, control.Preview)
@@ -135,7 +135,7 @@ func (t *changeTerminal) resume(ctx context.Context, state *control.State) (_ *c
 	case state.Running && !t.opts.Abort:
 		return t.follow(ctx)
 	}
-	if err := t.logIn(); err != nil {
+	if err := t.logIn(ctx); err != nil {
 		return nil, err
 	}
 	if t.opts.Abort {
@@ -145,9 +145,9 @@ func (t *changeTerminal) resume(ctx context.Context, state *control.State) (_ *c
 }
 
 // logIn reads the password of --user, once.
-func (t *changeTerminal) logIn() (err error) {
+func (t *changeTerminal) logIn(ctx context.Context) (err error) {
 	if t.user.Name == "" {
-		t.user, err = credentials(t.env, t.opts.User, t.opts.PasswordFile)
+		t.user, err = credentials(ctx, t.env, t.opts.User, t.opts.PasswordFile)
 	}
 	return err
 }

@@ -107,7 +107,7 @@ func (t *target) discover(ctx context.Context) (*control.Discovery, error) {
 	if err := t.conf.CheckDataDir(); err != nil {
 		return nil, err
 	}
-	sources, err := t.sources()
+	sources, err := t.sources(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -69,7 +69,7 @@ func (m *memberStart) discovery() string {
 }
 
 func (m *memberStart) peerURLs() []string {
-	return config.SplitList(cmp.Or(m.values["initial-advertise-peer-urls"].Text, defaultPeerURL))
+	return config.SplitURLs(cmp.Or(m.values["initial-advertise-peer-urls"].Text, defaultPeerURL))
 }
 
 // defaultPeerURL is the default of etcd's --initial-advertise-peer-urls.
@@ -81,7 +81,7 @@ func (m *memberStart) checkLost(ctx context.Context, registry *discover.Registry
 	if !registry.Bootstrapped() {
 		return nil
 	}
-	if err := m.tls.Load(config.Peers, m.conf, m.logger); err != nil {
+	if err := m.tls.Load(ctx, config.Peers, m.conf, m.logger); err != nil {
 		return nil // etcd reads the same files and reports the error
 	}
 	sources := m.conf.Discovery(m.tls, m.logger)

@@ -109,6 +109,11 @@ func (m *memberStart) run(ctx context.Context) error {
 	}
 	state, _, err := promote.ReadState(dataDir)
 	isPromoting := err != nil || state.Phase.IsChanging() && !state.Phase.IsMember()
+	wasProxy := exists(filepath.Join(dataDir, datadir.ProxyFolder))
+	if errors.Is(valuesErr, config.ErrFurtherDocuments) && (isMember || wasProxy || isPromoting) { // this machine has run with that file
+		m.env.notef("%v; %s", valuesErr, console.Hint(valuesErr))
+		valuesErr = nil
+	}
 	if isMember && !isPromoting {
 		return m.becomeEtcd(ctx)
 	}
@@ -119,7 +124,6 @@ func (m *memberStart) run(ctx context.Context) error {
 		return console.UsageError("remove this setting, or run etcdops proxy start with these flags", "%s: this command starts a member, not a proxy", mode.Where)
 	}
 	delete(values, "proxy")
-	wasProxy := exists(filepath.Join(dataDir, datadir.ProxyFolder))
 	discovers := values["discovery"].Text+values["discovery-token"].Text != ""
 	switch {
 	case !isPromoting && !discovers && wasProxy:
@@ -159,7 +163,7 @@ func (m *memberStart) run(ctx context.Context) error {
 // checkNames returns an error if a peer URL in --initial-cluster has no name. A proxy accepts that, but
 // etcd would only report an empty URL.
 func checkNames(initialCluster config.Value) error {
-	for _, entry := range config.SplitList(initialCluster.Text) {
+	for _, entry := range config.SplitURLs(initialCluster.Text) {
 		if urls, err := discover.ParseInitialCluster(entry); err == nil && !strings.Contains(entry, "=") {
 			return console.UsageError("put each member's --name before its URL: NAME="+urls[0], "%s: %s has no name, and a member needs the names", initialCluster.Where, urls[0])
 		}
@@ -195,7 +199,7 @@ func (m *memberStart) checkDiscovery(ctx context.Context) (err error) {
 		}
 	}
 	return agent.Retry(ctx, nil, m.conf, &m.env.Console, func() error {
-		m.tls, err = m.conf.LoadTLS(m.logger, config.Discovery)
+		m.tls, err = m.conf.LoadTLS(ctx, m.logger, config.Discovery)
 		return err
 	})
 }

@@ -5,13 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
-	"golang.org/x/term"
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
@@ -54,7 +52,7 @@ Examples:
 			if d := c.Duration("measure"); c.IsSet("measure") && (d < time.Second || d > 10*time.Minute) {
 				return console.UsageError("use a time such as 10s", "--measure must be between 1s and 10m")
 			}
-			user, err := credentials(env, c.String("user"), c.String("password-file"))
+			user, err := credentials(ctx, env, c.String("user"), c.String("password-file"))
 			if err != nil {
 				return err
 			}
@@ -200,43 +198,4 @@ func runMeasure(ctx context.Context, t *target, user promote.User, d time.Durati
 		return console.Fail(console.ExitFailed, errors.New("no member could be measured: "+strings.Join(reasons, "; ")), hint)
 	}
 	return t.env.Print(format, m, look.MeasurePage(t.env.Out, m))
-}
-
-// accessFlags returns flags for connecting to members, as in etcdctl.
-func accessFlags() []cli.Flag {
-	return []cli.Flag{
-		&cli.StringFlag{Name: "user", Usage: "`NAME` or NAME:PASSWORD of an etcd user, if the cluster has auth enabled"},
-		&cli.StringFlag{Name: "password-file", Usage: "`FILE` with the user's password on its first line"},
-	}
-}
-
-// credentials returns the user and the password from --user and --password-file. If there is a
-// terminal, it asks for a missing password.
-func credentials(env *Env, nameFlag, file string) (promote.User, error) {
-	name, password, inLine := strings.Cut(nameFlag, ":")
-	user := promote.User{Name: name, Password: password}
-	switch {
-	case name == "" && file != "":
-		return user, console.UsageError("add --user NAME", "--password-file requires --user")
-	case name == "" || inLine:
-		return user, nil
-	case file != "":
-		text, err := os.ReadFile(file)
-		if err != nil {
-			return user, console.UsageError("check the path and the permissions with: ls -l "+file, "--password-file: %v", err)
-		}
-		line, _, _ := strings.Cut(string(text), "\n")
-		if user.Password = strings.TrimRight(line, "\r"); user.Password == "" {
-			return user, console.UsageError("write the password on the first line of that file", "no password in --password-file %s", file)
-		}
-		return user, nil
-	}
-	stdin, ok := env.Stdin.(*os.File)
-	if !ok || !env.StdinTTY {
-		return user, console.UsageError("add --password-file FILE", "--user requires a password, and there is no terminal to ask for it")
-	}
-	fmt.Fprintf(env.Stderr, "password for %s: ", name)
-	typed, err := term.ReadPassword(int(stdin.Fd()))
-	fmt.Fprintln(env.Stderr)
-	return promote.User{Name: name, Password: string(typed)}, err
 }

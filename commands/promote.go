@@ -68,8 +68,8 @@ func readPromoteOptions(env *Env, c *cli.Context) (*changeOptions, error) {
 	opts := readChangeOptions(env, c)
 	opts.StallTimeout, opts.EnvFormat = c.Duration("stall-timeout"), c.String("env-format")
 	opts.Request = promote.Request{
-		PeerURLs: config.SplitList(c.String("initial-advertise-peer-urls")), ListenPeerURLs: config.SplitList(c.String("listen-peer-urls")),
-		AdvertiseClientURLs: config.SplitList(c.String("advertise-client-urls")), Etcd: c.String("etcd"), AddOnly: c.String("stage") != "", Replace: c.String("replace"),
+		PeerURLs: config.SplitURLs(c.String("initial-advertise-peer-urls")), ListenPeerURLs: config.SplitURLs(c.String("listen-peer-urls")),
+		AdvertiseClientURLs: config.SplitURLs(c.String("advertise-client-urls")), Etcd: c.String("etcd"), AddOnly: c.String("stage") != "", Replace: c.String("replace"),
 		Update: c.Bool("update"),
 	}
 	words := c.Args().Slice()
@@ -256,7 +256,7 @@ type expected struct {
 
 func readExpected(c *cli.Context) expected {
 	return expected{
-		listenURLs: config.SplitList(c.String("listen-client-urls")),
+		listenURLs: config.SplitURLs(c.String("listen-client-urls")),
 		service:    c.String("supervisor") == "systemd" && !c.IsSet("unit") && !c.IsSet("stage"),
 	}
 }
@@ -277,7 +277,7 @@ func (t *changeTerminal) checkExpected(ctx context.Context, want expected) error
 			"--supervisor systemd: no unit is written for etcd, and this proxy has none, so nothing would start the member after a boot")
 	}
 	planned := variableMap(answer.Preview.Variables)["ETCD_LISTEN_CLIENT_URLS"]
-	if len(want.listenURLs) > 0 && !slices.Equal(urlSet(want.listenURLs), urlSet(config.SplitList(planned))) {
+	if len(want.listenURLs) > 0 && !slices.Equal(urlSet(want.listenURLs), urlSet(config.SplitURLs(planned))) {
 		return console.UsageError("remove this flag; for other URLs, first restart the proxy with --listen-client-urls "+strings.Join(want.listenURLs, ","),
 			"--listen-client-urls can't be chosen here: the member will listen on %s", planned)
 	}

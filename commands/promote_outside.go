@@ -29,7 +29,7 @@ func (t *changeTerminal) withoutAgent(ctx context.Context) error {
 		return errNoProxy
 	}
 	if o.PasswordFile != "" {
-		_ = t.logIn() // while root can still read the file; finishStaged reports the error
+		_ = t.logIn(ctx) // while root can still read the file; finishStaged reports the error
 	}
 	dir, err := datadir.BecomeOwner(o.DataDir)
 	if err != nil {
@@ -60,7 +60,7 @@ func (t *changeTerminal) resumeStaged(ctx context.Context, staged *promote.Stage
 	if name := t.opts.Request.Name; name != "" && name != staged.Name {
 		return refusal("leave out the name", "--stage env has added %s, not %s", staged.Name, name)
 	}
-	if err := t.logIn(); err != nil {
+	if err := t.logIn(ctx); err != nil {
 		return err
 	}
 	var state *control.State
@@ -82,7 +82,7 @@ var errNotStarted = errors.New("the member hasn't started")
 
 // finishStaged asks the cluster what has become of a staged member, and returns nil if it is a voter.
 func (t *changeTerminal) finishStaged(ctx context.Context, staged *promote.Staged) (err error) {
-	if err := t.logIn(); err != nil {
+	if err := t.logIn(ctx); err != nil {
 		return err
 	}
 	values := config.Values{}

@@ -43,7 +43,7 @@ func (env *Env) namedDataDir(c *cli.Context) string {
 		return c.String("data-dir")
 	}
 	values, err := config.Read(c, env.Getenv)
-	if err != nil {
+	if err != nil && c.Context.Err() == nil {
 		env.notef("the variables are ignored: %v", err)
 	}
 	if dir := values["data-dir"].Text; hasVisible(dir, datadir.StateFolder) {

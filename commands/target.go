@@ -107,8 +107,8 @@ func (t *target) askOnly(endpoints []string) {
 }
 
 // sources returns what this command needs to find the cluster itself.
-func (t *target) sources() (discover.Config, error) {
-	files, err := t.conf.LoadTLS(slog.New(slog.DiscardHandler), config.Peers, config.Members, config.Discovery)
+func (t *target) sources(ctx context.Context) (discover.Config, error) {
+	files, err := t.conf.LoadTLS(ctx, slog.New(slog.DiscardHandler), config.Peers, config.Members, config.Discovery)
 	if err != nil {
 		return discover.Config{}, err
 	}
@@ -148,7 +148,11 @@ func (t *target) describe(ctx context.Context, source string) string {
 // members asks the proxy. If none is running in the named data directory, it asks the saved members.
 func (t *target) members(ctx context.Context, user promote.User, depth health.Depth) (*control.Members, error) {
 	if t.proxy == nil || t.isLimited() {
-		return t.membersBySources(ctx, user, depth)
+		report, err := t.membersBySources(ctx, user, depth)
+		if err != nil && t.turnToProxy(ctx, err) {
+			return t.members(ctx, user, depth)
+		}
+		return report, err
 	}
 	report, err := t.membersByControl(ctx, user, depth)
 	if err == nil {
@@ -159,6 +163,24 @@ func (t *target) members(ctx context.Context, user promote.User, depth health.De
 		return nil, err
 	}
 	return t.membersBySources(ctx, user, depth)
+}
+
+// turnToProxy makes the proxy on this machine the target if only ETCD_ENDPOINTS names a cluster, and asking there has
+// failed. That variable may be meant for another program. It reports whether there is such a proxy.
+func (t *target) turnToProxy(ctx context.Context, failure error) bool {
+	others := t.conf.Sources
+	others.Endpoints = nil
+	if t.proxy != nil || ctx.Err() != nil || others.NamesCluster() || t.conf.WhereName("endpoints") != "ETCD_ENDPOINTS" {
+		return false
+	}
+	if t.proxy, _ = t.env.onlyProxy(t.env.Search(ctx)); t.proxy == nil {
+		return false
+	}
+	t.env.notef("nothing answers at ETCD_ENDPOINTS (%v); asking %s instead", failure, describeProxy(ctx, t.proxy))
+	if t.isLimited() {
+		t.askClientURL()
+	}
+	return true
 }
 
 // useSavedList replaces a proxy that isn't running with the member list in its data directory. If there is
@@ -201,7 +223,7 @@ func (t *target) summarize(answers *control.Members, user promote.User) *look.Me
 
 // resolve finds the cluster without a proxy's help.
 func (t *target) resolve(ctx context.Context, user promote.User) (*discover.Resolution, *health.Inspector, error) {
-	sources, err := t.sources()
+	sources, err := t.sources(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -241,7 +263,11 @@ func (t *target) membersBySources(ctx context.Context, user promote.User, depth 
 // measure lets the proxy measure, because only it has the TLS files. Without one, it asks the members itself.
 func (t *target) measure(ctx context.Context, user promote.User, d time.Duration) (*health.Measurement, error) {
 	if t.proxy == nil || t.isLimited() {
-		return t.measureBySources(ctx, user, d)
+		m, err := t.measureBySources(ctx, user, d)
+		if m == nil && t.turnToProxy(ctx, err) {
+			return t.measure(ctx, user, d)
+		}
+		return m, err
 	}
 	m, err := t.proxy.Client().Measure(ctx, user, d)
 	refused, isRefused := errors.AsType[*control.RefusedError](err)

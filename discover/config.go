@@ -49,9 +49,12 @@ type Config struct {
 	// Endpoints are client URLs of members, for machines that can't reach the peer URLs. The other
 	// members are then also asked at their client URLs.
 	Endpoints []string
-	// IgnoresEndpoints is set if ETCD_ENDPOINTS is ignored. 7c1f8e5 used it, so a cluster file that was
+	// LastEndpoints are like Endpoints, but may be meant for another program. They are only asked if all other sources
+	// have failed, and aren't a flag of the cluster file.
+	LastEndpoints []string
+	// HasLastEndpoints is set even if none of them can be used. 7c1f8e5 saved them as a flag, so a cluster file that was
 	// written for the same flags and some endpoints is valid.
-	IgnoresEndpoints bool
+	HasLastEndpoints bool
 	// UsesFallback reports whether requests go to member.List.Fallbacks now. A Follower then asks
 	// these first. It may be nil.
 	UsesFallback func() bool
@@ -134,7 +137,7 @@ func (c Config) updateFlags(saved string) string {
 			flag = Config{DiscoveryURL: value}.canonicalFlags()
 		case name == "initial-cluster":
 			flag = Config{InitialCluster: value}.canonicalFlags()
-		case name == "endpoints" && c.IgnoresEndpoints:
+		case name == "endpoints" && c.HasLastEndpoints:
 			continue
 		}
 		flags = append(flags, flag)

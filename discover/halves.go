@@ -34,7 +34,8 @@ type witness struct {
 func (s *search) namedURLs() (named []target) {
 	isFile := usedSource(s.sources) == SourceClusterFile && s.file.Flags == s.config.canonicalFlags()
 	for _, source := range s.sources {
-		if source.Name != SourceDefault && source.Name != SourceClusterFile && (source.State == SourceUsed || isFile) {
+		isOurs := isFile && !s.isLastResort(&source)
+		if source.Name != SourceDefault && source.Name != SourceClusterFile && (source.State == SourceUsed || isOurs) {
 			for _, url := range source.URLs {
 				named = append(named, target{url, source.access})
 			}

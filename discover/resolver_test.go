@@ -363,7 +363,7 @@ func TestFlagsOfEarlierReleases(t *testing.T) {
 		},
 		{"no source", Config{}, "default", true},
 		{"unreadable flags", Config{}, "initial-cluster=?", false},
-		{"ETCD_ENDPOINTS no longer counts", Config{InitialCluster: "a=http://a:1", IgnoresEndpoints: true}, "initial-cluster=http://a:1 endpoints=http://a:2", true},
+		{"ETCD_ENDPOINTS is the last resort", Config{InitialCluster: "a=http://a:1", HasLastEndpoints: true}, "initial-cluster=http://a:1 endpoints=http://a:2", true},
 		{"--endpoints was removed", Config{InitialCluster: "a=http://a:1"}, "initial-cluster=http://a:1 endpoints=http://a:2", false},
 	} {
 		if got := test.config.updateFlags(test.saved); (got == test.config.canonicalFlags()) != test.same {

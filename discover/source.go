@@ -74,9 +74,9 @@ func (s *search) plan() error {
 		{Name: SourceDiscoveryToken},
 		{Name: SourceDiscoverySRV},
 		{Name: SourceInitialCluster, URLs: peerURLs},
-		{Name: SourceEndpoints, URLs: c.Endpoints, access: access{isClient: true}},
+		{Name: SourceEndpoints, URLs: slices.Concat(c.Endpoints, c.LastEndpoints), access: access{isClient: true}},
 	}
-	isSet := []bool{c.DiscoveryURL != "", c.DiscoveryToken != "", c.SRVDomain != "", isStatic, len(c.Endpoints) > 0}
+	isSet := []bool{c.DiscoveryURL != "", c.DiscoveryToken != "", c.SRVDomain != "", isStatic, len(c.Endpoints)+len(c.LastEndpoints) > 0}
 	for i := range flags {
 		if !isSet[i] {
 			flags[i].settle(SourceNotSet, "--"+flags[i].Name+" is not set")
@@ -181,6 +181,8 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 		err = s.readRegistry(ctx, source)
 	case SourceDiscoverySRV:
 		err = s.readSRV(ctx, source)
+	case SourceEndpoints:
+		s.given, s.assumed = source.URLs, source.URLs
 	}
 	if errors.As(err, &s.waitsFor) {
 		source.settle(SourceWaiting, "the cluster has not bootstrapped: "+s.waitsFor.Progress)
@@ -198,6 +200,9 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 			err = errors.New(groupByCause(source.URLs, causes))
 		}
 	}
+	if s.isLastResort(source) {
+		s.afterLastResort(source)
+	}
 	if err == nil {
 		source.settle(SourceUsed, s.found.URL+" answered")
 		return source.Name + " answered first"
@@ -207,4 +212,22 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 		return "--" + source.Name + " failed, and --strict-sources forbids trying other flags"
 	}
 	return ""
+}
+
+func (s *search) isLastResort(source *Source) bool {
+	return source.Name == SourceEndpoints && len(s.config.LastEndpoints) > 0
+}
+
+// afterLastResort warns if Config.LastEndpoints have chosen the cluster. If they belong to another one, that is no
+// sign that ours was replaced.
+func (s *search) afterLastResort(source *Source) {
+	for _, url := range source.URLs {
+		if peer := s.answer(url, source.access); peer.State == PeerRefused {
+			peer.State = PeerFailed
+		}
+	}
+	if s.found != nil && len(s.known) == 0 {
+		s.log.Warn("no other source has found a member, using ETCD_ENDPOINTS", "url", s.found.URL, "cluster_id", s.found.ClusterID,
+			"hint", "if that is another program's cluster, start the right one, and run: etcdops proxy accept-cluster ID")
+	}
 }

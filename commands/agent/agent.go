@@ -29,6 +29,7 @@ import (
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 	"etcdops/proxy"
+	"etcdops/proxy/policy"
 	"etcdops/proxy/ports"
 )
 
@@ -150,6 +151,9 @@ func (a *agent) prepareMembers() error {
 	}
 	a.members = proxy.NewMemberList(a.conf.RefreshInterval, a.logger)
 	sources := a.conf.Discovery(&a.tls.Load().TLS, a.logger)
+	if len(sources.LastEndpoints) > 0 { // other programs often reach the cluster through this proxy
+		sources.LastEndpoints = slices.DeleteFunc(slices.Clone(sources.LastEndpoints), policy.IsOwnURL(a.ctx, a.conf.ClientURLs()))
+	}
 	sources.Waiting = func(w *discover.WaitingError) { a.members.Waiting(w.Error()) }
 	sources.UsesFallback = a.members.UsesFallback
 	a.promoter.Follow(sources)

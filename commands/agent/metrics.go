@@ -68,7 +68,9 @@ func (a *agent) Stats() admin.Stats {
 	st, files := a.members.Stats(), a.tls.Load()
 	st.Certificates = []admin.Certificate{}
 	for i, conf := range []*tls.Config{files.Listener, files.Members, files.Peers} {
-		for _, c := range cmp.Or(conf, &tls.Config{}).Certificates {
+		// The subject is a label of the metric, so it must be unique.
+		sameSubject := func(a, b tls.Certificate) bool { return a.Leaf.Subject.String() == b.Leaf.Subject.String() }
+		for _, c := range slices.CompactFunc(slices.Clone(cmp.Or(conf, &tls.Config{}).Certificates), sameSubject) {
 			use := []string{config.Listener, config.Members, config.Peers}[i]
 			st.Certificates = append(st.Certificates, admin.Certificate{Use: use, Subject: c.Leaf.Subject.String(), NotAfter: c.Leaf.NotAfter})
 		}

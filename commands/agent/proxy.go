@@ -33,15 +33,10 @@ func (a *agent) StartProxy() error {
 	return err
 }
 
-// listenOptions returns the options of the proxy. It serves all protocols at each URL, also at those that a
-// member only uses for HTTP.
+// listenOptions returns the options of the proxy, with all its URLs.
 func (a *agent) listenOptions() proxy.Options {
 	options := a.conf.Options
-	for _, u := range a.conf.ListenClientHTTPURLs {
-		if !slices.Contains(options.ListenClientURLs, u) {
-			options.ListenClientURLs = append(slices.Clip(options.ListenClientURLs), u)
-		}
-	}
+	options.ListenClientURLs = a.conf.ClientURLs()
 	return options
 }
 

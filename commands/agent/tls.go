@@ -70,7 +70,7 @@ func (a *agent) reloadTLS(failed func(use string, err error)) (loaded []string) 
 	old := cmp.Or(a.tls.Load(), &tlsFiles{})
 	files := &tlsFiles{old.TLS, map[string]admin.TLSLoad{}}
 	for _, use := range config.TLSUses {
-		if err := files.Load(use, a.conf, a.logger); err != nil {
+		if err := files.Load(a.ctx, use, a.conf, a.logger); err != nil {
 			files.loads[use] = admin.TLSLoad{Use: use, At: old.loads[use].At, Error: err.Error()}
 			failed(use, err)
 		} else {

@@ -62,12 +62,17 @@ type Config struct {
 	socketMode, socketOwner string
 	user, password          string // see WithEtcdctl
 	values                  Values
+	lastResort              lastResort
 }
 
 // Value is a setting as text.
 type Value struct {
 	Text  string
 	Where string // its origin: the flag, the variable, or the key and the config file
+
+	// These only matter if no flag or variable overrides the value.
+	flaw     error  // why a proxy can't use this value of a config file
+	replaces string // the key in the same file that has another value for this setting
 }
 
 // Values maps flag names to the settings that were given.
@@ -84,18 +89,22 @@ func (v Values) Parse() (*Config, error) {
 		text := o.value
 		if given, isSet := v[o.name]; isSet {
 			text = given.Text
+			if err := c.checkFileValue(&o, given); err != nil {
+				return nil, err
+			}
 		}
 		if err := o.set(text); err != nil && !c.tolerate(&o, err) {
 			return nil, c.invalid(&o, text, err)
 		}
 	}
 	c.noteFormer()
+	c.noteUnprotected()
 	c.ReadOnly = c.mode == "readonly"
 	c.DataDir = v.DataDir()
 	if client := &c.Sources.DiscoveryClient; client.Password == "" {
 		client.Username, client.Password, _ = strings.Cut(client.Username, ":")
 	}
-	for _, check := range []func() error{c.checkSources, c.checkMetricsURLs, c.checkPairs, c.readSocketAccess} {
+	for _, check := range []func() error{c.readLastResort, c.checkSources, c.checkMetricsURLs, c.checkPairs, c.readSocketAccess} {
 		if err := check(); err != nil {
 			return nil, err
 		}
@@ -124,6 +133,11 @@ func (c *Config) invalid(o *option, text string, err error) error {
 
 // Where returns the name of a field's setting: the flag, the variable, or the key and its file.
 func (c *Config) Where(field any) string {
+	for name, variable := range c.lastResort.variables() {
+		if field == variable {
+			return name
+		}
+	}
 	return c.WhereName(c.nameOf(field))
 }
 
@@ -132,8 +146,12 @@ func (c *Config) WhereName(name string) string {
 	if given, isSet := c.values[name]; isSet {
 		return given.Where
 	}
-	switch name { // etcdctl's names are shorter
-	case "client-cert-file":
+	switch name {
+	case "endpoints":
+		if len(c.lastResort.endpoints) > 0 {
+			return c.Where(&c.lastResort.endpoints)
+		}
+	case "client-cert-file": // etcdctl's names are shorter
 		name = "cert"
 	case "client-key-file":
 		name = "key"
@@ -174,6 +192,32 @@ var ErrDates = errors.New("is valid")
 // Requires returns the usage error for a field that requires another one.
 func (c *Config) Requires(field, other any) error {
 	return console.UsageError("add "+c.Where(other), "%s requires %s", c.Where(field), c.Where(other))
+}
+
+// ClientURLs returns the URLs at which the proxy serves all protocols, including those that a member only uses for HTTP.
+func (c *Config) ClientURLs() []url.URL {
+	urls := slices.Clone(c.ListenClientURLs)
+	for _, u := range c.ListenClientHTTPURLs {
+		if !slices.Contains(urls, u) && !c.bypassesCertificates(u) {
+			urls = append(urls, u)
+		}
+	}
+	return urls
+}
+
+// bypassesCertificates reports whether a URL needs no certificate, although all --listen-client-urls do.
+func (c *Config) bypassesCertificates(u url.URL) bool {
+	isPlain := func(u url.URL) bool { return !member.IsSecure(&u) }
+	return isPlain(u) && c.requiresClientCert() && !slices.ContainsFunc(c.ListenClientURLs, isPlain)
+}
+
+func (c *Config) noteUnprotected() {
+	for _, u := range c.ListenClientHTTPURLs {
+		if c.bypassesCertificates(u) {
+			c.Notes.Add(u.String()+" in "+c.Where(&c.ListenClientHTTPURLs), "it would take writes without a client certificate, which all other client URLs require",
+				"use https there; or, to open it to everybody, add it to "+c.Where(&c.ListenClientURLs))
+		}
+	}
 }
 
 func (c *Config) checkMetricsURLs() error {

@@ -165,9 +165,7 @@ func TestBadSettings(t *testing.T) {
 		{"file: missing", settings{args: "--config-file /nowhere/etcd.yml"}, "--config-file: open /nowhere/etcd.yml: no such file or directory", "use a YAML file that this user can read, with etcd's flag names as keys"},
 		{"file: not YAML", settings{file: "name: [a"}, "--config-file: FILE: yaml: line 1: did not find expected ',' or ']'", `write one "flag-name: value" on each line`},
 		{"file: a key twice", settings{file: "name: a\nname: b"}, `name in FILE is set twice, the second time on line 2`, "remove one of them"},
-		{"file: a section that contains itself", settings{file: "name: &a {b: *a}"}, `name.b.b.b.b in FILE: unknown key`, "remove this key; valid keys are flag names without the leading dashes: see etcdops proxy start --help-all"},
-		{"file: a section that is merged into itself", settings{file: "name: &a {<<: *a}"}, `name.<<.<<.<<.<< in FILE: unknown key`, "remove this key; valid keys are flag names without the leading dashes: see etcdops proxy start --help-all"},
-		{"file: a list", settings{file: "- name"}, `FILE has no keys`, `write one "flag-name: value" on each line`},
+		{"file: a list", settings{file: "- name"}, `FILE has no keys on line 1`, `write one "flag-name: value" on each line`},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			_, path, err := test.settings.read(t)

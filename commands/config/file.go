@@ -4,262 +4,265 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
-	"math"
-	"os"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize"
 	"go.yaml.in/yaml/v3"
 
 	"etcdops/commands/console"
-	"etcdops/commands/flags"
 	"etcdops/commands/former"
+	"etcdops/discover/userfile"
 )
 
-// fileKeys maps the keys of etcd's config file to flags, where their names differ (server/embed/config.go,
-// securityConfig and DiscoveryCfg; client/v3/config.go, ConfigSpec). Keys with an empty flag have no
-// effect on a proxy or a promoted member.
-var fileKeys = map[string]string{
-	"client-transport-security.cert-file":        "cert-file",
-	"client-transport-security.key-file":         "key-file",
-	"client-transport-security.client-cert-file": "client-cert-file",
-	"client-transport-security.client-key-file":  "client-key-file",
-	"client-transport-security.client-cert-auth": "client-cert-auth",
-	"client-transport-security.trusted-ca-file":  "trusted-ca-file",
-	"client-transport-security.auto-tls":         "auto-tls",
-	"client-transport-security.allowed-hostname": "client-cert-allowed-hostname",
+// ErrFurtherDocuments is wrapped by the error of ReadEtcd if etcd's config file has settings that etcd doesn't read.
+var ErrFurtherDocuments = errors.New("etcd reads only the first document of a file")
 
-	"client-transport-security.ca-file":                      "ca-file",
-	"client-transport-security.skip-client-san-verification": "",
-
-	"peer-transport-security.cert-file":        "peer-cert-file",
-	"peer-transport-security.key-file":         "peer-key-file",
-	"peer-transport-security.client-cert-file": "peer-client-cert-file",
-	"peer-transport-security.client-key-file":  "peer-client-key-file",
-	"peer-transport-security.client-cert-auth": "peer-client-cert-auth",
-	"peer-transport-security.trusted-ca-file":  "peer-trusted-ca-file",
-	"peer-transport-security.auto-tls":         "peer-auto-tls",
-	"peer-transport-security.allowed-cn":       "peer-cert-allowed-cn",
-	"peer-transport-security.allowed-hostname": "peer-cert-allowed-hostname",
-
-	"peer-transport-security.ca-file":                      "peer-ca-file",
-	"peer-transport-security.skip-client-san-verification": "peer-skip-client-san-verification",
-
-	"discovery-config.token":                                  "discovery-token",
-	"discovery-config.client.endpoints":                       "discovery-endpoints",
-	"discovery-config.client.dial-timeout":                    "discovery-dial-timeout",
-	"discovery-config.client.request-timeout":                 "discovery-request-timeout",
-	"discovery-config.client.keepalive-time":                  "discovery-keepalive-time",
-	"discovery-config.client.keepalive-timeout":               "discovery-keepalive-timeout",
-	"discovery-config.client.max-request-bytes":               "",
-	"discovery-config.client.max-recv-bytes":                  "",
-	"discovery-config.client.secure.cert":                     "discovery-cert",
-	"discovery-config.client.secure.key":                      "discovery-key",
-	"discovery-config.client.secure.cacert":                   "discovery-cacert",
-	"discovery-config.client.secure.server-name":              "",
-	"discovery-config.client.secure.insecure-transport":       "discovery-insecure-transport",
-	"discovery-config.client.secure.insecure-skip-tls-verify": "discovery-insecure-skip-tls-verify",
-	"discovery-config.client.auth.username":                   "discovery-user",
-	"discovery-config.client.auth.password":                   "discovery-password",
-
-	"experimental-snapshot-catch-up-entries": "experimental-snapshot-catchup-entries",
-	"socket-options.reuse-port":              "socket-reuse-port",
-	"socket-options.reuse-address":           "socket-reuse-address",
-}
-
-// allowedCN is the key for the only common name that etcd accepts in client certificates. The proxy
-// doesn't check common names, so Values.Parse returns an error if the key is set.
-const allowedCN = "client-transport-security.allowed-cn"
-
-// readFile reads a config file. If isMember is set, it ignores keys that don't apply to a proxy.
-func readFile(file Value, isMember bool) (Values, error) {
-	text, err := os.ReadFile(file.Text)
-	if err != nil {
-		return Values{}, console.MayResolve(console.UsageError("use a YAML file that this user can read, with etcd's flag names as keys", "%s: %v", file.Where, err))
+// parseFile returns the settings in a config file, given the results of reading it. It stops at the first error. If
+// isMember is set, it reads the file as etcd does: it ignores unknown keys, and also returns the values after an error.
+func parseFile(file Value, content []byte, readErr error, isMember bool) (Values, error) {
+	if unusable, ok := errors.AsType[*userfile.ContentError](readErr); ok {
+		return Values{}, console.UsageError(unusable.Hint, "%s: %w", file.Where, readErr)
+	} else if readErr != nil {
+		return Values{}, console.MayResolve(console.UsageError("use a YAML file that this user can read, with etcd's flag names as keys", "%s: %w", file.Where, readErr))
 	}
-	const form = `write one "flag-name: value" on each line`
-	var document yaml.Node
-	if err := yaml.Unmarshal(text, &document); err != nil {
-		return Values{}, console.UsageError(form, "%s: %s: %v", file.Where, file.Text, err)
-	}
-	r := fileReader{path: file.Text, isMember: isMember, options: map[string]option{}, values: Values{}}
+	r := &fileReader{path: file.Text, content: content, text: yamlText(content), isMember: isMember, options: map[string]option{}}
 	for _, o := range new(Config).options() {
 		r.options[o.name] = o
 	}
-	if len(document.Content) == 0 {
-		return r.values, nil
+	all, decoder := Values{}, yaml.NewDecoder(strings.NewReader(r.text))
+	for isFirst := true; ; isFirst = false {
+		var document yaml.Node
+		switch err := decoder.Decode(&document); {
+		case errors.Is(err, io.EOF):
+			return all, r.firstErr
+		case err != nil:
+			return all, r.explainLines(1, mostLines, console.UsageError(keyForm, "%s: %s: %v", file.Where, r.path, err))
+		}
+		root := document.Content[0]
+		if root.Kind != yaml.MappingNode && root.Tag != nullTag {
+			return all, r.explainLines(root.Line, root.Line+mostLines, console.UsageError(keyForm, "%s has no keys on line %d", r.path, root.Line))
+		}
+		r.values, r.keys = Values{}, map[string]string{}
+		if err := cmp.Or(r.read("", root.Line, root), r.addDocument(all, isFirst, root.Line)); err != nil {
+			return all, cmp.Or(r.firstErr, err)
+		}
 	}
-	if document.Content[0].Kind != yaml.MappingNode {
-		return r.values, console.UsageError(form, "%s has no keys", file.Text)
-	}
-	return r.values, r.read("", document.Content[0])
 }
 
+// oddIndent matches tabs and no-break spaces in lines without a key, which YAML refuses even there.
+var oddIndent = regexp.MustCompile(`(?m)^ *[\t\x{a0}][ \t\x{a0}]*(#|$)`)
+
+// yamlText returns the text of a config file. Its comments may be in any encoding.
+func yamlText(content []byte) string {
+	return oddIndent.ReplaceAllString(strings.ToValidUTF8(userfile.Text(content), "\ufffd"), "$1")
+}
+
+const nullTag = "!!null"
+
+// fileReader reads the documents of a config file.
 type fileReader struct {
 	path     string
+	content  []byte
+	text     string // from yamlText
 	isMember bool
 	options  map[string]option
-	values   Values
-	merges   int // number of "<<" keys so far
+
+	values   Values            // of the current document
+	keys     map[string]string // the key from which each of these values comes
+	size     int               // see count
+	firstErr error             // after which reading went on, because isMember is set
 }
 
-// maxMerges ends the reading of a section that is merged into itself.
-const maxMerges = 100
+// addDocument adds the values of the document on a line to those of the earlier ones.
+func (r *fileReader) addDocument(all Values, isFirst bool, line int) error {
+	for _, name := range slices.Sorted(maps.Keys(r.values)) {
+		given := r.values[name]
+		switch earlier, isSet := all[name]; {
+		case isSet && given.flaw == nil && (given.Text == "" || given.Text == earlier.Text):
+		case r.isMember && !isFirst:
+			return console.UsageError("remove the --- above it", "%s is in the document on line %d: %w", given.Where, line, ErrFurtherDocuments)
+		case earlier.Text == "" && earlier.flaw == nil:
+			all[name] = given
+		case !r.isIgnored(name):
+			return cmp.Or(earlier.flaw, given.flaw, console.UsageError("remove one of them", "%s is set again, with another value, in the document on line %d", given.Where, line))
+		}
+	}
+	return nil
+}
 
-// read reads the value of a key, or the keys below it. It uses the text of each value, because YAML
-// interprets "on" as true and 0123 as 83.
-func (r *fileReader) read(key string, node *yaml.Node) error {
-	if node.Kind == yaml.AliasNode {
-		node = node.Alias
+// Aliases can repeat a part of a file without end, so what is read has a limit of its own.
+const (
+	mostValues = 20_000
+	valueSize  = 200 // in addition to the length of its key and its text
+)
+
+// count returns the node for which an alias stands, or an error if too much has been read.
+func (r *fileReader) count(key string, node *yaml.Node) (*yaml.Node, error) {
+	node = cmp.Or(node.Alias, node)
+	if r.size += valueSize + len(key) + len(node.Value); r.size > mostValues*valueSize+int(userfile.TextLimit) {
+		return nil, console.UsageError("check that this is the right file, and that no alias contains itself",
+			"%s is too large: the limit is %s values, including those that aliases repeat", r.path, humanize.Comma(mostValues))
 	}
+	return node, nil
+}
+
+// read reads the value of a key on a line, or the keys below it.
+func (r *fileReader) read(key string, line int, node *yaml.Node) error {
+	node, err := r.count(key, node)
+	if err != nil {
+		return err
+	}
+	o, isFlag := r.options[flagName(key)]
+	isSetting := isFlag && !r.isIgnored(o.name) || key == allowedCN
+	items := []*yaml.Node{node}
 	switch {
-	case node.Tag == "!!null":
+	case node.Tag == nullTag && strings.ContainsAny(key, ":=") && !r.isBelowIgnored(key): // as in {proxy:readonly}
+		return r.refuse(console.UsageError(`write "flag-name: value", with a space after the colon`, "%.80s in %s: unknown key", key, r.path))
+	case node.Tag == nullTag, node.Kind == yaml.MappingNode && len(node.Content) == 0:
 		return nil // a key without a value isn't set
-	case node.Kind != yaml.MappingNode:
-		return r.store(key, node)
-	case strings.Count(key, ".") > 3: // deeper than any etcd key: an alias may contain itself
-		return r.unknown(key)
-	}
-	prefix := ""
-	if key != "" {
-		prefix = key + "."
-	}
-	var first error
-	seen := map[string]bool{}
-	for pair := range slices.Chunk(node.Content, 2) {
-		name := pair[0].Value
-		if pair[0].Tag == "!!merge" && r.merges < maxMerges {
-			r.merges++
-			first = cmp.Or(first, r.merge(key, pair[1]))
-			continue
+	case node.Kind == yaml.MappingNode && !isSetting:
+		return r.readSection(key, node)
+	case node.Kind == yaml.SequenceNode:
+		items = nil
+		for _, item := range node.Content {
+			if item, err = r.count(key, item); err != nil {
+				return err
+			}
+			if item.Tag != nullTag {
+				items = append(items, item)
+			}
 		}
-		if seen[name] && !r.isMember {
-			return console.UsageError("remove one of them", "%s in %s is set twice, the second time on line %d", prefix+name, r.path, pair[0].Line)
-		}
-		seen[name] = true
-		first = cmp.Or(first, r.read(prefix+name, pair[1]))
 	}
-	return first
+	return r.refuse(r.store(key, line, items))
+}
+
+// refuse returns an error that ends the reading. For a member, it only keeps the error.
+func (r *fileReader) refuse(err error) error {
+	if !r.isMember {
+		return err
+	}
+	r.firstErr = cmp.Or(r.firstErr, err)
+	return nil
+}
+
+// readSection reads the keys below a key, which is "" for a document.
+func (r *fileReader) readSection(key string, section *yaml.Node) error {
+	prefix := strings.TrimPrefix(key+".", ".")
+	seen := map[string]*yaml.Node{}
+	for pair := range slices.Chunk(section.Content, 2) {
+		name, value := cmp.Or(pair[0].Alias, pair[0]), pair[1]
+		var err error
+		switch earlier := seen[name.Value]; {
+		case name.Tag == "!!merge":
+			err = r.merge(key, value)
+		case name.Kind != yaml.ScalarNode && !r.isBelowIgnored(prefix):
+			err = r.refuse(r.explainLines(name.Line, name.Line, console.UsageError(keyForm, "line %d of %s has a nested key", name.Line, r.path)))
+		case earlier != nil && !r.isMember && (earlier.Value != value.Value || len(earlier.Content)+len(value.Content) > 0):
+			err = console.UsageError("remove one of them", "%s in %s is set twice, the second time on line %d", prefix+name.Value, r.path, pair[0].Line)
+		default:
+			seen[name.Value] = value
+			err = r.read(prefix+name.Value, pair[0].Line, value)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // merge reads the sections in "<<: *a" or "<<: [*a, *b]". The first section of a list wins.
-func (r *fileReader) merge(key string, node *yaml.Node) (first error) {
+func (r *fileReader) merge(key string, node *yaml.Node) error {
 	if node.Kind != yaml.SequenceNode {
-		return r.read(key, node)
+		return r.read(key, node.Line, node)
 	}
 	for _, section := range slices.Backward(node.Content) {
-		first = cmp.Or(first, r.read(key, section))
+		if err := r.read(key, node.Line, section); err != nil {
+			return err
+		}
 	}
-	return first
+	return nil
 }
 
-func (r *fileReader) store(key string, node *yaml.Node) error {
+// store stores the value of a key. It uses the text of each item, because YAML interprets "on" as true and 0123 as 83.
+func (r *fileReader) store(key string, line int, items []*yaml.Node) error {
 	var texts []string
-	if node.Decode(&texts) != nil { // the value isn't a list
-		texts = []string{node.Value}
+	for _, item := range items {
+		texts = append(texts, item.Value)
 	}
-	text := strings.Join(texts, ",")
-	// In etcd's sample files up to 3.3, the keys in this section have a prefix: peer-cert-file
-	// instead of cert-file.
-	name, isNested := fileKeys[strings.Replace(key, "peer-transport-security.peer-", "peer-transport-security.", 1)]
-	if !isNested {
-		name = key
-	}
+	text, name := strings.Join(texts, ","), flagName(key)
+	isNested := name != key
 	o, isFlag := r.options[name]
 	_, isFormer := former.Find(formerCommand, key, former.Setting, former.Key)
-	section, _, isSection := strings.Cut(key, ".")
-	switch {
+	switch section, below, _ := strings.Cut(key, "."); {
 	case isNested && name == "":
 		return nil
 	case key == allowedCN:
-		if text != "" {
-			r.values[allowedCN] = Value{text, key + " in " + r.path}
+		if text != "" || slices.ContainsFunc(items, func(item *yaml.Node) bool { return item.Kind != yaml.ScalarNode }) {
+			r.values[allowedCN] = Value{Text: text, Where: key + " in " + r.path}
 		}
 		return nil
 	case r.isMember && !isNested && slices.Contains(slices.Collect(maps.Values(fileKeys)), name) && strings.HasPrefix(name, "discovery-"):
 		return console.UsageError("write discovery-config: {token: TOKEN, client: {endpoints: [http://host:2379]}}", "%s in %s: etcd reads this key only in the section discovery-config", key, r.path)
+	case !isFlag && r.options[below].field != nil && (isFormer || r.isIgnored(section)):
+		return console.UsageError("remove the spaces before "+below, "%s in %s is indented, so it is a part of %s", below, r.path, section)
 	case !isFlag && isFormer:
-		r.values[key] = Value{cmp.Or(yamlBools[strings.ToLower(text)], text), key + " in " + r.path}
+		r.values[key] = Value{Text: cmp.Or(yamlBools[strings.ToLower(text)], text), Where: key + " in " + r.path}
 		return nil
-	case !isFlag && isSection && r.isIgnored(section): // a value such as {"maxsize": 100} without quotes
+	case !isFlag && r.isBelowIgnored(key): // a value such as {"maxsize": 100} without quotes
 		return nil
 	case !isFlag || name == FileFlag:
-		if r.isMember && !strings.HasPrefix(key, "discovery-config.") {
+		if r.isMember && (r.firstErr != nil || !strings.HasPrefix(key, "discovery-config.")) {
 			return nil
 		}
-		return r.unknown(key)
+		return r.unknown(key, line)
 	}
-	r.values[name] = Value{o.flagText(text, isNested), name + " in " + r.path}
+	given := Value{Text: o.flagText(text, isNested), Where: name + " in " + r.path}
+	given.flaw = r.flawOf(o, given.Where, items)
+	if earlier := r.values[name]; earlier.Text != "" && earlier.Text != given.Text && r.keys[name] != key {
+		given.replaces = r.keys[name] + " in " + r.path
+	}
+	r.values[name], r.keys[name] = given, key
 	return nil
 }
 
-// isIgnored reports whether a key is a flag that only a member uses.
-func (r *fileReader) isIgnored(key string) bool {
-	o, isFlag := r.options[key]
-	return isFlag && o.field == nil
-}
-
-// flagText returns what the flag needs in order to mean the same as a text in etcd's config file. A text
-// that etcd would refuse stays as it is, because it may not matter to a proxy.
-func (o *option) flagText(text string, isNested bool) string {
-	number, isNumber := wholeNumber(text)
-	_, notDecimal := strconv.Atoi(text)
-	switch {
-	case o.kind == kindSwitch:
-		return cmp.Or(yamlBools[strings.ToLower(text)], text)
-	case !isNumber, o.proxyOnly && notDecimal == nil: // in our own keys, 010 isn't octal
-		return text
-	case o.name == "self-signed-cert-validity" && number == "0":
-		return o.value // as in configFromFile, server/embed/config.go
-	case o.kind == kindTime && (o.field == nil || isNested):
-		return number + "ns" // etcd decodes it as a time.Duration; only a proxy's times are milliseconds
-	case o.kind == kindTime, o.kind == kindNumber:
-		return number
+// flagName returns the name of the flag for a key, or "" if the key has no effect.
+func flagName(key string) string {
+	// In etcd's sample files up to 3.3, the keys in this section have a prefix: peer-cert-file
+	// instead of cert-file.
+	if name, isNested := fileKeys[strings.Replace(key, "peer-transport-security.peer-", "peer-transport-security.", 1)]; isNested {
+		return name
 	}
-	return text
+	return key
 }
 
-// wholeNumber returns the decimal digits of a whole number in any of YAML's forms: 8e9, 0x10, 8_000.
-func wholeNumber(text string) (string, bool) {
-	var value any
-	_ = (&yaml.Node{Kind: yaml.ScalarNode, Value: text}).Decode(&value)
-	switch number := value.(type) {
-	case int, int64, uint64:
-		return fmt.Sprint(number), true
-	case float64:
-		return strconv.FormatFloat(number, 'f', 0, 64), number == math.Trunc(number) && math.Abs(number) < math.MaxUint64
-	}
-	return "", false
+// isIgnored reports whether a name is that of a flag that only a member uses.
+func (r *fileReader) isIgnored(name string) bool {
+	o, isFlag := r.options[name]
+	return isFlag && o.field == nil && otherNames[name] == ""
 }
 
-// yamlBools are the boolean values of YAML 1.1, which etcd accepts.
-var yamlBools = map[string]string{"true": "true", "yes": "true", "on": "true", "y": "true", "false": "false", "no": "false", "off": "false", "n": "false"}
-
-func (r *fileReader) unknown(key string) error {
-	var names []string
-	for name, o := range r.options {
-		if o.field != nil && name != FileFlag {
-			names = append(names, name)
+// isBelowIgnored reports whether a key is a part of the value of a flag that only a member uses.
+func (r *fileReader) isBelowIgnored(key string) bool {
+	for i, char := range key {
+		if char == '.' && i < longestLine && r.isIgnored(flagName(key[:i])) {
+			return true
 		}
 	}
-	slices.Sort(names)
-	hint := "remove this key; valid keys are flag names without the leading dashes: see etcdops proxy start --help-all"
-	if near := flags.Nearest(key[strings.LastIndex(key, ".")+1:], names); near != "" {
-		hint = fmt.Sprintf("did you mean %s?", near)
-	}
-	return console.UsageError(hint, "%s in %s: unknown key", key, r.path)
+	return false
 }
 
 // SetFileKey returns the content of an etcd config file with a new value for a key.
 func SetFileKey(path, key, value string) ([]byte, error) {
-	text, err := os.ReadFile(path)
+	content, err := userfile.ReadStored(path, userfile.TextLimit)
 	var document yaml.Node // preserves the format of the other values
-	if err = errors.Join(err, yaml.Unmarshal(text, &document)); err != nil {
+	if err = errors.Join(err, yaml.Unmarshal([]byte(yamlText(content)), &document)); err != nil {
 		return nil, err
 	}
-	if len(document.Content) == 0 {
+	if len(document.Content) == 0 || document.Content[0].Tag == nullTag {
 		return fmt.Appendf(nil, "%s: %s\n", key, value), nil
 	}
 	keys := document.Content[0]

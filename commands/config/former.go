@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"etcdops/commands/former"
-	"etcdops/promote/etcd"
 )
 
 // formerCommand selects the rows of former.Names. All commands that read settings have the same ones.
@@ -24,37 +23,15 @@ func settingNames() (names []string) {
 	return names
 }
 
-// leaveToOthers renames the variables that other programs use too, so that they only cause a note. They
-// still count if no other source is set, or if a flag or a key sets the endpoints. levels are all settings,
-// with the lowest precedence first.
-func (v Values) leaveToOthers(levels ...Values) {
-	merged, hasEndpoints := Values{}, false
-	for _, level := range levels {
-		maps.Copy(merged, level)
-		endpoints := level["endpoints"]
-		hasEndpoints = hasEndpoints || endpoints.Text != "" && endpoints.Where != etcd.Variable("endpoints")
-	}
-	if hasEndpoints || merged["initial-cluster"].Text+merged["discovery"].Text+merged["discovery-token"].Text+merged["discovery-srv"].Text == "" {
-		return
-	}
-	for name, given := range maps.Clone(v) {
-		if _, found := former.Find(formerCommand, given.Where, former.Variable); found {
-			delete(v, name)
-			v[given.Where] = given
-		}
-	}
-}
-
 // noteFormer adds a note for each former name among the values.
 func (c *Config) noteFormer() {
 	for _, name := range slices.Sorted(maps.Keys(c.values)) {
 		given := c.values[name]
-		row, found := former.Find(formerCommand, name, former.Setting, former.Key, former.Variable)
+		row, found := former.Find(formerCommand, name, former.Setting, former.Key)
 		if isOn, _ := strconv.ParseBool(given.Text); found && (isOn || row.Kind != former.Setting) {
 			c.Notes.Add(given.Where, row.Now, row.Hint)
 		}
 	}
-	_, c.Sources.IgnoresEndpoints = c.values[etcd.Variable("endpoints")]
 }
 
 // tolerate reports whether a proxy starts although an option has this error, because a release did. It

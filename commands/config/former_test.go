@@ -7,11 +7,13 @@ import (
 )
 
 func TestFormerSettings(t *testing.T) {
-	const cluster = "--initial-cluster m=http://m:2380 "
-	others := map[string]string{"ETCD_ENDPOINTS": "a:1", "ETCD_CACERT": "ca", "ETCD_CERT": "c", "ETCD_KEY": "k"}
-	const allOthers = "ETCD_CACERT, ETCD_CERT, ETCD_ENDPOINTS, ETCD_KEY"
-	access := func(c *Config) any {
-		return fmt.Sprint(c.Sources.Endpoints, c.CACertFile+c.ClientCertFile+c.ClientKeyFile, c.Sources.IgnoresEndpoints)
+	const certificates = "--trusted-ca-file ca --listen-client-urls "
+	urls := func(c *Config) any {
+		var texts []string
+		for _, u := range c.ClientURLs() {
+			texts = append(texts, u.String())
+		}
+		return texts
 	}
 	interval := func(c *Config) any { return c.RefreshInterval }
 	for _, test := range []struct {
@@ -21,13 +23,6 @@ func TestFormerSettings(t *testing.T) {
 		want     string              // value of the field
 		noted    string              // what the only note is about; FILE stands for the config file
 	}{
-		{"variables of other programs", settings{args: cluster, environ: others}, access, "[]true", allOthers},
-		{"beside a source in the file", settings{environ: others, file: "discovery-srv: a.test\nclient-cert-file: x\nclient-key-file: y"}, access, "[]xytrue", allOthers},
-		{"half a pair", settings{environ: map[string]string{"ETCD_DISCOVERY": "http://a/t", "ETCD_KEY": "k"}}, access, "[]false", "ETCD_KEY"},
-		{"without another source, they count", settings{environ: others}, access, "[https://a:1]cackfalse", ""},
-		{"if the other source is cleared", settings{args: "--initial-cluster=", environ: others, file: "initial-cluster: m=http://m:2380"}, access, "[https://a:1]cackfalse", ""},
-		{"with --endpoints, they count", settings{args: cluster + "--endpoints b:1", environ: others}, access, "[https://b:1]cackfalse", ""},
-		{"with the key endpoints, too", settings{args: cluster, environ: others, file: "endpoints: b:1"}, access, "[https://a:1]cackfalse", ""},
 		{"honor-proxy-env as a variable", settings{environ: map[string]string{"ETCD_HONOR_PROXY_ENV": "1"}}, nil, "", "ETCD_HONOR_PROXY_ENV"},
 		{"as a key", settings{file: "honor-proxy-env: yes"}, nil, "", "honor-proxy-env in FILE"},
 		{"switched off", settings{environ: map[string]string{"ETCD_HONOR_PROXY_ENV": "false"}, file: "honor-proxy-env: true"}, nil, "", ""},
@@ -36,6 +31,12 @@ func TestFormerSettings(t *testing.T) {
 		{"a short interval", settings{args: "--proxy-refresh-interval 50"}, interval, "100ms", "--proxy-refresh-interval"},
 		{"the shortest interval", settings{args: "--proxy-refresh-interval 100"}, interval, "100ms", ""},
 		{"no validity", settings{args: "--self-signed-cert-validity 0"}, func(c *Config) any { return c.SelfSignedCertYears }, "1", "--self-signed-cert-validity"},
+		{"an HTTP URL beside certificates", settings{args: certificates + "https://a:1 --listen-client-http-urls http://a:2,https://a:3"}, urls, "[https://a:1 https://a:3]", "http://a:2 in --listen-client-http-urls"},
+		{"a socket beside certificates", settings{args: certificates + "unixs://s --listen-client-http-urls unix://t"}, urls, "[unixs://s]", "unix://t in --listen-client-http-urls"},
+		{"one client URL is open", settings{args: certificates + "https://a:1,http://a:2 --listen-client-http-urls http://a:3"}, urls, "[https://a:1 http://a:2 http://a:3]", ""},
+		{"the CA is only for members", settings{args: certificates + "https://a:1 --client-cert-auth=false --listen-client-http-urls http://a:2"}, urls, "[https://a:1 http://a:2]", ""},
+		{"two keys for one setting", settings{file: "auto-tls: true\nclient-transport-security: {auto-tls: false}"}, func(c *Config) any { return c.AutoTLS }, "false", "auto-tls in FILE"},
+		{"two keys that agree", settings{file: "auto-tls: yes\nclient-transport-security: {auto-tls: true}"}, nil, "", ""},
 		{"an invalid HTTP URL", settings{args: "--listen-client-http-urls http://a"}, func(c *Config) any { return c.ListenClientHTTPURLs }, "[]", "--listen-client-http-urls"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -54,15 +55,5 @@ func TestFormerSettings(t *testing.T) {
 				t.Errorf("got %v, want %s", test.field(conf), test.want)
 			}
 		})
-	}
-}
-
-func TestMemberStartLeavesVariablesToOthers(t *testing.T) {
-	values, err := ReadEtcd([]string{"--discovery=http://a/t"}, func(name string) string { return map[string]string{"ETCD_CACERT": "ca"}[name] })
-	if err != nil {
-		t.Fatal(err)
-	}
-	if conf, err := values.Parse(); err != nil || conf.CACertFile != "" || len(conf.Notes) != 1 {
-		t.Errorf("got %+v, %v", conf, err)
 	}
 }

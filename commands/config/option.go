@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -23,7 +24,7 @@ type option struct {
 	value   string // default
 	usage   string // the word in backquotes is a placeholder for the value
 	example string // example URLs, for hints
-	kind    kind   // follows from the field, if there is one
+	kind    kind   // follows from the field, unless it is set
 
 	proxyOnly bool // doesn't exist in etcd, so a promoted member doesn't get it
 
@@ -113,8 +114,11 @@ func (o *option) set(text string) error {
 	switch field := o.field.(type) {
 	case *string:
 		*field = text
+		if o.kind == kindList {
+			*field = cmp.Or(strings.Join(o.split(text), ","), text)
+		}
 	case *[]string:
-		*field = SplitList(text)
+		*field = o.split(text)
 	case *[]url.URL:
 		*field, err = parseListenURLs(text)
 	case *bool:
@@ -174,31 +178,22 @@ func (o *option) etcdText(given string) string {
 		return strings.Join(urls, ",")
 	}
 	if o.kind == kindList {
-		return strings.Join(SplitList(given), ",")
+		return strings.Join(o.split(given), ",")
 	}
 	return given
 }
 
-// SplitList splits a text at commas, trims spaces and drops empty parts.
-func SplitList(text string) []string {
-	var list []string
-	for part := range strings.SplitSeq(text, ",") {
-		if part = strings.TrimSpace(part); part != "" {
-			list = append(list, part)
-		}
-	}
-	return list
-}
-
 func parseListenURLs(text string) ([]url.URL, error) {
 	var urls []url.URL
-	for _, raw := range SplitList(text) {
+	for _, raw := range SplitURLs(text) {
 		u, err := url.Parse(raw)
 		if err != nil || u.Scheme == "" || !strings.Contains(raw, "://") {
 			return nil, fmt.Errorf("%q has no scheme", raw)
 		}
 		_, portErr := strconv.ParseUint(u.Port(), 10, 16)
 		switch {
+		case hasSeveralURLs(raw):
+			return nil, fmt.Errorf("the URL %q contains another", raw)
 		case u.Scheme == "unix" || u.Scheme == "unixs":
 			if u.Host+u.Path == "" {
 				return nil, fmt.Errorf("%q doesn't name a socket", raw)

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -20,7 +21,7 @@ func (c *Config) options() []option {
 	d := &c.Sources
 	return slices.Concat(
 		group("",
-			option{name: "initial-cluster", field: &d.InitialCluster, usage: "find the cluster through these peer `URLS`, with or without NAME= before each"},
+			option{name: "initial-cluster", field: &d.InitialCluster, kind: kindList, usage: "find the cluster through these peer `URLS`, with or without NAME= before each"},
 			option{name: "endpoints", proxyOnly: true, field: &d.Endpoints, usage: "or through these client `URLS`, if this machine can't reach the peer URLs"},
 			option{name: "discovery-srv", field: &d.SRVDomain, usage: "or through the SRV records of this DNS `DOMAIN`"},
 			option{name: "listen-client-urls", field: &c.ListenClientURLs, value: "http://localhost:2379", example: "http://127.0.0.1:2379 or unix:///run/etcd.sock", usage: "listen for clients on these `URLS`: http, https or unix"},
@@ -114,7 +115,7 @@ func (c *Config) options() []option {
 
 func group(name string, options ...option) []option {
 	for i := range options {
-		options[i].group, options[i].kind = name, kindOf(options[i].field)
+		options[i].group, options[i].kind = name, cmp.Or(options[i].kind, kindOf(options[i].field))
 	}
 	return options
 }

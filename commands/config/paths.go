@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"etcdops/discover/datadir"
 )
 
 // isPath reports whether a setting is the path of a file or a directory.
@@ -25,10 +27,14 @@ func (v Values) resolvePaths(file string) {
 			continue
 		}
 		if path := filepath.Join(folder, given.Text); exists(path) || !exists(given.Text) {
-			v[name] = Value{path, given.Where}
+			given.Text = path
+			v[name] = given
 		}
 	}
 }
+
+// hasState reports whether a proxy has run in a data directory.
+func hasState(dataDir string) bool { return exists(filepath.Join(dataDir, datadir.StateFolder)) }
 
 func exists(path string) bool {
 	_, err := os.Stat(path)

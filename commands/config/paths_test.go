@@ -63,7 +63,7 @@ key-file: missing`,
 
 	conf, err := Values{"cacert": values["cacert"]}.Parse()
 	if err == nil {
-		_, err = conf.LoadTLS(slog.New(slog.DiscardHandler), Members)
+		_, err = conf.LoadTLS(t.Context(), slog.New(slog.DiscardHandler), Members)
 	}
 	if want := "cacert in etc/proxy.yml: open etc/missing: no such file or directory"; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)

@@ -16,10 +16,12 @@ func (c *Config) Discovery(t *TLS, logger *slog.Logger) discover.Config {
 	sources.DataDir, sources.DialTimeout, sources.Logger = c.DataDir, c.DialTimeout, logger
 	sources.PeerTLS, sources.DiscoveryTLS, sources.ExplainPeer = t.Peers, t.Discovery, c.Explain(Peers, t.Peers)
 	sources.Members = remote.Access{
-		TLS: t.Members, Files: c.memberFiles().absolute(), Explain: c.Explain(Members, t.Members), DialTimeout: c.DialTimeout, Username: c.user, Password: c.password,
+		TLS: t.Members, Files: c.likelyMemberFiles().absolute(), Explain: c.Explain(Members, t.Members), DialTimeout: c.DialTimeout, Username: c.user, Password: c.password,
 	}
 	return sources
 }
+
+func hasSeveralURLs(text string) bool { return strings.Count(text, "://") > 1 }
 
 // checkSources returns an error if the setting of a source is invalid. Such a source must not be skipped,
 // because the next one could belong to another cluster.
@@ -41,6 +43,9 @@ func (c *Config) checkSources() error {
 		for _, value := range check.values {
 			if bad, ok := errors.AsType[*discover.BadSourceError](check.parse(value)); ok && value != "" {
 				return c.Bad(check.field, bad.Hint, "%s", bad.Problem)
+			}
+			if check.field != &d.InitialCluster && hasSeveralURLs(value) { // a peer URL can't have a path
+				return c.Bad(check.field, "put commas between the URLs of a list; --discovery and --discovery-proxy take only one", "one URL contains another")
 			}
 		}
 	}

@@ -1,17 +1,15 @@
 package config
 
 import (
+	"context"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -19,8 +17,8 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
 
 	"etcdops/commands/console"
-	"etcdops/discover/datadir"
 	"etcdops/discover/remote"
+	"etcdops/discover/userfile"
 )
 
 // The uses of TLS. Metrics and "proxy status" show these names.
@@ -40,13 +38,15 @@ type TLS struct {
 	Members   *tls.Config
 	Peers     *tls.Config
 	Discovery *tls.Config // nil = http
+
+	lastResort lastResortTLS
 }
 
 // LoadTLS loads the TLS files for the given uses.
-func (c *Config) LoadTLS(logger *slog.Logger, uses ...string) (*TLS, error) {
+func (c *Config) LoadTLS(ctx context.Context, logger *slog.Logger, uses ...string) (*TLS, error) {
 	t := &TLS{}
 	for _, use := range uses {
-		if err := t.Load(use, c, logger); err != nil {
+		if err := t.Load(ctx, use, c, logger); err != nil {
 			return nil, err
 		}
 	}
@@ -54,11 +54,11 @@ func (c *Config) LoadTLS(logger *slog.Logger, uses ...string) (*TLS, error) {
 }
 
 // Load loads the files for one use. If it fails, the old configuration stays in use.
-func (t *TLS) Load(use string, c *Config, logger *slog.Logger) error {
+func (t *TLS) Load(ctx context.Context, use string, c *Config, logger *slog.Logger) error {
 	files, names, unverified, loaded := c.memberFiles(), &c.TLSServerNames, new(bool), &t.Members
 	switch use {
 	case Listener:
-		return t.loadListenerIfNeeded(c, logger)
+		return t.loadListenerIfNeeded(ctx, c, logger)
 	case Peers:
 		files, names, loaded = c.peerFiles(), &c.PeerTLSServerNames, &t.Peers
 		if *files.cert == "" { // etcd also ignores peer-auto-tls if there is a certificate (server/embed/config.go, PeerSelfCert)
@@ -73,23 +73,27 @@ func (t *TLS) Load(use string, c *Config, logger *slog.Logger) error {
 			return nil
 		}
 	}
-	conf, err := c.clientTLS(files, names, unverified, logger)
-	if err == nil {
-		*loaded = conf
+	conf, err := c.clientTLS(ctx, files, names, unverified, logger)
+	if err != nil {
+		return err
 	}
-	return err
+	if use == Members {
+		t.lastResort.addTo(ctx, conf, c, logger)
+	}
+	*loaded = conf
+	return nil
 }
 
 // loadListenerIfNeeded is like loadListener. But if only --listen-client-http-urls needs the files that
 // can't be loaded, it logs the error and leaves Listener nil, because the proxy can serve without these URLs.
-func (t *TLS) loadListenerIfNeeded(c *Config, logger *slog.Logger) error {
-	err := t.loadListener(c, logger)
+func (t *TLS) loadListenerIfNeeded(ctx context.Context, c *Config, logger *slog.Logger) error {
+	err := t.loadListener(ctx, c, logger)
 	if err == nil || t.Listener != nil {
 		return err
 	}
 	without := *c
 	without.ListenClientHTTPURLs = nil
-	if needed := t.loadListener(&without, slog.New(slog.DiscardHandler)); needed != nil {
+	if needed := t.loadListener(ctx, &without, slog.New(slog.DiscardHandler)); needed != nil {
 		return needed
 	}
 	logger.Warn("not listening on the https URLs of this setting", "setting", c.Where(&c.ListenClientHTTPURLs), "error", err, "hint", console.Hint(err))
@@ -153,12 +157,12 @@ func (c *Config) checkPairs() error {
 // clientTLS returns the configuration for client connections with these files. If there are names, a
 // server's certificate must be valid for one of them. If *unverified is true, servers are only verified
 // if a CA is set.
-func (c *Config) clientTLS(f tlsFiles, names *[]string, unverified *bool, logger *slog.Logger) (*tls.Config, error) {
+func (c *Config) clientTLS(ctx context.Context, f tlsFiles, names *[]string, unverified *bool, logger *slog.Logger) (*tls.Config, error) {
 	conf, err := c.protocols()
 	if err != nil {
 		return nil, err
 	}
-	pair, err := c.loadPair(f, x509.ExtKeyUsageClientAuth)
+	pair, err := c.loadPair(ctx, f, x509.ExtKeyUsageClientAuth, logger)
 	if err != nil {
 		return nil, err
 	}
@@ -174,7 +178,7 @@ func (c *Config) clientTLS(f tlsFiles, names *[]string, unverified *bool, logger
 			return nil, c.Bad(names, "use the names in the certificates, such as m1.example.org,m2.example.org", "%q is neither a name nor an address", name)
 		}
 	}
-	conf.RootCAs, err = c.loadCA(f.ca)
+	conf.RootCAs, err = c.loadCA(ctx, f.ca, logger)
 	switch {
 	case *unverified && *f.ca == "":
 		logger.Warn("certificates are not verified", "setting", c.Where(unverified))
@@ -201,63 +205,6 @@ func verifyNames(conf *tls.Config, names []string) {
 		}
 		return err
 	}
-}
-
-func (c *Config) loadPair(f tlsFiles, use x509.ExtKeyUsage) (*tls.Certificate, error) {
-	cert, key := *f.cert, *f.key
-	if cert == "" {
-		return nil, nil
-	}
-	pair, err := tls.LoadX509KeyPair(cert, key)
-	if unreadable, ok := errors.AsType[*fs.PathError](err); ok {
-		field := f.cert
-		if unreadable.Path == key {
-			field = f.key
-		}
-		return nil, c.unreadable(field, err)
-	}
-	if err != nil {
-		return nil, c.BadFile(f.cert, fmt.Sprintf("check both files: openssl x509 -in %s -noout -pubkey; openssl pkey -in %s -pubout", cert, key),
-			"can't use %s with %s: %s", cert, key, plainError(err))
-	}
-	leaf := pair.Leaf
-	if now := time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
-		return nil, c.BadFile(f.cert, "renew the certificate, or check this machine's clock with: date -u", "%s %w from %s to %s",
-			cert, ErrDates, leaf.NotBefore.UTC().Format(time.RFC3339), leaf.NotAfter.UTC().Format(time.RFC3339))
-	}
-	if !f.isServers && !usableFor(leaf, use) {
-		return nil, c.BadFile(f.cert, "create a certificate with the extended key usage "+use.String(), "%s doesn't have the extended key usage %s", cert, use)
-	}
-	return &pair, nil
-}
-
-// loadCA loads the trusted certificates. It returns nil for the system's CAs.
-func (c *Config) loadCA(file *string) (*x509.CertPool, error) {
-	if *file == "" {
-		return nil, nil
-	}
-	text, err := os.ReadFile(*file)
-	if err != nil {
-		return nil, c.unreadable(file, err)
-	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(text) {
-		return nil, c.BadFile(file, "check with: openssl x509 -in "+*file+" -noout -text", "there is no PEM certificate in %s", *file)
-	}
-	return pool, nil
-}
-
-func (c *Config) unreadable(file *string, err error) error {
-	path, _ := filepath.Abs(*file) // a service may have another working directory than the user's shell
-	hint := "check the path and the permissions with: ls -l " + path
-	beside := filepath.Join(filepath.Dir(c.values[FileFlag].Text), *file)
-	switch {
-	case errors.Is(err, fs.ErrPermission):
-		hint = "user " + datadir.UserName(os.Geteuid()) + " must be able to read it, for example through its group; " + hint
-	case errors.Is(err, fs.ErrNotExist) && !filepath.IsAbs(*file) && exists(beside):
-		hint = "a proxy reads relative paths from the current folder: start it in " + filepath.Dir(c.values[FileFlag].Text) + ", or use the path " + beside
-	}
-	return c.BadFile(file, hint, "%v", err)
 }
 
 // protocols returns a configuration with the TLS versions and the TLS 1.2 cipher suites for all
@@ -289,14 +236,10 @@ func (c *Config) protocols() (*tls.Config, error) {
 	return conf, nil
 }
 
-func plainError(err error) string {
-	return strings.TrimPrefix(strings.TrimPrefix(err.Error(), "tls: "), "x509: ")
-}
-
 // Explain returns a function that describes a TLS error of a member or peer and names the setting to
 // check. For other errors, that function returns "".
 func (c *Config) Explain(use string, conf *tls.Config) func(err error) string {
-	f, names, own := c.memberFiles(), &c.TLSServerNames, &c.ClientCertFile
+	f, names, own := c.likelyMemberFiles(), &c.TLSServerNames, &c.ClientCertFile
 	if use == Peers {
 		f, names = c.peerFiles(), &c.PeerTLSServerNames
 		if own = f.cert; f.isServers && *f.cert != "" {
@@ -379,10 +322,10 @@ func (t *TLS) Checksum(c *Config) [sha256.Size]byte {
 	for _, path := range []string{
 		c.CertFile, c.KeyFile, c.TrustedCAFile, c.ClientCRLFile, c.ClientCertFile, c.ClientKeyFile, c.CACertFile,
 		c.PeerCertFile, c.PeerKeyFile, c.PeerClientCertFile, c.PeerClientKeyFile, c.PeerTrustedCAFile,
-		c.DiscoveryCertFile, c.DiscoveryKeyFile, c.DiscoveryCAFile,
+		c.DiscoveryCertFile, c.DiscoveryKeyFile, c.DiscoveryCAFile, c.lastResort.cert, c.lastResort.key, c.lastResort.ca,
 	} {
 		if path != "" {
-			text, err := os.ReadFile(path)
+			text, err := userfile.ReadStored(path, userfile.TLSLimit)
 			fmt.Fprintf(sum, "%d %v\n%s", len(text), err, text)
 		}
 	}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -14,7 +15,6 @@ import (
 	"log/slog"
 	"net"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -26,7 +26,7 @@ import (
 	"etcdops/proxy"
 )
 
-func (t *TLS) loadListener(c *Config, logger *slog.Logger) error {
+func (t *TLS) loadListener(ctx context.Context, c *Config, logger *slog.Logger) error {
 	needsCert := c.requiresClientCert()
 	if needsCert && c.TrustedCAFile == "" {
 		return c.Requires(&c.ClientCertAuth, &c.TrustedCAFile)
@@ -45,7 +45,7 @@ func (t *TLS) loadListener(c *Config, logger *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	pair, err := c.loadPair(tlsFiles{cert: &c.CertFile, key: &c.KeyFile}, x509.ExtKeyUsageServerAuth)
+	pair, err := c.loadPair(ctx, tlsFiles{cert: &c.CertFile, key: &c.KeyFile}, x509.ExtKeyUsageServerAuth, logger)
 	switch {
 	case err != nil:
 		return err
@@ -65,11 +65,11 @@ func (t *TLS) loadListener(c *Config, logger *slog.Logger) error {
 	conf.Certificates = []tls.Certificate{*pair}
 	if needsCert {
 		conf.ClientAuth = tls.RequireAndVerifyClientCert
-		if conf.ClientCAs, err = c.loadCA(&c.TrustedCAFile); err != nil {
+		if conf.ClientCAs, err = c.loadCA(ctx, &c.TrustedCAFile, logger); err != nil {
 			return err
 		}
 	}
-	if conf.VerifyConnection, err = c.clientCheck(needsCert); err != nil {
+	if conf.VerifyConnection, err = c.clientCheck(ctx, needsCert, logger); err != nil {
 		return err
 	}
 	t.Listener = conf
@@ -88,29 +88,16 @@ func (c *Config) requiresClientCert() bool {
 
 // clientCheck returns a function that refuses revoked client certificates and client certificates
 // without an allowed name. It returns nil if there is nothing to check.
-func (c *Config) clientCheck(needsCert bool) (func(tls.ConnectionState) error, error) {
+func (c *Config) clientCheck(ctx context.Context, needsCert bool, logger *slog.Logger) (func(tls.ConnectionState) error, error) {
 	switch {
 	case !needsCert && c.ClientCRLFile != "":
 		return nil, c.Requires(&c.ClientCRLFile, &c.ClientCertAuth)
 	case !needsCert && len(c.ClientCertAllowedHostnames) > 0:
 		return nil, c.Requires(&c.ClientCertAllowedHostnames, &c.ClientCertAuth)
 	}
-	var revoked []string
-	if path := c.ClientCRLFile; path != "" {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return nil, c.unreadable(&c.ClientCRLFile, err)
-		}
-		if block, _ := pem.Decode(text); block != nil {
-			text = block.Bytes
-		}
-		list, err := x509.ParseRevocationList(text)
-		if err != nil {
-			return nil, c.BadFile(&c.ClientCRLFile, "check with: openssl crl -in "+path+" -noout -text", "%s: %s", path, plainError(err))
-		}
-		for _, entry := range list.RevokedCertificateEntries {
-			revoked = append(revoked, entry.SerialNumber.String())
-		}
+	revoked, err := c.loadRevoked(ctx, logger)
+	if err != nil {
+		return nil, err
 	}
 	names := c.ClientCertAllowedHostnames
 	if len(revoked)+len(names) == 0 {
@@ -121,7 +108,7 @@ func (c *Config) clientCheck(needsCert bool) (func(tls.ConnectionState) error, e
 			return errors.New("a client certificate is required")
 		}
 		leaf := state.PeerCertificates[0]
-		if slices.Contains(revoked, leaf.SerialNumber.String()) {
+		if revoked.contains(leaf) {
 			return proxy.ErrRevoked
 		}
 		isAllowed := func(name string) bool { return leaf.VerifyHostname(name) == nil }

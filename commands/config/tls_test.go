@@ -101,7 +101,7 @@ func TestBadTLS(t *testing.T) {
 	for _, test := range []struct{ name, flags, message string }{
 		{"missing certificate", "--cert-file @none --key-file @good-key.pem", "--cert-file: open @none: no such file or directory"},
 		{"missing key", "--cert-file @good.pem --key-file @none", "--key-file: open @none: no such file or directory"},
-		{"not PEM", "--cert-file @garbage --key-file @good-key.pem", "--cert-file: can't use @garbage with @good-key.pem: failed to find any PEM data in certificate input"},
+		{"not PEM", "--cert-file @garbage --key-file @good-key.pem", "--cert-file: there is no PEM certificate in @garbage"},
 		{"wrong key", "--peer-cert-file @good.pem --peer-key-file @other-key.pem", "--peer-cert-file: can't use @good.pem with @other-key.pem: private key does not match public key"},
 		{"expired", "--client-cert-file @expired.pem --client-key-file @expired-key.pem", "--client-cert-file: @expired.pem is valid from "},
 		{"not valid yet", "--client-cert-file @future.pem --client-key-file @future-key.pem", "--client-cert-file: @future.pem is valid from "},
@@ -110,7 +110,7 @@ func TestBadTLS(t *testing.T) {
 		{"no key", "--discovery-cert @good.pem", "--discovery-cert requires --discovery-key"},
 		{"no certificate", "--peer-key-file @good-key.pem", "--peer-key-file requires --peer-cert-file"},
 		{"missing CA", "--peer-trusted-ca-file @none", "--peer-trusted-ca-file: open @none: no such file or directory"},
-		{"a key as the CA", "--trusted-ca-file @good-key.pem", "--trusted-ca-file: there is no PEM certificate in @good-key.pem"},
+		{"a key as the CA", "--trusted-ca-file @good-key.pem", `--trusted-ca-file: @good-key.pem contains no certificate, but "BEGIN PRIVATE KEY"`},
 		{"no host", https + "--cert-file @hostless.pem --key-file @hostless-key.pem", "--cert-file: the subjectAltName of @hostless.pem contains no host, and a common name isn't enough"},
 		{"https without a certificate", https, "--listen-client-urls: https needs a certificate"},
 		{"metrics without a certificate", "--listen-metrics-urls https://127.0.0.1:2381", "--listen-metrics-urls: https needs a certificate"},
@@ -121,12 +121,16 @@ func TestBadTLS(t *testing.T) {
 		{"not a suite", "--cipher-suites AES128", `--cipher-suites: "AES128" isn't a cipher suite`},
 		{"CRL without client certificates", https + "--auto-tls --client-crl-file @garbage", "--client-crl-file requires --client-cert-auth"},
 		{"names without client certificates", https + "--auto-tls --client-cert-allowed-hostname a.test", "--client-cert-allowed-hostname requires --client-cert-auth"},
-		{"not a CRL", https + "--auto-tls --trusted-ca-file @good.pem --client-crl-file @garbage", "--client-crl-file: @garbage: malformed crl"},
+		{"not a CRL", https + "--auto-tls --trusted-ca-file @good.pem --client-crl-file @garbage", "--client-crl-file: there is no PEM revocation list in @garbage"},
+		{"swapped files", "--cert @good-key.pem --key @good.pem", "--cert: @good-key.pem contains no certificate"},
+		{"an endless CA", "--cacert /dev/zero", "--cacert: /dev/zero is too large"},
+		{"an endless key", "--cert @good.pem --key /dev/zero", "--key: /dev/zero is too large"},
+		{"an endless CRL", https + "--auto-tls --trusted-ca-file @good.pem --client-crl-file /dev/zero", "--client-crl-file: /dev/zero is too large"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			conf, _, err := settings{args: strings.ReplaceAll("--data-dir "+t.TempDir()+" "+test.flags, "@", f.dir+"/")}.read(t)
 			if err == nil {
-				_, err = conf.LoadTLS(quiet, TLSUses...)
+				_, err = conf.LoadTLS(t.Context(), quiet, TLSUses...)
 			}
 			var failure *console.Failure
 			if !errors.As(err, &failure) || failure.Code != console.ExitUsage || failure.Hint == "" || !strings.HasPrefix(failure.Message, strings.ReplaceAll(test.message, "@", f.dir+"/")) {
@@ -146,7 +150,7 @@ func TestSharedCertificates(t *testing.T) {
 		{"the peer client certificate has priority", "--peer-cert-file @good.pem --peer-key-file @good-key.pem --peer-client-cert-file @client.pem --peer-client-key-file @client-key.pem", "client", "client"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			tlsConf, err := f.configOf(test.flags).LoadTLS(quiet, TLSUses...)
+			tlsConf, err := f.configOf(test.flags).LoadTLS(t.Context(), quiet, TLSUses...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -172,7 +176,7 @@ func TestSharedCertificates(t *testing.T) {
 func TestProtocols(t *testing.T) {
 	f := newTLSFolder(t)
 	conf, err := f.configOf("--listen-client-urls https://127.0.0.1:2379 --cert-file @good.pem --key-file @good-key.pem --discovery-cacert @good.pem "+
-		"--tls-max-version TLS1.2 --cipher-suites TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305").LoadTLS(quiet, TLSUses...)
+		"--tls-max-version TLS1.2 --cipher-suites TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305").LoadTLS(t.Context(), quiet, TLSUses...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,7 +199,7 @@ func TestUselessSettings(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var log strings.Builder
-			if _, err := f.configOf("--cert-file @good.pem --key-file @good-key.pem "+test.flags).LoadTLS(slog.New(slog.NewTextHandler(&log, nil)), TLSUses...); err != nil {
+			if _, err := f.configOf("--cert-file @good.pem --key-file @good-key.pem "+test.flags).LoadTLS(t.Context(), slog.New(slog.NewTextHandler(&log, nil)), TLSUses...); err != nil {
 				t.Fatal(err)
 			}
 			if got := log.String(); !strings.Contains(got, test.want) || strings.Count(got, "WARN") != min(1, len(test.want)) {
@@ -234,7 +238,7 @@ func TestVerification(t *testing.T) {
 			}
 			f.write("ca", ca)
 			c := f.configOf(test.flags)
-			loaded, err := c.LoadTLS(quiet, TLSUses...)
+			loaded, err := c.LoadTLS(t.Context(), quiet, TLSUses...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -281,7 +285,7 @@ func TestExplain(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			conf := f.configOf(test.flags)
-			loaded, err := conf.LoadTLS(quiet, Members)
+			loaded, err := conf.LoadTLS(t.Context(), quiet, Members)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -297,7 +301,7 @@ func TestExplainClosedConnection(t *testing.T) {
 	f := newTLSFolder(t)
 	f.certificate("other", func(c *x509.Certificate) { c.DNSNames = []string{"other.test"} })
 	c := f.configOf("--peer-cert-file @other.pem --peer-key-file @other-key.pem")
-	loaded, err := c.LoadTLS(quiet, Peers)
+	loaded, err := c.LoadTLS(t.Context(), quiet, Peers)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -320,7 +324,7 @@ func TestClientCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.write("crl", list)
-	check, err := f.configOf("--client-crl-file @crl --client-cert-allowed-hostname a.test,b.test").clientCheck(true)
+	check, err := f.configOf("--client-crl-file @crl --client-cert-allowed-hostname a.test,b.test").clientCheck(t.Context(), true, quiet)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -348,7 +352,7 @@ func TestAutoTLS(t *testing.T) {
 	const one = "https://127.0.0.1:2379"
 	load := func(urls string) *x509.Certificate {
 		t.Helper()
-		conf, err := f.configOf("--auto-tls --data-dir "+dir+" --listen-client-urls "+urls).LoadTLS(quiet, Listener)
+		conf, err := f.configOf("--auto-tls --data-dir "+dir+" --listen-client-urls "+urls).LoadTLS(t.Context(), quiet, Listener)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -430,7 +434,7 @@ func TestLoadAgain(t *testing.T) {
 		replace("good", name)
 	}
 	conf := f.configOf("--listen-client-urls https://127.0.0.1:2379 --cert-file @l.pem --key-file @l-key.pem --client-cert-file @m.pem --client-key-file @m-key.pem --peer-cert-file @p.pem --peer-key-file @p-key.pem")
-	loaded, err := conf.LoadTLS(quiet, TLSUses...)
+	loaded, err := conf.LoadTLS(t.Context(), quiet, TLSUses...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -443,7 +447,7 @@ func TestLoadAgain(t *testing.T) {
 	}
 	failed := map[string]bool{}
 	for _, use := range TLSUses {
-		failed[use] = loaded.Load(use, conf, quiet) != nil
+		failed[use] = loaded.Load(t.Context(), use, conf, quiet) != nil
 	}
 	if want := map[string]bool{Listener: false, Members: true, Peers: true, Discovery: false}; !maps.Equal(failed, want) {
 		t.Errorf("failed: %v", failed)

@@ -12,11 +12,13 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/flags"
+	"etcdops/discover/userfile"
 	"etcdops/promote/etcd"
 )
 
 // Read returns the settings in a command's flags, the environment and the config file. As in etcd,
-// an empty variable counts as not set. Unlike in etcd, flags and variables override the file.
+// an empty variable counts as not set. Unlike in etcd, flags and variables override the file. It waits for a
+// file that is a pipe until c.Context is done.
 //
 // Relative paths in the file start in the file's folder, so that a command can read the config file of a
 // service from anywhere. If a path exists only in the current folder, that one is used.
@@ -34,19 +36,19 @@ func read(c *cli.Context, getenv func(string) string, resolvesPaths bool) (Value
 	fromFile, fromVariables, fromFlags := Values{}, variables(getenv), Values{}
 	for _, name := range settingNames() {
 		if c.IsSet(name) {
-			fromFlags[name] = Value{fmt.Sprint(c.Value(name)), flags.Dashed(name)}
+			fromFlags[name] = Value{Text: fmt.Sprint(c.Value(name)), Where: flags.Dashed(name)}
 		}
 	}
 	if file := cmp.Or(fromFlags[FileFlag], fromVariables[FileFlag]); file.Text != "" {
-		var err error
-		if fromFile, err = readFile(file, false); err != nil {
+		content, err := userfile.Read(c.Context, file.Text, userfile.TextLimit)
+		if fromFile, err = parseFile(file, content, err, false); err != nil {
 			return nil, err
 		}
 		if resolvesPaths {
 			fromFile.resolvePaths(file.Text)
 		}
 	}
-	fromVariables.leaveToOthers(fromFile, fromVariables, fromFlags)
+	fromVariables.setLastResortAside(fromFile, fromVariables, fromFlags)
 	values := Values{}
 	for _, level := range []Values{fromFile, fromVariables, fromFlags} {
 		if err := level.replaceOtherNames(); err != nil {
@@ -68,7 +70,7 @@ func (v Values) replaceOtherNames() error {
 		given, same := v[other], v[name]
 		delete(v, other)
 		switch {
-		case given.Text == "":
+		case given.Text == "" && given.flaw == nil:
 			continue
 		case same.Text != "" && same.Text != given.Text:
 			return console.UsageError("remove one of them: they are two names for the same setting", "%s and %s have different values", same.Where, given.Where)
@@ -88,10 +90,11 @@ func ReadEtcd(args []string, getenv func(string) string) (Values, error) {
 	argsErr := values.readArgs(args)
 	file := values[FileFlag]
 	if file.Text == "" {
-		values.leaveToOthers(values)
+		values.setLastResortAside(values)
 		return values, argsErr
 	}
-	values, err := readFile(file, true)
+	content, err := userfile.ReadStored(file.Text, userfile.TextLimit)
+	values, err = parseFile(file, content, err, true)
 	values[FileFlag] = file
 	if argsErr != nil {
 		err = argsErr
@@ -124,7 +127,7 @@ func (v Values) readArgs(args []string) error {
 		case len(args) > 0:
 			value, args = args[0], args[1:]
 		}
-		v[name] = Value{value, flags.Dashed(name)}
+		v[name] = Value{Text: value, Where: flags.Dashed(name)}
 	}
 	return nil
 }
@@ -138,7 +141,7 @@ func variables(getenv func(string) string) Values {
 	values := Values{}
 	for _, name := range settingNames() {
 		if text := unquote(getenv(etcd.Variable(name))); text != "" {
-			values[name] = Value{text, etcd.Variable(name)}
+			values[name] = Value{Text: text, Where: etcd.Variable(name)}
 		}
 	}
 	return values

@@ -142,8 +142,18 @@ func (l *Line) addFlag(word string, next []string) ([]string, error) {
 	case Output:
 		l.Output = value
 	}
-	l.flags[level] = append(l.flags[level], fmt.Sprintf("--%s=%s", name, value))
+	prefix := "--" + name + "="
+	isReplaced := func(earlier string) bool { return strings.HasPrefix(earlier, prefix) && earlier != prefix+value }
+	if IsURLList(name) && slices.ContainsFunc(l.flags[level], isReplaced) {
+		l.Notes.Add("an earlier "+Dashed(name), "the last one counts, as in etcd", "for several URLs, put commas between them")
+	}
+	l.flags[level] = append(l.flags[level], prefix+value)
 	return next, nil
+}
+
+// IsURLList reports whether the flag with this name takes a list of URLs.
+func IsURLList(name string) bool {
+	return strings.HasSuffix(name, "-urls") || strings.HasSuffix(name, "endpoints") || name == "initial-cluster"
 }
 
 // meansConfigFile reports whether --config stands for --config-file. Some commands also have etcd's

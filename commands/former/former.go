@@ -1,8 +1,8 @@
 // Package former lists what earlier releases offered and the help no longer shows, and what each name
 // does now. Start with [Names].
 //
-// Package flags applies the rows for flags and values, package config those for settings, keys and
-// variables, and package console those for JSON fields.
+// Package flags applies the rows for flags and values, package config those for settings and keys,
+// and package console those for JSON fields.
 package former
 
 import (
@@ -16,14 +16,13 @@ type Kind int
 
 // The kinds.
 const (
-	Switch   Kind = iota // a flag without a value
-	Flag                 // a flag with a value
-	Value                // FLAG=VALUE; the flag still exists
-	Setting              // a switch of the proxy: a flag, its variable and its key in the config file
-	Key                  // a key in the config file, as a pattern for path.Match
-	Variable             // counts only if the cluster is found through endpoints, or no source is set
-	Minimum              // a setting whose value may be below today's minimum
-	Field                // a path in the output of -o json
+	Switch  Kind = iota // a flag without a value
+	Flag                // a flag with a value
+	Value               // FLAG=VALUE; the flag still exists
+	Setting             // a switch of the proxy: a flag, its variable and its key in the config file
+	Key                 // a key in the config file, as a pattern for path.Match
+	Minimum             // a setting whose value may be below today's minimum
+	Field               // a path in the output of -o json
 )
 
 // Effect is what a name does now.
@@ -52,11 +51,9 @@ const (
 	configured = "proxy start,proxy discover,proxy members"
 	printing   = "proxy status,proxy members,proxy discover,proxy accept-cluster,version"
 
-	inService   = "etcd runs as the proxy's child, in the proxy's own service"
-	ownTLS      = "the proxy connects to the members with its own TLS files"
-	ownTLSHint  = "set them for etcdops proxy start; if auth is enabled, add --user"
-	notOurs     = "another setting says where the cluster is, so these variables are left to other programs"
-	notOursHint = "for the proxy, use the flags --endpoints, --cacert, --cert and --key, or these keys in --config-file"
+	inService  = "etcd runs as the proxy's child, in the proxy's own service"
+	ownTLS     = "the proxy connects to the members with its own TLS files"
+	ownTLSHint = "set them for etcdops proxy start; if auth is enabled, add --user"
 )
 
 // Names contains the former names. All of them are from ba54547.
@@ -80,10 +77,6 @@ var Names = []Name{
 	{Setting, configured, "honor-proxy-env", Nothing, "members are reached directly, not through HTTP_PROXY or HTTPS_PROXY", "allow direct connections to the members, or set --endpoints to a TCP forwarder"},
 	{Key, configured, "socket-options", Nothing, "etcd has no such socket option", "remove this key"},
 	{Key, configured, "socket-options.*", Nothing, "etcd has no such socket option", "remove this key"}, // apart from those that etcd has
-	{Variable, configured, "ETCD_ENDPOINTS", Nothing, notOurs, notOursHint},
-	{Variable, configured, "ETCD_CACERT", Nothing, notOurs, notOursHint},
-	{Variable, configured, "ETCD_CERT", Nothing, notOurs, notOursHint},
-	{Variable, configured, "ETCD_KEY", Nothing, notOurs, notOursHint},
 	{Minimum, configured, "proxy-refresh-interval", Nothing, "it is below the minimum, so 100ms is used", ""},
 	{Minimum, configured, "self-signed-cert-validity", Nothing, "it is below the minimum, so 1 is used", ""},
 

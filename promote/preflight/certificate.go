@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -8,6 +9,8 @@ import (
 	"os"
 	"slices"
 
+	"etcdops/discover/quote"
+	"etcdops/discover/userfile"
 	"etcdops/promote/etcd"
 )
 
@@ -46,13 +49,16 @@ func (c *check) clientCertificates(chain []*x509.Certificate, roots *x509.CertPo
 	// client/pkg/transport/listener_tls.go).
 	revoked := &x509.RevocationList{}
 	if path := c.settings["client-crl-file"]; path != "" {
-		text, err := os.ReadFile(path)
+		text, err := userfile.ReadStored(path, userfile.TLSLimit)
 		if err != nil {
 			c.unreadable("client-crl-file", err)
 			return
 		} else if revoked, err = x509.ParseRevocationList(text); err != nil {
-			c.refuseHere("convert it with: openssl crl -outform DER -in "+path+" -out "+path+".der; then restart the proxy with that file",
+			c.refuseHere("convert it with: openssl crl -outform DER -in "+quote.Shell(path)+" -out "+quote.Shell(path+".der")+"; then restart the proxy with that file",
 				"etcd would refuse all clients, because --client-crl-file %s isn't in DER format: %v", path, err)
+			return
+		} else if len(revoked.Raw) < len(bytes.TrimRight(text, "\x00\r\n")) {
+			c.refuseHere("use a file with one list", "etcd would only read the first list in --client-crl-file %s", path)
 			return
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,7 +14,9 @@ import (
 	"strings"
 	"time"
 
+	"etcdops/discover/quote"
 	"etcdops/discover/remote"
+	"etcdops/discover/userfile"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
@@ -31,11 +32,16 @@ func (c *check) loadPair(certFlag, keyFlag string) []*x509.Certificate {
 	if cert == "" || key == "" {
 		return nil
 	}
-	pair, err := tls.LoadX509KeyPair(cert, key)
-	if failed, ok := errors.AsType[*fs.PathError](err); ok {
-		c.unreadable(map[string]string{key: keyFlag, cert: certFlag}[failed.Path], err)
+	certText, isRead := c.readPEM(certFlag, userfile.Certificate)
+	if !isRead {
 		return nil
-	} else if err != nil {
+	}
+	keyText, isRead := c.readPEM(keyFlag, userfile.Key)
+	if !isRead {
+		return nil
+	}
+	pair, err := tls.X509KeyPair(certText, keyText)
+	if err != nil {
 		c.refuseHere("use a certificate in PEM, and its own key", "etcd can't use %s with %s: %s", c.file(certFlag), c.file(keyFlag), strings.TrimPrefix(err.Error(), "tls: "))
 		return nil
 	}
@@ -52,20 +58,42 @@ func (c *check) loadCA(flag string) *x509.CertPool {
 	if c.settings[flag] == "" {
 		return nil
 	}
-	if _, err := os.ReadFile(c.settings[flag]); err != nil {
-		c.unreadable(flag, err)
+	if _, isRead := c.readPEM(flag, userfile.Certificate); !isRead {
 		return nil
 	}
 	return poolOf(readChain(c.settings[flag]))
 }
 
+// readPEM returns the content of a setting's file, or refuses it. etcd reads fewer forms than the proxy does.
+func (c *check) readPEM(flag string, kind userfile.Kind) (content []byte, isRead bool) {
+	path := c.settings[flag]
+	content, err := userfile.ReadStored(path, userfile.TLSLimit)
+	if err == nil {
+		_, err = userfile.PEM(path, content, kind)
+	}
+	if err == nil {
+		err = userfile.CheckForEtcd(path, content)
+	}
+	if err != nil {
+		c.unreadable(flag, err)
+	}
+	return content, err == nil
+}
+
 // unreadable refuses a file. etcd runs as the same user as this process.
 func (c *check) unreadable(flag string, err error) {
+	if unusable, ok := errors.AsType[*userfile.ContentError](err); ok {
+		c.refuseHere(unusable.Hint, "etcd can't use --%s: %v", flag, err)
+		return
+	} else if !errors.As(err, new(*fs.PathError)) {
+		c.refuseHere("use a file in the format PEM", "etcd can't use --%s: %v", flag, err)
+		return
+	}
 	name := strconv.Itoa(os.Geteuid())
 	if found, err := user.LookupId(name); err == nil {
 		name = found.Username
 	}
-	c.refuseHere("check the path and the permissions with: ls -l "+c.settings[flag], "etcd runs as user %s, and can't read %s: %v", name, c.file(flag), etcd.Cause(err))
+	c.refuseHere("check the path and the permissions with: ls -l "+quote.Shell(c.settings[flag]), "etcd runs as user %s, and can't read %s: %v", name, c.file(flag), etcd.Cause(err))
 }
 
 // usable checks a certificate's extended key usage. One that lists none is valid for all (RFC 5280, 4.2.1.12).
@@ -109,9 +137,10 @@ func verify(chain []*x509.Certificate, roots *x509.CertPool, use x509.ExtKeyUsag
 
 // readChain returns the certificates in a PEM file. It returns none if the file can't be read.
 func readChain(path string) (chain []*x509.Certificate) {
-	text, _ := os.ReadFile(path)
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if one, err := x509.ParseCertificate(block.Bytes); err == nil {
+	content, _ := userfile.ReadStored(path, userfile.TLSLimit)
+	blocks, _ := userfile.PEM(path, content, userfile.Certificate)
+	for _, der := range blocks.DER {
+		if one, err := x509.ParseCertificate(der); err == nil {
 			chain = append(chain, one)
 		}
 	}

@@ -1,0 +1,137 @@
+package config
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"log/slog"
+	"maps"
+	"slices"
+
+	"etcdops/commands/console"
+	"etcdops/discover"
+	"etcdops/promote/etcd"
+)
+
+// lastResort holds ETCD_ENDPOINTS, ETCD_CACERT, ETCD_CERT and ETCD_KEY, if another setting says where the cluster
+// is. They may be meant for the proxy, or for another program. So they only add to what the other settings allow, and
+// are never an error.
+type lastResort struct {
+	endpoints     []string
+	ca, cert, key string
+}
+
+// variables maps the variables' names to their fields.
+func (l *lastResort) variables() map[string]any {
+	return map[string]any{"ETCD_ENDPOINTS": &l.endpoints, "ETCD_CACERT": &l.ca, "ETCD_CERT": &l.cert, "ETCD_KEY": &l.key}
+}
+
+func (l *lastResort) files() tlsFiles { return tlsFiles{cert: &l.cert, key: &l.key, ca: &l.ca} }
+
+// setLastResortAside stores the values of a lastResort under the names of their variables, so that they set no
+// option. It doesn't if no other source is set, or if a flag or a key sets the endpoints. levels are all settings,
+// with the lowest precedence first.
+func (v Values) setLastResortAside(levels ...Values) {
+	merged, hasEndpoints := Values{}, false
+	for _, level := range levels {
+		maps.Copy(merged, level)
+		endpoints := level["endpoints"]
+		hasEndpoints = hasEndpoints || endpoints.Text != "" && endpoints.Where != etcd.Variable("endpoints")
+	}
+	if hasEndpoints || merged["initial-cluster"].Text+merged["discovery"].Text+merged["discovery-token"].Text+merged["discovery-srv"].Text == "" {
+		return
+	}
+	for name, given := range maps.Clone(v) {
+		if new(lastResort).variables()[given.Where] != nil {
+			delete(v, name)
+			v[given.Where] = given
+		}
+	}
+}
+
+// readLastResort fills c.lastResort, and adds a note for each variable that can't count.
+func (c *Config) readLastResort() error {
+	l := &c.lastResort
+	l.ca, l.cert, l.key = c.values["ETCD_CACERT"].Text, c.values["ETCD_CERT"].Text, c.values["ETCD_KEY"].Text
+	ignore := func(field *string, reason string) {
+		if *field != "" {
+			c.Notes.Add(c.Where(field), reason, "")
+			*field = ""
+		}
+	}
+	if c.CACertFile != "" {
+		ignore(&l.ca, c.Where(&c.CACertFile)+" is set")
+	}
+	switch {
+	case c.ClientCertFile != "" && c.ClientKeyFile == "":
+		c.ClientKeyFile, l.key = l.key, ""
+	case c.ClientCertFile == "" && c.ClientKeyFile != "":
+		c.ClientCertFile, l.cert = l.cert, ""
+	}
+	if reason := "it needs both ETCD_CERT and ETCD_KEY"; c.ClientCertFile != "" || l.cert == "" || l.key == "" {
+		if c.ClientCertFile != "" {
+			reason = c.Where(&c.ClientCertFile) + " is set"
+		}
+		ignore(&l.cert, reason)
+		ignore(&l.key, reason)
+	}
+	given, isSet := c.values["ETCD_ENDPOINTS"]
+	for _, raw := range SplitURLs(given.Text) {
+		endpoint, err := discover.ParseEndpoint(raw, c.likelyMemberFiles().isSet())
+		if err != nil {
+			c.Notes.Add(given.Where, err.Error(), "")
+			l.endpoints = nil
+			break
+		}
+		l.endpoints = append(l.endpoints, endpoint)
+	}
+	c.Sources.LastEndpoints, c.Sources.HasLastEndpoints = l.endpoints, isSet
+	return nil
+}
+
+// lastResortTLS is what the files of a lastResort contained when they could last be loaded.
+type lastResortTLS struct {
+	cas  []*x509.Certificate
+	pair *tls.Certificate
+}
+
+// addTo loads the files, and adds them to the configuration for members. A member's certificate may then also be from
+// that CA, and a member gets that certificate if it accepts no other.
+func (l *lastResortTLS) addTo(ctx context.Context, conf *tls.Config, c *Config, logger *slog.Logger) {
+	f := c.lastResort.files()
+	cas, caErr := c.readCAs(ctx, f.ca, logger)
+	if caErr == nil {
+		l.cas = cas
+	}
+	pair, pairErr := c.loadPair(ctx, f, x509.ExtKeyUsageClientAuth, logger)
+	l.pair = cmp.Or(pair, l.pair)
+	for _, err := range []error{caErr, pairErr} {
+		if err != nil {
+			logger.Warn("a file isn't loaded; it may be meant for another program", "error", err, "hint", console.Hint(err))
+		}
+	}
+	if len(l.cas) > 0 && conf.RootCAs == nil {
+		system, _ := x509.SystemCertPool()
+		conf.RootCAs = cmp.Or(system, x509.NewCertPool())
+	}
+	for _, ca := range l.cas {
+		conf.RootCAs.AddCert(ca)
+	}
+	if l.pair != nil && !slices.ContainsFunc(conf.Certificates, func(own tls.Certificate) bool { return own.Leaf.Equal(l.pair.Leaf) }) {
+		conf.Certificates = append(conf.Certificates, *l.pair)
+	}
+}
+
+// likelyMemberFiles returns the files to name in messages about connections to members.
+func (c *Config) likelyMemberFiles() tlsFiles {
+	if last := c.lastResort.files(); last.isSet() && !c.memberFiles().isSet() {
+		return last
+	}
+	return c.memberFiles()
+}
+
+// MemberCA returns the file with the CA that most likely signed the members' certificates, or "".
+func (c *Config) MemberCA() string {
+	return cmp.Or(c.CACertFile, c.TrustedCAFile, c.PeerTrustedCAFile, c.lastResort.ca)
+}

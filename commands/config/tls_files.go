@@ -1,0 +1,181 @@
+package config
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"etcdops/commands/console"
+	"etcdops/discover/datadir"
+	"etcdops/discover/userfile"
+)
+
+// readPEM returns the parts of one kind in the file of a setting, in DER.
+func (c *Config) readPEM(ctx context.Context, file *string, kind userfile.Kind, logger *slog.Logger) ([][]byte, error) {
+	content, err := userfile.Read(ctx, *file, userfile.TLSLimit)
+	if err != nil {
+		return nil, c.unusable(file, err)
+	}
+	blocks, err := userfile.PEM(*file, content, kind)
+	switch {
+	case err != nil:
+		return nil, c.unusable(file, err)
+	case blocks.Skipped > 0:
+		c.warnSkipped(file, blocks.Skipped, logger)
+	}
+	return blocks.DER, nil
+}
+
+// warnSkipped logs parts of a file that can't be read. They aren't an error, because bundles of CAs often have some.
+func (c *Config) warnSkipped(file *string, count int, logger *slog.Logger) {
+	logger.Warn("parts of a file can't be read, and are skipped", "setting", c.Where(file), "file", *file, "parts", count,
+		"hint", "check with: openssl storeutl -noout "+console.Quote(*file))
+}
+
+// unusable returns the error for a file that can't be read, or that doesn't contain what its setting needs.
+func (c *Config) unusable(file *string, err error) error {
+	if content, ok := errors.AsType[*userfile.ContentError](err); ok {
+		return c.Bad(file, content.Hint, "%w", err)
+	}
+	path, _ := filepath.Abs(*file) // a service may have another working directory than the user's shell
+	hint := "check the path and the permissions with: ls -l " + console.Quote(path)
+	beside := filepath.Join(filepath.Dir(c.values[FileFlag].Text), *file)
+	switch {
+	case !errors.As(err, new(*fs.PathError)):
+		hint = "check with: openssl storeutl -noout " + console.Quote(*file)
+	case errors.Is(err, fs.ErrPermission):
+		hint = "user " + datadir.UserName(os.Geteuid()) + " must be able to read it, for example through its group; " + hint
+	case errors.Is(err, fs.ErrNotExist) && !filepath.IsAbs(*file) && exists(beside):
+		hint = "a proxy reads relative paths from the current folder: start it in " + filepath.Dir(c.values[FileFlag].Text) + ", or use the path " + beside
+	}
+	return c.BadFile(file, hint, "%w", err)
+}
+
+// loadPair loads a certificate with its key. It returns nil if none is set.
+func (c *Config) loadPair(ctx context.Context, f tlsFiles, use x509.ExtKeyUsage, logger *slog.Logger) (*tls.Certificate, error) {
+	cert, key := *f.cert, *f.key
+	if cert == "" {
+		return nil, nil
+	}
+	chain, err := c.readPEM(ctx, f.cert, userfile.Certificate, logger)
+	if err != nil {
+		return nil, err
+	}
+	keys, err := c.readPEM(ctx, f.key, userfile.Key, logger)
+	if err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair(encodePEM(userfile.Certificate, chain), encodePEM(userfile.Key, keys))
+	if err != nil {
+		return nil, c.BadFile(f.cert, fmt.Sprintf("check both files: openssl x509 -in %s -noout -pubkey; openssl pkey -in %s -pubout", console.Quote(cert), console.Quote(key)),
+			"can't use %s with %s: %s", cert, key, plainError(err))
+	}
+	leaf := pair.Leaf
+	if now := time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
+		return nil, c.BadFile(f.cert, "renew the certificate, or check this machine's clock with: date -u", "%s %w from %s to %s",
+			cert, ErrDates, leaf.NotBefore.UTC().Format(time.RFC3339), leaf.NotAfter.UTC().Format(time.RFC3339))
+	}
+	if !f.isServers && !usableFor(leaf, use) {
+		return nil, c.BadFile(f.cert, "create a certificate with the extended key usage "+use.String(), "%s doesn't have the extended key usage %s", cert, use)
+	}
+	return &pair, nil
+}
+
+func encodePEM(kind userfile.Kind, parts [][]byte) []byte {
+	var text bytes.Buffer
+	for _, der := range parts {
+		_ = pem.Encode(&text, &pem.Block{Type: string(kind), Bytes: der}) // writing to a bytes.Buffer never fails
+	}
+	return text.Bytes()
+}
+
+// loadCA loads the trusted certificates. It returns nil for the system's CAs.
+func (c *Config) loadCA(ctx context.Context, file *string, logger *slog.Logger) (*x509.CertPool, error) {
+	certs, err := c.readCAs(ctx, file, logger)
+	if len(certs) == 0 {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	for _, cert := range certs {
+		pool.AddCert(cert)
+	}
+	return pool, nil
+}
+
+// readCAs returns the certificates in a file, or none if the setting is empty.
+func (c *Config) readCAs(ctx context.Context, file *string, logger *slog.Logger) (certs []*x509.Certificate, _ error) {
+	if *file == "" {
+		return nil, nil
+	}
+	parts, err := c.readPEM(ctx, file, userfile.Certificate, logger)
+	if err != nil {
+		return nil, err
+	}
+	for _, der := range parts {
+		var cert *x509.Certificate
+		if cert, err = x509.ParseCertificate(der); err == nil {
+			certs = append(certs, cert)
+		}
+	}
+	switch {
+	case len(certs) == 0:
+		return nil, c.unusable(file, fmt.Errorf("%s: %s", *file, plainError(err)))
+	case len(certs) < len(parts):
+		c.warnSkipped(file, len(parts)-len(certs), logger)
+	}
+	return certs, nil
+}
+
+// revoked maps the serial number of each revoked certificate to the issuers that have revoked it. "" stands for all.
+type revoked map[string][]string
+
+// loadRevoked loads --client-crl-file. If it has only one list, the issuer doesn't matter, as in etcd.
+func (c *Config) loadRevoked(ctx context.Context, logger *slog.Logger) (revoked, error) {
+	file := &c.ClientCRLFile
+	if *file == "" {
+		return nil, nil
+	}
+	parts, err := c.readPEM(ctx, file, userfile.RevocationList, logger)
+	if err != nil {
+		return nil, err
+	}
+	all := revoked{}
+	for _, der := range parts {
+		list, err := x509.ParseRevocationList(der)
+		if err != nil {
+			return nil, c.unusable(file, fmt.Errorf("%s: %s", *file, plainError(err)))
+		}
+		issuer := ""
+		if len(parts) > 1 {
+			issuer = list.Issuer.String()
+		}
+		for _, entry := range list.RevokedCertificateEntries {
+			serial := entry.SerialNumber.String()
+			all[serial] = append(all[serial], issuer)
+		}
+	}
+	return all, nil
+}
+
+func (r revoked) contains(cert *x509.Certificate) bool {
+	for _, issuer := range r[cert.SerialNumber.String()] {
+		if issuer == "" || issuer == cert.Issuer.String() {
+			return true
+		}
+	}
+	return false
+}
+
+func plainError(err error) string {
+	return strings.TrimPrefix(strings.TrimPrefix(err.Error(), "tls: "), "x509: ")
+}

@@ -1,0 +1,84 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
+
+	"etcdops/commands/console"
+	"etcdops/discover/userfile"
+	"etcdops/promote"
+)
+
+// accessFlags returns flags for connecting to members, as in etcdctl.
+func accessFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "user", Usage: "`NAME` or NAME:PASSWORD of an etcd user, if the cluster has auth enabled"},
+		&cli.StringFlag{Name: "password-file", Usage: "`FILE` with the user's password on its first line"},
+	}
+}
+
+// credentials returns the user and the password from --user and --password-file. If there is a
+// terminal, it asks for a missing password.
+func credentials(ctx context.Context, env *Env, nameFlag, file string) (user promote.User, err error) {
+	name, password, inLine := strings.Cut(nameFlag, ":")
+	switch {
+	case name == "" && file != "":
+		err = console.UsageError("add --user NAME", "--password-file requires --user")
+	case password != "" && file != "":
+		env.notef("--password-file ignored: --user contains a password")
+	case file != "":
+		password, err = readPassword(ctx, file)
+	case name != "" && !inLine:
+		password, err = askPassword(ctx, env, name)
+	}
+	return promote.User{Name: name, Password: password}, err
+}
+
+// readPassword returns the first line of a file. Its spaces are a part of the password.
+func readPassword(ctx context.Context, file string) (string, error) {
+	content, err := userfile.Read(ctx, file, userfile.TextLimit)
+	if tooLarge, ok := errors.AsType[*userfile.ContentError](err); ok {
+		return "", console.UsageError(tooLarge.Hint, "--password-file: %w", err)
+	} else if err != nil {
+		return "", console.UsageError("check the path and the permissions with: ls -l "+console.Quote(file), "--password-file: %w", err)
+	}
+	password, _, _ := strings.Cut(userfile.Text(content), "\n")
+	if password == "" {
+		return "", console.UsageError("write the password on the first line of that file", "no password in --password-file %s", file)
+	}
+	return password, nil
+}
+
+// askPassword reads a password from the terminal, until ctx is done.
+func askPassword(ctx context.Context, env *Env, name string) (string, error) {
+	stdin, ok := env.Stdin.(*os.File)
+	if !ok || !env.StdinTTY {
+		return "", console.UsageError("add --password-file FILE", "--user requires a password, and there is no terminal to ask for it")
+	}
+	fd := int(stdin.Fd())
+	state, err := term.GetState(fd)
+	if err != nil {
+		return "", fmt.Errorf("ask for the password: %w", err)
+	}
+	fmt.Fprintf(env.Stderr, "password for %s: ", name)
+	defer fmt.Fprintln(env.Stderr)
+	var typed []byte
+	done := make(chan error, 1)
+	go func() { // it may outlive ctx, because reading a terminal can't be cancelled
+		var err error
+		typed, err = term.ReadPassword(fd)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return string(typed), err
+	case <-ctx.Done():
+		return "", errors.Join(ctx.Err(), term.Restore(fd, state))
+	}
+}
