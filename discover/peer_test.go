@@ -49,7 +49,7 @@ func TestPeerAnswers(t *testing.T) {
 		{"ID is a string", 200, "a1", `[{"id":"1"}]`, "not a list of members"},
 		{"ID too large", 200, "a1", `[{"id":18446744073709551616}]`, "not a list of members"},
 		{"wrong type", 200, "a1", `[{"id":1,"clientURLs":"http://a:2379"}]`, "not a list of members"},
-		{"huge", 200, "a1", "[" + strings.Repeat(" ", remote.BodyLimit) + "]", "not a list of members"},
+		{"huge", 200, "a1", "[" + strings.Repeat(" ", remote.BodyLimit) + "]", "response is larger than the limit of 4.0 MiB"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

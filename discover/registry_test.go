@@ -60,7 +60,10 @@ func TestURLRegistryCauses(t *testing.T) {
 		{"unavailable", answer(503, ""), "", nil, "responded with status 503", false},
 		{"too many requests", answer(429, ""), "", nil, "responded with status 429", false},
 		{"the token is a key with a value", answer(200, `{"node":{"value":"3"}}`), "", nil, "not a folder", true},
-		{"huge", answer(200, `{"node":{"value":"`+strings.Repeat("x", remote.BodyLimit)+`"}}`), "", nil, "not in the format of", true},
+		{"huge", answer(200, `{"node":{"value":"`+strings.Repeat("x", remote.BodyLimit)+`"}}`), "", nil, "its response is larger than the limit of 4.0 MiB", true},
+		{"huge header", func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("X", strings.Repeat("x", remote.HeaderLimit))
+		}, "", nil, "headers exceeded 65536 bytes", false},
 		{"a gzip bomb", func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Encoding", "gzip")
 			_, _ = w.Write(bomb.Bytes())

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -125,7 +124,10 @@ func (r *urlRegistry) get(ctx context.Context, key string, query url.Values) (*k
 		return nil, err
 	}
 	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, remote.BodyLimit))
+	body, err := remote.ReadAll(response.Body, "its response", remote.BodyLimit)
+	if errors.As(err, new(*remote.TooLargeError)) {
+		return nil, notDiscovery(err.Error())
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -213,8 +213,8 @@ func (r *Row) logInFailed(err error) {
 // read reads a key, like `etcdctl endpoint health` (etcdctl/ctlv3/command/ep_command.go). For a voter, this
 // needs a quorum and all the data. It also works during an alarm.
 func (r *Row) read(ctx context.Context, c *clientv3.Client) {
-	var options []clientv3.OpOption
-	if r.Role == RoleLearner { // learners don't serve linearizable reads
+	options := []clientv3.OpOption{clientv3.WithCountOnly()} // the key may exist, with a value of any size
+	if r.Role == RoleLearner {                               // learners don't serve linearizable reads
 		ctx, options = clientv3.WithRequireLeader(ctx), append(options, clientv3.WithSerializable())
 	}
 	answer, err := c.Get(ctx, "health", options...)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
 
@@ -73,6 +74,8 @@ func Cause(err error) string {
 		return "it does not speak TLS: is its URL http?"
 	case strings.Contains(err.Error(), "malformed HTTP"):
 		return "it does not speak HTTP/1.1: is its URL https?"
+	case carried.Code() == codes.ResourceExhausted && strings.Contains(carried.Message(), "received message larger than max"):
+		return (&TooLargeError{"response", BodyLimit}).Error() // gRPC's text has the size, which may differ each time
 	case isStatus:
 		if _, text, found := strings.Cut(carried.Message(), "transport: Error while dialing: "); found {
 			return OneLine(strings.TrimSuffix(text, `"`))

@@ -94,7 +94,7 @@ func (d Dialer) Connect(ctx context.Context, clientURL string) (*clientv3.Client
 	if err != nil {
 		return nil, err
 	}
-	options := []grpc.DialOption{grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(d.intercept)}
+	options := append(GRPCLimits(), grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(d.intercept))
 	if !member.IsSecure(to) {
 		d.TLS = nil // otherwise clientv3 uses TLS on a unix socket
 	} else if d.TLS != nil {
@@ -110,8 +110,9 @@ func (d Dialer) Connect(ctx context.Context, clientURL string) (*clientv3.Client
 		Context: ctx, Endpoints: []string{clientURL}, TLS: d.TLS, Logger: zap.NewNop(),
 		Username: d.Username, Password: d.Password, DialTimeout: d.DialTimeout,
 		DialKeepAliveTime: d.DialKeepAliveTime, DialKeepAliveTimeout: d.DialKeepAliveTimeout,
-		MaxUnaryRetries: 1, // the operator needs to see the first failure
-		DialOptions:     append(options, grpc.WithContextDialer(dial)),
+		MaxCallRecvMsgSize: BodyLimit, // otherwise clientv3 raises the connection's limit to 2 GiB for each call
+		MaxUnaryRetries:    1,         // the operator needs to see the first failure
+		DialOptions:        append(options, grpc.WithContextDialer(dial)),
 	})
 	if err == nil { // by default, each call of Status or Defragment opens another connection
 		c.Maintenance = clientv3.NewMaintenanceFromMaintenanceClient(pb.NewMaintenanceClient(c.ActiveConnection()), c)

@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/url"
@@ -18,12 +19,8 @@ import (
 	"etcdops/discover/member"
 )
 
-// The limits for an HTTP response.
-const (
-	HeaderLimit = 64 << 10        // bytes
-	BodyLimit   = 4 << 20         // bytes
-	StepTimeout = 2 * time.Second // for a TLS handshake or a simple response of a nearby member
-)
+// StepTimeout is for a TLS handshake or a simple response of a nearby member.
+const StepTimeout = 2 * time.Second
 
 // Dial is a variable so that tests can replace the network with pipes. Timeouts then use the clock
 // of testing/synctest.
@@ -62,16 +59,19 @@ func (d Dialer) Get(ctx context.Context, rawURL, path string) (answer Response, 
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 	_ = request.Write(conn) // if this fails, reading the response returns the cause, such as a TLS alert
-	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, HeaderLimit+BodyLimit)), &request)
+	in := &io.LimitedReader{R: conn, N: HeaderLimit}
+	response, err := http.ReadResponse(bufio.NewReader(in), &request) //nolint:bodyclose // that would read an endless body to its end
 	switch {
+	case err != nil && in.N == 0:
+		return answer, &TooLargeError{"response header", HeaderLimit}
 	case errors.Is(err, io.ErrUnexpectedEOF) && !member.IsSecure(to):
 		return answer, ErrClosedWithoutTLS
 	case err != nil:
 		return answer, explainTimeout(ctx, err, ErrNoResponse)
 	}
-	defer response.Body.Close()
+	in.N = math.MaxInt64 // net/http limits the chunks' framing and the trailer
 	answer.Status, answer.Header = response.StatusCode, response.Header
-	answer.Body, err = io.ReadAll(io.LimitReader(response.Body, BodyLimit))
+	answer.Body, err = ReadAll(response.Body, "response", BodyLimit)
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return answer, errors.New("response is incomplete")

@@ -83,8 +83,9 @@ func (e *Endpoint) connect(ctx context.Context) (*link, error) {
 		}
 		return l.conn, nil
 	}
-	l.cc, err = grpc.NewClient("passthrough:///"+e.HostHeader(), grpc.WithContextDialer(dial),
+	options := append(remote.GRPCLimits(), grpc.WithContextDialer(dial),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDisableRetry(), grpc.WithDisableServiceConfig())
+	l.cc, err = grpc.NewClient("passthrough:///"+e.HostHeader(), options...)
 	if err != nil {
 		_ = c.Close()
 		return nil, err
@@ -225,6 +226,8 @@ func (l *link) explain(ctx context.Context, err error, trailer metadata.MD) erro
 		return ErrLoop
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
+	case status.Code(err) == codes.ResourceExhausted:
+		return errors.New(remote.Cause(err))
 	case closed == nil:
 		return errors.New(status.Convert(err).Message())
 	case errors.Is(*closed, io.EOF), errors.Is(*closed, syscall.ECONNRESET):

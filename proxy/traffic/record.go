@@ -3,11 +3,11 @@ package traffic
 import (
 	"bufio"
 	"encoding/binary"
-	"errors"
 	"io"
 	"slices"
 	"time"
 
+	"etcdops/discover/remote"
 	"etcdops/proxy/socket"
 )
 
@@ -146,7 +146,7 @@ func (r *Reader) Next() (*Record, error) {
 	}
 	length := binary.BigEndian.Uint32(r.data)
 	if length > longestRecord {
-		return nil, errors.New("a record is too long")
+		return nil, &remote.TooLargeError{What: "a record", Limit: longestRecord}
 	}
 	if err := r.read(int(length)); err != nil {
 		return nil, err
