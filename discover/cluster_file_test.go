@@ -133,7 +133,12 @@ func TestBadClusterFiles(t *testing.T) {
 		{"bad peer", content(`{"PeerURLs":["a:2380"]}`), "no scheme"},
 		{"bad cluster ID", content(`{"PeerURLs":["http://a:2380"],"cluster_id":"xyz"}`), `bad ID "xyz"`},
 		{"bad time", content(`{"PeerURLs":["http://a:2380"],"written":"now"}`), "not a member list"},
-		{"oversized", content(`{"PeerURLs":["http://a:2380"]}` + strings.Repeat(" ", 1<<20)), "larger than 1048576 bytes"},
+		{"oversized", func(t *testing.T, dataDir string) {
+			writeFile(t, dataDir, `{"PeerURLs":["http://a:2380"]}`)
+			if err := os.Truncate(filepath.Join(dataDir, "proxy", "cluster"), 2<<30); err != nil {
+				t.Fatal(err)
+			}
+		}, "larger than the limit of 32 MiB"},
 		{"a folder", func(t *testing.T, dataDir string) {
 			if err := os.MkdirAll(filepath.Join(dataDir, "proxy", "cluster"), 0o700); err != nil {
 				t.Fatal(err)

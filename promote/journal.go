@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -142,7 +141,7 @@ func createJournal(plan *Plan) (*journal, error) {
 // read reads all entries. It ignores an incomplete last line, because the process crashed before it
 // acted on that entry. It doesn't change the file, because another process may be writing to it.
 func (j *journal) read() error {
-	text, err := io.ReadAll(j.file)
+	text, err := datadir.ReadAll(j.file)
 	if err != nil {
 		return err
 	}
@@ -154,8 +153,7 @@ func (j *journal) read() error {
 	if err := json.Unmarshal(plan, &j.Plan); err != nil {
 		return fmt.Errorf("plan: %w", err)
 	}
-	lines := slices.Collect(bytes.Lines(entries))
-	for _, line := range lines {
+	for line := range bytes.Lines(entries) {
 		var e entry
 		if err := json.Unmarshal(line, &e); err != nil {
 			return fmt.Errorf("entry %d: %w", len(j.entries)+1, err)
@@ -168,7 +166,7 @@ func (j *journal) read() error {
 			j.Plan = *e.Plan
 		}
 	}
-	err = j.translate(plan, lines)
+	err = j.translate(plan, entries)
 	j.stored = j.Plan
 	return err
 }

@@ -1,7 +1,9 @@
 package promote
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"io/fs"
 	"os"
 	"slices"
@@ -47,12 +49,12 @@ type entry1 struct {
 }
 
 // translate corrects what read has made of a journal, if that has format 1.
-func (j *journal) translate(plan []byte, entries [][]byte) error {
+func (j *journal) translate(plan, entries []byte) error {
 	var old plan1
 	if err := json.Unmarshal(plan, &old); err != nil || len(old.Steps) == 0 {
 		return err
 	}
-	for i, line := range entries {
+	for i, line := range slices.Collect(bytes.Lines(entries)) {
 		var e entry1
 		if err := json.Unmarshal(line, &e); err != nil {
 			return err
@@ -140,7 +142,9 @@ func (j *journal) translateEntries(sharesPorts bool) {
 func openDone(dataDir string) (*journal, error) {
 	for _, name := range slices.Backward(datadir.DoneJournals(dataDir)) {
 		j, err := openJournalFile(dataDir, name)
-		if err != nil {
+		if errors.Is(err, datadir.ErrTooLarge) {
+			return nil, err
+		} else if err != nil {
 			continue
 		}
 		if id, _, err := etcd.ReadIDs(dataDir, j.Plan.WALDir); err == nil && id == j.MemberID {

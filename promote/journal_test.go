@@ -89,6 +89,19 @@ func TestIncompleteJournal(t *testing.T) {
 	}
 }
 
+func TestHugeFiles(t *testing.T) {
+	for _, name := range []string{journalName, "promotion-done-1.journal", stagedName} {
+		dataDir := t.TempDir()
+		path := filepath.Join(dataDir, datadir.StateFolder, name)
+		if err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, []byte("{}\n"), 0o600), os.Truncate(path, 2<<30)); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := ReadState(dataDir); !errors.Is(err, datadir.ErrTooLarge) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 func TestInvalidJournal(t *testing.T) {
 	for name, content := range map[string]string{
 		"empty": "", "no plan": "x\n", "half a plan": `{"name":"m4"`, "nonsense": "{}\nx\n",

@@ -88,7 +88,8 @@ type Promoter struct {
 func (p *Promoter) Open() (err error) {
 	switch p.journal, err = openJournal(p.DataDir); {
 	case errors.Is(err, fs.ErrNotExist):
-		p.staged = readStaged(p.DataDir)
+		p.staged, err = readStaged(p.DataDir)
+		return err
 	case err != nil:
 		return err
 	case p.journal.staged != nil:

@@ -3,6 +3,7 @@ package promote
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -36,23 +37,32 @@ func newStaged(plan *Plan, id member.MemberID, endpoints []string, settings map[
 	return s
 }
 
-// readStaged returns nil if no member was staged in a data directory.
-func readStaged(dataDir string) *Staged {
+// readStaged returns nil if no member was staged in a data directory. A damaged file counts as none, but one
+// that is too large is an error.
+func readStaged(dataDir string) (*Staged, error) {
+	text, err := readStagedFile(dataDir)
+	if errors.Is(err, datadir.ErrTooLarge) {
+		return nil, err
+	}
+	s := &Staged{file: stagedName}
+	if json.Unmarshal(text, s) != nil {
+		s = nil
+	}
+	return s, nil
+}
+
+func readStagedFile(dataDir string) ([]byte, error) {
 	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateFolder))
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	defer dir.Close()
 	file, err := dir.OpenFile(stagedName, os.O_RDONLY)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	defer file.Close()
-	s := &Staged{file: stagedName}
-	if json.NewDecoder(file).Decode(s) != nil {
-		return nil
-	}
-	return s
+	return datadir.ReadAll(file)
 }
 
 // stage only adds the member.

@@ -30,7 +30,7 @@ func readProcessTable(dir string) *processTable {
 	if fs, err := procfs.NewFS(dir); err == nil {
 		t.all, _ = fs.AllProcs()
 	}
-	_, err := os.ReadFile(filepath.Join(dir, "1", "cmdline")) // fails with hidepid=
+	_, err := datadir.ReadKernelFile(filepath.Join(dir, "1", "cmdline")) // fails with hidepid=
 	t.isHidden = err != nil
 	return t
 }

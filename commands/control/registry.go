@@ -117,7 +117,8 @@ func registered(ctx context.Context, dir *datadir.Dir, name string) *Registratio
 	}
 	defer file.Close()
 	var r Registration
-	if json.NewDecoder(file).Decode(&r) != nil || strings.TrimSpace(r.Control) == "" || r.Network != "" && r.Network != networkNamespace() {
+	text, err := datadir.ReadAll(file)
+	if err != nil || json.Unmarshal(text, &r) != nil || strings.TrimSpace(r.Control) == "" || r.Network != "" && r.Network != networkNamespace() {
 		return nil
 	}
 	if !r.Ask(ctx) {

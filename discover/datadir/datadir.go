@@ -7,7 +7,6 @@ package datadir
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -25,10 +24,7 @@ type Dir struct {
 	Other uint32
 }
 
-const (
-	readLimit = 1 << 20 // maximum size for ReadFile, in bytes
-	maxLinks  = 40      // maximum number of symbolic links in a path, as in Linux
-)
+const maxLinks = 40 // maximum number of symbolic links in a path, as in Linux
 
 var (
 	errLink     = errors.New("is a symbolic link") // where a file or a directory is expected
@@ -202,7 +198,7 @@ func checkFile(info fs.FileInfo, mustOwn bool) error {
 	case info.Mode().Type() == fs.ModeSymlink:
 		return errLink
 	case !info.Mode().IsRegular():
-		return errors.New("is not a regular file")
+		return errNotRegular
 	case info.Sys().(*syscall.Stat_t).Nlink != 1:
 		return errHardLink
 	case mustOwn && !Trusted(info):
@@ -211,21 +207,6 @@ func checkFile(info fs.FileInfo, mustOwn bool) error {
 		return errors.New("can be written by other users")
 	}
 	return nil
-}
-
-// ReadFile reads a regular file of up to 1 MiB. The file may belong to any user, but must have no
-// other hard links.
-func (d *Dir) ReadFile(name string) ([]byte, error) {
-	file, err := d.openFile(name, os.O_RDONLY, false)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	content, err := io.ReadAll(io.LimitReader(file, readLimit+1))
-	if err == nil && len(content) > readLimit {
-		err = fmt.Errorf("%s is larger than %d bytes", d.Path(name), readLimit)
-	}
-	return content, err
 }
 
 // WriteFile replaces a file atomically: after a crash, the file holds either all of the old content

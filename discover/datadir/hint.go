@@ -34,6 +34,8 @@ func Hint(err error, path string) string {
 		return found + " is on a read-only file system: use another path, mount it read-write, or add it to the unit's ReadWritePaths="
 	case errors.Is(err, syscall.ENOTDIR):
 		return found + " must be a directory: move that file away, or use another path"
+	case errors.Is(err, ErrTooLarge):
+		return "etcdops writes no file of this size: restore it, or move it away; check with: ls -l " + found
 	case errors.Is(err, syscall.EIO):
 		return "the disk of " + found + " may be failing; see the kernel's log with: journalctl -k"
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):

@@ -29,7 +29,7 @@ func LockHolder(path string) (pid int) {
 			continue
 		}
 		open, _ := os.Stat(link)
-		info, _ := os.ReadFile(strings.Replace(link, "/fd/", "/fdinfo/", 1))
+		info, _ := datadir.ReadKernelFile(strings.Replace(link, "/fd/", "/fdinfo/", 1))
 		if os.SameFile(file, open) && strings.Contains(string(info), "lock:") {
 			_, _ = fmt.Sscanf(link, "/proc/%d/", &pid)
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +14,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"etcdops/discover/remote"
 )
 
 const binaryTimeout = 20 * time.Second // for etcd --version, which can be slow on a slow disk
@@ -81,11 +84,25 @@ func (b Binary) version(ctx context.Context, flags []string) ([]byte, error) {
 	cmd.Env = Environment(os.Environ())                  // without ETCD_ variables, which would change its settings
 	cmd.WaitDelay = binaryTimeout                        // a child process may keep the pipe open
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // the path may be from another user, and the terminal root's
-	answer, err := cmd.CombinedOutput()
+	answer, err := combinedOutput(cmd)
 	if err = cmp.Or(context.Cause(ctx), err); err != nil {
 		return answer, fmt.Errorf("run %s --version: %w", b.Path, Cause(err))
 	}
 	return answer, nil
+}
+
+// combinedOutput is like cmd.CombinedOutput, but kills a program that prints too much.
+func combinedOutput(cmd *exec.Cmd) ([]byte, error) {
+	r, w := io.Pipe()
+	cmd.Stdout, cmd.Stderr = w, w
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	go func() { w.CloseWithError(cmd.Wait()) }()
+	output, err := remote.ReadAll(r, "its output", remote.BodyLimit)
+	_ = r.Close()
+	_ = cmd.Process.Kill() // fails if it has exited
+	return output, err
 }
 
 // Command returns the command that runs this etcd. The caller must set its environment: see

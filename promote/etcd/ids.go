@@ -2,13 +2,15 @@ package etcd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"google.golang.org/protobuf/proto"
@@ -16,6 +18,9 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 )
+
+// headLimit is how much of a log file is searched for the IDs, in bytes. They are in the first 100.
+const headLimit = 64 << 10
 
 // ReadIDs returns the IDs of the member and the cluster from a member's log. Each of the log's files begins
 // with them (Create in server/storage/wal/wal.go).
@@ -35,11 +40,18 @@ func ReadIDs(dataDir, walDir string) (id member.MemberID, cluster member.Cluster
 		return 0, 0, err
 	}
 	defer file.Close()
-	decoder, record := wal.NewDecoder(fileutil.NewFileReader(file)), &walpb.Record{}
+	info, err := file.Stat()
+	if err != nil {
+		return 0, 0, err
+	}
+	decoder, record := wal.NewDecoder(logHead{io.LimitReader(file, headLimit), headInfo{info}}), &walpb.Record{}
 	for err == nil && record.GetType() != wal.MetadataType {
 		if err = decoder.Decode(record); record.GetType() == wal.CrcType {
 			decoder.UpdateCRC(record.GetCrc())
 		}
+	}
+	if errors.Is(err, io.ErrUnexpectedEOF) && info.Size() > headLimit {
+		err = fmt.Errorf("a record at its beginning is damaged, or larger than the limit of %d KiB", headLimit>>10)
 	}
 	var ids pb.Metadata
 	if err == nil {
@@ -50,3 +62,18 @@ func ReadIDs(dataDir, walDir string) (id member.MemberID, cluster member.Cluster
 	}
 	return member.MemberID(ids.GetNodeID()), member.ClusterID(ids.GetClusterID()), nil
 }
+
+// logHead is the beginning of a log file. etcd's decoder allocates the length that a record claims to have, up
+// to the size of the file, so logHead also reports a smaller size.
+type logHead struct {
+	io.Reader
+	info headInfo
+}
+
+// FileInfo implements fileutil.FileReader.
+func (h logHead) FileInfo() (fs.FileInfo, error) { return h.info, nil }
+
+type headInfo struct{ fs.FileInfo }
+
+// Size implements fs.FileInfo.
+func (i headInfo) Size() int64 { return min(i.FileInfo.Size(), headLimit) }

@@ -134,7 +134,7 @@ func memoryLimit(root string, groups []procfs.Cgroup) uint64 {
 		}
 		for path := filepath.Join("/", group.Path); ; path = filepath.Dir(path) {
 			for _, file := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
-				text, _ := os.ReadFile(filepath.Join(dir, path, file))
+				text, _ := datadir.ReadKernelFile(filepath.Join(dir, path, file))
 				if limit, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil {
 					lowest = min(lowest, limit)
 				}
