@@ -18,11 +18,16 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/proxy/admin"
 )
 
-const answerLimit = 16 << 20 // bytes
+// The limits of the control socket, in bytes.
+const (
+	requestLimit = remote.BodyLimit
+	answerLimit  = 4 * remote.BodyLimit // an answer says more about each member than etcd does
+)
 
 // ErrNoAnswer means that a proxy took too long to answer, for example because it is suspended.
 var ErrNoAnswer = errors.New("the proxy does not answer (is its process suspended?)")
@@ -122,7 +127,7 @@ func (r route[Request, Answer]) call(ctx context.Context, c *Client, request Req
 		return nil, err
 	}
 	defer res.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(res.Body, answerLimit))
+	body, err := remote.ReadAll(res.Body, "response", answerLimit)
 	if err != nil {
 		return nil, c.failure(ctx, err)
 	}
@@ -135,14 +140,17 @@ func (r route[Request, Answer]) call(ctx context.Context, c *Client, request Req
 
 // send returns a successful response, whose body the caller must close.
 func (r route[Request, Answer]) send(ctx context.Context, c *Client, request Request) (*http.Response, error) {
-	asked, _ := json.Marshal(request)                                                                  // can't fail for these types
-	req, _ := http.NewRequestWithContext(ctx, r.method, "http://proxy"+r.path, bytes.NewReader(asked)) // nor for these paths
+	asked, _ := json.Marshal(request) // can't fail for these types
+	if len(asked) > requestLimit {    // the agent would close the connection while this is being sent
+		return nil, c.failure(ctx, &remote.TooLargeError{What: "request", Limit: requestLimit})
+	}
+	req, _ := http.NewRequestWithContext(ctx, r.method, "http://proxy"+r.path, bytes.NewReader(asked)) // can't fail for these paths
 	if r, ok := any(request).(membersRequest); ok && r.Name != "" {
 		req.SetBasicAuth(r.Name, r.Password)
 	}
 	client := http.Client{Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx) },
+		DisableKeepAlives: true, MaxResponseHeaderBytes: remote.HeaderLimit,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx) },
 	}}
 	res, err := client.Do(req)
 	if err != nil {
@@ -152,7 +160,7 @@ func (r route[Request, Answer]) send(ctx context.Context, c *Client, request Req
 	}
 	defer res.Body.Close()
 	var refusal struct{ Error string }
-	body, err := io.ReadAll(io.LimitReader(res.Body, answerLimit))
+	body, err := remote.ReadAll(res.Body, "response", answerLimit)
 	switch {
 	case err != nil:
 		return nil, c.failure(ctx, err)

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -17,6 +16,7 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/proxy"
 	"etcdops/proxy/admin"
@@ -72,8 +72,7 @@ func (h *Handlers) Serve(ctx context.Context, dataDir string, logger *slog.Logge
 func (r route[Request, Answer]) handle(mux *http.ServeMux, f func(context.Context, Request) (Answer, error)) {
 	mux.HandleFunc(r.method+" "+r.path, func(w http.ResponseWriter, req *http.Request) {
 		var asked Request
-		if err := json.NewDecoder(req.Body).Decode(&asked); err != nil && !errors.Is(err, io.EOF) {
-			http.Error(w, err.Error(), http.StatusBadRequest)
+		if !decodeRequest(w, req, &asked) {
 			return
 		}
 		if r, ok := any(&asked).(*membersRequest); ok { // earlier releases send the user only in the header
@@ -90,6 +89,18 @@ func (r route[Request, Answer]) handle(mux *http.ServeMux, f func(context.Contex
 		}
 		_ = json.NewEncoder(w).Encode(answer)
 	})
+}
+
+// decodeRequest reads the whole body, which may be empty, into asked. If that fails, it responds and returns false.
+func decodeRequest(w http.ResponseWriter, req *http.Request, asked any) bool {
+	body, err := remote.ReadAll(req.Body, "request", requestLimit)
+	if err == nil && len(body) > 0 {
+		err = json.Unmarshal(body, asked)
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+	}
+	return err == nil
 }
 
 func refuse(w http.ResponseWriter, reason error) {

@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"net"
@@ -26,9 +25,7 @@ func pidSpace() string {
 // traffic sends records until the command closes its side of the connection, or the proxy stops.
 func (h *Handlers) traffic(w http.ResponseWriter, req *http.Request) {
 	var filter traffic.Filter
-	body, _ := io.ReadAll(req.Body) // only after its end does the server notice that the command has closed its side
-	if err := json.Unmarshal(body, &filter); err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
+	if !decodeRequest(w, req, &filter) { // only after the body's end does the server notice that the command has closed its side
 		return
 	}
 	listener, err := h.Members.Listen(filter)
