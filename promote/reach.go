@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"etcdops/discover/member"
@@ -17,8 +18,7 @@ import (
 const (
 	// reachPatience is how long it may take until the new member can be reached. It usually takes under a second.
 	reachPatience = time.Minute
-	// connectTimeout is for a connection to one of this machine's own URLs. Linux needs three seconds to find
-	// out that nobody on the local network has an address.
+	// connectTimeout is for a connection to one of this machine's own URLs.
 	connectTimeout = 5 * time.Second
 )
 
@@ -38,7 +38,7 @@ func (p *Promoter) awaitReached(ctx context.Context, l *cluster.Learner) error {
 	for _, raw := range p.unconfirmedURLs(ctx) {
 		err := p.cluster.Wait(ctx, l, patience, "a connection to "+raw, "the new member can't be reached at "+raw, func(ctx context.Context) error {
 			err := connect(ctx, raw)
-			if isSilence(err) && isElsewhere(raw) { // as behind a NAT
+			if isOutOfReach(err) {
 				p.Sayf("not confirmed: %s doesn't answer from this machine; try it from another one", raw)
 				return nil
 			}
@@ -94,7 +94,14 @@ func connect(ctx context.Context, raw string) error {
 	return conn.Close()
 }
 
-func isSilence(err error) bool {
-	failure, ok := errors.AsType[net.Error](err)
-	return ok && failure.Timeout()
+// isOutOfReach reports whether connect got no answer from an address that this machine doesn't have, as behind
+// a NAT. Other machines may still get through. Only a refusal is an answer: the kernel has many errors for
+// a missing or forbidden route, and none of them says more than silence does.
+func isOutOfReach(err error) bool {
+	failed, ok := errors.AsType[*net.OpError](err)
+	if !ok || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, context.Canceled) {
+		return false
+	}
+	to, ok := failed.Addr.(*net.TCPAddr) // missing if a name can't be resolved
+	return ok && !to.IP.IsLoopback() && !member.IsOwnAddress(to.IP)
 }
