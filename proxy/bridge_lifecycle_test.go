@@ -159,6 +159,7 @@ func TestBridgedRequestsTakePlaces(t *testing.T) {
 	c.gets(c.open("GET", "/version", true), "<REFUSED_STREAM>") // it can't take the place of a host with fewer connections
 	p.dial(t).ends()
 	p.served(modest, 1)
+	wait.Until(t, "the refusals are counted", func() bool { return p.refusedFor(stats.Idle) >= 1 && p.refusedFor(stats.Connections) >= 2 })
 	if p.refusedFor(stats.Idle) != 1 || p.refusedFor(stats.Connections) != 2 {
 		t.Errorf("log:\n%s", p.log)
 	}

@@ -129,8 +129,11 @@ func TestDrainEndsEarly(t *testing.T) {
 	ended, end := context.WithCancel(t.Context())
 	end()
 	go func() { p.Stop(ended) }()
-	if got := <-answer; got == "proxied" || time.Since(handed) < handoverGrace || p.log.count("drain limit reached") != 1 {
-		t.Errorf("got %q after %v", got, time.Since(handed))
+	got := <-answer
+	took := time.Since(handed)
+	wait.Until(t, "the abort is logged", func() bool { return p.log.count("drain limit reached") > 0 })
+	if got == "proxied" || took < handoverGrace || p.log.count("drain limit reached") != 1 {
+		t.Errorf("got %q after %v", got, took)
 	}
 }
 

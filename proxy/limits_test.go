@@ -140,7 +140,9 @@ func TestMaxConnections(t *testing.T) {
 		c.answered(200, "ok")
 	}
 	for _, reason := range []stats.Reason{stats.Silent, stats.Idle, stats.Connections} {
-		if n := p.refusedFor(reason); n != 1 || p.log.count("msg=refused reason="+reason.String()+" ") != 1 {
+		line := "msg=refused reason=" + reason.String() + " "
+		wait.Until(t, "the refusal is counted and logged", func() bool { return p.refusedFor(reason) > 0 && p.log.count(line) > 0 })
+		if n := p.refusedFor(reason); n != 1 || p.log.count(line) != 1 {
 			t.Errorf("%v is counted %d times, with this log:\n%s", reason, n, p.log)
 		}
 	}

@@ -52,7 +52,9 @@ func TestLoopOfTwoProxies(t *testing.T) {
 			t.Fatalf("got %s", body)
 		}
 	}
-	if n := p.log.count(`level=WARN msg="loop detected, endpoint not used" member=m url=http://` + q.addr); n != 1 {
+	warning := `level=WARN msg="loop detected, endpoint not used" member=m url=http://` + q.addr
+	wait.Until(t, "the proxy logs a warning", func() bool { return p.log.count(warning) > 0 })
+	if n := p.log.count(warning); n != 1 {
 		t.Errorf("%d warnings", n)
 	}
 	if e := p.Members.Status().Endpoints[0]; e.Used || e.Why != "requests come back to this proxy" {
