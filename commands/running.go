@@ -253,7 +253,9 @@ func (env *Env) noProxyFailure(ctx context.Context, dataDir, hint string) error 
 
 // noProxyIn says what a data directory without an agent contains. This process reaches it at path.
 func noProxyIn(dataDir, path string) error {
-	switch state, outside, _ := promote.ReadState(path); {
+	switch state, outside, err := promote.ReadState(path); {
+	case errors.Is(err, datadir.ErrTooLarge):
+		return fmt.Errorf("%w in %s: %w", errNoProxy, dataDir, err)
 	case state.Staged != nil && exists(filepath.Join(path, etcd.MemberFolder)):
 		return fmt.Errorf("%w in %s: %w", errNoProxy, dataDir, errStartedByHand)
 	case state.Phase == promote.PhaseProxy:

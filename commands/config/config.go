@@ -121,6 +121,8 @@ func (c *Config) invalid(o *option, text string, err error) error {
 	}
 	hint := "use a number such as " + o.value
 	switch o.field.(type) {
+	case *string, *[]string:
+		hint = "a few are enough"
 	case *bool:
 		hint = "use true or false"
 	case *time.Duration:

@@ -33,6 +33,9 @@ func parseFile(file Value, content []byte, readErr error, isMember bool) (Values
 	for _, o := range new(Config).options() {
 		r.options[o.name] = o
 	}
+	if countMarks(r.text) > mostValues {
+		return Values{}, r.tooLarge()
+	}
 	all, decoder := Values{}, yaml.NewDecoder(strings.NewReader(r.text))
 	for isFirst := true; ; isFirst = false {
 		var document yaml.Node
@@ -94,9 +97,9 @@ func (r *fileReader) addDocument(all Values, isFirst bool, line int) error {
 	return nil
 }
 
-// Aliases can repeat a part of a file without end, so what is read has a limit of its own.
+// Aliases can repeat a part of a file without end, so the values have a limit of their own.
 const (
-	mostValues = 20_000
+	mostValues = 10_000 // in a file, and in one list
 	valueSize  = 200 // in addition to the length of its key and its text
 )
 
@@ -104,10 +107,26 @@ const (
 func (r *fileReader) count(key string, node *yaml.Node) (*yaml.Node, error) {
 	node = cmp.Or(node.Alias, node)
 	if r.size += valueSize + len(key) + len(node.Value); r.size > mostValues*valueSize+int(userfile.TextLimit) {
-		return nil, console.UsageError("check that this is the right file, and that no alias contains itself",
-			"%s is too large: the limit is %s values, including those that aliases repeat", r.path, humanize.Comma(mostValues))
+		return nil, r.tooLarge()
 	}
 	return node, nil
+}
+
+// countMarks estimates the number of values without parsing a text, which takes 200 bytes of memory for each.
+func countMarks(text string) (count int) {
+	for line := range strings.Lines(text) {
+		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
+			for _, mark := range []string{",", "[", "{", ": ", ":\n", "- ", "-\n", "?", "\t"} {
+				count += strings.Count(line, mark)
+			}
+		}
+	}
+	return count
+}
+
+func (r *fileReader) tooLarge() error {
+	return console.UsageError("check that this is the right file, and that no alias contains itself",
+		"%s is too large: the limit is %s values, including those that aliases repeat", r.path, humanize.Comma(mostValues))
 }
 
 // read reads the value of a key on a line, or the keys below it.

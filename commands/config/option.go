@@ -110,6 +110,9 @@ func (o *option) set(text string) error {
 	if len(o.values) > 0 && !slices.Contains(o.values, text) && !slices.Contains(o.also, text) {
 		return errors.New("not an allowed value")
 	}
+	if o.kind == kindList && len(o.split(text)) > mostValues {
+		return fmt.Errorf("the list is too large: the limit is %d items", mostValues)
+	}
 	var err error
 	switch field := o.field.(type) {
 	case *string:

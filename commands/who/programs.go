@@ -179,13 +179,13 @@ const (
 
 // name returns the name of a process, or of the script that it interprets. It is "" if the process has ended.
 func (p *Programs) name(pid int) string {
-	comm, err := os.ReadFile(p.path(pid, "comm"))
+	comm, err := datadir.ReadKernelFile(p.path(pid, "comm"))
 	if err != nil {
 		return ""
 	}
 	name := strings.TrimSuffix(string(comm), "\n")
 	if len(name) == longestComm || interpreter.MatchString(name) {
-		args, _ := os.ReadFile(p.path(pid, "cmdline"))
+		args, _ := datadir.ReadKernelFile(p.path(pid, "cmdline"))
 		first, _, _ := strings.Cut(string(args), "\x00")
 		if file := script.FindSubmatch(args); file != nil && interpreter.MatchString(name) && !codeOption.Match(file[0]) {
 			name = string(file[1])

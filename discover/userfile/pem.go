@@ -85,9 +85,12 @@ func decode(text []byte) (blocks []*pem.Block) {
 	return blocks
 }
 
+// mostParts ends the search in a file that only happens to look like DER.
+const mostParts = 10_000
+
 // splitDER returns the ASN.1 sequences with which a content begins.
 func splitDER(content []byte) (parts [][]byte) {
-	for {
+	for len(parts) < mostParts {
 		var value asn1.RawValue
 		rest, err := asn1.Unmarshal(content, &value)
 		if err != nil || value.Tag != asn1.TagSequence || !value.IsCompound || value.Class != asn1.ClassUniversal {
@@ -95,6 +98,7 @@ func splitDER(content []byte) (parts [][]byte) {
 		}
 		parts, content = append(parts, value.FullBytes), rest
 	}
+	return nil
 }
 
 func isEncrypted(block *pem.Block) bool {

@@ -32,8 +32,13 @@ func (c *check) urls() {
 	}
 	if urls := c.promoter.HTTPURLs(c.Plan); len(urls) > 0 {
 		c.note("clients that use HTTP or JSON must change to %s: with --listen-client-http-urls, the other URLs serve only gRPC", strings.Join(urls, ","))
+		if open := c.promoter.MoreClientURLs(c.Plan); c.settings["trusted-ca-file"] != "" && slices.ContainsFunc(open, isPlain) && !slices.ContainsFunc(c.promoter.ClientURLs, isPlain) {
+			c.note("unlike the proxy, etcd will take writes without a client certificate at the http URLs in --listen-client-http-urls")
+		}
 	}
 }
+
+func isPlain(raw string) bool { return !strings.HasSuffix(promote.Scheme(raw), "s") }
 
 // clientURL checks that etcd will listen for an advertised client URL.
 func (c *check) clientURL(raw string) {
