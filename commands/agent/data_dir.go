@@ -27,9 +27,10 @@ func (a *agent) openDataDir() (err error) {
 	if p.Settings, err = a.conf.EtcdSettings(); err != nil {
 		return err
 	}
-	if ca := a.conf.MemberCA(); ca != "" {
+	if ca := cmp.Or(a.conf.CACertFile, a.conf.TrustedCAFile, a.conf.PeerTrustedCAFile); ca != "" {
 		p.CAFile, _ = filepath.Abs(ca) // this has just worked for the data directory
 	}
+	p.LastResort = a.conf.LastResortFiles()
 	for _, u := range a.conf.ClientURLs() {
 		p.ClientURLs = append(p.ClientURLs, u.String())
 	}

@@ -100,7 +100,7 @@ func (r *fileReader) addDocument(all Values, isFirst bool, line int) error {
 // Aliases can repeat a part of a file without end, so the values have a limit of their own.
 const (
 	mostValues = 10_000 // in a file, and in one list
-	valueSize  = 200 // in addition to the length of its key and its text
+	valueSize  = 200    // in addition to the length of its key and its text
 )
 
 // count returns the node for which an alias stands, or an error if too much has been read.

@@ -11,6 +11,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover"
+	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
 )
 
@@ -131,7 +132,5 @@ func (c *Config) likelyMemberFiles() tlsFiles {
 	return c.memberFiles()
 }
 
-// MemberCA returns the file with the CA that most likely signed the members' certificates, or "".
-func (c *Config) MemberCA() string {
-	return cmp.Or(c.CACertFile, c.TrustedCAFile, c.PeerTrustedCAFile, c.lastResort.ca)
-}
+// LastResortFiles returns the absolute paths in ETCD_CACERT, ETCD_CERT and ETCD_KEY, as far as they are the last resort.
+func (c *Config) LastResortFiles() remote.TLSFiles { return c.lastResort.files().absolute() }
