@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"etcdops/discover/quote"
 )
 
 // The formats for Variables.
@@ -30,22 +32,22 @@ type Variables struct {
 	Unset []string `json:"unset,omitempty"` // names that must not be set
 }
 
-// Format writes the variables in one of the formats. It returns an error if a value isn't UTF-8 or
-// contains a control character, because not all formats support such values.
+// Format writes the variables in one of the formats, with their exact values. It returns an error if the format
+// can't hold a value: only a shell's can hold invalid UTF-8, and only that and JSON can hold control characters.
 func (v Variables) Format(w io.Writer, format string) error {
-	quoted := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace
-	unset, set, quote := "", "", quoted
+	unset, set, encode := "", "", quote.Word
 	switch format {
 	case FormatShell:
-		unset, set = "unset ", "export %s='%s'"
-		quote = func(value string) string { return strings.ReplaceAll(value, "'", `'\''`) }
+		unset, set = "unset ", "export %s=%s"
 	case FormatEnvFile:
-		unset, set, quote = "# must not be set: ", "%s=%s", quoteEnvFile
+		unset, set, encode = "# must not be set: ", "%s=%s", quoteEnvFile
 	case FormatSystemd: // systemd.syntax(7), Quoting, and systemd.unit(5), Specifiers
 		unset, set = "UnsetEnvironment=", `Environment="%s=%s"`
-		quote = func(value string) string { return strings.ReplaceAll(quoted(value), "%", "%%") }
+		encode = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "%", "%%").Replace
 	case FormatJSON: // written field by field, because Go's maps have no order
 		set = `"%s":"%s"`
+		inString := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\t", `\t`)
+		encode = func(value string) string { return quote.JSON(inString.Replace(value)) }
 	default:
 		return fmt.Errorf("unknown format %q", format)
 	}
@@ -53,12 +55,13 @@ func (v Variables) Format(w io.Writer, format string) error {
 	for _, one := range v.Set {
 		name, value, _ := strings.Cut(one, "=")
 		switch {
+		case format == FormatShell:
 		case !utf8.ValidString(value):
 			return fmt.Errorf("the value of %s is not UTF-8: %q", name, value)
-		case strings.ContainsFunc(value, unicode.IsControl):
+		case format != FormatJSON && strings.ContainsFunc(value, unicode.IsControl):
 			return fmt.Errorf("the value of %s contains a control character: %q", name, value)
 		}
-		lines = append(lines, fmt.Sprintf(set, name, quote(value)))
+		lines = append(lines, fmt.Sprintf(set, name, encode(value)))
 	}
 	if format == FormatJSON {
 		names, err := json.Marshal(append([]string{}, v.Unset...))

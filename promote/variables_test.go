@@ -158,7 +158,7 @@ func TestVariablesRefused(t *testing.T) {
 		format string
 		want   string
 	}{
-		"line break":     {set: []string{"A=x\ny"}, format: FormatShell, want: "the value of A contains a control character"},
+		"line break":     {set: []string{"A=x\ny"}, format: FormatEnvFile, want: "the value of A contains a control character"},
 		"not UTF-8":      {set: []string{"A=\xff"}, format: FormatJSON, want: "the value of A is not UTF-8"},
 		"unknown format": {format: "toml", want: `unknown format "toml"`},
 	} {
