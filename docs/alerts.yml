@@ -84,7 +84,7 @@ groups:
             The member's client URL {{ $labels.url }} has not worked for 10 minutes. The other
             members get its requests. To see the reason, run: etcdops proxy status. If several
             proxies have this alert, check the member. If only this proxy has it, check the network
-            with: curl {{ $labels.url }}/version. If the member's machine is permanently gone,
+            with: curl '{{ $labels.url | reReplaceAll "[?#].*" "" | reReplaceAll "'" "%27" }}/version'. If the member's machine is permanently gone,
             remove or replace the member.
 
       - alert: EtcdopsMemberListStale

@@ -620,3 +620,22 @@ tests:
         exp_samples:
           - labels: ALERTS{alertname="EtcdopsMemberSlow", alertstate="firing", severity="warning", job="etcdops", cluster_id="c1", member="m2", kind="read"}
             value: 1
+
+  # The command in an alert has no shell syntax from the member's URL.
+  - interval: 1m
+    input_series:
+      - series: etcdops_proxy_endpoint_up{instance="a:2381", member="m1", url="http://m'1:2379?';id"}
+        values: 0x20
+    alert_rule_test:
+      - alertname: EtcdopsEndpointDown
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "a:2381", member: m1, url: "http://m'1:2379?';id"}
+            exp_annotations:
+              summary: The etcd proxy at a:2381 can't reach member m1
+              description: >-
+                The member's client URL http://m'1:2379?';id has not worked for 10 minutes. The other
+                members get its requests. To see the reason, run: etcdops proxy status. If several
+                proxies have this alert, check the member. If only this proxy has it, check the network
+                with: curl 'http://m%271:2379/version'. If the member's machine is permanently gone,
+                remove or replace the member.
