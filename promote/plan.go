@@ -71,8 +71,9 @@ func (p *Promoter) Plan(r Request, binary etcd.Binary, members []health.Row) *Pl
 	}
 	_, noLeftover := os.Lstat(filepath.Join(p.DataDir, etcd.MemberFolder))
 	var old *Old
+	isID := slices.ContainsFunc(members, func(m health.Row) bool { return m.ID.String() == r.Replace }) // a name can imitate one
 	for _, m := range members {
-		if r.Replace != "" && m.ID != 0 && (r.Replace == m.Name || r.Replace == m.ID.String()) {
+		if r.Replace != "" && m.ID != 0 && (r.Replace == m.ID.String() || r.Replace == m.Name && !isID) {
 			old = &Old{m.ID, m.Name, m.Status}
 		}
 	}

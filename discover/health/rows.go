@@ -2,12 +2,14 @@ package health
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/discover/member"
+	"etcdops/discover/quote"
 )
 
 // Rows are the evidence about several members.
@@ -102,6 +104,19 @@ func (rs Rows) sorted() Rows {
 
 // Names returns the names for a sentence, such as "m1, m2 or m3" for the word "or".
 func (rs Rows) Names(word string) string { return english.WordSeries(rs.names(), word) }
+
+// plainName matches the names that need no quotes, and that aren't taken for a flag or a list.
+var plainName = regexp.MustCompile(`^\w[\w.:@-]*$`)
+
+// Argument returns the word that selects one of the members in a command, as after --replace: its name if that is
+// easy to type and fits no other member, and otherwise its ID.
+func (rs Rows) Argument(m *Row) string {
+	fitting := rs.Where(func(other *Row) bool { return other.Name == m.Name || other.ID.String() == m.Name })
+	if m.ID == 0 || plainName.MatchString(m.Name) && len(fitting) <= 1 {
+		return quote.Shell(m.Name)
+	}
+	return m.ID.String()
+}
 
 func (rs Rows) names() (names []string) {
 	for _, m := range rs {

@@ -1,7 +1,6 @@
 package preflight
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,7 +43,7 @@ func (c *check) cluster() {
 		if len(c.members) == 1 {
 			return ""
 		}
-		return "replace it: add --replace " + cmp.Or(m.Name, m.ID.String())
+		return "replace it: add --replace " + c.members.Argument(m)
 	})
 	for i, m := range members {
 		if m.Role == health.RoleLearner && m.Status != member.Unstarted {
@@ -59,7 +58,7 @@ func (c *check) cluster() {
 		if slices.ContainsFunc(c.Plan.PeerURLs, func(u string) bool { return slices.Contains(m.PeerURLs, u) }) {
 			hint := "use this machine's own address"
 			if m.Status != member.Healthy {
-				hint += ", or replace the old member: add --replace " + cmp.Or(m.Name, m.ID.String())
+				hint += ", or replace the old member: add --replace " + c.members.Argument(&m)
 			}
 			c.refuse(hint, "%s already has that peer URL", describe(&m))
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"etcdops/discover/health"
+	"etcdops/discover/quote"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
@@ -31,7 +32,7 @@ func (c *check) update(ctx context.Context) error {
 		c.refuse("leave out the name", "this machine is member %s, not %s", plan.Name, c.request.Name)
 	}
 	if c.setPlan(plan); noEtcd != nil {
-		c.refuse("check the path with: ls -l "+c.request.Etcd, "%v", noEtcd)
+		c.refuse("check the path with: ls -l "+quote.Shell(c.request.Etcd), "%v", noEtcd)
 		return nil
 	}
 	c.flags(ctx)
