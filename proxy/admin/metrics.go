@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"runtime"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"etcdops/discover/member"
+	"etcdops/discover/quote"
 )
 
 type collector struct{ Reporter }
@@ -184,7 +184,9 @@ func answerProbe(w http.ResponseWriter, ok string, problems []string) {
 		return
 	}
 	w.WriteHeader(http.StatusServiceUnavailable)
-	_, _ = fmt.Fprintln(w, "not ready: "+strings.Join(problems, "\nnot ready: "))
+	for _, problem := range problems {
+		_, _ = fmt.Fprintln(w, "not ready: "+quote.Text(problem))
+	}
 }
 
 // Serve serves HTTP on a listener until stop is called. An idle limit of 0 means none. It logs failed TLS
