@@ -3,7 +3,6 @@ package commands
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strconv"
 
 	"github.com/dustin/go-humanize/english"
@@ -69,9 +68,9 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 		return env.controlFailure(ctx, opts.DataDir, err)
 	}
 	if answer.Pinned != 0 && answer.Pinned != answer.ClusterID {
-		fmt.Fprintf(env.Stderr, "note: that proxy was started with --cluster-id %s: change this flag, or the proxy will refuse the new cluster at its next start\n", answer.Pinned)
+		env.notef("that proxy was started with --cluster-id %s: change this flag, or the proxy will refuse the new cluster at its next start", answer.Pinned)
 	}
-	verdict := fmt.Sprintf("The proxy now follows cluster %s, with %s.", answer.ClusterID, english.Plural(answer.Members, "member", ""))
+	verdict := console.Textf("The proxy now follows cluster %s, with %s.", answer.ClusterID, english.Plural(answer.Members, "member", ""))
 	page := console.Page{Verdict: verdict}
 	page.Note("", "It is "+describeProxy(ctx, proxy)+".")
 	page.Lines.Add(answer.ClusterID, answer.Before, strconv.Itoa(answer.Members), strconv.Itoa(answer.Endpoints))

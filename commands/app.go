@@ -90,13 +90,13 @@ func (env *Env) with(c console.Console) *Env {
 // note prints one line for each note.
 func (env *Env) note(notes former.Notes) {
 	for _, note := range notes {
-		fmt.Fprintln(env.Stderr, console.Wrap(note.String(), env.StderrWidth))
+		env.Sayf("%s", note)
 	}
 }
 
 // notef prints a line about how the command works.
 func (env *Env) notef(format string, args ...any) {
-	fmt.Fprintln(env.Stderr, console.Wrap("note: "+fmt.Sprintf(format, args...), env.StderrWidth))
+	env.Sayf("note: %s", console.Textf(format, args...))
 }
 
 // Categories of commands, in the order of the help.

@@ -46,7 +46,7 @@ type changeTerminal struct {
 
 func (t *changeTerminal) sayf(format string, args ...any) {
 	t.endLine()
-	fmt.Fprintln(t.env.Stderr, console.Wrap(fmt.Sprintf(format, args...), t.env.StderrWidth))
+	t.env.Sayf(format, args...)
 }
 
 func (t *changeTerminal) endLine() {
@@ -226,8 +226,12 @@ func (t *changeTerminal) showRows(rows [][2]string) {
 		rows = append([][2]string{{"through", t.through}}, rows...)
 	}
 	for _, row := range rows {
-		value := console.Wrap(row[1], max(t.env.StderrWidth-14, 0))
-		t.sayf("  %-11s %s", row[0], strings.ReplaceAll(value, "\n", "\n"+strings.Repeat(" ", 14)))
+		value := console.Wrap(console.Escape(row[1]), max(t.env.StderrWidth-14, 0))
+		name := row[0]
+		for line := range strings.SplitSeq(string(value), "\n") {
+			t.sayf("  %-11s %s", name, line)
+			name = ""
+		}
 	}
 	t.sayf("")
 }

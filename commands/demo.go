@@ -237,7 +237,7 @@ func endWithGoRun(ctx context.Context, end func()) {
 }
 
 func (d *demo) say(format string, args ...any) {
-	fmt.Fprintf(d.env.Stderr, format+"\n", args...)
+	fmt.Fprintln(d.env.Stderr, console.Textf(format, args...))
 }
 
 // explain prints what to type next.
@@ -255,7 +255,7 @@ func (d *demo) explain(ctx context.Context) {
 		own + " proxy members",
 	}
 	if len(control.Registered(ctx, d.env.RunDirs)) > 1 {
-		lines[2] += " --data-dir " + d.conf.DataDir
+		lines[2] += forDataDir(d.conf.DataDir)
 	}
 	if _, err := exec.LookPath("etcdctl"); err != nil { // Zm9v and YmFy are foo and bar in base64
 		if socket, isSocket := strings.CutPrefix(endpoint, "unix://"); isSocket {

@@ -134,7 +134,7 @@ func sayWaiting(env *Env) func(*discover.WaitingError) {
 }
 
 func resolutionPage(c *console.Console, r *discover.Resolution, origin string) console.Page {
-	page := console.Page{Verdict: c.Out.Bad.Sprint("No cluster found."), Lines: simple.Resolution(r)}
+	page := console.Page{Verdict: c.Out.Bad.Sprint("No cluster found."), Origin: origin, Lines: simple.Resolution(r)}
 	if source := r.UsedSource(); source != "" {
 		page.Verdict = c.Out.Good.Sprintf("Found cluster %s through %s: %s.", r.ClusterID, source, english.Plural(len(r.Members), "member", ""))
 	}
@@ -142,7 +142,7 @@ func resolutionPage(c *console.Console, r *discover.Resolution, origin string) c
 		page.Verdict += " " + c.Out.Bad.Sprint("It is split, and this is only one half.")
 		page.Advise("To see the halves:", "etcdops proxy members")
 	}
-	look.AddOrigin(c, &page, origin)
+	page.Healthy = r.UsedSource() != "" && len(r.Others) == 0
 	sources := console.Table{Header: []string{"SOURCE", "STATE"}, Wide: []string{"TIME", "URL"}}
 	dns := console.Table{Wide: []string{"DNS NAME", "STATE", "TARGET", "PRIORITY", "ADDRESS", "PEER URL", "TIME"}}
 	registered := console.Table{Wide: []string{"REGISTERED", "NAME", "PEER URL", "CREATED", "IN CLUSTER"}}

@@ -76,7 +76,7 @@ func (l *listener) announce(length time.Duration) {
 	if length > 0 {
 		until = " for " + strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(length.String()) + "."
 	}
-	fmt.Fprintln(l.env.Stderr, l.env.Err.Faint.Sprint(console.Wrap("Listening to "+l.proxy+until, l.env.StderrWidth)))
+	l.env.Sayf("%s", l.env.Err.Faint.Sprint("Listening to "+l.proxy+until))
 }
 
 // receive passes on the records until the time is over or ctx is done, and returns how long it has listened.

@@ -278,7 +278,7 @@ func (t *changeTerminal) checkExpected(ctx context.Context, want expected) error
 	}
 	planned := variableMap(answer.Preview.Variables)["ETCD_LISTEN_CLIENT_URLS"]
 	if len(want.listenURLs) > 0 && !slices.Equal(urlSet(want.listenURLs), urlSet(config.SplitURLs(planned))) {
-		return console.UsageError("remove this flag; for other URLs, first restart the proxy with --listen-client-urls "+strings.Join(want.listenURLs, ","),
+		return console.UsageError("remove this flag; for other URLs, first restart the proxy with --listen-client-urls "+console.Quote(strings.Join(want.listenURLs, ",")),
 			"--listen-client-urls can't be chosen here: the member will listen on %s", planned)
 	}
 	return nil

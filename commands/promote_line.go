@@ -47,7 +47,10 @@ func (o *changeOptions) commandLine(r *preflight.Proposal) string {
 	if r.NeedsUser {
 		user = "root"
 	}
-	words := strings.Fields("etcdops proxy promote " + r.Name)
+	words := []string{"etcdops", "proxy", "promote"}
+	if r.Name != "" {
+		words = append(words, r.Name)
+	}
 	for _, flag := range [][2]string{
 		{"data-dir", o.DataDir},
 		{"initial-advertise-peer-urls", strings.Join(r.PeerURLs, ",")},

@@ -105,7 +105,7 @@ func (t *changeTerminal) finishStaged(ctx context.Context, staged *promote.Stage
 		return errNotStarted
 	case report.Members[i].Role == health.RoleLearner:
 		return console.Fail(console.ExitHalfway, fmt.Errorf("%s has started, but is still a learner", staged.Name),
-			fmt.Sprintf("when it has caught up, run: etcdctl --endpoints %s member promote %s", staged.Endpoints[0], staged.MemberID))
+			fmt.Sprintf("when it has caught up, run: etcdctl --endpoints %s member promote %s", console.Quote(staged.Endpoints[0]), staged.MemberID))
 	}
 	t.sayf("%s is a member of cluster %s (member ID %s)", staged.Name, report.ClusterID, staged.MemberID)
 	return t.document("member", &control.State{State: promote.State{Plan: &promote.Plan{Request: staged.Request, ClusterID: report.ClusterID}, MemberID: staged.MemberID}})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/discover/member"
 	"etcdops/promote"
@@ -89,9 +90,9 @@ func (t *changeTerminal) finishPromotion(state *control.State) error {
 		t.sayf("  1. Stop this proxy, disable its service, and delete %s.", filepath.Join(variableMap(state.Variables)["ETCD_DATA_DIR"], "proxy"))
 		t.sayf("  2. Start etcd with these variables.")
 		t.sayf("  3. When etcd has caught up, make it a voter:")
-		t.sayf("    etcdctl --endpoints %s member promote %s", t.endpoint, state.MemberID)
+		t.sayf("    etcdctl --endpoints %s member promote %s", console.Quote(t.endpoint), state.MemberID)
 		t.sayf("To undo this instead:")
-		t.sayf("    etcdctl --endpoints %s member remove %s", t.endpoint, state.MemberID)
+		t.sayf("    etcdctl --endpoints %s member remove %s", console.Quote(t.endpoint), state.MemberID)
 		state.Plan = t.plan // the agent keeps none for --stage env
 		return t.document("added", state)
 	}

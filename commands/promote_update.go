@@ -79,10 +79,10 @@ func (t *changeTerminal) showUpdate(preview *preflight.Preview) {
 		return
 	}
 	if len(t.opts.Request.PeerURLs) > 0 {
-		t.sayf("If the cluster doesn't know this peer URL yet, add your flags for endpoints, TLS and auth, and run: etcdctl member update %s --peer-urls %s", preview.MemberID, strings.Join(plan.PeerURLs, ","))
+		t.sayf("If the cluster doesn't know this peer URL yet, add your flags for endpoints, TLS and auth, and run: etcdctl member update %s --peer-urls %s", preview.MemberID, console.Quote(strings.Join(plan.PeerURLs, ",")))
 	}
 	if preview.Unit != "" {
-		t.sayf("To apply them, run: systemctl restart %s", preview.Unit)
+		t.sayf("To apply them, run: systemctl restart %s", console.Quote(preview.Unit))
 	} else {
 		t.sayf("To apply them, %s.", startAgain)
 	}

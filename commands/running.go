@@ -118,7 +118,7 @@ func (env *Env) onlyProxy(found control.Found) (*control.Registration, error) {
 			}
 			all = append(all, fmt.Sprintf("%s at %s (%s%s)", r.DataDir, address(r), processName(r), mode))
 		}
-		return nil, console.UsageError("add --data-dir DIR", "%d proxies or members are running here: %s", len(all), remote.Printable(strings.Join(all, ", ")))
+		return nil, console.UsageError("add --data-dir DIR", "%d proxies or members are running here: %s", len(all), strings.Join(all, ", "))
 	}
 	if len(found.Others) > 0 {
 		other := obstacleFailure(found.Others)
@@ -150,7 +150,7 @@ func obstacleFailure(others []*control.Registration) error {
 		case control.NotStarted:
 			text, hint = name+" is running, but can't start yet or is stopping", "see its log"
 			if r.Unit != "" {
-				hint = "see why with: systemctl status " + r.Unit
+				hint = "see why with: systemctl status " + console.Quote(r.Unit)
 			}
 		case control.Silent:
 			text, hint = name+" is running, but doesn't answer this user", asRoot

@@ -25,7 +25,7 @@ func newVersionCommand(env *Env) *cli.Command {
 		Flags: []cli.Flag{flags.OutputFlag(console.FormatJSON)},
 		Action: func(c *cli.Context) error {
 			v := readVersions()
-			page := console.Page{Verdict: v.String()}
+			page := console.Page{Verdict: console.Escape(v.String())}
 			page.Lines.Add(programName, v.Etcdops)
 			page.Lines.Add("etcd", v.Etcd)
 			page.Lines.Add("go", v.Go)

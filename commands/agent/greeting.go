@@ -65,7 +65,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 func isReady(st admin.Status) bool { return len(st.NotReady) == 0 }
 
-func (a *agent) greeting(st admin.Status) string {
+func (a *agent) greeting(st admin.Status) console.Text {
 	where, proxy := english.WordSeries(a.promoter.ClientURLs, "and"), "The proxy"
 	if a.conf.ReadOnly {
 		proxy = "The read-only proxy"
@@ -73,7 +73,7 @@ func (a *agent) greeting(st admin.Status) string {
 	if st.ListAt == nil {
 		return a.Err.Warn.Sprintf("%s listens at %s, and is still looking for the cluster.", proxy, where)
 	}
-	cluster := fmt.Sprintf("It follows cluster %s (%s), found %s.",
+	cluster := console.Textf("It follows cluster %s (%s), found %s.",
 		st.ClusterID, english.Plural(len(a.promoter.Follower.Last().Members), "member", ""), a.howFound())
 	if !isReady(st) {
 		return a.Err.Warn.Sprintf("%s listens at %s, but isn't ready: %s.", proxy, where, strings.Join(st.NotReady, "; ")) + "\n" + cluster
@@ -101,10 +101,10 @@ func (a *agent) greetAsMember() {
 	if !a.out.IsForPerson() || !state.Phase.IsMember() {
 		return
 	}
-	a.say(a.log, fmt.Sprintf("This machine is member %s of cluster %s. Its etcd is starting, and will serve at %s.\nCtrl-C stops the member. Its log follows.\n",
+	a.say(a.log, console.Textf("This machine is member %s of cluster %s. Its etcd is starting, and will serve at %s.\nCtrl-C stops the member. Its log follows.\n",
 		state.Plan.Name, state.Plan.ClusterID, english.WordSeries(a.promoter.ClientURLs, "and")))
 }
 
-func (a *agent) say(w io.Writer, text string) {
+func (a *agent) say(w io.Writer, text console.Text) {
 	fmt.Fprintln(w, console.Wrap(text, a.StderrWidth))
 }

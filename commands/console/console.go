@@ -1,6 +1,6 @@
 // Package console handles the input and output of commands: pages and JSON, colours, and errors with
 // an exit code and a hint. Start with New. A command prints its result with Console.Print and
-// returns a *Failure.
+// returns a *Failure. Whatever this package prints is escaped: see Text.
 package console
 
 import (
@@ -62,11 +62,11 @@ func (c *Console) Getenv(name string) string {
 // Palette holds the colours of a stream. Each colour has its own switch, because the library's global
 // switch only depends on standard output.
 type Palette struct {
-	Good   *color.Color // it works
-	Warn   *color.Color // it works, but needs attention
-	Bad    *color.Color // it doesn't work
-	Faint  *color.Color
-	Strong *color.Color // headings
+	Good   Style // it works
+	Warn   Style // it works, but needs attention
+	Bad    Style // it doesn't work
+	Faint  Style
+	Strong Style // headings
 }
 
 // Values of --color.
@@ -87,14 +87,14 @@ func (c *Console) SetColor(mode string) {
 }
 
 func newPalette(on bool) Palette {
-	paint := func(attributes ...color.Attribute) *color.Color {
+	paint := func(attributes ...color.Attribute) Style {
 		p := color.New(attributes...)
 		if on {
 			p.EnableColor()
 		} else {
 			p.DisableColor()
 		}
-		return p
+		return Style{p}
 	}
 	return Palette{
 		Good: paint(color.FgGreen), Warn: paint(color.FgYellow), Bad: paint(color.FgRed, color.Bold),

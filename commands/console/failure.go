@@ -123,16 +123,16 @@ func (c *Console) Report(command string, err error, asJSON bool) int {
 		f.Hint = fmt.Sprintf("run %s --help for its flags and examples", command)
 	}
 	if asJSON {
-		_ = writeJSON(c.Stderr, struct {
+		_ = WriteJSON(c.Stderr, struct {
 			Error *Failure `json:"error"`
-		}{&f})
+		}{&f}, jsonIndent)
 		return f.Code
 	}
 	if !f.shown || c.StdoutWidth == 0 {
-		fmt.Fprintln(c.Stderr, Wrap(c.Err.Bad.Sprint("etcdops:")+" "+f.Message, c.StderrWidth))
+		c.Sayf("%s %s", c.Err.Bad.Sprint("etcdops:"), f.Message)
 	}
 	if !f.advised || c.StdoutWidth == 0 {
-		fmt.Fprintln(c.Stderr, Wrap(c.Err.Strong.Sprint("hint:")+" "+f.Hint, c.StderrWidth))
+		c.Sayf("%s %s", c.Err.Strong.Sprint("hint:"), f.Hint)
 	}
 	return f.Code
 }

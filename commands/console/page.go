@@ -1,8 +1,6 @@
 package console
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"reflect"
@@ -14,8 +12,6 @@ import (
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
 	"github.com/olekukonko/tablewriter/renderer"
 	"github.com/olekukonko/tablewriter/tw"
-
-	"etcdops/commands/former"
 )
 
 // Formats of Print. The format "" shows only the most important columns.
@@ -27,11 +23,17 @@ const (
 
 // Page is a result in the form that people read.
 type Page struct {
-	Verdict string // the most important fact, in a sentence or two
+	Verdict Text   // the most important fact, in a sentence or two
+	Origin  string // whom the command has asked; below the verdict, but on standard error in a pipe
 	Tables  []Table
 	Lines   Lines    // for FormatSimple
 	Advice  []Advice // at the end
-	notes   []note
+
+	// Healthy says that nothing fails. In a pipe, the notes and the advice then go to standard error, so that
+	// scripts find only rows below a table's heading.
+	Healthy bool
+
+	notes []note
 }
 
 // Advice says what to do about one problem.
@@ -53,7 +55,7 @@ func Urgent(list []Advice) *Advice {
 
 // Advise adds to Advice.
 func (p *Page) Advise(text string, commands ...string) {
-	p.Advice = append(p.Advice, Advice{Text: OneLine(text), Commands: append([]string{}, commands...)})
+	p.Advice = append(p.Advice, Advice{Text: text, Commands: commands})
 }
 
 type note struct {
@@ -83,7 +85,7 @@ type Table struct {
 	// Wide contains the headers of more columns, which only FormatWide shows. If Header is empty, only
 	// FormatWide shows the table.
 	Wide []string
-	Rows [][]string
+	Rows [][]string // escaped by Add
 }
 
 // Add adds a row with a cell for each column. A list becomes a cell with several lines, and a bool
@@ -95,10 +97,14 @@ func (t *Table) Add(cells ...any) {
 		case bool:
 			row[i] = map[bool]string{true: "yes", false: "no"}[cell]
 		case []string:
-			row[i] = strings.Join(cell, "\n")
+			var lines []Text
+			for _, line := range cell {
+				lines = append(lines, Escape(line))
+			}
+			row[i] = string(JoinLines(lines...))
 		default:
 			if !reflect.ValueOf(cell).IsZero() {
-				row[i] = fmt.Sprint(cell)
+				row[i] = string(Escape(cell))
 			}
 		}
 		if row[i] == "" {
@@ -115,11 +121,7 @@ type Lines []string
 func (l *Lines) Add(cells ...any) {
 	var t Table
 	t.Add(cells...)
-	row := t.Rows[0]
-	for i := range row {
-		row[i] = strings.NewReplacer("\n", ",", "\t", " ").Replace(row[i])
-	}
-	*l = append(*l, strings.Join(row, "\t")+"\n")
+	*l = append(*l, strings.ReplaceAll(strings.Join(t.Rows[0], "\t"), "\n", ",")+"\n")
 }
 
 // Print prints a result to standard output. With FormatJSON, it prints the value, otherwise the page. A
@@ -137,6 +139,9 @@ func (c *Console) Print(format string, value any, page Page) error {
 	width := c.StdoutWidth
 	if page.Verdict != "" {
 		fmt.Fprintln(c.Stdout, Wrap(page.Verdict, width))
+	}
+	if page.Origin != "" && width > 0 {
+		fmt.Fprintln(c.Stdout, Wrap(Escape(page.Origin), width))
 	}
 	for _, table := range page.Tables {
 		header := table.Header
@@ -157,47 +162,38 @@ func (c *Console) Print(format string, value any, page Page) error {
 			}
 		}
 	}
-	if len(page.notes) > 0 && len(page.Tables) > 0 {
-		fmt.Fprintln(c.Stdout)
+	if page.Origin != "" && width == 0 {
+		c.Sayf("%s", page.Origin)
 	}
-	for _, n := range page.notes {
+	if page.Healthy && width == 0 && len(page.Tables) > 0 {
+		page.writeEnd(c.Stderr, c.StderrWidth)
+	} else {
+		page.writeEnd(c.Stdout, width)
+	}
+	return nil
+}
+
+// writeEnd writes what follows the tables: the notes and the advice.
+func (p *Page) writeEnd(w io.Writer, width int) {
+	if len(p.notes) > 0 && len(p.Tables) > 0 {
+		fmt.Fprintln(w)
+	}
+	for _, n := range p.notes {
 		text := n.text
 		if len(n.rows) > 0 {
 			text = strings.Join(n.rows, ", ") + ": " + text
 		}
-		fmt.Fprintln(c.Stdout, Wrap(text, width))
+		fmt.Fprintln(w, Wrap(Escape(text), width))
 	}
-	if len(page.Advice) > 0 {
-		fmt.Fprintln(c.Stdout)
+	if len(p.Advice) > 0 {
+		fmt.Fprintln(w)
 	}
-	for _, a := range page.Advice {
-		fmt.Fprintln(c.Stdout, Wrap(a.Text, width))
+	for _, a := range p.Advice {
+		fmt.Fprintln(w, Wrap(Escape(a.Text), width))
 		for _, command := range a.Commands {
-			fmt.Fprintln(c.Stdout, indented(command, width))
+			fmt.Fprintln(w, indented(string(Escape(command)), width))
 		}
 	}
-	return nil
-}
-
-// PrintJSON prints a value to standard output, with the command's former fields.
-func (c *Console) PrintJSON(value any) error {
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(value); err != nil {
-		return fmt.Errorf("print the result: %w", err)
-	}
-	return writeJSON(c.Stdout, json.RawMessage(former.AddFields(c.Command, bytes.TrimSpace(text.Bytes()))))
-}
-
-func writeJSON(w io.Writer, value any) error {
-	encoder := json.NewEncoder(w)
-	encoder.SetEscapeHTML(false)
-	encoder.SetIndent("", "  ")
-	if err := encoder.Encode(value); err != nil {
-		return fmt.Errorf("print the result: %w", err)
-	}
-	return nil
 }
 
 const columnGap = 2 // spaces between two columns

@@ -61,7 +61,7 @@ func (c *Console) Wait(ctx context.Context, limit time.Duration, attempt Attempt
 	for last.err != nil && !isFinal(last.err) && limited.Err() == nil {
 		if reason := OneLine(last.err.Error()); reason != said &&
 			(numbers.ReplaceAllString(reason, "") != numbers.ReplaceAllString(said, "") || time.Since(saidAt) >= progressInterval) {
-			fmt.Fprintln(c.Stderr, Wrap("waiting: "+reason, c.StderrWidth))
+			c.Sayf("waiting: %s", reason)
 			said, saidAt = reason, time.Now()
 		}
 		if !sleep(limited, waitInterval) {
@@ -75,7 +75,7 @@ func (c *Console) Wait(ctx context.Context, limit time.Duration, attempt Attempt
 	case last.err != nil && ctx.Err() != nil:
 		return ctx.Err()
 	case last.err != nil && !isFinal(last.err):
-		fmt.Fprintf(c.Stderr, "stopped waiting after %v\n", limit)
+		c.Sayf("stopped waiting after %v", limit)
 	}
 	_, _ = last.stderr.WriteTo(c.Stderr)
 	if _, err := last.stdout.WriteTo(c.Stdout); err != nil {
@@ -128,7 +128,7 @@ func (c *Console) screen(text string) string {
 			lines = lines[:rows-3]
 		}
 	}
-	lines = append(lines, "", c.Out.Faint.Sprint(footer))
+	lines = append(lines, "", string(c.Out.Faint.Sprint(footer)))
 	return home + clearLine + strings.Join(lines, "\n"+clearLine) + "\n" + clearBelow
 }
 

@@ -11,12 +11,12 @@ import (
 
 // Wrap breaks a text into lines of at most width columns, unless a single word or flag is longer. If
 // width is 0, it returns the text.
-func Wrap(text string, width int) string {
+func Wrap[T ~string](text T, width int) T {
 	if width == 0 {
 		return text
 	}
 	var lines []string
-	for line := range strings.SplitSeq(text, "\n") {
+	for line := range strings.SplitSeq(holdQuoted(string(text)), "\n") {
 		if twwidth.Width(line) <= width {
 			lines = append(lines, line)
 			continue
@@ -33,7 +33,22 @@ func Wrap(text string, width int) string {
 			lines = append(lines, continued(line, width)...)
 		}
 	}
-	return strings.Join(lines, "\n")
+	return T(release.Replace(strings.Join(lines, "\n")))
+}
+
+// quotedWord matches a word that Quote has put in single quotes.
+var quotedWord = regexp.MustCompile(`(?m)(?:^|[ =]|\$\(printf )'(?:'\\''|[^'\n])*'\B`)
+
+// hold replaces the characters at which a line may be broken with others of the same width, and release undoes that.
+// These are noncharacters, which no Text contains.
+var (
+	hold    = strings.NewReplacer(" ", "\ufdd0", ";", "\ufdd1")
+	release = strings.NewReplacer("\ufdd0", " ", "\ufdd1", ";")
+)
+
+// holdQuoted keeps each quoted word in one piece: a line break or a backslash would become a part of it.
+func holdQuoted(text string) string {
+	return quotedWord.ReplaceAllStringFunc(text, func(word string) string { return word[:1] + hold.Replace(word[1:]) })
 }
 
 var (
@@ -60,7 +75,6 @@ func units(line string) (list []string) {
 func firstCommand(text string) string {
 	for _, end := range commandEnd.FindAllStringIndex(text, -1) {
 		switch before := text[:end[0]]; {
-		case isInQuotes(before) && text[end[0]] != ';':
 		case text[end[0]] != ' ':
 			return strings.TrimSpace(text[:end[1]])
 		case !strings.HasPrefix(text[end[1]:], "-"): // before a flag, the word is a name or a value
@@ -84,8 +98,7 @@ func continued(command string, width int) (lines []string) {
 	}
 	line := parts[0]
 	for _, part := range parts[1:] {
-		// A backslash would become a part of a quoted word.
-		if !fits(line+part) && !isInQuotes(line) {
+		if !fits(line + part) {
 			lines, line = append(lines, line+` \`), " "
 		}
 		line += part
@@ -110,26 +123,5 @@ func indented(command string, width int) string {
 	if width == 0 || twwidth.Width(indent+command) <= width {
 		return indent + command
 	}
-	return indent + strings.Join(continued(command, width-len(indent)), "\n"+indent)
-}
-
-func isInQuotes(text string) bool {
-	return strings.Count(strings.ReplaceAll(text, `'\''`, ""), "'")%2 == 1
-}
-
-var (
-	plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-	flagName  = regexp.MustCompile(`^--[\w-]+=`)
-)
-
-// Quote returns a command line for a shell.
-func Quote(words ...string) string {
-	quoted := slices.Clone(words)
-	for i, word := range quoted {
-		if !plainWord.MatchString(word) {
-			flag := flagName.FindString(word)
-			quoted[i] = flag + "'" + strings.ReplaceAll(word[len(flag):], "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(quoted, " ")
+	return indent + release.Replace(strings.Join(continued(holdQuoted(command), width-len(indent)), "\n"+indent))
 }

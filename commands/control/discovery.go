@@ -74,11 +74,11 @@ func noClusterHint(sources *discover.Config, r *discover.Resolution, err error) 
 		return "check the URL, and whether a member is listening there"
 	case sources.DiscoveryURL != "":
 		u, _ := discover.ParseDiscoveryURL(sources.DiscoveryURL) // the URL has already been checked
-		return "check the token with: curl -i " + u.Redacted() + "/_config/size"
+		return "check the token with: " + console.Quote("curl", "-i", u.Redacted()+"/_config/size")
 	case sources.DiscoveryToken != "":
-		return fmt.Sprintf("check the token with: etcdctl --endpoints %s get --prefix /_etcd/registry/%s",
-			strings.Join(sources.DiscoveryEndpoints, ","), sources.DiscoveryToken)
+		return "check the token with: " + console.Quote("etcdctl", "--endpoints", strings.Join(sources.DiscoveryEndpoints, ","),
+			"get", "--prefix", "/_etcd/registry/"+sources.DiscoveryToken)
 	default:
-		return "check the records with: dig +short SRV _etcd-server._tcp." + sources.SRVDomain
+		return "check the records with: " + console.Quote("dig", "+short", "SRV", "_etcd-server._tcp."+sources.SRVDomain)
 	}
 }

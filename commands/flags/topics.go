@@ -50,7 +50,7 @@ func (h help) printTopic(name string) {
 			continue
 		case inScreen || strings.HasPrefix(line, "    "): // printed as they are
 		case strings.HasPrefix(line, "#"):
-			line = h.Out.Strong.Sprint(strings.TrimLeft(line, "# "))
+			line = string(h.Out.Strong.Sprint(strings.TrimLeft(line, "# ")))
 		default:
 			line = plainText(line)
 		}

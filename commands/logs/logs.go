@@ -11,9 +11,13 @@ import (
 	"bytes"
 	"io"
 	"log/slog"
+	"reflect"
+	"slices"
 	"sync"
+	"unicode/utf8"
 
 	"etcdops/commands/console"
+	"etcdops/discover/quote"
 )
 
 // Output is where a log is written, and in which form.
@@ -41,12 +45,14 @@ func (o Output) IsForPerson() bool { return o.terminal != nil }
 
 // Logger returns a logger that writes to o.
 func (o Output) Logger() *slog.Logger {
-	w, opts := o.To, &slog.HandlerOptions{Level: o.level}
+	var w io.Writer = &escaper{to: o.To}
+	opts := &slog.HandlerOptions{Level: o.level}
 	if o.journal {
 		w = &lineWriter{to: w, convert: withPriority}
 	}
 	switch {
 	case o.isJSON:
+		opts.ReplaceAttr = withLists
 		return slog.New(slog.NewJSONHandler(w, opts))
 	case o.terminal != nil:
 		return slog.New(&terminalHandler{Output: o})
@@ -54,15 +60,40 @@ func (o Output) Logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, opts))
 }
 
+// withLists keeps the lists in a JSON log from being null.
+func withLists(_ []string, a slog.Attr) slog.Attr {
+	if a.Value.Kind() == slog.KindAny && reflect.ValueOf(a.Value.Any()).Kind() == reflect.Slice {
+		a.Value = slog.AnyValue(console.WithLists(a.Value.Any()))
+	}
+	return a
+}
+
+// escaper escapes the characters that could control a terminal, and that slog and etcd leave in their lines.
+type escaper struct {
+	to      io.Writer
+	partial []byte // the start of a character that the next write completes
+}
+
+func (e *escaper) Write(p []byte) (int, error) {
+	text := slices.Concat(e.partial, p)
+	end := max(len(text)-utf8.UTFMax, 0)
+	for end < len(text) && utf8.FullRune(text[end:]) {
+		end++
+	}
+	e.partial = bytes.Clone(text[end:])
+	_, err := io.WriteString(e.to, quote.JSON(string(text[:end])))
+	return len(p), err
+}
+
 // Etcd returns a writer for the output of an etcd process.
 func (o Output) Etcd() io.Writer {
 	switch {
 	case o.journal:
-		return &lineWriter{to: o.To, convert: withPriority}
+		return &lineWriter{to: &escaper{to: o.To}, convert: withPriority}
 	case o.terminal != nil:
 		return &lineWriter{to: o.To, convert: func(line string) string { return etcdForTerminal(o.terminal, line) }}
 	}
-	return o.To
+	return &escaper{to: o.To}
 }
 
 // maxLine is the length at which a line is written although it is incomplete. It is the journal's

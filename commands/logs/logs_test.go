@@ -62,3 +62,22 @@ goroutine 1
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
+
+// In each form of the log, a name can neither control a terminal nor begin a line.
+func TestNamesStayText(t *testing.T) {
+	const name = "m\x1b[0m\r\nforged\x7f\u009b\u202e\xff"
+	var out strings.Builder
+	c := &console.Console{Stderr: &out, StderrWidth: 200}
+	c.SetColor(console.ColorNever)
+	for _, o := range []Output{{}, {isJSON: true}, {journal: true}, {journal: true, isJSON: true}, {terminal: c}} {
+		o.To = &out
+		o.Logger().Warn(name, "member", name, "hint", name, "urls", []string(nil))
+		w := o.Etcd()
+		for _, b := range []byte("member m\x1b[0m\u202e 東京\n" + `{"level":"info","msg":"m\u001b\nforged"}` + "\n") {
+			w.Write([]byte{b})
+		}
+	}
+	if found := regexp.MustCompile(`.*(?:[\x1b\r\x7f\x{9b}\x{202e}\x{fffd}]|\n *forged|null).*`).FindString(out.String()); found != "" || strings.Count(out.String(), "東京") != 5 {
+		t.Errorf("%q is in the log:\n%s", found, out.String())
+	}
+}

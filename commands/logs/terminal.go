@@ -12,12 +12,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
 	"golang.org/x/term"
 
 	"etcdops/commands/console"
+	"etcdops/discover/quote"
 )
 
 // indent is as wide as the time and a space.
@@ -53,13 +53,13 @@ func (h *terminalHandler) Handle(_ context.Context, r slog.Record) error {
 }
 
 // etcdForTerminal formats a line of etcd's log like our own. A line that isn't JSON, such as a part of
-// a stack trace, is returned unchanged.
+// a stack trace, is only escaped.
 func etcdForTerminal(c *console.Console, line string) string {
 	var fields map[string]any
 	decoder := json.NewDecoder(strings.NewReader(line))
 	decoder.UseNumber() // IDs don't fit into a float
 	if decoder.Decode(&fields) != nil || fields["msg"] == nil {
-		return line
+		return quote.JSON(line)
 	}
 	level := slog.LevelError // also for etcd's levels "panic" and "fatal", which slog doesn't know
 	_ = level.UnmarshalText(fmt.Append(nil, fields["level"]))
@@ -77,12 +77,12 @@ func etcdForTerminal(c *console.Console, line string) string {
 func format(c *console.Console, r slog.Record) string {
 	width := max(columns(c)-len(indent), 20)
 	level, hint := r.Level.String(), ""
-	parts := []string{level + " " + printable(r.Message)}
+	parts := []string{level + " " + quote.Text(r.Message)}
 	r.Attrs(func(a slog.Attr) bool {
 		if value := a.Value.Resolve().String(); a.Key == "hint" {
-			hint = printable(value)
+			hint = quote.Text(value)
 		} else {
-			parts = append(parts, printable(a.Key)+"="+quoted(value))
+			parts = append(parts, quote.Text(a.Key)+"="+quoted(value))
 		}
 		return true
 	})
@@ -96,8 +96,8 @@ func format(c *console.Console, r slog.Record) string {
 	} else if r.Level >= slog.LevelWarn {
 		color = c.Err.Warn
 	}
-	lines[0] = color.Sprint(level) + strings.TrimPrefix(lines[0], level)
-	return c.Err.Faint.Sprint(r.Time.Format(time.TimeOnly)) + " " + strings.Join(lines, "\n"+indent)
+	lines[0] = string(color.Sprint(level)) + strings.TrimPrefix(lines[0], level)
+	return string(c.Err.Faint.Sprint(r.Time.Format(time.TimeOnly))) + " " + strings.Join(lines, "\n"+indent)
 }
 
 // columns returns the current width of the terminal, which may have been resized since the start.
@@ -144,18 +144,8 @@ func fill(parts []string, width int) []string {
 
 // quoted returns a value in quotes if slog's text format would quote it.
 func quoted(value string) string {
-	if value == "" || strings.ContainsAny(value, ` ="`) || printable(value) != value {
+	if value == "" || strings.ContainsAny(value, ` ="`) || quote.Text(value) != value {
 		return strconv.Quote(value)
 	}
 	return value
-}
-
-// printable returns a text without control characters, which clients could use to control the terminal.
-func printable(text string) string {
-	return strings.Map(func(char rune) rune {
-		if !unicode.IsPrint(char) {
-			return ' '
-		}
-		return char
-	}, text)
 }

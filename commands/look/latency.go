@@ -7,7 +7,6 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"etcdops/commands/console"
-	"etcdops/discover/remote"
 	"etcdops/proxy/admin"
 )
 
@@ -15,7 +14,7 @@ import (
 func latencyTable(list []admin.Latency) console.Table {
 	table := console.Table{Wide: []string{"NAME", "LATENCY OF", "REQUESTS", "MEDIAN", "99TH PERCENTILE"}}
 	for _, l := range slices.SortedStableFunc(slices.Values(list), func(a, b admin.Latency) int { return cmp.Compare(a.Kind, b.Kind) }) {
-		table.Add(remote.Printable(l.Member), l.Kind+"s", humanize.Comma(l.Count), percentileCell(&l, 50), percentileCell(&l, 99))
+		table.Add(l.Member, l.Kind+"s", humanize.Comma(l.Count), percentileCell(&l, 50), percentileCell(&l, 99))
 	}
 	return table
 }

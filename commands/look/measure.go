@@ -39,6 +39,7 @@ func MeasurePage(p console.Palette, m *health.Measurement) console.Page {
 		}
 	}
 	page.Tables, page.Verdict = []console.Table{table}, measureVerdict(p, m)
+	page.Healthy = len(m.Findings) == 0 && !slices.ContainsFunc(m.Members, func(row health.MeasuredMember) bool { return !row.Measured })
 	if m.PartialList {
 		page.Note("", "These are the given endpoints, because the member list needs a login. To measure all members, add --user NAME.")
 	}
@@ -58,8 +59,9 @@ func MeasurePage(p console.Palette, m *health.Measurement) console.Page {
 }
 
 // measureVerdict returns a line for each finding, or one that says why there is none.
-func measureVerdict(p console.Palette, m *health.Measurement) string {
-	var lines, missing []string
+func measureVerdict(p console.Palette, m *health.Measurement) console.Text {
+	var lines []console.Text
+	var missing []string
 	for _, f := range m.Findings {
 		lines = append(lines, p.Bad.Sprint(findingText(m, f)))
 	}
@@ -86,7 +88,7 @@ func measureVerdict(p console.Palette, m *health.Measurement) string {
 	if len(missing) > 0 {
 		lines = append(lines, p.Warn.Sprintf("%s couldn't be measured.", english.WordSeries(missing, "and")))
 	}
-	return strings.Join(lines, "\n")
+	return console.JoinLines(lines...)
 }
 
 func writesIn(m *health.Measurement) string {
@@ -179,7 +181,7 @@ func machineName(row health.MeasuredMember) string {
 	return row.Host
 }
 
-func latencyCell(p console.Palette, l *health.Latency) string {
+func latencyCell(p console.Palette, l *health.Latency) console.Text {
 	if l == nil {
 		return ""
 	}
@@ -189,7 +191,7 @@ func latencyCell(p console.Palette, l *health.Latency) string {
 	}
 	switch l.State {
 	case health.LatencyOK:
-		return text
+		return console.Escape(text)
 	case health.LatencySlow:
 		return p.Bad.Sprint(text)
 	}

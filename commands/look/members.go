@@ -4,6 +4,7 @@ package look
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -45,8 +46,8 @@ func (r *Members) Rows() health.Rows { return r.Members.Members }
 
 // Page returns the screen for a format.
 func (r *Members) Page(c *console.Console, format string) console.Page {
-	page := console.Page{Verdict: r.verdict(c.Out), Lines: simple.Members(r.Rows()), Advice: r.Advice}
-	AddOrigin(c, &page, fmt.Sprintf("Cluster %s, through %s.", r.ClusterID, r.Through))
+	page := console.Page{Verdict: r.verdict(c.Out), Lines: simple.Members(r.Rows()), Advice: r.Advice, Healthy: r.isHealthy()}
+	page.Origin = fmt.Sprintf("Cluster %s, through %s.", r.ClusterID, r.Through)
 	t := console.Table{
 		Header: []string{"NAME", "STATUS", "ROLE", "VERSION", "DB SIZE", "CLIENT URL"},
 		Wide:   []string{"ID", "PEER URL", "USED", "RAFT TERM", "RAFT INDEX"},
@@ -71,12 +72,17 @@ func (r *Members) Page(c *console.Console, format string) console.Page {
 	return page
 }
 
+// isHealthy reports whether nothing is known to fail. There may be warnings, and things that couldn't be checked.
+func (r *Members) isHealthy() bool {
+	return r.Writes && !slices.ContainsFunc(r.Health.Problems, func(p health.Problem) bool { return !p.Warning })
+}
+
 // StopPage returns the screen of --may-stop.
 func (r *Members) StopPage(c *console.Console) console.Page {
 	if r.Stop.MayStop {
-		return console.Page{Verdict: c.Out.Good.Sprint(r.Stop.Name+" may stop:") + " " + r.Stop.Reason + ".", Lines: simple.Members(r.Rows())}
+		return console.Page{Verdict: c.Out.Good.Sprint(r.Stop.Name+" may stop:") + console.Textf(" %s.", r.Stop.Reason), Lines: simple.Members(r.Rows())}
 	}
-	page := console.Page{Verdict: c.Out.Bad.Sprint(r.Stop.Name+" must not stop:") + " " + r.Stop.Reason + ".", Lines: simple.Members(r.Rows()), Advice: r.Advice}
+	page := console.Page{Verdict: c.Out.Bad.Sprint(r.Stop.Name+" must not stop:") + console.Textf(" %s.", r.Stop.Reason), Lines: simple.Members(r.Rows()), Advice: r.Advice}
 	for _, m := range r.Health.With(health.CutOff) {
 		page.Note(m.Name, m.PeerLinkReason)
 	}
@@ -84,21 +90,21 @@ func (r *Members) StopPage(c *console.Console) console.Page {
 }
 
 // verdict says how the cluster is, and since when writes fail.
-func (r *Members) verdict(p console.Palette) string {
+func (r *Members) verdict(p console.Palette) console.Text {
 	switch h := r.Health; {
 	case h.State == health.Good && h.Warning == "":
 		return p.Good.Sprint(h)
 	case h.Writes() && !h.Has(health.Split):
 		return p.Warn.Sprint(h)
 	case r.WritesFailSince != nil && h.Voters > 0:
-		return p.Bad.Sprint(h) + " It began " + console.Duration(time.Since(*r.WritesFailSince)) + " ago."
+		return p.Bad.Sprint(h) + console.Textf(" It began %s ago.", console.Duration(time.Since(*r.WritesFailSince)))
 	}
 	return p.Bad.Sprint(r.Health)
 }
 
 // statusCell returns a member's cell in the column STATUS. In a pipe, it has no time, so that the later
 // columns are the same fields for awk as in earlier releases.
-func (r *Members) statusCell(c *console.Console, m *health.Row) string {
+func (r *Members) statusCell(c *console.Console, m *health.Row) console.Text {
 	cell := Paint(c.Out, m.Status)
 	switch {
 	case m.Status == member.Healthy && r.Health.With(health.OtherHalf).Has(m):
@@ -109,7 +115,7 @@ func (r *Members) statusCell(c *console.Console, m *health.Row) string {
 		cell = c.Out.Bad.Sprint("cut off")
 	}
 	if m.Since != nil && c.StdoutWidth > 0 {
-		cell += " for " + console.Duration(time.Since(*m.Since))
+		cell += console.Textf(" for %s", console.Duration(time.Since(*m.Since)))
 	}
 	return cell
 }
@@ -154,7 +160,7 @@ func noteFallbacks(page *console.Page, urls []string) {
 }
 
 // Paint returns the state of a member, source, peer or DNS name in its colour.
-func Paint(p console.Palette, state string) string {
+func Paint(p console.Palette, state string) console.Text {
 	switch state {
 	case member.Healthy, discover.SourceUsed, discover.PeerAnswered, discover.DNSFound:
 		return p.Good.Sprint(state)
@@ -164,14 +170,4 @@ func Paint(p console.Palette, state string) string {
 		return p.Bad.Sprint(state)
 	}
 	return p.Faint.Sprint(state)
-}
-
-// AddOrigin adds the line that says what a new page is about. In a pipe, it follows the tables, so that these
-// begin in the same line as in earlier releases.
-func AddOrigin(c *console.Console, page *console.Page, text string) {
-	if c.StdoutWidth == 0 {
-		page.Note("", text)
-	} else if text != "" {
-		page.Verdict += "\n" + text
-	}
 }

@@ -13,7 +13,6 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
-	"etcdops/discover/remote"
 	"etcdops/proxy/admin"
 )
 
@@ -62,7 +61,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		page.Advice = nil // with the counters, these commands would push the verdict off 24 rows
 		page.Advise("To see the commands that make room:", "etcdops proxy members"+r.dataDirFlag)
 	}
-	AddOrigin(c, &page, r.origin())
+	page.Origin, page.Healthy = r.origin(), r.Ready && r.Cluster.isHealthy()
 	page.Note("", r.Promotion)
 	if r.Member != "" || r.Limited {
 		r.Cluster.note(c, &page, r.Cluster.Rows().Where(func(m *health.Row) bool { return !r.Limited || m.ID != 0 }), format)
@@ -118,7 +117,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	}
 	certificates := console.Table{Wide: []string{"CERTIFICATE", "SUBJECT", "EXPIRES"}}
 	for _, cert := range stats.Certificates {
-		certificates.Add(remote.Printable(cmp.Or(cert.Member, cert.Use)), cert.Subject, cert.NotAfter.UTC().Format(time.DateOnly))
+		certificates.Add(cmp.Or(cert.Member, cert.Use), cert.Subject, cert.NotAfter.UTC().Format(time.DateOnly))
 	}
 	page.Tables = []console.Table{members, results, counters, certificates, latencyTable(stats.MemberLatency)}
 	return page
@@ -136,17 +135,17 @@ func (r *Status) origin() string {
 }
 
 // verdict returns one line each for the proxy, the cluster and the clients. If writes fail, that comes first.
-func (r *Status) verdict(p console.Palette) string {
+func (r *Status) verdict(p console.Palette) console.Text {
 	s := &r.Status
 	urls, does := strings.Join(s.ListenClientURLs, ", "), "serves"
 	if s.Mode == "readonly" {
 		does = "serves reads of"
 	}
 	isSound := r.Writes && !r.Health.Has(health.DataDiffers) && !r.Health.Has(health.Split)
-	own := fmt.Sprintf("%s %s cluster %s.", urls, does, s.ClusterID)
+	own := console.Textf("%s %s cluster %s.", urls, does, s.ClusterID)
 	switch {
 	case r.Member != "":
-		own = fmt.Sprintf("%s belongs to member %s of cluster %s.", urls, r.Member, s.ClusterID)
+		own = console.Textf("%s belongs to member %s of cluster %s.", urls, r.Member, s.ClusterID)
 	case !r.Ready:
 		own = p.Bad.Sprint("Not ready: " + console.OneLine(strings.Join(s.NotReady, "; ")))
 	case isSound:
@@ -154,17 +153,17 @@ func (r *Status) verdict(p console.Palette) string {
 	default:
 		own = "The proxy works: " + own
 	}
-	lines := []string{own, r.Cluster.verdict(p)}
+	lines := []console.Text{own, r.Cluster.verdict(p)}
 	switch {
 	case s.ClusterID == 0:
-		lines = []string{p.Bad.Sprint("Writes fail: the proxy has no cluster. Reads fail too."), own}
+		lines = []console.Text{p.Bad.Sprint("Writes fail: the proxy has no cluster. Reads fail too."), own}
 	case !isSound:
 		lines[0], lines[1] = lines[1], lines[0]
 	}
 	if r.Member == "" && !r.Limited {
-		lines = append(lines, r.traffic())
+		lines = append(lines, console.Escape(r.traffic()))
 	}
-	return strings.Join(lines, "\n")
+	return console.JoinLines(lines...)
 }
 
 // traffic says what the clients have experienced.

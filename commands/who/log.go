@@ -3,7 +3,6 @@ package who
 import (
 	"bufio"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -119,7 +118,7 @@ func (l *Log) addRequest(r *traffic.Record) {
 		l.printJSON(Line{
 			Time: at, Client: *client, Certificate: escape(r.Certificate), API: escape(r.API), Call: escape(r.Call), Write: r.Write,
 			Key: escape(string(r.Key)), RangeEnd: escape(string(r.End)), Change: changes[r.Change], OtherKeys: r.Count,
-			Result: escape(r.Result), Failed: r.Failed, Seconds: r.Duration.Seconds(), Member: escape(r.Member),
+			Result: escape(r.Result), Failed: r.Failed, Seconds: r.Duration.Seconds(), Member: r.Member,
 			RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes,
 		})
 	default:
@@ -145,9 +144,7 @@ func (l *Log) isFirst(subject string) bool {
 }
 
 func (l *Log) printJSON(value any) {
-	encoder := json.NewEncoder(l.out)
-	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(value) // Flush returns the error
+	_ = console.WriteJSON(l.out, value, "") // Flush returns the error
 }
 
 // printCells prints one line. What doesn't fit into the terminal follows in indented lines: the key, and the wide columns.
@@ -193,7 +190,7 @@ func (l *Log) join(cells []string, from int, failed bool) string {
 		padding := strings.Repeat(" ", max(missing, 0))
 		switch {
 		case i == resultColumn && failed:
-			cell, padding = l.Out.Bad.Sprint(cell), ""
+			cell, padding = string(l.Out.Bad.Sprint(cell)), ""
 		case i == resultColumn:
 			padding = ""
 		case i == tookColumn:
@@ -237,7 +234,7 @@ func (l *Log) noteDropped(pause time.Duration) {
 
 func (l *Log) note(text string) {
 	_ = l.out.Flush() // the next Flush returns the error
-	fmt.Fprintln(l.Stderr, console.Wrap(cutWords("note: "+text, l.StderrWidth), l.StderrWidth))
+	l.Sayf("note: %s", cutWords(text, l.StderrWidth))
 }
 
 // End is like Flush, after the last record.

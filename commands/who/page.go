@@ -38,7 +38,11 @@ func (r *Report) Page(c *console.Console, format string) console.Page {
 
 // page returns the screen with a limited number of rows, or with all if limit is 0.
 func (r *Report) page(c *console.Console, limit int) console.Page {
-	page, rows := console.Page{Verdict: cutWords(r.verdict(), c.StdoutWidth)}, slices.Concat(r.Clients, r.Keys)
+	var verdict []console.Text
+	for _, line := range r.verdict() {
+		verdict = append(verdict, console.Escape(cutWords(line, c.StdoutWidth)))
+	}
+	page, rows := console.Page{Verdict: console.JoinLines(verdict...), Healthy: true}, slices.Concat(r.Clients, r.Keys)
 	isShort := limit > 0
 	if rest := len(rows) - limit; isShort && rest > 0 {
 		hidden := r.Requests
@@ -102,13 +106,14 @@ func (c *Client) whyNoName() string {
 	return "A uid stands for programs that have ended, or have closed their connections."
 }
 
-func (r *Report) verdict() string {
+// verdict returns the first lines of the screen.
+func (r *Report) verdict() []string {
 	length := strings.Replace(fmt.Sprintf("%.1f s", r.Seconds), ".0 ", " ", 1)
 	rows := slices.Concat(r.Clients, r.Keys)
 	var text string
 	switch rate := perSecond(r.RequestsPerSecond); {
 	case r.Requests == 0 && len(rows) == 0:
-		return "No requests in " + length + "."
+		return []string{"No requests in " + length + "."}
 	case r.Requests == 0:
 		text = fmt.Sprintf("No requests in %s, and %s.", length, console.Counted(r.Watches, "open watch"))
 	case rows[0].Prefix == noKey:
@@ -121,15 +126,16 @@ func (r *Report) verdict() string {
 		text = fmt.Sprintf("%s requests/s from %s in %s. %s sends %s.",
 			rate, console.Counted(int64(len(rows)), "client"), length, rows[0].inSentence(), share(rows[0].Requests, r.Requests))
 	}
+	lines := []string{text}
 	// Large responses take a member's memory, however few the requests are.
 	if top := slices.MaxFunc(rows, func(a, b Row) int { return cmp.Compare(a.ResponseBytes, b.ResponseBytes) }); r.rate(top.ResponseBytes) >= notableData {
-		text += fmt.Sprintf("\n%s/s of responses, %s of it for %s.", r.data(r.ResponseBytes), share(top.ResponseBytes, r.ResponseBytes), cmp.Or(cut(top.Prefix, longestInSentence), top.inSentence()))
+		lines = append(lines, fmt.Sprintf("%s/s of responses, %s of it for %s.", r.data(r.ResponseBytes), share(top.ResponseBytes, r.ResponseBytes), cmp.Or(cut(top.Prefix, longestInSentence), top.inSentence())))
 	}
 	if l := &r.Largest; l.Bytes >= notableResponse {
 		call := strings.TrimSuffix(l.Call+" "+cut(l.Keys, longestInSentence), " -")
-		text += fmt.Sprintf("\nThe largest response has %s: %s by %s.", humanize.Bytes(uint64(l.Bytes)), call, l.inSentence())
+		lines = append(lines, fmt.Sprintf("The largest response has %s: %s by %s.", humanize.Bytes(uint64(l.Bytes)), call, l.inSentence()))
 	}
-	return text
+	return lines
 }
 
 func share(part, all int64) string {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"etcdops/discover/member"
-	"etcdops/discover/remote"
 )
 
 const (
@@ -48,9 +47,6 @@ type Verdict struct {
 // Judge returns the verdict about a cluster. It does no I/O, and doesn't read the clock.
 func Judge(e Evidence) *Verdict {
 	v := &Verdict{evidence: e, Members: e.Members.sorted()}
-	for n := range v.Members {
-		v.Members[n].Name = remote.Printable(v.Members[n].Name)
-	}
 	v.findHalves()
 	v.count()
 	v.findAlarms()
@@ -159,7 +155,6 @@ func (v *Verdict) findHalves() {
 	for _, half := range v.evidence.Halves {
 		var others Rows
 		for _, m := range half.Members {
-			m.Name = remote.Printable(m.Name)
 			others = append(others, newRow(m))
 		}
 		if half.Answers || slices.ContainsFunc(v.Members.Serving(), func(m Row) bool { return others.Has(&m) }) {

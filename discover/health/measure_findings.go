@@ -97,7 +97,7 @@ func (m *Measurement) add(problem string, roundTrip member.Milliseconds, names .
 }
 
 // name returns the member's name, or else its ID.
-func (r readings) name() string { return cmp.Or(remote.OneLine(r.Name), r.ID.String()) }
+func (r readings) name() string { return cmp.Or(r.Name, r.ID.String()) }
 
 // row returns the figures of one member. isEnough says that the cluster has made EnoughWrites.
 func (r readings) row(all []readings, d time.Duration, isEnough bool) MeasuredMember {

@@ -71,13 +71,9 @@ type Stats struct {
 	Watches         int64 `json:"watches"` // now; unlike Open, it counts each watch on a gRPC stream, and those of all APIs
 }
 
-// MarshalJSON writes empty lists as [], not as null. If the label of a count in /metrics isn't "reason",
-// it adds a field with the label's name.
+// MarshalJSON adds a field with the name of a count's label in /metrics, if that isn't "reason".
 func (s Stats) MarshalJSON() ([]byte, error) {
 	type fields Stats // without this method
-	s.Requests, s.Retries, s.Refusals = orEmpty(s.Requests), orEmpty(s.Retries), orEmpty(s.Refusals)
-	s.MemberConnections, s.MemberBytes = orEmpty(s.MemberConnections), orEmpty(s.MemberBytes)
-	s.MemberLatency, s.Certificates, s.TLSLoads = orEmpty(s.MemberLatency), orEmpty(s.Certificates), orEmpty(s.TLSLoads)
 	open, connections, refreshes := []labeledCount{}, []labeledCount{}, []labeledCount{}
 	for _, c := range s.Open {
 		open = append(open, labeledCount{Kind: c.Reason, Count: c})
@@ -102,13 +98,6 @@ type labeledCount struct {
 	Protocol string `json:"protocol,omitempty"`
 	Result   string `json:"result,omitempty"`
 	Count
-}
-
-func orEmpty[T any](list []T) []T {
-	if list == nil {
-		return []T{}
-	}
-	return list
 }
 
 // RequestCount is the number of requests with one result.

@@ -28,9 +28,3 @@ func TestStatsHaveTheLabelsOfTheMetrics(t *testing.T) {
 		t.Errorf("a command reads %+v, %v", read.Stats, err)
 	}
 }
-
-func TestStatsHaveNoNull(t *testing.T) {
-	if text, err := json.Marshal(Stats{}); err != nil || strings.Contains(string(text), "null") {
-		t.Errorf("got %s, %v", text, err)
-	}
-}

@@ -1,0 +1,84 @@
+package console
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"reflect"
+	"strings"
+
+	"etcdops/commands/former"
+	"etcdops/discover/quote"
+)
+
+// PrintJSON prints a value to standard output, with the command's former fields.
+func (c *Console) PrintJSON(value any) error {
+	var text bytes.Buffer
+	if err := WriteJSON(&text, value, ""); err != nil {
+		return err
+	}
+	return WriteJSON(c.Stdout, json.RawMessage(former.AddFields(c.Command, bytes.TrimSpace(text.Bytes()))), jsonIndent)
+}
+
+const jsonIndent = "  "
+
+// WriteJSON writes a value, in one line if indent is "". A list is never null. Strings keep their exact values, but
+// can't control a terminal.
+func WriteJSON(w io.Writer, value any, indent string) error {
+	var text strings.Builder
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	encoder.SetIndent("", indent)
+	err := encoder.Encode(WithLists(value))
+	if err == nil {
+		_, err = io.WriteString(w, quote.JSON(text.String()))
+	}
+	if err != nil {
+		return fmt.Errorf("print the result: %w", err)
+	}
+	return nil
+}
+
+// WithLists returns a copy of a value that has empty slices and maps instead of nil ones, which JSON has as null.
+func WithLists(value any) any {
+	addLists(reflect.ValueOf(&value).Elem())
+	return value
+}
+
+// addLists replaces the nil slices and maps in v. It copies all that v refers to, because others may be reading it.
+func addLists(v reflect.Value) {
+	copyOf := func(original reflect.Value) reflect.Value {
+		copied := reflect.New(original.Type()).Elem()
+		copied.Set(original)
+		addLists(copied)
+		return copied
+	}
+	switch kind := v.Kind(); {
+	case kind == reflect.Struct:
+		for field, value := range v.Fields() {
+			tag := field.Tag.Get("json")
+			if isLeftOut := tag == "-" || strings.Contains(tag, ",omitzero") && value.IsZero(); !isLeftOut {
+				addLists(value)
+			}
+		}
+	case !v.CanSet(): // an unexported field
+	case kind == reflect.Pointer && !v.IsNil():
+		v.Set(copyOf(v.Elem()).Addr())
+	case kind == reflect.Interface && !v.IsNil():
+		v.Set(copyOf(v.Elem()))
+	case kind == reflect.Slice && v.Type().Elem().Kind() != reflect.Uint8: // bytes aren't a list in JSON
+		v.Set(reflect.AppendSlice(reflect.MakeSlice(v.Type(), 0, v.Len()), v))
+		fallthrough
+	case kind == reflect.Array:
+		for i := range v.Len() {
+			addLists(v.Index(i))
+		}
+	case kind == reflect.Map:
+		copied := reflect.MakeMap(v.Type())
+		for key, value := range v.Seq2() {
+			copied.SetMapIndex(key, copyOf(value))
+		}
+		v.Set(copied)
+	}
+}

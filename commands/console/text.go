@@ -1,0 +1,69 @@
+package console
+
+import (
+	"fmt"
+
+	"github.com/fatih/color"
+
+	"etcdops/discover/quote"
+)
+
+// Text is ready for a terminal: its colours and line breaks are our own. All other values may contain a member's
+// name or a client's key, so this package escapes them, as quote.Text does.
+//
+// Make a Text from a constant, with Textf or with a Style. Don't convert a string: that would skip the escaping.
+type Text string
+
+// Textf is like fmt.Sprintf, but escapes the arguments that aren't of type Text.
+func Textf(format string, args ...any) Text {
+	escaped := make([]any, len(args))
+	for i, arg := range args {
+		escaped[i] = argument{arg}
+	}
+	return Text(fmt.Sprintf(format, escaped...))
+}
+
+// argument is an argument of Textf.
+type argument struct{ value any }
+
+// Format implements fmt.Formatter.
+func (a argument) Format(to fmt.State, verb rune) {
+	text := fmt.Sprintf(fmt.FormatString(to, verb), a.value)
+	if _, isReady := a.value.(Text); !isReady {
+		text = quote.Text(text)
+	}
+	fmt.Fprint(to, text)
+}
+
+// Escape returns a value as Text.
+func Escape(value any) Text { return Textf("%v", value) }
+
+// JoinLines returns a text with these lines.
+func JoinLines(lines ...Text) (text Text) {
+	for i, line := range lines {
+		if i > 0 {
+			text += "\n"
+		}
+		text += line
+	}
+	return text
+}
+
+// Style is a colour of a Palette.
+type Style struct{ color *color.Color }
+
+// Sprint is Escape in this colour.
+func (s Style) Sprint(value any) Text { return s.Sprintf("%v", value) }
+
+// Sprintf is Textf in this colour.
+func (s Style) Sprintf(format string, args ...any) Text {
+	return Text(s.color.Sprint(Textf(format, args...)))
+}
+
+// Sayf prints Textf's result to standard error, as lines that fit the terminal.
+func (c *Console) Sayf(format string, args ...any) {
+	fmt.Fprintln(c.Stderr, Wrap(Textf(format, args...), c.StderrWidth))
+}
+
+// Quote returns a command line for a shell. Use it for each name, URL or path in a command that people paste.
+func Quote(words ...string) string { return quote.Shell(words...) }
