@@ -33,7 +33,7 @@ var mayImport = map[string]string{
 	"promote/etcd":      "",
 	"promote/preflight": "discover/health promote promote/cluster promote/etcd",
 	"proxy":             "proxy/admin proxy/director proxy/h1 proxy/h2 proxy/policy proxy/ports proxy/socket proxy/stats proxy/traffic",
-	"discover/datadir":  "",
+	"discover/datadir":  "discover/quote",
 	"discover/dial":     "",
 	"discover/member":   "",
 	"discover/quote":    "",

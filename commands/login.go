@@ -66,7 +66,7 @@ func askPassword(ctx context.Context, env *Env, name string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("ask for the password: %w", err)
 	}
-	fmt.Fprintf(env.Stderr, "password for %s: ", name)
+	fmt.Fprint(env.Stderr, console.Textf("password for %s: ", name))
 	defer fmt.Fprintln(env.Stderr)
 	var typed []byte
 	done := make(chan error, 1)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/config"
@@ -159,7 +160,11 @@ func mayStop(t *target, r *look.Members, user promote.User, name, format string)
 		}
 		return err
 	case len(named) == 0:
-		return console.UsageError("use "+r.Rows().Names("or"), "--may-stop: the cluster has no member %q", name)
+		var words []string
+		for _, m := range r.Rows() {
+			words = append(words, r.Rows().Argument(&m))
+		}
+		return console.UsageError("use "+english.WordSeries(words, "or"), "--may-stop: the cluster has no member %q", name)
 	case len(named) > 1:
 		return console.UsageError("use the ID that -o wide shows", "--may-stop: %d members have the name %q", len(named), name)
 	}

@@ -26,7 +26,8 @@ var printsItself = map[string]string{
 	"logs/logs.go":       "it escapes the log",
 	"logs/terminal.go":   "it escapes the log",
 	"member_join.go":     "etcd's own output",
-	"members.go":         "a time, and the question for a password",
+	"members.go":         "a time",
+	"login.go":           "it prints console.Text",
 	"who/log.go":         "it escapes keys in a form that --key reads",
 }
 

@@ -194,7 +194,7 @@ func newRegistration(id, value string, created uint64) Registration {
 		if err != nil {
 			return Registration{ID: r.ID, Created: created, Problem: remote.OneLine(err.Error())}
 		}
-		r.Name, r.PeerURLs = remote.OneLine(name), appendNew(r.PeerURLs, peerURL)
+		r.Name, r.PeerURLs = name, appendNew(r.PeerURLs, peerURL)
 	}
 	return r
 }

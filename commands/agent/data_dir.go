@@ -69,7 +69,7 @@ func (a *agent) discardMember(isForeign bool) error {
 	sources.DataDir, sources.BootstrapWait = "", -1
 	id, err := promote.RemovedMember(a.ctx, dir, walDir, discover.NewFollower(sources))
 	other, isRestored := errors.AsType[*member.WrongClusterError](err)
-	hint := "check that --initial-cluster contains current members; if auth is enabled and you are sure, run: mv " + dir + " " + dir + ".old"
+	hint := "check that --initial-cluster contains current members; if auth is enabled and you are sure, run: " + console.Quote("mv", dir, dir+".old")
 	if isRestored = isRestored && !isForeign; isRestored {
 		hint = "if the cluster was restored without this machine, also add --cluster-id " + other.Seen.String()
 	}

@@ -53,7 +53,7 @@ func holdQuoted(text string) string {
 
 var (
 	// commandStart matches a text that begins with a command that people copy.
-	commandStart = regexp.MustCompile(`^(?:etcdops (?:(?:proxy|member|demo|etcd|version|completion|help)\b|-)|kill \d|rm /|(?:etcdctl|curl|dig|journalctl|ls|mv|openssl|ss|systemctl) )`)
+	commandStart = regexp.MustCompile(`^(?:etcdops (?:(?:proxy|member|demo|etcd|version|completion|help)\b|-)|kill \d|rm /|(?:etcdctl|base64 -di|curl|dig|expand -i|iconv|journalctl|ls|mv|openssl|sed|ss|ssh-keygen|systemctl) )`)
 	// commandEnd matches the punctuation or the word with which a sentence continues after a command.
 	commandEnd = regexp.MustCompile(`;|\w[?,.:] | (?:and|for|if|in|on|or|shows|to|with) `)
 	firstWord  = regexp.MustCompile(`^\S+`)

@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"etcdops/discover/quote"
 )
 
 // Hint returns what an operator can do about an error from a file operation, or "" if err has another
@@ -25,9 +27,9 @@ func Hint(err error, path string) string {
 	found := existing(path)
 	switch {
 	case errors.Is(err, syscall.ENOSPC) && lacksInodes(found):
-		return "the file system has no free inodes: delete some files; check with: df -i " + found
+		return "the file system has no free inodes: delete some files; check with: df -i " + quote.Shell(found)
 	case errors.Is(err, syscall.ENOSPC):
-		return "the disk is full: free some space; check with: df -h " + found
+		return "the disk is full: free some space; check with: df -h " + quote.Shell(found)
 	case errors.Is(err, syscall.EDQUOT):
 		return fmt.Sprintf("the disk quota is used up: delete files of user %d on the file system of %s, or raise the quota", os.Geteuid(), found)
 	case errors.Is(err, syscall.EROFS):
@@ -35,17 +37,17 @@ func Hint(err error, path string) string {
 	case errors.Is(err, syscall.ENOTDIR):
 		return found + " must be a directory: move that file away, or use another path"
 	case errors.Is(err, ErrTooLarge):
-		return "etcdops writes no file of this size: restore it, or move it away; check with: ls -l " + found
+		return "etcdops writes no file of this size: restore it, or move it away; check with: ls -l " + quote.Shell(found)
 	case errors.Is(err, syscall.EIO):
 		return "the disk of " + found + " may be failing; see the kernel's log with: journalctl -k"
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		return "raise the limit on open files: ulimit -n, or LimitNOFILE= in the unit"
 	case errors.Is(err, fs.ErrPermission) && isOwnedBy(found, 0) && isOwnedBy(filepath.Dir(found), os.Geteuid()) && os.Geteuid() != 0:
-		return fmt.Sprintf("root has created %s, perhaps by starting a proxy by hand; give it back with: chown -R %s: %s", found, UserName(os.Geteuid()), filepath.Dir(found))
+		return fmt.Sprintf("root has created %s, perhaps by starting a proxy by hand; give it back with: chown -R %s: %s", found, UserName(os.Geteuid()), quote.Shell(filepath.Dir(found)))
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Sprintf("user %s needs access; check the owner and the permissions with: ls -ld %s", UserName(os.Geteuid()), found)
+		return fmt.Sprintf("user %s needs access; check the owner and the permissions with: ls -ld %s", UserName(os.Geteuid()), quote.Shell(found))
 	case hasPath:
-		return "check the path with: ls -ld " + found
+		return "check the path with: ls -ld " + quote.Shell(found)
 	}
 	return ""
 }

@@ -70,7 +70,7 @@ func read(path string, limit Limit) ([]byte, error) {
 	if wasPipe {
 		mode |= syscall.O_NONBLOCK
 	}
-	file, err := os.OpenFile(path, mode, 0)
+	file, err := os.OpenFile(path, mode, 0) //nolint:forbidigo // it only reads
 	if err != nil {
 		return nil, err
 	}
