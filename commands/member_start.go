@@ -114,6 +114,9 @@ func (m *memberStart) run(ctx context.Context) error {
 		m.env.notef("%v; %s", valuesErr, console.Hint(valuesErr))
 		valuesErr = nil
 	}
+	for _, name := range config.QuotedVariables(m.env.Getenv) {
+		m.env.notef("%s has quotes or spaces around its value, which etcd takes as a part of it", name)
+	}
 	if isMember && !isPromoting {
 		return m.becomeEtcd(ctx)
 	}

@@ -17,7 +17,6 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/discover/datadir"
-	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
@@ -143,7 +142,7 @@ func obstacleFailure(others []*control.Registration) error {
 	for _, r := range others[:min(len(others), mostOthers)] {
 		name, flag := processName(r), "its --data-dir"
 		if r.DataDir != "" {
-			flag = remote.OneLine(console.Quote("--data-dir", r.DataDir))
+			flag = console.Quote("--data-dir", r.DataDir)
 		}
 		text, hint := fmt.Sprintf("%s runs a proxy too (%s)", name, flag), "to use it, add that flag"
 		switch r.Obstacle {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/commands/advice"
 	"etcdops/commands/config"
@@ -23,6 +24,7 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/promote"
 )
 
@@ -33,6 +35,8 @@ type target struct {
 	proxy     *control.Registration // nil if the command uses conf
 	dataDir   string                // "" unless it selects the proxy
 	collector *health.Collector     // kept while a command asks repeatedly; may be nil
+
+	isUnanswered bool // resolve has failed, and no server has refused a login or TLS file that it was given
 }
 
 // clusterFlags are the flags that name a cluster.
@@ -165,12 +169,10 @@ func (t *target) members(ctx context.Context, user promote.User, depth health.De
 	return t.membersBySources(ctx, user, depth)
 }
 
-// turnToProxy makes the proxy on this machine the target if only ETCD_ENDPOINTS names a cluster, and asking there has
-// failed. That variable may be meant for another program. It reports whether there is such a proxy.
+// turnToProxy makes the proxy on this machine the target if only ETCD_ENDPOINTS names a cluster, and nothing answers
+// there. That variable may be meant for another program. It reports whether there is such a proxy.
 func (t *target) turnToProxy(ctx context.Context, failure error) bool {
-	others := t.conf.Sources
-	others.Endpoints = nil
-	if t.proxy != nil || ctx.Err() != nil || others.NamesCluster() || t.conf.WhereName("endpoints") != "ETCD_ENDPOINTS" {
+	if t.proxy != nil || ctx.Err() != nil || !t.isUnanswered || !t.conf.OnlyEndpointsVariable() {
 		return false
 	}
 	if t.proxy, _ = t.env.onlyProxy(t.env.Search(ctx)); t.proxy == nil {
@@ -232,8 +234,15 @@ func (t *target) resolve(ctx context.Context, user promote.User) (*discover.Reso
 	}
 	sources.CompareLists = !t.isLimited()
 	r, err := discover.Resolve(ctx, sources)
+	wrongLogin := slices.ContainsFunc(r.Errors(), func(err error) bool { return errors.Is(err, rpctypes.ErrAuthFailed) })
+	wrongFiles := sources.Members.Files != remote.TLSFiles{} && slices.ContainsFunc(r.Errors(), func(err error) bool { return remote.TLSCause(err) != "" })
+	t.isUnanswered = err != nil && len(r.Errors()) > 0 && !wrongLogin && !wrongFiles
 	switch {
+	case err == nil && len(sources.LastEndpoints) > 0 && r.UsedSource() == discover.SourceEndpoints:
+		t.env.notef("no other source has found a member, so this is the cluster at ETCD_ENDPOINTS; --strict-sources shows why")
 	case err == nil:
+	case wrongLogin:
+		err = console.Fail(console.ExitNoCluster, err, "check --user and --password-file; spaces and quotes in that file are a part of the password")
 	case t.isLimited():
 		err = t.limitedFailure(ctx, err)
 	case sources.NamesCluster():

@@ -50,7 +50,7 @@ type Config struct {
 	// members are then also asked at their client URLs.
 	Endpoints []string
 	// LastEndpoints are like Endpoints, but may be meant for another program. They are only asked if all other sources
-	// have failed, and aren't a flag of the cluster file.
+	// have failed, and aren't a flag of the cluster file. See probation.
 	LastEndpoints []string
 	// HasLastEndpoints is set even if none of them can be used. 7c1f8e5 saved them as a flag, so a cluster file that was
 	// written for the same flags and some endpoints is valid.

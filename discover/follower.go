@@ -7,9 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -26,6 +26,8 @@ type Follower struct {
 	own    atomic.Pointer[ownMember] // nil unless this machine has run a member
 	source atomic.Value              // see Source
 	file   clusterFileWriter
+
+	probationEnd atomic.Pointer[time.Time] // see probation; nil if there is none
 
 	mu       sync.Mutex // held by Refresh and Accept
 	pin      member.ClusterID
@@ -94,9 +96,12 @@ func NewFollower(config Config) *Follower {
 func (f *Follower) Refresh(ctx context.Context) (member.List, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := f.newSearch()
-	if err := f.search(ctx, s); err != nil {
-		return f.Last(), err
+	s := f.searchOtherSources(ctx)
+	if s == nil {
+		s = f.newSearch()
+		if err := f.search(ctx, s); err != nil {
+			return f.Last(), err
+		}
 	}
 	targets := s.suspectTargets(f.named)
 	if s.isFirst() || s.differs != nil {
@@ -176,12 +181,18 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 	if err := s.resolve(ctx); err != nil {
 		return err
 	}
-	f.source.Store(usedSource(s.sources))
-	f.named = s.namedURLs()
+	f.noteSources(s)
+	f.beginProbation(s)
 	if was := s.file.ClusterID; len(last.Members) == 0 && was != 0 && was != s.found.ClusterID {
 		s.log.Warn("following a different cluster from the one in the cluster file", "before", was, "now", s.found.ClusterID)
 	}
 	return nil
+}
+
+// noteSources records where a search has found the cluster.
+func (f *Follower) noteSources(s *search) {
+	f.source.Store(usedSource(s.sources))
+	f.named = s.namedURLs()
 }
 
 // urls returns the URLs to ask in a round, and those to ask if none of them answers. Each round
@@ -241,6 +252,9 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 			"hint", "see etcdops help split; to change the half, stop etcd in this one, and run: etcdops proxy accept-cluster "+m.ClusterID.String())
 	}
 	f.last.Store(&goodList{m, s.found.access, s.given, s.found.Members == 0})
+	if f.isOnProbation() {
+		return m
+	}
 	file := clusterFile{PeerURLs: m.PeerURLs, Endpoints: s.given, ClusterID: m.ClusterID, Flags: s.config.canonicalFlags(), Written: m.At, ServerName: s.found.ServerName}
 	for _, half := range m.Others {
 		file.Others = append(file.Others, member.Half{Members: half.Members, AskedAt: half.AskedAt})
@@ -270,6 +284,7 @@ func (f *Follower) Accept(ctx context.Context, clusterID member.ClusterID) error
 		}
 		s.compareLists(ctx, s.allTargets(f.named))
 		f.differed = 0
+		f.probationEnd.Store(nil)
 		f.keep(ctx, s)
 	}
 	return err
@@ -360,23 +375,11 @@ func resumable(conf *tls.Config) *tls.Config {
 
 // StopWriting stops writing the cluster file until ResumeWriting is called. When it returns, no
 // write is in progress, so a promotion can rename the folder.
-func (f *Follower) StopWriting() { f.file.stop(true) }
+func (f *Follower) StopWriting() {
+	f.probationEnd.Store(nil) // a member stays in its cluster
+	f.file.stop(true)
+}
 
 // ResumeWriting undoes the effect of StopWriting and Config.ClusterFile: the next Refresh writes
 // the cluster file again.
 func (f *Follower) ResumeWriting() { f.file.stop(false) }
-
-func names(members []member.Member) string {
-	var list []string
-	for _, m := range byID(members) {
-		switch {
-		case !m.Started():
-			list = append(list, m.ID.String()+" (unstarted)")
-		case m.IsLearner:
-			list = append(list, m.Name+" (learner)")
-		default:
-			list = append(list, m.Name)
-		}
-	}
-	return strings.Join(list, ", ")
-}

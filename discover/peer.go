@@ -310,3 +310,18 @@ func sameMembers(a, b []member.Member) bool {
 func byID(members []member.Member) []member.Member {
 	return slices.SortedFunc(slices.Values(members), func(a, b member.Member) int { return cmp.Compare(a.ID, b.ID) })
 }
+
+func names(members []member.Member) string {
+	var list []string
+	for _, m := range byID(members) {
+		switch {
+		case !m.Started():
+			list = append(list, m.ID.String()+" (unstarted)")
+		case m.IsLearner:
+			list = append(list, m.Name+" (learner)")
+		default:
+			list = append(list, m.Name)
+		}
+	}
+	return strings.Join(list, ", ")
+}

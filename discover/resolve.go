@@ -34,6 +34,16 @@ func (r *Resolution) List() member.List {
 // UsedSource returns the name of the source that has found the cluster, or "".
 func (r *Resolution) UsedSource() string { return usedSource(r.Sources) }
 
+// Errors returns why the peers that were asked have returned no list.
+func (r *Resolution) Errors() (errs []error) {
+	for _, peer := range r.Peers {
+		if peer.err != nil {
+			errs = append(errs, peer.err)
+		}
+	}
+	return errs
+}
+
 func usedSource(sources []Source) string {
 	for _, s := range sources {
 		if s.State == SourceUsed {

@@ -201,7 +201,7 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 		}
 	}
 	if s.isLastResort(source) {
-		s.afterLastResort(source)
+		s.excuseLastResort(source)
 	}
 	if err == nil {
 		source.settle(SourceUsed, s.found.URL+" answered")
@@ -212,22 +212,4 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 		return "--" + source.Name + " failed, and --strict-sources forbids trying other flags"
 	}
 	return ""
-}
-
-func (s *search) isLastResort(source *Source) bool {
-	return source.Name == SourceEndpoints && len(s.config.LastEndpoints) > 0
-}
-
-// afterLastResort warns if Config.LastEndpoints have chosen the cluster. If they belong to another one, that is no
-// sign that ours was replaced.
-func (s *search) afterLastResort(source *Source) {
-	for _, url := range source.URLs {
-		if peer := s.answer(url, source.access); peer.State == PeerRefused {
-			peer.State = PeerFailed
-		}
-	}
-	if s.found != nil && len(s.known) == 0 {
-		s.log.Warn("no other source has found a member, using ETCD_ENDPOINTS", "url", s.found.URL, "cluster_id", s.found.ClusterID,
-			"hint", "if that is another program's cluster, start the right one, and run: etcdops proxy accept-cluster ID")
-	}
 }

@@ -91,6 +91,9 @@ func (a *agent) howFound() string {
 	case discover.SourceDefault:
 		return "at etcd's default peer URLs on this machine"
 	default:
+		if source == discover.SourceEndpoints {
+			return "through " + a.conf.WhereName(source)
+		}
 		return "through --" + source
 	}
 }

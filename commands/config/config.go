@@ -89,7 +89,7 @@ func (v Values) Parse() (*Config, error) {
 		text := o.value
 		if given, isSet := v[o.name]; isSet {
 			text = given.Text
-			if err := c.checkFileValue(&o, given); err != nil {
+			if err := c.checkValue(&o, given); err != nil {
 				return nil, err
 			}
 		}

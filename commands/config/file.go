@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -41,7 +42,7 @@ func parseFile(file Value, content []byte, readErr error, isMember bool) (Values
 		var document yaml.Node
 		switch err := decoder.Decode(&document); {
 		case errors.Is(err, io.EOF):
-			return all, r.firstErr
+			return all, cmp.Or(r.firstErr, r.checkIndentedKeys())
 		case err != nil:
 			return all, r.explainLines(1, mostLines, console.UsageError(keyForm, "%s: %s: %v", file.Where, r.path, err))
 		}
@@ -64,7 +65,7 @@ func yamlText(content []byte) string {
 	return oddIndent.ReplaceAllString(strings.ToValidUTF8(userfile.Text(content), "\ufffd"), "$1")
 }
 
-const nullTag = "!!null"
+const nullTag, mergeTag = "!!null", "!!merge"
 
 // fileReader reads the documents of a config file.
 type fileReader struct {
@@ -85,7 +86,7 @@ func (r *fileReader) addDocument(all Values, isFirst bool, line int) error {
 	for _, name := range slices.Sorted(maps.Keys(r.values)) {
 		given := r.values[name]
 		switch earlier, isSet := all[name]; {
-		case isSet && given.flaw == nil && (given.Text == "" || given.Text == earlier.Text):
+		case isSet && given.flaw == nil && (given.Text == "" || r.isSame(name, given.Text, earlier.Text)):
 		case r.isMember && !isFirst:
 			return console.UsageError("remove the --- above it", "%s is in the document on line %d: %w", given.Where, line, ErrFurtherDocuments)
 		case earlier.Text == "" && earlier.flaw == nil:
@@ -95,6 +96,18 @@ func (r *fileReader) addDocument(all Values, isFirst bool, line int) error {
 		}
 	}
 	return nil
+}
+
+// isSame reports whether two texts mean the same for a setting, such as 1000 and 1s.
+func (r *fileReader) isSame(name, a, b string) bool {
+	o := r.options[name]
+	meaning := func(text string) any {
+		if o.field == nil || o.set(text) != nil {
+			return text
+		}
+		return reflect.ValueOf(o.field).Elem().Interface()
+	}
+	return a == b || reflect.DeepEqual(meaning(a), meaning(b))
 }
 
 // Aliases can repeat a part of a file without end, so the values have a limit of their own.
@@ -151,6 +164,11 @@ func (r *fileReader) read(key string, line int, node *yaml.Node) error {
 			if item, err = r.count(key, item); err != nil {
 				return err
 			}
+			if item.Kind == yaml.MappingNode && isFlag && !isSetting { // it may have a key that was indented by mistake
+				if err := r.readSection(key, item); err != nil {
+					return err
+				}
+			}
 			if item.Tag != nullTag {
 				items = append(items, item)
 			}
@@ -172,11 +190,15 @@ func (r *fileReader) refuse(err error) error {
 func (r *fileReader) readSection(key string, section *yaml.Node) error {
 	prefix := strings.TrimPrefix(key+".", ".")
 	seen := map[string]*yaml.Node{}
-	for pair := range slices.Chunk(section.Content, 2) {
+	pairs := slices.Collect(slices.Chunk(section.Content, 2))
+	if !r.isMember { // YAML lets a section's own keys win, wherever "<<" is; etcd takes the last
+		slices.SortStableFunc(pairs, func(a, b []*yaml.Node) int { return cmp.Compare(mergesFirst(a[0]), mergesFirst(b[0])) })
+	}
+	for _, pair := range pairs {
 		name, value := cmp.Or(pair[0].Alias, pair[0]), pair[1]
 		var err error
 		switch earlier := seen[name.Value]; {
-		case name.Tag == "!!merge":
+		case name.Tag == mergeTag:
 			err = r.merge(key, value)
 		case name.Kind != yaml.ScalarNode && !r.isBelowIgnored(prefix):
 			err = r.refuse(r.explainLines(name.Line, name.Line, console.UsageError(keyForm, "line %d of %s has a nested key", name.Line, r.path)))
@@ -191,6 +213,13 @@ func (r *fileReader) readSection(key string, section *yaml.Node) error {
 		}
 	}
 	return nil
+}
+
+func mergesFirst(key *yaml.Node) int {
+	if key.Tag == mergeTag {
+		return 0
+	}
+	return 1
 }
 
 // merge reads the sections in "<<: *a" or "<<: [*a, *b]". The first section of a list wins.
@@ -226,7 +255,7 @@ func (r *fileReader) store(key string, line int, items []*yaml.Node) error {
 		return nil
 	case r.isMember && !isNested && slices.Contains(slices.Collect(maps.Values(fileKeys)), name) && strings.HasPrefix(name, "discovery-"):
 		return console.UsageError("write discovery-config: {token: TOKEN, client: {endpoints: [http://host:2379]}}", "%s in %s: etcd reads this key only in the section discovery-config", key, r.path)
-	case !isFlag && r.options[below].field != nil && (isFormer || r.isIgnored(section)):
+	case !isFlag && r.options[flagName(below)].field != nil && (isFormer || r.isIgnored(section)):
 		return console.UsageError("remove the spaces before "+below, "%s in %s is indented, so it is a part of %s", below, r.path, section)
 	case !isFlag && isFormer:
 		r.values[key] = Value{Text: cmp.Or(yamlBools[strings.ToLower(text)], text), Where: key + " in " + r.path}
@@ -241,7 +270,7 @@ func (r *fileReader) store(key string, line int, items []*yaml.Node) error {
 	}
 	given := Value{Text: o.flagText(text, isNested), Where: name + " in " + r.path}
 	given.flaw = r.flawOf(o, given.Where, items)
-	if earlier := r.values[name]; earlier.Text != "" && earlier.Text != given.Text && r.keys[name] != key {
+	if earlier := r.values[name]; earlier.Text != "" && !r.isSame(name, earlier.Text, given.Text) && r.keys[name] != key {
 		given.replaces = r.keys[name] + " in " + r.path
 	}
 	r.values[name], r.keys[name] = given, key

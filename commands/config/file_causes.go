@@ -32,6 +32,7 @@ var (
 	noBreakSpace = cause{regexp.MustCompile(`^[^#]*\x{a0}`), "has a no-break space", `sed 's/\xc2\xa0/ /g'`, ""}
 	invisible    = cause{regexp.MustCompile(`^[^#]*[\x00-\x08\x0b-\x1f\x7f-\x9f\p{Cf}\x{2000}-\x{200a}\x{202f}\x{3000}]`), "has an invisible character", "", "type that line again"}
 	unrendered   = cause{regexp.MustCompile(`^[^#]*(` + template.String() + `)`), "has a template that wasn't rendered", "", renderHint}
+	noSpace      = cause{regexp.MustCompile(`^ *([a-z][a-z-]*):([^\s/\d]|/[^/])`), "has no space after the colon", `sed -E 's/^( *[^ :#]+):([^ /]|\/[^/])/\1: \2/'`, ""}
 	notUTF8      = cause{regexp.MustCompile(`^[^#]*\x{fffd}`), "isn't in UTF-8", "iconv -f WINDOWS-1252 -t UTF-8", ""}
 )
 
@@ -42,11 +43,11 @@ var lineCauses = []cause{
 	invisible,
 	{
 		regexp.MustCompile(`^(export )?ETCD_\w+ *[=:]`), "sets an environment variable; a key is its flag's name, such as data-dir",
-		`sed -E '/#.*ETCD_/b; s/^\W*(export )?ETCD_(\w+) *[=:] */\L\2: /; :a; s/^([a-z0-9-]+)_/\1-/; ta'`, "",
+		`sed -E 's/^;/#/; /#.*ETCD_/b; s/^\W*(export )?ETCD_(\w+) *[=:] */\L\2: /; :a; s/^([a-z0-9-]+)_/\1-/; ta'`, "",
 	},
 	{regexp.MustCompile(`^--?[a-z]`), "has a flag; a key has no leading dashes", "", keyForm},
 	{regexp.MustCompile(`^[a-z][\w-]* *=`), `has "=" instead of ": "`, `sed -E 's/^([^ :=#]+) *= */\1: /'`, ""},
-	{regexp.MustCompile(`^ *[a-z][a-z-]*:([^\s/\d]|/[^/])`), "has no space after the colon", `sed -E 's/^( *[^ :#]+):([^ /]|\/[^/])/\1: \2/'`, ""},
+	noSpace,
 	unrendered,
 }
 
@@ -84,6 +85,18 @@ func (r *fileReader) explainLines(first, last int, other error) error {
 		}
 	}
 	return other
+}
+
+// checkIndentedKeys returns an error for an indented line such as proxy:readonly, which YAML adds to the value above it.
+func (r *fileReader) checkIndentedKeys() error {
+	number := 0
+	for line := range strings.Lines(r.text) {
+		number++
+		if key, _, _ := strings.Cut(strings.TrimLeft(line, " "), ":"); r.options[key].field != nil && line[0] == ' ' && noSpace.pattern.MatchString(line) {
+			return r.failure(noSpace, fmt.Sprintf("line %d of %s", number, r.path))
+		}
+	}
+	return nil
 }
 
 // These limit the search for a cause, so that it is quick in a file that is no config file at all.
@@ -128,11 +141,14 @@ func isTemplate(node *yaml.Node) bool {
 	return node.Kind == yaml.MappingNode && len(node.Content) > 0 && node.Content[0].Kind == yaml.MappingNode
 }
 
-// checkFileValue returns the flaw of a value. But a path that exists is meant as it is written, and so is the name of a
+// checkValue returns the flaw of a value. But a path that exists is meant as it is written, and so is the name of a
 // proxy that has already run: it has its data there.
-func (c *Config) checkFileValue(o *option, given Value) error {
+func (c *Config) checkValue(o *option, given Value) error {
 	if given.replaces != "" {
 		c.Notes.Add(given.replaces, "a later key has another value for "+o.name, "remove one of them")
+	}
+	if isPath(o.name) && isFileContent(given.Text) {
+		return console.UsageError("save it in a file, and use that file's path", "%s isn't a path, but the content of a file", given.Where)
 	}
 	if given.flaw == nil || isPath(o.name) && exists(given.Text) || o.name == "name" && hasState(c.values.DataDir()) {
 		return nil

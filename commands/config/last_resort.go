@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"log/slog"
 	"maps"
+	"os"
 	"slices"
 
 	"etcdops/commands/console"
@@ -16,8 +17,8 @@ import (
 )
 
 // lastResort holds ETCD_ENDPOINTS, ETCD_CACERT, ETCD_CERT and ETCD_KEY, if another setting says where the cluster
-// is. They may be meant for the proxy, or for another program. So they only add to what the other settings allow, and
-// are never an error.
+// is. They may be meant for the proxy, or for another program. So they come after all other settings, and are never
+// an error.
 type lastResort struct {
 	endpoints     []string
 	ca, cert, key string
@@ -61,6 +62,11 @@ func (c *Config) readLastResort() error {
 			*field = ""
 		}
 	}
+	for _, field := range []*string{&l.ca, &l.cert, &l.key} {
+		if isFileContent(*field) {
+			ignore(field, "it isn't a path, but the content of a file")
+		}
+	}
 	if c.CACertFile != "" {
 		ignore(&l.ca, c.Where(&c.CACertFile)+" is set")
 	}
@@ -91,6 +97,13 @@ func (c *Config) readLastResort() error {
 	return nil
 }
 
+// OnlyEndpointsVariable reports whether nothing but ETCD_ENDPOINTS says where the cluster is.
+func (c *Config) OnlyEndpointsVariable() bool {
+	others := c.Sources
+	others.Endpoints = nil
+	return !others.NamesCluster() && c.values["endpoints"].Where == etcd.Variable("endpoints")
+}
+
 // lastResortTLS is what the files of a lastResort contained when they could last be loaded.
 type lastResortTLS struct {
 	cas  []*x509.Certificate
@@ -101,12 +114,18 @@ type lastResortTLS struct {
 // that CA, and a member gets that certificate if it accepts no other.
 func (l *lastResortTLS) addTo(ctx context.Context, conf *tls.Config, c *Config, logger *slog.Logger) {
 	f := c.lastResort.files()
-	cas, caErr := c.readCAs(ctx, f.ca, logger)
+	caErr, pairErr := c.checkStored(f.ca), cmp.Or(c.checkStored(f.cert), c.checkStored(f.key))
 	if caErr == nil {
-		l.cas = cas
+		var cas []*x509.Certificate
+		if cas, caErr = c.readCAs(ctx, f.ca, logger); caErr == nil {
+			l.cas = cas
+		}
 	}
-	pair, pairErr := c.loadPair(ctx, f, x509.ExtKeyUsageClientAuth, logger)
-	l.pair = cmp.Or(pair, l.pair)
+	if pairErr == nil {
+		var pair *tls.Certificate
+		pair, pairErr = c.loadPair(ctx, f, x509.ExtKeyUsageClientAuth, logger)
+		l.pair = cmp.Or(pair, l.pair)
+	}
 	for _, err := range []error{caErr, pairErr} {
 		if err != nil {
 			logger.Warn("a file isn't loaded; it may be meant for another program", "error", err, "hint", console.Hint(err))
@@ -122,6 +141,15 @@ func (l *lastResortTLS) addTo(ctx context.Context, conf *tls.Config, c *Config, 
 	if l.pair != nil && !slices.ContainsFunc(conf.Certificates, func(own tls.Certificate) bool { return own.Leaf.Equal(l.pair.Leaf) }) {
 		conf.Certificates = append(conf.Certificates, *l.pair)
 	}
+}
+
+// checkStored returns an error unless a variable is empty or names a regular file. The error doesn't have the value,
+// which may be another program's secret.
+func (c *Config) checkStored(file *string) error {
+	if info, err := os.Stat(*file); *file != "" && (err != nil || !info.Mode().IsRegular()) {
+		return c.Bad(file, "check its path and the permissions", "this user finds no regular file there")
+	}
+	return nil
 }
 
 // likelyMemberFiles returns the files to name in messages about connections to members.

@@ -21,6 +21,7 @@ func TestLastResortSettings(t *testing.T) {
 		"with --endpoints":          {settings{args: cluster + "--endpoints b:1", environ: all}, "[https://b:1] cack; {[]   }; []"},
 		"with the key endpoints":    {settings{args: cluster, environ: all, file: "endpoints: b:1"}, "[https://a:1] cack; {[]   }; []"},
 		"the file has its own":      {settings{environ: all, file: "discovery-srv: a.test\ncert: x\nkey: y\ncacert: z"}, "[] zxy; {[https://a:1]   }; [ETCD_CACERT ETCD_CERT, ETCD_KEY]"},
+		"a key instead of its path": {settings{args: cluster, environ: map[string]string{"ETCD_KEY": "-----BEGIN PRIVATE KEY-----", "ETCD_CERT": "c"}}, "[] ; {[]   }; [ETCD_KEY ETCD_CERT]"},
 		"half a pair":               {settings{args: cluster, environ: map[string]string{"ETCD_KEY": "k"}}, "[] ; {[]   }; [ETCD_KEY]"},
 		"the other half is a flag":  {settings{args: cluster + "--cert x", environ: map[string]string{"ETCD_KEY": "k"}}, "[] xk; {[]   }; []"},
 		"endpoints in another form": {settings{args: cluster, environ: map[string]string{"ETCD_ENDPOINTS": "a:1,b"}}, "[] ; {[]   }; [ETCD_ENDPOINTS]"},

@@ -2,7 +2,6 @@ package config
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"unicode"
 
@@ -36,7 +35,19 @@ func SplitURLs(text string) (list []string) {
 		}
 		list = append(list, part[start:])
 	}
-	return trimmed(list, func(item string) string { return unquote(strings.TrimFunc(item, isSeparator)) })
+	return trimmed(list, trimURL)
+}
+
+// trimURL returns an item without separators and quotes, or "" if it is a comment.
+func trimURL(item string) string {
+	item = unquote(strings.TrimFunc(item, isSeparator))
+	switch name, url, _ := strings.Cut(item, "="); {
+	case strings.HasPrefix(item, "#"):
+		return ""
+	case unquote(url) != strings.TrimSpace(url):
+		return name + "=" + unquote(url)
+	}
+	return item
 }
 
 // separators are what people put between items, apart from commas and white space.
@@ -58,12 +69,14 @@ func withoutBrackets(text string) string {
 	return text
 }
 
-// trimmed returns the items that aren't empty after trim.
-func trimmed(list []string, trim func(string) string) []string {
-	for i, item := range list {
-		list[i] = trim(item)
+// trimmed returns the items that aren't empty after trim, or nil.
+func trimmed(list []string, trim func(string) string) (kept []string) {
+	for _, item := range list {
+		if item = trim(item); item != "" {
+			kept = append(kept, item)
+		}
 	}
-	return slices.DeleteFunc(list, func(item string) bool { return item == "" })
+	return kept
 }
 
 // split splits the text of an option that is a list.

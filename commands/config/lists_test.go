@@ -27,6 +27,14 @@ func TestSplitURLs(t *testing.T) {
 	}
 }
 
+func TestCommentsAndQuotesInLists(t *testing.T) {
+	for _, text := range []string{"# old=http://b:1, m=http://a:1", "m=http://a:1 # old=http://b:1", `m="http://a:1"`, "#old=http://b:1\nm='http://a:1' # the new one"} {
+		if got := SplitURLs(text); !slices.Equal(got, []string{"m=http://a:1"}) {
+			t.Errorf("%q: got %q", text, got)
+		}
+	}
+}
+
 func TestEachListIsSplit(t *testing.T) {
 	const urls = "http://a:1/ http://b:1/"
 	conf, _, err := settings{environ: map[string]string{

@@ -15,6 +15,11 @@ func isPath(name string) bool {
 	return slices.Contains([]string{"file", "dir", "cert", "key", "cacert"}, last)
 }
 
+// isFileContent reports whether a text is PEM, as it is or in base64. It may be a private key, so don't print it.
+func isFileContent(text string) bool {
+	return strings.Contains(text, "-----BEGIN ") || strings.Contains(text, "LS0tLS1CRUdJTi")
+}
+
 // resolvePaths makes the relative paths in the values of a config file start in that file's folder. A path
 // that exists only in the current folder stays as it is, because scripts rely on that.
 func (v Values) resolvePaths(file string) {

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"etcdops/commands/console"
@@ -44,7 +45,7 @@ func (c *Config) checkSources() error {
 			if bad, ok := errors.AsType[*discover.BadSourceError](check.parse(value)); ok && value != "" {
 				return c.Bad(check.field, bad.Hint, "%s", bad.Problem)
 			}
-			if check.field != &d.InitialCluster && hasSeveralURLs(value) { // a peer URL can't have a path
+			if slices.ContainsFunc(splitAtCommas(value), hasSeveralURLs) || check.field != &d.InitialCluster && hasSeveralURLs(value) {
 				return c.Bad(check.field, "put commas between the URLs of a list; --discovery and --discovery-proxy take only one", "one URL contains another")
 			}
 		}

@@ -30,6 +30,8 @@ func (c *Config) readPEM(ctx context.Context, file *string, kind userfile.Kind, 
 	switch {
 	case err != nil:
 		return nil, c.unusable(file, err)
+	case blocks.Skipped > 0 && kind == userfile.RevocationList: // revoked clients would be accepted
+		return nil, c.unusable(file, fmt.Errorf("a part of %s is damaged, or in another format than the rest", *file))
 	case blocks.Skipped > 0:
 		c.warnSkipped(file, blocks.Skipped, logger)
 	}
@@ -136,11 +138,16 @@ func (c *Config) readCAs(ctx context.Context, file *string, logger *slog.Logger)
 	return certs, nil
 }
 
-// revoked maps the serial number of each revoked certificate to the issuers that have revoked it. "" stands for all.
-type revoked map[string][]string
+// revoked contains the revocation lists of a file.
+type revoked []revocationList
 
-// loadRevoked loads --client-crl-file. If it has only one list, the issuer doesn't matter, as in etcd.
-func (c *Config) loadRevoked(ctx context.Context, logger *slog.Logger) (revoked, error) {
+type revocationList struct {
+	issuer  string
+	serials map[string]bool
+}
+
+// loadRevoked loads --client-crl-file.
+func (c *Config) loadRevoked(ctx context.Context, logger *slog.Logger) (all revoked, _ error) {
 	file := &c.ClientCRLFile
 	if *file == "" {
 		return nil, nil
@@ -149,28 +156,28 @@ func (c *Config) loadRevoked(ctx context.Context, logger *slog.Logger) (revoked,
 	if err != nil {
 		return nil, err
 	}
-	all := revoked{}
 	for _, der := range parts {
 		list, err := x509.ParseRevocationList(der)
 		if err != nil {
 			return nil, c.unusable(file, fmt.Errorf("%s: %s", *file, plainError(err)))
 		}
-		issuer := ""
-		if len(parts) > 1 {
-			issuer = list.Issuer.String()
-		}
+		serials := map[string]bool{}
 		for _, entry := range list.RevokedCertificateEntries {
-			serial := entry.SerialNumber.String()
-			all[serial] = append(all[serial], issuer)
+			serials[entry.SerialNumber.String()] = true
 		}
+		all = append(all, revocationList{list.Issuer.String(), serials})
 	}
 	return all, nil
 }
 
-func (r revoked) contains(cert *x509.Certificate) bool {
-	for _, issuer := range r[cert.SerialNumber.String()] {
-		if issuer == "" || issuer == cert.Issuer.String() {
-			return true
+// contains reports whether a client's certificate is revoked, or one of the CAs that follow it in the chain. If there is
+// only one list, the issuer of the client's certificate doesn't matter, as in etcd.
+func (r revoked) contains(chain []*x509.Certificate) bool {
+	for i, cert := range chain {
+		for _, list := range r {
+			if list.serials[cert.SerialNumber.String()] && (i == 0 && len(r) == 1 || list.issuer == cert.Issuer.String()) {
+				return true
+			}
 		}
 	}
 	return false

@@ -31,10 +31,22 @@ func TestEachRevocationListCounts(t *testing.T) {
 		f.write("crl", content)
 		all, err := f.configOf("--client-crl-file @crl").loadRevoked(t.Context(), quiet)
 		isRevoked := func(issuer string, serial int64) bool {
-			return all.contains(&x509.Certificate{Issuer: pkix.Name{CommonName: issuer}, SerialNumber: big.NewInt(serial)})
+			cert, client := &x509.Certificate{Issuer: pkix.Name{CommonName: issuer}, SerialNumber: big.NewInt(serial)}, &x509.Certificate{SerialNumber: big.NewInt(9)}
+			asClient, asCA := all.contains([]*x509.Certificate{cert}), all.contains([]*x509.Certificate{client, cert})
+			if asClient != asCA {
+				t.Errorf("%s: the client is refused: %v; a client of that CA: %v", form, asClient, asCA)
+			}
+			return asClient
 		}
 		if err != nil || !isRevoked("a", 0) || !isRevoked("b", 1) || isRevoked("a", 1) {
 			t.Errorf("%s: got %v, %v", form, all, err)
+		}
+	}
+	first := encodePEM(userfile.RevocationList, lists[:1])
+	for _, mixed := range [][]byte{slices.Concat(first, lists[1]), slices.Concat(lists[1], []byte("\n"), first), slices.Concat(lists[1], first), slices.Concat(first, first[:60])} {
+		f.write("crl", mixed)
+		if all, err := f.configOf("--client-crl-file @crl").loadRevoked(t.Context(), quiet); err == nil {
+			t.Errorf("%q: got %v, want an error", mixed, all)
 		}
 	}
 }

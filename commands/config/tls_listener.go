@@ -108,7 +108,7 @@ func (c *Config) clientCheck(ctx context.Context, needsCert bool, logger *slog.L
 			return errors.New("a client certificate is required")
 		}
 		leaf := state.PeerCertificates[0]
-		if revoked.contains(leaf) {
+		if revoked.contains(slices.Concat(state.PeerCertificates, slices.Concat(state.VerifiedChains...))) {
 			return proxy.ErrRevoked
 		}
 		isAllowed := func(name string) bool { return leaf.VerifyHostname(name) == nil }

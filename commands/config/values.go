@@ -147,6 +147,16 @@ func variables(getenv func(string) string) Values {
 	return values
 }
 
+// QuotedVariables returns the names of the variables that etcd reads differently, because it keeps what unquote removes.
+func QuotedVariables(getenv func(string) string) (names []string) {
+	for _, name := range settingNames() {
+		if text := getenv(etcd.Variable(name)); unquote(text) != text {
+			names = append(names, etcd.Variable(name))
+		}
+	}
+	return names
+}
+
 // unquote removes spaces and quotes around a variable's value. Files written for systemd may have
 // quotes, and docker --env-file doesn't remove them.
 func unquote(text string) string {

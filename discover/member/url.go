@@ -21,6 +21,8 @@ func ParseURL(raw string) (*url.URL, error) {
 	switch {
 	case errors.As(err, &invalid) && !strings.Contains(err.Error(), "first path segment"):
 		return nil, fmt.Errorf("the URL is not valid: %w", invalid.Err)
+	case err != nil && strings.Contains(raw, "://"):
+		return nil, errors.New("the URL has a quote or other text before its scheme")
 	case err != nil, !strings.Contains(raw, "://"):
 		return nil, errors.New("the URL has no scheme: http:// or https:// is missing")
 	case u.Scheme == "unix", u.Scheme == "unixs":

@@ -51,8 +51,14 @@ func PEM(path string, content []byte, kind Kind) (Blocks, error) {
 		}
 	}
 	found.Skipped -= len(found.DER)
+	isBinary := strings.ContainsAny(text, "\x00\x01\x02\x03") // DER has some of these, and so has UTF-16 after UTF-8
 	if kind == RevocationList && len(blocks) == 0 {
-		found.DER = splitDER(content)
+		var rest []byte
+		found.DER, rest = splitDER(content)
+		isBinary = len(bytes.Trim(rest, "\x00\r\n ")) > 0
+	}
+	if isBinary {
+		found.Skipped++
 	}
 	if len(found.DER) > 0 {
 		return found, nil
@@ -72,8 +78,10 @@ func plainPEM(content []byte) string {
 	var plain strings.Builder
 	text := strings.ReplaceAll(Text(content), byteOrderMark, "")
 	for line := range strings.Lines(strings.ReplaceAll(text, "-----"+pemBegin, "-----\n"+pemBegin)) {
-		plain.WriteString(strings.TrimSpace(line))
-		plain.WriteByte('\n')
+		if line = strings.TrimSpace(line); line != "" {
+			plain.WriteString(line)
+			plain.WriteByte('\n')
+		}
 	}
 	return plain.String()
 }
@@ -88,17 +96,17 @@ func decode(text []byte) (blocks []*pem.Block) {
 // mostParts ends the search in a file that only happens to look like DER.
 const mostParts = 10_000
 
-// splitDER returns the ASN.1 sequences with which a content begins.
-func splitDER(content []byte) (parts [][]byte) {
+// splitDER returns the ASN.1 sequences with which a content begins, and what follows them.
+func splitDER(content []byte) (parts [][]byte, _ []byte) {
 	for len(parts) < mostParts {
 		var value asn1.RawValue
 		rest, err := asn1.Unmarshal(content, &value)
 		if err != nil || value.Tag != asn1.TagSequence || !value.IsCompound || value.Class != asn1.ClassUniversal {
-			return parts
+			return parts, content
 		}
 		parts, content = append(parts, value.FullBytes), rest
 	}
-	return nil
+	return nil, content
 }
 
 func isEncrypted(block *pem.Block) bool {
@@ -132,7 +140,7 @@ func explain(text string, content []byte, blocks []*pem.Block, kind Kind) (probl
 	case strings.HasPrefix(first, pemBegin) && strings.Contains(first, "-----END "):
 		return "has lost its line breaks", convert + `sed -E 's/(-----[A-Z0-9 ]+-----) */\n\1\n/g' FILE > NEW`
 	}
-	if parts := splitDER(content); len(parts) > 0 {
+	if parts, _ := splitDER(content); len(parts) > 0 {
 		problem, command := explainDER(parts[0], kind)
 		return problem, convert + command
 	}
