@@ -7,7 +7,7 @@ import (
 
 // probation is how long the other sources can still replace a cluster that only Config.LastEndpoints have found. Until
 // then it isn't saved: it may belong to another program, and ours may just be starting later than this machine.
-var probation = 10 * time.Minute
+const probation = 10 * time.Minute
 
 func (s *search) isLastResort(source *Source) bool {
 	return source.Name == SourceEndpoints && len(s.config.LastEndpoints) > 0
