@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// timeout limits a row. It is much longer than the requests take, even on a busy machine.
+// timeout limits how long a row may receive nothing. A snapshot may take longer than that on a busy machine.
 const timeout = time.Minute
 
 type endpoint struct {
@@ -63,8 +63,10 @@ func (e *endpoint) send(ctx context.Context, requests row) (answers []answer, er
 			err = fmt.Errorf("%s to %s, after %d responses: %w", requests[0], e.address, len(answers), err)
 		}
 	}()
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	silence := time.AfterFunc(timeout, cancel)
+	defer silence.Stop()
 	exchanges := make([]*exchange, len(requests))
 	for i, r := range requests {
 		if exchanges[i], err = e.prepare(ctx, *r); err != nil {
@@ -86,7 +88,7 @@ func (e *endpoint) send(ctx context.Context, requests row) (answers []answer, er
 			}
 		}
 		for _, x := range exchanges[:n] {
-			if err := e.read(ctx, c, x); err != nil {
+			if err := e.read(ctx, c, x, silence); err != nil {
 				return answers, err
 			}
 			answers = append(answers, x.answer)
@@ -97,7 +99,7 @@ func (e *endpoint) send(ctx context.Context, requests row) (answers []answer, er
 }
 
 // read reads until the response is complete or the client has everything that it wants.
-func (e *endpoint) read(ctx context.Context, c conn, x *exchange) error {
+func (e *endpoint) read(ctx context.Context, c conn, x *exchange, silence *time.Timer) error {
 	const slowly = 256 << 10 // bytes that a slow client reads at a time
 	part, complete := x.wanted(x.received)
 	meanwhile := x.details["meanwhile"]
@@ -105,6 +107,9 @@ func (e *endpoint) read(ctx context.Context, c conn, x *exchange) error {
 		before := len(x.received)
 		if err := c.read(x); err != nil {
 			return err
+		}
+		if len(x.received) > before {
+			silence.Reset(timeout)
 		}
 		if x.has("slow") && before/slowly != len(x.received)/slowly {
 			if err := e.pause(ctx); err != nil {
