@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/flags"
@@ -110,8 +111,8 @@ func (o *option) set(text string) error {
 	if len(o.values) > 0 && !slices.Contains(o.values, text) && !slices.Contains(o.also, text) {
 		return errors.New("not an allowed value")
 	}
-	if o.kind == kindList && len(o.split(text)) > mostValues {
-		return fmt.Errorf("the list is too large: the limit is %d items", mostValues)
+	if o.kind == kindList && len(splitNames(text)) > mostValues {
+		return fmt.Errorf("the list is too large: the limit is %s items", humanize.Comma(mostValues))
 	}
 	var err error
 	switch field := o.field.(type) {
