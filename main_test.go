@@ -5,6 +5,7 @@ import (
 	"flag"
 	"net"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -40,7 +41,7 @@ func TestMain(m *testing.M) {
 	wal.SegmentSizeBytes = 1 << 20
 	scripttest.Main(m, map[string]func(args []string) error{
 		"etcdops": etcdops,
-		"etcd":    etcd,
+		"etcd":    oneThread(etcd),
 		"etcdctl": etcdctl,
 		"etcdutl": etcdutlSnapshot,
 
@@ -49,7 +50,7 @@ func TestMain(m *testing.M) {
 		"grpc":     clients.GRPC,
 		"fill":     clients.Fill,
 		"steady":   clients.Steady,
-		"load":     load.Main,
+		"load":     oneThread(load.Main),
 		"hostile":  hostile.Main,
 		"compare":  requests.CompareMain,
 		"readonly": requests.ReadonlyMain,
@@ -57,6 +58,15 @@ func TestMain(m *testing.M) {
 		"dns":      peers.DNS,
 		"notified": peers.Notified,
 	})
+}
+
+// oneThread runs a program's goroutines on one thread. That saves a third of the CPU time, which
+// threads otherwise spend on waking each other.
+func oneThread(program func(args []string) error) func(args []string) error {
+	return func(args []string) error {
+		runtime.GOMAXPROCS(1)
+		return program(args)
+	}
 }
 
 // TestScripts runs the scripts; see commands/scripttest for their commands.
