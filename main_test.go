@@ -48,6 +48,7 @@ func TestMain(m *testing.M) {
 		"certs":    certs.Main,
 		"http":     clients.HTTP,
 		"grpc":     clients.GRPC,
+		"proof":    clients.Proof,
 		"fill":     clients.Fill,
 		"steady":   clients.Steady,
 		"load":     oneThread(load.Main),

@@ -15,8 +15,8 @@ const (
 	// HTTP/1.1 response, such as a watch, may use up all the time that etcd takes to stop.
 	leaveTries = 3
 	// drainGrace is how long the clients of a stopping etcd may take to complete their requests and move
-	// to the proxy, before the leader changes.
-	drainGrace = time.Second
+	// to the proxy, before the leader changes. The proxies of other machines hold their writes for only half a second.
+	drainGrace = 100 * time.Millisecond
 	// removedGrace is how long a removed member may take to stop. Watches get no events there, so they should
 	// end soon.
 	removedGrace = time.Second

@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"errors"
 	"time"
 )
 
@@ -64,9 +63,6 @@ func (s *Server) abortRequests() (failed int) {
 	s.conns.wait(grace)
 	return all - streams
 }
-
-// errPaused makes the relays hold requests. Clients never see it.
-var errPaused = errors.New("etcdops: requests are held for a moment")
 
 // Pause holds new requests until resume is called, for example while the leader changes. It returns when
 // the members have answered the others, except watches, or after pauseLimit.

@@ -138,7 +138,7 @@ type relayOwner struct{ s *Server }
 // Unavailable implements director.Owner.
 func (o relayOwner) Unavailable() error {
 	if o.s.director.Paused() {
-		return errPaused
+		return director.ErrPaused
 	}
 	return o.s.unavailable()
 }

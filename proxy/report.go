@@ -173,6 +173,7 @@ func (s *Server) stats() admin.Stats {
 	}
 	outcomes := &s.counters.Outcomes
 	st.Failures = &admin.Failures{Errors: outcomes.Errors.Load(), Timeouts: outcomes.Timeouts.Load(), Lost: st.Failed, Last: outcomes.Last.Load()}
+	st.Held = heldWrites(&s.director.HeldWrites)
 	open := s.h2.Open()
 	for _, kind := range h2.Kinds {
 		st.Open = append(st.Open, admin.Count{Reason: kind, Count: open[kind]})
@@ -185,6 +186,15 @@ func (s *Server) stats() admin.Stats {
 	}
 	s.addMembers(&st)
 	return st
+}
+
+func heldWrites(counted *stats.HeldWrites) *admin.HeldWrites {
+	sent, notSent, waited, last := counted.Totals()
+	held := &admin.HeldWrites{Sent: sent, NotSent: notSent, Seconds: waited.Seconds()}
+	if last.Writes > 0 {
+		held.Last = &admin.HoldEvent{At: last.At, Cause: string(last.Cause), Member: last.Member, Writes: last.Writes, Longest: last.Longest.Seconds()}
+	}
+	return held
 }
 
 func (s *Server) addMembers(st *admin.Stats) {

@@ -68,6 +68,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		return page // there are no counters
 	}
 	page.Note("", failures(stats.Failures))
+	page.Note("", heldWrites(stats.Held, stats.Failures))
 	requests, connections, bytes := map[string]int64{}, map[string]int64{}, map[string]admin.ByteCount{}
 	results := console.Table{Wide: []string{"API", "METHOD", "RESULT", "MEMBER", "REQUESTS"}}
 	for _, q := range stats.Requests {

@@ -40,7 +40,11 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	failures := cmp.Or(stats.Failures, &Failures{})
 	counter.addAll("client_failures_total", "Requests that failed for their clients, by kind.", "kind",
 		[]Count{{"error", failures.Errors}, {"timeout", failures.Timeouts}, {"lost", failures.Lost}})
-	counter.addAll("retries_total", "Requests that were retried on another member, by cause.", "cause", stats.Retries)
+	counter.addAll("retries_total", "Requests that were sent again, by cause.", "cause", stats.Retries)
+	held := cmp.Or(stats.Held, &HeldWrites{})
+	counter.addAll("held_writes_total", "Writes that have waited in the proxy for a leader, by whether they were then sent.", "result",
+		[]Count{{"sent", held.Sent}, {"not_sent", held.NotSent}})
+	counter.add("held_writes_seconds_total", "Sum of the times that writes have waited in the proxy for a leader.", held.Seconds)
 	counter.addAll("refusals_total", "Requests and connections that the proxy refused, by reason.", "reason", stats.Refusals)
 	gauge.addAll("open_requests", "Open requests, by kind.", "kind", stats.Open)
 	for _, l := range stats.MemberLatency {

@@ -52,7 +52,8 @@ type Stats struct {
 	Failed   int64          `json:"failed"` // requests without a complete response from a member
 	Retries  []Count        `json:"retries"`
 	Refusals []Count        `json:"refusals"`
-	Failures *Failures      `json:"failures,omitempty"` // nil if the agent is older than this field
+	Failures *Failures      `json:"failures,omitempty"`    // nil if the agent is older than this field
+	Held     *HeldWrites    `json:"held_writes,omitempty"` // likewise
 
 	Open              []Count           `json:"open_requests"`      // now, by kind
 	Connections       []Count           `json:"client_connections"` // now, by protocol; "none" before any data
@@ -115,6 +116,23 @@ type Failures struct {
 	Timeouts int64      `json:"timeouts"` // the member or the client stopped waiting
 	Lost     int64      `json:"lost"`     // the proxy has no complete response from a member; the same as Stats.Failed
 	Last     *time.Time `json:"last,omitempty"`
+}
+
+// HeldWrites counts the writes that have waited in the proxy for a leader.
+type HeldWrites struct {
+	Sent    int64      `json:"sent"`     // to a member, after their wait
+	NotSent int64      `json:"not_sent"` // their time ran out, or their client left
+	Seconds float64    `json:"seconds"`  // the sum of their waits
+	Last    *HoldEvent `json:"last,omitempty"`
+}
+
+// HoldEvent describes the writes that have waited because of one event.
+type HoldEvent struct {
+	At      time.Time `json:"at"`
+	Cause   string    `json:"cause"` // a stats.HoldCause
+	Member  string    `json:"member"`
+	Writes  int64     `json:"writes"`
+	Longest float64   `json:"longest_seconds"`
 }
 
 // Count is a count by reason, kind or result.

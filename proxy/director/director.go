@@ -33,6 +33,11 @@ type Relay interface {
 	EndpointDown(*Endpoint)
 	// EndpointLeft is called when the endpoint has been removed from the member list.
 	EndpointLeft(*Endpoint)
+	// EndpointStopping is called when the member has begun to stop, and waits for its clients. The relay must end the
+	// streams there that clients resume, and send no more requests on its connections.
+	EndpointStopping(*Endpoint)
+	// OpenWrites returns the number of writes that members have, and haven't answered.
+	OpenWrites() int
 	// Doubt is called when connections that have been silent since that time may be lost.
 	Doubt(since time.Time)
 }
@@ -63,7 +68,12 @@ type Director struct {
 	shuffle atomic.Uint64 // counts updates; after each one, idle sessions choose again
 
 	pause atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
-	held  atomic.Int64                  // requests in Hold
+	held  atomic.Int64                  // requests in Hold and in Write.Hold
+
+	holds    atomic.Pointer[[]*hold] // why writes wait; nil if they don't
+	changing sync.Mutex              // held to change holds
+	// HeldWrites counts the writes that have waited for a leader.
+	HeldWrites stats.HeldWrites
 
 	defrag atomic.Pointer[Defrag] // nil if there is none
 	tokens tokenUses

@@ -30,8 +30,14 @@ func (d *Director) Evidence() member.ClusterSightings {
 
 // Record records the outcome of a request that began at that time, and that this endpoint has answered.
 func (o *RelayOptions) Record(e *Endpoint, outcome stats.Outcome, began time.Time) {
-	if o.Outcomes.Add(outcome, began); outcome == stats.Stored {
+	o.Outcomes.Add(outcome, began)
+	if outcome == stats.Stored {
 		e.sawServing(began)
+	}
+	// A removed member gives no notice, and fails all writes until it has exited.
+	if l := e.link.Load(); outcome == stats.Stopped && l != nil && l.ctx.Err() == nil {
+		e.setHealth(reachable, errGone)
+		l.cancel()
 	}
 }
 

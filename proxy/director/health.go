@@ -115,17 +115,23 @@ func (e *Endpoint) compare(ctx context.Context, cancel context.CancelCauseFunc) 
 	began, wasServing := time.Now(), e.is(serving)
 	for _, other := range e.d.Endpoints() {
 		go func() {
+			var took time.Duration
+			var err error
 			switch l := other.link.Load(); {
 			case other == e:
 				return
-			case l != nil && l.read(ctx) == nil:
-			case l == nil && wasServing && !errors.Is(other.Reason(), ErrLoop) && other.readOnce(ctx) == nil:
+			case l != nil:
+				if took, err = l.timedRead(ctx); err != nil {
+					return
+				}
+			case wasServing && !errors.Is(other.Reason(), ErrLoop) && other.readOnce(ctx) == nil:
+				took = time.Since(began)
 				other.check() // it has come back since its last check
 			default:
 				return
 			}
 			e.otherAnswered.Store(true)
-			time.AfterFunc(max(graceTime+e.trips(checkTrips), 4*time.Since(began)), func() { cancel(errOthersAnswer) })
+			time.AfterFunc(max(graceTime+e.trips(checkTrips), 4*took), func() { cancel(errOthersAnswer) })
 		}()
 	}
 }
@@ -153,6 +159,12 @@ func (e *Endpoint) setLink(l *link) {
 	if old := e.link.Swap(l); old != nil && old != l {
 		old.close()
 		e.servesHTTP.Store(false)
+		e.AnswersExpect.Store(false)
+		e.IgnoresExpect.Store(false)
+		e.WriteAnswered() // the process that had the writes is gone
+	}
+	if l != nil && e.d.hasClients() {
+		l.startGuard()
 	}
 }
 

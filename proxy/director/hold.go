@@ -2,6 +2,7 @@ package director
 
 import (
 	"cmp"
+	"errors"
 	"time"
 )
 
@@ -12,6 +13,9 @@ const (
 
 	holdInterval = 250 * time.Millisecond
 )
+
+// ErrPaused makes the relays hold a request during a pause. Clients never see it.
+var ErrPaused = errors.New("etcdops: requests are held for a moment")
 
 // Hold blocks briefly, and then reports whether to try all members again for a request that none of
 // them has received. It returns false once HoldTime or limit has passed since the first call. The

@@ -12,6 +12,22 @@ import (
 // ErrOnlyGRPC means that a member answers gRPC at its client URL, but not HTTP/1.1.
 var ErrOnlyGRPC = errors.New("the member serves only gRPC at its client URL: use gRPC, or its --listen-client-http-urls")
 
+// nearTrip is the longest round trip that a write pays to be safe from a stopping member.
+const nearTrip = 10 * time.Millisecond
+
+// ShouldAskFirst reports whether to send a write with "Expect: 100-continue". A member that is stopping may read a
+// request and close the connection, which looks like a crash after the write. Once it has sent 100 Continue, it
+// finishes the request; until then, it has no body that it could apply.
+func (e *Endpoint) ShouldAskFirst() bool {
+	l := e.link.Load()
+	return l != nil && l.memberID.Load() != 0 && e.Trip() <= nearTrip && !e.IgnoresExpect.Load()
+}
+
+// askOptions sends a request that net/http answers without asking etcd. Other proxies do the same because of ClusterIDField.
+func (e *Endpoint) askOptions(c net.Conn, connection string) {
+	_, _ = fmt.Fprintf(c, "OPTIONS * HTTP/1.1\r\nHost: %s\r\n%s: ?\r\nConnection: %s\r\n\r\n", e.HostHeader(), ClusterIDField, connection)
+}
+
 // refusesHTTP reports whether the endpoint accepts a connection, but ends it instead of answering in HTTP/1.1.
 // A client's request can't be used to find that out: the same would happen if the member applied it and exited.
 func (e *Endpoint) refusesHTTP(ctx context.Context) bool {
@@ -26,8 +42,7 @@ func (e *Endpoint) refusesHTTP(ctx context.Context) bool {
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })()
-	// net/http answers this request without asking etcd. Other proxies do the same because of ClusterIDField.
-	_, _ = fmt.Fprintf(c, "OPTIONS * HTTP/1.1\r\nHost: %s\r\n%s: ?\r\nConnection: close\r\n\r\n", e.HostHeader(), ClusterIDField)
+	e.askOptions(c, "close")
 	first, err := io.ReadAll(io.LimitReader(c, int64(len("HTTP/"))))
 	if string(first) == "HTTP/" {
 		e.servesHTTP.Store(true)

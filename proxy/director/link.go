@@ -17,7 +17,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
@@ -54,6 +53,12 @@ type link struct {
 
 	doubted atomic.Bool // closeIfLost is running
 	lost    atomic.Bool // closeIfLost has closed the link: the member itself is fine
+
+	memberID   atomic.Uint64             // of the member that answers; 0 if a proxy does
+	watched    atomic.Bool               // awaitEnd is running, and will close the connection
+	guarded    atomic.Bool               // guard is running, or can't work at this member
+	stopping   atomic.Pointer[time.Time] // when the member began to stop, or nil
+	needsLogin atomic.Bool               // the member has refused Status
 }
 
 // newLink returns a new link on which a member of the cluster has just answered.
@@ -95,6 +100,12 @@ func (e *Endpoint) connect(ctx context.Context) (*link, error) {
 
 func (l *link) close() {
 	l.cancel()
+	if !l.watched.Load() {
+		l.disconnect()
+	}
+}
+
+func (l *link) disconnect() {
 	_ = l.cc.Close()
 	_ = l.conn.Close()
 }
@@ -116,6 +127,7 @@ func (l *link) checkCluster(ctx context.Context) error {
 	var id member.ClusterID
 	if err == nil {
 		id = member.ClusterID(answer.GetHeader().GetClusterId())
+		l.memberID.Store(answer.GetHeader().GetMemberId())
 	} else if field := trailer.Get(ClusterIDField); len(field) > 0 {
 		id, _ = member.ParseClusterID(field[0])
 	} else {
@@ -162,9 +174,8 @@ func (l *link) stillAnswers() bool {
 // watchLeader opens a stream; l.ctx ends with it. A member without a leader refuses the stream, or closes it
 // when it loses its leader (etcd 3.4 to 3.7, server/etcdserver/api/v3rpc/interceptor.go).
 func (l *link) watchLeader(ctx context.Context) error {
-	defer context.AfterFunc(ctx, l.cancel)()
-	streamCtx := metadata.AppendToOutgoingContext(l.mark(l.ctx), rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
-	stream, err := healthpb.NewHealthClient(l.cc).Watch(streamCtx, &healthpb.HealthCheckRequest{})
+	defer context.AfterFunc(ctx, l.close)()
+	stream, err := healthpb.NewHealthClient(l.cc).Watch(needLeader(l.mark(l.e.ctx)), &healthpb.HealthCheckRequest{})
 	if err != nil {
 		return l.explain(ctx, err, nil)
 	}
@@ -178,23 +189,33 @@ func (l *link) watchLeader(ctx context.Context) error {
 	l.e.d.tasks.Go(func() {
 		defer l.cancel()
 		_, _ = stream.Recv() // returns when the status changes or the stream ends
+		l.e.d.doubtLeader(l)
 		l.recordOpen()
 	})
-	// A member that shuts down sends GOAWAY and waits up to 7 s for this stream to end.
-	l.e.d.tasks.Go(func() {
-		defer l.cancel()
-		l.cc.WaitForStateChange(l.ctx, connectivity.Ready)
-		l.recordOpen()
-	})
+	l.watched.Store(true)
+	l.e.d.tasks.Go(l.awaitEnd)
 	return nil
+}
+
+// needLeader makes a member without a leader refuse a call.
+func needLeader(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
 }
 
 // read does a linearizable read. A member that refuses the read, for example because auth is enabled, still
 // has a quorum, which it confirms first (server/etcdserver/v3_server.go, Range).
 func (l *link) read(ctx context.Context) error {
+	_, err := l.timedRead(ctx)
+	return err
+}
+
+// timedRead is like read. It also returns how long the read took, not counting an election.
+func (l *link) timedRead(ctx context.Context) (time.Duration, error) {
 	var trailer metadata.MD
+	var began time.Time
 	err := rpctypes.ErrGRPCLeaderChanged // a read that waits for an election fails with this
 	for errors.Is(rpctypes.Error(err), rpctypes.ErrLeaderChanged) {
+		began = time.Now()
 		_, err = etcdserverpb.NewKVClient(l.cc).Range(l.mark(ctx), &etcdserverpb.RangeRequest{Key: []byte("health"), CountOnly: true}, grpc.Trailer(&trailer))
 	}
 	switch status.Code(err) {
@@ -202,9 +223,9 @@ func (l *link) read(ctx context.Context) error {
 		if err = l.explain(ctx, err, trailer); errors.Is(err, errSilent) && !errors.Is(err, errOthersAnswer) {
 			err = fmt.Errorf("%w to a linearizable read", errSilent)
 		}
-		return err
+		return 0, err
 	}
-	return nil
+	return time.Since(began), nil
 }
 
 // readOnce does a linearizable read on a new connection.
@@ -226,6 +247,8 @@ func (l *link) explain(ctx context.Context, err error, trailer metadata.MD) erro
 		return ErrLoop
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
+	case errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader):
+		return rpctypes.ErrNoLeader
 	case status.Code(err) == codes.ResourceExhausted:
 		return errors.New(remote.Cause(err))
 	case closed == nil:

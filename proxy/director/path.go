@@ -19,11 +19,14 @@ const (
 // path is what an endpoint has learned about the way to its member.
 type path struct {
 	trip       atomic.Int64              // the estimated time for a call, as a time.Duration
+	shortest   atomic.Int64              // the shortest call so far; 0 before the first one
 	lost       atomic.Pointer[time.Time] // when the network last lost a link
 	tested     atomic.Bool               // ClientsWait has tested the member within QuietTime
 	servesHTTP atomic.Bool               // the process behind the current link has answered in HTTP/1.1
 	rechecking atomic.Bool               // an outage of all members has ended, and this one's check hasn't
 
+	// These say what the process behind the current link has done about "Expect: 100-continue".
+	AnswersExpect, IgnoresExpect atomic.Bool
 	// PingBackoff is how often the time between two PINGs has been doubled, because the member refused them.
 	PingBackoff atomic.Int32
 }
@@ -31,7 +34,11 @@ type path struct {
 // measured records the time of a call. One slow call at most doubles the estimate, which begins at 1 s or less.
 func (p *path) measured(trip time.Duration) {
 	p.trip.Store(min(int64(trip), cmp.Or(2*p.trip.Load(), int64(time.Second))))
+	p.shortest.Store(min(int64(trip), cmp.Or(p.shortest.Load(), int64(trip))))
 }
+
+// Trip returns the time for a call to the member, at best.
+func (p *path) Trip() time.Duration { return time.Duration(p.shortest.Load()) }
 
 // trips returns the time for n calls in a row. Time limits include it, so that a far member isn't taken for a silent one.
 func (p *path) trips(n int64) time.Duration { return time.Duration(n * p.trip.Load()) }

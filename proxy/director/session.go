@@ -175,7 +175,9 @@ func (s *Session) use(e *Endpoint) {
 		s.ep.load.Add(-1)
 	}
 	if s.ep = nil; !s.closed {
-		e.load.Add(1)
+		if e.load.Add(1) == 1 {
+			s.d.startGuards()
+		}
 		s.ep, s.shuffle = e, s.d.shuffle.Load()
 		s.noteToken()
 	}

@@ -24,6 +24,8 @@ type attempt struct {
 	response body          // the body of the final response
 	sending  chan struct{} // closed when sendBody has returned; nil if it wasn't started
 	begun    bool          // the client has received the header of the final response
+	asked    bool          // the proxy has asked for 100 Continue itself
+	pause    time.Duration // before the next attempt, after errNotApplied
 	sent     bool          // m.sent at the end of run; after that, m may belong to another request
 }
 
@@ -33,15 +35,11 @@ func (a *attempt) run() (open bool, err error) {
 	x, r, w := a.x, a.buf.Reader, a.buf.Writer
 	r.Reset(a)
 	w.Reset(a.m)
-	x.writeRequest(w, a.m)
-	if x.body.ended.Load() {
-		_, _ = w.Write(x.replay)
-		_ = w.Flush() // after an error, there may still be a response to read
-	} else {
-		a.sending = make(chan struct{})
-		go a.sendBody()
+	a.m.writes.Store(x.isWrite())
+	if err = a.send(); err == nil {
+		open, err = a.receive()
 	}
-	open, err = a.receive()
+	a.m.writes.Store(false)
 	a.stopBody()
 	if err != nil {
 		err = a.cause(err)
@@ -50,6 +48,27 @@ func (a *attempt) run() (open bool, err error) {
 	a.sent = a.m.sent
 	x.release(a.m, reusable)
 	return open, err
+}
+
+// send sends the request, and reads the header of the final response.
+func (a *attempt) send() error {
+	x, w := a.x, a.buf.Writer
+	a.asked = x.asksFirst(a.m.ep)
+	x.writeRequest(w, a.m, a.asked)
+	if a.asked {
+		if final, err := a.awaitContinue(); final || err != nil {
+			a.head.last = true // the member still expects the body
+			return err
+		}
+	}
+	if x.body.ended.Load() {
+		_, _ = w.Write(x.replay)
+		_ = w.Flush() // after an error, there may still be a response to read
+	} else {
+		a.sending = make(chan struct{})
+		go a.sendBody()
+	}
+	return a.readResponse()
 }
 
 // defragment is like run, but keeps the member connection until the response, and then ends defrag.
@@ -112,7 +131,7 @@ func (a *attempt) stopBody() {
 func (a *attempt) cause(err error) error {
 	why := context.Cause(a.m.ctx)
 	switch {
-	case errors.Is(err, errClientLeft) || errors.Is(err, director.ErrLoop):
+	case errors.Is(err, errClientLeft) || errors.Is(err, director.ErrLoop) || errors.Is(err, errNotApplied):
 		return err
 	case errors.Is(why, context.Canceled): // the proxy is closing all connections
 		return errClientLeft
@@ -130,12 +149,13 @@ func (a *attempt) cause(err error) error {
 	return err
 }
 
+// receive handles the final response, whose header has been read.
 func (a *attempt) receive() (open bool, err error) {
 	x, h := a.x, &a.head
-	if err := a.readResponse(); err != nil {
-		return false, err
-	}
 	a.m.due.Store(false)
+	if a.m.writes.Swap(false) {
+		a.m.ep.WriteAnswered()
+	}
 	switch {
 	case h.status == http.StatusSwitchingProtocols && x.upgrade:
 		a.relayTunnel()
@@ -152,6 +172,9 @@ func (a *attempt) receive() (open bool, err error) {
 		_, _ = io.CopyN(io.Discard, &a.response, replayLimit) // so that the connection can be reused
 		return false, director.ErrLoop
 	}
+	if a.isRepeated() {
+		return false, errNotApplied
+	}
 	a.countLatency()
 	return a.relay()
 }
@@ -159,21 +182,25 @@ func (a *attempt) receive() (open bool, err error) {
 // readResponse reads the header of the final response. It relays any 1xx responses before that.
 func (a *attempt) readResponse() error {
 	for {
-		raw, err := readHead(a.buf.Reader, headLimit)
-		if err != nil {
+		if err := a.readHead(); err != nil || a.head.status >= 200 || a.head.status == http.StatusSwitchingProtocols {
 			return err
 		}
-		if err := a.head.parse(raw); err != nil || a.head.status >= 200 || a.head.status == http.StatusSwitchingProtocols {
-			return err
-		}
-		if a.x.head.minor == 0 {
-			continue // HTTP/1.0 has no 1xx
+		if a.x.head.minor == 0 || a.asked && a.head.status == http.StatusContinue {
+			continue // HTTP/1.0 has no 1xx, and this one is for us
 		}
 		w := a.x.buf.Writer
 		a.x.answered = true
 		a.x.writeResponse(w, &a.head)
 		put(w, "\r\n")
 	}
+}
+
+func (a *attempt) readHead() error {
+	raw, err := readHead(a.buf.Reader, headLimit)
+	if err != nil {
+		return err
+	}
+	return a.head.parse(raw)
 }
 
 // Read implements io.Reader for buf. Before it waits, it flushes the client's buffer.

@@ -235,6 +235,7 @@ func (cc *clientConn) setMember(m *memberConn) {
 	m.due.Store(!cc.x.waits)
 	m.read = cc.x.call.ChangesNothing() || cc.x.head.method == http.MethodGet
 	m.lock = cc.x.waits && !m.read
+	m.watches.Store(cc.x.isWatch() || cc.x.upgrade && cc.x.call.Kind() == policy.KeepAlive)
 	if cc.closed.Load() {
 		m.cancel(errClientLeft)
 	}

@@ -187,7 +187,7 @@ func FuzzHead(f *testing.F) {
 		x.begin()
 		var out bytes.Buffer
 		w := bufio.NewWriter(&out)
-		x.writeRequest(w, &memberConn{ep: endpointOf(t), c: &socket.Conn{CertUser: true}})
+		x.writeRequest(w, &memberConn{ep: endpointOf(t), c: &socket.Conn{CertUser: true}}, false)
 		_ = w.Flush()
 		var again requestHead
 		if no := again.parse(out.String()); no != nil {

@@ -38,6 +38,8 @@ type memberConn struct {
 	sent    bool          // any byte of the current request was passed to write()
 	due     atomic.Bool   // the current request should get a response soon
 	defrag  atomic.Bool   // the current request is a director.Defrag
+	writes  atomic.Bool   // the current request is a write, and has no response yet
+	watches atomic.Bool   // the current request is a watch or a long poll, which its client resumes
 
 	// For clientConn.watch.
 	sock    atomic.Pointer[socket.Conn] // below c

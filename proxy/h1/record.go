@@ -11,9 +11,13 @@ import (
 	"etcdops/proxy/traffic"
 )
 
+func (x *exchange) isWatch() bool {
+	return x.call.Kind() == policy.Watch || x.api == stats.V2 && x.waits
+}
+
 // beginWatch registers the request if it is a watch or a long poll.
 func (x *exchange) beginWatch() (end func()) {
-	if x.call.Kind() != policy.Watch && (x.api != stats.V2 || !x.waits) {
+	if !x.isWatch() {
 		return func() {}
 	}
 	x.readKeys()

@@ -3,8 +3,8 @@
 // other requests come to [Relay.ServeStream]. In both relays, package policy checks requests, and package
 // director chooses members.
 //
-// client_conn.go waits for a request, request_head.go parses it, exchange.go decides what happens to it
-// and which members to try, and attempt.go sends it to a member and relays the response.
+// client_conn.go waits for a request, request_head.go parses it, exchange.go decides what happens to it,
+// forward.go which members to try, and attempt.go sends it to a member and relays the response.
 // response.go writes the proxy's own responses, and the headers of the members' responses. liveness.go
 // watches requests that take long.
 //

@@ -100,7 +100,7 @@ func (h *requestHead) wantsWebSocket() bool {
 // ourFields are set by the proxy. They aren't allowed in trailers (RFC 9110 section 6.5.1).
 var ourFields = []string{"Host", "Via", "X-Forwarded-For", "Expect"}
 
-func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn) {
+func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn, asksFirst bool) {
 	h := &x.head
 	put(w, h.method, " ", h.target, " HTTP/1.1\r\nHost: ", cmp.Or(h.host, m.ep.HostHeader()), "\r\n")
 	ours := ourFields
@@ -128,6 +128,9 @@ func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn) {
 	}
 	if x.upgrade {
 		put(w, "Connection: Upgrade\r\nUpgrade: websocket\r\n")
+	}
+	if asksFirst {
+		put(w, "Expect: 100-continue\r\n")
 	}
 	h.writeFraming(w, h.chunked)
 	put(w, "\r\n")

@@ -48,7 +48,9 @@ func (cc *clientConn) route(s *stream, h *requestHead, quiet bool) {
 
 // dispatch places the request on an open connection, or looks for a member in the background.
 func (cc *clientConn) dispatch(s *stream, quiet bool) {
-	if ep, err := cc.session.Endpoint(quiet); err == nil && !s.private && !s.call.Defragments() && cc.r.Owner.Unavailable() == nil {
+	ep, err := cc.session.Endpoint(quiet)
+	isPlain := err == nil && !s.private && !s.call.Defragments() && cc.r.Owner.Unavailable() == nil
+	if isPlain && (!s.isWrite() || ep.TakesWrite(s.began)) {
 		if cc.up != nil && cc.up.ep == ep && s.place(cc.up, &cc.rd.b) {
 			return
 		}
@@ -56,7 +58,7 @@ func (cc *clientConn) dispatch(s *stream, quiet bool) {
 			return
 		}
 	}
-	cc.find(s)
+	cc.find(s, 0)
 }
 
 func (cc *clientConn) refuse(s *stream, reason stats.Reason, status int, message string) {
@@ -88,8 +90,8 @@ func (cc *clientConn) answerTest(s *stream, end bool) {
 	s.client.send([]byte(testResponse), true)
 }
 
-// find looks for a member in a new goroutine, because dialling would block the reader.
-func (cc *clientConn) find(s *stream) {
+// find looks for a member after a pause. It uses a new goroutine, because dialling would block the reader.
+func (cc *clientConn) find(s *stream, pause time.Duration) {
 	s.holders.Add(1)
 	searching := cc.searching.Add(1)
 	cc.r.tasks.Go(func() {
@@ -99,6 +101,7 @@ func (cc *clientConn) find(s *stream) {
 		if searching > int64(cc.r.MaxStreams) { // includes requests that were reset during their search
 			s.failUnplaced(errNoSlot, &b)
 		} else {
+			time.Sleep(pause)
 			cc.search(s, &b)
 		}
 		b.flush()
@@ -109,8 +112,11 @@ func (cc *clientConn) find(s *stream) {
 // request, and none has received it, search holds the request and then tries all members again.
 func (cc *clientConn) search(s *stream, b *batch) {
 	var held time.Time
-	for err := cc.tryMembers(s, b); err != nil; err = cc.tryMembers(s, b) {
-		if s.wasPlaced() || errors.Is(s.lastErr, director.ErrLoop) || !cc.r.Director.Hold(&held, s.patience()) {
+	w := s.newWrite()
+	defer w.End(false)
+	for err := cc.tryMembers(s, w, b); err != nil; err = cc.tryMembers(s, w, b) {
+		isFinal := s.wasPlaced() || errors.Is(s.lastErr, director.ErrLoop)
+		if isFinal && !errors.Is(err, director.ErrPaused) || !cc.r.Director.Hold(&held, s.patience()) {
 			if errors.As(err, new(*member.WrongClusterError)) {
 				cc.countRefusal(stats.WrongCluster, s.path)
 			} else if len(s.tried) == 0 {
@@ -123,7 +129,7 @@ func (cc *clientConn) search(s *stream, b *batch) {
 	}
 }
 
-func (cc *clientConn) tryMembers(s *stream, b *batch) error {
+func (cc *clientConn) tryMembers(s *stream, w *director.Write, b *batch) error {
 	for !s.cancelled.Load() {
 		if err := cc.r.Owner.Unavailable(); err != nil {
 			return err
@@ -141,21 +147,37 @@ func (cc *clientConn) tryMembers(s *stream, b *batch) error {
 		if err != nil {
 			return err
 		}
-		if err = cc.tryMember(s, ep, b); err == nil {
+		switch err = cc.tryMember(s, w, ep, b); {
+		case err == nil:
+			w.End(s.wasPlaced())
 			return nil
+		case errors.Is(err, errHeld):
+			if slices.Contains(s.tried, ep) {
+				s.back = ep
+			}
+			s.hold(w, ep, b)
+		default:
+			s.blame(ep, err)
 		}
-		s.blame(ep, err)
 	}
 	return nil
 }
 
+var errHeld = errors.New("the write has to wait for a leader")
+
 // tryMember places the request on a connection to one member. After an error, nothing was sent.
-func (cc *clientConn) tryMember(s *stream, ep *director.Endpoint, b *batch) error {
+func (cc *clientConn) tryMember(s *stream, w *director.Write, ep *director.Endpoint, b *batch) error {
 	if s.call.Defragments() {
 		return cc.defragment(s, ep, b)
 	}
 	for { // other requests may take a free slot first
+		if !w.Passes(ep) {
+			return errHeld
+		}
 		m, err := cc.pool(ep, s.private).get(cc.ctx)
+		if err == nil && !w.Passes(ep) { // dialling takes time
+			return errHeld
+		}
 		s.mu.Lock()
 		s.asked = time.Since(s.began) // the search isn't this member's latency
 		s.mu.Unlock()

@@ -17,9 +17,9 @@
 //
 // # When a gRPC request is retried
 //
-// A write reaches at most one member, at most once. "Sent" means that any byte of the request's
+// A write is applied at most once. Before it is sent, it may wait for a leader: see director.Write. "Sent" means that any byte of the request's
 // HEADERS was passed to write(). "Buffered" means that the replay buffer contains the whole request
-// so far, which is at most 64 KiB. The buffer is dropped when the member's first HEADERS arrive. The
+// so far, which is at most 64 KiB. The buffer is dropped when the client gets a header. The
 // text safeToRetry makes clientv3 retry a write.
 //
 //	the member …                     | request        | what the client sees
@@ -38,6 +38,8 @@
 //	there is a loop                  |                | FAILED_PRECONDITION
 //	                                 | not buffered   | UNAVAILABLE with safeToRetry, or
 //	                                 |                | FAILED_PRECONDITION if no member is left
+//	answers with one of              | any, buffered  | again after a pause; after the proof's
+//	policy.Proofs                    |                | limit, the last answer
 //	is lost after the request was    | read, buffered | one other member
 //	sent, without a response         | other read     | trailers-only UNAVAILABLE
 //	                                 | write          | the same with "outcome unknown"; clients with

@@ -125,11 +125,16 @@ func (cc *clientConn) end(message string, onlyEndless bool, b *batch) {
 			s.bridge.End("", false)
 			continue
 		}
-		s.record(codes.Unavailable)
-		s.cancel(b)
-		s.fail(grpcUnavailable, message, b, s.noRetry()...)
+		s.endUnavailable(message, b)
 	}
 	b.add(cc.conn)
+}
+
+// endUnavailable cancels the request at its member, and answers the client with UNAVAILABLE.
+func (s *stream) endUnavailable(message string, b *batch) {
+	s.record(codes.Unavailable)
+	s.cancel(b)
+	s.fail(grpcUnavailable, message, b, s.noRetry()...)
 }
 
 func (cc *clientConn) abort(message string) {

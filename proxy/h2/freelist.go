@@ -40,6 +40,6 @@ func (cc *clientConn) blank() *stream {
 	if s.holders.Load() != 0 || s.client.listed {
 		return &stream{}
 	}
-	*s = stream{data: s.data, noted: noted{request: s.request}}
+	*s = stream{data: s.data, first: halfStream{kept: s.first.kept}, noted: noted{request: s.request}}
 	return s
 }

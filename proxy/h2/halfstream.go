@@ -37,11 +37,13 @@ type halfStream struct {
 	overdue bool // a member's answer was already missing at the last check
 	checked bool // a lock or an election has caused a check of its member
 
+	kept []hpack.HeaderField // a member's header that the client hasn't got yet; used only by the member's reader
+
 	detached bool // removed from the connection
 }
 
 func (hs *halfStream) start(s *stream, c *conn, id uint32) {
-	*hs = halfStream{s: s, c: c, id: id, win: c.initWin, left: streamWindow, window: streamWindow}
+	*hs = halfStream{s: s, c: c, id: id, win: c.initWin, left: streamWindow, window: streamWindow, kept: hs.kept[:0]}
 	c.streams[id] = hs
 }
 

@@ -65,7 +65,7 @@ func TestLawOne(t *testing.T) {
 	}
 	reset := func(p *peer, id uint32) { p.reset(id, http2.ErrCodeEnhanceYourCalm) }
 	trailersOnly := func(p *peer, id uint32) {
-		p.Headers(id, true, ":status", "200", "content-type", "application/grpc", "grpc-status", "14", "grpc-message", "etcdserver: no leader")
+		p.Headers(id, true, ":status", "200", "content-type", "application/grpc", "grpc-status", "14", "grpc-message", "etcdserver: request timed out")
 	}
 
 	cases := []struct {
@@ -88,7 +88,7 @@ func TestLawOne(t *testing.T) {
 		{"write during a graceful GOAWAY", graceful, pathPut, "0", "", 0},
 		{"read reset by the member", reset, pathRange, "", "", 0},
 		{"write reset by the member", reset, pathPut, "", "", 0},
-		{"the member's own UNAVAILABLE", trailersOnly, pathPut, "14", "etcdserver: no leader", 0},
+		{"the member's own UNAVAILABLE", trailersOnly, pathPut, "14", "etcdserver: request timed out", 0},
 	}
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {

@@ -188,7 +188,7 @@ func (m *memberConn) streamGone() {
 func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLarge bool) error {
 	m.mu.Lock()
 	hs := m.streams[id]
-	known := m.wasOpened(id)
+	known, first := m.wasOpened(id), hs != nil && !hs.replied
 	if m.pongs = 0; hs != nil {
 		hs.replied, hs.overdue, m.answered, m.progress = true, false, true, true
 		hs.gotEnd = hs.gotEnd || end
@@ -210,6 +210,21 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 		s.onLost(hs, false, director.ErrLoop, &m.rd.b)
 		return nil
 	}
+	if s.call.IsProposal() {
+		m.ep.WriteAnswered()
+	}
+	if end && m.repeat(hs, fields) || !end && first && m.keepHeaders(hs, fields) {
+		return nil
+	}
+	if err := m.sendKept(hs); err != nil {
+		return err
+	}
+	return m.forwardHeaders(hs, fields, end)
+}
+
+// forwardHeaders sends a member's header or trailers to the client.
+func (m *memberConn) forwardHeaders(hs *halfStream, fields []hpack.HeaderField, end bool) error {
+	s := hs.s
 	if !s.beginResponse(hs) {
 		if m.defrag != nil { // its client has left
 			m.close()
@@ -237,7 +252,7 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 	}
 	c.mu.Unlock()
 	if bad {
-		return http2.StreamError{StreamID: id, Code: http2.ErrCodeProtocol}
+		return http2.StreamError{StreamID: hs.id, Code: http2.ErrCodeProtocol}
 	}
 	m.rd.b.add(c)
 	if end {
@@ -278,6 +293,9 @@ func (m *memberConn) closeHalf(hs *halfStream) (gone bool) {
 }
 
 func (m *memberConn) onData(hs *halfStream, p []byte, end bool) error {
+	if err := m.sendKept(hs); err != nil {
+		return err
+	}
 	c := hs.s.client.c
 	if hs.s.noteResponse(p); end {
 		hs.s.record(codes.Internal) // as grpc-go reports a response without trailers
@@ -314,6 +332,9 @@ func (m *memberConn) onReset(hs *halfStream, code http2.ErrCode) error {
 	if code == http2.ErrCodeRefusedStream {
 		hs.s.onLost(hs, false, errors.New("stream refused"), &m.rd.b)
 		return nil
+	}
+	if err := m.sendKept(hs); err != nil {
+		return err
 	}
 	s := hs.s
 	waited := s.awaitsResponse()

@@ -69,6 +69,7 @@ type stream struct {
 	data       []byte
 	end        bool          // END_STREAM was received from the client
 	asked      time.Duration // from began until the member had the whole request
+	repeats    policy.Repeats
 
 	// The retry state is used by one goroutine at a time: the one that looks for a member.
 	tried   []*director.Endpoint
@@ -277,7 +278,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 			why = stats.Unanswered
 		}
 		s.client.c.r.Retries[why].Add(1)
-		s.client.c.clientConn.find(s)
+		s.client.c.clientConn.find(s, 0)
 		return
 	}
 	answered := s.answered

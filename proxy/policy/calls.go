@@ -16,6 +16,7 @@ type call struct {
 	kind    Kind
 	member  affinity
 	login   bool
+	single  bool          // the call makes at most one proposal
 	request proto.Message // the type of the message, if the call is inspected
 }
 
@@ -58,13 +59,13 @@ var calls = [...]call{
 	{method: "/other"},
 	{method: "/etcdserverpb.KV/Range", paths: []string{"/kv/range"}, access: read, member: ownCopy},
 	{method: "/etcdserverpb.KV/RangeStream", access: read, kind: Stream},
-	{method: "/etcdserverpb.KV/Put", paths: []string{"/kv/put"}},
-	{method: "/etcdserverpb.KV/DeleteRange", paths: []string{"/kv/deleterange"}},
-	{method: "/etcdserverpb.KV/Txn", paths: []string{"/kv/txn"}, access: inspected, member: ownCopy, request: &etcdserverpb.TxnRequest{}},
-	{method: "/etcdserverpb.KV/Compact", paths: []string{"/kv/compaction"}, member: describesMember},
+	{method: "/etcdserverpb.KV/Put", paths: []string{"/kv/put"}, single: true},
+	{method: "/etcdserverpb.KV/DeleteRange", paths: []string{"/kv/deleterange"}, single: true},
+	{method: "/etcdserverpb.KV/Txn", paths: []string{"/kv/txn"}, single: true, access: inspected, member: ownCopy, request: &etcdserverpb.TxnRequest{}},
+	{method: "/etcdserverpb.KV/Compact", paths: []string{"/kv/compaction"}, single: true, member: describesMember},
 	{method: "/etcdserverpb.Watch/Watch", paths: []string{"/watch"}, access: read, kind: Watch},
-	{method: "/etcdserverpb.Lease/LeaseGrant", paths: []string{"/lease/grant"}},
-	{method: "/etcdserverpb.Lease/LeaseRevoke", paths: []string{"/lease/revoke", "/kv/lease/revoke"}},
+	{method: "/etcdserverpb.Lease/LeaseGrant", paths: []string{"/lease/grant"}, single: true},
+	{method: "/etcdserverpb.Lease/LeaseRevoke", paths: []string{"/lease/revoke", "/kv/lease/revoke"}, single: true},
 	{method: "/etcdserverpb.Lease/LeaseKeepAlive", paths: []string{"/lease/keepalive"}, kind: KeepAlive},
 	{method: "/etcdserverpb.Lease/LeaseTimeToLive", paths: []string{"/lease/timetolive", "/kv/lease/timetolive"}, access: read},
 	{method: "/etcdserverpb.Lease/LeaseLeases", paths: []string{"/lease/leases", "/kv/lease/leases"}, access: read, member: ownCopy},
@@ -154,6 +155,9 @@ func (c Call) Waits() bool { return c.Kind() == Watch || c.Kind() == Wait || c.K
 
 // ChangesNothing reports whether the call may be sent to a second member.
 func (c Call) ChangesNothing() bool { return calls[c].access == read || calls[c].access == repeatable }
+
+// IsProposal reports whether the call is a write that consists of one proposal to the leader.
+func (c Call) IsProposal() bool { return calls[c].single }
 
 // Inspected reports whether a read-only proxy must inspect the message before it accepts the call.
 func (c Call) Inspected() bool { return calls[c].access == inspected }

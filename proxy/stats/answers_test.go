@@ -130,7 +130,7 @@ func TestCauses(t *testing.T) {
 	for cause := range numCauses {
 		got = append(got, cause.String())
 	}
-	if want := []string{"not_connected", "unprocessed", "unanswered"}; !slices.Equal(got, want) {
+	if want := []string{"not_connected", "unprocessed", "unanswered", "not_applied"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

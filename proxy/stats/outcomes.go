@@ -26,6 +26,7 @@ const (
 	Stored                  // a write that needs space has succeeded
 	Full                    // the member refused a write because the database is full
 	Failed                  // the member can't serve the request for another reason
+	Stopped                 // the member is exiting, for example because it was removed
 	TimedOut                // the member or the client stopped waiting
 	Lost                    // there is no complete response from a member
 )
@@ -51,7 +52,7 @@ func (o *Outcomes) Add(outcome Outcome, began time.Time) {
 	case Full:
 		o.Space.Bad(time.Now())
 		o.Errors.Add(1)
-	case Failed:
+	case Failed, Stopped:
 		o.Errors.Add(1)
 	case TimedOut:
 		o.Timeouts.Add(1)
@@ -98,6 +99,8 @@ func errorOutcome(call policy.Call, code codes.Code, message string) Outcome {
 		return Failed
 	case code != codes.Unknown && code != codes.DeadlineExceeded && code != codes.ResourceExhausted && code != codes.Unavailable:
 		return Normal
+	case isUnary && (message == stopped || message == "raft: stopped"):
+		return Stopped
 	case message == noSpace:
 		return Full
 	case strings.HasPrefix(message, "etcdserver: request timed out"):

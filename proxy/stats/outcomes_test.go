@@ -31,7 +31,7 @@ func TestGRPCOutcome(t *testing.T) {
 		{"/kv/put", rpctypes.ErrGRPCRequestTooManyRequests, Failed},
 		{"/kv/put", status.Error(codes.ResourceExhausted, "grpc: received message larger than max"), Normal},
 		{"/kv/put", status.Error(codes.InvalidArgument, noSpace), Normal},
-		{"/kv/put", rpctypes.ErrGRPCStopped, Failed},
+		{"/kv/put", rpctypes.ErrGRPCStopped, Stopped},
 		{"/kv/put", status.Error(codes.Unknown, "raft proposal dropped"), Failed},
 		{"/kv/range", rpctypes.ErrGRPCCorrupt, Failed},
 		{"/kv/put", rpctypes.ErrGRPCTimeoutDueToLeaderFail, TimedOut},

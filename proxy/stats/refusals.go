@@ -68,7 +68,7 @@ func (r *Refusals) Refuse(reason Reason, description, client string) {
 	}
 }
 
-// Cause is the reason why a request was sent to another member.
+// Cause is the reason why a request was sent again.
 type Cause uint8
 
 // The causes.
@@ -76,13 +76,14 @@ const (
 	NotConnected Cause = iota // connecting to the member failed
 	Unprocessed               // the member refused the request, or the request was never sent
 	Unanswered                // the request is a read, and the member didn't answer
+	NotApplied                // the member's error has proved that the request wasn't applied
 	numCauses
 )
 
 // String returns the cause's name as a label.
 func (c Cause) String() string {
-	return [numCauses]string{"not_connected", "unprocessed", "unanswered"}[c]
+	return [numCauses]string{"not_connected", "unprocessed", "unanswered", "not_applied"}[c]
 }
 
-// Retries counts the requests that were sent to another member, by Cause.
+// Retries counts the requests that were sent again, by Cause.
 type Retries [numCauses]atomic.Int64

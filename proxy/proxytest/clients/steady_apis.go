@@ -38,7 +38,7 @@ func (s *steady) dial(ctx context.Context, protocol string) (net.Conn, error) {
 	return nil, fmt.Errorf("%q must begin with http://, https:// or unix://", s.url)
 }
 
-func (s *steady) openGRPC(ctx context.Context) (senders []sender, err error) {
+func (s *steady) connectGRPC(ctx context.Context) (*grpc.ClientConn, error) {
 	options := []grpc.DialOption{
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return s.dial(ctx, "h2") }),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDisableRetry(), grpc.WithIdleTimeout(0),
@@ -46,17 +46,25 @@ func (s *steady) openGRPC(ctx context.Context) (senders []sender, err error) {
 	if s.gzip {
 		options = append(options, grpc.WithDefaultCallOptions(grpc.UseCompressor(gzip.Name)))
 	}
+	conn, err := grpc.NewClient("passthrough:///localhost", options...)
+	if err != nil {
+		return nil, err
+	}
+	conn.Connect()
+	for state := conn.GetState(); state != connectivity.Ready; state = conn.GetState() {
+		if state == connectivity.TransientFailure || !conn.WaitForStateChange(ctx, state) {
+			return nil, fmt.Errorf("can't connect to %s", s.url)
+		}
+		conn.Connect() // a connection that is closed at once becomes idle
+	}
+	return conn, nil
+}
+
+func (s *steady) openGRPC(ctx context.Context) (senders []sender, err error) {
 	var conn *grpc.ClientConn
 	for range s.connections {
-		if conn, err = grpc.NewClient("passthrough:///localhost", options...); err != nil {
+		if conn, err = s.connectGRPC(ctx); err != nil {
 			return nil, err
-		}
-		conn.Connect()
-		for state := conn.GetState(); state != connectivity.Ready; state = conn.GetState() {
-			if state == connectivity.TransientFailure || !conn.WaitForStateChange(ctx, state) {
-				return nil, fmt.Errorf("can't connect to %s", s.url)
-			}
-			conn.Connect() // a connection that is closed at once becomes idle
 		}
 		kv, value := pb.NewKVClient(conn), []byte(s.value)
 		senders = append(senders, func(ctx context.Context, key string) (err error) {

@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/http/httptest"
@@ -34,17 +35,25 @@ type Member struct {
 	Reads     atomic.Int64                // linearizable reads received
 	Refusal   atomic.Pointer[metadata.MD] // if not nil, cluster ID checks are refused with this trailer
 
-	Close func() // stops the member
+	ID, Leader, Term atomic.Uint64
+	NeedsLogin       atomic.Bool  // Status is refused
+	Statuses         atomic.Int64 // Status calls received
+	Puts             atomic.Int64 // gRPC puts received; they wait unless the state is Serves
+	Errors           chan error   // the results of the next puts, and of reads of the key "fails"
+
+	Close    func() // stops the member
+	Shutdown func() // closes the listener, sends GOAWAY, and blocks until all requests have ended
 }
 
 // NewMember starts a member that answers HTTP requests with handler until the end of the test.
 func NewMember(t *testing.T, handler http.HandlerFunc) *Member {
 	t.Helper()
-	m := &Member{}
+	m := &Member{Errors: make(chan error, 100)}
 	m.ClusterID.Store(7)
 	calls := grpc.NewServer()
 	etcdserverpb.RegisterWatchServer(calls, watchServer{m: m})
 	etcdserverpb.RegisterKVServer(calls, kvServer{m: m})
+	etcdserverpb.RegisterMaintenanceServer(calls, maintenanceServer{m: m})
 	healthpb.RegisterHealthServer(calls, healthServer{m: m})
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
@@ -63,6 +72,7 @@ func NewMember(t *testing.T, handler http.HandlerFunc) *Member {
 		s.CloseClientConnections()
 		s.Close()
 	})
+	m.Shutdown = func() { _ = s.Config.Shutdown(t.Context()) }
 	t.Cleanup(m.Close)
 	return m
 }
@@ -85,8 +95,14 @@ type watchServer struct {
 }
 
 func (s watchServer) Watch(w etcdserverpb.Watch_WatchServer) error {
-	if _, err := w.Recv(); err != nil {
+	request, err := w.Recv()
+	if err != nil {
 		return err
+	}
+	if len(request.GetCreateRequest().GetRangeEnd()) == 0 { // a client's watch
+		_ = w.Send(&etcdserverpb.WatchResponse{Created: true})
+		<-w.Context().Done()
+		return nil
 	}
 	s.m.IDChecks.Add(1)
 	if err := s.m.waitFor(w.Context(), NoLeader); err != nil {
@@ -96,7 +112,7 @@ func (s watchServer) Watch(w etcdserverpb.Watch_WatchServer) error {
 		w.SetTrailer(*refusal)
 		return rpctypes.ErrGRPCNoLeader
 	}
-	header := &etcdserverpb.ResponseHeader{ClusterId: s.m.ClusterID.Load()}
+	header := &etcdserverpb.ResponseHeader{ClusterId: s.m.ClusterID.Load(), MemberId: s.m.ID.Load(), RaftTerm: s.m.Term.Load()}
 	return w.Send(&etcdserverpb.WatchResponse{Header: header, Created: true, Canceled: true})
 }
 
@@ -105,14 +121,54 @@ type kvServer struct {
 	m *Member
 }
 
-func (s kvServer) Range(ctx context.Context, _ *etcdserverpb.RangeRequest) (*etcdserverpb.RangeResponse, error) {
+func (s kvServer) Range(ctx context.Context, r *etcdserverpb.RangeRequest) (*etcdserverpb.RangeResponse, error) {
+	if string(r.GetKey()) == "fails" {
+		return &etcdserverpb.RangeResponse{}, s.m.nextError()
+	}
+	if r.GetSerializable() {
+		return &etcdserverpb.RangeResponse{}, nil
+	}
 	s.m.Reads.Add(1)
 	return &etcdserverpb.RangeResponse{}, s.m.waitFor(ctx, Serves)
+}
+
+func (s kvServer) Put(ctx context.Context, _ *etcdserverpb.PutRequest) (*etcdserverpb.PutResponse, error) {
+	s.m.Puts.Add(1)
+	return &etcdserverpb.PutResponse{}, cmp.Or(s.m.nextError(), s.m.waitFor(ctx, Serves))
+}
+
+func (m *Member) nextError() error {
+	select {
+	case err := <-m.Errors:
+		return err
+	default:
+		return nil
+	}
+}
+
+type maintenanceServer struct {
+	etcdserverpb.UnimplementedMaintenanceServer
+	m *Member
+}
+
+func (s maintenanceServer) Status(context.Context, *etcdserverpb.StatusRequest) (*etcdserverpb.StatusResponse, error) {
+	s.m.Statuses.Add(1)
+	if s.m.NeedsLogin.Load() {
+		return nil, rpctypes.ErrGRPCUserEmpty
+	}
+	return &etcdserverpb.StatusResponse{Leader: s.m.Leader.Load(), RaftTerm: s.m.Term.Load()}, nil
 }
 
 type healthServer struct {
 	healthpb.UnimplementedHealthServer
 	m *Member
+}
+
+func (s healthServer) Check(context.Context, *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
+	if s.m.State.Load() == NoLeader {
+		return nil, rpctypes.ErrGRPCNoLeader
+	}
+	return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}, nil
 }
 
 func (s healthServer) Watch(_ *healthpb.HealthCheckRequest, w healthpb.Health_WatchServer) error {

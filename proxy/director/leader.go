@@ -1,0 +1,90 @@
+package director
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"etcdops/proxy/stats"
+)
+
+const (
+	// writeOverdue is how long a member may answer no write, not counting round trips, before its leader is in doubt.
+	writeOverdue = 150 * time.Millisecond
+	// leaderPoll is how often a member is asked whether it has a leader, while it doesn't answer a read.
+	leaderPoll = 100 * time.Millisecond
+)
+
+// epoch is the origin of times that are stored as numbers.
+var epoch = time.Now()
+
+// WriteAnswered records that the member has answered a write, with whatever result.
+func (e *Endpoint) WriteAnswered() { e.writeSent.Store(0) }
+
+// doubtIfOverdue begins a hold if the member has answered no write for too long. It needs no timer, because a
+// hold only matters when the next write arrives. After a failed check, the proxy already knows that the member has
+// no quorum, and requests go there only because no other member is better.
+func (e *Endpoint) doubtIfOverdue(now time.Time) {
+	sent := e.writeSent.Load()
+	waited := now.Sub(epoch) - time.Duration(sent)
+	if sent == 0 || waited < writeOverdue+e.trips(3) || !e.writeSent.CompareAndSwap(sent, 0) {
+		return
+	}
+	if e.is(serving) && e.d.holdFor(e) == nil && waited < longestHold { // otherwise, the client has left long ago
+		e.d.begin(e.ctx, &hold{at: e, member: e.Name(), probe: e.awaitLeader}, stats.NoAnswer)
+	}
+}
+
+// doubtLeader holds the writes for each member, because the link has ended. Its member may have been the leader.
+func (d *Director) doubtLeader(ended *link) {
+	cause := stats.MemberLost
+	if ended.stopping.Load() != nil {
+		cause = stats.MemberStopped
+	}
+	for _, e := range d.Endpoints() {
+		d.begin(e.ctx, &hold{at: e, member: ended.e.Name(), probe: e.awaitLeader}, cause)
+	}
+}
+
+// awaitLeader blocks until the member has reached a leader, or until waiting makes no sense.
+func (e *Endpoint) awaitLeader(ctx context.Context) {
+	defer e.WriteAnswered()
+	defer time.AfterFunc(compareAfter+e.trips(3), e.RequestCheck).Stop() // the member itself may hang
+	if l := e.link.Load(); l != nil && l.ctx.Err() == nil && l.awaitLeader(ctx) {
+		return
+	}
+	// A check that fails closes the link, and may do so before a slow election has ended.
+	if l, err := e.newLink(ctx); err == nil {
+		defer l.close()
+		l.awaitLeader(ctx)
+	}
+}
+
+// awaitLeader reports whether the member has answered a linearizable read, or has said that it has no leader. In
+// that case, it keeps writes until there is one, instead of forwarding them (raft/node.go, run).
+func (l *link) awaitLeader(ctx context.Context) bool {
+	reading, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		for sleep(reading, leaderPoll+l.e.trips(1)) {
+			_, err := healthpb.NewHealthClient(l.cc).Check(needLeader(l.mark(reading)), &healthpb.HealthCheckRequest{})
+			if errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
+				cancel(rpctypes.ErrNoLeader)
+			}
+		}
+	}()
+	err := l.read(needLeader(reading))
+	return err == nil || errors.Is(err, rpctypes.ErrNoLeader)
+}
+
+// sleep waits for d, and reports whether ctx is still active.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,175 @@
+package director
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/connectivity"
+
+	"etcdops/discover/remote"
+	"etcdops/proxy/stats"
+)
+
+// After SIGTERM, a member sends GOAWAY and waits for its clients' streams. Only then does a leader hand over
+// (server/embed/etcd.go, Close). A link has such a stream, so each proxy can delay the hand-over until it has no
+// write under way, without knowing the other proxies.
+
+// These times don't include round trips.
+const (
+	openWritesWait = 200 * time.Millisecond // for the writes that members have when one begins to stop
+	firstWriteWait = 50 * time.Millisecond  // for a write, whose probe then sees the term before the hand-over
+	handOverTime   = 500 * time.Millisecond // how long writes wait for a hand-over
+	// lateHandOver is how long etcd waits for the streams of clients that use no proxy: 5 s and two election timeouts.
+	lateHandOver = 7 * time.Second
+
+	drainPoll               = 2 * time.Millisecond
+	firstPause, longerPause = 5 * time.Millisecond, 40 * time.Millisecond // between two questions about the leader
+)
+
+// awaitEnd closes the link's connection when the link ends. If the member has begun to stop, it prepares that first.
+func (l *link) awaitEnd() {
+	defer l.disconnect()
+	l.cc.WaitForStateChange(l.ctx, connectivity.Ready)
+	l.recordOpen()
+	l.cancel()
+	if l.conn.failed.Load() != nil {
+		return
+	}
+	now, gotGoAway := time.Now(), l.cc.GetState() != connectivity.Ready
+	if l.stopping.Load() == nil && gotGoAway && l.hasStoppedListening() {
+		l.stopping.CompareAndSwap(nil, &now)
+	}
+	if began := l.stopping.Load(); began != nil {
+		l.release(*began)
+	}
+}
+
+// hasStoppedListening reports whether new connections fail, or reach a proxy, as in a demotion. Load balancers and
+// proxies also end connections, but that is no sign of a hand-over.
+func (l *link) hasStoppedListening() bool {
+	if l.memberID.Load() == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(l.e.ctx, graceTime+l.e.trips(checkTrips))
+	defer cancel()
+	other, err := l.e.newLink(ctx)
+	if err != nil {
+		return ctx.Err() == nil
+	}
+	defer other.close()
+	return other.memberID.Load() == 0
+}
+
+// stop is a member that has begun to stop.
+type stop struct {
+	link  *link
+	ctx   context.Context // done when no hand-over can follow
+	end   context.CancelFunc
+	term  atomic.Uint64 // the first term that another member has reported, or 0
+	asked atomic.Bool   // another member has answered
+}
+
+// release holds writes, waits for those under way, and then ends the clients' streams at the member. When it
+// returns, the link may be closed.
+func (l *link) release(signalled time.Time) {
+	e, d := l.e, l.e.d
+	s := &stop{link: l}
+	s.ctx, s.end = context.WithCancel(d.ctx)
+	h := s.hold()
+	for began := time.Now(); time.Since(began) < openWritesWait+e.trips(4) && sleep(h.ctx, drainPoll); {
+		if d.openWrites() == 0 && (s.asked.Load() || !d.hasClients() || time.Since(began) > firstWriteWait+e.trips(2)) {
+			break
+		}
+	}
+	d.Logger.Info("member is stopping", "endpoint", e.String())
+	for _, relay := range d.Relays {
+		relay.EndpointStopping(e)
+	}
+	length := handOverTime + e.trips(4)
+	time.AfterFunc(length, h.end)
+	time.AfterFunc(lateHandOver-openWritesWait-e.trips(2)-time.Since(signalled), func() {
+		s.hold()
+		time.AfterFunc(length, s.end)
+	})
+}
+
+func (s *stop) hold() *hold {
+	h := &hold{member: s.link.e.Name()}
+	h.probe = func(ctx context.Context) { s.awaitHandOver(ctx, h) }
+	s.link.e.d.begin(s.ctx, h, stats.MemberStopped)
+	return h
+}
+
+// awaitHandOver blocks until the stopping member is known not to be the leader, or no other member can be asked.
+func (s *stop) awaitHandOver(ctx context.Context, h *hold) {
+	for turn, pause := 0, firstPause; ctx.Err() == nil; pause = min(2*pause, longerPause) {
+		links, hasOthers := s.others()
+		if !hasOthers {
+			s.end()
+			return
+		}
+		if len(links) > 0 {
+			leader, term := links[turn%len(links)].leader(ctx)
+			s.term.CompareAndSwap(0, term)
+			s.asked.Store(true)
+			switch {
+			case leader == s.link.memberID.Load():
+				h.cause.Store(new(stats.LeaderStopped))
+			case leader != 0 || term > s.term.Load():
+				s.end()
+				return
+			case term == 0:
+				turn++
+			}
+		}
+		sleep(ctx, pause+s.link.e.trips(1))
+	}
+}
+
+// others returns the open links to other members, and whether there are any other members. If there is no link, it
+// has them checked: in a rolling restart, they may just have come back.
+func (s *stop) others() (links []*link, hasOthers bool) {
+	stopping := s.link
+	others := slices.DeleteFunc(stopping.e.d.Endpoints(), func(e *Endpoint) bool {
+		return e == stopping.e || uint64(e.MemberID) == stopping.memberID.Load()
+	})
+	for _, e := range others {
+		if l := e.link.Load(); l != nil && l.ctx.Err() == nil {
+			links = append(links, l)
+		}
+	}
+	if len(links) == 0 && !s.asked.Swap(true) {
+		stopping.e.d.Check()
+	}
+	return links, len(others) > 0
+}
+
+// leader returns the leader and the term that the member knows. Either is 0 if it is unknown: with auth, only the
+// term can be asked without a login.
+func (l *link) leader(ctx context.Context) (id, term uint64) {
+	ctx, cancel := context.WithTimeout(l.mark(ctx), openWritesWait+l.e.trips(2))
+	defer cancel()
+	if !l.needsLogin.Load() {
+		answer, err := etcdserverpb.NewMaintenanceClient(l.cc).Status(ctx, &etcdserverpb.StatusRequest{})
+		if err == nil {
+			return answer.GetLeader(), answer.GetRaftTerm()
+		}
+		l.needsLogin.Store(ctx.Err() == nil)
+	}
+	answer, _, _ := remote.WatchNothing(ctx, l.cc)
+	return 0, answer.GetHeader().GetRaftTerm()
+}
+
+func (d *Director) openWrites() (n int) {
+	for _, relay := range d.Relays {
+		n += relay.OpenWrites()
+	}
+	return n
+}
+
+func (d *Director) hasClients() bool {
+	return slices.ContainsFunc(d.Endpoints(), func(e *Endpoint) bool { return e.load.Load() > 0 })
+}

@@ -1,0 +1,95 @@
+package policy
+
+import (
+	"bytes"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+)
+
+// Proof is a member's error that proves that a call wasn't applied, and that may not occur again.
+type Proof struct {
+	Code    codes.Code
+	Message string
+	Gateway bool          // only the JSON gateway sends it, and Message is only the start of its text
+	Limit   time.Duration // how long the call is repeated
+}
+
+const (
+	// repeatTime is long enough for a hand-over to a successor that doesn't respond, which takes an election timeout.
+	repeatTime = 2500 * time.Millisecond
+	// failFastTime applies to clients that have asked to fail while there is no leader.
+	failFastTime = 390 * time.Millisecond
+	// firstRepeat is the pause before the first repetition. It doubles, because an overloaded leader also drops proposals.
+	firstRepeat = 25 * time.Millisecond
+
+	noConnection = `connection error: desc = "transport: `
+)
+
+// Proofs are all errors after which a call is sent again (etcd 3.4 to 3.7). Time-outs and "server stopped" are no
+// proofs: the proposal may have been forwarded. "too many requests" and refused tokens are, but the client has to react.
+var Proofs = []Proof{
+	{codes.Unknown, "raft proposal dropped", false, repeatTime},                 // this member's raft has refused it
+	{codes.Unavailable, "etcdserver: leader changed", false, repeatTime},        // only reads get it, including a Txn that only reads
+	{codes.Unavailable, "etcdserver: no leader", false, failFastTime},           // from the interceptor, before the handler
+	{codes.Unavailable, noConnection + "Error while dialing", true, repeatTime}, // the gateway can't reach its own member
+	{codes.Unavailable, noConnection + "authentication handshake failed", true, repeatTime},
+	{codes.Unavailable, noConnection + "failed to write client preface", true, repeatTime},
+}
+
+// HasProofs reports whether Proofs hold for the call. They don't for locks and elections, which take several
+// steps and pass on the errors of each.
+func (c Call) HasProofs() bool {
+	return c.IsProposal() || calls[c].access == read && c.Kind() == Unary
+}
+
+// GRPCProof returns the proof that a gRPC status is for the call, or nil.
+func GRPCProof(c Call, code codes.Code, message string) *Proof {
+	return findProof(c, code, message, false)
+}
+
+// JSONProof returns the proof that an error of the JSON gateway is for the call, or nil. body is the start of the
+// response's body, which may be in chunks.
+func JSONProof(c Call, body []byte) *Proof {
+	var answer struct {
+		Code    codes.Code `json:"code"`
+		Message string     `json:"message"`
+	}
+	start := bytes.IndexByte(body, '{')
+	if start < 0 || json.NewDecoder(bytes.NewReader(body[start:])).Decode(&answer) != nil {
+		return nil
+	}
+	return findProof(c, answer.Code, answer.Message, true)
+}
+
+func findProof(c Call, code codes.Code, message string, isJSON bool) *Proof {
+	for i := range Proofs {
+		p := &Proofs[i]
+		matches := !p.Gateway && message == p.Message || p.Gateway && isJSON && strings.HasPrefix(message, p.Message)
+		if matches && code == p.Code && c.HasProofs() {
+			return p
+		}
+	}
+	return nil
+}
+
+// Repeats records how often one request has been sent again after a proof. The zero value is for a new request.
+type Repeats struct {
+	first time.Time // when the first proof arrived
+	pause time.Duration
+}
+
+// After reports whether to send the request again after a proof, and how long to wait first. The proof may be
+// nil. left is the time until the client gives up, and trip is the round trip to the member.
+func (r *Repeats) After(p *Proof, left, trip time.Duration) (pause time.Duration, ok bool) {
+	if p == nil {
+		return 0, false
+	}
+	if r.first.IsZero() {
+		r.first = time.Now()
+	}
+	r.pause = max(firstRepeat, 2*r.pause)
+	return r.pause, r.pause+trip < min(left, p.Limit-time.Since(r.first))
+}

@@ -1,0 +1,82 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+)
+
+func TestOnlySixCallsAreProposals(t *testing.T) {
+	var got []string
+	for c := range Call(NumCalls) {
+		if c.IsProposal() {
+			got = append(got, c.String())
+		}
+	}
+	want := []string{
+		"etcdserverpb.KV/Put", "etcdserverpb.KV/DeleteRange", "etcdserverpb.KV/Txn", "etcdserverpb.KV/Compact",
+		"etcdserverpb.Lease/LeaseGrant", "etcdserverpb.Lease/LeaseRevoke",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestProofs(t *testing.T) {
+	const dial = `connection error: desc = "transport: Error while dialing: dial tcp"`
+	for _, c := range []struct {
+		path           string
+		code           codes.Code
+		message        string
+		isGRPC, isJSON bool
+	}{
+		{"/kv/put", codes.Unknown, "raft proposal dropped", true, true},
+		{"/kv/range", codes.Unavailable, "etcdserver: leader changed", true, true},
+		{"/kv/put", codes.Unavailable, dial, false, true},
+		{"/kv/put", codes.Unavailable, "raft proposal dropped", false, false},
+		{"/kv/put", codes.Unknown, "raft proposal dropped!", false, false},
+		{"/kv/put", codes.Unavailable, `connection error: desc = "error reading from server: EOF"`, false, false},
+		{"/lock/lock", codes.Unknown, "raft proposal dropped", false, false},
+		{"/lock/unlock", codes.Unknown, "raft proposal dropped", false, false},
+		{"/election/campaign", codes.Unavailable, "etcdserver: no leader", false, false},
+		{"/election/leader", codes.Unavailable, "etcdserver: leader changed", false, false},
+		{"/watch", codes.Unavailable, "etcdserver: no leader", false, false},
+		{"/unknown", codes.Unavailable, "etcdserver: no leader", false, false},
+	} {
+		call := CallAt("/v3" + c.path)
+		chunk := fmt.Sprintf("4f\r\n{\"error\":\"x\", \"code\":%d, \"message\":%q}\r\n0\r\n", c.code, c.message)
+		if (GRPCProof(call, c.code, c.message) != nil) != c.isGRPC || (JSONProof(call, []byte(chunk)) != nil) != c.isJSON {
+			t.Errorf("wrong for %+v", c)
+		}
+		if JSONProof(call, []byte(chunk[:len(chunk)-7])) != nil {
+			t.Errorf("a truncated body is a proof: %+v", c)
+		}
+	}
+}
+
+// A call that demands a leader is repeated for less than half a second, and none beyond its deadline.
+func TestRepeatsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		repeat := func(p *Proof, limit time.Duration) time.Duration {
+			var r Repeats
+			began := time.Now()
+			for pause, ok := r.After(p, limit, 0); ok; pause, ok = r.After(p, limit-time.Since(began), 0) {
+				time.Sleep(pause)
+			}
+			return time.Since(began)
+		}
+		put := CallAt("/v3/kv/put")
+		dropped := GRPCProof(put, codes.Unknown, "raft proposal dropped")
+		got := []time.Duration{
+			repeat(GRPCProof(put, codes.Unavailable, "etcdserver: no leader"), time.Hour),
+			repeat(dropped, time.Hour), repeat(dropped, 100*time.Millisecond), repeat(nil, time.Hour),
+		}
+		if want := []time.Duration{375 * time.Millisecond, 1575 * time.Millisecond, 75 * time.Millisecond, 0}; !slices.Equal(got, want) {
+			t.Errorf("got %v", got)
+		}
+	})
+}
