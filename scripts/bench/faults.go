@@ -66,7 +66,7 @@ func faultLimits() (limits []limit) {
 		// Clients pause between requests, so a smaller difference isn't significant.
 		limits = append(limits, limit{metric: f.metric, atMost: f.atMost, of: withoutProxy, plus: milliseconds(workerPause)})
 	}
-	return append(limits, networkFaultLimits()...)
+	return slices.Concat(limits, leaderFaultLimits(), networkFaultLimits())
 }
 
 // faults measures the faults of networks and of members. Networks come first, so that a machine
@@ -75,11 +75,13 @@ func faults(ctx context.Context, l *lab, r *result) error {
 	if err := networkFaults(ctx, l, r); err != nil {
 		return err
 	}
+	if err := leaderFaults(ctx, l, r); err != nil {
+		return err
+	}
 	return memberFaults(ctx, l, r)
 }
 
-// memberFaults measures how long clients have to wait after a fault in a follower. After a fault in
-// the leader, all clients would have to wait for an election anyway.
+// memberFaults measures how long clients have to wait after a fault in a follower.
 func memberFaults(ctx context.Context, l *lab, r *result) error {
 	members, err := l.startMembers(ctx, 3, "etcdops etcd", "--unsafe-no-fsync=false")
 	if err != nil {

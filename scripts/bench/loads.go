@@ -117,6 +117,11 @@ func loads() []*workload {
 			limits: faultLimits(),
 		},
 		{
+			name: "leader-faults", summary: "The leader's faults of the faults load. Each client sends 150 writes and 50 reads a second",
+			run: leaderFaults, extra: true, rounds: 10,
+			limits: leaderFaultLimits(),
+		},
+		{
 			name: "network-faults", summary: "The first four faults of the faults load. 60,000 ms means that clients fail until the end",
 			run: networkFaults, extra: true, rounds: 10, time: time.Minute,
 			limits: networkFaultLimits(),
