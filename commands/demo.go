@@ -57,7 +57,7 @@ Examples:
   etcdops demo --kill-leader-every 10s -- ./stress-test`,
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "members", Value: defaultDemoMembers, Usage: "start `N` members"},
-			&cli.DurationFlag{Name: "kill-leader-every", Usage: "kill and restart the leader every `TIME`, such as 10s"},
+			&cli.DurationFlag{Name: "kill-leader-every", Usage: "kill and restart the leader every `TIME`, such as 10s, and show what that costs writes"},
 			&cli.StringFlag{Name: "keep", Usage: "keep all data and logs in `DIR`, which must be empty or new"},
 			&cli.StringFlag{Name: "listen-client-urls", Usage: "`URLS` for the proxy to listen on (default: a free port on 127.0.0.1)"},
 		},

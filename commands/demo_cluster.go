@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -126,6 +127,8 @@ func (d *demo) proxyFailure() error {
 // killLeaders kills the leader every KillEvery and starts it again. It skips a turn if a member isn't
 // healthy yet, because the cluster would lose its quorum.
 func (d *demo) killLeaders(ctx context.Context) {
+	var comparing sync.WaitGroup
+	defer comparing.Wait()
 	for ticker := time.Tick(d.KillEvery); ; {
 		select {
 		case <-ctx.Done():
@@ -136,7 +139,10 @@ func (d *demo) killLeaders(ctx context.Context) {
 		if err != nil {
 			continue
 		}
-		if err = m.etcd.Kill(); err == nil {
+		compare := d.prepareComparison(ctx, m)
+		err = m.etcd.Kill()
+		comparing.Go(compare)
+		if err == nil {
 			err = d.startMember(m)
 		}
 		if err != nil {
