@@ -85,7 +85,7 @@ var calls = [...]call{
 	{method: "/etcdserverpb.Auth/AuthEnable", paths: []string{"/auth/enable"}},
 	{method: "/etcdserverpb.Auth/AuthDisable", paths: []string{"/auth/disable"}},
 	{method: "/etcdserverpb.Auth/AuthStatus", paths: []string{"/auth/status"}, access: read},
-	{method: "/etcdserverpb.Auth/Authenticate", paths: []string{"/auth/authenticate"}, access: read, login: true},
+	{method: "/etcdserverpb.Auth/Authenticate", paths: []string{"/auth/authenticate"}, access: read, login: true, single: true},
 	{method: "/etcdserverpb.Auth/UserAdd", paths: []string{"/auth/user/add"}},
 	{method: "/etcdserverpb.Auth/UserGet", paths: []string{"/auth/user/get"}, access: read},
 	{method: "/etcdserverpb.Auth/UserList", paths: []string{"/auth/user/list"}, access: read},
@@ -156,7 +156,8 @@ func (c Call) Waits() bool { return c.Kind() == Watch || c.Kind() == Wait || c.K
 // ChangesNothing reports whether the call may be sent to a second member.
 func (c Call) ChangesNothing() bool { return calls[c].access == read || calls[c].access == repeatable }
 
-// IsProposal reports whether the call is a write that consists of one proposal to the leader.
+// IsProposal reports whether the call consists of one proposal to the leader. A login does, and clientv3 logs in
+// whenever it resumes a watch: just when a stopping leader hands over.
 func (c Call) IsProposal() bool { return calls[c].single }
 
 // Inspected reports whether a read-only proxy must inspect the message before it accepts the call.

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
-func TestOnlySixCallsAreProposals(t *testing.T) {
+func TestProposals(t *testing.T) {
 	var got []string
 	for c := range Call(NumCalls) {
 		if c.IsProposal() {
@@ -19,7 +19,7 @@ func TestOnlySixCallsAreProposals(t *testing.T) {
 	}
 	want := []string{
 		"etcdserverpb.KV/Put", "etcdserverpb.KV/DeleteRange", "etcdserverpb.KV/Txn", "etcdserverpb.KV/Compact",
-		"etcdserverpb.Lease/LeaseGrant", "etcdserverpb.Lease/LeaseRevoke",
+		"etcdserverpb.Lease/LeaseGrant", "etcdserverpb.Lease/LeaseRevoke", "etcdserverpb.Auth/Authenticate",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v", got)

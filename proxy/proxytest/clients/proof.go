@@ -23,7 +23,7 @@ import (
 // Proof is the program "proof" of the scripts. It makes one Txn that puts KEY, never retries it, and succeeds if the
 // result is an error in policy.Proofs. It prints that row's message.
 //
-//	proof [-json] [-read] [-hasleader] [-after FILE] [-cacert FILE] URL KEY
+//	proof [-json] [-read] [-hasleader] [-after FILE] [-cacert FILE] [-cert FILE -key FILE] URL KEY
 //
 // With -read, the Txn only reads. With -after, a JSON request prints "ready" when the member waits for its body, and
 // sends that once the file exists.
