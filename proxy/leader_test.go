@@ -331,7 +331,40 @@ func TestGRPCProofs(t *testing.T) {
 		if err := <-p.put(t.Context()); rpctypes.Error(err) != rpctypes.ErrNoLeader || p.follower.Puts.Load() > 5 { //nolint:errorlint // a value
 			t.Errorf("got %v after %d attempts", err, p.follower.Puts.Load())
 		}
+		wait.Until(t, "a call fails without being repeated", func() bool {
+			before := p.follower.Puts.Load()
+			return <-p.put(t.Context()) != nil && p.follower.Puts.Load() == before+1
+		})
 	})
+}
+
+// A write that is waiting for its next attempt ends with its client.
+func TestNoRepeatAfterClientLeft(t *testing.T) {
+	p := startPair(t)
+	ctx, leave := context.WithCancel(t.Context())
+	defer leave()
+	p.respond.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.ReadAll(r.Body)
+		leave()
+		w.WriteHeader(http.StatusInternalServerError)
+		_, _ = io.WriteString(w, `{"code":2,"message":"raft proposal dropped"}`)
+	})))
+	request, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+p.addr+"/v3/kv/put", strings.NewReader("{}"))
+	if answer, err := new(http.Transport).RoundTrip(request); err == nil {
+		_ = answer.Body.Close()
+	}
+	wait.Until(t, "the proxy has noticed", func() bool { return p.h1.Stats.Left.Load() == 1 })
+}
+
+// A load balancer may refuse the proxy's Expect field.
+func TestRefusedExpect(t *testing.T) {
+	p := startPair(t)
+	p.respond.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Expect") != "" {
+			w.WriteHeader(http.StatusExpectationFailed)
+		}
+	})))
+	succeed(t, p.send("POST", "/v3/kv/put"), p.send("POST", "/v3/kv/put"))
 }
 
 func TestJSONProofs(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 var holdCauses = map[string]string{
 	"leader_stopped": "the leader %s stopped",
 	"member_stopped": "%s stopped",
-	"no_answer":      "%s was slow to answer writes",
+	"no_answer":      "%s left a write unanswered",
 }
 
 // failureLead is how long before the first held write a request may have failed because of the same event.

@@ -42,7 +42,8 @@ type Endpoint struct {
 	otherAnswered atomic.Bool          // another member answered during the check
 	refusesNoUser atomic.Bool          // the member refuses policy.NoUser although auth is off
 
-	writeSent atomic.Int64 // the time since epoch of the first write after the last answered one, or 0
+	writeSent      atomic.Int64              // the time since epoch of the first write after the last answered one, or 0
+	repeatedInVain atomic.Pointer[time.Time] // when a proof last went to a client because the error has lasted
 
 	history     stats.History // whether the endpoint serves
 	certificate atomic.Pointer[Certificate]

@@ -43,12 +43,12 @@ func (l *link) guard() {
 		began := time.Now()
 		isClosed := l.awaitClose(c)
 		switch closed := time.Now(); {
-		case !isClosed:
-			l.guarded.Store(false)
-			return
-		case l.ctx.Err() == nil && l.hasStoppedListening():
+		case isClosed && l.ctx.Err() == nil && l.hasStoppedListening():
 			l.stopping.Store(&closed)
 			l.cancel()
+		case !l.e.d.hasClients():
+			l.guarded.Store(false)
+			return
 		case closed.Sub(began) < graceTime:
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
 )
 
@@ -23,6 +24,25 @@ var epoch = time.Now()
 
 // WriteAnswered records that the member has answered a write, with whatever result.
 func (e *Endpoint) WriteAnswered() { e.writeSent.Store(0) }
+
+// lastingError is how long after repeating has failed at a member its next proof counts as the same error.
+const lastingError = time.Second
+
+// Repeat reports whether to send a request again after the member's error, and how long to wait first. The proof may be
+// nil. left is the time until the client gives up. While an error lasts, nothing is repeated: clientv3 tries a read
+// 100 times, and the delays would add up.
+func (e *Endpoint) Repeat(r *policy.Repeats, p *policy.Proof, left time.Duration) (pause time.Duration, ok bool) {
+	if p == nil {
+		return 0, false
+	}
+	if last := e.repeatedInVain.Load(); last == nil || time.Since(*last) > lastingError {
+		pause, ok = r.After(p, e.Trip())
+	}
+	if !ok {
+		e.repeatedInVain.Store(new(time.Now()))
+	}
+	return pause, ok && pause+e.Trip() < left
+}
 
 // doubtIfOverdue begins a hold if the member has answered no write for too long. It needs no timer, because a
 // hold only matters when the next write arrives. After a failed check, the proxy already knows that the member has

@@ -69,7 +69,7 @@ type stop struct {
 	ctx   context.Context // done when no hand-over can follow
 	end   context.CancelFunc
 	term  atomic.Uint64 // the first term that another member has reported, or 0
-	asked atomic.Bool   // another member has answered
+	asked atomic.Bool   // another member has answered, or all are being checked
 }
 
 // release holds writes, waits for those under way, and then ends the clients' streams at the member. When it

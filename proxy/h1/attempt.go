@@ -65,6 +65,7 @@ func (a *attempt) send() error {
 		_, _ = w.Write(x.replay)
 		_ = w.Flush() // after an error, there may still be a response to read
 	} else {
+		a.m.sent = true // the body can't be read a second time
 		a.sending = make(chan struct{})
 		go a.sendBody()
 	}

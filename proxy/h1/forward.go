@@ -176,7 +176,7 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 	if errors.Is(err, errNotApplied) {
 		x.r.Retries[stats.NotApplied].Add(1)
 		*t = retryState{resent: t.resent}
-		time.Sleep(a.pause)
+		x.sleep(a.pause)
 		return false, false
 	}
 	t.sent = t.sent || a.sent

@@ -51,6 +51,12 @@ func (x *exchange) holdWrite(w *director.Write, e *director.Endpoint) error {
 	return w.Hold(e)
 }
 
+// sleep waits, and notices meanwhile if the client disconnects.
+func (x *exchange) sleep(d time.Duration) {
+	defer x.cc.notifyGone(x.cc.cancelRequest)()
+	time.Sleep(d)
+}
+
 // Gone implements director.Writer.
 func (cc *clientConn) Gone() bool { return cc.closed.Load() }
 
@@ -80,8 +86,12 @@ func (a *attempt) awaitContinue() (final bool, err error) {
 	if err = cmp.Or(err, a.readHead()); err != nil {
 		return false, err
 	}
-	if a.head.status == http.StatusContinue {
+	switch a.head.status {
+	case http.StatusContinue:
 		m.ep.AnswersExpect.Store(true)
+	case http.StatusExpectationFailed:
+		m.ep.IgnoresExpect.Store(true)
+		return false, errors.New("the Expect field was refused")
 	}
 	return a.head.status >= http.StatusOK, nil
 }
@@ -95,7 +105,7 @@ func (a *attempt) isRepeated() bool {
 	}
 	start, _ := a.buf.Peek(a.buf.Reader.Buffered()) // members send a short body together with the header
 	var ok bool
-	if a.pause, ok = x.repeats.After(policy.JSONProof(x.call, start), math.MaxInt64, a.m.ep.Trip()); ok {
+	if a.pause, ok = a.m.ep.Repeat(&x.repeats, policy.JSONProof(x.call, start), math.MaxInt64); ok {
 		_, _ = io.CopyN(io.Discard, &a.response, replayLimit) // so that the connection can be reused
 	}
 	return ok

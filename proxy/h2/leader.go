@@ -88,7 +88,7 @@ func (m *memberConn) repeat(hs *halfStream, trailers []hpack.HeaderField) bool {
 	}
 	left := s.patience() - time.Since(s.began)
 	s.mu.Lock()
-	pause, ok := s.repeats.After(proof, left, m.ep.Trip())
+	pause, ok := m.ep.Repeat(&s.repeats, proof, left)
 	if ok = ok && s.member == hs && s.replayable && !s.answered && !s.cancelled.Load(); ok {
 		s.member, s.tried = nil, nil // from now on, new data from the client is added to the replay buffer
 	}
@@ -124,7 +124,9 @@ func (r *Relay) EndpointStopping(e *director.Endpoint) {
 		m.mu.Lock()
 		m.goaway = true
 		for _, hs := range m.streams {
-			if kind := hs.s.call.Kind(); kind == policy.Watch || kind == policy.KeepAlive && hs.replied && !hs.sentEnd {
+			kind := hs.s.call.Kind()
+			isLink := kind == policy.Observe && hs.s.check // of another proxy
+			if kind == policy.Watch || kind == policy.KeepAlive && hs.replied && !hs.sentEnd || isLink {
 				endless = append(endless, hs.s)
 				hs.s.holders.Add(1)
 			}

@@ -81,15 +81,12 @@ type Repeats struct {
 	pause time.Duration
 }
 
-// After reports whether to send the request again after a proof, and how long to wait first. The proof may be
-// nil. left is the time until the client gives up, and trip is the round trip to the member.
-func (r *Repeats) After(p *Proof, left, trip time.Duration) (pause time.Duration, ok bool) {
-	if p == nil {
-		return 0, false
-	}
+// After reports whether the proof's limit allows another attempt, and how long to wait first. trip is the round
+// trip to the member.
+func (r *Repeats) After(p *Proof, trip time.Duration) (pause time.Duration, ok bool) {
 	if r.first.IsZero() {
 		r.first = time.Now()
 	}
 	r.pause = max(firstRepeat, 2*r.pause)
-	return r.pause, r.pause+trip < min(left, p.Limit-time.Since(r.first))
+	return r.pause, r.pause+trip < p.Limit-time.Since(r.first)
 }

@@ -58,24 +58,19 @@ func TestProofs(t *testing.T) {
 	}
 }
 
-// A call that demands a leader is repeated for less than half a second, and none beyond its deadline.
+// A call that demands a leader is repeated for less than half a second.
 func TestRepeatsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		repeat := func(p *Proof, limit time.Duration) time.Duration {
+		repeat := func(code codes.Code, message string) time.Duration {
 			var r Repeats
-			began := time.Now()
-			for pause, ok := r.After(p, limit, 0); ok; pause, ok = r.After(p, limit-time.Since(began), 0) {
+			p, began := GRPCProof(CallAt("/v3/kv/put"), code, message), time.Now()
+			for pause, ok := r.After(p, 0); ok; pause, ok = r.After(p, 0) {
 				time.Sleep(pause)
 			}
 			return time.Since(began)
 		}
-		put := CallAt("/v3/kv/put")
-		dropped := GRPCProof(put, codes.Unknown, "raft proposal dropped")
-		got := []time.Duration{
-			repeat(GRPCProof(put, codes.Unavailable, "etcdserver: no leader"), time.Hour),
-			repeat(dropped, time.Hour), repeat(dropped, 100*time.Millisecond), repeat(nil, time.Hour),
-		}
-		if want := []time.Duration{375 * time.Millisecond, 1575 * time.Millisecond, 75 * time.Millisecond, 0}; !slices.Equal(got, want) {
+		got := []time.Duration{repeat(codes.Unavailable, "etcdserver: no leader"), repeat(codes.Unknown, "raft proposal dropped")}
+		if want := []time.Duration{375 * time.Millisecond, 1575 * time.Millisecond}; !slices.Equal(got, want) {
 			t.Errorf("got %v", got)
 		}
 	})
