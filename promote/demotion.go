@@ -15,8 +15,11 @@ const (
 	// HTTP/1.1 response, such as a watch, may use up all the time that etcd takes to stop.
 	leaveTries = 3
 	// drainGrace is how long the clients of a stopping etcd may take to complete their requests and move
-	// to the proxy, before the leader changes. The proxies of other machines hold their writes for only half a second.
-	drainGrace = 100 * time.Millisecond
+	// to the proxy, before the member is removed.
+	drainGrace = time.Second
+	// moveGrace is the part of drainGrace before the leader changes. The proxies of other machines hold their
+	// writes for only half a second.
+	moveGrace = 100 * time.Millisecond
 	// removedGrace is how long a removed member may take to stop. Watches get no events there, so they should
 	// end soon.
 	removedGrace = time.Second
@@ -116,11 +119,14 @@ func (p *Promoter) leave(ctx context.Context) (err error) {
 	if err := drain.Wait(ctx); err != nil {
 		return err
 	}
-	if err := sleep(ctx, drainGrace); err != nil {
+	if err := sleep(ctx, moveGrace); err != nil {
 		return err
 	}
 	if err := p.pause(ctx, func(ctx context.Context) error { return drain.MoveLeader(ctx, next) }); err != nil {
 		return fmt.Errorf("make member %s the leader: %w", next, err)
+	}
+	if err := sleep(ctx, drainGrace-moveGrace); err != nil {
+		return err
 	}
 	return p.cluster.Remove(ctx, p.journal.MemberID, false)
 }
