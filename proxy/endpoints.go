@@ -97,9 +97,9 @@ func (s *Server) warnOpen() {
 		"hint", "to let only some users connect, use a unix socket with --unix-socket-mode and --unix-socket-owner; see docs/security.md")
 }
 
-// unavailable returns the reason why no request can be served now, or nil.
-func (s *Server) unavailable() error {
-	v := s.Members.now.Load() // it has no list until the director has decided whether it needs fallbacks
+// unavailable returns the reason why no request can be served now, or nil. v has no list until the director has
+// decided whether it needs fallbacks. The caller loads it, so that all it reports is about the same list.
+func (s *Server) unavailable(v *membership) error {
 	if v.hasList && s.director.AnyUsable() {
 		return nil
 	}
@@ -140,7 +140,7 @@ func (o relayOwner) Unavailable() error {
 	if o.s.director.Paused() {
 		return director.ErrPaused
 	}
-	return o.s.unavailable()
+	return o.s.unavailable(o.s.Members.now.Load())
 }
 
 // FirstRequest implements director.Owner.
@@ -151,7 +151,7 @@ func (o relayOwner) FirstRequest(c net.Conn, conn director.ClientConn) {
 // ClusterID implements director.Owner.
 func (o relayOwner) ClusterID() member.ClusterID {
 	m := o.s.Members.now.Load()
-	if !m.hasList || o.s.unavailable() != nil {
+	if !m.hasList || o.s.unavailable(m) != nil {
 		return 0
 	}
 	return m.list.ClusterID

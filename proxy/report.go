@@ -40,7 +40,7 @@ func (l *MemberList) Status() admin.Status {
 			st.Endpoints = append(st.Endpoints, e)
 		}
 	} else {
-		problem, st.Health = s.unavailable(), s.director.Health()
+		problem, st.Health = s.unavailable(v), s.director.Health()
 		s.addEndpoints(&st, v)
 	}
 	switch wrong := wrongCluster(problem); {

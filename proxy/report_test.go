@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"errors"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -94,5 +95,14 @@ func TestMetricsOfAMemberThatMoves(t *testing.T) {
 		if bytes := p.Members.Stats().MemberBytes; len(bytes) != 1 || bytes[0].Received == 0 {
 			t.Errorf("bytes are %+v", bytes)
 		}
+	}
+}
+
+// A status is about one list, also if it is taken at the moment when the first one arrives.
+func TestStatusIsReadyOnlyWithItsList(t *testing.T) {
+	p := startFor(t, httpMember(t, "a"), nil)
+	wait.Until(t, "the proxy is ready", func() bool { return len(p.Members.Status().NotReady) == 0 })
+	if err := p.unavailable(&membership{err: errors.New("not yet")}); err == nil {
+		t.Error("the proxy is ready, judged by a list that hadn't arrived")
 	}
 }
