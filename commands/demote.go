@@ -21,9 +21,9 @@ func newProxyDemoteCommand(env *Env) *cli.Command {
 		Category: categoryChange,
 		Usage:    "make the member on this machine a proxy again",
 		Description: `Removes the member from the cluster, and runs a proxy on the same client URLs. No client
-request fails, unless an HTTP/1.1 watch is open at the member: end those first. The command
-shows the plan and asks for confirmation. Ctrl-C stops only this command. The member's data is
-kept until you delete it with --discard-data.
+request fails; watches are ended, and clients resume them. The command shows the plan and asks
+for confirmation. Ctrl-C stops only this command. The member's data is kept until you delete it
+with --discard-data.
 
 Examples:
   etcdops proxy demote

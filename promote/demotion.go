@@ -12,7 +12,7 @@ import (
 
 const (
 	// leaveTries is how often to stop etcd. Only the first time does it have clients, and one that waits for an
-	// HTTP/1.1 response, such as a watch, may use up all the time that etcd takes to stop.
+	// HTTP/1.1 response and can't be ended (see cluster.Gateway) may use up all the time that etcd takes to stop.
 	leaveTries = 3
 	// drainGrace is how long the clients of a stopping etcd may take to complete their requests and move
 	// to the proxy, before the member is removed.
@@ -116,7 +116,7 @@ func (p *Promoter) leave(ctx context.Context) (err error) {
 		return err
 	}
 	p.Sayf("etcd is stopping, and its clients move to the proxy")
-	if err := drain.Wait(ctx); err != nil {
+	if err := drain.Wait(ctx, etcd); err != nil {
 		return err
 	}
 	if err := sleep(ctx, moveGrace); err != nil {

@@ -191,7 +191,7 @@ func (p *Promoter) Close(ctx context.Context) error {
 		return nil
 	}
 	p.endDrain()
-	if err := p.etcd.Stop(ctx, stopGrace); err != nil {
+	if err := p.stopMember(ctx); err != nil {
 		return err
 	}
 	_ = p.deleteSockets() // if this fails, the next start tries again

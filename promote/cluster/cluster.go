@@ -280,10 +280,8 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 			said = time.Now()
 			c.Reporter.Sayf("%s: %s", what, Plain(err))
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, pause) {
 			return fmt.Errorf("%w: last error: %s", context.Cause(ctx), Plain(err))
-		case <-time.After(pause):
 		}
 		pause = min(2*pause, maxPause)
 		c.next++
@@ -298,4 +296,14 @@ func ClientURLs(members []member.Member, except member.MemberID) (urls []string)
 		}
 	}
 	return urls
+}
+
+// sleep reports whether the time has passed before ctx was done.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"net"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -23,13 +24,15 @@ import (
 // OpenDrain opens two requests at each URL, but sends only their headers. MoveLeader completes the
 // first one. The second one keeps etcd running until End.
 type Drain struct {
-	open []*openRequests // the first one is at the private socket, which has no other clients
-	last *openRequests   // keeps etcd running; set by Wait
+	open     []*openRequests // the first one is at the private socket, which has no other clients
+	last     *openRequests   // keeps etcd running; set by Wait
+	reporter Reporter
 }
 
 type openRequests struct {
 	client     *clientv3.Client
 	move, wait grpc.ClientStream
+	idle       net.Conn // see dialIdle
 }
 
 // OpenDrain opens the requests at all URLs where etcd listens for clients. Call End when the member has been removed.
@@ -38,8 +41,8 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 	dialer.TLS = cmp.Or(c.TLS, &tls.Config{}).Clone()
 	dialer.TLS.InsecureSkipVerify = true // the certificate may not contain the address for listening
 	dialer.DialKeepAliveTime = 0         // a local connection can't get lost, and a late answer would end the drain early
-	d := &Drain{}
-	for _, url := range urls {
+	d := &Drain{reporter: c.Reporter}
+	for i, url := range urls {
 		client, err := dialer.Connect(context.WithoutCancel(ctx), url)
 		if err == nil {
 			one := &openRequests{client: client}
@@ -50,11 +53,15 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 			d.End()
 			return nil, authProblem(err)
 		}
+		if i > 0 {
+			d.open[i].idle = dialIdle(ctx, url)
+		}
 	}
 	return d, nil
 }
 
 func (r *openRequests) begin(ctx context.Context) (err error) {
+	defer context.AfterFunc(ctx, func() { _ = r.client.Close() })() // NewStream waits for the connection
 	kind := &grpc.StreamDesc{ClientStreams: true}
 	for _, stream := range []*grpc.ClientStream{&r.move, &r.wait} {
 		if *stream, err = r.client.ActiveConnection().NewStream(r.client.Ctx(), kind, pb.Maintenance_MoveLeader_FullMethodName); err != nil {
@@ -69,7 +76,9 @@ func (r *openRequests) begin(ctx context.Context) (err error) {
 }
 
 // Wait blocks until etcd, which must have received SIGTERM, has sent GOAWAY to all clients.
-func (d *Drain) Wait(ctx context.Context) error {
+func (d *Drain) Wait(ctx context.Context, gateway Gateway) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	closing := make(chan *openRequests, len(d.open))
 	for _, r := range d.open {
 		go func() {
@@ -77,6 +86,9 @@ func (d *Drain) Wait(ctx context.Context) error {
 				closing <- r
 			}
 		}()
+		if r.idle != nil {
+			go d.endWatchesAt(ctx, r, gateway)
+		}
 	}
 	private := d.open[0]
 	d.last = private
@@ -93,6 +105,7 @@ func (d *Drain) Wait(ctx context.Context) error {
 			_ = r.client.Close() // etcd continues with the next URL
 			if r == private {
 				d.last = nil
+				go d.endPrivateWatches(ctx, gateway)
 			}
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -122,5 +135,8 @@ func (d *Drain) End() {
 	}
 	for _, r := range d.open {
 		_ = r.client.Close()
+		if r.idle != nil {
+			_ = r.idle.Close()
+		}
 	}
 }

@@ -79,10 +79,7 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 			c.Reporter.Sayf("waiting for connections to %s, %v so far: %v", strings.Join(listenURLs, ","), took.Round(time.Second), unreached)
 		}
 		if len(unreached.By) == 0 || time.Since(began) > sayInterval {
-			select {
-			case <-ctx.Done():
-			case <-time.After(min(left, linkInterval)):
-			}
+			sleep(ctx, min(left, linkInterval))
 		}
 		return false, errors.New("the other members haven't reached it yet")
 	})

@@ -1,0 +1,93 @@
+package cluster
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/connectivity"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+)
+
+// At a URL without TLS, a stopping etcd waits for HTTP/1.1 requests before it sends GOAWAY. A JSON watch uses up all the
+// time, and then gRPC connections are closed with their open requests, including a Drain's. So a Drain ends such watches.
+
+// settleTime is how long a JSON call needs before and after its proposal.
+const settleTime = 30 * time.Millisecond
+
+// Gateway is the JSON gateway of an etcd process: see etcd.Process.
+type Gateway interface {
+	ResetGateway(socket string) error
+}
+
+// dialIdle returns an idle HTTP/1.1 connection, which etcd closes when it stops taking requests at the URL. It returns nil
+// for URLs with TLS, where GOAWAY comes at once, and for those that only serve gRPC.
+func dialIdle(ctx context.Context, rawURL string) net.Conn {
+	to, err := member.ParseURL(rawURL)
+	if err != nil || member.IsSecure(to) {
+		return nil
+	}
+	network, address := member.Address(to)
+	c, err := remote.Dial(ctx, network, address, 0)
+	if err != nil {
+		return nil
+	}
+	closeIt := func() { _ = c.Close() }
+	defer context.AfterFunc(ctx, closeIt)()
+	_, _ = io.WriteString(c, "OPTIONS * HTTP/1.1\r\nHost: localhost\r\n\r\n") // after an error, there is no answer
+	answer, err := http.ReadResponse(bufio.NewReader(c), nil)
+	if err != nil || answer.Body.Close() != nil {
+		closeIt()
+		return nil
+	}
+	return c
+}
+
+// endWatchesAt ends the JSON watches if etcd has begun to stop at r's URL, but sends no GOAWAY.
+func (d *Drain) endWatchesAt(ctx context.Context, r *openRequests, gateway Gateway) {
+	_, _ = r.idle.Read(make([]byte, 1))
+	if d.settle(ctx) && r.isReady() {
+		d.reset(gateway, "")
+	}
+}
+
+// endPrivateWatches ends the JSON watches if they pass through the private socket, which has got GOAWAY. etcd would wait
+// for them there, and refuse all JSON calls in the meantime.
+func (d *Drain) endPrivateWatches(ctx context.Context, gateway Gateway) {
+	to, err := member.ParseURL(d.open[0].client.Endpoints()[0])
+	if err == nil && d.settle(ctx) {
+		_, path := member.Address(to)
+		d.reset(gateway, path)
+	}
+}
+
+func (d *Drain) reset(gateway Gateway, socket string) {
+	if err := gateway.ResetGateway(socket); err != nil {
+		d.reporter.Sayf("etcd may wait for HTTP/1.1 watches, which can't be ended: %v", err)
+	}
+}
+
+// settle waits for the calls that etcd has already read, however slow its disks are: listing the alarms is a proposal,
+// which is applied after theirs. It reports whether that has worked.
+func (d *Drain) settle(ctx context.Context) bool {
+	if !sleep(ctx, settleTime) {
+		return false
+	}
+	i := slices.IndexFunc(d.open, (*openRequests).isReady)
+	if i < 0 {
+		return false
+	}
+	_, err := d.open[i].client.AlarmList(ctx)
+	return err == nil && sleep(ctx, settleTime)
+}
+
+// isReady reports whether the connection has got no GOAWAY.
+func (r *openRequests) isReady() bool {
+	return r.client.ActiveConnection().GetState() == connectivity.Ready
+}

@@ -1,0 +1,83 @@
+package etcd
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
+)
+
+// filterVariable is set by a service whose system call filter allows pidfd_getfd, or refuses it with an error. Any
+// other filter may kill the process.
+const filterVariable = "ETCDOPS_PIDFD_GETFD"
+
+// ResetGateway closes the connections that etcd has to itself. Its JSON gateway is a gRPC client, so this ends all
+// open JSON calls; etcd has no request for that. If socket isn't empty, only connections to that unix socket are
+// closed. It needs Linux 5.6, and the permission to trace the process.
+func (p *Process) ResetGateway(socket string) error {
+	if mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0); (mode != 0 || err != nil) && os.Getenv(filterVariable) == "" {
+		return errors.New("this process has a system call filter, and " + filterVariable + " isn't set")
+	}
+	process, err := procfs.NewProc(p.Pid())
+	if err != nil {
+		return err
+	}
+	numbers, err := process.FileDescriptors()
+	if err != nil {
+		return err
+	}
+	own := ownConnections{pid: p.Pid(), socket: socket, seen: map[[2]netip.AddrPort]bool{}}
+	var failed error
+	err = p.cmd.Process.WithHandle(func(pidfd uintptr) {
+		for _, number := range numbers {
+			fd, err := unix.PidfdGetfd(int(pidfd), int(number), 0)
+			if errors.Is(err, unix.EBADF) { // etcd has just closed it
+				continue
+			} else if err != nil {
+				failed = fmt.Errorf("pidfd_getfd: %w", err)
+				return
+			}
+			if own.has(fd) {
+				_ = unix.Shutdown(fd, unix.SHUT_RDWR) // it fails if the other end was first
+			}
+			_ = unix.Close(fd)
+		}
+	})
+	return errors.Join(err, failed)
+}
+
+// ownConnections finds the connections that have both ends in one process.
+type ownConnections struct {
+	pid    int
+	socket string                     // see ResetGateway
+	seen   map[[2]netip.AddrPort]bool // local and remote address
+}
+
+// has reports whether fd is such a connection. For TCP, that is only known at the second end.
+func (c ownConnections) has(fd int) bool {
+	local, localErr := unix.Getsockname(fd)
+	remote, remoteErr := unix.Getpeername(fd)
+	if localErr != nil || remoteErr != nil {
+		return false
+	}
+	if path, ok := remote.(*unix.SockaddrUnix); ok {
+		peer, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
+		return err == nil && int(peer.Pid) == c.pid && (c.socket == "" || c.socket == path.Name)
+	}
+	from, to := addrPort(local), addrPort(remote)
+	c.seen[[2]netip.AddrPort{from, to}] = true
+	return c.socket == "" && from.IsValid() && c.seen[[2]netip.AddrPort{to, from}]
+}
+
+func addrPort(address unix.Sockaddr) netip.AddrPort {
+	switch a := address.(type) {
+	case *unix.SockaddrInet4:
+		return netip.AddrPortFrom(netip.AddrFrom4(a.Addr), uint16(a.Port))
+	case *unix.SockaddrInet6:
+		return netip.AddrPortFrom(netip.AddrFrom16(a.Addr).Unmap(), uint16(a.Port))
+	}
+	return netip.AddrPort{}
+}
