@@ -323,6 +323,14 @@ func TestGRPCProofs(t *testing.T) {
 			t.Error(err)
 		}
 	})
+	t.Run("watch", func(t *testing.T) {
+		p := startPair(t)
+		p.follower.Errors <- rpctypes.ErrGRPCNoLeader
+		p.watch(t)
+		if len(p.follower.Errors) > 0 {
+			t.Error("the watch has not met the error")
+		}
+	})
 	t.Run("no leader for long", func(t *testing.T) {
 		p := startPair(t)
 		for range cap(p.follower.Errors) {

@@ -58,7 +58,8 @@ func (s *stream) Full() bool {
 // keepHeaders keeps a response's header from the client, and reports whether it has. Over TLS, a member sends it
 // even before an error (grpc-go, internal/transport/handler_server.go), and the call may have to be sent again.
 func (m *memberConn) keepHeaders(hs *halfStream, fields []hpack.HeaderField) bool {
-	if !hs.s.call.HasProofs() || m.rd.listSize > lastLimit || valueOf(fields, ":status") != "200" {
+	mayStayAlone := hs.s.call.Kind() != policy.Unary && !m.ep.TLS // a stream's header needn't be followed by anything
+	if !hs.s.call.HasProofs() || mayStayAlone || m.rd.listSize > lastLimit || valueOf(fields, ":status") != "200" {
 		return false
 	}
 	hs.kept = append(hs.kept[:0], fields...)

@@ -40,9 +40,10 @@ var Proofs = []Proof{
 }
 
 // HasProofs reports whether Proofs hold for the call. They don't for locks and elections, which take several
-// steps and pass on the errors of each.
+// steps and pass on the errors of each. Watches and keep-alives are resumed just when a stopping leader hands over,
+// and clientv3 ends them for good after "no leader". They are only repeated before their first response.
 func (c Call) HasProofs() bool {
-	return c.IsProposal() || calls[c].access == read && c.Kind() == Unary
+	return c.IsProposal() || calls[c].access == read && c.Kind() == Unary || c.Kind() == Watch || c.Kind() == KeepAlive
 }
 
 // GRPCProof returns the proof that a gRPC status is for the call, or nil.

@@ -44,7 +44,9 @@ func TestProofs(t *testing.T) {
 		{"/lock/unlock", codes.Unknown, "raft proposal dropped", false, false},
 		{"/election/campaign", codes.Unavailable, "etcdserver: no leader", false, false},
 		{"/election/leader", codes.Unavailable, "etcdserver: leader changed", false, false},
-		{"/watch", codes.Unavailable, "etcdserver: no leader", false, false},
+		{"/watch", codes.Unavailable, "etcdserver: no leader", true, true},
+		{"/lease/keepalive", codes.Unavailable, "etcdserver: no leader", true, true},
+		{"/election/observe", codes.Unavailable, "etcdserver: no leader", false, false},
 		{"/unknown", codes.Unavailable, "etcdserver: no leader", false, false},
 	} {
 		call := CallAt("/v3" + c.path)
