@@ -139,17 +139,10 @@ func (d *demo) killLeaders(ctx context.Context) {
 		if err != nil {
 			continue
 		}
-		compare := d.prepareComparison(ctx, m)
-		err = m.etcd.Kill()
-		comparing.Go(compare)
-		if err == nil {
-			err = d.startMember(m)
-		}
-		if err != nil {
+		if err := d.crash(ctx, m, &comparing); err != nil && ctx.Err() == nil {
 			d.say("can't restart %s: %v", m.name, err)
 			return
 		}
-		d.say("killed %s, the leader, and started it again", m.name)
 	}
 }
 

@@ -2,9 +2,11 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -12,57 +14,116 @@ import (
 	"etcdops/discover/remote"
 )
 
-// After the leader is killed, the demo sends this many writes on each route, for about as long as an election takes.
 const (
-	demoWrites     = 50
-	demoWritePause = 20 * time.Millisecond
-	demoWriteLimit = 10 * time.Second // longer than etcd's own
+	demoNoKey      = "etcdops-demo/none"
+	demoWritePause = 10 * time.Millisecond
+	demoWriteLimit = 20 * time.Second // longer than etcd's own, and than the proxy's
 )
 
-// prepareComparison connects to the proxy, and to a member other than the leader. The function that it returns sends
-// writes on both routes, and says how many have failed. Call it when the leader has been killed.
-func (d *demo) prepareComparison(ctx context.Context, leader *demoMember) (compare func()) {
+// crash kills the leader, and starts it again when another member has been elected. Meanwhile, it compares writes.
+// Lost ones take seconds to fail, so a task in comparing reports the result.
+func (d *demo) crash(ctx context.Context, leader *demoMember, comparing *sync.WaitGroup) error {
 	follower := d.members[slices.IndexFunc(d.members, func(m *demoMember) bool { return m != leader })]
-	proxied, proxyErr := remote.Dialer{}.Connect(ctx, d.conf.ListenClientURLs[0].String())
-	direct, directErr := remote.Dialer{}.Connect(ctx, follower.client)
-	return func() {
-		for _, client := range []*clientv3.Client{proxied, direct} {
-			if client != nil {
-				defer client.Close()
-			}
-		}
-		if proxyErr != nil || directErr != nil {
+	c, err := newComparison(ctx, d.conf.ListenClientURLs[0].String(), follower.client)
+	if err != nil {
+		return err
+	}
+	// The first writes open the connections. They fail if the user has enabled auth, for example.
+	canWrite := c.proxied.write(ctx) == nil && c.direct.write(ctx) == nil
+	over := make(chan struct{})
+	defer close(over)
+	comparing.Go(func() {
+		defer c.close()
+		if !canWrite {
+			<-over
 			return
 		}
-		var both sync.WaitGroup
-		var through, without string
-		both.Go(func() { through = sendWrites(ctx, proxied) })
-		both.Go(func() { without = sendWrites(ctx, direct) })
-		both.Wait()
+		c.run(ctx, over)
 		if ctx.Err() == nil {
-			d.say("  of %d writes after that, %s through the proxy, and %s without it", demoWrites, through, without)
+			d.say("  %s's crash: %d of %d writes failed through the proxy, and %d without it",
+				leader.name, c.proxied.failed.Load(), c.sent, c.direct.failed.Load())
+		}
+	})
+	if err := leader.etcd.Kill(); err != nil {
+		return err
+	}
+	killed := time.Now()
+	d.say("killed %s, the leader", leader.name)
+	err = d.poll(ctx, c.direct.reachLeader)
+	if ctx.Err() != nil {
+		return nil
+	}
+	if err == nil { // otherwise, the election may need this member
+		d.say("  another member leads after %v; starting %s again", time.Since(killed).Round(100*time.Millisecond), leader.name)
+	}
+	return d.startMember(leader)
+}
+
+// comparison sends the same writes through the proxy and directly to a follower.
+type comparison struct {
+	proxied, direct route
+	sent            int // on each route
+	open            sync.WaitGroup
+}
+
+type route struct {
+	client *clientv3.Client
+	failed atomic.Int64
+}
+
+func newComparison(ctx context.Context, proxyURL, followerURL string) (*comparison, error) {
+	proxied, err := remote.Dialer{}.Connect(ctx, proxyURL)
+	if err != nil {
+		return nil, fmt.Errorf("connect to the proxy: %w", err)
+	}
+	direct, err := remote.Dialer{}.Connect(ctx, followerURL)
+	if err != nil {
+		_ = proxied.Close()
+		return nil, fmt.Errorf("connect to a follower: %w", err)
+	}
+	return &comparison{proxied: route{client: proxied}, direct: route{client: direct}}, nil
+}
+
+func (c *comparison) close() {
+	_ = c.proxied.client.Close()
+	_ = c.direct.client.Close()
+}
+
+// run sends writes at a steady rate until stop is closed, and then waits for their results. No write waits for an
+// earlier one, as if each came from another program.
+func (c *comparison) run(ctx context.Context, stop <-chan struct{}) {
+	defer c.open.Wait()
+	for ticker := time.Tick(demoWritePause); ; {
+		c.sent++
+		for _, r := range []*route{&c.proxied, &c.direct} {
+			c.open.Go(func() {
+				if r.write(ctx) != nil {
+					r.failed.Add(1)
+				}
+			})
+		}
+		select {
+		case <-stop:
+			return
+		case <-ticker:
 		}
 	}
 }
 
-// sendWrites says how many writes have failed. They delete a key that doesn't exist: that needs the leader like any
-// write, but the user's programs see no key, event or revision.
-func sendWrites(ctx context.Context, client *clientv3.Client) string {
-	results := make(chan error, demoWrites)
-	for range demoWrites {
-		time.Sleep(demoWritePause)
-		go func() {
-			ctx, cancel := context.WithTimeout(ctx, demoWriteLimit)
-			defer cancel()
-			_, err := client.Delete(ctx, "etcdops-demo/none")
-			results <- err
-		}()
+// write deletes a key that doesn't exist: that needs the leader like any write, but the user's programs see no key,
+// event or revision.
+func (r *route) write(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, demoWriteLimit)
+	defer cancel()
+	_, err := r.client.Delete(ctx, demoNoKey)
+	return err
+}
+
+// reachLeader does a linearizable read. With auth, the member also reaches the leader before it refuses the read.
+func (r *route) reachLeader(ctx context.Context) error {
+	_, err := r.client.Get(ctx, demoNoKey)
+	if errors.Is(err, remote.ErrNeedsUser) {
+		return nil
 	}
-	failed := 0
-	for range demoWrites {
-		if <-results != nil {
-			failed++
-		}
-	}
-	return fmt.Sprintf("%d failed", failed)
+	return err
 }
