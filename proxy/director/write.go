@@ -39,7 +39,7 @@ type Writer interface {
 // is sent to a member, Hold if that fails, and End afterwards. Only one goroutine may use a Write.
 type Write struct {
 	Client   Writer
-	Patience time.Duration // how long the client waits for a response
+	Patience time.Duration // how long the client waits for a response, from when the write is first held
 
 	since  time.Time // when it was first held
 	first  *hold     // what it has waited for first
@@ -96,9 +96,12 @@ func (w *Write) Hold(e *Endpoint) error {
 	return nil
 }
 
+// HasWaited reports whether the write was held since the last call of End.
+func (w *Write) HasWaited() bool { return w != nil && w.first != nil }
+
 // End counts the write if it was held since the last call.
 func (w *Write) End(isSent bool) {
-	if w == nil || w.first == nil {
+	if !w.HasWaited() {
 		return
 	}
 	h, cause := w.first, *w.first.cause.Load()

@@ -45,6 +45,9 @@ func (x *exchange) newWrite() *director.Write {
 
 // holdWrite waits like director.Write.Hold.
 func (x *exchange) holdWrite(w *director.Write, e *director.Endpoint) error {
+	if x.api == stats.JSON && !w.HasWaited() { // not in newWrite, because most writes never wait
+		w.Patience = policy.Patience(x.head.first("Grpc-Timeout")) - time.Since(x.began)
+	}
 	defer x.cc.notifyGone(x.cc.cancelRequest)()
 	x.cc.replay.Add(director.HeldWriteBytes)
 	defer x.cc.replay.Add(-director.HeldWriteBytes)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -79,11 +78,7 @@ type stream struct {
 	holders atomic.Int32 // see freelist.go
 }
 
-// timeoutUnits translates grpc-timeout (grpc.io, doc/PROTOCOL-HTTP2.md) for time.ParseDuration.
-var timeoutUnits = map[byte]string{'H': "h", 'M': "m", 'S': "s", 'm': "ms", 'u': "us", 'n': "ns"}
-
-// patience returns how long the request may be held. This time ends before the client's deadline,
-// so that the client gets a response. Checks by other proxies aren't held.
+// patience returns how long the request may be held. Checks by other proxies aren't held.
 func (s *stream) patience() time.Duration {
 	s.mu.Lock()
 	timeout := s.timeout
@@ -91,12 +86,7 @@ func (s *stream) patience() time.Duration {
 	if s.check {
 		return 0
 	}
-	if unit := len(timeout) - 1; unit > 0 {
-		if limit, err := time.ParseDuration(timeout[:unit] + timeoutUnits[timeout[unit]]); err == nil {
-			return limit / 10 * 9
-		}
-	}
-	return math.MaxInt64
+	return policy.Patience(timeout)
 }
 
 // Only the goroutine that looks for a member may call wasPlaced.
