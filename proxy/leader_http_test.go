@@ -1,12 +1,17 @@
 package proxy
 
 import (
+	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"etcdops/proxy/director"
 	"etcdops/proxy/proxytest/peers"
+	"etcdops/proxy/proxytest/wait"
 )
 
 // Like etcd's gateway, the proxy takes Grpc-Timeout for the deadline of a JSON write.
@@ -33,4 +38,91 @@ func TestHeldJSONWriteIsNotSent(t *testing.T) {
 	if posts := p.posts.Load(); posts != 1 {
 		t.Errorf("the member has got %d writes", posts)
 	}
+}
+
+// Writes of the v2 API wait for a leader, also without a body. Its reads don't.
+func TestV2WritesWait(t *testing.T) {
+	p := startPair(t)
+	p.crash(t)
+	remove, _ := http.NewRequestWithContext(t.Context(), http.MethodDelete, "http://"+p.addr+"/v2/keys/k", nil)
+	writes := []<-chan error{p.send("PUT", "/v2/keys/k"), p.send("POST", "/v2/keys/queue"), background(func() error {
+		answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(remove)
+		if err != nil {
+			return err
+		}
+		return answer.Body.Close()
+	})}
+	p.awaitHeld(t, 3)
+	succeed(t, p.send("GET", "/v2/keys/k"), p.send("GET", "/v2/keys/k?quorum=true"))
+	if posts := p.posts.Load(); posts != 0 {
+		t.Errorf("the member has got %d writes without a leader", posts)
+	}
+	p.follower.State.Store(peers.Serves)
+	succeed(t, writes...)
+	if posts, held := p.posts.Load(), p.stats().Held; posts != 3 || held.Sent != 3 || held.NotSent != 0 {
+		t.Errorf("the member has got %d writes; %+v", posts, held)
+	}
+}
+
+// awaitNear waits until JSON writes are sent with Expect. On a busy machine, the members may at first seem too far away.
+func (p *pair) awaitNear(t *testing.T) {
+	t.Helper()
+	wait.Until(t, "the members are near", func() bool {
+		isFar := slices.ContainsFunc(p.director.Endpoints(), func(e *director.Endpoint) bool { return !e.ShouldAskFirst() })
+		if isFar {
+			p.director.Check()
+		}
+		return !isFar
+	})
+}
+
+// A member that closes the connection before 100 Continue has no body to apply. Later, the outcome is unknown.
+func TestJSONWriteMeetsClosingMember(t *testing.T) {
+	for name, readsBody := range map[string]bool{"after the head": false, "after the body": true} {
+		t.Run(name, func(t *testing.T) {
+			p := startPair(t)
+			p.awaitNear(t)
+			for _, e := range p.director.Endpoints() {
+				e.AnswersExpect.Store(true) // otherwise, a slow member gets the body after a second
+			}
+			var attempts atomic.Int64
+			var closer atomic.Value
+			p.respond.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				at, isFirst := r.Context().Value(http.LocalAddrContextKey), attempts.Add(1) == 1
+				if readsBody || !isFirst {
+					if body, _ := io.ReadAll(r.Body); string(body) == "{}" {
+						p.posts.Add(1)
+					}
+				}
+				if isFirst {
+					closer.Store(fmt.Sprint(at))
+					c, _, _ := http.NewResponseController(w).Hijack()
+					_ = c.Close()
+				} else if closer.Load() == fmt.Sprint(at) {
+					t.Error("the same member has got the write again")
+				}
+			})))
+			err := wait.Receive(t, "a response", p.send("POST", "/v3/kv/put"))
+			if readsBody && (err == nil || !strings.Contains(err.Error(), "outcome unknown") || attempts.Load() != 1) {
+				t.Errorf("got %v after %d attempts", err, attempts.Load())
+			}
+			if !readsBody && (err != nil || attempts.Load() != 2) {
+				t.Errorf("got %v after %d attempts", err, attempts.Load())
+			}
+			if posts := p.posts.Load(); posts != 1 {
+				t.Errorf("the members have got the body %d times", posts)
+			}
+		})
+	}
+}
+
+// A load balancer may refuse the proxy's Expect field.
+func TestRefusedExpect(t *testing.T) {
+	p := startPair(t)
+	p.respond.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Expect") != "" {
+			w.WriteHeader(http.StatusExpectationFailed)
+		}
+	})))
+	succeed(t, p.send("POST", "/v3/kv/put"), p.send("POST", "/v3/kv/put"))
 }

@@ -201,8 +201,9 @@ func TestWritesWaitAfterSilence(t *testing.T) {
 	p.follower.State.Store(peers.NoQuorum)
 	var writes []<-chan error
 	wait.Until(t, "a write is held", func() bool {
-		writes = append(writes, p.put(t.Context()))
-		time.Sleep(20 * time.Millisecond)
+		if p.follower.Puts.Load() == int64(len(writes)) { // all earlier ones have passed
+			writes = append(writes, p.put(t.Context()))
+		}
 		return p.director.Held() > 0
 	})
 	p.follower.State.Store(peers.Serves)
@@ -362,17 +363,6 @@ func TestNoRepeatAfterClientLeft(t *testing.T) {
 		_ = answer.Body.Close()
 	}
 	wait.Until(t, "the proxy has noticed", func() bool { return p.h1.Stats.Left.Load() == 1 })
-}
-
-// A load balancer may refuse the proxy's Expect field.
-func TestRefusedExpect(t *testing.T) {
-	p := startPair(t)
-	p.respond.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("Expect") != "" {
-			w.WriteHeader(http.StatusExpectationFailed)
-		}
-	})))
-	succeed(t, p.send("POST", "/v3/kv/put"), p.send("POST", "/v3/kv/put"))
 }
 
 func TestJSONProofs(t *testing.T) {
