@@ -126,3 +126,26 @@ func TestRefusedExpect(t *testing.T) {
 	})))
 	succeed(t, p.send("POST", "/v3/kv/put"), p.send("POST", "/v3/kv/put"))
 }
+
+// A member whose first 100 Continue is late is asked again, but not after the second time.
+func TestLateContinue(t *testing.T) {
+	p := startPair(t)
+	p.awaitNear(t)
+	var asked atomic.Int64
+	p.respond.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Expect") == "" {
+			return
+		}
+		asked.Add(1)
+		c, buffered, _ := http.NewResponseController(w).Hijack()
+		defer c.Close()
+		_, _ = io.CopyN(io.Discard, buffered, r.ContentLength)
+		_, _ = io.WriteString(c, "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+	})))
+	for i, want := range []int64{1, 2, 2} {
+		succeed(t, p.send("POST", "/v3/kv/put"))
+		if got := asked.Load(); got != want {
+			t.Errorf("%d of %d writes had Expect, want %d", got, i+1, want)
+		}
+	}
+}

@@ -161,6 +161,7 @@ func (e *Endpoint) setLink(l *link) {
 		e.servesHTTP.Store(false)
 		e.AnswersExpect.Store(false)
 		e.IgnoresExpect.Store(false)
+		e.AnsweredLate.Store(false)
 		e.WriteAnswered() // the process that had the writes is gone
 	}
 	if l != nil && e.d.hasClients() {

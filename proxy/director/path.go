@@ -26,7 +26,7 @@ type path struct {
 	rechecking atomic.Bool               // an outage of all members has ended, and this one's check hasn't
 
 	// These say what the process behind the current link has done about "Expect: 100-continue".
-	AnswersExpect, IgnoresExpect atomic.Bool
+	AnswersExpect, IgnoresExpect, AnsweredLate atomic.Bool
 	// PingBackoff is how often the time between two PINGs has been doubled, because the member refused them.
 	PingBackoff atomic.Int32
 }

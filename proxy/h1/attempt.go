@@ -186,8 +186,12 @@ func (a *attempt) readResponse() error {
 		if err := a.readHead(); err != nil || a.head.status >= 200 || a.head.status == http.StatusSwitchingProtocols {
 			return err
 		}
-		if a.x.head.minor == 0 || a.asked && a.head.status == http.StatusContinue {
-			continue // HTTP/1.0 has no 1xx, and this one is for us
+		if a.asked && a.head.status == http.StatusContinue {
+			a.continuedLate()
+			continue
+		}
+		if a.x.head.minor == 0 {
+			continue // HTTP/1.0 has no 1xx
 		}
 		w := a.x.buf.Writer
 		a.x.answered = true

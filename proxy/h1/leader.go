@@ -99,6 +99,14 @@ func (a *attempt) awaitContinue() (final bool, err error) {
 	return a.head.status >= http.StatusOK, nil
 }
 
+// continuedLate handles a 100 Continue that arrives after the body was sent. The member may just have been slow, so
+// the next write asks again. But only once: if something in between waits for the body, each attempt costs continueTime.
+func (a *attempt) continuedLate() {
+	if e := a.m.ep; !e.AnsweredLate.Swap(true) {
+		e.IgnoresExpect.Store(false)
+	}
+}
+
 // isRepeated reports whether the response proves that the request wasn't applied, and the request can be sent again.
 // If so, it has read the response, and set a.pause.
 func (a *attempt) isRepeated() bool {
