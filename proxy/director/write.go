@@ -67,12 +67,6 @@ func (w *Write) Hold(e *Endpoint) error {
 	if h == nil {
 		return nil
 	}
-	if w.forced = w.Client.Full(); w.forced {
-		return nil
-	}
-	if w.first == nil {
-		w.first, w.since = h, time.Now()
-	}
 	limit := min(w.Patience, longestHold)
 	if h.at == nil { // the leader still works, so an attempt is better than a certain failure
 		limit /= 2
@@ -81,8 +75,14 @@ func (w *Write) Hold(e *Endpoint) error {
 	defer e.d.held.Add(-1)
 	defer h.join()()
 	for wasUsable := e.Usable(); h.appliesTo(e) && e.Usable() == wasUsable && !w.Client.Gone(); {
+		if w.forced = w.Client.Full(); w.forced {
+			break
+		}
+		if w.first == nil {
+			w.first, w.since = h, time.Now()
+		}
 		left := limit - time.Since(w.since)
-		if w.forced = w.Client.Full() || left <= 0 && h.at == nil; w.forced {
+		if w.forced = left <= 0 && h.at == nil; w.forced {
 			break
 		}
 		if left <= 0 {
