@@ -53,7 +53,7 @@ func (e *Endpoint) doubtIfOverdue(now time.Time) {
 	if sent == 0 || waited < writeOverdue+e.trips(3) || !e.writeSent.CompareAndSwap(sent, 0) {
 		return
 	}
-	if e.is(serving) && e.d.holdFor(e) == nil && waited < longestHold { // otherwise, the client has left long ago
+	if e.is(serving) && e.d.holdFor(e, false) == nil && waited < longestHold { // otherwise, the client has left long ago
 		e.d.begin(e.ctx, &hold{at: e, member: e.Name(), probe: e.awaitLeader}, stats.NoAnswer)
 	}
 }

@@ -41,19 +41,22 @@ type Write struct {
 	Client   Writer
 	Patience time.Duration // how long the client waits for a response, from when the write is first held
 
-	since  time.Time // when it was first held
-	first  *hold     // what it has waited for first
-	forced bool      // it waits no more
+	since      time.Time // when it was first held
+	first      *hold     // what it has waited for first
+	forced     bool      // it waits no more
+	skipsStops bool      // it no longer waits for a hand-over, but still for a leader
 }
 
 // Passes is like Endpoint.TakesWrite, but lets a write pass that can't wait any longer. A nil Write is a
 // request that never waits.
-func (w *Write) Passes(e *Endpoint) bool { return w == nil || w.forced || e.TakesWrite(time.Now()) }
+func (w *Write) Passes(e *Endpoint) bool {
+	return w == nil || w.forced || e.TakesWrite(time.Now()) || w.skipsStops && e.d.holdFor(e, true) == nil
+}
 
 // TakesWrite reports whether a write may be sent to the member now. If so, call WriteAnswered when it is answered.
 func (e *Endpoint) TakesWrite(now time.Time) bool {
 	e.doubtIfOverdue(now)
-	if e.d.holdFor(e) != nil {
+	if e.d.holdFor(e, false) != nil {
 		return false
 	}
 	e.writeSent.CompareAndSwap(0, int64(now.Sub(epoch)))
@@ -63,7 +66,7 @@ func (e *Endpoint) TakesWrite(now time.Time) bool {
 // Hold blocks until something has changed, so that the caller should choose a member and call Passes again. It
 // returns an error for the client if the write has waited too long. It also returns when the client is gone.
 func (w *Write) Hold(e *Endpoint) error {
-	h := e.d.holdFor(e)
+	h := e.d.holdFor(e, w.skipsStops)
 	if h == nil {
 		return nil
 	}
@@ -82,7 +85,8 @@ func (w *Write) Hold(e *Endpoint) error {
 			w.first, w.since = h, time.Now()
 		}
 		left := limit - time.Since(w.since)
-		if w.forced = left <= 0 && h.at == nil; w.forced {
+		if left <= 0 && h.at == nil {
+			w.skipsStops = true // not forced, because a crash can look like a stop at first
 			break
 		}
 		if left <= 0 {
@@ -162,11 +166,12 @@ func (d *Director) changeHolds(change func([]*hold) []*hold) {
 	}
 }
 
-// holdFor returns the oldest hold that applies to writes for the endpoint, or nil.
-func (d *Director) holdFor(e *Endpoint) *hold {
+// holdFor returns the oldest hold that applies to writes for the endpoint, or nil. skipsStops leaves out the
+// holds for all members.
+func (d *Director) holdFor(e *Endpoint, skipsStops bool) *hold {
 	if list := d.holds.Load(); list != nil {
 		for _, h := range *list {
-			if h.appliesTo(e) {
+			if h.appliesTo(e) && (h.at != nil || !skipsStops) {
 				return h
 			}
 		}

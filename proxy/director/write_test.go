@@ -1,0 +1,42 @@
+package director
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"etcdops/proxy/stats"
+)
+
+type waitingClient struct{}
+
+func (waitingClient) Gone() bool { return false }
+func (waitingClient) Full() bool { return false }
+
+// While a member stops, a write is sent after half of its time, but not if the member has in fact crashed.
+func TestShortWriteDuringStop(t *testing.T) {
+	for name, hasCrashed := range map[string]bool{"stop": false, "crash": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e := &Endpoint{d: &Director{}}
+				e.health.Store(int32(serving))
+				never := func(ctx context.Context) { <-ctx.Done() }
+				e.d.begin(t.Context(), &hold{probe: never}, stats.MemberStopped)
+				want := 100 * time.Millisecond
+				if hasCrashed {
+					e.d.begin(t.Context(), &hold{at: e, probe: never}, stats.MemberLost)
+					want *= 2
+				}
+				w, began := &Write{Client: waitingClient{}, Patience: 200 * time.Millisecond}, time.Now()
+				var err error
+				for err == nil && !w.Passes(e) {
+					err = w.Hold(e)
+				}
+				if (err != nil) != hasCrashed || time.Since(began) != want {
+					t.Errorf("got %v after %v", err, time.Since(began))
+				}
+			})
+		})
+	}
+}
