@@ -119,6 +119,11 @@ func (p *pair) crash(t *testing.T) {
 	p.follower.State.Store(peers.NoQuorum)
 	p.leader.Close()
 	wait.Until(t, "the proxy has noticed", func() bool { return p.log.count("endpoint down") > 0 })
+	for _, e := range p.director.Endpoints() {
+		if e.URL == p.follower.URL { // another goroutine begins the hold
+			wait.Until(t, "the hold has begun", func() bool { defer e.WriteAnswered(); return !e.TakesWrite(time.Now()) })
+		}
+	}
 }
 
 func (p *pair) awaitHeld(t *testing.T, n int64) {
