@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"etcdops/proxy/director"
 	"etcdops/proxy/proxytest/peers"
@@ -45,21 +46,21 @@ func TestV2WritesWait(t *testing.T) {
 	p := startPair(t)
 	p.crash(t)
 	remove, _ := http.NewRequestWithContext(t.Context(), http.MethodDelete, "http://"+p.addr+"/v2/keys/k", nil)
-	writes := []<-chan error{p.send("PUT", "/v2/keys/k"), p.send("POST", "/v2/keys/queue"), background(func() error {
+	writes := []<-chan error{p.send("PUT", "/v2/keys/k"), p.send("POST", "/v2/keys/queue"), p.send("GET", "/v2/keys/k?quorum=true"), background(func() error {
 		answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(remove)
 		if err != nil {
 			return err
 		}
 		return answer.Body.Close()
 	})}
-	p.awaitHeld(t, 3)
-	succeed(t, p.send("GET", "/v2/keys/k"), p.send("GET", "/v2/keys/k?quorum=true"))
+	p.awaitHeld(t, 4)
+	succeed(t, p.send("GET", "/v2/keys/k"), p.send("GET", "/v2/keys/k?quorum=false"))
 	if posts := p.posts.Load(); posts != 0 {
 		t.Errorf("the member has got %d writes without a leader", posts)
 	}
 	p.follower.State.Store(peers.Serves)
 	succeed(t, writes...)
-	if posts, held := p.posts.Load(), p.stats().Held; posts != 3 || held.Sent != 3 || held.NotSent != 0 {
+	if posts, held := p.posts.Load(), p.stats().Held; posts != 3 || held.Sent != 4 || held.NotSent != 0 {
 		t.Errorf("the member has got %d writes; %+v", posts, held)
 	}
 }
@@ -147,5 +148,51 @@ func TestLateContinue(t *testing.T) {
 		if got := asked.Load(); got != want {
 			t.Errorf("%d of %d writes had Expect, want %d", got, i+1, want)
 		}
+	}
+}
+
+// The status has the time of the crash, not that of the first write after it.
+func TestHoldEventHasItsOwnTime(t *testing.T) {
+	p := startPair(t)
+	p.crash(t)
+	afterCrash := time.Now()
+	write := p.send("PUT", "/v2/keys/k")
+	p.awaitHeld(t, 1)
+	p.follower.State.Store(peers.Serves)
+	succeed(t, write)
+	if last := p.stats().Held.Last; !last.At.Before(afterCrash) {
+		t.Errorf("the crash was before %v, but the status has %+v", afterCrash, last)
+	}
+}
+
+func TestJSONProofs(t *testing.T) {
+	const dropped = `{"code":2,"message":"raft proposal dropped"}`
+	for _, c := range []struct {
+		path, first string
+		attempts    int64
+	}{
+		{"/v3/kv/put", dropped, 2},
+		{"/v3/kv/range", `{"code":14,"message":"etcdserver: leader changed"}`, 2},
+		{"/v3/lease/grant", `{"code":14,"message":"connection error: desc = \"transport: Error while dialing: refused\""}`, 2},
+		{"/v3/kv/put", `{"code":14,"message":"etcdserver: request timed out"}`, 1},
+		{"/v3/lock/lock", dropped, 1},
+		{"/v2/keys/k", dropped, 1},
+	} {
+		t.Run(c.path, func(t *testing.T) {
+			p := startPair(t)
+			p.respond.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if body, _ := io.ReadAll(r.Body); string(body) != "{}" {
+					t.Errorf("the body is %q", body)
+				}
+				if p.posts.Add(1) == 1 {
+					w.WriteHeader(http.StatusServiceUnavailable)
+					_, _ = io.WriteString(w, c.first)
+				}
+			})))
+			err := <-p.send("POST", c.path)
+			if (err == nil) != (c.attempts == 2) || err != nil && !strings.Contains(err.Error(), c.first) || p.posts.Load() != c.attempts {
+				t.Errorf("got %v after %d attempts", err, p.posts.Load())
+			}
+		})
 	}
 }

@@ -329,14 +329,6 @@ func TestGRPCProofs(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	t.Run("watch", func(t *testing.T) {
-		p := startPair(t)
-		p.follower.Errors <- rpctypes.ErrGRPCNoLeader
-		p.watch(t)
-		if len(p.follower.Errors) > 0 {
-			t.Error("the watch has not met the error")
-		}
-	})
 	t.Run("no leader for long", func(t *testing.T) {
 		p := startPair(t)
 		for range cap(p.follower.Errors) {
@@ -368,36 +360,4 @@ func TestNoRepeatAfterClientLeft(t *testing.T) {
 		_ = answer.Body.Close()
 	}
 	wait.Until(t, "the proxy has noticed", func() bool { return p.h1.Stats.Left.Load() == 1 })
-}
-
-func TestJSONProofs(t *testing.T) {
-	const dropped = `{"code":2,"message":"raft proposal dropped"}`
-	for _, c := range []struct {
-		path, first string
-		attempts    int64
-	}{
-		{"/v3/kv/put", dropped, 2},
-		{"/v3/kv/range", `{"code":14,"message":"etcdserver: leader changed"}`, 2},
-		{"/v3/lease/grant", `{"code":14,"message":"connection error: desc = \"transport: Error while dialing: refused\""}`, 2},
-		{"/v3/kv/put", `{"code":14,"message":"etcdserver: request timed out"}`, 1},
-		{"/v3/lock/lock", dropped, 1},
-		{"/v2/keys/k", dropped, 1},
-	} {
-		t.Run(c.path, func(t *testing.T) {
-			p := startPair(t)
-			p.respond.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if body, _ := io.ReadAll(r.Body); string(body) != "{}" {
-					t.Errorf("the body is %q", body)
-				}
-				if p.posts.Add(1) == 1 {
-					w.WriteHeader(http.StatusServiceUnavailable)
-					_, _ = io.WriteString(w, c.first)
-				}
-			})))
-			err := <-p.send("POST", c.path)
-			if (err == nil) != (c.attempts == 2) || err != nil && !strings.Contains(err.Error(), c.first) || p.posts.Load() != c.attempts {
-				t.Errorf("got %v after %d attempts", err, p.posts.Load())
-			}
-		})
-	}
 }

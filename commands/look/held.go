@@ -16,7 +16,7 @@ var holdCauses = map[string]string{
 	"no_answer":      "%s left a write unanswered",
 }
 
-// failureLead is how long before the first held write a request may have failed because of the same event.
+// failureLead is how long before writes were held a request may have failed because of the same event.
 const failureLead = time.Second
 
 // heldWrites says when writes have last waited for a leader, or returns "". A write that a follower has lost fails

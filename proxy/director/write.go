@@ -109,7 +109,7 @@ func (w *Write) End(isSent bool) {
 		return
 	}
 	h, cause := w.first, *w.first.cause.Load()
-	if h.d.HeldWrites.Add(w.since, cause, h.member, isSent) {
+	if h.d.HeldWrites.Add(h.began, w.since, cause, h.member, isSent) {
 		h.d.Logger.Info("writes have waited for a leader", "cause", cause, "member", h.member)
 	}
 	w.first = nil
@@ -120,6 +120,7 @@ type hold struct {
 	d      *Director
 	at     *Endpoint // the endpoint whose writes wait; nil means all
 	member string    // the member that has caused the hold
+	began  time.Time
 	cause  atomic.Pointer[stats.HoldCause]
 	ctx    context.Context // done when the hold is over
 	end    context.CancelFunc
@@ -134,7 +135,7 @@ type hold struct {
 // begin starts a hold that lasts until ctx is done, at most for longestHold. It replaces an earlier one for the
 // same endpoint, whose probe may have begun too early to prove anything.
 func (d *Director) begin(ctx context.Context, h *hold, cause stats.HoldCause) {
-	h.d = d
+	h.d, h.began = d, time.Now()
 	h.cause.Store(&cause)
 	h.ctx, h.end = context.WithTimeout(ctx, longestHold)
 	var earlier []*hold

@@ -28,8 +28,8 @@ const continueTime = time.Second
 
 // isWrite reports whether the request needs a leader to take it.
 func (x *exchange) isWrite() bool {
-	if x.api == stats.V2 {
-		return !policy.HTTPRead(x.head.method, x.path)
+	if x.api == stats.V2 { // a quorum read is a proposal, too
+		return !policy.HTTPRead(x.head.method, x.path) || policy.V2Flag(x.head.target, "quorum")
 	}
 	return x.call.IsProposal() && x.head.method == http.MethodPost && !x.r.ReadOnly
 }

@@ -22,7 +22,7 @@ const eventGap, otherMemberGap = 8 * time.Second, 2 * time.Second
 
 // HoldEvent describes the writes that have waited because of one event.
 type HoldEvent struct {
-	At      time.Time // when the first one began to wait
+	At      time.Time // when it happened
 	Cause   HoldCause
 	Member  string
 	Writes  int64
@@ -38,14 +38,15 @@ type HeldWrites struct {
 	lastEnd       time.Time
 }
 
-// Add counts a write that has waited since that time. It reports whether this write is the first of an event.
-func (h *HeldWrites) Add(since time.Time, cause HoldCause, member string, isSent bool) (first bool) {
+// Add counts a write that has waited since that time, because of what happened at another. It reports whether this
+// write is the first of an event.
+func (h *HeldWrites) Add(at, since time.Time, cause HoldCause, member string, isSent bool) (first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	gap := since.Sub(h.lastEnd)
 	first = gap > eventGap || gap > otherMemberGap && member != h.last.Member
 	if first {
-		h.last = HoldEvent{At: since, Cause: cause, Member: member}
+		h.last = HoldEvent{At: at, Cause: cause, Member: member}
 	}
 	if h.last.Cause == NoAnswer || cause == LeaderStopped { // this write may know more
 		h.last.Cause, h.last.Member = cause, member
@@ -55,8 +56,8 @@ func (h *HeldWrites) Add(since time.Time, cause HoldCause, member string, isSent
 	h.waited += waited
 	h.last.Writes++
 	h.last.Longest = max(h.last.Longest, waited)
-	if since.Before(h.last.At) {
-		h.last.At = since
+	if at.Before(h.last.At) {
+		h.last.At = at
 	}
 	if isSent {
 		h.sent++

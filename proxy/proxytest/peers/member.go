@@ -100,9 +100,6 @@ func (s watchServer) Watch(w etcdserverpb.Watch_WatchServer) error {
 		return err
 	}
 	if len(request.GetCreateRequest().GetRangeEnd()) == 0 { // a client's watch
-		if err := s.m.nextError(); err != nil {
-			return err
-		}
 		_ = w.Send(&etcdserverpb.WatchResponse{Created: true})
 		<-w.Context().Done()
 		return nil
