@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"net"
@@ -34,13 +35,13 @@ func (v *variant) connect(ctx context.Context, conns, streams int) (clients []cl
 		conns, streams = v.conns, conns*streams/v.conns
 	}
 	for range conns {
-		if v.v2 {
+		if v.v2 || v.json {
 			conn, err := new(net.Dialer).DialContext(ctx, "tcp", v.address)
 			if err != nil {
 				return nil, err
 			}
 			context.AfterFunc(ctx, func() { _ = conn.Close() })
-			clients = append(clients, &httpClient{data: newData(len(clients)), conn: conn, r: bufio.NewReader(conn)})
+			clients = append(clients, &httpClient{data: newData(len(clients)), json: v.json, conn: conn, r: bufio.NewReader(conn)})
 			continue
 		}
 		conn, err := v.dial(ctx)
@@ -116,10 +117,11 @@ func (c *grpcClient) get(ctx context.Context) error {
 	return nil
 }
 
-// httpClient uses the v2 API. It avoids http.Client, which would use more CPU time than the proxies
-// that we measure.
+// httpClient uses the v2 API, or writes through the JSON gateway. It avoids http.Client, which would use more CPU
+// time than the proxies that we measure.
 type httpClient struct {
 	data
+	json bool
 	conn net.Conn
 	r    *bufio.Reader
 	body bytes.Buffer
@@ -127,6 +129,11 @@ type httpClient struct {
 
 func (c *httpClient) put(context.Context) error {
 	c.change()
+	if c.json {
+		encode := base64.StdEncoding.EncodeToString
+		body := fmt.Sprintf(`{"key":"%s","value":"%s"}`, encode([]byte(c.key)), encode([]byte(c.value)))
+		return c.request("put", fmt.Sprintf("POST /v3/kv/put HTTP/1.1\r\nHost: etcd\r\nContent-Length: %d\r\n\r\n%s", len(body), body))
+	}
 	body := "value=" + url.QueryEscape(c.value)
 	return c.request("set", fmt.Sprintf("PUT /v2/keys/%s HTTP/1.1\r\nHost: etcd\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: %d\r\n\r\n%s", c.key, len(body), body))
 }
@@ -148,6 +155,9 @@ func (c *httpClient) request(action, request string) error {
 	c.body.Reset()
 	_, err = c.body.ReadFrom(res.Body)
 	want := fmt.Sprintf(`{"action":"%s","node":{"key":"/%s","value":"%s"`, action, c.key, c.value) // in etcd's format
+	if c.json {
+		want = `{"header":`
+	}
 	if err != nil || res.StatusCode >= 300 || !bytes.HasPrefix(c.body.Bytes(), []byte(want)) {
 		return fmt.Errorf("%s %s: got status %s, %q instead of %s: %w", action, c.key, res.Status, c.body.Bytes(), want, err)
 	}

@@ -76,6 +76,14 @@ func loads() []*workload {
 			run: rate{conns: 64, streams: 1, v2: true, put: true}.run, limits: v2Limits,
 		},
 		{
+			name: "json-put", summary: "v3 put through the JSON gateway, 64 connections, closed loop",
+			run: rate{conns: 64, streams: 1, put: true}.runJSON, extra: true,
+		},
+		{
+			name: "json-single", summary: "v3 put through the JSON gateway, 1 connection, closed loop",
+			run: rate{conns: 1, streams: 1, put: true}.runJSON, extra: true,
+		},
+		{
 			name: "single", summary: "v3 range, 1 stream on 1 connection, closed loop",
 			run:    rate{conns: 1, streams: 1}.run,
 			limits: []limit{{metric: addedLatency, atMost: 2, of: "gateway", plus: 0.001}},

@@ -60,6 +60,18 @@ func (load rate) run(ctx context.Context, l *lab, r *result) error {
 	return nil
 }
 
+// runJSON is like run, with writes to the JSON gateway.
+func (load rate) runJSON(ctx context.Context, l *lab, r *result) error {
+	variants, err := l.startVariants(ctx, r, "etcdops etcd", "", "gateway", ours)
+	if err != nil {
+		return err
+	}
+	for _, v := range variants {
+		v.json = true
+	}
+	return r.turns(ctx, variants, load.measure)
+}
+
 // measure adds the figures of one measurement. Before it, there is a warm-up of half its length.
 func (load rate) measure(ctx context.Context, r *result, v *variant) error {
 	// Use a timer instead of a deadline, because gRPC would send the deadline with each request.

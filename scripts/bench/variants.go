@@ -23,6 +23,7 @@ type variant struct {
 	name     string
 	address  string // host:port
 	v2       bool   // clients use the v2 API
+	json     bool   // clients use the JSON gateway
 	idle     bool   // no requests are sent to it
 	tls      *tls.Config
 	conns    int // number of connections for all streams; 0 = the load's number
