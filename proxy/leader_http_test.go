@@ -4,13 +4,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"etcdops/proxy/director"
 	"etcdops/proxy/proxytest/peers"
 	"etcdops/proxy/proxytest/wait"
 )
@@ -65,24 +63,11 @@ func TestV2WritesWait(t *testing.T) {
 	}
 }
 
-// awaitNear waits until JSON writes are sent with Expect. On a busy machine, the members may at first seem too far away.
-func (p *pair) awaitNear(t *testing.T) {
-	t.Helper()
-	wait.Until(t, "the members are near", func() bool {
-		isFar := slices.ContainsFunc(p.director.Endpoints(), func(e *director.Endpoint) bool { return !e.ShouldAskFirst() })
-		if isFar {
-			p.director.Check()
-		}
-		return !isFar
-	})
-}
-
 // A member that closes the connection before 100 Continue has no body to apply. Later, the outcome is unknown.
 func TestJSONWriteMeetsClosingMember(t *testing.T) {
 	for name, readsBody := range map[string]bool{"after the head": false, "after the body": true} {
 		t.Run(name, func(t *testing.T) {
 			p := startPair(t)
-			p.awaitNear(t)
 			for _, e := range p.director.Endpoints() {
 				e.AnswersExpect.Store(true) // otherwise, a slow member gets the body after a second
 			}
@@ -131,7 +116,6 @@ func TestRefusedExpect(t *testing.T) {
 // A member whose first 100 Continue is late is asked again, but not after the second time.
 func TestLateContinue(t *testing.T) {
 	p := startPair(t)
-	p.awaitNear(t)
 	var asked atomic.Int64
 	p.respond.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Expect") == "" {

@@ -5,6 +5,8 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"etcdops/discover/member"
@@ -102,7 +104,19 @@ func TestMetricsOfAMemberThatMoves(t *testing.T) {
 func TestStatusIsReadyOnlyWithItsList(t *testing.T) {
 	p := startFor(t, httpMember(t, "a"), nil)
 	wait.Until(t, "the proxy is ready", func() bool { return len(p.Members.Status().NotReady) == 0 })
-	if err := p.unavailable(&membership{err: errors.New("not yet")}); err == nil {
-		t.Error("the proxy is ready, judged by a list that hadn't arrived")
+	lists := []*membership{{err: errors.New("not yet")}, p.Members.now.Load()}
+	var done atomic.Bool
+	var changing sync.WaitGroup
+	changing.Go(func() {
+		for i := 0; !done.Load(); i++ {
+			p.Members.now.Store(lists[i%2])
+		}
+	})
+	defer changing.Wait()
+	defer done.Store(true)
+	for range 2000 {
+		if st := p.Members.Status(); len(st.NotReady) == 0 && st.ListAt == nil {
+			t.Fatalf("ready without a list: %+v", st)
+		}
 	}
 }

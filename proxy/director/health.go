@@ -164,7 +164,11 @@ func (e *Endpoint) setLink(l *link) {
 		e.AnsweredLate.Store(false)
 		e.WriteAnswered() // the process that had the writes is gone
 	}
-	if l != nil && e.d.hasClients() {
+	if l == nil {
+		return
+	}
+	e.isMember.Store(l.memberID.Load() != 0)
+	if e.d.hasClients() {
 		l.startGuard()
 	}
 }

@@ -12,15 +12,27 @@ import (
 // ErrOnlyGRPC means that a member answers gRPC at its client URL, but not HTTP/1.1.
 var ErrOnlyGRPC = errors.New("the member serves only gRPC at its client URL: use gRPC, or its --listen-client-http-urls")
 
-// nearTrip is the longest round trip that a write pays to be safe from a stopping member.
-const nearTrip = 10 * time.Millisecond
+const (
+	// nearTrip is the longest round trip that a write pays to be safe from a stopping member.
+	nearTrip = 10 * time.Millisecond
+	// farAfter is how many writes must have found a member far away. One slow answer may come from a busy machine.
+	farAfter = 16
+)
 
 // ShouldAskFirst reports whether to send a write with "Expect: 100-continue". A member that is stopping may read a
 // request and close the connection, which looks like a crash after the write. Once it has sent 100 Continue, it
 // finishes the request; until then, it has no body that it could apply.
 func (e *Endpoint) ShouldAskFirst() bool {
-	l := e.link.Load()
-	return l != nil && l.memberID.Load() != 0 && e.Trip() <= nearTrip && !e.IgnoresExpect.Load()
+	return e.isMember.Load() && !e.IgnoresExpect.Load() && (e.Trip() <= nearTrip || e.slowContinues.Load() < farAfter)
+}
+
+// Continued records how long the member has taken to send 100 Continue.
+func (e *Endpoint) Continued(took time.Duration) {
+	e.AnswersExpect.Store(true)
+	if e.Trip() > nearTrip {
+		e.slowContinues.Add(1)
+		e.shortest.Store(int64(min(took, e.Trip())))
+	}
 }
 
 // askOptions sends a request that net/http answers without asking etcd. Other proxies do the same because of ClusterIDField.

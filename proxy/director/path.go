@@ -25,6 +25,9 @@ type path struct {
 	servesHTTP atomic.Bool               // the process behind the current link has answered in HTTP/1.1
 	rechecking atomic.Bool               // an outage of all members has ended, and this one's check hasn't
 
+	isMember      atomic.Bool  // the last link has reached a member, not a proxy; this outlasts the link, for a member that stops
+	slowContinues atomic.Int32 // see farAfter
+
 	// These say what the process behind the current link has done about "Expect: 100-continue".
 	AnswersExpect, IgnoresExpect, AnsweredLate atomic.Bool
 	// PingBackoff is how often the time between two PINGs has been doubled, because the member refused them.

@@ -70,6 +70,9 @@ func (w *Write) Hold(e *Endpoint) error {
 	if h == nil {
 		return nil
 	}
+	if w.forced = w.Client.Full(); w.forced { // without starting a probe
+		return nil
+	}
 	limit := min(w.Patience, longestHold)
 	if h.at == nil { // the leader still works, so an attempt is better than a certain failure
 		limit /= 2

@@ -40,3 +40,19 @@ func TestShortWriteDuringStop(t *testing.T) {
 		})
 	}
 }
+
+// One slow check doesn't make a member far away, and a far member costs only its first writes a round trip.
+func TestAskFirstOnlyIfNear(t *testing.T) {
+	for trip, wantAsked := range map[time.Duration]int{time.Millisecond: 100, 80 * time.Millisecond: farAfter} {
+		e := &Endpoint{}
+		e.isMember.Store(true)
+		e.measured(80 * time.Millisecond)
+		asked := 0
+		for ; asked < 100 && e.ShouldAskFirst(); asked++ {
+			e.Continued(trip)
+		}
+		if asked != wantAsked {
+			t.Errorf("%v away: %d writes have asked first", trip, asked)
+		}
+	}
+}

@@ -46,12 +46,17 @@ func (x *exchange) newWrite() *director.Write {
 // holdWrite waits like director.Write.Hold.
 func (x *exchange) holdWrite(w *director.Write, e *director.Endpoint) error {
 	if x.api == stats.JSON && !w.HasWaited() { // not in newWrite, because most writes never wait
-		w.Patience = policy.Patience(x.head.first("Grpc-Timeout")) - time.Since(x.began)
+		w.Patience = x.patience()
 	}
 	defer x.cc.notifyGone(x.cc.cancelRequest)()
 	x.cc.replay.Add(director.HeldWriteBytes)
 	defer x.cc.replay.Add(-director.HeldWriteBytes)
 	return w.Hold(e)
+}
+
+// patience returns how much longer the client of a JSON call waits.
+func (x *exchange) patience() time.Duration {
+	return policy.Patience(x.head.first("Grpc-Timeout")) - time.Since(x.began)
 }
 
 // sleep waits, and notices meanwhile if the client disconnects.
@@ -74,7 +79,7 @@ func (x *exchange) asksFirst(e *director.Endpoint) bool {
 // awaitContinue sends the request's header, and blocks until the body may follow. If the member responds without the
 // body, it returns final = true, and the response's header is in a.head. After an error, the request wasn't sent.
 func (a *attempt) awaitContinue() (final bool, err error) {
-	m := a.m
+	m, began := a.m, time.Now()
 	_ = a.buf.Writer.Flush() // after an error, there may still be a response to read
 	m.sent = false
 	if !m.ep.AnswersExpect.Load() {
@@ -91,7 +96,7 @@ func (a *attempt) awaitContinue() (final bool, err error) {
 	}
 	switch a.head.status {
 	case http.StatusContinue:
-		m.ep.AnswersExpect.Store(true)
+		m.ep.Continued(time.Since(began))
 	case http.StatusExpectationFailed:
 		m.ep.IgnoresExpect.Store(true)
 		return false, errors.New("the Expect field was refused")
@@ -116,7 +121,7 @@ func (a *attempt) isRepeated() bool {
 	}
 	start, _ := a.buf.Peek(a.buf.Reader.Buffered()) // members send a short body together with the header
 	var ok bool
-	if a.pause, ok = a.m.ep.Repeat(&x.repeats, policy.JSONProof(x.call, start), math.MaxInt64); ok {
+	if a.pause, ok = a.m.ep.Repeat(&x.repeats, policy.JSONProof(x.call, start), x.patience()); ok {
 		_, _ = io.CopyN(io.Discard, &a.response, replayLimit) // so that the connection can be reused
 	}
 	return ok
