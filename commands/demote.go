@@ -21,9 +21,9 @@ func newProxyDemoteCommand(env *Env) *cli.Command {
 		Category: categoryChange,
 		Usage:    "make the member on this machine a proxy again",
 		Description: `Removes the member from the cluster, and runs a proxy on the same client URLs. No client
-request fails; watches are ended, and clients resume them. The command shows the plan and asks
-for confirmation. Ctrl-C stops only this command. The member's data is kept until you delete it
-with --discard-data.
+request fails; docs/promote.md has the exceptions for HTTP/1.1 at an http URL. The command shows
+the plan and asks for confirmation. Ctrl-C stops only this command. The member's data is kept
+until you delete it with --discard-data.
 
 Examples:
   etcdops proxy demote

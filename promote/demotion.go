@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"etcdops/discover/datadir"
+	"etcdops/promote/cluster"
 )
 
 const (
 	// leaveTries is how often to stop etcd. Only the first time does it have clients, and one that waits for an
-	// HTTP/1.1 response and can't be ended (see cluster.Gateway) may use up all the time that etcd takes to stop.
+	// HTTP/1.1 response and can't be ended (see cluster.ResetGateway) may use up all the time that etcd takes to stop.
 	leaveTries = 3
 	// drainGrace is how long the clients of a stopping etcd may take to complete their requests and move
 	// to the proxy, before the member is removed.
@@ -116,7 +117,7 @@ func (p *Promoter) leave(ctx context.Context) (err error) {
 		return err
 	}
 	p.Sayf("etcd is stopping, and its clients move to the proxy")
-	if err := drain.Wait(ctx, etcd); err != nil {
+	if err := drain.Wait(ctx, p.resetGateway()); err != nil {
 		return err
 	}
 	if err := sleep(ctx, moveGrace); err != nil {
@@ -129,6 +130,17 @@ func (p *Promoter) leave(ctx context.Context) (err error) {
 		return err
 	}
 	return p.cluster.Remove(ctx, p.journal.MemberID, false)
+}
+
+// resetGateway returns the function that ends the JSON watches of the current etcd process.
+func (p *Promoter) resetGateway() cluster.ResetGateway {
+	process := p.etcd
+	return func(socket string) {
+		if err := process.ResetGateway(socket); err != nil && process.IsRunning() {
+			p.Logger.Warn("etcd may wait for HTTP/1.1 watches, which can't be ended", "error", err)
+			p.Sayf("etcd may wait for HTTP/1.1 watches, which can't be ended: %v", err)
+		}
+	}
 }
 
 // keepData renames the folder of the member that has left.

@@ -5,11 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/promote/cluster"
 )
 
-// prepareTimeout is how long the stop of a member may be delayed to find the next leader.
+// prepareTimeout is how long each step that prepares the change of the leader may delay the stop.
 const prepareTimeout = 2 * time.Second
 
 // stopMember stops etcd because the process ends. A leader would hand over when its last client has left, which other
@@ -32,36 +33,54 @@ func (p *Promoter) stopMember(ctx context.Context) error {
 }
 
 // prepareChange returns nil unless this machine's member leads, and another one can.
-func (p *Promoter) prepareChange(ctx context.Context) (drain *cluster.Drain, next member.MemberID) {
+func (p *Promoter) prepareChange(ctx context.Context) (*cluster.Drain, member.MemberID) {
 	if p.Phase() != PhaseMember || !p.etcd.IsRunning() {
 		return nil, 0
 	}
-	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
-	defer cancel()
-	id := p.journal.MemberID
-	own := slices.DeleteFunc(slices.Clone(p.Follower.Last().Members), func(m member.Member) bool { return m.ID != id })
-	if len(own) == 0 { // etcd is still starting
+	members := p.Follower.Last().Members
+	if len(cluster.ClientURLs(members, p.journal.MemberID)) == 0 { // etcd is still starting, or is the only member
 		return nil, 0
+	}
+	step := func() (context.Context, context.CancelFunc) { return context.WithTimeout(ctx, prepareTimeout) }
+	ask := func(own bool) *health.Verdict {
+		ctx, cancel := step()
+		defer cancel()
+		return p.judge(ctx, slices.DeleteFunc(slices.Clone(members), func(m member.Member) bool { return own && m.ID != p.journal.MemberID }))
 	}
 	p.cluster = p.connect(ctx, User{})
 	defer p.cluster.Close()
-	if row := p.judge(ctx, own).Members.ByID(id); row == nil || !row.Leader {
+	if row := ask(true).Members.ByID(p.journal.MemberID); row == nil || !row.Leader { // a follower waits for no other member
 		return nil, 0
 	}
-	next, err := p.successor(ctx, id)
-	if err == nil && next != 0 {
-		drain, err = p.cluster.OpenDrain(ctx, p.etcdURLs())
+	for _, next := range ask(false).Reliable() {
+		if next.ID != p.journal.MemberID {
+			opening, cancel := step()
+			drain, err := p.cluster.OpenDrain(opening, p.watchedURLs())
+			cancel()
+			if err != nil {
+				p.Logger.Warn("etcd chooses the next leader itself", "error", err)
+			}
+			return drain, next.ID
+		}
 	}
-	if err != nil {
-		p.Logger.Debug("no next leader chosen", "error", err)
+	return nil, 0
+}
+
+// watchedURLs returns the private socket, and the URLs at which other machines' proxies see etcd stop. If these can't be
+// told from the others, it returns all.
+func (p *Promoter) watchedURLs() []string {
+	all := p.etcdURLs()
+	advertised := slices.DeleteFunc(slices.Clone(all[1:]), func(url string) bool { return !slices.Contains(p.journal.Plan.AdvertiseClientURLs, url) })
+	if len(advertised) == 0 {
+		return all
 	}
-	return drain, next
+	return append(all[:1], advertised...)
 }
 
 func (p *Promoter) changeLeader(ctx context.Context, drain *cluster.Drain, next member.MemberID) error {
 	ctx, cancel := p.whileEtcdRuns(ctx)
 	defer cancel(nil)
-	if err := drain.Wait(ctx, p.etcd); err != nil {
+	if err := drain.Wait(ctx, p.resetGateway()); err != nil {
 		return err
 	}
 	if err := sleep(ctx, moveGrace); err != nil {

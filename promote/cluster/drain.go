@@ -24,9 +24,9 @@ import (
 // OpenDrain opens two requests at each URL, but sends only their headers. MoveLeader completes the
 // first one. The second one keeps etcd running until End.
 type Drain struct {
-	open     []*openRequests // the first one is at the private socket, which has no other clients
-	last     *openRequests   // keeps etcd running; set by Wait
-	reporter Reporter
+	open       []*openRequests // the first one is at the private socket, which has no other clients
+	last       *openRequests   // keeps etcd running; set by Wait
+	hasWatches bool            // when the Drain was opened
 }
 
 type openRequests struct {
@@ -41,7 +41,7 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 	dialer.TLS = cmp.Or(c.TLS, &tls.Config{}).Clone()
 	dialer.TLS.InsecureSkipVerify = true // the certificate may not contain the address for listening
 	dialer.DialKeepAliveTime = 0         // a local connection can't get lost, and a late answer would end the drain early
-	d := &Drain{reporter: c.Reporter}
+	d := &Drain{}
 	for i, url := range urls {
 		client, err := dialer.Connect(context.WithoutCancel(ctx), url)
 		if err == nil {
@@ -57,6 +57,9 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 			d.open[i].idle = dialIdle(ctx, url)
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	d.hasWatches = mayHaveWatches(ctx, urls[0])
 	return d, nil
 }
 
@@ -76,7 +79,7 @@ func (r *openRequests) begin(ctx context.Context) (err error) {
 }
 
 // Wait blocks until etcd, which must have received SIGTERM, has sent GOAWAY to all clients.
-func (d *Drain) Wait(ctx context.Context, gateway Gateway) error {
+func (d *Drain) Wait(ctx context.Context, reset ResetGateway) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	closing := make(chan *openRequests, len(d.open))
@@ -87,7 +90,7 @@ func (d *Drain) Wait(ctx context.Context, gateway Gateway) error {
 			}
 		}()
 		if r.idle != nil {
-			go d.endWatchesAt(ctx, r, gateway)
+			go d.endWatchesAt(ctx, r, reset)
 		}
 	}
 	private := d.open[0]
@@ -105,7 +108,7 @@ func (d *Drain) Wait(ctx context.Context, gateway Gateway) error {
 			_ = r.client.Close() // etcd continues with the next URL
 			if r == private {
 				d.last = nil
-				go d.endPrivateWatches(ctx, gateway)
+				go d.endPrivateWatches(ctx, reset)
 			}
 		case <-ctx.Done():
 			return context.Cause(ctx)

@@ -18,12 +18,18 @@ import (
 // At a URL without TLS, a stopping etcd waits for HTTP/1.1 requests before it sends GOAWAY. A JSON watch uses up all the
 // time, and then gRPC connections are closed with their open requests, including a Drain's. So a Drain ends such watches.
 
-// settleTime is how long a JSON call needs before and after its proposal.
-const settleTime = 30 * time.Millisecond
+// These are the times that other JSON calls get before and after their proposals. More would delay the change of the
+// leader until other machines' proxies have stopped holding their writes: etcd looks for ended requests ever more rarely.
+const beforeProposal, afterProposal = 30 * time.Millisecond, 70 * time.Millisecond
 
-// Gateway is the JSON gateway of an etcd process: see etcd.Process.
-type Gateway interface {
-	ResetGateway(socket string) error
+// ResetGateway ends open JSON calls: see etcd.Process.ResetGateway.
+type ResetGateway func(socket string)
+
+// mayHaveWatches reports false if etcd has no watch of any kind. Slow JSON calls then get all the time that etcd allows.
+func mayHaveWatches(ctx context.Context, privateURL string) bool {
+	metrics, _ := remote.Dialer{}.Metrics(ctx, 0, privateURL)
+	streams, isKnown := metrics["etcd_debugging_mvcc_watch_stream_total"]
+	return !isKnown || streams > 0
 }
 
 // dialIdle returns an idle HTTP/1.1 connection, which etcd closes when it stops taking requests at the URL. It returns nil
@@ -50,33 +56,27 @@ func dialIdle(ctx context.Context, rawURL string) net.Conn {
 }
 
 // endWatchesAt ends the JSON watches if etcd has begun to stop at r's URL, but sends no GOAWAY.
-func (d *Drain) endWatchesAt(ctx context.Context, r *openRequests, gateway Gateway) {
+func (d *Drain) endWatchesAt(ctx context.Context, r *openRequests, reset ResetGateway) {
 	_, _ = r.idle.Read(make([]byte, 1))
 	if d.settle(ctx) && r.isReady() {
-		d.reset(gateway, "")
+		reset("")
 	}
 }
 
 // endPrivateWatches ends the JSON watches if they pass through the private socket, which has got GOAWAY. etcd would wait
 // for them there, and refuse all JSON calls in the meantime.
-func (d *Drain) endPrivateWatches(ctx context.Context, gateway Gateway) {
+func (d *Drain) endPrivateWatches(ctx context.Context, reset ResetGateway) {
 	to, err := member.ParseURL(d.open[0].client.Endpoints()[0])
 	if err == nil && d.settle(ctx) {
 		_, path := member.Address(to)
-		d.reset(gateway, path)
-	}
-}
-
-func (d *Drain) reset(gateway Gateway, socket string) {
-	if err := gateway.ResetGateway(socket); err != nil {
-		d.reporter.Sayf("etcd may wait for HTTP/1.1 watches, which can't be ended: %v", err)
+		reset(path)
 	}
 }
 
 // settle waits for the calls that etcd has already read, however slow its disks are: listing the alarms is a proposal,
 // which is applied after theirs. It reports whether that has worked.
 func (d *Drain) settle(ctx context.Context) bool {
-	if !sleep(ctx, settleTime) {
+	if !d.hasWatches || !sleep(ctx, beforeProposal) {
 		return false
 	}
 	i := slices.IndexFunc(d.open, (*openRequests).isReady)
@@ -84,7 +84,7 @@ func (d *Drain) settle(ctx context.Context) bool {
 		return false
 	}
 	_, err := d.open[i].client.AlarmList(ctx)
-	return err == nil && sleep(ctx, settleTime)
+	return err == nil && sleep(ctx, afterProposal)
 }
 
 // isReady reports whether the connection has got no GOAWAY.
