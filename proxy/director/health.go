@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"syscall"
 	"time"
 
 	"etcdops/discover/remote"
@@ -175,8 +176,8 @@ func (e *Endpoint) setLink(l *link) {
 
 // setHealth records the result of a check and returns the time until the next one. If another
 // member answered while this one didn't, setHealth disconnects the clients, so that they resume at
-// the other member. If the check failed immediately, setHealth doesn't disconnect them, because the
-// process has exited or is completing its open calls.
+// the other member. If the member has refused or closed the check's connection, setHealth doesn't
+// disconnect them, because the process has exited or is completing its open calls.
 func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	d, now := e.d, time.Now()
 	d.mu.Lock()
@@ -204,7 +205,8 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 			}
 		}
 	}
-	answeredElsewhere := h < serving && e.otherAnswered.Load() && !errors.Is(reason, ErrLoop)
+	hasClosed := errors.Is(reason, syscall.ECONNREFUSED) || errors.Is(reason, remote.ErrClosed)
+	answeredElsewhere := h < serving && e.otherAnswered.Load() && !errors.Is(reason, ErrLoop) && !hasClosed
 	last := e.reason
 	e.health.Store(int32(h))
 	e.reason, e.disconnected = reason, h < serving && e.disconnected

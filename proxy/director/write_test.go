@@ -2,10 +2,13 @@ package director
 
 import (
 	"context"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/proxy/stats"
 )
 
@@ -53,6 +56,25 @@ func TestAskFirstOnlyIfNear(t *testing.T) {
 		}
 		if asked != wantAsked {
 			t.Errorf("%v away: %d writes have asked first", trip, asked)
+		}
+	}
+}
+
+// A stopping member keeps its open writes, also if this machine is so busy that another member answers before the refusal.
+func TestStoppingMemberKeepsItsCalls(t *testing.T) {
+	for reason, want := range map[error]bool{
+		&DialError{Step: "dial", Err: syscall.ECONNREFUSED}: false, remote.ErrClosed: false, errOthersAnswer: true,
+	} {
+		d := newDirector(t, nil)
+		e, err := d.newEndpoint(member.Member{ClusterID: 7}, "http://127.0.0.1:1", nil) // no other goroutine checks it
+		if err != nil {
+			t.Fatal(err)
+		}
+		d.order = append(d.order, e)
+		e.otherAnswered.Store(true)
+		e.setHealth(down, reason)
+		if e.disconnected != want {
+			t.Errorf("%v: disconnected is %v", reason, e.disconnected)
 		}
 	}
 }
