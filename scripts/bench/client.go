@@ -117,8 +117,8 @@ func (c *grpcClient) get(ctx context.Context) error {
 	return nil
 }
 
-// httpClient uses the v2 API, or writes through the JSON gateway. It avoids http.Client, which would use more CPU
-// time than the proxies that we measure.
+// httpClient uses the v2 API or the JSON gateway. It avoids http.Client, which would use more CPU time than the
+// proxies that we measure.
 type httpClient struct {
 	data
 	json bool
@@ -130,19 +130,33 @@ type httpClient struct {
 func (c *httpClient) put(context.Context) error {
 	c.change()
 	if c.json {
-		encode := base64.StdEncoding.EncodeToString
-		body := fmt.Sprintf(`{"key":"%s","value":"%s"}`, encode([]byte(c.key)), encode([]byte(c.value)))
-		return c.request("put", fmt.Sprintf("POST /v3/kv/put HTTP/1.1\r\nHost: etcd\r\nContent-Length: %d\r\n\r\n%s", len(body), body))
+		return c.post("put", fmt.Sprintf(`{"key":"%s","value":"%s"}`, inJSON(c.key), inJSON(c.value)), `"revision"`)
 	}
 	body := "value=" + url.QueryEscape(c.value)
-	return c.request("set", fmt.Sprintf("PUT /v2/keys/%s HTTP/1.1\r\nHost: etcd\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: %d\r\n\r\n%s", c.key, len(body), body))
+	return c.request("set", fmt.Sprintf("PUT /v2/keys/%s HTTP/1.1\r\nHost: etcd\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: %d\r\n\r\n%s", c.key, len(body), body), c.inV2("set"))
 }
 
 func (c *httpClient) get(context.Context) error {
-	return c.request("get", "GET /v2/keys/"+c.key+" HTTP/1.1\r\nHost: etcd\r\n\r\n")
+	if c.json {
+		return c.post("range", fmt.Sprintf(`{"key":"%s"}`, inJSON(c.key)), inJSON(c.value))
+	}
+	return c.request("get", "GET /v2/keys/"+c.key+" HTTP/1.1\r\nHost: etcd\r\n\r\n", c.inV2("get"))
 }
 
-func (c *httpClient) request(action, request string) error {
+// inJSON returns a key or a value as the JSON gateway has it.
+func inJSON(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
+
+// inV2 returns the beginning of a v2 response with the client's key and value.
+func (c *httpClient) inV2(action string) string {
+	return fmt.Sprintf(`{"action":"%s","node":{"key":"/%s","value":"%s"`, action, c.key, c.value)
+}
+
+func (c *httpClient) post(action, body, want string) error {
+	return c.request(action, fmt.Sprintf("POST /v3/kv/%s HTTP/1.1\r\nHost: etcd\r\nContent-Length: %d\r\n\r\n%s", action, len(body), body), want)
+}
+
+// request sends a request, and checks that the response contains want.
+func (c *httpClient) request(action, request, want string) error {
 	_, err := io.WriteString(c.conn, request)
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", action, c.key, err)
@@ -153,13 +167,11 @@ func (c *httpClient) request(action, request string) error {
 	}
 	defer res.Body.Close()
 	c.body.Reset()
-	_, err = c.body.ReadFrom(res.Body)
-	want := fmt.Sprintf(`{"action":"%s","node":{"key":"/%s","value":"%s"`, action, c.key, c.value) // in etcd's format
-	if c.json {
-		want = `{"header":`
+	if _, err = c.body.ReadFrom(res.Body); err != nil {
+		return fmt.Errorf("%s %s: %w", action, c.key, err)
 	}
-	if err != nil || res.StatusCode >= 300 || !bytes.HasPrefix(c.body.Bytes(), []byte(want)) {
-		return fmt.Errorf("%s %s: got status %s, %q instead of %s: %w", action, c.key, res.Status, c.body.Bytes(), want, err)
+	if res.StatusCode >= 300 || !bytes.Contains(c.body.Bytes(), []byte(want)) {
+		return fmt.Errorf("%s %s: got status %s, %q instead of %s", action, c.key, res.Status, c.body.Bytes(), want)
 	}
 	return nil
 }
