@@ -106,7 +106,7 @@ func loads() []*workload {
 			run: memory, rounds: 5, limits: memoryLimits(),
 		},
 		{
-			name: "idle-proxies", summary: "What 100 idle proxies cost each of three members",
+			name: "idle-proxies", summary: "What 100 idle proxies cost each of three members, and the CPU time of one in a second",
 			run: idleProxies, rounds: 3, time: time.Minute,
 			limits: []limit{{metric: memberCPU, atMost: 2.5}},
 		},
