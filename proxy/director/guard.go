@@ -43,8 +43,7 @@ func (l *link) guard() {
 		began := time.Now()
 		isClosed := l.awaitClose(c)
 		switch closed := time.Now(); {
-		case isClosed && l.ctx.Err() == nil && l.hasStoppedListening():
-			l.stopping.Store(&closed)
+		case isClosed && l.ctx.Err() == nil && l.confirmStop():
 			l.cancel()
 		case !l.e.d.hasClients():
 			l.guarded.Store(false)

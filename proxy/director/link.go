@@ -54,11 +54,11 @@ type link struct {
 	doubted atomic.Bool // closeIfLost is running
 	lost    atomic.Bool // closeIfLost has closed the link: the member itself is fine
 
-	memberID   atomic.Uint64             // of the member that answers; 0 if a proxy does
-	watched    atomic.Bool               // awaitEnd is running, and will close the connection
-	guarded    atomic.Bool               // guard is running, or can't work at this member
-	stopping   atomic.Pointer[time.Time] // when the member began to stop, or nil
-	needsLogin atomic.Bool               // the member has refused Status
+	memberID   atomic.Uint64        // of the member that answers; 0 if a proxy does
+	watched    atomic.Bool          // awaitEnd is running, and will close the connection
+	guarded    atomic.Bool          // guard is running, or can't work at this member
+	stopping   atomic.Pointer[stop] // nil until the member has begun to stop
+	needsLogin atomic.Bool          // the member has refused Status
 }
 
 // newLink returns a new link on which a member of the cluster has just answered.

@@ -22,6 +22,7 @@ const (
 	openWritesWait = 200 * time.Millisecond // for the writes that members have when one begins to stop
 	firstWriteWait = 50 * time.Millisecond  // for a write, whose probe then sees the term before the hand-over
 	handOverTime   = 500 * time.Millisecond // how long writes wait for a hand-over
+	demotionTime   = time.Second            // how much longer, if the leader is being demoted
 	// lateHandOver is how long etcd waits for the streams of clients that use no proxy: 5 s and two election timeouts.
 	lateHandOver = 7 * time.Second
 
@@ -38,48 +39,63 @@ func (l *link) awaitEnd() {
 	if l.conn.failed.Load() != nil {
 		return
 	}
-	now, gotGoAway := time.Now(), l.cc.GetState() != connectivity.Ready
-	if l.stopping.Load() == nil && gotGoAway && l.hasStoppedListening() {
-		l.stopping.CompareAndSwap(nil, &now)
+	if l.stopping.Load() == nil && l.cc.GetState() != connectivity.Ready { // GOAWAY
+		l.confirmStop()
 	}
-	if began := l.stopping.Load(); began != nil {
-		l.release(*began)
+	if s := l.stopping.Load(); s != nil {
+		s.release()
 	}
-}
-
-// hasStoppedListening reports whether new connections fail, or reach a proxy, as in a demotion. Load balancers and
-// proxies also end connections, but that is no sign of a hand-over.
-func (l *link) hasStoppedListening() bool {
-	if l.memberID.Load() == 0 {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(l.e.ctx, graceTime+l.e.trips(checkTrips))
-	defer cancel()
-	other, err := l.e.newLink(ctx)
-	if err != nil {
-		return ctx.Err() == nil
-	}
-	defer other.close()
-	return other.memberID.Load() == 0
 }
 
 // stop is a member that has begun to stop.
 type stop struct {
-	link  *link
-	ctx   context.Context // done when no hand-over can follow
-	end   context.CancelFunc
-	term  atomic.Uint64 // the first term that another member has reported, or 0
-	asked atomic.Bool   // another member has answered, or all are being checked
+	link      *link
+	began     time.Time
+	first     *hold
+	confirmed chan struct{}   // closed when the member is known to stop
+	isDemoted bool            // a proxy has its port; valid once confirmed
+	ctx       context.Context // done when no hand-over can follow
+	end       context.CancelFunc
+	term      atomic.Uint64 // the first term that another member has reported, or 0
+	asked     atomic.Bool   // another member has answered, or all are being checked
+	leads     atomic.Bool   // another member has named it as the leader
 }
 
-// release holds writes, waits for those under way, and then ends the clients' streams at the member. When it
-// returns, the link may be closed.
-func (l *link) release(signalled time.Time) {
-	e, d := l.e, l.e.d
-	s := &stop{link: l}
-	s.ctx, s.end = context.WithCancel(d.ctx)
-	h := s.hold()
-	for began := time.Now(); time.Since(began) < openWritesWait+e.trips(4) && sleep(h.ctx, drainPoll); {
+// confirmStop reports whether the member that has ended a connection is stopping: new connections fail, or reach a
+// proxy, as in a demotion. Load balancers and proxies also end connections, but that is no sign of a hand-over.
+// Writes wait meanwhile, because a demotion doesn't wait for us.
+func (l *link) confirmStop() (isStopping bool) {
+	if l.memberID.Load() == 0 {
+		return false
+	}
+	s := &stop{link: l, began: time.Now(), confirmed: make(chan struct{})}
+	s.ctx, s.end = context.WithCancel(l.e.d.ctx)
+	s.first = s.hold(stats.MemberLost)
+	ctx, cancel := context.WithTimeout(l.e.ctx, graceTime+l.e.trips(checkTrips))
+	defer cancel()
+	if other, err := l.e.newLink(ctx); err != nil {
+		isStopping = ctx.Err() == nil
+	} else {
+		s.isDemoted = other.memberID.Load() == 0
+		isStopping = s.isDemoted
+		other.close()
+	}
+	if isStopping {
+		s.first.cause.Store(new(stats.MemberStopped))
+	}
+	if isStopping && l.stopping.CompareAndSwap(nil, s) {
+		close(s.confirmed)
+	} else {
+		s.end()
+	}
+	return isStopping
+}
+
+// release waits for the writes under way, and then ends the clients' streams at the member. When it returns, the link
+// may be closed.
+func (s *stop) release() {
+	e, d := s.link.e, s.link.e.d
+	for began := time.Now(); time.Since(began) < openWritesWait+e.trips(4) && sleep(s.first.ctx, drainPoll); {
 		if d.openWrites() == 0 && (s.asked.Load() || !d.hasClients() || time.Since(began) > firstWriteWait+e.trips(2)) {
 			break
 		}
@@ -88,18 +104,35 @@ func (l *link) release(signalled time.Time) {
 	for _, relay := range d.Relays {
 		relay.EndpointStopping(e)
 	}
-	length := handOverTime + e.trips(4)
-	time.AfterFunc(length, h.end)
-	time.AfterFunc(lateHandOver-openWritesWait-e.trips(2)-time.Since(signalled), func() {
-		s.hold()
-		time.AfterFunc(length, s.end)
+	s.afterHandOverTime(s.first.end)
+	time.AfterFunc(lateHandOver-openWritesWait-e.trips(2)-time.Since(s.began), func() {
+		s.hold(stats.MemberStopped)
+		s.afterHandOverTime(s.end)
 	})
 }
 
-func (s *stop) hold() *hold {
+// afterHandOverTime calls end when writes have waited long enough. A leader that is being demoted is certain to hand
+// over soon, so it gets more time.
+func (s *stop) afterHandOverTime(end func()) {
+	time.AfterFunc(handOverTime+s.link.e.trips(4), func() {
+		if s.isDemoted && s.leads.Load() {
+			time.AfterFunc(demotionTime, end)
+		} else {
+			end()
+		}
+	})
+}
+
+func (s *stop) hold(cause stats.HoldCause) *hold {
 	h := &hold{member: s.link.e.Name()}
-	h.probe = func(ctx context.Context) { s.awaitHandOver(ctx, h) }
-	s.link.e.d.begin(s.ctx, h, stats.MemberStopped)
+	h.probe = func(ctx context.Context) {
+		select {
+		case <-s.confirmed:
+			s.awaitHandOver(ctx, h)
+		case <-ctx.Done():
+		}
+	}
+	s.link.e.d.begin(s.ctx, h, cause)
 	return h
 }
 
@@ -117,6 +150,7 @@ func (s *stop) awaitHandOver(ctx context.Context, h *hold) {
 			s.asked.Store(true)
 			switch {
 			case leader == s.link.memberID.Load():
+				s.leads.Store(true)
 				h.cause.Store(new(stats.LeaderStopped))
 			case leader != 0 || term > s.term.Load():
 				s.end()

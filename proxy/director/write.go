@@ -18,7 +18,7 @@ import (
 //	--------------------------+--------------+--------------------------------------------+-----------
 //	a link ends               | each member  | it answers a linearizable read, or says    | leader.go
 //	writes stay unanswered    | that member  |   that it has no leader                    |
-//	a member begins to stop   | all members  | another member leads, or for half a second | stop.go
+//	a member begins to stop   | all members  | another member leads, or for a short time  | stop.go
 
 const (
 	longestHold = 15 * time.Second       // enough for an election if the election timeout is 5 s
