@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"sync"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -27,6 +28,11 @@ type Drain struct {
 	open       []*openRequests // the first one is at the private socket, which has no other clients
 	last       *openRequests   // keeps etcd running; set by Wait
 	hasWatches bool            // when the Drain was opened
+	tls        *tls.Config     // for this machine's URLs
+
+	ctx        context.Context // done after End
+	end        context.CancelFunc
+	forwarders sync.WaitGroup // see ForwardSockets
 }
 
 type openRequests struct {
@@ -41,7 +47,8 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 	dialer.TLS = cmp.Or(c.TLS, &tls.Config{}).Clone()
 	dialer.TLS.InsecureSkipVerify = true // the certificate may not contain the address for listening
 	dialer.DialKeepAliveTime = 0         // a local connection can't get lost, and a late answer would end the drain early
-	d := &Drain{}
+	d := &Drain{tls: dialer.TLS}
+	d.ctx, d.end = context.WithCancel(context.WithoutCancel(ctx))
 	for i, url := range urls {
 		client, err := dialer.Connect(context.WithoutCancel(ctx), url)
 		if err == nil {
@@ -55,6 +62,7 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 		}
 		if i > 0 {
 			d.open[i].idle = dialIdle(ctx, url)
+			d.closeAtEnd(d.open[i].idle)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
@@ -138,8 +146,7 @@ func (d *Drain) End() {
 	}
 	for _, r := range d.open {
 		_ = r.client.Close()
-		if r.idle != nil {
-			_ = r.idle.Close()
-		}
 	}
+	d.end()
+	d.forwarders.Wait() // the next etcd needs the paths
 }

@@ -34,7 +34,10 @@ func mayHaveWatches(ctx context.Context, privateURL string) bool {
 
 // dialIdle returns an idle HTTP/1.1 connection, which etcd closes when it stops taking requests at the URL. It returns nil
 // for URLs with TLS, where GOAWAY comes at once, and for those that only serve gRPC.
-func dialIdle(ctx context.Context, rawURL string) net.Conn {
+func dialIdle(ctx context.Context, rawURL string) net.Conn { return dialOptions(ctx, rawURL, "") }
+
+// dialOptions returns a connection on which etcd has responded to OPTIONS * with the given header lines, or nil.
+func dialOptions(ctx context.Context, rawURL, fields string) net.Conn {
 	to, err := member.ParseURL(rawURL)
 	if err != nil || member.IsSecure(to) {
 		return nil
@@ -46,7 +49,7 @@ func dialIdle(ctx context.Context, rawURL string) net.Conn {
 	}
 	closeIt := func() { _ = c.Close() }
 	defer context.AfterFunc(ctx, closeIt)()
-	_, _ = io.WriteString(c, "OPTIONS * HTTP/1.1\r\nHost: localhost\r\n\r\n") // after an error, there is no answer
+	_, _ = io.WriteString(c, "OPTIONS * HTTP/1.1\r\nHost: localhost\r\n"+fields+"\r\n") // after an error, there is no answer
 	answer, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil || answer.Body.Close() != nil {
 		closeIt()
@@ -64,7 +67,7 @@ func (d *Drain) endWatchesAt(ctx context.Context, r *openRequests, reset ResetGa
 }
 
 // endPrivateWatches ends the JSON watches if they pass through the private socket, which has got GOAWAY. etcd would wait
-// for them there, and refuse all JSON calls in the meantime.
+// for them there.
 func (d *Drain) endPrivateWatches(ctx context.Context, reset ResetGateway) {
 	to, err := member.ParseURL(d.open[0].client.Endpoints()[0])
 	if err == nil && d.settle(ctx) {

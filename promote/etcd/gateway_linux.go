@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"path/filepath"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
@@ -65,6 +66,9 @@ func (c ownConnections) has(fd int) bool {
 	}
 	if path, ok := remote.(*unix.SockaddrUnix); ok {
 		peer, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
+		if err == nil && int(peer.Pid) == os.Getpid() { // we may have taken a socket's place: see cluster.Drain.ForwardSockets
+			return c.socket == "" && filepath.IsAbs(path.Name)
+		}
 		return err == nil && int(peer.Pid) == c.pid && (c.socket == "" || c.socket == path.Name)
 	}
 	from, to := addrPort(local), addrPort(remote)
