@@ -60,10 +60,7 @@ func (e *Endpoint) doubtIfOverdue(now time.Time) {
 
 // doubtLeader holds the writes for each member, because the link has ended. Its member may have been the leader.
 func (d *Director) doubtLeader(ended *link) {
-	cause := stats.MemberLost
-	if ended.stopping.Load() != nil {
-		cause = stats.MemberStopped
-	}
+	cause := ended.endCause()
 	for _, e := range d.Endpoints() {
 		d.begin(e.ctx, &hold{at: e, member: ended.e.Name(), probe: e.awaitLeader}, cause)
 	}

@@ -57,7 +57,7 @@ type link struct {
 	memberID   atomic.Uint64        // of the member that answers; 0 if a proxy does
 	watched    atomic.Bool          // awaitEnd is running, and will close the connection
 	guarded    atomic.Bool          // guard is running, or can't work at this member
-	stopping   atomic.Pointer[stop] // nil until the member has begun to stop
+	stopping   atomic.Pointer[stop] // nil until the member has begun to stop, or the link has ended
 	needsLogin atomic.Bool          // the member has refused Status
 }
 

@@ -36,15 +36,34 @@ func (l *link) awaitEnd() {
 	l.cc.WaitForStateChange(l.ctx, connectivity.Ready)
 	l.recordOpen()
 	l.cancel()
-	if l.conn.failed.Load() != nil {
-		return
-	}
-	if l.stopping.Load() == nil && l.cc.GetState() != connectivity.Ready { // GOAWAY
+	hasFailed := l.conn.failed.Load() != nil
+	if !hasFailed && l.stopping.Load() == nil && l.cc.GetState() != connectivity.Ready { // GOAWAY
 		l.confirmStop()
 	}
-	if s := l.stopping.Load(); s != nil {
-		s.release()
+	l.settleStop(hasFailed)
+}
+
+// noStop is the stop of a link that has ended for another reason.
+var noStop = new(stop)
+
+// settleStop releases the member if it is stopping. Any other stop ends, also if the guard confirms it later: a crash
+// refuses connections, too.
+func (l *link) settleStop(hasFailed bool) {
+	switch {
+	case l.stopping.CompareAndSwap(nil, noStop):
+	case hasFailed:
+		l.stopping.Swap(noStop).cancel(stats.MemberLost)
+	default:
+		l.stopping.Load().release()
 	}
+}
+
+// endCause returns why the link has ended, as far as that is known.
+func (l *link) endCause() stats.HoldCause {
+	if s := l.stopping.Load(); s != nil && s != noStop {
+		return stats.MemberStopped
+	}
+	return stats.MemberLost
 }
 
 // stop is a member that has begun to stop.
@@ -70,7 +89,8 @@ func (l *link) confirmStop() (isStopping bool) {
 	}
 	s := &stop{link: l, began: time.Now(), confirmed: make(chan struct{})}
 	s.ctx, s.end = context.WithCancel(l.e.d.ctx)
-	s.first = s.hold(stats.MemberLost)
+	s.first = s.hold(unconfirmed)
+	first := s.first.cause.Load()
 	ctx, cancel := context.WithTimeout(l.e.ctx, graceTime+l.e.trips(checkTrips))
 	defer cancel()
 	if other, err := l.e.newLink(ctx); err != nil {
@@ -80,15 +100,22 @@ func (l *link) confirmStop() (isStopping bool) {
 		isStopping = s.isDemoted
 		other.close()
 	}
-	if isStopping {
-		s.first.cause.Store(new(stats.MemberStopped))
-	}
-	if isStopping && l.stopping.CompareAndSwap(nil, s) {
-		close(s.confirmed)
-	} else {
+	switch {
+	case !isStopping:
 		s.end()
+	case l.stopping.CompareAndSwap(nil, s):
+		s.first.cause.CompareAndSwap(first, new(stats.MemberStopped)) // unless it was cancelled
+		close(s.confirmed)
+	default:
+		s.cancel(l.endCause())
 	}
 	return isStopping
+}
+
+// cancel ends a stop that isn't released. Writes that have waited are reported with the cause.
+func (s *stop) cancel(cause stats.HoldCause) {
+	s.first.cause.Store(&cause)
+	s.end()
 }
 
 // release waits for the writes under way, and then ends the clients' streams at the member. When it returns, the link
@@ -111,8 +138,8 @@ func (s *stop) release() {
 	})
 }
 
-// afterHandOverTime calls end when writes have waited long enough. A leader that is being demoted is certain to hand
-// over soon, so it gets more time.
+// afterHandOverTime calls end when writes have waited long enough. A leader that is being demoted gets more time, because
+// it doesn't wait for the clients at its last URL.
 func (s *stop) afterHandOverTime(end func()) {
 	time.AfterFunc(handOverTime+s.link.e.trips(4), func() {
 		if s.isDemoted && s.leads.Load() {

@@ -11,8 +11,9 @@ import (
 	"etcdops/proxy/stats"
 )
 
-// A demotion hands over without waiting for other machines, so writes wait before the stop is confirmed.
-func TestWritesWaitWhileStopIsChecked(t *testing.T) {
+// checkedStop returns a link whose stop is being checked, and its hold. refuse ends the check as a member without a listener does.
+func checkedStop(t *testing.T) (l *link, h *hold, refuse func()) {
+	t.Helper()
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -25,22 +26,47 @@ func TestWritesWaitWhileStopIsChecked(t *testing.T) {
 	}
 	e.health.Store(int32(serving))
 	e.measured(patience) // the check doesn't give up
-	l := &link{e: e}
+	l = &link{e: e}
 	l.memberID.Store(1)
 	isStopping := make(chan bool, 1)
 	go func() { isStopping <- l.confirmStop() }()
-
 	check, err := port.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := d.holdFor(e, false)
-	if h == nil || *h.cause.Load() == stats.MemberStopped {
+	if h = d.holdFor(e, false); h == nil || *h.cause.Load() != unconfirmed {
 		t.Fatalf("during the check, the hold is %+v", h)
 	}
-	_ = check.Close()
-	if !wait.Receive(t, "the result", isStopping) || *h.cause.Load() != stats.MemberStopped {
-		t.Errorf("the stop isn't confirmed: the cause is %v", *h.cause.Load())
+	return l, h, func() {
+		_ = check.Close()
+		if !wait.Receive(t, "the result", isStopping) {
+			t.Error("the stop isn't confirmed")
+		}
+	}
+}
+
+// A demotion hands over without waiting for other machines, so writes wait before the stop is confirmed.
+func TestWritesWaitWhileStopIsChecked(t *testing.T) {
+	_, h, refuse := checkedStop(t)
+	if refuse(); *h.cause.Load() != stats.MemberStopped {
+		t.Errorf("the cause is %q", *h.cause.Load())
+	}
+}
+
+// To the guard, a crash looks like a stop. No hand-over follows, so nothing waits for one.
+func TestCrashIsNoStop(t *testing.T) {
+	for _, isGuardFirst := range []bool{false, true} {
+		l, h, refuse := checkedStop(t)
+		if isGuardFirst {
+			refuse()
+		}
+		l.settleStop(true)
+		if !isGuardFirst {
+			refuse()
+		}
+		if h.ctx.Err() == nil || *h.cause.Load() != stats.MemberLost {
+			t.Errorf("guard first: %v: the hold has %v, and the cause %q", isGuardFirst, h.ctx.Err(), *h.cause.Load())
+		}
 	}
 }
 

@@ -86,6 +86,8 @@ func (w *Write) Hold(e *Endpoint) error {
 		}
 		if w.first == nil {
 			w.first, w.since = h, time.Now()
+		} else if *w.first.cause.Load() == unconfirmed {
+			w.first = h
 		}
 		left := limit - time.Since(w.since)
 		if left <= 0 && h.at == nil {
@@ -112,11 +114,14 @@ func (w *Write) End(isSent bool) {
 		return
 	}
 	h, cause := w.first, *w.first.cause.Load()
-	if h.d.HeldWrites.Add(h.began, w.since, cause, h.member, isSent) {
+	if cause != unconfirmed && h.d.HeldWrites.Add(h.began, w.since, cause, h.member, isSent) {
 		h.d.Logger.Info("writes have waited for a leader", "cause", cause, "member", h.member)
 	}
 	w.first = nil
 }
+
+// unconfirmed is the cause of a hold while a connection's end may mean nothing. Such a hold isn't reported.
+const unconfirmed stats.HoldCause = ""
 
 // hold is one reason for writes to wait.
 type hold struct {
