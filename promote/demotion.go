@@ -18,8 +18,8 @@ const (
 	// drainGrace is how long the clients of a stopping etcd may take to complete their requests and move
 	// to the proxy, before the member is removed.
 	drainGrace = time.Second
-	// moveGrace is the part of drainGrace before the leader changes. With auth, the proxies of other machines
-	// hold their writes for only half a second.
+	// moveGrace is the part of drainGrace before the leader changes. The proxies of other machines may hold
+	// their writes for only half a second.
 	moveGrace = 100 * time.Millisecond
 	// removedGrace is how long a removed member may take to stop. Watches get no events there, so they should
 	// end soon.
@@ -113,7 +113,7 @@ func (p *Promoter) leave(ctx context.Context) (err error) {
 	}()
 	ctx, cancel := p.whileEtcdRuns(ctx) // the cluster may need its vote
 	defer cancel(nil)
-	drain.ForwardSockets(ctx, p.GRPCURLs(&p.journal.Plan)[0])
+	drain.ForwardSockets(ctx, p.ClientURLs[0])
 	if err := etcd.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}

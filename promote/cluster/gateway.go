@@ -6,6 +6,9 @@ import (
 	"io"
 	"net"
 	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
@@ -14,6 +17,9 @@ import (
 
 // etcd's JSON gateway is a gRPC client of one of its URLs, chosen at random. After GOAWAY it connects again, and at a TCP
 // port it reaches the proxy. But a unix socket is gone by then, so the JSON calls at all URLs that are still open would fail.
+
+// secondDeletion is how long etcd gets to finish closing a socket: see awaitProgress.
+const secondDeletion = 5 * time.Millisecond
 
 // ForwardSockets makes each of etcd's unix sockets lead to the proxy, from when etcd closes it until End. Call it before
 // etcd gets SIGTERM. It leaves out sockets with TLS or without HTTP, where GOAWAY can't be delayed.
@@ -32,9 +38,10 @@ func (d *Drain) ForwardSockets(ctx context.Context, proxyURL string) {
 		}
 		d.forwarders.Go(func() {
 			_, _ = idle.Read(make([]byte, 1))
+			r.awaitProgress(d.ctx)
 			l, err := datadir.ListenSocket(d.ctx, path, datadir.Access{Mode: 0o600})
 			_ = busy.Close()
-			if err != nil { // etcd was killed, or the Drain has ended
+			if err != nil { // etcd hasn't deleted its socket: it was killed, or still runs
 				return
 			}
 			d.closeAtEnd(l)
@@ -42,6 +49,16 @@ func (d *Drain) ForwardSockets(ctx context.Context, proxyURL string) {
 				go d.forward(c, proxyURL)
 			}
 		})
+	}
+}
+
+// awaitProgress gives etcd the time to delete the socket once more, as its gRPC server does after its HTTP server.
+// There is no sign of that. But an answer shows that the process has run, however busy the machine is.
+func (r *openRequests) awaitProgress(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	if sleep(ctx, secondDeletion) {
+		_, _ = pb.NewMaintenanceClient(r.client.ActiveConnection()).Status(ctx, &pb.StatusRequest{}) // an error is an answer, too
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"path/filepath"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
@@ -67,7 +66,7 @@ func (c ownConnections) has(fd int) bool {
 	if path, ok := remote.(*unix.SockaddrUnix); ok {
 		peer, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
 		if err == nil && int(peer.Pid) == os.Getpid() { // we may have taken a socket's place: see cluster.Drain.ForwardSockets
-			return c.socket == "" && filepath.IsAbs(path.Name)
+			return c.socket == "" && path.Name != "" && path.Name != "@" // our own clients have no name
 		}
 		return err == nil && int(peer.Pid) == c.pid && (c.socket == "" || c.socket == path.Name)
 	}
