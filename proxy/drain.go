@@ -70,7 +70,10 @@ func (s *Server) Pause(ctx context.Context) (resume func()) {
 	resume = s.director.Pause()
 	ctx, cancel := context.WithTimeout(ctx, pauseLimit)
 	defer cancel()
-	for s.h1.Stats.Inflight.Load()-s.h1.Stats.Waits.Load()+s.h2.Open()["unary"] > s.director.Held() && sleep(ctx, pollInterval) {
+	for sleep(ctx, pollInterval) { // a request may be just about to be sent
+		if calls, _ := s.director.Unanswered(); calls == 0 {
+			break
+		}
 	}
 	return resume
 }

@@ -36,8 +36,9 @@ type Relay interface {
 	// EndpointStopping is called when the member has begun to stop, and waits for its clients. The relay must end the
 	// streams there that clients resume, and send no more requests on its connections.
 	EndpointStopping(*Endpoint)
-	// OpenWrites returns the number of writes that members have, and haven't answered.
-	OpenWrites() int
+	// Unanswered returns the number of requests that members have, and should answer soon: no watches, no locks.
+	// writes is the part of them that needs a leader to take it.
+	Unanswered() (calls, writes int)
 	// Doubt is called when connections that have been silent since that time may be lost.
 	Doubt(since time.Time)
 }

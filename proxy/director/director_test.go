@@ -58,7 +58,7 @@ func (r relay) EndpointLeft(e *Endpoint) {
 
 func (relay) Doubt(time.Time)            {}
 func (relay) EndpointStopping(*Endpoint) {}
-func (relay) OpenWrites() int            { return 0 }
+func (relay) Unanswered() (int, int)     { return 0, 0 }
 
 func members(urls ...string) (list []member.Member) {
 	for i, u := range urls {

@@ -123,7 +123,7 @@ func (s *stop) cancel(cause stats.HoldCause) {
 func (s *stop) release() {
 	e, d := s.link.e, s.link.e.d
 	for began := time.Now(); time.Since(began) < openWritesWait+e.trips(4) && sleep(s.first.ctx, drainPoll); {
-		if d.openWrites() == 0 && (s.asked.Load() || !d.hasClients() || time.Since(began) > firstWriteWait+e.trips(2)) {
+		if _, writes := d.Unanswered(); writes == 0 && (s.asked.Load() || !d.hasClients() || time.Since(began) > firstWriteWait+e.trips(2)) {
 			break
 		}
 	}
@@ -224,11 +224,13 @@ func (l *link) leader(ctx context.Context) (id, term uint64) {
 	return 0, answer.GetHeader().GetRaftTerm()
 }
 
-func (d *Director) openWrites() (n int) {
+// Unanswered adds up Relay.Unanswered.
+func (d *Director) Unanswered() (calls, writes int) {
 	for _, relay := range d.Relays {
-		n += relay.OpenWrites()
+		c, w := relay.Unanswered()
+		calls, writes = calls+c, writes+w
 	}
-	return n
+	return calls, writes
 }
 
 func (d *Director) hasClients() bool {

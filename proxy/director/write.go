@@ -56,7 +56,7 @@ func (w *Write) Passes(e *Endpoint) bool {
 // TakesWrite reports whether a write may be sent to the member now. If so, call WriteAnswered when it is answered.
 func (e *Endpoint) TakesWrite(now time.Time) bool {
 	e.doubtIfOverdue(now)
-	if e.d.holdFor(e, false) != nil {
+	if e.d.Paused() || e.d.holdFor(e, false) != nil { // a pause may have begun while the relay connected
 		return false
 	}
 	e.writeSent.CompareAndSwap(0, int64(now.Sub(epoch)))

@@ -127,16 +127,19 @@ func (a *attempt) isRepeated() bool {
 	return ok
 }
 
-// OpenWrites implements director.Relay.
-func (r *Relay) OpenWrites() (n int) {
+// Unanswered implements director.Relay.
+func (r *Relay) Unanswered() (calls, writes int) {
 	r.pool.mu.Lock()
 	defer r.pool.mu.Unlock()
 	for m := range r.pool.all {
+		if m.due.Load() && m.since.IsZero() {
+			calls++
+		}
 		if m.writes.Load() {
-			n++
+			writes++
 		}
 	}
-	return n
+	return calls, writes
 }
 
 // EndpointStopping implements director.Relay. The member closes the other connections after their responses.

@@ -103,18 +103,21 @@ func (m *memberConn) repeat(hs *halfStream, trailers []hpack.HeaderField) bool {
 	return true
 }
 
-// OpenWrites implements director.Relay.
-func (r *Relay) OpenWrites() (n int) {
+// Unanswered implements director.Relay.
+func (r *Relay) Unanswered() (calls, writes int) {
 	for _, m := range r.memberList() {
 		m.mu.Lock()
 		for _, hs := range m.streams {
-			if hs.s.call.IsProposal() && !hs.replied {
-				n++
+			if hs.s.call.Kind() == policy.Unary && !hs.replied {
+				calls++
+				if hs.s.call.IsProposal() {
+					writes++
+				}
 			}
 		}
 		m.mu.Unlock()
 	}
-	return n
+	return calls, writes
 }
 
 // EndpointStopping implements director.Relay. The connections close after their other calls.
