@@ -39,6 +39,7 @@ type openRequests struct {
 	client     *clientv3.Client
 	move, wait grpc.ClientStream
 	idle       net.Conn // see dialIdle
+	leads      bool     // the member was the leader when they were opened
 }
 
 // OpenDrain opens the requests at all URLs where etcd listens for clients. Call End when the member has been removed.
@@ -82,7 +83,8 @@ func (r *openRequests) begin(ctx context.Context) (err error) {
 	// When etcd answers this request, it has also received the headers before it.
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	_, err = r.client.Status(ctx, r.client.Endpoints()[0])
+	status, err := r.client.Status(ctx, r.client.Endpoints()[0])
+	r.leads = err == nil && status.Leader == status.Header.GetMemberId()
 	return err
 }
 

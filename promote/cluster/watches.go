@@ -18,9 +18,13 @@ import (
 // At a URL without TLS, a stopping etcd waits for HTTP/1.1 requests before it sends GOAWAY. A JSON watch uses up all the
 // time, and then gRPC connections are closed with their open requests, including a Drain's. So a Drain ends such watches.
 
-// These are the times that other JSON calls get before and after their proposals. More would delay the change of the
-// leader until other machines' proxies have stopped holding their writes: etcd looks for ended requests ever more rarely.
-const beforeProposal, afterProposal = 30 * time.Millisecond, 70 * time.Millisecond
+const (
+	// These are the times that other JSON calls get before and after their proposals. More would delay the change of the
+	// leader until other machines' proxies have stopped holding their writes: etcd looks for ended requests ever more rarely.
+	beforeProposal, afterProposal = 30 * time.Millisecond, 70 * time.Millisecond
+	// followerGrace replaces afterProposal at a follower, for which nobody waits.
+	followerGrace = 2 * time.Second
+)
 
 // ResetGateway ends open JSON calls: see etcd.Process.ResetGateway.
 type ResetGateway func(socket string)
@@ -87,7 +91,10 @@ func (d *Drain) settle(ctx context.Context) bool {
 		return false
 	}
 	_, err := d.open[i].client.AlarmList(ctx)
-	return err == nil && sleep(ctx, afterProposal)
+	if d.open[i].leads {
+		return err == nil && sleep(ctx, afterProposal)
+	}
+	return err == nil && sleep(ctx, followerGrace)
 }
 
 // isReady reports whether the connection has got no GOAWAY.
