@@ -17,6 +17,7 @@ import (
 const (
 	demoNoKey      = "etcdops-demo/none"
 	demoWritePause = 10 * time.Millisecond
+	demoWrites     = 300              // at most, on each route: enough for an election, and a slow machine can catch up
 	demoWriteLimit = 20 * time.Second // longer than etcd's own, and than the proxy's
 )
 
@@ -89,11 +90,11 @@ func (c *comparison) close() {
 	_ = c.direct.client.Close()
 }
 
-// run sends writes at a steady rate until stop is closed, and then waits for their results. No write waits for an
-// earlier one, as if each came from another program.
+// run sends writes at a steady rate until stop is closed or all are sent, and then waits for their results. No write
+// waits for an earlier one, as if each came from another program.
 func (c *comparison) run(ctx context.Context, stop <-chan struct{}) {
 	defer c.open.Wait()
-	for ticker := time.Tick(demoWritePause); ; {
+	for ticker := time.Tick(demoWritePause); c.sent < demoWrites; {
 		c.sent++
 		for _, r := range []*route{&c.proxied, &c.direct} {
 			c.open.Go(func() {
