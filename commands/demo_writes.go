@@ -35,8 +35,8 @@ func (d *demo) crash(ctx context.Context, leader *demoMember, comparing *sync.Wa
 	defer close(over)
 	comparing.Go(func() {
 		defer c.close()
+		defer func() { <-over }() // the wait for the election uses a client
 		if !canWrite {
-			<-over
 			return
 		}
 		c.run(ctx, over)
