@@ -39,7 +39,6 @@ type openRequests struct {
 	client     *clientv3.Client
 	move, wait grpc.ClientStream
 	idle       net.Conn // see dialIdle
-	leads      bool     // the member was the leader when they were opened
 }
 
 // OpenDrain opens the requests at all URLs where etcd listens for clients. Call End when the member has been removed.
@@ -83,8 +82,7 @@ func (r *openRequests) begin(ctx context.Context) (err error) {
 	// When etcd answers this request, it has also received the headers before it.
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	status, err := r.client.Status(ctx, r.client.Endpoints()[0])
-	r.leads = err == nil && status.Leader == status.Header.GetMemberId()
+	_, err = r.client.Status(ctx, r.client.Endpoints()[0])
 	return err
 }
 

@@ -90,11 +90,12 @@ func (d *Drain) settle(ctx context.Context) bool {
 	if i < 0 {
 		return false
 	}
-	_, err := d.open[i].client.AlarmList(ctx)
-	if d.open[i].leads {
-		return err == nil && sleep(ctx, afterProposal)
+	client, grace := d.open[i].client, afterProposal
+	if status, err := client.Status(ctx, client.Endpoints()[0]); err == nil && status.Leader != status.Header.GetMemberId() {
+		grace = followerGrace
 	}
-	return err == nil && sleep(ctx, followerGrace)
+	_, err := client.AlarmList(ctx)
+	return err == nil && sleep(ctx, grace)
 }
 
 // isReady reports whether the connection has got no GOAWAY.
