@@ -69,7 +69,7 @@ type Director struct {
 	shuffle atomic.Uint64 // counts updates; after each one, idle sessions choose again
 
 	pause atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
-	held  atomic.Int64                  // requests in Hold and in Write.Hold
+	held  atomic.Int64                  // writes in Write.Hold
 
 	holds    atomic.Pointer[[]*hold] // why writes wait; nil if they don't
 	changing sync.Mutex              // held to change holds

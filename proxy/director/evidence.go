@@ -33,6 +33,7 @@ func (o *RelayOptions) Record(e *Endpoint, outcome stats.Outcome, began time.Tim
 	o.Outcomes.Add(outcome, began)
 	if outcome == stats.Stored {
 		e.sawServing(began)
+		e.writeStored()
 	}
 	// A removed member gives no notice, and fails all writes until it has exited.
 	if l := e.link.Load(); outcome == stats.Stopped && l != nil && l.ctx.Err() == nil {

@@ -131,7 +131,9 @@ func (e *Endpoint) compare(ctx context.Context, cancel context.CancelCauseFunc) 
 			default:
 				return
 			}
-			e.otherAnswered.Store(true)
+			if !e.otherAnswered.Swap(true) {
+				e.storedSince.Store(false)
+			}
 			time.AfterFunc(max(graceTime+e.trips(checkTrips), 4*took), func() { cancel(errOthersAnswer) })
 		}()
 	}
@@ -177,7 +179,8 @@ func (e *Endpoint) setLink(l *link) {
 // setHealth records the result of a check and returns the time until the next one. If another
 // member answered while this one didn't, setHealth disconnects the clients, so that they resume at
 // the other member. If the member has refused or closed the check's connection, setHealth doesn't
-// disconnect them, because the process has exited or is completing its open calls.
+// disconnect them, because the process has exited or is completing its open calls. Nor if it still stores
+// writes: it has a backlog, and the open writes in it would end with an unknown outcome.
 func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	d, now := e.d, time.Now()
 	d.mu.Lock()
@@ -206,7 +209,7 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 		}
 	}
 	hasClosed := errors.Is(reason, syscall.ECONNREFUSED) || errors.Is(reason, remote.ErrClosed)
-	answeredElsewhere := h < serving && e.otherAnswered.Load() && !errors.Is(reason, ErrLoop) && !hasClosed
+	answeredElsewhere := h < serving && e.otherAnswered.Load() && !e.storedSince.Load() && !errors.Is(reason, ErrLoop) && !hasClosed
 	last := e.reason
 	e.health.Store(int32(h))
 	e.reason, e.disconnected = reason, h < serving && e.disconnected

@@ -21,8 +21,6 @@ var ErrPaused = errors.New("etcdops: requests are held for a moment")
 // them has received. It returns false once HoldTime or limit has passed since the first call. The
 // first call stores its time in began. During a pause, Hold blocks until the pause ends.
 func (d *Director) Hold(began *time.Time, limit time.Duration) bool {
-	d.held.Add(1)
-	defer d.held.Add(-1)
 	if pause := d.pause.Load(); pause != nil {
 		<-*pause
 		*began = time.Time{}
@@ -49,6 +47,3 @@ func (d *Director) Pause() (resume func()) {
 
 // Paused reports whether a pause is in progress.
 func (d *Director) Paused() bool { return d.pause.Load() != nil }
-
-// Held returns the number of requests that are being held.
-func (d *Director) Held() int64 { return d.held.Load() }

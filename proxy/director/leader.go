@@ -58,6 +58,15 @@ func (e *Endpoint) doubtIfOverdue(now time.Time) {
 	}
 }
 
+// writeStored ends the doubt about a member that was only slow. Its probe would wait for the member's whole backlog,
+// and the held writes once more. After a link's end, an earlier write proves nothing.
+func (e *Endpoint) writeStored() {
+	e.storedSince.Store(true)
+	if h := e.d.holdFor(e, true); h != nil && *h.cause.Load() == stats.NoAnswer {
+		h.end()
+	}
+}
+
 // doubtLeader holds the writes for each member, because the link has ended. Its member may have been the leader.
 func (d *Director) doubtLeader(ended *link) {
 	cause := ended.endCause()

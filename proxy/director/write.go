@@ -17,7 +17,8 @@ import (
 //	when                      | writes for   | wait until                                 | see
 //	--------------------------+--------------+--------------------------------------------+-----------
 //	a link ends               | each member  | it answers a linearizable read, or says    | leader.go
-//	writes stay unanswered    | that member  |   that it has no leader                    |
+//	                          |              |   that it has no leader                    |
+//	writes stay unanswered    | that member  | the same, or it stores one of them         | leader.go
 //	a member begins to stop   | all members  | another member leads, or for a short time  | stop.go
 
 const (
@@ -41,22 +42,27 @@ type Write struct {
 	Client   Writer
 	Patience time.Duration // how long the client waits for a response, from when the write is first held
 
-	since      time.Time // when it was first held
-	first      *hold     // what it has waited for first
-	forced     bool      // it waits no more
-	skipsStops bool      // it no longer waits for a hand-over, but still for a leader
+	since      time.Time     // when it was first held
+	waited     time.Duration // in holds, since then
+	first      *hold         // what it has waited for first
+	forced     bool          // it waits no more
+	skipsStops bool          // it no longer waits for a hand-over, but still for a leader
 }
 
 // Passes is like Endpoint.TakesWrite, but lets a write pass that can't wait any longer. A nil Write is a
 // request that never waits.
 func (w *Write) Passes(e *Endpoint) bool {
-	return w == nil || w.forced || e.TakesWrite(time.Now()) || w.skipsStops && e.d.holdFor(e, true) == nil
+	if w == nil {
+		return true
+	}
+	// A pause may have begun while the relay connected.
+	return !e.d.Paused() && (w.forced || e.TakesWrite(time.Now()) || w.skipsStops && e.d.holdFor(e, true) == nil)
 }
 
 // TakesWrite reports whether a write may be sent to the member now. If so, call WriteAnswered when it is answered.
 func (e *Endpoint) TakesWrite(now time.Time) bool {
 	e.doubtIfOverdue(now)
-	if e.d.Paused() || e.d.holdFor(e, false) != nil { // a pause may have begun while the relay connected
+	if e.d.holdFor(e, false) != nil {
 		return false
 	}
 	e.writeSent.CompareAndSwap(0, int64(now.Sub(epoch)))
@@ -80,6 +86,7 @@ func (w *Write) Hold(e *Endpoint) error {
 	e.d.held.Add(1)
 	defer e.d.held.Add(-1)
 	defer h.join()()
+	defer func(began time.Time) { w.waited += time.Since(began) }(time.Now())
 	for wasUsable := e.Usable(); h.appliesTo(e) && e.Usable() == wasUsable && !w.Client.Gone(); {
 		if w.forced = w.Client.Full(); w.forced {
 			break
@@ -105,6 +112,9 @@ func (w *Write) Hold(e *Endpoint) error {
 	return nil
 }
 
+// Held returns the number of writes that wait for a leader.
+func (d *Director) Held() int64 { return d.held.Load() }
+
 // HasWaited reports whether the write was held since the last call of End.
 func (w *Write) HasWaited() bool { return w != nil && w.first != nil }
 
@@ -114,10 +124,10 @@ func (w *Write) End(isSent bool) {
 		return
 	}
 	h, cause := w.first, *w.first.cause.Load()
-	if cause != unconfirmed && h.d.HeldWrites.Add(h.began, w.since, cause, h.member, isSent) {
+	if cause != unconfirmed && h.d.HeldWrites.Add(h.began, w.since, w.waited, cause, h.member, isSent) {
 		h.d.Logger.Info("writes have waited for a leader", "cause", cause, "member", h.member)
 	}
-	w.first = nil
+	w.first, w.waited = nil, 0
 }
 
 // unconfirmed is the cause of a hold while a connection's end may mean nothing. Such a hold isn't reported.

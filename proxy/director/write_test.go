@@ -2,6 +2,7 @@ package director
 
 import (
 	"context"
+	"log/slog"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -44,6 +45,50 @@ func TestShortWriteDuringStop(t *testing.T) {
 	}
 }
 
+// A member with a backlog answers a read late, but stores writes all the time. After a crash, these are old ones.
+func TestStoredWriteEndsDoubt(t *testing.T) {
+	for cause, want := range map[stats.HoldCause]bool{stats.NoAnswer: true, stats.MemberLost: false} {
+		e, options := &Endpoint{d: &Director{}}, RelayOptions{Counters: new(stats.Counters)}
+		e.health.Store(int32(serving))
+		e.d.begin(t.Context(), &hold{at: e}, cause)
+		if options.Record(e, stats.TimedOut, time.Now()); e.TakesWrite(time.Now()) {
+			t.Errorf("%s: a time-out has ended the hold", cause)
+		}
+		if options.Record(e, stats.Stored, time.Now()); e.TakesWrite(time.Now()) != want {
+			t.Errorf("%s: after a stored write, TakesWrite isn't %v", cause, want)
+		}
+	}
+}
+
+// Only the hold counts as waiting for a leader, not the search for a member after it.
+func TestHeldTimeEndsWithHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := &Endpoint{d: &Director{Logger: slog.New(slog.DiscardHandler)}}
+		e.health.Store(int32(serving))
+		e.d.begin(t.Context(), &hold{at: e, probe: func(context.Context) { time.Sleep(time.Second) }}, stats.MemberLost)
+		w := &Write{Client: waitingClient{}, Patience: time.Hour}
+		if err := w.Hold(e); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		w.End(true)
+		if _, _, waited, _ := e.d.HeldWrites.Totals(); waited != time.Second {
+			t.Errorf("got %v", waited)
+		}
+	})
+}
+
+// A write that can't wait for a leader any longer must not meet this machine's own hand-over either.
+func TestPauseStopsEveryWrite(t *testing.T) {
+	e := &Endpoint{d: &Director{}}
+	defer e.d.Pause()()
+	for _, w := range []*Write{{}, {forced: true}, {skipsStops: true}} {
+		if w.Passes(e) {
+			t.Errorf("%+v passes", w)
+		}
+	}
+}
+
 // One slow check doesn't make a member far away, and a far member costs only its first writes a round trip.
 func TestAskFirstOnlyIfNear(t *testing.T) {
 	for trip, wantAsked := range map[time.Duration]int{time.Millisecond: 100, 80 * time.Millisecond: farAfter} {
@@ -76,5 +121,20 @@ func TestStoppingMemberKeepsItsCalls(t *testing.T) {
 		if e.disconnected != want {
 			t.Errorf("%v: disconnected is %v", reason, e.disconnected)
 		}
+	}
+}
+
+// A member with a backlog gets no new requests, but its open writes would succeed.
+func TestSlowMemberKeepsItsCalls(t *testing.T) {
+	d := newDirector(t, nil)
+	e, err := d.newEndpoint(member.Member{ClusterID: 7}, "http://127.0.0.1:1", nil) // no other goroutine checks it
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.order = append(d.order, e)
+	e.otherAnswered.Store(true)
+	(&RelayOptions{Counters: new(stats.Counters)}).Record(e, stats.Stored, time.Now())
+	if e.setHealth(reachable, errOthersAnswer); e.disconnected {
+		t.Error("the clients were disconnected")
 	}
 }

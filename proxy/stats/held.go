@@ -38,9 +38,9 @@ type HeldWrites struct {
 	lastEnd       time.Time
 }
 
-// Add counts a write that has waited since that time, because of what happened at another. It reports whether this
+// Add counts a write that began to wait at since, because of what happened at an earlier time. It reports whether this
 // write is the first of an event.
-func (h *HeldWrites) Add(at, since time.Time, cause HoldCause, member string, isSent bool) (first bool) {
+func (h *HeldWrites) Add(at, since time.Time, waited time.Duration, cause HoldCause, member string, isSent bool) (first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	gap := since.Sub(h.lastEnd)
@@ -52,7 +52,6 @@ func (h *HeldWrites) Add(at, since time.Time, cause HoldCause, member string, is
 		h.last.Cause, h.last.Member = cause, member
 	}
 	h.lastEnd = time.Now()
-	waited := h.lastEnd.Sub(since)
 	h.waited += waited
 	h.last.Writes++
 	h.last.Longest = max(h.last.Longest, waited)
