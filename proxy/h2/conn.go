@@ -201,8 +201,7 @@ func (c *conn) flush(b *batch) {
 			break
 		}
 		if pending, failed = c.sock.State(); failed { // the rest of the output was never passed to write
-			c.lost = true
-			c.closeLocked()
+			c.writeFailed()
 		}
 		if failed || pending > 0 {
 			break
@@ -239,9 +238,21 @@ func (c *conn) writeOut(b *batch) {
 		c.credits = credits[:0]
 	}
 	if err != nil {
-		c.lost = c.lost || !c.closed
-		c.closeLocked()
+		c.writeFailed()
 	}
+}
+
+// writeFailed ends the connection. A member's reader still gets what has already arrived, because the member may have
+// sent responses or its last GOAWAY before it closed the connection. The caller must hold mu.
+func (c *conn) writeFailed() {
+	c.lost = c.lost || !c.closed
+	if c.member == nil {
+		c.closeLocked()
+		return
+	}
+	c.closed = true
+	c.count(0)
+	_ = c.sock.CloseRead() // fails after a reset, which also ends the reader
 }
 
 // close closes the connection immediately. Its reader notices and cleans up.

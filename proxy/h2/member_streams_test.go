@@ -3,6 +3,7 @@ package h2
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"golang.org/x/net/http2"
 
@@ -137,6 +138,44 @@ func TestAboveTheMembersGoAway(t *testing.T) {
 	old.respond(old.id)
 	if o := c.wait(watch); o.fields["grpc-status"] != "0" {
 		t.Fatalf("the watch got %+v", o)
+	}
+}
+
+// On a busy machine, a write can fail before the reader has seen the last frames of a member that has closed the connection.
+func TestResponseBeforeFailedWrite(t *testing.T) {
+	h := startHeld(t)
+	r := startRig(t, h.url)
+	c := dialRig(t, r.addr)
+	first := c.open(pathPut, false)
+	one := wait.Receive(t, "the request", h.requests)
+	second := c.open(pathPut, false)
+	two := wait.Receive(t, "the request", h.requests)
+	if two.peer != one.peer {
+		t.Fatal("two connections for two streams")
+	}
+	m := r.relay.poolList()[0].list()[0]
+	m.mu.Lock()
+	s := m.streams[one.id].s
+	m.mu.Unlock()
+	s.mu.Lock() // stops the reader at the first response
+	one.Headers(one.id, true, ":status", "200", "grpc-status", "0")
+	wait.Until(t, "the reader has the first response", func() bool {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		return m.answered
+	})
+	two.respond(two.id)
+	wait.Until(t, "the second response has arrived", m.sock.Ended)
+	_ = m.sock.CloseWrite()
+	m.mu.Lock()
+	m.ping(time.Now())
+	m.mu.Unlock()
+	m.onDrain()
+	s.mu.Unlock()
+	for _, id := range []uint32{first, second} {
+		if o := c.wait(id); o.fields["grpc-status"] != "0" {
+			t.Errorf("got %+v", o)
+		}
 	}
 }
 

@@ -98,6 +98,9 @@ func (c *Conn) ReadBorrowed(b *Buffer) (int, error) {
 // CloseWrite closes our side of the connection.
 func (c *Conn) CloseWrite() error { return c.Conn.(interface{ CloseWrite() error }).CloseWrite() }
 
+// CloseRead makes reads end instead of waiting. On Linux, they first return what has arrived.
+func (c *Conn) CloseRead() error { return c.Conn.(interface{ CloseRead() error }).CloseRead() }
+
 // NonBlocking makes all later calls to Write return immediately. If the kernel doesn't accept all
 // data, a goroutine writes the rest, and then calls onDrain, even if the connection has failed. To
 // limit the memory for this, callers must not write while Pending isn't zero. If a write makes no
