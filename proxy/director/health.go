@@ -178,9 +178,8 @@ func (e *Endpoint) setLink(l *link) {
 
 // setHealth records the result of a check and returns the time until the next one. If another
 // member answered while this one didn't, setHealth disconnects the clients, so that they resume at
-// the other member. If the member has refused or closed the check's connection, setHealth doesn't
-// disconnect them, because the process has exited or is completing its open calls. Nor if it still stores
-// writes: it has a backlog, and the open writes in it would end with an unknown outcome.
+// the other member. It doesn't if the member still stores writes: that member has a backlog, and
+// the open writes in it would end with an unknown outcome.
 func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	d, now := e.d, time.Now()
 	d.mu.Lock()
@@ -208,8 +207,7 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 			}
 		}
 	}
-	hasClosed := errors.Is(reason, syscall.ECONNREFUSED) || errors.Is(reason, remote.ErrClosed)
-	answeredElsewhere := h < serving && e.otherAnswered.Load() && !e.storedSince.Load() && !errors.Is(reason, ErrLoop) && !hasClosed
+	answeredElsewhere := unanswered(reason) && e.otherAnswered.Load() && !e.storedSince.Load()
 	last := e.reason
 	e.health.Store(int32(h))
 	e.reason, e.disconnected = reason, h < serving && e.disconnected
@@ -251,6 +249,12 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 		}
 	}
 	return wait
+}
+
+// unanswered reports whether a check has waited for the member in vain. One that has failed in another way, such as on a
+// refused or closed connection, says nothing about open calls: the process has exited, or is completing them.
+func unanswered(reason error) bool {
+	return silent(reason) && !errors.Is(reason, syscall.ECONNREFUSED) && !errors.Is(reason, syscall.ECONNRESET) && !errors.Is(reason, remote.ErrClosed)
 }
 
 // toDisconnect returns the endpoints whose clients have to be disconnected now. The checked

@@ -2,7 +2,10 @@ package director
 
 import (
 	"context"
+	"io"
 	"log/slog"
+	"net"
+	"os"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -108,7 +111,9 @@ func TestAskFirstOnlyIfNear(t *testing.T) {
 // A stopping member keeps its open writes, also if this machine is so busy that another member answers before the refusal.
 func TestStoppingMemberKeepsItsCalls(t *testing.T) {
 	for reason, want := range map[error]bool{
-		&DialError{Step: "dial", Err: syscall.ECONNREFUSED}: false, remote.ErrClosed: false, errOthersAnswer: true,
+		&DialError{Step: "dial", Err: syscall.ECONNREFUSED}: false, remote.ErrClosed: false, net.ErrClosed: false, errGone: false,
+		&DialError{Step: "dial", Err: syscall.ECONNRESET}: false, &DialError{Step: "TLS handshake", Err: io.EOF}: false,
+		&DialError{Step: "dial", Err: os.ErrDeadlineExceeded}: true, errOthersAnswer: true,
 	} {
 		d := newDirector(t, nil)
 		e, err := d.newEndpoint(member.Member{ClusterID: 7}, "http://127.0.0.1:1", nil) // no other goroutine checks it
