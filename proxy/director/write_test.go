@@ -108,6 +108,19 @@ func TestAskFirstOnlyIfNear(t *testing.T) {
 	}
 }
 
+// outrunEndpoint returns an endpoint during whose check another member has answered.
+func outrunEndpoint(t *testing.T) *Endpoint {
+	t.Helper()
+	d := newDirector(t, nil)
+	e, err := d.newEndpoint(member.Member{ClusterID: 7}, "http://127.0.0.1:1", nil) // no other goroutine checks it
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.order = append(d.order, e)
+	e.otherAnswered.Store(true)
+	return e
+}
+
 // A stopping member keeps its open writes, also if this machine is so busy that another member answers before the refusal.
 func TestStoppingMemberKeepsItsCalls(t *testing.T) {
 	for reason, want := range map[error]bool{
@@ -115,13 +128,7 @@ func TestStoppingMemberKeepsItsCalls(t *testing.T) {
 		&DialError{Step: "dial", Err: syscall.ECONNRESET}: false, &DialError{Step: "TLS handshake", Err: io.EOF}: false,
 		&DialError{Step: "dial", Err: os.ErrDeadlineExceeded}: true, errOthersAnswer: true,
 	} {
-		d := newDirector(t, nil)
-		e, err := d.newEndpoint(member.Member{ClusterID: 7}, "http://127.0.0.1:1", nil) // no other goroutine checks it
-		if err != nil {
-			t.Fatal(err)
-		}
-		d.order = append(d.order, e)
-		e.otherAnswered.Store(true)
+		e := outrunEndpoint(t)
 		e.setHealth(down, reason)
 		if e.disconnected != want {
 			t.Errorf("%v: disconnected is %v", reason, e.disconnected)
@@ -131,13 +138,7 @@ func TestStoppingMemberKeepsItsCalls(t *testing.T) {
 
 // A member with a backlog gets no new requests, but its open writes would succeed.
 func TestSlowMemberKeepsItsCalls(t *testing.T) {
-	d := newDirector(t, nil)
-	e, err := d.newEndpoint(member.Member{ClusterID: 7}, "http://127.0.0.1:1", nil) // no other goroutine checks it
-	if err != nil {
-		t.Fatal(err)
-	}
-	d.order = append(d.order, e)
-	e.otherAnswered.Store(true)
+	e := outrunEndpoint(t)
 	(&RelayOptions{Counters: new(stats.Counters)}).Record(e, stats.Stored, time.Now())
 	if e.setHealth(reachable, errOthersAnswer); e.disconnected {
 		t.Error("the clients were disconnected")
