@@ -15,7 +15,7 @@ var ErrOnlyGRPC = errors.New("the member serves only gRPC at its client URL: use
 const (
 	// nearTrip is the longest round trip that a write pays to be safe from a stopping member.
 	nearTrip = 10 * time.Millisecond
-	// farAfter is how many writes must have found a member far away. One slow answer may come from a busy machine.
+	// farAfter is how many writes must have found a member at the same great distance.
 	farAfter = 16
 )
 
@@ -26,12 +26,17 @@ func (e *Endpoint) ShouldAskFirst() bool {
 	return e.isMember.Load() && !e.IgnoresExpect.Load() && (e.Trip() <= nearTrip || e.slowContinues.Load() < farAfter)
 }
 
-// Continued records how long the member has taken to send 100 Continue.
+// Continued records how long the member has taken to send 100 Continue. Distance delays all answers alike,
+// while a busy machine delays each differently. So only an answer within a quarter of the shortest one counts as far.
 func (e *Endpoint) Continued(took time.Duration) {
 	e.AnswersExpect.Store(true)
-	if e.Trip() > nearTrip {
+	trip := e.Trip()
+	if trip <= nearTrip {
+		return
+	}
+	e.shortest.Store(int64(min(took, trip)))
+	if (took - trip).Abs() <= trip/4 {
 		e.slowContinues.Add(1)
-		e.shortest.Store(int64(min(took, e.Trip())))
 	}
 }
 

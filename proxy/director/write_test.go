@@ -92,18 +92,26 @@ func TestPauseStopsEveryWrite(t *testing.T) {
 	}
 }
 
-// One slow check doesn't make a member far away, and a far member costs only its first writes a round trip.
+// A far member costs only its first writes a round trip. Neither a slow check nor a busy machine makes a member far.
 func TestAskFirstOnlyIfNear(t *testing.T) {
-	for trip, wantAsked := range map[time.Duration]int{time.Millisecond: 100, 80 * time.Millisecond: farAfter} {
+	for name, c := range map[string]struct {
+		millis    []time.Duration // the times of 100 Continue, repeated
+		wantAsked int
+	}{
+		"near":               {[]time.Duration{1}, 100},
+		"far":                {[]time.Duration{80, 95, 78}, farAfter},
+		"far, at times busy": {[]time.Duration{300, 80}, 2 * farAfter},
+		"near, but busy":     {[]time.Duration{40, 130, 25, 60, 210, 14, 90, 33, 55, 20}, 100},
+	} {
 		e := &Endpoint{}
 		e.isMember.Store(true)
 		e.measured(80 * time.Millisecond)
 		asked := 0
 		for ; asked < 100 && e.ShouldAskFirst(); asked++ {
-			e.Continued(trip)
+			e.Continued(c.millis[asked%len(c.millis)] * time.Millisecond)
 		}
-		if asked != wantAsked {
-			t.Errorf("%v away: %d writes have asked first", trip, asked)
+		if asked != c.wantAsked {
+			t.Errorf("%s: %d writes have asked first, want %d", name, asked, c.wantAsked)
 		}
 	}
 }
