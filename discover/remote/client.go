@@ -19,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -42,6 +43,7 @@ type Dialer struct {
 	DialKeepAliveTime    time.Duration    // how long a call may be silent before a PING is sent; 0 = no PINGs
 	DialKeepAliveTimeout time.Duration    // for the answer to a PING
 	WaitForReady         bool             // if connecting fails, a call keeps trying until its deadline
+	ConnectsOnce         bool             // a client whose connection has ended or got GOAWAY makes no other
 
 	Impatient bool   // an HTTP response must arrive within about StepTimeout
 	Host      string // for the Host header in Get; "" = the host of the URL
@@ -101,7 +103,11 @@ func (d Dialer) Connect(ctx context.Context, clientURL string) (*clientv3.Client
 		options = append(options, grpc.WithAuthority(d.TLS.ServerName)) // otherwise gRPC replaces it with the host
 	}
 	network, address := member.Address(to)
+	var dialed atomic.Bool
 	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		if d.ConnectsOnce && dialed.Swap(true) {
+			return nil, net.ErrClosed
+		}
 		conn, err := Dial(ctx, network, address, 0)
 		// On a *net.TCPConn, grpc-go would lower TCP_USER_TIMEOUT to the time limit for a PING.
 		return struct{ net.Conn }{conn}, Explain(nil, err)

@@ -47,6 +47,7 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 	dialer.TLS = cmp.Or(c.TLS, &tls.Config{}).Clone()
 	dialer.TLS.InsecureSkipVerify = true // the certificate may not contain the address for listening
 	dialer.DialKeepAliveTime = 0         // a local connection can't get lost, and a late answer would end the drain early
+	dialer.ConnectsOnce = true           // a new connection would reach the proxy, and hide the GOAWAY
 	d := &Drain{tls: dialer.TLS}
 	d.ctx, d.end = context.WithCancel(context.WithoutCancel(ctx))
 	for i, url := range urls {
