@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"etcdops/discover/dial"
+	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/proxy/socket"
 )
@@ -80,9 +81,12 @@ func (e *Endpoint) checkURL(err error) error {
 		return err
 	}
 	if failed, ok := errors.AsType[*DialError](err); ok {
-		return &DialError{failed.URL, failed.Step, errors.New(failed.Err.Error() + ": " + hint)}
+		return &DialError{failed.URL, failed.Step, fmt.Errorf("%w: %s", failed.Err, hint)}
 	}
-	return errors.New(err.Error() + ": " + hint)
+	if errors.As(err, new(*member.WrongClusterError)) {
+		err = errors.New(err.Error())
+	}
+	return fmt.Errorf("%w: %s", err, hint)
 }
 
 // Ended reports whether the process that served the endpoint has exited. It returns false if it

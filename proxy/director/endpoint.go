@@ -40,7 +40,7 @@ type Endpoint struct {
 	request       chan struct{}        // receives requests for a check
 	served        atomic.Bool          // the endpoint has served at least once
 	otherAnswered atomic.Bool          // another member answered during the check
-	storedSince   atomic.Bool          // this member has stored a write since then
+	storedSince   atomic.Bool          // this member has stored a write since another one answered
 	refusesNoUser atomic.Bool          // the member refuses policy.NoUser although auth is off
 
 	writeSent      atomic.Int64              // the time since epoch of the first write after the last answered one, or 0

@@ -46,7 +46,9 @@ func (l *link) guard() {
 		case isClosed && l.ctx.Err() == nil && l.confirmStop():
 			l.cancel()
 		case !l.e.d.hasClients():
-			l.guarded.Store(false)
+			if l.guarded.Store(false); l.e.d.hasClients() { // one has come in between
+				l.startGuard()
+			}
 			return
 		case closed.Sub(began) < graceTime:
 			return

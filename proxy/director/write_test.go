@@ -136,10 +136,12 @@ func TestStoppingMemberKeepsItsCalls(t *testing.T) {
 		&DialError{Step: "dial", Err: syscall.ECONNRESET}: false, &DialError{Step: "TLS handshake", Err: io.EOF}: false,
 		&DialError{Step: "dial", Err: os.ErrDeadlineExceeded}: true, errOthersAnswer: true,
 	} {
-		e := outrunEndpoint(t)
-		e.setHealth(down, reason)
-		if e.disconnected != want {
-			t.Errorf("%v: disconnected is %v", reason, e.disconnected)
+		for _, peerURLs := range [][]string{nil, {"http://192.0.2.1:2380"}} { // the second adds a hint to the reason
+			e := outrunEndpoint(t)
+			e.member.PeerURLs = peerURLs
+			if e.setHealth(down, e.checkURL(reason)); e.disconnected != want {
+				t.Errorf("%v: disconnected is %v", e.reason, e.disconnected)
+			}
 		}
 	}
 }
