@@ -27,7 +27,7 @@ import (
 type Drain struct {
 	open       []*openRequests // the first one is at the private socket, which has no other clients
 	last       *openRequests   // keeps etcd running; set by Wait
-	hasWatches bool            // when the Drain was opened
+	hasWatches bool            // see LookForWatches
 	tls        *tls.Config     // for this machine's URLs
 
 	ctx        context.Context // done after End
@@ -66,9 +66,7 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 			d.closeAtEnd(d.open[i].idle)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-	d.hasWatches = mayHaveWatches(ctx, urls[0])
+	d.LookForWatches(ctx)
 	return d, nil
 }
 

@@ -29,11 +29,14 @@ const (
 // ResetGateway ends open JSON calls: see etcd.Process.ResetGateway.
 type ResetGateway func(socket string)
 
-// mayHaveWatches reports false if etcd has no watch of any kind. Slow JSON calls then get all the time that etcd allows.
-func mayHaveWatches(ctx context.Context, privateURL string) bool {
-	metrics, _ := remote.Dialer{}.Metrics(ctx, 0, privateURL)
+// LookForWatches finds out whether etcd has a watch of any kind. If not, slow JSON calls get all the time that etcd allows.
+// OpenDrain calls it; call it again if SIGTERM doesn't follow at once.
+func (d *Drain) LookForWatches(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	metrics, _ := remote.Dialer{}.Metrics(ctx, 0, d.open[0].client.Endpoints()[0])
 	streams, isKnown := metrics["etcd_debugging_mvcc_watch_stream_total"]
-	return !isKnown || streams > 0
+	d.hasWatches = !isKnown || streams > 0
 }
 
 // dialIdle returns an idle HTTP/1.1 connection, which etcd closes when it stops taking requests at the URL. It returns nil
