@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -41,7 +42,7 @@ func TestMain(m *testing.M) {
 	wal.SegmentSizeBytes = 1 << 20
 	scripttest.Main(m, map[string]func(args []string) error{
 		"etcdops": etcdops,
-		"etcd":    oneThread(etcd),
+		"etcd":    frugal(etcd),
 		"etcdctl": etcdctl,
 		"etcdutl": etcdutlSnapshot,
 
@@ -51,7 +52,7 @@ func TestMain(m *testing.M) {
 		"proof":    clients.Proof,
 		"fill":     clients.Fill,
 		"steady":   clients.Steady,
-		"load":     oneThread(load.Main),
+		"load":     frugal(load.Main),
 		"hostile":  hostile.Main,
 		"compare":  requests.CompareMain,
 		"readonly": requests.ReadonlyMain,
@@ -61,11 +62,12 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// oneThread runs a program's goroutines on one thread. That saves a third of the CPU time, which
-// threads otherwise spend on waking each other.
-func oneThread(program func(args []string) error) func(args []string) error {
+// frugal runs a program with less CPU time. With one thread, it saves the third that threads spend on
+// waking each other, and with rarer garbage collections, a fifth of the rest.
+func frugal(program func(args []string) error) func(args []string) error {
 	return func(args []string) error {
 		runtime.GOMAXPROCS(1)
+		debug.SetGCPercent(400)
 		return program(args)
 	}
 }
