@@ -74,14 +74,6 @@ func parseEndpoint(raw string) (*Endpoint, error) {
 	return e, nil
 }
 
-// HostHeader returns the Host header for our own requests to the member.
-func (e *Endpoint) HostHeader() string {
-	if e.Network == "unix" {
-		return "localhost"
-	}
-	return e.Address
-}
-
 // NeedsNoUser reports whether requests without a token need policy.NoUser on a connection to the
 // endpoint. Before 3.5.10, etcd refuses NoUser in the v3 API even if auth is off; each check finds
 // out whether the member does this. If auth is enabled later, the next check detects this, within
