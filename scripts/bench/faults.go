@@ -93,10 +93,8 @@ func memberFaults(ctx context.Context, l *lab, r *result) error {
 	}
 	for r.round = range r.rounds {
 		for _, f := range allFaults() {
-			for _, m := range members { // including the member that had the fault
-				if err := l.until(ctx, m.ready); err != nil {
-					return err
-				}
+			if err := l.awaitAll(ctx, members); err != nil { // including the member that had the fault
+				return err
 			}
 			if err := l.until(ctx, proxy.usesAllMembers); err != nil {
 				return err

@@ -135,6 +135,14 @@ func loads() []*workload {
 			limits: networkFaultLimits(),
 		},
 		{
+			name: farLoad, summary: "The members are on three other machines, and a follower is 80 ms away. Each round starts a new proxy; the figures are those of all rounds' requests",
+			run: farMember, rounds: 10,
+			limits: []limit{
+				{metric: reads + latency99, atMost: 0.1, of: withoutProxy},
+				{metric: writes + latency99, atMost: 0.1, of: withoutProxy},
+			},
+		},
+		{
 			name: "aborting-clients", summary: "1,000 clients with an open JSON watch disconnect at the same time",
 			run: abortingClients, rounds: 5,
 			limits: []limit{{metric: watchesGone, atMost: 1, of: "direct", plus: 1000}},

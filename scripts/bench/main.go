@@ -8,6 +8,7 @@
 //
 // A run of all loads takes about 90 minutes. Don't use the machine for anything else during this time.
 // The faults load requires strace, unshare, ip and nft, and either root or user namespaces.
+// The far-member load requires the same, with nsenter and /dev/net/tun instead of strace.
 //
 // With -against, the only other proxy is an older etcdops, and the limit is 5 % more CPU time than it
 // uses. The loads range-10, put-10, range-100 and watch then also have the variant "listened": the
@@ -45,7 +46,7 @@ func main() {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal stops this program at once
 	if name := os.Getenv(faultVariable); name != "" {
-		exitOn(runInNamespace(ctx, name, flag.Arg(0), *length))
+		exitOn(runInNamespace(ctx, name, flag.Arg(0), *rounds, *length))
 		return
 	}
 	chosen, err := choose(*names)

@@ -50,8 +50,8 @@ func (r *result) addRequests(v *variant, before, after usage, latencies []time.D
 	count, elapsed := float64(len(latencies)), after.at.Sub(before.at).Seconds()
 	r.add(v.name, throughput, count/elapsed)
 	r.add(v.name, latencyMean, milliseconds(sum)/count)
-	r.add(v.name, latencyMedian, milliseconds(latencies[(len(latencies)-1)/2]))
-	r.add(v.name, latency99, milliseconds(latencies[(len(latencies)*99-1)/100]))
+	r.add(v.name, latencyMedian, percentile(latencies, 50))
+	r.add(v.name, latency99, percentile(latencies, 99))
 	proxy, etcd, client := after.proxy-before.proxy, after.etcd-before.etcd, after.client-before.client
 	if v.proxy != nil {
 		r.add(v.name, proxyCPU, proxy*1e6/count)
@@ -69,6 +69,11 @@ func (r *result) addRequests(v *variant, before, after usage, latencies []time.D
 	}
 	r.add(v.name, otherCPU, max(0, 100*(after.machine-before.machine-proxy-etcd-client-listener)/elapsed/float64(runtime.NumCPU())))
 	return nil
+}
+
+// percentile returns the time in ms that p % of the sorted latencies don't exceed.
+func percentile(sorted []time.Duration, p int) float64 {
+	return milliseconds(sorted[(len(sorted)*p-1)/100])
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

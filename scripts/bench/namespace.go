@@ -15,13 +15,22 @@ import (
 )
 
 const (
-	// faultVariable is set in a copy of this program that measures one network fault. Its value is
-	// the fault's name. The copy runs in network and mount namespaces of its own, so its firewall
-	// rules and its name server don't affect the machine.
+	// faultVariable is set in a copy of this program that measures one network fault, or the far
+	// member. Its value is a key of namespaced. The copy runs in network and mount namespaces of its
+	// own, so its links, its firewall rules and its name server don't affect the machine.
 	faultVariable = "BENCH_FAULT"
 	// figureFormat is a line of the file NAME.figures, which the copy writes: variant, metric, value.
 	figureFormat = "%q %q %g\n"
 )
+
+// namespaced returns the measurements that a copy can make, by name.
+func namespaced() map[string]func(ctx context.Context, l *lab, r *result) error {
+	all := map[string]func(context.Context, *lab, *result) error{farLoad: measureFarMember}
+	for _, f := range allNetworkFaults() {
+		all[f.name] = f.run
+	}
+	return all
+}
 
 // unshareCommand returns the command that runs a program in new namespaces, after trying it.
 func unshareCommand(ctx context.Context) (string, error) {
@@ -30,7 +39,7 @@ func unshareCommand(ctx context.Context) (string, error) {
 		flags += " --map-root-user"
 	}
 	if _, err := output(ctx, "unshare", append(strings.Fields(flags), "sh", "-c", "ip link && nft list tables")...); err != nil {
-		return "", errors.New("network faults require root or user namespaces, and unshare, ip and nft in PATH")
+		return "", errors.New("this load requires root or user namespaces, and unshare, ip and nft in PATH")
 	}
 	return "unshare " + flags, nil
 }
@@ -38,6 +47,15 @@ func unshareCommand(ctx context.Context) (string, error) {
 // measureNetworkFaults measures one round of all network faults. Their clients mostly wait, so the
 // faults run at the same time, each with its own cluster and proxy.
 func (r *result) measureNetworkFaults(ctx context.Context, l *lab) error {
+	var names []string
+	for _, f := range allNetworkFaults() {
+		names = append(names, f.name)
+	}
+	return r.measureInNamespaces(ctx, l, names...)
+}
+
+// measureInNamespaces starts a copy of this program for each name, and adds the copies' figures.
+func (r *result) measureInNamespaces(ctx context.Context, l *lab, names ...string) error {
 	unshare, err := unshareCommand(ctx)
 	if err != nil {
 		return err
@@ -47,10 +65,11 @@ func (r *result) measureNetworkFaults(ctx context.Context, l *lab) error {
 	if err := errors.Join(selfErr, buildErr); err != nil {
 		return err
 	}
-	for _, f := range allNetworkFaults() {
+	for _, name := range names {
 		// The C library's resolver might ask a daemon outside the namespaces.
-		command := fmt.Sprintf("GODEBUG=netdns=go %s=%s %s %s -time %v %s", faultVariable, f.name, unshare, self, max(r.time, time.Minute), etcdops)
-		if _, err := l.start(ctx, f.name, command); err != nil {
+		command := fmt.Sprintf("GODEBUG=netdns=go %s=%s %s %s -rounds %d -time %v %s",
+			faultVariable, name, unshare, self, r.rounds, max(r.time, time.Minute), etcdops)
+		if _, err := l.start(ctx, name, command); err != nil {
 			return err
 		}
 	}
@@ -67,7 +86,7 @@ func (r *result) measureNetworkFaults(ctx context.Context, l *lab) error {
 }
 
 // runInNamespace is the main function of the copy. Its files are in the working directory.
-func runInNamespace(ctx context.Context, name, etcdops string, length time.Duration) error {
+func runInNamespace(ctx context.Context, name, etcdops string, rounds int, length time.Duration) error {
 	interfaces, listErr := net.Interfaces()
 	dir, dirErr := os.Getwd()
 	if err := errors.Join(listErr, dirErr); err != nil {
@@ -75,16 +94,16 @@ func runInNamespace(ctx context.Context, name, etcdops string, length time.Durat
 	}
 	// In a new network namespace, all interfaces are down.
 	inUse := slices.ContainsFunc(interfaces, func(i net.Interface) bool { return i.Flags&net.FlagUp != 0 })
-	i := slices.IndexFunc(allNetworkFaults(), func(f networkFault) bool { return f.name == name })
-	if inUse || i < 0 {
+	measure := namespaced()[name]
+	if inUse || measure == nil {
 		return fmt.Errorf("%s is for internal use: unset it", faultVariable)
 	}
 	if _, err := output(ctx, "ip", "link", "set", "lo", "up"); err != nil {
 		return err
 	}
 	b := &bench{dir: dir, programs: map[string]string{"etcdops": etcdops}}
-	r := &result{workload: &workload{time: length}}
-	if err := b.inLab(ctx, func(ctx context.Context, l *lab) error { return allNetworkFaults()[i].run(ctx, l, r) }); err != nil {
+	r := &result{workload: &workload{rounds: rounds, time: length}}
+	if err := b.inLab(ctx, func(ctx context.Context, l *lab) error { return measure(ctx, l, r) }); err != nil {
 		return err
 	}
 	return r.writeFigures(name + ".figures")

@@ -67,6 +67,10 @@ backend etcd
 	server m1 MEMBER PROTOCOL
 `
 
+// memberFlags are the flags that all members have: see expand.
+const memberFlags = "--name NAME --data-dir NAME.etcd --log-level error --unsafe-no-fsync" +
+	" --listen-client-urls http://HOST:2379 --advertise-client-urls http://HOST:2379 --initial-advertise-peer-urls http://HOST:2380"
+
 // startMembers starts a cluster with members m1 to mN, and returns a direct variant for each.
 func (l *lab) startMembers(ctx context.Context, count int, program, flags string) (members []*variant, err error) {
 	var hosts, cluster []string
@@ -88,21 +92,24 @@ func (l *lab) startMembers(ctx context.Context, count int, program, flags string
 	}
 	for n, host := range hosts {
 		name := fmt.Sprintf("m%d", n+1)
-		command := program + " --name NAME --data-dir NAME.etcd --log-level error --unsafe-no-fsync" +
-			" --listen-client-urls http://HOST:2379 --advertise-client-urls http://HOST:2379" +
-			" --listen-peer-urls http://HOST:12380 --initial-advertise-peer-urls http://HOST:2380 --initial-cluster " + l.cluster + " " + flags
+		command := fmt.Sprintf("%s %s --listen-peer-urls http://HOST:12380 --initial-cluster %s %s", program, memberFlags, l.cluster, flags)
 		p, err := l.start(ctx, name, expand(command, name, host))
 		if err != nil {
 			return nil, err
 		}
 		members = append(members, &variant{name: "direct", address: host + ":2379", etcd: p, tls: secure, v2: strings.Contains(flags, "--enable-v2")})
 	}
+	return members, l.awaitAll(ctx, members)
+}
+
+// awaitAll blocks until all members serve requests.
+func (l *lab) awaitAll(ctx context.Context, members []*variant) error {
 	for _, m := range members {
 		if err := l.until(ctx, m.ready); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return members, nil
+	return nil
 }
 
 // expand replaces NAME and HOST with a member's name and IP address, and SPARE with a second address
