@@ -31,6 +31,7 @@ type Endpoint struct {
 
 	d             *Director
 	member        member.Member   // for hints
+	hostHeader    string          // see host.go
 	ctx           context.Context // the context of follow; nil if the director doesn't run
 	stop          context.CancelFunc
 	left          atomic.Bool  // no longer on the member list
@@ -71,6 +72,7 @@ func parseEndpoint(raw string) (*Endpoint, error) {
 	}
 	e := &Endpoint{URL: raw, Host: u.Hostname(), TLS: member.IsSecure(u)}
 	e.Network, e.Address = member.Address(u)
+	e.hostHeader = hostHeader(e.Network, e.Address)
 	return e, nil
 }
 

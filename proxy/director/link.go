@@ -17,7 +17,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -89,7 +88,7 @@ func (e *Endpoint) connect(ctx context.Context) (*link, error) {
 		return l.conn, nil
 	}
 	options := append(remote.GRPCLimits(), grpc.WithContextDialer(dial),
-		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDisableRetry(), grpc.WithDisableServiceConfig())
+		grpc.WithTransportCredentials(e.checkCredentials()), grpc.WithDisableRetry(), grpc.WithDisableServiceConfig())
 	l.cc, err = grpc.NewClient("passthrough:///"+e.HostHeader(), options...)
 	if err != nil {
 		_ = c.Close()

@@ -102,7 +102,7 @@ var ourFields = []string{"Host", "Via", "X-Forwarded-For", "Expect"}
 
 func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn, asksFirst bool) {
 	h := &x.head
-	put(w, h.method, " ", h.target, " HTTP/1.1\r\nHost: ", cmp.Or(h.host, m.ep.HostHeader()), "\r\n")
+	put(w, h.method, " ", h.target, " HTTP/1.1\r\nHost: ", m.ep.HostFor(h.host), "\r\n")
 	ours := ourFields
 	if x.expect {
 		ours = ours[:3]

@@ -146,7 +146,12 @@ func (c *conn) appendHeaders(id uint32, fields []hpack.HeaderField, timeout stri
 	if c.closed {
 		return
 	}
-	block := c.enc.block(fields, timeout)
+	var block []byte
+	if m := c.member; m != nil { // members get no trailers
+		block = c.enc.request(m.ep.Scheme(), m.ep.HostHeader(), fields, timeout)
+	} else {
+		block = c.enc.block(fields, timeout)
+	}
 	typ, flags := http2.FrameHeaders, http2.Flags(0)
 	if end {
 		flags = http2.FlagDataEndStream

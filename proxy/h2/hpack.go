@@ -47,33 +47,59 @@ func (e *encoder) limit(size uint32) {
 
 // block encodes a header list. The result is valid until the next call.
 func (e *encoder) block(fields []hpack.HeaderField, timeout string) []byte {
-	if e.buf.Reset(); e.buf.Cap() > reusedBlock {
-		e.buf = bytes.Buffer{}
-	}
+	e.begin()
 	from := 0
 	if len(fields) > 0 && !strings.HasPrefix(fields[0].Name, ":") {
 		from = len(e.known) * 3 / 4
 	}
 	for i, f := range fields {
-		if timeout != "" && f.Name == timeoutField {
-			f.Value = timeout
-		}
-		k := &e.known[(from+i)%len(e.known)]
-		if k.index != "" && k.field == f {
-			e.buf.WriteString(k.index)
-			continue
-		}
-		f.Sensitive = f.Sensitive || slices.Contains(neverIndexed, f.Name) && f != noUser
-		before := e.buf.Len()
-		_ = e.hpack.WriteField(f)                 // writing to a bytes.Buffer never fails
-		switch wrote := e.buf.Bytes()[before:]; { // RFC 7541 section 6
-		case wrote[0]&0x80 != 0: // only an index
-			k.field, k.index = f, string(wrote)
-		case wrote[0]&0xc0 == 0x40, wrote[0]&0xe0 == 0x20: // a new table entry, or after a size update
-			clear(e.known[:])
+		e.field(from+i, f, timeout)
+	}
+	return e.buf.Bytes()
+}
+
+// request is like block, but addresses the request to the next hop. The fields don't change, because other
+// requests share them, and the request may be sent to another member.
+func (e *encoder) request(scheme, authority string, fields []hpack.HeaderField, timeout string) []byte {
+	e.begin()
+	e.field(0, hpack.HeaderField{Name: ":scheme", Value: scheme}, "")
+	e.field(1, hpack.HeaderField{Name: ":authority", Value: authority}, "")
+	position := 2
+	for _, f := range fields {
+		if f.Name != ":scheme" && f.Name != ":authority" && f.Name != "host" {
+			e.field(position, f, timeout)
+			position++
 		}
 	}
 	return e.buf.Bytes()
+}
+
+// begin starts a new block.
+func (e *encoder) begin() {
+	if e.buf.Reset(); e.buf.Cap() > reusedBlock {
+		e.buf = bytes.Buffer{}
+	}
+}
+
+// field adds a field to the block. If it is timeoutField, timeout replaces its value.
+func (e *encoder) field(position int, f hpack.HeaderField, timeout string) {
+	if timeout != "" && f.Name == timeoutField {
+		f.Value = timeout
+	}
+	k := &e.known[position%len(e.known)]
+	if k.index != "" && k.field == f {
+		e.buf.WriteString(k.index)
+		return
+	}
+	f.Sensitive = f.Sensitive || slices.Contains(neverIndexed, f.Name) && f != noUser
+	before := e.buf.Len()
+	_ = e.hpack.WriteField(f)                 // writing to a bytes.Buffer never fails
+	switch wrote := e.buf.Bytes()[before:]; { // RFC 7541 section 6
+	case wrote[0]&0x80 != 0: // only an index
+		k.field, k.index = f, string(wrote)
+	case wrote[0]&0xc0 == 0x40, wrote[0]&0xe0 == 0x20: // a new table entry, or after a size update
+		clear(e.known[:])
+	}
 }
 
 // neverIndexed are the fields that are secret, or have a different value in each request.

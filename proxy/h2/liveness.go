@@ -157,9 +157,7 @@ func (m *memberConn) ping(now time.Time) {
 	m.abandoned++ // the call takes a slot for a moment
 	m.appendHeaders(id, []hpack.HeaderField{
 		{Name: ":method", Value: "POST"},
-		{Name: ":scheme", Value: "http"},
 		{Name: ":path", Value: healthpb.Health_Check_FullMethodName},
-		{Name: ":authority", Value: m.ep.HostHeader()},
 		{Name: "content-type", Value: "application/grpc"},
 		{Name: "te", Value: "trailers"},
 		{Name: "via", Value: m.r.via},
