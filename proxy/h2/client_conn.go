@@ -226,6 +226,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 		s.watch = cc.r.Tap.BeginWatch(cc.sock, stats.GRPC, s.call, nil)
 	}
 	cc.mu.Unlock()
+	cc.logStreamLimit(streams + 1)
 	cc.r.Stats.Requests.Add(1)
 	if !cc.hasRequested {
 		cc.hasRequested = true

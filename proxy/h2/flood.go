@@ -29,11 +29,11 @@ import (
 //	  (9511), frames without content    |                               |
 //	  (9518), unknown frames            |                               |
 //	doesn't read the replies to them    | outLimit, and one buffer      | we stop reading from it
-//	doesn't read, or keeps its windows  | outLimit, and 1/stallShare of | closed with GOAWAY
-//	  closed or almost closed           | it in stallLimit              |
+//	doesn't read, or keeps all windows  | outLimit, and leastRead in    | closed with GOAWAY
+//	  closed or almost closed           | stallLimit                    |
 //	  (CVE-2019-9517)                   |                               |
-//	  on many streams, or connections   | waitingCap for all clients    | the connection with the
-//	                                    |                               | most data is closed
+//	reads slowly or only some streams,  | waitingCap for all clients    | the connection with the
+//	  or stalls many connections        |                               | most data is closed
 //	resets requests that are looking    | Relay.MaxStreams              | UNAVAILABLE
 //	  for a member, and sends new ones  |                               |
 //
@@ -49,7 +49,7 @@ const (
 	requestEarns = 4   // more useless frames for each request
 	earnPiece    = 8   // each time that responses have this many bytes, they allow one more useless frame
 	stallLimit   = 10 * time.Second
-	stallShare   = 256       // only for data that waits for flow-control windows
+	leastRead    = 1 << 10   // in bytes; a smaller window counts as closed
 	waitingCap   = 256 << 20 // in bytes, not counting the first outLimit bytes of each connection
 )
 
@@ -75,6 +75,24 @@ func (cc *clientConn) countWasted() error {
 		return nil
 	}
 	return connError{http2.ErrCodeEnhanceYourCalm, "too many streams were reset"}
+}
+
+// limitLogInterval is the least time between two warnings that one connection has reached Relay.MaxStreams.
+const limitLogInterval = time.Minute
+
+// logStreamLimit names a client that has opened its last free stream. Nothing else would show why its
+// next calls wait, because it doesn't send them.
+func (cc *clientConn) logStreamLimit(open int) {
+	if open < cc.r.MaxStreams || time.Since(cc.limitLogged) < limitLogInterval {
+		return
+	}
+	cc.limitLogged = time.Now()
+	attrs := []any{"client", cc.nc.RemoteAddr().String()}
+	if pid := cc.sock.Peer().PID; pid != 0 { // the client of a unix socket has no address
+		attrs = append(attrs, "pid", pid)
+	}
+	attrs = append(attrs, "streams", open, "hint", "raise --max-concurrent-streams, or let the client use more connections")
+	cc.r.Logger.Warn("client has reached the limit on streams, its further calls wait", attrs...)
 }
 
 // countUseless returns an error if the client has sent too many useless frames.
@@ -119,15 +137,31 @@ func (c *conn) stalled(now time.Time) bool {
 	defer c.mu.Unlock()
 	pending := c.sock.Pending()
 	gone, least := c.given-min(uint64(pending), c.given), uint64(1)
+	isFine := !c.finishing && c.queued+len(c.out)+pending <= outLimit
 	if c.queued > outLimit/2 && !c.finishing { // don't count replies to PING as progress
-		gone, least = c.taken, uint64(c.queued/stallShare)
+		gone, least = c.taken, leastRead
+		isFine = isFine || c.caughtUp || pending == 0 && c.hasOpenWindow()
 	}
-	idle := !c.finishing && c.queued+len(c.out)+pending <= outLimit
-	if idle || gone < c.moved || gone-c.moved >= least {
+	c.caughtUp = false
+	if isFine || gone < c.moved || gone-c.moved >= least {
 		c.moved, c.movedAt = gone, now
 		return false
 	}
 	return now.Sub(c.movedAt) >= stallLimit
+}
+
+// hasOpenWindow reports whether the windows let a response through, on an open stream or on a new one. Such a client
+// may be reading although nothing is sent for minutes: keep-alives can be rare, and libraries only open a
+// stream's window again once much of it has been read. The caller must hold mu.
+func (c *conn) hasOpenWindow() bool {
+	window := c.initWin
+	for _, hs := range c.streams {
+		if window >= leastRead {
+			break
+		}
+		window = hs.win
+	}
+	return min(window, c.sendWin) >= leastRead
 }
 
 // waitingBytes is how much data waits for all clients and members. See waitingCap.

@@ -115,6 +115,7 @@ func (hs *halfStream) conclude() {
 	if hs.detached || hs.q.Len() > 0 {
 		return
 	}
+	hs.c.caughtUp = true
 	if hs.endQueued && !hs.sentEnd {
 		hs.sentEnd = true
 		if hs.trailers != nil {
