@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -29,7 +31,7 @@ Examples:
 		Flags: []cli.Flag{
 			dataDirFlag(),
 			keyFlag(),
-			&cli.StringFlag{Name: "client", Usage: "only this `CLIENT`: a program, process ID, user, address or certificate's common name"},
+			&cli.StringFlag{Name: "client", Usage: "only this `CLIENT`: a program, process ID, user, unit, address or certificate's common name"},
 			&cli.BoolFlag{Name: "writes", Usage: "only requests that may change something"},
 			&cli.DurationFlag{Name: "slower", Usage: "only requests that take at least this `TIME`, except watches and locks"},
 			&cli.BoolFlag{Name: "failed", Usage: "only requests whose result is an error"},
@@ -56,19 +58,12 @@ func runProxyRequests(ctx context.Context, env *Env, c *cli.Context) error {
 	}
 	defer func() { l.Close() }()
 	l.announce(c.Duration("for"))
+	env.Sayf("%s", env.Err.Faint.Sprint(who.Scope))
 	if err := log.Start(); err != nil {
 		return err
 	}
-	handle := func(r *traffic.Record) error {
-		if ctx.Err() != nil && env.StdoutWidth > 0 { // a slow terminal would continue for minutes
-			log.Skip(r)
-		} else if log.Add(r); !l.Buffered() {
-			return log.Flush()
-		}
-		return nil
-	}
 	for err == nil {
-		if _, err = l.receive(ctx, c.Duration("for"), handle); !errors.Is(err, errStopped) {
+		if err = printRequests(ctx, l, log, c.Duration("for")); !errors.Is(err, errStopped) {
 			break
 		}
 		err = cmp.Or(log.Flush(), l.resume(ctx, c.Duration("for"), err))
@@ -76,5 +71,38 @@ func runProxyRequests(ctx context.Context, env *Env, c *cli.Context) error {
 	if err = cmp.Or(err, log.End()); ctx.Err() != nil {
 		return console.Exit(console.ExitInterrupted)
 	}
+	return err
+}
+
+// printRequests passes the records to the log until the listener ends. Once a second, even if there are no
+// records, it lets the log look for programs that have ended.
+func printRequests(ctx context.Context, l *listener, log *who.Log, length time.Duration) error {
+	var mu sync.Mutex // guards log
+	var notes sync.WaitGroup
+	done := make(chan struct{})
+	defer notes.Wait()
+	defer close(done)
+	notes.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(time.Second):
+				mu.Lock()
+				log.NoteEnded()
+				mu.Unlock()
+			}
+		}
+	})
+	_, err := l.receive(ctx, length, func(r *traffic.Record) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if ctx.Err() != nil && l.env.StdoutWidth > 0 { // a slow terminal would continue for minutes
+			log.Skip(r)
+		} else if log.Add(r); !l.Buffered() {
+			return log.Flush()
+		}
+		return nil
+	})
 	return err
 }

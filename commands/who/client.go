@@ -19,6 +19,11 @@ type Client struct {
 	UID     *int   `json:"uid,omitempty"`
 	User    string `json:"user,omitempty"`
 	Address string `json:"address,omitempty"` // without the port; only if the user is unknown
+
+	// These were seen while the program was running.
+	Parent    string `json:"parent,omitempty"`
+	ParentPID int    `json:"parent_pid,omitempty"` // 0 if the parent has ended, too
+	Unit      string `json:"unit,omitempty"`       // of systemd
 }
 
 // remoteClient returns the client for a peer whose user is unknown.
@@ -35,12 +40,22 @@ func (c Client) named() *Client {
 	switch {
 	case c.PID != 0:
 		c.Name = fmt.Sprintf("%s, pid %d", c.Program, c.PID)
+	case c.origin() != "":
+		c.Name = c.Program + ", from " + c.origin()
 	case c.Program != "":
 		c.Name = fmt.Sprintf("%s, uid %d", c.Program, *c.UID)
 	default:
 		c.Name = fmt.Sprintf("uid %d", *c.UID)
 	}
 	return &c
+}
+
+// id tells apart the clients that have the same Name.
+func (c *Client) id() string {
+	if c.PID != 0 || c.origin() == "" {
+		return c.Name
+	}
+	return c.Name + "\n" + c.User + "\n" + c.Unit
 }
 
 // inSentence returns the name without a comma: "confd (pid 4211)".
@@ -53,7 +68,7 @@ func (c *Client) inSentence() string {
 
 // is reports whether a text of the flag --client stands for this client.
 func (c *Client) is(text string) bool {
-	if text == c.Name || text == c.Program || text == c.User {
+	if text == c.Name || text == c.Program || text == c.User || text == c.Unit {
 		return true
 	}
 	return c.PID != 0 && text == strconv.Itoa(c.PID) || c.UID != nil && text == "uid "+strconv.Itoa(*c.UID)

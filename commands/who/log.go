@@ -27,6 +27,7 @@ type Log struct {
 	notedAt time.Time
 	notes   map[string]bool // the subjects of those that are printed only once
 	printed bool            // a request
+	running map[int]*Client // by process ID: see await
 }
 
 // Line is a request in JSON. Keys are escaped as on the screen.
@@ -36,6 +37,7 @@ type Line struct {
 	Certificate   string  `json:"certificate,omitempty"`
 	API           string  `json:"api"`
 	Call          string  `json:"call"`
+	Message       string  `json:"message,omitempty"` // on a stream: "create", "cancel", "progress" or "renew"
 	Write         bool    `json:"write"`
 	Key           string  `json:"key,omitempty"`
 	RangeEnd      string  `json:"range_end,omitempty"`
@@ -59,7 +61,7 @@ const wideTerminal = 140
 
 // Start prints the heading.
 func (l *Log) Start() error {
-	l.out, l.notes = bufio.NewWriterSize(l.Stdout, 32<<10), map[string]bool{}
+	l.out, l.notes, l.running = bufio.NewWriterSize(l.Stdout, 32<<10), map[string]bool{}, map[int]*Client{}
 	l.widths = []int{len("15:04:05.000"), len("etcdctl, pid 12345"), len("DeleteRange"), 9, len("RESULT"), len("0.4 ms"), 0, len("other"), len("100 kB"), 0, 0}
 	heading := []string{"TIME", "CLIENT", "CALL", "KEY", "RESULT", "TOOK", "MEMBER"}
 	if l.Format == console.FormatWide {
@@ -81,7 +83,7 @@ func (l *Log) Add(r *traffic.Record) {
 	case traffic.Dropped:
 		l.dropped += r.Count
 		l.noteDropped(time.Second)
-	case traffic.Ended:
+	case traffic.Ended, traffic.Message:
 		l.addRequest(r)
 	case traffic.IsOpen:
 	}
@@ -91,7 +93,7 @@ func (l *Log) Add(r *traffic.Record) {
 func (l *Log) Skip(r *traffic.Record) {
 	if r.Kind == traffic.Dropped {
 		l.dropped += r.Count
-	} else if r.Kind == traffic.Ended && l.selects(r) {
+	} else if r.Kind.IsRequest() && l.selects(r) {
 		l.dropped++
 	}
 }
@@ -105,42 +107,41 @@ func (l *Log) addRequest(r *traffic.Record) {
 	why := client.whyNoName()
 	switch {
 	case !l.selects(r):
-		if why != "" && l.isFirst(why) {
+		if why != "" && l.isFirst("unnamed "+client.Name) {
 			l.note(fmt.Sprintf("--client leaves out requests from %s. %s", client.Name, why))
 		}
 		return
 	case r.Unread && l.HasKey:
-		if l.isFirst("unread") {
-			l.note(fmt.Sprintf("--key leaves out requests with unknown keys (compressed, streamed or refused), such as a %s from %s", escape(r.Call), client.inSentence()))
-		}
+		l.noteUnread(r, client)
 		return
 	case l.Format == console.FormatJSON:
 		l.printJSON(Line{
-			Time: at, Client: *client, Certificate: escape(r.Certificate), API: escape(r.API), Call: escape(r.Call), Write: r.Write,
+			Time: at, Client: *client, Certificate: escape(r.Certificate), API: escape(r.API), Call: escape(r.Call), Message: escape(r.Asks), Write: r.Write,
 			Key: escape(string(r.Key)), RangeEnd: escape(string(r.End)), Change: changes[r.Change], OtherKeys: r.Count,
 			Result: escape(r.Result), Failed: r.Failed, Seconds: r.Duration.Seconds(), Member: r.Member,
 			RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes,
 		})
 	default:
-		call := escape(r.Call)
+		call, took := escape(r.Call), console.Latency(r.Duration)
 		if call == "Txn" && r.Change != 0 {
 			call += " " + changes[r.Change]
+		} else if call == "Watch" && r.Asks != "" {
+			call += " " + escape(r.Asks)
 		}
-		cells := []string{at.Format("15:04:05.000"), client.Name, call, describeKeys(r), escape(r.Result), console.Latency(r.Duration), cmp.Or(escape(r.Member), "-")}
+		if r.Kind == traffic.Message {
+			took = "-"
+		}
+		cells := []string{at.Format("15:04:05.000"), client.Name, call, describeKeys(r), escape(r.Result), took, cmp.Or(escape(r.Member), "-")}
 		if l.Format == console.FormatWide {
 			cells = append(cells, escape(r.API), humanize.Bytes(uint64(r.RequestBytes)), humanize.Bytes(uint64(r.ResponseBytes)), cmp.Or(escape(r.Certificate), "-"))
 		}
 		l.printCells(cells, r.Failed)
+		l.await(client)
 		if why != "" && l.isFirst(why) {
 			l.note(why)
 		}
 	}
 	l.printed = true
-}
-
-func (l *Log) isFirst(subject string) bool {
-	defer func() { l.notes[subject] = true }()
-	return !l.notes[subject]
 }
 
 func (l *Log) printJSON(value any) {
@@ -219,26 +220,9 @@ func indent(text string, width int) string {
 	return lines.String()
 }
 
-// noteDropped prints how many requests are missing, unless the last note is more recent than pause.
-func (l *Log) noteDropped(pause time.Duration) {
-	if l.dropped == 0 || time.Since(l.notedAt) < pause {
-		return
-	}
-	if l.Format == console.FormatJSON {
-		l.printJSON(map[string]int64{"dropped": l.dropped})
-	} else {
-		l.note(console.Counted(l.dropped, "request") + " came too fast to be printed; select fewer, for example with --key")
-	}
-	l.dropped, l.notedAt = 0, time.Now()
-}
-
-func (l *Log) note(text string) {
-	_ = l.out.Flush() // the next Flush returns the error
-	l.Sayf("note: %s", cutWords(text, l.StderrWidth))
-}
-
 // End is like Flush, after the last record.
 func (l *Log) End() error {
+	l.NoteEnded()
 	if !l.printed && l.dropped == 0 && l.Format != console.FormatJSON {
 		l.note("there was no such request")
 	}

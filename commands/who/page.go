@@ -22,6 +22,12 @@ const (
 	notableResponse   = 1_000_000 // bytes
 )
 
+// Scope is the line that says whose requests both commands can see.
+const Scope = "Only this proxy's clients are shown, not direct ones or those of other proxies."
+
+// unknownKeys says why the proxy can't read a key.
+const unknownKeys = "unknown keys (compressed, refused, or after the first 64 KiB)"
+
 // Page returns the screen for a format.
 func (r *Report) Page(c *console.Console, format string) console.Page {
 	if c.StdoutWidth == 0 || format == console.FormatWide {
@@ -42,7 +48,7 @@ func (r *Report) page(c *console.Console, limit int) console.Page {
 	for _, line := range r.verdict() {
 		verdict = append(verdict, console.Escape(cutWords(line, c.StdoutWidth)))
 	}
-	page, rows := console.Page{Verdict: console.JoinLines(verdict...), Healthy: true}, slices.Concat(r.Clients, r.Keys)
+	page, rows := console.Page{Verdict: console.JoinLines(verdict...), Origin: Scope, Healthy: true}, slices.Concat(r.Clients, r.Keys)
 	isShort := limit > 0
 	if rest := len(rows) - limit; isShort && rest > 0 {
 		hidden := r.Requests
@@ -75,6 +81,12 @@ func (r *Report) page(c *console.Console, limit int) console.Page {
 			calls.Add("  "+call.String(), perSecond(r.rate(call.Requests)), humanize.Comma(call.Watches), r.data(call.ResponseBytes))
 		}
 		page.Note("", row.whyNoName())
+		if row.PID == 0 && row.origin() != "" {
+			page.Note("", `"from" names the parent or the systemd unit of programs that have ended.`)
+			if row.Unit != "" && row.origin() != row.Unit {
+				page.Note("", cutWords(fmt.Sprintf("%s runs in %s.", row.Parent, row.Unit), c.StdoutWidth))
+			}
+		}
 	}
 	alignRight(&table, 1, 2, 3, 4)
 	if isShort {
@@ -88,17 +100,38 @@ func (r *Report) page(c *console.Console, limit int) console.Page {
 	if r.Dropped > 0 {
 		page.Note("", fmt.Sprintf("The figures are too low: this command was too slow for %s.", console.Counted(r.Dropped, "more request")))
 	}
-	if r.Unread > 0 {
-		page.Note("", fmt.Sprintf("Left out: %s with unknown keys (compressed, streamed or refused).", console.Counted(r.Unread, "request")))
-	}
+	page.Note("", cutWords(r.unreadNote(limit), c.StdoutWidth))
 	page.Tables = []console.Table{table, calls}
 	return page
+}
+
+// unreadNote names the clients whose keys are unknown, or returns "". If limit isn't 0, it names that many at most.
+func (r *Report) unreadNote(limit int) string {
+	var names []string
+	for _, u := range r.UnreadClients {
+		names = append(names, u.inSentence())
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	list := strings.Join(names, ", ")
+	if limit > 0 && len(names) > limit {
+		list = fmt.Sprintf("%s and %d more: add -o wide to see all", strings.Join(names[:limit], ", "), len(names)-limit)
+	}
+	if !r.isFiltered {
+		return fmt.Sprintf("%s includes requests with %s from %s.", noKey, unknownKeys, list)
+	}
+	what := "open streams"
+	if r.Unread > 0 {
+		what = console.Counted(r.Unread, "request")
+	}
+	return fmt.Sprintf("Left out: %s with %s from %s.", what, unknownKeys, list)
 }
 
 // whyNoName explains a client that has only a user ID, or returns "".
 func (c *Client) whyNoName() string {
 	switch self := os.Geteuid(); {
-	case c.UID == nil || c.PID != 0:
+	case c.UID == nil || c.PID != 0 || c.origin() != "":
 		return ""
 	case self != 0 && *c.UID != self:
 		return "To see the names of other users' programs, run this command as root."
@@ -114,6 +147,8 @@ func (r *Report) verdict() []string {
 	switch rate := perSecond(r.RequestsPerSecond); {
 	case r.Requests == 0 && len(rows) == 0:
 		return []string{"No requests in " + length + "."}
+	case r.Requests == 0 && r.Watches == 0:
+		text = "No requests in " + length + "."
 	case r.Requests == 0:
 		text = fmt.Sprintf("No requests in %s, and %s.", length, console.Counted(r.Watches, "open watch"))
 	case rows[0].Prefix == noKey:

@@ -66,6 +66,7 @@ func (p *Programs) Client(peer *socket.Peer) *Client {
 		local := Client{UID: new(peer.UID), User: p.users[peer.UID], Program: p.name(pid)}
 		if local.Program != "" {
 			local.PID = pid
+			p.readOrigin(&local)
 		}
 		c = local.named()
 	}
@@ -168,6 +169,9 @@ var (
 	interpreter = regexp.MustCompile(`^(python|pypy|node|ruby|perl|php)[\d.]*$`)
 	// script matches the arguments of an interpreter, but not code in an argument, which may contain secrets.
 	script = regexp.MustCompile(`^[^\0]*\0(?:-[BIOmsSu]+\0|--[\w-]+(?:=[^\0]*)?\0)*(?:(?:[^\0\s-][^\0\s]*)?/)?(\w[\w.-]*)\0`)
+	shell  = regexp.MustCompile(`^(ba|da|a|k|z)?sh$`)
+	// shellScript is like script, for a shell.
+	shellScript = regexp.MustCompile(`^[^\0]*\0(?:-[eux]+\0)*(?:(?:[^\0\s-][^\0\s]*)?/)?(\w[\w.-]*)\0`)
 	// codeOption matches the long options of node and php after which no script follows.
 	codeOption = regexp.MustCompile(`\0--(?:eval|print|run|process-(?:begin|code|end))[=\0]`)
 )
@@ -184,10 +188,12 @@ func (p *Programs) name(pid int) string {
 		return ""
 	}
 	name := strings.TrimSuffix(string(comm), "\n")
-	if len(name) == longestComm || interpreter.MatchString(name) {
+	if len(name) == longestComm || interpreter.MatchString(name) || shell.MatchString(name) {
 		args, _ := datadir.ReadKernelFile(p.path(pid, "cmdline"))
 		first, _, _ := strings.Cut(string(args), "\x00")
 		if file := script.FindSubmatch(args); file != nil && interpreter.MatchString(name) && !codeOption.Match(file[0]) {
+			name = string(file[1])
+		} else if file := shellScript.FindSubmatch(args); file != nil && shell.MatchString(name) {
 			name = string(file[1])
 		} else if whole := filepath.Base(first); strings.HasPrefix(whole, name) {
 			name = whole
@@ -195,6 +201,3 @@ func (p *Programs) name(pid int) string {
 	}
 	return escape(name[:min(len(name), longestName)])
 }
-
-// hasEnded reports whether a client was a process that no longer runs.
-func (p *Programs) hasEnded(c *Client) bool { return c.PID != 0 && p.name(c.PID) != c.Program }

@@ -14,15 +14,24 @@ type Report struct {
 	Began   time.Time `json:"began"`
 	Seconds float64   `json:"seconds"`
 	Counts
-	RequestsPerSecond float64 `json:"requests_per_second"`
-	Dropped           int64   `json:"dropped"` // requests that aren't counted, because the command was too slow
-	Unread            int64   `json:"unread"`  // requests that --key couldn't select, because their keys are unknown
-	Largest           Largest `json:"largest_response,omitzero"`
-	Clients           []Row   `json:"clients,omitzero"`
-	Keys              []Row   `json:"keys,omitzero"`
+	RequestsPerSecond float64  `json:"requests_per_second"`
+	Dropped           int64    `json:"dropped"`                  // requests that aren't counted, because the command was too slow
+	Unread            int64    `json:"unread"`                   // requests that --key couldn't select, because their keys are unknown
+	UnreadClients     []Unread `json:"unread_clients,omitempty"` // with --key or --by key, the busiest first
+	Largest           Largest  `json:"largest_response,omitzero"`
+	Clients           []Row    `json:"clients,omitzero"`
+	Keys              []Row    `json:"keys,omitzero"`
+
+	isFiltered bool // by --key
 }
 
-// Largest is the request with the largest response, except for watches.
+// Unread is a client with requests or open streams whose keys are unknown.
+type Unread struct {
+	Client
+	Requests int64 `json:"requests"`
+}
+
+// Largest is the request with the largest response, except for watches and other streams without an end.
 type Largest struct {
 	Client
 	Call  string `json:"call"`
@@ -67,7 +76,14 @@ const mostCalls = 10 // of a Row
 // Report returns the rows, the busiest one first. Add must not be called after it.
 func (t *Tally) Report(began time.Time, length time.Duration) *Report {
 	t.fold()
-	r := &Report{Began: began, Seconds: length.Seconds(), Dropped: t.dropped, Unread: t.unread, Largest: t.largest}
+	r := &Report{Began: began, Seconds: length.Seconds(), Dropped: t.dropped, Largest: t.largest, isFiltered: len(t.Prefix) > 0}
+	for _, u := range t.unread {
+		r.UnreadClients = append(r.UnreadClients, *u)
+		if r.isFiltered {
+			r.Unread += u.Requests
+		}
+	}
+	slices.SortFunc(r.UnreadClients, func(a, b Unread) int { return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.Name, b.Name)) })
 	rows := []Row{}
 	for name, from := range t.rows {
 		row := Row{
@@ -96,9 +112,9 @@ func (r *Report) rate(n int64) float64 { return float64(n) / r.Seconds }
 
 func (r *Row) title() string { return cmp.Or(r.Name, r.Prefix) }
 
-// busier sorts by requests, and then by watches.
+// busier sorts by requests, then by watches, and then by data.
 func busier(a, b *Counts) int {
-	return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(b.Watches, a.Watches))
+	return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(b.Watches, a.Watches), cmp.Compare(b.ResponseBytes, a.ResponseBytes))
 }
 
 func escapeAll(texts []string) []string {

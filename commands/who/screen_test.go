@@ -38,6 +38,9 @@ func awkward(t *testing.T) (*Programs, []traffic.Record) {
 			records = append(records, r)
 		}
 	}
+	for _, peer := range peers[1:] {
+		records = append(records, traffic.Record{Peer: peer, Call: "Put", Unread: true})
+	}
 	return NewPrograms(proc), append(records, traffic.Record{Peer: peers[0], Call: "Put", Unread: true})
 }
 
@@ -89,7 +92,7 @@ func TestLogFits(t *testing.T) {
 		for _, r := range records {
 			log.Add(&r)
 		}
-		if err := log.Flush(); err != nil || strings.Count(screen.String(), "FailedPrecondition") != len(records)-2 {
+		if err := log.Flush(); err != nil || strings.Count(screen.String(), "FailedPrecondition") != len(records)-25 {
 			t.Errorf("%v:\n%s", err, screen)
 		}
 	})

@@ -31,13 +31,13 @@ type Tally struct {
 	ByKey    bool
 	Prefix   []byte // of the proxy's filter
 
-	rows    map[string]*row  // by the client's name, or by prefix
-	folders map[string]int   // how many rows there are below a folder
-	before  map[uint64]int64 // the response bytes of each watch at the beginning
+	rows    map[string]*row   // by the client's name, or by prefix
+	folders map[string]int    // how many rows there are below a folder
+	before  map[uint64]Counts // the bytes of each stream that was open at the beginning
 	uses    int
 	dropped int64
 	largest Largest
-	unread  int64 // requests that Prefix may or may not select
+	unread  map[string]*Unread // by the client's name
 }
 
 // row contains the sums for one client or prefix.
@@ -77,7 +77,7 @@ func (c *Counts) add(o *Counts) {
 // Add counts a record.
 func (t *Tally) Add(r *traffic.Record) {
 	if t.rows == nil {
-		t.rows, t.folders, t.before = map[string]*row{}, map[string]int{}, map[uint64]int64{}
+		t.rows, t.folders, t.before, t.unread = map[string]*row{}, map[string]int{}, map[uint64]Counts{}, map[string]*Unread{}
 	}
 	switch {
 	case r.Kind == traffic.Connected:
@@ -86,21 +86,54 @@ func (t *Tally) Add(r *traffic.Record) {
 		t.dropped += r.Count
 	case r.Kind == traffic.WasOpen:
 		t.Programs.Client(&r.Peer) // before the program ends
-		t.before[r.Watch] = r.ResponseBytes
-	case r.Unread && len(t.Prefix) > 0:
-		t.unread++
-	case r.Kind == traffic.IsOpen && r.Watch == 0:
+		t.before[r.Stream] = Counts{RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes}
+	case r.Kind == traffic.IsOpen && r.Stream == 0:
 		if !t.ByKey && len(t.Prefix) == 0 {
 			t.count(r, Counts{Connections: 1})
 		}
-	case r.Kind == traffic.IsOpen:
-		t.count(r, Counts{Watches: r.Watches, ResponseBytes: r.ResponseBytes - t.before[r.Watch]})
-	case r.Kind == traffic.Ended:
-		t.count(r, Counts{
-			Requests: 1, Writes: oneIf(r.Write), Failed: oneIf(r.Failed),
-			RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes - t.before[r.Watch],
-		})
+	case r.Kind == traffic.IsOpen || r.Kind.IsRequest():
+		counts := t.countsOf(r)
+		if r.Unread && (t.ByKey || len(t.Prefix) > 0) {
+			t.addUnread(t.Programs.Client(&r.Peer), counts.Requests)
+		}
+		isIdle := counts == Counts{} && len(r.Key) == 0 // such as a keep-alive stream between two renewals
+		if !isIdle && (!r.Unread || len(t.Prefix) == 0) {
+			t.count(r, counts)
+		}
 	}
+}
+
+// countsOf returns what a request or an open stream adds. The requests of a stream are its messages, or else
+// the stream itself if it has begun since the beginning. Its bytes are counted at its end, or at ours.
+func (t *Tally) countsOf(r *traffic.Record) Counts {
+	if r.Kind == traffic.Message {
+		return Counts{Requests: 1}
+	}
+	c := Counts{Requests: 1, Writes: oneIf(r.Write), Failed: oneIf(r.Failed), RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes}
+	if r.Stream == 0 {
+		return c
+	}
+	before, wasOpen := t.before[r.Stream]
+	if wasOpen || r.HasMessages {
+		c.Requests = 0
+	}
+	if r.Kind == traffic.IsOpen {
+		c.Watches = r.Watches
+	}
+	c.RequestBytes -= before.RequestBytes
+	c.ResponseBytes -= before.ResponseBytes
+	return c
+}
+
+// addUnread remembers a client whose keys are unknown.
+func (t *Tally) addUnread(client *Client, requests int64) {
+	if t.unread[client.id()] == nil && len(t.unread) >= mostRows {
+		client = &Client{Name: others}
+	}
+	if t.unread[client.id()] == nil {
+		t.unread[client.id()] = &Unread{Client: *client}
+	}
+	t.unread[client.id()].Requests += requests
 }
 
 func oneIf(yes bool) int64 {
@@ -124,7 +157,7 @@ func (t *Tally) count(r *traffic.Record, counts Counts) {
 	if r.Kind == traffic.Ended && !r.Lasting {
 		into.times.add(r.Duration)
 	}
-	if r.Watch == 0 && r.ResponseBytes > t.largest.Bytes {
+	if (r.Stream == 0 || r.Finite) && r.ResponseBytes > t.largest.Bytes {
 		t.largest = Largest{*client, escape(r.Call), describeKeys(r), r.ResponseBytes}
 	}
 	if r.Call != "" {
@@ -210,13 +243,19 @@ func (t *Tally) fold() {
 		var client *Client
 		if folder := t.folderOf(name); t.folders[folder] > mostFolders && 100*from.Requests <= requests[folder] {
 			into = folder
-		} else if !t.ByKey && t.Programs.hasEnded(from.client) {
-			client = Client{Program: from.client.Program, UID: from.client.UID, User: from.client.User}.named()
-			into = client.Name
+		} else if !t.ByKey {
+			client = cmp.Or(t.Programs.ended(from.client), from.client)
+			into = client.id()
 		}
 		if into != name {
 			delete(t.rows, name)
 			t.merge(t.row(into, client), from)
+		}
+	}
+	for _, u := range slices.Collect(maps.Values(t.unread)) {
+		if client := t.Programs.ended(&u.Client); client != nil {
+			delete(t.unread, u.id())
+			t.addUnread(client, u.Requests)
 		}
 	}
 }

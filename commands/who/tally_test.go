@@ -106,19 +106,57 @@ func TestEndedProcessesAreMerged(t *testing.T) {
 func TestWatchesCountWhatTheyReceiveMeanwhile(t *testing.T) {
 	tally := Tally{Programs: NewPrograms(t.TempDir())}
 	for _, r := range []traffic.Record{
-		{Kind: traffic.WasOpen, Watch: 1, Watches: 1, ResponseBytes: 1000},
-		{Kind: traffic.WasOpen, Watch: 2, Watches: 1, ResponseBytes: 2000},
-		{Kind: traffic.Ended, Watch: 1, Watches: 1, ResponseBytes: 1001, Lasting: true, Duration: time.Hour},
+		{Kind: traffic.WasOpen, Stream: 1, Watches: 1, ResponseBytes: 1000},
+		{Kind: traffic.WasOpen, Stream: 2, Watches: 1, ResponseBytes: 2000},
+		{Kind: traffic.Ended, Stream: 1, Watches: 1, ResponseBytes: 1001, Lasting: true, Duration: time.Hour},
 		{Kind: traffic.Dropped, Count: 5},
 		{Kind: traffic.IsOpen},
-		{Kind: traffic.IsOpen, Watch: 2, Watches: 3, ResponseBytes: 2020},
+		{Kind: traffic.IsOpen, Stream: 2, Watches: 3, ResponseBytes: 2020},
 	} {
 		r.Peer = remote("::2")
 		tally.Add(&r)
 	}
 	r := tally.Report(time.Now(), time.Second)
-	if r.Counts != (Counts{Requests: 1, Watches: 3, Connections: 1, ResponseBytes: 21}) || r.Dropped != 5 || r.Clients[0].P99Seconds != 0 {
+	if r.Counts != (Counts{Watches: 3, Connections: 1, ResponseBytes: 21}) || r.Dropped != 5 || r.Clients[0].P99Seconds != 0 {
 		t.Errorf("got %+v", r)
+	}
+}
+
+func TestLoadOnStreams(t *testing.T) {
+	renewal := traffic.Record{Kind: traffic.Message, Stream: 1, RequestBytes: 10, Lasting: true}
+	for name, c := range map[string]struct {
+		records []traffic.Record
+		want    Counts
+		verdict string
+	}{
+		"renewals on an old stream": {[]traffic.Record{
+			{Kind: traffic.WasOpen, Stream: 1, HasMessages: true, RequestBytes: 1000, ResponseBytes: 5000},
+			renewal,
+			renewal,
+			{Kind: traffic.IsOpen, Stream: 1, HasMessages: true, RequestBytes: 1020, ResponseBytes: 5100},
+		}, Counts{Requests: 2, RequestBytes: 20, ResponseBytes: 100}, "2.0 requests/s in 1 s, all from ::2."},
+		"a stream for one renewal": {[]traffic.Record{
+			renewal, {Kind: traffic.Ended, Stream: 1, HasMessages: true, RequestBytes: 10, Failed: true},
+		}, Counts{Requests: 1, Failed: 1, RequestBytes: 10}, "1.0 requests/s"},
+		"an idle stream": {[]traffic.Record{
+			{Kind: traffic.WasOpen, Stream: 1, ResponseBytes: 5}, {Kind: traffic.IsOpen, Stream: 1, ResponseBytes: 5},
+		}, Counts{}, "No requests in 1 s."},
+		"an old observer": {[]traffic.Record{
+			{Kind: traffic.WasOpen, Stream: 1, ResponseBytes: 1e6}, {Kind: traffic.IsOpen, Stream: 1, ResponseBytes: 3e6},
+		}, Counts{ResponseBytes: 2e6}, "No requests in 1 s. 2.0 MB/s of responses, 100 % of it for ::2."},
+		"a new snapshot": {[]traffic.Record{
+			{Kind: traffic.IsOpen, Call: "Snapshot", Stream: 1, Finite: true, ResponseBytes: 3e6},
+		}, Counts{Requests: 1, ResponseBytes: 3e6}, "The largest response has 3.0 MB: Snapshot by ::2."},
+	} {
+		tally := Tally{Programs: NewPrograms(t.TempDir())}
+		for _, r := range c.records {
+			r.Peer = remote("::2")
+			tally.Add(&r)
+		}
+		r := tally.Report(time.Now(), time.Second)
+		if verdict := strings.Join(r.verdict(), " "); r.Counts != c.want || !strings.Contains(verdict, c.verdict) {
+			t.Errorf("%s: got %+v and %q", name, r.Counts, verdict)
+		}
 	}
 }
 

@@ -217,7 +217,7 @@ func (a *attempt) Read(p []byte) (int, error) {
 		_ = a.m.c.SetReadDeadline(time.Now().Add(limit)) // if this fails, the read fails too
 	}
 	n, err := a.m.c.Read(p)
-	if w := a.x.noted.Watch; w != nil {
+	if w := a.x.noted.Stream; w != nil {
 		w.ResponseBytes.Add(int64(n))
 	}
 	return n, err
@@ -269,13 +269,13 @@ func (a *attempt) relayTunnel() {
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		if _, err := io.Copy(a.m, x.buf.Reader); err != nil || closeWrite(a.m.c) != nil {
+		if _, err := io.Copy(a.m, x.tunnelRequest()); err != nil || closeWrite(a.m.c) != nil {
 			a.m.cancel(errClientLeft)
 		}
 	}()
 	err := w.Flush()
 	if err == nil {
-		_, err = io.Copy(cc.c, a.m.c)
+		_, err = io.Copy(cc.c, x.tunnelResponse(a.m.c))
 	}
 	if err != nil || closeWrite(cc.c) != nil {
 		cc.close()

@@ -25,6 +25,7 @@ type body struct {
 	trailer []field   // of a chunked body; set after the end
 	err     error     // set after the end, or if the body is invalid
 	ended   atomic.Bool
+	notes   *exchange // if it isn't nil, its noteBody gets what is read
 }
 
 // open starts a body with the given length in bytes; -1 means until the end of the stream.
@@ -57,6 +58,9 @@ func (b *body) Read(p []byte) (n int, err error) {
 		} else if errors.Is(b.err, io.EOF) {
 			b.err = io.ErrUnexpectedEOF
 		}
+	}
+	if b.notes != nil {
+		b.notes.noteBody(p[:n])
 	}
 	if b.read += int64(n); errors.Is(b.err, io.EOF) {
 		b.ended.Store(true)

@@ -38,7 +38,9 @@ type exchange struct {
 	write   director.Write
 	repeats policy.Repeats
 
-	noted traffic.Request // see record.go
+	// See record.go.
+	noted    traffic.Request
+	streamed *traffic.Body // nil if the body is in replay, or its keys aren't needed
 }
 
 // bufferSize is the size of a read or write buffer, in bytes. Longer pieces of a body bypass it.
@@ -110,7 +112,7 @@ func (x *exchange) run(ctx context.Context) (open bool) {
 	case x.r.CORS != nil && x.head.method == http.MethodOptions:
 		return x.reply(http.StatusOK, http.Header{}, nil)
 	}
-	defer x.beginWatch()()
+	x.beginNotes()
 	return x.forward(ctx)
 }
 

@@ -1,6 +1,8 @@
 package h1
 
 import (
+	"bytes"
+	"io"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -15,30 +17,76 @@ func (x *exchange) isWatch() bool {
 	return x.call.Kind() == policy.Watch || x.api == stats.V2 && x.waits
 }
 
-// beginWatch registers the request if it is a watch or a long poll.
-func (x *exchange) beginWatch() (end func()) {
-	if !x.isWatch() {
-		return func() {}
+// beginNotes prepares for what the listeners of package traffic learn while the request is forwarded. record ends that.
+func (x *exchange) beginNotes() {
+	tap, isBuffered := x.r.Tap, x.body.ended.Load()
+	switch {
+	case x.api == stats.V2 && x.waits:
+		x.noted.Stream = tap.BeginPoll(socket.Of(x.cc.c), x.head.target)
+	case traffic.IsStream(x.call) && !x.isOneRenewal():
+		x.noted.Stream, x.body.notes = tap.BeginStream(socket.Of(x.cc.c), x.api, x.call), x
+		x.noteBody(x.replay)
+	case !isBuffered:
+		if x.streamed = tap.BeginBody(x.call); x.streamed != nil {
+			x.body.notes = x
+		}
 	}
-	x.readKeys()
-	x.noted.Watch = x.r.Tap.BeginWatch(socket.Of(x.cc.c), x.api, x.call, &x.noted.Keys)
-	x.noted.Keys = traffic.Keys{} // the watch has what it needs
-	return x.noted.Watch.End
 }
 
-func (x *exchange) readKeys() { x.noted.Keys.ReadHTTP(x.call, x.head.method, x.head.target, x.replay) }
+// isOneRenewal reports whether the request is a keep-alive with a single message. That is how JSON clients
+// usually renew a lease, and it is recorded like any call with one response.
+func (x *exchange) isOneRenewal() bool {
+	return x.call.Kind() == policy.KeepAlive && !x.upgrade && x.body.ended.Load() && bytes.Count(x.replay, []byte("{")) <= 1
+}
+
+// noteBody notes the next part of the request's body.
+func (x *exchange) noteBody(p []byte) {
+	if x.streamed != nil {
+		x.streamed.Receive(p)
+	} else {
+		x.noted.Stream.Receive(p, x.noted.Member)
+	}
+}
+
+// tunnelRequest returns what the client sends on a WebSocket, and notes its messages.
+func (x *exchange) tunnelRequest() io.Reader {
+	if x.noted.Stream == nil {
+		return x.buf.Reader
+	}
+	return io.TeeReader(x.buf.Reader, &traffic.WebSocket{Stream: x.noted.Stream, Member: x.noted.Member})
+}
+
+// tunnelResponse returns what the member sends on a WebSocket, and counts it.
+func (x *exchange) tunnelResponse(member io.Reader) io.Reader {
+	if x.noted.Stream == nil {
+		return member
+	}
+	return io.TeeReader(member, responseCounter{x.noted.Stream})
+}
+
+type responseCounter struct{ stream *traffic.Stream }
+
+func (c responseCounter) Write(p []byte) (int, error) {
+	c.stream.ResponseBytes.Add(int64(len(p)))
+	return len(p), nil
+}
 
 // record passes the request to the listeners of package traffic, when it has ended.
 func (x *exchange) record() {
+	r, body := &x.noted, x.replay
+	if r.Stream != nil {
+		r.Stream.End()
+	}
+	if x.streamed != nil {
+		body = x.streamed.Start
+		defer x.streamed.End()
+	}
 	if !x.r.Tap.Listening() {
 		return
 	}
-	r := &x.noted
 	r.Conn, r.Began, r.API, r.Call, r.Method, r.Path = socket.Of(x.cc.c), x.began, x.api, x.call, x.head.method, x.path
 	r.RequestBytes, r.ResponseBytes = x.body.read, x.try.response.read
-	if r.Watch == nil {
-		x.readKeys()
-	}
+	r.Keys.ReadHTTP(x.call, x.head.method, x.head.target, body)
 	x.r.Tap.Add(r)
 }
 

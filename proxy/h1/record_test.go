@@ -1,7 +1,9 @@
 package h1
 
 import (
+	"bufio"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"slices"
@@ -16,6 +18,15 @@ import (
 
 func requestWith(line, body string) string {
 	return fmt.Sprintf("%s HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", line, len(body), body)
+}
+
+// chunked returns a request with these chunks. An empty one ends it.
+func chunked(line string, chunks ...string) string {
+	request := line + " HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
+	for _, chunk := range chunks {
+		request += fmt.Sprintf("%x\r\n%s\r\n", len(chunk), chunk)
+	}
+	return request
 }
 
 // hangUp closes the only client's connection, and blocks until the relay has noticed that.
@@ -40,6 +51,9 @@ func TestEachEndHasOneRecord(t *testing.T) {
 		"then":             {txn, ok(`{"header":{},"succeeded":true}`), "", "Txn [/a=put] OK [m1]"},
 		"else":             {txn, ok(`{"header":{}}`), "", "Txn [/a=delete] OK [m1]"},
 		"streamed":         {requestWith("POST /v3/kv/put", strings.Repeat(" ", replayLimit+1)), ok("x"), "", "Put [] OK [m1]"},
+		"long":             {requestWith("POST /v3/kv/put", `{"key":"L2E=","value":"`+strings.Repeat("A", replayLimit)+`"}`), ok("x"), "", "Put [/a=put] OK [m1]"},
+		"chunked":          {chunked("POST /v3/kv/put", `{"value":"AAAA","ke`, `y":"L2E="}`, ""), ok("x"), "", "Put [/a=put] OK [m1]"},
+		"one renewal":      {requestWith("POST /v3/lease/keepalive", `{"ID":7}`), ok("x"), "", "LeaseKeepAlive [] OK [m1]"},
 		"refusal":          {write, "", "refuse", "PUT [/a] 501 []"},
 		"client leaves":    {write, "", "leave", "PUT [/a] Canceled [m1]"},
 		"member closes":    {write, "", "close", "PUT [/a] 502 [m1]"},
@@ -81,6 +95,51 @@ func TestEachEndHasOneRecord(t *testing.T) {
 			g.hangUp(client)
 			if got, n := stop(), g.relay.Tap.Watches(); !slices.Equal(got, []string{c.want}) || n != 0 {
 				t.Errorf("got %q and %d watches, want %q", got, n, c.want)
+			}
+		})
+	}
+}
+
+// The member reads the whole request, and then sends the first 2 kB of its response.
+func TestLoadOnOpenStreams(t *testing.T) {
+	const renew, create, cancel = `{"ID":7}`, `{"create_request":{"key":"L2E="}}`, `{"cancelRequest":{}}`
+	const upgrade = "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
+	const frame = "\x81\x88\x00\x00\x00\x00" + renew
+	for name, c := range map[string]struct{ request, frames, want string }{
+		"one renewal": {requestWith("POST /v3/lease/keepalive", renew), "", ""},
+		"renewals":    {requestWith("POST /v3/lease/keepalive", renew+renew), "", "renew []; renew []; LeaseKeepAlive [] has received 2 kB"},
+		"chunked":     {chunked("POST /v3/watch", create, cancel[:5], cancel[5:], ""), "", "create [/a]; cancel [/a]; Watch [/a] has received 2 kB"},
+		"observe":     {requestWith("POST /v3/election/observe", `{"name":"L2E="}`), "", "Observe [/a/] has received 2 kB"},
+		"snapshot":    {requestWith("POST /v3/maintenance/snapshot", "{}"), "", "Snapshot [] has received 2 kB"},
+		"WebSocket":   {"GET /v3/lease/keepalive HTTP/1.1\r\nHost: a\r\n" + upgrade, frame + frame, "renew []; renew []; LeaseKeepAlive [] has received 2 kB"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			data := strings.Repeat("x", 2000) + "\n"
+			p := newPeer(t, func(nc net.Conn, req *http.Request) bool {
+				if c.frames == "" {
+					respond("HTTP/1.1 200 OK\r\nContent-Length: 9999\r\n\r\n"+data)(nc, req)
+				} else {
+					io.WriteString(nc, "HTTP/1.1 101 Switching Protocols\r\n"+upgrade)
+					io.CopyN(io.Discard, nc, int64(len(c.frames)))
+					io.WriteString(nc, data)
+				}
+				io.Copy(io.Discard, nc)
+				return false
+			})
+			g := newRig(t, nil, p.url)
+			stop, client := records.ListenToStreams(t, g.relay.Tap), g.dial(t)
+			client.send(c.request + c.frames)
+			for lines := bufio.NewScanner(client); !strings.HasPrefix(lines.Text(), "xxx"); {
+				if !lines.Scan() {
+					t.Fatal("no response:", lines.Err())
+				}
+			}
+			if got := strings.Join(stop(), "; "); got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+			g.hangUp(client)
+			if open := records.ListenToStreams(t, g.relay.Tap)(); open != nil {
+				t.Errorf("after the end: %q", open)
 			}
 		})
 	}

@@ -15,6 +15,7 @@ import (
 	"etcdops/proxy/director"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
+	"etcdops/proxy/traffic"
 )
 
 type clientConn struct {
@@ -222,8 +223,8 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	if bridged {
 		cc.hasBridged = true
 		s.call, s.bridge = 0, newBridge(&s.client, h, fields, end)
-	} else if s.call.Kind() == policy.Watch {
-		s.watch = cc.r.Tap.BeginWatch(cc.sock, stats.GRPC, s.call, nil)
+	} else if traffic.IsStream(s.call) && !s.check {
+		s.lasting = cc.r.Tap.BeginStream(cc.sock, stats.GRPC, s.call)
 	}
 	cc.mu.Unlock()
 	cc.logStreamLimit(streams + 1)
@@ -302,8 +303,8 @@ func (cc *clientConn) onData(hs *halfStream, p []byte, end bool) error {
 		cc.mu.Unlock()
 		return nil
 	}
-	if s.watch != nil {
-		s.watch.Receive(p)
+	if s.lasting != nil {
+		s.noteMessages(p)
 	}
 	s.receive(p, end, &cc.rd.b)
 	if s.path == TestPath {

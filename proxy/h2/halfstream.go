@@ -189,7 +189,7 @@ func (hs *halfStream) detach() {
 		b.cancel()
 		b.changed.Broadcast()
 	}
-	if w := hs.s.watch; w != nil && hs.c.member == nil {
+	if w := hs.s.lasting; w != nil && hs.c.member == nil {
 		w.End()
 	}
 }

@@ -17,8 +17,8 @@ const streamsWithAllKeys = 128
 
 // noted is what a stream keeps for the listeners of package traffic.
 type noted struct {
-	watch *traffic.Watch // nil for other calls
-	sent  atomic.Int64   // bytes of the response, unless it is a watch
+	lasting *traffic.Stream // nil unless traffic.IsStream is true for the call
+	sent    atomic.Int64    // bytes of the response, if lasting is nil
 
 	// Guarded by stream.mu.
 	received int64
@@ -42,10 +42,29 @@ func (s *stream) keepKeys() {
 	}
 }
 
+// noteMessages notes the next data of a request whose field lasting is set. The caller must hold no lock.
+func (s *stream) noteMessages(p []byte) {
+	member := ""
+	if s.client.c.r.Tap.Listening() {
+		s.mu.Lock()
+		member = s.memberName()
+		s.mu.Unlock()
+	}
+	s.lasting.Receive(p, member)
+}
+
+// memberName returns "" if no member has the request. The caller must hold s.mu.
+func (s *stream) memberName() string {
+	if s.member == nil {
+		return ""
+	}
+	return s.member.c.member.ep.Name()
+}
+
 // noteResponse notes the next data of the response.
 func (s *stream) noteResponse(p []byte) {
-	if s.watch != nil {
-		s.watch.ResponseBytes.Add(int64(len(p)))
+	if s.lasting != nil {
+		s.lasting.ResponseBytes.Add(int64(len(p)))
 	} else if s.sent.Add(int64(len(p))) == int64(len(p)) && s.client.c.r.Tap.Listening() && traffic.GRPCElse(s.call, p) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -78,11 +97,8 @@ func (s *stream) record(code codes.Code) {
 	}
 	s.recorded = true
 	r := s.request
-	r.Conn, r.Began, r.API, r.Call, r.Path, r.Watch = c.sock, s.began, stats.GRPC, s.call, s.path, s.watch
-	r.Code, r.RequestBytes, r.ResponseBytes = code, s.received, s.sent.Load()
-	if s.member != nil {
-		r.Member = s.member.c.member.ep.Name()
-	}
+	r.Conn, r.Began, r.API, r.Call, r.Path, r.Stream = c.sock, s.began, stats.GRPC, s.call, s.path, s.lasting
+	r.Code, r.Member, r.RequestBytes, r.ResponseBytes = code, s.memberName(), s.received, s.sent.Load()
 	c.r.Tap.Add(r)
 }
 

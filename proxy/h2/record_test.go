@@ -180,6 +180,56 @@ func TestReusedStreamsKeepTheirKeys(t *testing.T) {
 	}
 }
 
+// The streams are older than the listener. The member answers each message with 1 kB.
+func TestLoadOnOpenStreams(t *testing.T) {
+	key := framed(&pb.RangeRequest{Key: []byte("/a")}) // also the name of an election
+	renew := framed(&pb.LeaseKeepAliveRequest{ID: 7})
+	create := framed(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("/a")}}})
+	cancel := framed(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{}}})
+	for path, c := range map[string]struct {
+		messages [][]byte
+		want     string
+	}{
+		pathKeepAlive:                        {[][]byte{renew, renew, renew}, "renew []; renew []; LeaseKeepAlive [] has received 3 kB"},
+		pathWatch:                            {[][]byte{create, cancel, create}, "cancel [/a]; create [/a]; Watch [/a] has received 3 kB"},
+		"/v3electionpb.Election/Observe":     {[][]byte{key}, "Observe [/a/] has received 1 kB"},
+		"/etcdserverpb.KV/RangeStream":       {[][]byte{key}, "RangeStream [/a] has received 1 kB"},
+		"/etcdserverpb.Maintenance/Snapshot": {[][]byte{framed(&pb.SnapshotRequest{})}, "Snapshot [] has received 1 kB"},
+	} {
+		t.Run(path, func(t *testing.T) {
+			begun := false
+			r := startRig(t, startAnswering(t, func(p *peer, id uint32, _ []byte) {
+				if !begun {
+					p.begin(id)
+				}
+				begun = true
+				p.Data(id, false, make([]byte, 1000))
+			}).url)
+			client := dialRig(t, r.addr)
+			client.Headers(1, false, ":method", "POST", ":scheme", "http", ":path", path, ":authority", "x", "content-type", "application/grpc")
+			var stop func() []string
+			for i, message := range c.messages {
+				client.Data(1, false, message)
+				for f := client.next(); f == nil || f.Header().Type != http2.FrameData; f = client.next() {
+					if f == nil {
+						t.Fatal("the connection was closed")
+					}
+				}
+				if i == 0 {
+					stop = records.ListenToStreams(t, r.relay.Tap)
+				}
+			}
+			if got := strings.Join(stop(), "; "); got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+			r.hangUp(client)
+			if open := records.ListenToStreams(t, r.relay.Tap)(); open != nil {
+				t.Errorf("after the end: %q", open)
+			}
+		})
+	}
+}
+
 func TestLongPutKeepsItsKey(t *testing.T) {
 	m := startMember(t, behave(func(p *peer, id uint32) { takeAll(p, id); p.respond(id) }))
 	m.armed.Store(true)

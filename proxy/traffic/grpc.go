@@ -25,8 +25,7 @@ func (k *Keys) ReadGRPC(call policy.Call, body []byte) {
 	case s != nil:
 		length, rest := messageLength(body), body[messagePrefix:]
 		whole := k.readWire(s, always, rest[:min(length, int64(len(rest)))], deepest) && length <= int64(len(rest))
-		hasOneKey := s != txnShape && s != watchShape && s.end == 0
-		k.complete = whole || hasOneKey && len(k.list) > 0 // only a value is missing
+		k.complete = whole || s.hasOneKey() && len(k.list) > 0
 		k.copyKeys()
 	}
 }

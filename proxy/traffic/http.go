@@ -16,21 +16,25 @@ import (
 
 func isV2Key(path string) bool { return strings.HasPrefix(path, stats.V2Keys) }
 
-// ReadHTTP reads the keys of a request that isn't gRPC. target has the path and the query. body is nil if it is streamed.
+// ReadHTTP reads the keys of a request that isn't gRPC. target has the path and the query. body may be cut off.
 func (k *Keys) ReadHTTP(call policy.Call, method, target string, body []byte) {
 	k.Reset()
 	path, _, _ := strings.Cut(target, "?")
-	switch s := shapes[call]; {
+	switch {
 	case isV2Key(path):
 		k.readV2(method, path[len(stats.V2Keys):], policy.V2Flag(target, "recursive"))
 	case call == alarmCall:
 		k.complete, k.changes = true, policy.InspectJSON(path, body) != ""
-	case s != nil && len(body) <= policy.LeastShare:
-		decoder := json.NewDecoder(bytes.NewReader(body))
-		for k.complete = len(body) > 0; k.complete && decoder.More(); { // a watch may have several messages
-			k.complete = k.readJSON(s, always, decoder, deepest)
-			k.messages++
-		}
+	default:
+		k.readJSONBody(call, body)
+	}
+}
+
+// readJSONBody reads the keys in the first message of a body, as far as they are within bodyStart.
+func (k *Keys) readJSONBody(call policy.Call, body []byte) {
+	if s := shapes[call]; s != nil {
+		decoder := json.NewDecoder(bytes.NewReader(body[:min(len(body), bodyStart)]))
+		k.complete = k.readJSON(s, always, decoder, deepest) || s.hasOneKey() && len(k.list) > 0
 	}
 }
 
@@ -50,32 +54,29 @@ func (k *Keys) readV2(method, escaped string, recursive bool) {
 	k.complete = true
 }
 
-// readJSON reads a message, a list of messages, or null. It reports whether that was valid.
+// readJSON reads a message, a list of messages, or null. It reports whether that was valid and whole.
 func (k *Keys) readJSON(s *shape, in branch, decoder *json.Decoder, depth int) bool {
 	first, err := decoder.Token()
 	if _, isDelim := first.(json.Delim); !isDelim || depth == 0 {
 		return err == nil && first == nil
 	}
 	var fields jsonKey
-	for decoder.More() {
-		var valid bool
-		if k.fields++; k.fields > mostFields {
+	valid := true
+	for valid && decoder.More() {
+		switch k.fields++; {
+		case k.fields > mostFields:
 			return false
-		}
-		if first == json.Delim('[') {
+		case first == json.Delim('['):
 			valid = k.readJSON(s, in, decoder, depth-1)
-		} else {
+		default:
 			valid = k.readJSONField(s, in, decoder, depth, &fields)
 		}
-		if !valid {
-			return false
-		}
 	}
-	if first == json.Delim('{') && s.key != 0 {
+	if first == json.Delim('{') && s.key != 0 { // even if a value after the key is cut off
 		k.addFrom(s, in, fromBase64(fields.start), fromBase64(fields.end))
 	}
 	_, err = decoder.Token()
-	return err == nil
+	return valid && err == nil
 }
 
 type jsonKey struct{ start, end string }

@@ -54,7 +54,6 @@ type Keys struct {
 	more     int  // keys that aren't in list
 	size     int  // of the keys in list, in bytes
 	fields   int  // read so far
-	messages int  // in a JSON body
 	changes  bool // the request has an operation that changes something
 	complete bool // no key is unknown
 	memory   []byte

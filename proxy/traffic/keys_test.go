@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"etcdops/proxy/policy"
+	"etcdops/proxy/stats"
 )
 
 const secret = "the-secret-value"
@@ -243,13 +244,31 @@ func TestHTTPKeys(t *testing.T) {
 		{"DELETE", "/v2/keys/a?recursive=True", "", "/a/../a0=delete/"},
 		{"DELETE", "/v2/keys/a?recursive=false", "", "/a=delete/"},
 		{"POST", "/v3/kv/range", `{"key":"-__-","range_end":"/w"}`, "\xfb\xff\xfe..\xff"},
-		{"POST", "/v3/watch", `{"create_request":{"key":"YQ=="}} {"create_request":{"key":"Yg=="}}`, "a b"},
+		{"POST", "/v3/watch", `{"create_request":{"key":"YQ=="}}`, "a"},
 		{"POST", "/v3/kv/range", `{"key":5}`, "?"},
 		{"POST", "/v3/kv/range", "", "?"},
 	} {
 		var k Keys
 		if k.ReadHTTP(policy.CallAt(c.target), c.method, c.target, []byte(c.body)); summary(&k) != c.want {
 			t.Errorf("%+v: got %q", c, summary(&k))
+		}
+	}
+}
+
+func TestKeysInLongJSON(t *testing.T) {
+	const key = `"key":"L2E="`
+	value := func(n int) string { return `"value":"` + strings.Repeat("A", n) + `"` }
+	exactly := bodyStart - len(`{"value":"",`+key)
+	for name, c := range map[string]struct{ method, body, want string }{
+		"before the value":   {"Put", "{" + key + "," + value(bodyStart) + "}", "/a=put/put"},
+		"after the value":    {"Put", "{" + value(exactly) + "," + key + "}", "/a=put/put"},
+		"one byte too late":  {"Put", "{" + value(exactly+1) + "," + key + "}", "?"},
+		"in a Txn":           {"Txn", `{"success":[{"request_put":{` + key + "," + value(bodyStart) + "}}]}", "/a=put/ ?"},
+		"in another message": {"Proclaim", `{"leader":{` + key + "}," + value(bodyStart) + "}", "/a=put/put"},
+	} {
+		var k Keys
+		if k.ReadHTTP(callNamed(c.method), "POST", "/v3/x", []byte(c.body)); summary(&k) != c.want {
+			t.Errorf("%s: got %q, want %q", name, summary(&k), c.want)
 		}
 	}
 }
@@ -295,7 +314,10 @@ func FuzzKeys(f *testing.F) {
 			}
 		}
 		cut := min(int(n), len(body))
-		if whole, split := watched(body), watched(body[:cut], body[cut:]); whole != split || len(whole) > watchMessage {
+		tunnel := WebSocket{Stream: new(Tap).BeginStream(nil, stats.JSON, watchCall)}
+		tunnel.Write(body)
+		tunnel.Stream.Receive(body, "")
+		if whole, split := watched(body), watched(body[:cut], body[cut:]); whole != split || len(whole) > grpcStart {
 			t.Errorf("watches: %q, but %q in two parts", whole, split)
 		}
 	})

@@ -14,14 +14,18 @@ import (
 // Kind is what a Record is about.
 type Kind uint8
 
-// The kinds. A record of the kind WasOpen or IsOpen is about a watch, or about a connection if Watch is 0.
+// The kinds. A record of the kind WasOpen or IsOpen is about a Stream, or about a connection if Stream is 0.
 const (
 	Ended     Kind = iota // a request has ended
 	Connected             // a program on this machine has connected; the record only has the Peer
 	Dropped               // the listener was too slow for some requests; the record only has their Count
-	WasOpen               // a connection or a watch was open when the listener began
-	IsOpen                // a connection or a watch is open when the listener ends
+	WasOpen               // a connection or a stream was open when the listener began
+	IsOpen                // a connection or a stream is open when the listener ends
+	Message               // a client has sent a message on a watch or a keep-alive stream
 )
+
+// IsRequest reports whether a record of this kind is a line of "proxy requests".
+func (k Kind) IsRequest() bool { return k == Ended || k == Message }
 
 // Record is one message from the proxy to a listener. Its texts come from clients and may contain any bytes.
 type Record struct {
@@ -38,17 +42,20 @@ type Record struct {
 	Key, End []byte // as in etcd's RangeRequest; empty if there is no key
 	Change   Change // what the request has done to Key; 0 if it has failed
 	Count    int64  // of the other keys
-	Unread   bool   // Key is empty because the body is compressed, streamed or invalid
+	Unread   bool   // Key is empty because the body is compressed, too long or invalid
 
-	Result   string // "OK", a gRPC code or an HTTP status
+	Result   string // "OK", a gRPC code or an HTTP status; "sent" for a Message
 	Failed   bool
 	Duration time.Duration
 	Member   string
 
 	RequestBytes, ResponseBytes int64
 
-	Watch   uint64 // identifies a Watch, or is 0
-	Watches int64  // the number of watches in that Watch
+	Stream      uint64 // identifies a Stream, or is 0; then so are the fields below
+	Watches     int64  // the number of watches in that Stream
+	HasMessages bool   // its requests are records of the kind Message
+	Finite      bool   // its messages are the parts of one response, such as a snapshot
+	Asks        string // of a Message: "create", "cancel", "progress", "renew", or "" if it can't be read
 }
 
 // code writes or reads the fields. A command may meet another release's agent, so new fields go to the end.
@@ -76,8 +83,14 @@ func (r *Record) code(c *coder) {
 	text(c, &r.Member)
 	number(c, &r.RequestBytes)
 	number(c, &r.ResponseBytes)
-	number(c, &r.Watch)
+	if r.Stream == 0 && !c.reading {
+		return
+	}
+	number(c, &r.Stream)
 	number(c, &r.Watches)
+	c.flag(&r.HasMessages)
+	c.flag(&r.Finite)
+	text(c, &r.Asks)
 }
 
 // coder appends to data, or consumes it. Missing fields are read as zero. encoding/json would take several
@@ -97,11 +110,12 @@ func number[T ~uint8 | ~int | ~uint32 | ~int64 | ~uint64](c *coder, field *T) {
 }
 
 func text[T string | []byte](c *coder, field *T) {
-	n := len(*field)
-	if number(c, &n); !c.reading {
-		c.data = append(c.data, *field...)
+	if !c.reading {
+		c.data = append(binary.AppendVarint(c.data, int64(len(*field))), *field...)
 		return
 	}
+	var n int
+	number(c, &n)
 	n = min(max(n, 0), len(c.data))
 	*field, c.data = T(c.data[:n]), c.data[n:]
 }
@@ -111,9 +125,12 @@ func (c *coder) flag(field *bool) {
 	if *field {
 		n = 1
 	}
-	if number(c, &n); c.reading {
-		*field = n != 0
+	if !c.reading {
+		c.data = binary.AppendVarint(c.data, int64(n))
+		return
 	}
+	number(c, &n)
+	*field = n != 0
 }
 
 const (

@@ -3,6 +3,7 @@ package traffic
 import (
 	"bytes"
 	"net/http"
+	"path"
 	"strconv"
 	"strings"
 	"time"
@@ -23,7 +24,7 @@ type Request struct {
 	Method string // "" for gRPC
 	Path   string // without the query
 	Keys   Keys
-	Watch  *Watch // nil unless the request is a watch or a long poll
+	Stream *Stream // nil unless the request was registered as one
 
 	Status int        // of a complete HTTP response; 0 if Code is the result
 	Code   codes.Code // Canceled if the client has left
@@ -38,15 +39,15 @@ func (r *Request) record() Record {
 	now := time.Now()
 	record := Record{
 		Kind: Ended, Peer: *r.Conn.Peer(), Certificate: r.Conn.CertName, Time: now.UnixMicro(), Duration: now.Sub(r.Began),
-		API: r.API.String(), Call: r.name(), Write: r.isWrite(), Lasting: r.Watch != nil || r.Call.Kind() != policy.Unary,
+		API: r.API.String(), Call: r.name(), Write: r.isWrite(), Lasting: r.Stream != nil || r.Call.Kind() != policy.Unary,
 		Result: r.Code.String(), Member: r.Member, RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes,
 	}
 	givenUp := r.Code == codes.Canceled || r.Code == codes.DeadlineExceeded // which is how a client ends a watch
 	if record.Failed = r.Code != codes.OK && (!record.Lasting || !givenUp); r.Status >= http.StatusBadRequest {
 		record.Result, record.Failed = strconv.Itoa(r.Status), true
 	}
-	if r.Watch != nil {
-		r.Watch.describe(&r.Keys, &record)
+	if r.Stream != nil {
+		r.Stream.describe(&r.Keys, &record)
 	}
 	return record
 }
@@ -54,11 +55,19 @@ func (r *Request) record() Record {
 // longestPath limits the paths of unknown calls, in bytes.
 const longestPath = 60
 
+// methods contains the name of each call without its service.
+var methods = func() (all [policy.NumCalls]string) {
+	for call := range all {
+		all[call] = path.Base(policy.Call(call).String())
+	}
+	return all
+}()
+
 // name returns the method of a call, such as "Range", or else an HTTP method and, unless it is a key, the path.
 func (r *Request) name() string {
-	switch name := r.Call.String(); {
+	switch {
 	case r.Call != 0:
-		return name[strings.LastIndexByte(name, '/')+1:]
+		return methods[r.Call]
 	case isV2Key(r.Path):
 		return r.Method[:min(len(r.Method), longestPath)]
 	}

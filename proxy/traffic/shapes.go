@@ -15,6 +15,9 @@ type shape struct {
 	inner    []inner
 }
 
+// hasOneKey reports whether nothing but values can follow the first key of a request.
+func (s *shape) hasOneKey() bool { return s != txnShape && s != watchShape && s.end == 0 }
+
 // inner is a field that contains another message, or a list of them.
 type inner struct {
 	number protowire.Number
@@ -54,7 +57,7 @@ var (
 )
 
 // The fields of a WatchRequest.
-const watchCreate, watchCancel = 1, 2
+const watchCreate, watchCancel, watchProgress = 1, 2, 3
 
 var (
 	txnCall    = policy.CallOf(etcdserverpb.KV_Txn_FullMethodName)

@@ -2,7 +2,7 @@
 //
 // A listener calls [Tap.Listen] and [Listener.Send], and the command reads the result with a [Reader].
 // While [Tap.Listening] is true, the relays fill in a [Request] with its [Keys], and pass it to [Tap.Add]
-// when it ends. Otherwise they read no keys, except those of a [Watch], which may outlast many listeners.
+// when it ends. Otherwise they read no keys, except those of a [Stream], which may outlast many listeners.
 // No value is ever read.
 package traffic
 
@@ -33,10 +33,11 @@ var ErrTooMany = fmt.Errorf("%d commands are already listening to this proxy", m
 // Tap passes the requests of one proxy to its listeners. The zero value is ready to use.
 type Tap struct {
 	listeners atomic.Pointer[[]*Listener] // nil if there is none; replaced while mu is held
+	bodies    atomic.Int64                // bytes in all values of Body
 
-	mu        sync.Mutex
-	watches   map[*Watch]bool
-	lastWatch uint64
+	mu         sync.Mutex
+	streams    map[*Stream]bool
+	lastStream uint64
 }
 
 // Listening reports whether there is a listener.
@@ -71,9 +72,13 @@ func signal(c chan struct{}) {
 // Add passes a request that has ended to the listeners that select it. It never waits for them.
 func (t *Tap) Add(r *Request) {
 	record := r.record()
+	t.pass(r, &record)
+}
+
+func (t *Tap) pass(r *Request, record *Record) {
 	for _, l := range t.list() {
-		if l.filter.apply(r, &record) {
-			l.add(&record)
+		if l.filter.apply(r, record) {
+			l.add(record)
 		}
 	}
 }
@@ -142,7 +147,7 @@ func (l *Listener) add(r *Record) {
 	}
 	if len(l.buffer) < bufferLimit {
 		l.buffer = r.Append(l.buffer)
-	} else if r.Kind == Ended {
+	} else if r.Kind.IsRequest() {
 		l.dropped++
 	}
 }
@@ -185,7 +190,7 @@ func (l *Listener) take(empty []byte) (records []byte) {
 	return records
 }
 
-// sendOpen writes a record for each connection, and for each selected watch.
+// sendOpen writes a record for each connection, and for each selected stream.
 func (l *Listener) sendOpen(w io.Writer, kind Kind) (err error) {
 	var records []byte
 	send := func(r *Record) {
@@ -198,8 +203,8 @@ func (l *Listener) sendOpen(w io.Writer, kind Kind) (err error) {
 	for _, c := range l.clients.Clients() {
 		send(&Record{Peer: *c.Peer(), Certificate: c.CertName})
 	}
-	for _, watch := range l.tap.openWatches() {
-		r := watch.request()
+	for _, stream := range l.tap.openStreams() {
+		r := stream.request()
 		if record := r.record(); l.filter.apply(r, &record) {
 			send(&record)
 		}
@@ -210,8 +215,8 @@ func (l *Listener) sendOpen(w io.Writer, kind Kind) (err error) {
 	return err
 }
 
-func (t *Tap) openWatches() []*Watch {
+func (t *Tap) openStreams() []*Stream {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Collect(maps.Keys(t.watches))
+	return slices.Collect(maps.Keys(t.streams))
 }

@@ -109,12 +109,12 @@ func TestFilter(t *testing.T) {
 func TestRecordEncoding(t *testing.T) {
 	peer, key := socket.Peer{Address: "[::1]:1", UID: -1, PID: 2, Inode: 1 << 31}, []byte("\x00\xff")
 	// Without field names, so that a new field must be added here.
-	full := Record{IsOpen, peer, "cn", 3, "grpc", "Txn", true, true, key, []byte("z"), Delete, 4, true, "OK", true, 5, "m", 6, 1 << 40, 1 << 63, 7}
+	full := Record{IsOpen, peer, "cn", 3, "grpc", "Txn", true, true, key, []byte("z"), Delete, 4, true, "OK", true, 5, "m", 6, 1 << 40, 1 << 63, 7, true, true, ""}
 	older := full
-	older.Watches = 0
+	older.Finite = false
 	fields := full.Append(nil)[lengthSize:]
 	var stream []byte
-	for _, f := range [][]byte{fields, fields[:len(fields)-1], slices.Concat(fields, []byte("newer")), {}} {
+	for _, f := range [][]byte{fields, fields[:len(fields)-2], slices.Concat(fields, []byte("newer")), {}} {
 		stream = append(binary.BigEndian.AppendUint32(stream, uint32(len(f))), f...)
 	}
 	reader := NewReader(bytes.NewReader(stream))

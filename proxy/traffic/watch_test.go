@@ -13,9 +13,9 @@ import (
 
 // watched returns the number of watches on a stream with this body, and their keys.
 func watched(parts ...[]byte) string {
-	w := new(Tap).BeginWatch(nil, stats.GRPC, watchCall, nil)
+	w := new(Tap).BeginStream(nil, stats.GRPC, watchCall)
 	for _, p := range parts {
-		w.Receive(p)
+		w.Receive(p, "")
 	}
 	var keys Keys
 	var r Record

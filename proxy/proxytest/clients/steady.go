@@ -36,7 +36,7 @@ type sender func(ctx context.Context, key string) error
 // so on, in turn. Then it prints "done: …", and keeps its connections until SIGINT or SIGTERM. It
 // fails if a request or a watch fails. URL is http://, https:// or unix://.
 //
-//	steady [-name NAME] [-api grpc|json|v2] [-call range|put|delete] [-count N] [-rate N] [-workers N]
+//	steady [-name NAME] [-api grpc|json|v2] [-call range|put|delete|renew] [-count N] [-rate N] [-workers N]
 //	       [-connections N] [-keys N] [-size BYTES] [-watches N] [-gzip] [-after FILE]
 //	       [-cacert FILE] [-cert FILE -key FILE] URL PREFIX
 func Steady(args []string) (err error) {
@@ -44,7 +44,7 @@ func Steady(args []string) (err error) {
 	flags := flag.NewFlagSet("steady", flag.ContinueOnError)
 	name := flags.String("name", "", "name of the process; Linux keeps 15 bytes")
 	flags.StringVar(&s.api, "api", "grpc", "grpc, json or v2")
-	flags.StringVar(&s.call, "call", "range", "range, put or delete")
+	flags.StringVar(&s.call, "call", "range", "range, put, delete or, with grpc, renew: a message on a keep-alive stream")
 	flags.IntVar(&s.count, "count", 0, "requests; 0 means until SIGINT, -1 means none")
 	flags.IntVar(&s.rate, "rate", 0, "maximum requests per second; 0 means no limit")
 	flags.IntVar(&s.workers, "workers", 1, "parallel requests; json and v2 send one at a time on each connection")
@@ -56,7 +56,7 @@ func Steady(args []string) (err error) {
 	flags.StringVar(&s.after, "after", "", "wait for this file before the first request")
 	loadTLS := certs.Flags(flags)
 	if flags.Parse(args) != nil || flags.NArg() != 2 || min(s.workers, s.connections, s.keys) < 1 ||
-		!slices.Contains([]string{"grpc", "json", "v2"}, s.api) || !slices.Contains([]string{"range", "put", "delete"}, s.call) {
+		!slices.Contains([]string{"grpc", "json", "v2"}, s.api) || !slices.Contains([]string{"range", "put", "delete", "renew"}, s.call) {
 		return errors.New("usage: steady [FLAG...] URL PREFIX")
 	}
 	s.url, s.prefix, s.value = flags.Arg(0), flags.Arg(1), "secret-value"

@@ -66,6 +66,14 @@ func (s *steady) openGRPC(ctx context.Context) (senders []sender, err error) {
 		if conn, err = s.connectGRPC(ctx); err != nil {
 			return nil, err
 		}
+		if s.call == "renew" {
+			send, err := renewals(ctx, conn)
+			if err != nil {
+				return nil, err
+			}
+			senders = append(senders, send)
+			continue
+		}
 		kv, value := pb.NewKVClient(conn), []byte(s.value)
 		senders = append(senders, func(ctx context.Context, key string) (err error) {
 			switch s.call {
@@ -83,6 +91,19 @@ func (s *steady) openGRPC(ctx context.Context) (senders []sender, err error) {
 		err = s.watchGRPC(ctx, conn)
 	}
 	return senders, err
+}
+
+// renewals returns a sender that renews a lease on one stream. The member also answers if the lease doesn't exist.
+func renewals(ctx context.Context, conn *grpc.ClientConn) (sender, error) {
+	stream, err := pb.NewLeaseClient(conn).LeaseKeepAlive(ctx)
+	var busy sync.Mutex
+	return func(context.Context, string) error {
+		busy.Lock()
+		defer busy.Unlock()
+		_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}) // Recv returns the status of a failed Send
+		_, err := stream.Recv()
+		return err
+	}, err
 }
 
 // watchGRPC creates all watches on one stream, as clientv3 does.
