@@ -68,6 +68,9 @@ func runProxyRequests(ctx context.Context, env *Env, c *cli.Context) error {
 		}
 		err = cmp.Or(log.Flush(), l.resume(ctx, c.Duration("for"), err))
 	}
+	if ctx.Err() != nil && env.StderrWidth > 0 {
+		env.Sayf("") // the terminal has shown ^C
+	}
 	if err = cmp.Or(err, log.End()); ctx.Err() != nil {
 		return console.Exit(console.ExitInterrupted)
 	}

@@ -98,6 +98,8 @@ var clusters = []screenCluster{
 	{"one member cut off", newMembers(cannotReach(3), healthy, cutOff)},
 	{"followers apart", newMembers(healthy, cannotReach(3), cannotReach(2))},
 	{"peer certificates expired", newMembers(expired, expired, expired)},
+	{"calls fail at two members", newMembers(healthy, failing("json", "etcdserverpb.KV/Put", member.NoAPI), failing("grpc", "etcdserverpb.Lease/LeaseKeepAlive", member.NoAnswer))},
+	{"a defragmentation", newMembers(healthy, healthy, defragmenting)},
 	{"split", newMembers(ledBy(1), ledBy(2), ledBy(2))},
 	{"alarm CORRUPT", newMembers(corrupt, corrupt, corrupt)},
 	{"IPv6", newMembers(healthy, on("m2", "https://[2001:db8:85a3:1234:5678:8a2e:370:7334]:2379", healthy), on("m3", "https://[2001:db8:85a3:1234:5678:8a2e:370:7335]:2379", down))},
@@ -132,6 +134,17 @@ func learner(m *health.Row) {
 func down(m *health.Row) {
 	m.Status, m.Reason, m.Version, m.DBSize = member.Unreachable, "connection refused", "", health.DBSizeUnknown
 	m.Leader, m.Used, m.Serves, m.Links, m.Problem = false, false, false, nil, health.Stopped
+}
+
+func failing(api, call string, failure member.Failure) func(*health.Row) {
+	return func(m *health.Row) {
+		m.Status, m.Failing = member.Healthy, []member.FailingCall{{API: api, Call: call, Failure: failure, Since: time.Now().Add(-3 * time.Minute)}}
+	}
+}
+
+func defragmenting(m *health.Row) {
+	down(m)
+	m.Problem, m.Reason = health.Defragmenting, "the member is being defragmented"
 }
 
 func cutOff(m *health.Row) {
@@ -214,6 +227,9 @@ func (in screenCluster) report() *look.Status {
 	for _, m := range in.members {
 		r.Stats.Requests = append(r.Stats.Requests, admin.RequestCount{API: "grpc", Method: "etcdserverpb.KV/Range", Result: "OK", Member: m.Name, Count: 128422})
 		r.Stats.MemberConnections = append(r.Stats.MemberConnections, admin.ConnectionCount{Member: m.Name, Protocol: "http2", Count: 2})
+	}
+	if in.members[0].Serves {
+		r.Status.Route = &member.Route{Members: []string{"m1"}, Why: member.Local}
 	}
 	r.Stats.Connections = []admin.Count{{Reason: "http2", Count: 214}}
 	r.Stats.Open = []admin.Count{{Reason: "watch", Count: 1932}, {Reason: "unary", Count: 3}}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -50,7 +51,11 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 	}
 	if s != nil {
 		s.director.Update(voters, slices.DeleteFunc(slices.Clone(list.Fallbacks), func(m member.Member) bool { return s.isOwnURL(m.ClientURLs[0]) })...)
-		s.warned.Do(s.warnOpen)
+		s.firstList.Do(func() {
+			s.warnOpen()
+			s.warnUnknownNames()
+			s.director.AwaitChecks()
+		})
 	}
 	return endpoints
 }
@@ -64,11 +69,17 @@ func (s *Server) dropOwnAddress(e *member.Endpoint, m member.Member) {
 		e.Why = "this proxy serves the URL while " + m.Name + " joins or leaves the cluster"
 	}
 	switch {
-	case slices.Contains(s.Members.now.Load().endpoints, *e):
+	case slices.ContainsFunc(s.Members.now.Load().endpoints, func(last member.Endpoint) bool { return reflect.DeepEqual(last, *e) }):
 	case isShared:
 		s.Logger.Info("a member that joins or leaves shares this port", "member", m.Name, "url", e.URL)
 	default:
 		s.Logger.Warn("member advertises this proxy, endpoint dropped", "member", m.Name, "url", e.URL, "hint", m.AdvertiseHint(e.URL))
+	}
+}
+
+func (s *Server) warnUnknownNames() {
+	if unknown := s.director.UnknownNames(); len(unknown) > 0 {
+		s.Logger.Warn("no voter has this name in --prefer", "names", strings.Join(unknown, ","), "hint", "to see the names, run: etcdops proxy members")
 	}
 }
 

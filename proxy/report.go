@@ -42,6 +42,7 @@ func (l *MemberList) Status() admin.Status {
 	} else {
 		problem, st.Health = s.unavailable(v), s.director.Health()
 		s.addEndpoints(&st, v)
+		st.Route = s.director.Route()
 	}
 	switch wrong := wrongCluster(problem); {
 	case wrong != nil:
@@ -85,7 +86,7 @@ func (s *Server) addEndpoints(st *admin.Status, v *membership) {
 
 func addHealth(e *member.Endpoint, from *director.Endpoint) {
 	reason := from.Reason()
-	e.Used = from.Usable()
+	e.Used, e.Failing, e.Defragmenting = from.Usable(), from.FailingCalls(), errors.Is(reason, director.ErrDefragmenting)
 	if reason != nil {
 		e.Why = reason.Error()
 	}

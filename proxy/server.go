@@ -35,6 +35,7 @@ type Options struct {
 	CORS []string
 	// AllowClientCertCN: see director.Director.
 	AllowClientCertCN bool
+	Prefer            director.Preference
 
 	FailureWait  time.Duration // before a failed endpoint is checked again
 	DrainTimeout time.Duration // for open requests, when the server stops
@@ -63,7 +64,7 @@ type Server struct {
 	h2          *h2.Relay
 	watcher     *socket.Watcher
 	isOwnURL    func(string) bool // reports whether one of the listeners gets requests to a URL
-	warned      sync.Once         // see warnOpen
+	firstList   sync.Once
 	conns       connections
 	counters    stats.Counters
 	tap         traffic.Tap
@@ -138,7 +139,7 @@ func (s *Server) startRelays(ctx context.Context) {
 	instance := policy.NewInstance()
 	s.director = &director.Director{
 		TLS: &s.memberTLS, AllowClientCertCN: s.AllowClientCertCN, Explain: s.ExplainMember, DialTimeout: s.DialTimeout, FailureWait: s.FailureWait,
-		Instance: instance, Changed: s.Members.soon, Logger: s.Logger,
+		Prefer: s.Prefer, Instance: instance, Changed: s.Members.soon, Logger: s.Logger,
 	}
 	options := director.RelayOptions{
 		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits, Counters: &s.counters, Tap: &s.tap, Logger: s.Logger,

@@ -56,6 +56,7 @@ func For(verdict *health.Verdict, report *control.Members, caller Caller) []cons
 	a.wrongClocks()
 	a.nearlyFull()
 	a.ownMember()
+	a.failingCalls()
 	for i := range a.Advice {
 		a.Advice[i].Warning = true
 	}
@@ -94,6 +95,17 @@ func (a *adviser) wrongClocks() {
 	}
 	for _, m := range a.verdict.With(health.WrongClock) {
 		a.Advise(fmt.Sprintf("On %s, the clock is %s this machine's. Check there that it is synchronized:", machine(m), offset(m.ClockOffset)), "timedatectl")
+	}
+}
+
+// failingCalls is for members that serve, but not each kind of call. The note on a missing API names its flag.
+func (a *adviser) failingCalls() {
+	failing := a.verdict.With(health.CallsFail).Where(func(m *health.Row) bool {
+		return m.Failing[0].Failure == member.NoAnswer || m.Failing[0].Failure == member.Errors
+	})
+	if len(failing) > 0 && !a.verdict.Has(health.Unlinked) { // a follower passes keep-alives on to the leader's peer URL
+		a.Advise("On "+machines(failing)+", read etcd's log, and check that the leader's peer port can be reached:",
+			append(portChecks(a.all.Without(failing...).Where(func(m *health.Row) bool { return m.Leader })), showLog)...)
 	}
 }
 

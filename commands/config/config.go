@@ -104,7 +104,7 @@ func (v Values) Parse() (*Config, error) {
 	if client := &c.Sources.DiscoveryClient; client.Password == "" {
 		client.Username, client.Password, _ = strings.Cut(client.Username, ":")
 	}
-	for _, check := range []func() error{c.readLastResort, c.checkSources, c.checkMetricsURLs, c.checkPairs, c.readSocketAccess} {
+	for _, check := range []func() error{c.readLastResort, c.checkSources, c.checkMetricsURLs, c.checkPairs, c.readPrefer, c.readSocketAccess} {
 		if err := check(); err != nil {
 			return nil, err
 		}
@@ -232,6 +232,19 @@ func (c *Config) checkMetricsURLs() error {
 				return c.Bad(&c.ListenMetricsURLs, "use a separate port", "%s is also a client URL", u.Host)
 			}
 		}
+	}
+	return nil
+}
+
+func (c *Config) readPrefer() error {
+	names := &c.Prefer.Names
+	switch url := slices.IndexFunc(*names, func(name string) bool { return strings.Contains(name, "://") }); {
+	case url >= 0:
+		return c.Bad(names, "use the names that etcdops proxy members shows, such as m1,m2", "%q is a URL", (*names)[url])
+	case slices.Equal(*names, []string{"none"}):
+		c.Prefer.Names, c.Prefer.None = nil, true
+	case slices.Contains(*names, "none"):
+		return c.Bad(names, "use either none, or names such as m1,m2", "none can't be combined with names")
 	}
 	return nil
 }

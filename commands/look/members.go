@@ -92,7 +92,7 @@ func (r *Members) StopPage(c *console.Console) console.Page {
 // verdict says how the cluster is, and since when writes fail.
 func (r *Members) verdict(p console.Palette) console.Text {
 	switch h := r.Health; {
-	case h.State == health.Good && h.Warning == "":
+	case h.State == health.Good && h.Warning == "" && !h.Has(health.CallsFail):
 		return p.Good.Sprint(h)
 	case h.Writes() && !h.Has(health.Split):
 		return p.Warn.Sprint(h)
@@ -134,6 +134,9 @@ func (r *Members) note(c *console.Console, page *console.Page, members health.Ro
 		}
 		for _, text := range []string{m.Reason, m.Why, m.Skew, m.PeerLinkReason} {
 			page.Note(m.Name, text)
+		}
+		for _, call := range m.Failing {
+			page.Note(m.Name, describeFailing(call))
 		}
 		if m.Problem == health.DataDiffers {
 			page.Note(m.Name, fmt.Sprintf("its revision %d doesn't fit the others' at entry %d of the log (asked twice)", m.Revision, m.RaftAppliedIndex))

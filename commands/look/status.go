@@ -56,7 +56,7 @@ func (r *Status) Summarize(dataDirFlag string) {
 
 // Page returns the screen for a format.
 func (r *Status) Page(c *console.Console, format string) console.Page {
-	page, stats := console.Page{Verdict: r.verdict(c.Out), Lines: simple.Status(&r.Report), Advice: r.Advice}, &r.Stats
+	page, stats := console.Page{Verdict: r.verdict(c), Lines: simple.Status(&r.Report), Advice: r.Advice}, &r.Stats
 	if last := console.Urgent(r.Advice); c.StdoutWidth > 0 && r.Health.Has(health.Full) && last != nil && len(last.Commands) > 2 {
 		page.Advice = nil // with the counters, these commands would push the verdict off 24 rows
 		page.Advise("To see the commands that make room:", "etcdops proxy members"+r.dataDirFlag)
@@ -67,6 +67,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		r.Cluster.note(c, &page, r.Cluster.Rows().Where(func(m *health.Row) bool { return !r.Limited || m.ID != 0 }), format)
 		return page // there are no counters
 	}
+	noteRoute(&page, r.Status.Route)
 	page.Note("", failures(stats.Failures))
 	page.Note("", heldWrites(stats.Held, stats.Failures))
 	requests, connections, bytes := map[string]int64{}, map[string]int64{}, map[string]admin.ByteCount{}
@@ -135,9 +136,9 @@ func (r *Status) origin() string {
 	return fmt.Sprintf("Found by %s through %s (data in %s).", r.Process, r.Source, r.DataDir)
 }
 
-// verdict returns one line each for the proxy, the cluster and the clients. If writes fail, that comes first.
-func (r *Status) verdict(p console.Palette) console.Text {
-	s := &r.Status
+// verdict returns one line each for the proxy, the cluster, the clients and their route. If writes fail, that comes first.
+func (r *Status) verdict(c *console.Console) console.Text {
+	s, p := &r.Status, c.Out
 	urls, does := strings.Join(s.ListenClientURLs, ", "), "serves"
 	if s.Mode == "readonly" {
 		does = "serves reads of"
@@ -163,6 +164,13 @@ func (r *Status) verdict(p console.Palette) console.Text {
 	}
 	if r.Member == "" && !r.Limited {
 		lines = append(lines, console.Escape(r.traffic()))
+	}
+	switch {
+	case r.Member != "" || s.Route == nil:
+	case c.StdoutWidth > 0:
+		lines = append(lines, console.Escape(describeRoute(s.Route)))
+	default: // in a pipe, the rows are in the same lines as in earlier releases
+		lines[len(lines)-1] += console.Textf(" %s", describeRoute(s.Route))
 	}
 	return console.JoinLines(lines...)
 }

@@ -105,6 +105,8 @@ type Row struct {
 	Skew      string `json:"skew,omitempty"` // names a member whose version differs by more than one minor version
 	NeedsUser bool   `json:"needs_user"`     // fields are unknown, because auth is enabled and there is no user, or a wrong one
 
+	Failing []member.FailingCall `json:"failing_calls,omitempty"` // for the clients of the running proxy
+
 	Problem Code       `json:"problem,omitempty"` // only DataDiffers leaves a member healthy
 	Since   *time.Time `json:"since,omitempty"`   // when it stopped being healthy, if the running proxy saw that
 

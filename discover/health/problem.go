@@ -34,10 +34,11 @@ const (
 	ItsCertificate Code = "its_certificate" // we refuse its certificate
 	OurCertificate Code = "our_certificate" // it refuses ours
 	NoLeader       Code = "no_leader"
-	Slow           Code = "slow"         // it has a leader, but doesn't answer a linearizable read in time
-	Full           Code = "full"         // alarm NOSPACE; a Problem concerns the members that raised it
-	Corrupt        Code = "corrupt"      // alarm CORRUPT; a Problem concerns the members that it names
-	DataDiffers    Code = "data_differs" // see differing
+	Slow           Code = "slow"          // it has a leader, but doesn't answer a linearizable read in time
+	Full           Code = "full"          // alarm NOSPACE; a Problem concerns the members that raised it
+	Corrupt        Code = "corrupt"       // alarm CORRUPT; a Problem concerns the members that it names
+	DataDiffers    Code = "data_differs"  // see differing
+	Defragmenting  Code = "defragmenting" // it has told the running proxy so
 )
 
 // The problems that only Judge finds.
@@ -54,6 +55,7 @@ const (
 	Unsettled   Code = "link_unconfirmed" // the link from the first member to the second may be down
 	PeerRefused Code = "peer_certificate_invalid"
 
+	CallsFail    Code = "calls_fail" // see Row.Failing
 	NearlyFull   Code = "nearly_full"
 	WrongClock   Code = "wrong_clock"
 	OurClock     Code = "our_clock" // all members' clocks differ from this machine's in the same way

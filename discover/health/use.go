@@ -6,7 +6,7 @@ import (
 	"etcdops/discover/member"
 )
 
-// AddUse replaces Used and Why with what a running proxy reports. The Collector only derives them from the
+// AddUse replaces Used, Why and Failing with what a running proxy reports. The Collector only derives them from the
 // member list.
 func (e *Evidence) AddUse(endpoints []member.Endpoint) {
 	for n := range e.Members {
@@ -15,12 +15,16 @@ func (e *Evidence) AddUse(endpoints []member.Endpoint) {
 }
 
 func (r *Row) addUse(endpoints []member.Endpoint) {
-	r.Used = false
+	r.Used, r.Failing = false, nil
 	var why []string
 	for _, e := range endpoints {
 		r.Used = r.Used || e.Used && e.URL == r.Fallback
 		if e.MemberID != r.ID || r.ID == 0 && e.MemberName != r.Name || e.Why == member.WhyShared {
 			continue
+		}
+		r.Failing = append(r.Failing, e.Failing...)
+		if e.Defragmenting && !r.Serves {
+			r.Problem, r.Reason = Defragmenting, e.Why
 		}
 		if e.Why != "" && (len(r.ClientURLs) > 1 || e.Fallback) {
 			e.Why = e.URL + ": " + e.Why

@@ -13,9 +13,11 @@ const (
 	expiresSoon = 30 * 24 * time.Hour // for a certificate
 )
 
-// findWarnings adds what may stop writes later. The most urgent member comes first in each problem.
+// findWarnings adds what the proxy works around, and what may stop writes later. The most urgent member comes first in each problem.
 func (v *Verdict) findWarnings() {
 	all := v.Members
+	v.warn(CallsFail, all.Where(func(m *Row) bool { return len(m.Failing) > 0 }))
+
 	full := all.Where(func(m *Row) bool { return m.percentFull() >= nearlyFull })
 	slices.SortStableFunc(full, func(a, b Row) int { return cmp.Compare(b.percentFull(), a.percentFull()) })
 	v.warn(NearlyFull, full)

@@ -48,14 +48,15 @@ func (v *Verdict) String() string {
 // describeMembers says how the members of a cluster that accepts writes are, and how many it can lose.
 func (v *Verdict) describeMembers() string {
 	text, flaws := v.Tally.String(), only(v.Problems, Unlinked, Silent, Unsettled, PeerRefused)
+	buts := slices.Concat(flaws, v.Only(CallsFail))
 	switch {
 	case v.CutOff > 0:
 		text = fmt.Sprintf("%d of %d members healthy, %d cut off.", v.Healthy-v.CutOff, v.Voters, v.CutOff)
-	case len(flaws) > 0 && v.Healthy == v.Voters:
+	case len(buts) > 0 && v.Healthy == v.Voters:
 		text = english.Plural(v.Voters, "member serves", "members serve")
 	}
-	if len(flaws) > 0 {
-		text = strings.TrimSuffix(text, ".") + ", but " + v.describeAll(flaws) + "."
+	if len(buts) > 0 {
+		text = strings.TrimSuffix(text, ".") + ", but " + v.describeAll(buts) + "."
 	}
 	// Each command has these gaps on each cluster, so they are only said where they limit a claim.
 	routine := []Gap{NotListened, NoUser, NotAsked}
@@ -219,7 +220,7 @@ func (v *Verdict) describeAll(problems []Problem) string {
 	return strings.Join(texts, "; ")
 }
 
-// Describe returns a problem that isn't a warning as a part of a sentence. Two problems may have the same text.
+// Describe returns CallsFail, or a problem that isn't a warning, as a part of a sentence. Two problems may have the same text.
 func (v *Verdict) Describe(p Problem) string {
 	switch p.Code {
 	case Split:
@@ -240,7 +241,11 @@ func (v *Verdict) Describe(p Problem) string {
 	}
 	var texts []string
 	for _, m := range p.Members {
-		texts = append(texts, m.Name+" "+v.describeMember(p.Code, &m))
+		if p.Code == CallsFail {
+			texts = append(texts, fmt.Sprintf("%s fails at %s", m.Failing[0], m.Name))
+		} else {
+			texts = append(texts, m.Name+" "+v.describeMember(p.Code, &m))
+		}
 	}
 	return strings.Join(texts, "; ")
 }

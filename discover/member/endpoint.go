@@ -9,6 +9,9 @@ type Endpoint struct {
 	Reason     string   `json:"reason,omitempty"` // why the URL is never used: UnusedLearner, …
 	Why        string   `json:"why,omitempty"`    // what is wrong with the URL, as a sentence for operators
 
+	Failing       []FailingCall `json:"failing_calls,omitempty"`
+	Defragmenting bool          `json:"defragmenting,omitempty"` // the member has announced it
+
 	Foreign      ClusterID `json:"foreign,omitempty"`  // the other cluster that answers at the URL, if any
 	Fallback     bool      `json:"fallback,omitempty"` // the URL replaces the advertised ones, which can't be reached
 	NoConnection bool      `json:"-"`                  // the proxy's last attempt to connect has failed

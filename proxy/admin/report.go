@@ -30,6 +30,7 @@ type Status struct {
 	Waiting          string            `json:"waiting,omitempty"`       // what the current refresh is waiting for
 	PeerURLs         []string          `json:"peer_urls"`
 	Endpoints        []member.Endpoint `json:"endpoints"`
+	Route            *member.Route     `json:"route,omitempty"`         // nil if no member answers, or no proxy is running
 	Health           member.Tally      `json:"-"`                       // only for /readyz: commands ask the members
 	NoProxy          bool              `json:"-"`                       // no proxy is running, so nothing checks the members
 	NotReady         []string          `json:"not_ready"`               // why /readyz fails; empty if it succeeds

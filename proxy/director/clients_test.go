@@ -48,26 +48,26 @@ func TestTokenAfterOutage(t *testing.T) {
 	d := unchecked(3)
 	s := d.NewSession()
 	s.UseToken(TokenOf("a.1"))
-	own, _ := s.Endpoint(false)
+	own, _ := s.Endpoint(Kind{}, false)
 	for _, e := range d.Endpoints() {
 		e.setHealth(down, errSilent)
 	}
 	other, _ := s.Next([]*Endpoint{own})
 	other.setHealth(serving, nil)
-	if e, _ := s.Endpoint(false); e != own {
+	if e, _ := s.Endpoint(Kind{}, false); e != own {
 		t.Errorf("moved from %s to %s", own, e)
 	}
 	<-own.request
 	own.setHealth(down, errSilent)
-	if e, _ := s.Endpoint(false); e != other {
+	if e, _ := s.Endpoint(Kind{}, false); e != other {
 		t.Errorf("got %s, although only %s serves", e, other)
 	}
 	own.setHealth(serving, nil)
-	if e, _ := s.Endpoint(false); e != other {
+	if e, _ := s.Endpoint(Kind{}, false); e != other {
 		t.Errorf("moved to %s without need", e)
 	}
 	s.TokenRefused()
-	if e, _ := s.Endpoint(false); e != own {
+	if e, _ := s.Endpoint(Kind{}, false); e != own {
 		t.Errorf("stays at %s, where its token has ended", e)
 	}
 }
@@ -86,11 +86,11 @@ func TestTokenAfterFallback(t *testing.T) {
 	<-m1.request
 	m1.setHealth(down, errSilent)
 	m2.setHealth(reachable, errSilent)
-	if e, _ := s.Endpoint(false); e != tunnel {
+	if e, _ := s.Endpoint(Kind{}, false); e != tunnel {
 		t.Fatalf("got %s, want %s", e, tunnel)
 	}
 	m2.setHealth(serving, nil)
-	if e, _ := s.Endpoint(false); e != m1 {
+	if e, _ := s.Endpoint(Kind{}, false); e != m1 {
 		t.Errorf("got %s, want %s", e, m1)
 	}
 }

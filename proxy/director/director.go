@@ -2,6 +2,9 @@
 //
 // Create a [Director], call Run, and then Update with each new member list. The relays choose
 // members with a [Session] and connect to them with [Endpoint.Dial].
+//
+// health.go finds out which members can serve, trouble.go which kinds of calls fail at one that can, and choice.go
+// which of them are best. move.go takes a session to a better member, and stay.go ends the calls at a failed one.
 package director
 
 import (
@@ -29,8 +32,8 @@ var ErrNoEndpoints = errors.New("no member left to try")
 
 // Relay is told when its clients have to move to another endpoint. Its methods must not block.
 type Relay interface {
-	// EndpointDown is called when the endpoint can no longer serve, but another one can.
-	EndpointDown(*Endpoint)
+	// EndCalls ends the calls with this stay or a shorter one, because the endpoint can't serve, and another one can.
+	EndCalls(*Endpoint, Stay)
 	// EndpointLeft is called when the endpoint has been removed from the member list.
 	EndpointLeft(*Endpoint)
 	// EndpointStopping is called when the member has begun to stop, and waits for its clients. The relay must end the
@@ -57,6 +60,8 @@ type Director struct {
 	AnswerTimeout time.Duration // for a check; 0 means 5 s
 	EndedTimeout  time.Duration // for Endpoint.Ended; 0 means 100 ms
 	HoldTime      time.Duration // for Hold; 0 means 2.5 s
+	GraceTime     time.Duration // for a read that tests a member in between; 0 means 1 s
+	Prefer        Preference
 	Relays        []Relay
 	// Changed receives a value when a member fails or comes back, unless that would block. It may be nil.
 	Changed chan<- struct{}
@@ -67,6 +72,7 @@ type Director struct {
 	best    atomic.Int32  // the best health of all endpoints
 	turn    atomic.Uint64 // counts the calls of choose
 	shuffle atomic.Uint64 // counts updates; after each one, idle sessions choose again
+	news    atomic.Uint64 // counts the calls of reconsider
 
 	pause atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
 	held  atomic.Int64                  // writes in Write.Hold
@@ -76,9 +82,10 @@ type Director struct {
 	// HeldWrites counts the writes that have waited for a leader.
 	HeldWrites stats.HeldWrites
 
-	defrag atomic.Pointer[Defrag] // nil if there is none
-	tokens tokenUses
-	quorum stats.History // whether any endpoint serves
+	defrag   atomic.Pointer[Defrag] // nil if there is none
+	tokens   tokenUses
+	troubles troubles
+	quorum   stats.History // whether any endpoint serves
 
 	ignored map[string]bool // "URL member" pairs that Update ignores, because another member has the URL
 
@@ -186,6 +193,7 @@ func (d *Director) newEndpoint(m member.Member, raw string, others []*Endpoint) 
 	}
 	e.d, e.member, e.ClusterID, e.MemberID, e.MemberName = d, m, m.ClusterID, m.ID, m.Name
 	e.Host = cmp.Or(m.ServerName, e.Host)
+	e.isNamed = slices.ContainsFunc(d.Prefer.Names, func(name string) bool { return isCalled(m, name) })
 	e.Answers, e.Latency, e.Bytes = &stats.Answers{}, &stats.Latency{}, &socket.Bytes{}
 	if i := slices.IndexFunc(others, func(o *Endpoint) bool { return o.sameMember(m) }); i >= 0 {
 		e.Answers, e.Latency, e.Bytes = others[i].Answers, others[i].Latency, others[i].Bytes
@@ -228,7 +236,7 @@ func (d *Director) Health() (h member.Tally) {
 	}
 	if h.Answering == 0 && d.fallback.serves { // it is unknown which member answers
 		h.Answering = 1
-		if health(d.best.Load()) == serving {
+		if d.hasQuorum() {
 			h.Healthy = 1
 		}
 	}
@@ -240,22 +248,4 @@ func (d *Director) Check() {
 	for _, e := range d.Endpoints() {
 		e.check()
 	}
-}
-
-// choose returns a usable endpoint that hasn't been tried: the least loaded one or, if inTurn is
-// set, the next one. Requests that fail at the same time use inTurn, because otherwise they would
-// all move to the same endpoint. If none is usable, health is ignored: another attempt does no harm.
-func (d *Director) choose(tried []*Endpoint, inTurn bool) (*Endpoint, error) {
-	list := slices.DeleteFunc(d.Endpoints(), func(e *Endpoint) bool { return slices.Contains(tried, e) })
-	if len(list) == 0 {
-		return nil, ErrNoEndpoints
-	}
-	if usable := slices.DeleteFunc(slices.Clone(list), func(e *Endpoint) bool { return !e.Usable() }); len(usable) > 0 {
-		list = usable
-	}
-	first := int(d.turn.Add(1) % uint64(len(list)))
-	if inTurn {
-		return list[first], nil
-	}
-	return slices.MinFunc(slices.Concat(list[first:], list[:first]), func(a, b *Endpoint) int { return cmp.Compare(a.load.Load(), b.load.Load()) }), nil
 }

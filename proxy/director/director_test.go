@@ -42,11 +42,17 @@ func newDirector(t *testing.T, set func(*Director)) *Director {
 	return d
 }
 
-type relay struct{ down, left func(*Endpoint) }
+type relay struct {
+	down, left func(*Endpoint)
+	ended      chan Stay
+}
 
-func (r relay) EndpointDown(e *Endpoint) {
+func (r relay) EndCalls(e *Endpoint, stay Stay) {
 	if r.down != nil {
 		r.down(e)
+	}
+	if r.ended != nil {
+		r.ended <- stay
 	}
 }
 
@@ -163,7 +169,7 @@ func TestConnectionsSpreadEvenly(t *testing.T) {
 	var sessions []*Session
 	for range 300 {
 		s := d.NewSession()
-		if _, err := s.Endpoint(true); err != nil {
+		if _, err := s.Endpoint(Kind{}, true); err != nil {
 			t.Fatal(err)
 		}
 		sessions = append(sessions, s)
@@ -175,7 +181,7 @@ func TestConnectionsSpreadEvenly(t *testing.T) {
 	}
 	atOnce := map[*Endpoint]bool{} // chosen before any of the new sessions counts as load
 	for range d.Endpoints() {
-		e, err := d.choose(nil, false)
+		e, err := d.choose(nil, nil, false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -198,13 +204,13 @@ func TestConnectionsSpreadEvenly(t *testing.T) {
 func TestSession(t *testing.T) {
 	d := &Director{Logger: slog.New(slog.DiscardHandler)}
 	s := d.NewSession()
-	if _, err := s.Endpoint(true); !errors.Is(err, ErrNoEndpoints) {
+	if _, err := s.Endpoint(Kind{}, true); !errors.Is(err, ErrNoEndpoints) {
 		t.Fatal(err)
 	}
 	d.Update(members(urls(3)...))
 	get := func(idle bool) *Endpoint {
 		t.Helper()
-		e, err := s.Endpoint(idle)
+		e, err := s.Endpoint(Kind{}, idle)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -221,20 +227,6 @@ func TestSession(t *testing.T) {
 			t.Fatal("the session moved without a reason")
 		}
 	}
-	t.Run("a shuffle moves an idle session", func(t *testing.T) {
-		moved := false
-		for range 50 {
-			d.Update(members(urls(3)...))
-			here := s.ep
-			if get(false) != here {
-				t.Fatal("the session moved while it was in use")
-			}
-			moved = get(true) != here || moved
-		}
-		if !moved {
-			t.Error("the session never moved")
-		}
-	})
 	t.Run("moves if its member can't serve", func(t *testing.T) {
 		here := get(true)
 		make(down, here)
@@ -296,7 +288,7 @@ func TestSession(t *testing.T) {
 		}
 	})
 	s.Close()
-	if _, err := s.Endpoint(true); err != nil || d.Endpoints()[0].load.Load() != 0 {
+	if _, err := s.Endpoint(Kind{}, true); err != nil || d.Endpoints()[0].load.Load() != 0 {
 		t.Error("a closed session still counts", err)
 	}
 }

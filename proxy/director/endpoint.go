@@ -50,15 +50,23 @@ type Endpoint struct {
 	history     stats.History // whether the endpoint serves
 	certificate atomic.Pointer[Certificate]
 
+	// These are for the choice among members. The times count from epoch.
+	isNamed     bool         // by Director.Prefer
+	steadyAt    atomic.Int64 // see steadyTime
+	servedUntil atomic.Int64 // when it last stopped serving, or 0
+	revision    atomic.Int64 // at the last check
+	progress    progress
+
 	path
 
 	// These are guarded by d.mu.
 	reason       error     // why the endpoint is not serving
+	checked      time.Time // when the latest check began
 	failed       time.Time // when the endpoint stopped serving
 	requested    time.Time // start of the latest check scheduled by RequestCheck; may be in the future
 	loopUntil    time.Time // the endpoint isn't used before this time, because a loop was detected
 	loggedDown   bool
-	disconnected bool // the endpoint's clients have been disconnected
+	disconnected bool // endCalls has been called
 }
 
 func (e *Endpoint) sameMember(m member.Member) bool {

@@ -29,11 +29,17 @@ func (d *Director) Evidence() member.ClusterSightings {
 }
 
 // Record records the outcome of a request that began at that time, and that this endpoint has answered.
-func (o *RelayOptions) Record(e *Endpoint, outcome stats.Outcome, began time.Time) {
+func (o *RelayOptions) Record(e *Endpoint, kind Kind, outcome stats.Outcome, began time.Time) {
 	o.Outcomes.Add(outcome, began)
-	if outcome == stats.Stored {
+	switch outcome {
+	case stats.Stored:
 		e.sawServing(began)
 		e.writeStored()
+	case stats.Failed:
+		e.Failed(kind, began, member.Errors)
+	case stats.TimedOut:
+		e.Failed(kind, began, member.NoAnswer)
+	default:
 	}
 	// A removed member gives no notice, and fails all writes until it has exited.
 	if l := e.link.Load(); outcome == stats.Stopped && l != nil && l.ctx.Err() == nil {

@@ -47,7 +47,7 @@ func TestEvidenceOfTwoURLs(t *testing.T) {
 	d.Update(list)
 	a, b, start := find(d, "http://a:2379"), find(d, "http://b:2379"), time.Now().Add(-time.Hour)
 	a.recordCheck(start, down, errSilent)
-	(&RelayOptions{Counters: &stats.Counters{}}).Record(b, stats.Stored, start.Add(time.Minute))
+	(&RelayOptions{Counters: &stats.Counters{}}).Record(b, Kind{}, stats.Stored, start.Add(time.Minute))
 	if seen := d.Evidence().Members[1]; seen.IsBad() {
 		t.Errorf("one URL works, but got %+v", seen)
 	}

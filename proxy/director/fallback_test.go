@@ -13,13 +13,13 @@ func TestFallback(t *testing.T) {
 	d := newDirector(t, nil)
 	d.Update(members(advertised.URL), members(given.URL)...)
 	session := d.NewSession()
-	if e, err := session.Endpoint(false); err != nil || e.URL != given.URL || e.MemberID != 1 {
+	if e, err := session.Endpoint(Kind{}, false); err != nil || e.URL != given.URL || e.MemberID != 1 {
 		t.Fatalf("the first request goes to %v (%v)", e, err)
 	}
 	expect := func(url string, endpoints int) {
 		t.Helper()
 		for began := time.Now(); ; time.Sleep(time.Millisecond) {
-			e, _ := session.Endpoint(false)
+			e, _ := session.Endpoint(Kind{}, false)
 			if e.URL == url && len(d.Endpoints()) == endpoints && d.UsesFallback() == e.Fallback && (d.Health().Healthy == d.Health().Voters) {
 				return
 			}

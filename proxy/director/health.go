@@ -39,11 +39,14 @@ var errOthersAnswer = fmt.Errorf("%w, while other members answer", errSilent)
 
 // follow checks the endpoint until it is removed from the list: at the start, when its link ends,
 // when a relay requests a check, and some time after each failure. It sends nothing while the
-// endpoint serves and has no clients, so that 10,000 idle proxies cost a member almost nothing.
+// endpoint serves and the proxy has no clients, so that 10,000 idle proxies cost a member almost nothing.
 func (e *Endpoint) follow() {
 	defer e.setLink(nil)
 	for {
 		began := time.Now()
+		e.d.mu.Lock()
+		e.checked = began
+		e.d.mu.Unlock()
 		l, h, err := e.probe()
 		e.setLink(l)
 		if e.ctx.Err() != nil {
@@ -56,22 +59,26 @@ func (e *Endpoint) follow() {
 }
 
 // waitForCheck blocks until the endpoint has to be checked. l is the link of a serving endpoint, or
-// nil. If the endpoint has clients, waitForCheck tests after each wait whether the member still
-// answers, because clients that only watch don't notice a hanging process. While refusesNoUser is
-// set, it tests even without clients, to notice when auth is enabled.
+// nil. If the proxy has clients, waitForCheck tests after each wait whether the member still answers,
+// and how far away it is: clients that only watch don't notice a hanging process. While refusesNoUser
+// is set, it tests even without clients, to notice when auth is enabled.
 func (e *Endpoint) waitForCheck(l *link, wait time.Duration) {
 	ended := e.ctx.Done()
 	if l != nil {
 		ended = l.ctx.Done() // l.ctx is derived from e.ctx
 	}
 	for {
+		next, isUnsure := wait, l != nil && e.isDistanceUnsure()
+		if isUnsure {
+			next = min(wait, remeasureAfter)
+		}
 		select {
 		case <-ended:
 			return
 		case <-e.request:
 			return
-		case <-time.After(wait):
-			if l == nil || (e.load.Load() > 0 || e.refusesNoUser.Load()) && !l.stillAnswers() {
+		case <-time.After(next):
+			if l == nil || (isUnsure || e.d.hasClients() || e.refusesNoUser.Load()) && !l.stillAnswers() {
 				return
 			}
 			e.lookForRenewal()
@@ -79,9 +86,12 @@ func (e *Endpoint) waitForCheck(l *link, wait time.Duration) {
 	}
 }
 
-// probe checks what the endpoint can do. The link is nil unless the endpoint is serving.
+// probe checks what the endpoint can do. The link is nil unless the endpoint is serving or being defragmented.
 func (e *Endpoint) probe() (l *link, h health, err error) {
 	e.otherAnswered.Store(false)
+	if l = e.link.Load(); l.isDefragmenting() {
+		return l, reachable, ErrDefragmenting
+	}
 	ctx, cancel := context.WithCancelCause(e.ctx)
 	defer cancel(nil)
 	defer time.AfterFunc(e.answerTimeout(), func() { cancel(errSilent) }).Stop()
@@ -177,7 +187,7 @@ func (e *Endpoint) setLink(l *link) {
 }
 
 // setHealth records the result of a check and returns the time until the next one. If another
-// member answered while this one didn't, setHealth disconnects the clients, so that they resume at
+// member answered while this one didn't, setHealth ends the calls, so that clients resume at
 // the other member. It doesn't if the member still stores writes: that member has a backlog, and
 // the open writes in it would end with an unknown outcome.
 func (e *Endpoint) setHealth(h health, reason error) time.Duration {
@@ -193,13 +203,11 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	if now.Before(e.loopUntil) { // even if this check has reached a member, perhaps through a load balancer
 		h, reason = down, ErrLoop
 	}
-	if e.is(serving) && h < serving || h == serving && e.reason != nil { // it may have come back as a cluster of its own
-		select {
-		case d.Changed <- struct{}{}:
-		default:
-		}
+	if h == serving && e.link.Load().isDefragmenting() { // it has said so during this check
+		h, reason = reachable, ErrDefragmenting
 	}
-	if h == serving && health(d.best.Load()) < serving {
+	e.noteChange(h)
+	if h == serving && !d.hasQuorum() {
 		for _, other := range d.order { // the others may have a leader again, too
 			if other != e && (other.is(reachable) || !d.AnyUsable() && silent(other.reason)) {
 				other.rechecking.Store(!other.disconnected)
@@ -217,7 +225,7 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	if h == serving || len(e.request) == 0 { // otherwise, this check began during the outage
 		e.rechecking.Store(false)
 	}
-	lost := d.toDisconnect(e, answeredElsewhere)
+	lost := d.toDisconnect(e, answeredElsewhere || errors.Is(reason, ErrDefragmenting) && d.hasQuorum())
 	if h == serving {
 		e.served.Store(true)
 	}
@@ -243,12 +251,26 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	} else if wasOutage && h == serving {
 		d.Logger.Info("writes work again", "health", d.Health())
 	}
-	for _, e := range lost {
-		for _, relay := range d.Relays {
-			relay.EndpointDown(e)
-		}
+	for e, since := range lost {
+		e.endCalls(since)
 	}
 	return wait
+}
+
+// noteChange records if the endpoint stops serving or comes back. The caller must hold d.mu.
+func (e *Endpoint) noteChange(to health) {
+	switch {
+	case e.is(serving) && to < serving:
+		e.servedUntil.Store(sinceEpoch())
+	case to == serving && e.reason != nil:
+		e.beginSteadyTime()
+	default:
+		return
+	}
+	select {
+	case e.d.Changed <- struct{}{}: // it may have come back as a cluster of its own
+	default:
+	}
 }
 
 // unanswered reports whether a check has waited for the member in vain. One that has failed in another way, such as on a
@@ -257,17 +279,18 @@ func unanswered(reason error) bool {
 	return silent(reason) && !errors.Is(reason, syscall.ECONNREFUSED) && !errors.Is(reason, syscall.ECONNRESET) && !errors.Is(reason, remote.ErrClosed)
 }
 
-// toDisconnect returns the endpoints whose clients have to be disconnected now. The checked
+// toDisconnect returns the endpoints whose calls have to end, and when they were asked in vain. The checked
 // endpoint is one of them if another member answered during its check. If there is no quorum, the
 // list also contains the endpoints that hang while others answer. The caller must hold d.mu.
-func (d *Director) toDisconnect(checked *Endpoint, answeredElsewhere bool) (list []*Endpoint) {
+func (d *Director) toDisconnect(checked *Endpoint, answeredElsewhere bool) map[*Endpoint]time.Time {
+	list := map[*Endpoint]time.Time{}
 	answered := slices.ContainsFunc(d.order, func(e *Endpoint) bool { return e.is(reachable) && e.reason != nil })
 	for _, e := range d.order {
 		hangs := e.is(down) && errors.Is(e.reason, errSilent)
 		if !e.disconnected && (e == checked && answeredElsewhere || hangs && answered) {
 			e.disconnected = true
 			e.rechecking.Store(false)
-			list = append(list, e)
+			list[e] = e.checked
 		}
 	}
 	return list
@@ -329,6 +352,7 @@ func (d *Director) updateBest() {
 		best = max(best, health(e.health.Load()))
 	}
 	d.best.Store(int32(best))
+	d.reconsider()
 }
 
 func (e *Endpoint) is(h health) bool { return health(e.health.Load()) == h }

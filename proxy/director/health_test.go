@@ -155,11 +155,12 @@ func TestIdleProxySendsNothing(t *testing.T) {
 	wait.Until(t, "the member is checked", func() bool { return c.members[0].IDChecks.Load() > asked })
 }
 
-// The director notices that a process hangs, even if its clients only wait.
+// The director notices that a process hangs, even if its clients only wait, or have moved on and left their watches.
 func TestSilentMember(t *testing.T) {
-	d := newDirector(t, nil)
-	unusedMember, usedMember := newMember(t), newMember(t)
 	start := func(m *peers.Member, clients int64) (due chan struct{}) {
+		d := newDirector(t, nil)
+		d.Update(members(newMember(t).URL))
+		d.Endpoints()[0].load.Store(clients)
 		e, err := d.newEndpoint(member.Member{ClusterID: 7}, m.URL, nil) // no other goroutine checks it
 		if err != nil {
 			t.Fatal(err)
@@ -168,7 +169,7 @@ func TestSilentMember(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		e.load.Store(clients)
+		e.addTrip(time.Millisecond) // otherwise, a busy machine causes more calls
 		due = make(chan struct{})
 		go func() {
 			defer close(due)
@@ -179,13 +180,14 @@ func TestSilentMember(t *testing.T) {
 		}()
 		return due
 	}
-	start(unusedMember, 0)
-	due := start(usedMember, 1)
-	wait.Until(t, "the used member is checked", func() bool { return usedMember.IDChecks.Load() > 20 })
-	if n := unusedMember.IDChecks.Load(); n != 1 {
-		t.Errorf("the unused member was checked %d times, want 1", n)
+	ofIdle, ofUsed := newMember(t), newMember(t)
+	start(ofIdle, 0)
+	due := start(ofUsed, 1)
+	wait.Until(t, "the member of a proxy with clients is checked", func() bool { return ofUsed.IDChecks.Load() > 20 })
+	if n := ofIdle.IDChecks.Load(); n != 1 {
+		t.Errorf("the member of an idle proxy was checked %d times, want 1", n)
 	}
-	usedMember.State.Store(peers.Hangs)
+	ofUsed.State.Store(peers.Hangs)
 	wait.Receive(t, "a check is due", due)
 }
 

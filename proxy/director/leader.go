@@ -22,6 +22,8 @@ const (
 // epoch is the origin of times that are stored as numbers.
 var epoch = time.Now()
 
+func sinceEpoch() int64 { return int64(time.Since(epoch)) }
+
 // WriteAnswered records that the member has answered a write, with whatever result.
 func (e *Endpoint) WriteAnswered() { e.writeSent.Store(0) }
 

@@ -38,6 +38,9 @@ var (
 	// ErrLoop means that a call came back to this proxy. No member has processed it.
 	ErrLoop = errors.New("requests come back to this proxy")
 
+	// ErrDefragmenting means that the member has announced a defragmentation, during which it serves nobody.
+	ErrDefragmenting = errors.New("the member is being defragmented")
+
 	errSilent = errors.New("no answer")
 	errGone   = errors.New("the member is no longer serving requests")
 )
@@ -58,6 +61,7 @@ type link struct {
 	guarded    atomic.Bool          // guard is running, or can't work at this member
 	stopping   atomic.Pointer[stop] // nil until the member has begun to stop, or the link has ended
 	needsLogin atomic.Bool          // the member has refused Status
+	notServing atomic.Bool          // the member has announced a defragmentation, and not its end
 }
 
 // newLink returns a new link on which a member of the cluster has just answered.
@@ -78,6 +82,7 @@ func (e *Endpoint) connect(ctx context.Context) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
+	e.isLocal.Store(isLocal(c))
 	l := &link{e: e, conn: &linkConn{Conn: c}}
 	l.ctx, l.cancel = context.WithCancel(e.ctx)
 	var used atomic.Bool
@@ -132,14 +137,17 @@ func (l *link) checkCluster(ctx context.Context) error {
 	} else {
 		return l.explain(ctx, err, trailer)
 	}
-	l.e.measured(time.Since(began))
+	l.e.measured(began)
 	if certUser {
 		refuses := answer == nil || isForbidden(answer) && l.hasNoAuth(ctx)
 		if ctx.Err() == nil { // if ctx is done, hasNoAuth may have failed
 			l.e.refusesNoUser.Store(refuses)
 		}
 	}
-	return remote.CheckCluster(l.e.ClusterID, id)
+	if err = remote.CheckCluster(l.e.ClusterID, id); err == nil {
+		l.e.revision.Store(answer.GetHeader().GetRevision())
+	}
+	return err
 }
 
 // isForbidden reports whether a member refused a watch because of the request's user. Only in this
@@ -174,6 +182,7 @@ func (l *link) stillAnswers() bool {
 // when it loses its leader (etcd 3.4 to 3.7, server/etcdserver/api/v3rpc/interceptor.go).
 func (l *link) watchLeader(ctx context.Context) error {
 	defer context.AfterFunc(ctx, l.close)()
+	began := time.Now()
 	stream, err := healthpb.NewHealthClient(l.cc).Watch(needLeader(l.mark(l.e.ctx)), &healthpb.HealthCheckRequest{})
 	if err != nil {
 		return l.explain(ctx, err, nil)
@@ -183,11 +192,14 @@ func (l *link) watchLeader(ctx context.Context) error {
 		return l.explain(ctx, err, stream.Trailer())
 	}
 	if answer.GetStatus() != healthpb.HealthCheckResponse_SERVING {
-		return errors.New("the member is not serving: is it being defragmented?")
+		return ErrDefragmenting
 	}
+	l.e.measured(began)
 	l.e.d.tasks.Go(func() {
 		defer l.cancel()
-		_, _ = stream.Recv() // returns when the status changes or the stream ends
+		for answer, err := stream.Recv(); err == nil; answer, err = stream.Recv() {
+			l.onStatus(answer.GetStatus())
+		}
 		l.e.d.doubtLeader(l)
 		l.recordOpen()
 	})
@@ -195,6 +207,23 @@ func (l *link) watchLeader(ctx context.Context) error {
 	l.e.d.tasks.Go(l.awaitEnd)
 	return nil
 }
+
+// onStatus handles the member's notice that a defragmentation begins or has ended. Members send it with the feature
+// StopGRPCServiceOnDefrag (server/etcdserver/api/v3rpc/health.go).
+func (l *link) onStatus(status healthpb.HealthCheckResponse_ServingStatus) {
+	l.notServing.Store(status != healthpb.HealthCheckResponse_SERVING)
+	if !l.isDefragmenting() {
+		l.e.check()
+		return
+	}
+	l.e.d.mu.Lock()
+	l.e.checked = time.Now()
+	l.e.d.mu.Unlock()
+	l.e.setHealth(reachable, ErrDefragmenting)
+}
+
+// isDefragmenting reports whether the link is open, and its member is being defragmented. l may be nil.
+func (l *link) isDefragmenting() bool { return l != nil && l.ctx.Err() == nil && l.notServing.Load() }
 
 // needLeader makes a member without a leader refuse a call.
 func needLeader(ctx context.Context) context.Context {

@@ -3,6 +3,9 @@ package director
 import (
 	"cmp"
 	"context"
+	"net"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -14,12 +17,20 @@ const (
 	QuietTime = 10 * time.Second
 	// AnswerTime is how long a connection may take to answer such a test. Both are typical of clientv3's users.
 	AnswerTime = 3 * time.Second
+
+	// A member is far if its round trip is more than farFactor times another one's, plus farMargin. Members in one
+	// site differ by much less, also if they are in different zones.
+	farFactor, farMargin = 2, 10 * time.Millisecond
+	remeasureAfter       = time.Second // see isDistanceUnsure
 )
 
 // path is what an endpoint has learned about the way to its member.
 type path struct {
-	trip       atomic.Int64              // the estimated time for a call, as a time.Duration
-	shortest   atomic.Int64              // the shortest call so far; 0 before the first one
+	trip       atomic.Int64 // the estimated time for a call, as a time.Duration
+	shortest   atomic.Int64 // the shortest call so far; 0 before the first one
+	answered   atomic.Int64 // when the last answered call began, since epoch
+	isLocal    atomic.Bool  // the last link went to an address of this machine
+	distance   distance
 	lost       atomic.Pointer[time.Time] // when the network last lost a link
 	tested     atomic.Bool               // ClientsWait has tested the member within QuietTime
 	servesHTTP atomic.Bool               // the process behind the current link has answered in HTTP/1.1
@@ -34,10 +45,59 @@ type path struct {
 	PingBackoff atomic.Int32
 }
 
-// measured records the time of a call. One slow call at most doubles the estimate, which begins at 1 s or less.
-func (p *path) measured(trip time.Duration) {
+// measured records that a call of ours, which began at that time, has just been answered.
+func (e *Endpoint) measured(began time.Time) {
+	e.answered.Store(int64(began.Sub(epoch)))
+	if e.addTrip(time.Since(began)) {
+		e.d.reconsider()
+	}
+}
+
+// distance has the times of the latest calls. A busy machine only makes calls longer, so the shortest one counts.
+type distance struct {
+	shortest atomic.Int64
+
+	mu     sync.Mutex
+	latest []time.Duration // at most distanceCalls
+}
+
+const distanceCalls = 5
+
+// Distance returns the round trip to the member, or 0 if it is unknown.
+func (p *path) Distance() time.Duration { return time.Duration(p.distance.shortest.Load()) }
+
+// isMuchLonger compares two round trips. An unknown one is neither longer nor shorter.
+func isMuchLonger(trip, other time.Duration) bool {
+	return other > 0 && trip > farFactor*other+farMargin
+}
+
+// isDistanceUnsure reports whether the member may be far, but too few calls have shown that.
+func (p *path) isDistanceUnsure() bool {
+	p.distance.mu.Lock()
+	defer p.distance.mu.Unlock()
+	latest := p.distance.latest
+	return len(latest) < distanceCalls && p.Distance() > farMargin || len(latest) > 0 && isMuchLonger(latest[len(latest)-1], p.Distance())
+}
+
+// isLocal reports whether a connection stays on this machine. To one of its own addresses, a machine connects from
+// that same address.
+func isLocal(c net.Conn) bool {
+	from, _ := c.LocalAddr().(*net.TCPAddr)
+	to, _ := c.RemoteAddr().(*net.TCPAddr)
+	return from == nil || to == nil || to.IP.IsLoopback() || to.IP.Equal(from.IP)
+}
+
+// addTrip records the time of a call, and reports whether that changes Distance. One slow call at most doubles the
+// estimate for time limits, which begins at 1 s or less.
+func (p *path) addTrip(trip time.Duration) (isNew bool) {
 	p.trip.Store(min(int64(trip), cmp.Or(2*p.trip.Load(), int64(time.Second))))
 	p.shortest.Store(min(int64(trip), cmp.Or(p.shortest.Load(), int64(trip))))
+	d := &p.distance
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.latest = append(d.latest[max(0, len(d.latest)+1-distanceCalls):], trip)
+	shortest := int64(slices.Min(d.latest))
+	return d.shortest.Swap(shortest) != shortest
 }
 
 // Trip returns the time for a call to the member, at best.

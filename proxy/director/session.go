@@ -3,6 +3,7 @@ package director
 import (
 	"hash/maphash"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,8 +18,16 @@ type Token uint64
 
 var tokenSeed = maphash.MakeSeed()
 
-// TokenOf returns the Token for the value of a header field.
-func TokenOf(value string) Token { return Token(maphash.String(tokenSeed, value)) }
+// AnyMember is the Token of a client that no member has to keep: it has a JWT, or no token any more.
+const AnyMember Token = 1
+
+// TokenOf returns the Token for the value of a header field. A JWT has three parts, and a simple token two.
+func TokenOf(value string) Token {
+	if strings.Count(value, ".") == 2 {
+		return AnyMember
+	}
+	return Token(maphash.String(tokenSeed, value))
+}
 
 // tokenUses remembers where tokens were last used, for clients that reconnect. A new entry may replace any other.
 type tokenUses [1 << 12]atomic.Pointer[tokenUse]
@@ -37,9 +46,15 @@ type Session struct {
 	mu       sync.Mutex
 	ep       *Endpoint
 	shuffle  uint64 // d.shuffle when ep was chosen
-	hasToken bool
+	news     uint64 // d.news when it was last compared with the others
+	kinds    []Kind // of the client's calls, as far as they have failed at any member
+	hasToken bool   // a simple one
 	token    Token
 	closed   bool
+
+	// See move.go.
+	to   atomic.Pointer[Endpoint] // the member that the session moves to by choice, or has moved to; or nil
+	seen int64                    // when another member last answered, since epoch
 
 	home     *Endpoint // the member that the session had to leave with its token, or nil
 	leftHome time.Time
@@ -55,10 +70,10 @@ func (s *Session) UseToken(t Token) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	first := !s.hasToken
-	if s.hasToken = true; t == s.token {
+	if s.hasToken = t != AnyMember; t == s.token {
 		return
 	}
-	s.token, s.home = t, nil
+	s.token, s.home, s.news = t, nil, 0
 	if last := s.d.tokens.slot(t).Load(); first && last != nil && last.token == t {
 		s.use(last.at)
 	} else {
@@ -81,26 +96,50 @@ func (s *Session) TokenRefused() {
 func (s *Session) hasHome() bool { return s.home != nil && time.Since(s.leftHome) < TokenTime }
 
 func (s *Session) noteToken() {
-	if s.token != 0 && s.ep != nil {
+	if s.token > AnyMember && s.ep != nil {
 		s.d.tokens.slot(s.token).Store(&tokenUse{s.token, s.ep})
 	}
 }
 
-// Endpoint returns the session's member. It chooses another one if the current one is no longer
-// usable, or if the client is idle and the list was shuffled. The only error is ErrNoEndpoints.
-func (s *Session) Endpoint(idle bool) (*Endpoint, error) {
+// Endpoint returns the member for the session's next call. It chooses another one if the current one is no longer
+// usable, if another one suits the client better, or if the client is idle and the list was shuffled. It may then
+// block for a moment: see move.go. The only error is ErrNoEndpoints.
+func (s *Session) Endpoint(kind Kind, idle bool) (*Endpoint, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	e, err := s.endpoint(kind, idle)
+	if err != nil || !s.isMoving() {
+		return e, err
+	}
+	s.finishMove()
+	return s.endpoint(kind, false)
+}
+
+// Ready is like Endpoint, but returns nil instead of an error, and instead of blocking.
+func (s *Session) Ready(kind Kind, idle bool) *Endpoint {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e, _ := s.endpoint(kind, idle); !s.isMoving() {
+		return e
+	}
+	return nil
+}
+
+func (s *Session) endpoint(kind Kind, idle bool) (*Endpoint, error) {
+	if s.d.troubles.has(kind) && !slices.Contains(s.kinds, kind) {
+		s.kinds, s.news = append(s.kinds, kind), 0
+	}
 	if s.refused && s.hasHome() {
 		if e := s.sameMember(s.home, nil); e != nil {
 			s.use(e)
 			s.home = nil
 		}
 	}
-	stays := s.ep != nil && (s.ep.Usable() || s.mayRecover() || !s.ep.Left() && !s.d.AnyUsable())
-	if stays && (!idle || s.shuffle == s.d.shuffle.Load()) {
+	if s.ep != nil && (s.ep.Usable() || s.mayRecover() || !s.ep.Left() && !s.d.AnyUsable()) {
+		s.reconsider(idle)
 		return s.ep, nil
 	}
+	s.news = s.d.news.Load()
 	return s.move(nil)
 }
 
@@ -121,41 +160,32 @@ func (s *Session) Next(tried []*Endpoint) (*Endpoint, error) {
 		return s.move(tried)
 	case s.hasToken && len(tried) == 1 && s.ep.Usable():
 	case slices.Contains(tried, s.ep):
-		return s.d.choose(tried, true)
+		return s.d.choose(tried, s.kinds, true)
 	}
 	return s.ep, nil
 }
 
-// Avoid moves the session away from a member that can't serve this kind of client, if one is left to try.
-func (s *Session) Avoid(unfit *Endpoint, tried []*Endpoint) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ep == unfit {
-		_, _ = s.move(tried)
-	}
-}
-
-// move chooses another endpoint. If the current one has failed, it prefers another URL of the same member.
+// move chooses the first endpoint, or replaces one that has failed. It prefers another URL of the same member.
 func (s *Session) move(tried []*Endpoint) (*Endpoint, error) {
-	old := s.ep
-	if old != nil && !old.Usable() {
-		if e := s.sameMember(old, tried); e != nil {
+	if s.ep != nil {
+		if e := s.sameMember(s.ep, tried); e != nil {
 			s.use(e)
 			return e, nil
 		}
-		if s.hasToken && !s.hasHome() {
-			s.home, s.leftHome, s.refused = old, time.Now(), false
-		}
+		s.rememberHome()
 	}
-	if old != nil {
-		old.load.Add(-1) // this session must not influence the choice
-		defer old.load.Add(1)
-	}
-	next, err := s.d.choose(tried, false)
+	next, err := s.d.choose(tried, s.kinds, false)
 	if err == nil {
 		s.use(next)
 	}
 	return next, err
+}
+
+// rememberHome is called before the session leaves a member that fails.
+func (s *Session) rememberHome() {
+	if s.hasToken && !s.hasHome() {
+		s.home, s.leftHome, s.refused = s.ep, time.Now(), false
+	}
 }
 
 // sameMember returns an endpoint of old's member that the session can use, or nil.
@@ -173,6 +203,9 @@ func (s *Session) sameMember(old *Endpoint, tried []*Endpoint) *Endpoint {
 func (s *Session) use(e *Endpoint) {
 	if s.ep != nil {
 		s.ep.load.Add(-1)
+	}
+	if s.to.Load() != e {
+		s.to.Store(nil)
 	}
 	if s.ep = nil; !s.closed {
 		if e.load.Add(1) == 1 {

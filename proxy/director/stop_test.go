@@ -25,7 +25,7 @@ func checkedStop(t *testing.T) (l *link, h *hold, refuse func()) {
 		t.Fatal(err)
 	}
 	e.health.Store(int32(serving))
-	e.measured(patience) // the check doesn't give up
+	e.addTrip(patience) // the check doesn't give up
 	l = &link{e: e}
 	l.memberID.Store(1)
 	isStopping := make(chan bool, 1)

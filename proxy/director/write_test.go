@@ -54,10 +54,10 @@ func TestStoredWriteEndsDoubt(t *testing.T) {
 		e, options := &Endpoint{d: &Director{}}, RelayOptions{Counters: new(stats.Counters)}
 		e.health.Store(int32(serving))
 		e.d.begin(t.Context(), &hold{at: e}, cause)
-		if options.Record(e, stats.TimedOut, time.Now()); e.TakesWrite(time.Now()) {
+		if options.Record(e, Kind{}, stats.TimedOut, time.Now()); e.TakesWrite(time.Now()) {
 			t.Errorf("%s: a time-out has ended the hold", cause)
 		}
-		if options.Record(e, stats.Stored, time.Now()); e.TakesWrite(time.Now()) != want {
+		if options.Record(e, Kind{}, stats.Stored, time.Now()); e.TakesWrite(time.Now()) != want {
 			t.Errorf("%s: after a stored write, TakesWrite isn't %v", cause, want)
 		}
 	}
@@ -105,7 +105,7 @@ func TestAskFirstOnlyIfNear(t *testing.T) {
 	} {
 		e := &Endpoint{}
 		e.isMember.Store(true)
-		e.measured(80 * time.Millisecond)
+		e.addTrip(80 * time.Millisecond)
 		asked := 0
 		for ; asked < 100 && e.ShouldAskFirst(); asked++ {
 			e.Continued(c.millis[asked%len(c.millis)] * time.Millisecond)
@@ -149,7 +149,7 @@ func TestStoppingMemberKeepsItsCalls(t *testing.T) {
 // A member with a backlog gets no new requests, but its open writes would succeed.
 func TestSlowMemberKeepsItsCalls(t *testing.T) {
 	e := outrunEndpoint(t)
-	(&RelayOptions{Counters: new(stats.Counters)}).Record(e, stats.Stored, time.Now())
+	(&RelayOptions{Counters: new(stats.Counters)}).Record(e, Kind{}, stats.Stored, time.Now())
 	if e.setHealth(reachable, errOthersAnswer); e.disconnected {
 		t.Error("the clients were disconnected")
 	}

@@ -61,6 +61,7 @@ func (a *attempt) send() error {
 			return err
 		}
 	}
+	a.m.stay.Store(int32(x.stay(false)))
 	if x.body.ended.Load() {
 		_, _ = w.Write(x.replay)
 		_ = w.Flush() // after an error, there may still be a response to read
@@ -92,6 +93,7 @@ func (a *attempt) sendBody() {
 	if w.Flush() != nil { // sends the header without waiting for the body
 		return
 	}
+	a.m.asked.Store(nil) // the header isn't a keep-alive yet
 	if err := x.body.copyTo(w, x.head.chunked, true); err != nil {
 		a.m.cancel(clientFault(err))
 	}
@@ -132,7 +134,7 @@ func (a *attempt) stopBody() {
 func (a *attempt) cause(err error) error {
 	why := context.Cause(a.m.ctx)
 	switch {
-	case errors.Is(err, errClientLeft) || errors.Is(err, director.ErrLoop) || errors.Is(err, errNotApplied):
+	case errors.Is(err, errClientLeft) || errors.Is(err, director.ErrLoop) || errors.Is(err, errNotApplied) || errors.Is(err, errNoAPI):
 		return err
 	case errors.Is(why, context.Canceled): // the proxy is closing all connections
 		return errClientLeft
@@ -154,6 +156,8 @@ func (a *attempt) cause(err error) error {
 func (a *attempt) receive() (open bool, err error) {
 	x, h := a.x, &a.head
 	a.m.due.Store(false)
+	a.m.stay.Store(int32(x.stay(true)))
+	x.r.session.Answered(a.m.ep)
 	if a.m.writes.Swap(false) {
 		a.m.ep.WriteAnswered()
 	}
@@ -175,6 +179,9 @@ func (a *attempt) receive() (open bool, err error) {
 	}
 	if a.isRepeated() {
 		return false, errNotApplied
+	}
+	if a.lacksAPI() {
+		return false, errNoAPI
 	}
 	a.countLatency()
 	return a.relay()
@@ -216,7 +223,7 @@ func (a *attempt) Read(p []byte) (int, error) {
 	if limit := a.x.r.ReadTimeout; limit > 0 && !a.m.defrag.Load() {
 		_ = a.m.c.SetReadDeadline(time.Now().Add(limit)) // if this fails, the read fails too
 	}
-	n, err := a.m.c.Read(p)
+	n, err := a.m.Read(p)
 	if w := a.x.noted.Stream; w != nil {
 		w.ResponseBytes.Add(int64(n))
 	}
@@ -237,6 +244,9 @@ func (a *attempt) relay() (open bool, err error) {
 	put(w, "\r\n")
 	start, _ := a.buf.Peek(a.buf.Reader.Buffered()) // members send a short body together with the header
 	outcome := stats.HTTPOutcome(x.api, x.call, h.status, start)
+	if h.status < http.StatusBadRequest {
+		a.m.ep.Worked(x.kind())
+	}
 	x.noted.Else = h.status == http.StatusOK && traffic.JSONElse(x.call, start)
 	err = a.response.copyTo(w, chunked, false)
 	if w.Flush() != nil { // even if the response is truncated
@@ -245,7 +255,7 @@ func (a *attempt) relay() (open bool, err error) {
 	if x.complete = err == nil; x.complete {
 		a.count(h.status)
 		x.noted.Status = h.status
-		x.r.Record(a.m.ep, outcome, x.began)
+		x.r.Record(a.m.ep, x.kind(), outcome, x.began)
 	}
 	return open, err
 }
@@ -258,7 +268,10 @@ func (a *attempt) count(status int) {
 // relayTunnel sends the 101 response, and then copies data until both sides have closed.
 func (a *attempt) relayTunnel() {
 	x, cc, w := a.x, a.x.cc, a.x.buf.Writer
-	cc.setMember(nil) // a client that closes its side can still receive data
+	cc.ignoreGone()
+	if x.kind() != keepAlives {
+		a.m.ep.Worked(x.kind())
+	}
 	_ = a.m.c.SetReadDeadline(time.Time{})
 	a.begun = true
 	a.count(a.head.status)
@@ -275,7 +288,7 @@ func (a *attempt) relayTunnel() {
 	}()
 	err := w.Flush()
 	if err == nil {
-		_, err = io.Copy(cc.c, x.tunnelResponse(a.m.c))
+		_, err = io.Copy(cc.c, x.tunnelResponse(a.m))
 	}
 	if err != nil || closeWrite(cc.c) != nil {
 		cc.close()

@@ -219,6 +219,16 @@ func (cc *clientConn) Evict() bool {
 	return true
 }
 
+// ignoreGone keeps the member connection open if the client closes its side of a tunnel: it can still receive data.
+func (cc *clientConn) ignoreGone() {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	if cc.unwatch != nil {
+		cc.unwatch()
+	}
+	cc.unwatch = func() {}
+}
+
 // setMember sets the member connection that is closed when the client disconnects.
 func (cc *clientConn) setMember(m *memberConn) {
 	cc.mu.Lock()
@@ -235,6 +245,10 @@ func (cc *clientConn) setMember(m *memberConn) {
 	m.due.Store(!cc.x.waits)
 	m.read = cc.x.call.ChangesNothing() || cc.x.head.method == http.MethodGet
 	m.lock = cc.x.waits && !m.read
+	m.renews.Store(cc.x.call.Kind() == policy.KeepAlive)
+	if m.renews.Load() {
+		m.asked.Store(nil)
+	}
 	m.watches.Store(cc.x.isWatch() || cc.x.upgrade && cc.x.call.Kind() == policy.KeepAlive)
 	if cc.closed.Load() {
 		m.cancel(errClientLeft)

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"testing"
 
+	"etcdops/proxy/director"
 	"etcdops/proxy/proxytest/wait"
 )
 
@@ -32,7 +33,7 @@ func TestDefragment(t *testing.T) {
 	}
 	_, _ = io.WriteString(member, ok("{}"))
 	member = wait.Receive(t, "the second defragmentation", began)
-	g.relay.EndpointDown(e)
+	g.relay.EndCalls(e, director.Waits)
 	_, _ = io.WriteString(member, ok("{}"))
 	if res, body := second.whole("POST"); res.StatusCode != 200 {
 		t.Errorf("got %d %s", res.StatusCode, body)

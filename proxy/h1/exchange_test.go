@@ -256,7 +256,7 @@ func TestMemberGoesDown(t *testing.T) {
 				}
 				return false
 			})
-			g.relay.EndpointDown(e)
+			g.relay.EndCalls(e, director.Waits)
 			res, body := conn.whole("GET")
 			if res.StatusCode != c.status || !strings.Contains(body, c.body) {
 				t.Errorf("%d %s", res.StatusCode, body)

@@ -35,6 +35,8 @@ import (
 //	something  | loop                     | any, streamed body          | 508
 //	something  | one of policy.Proofs     | any, short body or none     | again after a pause, until the
 //	           |                          |                             | proof's limit
+//	anything   | the member has no JSON   | read, or a write whose body | next member that may have it; if
+//	           | gateway or no v2 API     | wasn't sent                 | none is left, the member's 404
 //	something  | within the response      | any                         | the response is truncated
 //	anything   | the client disconnected  | any                         | the member connection is closed
 //
@@ -131,7 +133,7 @@ func (x *exchange) notConnected(e *director.Endpoint, err error, t *retryState) 
 	t.add(e, err, stats.NotConnected)
 	if errors.Is(err, director.ErrOnlyGRPC) {
 		t.onlyGRPC = append(t.onlyGRPC, e)
-		x.r.session.Avoid(e, t.failed)
+		e.Lacks(x.kind(), member.OnlyGRPC)
 	}
 }
 
@@ -140,11 +142,9 @@ func (x *exchange) choose(t *retryState) (*director.Endpoint, error) {
 		return nil, err
 	}
 	if t.last == nil {
-		if x.api == stats.JSON && x.head.has("Authorization") {
-			x.r.session.UseToken(0)
-		}
+		x.noteToken()
 		last := x.r.lastRequest.Swap(x.began.Unix())
-		return x.r.session.Endpoint(time.Since(time.Unix(last, 0)) > director.TokenTime)
+		return x.r.session.Endpoint(x.kind(), time.Since(time.Unix(last, 0)) > director.TokenTime)
 	}
 	return x.r.session.Next(t.failed)
 }
@@ -179,6 +179,10 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 		x.sleep(a.pause)
 		return false, false
 	}
+	if errors.Is(err, errNoAPI) {
+		t.add(e, err, stats.Unprocessed)
+		return false, false
+	}
 	t.sent = t.sent || a.sent
 	no, isRefused := errors.AsType[*refusal](err)
 	switch {
@@ -188,6 +192,7 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 		a.count(0)
 		if x.countLeft(a.begun) {
 			a.countLatency() // otherwise, the slowest requests would be missing
+			e.Failed(x.kind(), x.began, member.NoAnswer)
 		}
 		return false, true
 	case errors.Is(err, director.ErrLoop):
@@ -199,6 +204,9 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 		return false, false
 	}
 	e.RequestCheck()
+	if a.sent && !a.begun && !errors.Is(err, errNotRenewed) {
+		e.Failed(x.kind(), x.began, member.Errors)
+	}
 	if a.sent && !a.begun && time.Since(x.cc.since) >= stats.Patience {
 		a.countLatency() // otherwise, a member that hangs would look fast
 	}

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"etcdops/proxy/director"
 	"etcdops/proxy/proxytest/wait"
 )
 
@@ -230,10 +229,4 @@ func TestClientsShareOneMember(t *testing.T) {
 		g.follow(a, b)
 		g.dial(t).expect(get, 200, strings.TrimPrefix(a.url, "http://"))
 	}
-	wait.Until(t, "the clients move", func() bool {
-		g.follow(a, b)
-		g.relay.lastRequest.Add(-int64(director.TokenTime/time.Second) - 1)
-		g.dial(t).expect(get, 200, "")
-		return b.hits.Load() > 0
-	})
 }

@@ -11,7 +11,10 @@ import (
 // there is still no response after another checkAfter, the member is checked.
 const watchAfter, checkAfter = 100 * time.Millisecond, time.Second
 
-var errLost = errors.New("the network has lost the connection")
+var (
+	errLost       = errors.New("the network has lost the connection")
+	errNotRenewed = errors.New("no answer to a keep-alive")
+)
 
 // watch is called repeatedly while a request takes a long time. It watches for the client to disconnect, and
 // for the member or the connection to it to fail.
@@ -39,27 +42,46 @@ func (cc *clientConn) watch() {
 		cc.unwatch = cc.notifyGone(func() { check(); cc.cancelRequest() })
 	case !m.checked:
 		m.checked = true
-		if check(); m.lock {
+		if check(); m.lock || cc.isOverdue(m) {
 			m.ep.RequestCheck()
 		}
 	case waited >= director.QuietTime/2:
 		m.ep.ClientsWait()
 	}
+	if cc.isOverdue(m) && m.ep.Overdue(cc.x.kind(), since) {
+		m.cancel(errNotRenewed)
+		return
+	}
 	lost, next := m.isLost(since)
 	if lost {
 		m.cancel(errLost)
-		go cc.r.Director.Doubt(m.owes)
+		go cc.r.Director.Doubt(m.owes.Since)
 		return
 	}
-	if !m.checked {
+	if !m.checked || m.due.Load() || m.renews.Load() {
 		next = checkAfter
 	}
 	cc.slow.Reset(next)
 }
 
+// isOverdue reports whether a member that works would have answered by now. For the later messages of a keep-alive,
+// it requests a check. The caller must hold mu.
+func (cc *clientConn) isOverdue(m *memberConn) bool {
+	if !m.renews.Load() {
+		isOwed := m.due.Load() || m.watches.Load() && director.Stay(m.stay.Load()) == director.Moves // it hasn't begun
+		return m.checked && isOwed && cc.x.body.ended.Load()
+	}
+	asked := m.asked.Load()
+	if asked == nil || time.Since(*asked) < checkAfter {
+		return false
+	}
+	m.ep.RequestCheck()
+	return true
+}
+
 // isLost reports whether the network has lost the connection of a request that began at that time, or when to
 // ask again. HTTP/1.1 has no PING. In its place, the member's kernel must acknowledge the request, and the
-// keep-alive probe after director.QuietTime, within director.AnswerTime.
+// keep-alive probe after director.QuietTime, within director.AnswerTime or the request's director.Stay.
 func (m *memberConn) isLost(began time.Time) (lost bool, next time.Duration) {
 	sock := m.sock.Load()
 	if sock == nil {
@@ -67,15 +89,16 @@ func (m *memberConn) isLost(began time.Time) (lost bool, next time.Duration) {
 	}
 	now := time.Now()
 	silent, owes := sock.Silence()
-	if !owes || now.Sub(m.owes) > silent+watchAfter {
-		m.owes = time.Time{}
+	if !owes || now.Sub(m.owes.Since) > silent+watchAfter {
+		m.owes = director.Silence{}
 	}
-	if owes && m.owes.IsZero() {
-		m.owes = now
+	if owes && m.owes.Since.IsZero() {
+		m.owes.Since = now
 	}
 	switch link := m.ep.LostAt(); {
 	case owes:
-		return now.Sub(m.owes) >= director.AnswerTime, checkAfter
+		stay, ends := m.owes.Ends(m.ep, now, director.AnswerTime)
+		return ends && director.Stay(m.stay.Load()) <= stay, checkAfter
 	case m.due.Load() && m.read: // a balancer acknowledges data even if its own connection is lost; a guess only costs a retry
 		return link.After(began) && link.After(m.dialled) && now.Sub(link) >= director.AnswerTime, checkAfter
 	}

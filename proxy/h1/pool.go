@@ -32,14 +32,17 @@ type memberConn struct {
 	c       net.Conn        // nil while dialling
 	ctx     context.Context // done when the connection is closed; its cause is the reason
 	cancel  context.CancelCauseFunc
-	since   time.Time     // when the connection became idle; zero while it is in use
-	expiry  *time.Timer   // calls pool.expire
-	timeout time.Duration // time limit for one write; 0 means no limit
-	sent    bool          // any byte of the current request was passed to write()
-	due     atomic.Bool   // the current request should get a response soon
-	defrag  atomic.Bool   // the current request is a director.Defrag
-	writes  atomic.Bool   // the current request is a write, and has no response yet
-	watches atomic.Bool   // the current request is a watch or a long poll, which its client resumes
+	since   time.Time                 // when the connection became idle; zero while it is in use
+	expiry  *time.Timer               // calls pool.expire
+	timeout time.Duration             // time limit for one write; 0 means no limit
+	sent    bool                      // any byte of the current request was passed to write()
+	due     atomic.Bool               // the current request should get a response soon
+	defrag  atomic.Bool               // the current request is a director.Defrag
+	writes  atomic.Bool               // the current request is a write, and has no response yet
+	watches atomic.Bool               // the current request is a watch or a long poll, which its client resumes
+	stay    atomic.Int32              // the current request's director.Stay
+	renews  atomic.Bool               // the current request is a keep-alive, which may have many messages
+	asked   atomic.Pointer[time.Time] // when its first unanswered message was sent, or nil
 
 	// For clientConn.watch.
 	sock    atomic.Pointer[socket.Conn] // below c
@@ -47,19 +50,31 @@ type memberConn struct {
 	read    bool                        // the current request changes nothing
 	lock    bool                        // the current request waits for a lock or an election
 	checked bool                        // the current request has had its member checked
-	owes    time.Time                   // since when an acknowledgement is missing, or zero
+	owes    director.Silence            // since an acknowledgement is missing
 }
 
 // Write implements io.Writer. The request counts as sent even after an error. A timeout closes the
 // connection, but after any other error, there may still be a response to read.
 func (m *memberConn) Write(p []byte) (int, error) {
 	m.sent = true
+	if m.renews.Load() {
+		m.asked.CompareAndSwap(nil, new(time.Now()))
+	}
 	if m.timeout > 0 {
 		_ = m.c.SetWriteDeadline(time.Now().Add(m.timeout))
 	}
 	n, err := m.c.Write(p)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		m.cancel(err)
+	}
+	return n, err
+}
+
+// Read implements io.Reader.
+func (m *memberConn) Read(p []byte) (int, error) {
+	n, err := m.c.Read(p)
+	if m.renews.Load() && m.asked.Swap(nil) != nil && err == nil && !m.due.Load() { // a later message than the first
+		m.ep.Worked(keepAlives)
 	}
 	return n, err
 }
@@ -163,16 +178,17 @@ func (p *pool) put(m *memberConn) {
 		return
 	}
 	m.since = time.Now()
+	m.stay.Store(int32(director.Moves))
 	p.idle[m.ep] = append(p.idle[m.ep], m)
 }
 
-// EndpointDown closes all connections to an endpoint. Unanswered reads are sent to another member.
-func (r *Relay) EndpointDown(e *director.Endpoint) {
+// EndCalls implements director.Relay. Unanswered reads are sent to another member.
+func (r *Relay) EndCalls(e *director.Endpoint, stay director.Stay) {
 	r.downs.Add(1)
 	r.pool.mu.Lock()
 	defer r.pool.mu.Unlock()
 	for m := range r.pool.all {
-		if m.ep == e && !m.defrag.Load() {
+		if m.ep == e && !m.defrag.Load() && director.Stay(m.stay.Load()) <= stay {
 			m.cancel(errDown)
 		}
 	}

@@ -33,8 +33,9 @@ type Relay struct {
 	setUp       sync.Once
 	session     *director.Session // shared by all clients, so that they read their own writes
 	lastRequest atomic.Int64      // Unix time, in seconds
+	lastToken   atomic.Int64      // the same for requests with a token; 0 if the session has none
 	pool        pool
-	downs       atomic.Uint64 // counts the calls to EndpointDown
+	downs       atomic.Uint64 // counts the calls to EndCalls
 	clientConns sync.Map      // of *clientConn
 	draining    atomic.Bool
 }

@@ -200,7 +200,7 @@ func startAt(t *testing.T, first *peer, others ...*peer) *rig {
 	t.Helper()
 	g := newRig(t, nil, first.url)
 	g.relay.setUp.Do(func() { g.relay.session = g.relay.Director.NewSession() })
-	if _, err := g.relay.session.Endpoint(false); err != nil {
+	if _, err := g.relay.session.Endpoint(director.Kind{}, false); err != nil {
 		t.Fatal(err)
 	}
 	g.relay.lastRequest.Store(time.Now().Unix())

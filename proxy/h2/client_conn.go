@@ -173,7 +173,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	cc.mu.Lock()
 	hs, streams := cc.streams[id], len(cc.streams)
 	old, excluded := id < cc.nextID, cc.sentLastGoAway || cc.closed // excluded by our GOAWAY
-	mayMove := streams == 0 && (!cc.hasToken || !cc.busy() && time.Since(cc.busyAt) > director.TokenTime)
+	mayMove := cc.mayMove()
 	wasReset := old && cc.wasReset(id)
 	if !old && id%2 == 1 {
 		cc.nextID = id + 2

@@ -48,8 +48,8 @@ func (cc *clientConn) route(s *stream, h *requestHead, quiet bool) {
 
 // dispatch places the request on an open connection, or looks for a member in the background.
 func (cc *clientConn) dispatch(s *stream, quiet bool) {
-	ep, err := cc.session.Endpoint(quiet)
-	isPlain := err == nil && !s.private && !s.call.Defragments() && cc.r.Owner.Unavailable() == nil
+	ep := cc.session.Ready(s.kind(), quiet)
+	isPlain := ep != nil && !s.private && !s.call.Defragments() && cc.r.Owner.Unavailable() == nil
 	if isPlain && (!s.isWrite() || ep.TakesWrite(s.began)) {
 		if cc.up != nil && cc.up.ep == ep && s.place(cc.up, &cc.rd.b) {
 			return
@@ -60,6 +60,8 @@ func (cc *clientConn) dispatch(s *stream, quiet bool) {
 	}
 	cc.find(s, 0)
 }
+
+func (s *stream) kind() director.Kind { return director.Kind{API: stats.GRPC, Call: s.call} }
 
 func (cc *clientConn) refuse(s *stream, reason stats.Reason, status int, message string) {
 	cc.countRefusal(reason, s.path)
@@ -137,7 +139,7 @@ func (cc *clientConn) tryMembers(s *stream, w *director.Write, b *batch) error {
 		var ep *director.Endpoint
 		var err error
 		if len(s.tried) == 0 {
-			ep, err = cc.session.Endpoint(false)
+			ep, err = cc.session.Endpoint(s.kind(), false)
 		} else {
 			ep, err = cc.session.Next(s.tried)
 		}

@@ -5,6 +5,8 @@ import (
 
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/codes"
+
+	"etcdops/proxy/director"
 )
 
 // drainPing is the payload of the PING after the first GOAWAY. A client that acknowledges it has
@@ -61,6 +63,14 @@ func (cc *clientConn) IdleSince() (time.Time, bool) {
 		return time.Now(), cc.isIdle()
 	}
 	return cc.busyAt, cc.isIdle()
+}
+
+// mayMove reports whether the client has been idle for so long that a shuffle may move it. The caller must hold mu.
+func (cc *clientConn) mayMove() bool {
+	if cc.hasToken {
+		return !cc.busy() && time.Since(cc.busyAt) > director.TokenTime
+	}
+	return !cc.busy() && time.Since(cc.busyAt) > director.IdleTime
 }
 
 // isIdle reports whether all responses have been written. The caller must hold mu.

@@ -9,7 +9,6 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"etcdops/proxy/director"
-	"etcdops/proxy/policy"
 )
 
 // Pings are the times after which the relay tests a member connection. The PINGs of clients end at the proxy, so
@@ -21,15 +20,18 @@ import (
 //	while streams are open       | Quiet   | PING
 //	to a PING                    | Overdue | new calls use another connection; the member is checked,
 //	                             |         | and all other silent connections are tested
-//	to a PING                    | Timeout | the connection is closed
+//	to a PING                    | Timeout | its calls end, each after its director.Stay
 type Pings struct {
 	Overdue time.Duration // in addition to two round trips
 	Quiet   time.Duration // doubled each time the member says too_many_pings
 	Timeout time.Duration
 }
 
-// DefaultPings notice a dead connection no later than clientv3 does.
-var DefaultPings = Pings{Overdue: 500 * time.Millisecond, Quiet: director.QuietTime, Timeout: director.AnswerTime}
+// DefaultPings end a quiet watch on a dead connection no later than clientv3 does.
+var DefaultPings = Pings{Overdue: 500 * time.Millisecond, Quiet: director.Waits.Time() - director.Resumes.Time(), Timeout: director.AnswerTime}
+
+// silencePoll is how often a connection whose PING is overdue looks for calls to end.
+const silencePoll = 250 * time.Millisecond
 
 // freePings is how many PINGs a member accepts after each response, whatever its --grpc-keepalive-min-time.
 // At the next one, it may close the connection (grpc-go, internal/transport/http2_server.go, handlePing).
@@ -39,13 +41,14 @@ var errNoPong = errors.New("no answer to a PING")
 
 // liveness is what a member connection is waiting for. The connection's mu guards it.
 type liveness struct {
-	heard   time.Time // when data was last received
-	asked   time.Time // when the first request after that was sent, or zero
-	pinged  time.Time // when a PING was sent after that, or zero
-	doubted bool      // the PING is overdue
-	induced bool      // the PING was sent because another connection is silent
-	pongs   int       // PINGs that the member has acknowledged since its last response
-	backoff int32     // the endpoint's PingBackoff at the last PING
+	heard   time.Time        // when data was last received
+	asked   time.Time        // when the first request after that was sent, or zero
+	pinged  time.Time        // when a PING was sent after that, or zero
+	doubted bool             // the PING is overdue
+	silence director.Silence // since that PING
+	induced bool             // the PING was sent because another connection is silent
+	pongs   int              // PINGs that the member has acknowledged since its last response
+	backoff int32            // the endpoint's PingBackoff at the last PING
 
 	timer *time.Timer // calls watch
 	due   time.Time   // when the timer fires; zero if it doesn't run
@@ -115,12 +118,17 @@ func (m *memberConn) step(now time.Time) (silentSince time.Time) {
 	case pinged && m.sock.Ended(): // the answer has arrived, but this machine is too busy to read it
 		m.watchBy(now.Add(m.patience()))
 	case pinged && !m.doubted:
-		m.doubted = true
-		m.watchBy(m.pinged.Add(m.r.Pings.Timeout))
+		m.doubted, m.silence = true, director.Silence{Since: m.pinged}
+		m.watchBy(now.Add(silencePoll))
 		return m.pinged
 	case pinged:
-		if !waits(m.pinged, m.r.Pings.Timeout) {
-			m.closeBecause(errNoPong)
+		m.watchBy(now.Add(silencePoll))
+		stay, ends := m.silence.Ends(m.ep, now, m.r.Pings.Timeout)
+		if stay == director.Resumes && !asked && !m.induced { // the silence began before the PING, and a direct client gives up now
+			stay = director.Waits
+		}
+		if ends {
+			m.endCalls(stay, errNoPong)
 		}
 	case asked && waits(m.asked, m.patience()):
 	case asked && len(m.streams) == 0:
@@ -192,59 +200,4 @@ func (r *Relay) Doubt(since time.Time) {
 		m.mu.Unlock()
 		m.onDrain()
 	}
-}
-
-// check is called every second. It looks for calls that are overdue although the connection may work, and
-// applies ReadTimeout. If the pool is unused, the connection closes after its last stream.
-func (m *memberConn) check(now time.Time, unused bool) {
-	defer m.onDrain()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.abandoned = 0; unused {
-		m.goaway = true
-		m.streamGone()
-	}
-	if m.progress || len(m.streams) == 0 {
-		m.progress, m.progressAt = false, now
-	}
-	if limit := m.r.ReadTimeout; limit > 0 && now.Sub(m.progressAt) > limit {
-		m.closeBecause(errors.New("no response within --proxy-read-timeout"))
-		return
-	}
-	calls, locks := m.overdue()
-	if !calls {
-		m.promptAt = now
-	}
-	switch {
-	case calls && m.ep.Fallback && m.ep.Left() && now.Sub(m.promptAt) >= director.AnswerTime: // nobody checks it any more
-		m.closeBecause(errors.New("no answer at a former endpoint"))
-	case calls:
-		m.ep.RequestCheck()
-		if now.Sub(m.heard) > m.patience() {
-			m.pingEarly(time.Now())
-		}
-	case locks:
-		m.ep.ClientsWait()
-	}
-}
-
-// overdue reports whether unary calls or lease keep-alives have waited since the last check. Locks and elections
-// count as such calls only once, and then as locks: they may wait for hours, and each check of a member needs
-// a quorum. The caller must hold mu.
-func (m *memberConn) overdue() (calls, locks bool) {
-	for _, hs := range m.streams {
-		kind := hs.s.call.Kind()
-		if hs.overdue && hs.checked {
-			locks = true
-		} else if hs.overdue {
-			calls, hs.checked = true, kind == policy.Wait
-		}
-		switch kind {
-		case policy.Unary, policy.Wait:
-			hs.overdue = hs.sentEnd && !hs.replied
-		case policy.KeepAlive:
-			hs.overdue = hs.asking
-		}
-	}
-	return calls, locks
 }

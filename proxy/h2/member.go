@@ -8,6 +8,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"etcdops/discover/member"
 	"etcdops/proxy/director"
 	"etcdops/proxy/stats"
 )
@@ -41,7 +43,7 @@ type memberConn struct {
 	promptAt   time.Time // when a check last found no overdue call
 	liveness
 
-	provoked bool // the member closed the connection, perhaps because of a request; used only by the reader
+	provoked atomic.Bool // the member closed the connection, perhaps because of a request
 
 	err error // why the connection ended; serve sets it before it calls announce and stream.onLost
 }
@@ -138,7 +140,7 @@ func (m *memberConn) serve() {
 		m.ep.RequestCheck()
 	}
 	if byMember && len(lost) > 0 && !m.ep.Ended(m.r.ctx) {
-		m.provoked = true
+		m.provoked.Store(true)
 	}
 	for _, hs := range lost {
 		hs.s.onLost(hs, hs.s.mark < given, m.err, &m.rd.b)
@@ -232,6 +234,7 @@ func (m *memberConn) forwardHeaders(hs *halfStream, fields []hpack.HeaderField, 
 		return nil
 	}
 	c, message := s.client.c, valueOf(fields, "grpc-message")
+	c.clientConn.session.Answered(m.ep)
 	if end && message == invalidToken {
 		if s.noUser {
 			explainNoUser(fields)
@@ -256,11 +259,7 @@ func (m *memberConn) forwardHeaders(hs *halfStream, fields []hpack.HeaderField, 
 	}
 	m.rd.b.add(c)
 	if end {
-		code := valueOf(fields, "grpc-status")
-		m.ep.Answers.GRPC(s.call, code)
-		if !s.check {
-			m.r.Record(m.ep, stats.GRPCOutcome(s.call, code, message), s.began)
-		}
+		m.countAnswer(s, valueOf(fields, "grpc-status"), message)
 		if m.closeHalf(hs) {
 			s.holders.Add(-1) // see freelist.go
 		}
@@ -309,10 +308,10 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) error {
 	c.mu.Unlock()
 	m.rd.b.add(c)
 	m.mu.Lock()
-	if hs.asking && stats.GRPCStored(hs.s.call, p) {
-		m.r.Record(m.ep, stats.Stored, hs.s.began)
+	if hs.asking {
+		m.countData(hs.s, p)
 	}
-	hs.asking, hs.overdue, m.pongs, m.progress = false, false, 0, true
+	hs.asking, hs.overdue, hs.checked, m.pongs, m.progress = false, false, false, 0, true
 	hs.consumed(int64(done), done == len(p))
 	if end {
 		m.countIncomplete(hs.s)
@@ -320,12 +319,6 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) error {
 	}
 	m.mu.Unlock()
 	return nil
-}
-
-// countIncomplete counts a call that the member has ended without trailers, as https members do when they stop.
-func (m *memberConn) countIncomplete(s *stream) {
-	m.ep.Answers.GRPC(s.call, "")
-	s.countLost()
 }
 
 func (m *memberConn) onReset(hs *halfStream, code http2.ErrCode) error {
@@ -346,6 +339,9 @@ func (m *memberConn) onReset(hs *halfStream, code http2.ErrCode) error {
 		m.ep.Answers.GRPC(s.call, grpcCancelled)
 		if waited {
 			m.r.Outcomes.Add(stats.TimedOut, s.began)
+		}
+		if waited && time.Since(s.began) >= stats.Patience {
+			m.ep.Failed(s.kind(), s.began, member.NoAnswer)
 		}
 	} else {
 		s.record(codes.Internal)
@@ -383,7 +379,7 @@ func (m *memberConn) onGoAway(last uint32, code http2.ErrCode, debug string) {
 	if debug == "too_many_pings" {
 		m.pingLessOften()
 	} else if code != http2.ErrCodeNo {
-		m.provoked = true
+		m.provoked.Store(true)
 		m.r.Logger.Warn("member closes connection", "endpoint", m.ep.String(), "code", uint32(code), "reason", debug)
 	}
 	for _, hs := range above {

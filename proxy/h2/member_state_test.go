@@ -37,11 +37,18 @@ func TestTokenStaysAtItsMember(t *testing.T) {
 		t.Fatalf("%d calls went to the other member", n)
 	}
 	cc := r.clientOf(c)
-	wait.Until(t, "a client without calls for five minutes moves", func() bool {
-		cc.check(time.Now().Add(-director.TokenTime - time.Second))
-		call(c)
-		return other.count(pathRange) > 0
-	})
+	for _, test := range []struct {
+		idle time.Duration
+		want bool
+	}{{director.IdleTime, false}, {director.TokenTime, true}} {
+		r.setChecked(cc, false)
+		cc.mu.Lock()
+		cc.busyID, cc.busyAt = cc.nextID, time.Now().Add(-test.idle-time.Second)
+		if got := cc.mayMove(); got != test.want {
+			t.Errorf("after %v without a call: may move: %v", test.idle, got)
+		}
+		cc.mu.Unlock()
+	}
 }
 
 // A defragmentation outlasts its member's failed check, its deadline and its client. The next one waits for it.
@@ -75,7 +82,7 @@ func TestDefragment(t *testing.T) {
 	finish()
 	finish = wait.Receive(t, "the second defragmentation", began)
 	for _, e := range r.director.Endpoints() {
-		r.relay.EndpointDown(e)
+		r.relay.EndCalls(e, director.Waits)
 	}
 	finish()
 	if o := second.wait(id); o.fields["grpc-status"] != "0" {

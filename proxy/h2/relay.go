@@ -1,6 +1,7 @@
 package h2
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -182,13 +183,13 @@ func (r *Relay) Abort(message string) {
 	}
 }
 
-// EndpointDown closes the connections to a member that can no longer serve.
-func (r *Relay) EndpointDown(e *director.Endpoint) {
-	reason := e.Reason()
+// EndCalls implements director.Relay.
+func (r *Relay) EndCalls(e *director.Endpoint, stay director.Stay) {
+	reason := cmp.Or(e.Reason(), errors.New("no answer")) // it may just have come back
 	for _, m := range r.memberList() {
 		if m.ep == e {
 			m.mu.Lock()
-			m.closeBecause(reason)
+			m.endCalls(stay, reason)
 			m.mu.Unlock()
 		}
 	}

@@ -221,7 +221,7 @@ func (s *stream) cancel(b *batch) {
 	defer m.mu.Unlock()
 	b.add(m.conn)
 	if first && !hs.gotEnd { // otherwise, the member's response has already been counted
-		m.ep.Answers.GRPC(s.call, grpcCancelled)
+		m.countCancelled(hs)
 	}
 	if !hs.replied {
 		if m.defrag != nil {
@@ -260,7 +260,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 	}
 	if !s.answered && s.replayable && (!sent || s.call.ChangesNothing() && !s.resent) {
 		s.resent = s.resent || sent
-		s.private = s.private || from.c.member.provoked
+		s.private = s.private || from.c.member.provoked.Load()
 		s.member = nil // from now on, new data from the client is added to the replay buffer
 		s.mu.Unlock()
 		why := stats.Unprocessed

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/net/http2"
 
+	"etcdops/proxy/director"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/proxytest/wait"
 )
@@ -52,7 +53,7 @@ func (g *rig) takeDown(m *fakeMember) {
 	for _, e := range g.director.Endpoints() {
 		if e.URL == m.url {
 			e.LoopDetected() // so that it isn't chosen
-			g.relay.EndpointDown(e)
+			g.relay.EndCalls(e, director.Waits)
 		}
 	}
 }

@@ -176,5 +176,8 @@ const NoUser = "no-user"
 // IsLogin reports whether the call returns a token. It needs no user, and etcd 3.4 refuses it with NoUser.
 func (c Call) IsLogin() bool { return calls[c].login }
 
+// MeansOneMember reports whether the call is about the member that gets it, so that no other one can serve it instead.
+func (c Call) MeansOneMember() bool { return calls[c].member > ownCopy }
+
 // Defragments reports whether the call blocks its member until it is complete, even if it is cancelled.
 func (c Call) Defragments() bool { return calls[c].member == blocksMember }

@@ -41,6 +41,13 @@ type Member struct {
 	Puts             atomic.Int64 // gRPC puts received; they wait unless the state is Serves
 	Errors           chan error   // the results of the next puts, and of reads of the key "fails"
 
+	Delay         atomic.Int64  // before the answer to each gRPC call, as a time.Duration
+	Revision      atomic.Int64  // of its own copy; a linearizable read or a put sets it to Committed
+	Committed     *atomic.Int64 // the cluster's revision, which members may share
+	LosesRenewals atomic.Bool   // keep-alives wait
+	Renewals      atomic.Int64  // keep-alives answered, except those for the lease 0
+	Defragmenting atomic.Bool   // its health is NOT_SERVING
+
 	Close    func() // stops the member
 	Shutdown func() // closes the listener, sends GOAWAY, and blocks until all requests have ended
 }
@@ -48,15 +55,17 @@ type Member struct {
 // NewMember starts a member that answers HTTP requests with handler until the end of the test.
 func NewMember(t *testing.T, handler http.HandlerFunc) *Member {
 	t.Helper()
-	m := &Member{Errors: make(chan error, 100)}
+	m := &Member{Errors: make(chan error, 100), Committed: new(atomic.Int64)}
 	m.ClusterID.Store(7)
 	calls := grpc.NewServer()
 	etcdserverpb.RegisterWatchServer(calls, watchServer{m: m})
 	etcdserverpb.RegisterKVServer(calls, kvServer{m: m})
 	etcdserverpb.RegisterMaintenanceServer(calls, maintenanceServer{m: m})
+	etcdserverpb.RegisterLeaseServer(calls, leaseServer{m: m})
 	healthpb.RegisterHealthServer(calls, healthServer{m: m})
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
+			time.Sleep(time.Duration(m.Delay.Load()))
 			calls.ServeHTTP(w, r)
 			return
 		}
@@ -112,7 +121,7 @@ func (s watchServer) Watch(w etcdserverpb.Watch_WatchServer) error {
 		w.SetTrailer(*refusal)
 		return rpctypes.ErrGRPCNoLeader
 	}
-	header := &etcdserverpb.ResponseHeader{ClusterId: s.m.ClusterID.Load(), MemberId: s.m.ID.Load(), RaftTerm: s.m.Term.Load()}
+	header := &etcdserverpb.ResponseHeader{ClusterId: s.m.ClusterID.Load(), MemberId: s.m.ID.Load(), RaftTerm: s.m.Term.Load(), Revision: s.m.Revision.Load()}
 	return w.Send(&etcdserverpb.WatchResponse{Header: header, Created: true, Canceled: true})
 }
 
@@ -125,16 +134,58 @@ func (s kvServer) Range(ctx context.Context, r *etcdserverpb.RangeRequest) (*etc
 	if string(r.GetKey()) == "fails" {
 		return &etcdserverpb.RangeResponse{}, s.m.nextError()
 	}
-	if r.GetSerializable() {
-		return &etcdserverpb.RangeResponse{}, nil
+	if !r.GetSerializable() {
+		s.m.Reads.Add(1)
+		committed := s.m.Committed.Load()
+		if err := s.m.waitFor(ctx, Serves); err != nil {
+			return nil, err
+		}
+		s.m.apply(committed)
 	}
-	s.m.Reads.Add(1)
-	return &etcdserverpb.RangeResponse{}, s.m.waitFor(ctx, Serves)
+	return &etcdserverpb.RangeResponse{Header: s.m.header()}, nil
+}
+
+func (m *Member) apply(revision int64) {
+	for old := m.Revision.Load(); old < revision && !m.Revision.CompareAndSwap(old, revision); {
+		old = m.Revision.Load()
+	}
+}
+
+func (m *Member) header() *etcdserverpb.ResponseHeader {
+	return &etcdserverpb.ResponseHeader{MemberId: m.ID.Load(), Revision: m.Revision.Load()}
 }
 
 func (s kvServer) Put(ctx context.Context, _ *etcdserverpb.PutRequest) (*etcdserverpb.PutResponse, error) {
 	s.m.Puts.Add(1)
-	return &etcdserverpb.PutResponse{}, cmp.Or(s.m.nextError(), s.m.waitFor(ctx, Serves))
+	if err := cmp.Or(s.m.nextError(), s.m.waitFor(ctx, Serves)); err != nil {
+		return nil, err
+	}
+	s.m.apply(s.m.Committed.Add(1))
+	return &etcdserverpb.PutResponse{Header: s.m.header()}, nil
+}
+
+type leaseServer struct {
+	etcdserverpb.UnimplementedLeaseServer
+	m *Member
+}
+
+func (s leaseServer) LeaseKeepAlive(stream etcdserverpb.Lease_LeaseKeepAliveServer) error {
+	for {
+		request, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		if s.m.LosesRenewals.Load() || s.m.State.Load() != Serves {
+			<-stream.Context().Done()
+			return stream.Context().Err()
+		}
+		if request.GetID() != 0 {
+			s.m.Renewals.Add(1)
+		}
+		if err := stream.Send(&etcdserverpb.LeaseKeepAliveResponse{Header: s.m.header()}); err != nil {
+			return err
+		}
+	}
 }
 
 func (m *Member) nextError() error {
@@ -178,10 +229,17 @@ func (s healthServer) Watch(_ *healthpb.HealthCheckRequest, w healthpb.Health_Wa
 	if s.m.State.Load() == NoLeader {
 		return rpctypes.ErrGRPCNoLeader
 	}
-	if err := w.Send(&healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}); err != nil {
-		return err
-	}
-	for s.m.State.Load() != NoLeader {
+	for sent := healthpb.HealthCheckResponse_UNKNOWN; s.m.State.Load() != NoLeader; {
+		status := healthpb.HealthCheckResponse_SERVING
+		if s.m.Defragmenting.Load() {
+			status = healthpb.HealthCheckResponse_NOT_SERVING
+		}
+		if status != sent {
+			if err := w.Send(&healthpb.HealthCheckResponse{Status: status}); err != nil {
+				return err
+			}
+			sent = status
+		}
 		select {
 		case <-w.Context().Done():
 			return nil

@@ -1,0 +1,81 @@
+package member
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// Route says which members a proxy's new clients get.
+type Route struct {
+	Members Array[string] `json:"members"`
+	Why     Why           `json:"why"`
+	Others  []Standby     `json:"others,omitempty"`  // the other members that can serve as well
+	Unknown []string      `json:"unknown,omitempty"` // the names in --prefer that no voter has
+}
+
+// Standby is a member that gets no new clients while a better one serves.
+type Standby struct {
+	Name      string  `json:"name"`
+	Why       Why     `json:"why"`                          // the others are better
+	Clients   int64   `json:"clients"`                      // that are still there; all JSON and v2 clients count as one
+	RoundTrip float64 `json:"round_trip_seconds,omitempty"` // for Near
+	ReturnIn  float64 `json:"return_in_seconds,omitempty"`  // for JustBack
+}
+
+// Why is the reason for a Route.
+type Why string
+
+// The reasons, from the weakest to the strongest.
+const (
+	Equal    Why = "equal"     // no member is better than another
+	JustBack Why = "just_back" // a better member hasn't served for a minute yet
+	Near     Why = "near"
+	Local    Why = "local"  // the member is on this machine
+	Named    Why = "named"  // by --prefer
+	Newest   Why = "newest" // there is no quorum, and the member has the newest data
+)
+
+// Add adds a member to Others, once for all its URLs. The strongest reason becomes the route's.
+func (r *Route) Add(other Standby) {
+	order := []Why{Equal, JustBack, Near, Local, Named, Newest}
+	r.Why = order[max(slices.Index(order, r.Why), slices.Index(order, other.Why))]
+	if i := slices.IndexFunc(r.Others, func(s Standby) bool { return s.Name == other.Name }); i >= 0 {
+		r.Others[i].Clients += other.Clients
+	} else {
+		r.Others = append(r.Others, other)
+	}
+}
+
+// FailingCall is a kind of call that has failed at one member for a proxy's clients, and works at another.
+type FailingCall struct {
+	API     string    `json:"api"`            // "grpc", "json", "v2" or "other"
+	Call    string    `json:"call,omitempty"` // for gRPC and JSON: the service and the method
+	Failure Failure   `json:"failure"`
+	Since   time.Time `json:"since"`
+}
+
+// String names the call for people.
+func (c FailingCall) String() string {
+	_, method, _ := strings.Cut(c.Call, "/")
+	switch {
+	case c.API == "grpc":
+		return method
+	case c.API == "v2":
+		return "the v2 API"
+	case method == "":
+		return "HTTP"
+	}
+	return method + " in JSON"
+}
+
+// Failure is how a call fails.
+type Failure string
+
+// The failures.
+const (
+	NoAnswer Failure = "no_answer"
+	Errors   Failure = "errors"
+	NoAPI    Failure = "no_api"    // the member has no JSON gateway, or no v2 API
+	OnlyGRPC Failure = "only_grpc" // it serves no HTTP at its client URL
+)

@@ -1,0 +1,72 @@
+package h1
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"etcdops/discover/member"
+	"etcdops/proxy/director"
+	"etcdops/proxy/policy"
+	"etcdops/proxy/stats"
+)
+
+// This file tells the director what a request needs from its member.
+
+var errNoAPI = errors.New("the member doesn't have this API")
+
+// The calls that stand for requests of the v2 API.
+var (
+	v2Read  = policy.CallOf(etcdserverpb.KV_Range_FullMethodName)
+	v2Write = policy.CallOf(etcdserverpb.KV_Put_FullMethodName)
+)
+
+var keepAlives = director.Kind{API: stats.JSON, Call: policy.CallOf(etcdserverpb.Lease_LeaseKeepAlive_FullMethodName)}
+
+func (x *exchange) kind() director.Kind {
+	switch {
+	case x.api != stats.V2:
+		return director.Kind{API: x.api, Call: x.call}
+	case x.isWrite():
+		return director.Kind{API: x.api, Call: v2Write}
+	}
+	return director.Kind{API: x.api, Call: v2Read}
+}
+
+// stay returns the stay of a request that was sent. isAnswered means that its response has begun.
+func (x *exchange) stay(isAnswered bool) director.Stay {
+	kind := x.call.Kind()
+	if x.isWatch() {
+		kind = policy.Watch
+	}
+	isRead := policy.HTTPRead(x.head.method, x.path) || x.r.ReadOnly
+	return director.StayOf(kind, isRead && (!x.upgrade || !isAnswered), isAnswered)
+}
+
+// noteToken keeps all clients at their member while one of them uses a simple token.
+func (x *exchange) noteToken() {
+	r := x.r
+	if token := x.head.first("Authorization"); x.api == stats.JSON && token != "" && director.TokenOf(token) != director.AnyMember {
+		r.lastToken.Store(x.began.Unix())
+		r.session.UseToken(0)
+	} else if last := r.lastToken.Load(); last != 0 && x.began.Sub(time.Unix(last, 0)) > director.TokenTime && r.lastToken.CompareAndSwap(last, 0) {
+		r.session.UseToken(director.AnyMember)
+	}
+}
+
+// lacksAPI reports whether to send the request to another member, because this one has no JSON gateway or no v2 API.
+// Both APIs have their own 404, in JSON. Older prefixes than /v3/ don't count: clients use them to find the version.
+func (a *attempt) lacksAPI() bool {
+	x := a.x
+	if a.head.status != http.StatusNotFound || strings.Contains(a.head.first("Content-Type"), "json") {
+		return false
+	}
+	isKnown := x.call != 0 && strings.HasPrefix(x.path, "/v3/") || strings.HasPrefix(x.path, stats.V2Keys+"/")
+	if !isKnown || !a.m.ep.Lacks(x.kind(), member.NoAPI) {
+		return false
+	}
+	return a.sending == nil && !x.answered && (!a.m.sent || policy.HTTPRead(x.head.method, x.path))
+}
