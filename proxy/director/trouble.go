@@ -108,6 +108,9 @@ func (e *Endpoint) Overdue(kind Kind, began time.Time) (moves bool) {
 // Lacks records that the member doesn't have the call's API, and reports whether another member may have it.
 func (e *Endpoint) Lacks(kind Kind, why member.Failure) bool {
 	ctx := e.ctx
+	if ctx == nil {
+		return false
+	}
 	if l := e.link.Load(); l != nil && l.ctx.Err() == nil {
 		ctx = l.ctx
 	}
