@@ -21,6 +21,7 @@ import (
 type ingress struct {
 	*httptest.Server
 	hasRoute atomic.Bool
+	lacksKV  atomic.Bool // it has no route for that service
 }
 
 // startIngress starts an ingress, a member behind it, and a proxy that has found the ingress in an SRV record.
@@ -41,7 +42,8 @@ func startIngress(t *testing.T, scheme string, hasRoute bool) (*ingress, *runnin
 	in.hasRoute.Store(hasRoute)
 	in.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		isHTTPS := r.TLS != nil // with HTTP/2, only if :scheme says so
-		if in.hasRoute.Load() && r.Host == in.Listener.Addr().String() && isHTTPS == (scheme == "https") {
+		isLeftOut := in.lacksKV.Load() && strings.HasPrefix(r.URL.Path, "/etcdserverpb.KV/")
+		if in.hasRoute.Load() && !isLeftOut && r.Host == in.Listener.Addr().String() && isHTTPS == (scheme == "https") {
 			forward.ServeHTTP(w, r)
 		} else {
 			http.NotFound(w, r)
@@ -135,4 +137,13 @@ func TestChecksTakeTheWayOfRequests(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestIngressWithoutReads(t *testing.T) {
+	in, p := startIngress(t, "http", true)
+	in.lacksKV.Store(true)
+	wait.Until(t, "the member doesn't count as serving", func() bool {
+		p.Members.CheckMembers()
+		return strings.Contains(p.Members.Status().Endpoints[0].Why, "404")
+	})
 }

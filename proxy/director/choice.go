@@ -59,10 +59,10 @@ func (e *Endpoint) hasNewerData(other *Endpoint) bool {
 	return cmp.Or(cmp.Compare(e.revision.Load(), other.revision.Load()), cmp.Compare(e.servedUntil.Load(), other.servedUntil.Load())) > 0
 }
 
-// suited returns the endpoints at which these kinds of calls aren't known to fail, as far as there are any.
+// suited returns the endpoints without those at which alone these kinds of calls fail, as far as there are any.
 func suited(list []*Endpoint, kinds []Kind) []*Endpoint {
 	for _, kind := range kinds {
-		list = narrow(list, func(e *Endpoint) bool { return !e.fails(kind) })
+		list = narrow(list, func(e *Endpoint) bool { return !e.failsAlone(kind) })
 	}
 	return list
 }

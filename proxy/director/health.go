@@ -175,6 +175,7 @@ func (e *Endpoint) setLink(l *link) {
 		e.AnswersExpect.Store(false)
 		e.IgnoresExpect.Store(false)
 		e.AnsweredLate.Store(false)
+		e.RefusesOwnHost.Store(false)
 		e.WriteAnswered() // the process that had the writes is gone
 	}
 	if l == nil {

@@ -22,6 +22,7 @@ import (
 //
 // In the last case, a web page may have pointed its own name at the proxy (DNS rebinding). The member can refuse that
 // name with --host-whitelist. It never applies that list to gRPC or with TLS (server/embed/serve.go, accessController).
+// If the list lacks the member's own host, all HTTP requests keep the client's.
 
 // hostHeader returns the host and port of a URL, even if certificates are checked for another name. The zone of
 // an IPv6 address only has a meaning on this machine (RFC 6874 section 4).
@@ -40,7 +41,7 @@ func (e *Endpoint) HostHeader() string { return cmp.Or(e.hostHeader, e.Address) 
 
 // HostFor returns the Host header for an HTTP request that a client has addressed to host, which may be "".
 func (e *Endpoint) HostFor(host string) string {
-	if e.TLS || host == "" || needsNoDNS(host) {
+	if e.TLS || host == "" || needsNoDNS(host) && !e.RefusesOwnHost.Load() {
 		return e.HostHeader()
 	}
 	return host

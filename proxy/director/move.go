@@ -58,7 +58,7 @@ func (s *Session) Answered(by *Endpoint) {
 	if to := s.to.Load(); to != nil && to != by {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.seen = sinceEpoch()
+		s.seen, s.by = sinceEpoch(), by
 	}
 }
 
@@ -68,19 +68,44 @@ func (s *Session) isMoving() bool {
 	return to != nil && (to != s.ep || to.progress.read.Load() <= s.seen)
 }
 
-// finishMove waits for the new member, and gives up the move if that takes too long. It unlocks s.mu meanwhile.
-func (s *Session) finishMove() {
+// finishMove waits for the new member, and gives up the move if that takes too long. It returns false if the session
+// moves to another member now. It unlocks s.mu meanwhile.
+func (s *Session) finishMove() (isDone bool) {
 	to, seen := s.to.Load(), s.seen
 	s.mu.Unlock()
 	hasAll := to.catchUp(seen)
 	s.mu.Lock()
 	switch {
 	case s.to.Load() != to:
-	case !hasAll:
-		s.to.Store(nil)
-	case s.ep != to:
+		return false
+	case hasAll && s.ep != to:
 		s.use(to)
+	case hasAll:
+	case s.ep == to && s.by != nil && s.by != to && s.by.Usable() && s.by.isSteady(): // it lacks a late answer
+		s.to.Store(s.by)
+		s.seen = sinceEpoch()
+		return false
+	default:
+		s.to.Store(nil)
 	}
+	return true
+}
+
+// substitute returns the member for one call of a kind that fails at the session's member. The session itself
+// stays: the call may fail everywhere, or the client's other calls at that member. It unlocks s.mu meanwhile.
+func (s *Session) substitute(own *Endpoint, kind Kind) *Endpoint {
+	list := where(s.d.Endpoints(), func(e *Endpoint) bool { return e.Usable() && !e.fails(kind) })
+	if len(list) == 0 {
+		return own
+	}
+	e := s.d.leastLoaded(s.d.candidates(list, nil))
+	if s.d.hasQuorum() {
+		s.to.CompareAndSwap(nil, s.ep) // so that the next call waits for what this one has seen
+		s.mu.Unlock()
+		defer s.mu.Lock()
+		e.catchUp(sinceEpoch()) // if not, it is still the better attempt
+	}
+	return e
 }
 
 // progress is how recent a member's data is known to be. Its times count from epoch.

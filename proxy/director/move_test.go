@@ -94,6 +94,19 @@ func TestLateAnswer(t *testing.T) {
 	}
 }
 
+// If the new member doesn't get a late answer's write in time, the session goes back to the member that has it.
+func TestLateAnswerIsMissing(t *testing.T) {
+	var s *Session
+	p := newPair(t, preferM1, begin(&s, ""))
+	at(s, Kind{})
+	s.Answered(p.e2)
+	p.m2.Committed.Store(10)
+	p.e1.progress.failed = sinceEpoch() + int64(time.Hour)
+	if e := at(s, Kind{}); e != p.e2 || p.m2.Revision.Load() != 10 {
+		t.Errorf("%s gets the call; m2 has the revision %d", e, p.m2.Revision.Load())
+	}
+}
+
 // If the better member doesn't answer the read, all calls continue at the old one, and so do new clients for a minute.
 func TestReturnFails(t *testing.T) {
 	var s *Session

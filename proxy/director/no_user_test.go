@@ -93,10 +93,19 @@ func TestNeedsNoUser(t *testing.T) {
 	}
 }
 
+type needsUser struct {
+	etcdserverpb.UnimplementedKVServer
+}
+
+func (needsUser) Range(context.Context, *etcdserverpb.RangeRequest) (*etcdserverpb.RangeResponse, error) {
+	return nil, rpctypes.ErrGRPCPermissionDenied
+}
+
 // The first certificate may arrive with a reload, while the link for checks stays open.
 func TestFirstCertificateAfterReload(t *testing.T) {
 	calls := grpc.NewServer()
 	etcdserverpb.RegisterWatchServer(calls, authMember{isOld: true})
+	etcdserverpb.RegisterKVServer(calls, needsUser{})
 	healthpb.RegisterHealthServer(calls, grpchealth.NewServer())
 	s := httptest.NewUnstartedServer(calls)
 	s.EnableHTTP2 = true

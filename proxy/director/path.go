@@ -41,6 +41,8 @@ type path struct {
 
 	// These say what the process behind the current link has done about "Expect: 100-continue".
 	AnswersExpect, IgnoresExpect, AnsweredLate atomic.Bool
+	// RefusesOwnHost is set if that process has answered 421 to a request with HostHeader.
+	RefusesOwnHost atomic.Bool
 	// PingBackoff is how often the time between two PINGs has been doubled, because the member refused them.
 	PingBackoff atomic.Int32
 }

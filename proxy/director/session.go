@@ -55,6 +55,7 @@ type Session struct {
 	// See move.go.
 	to   atomic.Pointer[Endpoint] // the member that the session moves to by choice, or has moved to; or nil
 	seen int64                    // when another member last answered, since epoch
+	by   *Endpoint                // that member
 
 	home     *Endpoint // the member that the session had to leave with its token, or nil
 	leftHome time.Time
@@ -103,23 +104,27 @@ func (s *Session) noteToken() {
 
 // Endpoint returns the member for the session's next call. It chooses another one if the current one is no longer
 // usable, if another one suits the client better, or if the client is idle and the list was shuffled. It may then
-// block for a moment: see move.go. The only error is ErrNoEndpoints.
+// block for a moment: see move.go. A call whose kind fails at the session's member may get another one. The only error is ErrNoEndpoints.
 func (s *Session) Endpoint(kind Kind, idle bool) (*Endpoint, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e, err := s.endpoint(kind, idle)
-	if err != nil || !s.isMoving() {
-		return e, err
+	if err == nil && s.isMoving() {
+		for s.isMoving() && !s.finishMove() {
+		}
+		e, err = s.endpoint(kind, false)
 	}
-	s.finishMove()
-	return s.endpoint(kind, false)
+	if err == nil && e.hasSubstitute(kind) {
+		e = s.substitute(e, kind)
+	}
+	return e, err
 }
 
 // Ready is like Endpoint, but returns nil instead of an error, and instead of blocking.
 func (s *Session) Ready(kind Kind, idle bool) *Endpoint {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e, _ := s.endpoint(kind, idle); !s.isMoving() {
+	if e, err := s.endpoint(kind, idle); err == nil && !s.isMoving() && !e.hasSubstitute(kind) {
 		return e
 	}
 	return nil

@@ -2,6 +2,7 @@ package director
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,11 +21,12 @@ import (
 //
 //	at a member, with no success of that kind in between            | then
 //	----------------------------------------------------------------+------------------------------------------
-//	a call fails or waits, the member answers a linearizable read,  | clients that make such calls avoid it
+//	a call fails or waits, the member answers a linearizable read,  | new calls of that kind go to other members
 //	  and two later calls fail or wait, too                         |
 //	a keep-alive waits, and still does after that read              | the same, and its stream is ended
 //	the member doesn't have the API                                 | the same, at once
-//	such a call then works at another member                        | the log and the status name the member
+//	such a call then works at another member                        | its clients move with all their calls, and
+//	                                                                |   the log and the status name the member
 //
 // If the calls fail at all members, all are equal again, and none is named.
 
@@ -35,6 +37,9 @@ const (
 	renewalLag                   = 500 * time.Millisecond // how much longer than a read a keep-alive may take after an election
 	renewalPoll                  = 10 * time.Second       // how often a member whose keep-alives wait is tested
 )
+
+// ErrOverdue is the cause with which relays end a call for Endpoint.Overdue.
+var ErrOverdue = errors.New("no answer, although the member serves other calls")
 
 // Kind is a kind of call. The v2 API uses the gRPC calls that do the same.
 type Kind struct {
@@ -87,6 +92,7 @@ func (e *Endpoint) Worked(kind Kind) {
 			t.end()
 		case t.isAvoided && !t.isNamed:
 			t.isNamed = true
+			e.d.reconsider()
 			e.d.Logger.Warn("calls fail at one member, their clients use others", "endpoint", t.e.String(), "api", kind.API, "call", kind.name(), "reason", t.why)
 		}
 	}
@@ -98,26 +104,25 @@ func (e *Endpoint) Failed(kind Kind, began time.Time, why member.Failure) {
 }
 
 // Overdue records that a call has waited for a second or more. It reports whether the relay must end the call,
-// because it is a keep-alive that another member can serve.
+// because it is a keep-alive or a new watch that another member can serve.
 func (e *Endpoint) Overdue(kind Kind, began time.Time) (moves bool) {
 	isKeepAlive := kind.Call.Kind() == policy.KeepAlive
 	e.strike(kind, member.NoAnswer, failure{began, isKeepAlive})
-	return isKeepAlive && e.hasSubstitute(kind)
+	return (isKeepAlive || kind.Call.Kind() == policy.Watch) && e.hasSubstitute(kind)
 }
 
 // Lacks records that the member doesn't have the call's API, and reports whether another member may have it.
 func (e *Endpoint) Lacks(kind Kind, why member.Failure) bool {
-	ctx := e.ctx
-	if ctx == nil {
-		return false
-	}
-	if l := e.link.Load(); l != nil && l.ctx.Err() == nil {
-		ctx = l.ctx
-	}
-	t, isNew := e.troubleWith(ctx, kind, why)
-	t.avoid(true)
-	if isNew {
-		time.AfterFunc(longestTrouble, t.end)
+	switch l := e.link.Load(); {
+	case l != nil && l.ctx.Err() == nil: // only a restart can change that
+		t, _ := e.troubleWith(l.ctx, kind, why)
+		t.avoid(true)
+	case e.ctx != nil:
+		t, isNew := e.troubleWith(e.ctx, kind, why)
+		t.avoid(true)
+		if isNew {
+			time.AfterFunc(firstTrouble, t.end)
+		}
 	}
 	return e.hasSubstitute(kind)
 }
@@ -173,13 +178,25 @@ func (ts *troubles) find(e *Endpoint, kind Kind) *trouble {
 	return nil
 }
 
-// fails reports whether clients that make this kind of call should avoid the member.
+// fails reports whether calls of this kind should avoid the member.
 func (e *Endpoint) fails(kind Kind) bool {
+	return e.hasTrouble(kind, func(t *trouble) bool { return t.isAvoided })
+}
+
+// failsAlone is like fails, but such a call must also have worked at another member.
+func (e *Endpoint) failsAlone(kind Kind) bool {
+	return e.hasTrouble(kind, func(t *trouble) bool { return t.isNamed })
+}
+
+func (e *Endpoint) hasTrouble(kind Kind, is func(*trouble) bool) bool {
 	ts := &e.d.troubles
+	if !ts.has(kind) {
+		return false
+	}
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	t := ts.find(e, kind)
-	return t != nil && t.isAvoided
+	return t != nil && is(t)
 }
 
 func (t *trouble) avoid(isAvoided bool) {

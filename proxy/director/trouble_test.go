@@ -33,16 +33,16 @@ func TestFailingCall(t *testing.T) {
 	at(writer, puts)
 	at(reader, ranges)
 	keepFailing(t, p.e1, puts)
+	if at(writer, puts) != p.e2 || at(writer, ranges) != p.e1 || p.e1.FailingCalls() != nil {
+		t.Error("the session has moved, or the member is named, although puts may fail everywhere")
+	}
+	p.e2.Worked(puts)
 	if w, r, later := at(writer, puts), at(reader, ranges), at(p.NewSession(), puts); w != p.e2 || r != p.e1 || later != p.e2 {
 		t.Errorf("the writer uses %s, the reader %s, and a new writer %s", w, r, later)
 	}
 	if at(writer, ranges) != p.e2 {
 		t.Error("the writer's reads go to another member than its writes")
 	}
-	if named := p.e1.FailingCalls(); named != nil {
-		t.Errorf("%v may fail everywhere", named)
-	}
-	p.e2.Worked(puts)
 	if named := p.e1.FailingCalls(); len(named) != 1 || named[0].String() != "Put" || named[0].Failure != member.Errors {
 		t.Errorf("got %+v", named)
 	}
@@ -64,6 +64,23 @@ func TestCallFailsEverywhere(t *testing.T) {
 	}
 	if e := at(s, puts); e != p.e1 || p.e1.FailingCalls() != nil || p.e2.FailingCalls() != nil {
 		t.Errorf("the session uses %s, or a member is named", e)
+	}
+}
+
+// If each member fails at one of a client's calls, each call gets a member that has all of the client's writes.
+func TestTwoTroubles(t *testing.T) {
+	p := newPair(t, preferM1, nil)
+	p.e1.Lacks(puts, member.NoAPI)
+	p.e2.Lacks(ranges, member.NoAPI)
+	p.e2.Worked(puts)
+	p.e1.Worked(ranges)
+	s := p.NewSession()
+	for revision := int64(1); revision < 4; revision++ {
+		writes := at(s, puts)
+		p.m1.Committed.Store(revision)
+		if s.Answered(writes); writes != p.e2 || at(s, ranges) != p.e1 || p.m1.Revision.Load() != revision {
+			t.Fatalf("%s gets the write, and m1 has the revision %d of %d", writes, p.m1.Revision.Load(), revision)
+		}
 	}
 }
 

@@ -20,6 +20,7 @@ type attempt struct {
 	m   *memberConn
 	buf *bufio.ReadWriter
 
+	host     string        // of the request
 	head     responseHead  // of the last response, which may be a 1xx
 	response body          // the body of the final response
 	sending  chan struct{} // closed when sendBody has returned; nil if it wasn't started
@@ -54,7 +55,8 @@ func (a *attempt) run() (open bool, err error) {
 func (a *attempt) send() error {
 	x, w := a.x, a.buf.Writer
 	a.asked = x.asksFirst(a.m.ep)
-	x.writeRequest(w, a.m, a.asked)
+	a.host = a.m.ep.HostFor(x.head.host)
+	x.writeRequest(w, a.m, a.host, a.asked)
 	if a.asked {
 		if final, err := a.awaitContinue(); final || err != nil {
 			a.head.last = true // the member still expects the body
@@ -134,7 +136,7 @@ func (a *attempt) stopBody() {
 func (a *attempt) cause(err error) error {
 	why := context.Cause(a.m.ctx)
 	switch {
-	case errors.Is(err, errClientLeft) || errors.Is(err, director.ErrLoop) || errors.Is(err, errNotApplied) || errors.Is(err, errNoAPI):
+	case errors.Is(err, errClientLeft) || errors.Is(err, director.ErrLoop) || errors.Is(err, errNotApplied) || errors.Is(err, errAskAgain):
 		return err
 	case errors.Is(why, context.Canceled): // the proxy is closing all connections
 		return errClientLeft
@@ -180,8 +182,8 @@ func (a *attempt) receive() (open bool, err error) {
 	if a.isRepeated() {
 		return false, errNotApplied
 	}
-	if a.lacksAPI() {
-		return false, errNoAPI
+	if (a.lacksAPI() || a.refusesHost()) && a.mayAskAgain() {
+		return false, errAskAgain
 	}
 	a.countLatency()
 	return a.relay()

@@ -37,6 +37,7 @@ import (
 //	           |                          |                             | proof's limit
 //	anything   | the member has no JSON   | read, or a write whose body | next member that may have it; if
 //	           | gateway or no v2 API     | wasn't sent                 | none is left, the member's 404
+//	anything   | it refuses its own Host  | the same                    | again, with the client's Host
 //	something  | within the response      | any                         | the response is truncated
 //	anything   | the client disconnected  | any                         | the member connection is closed
 //
@@ -179,8 +180,9 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 		x.sleep(a.pause)
 		return false, false
 	}
-	if errors.Is(err, errNoAPI) {
-		t.add(e, err, stats.Unprocessed)
+	if errors.Is(err, errAskAgain) {
+		x.r.Retries[stats.Unprocessed].Add(1)
+		*t = retryState{resent: t.resent}
 		return false, false
 	}
 	t.sent = t.sent || a.sent
@@ -204,7 +206,7 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 		return false, false
 	}
 	e.RequestCheck()
-	if a.sent && !a.begun && !errors.Is(err, errNotRenewed) {
+	if a.sent && !a.begun && !errors.Is(err, director.ErrOverdue) {
 		e.Failed(x.kind(), x.began, member.Errors)
 	}
 	if a.sent && !a.begun && time.Since(x.cc.since) >= stats.Patience {

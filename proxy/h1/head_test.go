@@ -187,7 +187,8 @@ func FuzzHead(f *testing.F) {
 		x.begin()
 		var out bytes.Buffer
 		w := bufio.NewWriter(&out)
-		x.writeRequest(w, &memberConn{ep: endpointOf(t), c: &socket.Conn{CertUser: true}}, false)
+		e := endpointOf(t)
+		x.writeRequest(w, &memberConn{ep: e, c: &socket.Conn{CertUser: true}}, e.HostFor(x.head.host), false)
 		_ = w.Flush()
 		var again requestHead
 		if no := again.parse(out.String()); no != nil {

@@ -16,7 +16,8 @@ import (
 
 // This file tells the director what a request needs from its member.
 
-var errNoAPI = errors.New("the member doesn't have this API")
+// errAskAgain means that the director has learned from a response where or how to send the request instead.
+var errAskAgain = errors.New("the member can't serve the request in this form")
 
 // The calls that stand for requests of the v2 API.
 var (
@@ -57,7 +58,7 @@ func (x *exchange) noteToken() {
 	}
 }
 
-// lacksAPI reports whether to send the request to another member, because this one has no JSON gateway or no v2 API.
+// lacksAPI reports whether this member has no JSON gateway or no v2 API, while another one may have it.
 // Both APIs have their own 404, in JSON. Older prefixes than /v3/ don't count: clients use them to find the version.
 func (a *attempt) lacksAPI() bool {
 	x := a.x
@@ -65,8 +66,20 @@ func (a *attempt) lacksAPI() bool {
 		return false
 	}
 	isKnown := x.call != 0 && strings.HasPrefix(x.path, "/v3/") || strings.HasPrefix(x.path, stats.V2Keys+"/")
-	if !isKnown || !a.m.ep.Lacks(x.kind(), member.NoAPI) {
+	return isKnown && a.m.ep.Lacks(x.kind(), member.NoAPI)
+}
+
+// refusesHost reports whether the member has refused the Host that has replaced the client's.
+func (a *attempt) refusesHost() bool {
+	if a.head.status != http.StatusMisdirectedRequest || a.m.ep.TLS || a.x.head.host == "" || a.host == a.x.head.host {
 		return false
 	}
+	a.m.ep.RefusesOwnHost.Store(true)
+	return true
+}
+
+// mayAskAgain reports whether the request is a read or wasn't sent, and is still complete.
+func (a *attempt) mayAskAgain() bool {
+	x := a.x
 	return a.sending == nil && !x.answered && (!a.m.sent || policy.HTTPRead(x.head.method, x.path))
 }

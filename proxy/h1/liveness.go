@@ -11,10 +11,7 @@ import (
 // there is still no response after another checkAfter, the member is checked.
 const watchAfter, checkAfter = 100 * time.Millisecond, time.Second
 
-var (
-	errLost       = errors.New("the network has lost the connection")
-	errNotRenewed = errors.New("no answer to a keep-alive")
-)
+var errLost = errors.New("the network has lost the connection")
 
 // watch is called repeatedly while a request takes a long time. It watches for the client to disconnect, and
 // for the member or the connection to it to fail.
@@ -49,7 +46,7 @@ func (cc *clientConn) watch() {
 		m.ep.ClientsWait()
 	}
 	if cc.isOverdue(m) && m.ep.Overdue(cc.x.kind(), since) {
-		m.cancel(errNotRenewed)
+		m.cancel(director.ErrOverdue)
 		return
 	}
 	lost, next := m.isLost(since)

@@ -100,9 +100,9 @@ func (h *requestHead) wantsWebSocket() bool {
 // ourFields are set by the proxy. They aren't allowed in trailers (RFC 9110 section 6.5.1).
 var ourFields = []string{"Host", "Via", "X-Forwarded-For", "Expect"}
 
-func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn, asksFirst bool) {
+func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn, host string, asksFirst bool) {
 	h := &x.head
-	put(w, h.method, " ", h.target, " HTTP/1.1\r\nHost: ", m.ep.HostFor(h.host), "\r\n")
+	put(w, h.method, " ", h.target, " HTTP/1.1\r\nHost: ", host, "\r\n")
 	ours := ourFields
 	if x.expect {
 		ours = ours[:3]

@@ -124,7 +124,7 @@ func (m *memberConn) step(now time.Time) (silentSince time.Time) {
 	case pinged:
 		m.watchBy(now.Add(silencePoll))
 		stay, ends := m.silence.Ends(m.ep, now, m.r.Pings.Timeout)
-		if stay == director.Resumes && !asked && !m.induced { // the silence began before the PING, and a direct client gives up now
+		if stay == director.Resumes && !asked && !m.induced && now.Sub(m.heard) >= director.Waits.Time() { // a direct client gives up now
 			stay = director.Waits
 		}
 		if ends {

@@ -2,7 +2,9 @@ package h2
 
 import (
 	"io"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -122,6 +124,56 @@ func TestLostConnection(t *testing.T) {
 			}
 		})
 	}
+}
+
+// On a connection that doesn't answer a PING, each call ends after its stay, but no later than a direct client's.
+func TestStaysOnASilentConnection(t *testing.T) {
+	for name, test := range map[string]struct {
+		quiet           time.Duration // before the PING
+		isAsked         bool          // a request is unanswered
+		watch, snapshot time.Duration // from the PING to their ends
+	}{
+		"after a request":     {7 * time.Second, true, 5 * time.Second, 13 * time.Second},
+		"within the snapshot": {2 * time.Second, false, 5 * time.Second, 11 * time.Second},
+		"quiet":               {DefaultPings.Quiet, false, 5 * time.Second, 5 * time.Second},
+	} {
+		member := startMember(t, func(_ *fakeMember, p *peer) {
+			for f := p.next(); f != nil; f = p.next() {
+				if h, ok := f.(*http2.MetaHeadersFrame); ok {
+					p.Headers(h.StreamID, false, ":status", "200")
+				}
+			}
+		})
+		r := startRigWith(t, func(r *Relay) { r.Pings = DefaultPings }, member.url)
+		c := dialRig(t, r.addr)
+		for i, path := range []string{pathWatch, pathSnapshot} {
+			c.open(path, true)
+			wait.Until(t, "the response has begun", func() bool { list := r.relay.memberList(); return len(list) > 0 && list[0].replies() > i })
+		}
+		m, ends := r.relay.memberList()[0], map[string]time.Duration{}
+		m.mu.Lock()
+		m.pinged, m.asked = time.Now().Add(time.Hour), time.Time{}
+		if m.heard = m.pinged.Add(-test.quiet); test.isAsked {
+			m.asked = m.pinged
+		}
+		for after := time.Second; !m.closed; after += time.Second {
+			for _, hs := range m.streams {
+				ends[hs.s.path] = after
+			}
+			m.step(m.pinged.Add(after))
+		}
+		m.mu.Unlock()
+		if ends[pathWatch] != test.watch || ends[pathSnapshot] != test.snapshot {
+			t.Errorf("%s: the calls end after %v", name, ends)
+		}
+	}
+}
+
+// replies counts the streams whose responses have begun.
+func (m *memberConn) replies() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(slices.DeleteFunc(slices.Collect(maps.Values(m.streams)), func(hs *halfStream) bool { return !hs.replied }))
 }
 
 // New calls don't wait until the connection is closed, and it is noticed even if clients give up at once.

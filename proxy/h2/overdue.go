@@ -3,6 +3,7 @@ package h2
 import (
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -14,8 +15,6 @@ import (
 )
 
 // This file tells the director how calls fare at a member, and ends those that have to move.
-
-var errNotRenewed = errors.New("no answer to a keep-alive")
 
 // check is called every second. It looks for calls that are overdue although the connection may work, and
 // applies ReadTimeout. If the pool is unused, the connection closes after its last stream.
@@ -73,7 +72,7 @@ func (m *memberConn) overdue() (calls []*halfStream, locks bool) {
 	return calls, locks
 }
 
-// reportOverdue tells the director, and ends the keep-alives that another member can serve. The caller must hold mu.
+// reportOverdue tells the director, and ends the calls that another member can serve. The caller must hold mu.
 func (m *memberConn) reportOverdue(calls []*halfStream) {
 	var moving []*halfStream
 	for _, hs := range calls {
@@ -81,7 +80,7 @@ func (m *memberConn) reportOverdue(calls []*halfStream) {
 			moving = append(moving, hs)
 		}
 	}
-	m.endStreams(moving, errNotRenewed)
+	m.endStreams(moving, director.ErrOverdue)
 }
 
 // isOwedAnswer reports whether a member that works would have answered at once. The caller must hold c.mu.
@@ -150,9 +149,13 @@ func (m *memberConn) countAnswer(s *stream, code, message string) {
 	if s.check {
 		return
 	}
-	m.r.Record(m.ep, s.kind(), stats.GRPCOutcome(s.call, code, message), s.began)
+	kind := s.kind()
+	if strings.HasPrefix(message, "grpc: ") { // the member can't decode the request, which is the client's fault
+		kind = director.Kind{}
+	}
+	m.r.Record(m.ep, kind, stats.GRPCOutcome(s.call, code, message), s.began)
 	if code == unimplemented { // an older member
-		m.ep.Failed(s.kind(), s.began, member.Errors)
+		m.ep.Failed(kind, s.began, member.Errors)
 	}
 }
 
