@@ -27,8 +27,8 @@ func described(prefer Preference, list ...string) *Director {
 			case "local":
 				e.isLocal.Store(true)
 			case "back":
+				defer e.setHealth(serving, nil)
 				e.setHealth(down, errSilent)
-				e.setHealth(serving, nil)
 			case "down":
 				e.setHealth(down, errSilent)
 			case "alone":
@@ -40,6 +40,7 @@ func described(prefer Preference, list ...string) *Director {
 			default:
 				trip, _ := time.ParseDuration(word + "ms")
 				e.addTrip(trip)
+				time.Sleep(distancePeriod)
 			}
 		}
 	}
@@ -135,10 +136,31 @@ func TestDistanceIsMeasured(t *testing.T) {
 }
 
 func TestDistanceIsUnsure(t *testing.T) {
-	for trips, want := range map[string]bool{"1": false, "80 80": true, "80 80 1": false, "80 80 80 80 80": false, "1 1 1 1 1 80": true, "1 80 80 80 80 80": false} {
-		if got := described(Preference{}, trips).Endpoints()[0].isDistanceUnsure(); got != want {
-			t.Errorf("after %s ms: got %v", trips, got)
-		}
+	for trips, want := range map[string]bool{"1": false, "80": true, "80 1": false, "80 80": false, "1 1 1 1 1 80": true, "1 80 80 80 80 80": false} {
+		synctest.Test(t, func(t *testing.T) {
+			if got := described(Preference{}, trips).Endpoints()[0].isDistanceUnsure(); got != want {
+				t.Errorf("after %s ms: got %v", trips, got)
+			}
+		})
+	}
+}
+
+// A burst of slow answers moves no client, neither at the start nor later. A member that stays far does.
+func TestBusyIsNotFar(t *testing.T) {
+	for _, before := range []string{"", "1"} {
+		synctest.Test(t, func(t *testing.T) {
+			d := described(Preference{}, before, "1")
+			s, own := d.NewSession(), find(d, urls(1)[0])
+			s.use(own)
+			for second := 0; s.Ready(Kind{}, false) == own; second++ {
+				for range 20 {
+					own.measured(time.Now().Add(-80 * time.Millisecond))
+				}
+				if time.Sleep(time.Second); s.Ready(Kind{}, false) != own && second < 5 || second > 40 {
+					t.Fatalf("after %q and %d s: the session uses %v", before, second, s.Ready(Kind{}, false))
+				}
+			}
+		})
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"etcdops/discover/member"
 )
 
 // A session that moves by choice must not go back in time: the new member may not have applied the client's last
@@ -40,7 +42,10 @@ func (s *Session) reconsider(idle bool) {
 	case s.hasToken:
 		return
 	default:
-		list = where(list, func(e *Endpoint) bool { return e.isSteady() && e.isBetter(s.ep) })
+		list = where(list, func(e *Endpoint) bool {
+			why := e.advantage(s.ep)
+			return e.isSteady() && why != "" && (why != member.Near || !s.ep.isDistanceUnsure())
+		})
 	}
 	if len(list) == 0 {
 		return

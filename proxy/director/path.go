@@ -50,20 +50,26 @@ type path struct {
 // measured records that a call of ours, which began at that time, has just been answered.
 func (e *Endpoint) measured(began time.Time) {
 	e.answered.Store(int64(began.Sub(epoch)))
-	if e.addTrip(time.Since(began)) {
+	wasUnsure := e.isDistanceUnsure()
+	if e.addTrip(time.Since(began)) || wasUnsure {
 		e.d.reconsider()
 	}
 }
 
 // distance has the times of the latest calls. A busy machine only makes calls longer, so the shortest one counts.
+// Calls in quick succession are equally delayed, so each period has one entry.
 type distance struct {
 	shortest atomic.Int64
 
 	mu     sync.Mutex
-	latest []time.Duration // at most distanceCalls
+	latest []time.Duration // for at most distancePeriods
+	began  time.Time       // of the last period
 }
 
-const distanceCalls = 5
+const (
+	distancePeriods = 5
+	distancePeriod  = 6 * time.Second
+)
 
 // Distance returns the round trip to the member, or 0 if it is unknown.
 func (p *path) Distance() time.Duration { return time.Duration(p.distance.shortest.Load()) }
@@ -78,7 +84,7 @@ func (p *path) isDistanceUnsure() bool {
 	p.distance.mu.Lock()
 	defer p.distance.mu.Unlock()
 	latest := p.distance.latest
-	return len(latest) < distanceCalls && p.Distance() > farMargin || len(latest) > 0 && isMuchLonger(latest[len(latest)-1], p.Distance())
+	return len(latest) < 2 && p.Distance() > farMargin || len(latest) > 0 && isMuchLonger(latest[len(latest)-1], p.Distance())
 }
 
 // isLocal reports whether a connection stays on this machine. To one of its own addresses, a machine connects from
@@ -97,7 +103,11 @@ func (p *path) addTrip(trip time.Duration) (isNew bool) {
 	d := &p.distance
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.latest = append(d.latest[max(0, len(d.latest)+1-distanceCalls):], trip)
+	if last := len(d.latest) - 1; last >= 0 && time.Since(d.began) < distancePeriod {
+		d.latest[last] = min(d.latest[last], trip)
+	} else {
+		d.latest, d.began = append(d.latest[max(0, len(d.latest)+1-distancePeriods):], trip), time.Now()
+	}
 	shortest := int64(slices.Min(d.latest))
 	return d.shortest.Swap(shortest) != shortest
 }
