@@ -138,7 +138,7 @@ func down(m *health.Row) {
 
 func failing(api, call string, failure member.Failure) func(*health.Row) {
 	return func(m *health.Row) {
-		m.Status, m.Failing = member.Healthy, []member.FailingCall{{API: api, Call: call, Failure: failure, Since: time.Now().Add(-3 * time.Minute)}}
+		m.Status, m.Failing = member.Healthy, []member.FailingCall{{API: api, Call: call, Failure: failure}}
 	}
 }
 
@@ -206,6 +206,9 @@ func (in screenCluster) cluster(depth health.Depth) *look.Members {
 		}
 		if members[i].Status != member.Healthy {
 			members[i].Since = &since
+		}
+		for n := range members[i].Failing {
+			members[i].Failing[n].Since = since
 		}
 	}
 	return look.NewMembers(&control.Members{

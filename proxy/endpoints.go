@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -69,7 +68,9 @@ func (s *Server) dropOwnAddress(e *member.Endpoint, m member.Member) {
 		e.Why = "this proxy serves the URL while " + m.Name + " joins or leaves the cluster"
 	}
 	switch {
-	case slices.ContainsFunc(s.Members.now.Load().endpoints, func(last member.Endpoint) bool { return reflect.DeepEqual(last, *e) }):
+	case slices.ContainsFunc(s.Members.now.Load().endpoints, func(last member.Endpoint) bool {
+		return last.URL == e.URL && last.MemberID == e.MemberID && last.Why == e.Why
+	}):
 	case isShared:
 		s.Logger.Info("a member that joins or leaves shares this port", "member", m.Name, "url", e.URL)
 	default:
@@ -79,7 +80,7 @@ func (s *Server) dropOwnAddress(e *member.Endpoint, m member.Member) {
 
 func (s *Server) warnUnknownNames() {
 	if unknown := s.director.UnknownNames(); len(unknown) > 0 {
-		s.Logger.Warn("no voter has this name in --prefer", "names", strings.Join(unknown, ","), "hint", "to see the names, run: etcdops proxy members")
+		s.Logger.Warn("--prefer names no known voter", "names", strings.Join(unknown, ","), "hint", "to see the names, run: etcdops proxy members")
 	}
 }
 

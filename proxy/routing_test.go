@@ -32,7 +32,7 @@ type routed struct {
 }
 
 // startRouted starts the members with their handlers for HTTP. If startAtM2 is set, the proxy doesn't know m1 yet.
-func startRouted(t *testing.T, m1, m2 http.HandlerFunc, startAtM2 bool) *routed {
+func startRouted(t *testing.T, m1, m2 http.HandlerFunc, startAtM2 bool, changes ...func(*Server)) *routed {
 	t.Helper()
 	r := &routed{}
 	r.follower, r.leader = peers.NewMember(t, m1), peers.NewMember(t, m2)
@@ -47,6 +47,9 @@ func startRouted(t *testing.T, m1, m2 http.HandlerFunc, startAtM2 bool) *routed 
 	}
 	r.running = startServer(t, func(s *Server) {
 		s.Prefer.Names = []string{"m1"}
+		for _, change := range changes {
+			change(s)
+		}
 		s.Members.Source = refreshFunc(func(context.Context) (member.List, error) {
 			return member.List{At: time.Now(), ClusterID: 7, Members: list[r.first.Load():]}, nil
 		})
@@ -201,6 +204,7 @@ func TestMissingAPI(t *testing.T) {
 	} {
 		var served atomic.Int64
 		r := startRouted(t, http.NotFound, func(_ http.ResponseWriter, r *http.Request) { _, _ = io.ReadAll(r.Body); served.Add(1) }, false)
+		r.endpoint("m1").AnswersExpect.Store(true) // otherwise, a slow member gets the body anyway
 		for range 3 {
 			succeed(t, r.send(test.method, test.path))
 		}
@@ -208,6 +212,14 @@ func TestMissingAPI(t *testing.T) {
 		if put, err := pb.NewKVClient(r.conn).Put(t.Context(), &pb.PutRequest{}); put.GetHeader().GetMemberId() != 1 || served.Load() != 3 {
 			t.Errorf("%s: m2 has served %d requests; gRPC: %v %v", test.path, served.Load(), put, err)
 		}
+	}
+}
+
+func TestMissingAPIAndNoOtherMember(t *testing.T) {
+	r := startRouted(t, http.NotFound, nil, false)
+	r.leader.StopListening()
+	if err := wait.Receive(t, "a response", r.send(http.MethodPost, "/v3/kv/range")); err == nil || !strings.HasPrefix(err.Error(), "404") {
+		t.Errorf("got %v", err)
 	}
 }
 
@@ -255,7 +267,7 @@ func TestStays(t *testing.T) {
 	read := r.send(http.MethodPost, "/v3/kv/range")
 	wait.Until(t, "the requests have arrived", func() bool { return open.Load() == 4 })
 	e := r.endpoint("m1")
-	r.follower.State.Store(peers.NoQuorum)
+	r.follower.LosesPuts.Store(true)
 	waiting = append(waiting, r.put(t.Context()))
 	wait.Until(t, "the write has arrived", func() bool { return r.follower.Puts.Load() == 1 })
 	e.LoopDetected() // so that the director leaves the calls to this test
@@ -279,4 +291,23 @@ func TestStays(t *testing.T) {
 			}
 		}
 	}
+}
+
+// After a refresh, a gRPC client that has been idle moves. The HTTP client makes m2 the busier member.
+func TestShuffleMovesIdleClient(t *testing.T) {
+	t.Parallel()
+	r := startRouted(t, func(http.ResponseWriter, *http.Request) {}, func(http.ResponseWriter, *http.Request) {}, true, func(s *Server) {
+		s.Prefer = director.Preference{None: true}
+	})
+	answeredBy := func() uint64 {
+		answer, _ := pb.NewKVClient(r.conn).Range(t.Context(), &pb.RangeRequest{Serializable: true})
+		return answer.GetHeader().GetMemberId()
+	}
+	succeed(t, r.send(http.MethodGet, "/version"))
+	answeredBy()
+	r.first.Store(0)
+	wait.Until(t, "the client moves", func() bool {
+		time.Sleep(director.IdleTime + 2*time.Second)
+		return answeredBy() == 1
+	})
 }

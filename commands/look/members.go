@@ -113,6 +113,8 @@ func (r *Members) statusCell(c *console.Console, m *health.Row) console.Text {
 		cell = c.Out.Bad.Sprint("differs")
 	case m.Status == member.Healthy && r.Health.With(health.CutOff).Has(m):
 		cell = c.Out.Bad.Sprint("cut off")
+	case m.Problem == health.Defragmenting:
+		cell = c.Out.Warn.Sprint("defragmenting")
 	}
 	if m.Since != nil && c.StdoutWidth > 0 {
 		cell += console.Textf(" for %s", console.Duration(time.Since(*m.Since)))

@@ -2,6 +2,7 @@ package look
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover/member"
+	"etcdops/proxy/admin"
 )
 
 // describeRoute says where requests go, and why.
@@ -25,7 +27,7 @@ func describeRoute(r *member.Route) string {
 	case member.Near:
 		text += ", the nearest " + english.PluralWord(n, "member", "")
 	case member.Equal:
-		text += english.PluralWord(n, ", the only member in use", " alike")
+		text += english.PluralWord(n, " only", " alike")
 	case member.JustBack:
 	}
 	for _, other := range r.Others {
@@ -41,7 +43,8 @@ func describeRoute(r *member.Route) string {
 }
 
 // noteRoute adds what the route's sentence leaves out.
-func noteRoute(page *console.Page, r *member.Route) {
+func noteRoute(page *console.Page, s *admin.Status) {
+	r := s.Route
 	if r == nil {
 		return
 	}
@@ -55,7 +58,13 @@ func noteRoute(page *console.Page, r *member.Route) {
 		page.Note("", "Still elsewhere: "+strings.Join(staying, ", ")+".")
 	}
 	if len(r.Unknown) > 0 {
-		page.Note("--prefer", "no voter is called "+english.WordSeries(r.Unknown, "or"))
+		var known []string // without a login, these may be addresses
+		for _, e := range s.Endpoints {
+			if e.MemberName != "" && e.Reason != member.UnusedLearner && !slices.Contains(known, e.MemberName) {
+				known = append(known, e.MemberName)
+			}
+		}
+		page.Note("--prefer", "the proxy knows no voter "+english.WordSeries(r.Unknown, "or")+", only "+english.WordSeries(known, "and"))
 	}
 }
 

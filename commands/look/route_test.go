@@ -12,7 +12,7 @@ func TestDescribeRoute(t *testing.T) {
 	back := []member.Standby{{Name: "m3", Why: member.JustBack, ReturnIn: 41.5}}
 	for want, route := range map[string]member.Route{
 		"Requests go to m1 and m2 alike.":                                        {Members: two, Why: member.Equal},
-		"Requests go to m1, the only member in use.":                             {Members: one, Why: member.Equal},
+		"Requests go to m1 only.":                                                {Members: one, Why: member.Equal},
 		"Requests go to m1, the member on this machine.":                         {Members: one, Why: member.Local},
 		"Requests go to m1 and m2, the nearest members; m3 is 81 ms away.":       {Members: two, Why: member.Near, Others: far},
 		"Requests go to m1 and m2, as --prefer says.":                            {Members: two, Why: member.Named},

@@ -67,7 +67,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		r.Cluster.note(c, &page, r.Cluster.Rows().Where(func(m *health.Row) bool { return !r.Limited || m.ID != 0 }), format)
 		return page // there are no counters
 	}
-	noteRoute(&page, r.Status.Route)
+	noteRoute(&page, &r.Status)
 	page.Note("", failures(stats.Failures))
 	page.Note("", heldWrites(stats.Held, stats.Failures))
 	requests, connections, bytes := map[string]int64{}, map[string]int64{}, map[string]admin.ByteCount{}

@@ -37,7 +37,7 @@ type Tally struct {
 	uses    int
 	dropped int64
 	largest Largest
-	unread  map[string]*Unread // by the client's name
+	unread  map[string]*Unread // by Client.id
 }
 
 // row contains the sums for one client or prefix.

@@ -169,9 +169,9 @@ func (d *Director) Route() *member.Route {
 	return r
 }
 
-// label is like Name, but also works for a fallback at which any member may answer.
+// label is like Name, but returns the URL of a fallback, at which any member may answer.
 func (e *Endpoint) label() string {
-	if e.MemberID == 0 && e.MemberName == "" {
+	if e.Fallback {
 		return e.URL
 	}
 	return e.Name()

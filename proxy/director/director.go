@@ -70,7 +70,7 @@ type Director struct {
 	Logger   *slog.Logger // must be set
 
 	best    atomic.Int32  // the best health of all endpoints
-	turn    atomic.Uint64 // counts the calls of choose
+	turn    atomic.Uint64 // counts the choices, so that equal members take turns
 	shuffle atomic.Uint64 // counts updates; after each one, idle sessions choose again
 	news    atomic.Uint64 // counts the calls of reconsider
 

@@ -60,13 +60,13 @@ type Endpoint struct {
 	path
 
 	// These are guarded by d.mu.
-	reason       error     // why the endpoint is not serving
-	checked      time.Time // when the latest check began
-	failed       time.Time // when the endpoint stopped serving
-	requested    time.Time // start of the latest check scheduled by RequestCheck; may be in the future
-	loopUntil    time.Time // the endpoint isn't used before this time, because a loop was detected
-	loggedDown   bool
-	disconnected bool // endCalls has been called
+	reason     error     // why the endpoint is not serving
+	checked    time.Time // when the latest check began
+	failed     time.Time // when the endpoint stopped serving
+	requested  time.Time // start of the latest check scheduled by RequestCheck; may be in the future
+	loopUntil  time.Time // the endpoint isn't used before this time, because a loop was detected
+	loggedDown bool
+	isEnding   bool // endCalls has been called
 }
 
 func (e *Endpoint) sameMember(m member.Member) bool {

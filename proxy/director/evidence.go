@@ -63,7 +63,7 @@ func (e *Endpoint) recordCheck(began time.Time, h health, reason error) {
 	e.d.mu.RLock()
 	defer e.d.mu.RUnlock()
 	// Members that hang may still count as serving, but compare has just asked them in vain.
-	nobodyReads := h == reachable && errors.Is(reason, errSilent) && !e.otherAnswered.Load() && !e.disconnected
+	nobodyReads := h == reachable && errors.Is(reason, errSilent) && !e.otherAnswered.Load() && !e.isEnding
 	if nobodyReads || e.d.outage() != nil {
 		e.d.quorum.Bad(began)
 	}

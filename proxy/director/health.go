@@ -38,8 +38,8 @@ const (
 var errOthersAnswer = fmt.Errorf("%w, while other members answer", errSilent)
 
 // follow checks the endpoint until it is removed from the list: at the start, when its link ends,
-// when a relay requests a check, and some time after each failure. It sends nothing while the
-// endpoint serves and the proxy has no clients, so that 10,000 idle proxies cost a member almost nothing.
+// when a relay requests a check, and some time after each failure. Once it knows the distance, it sends
+// nothing while the endpoint serves and the proxy has no clients, so that 10,000 idle proxies cost a member almost nothing.
 func (e *Endpoint) follow() {
 	defer e.setLink(nil)
 	for {
@@ -118,7 +118,7 @@ func (e *Endpoint) probe() (l *link, h health, err error) {
 // well stay here. The time depends on the other member's, because on a busy machine all are slow.
 func (e *Endpoint) compare(ctx context.Context, cancel context.CancelCauseFunc) {
 	e.d.mu.RLock()
-	known := e.disconnected
+	known := e.isEnding
 	e.d.mu.RUnlock()
 	if known {
 		return
@@ -211,7 +211,7 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	if h == serving && !d.hasQuorum() {
 		for _, other := range d.order { // the others may have a leader again, too
 			if other != e && (other.is(reachable) || !d.AnyUsable() && silent(other.reason)) {
-				other.rechecking.Store(!other.disconnected)
+				other.rechecking.Store(!other.isEnding)
 				other.check()
 			}
 		}
@@ -219,14 +219,14 @@ func (e *Endpoint) setHealth(h health, reason error) time.Duration {
 	answeredElsewhere := unanswered(reason) && e.otherAnswered.Load() && !e.storedSince.Load()
 	last := e.reason
 	e.health.Store(int32(h))
-	e.reason, e.disconnected = reason, h < serving && e.disconnected
+	e.reason, e.isEnding = reason, h < serving && e.isEnding
 	changed := d.adjustFallback(false)
 	defer d.announce(changed)
 	d.updateBest()
 	if h == serving || len(e.request) == 0 { // otherwise, this check began during the outage
 		e.rechecking.Store(false)
 	}
-	lost := d.toDisconnect(e, answeredElsewhere || errors.Is(reason, ErrDefragmenting) && d.hasQuorum())
+	lost := d.toEnd(e, answeredElsewhere || errors.Is(reason, ErrDefragmenting) && d.hasQuorum())
 	if h == serving {
 		e.served.Store(true)
 	}
@@ -280,16 +280,16 @@ func unanswered(reason error) bool {
 	return silent(reason) && !errors.Is(reason, syscall.ECONNREFUSED) && !errors.Is(reason, syscall.ECONNRESET) && !errors.Is(reason, remote.ErrClosed)
 }
 
-// toDisconnect returns the endpoints whose calls have to end, and when they were asked in vain. The checked
+// toEnd returns the endpoints whose calls have to end, and when they were asked in vain. The checked
 // endpoint is one of them if another member answered during its check. If there is no quorum, the
 // list also contains the endpoints that hang while others answer. The caller must hold d.mu.
-func (d *Director) toDisconnect(checked *Endpoint, answeredElsewhere bool) map[*Endpoint]time.Time {
+func (d *Director) toEnd(checked *Endpoint, answeredElsewhere bool) map[*Endpoint]time.Time {
 	list := map[*Endpoint]time.Time{}
 	answered := slices.ContainsFunc(d.order, func(e *Endpoint) bool { return e.is(reachable) && e.reason != nil })
 	for _, e := range d.order {
 		hangs := e.is(down) && errors.Is(e.reason, errSilent)
-		if !e.disconnected && (e == checked && answeredElsewhere || hangs && answered) {
-			e.disconnected = true
+		if !e.isEnding && (e == checked && answeredElsewhere || hangs && answered) {
+			e.isEnding = true
 			e.rechecking.Store(false)
 			list[e] = e.checked
 		}

@@ -73,7 +73,7 @@ func (e *Endpoint) isBack() bool {
 		return false
 	}
 	e.d.mu.Lock()
-	e.disconnected = false
+	e.isEnding = false
 	e.d.mu.Unlock()
 	e.check()
 	return true

@@ -139,8 +139,8 @@ func TestStoppingMemberKeepsItsCalls(t *testing.T) {
 		for _, peerURLs := range [][]string{nil, {"http://192.0.2.1:2380"}} { // the second adds a hint to the reason
 			e := outrunEndpoint(t)
 			e.member.PeerURLs = peerURLs
-			if e.setHealth(down, e.checkURL(reason)); e.disconnected != want {
-				t.Errorf("%v: disconnected is %v", e.reason, e.disconnected)
+			if e.setHealth(down, e.checkURL(reason)); e.isEnding != want {
+				t.Errorf("%v: disconnected is %v", e.reason, e.isEnding)
 			}
 		}
 	}
@@ -150,7 +150,7 @@ func TestStoppingMemberKeepsItsCalls(t *testing.T) {
 func TestSlowMemberKeepsItsCalls(t *testing.T) {
 	e := outrunEndpoint(t)
 	(&RelayOptions{Counters: new(stats.Counters)}).Record(e, Kind{}, stats.Stored, time.Now())
-	if e.setHealth(reachable, errOthersAnswer); e.disconnected {
+	if e.setHealth(reachable, errOthersAnswer); e.isEnding {
 		t.Error("the clients were disconnected")
 	}
 }

@@ -35,8 +35,9 @@ type exchange struct {
 	answered bool   // the client has received part of a response
 	complete bool   // the whole response was written
 
-	write   director.Write
-	repeats policy.Repeats
+	write      director.Write
+	repeats    policy.Repeats
+	askedAgain int // see mayAskAgain
 
 	// See record.go.
 	noted    traffic.Request

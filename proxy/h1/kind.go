@@ -78,8 +78,13 @@ func (a *attempt) refusesHost() bool {
 	return true
 }
 
-// mayAskAgain reports whether the request is a read or wasn't sent, and is still complete.
+// mayAskAgain reports whether the request is a read or wasn't sent, and is still complete. It limits the attempts,
+// because a request comes back to this member if the others can't be reached.
 func (a *attempt) mayAskAgain() bool {
 	x := a.x
+	x.askedAgain++
+	if x.askedAgain > len(x.r.Director.Endpoints()) {
+		return false
+	}
 	return a.sending == nil && !x.answered && (!a.m.sent || policy.HTTPRead(x.head.method, x.path))
 }

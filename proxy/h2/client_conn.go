@@ -32,6 +32,7 @@ type clientConn struct {
 	hasRequested bool        // the client has sent a request
 	hasToken     bool        // the client has sent an auth token, or has logged in
 	last         *requestHead
+	limitLogged  time.Time // see logStreamLimit
 	waste        allowance // for streams that end without a response, see flood.go
 	noise        allowance // for useless frames
 	work         int       // what requestEarns and earnPiece had allowed at the last renewal of noise

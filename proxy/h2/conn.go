@@ -75,8 +75,6 @@ type conn struct {
 	moved    uint64 // how much had been sent when stalled() last saw progress
 	movedAt  time.Time
 	caughtUp bool // since the last call of stalled(), all waiting data of some stream has been sent
-
-	limitLogged time.Time // see logStreamLimit; used only by the reader
 }
 
 func newConn(r *Relay, nc net.Conn, window int64) *conn {

@@ -53,7 +53,6 @@ func (c *testClient) awaitQueued(cc *clientConn, n int) {
 // A client isn't disconnected for the streams that it has paused, however many they are, and however
 // little it gets on the others.
 func TestSlowReader(t *testing.T) {
-	const pathKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive"
 	nothing := func(*testClient) {}
 	for _, tc := range []struct {
 		name               string

@@ -39,7 +39,7 @@ func (r *Request) record() Record {
 	now := time.Now()
 	record := Record{
 		Kind: Ended, Peer: *r.Conn.Peer(), Certificate: r.Conn.CertName, Time: now.UnixMicro(), Duration: now.Sub(r.Began),
-		API: r.API.String(), Call: r.name(), Write: r.isWrite(), Lasting: r.Stream != nil || r.Call.Kind() != policy.Unary,
+		API: r.API.String(), Call: r.name(), Write: r.isWrite(), Lasting: r.Stream != nil || r.Call.Kind() != policy.Unary && r.Call.Kind() != policy.KeepAlive,
 		Result: r.Code.String(), Member: r.Member, RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes,
 	}
 	givenUp := r.Code == codes.Canceled || r.Code == codes.DeadlineExceeded // which is how a client ends a watch

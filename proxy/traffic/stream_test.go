@@ -162,3 +162,32 @@ func TestBodiesAreBounded(t *testing.T) {
 		t.Errorf("%d bytes are left", n)
 	}
 }
+
+// A filter may select a stream only later, and the bytes that it had before must be known then.
+func TestEachStreamWasOpen(t *testing.T) {
+	var tap Tap
+	near, _ := net.Pipe()
+	watch := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("/other")}}}
+	s := tap.BeginStream(&socket.Conn{Conn: near}, stats.GRPC, callNamed("Watch"))
+	s.Receive(framed(watch), "m1")
+	s.ResponseBytes.Add(1000)
+	l := listen(t, &tap, Filter{Prefix: []byte("/jobs/")})
+	l.Close()
+	var sent bytes.Buffer
+	if err := l.Send(t.Context(), &sent); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	each(t, &sent, func(r *Record) { got = append(got, fmt.Sprint(r.Kind == WasOpen, r.ResponseBytes)) })
+	if !slices.Equal(got, []string{"true 1000"}) {
+		t.Errorf("got %q", got)
+	}
+}
+
+// A single renewal in JSON has a duration, like other calls with one response.
+func TestOneRenewalCanBeSlow(t *testing.T) {
+	r := request("LeaseKeepAlive", &pb.LeaseKeepAliveRequest{})
+	if r.API = stats.JSON; r.record().Lasting {
+		t.Error("--slower would leave it out")
+	}
+}

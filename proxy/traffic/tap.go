@@ -190,7 +190,8 @@ func (l *Listener) take(empty []byte) (records []byte) {
 	return records
 }
 
-// sendOpen writes a record for each connection, and for each selected stream.
+// sendOpen writes a record for each connection, and for each selected stream. WasOpen is for all streams, because
+// a later message may select one, and its earlier bytes must not count then.
 func (l *Listener) sendOpen(w io.Writer, kind Kind) (err error) {
 	var records []byte
 	send := func(r *Record) {
@@ -205,7 +206,7 @@ func (l *Listener) sendOpen(w io.Writer, kind Kind) (err error) {
 	}
 	for _, stream := range l.tap.openStreams() {
 		r := stream.request()
-		if record := r.record(); l.filter.apply(r, &record) {
+		if record := r.record(); l.filter.apply(r, &record) || kind == WasOpen {
 			send(&record)
 		}
 	}

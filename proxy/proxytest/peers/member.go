@@ -45,11 +45,12 @@ type Member struct {
 	Revision      atomic.Int64  // of its own copy; a linearizable read or a put sets it to Committed
 	Committed     *atomic.Int64 // the cluster's revision, which members may share
 	LosesRenewals atomic.Bool   // keep-alives wait
-	Renewals      atomic.Int64  // keep-alives answered, except those for the lease 0
+	LosesPuts     atomic.Bool   // puts wait
 	Defragmenting atomic.Bool   // its health is NOT_SERVING
 
-	Close    func() // stops the member
-	Shutdown func() // closes the listener, sends GOAWAY, and blocks until all requests have ended
+	StopListening func() // open connections stay
+	Close         func() // stops the member
+	Shutdown      func() // closes the listener, sends GOAWAY, and blocks until all requests have ended
 }
 
 // NewMember starts a member that answers HTTP requests with handler until the end of the test.
@@ -81,6 +82,7 @@ func NewMember(t *testing.T, handler http.HandlerFunc) *Member {
 		s.CloseClientConnections()
 		s.Close()
 	})
+	m.StopListening = func() { _ = s.Listener.Close() }
 	m.Shutdown = func() { _ = s.Config.Shutdown(t.Context()) }
 	t.Cleanup(m.Close)
 	return m
@@ -157,6 +159,10 @@ func (m *Member) header() *etcdserverpb.ResponseHeader {
 
 func (s kvServer) Put(ctx context.Context, _ *etcdserverpb.PutRequest) (*etcdserverpb.PutResponse, error) {
 	s.m.Puts.Add(1)
+	if s.m.LosesPuts.Load() {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	if err := cmp.Or(s.m.nextError(), s.m.waitFor(ctx, Serves)); err != nil {
 		return nil, err
 	}
@@ -171,16 +177,12 @@ type leaseServer struct {
 
 func (s leaseServer) LeaseKeepAlive(stream etcdserverpb.Lease_LeaseKeepAliveServer) error {
 	for {
-		request, err := stream.Recv()
-		if err != nil {
+		if _, err := stream.Recv(); err != nil {
 			return err
 		}
 		if s.m.LosesRenewals.Load() || s.m.State.Load() != Serves {
 			<-stream.Context().Done()
 			return stream.Context().Err()
-		}
-		if request.GetID() != 0 {
-			s.m.Renewals.Add(1)
 		}
 		if err := stream.Send(&etcdserverpb.LeaseKeepAliveResponse{Header: s.m.header()}); err != nil {
 			return err
