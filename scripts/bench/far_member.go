@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,11 +20,9 @@ import (
 const (
 	farLoad      = "far-member"
 	farRoundTrip = 80 * time.Millisecond
-	farClients   = 12 // for each variant, each with its own connections
-	// farRequests is the number of reads, and of writes, of a client in a round. It is fixed, because
-	// in a fixed time, the clients of the far member would send the fewest requests.
-	farRequests = 10
-	farPause    = 20 * time.Millisecond // after each request, so that requests don't wait for the CPU
+	farClients   = 12                   // in a group, each with its own connections
+	farRequests  = 5                    // writes of a client in a round, and as many reads
+	farGap       = 8 * time.Millisecond // between two requests, so that they don't wait for the CPU
 
 	reads, writes = "reads: ", "writes: " // the beginnings of the metrics
 )
@@ -134,38 +133,38 @@ func (all *latencies) measureNewProxy(ctx context.Context, l *lab, direct *varia
 	return nil
 }
 
-// measure lets all clients at the same time write a key and read it, farRequests times.
+// measure lets the clients take turns to write a key and to read it. A request is sent every farGap,
+// even if earlier ones are open, so the clients of the far member send as many as the others.
 func (all *latencies) measure(ctx context.Context, clients []*clientv3.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	errs := make([]error, len(clients))
-	var working sync.WaitGroup
-	for i, c := range clients {
-		working.Go(func() {
-			key := fmt.Sprint("far/", i)
-			_ = pause(ctx, farPause*time.Duration(i)/farClients) // so that the clients take turns
-			for n := 0; n < farRequests && errs[i] == nil; n++ {
-				errs[i] = errors.Join(all.do(ctx, c, writes, clientv3.OpPut(key, "x")), all.do(ctx, c, reads, clientv3.OpGet(key)))
-			}
+	errs := make([]error, 2*farRequests*len(clients))
+	var open sync.WaitGroup
+	for n := range errs {
+		i, turn := n%len(clients), n/len(clients)
+		key := fmt.Sprint("far/", i)
+		kind, op := writes, clientv3.OpPut(key, "x")
+		if turn%2 == 1 {
+			kind, op = reads, clientv3.OpGet(key)
+		}
+		open.Go(func() {
+			began := time.Now()
+			_, errs[n] = clients[i].Do(ctx, op)
+			all.add(kind, time.Since(began))
 		})
+		_ = pause(ctx, farGap)
 	}
-	working.Wait()
-	return errors.Join(errs...)
+	open.Wait()
+	return cmp.Or(errs...)
 }
 
-func (all *latencies) do(ctx context.Context, c *clientv3.Client, kind string, op clientv3.Op) error {
-	began := time.Now()
-	if _, err := c.Do(ctx, op); err != nil {
-		return err
-	}
-	took := time.Since(began)
+func (all *latencies) add(kind string, took time.Duration) {
 	all.mu.Lock()
+	defer all.mu.Unlock()
 	if all.byKind == nil {
 		all.byKind = map[string][]time.Duration{}
 	}
 	all.byKind[kind] = append(all.byKind[kind], took)
-	all.mu.Unlock()
-	return pause(ctx, farPause)
 }
 
 func (all *latencies) addTo(r *result, variant string) {

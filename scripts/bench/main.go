@@ -45,6 +45,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal stops this program at once
+	debug.SetGCPercent(800)      // save CPU time: this process shares the CPUs with the measured programs
 	if name := os.Getenv(faultVariable); name != "" {
 		exitOn(runInNamespace(ctx, name, flag.Arg(0), *rounds, *length))
 		return
@@ -100,7 +101,6 @@ func run(ctx context.Context, chosen []*workload, against string) (err error) {
 		return err
 	}
 	defer os.RemoveAll(b.dir)
-	debug.SetGCPercent(800) // save CPU time: this process shares the CPUs with the measured programs
 	var missed []string
 	for _, load := range chosen {
 		began, r := time.Now(), &result{workload: load}

@@ -57,7 +57,7 @@ more than 10 % of the machine's CPU time, the results are not reliable.
   more. clientv3 sends requests to all members in turn, even to one that doesn't answer.
   All clients send a PING after 10 s of silence, and wait 3 s for the answer.
 - In far-member, each of three members has its own network namespace. The round trip to one follower
-  takes 80 ms. Each of 12 clients writes a key and reads it, ten times. A proxy gets 12 clients at
+  takes 80 ms. Each of 12 clients writes a key and reads it, five times. A proxy gets 12 clients at
   its start, and 12 more when it has checked all members.
 - Four of the faults last a minute and run at the same time, each with its own cluster, proxy and
   network namespace:
