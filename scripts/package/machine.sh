@@ -110,7 +110,7 @@ new_package() {
 # certificates.
 new_cluster() { # http|https [VERSION [FLAG...]]
 	local n flags=("${@:3}")
-	scheme=$1
+	scheme=$1 clusters=$((${clusters:-0} + 1))
 	[ "$scheme" = http ] || flags+=(--{,peer-}trusted-ca-file=ca.crt --{,peer-}cert-file=member.crt --{,peer-}key-file=member.key --{,peer-}client-cert-auth)
 	for n in 1 2 3; do
 		cat >"$root/etc/systemd/system/m$n.service" <<-UNIT
@@ -120,14 +120,16 @@ new_cluster() { # http|https [VERSION [FLAG...]]
 				--initial-cluster m1=$scheme://10.0.0.1:2380,m2=$scheme://10.0.0.2:2380,m3=$scheme://10.0.0.3:2380 \
 				--listen-peer-urls $scheme://10.0.0.$n:2380 --initial-advertise-peer-urls $scheme://10.0.0.$n:2380 \
 				--listen-client-urls $scheme://10.0.0.$n:2379 --advertise-client-urls $scheme://10.0.0.$n:2379 \
-				--initial-cluster-token $SECONDS ${flags[*]}
+				--initial-cluster-token $clusters ${flags[*]}
 		UNIT
 	done
 	on systemctl daemon-reload
 	crash m1 m2 m3
 	rm -rf "$home"/m[123].etcd
 	on systemctl start m1 m2 m3
-	eventually ctl --endpoints "$scheme://m1:2379,$scheme://m2:2379,$scheme://m3:2379" endpoint health
+	eventually ctl --endpoints "$scheme://m1:2379,$scheme://m2:2379,$scheme://m3:2379" endpoint health && return
+	for n in 1 2 3; do on journalctl --no-pager --unit m$n --lines 30; done
+	return 1
 }
 
 crash() {
