@@ -108,7 +108,7 @@ func TestJudge(t *testing.T) {
 	for description, want := range map[string]string{
 		"0":                             "failing: No members.",
 		"1":                             "good: 1 member, healthy.",
-		"1; m1 stopped":                 "failing: Writes fail: no member can be reached from here. Reads fail too.",
+		"1; m1 stopped":                 "failing: Writes fail from here, and so do reads: no member can be reached. The cluster may still serve others.",
 		"2; m2 learner":                 "good: 1 member, healthy.",
 		"2":                             "good: 2 members, all healthy. Losing one stops writes.",
 		"4; m4 learner":                 "good: 3 members, all healthy. Writes survive the loss of 1.",

@@ -28,7 +28,7 @@ func newRow(m member.Member) Row {
 		row.Name, row.Status = "unstarted", member.Unstarted
 		row.Reason = "it was added, but has never started"
 	case len(m.ClientURLs) == 0:
-		row.Reason = "it advertises no client URL to ask"
+		row.Reason = "it advertises no client URL"
 	}
 	return row
 }

@@ -46,7 +46,7 @@ func (t Tally) String() string {
 	case t.Voters == 0:
 		return "No members."
 	case t.Answering == 0:
-		return "Writes fail: no member can be reached from here. Reads fail too."
+		return "Writes fail from here, and so do reads: no member can be reached. The cluster may still serve others."
 	case t.Healthy == 0 && t.Answering < t.Quorum():
 		return fmt.Sprintf("Writes fail: %d of %d members %s, and %d are needed.", t.Answering, t.Voters, english.PluralWord(t.Answering, "answers", "answer"), t.Quorum())
 	case t.Healthy == 0:
