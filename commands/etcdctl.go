@@ -16,6 +16,7 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/target"
 	"etcdops/discover/datadir"
 	"etcdops/discover/remote"
 	"etcdops/discover/userfile"
@@ -66,14 +67,16 @@ func connectionFlags(ctx context.Context, env *Env, c *cli.Context, line *cmdlin
 	if file := line.Given[config.FileFlag]; file != "" {
 		env.Environ = append(env.Environ, "ETCD_CONFIG_FILE="+file)
 	}
-	given := remote.TLSFiles{CA: line.Given["cacert"], Cert: line.Given["cert"], Key: line.Given["key"]}
+	given := target.Connection{Files: remote.TLSFiles{CA: line.Given["cacert"], Cert: line.Given["cert"], Key: line.Given["key"]}}
+	given.Endpoint, _, _ = strings.Cut(line.Given["endpoints"], ",")
 	needsEndpoint, user := line.Given["endpoints"]+line.Given["discovery-srv"] == "", os.Geteuid()
-	if !needsEndpoint && given.CA != "" && given.Cert != "" && given.Key != "" {
+	hasFiles := given.Files.CA != "" && given.Files.Cert != "" && given.Files.Key != ""
+	if !needsEndpoint && hasFiles || strings.HasPrefix(given.Endpoint, "unix:") { // with files, etcdctl would speak TLS there
 		return nil, nil
 	}
 	found, err := env.finder().ForEtcdctl(ctx, c, given, needsEndpoint)
 	switch {
-	case err != nil && (needsEndpoint && given.CA == "" || line.Given[config.FileFlag] != ""):
+	case err != nil && (needsEndpoint && given.Files.CA == "" || line.Given[config.FileFlag] != ""):
 		return nil, err
 	case err != nil: // the operator's flags may be enough
 		env.Notef("etcdctl gets only your own flags: %v", err)
@@ -111,7 +114,7 @@ func lastingPath(guard *config.Guard, path string, kind userfile.Kind) (string, 
 		return "", err
 	}
 	defer file.Close()
-	if !file.InOthersFolder && !file.IsShared() {
+	if !file.IsSwappable() {
 		return path, nil
 	}
 	inherited, err := syscall.Dup(int(file.Fd()))

@@ -42,6 +42,7 @@ var (
 // lineCauses are the reasons why a line isn't YAML, or has no known key.
 var lineCauses = []cause{
 	{regexp.MustCompile(`^ *\t`), "is indented with a tab, and YAML only allows spaces", "expand -i -t 2", ""},
+	{regexp.MustCompile(`^\[(Unit|Service)\]`), "begins a systemd unit", "", "leave that file as it is, and use flags such as --endpoints, --cacert, --cert and --key"},
 	noBreakSpace,
 	invisible,
 	{

@@ -60,6 +60,7 @@ var refusedFiles = map[string]string{
 	"proxy: on\n---\nproxy: readonly":                                     "proxy in FILE is set again, with another value, in the document on line 3",
 	"cert-file: a\n---\nclient-transport-security: {cert-file: b}":        "cert-file in FILE is set again",
 	"name: a\n---\nproxi: readonly":                                       "proxi in FILE: unknown key",
+	"[Unit]\nDescription=etcd\n[Service]\nExecStart=/usr/bin/etcd":        "line 1 of FILE begins a systemd unit",
 	"name: a\n---\nreadonly":                                              "FILE has no keys on line 3",
 	"initial-cluster:\n  - m1: http://a:1":                                "initial-cluster in FILE has a nested value on line 2",
 	"initial-cluster: [[http://a:1]]":                                     "initial-cluster in FILE has a nested value",

@@ -1,8 +1,11 @@
 package config
 
 import (
+	"bytes"
 	"context"
+	"crypto/x509"
 	"errors"
+	"log/slog"
 	"maps"
 
 	"etcdops/commands/console"
@@ -56,6 +59,35 @@ func (v Values) MapPaths(replace func(path string) string) {
 			v[name] = given
 		}
 	}
+}
+
+// CAOf returns the first of the CAs that has signed a server's certificate. An empty one stands for the system's. If
+// none has, it returns the certificate's own file if that contains its CA, and otherwise the first one.
+func CAOf(ctx context.Context, cert Value, cas ...Value) Value {
+	quiet := slog.New(slog.DiscardHandler)
+	c := &Config{values: Values{"cert-file": cert}, CertFile: cert.Text}
+	chain, _ := c.readCAs(ctx, &c.CertFile, quiet)
+	if len(chain) == 0 {
+		return cas[0]
+	}
+	options := x509.VerifyOptions{Intermediates: x509.NewCertPool()}
+	for _, issuer := range chain[1:] {
+		options.Intermediates.AddCert(issuer)
+	}
+	for _, ca := range cas {
+		var err error
+		c.values["cacert"], c.CACertFile = ca, ca.Text
+		if options.Roots, err = c.loadCA(ctx, &c.CACertFile, quiet); err == nil {
+			_, err = chain[0].Verify(options)
+		}
+		if !errors.As(err, new(x509.UnknownAuthorityError)) { // other errors are reported when the CA is used
+			return ca
+		}
+	}
+	if last := chain[len(chain)-1]; bytes.Equal(last.RawIssuer, last.RawSubject) {
+		return cert
+	}
+	return cas[0]
 }
 
 // Guard protects root from the path of a TLS file that the operator hasn't named.

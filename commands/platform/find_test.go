@@ -125,6 +125,29 @@ func TestClientCertificate(t *testing.T) {
 	}
 }
 
+// etcd's trusted-ca-file is for its clients, so another CA may have signed its own certificate.
+func TestServerCA(t *testing.T) {
+	root := newRoot(t)
+	for _, name := range []string{"clients", "peers", "unnamed"} {
+		ca, err := certs.NewAuthority(name)
+		must(t, err)
+		must(t, ca.WriteCertificate(filepath.Join(root, name+"-ca.crt")))
+		must(t, ca.WritePair(filepath.Join(root, name), certs.Request{CommonName: "m1"}))
+	}
+	for served, want := range map[string]string{
+		"clients.crt": "clients-ca.crt", "peers.crt": "peers-ca.crt", "unnamed.crt": "clients-ca.crt",
+		"unnamed-ca.crt": "unnamed-ca.crt", // self-signed
+	} {
+		write(t, root, "/etc/default/etcd", "ETCD_CERT_FILE=ROOT/"+served+"\nETCD_TRUSTED_CA_FILE=ROOT/clients-ca.crt\n"+
+			"ETCD_PEER_TRUSTED_CA_FILE=ROOT/peers-ca.crt\nETCDCTL_CERT=ROOT/clients.crt\nETCDCTL_KEY=ROOT/clients.key")
+		conf, err := Find(root)[0].Config(t.Context(), nil)
+		must(t, err)
+		if got := filepath.Base(conf.MemberFiles().CA); got != want {
+			t.Errorf("%s: got %s, want %s", served, got, want)
+		}
+	}
+}
+
 func TestPageHasAllPlaces(t *testing.T) {
 	page, err := os.ReadFile("../../docs/platforms.md")
 	must(t, err)

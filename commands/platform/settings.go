@@ -40,7 +40,7 @@ func (e *Etcd) Config(ctx context.Context, given config.Values) (*config.Config,
 	maps.Copy(values, peerFiles)
 	if e.usesTLS() {
 		ca := cmp.Or(v["cacert"], v["trusted-ca-file"], v["peer-trusted-ca-file"])
-		files, err := e.tlsFiles(ctx, config.Members, ca, given,
+		files, err := e.tlsFiles(ctx, config.Members, e.serverCA(ctx, ca), given,
 			pair{v["client-cert-file"], v["client-key-file"]}, e.platformPair(ca), pair{v["cert-file"], v["key-file"]}, peer)
 		if err != nil {
 			return nil, e.explain(err)
@@ -73,6 +73,14 @@ func (e *Etcd) usesTLS() bool {
 	})
 }
 
+// serverCA returns the CA for the members' client URLs. That is usually the one in the file, but etcd itself only uses
+// it to check clients.
+func (e *Etcd) serverCA(ctx context.Context, usual config.Value) config.Value {
+	cert, peers := e.values["cert-file"], e.values["peer-trusted-ca-file"]
+	usual.Guard, cert.Guard, peers.Guard = e.Guard, e.Guard, e.Guard
+	return config.CAOf(ctx, cert, usual, peers, config.Value{})
+}
+
 // pair is a certificate with its key.
 type pair struct{ cert, key config.Value }
 
@@ -95,7 +103,11 @@ func (e *Etcd) tlsFiles(ctx context.Context, use string, ca config.Value, given 
 	if use == config.Peers {
 		prefix, caName = "peer-", "peer-trusted-ca-file"
 	}
-	pairs = slices.DeleteFunc(pairs, func(p pair) bool { return p.cert.Text == "" })
+	// The operator's settings with these names only count while those that we set are empty.
+	if given[prefix+"trusted-ca-file"].Text != "" {
+		ca = config.Value{}
+	}
+	pairs = slices.DeleteFunc(pairs, func(p pair) bool { return p.cert.Text == "" || given[prefix+"cert-file"].Text != "" })
 	if len(pairs) == 0 || e.IsMember() && e.values[prefix+"trusted-ca-file"].Text == "" {
 		pairs = append(pairs, pair{})
 	}
@@ -117,6 +129,7 @@ func (e *Etcd) tlsFiles(ctx context.Context, use string, ca config.Value, given 
 // explain replaces the hint for a TLS file, which is meant for a proxy's own files.
 func (e *Etcd) explain(err error) error {
 	path, isPath := errors.AsType[*fs.PathError](err)
+	failure, hasHint := errors.AsType[*console.Failure](err)
 	switch {
 	case isPath && errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:
 		return unreadable(path.Path+", which belongs to the etcd in "+e.Path+",", err)
@@ -124,6 +137,8 @@ func (e *Etcd) explain(err error) error {
 		return console.Fail(console.ExitNoCluster, err, "it has expired, unless the clock is wrong; to renew it: "+e.Platform.Renew)
 	case isPath && !errors.Is(err, fs.ErrNotExist) && !e.IsNamed():
 		return console.Fail(console.ExitNoCluster, err, prose.F("if you trust these files, add: %s", e.Flag()))
+	case hasHint:
+		return console.Fail(failure.Code, err, console.Hint(err)+"; or name other files with --cacert, --cert and --key")
 	}
 	return err
 }

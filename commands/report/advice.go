@@ -28,7 +28,7 @@ type caller struct {
 
 	File     *platform.Etcd // see target.Members
 	Platform *platform.Platform
-	Local    *target.Local
+	Blocker  *target.Blocker
 }
 
 // adviser describes the steps for one cluster.

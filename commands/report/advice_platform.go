@@ -50,13 +50,13 @@ func (a *adviser) managedRecovery(opening string, from health.Row) []console.Ste
 
 // freePort returns the step for a member whose port a proxy has.
 func (a *adviser) freePort(s plan.Step) words {
-	if a.Local.Blocker.Stop == "" {
-		return say(prose.F("%s is down, and %s has its port. To see what to do, run this command as root.", s.Members[0].Name, a.Local.Blocker.Name))
+	if a.Blocker.Stop == "" {
+		return say(prose.F("%s is down, and %s has its port. To see what to do, run this command as root.", s.Members[0].Name, a.Blocker.Name))
 	}
 	var start prose.Text
 	if p := a.Platform; p != nil {
 		start = " (" + p.Start + ")"
 	}
 	return say(prose.F("%s can't start, because %s has its port. On this machine, stop the proxy with this command, and then start etcd%s:",
-		s.Members[0].Name, a.Local.Blocker.Name, start), a.Local.Blocker.Stop)
+		s.Members[0].Name, a.Blocker.Name, start), a.Blocker.Stop)
 }

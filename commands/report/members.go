@@ -53,7 +53,7 @@ func NewMembers(answers *target.Members, user string, environ []string) *Members
 	if r.Writes {
 		r.WritesFailSince = nil
 	}
-	r.Advice = adviceFor(verdict, &r.Members, caller{HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform, Local: answers.Local})
+	r.Advice = adviceFor(verdict, &r.Members, caller{HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform, Blocker: answers.Blocker})
 	r.adviseOnOwnFailure()
 	return r
 }
@@ -105,16 +105,16 @@ func (r *Members) isHealthy() bool {
 
 // stopPage returns the screen of --may-stop.
 func (r *Members) stopPage(c *console.Console) console.Page {
+	page := console.Page{Origin: FoundIn(r.ClusterID, r.ConfigFile), Lines: simpleMembers(r.Rows())}
+	reason := console.Textf(" %s.", r.Stop.Reason)
 	if r.Stop.MayStop {
-		page := console.Page{Verdict: c.Out.Good.Sprint(r.Stop.Name+" may stop:") + console.Textf(" %s.", r.Stop.Reason), Lines: simpleMembers(r.Rows())}
+		page.Verdict = c.Out.Good.Sprint(r.Stop.Name+" may stop:") + reason
 		if r.restart != "" {
 			page.Advise("To restart it, on its machine: " + r.restart)
 		}
-		page.Origin = FoundIn(r.ClusterID, r.ConfigFile)
 		return page
 	}
-	page := console.Page{Verdict: c.Out.Bad.Sprint(r.Stop.Name+" must not stop:") + console.Textf(" %s.", r.Stop.Reason), Lines: simpleMembers(r.Rows()), Advice: r.Advice}
-	page.Origin = FoundIn(r.ClusterID, r.ConfigFile)
+	page.Verdict, page.Advice = c.Out.Bad.Sprint(r.Stop.Name+" must not stop:")+reason, r.Advice
 	for _, m := range r.Health.With(health.CutOff) {
 		page.Note(m.Name, m.PeerLinkReason)
 	}

@@ -47,6 +47,9 @@ func (c *cluster) memberFiles() []*platform.Etcd {
 	return c.finder.memberFiles()
 }
 
+// isAtDefaultPort reports whether the cluster is that of a member at etcd's default client URL, which no file describes.
+func (c *cluster) isAtDefaultPort() bool { return c.isDefault && c.conf.Sources.NamesCluster() }
+
 func (c *cluster) guard() *config.Guard {
 	if c.file == nil {
 		return nil
@@ -221,7 +224,11 @@ func (c *cluster) failure(sources *discover.Config, r *discover.Resolution, err 
 		err = &prose.Error{Text: prose.OfError(err), Err: errors.Join(err, errUnanswered)}
 	}
 	if slices.ContainsFunc(r.Errors(), isSilence) { // etcd serves no clients before it has had a quorum
-		return console.FailInCluster(console.ExitNoCluster, err, string(health.Recover), waitsForQuorum)
+		hint := waitsForQuorum
+		if c.file != nil && c.file.IsMember() {
+			hint = c.noClusterHint("") + "; " + hint
+		}
+		return console.FailInCluster(console.ExitNoCluster, err, string(health.Recover), hint)
 	}
 	if files := c.memberFiles(); isTLS && !hasFiles && c.file == nil && len(files) > 0 && !files[0].IsStock() {
 		return console.Fail(console.ExitNoCluster, err, prose.F("to use the certificates of this machine's etcd, add: %s", files[0].Flag()))
@@ -243,6 +250,8 @@ func isSilence(err error) bool {
 func (c *cluster) noClusterHint(hint prose.Text) prose.Text {
 	const forService = "the service isn't running: see `journalctl -u etcdops -n 20`; to ask its cluster without it, add: --config /etc/etcdops/proxy.yaml"
 	switch {
+	case c.isAtDefaultPort():
+		return "no known file has the settings of that member: add --config-file FILE, or --endpoints with --cacert, --cert and --key"
 	case c.isDefault && c.finder.hasService():
 		return forService
 	case c.file == nil || !c.file.IsMember():
@@ -263,11 +272,13 @@ func (c *cluster) noClusterHint(hint prose.Text) prose.Text {
 
 // describe names the setting of a source.
 func (c *cluster) describe(source string) string {
-	switch source {
-	case discover.SourceClusterFile:
+	switch {
+	case source == discover.SourceClusterFile:
 		return "the saved member list in " + c.conf.DataDir
-	case discover.SourceDefault:
+	case source == discover.SourceDefault:
 		return "etcd's default peer URLs on localhost"
+	case c.isAtDefaultPort():
+		return "the member at " + platform.DefaultClientURL
 	}
 	return c.conf.WhereName(source)
 }

@@ -25,10 +25,10 @@ type Connection struct {
 
 // ForEtcdctl returns the TLS files of "proxy members" and, if needsEndpoint is set, a member that answers. The files
 // in given replace those that would be found. etcdctl's variables are left to etcdctl.
-func (f Finder) ForEtcdctl(ctx context.Context, c *cli.Context, given remote.TLSFiles, needsEndpoint bool) (Connection, error) {
+func (f Finder) ForEtcdctl(ctx context.Context, c *cli.Context, given Connection, needsEndpoint bool) (Connection, error) {
 	own := *f.Console
 	own.Environ = slices.DeleteFunc(slices.Clone(own.Environ), func(entry string) bool { return strings.HasPrefix(entry, "ETCDCTL_") })
-	for name, path := range map[string]string{"ETCD_CACERT": given.CA, "ETCD_CERT": given.Cert, "ETCD_KEY": given.Key} {
+	for name, path := range map[string]string{"ETCD_CACERT": given.Files.CA, "ETCD_CERT": given.Files.Cert, "ETCD_KEY": given.Files.Key} {
 		if path != "" {
 			own.Environ = append(own.Environ, name+"="+path)
 		}
@@ -42,6 +42,9 @@ func (f Finder) ForEtcdctl(ctx context.Context, c *cli.Context, given remote.TLS
 		return Connection{Files: direct.conf.MemberFiles(), Guard: direct.guard()}, nil
 	}
 	if s, ok := t.(*socket); ok && !needsEndpoint { // the agent may have found no cluster
+		if s.agent.isPlainAt(ctx, given.Endpoint) {
+			return Connection{}, nil
+		}
 		if answer, err := s.agent.Client().Members(ctx, remote.Credentials{}, health.Glance); err == nil && answer.TLSFiles != nil {
 			return Connection{Files: *answer.TLSFiles, Guard: s.agent.guard()}, nil
 		}
@@ -64,7 +67,7 @@ func (f Finder) ForEtcdctl(ctx context.Context, c *cli.Context, given remote.TLS
 func (f Finder) endpointOf(answer *Members) (string, error) {
 	all := answer.Evidence.Members
 	here := all.Where(func(m *health.Row) bool {
-		return answer.Local != nil && m.ID == answer.Local.Row.ID || answer.Own != nil && m.ID == answer.Own.ID
+		return m.ID != 0 && m.ID == answer.localID || answer.Own != nil && m.ID == answer.Own.ID
 	})
 	all = slices.Concat(here, all).Answering()
 	all = slices.Concat(all.Voters().Serving().Where(func(m *health.Row) bool { return m.Used }), all.Voters(), all)
@@ -75,6 +78,13 @@ func (f Finder) endpointOf(answer *Members) (string, error) {
 		f.Notef("the member on this machine can't serve, so the endpoint is %s (%s)", all[0].Name, all[0].AnsweredAt)
 	}
 	return all[0].AnsweredAt, nil
+}
+
+// isPlainAt reports whether an endpoint without a scheme is one at which the agent speaks no TLS. If etcdctl has TLS
+// files, it takes such an endpoint for https.
+func (a *Agent) isPlainAt(ctx context.Context, endpoint string) bool {
+	plain := slices.DeleteFunc(slices.Clone(a.ListenClientURLs), func(u string) bool { return !strings.HasPrefix(u, "http://") })
+	return endpoint != "" && !strings.Contains(endpoint, "://") && covers(ctx, plain, []string{"http://" + endpoint})
 }
 
 // guard returns the protection for the TLS files that an agent names.

@@ -43,6 +43,9 @@ func (f Finder) load(ctx context.Context, c *cli.Context) (*cluster, error) {
 	if own.conf, own.err = file.Config(ctx, given); own.err == nil && !own.conf.Sources.NamesCluster() {
 		own.err = console.UsageError("add --initial-cluster or --endpoints", "%s names no cluster", path)
 	}
+	if err != nil && own.err == nil && file.IsYAML && file.Platform == nil {
+		f.Notef("the file is read as etcd's, but a proxy would refuse it: %v", err)
+	}
 	// A proxy may have a member's file, and then the command must search as that proxy does.
 	if err == nil && file.Platform == nil && found.conf.Sources.NamesCluster() && !own.isBetterThan(ctx, found.conf) {
 		found.alsoMembers = file
@@ -65,10 +68,17 @@ func (f Finder) withoutAgent(ctx context.Context, c *cli.Context, defaults *clus
 			return nil, unasked
 		}
 		hint := console.Hint(unasked)
-		if hasMetMember {
-			hint = "a member has its port: for other settings, see `etcdops proxy discover`"
+		if hasMetMember { // its settings may have changed since
+			hint += "; if a member has its port, get other settings from `etcdops proxy discover`"
 		}
 		f.Notef("%v; %s", unasked, hint)
+	}
+	if (len(files) == 0 || files[0].rank() == stock) && f.memberHasDefaultPort(ctx) { // its flags may be in its unit
+		if _, err := probe(ctx, defaults.conf); err != nil {
+			askOnly(defaults.conf, []string{platform.DefaultClientURL})
+			defaults.conf.ListenClientURLs = nil // a proxy would get other ones
+			return defaults, nil
+		}
 	}
 	return f.choose(ctx, files, defaults)
 }
@@ -200,5 +210,5 @@ func isSwappable(path string) bool {
 		return path != ""
 	}
 	defer file.Close()
-	return file.InOthersFolder || file.IsShared()
+	return file.IsSwappable()
 }

@@ -12,19 +12,12 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/platform"
-	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/promote"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/ports"
 )
-
-// Local is a member that a platform runs on this machine, in the cluster that was asked.
-type Local struct {
-	Row     health.Row
-	Blocker *Blocker // nil unless a proxy has its port
-}
 
 // Blocker is a proxy that has the port of a stopped member.
 type Blocker struct {
@@ -44,7 +37,7 @@ func metricsURLs(files []*platform.Etcd) (urls []string) {
 	return urls
 }
 
-// addLocal sets answer.Local if one of the files describes one of the members.
+// addLocal sets answer.localID if one of the files describes one of the members.
 func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform.Etcd) {
 	for _, file := range files {
 		for _, m := range answer.Evidence.Members {
@@ -52,11 +45,11 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 			if isOurs || !file.Is(m.Name, m.PeerURLs, m.ClientURLs) {
 				continue
 			}
-			answer.Local, answer.Platform = &Local{Row: m}, file.Platform
+			answer.localID, answer.Platform = m.ID, file.Platform
 			if m.Status == member.Unreachable && !m.Heard {
-				answer.Local.Blocker = f.blockerOf(ctx, file)
+				answer.Blocker = f.blockerOf(ctx, file)
 			}
-			if answer.Local.Blocker != nil {
+			if answer.Blocker != nil {
 				answer.PortTaken = m.ID
 			}
 			return
@@ -123,8 +116,8 @@ func (m *Machine) startHint(ctx context.Context, usual prose.Text) prose.Text {
 	switch {
 	case slices.ContainsFunc(platform.Find(m.Root), mayBeMember):
 		hint = "etcd may run on this machine: see its cluster with `sudo etcdops members`, and settings for a proxy beside it with `sudo etcdops proxy discover`"
-	case m.serviceHasMetMember(), m.Root != "" && len(ports.HeldByMember(ctx, netip.MustParseAddrPort("127.0.0.1:2379"), nil)) > 0:
-		hint = "a member has the proxy's port: see its cluster with `etcdops members --endpoints URL`; a proxy needs other --listen-client-urls"
+	case m.serviceHasMetMember(), m.memberHasDefaultPort(ctx):
+		hint = "if a member has the proxy's port, see its cluster with `etcdops members --endpoints URL`; a proxy needs other --listen-client-urls"
 	default:
 		return usual
 	}
@@ -132,6 +125,11 @@ func (m *Machine) startHint(ctx context.Context, usual prose.Text) prose.Text {
 		hint = serviceLog + "; " + hint
 	}
 	return hint
+}
+
+// memberHasDefaultPort reports whether an etcd member listens at 127.0.0.1:2379.
+func (m *Machine) memberHasDefaultPort(ctx context.Context) bool {
+	return m.Root != "" && len(ports.HeldByMember(ctx, netip.MustParseAddrPort("127.0.0.1:2379"), nil)) > 0
 }
 
 // serviceHasMetMember reports whether the packaged service has found a member at its port.

@@ -14,6 +14,7 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/platform"
 	"etcdops/discover/health"
+	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/promote"
@@ -50,10 +51,11 @@ type Members struct {
 	Note     string // what this user can't see, or ""
 
 	File     *platform.Etcd     // in which the cluster was found, or nil
-	Platform *platform.Platform // that of Local, or else of File; may be nil
-	Local    *Local             // nil unless a platform runs one of the members on this machine
+	Platform *platform.Platform // that of this machine's member, or else of File; may be nil
+	Blocker  *Blocker           // nil unless a proxy has the port of this machine's member
 
-	guard *config.Guard // for TLSFiles
+	localID member.MemberID // the member that a platform runs on this machine, or 0
+	guard   *config.Guard   // for TLSFiles
 }
 
 // Measurement is the result of Target.Measure.

@@ -1,7 +1,6 @@
 package datadir
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -83,8 +82,8 @@ func (f *Found) IsShared() bool {
 	})
 }
 
-// ErrNotTheirs is wrapped by the error of OpenNamedBy for a file that the user can't read.
-var ErrNotTheirs = errors.New("has named this file, but may not read it")
+// IsSwappable reports whether another user can make the path lead to another file.
+func (f *Found) IsSwappable() bool { return f.InOthersFolder || f.IsShared() }
 
 // OpenNamedBy is like OpenFound, for a secret whose path another user has chosen. That user must own the file, or be
 // able to read it. With uid 0, there is no such condition.
@@ -94,7 +93,7 @@ func OpenNamedBy(path string, uid uint32) (*Found, error) {
 		return f, err
 	}
 	_ = f.Close()
-	return nil, &fs.PathError{Op: "open", Path: path, Err: fmt.Errorf("user %s %w", UserName(int(uid)), ErrNotTheirs)}
+	return nil, &fs.PathError{Op: "open", Path: path, Err: fmt.Errorf("user %s has named this file, but may not read it", UserName(int(uid)))}
 }
 
 func (f *Found) isReadableBy(uid uint32) bool {

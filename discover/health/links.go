@@ -98,8 +98,11 @@ func (i *Inspector) readMetricsOf(ctx context.Context, row *Row) reading {
 
 // localMetrics returns the metrics of a member that answers at one of MetricsURLs, or nil.
 func (i *Inspector) localMetrics(ctx context.Context, id member.MemberID) (_ remote.Metrics, at string) {
+	if id == 0 { // any member's metrics would be accepted
+		return nil, ""
+	}
 	for _, at := range i.MetricsURLs {
-		if metrics, err := i.ImpatientDialer("").Metrics(ctx, id, at); err == nil && id != 0 {
+		if metrics, err := i.ImpatientDialer("").Metrics(ctx, id, at); err == nil {
 			return metrics, at
 		}
 	}
