@@ -94,9 +94,11 @@ var each = regexp.MustCompile(`(?m)^#each (\w+): (.*)$`)
 
 // Run runs the scripts in a directory as subtests with the names of their files.
 func Run(t *testing.T, dir string, update bool) {
-	// Background jobs of a shell ignore SIGINT, and the scripts' processes would inherit this.
-	if ossignal.Ignored(os.Interrupt) {
-		ossignal.Notify(make(chan os.Signal, 1), os.Interrupt)
+	// Background jobs of a shell ignore SIGINT, and nohup ignores SIGHUP. The scripts' processes would inherit this.
+	for _, sig := range []os.Signal{os.Interrupt, syscall.SIGHUP} {
+		if ossignal.Ignored(sig) {
+			ossignal.Notify(make(chan os.Signal, 1), sig)
+		}
 	}
 	files, err := filepath.Glob(filepath.Join(dir, "*.txtar"))
 	if err != nil || len(files) == 0 {
