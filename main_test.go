@@ -57,6 +57,7 @@ func TestMain(m *testing.M) {
 		"compare":  requests.CompareMain,
 		"readonly": requests.ReadonlyMain,
 		"forward":  peers.Forward,
+		"hold":     peers.Hold,
 		"dns":      peers.DNS,
 		"notified": peers.Notified,
 	})

@@ -46,7 +46,7 @@ func (p *Promoter) demote(ctx context.Context) (err error) {
 
 // takeClients starts a proxy, which gets all new connections.
 func (p *Promoter) takeClients(ctx context.Context) (err error) {
-	if err = p.cluster.AwaitStable(ctx); err == nil {
+	if err = p.cluster.AwaitRemovable(ctx, p.journal.MemberID); err == nil {
 		// Connect to etcd now: later, new connections to its client URLs reach the proxy.
 		p.drain, err = p.cluster.OpenDrain(ctx, p.etcdURLs())
 	}
@@ -92,7 +92,7 @@ func (p *Promoter) removeMember(ctx context.Context) error {
 // leave removes the member. First its clients move to the proxy, because etcd is stopping. Then the leader
 // changes if necessary, and the proxy holds the clients' requests in the meantime.
 func (p *Promoter) leave(ctx context.Context) (err error) {
-	if err := errors.Join(p.waitServing(ctx), p.cluster.AwaitStable(ctx)); err != nil {
+	if err := errors.Join(p.waitServing(ctx), p.cluster.AwaitRemovable(ctx, p.journal.MemberID)); err != nil {
 		return err
 	}
 	next, err := p.successor(ctx, p.journal.MemberID)

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -211,29 +210,6 @@ func (c *Cluster) MoveLeader(ctx context.Context, from, to member.MemberID) erro
 	}
 	return c.call(ctx, c.leader, changeTimeout, func(ctx context.Context, client *clientv3.Client) error {
 		_, err := client.MoveLeader(ctx, uint64(to))
-		return err
-	})
-}
-
-// AwaitStable waits until the cluster accepts changes of its members. etcd refuses them while a member is
-// down, and until all members have been connected for five seconds (HealthInterval,
-// server/etcdserver/server.go). To find out, AwaitStable tries to add a member with the peer URLs of all
-// existing ones, which never succeeds.
-func (c *Cluster) AwaitStable(ctx context.Context) error {
-	isStable := false
-	var peerURLs []string
-	isDone := func(members []member.Member) (bool, error) {
-		peerURLs = nil
-		for _, m := range members {
-			peerURLs = append(peerURLs, m.PeerURLs...)
-		}
-		return isStable, nil
-	}
-	return c.change(ctx, isDone, func(ctx context.Context, client *clientv3.Client) error {
-		_, err := client.MemberAddAsLearner(ctx, peerURLs)
-		if isStable = errors.Is(err, rpctypes.ErrPeerURLExist); isStable {
-			return nil
-		}
 		return err
 	})
 }

@@ -1,4 +1,4 @@
-// Package peers contains servers for tests: a fake member (NewMember), a port forwarder (Forward),
+// Package peers contains servers for tests: a fake member (NewMember, Hold), a port forwarder (Forward),
 // a name server (DNS) and a service manager (Notified). A Network partitions etcd members.
 package peers
 

@@ -1,0 +1,37 @@
+package cluster
+
+import (
+	"fmt"
+	"testing"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+)
+
+func TestMissesOnly(t *testing.T) {
+	const leaving = 3
+	members := []member.Member{{ID: 1}, {ID: 2}, {ID: leaving}, {ID: 4, IsLearner: true}}
+	metricsOf := func(id int, connected ...int) remote.Metrics {
+		metrics := remote.Metrics{fmt.Sprintf(`etcd_server_id{server_id="%x"}`, id): 1}
+		for _, to := range connected {
+			metrics[fmt.Sprintf(`etcd_network_active_peers{Local="%x",Remote="%x"}`, id, to)] = 1
+		}
+		return metrics
+	}
+	for name, test := range map[string]struct {
+		metrics remote.Metrics
+		want    bool
+	}{
+		"the leaving voter":           {metricsOf(1, 2, 4), true},
+		"that voter and a learner":    {metricsOf(1, 2), true},
+		"that voter and another":      {metricsOf(1, 4), false},
+		"another voter":               {metricsOf(1, leaving, 4), false},
+		"nobody":                      {metricsOf(1, 2, leaving, 4), false},
+		"the leaving voter's metrics": {metricsOf(leaving, 1, 2, 4), false},
+		"no metrics":                  {nil, false},
+	} {
+		if got := missesOnly(test.metrics, members, leaving); got != test.want {
+			t.Errorf("%s: missesOnly = %t, want %t", name, got, test.want)
+		}
+	}
+}
