@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -116,7 +115,7 @@ func (d *demo) check(context.Context) error {
 }
 
 func (d *demo) plan(ctx context.Context) error {
-	ports, err := freePorts(ctx, 2*d.Size+1)
+	ports, err := reservePorts(ctx, 2*d.Size+1)
 	if err != nil {
 		return err
 	}
@@ -140,20 +139,6 @@ func (d *demo) plan(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-func freePorts(ctx context.Context, n int) ([]string, error) {
-	var addrs []string
-	for range n {
-		var lc net.ListenConfig
-		l, err := lc.Listen(ctx, "tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, fmt.Errorf("find a free port: %w", err)
-		}
-		defer l.Close() // not earlier, so that all ports differ
-		addrs = append(addrs, l.Addr().String())
-	}
-	return addrs, nil
 }
 
 func (d *demo) makeFolder(context.Context) error {
