@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +16,7 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/loopback"
 )
 
 var ourURLs = []string{"http://192.0.2.4:2380", "http://192.0.2.5:2380"}
@@ -229,17 +229,15 @@ func TestAddUnknownOutcomeHasALimit(t *testing.T) {
 }
 
 func TestAddTriesTheNextVoter(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	gone, err := loopback.Reserve(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	gone := "http://" + listener.Addr().String()
-	listener.Close()
 	first, second := newFakeVoter(t), newFakeVoter(t)
 	first.answers = slices.Repeat([]step{{err: rpctypes.ErrGRPCUnhealthy}}, 99)
 	// The new member is only in the second voter's list.
 	c := newCluster(first, second)
-	c.Endpoints = slices.Insert(c.Endpoints, 0, gone)
+	c.Endpoints = slices.Insert(c.Endpoints, 0, "http://"+gone)
 	_, _, err = add(t, c)
 	if err != nil || second.asked() != 1 {
 		t.Errorf("got %v, asked the second %d times", err, second.asked())

@@ -9,6 +9,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+
+	"etcdops/scripts/testkit/loopback"
 )
 
 const fakeCluster, fakeMember = 0xc1, 0xa1
@@ -46,7 +48,7 @@ type step struct {
 
 func newFakeVoter(t *testing.T) *fakeVoter {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := loopback.Listen(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

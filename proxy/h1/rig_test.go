@@ -21,6 +21,7 @@ import (
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
 	"etcdops/proxy/traffic"
+	"etcdops/scripts/testkit/loopback"
 )
 
 // patience is how long the tests wait for a condition.
@@ -41,7 +42,7 @@ type turn func(c net.Conn, req *http.Request) bool
 
 func newPeer(t *testing.T, serve turn) *peer {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := loopback.Listen(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

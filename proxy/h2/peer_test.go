@@ -12,6 +12,7 @@ import (
 	"golang.org/x/net/http2"
 
 	"etcdops/scripts/testkit/frames"
+	"etcdops/scripts/testkit/loopback"
 )
 
 // peer is a member or a client that can send any frame.
@@ -101,7 +102,7 @@ func first(settings ...http2.Setting) func(m *fakeMember) {
 // startMember starts a member. After the SETTINGS of each HTTP/2 connection, it calls serve.
 func startMember(t *testing.T, serve func(m *fakeMember, p *peer), change ...func(m *fakeMember)) *fakeMember {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := loopback.Listen(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

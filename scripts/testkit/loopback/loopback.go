@@ -54,3 +54,13 @@ func Reserve(ctx context.Context) (string, error) {
 	}
 	return fmt.Sprintf("127.0.0.1:%d", name.(*syscall.SockaddrInet4).Port), nil
 }
+
+// Listen listens on an address from [Reserve]. If the listener is closed before ctx is done, the
+// address refuses connections, and doesn't pass to another test's server.
+func Listen(ctx context.Context) (net.Listener, error) {
+	address, err := Reserve(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return net.Listen("tcp", address)
+}

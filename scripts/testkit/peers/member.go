@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
+
+	"etcdops/scripts/testkit/loopback"
 )
 
 // The states of a Member, from good to bad.
@@ -64,14 +66,19 @@ func NewMember(t *testing.T, handler http.HandlerFunc) *Member {
 	etcdserverpb.RegisterMaintenanceServer(calls, maintenanceServer{m: m})
 	etcdserverpb.RegisterLeaseServer(calls, leaseServer{m: m})
 	healthpb.RegisterHealthServer(calls, healthServer{m: m})
-	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	l, err := loopback.Listen(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &httptest.Server{Listener: l, Config: new(http.Server)}
+	s.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
 			time.Sleep(time.Duration(m.Delay.Load()))
 			calls.ServeHTTP(w, r)
 			return
 		}
 		handler(w, r)
-	}))
+	})
 	s.Config.Protocols = new(http.Protocols)
 	s.Config.Protocols.SetHTTP1(true)
 	s.Config.Protocols.SetUnencryptedHTTP2(true)
