@@ -122,9 +122,13 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 		condition = "If " + m.Name + " is lost"
 	}
 	if instead.Action == health.Remove {
-		text := prose.F("%s, remove it:", condition)
+		var retry prose.Text
+		if plan.MayCountAsConnected(&m) {
+			retry = ` (if etcd says "unhealthy cluster", try again later)`
+		}
+		text := prose.F("%s, remove it%s:", condition, retry)
 		if a.platform.ManagesMembers() && m.Status != member.Unstarted {
-			text = prose.F("%s, remove it, and then add a node %s:", condition, a.platform.Join)
+			text = prose.F("%s, remove it%s, and then add a node %s:", condition, retry, a.platform.Join)
 		}
 		return []console.Step{newStep(instead.Action, instead.Members, text, a.ctl.Member("remove", &m))}
 	}

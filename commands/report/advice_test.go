@@ -112,6 +112,10 @@ func TestFor(t *testing.T) {
 			members: cluster(stopped, full(fine), stopped),
 			want:    "If m3 is lost, remove it:\netcdctl member remove 0000000000000003 --endpoints https://10.0.0.2:2379 --cacert '/my ca.crt'",
 		},
+		"etcd may not have noticed that a machine is off": {
+			members: cluster(fine, fine, unreachable(health.NoConnection), learner),
+			want:    "If it is lost, remove it (if etcd says \"unhealthy cluster\", try again later):\netcdctl member remove 0000000000000003 --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
+		},
 		"a learner can't be defragmented": {
 			members: cluster(full(fine), full(learner)),
 			want:    "etcdctl defrag --command-timeout 10m --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'\netcdctl alarm disarm --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",

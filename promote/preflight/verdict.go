@@ -64,6 +64,8 @@ func (c *check) ifLost(m *health.Row) prose.Text {
 		return ""
 	case action == health.Replace && !c.request.Demote && !c.request.AddOnly && c.request.Replace == "":
 		return prose.F("replace it: add --replace %s", c.members.Argument(m))
+	case plan.MayCountAsConnected(m):
+		return prose.F("remove it (if etcd says \"unhealthy cluster\", try again later): `%s`", c.etcdctl().Member("remove", m))
 	}
 	return prose.F("remove it: `%s`", c.etcdctl().Member("remove", m))
 }

@@ -211,6 +211,12 @@ func (f *follower) paste(ctx context.Context, on *lab.Machine, step console.Step
 	cmd := lab.Command(ctx, f.cluster.dir, []string{"/bin/sh", "-c", script})
 	cmd.Env = append(cmd.Env, "PATH="+filepath.Join(f.cluster.dir, "bin")+":/usr/sbin:/usr/bin:/sbin:/bin")
 	a, err := f.tool.execute(ctx, on, cmd, strings.Join(step.Commands, "\n"))
+	// Only the step's own words allow another try.
+	const unhealthy = "unhealthy cluster"
+	if err == nil && strings.Contains(a.stderr, unhealthy) && strings.Contains(step.Text.String(), unhealthy) {
+		time.Sleep(settleTime)
+		return f.paste(ctx, on, step)
+	}
 	// These two end with 1 if other problems remain.
 	mayFail := slices.Contains([]health.Action{health.Wait, health.Ask}, health.Action(step.Code))
 	if err != nil || a.exitCode == 0 || a.exitCode == 1 && mayFail {

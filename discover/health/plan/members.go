@@ -95,6 +95,13 @@ func IfLost(v *health.Verdict, m *health.Row) health.Action {
 	return health.Replace
 }
 
+// MayCountAsConnected reports whether etcd may still count a lost voter as connected, because nothing has closed its
+// connections. It then refuses the removal until a quorum of the others has been connected for 5 seconds
+// (mayRemoveMember, server/etcdserver/server.go). No metric says how long they have been.
+func MayCountAsConnected(m *health.Row) bool {
+	return m.Role != health.RoleLearner && m.Status != member.Unstarted && m.Problem != health.Stopped
+}
+
 // WithoutSharing is the version that can't listen beside a proxy, as health.MinorOf returns it.
 const WithoutSharing = 3004
 
