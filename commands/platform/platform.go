@@ -75,14 +75,19 @@ var k3s = &Platform{
 	Recover: "stop k3s, copy its server/db, remove the key server from its config.yaml, run `k3s server --cluster-reset`, and start k3s",
 }
 
-// RKE2's crictl isn't in PATH, and its etcd keeps running while the service restarts.
+// withRKE2sCrictl begins a subshell in which bin/crictl works. RKE2 doesn't put it into PATH.
+const withRKE2sCrictl = "(cd /var/lib/rancher/rke2 && export CRI_CONFIG_FILE=agent/etc/crictl.yaml && "
+
+// RKE2's etcd keeps running when the service stops or restarts, so the advice stops etcd itself. RKE2's script that
+// stops all pods is no alternative: it sends SIGKILL, and some releases of it delete mounted data.
 var rke2 = &Platform{
 	Name: "RKE2", Program: "etcd", client: "client", inDataDir: true,
-	Log: "(cd /var/lib/rancher/rke2 && export CRI_CONFIG_FILE=agent/etc/crictl.yaml && " +
-		"bin/crictl logs --tail 20 $(bin/crictl ps -a -q --latest --name '^etcd$'))",
-	Start:   "`systemctl start rke2-server`",
-	Restart: "`rke2-killall.sh`, which stops all pods there, and `systemctl restart rke2-server`",
-	Renew:   "`systemctl restart rke2-server`, which renews those that end soon",
-	Join:    "as an RKE2 server without an old server/db",
-	Recover: "run `rke2-killall.sh`, copy RKE2's server/db, remove the key server from its config.yaml, run `rke2 server --cluster-reset`, and start rke2-server",
+	Log:   withRKE2sCrictl + "bin/crictl logs --tail 20 $(bin/crictl ps -a -q --latest --name '^etcd$'))",
+	Start: "`systemctl start rke2-server`",
+	Restart: "stop etcd's container, which the kubelet then starts again: `" +
+		withRKE2sCrictl + "bin/crictl stop --timeout 30 $(bin/crictl ps -q --name '^etcd$'))`",
+	Renew: "`systemctl restart rke2-server`, which renews those that end soon",
+	Join:  "as an RKE2 server without an old server/db",
+	Recover: "run `systemctl stop rke2-server` and `pkill -f '^etcd .*/server/db/etcd/config'`; when etcd has exited, " +
+		"copy RKE2's server/db to another disk, remove the key server from its config.yaml, run `rke2 server --cluster-reset`, and start rke2-server",
 }

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,6 +27,9 @@ func TestAdviceFitsThePlatform(t *testing.T) {
 		down, twin := adviceOn(p, stopped), adviceOn(p, func(m *health.Row) { m.Name = "m2" })
 		if !strings.Contains(down, want.log) || !strings.Contains(down, want.start) || strings.Contains(down, "promot") != want.promotes {
 			t.Errorf("%s, a stopped member: got\n%s", p.Name, down)
+		}
+		if all := fmt.Sprint(*p); strings.Contains(all, "killall") {
+			t.Errorf("%s advises a script that can delete data: %s", p.Name, all)
 		}
 		if !strings.Contains(twin, p.Restart.String()) {
 			t.Errorf("%s, a member that needs another name: got\n%s", p.Name, twin)
