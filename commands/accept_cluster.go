@@ -38,7 +38,7 @@ Examples:
 		ArgsUsage: "CLUSTER_ID",
 		Flags: []cli.Flag{
 			target.DataDirFlag(),
-			cmdline.OutputFlag(console.FormatJSON),
+			cmdline.OutputFlag(console.FormatJSON, console.FormatSimple),
 		},
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			if c.Args().Len() != 1 {

@@ -87,3 +87,35 @@ func TestConfigIsConfigFile(t *testing.T) {
 		}
 	}
 }
+
+// Each line means the same as the one beside it.
+func TestHabitsWork(t *testing.T) {
+	env, _, _ := testEnv()
+	argv := func(line string) string {
+		parsed, err := cmdline.Parse(program(newApp(env)), strings.Fields(line))
+		if err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+		words, err := parsed.Argv()
+		if err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+		return strings.ReplaceAll(strings.Join(words, " ")+" ", " --output= ", " ")
+	}
+	for typed, meant := range map[string]string{
+		"discover -w json":                                     "proxy discover -o json",
+		"demote --write-out=json":                              "proxy demote -o json",
+		"members -w simple":                                    "proxy members -o simple",
+		"members -w table":                                     "proxy members",
+		"proxy clients -w simple":                              "proxy clients",
+		"promote m4 --peer-urls URL":                           "proxy promote m4 --initial-advertise-peer-urls URL",
+		"--endpoints A --cacert=B --cert C -key D members":     "proxy members --endpoints A --cacert B --cert C --key D",
+		"--endpoints A proxy --cacert B start --endpoints C":   "proxy start --endpoints A --cacert B --endpoints C",
+		"--cacert status --peer-auto-tls --config F discover":  "proxy discover --cacert status --peer-auto-tls --config-file F",
+		"-w json --color never --endpoints A etcdctl get -- k": "--color never etcdctl -w json --endpoints A get -- k",
+	} {
+		if got, want := argv(typed), argv(meant); got != want {
+			t.Errorf("%s: got %s, want %s", typed, got, want)
+		}
+	}
+}

@@ -124,8 +124,8 @@ var badInputs = map[string]badInput{
 		"unknown flag --data-dri for etcdops proxy start", "did you mean --data-dir?",
 	},
 	"unknown flag before the command": {
-		`proxy --data-dir p.etcd start`, nil, console.ExitUsage,
-		"unknown flag --data-dir for etcdops proxy", "put flags after the command: etcdops proxy start --data-dir p.etcd",
+		`proxy --dry-run start`, nil, console.ExitUsage,
+		"unknown flag --dry-run for etcdops proxy start", "--dry-run is a flag of etcdops proxy promote and etcdops proxy demote",
 	},
 	"unknown flag behind an argument": {
 		`proxy start on --nonsense`, nil, console.ExitUsage,
@@ -175,17 +175,17 @@ var badInputs = map[string]badInput{
 	},
 	"unknown proxy mode": {
 		`proxy start --proxy yes`, nil, console.ExitUsage,
-		`--proxy: "yes" is not one of on, readonly`, "use one of: on, readonly",
+		`--proxy: "yes" is not one of on, readwrite, readonly`, "use one of: on, readwrite, readonly",
 	},
 	"proxy mode, nearly": {
 		`proxy start --proxy readnoly`, nil, console.ExitUsage,
-		`--proxy: "readnoly" is not one of on, readonly`, "did you mean readonly? use one of: on, readonly",
+		`--proxy: "readnoly" is not one of on, readwrite, readonly`, "did you mean readonly? use one of: on, readwrite, readonly",
 	},
 	"proxy mode in the environment": {
 		`proxy start`,
 		[]string{"ETCD_PROXY=yes"},
 		console.ExitUsage,
-		`ETCD_PROXY: "yes" is not one of on, readonly`, "use one of: on, readonly",
+		`ETCD_PROXY: "yes" is not one of on, readwrite, readonly`, "use one of: on, readwrite, readonly",
 	},
 	"log level": {
 		`proxy start --log-level loud`, nil, console.ExitUsage,
@@ -241,11 +241,11 @@ var badInputs = map[string]badInput{
 	},
 	"output format": {
 		`proxy members -o yaml`, nil, console.ExitUsage,
-		`-o: "yaml" is not one of wide, json`, "use one of: wide, json",
+		`-o: "yaml" is not one of wide, json, simple`, "use one of: wide, json, simple",
 	},
 	"output format, discover": {
 		`proxy discover -o xml`, nil, console.ExitUsage,
-		`-o: "xml" is not one of wide, json`, "use one of: wide, json",
+		`-o: "xml" is not one of wide, json, simple`, "use one of: wide, json, simple",
 	},
 	"password without user": {
 		`proxy members --password-file password`, nil, console.ExitUsage,

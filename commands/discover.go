@@ -29,7 +29,7 @@ Examples:
   etcdops proxy discover --discovery-srv example.org
   etcdops proxy discover --discovery http://127.0.0.1:2379/v2/keys/T
   etcdops proxy discover --discovery-srv example.org -o json`,
-		Flags:  append([]cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON)}, config.Flags(nil)...),
+		Flags:  append([]cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple)}, config.Flags(nil)...),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error { return runProxyDiscover(ctx, env, c) }),
 	}
 }

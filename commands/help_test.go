@@ -62,9 +62,9 @@ func TestUnknownTopic(t *testing.T) {
 	for line, want := range map[string]string{
 		"help no-qourum":      "did you mean etcdops help no-quorum?",
 		"help quorum":         "did you mean etcdops help no-quorum?",
-		"no-quorum":           "did you mean etcdops help no-quorum?",
+		"no-quorum":           "hint: run etcdops to list all commands",
 		"help qqq":            `unknown command or topic "qqq"`,
-		"help promote":        "did you mean etcdops proxy promote?",
+		"help promot":         "did you mean etcdops proxy promote?",
 		"help no-quorum more": `unexpected argument "more"`,
 	} {
 		if got := run(t, strings.Fields(line)...); got.code != console.ExitUsage || got.stdout != "" || !strings.Contains(got.stderr, want) {
@@ -117,8 +117,8 @@ func TestFormerNamesAreHidden(t *testing.T) {
 		words := strings.Fields(command)
 		shown := strings.ReplaceAll(pages["etcdops-"+strings.Join(words, "-")+".1"], `\-`, "-") + run(t, append(words, "--help-all")...).stdout +
 			strings.Join(slices.Concat(cmdline.Complete(root, append(words, "--")), cmdline.Complete(root, append(words, "--output="))), " ") + " "
-		for _, row := range compat.Of(command, compat.Switch, compat.Flag, compat.Setting, compat.Value) {
-			if _, value, _ := strings.Cut(row.Name, "="); strings.Contains(shown, "--"+row.Name+" ") || value != "" && strings.Contains(shown, "|"+value) {
+		for _, row := range compat.Of(command, compat.Switch, compat.Flag, compat.Setting) {
+			if strings.Contains(shown, "--"+row.Name+" ") {
 				t.Errorf("%s shows %s", command, row.Name)
 			}
 		}

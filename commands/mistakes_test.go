@@ -14,7 +14,6 @@ import (
 const mistakes = `proxy members --json
 proxy status --check --json
 proxy start --json
-proxy members -w json
 proxy members --write-out=fields
 proxy members --user root --password hunter2
 proxy members --password=hunter2
@@ -24,14 +23,15 @@ proxy members --discovery-password hunter2 --json
 proxy promote m4 --json -- --discovery-password=hunter2
 proxy members --insecure-skip-tls-verify
 proxy members --dial-timeout 2s --command-timeout=5s --cluster
---endpoints 10.0.0.1:2379 proxy members
+--cacert ca.crt demote
 --endpoints=http://10.0.0.1:2379 --user root:hunter2 member list -w table
 --endpoints http://10.0.0.1:2379 --password hunter2 endpoint health
 --endpoints http://10.0.0.1:2379 endpoint status --cluster
 --endpoints http://10.0.0.1:2379 get foo
 --endpoints http://10.0.0.1:2379 status
 --endpoints http://10.0.0.1:2379
-proxy --data-dir p status
+proxy stop
+split
 proxy status --endpoints http://10.0.0.1:2379 --cacert ca.crt
 proxy status --password hunter2
 proxy status --cluster
@@ -58,7 +58,6 @@ proxy demote m3
 proxy demote m3 --yes
 proxy demote --endpoints http://10.0.0.3:2379 -y
 member remove 8e9e05c52164694d
-proxy promote m4 --peer-urls http://10.0.0.4:2380
 proxy promote --name m4 --learner --peer-urls=http://10.0.0.4:2380 -y -- --log-level=warn
 proxy promote m4 --peer-cert-file peer.crt
 proxy promote m4 --user root hunter2 --json

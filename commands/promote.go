@@ -47,7 +47,7 @@ func promoteFlags() []cli.Flag {
 		return &cmdline.Choice{StringFlag: cli.StringFlag{Name: name, Value: value, Usage: usage}, Values: values}
 	}
 	return append([]cli.Flag{
-		&cli.StringFlag{Name: "initial-advertise-peer-urls", Usage: "`URLS` at which the other members can reach this machine"},
+		&cli.StringFlag{Name: "initial-advertise-peer-urls", Aliases: []string{"peer-urls"}, Usage: "`URLS` at which the other members can reach this machine; or --peer-urls"},
 		&cli.StringSliceFlag{Name: "replace", KeepSpace: true, Usage: "take the place of the member with this `NAME` or ID, which is removed"},
 		&cli.BoolFlag{Name: "update", Usage: "change the URLs, the etcd or the flags of this machine's member for its next start; \"-- --NAME=\" removes a flag"},
 		choice("stage", "", "stop after this `STAGE`: \"env\" only adds the member and prints its variables, so that you can start etcd yourself", "env"),
@@ -74,6 +74,9 @@ func readPromoteOptions(env *Env, c *cli.Context) (*change.Options, error) {
 	words := c.Args().Slice()
 	if len(words) > 0 && !strings.HasPrefix(words[0], "-") {
 		opts.Request.Name, words = words[0], words[1:]
+	}
+	if len(words) > 0 && strings.HasPrefix(words[0], "http") && len(opts.Request.PeerURLs) == 0 { // as in etcdctl 2's "member add"
+		opts.Request.PeerURLs, words = config.SplitURLs(words[0]), words[1:]
 	}
 	if len(words) > 0 && !strings.HasPrefix(words[0], "-") {
 		return nil, console.UsageError("use one name for the member, and put etcd's own flags after --", "unexpected argument %q", words[0])

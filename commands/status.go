@@ -29,7 +29,7 @@ Examples:
 		Flags: slices.Concat([]cli.Flag{
 			target.DataDirFlag(),
 			&cli.BoolFlag{Name: "check", Usage: "exit with 0 if the proxy is ready and writes work, 8 if none is found, and otherwise 1"},
-		}, cmdline.RepeatFlags("--check"), []cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON)}),
+		}, cmdline.RepeatFlags("--check"), []cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple)}),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			if err := cmdline.CheckModes(c, "check"); err != nil {
 				return err

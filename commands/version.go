@@ -22,7 +22,7 @@ func newVersionCommand(env *Env) *cli.Command {
 		Description: `Examples:
   etcdops version
   etcdops version -o json`,
-		Flags: []cli.Flag{cmdline.OutputFlag(console.FormatJSON)},
+		Flags: []cli.Flag{cmdline.OutputFlag(console.FormatJSON, console.FormatSimple)},
 		Action: func(c *cli.Context) error {
 			v := readVersions()
 			page := console.Page{Verdict: console.Escape(v.String())}

@@ -27,7 +27,6 @@ type item struct {
 	name     string // "" for an argument
 	value    string
 	hasValue bool
-	isEarly  bool // it precedes the command
 }
 
 // correct returns the hint for a line that was refused because of a flag, or of an argument if flag is "". It
@@ -79,8 +78,8 @@ func (c *correction) read(words []string) error {
 		word, isEarly := words[0], len(c.line.Command().Subcommands) > 0
 		words = words[1:]
 		switch sub := c.line.Command().Command(word); {
-		case len(word) > 1 && word[0] == '-':
-			one := item{isEarly: isEarly}
+		case isFlag(word):
+			one := item{}
 			one.name, one.value, one.hasValue = strings.Cut(word, "=")
 			one.name = strings.TrimPrefix(one.name[1:], "-")
 			mayHaveValue, isKnown := c.takesValue(one.name)
@@ -132,10 +131,8 @@ func (c *correction) takesValue(name string) (yes, isKnown bool) {
 	} else if i := slices.IndexFunc(habits, func(h habit) bool { return h.isFor(name) }); i >= 0 {
 		return !habits[i].isSwitch, true
 	}
-	for _, other := range leaves(c.line.Path[0], "") {
-		if flag, _ := (&Line{Path: []*cli.Command{other.Command}}).find(name); flag != nil {
-			return takesValue(flag), true
-		}
+	if flag := c.line.findAnywhere(name); flag != nil {
+		return takesValue(flag), true
 	}
 	return false, name == "help" || name == "h"
 }
@@ -163,9 +160,6 @@ func (c *correction) accepts(one item) bool {
 func (c *correction) fix(one item) []string {
 	switch h := c.habitOf(one); {
 	case c.accepts(one):
-		if _, level := c.line.find(one.name); one.isEarly && level > 0 {
-			c.say("put flags after the command")
-		}
 		return c.words(one)
 	case h == nil:
 		c.unknown, c.isStuck = append(c.unknown, one.name), true

@@ -47,11 +47,13 @@ const ConfigFile = "config-file"
 // Output is the name of the flag that OutputFlag returns.
 const Output = "output"
 
-// OutputFlag returns the flag --output.
+// OutputFlag returns the flag --output. It also takes etcdctl's names, and etcdctl's formats "table" and "simple".
+// Unless they are among the formats, both mean the text for people.
 func OutputFlag(formats ...string) cli.Flag {
 	return &Choice{
-		StringFlag: cli.StringFlag{Name: Output, Aliases: []string{"o"}, Usage: "print as `FORMAT`"},
+		StringFlag: cli.StringFlag{Name: Output, Aliases: []string{"o", "w", "write-out"}, Usage: "print as `FORMAT`"},
 		Values:     formats,
+		Also:       []string{"table", console.FormatSimple},
 	}
 }
 

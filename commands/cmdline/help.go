@@ -143,8 +143,8 @@ func (d *description) addFlags(l *Line) {
 func flagSyntax(flag cli.DocGenerationFlag) string {
 	names := flag.Names()
 	syntax := Dashed(names[0])
-	for _, alias := range names[1:] {
-		syntax = Dashed(alias) + ", " + syntax
+	if len(names) > 1 && len(names[1]) == 1 { // more names would make the column too wide
+		syntax = Dashed(names[1]) + ", " + syntax
 	}
 	if flag.TakesValue() {
 		placeholder := "VALUE"

@@ -31,13 +31,33 @@ type Line struct {
 }
 
 // Parse parses the words after the program's name. A flag begins with one or two dashes. Its value
-// follows after "=" or is the next word. Flags may be before or after the arguments, and may belong to
-// any command that precedes them. Words after "--", or after a command with SkipFlagParsing, are not
+// follows after "=" or is the next word. Flags may be before or after the arguments, and
+// mean the same before their command as after it. Words after "--", or after a command with SkipFlagParsing, are not
 // parsed. After an error, the line contains the words before the wrong one.
 func Parse(program *cli.Command, words []string) (*Line, error) {
 	l := newLine(program, words)
 	err := l.parse(words)
+	if err != nil && asksForJSON(words) {
+		l.Output = console.FormatJSON
+	}
 	return l, err
+}
+
+// asksForJSON reports whether a line that can't be parsed has --output json.
+func asksForJSON(words []string) bool {
+	for i, word := range words {
+		if word == "--" {
+			break
+		}
+		name, value, hasValue := strings.Cut(strings.TrimLeft(word, "-"), "=")
+		if !hasValue && i+1 < len(words) {
+			value = words[i+1]
+		}
+		if isFlag(word) && value == console.FormatJSON && slices.Contains(OutputFlag().Names(), name) {
+			return true
+		}
+	}
+	return false
 }
 
 func newLine(program *cli.Command, words []string) *Line {
@@ -45,9 +65,10 @@ func newLine(program *cli.Command, words []string) *Line {
 }
 
 // shortcuts are the commands before which the word "proxy" may be left out.
-var shortcuts = []string{"members", "status"}
+var shortcuts = []string{"members", "status", "discover", "promote", "demote"}
 
 func (l *Line) parse(words []string) error {
+	var early []string // flags that wait for their command, with their values
 	for len(words) > 0 {
 		word := words[0]
 		if len(l.Path) == 1 && strings.TrimLeft(word, "-") == "version" {
@@ -61,12 +82,16 @@ func (l *Line) parse(words []string) error {
 			l.args = words
 			return nil
 		}
+		if n := min(l.earlyFlagLength(word), len(words)); n > 0 {
+			early, words = append(early, words[:n]...), words[n:]
+			continue
+		}
 		words = words[1:]
 		switch {
 		case word == "--":
 			l.args = append(l.args, words...)
 			return nil
-		case len(word) > 1 && word[0] == '-':
+		case isFlag(word):
 			var err error
 			if words, err = l.addFlag(word, words); err != nil {
 				return err
@@ -83,11 +108,52 @@ func (l *Line) parse(words []string) error {
 				return l.unknownCommand(word, words)
 			}
 			l.Path, l.flags = append(l.Path, sub), append(l.flags, nil)
+			early, words = nil, append(early, words...)
 		default:
 			l.args = append(l.args, word)
 		}
 	}
+	if len(early) > 0 && !l.Help {
+		written, _, _ := strings.Cut(early[0], "=")
+		return l.unknownFlag(written, flagName(written))
+	}
 	l.Help = l.Help || len(l.Command().Subcommands) > 0
+	return nil
+}
+
+func isFlag(word string) bool { return len(word) > 1 && word[0] == '-' }
+
+// flagName removes one or two dashes.
+func flagName(written string) string {
+	return strings.TrimPrefix(strings.TrimPrefix(written, "-"), "-")
+}
+
+// earlyFlagLength returns the number of words of a flag whose command is still to come, and 0 for any other word.
+func (l *Line) earlyFlagLength(word string) int {
+	if !isFlag(word) || len(l.Command().Subcommands) == 0 {
+		return 0
+	}
+	written, _, hasValue := strings.Cut(word, "=")
+	name := flagName(written)
+	if name == "config" {
+		name = ConfigFile
+	}
+	switch flag := l.findAnywhere(name); {
+	case flag == nil:
+		return 0
+	case hasValue || !takesValue(flag):
+		return 1
+	}
+	return 2
+}
+
+// findAnywhere returns the flag with this name of any command without subcommands, or nil.
+func (l *Line) findAnywhere(name string) cli.Flag {
+	for _, other := range leaves(l.Path[0], "") {
+		if flag, _ := (&Line{Path: []*cli.Command{other.Command}}).find(name); flag != nil {
+			return flag
+		}
+	}
 	return nil
 }
 
@@ -126,7 +192,7 @@ func (l *Line) hasExtraArgument() bool { return len(l.args) > 0 && l.Command().A
 // addFlag parses a flag, and returns the next words without the flag's value.
 func (l *Line) addFlag(word string, next []string) ([]string, error) {
 	written, value, hasValue := strings.Cut(word, "=")
-	name := strings.TrimPrefix(strings.TrimPrefix(written, "-"), "-")
+	name := flagName(written)
 	if name == "help" || name == "h" || name == "help-all" {
 		l.Help, l.HelpAll = true, l.HelpAll || name == "help-all"
 		return next, nil
@@ -149,14 +215,17 @@ func (l *Line) addFlag(word string, next []string) ([]string, error) {
 	if err := checkValue(flag, Dashed(name), value); err != nil {
 		return nil, err
 	}
-	value, err := l.applyFormer(flag.Names()[0], value)
-	if err != nil {
+	name = flag.Names()[0] // urfave/cli refuses a line with two names of one flag
+	if err := l.applyFormer(name, value); err != nil {
 		return nil, err
 	}
-	switch flag.Names()[0] {
+	switch name {
 	case colorFlag:
 		l.Color = value
 	case Output:
+		if !slices.Contains(flag.(*Choice).Values, value) {
+			value = "" // see OutputFlag
+		}
 		l.Output = value
 	}
 	prefix := "--" + name + "="

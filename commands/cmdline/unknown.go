@@ -1,6 +1,7 @@
 package cmdline
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -21,7 +22,7 @@ func (l *Line) unknownCommand(word string, next []string) error {
 	if near == "" {
 		near = names[Nearest(word, slices.Sorted(maps.Keys(names)))]
 	}
-	if topic := nearTopic(word); near == "" && topic != "" {
+	if topic := nearTopic(word); near == "" && topic != "" && l.takesTopic() {
 		near = "help " + topic
 	}
 	switch forOne := oneMemberHint(word, next); {
@@ -29,6 +30,10 @@ func (l *Line) unknownCommand(word string, next []string) error {
 		hint = forOne
 	case isIn(etcdctlCommands, word):
 		hint = "use etcdctl for that; `etcdops etcdctl` runs it with this machine's endpoint and certificates"
+	case word == "stop" || word == "restart":
+		hint = prose.F("for the service: `systemctl %s etcdops`; otherwise, Ctrl-C or SIGTERM stops a proxy", word)
+	case etcdCommands[word] != "" && slices.ContainsFunc(l.words, isFlag):
+		hint = cmp.Or(l.correct(""), hint)
 	case near != "":
 		hint = prose.F("did you mean `%s %s`? Or %s", program.Name, near, hint)
 	}

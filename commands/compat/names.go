@@ -1,7 +1,7 @@
 // Package compat keeps what earlier releases offered working. [Names] lists the flags, settings and fields that
 // the help no longer shows, and what each does now.
 //
-// Package cmdline applies the rows for flags and values, package config those for settings and keys,
+// Package cmdline applies the rows for flags, package config those for settings and keys,
 // and package console those for JSON fields.
 package compat
 
@@ -20,7 +20,6 @@ type Kind int
 const (
 	Switch  Kind = iota // a flag without a value
 	Flag                // a flag with a value
-	Value               // FLAG=VALUE; the flag still exists
 	Setting             // a switch of the proxy: a flag, its variable and its key in the config file
 	Key                 // a key in the config file, as a pattern for path.Match
 	Minimum             // a setting whose value may be below today's minimum
@@ -43,7 +42,7 @@ type Name struct {
 	Commands string // separated by commas
 	Name     string
 	Effect   Effect
-	// Now is the reason for Nothing and Error. For Same, it is today's value or field, or a remark.
+	// Now is the reason for Nothing and Error. For Same, it is today's field, or a remark.
 	Now  string
 	Hint prose.Text // what to type
 }
@@ -51,7 +50,6 @@ type Name struct {
 const (
 	promote    = "proxy promote"
 	configured = "proxy start,proxy discover,proxy members"
-	printing   = "proxy status,proxy members,proxy discover,proxy accept-cluster,version"
 
 	inService             = "etcd runs as the proxy's child, in the proxy's own service"
 	ownTLS                = "the proxy connects to the members with its own TLS files"
@@ -72,9 +70,6 @@ var Names = []Name{
 	{Flag, promote, "key", Nothing, ownTLS, ownTLSHint},
 	{Flag, promote, "cacert", Nothing, ownTLS, ownTLSHint},
 	{Flag, promote, "pid", Error, "etcd's own proxy can't be promoted", "stop it, and use its flags for: `etcdops proxy start`; then repeat this command without --pid"},
-
-	{Value, printing + "," + promote, "output=table", Same, "", ""}, // the text for people
-	{Value, printing, "output=simple", Same, "simple", ""},          // see commands/report/simple.go
 
 	{Setting, configured, "honor-proxy-env", Nothing, "members are reached directly, not through HTTP_PROXY or HTTPS_PROXY", "allow direct connections to the members, or set --endpoints to a TCP forwarder"},
 	{Key, configured, "socket-options", Nothing, "etcd has no such socket option", "remove this key"},

@@ -26,7 +26,7 @@ func (c *Config) options() []option {
 			option{name: "discovery-srv", field: &d.SRVDomain, usage: "or through the SRV records of this DNS `DOMAIN`"},
 			option{name: "listen-client-urls", field: &c.ListenClientURLs, value: "http://localhost:2379", example: "http://127.0.0.1:2379 or unix:///run/etcd.sock", usage: "listen for clients on these `URLS`: http, https or unix"},
 			option{name: "data-dir", field: &c.DataDir, usage: "`DIR` for the proxy's state (default: default.etcd in the current folder; with --name p1, p1.etcd)"},
-			option{name: "proxy", field: &c.mode, value: "on", values: []string{"on", "readonly"}, also: []string{"off"}, usage: "`MODE`: readonly refuses everything that isn't known to be a read"},
+			option{name: "proxy", field: &c.mode, value: "on", values: []string{"on", "readwrite", "readonly"}, also: []string{"off"}, usage: "`MODE`: readwrite is the same as on; readonly refuses everything that isn't known to be a read"},
 			option{name: "cacert", proxyOnly: true, field: &c.CACertFile, usage: "`FILE` with the CA that signed the members' certificates"},
 			option{name: "cert", proxyOnly: true, field: new(string), usage: "client certificate `FILE` for the members"},
 			option{name: "key", proxyOnly: true, field: new(string), usage: "private key `FILE` for --cert"}),

@@ -46,7 +46,7 @@ func announce(pid int, text []byte) (stop func(), err error) {
 	return func() { _ = l.Close() }, nil
 }
 
-// ReadAnnouncement sets the data directory and the client URLs, and reports whether the agent has sent them.
+// ReadAnnouncement sets what the agent has registered, and reports whether it has sent that.
 func (r *Registration) ReadAnnouncement(ctx context.Context) bool {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", announcementAddress(r.PID))
 	if err != nil {
@@ -61,5 +61,6 @@ func (r *Registration) ReadAnnouncement(ctx context.Context) bool {
 		return false
 	}
 	r.DataDir, r.ListenClientURLs, r.Started = announced.DataDir, announced.ListenClientURLs, announced.Started
+	r.ReadOnly = announced.ReadOnly
 	return true
 }

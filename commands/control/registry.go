@@ -28,7 +28,8 @@ type Registration struct {
 	Control          string    `json:"control"` // path of the control socket
 	ListenClientURLs []string  `json:"listen_client_urls"`
 	Started          time.Time `json:"started"`
-	Network          string    `json:"network,omitempty"` // the network namespace where its addresses are valid; "" if unknown, as with ba54547
+	Network          string    `json:"network,omitempty"`   // the network namespace where its addresses are valid; "" if unknown, as with ba54547
+	ReadOnly         bool      `json:"read_only,omitempty"` // for users who can't ask; releases up to 056e7863 don't set it
 
 	Mode      string `json:"-"` // Status.Mode, or "unknown" if the proxy doesn't answer
 	IsMember  bool   `json:"-"` // etcd has replaced the proxy
@@ -54,7 +55,7 @@ func Register(runDir string, status admin.Status) (unregister func(), err error)
 	dataDir, _ := filepath.Abs(status.DataDir) // can't fail: the data directory is open
 	text, _ := json.Marshal(Registration{
 		PID: os.Getpid(), DataDir: dataDir, Control: Socket(dataDir), ListenClientURLs: status.ListenClientURLs,
-		Started: status.Started, Network: networkNamespace(),
+		Started: status.Started, Network: networkNamespace(), ReadOnly: status.Mode == "readonly",
 	})
 	name := fmt.Sprintf("%.8x.json", sha256.Sum256([]byte(dataDir)))
 	dir, err := datadir.Make(runDir, 0o755)

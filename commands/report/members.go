@@ -37,6 +37,8 @@ type Members struct {
 	restart prose.Text // how to restart a member; "" if that is unknown
 	through string     // see target.Members
 	user    string     // who has logged in, or ""
+
+	isReadOnly bool // the verdict is for the users of a read-only proxy
 }
 
 // NewMembers adds the verdict and what to do to the evidence. The printed commands are for the etcd user who has
@@ -123,11 +125,15 @@ func (r *Members) stopPage(c *console.Console) console.Page {
 
 // verdict says how the cluster is, and since when writes fail.
 func (r *Members) verdict(p console.Palette) console.Text {
+	text := r.Health.String()
+	if r.isReadOnly {
+		text = r.Health.ForReadOnly()
+	}
 	switch h := r.Health; {
 	case h.State == health.Good && h.Warning == "" && !h.Has(health.CallsFail):
-		return p.Good.Sprint(h)
+		return p.Good.Sprint(text)
 	case h.Writes() && !h.Has(health.Split):
-		return p.Warn.Sprint(h)
+		return p.Warn.Sprint(text)
 	case r.WritesFailSince != nil && h.Voters > 0:
 		return p.Bad.Sprint(h) + console.Textf(" It began %s ago.", console.Duration(time.Since(*r.WritesFailSince)))
 	}

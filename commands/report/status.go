@@ -63,6 +63,7 @@ func NewStatus(answers *target.Status, environ []string) *Status {
 	if answers.Cluster != nil {
 		r.cluster = *NewMembers(answers.Cluster, "", environ)
 	}
+	r.cluster.isReadOnly = r.Status.Mode == "readonly" || agent.ReadOnly
 	r.Health, r.Unchecked, r.Source = r.cluster.Health, r.cluster.Unchecked, r.cluster.Source
 	r.Writes, r.WritesFailSince = r.cluster.Writes, r.cluster.WritesFailSince
 	r.LendsCertificate = len(r.Status.OpenURLs) > 0 && slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.WantsCertificate })
@@ -169,7 +170,7 @@ func (r *Status) origin() string {
 func (r *Status) verdict(c *console.Console) console.Text {
 	s, p := &r.Status, c.Out
 	urls, does := strings.Join(s.ListenClientURLs, ", "), "serves"
-	if s.Mode == "readonly" {
+	if r.cluster.isReadOnly {
 		does = "serves reads of"
 	}
 	isSound := r.Writes && !r.Health.Has(health.DataDiffers) && !r.Health.Has(health.Split)

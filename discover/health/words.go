@@ -22,7 +22,15 @@ type Sentences struct {
 }
 
 // String returns the verdict. It begins with what is worst.
-func (v *Verdict) String() string {
+func (v *Verdict) String() string { return v.sentences("Writes work") }
+
+// ForReadOnly is like String, for the users of a proxy that refuses their writes.
+func (v *Verdict) ForReadOnly() string {
+	return v.sentences("The members accept writes") + " This proxy is read-only."
+}
+
+// sentences returns the verdict. works are the words for a cluster that accepts writes.
+func (v *Verdict) sentences(works string) string {
 	var text string
 	switch {
 	case v.Split != "" && !v.Writes() && v.Alarm == "":
@@ -30,7 +38,7 @@ func (v *Verdict) String() string {
 	case v.Split != "":
 		return join(v.Split, v.Alarm)
 	case v.Limit != "" && v.Writes():
-		text = "Writes work. " + v.Limit
+		text = works + ". " + v.Limit
 	case v.Limit != "":
 		text = cmp.Or(v.Alarm, "Writes fail.") + " " + v.Limit
 	case v.Alarm != "" && !v.Has(NoQuorum):
@@ -38,15 +46,15 @@ func (v *Verdict) String() string {
 	case !v.Writes():
 		return v.Tally.String()
 	case v.Differs != "":
-		text = v.Differs + " Writes work."
+		text = v.Differs + " " + works + "."
 	default:
-		text = v.describeMembers()
+		text = v.describeMembers(works)
 	}
 	return join(text, v.Warning)
 }
 
 // describeMembers says how the members of a cluster that accepts writes are, and how many it can lose.
-func (v *Verdict) describeMembers() string {
+func (v *Verdict) describeMembers(works string) string {
 	text, flaws := v.Tally.String(), only(v.Problems, Unlinked, Silent, Unsettled, PeerRefused, NotVoting)
 	learners := v.objections(v.Members.Without(v.Members.Voters()...))
 	learners = slices.DeleteFunc(learners, func(p Problem) bool { return p.Code == Behind || p.Code == PeerRefused })
@@ -74,13 +82,13 @@ func (v *Verdict) describeMembers() string {
 		text += fmt.Sprintf(" Writes survive the loss of %d.", v.Survives)
 		routine = []Gap{NoUser} // it has a warning of its own
 	case v.evidence.Depth == Glance && v.survives() > 0:
-		text, routine = text+" Writes work.", routine[:2]
+		text, routine = text+" "+works+".", routine[:2]
 	case v.Answering < v.Quorum():
-		text += " Writes work, but most members can't be reached from here."
+		text += " " + works + ", but most members can't be reached from here."
 	case len(flaws) > 0:
-		text += " Writes work; losing one may stop them."
+		text += " " + works + "; losing one may stop them."
 	case v.Healthy-v.CutOff < v.Voters:
-		text += " Writes work; losing one more stops them."
+		text += " " + works + "; losing one more stops them."
 	default:
 		text += " Losing one stops writes."
 	}
