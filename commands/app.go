@@ -62,6 +62,11 @@ func runApp(ctx context.Context, env *Env, app *cli.App, argv []string) int {
 		cmdline.PrintHelp(&env.Console, line)
 		return console.ExitDone
 	}
+	errorOutput := logs.Errors(&env.Console)
+	if line.Output == console.FormatJSON {
+		env.HoldNotes()
+		defer env.ReleaseNotes()
+	}
 	if err == nil {
 		argv, err = line.Argv()
 	}
@@ -71,7 +76,7 @@ func runApp(ctx context.Context, env *Env, app *cli.App, argv []string) int {
 		err = app.RunContext(ctx, argv)
 	}
 	if err != nil {
-		env.Stderr = logs.Errors(&env.Console)
+		env.Stderr = errorOutput
 		return env.Report(line.Name(), err, line.Output == console.FormatJSON)
 	}
 	return console.ExitDone

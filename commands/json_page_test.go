@@ -19,6 +19,7 @@ var pageValues = map[string][]string{
 	"member status": {"discover/member", "Healthy"},
 	"problem":       {"discover/health", "Stopped", "Split"},
 	"action":        {"discover/health", "Start", "Wait"},
+	"reason":        {"commands/console", "ReasonFailed"},
 	"phase":         {"promote", "PhaseProxy"},
 	"state":         {"discover/health", "Good"},
 	"result":        {"commands/change", "StatePlanned"},
@@ -51,6 +52,8 @@ func TestJSONPageHasAllKeys(t *testing.T) {
 		printed.addJSON(command, stdout.Bytes())
 	}
 	env, _, stderr := testEnv()
+	env.HoldNotes()
+	env.Notef("a note")
 	env.Report(programName, console.FailInCluster(console.ExitFailed, errors.New("failed"), "recover", ""), true)
 	printed.addJSON("stderr", stderr.Bytes())
 	maps.DeleteFunc(printed, func(line string, _ bool) bool { return strings.Contains(line, ".refusals[].proposal.") }) // it becomes a part of the hint

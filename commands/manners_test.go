@@ -89,7 +89,7 @@ func TestReport(t *testing.T) {
 		},
 		"json": {
 			fmt.Errorf("look: %w", console.Fail(console.ExitNoProxy, errors.New("no proxy"), "start one")), console.ExitNoProxy,
-			"{\n  \"error\": {\n    \"code\": 8,\n    \"message\": \"look: no proxy\",\n    \"hint\": \"start one\"\n  }\n}\n", true,
+			"{\n  \"error\": {\n    \"code\": 8,\n    \"reason\": \"no_proxy\",\n    \"message\": \"look: no proxy\",\n    \"hint\": \"start one\",\n    \"notes\": []\n  }\n}\n", true,
 		},
 		"exit code of another program": {console.Exit(42), 42, "", false},
 	} {

@@ -9,6 +9,7 @@ import (
 	etcdversion "go.etcd.io/etcd/api/v3/version"
 
 	"etcdops/commands/console"
+	"etcdops/scripts/testkit/fake"
 )
 
 func TestVersion(t *testing.T) {
@@ -81,5 +82,33 @@ func TestColorOfEachStream(t *testing.T) {
 				t.Errorf("stderr: %q", stderr)
 			}
 		})
+	}
+}
+
+func TestFailureIsOneJSONObject(t *testing.T) {
+	dead := fake.RefusingURL(t)
+	for _, test := range []struct {
+		line   string
+		reason console.Reason
+		note   string
+	}{
+		{"members --wrong -o json", console.ReasonUsage, ""},
+		{"membrs -w=json", console.ReasonUsage, ""},
+		{"promote m4 --voter -o json", console.ReasonNoProxy, "--voter ignored"},
+		{"members --check --wait 1ms -o json --initial-cluster " + dead, console.ReasonNoCluster, "stopped waiting"},
+		{"members --measure 1s -o json --initial-cluster " + dead, console.ReasonNoCluster, "measuring"},
+	} {
+		got := run(t, strings.Fields(test.line)...)
+		var parsed struct {
+			Error struct {
+				console.Failure
+				Notes []string
+			}
+		}
+		err := json.Unmarshal([]byte(got.stderr), &parsed)
+		e := &parsed.Error
+		if err != nil || got.stdout != "" || e.Code != got.code || e.Reason != test.reason || !strings.Contains(strings.Join(e.Notes, "\n"), test.note) {
+			t.Errorf("%s: got %+v, %v", test.line, got, err)
+		}
 	}
 }

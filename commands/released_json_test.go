@@ -51,6 +51,8 @@ func (s surface) addDocuments(t *testing.T) {
 		s.addJSON(command, stdout.Bytes())
 	}
 	env, _, stderr := testEnv()
+	env.HoldNotes()
+	env.Notef("a note")
 	env.Report(programName, errors.New("failed"), true)
 	s.addJSON("stderr", stderr.Bytes())
 }

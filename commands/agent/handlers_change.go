@@ -111,6 +111,7 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 			f.Hint = cluster.UserHint
 		}
 	case errors.As(err, &undone):
+		f.Reason = console.ReasonUndone
 		f.Code, f.Message, f.Hint = console.ExitFailed, prose.F("%s undone: %s", change.Noun, f.Message), "fix the cause, then run this command again; "+undone.Log.Hint("in the proxy's log")
 		if learner, ok := errors.AsType[*cluster.LearnerError](err); ok {
 			f.Hint = cmp.Or(learner.Hint, f.Hint)

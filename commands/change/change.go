@@ -238,7 +238,8 @@ func (d *dialogue) undone(name string, state *control.State) error {
 	if err := d.document(name, state); err != nil || d.opts.Abort {
 		return err
 	}
-	return console.Fail(console.ExitFailed, errors.New("another command has undone the "+d.Noun), "run the same command again to start over")
+	return console.WithReason(console.ReasonUndone,
+		console.Fail(console.ExitFailed, errors.New("another command has undone the "+d.Noun), "run the same command again to start over"))
 }
 
 func refusal(hint prose.Text, message string, args ...any) error {

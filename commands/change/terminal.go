@@ -3,7 +3,6 @@ package change
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -50,18 +49,25 @@ func (d *dialogue) refuse(preview *preflight.Preview) error {
 	for _, r := range others {
 		d.sayf("%s %s\n%s %s", d.env.Err.Bad.Sprint("refused:"), quote.OneLine(r.Problem), d.env.Err.Strong.Sprint("hint:"), quote.OneLine(r.Hint))
 	}
-	return console.Fail(console.ExitRefused, errors.New("refused, nothing was changed: "+all[0].Problem), all[0].Hint)
+	err := refusal(all[0].Hint, "refused, nothing was changed: %s", all[0].Problem)
+	if d.proposed {
+		return console.WithReason(console.ReasonMissingValues, err)
+	}
+	return err
 }
 
-var errNotConfirmed = errors.New("not confirmed, nothing was changed")
+func notConfirmed(hint prose.Text) error {
+	return console.WithReason(console.ReasonNotConfirmed, refusal(hint, "not confirmed, nothing was changed"))
+}
 
 func (d *dialogue) confirm(ctx context.Context, question string) error {
 	if d.opts.Yes || d.opts.Continue || d.opts.Abort {
 		return nil
 	}
 	if !d.env.StdinTTY {
-		return console.Fail(console.ExitRefused, errNotConfirmed, "add --yes, or run this command in a terminal")
+		return notConfirmed("add --yes, or run this command in a terminal")
 	}
+	d.env.ReleaseNotes()
 	fmt.Fprintf(d.env.Stderr, "%s [y/N] ", question)
 	typed := make(chan string, 1)
 	go func() {
@@ -74,7 +80,7 @@ func (d *dialogue) confirm(ctx context.Context, question string) error {
 		if line == "y" || line == "yes" {
 			return nil
 		}
-		return console.Fail(console.ExitRefused, errNotConfirmed, "run this command again and answer y, or add --yes")
+		return notConfirmed("run this command again and answer y, or add --yes")
 	case <-ctx.Done():
 		fmt.Fprintln(d.env.Stderr)
 		return fmt.Errorf("nothing was changed: %w", context.Cause(ctx))

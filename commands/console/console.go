@@ -24,6 +24,8 @@ type Console struct {
 	StdinTTY                 bool
 	StdoutWidth, StderrWidth int     // in columns; 0 if the stream isn't a terminal
 	Out, Err                 Palette // the colours of Stdout and Stderr
+
+	held *heldNotes // nil before HoldNotes
 }
 
 // New returns the console of this process.

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,18 +27,19 @@ const (
 // ExitCodes is the table of exit codes in the man page. README.md has the same rows.
 var ExitCodes = []struct {
 	Code    int
+	reason  Reason
 	Meaning string
 }{
-	{ExitDone, "success"},
-	{ExitFailed, "the command failed, or a check found a problem"},
-	{ExitUsage, "the command line, an environment variable or the config file is wrong"},
-	{ExitNoCluster, "no cluster was found"},
-	{ExitRefused, "the command was refused, and nothing was changed"},
-	{ExitHalfway, "the command was interrupted after some steps: continue or undo them"},
-	{ExitClusterFull, "the cluster already has all its members"},
-	{ExitLocked, "another process is using the data directory, or a promotion is already running"},
-	{ExitNoProxy, "the command found no proxy to ask, on this machine or in this data directory"},
-	{ExitInterrupted, "stopped by SIGINT or SIGTERM"},
+	{ExitDone, "", "success"},
+	{ExitFailed, ReasonFailed, "the command failed, or a check found a problem"},
+	{ExitUsage, ReasonUsage, "the command line, an environment variable or the config file is wrong"},
+	{ExitNoCluster, ReasonNoCluster, "no cluster was found"},
+	{ExitRefused, ReasonRefused, "the command was refused, and nothing was changed"},
+	{ExitHalfway, ReasonHalfway, "the command was interrupted after some steps: continue or undo them"},
+	{ExitClusterFull, ReasonClusterFull, "the cluster already has all its members"},
+	{ExitLocked, ReasonLocked, "another process is using the data directory, or a promotion is already running"},
+	{ExitNoProxy, ReasonNoProxy, "the command found no proxy to ask, on this machine or in this data directory"},
+	{ExitInterrupted, ReasonInterrupted, "stopped by SIGINT or SIGTERM"},
 }
 
 // Failure is an error with an exit code and a hint.
@@ -45,6 +47,7 @@ var ExitCodes = []struct {
 //nolint:errname // a Failure is what operators see, not a kind of error
 type Failure struct {
 	Code    int        `json:"code"`
+	Reason  Reason     `json:"reason"` // if empty, Report derives it from Code
 	Message prose.Text `json:"message"`
 	Hint    prose.Text `json:"hint"`             // what to type next; if empty, --help is suggested
 	Action  string     `json:"action,omitempty"` // the hint as a health.Action, if it is about the cluster
@@ -121,7 +124,7 @@ func Interrupted(err error) error {
 }
 
 // Report prints err and its hint, one line each or as JSON, and returns the exit code. If there is no
-// hint, it suggests the command's --help.
+// hint, it suggests the command's --help. The JSON contains what HoldNotes has kept back.
 func (c *Console) Report(command string, err error, asJSON bool) int {
 	f := Failure{Code: ExitFailed}
 	if failure, ok := errors.AsType[*Failure](err); ok {
@@ -134,9 +137,12 @@ func (c *Console) Report(command string, err error, asJSON bool) int {
 		f.Hint = prose.F("run `%s --help` for its flags and examples", command)
 	}
 	if asJSON {
-		_ = WriteJSON(c.Stderr, struct {
-			Error *Failure `json:"error"`
-		}{&f}, jsonIndent)
+		f.Reason = cmp.Or(f.Reason, defaultReason(f.Code, err))
+		type withNotes struct {
+			*Failure
+			Notes []string `json:"notes"`
+		}
+		_ = WriteJSON(c.Stderr, map[string]withNotes{"error": {&f, c.held.takeLines()}}, jsonIndent)
 		return f.Code
 	}
 	if !f.shown || c.StdoutWidth == 0 {

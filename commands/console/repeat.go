@@ -100,7 +100,9 @@ func (c *Console) Watch(ctx context.Context, asJSON bool, attempt Attempt) error
 			return Exit(ExitInterrupted)
 		case isFirst && isFinal(r.err):
 			return r.err
-		case r.err != nil:
+		}
+		c.ReleaseNotes()
+		if r.err != nil {
 			quiet := *c
 			quiet.Stderr = &r.stderr
 			quiet.Report(c.Command, r.err, asJSON)

@@ -81,6 +81,7 @@ func (l *Listener) Announce(length time.Duration) {
 	if length > 0 {
 		until = " for " + strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(length.String()) + "."
 	}
+	l.console.ReleaseNotes() // scripts wait for this line
 	l.console.Sayf("%s", l.console.Err.Faint.Sprint("Listening to "+l.proxy+until))
 }
 

@@ -24,7 +24,8 @@ const troubleHint prose.Text = "see `etcdops help trouble`"
 func (r *Members) LoginFailure() error {
 	for _, m := range r.Rows() {
 		if r.user != "" && m.NeedsUser {
-			return console.Final(console.Fail(console.ExitFailed, fmt.Errorf("member %s, for user %s: %s", m.Name, r.user, m.Reason), "check --user and --password-file"))
+			err := console.Fail(console.ExitFailed, fmt.Errorf("member %s, for user %s: %s", m.Name, r.user, m.Reason), "check --user and --password-file")
+			return console.Final(console.WithReason(console.ReasonLoginFailed, err))
 		}
 	}
 	return nil
@@ -64,13 +65,13 @@ func (r *Status) Check() error {
 func checkFailure(err error, list []console.Advice, otherHint prose.Text) error {
 	first := console.Urgent(list)
 	if first == nil {
-		return console.FailShown(console.ExitFailed, err, otherHint)
+		return console.WithReason(console.ReasonCheckFailed, console.FailShown(console.ExitFailed, err, otherHint))
 	}
 	hint := inOneLine(first.Step)
 	if len(first.Commands) == 0 && len(first.IfLost) == 1 { // more would be too long for a line
 		hint += " " + inOneLine(first.IfLost[0])
 	}
-	return console.FailAdvised(console.ExitFailed, err, hint)
+	return console.WithReason(console.ReasonCheckFailed, console.FailAdvised(console.ExitFailed, err, hint))
 }
 
 func inOneLine(step console.Step) prose.Text {

@@ -306,5 +306,6 @@ func collect(ctx context.Context, r *discover.Resolution, inspector *health.Insp
 }
 
 func loginFailure(err error) error {
-	return console.Fail(console.ExitNoCluster, err, "check --user and --password-file; spaces and quotes in that file are a part of the password")
+	return console.WithReason(console.ReasonLoginFailed,
+		console.Fail(console.ExitNoCluster, err, "check --user and --password-file; spaces and quotes in that file are a part of the password"))
 }

@@ -67,6 +67,7 @@ func askPassword(ctx context.Context, c *console.Console, name string) (string, 
 	if err != nil {
 		return "", fmt.Errorf("ask for the password: %w", err)
 	}
+	c.ReleaseNotes()
 	fmt.Fprint(c.Stderr, console.Textf("password for %s: ", name))
 	defer fmt.Fprintln(c.Stderr)
 	var typed []byte
