@@ -180,6 +180,9 @@ func (s *search) resolve(ctx context.Context) error {
 		case source.State != "":
 		case over == "":
 			over = s.try(ctx, source)
+			if source.State == SourceFailed {
+				over = cmp.Or(s.tryEtcdsList(ctx, source), over)
+			}
 		default:
 			source.settle(SourceNotUsed, over)
 		}

@@ -54,6 +54,7 @@ type Source struct {
 
 	access access     // how to ask the URLs
 	cause  prose.Text // the last part of Reason
+	err    error      // why it has failed
 }
 
 func (s *Source) settle(state, reason string) {
@@ -103,7 +104,7 @@ func (s *search) plan() error {
 
 // planFile reads the cluster file. Unless PreferFile is set, a file that was written for other source
 // flags isn't used: a proxy that was reconfigured for a new cluster must not follow the old one. etcd's
-// own proxy doesn't store the flags, so its file is only used if no source is set.
+// own proxy doesn't store the flags, so its file only comes first if no source is set: see tryEtcdsList.
 func (s *search) planFile(anySet bool) Source {
 	source := Source{Name: SourceClusterFile}
 	var err error
@@ -214,6 +215,7 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 		source.settle(SourceUsed, s.found.URL+" answered")
 		return source.Name + " answered first"
 	}
+	source.err = err
 	source.settle(SourceFailed, remote.Printable(err.Error()))
 	parts := prose.OfError(err).Parts()
 	for i, part := range parts {
