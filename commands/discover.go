@@ -16,12 +16,10 @@ func newProxyDiscoverCommand(env *Env) *cli.Command {
 		Name:     "discover",
 		Category: categoryLook,
 		Usage:    "how the proxy finds its cluster, or why it can't",
-		Description: `Without flags, the proxy on this machine repeats its search. If none runs, the command uses the files
-of this machine's etcd, and prints safe settings for a proxy beside it. To try other settings, add the
-flags of "proxy start". The command shows the places that may know the cluster (the sources) in the
-order in which they are tried, the peers that were asked, and the client URLs. With -o wide, it also shows the
-responses of DNS and discovery services. It changes nothing. It exits with 3 if no cluster
-is found, or if the cluster doesn't bootstrap within 10 s.
+		Description: `Shows the places that may know the cluster (the sources) in their order of precedence, and tries them now.
+It uses the settings of the proxy on this machine; to try others, add the flags of "proxy start". Without a proxy, it
+reads the files of this machine's etcd, and prints safe settings for a proxy beside it. -o wide adds all answers. It
+changes nothing. It exits with 3 if a restart would find no cluster, or if that doesn't bootstrap within 10 s.
 
 Examples:
   etcdops proxy discover
@@ -43,8 +41,7 @@ func runProxyDiscover(ctx context.Context, env *Env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	r := report.NewDiscover(d)
-	if err := env.Print(c.String(cmdline.Output), r, r.Page(&env.Console)); err != nil {
+	if err := report.NewDiscover(d).Print(&env.Console, c.String(cmdline.Output)); err != nil {
 		return err
 	}
 	if d.Note != "" {

@@ -20,6 +20,7 @@ var pageValues = map[string][]string{
 	"problem":       {"discover/health", "Stopped", "Split"},
 	"action":        {"discover/health", "Start", "Wait"},
 	"reason":        {"commands/console", "ReasonFailed"},
+	"origin":        {"discover", "SetByFlag"},
 	"phase":         {"promote", "PhaseProxy"},
 	"state":         {"discover/health", "Good"},
 	"result":        {"commands/change", "StatePlanned"},

@@ -2,12 +2,11 @@ package commands
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"etcdops/commands/console"
+	"etcdops/scripts/testkit/screentest"
 )
 
 // mistakes are command lines that people type out of habit. Their password is hunter2.
@@ -76,15 +75,7 @@ func TestScreensOfMistakes(t *testing.T) {
 		}
 		fmt.Fprintf(&screens, "$ etcdops %s%s\n", line, got.stderr)
 	}
-	file := filepath.Join("..", "testdata", "screens", "mistakes.txt")
-	if *update {
-		if err := os.WriteFile(file, []byte(screens.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if want, err := os.ReadFile(file); err != nil || string(want) != screens.String() {
-		t.Errorf("%s is out of date (%v): run this test with -update and read the diff", file, err)
-	}
+	screentest.Compare(t, "../testdata/screens/mistakes.txt", screens.String())
 }
 
 // A command that changes the cluster says which flags it ignores.

@@ -3,10 +3,7 @@ package commands
 import (
 	"bytes"
 	"errors"
-	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -24,15 +21,14 @@ import (
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/proxy/admin"
+	"etcdops/scripts/testkit/screentest"
 )
-
-var update = flag.Bool("update", false, "write the screens to testdata/screens")
 
 const firstID = 0x8e9e05c52164694d
 
 const through = "the proxy at localhost:2379"
 
-// TestScreens compares all pages with testdata/screens, in terminals of three widths. To update the
+// TestScreens compares the pages of members and status with testdata/screens, in terminals of three widths. To update the
 // files, run `go test ./commands -run TestScreens -update`, and read the diff.
 func TestScreens(t *testing.T) {
 	for name, print := range map[string]func(*console.Console, screenCluster) error{
@@ -43,10 +39,6 @@ func TestScreens(t *testing.T) {
 		"status": func(c *console.Console, in screenCluster) error {
 			r := report.NewStatus(in.status(), nil)
 			return c.Print("", r, r.Page(c, ""))
-		},
-		"discover": func(c *console.Console, in screenCluster) error {
-			r := in.resolution()
-			return c.Print("", r, report.NewDiscover(&target.Discovery{Discovery: control.Discovery{Resolution: r}, Origin: "This is the search of " + through + "."}).Page(c))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -70,16 +62,7 @@ func TestScreens(t *testing.T) {
 					fmt.Fprintf(&screens, "==== %s, %d columns\n%s\n", in.name, width, stdout)
 				}
 			}
-			file := filepath.Join("..", "testdata", "screens", name+".txt")
-			if *update {
-				if err := os.WriteFile(file, []byte(screens.String()), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			}
-			want, err := os.ReadFile(file)
-			if err != nil || string(want) != screens.String() {
-				t.Errorf("%s is out of date (%v): run this test with -update and read the diff", file, err)
-			}
+			screentest.Compare(t, "../testdata/screens/"+name+".txt", screens.String())
 		})
 	}
 }
@@ -263,28 +246,5 @@ func (in screenCluster) status() *target.Status {
 	}
 	r.Stats.Connections = []admin.Count{{Reason: "http2", Count: 214}}
 	r.Stats.Open = []admin.Count{{Reason: "watch", Count: 1932}, {Reason: "unary", Count: 3}}
-	return r
-}
-
-func (in screenCluster) resolution() *discover.Resolution {
-	r := &discover.Resolution{Sources: member.Array[discover.Source]{
-		{Name: discover.SourceDiscoverySRV, State: discover.SourceFailed, Reason: "no SRV records: neither _etcd-server-ssl._tcp.example.org nor _etcd-server._tcp.example.org exists"},
-		{Name: discover.SourceInitialCluster, State: discover.SourceFailed, Reason: "no peer answered", URLs: member.Array[string]{"http://m1:2379"}},
-		{Name: discover.SourceEndpoints, State: discover.SourceNotSet},
-	}}
-	if len(in.members) == 0 {
-		r.Peers = member.Array[discover.PeerAnswer]{{URL: "http://m1:2379", State: discover.PeerFailed, Reason: "responded with status 404: is this a client port? If so, use --endpoints"}}
-		return r
-	}
-	r.Sources[1].State, r.ClusterID = discover.SourceUsed, 0x6f0216a79109344e
-	for _, m := range in.members {
-		peer := discover.PeerAnswer{URL: strings.ReplaceAll(m.ClientURLs[0], "2379", "2380"), State: discover.PeerAnswered, ClusterID: r.ClusterID, Members: len(in.members)}
-		if m.Status == member.Unreachable {
-			peer.State, peer.Reason = discover.PeerFailed, prose.Of(m.Reason)
-		}
-		r.Peers = append(r.Peers, peer)
-		r.Members = append(r.Members, member.Member{ID: m.ID, Name: m.Name})
-		r.Clients = append(r.Clients, discover.ClientURL{URL: m.ClientURLs[0], Member: m.Name, MemberID: m.ID, Used: m.Role == health.RoleVoter, Why: m.Why})
-	}
 	return r
 }

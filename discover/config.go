@@ -59,6 +59,8 @@ type Config struct {
 	// these first. It may be nil.
 	UsesFallback func() bool
 
+	Origins map[string]Origin // of the sources, by their names; only for TryPrecedence
+
 	Members     remote.Access         // for client URLs
 	PeerTLS     *tls.Config           // for https peer URLs; nil = the system's CAs, and no client certificate
 	ExplainPeer func(err error) error // like Members.Explain, for peer URLs

@@ -26,6 +26,7 @@ type Resolution struct {
 	Others []member.Half `json:"other_halves,omitempty"` // see member.List
 
 	Fallbacks []member.Member `json:"-"` // see member.List
+	firstPeer string          // see Precedence
 }
 
 // List returns the member list that was found.
@@ -85,6 +86,7 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	err := s.resolve(ctx)
 	r := &Resolution{Sources: s.sources, Peers: s.peers}
 	if err == nil {
+		r.firstPeer = s.found.URL
 		if config.CompareLists {
 			s.compareLists(ctx, s.allTargets(s.namedURLs()))
 		}

@@ -26,7 +26,7 @@ const (
 )
 
 // SourceFlags are the flags that say where the cluster is. Each is named like its source. A new source needs an entry
-// here, in plan and in try; a field of Config, which NamesCluster and canonicalFlags read; and its flag in
+// here, in plan and in try; a field of Config, which NamesCluster, canonicalFlags and valuesOf read; and its flag in
 // commands/config/options.go.
 var SourceFlags = []string{SourceDiscovery, SourceDiscoveryToken, SourceDiscoverySRV, SourceInitialCluster, SourceEndpoints}
 

@@ -30,11 +30,14 @@ func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL
 		}
 	}
 	r.CheckFallbacks(ctx, sources.Inspector(), isOwn)
-	if err != nil {
-		failure := &console.Failure{Code: console.ExitNoCluster, Message: prose.OfError(err), Hint: noClusterHint(&sources, r, err)}
-		return control.Discovery{Resolution: r, Failure: failure}, nil
+	d := control.Discovery{Resolution: r}
+	if !sources.PreferFile { // otherwise, these aren't the proxy's settings
+		d.Precedence = discover.TryPrecedence(ctx, sources, r)
 	}
-	return control.Discovery{Resolution: r}, nil
+	if err != nil {
+		d.Failure = &console.Failure{Code: console.ExitNoCluster, Message: prose.OfError(err), Hint: noClusterHint(&sources, r, err)}
+	}
+	return d, nil
 }
 
 func (h *handlers) discovery(ctx context.Context, _ struct{}) (control.Discovery, error) {

@@ -68,13 +68,27 @@ type Config struct {
 
 // Value is a setting as text.
 type Value struct {
-	Text  string
-	Where string // its origin: the flag, the variable, or the key and the config file
-	Guard *Guard // for the path of a TLS file; nil if the operator has named it
+	Text   string
+	Origin discover.Origin
+	Where  string // for messages: the flag, the variable, or the key and the config file
+	Guard  *Guard // for the path of a TLS file; nil if the operator has named it
 
 	// These only matter if no flag or variable overrides the value.
 	flaw     error  // why a proxy can't use this value of a config file
 	replaces string // the key in the same file that has another value for this setting
+}
+
+func flagValue(name, text string) Value {
+	return Value{Text: text, Origin: discover.Origin{SetBy: discover.SetByFlag}, Where: cmdline.Dashed(name)}
+}
+
+func variableValue(variable, text string) Value {
+	return Value{Text: text, Origin: discover.Origin{SetBy: discover.SetByVariable}, Where: variable}
+}
+
+// FileValue returns the value of a key in the file with this path.
+func FileValue(path, key, text string) Value {
+	return Value{Text: text, Origin: discover.Origin{SetBy: discover.SetByFile, ConfigFile: path}, Where: key + " in " + path}
 }
 
 // Values maps flag names to the settings that were given.

@@ -33,7 +33,7 @@ func (c *Config) WithEtcdctl(getenv func(string) string) (*Config, error) {
 	values := maps.Clone(c.values)
 	for _, variable := range EtcdctlVariables(getenv) {
 		if name := etcdctlSettings[variable]; name != "" && values[name].Text == "" {
-			values[name] = Value{Text: unquote(getenv(variable)), Where: variable}
+			values[name] = variableValue(variable, unquote(getenv(variable)))
 		}
 	}
 	with, err := values.Parse()

@@ -251,7 +251,7 @@ func (r *fileReader) store(key string, line int, items []*yaml.Node) error {
 		return nil
 	case key == allowedCN:
 		if text != "" || slices.ContainsFunc(items, func(item *yaml.Node) bool { return item.Kind != yaml.ScalarNode }) {
-			r.values[allowedCN] = Value{Text: text, Where: key + " in " + r.path}
+			r.values[allowedCN] = FileValue(r.path, key, text)
 		}
 		return nil
 	case r.isMember && !isNested && slices.Contains(slices.Collect(maps.Values(fileKeys)), name) && strings.HasPrefix(name, "discovery-"):
@@ -259,7 +259,7 @@ func (r *fileReader) store(key string, line int, items []*yaml.Node) error {
 	case !isFlag && r.options[flagName(below)].field != nil && (isFormer || r.isIgnored(section)):
 		return console.UsageError(prose.F("remove the spaces before %s", below), "%s in %s is indented, so it is a part of %s", below, r.path, section)
 	case !isFlag && isFormer:
-		r.values[key] = Value{Text: cmp.Or(yamlBools[strings.ToLower(text)], text), Where: key + " in " + r.path}
+		r.values[key] = FileValue(r.path, key, cmp.Or(yamlBools[strings.ToLower(text)], text))
 		return nil
 	case !isFlag && r.isBelowIgnored(key): // a value such as {"maxsize": 100} without quotes
 		return nil
@@ -269,7 +269,7 @@ func (r *fileReader) store(key string, line int, items []*yaml.Node) error {
 		}
 		return r.unknown(key, line)
 	}
-	given := Value{Text: o.flagText(text, isNested), Where: name + " in " + r.path}
+	given := FileValue(r.path, name, o.flagText(text, isNested))
 	given.flaw = r.flawOf(o, given.Where, items)
 	if earlier := r.values[name]; earlier.Text != "" && !r.isSame(name, earlier.Text, given.Text) && r.keys[name] != key {
 		given.replaces = r.keys[name] + " in " + r.path

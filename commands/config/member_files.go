@@ -31,8 +31,7 @@ func ParseEtcdLine(path string, args []string, environ map[string]string) (Value
 		return nil, console.UsageError("write each flag as --name=value", "%s: %w", path, err)
 	}
 	for name, v := range values {
-		v.Where += " in " + path
-		values[name] = v
+		values[name] = FileValue(path, v.Where, v.Text)
 	}
 	return values, values.tidy()
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/discover"
 	"etcdops/discover/remote"
+	"etcdops/promote/etcd"
 )
 
 // Discovery returns the configuration for finding the cluster and connecting to it.
@@ -18,6 +20,10 @@ func (c *Config) Discovery(t *TLS, logger *slog.Logger) discover.Config {
 	sources.PeerTLS, sources.DiscoveryTLS, sources.ExplainPeer = t.Peers, t.Discovery, c.Explain(Peers, t.Peers)
 	sources.Members = remote.Access{
 		TLS: t.Members, Files: c.MemberFiles(), Explain: c.Explain(Members, t.Members), DialTimeout: c.DialTimeout, Username: c.user, Password: c.password,
+	}
+	sources.Origins = map[string]discover.Origin{}
+	for _, name := range discover.SourceFlags {
+		sources.Origins[name] = cmp.Or(c.values[name].Origin, c.values[etcd.Variable(name)].Origin) // see setLastResortAside
 	}
 	return sources
 }

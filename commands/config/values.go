@@ -10,7 +10,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"etcdops/commands/cmdline"
 	"etcdops/commands/console"
 	"etcdops/discover/userfile"
 	"etcdops/promote/etcd"
@@ -64,7 +63,7 @@ func flags(c *cli.Context) Values {
 	values := Values{}
 	for _, name := range settingNames() {
 		if c.IsSet(name) {
-			values[name] = Value{Text: fmt.Sprint(c.Value(name)), Where: cmdline.Dashed(name)}
+			values[name] = flagValue(name, fmt.Sprint(c.Value(name)))
 		}
 	}
 	return values
@@ -150,7 +149,7 @@ func (v Values) readArgs(args []string) error {
 		case len(args) > 0:
 			value, args = args[0], args[1:]
 		}
-		v[name] = Value{Text: value, Where: cmdline.Dashed(name)}
+		v[name] = flagValue(name, value)
 	}
 	return nil
 }
@@ -164,7 +163,7 @@ func variables(getenv func(string) string) Values {
 	values := Values{}
 	for _, name := range settingNames() {
 		if text := unquote(getenv(etcd.Variable(name))); text != "" {
-			values[name] = Value{Text: text, Where: etcd.Variable(name)}
+			values[name] = variableValue(etcd.Variable(name), text)
 		}
 	}
 	return values

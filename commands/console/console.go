@@ -48,6 +48,13 @@ func width(stream any) int {
 	return 80 // a serial console doesn't know its size
 }
 
+// ToStderr returns a copy that prints its pages to standard error.
+func (c *Console) ToStderr() *Console {
+	copied := *c
+	copied.Stdout, copied.StdoutWidth, copied.Out = c.Stderr, c.StderrWidth, c.Err
+	return &copied
+}
+
 // TerminalClosed reports whether Stderr was a terminal that has been closed.
 func (c *Console) TerminalClosed() bool { return c.StderrWidth > 0 && width(c.Stderr) == 0 }
 

@@ -73,7 +73,8 @@ const BootstrapWait = 10 * time.Second
 // Discovery is the result of one search for the cluster.
 type Discovery struct {
 	Resolution *discover.Resolution `json:"resolution"`
-	Failure    *console.Failure     `json:"failure,omitempty"` // if no cluster was found
+	Precedence *discover.Precedence `json:"precedence,omitempty"` // nil if the settings are unknown, as with agents up to 056e7863
+	Failure    *console.Failure     `json:"failure,omitempty"`    // if no cluster was found
 }
 
 // MeasureRequest asks for a health.Measurement.

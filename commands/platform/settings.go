@@ -60,8 +60,8 @@ func (e *Etcd) sources() config.Values {
 	for _, name := range names {
 		values[name] = e.values[name]
 	}
-	values["initial-cluster"] = config.Value{Text: strings.Join(slices.Concat(e.PeerURLs(), e.urls("initial-cluster")), ","), Where: "the peer URLs in " + e.Path}
-	values["endpoints"] = config.Value{Text: strings.Join(dialable(slices.Concat(e.clientURLs(), e.urls("endpoints"))), ","), Where: "the client URLs in " + e.Path}
+	values["initial-cluster"] = config.FileValue(e.Path, "the peer URLs", strings.Join(slices.Concat(e.PeerURLs(), e.urls("initial-cluster")), ","))
+	values["endpoints"] = config.FileValue(e.Path, "the client URLs", strings.Join(dialable(slices.Concat(e.clientURLs(), e.urls("endpoints"))), ","))
 	return values
 }
 

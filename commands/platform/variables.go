@@ -33,7 +33,7 @@ func (e *Etcd) parseVariables(text string) (err error) {
 	}
 	for variable, name := range map[string]string{"ETCDCTL_ENDPOINTS": "endpoints", "ETCDCTL_CACERT": "cacert", "ETCDCTL_CERT": "client-cert-file", "ETCDCTL_KEY": "client-key-file"} {
 		if value := strings.TrimSpace(variables[variable]); value != "" {
-			e.values[name] = config.Value{Text: value, Where: variable + " in " + e.Path}
+			e.values[name] = config.FileValue(e.Path, variable, value)
 		}
 	}
 	e.isClient = variables["ETCD_ENDPOINTS"] != ""

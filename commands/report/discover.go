@@ -17,40 +17,78 @@ import (
 
 // Discover is the result of "proxy discover".
 type Discover struct {
-	discover.Resolution
-	ConfigFile string           `json:"config_file,omitempty"` // etcd's file from which the settings are
-	Advice     []console.Advice `json:"advice,omitempty"`      // how to run a proxy beside that etcd
+	discover.Resolution                      // what a start of the proxy would use
+	Precedence          *discover.Precedence `json:"precedence,omitempty"`
+	ConfigFile          string               `json:"config_file,omitempty"` // etcd's file from which the settings are
+	Advice              []console.Advice     `json:"advice,omitempty"`      // how to run a proxy beside that etcd
 
 	origin string // who has searched
 }
 
 // NewDiscover adds the settings for a proxy to the result of a search.
 func NewDiscover(d *target.Discovery) *Discover {
-	return &Discover{Resolution: *d.Resolution, ConfigFile: d.ConfigFile, Advice: proxyBeside(d), origin: d.Origin}
+	return &Discover{Resolution: *d.Resolution, Precedence: d.Precedence, ConfigFile: d.ConfigFile, Advice: proxyBeside(d), origin: d.Origin}
 }
 
-// Page returns the screen.
-func (r *Discover) Page(c *console.Console) console.Page {
+// Print prints the result in a format. A terminal gets the precedence. Scripts read the tables of the search from a
+// pipe, so there the precedence follows on standard error.
+func (r *Discover) Print(c *console.Console, format string) error {
+	switch {
+	case r.Precedence == nil || format == console.FormatJSON || format == console.FormatSimple:
+		return c.Print(format, r, r.searchPage(c))
+	case c.StdoutWidth > 0:
+		return c.Print(format, r, r.terminalPage(c, format))
+	}
+	if err := c.Print(format, r, r.searchPage(c)); err != nil {
+		return err
+	}
+	stderr := c.ToStderr()
+	var page console.Page
+	r.addPrecedence(stderr, &page, format)
+	return stderr.Print(format, r, page)
+}
+
+// newPage returns a page with the verdict that this source has found the cluster, or none if it is "".
+func (r *Discover) newPage(c *console.Console, source string) console.Page {
 	page := console.Page{Verdict: c.Out.Bad.Sprint("No cluster found."), Origin: r.origin, Lines: simpleResolution(&r.Resolution), Advice: r.Advice}
-	if source := r.UsedSource(); source != "" {
+	if source != "" {
 		page.Verdict = c.Out.Good.Sprintf("Found cluster %s through %s: %s.", r.ClusterID, source, english.Plural(len(r.Members), "member", ""))
 	}
 	if len(r.Others) > 0 {
 		page.Verdict += " " + c.Out.Bad.Sprint("It is split, and this is only one half.")
 		page.Advise("To see the halves:", "etcdops proxy members")
 	}
-	page.Healthy = r.UsedSource() != "" && len(r.Others) == 0
+	page.Healthy = source != "" && len(r.Others) == 0
+	return page
+}
+
+// searchPage returns the steps that a start of the proxy would take.
+func (r *Discover) searchPage(c *console.Console) console.Page {
+	page := r.newPage(c, r.UsedSource())
 	sources := console.Table{Header: []string{"SOURCE", "STATE"}, Wide: []string{"TIME", "URL"}}
-	dns := console.Table{Wide: []string{"DNS NAME", "STATE", "TARGET", "PRIORITY", "ADDRESS", "PEER URL", "TIME"}}
-	registered := console.Table{Wide: []string{"REGISTERED", "NAME", "PEER URL", "CREATED", "IN CLUSTER"}}
 	for _, s := range r.Sources {
 		if s.State == discover.SourceNotSet || s.Name == discover.SourceDefault && s.State == discover.SourceNotUsed {
 			continue
 		}
 		sources.Add(s.Name, paint(c.Out, s.State), rounded(s.Took), []string(s.URLs))
-		if s.State != discover.SourceUsed && (s.State != discover.SourceFailed || len(s.URLs) == 0) { // otherwise the notes on its peers explain the failure
+		if needsNote(&s) {
 			page.Note(s.Name, s.Reason)
 		}
+	}
+	page.Tables = append([]console.Table{sources}, r.details(c, &page, r.Sources, r.Peers)...)
+	return page
+}
+
+// needsNote reports whether a source hasn't found the cluster, and the notes on its peers don't explain that.
+func needsNote(s *discover.Source) bool {
+	return s.State != discover.SourceUsed && (s.State != discover.SourceFailed || len(s.URLs) == 0)
+}
+
+// details returns the tables of all answers and of the client URLs, and adds their notes to a page.
+func (r *Discover) details(c *console.Console, page *console.Page, sources []discover.Source, answers []discover.PeerAnswer) []console.Table {
+	dns := console.Table{Wide: []string{"DNS NAME", "STATE", "TARGET", "PRIORITY", "ADDRESS", "PEER URL", "TIME"}}
+	registered := console.Table{Wide: []string{"REGISTERED", "NAME", "PEER URL", "CREATED", "IN CLUSTER"}}
+	for _, s := range sources {
 		for _, name := range s.DNS {
 			state, took := paint(c.Out, name.State), rounded(name.Took)
 			if len(name.Records) == 0 {
@@ -73,7 +111,7 @@ func (r *Discover) Page(c *console.Console) console.Page {
 		}
 	}
 	peers := console.Table{Header: []string{"URL", "ANSWER"}, Wide: []string{"TIME", "CLUSTER ID", "MEMBERS", "CERTIFICATE", "EXPIRES"}}
-	for _, p := range r.Peers {
+	for _, p := range answers {
 		subject, expires := "", ""
 		if cert := p.Certificate; cert != nil {
 			subject, expires = cmp.Or(cert.Subject, strings.Join(cert.Names, " ")), cert.NotAfter.UTC().Format(time.DateOnly)
@@ -86,8 +124,7 @@ func (r *Discover) Page(c *console.Console) console.Page {
 		clients.Add(u.URL, cmp.Or(u.Member, u.MemberID.String()), u.Used, u.MemberID)
 		page.Note(cmp.Or(u.URL, u.Member, u.MemberID.String()), u.Why)
 	}
-	page.Tables = []console.Table{sources, dns, registered, peers, clients}
-	return page
+	return []console.Table{dns, registered, peers, clients}
 }
 
 func rounded(d member.Milliseconds) time.Duration {

@@ -2,9 +2,7 @@ package report
 
 import (
 	"bytes"
-	"flag"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -14,9 +12,8 @@ import (
 	"etcdops/commands/console"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
+	"etcdops/scripts/testkit/screentest"
 )
-
-var update = flag.Bool("update", false, "write the screens to testdata/screens")
 
 func milliseconds(n float64) member.Milliseconds {
 	return member.Milliseconds(n * float64(time.Millisecond))
@@ -120,13 +117,5 @@ func TestMeasureScreens(t *testing.T) {
 			}
 		}
 	}
-	const file = "../../testdata/screens/measure.txt"
-	if *update {
-		if err := os.WriteFile(file, []byte(screens.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if want, err := os.ReadFile(file); err != nil || string(want) != screens.String() {
-		t.Errorf("%s is out of date (%v): run this test with -update and read the diff", file, err)
-	}
+	screentest.Compare(t, "../../testdata/screens/measure.txt", screens.String())
 }

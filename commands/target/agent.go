@@ -121,6 +121,9 @@ func (s *socket) Discover(ctx context.Context) (*Discovery, error) {
 	old, isOld := errors.AsType[*control.OldAgentError](err)
 	switch {
 	case err == nil:
+		if d.Precedence == nil {
+			a.finder.Notef("%s runs an earlier version; restart it to see the precedence of its sources", a.Describe(ctx))
+		}
 		return &Discovery{Discovery: *d, Origin: "This is the search of " + a.Describe(ctx) + "."}, nil
 	case isOld:
 		a.finder.Notef("%s runs version %s, which can't show its search; using its saved member list", a.Describe(ctx), old.Version)

@@ -1,0 +1,150 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"etcdops/commands/console"
+	"etcdops/discover"
+	"etcdops/discover/prose"
+)
+
+// terminalPage returns the screen of "proxy discover": the precedence of the sources, and what they lead to.
+func (r *Discover) terminalPage(c *console.Console, format string) console.Page {
+	p, through := r.Precedence, r.Precedence.Source
+	if p.ClusterID != r.ClusterID {
+		through = "the saved member list"
+	}
+	page := r.newPage(c, through)
+	switch {
+	case p.ClusterID == r.ClusterID:
+	case p.ClusterID == 0:
+		page.Verdict += "\n" + c.Out.Warn.Sprint("Without that list, the settings don't find it.")
+	default:
+		page.Verdict += "\n" + c.Out.Bad.Sprintf("But %s leads to another cluster, %s.", p.Source, p.ClusterID)
+	}
+	r.addPrecedence(c, &page, format)
+	if p.FirstPeer != "" && p.ClusterID == r.ClusterID {
+		page.Note("First to answer", p.FirstPeer)
+	}
+	page.Note("Client URLs", strings.Join(r.usedClientURLs(), ", "))
+
+	var sources []discover.Source
+	for _, s := range p.Sources {
+		sources = append(sources, s.Source)
+	}
+	peers := slices.Clone(p.Peers)
+	for _, saved := range r.Peers {
+		if !slices.ContainsFunc(peers, func(a discover.PeerAnswer) bool { return a.URL == saved.URL }) {
+			peers = append(peers, saved)
+		}
+	}
+	details := r.details(c, &page, sources, peers)
+	if format == console.FormatWide {
+		page.Tables = append(page.Tables, details...)
+	}
+	return page
+}
+
+func (r *Discover) usedClientURLs() (urls []string) {
+	for _, client := range r.Clients {
+		if client.Used {
+			urls = append(urls, client.URL)
+		}
+	}
+	return urls
+}
+
+// addPrecedence adds the table of the sources, the line about the saved member list, and what to do if they disagree.
+func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format string) {
+	p := r.Precedence
+	page.Note("Saved member list", r.savedList())
+	table := console.Table{Header: []string{"#", "SOURCE", "SET BY", "VALUE", "RESULT"}}
+	winner := 0
+	for _, s := range p.Sources {
+		result := paint(c.Out, s.State)
+		switch {
+		case s.State == discover.SourceNotSet:
+		case s.State == discover.SourceUsed:
+			winner = s.Rank
+		case s.State == discover.SourceNotUsed && s.Name == discover.SourceDefault && r.hasSettings():
+			result = c.Out.Faint.Sprintf("only without 1 to %d", s.Rank-1)
+		case winner != 0:
+			result = c.Out.Faint.Sprintf("%d comes first", winner)
+		case needsNote(&s.Source):
+			page.Note(s.Name, s.Reason)
+		}
+		table.Add(s.Rank, s.Name, setBy(s.Origin), shownValues(s.Values, format), result)
+	}
+	r.moveLongValues(page, &table, c.StdoutWidth)
+	page.Tables = append(page.Tables, table)
+
+	switch {
+	case p.ClusterID == r.ClusterID:
+	case p.ClusterID == 0:
+		page.Advise("A new machine with these settings would wait. Repair the source, or name a running member in the settings.")
+	default:
+		page.Advise(prose.F("The proxy stays with cluster %s. If that is right, correct %s. To move to the other cluster, stop the proxy, delete %s, and start it again.",
+			r.ClusterID, p.Source, r.Sources[0].File.Path))
+	}
+}
+
+// hasSettings reports whether a source other than the default is set.
+func (r *Discover) hasSettings() bool {
+	return slices.ContainsFunc(r.Precedence.Sources, func(s discover.RankedSource) bool {
+		return s.Name != discover.SourceDefault && s.State != discover.SourceNotSet
+	})
+}
+
+// savedList says which part the saved member list has in a restart.
+func (r *Discover) savedList() string {
+	switch file := &r.Sources[0]; {
+	case file.State == discover.SourceNotSet:
+		return "none"
+	case file.State == discover.SourceUsed && r.Precedence.ClusterID == r.ClusterID:
+		return "a restart tries it first, and finds the same cluster"
+	case file.State == discover.SourceUsed:
+		return "a restart uses it, and finds cluster " + r.ClusterID.String()
+	case needsNote(file):
+		return "not used: " + file.Reason
+	}
+	return "a restart tries it, but it doesn't lead to its cluster now"
+}
+
+func setBy(origin discover.Origin) string {
+	const longestName = 14
+	if name := filepath.Base(origin.ConfigFile); origin.SetBy == discover.SetByFile && console.Width(name) <= longestName {
+		return name
+	}
+	return string(origin.SetBy)
+}
+
+// shownValues returns the lines of a cell: all values for FormatWide, and otherwise the first one and a count.
+func shownValues(values []string, format string) []string {
+	if len(values) < 2 || format == console.FormatWide {
+		return values
+	}
+	return []string{fmt.Sprintf("%s +%d", values[0], len(values)-1)}
+}
+
+// moveLongValues makes notes of the values that don't fit into a table of this width. If that is 0, all fit.
+func (r *Discover) moveLongValues(page *console.Page, table *console.Table, width int) {
+	const valueColumn = 3
+	room := cmp.Or(width, math.MaxInt)
+	for column := range table.Header {
+		if column != valueColumn {
+			room -= table.ColumnWidth(column) + len(console.Gap)
+		}
+	}
+	for i, row := range table.Rows {
+		s, lines := &r.Precedence.Sources[i], strings.Split(row[valueColumn], "\n")
+		if len(s.Values) > 0 && slices.ContainsFunc(lines, func(line string) bool { return console.Width(line) > room }) {
+			row[valueColumn] = "see below"
+			page.Note("Value of "+s.Name, strings.Join(s.Values, ", "))
+		}
+	}
+}

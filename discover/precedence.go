@@ -1,0 +1,76 @@
+package discover
+
+import (
+	"context"
+	"slices"
+
+	"etcdops/discover/member"
+)
+
+// Precedence says what the configured sources find now, without the cluster file.
+type Precedence struct {
+	Source    string                     `json:"source"`     // the one that wins; "" if none finds a cluster
+	ClusterID member.ClusterID           `json:"cluster_id"` // of the cluster that it finds
+	Sources   member.Array[RankedSource] `json:"sources"`
+	Peers     member.Array[PeerAnswer]   `json:"peers"`
+	FirstPeer string                     `json:"first_peer"` // the URL that has returned the member list, or ""
+}
+
+// RankedSource is a source with its setting, and its place in the order of precedence.
+type RankedSource struct {
+	Rank int `json:"rank"` // from 1
+	Source
+	Values member.Array[string] `json:"values"` // without passwords
+	Origin
+}
+
+// Origin says where a setting is from. It is empty for one that isn't set.
+type Origin struct {
+	SetBy      SetBy  `json:"set_by,omitempty"`
+	ConfigFile string `json:"config_file,omitempty"` // only for SetByFile
+}
+
+// SetBy is a kind of Origin.
+type SetBy string
+
+// The kinds.
+const (
+	SetByFlag     SetBy = "flag"
+	SetByVariable SetBy = "variable"
+	SetByFile     SetBy = "file"
+)
+
+// TryPrecedence returns the Precedence for a config and its result from Resolve. If the cluster file has found the
+// cluster there, it searches again without that file. Like Resolve, it changes nothing.
+func TryPrecedence(ctx context.Context, config Config, r *Resolution) *Precedence {
+	if r.UsedSource() == SourceClusterFile {
+		config.DataDir, config.ClusterFile, config.BootstrapWait, config.CompareLists = "", "", -1, false
+		if config.PinnedBy != "" { // only --cluster-id is a setting
+			config.ClusterID = 0
+		}
+		r, _ = Resolve(ctx, config) // its sources have the causes of a failure
+	}
+	p := &Precedence{Source: r.UsedSource(), ClusterID: r.ClusterID, Peers: r.Peers, FirstPeer: r.firstPeer}
+	for i, source := range r.Sources[1:] {
+		ranked := RankedSource{Rank: i + 1, Source: source}
+		if source.State != SourceNotSet {
+			ranked.Values, ranked.Origin = config.valuesOf(&source), config.Origins[source.Name]
+		}
+		p.Sources = append(p.Sources, ranked)
+	}
+	return p
+}
+
+// valuesOf returns the setting of a source that is set.
+func (c Config) valuesOf(source *Source) []string {
+	switch source.Name {
+	case SourceDiscovery:
+		u, _ := ParseDiscoveryURL(c.DiscoveryURL)
+		return []string{u.Redacted()}
+	case SourceDiscoveryToken:
+		return []string{c.DiscoveryToken}
+	case SourceDiscoverySRV:
+		return []string{c.SRVDomain}
+	}
+	return slices.Clone(source.URLs)
+}
