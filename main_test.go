@@ -51,6 +51,7 @@ func TestMain(m *testing.M) {
 		"grpc":     clients.GRPC,
 		"proof":    clients.Proof,
 		"fill":     clients.Fill,
+		"alarm":    clients.Alarm,
 		"steady":   clients.Steady,
 		"load":     frugal(load.Main),
 		"hostile":  hostile.Main,

@@ -205,6 +205,10 @@ func (v *fakeVoter) Status(context.Context, *pb.StatusRequest) (*pb.StatusRespon
 	return &pb.StatusResponse{Header: header(v.id), Leader: v.leader, RaftIndex: raftIndex}, nil
 }
 
+func (v *fakeVoter) Alarm(context.Context, *pb.AlarmRequest) (*pb.AlarmResponse, error) {
+	return &pb.AlarmResponse{Header: header(v.id)}, nil
+}
+
 func (v *fakeVoter) MoveLeader(_ context.Context, r *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {
 	return &pb.MoveLeaderResponse{}, v.moveLeader(v.id, r.TargetID)
 }

@@ -73,13 +73,16 @@ func (p *Promoter) stage(ctx context.Context, plan *Plan) error {
 	return nil
 }
 
-// unstage removes the staged member, but only while it is a learner.
+// unstage removes the staged member and its alarms, but only while it is a learner.
 func (p *Promoter) unstage(ctx context.Context) error {
 	if err := p.cluster.Remove(ctx, p.staged.MemberID, true); err != nil {
 		return halfway(stepUndo, err)
 	}
 	p.Sayf("learner %s is no longer in the cluster", p.staged.MemberID)
 	p.Agent.RefreshSoon()
+	if err := p.cluster.Disarm(ctx, p.staged.MemberID); err != nil {
+		return halfway(stepUndo, err)
+	}
 	return halfway(stepUndo, p.setStaged(nil))
 }
 

@@ -13,7 +13,7 @@ import (
 	"etcdops/promote/etcd"
 )
 
-// undo restores the state before the promotion: the cluster's members, the data directory and the
+// undo restores the state before the promotion: the cluster's members and alarms, the data directory and the
 // proxy. It removes the new member, but only while that member is a learner. A member that the new
 // one replaces isn't added again. After an interruption, undo can be called again.
 //
@@ -54,6 +54,12 @@ func (p *Promoter) removeLearner(ctx context.Context) error {
 		p.Sayf("removed learner %s", id)
 	} else if p.journal.MemberID != 0 {
 		p.Sayf("member %s was already removed from the cluster", p.journal.MemberID)
+	}
+	// This comes before the entry, because the rest of the undo needs neither the cluster nor a password.
+	if p.journal.MemberID != 0 {
+		if err := p.cluster.Disarm(ctx, p.journal.MemberID); err != nil {
+			return err
+		}
 	}
 	if old := p.journal.Plan.Old; old.IsLost() {
 		p.Sayf("if %s was removed, it isn't added again", old.Name)

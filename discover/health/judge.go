@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 const (
@@ -209,10 +210,10 @@ func (v *Verdict) count() {
 
 // findAlarms adds the cluster's alarms. If auth hides them, the proxy may have seen a write fail.
 func (v *Verdict) findAlarms() {
-	if named, isActive := v.Members.alarm(alarmCorrupt); isActive {
+	if named, isActive := v.Members.alarm(remote.AlarmCorrupt); isActive {
 		v.add(Corrupt, named...)
 	}
-	named, isActive := v.Members.alarm(alarmNoSpace)
+	named, isActive := v.Members.alarm(remote.AlarmNoSpace)
 	areHidden := v.Healthy > 0 && !slices.ContainsFunc(v.Members, func(m Row) bool { return m.DBSize != DBSizeUnknown })
 	if at := v.evidence.RefusedAsFull; isActive || areHidden && at != nil && v.evidence.At.Sub(*at) < refusalCounts {
 		v.add(Full, named...)

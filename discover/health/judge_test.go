@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 var now = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -64,7 +65,7 @@ func change(t *testing.T, e *Evidence, m *Row, what string, others []string) {
 				e.Members.ByID(id(other)).setPeerLink(what, "")
 			}
 		}
-	case alarmNoSpace, alarmCorrupt:
+	case remote.AlarmNoSpace, remote.AlarmCorrupt:
 		m.Status, m.Alarms = member.Unhealthy, []string{what}
 		for _, other := range others {
 			m.Alarms = append(m.Alarms, what+" "+id(other).String())

@@ -2,9 +2,7 @@ package health
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -56,9 +54,9 @@ func describeErrors(errors []string) (problem Code, reason string) {
 	var reasons []string
 	for _, text := range errors {
 		switch {
-		case strings.Contains(text, alarmNoSpace):
+		case strings.Contains(text, remote.AlarmNoSpace):
 			problem, text = cmp.Or(problem, Full), "alarm NOSPACE: the database has reached its space quota"
-		case strings.Contains(text, alarmCorrupt):
+		case strings.Contains(text, remote.AlarmCorrupt):
 			problem, text = Corrupt, "alarm CORRUPT: members have different data"
 		}
 		if text = remote.Excerpt(text); !slices.Contains(reasons, text) { // each member may have raised the alarm
@@ -68,25 +66,9 @@ func describeErrors(errors []string) (problem Code, reason string) {
 	return problem, strings.Join(reasons, "; ")
 }
 
-// The kinds of etcd's alarms.
-const (
-	alarmNoSpace = "NOSPACE"
-	alarmCorrupt = "CORRUPT"
-)
-
-// alarmText matches an AlarmMember in the errors of a status response
-// (server/etcdserver/api/v3rpc/maintenance.go). The white space varies.
-var alarmText = regexp.MustCompile(`^(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)`)
-
-func alarms(errors []string) []string {
-	var found []string
-	for _, text := range errors {
-		parts := alarmText.FindStringSubmatch(text)
-		if parts == nil {
-			continue
-		}
-		id, _ := strconv.ParseUint(parts[1], 10, 64)
-		found = append(found, strings.TrimSpace(parts[2]+" "+member.MemberID(id).String()))
+func alarms(errors []string) (found []string) {
+	for _, alarm := range remote.ParseAlarms(errors) {
+		found = append(found, alarm.String())
 	}
 	return found
 }

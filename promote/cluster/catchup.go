@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,25 +33,24 @@ func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Dur
 	}
 	defer c.Reporter.Progress(nil)
 	var pace pace
+	var oldLog uint64 // the first index that the voters have reported
 	near, isUnknown, said := 0, false, ""
 	err := l.Process.Poll(ctx, func(ctx context.Context) (bool, error) {
 		index, dbSize, err := c.status(ctx)
 		if isFinal(err) {
 			return true, err
 		}
+		oldLog = cmp.Or(oldLog, index)
 		applied, learnerErr := l.applied(ctx)
 		pace.add(sample{at: time.Now(), known: learnerErr == nil, applied: applied, index: index, received: l.received()})
 		progress := pace.progress(dbSize)
 		c.Reporter.Progress(&progress)
 		switch err = errors.Join(err, learnerErr); {
-		case c.isFull && !isUnknown: // it would never report that it is healthy
-			return true, &LearnerError{
-				"a member's database has reached its space quota, so writes fail (alarm NOSPACE)",
-				"make room, or raise --quota-backend-bytes on all members; then run: `etcdctl alarm disarm`",
-			}
+		case len(c.alarms) > 0 && !isUnknown: // it would never report that it is healthy
+			return true, c.failForAlarms(l.ID)
 		case err != nil:
 			near = 0
-		case progress.Behind > readyBehind:
+		case progress.Behind > readyBehind, applied < oldLog:
 			near, err = 0, fmt.Errorf("it is %d entries behind", progress.Behind)
 		default:
 			near++

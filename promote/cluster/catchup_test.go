@@ -59,7 +59,7 @@ func serve(t *testing.T, socket, path string, page func() string) {
 	t.Cleanup(server.Close)
 }
 
-// TestCatchUpAnswers tests the CATCH-UP tables of Cluster. The fake voter is at index 10,000.
+// TestCatchUpAnswers tests the CATCH-UP tables of Cluster. The fake voter is at index 5,000 at first, and then at 10,000.
 func TestCatchUpAnswers(t *testing.T) {
 	t.Parallel()
 	near, far := uint64(9000), uint64(8999)
@@ -96,7 +96,7 @@ func TestCatchUpAnswers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			voter := newFakeVoter(t)
-			voter.index = 10000
+			voter.index = 5000
 			voter.members = append(voter.members, &pb.Member{ID: fakeLearner, PeerURLs: ourURLs, IsLearner: true})
 			voter.answers = test.answers
 			if test.meanwhile != nil {
@@ -105,7 +105,12 @@ func TestCatchUpAnswers(t *testing.T) {
 			c := newCluster(voter)
 			defer c.Close()
 			polls, stall := 0, time.Minute
-			c.Reporter = &recorder{progress: func() { polls++ }}
+			c.Reporter = &recorder{progress: func() {
+				polls++
+				voter.mu.Lock()
+				defer voter.mu.Unlock()
+				voter.index = 10000
+			}}
 			if test.want != nil && test.want(&LearnerError{Reason: "the new member got no data"}) {
 				stall = time.Second
 			}
@@ -123,6 +128,19 @@ func TestCatchUpAnswers(t *testing.T) {
 				t.Errorf("%d status requests, want %d", polls, test.wantPolls)
 			}
 		})
+	}
+}
+
+// A few large entries can fill the learner's database, so it must apply them while it can still be removed.
+func TestCatchUpWaitsForTheOldLog(t *testing.T) {
+	t.Parallel()
+	voter := newFakeVoter(t)
+	voter.index = 100
+	voter.members = append(voter.members, &pb.Member{ID: fakeLearner, PeerURLs: ourURLs, IsLearner: true})
+	c := newCluster(voter)
+	defer c.Close()
+	if err := c.CatchUp(t.Context(), newFakeLearner(t, 99), time.Second); !as[*LearnerError](err) || voter.asked() != 0 {
+		t.Errorf("got %v, asked %d times", err, voter.asked())
 	}
 }
 

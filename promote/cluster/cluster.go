@@ -81,8 +81,9 @@ type Reporter interface {
 //	CATCH-UP: the new member is    action
 //	not in the list                fail with *LearnerError
 //	a voter                        done
-//	a learner, with alarm NOSPACE  fail with *LearnerError
+//	a learner, during an alarm     fail with *LearnerError
 //	running, but doesn't answer    watch the size of the snapshot
+//	still replaying the old log    wait: that may raise an alarm, and only a learner can be undone
 //	over 1,000 entries behind      wait
 //	at most 1,000, twice in a row  ask the leader to promote it
 //	without progress for too long  fail with *LearnerError
@@ -108,11 +109,13 @@ type Cluster struct {
 	leader   string                      // endpoint of the leader, when status was last called
 	leaderID member.MemberID
 	inQuorum map[member.MemberID]string // the endpoints of the voters that had a leader then
-	isFull   bool                       // the alarm NOSPACE was active then
+	alarms   []remote.Alarm             // that were active then
 	index    uint64                     // the last known index of the log
 	silent   error                      // why some endpoints didn't answer the last status request; nil = all answered
 	moved    time.Time                  // when index last grew
 	setUp    time.Duration              // how long Members took on a new connection; long if the voters are far away
+
+	explained LearnerError // see failForAlarms; Disarm doesn't repeat it
 }
 
 // Add adds the member as a learner. If an earlier attempt has already added it, and it has never

@@ -54,6 +54,9 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 		if _, _, err := c.status(ctx); err != nil {
 			return isFinal(err) || time.Since(began) > patience+dialTimeout, err
 		}
+		if len(c.alarms) > 0 { // writes fail while we wait
+			return true, c.failForAlarms(l.ID)
+		}
 		asked, unreached, left := time.Now(), &UnreachedError{}, time.Duration(0)
 		serials, unread := c.links(ctx, l.ID, listenURLs)
 		for _, id := range slices.Sorted(maps.Keys(serials)) {

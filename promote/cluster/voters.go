@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -114,17 +113,22 @@ func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err e
 	if best == nil {
 		return 0, 0, fmt.Errorf("no voter answers: %w", c.silent)
 	}
-	c.isFull = strings.Contains(strings.Join(best.Errors, " "), "NOSPACE")
+	c.alarms = remote.ParseAlarms(best.Errors)
 	switch {
 	case index != c.index:
 		c.index, c.moved = index, time.Now()
 	case time.Since(c.moved) >= noOpInterval:
-		_ = c.call(ctx, c.leader, statusTimeout+c.setUp, func(ctx context.Context, client *clientv3.Client) error {
-			_, err := client.AlarmList(ctx)
-			return err
-		})
+		c.addNoOp(ctx)
 	}
 	return index, best.DbSize, nil
+}
+
+// addNoOp tries to add an entry to the log, and waits until the leader has applied it.
+func (c *Cluster) addNoOp(ctx context.Context) {
+	_ = c.call(ctx, c.leader, statusTimeout+c.setUp, func(ctx context.Context, client *clientv3.Client) error {
+		_, err := client.AlarmList(ctx)
+		return err
+	})
 }
 
 type request func(context.Context, *clientv3.Client) error
