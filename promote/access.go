@@ -4,6 +4,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"etcdops/discover"
+	"etcdops/promote/cluster"
 )
 
 // The settings with which a command can connect to the members in the agent's place.
@@ -23,6 +26,21 @@ func (p *Promoter) ClusterSettings(peerURLs []string) map[string]string {
 	settings["initial-cluster"] = strings.Join(slices.Concat(peerURLs, []string{p.journal.InitialCluster}), ",")
 	settings["cluster-id"] = plan.ClusterID.String()
 	return settings
+}
+
+// MemberURLs returns URLs of the other members without asking them: their last known client URLs if the agent is
+// running, and then the peer URLs at the time of the promotion.
+func (p *Promoter) MemberURLs() (urls []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.journal == nil {
+		return nil
+	}
+	if p.Follower != nil {
+		urls = cluster.ClientURLs(p.Follower.Last().Members, p.journal.MemberID)
+	}
+	peers, _ := discover.ParseInitialCluster(p.journal.InitialCluster) // the promotion has written it
+	return append(urls, peers...)
 }
 
 // proxySettings returns Settings, and the TLS files that etcd has no flags for.

@@ -26,6 +26,8 @@ type Request struct {
 	Replace             string   `json:"replace,omitempty"`     // name or ID of a member to remove
 	Demote              bool     `json:"demote,omitempty"`      // make the member a proxy again; the other fields are unused
 	Update              bool     `json:"update,omitempty"`      // change the settings of the member; empty fields stay as they are
+
+	Hosts Hosts `json:"hosts,omitempty"` // set by the preflight: see Promoter.LookUpHosts
 }
 
 // Plan describes what a promotion will do. It is the first line of the journal, as JSON.
@@ -90,7 +92,8 @@ func (p *Promoter) Plan(r Request, binary etcd.Binary, members []health.Row) *Pl
 
 // MoreClientURLs returns the URLs at which the member listens for clients, but the proxy doesn't.
 func (p *Promoter) MoreClientURLs(plan *Plan) []string {
-	more := slices.DeleteFunc(slices.Clone(plan.MoreClientURLs), func(raw string) bool { return anyCovers(p.ClientURLs, raw) })
+	proxyURLs := plan.Hosts.resolve(p.ClientURLs)
+	more := slices.DeleteFunc(slices.Clone(plan.MoreClientURLs), func(raw string) bool { return anyCovers(proxyURLs, raw) })
 	return append(more, without(p.HTTPURLs(plan), p.ClientURLs)...)
 }
 
@@ -101,7 +104,7 @@ func (p *Promoter) HTTPURLs(plan *Plan) []string {
 
 // GRPCURLs returns the member's --listen-client-urls.
 func (p *Promoter) GRPCURLs(plan *Plan) []string {
-	return without(slices.Concat(p.ClientURLs, p.MoreClientURLs(plan)), p.HTTPURLs(plan))
+	return plan.Hosts.resolve(without(slices.Concat(p.ClientURLs, p.MoreClientURLs(plan)), p.HTTPURLs(plan)))
 }
 
 const httpURLsFlag = "listen-client-http-urls"

@@ -39,10 +39,16 @@ func (p *Promoter) awaitReached(ctx context.Context, l *cluster.Learner) error {
 		return err
 	}
 	for _, raw := range p.unconfirmedURLs(ctx) {
+		if ip := LoopbackName(ctx, raw); ip != "" { // a connection would prove nothing
+			if len(plan.PeerURLs) > 1 || Host(raw) != Host(plan.PeerURLs[0]) { // otherwise the members have used the name
+				p.Sayf("not confirmed: %s leads to %s on this machine; try it from another one", raw, ip)
+			}
+			continue
+		}
 		var last error
 		err := p.cluster.Wait(ctx, l, patience, "a connection to "+raw, "the new member can't be reached at "+raw, func(ctx context.Context) error {
 			last = Connect(ctx, raw)
-			if last != nil && LoopbackName(ctx, raw) != "" || isOutOfReach(last) {
+			if isOutOfReach(last) {
 				p.Sayf("not confirmed: %s doesn't answer from this machine; try it from another one", raw)
 				return nil
 			}

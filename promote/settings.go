@@ -70,6 +70,11 @@ func (p Plan) apply(r Request) Plan {
 	if len(r.AdvertiseClientURLs) > 0 {
 		p.AdvertiseClientURLs = r.AdvertiseClientURLs
 	}
+	if len(r.Hosts) > 0 {
+		p.Hosts = Hosts{}
+		maps.Copy(p.Hosts, before.Hosts)
+		maps.Copy(p.Hosts, r.Hosts)
+	}
 	if !reflect.DeepEqual(p.Request, before) {
 		p.MoreClientURLs = moreClientURLs(splitList(p.ServiceSettings[listenClientURLsFlag]), &p.Request)
 	}

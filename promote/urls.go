@@ -94,29 +94,37 @@ func listenURLs(advertised []string) []string {
 // which often only contain localhost. URLs of other machines, such as load balancers, are left out.
 func moreClientURLs(proxyURLs []string, r *Request) []string {
 	var urls []string
+	proxyURLs = r.Hosts.resolve(proxyURLs)
 	for _, raw := range r.AdvertiseClientURLs {
 		if scope(raw) == nowhere || anyCovers(proxyURLs, raw) {
 			continue
 		}
 		// If a name or a NAT leads to the peer port, it leads to the same address for clients. That
 		// address is also the best guess if etcd can't listen on all addresses.
-		host, _, port := split(raw)
-		isPeerHost := len(r.PeerURLs) == 1 && Host(r.PeerURLs[0]) == host
-		if (isPeerHost || NeedsAddress(proxyURLs, raw)) && len(r.ListenPeerURLs) == 1 && scope(r.ListenPeerURLs[0]) == everywhere {
-			raw = Scheme(raw) + "://" + net.JoinHostPort(Host(r.ListenPeerURLs[0]), port)
-		} else if isElsewhere(raw) {
+		isPeerHost := len(r.PeerURLs) == 1 && Host(r.PeerURLs[0]) == Host(raw)
+		switch external := r.Hosts[Host(raw)].External; {
+		case (isPeerHost || needsAddress(proxyURLs, raw)) && len(r.ListenPeerURLs) == 1 && scope(r.ListenPeerURLs[0]) == everywhere:
+			raw = withHost(raw, Host(r.ListenPeerURLs[0]))
+		case needsAddress(proxyURLs, raw) && external != "":
+			raw = withHost(raw, external)
+		case isElsewhere(raw):
 			continue
 		}
 		if !anyCovers(proxyURLs, raw) {
 			urls = append(urls, raw)
 		}
 	}
+	for _, raw := range r.Hosts.resolve(r.AdvertiseClientURLs) { // for the clients on this machine
+		if r.Hosts.IsLoopbackAlias(raw) && !anyCovers(proxyURLs, raw) {
+			urls = append(urls, raw)
+		}
+	}
 	return listenURLs(urls)
 }
 
-// NeedsAddress reports whether an advertised URL has a name, and a port that the proxy only has open on
+// needsAddress reports whether an advertised URL has a name, and a port that the proxy only has open on
 // localhost. etcd can listen neither on a name nor, beside the proxy, on all addresses.
-func NeedsAddress(proxyURLs []string, advertised string) bool {
+func needsAddress(proxyURLs []string, advertised string) bool {
 	_, ip, port := split(advertised)
 	return !ip.IsValid() && scope(advertised) == everywhere && !anyCovers(proxyURLs, advertised) &&
 		slices.ContainsFunc(proxyURLs, func(raw string) bool { return Port(raw) == port })

@@ -50,6 +50,7 @@ func checkAndBegin(ctx context.Context, p *promote.Promoter, action control.Acti
 	case err != nil || len(preview.Refusals) > 0 || action == control.Preview || r.DryRun:
 		return preview, err
 	case r.Update:
+		r.Hosts = preview.Plan.Hosts
 		return preview, p.Update(r.Request, preview.Plan.Binary)
 	case r.Demote:
 		return nil, p.Demote(r.Options)

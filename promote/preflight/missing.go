@@ -11,7 +11,6 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
@@ -30,7 +29,6 @@ func (c *check) missingSettings(ctx context.Context) (isComplete bool) {
 	if !plan.AddOnly {
 		clients, peers := probe(ctx, clientURL), probe(ctx, peerURL)
 		c.missingHTTPS(p, clients, peers)
-		c.missingAddress(ctx, p)
 		if len(p.needs) > 0 {
 			plan = c.promoter.Plan(p.Request, plan.Binary, c.members)
 		}
@@ -80,23 +78,6 @@ func (c *check) proposeClientURL(like string) string {
 	return cmp.Or(promote.Scheme(like), "http") + "://" + net.JoinHostPort(promote.Host(cmp.Or(c.Plan.PeerURLs...)), cmp.Or(promote.Port(like), clientPort))
 }
 
-// missingAddress adds the address that this machine's name stands for, if etcd has to listen there.
-func (c *check) missingAddress(ctx context.Context, p *Proposal) {
-	needs := func(raw string) bool { return promote.NeedsAddress(c.promoter.ClientURLs, raw) }
-	if len(p.ListenPeerURLs) > 0 || len(p.PeerURLs) != 1 || !slices.ContainsFunc(p.AdvertiseClientURLs, needs) {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	peerURL := p.PeerURLs[0]
-	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", promote.Host(peerURL))
-	i := slices.IndexFunc(ips, func(ip net.IP) bool { return ip.IsGlobalUnicast() && member.IsOwnAddress(ip) })
-	if i >= 0 && net.ParseIP(promote.Host(peerURL)) == nil {
-		p.needs = append(p.needs, "an address to listen on")
-		p.ListenPeerURLs = []string{promote.Scheme(peerURL) + "://" + net.JoinHostPort(ips[i].String(), promote.Port(peerURL))}
-	}
-}
-
 // missingHTTPS changes new URLs to https if the other members require certificates there. Otherwise,
 // anybody could use them.
 func (c *check) missingHTTPS(p *Proposal, clients, peers handshake) {
@@ -122,7 +103,7 @@ func (c *check) isCertAuthOff() bool {
 
 func (c *check) missingForClients(p *Proposal, plan *promote.Plan, theirs handshake) {
 	more := c.promoter.MoreClientURLs(plan) // on the proxy's own URLs, clients keep the access they have
-	if !hasHTTPS(more) {
+	if !hasHTTPS(slices.DeleteFunc(more, plan.Hosts.IsLoopbackAlias)) {
 		return
 	}
 	ca := c.findCA(theirs, c.settings["trusted-ca-file"])

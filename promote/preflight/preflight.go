@@ -121,7 +121,12 @@ func (c *check) promotion(ctx context.Context) error {
 	})
 	c.judge(ctx, members, c.depth)
 	c.logIn(ctx)
-	c.setPlan(p.Plan(r, binary, c.members))
+	var memberURLs []string
+	for _, m := range c.healthy() {
+		memberURLs = append(memberURLs, m.AnsweredAt)
+	}
+	c.request.Hosts = p.LookUpHosts(ctx, r, memberURLs)
+	c.setPlan(p.Plan(c.request, binary, c.members))
 	isComplete := c.missingSettings(ctx)
 	if p.Follower.UsesFallback() { // a member that advertises the proxy's address looks healthy
 		c.refuse("correct the members' --advertise-client-urls; see: `etcdops proxy members`", "no member can be reached at its own client URL")

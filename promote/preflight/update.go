@@ -25,6 +25,9 @@ func (c *check) update(ctx context.Context) error {
 	if c.request.Etcd != "" {
 		binary, noEtcd = etcd.Find(ctx, c.request.Etcd)
 	}
+	if len(c.request.AdvertiseClientURLs) > 0 {
+		c.request.Hosts = c.promoter.LookUpHosts(ctx, c.request, c.promoter.MemberURLs())
+	}
 	plan, id, err := c.promoter.Updated(c.request, binary)
 	if err != nil {
 		return err

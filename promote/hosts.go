@@ -1,0 +1,108 @@
+package promote
+
+import (
+	"context"
+	"net"
+	"slices"
+	"time"
+
+	"etcdops/discover/member"
+)
+
+// lookupTimeout is the time limit for resolving one name.
+const lookupTimeout = 10 * time.Second
+
+// Hosts maps this machine's host names to their addresses, because etcd can't listen on a name.
+type Hosts map[string]Addresses
+
+// Addresses are where connections to one of this machine's names arrive. They differ on Debian and Ubuntu, whose
+// /etc/hosts has 127.0.1.1 for the machine's own name.
+type Addresses struct {
+	Local    string `json:"local"`              // from this machine
+	External string `json:"external,omitempty"` // from other machines; "" if unknown
+}
+
+// LookUpHosts resolves the names in a request and in the proxy's URLs, and returns those that lead to this machine.
+// If a name leads to loopback, other machines are expected at the address from which this one reaches the members.
+func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []string) Hosts {
+	var names []string
+	for _, raw := range slices.Concat(r.PeerURLs, r.AdvertiseClientURLs, p.ClientURLs) {
+		if host, ip, _ := split(raw); !ip.IsValid() && scope(raw) == everywhere && !slices.Contains(names, host) {
+			names = append(names, host)
+		}
+	}
+	var hosts Hosts
+	for _, name := range names {
+		ips := ownAddresses(ctx, name)
+		if len(ips) == 0 {
+			continue
+		}
+		at := Addresses{Local: ips[0].String()}
+		if i := slices.IndexFunc(ips, net.IP.IsGlobalUnicast); i >= 0 {
+			at.External = ips[i].String()
+		} else {
+			at.External = SourceAddress(ctx, memberURLs)
+		}
+		if hosts == nil {
+			hosts = Hosts{}
+		}
+		hosts[name] = at
+	}
+	return hosts
+}
+
+// ownAddresses returns the addresses of a name that belong to this machine. IPv4 comes first, as in net.Listen.
+func ownAddresses(ctx context.Context, name string) []net.IP {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", name)
+	slices.SortStableFunc(ips, func(a, b net.IP) int { return len(b.To4()) - len(a.To4()) })
+	return slices.DeleteFunc(ips, func(ip net.IP) bool { return !ip.IsLoopback() && !member.IsOwnAddress(ip) })
+}
+
+// SourceAddress returns this machine's address on the route to the first URL that has one outside loopback, or "".
+func SourceAddress(ctx context.Context, urls []string) string {
+	dialer := net.Dialer{Timeout: lookupTimeout}
+	for _, raw := range urls {
+		if scope(raw) != everywhere {
+			continue
+		}
+		conn, err := dialer.DialContext(ctx, "udp", net.JoinHostPort(Host(raw), Port(raw))) // this sends nothing
+		if err != nil {
+			continue
+		}
+		ip := conn.LocalAddr().(*net.UDPAddr).IP
+		_ = conn.Close()
+		if ip.IsGlobalUnicast() {
+			return ip.String()
+		}
+	}
+	return ""
+}
+
+// IsLoopbackAlias reports whether a URL has the loopback address to which one of the names leads.
+func (h Hosts) IsLoopbackAlias(raw string) bool {
+	for _, at := range h {
+		if at.Local == Host(raw) {
+			return scope(raw) == thisMachine
+		}
+	}
+	return false
+}
+
+// resolve returns the URLs with their local addresses instead of names.
+func (h Hosts) resolve(urls []string) (resolved []string) {
+	for _, raw := range urls {
+		if at, ok := h[Host(raw)]; ok {
+			raw = withHost(raw, at.Local)
+		}
+		if !slices.Contains(resolved, raw) {
+			resolved = append(resolved, raw)
+		}
+	}
+	return resolved
+}
+
+func withHost(raw, host string) string {
+	return Scheme(raw) + "://" + net.JoinHostPort(host, Port(raw))
+}
