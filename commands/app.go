@@ -182,6 +182,7 @@ func newProxyCommand(env *Env) *cli.Command {
 			newProxyStatusCommand(env),
 			newProxyMembersCommand(env),
 			newProxyDiscoverCommand(env),
+			newProxySmokeTestCommand(env),
 			newProxyClientsCommand(env),
 			newProxyRequestsCommand(env),
 			newProxyPromoteCommand(env),

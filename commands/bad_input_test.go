@@ -335,6 +335,22 @@ var badInputs = map[string]badInput{
 		`demo --members three`, nil, console.ExitUsage,
 		`--members: "three" isn't a whole number`, "for example: --members=3",
 	},
+	"smoke test without a prefix": {
+		`proxy smoke-test --prefix=`, nil, console.ExitUsage,
+		"--prefix is empty", "give it a value, or leave it out",
+	},
+	"smoke test without endpoints": {
+		`proxy smoke-test --endpoints=`, nil, console.ExitUsage,
+		"--endpoints is empty", "give it a value, or leave it out",
+	},
+	"smoke test of two targets": {
+		`proxy smoke-test --endpoints 127.0.0.1:1 --data-dir p`, nil, console.ExitUsage,
+		"--endpoints can't be used with --data-dir", "remove one of them",
+	},
+	"smoke test with a negative wait": {
+		`proxy smoke-test --wait=-1s`, nil, console.ExitUsage,
+		"--wait must not be negative", "for example: --wait 5m",
+	},
 	"leader of two members": {
 		`demo --members 2 --kill-leader-every 10s`, nil, console.ExitUsage,
 		"--kill-leader-every: a cluster of 2 loses its quorum without the leader", "use --members=3 or more",

@@ -14,7 +14,7 @@ import (
 // Imports go one way, from commands down to the leaves. New packages must be added here.
 var mayImport = map[string]string{
 	"":                     "commands",
-	"commands":             "commands/agent commands/change commands/cmdline commands/config commands/console commands/control commands/demo commands/logs commands/memberstart commands/monitor commands/report commands/target discover/health promote promote/etcd proxy/traffic",
+	"commands":             "commands/agent commands/change commands/cmdline commands/config commands/console commands/control commands/demo commands/logs commands/memberstart commands/monitor commands/report commands/smoke commands/target discover/health promote promote/etcd proxy/traffic",
 	"commands/agent":       "commands/config commands/console commands/control commands/logs discover discover/health promote promote/cluster promote/etcd promote/preflight proxy proxy/admin proxy/policy proxy/ports proxy/traffic",
 	"commands/change":      "commands/agent commands/cmdline commands/config commands/console commands/control commands/target discover/health discover/health/plan promote promote/cluster promote/etcd promote/preflight",
 	"commands/cmdline":     "commands/compat commands/console docs",
@@ -28,6 +28,7 @@ var mayImport = map[string]string{
 	"commands/monitor":     "commands/console commands/control commands/target promote proxy/socket proxy/traffic",
 	"commands/platform":    "commands/config commands/console discover",
 	"commands/report":      "commands/platform commands/console commands/control commands/target discover discover/health discover/health/plan promote promote/etcd proxy/admin",
+	"commands/smoke":       "commands/console",
 	"commands/target":      "commands/agent commands/cmdline commands/config commands/console commands/control commands/platform discover discover/health promote promote/etcd proxy/admin proxy/policy proxy/ports",
 	"discover":             "discover/health",
 	"discover/health":      "",

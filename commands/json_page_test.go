@@ -39,6 +39,8 @@ var pageValues = map[string][]string{
 	"peer state":    {"discover", "PeerAnswered"},
 	"dns state":     {"discover", "DNSFound"},
 	"record state":  {"discover", "RecordUsed"},
+	"test step":     {"commands/smoke", "Connect"},
+	"outcome":       {"commands/smoke", "Skipped"},
 	"step":          {"promote", "StepAdd"},
 }
 

@@ -12,6 +12,7 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/monitor"
 	"etcdops/commands/report"
+	"etcdops/commands/smoke"
 	"etcdops/discover/health"
 )
 
@@ -24,6 +25,7 @@ var documents = map[string]reflect.Type{
 	"proxy discover":          reflect.TypeFor[report.Discover](),
 	"proxy members":           reflect.TypeFor[report.Members](),
 	"proxy promote":           reflect.TypeFor[change.Result](),
+	"proxy smoke-test":        reflect.TypeFor[smoke.Report](),
 	"proxy status":            reflect.TypeFor[report.Status](),
 	"proxy members --measure": reflect.TypeFor[health.Measurement](),
 	"version":                 reflect.TypeFor[versions](),

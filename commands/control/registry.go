@@ -141,12 +141,16 @@ func (r *Registration) Ask(ctx context.Context) bool {
 	report, err := r.Client().Report(ctx)
 	r.Mode = "unknown"
 	if err == nil {
-		s := &report.Status
-		r.Mode, r.PID, r.ListenClientURLs = s.Mode, cmp.Or(r.PID, s.PID), s.ListenClientURLs
-		r.IsMember = promote.Phase(s.Phase).IsMember() || s.Phase == "" && compat.IsMember(s.Mode)
+		r.SetStatus(&report.Status)
 	}
 	r.Forbidden = errors.Is(err, os.ErrPermission)
 	return !IsNotRunning(err)
+}
+
+// SetStatus sets the fields that the proxy reports.
+func (r *Registration) SetStatus(s *admin.Status) {
+	r.Mode, r.PID, r.ListenClientURLs = s.Mode, cmp.Or(r.PID, s.PID), s.ListenClientURLs
+	r.IsMember = promote.Phase(s.Phase).IsMember() || s.Phase == "" && compat.IsMember(s.Mode)
 }
 
 // networkNamespace returns the ID of this process's network namespace: namespaces(7).

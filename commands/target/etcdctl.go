@@ -80,6 +80,17 @@ func (f Finder) endpointOf(answer *Members) (string, error) {
 	return all[0].AnsweredAt, nil
 }
 
+// isEtcdctlEndpoint reports whether ETCDCTL_ENDPOINTS is one of the agent's client URLs.
+func (a *Agent) isEtcdctlEndpoint(ctx context.Context) bool {
+	endpoint := a.finder.Getenv("ETCDCTL_ENDPOINTS")
+	if endpoint != "" && a.ListenClientURLs == nil {
+		if report, err := a.Client().Report(ctx); err == nil {
+			a.SetStatus(&report.Status)
+		}
+	}
+	return slices.Contains(a.ListenClientURLs, endpoint)
+}
+
 // isPlainAt reports whether an endpoint without a scheme is one at which the agent speaks no TLS. If etcdctl has TLS
 // files, it takes such an endpoint for https.
 func (a *Agent) isPlainAt(ctx context.Context, endpoint string) bool {

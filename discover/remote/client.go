@@ -134,7 +134,7 @@ func (d Dialer) Connect(ctx context.Context, clientURL string) (*clientv3.Client
 
 // intercept checks the cluster ID of a response, or explains why there is none.
 func (d Dialer) intercept(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
-	err := explainCall(ctx, invoke(ctx, method, request, reply, conn, append(options, grpc.WaitForReady(d.WaitForReady))...))
+	err := ExplainCall(ctx, invoke(ctx, method, request, reply, conn, append(options, grpc.WaitForReady(d.WaitForReady))...))
 	if d.httpErr != nil && (err == nil || IsDenied(err)) {
 		d.hasAnswered.Store(true)
 	}
@@ -150,7 +150,8 @@ func (d Dialer) intercept(ctx context.Context, method string, request, reply any
 	return CheckCluster(d.ClusterID, member.ClusterID(header.GetClusterId()))
 }
 
-func explainCall(ctx context.Context, err error) error {
+// ExplainCall is Explain for the error of a gRPC call. A client from Connect applies it to all calls but streams.
+func ExplainCall(ctx context.Context, err error) error {
 	switch code, known := status.Code(err), rpctypes.Error(err); {
 	case code == codes.DeadlineExceeded, code == codes.Canceled:
 		// The member knows our deadline, and may reset the stream just before our own timer expires.

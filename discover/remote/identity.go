@@ -24,7 +24,7 @@ var (
 // Header returns a response header, which names the member and its cluster, even without a user.
 func Header(ctx context.Context, c *clientv3.Client) (*pb.ResponseHeader, error) {
 	answer, _, err := WatchNothing(ctx, c.ActiveConnection())
-	return answer.GetHeader(), explainCall(ctx, err)
+	return answer.GetHeader(), ExplainCall(ctx, err)
 }
 
 // WatchNothing requests a watch of no keys, and returns the response and the trailer. Every voter

@@ -1,0 +1,80 @@
+package smoke
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"etcdops/commands/console"
+	"etcdops/discover/remote"
+)
+
+var update = flag.Bool("update", false, "write the screens to testdata/screens")
+
+// answers has the errors that an endpoint returns.
+type answers map[StepName]error
+
+func TestScreens(t *testing.T) {
+	refusal := status.Error(codes.Unimplemented, "etcdops: /etcdserverpb.Lease/LeaseGrant is refused: this endpoint is read-only")
+	readOnly := answers{Lease: refusal, Write: refusal, Delete: refusal}
+	var screens strings.Builder
+	for _, tc := range []struct {
+		name      string
+		readOnly  bool
+		endpoints []answers
+	}{
+		{"healthy", false, []answers{nil}},
+		{"database full", false, []answers{{Lease: rpctypes.ErrNoSpace}}},
+		{"no permission", false, []answers{{Write: rpctypes.ErrPermissionDenied}}},
+		{"a read-only proxy", false, []answers{readOnly}},
+		{"--read-only", true, []answers{readOnly}},
+		{"--read-only, but writes work", true, []answers{nil}},
+		{"--read-only, database full", true, []answers{{Write: rpctypes.ErrNoSpace}}},
+		{"one of three is frozen", false, []answers{nil, {Connect: remote.ErrNoResponse}, nil}},
+	} {
+		fmt.Fprintf(&screens, "==== %s\n", tc.name)
+		c := console.Console{Stdout: &screens, Stderr: &screens, StdoutWidth: 80, StderrWidth: 80}
+		c.SetColor(console.ColorNever)
+		r := newReport(tc.readOnly, tc.endpoints)
+		if err := c.Print("", r, r.Page(c.Out, "the proxy at localhost:2379")); err != nil {
+			t.Fatal(err)
+		}
+		if err := r.Failure(""); err != nil {
+			fmt.Fprintf(&screens, "hint: %s\n", console.Hint(err))
+		}
+		fmt.Fprintln(&screens)
+	}
+	const file = "../../testdata/screens/smoke-test.txt"
+	if *update {
+		if err := os.WriteFile(file, []byte(screens.String()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want, err := os.ReadFile(file); err != nil || string(want) != screens.String() {
+		t.Errorf("%s is out of date (%v): run this test with -update and read the diff", file, err)
+	}
+}
+
+func newReport(readOnly bool, endpoints []answers) *Report {
+	r, s := &Report{ReadOnly: readOnly}, &session{Test: Test{ReadOnly: readOnly}}
+	for i, errs := range endpoints {
+		e := Endpoint{URL: fmt.Sprintf("http://10.0.0.%d:2379", i+1), ClusterID: 0x6f0216a79109344e}
+		for _, next := range s.plan() {
+			if e.cause != nil {
+				e.Steps = append(e.Steps, Step{Name: next.name, Outcome: Skipped})
+			} else {
+				e.record(next, 1200*time.Microsecond, remote.Explain(nil, errs[next.name]))
+			}
+		}
+		r.Endpoints = append(r.Endpoints, e)
+	}
+	r.Passed = len(r.failed()) == 0
+	return r
+}

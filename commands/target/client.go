@@ -1,0 +1,164 @@
+package target
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/discover/datadir"
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+	"etcdops/promote/etcd"
+)
+
+// Client says where and how a command connects as an ordinary client of etcd.
+type Client struct {
+	URLs   []string
+	Access remote.Access
+	Agent  string // see Agent.Describe; "" if the operator has named the URLs
+	Flags  string // with which "proxy members" asks the same cluster; "", or begins with a space
+}
+
+var clientTLSFlags = []string{
+	"cacert", "cert", "key", "client-cert-file", "client-key-file", "trusted-ca-file", "cert-file", "key-file",
+	"tls-server-name", "tls-min-version", "tls-max-version", "cipher-suites",
+}
+
+// ClientFlags returns the flags that ForClient reads.
+func ClientFlags() []cli.Flag {
+	return append([]cli.Flag{
+		&cli.StringFlag{Name: "endpoints", Usage: "client `URLS` to use instead of this machine's proxy"},
+		DataDirFlag(),
+	}, config.Flags(func(name string) bool { return slices.Contains(clientTLSFlags, name) })...)
+}
+
+// ForClient takes the first of these that is set: --endpoints, --data-dir, ETCD_ENDPOINTS. Otherwise, it takes the
+// agent on this machine. The choice never depends on what answers, so a verdict can't be about another cluster.
+func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Credentials) (*Client, error) {
+	values, err := config.ReadWithoutFile(c, f.Getenv)
+	if err != nil {
+		return nil, err
+	}
+	conf, err := values.Parse()
+	if err != nil {
+		return nil, err
+	}
+	client := &Client{URLs: conf.Sources.Endpoints}
+	switch {
+	case c.IsSet("endpoints") && len(client.URLs) == 0:
+		return nil, console.UsageError("give it a value, or leave it out", "--endpoints is empty")
+	case c.IsSet("endpoints"), len(client.URLs) > 0 && !c.IsSet("data-dir"):
+		client.Flags = " " + console.Quote("--endpoints", strings.Join(client.URLs, ","))
+		for _, name := range clientTLSFlags {
+			if c.IsSet(name) {
+				client.Flags += " " + console.Quote("--"+name, c.String(name))
+			}
+		}
+	default:
+		a, err := f.listening(ctx, f.NamedDir(c))
+		if err != nil {
+			return nil, err
+		}
+		cert, _ := etcd.AutoTLSFiles(a.DataDir)
+		isAutoTLS := datadir.Exists(cert)
+		if isAutoTLS && !c.IsSet("cacert") && !c.IsSet("trusted-ca-file") {
+			values["cacert"] = config.Value{Text: cert, Where: "--cacert", Guard: a.guard()}
+		}
+		listener := preferredURL(a.ListenClientURLs, slices.ContainsFunc(clientTLSFlags, c.IsSet))
+		client = &Client{URLs: []string{dialURL(listener, a.PID, isAutoTLS)}, Agent: a.Describe(ctx), Flags: a.Flag()}
+	}
+	if slices.ContainsFunc(client.URLs, isSecure) || slices.ContainsFunc(clientTLSFlags, c.IsSet) {
+		client.Access, err = f.clientTLS(ctx, values)
+	}
+	client.Access.Username, client.Access.Password = login.Name, login.Password
+	return client, err
+}
+
+// listening is like running, but returns an agent whose client URLs are known.
+func (f Finder) listening(ctx context.Context, namedDir string) (*Agent, error) {
+	a, err := f.running(ctx, namedDir)
+	switch {
+	case errors.Is(err, ErrNoProxy):
+		return nil, console.Fail(console.ExitNoProxy, err, console.Hint(err)+"; without a proxy, add --endpoints URL")
+	case err != nil:
+		return nil, err
+	case len(a.ListenClientURLs) == 0:
+		report, err := a.Client().Report(ctx)
+		if err != nil {
+			return nil, a.Failure(ctx, err)
+		}
+		a.SetStatus(&report.Status)
+	}
+	if len(a.ListenClientURLs) == 0 {
+		return nil, console.Fail(console.ExitFailed, errors.New("the proxy reports no client URL"), "add --endpoints URL")
+	}
+	if f.Getenv("ETCDCTL_ENDPOINTS") != "" && !a.isEtcdctlEndpoint(ctx) {
+		f.Notef("ETCDCTL_ENDPOINTS ignored: to use those URLs, add --endpoints")
+	}
+	return a, nil
+}
+
+// clientTLS loads the TLS files in the settings or, if there are none, those in etcdctl's variables.
+func (f Finder) clientTLS(ctx context.Context, values config.Values) (remote.Access, error) {
+	conf, err := values.Parse()
+	if err != nil {
+		return remote.Access{}, err
+	}
+	if conf.MemberFiles() == (remote.TLSFiles{}) {
+		with, err := conf.WithEtcdctlFiles(f.Getenv)
+		if err != nil {
+			return remote.Access{}, err
+		}
+		conf = cmp.Or(with, conf)
+	}
+	files, err := conf.LoadTLS(ctx, slog.New(slog.DiscardHandler), config.Members)
+	if err != nil {
+		return remote.Access{}, err
+	}
+	return conf.Discovery(files, nil).Members, nil
+}
+
+func isSecure(raw string) bool {
+	u, err := url.Parse(raw)
+	return err == nil && member.IsSecure(u)
+}
+
+// preferredURL returns the listener that needs the fewest permissions and files, unless the operator wants TLS.
+func preferredURL(listeners []string, wantsTLS bool) string {
+	schemes := []string{"http", "unix", "https", "unixs"}
+	if wantsTLS {
+		schemes = []string{"https", "unixs", "http", "unix"}
+	}
+	rank := func(raw string) int {
+		scheme, _, _ := strings.Cut(raw, ":")
+		return slices.Index(schemes, scheme)
+	}
+	return slices.MinFunc(listeners, func(a, b string) int { return rank(a) - rank(b) })
+}
+
+// dialURL returns the URL at which this process reaches a listener of the process pid.
+func dialURL(listener string, pid int, isAutoTLS bool) string {
+	u, err := url.Parse(listener)
+	if err != nil {
+		return listener
+	}
+	network, address := member.Address(u)
+	switch {
+	case network == "unix" && !filepath.IsAbs(address):
+		return fmt.Sprintf("%s:///proc/%d/cwd/%s", u.Scheme, pid, address)
+	case net.ParseIP(u.Hostname()).IsUnspecified() && !isAutoTLS: // only that certificate names 0.0.0.0
+		return u.Scheme + "://127.0.0.1:" + u.Port()
+	}
+	return listener
+}
