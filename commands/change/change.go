@@ -103,7 +103,7 @@ func (d *dialogue) start(ctx context.Context, show func(*preflight.Preview)) (_ 
 	case !d.opts.DryRun:
 		return d.begin(ctx, control.Start)
 	case d.opts.Output == console.FormatJSON:
-		return nil, d.env.PrintJSON(Result{State: StatePlanned, Plan: preview.Plan, Variables: variableMap(preview.Variables), Unset: preview.Variables.Unset, MustBeEqual: preview.MustBeEqual, Notes: preview.Notes})
+		return nil, d.env.PrintJSON(d.planned(preview))
 	case d.opts.Request.Demote:
 		return nil, nil
 	}

@@ -73,9 +73,9 @@ func asFlags(settings map[string]string) (flags []string) {
 func (d *dialogue) showDemotionPlan(preview *preflight.Preview) {
 	plan, now := preview.Plan, preview.Members
 	d.sayf("%s leaves cluster %s, which shrinks from %d to %d members.\n", plan.Name, plan.ClusterID, now, now-1)
-	data := fmt.Sprintf("kept in %s/member.%s", plan.DataDir, preview.MemberID)
-	if d.opts.Discard {
-		data = "deleted"
+	data := "deleted"
+	if path := d.demotion(preview).KeptData; path != "" {
+		data = "kept in " + path
 	}
 	rows := []console.Definition{clientURLRow(preview), row("quorum", quorum(now-1)), row("data", data)}
 	if len(preview.Closed) > 0 {

@@ -28,6 +28,7 @@ const (
 type Result struct {
 	State       string              `json:"state"`
 	Plan        *promote.Plan       `json:"plan,omitempty"`
+	Demotion    *Demotion           `json:"demotion,omitempty"`
 	MemberID    member.MemberID     `json:"member_id,omitempty"`
 	Done        []string            `json:"done,omitempty"`
 	Left        []string            `json:"left,omitempty"`
@@ -40,6 +41,33 @@ type Result struct {
 	Error       string              `json:"error,omitempty"`
 }
 
+// Demotion is what a demotion would do.
+type Demotion struct {
+	VotersLeft       int                  `json:"voters_left"`
+	ClosedClientURLs member.Array[string] `json:"closed_client_urls"`
+	KeptData         string               `json:"kept_data,omitempty"` // "" with --discard-data
+}
+
+// planned returns the Result of a dry run.
+func (d *dialogue) planned(preview *preflight.Preview) Result {
+	r := Result{
+		State: StatePlanned, Plan: preview.Plan, MemberID: preview.MemberID, Variables: variableMap(preview.Variables),
+		Unset: preview.Variables.Unset, MustBeEqual: preview.MustBeEqual, Notes: preview.Notes,
+	}
+	if d.opts.Request.Demote {
+		r.Demotion = d.demotion(preview)
+	}
+	return r
+}
+
+func (d *dialogue) demotion(preview *preflight.Preview) *Demotion {
+	demotion := &Demotion{VotersLeft: preview.Members - 1, ClosedClientURLs: preview.Closed}
+	if !d.opts.Discard {
+		demotion.KeptData = preview.Plan.DataDir + "/member." + preview.MemberID.String()
+	}
+	return demotion
+}
+
 // document prints the Result, if JSON is wanted.
 func (d *dialogue) document(name string, state *control.State) error {
 	if d.opts.Output != console.FormatJSON {
@@ -48,6 +76,9 @@ func (d *dialogue) document(name string, state *control.State) error {
 	r := Result{
 		State: name, Plan: state.Plan, MemberID: state.MemberID, Done: state.Done, Left: state.Left,
 		Variables: variableMap(state.Variables), Unset: state.Variables.Unset, Failed: state.Failed,
+	}
+	if r.Plan != nil && state.Phase.IsDemotion() {
+		r.Plan.Demote = true
 	}
 	if state.Failure != nil {
 		r.Error = state.Failure.Error()

@@ -13,7 +13,9 @@ func (c *check) demotion(ctx context.Context) error {
 	if state.Phase != promote.PhaseMember {
 		return &promote.PhaseError{Phase: state.Phase}
 	}
-	if c.Plan = state.Plan; !c.Plan.Binary.SharesPorts() {
+	c.Plan = state.Plan // a copy, which describes the member that leaves
+	c.Plan.Demote = true
+	if !c.Plan.Binary.SharesPorts() {
 		c.refuse(prose.F("run: `etcdctl member remove %s`; then restart this service with --discard-data", state.MemberID.String()), "a proxy can't listen on the ports of etcd 3.4")
 		return nil
 	}
