@@ -21,11 +21,12 @@ func newProxyPromoteCommand(env *Env) *cli.Command {
 		Usage:     "make this machine a member of the cluster",
 		ArgsUsage: "NAME [-- " + cmdline.EtcdArgs + "]",
 		Description: `Turns the proxy on this machine into the member NAME. No client request fails. The command
-first shows the plan and asks for confirmation. If the member needs more than the proxy has,
-such as certificates, it prints the complete command. Ctrl-C stops only this command. The
+first shows the plan and asks for confirmation. If values are missing,
+such as the name, URLs or certificates, it prints the complete command. Ctrl-C stops only this command. The
 promotion continues: to see its progress, run the command again.
 
 Examples:
+  etcdops proxy promote
   etcdops proxy promote m4 --initial-advertise-peer-urls http://10.0.0.4:2380 \
       --advertise-client-urls http://10.0.0.4:2379
   etcdops proxy promote --continue
@@ -62,7 +63,7 @@ func promoteFlags() []cli.Flag {
 
 func readPromoteOptions(env *Env, c *cli.Context) (*change.Options, error) {
 	opts := change.ReadOptions(env.finder(), c, env.Environ)
-	opts.StallTimeout, opts.EnvFormat = c.Duration("stall-timeout"), c.String("env-format")
+	opts.StallTimeout, opts.EnvFormat, opts.HasEnvFormat = c.Duration("stall-timeout"), c.String("env-format"), c.IsSet("env-format")
 	opts.Request = promote.Request{
 		PeerURLs: config.SplitURLs(c.String("initial-advertise-peer-urls")), ListenPeerURLs: config.SplitURLs(c.String("listen-peer-urls")),
 		AdvertiseClientURLs: config.SplitURLs(c.String("advertise-client-urls")), Etcd: c.String("etcd"), AddOnly: c.String("stage") != "",

@@ -17,7 +17,6 @@ var printsItself = map[string]string{
 	"agent/greeting.go":   "it prints console.Text and the log",
 	"app.go":              "it passes the streams to the library",
 	"completion.go":       "completion",
-	"change/change.go":    "the variables are exact",
 	"change/terminal.go":  "the variables, questions and numbers",
 	"clients.go":          "an empty line",
 	"demo/demo.go":        "it prints console.Text, and the demo's own address",

@@ -166,7 +166,8 @@ type State struct {
 	Running    bool              `json:"running"`
 	Err        error             `json:"-"`
 	OfDemotion bool              `json:"-"`
-	Lines      []string          `json:"lines,omitempty"` // the events so far
+	Lines      []string          `json:"lines,omitempty"`    // the events so far
+	AddedAt    int               `json:"added_at,omitempty"` // how many Lines there were when it had added the member
 	Progress   *cluster.Progress `json:"progress,omitempty"`
 	Variables  Variables         `json:"variables"`                 // settings of the new member; empty until it has been added
 	Failed     int               `json:"failed_requests,omitempty"` // requests that were aborted when the proxy stopped

@@ -30,6 +30,17 @@ type Request struct {
 	Hosts Hosts `json:"hosts,omitempty"` // set by the preflight: see Promoter.LookUpHosts
 }
 
+// Lacks names the values without which no promotion can be planned, as far as they are missing.
+func (r *Request) Lacks() (values []string) {
+	if r.Name == "" {
+		values = append(values, "a name")
+	}
+	if len(r.PeerURLs) == 0 {
+		values = append(values, "a peer URL")
+	}
+	return values
+}
+
 // Plan describes what a promotion will do. It is the first line of the journal, as JSON.
 type Plan struct {
 	Request

@@ -112,7 +112,7 @@ func (p *Promoter) add(ctx context.Context) error {
 		return err
 	}
 	p.Sayf("added %s as a learner (%s)", j.Plan.Name, id)
-	p.locked(func() { j.MemberID, j.InitialCluster = id, initialCluster })
+	p.locked(func() { j.MemberID, j.InitialCluster, p.last.AddedAt = id, initialCluster, len(p.last.Lines) })
 	return nil
 }
 
@@ -201,6 +201,7 @@ func (p *Promoter) givePorts(ctx context.Context) error {
 func (p *Promoter) finish(ctx context.Context) error {
 	p.followAsMember()
 	p.stopProxy(ctx)
+	p.Sayf("stopped the proxy")
 	if err := p.etcd.Err(); err != nil {
 		return err
 	}

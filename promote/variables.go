@@ -32,6 +32,21 @@ type Variables struct {
 	Unset []string `json:"unset,omitempty"` // names that must not be set
 }
 
+// OfMemberAdd returns the variables that "etcdctl member add" prints, in its form: NAME="value". A value that a
+// shell would interpret there gets other quotes.
+func (v Variables) OfMemberAdd() (lines []string) {
+	const count = 4 // see Promoter.Variables
+	for _, one := range v.Set[:min(count, len(v.Set))] {
+		name, value, _ := strings.Cut(one, "=")
+		quoted := `"` + value + `"`
+		if strings.ContainsAny(value, "\"\\$`!") || quote.Text(value) != value {
+			quoted = quote.Word(value)
+		}
+		lines = append(lines, name+"="+quoted)
+	}
+	return lines
+}
+
 // Format writes the variables in one of the formats, with their exact values. It returns an error if the format
 // can't hold a value: only a shell's can hold invalid UTF-8, and only that and JSON can hold control characters.
 func (v Variables) Format(w io.Writer, format string) error {

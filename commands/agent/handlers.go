@@ -38,7 +38,7 @@ func (h *handlers) serve(ctx context.Context) (stop func(), err error) {
 	control.StateRoute.Handle(mux, h.state)
 	control.HandleTraffic(mux, h.traffic)
 	control.HandleOldCommands(mux, h.agent)
-	for _, action := range []control.Action{control.Preview, control.Start, control.Continue, control.Abort, control.Discard, control.Update} {
+	for _, action := range []control.Action{control.Preview, control.Propose, control.Start, control.Continue, control.Abort, control.Discard, control.Update} {
 		control.ChangeRoute(action).Handle(mux, func(ctx context.Context, r control.ChangeRequest) (control.ChangeAnswer, error) {
 			preview, err := h.change(ctx, action, r)
 			return changeAnswer(preview, err, r, h.promoter.Phase()), nil

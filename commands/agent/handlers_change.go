@@ -30,6 +30,9 @@ func (h *handlers) state(context.Context, struct{}) (control.State, error) {
 func (h *handlers) change(ctx context.Context, action control.Action, r control.ChangeRequest) (*preflight.Preview, error) {
 	p := h.promoter
 	switch action {
+	case control.Propose:
+		r.Etcd = cmp.Or(r.Etcd, h.conf.MemberEtcd)
+		return preflight.Run(ctx, p, r.Request, preflight.Options{User: r.User, IsDryRun: r.DryRun, Depth: health.Glance, Environ: r.Environ})
 	case control.Continue:
 		return nil, p.Continue(r.Options)
 	case control.Abort:

@@ -110,7 +110,7 @@ func (d *dialogue) start(ctx context.Context, show func(*preflight.Preview)) (_ 
 	if len(preview.Plan.EtcdFlags) > 0 && d.env.StdoutWidth > 0 {
 		d.sayf("etcd gets the flags after --, and these variables:")
 	}
-	return nil, preview.Variables.Format(d.env.Stdout, d.opts.EnvFormat)
+	return nil, d.printVariables(preview.Variables)
 }
 
 // resume follows, continues or aborts a change that another command has started.

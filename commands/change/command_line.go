@@ -74,7 +74,7 @@ func (o *Options) commandLine(r *preflight.Proposal) string {
 	}{
 		{r.Update, "--update"},
 		{r.AddOnly, "--stage=env"},
-		{o.EnvFormat != promote.FormatShell, "--env-format=" + o.EnvFormat},
+		{o.HasEnvFormat, "--env-format=" + o.EnvFormat},
 		{o.StallTimeout != promote.DefaultStallTimeout, "--stall-timeout=" + o.StallTimeout.String()},
 		{o.DryRun, "--dry-run"},
 		{o.Yes, "--yes"},

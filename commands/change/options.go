@@ -29,6 +29,7 @@ type Options struct {
 	Abort        bool
 	Discard      bool // after a demotion
 	EnvFormat    string
+	HasEnvFormat bool // the operator has chosen it, and so has asked for all variables
 	Output       string
 	User         string
 	PasswordFile string
@@ -114,14 +115,10 @@ func (o *Options) checkPromotion(state *control.State) error {
 	switch {
 	case isProxy && state.Running: // usually with --stage env, which has no journal
 		return refusal("run this command again in a few seconds", "another command is adding a member")
-	case isProxy && r.Name == "" && state.Failure != nil: // how the last promotion ended
+	case isProxy && r.Name+r.Replace == "" && len(r.PeerURLs) == 0 && state.Failure != nil: // how the last promotion ended
 		return state.Failure
 	case isProxy && (o.Continue || o.Abort):
 		return refusal("start one with: `etcdops proxy promote NAME`; to remove a learner that was added with --stage env: `etcdctl member remove ID`", "no promotion is in progress")
-	case isProxy && r.Name == "":
-		return console.UsageError("for example: `etcdops proxy promote m4 --initial-advertise-peer-urls http://10.0.0.4:2380 --advertise-client-urls http://10.0.0.4:2379`", "the new member needs a name")
-	case isProxy && len(r.PeerURLs) == 0:
-		return console.UsageError("set it to the URL at which the other members can reach this machine, such as http://10.0.0.4:2380", "--initial-advertise-peer-urls is required")
 	case isProxy:
 		return nil
 	case state.Phase.IsDemotion():

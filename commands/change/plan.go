@@ -33,23 +33,33 @@ func (d *dialogue) showPromotionPlan(preview *preflight.Preview) {
 			rows = []console.Definition{row("first", plan.Name+" joins: "+members(now+1)), row("then", old.Name+" is removed, and its etcd stops: "+members(now))}
 		}
 	}
-	machine := []console.Definition{row("peer URL", strings.Join(plan.PeerURLs, ","))}
+	var machine []console.Definition
+	if !d.isBrief() { // the operator has just typed it
+		machine = append(machine, row("peer URL", strings.Join(plan.PeerURLs, ",")))
+	}
 	if !plan.AddOnly {
 		machine = append(machine, clientURLRow(preview), etcdRow(plan.Binary))
-		boot := "no systemd service: make sure that something starts this proxy"
-		if preview.Unit != "" {
-			boot = "started by " + preview.Unit + ", like the proxy"
+		if preview.Unit == "" {
+			rows = append(rows, row("after boot", "no systemd service: make sure that something starts this proxy"))
+		} else if !d.isBrief() {
+			rows = append(rows, row("after boot", "started by "+preview.Unit+", like the proxy"))
 		}
-		rows = append(rows, row("after boot", boot))
 	}
-	d.showRows(slices.Concat(machine, rows, settingsRows(preview)))
+	d.showRows(slices.Concat(machine, rows, d.settingsRows(preview)))
 }
 
-func settingsRows(preview *preflight.Preview) (rows []console.Definition) {
+// isBrief reports whether the plan must share a screen with the steps.
+func (d *dialogue) isBrief() bool { return d.env.StderrWidth > 0 && !d.opts.DryRun }
+
+func (d *dialogue) settingsRows(preview *preflight.Preview) (rows []console.Definition) {
 	if plan := preview.Plan; len(plan.Inherited) > 0 {
 		rows = append(rows, row("takes over", strings.Join(asFlags(plan.Inherited), " ")+" from the other members"))
 	}
-	if len(preview.MustBeEqual) > 0 {
+	switch {
+	case len(preview.MustBeEqual) == 0:
+	case d.isBrief():
+		rows = append(rows, row("check", "limits and timeouts must equal the others'; --dry-run lists them"))
+	default:
 		rows = append(rows, row("check", "these must be equal on all members, but can't be read there: "+strings.Join(preview.MustBeEqual, " ")))
 	}
 	for _, note := range preview.Notes {

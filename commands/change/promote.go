@@ -40,6 +40,8 @@ func (d *dialogue) promote(ctx context.Context, state *control.State) (err error
 		return err
 	}
 	switch {
+	case state.Phase == promote.PhaseProxy && len(d.opts.Request.Lacks()) > 0:
+		return d.missingValues(ctx)
 	case state.Phase == promote.PhaseProxy:
 		if err := d.checkExpected(ctx, d.opts.Expected); err != nil {
 			return err
@@ -52,6 +54,9 @@ func (d *dialogue) promote(ctx context.Context, state *control.State) (err error
 		if flag := otherFlag(&d.opts.Request, &state.Plan.Request); flag != "" {
 			d.sayf("note: the different %s has no effect; to change a member's settings, add --update", flag)
 		}
+		if (d.opts.HasEnvFormat || d.opts.DryRun) && d.opts.Output != console.FormatJSON {
+			return d.printVariables(state.Variables)
+		}
 		return d.document(StateMember, state)
 	default:
 		d.opts.Abort = d.opts.Abort || state.Phase.IsUndo()
@@ -61,6 +66,23 @@ func (d *dialogue) promote(ctx context.Context, state *control.State) (err error
 		return err
 	}
 	return d.finishPromotion(state)
+}
+
+// missingValues returns the error for a request without a name or a peer URL. It names all that is missing, and has
+// the agent's proposal. An agent has none if it knows no cluster, or is from an earlier release.
+func (d *dialogue) missingValues(ctx context.Context) error {
+	if err := d.logIn(ctx); err != nil {
+		return err
+	}
+	r := d.opts.Request
+	problem := "the new member needs " + english.WordSeries(r.Lacks(), "and")
+	hint := prose.Text("for example: `etcdops proxy promote m4 --peer-urls http://10.0.0.4:2380 --advertise-client-urls http://10.0.0.4:2379`")
+	answer, err := d.client.Change(ctx, control.Propose, control.ChangeRequest{Request: r, Options: promote.Options{User: d.login}, DryRun: d.opts.DryRun})
+	if err == nil && answer.Preview != nil {
+		first := d.withCommands(answer.Preview.Refusals)[0]
+		problem, hint = first.Problem, first.Hint
+	}
+	return console.WithReason(console.ReasonMissingValues, console.UsageError(hint, "%s", problem))
 }
 
 func (d *dialogue) finishPromotion(state *control.State) error {

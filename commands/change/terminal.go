@@ -2,6 +2,7 @@ package change
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -32,14 +33,19 @@ func (d *dialogue) endLine() {
 	}
 }
 
-func (d *dialogue) refuse(preview *preflight.Preview) error {
-	all, others := preview.Refusals, preview.Refusals[1:]
+// withCommands replaces the proposals in refusals with command lines in their hints.
+func (d *dialogue) withCommands(all []preflight.Refusal) []preflight.Refusal {
 	for i, r := range all {
 		if r.Proposal != nil {
 			d.proposed = true
 			all[i].Hint, all[i].Proposal = prose.F("%s: `%s`", r.Hint, d.opts.commandLine(r.Proposal)), nil
 		}
 	}
+	return all
+}
+
+func (d *dialogue) refuse(preview *preflight.Preview) error {
+	all, others := d.withCommands(preview.Refusals), preview.Refusals[1:]
 	if d.opts.Output == console.FormatJSON {
 		if err := d.env.PrintJSON(Result{State: StateRefused, Plan: preview.Plan, Refusals: all}); err != nil {
 			return err
@@ -116,20 +122,14 @@ func (d *dialogue) showSteps(heading string, steps []string) {
 }
 
 func (d *dialogue) show(state *control.State) error {
-	for _, line := range state.Lines[min(d.lines, len(state.Lines)):] {
-		d.sayf("%s", line)
-	}
-	d.lines = len(state.Lines)
-	isWanted := d.env.StdoutWidth == 0 || d.opts.Request.AddOnly // on a terminal, they would only push the plan off the screen
-	if len(state.Variables.Set) > 0 && isWanted && !d.printed && !d.opts.Abort && !d.opts.Request.Demote && !state.Phase.IsUndo() && d.opts.Output != console.FormatJSON {
+	if len(state.Variables.Set) > 0 && !d.printed && !d.opts.Abort && !d.opts.Request.Demote && !state.Phase.IsUndo() {
 		d.printed = true
-		if d.env.StdoutWidth > 0 {
-			d.sayf("%s uses these variables:", d.opts.Request.Name)
-		}
-		if err := state.Variables.Format(d.env.Stdout, d.opts.EnvFormat); err != nil {
+		d.showLines(state.Lines[:cmp.Or(state.AddedAt, len(state.Lines))])
+		if err := d.showVariables(state.Variables); err != nil {
 			return err
 		}
 	}
+	d.showLines(state.Lines)
 	if state.Progress == nil || !state.Progress.Unknown && state.Progress.Behind == 0 {
 		return nil
 	}
@@ -144,6 +144,37 @@ func (d *dialogue) show(state *control.State) error {
 		d.sayf("%s", text)
 	}
 	return nil
+}
+
+// showLines shows those of the agent's lines that are new.
+func (d *dialogue) showLines(lines []string) {
+	for _, line := range lines[min(d.lines, len(lines)):] {
+		d.sayf("%s", line)
+	}
+	d.lines = len(lines)
+}
+
+// showVariables prints all variables for whoever will use them. A person who only follows the steps sees those that
+// "etcdctl member add" prints.
+func (d *dialogue) showVariables(variables promote.Variables) error {
+	d.endLine()
+	onTerminal := d.env.StdoutWidth > 0
+	wantsAll := d.opts.Output != console.FormatJSON && (!onTerminal || d.opts.Request.AddOnly || d.opts.HasEnvFormat)
+	if wantsAll && onTerminal {
+		d.sayf("%s uses these variables:", variableMap(variables)["ETCD_NAME"])
+	} else if d.env.StderrWidth > 0 {
+		for _, line := range variables.OfMemberAdd() {
+			fmt.Fprintln(d.env.Stderr, console.Textf("  %s", line)) // not wrapped, because people copy it
+		}
+	}
+	if !wantsAll {
+		return nil
+	}
+	return d.printVariables(variables)
+}
+
+func (d *dialogue) printVariables(variables promote.Variables) error {
+	return variables.Format(d.env.Stdout, d.opts.EnvFormat)
 }
 
 func describeProgress(p *cluster.Progress) string {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
 	"etcdops/promote/preflight"
+	"etcdops/scripts/testkit/screentest"
 )
 
 func TestConfirm(t *testing.T) {
@@ -99,20 +101,42 @@ func TestPlanFits(t *testing.T) {
 	}
 }
 
-// On a terminal, the variables are only printed for an operator who starts etcd.
-func TestVariablesOnATerminal(t *testing.T) {
-	env, stdout, stderr := testEnv()
-	env.StdoutWidth = 80
-	terminal := &dialogue{env: env, opts: &Options{EnvFormat: promote.FormatShell, Request: promote.Request{Name: "m4"}}}
-	state := &control.State{State: promote.State{Phase: promote.PhaseProxy, Variables: promote.Variables{Set: []string{"ETCD_NAME=m4"}}}}
-	if err := terminal.show(state); err != nil || stderr.String()+stdout.String() != "" {
-		t.Errorf("without --stage env: got %q, %q, %v", stderr, stdout, err)
+func TestScreensOfPromote(t *testing.T) {
+	plan := &promote.Plan{
+		Request: promote.Request{
+			Name: "m4", PeerURLs: []string{"http://10.0.0.4:2380"}, ListenPeerURLs: []string{"http://10.0.0.4:2380"}, AdvertiseClientURLs: []string{"http://10.0.0.4:2379"},
+		},
+		DataDir: "/var/lib/etcdops", ClusterID: 0x6f0216a79109344e, Binary: etcd.Binary{Version: "3.7.3", Path: "/usr/bin/etcd"},
 	}
-	terminal.opts.Request.AddOnly = true
-	err := terminal.show(state)
-	if err != nil || stderr.String() != "m4 uses these variables:\n" || stdout.String() != "export ETCD_NAME='m4'\n" {
-		t.Errorf("got %q, %q, %v", stderr, stdout, err)
+	promoter := &promote.Promoter{ClientURLs: []string{"http://localhost:2379", "http://10.0.0.4:2379"}}
+	var screens strings.Builder
+	for _, test := range []struct {
+		name, first  string // of the screen, and of the first member
+		width        int
+		hasEnvFormat bool
+	}{
+		{"on a terminal", "m1", 80, false},
+		{"with --env-format", "m1", 80, true},
+		{"in a pipe", "m1", 0, false},
+		{"a name that a shell would run", "$(reboot now)", 80, false},
+	} {
+		fmt.Fprintf(&screens, "==== %s\n", test.name)
+		env, _, _ := testEnv()
+		env.Stdout, env.Stderr, env.StdoutWidth, env.StderrWidth = &screens, &screens, test.width, test.width
+		variables := promoter.Variables(plan, test.first+"=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380,m4=http://10.0.0.4:2380")
+		d := &dialogue{env: env, opts: &Options{EnvFormat: promote.FormatShell, HasEnvFormat: test.hasEnvFormat}, through: "the proxy at localhost:2379 (etcdops.service)"}
+		d.showPromotionPlan(&preflight.Preview{Plan: plan, Members: 3, Unit: "etcdops.service", Variables: variables, MustBeEqual: []string{"--max-txn-ops=128"}})
+		state := &control.State{State: promote.State{Phase: promote.PhaseMember, Plan: plan, Variables: variables, Took: 3700 * time.Millisecond, AddedAt: 1, Lines: []string{
+			"added m4 as a learner (ae687868b10d0eb3)", "started etcd 3.7.3, process 260", "the other members can reach it",
+			"m4 has all the data and is now a voter",
+			"clients now connect to etcd instead of the proxy", "stopped the proxy", "deleted /var/lib/etcdops/proxy",
+		}}}
+		if err := errors.Join(d.show(state), d.show(state), d.finishPromotion(state)); err != nil {
+			t.Fatal(err)
+		}
+		screens.WriteString("\n")
 	}
+	screentest.Compare(t, "../../testdata/screens/promote.txt", screens.String())
 }
 
 func TestStepsOnATerminal(t *testing.T) {

@@ -78,7 +78,7 @@ func (d *dialogue) showUpdate(preview *preflight.Preview) {
 	if len(plan.EtcdFlags) > 0 {
 		rows = append(rows, row("flags", console.Quote(plan.EtcdFlags...)))
 	}
-	d.showRows(append(rows, settingsRows(preview)...))
+	d.showRows(append(rows, d.settingsRows(preview)...))
 	if d.opts.DryRun {
 		return
 	}

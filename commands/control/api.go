@@ -116,6 +116,7 @@ type Action string
 // The actions.
 const (
 	Preview  Action = "preview"
+	Propose  Action = "propose" // Preview, for a request that lacks the name or the peer URL
 	Start    Action = "start"
 	Continue Action = "continue"
 	Abort    Action = "abort"

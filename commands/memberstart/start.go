@@ -185,6 +185,10 @@ func (m *starter) becomeProxy(ctx context.Context) error {
 	if m.proxyErr != nil {
 		return m.proxyErr
 	}
+	m.conf.MemberEtcd = m.Etcd
+	if strings.Contains(m.Etcd, "/") { // "proxy promote" offers it in another folder
+		m.conf.MemberEtcd, _ = filepath.Abs(m.Etcd)
+	}
 	return m.StartProxy(ctx, m.conf)
 }
 

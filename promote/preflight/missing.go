@@ -22,7 +22,7 @@ func (c *check) missingSettings(ctx context.Context) (isComplete bool) {
 	if members := c.healthy(); len(members) > 0 {
 		clientURL, peerURL = members[0].AnsweredAt, cmp.Or(members[0].PeerURLs...)
 	}
-	p, plan := &Proposal{Request: c.request}, c.Plan
+	p, plan := &Proposal{Request: c.request, needs: c.lacks}, c.Plan
 	if len(plan.AdvertiseClientURLs) == 0 {
 		p.needs, p.AdvertiseClientURLs = append(p.needs, "a client URL that other machines can reach"), []string{c.proposeClientURL(clientURL)}
 	}
@@ -43,21 +43,22 @@ func (c *check) missingSettings(ctx context.Context) (isComplete bool) {
 	if len(p.needs) == 0 {
 		return true
 	}
-	if len(p.needs) == 1 && len(c.Plan.AdvertiseClientURLs) == 0 { // one flag needs no complete line
-		c.refuse("add --advertise-client-urls with the address of this machine", "other machines can't reach %s", strings.Join(c.promoter.ClientURLs, ","))
-	} else {
-		c.propose(p)
-	}
+	c.propose(p)
 	return false
 }
 
 // propose adds the refusal for a proposal. The first refusal is shown last, next to the prompt.
 func (c *check) propose(p *Proposal) {
-	hint := prose.Text("run this command with them")
+	who, hint := c.Plan.Name, prose.Text("run this command with them")
+	if len(c.lacks) > 0 {
+		who, hint = "the new member", "check these values, and run"
+	} else if len(p.needs) == 1 {
+		hint = "run this command with it"
+	}
 	if len(p.create) > 0 {
 		hint = prose.F("create %s for %s, signed by the members' CA, for serverAuth and clientAuth; then %s", english.WordSeries(p.create, "and"), promote.Host(cmp.Or(c.Plan.PeerURLs...)), hint)
 	}
-	c.Refusals = slices.Insert(c.Refusals, 0, Refusal{c.Plan.Name + " needs " + english.OxfordWordSeries(p.needs, "and"), hint, p})
+	c.Refusals = slices.Insert(c.Refusals, 0, Refusal{who + " needs " + english.OxfordWordSeries(p.needs, "and"), hint, p})
 }
 
 // proposal returns the one that propose has added, or nil.

@@ -89,6 +89,7 @@ type check struct {
 	promoter *promote.Promoter
 	proxy    promote.Proxy
 	request  promote.Request
+	lacks    []string // see promote.Request.Lacks; request has proposals for them
 	user     remote.Credentials
 	isDryRun bool
 	environ  []string
@@ -121,13 +122,21 @@ func (c *check) promotion(ctx context.Context) error {
 	})
 	c.judge(ctx, members, c.depth)
 	c.logIn(ctx)
-	var memberURLs []string
+	var peerURLs, clientURLs []string // peers and clients may use different networks
 	for _, m := range c.healthy() {
-		memberURLs = append(memberURLs, m.AnsweredAt)
+		peerURLs, clientURLs = append(peerURLs, m.PeerURLs...), append(clientURLs, m.AnsweredAt)
 	}
-	c.request.Hosts = p.LookUpHosts(ctx, r, memberURLs)
+	c.lacks = r.Lacks()
+	if len(c.lacks) > 0 {
+		c.request = c.readIdentity(ctx, append(peerURLs, clientURLs...)).complete(r, c.members)
+	}
+	c.request.Hosts = p.LookUpHosts(ctx, c.request, clientURLs)
 	c.setPlan(p.Plan(c.request, binary, c.members))
 	isComplete := c.missingSettings(ctx)
+	if len(c.lacks) > 0 { // the other checks would judge values that the operator hasn't chosen
+		c.version()
+		return nil
+	}
 	if p.Follower.UsesFallback() { // a member that advertises the proxy's address looks healthy
 		c.refuse("correct the members' --advertise-client-urls; see: `etcdops proxy members`", "no member can be reached at its own client URL")
 	}

@@ -73,7 +73,7 @@ func TestChecks(t *testing.T) {
 		"a self-signed peer certificate": {func(_ *testing.T, c *check) {
 			c.Plan.ListenPeerURLs, c.Plan.EtcdFlags = []string{"https://127.0.0.1:0"}, append(c.Plan.EtcdFlags, "--peer-auto-tls")
 		}, ""},
-		"no client URL for other machines":                     {func(_ *testing.T, c *check) { c.Plan.AdvertiseClientURLs = nil }, "other machines can't reach http://10.0.0.4:2379"},
+		"no client URL for other machines":                     {func(_ *testing.T, c *check) { c.Plan.AdvertiseClientURLs = nil }, "needs a client URL that other machines can reach"},
 		"a client URL with another scheme":                     {func(_ *testing.T, c *check) { c.Plan.AdvertiseClientURLs = []string{"https://10.0.0.4:2379"} }, "it would serve http on port 2379"},
 		"a client URL behind a NAT":                            {func(_ *testing.T, c *check) { c.Plan.AdvertiseClientURLs = []string{"http://192.0.2.1:12379"} }, ""},
 		"a client URL behind a NAT, with a proxy on localhost": {func(_ *testing.T, c *check) { c.promoter.ClientURLs = []string{"http://localhost:2379"} }, "etcd wouldn't listen for http://10.0.0.4:2379"},
