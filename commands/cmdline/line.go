@@ -65,7 +65,7 @@ func newLine(program *cli.Command, words []string) *Line {
 }
 
 // shortcuts are the commands before which the word "proxy" may be left out.
-var shortcuts = []string{"members", "status", "discover", "promote", "demote"}
+var shortcuts = []string{"members", "status", "discover", "smoke-test", "promote", "demote"}
 
 func (l *Line) parse(words []string) error {
 	var early []string // flags that wait for their command, with their values

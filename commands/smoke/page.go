@@ -90,7 +90,8 @@ func (r *Report) Failure(flags string) error {
 		return nil
 	}
 	e := r.failed()[0]
-	return console.FailShown(console.ExitFailed, fmt.Errorf("the %s step failed at %s: %w", e.FailedStep, e.URL, e.cause), e.hint(flags))
+	err := fmt.Errorf("the %s step failed at %s: %w", e.FailedStep, e.URL, e.cause)
+	return console.WithReason(console.ReasonCheckFailed, console.FailShown(console.ExitFailed, err, e.hint(flags)))
 }
 
 func (e Endpoint) hint(flags string) prose.Text {
