@@ -63,6 +63,8 @@ func TestReleasedJournals(t *testing.T) {
 		stopped:    added + "learner learner learner learner learner learner maybe-voter finishing finishing finishing finishing member",
 		undone:     added + "learner learner learner learner undoing undone undone",
 
+		"056e7863-failed/etcdops/promotion.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
+
 		"7c1f8e5-demoted.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member leaving left",
 		updated:                   "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
 	} {
