@@ -20,9 +20,9 @@ func (r *Discover) terminalPage(c *console.Console, format string) console.Page 
 		through = "the saved member list"
 	}
 	page := r.newPage(c, through)
-	switch {
-	case p.ClusterID == r.ClusterID:
-	case p.ClusterID == 0:
+	switch p.ClusterID {
+	case r.ClusterID:
+	case 0:
 		page.Verdict += "\n" + c.Out.Warn.Sprint("Without that list, the settings don't find it.")
 	default:
 		page.Verdict += "\n" + c.Out.Bad.Sprintf("But %s leads to another cluster, %s.", p.Source, p.ClusterID)
@@ -83,9 +83,9 @@ func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format 
 	r.moveLongValues(page, &table, c.StdoutWidth)
 	page.Tables = append(page.Tables, table)
 
-	switch {
-	case p.ClusterID == r.ClusterID:
-	case p.ClusterID == 0:
+	switch p.ClusterID {
+	case r.ClusterID:
+	case 0:
 		page.Advise("A new machine with these settings would wait. Repair the source, or name a running member in the settings.")
 	default:
 		page.Advise(prose.F("The proxy stays with cluster %s. If that is right, correct %s. To move to the other cluster, stop the proxy, delete %s, and start it again.",
