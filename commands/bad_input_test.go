@@ -351,6 +351,10 @@ var badInputs = map[string]badInput{
 		`proxy smoke-test --wait=-1s`, nil, console.ExitUsage,
 		"--wait must not be negative", "for example: --wait 5m",
 	},
+	"demo with a missing etcd": {
+		`demo --etcd ./none`, nil, console.ExitUsage,
+		"--etcd: no program ./none: no such file or directory", "use the path of an etcd 3.4 or later, or leave out --etcd for the built-in one",
+	},
 	"leader of two members": {
 		`demo --members 2 --kill-leader-every 10s`, nil, console.ExitUsage,
 		"--kill-leader-every: a cluster of 2 loses its quorum without the leader", "use --members=3 or more",

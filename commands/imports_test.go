@@ -22,7 +22,7 @@ var mayImport = map[string]string{
 	"commands/config":      "commands/cmdline commands/compat commands/console commands/logs discover promote/etcd proxy",
 	"commands/console":     "commands/compat",
 	"commands/control":     "commands/compat commands/console discover discover/health promote promote/preflight proxy/admin proxy/traffic",
-	"commands/demo":        "commands/config commands/console commands/control discover/health promote/etcd",
+	"commands/demo":        "commands/config commands/console commands/control commands/smoke commands/target discover/health promote/etcd",
 	"commands/logs":        "commands/console",
 	"commands/memberstart": "commands/agent commands/config commands/console discover promote promote/etcd",
 	"commands/monitor":     "commands/console commands/control commands/target promote proxy/socket proxy/traffic",

@@ -54,7 +54,7 @@ func writeAdvice(w io.Writer, list []Advice, width int) {
 		for _, step := range append([]Step{a.Step}, a.IfLost...) {
 			fmt.Fprintln(w, Wrap(Escape(step.Text), width))
 			for _, command := range step.Commands {
-				fmt.Fprintln(w, indented(string(Escape(command)), width))
+				fmt.Fprintln(w, CommandLine(command, width))
 			}
 		}
 	}

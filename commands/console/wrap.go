@@ -101,6 +101,11 @@ func splitBefore(text string, separators ...string) (parts []string) {
 	return append(parts, text[from:])
 }
 
+// CommandLine returns an indented command that can be pasted, in lines of at most width columns.
+func CommandLine(command string, width int) Text {
+	return Text(indented(string(Escape(command)), width))
+}
+
 // indented returns a command that stands alone, in lines of at most width columns. If width is 0, it is one line.
 func indented(command string, width int) string {
 	const indent = "  "

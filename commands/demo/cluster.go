@@ -17,6 +17,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/control"
+	"etcdops/commands/target"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
@@ -27,14 +28,14 @@ import (
 
 func (d *demo) start(ctx context.Context) (err error) {
 	began := time.Now()
-	d.say("Starting %s and a proxy …", english.Plural(d.Size, "member", ""))
+	d.say("Starting %s and a proxy, with etcd %s …", english.Plural(d.Size, "member", ""), d.binary.Version)
 	for _, m := range d.members {
 		if err := d.startMember(m); err != nil {
 			return err
 		}
 	}
 	d.conf.DataDir = d.folder.Path("proxy.etcd")
-	d.proxy, err = d.run("proxy", "proxy", "start", "--data-dir", d.conf.DataDir, "--listen-client-urls", d.ListenURLs,
+	d.proxy, err = d.run("proxy", etcd.Binary{Path: d.self}, "proxy", "start", "--data-dir", d.conf.DataDir, "--listen-client-urls", d.ListenURLs,
 		"--initial-cluster", d.conf.Sources.InitialCluster, "--proxy-refresh-interval", "5s") // to notice changes to the members soon
 	if err != nil {
 		return err
@@ -47,7 +48,7 @@ func (d *demo) start(ctx context.Context) (err error) {
 }
 
 func (d *demo) startMember(m *demoMember) (err error) {
-	m.etcd, err = d.run(m.name, "etcd", "--name", m.name, "--data-dir", d.folder.Path(m.name),
+	m.etcd, err = d.run(m.name, d.binary, "--name", m.name, "--data-dir", d.folder.Path(m.name),
 		"--listen-client-urls", m.client, "--advertise-client-urls", m.client,
 		"--listen-peer-urls", m.peer, "--initial-advertise-peer-urls", m.peer,
 		"--initial-cluster", d.conf.Sources.InitialCluster, "--initial-cluster-token", d.folder.Path(""),
@@ -55,16 +56,12 @@ func (d *demo) startMember(m *demoMember) (err error) {
 	return err
 }
 
-func (d *demo) run(name string, args ...string) (*etcd.Process, error) {
-	exe, err := os.Executable()
-	if err != nil {
-		return nil, fmt.Errorf("find our own binary: %w", err)
-	}
+func (d *demo) run(name string, program etcd.Binary, args ...string) (*etcd.Process, error) {
 	log, err := d.folder.OpenFile(name+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND)
 	if err != nil {
 		return nil, err
 	}
-	cmd := etcd.Binary{Path: exe}.Command(args...)
+	cmd := program.Command(args...)
 	// On an architecture that etcd doesn't support, it only starts with this variable.
 	cmd.Env = append(etcd.Environment(d.env.Environ), "ETCD_UNSUPPORTED_ARCH="+runtime.GOARCH)
 	return etcd.Start(cmd, log)
@@ -145,6 +142,13 @@ func (d *demo) killLeaders(ctx context.Context) {
 	}
 }
 
+// noteNoKill keeps a short test from looking as if it had survived a crash.
+func (d *demo) noteNoKill() {
+	if !d.hasKilled {
+		d.env.Notef("no leader was killed: the demo ended before its first kill; run it for longer, or shorten --kill-leader-every")
+	}
+}
+
 // poll repeats try until it succeeds, the proxy exits, or patience is over.
 func (d *demo) poll(ctx context.Context, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -158,7 +162,7 @@ func (d *demo) poll(ctx context.Context, try func(context.Context) error) error 
 func (d *demo) runCommand(ctx context.Context) error {
 	endpoint := d.conf.ListenClientURLs[0].String()
 	cmd := exec.CommandContext(ctx, d.Command[0], d.Command[1:]...)
-	cmd.Env = append(slices.Clone(d.env.Environ), "ETCDCTL_ENDPOINTS="+endpoint, "ETCD_ENDPOINTS="+endpoint)
+	cmd.Env = append(slices.Clone(d.env.Environ), "ETCDCTL_ENDPOINTS="+endpoint, "ETCD_ENDPOINTS="+endpoint, target.DemoEntry(endpoint, d.conf.DataDir))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = d.env.Stdin, d.env.Stdout, d.env.Stderr
 	cmd.Cancel = func() error {
 		if d.env.StdinTTY && strings.Contains(context.Cause(ctx).Error(), syscall.SIGINT.String()) {
@@ -179,7 +183,14 @@ func (d *demo) runCommand(ctx context.Context) error {
 
 func (d *demo) close(ctx context.Context) error {
 	if d.proxy != nil {
+		agent := control.Named(d.conf.DataDir)
+		agent.Ask(ctx)
 		_ = d.proxy.Stop(ctx, etcd.DefaultGrace)
+		for _, raw := range agent.ListenClientURLs {
+			if socket, isSocket := strings.CutPrefix(raw, "unix://"); isSocket { // a promoted member leaves it behind
+				_ = datadir.Delete(socket)
+			}
+		}
 	}
 	for _, m := range d.members {
 		if m.etcd != nil {

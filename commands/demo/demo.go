@@ -10,13 +10,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/version"
+
 	"etcdops/commands/config"
 	"etcdops/commands/console"
-	"etcdops/commands/control"
 	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
 	"etcdops/promote/etcd"
@@ -27,21 +29,23 @@ const DefaultMembers = 3
 
 const (
 	maxMembers   = 9
-	patience     = time.Minute      // how long the cluster may take to become healthy
-	roundLimit   = 10 * time.Second // time limit for one round of the requests of --once
-	folderPrefix = "etcdops-demo-"  // of the names of all demo folders
+	patience     = time.Minute     // how long the cluster may take to become healthy
+	folderPrefix = "etcdops-demo-" // of the names of all demo folders
 	lockFile     = "lock"
 )
+
+// tooOld matches the versions of etcd before 3.4.
+var tooOld = regexp.MustCompile(`^([0-2]|3\.[0-3])\.`)
 
 // Options are the flags of the demo.
 type Options struct {
 	Size       int
+	Etcd       string // a path, or etcd.Embedded
 	Keep       string
 	ListenURLs string
 	KillEvery  time.Duration // 0: never
 	Command    []string      // nil: run until a signal
 	Once       bool          // check the proxy and exit: see compat.Names
-	RunDirs    []string      // where other proxies may have registered
 }
 
 type demo struct {
@@ -52,6 +56,12 @@ type demo struct {
 	members []*demoMember
 	conf    *config.Config
 	proxy   *etcd.Process // this binary, as a second process
+
+	self        string      // the path of this program
+	binary      etcd.Binary // of the members
+	spareClient string      // a client URL for a promotion of the proxy
+	sparePeer   string      // the peer URL for a promotion of the proxy
+	hasKilled   bool        // killLeaders has killed at least one
 }
 
 type demoMember struct {
@@ -62,7 +72,10 @@ type demoMember struct {
 // Run starts the demo, and removes it when ctx is done or the command has exited.
 func Run(ctx context.Context, env *console.Console, opts Options) (err error) {
 	d := &demo{Options: opts, env: env}
-	for _, step := range []func(context.Context) error{d.check, d.plan, d.makeFolder} {
+	if d.self, err = os.Executable(); err != nil {
+		return fmt.Errorf("find our own binary: %w", err)
+	}
+	for _, step := range []func(context.Context) error{d.check, d.findEtcd, d.plan, d.makeFolder} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -80,13 +93,14 @@ func Run(ctx context.Context, env *console.Console, opts Options) (err error) {
 	if d.KillEvery > 0 {
 		var killing sync.WaitGroup
 		killing.Go(func() { d.killLeaders(ctx) })
+		defer d.noteNoKill()
 		defer killing.Wait()
 		defer cancel()
 	}
 	if len(d.Command) > 0 {
 		return d.runCommand(ctx)
 	}
-	d.explain(ctx)
+	d.explain()
 	select {
 	case <-ctx.Done():
 		return nil
@@ -114,8 +128,26 @@ func (d *demo) check(context.Context) error {
 	return nil
 }
 
+func (d *demo) findEtcd(ctx context.Context) (err error) {
+	const hint = "use the path of an etcd 3.4 or later, or leave out --etcd for the built-in one"
+	switch d.Etcd {
+	case etcd.Embedded:
+		d.binary = etcd.Binary{Path: d.self, Args: []string{"etcd"}, Version: version.Version}
+		return nil
+	case "":
+		return console.UsageError(hint, "--etcd is empty")
+	}
+	if d.binary, err = etcd.Find(ctx, d.Etcd); err != nil {
+		return console.UsageError(hint, "--etcd: %w", err)
+	}
+	if tooOld.MatchString(d.binary.Version) {
+		return console.UsageError(hint, "--etcd: %s is etcd %s", d.Etcd, d.binary.Version)
+	}
+	return nil
+}
+
 func (d *demo) plan(ctx context.Context) error {
-	ports, err := reservePorts(ctx, 2*d.Size+1)
+	ports, err := reservePorts(ctx, 2*d.Size+2)
 	if err != nil {
 		return err
 	}
@@ -125,7 +157,9 @@ func (d *demo) plan(ctx context.Context) error {
 		d.members = append(d.members, m)
 		cluster = append(cluster, m.name+"="+m.peer)
 	}
-	d.ListenURLs = cmp.Or(d.ListenURLs, "http://"+ports[2*d.Size])
+	d.spareClient = "http://" + ports[2*d.Size]
+	d.ListenURLs = cmp.Or(d.ListenURLs, d.spareClient)
+	d.sparePeer = "http://" + ports[2*d.Size+1]
 	values := config.Values{
 		"initial-cluster":    {Text: strings.Join(cluster, ",")},
 		"listen-client-urls": {Text: d.ListenURLs, Where: "--listen-client-urls"},
@@ -199,35 +233,4 @@ func endWithGoRun(ctx context.Context, end func()) {
 
 func (d *demo) say(format string, args ...any) {
 	fmt.Fprintln(d.env.Stderr, console.Textf(format, args...))
-}
-
-// explain prints what to type next.
-func (d *demo) explain(ctx context.Context) {
-	own, _ := os.Executable() // can't fail: the demo has started it
-	if fromGoRun() {
-		own = "go run ."
-	} else if path, err := exec.LookPath("etcdops"); err == nil && path == own {
-		own = "etcdops"
-	}
-	endpoint := d.conf.ListenClientURLs[0].String()
-	lines := []string{
-		"export ETCDCTL_ENDPOINTS=" + endpoint,
-		"etcdctl put foo bar",
-		own + " proxy members",
-	}
-	if len(control.Registered(ctx, d.RunDirs)) > 1 {
-		lines[2] += " " + console.Quote("--data-dir", d.conf.DataDir)
-	}
-	if _, err := exec.LookPath("etcdctl"); err != nil { // Zm9v and YmFy are foo and bar in base64
-		if socket, isSocket := strings.CutPrefix(endpoint, "unix://"); isSocket {
-			endpoint = "--unix-socket " + socket + " http://localhost"
-		}
-		lines = append([]string{"curl " + endpoint + `/v3/kv/put -d '{"key":"Zm9v","value":"YmFy"}'`}, lines[2:]...)
-	}
-	fmt.Fprintf(d.env.Stdout, "\n  %s\n\n", strings.Join(lines, "\n  "))
-	if d.Keep != "" {
-		d.say("Ctrl-C stops everything. The data and logs stay in %s.", d.Keep)
-		return
-	}
-	d.say("Ctrl-C stops and removes everything.")
 }

@@ -48,6 +48,7 @@ func (d *demo) crash(ctx context.Context, leader *demoMember, comparing *sync.Wa
 	if err := leader.etcd.Kill(); err != nil {
 		return err
 	}
+	d.hasKilled = true
 	killed := time.Now()
 	d.say("killed %s, the leader", leader.name)
 	err = d.poll(ctx, c.direct.reachLeader)

@@ -58,7 +58,7 @@ func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Cred
 	switch {
 	case c.IsSet("endpoints") && len(client.URLs) == 0:
 		return nil, console.UsageError("give it a value, or leave it out", "--endpoints is empty")
-	case c.IsSet("endpoints"), len(client.URLs) > 0 && !c.IsSet("data-dir"):
+	case c.IsSet("endpoints"), len(client.URLs) > 0 && !c.IsSet("data-dir") && f.demoDir(c) == "":
 		client.Flags = " " + console.Quote("--endpoints", strings.Join(client.URLs, ","))
 		for _, name := range clientTLSFlags {
 			if c.IsSet(name) {

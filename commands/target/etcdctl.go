@@ -80,15 +80,21 @@ func (f Finder) endpointOf(answer *Members) (string, error) {
 	return all[0].AnsweredAt, nil
 }
 
+// unlessEtcdctlEndpoint returns the reason why etcdctl's variables are ignored, or "" if all they say is the agent's URL.
+func (a *Agent) unlessEtcdctlEndpoint(ctx context.Context, reason string) string {
+	if len(config.EtcdctlVariables(a.finder.Getenv)) == 1 && a.isEtcdctlEndpoint(ctx) {
+		return ""
+	}
+	return reason
+}
+
 // isEtcdctlEndpoint reports whether ETCDCTL_ENDPOINTS is one of the agent's client URLs.
 func (a *Agent) isEtcdctlEndpoint(ctx context.Context) bool {
-	endpoint := a.finder.Getenv("ETCDCTL_ENDPOINTS")
-	if endpoint != "" && a.ListenClientURLs == nil {
-		if report, err := a.Client().Report(ctx); err == nil {
-			a.SetStatus(&report.Status)
-		}
+	asked := *a.Registration // Ask also sets Forbidden, which would change the choice of the target
+	if asked.ListenClientURLs == nil {
+		asked.Ask(ctx)
 	}
-	return slices.Contains(a.ListenClientURLs, endpoint)
+	return slices.Contains(asked.ListenClientURLs, a.finder.Getenv("ETCDCTL_ENDPOINTS"))
 }
 
 // isPlainAt reports whether an endpoint without a scheme is one at which the agent speaks no TLS. If etcdctl has TLS

@@ -113,7 +113,7 @@ func (a *Agent) target(ctx context.Context, conf *config.Config) Target {
 	return &socket{agent: a, conf: conf}
 }
 
-// find takes the first of these that exists: the cluster or else the data directory in the flags, the same in the
+// find takes the first of these that exists: the cluster or else the data directory in the flags, demoDir, the same in the
 // variables, the agent on this machine, etcdctl's variables, the defaults of "proxy start", and this machine's etcd.
 // If the agent is nil, named is the cluster. unused says why etcdctl's variables don't count.
 func (f Finder) find(ctx context.Context, c *cli.Context) (found *Agent, named *cluster, unused string, err error) {
@@ -122,11 +122,14 @@ func (f Finder) find(ctx context.Context, c *cli.Context) (found *Agent, named *
 	}
 	conf, unused := named.conf, "other settings name the cluster"
 	f.SayNotes(conf.Notes)
-	if conf.Sources.NamesCluster() && (!c.IsSet("data-dir") || c.IsSet(config.FileFlag) || slices.ContainsFunc(discover.SourceFlags, c.IsSet)) {
+	if dir := f.demoDir(c); dir != "" {
+		conf.DataDir = dir
+	} else if conf.Sources.NamesCluster() && (!c.IsSet("data-dir") || c.IsSet(config.FileFlag) || slices.ContainsFunc(discover.SourceFlags, c.IsSet)) {
 		return nil, named, unused, nil
 	}
 	if namedDir := f.NamedDir(c); namedDir != "" {
-		return f.agentIn(ctx, namedDir), named, unused, nil
+		found = f.agentIn(ctx, namedDir)
+		return found, named, found.unlessEtcdctlEndpoint(ctx, unused), nil
 	}
 	if info, err := os.Stat(conf.DataDir); err == nil && !datadir.Trusted(info) {
 		conf.DataDir = "" // another user owns the folder, and may have put other servers into its cluster file
@@ -134,7 +137,7 @@ func (f Finder) find(ctx context.Context, c *cli.Context) (found *Agent, named *
 	found, unasked := f.only(f.search(ctx))
 	switch {
 	case found != nil:
-		return found, named, "a proxy is running here", nil
+		return found, named, found.unlessEtcdctlEndpoint(ctx, "a proxy is running here"), nil
 	case unasked != nil && (!errors.Is(unasked, errNotStarted) || config.EtcdctlNamesCluster(f.Getenv)):
 		return nil, nil, "", unasked
 	case config.EtcdctlNamesCluster(f.Getenv):
@@ -145,11 +148,14 @@ func (f Finder) find(ctx context.Context, c *cli.Context) (found *Agent, named *
 	return nil, named, "ETCDCTL_ENDPOINTS isn't set", err
 }
 
-// NamedDir returns --data-dir, or else the data directory in the variables and the config file, or "". Those
+// NamedDir returns --data-dir, or else demoDir, or the data directory in the variables and the config file, or "". Those
 // may be meant for an etcd on this machine, so they only count if etcdops has used that directory.
 func (f Finder) NamedDir(c *cli.Context) string {
 	if c.IsSet("data-dir") {
 		return c.String("data-dir")
+	}
+	if dir := f.demoDir(c); dir != "" {
+		return dir
 	}
 	values, err := config.Read(c, f.Getenv)
 	if err != nil && c.Context.Err() == nil {

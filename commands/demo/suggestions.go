@@ -1,0 +1,74 @@
+package demo
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+
+	"etcdops/commands/console"
+	"etcdops/promote/etcd"
+)
+
+// explain prints what to type next.
+func (d *demo) explain() {
+	fmt.Fprintln(d.env.Stdout)
+	for _, line := range append(d.clientCommands(), d.ownCommands()...) {
+		fmt.Fprintln(d.env.Stdout, console.CommandLine(line, d.env.StdoutWidth))
+	}
+	fmt.Fprintln(d.env.Stdout)
+	if !d.binary.SharesPorts() && d.KillEvery == 0 {
+		d.say("etcd 3.4 can't take over the proxy's port, so promote only adds the member.")
+	}
+	if d.Keep != "" {
+		d.say("Ctrl-C stops everything. The data and logs stay in %s.", d.Keep)
+		return
+	}
+	d.say("Ctrl-C stops and removes everything.")
+}
+
+// clientCommands returns the commands that write a key.
+func (d *demo) clientCommands() []string {
+	endpoint := d.conf.ListenClientURLs[0].String()
+	if _, err := exec.LookPath("etcdctl"); err == nil {
+		return []string{"export ETCDCTL_ENDPOINTS=" + console.Quote(endpoint), "etcdctl put foo bar"}
+	}
+	if socket, isSocket := strings.CutPrefix(endpoint, "unix://"); isSocket {
+		endpoint = "--unix-socket " + socket + " http://localhost"
+	}
+	return []string{"curl " + endpoint + `/v3/kv/put -d '{"key":"Zm9v","value":"YmFy"}'`} // foo and bar in base64
+}
+
+// ownCommands returns commands of etcdops. They name the data directory, so that they never reach another proxy: not
+// if one starts later, and not after the demo has ended.
+func (d *demo) ownCommands() []string {
+	command := func(words ...string) string {
+		return programName(d.self) + " proxy " + console.Quote(append(words, "--data-dir", d.conf.DataDir)...)
+	}
+	lines := []string{command("members"), command("discover")}
+	if d.KillEvery > 0 { // a promotion needs a stable cluster
+		return lines
+	}
+	path := d.binary.Path
+	if d.Etcd == etcd.Embedded {
+		path = etcd.Embedded
+	}
+	promote := []string{"promote", fmt.Sprint("m", d.Size+1), "--peer-urls", d.sparePeer, "--etcd", path}
+	if d.ListenURLs != d.spareClient { // a socket or 0.0.0.0 can't be advertised
+		promote = append(promote, "--advertise-client-urls", d.spareClient)
+	}
+	if !d.binary.SharesPorts() {
+		return append(lines, command(append(promote, "--stage", "env")...))
+	}
+	return append(lines, command(promote...)+" -- --unsafe-no-fsync") // otherwise, a temporary folder is refused
+}
+
+// programName returns what a shell needs to run this program, whose path is own.
+func programName(own string) string {
+	if fromGoRun() {
+		return "go run ."
+	}
+	if path, err := exec.LookPath("etcdops"); err == nil && path == own {
+		return "etcdops"
+	}
+	return console.Quote(own)
+}
