@@ -122,6 +122,8 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 		}
 	case errors.As(err, &half) && needsUser:
 		f.Code, f.Hint = console.ExitHalfway, "run this command again with --user NAME --password-file FILE for an etcd user that has the root role"
+	case errors.As(err, &half) && phase == promote.PhaseProxy: // after --stage env, --continue would promote
+		f.Code, f.Hint = console.ExitHalfway, "try again with: `etcdops proxy promote --abort`"
 	case errors.As(err, &half):
 		f.Code, f.Hint = console.ExitHalfway, change.ContinueHint(phase)
 	case errors.As(err, new(*cluster.UnknownOutcomeError)):

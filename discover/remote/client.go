@@ -147,6 +147,9 @@ func (d Dialer) intercept(ctx context.Context, method string, request, reply any
 		return nil // these responses have an empty header
 	}
 	header := reply.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader() // all of etcd's responses have one
+	if method == pb.Maintenance_Alarm_FullMethodName && header.GetClusterId() == 0 {
+		return nil // etcd 3.4 leaves it empty
+	}
 	return CheckCluster(d.ClusterID, member.ClusterID(header.GetClusterId()))
 }
 
