@@ -65,7 +65,7 @@ func runEtcdctl(ctx context.Context, env *Env, c *cli.Context) error {
 // connectionFlags returns the flags that the operator has left out.
 func connectionFlags(ctx context.Context, env *Env, c *cli.Context, line *cmdline.Etcdctl) (flags []string, _ error) {
 	if file := line.Given[config.FileFlag]; file != "" {
-		env.Environ = append(env.Environ, "ETCD_CONFIG_FILE="+file, target.DemoVariable+"=")
+		env.Environ = append(env.Environ, "ETCD_CONFIG_FILE="+file)
 	}
 	given := target.Connection{Files: remote.TLSFiles{CA: line.Given["cacert"], Cert: line.Given["cert"], Key: line.Given["key"]}}
 	given.Endpoint, _, _ = strings.Cut(line.Given["endpoints"], ",")

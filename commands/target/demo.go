@@ -1,29 +1,44 @@
 package target
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/config"
+	"etcdops/commands/console"
 	"etcdops/discover"
+	"etcdops/promote/etcd"
 )
 
 // DemoVariable tells the commands inside "etcdops demo -- COMMAND" which proxy is the demo's. ETCD_DATA_DIR can't do
 // that: an etcd or a proxy that COMMAND starts would use it, too.
 const DemoVariable = "ETCDOPS_DEMO"
 
-// DemoEntry returns DemoVariable as NAME=value. endpoint is the value of ETCD_ENDPOINTS.
-func DemoEntry(endpoint, dataDir string) string {
-	return DemoVariable + "=" + endpoint + " " + dataDir
+// DemoEntry returns DemoVariable as NAME=value, for a command with these other variables.
+func DemoEntry(environ []string, dataDir string) string {
+	return DemoVariable + "=" + fingerprint(&console.Console{Environ: environ}) + dataDir
 }
 
+// fingerprint changes with each variable that chooses a cluster or a proxy. It ends with a space.
+func fingerprint(c *console.Console) string {
+	hash := sha256.New()
+	for _, name := range choosingFlags {
+		fmt.Fprintln(hash, c.Getenv(etcd.Variable(name)))
+	}
+	return fmt.Sprintf("%.8x ", hash.Sum(nil))
+}
+
+var choosingFlags = append([]string{"data-dir", config.FileFlag}, discover.SourceFlags...)
+
 // demoDir returns the data directory of the demo in which this command runs. It returns "" outside a demo, and if a
-// flag or a changed ETCD_ENDPOINTS chooses something else.
+// flag or a variable that was changed inside the demo chooses something else.
 func (f Finder) demoDir(c *cli.Context) string {
-	dir, found := strings.CutPrefix(f.Getenv(DemoVariable), f.Getenv("ETCD_ENDPOINTS")+" ")
-	if !found || c.IsSet("data-dir") || c.IsSet(config.FileFlag) || slices.ContainsFunc(discover.SourceFlags, c.IsSet) {
+	dir, found := strings.CutPrefix(f.Getenv(DemoVariable), fingerprint(f.Console))
+	if !found || slices.ContainsFunc(choosingFlags, c.IsSet) {
 		return ""
 	}
 	return dir
