@@ -9,14 +9,14 @@ import (
 // This file is about a cluster file that etcd's own proxy has left. It has neither flags nor a cluster ID, so only a
 // configured source can show that it lists the cluster that the operator means.
 
-// tryEtcdsList asks the peers in such a file in place of a source that has failed, if that source vouches for it.
+// tryEtcdsList asks the peers in such a file if the sources have failed, and one of them vouches for it.
 // Its result is like that of try.
-func (s *search) tryEtcdsList(ctx context.Context, failed *Source) (over string) {
+func (s *search) tryEtcdsList(ctx context.Context) (over string) {
 	file := &s.sources[0]
-	if file.State != SourceNotUsed || s.file.Flags != "" {
+	if s.found != nil || s.waitsFor != nil || file.State != SourceNotUsed || s.file.Flags != "" {
 		return ""
 	}
-	why := s.config.whySameCluster(failed, s.file.PeerURLs)
+	why := s.config.whySameCluster(s.sources, s.file.PeerURLs)
 	if why == "" {
 		return ""
 	}
@@ -27,17 +27,22 @@ func (s *search) tryEtcdsList(ctx context.Context, failed *Source) (over string)
 	return over
 }
 
-// whySameCluster returns why a failed source means the cluster with these peer URLs, or "" if it may mean a new one.
-func (c Config) whySameCluster(failed *Source, peerURLs []string) string {
-	for _, peerURL := range failed.URLs {
-		if slices.Contains(peerURLs, peerURL) && !slices.Contains(defaultPeerURLs, peerURL) { // any cluster may have those
-			return "--" + failed.Name + " also names " + peerURL
-		}
-	}
+// whySameCluster returns why failed sources mean the cluster with these peer URLs, or "" if they may mean a new one.
+func (c Config) whySameCluster(sources []Source, peerURLs []string) string {
 	others := c
 	others.DiscoveryURL = ""
-	if errors.Is(failed.err, errTokenNotFound) && !others.NamesCluster() { // no cluster can form under that token
-		return "the token of --discovery doesn't exist"
+	for _, source := range sources {
+		if source.State != SourceFailed {
+			continue
+		}
+		if errors.Is(source.err, errTokenNotFound) && !others.NamesCluster() { // no cluster can form under that token
+			return "the token of --discovery doesn't exist"
+		}
+		for _, peerURL := range source.URLs {
+			if slices.Contains(peerURLs, peerURL) && !slices.Contains(defaultPeerURLs, peerURL) { // any cluster may have those
+				return "--" + source.Name + " also names " + peerURL
+			}
+		}
 	}
 	return ""
 }

@@ -20,21 +20,22 @@ func TestEtcdsList(t *testing.T) {
 		flags  string // of the file
 		want   member.ClusterID
 	}{
-		"a shared peer":                 {config: Config{InitialCluster: cluster(unlisted, shared)}, want: clusterA},
-		"a shared peer, strict":         {config: Config{InitialCluster: shared, Strict: true}, want: clusterA},
-		"a shared peer in a registry":   {config: Config{DiscoveryURL: newRegistryServer(t, "1", "m="+shared).token()}, want: clusterA},
-		"the source finds a cluster":    {config: Config{InitialCluster: cluster(shared, other.URL)}, want: clusterB},
-		"another cluster is pinned":     {config: Config{InitialCluster: shared, ClusterID: clusterB}},
-		"no shared peer":                {config: Config{InitialCluster: unlisted}},
-		"only a default peer is shared": {config: Config{InitialCluster: byDefault}},
-		"our file for other flags":      {config: Config{InitialCluster: shared}, flags: "other"},
-		"no token":                      {config: Config{DiscoveryURL: gone}, want: clusterA},
-		"no token, and ETCD_ENDPOINTS":  {config: Config{DiscoveryURL: gone, LastEndpoints: []string{unlisted}}, want: clusterA},
-		"no token, and another source":  {config: Config{DiscoveryURL: gone, InitialCluster: unlisted}},
-		"no token, and our file":        {config: Config{DiscoveryURL: gone}, flags: "other"},
-		"no discovery service":          {config: Config{DiscoveryURL: unlisted + "/token"}},
-		"another server's 404":          {config: Config{DiscoveryURL: broken.token()}},
-		"a new cluster is forming":      {config: Config{DiscoveryURL: newRegistryServer(t, "3", "m="+shared).token(), BootstrapWait: -1}},
+		"a shared peer":                  {config: Config{InitialCluster: cluster(unlisted, shared)}, want: clusterA},
+		"a shared peer, strict":          {config: Config{InitialCluster: shared, Strict: true}, want: clusterA},
+		"a shared peer in a registry":    {config: Config{DiscoveryURL: newRegistryServer(t, "1", "m="+shared).token()}, want: clusterA},
+		"the source finds a cluster":     {config: Config{InitialCluster: cluster(shared, other.URL)}, want: clusterB},
+		"a later source finds a cluster": {config: Config{DiscoveryURL: newRegistryServer(t, "1", "m="+shared).token(), InitialCluster: other.URL}, want: clusterB},
+		"another cluster is pinned":      {config: Config{InitialCluster: shared, ClusterID: clusterB}},
+		"no shared peer":                 {config: Config{InitialCluster: unlisted}},
+		"only a default peer is shared":  {config: Config{InitialCluster: byDefault}},
+		"our file for other flags":       {config: Config{InitialCluster: shared}, flags: "other"},
+		"no token":                       {config: Config{DiscoveryURL: gone}, want: clusterA},
+		"no token, and ETCD_ENDPOINTS":   {config: Config{DiscoveryURL: gone, LastEndpoints: []string{unlisted}}, want: clusterA},
+		"no token, and another source":   {config: Config{DiscoveryURL: gone, InitialCluster: unlisted}},
+		"no token, and our file":         {config: Config{DiscoveryURL: gone}, flags: "other"},
+		"no discovery service":           {config: Config{DiscoveryURL: unlisted + "/token"}},
+		"another server's 404":           {config: Config{DiscoveryURL: broken.token()}},
+		"a new cluster is forming":       {config: Config{DiscoveryURL: newRegistryServer(t, "3", "m="+shared).token(), BootstrapWait: -1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			test.config.DataDir = t.TempDir()

@@ -178,13 +178,13 @@ func (s *search) resolve(ctx context.Context) error {
 		if over == "" && s.found == nil && ctx.Err() != nil {
 			over = "cancelled"
 		}
+		if source.Name == SourceDefault || s.isLastResort(source) { // all configured sources have had their turn
+			over = cmp.Or(s.tryEtcdsList(ctx), over)
+		}
 		switch {
 		case source.State != "":
 		case over == "":
 			over = s.try(ctx, source)
-			if source.State == SourceFailed {
-				over = cmp.Or(s.tryEtcdsList(ctx, source), over)
-			}
 		default:
 			source.settle(SourceNotUsed, over)
 		}
