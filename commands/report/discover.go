@@ -43,9 +43,7 @@ func (r *Discover) Print(c *console.Console, format string) error {
 		return err
 	}
 	stderr := c.ToStderr()
-	var page console.Page
-	r.addPrecedence(stderr, &page, format)
-	return stderr.Print(format, r, page)
+	return stderr.Print(format, r, r.precedencePage(stderr, format))
 }
 
 // newPage returns a page with the verdict that this source has found the cluster, or none if it is "".

@@ -20,13 +20,6 @@ func (r *Discover) terminalPage(c *console.Console, format string) console.Page 
 		through = "the saved member list"
 	}
 	page := r.newPage(c, through)
-	switch p.ClusterID {
-	case r.ClusterID:
-	case 0:
-		page.Verdict += "\n" + c.Out.Warn.Sprint("Without that list, the settings don't find it.")
-	default:
-		page.Verdict += "\n" + c.Out.Bad.Sprintf("But %s leads to another cluster, %s.", p.Source, p.ClusterID)
-	}
 	r.addPrecedence(c, &page, format)
 	if p.FirstPeer != "" && p.ClusterID == r.ClusterID {
 		page.Note("First to answer", p.FirstPeer)
@@ -37,17 +30,27 @@ func (r *Discover) terminalPage(c *console.Console, format string) console.Page 
 	for _, s := range p.Sources {
 		sources = append(sources, s.Source)
 	}
-	peers := slices.Clone(p.Peers)
-	for _, saved := range r.Peers {
-		if !slices.ContainsFunc(peers, func(a discover.PeerAnswer) bool { return a.URL == saved.URL }) {
-			peers = append(peers, saved)
-		}
-	}
-	details := r.details(c, &page, sources, peers)
+	details := r.details(c, &page, sources, slices.Concat(p.Peers, otherPeers(r.Peers, p.Peers)))
 	if format == console.FormatWide {
 		page.Tables = append(page.Tables, details...)
 	}
 	return page
+}
+
+// precedencePage returns what a pipe's tables of the search don't show.
+func (r *Discover) precedencePage(c *console.Console, format string) (page console.Page) {
+	r.addPrecedence(c, &page, format)
+	for _, peer := range otherPeers(r.Precedence.Peers, r.Peers) {
+		page.Note(peer.URL, peer.Reason)
+	}
+	return page
+}
+
+// otherPeers returns the answers from URLs that aren't among those shown.
+func otherPeers(answers, shown []discover.PeerAnswer) []discover.PeerAnswer {
+	return slices.DeleteFunc(slices.Clone(answers), func(a discover.PeerAnswer) bool {
+		return slices.ContainsFunc(shown, func(b discover.PeerAnswer) bool { return a.URL == b.URL })
+	})
 }
 
 func (r *Discover) usedClientURLs() (urls []string) {
@@ -59,7 +62,7 @@ func (r *Discover) usedClientURLs() (urls []string) {
 	return urls
 }
 
-// addPrecedence adds the table of the sources, the line about the saved member list, and what to do if they disagree.
+// addPrecedence adds the table of the sources, the line about the saved member list, and a warning if they disagree.
 func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format string) {
 	p := r.Precedence
 	page.Note("Saved member list", r.savedList())
@@ -86,8 +89,10 @@ func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format 
 	switch p.ClusterID {
 	case r.ClusterID:
 	case 0:
+		page.Verdict += "\n" + c.Out.Warn.Sprint("The settings alone don't find it.")
 		page.Advise("A new machine with these settings would wait. Repair the source, or name a running member in the settings.")
 	default:
+		page.Verdict += "\n" + c.Out.Bad.Sprintf("But %s leads to another cluster, %s.", p.Source, p.ClusterID)
 		page.Advise(prose.F("The proxy stays with cluster %s. If that is right, correct %s. To move to the other cluster, stop the proxy, delete %s, and start it again.",
 			r.ClusterID, p.Source, r.Sources[0].File.Path))
 	}
