@@ -32,7 +32,7 @@ func (h *handlers) change(ctx context.Context, action control.Action, r control.
 	switch action {
 	case control.Propose:
 		r.Etcd = cmp.Or(r.Etcd, h.conf.MemberEtcd)
-		return preflight.Run(ctx, p, r.Request, preflight.Options{User: r.User, IsDryRun: r.DryRun, Depth: health.Glance, Environ: r.Environ})
+		return preflight.Run(ctx, p, r.Request, preflight.Options{User: r.User, IsDryRun: r.DryRun, Depth: health.Glance})
 	case control.Continue:
 		return nil, p.Continue(r.Options)
 	case control.Abort:

@@ -79,8 +79,11 @@ func (d *dialogue) missingValues(ctx context.Context) error {
 	hint := prose.Text("for example: `etcdops proxy promote m4 --peer-urls http://10.0.0.4:2380 --advertise-client-urls http://10.0.0.4:2379`")
 	answer, err := d.client.Change(ctx, control.Propose, control.ChangeRequest{Request: r, Options: promote.Options{User: d.login}, DryRun: d.opts.DryRun})
 	if err == nil && answer.Preview != nil {
-		first := d.withCommands(answer.Preview.Refusals)[0]
-		problem, hint = first.Problem, first.Hint
+		all := d.withCommands(answer.Preview.Refusals)
+		problem, hint = all[0].Problem, all[0].Hint
+		for _, other := range all[1:] { // what no proposal can solve, such as a missing etcd
+			problem, hint = problem+"; also, "+other.Problem, other.Hint+"; "+hint
+		}
 	}
 	return console.WithReason(console.ReasonMissingValues, console.UsageError(hint, "%s", problem))
 }

@@ -19,6 +19,7 @@ type correction struct {
 
 	hints   []prose.Text
 	unknown []string // flags that no habit explains
+	isEtcds bool     // the line has a command of etcd or etcdctl
 	isStuck bool     // there is no line to suggest
 }
 
@@ -57,7 +58,7 @@ func (l *Line) correct(flag string) prose.Text {
 	if c.isStuck || isBare || slices.ContainsFunc(words, secret.MatchString) || !isValid(l.Path[0], words[1:]) {
 		return prose.Join(c.hints, "; ")
 	}
-	if len(c.hints) == 1 {
+	if len(c.hints) == 1 && !c.isEtcds {
 		summary = c.hints[0]
 	}
 	return prose.F("%s: `%s`", summary, console.Quote(words...))
@@ -73,7 +74,7 @@ func isValid(program *cli.Command, words []string) bool {
 
 // read finds the command, and sorts the other words into items. Unlike Parse, it accepts all flags everywhere.
 func (c *correction) read(words []string) error {
-	program, isEtcds := c.line.Path[0], false
+	program := c.line.Path[0]
 	for len(words) > 0 && words[0] != "--" && !c.line.Command().SkipFlagParsing {
 		word, isEarly := words[0], len(c.line.Command().Subcommands) > 0
 		words = words[1:]
@@ -81,7 +82,7 @@ func (c *correction) read(words []string) error {
 		case isFlag(word):
 			one := item{}
 			one.name, one.value, one.hasValue = strings.Cut(word, "=")
-			one.name = strings.TrimPrefix(one.name[1:], "-")
+			one.name = flagName(one.name)
 			mayHaveValue, isKnown := c.takesValue(one.name)
 			if !isKnown || one.name == "" { // so the next word can be anything
 				c.unknown, c.isStuck = append(c.unknown, one.name), true
@@ -90,13 +91,13 @@ func (c *correction) read(words []string) error {
 				one.value, one.hasValue, words = words[0], true, words[1:]
 			}
 			c.items = append(c.items, one)
-		case isEtcds && isIn(etcdSubcommands, word):
+		case c.isEtcds && isIn(etcdSubcommands, word):
 		case !isEarly:
 			c.addArgument(word)
 		case sub != nil:
 			c.line.Path = append(c.line.Path, sub)
 		case oneMemberHint(word, words) == "" && etcdCommands[word] != "":
-			c.line.Path, isEtcds = pathTo(program, etcdCommands[word]), true
+			c.line.Path, c.isEtcds = pathTo(program, etcdCommands[word]), true
 			c.say(prose.F("use `%s`", c.line.Name()))
 		case pathTo(program, "proxy "+word) != nil:
 			c.line.Path = pathTo(program, "proxy "+word)

@@ -40,8 +40,12 @@ func (c *Cluster) Disarm(ctx context.Context, learner member.MemberID) error {
 	if err != nil {
 		return fmt.Errorf("disarm the alarms of learner %s: %w", learner, err)
 	}
-	for _, alarm := range disarmable(alarms, learner) {
-		c.Reporter.Sayf("disarmed the learner's alarm %s", alarm.Kind)
+	for _, alarm := range alarms {
+		if slices.Contains(disarmable(alarms, learner), alarm) {
+			c.Reporter.Sayf("disarmed the learner's alarm %s", alarm.Kind)
+		} else if alarm.Member == learner {
+			c.Reporter.Sayf("the learner's alarm %s stays, because disarming it could switch off another member's", alarm.Kind)
+		}
 	}
 	if cause := explainAlarms(alarms, learner); cause != nil && *cause != c.explained {
 		c.Reporter.Sayf("%s", cause.Reason)
