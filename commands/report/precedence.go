@@ -38,7 +38,8 @@ func (r *Discover) terminalPage(c *console.Console, format string) console.Page 
 }
 
 // precedencePage returns what a pipe's tables of the search don't show.
-func (r *Discover) precedencePage(c *console.Console, format string) (page console.Page) {
+func (r *Discover) precedencePage(c *console.Console, format string) console.Page {
+	page := console.Page{Verdict: "\nThis is the precedence of the sources, apart from the saved member list."}
 	r.addPrecedence(c, &page, format)
 	for _, peer := range otherPeers(r.Precedence.Peers, r.Peers) {
 		page.Note(peer.URL, peer.Reason)
@@ -89,7 +90,7 @@ func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format 
 	switch p.ClusterID {
 	case r.ClusterID:
 	case 0:
-		page.Verdict += "\n" + c.Out.Warn.Sprint("The settings alone don't find it.")
+		page.Verdict += "\n" + c.Out.Warn.Sprint("The settings alone don't find the cluster.")
 		page.Advise("A new machine with these settings would wait. Repair the source, or name a running member in the settings.")
 	default:
 		page.Verdict += "\n" + c.Out.Bad.Sprintf("But %s leads to another cluster, %s.", p.Source, p.ClusterID)

@@ -26,7 +26,7 @@ func (v *Verdict) String() string { return v.sentences("Writes work") }
 
 // ForReadOnly is like String, for the users of a proxy that refuses their writes.
 func (v *Verdict) ForReadOnly() string {
-	return v.sentences("The members accept writes") + " This proxy is read-only."
+	return v.sentences("The members accept writes") + " This proxy is read-only, and refuses writes."
 }
 
 // sentences returns the verdict. works are the words for a cluster that accepts writes.

@@ -26,7 +26,11 @@ type identity struct {
 }
 
 // readIdentity sends no requests, except to DNS.
-func (c *check) readIdentity(ctx context.Context, memberURLs []string) identity {
+func (c *check) readIdentity(ctx context.Context) identity {
+	var memberURLs []string
+	for _, m := range slices.Concat(c.healthy(), c.members) {
+		memberURLs = slices.Concat(memberURLs, m.PeerURLs, m.ClientURLs)
+	}
 	id := identity{settings: c.promoter.Settings}
 	id.hostname, _ = os.Hostname()
 	switch listener := promote.Host(cmp.Or(c.promoter.ClientURLs...)); {

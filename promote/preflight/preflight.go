@@ -122,13 +122,13 @@ func (c *check) promotion(ctx context.Context) error {
 	})
 	c.judge(ctx, members, c.depth)
 	c.logIn(ctx)
-	var peerURLs, clientURLs []string // peers and clients may use different networks
-	for _, m := range c.healthy() {
-		peerURLs, clientURLs = append(peerURLs, m.PeerURLs...), append(clientURLs, m.AnsweredAt)
-	}
 	c.lacks = r.Lacks()
 	if len(c.lacks) > 0 {
-		c.request = c.readIdentity(ctx, append(peerURLs, clientURLs...)).complete(r, c.members)
+		c.request = c.readIdentity(ctx).complete(r, c.members)
+	}
+	var clientURLs []string
+	for _, m := range c.healthy() {
+		clientURLs = append(clientURLs, m.AnsweredAt)
 	}
 	c.request.Hosts = p.LookUpHosts(ctx, c.request, clientURLs)
 	c.setPlan(p.Plan(c.request, binary, c.members))
