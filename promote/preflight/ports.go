@@ -32,6 +32,12 @@ func (c *check) urls() {
 			c.clientURL(raw)
 		}
 	}
+	for _, raw := range c.promoter.MoreClientURLs(c.Plan) { // with SO_REUSEPORT, etcd would start, and mix up its connections
+		if slices.ContainsFunc(c.Plan.ListenPeerURLs, func(peer string) bool { return sameSocket(peer, raw) }) {
+			c.refuse("use two ports, such as 2380 in the peer URL and 2379 in the client URL", "members and clients would both use port %s", promote.Port(raw))
+			break
+		}
+	}
 	if swapped := c.swappedPorts(); swapped != "" {
 		c.note("%s", swapped)
 	}
@@ -41,6 +47,12 @@ func (c *check) urls() {
 			c.note("unlike the proxy, etcd will take writes without a client certificate at the http URLs in --listen-client-http-urls")
 		}
 	}
+}
+
+// sameSocket reports whether a connection could arrive at either of two listeners.
+func sameSocket(a, b string) bool {
+	isWildcard := func(raw string) bool { return net.ParseIP(promote.Host(raw)).IsUnspecified() }
+	return promote.Port(a) == promote.Port(b) && (promote.Host(a) == promote.Host(b) || isWildcard(a) || isWildcard(b))
 }
 
 func isPlain(raw string) bool { return !strings.HasSuffix(promote.Scheme(raw), "s") }

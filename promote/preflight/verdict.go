@@ -42,6 +42,9 @@ func (c *check) refuseProblems(leaving member.MemberID) {
 // refuseMember refuses because of a member that doesn't serve.
 func (c *check) refuseMember(m *health.Row) {
 	switch {
+	case m.Status == member.Unstarted && member.SamePeerURLs(m.PeerURLs, c.request.PeerURLs) && c.ifLost(m) != "": // a learner would have been adopted
+		c.refuse("a promotion adds its member as a learner; if that entry is for this machine, "+c.ifLost(m),
+			"the voter at %s (%s) was added, but has never started", strings.Join(m.PeerURLs, ","), m.ID)
 	case m.Status == member.Unstarted && (m.Role == health.RoleVoter || !c.request.Demote):
 		c.refuse(c.learnerHint(m), "the member at %s (%s) was added, but has never started", strings.Join(m.PeerURLs, ","), m.ID)
 	case m.Role == health.RoleVoter: // a learner prevents a promotion anyway, and never a demotion
