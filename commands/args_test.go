@@ -106,6 +106,7 @@ func TestHabitsWork(t *testing.T) {
 		"discover -w json":                                     "proxy discover -o json",
 		"demote --write-out=json":                              "proxy demote -o json",
 		"members -w simple":                                    "proxy members -o simple",
+		"-wjson members":                                       "proxy members -o json",
 		"members -w table":                                     "proxy members",
 		"proxy clients -w simple":                              "proxy clients",
 		"promote m4 --peer-urls URL":                           "proxy promote m4 --initial-advertise-peer-urls URL",

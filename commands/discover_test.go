@@ -72,7 +72,7 @@ type search struct{ control.Discovery }
 // newSearch returns that of a proxy with --initial-cluster. host is the format for the start of the members' URLs.
 func newSearch(host string) search {
 	r := &discover.Resolution{ClusterID: 0x6f0216a79109344e, Members: make([]member.Member, 3), Sources: []discover.Source{
-		{Name: discover.SourceClusterFile, State: discover.SourceUsed, File: &discover.FileReport{Path: "/var/lib/etcdops/proxy/cluster"}},
+		{Name: discover.SourceClusterFile, State: discover.SourceUsed},
 	}}
 	p := &discover.Precedence{Source: discover.SourceInitialCluster, ClusterID: r.ClusterID}
 	for i := range r.Members {

@@ -61,6 +61,7 @@ func (o *Options) commandLine(r *preflight.Proposal) string {
 		{"advertise-client-urls", strings.Join(r.AdvertiseClientURLs, ",")},
 		{"replace", r.Replace},
 		{"etcd", r.Etcd},
+		{"output", o.Output},
 		{"user", user},
 		{"password-file", o.PasswordFile},
 	} {

@@ -3,6 +3,7 @@
 package cmdline
 
 import (
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,7 +50,7 @@ func asksForJSON(words []string) bool {
 		if word == "--" {
 			break
 		}
-		name, value, hasValue := strings.Cut(strings.TrimLeft(word, "-"), "=")
+		name, value, hasValue := strings.Cut(strings.TrimLeft(joinedFormat.ReplaceAllString(word, "$1=$2"), "-"), "=")
 		if !hasValue && i+1 < len(words) {
 			value = words[i+1]
 		}
@@ -67,10 +68,13 @@ func newLine(program *cli.Command, words []string) *Line {
 // shortcuts are the commands before which the word "proxy" may be left out.
 var shortcuts = []string{"members", "status", "discover", "smoke-test", "promote", "demote"}
 
+// joinedFormat matches -wjson and the like, which etcdctl accepts.
+var joinedFormat = regexp.MustCompile(`^(-[ow])(json|table|simple|wide)$`)
+
 func (l *Line) parse(words []string) error {
 	var early []string // flags that wait for their command, with their values
 	for len(words) > 0 {
-		word := words[0]
+		word := joinedFormat.ReplaceAllString(words[0], "$1=$2")
 		if len(l.Path) == 1 && strings.TrimLeft(word, "-") == "version" {
 			word = "version" // --version is the command
 		}

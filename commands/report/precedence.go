@@ -75,6 +75,9 @@ func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format 
 		case s.State == discover.SourceNotSet:
 		case s.State == discover.SourceUsed:
 			winner = s.Rank
+			if p.ClusterID != r.ClusterID {
+				result = c.Out.Bad.Sprint("another cluster")
+			}
 		case s.State == discover.SourceNotUsed && s.Name == discover.SourceDefault && r.hasSettings():
 			result = c.Out.Faint.Sprintf("only without 1 to %d", s.Rank-1)
 		case winner != 0:
@@ -94,8 +97,8 @@ func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format 
 		page.Advise("A new machine with these settings would wait. Repair the source, or name a running member in the settings.")
 	default:
 		page.Verdict += "\n" + c.Out.Bad.Sprintf("But %s leads to another cluster, %s.", p.Source, p.ClusterID)
-		page.Advise(prose.F("The proxy stays with cluster %s. If that is right, correct %s. To move to the other cluster, stop the proxy, delete %s, and start it again.",
-			r.ClusterID, p.Source, r.Sources[0].File.Path))
+		page.Advise(prose.F("The proxy stays with cluster %s. If that is right, correct %s. To move to the other cluster, stop the proxy, delete proxy/cluster in its data directory, and start it again.",
+			r.ClusterID, p.Source))
 	}
 }
 
@@ -115,6 +118,8 @@ func (r *Discover) savedList() string {
 		return "a restart tries it first, and finds the same cluster"
 	case file.State == discover.SourceUsed:
 		return "a restart uses it, and finds cluster " + r.ClusterID.String()
+	case file.State == discover.SourceNotUsed && r.ClusterID == 0:
+		return "not used: " + file.Reason + "; if its members are still the right ones, name one in the settings: " + strings.Join(file.URLs, ", ")
 	case needsNote(file):
 		return "not used: " + file.Reason
 	}

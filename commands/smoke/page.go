@@ -23,6 +23,7 @@ func (r *Report) Page(colors console.Palette, agent string) console.Page {
 		for _, e := range r.failed() {
 			page.Note(e.URL, fmt.Sprintf("%s: %s", e.FailedStep, e.Error))
 		}
+		r.noteOtherClusters(&page)
 		return page
 	}
 	e := r.Endpoints[0]
@@ -37,6 +38,18 @@ func (r *Report) Page(colors console.Palette, agent string) console.Page {
 	page.Tables = []console.Table{table}
 	page.Note(string(e.FailedStep), e.Error)
 	return page
+}
+
+// noteOtherClusters names the endpoints that aren't in the cluster of the first one that has answered.
+func (r *Report) noteOtherClusters(page *console.Page) {
+	var first Endpoint
+	for _, e := range r.Endpoints {
+		if first.ClusterID == 0 {
+			first = e
+		} else if e.ClusterID != 0 && e.ClusterID != first.ClusterID {
+			page.Note(e.URL, fmt.Sprintf("it belongs to another cluster than %s: %s", first.URL, e.ClusterID))
+		}
+	}
 }
 
 func (r *Report) verdict(colors console.Palette) console.Text {

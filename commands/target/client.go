@@ -88,6 +88,9 @@ func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Cred
 // listening is like running, but returns an agent whose client URLs are known.
 func (f Finder) listening(ctx context.Context, namedDir string) (*Agent, error) {
 	a, err := f.running(ctx, namedDir)
+	if f.Getenv("ETCDCTL_ENDPOINTS") != "" && (err != nil || !a.isEtcdctlEndpoint(ctx)) {
+		f.Notef("ETCDCTL_ENDPOINTS ignored: to use those URLs, add --endpoints")
+	}
 	switch {
 	case errors.Is(err, ErrNoProxy):
 		return nil, console.Fail(console.ExitNoProxy, err, console.Hint(err)+"; without a proxy, add --endpoints URL")
@@ -102,9 +105,6 @@ func (f Finder) listening(ctx context.Context, namedDir string) (*Agent, error) 
 	}
 	if len(a.ListenClientURLs) == 0 {
 		return nil, console.Fail(console.ExitFailed, errors.New("the proxy reports no client URL"), "add --endpoints URL")
-	}
-	if f.Getenv("ETCDCTL_ENDPOINTS") != "" && !a.isEtcdctlEndpoint(ctx) {
-		f.Notef("ETCDCTL_ENDPOINTS ignored: to use those URLs, add --endpoints")
 	}
 	return a, nil
 }
