@@ -55,6 +55,8 @@ type Server struct {
 	// ExplainMember describes a TLS error from a member: see director.Director.
 	ExplainMember func(err error) error
 	Logger        *slog.Logger
+	// Network is nil except in a simulation. If it is set, Ports must be on that network, too.
+	Network director.Network
 
 	listenTLS   atomic.Pointer[tls.Config]
 	memberTLS   atomic.Pointer[tls.Config]
@@ -80,8 +82,10 @@ type Server struct {
 
 // Start returns once clients can connect. When kill is done, Stop no longer waits for requests.
 func (s *Server) Start(kill context.Context) (err error) {
-	if s.watcher, err = socket.NewWatcher(); err != nil {
-		return fmt.Errorf("watch connections: %w", err)
+	if s.Network == nil {
+		if s.watcher, err = socket.NewWatcher(); err != nil {
+			return fmt.Errorf("watch connections: %w", err)
+		}
 	}
 	ctx := context.WithoutCancel(kill)
 	s.kill = kill
@@ -135,7 +139,7 @@ func (s *Server) startRelays(ctx context.Context) {
 	instance := policy.NewInstance()
 	s.director = &director.Director{
 		TLS: &s.memberTLS, AllowClientCertCN: s.AllowClientCertCN, Explain: s.ExplainMember, DialTimeout: s.DialTimeout, FailureWait: s.FailureWait,
-		Prefer: s.Prefer, Instance: instance, Changed: s.Members.soon, Logger: s.Logger,
+		Prefer: s.Prefer, Network: s.Network, Instance: instance, Changed: s.Members.soon, Logger: s.Logger,
 	}
 	options := director.RelayOptions{
 		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits, Counters: &s.counters, Tap: &s.tap, Logger: s.Logger,
@@ -144,7 +148,9 @@ func (s *Server) startRelays(ctx context.Context) {
 	s.h2 = &h2.Relay{RelayOptions: options, Bridges: relayOwner{s}, Pings: h2.DefaultPings}
 	s.conns.private, s.conns.pooled = &s.h2.Stats.Private, &s.h1.Stats.ToMembers
 	s.director.Relays = []director.Relay{s.h1, s.h2}
-	s.tasks.Go(func() { s.watcher.Run(ctx) })
+	if s.watcher != nil {
+		s.tasks.Go(func() { s.watcher.Run(ctx) })
+	}
 	for _, run := range []func(context.Context, chan<- struct{}){s.director.Run, s.h2.Run} {
 		ready := make(chan struct{})
 		s.tasks.Go(func() { run(ctx, ready) })

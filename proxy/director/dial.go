@@ -18,6 +18,12 @@ import (
 // handshakeTimeout limits the TLS handshake with a member, as in etcd's proxy.
 const handshakeTimeout = 10 * time.Second
 
+// Network replaces the real network in a simulation.
+type Network interface {
+	// Dial is like dial.Dial, but returns a socket.Simulated.
+	Dial(ctx context.Context, network, address string, timeout time.Duration) (net.Conn, error)
+}
+
 // DialError reports that connecting to a member failed, so nothing was sent.
 type DialError struct {
 	URL  string
@@ -114,7 +120,11 @@ func (e *Endpoint) verify(ctx context.Context, address net.Addr) error {
 
 // dial connects to the endpoint, without verifying who answers.
 func (e *Endpoint) dial(ctx context.Context, proto string) (net.Conn, error) {
-	nc, err := dial.Dial(ctx, e.Network, e.Address, e.d.DialTimeout)
+	connect := dial.Dial
+	if e.d.Network != nil {
+		connect = e.d.Network.Dial
+	}
+	nc, err := connect(ctx, e.Network, e.Address, e.d.DialTimeout)
 	if err != nil {
 		if op, ok := errors.AsType[*net.OpError](err); ok {
 			err = op.Err // DialError already has the address

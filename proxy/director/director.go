@@ -62,6 +62,7 @@ type Director struct {
 	HoldTime      time.Duration // for Hold; 0 means 2.5 s
 	GraceTime     time.Duration // for a read that tests a member in between; 0 means 1 s
 	Prefer        Preference
+	Network       Network // nil means the real one
 	Relays        []Relay
 	// Changed receives a value when a member fails or comes back, unless that would block. It may be nil.
 	Changed chan<- struct{}

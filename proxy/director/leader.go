@@ -19,8 +19,9 @@ const (
 	leaderPoll = 100 * time.Millisecond
 )
 
-// epoch is the origin of times that are stored as numbers.
-var epoch = time.Now()
+// epoch is the origin of times that are stored as numbers. It is in 1970, so that these are positive in simulated
+// time too, which begins in 2000. It is derived from time.Now to keep the monotonic clock.
+var epoch = time.Now().Add(time.Until(time.Unix(0, 0)))
 
 func sinceEpoch() int64 { return int64(time.Since(epoch)) }
 

@@ -298,7 +298,7 @@ func (l *link) explain(ctx context.Context, err error, trailer metadata.MD) erro
 // the handshake (RFC 8446 section 4.4.2.4), and gRPC may have stopped reading by then.
 type linkConn struct {
 	net.Conn
-	reading sync.Mutex   // gRPC may read while it closes the connection
+	reading ioMutex      // gRPC may read while it closes the connection
 	reads   atomic.Int64 // successful ones
 	failed  atomic.Pointer[error]
 }
@@ -325,3 +325,17 @@ func (c *linkConn) Close() error {
 
 // alertWait is how long a TLS alert may take to arrive after a write has failed.
 const alertWait = 100 * time.Millisecond
+
+// ioMutex is a mutex that is held during I/O. Simulated time passes while a goroutine waits for a channel, but not
+// while it waits for a sync.Mutex (testing/synctest).
+type ioMutex struct {
+	setUp sync.Once
+	held  chan struct{}
+}
+
+func (m *ioMutex) Lock() {
+	m.setUp.Do(func() { m.held = make(chan struct{}, 1) })
+	m.held <- struct{}{}
+}
+
+func (m *ioMutex) Unlock() { <-m.held }

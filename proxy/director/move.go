@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -117,8 +116,8 @@ func (s *Session) substitute(own *Endpoint, kind Kind) *Endpoint {
 type progress struct {
 	read atomic.Int64 // when the last successful linearizable read began
 
-	mu     sync.Mutex // held during such a read
-	failed int64      // when the last one failed
+	mu     ioMutex // held during such a read
+	failed int64   // when the last one failed
 }
 
 // catchUp blocks until the member has all that the cluster had at that time, and reports whether it has. Callers

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"net/http"
 	"time"
 
@@ -224,9 +223,9 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 			return false, true
 		}
 		// The end of the connection marks the end of the response, so send RST instead of FIN.
-		if c, ok := socket.Of(x.cc.c).Conn.(*net.TCPConn); ok {
+		if c, ok := socket.Of(x.cc.c).Conn.(interface{ SetLinger(int) error }); ok {
 			_ = c.SetLinger(0)
-			_ = c.Close() // not TLS's Close, which would end the stream cleanly
+			_ = socket.Of(x.cc.c).Close() // not TLS's Close, which would end the stream cleanly
 		}
 		return false, true
 	case !a.sent:

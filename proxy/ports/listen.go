@@ -70,8 +70,8 @@ func (e *ListenError) Unwrap() error { return e.Err }
 // Listen listens on all client URLs. If besideEtcd is set, an etcd process may already be listening
 // there: call Hold next. The error is a *ListenError.
 func Listen(ctx context.Context, o Options, besideEtcd bool, logger *slog.Logger) (*Group, error) {
-	g := &Group{access: o.SocketAccess, logger: logger}
-	g.open, g.close = context.WithCancel(context.WithoutCancel(ctx))
+	g := NewGroup(ctx, logger)
+	g.access = o.SocketAccess
 	g.shared.Store(besideEtcd)
 	if besideEtcd {
 		o.Kept.Close()
@@ -84,6 +84,13 @@ func Listen(ctx context.Context, o Options, besideEtcd bool, logger *slog.Logger
 		}
 	}
 	return g, nil
+}
+
+// NewGroup returns a group of listeners that are already open.
+func NewGroup(ctx context.Context, logger *slog.Logger, listeners ...*Listener) *Group {
+	g := &Group{Listeners: listeners, logger: logger}
+	g.open, g.close = context.WithCancel(context.WithoutCancel(ctx))
+	return g
 }
 
 // listen listens on a client URL, unless another URL has the same address.

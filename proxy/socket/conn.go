@@ -47,11 +47,16 @@ type Conn struct {
 // Bytes counts the bytes read and written on one or more connections.
 type Bytes struct{ Read, Written atomic.Int64 }
 
-// New wraps a *net.TCPConn or a *net.UnixConn. Only NotifyGone needs the watcher.
+// New wraps a *net.TCPConn, a *net.UnixConn or a [Simulated] connection. Only NotifyGone needs the watcher, and
+// only for a real connection.
 func New(c net.Conn, watcher *Watcher) *Conn {
 	raw, _ := c.(syscall.Conn).SyscallConn() // can't fail: c isn't nil
 	s := &Conn{Conn: c, raw: raw, watcher: watcher, Count: &Bytes{}}
 	s.in.do, s.out.do, s.look.do = s.in.receive, s.out.send, s.look.at
+	if simulated, ok := c.(Simulated); ok {
+		k := kernel{simulated}
+		s.in.kernel, s.out.kernel, s.look.kernel = k, k, k
+	}
 	return s
 }
 
@@ -214,24 +219,22 @@ func (c *Conn) Ended() bool {
 // look checks for received data without consuming it.
 type look struct {
 	sync.Mutex
-	do    func(fd uintptr) // created once, to avoid allocations
-	one   [1]byte
-	ended bool
+	kernel kernel
+	do     func(fd uintptr) // created once, to avoid allocations
+	one    [1]byte
+	ended  bool
 }
 
 func (l *look) at(fd uintptr) {
-	_, err := recv(int(fd), l.one[:], unix.MSG_PEEK)
+	_, err := l.kernel.recv(fd, l.one[:], unix.MSG_PEEK)
 	l.ended = !errors.Is(err, unix.EAGAIN)
 }
-
-// NotifyGone calls f once, in another goroutine, when the peer closes its side of the connection or
-// the connection breaks. The caller must call stop when it no longer needs to know.
-func (c *Conn) NotifyGone(f func()) (stop func()) { return c.watcher.watch(c.raw, f) }
 
 // atOnce is the maximum size of a read or write system call, in bytes.
 const atOnce = 64 << 10
 
 type transfer struct {
+	kernel kernel
 	do     func(fd uintptr) (done bool) // created once, to avoid allocations
 	p      []byte
 	buffer *Buffer // if not nil, receives the data instead of p
@@ -261,7 +264,7 @@ func (t *transfer) receive(fd uintptr) bool {
 			return true
 		}
 	}
-	n, err := recv(int(fd), p[:min(len(p), atOnce)], 0)
+	n, err := t.kernel.recv(fd, p[:min(len(p), atOnce)], 0)
 	switch {
 	case errors.Is(err, unix.EAGAIN):
 		if t.buffer != nil {
@@ -280,7 +283,7 @@ func (t *transfer) receive(fd uintptr) bool {
 // send writes the data. Unless t.once is set, it returns false if the kernel accepts no more for now.
 func (t *transfer) send(fd uintptr) bool {
 	for t.n < len(t.p) && t.err == nil {
-		n, err := send(int(fd), t.p[t.n:min(len(t.p), t.n+atOnce)])
+		n, err := t.kernel.send(fd, t.p[t.n:min(len(t.p), t.n+atOnce)])
 		switch {
 		case err == nil:
 			t.n += n

@@ -4,8 +4,8 @@ package socket
 
 import "time"
 
-// Silence returns 0: only on Linux does the proxy ask the kernel what the peer has acknowledged.
-func (c *Conn) Silence() (silent time.Duration, owes bool) { return 0, false }
+// silence returns 0: only on Linux does the proxy ask the kernel what the peer has acknowledged.
+func (c *Conn) silence() (silent time.Duration, owes bool) { return 0, false }
 
-// Unsent returns false, for the same reason.
-func (c *Conn) Unsent() bool { return false }
+// unsent returns false, for the same reason.
+func (c *Conn) unsent() bool { return false }
