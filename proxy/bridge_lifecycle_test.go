@@ -204,10 +204,8 @@ func TestBridgeDrains(t *testing.T) {
 
 // Each of these bodies would fit the share of a connection, but all of them are from one client.
 func TestBridgedRequestsShareMemory(t *testing.T) {
-	const others = 63 << 20
-	policy.ReplayMemory.Used.Add(others)
-	defer policy.ReplayMemory.Used.Add(-others)
 	p := startLimited(t, nil)
+	p.Memory.Replay.Add(policy.ReplayLimit - 1<<20)
 	c := speakHTTP2(p.dial(t))
 	for range 40 {
 		_ = c.Data(c.open("POST", "/v3/kv/put", false, "content-length", "60000"), false, make([]byte, 16<<10))

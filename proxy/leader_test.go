@@ -221,9 +221,7 @@ func TestWritesWaitAfterSilence(t *testing.T) {
 // Held writes use the client's share of memory. Beyond it, they go to the member.
 func TestHeldWritesUseMemory(t *testing.T) {
 	p := startPair(t)
-	others := policy.Share{Of: &policy.ReplayMemory}
-	others.Add(int(policy.ReplayMemory.Limit))
-	defer others.Add(-int(policy.ReplayMemory.Limit))
+	p.Memory.Replay.Add(policy.ReplayLimit)
 	p.crash(t)
 	const count = 40
 	var writes []<-chan error

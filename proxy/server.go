@@ -57,6 +57,8 @@ type Server struct {
 	Logger        *slog.Logger
 	// Network is nil except in a simulation. If it is set, Ports must be on that network, too.
 	Network director.Network
+	// Memory counts what the relays buffer for clients. It may be read at any time.
+	Memory policy.Memory
 
 	listenTLS   atomic.Pointer[tls.Config]
 	memberTLS   atomic.Pointer[tls.Config]
@@ -142,7 +144,8 @@ func (s *Server) startRelays(ctx context.Context) {
 		Prefer: s.Prefer, Network: s.Network, Instance: instance, Changed: s.Members.soon, Logger: s.Logger,
 	}
 	options := director.RelayOptions{
-		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits, Counters: &s.counters, Tap: &s.tap, Logger: s.Logger,
+		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits,
+		Counters: &s.counters, Memory: &s.Memory, Tap: &s.tap, Logger: s.Logger,
 	}
 	s.h1 = &h1.Relay{RelayOptions: options, CORS: s.CORS}
 	s.h2 = &h2.Relay{RelayOptions: options, Bridges: relayOwner{s}, Pings: h2.DefaultPings}

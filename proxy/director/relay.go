@@ -19,8 +19,9 @@ type RelayOptions struct {
 	Instance policy.Instance
 	Limits
 	*stats.Counters
-	Tap    *traffic.Tap // must be set
-	Logger *slog.Logger // must be set
+	Memory *policy.Memory // must be set
+	Tap    *traffic.Tap   // must be set
+	Logger *slog.Logger   // must be set
 }
 
 // Limits are what the operator can configure for both relays.

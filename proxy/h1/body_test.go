@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"etcdops/proxy/policy"
 	"etcdops/proxy/socket"
 	"etcdops/scripts/testkit/wait"
 )
@@ -259,7 +258,6 @@ func TestClientDisconnectsWithinBody(t *testing.T) {
 				return false
 			})
 			g := newRig(t, nil, p.url)
-			before := policy.ReplayMemory.Used.Load()
 			c := g.dial(t)
 			c.send("PUT / HTTP/1.1\r\nHost: a\r\n" + head + "\r\n2\r\nab\r\n")
 			if name != "buffered" {
@@ -275,7 +273,7 @@ func TestClientDisconnectsWithinBody(t *testing.T) {
 			if g.relay.Stats.Failed.Load() != 0 {
 				t.Error("a client that disconnected counts as a failure")
 			}
-			wait.Until(t, "the replay buffer is freed", func() bool { return policy.ReplayMemory.Used.Load() == before })
+			wait.Until(t, "the replay buffer is freed", func() bool { return g.relay.Memory.Replay.Load() == 0 })
 		})
 	}
 }

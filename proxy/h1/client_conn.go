@@ -46,7 +46,7 @@ type clientConn struct {
 
 func newClientConn(r *Relay, c net.Conn, first []byte) *clientConn {
 	r.setUp.Do(func() { r.session = r.Director.NewSession() })
-	cc := &clientConn{r: r, c: c, replay: &policy.Share{Of: &policy.ReplayMemory}}
+	cc := &clientConn{r: r, c: c, replay: new(r.Memory.ReplayShare())}
 	cc.ip, _, _ = net.SplitHostPort(c.RemoteAddr().String()) // "" for a unix socket
 	cc.received.Fill(first)
 	cc.slow = time.AfterFunc(watchAfter, cc.watch) // does nothing while cc.member is nil

@@ -44,7 +44,6 @@ func TestReadonlyInspectsATxn(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := newPeer(t, respond(ok("up")))
 			g := newRig(t, func(r *Relay) { r.ReadOnly = true }, p.url)
-			before := policy.ReplayMemory.Used.Load()
 			c := g.dial(t)
 			c.send(test.request)
 			res, _ := c.whole("POST")
@@ -54,7 +53,7 @@ func TestReadonlyInspectsATxn(t *testing.T) {
 			if reached := p.hits.Load() > 0; reached != (test.status == 200) {
 				t.Errorf("reached a member: %v", reached)
 			}
-			wait.Until(t, "the replay buffer is freed", func() bool { return policy.ReplayMemory.Used.Load() == before })
+			wait.Until(t, "the replay buffer is freed", func() bool { return g.relay.Memory.Replay.Load() == 0 })
 		})
 	}
 }
@@ -84,22 +83,20 @@ func TestReadonlyInspectsPipelinedRequests(t *testing.T) {
 func TestReadonlyCountsBodies(t *testing.T) {
 	p := newPeer(t, respond(ok("up")))
 	g := newRig(t, func(r *Relay) { r.ReadOnly = true }, p.url)
-	before := policy.ReplayMemory.Used.Load()
 	slow := g.dial(t)
 	slow.send("POST /v3/kv/txn HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n{\r\n")
-	wait.Until(t, "the first byte is counted", func() bool { return policy.ReplayMemory.Used.Load() == before+1 })
+	wait.Until(t, "the first byte is counted", func() bool { return g.relay.Memory.Replay.Load() == 1 })
 
-	others := policy.Share{Of: &policy.ReplayMemory}
-	others.Add(int(policy.ReplayMemory.Limit))
+	g.relay.Memory.Replay.Add(policy.ReplayLimit)
 	c := g.dial(t)
 	c.send("POST /v3/kv/txn HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\n" + strings.Repeat(" ", 100_000))
 	if res, _ := c.whole("POST"); res.StatusCode != 503 {
 		t.Errorf("over the limit: status %d", res.StatusCode)
 	}
-	others.Add(-int(policy.ReplayMemory.Limit))
+	g.relay.Memory.Replay.Add(-policy.ReplayLimit)
 
 	slow.Close()
-	wait.Until(t, "the memory is freed", func() bool { return policy.ReplayMemory.Used.Load() == before })
+	wait.Until(t, "the memory is freed", func() bool { return g.relay.Memory.Replay.Load() == 0 })
 	if p.hits.Load() > 0 {
 		t.Error("a request has reached the member")
 	}

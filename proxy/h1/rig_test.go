@@ -130,7 +130,7 @@ func newRig(t *testing.T, set func(*Relay), urls ...string) *rig {
 	ctx, cancel := context.WithCancel(t.Context())
 	d := &director.Director{TLS: new(atomic.Pointer[tls.Config]), DialTimeout: patience, Logger: slog.New(slog.DiscardHandler)}
 	r := &Relay{RelayOptions: director.RelayOptions{
-		Tap:      &traffic.Tap{},
+		Tap: &traffic.Tap{}, Memory: &policy.Memory{},
 		Director: d, Instance: policy.NewInstance(), Limits: director.Limits{HeaderTimeout: patience, IdleTimeout: patience, MaxHeaderBytes: headLimit},
 		Owner: readyOwner{}, Logger: d.Logger, Counters: &stats.Counters{Refusals: stats.Refusals{Logger: d.Logger}},
 	}}

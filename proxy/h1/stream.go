@@ -16,7 +16,7 @@ type Stream interface {
 	net.Conn
 	// NotifyGone is like socket.Conn.NotifyGone.
 	NotifyGone(f func()) (stop func())
-	// Replay returns the share of policy.ReplayMemory that all streams of the connection use together.
+	// Replay returns the share of Memory.Replay that all streams of the connection use together.
 	Replay() *policy.Share
 	// NetConn returns the client's connection.
 	NetConn() net.Conn

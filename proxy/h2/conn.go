@@ -58,9 +58,9 @@ type conn struct {
 	queued    int           // bytes in the half-streams' queues
 	taken     uint64        // bytes of DATA that were moved to out, in total
 	credits   []credit
-	counted   int          // this connection's part of waitingBytes, see flood.go
-	buffered  policy.Share // the client's share of policy.ReplayMemory
-	granted   policy.Share // the client's share of the budget for stream windows, see window.go
+	counted   int          // this connection's part of Memory.Waiting, see flood.go
+	buffered  policy.Share // the client's share of Memory.Replay
+	granted   policy.Share // the client's share of Memory.Windows, see window.go
 
 	sendWin   int64     // how much we may send on the connection
 	initWin   int64     // how much we may send on a new stream
@@ -81,7 +81,7 @@ func newConn(r *Relay, nc net.Conn, window int64) *conn {
 	c := &conn{
 		r: r, nc: nc, sock: socket.Of(nc), streams: map[uint32]*halfStream{}, nextID: 1,
 		sendWin: initWindow, initWin: initWindow, frameSize: maxFrame, window: window, recvLeft: window,
-		buffered: policy.Share{Of: &policy.ReplayMemory}, granted: policy.Share{Of: &granted},
+		buffered: r.Memory.ReplayShare(), granted: r.Memory.WindowsShare(),
 	}
 	c.enc = newEncoder()
 	c.movedAt = time.Now()

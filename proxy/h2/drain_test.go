@@ -8,6 +8,8 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"etcdops/proxy/director"
+	"etcdops/proxy/policy"
 	"etcdops/proxy/socket"
 	"etcdops/scripts/testkit/wait"
 )
@@ -161,7 +163,7 @@ func TestFinishWaitsForTheFlusher(t *testing.T) {
 	s := socket.New(nc, nil)
 	entered := make(chan struct{})
 	h := &heldConn{Conn: s, entered: entered, leave: make(chan struct{})}
-	c := newConn(&Relay{}, h, clientWindow)
+	c := newConn(&Relay{RelayOptions: director.RelayOptions{Memory: &policy.Memory{}}}, h, clientWindow)
 	s.NonBlocking(0, c.onDrain)
 	c.mu.Lock()
 	c.out = append(c.out, "the last frame"...)

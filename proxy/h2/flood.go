@@ -1,7 +1,6 @@
 package h2
 
 import (
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -16,7 +15,7 @@ import (
 //	  a very long one                   | overLimit × MaxHeaderBytes    | closed with GOAWAY
 //	splits it into many CONTINUATIONs   | maxContinuations              | closed with GOAWAY
 //	  (CVE-2024-27316)                  |                               |
-//	  on many connections               | policy.ReplayMemory           | closed with GOAWAY
+//	  on many connections               | policy.ReplayLimit            | closed with GOAWAY
 //	sends a header list very slowly     | Relay.HeaderTimeout           | closed
 //	opens too many streams              | Relay.MaxStreams              | REFUSED_STREAM, which
 //	                                    |                               | counts as a reset
@@ -164,10 +163,7 @@ func (c *conn) hasOpenWindow() bool {
 	return min(window, c.sendWin) >= leastRead
 }
 
-// waitingBytes is how much data waits for all clients and members. See waitingCap.
-var waitingBytes atomic.Int64
-
-// count updates this connection's part of waitingBytes. The caller must hold mu.
+// count updates this connection's part of Memory.Waiting. The caller must hold mu.
 func (c *conn) count(pending int) {
 	n := 0
 	if !c.closed {
@@ -178,7 +174,7 @@ func (c *conn) count(pending int) {
 		return
 	}
 	c.counted = n
-	if waitingBytes.Add(int64(more)) > waitingCap && more > 0 && c.r.relieving.TryLock() {
+	if c.r.Memory.Waiting.Add(int64(more)) > waitingCap && more > 0 && c.r.relieving.TryLock() {
 		c.r.tasks.Go(c.r.relieve)
 	}
 }
@@ -186,7 +182,7 @@ func (c *conn) count(pending int) {
 // relieve closes the connections with the most waiting data, and unlocks r.relieving.
 func (r *Relay) relieve() {
 	defer r.relieving.Unlock()
-	for waitingBytes.Load() > waitingCap {
+	for r.Memory.Waiting.Load() > waitingCap {
 		var most *conn
 		held := 0
 		look := func(c *conn) {

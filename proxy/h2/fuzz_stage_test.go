@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
-
-	"etcdops/proxy/policy"
 )
 
 // fuzzStage is a relay with one member. The test takes the member's part: see play.
@@ -67,8 +65,8 @@ func (stage *fuzzStage) bounded() error {
 		cc.mu.Lock()
 		queued, streams := cc.queued, len(cc.streams)
 		cc.mu.Unlock()
-		if queued > streams*streamWindow+int(granted.Used.Load()) {
-			return fmt.Errorf("%d bytes wait for a client with %d streams and %d bytes of larger windows", queued, streams, granted.Used.Load())
+		if queued > streams*streamWindow+int(stage.relay.Memory.Windows.Load()) {
+			return fmt.Errorf("%d bytes wait for a client with %d streams and %d bytes of larger windows", queued, streams, stage.relay.Memory.Windows.Load())
 		}
 	}
 	return nil
@@ -78,7 +76,7 @@ func (stage *fuzzStage) waits(what string, so func() bool) error {
 	for limit := time.Now().Add(fuzzEnds()); !so(); time.Sleep(100 * time.Microsecond) {
 		if time.Now().After(limit) {
 			return fmt.Errorf("not in time: %s: %d streams, %d bytes of window granted, %d bytes of requests buffered, %d more goroutines\n%s",
-				what, memberStreams(stage.relay), granted.Used.Load(), policy.ReplayMemory.Used.Load(), runtime.NumGoroutine()-stage.before, stacks())
+				what, memberStreams(stage.relay), stage.relay.Memory.Windows.Load(), stage.relay.Memory.Replay.Load(), runtime.NumGoroutine()-stage.before, stacks())
 		}
 	}
 	return nil
@@ -104,5 +102,5 @@ func (stage *fuzzStage) empty() bool {
 			return false
 		}
 	}
-	return granted.Used.Load() == 0 && policy.ReplayMemory.Used.Load() == 0 && runtime.NumGoroutine() <= stage.before+fuzzGoroutines
+	return stage.relay.Memory.Used() == 0 && runtime.NumGoroutine() <= stage.before+fuzzGoroutines
 }

@@ -85,9 +85,9 @@ func FuzzRelay(f *testing.F) {
 		case <-time.After(fuzzEnds()):
 			t.Fatal("the relay hangs")
 		}
-		for limit := time.Now().Add(fuzzEnds()); granted.Used.Load() != 0 || policy.ReplayMemory.Used.Load() != 0 || waitingBytes.Load() != 0; time.Sleep(time.Millisecond) {
+		for limit := time.Now().Add(fuzzEnds()); r.Memory.Used() != 0; time.Sleep(time.Millisecond) {
 			if time.Now().After(limit) {
-				t.Fatalf("%d bytes of window are still granted, %d bytes of requests buffered, %d bytes queued", granted.Used.Load(), policy.ReplayMemory.Used.Load(), waitingBytes.Load())
+				t.Fatalf("%d bytes of window are still granted, %d bytes of requests buffered, %d bytes queued", r.Memory.Windows.Load(), r.Memory.Replay.Load(), r.Memory.Waiting.Load())
 			}
 		}
 	})
@@ -99,7 +99,7 @@ func startFuzzRelay(f *testing.F, accept func(nc *net.TCPConn)) *Relay {
 	log := slog.New(slog.DiscardHandler)
 	d := &director.Director{DialTimeout: time.Second, Logger: log}
 	r := &Relay{Bridges: mirror{}, RelayOptions: director.RelayOptions{
-		Tap:      &traffic.Tap{},
+		Tap: &traffic.Tap{}, Memory: &policy.Memory{},
 		Director: d, Instance: policy.NewInstance(), Owner: firstRequests(func(net.Conn) {}),
 		Limits:   director.Limits{DialTimeout: 50 * time.Millisecond, MaxStreams: 10000, MaxHeaderBytes: 256 << 10},
 		Counters: &stats.Counters{Refusals: stats.Refusals{Logger: log}}, Logger: log,

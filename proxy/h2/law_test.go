@@ -288,7 +288,7 @@ func unsentWrite(t *testing.T, kept bool) {
 		})
 	}
 	if !kept {
-		defer fillKept(r.clientOf(c))()
+		fillKept(r.clientOf(c))
 	}
 	id := c.open(pathPut, false)
 	_ = c.fr.WritePing(false, [8]byte{})

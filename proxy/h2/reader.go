@@ -40,7 +40,7 @@ type reader struct {
 	blockID   uint32 // the block's stream, or 0 if there is no incomplete block
 	blockEnd  bool   // the block's HEADERS frame has END_STREAM
 	blockRest int    // CONTINUATION frames that may still follow
-	partial   []byte // the part received so far; policy.ReplayMemory includes it
+	partial   []byte // the part received so far; Memory.Replay includes it
 
 	settled bool // the first SETTINGS were received
 

@@ -8,7 +8,6 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/protobuf/proto"
 
-	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
 	"etcdops/scripts/testkit/wait"
 )
@@ -80,13 +79,12 @@ func TestReadonlyFreesBufferedRequests(t *testing.T) {
 	m := startMember(t, behave(nil))
 	r := startRig(t, m.url)
 	r.relay.ReadOnly = true
-	before := policy.ReplayMemory.Used.Load()
 	c := dialRig(t, r.addr)
 	id := c.open(pathTxn, true)
 	c.Data(id, false, make([]byte, 10_000))
-	wait.Until(t, "the request is buffered", func() bool { return policy.ReplayMemory.Used.Load() >= before+10_000 })
+	wait.Until(t, "the request is buffered", func() bool { return r.relay.Memory.Replay.Load() >= 10_000 })
 	c.reset(id, http2.ErrCodeCancel)
-	wait.Until(t, "the buffer is freed", func() bool { return policy.ReplayMemory.Used.Load() == before })
+	wait.Until(t, "the buffer is freed", func() bool { return r.relay.Memory.Replay.Load() == 0 })
 	if m.count(pathTxn) > 0 {
 		t.Error("the request has reached the member")
 	}

@@ -12,7 +12,7 @@ import (
 	"etcdops/proxy/traffic"
 )
 
-// streamsWithAllKeys limits the memory for a client's keys, which aren't part of policy.ReplayMemory.
+// streamsWithAllKeys limits the memory for a client's keys, which aren't part of Memory.Replay.
 const streamsWithAllKeys = 128
 
 // noted is what a stream keeps for the listeners of package traffic.

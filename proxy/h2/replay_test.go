@@ -17,17 +17,16 @@ func TestLongHeadersUseMemory(t *testing.T) {
 	m := startMember(t, behave(nil))
 	r := startRig(t, m.url)
 	c := dialRig(t, r.addr)
-	before := policy.ReplayMemory.Used.Load()
 	watch := c.open(pathWatch, true, "x", strings.Repeat("0", 16000))
-	wait.Until(t, "the header uses memory", func() bool { return policy.ReplayMemory.Used.Load() >= before+16000 })
+	wait.Until(t, "the header uses memory", func() bool { return r.relay.Memory.Replay.Load() >= 16000 })
 	c.reset(watch, http2.ErrCodeCancel)
-	wait.Until(t, "the memory is freed", func() bool { return policy.ReplayMemory.Used.Load() == before })
+	wait.Until(t, "the memory is freed", func() bool { return r.relay.Memory.Replay.Load() == 0 })
 	if o := c.wait(c.open(pathRange, false, "x", strings.Repeat("0", 16000))); o.fields["grpc-status"] != "0" {
 		t.Fatalf("got %+v", o)
 	}
-	wait.Until(t, "a response frees the memory too", func() bool { return policy.ReplayMemory.Used.Load() == before })
+	wait.Until(t, "a response frees the memory too", func() bool { return r.relay.Memory.Replay.Load() == 0 })
 
-	defer fillKept(r.clientOf(c))()
+	fillKept(r.clientOf(c))
 	if o := c.wait(c.open(pathRange, false, "x", strings.Repeat("0", 16000))); o.fields["grpc-status"] != "8" || r.refused(stats.Memory) != 1 {
 		t.Fatalf("without free memory, got %+v", o)
 	}
@@ -43,7 +42,6 @@ func TestLongHeadersUseMemory(t *testing.T) {
 func TestIncompleteHeadersUseMemory(t *testing.T) {
 	m := startMember(t, behave(nil))
 	r := startRig(t, m.url)
-	before := policy.ReplayMemory.Used.Load()
 	begin := func() *testClient {
 		c := dialRig(t, r.addr)
 		block := literal(":method", "POST", ":scheme", "http", ":path", pathRange, ":authority", "x", "x", strings.Repeat("0", 60000))
@@ -52,17 +50,17 @@ func TestIncompleteHeadersUseMemory(t *testing.T) {
 		return c
 	}
 	whole, gone := begin(), begin()
-	wait.Until(t, "both headers use memory", func() bool { return policy.ReplayMemory.Used.Load() == before+40000 })
+	wait.Until(t, "both headers use memory", func() bool { return r.relay.Memory.Replay.Load() == 40000 })
 	gone.nc.Close()
-	wait.Until(t, "a disconnect frees the memory", func() bool { return policy.ReplayMemory.Used.Load() == before+20000 })
+	wait.Until(t, "a disconnect frees the memory", func() bool { return r.relay.Memory.Replay.Load() == 20000 })
 
-	defer fillKept(r.clientOf(whole))()
+	fillKept(r.clientOf(whole))
 	block := literal("y", "")
 	_ = whole.fr.WriteContinuation(1, true, block)
 	whole.awaitClose()
 	whole.nc.Close()
 	wait.Until(t, "the client is disconnected", func() bool { return r.refused(stats.Abuse) == 1 })
-	wait.Until(t, "its memory is freed", func() bool { return policy.ReplayMemory.Used.Load() == before+policy.ReplayMemory.Limit+100<<10 })
+	wait.Until(t, "its memory is freed", func() bool { return r.relay.Memory.Replay.Load() == policy.ReplayLimit+100<<10 })
 	if o := dialRig(t, r.addr); o.wait(o.open(pathRange, false)).fields["grpc-status"] != "0" {
 		t.Error("a request with a short header was refused")
 	}
@@ -89,8 +87,8 @@ func TestDisconnectWithinARequest(t *testing.T) {
 		b.flush()
 		return s
 	}
-	before := policy.ReplayMemory.Used.Load()
-	if request().inspect(make([]byte, 100), false); policy.ReplayMemory.Used.Load() != before {
+	before := r.relay.Memory.Replay.Load()
+	if request().inspect(make([]byte, 100), false); r.relay.Memory.Replay.Load() != before {
 		t.Error("the data of a cancelled request is buffered")
 	}
 }
@@ -107,11 +105,8 @@ func TestTrailersBeforeTheLength(t *testing.T) {
 	}
 }
 
-// fillKept fills policy.ReplayMemory, mostly for other clients. The returned function frees it.
-func fillKept(cc *clientConn) (empty func()) {
-	others := policy.Share{Of: &policy.ReplayMemory}
-	n, own := int(policy.ReplayMemory.Limit), 100<<10
-	others.Add(n)
-	cc.buffered.Add(own)
-	return func() { others.Add(-n); cc.buffered.Add(-own) }
+// fillKept fills Memory.Replay, mostly for other clients.
+func fillKept(cc *clientConn) {
+	cc.r.Memory.Replay.Add(policy.ReplayLimit)
+	cc.buffered.Add(100 << 10)
 }

@@ -55,7 +55,7 @@ func startRigWith(t *testing.T, change func(r *Relay), urls ...string) *rig {
 	log := slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	d := &director.Director{DialTimeout: patience, Logger: log} // without Run, it assumes that all members are healthy
 	r := &Relay{Bridges: mirror{}, RelayOptions: director.RelayOptions{
-		Tap:      &traffic.Tap{},
+		Tap: &traffic.Tap{}, Memory: &policy.Memory{},
 		Director: d, Instance: policy.NewInstance(), Owner: firstRequests(func(net.Conn) {}),
 		Limits:   director.Limits{DialTimeout: patience, MaxStreams: 10000, MaxHeaderBytes: 256 << 10},
 		Counters: &stats.Counters{Refusals: stats.Refusals{Logger: log}}, Logger: log,

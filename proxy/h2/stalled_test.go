@@ -122,16 +122,14 @@ func TestWaitingCap(t *testing.T) {
 	r := startRig(t, m.url)
 	small, smallCC := openGreedy(t, r, 55, 0)
 	big, cc := openGreedy(t, r, 100, 0)
-	wait.Until(t, "all responses are queued", func() bool { return waitingBytes.Load() >= 155*60<<10-2*outLimit })
+	wait.Until(t, "all responses are queued", func() bool { return r.relay.Memory.Waiting.Load() >= 155*60<<10-2*outLimit })
 	for _, cc := range []*clientConn{smallCC, cc} {
 		cc.mu.Lock()
 		cc.movedAt = time.Now().Add(time.Hour) // so that neither client is disconnected for making no progress
 		cc.mu.Unlock()
 		r.setChecked(cc, true)
 	}
-	others := waitingCap - waitingBytes.Load()
-	waitingBytes.Add(others)
-	defer waitingBytes.Add(-others)
+	r.relay.Memory.Waiting.Store(waitingCap)
 	id := small.open(pathRange, false)
 	big.cutOff()
 	wait.Until(t, "its queues are freed", func() bool {

@@ -64,7 +64,7 @@ type stream struct {
 	replayable bool                // head and data contain the whole request so far
 	head       []hpack.HeaderField // may be shared with other requests
 	timeout    string              // value of grpc-timeout
-	large      int                 // size of a long header, counted in policy.ReplayMemory; or 0
+	large      int                 // size of a long header, counted in Memory.Replay; or 0
 	data       []byte
 	end        bool          // END_STREAM was received from the client
 	asked      time.Duration // from began until the member had the whole request

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/net/http2"
 
 	"etcdops/proxy/director"
-	"etcdops/proxy/policy"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -206,7 +205,7 @@ func TestManyClientsLeaveNothing(t *testing.T) {
 	wg.Wait()
 	wait.Until(t, "no client connection is left", func() bool { return r.relay.Stats.Connections.Load() == 0 })
 	wait.Until(t, "no stream is left at the member", func() bool { return memberStreams(r.relay) == 0 })
-	wait.Until(t, "no window is granted, and no request is buffered", func() bool { return granted.Used.Load() == 0 && policy.ReplayMemory.Used.Load() == 0 })
+	wait.Until(t, "no window is granted, and no request is buffered", func() bool { return r.relay.Memory.Used() == 0 })
 }
 
 // Streams have no goroutines of their own, not even a thousand watches. Only connections do.

@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
-
-	"etcdops/proxy/policy"
 )
 
 const (
@@ -18,9 +16,6 @@ const (
 	// the round trip, the larger the window, up to maxStreamWindow.
 	streamRate = 256 << 20
 )
-
-// granted limits the sum of all stream windows, not counting the first streamWindow bytes of each.
-var granted = policy.Budget{Limit: 256 << 20}
 
 // A window grows only if it limits the sender, which then has to wait for each credit. In this
 // case, the first byte that needs a credit arrives one round trip after we have sent the credit.

@@ -8,6 +8,8 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"etcdops/proxy/director"
+	"etcdops/proxy/policy"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -240,12 +242,11 @@ func TestWindowGrows(t *testing.T) {
 		{"short round trip", time.Nanosecond, true, 0, streamWindow},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c := newConn(&Relay{}, nil, memberWindow)
+			c := newConn(&Relay{RelayOptions: director.RelayOptions{Memory: &policy.Memory{}}}, nil, memberWindow)
 			var hs halfStream
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			hs.start(&stream{client: halfStream{c: c}}, c, 1)
-			before := granted.Used.Load()
 			for range 100 {
 				n := hs.left
 				hs.use.given = hs.use.given.Add(-tc.pause)
@@ -255,11 +256,11 @@ func TestWindowGrows(t *testing.T) {
 				c.trip.shortest = tc.trip // regardless of what was measured
 				hs.consumed(n, tc.dry)
 			}
-			if hs.window != tc.want || granted.Used.Load()-before != tc.want-streamWindow {
-				t.Errorf("the window is %d, %d are granted", hs.window, granted.Used.Load()-before)
+			if hs.window != tc.want || c.r.Memory.Windows.Load() != tc.want-streamWindow {
+				t.Errorf("the window is %d, %d are granted", hs.window, c.r.Memory.Windows.Load())
 			}
-			if hs.detach(); granted.Used.Load() != before {
-				t.Errorf("%d are still granted", granted.Used.Load()-before)
+			if hs.detach(); c.r.Memory.Windows.Load() != 0 {
+				t.Errorf("%d are still granted", c.r.Memory.Windows.Load())
 			}
 		})
 	}

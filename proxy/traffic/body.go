@@ -5,7 +5,7 @@ import "etcdops/proxy/policy"
 const (
 	// bodyStart is how much of a JSON body is searched for keys, in bytes.
 	bodyStart = 64 << 10
-	// bodiesLimit is for all values of Body together, in bytes. They aren't part of policy.ReplayMemory, so that a
+	// bodiesLimit is for all values of Body together, in bytes. They aren't part of policy.Memory, so that a
 	// listener can't cause the refusal of a request.
 	bodiesLimit = 16 << 20
 )

@@ -5,15 +5,15 @@ import "testing"
 // Even if other clients use as much as they can, each client can still use LeastShare.
 func TestBudgetIsShared(t *testing.T) {
 	for _, greedy := range []int{1, 2, 50} {
-		b := Budget{Limit: 64 << 20}
+		var m Memory
 		clients := make([]Share, greedy+1)
 		for i := range clients {
-			clients[i].Of = &b
+			clients[i] = m.ReplayShare()
 			for !clients[i].Full() {
 				clients[i].Add(1 << 10)
 			}
 		}
-		if most := clients[0].used.Load(); most > b.Limit/2+1<<10 {
+		if most := clients[0].used.Load(); most > ReplayLimit/2+1<<10 {
 			t.Errorf("the first of %d clients uses %d bytes", greedy, most)
 		}
 		if last := clients[greedy].used.Load(); last < LeastShare {
@@ -22,8 +22,8 @@ func TestBudgetIsShared(t *testing.T) {
 		for i := range clients {
 			clients[i].Add(-int(clients[i].used.Load()))
 		}
-		if b.Used.Load() != 0 {
-			t.Errorf("%d bytes are still used", b.Used.Load())
+		if m.Used() != 0 {
+			t.Errorf("%d bytes are still used", m.Used())
 		}
 	}
 }

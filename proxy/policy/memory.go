@@ -1,0 +1,49 @@
+package policy
+
+import "sync/atomic"
+
+// These are the budgets for Memory.Replay and Memory.Windows, in bytes.
+const (
+	ReplayLimit  = 64 << 20
+	windowsLimit = 256 << 20
+)
+
+// Memory counts the bytes that all clients of one proxy use together. The zero value is ready to use.
+type Memory struct {
+	Replay  atomic.Int64 // requests that are buffered to inspect them, or to send them again
+	Windows atomic.Int64 // by how much the windows of HTTP/2 streams have grown
+	Waiting atomic.Int64 // data in long queues for HTTP/2 connections; package h2 limits it
+}
+
+// Used returns the sum of all counts. It is 0 once all connections are closed.
+func (m *Memory) Used() int64 { return m.Replay.Load() + m.Windows.Load() + m.Waiting.Load() }
+
+// ReplayShare returns a new client's share of m.Replay.
+func (m *Memory) ReplayShare() Share { return Share{total: &m.Replay, limit: ReplayLimit} }
+
+// WindowsShare returns a new client's share of m.Windows.
+func (m *Memory) WindowsShare() Share { return Share{total: &m.Windows, limit: windowsLimit} }
+
+// Share is the part of a budget that one client connection uses.
+type Share struct {
+	total *atomic.Int64 // what all clients use
+	limit int64         // for total
+	used  atomic.Int64
+}
+
+// Add counts n more bytes.
+func (s *Share) Add(n int) {
+	if n != 0 {
+		s.used.Add(int64(n))
+		s.total.Add(int64(n))
+	}
+}
+
+// LeastShare is how much each client may always use, in bytes, even if the budget is used up.
+const LeastShare = 64 << 10
+
+// Full reports whether the client uses more than LeastShare, and more than is left for others. So
+// no client can use more than half of a budget.
+func (s *Share) Full() bool {
+	return s.used.Load() > max(LeastShare, s.limit-s.total.Load())
+}
