@@ -45,6 +45,7 @@ type Endpoint struct {
 	refusesNoUser atomic.Bool          // the member refuses policy.NoUser although auth is off
 
 	writeSent      atomic.Int64              // the time since epoch of the first write after the last answered one, or 0
+	writesOpen     atomic.Int64              // the writes since then that weren't abandoned
 	repeatedInVain atomic.Pointer[time.Time] // when a proof last went to a client because the error has lasted
 
 	history     stats.History // whether the endpoint serves

@@ -14,22 +14,27 @@ const (
 	holdInterval = 250 * time.Millisecond
 )
 
-// ErrPaused makes the relays hold a request during a pause. Clients never see it.
-var ErrPaused = errors.New("etcdops: requests are held for a moment")
+// ErrPaused makes the relays hold a request during a pause. A client only gets it just before its deadline.
+var ErrPaused = errors.New("etcdops: the request was not sent: the leader is changing")
 
 // Hold blocks briefly, and then reports whether to try all members again for a request that none of
-// them has received. It returns false once HoldTime or limit has passed since the first call. The
-// first call stores its time in began. During a pause, Hold blocks until the pause ends.
+// them has received. It returns false once HoldTime has passed since the first call, which stores its
+// time in began. During a pause, it blocks until the pause ends. In both cases, it gives up after limit,
+// which is how much longer the client waits.
 func (d *Director) Hold(began *time.Time, limit time.Duration) bool {
 	if pause := d.pause.Load(); pause != nil {
-		<-*pause
-		*began = time.Time{}
-		return true
+		select {
+		case <-*pause:
+			*began = time.Time{}
+			return true
+		case <-time.After(limit):
+			return false
+		}
 	}
 	if began.IsZero() {
 		*began = time.Now()
 	}
-	left := min(limit, cmp.Or(d.HoldTime, defaultHoldTime)) - time.Since(*began)
+	left := min(limit, cmp.Or(d.HoldTime, defaultHoldTime)-time.Since(*began))
 	time.Sleep(min(left, holdInterval))
 	return left > 0
 }

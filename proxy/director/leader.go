@@ -25,6 +25,32 @@ var epoch = time.Now().Add(time.Until(time.Unix(0, 0)))
 
 func sinceEpoch() int64 { return int64(time.Since(epoch)) }
 
+// SentWrite is a write that a member has.
+type SentWrite struct {
+	e     *Endpoint
+	first int64 // e.writeSent when it was sent
+}
+
+// WriteSent records that the member has got a write. When that ends, call WriteAnswered or SentWrite.Abandon.
+func (e *Endpoint) WriteSent(now time.Time) SentWrite {
+	if e.writeSent.CompareAndSwap(0, int64(now.Sub(epoch))) {
+		e.writesOpen.Store(0)
+	}
+	e.writesOpen.Add(1)
+	return SentWrite{e, e.writeSent.Load()}
+}
+
+// Abandon records that no answer can arrive, because the client has left or the connection has ended. Unless the
+// answer was already overdue, its absence says nothing about the leader. For the zero value, Abandon does nothing.
+func (w SentWrite) Abandon() {
+	if e := w.e; e != nil && e.writeSent.Load() == w.first && !e.isOverdue(time.Duration(sinceEpoch()-w.first)) && e.writesOpen.Add(-1) <= 0 {
+		e.writeSent.CompareAndSwap(w.first, 0)
+	}
+}
+
+// isOverdue reports whether the member should have answered a write within this time.
+func (e *Endpoint) isOverdue(waited time.Duration) bool { return waited >= writeOverdue+e.trips(3) }
+
 // WriteAnswered records that the member has answered a write, with whatever result.
 func (e *Endpoint) WriteAnswered() { e.writeSent.Store(0) }
 
@@ -53,7 +79,7 @@ func (e *Endpoint) Repeat(r *policy.Repeats, p *policy.Proof, left time.Duration
 func (e *Endpoint) doubtIfOverdue(now time.Time) {
 	sent := e.writeSent.Load()
 	waited := now.Sub(epoch) - time.Duration(sent)
-	if sent == 0 || waited < writeOverdue+e.trips(3) || !e.writeSent.CompareAndSwap(sent, 0) {
+	if sent == 0 || !e.isOverdue(waited) || !e.writeSent.CompareAndSwap(sent, 0) {
 		return
 	}
 	if e.is(serving) && e.d.holdFor(e, false) == nil && waited < longestHold { // otherwise, the client has left long ago

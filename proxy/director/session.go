@@ -50,7 +50,7 @@ type Session struct {
 	kinds    []Kind // of the client's calls, as far as they have failed at any member
 	hasToken bool   // a simple one
 	token    Token
-	closed   bool
+	users    int // client connections; the session counts in ep.load while there are any
 
 	// See move.go.
 	to   atomic.Pointer[Endpoint] // the member that the session moves to by choice, or has moved to; or nil
@@ -62,8 +62,11 @@ type Session struct {
 	refused  bool // another member has refused the token since then
 }
 
-// NewSession returns a session that has not chosen a member yet.
-func (d *Director) NewSession() *Session { return &Session{d: d} }
+// NewSession returns a session for one client connection. It has not chosen a member yet.
+func (d *Director) NewSession() *Session { return &Session{d: d, users: 1} }
+
+// NewSharedSession returns a session for any number of client connections. Each of them calls Open and Close.
+func (d *Director) NewSharedSession() *Session { return &Session{d: d} }
 
 // UseToken records that the client has an auth token. From now on, the session avoids other members
 // while its own can serve. A new session begins at the member that last received the token.
@@ -204,27 +207,43 @@ func (s *Session) sameMember(old *Endpoint, tried []*Endpoint) *Endpoint {
 	return nil
 }
 
-// use replaces the session's endpoint. A closed session has none.
+// use replaces the session's endpoint.
 func (s *Session) use(e *Endpoint) {
-	if s.ep != nil {
-		s.ep.load.Add(-1)
-	}
 	if s.to.Load() != e {
 		s.to.Store(nil)
 	}
-	if s.ep = nil; !s.closed {
-		if e.load.Add(1) == 1 {
-			s.d.startGuards()
-		}
-		s.ep, s.shuffle = e, s.d.shuffle.Load()
-		s.noteToken()
+	if s.users > 0 {
+		s.ep.addLoad(-1)
+		e.addLoad(1)
+	}
+	s.ep, s.shuffle = e, s.d.shuffle.Load()
+	s.noteToken()
+}
+
+// Open adds a client connection to a shared session.
+func (s *Session) Open() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.users++
+	if s.users == 1 {
+		s.ep.addLoad(1)
 	}
 }
 
-// Close ends the session's use of its member. It may be called more than once.
+// Close removes a client connection. After the last one, the session no longer counts as a client of its member, but
+// it keeps that member for the next one.
 func (s *Session) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.closed = true
-	s.use(nil)
+	s.users--
+	if s.users == 0 {
+		s.ep.addLoad(-1)
+	}
+}
+
+// addLoad counts a session that comes or leaves. e may be nil.
+func (e *Endpoint) addLoad(n int64) {
+	if e != nil && e.load.Add(n) == n {
+		e.d.startGuards()
+	}
 }

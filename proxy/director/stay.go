@@ -13,7 +13,7 @@ type Stay int32
 
 // The stays, from short to long.
 const (
-	Moves   Stay = iota // reads, keep-alives and requests that weren't sent: another member can serve them at once
+	Moves   Stay = iota // retryable reads, keep-alives and requests that weren't sent: another member can serve them at once
 	Resumes             // watches: after a compaction, their clients may be unable to resume them
 	Waits               // snapshots, sent writes, locks and the rest: nobody resumes them
 )
@@ -24,10 +24,11 @@ var stayTimes = [...]time.Duration{Resumes: 5 * time.Second, Waits: QuietTime + 
 // Time returns how long the call stays.
 func (s Stay) Time() time.Duration { return stayTimes[s] }
 
-// StayOf returns the stay of a call that was sent. isAnswered means that its response has begun.
-func StayOf(kind policy.Kind, isRead, isAnswered bool) Stay {
+// StayOf returns the stay of a call that was sent. isRetryable means that it is a read that the relay can send to
+// another member, and isAnswered that its response has begun.
+func StayOf(kind policy.Kind, isRetryable, isAnswered bool) Stay {
 	switch {
-	case kind == policy.KeepAlive, isRead && (!isAnswered || kind == policy.Unary):
+	case kind == policy.KeepAlive, !isAnswered && (isRetryable || kind == policy.Watch):
 		return Moves
 	case kind == policy.Watch:
 		return Resumes

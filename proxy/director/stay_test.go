@@ -13,7 +13,7 @@ import (
 
 func TestStayOf(t *testing.T) {
 	for path, want := range map[string][2]Stay{ // before and after the response has begun
-		"/kv/range": {Moves, Moves}, "/lease/keepalive": {Moves, Moves}, "/watch": {Moves, Resumes},
+		"/kv/range": {Moves, Waits}, "/lease/keepalive": {Moves, Moves}, "/watch": {Moves, Resumes},
 		"/maintenance/snapshot": {Moves, Waits}, "/election/observe": {Moves, Waits},
 		"/kv/put": {Waits, Waits}, "/kv/txn": {Waits, Waits}, "/lock/lock": {Waits, Waits}, "/election/campaign": {Waits, Waits},
 	} {

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
 
 	"etcdops/discover/remote"
 	"etcdops/proxy/stats"
@@ -210,6 +212,9 @@ func (s *stop) others() (links []*link, hasOthers bool) {
 	return links, len(others) > 0
 }
 
+// loginCodes are those of etcd's errors for a missing user, an invalid token and a missing permission.
+var loginCodes = []codes.Code{codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied}
+
 // leader returns the leader and the term that the member knows. Either is 0 if it is unknown: with auth, only the
 // term can be asked without a login.
 func (l *link) leader(ctx context.Context) (id, term uint64) {
@@ -220,7 +225,7 @@ func (l *link) leader(ctx context.Context) (id, term uint64) {
 		if err == nil {
 			return answer.GetLeader(), answer.GetRaftTerm()
 		}
-		l.needsLogin.Store(ctx.Err() == nil)
+		l.needsLogin.Store(slices.Contains(loginCodes, status.Code(err)))
 	}
 	answer, _, _ := remote.WatchNothing(ctx, l.cc)
 	return 0, answer.GetHeader().GetRaftTerm()

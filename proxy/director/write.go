@@ -59,14 +59,10 @@ func (w *Write) Passes(e *Endpoint) bool {
 	return !e.d.Paused() && (w.forced || e.TakesWrite(time.Now()) || w.skipsStops && e.d.holdFor(e, true) == nil)
 }
 
-// TakesWrite reports whether a write may be sent to the member now. If so, call WriteAnswered when it is answered.
+// TakesWrite reports whether a write may be sent to the member now. Call WriteSent when it is.
 func (e *Endpoint) TakesWrite(now time.Time) bool {
 	e.doubtIfOverdue(now)
-	if e.d.holdFor(e, false) != nil {
-		return false
-	}
-	e.writeSent.CompareAndSwap(0, int64(now.Sub(epoch)))
-	return true
+	return e.d.holdFor(e, false) == nil
 }
 
 // Hold blocks until something has changed, so that the caller should choose a member and call Passes again. It

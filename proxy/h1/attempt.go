@@ -36,11 +36,17 @@ func (a *attempt) run() (open bool, err error) {
 	x, r, w := a.x, a.buf.Reader, a.buf.Writer
 	r.Reset(a)
 	w.Reset(a.m)
-	a.m.writes.Store(x.isWrite())
+	var write director.SentWrite
+	if x.isWrite() {
+		a.m.writes.Store(true)
+		write = a.m.ep.WriteSent(x.cc.since)
+	}
 	if err = a.send(); err == nil {
 		open, err = a.receive()
 	}
-	a.m.writes.Store(false)
+	if a.m.writes.Swap(false) {
+		write.Abandon()
+	}
 	a.stopBody()
 	if err != nil {
 		err = a.cause(err)

@@ -45,7 +45,7 @@ type clientConn struct {
 }
 
 func newClientConn(r *Relay, c net.Conn, first []byte) *clientConn {
-	r.setUp.Do(func() { r.session = r.Director.NewSession() })
+	r.setUp.Do(func() { r.session = r.Director.NewSharedSession() })
 	cc := &clientConn{r: r, c: c, replay: new(r.Memory.ReplayShare())}
 	cc.ip, _, _ = net.SplitHostPort(c.RemoteAddr().String()) // "" for a unix socket
 	cc.received.Fill(first)
@@ -243,7 +243,7 @@ func (cc *clientConn) setMember(m *memberConn) {
 	}
 	m.sent, m.checked = false, false
 	m.due.Store(!cc.x.waits)
-	m.read = cc.x.call.ChangesNothing() || cc.x.head.method == http.MethodGet
+	m.read = cc.x.call.ChangesNothing() || cc.r.ReadOnly && cc.x.isRead() || cc.x.head.method == http.MethodGet
 	m.lock = cc.x.waits && !m.read
 	m.renews.Store(cc.x.call.Kind() == policy.KeepAlive)
 	if m.renews.Load() {

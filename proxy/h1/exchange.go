@@ -32,6 +32,7 @@ type exchange struct {
 	upgrade  bool   // the request asks for a WebSocket
 	waits    bool   // the request waits for an event
 	replay   []byte // the body, if it can be sent again
+	resent   bool   // the request was sent to a second member
 	answered bool   // the client has received part of a response
 	complete bool   // the whole response was written
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"time"
 
@@ -40,7 +39,7 @@ import (
 //	something  | within the response      | any                         | the response is truncated
 //	anything   | the client disconnected  | any                         | the member connection is closed
 //
-// policy.HTTPRead defines what a read is. After a failure, the director checks the member, unless the client
+// exchange.isRead defines what a read is. After a failure, the director checks the member, unless the client
 // caused it. After a loop, the endpoint isn't used for 5 minutes. No member has processed such a request.
 func (x *exchange) forward(ctx context.Context) (open bool) {
 	var t retryState
@@ -86,7 +85,7 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 		case !w.Passes(e): // dialling takes time
 			x.release(m, true)
 			continue
-		case len(t.failed) > 0 || t.resent && t.last != nil:
+		case len(t.failed) > 0 || x.resent && t.last != nil:
 			x.r.Retries[t.why].Add(1)
 		}
 		w.End(true)
@@ -111,7 +110,6 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 type retryState struct {
 	failed   []*director.Endpoint
 	onlyGRPC []*director.Endpoint // those in failed that serve no HTTP
-	resent   bool                 // the request was sent to a second member
 	last     error                // why the last member failed, with its name
 	why      stats.Cause
 	sent     bool      // a member may have received part of the request
@@ -167,7 +165,7 @@ func (x *exchange) hold(t *retryState, cause error) bool {
 	}
 	defer x.cc.notifyGone(x.cc.cancelRequest)()
 	t.failed, t.onlyGRPC = nil, nil
-	return x.r.Director.Hold(&t.held, math.MaxInt64)
+	return x.r.Director.Hold(&t.held, x.patience())
 }
 
 // failed handles a failed attempt. If it returns final = false, the caller tries the next member.
@@ -175,13 +173,13 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 	e, streamed := a.m.ep, a.sending != nil
 	if errors.Is(err, errNotApplied) {
 		x.r.Retries[stats.NotApplied].Add(1)
-		*t = retryState{resent: t.resent}
+		*t = retryState{}
 		x.sleep(a.pause)
 		return false, false
 	}
 	if errors.Is(err, errAskAgain) {
 		x.r.Retries[stats.Unprocessed].Add(1)
-		*t = retryState{resent: t.resent}
+		*t = retryState{}
 		return false, false
 	}
 	t.sent = t.sent || a.sent
@@ -211,7 +209,6 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 	if a.sent && !a.begun && time.Since(x.cc.since) >= stats.Patience {
 		a.countLatency() // otherwise, a member that hangs would look fast
 	}
-	read := policy.HTTPRead(x.head.method, x.path) && !x.upgrade
 	switch {
 	case a.begun:
 		a.count(0)
@@ -231,8 +228,8 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 	case !a.sent:
 		t.add(e, err, stats.Unprocessed)
 		return false, false
-	case read && !streamed && !x.answered && !t.resent:
-		t.resent = true
+	case x.isRetryable():
+		x.resent = true
 		t.add(e, err, stats.Unanswered)
 		if errors.Is(err, errLost) { // the same member may answer on a new connection
 			t.failed = t.failed[:len(t.failed)-1]
@@ -242,7 +239,8 @@ func (x *exchange) failed(a *attempt, err error, t *retryState) (open, final boo
 	x.countLost()
 	x.r.Logger.Warn("no response to a request", "endpoint", e.String(), "method", x.head.method, "error", err)
 	text := fmt.Sprintf("the request was sent to %s, which did not answer: %v", e, err)
-	if read = read || x.r.ReadOnly; !read {
+	read := x.isRead() || x.r.ReadOnly
+	if !read {
 		text = "outcome unknown: " + text
 	}
 	return x.replyJSON(http.StatusBadGateway, text, read || x.call.Kind() == policy.KeepAlive), true
@@ -255,7 +253,9 @@ func (x *exchange) nobodyLeft(t *retryState) (open bool) {
 		return x.refuse(loop(last.Error()))
 	}
 	x.countLost()
-	if err := x.r.Owner.Unavailable(); err != nil {
+	if err := x.r.Owner.Unavailable(); errors.Is(err, director.ErrPaused) {
+		return x.replyJSON(http.StatusServiceUnavailable, err.Error(), true)
+	} else if err != nil {
 		reason := stats.NoCluster
 		if _, ok := errors.AsType[*member.WrongClusterError](err); ok {
 			reason = stats.WrongCluster

@@ -43,8 +43,17 @@ func (x *exchange) stay(isAnswered bool) director.Stay {
 	if x.isWatch() {
 		kind = policy.Watch
 	}
-	isRead := policy.HTTPRead(x.head.method, x.path) || x.r.ReadOnly
-	return director.StayOf(kind, isRead && (!x.upgrade || !isAnswered), isAnswered)
+	return director.StayOf(kind, x.isRetryable(), isAnswered)
+}
+
+// isRead reports whether the request is known to change nothing. A WebSocket may carry any call.
+func (x *exchange) isRead() bool {
+	return !x.upgrade && (policy.HTTPRead(x.head.method, x.path) || x.r.ReadOnly && x.call.Inspected())
+}
+
+// isRetryable reports whether another member may get the request although it was sent.
+func (x *exchange) isRetryable() bool {
+	return x.try.sending == nil && x.body.ended.Load() && !x.answered && !x.resent && x.isRead()
 }
 
 // noteToken keeps all clients at their member while one of them uses a simple token.
@@ -86,5 +95,5 @@ func (a *attempt) mayAskAgain() bool {
 	if x.askedAgain > len(x.r.Director.Endpoints()) {
 		return false
 	}
-	return a.sending == nil && !x.answered && (!a.m.sent || policy.HTTPRead(x.head.method, x.path))
+	return a.sending == nil && !x.answered && (!a.m.sent || x.isRead() || x.head.method == http.MethodGet)
 }

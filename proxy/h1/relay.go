@@ -58,6 +58,8 @@ func (r *Relay) Serve(ctx context.Context, c net.Conn, buffered []byte) {
 	cc := newClientConn(r, c, buffered)
 	r.clientConns.Store(cc, nil)
 	defer r.clientConns.Delete(cc)
+	r.session.Open()
+	defer r.session.Close()
 	r.Stats.Connections.Add(1)
 	defer r.Stats.Connections.Add(-1)
 	defer context.AfterFunc(ctx, cc.close)()

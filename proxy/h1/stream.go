@@ -27,6 +27,8 @@ type Stream interface {
 func (r *Relay) ServeStream(ctx context.Context, s Stream) (trailer string, complete bool) {
 	cc := newClientConn(r, s, nil)
 	cc.stream, cc.replay, cc.hasRequested = s, s.Replay(), true // the HTTP/2 relay reports the first request
+	r.session.Open()
+	defer r.session.Close()
 	r.Stats.Connections.Add(1)
 	defer r.Stats.Connections.Add(-1)
 	defer cc.slow.Stop()

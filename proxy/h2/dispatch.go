@@ -117,11 +117,12 @@ func (cc *clientConn) search(s *stream, b *batch) {
 	w := s.newWrite()
 	defer w.End(false)
 	for err := cc.tryMembers(s, w, b); err != nil; err = cc.tryMembers(s, w, b) {
-		isFinal := s.wasPlaced() || errors.Is(s.lastErr, director.ErrLoop)
-		if isFinal && !errors.Is(err, director.ErrPaused) || !cc.r.Director.Hold(&held, s.patience()) {
+		// Another proxy's check only waits in a pause, as it would at a member whose leader changes.
+		isFinal, isPaused := s.wasPlaced() || s.check || errors.Is(s.lastErr, director.ErrLoop), errors.Is(err, director.ErrPaused)
+		if isFinal && !isPaused || !cc.r.Director.Hold(&held, s.patience()-time.Since(s.began)) {
 			if errors.As(err, new(*member.WrongClusterError)) {
 				cc.countRefusal(stats.WrongCluster, s.path)
-			} else if len(s.tried) == 0 {
+			} else if len(s.tried) == 0 && !isPaused {
 				cc.countRefusal(stats.NoCluster, s.path)
 			}
 			s.failUnplaced(err, b)

@@ -5,6 +5,8 @@ import (
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"etcdops/proxy/director"
 )
 
 // halfStream is a stream's state on one of its two connections. That connection's mu guards it.
@@ -36,6 +38,9 @@ type halfStream struct {
 	asking  bool // data was sent to a member, and none has been received since
 	overdue bool // a member's answer was already missing at the last check
 	checked bool // a lock or an election has caused a check of its member
+
+	retryable bool               // stream.isRetryable, for those who only hold the member connection's lock
+	proposal  director.SentWrite // zero unless the member has got a write
 
 	kept []hpack.HeaderField // a member's header that the client hasn't got yet; used only by the member's reader
 
@@ -179,6 +184,9 @@ func (hs *halfStream) rst(code http2.ErrCode) {
 }
 
 func (hs *halfStream) detach() {
+	if !hs.replied && !hs.detached {
+		hs.proposal.Abandon()
+	}
 	hs.detached = true
 	hs.consumed(hs.held, false)
 	delete(hs.c.streams, hs.id)

@@ -232,9 +232,6 @@ func TestPatience(t *testing.T) {
 			t.Errorf("%q: %v, want %v", timeout, got, want)
 		}
 	}
-	if got := (&stream{check: true}).patience(); got != 0 {
-		t.Errorf("another proxy's check is held for %v", got)
-	}
 }
 
 // If a member can't be dialled, sends no SETTINGS or has no free slot, the next member gets the

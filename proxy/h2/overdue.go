@@ -100,7 +100,7 @@ func (hs *halfStream) isOwedAnswer() bool {
 func (m *memberConn) endCalls(stay director.Stay, cause error) {
 	var ending []*halfStream
 	for _, hs := range m.streams {
-		if s := hs.s; director.StayOf(s.call.Kind(), s.call.ChangesNothing() || s.inspected, hs.replied) <= stay {
+		if director.StayOf(hs.s.call.Kind(), hs.retryable, hs.replied) <= stay {
 			ending = append(ending, hs)
 		}
 	}

@@ -78,16 +78,19 @@ type stream struct {
 	holders atomic.Int32 // see freelist.go
 }
 
-// patience returns how long the request may be held. Checks by other proxies aren't held.
+// patience returns how long the request may be held.
 func (s *stream) patience() time.Duration {
 	s.mu.Lock()
 	timeout := s.timeout
 	s.mu.Unlock()
-	if s.check {
-		return 0
-	}
 	return policy.Patience(timeout)
 }
+
+// isRead reports whether the request is known to change nothing.
+func (s *stream) isRead() bool { return s.call.ChangesNothing() || s.inspected }
+
+// isRetryable reports whether another member may get the request although it was sent. The caller must hold mu.
+func (s *stream) isRetryable() bool { return s.isRead() && s.replayable && !s.resent }
 
 // Only the goroutine that looks for a member may call wasPlaced.
 func (s *stream) wasPlaced() bool { return s.first.s != nil }
@@ -111,7 +114,10 @@ func (s *stream) place(m *memberConn, b *batch) bool {
 	}
 	s.holders.Add(1)
 	up.start(s, m.conn, m.newStreamID())
-	up.peer, up.asking = &s.client, len(s.data) > 0
+	up.peer, up.asking, up.retryable = &s.client, len(s.data) > 0, s.isRetryable()
+	if s.isWrite() {
+		up.proposal = m.ep.WriteSent(s.began.Add(s.asked))
+	}
 	m.expect()
 	s.mark = m.totalOut()
 	bare := s.end && len(s.data) == 0
@@ -159,6 +165,7 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 	done := 0
 	if m := s.member; m != nil {
 		m.c.mu.Lock()
+		m.retryable = m.retryable && s.replayable
 		if len(p) > 0 && !m.detached {
 			m.asking = true
 			m.c.member.expect()
@@ -258,7 +265,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 	if sent && !s.answered && time.Since(s.began)-s.asked >= stats.Patience {
 		s.countLatency() // otherwise, a member that hangs would look fast
 	}
-	if !s.answered && s.replayable && (!sent || s.call.ChangesNothing() && !s.resent) {
+	if !s.answered && s.replayable && (!sent || s.isRetryable()) {
 		s.resent = s.resent || sent
 		s.private = s.private || from.c.member.provoked.Load()
 		s.member = nil // from now on, new data from the client is added to the replay buffer
@@ -279,7 +286,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 	message, more := safeToRetry, []hpack.HeaderField(nil)
 	if answered || sent {
 		unknown := ", outcome unknown"
-		if s.call.ChangesNothing() || s.inspected {
+		if s.isRead() {
 			unknown = ""
 		}
 		message, more = fmt.Sprintf("etcdops: lost member %s during %s%s: %v", ep, s.path, unknown, cause), s.noRetry()
@@ -296,7 +303,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 
 // noRetry returns the trailer that prevents retries of a write whose outcome is unknown (grpc/proposal, A6).
 func (s *stream) noRetry() []hpack.HeaderField {
-	if s.call.ChangesNothing() || s.inspected {
+	if s.isRead() {
 		return nil
 	}
 	return []hpack.HeaderField{{Name: "grpc-retry-pushback-ms", Value: "-1"}}
