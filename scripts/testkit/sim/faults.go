@@ -21,8 +21,8 @@ type Fault struct {
 }
 
 // fault calls set with true now, and with false when the fault ends.
-func (w *World) fault(m *model.Member, what string, set func(isBroken bool)) *Fault {
-	f := &Fault{w: w, name: m.Name + " " + what, repair: func() { set(false) }, began: time.Now()}
+func (w *World) fault(what string, set func(isBroken bool)) *Fault {
+	f := &Fault{w: w, name: what, repair: func() { set(false) }, began: time.Now()}
 	w.faults = append(w.faults, f)
 	w.timeline.add("FAULT", "%s", f.name)
 	set(true)
@@ -30,8 +30,8 @@ func (w *World) fault(m *model.Member, what string, set func(isBroken bool)) *Fa
 }
 
 // event is a fault that needs no repair.
-func (w *World) event(m *model.Member, what string, cause func()) {
-	w.fault(m, what, func(bool) { cause() }).ended = time.Now()
+func (w *World) event(what string, cause func()) {
+	w.fault(what, func(bool) { cause() }).ended = time.Now()
 }
 
 // End repairs the fault, and starts the member again if it has exited.
@@ -51,13 +51,13 @@ func (f *Fault) For(d time.Duration) {
 
 // Crash kills a member's process, whose connections are closed.
 func (w *World) Crash(m *model.Member) *Fault {
-	return w.fault(m, "crashes", either(m.Kill, m.Start))
+	return w.fault(m.Name+" crashes", either(m.Kill, m.Start))
 }
 
 // Stop sends SIGTERM. Its End waits for the exit as long as a service manager might, and then kills the process.
 func (w *World) Stop(m *model.Member) *Fault {
 	exited := make(chan struct{})
-	return w.fault(m, "stops", either(func() {
+	return w.fault(m.Name+" stops", either(func() {
 		go func() {
 			m.Stop()
 			w.timeline.add(m.Name, "has exited")
@@ -71,16 +71,16 @@ func (w *World) Stop(m *model.Member) *Fault {
 }
 
 // Pause freezes a member's process. Its machine still accepts connections and data.
-func (w *World) Pause(m *model.Member) *Fault { return w.fault(m, "pauses", m.SetPaused) }
+func (w *World) Pause(m *model.Member) *Fault { return w.fault(m.Name+" pauses", m.SetPaused) }
 
 // PowerOff kills a member's machine, so that no connection is closed.
 func (w *World) PowerOff(m *model.Member) *Fault {
-	return w.fault(m, "loses power", either(func() { m.Machine.PowerOff(); m.Kill() }, func() { m.Machine.PowerOn(); m.Start() }))
+	return w.fault(m.Name+" loses power", either(func() { m.Machine.PowerOff(); m.Kill() }, func() { m.Machine.PowerOn(); m.Start() }))
 }
 
 // Partition cuts a member off from the other members. Clients on other machines still reach it.
 func (w *World) Partition(m *model.Member) *Fault {
-	return w.fault(m, "is cut off from the other members", func(isBroken bool) {
+	return w.fault(m.Name+" is cut off from the other members", func(isBroken bool) {
 		for _, other := range w.Cluster.Members {
 			if other != m {
 				w.network.Change(m.Machine, other.Machine, func(p *memnet.Path) { p.Silent = isBroken })
@@ -91,16 +91,16 @@ func (w *World) Partition(m *model.Member) *Fault {
 
 // SlowDisk makes each sync of a member's log take longer.
 func (w *World) SlowDisk(m *model.Member, delay time.Duration) *Fault {
-	f := w.fault(m, fmt.Sprint("syncs in ", delay), either(func() { m.SetDiskDelay(delay) }, func() { m.SetDiskDelay(0) }))
+	f := w.fault(fmt.Sprint(m.Name, " syncs in ", delay), either(func() { m.SetDiskDelay(delay) }, func() { m.SetDiskDelay(0) }))
 	f.isHarmless = delay <= harmlessDelay
 	return f
 }
 
 // Remove removes a running member from the cluster.
-func (w *World) Remove(m *model.Member) { w.event(m, "is removed", m.Remove) }
+func (w *World) Remove(m *model.Member) { w.event(m.Name+" is removed", m.Remove) }
 
 // MoveLeader makes a member the leader, which no proxy can see coming.
-func (w *World) MoveLeader(to *model.Member) { w.event(to, "is made the leader", to.Lead) }
+func (w *World) MoveLeader(to *model.Member) { w.event(to.Name+" is made the leader", to.Lead) }
 
 // The next faults are between a member and the machine of the proxy and the clients.
 
@@ -128,12 +128,12 @@ func (w *World) Refuse(m *model.Member) *Fault {
 
 // LoseConnections makes the open connections silent, while new ones work.
 func (w *World) LoseConnections(m *model.Member) {
-	w.event(m, "loses the clients' connections", func() { w.network.LoseConnections(w.machine, m.Machine) })
+	w.event(m.Name+" loses the clients' connections", func() { w.network.LoseConnections(w.machine, m.Machine) })
 }
 
 // ResetConnections resets the open connections.
 func (w *World) ResetConnections(m *model.Member) {
-	w.event(m, "has the clients' connections reset", func() { w.network.ResetConnections(w.machine, m.Machine) })
+	w.event(m.Name+" has the clients' connections reset", func() { w.network.ResetConnections(w.machine, m.Machine) })
 }
 
 // changePath replaces any earlier fault of the same path.
@@ -141,7 +141,7 @@ func (w *World) changePath(m *model.Member, what string, broken memnet.Path) *Fa
 	set := func(to memnet.Path) func() {
 		return func() { w.network.Change(w.machine, m.Machine, func(p *memnet.Path) { *p = to }) }
 	}
-	return w.fault(m, what, either(set(broken), set(memnet.Path{Delay: usualDelay})))
+	return w.fault(m.Name+" "+what, either(set(broken), set(memnet.Path{Delay: usualDelay})))
 }
 
 func either(cause, repair func()) func(isBroken bool) {

@@ -68,9 +68,6 @@ func (w *World) startProxy() {
 		p.Stop(w.Context())
 	})
 	w.Proxy = p
-	w.Until("the proxy uses all members", p.UsesAll)
-	w.Sleep(100 * time.Millisecond)
-	w.countStartGoroutines()
 }
 
 // UsesAll reports whether the proxy knows the voters, and has no reason to avoid one.

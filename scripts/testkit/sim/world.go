@@ -97,6 +97,17 @@ func (w *World) start() {
 	}
 	w.awaitMembers()
 	w.startProxy()
+	w.Until("the proxy uses all members", w.Proxy.UsesAll)
+	w.Sleep(100 * time.Millisecond)
+	w.countStartGoroutines()
+}
+
+// RestartProxy drains the proxy, and starts a new one at the same URL. That one may give clients other members.
+func (w *World) RestartProxy() {
+	w.event("the proxy restarts", func() {
+		w.Proxy.stop()
+		w.startProxy()
+	})
 }
 
 func (w *World) awaitMembers() {
