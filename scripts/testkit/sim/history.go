@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -37,12 +38,12 @@ func (h *history) all() []*Call {
 
 // violations returns the laws that calls have broken. All calls and faults must have ended.
 func violations(calls []*Call, events []*mvccpb.Event, faults []*Fault) (found []string) {
-	applied := map[string][]*mvccpb.Event{} // by value
+	applied := map[string]int{} // by value
 	for _, event := range events {
-		applied[string(event.Kv.Value)] = append(applied[string(event.Kv.Value)], event)
+		applied[string(event.Kv.Value)]++
 	}
 	for _, call := range calls {
-		switch times := len(applied[call.value]); {
+		switch times := applied[call.value]; {
 		case times > 1:
 			found = append(found, fmt.Sprintf("a write was applied %d times: %v", times, call))
 		case times == 0 && call.isStored:
@@ -53,7 +54,7 @@ func violations(calls []*Call, events []*mvccpb.Event, faults []*Fault) (found [
 			found = append(found, fmt.Sprintf("a client hasn't read its own write: %v; then %v", call.after, call))
 		}
 	}
-	for key, operations := range operationsByKey(calls, applied) {
+	for key, operations := range operationsByKey(calls, events) {
 		if !porcupine.CheckOperations(register, operations) {
 			found = append(found, fmt.Sprintf("the history of %.20s isn't linearizable", key))
 		}
@@ -96,21 +97,35 @@ var register = porcupine.Model{
 	Step: func(value, input, _ any) (bool, any) { return input.(step).found == value, input.(step).left },
 }
 
-// operationsByKey returns the linearizable operations. The cluster's events tell which writes with an unknown outcome
-// were applied, and what each write has replaced. Without that, the search would take exponential time.
-func operationsByKey(calls []*Call, applied map[string][]*mvccpb.Event) map[string][]porcupine.Operation {
-	byKey := map[string][]porcupine.Operation{}
+// operationsByKey returns the linearizable operations. Two things keep the search from taking exponential time. The
+// cluster's events tell which writes with an unknown outcome were applied, and what each write has replaced. And of
+// the reads of one value, only the first to end and the last to start count: if they fit, all others do.
+func operationsByKey(calls []*Call, events []*mvccpb.Event) map[string][]porcupine.Operation {
+	writes, reads := map[string]*Call{}, map[[2]string][]*Call{} // by value, and by key and value
 	for _, call := range calls {
-		op := porcupine.Operation{Input: step{call.read, call.read}, Call: call.start, Return: call.end}
-		if call.Err != nil {
-			op.Return = math.MaxInt64
+		writes[call.value] = call
+		if found := [2]string{call.key, call.read}; call.Err == nil && !call.isStored && call.op != getLocal {
+			reads[found] = append(reads[found], call)
 		}
-		if events := applied[call.value]; len(events) > 0 {
-			op.Input = step{string(events[0].GetPrevKv().GetValue()), call.value}
-		} else if call.Err != nil || call.op == getLocal {
-			continue
+	}
+	byKey := map[string][]porcupine.Operation{}
+	add := func(key string, s step, call *Call) {
+		op := porcupine.Operation{Input: s, Return: math.MaxInt64} // a write that no call has made may happen at any time
+		if call != nil {
+			op.Call = call.start
 		}
-		byKey[call.key] = append(byKey[call.key], op)
+		if call != nil && call.Err == nil {
+			op.Return = call.end
+		}
+		byKey[key] = append(byKey[key], op)
+	}
+	for _, e := range events {
+		add(string(e.Kv.Key), step{string(e.GetPrevKv().GetValue()), string(e.Kv.Value)}, writes[string(e.Kv.Value)])
+	}
+	for _, same := range reads {
+		first, last := slices.MinFunc(same, func(a, b *Call) int { return cmp.Compare(a.end, b.end) }), same[len(same)-1]
+		add(first.key, step{first.read, first.read}, first)
+		add(last.key, step{last.read, last.read}, last)
 	}
 	return byKey
 }

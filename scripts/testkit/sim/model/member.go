@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
@@ -133,6 +134,13 @@ func (m *Member) Stop() {
 			return
 		}
 	}
+}
+
+// Put writes a key at the member, without a client. The member must have a working leader.
+func (m *Member) Put(key, value string) {
+	p := m.process.Load()
+	_, err := propose[pb.PutResponse](p.ctx, p, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte(key), Value: []byte(value)}})
+	check(err)
 }
 
 // Lead makes the leader hand over to the member, like MoveLeader. It blocks until that has worked or timed out.
