@@ -55,7 +55,7 @@ func (w *World) checkWatches() {
 			}
 			return len(got) >= len(want) || !slices.Equal(got, want[:len(got)]) || watch.client.ctx.Err() != nil
 		})
-		w.Expect(slices.Equal(got, want[:min(len(got), len(want))]), "the watch of %s has got %v, want %v", watch.client.Name, got, want)
+		w.Expect(slices.Equal(got, want[:min(len(got), len(want))]), "the watch of %s has missed or repeated an event: got %v, want %v", watch.client.Name, got, want)
 	}
 }
 

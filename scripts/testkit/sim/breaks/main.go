@@ -1,0 +1,93 @@
+// Command breaks shows that the simulation can fail. It breaks the proxy in one way at a time, without changing any
+// file, and expects a certain failure. Run it in the repository's root: go run ./scripts/testkit/sim/breaks
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// mutation is a deliberate bug.
+type mutation struct {
+	name           string
+	file, old, new string
+	tests          string // for -run
+	want           string // a part of their output
+}
+
+var mutations = []mutation{
+	{
+		"gRPC repeats a sent write", "proxy/h2/stream.go", "(!sent || s.isRetryable())", "(!sent || !s.resent)",
+		"TestSentWriteIsNeverRepeated", "a write was applied 2 times",
+	},
+	{
+		"HTTP repeats a sent write", "proxy/h1/kind.go", "!x.resent && x.isRead()", "!x.resent",
+		"TestSentWriteIsNeverRepeated", "a write was applied 2 times",
+	},
+	{
+		"a move skips its read", "proxy/director/move.go", "hasAll := to.catchUp(seen)", "hasAll := seen > 0",
+		"TestClientReadsOwnWriteAcrossReturn", "a client hasn't read its own write",
+	},
+	{
+		"writes don't wait for a leader", "proxy/director/write.go", "return e.d.holdFor(e, false) == nil", "return true",
+		"TestWritesOutlastSlowElection", "want success",
+	},
+	{
+		"a watch loses events", "proxy/h2/member.go", "	done := hs.s.client.send(p, end)",
+		`if strings.HasSuffix(hs.s.path, "Watch") && time.Now().Second() == 3 { p = nil }; done := hs.s.client.send(p, end)`,
+		"TestSeeds/^1$", "has missed or repeated an event",
+	},
+	{
+		"an idle proxy keeps probing", "proxy/director/health.go", "isUnsure || e.d.hasClients()", "isUnsure || true",
+		"TestSeeds/^1$", "an idle proxy has sent",
+	},
+	{
+		"a held write's memory isn't freed", "proxy/h2/leader.go", "memory.Add(-director.HeldWriteBytes)", "",
+		"TestWritesOutlastSlowElection", "bytes count as used",
+	},
+}
+
+func main() {
+	code := 0
+	for _, m := range mutations {
+		if err := m.try(); err != nil {
+			fmt.Printf("FAILED  %s: %v\n", m.name, err)
+			code = 1
+		} else {
+			fmt.Printf("caught  %s\n", m.name)
+		}
+	}
+	os.Exit(code)
+}
+
+// try returns nil if the tests notice the mutation.
+func (m mutation) try() error {
+	source, err := os.ReadFile(m.file)
+	if err != nil {
+		return err
+	}
+	if n := strings.Count(string(source), m.old); n != 1 {
+		return fmt.Errorf("%s has %q %d times: update the table in scripts/testkit/sim/breaks", m.file, m.old, n)
+	}
+	dir, err := os.MkdirTemp("", "etcdops-breaks-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	broken, overlay := filepath.Join(dir, "broken.go"), filepath.Join(dir, "overlay.json")
+	replacements, _ := json.Marshal(map[string]any{"Replace": map[string]string{m.file: broken}})
+	err = errors.Join(os.WriteFile(broken, []byte(strings.Replace(string(source), m.old, m.new, 1)), 0o600), os.WriteFile(overlay, replacements, 0o600))
+	if err != nil {
+		return err
+	}
+	output, err := exec.Command("go", "test", "-overlay", overlay, "-vet", "off", "-count", "1", "-run", m.tests, "./scripts/testkit/sim").CombinedOutput()
+	if err == nil || !strings.Contains(string(output), m.want) {
+		return fmt.Errorf("%s didn't fail with %q:\n%.2000s", m.tests, m.want, output)
+	}
+	return nil
+}
