@@ -55,6 +55,9 @@ func (w *World) startProxy() {
 	p.source = &source{cluster: w.Cluster, client: http.Client{
 		Transport: &http.Transport{DialContext: w.machine.Start().DialContext, DisableKeepAlives: true}, Timeout: time.Second,
 	}}
+	if w.Proxy != nil {
+		p.source.edit.Store(w.Proxy.source.edit.Load())
+	}
 	p.Members.Source = p.source
 	if err := p.Start(w.Context()); err != nil {
 		w.Fatal(err)
@@ -76,9 +79,41 @@ func (p *Proxy) UsesAll() bool {
 	return len(endpoints) == len(p.w.Cluster.Voters()) && !slices.ContainsFunc(endpoints, func(e member.Endpoint) bool { return !e.Used || e.Why != "" })
 }
 
+// Endpoint returns what the status says about a member's client URL, or the zero value.
+func (p *Proxy) Endpoint(m *model.Member) member.Endpoint {
+	for _, e := range p.Members.Status().Endpoints {
+		if e.URL == m.ClientURL() {
+			return e
+		}
+	}
+	return member.Endpoint{}
+}
+
 // Logged returns how often the log has this message.
 func (p *Proxy) Logged(message string) int {
 	return strings.Count(p.w.timeline.String(), fmt.Sprintf("msg=%q", message))
+}
+
+// EditList changes each member list before the proxy gets it. The fault's start and its end each take 20 ms, in which
+// a proxy with healthy members refreshes its list and probes new ones.
+func (w *World) EditList(what string, edit func(*member.List)) *Fault {
+	set := func(to *func(*member.List)) func() {
+		return func() {
+			w.Proxy.source.edit.Store(to)
+			w.Proxy.Members.RefreshSoon()
+			w.Sleep(20 * time.Millisecond)
+		}
+	}
+	return w.fault("the member list "+what, either(set(&edit), set(nil)))
+}
+
+// Hide leaves a member out of the list. It must have no clients yet. When the fault ends, it is a new member to the proxy.
+func (w *World) Hide(m *model.Member) *Fault {
+	f := w.EditList("lacks "+m.Name, func(list *member.List) {
+		list.Members = slices.DeleteFunc(list.Members, func(listed member.Member) bool { return listed.Name == m.Name })
+	})
+	f.isHarmless = true
+	return f
 }
 
 // source stands in for package discover. It takes the member list from the first peer URL that answers.
@@ -86,6 +121,7 @@ type source struct {
 	cluster   *model.Cluster
 	client    http.Client
 	refreshes atomic.Int64
+	edit      atomic.Pointer[func(*member.List)]
 }
 
 // Refresh implements proxy.Source.
@@ -99,6 +135,9 @@ func (s *source) Refresh(context.Context) (list member.List, err error) {
 			err = json.NewDecoder(response.Body).Decode(&list.Members)
 			break
 		}
+	}
+	if edit := s.edit.Load(); edit != nil && err == nil {
+		(*edit)(&list)
 	}
 	return list, err
 }

@@ -15,8 +15,11 @@ import (
 
 // LeaseKeepAlive handles one renewal at a time, so one that is stuck blocks its stream.
 func (s *services) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
-	for {
+	for isFirst := true; ; isFirst = false {
 		request, err := stream.Recv()
+		if err == nil && !isFirst {
+			err = s.p.runInterceptor(stream.Context(), Call{Method: "Lease.LeaseKeepAlive"})
+		}
 		if errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/health"
 
 	"etcdops/scripts/testkit/memnet"
 )
@@ -50,6 +51,7 @@ type process struct {
 	leader, term atomic.Uint64
 
 	grpc       *grpc.Server
+	health     *health.Server
 	http       *http.Server
 	peerClient *http.Client
 	isServing  atomic.Bool

@@ -29,7 +29,8 @@ type Call struct {
 	IsProbe bool   // a proxy has made it for itself
 }
 
-// Interceptor runs before each gRPC call. It may block until ctx is done. An error becomes the call's result.
+// Interceptor runs before each gRPC call, and before each later renewal on a keep-alive stream. It may block until ctx
+// is done. An error becomes the call's result.
 type Interceptor func(ctx context.Context, call Call) error
 
 // HTTPInterceptor gets all HTTP/1.1 requests, and may pass them on to the gateway.
@@ -41,6 +42,13 @@ func (m *Member) Intercept(f Interceptor) { m.process.Load().update(func() { m.i
 // InterceptHTTP is like Intercept.
 func (m *Member) InterceptHTTP(f HTTPInterceptor) {
 	m.process.Load().update(func() { m.interceptHTTP = f })
+}
+
+// AnnounceDefrag makes the member's health NOT_SERVING until end is called. The member still answers calls.
+func (m *Member) AnnounceDefrag() (end func()) {
+	p := m.process.Load()
+	p.health.Shutdown()
+	return p.health.Resume
 }
 
 // Calls returns all calls that the member has received.
@@ -60,7 +68,8 @@ func (p *process) serveClients() {
 	pb.RegisterLeaseServer(p.grpc, s)
 	pb.RegisterAuthServer(p.grpc, s)
 	pb.RegisterMaintenanceServer(p.grpc, s)
-	healthpb.RegisterHealthServer(p.grpc, health.NewServer())
+	p.health = health.NewServer()
+	healthpb.RegisterHealthServer(p.grpc, p.health)
 	p.http = &http.Server{Handler: p.newGateway()}
 	port := cmux.New(p.sockets.Listen(clientPort))
 	go func() {
@@ -136,15 +145,21 @@ func (p *process) admit(ctx context.Context, method string) error {
 	}
 	p.mu.Lock()
 	p.calls = append(p.calls, call)
+	p.mu.Unlock()
+	if needsLeader(ctx) && p.leader.Load() == 0 {
+		return rpctypes.ErrGRPCNoLeader
+	}
+	return p.runInterceptor(ctx, call)
+}
+
+func (p *process) runInterceptor(ctx context.Context, call Call) error {
+	p.mu.Lock()
 	intercept := p.intercept
 	p.mu.Unlock()
-	switch {
-	case needsLeader(ctx) && p.leader.Load() == 0:
-		return rpctypes.ErrGRPCNoLeader
-	case intercept != nil:
-		return intercept(ctx, call)
+	if intercept == nil {
+		return nil
 	}
-	return nil
+	return intercept(ctx, call)
 }
 
 func needsLeader(ctx context.Context) bool {
