@@ -69,7 +69,7 @@ func (c *Collector) look(ctx context.Context, i *Inspector, rows Rows) {
 	for n, was := range last {
 		row := &rows[n]
 		row.Links, row.PeerLink, row.PeerLinkReason = was.Links, was.PeerLink, was.PeerLinkReason
-		row.PeerCertificate, row.DBQuota = was.PeerCertificate, was.DBQuota
+		row.PeerCertificate, row.PeerNoTLS, row.DBQuota = was.PeerCertificate, was.PeerNoTLS, was.DBQuota
 		row.Heard, row.GetsSnapshot, row.NotVoting = was.Heard, was.GetsSnapshot, was.NotVoting
 	}
 }
