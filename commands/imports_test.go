@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"errors"
 	"os"
 	"os/exec"
 	"regexp"
@@ -117,7 +116,7 @@ func TestBinaryOpensNoTerminal(t *testing.T) {
 }
 
 // isTestTool reports whether only tests and benchmarks use a package.
-func isTestTool(pkg string) bool { return strings.HasPrefix(pkg, "scripts/") }
+func isTestTool(pkg string) bool { return strings.HasPrefix(pkg+"/", "scripts/") }
 
 func goList(t *testing.T, args ...string) []string {
 	t.Helper()
@@ -138,25 +137,5 @@ func TestContributingNamesFiles(t *testing.T) {
 		if !slices.ContainsFunc(paths, func(path string) bool { _, err := os.Stat(path); return err == nil }) {
 			t.Errorf("there is no %s", found[1])
 		}
-	}
-}
-
-func TestContributingListsVerifyParts(t *testing.T) {
-	page, pageErr := os.ReadFile("../CONTRIBUTING.md")
-	script, err := os.ReadFile("../scripts/verify")
-	if err = errors.Join(err, pageErr); err != nil {
-		t.Fatal(err)
-	}
-	_, table, _ := strings.Cut(string(page), "| Part | Checks |")
-	table, _, _ = strings.Cut(table, "\n\n")
-	var listed []string
-	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)`").FindAllStringSubmatch(table, -1) {
-		listed = append(listed, row[1])
-	}
-	parts := strings.Fields(string(regexp.MustCompile(`(?m)^parts="(.*)"`).FindSubmatch(script)[1]))
-	slices.Sort(listed)
-	slices.Sort(parts)
-	if !slices.Equal(listed, parts) {
-		t.Errorf("the table has %q, but the parts are %q", listed, parts)
 	}
 }

@@ -1,0 +1,156 @@
+// Package scripts tests how scripts/verify chooses its parts. It runs none of the real ones.
+package scripts
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"etcdops/scripts/testkit/watchdog"
+)
+
+func TestMain(m *testing.M) {
+	watchdog.Start()
+	m.Run()
+}
+
+// smallTable has parts that run the shell's own commands of these names.
+const smallTable = `# A comment.
+true  1  passes
+	a/*.go
+	c/*_test.go
+false 2  fails
+	b/*
+
+all   -  every part
+	go.mod
+none  -  no part
+	*.md *_test.go
+`
+
+func TestChanged(t *testing.T) {
+	const list = "; scripts/verify changed --list"
+	for _, test := range []struct {
+		name, commands string
+		want           string // a regular expression for the output, with single spaces
+		code           int
+	}{
+		{"nothing", ":" + list, `^No part is needed`, 0},
+		{"only the row none", "touch x.md a/x_test.go; scripts/verify changed", `^No part is needed[^=]*$`, 0},
+		{"edited", "echo >>a/one.go" + list, `BY true 1 a/one.go total 1$`, 0},
+		{"untracked", "mkdir a/d; touch 'a/d/ä b.go'" + list, `BY true 1 a/d/ä b.go total 1$`, 0},
+		{"ignored", "echo .gitignore >.gitignore" + list, `^No part is needed`, 0},
+		{"deleted", "rm b/two" + list, `BY false 2 b/two total 2$`, 0},
+		{"renamed", "git mv a/one.go b" + list, `BY true 1 a/one.go false 2 b/one.go total 3$`, 0},
+		{"committed", "rm b/two; git commit -qam x" + list + " HEAD~", `BY false 2 b/two total 2$`, 0},
+		{"on a branch", "git checkout -qb x; rm b/two; git commit -qam x" + list, `BY false 2 b/two total 2$`, 0},
+		{"without main", "git branch -m x; rm b/two" + list, `BY false 2 b/two total 2$`, 0},
+		{"a test", "mkdir c; touch c/x_test.go" + list, `BY true 1 c/x_test.go total 1$`, 0},
+		{"the row all", "touch go.mod" + list, `BY true 1 go.mod false 2 go.mod total 3$`, 0},
+		{"in no row", "touch new" + list, `^verify: new is in no row .* true 1 new false 2 new total 3$`, 0},
+		{"a part passes", "rm a/one.go; cd b; ../scripts/verify changed", `total 1 == true PART RESULT TIME true passed \d+ s$`, 0},
+		{"a part fails", "touch go.mod; scripts/verify changed", `true passed \d+ s false FAILED`, 1},
+		{"all parts", "scripts/verify", `^== true == false PART`, 1},
+		{"not a part", "scripts/verify none", `^verify: unknown part none hint: .* true false$`, 2},
+		{"unknown commit", "scripts/verify changed nope", `^verify: nope is not a commit of this repository hint: [^:]*$`, 2},
+		{"a path as the commit", "scripts/verify changed a", `^verify: a is not a commit`, 2},
+		{"two commits", "scripts/verify changed HEAD main", `^verify: unexpected argument main hint: `, 2},
+		{"unknown flag", "scripts/verify changed --lsit", `^verify: unexpected argument --lsit hint: `, 2},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			output, code := inRepository(t, smallTable, test.commands)
+			if code != test.code || !regexp.MustCompile(test.want).MatchString(strings.Join(strings.Fields(output), " ")) {
+				t.Errorf("exit code %d, want %d and %s:\n%s", code, test.code, test.want, output)
+			}
+		})
+	}
+}
+
+func TestChangedReadsTheRealTable(t *testing.T) {
+	output, code := inRepository(t, read(t, "verify-parts.txt"), "mkdir proxy; touch proxy/new.go; scripts/verify changed --list")
+	if code != 0 || !strings.Contains(output, "\nsim ") || strings.Contains(output, "\ninstall ") {
+		t.Errorf("exit code %d:\n%s", code, output)
+	}
+}
+
+func TestEveryPartHasARow(t *testing.T) {
+	_, script, _ := strings.Cut(read(t, "verify"), "\n# The parts.")
+	script, _, _ = strings.Cut(script, "\n# The end of the parts.")
+	functions, rows := findAll(`(?m)^(\w+)\(\)`, script), findAll(`(?m)^(\w+) +\d+ .*\n\t\S`, read(t, "verify-parts.txt"))
+	if len(rows) == 0 || !slices.Equal(functions, rows) {
+		t.Errorf("verify has the parts %q,\nbut verify-parts.txt has %q", functions, rows)
+	}
+}
+
+func TestTableMatchesTheRepository(t *testing.T) {
+	listed, err := exec.CommandContext(t.Context(), "git", "-C", "..", "ls-files", "-z").Output()
+	if err != nil || len(listed) == 0 {
+		t.Skip("needs git and a clone of the repository")
+	}
+	files := strings.Split(strings.TrimSuffix(string(listed), "\x00"), "\x00")
+	unknown := slices.Clone(files)
+	for _, line := range findAll(`(?m)^\t(.*)`, read(t, "verify-parts.txt")) {
+		for pattern := range strings.FieldsSeq(line) {
+			expression := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, ".*") + "$")
+			matches := func(file string) bool {
+				return strings.HasSuffix(file, "_test.go") == strings.HasSuffix(pattern, "_test.go") && expression.MatchString(file)
+			}
+			if !slices.ContainsFunc(files, matches) {
+				t.Errorf("%s in verify-parts.txt matches no tracked file", pattern)
+			}
+			unknown = slices.DeleteFunc(unknown, matches)
+		}
+	}
+	if len(unknown) > 0 {
+		t.Errorf("add these files to a row of verify-parts.txt: %q", unknown)
+	}
+}
+
+// inRepository runs shell commands in a new git repository with scripts/verify, a table, a/one.go and b/two.
+func inRepository(t *testing.T, table, commands string) (output string, code int) {
+	t.Helper()
+	for _, program := range []string{"bash", "git"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
+	}
+	const setup = `mkdir scripts a b; echo one >a/one.go; echo two >b/two
+		echo "$1" >scripts/verify; chmod +x scripts/verify; echo "$2" >scripts/verify-parts.txt
+		git init -q --template= -b main; git add .; git commit -qm first
+	`
+	shell := exec.CommandContext(t.Context(), "bash", "-ec", setup+commands, "bash", read(t, "verify"), table)
+	shell.Dir = t.TempDir()
+	shell.Env = []string{
+		"PATH=" + os.Getenv("PATH"), "TMPDIR=" + filepath.Dir(shell.Dir), "GIT_CONFIG_NOSYSTEM=1",
+		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=maintenance.auto", "GIT_CONFIG_VALUE_0=false", // it would run in the background
+		"GIT_AUTHOR_NAME=test", "GIT_COMMITTER_NAME=test", "EMAIL=test@example.com",
+	}
+	text, err := shell.CombinedOutput()
+	if shell.ProcessState == nil {
+		t.Fatal(err)
+	}
+	return string(text), shell.ProcessState.ExitCode()
+}
+
+// findAll returns the first group of each match, sorted.
+func findAll(expression, text string) (found []string) {
+	for _, match := range regexp.MustCompile(expression).FindAllStringSubmatch(text, -1) {
+		found = append(found, match[1])
+	}
+	slices.Sort(found)
+	return found
+}
+
+func read(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
