@@ -32,6 +32,47 @@ type bench struct {
 	programs map[string]string // paths by name
 }
 
+// withBench creates a bench for the callback, and deletes its files afterwards. against may be empty.
+func withBench(ctx context.Context, against string, run func(b *bench) error) error {
+	dir, err := os.MkdirTemp("", "etcdops-bench-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	b := &bench{dir: dir, programs: map[string]string{}}
+	if against != "" {
+		if b.programs[before], err = b.older(ctx, against); err != nil {
+			return fmt.Errorf("-against %s: %w", against, err)
+		}
+	}
+	return run(b)
+}
+
+// older returns the path of the etcdops that -against names. If that is a commit, it builds it.
+func (b *bench) older(ctx context.Context, against string) (string, error) {
+	if info, err := os.Stat(against); err == nil && !info.IsDir() {
+		return filepath.Abs(against)
+	}
+	commit, err := output(ctx, "git", "rev-parse", "--quiet", "--verify", against+"^{commit}")
+	if err != nil {
+		return "", errors.New("it is neither a file nor a commit of this repository")
+	}
+	source, path := filepath.Join(b.dir, "source"), filepath.Join(b.dir, before)
+	if _, err := output(ctx, "git", "archive", "--prefix=source/", "-o", source+".tar", commit); err != nil {
+		return "", err
+	}
+	if _, err := output(ctx, "tar", "-xf", source+".tar", "-C", b.dir); err != nil {
+		return "", err
+	}
+	return path, build(ctx, source, path)
+}
+
+// build builds etcdops. With -trimpath, versions in different folders share the packages in Go's cache.
+func build(ctx context.Context, source, path string) error {
+	_, err := output(ctx, "env", "CGO_ENABLED=0", "go", "build", "-C", source, "-trimpath", "-o", path, ".")
+	return err
+}
+
 func (b *bench) host() string {
 	b.hosts++
 	return fmt.Sprintf("127.%d.%d.%d", loopback.Network(), 1+b.hosts/250, 1+b.hosts%250)
@@ -46,7 +87,7 @@ func (b *bench) program(ctx context.Context, name string) (path string, err erro
 	switch name {
 	case "etcdops":
 		path = filepath.Join(b.dir, name)
-		_, err = output(ctx, "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-o", path, ".")
+		err = build(ctx, ".", path)
 	case "etcd-3.5":
 		path, err = output(ctx, "scripts/tools", "etcds")
 		path += "/3.5/etcd"

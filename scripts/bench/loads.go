@@ -15,21 +15,24 @@ type workload struct {
 	rounds        int           // number of measurements of each variant; 0 means 35
 	time          time.Duration // length of one measurement; 0 means 400 ms
 	extra         bool          // not part of a run of all loads
+	quick         *rate         // its requests, if -quick can run it
 }
 
 func loads() []*workload {
+	range10, put10 := &rate{conns: 10, streams: 10}, &rate{conns: 10, streams: 10, put: true}
+	range100, jsonPut := &rate{conns: 100, streams: 1}, &rate{conns: 64, streams: 1, put: true, json: true}
 	return []*workload{
 		{
 			name: "range-10", summary: "v3 range, 100 streams on 10 connections, closed loop",
-			run: rate{conns: 10, streams: 10}.run, limits: fewConnections,
+			run: range10.run, quick: range10, limits: fewConnections,
 		},
 		{
 			name: "put-10", summary: "v3 put, 100 streams on 10 connections, closed loop",
-			run: rate{conns: 10, streams: 10, put: true}.run, limits: fewConnections,
+			run: put10.run, quick: put10, limits: fewConnections,
 		},
 		{
 			name: "range-100", summary: "v3 range, 100 streams on 100 connections, closed loop",
-			run: rate{conns: 100, streams: 1}.run,
+			run: range100.run, quick: range100,
 			limits: []limit{
 				{metric: throughput, atLeast: 0.9, of: "direct"},
 				{metric: proxyCPU, atMost: 1.15, of: "gateway"},
@@ -77,11 +80,11 @@ func loads() []*workload {
 		},
 		{
 			name: "json-put", summary: "v3 put through the JSON gateway, 64 connections, closed loop",
-			run: rate{conns: 64, streams: 1, put: true}.runJSON, extra: true,
+			run: jsonPut.runJSON, quick: jsonPut, extra: true,
 		},
 		{
 			name: "json-single", summary: "v3 put through the JSON gateway, 1 connection, closed loop",
-			run: rate{conns: 1, streams: 1, put: true}.runJSON, extra: true,
+			run: rate{conns: 1, streams: 1, put: true, json: true}.runJSON, extra: true,
 		},
 		{
 			name: "single", summary: "v3 range, 1 stream on 1 connection, closed loop",

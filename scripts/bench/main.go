@@ -3,7 +3,8 @@
 // Bench compares "etcdops proxy start" with other proxies, and with etcd without a proxy. It fails
 // if a limit isn't met. Run it in the root of the repository:
 //
-//	go run ./scripts/bench [-load NAME,...] [-rounds N] [-time D] [-against BINARY]
+//	go run ./scripts/bench [-load NAME,...] [-rounds N] [-time D] [-against COMMIT|BINARY]
+//	go run ./scripts/bench -quick -against COMMIT|BINARY [-load NAME,...] [-time D]
 //	go run ./scripts/bench >all.md    # docs/benchmarks.md has the main figures
 //
 // A run of all loads takes about 90 minutes. Don't use the machine for anything else during this time.
@@ -15,6 +16,9 @@
 // current proxy while "etcdops proxy requests >/dev/null" listens to it. Its limit is 15 % more CPU
 // time. The command's own CPU time is reported, but has no limit.
 //
+// With -quick, it only compares the CPU time and the rate of the two versions, and shows the noise. That takes
+// five minutes, builds included: see quick.go and docs/benchmarks.md.
+//
 // To add a load, add an entry to loads.go. Its run function starts processes in a lab and adds figures
 // to the result. The entry's limits apply to these figures. To test that clients are served while the
 // cluster changes, use underLoad. To compare another program, add its path to lab.go and its command
@@ -24,11 +28,11 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -39,8 +43,9 @@ import (
 func main() {
 	names := flag.String("load", "", "run only the loads `NAME,...`")
 	rounds := flag.Int("rounds", 0, "measure each variant `N` times (default: depends on the load)")
-	length := flag.Duration("time", 0, "length `D` of one measurement, or of the soak load (default: depends on the load)")
-	against := flag.String("against", "", "compare only with an older `BINARY`; the limit is 5 % more CPU time, or 15 % while a command listens")
+	length := flag.Duration("time", 0, "length `D` of one measurement, of the soak load, or of the whole run with -quick (default: depends on the load)")
+	against := flag.String("against", "", "compare only with an older `COMMIT` or binary; the limit is 5 % more CPU time, or 15 % while a command listens")
+	quick := flag.Bool("quick", false, "with -against: compare the main loads within five minutes; the limit is 3 % more CPU time")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -48,6 +53,13 @@ func main() {
 	debug.SetGCPercent(800)      // save CPU time: this process shares the CPUs with the measured programs
 	if name := os.Getenv(faultVariable); name != "" {
 		exitOn(runInNamespace(ctx, name, flag.Arg(0), *rounds, *length))
+		return
+	}
+	if *quick {
+		if *against == "" || *rounds != 0 {
+			exitOn(errors.New("-quick requires -against, and takes -time instead of -rounds"))
+		}
+		exitOn(runQuickly(ctx, cmp.Or(*names, quickLoads), *against, cmp.Or(*length, quickTime)))
 		return
 	}
 	chosen, err := choose(*names)
@@ -64,7 +76,7 @@ func main() {
 	if *names == "" {
 		fmt.Print(introduction)
 	}
-	exitOn(run(ctx, chosen, *against))
+	exitOn(withBench(ctx, *against, func(b *bench) error { return b.run(ctx, chosen) }))
 }
 
 func exitOn(err error) {
@@ -90,17 +102,7 @@ func choose(names string) (chosen []*workload, err error) {
 }
 
 // run prints a page with the results. It fails if a limit isn't met.
-func run(ctx context.Context, chosen []*workload, against string) (err error) {
-	b := &bench{programs: map[string]string{}}
-	if against != "" {
-		if b.programs[before], err = filepath.Abs(against); err != nil {
-			return err
-		}
-	}
-	if b.dir, err = os.MkdirTemp("", "etcdops-bench-"); err != nil {
-		return err
-	}
-	defer os.RemoveAll(b.dir)
+func (b *bench) run(ctx context.Context, chosen []*workload) error {
 	var missed []string
 	for _, load := range chosen {
 		began, r := time.Now(), &result{workload: load}

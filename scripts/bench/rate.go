@@ -19,9 +19,9 @@ import (
 // for the response before it sends its next request. In an open loop, requests are sent at fixed times,
 // even if earlier ones haven't been answered yet.
 type rate struct {
-	conns, streams int  // streams per connection
-	put            bool // instead of get
-	v2             bool
+	conns, streams int     // streams per connection
+	put            bool    // instead of get
+	v2, json       bool    // instead of gRPC
 	perSecond      float64 // rate of an open loop; 0 means a closed loop
 	open           bool    // open loop, at half the highest rate that the "direct" variant reaches
 }
@@ -67,7 +67,7 @@ func (load rate) runJSON(ctx context.Context, l *lab, r *result) error {
 		return err
 	}
 	for _, v := range variants {
-		v.json = true
+		v.json = load.json
 	}
 	return r.turns(ctx, variants, load.measure)
 }

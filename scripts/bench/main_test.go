@@ -1,0 +1,14 @@
+//go:build linux
+
+package main
+
+import (
+	"testing"
+
+	"etcdops/scripts/testkit/watchdog"
+)
+
+func TestMain(m *testing.M) {
+	watchdog.Start()
+	m.Run()
+}

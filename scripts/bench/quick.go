@@ -1,0 +1,154 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	quickLoads = "range-10,put-10,range-100,json-put"
+	// quickTime leaves a part of five minutes for "go run" and for the last round.
+	quickTime = 280 * time.Second
+	// turnTime is the length of one measurement. It is short, so that both versions find the machine equally fast.
+	turnTime = 100 * time.Millisecond
+	// minRounds are measured even if the builds have used up the time.
+	minRounds = 5
+	// quickLimit is how much more CPU time per request the current version may use, in percent.
+	quickLimit = 3
+)
+
+// runQuickly compares the named loads with another version. The length includes the builds.
+func runQuickly(ctx context.Context, names, against string, length time.Duration) error {
+	end := time.Now().Add(length)
+	chosen, err := choose(names)
+	if err != nil {
+		return err
+	}
+	for _, load := range chosen {
+		if load.quick == nil {
+			return fmt.Errorf("-quick can't run %s; its loads are %s", load.name, quickLoads)
+		}
+	}
+	return withBench(ctx, against, func(b *bench) error { return b.compareQuickly(ctx, chosen, end) })
+}
+
+// compareQuickly prints how the CPU time and the rate differ from those of the older etcdops. The loads share
+// the time until end. It fails if a load misses the limit by more than the noise.
+func (b *bench) compareQuickly(ctx context.Context, chosen []*workload, end time.Time) error {
+	if _, err := b.program(ctx, ours); err != nil {
+		return err
+	}
+	var rows [][]string
+	var slower []string
+	for n, load := range chosen {
+		share, r := max(0, time.Until(end))/time.Duration(len(chosen)-n), &result{workload: load}
+		fmt.Fprintf(os.Stderr, "Measuring %s for %v, and at least %d rounds.\n", load.name, share.Round(time.Second), minRounds)
+		if err := b.inLab(ctx, func(ctx context.Context, l *lab) error { return l.compareFor(ctx, r, share) }); err != nil {
+			return fmt.Errorf("%s: %w", load.name, err)
+		}
+		verdict := r.change(proxyCPU).verdict(quickLimit)
+		if verdict == missed {
+			slower = append(slower, load.name)
+		}
+		row := []string{load.name, fmt.Sprint(r.round)}
+		for _, metric := range []string{proxyCPU, throughput} {
+			row = append(row, number(r.median(before, metric))+" → "+number(r.median(ours, metric)), r.change(metric).String())
+		}
+		rows = append(rows, append(row, fmt.Sprintf("%.0f", r.median(ours, otherCPU)), verdict))
+	}
+	fmt.Println(table([]string{"load", "rounds", proxyCPU, "change", throughput, "change", otherCPU, fmt.Sprintf("CPU ≤ +%d %%", quickLimit)}, rows))
+	fmt.Printf("± is the 95 %% confidence interval. If the limit is inside it, the result is %q.\n\n%s", unknown, b.machine(ctx))
+	if slower != nil {
+		return fmt.Errorf("limits not met in %s", strings.Join(slower, ", "))
+	}
+	return nil
+}
+
+// compareFor starts a member, and measures rounds for the given time.
+func (l *lab) compareFor(ctx context.Context, r *result, length time.Duration) error {
+	began := time.Now()
+	members, err := l.startMembers(ctx, 1, "etcdops etcd", "")
+	if err != nil {
+		return err
+	}
+	members[0].json = r.quick.json
+	for names := []string{before, ours}; r.round < minRounds || time.Since(began) < length; r.round++ {
+		if err := l.compareOnce(ctx, r, members[0], names); err != nil {
+			return err
+		}
+		slices.Reverse(names)
+	}
+	return nil
+}
+
+// compareOnce adds the figures of one round. It starts new proxies, so that differences between processes
+// of the same program count as noise.
+func (l *lab) compareOnce(ctx context.Context, r *result, direct *variant, names []string) error {
+	var proxies []*variant
+	defer func() {
+		for _, v := range proxies {
+			l.kill(v.proxy)
+		}
+	}()
+	for _, name := range names {
+		v, err := l.startProxy(ctx, direct, name, "")
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		proxies = append(proxies, v)
+	}
+	turns := &result{workload: &workload{time: turnTime}}
+	for turns.round = range 4 {
+		for _, v := range proxies {
+			if err := r.quick.measure(ctx, turns, v); err != nil {
+				return fmt.Errorf("%s: %w", v.name, err)
+			}
+		}
+		slices.Reverse(proxies) // A B B A cancels a steady change in the machine's speed
+	}
+	for _, name := range names {
+		for _, metric := range []string{proxyCPU, throughput, otherCPU} {
+			r.add(name, metric, turns.median(name, metric))
+		}
+	}
+	return nil
+}
+
+// change is the difference from the older etcdops, with half the width of its 95 % confidence interval.
+// Both are in percent.
+type change struct{ mean, noise float64 }
+
+// change returns the geometric mean of the rounds' ratios. It needs at least minRounds.
+func (r *result) change(metric string) change {
+	var sum, squares float64
+	old := r.values(before, metric)
+	for round, value := range r.values(ours, metric) {
+		log := math.Log(value / old[round])
+		sum, squares = sum+log, squares+log*log
+	}
+	n := float64(len(old))
+	standardError := math.Sqrt(max(0, squares-sum*sum/n) / (n - 1) / n)
+	student := 1.96 + 2.4/(n-2) // approximates the 97.5 % quantile of Student's t-distribution
+	ratio := math.Exp(sum / n)
+	return change{mean: 100 * (ratio - 1), noise: 100 * ratio * student * standardError}
+}
+
+// verdict returns kept or missed if the whole interval is on one side of the limit.
+func (c change) verdict(limit float64) string {
+	switch {
+	case c.mean+c.noise <= limit:
+		return kept
+	case c.mean-c.noise > limit:
+		return missed
+	}
+	return unknown
+}
+
+func (c change) String() string { return fmt.Sprintf("%+.1f ± %.1f %%", c.mean, c.noise) }
