@@ -31,6 +31,8 @@ const (
 	otherCPU      = "other processes %"
 )
 
+var errNoAnswers = errors.New("no request was answered")
+
 // usage is the CPU time used so far, in seconds.
 type usage struct {
 	at                                     time.Time
@@ -40,7 +42,7 @@ type usage struct {
 // addRequests adds the figures for the requests that were completed between two calls of v.usage.
 func (r *result) addRequests(v *variant, before, after usage, latencies []time.Duration) error {
 	if len(latencies) == 0 {
-		return errors.New("no request was answered")
+		return errNoAnswers
 	}
 	slices.Sort(latencies)
 	var sum time.Duration

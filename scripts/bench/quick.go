@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -107,7 +108,12 @@ func (l *lab) compareOnce(ctx context.Context, r *result, direct *variant, names
 	turns := &result{workload: &workload{time: turnTime}}
 	for turns.round = range 4 {
 		for _, v := range proxies {
-			if err := r.quick.measure(ctx, turns, v); err != nil {
+			err := r.quick.measure(ctx, turns, v)
+			for errors.Is(err, errNoAnswers) { // the machine is busy; requests that hang cause another error
+				turns.time *= 2
+				err = r.quick.measure(ctx, turns, v)
+			}
+			if err != nil {
 				return fmt.Errorf("%s: %w", v.name, err)
 			}
 		}
