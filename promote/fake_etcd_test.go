@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 	}
 	watchdog.Start()
 	// The tests mostly wait for the Promoter's timers, so the number of CPUs is too low a default.
-	flag.Set("test.parallel", "16")
+	flag.Set("test.parallel", "40")
 	m.Run()
 }
 

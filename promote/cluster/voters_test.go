@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/net/http2"
 
 	"etcdops/discover/member"
+	"etcdops/scripts/testkit/fake"
 )
 
 func TestClientURLsAreNotShared(t *testing.T) {
@@ -47,24 +49,19 @@ func TestConnectionIsNotReusedAfterTimeout(t *testing.T) {
 }
 
 func TestUnansweredPingEndsCall(t *testing.T) {
-	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	go func() {
-		if conn, err := l.Accept(); err == nil {
-			defer conn.Close()
-			_ = http2.NewFramer(conn, nil).WriteSettings()
-			_, _ = io.Copy(io.Discard, conn)
+	synctest.Test(t, func(t *testing.T) {
+		fake.DialPipes(t, map[string]func(context.Context) (net.Conn, error){"127.0.0.1:1": func(context.Context) (net.Conn, error) {
+			client, server := net.Pipe()
+			go func() { _ = http2.NewFramer(server, nil).WriteSettings() }()
+			go func() { _, _ = io.Copy(io.Discard, server) }()
+			return client, nil
+		}})
+		err := new(Cluster).call(t.Context(), "http://127.0.0.1:1", time.Minute, func(ctx context.Context, client *clientv3.Client) error {
+			_, err := client.MemberRemove(ctx, 1)
+			return err
+		})
+		if err == nil || !strings.Contains(err.Error(), "keepalive ping") || classify(err) != unknown {
+			t.Errorf("got %v", err)
 		}
-	}()
-	err = new(Cluster).call(t.Context(), "http://"+l.Addr().String(), time.Minute, func(ctx context.Context, client *clientv3.Client) error {
-		_, err := client.MemberRemove(ctx, 1)
-		return err
 	})
-	if err == nil || !strings.Contains(err.Error(), "keepalive ping") || classify(err) != unknown {
-		t.Errorf("got %v", err)
-	}
 }
