@@ -64,6 +64,7 @@ var leaves = []string{"discover/datadir", "discover/dial", "discover/member", "d
 var onlyCommands = []string{"github.com/urfave/cli/", "github.com/olekukonko/tablewriter", "github.com/fatih/color"}
 
 func TestImports(t *testing.T) {
+	t.Parallel()
 	const module = "etcdops"
 	for _, line := range goList(t, "-f", `{{.ImportPath}} {{join .Imports " "}}`, "../...") {
 		name, imports, _ := strings.Cut(line, " ")
@@ -90,6 +91,7 @@ func TestImports(t *testing.T) {
 
 // Test clients, hostile peers and the script engine must not be part of the etcdops binary.
 func TestBinaryHasNoTestTools(t *testing.T) {
+	t.Parallel()
 	linked := goList(t, "-deps", "..")
 	for _, name := range linked {
 		if own, ours := strings.CutPrefix(name, "etcdops/"); ours && isTestTool(own) || strings.HasPrefix(name, "github.com/rogpeppe/go-internal") || name == "testing" {
@@ -104,6 +106,7 @@ func TestBinaryHasNoTestTools(t *testing.T) {
 // If a package opens the terminal when it is initialized, an ssh session in which a proxy was started
 // can't end.
 func TestBinaryOpensNoTerminal(t *testing.T) {
+	t.Parallel()
 	for _, file := range goList(t, "-deps", "-f", `{{$dir := .Dir}}{{range .GoFiles}}{{$dir}}/{{.}}{{"\n"}}{{end}}`, "..") {
 		if file == "" {
 			continue

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -48,7 +50,7 @@ func TestEtcdSettings(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, _ := test.settings.forEtcd(t)
+			got := test.settings.forEtcd(t)
 			if delete(got, FileFlag); !maps.Equal(got, test.want) {
 				t.Errorf("got %v, want %v", got, test.want)
 			}
@@ -56,10 +58,10 @@ func TestEtcdSettings(t *testing.T) {
 	}
 }
 
-// forEtcd returns the result of EtcdSettings, and the path of the config file.
-func (s settings) forEtcd(t *testing.T) (map[string]string, string) {
+// forEtcd returns the result of EtcdSettings.
+func (s settings) forEtcd(t *testing.T) map[string]string {
 	t.Helper()
-	conf, path, err := s.read(t)
+	conf, _, err := s.read(t)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +69,28 @@ func (s settings) forEtcd(t *testing.T) (map[string]string, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return got, path
+	return got
+}
+
+// fileForEtcd is like forEtcd for a file alone. It doesn't parse a command line, which takes most of the time.
+func fileForEtcd(t *testing.T, text string) (passed map[string]string, path string) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "etcd.yml")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	values, err := Given{Flags: Values{FileFlag: flagValue(FileFlag, path)}}.ReadForStart(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	conf, err := values.Parse()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if passed, err = conf.EtcdSettings(); err != nil {
+		t.Fatal(err)
+	}
+	return passed, path
 }
 
 // samples are the values to try for each type of field in embed.Config.
@@ -145,7 +168,7 @@ func TestFileMeansTheSameToEtcd(t *testing.T) {
 	for key, values := range keys {
 		for _, value := range values {
 			t.Run(key+": "+value, func(t *testing.T) {
-				passed, path := settings{file: key + ": " + value}.forEtcd(t)
+				passed, path := fileForEtcd(t, key+": "+value)
 				delete(passed, FileFlag)
 				want, err := embed.ConfigFromFile(path)
 				if err != nil {

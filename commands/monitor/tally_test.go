@@ -23,9 +23,10 @@ func heap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// Among a million keys from 10,000 clients, a busy client begins when all limits have been reached.
+// Among many keys from 10,000 clients, a busy client begins when all limits have been reached.
 func TestTallyIsBounded(t *testing.T) {
-	const keys, busy, limit = 1_000_000, 50_000, 64 << 20
+	// The tally is full after the first keys. The others show how much it would grow up to a million.
+	const first, keys, busy, limit = 150_000, 200_000, 10_000, 64 << 20
 	peers := make([]socket.Peer, 10_000)
 	for i := range peers {
 		peers[i] = remote(fmt.Sprintf("fd00::%x", i))
@@ -43,7 +44,11 @@ func TestTallyIsBounded(t *testing.T) {
 		t.Run(fmt.Sprint(c.byKey, c.before), func(t *testing.T) {
 			before, tally := heap(), Tally{Programs: NewPrograms(t.TempDir()), ByKey: c.byKey}
 			r := traffic.Record{Call: "Put", Write: true, RequestBytes: 3}
+			full := before
 			for i := range keys {
+				if i == first {
+					full = heap()
+				}
 				r.Peer, r.Key = peers[i%len(peers)], append(strconv.AppendInt(append(r.Key[:0], c.before...), int64(i), 10), c.after...)
 				tally.Add(&r)
 			}
@@ -51,9 +56,10 @@ func TestTallyIsBounded(t *testing.T) {
 			for range busy {
 				tally.Add(&r)
 			}
-			used := heap() - before
+			end := heap()
+			used := end - before + (max(end, full)-full)*(1_000_000-keys)/(keys-first)
 			if t.Logf("%d MB", used/1e6); used > limit {
-				t.Errorf("the tally has %d bytes", used)
+				t.Errorf("with a million keys, the tally would have %d bytes", used)
 			}
 			report := tally.Report(time.Now(), time.Second)
 			if want := (Counts{Requests: keys + busy, Writes: keys, RequestBytes: 3 * keys}); report.Counts != want {

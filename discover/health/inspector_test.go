@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -26,6 +27,7 @@ const (
 
 func TestMain(m *testing.M) {
 	fake.OnlyLoopback()
+	debug.SetGCPercent(1000) // the random clusters make much garbage, and the live heap is small
 	m.Run()
 }
 

@@ -25,6 +25,7 @@ func TestMain(m *testing.M) {
 
 // The script tests-killed.txtar shows the same with etcd, agents and a demo.
 func TestNothingIsLeft(t *testing.T) {
+	t.Parallel()
 	kill := func(pid int) error { return syscall.Kill(pid, syscall.SIGKILL) }
 	for _, c := range []struct {
 		name, role, timeout string
@@ -102,6 +103,7 @@ func TestChild(t *testing.T) {
 
 // The tests of each package that can start processes call Start.
 func TestPackagesStartIt(t *testing.T) {
+	t.Parallel()
 	const format = `{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Imports}} {{.TestImports}} {{.XTestImports}}{{end}}`
 	list, err := exec.Command("go", "list", "-f", format, "etcdops/...").Output()
 	must(t, err)
