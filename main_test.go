@@ -50,13 +50,13 @@ func TestMain(m *testing.M) {
 		"http":     clients.HTTP,
 		"grpc":     clients.GRPC,
 		"proof":    clients.Proof,
-		"fill":     clients.Fill,
+		"fill":     frugal(clients.Fill),
 		"alarm":    clients.Alarm,
 		"steady":   clients.Steady,
 		"load":     frugal(load.Main),
 		"hostile":  hostile.Main,
-		"compare":  requests.CompareMain,
-		"readonly": requests.ReadonlyMain,
+		"compare":  frugal(requests.CompareMain),
+		"readonly": frugal(requests.ReadonlyMain),
 		"forward":  peers.Forward,
 		"hold":     peers.Hold,
 		"dns":      peers.DNS,
@@ -65,11 +65,13 @@ func TestMain(m *testing.M) {
 }
 
 // frugal runs a program with less CPU time. With one thread, it saves the third that threads spend on
-// waking each other, and with rarer garbage collections, a fifth of the rest.
+// waking each other, and with rarer garbage collections, a fifth of the rest. Its TLS handshakes
+// leave out the post-quantum key exchange.
 func frugal(program func(args []string) error) func(args []string) error {
 	return func(args []string) error {
 		runtime.GOMAXPROCS(1)
 		debug.SetGCPercent(400)
+		os.Setenv("GODEBUG", "tlsmlkem=0")
 		return program(args)
 	}
 }
@@ -135,6 +137,7 @@ func (journaled) Write(entry []byte) (int, error) {
 
 func etcd([]string) error {
 	faststart.Finish()
+	faststart.OmitGRPCMetrics()
 	etcdmain.Main(os.Args)
 	return nil
 }

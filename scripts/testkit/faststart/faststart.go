@@ -11,6 +11,7 @@
 package faststart
 
 import (
+	"fmt"
 	"runtime/debug"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -42,4 +43,20 @@ func Finish() {
 	debug.SetGCPercent(gcPercent)
 	prometheus.DefaultRegisterer = postponed.Registerer
 	prometheus.MustRegister(postponed.collectors...)
+}
+
+// OmitGRPCMetrics keeps etcd from serving a counter for each gRPC method and status code. etcdops reads
+// none of them, and they take most of the time of a request for /metrics. Call it after Finish.
+func OmitGRPCMetrics() {
+	prometheus.DefaultRegisterer = withoutGRPC{prometheus.DefaultRegisterer}
+}
+
+// withoutGRPC registers all collectors except that of the gRPC server.
+type withoutGRPC struct{ prometheus.Registerer }
+
+func (r withoutGRPC) Register(collector prometheus.Collector) error {
+	if fmt.Sprintf("%T", collector) == "*prometheus.ServerMetrics" { // an import would initialize this package too late
+		return nil
+	}
+	return r.Registerer.Register(collector)
 }

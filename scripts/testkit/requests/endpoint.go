@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"regexp"
@@ -20,8 +21,9 @@ import (
 const timeout = time.Minute
 
 type endpoint struct {
-	address string
-	tls     *tls.Config // nil without TLS
+	url, address string
+	tls          *tls.Config  // nil without TLS
+	kept         *http.Client // for askKept
 }
 
 // exchange is a request and the part of the response that has been received so far.
@@ -207,7 +209,23 @@ func (e *endpoint) find(ctx context.Context, value *regexp.Regexp, line, body st
 
 // state returns responses that change with each write: the database's hash and the v2 API's index.
 func (e *endpoint) state(ctx context.Context) (answer, error) {
-	hash, hashErr := e.ask(ctx, "POST /v3/maintenance/hash", "{}")
-	index, indexErr := e.ask(ctx, "HEAD /v2/keys/", "")
+	hash, hashErr := e.askKept(ctx, http.MethodPost, "/v3/maintenance/hash", "{}")
+	index, indexErr := e.askKept(ctx, http.MethodHead, "/v2/keys/", "")
 	return append(hash, index...), errors.Join(hashErr, indexErr)
+}
+
+// askKept makes an HTTP/1.1 request on a connection that stays open, which saves a TLS handshake. It
+// returns the status, the v2 API's index and the body.
+func (e *endpoint) askKept(ctx context.Context, method, path, body string) (answer, error) {
+	req, err := http.NewRequestWithContext(ctx, method, e.url+path, strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	res, err := e.kept.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	return answer{res.Status, res.Header.Get("X-Etcd-Index"), string(text)}, err
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -43,7 +44,7 @@ func arguments(usage string, urls int, args []string) (endpoints []*endpoint, ro
 	}
 	for _, url := range flags.Args()[:urls] {
 		scheme, address, _ := strings.Cut(url, "://")
-		e := &endpoint{address: address}
+		e := &endpoint{url: url, address: address, kept: &http.Client{Timeout: timeout, Transport: &http.Transport{TLSClientConfig: conf}}}
 		if scheme == "https" {
 			e.tls = conf
 		}

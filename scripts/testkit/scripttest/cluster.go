@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"path/filepath"
 	"regexp"
@@ -71,6 +72,24 @@ func (m *member) url(port int) string { return fmt.Sprintf("%s://%s:%d", m.schem
 
 func (m *member) file(name string) string { return filepath.Join(m.tls, name) }
 
+// flag returns the last value that the script has given one of etcd's flags, or otherwise.
+func (m *member) flag(name, otherwise string) string {
+	value := otherwise
+	for i, arg := range m.flags {
+		if rest, ok := strings.CutPrefix(arg, name+"="); ok {
+			value = rest
+		} else if i > 0 && m.flags[i-1] == name {
+			value = arg
+		}
+	}
+	return value
+}
+
+// peerTLS returns the directory with the TLS files for the member's peer URL.
+func (m *member) peerTLS(ts *testscript.TestScript) string {
+	return filepath.Dir(ts.MkAbs(m.flag("--peer-trusted-ca-file", m.file("ca.pem"))))
+}
+
 func cluster(ts *testscript.TestScript, neg bool, args []string) {
 	const usage = "cluster N [partitionable] [plain|kubeadm] [etcd=PATH] [tls=DIR] [FLAG...]"
 	check(ts, !neg && len(args) >= 1, usage)
@@ -101,6 +120,9 @@ func cluster(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	for _, m := range members {
 		m.start(ts, ts.Getenv("CLUSTER"), "new")
+	}
+	if first.machine == nil { // this process can't reach a machine
+		electFirstLeader(ts, members, members[rand.N(n)])
 	}
 	// After the first round, all members have published their client URLs. After the linearizable
 	// reads of the second round, each member also knows the URLs of the others.
@@ -163,19 +185,24 @@ func (m *member) health(ts *testscript.TestScript) string {
 		stdout, _, _ := output(ts, m.machine.on("http", "@client", "GET", url))
 		return stdout
 	}
-	transport := &http.Transport{DisableKeepAlives: true}
-	if m.tls != "" {
-		conf, err := certs.Client(m.file("ca.pem"), m.file("client.pem"), m.file("client-key.pem"))
-		ts.Check(err)
-		transport.TLSClientConfig = conf
-	}
-	res, err := (&http.Client{Timeout: timeout, Transport: transport}).Get(url)
+	res, err := m.httpClient(ts, m.tls).Get(url)
 	if err != nil {
 		return ""
 	}
 	defer res.Body.Close()
 	body, _ := io.ReadAll(res.Body)
 	return string(body)
+}
+
+// httpClient returns a client for the member. If that has TLS, the client uses the files in tlsDir.
+func (m *member) httpClient(ts *testscript.TestScript, tlsDir string) *http.Client {
+	transport := &http.Transport{DisableKeepAlives: true}
+	if m.tls != "" {
+		conf, err := certs.Client(filepath.Join(tlsDir, "ca.pem"), filepath.Join(tlsDir, "client.pem"), filepath.Join(tlsDir, "client-key.pem"))
+		ts.Check(err)
+		transport.TLSClientConfig = conf
+	}
+	return &http.Client{Timeout: timeout, Transport: transport}
 }
 
 func advertise(ts *testscript.TestScript, neg bool, args []string) {

@@ -21,6 +21,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"etcdops/scripts/testkit/loopback"
+	"etcdops/scripts/testkit/scripttest/session"
 	"etcdops/scripts/testkit/watchdog"
 )
 
@@ -85,6 +86,7 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 		}
 	}
 	if mains[filepath.Base(os.Args[0])] == nil {
+		setTimerSlack()
 		watchdog.Start()
 	}
 	testscript.Main(m, mains)
@@ -177,7 +179,7 @@ func setUp(env *testscript.Env) error {
 	for name, value := range map[string]string{
 		"XDG_RUNTIME_DIR": run, "NO_COLOR": "1", "GORACE": "atexit_sleep_ms=0 log_path=" + filepath.Join(env.WorkDir, "data-race"),
 		"DOCS": filepath.Join(root, "docs"), "REQUESTS": filepath.Join(root, "testdata", "requests"),
-		"DATA_DIRS": filepath.Join(root, "testdata", "data-dirs"), "HOSTIP": hostIP(),
+		"DATA_DIRS": filepath.Join(root, "testdata", "data-dirs"), "HOSTIP": hostIP(), session.Variable: session.ID(),
 	} {
 		env.Setenv(name, value)
 	}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"net"
+	"net/netip"
 	"regexp"
 	"strconv"
 	"strings"
@@ -18,6 +20,9 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 		args = args[1:]
 	}
 	check(ts, !neg && len(args) >= 1, "until [!] [VAR=VALUE...] CMD [ARG...]")
+	if !wantFail && len(args) > 2 && args[0] == "etcdctl" && args[1] == "--endpoints" && len(processesOf(ts).machines) == 0 {
+		awaitListener(args[2])
+	}
 	wait := pause
 	for limit := time.Now().Add(timeout); ; time.Sleep(wait) {
 		wait = min(2*wait, longPause)
@@ -31,6 +36,19 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 			ts.Fatalf("not after %v: %s: %v\n%s%s", timeout, strings.Join(args, " "), err, stdout, stderr)
 		}
 	}
+}
+
+// awaitListener blocks until endpoint accepts connections, if it is one URL with a loopback address. After
+// a refused connection, etcdctl would wait for a second or more.
+func awaitListener(endpoint string) {
+	_, hostPort, _ := strings.Cut(endpoint, "://")
+	if address, err := netip.ParseAddrPort(hostPort); err != nil || !address.Addr().IsLoopback() {
+		return
+	}
+	eventually(func() bool {
+		conn, err := net.DialTimeout("tcp", hostPort, timeout)
+		return err == nil && conn.Close() == nil
+	})
 }
 
 func output(ts *testscript.TestScript, line []string) (stdout, stderr string, err error) {
