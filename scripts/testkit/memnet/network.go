@@ -95,6 +95,17 @@ func (n *Network) LoseConnections(a, b *Machine) {
 	n.eachConn(a, b, func(c *Conn) { c.isLost, c.peer.isLost = true, true })
 }
 
+// LoseConnectionsTo is like LoseConnections, for the connections to one host:port.
+func (n *Network) LoseConnectionsTo(address string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for c := range n.conns {
+		if c.addr.String() == address {
+			c.isLost, c.peer.isLost = true, true
+		}
+	}
+}
+
 // ResetConnections ends the open connections between two machines with a reset at both ends.
 func (n *Network) ResetConnections(a, b *Machine) {
 	n.eachConn(a, b, func(c *Conn) { c.abort(errReset); c.peer.abort(errReset) })
