@@ -3,7 +3,6 @@ package h1
 import (
 	"bufio"
 	"bytes"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -13,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"etcdops/proxy/socket"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -48,6 +47,7 @@ func TestChunkedBothWaysWithTrailers(t *testing.T) {
 }
 
 func TestLargeBodiesBothWays(t *testing.T) {
+	t.Parallel()
 	const size = 8<<20 + 1
 	p := newPeer(t, func(c net.Conn, req *http.Request) bool {
 		fmt.Fprint(c, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
@@ -78,7 +78,7 @@ func TestLargeBodiesBothWays(t *testing.T) {
 				}
 			}()
 			_, got := c.whole("PUT")
-			if sha256.Sum256([]byte(got)) != sha256.Sum256(body) {
+			if got != string(body) {
 				t.Errorf("got %d bytes that differ from the body", len(got))
 			}
 		})
@@ -123,8 +123,10 @@ func TestExpectContinue(t *testing.T) {
 }
 
 func TestEarlyResponse(t *testing.T) {
+	t.Parallel()
 	for name, stays := range map[string]bool{"member closes": false, "member stops reading": true} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			over := make(chan struct{})
 			p := newPeer(t, func(c net.Conn, _ *http.Request) bool {
 				fmt.Fprint(c, "HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\n\r\nbig")
@@ -312,23 +314,30 @@ func TestCopyBodyReturnsOnlyReadErrors(t *testing.T) {
 }
 
 func TestSlowHeadAndIdleConnection(t *testing.T) {
-	const short = 50 * time.Millisecond
-	p := newPeer(t, respond(ok("x")))
-	t.Run("half a head", func(t *testing.T) {
-		c := newRig(t, func(r *Relay) { r.HeaderTimeout = short }, p.url).dial(t)
+	const headerTimeout, idleTimeout = 10 * time.Second, 30 * time.Second
+	dial := func(t *testing.T) *conversation {
+		set := func(r *Relay) { r.HeaderTimeout, r.IdleTimeout = headerTimeout, idleTimeout }
+		return newRig(t, set, newPeer(t, respond(ok("x"))).url).dial(t)
+	}
+	testnet.SimulateCase(t, "half a head", func(t *testing.T) {
+		c, began := dial(t), time.Now()
 		c.expect("GET / HTTP/1.1\r\n", 408, "too long")
+		if took := time.Since(began); took != headerTimeout {
+			t.Errorf("refused after %v", took)
+		}
 		c.ended()
 	})
-	t.Run("nothing", func(t *testing.T) {
-		newRig(t, func(r *Relay) { r.IdleTimeout = short }, p.url).dial(t).ended()
+	testnet.SimulateCase(t, "nothing", func(t *testing.T) {
+		began := time.Now()
+		dial(t).ended()
+		if took := time.Since(began); took != idleTimeout {
+			t.Errorf("closed after %v", took)
+		}
 	})
-	t.Run("a slow body", func(t *testing.T) {
-		g := newRig(t, func(r *Relay) { r.HeaderTimeout, r.IdleTimeout = short, short }, p.url)
-		near, far := tcpPair(t)
-		sock := socket.New(far, nil)
-		go g.relay.Serve(t.Context(), sock, []byte("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nab"))
-		g.dial(t).ended() // once IdleTimeout has passed
-		c := talk(t, near)
+	testnet.SimulateCase(t, "a slow body", func(t *testing.T) {
+		c := dial(t)
+		c.send("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nab")
+		time.Sleep(2 * idleTimeout)
 		c.send("cd")
 		if res, _ := c.whole("PUT"); res.StatusCode != 200 {
 			t.Error(res.Status)

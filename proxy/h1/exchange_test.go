@@ -13,21 +13,18 @@ import (
 
 	"etcdops/proxy/director"
 	"etcdops/proxy/socket"
-	"etcdops/scripts/testkit/loopback"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
 func unreachable(t *testing.T) string {
 	t.Helper()
-	address, err := loopback.Reserve(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return "http://" + address
+	return "http://" + testnet.Reserve(t)
 }
 
 // TestLaw1 tests failures before a response: see the table above exchange.forward.
 func TestLaw1(t *testing.T) {
+	t.Parallel()
 	requests := map[string]struct {
 		raw        string
 		replayable bool
@@ -150,10 +147,10 @@ func TestUnsentRequestTriesNextMember(t *testing.T) {
 }
 
 func TestNobodyLeft(t *testing.T) {
-	t.Run("no members", func(t *testing.T) {
+	testnet.SimulateCase(t, "no members", func(t *testing.T) {
 		newRig(t, nil).dial(t).expect("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nhi", 503, "no member")
 	})
-	t.Run("none accepts a connection", func(t *testing.T) {
+	testnet.SimulateCase(t, "none accepts a connection", func(t *testing.T) {
 		g := newRig(t, nil, unreachable(t), unreachable(t))
 		c := g.dial(t)
 		for range 2 {
@@ -163,7 +160,7 @@ func TestNobodyLeft(t *testing.T) {
 			t.Error("the failures are not counted")
 		}
 	})
-	t.Run("none answers a read", func(t *testing.T) {
+	testnet.SimulateCase(t, "none answers a read", func(t *testing.T) {
 		closes := func(net.Conn, *http.Request) bool { return false }
 		a, b := newPeer(t, closes), newPeer(t, closes)
 		g := newRig(t, nil, a.url, b.url)
@@ -266,38 +263,40 @@ func TestMemberGoesDown(t *testing.T) {
 }
 
 func TestMemberThatLeft(t *testing.T) {
-	release := make(chan struct{})
-	p := newPeer(t, func(c net.Conn, req *http.Request) bool {
-		if req.URL.Path == "/wait" {
-			<-release
+	testnet.Simulate(t, func(t *testing.T) {
+		release := make(chan struct{})
+		p := newPeer(t, func(c net.Conn, req *http.Request) bool {
+			if req.URL.Path == "/wait" {
+				<-release
+			}
+			return respond(ok("x"))(c, req)
+		})
+		g := newRig(t, nil, p.url)
+		g.relay.Director.Relays = []director.Relay{g.relay}
+		idle, busy := g.dial(t), g.dial(t)
+		busy.send("GET /wait HTTP/1.1\r\nHost: a\r\n\r\n")
+		wait.Until(t, "the request arrives", func() bool { return p.hits.Load() == 1 })
+		idle.expect("GET / HTTP/1.1\r\nHost: a\r\n\r\n", 200, "x")
+		g.relay.Director.Update(nil)
+		idle.expect("GET / HTTP/1.1\r\nHost: a\r\n\r\n", 503, "no member")
+		close(release)
+		if _, body := busy.whole("GET"); body != "x" {
+			t.Error("the open request did not succeed")
 		}
-		return respond(ok("x"))(c, req)
+		wait.Until(t, "all member connections are closed", g.noMemberConnections)
 	})
-	g := newRig(t, nil, p.url)
-	g.relay.Director.Relays = []director.Relay{g.relay}
-	idle, busy := g.dial(t), g.dial(t)
-	busy.send("GET /wait HTTP/1.1\r\nHost: a\r\n\r\n")
-	wait.Until(t, "the request arrives", func() bool { return p.hits.Load() == 1 })
-	idle.expect("GET / HTTP/1.1\r\nHost: a\r\n\r\n", 200, "x")
-	g.relay.Director.Update(nil)
-	idle.expect("GET / HTTP/1.1\r\nHost: a\r\n\r\n", 503, "no member")
-	close(release)
-	if _, body := busy.whole("GET"); body != "x" {
-		t.Error("the open request did not succeed")
-	}
-	wait.Until(t, "all member connections are closed", g.noMemberConnections)
 }
 
 func TestTimeoutsOfMemberConnection(t *testing.T) {
-	hang := make(chan struct{})
-	defer close(hang)
-	p := newPeer(t, func(net.Conn, *http.Request) bool { <-hang; return false })
-	t.Run("read", func(t *testing.T) {
-		g := newRig(t, func(r *Relay) { r.ReadTimeout = 150 * time.Millisecond }, p.url)
+	hangs := func(t *testing.T) *peer {
+		return newPeer(t, func(net.Conn, *http.Request) bool { <-t.Context().Done(); return false })
+	}
+	testnet.SimulateCase(t, "read", func(t *testing.T) {
+		g := newRig(t, func(r *Relay) { r.ReadTimeout = 5 * time.Second }, hangs(t).url)
 		g.dial(t).expect("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nhi", 502, "timeout")
 	})
-	t.Run("write", func(t *testing.T) {
-		g := newRig(t, func(r *Relay) { r.WriteTimeout = 50 * time.Millisecond }, p.url)
+	testnet.SimulateCase(t, "write", func(t *testing.T) {
+		g := newRig(t, func(r *Relay) { r.WriteTimeout = 5 * time.Second }, hangs(t).url)
 		c := g.dial(t)
 		go func() {
 			_, _ = fmt.Fprintf(c, "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n", 64<<20)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcdops/proxy/stats"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -22,7 +23,7 @@ func TestLatencyOfV2(t *testing.T) {
 		"GET /v2/members":           stats.Untimed,
 		"GET /version":              stats.Untimed,
 	} {
-		t.Run(request, func(t *testing.T) {
+		testnet.SimulateCase(t, request, func(t *testing.T) {
 			p := newPeer(t, func(c net.Conn, req *http.Request) bool {
 				time.Sleep(delay)
 				return respond(ok("done"))(c, req)
@@ -37,7 +38,7 @@ func TestLatencyOfV2(t *testing.T) {
 // If the client gives up, a read counts with the time that it waited. A long poll doesn't.
 func TestLatencyIfClientLeaves(t *testing.T) {
 	for target, want := range map[string]stats.Timed{"/v2/keys/a": stats.Read, "/v2/keys/a?wait=true": stats.Untimed} {
-		t.Run(target, func(t *testing.T) {
+		testnet.SimulateCase(t, target, func(t *testing.T) {
 			p := newPeer(t, func(net.Conn, *http.Request) bool {
 				<-t.Context().Done()
 				return false
@@ -45,8 +46,10 @@ func TestLatencyIfClientLeaves(t *testing.T) {
 			g := newRig(t, nil, p.url)
 			c := g.dial(t)
 			c.send("GET " + target + " HTTP/1.1\r\nHost: a\r\n\r\n")
-			wait.Until(t, "the request has arrived", func() bool { return p.hits.Load() == 1 })
 			time.Sleep(stats.Patience)
+			if p.hits.Load() != 1 {
+				t.Fatal("the request hasn't arrived")
+			}
 			_ = c.Close()
 			wait.Until(t, "the request has ended", func() bool { return g.relay.Stats.Inflight.Load() == 0 })
 			g.timed(t, want, stats.Patience)
@@ -55,13 +58,13 @@ func TestLatencyIfClientLeaves(t *testing.T) {
 }
 
 // timed checks that the only request was counted as want.
-func (g *rig) timed(t *testing.T, want stats.Timed, atLeast time.Duration) {
+func (g *rig) timed(t *testing.T, want stats.Timed, took time.Duration) {
 	t.Helper()
 	latency := g.relay.Director.Endpoints()[0].Latency
 	for _, kind := range []stats.Timed{stats.Read, stats.Write} {
 		n, sum := total(latency[kind].Buckets[:]), time.Duration(latency[kind].Sum.Load())
-		if kind == want && (n != 1 || sum < atLeast) || kind != want && n != 0 {
-			t.Errorf("%d %ss took %v; want only one of the kind %q, with %v or more", n, kind, sum, want, atLeast)
+		if kind == want && (n != 1 || sum != took) || kind != want && n != 0 {
+			t.Errorf("%d %ss took %v; want only one of the kind %q, with %v", n, kind, sum, want, took)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -26,6 +27,7 @@ func silent(ended chan<- struct{}) turn {
 }
 
 func TestDisconnectIsNotAFailure(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		first string // what the member sends before it stops responding
 		leave func(*net.TCPConn) error
@@ -58,13 +60,15 @@ func TestDisconnectIsNotAFailure(t *testing.T) {
 }
 
 func TestHeldRequestOfDisconnectedClient(t *testing.T) {
-	p := newPeer(t, respond(ok("a")))
-	g := newRig(t, func(r *Relay) { r.Director.HoldTime = time.Hour })
-	conn := g.dial(t)
-	conn.send(get)
-	wait.Until(t, "the request is held", func() bool { return g.relay.Stats.Inflight.Load() == 1 })
-	_ = conn.Close()
-	g.left(t, p, 0)
+	testnet.Simulate(t, func(t *testing.T) {
+		p := newPeer(t, respond(ok("a")))
+		g := newRig(t, func(r *Relay) { r.Director.HoldTime = time.Hour })
+		conn := g.dial(t)
+		conn.send(get)
+		wait.Until(t, "the request is held", func() bool { return g.relay.Stats.Inflight.Load() == 1 })
+		_ = conn.Close()
+		g.left(t, p, 0)
+	})
 }
 
 // left checks that a disconnected client isn't a failure, and how many requests the member got.
@@ -127,27 +131,29 @@ func TestTunnel(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	release := make(chan struct{})
-	p := newPeer(t, func(c net.Conn, req *http.Request) bool {
-		if req.URL.Path == "/wait" {
-			<-release
+	testnet.Simulate(t, func(t *testing.T) {
+		release := make(chan struct{})
+		p := newPeer(t, func(c net.Conn, req *http.Request) bool {
+			if req.URL.Path == "/wait" {
+				<-release
+			}
+			return respond(ok("x"))(c, req)
+		})
+		g := newRig(t, nil, p.url)
+		idle, busy := g.dial(t), g.dial(t)
+		idle.expect(get, 200, "x")
+		busy.send("GET /wait HTTP/1.1\r\nHost: a\r\n\r\n")
+		wait.Until(t, "the request arrives", func() bool { return p.hits.Load() == 2 })
+		g.relay.Drain()
+		idle.ended()
+		g.dial(t).ended() // a new connection without a request
+		close(release)
+		if res, body := busy.whole("GET"); body != "x" || !res.Close {
+			t.Errorf("%q close %v", body, res.Close)
 		}
-		return respond(ok("x"))(c, req)
+		busy.ended()
+		wait.Until(t, "all connections are closed", func() bool { return g.relay.Stats.Connections.Load() == 0 })
 	})
-	g := newRig(t, nil, p.url)
-	idle, busy := g.dial(t), g.dial(t)
-	idle.expect(get, 200, "x")
-	busy.send("GET /wait HTTP/1.1\r\nHost: a\r\n\r\n")
-	wait.Until(t, "the request arrives", func() bool { return p.hits.Load() == 2 })
-	g.relay.Drain()
-	idle.ended()
-	g.dial(t).ended() // a new connection without a request
-	close(release)
-	if res, body := busy.whole("GET"); body != "x" || !res.Close {
-		t.Errorf("%q close %v", body, res.Close)
-	}
-	busy.ended()
-	wait.Until(t, "all connections are closed", func() bool { return g.relay.Stats.Connections.Load() == 0 })
 }
 
 func TestEverythingStops(t *testing.T) {
@@ -195,6 +201,7 @@ func TestEverythingStops(t *testing.T) {
 }
 
 func TestSlowReaderDelaysNobody(t *testing.T) {
+	t.Parallel()
 	p := newPeer(t, func(c net.Conn, req *http.Request) bool {
 		if req.URL.Path != "/big" {
 			return respond(ok("x"))(c, req)

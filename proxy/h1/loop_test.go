@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	cluster "etcdops/discover/member"
+	"etcdops/scripts/testkit/testnet"
 )
 
 func TestLoopIsRefused(t *testing.T) {
@@ -100,7 +101,7 @@ func TestLoopTriesNextMember(t *testing.T) {
 			g.dial(t).expect("PUT /v2/keys/a HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n", 200, "good")
 		}
 	})
-	t.Run("the other member is dead", func(t *testing.T) {
+	testnet.SimulateCase(t, "the other member is dead", func(t *testing.T) {
 		g := newRig(t, nil, newPeer(t, refuseForUs).url, unreachable(t))
 		for range 4 {
 			g.dial(t).expect("PUT /v2/keys/a HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx", 502, "connection refused")

@@ -13,6 +13,7 @@ import (
 
 	"etcdops/proxy/stats"
 	"etcdops/scripts/testkit/records"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -66,7 +67,7 @@ func TestEachEndHasOneRecord(t *testing.T) {
 		"watch is left":    {watch, begun, "leave", "Watch [/a] Canceled [m1]"},
 		"watch is lost":    {watch, begun, "close", "Watch [/a] Unavailable [m1]"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testnet.SimulateCase(t, name, func(t *testing.T) {
 			release := make(chan struct{})
 			p := newPeer(t, func(nc net.Conn, req *http.Request) bool {
 				select {
@@ -74,7 +75,7 @@ func TestEachEndHasOneRecord(t *testing.T) {
 				case <-t.Context().Done():
 				}
 				if respond(c.response)(nc, req); c.then == "reset" {
-					nc.(*net.TCPConn).SetLinger(0)
+					nc.(testnet.Conn).SetLinger(0)
 				}
 				return c.then != "close" && c.then != "reset"
 			})
@@ -113,7 +114,7 @@ func TestLoadOnOpenStreams(t *testing.T) {
 		"snapshot":    {requestWith("POST /v3/maintenance/snapshot", "{}"), "", "Snapshot [] has received 2 kB"},
 		"WebSocket":   {"GET /v3/lease/keepalive HTTP/1.1\r\nHost: a\r\n" + upgrade, frame + frame, "renew []; renew []; LeaseKeepAlive [] has received 2 kB"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testnet.SimulateCase(t, name, func(t *testing.T) {
 			data := strings.Repeat("x", 2000) + "\n"
 			p := newPeer(t, func(nc net.Conn, req *http.Request) bool {
 				if c.frames == "" {
@@ -162,11 +163,13 @@ func TestReusedExchangeHasNoOldKey(t *testing.T) {
 }
 
 func TestLatencyOfAMemberThatHangs(t *testing.T) {
-	p := newPeer(t, func(net.Conn, *http.Request) bool {
-		time.Sleep(stats.Patience)
-		return false
+	testnet.Simulate(t, func(t *testing.T) {
+		p := newPeer(t, func(net.Conn, *http.Request) bool {
+			time.Sleep(stats.Patience)
+			return false
+		})
+		g := newRig(t, nil, p.url)
+		g.dial(t).expect(requestWith("PUT /v2/keys/a", ""), http.StatusBadGateway, "outcome unknown")
+		g.timed(t, stats.Write, stats.Patience)
 	})
-	g := newRig(t, nil, p.url)
-	g.dial(t).expect(requestWith("PUT /v2/keys/a", ""), http.StatusBadGateway, "outcome unknown")
-	g.timed(t, stats.Write, stats.Patience)
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"etcdops/proxy/director"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -196,7 +197,7 @@ func TestResponseUntilCloseIsComplete(t *testing.T) {
 }
 
 func TestOwnResponses(t *testing.T) {
-	p := newPeer(t, respond("HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: them\r\nAccess-Control-Allow-Methods: them\r\nContent-Length: 2\r\n\r\nup"))
+	const response = "HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: them\r\nAccess-Control-Allow-Methods: them\r\nContent-Length: 2\r\n\r\nup"
 	const get = "GET / HTTP/1.1\r\nHost: a\r\n"
 	readonly := func(r *Relay) { r.ReadOnly = true }
 	for name, c := range map[string]struct {
@@ -223,7 +224,7 @@ func TestOwnResponses(t *testing.T) {
 			request: get + "\r\n", status: 503, body: `{"message":"no list yet"}`, header: map[string]string{"Content-Type": "application/json"},
 		},
 		"endpoints": {
-			request: "GET /v2/config/local/proxy HTTP/1.1\r\nHost: a\r\n\r\n", status: 200, body: `{"endpoints":["` + p.url + `"]}` + "\n", header: map[string]string{"Content-Type": "text/plain; charset=utf-8"},
+			request: "GET /v2/config/local/proxy HTTP/1.1\r\nHost: a\r\n\r\n", status: 200, body: `{"endpoints":["MEMBER"]}` + "\n", header: map[string]string{"Content-Type": "text/plain; charset=utf-8"},
 		},
 		"endpoints, changed": {
 			request: "PUT /v2/config/local/proxy HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", status: 405, header: map[string]string{"Allow": "GET"},
@@ -251,11 +252,11 @@ func TestOwnResponses(t *testing.T) {
 		"bad escape": {request: "GET /%zz HTTP/1.1\r\nHost: a\r\n\r\n", status: 400, closed: true},
 		"connect":    {request: "CONNECT a:1 HTTP/1.1\r\nHost: a\r\n\r\n", status: 405, closed: true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			p.hits.Store(0)
+		testnet.SimulateCase(t, name, func(t *testing.T) {
+			p := newPeer(t, respond(response))
 			g := newRig(t, c.set, p.url)
 			conn := g.dial(t)
-			res := conn.expect(c.request, c.status, c.body)
+			res := conn.expect(c.request, c.status, strings.ReplaceAll(c.body, "MEMBER", p.url))
 			for k, v := range c.header {
 				if got := strings.Join(res.Header[k], "|"); got != v {
 					t.Errorf("%s is %q", k, got)

@@ -43,6 +43,7 @@ func TestMemberWhoseQueueIsFull(t *testing.T) {
 
 // If a client disconnects while the proxy dials a member, its request isn't sent.
 func TestClientDisconnectsDuringADial(t *testing.T) {
+	t.Parallel()
 	l := fullListener(t)
 	g := newRig(t, nil, "http://"+l.Addr().String())
 	conn := g.dial(t)

@@ -21,7 +21,7 @@ import (
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
 	"etcdops/proxy/traffic"
-	"etcdops/scripts/testkit/loopback"
+	"etcdops/scripts/testkit/testnet"
 )
 
 // patience is how long the tests wait for a condition.
@@ -42,11 +42,7 @@ type turn func(c net.Conn, req *http.Request) bool
 
 func newPeer(t *testing.T, serve turn) *peer {
 	t.Helper()
-	l, err := loopback.Listen(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return servePeer(t, l, serve)
+	return servePeer(t, testnet.Listen(t), serve)
 }
 
 func servePeer(t *testing.T, l net.Listener, serve turn) *peer {
@@ -117,7 +113,7 @@ func ok(body string) string {
 	return fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 }
 
-// rig is a relay on a loopback port. Its director assumes that the given members are healthy.
+// rig is a relay on the test's network. Its director assumes that the given members are healthy.
 type rig struct {
 	relay  *Relay
 	addr   string
@@ -137,16 +133,18 @@ func newRig(t *testing.T, set func(*Relay), urls ...string) *rig {
 	if set != nil {
 		set(r)
 	}
-	watcher, err := socket.NewWatcher()
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	var wg sync.WaitGroup
-	wg.Go(func() { watcher.Run(ctx) })
+	var watcher *socket.Watcher
+	if host := testnet.HostOf(t); host != nil {
+		d.Network = host
+	} else {
+		var err error
+		if watcher, err = socket.NewWatcher(); err != nil {
+			t.Fatal(err)
+		}
+		wg.Go(func() { watcher.Run(ctx) })
+	}
+	l := testnet.Listen(t)
 	var members []cluster.Member
 	for i, u := range urls {
 		members = append(members, cluster.Member{ID: cluster.MemberID(i + 1), Name: fmt.Sprintf("m%d", i+1), ClientURLs: []string{u}})
@@ -221,12 +219,7 @@ type conversation struct {
 
 func (g *rig) dial(t *testing.T) *conversation {
 	t.Helper()
-	c, err := net.Dial("tcp", g.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
-	return talk(t, c)
+	return talk(t, testnet.Dial(t, g.addr))
 }
 
 func talk(t *testing.T, c net.Conn) *conversation {

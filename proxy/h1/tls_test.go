@@ -34,6 +34,7 @@ func bothSides(t *testing.T) (server, client *tls.Config) {
 }
 
 func TestTLSOnBothSides(t *testing.T) {
+	t.Parallel()
 	server, client := bothSides(t)
 	p := newPeer(t, nil)
 	_ = p.l.Close()
