@@ -11,12 +11,14 @@ import (
 	"etcdops/proxy/director"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/socket"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
 // bigResponse responds to each Range call with n bytes, and respects the windows.
 func bigResponse(n int) func(m *fakeMember, p *peer) {
 	return func(m *fakeMember, p *peer) {
+		zeros := make([]byte, maxFrame)
 		left, window, conn := map[uint32]int{}, map[uint32]int64{}, int64(initWindow)
 		for {
 			f, err := p.Next()
@@ -41,7 +43,7 @@ func bigResponse(n int) func(m *fakeMember, p *peer) {
 			for id := range left {
 				for k := int64(1); k > 0 && left[id] > 0; {
 					if k = min(int64(left[id]), maxFrame, conn, window[id]); k > 0 {
-						p.Data(id, false, make([]byte, k))
+						p.Data(id, false, zeros[:k])
 						left[id] -= int(k)
 						conn -= k
 						window[id] -= k
@@ -57,12 +59,13 @@ func bigResponse(n int) func(m *fakeMember, p *peer) {
 }
 
 func TestDrainKeepsResponseComplete(t *testing.T) {
+	t.Parallel()
 	for name, n := range map[string]int{"larger than the kernel's buffers": 12 << 20, "within the kernel's buffers": 1500 << 10} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := startRig(t, startMember(t, bigResponse(n)).url)
 			c := dialRig(t, r.addr)
-			_ = c.nc.(patientConn).SetReadBuffer(32 << 10)
+			_ = c.nc.(patientConn).Conn.(*net.TCPConn).SetReadBuffer(32 << 10)
 			_ = c.fr.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 30})
 			c.window(0, 1<<30)
 			id := c.open(pathRange, false)
@@ -99,34 +102,36 @@ func TestDrainKeepsResponseComplete(t *testing.T) {
 
 // A client that connects during a drain is served, and then gets GOAWAY.
 func TestDrainServesNewClient(t *testing.T) {
-	m := startMember(t, behave(nil))
-	r := startRig(t, m.url)
-	r.relay.Drain()
-	c := dialRig(t, r.addr)
-	put := c.open(pathPut, true)
-	var goaways []uint32
-	answered := false
-	for f := c.next(); f != nil; f = c.next() {
-		switch f := f.(type) {
-		case *http2.GoAwayFrame:
-			goaways = append(goaways, f.LastStreamID)
-		case *http2.MetaHeadersFrame:
-			answered = answered || f.StreamID == put
-			if f.StreamEnded() {
-				c.Data(put, true, nil)
+	testnet.Simulate(t, func(t *testing.T) {
+		m := startMember(t, behave(nil))
+		r := startRig(t, m.url)
+		r.relay.Drain()
+		c := dialRig(t, r.addr)
+		put := c.open(pathPut, true)
+		var goaways []uint32
+		answered := false
+		for f := c.next(); f != nil; f = c.next() {
+			switch f := f.(type) {
+			case *http2.GoAwayFrame:
+				goaways = append(goaways, f.LastStreamID)
+			case *http2.MetaHeadersFrame:
+				answered = answered || f.StreamID == put
+				if f.StreamEnded() {
+					c.Data(put, true, nil)
+				}
 			}
 		}
-	}
-	if !answered || len(goaways) != 2 || goaways[0] != maxStreamID || goaways[1] != put {
-		t.Fatalf("answered %v, GOAWAY %v", answered, goaways)
-	}
-	mute := dialRig(t, r.addr) // sends no request
-	for f := mute.next(); f != nil; f = mute.next() {
-		if _, ok := f.(*http2.GoAwayFrame); ok {
-			return
+		if !answered || len(goaways) != 2 || goaways[0] != maxStreamID || goaways[1] != put {
+			t.Fatalf("answered %v, GOAWAY %v", answered, goaways)
 		}
-	}
-	t.Fatal("the connection was closed without a GOAWAY")
+		mute := dialRig(t, r.addr) // sends no request
+		for f := mute.next(); f != nil; f = mute.next() {
+			if _, ok := f.(*http2.GoAwayFrame); ok {
+				return
+			}
+		}
+		t.Fatal("the connection was closed without a GOAWAY")
+	})
 }
 
 type heldConn struct {

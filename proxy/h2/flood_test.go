@@ -5,20 +5,18 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"net"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
-	"etcdops/discover/member"
-	"etcdops/proxy/director"
 	"etcdops/proxy/stats"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -39,7 +37,7 @@ func uint32s(numbers ...uint32) (p []byte) {
 
 // flood keeps sending the results of nextFrames until the connection is closed. It reads at the
 // same time unless mute is set. It returns how often it called nextFrames, and the GOAWAY if there
-// was one.
+// was one. It needs simulated time.
 func (c *testClient) flood(mute bool, nextFrames func(n int) string) (rounds int, said *http2.GoAwayFrame) {
 	c.t.Helper()
 	var wg sync.WaitGroup
@@ -70,6 +68,10 @@ func (c *testClient) flood(mute bool, nextFrames func(n int) string) (rounds int
 			}
 			break
 		}
+		if mute {
+			time.Sleep(lingerTime / 10) // the relay keeps reading until lingerTime has passed
+		}
+		synctest.Wait()
 	}
 	wg.Wait()
 	return rounds, said
@@ -95,19 +97,9 @@ func otherClient(t *testing.T, r *rig, m *fakeMember) (check func()) {
 	}
 }
 
-// noTimePasses stops the clock for a client's allowances. Otherwise, a client on a slow machine
-// might never exceed them. Use noTimePasses as Owner.FirstRequest, which the client's reader calls.
-func noTimePasses(r *Relay, nc net.Conn) {
-	for _, cc := range r.clientConnList() {
-		if cc.nc == nc {
-			later := time.Now().Add(time.Hour)
-			cc.waste.at, cc.noise.at = later, later
-		}
-	}
-}
-
 // TestFloods tests the table in flood.go: only the client that floods the relay is disconnected.
 func TestFloods(t *testing.T) {
+	t.Parallel()
 	const watch = 1 // an open stream
 	head := literal(":method", "POST", ":scheme", "http", ":path", pathWatch, ":authority", "x", "content-type", "application/grpc")
 	request := func(n int, end bool) (uint32, string) {
@@ -207,22 +199,19 @@ func TestFloods(t *testing.T) {
 		{"GOAWAY", same(rawFrame(http2.FrameGoAway, 0, 0, uint32s(0, 0)...)), 0, false},
 		{"unknown frames", same(rawFrame(0xfa, 0, 0, 1, 2, 3)), 0, false},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
+		testnet.SimulateCase(t, tc.name, func(t *testing.T) {
 			m := startMember(t, behave(nil))
-			r := startRigWith(t, func(r *Relay) {
-				r.MaxStreams = leastResets
-				r.Owner = firstRequests(func(nc net.Conn) { noTimePasses(r, nc) })
-			}, m.url)
+			r := startRigWith(t, func(r *Relay) { r.MaxStreams = leastResets }, m.url)
 			check := otherClient(t, r, m)
 			c := dialRig(t, r.addr)
 			c.open(pathWatch, true) // stream 1
-			wait.Until(t, "the client's watch has arrived", func() bool { return m.count(pathWatch) == 2 })
+			synctest.Wait()         // no time passes, so the client's allowances don't grow
+			if n := m.count(pathWatch); n != 2 {
+				t.Fatalf("%d watches have arrived", n)
+			}
 			cc := r.clientOf(c)
-			began := time.Now()
 			rounds, said := c.flood(tc.mute, tc.round)
-			late := time.Since(began) > lingerTime // if so, the relay may have closed the connection before the client read the GOAWAY
-			if said == nil && !tc.mute && !late || said != nil && said.ErrCode != http2.ErrCodeEnhanceYourCalm {
+			if said == nil && !tc.mute || said != nil && said.ErrCode != http2.ErrCodeEnhanceYourCalm {
 				t.Errorf("got GOAWAY %v", said)
 			}
 			wait.Until(t, "the refusal is counted", func() bool { return r.refused(stats.Abuse) == 1 })
@@ -256,13 +245,10 @@ func (g *rig) clientOf(c *testClient) (cc *clientConn) {
 
 // A normal client is never disconnected, even if it cancels many calls.
 func TestManyCancelledCalls(t *testing.T) {
+	t.Parallel()
 	m := startMember(t, behave(nil))
 	r := startRig(t, m.url)
-	conn, err := grpc.NewClient("passthrough:///"+r.addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
+	conn := dialGRPC(t, r.addr)
 	call := func() error {
 		return conn.Invoke(t.Context(), pathRange, []byte{}, new([]byte), grpc.ForceCodec(bare{}))
 	}
@@ -301,12 +287,3 @@ func TestManyCancelledCalls(t *testing.T) {
 		t.Errorf("only %d of 10000 calls have arrived", n)
 	}
 }
-
-// firstRequests is an Owner that only implements FirstRequest.
-type firstRequests func(net.Conn)
-
-func (firstRequests) Unavailable() error { return nil }
-
-func (firstRequests) ClusterID() member.ClusterID { return 0 }
-
-func (f firstRequests) FirstRequest(c net.Conn, _ director.ClientConn) { f(c) }

@@ -192,6 +192,7 @@ func (c *moodyClient) hear() error {
 
 // TestFreeList checks that requests get their own responses when they reuse each other's memory.
 func TestFreeList(t *testing.T) {
+	t.Parallel()
 	const clients, requests, atOnce = 8, 400, 12
 	rig := startRig(t, startMember(t, moodyMember).url, startMember(t, moodyMember).url)
 	var number, whole atomic.Uint64
@@ -236,6 +237,7 @@ func (s *stream) heldBytes() int {
 
 // Free streams must not keep long headers or queues alive, because no limit counts this memory.
 func TestFreeStreamsHoldLittle(t *testing.T) {
+	t.Parallel()
 	const streams, piece, pieces = 50, 15000, 4
 	const most = freeData + 200
 	m := startMember(t, func(_ *fakeMember, p *peer) {
@@ -259,7 +261,7 @@ func TestFreeStreamsHoldLittle(t *testing.T) {
 			r := startRig(t, m.url)
 			client := dialRig(t, r.addr)
 			cc := r.clientOf(client)
-			r.setChecked(cc, false)
+			r.stopChecking(cc)
 			_ = client.fr.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
 			client.openLongHeader("content-type", "application/grpc", c.field, "1")
 			for range streams - 1 {

@@ -2,30 +2,23 @@ package h2
 
 import (
 	"bytes"
-	"context"
-	"errors"
-	"fmt"
 	"io"
 	"net"
 	"runtime"
-	"sync"
+	"sync/atomic"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"golang.org/x/net/http2"
 
-	"etcdops/proxy/socket"
+	"etcdops/scripts/testkit/testnet"
 )
 
 const (
-	fuzzOps     = 64                   // the maximum number of frames in an input
-	fuzzOpens   = time.Millisecond     // how long the member waits for the stream of its next frame to open
-	fuzzSettles = 5 * time.Millisecond // how long one side waits for the relay to handle its frames
+	fuzzOps = 64 // the maximum number of frames in an input
 	// The director's checks and the test itself may start some goroutines during a play.
 	fuzzGoroutines = 5
 )
-
-var settles = [8]byte{'s', 'e', 't', 't', 'l', 'e', 's'}
 
 // A play is a sequence of frames from both sides. Each frame is encoded in two bytes. The first
 // byte contains the sender and the type. The second byte contains the stream, size or flags. Most
@@ -39,87 +32,25 @@ type play struct {
 // fuzzEnd is the client or the member of a play. It doesn't respond to what it receives.
 type fuzzEnd struct {
 	*peer
-	nc *net.TCPConn
-
-	mu     sync.Mutex
-	change sync.Cond
-	seen   uint32 // the last stream whose HEADERS have arrived
-	ended  bool
-	ponged bool   // the reply to settle's PING has arrived
-	missed uint32 // the lowest stream that wasn't opened in time, or 0
+	seen  atomic.Uint32 // the last stream whose HEADERS have arrived
+	ended atomic.Bool
 }
 
-func newFuzzEnd(nc *net.TCPConn) *fuzzEnd {
-	e := &fuzzEnd{peer: newPeer(nil, nc, nc), nc: nc}
+func newFuzzEnd(nc net.Conn) *fuzzEnd {
+	e := &fuzzEnd{peer: newPeer(nil, nc, nc)}
 	e.fr.ReadMetaHeaders = nil
-	e.change.L = &e.mu
 	return e
 }
 
 // listen records which streams were opened.
 func (e *fuzzEnd) listen() {
-	for {
-		f, err := e.fr.ReadFrame()
-		e.mu.Lock()
-		if err != nil {
-			e.ended = true
-			e.change.Broadcast()
-			e.mu.Unlock()
-			_, _ = io.Copy(io.Discard, e.nc)
-			return
+	for f, err := e.fr.ReadFrame(); err == nil; f, err = e.fr.ReadFrame() {
+		if h, ok := f.(*http2.HeadersFrame); ok {
+			e.seen.Store(max(e.seen.Load(), h.StreamID))
 		}
-		switch f := f.(type) {
-		case *http2.HeadersFrame:
-			e.seen = max(e.seen, f.StreamID)
-			e.change.Broadcast()
-		case *http2.PingFrame:
-			e.ponged = e.ponged || f.IsAck() && f.Data == settles
-			e.change.Broadcast()
-		}
-		e.mu.Unlock()
 	}
-}
-
-func (e *fuzzEnd) opens(id uint32) {
-	if e.missed != 0 && id >= e.missed {
-		return
-	}
-	if !e.within(fuzzOpens, func() bool { return e.seen >= id }) {
-		e.missed = id
-	}
-}
-
-// within waits up to limit for a condition that listen changes, and reports whether it became true.
-func (e *fuzzEnd) within(limit time.Duration, so func() bool) bool {
-	late := false
-	t := time.AfterFunc(limit, func() {
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		late = true
-		e.change.Broadcast()
-	})
-	defer t.Stop()
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for !so() && !e.ended && !late {
-		e.change.Wait()
-	}
-	return so()
-}
-
-func (e *fuzzEnd) over() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.ended
-}
-
-func (e *fuzzEnd) settle() {
-	e.mu.Lock()
-	e.ponged = false
-	e.mu.Unlock()
-	if e.fr.WritePing(false, settles) == nil {
-		e.within(fuzzSettles, func() bool { return e.ponged })
-	}
+	e.ended.Store(true)
+	_, _ = io.Copy(io.Discard, e.nc)
 }
 
 // playCommon plays the frames that both sides can send. It returns false for other frames.
@@ -157,7 +88,9 @@ func (p *play) step(op, arg byte) {
 	const kinds = 16
 	id := 1 + 2*uint32(arg>>1&7)
 	if op&0x80 != 0 { // a frame from the member
-		p.member.opens(id)
+		if p.member.seen.Load() < id {
+			synctest.Wait() // the stream may be about to open
+		}
 		switch kind := op % kinds; {
 		case p.member.playCommon(kind, arg, id):
 		case kind < 13:
@@ -201,32 +134,18 @@ func FuzzFrames(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
-	stage := newFuzzStage(f)
 	f.Fuzz(func(t *testing.T, ops []byte) {
-		near, far := pair(t)
-		ended := make(chan error, 1)
-		go func() { ended <- stage.play(t.Context(), near, far, ops) }()
-		select {
-		case err := <-ended:
-			if err != nil {
-				t.Error(err)
-			}
-		case <-time.After(3 * fuzzEnds()): // play waits for fuzzEnds() at most three times
-			t.Fatalf("hangs:\n%s", stacks())
-		}
+		simulateInput(t, func(t *testing.T) { newFuzzStage(t).play(t, ops) })
 	})
 }
 
-func (stage *fuzzStage) play(ctx context.Context, near *net.TCPConn, far *socket.Conn, ops []byte) error {
-	served := make(chan struct{})
-	go func() {
-		defer close(served)
-		stage.relay.Serve(ctx, far, []byte(Preface))
-	}()
+func (stage *fuzzStage) play(t *testing.T, ops []byte) {
+	near := testnet.Dial(t, stage.addr)
+	_, _ = io.WriteString(near, Preface)
 	p := &play{client: newFuzzEnd(near)}
 	_ = p.client.fr.WriteSettings()
 	go p.client.listen()
-	var members []*net.TCPConn
+	var members []net.Conn
 	for ; len(ops) >= 2 && len(members) < 4; ops = ops[2:] {
 		if ops[0]&0x80 != 0 && p.member == nil {
 			if p.opened == 0 {
@@ -239,7 +158,7 @@ func (stage *fuzzStage) play(ctx context.Context, near *net.TCPConn, far *socket
 			members = append(members, p.member.nc)
 		}
 		p.step(ops[0], ops[1])
-		if p.member != nil && p.member.over() {
+		if p.member != nil && p.member.ended.Load() {
 			p.member = nil // the next frame uses a new connection
 		}
 		if len(ops) > 2*fuzzOps {
@@ -247,25 +166,21 @@ func (stage *fuzzStage) play(ctx context.Context, near *net.TCPConn, far *socket
 		}
 	}
 	if len(ops) == 0 { // if the input has an odd length, the client disconnects immediately
-		for _, end := range []*fuzzEnd{p.client, p.member, p.client} {
-			if end != nil {
-				end.settle()
-			}
-		}
+		synctest.Wait()
 	}
-	err := stage.bounded()
+	if err := stage.bounded(); err != nil {
+		t.Error(err)
+	}
 	_ = near.CloseWrite()
 	near.Close()
-	select {
-	case <-served:
-	case <-time.After(fuzzEnds()):
-		return errors.Join(err, fmt.Errorf("the relay hangs:\n%s", stacks()))
-	}
-	err = errors.Join(err, stage.waits("a disconnected client has no streams", func() bool { return memberStreams(stage.relay) == 0 }))
+	synctest.Wait()
+	stage.soon(t, "a disconnected client has no streams", func() bool {
+		return stage.relay.Stats.Connections.Load() == 0 && memberStreams(stage.relay) == 0
+	})
 	for _, nc := range members {
 		nc.Close()
 	}
-	return errors.Join(err, stage.waits("nothing is left", stage.empty))
+	stage.soon(t, "nothing is left", stage.empty)
 }
 
 func stacks() []byte {

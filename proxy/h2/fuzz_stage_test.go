@@ -3,29 +3,30 @@ package h2
 import (
 	"fmt"
 	"io"
-	"net"
 	"runtime"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"golang.org/x/net/http2"
+
+	"etcdops/scripts/testkit/testnet"
 )
 
 // fuzzStage is a relay with one member. The test takes the member's part: see play.
 type fuzzStage struct {
-	relay  *Relay
-	far    chan *net.TCPConn // connections to the member, except the director's probes
-	before int               // number of goroutines before the first play
+	*rig
+	far    chan testnet.Conn // connections to the member, except the director's probes
+	before int               // number of goroutines before the play
 }
 
-func newFuzzStage(f *testing.F) *fuzzStage {
-	stage := &fuzzStage{far: make(chan *net.TCPConn, 100)}
-	stage.relay = startFuzzRelay(f, stage.accept)
+func newFuzzStage(t *testing.T) *fuzzStage {
+	stage := &fuzzStage{far: make(chan testnet.Conn, 100)}
+	stage.rig = startFuzzRig(t, stage.accept)
 	stage.before = runtime.NumGoroutine()
 	return stage
 }
 
-func (stage *fuzzStage) accept(nc *net.TCPConn) {
+func (stage *fuzzStage) accept(nc testnet.Conn) {
 	first := make([]byte, len(Preface))
 	if _, err := io.ReadFull(nc, first); err != nil || string(first) != Preface {
 		_, _ = io.WriteString(nc, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}")
@@ -37,12 +38,13 @@ func (stage *fuzzStage) accept(nc *net.TCPConn) {
 }
 
 func (stage *fuzzStage) member() *fuzzEnd {
+	synctest.Wait()
 	select {
 	case nc := <-stage.far:
 		e := newFuzzEnd(nc)
 		go e.listen()
 		return e
-	case <-time.After(fuzzOpens):
+	default:
 		return nil
 	}
 }
@@ -67,16 +69,6 @@ func (stage *fuzzStage) bounded() error {
 		cc.mu.Unlock()
 		if queued > streams*streamWindow+int(stage.relay.Memory.Windows.Load()) {
 			return fmt.Errorf("%d bytes wait for a client with %d streams and %d bytes of larger windows", queued, streams, stage.relay.Memory.Windows.Load())
-		}
-	}
-	return nil
-}
-
-func (stage *fuzzStage) waits(what string, so func() bool) error {
-	for limit := time.Now().Add(fuzzEnds()); !so(); time.Sleep(100 * time.Microsecond) {
-		if time.Now().After(limit) {
-			return fmt.Errorf("not in time: %s: %d streams, %d bytes of window granted, %d bytes of requests buffered, %d more goroutines\n%s",
-				what, memberStreams(stage.relay), stage.relay.Memory.Windows.Load(), stage.relay.Memory.Replay.Load(), runtime.NumGoroutine()-stage.before, stacks())
 		}
 	}
 	return nil

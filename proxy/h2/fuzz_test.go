@@ -2,23 +2,15 @@ package h2
 
 import (
 	"bytes"
-	"context"
 	"flag"
 	"io"
-	"log/slog"
 	"net"
-	"sync"
 	"testing"
 	"time"
 
 	"golang.org/x/net/http2"
 
-	"etcdops/discover/member"
-	"etcdops/proxy/director"
-	"etcdops/proxy/policy"
-	"etcdops/proxy/socket"
-	"etcdops/proxy/stats"
-	"etcdops/proxy/traffic"
+	"etcdops/scripts/testkit/testnet"
 )
 
 type sink struct {
@@ -53,106 +45,69 @@ func seeds(f *testing.F) {
 // FuzzRelay plays random bytes. The relay must not panic, and must leave no streams behind.
 func FuzzRelay(f *testing.F) {
 	seeds(f)
-	var mu sync.Mutex
-	var response []byte
-	r := startFuzzRelay(f, func(nc *net.TCPConn) {
-		mu.Lock()
-		p := response
-		mu.Unlock()
-		_, _ = nc.Write(p)
-		_ = nc.CloseWrite()
-		_, _ = io.Copy(io.Discard, nc)
-		nc.Close()
-	})
 	f.Fuzz(func(t *testing.T, client, member []byte) {
-		mu.Lock()
-		response = member
-		mu.Unlock()
-		near, far := pair(t)
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			r.Serve(t.Context(), far, []byte(Preface))
-		}()
-		go func() {
-			_, _ = near.Write(client)
-			_ = near.CloseWrite()
-		}()
-		_, _ = io.Copy(io.Discard, near)
-		near.Close()
-		select {
-		case <-done:
-		case <-time.After(fuzzEnds()):
-			t.Fatal("the relay hangs")
-		}
-		for limit := time.Now().Add(fuzzEnds()); r.Memory.Used() != 0; time.Sleep(time.Millisecond) {
-			if time.Now().After(limit) {
-				t.Fatalf("%d bytes of window are still granted, %d bytes of requests buffered, %d bytes queued", r.Memory.Windows.Load(), r.Memory.Replay.Load(), r.Memory.Waiting.Load())
-			}
-		}
+		simulateInput(t, func(t *testing.T) {
+			r := startFuzzRig(t, func(nc testnet.Conn) { sendAndClose(nc, member) })
+			sendAndClose(testnet.Dial(t, r.addr), append([]byte(Preface), client...))
+			r.soon(t, "nothing is left", func() bool { return r.relay.Stats.Connections.Load() == 0 && r.relay.Memory.Used() == 0 })
+		})
 	})
 }
 
-// startFuzzRelay runs a relay with one member. accept serves that member's connections.
-func startFuzzRelay(f *testing.F, accept func(nc *net.TCPConn)) *Relay {
-	ctx, cancel := context.WithCancel(f.Context())
-	log := slog.New(slog.DiscardHandler)
-	d := &director.Director{DialTimeout: time.Second, Logger: log}
-	r := &Relay{Bridges: mirror{}, RelayOptions: director.RelayOptions{
-		Tap: &traffic.Tap{}, Memory: &policy.Memory{},
-		Director: d, Instance: policy.NewInstance(), Owner: firstRequests(func(net.Conn) {}),
-		Limits:   director.Limits{DialTimeout: 50 * time.Millisecond, MaxStreams: 10000, MaxHeaderBytes: 256 << 10},
-		Counters: &stats.Counters{Refusals: stats.Refusals{Logger: log}}, Logger: log,
-	}}
-	var wg sync.WaitGroup
-	for _, run := range []func(context.Context, chan<- struct{}){d.Run, r.Run} {
-		ready := make(chan struct{})
-		wg.Go(func() { run(ctx, ready) })
-		<-ready
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		f.Fatal(err)
-	}
-	wg.Go(func() {
-		for {
-			nc, err := l.Accept()
-			if err != nil {
-				return
-			}
-			go accept(nc.(*net.TCPConn))
+// sendAndClose sends data, and blocks until the relay has closed its side, too.
+func sendAndClose(nc testnet.Conn, data []byte) {
+	defer nc.Close()
+	go func() {
+		_, _ = nc.Write(data)
+		if len(data)%2 == 0 { // otherwise, the end may arrive before the relay has handled the data
+			time.Sleep(time.Millisecond)
 		}
-	})
-	f.Cleanup(func() { l.Close(); cancel(); wg.Wait() })
-	d.Update([]member.Member{{ID: 1, Name: "m", ClientURLs: []string{"http://" + l.Addr().String()}}})
+		_ = nc.CloseWrite()
+	}()
+	_, _ = io.Copy(io.Discard, nc)
+}
+
+// simulateInput runs one input in simulated time. If it hangs under go test -fuzz, which stops it after 10 s and
+// prints no stacks, simulateInput reports them first.
+func simulateInput(t *testing.T, test func(t *testing.T)) {
+	if flag.Lookup("test.fuzz").Value.String() == "" {
+		testnet.Simulate(t, test)
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		testnet.Simulate(t, test)
+	}()
+	select {
+	case <-done:
+	case <-time.After(9 * time.Second):
+		t.Fatalf("hangs:\n%s", stacks())
+	}
+}
+
+// startFuzzRig runs a relay with one member. accept serves that member's connections.
+func startFuzzRig(t *testing.T, accept func(nc testnet.Conn)) *rig {
+	r, l := startRigWith(t, usualDialTimeout), testnet.Listen(t)
+	go func() {
+		for nc, err := l.Accept(); err == nil; nc, err = l.Accept() {
+			go accept(nc.(testnet.Conn))
+		}
+	}()
+	r.runDirector(t)
+	r.director.Update(members(&fakeMember{url: "http://" + l.Addr().String()}))
 	return r
 }
 
-// fuzzEnds returns how long the tests wait for the relay. It is shorter under go test -fuzz, which
-// stops an input after 10 s and prints no stacks.
-func fuzzEnds() time.Duration {
-	if flag.Lookup("test.fuzz").Value.String() != "" {
-		return 3 * time.Second
+// soon fails the test, and says what the relay holds, unless a condition is true within 3 s of simulated time.
+func (g *rig) soon(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	for limit := time.Now().Add(3 * time.Second); !condition(); time.Sleep(50 * time.Millisecond) {
+		if m := g.relay.Memory; time.Now().After(limit) {
+			t.Fatalf("not in time: %s: %d streams, %d bytes of window granted, %d bytes of requests buffered, %d bytes queued\n%s",
+				what, memberStreams(g.relay), m.Windows.Load(), m.Replay.Load(), m.Waiting.Load(), stacks())
+		}
 	}
-	return patience
-}
-
-func pair(t *testing.T) (*net.TCPConn, *socket.Conn) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	near, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	nc, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	far := socket.New(nc, nil)
-	return near.(*net.TCPConn), far
 }
 
 func FuzzParseFrame(f *testing.F) {

@@ -11,6 +11,7 @@ import (
 
 // The encoder's cache must never change what the peer decodes.
 func TestEncoderOutputIsDecoded(t *testing.T) {
+	t.Parallel()
 	names := []string{":path", "content-type", "user-agent", "x-a", "x-b", "token", "grpc-timeout", "te", "a-name-of-some-length"}
 	for seed := range uint64(50) {
 		rnd := rand.New(rand.NewPCG(seed, 1))

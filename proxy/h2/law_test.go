@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"etcdops/discover/member"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -152,22 +152,33 @@ func TestTrailersOnlyStaysOneFrame(t *testing.T) {
 	}
 }
 
-// shortDial is how long the relay waits for SETTINGS that never arrive.
-const shortDial = 100 * time.Millisecond
+// usualDialTimeout sets the default of --proxy-dial-timeout.
+func usualDialTimeout(r *Relay) { r.DialTimeout = time.Second }
+
+// startFull starts a member that allows no streams, and returns its URL. The test fails if it gets a request.
+func startFull(t *testing.T) string {
+	t.Helper()
+	refuse := behave(func(*peer, uint32) { t.Error("a member that allows no streams got a request") })
+	m := startMember(t, refuse, first(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: 0}))
+	m.armed.Store(true)
+	return m.url
+}
 
 func TestNobodyLeft(t *testing.T) {
-	none := startMember(t, behave(nil), first(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: 0}))
 	for _, tc := range []struct {
 		name, cause string
-		urls        []string
+		start       func(t *testing.T) (url string)
 	}{
 		{"no member is known", "no member left to try", nil},
-		{"nothing listens", "connection refused", []string{unreachable(t)}},
-		{"no SETTINGS arrive", "no SETTINGS within", []string{startMute(t)}},
-		{"no streams are allowed", "no stream slot is free", []string{none.url}},
+		{"nothing listens", "connection refused", unreachable},
+		{"no SETTINGS arrive", "no SETTINGS within", startMute},
+		{"no streams are allowed", "no stream slot is free", startFull},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			r := startRigWith(t, func(r *Relay) { r.DialTimeout = shortDial }, tc.urls...)
+		testnet.SimulateCase(t, tc.name, func(t *testing.T) {
+			r := startRigWith(t, usualDialTimeout)
+			if tc.start != nil {
+				r.director.Update(members(&fakeMember{url: tc.start(t)}))
+			}
 			c := dialRig(t, r.addr)
 			o := c.wait(c.open(pathPut, false))
 			if o.fields["grpc-status"] != "14" || !strings.Contains(o.fields["grpc-message"], tc.cause) {
@@ -179,51 +190,44 @@ func TestNobodyLeft(t *testing.T) {
 
 // A request that no member has received waits until a member is available.
 func TestHeldRequest(t *testing.T) {
-	url := unreachable(t)
-	r := startRig(t, url)
-	r.director.HoldTime = patience
-	c := dialRig(t, r.addr)
-	put := c.open(pathPut, false)
-	wait.Until(t, "a dial has failed", func() bool {
-		for _, p := range r.relay.poolList() {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			return p.dial == nil
-		}
-		return false
-	})
-	m := startMember(t, behave(nil), func(m *fakeMember) {
-		_ = m.l.Close()
-		var err error
-		if m.l, err = net.Listen("tcp", strings.TrimPrefix(url, "http://")); err != nil {
-			t.Fatal(err)
+	testnet.Simulate(t, func(t *testing.T) {
+		url := unreachable(t)
+		r := startRig(t, url)
+		c := dialRig(t, r.addr)
+		put := c.open(pathPut, false)
+		time.Sleep(2 * time.Second)
+		m := startMember(t, behave(nil), func(m *fakeMember) {
+			_ = m.l.Close()
+			m.l = testnet.ListenAt(t, strings.TrimPrefix(url, "http://"))
+		})
+		if o := c.wait(put); o.fields["grpc-status"] != "0" || m.count(pathPut) != 1 {
+			t.Fatalf("the member got %d requests, the client got %+v", m.count(pathPut), o)
 		}
 	})
-	if o := c.wait(put); o.fields["grpc-status"] != "0" || m.count(pathPut) != 1 {
-		t.Fatalf("the member got %d requests, the client got %+v", m.count(pathPut), o)
-	}
 }
 
-type unavailableOwner struct{ firstRequests }
+type unavailableOwner struct{ readyOwner }
 
 func (unavailableOwner) Unavailable() error { return errors.New("no member list") }
 
 func TestHeldRequestOfDisconnectedClient(t *testing.T) {
-	r := startRigWith(t, func(r *Relay) {
-		r.Director.HoldTime = time.Hour
-		r.Owner = unavailableOwner{func(net.Conn) {}}
+	testnet.Simulate(t, func(t *testing.T) {
+		r := startRigWith(t, func(r *Relay) {
+			r.Director.HoldTime = time.Hour
+			r.Owner = unavailableOwner{}
+		})
+		c := dialRig(t, r.addr)
+		c.open(pathPut, false)
+		var cc *clientConn
+		wait.Until(t, "the request is held", func() bool {
+			for _, cc = range r.relay.clientConnList() {
+				return cc.searching.Load() == 1
+			}
+			return false
+		})
+		_ = c.nc.Close()
+		wait.Until(t, "the search ends", func() bool { return cc.searching.Load() == 0 })
 	})
-	c := dialRig(t, r.addr)
-	c.open(pathPut, false)
-	var cc *clientConn
-	wait.Until(t, "the request is held", func() bool {
-		for _, cc = range r.relay.clientConnList() {
-			return cc.searching.Load() == 1
-		}
-		return false
-	})
-	_ = c.nc.Close()
-	wait.Until(t, "the search ends", func() bool { return cc.searching.Load() == 0 })
 }
 
 func TestPatience(t *testing.T) {
@@ -237,26 +241,25 @@ func TestPatience(t *testing.T) {
 // If a member can't be dialled, sends no SETTINGS or has no free slot, the next member gets the
 // request, once, even if it is a write.
 func TestNoConnectionNoRequest(t *testing.T) {
-	none := startMember(t, behave(nil), first(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: 0}))
-	for name, bad := range map[string]string{
-		"nothing listens": unreachable(t), "no SETTINGS arrive": startMute(t), "no streams are allowed": none.url,
+	for name, startBad := range map[string]func(*testing.T) string{
+		"nothing listens": unreachable, "no SETTINGS arrive": startMute, "no streams are allowed": startFull,
 	} {
-		t.Run(name, func(t *testing.T) {
+		testnet.SimulateCase(t, name, func(t *testing.T) {
 			good := startMember(t, behave(nil))
-			r := startRigWith(t, func(r *Relay) { r.DialTimeout = shortDial }, good.url)
+			r := startRigWith(t, usualDialTimeout, good.url)
 			c := dialRig(t, r.addr)
-			wait.Until(t, "the good member is connected, which may take longer than shortDial", func() bool {
-				return c.wait(c.open(pathRange, false)).fields["grpc-status"] == "0"
-			})
-			r.director.Update(members(good, &fakeMember{url: bad}))
+			if o := c.wait(c.open(pathRange, false)); o.fields["grpc-status"] != "0" {
+				t.Fatalf("got %+v", o)
+			}
+			r.director.Update(members(good, &fakeMember{url: startBad(t)}))
 			for range 4 { // two of them try the bad member first
 				c := dialRig(t, r.addr)
 				if o := c.wait(c.open(pathPut, false)); o.fields["grpc-status"] != "0" {
 					t.Fatalf("got %+v", o)
 				}
 			}
-			if good.count(pathPut) != 4 || none.count(pathPut) > 0 {
-				t.Fatalf("the good member saw %d of 4 writes, the bad one %d", good.count(pathPut), none.count(pathPut))
+			if good.count(pathPut) != 4 {
+				t.Fatalf("the good member saw %d of 4 writes", good.count(pathPut))
 			}
 		})
 	}
@@ -302,35 +305,37 @@ func unsentWrite(t *testing.T, kept bool) {
 
 // A member that leaves the cluster finishes its open requests, and then its connection closes.
 func TestMemberThatLeft(t *testing.T) {
-	held := make(chan func(), 1) // answers the request that arrived
-	old := startMember(t, behave(func(p *peer, id uint32) { held <- func() { p.respond(id) } }))
-	good := startMember(t, behave(nil))
-	r := startRig(t, old.url)
-	c := stickTo(t, r, old, good)
-	old.armed.Store(true)
-	open := c.open(pathPut, false)
-	finish := wait.Receive(t, "the request", held)
-	r.director.Update(members(good))
-	if o := c.wait(c.open(pathPut, false)); o.fields["grpc-status"] != "0" || good.count(pathPut) != 1 {
-		t.Fatalf("got %+v", o)
-	}
-	finish()
-	if o := c.wait(open); o.fields["grpc-status"] != "0" {
-		t.Fatalf("the open request got %+v", o)
-	}
-	connections := func() (n int) {
-		for e, count := range r.relay.MemberConnections() {
-			if e.URL == old.url {
-				n += count
-			}
+	testnet.Simulate(t, func(t *testing.T) {
+		held := make(chan func(), 1) // answers the request that arrived
+		old := startMember(t, behave(func(p *peer, id uint32) { held <- func() { p.respond(id) } }))
+		good := startMember(t, behave(nil))
+		r := startRig(t, old.url)
+		c := stickTo(t, r, old, good)
+		old.armed.Store(true)
+		open := c.open(pathPut, false)
+		finish := wait.Receive(t, "the request", held)
+		r.director.Update(members(good))
+		if o := c.wait(c.open(pathPut, false)); o.fields["grpc-status"] != "0" || good.count(pathPut) != 1 {
+			t.Fatalf("got %+v", o)
 		}
-		return n
-	}
-	wait.Until(t, "all connections except the one with the open watch are closed", func() bool { return connections() == 1 })
-	if n := memberStreams(r.relay); n != 1 {
-		t.Fatalf("%d streams, want the watch", n)
-	}
-	const watch = 1 // the stream that stickTo has opened
-	c.reset(watch, http2.ErrCodeCancel)
-	wait.Until(t, "the connection closes after its last stream", func() bool { return connections() == 0 })
+		finish()
+		if o := c.wait(open); o.fields["grpc-status"] != "0" {
+			t.Fatalf("the open request got %+v", o)
+		}
+		connections := func() (n int) {
+			for e, count := range r.relay.MemberConnections() {
+				if e.URL == old.url {
+					n += count
+				}
+			}
+			return n
+		}
+		wait.Until(t, "all connections except the one with the open watch are closed", func() bool { return connections() == 1 })
+		if n := memberStreams(r.relay); n != 1 {
+			t.Fatalf("%d streams, want the watch", n)
+		}
+		const watch = 1 // the stream that stickTo has opened
+		c.reset(watch, http2.ErrCodeCancel)
+		wait.Until(t, "the connection closes after its last stream", func() bool { return connections() == 0 })
+	})
 }

@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"etcdops/proxy/stats"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -49,6 +49,7 @@ func (c *testClient) awaitClose() {
 // If a header is too long, only its own request is refused, in the format of its protocol. If the
 // header is much too long, the connection is closed.
 func TestHeaderLimit(t *testing.T) {
+	t.Parallel()
 	grpcType, some := "application/grpc", func(n int) string { return strings.Repeat("v", n) }
 	for _, tc := range []struct {
 		name  string
@@ -132,8 +133,8 @@ func firstPart(typ http2.FrameType, flags http2.Flags, id byte, length int, payl
 	return string([]byte{0, byte(length >> 8), byte(length), byte(typ), byte(flags), 0, 0, 0, id}) + payload
 }
 
-// testHeadTimeout is short. The relay checks it every second.
-const testHeadTimeout = 200 * time.Millisecond
+// These are the defaults of the proxy's flags. The relay checks them every second.
+const headerTimeout, idleTimeout = 10 * time.Second, 5 * time.Minute
 
 func TestLateHeads(t *testing.T) {
 	for name, send := range map[string]func(c *testClient){
@@ -143,84 +144,85 @@ func TestLateHeads(t *testing.T) {
 		"HEADERS without an end": func(c *testClient) { c.raw(firstPart(http2.FrameHeaders, 0, 1, 1, "\x83")) },
 		"slow CONTINUATION frames": func(c *testClient) {
 			c.raw(firstPart(http2.FrameHeaders, 0, 1, 1, "\x83"))
-			drops := time.NewTicker(50 * time.Millisecond)
+			drops := time.NewTicker(time.Second)
 			defer drops.Stop()
 			for n := 0; n < maxContinuations && c.raw(firstPart(http2.FrameContinuation, 0, 1, 0, "")); n++ {
 				<-drops.C
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			r := startRigWith(t, func(r *Relay) { r.HeaderTimeout = testHeadTimeout }, startMember(t, behave(nil)).url)
+		testnet.SimulateCase(t, name, func(t *testing.T) {
+			r := startRigWith(t, func(r *Relay) { r.HeaderTimeout = headerTimeout }, startMember(t, behave(nil)).url)
 			c := dialRig(t, r.addr)
 			var sending sync.WaitGroup
 			sending.Go(func() { send(c) })
 			defer sending.Wait()
+			began := time.Now()
 			c.awaitClose()
+			if took := time.Since(began); took < headerTimeout || took > headerTimeout+time.Second {
+				t.Errorf("closed after %v", took)
+			}
 			wait.Until(t, "the refusal is counted", func() bool { return r.refused(stats.HeaderTimeout) > 0 })
 		})
 	}
 }
 
 func TestSlowButNotLate(t *testing.T) {
-	r := startRigWith(t, func(r *Relay) { r.HeaderTimeout = testHeadTimeout }, startMember(t, behave(nil)).url)
-	upload := dialRig(t, r.addr)
-	put := upload.open(pathPut, true)
-	upload.raw(firstPart(http2.FrameData, http2.FlagDataEndStream, byte(put), 10, "\x00\x00\x00"))
-	late := dialRig(t, r.addr)
-	late.raw("\x00")
-	late.awaitClose()
-	upload.raw("\x00\x00rest6")
-	if o := upload.wait(put); o.fields["grpc-status"] != "0" {
-		t.Fatalf("the slow upload got %+v", o)
-	}
+	testnet.Simulate(t, func(t *testing.T) {
+		r := startRigWith(t, func(r *Relay) { r.HeaderTimeout = headerTimeout }, startMember(t, behave(nil)).url)
+		upload := dialRig(t, r.addr)
+		put := upload.open(pathPut, true)
+		upload.raw(firstPart(http2.FrameData, http2.FlagDataEndStream, byte(put), 10, "\x00\x00\x00"))
+		late := dialRig(t, r.addr)
+		late.raw("\x00")
+		late.awaitClose()
+		upload.raw("\x00\x00rest6")
+		if o := upload.wait(put); o.fields["grpc-status"] != "0" {
+			t.Fatalf("the slow upload got %+v", o)
+		}
+	})
 }
 
 // Each frame has its own time limit, even if every read ends in the middle of a frame.
 func TestEachFrameHasItsOwnTimeout(t *testing.T) {
-	r := startRig(t, startMember(t, behave(nil)).url)
-	c := dialRig(t, r.addr)
-	rd := r.clientOf(c).rd
-	ping := firstPart(http2.FramePing, 0, 0, 8, "12345678")
-	c.raw(ping)
-	c.pong(nil) // also acknowledges SETTINGS, which must not happen between the two halves of a frame
-	c.raw(ping[:10])
-	before := int64(0)
-	for range 3 {
-		wait.Until(t, "the timeout of this frame has started", func() bool { return rd.late.Load() > before })
-		before = rd.late.Load()
-		wait.Until(t, "the next millisecond has begun", func() bool { return time.Now().UnixMilli() > before })
-		c.raw(ping[10:] + ping[:10])
-		c.pong(nil)
-	}
+	testnet.Simulate(t, func(t *testing.T) {
+		c := dialRig(t, startRigWith(t, func(r *Relay) { r.HeaderTimeout = headerTimeout }).addr)
+		ping := firstPart(http2.FramePing, 0, 0, 8, "12345678")
+		c.roundTrip() // also acknowledges SETTINGS, which must not happen between the two halves of a frame
+		c.raw(ping[:10])
+		for range 3 {
+			time.Sleep(headerTimeout - time.Second)
+			c.raw(ping[10:] + ping[:10])
+			c.pong(nil)
+		}
+		c.awaitClose()
+	})
 }
 
 // An idle gRPC client gets GOAWAY, and its next request opens a new connection.
 func TestIdleClientReconnects(t *testing.T) {
-	m := startMember(t, behave(nil))
-	r := startRigWith(t, func(r *Relay) { r.IdleTimeout = 100 * time.Millisecond }, m.url)
-	watch := dialRig(t, r.addr)
-	watching := watch.open(pathWatch, true)
-	wait.Until(t, "the watch has arrived", func() bool { return m.count(pathWatch) == 1 })
-	conn, err := grpc.NewClient("passthrough:///"+r.addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	for range 2 {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		err := conn.Invoke(ctx, pathRange, []byte{}, new([]byte), grpc.ForceCodec(bare{}))
-		cancel()
-		if err != nil {
-			t.Fatal(err)
+	testnet.Simulate(t, func(t *testing.T) {
+		m := startMember(t, behave(nil))
+		r := startRigWith(t, func(r *Relay) { r.IdleTimeout = idleTimeout }, m.url)
+		watch := dialRig(t, r.addr)
+		watching := watch.open(pathWatch, true)
+		wait.Until(t, "the watch has arrived", func() bool { return m.count(pathWatch) == 1 })
+		conn := dialGRPC(t, r.addr)
+		for range 2 {
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			err := conn.Invoke(ctx, pathRange, []byte{}, new([]byte), grpc.ForceCodec(bare{}))
+			cancel()
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(idleTimeout)
+			wait.Until(t, "the idle connection is closed", func() bool { return r.relay.Stats.Connections.Load() == 1 })
 		}
-		wait.Until(t, "the idle connection is closed", func() bool { return r.relay.Stats.Connections.Load() == 1 })
-	}
-	go r.relay.Abort("end")
-	if o := watch.wait(watching); o.fields["grpc-message"] != "end" {
-		t.Fatalf("the idle watch ended with %+v", o)
-	}
+		go r.relay.Abort("end")
+		if o := watch.wait(watching); o.fields["grpc-message"] != "end" {
+			t.Fatalf("the idle watch ended with %+v", o)
+		}
+	})
 }
 
 // bare is a codec that doesn't change messages.
@@ -233,45 +235,28 @@ func (bare) Unmarshal(p []byte, v any) error { *v.(*[]byte) = p; return nil }
 // A client that doesn't close its connection after GOAWAY is disconnected, whatever else it sends.
 func TestIdleClientThatStays(t *testing.T) {
 	for _, pings := range []bool{false, true} {
-		t.Run(fmt.Sprintf("pings %v", pings), func(t *testing.T) {
-			r := startRig(t, startMember(t, behave(nil)).url) // without a timeout, because the test sets the time
+		testnet.SimulateCase(t, fmt.Sprintf("pings %v", pings), func(t *testing.T) {
+			r := startRigWith(t, func(r *Relay) { r.IdleTimeout = idleTimeout }, startMember(t, behave(nil)).url)
 			c := dialRig(t, r.addr)
 			c.wait(c.open(pathRange, false))
-			var cc *clientConn
-			wait.Until(t, "the client is idle", func() bool {
-				cc = r.relay.clientConnList()[0]
-				cc.mu.Lock()
-				defer cc.mu.Unlock()
-				return len(cc.streams) == 0
-			})
-			limit, now := time.Minute, time.Now()
-			look := func(after time.Duration) {
-				if pings && after <= limit {
-					_ = c.fr.WritePing(false, [8]byte{})
-					c.pong(nil)
-				}
-				cc.endIdle(now.Add(after), limit)
+			c.roundTrip() // skips the RST_STREAM that follows an early response
+			testnet.Advance(idleTimeout)
+			if pings {
+				c.roundTrip()
 			}
-			cc.check(now)
-			cc.mu.Lock()
-			now = cc.busyAt // the relay's own check may have been first
-			cc.mu.Unlock()
-			look(limit)
-			if cc.sentGoAway {
-				t.Fatal("GOAWAY was sent too early")
+			began := time.Now()
+			f := c.next()
+			if g, ok := f.(*http2.GoAwayFrame); !ok || g.LastStreamID != maxStreamID {
+				t.Fatalf("got %v", f)
 			}
-			look(limit + time.Second)
-			var last uint32
-			for f := c.next(); f != nil && last == 0; f = c.next() {
-				if g, ok := f.(*http2.GoAwayFrame); ok {
-					last = g.LastStreamID
-				}
+			if late := time.Since(began); late != 2*time.Second { // one check sees the request, and another one the timeout
+				t.Errorf("GOAWAY arrived %v after the timeout", late)
 			}
-			if last != maxStreamID {
-				t.Fatalf("GOAWAY names stream %d", last)
-			}
-			look(limit + 2*time.Second + idleGrace)
+			began = time.Now()
 			c.awaitClose()
+			if grace := time.Since(began); grace != idleGrace {
+				t.Errorf("closed %v after GOAWAY", grace)
+			}
 		})
 	}
 }

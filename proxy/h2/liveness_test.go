@@ -3,7 +3,6 @@ package h2
 import (
 	"io"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -75,10 +75,7 @@ func TestOverdue(t *testing.T) {
 	}
 }
 
-// fastPings never close a connection that works, even on a busy machine.
-func fastPings(r *Relay) {
-	r.Pings = Pings{Overdue: 20 * time.Millisecond, Quiet: 20 * time.Millisecond, Timeout: patience}
-}
+func defaultPings(r *Relay) { r.Pings = DefaultPings }
 
 // startForgetful starts a member whose first connection is lost once a request has arrived on it.
 func startForgetful(t *testing.T) *fakeMember {
@@ -102,23 +99,11 @@ func TestLostConnection(t *testing.T) {
 		{pathRange, "0", "", 2},
 		{pathPut, "14", "outcome unknown: no answer to a PING", 1},
 	} {
-		t.Run(test.path, func(t *testing.T) {
-			t.Parallel()
+		testnet.SimulateCase(t, test.path, func(t *testing.T) {
 			m := startForgetful(t)
-			r := startRigWith(t, fastPings, m.url)
+			r := startRigWith(t, defaultPings, m.url)
 			c := dialRig(t, r.addr)
-			id := c.open(test.path, false)
-			wait.Until(t, "the call has arrived", func() bool { return m.count(test.path) == 1 })
-			conn := r.relay.memberList()[0]
-			wait.Until(t, "the connection is closed at the time limit", func() bool {
-				conn.mu.Lock()
-				defer conn.mu.Unlock()
-				if conn.doubted {
-					conn.step(conn.pinged.Add(r.relay.Pings.Timeout))
-				}
-				return conn.closed
-			})
-			o := c.wait(id)
+			o := c.wait(c.open(test.path, false))
 			if o.fields["grpc-status"] != test.status || !strings.HasSuffix(o.fields["grpc-message"], test.message) || m.count(test.path) != test.arrives {
 				t.Errorf("got %+v; the call arrived %d times", o, m.count(test.path))
 			}
@@ -128,45 +113,47 @@ func TestLostConnection(t *testing.T) {
 
 // On a connection that doesn't answer a PING, each call ends after its stay, but no later than a direct client's.
 func TestStaysOnASilentConnection(t *testing.T) {
-	for name, test := range map[string]struct {
-		quiet           time.Duration // before the PING
-		isAsked         bool          // a request is unanswered
-		watch, snapshot time.Duration // from the PING to their ends
-	}{
-		"after a request":     {7 * time.Second, true, 5 * time.Second, 13 * time.Second},
-		"within the snapshot": {2 * time.Second, false, 5 * time.Second, 11 * time.Second},
-		"quiet":               {DefaultPings.Quiet, false, 5 * time.Second, 5 * time.Second},
-	} {
-		member := startMember(t, func(_ *fakeMember, p *peer) {
-			for f := p.next(); f != nil; f = p.next() {
-				if h, ok := f.(*http2.MetaHeadersFrame); ok {
-					p.Headers(h.StreamID, false, ":status", "200")
+	testnet.Simulate(t, func(t *testing.T) {
+		for name, test := range map[string]struct {
+			quiet           time.Duration // before the PING
+			isAsked         bool          // a request is unanswered
+			watch, snapshot time.Duration // from the PING to their ends
+		}{
+			"after a request":     {7 * time.Second, true, 5 * time.Second, 13 * time.Second},
+			"within the snapshot": {2 * time.Second, false, 5 * time.Second, 11 * time.Second},
+			"quiet":               {DefaultPings.Quiet, false, 5 * time.Second, 5 * time.Second},
+		} {
+			member := startMember(t, func(_ *fakeMember, p *peer) {
+				for f := p.next(); f != nil; f = p.next() {
+					if h, ok := f.(*http2.MetaHeadersFrame); ok {
+						p.Headers(h.StreamID, false, ":status", "200")
+					}
 				}
+			})
+			r := startRigWith(t, defaultPings, member.url)
+			c := dialRig(t, r.addr)
+			for i, path := range []string{pathWatch, pathSnapshot} {
+				c.open(path, true)
+				wait.Until(t, "the response has begun", func() bool { list := r.relay.memberList(); return len(list) > 0 && list[0].replies() > i })
 			}
-		})
-		r := startRigWith(t, func(r *Relay) { r.Pings = DefaultPings }, member.url)
-		c := dialRig(t, r.addr)
-		for i, path := range []string{pathWatch, pathSnapshot} {
-			c.open(path, true)
-			wait.Until(t, "the response has begun", func() bool { list := r.relay.memberList(); return len(list) > 0 && list[0].replies() > i })
-		}
-		m, ends := r.relay.memberList()[0], map[string]time.Duration{}
-		m.mu.Lock()
-		m.pinged, m.asked = time.Now().Add(time.Hour), time.Time{}
-		if m.heard = m.pinged.Add(-test.quiet); test.isAsked {
-			m.asked = m.pinged
-		}
-		for after := time.Second; !m.closed; after += time.Second {
-			for _, hs := range m.streams {
-				ends[hs.s.path] = after
+			m, ends := r.relay.memberList()[0], map[string]time.Duration{}
+			m.mu.Lock()
+			m.pinged, m.asked = time.Now().Add(time.Hour), time.Time{}
+			if m.heard = m.pinged.Add(-test.quiet); test.isAsked {
+				m.asked = m.pinged
 			}
-			m.step(m.pinged.Add(after))
+			for after := time.Second; !m.closed; after += time.Second {
+				for _, hs := range m.streams {
+					ends[hs.s.path] = after
+				}
+				m.step(m.pinged.Add(after))
+			}
+			m.mu.Unlock()
+			if ends[pathWatch] != test.watch || ends[pathSnapshot] != test.snapshot {
+				t.Errorf("%s: the calls end after %v", name, ends)
+			}
 		}
-		m.mu.Unlock()
-		if ends[pathWatch] != test.watch || ends[pathSnapshot] != test.snapshot {
-			t.Errorf("%s: the calls end after %v", name, ends)
-		}
-	}
+	})
 }
 
 // replies counts the streams whose responses have begun.
@@ -178,106 +165,110 @@ func (m *memberConn) replies() int {
 
 // New calls don't wait until the connection is closed, and it is noticed even if clients give up at once.
 func TestSilentConnectionGetsNoCalls(t *testing.T) {
-	for _, givesUp := range []bool{false, true} {
-		m := startForgetful(t)
-		r := startRigWith(t, fastPings, m.url)
-		c := dialRig(t, r.addr)
-		id := c.open(pathPut, false)
-		wait.Until(t, "the call has arrived", func() bool { return m.count(pathPut) == 1 })
-		conn := r.relay.memberList()[0]
-		wait.Until(t, "the connection is out of use", func() bool {
-			if givesUp {
-				c.reset(id, http2.ErrCodeCancel)
-				id = c.open(pathPut, false)
+	testnet.Simulate(t, func(t *testing.T) {
+		for _, givesUp := range []bool{false, true} {
+			m := startForgetful(t)
+			r := startRigWith(t, defaultPings, m.url)
+			c := dialRig(t, r.addr)
+			id, began := c.open(pathPut, false), time.Now()
+			wait.Until(t, "the call has arrived", func() bool { return m.count(pathPut) == 1 })
+			conn := r.relay.memberList()[0]
+			wait.Until(t, "the connection is out of use", func() bool {
+				if givesUp {
+					c.reset(id, http2.ErrCodeCancel)
+					id = c.open(pathPut, false)
+				}
+				return !conn.usable()
+			})
+			if o := c.wait(c.open(pathPut, false)); o.fields["grpc-status"] != "0" || time.Since(began) >= DefaultPings.Timeout {
+				t.Errorf("got %+v after %v", o, time.Since(began))
 			}
-			return !conn.usable()
-		})
-		if o := c.wait(c.open(pathPut, false)); o.fields["grpc-status"] != "0" {
-			t.Errorf("got %+v", o)
 		}
-	}
+	})
 }
 
 func TestNoPingWithoutStreams(t *testing.T) {
-	r := startRigWith(t, func(r *Relay) { r.Pings = Pings{patience, patience, patience} }, startMember(t, behave(nil)).url)
-	c := dialRig(t, r.addr)
-	c.wait(c.open(pathRange, false))
-	m := r.relay.memberList()[0]
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.asked = time.Time{} // the fake member may answer before the request is complete
-	if m.step(time.Now().Add(time.Hour)); !m.pinged.IsZero() || m.closed {
-		t.Errorf("pinged at %v, closed %v", m.pinged, m.closed)
-	}
+	testnet.Simulate(t, func(t *testing.T) {
+		r := startRigWith(t, defaultPings, startMember(t, func(_ *fakeMember, p *peer) {
+			for f, err := p.Next(); err == nil; f, err = p.Next() {
+				switch f := f.(type) {
+				case *http2.DataFrame:
+					p.respond(f.StreamID)
+				case *http2.PingFrame:
+					t.Error("the member got a PING")
+				}
+			}
+		}).url)
+		c := dialRig(t, r.addr)
+		c.wait(c.open(pathRange, false))
+		testnet.Advance(3 * DefaultPings.Quiet)
+		if n := r.countConnections(); n != 1 {
+			t.Errorf("%d connections", n)
+		}
+	})
 }
 
 // grpc-go's server accepts one PING in five minutes by default, unless it sends responses in between.
 func TestPingsNeverCloseAQuietStream(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var calls atomic.Int64
-	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error {
-		if method, _ := grpc.MethodFromServerStream(s); method == pathWatch {
-			calls.Add(1)
-			<-s.Context().Done()
+	testnet.Simulate(t, func(t *testing.T) {
+		l := testnet.Listen(t)
+		var calls atomic.Int64
+		server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error {
+			if method, _ := grpc.MethodFromServerStream(s); method == pathWatch {
+				calls.Add(1)
+				<-s.Context().Done()
+			}
+			return nil
+		}))
+		go server.Serve(l)
+		defer server.Stop()
+		r := startRigWith(t, defaultPings, "http://"+l.Addr().String())
+		dialRig(t, r.addr).open(pathWatch, true)
+		wait.Until(t, "the watch has arrived", func() bool { return calls.Load() == 1 })
+		m := r.relay.memberList()[0]
+		for range 5 * freePings {
+			testnet.Advance(DefaultPings.Quiet)
+			m.mu.Lock()
+			silent := time.Since(m.heard)
+			m.mu.Unlock()
+			if silent >= DefaultPings.Quiet {
+				t.Fatalf("no PING was answered for %v", silent)
+			}
 		}
-		return nil
-	}))
-	go server.Serve(l)
-	defer server.Stop()
-	r := startRigWith(t, func(r *Relay) { r.Pings = Pings{patience, patience, patience} }, "http://"+l.Addr().String())
-	dialRig(t, r.addr).open(pathWatch, true)
-	wait.Until(t, "the watch has arrived", func() bool { return calls.Load() == 1 })
-	m, sent := r.relay.memberList()[0], 0
-	wait.Until(t, "many PINGs have been sent", func() bool {
-		defer m.onDrain()
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if m.pongs == sent%freePings { // all answers have arrived
-			sent++
-			m.ping(time.Now())
+		if n := r.director.Endpoints()[0].PingBackoff.Load(); n != 0 || r.relay.Open()["watch"] != 1 {
+			t.Errorf("too_many_pings %d times; open: %v", n, r.relay.Open())
 		}
-		return sent > 5*freePings
 	})
-	if n := r.director.Endpoints()[0].PingBackoff.Load(); n != 0 || r.relay.Open()["watch"] != 1 {
-		t.Errorf("too_many_pings %d times; open: %v", n, r.relay.Open())
-	}
 }
 
 // A connection with a stream gets a PING after Pings.Quiet, and twice as late after each too_many_pings.
 func TestTooManyPings(t *testing.T) {
-	m := startMember(t, func(_ *fakeMember, p *peer) {
-		for f, err := p.Next(); err == nil; f, err = p.Next() {
-			switch f := f.(type) {
-			case *http2.DataFrame:
-				p.Headers(f.StreamID, false, ":status", "200")
-			case *http2.PingFrame:
-				_ = p.fr.WriteGoAway(1, http2.ErrCodeEnhanceYourCalm, []byte("too_many_pings"))
-				return
+	testnet.Simulate(t, func(t *testing.T) {
+		m := startMember(t, func(_ *fakeMember, p *peer) {
+			for f, err := p.Next(); err == nil; f, err = p.Next() {
+				switch f := f.(type) {
+				case *http2.DataFrame:
+					p.Headers(f.StreamID, false, ":status", "200")
+					p.Data(f.StreamID, false, make([]byte, 5)) // the watch is created, so no answer is overdue
+				case *http2.PingFrame:
+					_ = p.fr.WriteGoAway(1, http2.ErrCodeEnhanceYourCalm, []byte("too_many_pings"))
+					return
+				}
+			}
+		})
+		r := startRigWith(t, defaultPings, m.url)
+		c := dialRig(t, r.addr)
+		for i := range 3 {
+			id := c.open(pathWatch, true)
+			for c.next().Header().StreamID != id {
+			}
+			began, want := time.Now(), DefaultPings.Quiet<<i
+			c.wait(id)
+			if quiet := time.Since(began); quiet != want {
+				t.Fatalf("the PING was sent after %v, want %v", quiet, want)
 			}
 		}
 	})
-	r := startRigWith(t, func(r *Relay) { r.Pings = Pings{time.Hour, time.Hour, time.Hour} }, m.url)
-	c := dialRig(t, r.addr)
-	for i := range 3 {
-		id := c.open(pathWatch, true)
-		for c.next().Header().StreamID != id {
-		}
-		conn := r.relay.memberList()[0]
-		pingsAfter := func(silence time.Duration) bool {
-			conn.mu.Lock()
-			defer conn.mu.Unlock()
-			conn.step(conn.heard.Add(silence))
-			return !conn.pinged.IsZero()
-		}
-		if pingsAfter(time.Hour<<i-time.Second) || !pingsAfter(time.Hour<<i) {
-			t.Fatalf("the PING isn't sent after exactly %v", time.Hour<<i)
-		}
-		conn.onDrain()
-		c.wait(id)
-	}
 }
 
 func TestStreamWithoutTrailersIsCounted(t *testing.T) {

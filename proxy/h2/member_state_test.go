@@ -9,6 +9,7 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/proxy/director"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -41,7 +42,7 @@ func TestTokenStaysAtItsMember(t *testing.T) {
 		idle time.Duration
 		want bool
 	}{{director.IdleTime, false}, {director.TokenTime, true}} {
-		r.setChecked(cc, false)
+		r.stopChecking(cc)
 		cc.mu.Lock()
 		cc.busyID, cc.busyAt = cc.nextID, time.Now().Add(-test.idle-time.Second)
 		if got := cc.mayMove(); got != test.want {
@@ -53,39 +54,41 @@ func TestTokenStaysAtItsMember(t *testing.T) {
 
 // A defragmentation outlasts its member's failed check, its deadline and its client. The next one waits for it.
 func TestDefragment(t *testing.T) {
-	const path = "/etcdserverpb.Maintenance/Defragment"
-	began := make(chan func(), 10)
-	serve := func(_ *fakeMember, p *peer) {
-		for f := p.next(); f != nil; f = p.next() {
-			if h, ok := f.(*http2.MetaHeadersFrame); ok {
-				if timeout := valueOf(h.Fields, timeoutField); timeout != "" {
-					t.Errorf("the member got the deadline %s", timeout)
+	testnet.Simulate(t, func(t *testing.T) {
+		const path = "/etcdserverpb.Maintenance/Defragment"
+		began := make(chan func(), 10)
+		serve := func(_ *fakeMember, p *peer) {
+			for f := p.next(); f != nil; f = p.next() {
+				if h, ok := f.(*http2.MetaHeadersFrame); ok {
+					if timeout := valueOf(h.Fields, timeoutField); timeout != "" {
+						t.Errorf("the member got the deadline %s", timeout)
+					}
+					id := h.StreamID
+					began <- func() { p.respond(id) }
 				}
-				id := h.StreamID
-				began <- func() { p.respond(id) }
 			}
 		}
-	}
-	r := startRig(t, startMember(t, serve).url, startMember(t, serve).url)
-	dialRig(t, r.addr).open(path, true) // an incomplete request blocks nobody
-	first, second := dialRig(t, r.addr), dialRig(t, r.addr)
-	first.open(path, false, timeoutField, "5S")
-	finish := wait.Receive(t, "the first defragmentation", began)
-	first.nc.Close()
-	wait.Until(t, "its client has left", func() bool { return r.relay.Stats.Connections.Load() == 2 })
+		r := startRig(t, startMember(t, serve).url, startMember(t, serve).url)
+		dialRig(t, r.addr).open(path, true) // an incomplete request blocks nobody
+		first, second := dialRig(t, r.addr), dialRig(t, r.addr)
+		first.open(path, false, timeoutField, "5S")
+		finish := wait.Receive(t, "the first defragmentation", began)
+		first.nc.Close()
+		wait.Until(t, "its client has left", func() bool { return r.relay.Stats.Connections.Load() == 2 })
 
-	o := second.wait(second.open(path, false, timeoutField, "300m"))
-	if o.fields["grpc-status"] != "9" || !strings.Contains(o.fields["grpc-message"], "has not finished the defragmentation") || len(began) > 0 {
-		t.Fatalf("got %+v; %d more have begun", o, len(began))
-	}
-	id := second.open(path, false)
-	finish()
-	finish = wait.Receive(t, "the second defragmentation", began)
-	for _, e := range r.director.Endpoints() {
-		r.relay.EndCalls(e, director.Waits)
-	}
-	finish()
-	if o := second.wait(id); o.fields["grpc-status"] != "0" {
-		t.Errorf("got %+v", o)
-	}
+		o := second.wait(second.open(path, false, timeoutField, "300m"))
+		if o.fields["grpc-status"] != "9" || !strings.Contains(o.fields["grpc-message"], "has not finished the defragmentation") || len(began) > 0 {
+			t.Fatalf("got %+v; %d more have begun", o, len(began))
+		}
+		id := second.open(path, false)
+		finish()
+		finish = wait.Receive(t, "the second defragmentation", began)
+		for _, e := range r.director.Endpoints() {
+			r.relay.EndCalls(e, director.Waits)
+		}
+		finish()
+		if o := second.wait(id); o.fields["grpc-status"] != "0" {
+			t.Errorf("got %+v", o)
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -22,7 +23,7 @@ func TestMembersMaxStreams(t *testing.T) {
 		{"reduced to the open streams", 100, 1},
 		{"reduced below the open streams", 100, 0},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		testnet.SimulateCase(t, tc.name, func(t *testing.T) {
 			h := startHeld(t, first(limit(tc.before)))
 			r := startRig(t, h.url)
 			c := dialRig(t, r.addr)
@@ -52,7 +53,7 @@ func TestMembersMaxStreams(t *testing.T) {
 			}
 		})
 	}
-	t.Run("no streams from the start", func(t *testing.T) {
+	testnet.SimulateCase(t, "no streams from the start", func(t *testing.T) {
 		none, good := startMember(t, behave(nil), first(limit(0))), startMember(t, behave(nil))
 		r := startRig(t, none.url, good.url)
 		for range 4 { // two of them try the first member first
@@ -65,7 +66,7 @@ func TestMembersMaxStreams(t *testing.T) {
 			t.Errorf("members saw %d and %d", none.count(pathPut), good.count(pathPut))
 		}
 	})
-	t.Run("no streams, and no other member", func(t *testing.T) {
+	testnet.SimulateCase(t, "no streams, and no other member", func(t *testing.T) {
 		c := dialRig(t, startRig(t, startMember(t, behave(nil), first(limit(0))).url).addr)
 		if o := c.wait(c.open(pathPut, false)); o.fields["grpc-status"] != "14" {
 			t.Fatalf("got %+v", o)

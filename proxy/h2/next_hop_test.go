@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -19,7 +20,7 @@ func TestCallsAreAddressedToEachMember(t *testing.T) {
 		"host instead":    {":scheme", "http", "host", "b", "host", "c"},
 		"without any one": {":scheme", "http"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testnet.SimulateCase(t, name, func(t *testing.T) {
 			arrived := make(chan string, 2)
 			refuse := func(m *fakeMember, p *peer) {
 				for f := p.next(); f != nil; f = p.next() {

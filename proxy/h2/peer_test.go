@@ -12,7 +12,7 @@ import (
 	"golang.org/x/net/http2"
 
 	"etcdops/scripts/testkit/frames"
-	"etcdops/scripts/testkit/loopback"
+	"etcdops/scripts/testkit/testnet"
 )
 
 // peer is a member or a client that can send any frame.
@@ -102,10 +102,7 @@ func first(settings ...http2.Setting) func(m *fakeMember) {
 // startMember starts a member. After the SETTINGS of each HTTP/2 connection, it calls serve.
 func startMember(t *testing.T, serve func(m *fakeMember, p *peer), change ...func(m *fakeMember)) *fakeMember {
 	t.Helper()
-	l, err := loopback.Listen(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testnet.Listen(t)
 	m := &fakeMember{url: "http://" + l.Addr().String(), l: l, seen: map[string]int{}}
 	for _, f := range change {
 		f(m)
@@ -183,26 +180,21 @@ type testClient struct {
 	windows map[uint32]int64 // what untilOpen has counted
 }
 
-type patientConn struct{ *net.TCPConn }
+type patientConn struct{ testnet.Conn }
 
 func (c patientConn) Read(p []byte) (int, error) {
 	_ = c.SetReadDeadline(time.Now().Add(patience))
-	return c.TCPConn.Read(p)
+	return c.Conn.Read(p)
 }
 
 func (c patientConn) Write(p []byte) (int, error) {
 	_ = c.SetWriteDeadline(time.Now().Add(patience))
-	return c.TCPConn.Write(p)
+	return c.Conn.Write(p)
 }
 
 func dialRig(t *testing.T, addr string) *testClient {
 	t.Helper()
-	nc, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { nc.Close() })
-	nc = patientConn{nc.(*net.TCPConn)}
+	nc := patientConn{testnet.Dial(t, addr)}
 	if _, err := io.WriteString(nc, Preface); err != nil {
 		t.Fatal(err)
 	}
@@ -280,10 +272,5 @@ func (c *testClient) wait(id uint32) outcome {
 // startMute accepts connections, but never sends anything.
 func startMute(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
-	return "http://" + l.Addr().String()
+	return "http://" + testnet.Listen(t).Addr().String()
 }

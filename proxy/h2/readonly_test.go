@@ -92,6 +92,7 @@ func TestReadonlyFreesBufferedRequests(t *testing.T) {
 
 // If too much is buffered for a client, its next request is refused, but another client's isn't.
 func TestReadonlyWithAGreedyClient(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, startMember(t, behave(nil)).url)
 	r.relay.ReadOnly = true
 	greedy, other := dialRig(t, r.addr), dialRig(t, r.addr)

@@ -14,6 +14,7 @@ import (
 
 	"etcdops/proxy/stats"
 	"etcdops/scripts/testkit/records"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -246,11 +247,13 @@ func TestLongPutKeepsItsKey(t *testing.T) {
 }
 
 func TestLatencyOfAMemberThatHangs(t *testing.T) {
-	r := startRig(t, startAnswering(t, func(p *peer, _ uint32, _ []byte) { time.Sleep(stats.Patience); p.nc.Close() }).url)
-	c := dialRig(t, r.addr)
-	o := c.wait(c.ask(pathPut, "/a"))
-	writes := &r.director.Endpoints()[0].Latency[stats.Write]
-	if n, sum := total(writes.Buckets[:]), time.Duration(writes.Sum.Load()); o.fields["grpc-status"] != "14" || n != 1 || sum < stats.Patience {
-		t.Errorf("%d writes took %v; the client got %+v", n, sum, o)
-	}
+	testnet.Simulate(t, func(t *testing.T) {
+		r := startRig(t, startAnswering(t, func(p *peer, _ uint32, _ []byte) { time.Sleep(stats.Patience); p.nc.Close() }).url)
+		c := dialRig(t, r.addr)
+		o := c.wait(c.ask(pathPut, "/a"))
+		writes := &r.director.Endpoints()[0].Latency[stats.Write]
+		if n, sum := total(writes.Buckets[:]), time.Duration(writes.Sum.Load()); o.fields["grpc-status"] != "14" || n != 1 || sum != stats.Patience {
+			t.Errorf("%d writes took %v; the client got %+v", n, sum, o)
+		}
+	})
 }

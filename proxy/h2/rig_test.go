@@ -14,6 +14,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"etcdops/discover/member"
 	"etcdops/proxy/director"
@@ -21,7 +23,7 @@ import (
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
 	"etcdops/proxy/traffic"
-	"etcdops/scripts/testkit/loopback"
+	"etcdops/scripts/testkit/testnet"
 )
 
 // patience is how long the tests wait for a condition.
@@ -29,11 +31,7 @@ const patience = time.Minute
 
 func unreachable(t *testing.T) string {
 	t.Helper()
-	address, err := loopback.Reserve(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return "http://" + address
+	return "http://" + testnet.Reserve(t)
 }
 
 // rig is a relay with a listener, in front of the given client URLs.
@@ -56,11 +54,14 @@ func startRigWith(t *testing.T, change func(r *Relay), urls ...string) *rig {
 	d := &director.Director{DialTimeout: patience, Logger: log} // without Run, it assumes that all members are healthy
 	r := &Relay{Bridges: mirror{}, RelayOptions: director.RelayOptions{
 		Tap: &traffic.Tap{}, Memory: &policy.Memory{},
-		Director: d, Instance: policy.NewInstance(), Owner: firstRequests(func(net.Conn) {}),
+		Director: d, Instance: policy.NewInstance(), Owner: readyOwner{},
 		Limits:   director.Limits{DialTimeout: patience, MaxStreams: 10000, MaxHeaderBytes: 256 << 10},
 		Counters: &stats.Counters{Refusals: stats.Refusals{Logger: log}}, Logger: log,
 	}}
 	d.Relays = []director.Relay{r}
+	if host := testnet.HostOf(t); host != nil {
+		d.Network = host
+	}
 	if change != nil {
 		change(r)
 	}
@@ -70,10 +71,7 @@ func startRigWith(t *testing.T, change func(r *Relay), urls ...string) *rig {
 	running.Go(func() { r.Run(runCtx, ready) })
 	t.Cleanup(func() { stop(); running.Wait() }) // as in a server: after the connections, which may still start tasks
 	<-ready
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testnet.Listen(t)
 	wg.Go(func() {
 		for {
 			nc, err := l.Accept()
@@ -104,6 +102,24 @@ func startRigWith(t *testing.T, change func(r *Relay), urls ...string) *rig {
 	return &rig{r, d, l.Addr().String()}
 }
 
+// runDirector makes the director check the members that it gets from now on.
+func (g *rig) runDirector(t *testing.T) {
+	var running sync.WaitGroup
+	ready := make(chan struct{})
+	running.Go(func() { g.director.Run(t.Context(), ready) })
+	t.Cleanup(running.Wait)
+	<-ready
+}
+
+// readyOwner is a proxy that can serve.
+type readyOwner struct{}
+
+func (readyOwner) Unavailable() error { return nil }
+
+func (readyOwner) ClusterID() member.ClusterID { return 0 }
+
+func (readyOwner) FirstRequest(net.Conn, director.ClientConn) {}
+
 // mirror responds to a request that isn't gRPC with that request.
 type mirror struct{}
 
@@ -125,7 +141,19 @@ func newClient(t *testing.T, addr string) *clientv3.Client {
 	t.Helper()
 	c, err := clientv3.New(clientv3.Config{
 		Endpoints: []string{"http://" + addr}, DialTimeout: patience, Logger: zap.NewNop(),
+		DialOptions: []grpc.DialOption{grpc.WithContextDialer(testnet.Dialer(t))},
 	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// dialGRPC returns a grpc-go client, which is closed at the end of the test.
+func dialGRPC(t *testing.T, addr string) *grpc.ClientConn {
+	t.Helper()
+	c, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(testnet.Dialer(t)))
 	if err != nil {
 		t.Fatal(err)
 	}

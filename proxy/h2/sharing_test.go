@@ -1,16 +1,15 @@
 package h2
 
 import (
-	"net/http"
 	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"golang.org/x/net/http2"
 
-	"etcdops/discover/member"
-	"etcdops/scripts/testkit/peers"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -93,39 +92,49 @@ func TestRequestThatClosesConnections(t *testing.T) {
 	}
 }
 
-// After a member is killed, the reads that waited for it share the connections to another member.
-func TestReadsOfKilledMember(t *testing.T) {
-	killed, other := peers.NewMember(t, http.NotFound), peers.NewMember(t, http.NotFound)
-	r := startRig(t)
-	r.director.EndedTimeout = patience
-	ready, done := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(done)
-		r.director.Run(t.Context(), ready)
-	}()
-	t.Cleanup(func() { <-done })
-	<-ready
-	var members []member.Member
-	for i, m := range []*peers.Member{killed, other} {
-		m.State.Store(peers.NoQuorum)
-		members = append(members, member.Member{ClusterID: member.ClusterID(m.ClusterID.Load()), ID: member.MemberID(i + 1), ClientURLs: []string{m.URL}})
-	}
-	r.director.Update(members)
-	const clients = 20
-	for range clients {
-		dialRig(t, r.addr).open(pathRange, false)
-	}
-	wait.Until(t, "all reads wait", func() bool { return memberStreams(r.relay) == clients })
-	killed.Close()
-	wait.Until(t, "all reads wait for the other member", func() bool {
-		for e, n := range r.relay.MemberConnections() {
-			if e.URL == killed.URL && n > 0 {
-				return false
+const clusterID = 7
+
+// startWithoutQuorum starts a member that only answers the watches with which a director asks for its cluster.
+func startWithoutQuorum(t *testing.T) *fakeMember {
+	t.Helper()
+	answer := framed(&pb.WatchResponse{Header: &pb.ResponseHeader{ClusterId: clusterID}, Created: true, Canceled: true})
+	return startMember(t, func(_ *fakeMember, p *peer) {
+		for f := p.next(); f != nil; f = p.next() {
+			if h, ok := f.(*http2.MetaHeadersFrame); ok && h.PseudoValue("path") == pathWatch {
+				p.begin(h.StreamID)
+				p.Data(h.StreamID, false, answer)
 			}
 		}
-		return memberStreams(r.relay) == clients
 	})
-	if n := r.countConnections(); n > runtime.GOMAXPROCS(0) {
-		t.Errorf("%d connections", n)
-	}
+}
+
+// After a member is killed, the reads that waited for it share the connections to another member.
+func TestReadsOfKilledMember(t *testing.T) {
+	testnet.Simulate(t, func(t *testing.T) {
+		killed, other := startWithoutQuorum(t), startWithoutQuorum(t)
+		r := startRig(t)
+		r.runDirector(t)
+		list := members(killed, other)
+		for i := range list {
+			list[i].ClusterID = clusterID
+		}
+		r.director.Update(list)
+		const clients = 20
+		for range clients {
+			dialRig(t, r.addr).open(pathRange, false)
+		}
+		wait.Until(t, "all reads wait", func() bool { return memberStreams(r.relay) == clients })
+		killed.close()
+		wait.Until(t, "all reads wait for the other member", func() bool {
+			for e, n := range r.relay.MemberConnections() {
+				if e.URL == killed.url && n > 0 {
+					return false
+				}
+			}
+			return memberStreams(r.relay) == clients
+		})
+		if n := r.countConnections(); n > runtime.GOMAXPROCS(0) {
+			t.Errorf("%d connections", n)
+		}
+	})
 }

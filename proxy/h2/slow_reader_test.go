@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -53,6 +54,7 @@ func (c *testClient) awaitQueued(cc *clientConn, n int) {
 // A client isn't disconnected for the streams that it has paused, however many they are, and however
 // little it gets on the others.
 func TestSlowReader(t *testing.T) {
+	t.Parallel()
 	nothing := func(*testClient) {}
 	for _, tc := range []struct {
 		name               string
@@ -72,7 +74,7 @@ func TestSlowReader(t *testing.T) {
 		{"nothing: the connection's window is closed", 48, false, initWindow, 0, nothing, nothing, true},
 		{"nothing: JSON with closed windows", 48, true, 0, 0, nothing, nothing, true},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		testnet.SimulateCase(t, tc.name, func(t *testing.T) {
 			member := bigResponse(1 << 20)
 			if tc.isJSON {
 				member = behave(func(*peer, uint32) {})
@@ -84,7 +86,6 @@ func TestSlowReader(t *testing.T) {
 			_ = c.fr.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: tc.window})
 			c.window(0, tc.connWindow)
 			cc := r.clientOf(c)
-			r.setChecked(cc, false)
 			for range tc.streams {
 				if tc.isJSON {
 					c.Headers(c.nextID, true, ":method", "POST", ":scheme", "http", ":path", "/v3/watch", ":authority", "x")
@@ -95,15 +96,16 @@ func TestSlowReader(t *testing.T) {
 			}
 			c.awaitQueued(cc, tc.streams)
 			tc.once(c)
-			now, stalled := time.Now(), false
 			for range 12 {
 				tc.often(c)
 				c.roundTrip()
-				now = now.Add(stallLimit / 2)
-				stalled = cc.stalled(now) || stalled
+				testnet.Advance(stallLimit / 2)
+				if cc.isCutOff() {
+					break
+				}
 			}
-			if stalled != tc.cut {
-				t.Errorf("stalled is %v", stalled)
+			if cut := cc.isCutOff(); cut != tc.cut {
+				t.Errorf("disconnected: %v", cut)
 			}
 		})
 	}
@@ -111,12 +113,13 @@ func TestSlowReader(t *testing.T) {
 
 // Open windows don't help a client that doesn't read from its socket.
 func TestUnreadSocket(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, startMember(t, bigResponse(64<<20)).url)
 	c := dialRig(t, r.addr)
 	_ = c.fr.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 30})
 	c.window(0, 1<<30)
 	cc := r.clientOf(c)
-	r.setChecked(cc, false)
+	r.stopChecking(cc)
 	for range 48 {
 		c.open(pathRange, false)
 	}
@@ -147,22 +150,22 @@ func (l *lockedLog) String() string {
 
 // A client that obeys the limit on streams is logged when it reaches it, but not each time.
 func TestStreamLimitIsLogged(t *testing.T) {
-	var log lockedLog
-	r := startRigWith(t, func(r *Relay) { r.MaxStreams, r.Logger = 3, slog.New(slog.NewTextHandler(&log, nil)) }, startMember(t, behave(nil)).url)
-	c := dialRig(t, r.addr)
-	c.open(pathWatch, true)
-	c.wait(c.open(pathPut, false))
-	if strings.Contains(log.String(), "--max-concurrent-streams") {
-		t.Fatalf("below the limit, the log has %q", &log)
-	}
-	c.open(pathWatch, true)
-	began := time.Now()
-	for range 20 {
+	testnet.Simulate(t, func(t *testing.T) {
+		var log lockedLog
+		r := startRigWith(t, func(r *Relay) { r.MaxStreams, r.Logger = 3, slog.New(slog.NewTextHandler(&log, nil)) }, startMember(t, behave(nil)).url)
+		c := dialRig(t, r.addr)
+		c.open(pathWatch, true)
 		c.wait(c.open(pathPut, false))
-	}
-	most := 1 + int(time.Since(began)/limitLogInterval)
-	lines := strings.Count(log.String(), fmt.Sprintf(`client=%s streams=3 hint="raise --max-concurrent-streams`, c.nc.LocalAddr()))
-	if lines == 0 || lines > most {
-		t.Errorf("the log has %q", &log)
-	}
+		if strings.Contains(log.String(), "--max-concurrent-streams") {
+			t.Fatalf("below the limit, the log has %q", &log)
+		}
+		c.open(pathWatch, true)
+		for range 20 {
+			c.wait(c.open(pathPut, false))
+		}
+		lines := strings.Count(log.String(), fmt.Sprintf(`client=%s streams=3 hint="raise --max-concurrent-streams`, c.nc.LocalAddr()))
+		if lines != 1 {
+			t.Errorf("the log has %q", &log)
+		}
+	})
 }

@@ -1,24 +1,21 @@
 package h2
 
 import (
-	"net"
+	"bytes"
 	"testing"
-	"time"
 
 	"golang.org/x/net/http2"
 
 	"etcdops/proxy/stats"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
-// setChecked turns the relay's check of a client on or off. This check disconnects stalled clients.
-func (g *rig) setChecked(cc *clientConn, so bool) {
+// stopChecking turns off the relay's check of a client, which disconnects stalled clients.
+func (g *rig) stopChecking(cc *clientConn) {
 	g.relay.mu.Lock()
 	defer g.relay.mu.Unlock()
 	delete(g.relay.clientConns, cc)
-	if so {
-		g.relay.clientConns[cc] = true
-	}
 }
 
 // openGreedy opens n streams with small windows, and waits until long responses are queued.
@@ -27,7 +24,6 @@ func openGreedy(t *testing.T, r *rig, n int, window uint32) (*testClient, *clien
 	c := dialRig(t, r.addr)
 	_ = c.fr.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: window})
 	cc := r.clientOf(c)
-	r.setChecked(cc, false)
 	for range n {
 		c.open(pathRange, false)
 	}
@@ -37,6 +33,13 @@ func openGreedy(t *testing.T, r *rig, n int, window uint32) (*testClient, *clien
 		return cc.queued > 3*outLimit
 	})
 	return c, cc
+}
+
+// isCutOff reports whether the relay has begun to close the connection.
+func (cc *clientConn) isCutOff() bool {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	return cc.finishing || cc.closed
 }
 
 // cutOff checks that the connection is closed, and that the last GOAWAY is ENHANCE_YOUR_CALM.
@@ -57,6 +60,7 @@ func (c *testClient) cutOff() {
 // disconnected, even if it sends PINGs. A client that reads slowly, or reads its other streams,
 // isn't disconnected until all queues together exceed waitingCap.
 func TestClosedWindows(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct {
 		name string
 		open uint32 // by how much each window is opened from time to time
@@ -68,15 +72,12 @@ func TestClosedWindows(t *testing.T) {
 		{"slowly", 1000, false, false},
 		{"with another active stream", 0, true, false},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
+		testnet.SimulateCase(t, tc.name, func(t *testing.T) {
 			m := startMember(t, bigResponse(60<<10))
 			r := startRig(t, m.url)
 			c, cc := openGreedy(t, r, 60, 0)
 			other := dialRig(t, r.addr)
-			now := time.Now()
-			for range 4 { // half a stallLimit apart
-				cc.stalled(now)
+			for range 4 {
 				for id := uint32(1); id < c.nextID && tc.open > 0; id += 2 {
 					c.window(id, tc.open)
 					c.window(0, tc.open)
@@ -91,16 +92,17 @@ func TestClosedWindows(t *testing.T) {
 				}
 				_ = c.fr.WritePing(false, [8]byte{1})
 				c.pong(nil)
-				now = now.Add(stallLimit / 2)
+				testnet.Advance(stallLimit / 2)
+				if cc.isCutOff() {
+					break
+				}
 			}
-			if stalled := cc.stalled(now); stalled != tc.cut {
-				t.Fatalf("stalled is %v", stalled)
+			if cut := cc.isCutOff(); cut != tc.cut {
+				t.Fatalf("disconnected: %v", cut)
 			}
 			if !tc.cut {
 				return
 			}
-			r.setChecked(cc, true)
-			r.relay.check(now)
 			c.cutOff()
 			wait.Until(t, "the refusal is counted", func() bool { return r.refused(stats.Abuse) == 1 })
 			wait.Until(t, "its queues are freed", func() bool {
@@ -118,59 +120,56 @@ func TestClosedWindows(t *testing.T) {
 
 // If all queues together are too long, the connection with the longest queue is closed.
 func TestWaitingCap(t *testing.T) {
-	m := startMember(t, bigResponse(60<<10))
-	r := startRig(t, m.url)
-	small, smallCC := openGreedy(t, r, 55, 0)
-	big, cc := openGreedy(t, r, 100, 0)
-	wait.Until(t, "all responses are queued", func() bool { return r.relay.Memory.Waiting.Load() >= 155*60<<10-2*outLimit })
-	for _, cc := range []*clientConn{smallCC, cc} {
-		cc.mu.Lock()
-		cc.movedAt = time.Now().Add(time.Hour) // so that neither client is disconnected for making no progress
-		cc.mu.Unlock()
-		r.setChecked(cc, true)
-	}
-	r.relay.Memory.Waiting.Store(waitingCap)
-	id := small.open(pathRange, false)
-	big.cutOff()
-	wait.Until(t, "its queues are freed", func() bool {
-		cc.mu.Lock()
-		defer cc.mu.Unlock()
-		return cc.queued == 0 && len(cc.streams) == 0
+	t.Parallel()
+	testnet.Simulate(t, func(t *testing.T) {
+		m := startMember(t, bigResponse(60<<10))
+		r := startRig(t, m.url)
+		small, _ := openGreedy(t, r, 55, 0)
+		big, cc := openGreedy(t, r, 100, 0)
+		wait.Until(t, "all responses are queued", func() bool { return r.relay.Memory.Waiting.Load() >= 155*60<<10-2*outLimit })
+		r.relay.Memory.Waiting.Store(waitingCap)
+		id := small.open(pathRange, false)
+		big.cutOff()
+		wait.Until(t, "its queues are freed", func() bool {
+			cc.mu.Lock()
+			defer cc.mu.Unlock()
+			return cc.queued == 0 && len(cc.streams) == 0
+		})
+		small.window(0, 1<<20)
+		small.window(id, 1<<20)
+		if o := small.wait(id); o.fields["grpc-status"] != "0" || o.data != 60<<10 {
+			t.Fatalf("the client with less data got %+v", o)
+		}
 	})
-	small.window(0, 1<<20)
-	small.window(id, 1<<20)
-	if o := small.wait(id); o.fields["grpc-status"] != "0" || o.data != 60<<10 {
-		t.Fatalf("the client with less data got %+v", o)
-	}
 }
 
 // A member that sends but never reads is disconnected before a lot of data is queued for it.
 func TestMemberThatNeverReads(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	left := make(chan int, 1)
-	go func() {
-		nc, err := l.Accept()
-		if err != nil {
-			return
-		}
-		defer nc.Close()
-		fr := http2.NewFramer(nc, nil)
-		_ = fr.WriteSettings()
-		for n := 0; ; n++ {
-			if err := fr.WritePing(false, [8]byte{}); err != nil {
-				left <- n
+	t.Parallel()
+	testnet.Simulate(t, func(t *testing.T) {
+		l := testnet.Listen(t)
+		left := make(chan int, 1)
+		go func() {
+			nc, err := l.Accept()
+			if err != nil {
 				return
 			}
+			defer nc.Close()
+			fr := http2.NewFramer(nc, nil)
+			_ = fr.WriteSettings()
+			pings := bytes.Repeat(appendFrame(nil, http2.FramePing, 0, 0, make([]byte, 8)), 1000)
+			for n := 0; ; n++ {
+				if _, err := nc.Write(pings); err != nil {
+					left <- n
+					return
+				}
+			}
+		}()
+		r := startRig(t, "http://"+l.Addr().String())
+		c := dialRig(t, r.addr)
+		if o := c.wait(c.open(pathRange, false)); o.fields["grpc-status"] != "14" {
+			t.Errorf("got %+v", o)
 		}
-	}()
-	r := startRig(t, "http://"+l.Addr().String())
-	c := dialRig(t, r.addr)
-	if o := c.wait(c.open(pathRange, false)); o.fields["grpc-status"] != "14" {
-		t.Errorf("got %+v", o)
-	}
-	wait.Receive(t, "the member is disconnected", left)
+		wait.Receive(t, "the member is disconnected", left)
+	})
 }

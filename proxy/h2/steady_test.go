@@ -207,7 +207,7 @@ func TestNothingIsAllocated(t *testing.T) {
 			}
 			round()
 			// Turn off the relay's check of the client, because it allocates.
-			rig.setChecked(rig.relay.clientConnList()[0], false)
+			rig.stopChecking(rig.relay.clientConnList()[0])
 			bound := most
 			if c.deadline {
 				bound++

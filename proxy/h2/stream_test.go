@@ -74,6 +74,7 @@ func TestEndpointDown(t *testing.T) {
 
 // Clients that don't read must not delay other clients on the same member connection.
 func TestStalledReadersDelayNobody(t *testing.T) {
+	t.Parallel()
 	m := startMember(t, bigResponse(24<<20))
 	r := startRig(t, m.url)
 	held := func(cc *clientConn) int {
@@ -86,7 +87,7 @@ func TestStalledReadersDelayNobody(t *testing.T) {
 	for _, windows := range []bool{true, false} {
 		c := dialRig(t, r.addr)
 		cc := r.clientOf(c)
-		r.setChecked(cc, false) // this client must stay connected while another one is served
+		r.stopChecking(cc) // this client must stay connected while another one is served
 		if windows {
 			_ = c.fr.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: maxWindow})
 			c.window(0, maxWindow-initWindow)
@@ -184,6 +185,7 @@ func TestHTTPRequests(t *testing.T) {
 }
 
 func TestManyClientsLeaveNothing(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, startMember(t, behave(nil)).url)
 	var wg sync.WaitGroup
 	for i := range 20 {
