@@ -45,6 +45,7 @@ func (p *running) reachAt(t *testing.T, addr, want string) {
 
 // Other processes that share the port get no clients, even if they stop listening and start again.
 func TestPortStaysOurs(t *testing.T) {
+	t.Parallel()
 	p := start(t, false, "http://"+reserve(t))
 	stop := startShared(t, p.addr, nil)
 	p.reach(t, "proxied") // even before a hold
@@ -157,6 +158,7 @@ func TestHandOver(t *testing.T) {
 
 // A member that accepts connections but doesn't serve requests gets clients only during the check.
 func TestHandOverToASilentPeer(t *testing.T) {
+	t.Parallel()
 	p := start(t, false, "http://"+reserve(t))
 	loopback.ListenShared(t, p.addr)
 	p.hold(t)

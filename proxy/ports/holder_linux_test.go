@@ -71,6 +71,7 @@ func TestHolderOf(t *testing.T) {
 }
 
 func TestIsMember(t *testing.T) {
+	t.Parallel()
 	serve := func(handler http.HandlerFunc) netip.AddrPort {
 		server := httptest.NewServer(handler)
 		t.Cleanup(server.Close)
