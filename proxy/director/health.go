@@ -79,7 +79,10 @@ func (e *Endpoint) waitForCheck(l *link, wait time.Duration) {
 		case <-e.request:
 			return
 		case <-time.After(next):
-			if l == nil || (isUnsure || e.d.hasClients() || e.refusesNoUser.Load()) && !l.stillAnswers() {
+			if l == nil || errors.Is(e.Reason(), ErrLoop) { // after a loop, even an endpoint with a link is down
+				return
+			}
+			if (isUnsure || e.d.hasClients() || e.refusesNoUser.Load()) && !l.stillAnswers() {
 				return
 			}
 			e.lookForRenewal()
