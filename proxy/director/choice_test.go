@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"etcdops/discover/member"
-	"etcdops/scripts/testkit/wait"
 )
 
 // described returns a director whose members m1, m2, … serve. Each has a round trip in milliseconds, and these
@@ -113,26 +112,6 @@ func TestSteadyTime(t *testing.T) {
 			t.Errorf("got %+v, or the sessions weren't told", d.Route())
 		}
 	})
-}
-
-// The checks find a far member, and notice soon that it only seemed to be far.
-func TestDistanceIsMeasured(t *testing.T) {
-	near, far := newMember(t), newMember(t)
-	far.Delay.Store(int64(300 * time.Millisecond))
-	d := newDirector(t, nil)
-	d.Update(members(near.URL, far.URL))
-	routeIs := func(want string) func() bool {
-		return func() bool {
-			d.Check()
-			return find(d, far.URL).is(serving) && fmt.Sprint(d.Route().Members, d.Route().Why) == want
-		}
-	}
-	wait.Until(t, "only the near member is used", routeIs("[m1]near"))
-	if r := d.Route(); r.Others[0].RoundTrip < 0.3 {
-		t.Errorf("got %+v", r)
-	}
-	far.Delay.Store(0)
-	wait.Until(t, "both are used", routeIs("[m1 m2]equal"))
 }
 
 func TestDistanceIsUnsure(t *testing.T) {

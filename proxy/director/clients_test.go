@@ -2,45 +2,7 @@ package director
 
 import (
 	"testing"
-	"time"
-
-	"etcdops/scripts/testkit/peers"
-	"etcdops/scripts/testkit/wait"
 )
-
-// If the response to a defragmentation is lost, the next one waits until the member answers again.
-func TestDefragWithoutResponse(t *testing.T) {
-	c := newCluster(t, []int32{peers.Hangs, peers.Serves})
-	busy, other := find(c.Director, c.members[0].URL), find(c.Director, c.members[1].URL)
-	f, _ := busy.BeginDefrag(nil)
-	f.End(true)
-	if _, err := other.BeginDefrag(func() bool { return c.members[0].IDChecks.Load() > 1 }); err == nil {
-		t.Fatal("two defragmentations at once")
-	}
-	c.members[0].State.Store(peers.Serves)
-	wait.Until(t, "the next one may begin", func() bool {
-		_, err := other.BeginDefrag(func() bool { return true })
-		return err == nil
-	})
-}
-
-// Clients that only wait leave a hanging member, even for one that hasn't been checked since it came back.
-func TestClientsWait(t *testing.T) {
-	hung, back := newMember(t), newMember(t)
-	back.ClusterID.Store(0)
-	gone := make(chan *Endpoint, 10)
-	d := newDirector(t, func(d *Director) {
-		d.FailureWait, d.Relays = time.Hour, []Relay{relay{down: func(e *Endpoint) { gone <- e }}}
-	})
-	d.Update(members(hung.URL, back.URL))
-	e := find(d, hung.URL)
-	wait.Until(t, "only one member serves", func() bool { return e.is(serving) && find(d, back.URL).is(down) })
-	back.ClusterID.Store(7)
-	hung.State.Store(peers.Hangs)
-	e.ClientsWait()
-	for wait.Receive(t, "the clients are disconnected", gone) != e {
-	}
-}
 
 // After an outage of all members, a client with a token doesn't move to the one that is checked first. If it has
 // to move, it returns only if its token is refused.

@@ -60,7 +60,6 @@ type Director struct {
 	AnswerTimeout time.Duration // for a check; 0 means 5 s
 	EndedTimeout  time.Duration // for Endpoint.Ended; 0 means 100 ms
 	HoldTime      time.Duration // for Hold; 0 means 2.5 s
-	GraceTime     time.Duration // for a read that tests a member in between; 0 means 1 s
 	Prefer        Preference
 	Network       Network // nil means the real one
 	Relays        []Relay
@@ -76,7 +75,6 @@ type Director struct {
 	news    atomic.Uint64 // counts the calls of reconsider
 
 	pause atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
-	held  atomic.Int64                  // writes in Write.Hold
 
 	holds    atomic.Pointer[[]*hold] // why writes wait; nil if they don't
 	changing sync.Mutex              // held to change holds

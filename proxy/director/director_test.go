@@ -42,26 +42,11 @@ func newDirector(t *testing.T, set func(*Director)) *Director {
 	return d
 }
 
-type relay struct {
-	down, left func(*Endpoint)
-	ended      chan Stay
-}
+// relay reports the endpoints that leave the list.
+type relay struct{ left func(*Endpoint) }
 
-func (r relay) EndCalls(e *Endpoint, stay Stay) {
-	if r.down != nil {
-		r.down(e)
-	}
-	if r.ended != nil {
-		r.ended <- stay
-	}
-}
-
-func (r relay) EndpointLeft(e *Endpoint) {
-	if r.left != nil {
-		r.left(e)
-	}
-}
-
+func (r relay) EndpointLeft(e *Endpoint) { r.left(e) }
+func (relay) EndCalls(*Endpoint, Stay)   {}
 func (relay) Doubt(time.Time)            {}
 func (relay) EndpointStopping(*Endpoint) {}
 func (relay) Unanswered() (int, int)     { return 0, 0 }

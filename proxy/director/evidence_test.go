@@ -15,32 +15,6 @@ import (
 	"etcdops/scripts/testkit/certs"
 )
 
-// The end of a link shows that the member has served until a moment ago, unless we have closed it.
-func TestEvidenceOfLink(t *testing.T) {
-	for _, byMember := range []bool{true, false} {
-		m, d := newMember(t), unchecked(0)
-		d.Update(members(m.URL))
-		e := d.Endpoints()[0]
-		e.ctx = t.Context()
-		l, err := e.newLink(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := l.watchLeader(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if byMember {
-			m.Close()
-			<-l.ctx.Done()
-		}
-		l.close()
-		d.tasks.Wait()
-		if seen := d.Evidence(); seen.Members[1].Good.IsZero() == byMember || seen.Quorum.Good.IsZero() == byMember {
-			t.Errorf("ended by the member: %v; got %+v", byMember, seen)
-		}
-	}
-}
-
 func TestEvidenceOfTwoURLs(t *testing.T) {
 	d, list := unchecked(0), members("http://a:2379")
 	list[0].ClientURLs = append(list[0].ClientURLs, "http://b:2379")

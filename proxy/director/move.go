@@ -1,7 +1,6 @@
 package director
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -156,5 +155,5 @@ func (d *Director) promptTime() time.Duration {
 	for _, e := range d.Endpoints() {
 		farthest = max(farthest, e.Distance())
 	}
-	return cmp.Or(d.GraceTime, graceTime) + 3*farthest
+	return graceTime + 3*farthest
 }

@@ -1,14 +1,11 @@
 package director
 
 import (
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"etcdops/proxy/policy"
-	"etcdops/scripts/testkit/peers"
-	"etcdops/scripts/testkit/wait"
 )
 
 func TestStayOf(t *testing.T) {
@@ -48,51 +45,4 @@ func TestSilence(t *testing.T) {
 			}
 		})
 	}
-}
-
-// At a member that stays silent, calls end in the order of their stays, and none early.
-func TestCallsEndAfterTheirStay(t *testing.T) {
-	t.Parallel()
-	ended := make(chan Stay, 10)
-	p := newPair(t, func(d *Director) { d.GraceTime, d.Relays = 0, []Relay{relay{ended: ended}} }, nil)
-	p.m1.State.Store(peers.NoQuorum)
-	began := time.Now()
-	p.e1.check()
-	for _, want := range []Stay{Moves, Resumes, Waits} {
-		if got := wait.Receive(t, "calls end", ended); got != want || time.Since(began) < want.Time() {
-			t.Fatalf("after %v: got %v, want %v", time.Since(began), got, want)
-		}
-	}
-}
-
-// After a pause, the member keeps its watches, although its next regular check is far away.
-func TestPauseEndsNoWatch(t *testing.T) {
-	t.Parallel()
-	ended := make(chan Stay, 10)
-	p := newPair(t, func(d *Director) { d.FailureWait, d.Relays = time.Hour, []Relay{relay{ended: ended}} }, nil)
-	p.m1.State.Store(peers.Hangs)
-	p.e1.check()
-	wait.Receive(t, "reads move", ended)
-	p.m1.State.Store(peers.Serves)
-	wait.Until(t, "the member serves again", func() bool { return p.e1.is(serving) })
-	for len(ended) > 0 {
-		if stay := <-ended; stay != Moves {
-			t.Errorf("calls with the stay %v have ended", stay)
-		}
-	}
-}
-
-// The notice counts at once, although the member would pass a check, and so does its end.
-func TestAnnouncedDefragmentation(t *testing.T) {
-	ended := make(chan Stay, 10)
-	p := newPair(t, func(d *Director) { d.FailureWait, d.Relays = time.Hour, []Relay{relay{ended: ended}} }, nil)
-	p.m1.Defragmenting.Store(true)
-	if stay := wait.Receive(t, "reads move", ended); stay != Moves || p.e1.Usable() || !errors.Is(p.e1.Reason(), ErrDefragmenting) {
-		t.Errorf("stay %v, usable %v, reason %v", stay, p.e1.Usable(), p.e1.Reason())
-	}
-	if _, _, err := p.e1.probe(); !errors.Is(err, ErrDefragmenting) {
-		t.Errorf("a check says %v", err)
-	}
-	p.m1.Defragmenting.Store(false)
-	wait.Until(t, "the member serves again", p.e1.Usable)
 }

@@ -79,8 +79,6 @@ func (w *Write) Hold(e *Endpoint) error {
 	if h.at == nil { // the leader still works, so an attempt is better than a certain failure
 		limit /= 2
 	}
-	e.d.held.Add(1)
-	defer e.d.held.Add(-1)
 	defer h.join()()
 	defer func(began time.Time) { w.waited += time.Since(began) }(time.Now())
 	for wasUsable := e.Usable(); h.appliesTo(e) && e.Usable() == wasUsable && !w.Client.Gone(); {
@@ -107,9 +105,6 @@ func (w *Write) Hold(e *Endpoint) error {
 	}
 	return nil
 }
-
-// Held returns the number of writes that wait for a leader.
-func (d *Director) Held() int64 { return d.held.Load() }
 
 // HasWaited reports whether the write was held since the last call of End.
 func (w *Write) HasWaited() bool { return w != nil && w.first != nil }
