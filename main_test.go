@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 	wal.SegmentSizeBytes = 1 << 20
 	scripttest.Main(m, map[string]func(args []string) error{
 		"etcdops": etcdops,
-		"etcd":    frugal(etcd),
+		"etcd":    etcd,
 		"etcdctl": etcdctl,
 		"etcdutl": etcdutlSnapshot,
 
@@ -64,16 +64,21 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// frugal runs a program with less CPU time. With one thread, it saves the third that threads spend on
-// waking each other, and with rarer garbage collections, a fifth of the rest. Its TLS handshakes
-// leave out the post-quantum key exchange.
+// frugal runs a program with less CPU time.
 func frugal(program func(args []string) error) func(args []string) error {
 	return func(args []string) error {
-		runtime.GOMAXPROCS(1)
-		debug.SetGCPercent(400)
-		os.Setenv("GODEBUG", "tlsmlkem=0")
+		saveCPU()
 		return program(args)
 	}
+}
+
+// saveCPU tunes the runtime of this process. With one thread, it saves the third that threads spend on
+// waking each other, and with rarer garbage collections, a fifth of the rest. Its TLS handshakes
+// leave out the post-quantum key exchange.
+func saveCPU() {
+	runtime.GOMAXPROCS(1)
+	debug.SetGCPercent(400)
+	os.Setenv("GODEBUG", "tlsmlkem=0")
 }
 
 // TestScripts runs the scripts; see scripts/testkit/scripttest for their commands.
@@ -98,6 +103,9 @@ func TestScripts(t *testing.T) {
 func etcdops(args []string) error {
 	if slices.Contains(args, "start") || slices.Contains(args, "etcd") {
 		faststart.Finish()
+	}
+	if len(args) > 0 && args[0] == "etcd" {
+		saveCPU()
 	}
 	env := commands.NewEnv(os.Stdin, os.Stdout, os.Stderr)
 	env.StdinTTY = env.StdinTTY || os.Getenv("STDIN_IS_TERMINAL") != ""
@@ -135,9 +143,12 @@ func (journaled) Write(entry []byte) (int, error) {
 	return len(entry), err
 }
 
-func etcd([]string) error {
-	faststart.Finish()
-	faststart.OmitGRPCMetrics()
+func etcd(args []string) error {
+	if !slices.Contains(args, "--version") {
+		faststart.Finish()
+		faststart.OmitGRPCMetrics()
+		saveCPU()
+	}
 	etcdmain.Main(os.Args)
 	return nil
 }

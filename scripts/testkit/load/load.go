@@ -3,6 +3,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -19,8 +20,8 @@ import (
 const (
 	// requestTimeout is much longer than any request takes, even on a busy machine.
 	requestTimeout = time.Minute
-	// pause is the time between two requests of a client. It leaves some CPU time to the servers.
-	pause = 20 * time.Millisecond
+	// defaultPause leaves some CPU time to the servers.
+	defaultPause = 20 * time.Millisecond
 )
 
 // Config defines where the clients connect and what they do.
@@ -31,6 +32,8 @@ type Config struct {
 	Prefix string
 	// Rounds is how many writes and reads each client makes; 0 means until ctx is done.
 	Rounds int
+	// Pause is the time between two requests of a client; 0 means 20 ms.
+	Pause time.Duration
 	// ReadOnly makes each client write one key and then only read it.
 	ReadOnly bool
 	// OnlyGRPC leaves out the client of the JSON gateway. With auth enabled, etcd refuses its
@@ -60,6 +63,7 @@ type loader struct {
 // endpoint also gets two watches, one of which ends if its member has no leader.
 func Run(ctx context.Context, c Config, ready func()) (*Report, error) {
 	l := &loader{Config: c, report: newReport(c.Tolerate)}
+	l.Pause = cmp.Or(c.Pause, defaultPause)
 	l.Prefix = fmt.Sprintf("%s/%d-%d/", c.Prefix, os.Getpid(), time.Now().UnixNano())
 	watching, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWatching()
@@ -122,14 +126,14 @@ func (l *loader) loop(ctx context.Context, c client, name string) {
 			if res, acknowledged = l.request(ctx, c, "put by "+name, clientv3.OpPut(key, "x")); acknowledged {
 				l.report.acknowledge(res.Put().Header.Revision, key)
 			}
-			time.Sleep(pause)
+			time.Sleep(l.Pause)
 		}
 		res, ok := l.request(ctx, c, "get by "+name, clientv3.OpGet(key))
 		if ok && acknowledged && len(res.Get().Kvs) == 0 {
 			l.report.countLost("get by "+name, key)
 		}
 		working()
-		time.Sleep(pause)
+		time.Sleep(l.Pause)
 	}
 }
 
@@ -168,6 +172,6 @@ func (l *loader) watch(ctx context.Context, endpoint string, w *watch) {
 			}
 		}
 		cancel()
-		time.Sleep(pause)
+		time.Sleep(l.Pause)
 	}
 }

@@ -114,7 +114,7 @@ func (w *watch) event(revision, version int64, key string) {
 func (r *Report) awaitEvents() {
 	for _, w := range r.watches {
 		for limit := time.Now().Add(eventTimeout); w.next() <= r.last && time.Now().Before(limit); {
-			time.Sleep(pause)
+			time.Sleep(defaultPause)
 		}
 	}
 }

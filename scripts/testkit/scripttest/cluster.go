@@ -91,7 +91,7 @@ func (m *member) peerTLS(ts *testscript.TestScript) string {
 }
 
 func cluster(ts *testscript.TestScript, neg bool, args []string) {
-	const usage = "cluster N [partitionable] [plain|kubeadm] [etcd=PATH] [tls=DIR] [FLAG...]"
+	const usage = "cluster N [partitionable] [leader=NAME] [plain|kubeadm] [etcd=PATH] [tls=DIR] [FLAG...]"
 	check(ts, !neg && len(args) >= 1, usage)
 	var n int
 	_, err := fmt.Sscan(args[0], &n)
@@ -100,6 +100,11 @@ func cluster(ts *testscript.TestScript, neg bool, args []string) {
 	partitionable := len(options) > 0 && options[0] == "partitionable"
 	if partitionable {
 		options = options[1:]
+	}
+	candidate := fmt.Sprintf("m%d", 1+rand.N(n))
+	if len(options) > 0 && strings.HasPrefix(options[0], "leader=") {
+		check(ts, len(processesOf(ts).machines) == 0, "on machines, use etcdctl move-leader instead of leader=NAME")
+		candidate, options = strings.TrimPrefix(options[0], "leader="), options[1:]
 	}
 	var members []*member
 	var initial, endpoints []string
@@ -122,7 +127,7 @@ func cluster(ts *testscript.TestScript, neg bool, args []string) {
 		m.start(ts, ts.Getenv("CLUSTER"), "new")
 	}
 	if first.machine == nil { // this process can't reach a machine
-		electFirstLeader(ts, members, members[rand.N(n)])
+		electFirstLeader(ts, members, find(ts, candidate).member)
 	}
 	// After the first round, all members have published their client URLs. After the linearizable
 	// reads of the second round, each member also knows the URLs of the others.

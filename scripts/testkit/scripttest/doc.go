@@ -14,9 +14,10 @@
 //	pid NAME VAR                            sets VAR to the process ID
 //	until [!] [VAR=VALUE...] CMD [ARG...]   repeats CMD until it succeeds (with !: fails), and keeps the last output for "stdout" and "stderr"
 //	untillog NAME REGEXP [COUNT]            waits until NAME.log has COUNT matches
-//	cluster N [partitionable] [plain|kubeadm] [etcd=PATH] [tls=DIR] [FLAG...]
+//	cluster N [partitionable] [leader=NAME] [plain|kubeadm] [etcd=PATH] [tls=DIR] [FLAG...]
 //	                                        starts members m1 to mN at $IP1 to $IPN, with client port 2379 and peer port 2380;
-//	                                        sets $CLUSTER for --initial-cluster, $MEMBERS to their endpoints, and $SCHEME to http or https
+//	                                        sets $CLUSTER for --initial-cluster, $MEMBERS to their endpoints, and $SCHEME to http or https;
+//	                                        NAME or a random member campaigns first, and usually wins
 //	partition NAME                          stops all data between a member of a partitionable cluster and the others
 //	heal NAME                               ends the partition of a member
 //	join NAME IP ENDPOINT [plain|kubeadm] [etcd=PATH] [tls=DIR] [FLAG...]

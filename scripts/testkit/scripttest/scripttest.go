@@ -180,6 +180,7 @@ func setUp(env *testscript.Env) error {
 		"XDG_RUNTIME_DIR": run, "NO_COLOR": "1", "GORACE": "atexit_sleep_ms=0 log_path=" + filepath.Join(env.WorkDir, "data-race"),
 		"DOCS": filepath.Join(root, "docs"), "REQUESTS": filepath.Join(root, "testdata", "requests"),
 		"DATA_DIRS": filepath.Join(root, "testdata", "data-dirs"), "HOSTIP": hostIP(), session.Variable: session.ID(),
+		"GODEBUG": "memprofilerate=0", // a test binary would record a heap profile
 	} {
 		env.Setenv(name, value)
 	}
