@@ -58,11 +58,11 @@ type faultKind struct {
 	cause    func(*World, *model.Member) *Fault // the result is nil if it needs no repair
 }
 
-const removal = "removal"
+const stopping, removal = "stop", "removal"
 
 var faultKinds = []faultKind{
 	{"crash", false, (*World).Crash},
-	{"stop", false, (*World).Stop},
+	{stopping, false, (*World).Stop},
 	{"pause", false, (*World).Pause},
 	{"dead machine", true, (*World).PowerOff},
 	{"partition", false, (*World).Partition},
@@ -111,6 +111,9 @@ func newPlan(seed uint64) plan {
 		}
 		at += upTo(10*ms, 2*second, 10*second)
 		f.from, f.until = at, at+upTo(second, 8*second, 25*second)
+		if f.name == stopping { // the member first waits for the direct clients' watches
+			f.until += 5*second + 2*p.ElectionTimeout
+		}
 		p.faults, hasRemoval = append(p.faults, f), hasRemoval || f.name == removal
 	}
 	return p
