@@ -25,7 +25,7 @@ var (
 var allAPIs = []API{GRPC, JSON, Direct}
 
 // TestSeeds combines faults at random. A seed fixes the settings and the faults, but not the order of goroutines, so
-// repeat a failure with -count. With -v, it prints what the clients have noticed.
+// repeat a failure with -count. It prints what the clients have noticed, and with -v also for each seed.
 func TestSeeds(t *testing.T) {
 	t.Parallel()
 	first, count := cmp.Or(*firstSeed, 1+rand.Uint64N(1e9)), *seedCount
@@ -48,7 +48,7 @@ func TestSeeds(t *testing.T) {
 		})
 	}
 	workers.Wait()
-	t.Logf("%.0f seeds a minute, from %d on; repeat one with -seed\n%v", float64(sum.withQuorum.seeds+sum.others.seeds)/time.Since(began).Minutes(), first, sum)
+	fmt.Printf("%.0f seeds a minute, from %d on; repeat one with -seed\n%v\n", float64(sum.withQuorum.seeds+sum.others.seeds)/time.Since(began).Minutes(), first, sum)
 }
 
 // faultKind is a fault that seeds can choose.

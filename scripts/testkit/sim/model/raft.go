@@ -196,7 +196,7 @@ func (p *process) catchUp(ctx context.Context) error {
 	var index uint64
 	for hasIndex, hasChanged := false, false; !hasIndex; {
 		if err := p.node.ReadIndex(ctx, binary.BigEndian.AppendUint64(nil, id)); err != nil || ctx.Err() != nil {
-			return cmp.Or(context.Cause(ctx), error(rpctypes.ErrGRPCStopped))
+			return cmp.Or(context.Cause(ctx), rpctypes.ErrGRPCStopped)
 		}
 		attempt, cancel := context.WithTimeout(ctx, readIndexRetry)
 		_ = p.await(attempt, func() bool {
