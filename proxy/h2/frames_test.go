@@ -10,6 +10,7 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -171,6 +172,17 @@ func TestRequestFrames(t *testing.T) {
 			checkWindows(t, r)
 		})
 	}
+}
+
+// Only CONTINUATION frames may follow an incomplete header block (RFC 9113 section 6.2).
+func TestInterruptedHeaderBlock(t *testing.T) {
+	testnet.Simulate(t, func(t *testing.T) {
+		c := dialRig(t, startRig(t).addr)
+		c.raw(rawFrame(http2.FrameHeaders, 0, 1, 0x83) + rawFrame(http2.FramePing, 0, 0, make([]byte, 8)...))
+		if f, ok := c.next().(*http2.GoAwayFrame); !ok || f.ErrCode != http2.ErrCodeProtocol {
+			t.Errorf("got %v", f)
+		}
+	})
 }
 
 // untilOpen reads until the windows of a stream allow n bytes. It drops all frames except

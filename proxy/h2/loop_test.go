@@ -12,7 +12,6 @@ import (
 
 	"etcdops/proxy/director"
 	"etcdops/proxy/policy"
-	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -117,35 +116,34 @@ func TestLoopTriesNextMember(t *testing.T) {
 // The proxy doesn't retry a request that is too long for the buffer. clientv3 retries it if there
 // is another member.
 func TestLoopOfALongRequest(t *testing.T) {
-	testnet.Simulate(t, func(t *testing.T) {
-		value := strings.Repeat("x", 300<<10)
-		put := func(r *rig) error {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
-			defer cancel()
-			_, err := newClient(t, r.addr).Put(ctx, "foo", value)
-			return err
+	t.Parallel()
+	value := strings.Repeat("x", 300<<10)
+	put := func(r *rig) error {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		_, err := newClient(t, r.addr).Put(ctx, "foo", value)
+		return err
+	}
+	r := startRig(t)
+	self := &fakeMember{url: "http://" + r.addr}
+	r.director.Update(members(self))
+	if err := put(r); status.Code(err) != codes.FailedPrecondition {
+		t.Fatalf("got %v", err)
+	}
+	r, good := startRig(t), startKeeper(t)
+	self.url = "http://" + r.addr
+	r.director.Update(members(self, good.fakeMember))
+	for n := range 4 {
+		if err := put(r); err != nil {
+			t.Fatalf("put %d: %v", n, err)
 		}
-		r := startRig(t)
-		self := &fakeMember{url: "http://" + r.addr}
-		r.director.Update(members(self))
-		if err := put(r); status.Code(err) != codes.FailedPrecondition {
-			t.Fatalf("got %v", err)
+		if got := wait.Receive(t, "the request", good.got); len(got.data) < len(value) {
+			t.Errorf("%d bytes have arrived", len(got.data))
 		}
-		r, good := startRig(t), startKeeper(t)
-		self.url = "http://" + r.addr
-		r.director.Update(members(self, good.fakeMember))
-		for n := range 4 {
-			if err := put(r); err != nil {
-				t.Fatalf("put %d: %v", n, err)
-			}
-			if got := wait.Receive(t, "the request", good.got); len(got.data) < len(value) {
-				t.Errorf("%d bytes have arrived", len(got.data))
-			}
-		}
-		if n := good.count(pathPut); n != 4 {
-			t.Errorf("%d requests have arrived", n)
-		}
-	})
+	}
+	if n := good.count(pathPut); n != 4 {
+		t.Errorf("%d requests have arrived", n)
+	}
 }
 
 // Another proxy can only ask for the cluster's ID with a watch.

@@ -141,7 +141,6 @@ func newClient(t *testing.T, addr string) *clientv3.Client {
 	t.Helper()
 	c, err := clientv3.New(clientv3.Config{
 		Endpoints: []string{"http://" + addr}, DialTimeout: patience, Logger: zap.NewNop(),
-		DialOptions: []grpc.DialOption{grpc.WithContextDialer(testnet.Dialer(t))},
 	})
 	if err != nil {
 		t.Fatal(err)

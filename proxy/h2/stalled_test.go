@@ -3,6 +3,7 @@ package h2
 import (
 	"bytes"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/net/http2"
 
@@ -157,6 +158,7 @@ func TestMemberThatNeverReads(t *testing.T) {
 			defer nc.Close()
 			fr := http2.NewFramer(nc, nil)
 			_ = fr.WriteSettings()
+			synctest.Wait() // for the request: otherwise, the relay might open another connection for it
 			pings := bytes.Repeat(appendFrame(nil, http2.FramePing, 0, 0, make([]byte, 8)), 1000)
 			for n := 0; ; n++ {
 				if _, err := nc.Write(pings); err != nil {
