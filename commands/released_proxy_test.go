@@ -100,7 +100,6 @@ func startSampleProxy(t *testing.T) (clientURL, metricsURL string) {
 		}
 	}
 	m1 := peers.NewMember(t, http.NotFound)
-	m1.ClusterID.Store(7)
 	peer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Etcd-Cluster-Id", "7")
 		fmt.Fprintf(w, `[{"id":1,"name":"m1","peerURLs":["http://%s"],"clientURLs":[%q]}]`, r.Host, m1.URL)

@@ -19,15 +19,14 @@ import (
 	"etcdops/proxy/admin"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
-	"etcdops/scripts/testkit/peers"
 	"etcdops/scripts/testkit/wait"
 )
 
 // watchedMember echoes the lines of a request to /v3/watch, holds long polls until they get a value from
 // event, and counts both while they are open.
-func watchedMember(t *testing.T, open *atomic.Int64, event <-chan string) string {
+func watchedMember(t testing.TB, open *atomic.Int64, event <-chan string) string {
 	t.Helper()
-	return peers.NewMember(t, func(w http.ResponseWriter, r *http.Request) {
+	return startMember(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/v3/watch" && r.URL.RawQuery != "wait=true" {
 			_, _ = io.WriteString(w, "ok")
 			return
@@ -85,7 +84,7 @@ func TestBridgedWatches(t *testing.T) {
 
 // Bodies that are much longer than all windows arrive in both directions.
 func TestBridgedLongBodies(t *testing.T) {
-	m := peers.NewMember(t, func(w http.ResponseWriter, r *http.Request) {
+	m := startMember(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		if r.ContentLength > 0 {
 			w.Header().Set("Content-Length", fmt.Sprint(len(body)))
@@ -117,8 +116,9 @@ func TestBridgedLongBodies(t *testing.T) {
 // If a client doesn't take a response, or a member doesn't take a request, the sender has to wait, and the
 // connection's other requests don't.
 func TestBridgeSlowsOnlyItsStream(t *testing.T) {
+	t.Parallel()
 	blocked := make(chan struct{})
-	m := peers.NewMember(t, func(w http.ResponseWriter, r *http.Request) {
+	m := startMember(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/v3/maintenance/snapshot" {
 			return
 		}
@@ -176,30 +176,32 @@ func TestBridgedRequestsTakePlaces(t *testing.T) {
 }
 
 func TestBridgeDrains(t *testing.T) {
-	var open atomic.Int64
-	event := make(chan string, 1)
-	p := startFor(t, watchedMember(t, &open, event), func(s *Server) { s.DrainTimeout = time.Hour })
-	unattended, c := speakHTTP2(p.dial(t)), speakHTTP2(p.dial(t))
-	unattended.gets(unattended.open("GET", "/version", true), "<end>")
-	watch := c.post("/v3/watch", "created\n")
-	c.gets(watch, "created")
+	simulate(t, func(t testing.TB) {
+		var open atomic.Int64
+		event := make(chan string, 1)
+		p := startFor(t, watchedMember(t, &open, event), func(s *Server) { s.DrainTimeout = time.Hour })
+		unattended, c := speakHTTP2(p.dial(t)), speakHTTP2(p.dial(t))
+		unattended.gets(unattended.open("GET", "/version", true), "<end>")
+		watch := c.post("/v3/watch", "created\n")
+		c.gets(watch, "created")
 
-	limit, reachLimit := context.WithCancel(t.Context())
-	defer reachLimit()
-	failed := make(chan int, 1)
-	go func() { failed <- p.drain(limit) }()
-	wait.Until(t, "the idle connection is closed", func() bool { return p.h2.Stats.Connections.Load() == 1 })
-	late := c.open("POST", "/v3/watch", false) // the client hasn't read the GOAWAY yet
-	_ = c.Data(late, false, []byte("created\n"))
-	c.gets(late, "created")
-	event <- "event"
-	c.gets(watch, "event<end>")
+		limit, reachLimit := context.WithCancel(t.Context())
+		defer reachLimit()
+		failed := make(chan int, 1)
+		go func() { failed <- p.drain(limit) }()
+		wait.Until(t, "the idle connection is closed", func() bool { return p.h2.Stats.Connections.Load() == 1 })
+		late := c.open("POST", "/v3/watch", false) // the client hasn't read the GOAWAY yet
+		_ = c.Data(late, false, []byte("created\n"))
+		c.gets(late, "created")
+		event <- "event"
+		c.gets(watch, "event<end>")
 
-	reachLimit()
-	c.gets(late, "<INTERNAL_ERROR>")
-	if n := wait.Receive(t, "the drain ends", failed); n != 1 {
-		t.Errorf("%d requests failed", n)
-	}
+		reachLimit()
+		c.gets(late, "<INTERNAL_ERROR>")
+		if n := wait.Receive(t, "the drain ends", failed); n != 1 {
+			t.Errorf("%d requests failed", n)
+		}
+	})
 }
 
 // Each of these bodies would fit the share of a connection, but all of them are from one client.

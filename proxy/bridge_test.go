@@ -15,7 +15,6 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/scripts/testkit/frames"
-	"etcdops/scripts/testkit/peers"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -23,7 +22,7 @@ import (
 
 type frameClient struct {
 	*frames.Conn
-	t    *testing.T
+	t    testing.TB
 	next uint32
 }
 
@@ -112,7 +111,7 @@ func TestBridgedResponses(t *testing.T) {
 		{"204", "DELETE", "HTTP/1.1 204\r\n\r\n", "[:status 204]<end>"},
 		{"1xx", "GET", "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\nLink: a\r\n\r\nHTTP/1.1 200 OK\r\n\r\nab", "[:status 100][:status 103][link a][:status 200]ab<end>"},
 	}
-	m := peers.NewMember(t, func(w http.ResponseWriter, r *http.Request) {
+	m := startMember(t, func(w http.ResponseWriter, r *http.Request) {
 		c := takeOver(w)
 		defer c.Close()
 		for _, test := range tests {
@@ -134,7 +133,7 @@ func TestBridgedResponses(t *testing.T) {
 // echoMember responds with the request, and counts those that are complete.
 func echoMember(t *testing.T, complete *atomic.Int64) string {
 	t.Helper()
-	return peers.NewMember(t, func(w http.ResponseWriter, r *http.Request) {
+	return startMember(t, func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err == nil && r.Method != http.MethodOptions {
 			complete.Add(1)
@@ -211,10 +210,11 @@ func TestBridgeRefusesMalformedRequests(t *testing.T) {
 }
 
 func TestBridgedRequestWithoutEnd(t *testing.T) {
-	p := startLimited(t, nil)
-	p.h1.HeaderTimeout = shortTime
-	c := speakHTTP2(p.dial(t))
-	c.gets(c.open("POST", "/v3/kv/put", false, "content-length", "0"), "[:status 408]", "<end>")
+	simulate(t, func(t testing.TB) {
+		p := startLimited(t, func(s *Server) { s.HeaderTimeout = shortTime })
+		c := speakHTTP2(p.dial(t))
+		c.gets(c.open("POST", "/v3/kv/put", false, "content-length", "0"), "[:status 408]", "<end>")
+	})
 }
 
 func TestBridgeIsReadOnly(t *testing.T) {
@@ -239,7 +239,7 @@ func TestBridgeRetriesOnlyReads(t *testing.T) {
 		}
 	}
 	members := []member.Member{
-		{ID: 1, ClientURLs: []string{peers.NewMember(t, answerSecond).URL}}, {ID: 2, ClientURLs: []string{peers.NewMember(t, answerSecond).URL}},
+		{ID: 1, ClientURLs: []string{startMember(t, answerSecond).URL}}, {ID: 2, ClientURLs: []string{startMember(t, answerSecond).URL}},
 	}
 	c := speakHTTP2(startFor(t, "", func(s *Server) { s.followMembers(func() []member.Member { return members }) }).dial(t))
 	c.gets(c.post("/v3/kv/put", "{}", "content-length", "2"), "[:status 502]", "outcome unknown", "<end>")

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -41,9 +40,9 @@ func (p *running) handOverInVain(t *testing.T) {
 }
 
 // waitingMember starts a member that answers immediately, except for paths below /wait.
-func waitingMember(t *testing.T, leave <-chan struct{}) string {
+func waitingMember(t testing.TB, leave <-chan struct{}) string {
 	t.Helper()
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return startMember(t, func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/wait") {
 			select {
 			case <-leave:
@@ -51,9 +50,7 @@ func waitingMember(t *testing.T, leave <-chan struct{}) string {
 			}
 		}
 		_, _ = io.WriteString(w, "proxied")
-	}))
-	t.Cleanup(srv.Close)
-	return srv.URL
+	}).URL
 }
 
 // startRequest sends a request that waitingMember answers later.
@@ -78,8 +75,19 @@ func (p *running) startRequest(t *testing.T) (answer <-chan string) {
 
 func isDraining(p *running) func() bool { return func() bool { return p.draining.Err() != nil } }
 
+// A hand-over needs the real kernel, and takes handoverGrace. So these tests all run at once, even on few cores.
+func TestHandOver(t *testing.T) {
+	t.Parallel()
+	var tests sync.WaitGroup
+	tests.Go(func() { t.Run("drain by request", testDrainByRequest) })
+	tests.Go(func() { t.Run("drain ends early", testDrainEndsEarly) })
+	tests.Go(func() { t.Run("loses no client", testHandOverLosesNoClient) })
+	tests.Go(func() { t.Run("signal afterwards", testSignalAfterTheHandOver) })
+	tests.Wait()
+}
+
 // During a drain, new clients are still served, with one request each.
-func TestDrainByRequest(t *testing.T) {
+func testDrainByRequest(t *testing.T) {
 	leave := make(chan struct{})
 	p := startFor(t, waitingMember(t, leave), func(s *Server) { s.DrainTimeout = patience })
 	p.handOverInVain(t)
@@ -121,7 +129,7 @@ func TestDrainByRequest(t *testing.T) {
 }
 
 // If etcd exits after the hand-over, open requests are only aborted after handoverGrace.
-func TestDrainEndsEarly(t *testing.T) {
+func testDrainEndsEarly(t *testing.T) {
 	p := startFor(t, waitingMember(t, nil), nil)
 	answer := p.startRequest(t)
 	p.handOverInVain(t)
@@ -138,29 +146,32 @@ func TestDrainEndsEarly(t *testing.T) {
 }
 
 func TestDrainCounts(t *testing.T) {
-	leave := make(chan struct{})
-	defer close(leave)
-	p := startFor(t, waitingMember(t, leave), func(s *Server) { s.DrainTimeout = 20 * time.Millisecond })
-	var clients sync.WaitGroup
-	for _, path := range []string{"/wait", "/wait?wait=true", "/wait?wait=true&recursive=true"} {
-		clients.Go(func() {
-			if res, err := http.Get("http://" + p.addr + path); err == nil {
-				res.Body.Close()
-				t.Errorf("%s got status %d", path, res.StatusCode)
-			}
+	simulate(t, func(t testing.TB) {
+		leave := make(chan struct{})
+		defer close(leave)
+		p := startFor(t, waitingMember(t, leave), func(s *Server) { s.DrainTimeout = 20 * time.Millisecond })
+		var clients sync.WaitGroup
+		c := http.Client{Transport: &http.Transport{DialContext: dialerOf(t, 1)}}
+		for _, path := range []string{"/wait", "/wait?wait=true", "/wait?wait=true&recursive=true"} {
+			clients.Go(func() {
+				if res, err := c.Get("http://" + p.addr + path); err == nil {
+					res.Body.Close()
+					t.Errorf("%s got status %d", path, res.StatusCode)
+				}
+			})
+		}
+		wait.Until(t, "the requests are in flight", func() bool {
+			all, waits := p.h1.Stats.Inflight.Load(), p.h1.Stats.Waits.Load()
+			return all == 3 && waits == 2
 		})
-	}
-	wait.Until(t, "the requests are in flight", func() bool {
-		all, waits := p.h1.Stats.Inflight.Load(), p.h1.Stats.Waits.Load()
-		return all == 3 && waits == 2
+		if failed := p.stop(); failed != 3 {
+			t.Errorf("%d requests failed", failed)
+		}
+		clients.Wait()
+		if p.log.count("aborted=3 streams=0 waits=2") != 1 {
+			t.Error("the counts are not in the log")
+		}
 	})
-	if failed := p.stop(); failed != 3 {
-		t.Errorf("%d requests failed", failed)
-	}
-	clients.Wait()
-	if p.log.count("aborted=3 streams=0 waits=2") != 1 {
-		t.Error("the counts are not in the log")
-	}
 }
 
 // During a hand-over, the new member may advertise our port.
@@ -185,7 +196,7 @@ func TestOwnAddressDuringAPromotion(t *testing.T) {
 	}
 }
 
-func TestHandOverLosesNoClient(t *testing.T) {
+func testHandOverLosesNoClient(t *testing.T) {
 	p := startFor(t, httpMember(t, "proxied"), nil)
 	p.startEtcd(t)
 	p.hold(t)
@@ -238,7 +249,7 @@ func TestHandOverLosesNoClient(t *testing.T) {
 }
 
 // A client that started to connect before the hand-over is still served, even if a signal follows.
-func TestSignalAfterTheHandOver(t *testing.T) {
+func testSignalAfterTheHandOver(t *testing.T) {
 	for limit := time.Now().Add(patience); !signalAfterTheHandOver(t); {
 		if time.Now().After(limit) {
 			t.Fatal("the machine was too busy to connect in time")

@@ -22,10 +22,10 @@ import (
 
 type authority struct {
 	*certs.Authority
-	t *testing.T
+	t testing.TB
 }
 
-func newAuthority(t *testing.T) authority {
+func newAuthority(t testing.TB) authority {
 	t.Helper()
 	a, err := certs.NewAuthority(t.Name())
 	if err != nil {

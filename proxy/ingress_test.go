@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"etcdops/discover/member"
-	"etcdops/scripts/testkit/peers"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -27,7 +26,7 @@ type ingress struct {
 // startIngress starts an ingress, a member behind it, and a proxy that has found the ingress in an SRV record.
 func startIngress(t *testing.T, scheme string, hasRoute bool) (*ingress, *running) {
 	t.Helper()
-	m := peers.NewMember(t, func(w http.ResponseWriter, r *http.Request) {
+	m := startMember(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Location", "//"+r.Host+"/there")
 		_, _ = io.WriteString(w, "from the member")
 	})
@@ -125,6 +124,7 @@ func (p *running) responds(t *testing.T, request, want string) {
 
 // The proxy is ready only once the ingress has a route for its clients' requests.
 func TestChecksTakeTheWayOfRequests(t *testing.T) {
+	t.Parallel()
 	for _, scheme := range []string{"http", "https"} {
 		t.Run(scheme, func(t *testing.T) {
 			in, p := startIngress(t, scheme, false)

@@ -3,12 +3,12 @@ package proxy
 import (
 	"bufio"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
@@ -20,7 +20,6 @@ import (
 	"etcdops/proxy/h2"
 	"etcdops/proxy/stats"
 	"etcdops/scripts/testkit/frames"
-	"etcdops/scripts/testkit/peers"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -29,31 +28,30 @@ func (p *running) refusedFor(reason stats.Reason) int64 {
 }
 
 // startLimited runs a proxy with a member that reads bodies and answers "ok".
-func startLimited(t *testing.T, change func(s *Server)) *running {
+func startLimited(t testing.TB, change func(s *Server)) *running {
 	t.Helper()
-	member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+	member := startMember(t, func(w http.ResponseWriter, req *http.Request) {
 		body, _ := io.ReadAll(req.Body)
 		fmt.Fprintf(w, "ok, %d bytes, a field of %d", len(body), len(req.Header.Get("X")))
-	}))
-	t.Cleanup(member.Close)
+	})
 	return startFor(t, member.URL, change)
 }
 
 type rawClient struct {
-	t *testing.T
+	t testing.TB
 	net.Conn
 	in *bufio.Reader
 }
 
-func (p *running) dial(t *testing.T) *rawClient {
+func (p *running) dial(t testing.TB) *rawClient {
 	t.Helper()
 	return p.dialFrom(t, 1)
 }
 
 // dialFrom connects from the address 127.0.0.host.
-func (p *running) dialFrom(t *testing.T, host byte) *rawClient {
+func (p *running) dialFrom(t testing.TB, host byte) *rawClient {
 	t.Helper()
-	c, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, host)}}).Dial("tcp", p.addr)
+	c, err := dialerOf(t, host)(t.Context(), "tcp", p.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +102,7 @@ func (p *running) served(c *rawClient, idle int) *rawClient {
 	return c
 }
 
-func (p *running) waitForIdle(t *testing.T, want int) {
+func (p *running) waitForIdle(t testing.TB, want int) {
 	t.Helper()
 	wait.Until(t, fmt.Sprint(want, " clients are idle"), func() bool {
 		p.conns.mu.Lock()
@@ -163,7 +161,7 @@ func TestHostWithMostConnectionsLosesOne(t *testing.T) {
 
 // A gRPC client needs one file, and an HTTP/1.1 client two. An evicted gRPC client gets GOAWAY.
 func TestFilesOfClients(t *testing.T) {
-	member := peers.NewMember(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
+	member := startMember(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
 	p := startFor(t, member.URL, nil)
 	if limit := p.Stats().ConnectionLimit; limit != filesForConns() {
 		t.Errorf("%d places for %d files", limit, filesForConns())
@@ -196,7 +194,7 @@ func TestFilesOfClients(t *testing.T) {
 
 // MaxConnections includes member connections that serve a single client.
 func TestMaxConnectionsWithPrivateOnes(t *testing.T) {
-	member := peers.NewMember(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
+	member := startMember(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
 	p := startFor(t, member.URL, func(s *Server) { s.MaxConnections = 2 })
 	c := p.dial(t)
 	f, err := frames.NewClient(c.Conn)
@@ -265,41 +263,43 @@ func TestHeaderTimeout(t *testing.T) {
 		{"no client hello", "", 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			p := startLimited(t, func(s *Server) {
-				s.HeaderTimeout = shortTime
-				if strings.HasSuffix(tc.name, "hello") {
-					s.useTLS(t)
+			simulate(t, func(t testing.TB) {
+				p := startLimited(t, func(s *Server) {
+					s.HeaderTimeout = shortTime
+					if strings.HasSuffix(tc.name, "hello") {
+						s.useTLS(t)
+					}
+				})
+				c := p.dial(t)
+				c.send(tc.sent)
+				if tc.status != 0 {
+					c.answered(tc.status, "took too long")
 				}
-			})
-			c := p.dial(t)
-			c.send(tc.sent)
-			if tc.status != 0 {
-				c.answered(tc.status, "took too long")
-			}
-			c.ends()
-			wait.Until(t, "the timeout is counted and logged", func() bool {
-				return p.refusedFor(stats.HeaderTimeout) == 1 && p.log.count("reason=header_timeout") == 1
+				c.ends()
+				wait.Until(t, "the timeout is counted and logged", func() bool {
+					return p.refusedFor(stats.HeaderTimeout) == 1 && p.log.count("reason=header_timeout") == 1
+				})
 			})
 		})
 	}
 }
 
-func (s *Server) useTLS(t *testing.T) {
+func (s *Server) useTLS(t testing.TB) {
 	t.Helper()
-	other := httptest.NewTLSServer(nil)
-	other.Close()
 	s.ListenClientURLs[0].Scheme = "https"
-	s.SetTLS(&tls.Config{Certificates: other.TLS.Certificates}, nil)
+	s.SetTLS(&tls.Config{Certificates: []tls.Certificate{newAuthority(t).issue(time.Hour, x509.ExtKeyUsageServerAuth)}}, nil)
 }
 
 func TestIdleTimeout(t *testing.T) {
-	p := startLimited(t, func(s *Server) { s.IdleTimeout = shortTime })
-	p.dial(t).ends()
-	for i := range p.counters.Refusals.Counts {
-		if reason := stats.Reason(i); p.refusedFor(reason) != 0 {
-			t.Errorf("refused as %v: an idle connection must not count as a refusal", reason)
+	simulate(t, func(t testing.TB) {
+		p := startLimited(t, func(s *Server) { s.IdleTimeout = shortTime })
+		p.dial(t).ends()
+		for i := range p.counters.Refusals.Counts {
+			if reason := stats.Reason(i); p.refusedFor(reason) != 0 {
+				t.Errorf("refused as %v: an idle connection must not count as a refusal", reason)
+			}
 		}
-	}
+	})
 }
 
 // If ALPN has selected HTTP/2, a connection without the preface is closed without a response.

@@ -21,7 +21,6 @@ import (
 	"etcdops/discover/member"
 	"etcdops/proxy/director"
 	"etcdops/proxy/ports"
-	"etcdops/scripts/testkit/loopback"
 	"etcdops/scripts/testkit/peers"
 	"etcdops/scripts/testkit/wait"
 )
@@ -56,18 +55,8 @@ type running struct {
 	stop func() (failed int)
 }
 
-// reserve returns an address, host:port, that no other process will use.
-func reserve(t *testing.T) string {
-	t.Helper()
-	addr, err := loopback.Reserve(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return addr
-}
-
 // startServer runs a proxy that finds no members, unless the function change sets s.Members.Source.
-func startServer(t *testing.T, change func(s *Server)) *running {
+func startServer(t testing.TB, change func(s *Server)) *running {
 	t.Helper()
 	log := &logBook{}
 	logger := slog.New(slog.NewTextHandler(log, nil))
@@ -82,13 +71,7 @@ func startServer(t *testing.T, change func(s *Server)) *running {
 	if change != nil {
 		change(s)
 	}
-	var err error
-	if s.Ports, err = ports.Listen(t.Context(), s.Options.Options, false, logger); err == nil {
-		err = s.Start(t.Context())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	s.listenAndStart(t)
 	var following sync.WaitGroup
 	following.Go(func() { s.Members.Follow(t.Context()) })
 	stop := sync.OnceValue(func() int { return s.Stop(context.Background()) })
@@ -114,7 +97,7 @@ func one(url string) func() []member.Member {
 }
 
 // startFor runs a proxy for a member at url, and waits until the proxy has a member list.
-func startFor(t *testing.T, url string, change func(s *Server)) *running {
+func startFor(t testing.TB, url string, change func(s *Server)) *running {
 	t.Helper()
 	p := startServer(t, func(s *Server) {
 		s.followMembers(one(url))
@@ -133,9 +116,9 @@ func (p *running) refreshed(t *testing.T) {
 	wait.Until(t, "the member list has been refreshed", func() bool { return p.Members.Status().ListAt.After(began) })
 }
 
-func get(t *testing.T, url string) (int, string) {
+func get(t testing.TB, url string) (int, string) {
 	t.Helper()
-	c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}
+	c := http.Client{Transport: &http.Transport{DialContext: dialerOf(t, 1), DisableKeepAlives: true}, Timeout: patience}
 	res, err := c.Get(url)
 	if err != nil {
 		t.Fatal(err)
@@ -151,37 +134,39 @@ func get(t *testing.T, url string) (int, string) {
 // While there is no member list, the response is 503 with a reason. If a refresh fails, the proxy
 // keeps the last list.
 func TestListStays(t *testing.T) {
-	url := httpMember(t, "a member")
-	var fail atomic.Bool
-	fail.Store(true)
-	p := startServer(t, func(s *Server) {
-		s.Members.Source = refreshFunc(func(context.Context) (member.List, error) {
-			if fail.Load() {
-				return member.List{}, errors.New("all peers are down")
-			}
-			return member.List{At: time.Now(), Members: []member.Member{{ID: 1, Name: "m", ClientURLs: []string{url}}}}, nil
+	simulate(t, func(t testing.TB) {
+		url := httpMember(t, "a member")
+		var fail atomic.Bool
+		fail.Store(true)
+		p := startServer(t, func(s *Server) {
+			s.Members.Source = refreshFunc(func(context.Context) (member.List, error) {
+				if fail.Load() {
+					return member.List{}, errors.New("all peers are down")
+				}
+				return member.List{At: time.Now(), Members: []member.Member{{ID: 1, Name: "m", ClientURLs: []string{url}}}}, nil
+			})
 		})
+		wait.Until(t, "the first refresh failed", func() bool { return p.Members.Status().RefreshError == "all peers are down" })
+		if status, body := get(t, "http://"+p.addr+"/version"); status != 503 || !strings.Contains(body, "all peers are down") {
+			t.Fatalf("got %d %s", status, body)
+		}
+		fail.Store(false)
+		wait.Until(t, "the proxy has a member list", func() bool { return p.Members.Status().ListAt != nil })
+		fail.Store(true)
+		wait.Until(t, "a refresh has failed again", func() bool { return p.Members.Status().RefreshError != "" })
+		if status, body := get(t, "http://"+p.addr+"/version"); status != 200 || body != "a member" {
+			t.Fatalf("got %d %s", status, body)
+		}
+		if p.Members.Status().ListAt == nil {
+			t.Fatal("the status has no time for the member list")
+		}
 	})
-	wait.Until(t, "the first refresh failed", func() bool { return p.Members.Status().RefreshError == "all peers are down" })
-	if status, body := get(t, "http://"+p.addr+"/version"); status != 503 || !strings.Contains(body, "all peers are down") {
-		t.Fatalf("got %d %s", status, body)
-	}
-	fail.Store(false)
-	wait.Until(t, "the proxy has a member list", func() bool { return p.Members.Status().ListAt != nil })
-	fail.Store(true)
-	wait.Until(t, "a refresh has failed again", func() bool { return p.Members.Status().RefreshError != "" })
-	if status, body := get(t, "http://"+p.addr+"/version"); status != 200 || body != "a member" {
-		t.Fatalf("got %d %s", status, body)
-	}
-	if p.Members.Status().ListAt == nil {
-		t.Fatal("the status has no time for the member list")
-	}
 }
 
 // httpMember starts a member that gives the same answer to every request.
-func httpMember(t *testing.T, answer string) string {
+func httpMember(t testing.TB, answer string) string {
 	t.Helper()
-	m := peers.NewMember(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, answer) })
+	m := startMember(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, answer) })
 	return m.URL
 }
 
@@ -267,13 +252,7 @@ func TestListOutlivesServer(t *testing.T) {
 		t.Errorf("without a server: %+v, %+v", status, counters)
 	}
 	next := &Server{Options: p.Options, Members: p.Members, Logger: p.Logger}
-	var err error
-	if next.Ports, err = ports.Listen(t.Context(), next.Options.Options, false, p.Logger); err == nil {
-		err = next.Start(t.Context())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	next.listenAndStart(t)
 	defer next.Stop(t.Context())
 	if _, body := get(t, "http://"+p.addr+"/version"); body != "a member" {
 		t.Errorf("the next server answers %q", body)
@@ -311,19 +290,37 @@ func TestSniff(t *testing.T) {
 
 // If one member belongs to another cluster, the proxy still tries the others.
 func TestForeignMemberBesideADeadOne(t *testing.T) {
-	foreign := peers.NewMember(t, http.NotFound)
-	foreign.ClusterID.Store(8)
-	dead := "http://" + reserve(t)
-	for status, urls := range map[int][]string{http.StatusServiceUnavailable: {foreign.URL}, http.StatusBadGateway: {foreign.URL, dead}} {
-		p := startServer(t, func(s *Server) {
-			s.Members.Source = refreshFunc(func(context.Context) (member.List, error) {
-				v := member.List{ClusterID: 7, At: time.Now()}
-				for i, url := range urls {
-					v.Members = append(v.Members, member.Member{ID: member.MemberID(i + 1), Name: "m", ClientURLs: []string{url}})
-				}
-				return v, nil
+	simulate(t, func(t testing.TB) {
+		foreign := startMember(t, http.NotFound)
+		foreign.ClusterID.Store(8)
+		dead := "http://" + reserve(t)
+		for status, urls := range map[int][]string{http.StatusServiceUnavailable: {foreign.URL}, http.StatusBadGateway: {foreign.URL, dead}} {
+			p := startServer(t, func(s *Server) {
+				s.Members.Source = refreshFunc(func(context.Context) (member.List, error) {
+					v := member.List{ClusterID: 7, At: time.Now()}
+					for i, url := range urls {
+						v.Members = append(v.Members, member.Member{ID: member.MemberID(i + 1), Name: "m", ClientURLs: []string{url}})
+					}
+					return v, nil
+				})
 			})
+			wait.Until(t, fmt.Sprintf("status %d", status), func() bool { got, _ := get(t, "http://"+p.addr+"/version"); return got == status })
+		}
+	})
+}
+
+// A member's 404 for a missing API arrives if the other member passes its checks, but refuses new connections.
+func TestMissingAPIAndNoOtherMember(t *testing.T) {
+	simulate(t, func(t testing.TB) {
+		port := t.(simulated).process.Listen(0)
+		list := append(one(startMember(t, http.NotFound).URL)(), member.Member{ID: 2, ClientURLs: []string{peers.ServeMember(t, port, nil).URL}})
+		p := startFor(t, "", func(s *Server) {
+			s.Prefer.Names = []string{"m"}
+			s.followMembers(func() []member.Member { return list })
 		})
-		wait.Until(t, fmt.Sprintf("status %d", status), func() bool { got, _ := get(t, "http://"+p.addr+"/version"); return got == status })
-	}
+		_ = port.Close()
+		c := p.dial(t)
+		c.send("POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}")
+		c.answered(http.StatusNotFound, "page not found")
+	})
 }
