@@ -1,0 +1,167 @@
+package commands
+
+import (
+	"os"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"etcdops/scripts/testkit/certs"
+)
+
+// Variables and config files count the same whether a proxy runs or not, and each screen says how the cluster
+// was found. The variables of etcdctl come last.
+func TestVariablesChooseTheCluster(t *testing.T) {
+	s := newShell(t)
+	s.startMember()
+	s.write("c.yaml", "initial-cluster: m1=http://$PEER")
+	s.await([]typed{
+		{line: "ETCDCTL_ENDPOINTS=$CLIENT etcdops proxy members --check", stderr: []string{`^Cluster [0-9a-f]+, through ETCDCTL_ENDPOINTS\.$`, `!^note`}},
+		{line: "ETCDCTL_ENDPOINTS=$CLIENT etcdops proxy discover", stderr: []string{`^That is ETCDCTL_ENDPOINTS\.$`}},
+		{
+			line:   "ETCDCTL_ENDPOINTS=$DOWN etcdops proxy members --initial-cluster m1=http://$PEER --check",
+			stderr: []string{`^Cluster [0-9a-f]+, through --initial-cluster\.$`, `^note: ETCDCTL_ENDPOINTS ignored: other settings name the cluster$`},
+		},
+	})
+	s.check([]typed{
+		{line: "ETCDCTL_ENDPOINTS=$CLIENT ETCDCTL_CACERT=missing.crt etcdops proxy members", code: 2, stderr: []string{`^etcdops: ETCDCTL_CACERT: .*missing.crt`}},
+	})
+
+	// The proxy looks for another cluster, which doesn't exist. "discover" shows its search.
+	stopP := s.start("ETCDCTL_ENDPOINTS=$CLIENT etcdops proxy start --initial-cluster http://$DOWN --data-dir p.etcd --listen-client-urls http://$P")
+	s.await([]typed{
+		{line: "etcdops proxy status"},
+		{line: "ETCD_INITIAL_CLUSTER=m1=http://$PEER etcdops proxy members --check", stderr: []string{`^Cluster [0-9a-f]+, through ETCD_INITIAL_CLUSTER\.$`}},
+		{line: "ETCD_CONFIG_FILE=c.yaml etcdops proxy members --check", stderr: []string{`through initial-cluster in c.yaml\.$`}},
+	})
+	s.check([]typed{
+		{
+			line: "ETCDCTL_ENDPOINTS=$CLIENT etcdops proxy discover", code: 3,
+			stdout: []string{`^No cluster found\.$`, `^http://$DOWN: connection refused$`},
+			stderr: []string{`^This is the search of the proxy at $P\.$`, `^note: ETCDCTL_ENDPOINTS ignored: a proxy is running here$`, `^hint: check the URL`},
+		},
+		{line: "etcdops proxy discover --cacert missing.crt", code: 2, stderr: []string{`missing.crt`}},
+	})
+
+	// Of two proxies, a variable selects one. The data directory of an etcd doesn't.
+	stopQ := s.start("etcdops proxy start --initial-cluster m1=http://$PEER --data-dir q.etcd --listen-client-urls http://$Q")
+	s.await([]typed{
+		{line: "ETCD_DATA_DIR=q.etcd etcdops proxy status --check"},
+		{line: "ETCD_DATA_DIR=q.etcd etcdops proxy members --check", stderr: []string{`^Cluster [0-9a-f]+, through the proxy at $Q\.$`}},
+		{line: "ETCD_DATA_DIR=q.etcd etcdops proxy discover -o json", stdout: []string{`"source": "cluster file",\n +"state": "used"`, `"name": "m1"`}},
+		{line: "ETCD_INITIAL_CLUSTER=http://$DOWN etcdops proxy members --data-dir q.etcd --check", stderr: []string{`through the proxy at $Q\.$`}},
+	})
+	s.check([]typed{
+		{line: "ETCD_CONFIG_FILE=typo.yaml etcdops proxy status", code: 2, stderr: []string{`^note: the variables are ignored: ETCD_CONFIG_FILE: `}},
+		{line: "ETCD_DATA_DIR=m1.etcd etcdops proxy status", code: 2, stderr: []string{`2 proxies or members are running here`}},
+	})
+	stopP()
+
+	// ETCD_ENDPOINTS may be meant for another program. If nothing answers there, plain members asks the proxy.
+	s.await([]typed{
+		{
+			line:   "ETCD_ENDPOINTS=$DOWN etcdops proxy members",
+			stdout: []string{`^m1 +healthy `}, stderr: []string{`^note: nothing answers at ETCD_ENDPOINTS .*; asking the proxy at $Q instead$`},
+		},
+		{line: "ETCD_ENDPOINTS=$CLIENT etcdops proxy members", stderr: []string{`!note:`}},
+	})
+	s.check([]typed{
+		{line: "etcdops proxy members --endpoints $DOWN", code: 3},
+		{line: "ETCD_ENDPOINTS=$DOWN ETCD_CACERT=missing.crt etcdops proxy members", code: 2},
+		{line: "ETCD_ENDPOINTS=$DOWN ETCD_INITIAL_CLUSTER=http://$DOWN etcdops proxy members", code: 3, stderr: []string{`!note:`}},
+	})
+
+	// A member that refuses the password has answered, so no proxy is asked instead. etcdctl's login counts too.
+	s.enableAuth()
+	s.check([]typed{
+		{line: "ETCD_ENDPOINTS=$CLIENT etcdops proxy members --user root:wrong", code: 3, stderr: []string{`^hint: check --user and --password-file`, `!note:`}},
+	})
+	stopQ()
+	s.check([]typed{
+		{line: "ETCD_DATA_DIR=q.etcd etcdops proxy status", code: 8, stderr: []string{`no proxy is running in q.etcd`}},
+		{line: "ETCDCTL_ENDPOINTS=$CLIENT ETCDCTL_USER=root ETCDCTL_PASSWORD=secret etcdops proxy members", stdout: []string{`^m1 +healthy +leader `}},
+	})
+}
+
+// enableAuth enables authentication at $CLIENT. Root's password is "secret".
+func (s *shell) enableAuth() {
+	c, err := clientv3.NewFromURL(s.expand("$CLIENT"))
+	s.must(err)
+	defer c.Close()
+	must := func(_ any, err error) { s.must(err) }
+	must(c.UserAdd(s.t.Context(), "root", "secret"))
+	must(c.UserGrantRole(s.t.Context(), "root", "root"))
+	must(c.AuthEnable(s.t.Context()))
+}
+
+// Law 7: the named cluster is down, and another one is healthy. No verdict is about that one, and no write goes there.
+func TestNeverAnotherCluster(t *testing.T) {
+	s := newShell(t)
+	s.writeTwoClusters()
+	s.startMember()
+	stop := s.start("etcdops proxy start --endpoints $CLIENT --data-dir p --listen-client-urls http://$P")
+	s.await([]typed{{line: "etcdops status --check"}, {line: "etcdops members --check"}})
+
+	// This etcdctl is no valid program, so an attempt to run it ends with exit code 1.
+	s.write("bin/etcdctl")
+	s.must(os.Chmod("bin/etcdctl", 0o700))
+	t.Setenv("PATH", s.expand("$PWD/bin"))
+	refuses := func(variables string, stderr ...string) {
+		t.Helper()
+		s.check([]typed{
+			{line: variables + " etcdops members --check", code: 3, stderr: stderr},
+			{line: variables + " etcdops members --may-stop m1", code: 3, stderr: stderr},
+			{line: variables + " etcdops etcdctl put order 1", code: 3, stderr: stderr},
+		})
+	}
+	refuses("ETCD_ENDPOINTS=$DOWN", "may serve another cluster")
+	refuses("ETCD_ENDPOINTS=http://$CLIENT ETCD_INITIAL_CLUSTER=http://$DOWN_PEER")
+	for _, file := range []string{"root/etc/etcd.env", "member.yaml", "proxy.env", "apiserver.yaml", "short.yaml"} {
+		refuses("ETCD_ENDPOINTS=http://$CLIENT ETCD_CONFIG_FILE=" + file)
+	}
+	// The shell has the variables of the other etcd.
+	refuses("ETCD_INITIAL_CLUSTER=m1=http://$PEER ETCD_ENDPOINTS=http://$CLIENT ETCD_CONFIG_FILE=root/etc/etcd.env")
+
+	const (
+		put   = " etcdops etcdctl --config-file root/etc/etcd.env put order 1"
+		files = " ETCDCTL_CACERT=pki/ca.pem ETCDCTL_CERT=pki/client.pem ETCDCTL_KEY=pki/client-key.pem"
+	)
+	s.must(certs.Make("pki"))
+	s.check([]typed{
+		{line: "ETCD_ENDPOINTS=$DOWN etcdops smoke-test", code: 1},
+		{line: "ETCD_ENDPOINTS=http://$CLIENT etcdops members --check --data-dir missing", code: 8},
+		{line: "ETCDCTL_ENDPOINTS=http://$CLIENT" + put, code: 2, stderr: []string{"variables lead to cluster"}},
+		{line: "ETCDCTL_ENDPOINTS=http://$CLIENT" + files + put, code: 2, stderr: []string{"variables lead to cluster"}},
+		// The other etcd is down too, but could be back while etcdctl waits.
+		{line: "ETCDCTL_ENDPOINTS=$ALSO_DOWN" + put, code: 1, stderr: []string{"variables may name another cluster"}},
+	})
+	s.await([]typed{
+		{line: "ETCD_INITIAL_CLUSTER=m1=http://$DOWN_PEER etcdops members --check --config-file root/etc/etcd/etcd.conf"},
+		// Variables still complete a file whose URLs only a shell can expand.
+		{line: "ETCD_INITIAL_CLUSTER=m1=http://$PEER etcdops members --check --config-file shell.env"},
+	})
+
+	// The first file of this machine is down, and the second one works.
+	stop()
+	refuses("", "this machine also has .*etcd.conf; to choose")
+	s.await([]typed{
+		{line: "etcdops members", stderr: []string{"this machine also has .*etcd.env; to choose"}},
+		{line: "etcdops members --check --config-file root/etc/etcd/etcd.conf"},
+	})
+
+	// A file that is left over from the same cluster is no obstacle.
+	s.write("root/etc/etcd.env", "ETCD_INITIAL_CLUSTER=m1=http://$PEER", "ETCD_CERT_FILE=gone", "ETCD_KEY_FILE=gone", "ETCD_TRUSTED_CA_FILE=gone")
+	s.await([]typed{{line: "etcdops members --check"}})
+}
+
+// writeTwoClusters writes etcd.conf for the member at $CLIENT, and files of each kind for the one at $DOWN.
+func (s *shell) writeTwoClusters() {
+	s.write("root/etc/etcd/etcd.conf", "ETCD_NAME=m1", "ETCD_LISTEN_CLIENT_URLS=http://$CLIENT", "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://$PEER")
+	s.write("shell.env", "ETCD_NAME=m1", "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://${IP}:2380")
+	s.write("root/etc/etcd.env", "ETCD_NAME=m1", "ETCD_LISTEN_CLIENT_URLS=http://$DOWN", "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://$DOWN_PEER")
+	s.write("member.yaml", "listen-client-urls: http://$DOWN", "initial-advertise-peer-urls: http://$DOWN_PEER")
+	s.write("proxy.env", "ETCD_PROXY=on", "ETCD_INITIAL_CLUSTER=http://$DOWN_PEER")
+	s.write("apiserver.yaml", "{kind: Pod, spec: {containers: [{command: [kube-apiserver, '--etcd-servers=http://$DOWN']}]}}")
+	s.write("short.yaml", "name: m1", "data-dir: $PWD/data", "listen-client-urls: http://$DOWN")
+	s.must(os.MkdirAll("data/member", 0o700))
+}

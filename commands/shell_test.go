@@ -1,0 +1,146 @@
+package commands
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"etcdops/commands/lookup"
+	"etcdops/scripts/testkit/loopback"
+)
+
+// shell runs command lines in this process, in an empty directory. Members and proxies are real processes.
+// In all texts, $PWD is that directory, and any other $NAME is a free host:port.
+type shell struct {
+	t      *testing.T
+	values map[string]string
+}
+
+// typed is a command line, "[VAR=VALUE...] etcdops ARG...", with its expected result. Each output
+// must match its regular expressions, except for those that begin with "!", which it must not match.
+type typed struct {
+	line           string
+	code           int
+	stdout, stderr []string
+}
+
+func newShell(t *testing.T) *shell {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	s := &shell{t, map[string]string{"PWD": dir}}
+	s.must(os.Chmod(dir, 0o700))
+	s.must(os.Mkdir("run", 0o700))
+	return s
+}
+
+func (s *shell) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+var shellVariable = regexp.MustCompile(`\$[A-Z]\w*`)
+
+func (s *shell) expand(text string) string {
+	return shellVariable.ReplaceAllStringFunc(text, func(variable string) string {
+		name := variable[1:]
+		if s.values[name] == "" {
+			address, err := loopback.Reserve(s.t.Context())
+			s.must(err)
+			s.values[name] = address
+		}
+		return s.values[name]
+	})
+}
+
+// write creates a file. The directory "root" stands for "/" when commands look for this machine's etcd.
+func (s *shell) write(path string, lines ...string) {
+	s.must(os.MkdirAll(filepath.Dir(path), 0o700))
+	s.must(os.WriteFile(path, []byte(s.expand(strings.Join(lines, "\n"))+"\n"), 0o600))
+}
+
+func (s *shell) split(line string) (environ, argv []string) {
+	words := strings.Fields(s.expand("XDG_RUNTIME_DIR=$PWD/run " + line))
+	program := slices.Index(words, programName)
+	return words[:program:program], words[program:]
+}
+
+// start runs a command line as a process, until stop is called or the test ends.
+func (s *shell) start(line string) (stop func()) {
+	program, err := os.Executable()
+	s.must(err)
+	environ, argv := s.split(mainVariable + "=1 " + line)
+	cmd := exec.Cmd{Path: program, Args: argv, Env: environ, Stderr: s.t.Output()}
+	s.must(cmd.Start())
+	stop = sync.OnceFunc(func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		_ = cmd.Wait()
+	})
+	s.t.Cleanup(stop)
+	return stop
+}
+
+// startMember starts a cluster with the only member m1 at $CLIENT and $PEER, and waits until it is healthy.
+func (s *shell) startMember() {
+	s.start(`etcdops etcd --name m1 --data-dir m1 --initial-cluster m1=http://$PEER --log-level fatal
+		--listen-client-urls http://$CLIENT --advertise-client-urls http://$CLIENT
+		--listen-peer-urls http://$PEER --initial-advertise-peer-urls http://$PEER
+		--unsafe-no-fsync --bcrypt-cost 4 --heartbeat-interval 20 --election-timeout 100`)
+	s.await([]typed{{line: "etcdops members --check --endpoints $CLIENT"}})
+}
+
+// check runs each line once.
+func (s *shell) check(table []typed) {
+	s.t.Helper()
+	for _, want := range table {
+		s.compare(s.run(want.line), want)
+	}
+}
+
+// await repeats each line for up to a minute, until it has the expected exit code.
+func (s *shell) await(table []typed) {
+	s.t.Helper()
+	for _, want := range table {
+		got := s.run(want.line)
+		for limit := time.Now().Add(time.Minute); got.code != want.code && time.Now().Before(limit); got = s.run(want.line) {
+			time.Sleep(50 * time.Millisecond)
+		}
+		s.compare(got, want)
+	}
+}
+
+func (s *shell) run(line string) result {
+	environ, argv := s.split(line)
+	env, stdout, stderr := testEnv(environ...)
+	env.Machine = lookup.Machine{RunDirs: lookup.ThisMachine(env.Getenv).RunDirs[:1], Root: s.expand("$PWD/root")}
+	code := Run(s.t.Context(), env, argv)
+	return result{code: code, stdout: stdout.String(), stderr: stderr.String()}
+}
+
+func (s *shell) compare(got result, want typed) {
+	s.t.Helper()
+	unmet := append(s.unmet(got.stdout, want.stdout), s.unmet(got.stderr, want.stderr)...)
+	if got.code != want.code {
+		unmet = append(unmet, fmt.Sprint("exit code ", want.code))
+	}
+	if len(unmet) > 0 {
+		s.t.Errorf("%s\nwant %q, got exit code %d and\n%s%s", want.line, unmet, got.code, got.stdout, got.stderr)
+	}
+}
+
+// unmet returns the patterns that an output violates.
+func (s *shell) unmet(output string, patterns []string) []string {
+	return slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool {
+		pattern, isForbidden := strings.CutPrefix(pattern, "!")
+		return regexp.MustCompile("(?m)"+s.expand(pattern)).MatchString(output) != isForbidden
+	})
+}
