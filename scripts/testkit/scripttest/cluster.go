@@ -237,7 +237,7 @@ func join(ts *testscript.TestScript, neg bool, args []string) {
 	m := newMember(ts, args[0], args[1], args[3:])
 	var stdout, stderr string
 	var err error
-	eventually(func() bool {
+	retry(func() bool {
 		stdout, stderr, err = etcdctl(ts, args[2], m.tls, "member", "add", m.name, "--peer-urls", m.url(2380))
 		return !strings.Contains(stderr, "unhealthy cluster") // etcd refuses changes until all members have been connected for 5 s
 	})

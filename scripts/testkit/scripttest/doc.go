@@ -35,7 +35,7 @@
 //	unit NAME [VAR=VALUE...] CMD...  runs CMD, an etcdops or etcd command, as a hardened service with the data directory /var/lib/NAME
 //
 // With a line "#each VAR: VALUE | VALUE" at the top, the script runs once for each value, as
-// TestScripts/SCRIPT/VALUE.
+// TestScripts/SCRIPT/VALUE. Scripts with a line "#slow" start before the others.
 //
 // Each script has its own loopback addresses, $IP1 to $IP12, so it can use fixed ports. $ANYPORT is
 // a port that is free on all addresses. $HOSTIP is a non-loopback address of this machine, or

@@ -6,9 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	ossignal "os/signal"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -63,9 +61,9 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 	if err == nil && shm.Bavail > 4<<30/4096 && os.Getenv("GOTMPDIR") == "" {
 		os.Setenv("GOTMPDIR", "/dev/shm")
 	}
-	// A script waits for timers most of the time, so it takes about six to keep a core busy. The
+	// A script waits for timers most of the time, so it takes about eight to keep a core busy. The
 	// -parallel flag overrides this.
-	if err := flag.Set("test.parallel", strconv.Itoa(min(6*runtime.GOMAXPROCS(0), 48))); err != nil {
+	if err := flag.Set("test.parallel", strconv.Itoa(min(8*runtime.GOMAXPROCS(0), 48))); err != nil {
 		panic(err)
 	}
 	programs["nobody"] = func(args []string) error { return nobody(programs, args) }
@@ -92,54 +90,9 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 	testscript.Main(m, mains)
 }
 
-var each = regexp.MustCompile(`(?m)^#each (\w+): (.*)$`)
-
-// Run runs the scripts in a directory as subtests with the names of their files.
-func Run(t *testing.T, dir string, update bool) {
-	// Background jobs of a shell ignore SIGINT, and nohup ignores SIGHUP. The scripts' processes would inherit this.
-	for _, sig := range []os.Signal{os.Interrupt, syscall.SIGHUP} {
-		if ossignal.Ignored(sig) {
-			ossignal.Notify(make(chan os.Signal, 1), sig)
-		}
-	}
-	files, err := filepath.Glob(filepath.Join(dir, "*.txtar"))
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no scripts in %s: %v", dir, err)
-	}
-	t.Cleanup(func() {
-		if scripts.Load() == 0 {
-			t.Errorf("no script was run")
-		}
-	})
-	var once []string
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		values := each.FindStringSubmatch(string(text))
-		if values == nil {
-			once = append(once, file)
-			continue
-		}
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
-			t.Parallel()
-			for value := range strings.SplitSeq(values[2], " | ") {
-				t.Run(value, func(t *testing.T) {
-					t.Parallel()
-					testscript.Run(t, params([]string{file}, update, values[1]+"="+value))
-				})
-			}
-		})
-	}
-	if len(once) > 0 {
-		testscript.Run(t, params(once, update))
-	}
-}
-
-func params(files []string, update bool, environ ...string) testscript.Params {
+func params(file string, update bool, environ ...string) testscript.Params {
 	return testscript.Params{
-		Files: files, Cmds: commands, UpdateScripts: update, RequireExplicitExec: true, RequireUniqueNames: true,
+		Files: []string{file}, Cmds: commands, UpdateScripts: update, RequireExplicitExec: true, RequireUniqueNames: true,
 		Setup: func(env *testscript.Env) error {
 			env.Vars = append(env.Vars, environ...)
 			return setUp(env)

@@ -23,19 +23,29 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 	if !wantFail && len(args) > 2 && args[0] == "etcdctl" && args[1] == "--endpoints" && len(processesOf(ts).machines) == 0 {
 		awaitListener(args[2])
 	}
-	wait := pause
-	for limit := time.Now().Add(timeout); ; time.Sleep(wait) {
-		wait = min(2*wait, longPause)
-		stdout, stderr, err := output(ts, append([]string{RetriedVariable + "=1"}, args...))
-		if (err != nil) == wantFail {
-			fmt.Fprint(ts.Stdout(), stdout)
-			fmt.Fprint(ts.Stderr(), stderr)
-			return
-		}
-		if time.Now().After(limit) {
-			ts.Fatalf("not after %v: %s: %v\n%s%s", timeout, strings.Join(args, " "), err, stdout, stderr)
-		}
+	var stdout, stderr string
+	var err error
+	isDone := retry(func() bool {
+		stdout, stderr, err = output(ts, append([]string{RetriedVariable + "=1"}, args...))
+		return (err != nil) == wantFail
+	})
+	if !isDone {
+		ts.Fatalf("not after %v: %s: %v\n%s%s", timeout, strings.Join(args, " "), err, stdout, stderr)
 	}
+	fmt.Fprint(ts.Stdout(), stdout)
+	fmt.Fprint(ts.Stderr(), stderr)
+}
+
+// retry is like eventually, with growing pauses. It is for conditions that start a program.
+func retry(condition func() bool) bool {
+	wait := pause
+	for limit := time.Now().Add(timeout); !condition(); time.Sleep(wait) {
+		if time.Now().After(limit) {
+			return false
+		}
+		wait = min(2*wait, longPause)
+	}
+	return true
 }
 
 // awaitListener blocks until endpoint accepts connections, if it is one URL with a loopback address. After
