@@ -55,7 +55,7 @@ func TestReadonlyFindsFaults(t *testing.T) {
 			serve := func(h http.Handler) *endpoint {
 				server := httptest.NewServer(h)
 				t.Cleanup(server.Close)
-				return &endpoint{address: server.Listener.Addr().String()}
+				return newEndpoint(server.URL, nil)
 			}
 			member := &fakeMember{}
 			c := check{readonly: true, member: serve(member)}

@@ -26,6 +26,17 @@ type endpoint struct {
 	kept         *http.Client // for askKept
 }
 
+// newEndpoint returns the endpoint at a URL. It only uses conf for https.
+func newEndpoint(url string, conf *tls.Config) *endpoint {
+	scheme, address, _ := strings.Cut(url, "://")
+	e := &endpoint{url: url, address: address}
+	if scheme == "https" {
+		e.tls = conf
+	}
+	e.kept = &http.Client{Timeout: timeout, Transport: &http.Transport{TLSClientConfig: e.tls}}
+	return e
+}
+
 // exchange is a request and the part of the response that has been received so far.
 type exchange struct {
 	*request

@@ -8,9 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"net/http"
 	"slices"
-	"strings"
 
 	"etcdops/scripts/testkit/certs"
 )
@@ -43,12 +41,7 @@ func arguments(usage string, urls int, args []string) (endpoints []*endpoint, ro
 		return nil, nil, err
 	}
 	for _, url := range flags.Args()[:urls] {
-		scheme, address, _ := strings.Cut(url, "://")
-		e := &endpoint{url: url, address: address, kept: &http.Client{Timeout: timeout, Transport: &http.Transport{TLSClientConfig: conf}}}
-		if scheme == "https" {
-			e.tls = conf
-		}
-		endpoints = append(endpoints, e)
+		endpoints = append(endpoints, newEndpoint(url, conf))
 	}
 	rows, err = readTables(flags.Args()[urls:])
 	return endpoints, rows, err
