@@ -1,7 +1,6 @@
 package director
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -95,10 +94,12 @@ func (e *Endpoint) checkURL(err error) error {
 	return fmt.Errorf("%w: %s", err, hint)
 }
 
+const endedTimeout = 100 * time.Millisecond
+
 // Ended reports whether the process that served the endpoint has exited. It returns false if it
-// can't find out within Director.EndedTimeout.
+// can't find out within endedTimeout.
 func (e *Endpoint) Ended(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(e.d.EndedTimeout, 100*time.Millisecond))
+	ctx, cancel := context.WithTimeout(ctx, endedTimeout)
 	defer cancel()
 	return e.verify(ctx, nil) != nil && ctx.Err() == nil
 }

@@ -58,7 +58,6 @@ type Director struct {
 	// FailureWait is the time until a failed member is checked again. It grows to 30 s.
 	FailureWait   time.Duration
 	AnswerTimeout time.Duration // for a check; 0 means 5 s
-	EndedTimeout  time.Duration // for Endpoint.Ended; 0 means 100 ms
 	HoldTime      time.Duration // for Hold; 0 means 2.5 s
 	Prefer        Preference
 	Network       Network // nil means the real one
@@ -73,6 +72,8 @@ type Director struct {
 	turn    atomic.Uint64 // counts the choices, so that equal members take turns
 	shuffle atomic.Uint64 // counts updates; after each one, idle sessions choose again
 	news    atomic.Uint64 // counts the calls of reconsider
+
+	lastClient atomic.Int64 // when a session that had a member last lost its clients, since epoch
 
 	pause atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
 

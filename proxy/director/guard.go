@@ -15,8 +15,18 @@ import (
 // it closes all connections instead. But it closes idle HTTP/1.1 connections at once. So a proxy with clients keeps
 // one such connection to each of these members: the guard.
 
-// guardTime is how long a guard may outlast the proxy's clients.
+// guardTime is how long a guard outlasts the proxy's clients, because scripts connect for each request.
 const guardTime = time.Minute
+
+// guardTimeLeft returns how much longer the proxy expects requests, if no client comes or stays.
+func (d *Director) guardTimeLeft() time.Duration {
+	if d.hasClients() {
+		return guardTime
+	}
+	return guardTime - time.Duration(sinceEpoch()-d.lastClient.Load())
+}
+
+func (d *Director) expectsRequests() bool { return d.guardTimeLeft() > 0 }
 
 func (d *Director) startGuards() {
 	for _, e := range d.Endpoints() {
@@ -45,8 +55,8 @@ func (l *link) guard() {
 		switch closed := time.Now(); {
 		case isClosed && l.ctx.Err() == nil && l.confirmStop():
 			l.cancel()
-		case !l.e.d.hasClients():
-			if l.guarded.Store(false); l.e.d.hasClients() { // one has come in between
+		case !l.e.d.expectsRequests():
+			if l.guarded.Store(false); l.e.d.expectsRequests() { // one has come in between
 				l.startGuard()
 			}
 			return
@@ -83,11 +93,11 @@ func (l *link) awaitClose(c net.Conn) bool {
 	defer c.Close()
 	defer context.AfterFunc(l.ctx, func() { _ = c.Close() })()
 	for {
-		_ = c.SetDeadline(time.Now().Add(guardTime))
+		_ = c.SetDeadline(time.Now().Add(l.e.d.guardTimeLeft()))
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			return true
 		}
-		if !l.e.d.hasClients() {
+		if !l.e.d.expectsRequests() {
 			return false
 		}
 	}

@@ -186,7 +186,7 @@ func (e *Endpoint) setLink(l *link) {
 		return
 	}
 	e.isMember.Store(l.memberID.Load() != 0)
-	if e.d.hasClients() {
+	if e.d.expectsRequests() {
 		l.startGuard()
 	}
 }

@@ -236,7 +236,8 @@ func (s *Session) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.users--
-	if s.users == 0 {
+	if s.users == 0 && s.ep != nil {
+		s.d.lastClient.Store(sinceEpoch())
 		s.ep.addLoad(-1)
 	}
 }

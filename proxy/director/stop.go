@@ -127,7 +127,7 @@ func (s *stop) cancel(cause stats.HoldCause) {
 func (s *stop) release() {
 	e, d := s.link.e, s.link.e.d
 	for began := time.Now(); time.Since(began) < openWritesWait+e.trips(4) && sleep(s.first.ctx, drainPoll); {
-		if _, writes := d.Unanswered(); writes == 0 && (s.asked.Load() || !d.hasClients() || time.Since(began) > firstWriteWait+e.trips(2)) {
+		if _, writes := d.Unanswered(); writes == 0 && (s.asked.Load() || !d.expectsRequests() || time.Since(began) > firstWriteWait+e.trips(2)) {
 			break
 		}
 	}

@@ -180,3 +180,44 @@ func TestChecksOfOtherProxiesOnlyWaitForPause(t *testing.T) {
 		w.Expect(err != nil && time.Since(began) < 200*ms, "without a member: %v after %v", err, time.Since(began))
 	})
 }
+
+// A read can still be sent again while the proxy has only got the header of its response.
+func TestReadLeavesMemberThatPausesAfterHeader(t *testing.T) {
+	Run(t, Config{Prefer: "m2"}, func(w *World) {
+		w.M2.Intercept(func(ctx context.Context, call model.Call) error {
+			if !call.IsProbe {
+				_ = grpc.SendHeader(ctx, nil)
+				w.Sleep(second)
+			}
+			return nil
+		})
+		c := w.Client(GRPC)
+		read := c.Get("k")
+		w.Sleep(100 * ms)
+
+		w.Pause(w.M2)
+		c.Get("k")
+		read.Succeeds().Within(4 * second)
+	})
+}
+
+// A script runs curl now and then. In between, the proxy still notices a stop that only closes idle connections.
+func TestStopIsNoticedBetweenShortConnections(t *testing.T) {
+	Run(t, Config{}, func(w *World) {
+		watch, err := w.Client(JSON).HTTP.Post(w.M1.ClientURL()+"/v3/watch", "application/json", strings.NewReader(`{"create_request": {"key": "aw=="}}`))
+		if err != nil {
+			w.Fatal(err)
+		}
+		defer watch.Body.Close()
+		for range 2 {
+			c := w.Client(JSON)
+			c.Put("k").Succeeds()
+			c.Close()
+			w.Skip(40 * second)
+		}
+
+		w.Stop(w.M1)
+		w.Sleep(second)
+		w.Expect(w.Proxy.Logged("member is stopping") == 1, "the proxy hasn't noticed the stop")
+	})
+}
