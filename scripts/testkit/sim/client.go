@@ -60,10 +60,13 @@ func (w *World) Client(api API) *Client {
 	c.ctx, c.cancel = context.WithCancel(w.Context())
 	c.working, c.finish = context.WithCancel(c.ctx)
 	c.HTTP = &http.Client{Transport: &http.Transport{DialContext: c.process.DialContext, MaxIdleConnsPerHost: 16}}
-	if api == JSON {
+	switch api {
+	case JSON:
 		c.connectJSON()
-	} else {
+	case GRPC, Direct:
 		c.connectGRPC()
+	default:
+		w.Fatalf("unknown API %q", api)
 	}
 	w.clients = append(w.clients, c)
 	return c
@@ -77,6 +80,7 @@ func (c *Client) connectJSON() {
 }
 
 func (c *Client) connectGRPC() {
+	c.w.Helper()
 	c.process.UserTimeout = keepAliveTimeout // gRPC sets that on real sockets
 	config := clientv3.Config{
 		Endpoints: []string{c.w.Proxy.URL}, DialKeepAliveTime: keepAliveTime, DialKeepAliveTimeout: keepAliveTimeout,
@@ -89,11 +93,12 @@ func (c *Client) connectGRPC() {
 		}
 	}
 	if c.w.config.Auth {
-		config.Username, config.Password = "root", "secret"
+		config.Username, config.Password, config.DialTimeout = "root", "secret", c.Timeout
 	}
 	var err error
 	if c.etcd, err = clientv3.New(config); err != nil {
-		c.w.Fatal(err)
+		c.process.Kill()
+		c.w.Fatalf("%s can't log in: %v", c.Name, err)
 	}
 	c.conn = c.etcd.ActiveConnection()
 }

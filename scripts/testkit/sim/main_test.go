@@ -1,16 +1,20 @@
 package sim
 
 import (
+	"io"
 	"os"
 	"runtime/debug"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc/grpclog"
 )
 
 const ms, second, minute = time.Millisecond, time.Second, time.Minute
 
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400) // a simulation has little data, and much garbage
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	os.Exit(m.Run())
 }
 

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -69,7 +70,9 @@ func TestLateAnswerUndoesMove(t *testing.T) {
 
 		w.SlowDisk(w.M3, 1500*ms)
 		write.At(old)
+		reads := probesAt(old, "KV.Range")
 		c.GetLocal("k").At(old)
+		w.Expect(probesAt(old, "KV.Range") > reads, "the client has gone back without a linearizable read")
 	})
 }
 
@@ -124,9 +127,13 @@ func TestShuffleMovesOnlyIdleClient(t *testing.T) {
 		}
 
 		w.Skip(7 * second)
-		reads := probesAt(w.M2, "KV.Range")
-		c.GetLocal("k").At(w.M2)
-		w.Expect(probesAt(w.M2, "KV.Range") > reads, "the client has moved without a linearizable read")
+		w.M2.Intercept(func(_ context.Context, call model.Call) error {
+			if call == (model.Call{Method: "KV.Range", IsProbe: true}) {
+				w.Sleep(100 * ms)
+			}
+			return nil
+		})
+		w.Expect(c.GetLocal("k").At(w.M2).Took > 100*ms, "the call hasn't waited for a linearizable read")
 	})
 }
 

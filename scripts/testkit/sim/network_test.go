@@ -43,3 +43,19 @@ func TestFarMemberServes(t *testing.T) {
 		w.Expect(w.Proxy.Logged("endpoint down") == 0, "the member has counted as down")
 	})
 }
+
+// The end of one fault doesn't repair another one.
+func TestFaultsOverlap(t *testing.T) {
+	Run(t, Config{Members: 1}, func(w *World) {
+		c := w.Client(Direct)
+		c.Timeout = second
+		delay, silence := w.Delay(w.M1, 10*ms), w.Silence(w.M1)
+		delay.End()
+		c.Put("k").Fails("deadline")
+		silence.End()
+
+		w.Crash(w.M1)
+		w.PowerOff(w.M1).End()
+		w.Expect(!w.M1.IsRunning(), "m1 has started")
+	})
+}

@@ -69,12 +69,17 @@ func TestHealth(t *testing.T) {
 				w.Sleep(3 * second)
 				w.Skip(30 * second)
 				test.expect(w)
+				w.recover()
 				for _, m := range w.Cluster.Members {
 					errs := watches[m].Errors()
 					w.Expect(strings.Contains(test.used, m.Name) == (len(errs) == 0), "the watch at %s has got %v", m.Name, errs)
 				}
-
-				w.closeClients()
+			})
+		})
+		t.Run(name+", new proxy", func(t *testing.T) {
+			Run(t, Config{Members: test.members}, func(w *World) {
+				test.cause(w)
+				w.Sleep(3 * second)
 				w.RestartProxy()
 				w.Skip(10 * second)
 				test.expect(w)

@@ -104,7 +104,7 @@ func (w *World) EditList(what string, edit func(*member.List)) *Fault {
 			w.Sleep(20 * time.Millisecond)
 		}
 	}
-	return w.fault("the member list "+what, either(set(&edit), set(nil)))
+	return w.fault("the member list "+what, set(&edit), set(nil))
 }
 
 // Hide leaves a member out of the list. It must have no clients yet. When the fault ends, it is a new member to the proxy.

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 0, "run this seed, or begin with it")
+	firstSeed = flag.Uint64("seed", 0, "run this seed, or begin with it; the first one is 1")
 	seedCount = flag.Uint64("seeds", 0, "run this many new seeds")
 	seedTime  = flag.Duration("for", 0, "run new seeds for this time")
 )

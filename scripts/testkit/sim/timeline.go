@@ -41,6 +41,29 @@ func (l *timeline) String() string {
 	return l.lines.String()
 }
 
+// folded is like String, but counts an event that repeats within a second instead of listing it.
+func (l *timeline) folded() string {
+	var lines []string
+	var repeats []int
+	first := map[string]int{} // the index in lines, by the second and the text
+	for line := range strings.SplitSeq(strings.TrimRight(l.String(), "\n"), "\n") {
+		second, rest, _ := strings.Cut(line, ".")
+		_, text, _ := strings.Cut(rest, " ")
+		if i, ok := first[second+text]; ok {
+			repeats[i]++
+		} else {
+			first[second+text] = len(lines)
+			lines, repeats = append(lines, line), append(repeats, 1)
+		}
+	}
+	for i, n := range repeats {
+		if n > 1 {
+			lines[i] += fmt.Sprintf(" (%d times)", n)
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
 // logger returns the proxy's logger.
 func (l *timeline) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Watch receives all changes of a key, from the first revision on. After a failure, it resumes as clientv3 does.
+// Watch receives all changes of a key, from the first revision on. After any error, it resumes at the next revision.
 // clientv3's own watcher would stop the clock, because it waits for a global channel.
 type Watch struct {
 	client *Client

@@ -63,7 +63,7 @@ func (c *Client) KeepCancelling(key string, pause time.Duration) {
 	})
 }
 
-// HoldLease keeps a lease alive, and gets a new one when it is lost.
+// HoldLease keeps a lease alive, and gets a new one when clientv3 gives it up. That counts as a lost lease.
 func (c *Client) HoldLease(ttl time.Duration) {
 	c.repeat(100*time.Millisecond, func(*rand.Rand) {
 		lease, err := c.etcd.Grant(c.working, int64(ttl.Seconds()))
@@ -71,10 +71,12 @@ func (c *Client) HoldLease(ttl time.Duration) {
 			return
 		}
 		renewals, _ := c.etcd.KeepAlive(c.working, lease.ID) // after an error, the channel is closed
+		renewed := time.Now()
 		for range renewals {
+			renewed = time.Now()
 		}
 		if c.working.Err() == nil {
-			c.w.timeline.add(c.Name, "has lost its lease")
+			c.w.timeline.add(c.Name, "gives up its lease, last renewed at %.3f", seconds(renewed))
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.lostLeases++

@@ -12,8 +12,10 @@ package sim
 import (
 	"cmp"
 	"flag"
+	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -34,7 +36,7 @@ type Config struct {
 	ElectionTimeout time.Duration
 	Auth            bool // clients log in, and get simple tokens
 
-	Prefer   string // as in --prefer: a member's name, or "none"
+	Prefer   string // as in --prefer: names with spaces between them, or "none"
 	Beside   string // the member on whose machine the proxy and the clients run; "" means a machine of their own
 	ReadOnly bool
 
@@ -71,9 +73,11 @@ func Run(t *testing.T, config Config, scenario func(w *World)) {
 func run(t *testing.T, config Config, scenario func(w *World)) {
 	t.Helper()
 	lines := &timeline{}
+	config.Members, config.ElectionTimeout = cmp.Or(config.Members, 3), cmp.Or(config.ElectionTimeout, time.Second)
+	hasReturned := false
 	defer func() { // also after the panic with which synctest reports goroutines that never end
-		if t.Failed() || *printsTimeline {
-			t.Logf("%+v\n%s", config, lines)
+		if !hasReturned || t.Failed() || *printsTimeline {
+			t.Logf("%+v\n%s", config, lines.folded())
 		}
 	}()
 	synctest.Test(t, func(t *testing.T) {
@@ -83,14 +87,20 @@ func run(t *testing.T, config Config, scenario func(w *World)) {
 		scenario(w)
 		w.checkLaws()
 	})
+	hasReturned = true
 }
 
 func (w *World) start() {
 	w.network = memnet.New(w.config.Seed, usualDelay)
 	w.Cluster = model.NewCluster(w.network, model.Config{
-		Size: cmp.Or(w.config.Members, 3), ElectionTimeout: cmp.Or(w.config.ElectionTimeout, time.Second), Auth: w.config.Auth, Logf: w.timeline.add,
+		Size: w.config.Members, ElectionTimeout: w.config.ElectionTimeout, Auth: w.config.Auth, Logf: w.timeline.add,
 	})
 	w.M1, w.M2, w.M3 = w.Member("m1"), w.Member("m2"), w.Member("m3")
+	for _, name := range strings.Fields(w.config.Beside + " " + strings.TrimPrefix(w.config.Prefer, "none")) {
+		if w.Member(name) == nil {
+			w.Fatalf("the cluster has no member %q", name)
+		}
+	}
 	w.machine = w.network.Machine("192.0.2.100")
 	if w.config.Beside != "" {
 		w.machine = w.Member(w.config.Beside).Machine
@@ -169,7 +179,8 @@ func (w *World) Election(old *model.Member) time.Duration {
 func (w *World) Expect(ok bool, format string, args ...any) {
 	w.Helper()
 	if !ok {
-		w.timeline.add("FAILED", format, args...)
+		summary, _, _ := strings.Cut(fmt.Sprintf(format, args...), "\n")
+		w.timeline.add("FAILED", "%.200s", summary)
 		w.Errorf(format, args...)
 	}
 }
