@@ -73,12 +73,10 @@ func frugal(program func(args []string) error) func(args []string) error {
 }
 
 // saveCPU tunes the runtime of this process. With one thread, it saves the third that threads spend on
-// waking each other, and with rarer garbage collections, a fifth of the rest. Its TLS handshakes
-// leave out the post-quantum key exchange.
+// waking each other, and with rarer garbage collections, a fifth of the rest.
 func saveCPU() {
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(400)
-	os.Setenv("GODEBUG", "tlsmlkem=0")
 }
 
 // TestScripts runs the scripts; see scripts/testkit/scripttest for their commands.
