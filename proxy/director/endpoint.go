@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -45,7 +46,8 @@ type Endpoint struct {
 	refusesNoUser atomic.Bool          // the member refuses policy.NoUser although auth is off
 
 	writeSent      atomic.Int64              // the time since epoch of the first write after the last answered one, or 0
-	writesOpen     atomic.Int64              // the writes since then that weren't abandoned
+	writesOpen     int                       // the writes since then that weren't abandoned
+	writesMu       sync.Mutex                // guards writesOpen
 	repeatedInVain atomic.Pointer[time.Time] // when a proof last went to a client because the error has lasted
 
 	history     stats.History // whether the endpoint serves

@@ -79,7 +79,7 @@ func (e *Endpoint) waitForCheck(l *link, wait time.Duration) {
 		case <-e.request:
 			return
 		case <-time.After(next):
-			if l == nil || errors.Is(e.Reason(), ErrLoop) { // after a loop, even an endpoint with a link is down
+			if l == nil || e.is(down) { // only a check brings it back
 				return
 			}
 			if (isUnsure || e.d.hasClients() || e.refusesNoUser.Load()) && !l.stillAnswers() {

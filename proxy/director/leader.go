@@ -33,17 +33,28 @@ type SentWrite struct {
 
 // WriteSent records that the member has got a write. When that ends, call WriteAnswered or SentWrite.Abandon.
 func (e *Endpoint) WriteSent(now time.Time) SentWrite {
+	e.writesMu.Lock()
+	defer e.writesMu.Unlock()
 	if e.writeSent.CompareAndSwap(0, int64(now.Sub(epoch))) {
-		e.writesOpen.Store(0)
+		e.writesOpen = 0
 	}
-	e.writesOpen.Add(1)
+	e.writesOpen++
 	return SentWrite{e, e.writeSent.Load()}
 }
 
 // Abandon records that no answer can arrive, because the client has left or the connection has ended. Unless the
 // answer was already overdue, its absence says nothing about the leader. For the zero value, Abandon does nothing.
 func (w SentWrite) Abandon() {
-	if e := w.e; e != nil && e.writeSent.Load() == w.first && !e.isOverdue(time.Duration(sinceEpoch()-w.first)) && e.writesOpen.Add(-1) <= 0 {
+	e := w.e
+	if e == nil || e.isOverdue(time.Duration(sinceEpoch()-w.first)) {
+		return
+	}
+	e.writesMu.Lock()
+	defer e.writesMu.Unlock()
+	if e.writeSent.Load() != w.first {
+		return
+	}
+	if e.writesOpen--; e.writesOpen <= 0 {
 		e.writeSent.CompareAndSwap(w.first, 0)
 	}
 }
