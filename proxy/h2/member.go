@@ -190,10 +190,10 @@ func (m *memberConn) streamGone() {
 func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLarge bool) error {
 	m.mu.Lock()
 	hs := m.streams[id]
-	known, first := m.wasOpened(id), hs != nil && !hs.replied
+	known, isKept := m.wasOpened(id), hs != nil && !hs.replied && !end && m.keepHeaders(hs, fields)
 	if m.pongs = 0; hs != nil {
 		hs.replied, hs.overdue, m.answered, m.progress = true, false, true, true
-		hs.gotEnd = hs.gotEnd || end
+		hs.gotEnd, hs.forwarded = hs.gotEnd || end, !isKept
 	}
 	m.mu.Unlock()
 	switch {
@@ -215,7 +215,7 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 	if s.call.IsProposal() {
 		m.ep.WriteAnswered()
 	}
-	if end && m.repeat(hs, fields) || !end && first && m.keepHeaders(hs, fields) {
+	if isKept || end && m.repeat(hs, fields) {
 		return nil
 	}
 	if err := m.sendKept(hs); err != nil {
@@ -312,6 +312,7 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) error {
 		m.countData(hs.s, p)
 	}
 	hs.asking, hs.overdue, hs.checked, m.pongs, m.progress = false, false, false, 0, true
+	hs.forwarded = true
 	hs.consumed(int64(done), done == len(p))
 	if end {
 		m.countIncomplete(hs.s)

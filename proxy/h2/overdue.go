@@ -100,9 +100,7 @@ func (hs *halfStream) isOwedAnswer() bool {
 func (m *memberConn) endCalls(stay director.Stay, cause error) {
 	var ending []*halfStream
 	for _, hs := range m.streams {
-		call := hs.s.call
-		isKept := hs.asking && call.Kind() == policy.Unary && call.HasProofs() // see keepHeaders
-		if director.StayOf(call.Kind(), hs.retryable, hs.replied && !isKept) <= stay {
+		if director.StayOf(hs.s.call.Kind(), hs.retryable, hs.forwarded) <= stay {
 			ending = append(ending, hs)
 		}
 	}
