@@ -264,13 +264,7 @@ func TestMemberGoesDown(t *testing.T) {
 
 func TestMemberThatLeft(t *testing.T) {
 	testnet.Simulate(t, func(t *testing.T) {
-		release := make(chan struct{})
-		p := newPeer(t, func(c net.Conn, req *http.Request) bool {
-			if req.URL.Path == "/wait" {
-				<-release
-			}
-			return respond(ok("x"))(c, req)
-		})
+		p, release := newWaitingPeer(t)
 		g := newRig(t, nil, p.url)
 		g.relay.Director.Relays = []director.Relay{g.relay}
 		idle, busy := g.dial(t), g.dial(t)

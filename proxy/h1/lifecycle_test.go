@@ -130,15 +130,20 @@ func TestTunnel(t *testing.T) {
 	}
 }
 
+// newWaitingPeer returns a peer that answers requests for /wait once release is closed, and others at once.
+func newWaitingPeer(t *testing.T) (p *peer, release chan struct{}) {
+	release = make(chan struct{})
+	return newPeer(t, func(c net.Conn, req *http.Request) bool {
+		if req.URL.Path == "/wait" {
+			<-release
+		}
+		return respond(ok("x"))(c, req)
+	}), release
+}
+
 func TestDrain(t *testing.T) {
 	testnet.Simulate(t, func(t *testing.T) {
-		release := make(chan struct{})
-		p := newPeer(t, func(c net.Conn, req *http.Request) bool {
-			if req.URL.Path == "/wait" {
-				<-release
-			}
-			return respond(ok("x"))(c, req)
-		})
+		p, release := newWaitingPeer(t)
 		g := newRig(t, nil, p.url)
 		idle, busy := g.dial(t), g.dial(t)
 		idle.expect(get, 200, "x")
