@@ -9,7 +9,7 @@
 //	startmany N NAME FIRST CMD [ARG...]     starts NAME1 to NAMEN together; in arguments, %n is the number and %ip the address, beginning with $IPFIRST
 //	again NAME [VAR=VALUE...]               restarts a process that has exited, with the same arguments
 //	restart NAME...                         sends TERM to all, waits until they have exited, and starts them again
-//	signal NAME SIG                         sends INT, TERM, HUP, KILL, STOP or CONT
+//	signal NAME SIG                         sends INT, TERM, HUP, KILL, STOP or CONT, and waits until KILL or STOP has taken effect
 //	exited NAME CODE                        waits until the process has exited, and compares its exit code; CODE is "signal" if a signal killed it
 //	pid NAME VAR                            sets VAR to the process ID
 //	until [!] [VAR=VALUE...] CMD [ARG...]   repeats CMD until it succeeds (with !: fails), and keeps the last output for "stdout" and "stderr"

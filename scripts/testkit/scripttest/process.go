@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -151,6 +152,19 @@ func signal(ts *testscript.TestScript, neg bool, args []string) {
 	if args[1] == "KILL" {
 		<-p.done
 	}
+	if args[1] == "STOP" && !eventually(p.suspended) {
+		ts.Fatalf("%s is still running after %v", args[0], timeout)
+	}
+}
+
+// suspended reports whether no thread of the process runs. Linux gives SIGSTOP to one thread, and the others keep
+// answering requests until that one gets CPU time.
+func (p *process) suspended() bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.cmd.Process.Pid))
+	return !slices.ContainsFunc(threads, func(file string) bool {
+		status, err := os.ReadFile(file)
+		return err == nil && !strings.Contains(string(status), "\nState:\tT")
+	})
 }
 
 func exited(ts *testscript.TestScript, neg bool, args []string) {
