@@ -55,7 +55,7 @@ func TestChanged(t *testing.T) {
 		{"a part passes", "rm a/one.go; cd b; ../scripts/verify changed", `total 1 == true PART RESULT TIME true passed \d+ s$`, 0},
 		{"a part fails", "touch go.mod; scripts/verify changed", `true passed \d+ s false FAILED`, 1},
 		{"all parts", "scripts/verify", `^== true == false PART`, 1},
-		{"not a part", "scripts/verify none", `^verify: unknown part none hint: .* true false$`, 2},
+		{"not a part", "scripts/verify none", `^verify: unknown part none hint: .* scripts/verify-parts.txt$`, 2},
 		{"unknown commit", "scripts/verify changed nope", `^verify: nope is not a commit of this repository hint: [^:]*$`, 2},
 		{"a path as the commit", "scripts/verify changed a", `^verify: a is not a commit`, 2},
 		{"two commits", "scripts/verify changed HEAD main", `^verify: unexpected argument main hint: `, 2},

@@ -46,7 +46,7 @@ func (b *bench) compareQuickly(ctx context.Context, chosen []*workload, end time
 	if _, err := b.program(ctx, ours); err != nil {
 		return err
 	}
-	var rows [][]string
+	var costs, rates [][]string
 	var slower []string
 	for n, load := range chosen {
 		share, r := max(0, time.Until(end))/time.Duration(len(chosen)-n), &result{workload: load}
@@ -58,14 +58,17 @@ func (b *bench) compareQuickly(ctx context.Context, chosen []*workload, end time
 		if verdict == missed {
 			slower = append(slower, load.name)
 		}
-		row := []string{load.name, fmt.Sprint(r.round)}
-		for _, metric := range []string{proxyCPU, throughput} {
-			row = append(row, number(r.median(before, metric))+" → "+number(r.median(ours, metric)), r.change(metric).String())
+		row := func(metric, last string) []string {
+			medians := number(r.median(before, metric)) + " → " + number(r.median(ours, metric))
+			return []string{load.name, fmt.Sprint(r.round), medians, r.change(metric).String(), last}
 		}
-		rows = append(rows, append(row, fmt.Sprintf("%.0f", r.median(ours, otherCPU)), verdict))
+		costs = append(costs, row(proxyCPU, verdict))
+		rates = append(rates, row(throughput, fmt.Sprintf("%.0f", r.median(ours, otherCPU))))
 	}
-	fmt.Println(table([]string{"load", "rounds", proxyCPU, "change", throughput, "change", otherCPU, fmt.Sprintf("CPU ≤ +%d %%", quickLimit)}, rows))
-	fmt.Printf("± is the 95 %% confidence interval. If the limit is inside it, the result is %q.\n\n%s", unknown, b.machine(ctx))
+	fmt.Println(b.machine(ctx))
+	fmt.Println(table([]string{"load", "rounds", throughput, "change", otherCPU}, rates))
+	fmt.Println(table([]string{"load", "rounds", proxyCPU, "change", fmt.Sprintf("CPU ≤ +%d %%", quickLimit)}, costs))
+	fmt.Printf("± is the 95 %% confidence interval. %q: it includes the limit.\n", unknown)
 	if slower != nil {
 		return fmt.Errorf("limits not met in %s", strings.Join(slower, ", "))
 	}
