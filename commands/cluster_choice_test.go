@@ -55,7 +55,7 @@ func TestVariablesChooseTheCluster(t *testing.T) {
 		{line: "ETCD_CONFIG_FILE=typo.yaml etcdops proxy status", code: 2, stderr: []string{`^note: the variables are ignored: ETCD_CONFIG_FILE: `}},
 		{line: "ETCD_DATA_DIR=m1.etcd etcdops proxy status", code: 2, stderr: []string{`2 proxies or members are running here`}},
 	})
-	stopP()
+	stopP(os.Interrupt)
 
 	// ETCD_ENDPOINTS may be meant for another program. If nothing answers there, plain members asks the proxy.
 	s.await([]typed{
@@ -76,10 +76,44 @@ func TestVariablesChooseTheCluster(t *testing.T) {
 	s.check([]typed{
 		{line: "ETCD_ENDPOINTS=$CLIENT etcdops proxy members --user root:wrong", code: 3, stderr: []string{`^hint: check --user and --password-file`, `!note:`}},
 	})
-	stopQ()
+	stopQ(os.Interrupt)
 	s.check([]typed{
 		{line: "ETCD_DATA_DIR=q.etcd etcdops proxy status", code: 8, stderr: []string{`no proxy is running in q.etcd`}},
 		{line: "ETCDCTL_ENDPOINTS=$CLIENT ETCDCTL_USER=root ETCDCTL_PASSWORD=secret etcdops proxy members", stdout: []string{`^m1 +healthy +leader `}},
+	})
+}
+
+// A proxy is chosen by its data directory, and a cluster by its sources. Of several proxies, none is guessed.
+func TestFlagsChooseTheCluster(t *testing.T) {
+	s := newShell(t)
+	s.startMember()
+	isHealthy, isEmpty := []string{`^m1 +healthy`}, []string{`!.`}
+	s.start("etcdops proxy start --initial-cluster m1=http://$PEER --data-dir p.etcd --listen-client-urls http://$P")
+	stopQ := s.start("etcdops proxy start --initial-cluster m1=http://$PEER --data-dir q.etcd --listen-client-urls http://$Q")
+	s.await([]typed{
+		{line: "etcdops proxy status --check --data-dir p.etcd"},
+		{line: "etcdops proxy status --check --data-dir q.etcd"},
+		{line: "etcdops proxy discover --data-dir q.etcd", stdout: []string{`^cluster file +used`}},
+		{line: "etcdops proxy members --data-dir p.etcd", stdout: isHealthy, stderr: []string{`the proxy at $P\.`}},
+		{line: "etcdops proxy members --data-dir q.etcd", stdout: isHealthy, stderr: []string{`the proxy at $Q\.`}},
+		{line: "etcdops proxy members --initial-cluster m1=http://$PEER", stdout: isHealthy},
+		{line: "etcdops proxy members --initial-cluster=m1=http://$PEER -o json", stdout: []string{`"via": "initial-cluster"`}},
+	})
+	s.check([]typed{
+		{line: "etcdops proxy members --cert cert.pem", code: 2, stderr: []string{`--cert requires --key`}},
+		{line: "etcdops proxy members --data-dir nobody.etcd", code: 8, stdout: isEmpty, stderr: []string{`^etcdops: no proxy is running in nobody.etcd$`}},
+		{
+			line: "etcdops proxy members", code: 2, stdout: isEmpty,
+			stderr: []string{`2 proxies or members are running here: .*p.etcd at $P \(process [0-9]+\)`, `q.etcd at $Q`, `^hint: add --data-dir DIR$`},
+		},
+	})
+
+	// The registration of a killed proxy is ignored, but its cluster file can be used.
+	stopQ(os.Kill)
+	s.await([]typed{
+		{line: "etcdops proxy members", stdout: isHealthy},
+		{line: "etcdops proxy members --data-dir q.etcd", stdout: isHealthy},
+		{line: "etcdops proxy members --data-dir q.etcd -o json", stdout: []string{`"via": "cluster file"`}},
 	})
 }
 
@@ -142,7 +176,7 @@ func TestNeverAnotherCluster(t *testing.T) {
 	})
 
 	// The first file of this machine is down, and the second one works.
-	stop()
+	stop(os.Interrupt)
 	refuses("", "this machine also has .*etcd.conf; to choose")
 	s.await([]typed{
 		{line: "etcdops members", stderr: []string{"this machine also has .*etcd.env; to choose"}},

@@ -92,3 +92,29 @@ func TestRepeatedFlags(t *testing.T) {
 		}
 	}
 }
+
+func TestClientsAndRequestsRefuse(t *testing.T) {
+	const both = "clients requests"
+	s := newShell(t)
+	for _, c := range []struct {
+		commands, flags string
+		code            int
+		message         string
+	}{
+		{both, "", 8, "no proxy is running on this machine"},
+		{both, "--for 0s", 2, "--for must be greater than zero"},
+		{both, "--key=", 2, "--key must not be empty"},
+		{both, `--key /jobs\q`, 2, "--key: invalid escape sequence"},
+		{both, "/jobs/7", 2, `unexpected argument "/jobs/7"`},
+		{both, "-o yaml", 2, "yaml"},
+		{"clients", "--by user", 2, "--by"},
+		{"clients", "--for 1s --watch", 2, "--for can't be used with --watch"},
+		{"requests", "--slower 0s", 2, "--slower must be greater than zero"},
+		{"requests", "--slower 100", 2, "--slower"},
+		{"requests", "--client=", 2, "--client must not be empty"},
+	} {
+		for command := range strings.FieldsSeq(c.commands) {
+			s.check([]typed{{line: "etcdops proxy " + command + " " + c.flags, code: c.code, stderr: []string{"^etcdops: .*" + c.message + `.*\nhint: `}}})
+		}
+	}
+}
