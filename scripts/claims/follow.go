@@ -247,6 +247,11 @@ func (p *page) state() string {
 	return strings.TrimSpace(strings.Join(steps, " ")) + " for " + strings.Join(members, ", ")
 }
 
+// isCutOff reports whether the leader's link to a member is down.
+func (p *page) isCutOff(m *member) bool {
+	return slices.ContainsFunc(p.Members, func(r row) bool { return r.Name == m.name && r.PeerLink == health.LinkDown })
+}
+
 // voters returns the rows of the voters.
 func (p *page) voters() []row {
 	return slices.DeleteFunc(slices.Clone(p.Members), func(r row) bool { return r.Role == health.RoleLearner })

@@ -22,6 +22,9 @@ import (
 // pasteTimeout is longer than any printed command waits.
 const pasteTimeout = 12 * time.Minute
 
+// reconnectTime is how long a person waits for a link after opening its firewall.
+const reconnectTime = 45 * time.Second
+
 // remedy is something that a person does on the machine of a member. It reports whether that has
 // changed anything.
 type remedy func(ctx context.Context, m *member, p *page) (bool, error)
@@ -229,9 +232,7 @@ func (f *follower) paste(ctx context.Context, on *lab.Machine, step console.Step
 // a moment to serve, which other faults may prevent.
 func (f *follower) byHand(ctx context.Context, p *page, action health.Action, named []*member) (changed bool, err error) {
 	if action == health.OpenPeerPorts {
-		if changed, err = openLinks(ctx, named[0], named[1:], named); !changed && err == nil {
-			changed, err = f.restartCutOff(ctx, p, named[0])
-		}
+		changed, err = f.openPeerPorts(ctx, p, named)
 	}
 	for _, m := range named {
 		for _, fix := range remedies[action] {
@@ -253,15 +254,23 @@ func (f *follower) byHand(ctx context.Context, p *page, action health.Action, na
 	return changed, err
 }
 
-// restartCutOff restarts a member that the leader can't reach although its port is open, if it may stop.
-func (f *follower) restartCutOff(ctx context.Context, p *page, m *member) (bool, error) {
-	if !slices.ContainsFunc(p.Members, func(r row) bool { return r.Name == m.name && r.PeerLink == health.LinkDown }) {
-		return false, nil
+// openPeerPorts opens the firewalls of the first named member. As the advice says, it restarts that member if the
+// leader can't reach it although its port is open, and if it may stop.
+func (f *follower) openPeerPorts(ctx context.Context, p *page, named []*member) (changed bool, err error) {
+	m := named[0]
+	changed, err = openLinks(ctx, m, named[1:], named)
+	for began := time.Now(); err == nil && changed && p.isCutOff(m) && time.Since(began) < reconnectTime; {
+		time.Sleep(settleTime)
+		p, err = f.tool.ask(ctx, "--check", listenOnce)
+	}
+	if err != nil || !p.isCutOff(m) {
+		return changed, err
 	}
 	permission, err := f.tool.mayStop(ctx, m.name)
 	if err != nil || !permission.approved {
-		return false, err
+		return changed, err
 	}
+	f.note("restart", named[:1])
 	return true, m.restart(ctx)
 }
 
