@@ -50,26 +50,18 @@ func TestMain(m *testing.M) {
 		"http":     clients.HTTP,
 		"grpc":     clients.GRPC,
 		"proof":    clients.Proof,
-		"fill":     frugal(clients.Fill),
+		"fill":     clients.Fill,
 		"alarm":    clients.Alarm,
 		"steady":   clients.Steady,
-		"load":     frugal(load.Main),
+		"load":     load.Main,
 		"hostile":  hostile.Main,
-		"compare":  frugal(requests.CompareMain),
-		"readonly": frugal(requests.ReadonlyMain),
+		"compare":  requests.CompareMain,
+		"readonly": requests.ReadonlyMain,
 		"forward":  peers.Forward,
 		"hold":     peers.Hold,
 		"dns":      peers.DNS,
 		"notified": peers.Notified,
 	})
-}
-
-// frugal runs a program with less CPU time.
-func frugal(program func(args []string) error) func(args []string) error {
-	return func(args []string) error {
-		saveCPU()
-		return program(args)
-	}
 }
 
 // saveCPU tunes the runtime of this process. With one thread, it saves the third that threads spend on
@@ -99,7 +91,7 @@ func TestScripts(t *testing.T) {
 //	CRASH_ETCD_AFTER   etcd is killed
 //	WAIT_AFTER         the proxy creates the file "waiting" in its working directory, and waits for a file "go"
 func etcdops(args []string) error {
-	if slices.Contains(args, "start") || slices.Contains(args, "etcd") {
+	if (slices.Contains(args, "start") || slices.Contains(args, "etcd")) && !slices.Contains(args, "--version") {
 		faststart.Finish()
 	}
 	if len(args) > 0 && args[0] == "etcd" {

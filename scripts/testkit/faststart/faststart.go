@@ -12,9 +12,12 @@ package faststart
 
 import (
 	"fmt"
+	"runtime"
 	"runtime/debug"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"etcdops/scripts/testkit/faststart/onecore"
 )
 
 // registerer keeps the collectors that are passed to MustRegister.
@@ -37,12 +40,13 @@ func (r *registerer) MustRegister(collectors ...prometheus.Collector) {
 	r.collectors = append(r.collectors, collectors...)
 }
 
-// Finish registers the postponed metrics, and restores the setting of the garbage collector. The
+// Finish registers the postponed metrics, and restores the settings of the runtime. The
 // process then behaves as it would without this package.
 func Finish() {
-	debug.SetGCPercent(gcPercent)
 	prometheus.DefaultRegisterer = postponed.Registerer
 	prometheus.MustRegister(postponed.collectors...)
+	debug.SetGCPercent(gcPercent)
+	runtime.GOMAXPROCS(onecore.Normal)
 }
 
 // OmitGRPCMetrics keeps etcd from serving a counter for each gRPC method and status code. etcdops reads

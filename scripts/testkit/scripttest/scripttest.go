@@ -18,6 +18,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"etcdops/scripts/testkit/faststart/onecore"
 	"etcdops/scripts/testkit/loopback"
 	"etcdops/scripts/testkit/scripttest/session"
 	"etcdops/scripts/testkit/watchdog"
@@ -61,9 +62,9 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 	if err == nil && shm.Bavail > 4<<30/4096 && os.Getenv("GOTMPDIR") == "" {
 		os.Setenv("GOTMPDIR", "/dev/shm")
 	}
-	// A script waits for timers most of the time, so it takes about eight to keep a core busy. The
+	// A script waits for timers most of the time, so it takes about seven to keep a core busy. The
 	// -parallel flag overrides this.
-	if err := flag.Set("test.parallel", strconv.Itoa(min(8*runtime.GOMAXPROCS(0), 48))); err != nil {
+	if err := flag.Set("test.parallel", strconv.Itoa(min(7*onecore.Normal, 48))); err != nil {
 		panic(err)
 	}
 	programs["nobody"] = func(args []string) error { return nobody(programs, args) }
@@ -84,6 +85,7 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 		}
 	}
 	if mains[filepath.Base(os.Args[0])] == nil {
+		runtime.GOMAXPROCS(onecore.Normal)
 		setTimerSlack()
 		watchdog.Start()
 	}
