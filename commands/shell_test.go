@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -73,17 +75,17 @@ func (s *shell) split(line string) (environ, argv []string) {
 }
 
 // start runs a command line as a process, until stop is called or the test ends.
-func (s *shell) start(line string) (stop func(os.Signal)) {
+func (s *shell) start(line string) (stop func()) {
 	program, err := os.Executable()
 	s.must(err)
 	environ, argv := s.split(mainVariable + "=1 " + line)
 	cmd := exec.Cmd{Path: program, Args: argv, Env: environ, Stderr: s.t.Output()}
 	s.must(cmd.Start())
-	stop = func(signal os.Signal) {
-		_ = cmd.Process.Signal(signal)
+	stop = sync.OnceFunc(func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
-	}
-	s.t.Cleanup(func() { stop(os.Kill) })
+	})
+	s.t.Cleanup(stop)
 	return stop
 }
 
@@ -104,12 +106,12 @@ func (s *shell) check(table []typed) {
 	}
 }
 
-// await repeats each line for up to a minute, until it has the expected result.
+// await repeats each line for up to a minute, until it has the expected exit code.
 func (s *shell) await(table []typed) {
 	s.t.Helper()
 	for _, want := range table {
 		got := s.run(want.line)
-		for limit := time.Now().Add(time.Minute); len(s.differences(got, want)) > 0 && time.Now().Before(limit); got = s.run(want.line) {
+		for limit := time.Now().Add(time.Minute); got.code != want.code && time.Now().Before(limit); got = s.run(want.line) {
 			time.Sleep(50 * time.Millisecond)
 		}
 		s.compare(got, want)
@@ -126,18 +128,13 @@ func (s *shell) run(line string) result {
 
 func (s *shell) compare(got result, want typed) {
 	s.t.Helper()
-	if unmet := s.differences(got, want); len(unmet) > 0 {
-		s.t.Errorf("%s\nwant %q, got exit code %d and\n%s%s", want.line, unmet, got.code, got.stdout, got.stderr)
-	}
-}
-
-// differences returns the expectations that a result doesn't meet.
-func (s *shell) differences(got result, want typed) []string {
 	unmet := append(s.unmet(got.stdout, want.stdout), s.unmet(got.stderr, want.stderr)...)
 	if got.code != want.code {
 		unmet = append(unmet, fmt.Sprint("exit code ", want.code))
 	}
-	return unmet
+	if len(unmet) > 0 {
+		s.t.Errorf("%s\nwant %q, got exit code %d and\n%s%s", want.line, unmet, got.code, got.stdout, got.stderr)
+	}
 }
 
 // unmet returns the patterns that an output violates.

@@ -40,7 +40,7 @@ type halfStream struct {
 	checked bool // a lock or an election has caused a check of its member
 
 	retryable bool               // stream.isRetryable, for those who only hold the member connection's lock
-	forwarded bool               // a part of the member's response has gone to the client
+	forwarded bool               // the member has sent more than a header that is kept
 	proposal  director.SentWrite // zero unless the member has got a write
 
 	kept []hpack.HeaderField // a member's header that the client hasn't got yet; used only by the member's reader

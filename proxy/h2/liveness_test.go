@@ -12,6 +12,7 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 
+	"etcdops/proxy/director"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
 	"etcdops/scripts/testkit/testnet"
@@ -154,6 +155,36 @@ func TestStaysOnASilentConnection(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A watch leaves a failed member at once if its client has got nothing. Over TLS, the header alone is kept.
+func TestWatchMovesWhileItsHeaderIsKept(t *testing.T) {
+	for _, isTLS := range []bool{false, true} {
+		testnet.Simulate(t, func(t *testing.T) {
+			sendHeader := make(chan func(), 1)
+			member := startMember(t, func(_ *fakeMember, p *peer) {
+				for f := p.next(); f != nil; f = p.next() {
+					if h, ok := f.(*http2.MetaHeadersFrame); ok {
+						sendHeader <- func() { p.Headers(h.StreamID, false, ":status", "200") }
+					}
+				}
+			})
+			r := startRig(t, member.url)
+			dialRig(t, r.addr).open(pathWatch, true)
+			send := wait.Receive(t, "the watch has arrived", sendHeader)
+			m := r.relay.memberList()[0]
+			m.ep.TLS = isTLS // only while nobody connects
+			send()
+			wait.Until(t, "the header has arrived", func() bool { return m.replies() == 1 })
+			m.ep.TLS = false
+
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			if m.endCalls(director.Moves, io.EOF); m.closed != isTLS {
+				t.Errorf("TLS: %t, the watch has left: %t", isTLS, m.closed)
+			}
+		})
+	}
 }
 
 // replies counts the streams whose responses have begun.
