@@ -259,7 +259,7 @@ func (f *follower) byHand(ctx context.Context, p *page, action health.Action, na
 func (f *follower) openPeerPorts(ctx context.Context, p *page, named []*member) (changed bool, err error) {
 	m := named[0]
 	changed, err = openLinks(ctx, m, named[1:], named)
-	for began := time.Now(); err == nil && changed && p.isCutOff(m) && time.Since(began) < reconnectTime; {
+	for began := time.Now(); err == nil && changed && (p.isCutOff(m) || len(p.Members) == 0) && time.Since(began) < reconnectTime; {
 		time.Sleep(settleTime)
 		p, err = f.tool.ask(ctx, "--check", listenOnce)
 	}
