@@ -2,6 +2,7 @@ package commands
 
 import (
 	"os"
+	"syscall"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -55,7 +56,7 @@ func TestVariablesChooseTheCluster(t *testing.T) {
 		{line: "ETCD_CONFIG_FILE=typo.yaml etcdops proxy status", code: 2, stderr: []string{`^note: the variables are ignored: ETCD_CONFIG_FILE: `}},
 		{line: "ETCD_DATA_DIR=m1.etcd etcdops proxy status", code: 2, stderr: []string{`2 proxies or members are running here`}},
 	})
-	stopP(os.Interrupt)
+	stopP(syscall.SIGTERM)
 
 	// ETCD_ENDPOINTS may be meant for another program. If nothing answers there, plain members asks the proxy.
 	s.await([]typed{
@@ -76,7 +77,7 @@ func TestVariablesChooseTheCluster(t *testing.T) {
 	s.check([]typed{
 		{line: "ETCD_ENDPOINTS=$CLIENT etcdops proxy members --user root:wrong", code: 3, stderr: []string{`^hint: check --user and --password-file`, `!note:`}},
 	})
-	stopQ(os.Interrupt)
+	stopQ(syscall.SIGTERM)
 	s.check([]typed{
 		{line: "ETCD_DATA_DIR=q.etcd etcdops proxy status", code: 8, stderr: []string{`no proxy is running in q.etcd`}},
 		{line: "ETCDCTL_ENDPOINTS=$CLIENT ETCDCTL_USER=root ETCDCTL_PASSWORD=secret etcdops proxy members", stdout: []string{`^m1 +healthy +leader `}},
@@ -90,16 +91,13 @@ func TestFlagsChooseTheCluster(t *testing.T) {
 	isHealthy, isEmpty := []string{`^m1 +healthy`}, []string{`!.`}
 	s.start("etcdops proxy start --initial-cluster m1=http://$PEER --data-dir p.etcd --listen-client-urls http://$P")
 	stopQ := s.start("etcdops proxy start --initial-cluster m1=http://$PEER --data-dir q.etcd --listen-client-urls http://$Q")
-	s.await([]typed{
-		{line: "etcdops proxy status --check --data-dir p.etcd"},
-		{line: "etcdops proxy status --check --data-dir q.etcd"},
-		{line: "etcdops proxy discover --data-dir q.etcd", stdout: []string{`^cluster file +used`}},
+	s.awaitProxy("p.etcd")
+	s.awaitProxy("q.etcd")
+	s.check([]typed{
 		{line: "etcdops proxy members --data-dir p.etcd", stdout: isHealthy, stderr: []string{`the proxy at $P\.`}},
 		{line: "etcdops proxy members --data-dir q.etcd", stdout: isHealthy, stderr: []string{`the proxy at $Q\.`}},
 		{line: "etcdops proxy members --initial-cluster m1=http://$PEER", stdout: isHealthy},
 		{line: "etcdops proxy members --initial-cluster=m1=http://$PEER -o json", stdout: []string{`"via": "initial-cluster"`}},
-	})
-	s.check([]typed{
 		{line: "etcdops proxy members --cert cert.pem", code: 2, stderr: []string{`--cert requires --key`}},
 		{line: "etcdops proxy members --data-dir nobody.etcd", code: 8, stdout: isEmpty, stderr: []string{`^etcdops: no proxy is running in nobody.etcd$`}},
 		{
@@ -110,7 +108,7 @@ func TestFlagsChooseTheCluster(t *testing.T) {
 
 	// The registration of a killed proxy is ignored, but its cluster file can be used.
 	stopQ(os.Kill)
-	s.await([]typed{
+	s.check([]typed{
 		{line: "etcdops proxy members", stdout: isHealthy},
 		{line: "etcdops proxy members --data-dir q.etcd", stdout: isHealthy},
 		{line: "etcdops proxy members --data-dir q.etcd -o json", stdout: []string{`"via": "cluster file"`}},
@@ -176,7 +174,7 @@ func TestNeverAnotherCluster(t *testing.T) {
 	})
 
 	// The first file of this machine is down, and the second one works.
-	stop(os.Interrupt)
+	stop(syscall.SIGTERM)
 	refuses("", "this machine also has .*etcd.conf; to choose")
 	s.await([]typed{
 		{line: "etcdops members", stderr: []string{"this machine also has .*etcd.env; to choose"}},

@@ -4,14 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-
-	"etcdops/scripts/testkit/wait"
 )
 
 // Flags override variables, and variables override the config file. The names and values are the same as etcd's.
@@ -35,15 +33,11 @@ func TestSettingsOfAProxy(t *testing.T) {
 		{"etcdops proxy start " + etcdProxyFlags, "infra0.etcd", []string{"$P", "$Q"}},
 	} {
 		stop := s.start(c.line)
-		s.await([]typed{{line: "etcdops status --check --data-dir " + c.dataDir}})
+		s.awaitProxy(c.dataDir)
 		for _, address := range c.serves {
 			s.must(s.put(address))
 		}
-		wait.Until(t, c.dataDir+" has a cluster file", func() bool {
-			_, err := os.Stat(c.dataDir + "/proxy/cluster")
-			return err == nil
-		})
-		stop(os.Interrupt)
+		stop(syscall.SIGTERM)
 	}
 
 	// The mode is set by a flag, the address by a variable, and the data directory by the config file.

@@ -8,13 +8,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"etcdops/commands/lookup"
 	"etcdops/scripts/testkit/loopback"
+	"etcdops/scripts/testkit/wait"
 )
 
 // shell runs command lines in this process, in an empty directory. Members and proxies are real processes.
@@ -75,17 +74,19 @@ func (s *shell) split(line string) (environ, argv []string) {
 }
 
 // start runs a command line as a process, until stop is called or the test ends.
-func (s *shell) start(line string) (stop func()) {
+func (s *shell) start(line string) (stop func(os.Signal)) {
 	program, err := os.Executable()
 	s.must(err)
 	environ, argv := s.split(mainVariable + "=1 " + line)
 	cmd := exec.Cmd{Path: program, Args: argv, Env: environ, Stderr: s.t.Output()}
 	s.must(cmd.Start())
-	stop = sync.OnceFunc(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
-	})
-	s.t.Cleanup(stop)
+	stop = func(signal os.Signal) {
+		_ = cmd.Process.Signal(signal)
+		if err := cmd.Wait(); err != nil && signal != os.Kill {
+			s.t.Errorf("%s: %v", line, err)
+		}
+	}
+	s.t.Cleanup(func() { stop(os.Kill) })
 	return stop
 }
 
@@ -96,6 +97,15 @@ func (s *shell) startMember() {
 		--listen-peer-urls http://$PEER --initial-advertise-peer-urls http://$PEER
 		--unsafe-no-fsync --bcrypt-cost 4 --heartbeat-interval 20 --election-timeout 100`)
 	s.await([]typed{{line: "etcdops members --check --endpoints $CLIENT"}})
+}
+
+// awaitProxy waits until the proxy in a data directory is ready, and has saved the member list.
+func (s *shell) awaitProxy(dataDir string) {
+	s.await([]typed{{line: "etcdops status --check --data-dir " + dataDir}})
+	wait.Until(s.t, dataDir+" has a cluster file", func() bool {
+		_, err := os.Stat(dataDir + "/proxy/cluster")
+		return err == nil
+	})
 }
 
 // check runs each line once.

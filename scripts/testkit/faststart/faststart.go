@@ -4,10 +4,10 @@
 // etcd registers its metrics while its packages are initialized, and each registration waits for a
 // new goroutine. During initialization, the main goroutine is locked to its thread, so the process
 // switches threads hundreds of times. On a busy machine, each switch waits for a core. This package
-// postpones the registrations, and the first garbage collection.
+// postpones the registrations, and the first garbage collection. Until Finish, the program uses one core.
 //
-// It is initialized before etcd's packages, because its import path sorts first and it imports only
-// what they import too.
+// It is initialized before etcd's packages, because its import path sorts first and it imports no
+// library that they don't import too.
 package faststart
 
 import (

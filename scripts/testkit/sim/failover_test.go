@@ -124,7 +124,7 @@ func expectServiceWithoutQuorum(w *World) {
 	w.Until("serializable reads work", func() bool {
 		return clients[0].GetLocal("k").Wait().Err == nil && clients[1].GetLocal("k").Wait().Err == nil
 	})
-	w.Until("the status says that writes fail", func() bool { return w.Proxy.Members.Status().Health.Healthy < 2 })
+	w.Until("/readyz says that writes fail", func() bool { return w.Proxy.Members.Status().Health.Healthy == 0 })
 	for _, c := range clients {
 		writes, watches = append(writes, c.Put("k")), append(watches, c.Watch("k"))
 	}
