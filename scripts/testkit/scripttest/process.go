@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,6 +51,8 @@ func find(ts *testscript.TestScript, name string) *process {
 func (p *processes) killAll() {
 	for _, one := range p.byName {
 		_ = one.cmd.Process.Kill()
+	}
+	for _, one := range p.byName { // a traced process may only end after its tracer
 		<-one.done
 	}
 }
@@ -157,13 +160,16 @@ func signal(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
+// stoppedState matches the status of a thread that has stopped. Under strace, the state is "t".
+var stoppedState = regexp.MustCompile(`\nState:\t[Tt]`)
+
 // suspended reports whether no thread of the process runs. Linux gives SIGSTOP to one thread, and the others keep
 // answering requests until that one gets CPU time.
 func (p *process) suspended() bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.cmd.Process.Pid))
 	return !slices.ContainsFunc(threads, func(file string) bool {
 		status, err := os.ReadFile(file)
-		return err == nil && !strings.Contains(string(status), "\nState:\tT")
+		return err == nil && !stoppedState.Match(status)
 	})
 }
 
