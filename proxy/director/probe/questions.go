@@ -1,0 +1,185 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
+	"etcdops/proxy/policy"
+)
+
+// ClusterIDField is a header field of all probes. A proxy that receives it on [ClusterIDCall] returns the ID of its
+// own cluster in the same field, as 16 hex digits, and doesn't forward the call. Otherwise, two proxies that are each
+// other's endpoint would wait for each other.
+const (
+	ClusterIDField = "etcdops-cluster-id"
+	ClusterIDCall  = etcdserverpb.Watch_Watch_FullMethodName
+)
+
+// mark adds the header fields that identify a probe.
+func (c *conn) mark(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, "via", c.t.Options.Instance.Via("2"), ClusterIDField, "?")
+}
+
+// requireLeader makes a member without a leader refuse a call.
+func requireLeader(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
+}
+
+// ping succeeds if a member of the target's cluster answers, and then reports a Pong. The ID is 0 if a proxy answers.
+func (c *conn) ping(ctx context.Context) (state.Pong, member.MemberID, error) {
+	t := c.t
+	ctx = c.mark(ctx)
+	hidesUser := t.TLS && t.Options.hidesUser(t.Options.TLS.Load()) // even if the connection is older than the certificate
+	if hidesUser {
+		ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, policy.NoUser)
+	}
+	pong := state.Pong{Endpoint: t.ID, Began: time.Now(), IsLocal: isLocal(c.socket)}
+	answer, trailer, err := remote.WatchNothing(ctx, c.client)
+	pong.Took, pong.Revision = time.Since(pong.Began), answer.GetHeader().GetRevision()
+	cluster := member.ClusterID(answer.GetHeader().GetClusterId())
+	if err != nil {
+		field := trailer.Get(ClusterIDField)
+		if len(field) == 0 {
+			return pong, 0, c.explain(ctx, err, trailer)
+		}
+		cluster, _ = member.ParseClusterID(field[0])
+	}
+	if err := remote.CheckCluster(t.ClusterID, cluster); err != nil {
+		return pong, 0, err
+	}
+	pong.RefusesNoUser = hidesUser && (answer == nil || isForbidden(answer) && c.hasNoAuth(ctx))
+	if ctx.Err() == nil { // otherwise, hasNoAuth may have failed
+		t.Events.Report(pong)
+	}
+	return pong, member.MemberID(answer.GetHeader().GetMemberId()), nil
+}
+
+// pingLink is like ping, and also reports if the link stays silent for a while.
+func (c *conn) pingLink(ctx context.Context, p state.Probe) (member.MemberID, error) {
+	asked := time.Now()
+	defer time.AfterFunc(timers.SilentLink.At(p.RTT), func() {
+		if !c.socket.heardAt().After(asked) {
+			c.t.Events.Report(state.LinkSilent{Link: p.Link, Since: asked})
+		}
+	}).Stop()
+	_, id, err := c.ping(ctx)
+	return id, err
+}
+
+// isForbidden reports whether a member refused a watch because of the request's user. Only in this
+// case is the reason in the response a gRPC error (server/etcdserver/api/v3rpc/watch.go, recvLoop).
+func isForbidden(answer *etcdserverpb.WatchResponse) bool {
+	return strings.HasPrefix(answer.GetCancelReason(), "rpc error:")
+}
+
+// hasNoAuth reports whether auth is off on a member that refused policy.NoUser. With grpcgateway-accept,
+// members ignore all certificates, but log a warning (server/auth/store.go, AuthInfoFromTLS).
+func (c *conn) hasNoAuth(ctx context.Context) bool {
+	sent, _ := metadata.FromOutgoingContext(ctx)
+	sent = sent.Copy()
+	sent.Delete(rpctypes.TokenFieldNameGRPC)
+	sent.Set("grpcgateway-accept", "*/*")
+	answer, _, err := remote.WatchNothing(metadata.NewOutgoingContext(ctx, sent), c.client)
+	return err == nil && !isForbidden(answer)
+}
+
+// read does a linearizable read, and returns how long it took, not counting an election. A member that refuses it, for
+// example because of auth, still has a quorum, which it confirms first (server/etcdserver/v3_server.go, Range).
+func (c *conn) read(ctx context.Context) (time.Duration, error) {
+	var trailer metadata.MD
+	var began time.Time
+	request := &etcdserverpb.RangeRequest{Key: []byte("health"), CountOnly: true}
+	err := rpctypes.ErrGRPCLeaderChanged // a read that waits for an election fails with this
+	for errors.Is(rpctypes.Error(err), rpctypes.ErrLeaderChanged) {
+		began = time.Now()
+		_, err = etcdserverpb.NewKVClient(c.client).Range(c.mark(ctx), request, grpc.Trailer(&trailer))
+	}
+	switch status.Code(err) {
+	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.FailedPrecondition:
+		err = c.explain(ctx, err, trailer)
+		if errors.Is(err, state.ErrTimeout) && !errors.Is(err, state.ErrOthersAnswer) {
+			err = fmt.Errorf("%w to a linearizable read", state.ErrTimeout)
+		}
+		return 0, err
+	case codes.Unimplemented, codes.PermissionDenied, codes.Unauthenticated:
+		if !errors.As(rpctypes.Error(err), new(rpctypes.EtcdError)) { // an ingress doesn't pass reads on
+			return 0, errors.New(remote.Excerpt(status.Convert(err).Message()))
+		}
+	}
+	return time.Since(began), nil
+}
+
+// awaitLeader returns nil once the member has answered a linearizable read, or has said that it has no leader. A member
+// only says that when a call arrives, so it gets cheap ones while the read waits.
+func (c *conn) awaitLeader(ctx context.Context, rtt time.Duration) error {
+	ctx, cancel := context.WithCancelCause(requireLeader(ctx))
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		for {
+			select {
+			case <-time.After(timers.NoLeaderInterval.At(rtt)):
+			case <-ctx.Done():
+				return
+			}
+			_, err := healthpb.NewHealthClient(c.client).Check(c.mark(ctx), &healthpb.HealthCheckRequest{})
+			if errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
+				cancel(rpctypes.ErrNoLeader)
+			}
+		}
+	})
+	_, err := c.read(ctx)
+	cancel(nil)
+	asking.Wait()
+	if errors.Is(err, rpctypes.ErrNoLeader) {
+		return nil
+	}
+	return err
+}
+
+// loginCodes are those of etcd's errors for a missing user, an invalid token and a missing permission.
+var loginCodes = []codes.Code{codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied}
+
+// whoLeads returns the leader and the term that the member knows. Either is 0 if it is unknown: with auth, only the
+// term can be asked without a login.
+func (c *conn) whoLeads(ctx context.Context) (leader member.MemberID, term uint64) {
+	ctx = c.mark(ctx)
+	if !c.needsLogin.Load() {
+		answer, err := etcdserverpb.NewMaintenanceClient(c.client).Status(ctx, &etcdserverpb.StatusRequest{})
+		if err == nil {
+			return member.MemberID(answer.GetLeader()), answer.GetRaftTerm()
+		}
+		c.needsLogin.Store(slices.Contains(loginCodes, status.Code(err)))
+	}
+	answer, _, _ := remote.WatchNothing(ctx, c.client)
+	return 0, answer.GetHeader().GetRaftTerm()
+}
+
+// renew sends a keep-alive for the ID 0, which no lease has.
+func (c *conn) renew(ctx context.Context) error {
+	stream, err := etcdserverpb.NewLeaseClient(c.client).LeaseKeepAlive(c.mark(ctx))
+	if err == nil {
+		_ = stream.Send(&etcdserverpb.LeaseKeepAliveRequest{}) // Recv returns the error
+		_, err = stream.Recv()
+	}
+	if err != nil {
+		return c.explain(ctx, err, nil)
+	}
+	return nil
+}

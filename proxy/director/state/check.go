@@ -1,0 +1,296 @@
+package state
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+	"etcdops/proxy/director/timers"
+)
+
+// check is the schedule of an endpoint's checks. One runs at a time, and none runs periodically at a serving member:
+// a check is a quorum read.
+type check struct {
+	probe      ProbeID
+	began      time.Time
+	comparison *comparison // nil unless the running check is slow
+
+	isWanted     bool      // the next check begins as soon as possible
+	isRecheck    bool      // it follows an outage of all members; see Status.IsRechecking
+	isRequested  bool      // it begins at requestedAt
+	requestedAt  time.Time // of the latest check that calls have requested
+	backoffUntil time.Time // zero while the endpoint serves
+	failingSince time.Time
+}
+
+// comparison asks the other members for a linearizable read. If none answers, there is no quorum, and clients may as
+// well stay. If one does, the check has only a little longer.
+type comparison struct {
+	reads      []ProbeID
+	isAnswered bool
+	stored     uint64    // the checked member's Usage.Stored at the first answer
+	deadline   time.Time // for the check; zero before the first answer, and after the check was cancelled
+}
+
+type (
+	// CheckRequested reports that a call has failed or is overdue. Such checks are rate-limited.
+	CheckRequested struct{ Endpoint ID }
+	// CheckNow asks for a check without that limit. The ID 0 means all endpoints.
+	CheckNow struct{ Endpoint ID }
+	// LoopDetected reports that a call has come back from the endpoint.
+	LoopDetected struct{ Endpoint ID }
+	// ExitSeen reports the error "server stopped". A removed member gives no other notice, and fails all writes.
+	ExitSeen struct{ Endpoint ID }
+)
+
+func (r CheckRequested) apply(m *Machine) {
+	if e := m.find(r.Endpoint); e != nil {
+		m.requestCheck(e)
+	}
+}
+
+func (c CheckNow) apply(m *Machine) {
+	for _, e := range m.endpoints {
+		if c.Endpoint == 0 || c.Endpoint == e.id {
+			e.check.isWanted = true
+		}
+	}
+}
+
+func (l LoopDetected) apply(m *Machine) {
+	if e := m.find(l.Endpoint); e != nil && e.state != Looping {
+		m.setHealth(e, loopDetected, ErrLoop)
+		e.check.isWanted = true
+	}
+}
+
+func (x ExitSeen) apply(m *Machine) {
+	if e := m.find(x.Endpoint); e != nil && e.link != nil {
+		m.setHealth(e, exitSeen, ErrGone)
+		m.replaceLink(e)
+	}
+}
+
+// requestCheck does nothing for an endpoint that isn't in use, because that has its backoff.
+func (m *Machine) requestCheck(e *endpoint) {
+	c := &e.check
+	if !c.isRequested && (m.isUsable(e) || !m.anyUsable()) {
+		c.isRequested = true
+		c.requestedAt = member.Later(m.now, c.requestedAt.Add(min(m.config.FailureWait, timers.RequestedCheckInterval)))
+	}
+}
+
+// recheck checks an endpoint that has probably recovered together with another one.
+func (e *endpoint) recheck() { e.check.isWanted, e.check.isRecheck = true, true }
+
+func (m *Machine) advanceCheck(e *endpoint) {
+	c := &e.check
+	if c.isRequested && m.isDue(c.requestedAt) {
+		c.isRequested, c.isWanted = false, true
+	}
+	switch {
+	case c.probe != 0:
+		m.advanceComparison(e)
+	case m.isSetAndDue(c.backoffUntil):
+		m.transition(e, loopExpired)
+		m.startCheck(e)
+	case c.isWanted:
+		m.startCheck(e)
+	}
+}
+
+func (m *Machine) startCheck(e *endpoint) {
+	e.check.isWanted, e.check.began = false, m.now
+	if e.link != nil && e.link.isDefragmenting {
+		m.onCheck(e, Result{})
+		return
+	}
+	m.start(&e.check.probe, e, Probe{Question: Check, Timeout: m.checkTimeout(e)}, func(r Result) { m.onCheck(e, r) })
+}
+
+func (m *Machine) checkTimeout(e *endpoint) time.Duration {
+	return m.config.CheckTimeoutAt(e.rtt.estimate())
+}
+
+// CheckTimeoutAt returns the timeout for a check of a member with this round-trip time.
+func (c Config) CheckTimeoutAt(rtt time.Duration) time.Duration {
+	timeout := timers.CheckTimeout
+	timeout.Base = cmp.Or(c.CheckTimeout, timeout.Base)
+	return timeout.At(rtt)
+}
+
+// advanceComparison spares the other members once the endpoint is drained: they have nothing more to show.
+func (m *Machine) advanceComparison(e *endpoint) {
+	switch c := e.check.comparison; {
+	case c == nil && e.drain == nil && m.isDue(e.check.began.Add(e.scale(timers.SlowProbe))):
+		m.startComparison(e)
+	case c != nil && m.isSetAndDue(c.deadline):
+		c.deadline = time.Time{}
+		m.do(CancelProbe{e.check.probe, ErrOthersAnswer})
+	}
+}
+
+func (m *Machine) startComparison(e *endpoint) {
+	c := &comparison{reads: make([]ProbeID, len(m.endpoints))}
+	e.check.comparison = c
+	for i, other := range m.endpoints {
+		hasLink := other.link != nil
+		if other == e || !hasLink && (e.state != Serving || other.state == Looping) {
+			continue
+		}
+		m.start(&c.reads[i], other, Probe{Question: Read, Timeout: m.checkTimeout(other)}, func(r Result) {
+			if r.Err != nil {
+				return
+			}
+			if !hasLink { // it has come back since its last check
+				other.check.isWanted = true
+			}
+			if !c.isAnswered {
+				c.isAnswered, c.stored = true, m.usage[e.id].Stored
+				c.deadline = m.now.Add(max(e.scale(timers.PromptOnNewConn), 4*r.Took)) // on a busy machine, all are slow
+			}
+		})
+	}
+}
+
+// cancelCheck ends the running check and its comparison.
+func (m *Machine) cancelCheck(e *endpoint) {
+	m.cancel(&e.check.probe)
+	if c := e.check.comparison; c != nil {
+		for i := range c.reads {
+			m.cancel(&c.reads[i])
+		}
+	}
+	e.check.comparison = nil
+}
+
+func (m *Machine) onCheck(e *endpoint, r Result) {
+	compared := cmp.Or(e.check.comparison, &comparison{})
+	m.cancelCheck(e)
+	switch {
+	case r.Err != nil:
+		m.dropLink(e)
+	case r.OpenedLink:
+		m.adoptLink(e, r)
+	case e.link != nil:
+		e.link.probedAt = m.now
+	}
+	// A member that still stores writes has a backlog. Draining it would give the writes in that an unknown outcome.
+	if isSilence(r.Err) && compared.isAnswered && compared.stored == m.usage[e.id].Stored {
+		m.startDrain(e, r.Err)
+	}
+	switch {
+	case errors.Is(r.Err, ErrLoop):
+		m.setHealth(e, loopDetected, r.Err)
+	case errors.Is(r.Err, ErrDefragmenting), e.link != nil && e.link.isDefragmenting:
+		m.setHealth(e, defragAnnounced, ErrDefragmenting)
+	case r.Err == nil:
+		m.setHealth(e, checkPassed, nil)
+		m.do(Record{e.id, SawServing, m.now})
+		return
+	case r.Reached:
+		m.setHealth(e, readFailed, r.Err)
+	default:
+		m.setHealth(e, pingFailed, r.Err)
+	}
+	m.do(Record{e.id, SawFailure, e.check.began})
+	// Frozen members may still count as serving, but the comparison has just got no answer from them.
+	nobodyReads := r.Reached && errors.Is(r.Err, ErrTimeout) && !compared.isAnswered && e.drain == nil
+	if nobodyReads || m.outage() != nil {
+		m.do(Record{e.id, SawOutage, e.check.began})
+	}
+}
+
+// setHealth applies what a check or a call has shown about an endpoint.
+func (m *Machine) setHealth(e *endpoint, t trigger, reason error) {
+	bestBefore, reasonBefore := m.bestRank(), e.reason
+	if t == checkPassed || !e.check.isWanted { // otherwise, this check has begun during the outage
+		e.check.isRecheck = false
+	}
+	if !m.transition(e, t) {
+		return
+	}
+	e.reason = nil
+	if reason != nil {
+		e.reason = &reasonError{reason}
+	}
+	if e.state == Serving && bestBefore < fullyWorks {
+		for _, other := range m.endpoints { // they may have a leader again, too
+			if other.state.rank() == mayAnswer || bestBefore == unusable && isNoResponse(other.reason) {
+				other.recheck()
+			}
+		}
+	}
+	m.advanceFallback()
+	m.updateDrains(e)
+	m.scheduleBackoff(e)
+	m.logHealth(e, reasonBefore)
+}
+
+// scheduleBackoff waits as long as the endpoint has been failing, which doubles the backoff at each check.
+func (m *Machine) scheduleBackoff(e *endpoint) {
+	c := &e.check
+	switch {
+	case e.state == Serving:
+		c.backoffUntil, c.failingSince = time.Time{}, time.Time{}
+		return
+	case e.state == Looping:
+		c.backoffUntil = m.now.Add(timers.LoopBackoff)
+		return
+	case c.failingSince.IsZero() || !m.anyUsable():
+		c.failingSince = m.now
+	}
+	wait := max(min(m.now.Sub(c.failingSince), timers.MaxCheckBackoff), m.config.FailureWait, timers.MinCheckBackoff)
+	jitter := time.Duration(m.random.Int64N(int64(wait / 2))) // so that proxies don't all check at the same time
+	c.backoffUntil = m.now.Add(wait + jitter)
+}
+
+// logHealth logs a change of health, but not each new way in which a member doesn't respond.
+func (m *Machine) logHealth(e *endpoint, reasonBefore error) {
+	switch {
+	case e.state == Serving:
+		if e.loggedDown {
+			m.info("endpoint up again", "endpoint", e.String())
+		}
+		if m.loggedOutage {
+			m.info("writes work again", "health", m.tally())
+		}
+		e.loggedDown, m.loggedOutage = false, false
+	case m.isUsable(e), e.state == Removed:
+	case e.loggedDown && (isNoResponse(e.reason) || reasonBefore.Error() == e.reason.Error()):
+	case e.state == Looping:
+		e.loggedDown = true
+		m.warn("loop detected, endpoint not used", "member", e.member.Name, "url", e.url, "hint", e.advertiser().AdvertiseHint(e.url))
+	default:
+		e.loggedDown = true
+		m.warn("endpoint down", "endpoint", e.String(), "error", e.reason)
+	}
+	if outage := m.outage(); outage != nil && !m.loggedOutage {
+		m.loggedOutage = true
+		m.warn("no member can serve writes", "health", m.tally(), "error", outage,
+			"hint", prose.Text("to see the members, run: `etcdops proxy members`"))
+	}
+}
+
+// advertiser returns the member that advertises the URL, for hints. A fallback has none.
+func (e *endpoint) advertiser() member.Member {
+	if e.isFallback {
+		return member.Member{}
+	}
+	return e.member
+}
+
+// outage returns why no member answers linearizable reads, or nil if one may.
+func (m *Machine) outage() (reason error) {
+	for _, e := range m.endpoints {
+		if e.reason == nil {
+			return nil
+		}
+		if reason == nil || e.state.hasAnswered() {
+			reason = e.reason
+		}
+	}
+	return reason
+}

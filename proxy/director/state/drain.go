@@ -1,0 +1,93 @@
+package state
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"etcdops/proxy/director/timers"
+)
+
+// DrainClass says how long an open call stays at a silent member. The member may only pause, so a call stays the
+// longer, the more its client would lose.
+type DrainClass int32
+
+// The classes, in the order in which their calls end.
+const (
+	Retryable DrainClass = iota // another member can serve them at once: reads, keep-alives, and calls that weren't sent
+	Resumable                   // watches
+	Pinned                      // sent writes, snapshots, locks and the rest
+)
+
+// Timeout returns how long a call stays, from when the member was asked and didn't answer.
+func (c DrainClass) Timeout() time.Duration {
+	return [...]time.Duration{Resumable: timers.ResumableDrain, Pinned: timers.PinnedDrain}[c]
+}
+
+// drain ends the open calls at an endpoint, one class after another. It begins if the member is silent in a check while
+// another one answers, or announces a defragmentation while another one serves. It lasts until the member is back.
+type drain struct {
+	since    time.Time
+	cause    error
+	next     DrainClass
+	probe    ProbeID
+	deadline time.Time // of that probe, and for the next class; zero before the probe
+}
+
+func (d *drain) isComplete() bool { return d.next > Pinned }
+
+// updateDrains is called when an endpoint's health has been set.
+func (m *Machine) updateDrains(changed *endpoint) {
+	switch {
+	case changed.state == Serving:
+		m.endDrain(changed)
+	case changed.state == Defragmenting && m.hasQuorum():
+		m.startDrain(changed, ErrDefragmenting)
+	}
+	// Without a quorum, no comparison succeeds, but a member that answers is still better than a frozen one.
+	if slices.ContainsFunc(m.endpoints, func(e *endpoint) bool { return e.state.hasAnswered() && e.state != Serving }) {
+		for _, e := range m.endpoints {
+			if e.state == Down && errors.Is(e.reason, ErrTimeout) {
+				m.startDrain(e, e.reason)
+			}
+		}
+	}
+}
+
+func (m *Machine) startDrain(e *endpoint, cause error) {
+	if e.drain == nil {
+		e.drain = &drain{since: e.check.began, cause: cause, next: Resumable}
+		m.do(DrainCalls{e.id, Retryable, cause})
+	}
+}
+
+func (m *Machine) endDrain(e *endpoint) {
+	if e.drain != nil {
+		m.cancel(&e.drain.probe)
+		e.drain = nil
+	}
+}
+
+// advanceDrain asks the member just before each class ends, because checks are too rare to show that it is back. If the
+// probe fails early, the calls still get their time: a stopping member refuses connections, but completes its calls.
+func (m *Machine) advanceDrain(e *endpoint) {
+	switch d := e.drain; {
+	case d == nil || d.isComplete():
+	case m.isSetAndDue(d.deadline):
+		m.cancel(&d.probe)
+		m.do(DrainCalls{e.id, d.next, d.cause})
+		d.next, d.deadline = d.next+1, time.Time{}
+	case d.deadline.IsZero() && m.isDue(d.since.Add(d.next.Timeout()-timers.Overdue)):
+		p := Probe{Question: Ping, NewConn: true, Timeout: m.viaLeader(timers.PromptOnNewConn)}
+		if m.hasQuorum() { // it has to do as well as the others
+			p.Question = Read
+		}
+		d.deadline = m.now.Add(p.Timeout)
+		m.start(&d.probe, e, p, func(r Result) {
+			if r.Err == nil {
+				m.endDrain(e)
+				e.check.isWanted = true
+			}
+		})
+	}
+}

@@ -1,0 +1,108 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"etcdops/proxy/director/timers"
+)
+
+// Facts are what probes have seen at an endpoint. They outlast its link.
+type Facts struct {
+	IsLocal       bool  // the address belongs to this machine
+	IsMember      bool  // the last link has reached a member, not a proxy
+	RefusesNoUser bool  // the member refuses policy.NoUser although auth is off, as before etcd 3.5.10
+	Revision      int64 // at the last ping
+	Certificate   Certificate
+
+	AnsweredAt time.Time // when the last answered ping began
+	LinkLostAt time.Time // when the network last lost the link, while new connections worked
+	LinksEnded uint64    // if this has changed, another process may answer
+}
+
+// Certificate is the one from the member's latest handshake, even if it was refused. The zero value is none.
+type Certificate struct {
+	Subject  string
+	NotAfter time.Time
+	seenAt   time.Time
+}
+
+type (
+	// Pong reports that a member of the cluster has answered without asking others, in a probe or for a new connection.
+	Pong struct {
+		Endpoint      ID
+		Began         time.Time
+		Took          time.Duration
+		Revision      int64
+		IsLocal       bool
+		RefusesNoUser bool
+	}
+	// CertificateSeen reports a handshake.
+	CertificateSeen struct {
+		Endpoint ID
+		Subject  string
+		NotAfter time.Time
+	}
+)
+
+func (p Pong) apply(m *Machine) {
+	if e := m.find(p.Endpoint); e != nil {
+		f := &e.facts
+		f.AnsweredAt, f.Revision, f.IsLocal, f.RefusesNoUser = p.Began, p.Revision, p.IsLocal, p.RefusesNoUser
+		e.rtt.add(m.now, p.Took)
+	}
+}
+
+func (c CertificateSeen) apply(m *Machine) {
+	if e := m.find(c.Endpoint); e != nil {
+		e.facts.Certificate = Certificate{c.Subject, c.NotAfter, m.now}
+	}
+}
+
+// rtt estimates the round-trip time. A busy machine only makes pings longer, so the shortest recent one counts.
+type rtt struct {
+	samples     []time.Duration // one for each of the last rttPeriods periods that had a ping
+	periodBegan time.Time
+}
+
+const rttPeriods = 5
+
+func (r *rtt) add(now time.Time, sample time.Duration) {
+	if last := len(r.samples) - 1; last >= 0 && now.Sub(r.periodBegan) < timers.RTTPeriod {
+		r.samples[last] = min(r.samples[last], sample)
+		return
+	}
+	r.samples = append(r.samples[max(0, len(r.samples)+1-rttPeriods):], sample)
+	r.periodBegan = now
+}
+
+// estimate returns 0 before the first ping. A single period proves no more than timers.Overdue: the member may have paused.
+func (r *rtt) estimate() time.Duration {
+	switch len(r.samples) {
+	case 0:
+		return 0
+	case 1:
+		return min(r.samples[0], timers.Overdue)
+	}
+	return slices.Min(r.samples)
+}
+
+// isUncertain reports whether the member may be far, but too few pings have shown that.
+func (r *rtt) isUncertain() bool {
+	n := len(r.samples)
+	return n == 1 && r.estimate() > timers.NearRTT || n > 1 && isMuchLonger(r.samples[n-1], r.estimate())
+}
+
+// isMuchLonger compares two round-trip times. An unknown one is neither longer nor shorter.
+func isMuchLonger(rtt, other time.Duration) bool { return other > 0 && rtt > 2*other+timers.NearRTT }
+
+func (e *endpoint) scale(d timers.Scaled) time.Duration { return d.At(e.rtt.estimate()) }
+
+// viaLeader scales the timeout for a call that a member passes on to the leader, which may be the farthest member.
+func (m *Machine) viaLeader(d timers.Scaled) time.Duration {
+	longest := d.Base
+	for _, e := range m.endpoints {
+		longest = max(longest, e.scale(d))
+	}
+	return longest
+}

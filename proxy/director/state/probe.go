@@ -1,0 +1,113 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+	"etcdops/discover/remote"
+)
+
+// ProbeID identifies a probe, and the link that it has opened. 0 is none.
+type ProbeID uint64
+
+// Question is what a probe asks.
+type Question string
+
+// The questions.
+const (
+	// Ping asks whether a member of the cluster answers. It needs no quorum.
+	Ping Question = "ping"
+	// Read asks whether the member answers a linearizable read.
+	Read Question = "read"
+	// Check is a Ping and a Read. If it passes on a new connection, that stays open as the link, until CancelProbe.
+	Check Question = "check"
+	// AwaitLeader is a Read that also succeeds if the member says that it has no leader.
+	AwaitLeader Question = "await-leader"
+	// WhoLeads asks for the leader and the term.
+	WhoLeads Question = "who-leads"
+	// Renew sends a keep-alive, which a follower passes on to the leader's peer URL.
+	Renew Question = "renew"
+	// Handshake only fetches the member's certificate.
+	Handshake Question = "handshake"
+	// AwaitClose opens an idle HTTP/1.1 connection within the timeout, and succeeds when the member closes it.
+	AwaitClose Question = "await-close"
+)
+
+// Probe is the action of asking a member something. The answer is a Result.
+type Probe struct {
+	ID       ProbeID
+	Endpoint ID
+	Question Question
+	Timeout  time.Duration
+	Link     ProbeID // the endpoint's link; without one, the probe uses a new connection
+	NewConn  bool    // it does so in any case
+	RTT      time.Duration
+}
+
+// Result is the event at the end of a probe.
+type Result struct {
+	Probe   ProbeID
+	Err     error
+	Reached bool            // a member of the cluster has answered, even if Err isn't nil
+	Member  member.MemberID // the one that has answered; 0 if a proxy has
+	Took    time.Duration   // for a read, not counting an election; for AwaitClose, how long the connection was idle
+
+	OpenedLink bool      // see Check
+	LinkHeard  time.Time // when Probe.Link last received anything
+
+	Leader member.MemberID // for WhoLeads; 0 if it is unknown
+	Term   uint64          // the same
+}
+
+func (r Result) apply(m *Machine) {
+	if handle := m.probes[r.Probe]; handle != nil {
+		delete(m.probes, r.Probe)
+		handle(r)
+	}
+}
+
+// Reasons why an endpoint isn't serving.
+var (
+	ErrTimeout       = errors.New("no answer")
+	ErrOthersAnswer  = fmt.Errorf("%w, while other members answer", ErrTimeout)
+	ErrLoop          = errors.New("requests come back to this proxy")
+	ErrDefragmenting = errors.New("the member is being defragmented")
+	ErrGone          = errors.New("the member is no longer serving requests")
+)
+
+// reasonError makes any error comparable, so that snapshots are.
+type reasonError struct{ error }
+
+func (e *reasonError) Unwrap() error { return e.error }
+
+// Prose returns the text, for prose.OfError.
+func (e *reasonError) Prose() prose.Text { return prose.OfError(e.error) }
+
+// DialError reports that connecting to a member failed, so nothing was sent.
+type DialError struct {
+	URL  string
+	Step string // the step that failed: "dial", "TLS handshake", "verify", "HTTP" or "HTTP/2 set-up"
+	Err  error
+}
+
+func (e *DialError) Error() string { return fmt.Sprintf("%s %s: %v", e.Step, e.URL, e.Err) }
+
+func (e *DialError) Unwrap() error { return e.Err }
+
+// isNoResponse reports whether a probe has failed only because the endpoint didn't respond. A process that is exiting
+// can cause any of these errors.
+func isNoResponse(err error) bool {
+	failed, ok := errors.AsType[*DialError](err)
+	return ok && failed.Step == "dial" || errors.Is(err, ErrTimeout) || errors.Is(err, remote.ErrClosed)
+}
+
+// isSilence is like isNoResponse, but false for a refused or closed connection. That says nothing about open calls:
+// the process has exited, or is completing them.
+func isSilence(err error) bool {
+	isClosed := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, remote.ErrClosed)
+	return isNoResponse(err) && !isClosed
+}

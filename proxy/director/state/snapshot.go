@@ -1,0 +1,148 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/proxy/director/timers"
+)
+
+// Snapshot is all that requests and reports know about the members. It is never changed.
+type Snapshot struct {
+	Summary
+	// Generation changes when clients may be better off at another member, so that each session chooses again.
+	Generation uint64
+	Endpoints  []*Status // in shuffled order
+
+	holds    []Hold // the oldest first
+	failures []failure
+	members  []member.Member
+	prefer   Preference
+}
+
+// Summary is the part of a snapshot that isn't about one endpoint.
+type Summary struct {
+	ListVersion  uint64 // counts the updates; after each one, idle sessions choose again
+	Health       member.Tally
+	AnyUsable    bool
+	HasQuorum    bool // an endpoint is Serving
+	UsesFallback bool // a member answers at a fallback, and none at an advertised URL
+	// IsFallbackUndecided means that the first calls would wait at one silent URL after another.
+	IsFallbackUndecided bool
+
+	IsPaused        bool
+	IsQuiet         bool // the proxy is paused, and members have no open calls
+	AwaitsOpenCalls bool // the end of an endpoint's last open call or write is worth a Tick
+	ExpectsCalls    bool // if not, a new session is worth a Tick
+
+	CatchUps uint64 // the number of the latest catch-up read that has begun
+	Defrag   Defrag
+	// LastStop is the hold for the latest stop, even if it is over. Its cause may have changed while a write was asleep.
+	LastStop Hold
+}
+
+// Status is an endpoint in a snapshot.
+type Status struct {
+	Routing
+	Facts
+	Progress
+	Link   ProbeID
+	Reason error // why it isn't serving, or nil
+
+	label       string // for the status
+	warmAt      time.Time
+	servedUntil time.Time
+}
+
+// Routing is the part of a status whose change begins a new generation.
+type Routing struct {
+	ID       ID
+	MemberID member.MemberID
+	State    State
+	IsUsable bool // it may get new calls: no other endpoint has a higher rank
+	// IsRechecking means that an outage of all members has ended, and this endpoint's check hasn't. It is probably
+	// about to serve, so clients with a token wait for it.
+	IsRechecking bool
+	RTT          time.Duration // 0 if it is unknown
+
+	isRTTUncertain bool
+	isPreferred    bool
+	isWarm         bool
+}
+
+var removedStatus = &Status{}
+
+// Find returns an endpoint's status. If it isn't listed, its state is Removed, and nothing else is known.
+func (s *Snapshot) Find(id ID) *Status {
+	for _, e := range s.Endpoints {
+		if e.ID == id {
+			return e
+		}
+	}
+	return removedStatus
+}
+
+// AllChecked reports whether the first check of each endpoint has ended.
+func (s *Snapshot) AllChecked() bool {
+	return !slices.ContainsFunc(s.Endpoints, func(e *Status) bool { return e.State.isNew() })
+}
+
+// updateSnapshot replaces the snapshot if anything in it has changed.
+func (m *Machine) updateSnapshot() {
+	old := m.snapshot
+	s := &Snapshot{Summary: m.summary(), Generation: old.Generation, members: m.members, prefer: m.config.Prefer}
+	for _, e := range m.endpoints {
+		s.Endpoints = append(s.Endpoints, m.status(e))
+		for _, j := range e.ejections {
+			s.failures = append(s.failures, j.failure)
+		}
+	}
+	for _, h := range m.holds() {
+		s.holds = append(s.holds, h.Hold)
+	}
+	slices.SortFunc(s.holds, func(a, b Hold) int { return cmp.Compare(a.ID, b.ID) })
+
+	sameRouting := func(a, b *Status) bool { return a.Routing == b.Routing && a.IsLocal == b.IsLocal }
+	same := func(a, b *Status) bool { return *a == *b }
+	switch {
+	case s.ListVersion != old.ListVersion, !slices.EqualFunc(s.Endpoints, old.Endpoints, sameRouting), !slices.Equal(s.failures, old.failures):
+		s.Generation++
+	case s.Summary == old.Summary && slices.EqualFunc(s.Endpoints, old.Endpoints, same) && slices.Equal(s.holds, old.holds):
+		return
+	}
+	m.snapshot = s
+}
+
+func (m *Machine) summary() Summary {
+	isPaused := !m.pausedAt.IsZero()
+	s := Summary{
+		ListVersion: m.listVersion, Health: m.tally(), AnyUsable: m.anyUsable(), HasQuorum: m.hasQuorum(),
+		UsesFallback: m.usesFallback(), IsFallbackUndecided: m.isFallbackUndecided(),
+		IsPaused:        isPaused,
+		IsQuiet:         isPaused && m.isDue(m.pausedAt.Add(timers.SendLag)) && m.total().OpenCalls == 0,
+		AwaitsOpenCalls: isPaused || m.delaysMember(),
+		ExpectsCalls:    m.expectsCalls(), CatchUps: m.catchUps, Defrag: m.defrag.Defrag,
+	}
+	if m.lastStop != nil {
+		s.LastStop = m.lastStop.Hold
+	}
+	return s
+}
+
+func (m *Machine) status(e *endpoint) *Status {
+	s := &Status{
+		Routing: Routing{
+			ID: e.id, MemberID: e.member.ID, State: e.state, IsUsable: m.isUsable(e),
+			IsRechecking: e.check.isRecheck && e.drain == nil, RTT: e.rtt.estimate(), isRTTUncertain: e.rtt.isUncertain(),
+			isPreferred: e.isPreferred, isWarm: m.isDue(e.warmAt),
+		},
+		Facts: e.facts, Progress: e.catchUp.Progress, Link: e.linkID(),
+		Reason: e.reason, label: e.name(), warmAt: e.warmAt, servedUntil: e.servedUntil,
+	}
+	if e.isFallback { // any member may answer there
+		s.label = e.url
+	}
+	return s
+}
