@@ -126,7 +126,7 @@ func TestBridgedResponses(t *testing.T) {
 		if got := c.until(c.open(test.method, "/v2/keys/a", true, "case", test.name), "<end>"); got != test.want {
 			t.Errorf("%s: got %q, want %q", test.name, got, test.want)
 		}
-		p.h1.Doubt(time.Now()) // the member closes each connection without saying so
+		p.h1.ProbeConnections(time.Now()) // the member closes each connection without saying so
 	}
 }
 

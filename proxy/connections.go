@@ -18,7 +18,7 @@ import (
 const (
 	evictionWait  = 500 * time.Millisecond // how long to wait if the connection to evict has unread data
 	evictionPause = time.Millisecond       // between two checks
-	pollInterval  = 5 * time.Millisecond   // between two checks whether connections or requests are still open
+	pollInterval  = 5 * time.Millisecond   // between two checks whether connections are still open
 	// After reading data, the proxy has readGrace to process it before the connection can be evicted.
 	readGrace = 10 * time.Millisecond
 

@@ -17,7 +17,6 @@ const (
 	// handoverGrace is how long the listeners stay open after a hand-over, for clients that have already
 	// started to connect.
 	handoverGrace = time.Second
-	pauseLimit    = time.Second // how long Pause waits for open requests
 )
 
 // drain ends gRPC watches and lease keep-alives, waits up to DrainTimeout for other open requests, and
@@ -64,16 +63,5 @@ func (s *Server) abortRequests() (failed int) {
 	return all - streams
 }
 
-// Pause holds new requests until resume is called, for example while the leader changes. It returns when
-// the members have answered the others, except watches, or after pauseLimit.
-func (s *Server) Pause(ctx context.Context) (resume func()) {
-	resume = s.director.Pause()
-	ctx, cancel := context.WithTimeout(ctx, pauseLimit)
-	defer cancel()
-	for sleep(ctx, pollInterval) { // a request may be just about to be sent
-		if calls, _ := s.director.Unanswered(); calls == 0 {
-			break
-		}
-	}
-	return resume
-}
+// Pause holds new requests until resume is called, for example while the leader changes: see director.Director.Pause.
+func (s *Server) Pause(ctx context.Context) (resume func()) { return s.director.Pause(ctx) }

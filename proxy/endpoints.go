@@ -79,7 +79,7 @@ func (s *Server) dropOwnAddress(e *member.Endpoint, m member.Member) {
 }
 
 func (s *Server) warnUnknownNames() {
-	if unknown := s.director.UnknownNames(); len(unknown) > 0 {
+	if unknown := s.director.Snapshot().UnknownNames(); len(unknown) > 0 {
 		s.Logger.Warn("--prefer names no known voter", "names", strings.Join(unknown, ","), "hint", prose.Text("to see the names, run: `etcdops proxy members`"))
 	}
 }
@@ -117,13 +117,13 @@ func (s *Server) openURLs() (open []string) {
 // unavailable returns the reason why no request can be served now, or nil. v has no list until the director has
 // decided whether it needs fallbacks. The caller loads it, so that all it reports is about the same list.
 func (s *Server) unavailable(v *membership) error {
-	if v.hasList && s.director.AnyUsable() {
+	if v.hasList && s.director.Snapshot().AnyUsable {
 		return nil
 	}
 	var foreign *member.WrongClusterError
 	endpoints := s.director.Endpoints()
 	for _, e := range endpoints {
-		wrong := wrongCluster(e.Reason())
+		wrong := wrongCluster(e.Status().Reason)
 		if wrong == nil && v.hasList && !e.Fallback {
 			return nil // a request may still succeed there
 		}
@@ -174,9 +174,6 @@ type relayOwner struct{ s *Server }
 
 // Unavailable implements director.Owner.
 func (o relayOwner) Unavailable() error {
-	if o.s.director.Paused() {
-		return director.ErrPaused
-	}
 	return o.s.unavailable(o.s.Members.now.Load())
 }
 

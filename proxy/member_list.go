@@ -71,7 +71,7 @@ func (l *MemberList) Follow(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed, s := l.Refresh(ctx), l.server.Load()
 		pause *= 2
-		if changed || pause == 0 || !l.now.Load().hasList || s != nil && !s.director.AnyUsable() {
+		if changed || pause == 0 || !l.now.Load().hasList || s != nil && !s.director.Snapshot().AnyUsable {
 			pause = retryInterval
 		}
 		pause = min(pause, l.interval)
@@ -164,7 +164,7 @@ func (l *MemberList) Accept(ctx context.Context, id member.ClusterID) (before me
 // UsesFallback reports whether requests go to member.List.Fallbacks.
 func (l *MemberList) UsesFallback() bool {
 	s := l.server.Load()
-	return s != nil && l.now.Load().hasList && s.director.UsesFallback()
+	return s != nil && l.now.Load().hasList && s.director.Snapshot().UsesFallback
 }
 
 // Endpoints returns the number of client URLs that can get requests.
@@ -188,6 +188,9 @@ func (l *MemberList) change(f func(*membership)) {
 	next := *l.now.Load()
 	f(&next)
 	l.now.Store(&next)
+	if s := l.server.Load(); s != nil {
+		s.director.OwnerChanged()
+	}
 }
 
 // notify sets the service's status (sd_notify(3)). A member's etcd talks to the service manager itself.

@@ -8,13 +8,14 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/proxy/admin"
+	"etcdops/proxy/director/state"
 	"etcdops/proxy/h2"
 	"etcdops/proxy/stats"
 	"etcdops/proxy/traffic"
 )
 
 // CheckMembers makes the server check which members can serve. It doesn't wait for the results.
-func (s *Server) CheckMembers() { s.director.Check() }
+func (s *Server) CheckMembers() { s.director.Report(state.CheckNow{}) }
 
 // Evidence returns what the server has seen of the cluster.
 func (s *Server) Evidence() member.ClusterSightings {
@@ -32,7 +33,7 @@ func (s *Server) Listen(filter traffic.Filter) (*traffic.Listener, error) {
 // same member name and subject, it returns the one that expires first.
 func (s *Server) Certificates() (list []admin.Certificate) {
 	for _, e := range s.director.Endpoints() {
-		if c := e.Certificate(); c != nil {
+		if c := e.Status().Certificate; !c.NotAfter.IsZero() {
 			list = append(list, admin.Certificate{Use: admin.MemberServer, Member: cmp.Or(e.MemberName, e.MemberID.String()), Subject: c.Subject, NotAfter: c.NotAfter})
 		}
 	}

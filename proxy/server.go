@@ -18,6 +18,8 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/probe"
+	"etcdops/proxy/director/state"
 	"etcdops/proxy/h1"
 	"etcdops/proxy/h2"
 	"etcdops/proxy/policy"
@@ -32,9 +34,9 @@ type Options struct {
 	ports.Options
 	// CORS lists the origins of --cors; nil leaves CORS to the members.
 	CORS []string
-	// AllowClientCertCN: see director.Director.
+	// AllowClientCertCN: see probe.Options.
 	AllowClientCertCN bool
-	Prefer            director.Preference
+	Prefer            state.Preference
 
 	FailureWait  time.Duration // before a failed endpoint is checked again
 	DrainTimeout time.Duration // for open requests, when the server stops
@@ -52,11 +54,11 @@ type Server struct {
 	// Leaving is the member that a demotion is about to stop, or 0. It gets no requests, because etcd drops
 	// those that arrive as it closes their connection.
 	Leaving member.MemberID
-	// ExplainMember describes a TLS error from a member: see director.Director.
+	// ExplainMember describes a TLS error from a member: see probe.Options.
 	ExplainMember func(err error) error
 	Logger        *slog.Logger
 	// Network is nil except in a simulation. If it is set, Ports must be on that network, too.
-	Network director.Network
+	Network probe.Network
 	// Memory counts what the relays buffer for clients. It may be read at any time.
 	Memory policy.Memory
 
@@ -140,8 +142,11 @@ func (s *Server) setLimits() {
 func (s *Server) startRelays(ctx context.Context) {
 	instance := policy.NewInstance()
 	s.director = &director.Director{
-		TLS: &s.memberTLS, AllowClientCertCN: s.AllowClientCertCN, Explain: s.ExplainMember, DialTimeout: s.DialTimeout, FailureWait: s.FailureWait,
-		Prefer: s.Prefer, Network: s.Network, Instance: instance, Changed: s.Members.soon, Logger: s.Logger,
+		Options: probe.Options{
+			TLS: &s.memberTLS, AllowClientCertCN: s.AllowClientCertCN, Explain: s.ExplainMember, DialTimeout: s.DialTimeout,
+			Network: s.Network, Instance: instance,
+		},
+		Config: state.Config{FailureWait: s.FailureWait, Prefer: s.Prefer}, Changed: s.Members.soon, Logger: s.Logger,
 	}
 	options := director.RelayOptions{
 		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits,

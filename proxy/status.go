@@ -10,6 +10,7 @@ import (
 	"etcdops/discover/prose"
 	"etcdops/proxy/admin"
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
 )
 
 // After staleIntervals refresh intervals without success, /readyz reports a stale member list.
@@ -35,7 +36,7 @@ func (l *MemberList) Status() admin.Status {
 			st.Endpoints = append(st.Endpoints, e)
 		}
 	} else {
-		problem, st.Health = s.unavailable(v), s.director.Health()
+		problem, st.Health = s.unavailable(v), s.director.Snapshot().Health
 		s.addEndpoints(&st, v)
 		st.Route, st.OpenURLs = s.director.Route(), s.openURLs()
 	}
@@ -44,7 +45,7 @@ func (l *MemberList) Status() admin.Status {
 		st.WrongCluster, st.NotReady = wrong.Seen, []prose.Text{"wrong cluster: " + reasonOf(problem)}
 	case problem != nil:
 		st.NotReady = []prose.Text{reasonOf(problem)}
-	case s != nil && !s.director.AnyUsable():
+	case s != nil && !s.director.Snapshot().AnyUsable:
 		st.NotReady = []prose.Text{"no member answers"}
 	}
 	if age := time.Since(v.list.At); v.hasList && v.err != nil && age > staleIntervals*l.interval {
@@ -55,7 +56,7 @@ func (l *MemberList) Status() admin.Status {
 
 // addEndpoints adds the endpoints of the list and the fallbacks in use, with their health.
 func (s *Server) addEndpoints(st *admin.Status, v *membership) {
-	endpoints, usesFallback := s.director.Endpoints(), s.director.UsesFallback()
+	endpoints, usesFallback := s.director.Endpoints(), s.director.Snapshot().UsesFallback
 	for _, e := range v.endpoints {
 		i := slices.IndexFunc(endpoints, func(now *director.Endpoint) bool { return now.URL == e.URL })
 		switch {
@@ -63,7 +64,7 @@ func (s *Server) addEndpoints(st *admin.Status, v *membership) {
 		case endpoints[i].MemberID != e.MemberID:
 			e.Reason, e.Why = member.UnusedDuplicate, prose.F("member %s has this URL", endpoints[i].MemberName)
 		default:
-			addHealth(&e, endpoints[i])
+			s.addHealth(&e, endpoints[i])
 			if usesFallback {
 				e.Reason = cmp.Or(e.Reason, member.UnusedUnreachable)
 			}
@@ -73,22 +74,23 @@ func (s *Server) addEndpoints(st *admin.Status, v *membership) {
 	for _, from := range endpoints {
 		if from.Fallback && usesFallback {
 			e := member.Endpoint{URL: from.URL, MemberID: from.MemberID, MemberName: from.MemberName, Fallback: true}
-			addHealth(&e, from)
+			s.addHealth(&e, from)
 			st.Endpoints = append(st.Endpoints, e)
 		}
 	}
 }
 
-func addHealth(e *member.Endpoint, from *director.Endpoint) {
-	reason := from.Reason()
-	e.Used, e.Failing, e.Defragmenting = from.Usable(), from.FailingCalls(), errors.Is(reason, director.ErrDefragmenting)
+func (s *Server) addHealth(e *member.Endpoint, from *director.Endpoint) {
+	status := from.Status()
+	reason := status.Reason
+	e.Used, e.Failing, e.Defragmenting = status.IsUsable, s.director.Snapshot().FailingCalls(status.ID), errors.Is(reason, state.ErrDefragmenting)
 	if reason != nil {
 		e.Why = prose.OfError(reason)
 	}
-	if failed, ok := errors.AsType[*director.DialError](reason); ok {
+	if failed, ok := errors.AsType[*state.DialError](reason); ok {
 		e.NoConnection = failed.Step == "dial"
 	}
-	if errors.Is(reason, director.ErrLoop) {
+	if errors.Is(reason, state.ErrLoop) {
 		e.Reason = member.UnusedLoop
 	}
 	if foreign := wrongCluster(reason); foreign != nil {

@@ -1,56 +1,55 @@
 package director
 
 import (
-	"errors"
 	"fmt"
-	"syscall"
+	"sync/atomic"
 	"time"
+
+	"etcdops/proxy/director/state"
 )
 
-// Defrag is a defragmentation that this proxy has sent to a member. There is only one at a time, because
-// the member serves nobody meanwhile. A member can't cancel it (server/etcdserver/api/v3rpc/maintenance.go).
-// So the relays keep the request open if its client leaves or its endpoint is down, to learn when it ends.
-type Defrag struct {
-	e     *Endpoint
-	began time.Time
-}
+// Defrag is a call's turn to defragment a member: see state.Defrag. The relays keep such a request open even if its
+// client leaves or its endpoint is drained, to learn when it ends.
+type Defrag struct{ d *Director }
 
-// BeginDefrag blocks until no member is being defragmented, and then reserves that for this one. It returns
-// an error for the client if giveUp reports true first. Otherwise, the caller must call End.
-func (e *Endpoint) BeginDefrag(giveUp func() bool) (*Defrag, error) {
-	for ; ; time.Sleep(holdInterval / 5) {
-		f := &Defrag{e, time.Now()}
-		if e.d.defrag.CompareAndSwap(nil, f) {
-			e.d.Logger.Info("defragmentation requested", "endpoint", e.String())
-			return f, nil
+var defragTickets atomic.Uint64
+
+// awaitDefragTurn returns nothing if the call has to choose again. A client that never completes its request must not
+// block the others, so it gets no turn before that.
+func (c *Call) awaitDefragTurn(e *Endpoint) (*Endpoint, *Failure) {
+	c.wait(forever, func(_ *view, client ClientStatus) bool { return !client.IsSending })
+	ticket := defragTickets.Add(1)
+	var running state.Defrag
+	isInTime := c.wait(c.timeLeft(time.Now()), func(v *view, _ ClientStatus) bool {
+		if v.Defrag.Ticket == 0 {
+			e.d.Report(state.DefragRequested{Endpoint: e.id, Ticket: ticket})
 		}
-		if other := e.d.defrag.Load(); other != nil && giveUp() {
-			return nil, fmt.Errorf("etcdops: %s has not finished the defragmentation that began %v ago: try again later, with a longer time limit",
-				other.e.MemberName, time.Since(other.began).Round(time.Second))
-		}
+		running = e.d.current().Defrag
+		return running.Ticket == ticket || running.Ticket == 0
+	})
+	switch {
+	case running.Ticket == ticket:
+		c.history.defrag, c.wasUsable = &Defrag{e.d}, false // the last defragmentation may have failed its check
+		return e, nil
+	case isInTime:
+		return nil, nil
 	}
+	return nil, &Failure{Code: DefragBusy, Err: fmt.Errorf(
+		"etcdops: %s has not finished the defragmentation that began %v ago: try again later, with a longer time limit",
+		running.Member, time.Since(running.Began).Round(time.Second))}
 }
 
-// End allows the next defragmentation. If the member may still be working, because its response was
-// lost, that only happens once it answers reads again, has exited, or has left the cluster. f may be nil.
+// TakeDefrag returns the turn that Pick has got, or nil for other calls. The caller must end it.
+func (c *Call) TakeDefrag() (turn *Defrag) {
+	if h := c.history; h != nil {
+		turn, h.defrag = h.defrag, nil
+	}
+	return turn
+}
+
+// End allows the next defragmentation. mayContinue means that the member's response was lost. f may be nil.
 func (f *Defrag) End(mayContinue bool) {
-	if f == nil {
-		return
+	if f != nil {
+		f.d.Report(state.DefragEnded{MayContinue: mayContinue})
 	}
-	e := f.e
-	if mayContinue && e.ctx != nil {
-		go func() {
-			for e.ctx.Err() == nil {
-				time.Sleep(graceTime) // also before the first read: the member may not have begun yet
-				if err := e.readOnce(e.ctx); err == nil || errors.Is(err, syscall.ECONNREFUSED) {
-					break
-				}
-			}
-			f.End(false)
-		}()
-		return
-	}
-	e.d.Logger.Info("defragmentation ended", "endpoint", e.String(), "took", time.Since(f.began).Round(time.Millisecond))
-	e.d.defrag.Store(nil)
-	e.check() // so that it gets requests again
 }

@@ -5,23 +5,31 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/proxy/director/probe"
+	"etcdops/proxy/director/state"
 	"etcdops/scripts/testkit/peers"
+	"etcdops/scripts/testkit/wait"
 )
 
-// patience is how long the tests wait for a condition.
-const patience = time.Minute
+// longTimeout is how long the tests wait for a condition.
+const longTimeout = time.Minute
 
 // newDirector runs a director with long timeouts, because the machine may be busy.
 func newDirector(t *testing.T, set func(*Director)) *Director {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	d := &Director{DialTimeout: patience, FailureWait: 10 * time.Millisecond, AnswerTimeout: patience, Logger: slog.New(slog.DiscardHandler)}
+	d := &Director{Logger: slog.New(slog.DiscardHandler)}
+	d.DialTimeout, d.CheckTimeout, d.FailureWait = longTimeout, longTimeout, 10*time.Millisecond
 	if set != nil {
 		set(d)
 	}
@@ -35,7 +43,7 @@ func newDirector(t *testing.T, set func(*Director)) *Director {
 		cancel()
 		select {
 		case <-done:
-		case <-time.After(patience):
+		case <-time.After(longTimeout):
 			t.Error("the director does not stop")
 		}
 	})
@@ -43,13 +51,12 @@ func newDirector(t *testing.T, set func(*Director)) *Director {
 }
 
 // relay reports the endpoints that leave the list.
-type relay struct{ left func(*Endpoint) }
+type relay struct {
+	Relay
+	removed chan<- string
+}
 
-func (r relay) EndpointLeft(e *Endpoint) { r.left(e) }
-func (relay) EndCalls(*Endpoint, Stay)   {}
-func (relay) Doubt(time.Time)            {}
-func (relay) EndpointStopping(*Endpoint) {}
-func (relay) Unanswered() (int, int)     { return 0, 0 }
+func (r relay) RemoveEndpoint(e *Endpoint) { r.removed <- e.URL }
 
 func members(urls ...string) (list []member.Member) {
 	for i, u := range urls {
@@ -89,7 +96,7 @@ func urls(count int) (list []string) {
 
 func usable(d *Director) (urls []string) {
 	for _, e := range d.Endpoints() {
-		if e.Usable() {
+		if e.Status().IsUsable {
 			urls = append(urls, e.URL)
 		}
 	}
@@ -102,8 +109,8 @@ func sorted(list ...string) string {
 }
 
 func TestUpdate(t *testing.T) {
-	var left []string
-	d := &Director{Logger: slog.New(slog.DiscardHandler), Relays: []Relay{relay{left: func(e *Endpoint) { left = append(left, e.URL) }}}}
+	left := make(chan string, 10)
+	d := &Director{Logger: slog.New(slog.DiscardHandler), Relays: []Relay{relay{removed: left}}}
 	u := urls(4)
 	d.Update(members(u[0], u[1], u[1], "nonsense"))
 	before := d.Endpoints()
@@ -125,15 +132,15 @@ func TestUpdate(t *testing.T) {
 	}
 	// When the first one no longer advertises the URL, another member can take it over.
 	d.Update([]member.Member{{ClusterID: 7, ID: 9, Name: "m1", ClientURLs: []string{u[0]}}, {ClusterID: 7, ID: 2, Name: "m2", ClientURLs: []string{u[1], u[3]}}})
-	if got, want := sorted(left...), sorted(u[0], u[2]); got != want {
+	if got, want := sorted(wait.Receive(t, "a removal", left), wait.Receive(t, "another one", left)), sorted(u[0], u[2]); got != want {
 		t.Errorf("left: %v, want %v", got, want)
 	}
 	if got, want := sorted(usable(d)...), sorted(u[0], u[1], u[3]); got != want {
 		t.Errorf("available: %v, want %v", got, want)
 	}
 	for _, e := range before {
-		if gone := e.URL == u[0]; e.Left() != gone || e.Usable() == gone {
-			t.Errorf("%s: left %v, usable %v", e, e.Left(), e.Usable())
+		if gone := e.URL == u[0]; e.IsRemoved() != gone || e.Status().IsUsable == gone {
+			t.Errorf("%s: left %v, usable %v", e, e.IsRemoved(), e.Status().IsUsable)
 		}
 	}
 }
@@ -149,131 +156,83 @@ func TestUpdateShuffles(t *testing.T) {
 	}
 }
 
-func TestConnectionsSpreadEvenly(t *testing.T) {
-	d := unchecked(3)
-	var sessions []*Session
-	for range 300 {
-		s := d.NewSession()
-		if _, err := s.Endpoint(Kind{}, true); err != nil {
-			t.Fatal(err)
-		}
-		sessions = append(sessions, s)
-	}
-	for _, e := range d.Endpoints() {
-		if n := e.load.Load(); n != 100 {
-			t.Errorf("%s has %d sessions, want 100", e, n)
-		}
-	}
-	atOnce := map[*Endpoint]bool{} // chosen before any of the new sessions counts as load
-	for range d.Endpoints() {
-		e, err := d.choose(nil, nil, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		atOnce[e] = true
-	}
-	if len(atOnce) != 3 {
-		t.Errorf("clients that connect at the same time use %d members, want 3", len(atOnce))
-	}
-	for _, s := range sessions {
-		s.Close()
-		s.Close()
-	}
-	for _, e := range d.Endpoints() {
-		if n := e.load.Load(); n != 0 {
-			t.Errorf("%s still has %d sessions", e, n)
-		}
+func TestDialVerifiesTheCluster(t *testing.T) {
+	for name, test := range map[string]struct {
+		serves, pinned uint64
+		err            string
+	}{
+		"not pinned":         {serves: 8},
+		"the pinned cluster": {serves: 7, pinned: 7},
+		"another cluster":    {serves: 8, pinned: 7, err: ": a member of cluster 0000000000000008 answered instead of cluster 0000000000000007"},
+		"no cluster ID":      {pinned: 7, err: ": the response has no cluster ID"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMember(t)
+			m.ClusterID.Store(test.serves)
+			d := newDirector(t, nil)
+			d.Update([]member.Member{{ClusterID: member.ClusterID(test.pinned), ID: 1, Name: "m", ClientURLs: []string{m.URL}}})
+			e := d.Endpoints()[0]
+			c, err := e.Dial(t.Context(), "http/1.1")
+			if err == nil {
+				_ = c.Close()
+			}
+			if test.err == "" && err == nil {
+				return
+			}
+			var failed *state.DialError
+			if !errors.As(err, &failed) || test.err == "" || !strings.HasSuffix(err.Error(), test.err) {
+				t.Fatalf("got %v, want %q", err, test.err)
+			}
+			var foreign *member.WrongClusterError
+			wait.Until(t, "the director has the same error", func() bool {
+				return errors.As(e.Status().Reason, &foreign) == errors.As(err, &foreign) && !d.Snapshot().AnyUsable
+			})
+		})
 	}
 }
 
-func TestSession(t *testing.T) {
-	d := &Director{Logger: slog.New(slog.DiscardHandler)}
-	s := d.NewSession()
-	if _, err := s.Endpoint(Kind{}, true); !errors.Is(err, ErrNoEndpoints) {
-		t.Fatal(err)
+func TestEvidenceOfTwoURLs(t *testing.T) {
+	d, list := unchecked(0), members("http://a:2379")
+	list[0].ClientURLs = append(list[0].ClientURLs, "http://b:2379")
+	d.Update(list)
+	a, b, start := find(d, "http://a:2379"), find(d, "http://b:2379"), time.Now().Add(-time.Hour)
+	d.record(a, state.SawFailure, start)
+	b.countStored(start.Add(time.Minute))
+	if seen := d.Evidence().Members[1]; seen.IsBad() {
+		t.Errorf("one URL works, but got %+v", seen)
 	}
-	d.Update(members(urls(3)...))
-	get := func(idle bool) *Endpoint {
-		t.Helper()
-		e, err := s.Endpoint(Kind{}, idle)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return e
+	d.record(b, state.SawFailure, start.Add(2*time.Minute))
+	if since := d.Evidence().Members[1].Since(); since == nil || !since.Equal(start.Add(2*time.Minute)) {
+		t.Errorf("got %v, want the time of the second failure", since)
 	}
-	make := func(h health, list ...*Endpoint) {
-		for _, e := range list {
-			e.setHealth(h, errSilent)
-		}
-	}
-	first := get(true)
-	for range 10 {
-		if get(true) != first {
-			t.Fatal("the session moved without a reason")
-		}
-	}
-	t.Run("moves if its member can't serve", func(t *testing.T) {
-		here := get(true)
-		make(down, here)
-		if get(false) == here {
-			t.Error("the session stayed")
-		}
-		make(reachable, here)
-	})
-	t.Run("stays if no member can serve", func(t *testing.T) {
-		here := get(true)
-		make(down, d.Endpoints()...)
-		if get(false) != here {
-			t.Error("the session moved")
-		}
-		make(reachable, d.Endpoints()...)
-	})
-	t.Run("a failed request is retried on each other member", func(t *testing.T) {
-		tried := []*Endpoint{get(true)}
-		for len(tried) < 3 {
-			e, err := s.Next(tried)
-			if err != nil || slices.Contains(tried, e) || s.ep != tried[0] {
-				t.Fatal(e, err)
-			}
-			tried = append(tried, e)
-		}
-		if _, err := s.Next(tried); !errors.Is(err, ErrNoEndpoints) {
-			t.Error(err)
-		}
-		make(down, tried[0])
-		if e, err := s.Next(tried[:1]); err != nil || s.ep != e || e == tried[0] {
-			t.Error("the session doesn't move with the request", err)
-		}
-		if e, err := s.Next(tried[1:]); err != nil || e != tried[0] {
-			t.Error("the failed member is not the last resort", err)
-		}
-		make(reachable, tried[0])
-	})
-	t.Run("requests that fail at the same time use all other members", func(t *testing.T) {
-		here, to := get(true), map[*Endpoint]bool{}
-		busy := d.Endpoints()[slices.IndexFunc(d.Endpoints(), func(e *Endpoint) bool { return e != here })]
-		busy.load.Add(5)
-		defer busy.load.Add(-5)
-		for range 6 {
-			e, err := s.Next([]*Endpoint{here})
-			if err != nil {
-				t.Fatal(err)
-			}
-			to[e] = true
-		}
-		if len(to) != 2 {
-			t.Errorf("%d members got them, want 2", len(to))
+}
+
+// slowNetwork takes a second to notice that a dial was cancelled.
+type slowNetwork struct{ open atomic.Int64 }
+
+func (n *slowNetwork) Dial(ctx context.Context, _, _ string, _ time.Duration) (net.Conn, error) {
+	n.open.Add(1)
+	defer n.open.Add(-1)
+	<-ctx.Done()
+	time.Sleep(time.Second)
+	return nil, ctx.Err()
+}
+
+func TestRunOutlastsItsGoroutines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network, ready := &slowNetwork{}, make(chan struct{})
+		d := &Director{Options: probe.Options{Network: network}, Logger: slog.New(slog.DiscardHandler)}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		go func() {
+			<-ready
+			d.Update(members(urls(3)...))
+			d.await(nil, forever, func(*view) bool { return false }) // the test can't end unless this does
+		}()
+		began := time.Now()
+		d.Run(ctx, ready)
+		if n := network.open.Load(); n != 0 || time.Since(began) != 2*time.Second {
+			t.Errorf("Run has returned after %v, with %d open probes", time.Since(began), n)
 		}
 	})
-	t.Run("moves if its member left the cluster", func(t *testing.T) {
-		here := get(true)
-		d.Update(members("http://m9:2379"))
-		if e := get(false); e == here {
-			t.Error("the session stayed")
-		}
-	})
-	s.Close()
-	if _, err := s.Endpoint(Kind{}, true); err != nil || d.Endpoints()[0].load.Load() != 0 {
-		t.Error("a closed session still counts", err)
-	}
 }

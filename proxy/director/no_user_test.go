@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"log/slog"
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 
+	"etcdops/proxy/director/state"
 	"etcdops/proxy/socket"
 	"etcdops/scripts/testkit/wait"
 )
@@ -117,7 +117,7 @@ func TestFirstCertificateAfterReload(t *testing.T) {
 	})
 	d.Update(members(s.URL))
 	e := d.Endpoints()[0]
-	wait.Until(t, "the link is open", func() bool { return e.link.Load() != nil })
+	wait.Until(t, "the link is open", func() bool { return e.Status().Link != 0 })
 	d.TLS.Store(&tls.Config{InsecureSkipVerify: true, Certificates: s.TLS.Certificates}) //nolint:gosec // a test server
 	c, err := e.Dial(t.Context(), "h2")
 	if err != nil {
@@ -138,14 +138,12 @@ func TestCancelledCheckChangesNothing(t *testing.T) {
 	s.EnableHTTP2 = true
 	s.StartTLS()
 	defer s.Close()
-	d := &Director{TLS: new(atomic.Pointer[tls.Config]), Logger: slog.New(slog.DiscardHandler)}
+	d := unchecked(0)
+	d.TLS = new(atomic.Pointer[tls.Config])
 	d.TLS.Store(&tls.Config{InsecureSkipVerify: true, Certificates: s.TLS.Certificates}) //nolint:gosec // a test server
-	d.ctx = t.Context()
-	e, err := d.newEndpoint(members(s.URL)[0], s.URL, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	e.refusesNoUser.Store(true)
+	d.Update(members(s.URL))
+	e := d.Endpoints()[0]
+	d.Report(state.Pong{Endpoint: e.id, RefusesNoUser: true})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() {
@@ -155,7 +153,7 @@ func TestCancelledCheckChangesNothing(t *testing.T) {
 	wait.Receive(t, "the member gets the second call", asked)
 	cancel()
 	wait.Receive(t, "the dial ends", ended)
-	if !e.refusesNoUser.Load() {
+	if !e.Status().RefusesNoUser {
 		t.Error("requests without a token would be refused")
 	}
 }

@@ -6,10 +6,31 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/proxy/director/probe"
+	"etcdops/proxy/director/state"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
 	"etcdops/proxy/traffic"
 )
+
+// These mark another proxy's probe: see probe.ClusterIDField.
+const (
+	ClusterIDField = probe.ClusterIDField
+	ClusterIDCall  = probe.ClusterIDCall
+)
+
+// Relay performs the state machine's actions of the same names. Its methods must not block.
+type Relay interface {
+	// DrainCalls ends the calls of this class and of lower ones, because the endpoint can't serve, and another one can.
+	DrainCalls(e *Endpoint, class state.DrainClass, cause error)
+	// RemoveEndpoint is called when the endpoint has left the member list.
+	RemoveEndpoint(*Endpoint)
+	// ReleaseMember is called when the member has begun to stop, and waits for its clients. The relay must end the
+	// streams there that clients resume, and send no more requests on its connections.
+	ReleaseMember(*Endpoint)
+	// ProbeConnections is called when connections that have been silent since that time may be lost.
+	ProbeConnections(since time.Time)
+}
 
 // RelayOptions are the exported fields that the relays for HTTP/1.1 and HTTP/2 have in common.
 type RelayOptions struct {
@@ -43,7 +64,7 @@ type Limits struct {
 
 // Owner is the proxy that a relay belongs to.
 type Owner interface {
-	// Unavailable returns the reason why no request for the cluster can be served now, or nil.
+	// Unavailable returns the reason why no request for the cluster can be served now, or nil. See OwnerChanged.
 	Unavailable() error
 	// ClusterID returns the ID of the cluster, or 0. Other proxies ask for it when they check this proxy.
 	ClusterID() member.ClusterID

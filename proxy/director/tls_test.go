@@ -76,7 +76,7 @@ func TestTLSMistakes(t *testing.T) {
 			want := strings.Replace(test.want, "URL:", test.url+":", 1)
 			wait.Until(t, "the reason is "+want, func() bool { // at first, the reason may be that the member was slow
 				e.RequestCheck()
-				reason := e.Reason()
+				reason := e.Status().Reason
 				return reason != nil && strings.HasPrefix(reason.Error(), want)
 			})
 			if _, err := e.Dial(t.Context(), "http/1.1"); err == nil || !strings.Contains(err.Error(), want) {

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"etcdops/proxy/director"
-	"etcdops/proxy/stats"
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
+	"etcdops/proxy/policy"
 	"etcdops/proxy/traffic"
 )
 
@@ -26,26 +28,17 @@ type attempt struct {
 	sending  chan struct{} // closed when sendBody has returned; nil if it wasn't started
 	begun    bool          // the client has received the header of the final response
 	asked    bool          // the proxy has asked for 100 Continue itself
-	pause    time.Duration // before the next attempt, after errNotApplied
 	sent     bool          // m.sent at the end of run; after that, m may belong to another request
 }
 
 // run sends the request and relays the response, and reports whether the client's connection stays
-// open. After an error, the response isn't complete; exchange.failed decides what happens next.
+// open. After an error, the response isn't complete; handleError decides what happens next.
 func (a *attempt) run() (open bool, err error) {
 	x, r, w := a.x, a.buf.Reader, a.buf.Writer
 	r.Reset(a)
 	w.Reset(a.m)
-	var write director.SentWrite
-	if x.isWrite() {
-		a.m.writes.Store(true)
-		write = a.m.ep.WriteSent(x.cc.since)
-	}
 	if err = a.send(); err == nil {
 		open, err = a.receive()
-	}
-	if a.m.writes.Swap(false) {
-		write.Abandon()
 	}
 	a.stopBody()
 	if err != nil {
@@ -60,8 +53,8 @@ func (a *attempt) run() (open bool, err error) {
 // send sends the request, and reads the header of the final response.
 func (a *attempt) send() error {
 	x, w := a.x, a.buf.Writer
-	a.asked = x.asksFirst(a.m.ep)
-	a.host = a.m.ep.HostFor(x.head.host)
+	a.asked = x.usesExpect(a.m.pool)
+	a.host = hostFor(a.m.ep, a.m.pool.quirks(), x.head.host)
 	x.writeRequest(w, a.m, a.host, a.asked)
 	if a.asked {
 		if final, err := a.awaitContinue(); final || err != nil {
@@ -69,7 +62,7 @@ func (a *attempt) send() error {
 			return err
 		}
 	}
-	a.m.stay.Store(int32(x.stay(false)))
+	a.m.setDrainClass(x.class.DrainClass(x.body.ended.Load() && x.routing.MayResend(), false))
 	if x.body.ended.Load() {
 		_, _ = w.Write(x.replay)
 		_ = w.Flush() // after an error, there may still be a response to read
@@ -116,9 +109,6 @@ func clientFault(err error) error {
 	return bad("the request's body is invalid: " + err.Error())
 }
 
-// unreadTime is how long a member may take to read the rest of a request after its response.
-const unreadTime = time.Second
-
 // stopBody waits for sendBody, and interrupts it if the client is still sending.
 func (a *attempt) stopBody() {
 	switch {
@@ -126,7 +116,7 @@ func (a *attempt) stopBody() {
 		return
 	case a.x.body.ended.Load():
 		m := a.m
-		late := time.AfterFunc(unreadTime, func() { m.cancel(errUnused) })
+		late := time.AfterFunc(timers.Overdue, func() { m.cancel(errUnused) })
 		<-a.sending
 		if !late.Stop() {
 			m.cancel(errUnused) // before another request gets the connection
@@ -142,7 +132,7 @@ func (a *attempt) stopBody() {
 func (a *attempt) cause(err error) error {
 	why := context.Cause(a.m.ctx)
 	switch {
-	case errors.Is(err, errClientLeft) || errors.Is(err, director.ErrLoop) || errors.Is(err, errNotApplied) || errors.Is(err, errAskAgain):
+	case errors.Is(err, errClientLeft) || errors.Is(err, state.ErrLoop) || errors.Is(err, errRetry):
 		return err
 	case errors.Is(why, context.Canceled): // the proxy is closing all connections
 		return errClientLeft
@@ -164,11 +154,8 @@ func (a *attempt) cause(err error) error {
 func (a *attempt) receive() (open bool, err error) {
 	x, h := a.x, &a.head
 	a.m.due.Store(false)
-	a.m.stay.Store(int32(x.stay(true)))
-	x.r.session.Answered(a.m.ep)
-	if a.m.writes.Swap(false) {
-		a.m.ep.WriteAnswered()
-	}
+	a.m.setDrainClass(x.class.DrainClass(false, true))
+	a.m.attempt.Close(true)
 	switch {
 	case h.status == http.StatusSwitchingProtocols && x.upgrade:
 		a.relayTunnel()
@@ -183,15 +170,19 @@ func (a *attempt) receive() (open bool, err error) {
 	}
 	if x.r.Instance.Refused(h.joined("Proxy-Status", "")) {
 		_, _ = io.CopyN(io.Discard, &a.response, replayLimit) // so that the connection can be reused
-		return false, director.ErrLoop
+		return false, state.ErrLoop
 	}
-	if a.isRepeated() {
-		return false, errNotApplied
+	result := a.answer()
+	if result.End == director.Misdirected {
+		a.m.pool.quirks().refusesOwnHost.Store(true)
 	}
-	if (a.lacksAPI() || a.refusesHost()) && a.mayAskAgain() {
-		return false, errAskAgain
+	if x.routing.Done(&result) == director.Retry {
+		if result.End == director.Answered {
+			_, _ = io.CopyN(io.Discard, &a.response, replayLimit)
+		}
+		return false, errRetry
 	}
-	a.countLatency()
+	x.routing.Respond(a.m.ep, a.latency())
 	return a.relay()
 }
 
@@ -202,7 +193,7 @@ func (a *attempt) readResponse() error {
 			return err
 		}
 		if a.asked && a.head.status == http.StatusContinue {
-			a.continuedLate()
+			a.m.pool.quirks().noteLateContinue()
 			continue
 		}
 		if a.x.head.minor == 0 {
@@ -231,9 +222,21 @@ func (a *attempt) Read(p []byte) (int, error) {
 	if limit := a.x.r.ReadTimeout; limit > 0 && !a.m.defrag.Load() {
 		_ = a.m.c.SetReadDeadline(time.Now().Add(limit)) // if this fails, the read fails too
 	}
-	n, err := a.m.Read(p)
+	n, err := memberReader{a}.Read(p)
 	if w := a.x.noted.Stream; w != nil {
 		w.ResponseBytes.Add(int64(n))
+	}
+	return n, err
+}
+
+// memberReader reads from an attempt's connection, and notices the answers to a keep-alive's later messages.
+type memberReader struct{ a *attempt }
+
+func (r memberReader) Read(p []byte) (int, error) {
+	m := r.a.m
+	n, err := m.c.Read(p)
+	if m.renews.Load() && m.asked.Swap(nil) != nil && err == nil && !m.due.Load() {
+		r.a.x.routing.Served(m.ep, false)
 	}
 	return n, err
 }
@@ -251,9 +254,8 @@ func (a *attempt) relay() (open bool, err error) {
 	}
 	put(w, "\r\n")
 	start, _ := a.buf.Peek(a.buf.Reader.Buffered()) // members send a short body together with the header
-	outcome := stats.HTTPOutcome(x.api, x.call, h.status, start)
 	if h.status < http.StatusBadRequest {
-		a.m.ep.Worked(x.kind())
+		x.routing.Served(a.m.ep, false)
 	}
 	x.noted.Else = h.status == http.StatusOK && traffic.JSONElse(x.call, start)
 	err = a.response.copyTo(w, chunked, false)
@@ -263,22 +265,22 @@ func (a *attempt) relay() (open bool, err error) {
 	if x.complete = err == nil; x.complete {
 		a.count(h.status)
 		x.noted.Status = h.status
-		x.r.Record(a.m.ep, x.kind(), outcome, x.began)
 	}
 	return open, err
 }
 
 // count counts the member's response. Status 0 means that the response is incomplete.
 func (a *attempt) count(status int) {
-	a.m.ep.Answers.HTTP(a.x.api, a.x.call, a.x.head.method, status)
+	a.m.ep.Answers.HTTP(a.x.class.API, a.x.call, a.x.head.method, status)
 }
 
 // relayTunnel sends the 101 response, and then copies data until both sides have closed.
 func (a *attempt) relayTunnel() {
 	x, cc, w := a.x, a.x.cc, a.x.buf.Writer
 	cc.ignoreGone()
-	if x.kind() != keepAlives {
-		a.m.ep.Worked(x.kind())
+	x.routing.Respond(a.m.ep, director.NoLatency)
+	if x.class.Shape != policy.KeepAlive {
+		x.routing.Served(a.m.ep, false)
 	}
 	_ = a.m.c.SetReadDeadline(time.Time{})
 	a.begun = true
@@ -296,7 +298,7 @@ func (a *attempt) relayTunnel() {
 	}()
 	err := w.Flush()
 	if err == nil {
-		_, err = io.Copy(cc.c, x.tunnelResponse(a.m))
+		_, err = io.Copy(cc.c, x.tunnelResponse(memberReader{a}))
 	}
 	if err != nil || closeWrite(cc.c) != nil {
 		cc.close()

@@ -12,14 +12,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"etcdops/proxy/director"
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
 )
-
-// lingerTime is how long we read from a connection before we close it. If there were unread
-// data, the kernel would reset the connection, and the client might lose our response.
-const lingerTime = 500 * time.Millisecond
 
 // clientConn is one connection from a client.
 type clientConn struct {
@@ -36,12 +34,13 @@ type clientConn struct {
 	closed atomic.Bool // by the client or by us; set while mu is held
 
 	mu      sync.Mutex
-	idle    bool        // waiting for a request
-	member  *memberConn // the member connection in use
-	since   time.Time   // when member was set
-	slow    *time.Timer // calls watch
-	armed   bool        // the timer is running
-	unwatch func()      // set by watch; stops watching for the client to disconnect
+	idle    bool          // waiting for a request
+	member  *memberConn   // the member connection in use
+	since   time.Time     // when member was set
+	slow    *time.Timer   // calls watch
+	armed   bool          // the timer is running
+	changed chan struct{} // see Subscribe; nil until a request has waited
+	unwatch func()        // set by watch; stops watching for the client to disconnect
 }
 
 func newClientConn(r *Relay, c net.Conn, first []byte) *clientConn {
@@ -49,7 +48,7 @@ func newClientConn(r *Relay, c net.Conn, first []byte) *clientConn {
 	cc := &clientConn{r: r, c: c, replay: new(r.Memory.ReplayShare())}
 	cc.ip, _, _ = net.SplitHostPort(c.RemoteAddr().String()) // "" for a unix socket
 	cc.received.Fill(first)
-	cc.slow = time.AfterFunc(watchAfter, cc.watch) // does nothing while cc.member is nil
+	cc.slow = time.AfterFunc(timers.SlowRequest, cc.watch) // does nothing while cc.member is nil
 	return cc
 }
 
@@ -59,7 +58,7 @@ func (cc *clientConn) serve(ctx context.Context) {
 	}
 	cc.endExchange()
 	if closeWrite(cc.c) == nil {
-		cc.readWithin(lingerTime)
+		cc.readWithin(timers.CloseLinger)
 		_, _ = io.Copy(io.Discard, cc.c)
 	}
 	cc.received.Drop()
@@ -113,7 +112,7 @@ func (cc *clientConn) serveOne(ctx context.Context) (open bool) {
 	count.Requests.Add(1)
 	count.Inflight.Add(1)
 	defer count.Inflight.Add(-1)
-	if x.waits {
+	if x.class.AwaitsEvent() {
 		count.Waits.Add(1)
 		defer count.Waits.Add(-1)
 	}
@@ -185,10 +184,31 @@ func (cc *clientConn) cancelRequest() {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
 	cc.closed.Store(true)
+	select {
+	case cc.changed <- struct{}{}:
+	default:
+	}
 	if cc.member != nil && !cc.member.defrag.Load() {
 		cc.member.cancel(errClientLeft)
 	}
 }
+
+// Status implements director.Client.
+func (cc *clientConn) Status() director.ClientStatus {
+	return director.ClientStatus{IsGone: cc.closed.Load(), IsFull: cc.replay.Full()}
+}
+
+// Subscribe implements director.Client.
+func (cc *clientConn) Subscribe() (changed <-chan struct{}, stop func()) {
+	stop = cc.notifyGone(cc.cancelRequest)
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	cc.changed = make(chan struct{}, 1)
+	return cc.changed, stop
+}
+
+// Memory implements director.Client.
+func (cc *clientConn) Memory() *policy.Share { return cc.replay }
 
 // closeIfIdle closes the connection unless a request is being handled.
 func (cc *clientConn) closeIfIdle() {
@@ -242,21 +262,19 @@ func (cc *clientConn) setMember(m *memberConn) {
 		return
 	}
 	m.sent, m.checked = false, false
-	m.due.Store(!cc.x.waits)
-	m.read = cc.x.call.ChangesNothing() || cc.r.ReadOnly && cc.x.isRead() || cc.x.head.method == http.MethodGet
-	m.lock = cc.x.waits && !m.read
+	m.due.Store(!cc.x.class.AwaitsEvent())
 	m.renews.Store(cc.x.call.Kind() == policy.KeepAlive)
 	if m.renews.Load() {
 		m.asked.Store(nil)
 	}
-	m.watches.Store(cc.x.isWatch() || cc.x.upgrade && cc.x.call.Kind() == policy.KeepAlive)
+	m.watches.Store(cc.x.class.Shape == policy.Watch || cc.x.upgrade && cc.x.call.Kind() == policy.KeepAlive)
 	if cc.closed.Load() {
 		m.cancel(errClientLeft)
 	}
 	cc.since = time.Now()
 	if !cc.armed { // a running timer is kept, because starting one for each request costs CPU
 		cc.armed = true
-		cc.slow.Reset(watchAfter)
+		cc.slow.Reset(timers.SlowRequest)
 	}
 }
 

@@ -4,9 +4,10 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 
-	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
 	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
@@ -29,13 +30,14 @@ func TestDefragment(t *testing.T) {
 			return left
 		})
 		second.send(request)
-		asked := 0
-		if _, err := e.BeginDefrag(func() bool { asked++; return asked > 3 }); err == nil || len(began) > 0 {
-			t.Fatal("another defragmentation may begin")
+		hurried := strings.Replace(request, "Host", "Grpc-Timeout: 1S\r\nHost", 1)
+		g.dial(t).expect(hurried, 503, "has not finished the defragmentation")
+		if len(began) > 0 {
+			t.Fatal("another defragmentation has begun")
 		}
 		_, _ = io.WriteString(member, ok("{}"))
 		member = wait.Receive(t, "the second defragmentation", began)
-		g.relay.EndCalls(e, director.Waits)
+		g.relay.DrainCalls(e, state.Pinned, state.ErrTimeout)
 		_, _ = io.WriteString(member, ok("{}"))
 		if res, body := second.whole("POST"); res.StatusCode != 200 {
 			t.Errorf("got %d %s", res.StatusCode, body)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
 	"etcdops/proxy/traffic"
@@ -25,20 +26,16 @@ type exchange struct {
 	try  attempt // the current attempt
 
 	path     string // the target without the query
-	api      stats.API
+	class    director.Class
 	call     policy.Call
 	began    time.Time
 	expect   bool   // the client may wait for 100 Continue
 	upgrade  bool   // the request asks for a WebSocket
-	waits    bool   // the request waits for an event
 	replay   []byte // the body, if it can be sent again
-	resent   bool   // the request was sent to a second member
 	answered bool   // the client has received part of a response
 	complete bool   // the whole response was written
 
-	write      director.Write
-	repeats    policy.Repeats
-	askedAgain int // see mayAskAgain
+	routing director.Call
 
 	// See record.go.
 	noted    traffic.Request
@@ -59,7 +56,7 @@ var exchanges = sync.Pool{New: func() any {
 
 func (x *exchange) reset(cc *clientConn) {
 	*x = exchange{
-		cc: cc, r: cc.r, buf: x.buf, api: stats.Other, head: x.head,
+		cc: cc, r: cc.r, buf: x.buf, class: director.Class{Kind: state.Kind{API: stats.Other}}, head: x.head,
 		try: attempt{buf: x.try.buf, head: x.try.head},
 	}
 }
@@ -68,15 +65,9 @@ func (x *exchange) begin() {
 	h := &x.head
 	x.path, _, _ = strings.Cut(h.target, "?")
 	x.call, x.began = policy.CallAt(x.path), time.Now()
-	x.waits = policy.V2Flag(h.target, "wait") // a long poll
-	switch {
-	case strings.HasPrefix(x.path, "/v2/"):
-		x.api = stats.V2
-	case strings.HasPrefix(x.path, "/v3"):
-		x.api, x.waits = stats.JSON, x.call.Waits()
-	}
 	x.expect = h.minor > 0 && h.has("Expect") // RFC 9110 section 10.1.1
 	x.upgrade = h.wantsWebSocket()
+	x.class = director.ClassifyHTTP(x.call, h.method, h.target, x.upgrade, x.r.ReadOnly)
 	if h.chunked && x.cc.stream != nil {
 		x.body.open(x.buf.Reader, -1, false)
 	} else {
@@ -107,7 +98,7 @@ func (x *exchange) run(ctx context.Context) (open bool) {
 	}
 	switch {
 	case err != nil:
-		x.countLeft(false)
+		x.countLeft()
 		return false
 	case x.path == endpointsPath:
 		return x.listEndpoints()

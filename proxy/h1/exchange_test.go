@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
 	"etcdops/proxy/socket"
 	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
@@ -183,9 +184,9 @@ func TestClosedPooledConnectionIsNotUsed(t *testing.T) {
 		}
 		p.mu.Unlock()
 		wait.Until(t, "the relay can see that its connection is closed", func() bool {
-			g.relay.pool.mu.Lock()
-			defer g.relay.pool.mu.Unlock()
-			for _, idle := range g.relay.pool.idle {
+			g.pool().mu.Lock()
+			defer g.pool().mu.Unlock()
+			if idle := g.pool().idle; len(idle) > 0 {
 				return len(idle) == 1 && socket.Of(idle[0].c).Ended()
 			}
 			return false
@@ -253,7 +254,7 @@ func TestMemberGoesDown(t *testing.T) {
 				}
 				return false
 			})
-			g.relay.EndCalls(e, director.Waits)
+			g.relay.DrainCalls(e, state.Pinned, state.ErrTimeout)
 			res, body := conn.whole("GET")
 			if res.StatusCode != c.status || !strings.Contains(body, c.body) {
 				t.Errorf("%d %s", res.StatusCode, body)

@@ -188,7 +188,7 @@ func FuzzHead(f *testing.F) {
 		var out bytes.Buffer
 		w := bufio.NewWriter(&out)
 		e := endpointOf(t)
-		x.writeRequest(w, &memberConn{ep: e, c: &socket.Conn{CertUser: true}}, e.HostFor(x.head.host), false)
+		x.writeRequest(w, &memberConn{ep: e, c: &socket.Conn{CertUser: true}}, hostFor(e, &quirks{}, x.head.host), false)
 		_ = w.Flush()
 		var again requestHead
 		if no := again.parse(out.String()); no != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/stats"
 	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
@@ -46,13 +47,13 @@ func TestLatencyIfClientLeaves(t *testing.T) {
 			g := newRig(t, nil, p.url)
 			c := g.dial(t)
 			c.send("GET " + target + " HTTP/1.1\r\nHost: a\r\n\r\n")
-			time.Sleep(stats.Patience)
+			time.Sleep(timers.ClientTimeout)
 			if p.hits.Load() != 1 {
 				t.Fatal("the request hasn't arrived")
 			}
 			_ = c.Close()
 			wait.Until(t, "the request has ended", func() bool { return g.relay.Stats.Inflight.Load() == 0 })
-			g.timed(t, want, stats.Patience)
+			g.timed(t, want, timers.ClientTimeout)
 		})
 	}
 }

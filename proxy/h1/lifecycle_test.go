@@ -62,7 +62,7 @@ func TestDisconnectIsNotAFailure(t *testing.T) {
 func TestHeldRequestOfDisconnectedClient(t *testing.T) {
 	testnet.Simulate(t, func(t *testing.T) {
 		p := newPeer(t, respond(ok("a")))
-		g := newRig(t, func(r *Relay) { r.Director.HoldTime = time.Hour })
+		g := newRig(t, func(r *Relay) { r.Director.NoMemberWait = time.Hour })
 		conn := g.dial(t)
 		conn.send(get)
 		wait.Until(t, "the request is held", func() bool { return g.relay.Stats.Inflight.Load() == 1 })

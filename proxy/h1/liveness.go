@@ -5,11 +5,10 @@ import (
 	"time"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
+	"etcdops/proxy/policy"
 )
-
-// watchAfter is how long a request may take before we watch for its client to disconnect. If
-// there is still no response after another checkAfter, the member is checked.
-const watchAfter, checkAfter = 100 * time.Millisecond, time.Second
 
 var errLost = errors.New("the network has lost the connection")
 
@@ -24,14 +23,14 @@ func (cc *clientConn) watch() {
 		return
 	}
 	waited := time.Since(since)
-	if waited < watchAfter {
-		cc.slow.Reset(watchAfter - waited)
+	if waited < timers.SlowRequest {
+		cc.slow.Reset(timers.SlowRequest - waited)
 		return
 	}
 	check := func() {
 		if m.due.Load() {
 			m.ep.RequestCheck()
-			cc.r.Doubt(since)
+			cc.r.ProbeConnections(since)
 		}
 	}
 	switch {
@@ -39,78 +38,68 @@ func (cc *clientConn) watch() {
 		cc.unwatch = cc.notifyGone(func() { check(); cc.cancelRequest() })
 	case !m.checked:
 		m.checked = true
-		if check(); m.lock || cc.isOverdue(m) {
+		check()
+		if cc.x.class.Shape == policy.Wait || cc.isOverdue(m) {
 			m.ep.RequestCheck()
 		}
-	case waited >= director.QuietTime/2:
-		m.ep.ClientsWait()
+	case m.renews.Load() && cc.isOverdue(m):
+		m.ep.RequestCheck()
+	case waited >= timers.KeepAlive/2:
+		m.ep.RequestPing()
 	}
-	if cc.isOverdue(m) && m.ep.Overdue(cc.x.kind(), since) {
+	if cc.isOverdue(m) && cc.x.routing.ReportOverdue(m.ep) {
 		m.cancel(director.ErrOverdue)
 		return
 	}
-	lost, next := m.isLost(since)
+	if cc.isOverdue(m) && m.ep.IsGivenUp(waited-timers.Overdue) {
+		m.cancel(director.ErrFormerEndpoint)
+		return
+	}
+	lost, next := m.checkSilence(since, cc.x.class.IsRead)
 	if lost {
+		cc.r.ProbeConnections(m.owes.Since) // at once, so that the retry gets none of these
+		cc.r.Director.Report(state.ConnectionLost{Since: m.owes.Since})
 		m.cancel(errLost)
-		go cc.r.Director.Doubt(m.owes.Since)
 		return
 	}
 	if !m.checked || m.due.Load() || m.renews.Load() {
-		next = checkAfter
+		next = timers.Overdue
 	}
 	cc.slow.Reset(next)
 }
 
-// isOverdue reports whether a member that works would have answered by now. For the later messages of a keep-alive,
-// it requests a check. The caller must hold mu.
+// isOverdue reports whether a member that works would have answered by now. The caller must hold mu.
 func (cc *clientConn) isOverdue(m *memberConn) bool {
 	if !m.renews.Load() {
-		isOwed := m.due.Load() || m.watches.Load() && director.Stay(m.stay.Load()) == director.Moves // it hasn't begun
+		isOwed := m.due.Load() || m.watches.Load() && m.drainClass() == state.Retryable // it hasn't begun
 		return m.checked && isOwed && cc.x.body.ended.Load()
 	}
 	asked := m.asked.Load()
-	if asked == nil || time.Since(*asked) < checkAfter {
-		return false
-	}
-	m.ep.RequestCheck()
-	return true
+	return asked != nil && time.Since(*asked) >= timers.Overdue
 }
 
-// isLost reports whether the network has lost the connection of a request that began at that time, or when to
+// checkSilence reports whether the network has lost the connection of a request that began at that time, or when to
 // ask again. HTTP/1.1 has no PING. In its place, the member's kernel must acknowledge the request, and the
-// keep-alive probe after director.QuietTime, within director.AnswerTime or the request's director.Stay.
-func (m *memberConn) isLost(began time.Time) (lost bool, next time.Duration) {
+// keep-alive probe after timers.KeepAlive, within timers.KeepAliveTimeout or the request's state.DrainClass.
+func (m *memberConn) checkSilence(began time.Time, isRead bool) (lost bool, next time.Duration) {
 	sock := m.sock.Load()
 	if sock == nil {
-		return false, checkAfter
+		return false, timers.Overdue
 	}
 	now := time.Now()
 	silent, owes := sock.Silence()
-	if !owes || now.Sub(m.owes.Since) > silent+watchAfter {
+	if !owes || now.Sub(m.owes.Since) > silent+timers.SlowRequest {
 		m.owes = director.Silence{}
 	}
 	if owes && m.owes.Since.IsZero() {
 		m.owes.Since = now
 	}
-	switch link := m.ep.LostAt(); {
+	switch link := m.ep.Status().LinkLostAt; {
 	case owes:
-		stay, ends := m.owes.Ends(m.ep, now, director.AnswerTime)
-		return ends && director.Stay(m.stay.Load()) <= stay, checkAfter
-	case m.due.Load() && m.read: // a balancer acknowledges data even if its own connection is lost; a guess only costs a retry
-		return link.After(began) && link.After(m.dialled) && now.Sub(link) >= director.AnswerTime, checkAfter
+		class, ends := m.owes.Advance(m.ep.Status(), now, timers.KeepAliveTimeout)
+		return ends && m.drainClass() <= class, timers.Overdue
+	case m.due.Load() && isRead: // a balancer acknowledges data even if its own connection is lost; a guess only costs a retry
+		return link.After(began) && link.After(m.dialled) && now.Sub(link) >= timers.KeepAliveTimeout, timers.Overdue
 	}
-	return false, max(checkAfter, director.QuietTime-silent)
-}
-
-// Doubt closes the connections that have been idle since that time. They can't be tested, and new ones are cheap.
-func (r *Relay) Doubt(since time.Time) {
-	r.pool.mu.Lock()
-	defer r.pool.mu.Unlock()
-	for _, idle := range r.pool.idle {
-		for _, m := range idle {
-			if m.since.Before(since) {
-				m.cancel(errUnused)
-			}
-		}
-	}
+	return false, max(timers.Overdue, timers.KeepAlive-silent)
 }

@@ -111,7 +111,7 @@ func TestLoopTriesNextMember(t *testing.T) {
 		p := newPeer(t, respond("HTTP/1.1 508 Loop Detected\r\nProxy-Status: nginx; error=proxy_loop_detected\r\nContent-Length: 6\r\n\r\ntheirs"))
 		g := newRig(t, nil, p.url)
 		res := g.dial(t).expect("GET / HTTP/1.1\r\nHost: a\r\n\r\n", 508, "theirs")
-		if res.Header.Get("Proxy-Status") == "" || !g.relay.Director.AnyUsable() {
+		if res.Header.Get("Proxy-Status") == "" || !g.relay.Director.Snapshot().AnyUsable {
 			t.Errorf("%v", res.Header)
 		}
 	})

@@ -11,26 +11,28 @@ import (
 	"time"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/socket"
 )
 
-const (
-	// These are the same limits for idle connections to an endpoint as in etcd's proxy.
-	idlePerEndpoint = 128
-	idleTime        = 90 * time.Second
-)
+// idlePerEndpoint is the same limit for idle connections as in etcd's proxy.
+const idlePerEndpoint = 128
 
 // These are the reasons for closing a member connection.
 var (
 	errClientLeft = errors.New("the client disconnected")
 	errDown       = errors.New("the member stopped answering")
+	errStopping   = errors.New("the member is stopping")
 	errUnused     = errors.New("the connection is no longer needed")
 )
 
 type memberConn struct {
 	ep      *director.Endpoint
-	c       net.Conn        // nil while dialling
-	ctx     context.Context // done when the connection is closed; its cause is the reason
+	pool    *pool
+	attempt director.Attempt // of the current request
+	c       net.Conn         // nil while dialling
+	ctx     context.Context  // done when the connection is closed; its cause is the reason
 	cancel  context.CancelCauseFunc
 	since   time.Time                 // when the connection became idle; zero while it is in use
 	expiry  *time.Timer               // calls pool.expire
@@ -38,17 +40,14 @@ type memberConn struct {
 	sent    bool                      // any byte of the current request was passed to write()
 	due     atomic.Bool               // the current request should get a response soon
 	defrag  atomic.Bool               // the current request is a director.Defrag
-	writes  atomic.Bool               // the current request is a write, and has no response yet
 	watches atomic.Bool               // the current request is a watch or a long poll, which its client resumes
-	stay    atomic.Int32              // the current request's director.Stay
+	class   atomic.Int32              // the current request's state.DrainClass
 	renews  atomic.Bool               // the current request is a keep-alive, which may have many messages
 	asked   atomic.Pointer[time.Time] // when its first unanswered message was sent, or nil
 
 	// For clientConn.watch.
 	sock    atomic.Pointer[socket.Conn] // below c
 	dialled time.Time                   // set before sock
-	read    bool                        // the current request changes nothing
-	lock    bool                        // the current request waits for a lock or an election
 	checked bool                        // the current request has had its member checked
 	owes    director.Silence            // since an acknowledgement is missing
 }
@@ -70,57 +69,73 @@ func (m *memberConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Read implements io.Reader.
-func (m *memberConn) Read(p []byte) (int, error) {
-	n, err := m.c.Read(p)
-	if m.renews.Load() && m.asked.Swap(nil) != nil && err == nil && !m.due.Load() { // a later message than the first
-		m.ep.Worked(keepAlives)
-	}
-	return n, err
-}
+func (m *memberConn) drainClass() state.DrainClass { return state.DrainClass(m.class.Load()) }
 
-// pool contains the member connections until their contexts are done.
+func (m *memberConn) setDrainClass(class state.DrainClass) { m.class.Store(int32(class)) }
+
+// isIdle reports whether the connection has no request. The caller must hold its pool's mu.
+func (m *memberConn) isIdle() bool { return !m.since.IsZero() }
+
+// pool contains the connections to one endpoint until their contexts are done.
 type pool struct {
+	r            *Relay
+	ep           *director.Endpoint
+	learned      atomic.Pointer[quirks]
+	continueCost continueCost
+
 	mu   sync.Mutex
 	all  map[*memberConn]struct{}
-	idle map[*director.Endpoint][]*memberConn // the most recently used one is the last
+	idle []*memberConn // the most recently used one is the last
 }
 
-// take returns an idle connection to e, or a new one. If take returns an error, nothing was sent.
-func (p *pool) take(ctx context.Context, e *director.Endpoint, cc *clientConn) (*memberConn, error) {
-	m := p.pop(e)
+func (r *Relay) pool(e *director.Endpoint) *pool {
+	p, ok := r.pools.Load(e)
+	if !ok {
+		p, _ = r.pools.LoadOrStore(e, &pool{r: r, ep: e, all: map[*memberConn]struct{}{}})
+	}
+	return p.(*pool)
+}
+
+// take returns an idle connection or a new one, and the current time. After an error, nothing was sent.
+func (p *pool) take(ctx context.Context, cc *clientConn) (m *memberConn, now time.Time, err error) {
+	m = p.pop()
 	for m != nil && socket.Of(m.c).Ended() {
 		m.cancel(errUnused)
-		m = p.pop(e)
+		m = p.pop()
 	}
 	if m == nil {
-		m = p.add(ctx, e)
-		m.timeout = cc.r.WriteTimeout
+		m = p.add(ctx)
 	}
 	cc.setMember(m)
-	var err error
+	now = cc.since
 	if m.c == nil {
-		if m.c, err = e.Dial(m.ctx, "http/1.1"); err == nil {
-			m.dialled = time.Now()
-			m.sock.Store(socket.Of(m.c))
-			open := &cc.r.Stats.ToMembers
-			open.Add(1)
-			context.AfterFunc(m.ctx, func() { _ = m.c.Close(); open.Add(-1) })
-		}
+		err = m.dial()
+		now = m.dialled
 	}
 	if m.ctx.Err() != nil {
 		err = context.Cause(m.ctx)
 	}
-	return m, err
+	return m, now, err
 }
 
-func (p *pool) pop(e *director.Endpoint) *memberConn {
+func (m *memberConn) dial() (err error) {
+	if m.c, err = m.ep.Dial(m.ctx, "http/1.1"); err != nil {
+		return err
+	}
+	m.dialled = time.Now()
+	m.sock.Store(socket.Of(m.c))
+	open := &m.pool.r.Stats.ToMembers
+	open.Add(1)
+	context.AfterFunc(m.ctx, func() { _ = m.c.Close(); open.Add(-1) })
+	return nil
+}
+
+func (p *pool) pop() *memberConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for idle := p.idle[e]; len(idle) > 0; {
-		m := idle[len(idle)-1]
-		idle = idle[:len(idle)-1]
-		p.idle[e] = idle
+	for len(p.idle) > 0 {
+		m := p.idle[len(p.idle)-1]
+		p.idle = p.idle[:len(p.idle)-1]
 		if m.ctx.Err() == nil {
 			m.since = time.Time{}
 			return m
@@ -130,15 +145,12 @@ func (p *pool) pop(e *director.Endpoint) *memberConn {
 }
 
 // add returns a new connection that isn't dialled yet. It is closed when ctx is done.
-func (p *pool) add(ctx context.Context, e *director.Endpoint) *memberConn {
-	m := &memberConn{ep: e}
+func (p *pool) add(ctx context.Context) *memberConn {
+	m := &memberConn{ep: p.ep, pool: p, timeout: p.r.WriteTimeout}
 	m.ctx, m.cancel = context.WithCancelCause(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m.expiry = time.AfterFunc(idleTime, func() { p.expire(m) })
-	if p.all == nil {
-		p.all, p.idle = map[*memberConn]struct{}{}, map[*director.Endpoint][]*memberConn{}
-	}
+	m.expiry = time.AfterFunc(timers.IdleMemberConn, func() { p.expire(m) })
 	p.all[m] = struct{}{}
 	context.AfterFunc(m.ctx, func() { p.remove(m) })
 	return m
@@ -148,8 +160,8 @@ func (p *pool) add(ctx context.Context, e *director.Endpoint) *memberConn {
 func (p *pool) expire(m *memberConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	left := idleTime
-	if !m.since.IsZero() {
+	left := timers.IdleMemberConn
+	if m.isIdle() {
 		left -= time.Since(m.since)
 	}
 	if left <= 0 {
@@ -160,56 +172,79 @@ func (p *pool) expire(m *memberConn) {
 }
 
 func (p *pool) remove(m *memberConn) {
+	defer p.deleteIfUnused()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m.expiry.Stop()
 	delete(p.all, m)
-	p.idle[m.ep] = slices.DeleteFunc(p.idle[m.ep], func(idle *memberConn) bool { return idle == m })
-	if len(p.idle[m.ep]) == 0 {
-		delete(p.idle, m.ep)
+	p.idle = slices.DeleteFunc(p.idle, func(idle *memberConn) bool { return idle == m })
+}
+
+// deleteIfUnused forgets a former endpoint after its last connection.
+func (p *pool) deleteIfUnused() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.all) == 0 && p.ep.IsRemoved() {
+		p.r.pools.CompareAndDelete(p.ep, p)
 	}
 }
 
 func (p *pool) put(m *memberConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if m.ctx.Err() != nil || m.ep.Left() || len(p.idle[m.ep]) >= idlePerEndpoint {
+	if m.ctx.Err() != nil || p.ep.IsRemoved() || len(p.idle) >= idlePerEndpoint {
 		m.cancel(errUnused)
 		return
 	}
 	m.since = time.Now()
-	m.stay.Store(int32(director.Moves))
-	p.idle[m.ep] = append(p.idle[m.ep], m)
+	m.setDrainClass(state.Retryable)
+	p.idle = append(p.idle, m)
 }
 
-// EndCalls implements director.Relay. Unanswered reads are sent to another member.
-func (r *Relay) EndCalls(e *director.Endpoint, stay director.Stay) {
-	r.downs.Add(1)
-	r.pool.mu.Lock()
-	defer r.pool.mu.Unlock()
-	for m := range r.pool.all {
-		if m.ep == e && !m.defrag.Load() && director.Stay(m.stay.Load()) <= stay {
-			m.cancel(errDown)
+// closeConns closes the connections that match.
+func (p *pool) closeConns(cause error, matches func(*memberConn) bool) {
+	defer p.deleteIfUnused()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for m := range p.all {
+		if matches(m) {
+			m.cancel(cause)
 		}
 	}
 }
 
-// EndpointLeft closes the idle connections to a former endpoint. Open requests continue.
-func (r *Relay) EndpointLeft(e *director.Endpoint) {
-	r.pool.mu.Lock()
-	defer r.pool.mu.Unlock()
-	for _, m := range r.pool.idle[e] {
-		m.cancel(errUnused)
+// DrainCalls implements director.Relay.
+func (r *Relay) DrainCalls(e *director.Endpoint, class state.DrainClass, _ error) {
+	r.pool(e).closeConns(errDown, func(m *memberConn) bool { return !m.defrag.Load() && m.drainClass() <= class })
+}
+
+// RemoveEndpoint implements director.Relay. Open requests continue.
+func (r *Relay) RemoveEndpoint(e *director.Endpoint) {
+	r.pool(e).closeConns(errUnused, (*memberConn).isIdle)
+}
+
+// ReleaseMember implements director.Relay. The member closes the other connections after their responses.
+func (r *Relay) ReleaseMember(e *director.Endpoint) {
+	r.pool(e).closeConns(errStopping, func(m *memberConn) bool { return m.watches.Load() || m.isIdle() })
+}
+
+// ProbeConnections implements director.Relay. It closes idle connections: they can't be tested, and new ones are cheap.
+func (r *Relay) ProbeConnections(since time.Time) {
+	for _, p := range r.pools.Range {
+		p.(*pool).closeConns(errUnused, func(m *memberConn) bool { return m.isIdle() && m.since.Before(since) })
 	}
 }
 
-// MemberConnections counts the connections to each endpoint.
+// MemberConnections counts the connections to each endpoint that has any.
 func (r *Relay) MemberConnections() map[*director.Endpoint]int {
-	r.pool.mu.Lock()
-	defer r.pool.mu.Unlock()
 	count := map[*director.Endpoint]int{}
-	for m := range r.pool.all {
-		count[m.ep]++
+	for _, stored := range r.pools.Range {
+		p := stored.(*pool)
+		p.mu.Lock()
+		if len(p.all) > 0 {
+			count[p.ep] = len(p.all)
+		}
+		p.mu.Unlock()
 	}
 	return count
 }

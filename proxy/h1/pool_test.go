@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"etcdops/proxy/director/timers"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -49,31 +50,28 @@ func TestPoolIsBounded(t *testing.T) {
 	}
 	clients.Wait()
 	wait.Until(t, "the pool has its maximum size", func() bool {
-		g.relay.pool.mu.Lock()
-		defer g.relay.pool.mu.Unlock()
-		for _, idle := range g.relay.pool.idle {
-			return len(idle) == idlePerEndpoint && len(g.relay.pool.all) == len(idle)
-		}
-		return false
+		g.pool().mu.Lock()
+		defer g.pool().mu.Unlock()
+		return len(g.pool().idle) == idlePerEndpoint && len(g.pool().all) == idlePerEndpoint
 	})
 }
 
 func TestIdleConnectionsExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p pool
-		m := p.add(t.Context(), endpointOf(t))
+		p := new(Relay).pool(endpointOf(t))
+		m := p.add(t.Context())
 		p.put(m)
-		time.Sleep(idleTime / 2)
-		if p.pop(m.ep) != m {
+		time.Sleep(timers.IdleMemberConn / 2)
+		if p.pop() != m {
 			t.Fatal("the connection expired too early")
 		}
-		time.Sleep(idleTime)
+		time.Sleep(timers.IdleMemberConn)
 		if m.ctx.Err() != nil {
 			t.Fatal("a connection expired while it was in use")
 		}
 		p.put(m)
-		time.Sleep(idleTime + 1)
-		if p.pop(m.ep) != nil || len(p.all) > 0 || m.ctx.Err() == nil {
+		time.Sleep(timers.IdleMemberConn + 1)
+		if p.pop() != nil || len(p.all) > 0 || m.ctx.Err() == nil {
 			t.Error("the idle connection did not expire")
 		}
 	})

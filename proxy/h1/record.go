@@ -3,7 +3,6 @@ package h1
 import (
 	"bytes"
 	"io"
-	"time"
 
 	"google.golang.org/grpc/codes"
 
@@ -13,18 +12,14 @@ import (
 	"etcdops/proxy/traffic"
 )
 
-func (x *exchange) isWatch() bool {
-	return x.call.Kind() == policy.Watch || x.api == stats.V2 && x.waits
-}
-
 // beginNotes prepares for what the listeners of package traffic learn while the request is forwarded. record ends that.
 func (x *exchange) beginNotes() {
 	tap, isBuffered := x.r.Tap, x.body.ended.Load()
 	switch {
-	case x.api == stats.V2 && x.waits:
+	case x.class.API == stats.V2 && x.class.AwaitsEvent():
 		x.noted.Stream = tap.BeginPoll(socket.Of(x.cc.c), x.head.target)
 	case traffic.IsStream(x.call) && !x.isOneRenewal():
-		x.noted.Stream, x.body.notes = tap.BeginStream(socket.Of(x.cc.c), x.api, x.call), x
+		x.noted.Stream, x.body.notes = tap.BeginStream(socket.Of(x.cc.c), x.class.API, x.call), x
 		x.noteBody(x.replay)
 	case !isBuffered:
 		if x.streamed = tap.BeginBody(x.call); x.streamed != nil {
@@ -84,32 +79,16 @@ func (x *exchange) record() {
 	if !x.r.Tap.Listening() {
 		return
 	}
-	r.Conn, r.Began, r.API, r.Call, r.Method, r.Path = socket.Of(x.cc.c), x.began, x.api, x.call, x.head.method, x.path
+	r.Conn, r.Began, r.API, r.Call, r.Method, r.Path = socket.Of(x.cc.c), x.began, x.class.API, x.call, x.head.method, x.path
 	r.RequestBytes, r.ResponseBytes = x.body.read, x.try.response.read
 	r.Keys.ReadHTTP(x.call, x.head.method, x.head.target, body)
 	x.r.Tap.Add(r)
 }
 
-// countLatency counts how long the member has had the request. With a streamed body, that depends on the client.
-func (a *attempt) countLatency() {
-	x, kind := a.x, stats.TimedCall(a.x.call)
-	if x.api == stats.V2 && !x.waits {
-		kind = stats.TimedV2(x.head.method, x.path)
-	}
-	if a.sending == nil {
-		a.m.ep.Latency.Add(kind, time.Since(x.cc.since))
-	}
-}
-
-// countLeft counts a request whose client has disconnected. begun is set if the final response has begun.
-func (x *exchange) countLeft(begun bool) (timedOut bool) {
+// countLeft counts a request whose client has disconnected.
+func (x *exchange) countLeft() {
 	x.r.Stats.Left.Add(1)
 	x.noted.Code = codes.Canceled
-	timedOut = !begun && !x.waits && x.api != stats.Other && x.body.ended.Load() && time.Since(x.began) >= stats.Patience
-	if timedOut {
-		x.r.Outcomes.Add(stats.TimedOut, x.began)
-	}
-	return timedOut
 }
 
 func (x *exchange) countLost() {

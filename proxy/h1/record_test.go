@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/stats"
 	"etcdops/scripts/testkit/records"
 	"etcdops/scripts/testkit/testnet"
@@ -165,11 +166,11 @@ func TestReusedExchangeHasNoOldKey(t *testing.T) {
 func TestLatencyOfAMemberThatHangs(t *testing.T) {
 	testnet.Simulate(t, func(t *testing.T) {
 		p := newPeer(t, func(net.Conn, *http.Request) bool {
-			time.Sleep(stats.Patience)
+			time.Sleep(timers.ClientTimeout)
 			return false
 		})
 		g := newRig(t, nil, p.url)
 		g.dial(t).expect(requestWith("PUT /v2/keys/a", ""), http.StatusBadGateway, "outcome unknown")
-		g.timed(t, stats.Write, stats.Patience)
+		g.timed(t, stats.Write, timers.ClientTimeout)
 	})
 }

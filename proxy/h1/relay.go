@@ -4,7 +4,7 @@
 // director chooses members.
 //
 // client_conn.go waits for a request, request_head.go parses it, exchange.go decides what happens to it,
-// forward.go which members to try, and attempt.go sends it to a member and relays the response.
+// forward.go asks the director for a member, and attempt.go sends it there and relays the response.
 // response.go writes the proxy's own responses, and the headers of the members' responses. liveness.go
 // watches requests that take long.
 //
@@ -32,11 +32,8 @@ type Relay struct {
 
 	setUp       sync.Once
 	session     *director.Session // shared by all clients, so that they read their own writes
-	lastRequest atomic.Int64      // Unix time, in seconds
-	lastToken   atomic.Int64      // the same for requests with a token; 0 if the session has none
-	pool        pool
-	downs       atomic.Uint64 // counts the calls to EndCalls
-	clientConns sync.Map      // of *clientConn
+	pools       sync.Map          // from *director.Endpoint to *pool
+	clientConns sync.Map          // of *clientConn
 	draining    atomic.Bool
 }
 

@@ -4,18 +4,27 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"strings"
 	"testing"
 
+	cluster "etcdops/discover/member"
 	"etcdops/proxy/director"
 	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
 func endpointOf(testing.TB) *director.Endpoint {
-	return &director.Endpoint{Network: "tcp", Address: "127.0.0.1:2379"}
+	return endpointAt("http://127.0.0.1:2379")
+}
+
+// endpointAt returns an endpoint that nobody probes.
+func endpointAt(url string) *director.Endpoint {
+	d := &director.Director{Logger: slog.New(slog.DiscardHandler)}
+	d.Update([]cluster.Member{{ClientURLs: []string{url}}})
+	return d.Endpoints()[0]
 }
 
 func TestRequestHeader(t *testing.T) {
@@ -83,7 +92,7 @@ func TestBodylessResponsesKeepTheConnection(t *testing.T) {
 			t.Errorf("%s: Content-Length %q, close %v", s.path, got, res.Close)
 		}
 	}
-	if n := len(g.relay.pool.all); n != 1 || p.hits.Load() != 6 {
+	if n := len(g.pool().all); n != 1 || p.hits.Load() != 6 {
 		t.Errorf("%d member connections, %d hits", n, p.hits.Load())
 	}
 }

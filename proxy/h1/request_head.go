@@ -107,7 +107,7 @@ func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn, host string, ask
 	if x.expect {
 		ours = ours[:3]
 	}
-	needsNoUser := !x.call.IsLogin() && m.ep.NeedsNoUser(socket.Of(m.c), x.api == stats.JSON)
+	needsNoUser := !x.call.IsLogin() && m.ep.NeedsNoUser(socket.Of(m.c), x.class.API == stats.JSON)
 	if needsNoUser && h.first("Authorization") == "" {
 		// Write this before any empty field from the client, because etcd reads only the first one.
 		put(w, "Authorization: ", policy.NoUser, "\r\n")

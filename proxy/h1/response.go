@@ -30,7 +30,7 @@ func (x *exchange) replyJSON(status int, text string, mayRepeat bool) (open bool
 		Message string `json:"message"`
 		Code    int    `json:"code,omitempty"`
 	}{Message: text}
-	if mayRepeat && x.api == stats.JSON && (status == http.StatusBadGateway || status == http.StatusServiceUnavailable) {
+	if mayRepeat && x.class.API == stats.JSON && (status == http.StatusBadGateway || status == http.StatusServiceUnavailable) {
 		answer.Code = 14 // UNAVAILABLE
 	}
 	body, _ := json.Marshal(answer) // can't fail
@@ -52,7 +52,7 @@ func (x *exchange) listEndpoints() (open bool) {
 	}
 	d, list := x.r.Director, []string{}
 	for _, e := range d.Endpoints() {
-		if e.Usable() || !d.AnyUsable() {
+		if e.Status().IsUsable || !d.Snapshot().AnyUsable {
 			list = append(list, e.URL)
 		}
 	}
@@ -63,7 +63,7 @@ func (x *exchange) listEndpoints() (open bool) {
 // reply sends one of the proxy's own responses.
 func (x *exchange) reply(status int, h http.Header, body []byte) (open bool) {
 	open = x.staysOpen()
-	x.r.Answers.HTTP(x.api, x.call, x.head.method, status)
+	x.r.Answers.HTTP(x.class.API, x.call, x.head.method, status)
 	x.noted.Status = status
 	h.Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	h.Set("Content-Length", strconv.Itoa(len(body)))

@@ -27,7 +27,7 @@ func TestMemberWhoseQueueIsFull(t *testing.T) {
 	l := fullListener(t)
 	g := newRig(t, func(r *Relay) {
 		r.Director.DialTimeout = 500 * time.Millisecond // ends before the kernel retransmits the SYN, after 1 s
-		r.Director.HoldTime = time.Minute
+		r.Director.NoMemberWait = time.Minute
 	}, "http://"+l.Addr().String())
 	conn := g.dial(t)
 	conn.send("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx")

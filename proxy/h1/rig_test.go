@@ -17,6 +17,7 @@ import (
 
 	cluster "etcdops/discover/member"
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/probe"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
@@ -124,7 +125,7 @@ type rig struct {
 func newRig(t *testing.T, set func(*Relay), urls ...string) *rig {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	d := &director.Director{TLS: new(atomic.Pointer[tls.Config]), DialTimeout: patience, Logger: slog.New(slog.DiscardHandler)}
+	d := &director.Director{Options: probe.Options{TLS: new(atomic.Pointer[tls.Config]), DialTimeout: patience}, Logger: slog.New(slog.DiscardHandler)}
 	r := &Relay{RelayOptions: director.RelayOptions{
 		Tap: &traffic.Tap{}, Memory: &policy.Memory{},
 		Director: d, Instance: policy.NewInstance(), Limits: director.Limits{HeaderTimeout: patience, IdleTimeout: patience, MaxHeaderBytes: headLimit},
@@ -199,13 +200,17 @@ func startAt(t *testing.T, first *peer, others ...*peer) *rig {
 	t.Helper()
 	g := newRig(t, nil, first.url)
 	g.relay.setUp.Do(func() { g.relay.session = g.relay.Director.NewSession() })
-	if _, err := g.relay.session.Endpoint(director.Kind{}, false); err != nil {
-		t.Fatal(err)
+	var call director.Call
+	call.Begin(&g.relay.RelayOptions, director.Request{Session: g.relay.session}, 0)
+	if call.TryPick() == nil {
+		t.Fatal("the session has no member")
 	}
-	g.relay.lastRequest.Store(time.Now().Unix())
 	g.follow(append([]*peer{first}, others...)...)
 	return g
 }
+
+// pool returns the pool of the only member.
+func (g *rig) pool() *pool { return g.relay.pool(g.relay.Director.Endpoints()[0]) }
 
 func (g *rig) noMemberConnections() bool {
 	return len(g.relay.MemberConnections()) == 0

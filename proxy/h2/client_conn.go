@@ -30,7 +30,6 @@ type clientConn struct {
 	// Used only by the reader.
 	up           *memberConn // the shared member connection of the last request
 	hasRequested bool        // the client has sent a request
-	hasToken     bool        // the client has sent an auth token, or has logged in
 	last         *requestHead
 	limitLogged  time.Time // see logStreamLimit
 	waste        allowance // for streams that end without a response, see flood.go
@@ -174,7 +173,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	cc.mu.Lock()
 	hs, streams := cc.streams[id], len(cc.streams)
 	old, excluded := id < cc.nextID, cc.sentLastGoAway || cc.closed // excluded by our GOAWAY
-	mayMove := cc.mayMove()
+	idleFor := cc.idleFor()
 	wasReset := old && cc.wasReset(id)
 	if !old && id%2 == 1 {
 		cc.nextID = id + 2
@@ -212,7 +211,9 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	cc.startedID = id
 	s := cc.blank()
 	s.path, s.call, s.toCome, s.began = h.path, h.call, h.length, time.Now()
-	s.replayable, s.end, s.head, s.timeout, s.check = true, end, h.fields, timeout, h.check
+	s.replayable, s.end, s.head, s.timeout = true, end, h.fields, timeout
+	class := director.ClassifyGRPC(h.call, cc.r.ReadOnly, h.check)
+	s.routing.Begin(&cc.r.RelayOptions, director.Request{Class: class, Session: cc.session, Client: s, Began: s.began, Timeout: timeout}, idleFor)
 	// Shorter headers aren't counted, because several requests may share one.
 	if cc.rd.listSize > lastLimit && !tooLarge {
 		s.large = cc.rd.listSize
@@ -224,7 +225,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	if bridged {
 		cc.hasBridged = true
 		s.call, s.bridge = 0, newBridge(&s.client, h, fields, end)
-	} else if traffic.IsStream(s.call) && !s.check {
+	} else if traffic.IsStream(s.call) && !s.routing.IsProbe {
 		s.lasting = cc.r.Tap.BeginStream(cc.sock, stats.GRPC, s.call)
 	}
 	cc.mu.Unlock()
@@ -245,7 +246,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	case bridged:
 		cc.r.tasks.Go(func() { cc.r.Bridges.ServeBridge(cc.ctx, s.bridge, cc.nc) })
 	default:
-		cc.route(s, h, mayMove)
+		cc.route(s, h)
 	}
 	return nil
 }
@@ -266,8 +267,7 @@ func (cc *clientConn) request(fields []hpack.HeaderField) (h *requestHead, timeo
 		cc.last = h
 	}
 	if ok && h.hasToken() && h.grpc() {
-		cc.hasToken = true
-		cc.session.UseToken(h.token)
+		cc.session.UseToken(h.token, time.Now())
 	}
 	return h, valueOf(fields, timeoutField), ok
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/socket"
 )
@@ -100,12 +101,9 @@ func (c *conn) greet(settings ...http2.Setting) {
 
 // linger keeps reading for a moment. Otherwise, the peer might not receive our GOAWAY.
 func (c *conn) linger() {
-	_ = c.sock.SetReadDeadline(time.Now().Add(lingerTime))
+	_ = c.sock.SetReadDeadline(time.Now().Add(timers.GoAwayLinger))
 	_, _ = io.Copy(io.Discard, c.sock.Conn)
 }
-
-// lingerTime is how long a peer that violated the protocol may take to read our GOAWAY.
-const lingerTime = time.Second
 
 // onDrain continues a flush that had to stop because the peer didn't read.
 func (c *conn) onDrain() {
@@ -149,7 +147,7 @@ func (c *conn) appendHeaders(id uint32, fields []hpack.HeaderField, timeout stri
 	}
 	var block []byte
 	if m := c.member; m != nil { // members get no trailers
-		block = c.enc.request(m.ep.Scheme(), m.ep.HostHeader(), fields, timeout)
+		block = c.enc.request(m.ep.Scheme(), m.ep.Authority, fields, timeout)
 	} else {
 		block = c.enc.block(fields, timeout)
 	}

@@ -2,29 +2,15 @@ package h2
 
 import (
 	"slices"
-	"time"
 
 	"golang.org/x/net/http2/hpack"
 
 	"etcdops/proxy/director"
 )
 
-// defragment sends a Defragment call, when its turn has come, on a connection that is in none of the relay's
+// defragment sends a Defragment call on a connection that is in none of the relay's
 // pools. So the call continues while the member is down, see director.Defrag. After an error, nothing was sent.
-func (cc *clientConn) defragment(s *stream, ep *director.Endpoint, b *batch) error {
-	began, patience := time.Now(), s.patience()
-	for !s.isComplete() { // a client that never completes its request must not block the others
-		if s.cancelled.Load() {
-			return nil
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	defrag, err := ep.BeginDefrag(func() bool { return s.cancelled.Load() || time.Since(began) > patience })
-	if err != nil {
-		s.count(grpcFailedPrecondition) // after UNAVAILABLE, clientv3 would retry and never show the message
-		s.fail(grpcFailedPrecondition, err.Error(), b)
-		return nil
-	}
+func (cc *clientConn) defragment(s *stream, ep *director.Endpoint, defrag *director.Defrag, b *batch) error {
 	m, err := dialMember(cc.r.ctx, &pool{r: cc.r, poolKey: poolKey{ep: ep}}, defrag)
 	if err != nil {
 		return err
@@ -39,10 +25,4 @@ func (cc *clientConn) defragment(s *stream, ep *director.Endpoint, b *batch) err
 	defer m.mu.Unlock()
 	m.streamGone() // if the request wasn't placed
 	return err
-}
-
-func (s *stream) isComplete() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.end
 }

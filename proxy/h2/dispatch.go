@@ -1,7 +1,6 @@
 package h2
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -10,14 +9,13 @@ import (
 
 	"golang.org/x/net/http2/hpack"
 
-	"etcdops/discover/member"
 	"etcdops/proxy/director"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
 )
 
 // route answers a gRPC request, inspects it, or passes it to dispatch.
-func (cc *clientConn) route(s *stream, h *requestHead, quiet bool) {
+func (cc *clientConn) route(s *stream, h *requestHead) {
 	if slices.ContainsFunc(h.via, cc.r.Instance.Seen) {
 		if h.check { // not counted as a refusal, because this happens at every check
 			s.fail(grpcFailedPrecondition, loopText, &cc.rd.b)
@@ -43,14 +41,12 @@ func (cc *clientConn) route(s *stream, h *requestHead, quiet bool) {
 			return
 		}
 	}
-	cc.dispatch(s, quiet)
+	cc.dispatch(s)
 }
 
 // dispatch places the request on an open connection, or looks for a member in the background.
-func (cc *clientConn) dispatch(s *stream, quiet bool) {
-	ep := cc.session.Ready(s.kind(), quiet)
-	isPlain := ep != nil && !s.private && !s.call.Defragments() && cc.r.Owner.Unavailable() == nil
-	if isPlain && (!s.isWrite() || ep.TakesWrite(s.began)) {
+func (cc *clientConn) dispatch(s *stream) {
+	if ep := s.routing.TryPick(); ep != nil && !s.private {
 		if cc.up != nil && cc.up.ep == ep && s.place(cc.up, &cc.rd.b) {
 			return
 		}
@@ -58,10 +54,8 @@ func (cc *clientConn) dispatch(s *stream, quiet bool) {
 			return
 		}
 	}
-	cc.find(s, 0)
+	cc.find(s)
 }
-
-func (s *stream) kind() director.Kind { return director.Kind{API: stats.GRPC, Call: s.call} }
 
 func (cc *clientConn) refuse(s *stream, reason stats.Reason, status int, message string) {
 	cc.countRefusal(reason, s.path)
@@ -92,8 +86,8 @@ func (cc *clientConn) answerTest(s *stream, end bool) {
 	s.client.send([]byte(testResponse), true)
 }
 
-// find looks for a member after a pause. It uses a new goroutine, because dialling would block the reader.
-func (cc *clientConn) find(s *stream, pause time.Duration) {
+// find looks for a member. It uses a new goroutine, because waiting and dialling would block the reader.
+func (cc *clientConn) find(s *stream) {
 	s.holders.Add(1)
 	searching := cc.searching.Add(1)
 	cc.r.tasks.Go(func() {
@@ -101,100 +95,88 @@ func (cc *clientConn) find(s *stream, pause time.Duration) {
 		defer s.holders.Add(-1)
 		var b batch
 		if searching > int64(cc.r.MaxStreams) { // includes requests that were reset during their search
-			s.failUnplaced(errNoSlot, &b)
+			s.failUnplaced(&director.Failure{Code: director.NoAnswer, Err: errNoSlot}, &b)
 		} else {
-			time.Sleep(pause)
 			cc.search(s, &b)
 		}
 		b.flush()
 	})
 }
 
-// search tries one member after another until one accepts the request. If no member accepts the
-// request, and none has received it, search holds the request and then tries all members again.
+// search tries the members that the director picks, until one has the request.
 func (cc *clientConn) search(s *stream, b *batch) {
-	var held time.Time
-	w := s.newWrite()
-	defer w.End(false)
-	for err := cc.tryMembers(s, w, b); err != nil; err = cc.tryMembers(s, w, b) {
-		// Another proxy's check only waits in a pause, as it would at a member whose leader changes.
-		isFinal, isPaused := s.wasPlaced() || s.check || errors.Is(s.lastErr, director.ErrLoop), errors.Is(err, director.ErrPaused)
-		if isFinal && !isPaused || !cc.r.Director.Hold(&held, s.patience()-time.Since(s.began)) {
-			if errors.As(err, new(*member.WrongClusterError)) {
-				cc.countRefusal(stats.WrongCluster, s.path)
-			} else if len(s.tried) == 0 && !isPaused {
-				cc.countRefusal(stats.NoCluster, s.path)
-			}
-			s.failUnplaced(err, b)
+	for {
+		ep, failure := s.routing.Pick()
+		if failure != nil {
+			s.failUnplaced(failure, b)
 			return
 		}
-		s.tried, s.back = nil, nil
-	}
-}
-
-func (cc *clientConn) tryMembers(s *stream, w *director.Write, b *batch) error {
-	for !s.cancelled.Load() {
-		if err := cc.r.Owner.Unavailable(); err != nil {
-			return err
-		}
-		var ep *director.Endpoint
-		var err error
-		if len(s.tried) == 0 {
-			ep, err = cc.session.Endpoint(s.kind(), false)
-		} else {
-			ep, err = cc.session.Next(s.tried)
-		}
-		if err != nil && s.back != nil {
-			ep, err, s.back = s.back, nil, nil
+		isPlaced, err := cc.tryMember(s, ep, b)
+		if isPlaced {
+			return
 		}
 		if err != nil {
-			return err
-		}
-		switch err = cc.tryMember(s, w, ep, b); {
-		case err == nil:
-			w.End(s.wasPlaced())
-			return nil
-		case errors.Is(err, errHeld):
-			if slices.Contains(s.tried, ep) {
-				s.back = ep
-			}
-			s.hold(w, ep, b)
-		default:
-			s.blame(ep, err)
+			s.routing.Done(&director.Result{Endpoint: ep, End: director.NotConnected, Err: err, IsReplayable: true})
 		}
 	}
-	return nil
 }
 
-var errHeld = errors.New("the write has to wait for a leader")
-
-// tryMember places the request on a connection to one member. After an error, nothing was sent.
-func (cc *clientConn) tryMember(s *stream, w *director.Write, ep *director.Endpoint, b *batch) error {
-	if s.call.Defragments() {
-		return cc.defragment(s, ep, b)
+// tryMember places the request on a connection to one member, unless the director no longer admits it there.
+func (cc *clientConn) tryMember(s *stream, ep *director.Endpoint, b *batch) (isPlaced bool, err error) {
+	if defrag := s.routing.TakeDefrag(); defrag != nil {
+		err = cc.defragment(s, ep, defrag, b)
+		return err == nil, err
 	}
 	for { // other requests may take a free slot first
-		if !w.Passes(ep) {
-			return errHeld
-		}
 		m, err := cc.pool(ep, s.private).get(cc.ctx)
-		if err == nil && !w.Passes(ep) { // dialling takes time
-			return errHeld
+		if err != nil || !s.routing.Admits(ep, time.Now()) {
+			return false, err
 		}
 		s.mu.Lock()
 		s.asked = time.Since(s.began) // the search isn't this member's latency
 		s.mu.Unlock()
-		if err != nil || s.place(m, b) {
-			return err
+		if s.place(m, b) {
+			return true, nil
 		}
 		m.mu.Lock()
 		over := m.overShare(s)
 		m.mu.Unlock()
-		if over {
-			return errNoSlot
+		if over || s.cancelled.Load() {
+			return false, errNoSlot
 		}
 	}
 }
+
+// Status implements director.Client. Held writes also use up the client's connection window, half of which may be
+// waiting for its refill. The client's reads and keep-alives need the rest.
+func (s *stream) Status() director.ClientStatus {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.client.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	isFull := c.buffered.Full() || c.window-c.recvLeft-c.recvOwed > c.window*7/16
+	return director.ClientStatus{IsGone: s.cancelled.Load(), IsFull: isFull, IsSending: !s.end}
+}
+
+// Subscribe implements director.Client.
+func (s *stream) Subscribe() (changed <-chan struct{}, stop func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.changed = make(chan struct{}, 1)
+	return s.changed, func() {}
+}
+
+// notify wakes the request if it waits. The caller must hold mu.
+func (s *stream) notify() {
+	select {
+	case s.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Memory implements director.Client.
+func (s *stream) Memory() *policy.Share { return &s.client.c.buffered }
 
 // loopText is the error message for a request that came back to this proxy. The response also
 // contains Instance.Refusal, so that the proxy recognises its own refusal.
@@ -209,7 +191,7 @@ func (cc *clientConn) inspect(s *stream, more []byte, end bool) {
 	case refusal != "":
 		cc.refuse(s, reason, status, "etcdops: "+refusal)
 	case end:
-		cc.dispatch(s, false)
+		cc.dispatch(s)
 	}
 }
 

@@ -15,41 +15,22 @@
 //
 // liveness.go notices connections that the network has lost, and overdue.go calls that a member doesn't answer.
 //
-// # When a gRPC request is retried
+// # Attempts
 //
-// A write is applied at most once. Before it is sent, it may wait for a leader: see director.Write. "Sent" means that any byte of the request's
-// HEADERS was passed to write(). "Buffered" means that the replay buffer contains the whole request
-// so far, which is at most 64 KiB. The buffer is dropped when the client gets a header. The
-// text safeToRetry makes clientv3 retry a write.
+// director.Call decides whether a request is sent again; result.go gives it the facts. A request is "sent" once any byte
+// of its HEADERS was passed to write(), unless the member answers with REFUSED_STREAM, or with a final GOAWAY below the
+// stream. grpc-go's first GOAWAY, with 2^31-1, proves nothing. A request is replayable while the replay buffer has all of
+// it, which is at most 64 KiB. If it gets no other attempt, the client sees this:
 //
-//	the member …                     | request        | what the client sees
-//	---------------------------------+----------------+------------------------------------------
-//	can't be dialled, sends no       | any            | next member; if none is left, the proxy
-//	SETTINGS, or has no free slot    |                | tries all again for up to 2.5 s, then
-//	                                 |                | UNAVAILABLE with the cause
-//	is lost, nothing was sent        | any, buffered  | next member
-//	                                 | not buffered   | UNAVAILABLE with safeToRetry
-//	sends REFUSED_STREAM             | any, buffered  | next member
-//	                                 | not buffered   | UNAVAILABLE with safeToRetry
-//	sends a final GOAWAY with an ID  | any, buffered  | next member; if none is left, another
-//	below the stream                 |                | connection to the same member, once
-//	                                 | not buffered   | UNAVAILABLE with safeToRetry
-//	sends our own refusal, because   | any, buffered  | next member; if none is left,
-//	there is a loop                  |                | FAILED_PRECONDITION
-//	                                 | not buffered   | UNAVAILABLE with safeToRetry, or
-//	                                 |                | FAILED_PRECONDITION if no member is left
-//	answers with one of              | any, buffered  | again after a pause; after the proof's
-//	policy.Proofs                    |                | limit, the last answer
-//	is lost after the request was    | read, buffered | one other member
-//	sent, without a response         | other read     | trailers-only UNAVAILABLE
-//	                                 | write          | the same with "outcome unknown"; clients with
-//	                                 |                | a retry policy don't retry it
-//	is lost during the response      | any            | trailers with UNAVAILABLE
-//	sends RST_STREAM, or no trailers | any            | the same
-//	completes the response before    | any            | the response, and RST_STREAM with NO_ERROR
-//	the request is complete          |                |
-//	sends grpc-go's first GOAWAY,    | any            | nothing: the stream continues
-//	with 2^31-1                      |                |
+//	the request                            | the client gets
+//	---------------------------------------+--------------------------------------------------------------
+//	has found no member                    | UNAVAILABLE with the cause
+//	was refused by a member, or not sent   | UNAVAILABLE with safeToRetry, so that clientv3 retries a write
+//	has come back from all members         | FAILED_PRECONDITION
+//	was sent, and has lost its member      | UNAVAILABLE; for a write with "outcome unknown", and so that
+//	                                       |   clients with a retry policy don't retry it
+//	has got RST_STREAM, or no trailers     | the same end
+//	is incomplete when the response ends   | the response, and RST_STREAM with NO_ERROR
 //
 // If a request was sent, the proxy itself never answers with REFUSED_STREAM, CANCEL, or a GOAWAY
 // below the stream, because grpc-go would retry the request, and clientv3's watch would stop.

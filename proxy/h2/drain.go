@@ -6,7 +6,7 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/codes"
 
-	"etcdops/proxy/director"
+	"etcdops/proxy/director/timers"
 )
 
 // drainPing is the payload of the PING after the first GOAWAY. A client that acknowledges it has
@@ -25,30 +25,24 @@ func (cc *clientConn) drain() {
 	cc.onDrain()
 }
 
-// drainGrace is how long an idle HTTP client may take to react to the GOAWAY of a drain.
-const drainGrace = time.Second
-
 // closeUnattended keeps an idle connection from delaying a drain. Unlike gRPC clients, HTTP clients such
 // as libcurl don't read from a connection between two requests.
 func (cc *clientConn) closeUnattended(now time.Time) {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
-	if cc.hasBridged && !cc.busy() && now.Sub(cc.goAwayAt) >= drainGrace && !cc.sock.Unsent() {
+	if cc.hasBridged && !cc.busy() && now.Sub(cc.goAwayAt) >= timers.GoAwayLinger && !cc.sock.Unsent() {
 		cc.closeIfIdle("")
 	}
 }
 
-// idleGrace is how long a client may take to close the connection after GOAWAY.
-const idleGrace = 10 * time.Second
-
 // endIdle sends GOAWAY if there has been no stream for longer than limit, and closes the connection
-// if the client doesn't do so within idleGrace. PINGs don't count as activity.
+// if the client doesn't do so within timers.StalledClient. PINGs don't count as activity.
 func (cc *clientConn) endIdle(now time.Time, limit time.Duration) {
 	cc.mu.Lock()
 	idle, sentGoAway := now.Sub(cc.busyAt), cc.sentGoAway
 	cc.mu.Unlock()
 	switch {
-	case idle > limit+idleGrace && sentGoAway:
+	case idle > limit+timers.StalledClient && sentGoAway:
 		cc.close()
 	case idle > limit:
 		cc.drain()
@@ -65,12 +59,12 @@ func (cc *clientConn) IdleSince() (time.Time, bool) {
 	return cc.busyAt, cc.isIdle()
 }
 
-// mayMove reports whether the client has been idle for so long that a shuffle may move it. The caller must hold mu.
-func (cc *clientConn) mayMove() bool {
-	if cc.hasToken {
-		return !cc.busy() && time.Since(cc.busyAt) > director.TokenTime
+// idleFor returns how long the client has had no stream. The caller must hold mu.
+func (cc *clientConn) idleFor() time.Duration {
+	if cc.busy() {
+		return 0
 	}
-	return !cc.busy() && time.Since(cc.busyAt) > director.IdleTime
+	return time.Since(cc.busyAt)
 }
 
 // isIdle reports whether all responses have been written. The caller must hold mu.

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
+
+	"etcdops/proxy/director/timers"
 )
 
 // These are the limits for clients that cause a lot of work with little effort (RFC 9113 section 10.5).
@@ -29,7 +31,7 @@ import (
 //	  (9518), unknown frames            |                               |
 //	doesn't read the replies to them    | outLimit, and one buffer      | we stop reading from it
 //	doesn't read, or keeps all windows  | outLimit, and leastRead in    | closed with GOAWAY
-//	  closed or almost closed           | stallLimit                    |
+//	  closed or almost closed           | timers.StalledClient                    |
 //	  (CVE-2019-9517)                   |                               |
 //	reads slowly or only some streams,  | waitingCap for all clients    | the connection with the
 //	  or stalls many connections        |                               | most data is closed
@@ -44,10 +46,9 @@ const (
 	leastResets  = 1000 // is used if MaxStreams is less
 	uselessBurst = 10000
 	uselessRate  = 1000
-	settingsCost = 100 // because a SETTINGS frame may change all streams
-	requestEarns = 4   // more useless frames for each request
-	earnPiece    = 8   // each time that responses have this many bytes, they allow one more useless frame
-	stallLimit   = 10 * time.Second
+	settingsCost = 100       // because a SETTINGS frame may change all streams
+	requestEarns = 4         // more useless frames for each request
+	earnPiece    = 8         // each time that responses have this many bytes, they allow one more useless frame
 	leastRead    = 1 << 10   // in bytes; a smaller window counts as closed
 	waitingCap   = 256 << 20 // in bytes, not counting the first outLimit bytes of each connection
 )
@@ -76,13 +77,10 @@ func (cc *clientConn) countWasted() error {
 	return connError{http2.ErrCodeEnhanceYourCalm, "too many streams were reset"}
 }
 
-// limitLogInterval is the least time between two warnings that one connection has reached Relay.MaxStreams.
-const limitLogInterval = time.Minute
-
 // logStreamLimit names a client that has opened its last free stream. Nothing else would show why its
 // next calls wait, because it doesn't send them.
 func (cc *clientConn) logStreamLimit(open int) {
-	if open < cc.r.MaxStreams || time.Since(cc.limitLogged) < limitLogInterval {
+	if open < cc.r.MaxStreams || time.Since(cc.limitLogged) < timers.LimitLogInterval {
 		return
 	}
 	cc.limitLogged = time.Now()
@@ -129,7 +127,7 @@ func (f *frame) cost() int {
 	return 1
 }
 
-// stalled reports whether the connection has made too little progress for stallLimit while it was
+// stalled reports whether the connection has made too little progress for timers.StalledClient while it was
 // finishing, or while more than outLimit bytes were waiting for the peer.
 func (c *conn) stalled(now time.Time) bool {
 	c.mu.Lock()
@@ -146,7 +144,7 @@ func (c *conn) stalled(now time.Time) bool {
 		c.moved, c.movedAt = gone, now
 		return false
 	}
-	return now.Sub(c.movedAt) >= stallLimit
+	return now.Sub(c.movedAt) >= timers.StalledClient
 }
 
 // hasOpenWindow reports whether the windows let a response through, on an open stream or on a new one. Such a client

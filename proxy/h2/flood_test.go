@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/stats"
 	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
@@ -43,7 +44,7 @@ func (c *testClient) flood(mute bool, nextFrames func(n int) string) (rounds int
 	var wg sync.WaitGroup
 	if !mute {
 		wg.Go(func() {
-			defer c.nc.Close() // otherwise the relay would keep reading for lingerTime
+			defer c.nc.Close() // otherwise the relay would keep reading for timers.GoAwayLinger
 			c.fr.ReadMetaHeaders = nil
 			for {
 				f, err := c.fr.ReadFrame()
@@ -69,7 +70,7 @@ func (c *testClient) flood(mute bool, nextFrames func(n int) string) (rounds int
 			break
 		}
 		if mute {
-			time.Sleep(lingerTime / 10) // the relay keeps reading until lingerTime has passed
+			time.Sleep(timers.GoAwayLinger / 10) // the relay keeps reading until timers.GoAwayLinger has passed
 		}
 		synctest.Wait()
 	}

@@ -39,9 +39,9 @@ type halfStream struct {
 	overdue bool // a member's answer was already missing at the last check
 	checked bool // a lock or an election has caused a check of its member
 
-	retryable bool               // stream.isRetryable, for those who only hold the member connection's lock
-	forwarded bool               // the member has sent more than a header that is kept
-	proposal  director.SentWrite // zero unless the member has got a write
+	retryable bool             // the request may be sent again; for those who only hold the member connection's lock
+	forwarded bool             // the member has sent more than a header that is kept
+	attempt   director.Attempt // of a member's half
 
 	kept []hpack.HeaderField // a member's header that the client hasn't got yet; used only by the member's reader
 
@@ -185,9 +185,7 @@ func (hs *halfStream) rst(code http2.ErrCode) {
 }
 
 func (hs *halfStream) detach() {
-	if !hs.replied && !hs.detached {
-		hs.proposal.Abandon()
-	}
+	hs.attempt.Close(false)
 	hs.detached = true
 	hs.consumed(hs.held, false)
 	delete(hs.c.streams, hs.id)

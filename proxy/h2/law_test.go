@@ -3,7 +3,6 @@ package h2
 import (
 	"errors"
 	"fmt"
-	"math"
 	"strings"
 	"testing"
 	"time"
@@ -213,7 +212,7 @@ func (unavailableOwner) Unavailable() error { return errors.New("no member list"
 func TestHeldRequestOfDisconnectedClient(t *testing.T) {
 	testnet.Simulate(t, func(t *testing.T) {
 		r := startRigWith(t, func(r *Relay) {
-			r.Director.HoldTime = time.Hour
+			r.Director.NoMemberWait = time.Hour
 			r.Owner = unavailableOwner{}
 		})
 		c := dialRig(t, r.addr)
@@ -228,14 +227,6 @@ func TestHeldRequestOfDisconnectedClient(t *testing.T) {
 		_ = c.nc.Close()
 		wait.Until(t, "the search ends", func() bool { return cc.searching.Load() == 0 })
 	})
-}
-
-func TestPatience(t *testing.T) {
-	for timeout, want := range map[string]time.Duration{"": math.MaxInt64, "1S": 900 * time.Millisecond, "100m": 90 * time.Millisecond, "10u": 9 * time.Microsecond, "876000H": 876000 * time.Hour / 10 * 9, "99999999H": math.MaxInt64, "x": math.MaxInt64} {
-		if got := (&stream{timeout: timeout}).patience(); got != want {
-			t.Errorf("%q: %v, want %v", timeout, got, want)
-		}
-	}
 }
 
 // If a member can't be dialled, sends no SETTINGS or has no free slot, the next member gets the

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/stats"
 	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
@@ -254,7 +255,7 @@ func TestIdleClientThatStays(t *testing.T) {
 			}
 			began = time.Now()
 			c.awaitClose()
-			if grace := time.Since(began); grace != idleGrace {
+			if grace := time.Since(began); grace != timers.StalledClient {
 				t.Errorf("closed %v after GOAWAY", grace)
 			}
 		})

@@ -2,6 +2,7 @@ package h2
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -9,6 +10,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
 )
 
 // Pings are the times after which the relay tests a member connection. The PINGs of clients end at the proxy, so
@@ -20,7 +23,7 @@ import (
 //	while streams are open       | Quiet   | PING
 //	to a PING                    | Overdue | new calls use another connection; the member is checked,
 //	                             |         | and all other silent connections are tested
-//	to a PING                    | Timeout | its calls end, each after its director.Stay
+//	to a PING                    | Timeout | its calls end, each after its state.DrainClass
 type Pings struct {
 	Overdue time.Duration // in addition to two round trips
 	Quiet   time.Duration // doubled each time the member says too_many_pings
@@ -28,10 +31,7 @@ type Pings struct {
 }
 
 // DefaultPings end a quiet watch on a dead connection no later than clientv3 does.
-var DefaultPings = Pings{Overdue: 500 * time.Millisecond, Quiet: director.Waits.Time() - director.Resumes.Time(), Timeout: director.AnswerTime}
-
-// silencePoll is how often a connection whose PING is overdue looks for calls to end.
-const silencePoll = 250 * time.Millisecond
+var DefaultPings = Pings{Overdue: timers.PingOverdue, Quiet: timers.PinnedDrain - timers.ResumableDrain, Timeout: timers.KeepAliveTimeout}
 
 // freePings is how many PINGs a member accepts after each response, whatever its --grpc-keepalive-min-time.
 // At the next one, it may close the connection (grpc-go, internal/transport/http2_server.go, handlePing).
@@ -41,14 +41,16 @@ var errNoPong = errors.New("no answer to a PING")
 
 // liveness is what a member connection is waiting for. The connection's mu guards it.
 type liveness struct {
-	heard   time.Time        // when data was last received
-	asked   time.Time        // when the first request after that was sent, or zero
-	pinged  time.Time        // when a PING was sent after that, or zero
-	doubted bool             // the PING is overdue
-	silence director.Silence // since that PING
-	induced bool             // the PING was sent because another connection is silent
-	pongs   int              // PINGs that the member has acknowledged since its last response
-	backoff int32            // the endpoint's PingBackoff at the last PING
+	heard     time.Time        // when data was last received
+	asked     time.Time        // when the first request after that was sent, or zero
+	pinged    time.Time        // when a PING was sent after that, or zero
+	isSuspect bool             // the PING is overdue
+	silence   director.Silence // since that PING
+	induced   bool             // the PING was sent because another connection is silent
+	pongs     int              // PINGs that the member has acknowledged since its last response
+	backoff   int32            // pingBackoff at the last PING
+
+	pingBackoff *atomic.Int32 // of the endpoint's shared pool
 
 	timer *time.Timer // calls watch
 	due   time.Time   // when the timer fires; zero if it doesn't run
@@ -58,18 +60,18 @@ type liveness struct {
 func (m *memberConn) onRead() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.heard, m.asked, m.pinged, m.doubted = time.Now(), time.Time{}, time.Time{}, false
+	m.heard, m.asked, m.pinged, m.isSuspect = time.Now(), time.Time{}, time.Time{}, false
 }
 
 // expect records that a request, or a part of one, was sent. The caller must hold mu.
 func (m *memberConn) expect() {
 	if m.asked.IsZero() {
 		m.asked = time.Now()
-		m.watchBy(m.asked.Add(m.patience()))
+		m.watchBy(m.asked.Add(m.overdueAfter()))
 	}
 }
 
-func (m *memberConn) patience() time.Duration {
+func (m *memberConn) overdueAfter() time.Duration {
 	return min(m.r.Pings.Overdue+2*m.trip.shortest, m.r.Pings.Timeout)
 }
 
@@ -97,7 +99,7 @@ func (m *memberConn) watch() {
 	if !silentSince.IsZero() {
 		m.ep.RequestCheck()
 		if !induced {
-			m.r.Director.Doubt(silentSince)
+			m.r.Director.Report(state.ConnectionLost{Since: silentSince})
 		}
 	}
 }
@@ -114,29 +116,29 @@ func (m *memberConn) step(now time.Time) (silentSince time.Time) {
 	pinged, asked := !m.pinged.IsZero(), !m.asked.IsZero()
 	switch {
 	case m.closed:
-	case pinged && waits(m.pinged, m.patience()):
+	case pinged && waits(m.pinged, m.overdueAfter()):
 	case pinged && m.sock.Ended(): // the answer has arrived, but this machine is too busy to read it
-		m.watchBy(now.Add(m.patience()))
-	case pinged && !m.doubted:
-		m.doubted, m.silence = true, director.Silence{Since: m.pinged}
-		m.watchBy(now.Add(silencePoll))
+		m.watchBy(now.Add(m.overdueAfter()))
+	case pinged && !m.isSuspect:
+		m.isSuspect, m.silence = true, director.Silence{Since: m.pinged}
+		m.watchBy(now.Add(timers.SilenceInterval))
 		return m.pinged
 	case pinged:
-		m.watchBy(now.Add(silencePoll))
-		stay, ends := m.silence.Ends(m.ep, now, m.r.Pings.Timeout)
-		if stay == director.Resumes && !asked && !m.induced && now.Sub(m.heard) >= director.Waits.Time() { // a direct client gives up now
-			stay = director.Waits
+		m.watchBy(now.Add(timers.SilenceInterval))
+		class, ends := m.silence.Advance(m.ep.Status(), now, m.r.Pings.Timeout)
+		if class == state.Resumable && !asked && !m.induced && now.Sub(m.heard) >= timers.PinnedDrain { // a direct client gives up now
+			class = state.Pinned
 		}
 		if ends {
-			m.endCalls(stay, errNoPong)
+			m.drainCalls(class, errNoPong)
 		}
-	case asked && waits(m.asked, m.patience()):
+	case asked && waits(m.asked, m.overdueAfter()):
 	case asked && len(m.streams) == 0:
 		m.induced = false
 		m.closeLocked()
 		return m.asked
 	case asked && m.pingEarly(now):
-	case len(m.streams) > 0 && !waits(m.heard, m.r.Pings.Quiet<<m.ep.PingBackoff.Load()):
+	case len(m.streams) > 0 && !waits(m.heard, m.r.Pings.Quiet<<m.pingBackoff.Load()):
 		m.ping(now)
 	}
 	return time.Time{}
@@ -145,7 +147,7 @@ func (m *memberConn) step(now time.Time) (silentSince time.Time) {
 // pingEarly sends a PING before Pings.Quiet has passed, unless the member might refuse it. A defragmentation
 // is expected to take long. The caller must hold mu, and a stream must be open: etcd refuses PINGs otherwise.
 func (m *memberConn) pingEarly(now time.Time) (sent bool) {
-	if m.r.Pings == (Pings{}) || !m.pinged.IsZero() || m.pongs >= max(1, freePings>>m.ep.PingBackoff.Load()) || m.defrag != nil {
+	if m.r.Pings == (Pings{}) || !m.pinged.IsZero() || m.pongs >= max(1, freePings>>m.pingBackoff.Load()) || m.defrag != nil {
 		return false
 	}
 	m.ping(now)
@@ -155,9 +157,9 @@ func (m *memberConn) pingEarly(now time.Time) (sent bool) {
 // ping sends a PING. The last free one is followed by a cheap call, whose response allows more PINGs. The
 // reader ignores that response, like one to a stream that was reset. The caller must hold mu.
 func (m *memberConn) ping(now time.Time) {
-	m.pinged, m.induced, m.backoff = now, false, m.ep.PingBackoff.Load()
+	m.pinged, m.induced, m.backoff = now, false, m.pingBackoff.Load()
 	m.appendFrame(http2.FramePing, 0, 0, make([]byte, 8))
-	m.watchBy(now.Add(m.patience()))
+	m.watchBy(now.Add(m.overdueAfter()))
 	if m.pongs < freePings-1 || !m.admit() {
 		return
 	}
@@ -181,13 +183,13 @@ func (m *memberConn) pingLessOften() {
 	m.mu.Lock()
 	refused := m.backoff
 	m.mu.Unlock()
-	if refused < most && m.ep.PingBackoff.CompareAndSwap(refused, refused+1) {
+	if refused < most && m.pingBackoff.CompareAndSwap(refused, refused+1) {
 		m.r.Logger.Warn("member says too_many_pings, sending half as many", "endpoint", m.ep.String(), "interval", m.r.Pings.Quiet<<(refused+1))
 	}
 }
 
-// Doubt tests the connections that have received nothing since that time. It closes those without streams.
-func (r *Relay) Doubt(since time.Time) {
+// ProbeConnections tests the connections that have received nothing since that time. It closes those without streams.
+func (r *Relay) ProbeConnections(since time.Time) {
 	for _, m := range r.memberList() {
 		m.mu.Lock()
 		switch {

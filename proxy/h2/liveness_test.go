@@ -12,7 +12,7 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 
-	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
 	"etcdops/scripts/testkit/testnet"
@@ -180,7 +180,7 @@ func TestWatchMovesWhileItsHeaderIsKept(t *testing.T) {
 
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			if m.endCalls(director.Moves, io.EOF); m.closed != isTLS {
+			if m.drainCalls(state.Retryable, io.EOF); m.closed != isTLS {
 				t.Errorf("TLS: %t, the watch has left: %t", isTLS, m.closed)
 			}
 		})
@@ -266,7 +266,7 @@ func TestPingsNeverCloseAQuietStream(t *testing.T) {
 				t.Fatalf("no PING was answered for %v", silent)
 			}
 		}
-		if n := r.director.Endpoints()[0].PingBackoff.Load(); n != 0 || r.relay.Open()["watch"] != 1 {
+		if n := r.relay.memberList()[0].pingBackoff.Load(); n != 0 || r.relay.Open()["watch"] != 1 {
 			t.Errorf("too_many_pings %d times; open: %v", n, r.relay.Open())
 		}
 	})

@@ -94,7 +94,7 @@ func TestLoopTriesNextMember(t *testing.T) {
 		instance = policy.NewInstance()
 		m.armed.Store(true)
 		c := dialRig(t, r.addr)
-		if o := c.wait(c.open(pathPut, false)); o.fields["proxy-status"] != instance.Refusal() || !r.director.AnyUsable() {
+		if o := c.wait(c.open(pathPut, false)); o.fields["proxy-status"] != instance.Refusal() || !r.director.Snapshot().AnyUsable {
 			t.Fatalf("got %+v", o)
 		}
 	})
@@ -107,7 +107,7 @@ func TestLoopTriesNextMember(t *testing.T) {
 		instance = r.relay.Instance
 		m.armed.Store(true)
 		c := dialRig(t, r.addr)
-		if o := c.wait(c.open(pathPut, false)); o.fields["grpc-status"] != "9" || o.blocks != 2 || !r.director.AnyUsable() {
+		if o := c.wait(c.open(pathPut, false)); o.fields["grpc-status"] != "9" || o.blocks != 2 || !r.director.Snapshot().AnyUsable {
 			t.Fatalf("got %+v", o)
 		}
 	})

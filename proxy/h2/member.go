@@ -17,8 +17,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"etcdops/discover/member"
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/stats"
 )
 
@@ -62,7 +63,7 @@ func dialMember(ctx context.Context, p *pool, defrag *director.Defrag) (*memberC
 	c := newConn(p.r, nc, memberWindow)
 	m := &memberConn{conn: c, ep: p.ep, pool: p, defrag: defrag, maxStreams: maxWindow, progress: true}
 	m.gotSettings, m.announce = context.WithCancel(context.WithoutCancel(ctx))
-	c.member = m
+	c.member, m.pingBackoff = m, &p.r.pool(poolKey{ep: p.ep}).pingBackoff
 	m.rd = newReader(c, m, memberHeaderBytes)
 	c.sock.NonBlocking(p.r.WriteTimeout, c.onDrain)
 	c.out = append(c.out, Preface...)
@@ -72,7 +73,7 @@ func dialMember(ctx context.Context, p *pool, defrag *director.Defrag) (*memberC
 	c.onDrain()
 
 	p.r.tasks.Go(m.serve)
-	wait := cmp.Or(p.r.DialTimeout, defaultSettingsWait)
+	wait := cmp.Or(p.r.DialTimeout, timers.Handshake)
 	ctx, cancel := context.WithTimeoutCause(ctx, wait, fmt.Errorf("no SETTINGS within %v", wait))
 	defer cancel()
 	select {
@@ -93,11 +94,8 @@ func dialMember(ctx context.Context, p *pool, defrag *director.Defrag) (*memberC
 		m.close()
 		p.ep.RequestCheck()
 	}
-	return nil, &director.DialError{URL: p.ep.URL, Step: "HTTP/2 set-up", Err: err}
+	return nil, &state.DialError{URL: p.ep.URL, Step: "HTTP/2 set-up", Err: err}
 }
-
-// defaultSettingsWait is the time limit for receiving SETTINGS if there is no DialTimeout.
-const defaultSettingsWait = 10 * time.Second
 
 // serve reads until the connection is closed, and then calls stream.onLost for its streams.
 func (m *memberConn) serve() {
@@ -139,7 +137,7 @@ func (m *memberConn) serve() {
 	if len(lost) > 0 || !m.rd.settled {
 		m.ep.RequestCheck()
 	}
-	if byMember && len(lost) > 0 && !m.ep.Ended(m.r.ctx) {
+	if byMember && len(lost) > 0 && !m.ep.ProbeExit(m.r.ctx) {
 		m.provoked.Store(true)
 	}
 	for _, hs := range lost {
@@ -159,7 +157,7 @@ func (m *memberConn) usable() bool {
 	return m.usableLocked()
 }
 
-func (m *memberConn) usableLocked() bool { return !m.closed && !m.goaway && !m.doubted }
+func (m *memberConn) usableLocked() bool { return !m.closed && !m.goaway && !m.isSuspect }
 
 // closeBecause closes the connection. Its clients are told the cause. The caller must hold mu.
 func (m *memberConn) closeBecause(cause error) {
@@ -194,6 +192,7 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 	if m.pongs = 0; hs != nil {
 		hs.replied, hs.overdue, m.answered, m.progress = true, false, true, true
 		hs.gotEnd, hs.forwarded = hs.gotEnd || end, !isKept
+		hs.attempt.Close(true)
 	}
 	m.mu.Unlock()
 	switch {
@@ -207,15 +206,11 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 	s := hs.s
 	if end && valueOf(fields, ":status") != "" && m.r.Instance.Refused(valueOf(fields, "proxy-status")) {
 		// The request came back to us, and we refused it: no member has processed it.
-		m.ep.LoopDetected()
 		m.closeHalf(hs)
-		s.onLost(hs, false, director.ErrLoop, &m.rd.b)
+		s.onLost(hs, false, state.ErrLoop, &m.rd.b)
 		return nil
 	}
-	if s.call.IsProposal() {
-		m.ep.WriteAnswered()
-	}
-	if isKept || end && m.repeat(hs, fields) {
+	if isKept || end && m.reportAnswer(hs, fields) {
 		return nil
 	}
 	if err := m.sendKept(hs); err != nil {
@@ -233,14 +228,9 @@ func (m *memberConn) forwardHeaders(hs *halfStream, fields []hpack.HeaderField, 
 		}
 		return nil
 	}
-	c, message := s.client.c, valueOf(fields, "grpc-message")
-	c.clientConn.session.Answered(m.ep)
-	if end && message == invalidToken {
-		if s.noUser {
-			explainNoUser(fields)
-		} else {
-			c.clientConn.session.TokenRefused()
-		}
+	c := s.client.c
+	if end && s.noUser && valueOf(fields, "grpc-message") == invalidToken {
+		explainNoUser(fields)
 	}
 	if end {
 		s.recordTrailers(fields)
@@ -259,7 +249,7 @@ func (m *memberConn) forwardHeaders(hs *halfStream, fields []hpack.HeaderField, 
 	}
 	m.rd.b.add(c)
 	if end {
-		m.countAnswer(s, valueOf(fields, "grpc-status"), message)
+		m.ep.Answers.GRPC(s.call, valueOf(fields, "grpc-status"))
 		if m.closeHalf(hs) {
 			s.holders.Add(-1) // see freelist.go
 		}
@@ -309,16 +299,18 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) error {
 	m.rd.b.add(c)
 	m.mu.Lock()
 	if hs.asking {
-		m.countData(hs.s, p)
+		hs.s.routing.Served(m.ep, stats.GRPCStored(hs.s.call, p))
 	}
 	hs.asking, hs.overdue, hs.checked, m.pongs, m.progress = false, false, false, 0, true
 	hs.forwarded = true
 	hs.consumed(int64(done), done == len(p))
 	if end {
-		m.countIncomplete(hs.s)
 		hs.conclude()
 	}
 	m.mu.Unlock()
+	if end {
+		m.reportTruncation(hs)
+	}
 	return nil
 }
 
@@ -331,22 +323,19 @@ func (m *memberConn) onReset(hs *halfStream, code http2.ErrCode) error {
 		return err
 	}
 	s := hs.s
-	waited := s.awaitsResponse()
-	if !s.beginResponse(hs) {
-		return nil
-	}
 	if code == http2.ErrCodeCancel { // the client's deadline has passed
+		if _, first := s.finish(&m.rd.b); !first {
+			return nil
+		}
+		s.abandon()
 		s.record(codes.DeadlineExceeded)
 		m.ep.Answers.GRPC(s.call, grpcCancelled)
-		if waited {
-			m.r.Outcomes.Add(stats.TimedOut, s.began)
-		}
-		if waited && time.Since(s.began) >= stats.Patience {
-			m.ep.Failed(s.kind(), s.began, member.NoAnswer)
-		}
 	} else {
+		if !s.beginResponse(hs) {
+			return nil
+		}
 		s.record(codes.Internal)
-		m.countIncomplete(s)
+		m.reportTruncation(hs)
 	}
 	c := s.client.c
 	c.mu.Lock()

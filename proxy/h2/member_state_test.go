@@ -3,12 +3,11 @@ package h2
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/net/http2"
 
 	"etcdops/discover/member"
-	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
 	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
@@ -36,19 +35,6 @@ func TestTokenStaysAtItsMember(t *testing.T) {
 	call(c)
 	if n := other.count(pathRange); n != 0 {
 		t.Fatalf("%d calls went to the other member", n)
-	}
-	cc := r.clientOf(c)
-	for _, test := range []struct {
-		idle time.Duration
-		want bool
-	}{{director.IdleTime, false}, {director.TokenTime, true}} {
-		r.stopChecking(cc)
-		cc.mu.Lock()
-		cc.busyID, cc.busyAt = cc.nextID, time.Now().Add(-test.idle-time.Second)
-		if got := cc.mayMove(); got != test.want {
-			t.Errorf("after %v without a call: may move: %v", test.idle, got)
-		}
-		cc.mu.Unlock()
 	}
 }
 
@@ -84,7 +70,7 @@ func TestDefragment(t *testing.T) {
 		finish()
 		finish = wait.Receive(t, "the second defragmentation", began)
 		for _, e := range r.director.Endpoints() {
-			r.relay.EndCalls(e, director.Waits)
+			r.relay.DrainCalls(e, state.Pinned, state.ErrTimeout)
 		}
 		finish()
 		if o := second.wait(id); o.fields["grpc-status"] != "0" {

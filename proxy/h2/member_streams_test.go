@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"etcdops/proxy/director/timers"
 	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
@@ -180,14 +181,17 @@ func TestResponseBeforeFailedWrite(t *testing.T) {
 	}
 }
 
-// A member that answers each request with a GOAWAY below it gets the request only twice.
+// A member that answers each request with a GOAWAY below it gets the request only twice in each round.
 func TestRepeatedGoAway(t *testing.T) {
-	m := startMember(t, behave(func(p *peer, id uint32) { _ = p.fr.WriteGoAway(id-1, http2.ErrCodeNo, nil) }))
-	m.armed.Store(true)
-	c := dialRig(t, startRig(t, m.url).addr)
-	if o := c.wait(c.open(pathPut, false)); o.fields["grpc-message"] != safeToRetry || m.count(pathPut) != 2 {
-		t.Fatalf("after %d attempts, got %+v", m.count(pathPut), o)
-	}
+	testnet.Simulate(t, func(t *testing.T) {
+		m := startMember(t, behave(func(p *peer, id uint32) { _ = p.fr.WriteGoAway(id-1, http2.ErrCodeNo, nil) }))
+		m.armed.Store(true)
+		twoRounds := func(r *Relay) { r.Director.NoMemberWait = timers.RedialBackoff }
+		c := dialRig(t, startRigWith(t, twoRounds, m.url).addr)
+		if o := c.wait(c.open(pathPut, false)); o.fields["grpc-message"] != safeToRetry || m.count(pathPut) != 4 {
+			t.Fatalf("after %d attempts, got %+v", m.count(pathPut), o)
+		}
+	})
 }
 
 // If a member violates the protocol, its connection is closed, and its requests count as lost.

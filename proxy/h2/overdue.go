@@ -2,16 +2,13 @@ package h2
 
 import (
 	"errors"
-	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/net/http2"
 
-	"etcdops/discover/member"
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
 	"etcdops/proxy/policy"
-	"etcdops/proxy/stats"
 )
 
 // This file tells the director how calls fare at a member, and ends those that have to move.
@@ -38,16 +35,16 @@ func (m *memberConn) check(now time.Time, unused bool) {
 		m.promptAt = now
 	}
 	switch {
-	case len(calls) > 0 && m.ep.Fallback && m.ep.Left() && now.Sub(m.promptAt) >= director.AnswerTime: // nobody checks it any more
-		m.closeBecause(errors.New("no answer at a former endpoint"))
+	case len(calls) > 0 && m.ep.IsGivenUp(now.Sub(m.promptAt)):
+		m.closeBecause(director.ErrFormerEndpoint)
 	case len(calls) > 0:
 		m.ep.RequestCheck()
-		if now.Sub(m.heard) > m.patience() {
+		if now.Sub(m.heard) > m.overdueAfter() {
 			m.pingEarly(time.Now())
 		}
 		m.reportOverdue(calls)
 	case locks:
-		m.ep.ClientsWait()
+		m.ep.RequestPing()
 	}
 }
 
@@ -76,31 +73,29 @@ func (m *memberConn) overdue() (calls []*halfStream, locks bool) {
 func (m *memberConn) reportOverdue(calls []*halfStream) {
 	var moving []*halfStream
 	for _, hs := range calls {
-		if hs.isOwedAnswer() && m.ep.Overdue(hs.s.kind(), hs.s.began) {
+		if hs.isOwedAnswer() && hs.s.routing.ReportOverdue(m.ep) {
 			moving = append(moving, hs)
 		}
 	}
 	m.endStreams(moving, director.ErrOverdue)
 }
 
-// isOwedAnswer reports whether a member that works would have answered at once. The caller must hold c.mu.
+// isOwedAnswer reports whether the member has a message that it must answer, and has not. The caller must hold c.mu.
 func (hs *halfStream) isOwedAnswer() bool {
-	switch kind := hs.s.call.Kind(); {
-	case hs.s.check, kind == policy.Wait, kind == policy.Observe:
-		return false
-	case kind == policy.KeepAlive:
+	switch hs.s.call.Kind() {
+	case policy.KeepAlive:
 		return hs.asking
-	case kind == policy.Watch:
+	case policy.Watch:
 		return hs.asking && !hs.replied
 	}
 	return hs.sentEnd && !hs.replied
 }
 
-// endCalls ends the calls with this stay or a shorter one. If none is left, it closes the connection. The caller must hold mu.
-func (m *memberConn) endCalls(stay director.Stay, cause error) {
+// drainCalls ends the calls of this class and of lower ones. If none is left, it closes the connection. The caller must hold mu.
+func (m *memberConn) drainCalls(class state.DrainClass, cause error) {
 	var ending []*halfStream
 	for _, hs := range m.streams {
-		if director.StayOf(hs.s.call.Kind(), hs.retryable, hs.forwarded) <= stay {
+		if hs.s.routing.DrainClass(hs.retryable, hs.forwarded) <= class {
 			ending = append(ending, hs)
 		}
 	}
@@ -133,45 +128,4 @@ func (m *memberConn) endStreams(list []*halfStream, cause error) {
 		}
 		b.flush()
 	}()
-}
-
-// countData counts the first data after a request.
-func (m *memberConn) countData(s *stream, p []byte) {
-	m.ep.Worked(s.kind())
-	if stats.GRPCStored(s.call, p) {
-		m.r.Record(m.ep, s.kind(), stats.Stored, s.began)
-	}
-}
-
-// countAnswer counts a call that the member has ended with this grpc-status and grpc-message.
-func (m *memberConn) countAnswer(s *stream, code, message string) {
-	m.ep.Answers.GRPC(s.call, code)
-	if s.check {
-		return
-	}
-	kind := s.kind()
-	if strings.HasPrefix(message, "grpc: ") { // the member can't decode the request, which is the client's fault
-		kind = director.Kind{}
-	}
-	m.r.Record(m.ep, kind, stats.GRPCOutcome(s.call, code, message), s.began)
-	if code == unimplemented { // an older member
-		m.ep.Failed(kind, s.began, member.Errors)
-	}
-}
-
-var unimplemented = strconv.Itoa(grpcUnimplemented)
-
-// countIncomplete counts a call that the member has ended without trailers, as https members do when they stop.
-func (m *memberConn) countIncomplete(s *stream) {
-	m.ep.Answers.GRPC(s.call, "")
-	m.ep.Failed(s.kind(), s.began, member.Errors)
-	s.countLost()
-}
-
-// countCancelled counts a call that its client has given up. The caller must hold mu.
-func (m *memberConn) countCancelled(hs *halfStream) {
-	m.ep.Answers.GRPC(hs.s.call, grpcCancelled)
-	if !hs.replied && hs.isOwedAnswer() && time.Since(hs.s.began) >= stats.Patience {
-		m.ep.Failed(hs.s.kind(), hs.s.began, member.NoAnswer)
-	}
 }

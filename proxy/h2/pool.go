@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"etcdops/proxy/director"
 )
@@ -29,6 +30,8 @@ type poolKey struct {
 type pool struct {
 	poolKey
 	r *Relay
+	// pingBackoff, in a shared pool, is how often the time between two PINGs has been doubled for the endpoint.
+	pingBackoff atomic.Int32
 
 	mu     sync.Mutex
 	conns  []*memberConn
@@ -89,7 +92,7 @@ func (p *pool) start() (*dial, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.closed || p.ep.Left():
+	case p.closed || p.ep.IsRemoved():
 		return nil, errLeft
 	case p.dial != nil:
 		return p.dial, nil

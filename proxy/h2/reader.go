@@ -9,6 +9,7 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/socket"
 )
 
@@ -101,7 +102,7 @@ func (rd *reader) run() error {
 		rd.flush()
 		if rd.c.clientConn != nil {
 			for rd.c.unread(outLimit) {
-				time.Sleep(10 * time.Millisecond)
+				time.Sleep(timers.Throttle)
 			}
 			rd.noteLate(whole)
 		} else if rd.c.unread(2 * outLimit) {

@@ -3,7 +3,6 @@ package h2
 import (
 	"strconv"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc/codes"
@@ -87,7 +86,7 @@ func (s *stream) recordTrailers(fields []hpack.HeaderField) {
 // record passes the call to the listeners, with its first result. The caller must hold no lock.
 func (s *stream) record(code codes.Code) {
 	c := s.client.c
-	if !c.r.Tap.Listening() || s.bridge != nil || s.check {
+	if !c.r.Tap.Listening() || s.bridge != nil || s.routing.IsProbe {
 		return
 	}
 	s.mu.Lock()
@@ -100,13 +99,6 @@ func (s *stream) record(code codes.Code) {
 	r.Conn, r.Began, r.API, r.Call, r.Path, r.Stream = c.sock, s.began, stats.GRPC, s.call, s.path, s.lasting
 	r.Code, r.Member, r.RequestBytes, r.ResponseBytes = code, s.memberName(), s.received, s.sent.Load()
 	c.r.Tap.Add(r)
-}
-
-// countLatency counts how long the member has had the whole request. The caller must hold s.mu.
-func (s *stream) countLatency() {
-	if s.member != nil && s.end {
-		s.member.c.member.ep.Latency.Add(stats.TimedCall(s.call), time.Since(s.began)-s.asked)
-	}
 }
 
 func (s *stream) countLost() {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/protobuf/proto"
 
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/stats"
 	"etcdops/scripts/testkit/records"
 	"etcdops/scripts/testkit/testnet"
@@ -248,11 +249,11 @@ func TestLongPutKeepsItsKey(t *testing.T) {
 
 func TestLatencyOfAMemberThatHangs(t *testing.T) {
 	testnet.Simulate(t, func(t *testing.T) {
-		r := startRig(t, startAnswering(t, func(p *peer, _ uint32, _ []byte) { time.Sleep(stats.Patience); p.nc.Close() }).url)
+		r := startRig(t, startAnswering(t, func(p *peer, _ uint32, _ []byte) { time.Sleep(timers.ClientTimeout); p.nc.Close() }).url)
 		c := dialRig(t, r.addr)
 		o := c.wait(c.ask(pathPut, "/a"))
 		writes := &r.director.Endpoints()[0].Latency[stats.Write]
-		if n, sum := total(writes.Buckets[:]), time.Duration(writes.Sum.Load()); o.fields["grpc-status"] != "14" || n != 1 || sum != stats.Patience {
+		if n, sum := total(writes.Buckets[:]), time.Duration(writes.Sum.Load()); o.fields["grpc-status"] != "14" || n != 1 || sum != timers.ClientTimeout {
 			t.Errorf("%d writes took %v; the client got %+v", n, sum, o)
 		}
 	})

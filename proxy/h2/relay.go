@@ -1,7 +1,6 @@
 package h2
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -15,6 +14,8 @@ import (
 	"golang.org/x/net/http2"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
 )
@@ -56,7 +57,7 @@ func (r *Relay) Run(ctx context.Context, ready chan<- struct{}) {
 	r.clientConns = map[*clientConn]bool{}
 	r.pools = map[poolKey]*pool{}
 	close(ready)
-	for seconds := time.Tick(time.Second); ; {
+	for seconds := time.Tick(timers.Overdue); ; {
 		select {
 		case <-ctx.Done():
 			r.tasks.Wait()
@@ -87,7 +88,7 @@ func (r *Relay) checkPool(p *pool, now time.Time) {
 func (r *Relay) unused(p *pool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !p.ep.Left() && (p.clientConn == nil || r.clientConns[p.clientConn] && p.clientConn.private == p.ep) {
+	if !p.ep.IsRemoved() && (p.clientConn == nil || r.clientConns[p.clientConn] && p.clientConn.private == p.ep) {
 		return false
 	}
 	p.mu.Lock()
@@ -183,29 +184,58 @@ func (r *Relay) Abort(message string) {
 	}
 }
 
-// EndCalls implements director.Relay.
-func (r *Relay) EndCalls(e *director.Endpoint, stay director.Stay) {
-	reason := cmp.Or(e.Reason(), errors.New("no answer")) // it may just have come back
+// DrainCalls implements director.Relay.
+func (r *Relay) DrainCalls(e *director.Endpoint, class state.DrainClass, cause error) {
 	for _, m := range r.memberList() {
 		if m.ep == e {
 			m.mu.Lock()
-			m.endCalls(stay, reason)
+			m.drainCalls(class, cause)
 			m.mu.Unlock()
 		}
 	}
 }
 
-// EndpointLeft does nothing: memberConn.check closes the connections after their last streams.
-func (r *Relay) EndpointLeft(*director.Endpoint) {}
+// RemoveEndpoint does nothing: memberConn.check closes the connections after their last streams.
+func (r *Relay) RemoveEndpoint(*director.Endpoint) {}
+
+// ReleaseMember implements director.Relay. The connections close after their other calls.
+func (r *Relay) ReleaseMember(e *director.Endpoint) {
+	var b batch
+	for _, m := range slices.DeleteFunc(r.memberList(), func(m *memberConn) bool { return m.ep != e }) {
+		var endless []*stream
+		m.mu.Lock()
+		m.goaway = true
+		for _, hs := range m.streams {
+			kind := hs.s.call.Kind()
+			isLink := kind == policy.Observe && hs.s.routing.IsProbe // of another proxy
+			if kind == policy.Watch || kind == policy.KeepAlive && hs.replied && !hs.sentEnd || isLink {
+				endless = append(endless, hs.s)
+				hs.s.holders.Add(1)
+			}
+		}
+		m.streamGone()
+		m.mu.Unlock()
+		for _, s := range endless {
+			s.endUnavailable("etcdops: member "+e.Name()+" is stopping", &b)
+		}
+	}
+	b.flush()
+}
 
 // pool returns the shared connections to an endpoint, or those that only this client uses. When a client moves
 // to another endpoint, its connections to the old one close after their last streams.
 func (cc *clientConn) pool(e *director.Endpoint, private bool) *pool {
-	r, key := cc.r, poolKey{ep: e}
+	if private {
+		return cc.r.pool(poolKey{e, cc})
+	}
+	return cc.r.pool(poolKey{ep: e})
+}
+
+func (r *Relay) pool(key poolKey) *pool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if private {
-		key.clientConn, cc.private = cc, e
+	if cc := key.clientConn; cc != nil {
+		cc.private = key.ep
 	}
 	p := r.pools[key]
 	if p == nil {

@@ -19,6 +19,7 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/probe"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
@@ -51,7 +52,7 @@ func startRigWith(t *testing.T, change func(r *Relay), urls ...string) *rig {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	log := slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	d := &director.Director{DialTimeout: patience, Logger: log} // without Run, it assumes that all members are healthy
+	d := &director.Director{Options: probe.Options{DialTimeout: patience}, Logger: log} // without Run, it assumes that all members are healthy
 	r := &Relay{Bridges: mirror{}, RelayOptions: director.RelayOptions{
 		Tap: &traffic.Tap{}, Memory: &policy.Memory{},
 		Director: d, Instance: policy.NewInstance(), Owner: readyOwner{},

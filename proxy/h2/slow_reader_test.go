@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"etcdops/proxy/director/timers"
 	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
@@ -61,7 +62,7 @@ func TestSlowReader(t *testing.T) {
 		streams            int
 		isJSON             bool
 		window, connWindow uint32              // of new streams; added to that of the connection
-		once, often        func(c *testClient) // often is called twice in each stallLimit
+		once, often        func(c *testClient) // often is called twice in each timers.StalledClient
 		cut                bool
 	}{
 		{"some watches", 24, false, initWindow, 1 << 30, nothing, nothing, false},
@@ -99,7 +100,7 @@ func TestSlowReader(t *testing.T) {
 			for range 12 {
 				tc.often(c)
 				c.roundTrip()
-				testnet.Advance(stallLimit / 2)
+				testnet.Advance(timers.StalledClient / 2)
 				if cc.isCutOff() {
 					break
 				}
@@ -125,7 +126,7 @@ func TestUnreadSocket(t *testing.T) {
 	}
 	now := time.Now()
 	wait.Until(t, "the client counts as stalled", func() bool {
-		now = now.Add(stallLimit)
+		now = now.Add(timers.StalledClient)
 		return cc.stalled(now)
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/stats"
 	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
@@ -93,7 +94,7 @@ func TestClosedWindows(t *testing.T) {
 				}
 				_ = c.fr.WritePing(false, [8]byte{1})
 				c.pong(nil)
-				testnet.Advance(stallLimit / 2)
+				testnet.Advance(timers.StalledClient / 2)
 				if cc.isCutOff() {
 					break
 				}

@@ -1,12 +1,7 @@
 package h2
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,7 +12,6 @@ import (
 
 	"etcdops/proxy/director"
 	"etcdops/proxy/policy"
-	"etcdops/proxy/stats"
 )
 
 // replayLimit is the maximum length of a request that can be sent to another member, in bytes.
@@ -48,10 +42,8 @@ type stream struct {
 	toCome      int64 // rest of the content-length, or -1; used only by the client's reader
 	private     bool  // the request uses a member connection that only its client uses
 	connStreams int   // open and recently reset streams of the client connection when the request began
-	resent      bool  // sent to a second member, although the first one may have received it
 	inspected   bool  // the proxy is read-only, and inspects the request before forwarding it
 	noUser      bool  // the request was sent with the token policy.NoUser
-	check       bool  // the request is another proxy's check of its endpoint
 	noted             // see record.go
 
 	// mu guards these fields, and ensures that the member gets the buffered data before newer data.
@@ -68,39 +60,23 @@ type stream struct {
 	data       []byte
 	end        bool          // END_STREAM was received from the client
 	asked      time.Duration // from began until the member had the whole request
-	repeats    policy.Repeats
+	changed    chan struct{} // see Subscribe; nil until the request has waited
 
-	// The retry state is used by one goroutine at a time: the one that looks for a member.
-	tried   []*director.Endpoint
-	back    *director.Endpoint // the member in tried whose connection was closed; another connection to it may work
-	lastErr error
+	// routing belongs to the goroutine that looks for a member. While a member has the request, mu guards it.
+	routing director.Call
 
 	holders atomic.Int32 // see freelist.go
 }
 
-// patience returns how long the request may be held.
-func (s *stream) patience() time.Duration {
-	s.mu.Lock()
-	timeout := s.timeout
-	s.mu.Unlock()
-	return policy.Patience(timeout)
-}
-
-// isRead reports whether the request is known to change nothing.
-func (s *stream) isRead() bool { return s.call.ChangesNothing() || s.inspected }
-
-// isRetryable reports whether another member may get the request although it was sent. The caller must hold mu.
-func (s *stream) isRetryable() bool { return s.isRead() && s.replayable && !s.resent }
-
 // Only the goroutine that looks for a member may call wasPlaced.
 func (s *stream) wasPlaced() bool { return s.first.s != nil }
 
-// place sends the request on m. It returns false if m can't accept it now.
+// place sends the request on m. It returns false if m can't accept it now, or if the request is cancelled.
 func (s *stream) place(m *memberConn, b *batch) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.cancelled.Load() {
-		return true
+		return false
 	}
 	up := &s.first
 	if s.wasPlaced() { // the old connection may still refer to s.first
@@ -114,10 +90,8 @@ func (s *stream) place(m *memberConn, b *batch) bool {
 	}
 	s.holders.Add(1)
 	up.start(s, m.conn, m.newStreamID())
-	up.peer, up.asking, up.retryable = &s.client, len(s.data) > 0, s.isRetryable()
-	if s.isWrite() {
-		up.proposal = m.ep.WriteSent(s.began.Add(s.asked))
-	}
+	up.peer, up.asking, up.retryable = &s.client, len(s.data) > 0, s.replayable && s.routing.MayResend()
+	up.attempt = s.routing.Send(m.ep, s.began.Add(s.asked))
 	m.expect()
 	s.mark = m.totalOut()
 	bare := s.end && len(s.data) == 0
@@ -176,6 +150,8 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 		done = m.send(p, end)
 		m.c.mu.Unlock()
 		b.add(m.c)
+	} else {
+		s.notify()
 	}
 	s.mu.Unlock()
 	s.client.credit(done, done == len(p), b)
@@ -191,7 +167,7 @@ func (s *stream) beginResponse(from *halfStream) bool {
 	}
 	if !s.answered {
 		s.answered = true
-		s.countLatency()
+		s.routing.Respond(from.c.member.ep, s.latency())
 		s.forgetRequest()
 	}
 	return true
@@ -203,6 +179,7 @@ func (s *stream) finish(b *batch) (m *halfStream, first bool) {
 	s.mu.Lock()
 	first, m = !s.cancelled.Load(), s.member
 	s.cancelled.Store(true)
+	s.notify()
 	s.forgetRequest()
 	s.mu.Unlock()
 	s.client.credit(maxWindow, false, b) // everything that the stream holds
@@ -211,14 +188,10 @@ func (s *stream) finish(b *batch) (m *halfStream, first bool) {
 
 // cancel ends the request because the client reset it or disconnected.
 func (s *stream) cancel(b *batch) {
-	patience := min(s.patience(), stats.Patience) // finish forgets the deadline
 	s.record(codes.Canceled)
 	hs, first := s.finish(b)
-	if first && s.awaitsResponse() && time.Since(s.began) >= patience {
-		s.client.c.r.Outcomes.Add(stats.TimedOut, s.began)
-		s.mu.Lock()
-		s.countLatency() // otherwise, the slowest requests would be missing
-		s.mu.Unlock()
+	if first {
+		s.abandon()
 	}
 	if hs == nil {
 		return
@@ -228,7 +201,7 @@ func (s *stream) cancel(b *batch) {
 	defer m.mu.Unlock()
 	b.add(m.conn)
 	if first && !hs.gotEnd { // otherwise, the member's response has already been counted
-		m.countCancelled(hs)
+		m.ep.Answers.GRPC(s.call, grpcCancelled)
 	}
 	if !hs.replied {
 		if m.defrag != nil {
@@ -240,105 +213,6 @@ func (s *stream) cancel(b *batch) {
 	if hs.overdue && !hs.checked { // the next check of the connection would no longer find this stream
 		m.ep.RequestCheck()
 	}
-}
-
-// awaitsResponse reports whether the request is a client's complete unary call, and no response has begun.
-func (s *stream) awaitsResponse() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.end && !s.answered && !s.check && s.bridge == nil && s.call.Kind() == policy.Unary
-}
-
-// onLost retries or answers the request after its member connection was lost, or after the member refused it.
-// If sent is set, part of the request was passed to write(), and the member may have processed it.
-func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
-	s.mu.Lock()
-	if s.member != from || s.cancelled.Load() {
-		s.mu.Unlock()
-		return
-	}
-	ep := from.c.member.ep
-	if (errors.Is(cause, errAboveGoAway) || errors.Is(cause, errNoPong)) && !slices.Contains(s.tried, ep) {
-		s.back = ep
-	}
-	s.blame(ep, cause)
-	if sent && !s.answered && time.Since(s.began)-s.asked >= stats.Patience {
-		s.countLatency() // otherwise, a member that hangs would look fast
-	}
-	if !s.answered && s.replayable && (!sent || s.isRetryable()) {
-		s.resent = s.resent || sent
-		s.private = s.private || from.c.member.provoked.Load()
-		s.member = nil // from now on, new data from the client is added to the replay buffer
-		s.mu.Unlock()
-		why := stats.Unprocessed
-		if sent {
-			why = stats.Unanswered
-		}
-		s.client.c.r.Retries[why].Add(1)
-		s.client.c.clientConn.find(s, 0)
-		return
-	}
-	answered := s.answered
-	s.mu.Unlock()
-	if _, first := s.finish(b); !first {
-		return
-	}
-	message, more := safeToRetry, []hpack.HeaderField(nil)
-	if answered || sent {
-		unknown := ", outcome unknown"
-		if s.isRead() {
-			unknown = ""
-		}
-		message, more = fmt.Sprintf("etcdops: lost member %s during %s%s: %v", ep, s.path, unknown, cause), s.noRetry()
-	}
-	r := s.client.c.r
-	s.countLost()
-	ep.Answers.GRPC(s.call, "")
-	if errors.Is(s.lastErr, director.ErrLoop) && !r.Director.AnyUsable() {
-		s.fail(grpcFailedPrecondition, loopText, b)
-		return
-	}
-	s.fail(grpcUnavailable, message, b, more...)
-}
-
-// noRetry returns the trailer that prevents retries of a write whose outcome is unknown (grpc/proposal, A6).
-func (s *stream) noRetry() []hpack.HeaderField {
-	if s.isRead() {
-		return nil
-	}
-	return []hpack.HeaderField{{Name: "grpc-retry-pushback-ms", Value: "-1"}}
-}
-
-// blame records a member that was tried, and why it failed. A loop doesn't replace another cause.
-func (s *stream) blame(ep *director.Endpoint, cause error) {
-	s.tried = append(s.tried, ep)
-	if s.lastErr == nil || !errors.Is(cause, director.ErrLoop) {
-		s.lastErr = cause
-	}
-}
-
-// failUnplaced fails a request that no member has accepted.
-func (s *stream) failUnplaced(cause error, b *batch) {
-	if _, first := s.finish(b); !first {
-		return
-	}
-	status, message := grpcUnavailable, cause.Error()
-	switch {
-	case errors.Is(s.lastErr, director.ErrLoop):
-		status, message = grpcFailedPrecondition, loopText
-	case s.wasPlaced() && !s.call.ChangesNothing():
-		message = safeToRetry // the proxy holds the client's next attempt
-	case s.lastErr != nil:
-		message = fmt.Sprintf("etcdops: no member answered %s: %v", s.path, s.lastErr)
-	}
-	r := s.client.c.r
-	s.countLost()
-	if !errors.Is(cause, context.Canceled) {
-		path, _, _ := strings.Cut(s.path, "?")
-		r.Logger.Debug("no member accepted the request", "call", path, "error", cause)
-	}
-	s.count(status)
-	s.fail(status, message, b)
 }
 
 // fail answers the client with a gRPC status and more fields. If the response has already begun,

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/net/http2"
 
-	"etcdops/proxy/director"
+	"etcdops/proxy/director/state"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -51,8 +51,8 @@ func TestCancelReachesTheMember(t *testing.T) {
 func (g *rig) takeDown(m *fakeMember) {
 	for _, e := range g.director.Endpoints() {
 		if e.URL == m.url {
-			e.LoopDetected() // so that it isn't chosen
-			g.relay.EndCalls(e, director.Waits)
+			g.director.Report(state.LoopDetected{Endpoint: e.Status().ID}) // so that it isn't chosen
+			g.relay.DrainCalls(e, state.Pinned, state.ErrTimeout)
 		}
 	}
 }

@@ -167,7 +167,7 @@ func TestRequestBetweenTwoMembers(t *testing.T) {
 	for range 4 {
 		c.Data(id, false, make([]byte, 10000))
 	}
-	wait.Until(t, "the request was refused", func() bool { return total(r.relay.Retries[:]) == 1 })
+	wait.Until(t, "the request was refused", func() bool { return bad.count(pathPut) == 1 && r.clientOf(c).searching.Load() == 1 })
 	for range 3 {
 		c.Data(id, false, make([]byte, 10000))
 	}

@@ -4,39 +4,29 @@ import (
 	"bytes"
 	"encoding/json"
 	"strings"
-	"time"
 
 	"google.golang.org/grpc/codes"
 )
 
 // Proof is a member's error that proves that a call wasn't applied, and that may not occur again.
 type Proof struct {
-	Code    codes.Code
-	Message string
-	Gateway bool          // only the JSON gateway sends it, and Message is only the start of its text
-	Limit   time.Duration // how long the call is repeated
+	Code     codes.Code
+	Message  string
+	Gateway  bool // only the JSON gateway sends it, and Message is only the start of its text
+	FailFast bool // only clients get it that have asked to fail while there is no leader
 }
 
-const (
-	// repeatTime is long enough for a hand-over to a successor that doesn't respond, which takes an election timeout.
-	repeatTime = 2500 * time.Millisecond
-	// failFastTime applies to clients that have asked to fail while there is no leader.
-	failFastTime = 390 * time.Millisecond
-	// firstRepeat is the pause before the first repetition. It doubles, because an overloaded leader also drops proposals.
-	firstRepeat = 25 * time.Millisecond
-
-	noConnection = `connection error: desc = "transport: `
-)
+const noConnection = `connection error: desc = "transport: `
 
 // Proofs are all errors after which a call is sent again (etcd 3.4 to 3.7). Time-outs and "server stopped" are no
 // proofs: the proposal may have been forwarded. "too many requests" and refused tokens are, but the client has to react.
 var Proofs = []Proof{
-	{codes.Unknown, "raft proposal dropped", false, repeatTime},                 // this member's raft has refused it
-	{codes.Unavailable, "etcdserver: leader changed", false, repeatTime},        // only reads get it, including a Txn that only reads
-	{codes.Unavailable, "etcdserver: no leader", false, failFastTime},           // from the interceptor, before the handler
-	{codes.Unavailable, noConnection + "Error while dialing", true, repeatTime}, // the gateway can't reach its own member
-	{codes.Unavailable, noConnection + "authentication handshake failed", true, repeatTime},
-	{codes.Unavailable, noConnection + "failed to write client preface", true, repeatTime},
+	{codes.Unknown, "raft proposal dropped", false, false},                 // this member's raft has refused it
+	{codes.Unavailable, "etcdserver: leader changed", false, false},        // only reads get it, including a Txn that only reads
+	{codes.Unavailable, "etcdserver: no leader", false, true},              // from the interceptor, before the handler
+	{codes.Unavailable, noConnection + "Error while dialing", true, false}, // the gateway can't reach its own member
+	{codes.Unavailable, noConnection + "authentication handshake failed", true, false},
+	{codes.Unavailable, noConnection + "failed to write client preface", true, false},
 }
 
 // HasProofs reports whether Proofs hold for the call. They don't for locks and elections, which take several
@@ -74,20 +64,4 @@ func findProof(c Call, code codes.Code, message string, isJSON bool) *Proof {
 		}
 	}
 	return nil
-}
-
-// Repeats records how often one request has been sent again after a proof. The zero value is for a new request.
-type Repeats struct {
-	first time.Time // when the first proof arrived
-	pause time.Duration
-}
-
-// After reports whether the proof's limit allows another attempt, and how long to wait first. trip is the round
-// trip to the member.
-func (r *Repeats) After(p *Proof, trip time.Duration) (pause time.Duration, ok bool) {
-	if r.first.IsZero() {
-		r.first = time.Now()
-	}
-	r.pause = max(firstRepeat, 2*r.pause)
-	return r.pause, r.pause+trip < p.Limit-time.Since(r.first)
 }

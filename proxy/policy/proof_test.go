@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"google.golang.org/grpc/codes"
 )
@@ -58,22 +56,4 @@ func TestProofs(t *testing.T) {
 			t.Errorf("a truncated body is a proof: %+v", c)
 		}
 	}
-}
-
-// A call that demands a leader is repeated for less than half a second.
-func TestRepeatsEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		repeat := func(code codes.Code, message string) time.Duration {
-			var r Repeats
-			p, began := GRPCProof(CallAt("/v3/kv/put"), code, message), time.Now()
-			for pause, ok := r.After(p, 0); ok; pause, ok = r.After(p, 0) {
-				time.Sleep(pause)
-			}
-			return time.Since(began)
-		}
-		got := []time.Duration{repeat(codes.Unavailable, "etcdserver: no leader"), repeat(codes.Unknown, "raft proposal dropped")}
-		if want := []time.Duration{375 * time.Millisecond, 1575 * time.Millisecond}; !slices.Equal(got, want) {
-			t.Errorf("got %v", got)
-		}
-	})
 }

@@ -31,9 +31,6 @@ const (
 	Lost                    // there is no complete response from a member
 )
 
-// Patience is how long a client must have waited before it has timed out if it leaves.
-const Patience = 500 * time.Millisecond
-
 // Outcomes counts the requests that have failed for their clients. The relays count the lost ones themselves.
 type Outcomes struct {
 	Errors, Timeouts atomic.Int64

@@ -120,6 +120,11 @@ func (m *Machine) onLinkEndDuringStop(s *stop, isBroken bool) {
 
 func (m *Machine) advanceStops() {
 	for _, s := range m.stops {
+		if s.phase != suspected && s.holdsWrites() && s.hold.waiting > 0 && s.hold.probe == 0 && m.isDue(s.askAt) {
+			m.askWhoLeads(s)
+		}
+	}
+	for _, s := range m.stops {
 		e := s.endpoint
 		switch {
 		case s.phase == confirmed && m.mayRelease(s):
@@ -129,16 +134,12 @@ func (m *Machine) advanceStops() {
 			s.phase = delayed
 		case s.phase == forced && m.isDue(s.handOverDeadline()):
 			m.endStop(s)
-			continue
 		}
 		if s.phase == delayed && m.isDue(s.began.Add(timers.LateHandOver-e.scale(timers.OpenWritesWait))) {
 			s.phase, s.phaseBegan, s.backoff = forced, m.now, 0
 			s.hold = m.newHold(0, e, stats.MemberStopped)
 			m.lastStop = s.hold
 			m.wakeBy(s.handOverDeadline())
-		}
-		if s.phase != suspected && s.holdsWrites() && s.hold.waiting > 0 && s.hold.probe == 0 && m.isDue(s.askAt) {
-			m.askWhoLeads(s)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func (p *Process) Peers() (addresses []string) {
 	return addresses
 }
 
-// Dial is like dial.Dial, and implements director.Network. The address must have an IP address.
+// Dial is like dial.Dial, and implements probe.Network. The address must have an IP address.
 func (p *Process) Dial(ctx context.Context, network, address string, timeout time.Duration) (net.Conn, error) {
 	if timeout > 0 {
 		var cancel context.CancelFunc

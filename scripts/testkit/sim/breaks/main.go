@@ -22,19 +22,23 @@ type mutation struct {
 
 var mutations = []mutation{
 	{
-		"gRPC repeats a sent write", "proxy/h2/stream.go", "(!sent || s.isRetryable())", "(!sent || !s.resent)",
+		"the policy repeats a sent write", "proxy/director/retry.go", "(!class.IsRead || h.isResent)", "h.isResent",
 		"TestSentWriteIsNeverRepeated", "a write was applied 2 times",
 	},
 	{
-		"HTTP repeats a sent write", "proxy/h1/kind.go", "!x.resent && x.isRead()", "!x.resent",
+		"gRPC repeats a sent write", "proxy/h2/result.go", "IsSent: sent,", "",
 		"TestSentWriteIsNeverRepeated", "a write was applied 2 times",
 	},
 	{
-		"a move skips its read", "proxy/director/move.go", "hasAll := to.catchUp(seen)", "hasAll := seen > 0",
+		"HTTP repeats a sent write", "proxy/h1/result.go", "IsSent: a.sent,", "",
+		"TestSentWriteIsNeverRepeated", "a write was applied 2 times",
+	},
+	{
+		"a move skips its read", "proxy/director/move.go", "hasAll := s.awaitCatchUp(to, m.seen)", "hasAll := true",
 		"TestClientReadsOwnWriteAcrossReturn", "a client hasn't read its own write",
 	},
 	{
-		"writes don't wait for a leader", "proxy/director/write.go", "return e.d.holdFor(e, false) == nil", "return true",
+		"writes don't wait for a leader", "proxy/director/pick.go", "return hold == nil", "return hold == nil || true",
 		"TestWritesOutlastSlowElection", "want success",
 	},
 	{
@@ -43,11 +47,11 @@ var mutations = []mutation{
 		"TestSeeds/^1$", "has missed or repeated an event",
 	},
 	{
-		"an idle proxy keeps probing", "proxy/director/health.go", "isUnsure || e.d.hasClients()", "isUnsure || true",
+		"an idle proxy keeps probing", "proxy/director/state/link.go", "m.total().Sessions > 0", "true",
 		"TestSeeds/^1$", "an idle proxy has sent",
 	},
 	{
-		"a held write's memory isn't freed", "proxy/h2/leader.go", "memory.Add(-director.HeldWriteBytes)", "",
+		"a held write's memory isn't freed", "proxy/director/wait.go", "defer memory.Add(-heldWriteBytes)", "",
 		"TestWritesOutlastSlowElection", "bytes count as used",
 	},
 }

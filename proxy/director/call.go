@@ -1,0 +1,207 @@
+package director
+
+import (
+	"errors"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/proxy/director/probe"
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
+	"etcdops/proxy/policy"
+	"etcdops/proxy/stats"
+)
+
+// Call is the policy for one request, in either relay. After Begin, a relay repeats these steps:
+//
+//	Pick       returns an endpoint, after any waiting, or a Failure
+//	Admits     confirms it once the relay has a connection; if not, the relay picks again
+//	Send       begins an attempt
+//	Done       takes the attempt's Result, and returns Deliver, Retry or Fail
+//
+// Only one goroutine at a time may do that. Respond, Served, ReportOverdue and Abandon are safe in any goroutine.
+type Call struct {
+	Request
+	options *RelayOptions
+
+	isIdle    bool     // the client was, before this call
+	wasUsable bool     // the picked endpoint was, at that time
+	history   *history // nil until the call waits or fails
+}
+
+// Request describes a call.
+type Request struct {
+	Class
+	Session *Session
+	Client  Client
+	Began   time.Time
+	Timeout string // the value of grpc-timeout, or ""
+}
+
+// history is what has happened to a call that wasn't simply sent and answered.
+type history struct {
+	retries
+	waits
+}
+
+// maxTimeoutLength keeps a long field from outlasting its header, in bytes. A valid grpc-timeout has at most 9.
+const maxTimeoutLength = 32
+
+// Begin prepares the call. idleFor is how long a client with a session of its own has had no call.
+func (c *Call) Begin(o *RelayOptions, r Request, idleFor time.Duration) {
+	if len(r.Timeout) > maxTimeoutLength {
+		r.Timeout = ""
+	}
+	*c = Call{Request: r, options: o, isIdle: r.Session.beginCall(r.Began, idleFor)}
+}
+
+func (c *Call) past() *history {
+	if c.history == nil {
+		c.history = &history{}
+	}
+	return c.history
+}
+
+// timeLeft returns how much longer the call may wait, from that time on.
+func (c *Call) timeLeft(now time.Time) time.Duration {
+	return policy.WaitLimit(c.Timeout) - now.Sub(c.Began)
+}
+
+// Send records that the relay sends the call to the endpoint now. The relay must close the attempt.
+func (c *Call) Send(e *Endpoint, now time.Time) Attempt {
+	if h := c.history; h != nil {
+		c.countHeld(true)
+		if h.attempts > 0 {
+			c.options.Retries[h.cause].Add(1)
+		}
+	}
+	if c.AwaitsEvent() || c.API == stats.GRPC && c.Shape != policy.Unary { // a stream may have asked nothing yet
+		return Attempt{}
+	}
+	return e.beginAttempt(c.IsWrite, now)
+}
+
+// NoLatency is the latency of an attempt whose member doesn't have the whole request.
+const NoLatency time.Duration = -1
+
+// Respond records that the client is about to get the start of the member's response.
+func (c *Call) Respond(e *Endpoint, latency time.Duration) {
+	c.Session.noteAnswer(e)
+	c.countLatency(e, latency)
+}
+
+// Served records that the member has served the call, or one of its messages. hasStored means that this is a write whose
+// Result won't have stats.Stored, although it has put a key.
+func (c *Call) Served(e *Endpoint, hasStored bool) {
+	if e.d.current().AwaitsSuccess(e.id, c.Kind) {
+		e.d.Report(state.CallServed{Endpoint: e.id, Kind: c.Kind})
+	}
+	if hasStored {
+		c.options.Outcomes.Add(stats.Stored, c.Began)
+		e.countStored(c.Began)
+	}
+}
+
+// ErrOverdue is the cause with which relays end an attempt after Call.ReportOverdue.
+var ErrOverdue = errors.New("no answer, although the member serves other calls")
+
+// ReportOverdue records that the member has owed an answer for timers.Overdue or longer. It reports whether the relay
+// must end the attempt, because it is a keep-alive or a new watch that another member can serve.
+func (c *Call) ReportOverdue(e *Endpoint) (mustEnd bool) {
+	if c.IsProbe || c.mayStaySilent() {
+		return false
+	}
+	e.d.Report(state.CallFailed{Endpoint: e.id, Kind: c.Kind, Why: member.NoAnswer, Began: c.Began, IsOpen: true})
+	return c.isResumed() && len(e.d.current().Substitutes(e.id, c.Kind)) > 0
+}
+
+// Abandon records that the client has left, or that its deadline has passed, after it has asked and before any response.
+// e is the endpoint that has the call, or nil. A client that leaves early says nothing about the cluster.
+func (c *Call) Abandon(e *Endpoint, latency time.Duration) {
+	waited := time.Since(c.Began)
+	if c.IsProbe || c.mayStaySilent() || c.API == stats.Other || waited < min(policy.WaitLimit(c.Timeout), timers.ClientTimeout) {
+		return
+	}
+	if !c.AwaitsEvent() {
+		c.options.Outcomes.Add(stats.TimedOut, c.Began)
+	}
+	if e == nil {
+		return
+	}
+	c.countLatency(e, latency) // otherwise, the slowest calls would be missing
+	if waited >= timers.ClientTimeout {
+		c.reportFailure(e, member.NoAnswer)
+	}
+}
+
+// Done records how an attempt has ended, and returns what the relay does next. retry.go has the rules.
+func (c *Call) Done(r *Result) Verdict {
+	verdict := Deliver
+	if r.End != Answered || r.Proof != nil {
+		c.reportEnd(r)
+		verdict = c.decide(r)
+	}
+	if verdict == Deliver && r.End == Answered {
+		c.reportAnswer(r)
+	}
+	return verdict
+}
+
+// reportEnd tells the state machine what an unusual end says about the member.
+func (c *Call) reportEnd(r *Result) {
+	e := r.Endpoint
+	switch {
+	case r.End == Looped:
+		e.d.Report(state.LoopDetected{Endpoint: e.id})
+	case r.End == NoAPI:
+		e.d.Report(state.CallUnsupported{Endpoint: e.id, Kind: c.Kind, Why: member.NoAPI})
+	case errors.Is(r.Err, probe.ErrOnlyGRPC):
+		e.d.Report(state.CallUnsupported{Endpoint: e.id, Kind: c.Kind, Why: member.OnlyGRPC})
+	case r.Proof != nil && r.Proof.Gateway:
+		e.d.Report(state.GatewayLost{Endpoint: e.id, Kind: c.Kind})
+	case r.End == Truncated:
+		c.reportFailure(e, member.Errors)
+	case r.End == Interrupted && r.IsSent && !r.HasResponded:
+		if r.Latency >= timers.ClientTimeout {
+			c.countLatency(e, r.Latency) // otherwise, a frozen member would look fast
+		}
+		if !r.IsClientFault && !errors.Is(r.Err, ErrOverdue) {
+			c.reportFailure(e, member.Errors)
+		}
+	}
+}
+
+// reportAnswer counts the answer that the client gets.
+func (c *Call) reportAnswer(r *Result) {
+	e := r.Endpoint
+	c.Session.noteAnswer(e)
+	if c.IsProbe {
+		return
+	}
+	c.options.Outcomes.Add(r.Outcome, c.Began)
+	switch {
+	case r.Outcome == stats.Stored:
+		e.countStored(c.Began)
+	case r.Outcome == stats.Stopped:
+		e.d.Report(state.ExitSeen{Endpoint: e.id})
+	case r.IsClientFault:
+	case r.IsTokenRefused:
+		c.Session.noteRefusedToken()
+	case r.Outcome == stats.Failed, r.IsUnimplemented:
+		c.reportFailure(e, member.Errors)
+	case r.Outcome == stats.TimedOut:
+		c.reportFailure(e, member.NoAnswer)
+	}
+}
+
+func (c *Call) reportFailure(e *Endpoint, why member.Failure) {
+	if !c.IsProbe {
+		e.d.Report(state.CallFailed{Endpoint: e.id, Kind: c.Kind, Why: why, Began: c.Began})
+	}
+}
+
+func (c *Call) countLatency(e *Endpoint, latency time.Duration) {
+	if latency != NoLatency {
+		e.Latency.Add(c.timed, latency)
+	}
+}

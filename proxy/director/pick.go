@@ -1,0 +1,144 @@
+package director
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/proxy/director/probe"
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/stats"
+)
+
+// Failure is why a call gets no further attempt. No member has applied it, unless it is a read.
+type Failure struct {
+	Code     FailureCode
+	Err      error
+	Endpoint *Endpoint // for NoAnswer, OnlyGRPC and Loop
+}
+
+// FailureCode is the kind of a Failure.
+type FailureCode uint8
+
+// The codes.
+const (
+	ClientGone  FailureCode = iota // nobody waits for the response
+	Unavailable                    // Err is from Owner.Unavailable
+	NoEndpoints                    // no client URL is known
+	NoAnswer                       // all endpoints have failed; Err is from the last one
+	OnlyGRPC                       // the same, but at least one has answered that it serves no HTTP
+	Loop                           // the call has come back from all endpoints
+	Paused                         // its deadline is near, and the proxy is paused
+	NoLeader                       // it is a write, and has been held for too long
+	DefragBusy                     // its deadline is near, and another defragmentation is running
+)
+
+var (
+	errNoEndpoints = errors.New("no member left to try")
+	errPaused      = errors.New("etcdops: the request was not sent: the leader is changing")
+)
+
+// Refusal returns the reason under which a failure with the code Unavailable is counted.
+func (f *Failure) Refusal() stats.Reason {
+	if errors.As(f.Err, new(*member.WrongClusterError)) {
+		return stats.WrongCluster
+	}
+	return stats.NoCluster
+}
+
+// TryPick returns the endpoint for the first attempt of a call that has just begun. It returns nil instead of waiting
+// or failing.
+func (c *Call) TryPick() *Endpoint {
+	if c.options.Owner.Unavailable() != nil {
+		return nil
+	}
+	v := c.options.Director.current()
+	e := c.Session.tryPick(v, c.Kind, c.isIdle)
+	if e == nil || c.Call.Defragments() {
+		return nil
+	}
+	c.wasUsable = v.status(e).IsUsable
+	if !c.Admits(e, c.Began) {
+		return nil
+	}
+	return e
+}
+
+// Admits reports whether the call may still be sent to the endpoint that was picked for it.
+func (c *Call) Admits(e *Endpoint, now time.Time) bool {
+	if c.IsWrite {
+		e.reportOverdueWrites(now)
+	}
+	v := e.d.current()
+	if v.IsPaused || c.wasUsable && !v.status(e).IsUsable {
+		return false
+	}
+	hold, _ := c.gate(v, e, now)
+	return hold == nil
+}
+
+// Pick blocks until the call may be sent, and returns where. For a defragmentation, the caller must call TakeDefrag.
+func (c *Call) Pick() (e *Endpoint, f *Failure) {
+	if c.history == nil {
+		if e = c.TryPick(); e != nil {
+			return e, nil
+		}
+	}
+	c.awaitBackoff()
+	for e == nil && f == nil {
+		e, f = c.pickOrWait()
+	}
+	if f != nil {
+		c.countHeld(false)
+	}
+	return e, f
+}
+
+// pickOrWait returns neither an endpoint nor a failure if it has waited, so that the call has to choose again.
+func (c *Call) pickOrWait() (*Endpoint, *Failure) {
+	v := c.options.Director.current()
+	switch {
+	case c.Client.Status().IsGone || v.isLast:
+		return nil, &Failure{Code: ClientGone}
+	case v.IsPaused:
+		return nil, c.awaitResume()
+	}
+	e, f := c.choose()
+	if f != nil {
+		return nil, c.awaitMember(v, f)
+	}
+	c.wasUsable = v.status(e).IsUsable || e.Status().IsUsable
+	switch {
+	case !c.Admits(e, time.Now()):
+		return nil, c.awaitLeader(e)
+	case c.Call.Defragments():
+		return c.awaitDefragTurn(e)
+	}
+	return e, nil
+}
+
+func (c *Call) choose() (e *Endpoint, f *Failure) {
+	h := c.past()
+	unavailable := c.options.Owner.Unavailable()
+	switch {
+	case unavailable != nil:
+	case len(h.tried) == 0:
+		e = c.Session.pick(c.Kind)
+	default:
+		e = cmp.Or(c.Session.pickOther(h.tried), h.lastResort)
+	}
+	switch {
+	case e != nil:
+		return e, nil
+	case errors.Is(h.lastErr, state.ErrLoop):
+		return nil, &Failure{Loop, h.lastErr, h.last}
+	case unavailable != nil:
+		return nil, &Failure{Code: Unavailable, Err: unavailable}
+	case h.lastErr == nil:
+		return nil, &Failure{Code: NoEndpoints, Err: errNoEndpoints}
+	case len(h.onlyGRPC) > 0 && !h.wasSent:
+		return nil, &Failure{OnlyGRPC, probe.ErrOnlyGRPC, h.onlyGRPC[0]}
+	}
+	return nil, &Failure{NoAnswer, h.lastErr, h.last}
+}

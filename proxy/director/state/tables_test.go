@@ -1,0 +1,109 @@
+package state
+
+import (
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"etcdops/discover/remote"
+)
+
+func TestGate(t *testing.T) {
+	const ms = time.Millisecond
+	stop, crash := Hold{ID: 1}, Hold{ID: 2, Endpoint: 7}
+	for name, test := range map[string]struct {
+		holds []Hold
+		state State
+		write Write
+		want  string
+	}{
+		"no hold":                      {nil, Serving, Write{Timeout: time.Hour}, "sent"},
+		"another member's":             {[]Hold{{ID: 3, Endpoint: 8}}, Serving, Write{Timeout: time.Hour}, "sent"},
+		"a crash":                      {[]Hold{crash}, Serving, Write{Timeout: time.Hour}, "2 for 15s"},
+		"all members are down":         {[]Hold{crash}, Down, Write{Timeout: time.Hour}, "sent"},
+		"no memory":                    {[]Hold{crash}, Serving, Write{Timeout: time.Hour, IsFull: true}, "sent"},
+		"at the deadline":              {[]Hold{crash}, Degraded, Write{Timeout: 200 * ms, Waited: 200 * ms}, "2 for 0s"},
+		"a stop":                       {[]Hold{stop, crash}, Serving, Write{Timeout: 200 * ms}, "1 for 100ms"},
+		"a stop, after half the time":  {[]Hold{stop}, Serving, Write{Timeout: 200 * ms, Waited: 100 * ms}, "sent"},
+		"a crash that looked like one": {[]Hold{stop, crash}, Serving, Write{Timeout: 200 * ms, Waited: 100 * ms}, "2 for 100ms"},
+	} {
+		got, s := "sent", Snapshot{holds: test.holds}
+		if h, left := s.Gate(&Status{Routing: Routing{ID: 7, State: test.state}}, test.write); h != nil {
+			got = fmt.Sprint(h.ID, " for ", left)
+		}
+		if got != test.want {
+			t.Errorf("%s: got %s, want %s", name, got, test.want)
+		}
+	}
+}
+
+// Only silence drains a member. After the other errors, it has exited or is completing its calls.
+func TestIsSilence(t *testing.T) {
+	for err, want := range map[error]bool{
+		&DialError{Step: "dial", Err: syscall.ECONNREFUSED}: false, remote.ErrClosed: false, net.ErrClosed: false, ErrGone: false,
+		&DialError{Step: "dial", Err: syscall.ECONNRESET}: false, &DialError{Step: "TLS handshake", Err: io.EOF}: false,
+		&DialError{Step: "dial", Err: os.ErrDeadlineExceeded}: true, ErrOthersAnswer: true,
+	} {
+		if isSilence(err) != want || isSilence(fmt.Errorf("%w: a hint", err)) != want {
+			t.Errorf("%v: want %v", err, want)
+		}
+	}
+}
+
+// After any events in any order, the machine returns to rest once all probes succeed: all members serve, no write
+// waits, and only the links are open.
+func TestRandomEventsSettle(t *testing.T) {
+	for seed := range uint64(200) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			s, random := newScript(t, Preference{}), rand.New(rand.NewPCG(seed, 0))
+			s.run("list m1 m2 m3")
+			for range 200 {
+				s.run(s.randomLine(random))
+			}
+
+			clear(s.usage)
+			s.run("list m1 m2 m3 +tunnel")
+			for range 12 {
+				s.run("wait 1m")
+				isQuestion := func(p Probe) bool { return p.Question != "link" }
+				for open := Filter(s.probes, isQuestion); len(open) > 0; open = Filter(s.probes, isQuestion) {
+					s.step(s.answer(open[0].Endpoint, open[0].Question, []string{"ok", ""}), "")
+				}
+			}
+			if s.last.Snapshot.Health.Healthy != 3 || len(s.probes) != 3 || len(s.m.probes)+len(s.m.holds())+len(s.m.removed) > 0 {
+				t.Errorf("got %v, with the probes %v", s.shown, s.probes)
+			}
+		})
+	}
+}
+
+func (s *script) randomLine(random *rand.Rand) string {
+	pick := func(list ...string) string { return list[random.IntN(len(list))] }
+	name := pick("m1", "m2", "m3", "tunnel")
+	lines := []string{
+		"wait " + pick("5ms", "200ms", "2s", "20s"),
+		pick("list m1 m2 m3 +tunnel", "list m1 m2 +tunnel", "list m1 m2 m3"),
+		"usage " + name + pick(" sessions=1", " writes=1", " stored=1"),
+		pick("check-requested ", "ping-requested ", "loop-detected ", "exit-seen ", "write-overdue ", "catch-up ") + name,
+		pick("call-failed ", "call-overdue ", "call-served ", "no-api ", "gateway-lost ") + name + pick(" kv/put", " lease/keepalive"),
+	}
+	if s.last.Snapshot.HoldAt(s.last.Snapshot.Find(s.ids[name]), true) != nil {
+		lines = append(lines, "write-waits "+name)
+	}
+	for _, p := range s.probes {
+		switch name := s.names[p.Endpoint]; {
+		case s.ids[name] != p.Endpoint: // the name belongs to a newer endpoint
+		case p.Question == "link":
+			lines = append(lines, pick("link-ended ", "link-silent ", "goaway ")+name+pick("", " broken"))
+		default:
+			result := pick("ok", "ok proxy", "ok 2s leader=1", "ok term=9", "timeout", "refused", "no-leader", "no-read")
+			lines = append(lines, fmt.Sprint("answer ", name, " ", p.Question, " ", result))
+		}
+	}
+	return pick(lines...)
+}

@@ -1,0 +1,137 @@
+package director
+
+import (
+	"hash/maphash"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
+)
+
+// Only the member that receives a simple token renews it. At the others, it expires timers.TokenTTL after the login.
+// So a client with one stays at its member, and returns there if it had to leave and another member refuses the token.
+
+// Token identifies an auth token without containing it. 0 is an unknown one, as in a login.
+type Token uint64
+
+// anyMember is the Token of a client that no member has to keep: it has a JWT, or no token any more.
+const anyMember Token = 1
+
+var tokenSeed = maphash.MakeSeed()
+
+// TokenOf returns the Token for the value of a header field. A JWT has three parts, and a simple token two.
+func TokenOf(value string) Token {
+	if strings.Count(value, ".") == 2 {
+		return anyMember
+	}
+	return Token(maphash.String(tokenSeed, value))
+}
+
+// auth is what a session knows about its client's token. Session.mu guards it, except for lastUse.
+type auth struct {
+	lastUse  atomic.Int64 // of UseToken, in Unix seconds; or 0
+	token    Token
+	isSticky bool // it is a simple one
+
+	home      *Endpoint // where the token was valid when the session had to leave, or nil
+	leftHome  time.Time
+	isRefused bool // by another member, since then
+}
+
+// UseToken records that the client has an auth token. A new session begins at the member that last received it. A shared
+// session has to be told at each call, and then stays while any of its clients has a simple token.
+func (s *Session) UseToken(t Token, now time.Time) {
+	if s.isShared {
+		if t == anyMember || s.auth.lastUse.Load() == now.Unix() {
+			return
+		}
+		t = 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.setToken(t)
+	s.auth.lastUse.Store(now.Unix())
+}
+
+// expireToken frees a shared session whose clients' tokens have all expired.
+func (s *Session) expireToken(now time.Time) {
+	if last := s.auth.lastUse.Load(); last != 0 && now.Sub(time.Unix(last, 0)) > timers.TokenTTL {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.auth.lastUse.CompareAndSwap(last, 0) {
+			s.setToken(anyMember)
+		}
+	}
+}
+
+func (s *Session) setToken(t Token) {
+	a := &s.auth
+	isFirst := !a.isSticky
+	a.isSticky = t != anyMember
+	if t == a.token {
+		return
+	}
+	a.token, a.home, s.generation = t, nil, 0
+	s.settled.Store(nil)
+	if last := s.d.tokens.slot(t).Load(); isFirst && last != nil && last.token == t {
+		s.use(last.at)
+	} else {
+		s.noteTokenUse()
+	}
+}
+
+// rememberHome is called before the session leaves a member that fails.
+func (s *Session) rememberHome() {
+	if a := &s.auth; a.isSticky && !a.hasHome() {
+		a.home, a.leftHome, a.isRefused = s.ep, time.Now(), false
+	}
+}
+
+// hasHome reports whether the token can still be valid at a member that the session has left.
+func (a *auth) hasHome() bool { return a.home != nil && time.Since(a.leftHome) < timers.TokenTTL }
+
+// noteRefusedToken makes the session return home as soon as that member can serve.
+func (s *Session) noteRefusedToken() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if a := &s.auth; !a.isRefused && a.hasHome() {
+		a.isRefused = true
+		s.settled.Store(nil)
+		s.d.Report(state.CheckNow{Endpoint: a.home.id})
+	}
+}
+
+func (s *Session) returnHome(v *view) {
+	a := &s.auth
+	if !a.isRefused || !a.hasHome() {
+		return
+	}
+	e := s.sameMember(v, a.home, nil)
+	if e == nil {
+		return
+	}
+	s.use(e)
+	a.home = nil
+	if v.status(e).State == state.Serving { // other clients of a shared session may have written meanwhile
+		s.beginMove(e)
+		s.move.by = nil
+	}
+}
+
+// tokenUses remembers where tokens were last used, for clients that reconnect. A new entry may replace any other.
+type tokenUses [1 << 12]atomic.Pointer[tokenUse]
+
+type tokenUse struct {
+	token Token
+	at    *Endpoint
+}
+
+func (u *tokenUses) slot(t Token) *atomic.Pointer[tokenUse] { return &u[t%Token(len(u))] }
+
+func (s *Session) noteTokenUse() {
+	if t := s.auth.token; t > anyMember && s.ep != nil {
+		s.d.tokens.slot(t).Store(&tokenUse{t, s.ep})
+	}
+}

@@ -1,0 +1,81 @@
+package sim
+
+import (
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"etcdops/proxy/stats"
+)
+
+// These scenarios expect the same from both relays.
+
+// A client that has logged in long ago only has a valid token at its own member, so it returns there.
+func TestTokenReturnsToItsMember(t *testing.T) {
+	runBoth(t, Config{Prefer: "m2", Auth: true}, func(w *World, api API) {
+		c := w.Client(JSON)
+		kv := pb.NewKVClient(c.plainConn())
+		login, err := pb.NewAuthClient(c.plainConn()).Authenticate(w.Context(), &pb.AuthenticateRequest{})
+		w.Expect(err == nil, "the login has got %v", err)
+		reads := func() bool { // without logging in again
+			if api == JSON {
+				return strings.HasPrefix(c.sendHTTP("POST /v3/kv/range", "Authorization", login.Token).gets("").result, "200")
+			}
+			_, err := kv.Range(metadata.AppendToOutgoingContext(w.Context(), rpctypes.TokenFieldNameGRPC, login.Token), &pb.RangeRequest{})
+			return err == nil
+		}
+		for range 3 {
+			w.Expect(reads(), "the token is refused")
+			w.Skip(2 * minute)
+		}
+
+		pause := w.Pause(w.M2)
+		w.Expect(!reads(), "another member accepts the token")
+		pause.End()
+		w.Sleep(200 * ms)
+		w.Expect(reads(), "the token is still refused")
+	})
+}
+
+// A kind of call that an older member lacks goes to the others.
+func TestUnimplementedCallLeavesItsMember(t *testing.T) {
+	runBoth(t, twoPreferringM2, func(w *World, api API) {
+		c := w.Client(api)
+		w.M2.Intercept(delayPuts(0, status.Error(codes.Unimplemented, "unknown method")))
+		failThreePuts(c, "unknown method")
+		c.Put("k").At(w.M1)
+	})
+}
+
+// A retry counts when the call is sent again, with the cause of the last attempt.
+func TestRetryAfterRefusedConnectionIsCounted(t *testing.T) {
+	runBoth(t, twoPreferringM2, func(w *World, api API) {
+		w.Refuse(w.M2)
+		w.Client(api).Put("k").At(w.M1)
+		retries := w.Proxy.Stats().Retries
+		w.Expect(retries[stats.NotConnected].Count == 1, "got %v", retries)
+	})
+}
+
+// A renewal whose client gives up has timed out, like any other call.
+func TestAbandonedRenewalHasTimedOut(t *testing.T) {
+	runBoth(t, Config{Members: 1}, func(w *World, api API) {
+		w.M1.Intercept(hangOn("Lease.LeaseKeepAlive"))
+		c := w.Client(JSON)
+		if api == JSON {
+			c.sendHTTP("POST /v3/lease/keepalive")
+		} else {
+			stream, _ := pb.NewLeaseClient(c.plainConn()).LeaseKeepAlive(c.ctx)
+			_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: 1})
+		}
+		w.Sleep(700 * ms)
+		c.Close()
+		w.Sleep(10 * ms)
+		w.Expect(w.Proxy.Stats().Failures.Timeouts == 1, "got %+v", w.Proxy.Stats().Failures)
+	})
+}
