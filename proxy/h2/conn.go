@@ -102,7 +102,7 @@ func (c *conn) greet(settings ...http2.Setting) {
 // linger keeps reading for a moment. Otherwise, the peer might not receive our GOAWAY.
 func (c *conn) linger() {
 	_ = c.sock.SetReadDeadline(time.Now().Add(timers.GoAwayLinger))
-	_, _ = io.Copy(io.Discard, c.sock.Conn)
+	_, _ = io.Copy(io.Discard, c.sock)
 }
 
 // onDrain continues a flush that had to stop because the peer didn't read.

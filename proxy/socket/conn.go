@@ -18,7 +18,8 @@ import (
 
 // Conn is a TCP or unix connection. It behaves like any net.Conn until NonBlocking is called.
 type Conn struct {
-	net.Conn
+	net.Conn // must not be read or written directly, because its deadlines may be too early
+
 	raw     syscall.RawConn
 	watcher *Watcher
 
@@ -53,6 +54,7 @@ func New(c net.Conn, watcher *Watcher) *Conn {
 	raw, _ := c.(syscall.Conn).SyscallConn() // can't fail: c isn't nil
 	s := &Conn{Conn: c, raw: raw, watcher: watcher, Count: &Bytes{}}
 	s.in.do, s.out.do, s.look.do = s.in.receive, s.out.send, s.look.at
+	s.in.deadline.arm, s.out.deadline.arm = c.SetReadDeadline, c.SetWriteDeadline
 	if simulated, ok := c.(Simulated); ok {
 		k := kernel{simulated}
 		s.in.kernel, s.out.kernel, s.look.kernel = k, k, k
@@ -79,6 +81,9 @@ func (c *Conn) Read(p []byte) (n int, err error) {
 	switch {
 	case throughNet:
 		n, err = c.Conn.Read(p)
+		for c.in.deadline.rearm(err) {
+			n, err = c.Conn.Read(p)
+		}
 	case len(p) > 0:
 		c.in.p = p
 		n, err = c.in.run(c.raw.Read)
@@ -154,6 +159,11 @@ func (c *Conn) Write(p []byte) (int, error) {
 func (c *Conn) write(p []byte) (int, error) {
 	if throughNet {
 		n, err := c.Conn.Write(p)
+		for c.out.deadline.rearm(err) {
+			var more int
+			more, err = c.Conn.Write(p[n:])
+			n += more
+		}
 		c.Count.Written.Add(int64(n))
 		return n, err
 	}
@@ -176,7 +186,7 @@ func (c *Conn) drain() {
 		piece := c.pending[:min(len(c.pending), atOnce)]
 		c.mu.Unlock()
 		if c.timeout > 0 {
-			_ = c.Conn.SetWriteDeadline(time.Now().Add(c.timeout)) // if the connection is closed, write fails
+			_ = c.SetWriteDeadline(time.Now().Add(c.timeout)) // if the connection is closed, write fails
 		}
 		n, err := c.write(piece)
 		c.mu.Lock()
@@ -187,7 +197,7 @@ func (c *Conn) drain() {
 	}
 	c.pending = nil
 	if c.timeout > 0 && c.err == nil { // the old deadline would make the next write fail
-		c.err = c.Conn.SetWriteDeadline(time.Time{})
+		c.err = c.SetWriteDeadline(time.Time{})
 	}
 	failed := c.err != nil
 	c.mu.Unlock()
@@ -241,6 +251,8 @@ type transfer struct {
 	once   bool    // don't wait for the kernel to accept everything
 	n      int
 	err    error
+
+	deadline deadline // may be set by any goroutine
 }
 
 // run calls t.do each time the file descriptor is ready, until t.do returns true. The error is a
@@ -248,6 +260,9 @@ type transfer struct {
 func (t *transfer) run(on func(func(fd uintptr) bool) error) (int, error) {
 	t.n, t.err = 0, nil
 	err := on(t.do)
+	for t.deadline.rearm(err) {
+		err = on(t.do)
+	}
 	t.p = nil
 	if err == nil {
 		err = t.err
