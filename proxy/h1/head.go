@@ -2,6 +2,7 @@ package h1
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"net/http"
 	"net/textproto"
@@ -37,8 +38,13 @@ func readHead(br *bufio.Reader, limit int) (string, error) {
 
 // readLines reads up to an empty line. cutLine refuses invalid line endings.
 func readLines(br *bufio.Reader, limit int) (string, error) {
+	buffered, _ := br.Peek(min(br.Buffered(), limit))
+	if n := headLength(buffered); n > 0 { // the usual case, which needs only one copy
+		lines := string(buffered[:n])
+		_, _ = br.Discard(n)
+		return lines, nil
+	}
 	var lines strings.Builder
-	lines.Grow(min(br.Buffered(), 512))
 	for lineStart := true; ; {
 		line, err := br.ReadSlice('\n')
 		if lines.Len()+len(line) > limit {
@@ -55,6 +61,20 @@ func readLines(br *bufio.Reader, limit int) (string, error) {
 			return lines.String(), nil
 		}
 		lineStart = true
+	}
+}
+
+// headLength returns the length of p up to the end of its first empty line, or 0 if there is none.
+func headLength(p []byte) int {
+	for start := 0; ; {
+		n := bytes.IndexByte(p[start:], '\n')
+		switch {
+		case n < 0:
+			return 0
+		case n == 0, n == 1 && p[start] == '\r':
+			return start + n + 1
+		}
+		start += n + 1
 	}
 }
 
@@ -172,6 +192,9 @@ func (h *head) has(name string) bool {
 
 // joined returns the values of all fields with this name as one list, then extra (RFC 9110 section 5.3).
 func (h *head) joined(name, extra string) string {
+	if !h.has(name) {
+		return extra
+	}
 	values := make([]string, 0, 4) // on the stack
 	for i := range h.fields {
 		if h.fields[i].name == name {

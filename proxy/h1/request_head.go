@@ -122,7 +122,11 @@ func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn, host string, ask
 	if x.cc.stream != nil {
 		version = "2"
 	}
-	put(w, "Via: ", h.joined("Via", x.r.Instance.Via(version)), "\r\n")
+	put(w, "Via: ")
+	if h.has("Via") {
+		put(w, h.joined("Via", ""), ", ")
+	}
+	put(w, version, " ", string(x.r.Instance), "\r\n") // Instance.Via would allocate
 	if from := h.joined("X-Forwarded-For", x.cc.ip); from != "" {
 		put(w, "X-Forwarded-For: ", from, "\r\n")
 	}
@@ -162,7 +166,9 @@ var hopByHop = []string{
 
 func (h *head) writeFraming(w *bufio.Writer, chunked bool) {
 	if h.length >= 0 {
-		put(w, "Content-Length: ", strconv.FormatInt(h.length, 10), "\r\n")
+		line := append(w.AvailableBuffer(), "Content-Length: "...)
+		line = strconv.AppendInt(line, h.length, 10)
+		_, _ = w.Write(append(line, "\r\n"...))
 	}
 	if chunked {
 		put(w, "Transfer-Encoding: chunked\r\n")

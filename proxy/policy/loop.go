@@ -13,6 +13,9 @@ func NewInstance() Instance { return Instance("etcdops-" + rand.Text()[:16]) }
 
 // Seen reports whether one of the Via values of a request names this proxy.
 func (i Instance) Seen(via string) bool {
+	if via == "" {
+		return false
+	}
 	for part := range strings.SplitSeq(via, ",") {
 		// received-protocol, received-by, and perhaps a comment
 		if f := strings.Fields(part); len(f) > 1 && f[1] == string(i) {
