@@ -95,6 +95,9 @@ func (m *Machine) advance() {
 	m.advanceStops()
 	m.advanceDefrag()
 	for _, e := range m.endpoints {
+		if e.state == Removed { // a fallback, by a rule for an earlier endpoint
+			continue
+		}
 		m.advanceLink(e)
 		m.advanceDrain(e)
 		m.advanceHold(e)

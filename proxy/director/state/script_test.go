@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -86,16 +87,17 @@ var results = map[string]Result{
 
 // script is a machine with a clock, and with the probes that it has started.
 type script struct {
-	t      *testing.T
-	m      *Machine
-	now    time.Time
-	last   Output
-	usage  map[ID]Usage
-	ids    map[string]ID
-	names  map[ID]string
-	probes []Probe // including links
-	shown  []string
-	output strings.Builder
+	t         *testing.T
+	m         *Machine
+	now       time.Time
+	last      Output
+	usage     map[ID]Usage
+	ids       map[string]ID
+	names     map[ID]string
+	probes    []Probe // including links
+	forgotten []ID
+	shown     []string
+	output    strings.Builder
 }
 
 // noChance shuffles nothing, and makes each jitter as long as possible.
@@ -260,6 +262,9 @@ func (s *script) step(event Event, prefix string) {
 
 // perform returns the line for an action, or "".
 func (s *script) perform(action Action) string {
+	if id := reflect.ValueOf(action).FieldByName("Endpoint"); id.IsValid() && slices.Contains(s.forgotten, ID(id.Uint())) {
+		s.t.Errorf("%#v names a forgotten endpoint", action)
+	}
 	switch a := action.(type) {
 	case AddEndpoint:
 		s.ids[a.Member.Name], s.names[a.Endpoint] = a.Endpoint, a.Member.Name
@@ -279,6 +284,10 @@ func (s *script) perform(action Action) string {
 	case ReleaseMember:
 		return "release " + s.names[a.Endpoint]
 	case ForgetEndpoint:
+		if slices.ContainsFunc(s.probes, func(p Probe) bool { return p.Endpoint == a.Endpoint && p.Question == Check }) {
+			s.t.Errorf("%s is forgotten during its check", s.names[a.Endpoint])
+		}
+		s.forgotten = append(s.forgotten, a.Endpoint)
 		return "forget " + s.names[a.Endpoint]
 	case ProbeConnections:
 		return "probe the relays' connections"

@@ -68,6 +68,9 @@ func TestRandomEventsSettle(t *testing.T) {
 
 			clear(s.usage)
 			s.run("list m1 m2 m3 +tunnel")
+			for _, e := range s.last.Snapshot.Endpoints {
+				s.step(DefragNotice{Link: e.Link}, "")
+			}
 			for range 12 {
 				s.run("wait 1m")
 				isQuestion := func(p Probe) bool { return p.Question != "link" }
@@ -87,7 +90,7 @@ func (s *script) randomLine(random *rand.Rand) string {
 	name := pick("m1", "m2", "m3", "tunnel")
 	lines := []string{
 		"wait " + pick("5ms", "200ms", "2s", "20s"),
-		pick("list m1 m2 m3 +tunnel", "list m1 m2 +tunnel", "list m1 m2 m3"),
+		pick("list m1 m2 m3 +tunnel", "list m1 +tunnel +vpn", "list m1 m2 m3"),
 		"usage " + name + pick(" sessions=1", " writes=1", " stored=1"),
 		pick("check-requested ", "ping-requested ", "loop-detected ", "exit-seen ", "write-overdue ", "catch-up ") + name,
 		pick("call-failed ", "call-overdue ", "call-served ", "no-api ", "gateway-lost ") + name + pick(" kv/put", " lease/keepalive"),
@@ -99,7 +102,7 @@ func (s *script) randomLine(random *rand.Rand) string {
 		switch name := s.names[p.Endpoint]; {
 		case s.ids[name] != p.Endpoint: // the name belongs to a newer endpoint
 		case p.Question == "link":
-			lines = append(lines, pick("link-ended ", "link-silent ", "goaway ")+name+pick("", " broken"))
+			lines = append(lines, pick("link-ended ", "link-silent ", "goaway ", "defrag-notice ")+name+pick("", " broken", " begins"))
 		default:
 			result := pick("ok", "ok proxy", "ok 2s leader=1", "ok term=9", "timeout", "refused", "no-leader", "no-read")
 			lines = append(lines, fmt.Sprint("answer ", name, " ", p.Question, " ", result))
