@@ -111,7 +111,7 @@ func (c *Call) ReportOverdue(e *Endpoint) (mustEnd bool) {
 	if c.IsProbe || c.mayStaySilent() {
 		return false
 	}
-	e.d.Report(state.CallFailed{Endpoint: e.id, Kind: c.Kind, Why: member.NoAnswer, Began: c.Began, IsOpen: true})
+	e.d.reportIfAwaited(state.CallFailed{Endpoint: e.id, Kind: c.Kind, Why: member.NoAnswer, Began: c.Began, IsOpen: true})
 	return c.isResumed() && len(e.d.current().Substitutes(e.id, c.Kind)) > 0
 }
 
@@ -196,7 +196,13 @@ func (c *Call) reportAnswer(r *Result) {
 
 func (c *Call) reportFailure(e *Endpoint, why member.Failure) {
 	if !c.IsProbe {
-		e.d.Report(state.CallFailed{Endpoint: e.id, Kind: c.Kind, Why: why, Began: c.Began})
+		e.d.reportIfAwaited(state.CallFailed{Endpoint: e.id, Kind: c.Kind, Why: why, Began: c.Began})
+	}
+}
+
+func (d *Director) reportIfAwaited(failed state.CallFailed) {
+	if d.current().AwaitsFailure(failed) {
+		d.Report(failed)
 	}
 }
 

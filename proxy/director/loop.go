@@ -154,6 +154,15 @@ func (d *Director) tellRelays(id state.ID, tell func(Relay, *Endpoint)) (effect 
 	})
 }
 
+// inBackground runs f in a goroutine, unless Run has ended.
+func (d *Director) inBackground(f func()) {
+	d.loop.mu.Lock()
+	defer d.loop.mu.Unlock()
+	if !d.loop.isStopped {
+		d.loop.task(f)()
+	}
+}
+
 // task returns a function that runs f in a goroutine, for which Run waits.
 func (l *loop) task(f func()) (start func()) {
 	l.tasks.Add(1)

@@ -138,7 +138,9 @@ func (w *waits) noteHold(hold *state.Hold) {
 func (c *Call) countHeld(isSent bool) {
 	w, d := &c.history.waits, c.options.Director
 	if hold := w.hold; hold.Cause != "" && d.HeldWrites.Add(hold.Began, w.heldAt, w.heldFor, hold.Cause, hold.Member, isSent) {
-		d.Logger.Info("writes have waited for a leader", "cause", hold.Cause, "member", hold.Member)
+		d.inBackground(func() { // the relay may hold the lock of a shared connection
+			d.Logger.Info("writes have waited for a leader", "cause", hold.Cause, "member", hold.Member)
+		})
 	}
 	w.hold, w.heldAt, w.heldFor = state.Hold{}, time.Time{}, 0
 }

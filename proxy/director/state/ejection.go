@@ -49,21 +49,29 @@ type failure struct {
 	since       time.Time
 	isEjected   bool
 	isConfirmed bool
+	countsAfter time.Time // calls that began later count as new failures; zero before the read
+	probe       ProbeID
+	ejectAt     time.Time
+}
+
+// counts reports whether another failure brings the ejection closer.
+func (f *failure) counts(c CallFailed) bool {
+	isDecided := f.isEjected || f.probe != 0 || !f.ejectAt.IsZero()
+	return !isDecided && (c.isStuckRenewal() || c.Began.After(f.countsAfter))
 }
 
 // ejection is a failure with its schedule. A zero time never comes.
 type ejection struct {
 	failure
-	probe       ProbeID
-	countsAfter time.Time     // calls that began later count as new failures; zero before the read
-	missing     int           // such failures until the ejection
-	length      time.Duration // of the latest ejection
+	missing int           // later failures until the ejection
+	length  time.Duration // of the latest ejection
 
-	ejectAt, renewAt, readmitAt, forgetAt time.Time
+	renewAt, readmitAt, forgetAt time.Time
 }
 
 type (
-	// CallFailed reports a call that has failed at a member, is overdue there, or whose client has given up.
+	// CallFailed reports a call that has failed at a member, is overdue there, or whose client has given up. It is
+	// only needed if Snapshot.AwaitsFailure says so.
 	CallFailed struct {
 		Endpoint ID
 		Kind     Kind
@@ -90,17 +98,19 @@ type (
 	}
 )
 
+func (f CallFailed) isStuckRenewal() bool { return f.IsOpen && f.Kind.Call.Kind() == policy.KeepAlive }
+
 func (f CallFailed) apply(m *Machine) {
 	e := m.find(f.Endpoint)
-	if e == nil || e.link == nil || f.Kind.Call == 0 || f.Kind.Call.MeansOneMember() {
+	if !m.snapshot.AwaitsFailure(f) {
 		return
 	}
 	j := m.recordFailure(e, f.Kind, f.Why)
-	if j.isEjected || j.probe != 0 || !j.ejectAt.IsZero() {
+	if !j.counts(f) {
 		return
 	}
 	j.forgetAt = m.now.Add(timers.MaxEjection)
-	isStuck := f.IsOpen && f.Kind.Call.Kind() == policy.KeepAlive
+	isStuck := f.isStuckRenewal()
 	switch {
 	case isStuck || j.countsAfter.IsZero():
 		m.start(&j.probe, e, m.promptProbe(Read), func(r Result) {
@@ -114,7 +124,7 @@ func (f CallFailed) apply(m *Machine) {
 				j.countsAfter = m.now
 			}
 		})
-	case f.Began.After(j.countsAfter):
+	default:
 		j.countsAfter = f.Began
 		j.missing--
 		if j.missing == 0 {
@@ -168,7 +178,7 @@ func (m *Machine) recordFailure(e *endpoint, kind Kind, why member.Failure) *eje
 func (m *Machine) ejectUntil(j *ejection, forgetAt time.Time) {
 	m.cancel(&j.probe)
 	*j = ejection{failure: j.failure, length: j.length, forgetAt: forgetAt}
-	j.isEjected = true
+	j.isEjected, j.countsAfter, j.ejectAt = true, time.Time{}, time.Time{}
 }
 
 func (m *Machine) advanceEjections(e *endpoint) {
@@ -232,6 +242,23 @@ func (s *Snapshot) HasFailed(kind Kind) bool {
 // IsEjected reports whether calls of this kind should avoid the endpoint.
 func (s *Snapshot) IsEjected(id ID, kind Kind) bool {
 	return s.hasFailure(kind, func(f *failure) bool { return f.endpoint == id && f.isEjected })
+}
+
+// AwaitsFailure reports whether the event would change anything. Of thousands of calls that fail together, few do.
+// None does at a member that fails its checks, or if no other member could serve the call.
+func (s *Snapshot) AwaitsFailure(c CallFailed) bool {
+	if s.Find(c.Endpoint).Link == 0 || c.Kind.Call == 0 || c.Kind.Call.MeansOneMember() {
+		return false
+	}
+	return !s.hasFailure(c.Kind, func(f *failure) bool { return f.endpoint == c.Endpoint && f.why == c.Why && !f.counts(c) })
+}
+
+// sameEjections reports whether sessions would choose the same with both lists.
+func sameEjections(a, b []failure) bool {
+	isEjected := func(f failure) bool { return f.isEjected }
+	return slices.EqualFunc(Filter(a, isEjected), Filter(b, isEjected), func(a, b failure) bool {
+		return a.endpoint == b.endpoint && a.kind == b.kind && a.isConfirmed == b.isConfirmed
+	})
 }
 
 // AwaitsSuccess reports whether CallServed would change anything.

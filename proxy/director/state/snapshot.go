@@ -107,9 +107,10 @@ func (m *Machine) updateSnapshot() {
 	sameRouting := func(a, b *Status) bool { return a.Routing == b.Routing && a.IsLocal == b.IsLocal }
 	same := func(a, b *Status) bool { return *a == *b }
 	switch {
-	case s.ListVersion != old.ListVersion, !slices.EqualFunc(s.Endpoints, old.Endpoints, sameRouting), !slices.Equal(s.failures, old.failures):
+	case s.ListVersion != old.ListVersion, !slices.EqualFunc(s.Endpoints, old.Endpoints, sameRouting), !sameEjections(s.failures, old.failures):
 		s.Generation++
-	case s.Summary == old.Summary && slices.EqualFunc(s.Endpoints, old.Endpoints, same) && slices.Equal(s.holds, old.holds):
+	case s.Summary == old.Summary && slices.EqualFunc(s.Endpoints, old.Endpoints, same) &&
+		slices.Equal(s.holds, old.holds) && slices.Equal(s.failures, old.failures):
 		return
 	}
 	m.snapshot = s

@@ -42,6 +42,22 @@ func TestGate(t *testing.T) {
 	}
 }
 
+// One client's failures cost the others nothing until they eject a member.
+func TestFailuresThatChangeNothing(t *testing.T) {
+	s := newScript(t, Preference{})
+	s.run("serving m1 m2")
+	generation, failed := s.last.Snapshot.Generation, s.event("call-failed", s.ids["m1"], []string{"kv/put"}).(CallFailed)
+	for _, step := range []struct {
+		line      string
+		isAwaited bool
+	}{{"call-failed m1 kv/put", false}, {"answer m1 read ok", false}, {"call-served m1 kv/put", true}} {
+		s.run(step.line)
+		if now := s.last.Snapshot; now.AwaitsFailure(failed) != step.isAwaited || now.Generation != generation {
+			t.Errorf("after %q: awaited is %v, in generation %d", step.line, now.AwaitsFailure(failed), now.Generation)
+		}
+	}
+}
+
 // Only silence drains a member. After the other errors, it has exited or is completing its calls.
 func TestIsSilence(t *testing.T) {
 	for err, want := range map[error]bool{
