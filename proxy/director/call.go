@@ -52,6 +52,9 @@ func (c *Call) Begin(o *RelayOptions, r Request, idleFor time.Duration) {
 	if len(r.Timeout) > maxTimeoutLength {
 		r.Timeout = ""
 	}
+	if r.Call.IsLogin() {
+		r.Session.noteLogin()
+	}
 	*c = Call{Request: r, options: o, isIdle: r.Session.beginCall(r.Began, idleFor)}
 }
 

@@ -59,6 +59,10 @@ func (e *Endpoint) Status() *state.Status { return e.d.current().status(e) }
 // IsRemoved reports whether the member no longer advertises this URL, or has left the cluster.
 func (e *Endpoint) IsRemoved() bool { return e.Status().State == state.Removed }
 
+func (e *Endpoint) hasMemberOf(other *Endpoint) bool {
+	return e == other || e.MemberID == other.MemberID && e.MemberID != 0
+}
+
 // Name returns the member's name or, if it has none, its ID.
 func (e *Endpoint) Name() string {
 	if e.MemberName == "" {

@@ -207,8 +207,7 @@ func (d *Director) nextTurn(n int) int { return int(d.turn.Add(1) % uint64(n)) }
 // sameMember returns an endpoint of old's member that the session can use, or nil.
 func (s *Session) sameMember(v *view, old *Endpoint, tried []*Endpoint) *Endpoint {
 	for _, e := range v.endpoints {
-		isSame := e == old || e.MemberID == old.MemberID && e.MemberID != 0
-		if isSame && s.mayUse(v, e) && !slices.Contains(tried, e) {
+		if e.hasMemberOf(old) && s.mayUse(v, e) && !slices.Contains(tried, e) {
 			return e
 		}
 	}
@@ -226,6 +225,9 @@ func (s *Session) use(e *Endpoint) {
 		if s.ep != nil {
 			s.ep.removeSession()
 		}
+	}
+	if home := s.auth.home; home != nil && e != s.ep && e.hasMemberOf(home) {
+		s.auth.home = nil
 	}
 	s.ep, s.listVersion = e, s.d.current().ListVersion
 	s.noteTokenUse()

@@ -103,20 +103,27 @@ func (s *Session) noteRefusedToken() {
 	}
 }
 
+// noteLogin cancels a return: the client whose token was refused gets a new one. If that was another client of a
+// shared session, its next refusal asks for the return again.
+func (s *Session) noteLogin() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.auth.isRefused = false
+}
+
+// returnHome leaves a serving member only by a move, because other clients of a shared session may have written there.
 func (s *Session) returnHome(v *view) {
 	a := &s.auth
 	if !a.isRefused || !a.hasHome() {
 		return
 	}
-	e := s.sameMember(v, a.home, nil)
-	if e == nil {
-		return
-	}
-	s.use(e)
-	a.home = nil
-	if v.status(e).State == state.Serving { // other clients of a shared session may have written meanwhile
+	switch e := s.sameMember(v, a.home, nil); {
+	case e == nil, e == s.ep:
+	case v.status(s.ep).State != state.Serving:
+		s.use(e)
+	case v.status(e).State == state.Serving:
+		a.isRefused = false
 		s.beginMove(e)
-		s.move.by = nil
 	}
 }
 

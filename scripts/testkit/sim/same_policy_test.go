@@ -79,3 +79,25 @@ func TestAbandonedRenewalHasTimedOut(t *testing.T) {
 		w.Expect(w.Proxy.Stats().Failures.Timeouts == 1, "got %+v", w.Proxy.Stats().Failures)
 	})
 }
+
+// A refused token takes nobody to a member that lacks their writes, and nobody at all if its client logs in again.
+func TestRefusedTokenHarmsNoOtherClient(t *testing.T) {
+	runEach(t, Config{Prefer: "m2", Auth: true}, map[string]bool{"it logs in": true, "its member lags": false}, func(w *World, logsIn bool) {
+		c := w.Client(JSON)
+		c.Put("k").At(w.M2)
+		pause := w.Pause(w.M2)
+		other := c.Get("k").Succeeds().Member
+		pause.End()
+		w.Until("m2 is back", w.Proxy.UsesAll)
+		if !logsIn {
+			w.SlowDisk(w.M2, 3*second)
+		}
+		c.Put("k").At(other)
+
+		c.sendHTTP("POST /v3/kv/range", "Authorization", "stale.0").gets("401")
+		if logsIn {
+			c.sendHTTP("POST /v3/auth/authenticate").gets("200")
+		}
+		c.GetLocal("k").At(other)
+	})
+}
