@@ -74,11 +74,12 @@ func (c *Call) timeLeft(now time.Time) time.Duration {
 func (c *Call) Send(e *Endpoint, now time.Time) Attempt {
 	if h := c.history; h != nil {
 		c.countHeld(true)
-		if h.attempts > 0 {
+		if h.isRetry {
+			h.isRetry = false
 			c.options.Retries[h.cause].Add(1)
 		}
 	}
-	if c.AwaitsEvent() || c.API == stats.GRPC && c.Shape != policy.Unary { // a stream may have asked nothing yet
+	if c.AwaitsEvent() && !c.IsWrite || c.API == stats.GRPC && c.Shape != policy.Unary { // a stream may have asked nothing yet
 		return Attempt{}
 	}
 	return e.beginAttempt(c.IsWrite, now)

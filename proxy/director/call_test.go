@@ -82,7 +82,7 @@ func TestWaitingDoesNotPoll(t *testing.T) {
 			time.AfterFunc(blocked, block(d))
 			c := newPut(d.NewSession())
 			_, failure := c.Pick()
-			if asked := c.Client.(*testClient).asked.Load(); failure != nil || time.Since(c.Began) != blocked || asked > 4 {
+			if asked := c.Client.(*testClient).asked.Load(); failure != nil || time.Since(c.Began) != blocked || asked > 5 {
 				t.Errorf("%s: got %v after %v and %d looks at the client", name, failure, time.Since(c.Began), asked)
 			}
 		})

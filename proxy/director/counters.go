@@ -1,6 +1,7 @@
 package director
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -17,7 +18,7 @@ type counters struct {
 	openWrites  atomic.Int64
 	stored      atomic.Uint64
 
-	unansweredSince    atomicTime    // when the first write after the last answered one was sent
+	unanswered         unanswered
 	retriesExhaustedAt atomicTime    // when a client last got an error that retries hadn't cured
 	history            stats.History // whether the endpoint serves
 }
@@ -46,16 +47,16 @@ func (e *Endpoint) removeSession() {
 type Attempt struct {
 	e       *Endpoint
 	isWrite bool
+	first   int64 // of the unanswered writes to which it belongs
 }
 
 func (e *Endpoint) beginAttempt(isWrite bool, now time.Time) Attempt {
-	if isWrite {
-		e.openWrites.Add(1)
-		e.unansweredSince.CompareAndSwap(0, sinceEpoch(now))
-	} else {
+	if !isWrite {
 		e.openReads.Add(1)
+		return Attempt{e: e}
 	}
-	return Attempt{e, isWrite}
+	e.openWrites.Add(1)
+	return Attempt{e, true, e.unanswered.add(now)}
 }
 
 // Close records that the member's response has begun, or that none can arrive any more. Only the first call counts.
@@ -68,9 +69,10 @@ func (a *Attempt) Close(isAnswered bool) {
 	var open int64
 	if a.isWrite {
 		open = e.openWrites.Add(-1)
-		// If the client has left before the answer was overdue, its absence says nothing about the leader.
-		if isAnswered || open == 0 && !e.isWriteOverdue(e.unansweredSince.Load(), time.Now()) {
-			e.unansweredSince.Store(0)
+		if isAnswered {
+			e.unanswered.Store(0)
+		} else if !e.isWriteOverdue(a.first, time.Now()) { // the missing answer says nothing about the leader
+			e.unanswered.remove(a.first)
 		}
 	} else {
 		open = e.openReads.Add(-1)
@@ -82,13 +84,48 @@ func (a *Attempt) Close(isAnswered bool) {
 
 // reportOverdueWrites is called for each new write. That needs no timer, because only a later write can be held.
 func (e *Endpoint) reportOverdueWrites(now time.Time) {
-	if sent := e.unansweredSince.Load(); e.isWriteOverdue(sent, now) && e.unansweredSince.CompareAndSwap(sent, 0) {
-		e.d.Report(state.WriteOverdue{Endpoint: e.id, SentAt: epoch.Add(time.Duration(sent))})
+	packed := e.unanswered.Load()
+	if first := packed >> countBits; packed != 0 && e.isWriteOverdue(first, now) && e.unanswered.CompareAndSwap(packed, 0) {
+		e.d.Report(state.WriteOverdue{Endpoint: e.id, SentAt: epoch.Add(time.Duration(first<<countBits | countMask))})
 	}
 }
 
-func (e *Endpoint) isWriteOverdue(sent int64, now time.Time) bool {
-	return sent != 0 && time.Duration(sinceEpoch(now)-sent) >= timers.WriteOverdue.At(e.Status().RTT)
+func (e *Endpoint) isWriteOverdue(first int64, now time.Time) bool {
+	return time.Duration(sinceEpoch(now)-first<<countBits) >= timers.WriteOverdue.At(e.Status().RTT)
+}
+
+// unanswered describes the writes that were sent after the last answered one, in one word so that it needs no lock.
+// That is the time since epoch of the first of them, whose lowest bits (about a millisecond) hold their number instead.
+// It is 0 if there are none.
+type unanswered struct{ atomic.Int64 }
+
+const (
+	countBits = 20
+	countMask = 1<<countBits - 1
+)
+
+// add counts a write, and returns the upper bits.
+func (u *unanswered) add(now time.Time) (first int64) {
+	for {
+		old := u.Load()
+		next := cmp.Or(old, sinceEpoch(now)&^countMask) + 1
+		if u.CompareAndSwap(old, next) {
+			return next >> countBits
+		}
+	}
+}
+
+// remove undoes add, unless a write has been answered since then.
+func (u *unanswered) remove(first int64) {
+	for old := u.Load(); old != 0 && old>>countBits == first; old = u.Load() {
+		next := old - 1
+		if next&countMask == 0 {
+			next = 0
+		}
+		if u.CompareAndSwap(old, next) {
+			return
+		}
+	}
 }
 
 // countStored counts a write that began at that time, and has succeeded.

@@ -80,7 +80,7 @@ func (c *Call) Admits(e *Endpoint, now time.Time) bool {
 
 // Pick blocks until the call may be sent, and returns where. For a defragmentation, the caller must call TakeDefrag.
 func (c *Call) Pick() (e *Endpoint, f *Failure) {
-	if c.history == nil {
+	if c.history == nil && !c.Client.Status().IsGone {
 		if e = c.TryPick(); e != nil {
 			return e, nil
 		}

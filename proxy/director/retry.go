@@ -80,8 +80,8 @@ const (
 // retries is the record of a call's attempts.
 type retries struct {
 	round
-	attempts  int
-	cause     stats.Cause // of the next retry
+	isRetry   bool        // an attempt has failed since the call was last sent
+	cause     stats.Cause // of the first such attempt
 	isResent  bool        // a second member has got the call, although the first may have processed it
 	redirects int         // retries after NoAPI and Misdirected
 
@@ -130,7 +130,6 @@ func (c *Call) MayResend() bool { return c.IsRead && (c.history == nil || !c.his
 
 // decide applies the table above. isExhausted means that the member's error outlasts the retries.
 func (h *retries) decide(class Class, r *Result, at circumstances) (verdict Verdict, isExhausted bool) {
-	h.attempts++
 	isIntact := r.IsReplayable && !r.HasResponded
 	switch r.End {
 	case NotConnected, Looped, Interrupted:
@@ -173,7 +172,8 @@ func (h *retries) backOff(proof *policy.Proof, at circumstances) (verdict Verdic
 }
 
 func (h *retries) startAsNew(cause stats.Cause) {
-	h.round, h.cause, h.last, h.lastErr = round{}, cause, nil, nil
+	h.round, h.last, h.lastErr = round{}, nil, nil
+	h.isRetry, h.cause = true, cause
 }
 
 func (h *retries) addFailure(r *Result) {
@@ -194,11 +194,13 @@ func (h *retries) addFailure(r *Result) {
 	switch {
 	case r.IsSent:
 		h.cause, h.isResent, h.wasSent = stats.Unanswered, true, true
+	case h.isRetry:
 	case r.End == NotConnected:
 		h.cause = stats.NotConnected
 	default:
 		h.cause = stats.Unprocessed
 	}
+	h.isRetry = true
 }
 
 // mayStartOver reports whether a call for which no member is left waits, and then tries all again, for up to

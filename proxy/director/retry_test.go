@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcdops/proxy/policy"
+	"etcdops/proxy/stats"
 )
 
 // resultOf returns the result that these words describe.
@@ -82,5 +83,16 @@ func TestBackoffEnds(t *testing.T) {
 		if total := at.now.Sub(epoch); total != test.total || isExhausted != test.isExhausted {
 			t.Errorf("%s: retried for %v; exhausted: %v", name, total, isExhausted)
 		}
+	}
+}
+
+// A lost read stays "unanswered" in the metrics, even if the next member refuses the connection.
+func TestRetryKeepsFirstCause(t *testing.T) {
+	var h retries
+	for _, attempt := range []string{"interrupted sent", "not-connected"} {
+		h.decide(classOf("/kv/range"), resultOf(attempt), circumstances{})
+	}
+	if h.cause != stats.Unanswered {
+		t.Errorf("got %v", h.cause)
 	}
 }

@@ -142,5 +142,5 @@ func (c *Call) countHeld(isSent bool) {
 			d.Logger.Info("writes have waited for a leader", "cause", hold.Cause, "member", hold.Member)
 		})
 	}
-	w.hold, w.heldAt, w.heldFor = state.Hold{}, time.Time{}, 0
+	w.hold, w.heldAt, w.heldFor, w.isForced = state.Hold{}, time.Time{}, 0, false
 }

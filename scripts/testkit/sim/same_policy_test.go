@@ -52,7 +52,7 @@ func TestUnimplementedCallLeavesItsMember(t *testing.T) {
 	})
 }
 
-// A retry counts when the call is sent again, with the cause of the last attempt.
+// A retry counts when the call is sent again.
 func TestRetryAfterRefusedConnectionIsCounted(t *testing.T) {
 	runBoth(t, twoPreferringM2, func(w *World, api API) {
 		w.Refuse(w.M2)
@@ -99,5 +99,26 @@ func TestRefusedTokenHarmsNoOtherClient(t *testing.T) {
 			c.sendHTTP("POST /v3/auth/authenticate").gets("200")
 		}
 		c.GetLocal("k").At(other)
+	})
+}
+
+// An old write that is still open doesn't make a cancelled one look overdue.
+func TestOpenWriteCausesNoFalseHold(t *testing.T) {
+	runBoth(t, Config{Members: 1}, func(w *World, api API) {
+		c := w.Client(api)
+		slowPut := func() *Call {
+			w.M1.Intercept(delayPuts(800*ms, nil))
+			defer w.M1.Intercept(nil)
+			defer w.Sleep(20 * ms)
+			return c.Put("slow")
+		}
+		old := slowPut()
+		c.Put("k").Succeeds()
+		slowPut().Cancel()
+		w.Sleep(300 * ms)
+
+		c.Put("k").Succeeds()
+		old.Succeeds()
+		w.Expect(w.Proxy.Stats().Held.Last == nil, "the status reports %+v", w.Proxy.Stats().Held.Last)
 	})
 }
