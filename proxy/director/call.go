@@ -15,7 +15,7 @@ import (
 // Call is the policy for one request, in either relay. After Begin, a relay repeats these steps:
 //
 //	Pick       returns an endpoint, after any waiting, or a Failure
-//	Admits     confirms it once the relay has a connection; if not, the relay picks again
+//	Admit      confirms it once the relay has a connection; if not, the relay picks again
 //	Send       begins an attempt
 //	Done       takes the attempt's Result, and returns Deliver, Retry or Fail
 //

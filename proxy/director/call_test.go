@@ -96,7 +96,7 @@ func TestPauseStopsEveryWrite(t *testing.T) {
 	e, _ := c.Pick()
 	c.past().isForced = true
 	d.Report(state.Pause{IsOn: true})
-	if c.Admits(e, time.Now()) {
+	if c.Admit(e, time.Now()) {
 		t.Error("the write is admitted")
 	}
 }

@@ -31,7 +31,7 @@ import (
 type Director struct {
 	probe.Options
 	state.Config
-	NoMemberWait time.Duration // 0 means timers.NoMemberWait
+	NoMemberWait time.Duration // for tests; 0 means timers.NoMemberWait
 	Relays       []Relay
 	// Changed receives a value when a member fails or comes back, unless that would block. It may be nil.
 	Changed chan<- struct{}

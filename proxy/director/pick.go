@@ -59,14 +59,15 @@ func (c *Call) TryPick() *Endpoint {
 		return nil
 	}
 	c.wasUsable = v.status(e).IsUsable
-	if !c.Admits(e, c.Began) {
+	if !c.Admit(e, c.Began) {
 		return nil
 	}
 	return e
 }
 
-// Admits reports whether the call may still be sent to the endpoint that was picked for it.
-func (c *Call) Admits(e *Endpoint, now time.Time) bool {
+// Admit reports whether the call may still be sent to the endpoint that was picked for it. A write that finds
+// earlier ones overdue begins a hold.
+func (c *Call) Admit(e *Endpoint, now time.Time) bool {
 	if c.IsWrite {
 		e.reportOverdueWrites(now)
 	}
@@ -110,7 +111,7 @@ func (c *Call) pickOrWait() (*Endpoint, *Failure) {
 	}
 	c.wasUsable = v.status(e).IsUsable || e.Status().IsUsable
 	switch {
-	case !c.Admits(e, time.Now()):
+	case !c.Admit(e, time.Now()):
 		return nil, c.awaitLeader(e)
 	case c.Call.Defragments():
 		return c.awaitDefragTurn(e)

@@ -29,6 +29,10 @@ import (
 //	Misdirected             | if it is a read or wasn't sent               | as a new call      | Deliver
 //	Answered, Truncated     | never                                        |                    | Deliver
 //
+// A call that demands a leader has timers.FailFastRetryLimit instead, and another proxy's probe gets a member's error at
+// once. NoAPI and Misdirected are retried as often as there are endpoints. A keep-alive isn't a read: if one was sent
+// and interrupted, it fails, and its client renews again.
+//
 // A client with a simple token first tries its own member once more. If no untried member is left, one at which only
 // the connection has failed gets a second attempt. After that, see mayStartOver.
 

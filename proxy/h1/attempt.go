@@ -54,7 +54,7 @@ func (a *attempt) run() (open bool, err error) {
 func (a *attempt) send() error {
 	x, w := a.x, a.buf.Writer
 	a.asked = x.usesExpect(a.m.pool)
-	a.host = hostFor(a.m.ep, a.m.pool.quirks(), x.head.host)
+	a.host = hostFor(a.m.ep, a.m.pool.loadQuirks(), x.head.host)
 	x.writeRequest(w, a.m, a.host, a.asked)
 	if a.asked {
 		if final, err := a.awaitContinue(); final || err != nil {
@@ -174,7 +174,7 @@ func (a *attempt) receive() (open bool, err error) {
 	}
 	result := a.answer()
 	if result.End == director.Misdirected {
-		a.m.pool.quirks().refusesOwnHost.Store(true)
+		a.m.pool.loadQuirks().refusesOwnHost.Store(true)
 	}
 	if x.routing.Done(&result) == director.Retry {
 		if result.End == director.Answered {
@@ -193,7 +193,7 @@ func (a *attempt) readResponse() error {
 			return err
 		}
 		if a.asked && a.head.status == http.StatusContinue {
-			a.m.pool.quirks().noteLateContinue()
+			a.m.pool.loadQuirks().noteLateContinue()
 			continue
 		}
 		if a.x.head.minor == 0 {

@@ -24,7 +24,7 @@ type quirks struct {
 	refusesOwnHost                             atomic.Bool // see hostFor
 }
 
-func (p *pool) quirks() *quirks {
+func (p *pool) loadQuirks() *quirks {
 	q, ended := p.learned.Load(), p.ep.Status().LinksEnded
 	if q == nil || q.linksEnded < ended {
 		p.learned.CompareAndSwap(q, &quirks{linksEnded: ended})
@@ -65,13 +65,13 @@ func (x *exchange) usesExpect(p *pool) bool {
 		return false
 	}
 	status := p.ep.Status()
-	return status.IsMember && !p.quirks().ignoresExpect.Load() && p.continueCost.isLow(status.RTT)
+	return status.IsMember && !p.loadQuirks().ignoresExpect.Load() && p.continueCost.isLow(status.RTT)
 }
 
 // awaitContinue sends the request's header, and blocks until the body may follow. If the member responds without the
 // body, it returns final = true, and the response's header is in a.head. After an error, the request wasn't sent.
 func (a *attempt) awaitContinue() (final bool, err error) {
-	m, q, began := a.m, a.m.pool.quirks(), time.Now()
+	m, q, began := a.m, a.m.pool.loadQuirks(), time.Now()
 	_ = a.buf.Writer.Flush() // after an error, there may still be a response to read
 	m.sent = false
 	if !q.answersExpect.Load() { // something in between may ignore Expect (RFC 9110 section 10.1.1)

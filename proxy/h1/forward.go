@@ -70,7 +70,7 @@ func (x *exchange) connect(ctx context.Context, e *director.Endpoint) *memberCon
 	case err != nil: // also if the client has left, which the next Pick finds
 		x.release(m, false)
 		x.routing.Done(&director.Result{Endpoint: e, End: director.NotConnected, Err: err, IsReplayable: true})
-	case !x.routing.Admits(e, now):
+	case !x.routing.Admit(e, now):
 		x.release(m, e.Status().IsUsable)
 	default:
 		m.attempt = x.routing.Send(e, now)

@@ -129,7 +129,7 @@ func (cc *clientConn) tryMember(s *stream, ep *director.Endpoint, b *batch) (isP
 	}
 	for { // other requests may take a free slot first
 		m, err := cc.pool(ep, s.private).get(cc.ctx)
-		if err != nil || !s.routing.Admits(ep, time.Now()) {
+		if err != nil || !s.routing.Admit(ep, time.Now()) {
 			return false, err
 		}
 		s.mu.Lock()

@@ -69,7 +69,7 @@ func TestOverdue(t *testing.T) {
 		test.half.s = &stream{call: policy.CallOf(test.path)}
 		m := &memberConn{conn: &conn{streams: map[uint32]*halfStream{1: &test.half}}}
 		for i, want := range test.want {
-			if calls, locks := m.overdue(); len(calls) > 0 != (want == 'c') || locks != (want == 'l') {
+			if calls, locks := m.markOverdue(); len(calls) > 0 != (want == 'c') || locks != (want == 'l') {
 				t.Errorf("%s, check %d of %s: calls %v, locks %v", test.path, i+1, test.want, calls, locks)
 			}
 		}

@@ -30,7 +30,7 @@ func (m *memberConn) check(now time.Time, unused bool) {
 		m.closeBecause(errors.New("no response within --proxy-read-timeout"))
 		return
 	}
-	calls, locks := m.overdue()
+	calls, locks := m.markOverdue()
 	if len(calls) == 0 {
 		m.promptAt = now
 	}
@@ -48,9 +48,9 @@ func (m *memberConn) check(now time.Time, unused bool) {
 	}
 }
 
-// overdue returns the calls whose answers have been missing since the last check. Those that may rightly wait for
+// markOverdue returns the calls whose answers have been missing since the last check. Those that may rightly wait for
 // hours count only once, and then as locks, because each check of a member needs a quorum. The caller must hold mu.
-func (m *memberConn) overdue() (calls []*halfStream, locks bool) {
+func (m *memberConn) markOverdue() (calls []*halfStream, locks bool) {
 	for _, hs := range m.streams {
 		if hs.overdue && hs.checked {
 			locks = true

@@ -87,13 +87,13 @@ func (e *endpoint) recheck() { e.check.isWanted, e.check.isRecheck = true, true 
 
 func (m *Machine) advanceCheck(e *endpoint) {
 	c := &e.check
-	if c.isRequested && m.isDue(c.requestedAt) {
+	if c.isRequested && m.dueOrWake(c.requestedAt) {
 		c.isRequested, c.isWanted = false, true
 	}
 	switch {
 	case c.probe != 0:
 		m.advanceComparison(e)
-	case m.isSetAndDue(c.backoffUntil):
+	case m.dueOrWakeIfSet(c.backoffUntil):
 		m.transition(e, loopExpired)
 		m.startCheck(e)
 	case c.isWanted:
@@ -124,9 +124,9 @@ func (c Config) CheckTimeoutAt(rtt time.Duration) time.Duration {
 // advanceComparison spares the other members once the endpoint is drained: they have nothing more to show.
 func (m *Machine) advanceComparison(e *endpoint) {
 	switch c := e.check.comparison; {
-	case c == nil && e.drain == nil && m.isDue(e.check.began.Add(e.scale(timers.SlowProbe))):
+	case c == nil && e.drain == nil && m.dueOrWake(e.check.began.Add(e.scale(timers.SlowProbe))):
 		m.startComparison(e)
-	case c != nil && m.isSetAndDue(c.deadline):
+	case c != nil && m.dueOrWakeIfSet(c.deadline):
 		c.deadline = time.Time{}
 		m.do(CancelProbe{e.check.probe, ErrOthersAnswer})
 	}

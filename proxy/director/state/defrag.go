@@ -54,7 +54,7 @@ func (m *Machine) advanceDefrag() {
 	case d.probeAt.IsZero():
 	case d.endpoint.state == Removed:
 		m.endDefrag()
-	case d.probe == 0 && m.isDue(d.probeAt):
+	case d.probe == 0 && m.dueOrWake(d.probeAt):
 		m.start(&d.probe, d.endpoint, Probe{Question: Read, NewConn: true, Timeout: m.checkTimeout(d.endpoint)}, func(r Result) {
 			DefragEnded{MayContinue: r.Err != nil && !errors.Is(r.Err, syscall.ECONNREFUSED)}.apply(m)
 		})

@@ -73,11 +73,11 @@ func (m *Machine) endDrain(e *endpoint) {
 func (m *Machine) advanceDrain(e *endpoint) {
 	switch d := e.drain; {
 	case d == nil || d.isComplete():
-	case m.isSetAndDue(d.deadline):
+	case m.dueOrWakeIfSet(d.deadline):
 		m.cancel(&d.probe)
 		m.do(DrainCalls{e.id, d.next, d.cause})
 		d.next, d.deadline = d.next+1, time.Time{}
-	case d.deadline.IsZero() && m.isDue(d.since.Add(d.next.Timeout()-timers.Overdue)):
+	case d.deadline.IsZero() && m.dueOrWake(d.since.Add(d.next.Timeout()-timers.Overdue)):
 		p := Probe{Question: Ping, NewConn: true, Timeout: m.viaLeader(timers.PromptOnNewConn)}
 		if m.hasQuorum() { // it has to do as well as the others
 			p.Question = Read

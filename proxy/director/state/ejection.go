@@ -183,19 +183,19 @@ func (m *Machine) ejectUntil(j *ejection, forgetAt time.Time) {
 
 func (m *Machine) advanceEjections(e *endpoint) {
 	for _, j := range e.ejections {
-		if m.isSetAndDue(j.ejectAt) {
+		if m.dueOrWakeIfSet(j.ejectAt) {
 			m.eject(e, j)
 		}
-		if m.isSetAndDue(j.renewAt) {
+		if m.dueOrWakeIfSet(j.renewAt) {
 			j.renewAt = time.Time{}
 			m.probeRenewal(e, j, true)
 		}
-		if m.isSetAndDue(j.readmitAt) {
+		if m.dueOrWakeIfSet(j.readmitAt) {
 			j.isEjected, j.isConfirmed = false, false
 			j.readmitAt, j.forgetAt = time.Time{}, m.now.Add(timers.MaxEjection)
 		}
 	}
-	m.clearEjections(e, func(j *ejection) bool { return m.isSetAndDue(j.forgetAt) })
+	m.clearEjections(e, func(j *ejection) bool { return m.dueOrWakeIfSet(j.forgetAt) })
 }
 
 func (m *Machine) eject(e *endpoint, j *ejection) {

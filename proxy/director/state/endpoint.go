@@ -9,7 +9,9 @@ import (
 	"etcdops/proxy/director/timers"
 )
 
-// State is what a member can do at one of its client URLs. Only the endpoints with the highest rank get new calls.
+// State is what a member can do at one of its client URLs. The endpoints with the highest rank get the new calls.
+// Two things refine that. One that is Serving again gets its clients back only after timers.WarmUp. And when an outage
+// of all members ends, a client with a token stays at its own until that has been checked again.
 type State uint8
 
 // The states. A new endpoint is Unchecked.
@@ -68,9 +70,9 @@ var checkable = []State{Unchecked, Bypassed, Serving, Degraded, Defragmenting, D
 
 // transitions has all changes of state. A trigger does nothing in other states.
 //
-// A check runs at the start, when the link ends, after a failed ping, when calls fail or are overdue, and with a backoff
-// while the endpoint isn't Serving. So a member that stops or crashes is Down after its next check. Holds, drains and
-// ejections concern calls, and change no state.
+// A check that passes leaves its connection open as the link, which ends when the member stops, crashes or loses its
+// leader. A check runs at the start, when the link ends, after a failed ping, when calls fail or are overdue, and with a
+// backoff while the endpoint isn't Serving. Holds, drains and ejections concern calls, and change no state.
 var transitions = [...]struct {
 	from []State
 	to   State

@@ -78,7 +78,7 @@ func (m *Machine) useFallbacks(inUse []*endpoint) {
 
 // isFallbackUndecided reports whether the fallbacks are needed unless a new advertised URL answers in a moment.
 func (m *Machine) isFallbackUndecided() bool {
-	mayAnswerSoon := func(e *endpoint) bool { return e.state.isNew() && !m.isDue(e.addedAt.Add(timers.Overdue)) }
+	mayAnswerSoon := func(e *endpoint) bool { return e.state.isNew() && !m.dueOrWake(e.addedAt.Add(timers.Overdue)) }
 	return len(m.neededFallbacks()) > 0 && len(m.fallbackEndpoints()) == 0 && slices.ContainsFunc(m.endpoints, mayAnswerSoon)
 }
 

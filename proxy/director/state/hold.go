@@ -10,18 +10,24 @@ import (
 
 // When does a write wait?
 //
-// A follower forwards writes to the member that it takes for the leader. If that one is gone or is handing over, they
-// are lost, and nobody is told. So they wait in the proxy while a hold applies to their member:
+// A write is a call that makes one proposal, such as Put, Txn or a login, but not a lock. A follower forwards it to the
+// member that it takes for the leader. If that one is gone or is handing over, the write is lost, and nobody is told.
+// So it waits in the proxy while a hold applies to its member:
 //
 //	a hold begins when              | for         | and ends when
 //	--------------------------------+-------------+-------------------------------------------------------------
-//	any link ends                   | each member | it answers a linearizable read, or says that it has no leader
+//	any link for probes ends        | each member | it answers a linearizable read, says that it has no leader,
+//	                                |             |   or can't be asked; at the latest after timers.MaxHold
 //	a member has answered no write  | that member | the same, or it stores one of those writes
 //	  for timers.WriteOverdue       |             |
-//	a member may have begun to stop | all members | it doesn't stop, another one leads, or timers.HandOver has
-//	                                |             |   passed since its release; stop.go has the phases
+//	a member may have begun to stop | all members | it doesn't stop, or another one leads; at the latest
+//	                                |             |   timers.HandOver after the proxy has ended its streams there
+//	it may still lead shortly       | all members | another one leads; at the latest after timers.HandOver
+//	  before timers.LateHandOver    |             |
 //
-// Members are only asked while a write waits, and once for all writes. Snapshot.Gate decides for a single write.
+// Members are only asked while a write waits, and once for all writes. A write fails unsent after timers.MaxHold, or
+// just before its deadline. It is sent despite a stop after half of that time, and despite any hold if its client has
+// no memory left: see Gate.
 //
 // Like any call, a write also waits during a Pause, while no member can be reached, and for its client's move.
 
@@ -136,14 +142,14 @@ func (m *Machine) newHold(at ID, because *endpoint, cause stats.HoldCause) *hold
 func (m *Machine) advanceHold(e *endpoint) {
 	switch h := e.hold; {
 	case h == nil:
-	case m.isDue(h.Began.Add(timers.MaxHold)), h.EndsWhenStored() && h.stored != m.usage[e.id].Stored:
+	case m.dueOrWake(h.Began.Add(timers.MaxHold)), h.EndsWhenStored() && h.stored != m.usage[e.id].Stored:
 		m.endHold(e)
 	case h.waiting == 0:
 		m.cancel(&h.probe)
 	case h.probe == 0:
 		h.slowAt = m.now.Add(e.scale(timers.SlowProbe))
 		m.awaitLeader(e, e.link == nil)
-	case m.isSetAndDue(h.slowAt):
+	case m.dueOrWakeIfSet(h.slowAt):
 		h.slowAt = time.Time{}
 		m.requestCheck(e)
 	}

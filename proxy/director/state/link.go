@@ -115,7 +115,7 @@ func (m *Machine) advanceLink(e *endpoint) {
 	if e.rtt.isUncertain() {
 		interval = timers.RemeasureInterval
 	}
-	if e.state == Looping || e.check.probe != 0 || l.ping != 0 || !m.isDue(l.probedAt.Add(interval)) {
+	if e.state == Looping || e.check.probe != 0 || l.ping != 0 || !m.dueOrWake(l.probedAt.Add(interval)) {
 		return
 	}
 	l.probedAt = m.now

@@ -13,7 +13,7 @@
 //	picker.go     which members are best
 //
 // Each mechanism has handlers for its events, and an advance method, which runs after every event and does what is due.
-// There are no timers to start or stop: Machine.isDue notes the earliest time that a rule still waits for.
+// There are no timers to start or stop: Machine.dueOrWake notes the earliest time that a rule still waits for.
 package state
 
 import (
@@ -25,11 +25,11 @@ import (
 	"etcdops/discover/member"
 )
 
-// Config is what operators can set.
+// Config has the settings of a machine.
 type Config struct {
 	// FailureWait is the time until a failed member is checked again. It grows to 30 s.
 	FailureWait time.Duration
-	// CheckTimeout replaces the base of timers.CheckTimeout, unless it is 0.
+	// CheckTimeout replaces the base of timers.CheckTimeout, unless it is 0. It is for tests on a busy machine.
 	CheckTimeout time.Duration
 	Prefer       Preference
 }
@@ -108,8 +108,8 @@ func (m *Machine) advance() {
 	m.advanceRemoved()
 }
 
-// isDue reports whether a time has come. If not, the step's output asks for a Tick no later than then.
-func (m *Machine) isDue(at time.Time) bool {
+// dueOrWake reports whether a time has come. If not, the step's output asks for a Tick no later than then.
+func (m *Machine) dueOrWake(at time.Time) bool {
 	if !at.After(m.now) {
 		return true
 	}
@@ -123,8 +123,8 @@ func (m *Machine) wakeBy(at time.Time) {
 	}
 }
 
-// isSetAndDue is like isDue, but the zero time never comes.
-func (m *Machine) isSetAndDue(at time.Time) bool { return !at.IsZero() && m.isDue(at) }
+// dueOrWakeIfSet is like dueOrWake, but the zero time never comes.
+func (m *Machine) dueOrWakeIfSet(at time.Time) bool { return !at.IsZero() && m.dueOrWake(at) }
 
 // start starts a probe at the endpoint, on its link if it has one. running holds the probe's ID until handle gets the
 // result. A probe that it held before is cancelled.

@@ -122,7 +122,7 @@ func (m *Machine) summary() Summary {
 		ListVersion: m.listVersion, Health: m.tally(), AnyUsable: m.anyUsable(), HasQuorum: m.hasQuorum(),
 		UsesFallback: m.usesFallback(), IsFallbackUndecided: m.isFallbackUndecided(),
 		IsPaused:        isPaused,
-		IsQuiet:         isPaused && m.isDue(m.pausedAt.Add(timers.SendLag)) && m.total().OpenCalls == 0,
+		IsQuiet:         isPaused && m.dueOrWake(m.pausedAt.Add(timers.SendLag)) && m.total().OpenCalls == 0,
 		AwaitsOpenCalls: isPaused || m.delaysMember(),
 		ExpectsCalls:    m.expectsCalls(), CatchUps: m.catchUps, Defrag: m.defrag.Defrag,
 	}
@@ -137,7 +137,7 @@ func (m *Machine) status(e *endpoint) *Status {
 		Routing: Routing{
 			ID: e.id, MemberID: e.member.ID, State: e.state, IsUsable: m.isUsable(e),
 			IsRechecking: e.check.isRecheck && e.drain == nil, RTT: e.rtt.estimate(), isRTTUncertain: e.rtt.isUncertain(),
-			isPreferred: e.isPreferred, isWarm: m.isDue(e.warmAt),
+			isPreferred: e.isPreferred, isWarm: m.dueOrWake(e.warmAt),
 		},
 		Facts: e.facts, Progress: e.catchUp.Progress, Link: e.linkID(),
 		Reason: e.reason, label: e.name(), warmAt: e.warmAt, servedUntil: e.servedUntil,

@@ -86,7 +86,7 @@ func (m *Machine) watchShutdown(e *endpoint) {
 // expectsCalls reports whether the proxy has clients, or has just had some.
 func (m *Machine) expectsCalls() bool {
 	u := m.total()
-	return u.Sessions > 0 || !m.isDue(u.LastSession.Add(timers.ClientLinger))
+	return u.Sessions > 0 || !m.dueOrWake(u.LastSession.Add(timers.ClientLinger))
 }
 
 // suspectStop tries a new connection. A member stops if that fails, or reaches a proxy as in a demotion. Load balancers
@@ -120,7 +120,7 @@ func (m *Machine) onLinkEndDuringStop(s *stop, isBroken bool) {
 
 func (m *Machine) advanceStops() {
 	for _, s := range m.stops {
-		if s.phase != suspected && s.holdsWrites() && s.hold.waiting > 0 && s.hold.probe == 0 && m.isDue(s.askAt) {
+		if s.phase != suspected && s.holdsWrites() && s.hold.waiting > 0 && s.hold.probe == 0 && m.dueOrWake(s.askAt) {
 			m.askWhoLeads(s)
 		}
 	}
@@ -129,13 +129,13 @@ func (m *Machine) advanceStops() {
 		switch {
 		case s.phase == confirmed && m.mayRelease(s):
 			m.release(s)
-		case s.phase == released && m.isDue(s.handOverDeadline()):
+		case s.phase == released && m.dueOrWake(s.handOverDeadline()):
 			m.cancel(&s.hold.probe)
 			s.phase = delayed
-		case s.phase == forced && m.isDue(s.handOverDeadline()):
+		case s.phase == forced && m.dueOrWake(s.handOverDeadline()):
 			m.endStop(s)
 		}
-		if s.phase == delayed && m.isDue(s.began.Add(timers.LateHandOver-e.scale(timers.OpenWritesWait))) {
+		if s.phase == delayed && m.dueOrWake(s.began.Add(timers.LateHandOver-e.scale(timers.OpenWritesWait))) {
 			s.phase, s.phaseBegan, s.backoff = forced, m.now, 0
 			s.hold = m.newHold(0, e, stats.MemberStopped)
 			m.lastStop = s.hold
@@ -146,8 +146,8 @@ func (m *Machine) advanceStops() {
 
 // mayRelease reports whether the member has been delayed long enough.
 func (m *Machine) mayRelease(s *stop) bool {
-	after := func(d timers.Scaled) bool { return m.isDue(s.phaseBegan.Add(s.endpoint.scale(d))) }
-	isQuiet := m.isDue(s.began.Add(timers.SendLag)) && m.total().OpenWrites == 0
+	after := func(d timers.Scaled) bool { return m.dueOrWake(s.phaseBegan.Add(s.endpoint.scale(d))) }
+	isQuiet := m.dueOrWake(s.began.Add(timers.SendLag)) && m.total().OpenWrites == 0
 	return after(timers.OpenWritesWait) || isQuiet && (s.hasAsked || !m.expectsCalls() || after(timers.FirstWriteWait))
 }
 

@@ -1,5 +1,5 @@
 // Package timers lists the durations of the director and of both relays, each with its reason. The only others are
-// those that operators set: director.Limits and state.Config.
+// those that operators set: director.Limits and state.Config.FailureWait.
 package timers
 
 import "time"
@@ -14,7 +14,8 @@ type Scaled struct {
 func (s Scaled) At(rtt time.Duration) time.Duration { return s.Base + s.Trips*rtt }
 
 // Overdue is how long a working member needs at most for a call that waits for no event. It is etcd's default election
-// timeout. The relays look for overdue calls at this interval.
+// timeout. The relays look for overdue calls at this interval. Nothing waits longer for such an answer if it can do
+// without: a pause for the open calls, the fallbacks for a first check, or a write's body for 100 Continue.
 const Overdue = time.Second
 
 // Timeouts of probes. A probe on a new connection needs up to six round trips.
