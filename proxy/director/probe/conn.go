@@ -32,6 +32,7 @@ type conn struct {
 	socket     *observedConn
 	client     *grpc.ClientConn
 	firstPong  state.Pong
+	lostLeader atomic.Bool // the member has ended the link for that reason, which also explains the calls that its closing ends
 	needsLogin atomic.Bool // the member has refused Status
 }
 
@@ -80,7 +81,7 @@ func (c *conn) explain(ctx context.Context, err error, trailer metadata.MD) erro
 		return state.ErrLoop
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader):
+	case errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader), c.lostLeader.Load():
 		return rpctypes.ErrNoLeader
 	case status.Code(err) == codes.ResourceExhausted:
 		return errors.New(remote.Cause(err))

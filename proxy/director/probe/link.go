@@ -2,9 +2,11 @@ package probe
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/connectivity"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
@@ -52,9 +54,11 @@ func (l *link) monitor(ctx context.Context) {
 	})
 	var receiving sync.WaitGroup
 	receiving.Go(func() {
-		for answer, err := l.stream.Recv(); err == nil; answer, err = l.stream.Recv() {
+		answer, err := l.stream.Recv()
+		for ; err == nil; answer, err = l.stream.Recv() {
 			events.Report(state.DefragNotice{Link: l.id, IsRunning: answer.GetStatus() != healthpb.HealthCheckResponse_SERVING})
 		}
+		l.lostLeader.Store(errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader))
 		reportGoAway()
 		events.Report(state.LinkEnded{Link: l.id, IsBroken: l.socket.failed.Load() != nil})
 	})
