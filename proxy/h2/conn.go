@@ -47,6 +47,7 @@ type conn struct {
 	mu        sync.Mutex
 	out       []byte // frames that are not written yet
 	spare     []byte
+	relieved  sync.Cond // tells awaitPeer that out has been taken, or that the connection ends
 	flushing  bool
 	finishing bool   // our side closes once everything in out is written
 	closed    bool   // nothing more can be written
@@ -85,6 +86,7 @@ func newConn(r *Relay, nc net.Conn, window int64) *conn {
 		buffered: r.Memory.ReplayShare(), granted: r.Memory.WindowsShare(),
 	}
 	c.enc = newEncoder()
+	c.relieved.L = &c.mu
 	c.movedAt = time.Now()
 	return c
 }
@@ -226,6 +228,7 @@ func (c *conn) writeOut(b *batch) {
 	out, credits := c.out, c.credits
 	c.out, c.spare, c.credits = c.spare[:0], nil, nil
 	c.given += uint64(len(out))
+	c.relieved.Signal()
 	c.mu.Unlock()
 
 	_, err := c.nc.Write(out)
@@ -254,8 +257,7 @@ func (c *conn) writeFailed() {
 		c.closeLocked()
 		return
 	}
-	c.closed = true
-	c.count(0)
+	c.markClosed()
 	_ = c.sock.CloseRead() // fails after a reset, which also ends the reader
 }
 
@@ -266,9 +268,14 @@ func (c *conn) close() {
 	c.closeLocked()
 }
 
-func (c *conn) closeLocked() {
+func (c *conn) markClosed() {
 	c.closed = true
 	c.count(0)
+	c.relieved.Signal()
+}
+
+func (c *conn) closeLocked() {
+	c.markClosed()
 	_ = c.nc.Close()
 }
 
@@ -286,13 +293,13 @@ func (c *conn) finish() {
 func (c *conn) finishSoon() {
 	if !c.finishing {
 		c.finishing, c.movedAt = true, time.Now()
+		c.relieved.Signal()
 	}
 }
 
 // shutWrite closes our side. The caller must hold mu.
 func (c *conn) shutWrite() {
-	c.closed = true
-	c.count(0)
+	c.markClosed()
 	if t, ok := c.nc.(*tls.Conn); ok {
 		_ = t.CloseWrite()
 	}
@@ -305,5 +312,16 @@ func (c *conn) shutWrite() {
 func (c *conn) unread(limit int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.out) > limit && !c.closed && !c.finishing
+	return c.isBackedUp(limit)
 }
+
+// awaitPeer blocks while more than outLimit bytes are waiting.
+func (c *conn) awaitPeer() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.isBackedUp(outLimit) {
+		c.relieved.Wait()
+	}
+}
+
+func (c *conn) isBackedUp(limit int) bool { return len(c.out) > limit && !c.closed && !c.finishing }

@@ -9,7 +9,6 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
-	"etcdops/proxy/director/timers"
 	"etcdops/proxy/socket"
 )
 
@@ -101,9 +100,7 @@ func (rd *reader) run() error {
 		}
 		rd.flush()
 		if rd.c.clientConn != nil {
-			for rd.c.unread(outLimit) {
-				time.Sleep(timers.Throttle)
-			}
+			rd.c.awaitPeer()
 			rd.noteLate(whole)
 		} else if rd.c.unread(2 * outLimit) {
 			// Above outLimit, we send no new calls: the extra bytes are replies to the member's frames.

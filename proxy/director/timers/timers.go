@@ -169,8 +169,6 @@ const (
 	GoAwayLinger = time.Second
 	// StalledClient is how long an HTTP/2 client may read nothing, or ignore a GOAWAY, before it loses its connection.
 	StalledClient = 10 * time.Second
-	// Throttle is the pause in reading from a client that doesn't read what it has asked for.
-	Throttle = 10 * time.Millisecond
 	// LimitLogInterval keeps a client that stays at its limit of streams from filling the log.
 	LimitLogInterval = time.Minute
 )
