@@ -1,9 +1,11 @@
 package h2
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 
 	"golang.org/x/net/http2/hpack"
@@ -80,5 +82,25 @@ func BenchmarkEncoder(b *testing.B) {
 		"content-type", "application/grpc", "user-agent", "grpc-go/1.80.0", "te", "trailers", "grpc-timeout", "4999m", "via", "2 etcdops-0123456789abcdef")
 	for b.Loop() {
 		enc.block(list, "")
+	}
+}
+
+// The same bytes stand for other fields once the table has changed.
+func TestRepeatedBlocks(t *testing.T) {
+	random, rd := rand.New(rand.NewPCG(1, 2)), newReader(nil, nil, 1<<10)
+	var block bytes.Buffer
+	encoder := hpack.NewEncoder(&block)
+	encoder.SetMaxDynamicTableSize(110) // three entries
+	for i := range 5000 {
+		var fields []hpack.HeaderField
+		block.Reset()
+		for range random.IntN(3) {
+			fields = append(fields, hpack.HeaderField{Name: "a", Value: strconv.Itoa(random.IntN(4))})
+			_ = encoder.WriteField(fields[len(fields)-1])
+		}
+		rd.blockEnd = random.IntN(2) == 0
+		if !rd.decode(block.Bytes()) || !slices.Equal(rd.fields, fields) || rd.listSize != 34*len(fields) {
+			t.Fatalf("block %d: got %v with size %d, want %v", i, rd.fields, rd.listSize, fields)
+		}
 	}
 }

@@ -89,7 +89,8 @@ func TestHeaderLimit(t *testing.T) {
 			if o := c.wait(c.open(pathRange, false)); o.fields["grpc-status"] != "0" {
 				t.Fatalf("the next request got %+v", o)
 			}
-			if n := cap(r.relay.clientConnList()[0].rd.fields); n > tc.limit/32 { // RFC 9113 section 6.5.2: a field counts as at least 32 bytes
+			rd := r.relay.clientConnList()[0].rd
+			if n := max(cap(rd.fields), cap(rd.lastHeaders.fields), cap(rd.lastTrailers.fields)); n > tc.limit/32 { // RFC 9113 section 6.5.2: a field counts as at least 32 bytes
 				t.Errorf("memory for %d fields is kept", n)
 			}
 		})

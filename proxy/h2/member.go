@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -230,6 +231,7 @@ func (m *memberConn) forwardHeaders(hs *halfStream, fields []hpack.HeaderField, 
 	}
 	c := s.client.c
 	if end && s.noUser && valueOf(fields, "grpc-message") == invalidToken {
+		fields = slices.Clone(fields)
 		explainNoUser(fields)
 	}
 	if end {

@@ -1,8 +1,10 @@
 package h2
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -15,7 +17,7 @@ import (
 // maxContinuations is the maximum number of CONTINUATION frames in a header block.
 const maxContinuations = 64
 
-// handler is a clientConn or a memberConn. The reader calls it without holding a lock.
+// handler is a clientConn or a memberConn. The reader calls it without holding a lock. It must not change fields.
 type handler interface {
 	onHeaders(id uint32, fields []hpack.HeaderField, end, tooLarge bool) error
 	onData(hs *halfStream, p []byte, end bool) error
@@ -35,6 +37,8 @@ type reader struct {
 	listSize int // in bytes, counted as for SETTINGS_MAX_HEADER_LIST_SIZE
 	tooLarge bool
 	typed    bool // fields contains a content-type
+
+	lastHeaders, lastTrailers decoded // without and with END_STREAM
 
 	// the incomplete header block
 	blockID   uint32 // the block's stream, or 0 if there is no incomplete block
@@ -272,7 +276,6 @@ func (rd *reader) headers(f *frame) error {
 	if err := f.unpad(); err != nil {
 		return err
 	}
-	rd.fields, rd.listSize, rd.tooLarge, rd.typed = rd.fields[:0], 0, false, false
 	rd.blockID, rd.blockEnd, rd.blockRest = f.id, f.flags.Has(http2.FlagDataEndStream), maxContinuations
 	return rd.block(f)
 }
@@ -291,15 +294,48 @@ func (rd *reader) block(f *frame) error {
 		}
 		whole = rd.partial
 	}
-	if _, err := rd.dec.Write(whole); err != nil || rd.dec.Close() != nil {
+	if !rd.decode(whole) {
 		return connError{http2.ErrCodeCompression, "header block can't be decoded"}
 	}
 	rd.dropPartial()
 	err := rd.h.onHeaders(f.id, rd.fields, rd.blockEnd, rd.tooLarge)
-	if cap(rd.fields) > reusedFields || rd.listSize > lastLimit {
-		rd.fields = nil
-	}
+	rd.fields = nil
 	return err
+}
+
+// decoded is an earlier header list, whose memory is reused.
+type decoded struct {
+	fields []hpack.HeaderField
+	size   int
+	block  []byte // empty unless it would still be decoded to the same list
+}
+
+// decode sets the reader's header list, and reports whether the block is valid. Most blocks repeat an earlier one, and
+// only refer to HPACK's tables. Such blocks don't change the tables, so the earlier list is still right.
+func (rd *reader) decode(block []byte) bool {
+	last := &rd.lastHeaders
+	if rd.blockEnd {
+		last = &rd.lastTrailers
+	}
+	if len(block) > 0 && bytes.Equal(block, last.block) {
+		rd.fields, rd.listSize, rd.tooLarge = last.fields, last.size, false
+		return true
+	}
+	rd.fields, rd.listSize, rd.tooLarge, rd.typed = last.fields[:0], 0, false, false
+	if _, err := rd.dec.Write(block); err != nil || rd.dec.Close() != nil {
+		return false
+	}
+	*last = decoded{block: last.block[:0]}
+	isKept := cap(rd.fields) <= reusedFields && rd.listSize <= lastLimit && !rd.tooLarge
+	if isKept {
+		last.fields, last.size = rd.fields, rd.listSize
+	}
+	if slices.ContainsFunc(block, func(b byte) bool { return b < 0x80 }) { // not an index (RFC 7541 section 6.1)
+		rd.lastHeaders.block, rd.lastTrailers.block = rd.lastHeaders.block[:0], rd.lastTrailers.block[:0]
+	} else if isKept {
+		last.block = append(last.block, block...)
+	}
+	return true
 }
 
 // gather stores part of a header block, still encoded.
