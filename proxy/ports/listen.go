@@ -37,6 +37,7 @@ type Listener struct {
 
 	path   string      // of a unix socket
 	socket os.FileInfo // of a unix socket, to check whether the path is still ours
+	unlink sync.Once   // see Close
 
 	wasKept bool            // the socket is from Options.Kept
 	delay   <-chan struct{} // see DelayKept; may be nil

@@ -84,15 +84,16 @@ func (l *Listener) isOurs(path string) bool {
 	return err == nil && os.SameFile(info, l.socket)
 }
 
-// Close stops listening, and deletes all links to our own unix socket.
+// Close stops listening, and deletes all links to our own unix socket. Only the first call deletes any: after it,
+// another socket may have our inode number.
 func (l *Listener) Close() error {
-	if l.path != "" {
+	l.unlink.Do(func() {
 		for _, name := range []string{l.path, l.path + datadir.ProxySuffix} {
-			if l.isOurs(name) {
+			if l.path != "" && l.isOurs(name) {
 				_ = datadir.Delete(name) // if this fails, the next start deletes the file
 			}
 		}
-	}
+	})
 	return l.Listener.Close()
 }
 

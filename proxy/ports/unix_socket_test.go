@@ -104,3 +104,21 @@ func TestIsOpen(t *testing.T) {
 		}
 	}
 }
+
+// A later socket at the same path may get the same inode number. The hard link has that effect on any file system.
+func TestSecondCloseDeletesNothing(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "s")
+	p := start(t, false, "unix://"+path)
+	if err := os.Link(path, path+".next"); err != nil {
+		t.Fatal(err)
+	}
+	p.Close()
+	if err := os.Rename(path+".next", path); err != nil {
+		t.Fatal(err)
+	}
+
+	p.Close()
+	if _, err := os.Lstat(path); err != nil {
+		t.Error(err)
+	}
+}
