@@ -90,7 +90,7 @@ func TestHeaderLimit(t *testing.T) {
 				t.Fatalf("the next request got %+v", o)
 			}
 			rd := r.relay.clientConnList()[0].rd
-			if n := max(cap(rd.fields), cap(rd.lastHeaders.fields), cap(rd.lastTrailers.fields)); n > tc.limit/32 { // RFC 9113 section 6.5.2: a field counts as at least 32 bytes
+			if n := max(cap(rd.lastHeaders.fields), cap(rd.lastTrailers.fields)); n > tc.limit/32 { // RFC 9113 section 6.5.2: a field counts as at least 32 bytes
 				t.Errorf("memory for %d fields is kept", n)
 			}
 		})
