@@ -14,6 +14,7 @@ type Simulated interface {
 
 	// These are like the methods of Conn.
 	Silence() (silent time.Duration, owes bool)
+	Acknowledged() uint64
 	Unsent() bool
 	NotifyGone(f func()) (stop func())
 }
@@ -45,6 +46,14 @@ func (c *Conn) Silence() (silent time.Duration, owes bool) {
 	return c.silence()
 }
 
+// Acknowledged returns how many bytes the peer's kernel has acknowledged in total. For unix sockets, it returns 0.
+func (c *Conn) Acknowledged() uint64 {
+	if s, ok := c.Conn.(Simulated); ok {
+		return s.Acknowledged()
+	}
+	return c.acknowledged()
+}
+
 // Unsent reports whether the kernel has data that the peer hasn't acknowledged. If the connection is closed
 // and the peer then sends something, that data is lost.
 func (c *Conn) Unsent() bool {
@@ -61,4 +70,11 @@ func (c *Conn) NotifyGone(f func()) (stop func()) {
 		return s.NotifyGone(f)
 	}
 	return c.watcher.watch(c.raw, f)
+}
+
+// ResetOnClose makes Close send RST instead of FIN, and drop the data that the peer hasn't acknowledged. It reports
+// whether the connection can do that.
+func (c *Conn) ResetOnClose() bool {
+	tcp, ok := c.Conn.(interface{ SetLinger(seconds int) error })
+	return ok && tcp.SetLinger(0) == nil
 }

@@ -24,3 +24,12 @@ func (c *Conn) unsent() (unsent bool) {
 	})
 	return unsent
 }
+
+func (c *Conn) acknowledged() (bytes uint64) {
+	_ = c.raw.Control(func(fd uintptr) {
+		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			bytes = info.Bytes_acked
+		}
+	})
+	return bytes
+}

@@ -9,3 +9,5 @@ func (c *Conn) silence() (silent time.Duration, owes bool) { return 0, false }
 
 // unsent returns false, for the same reason.
 func (c *Conn) unsent() bool { return false }
+
+func (c *Conn) acknowledged() uint64 { return 0 }

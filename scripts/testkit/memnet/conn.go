@@ -34,6 +34,8 @@ type Conn struct {
 	heard               time.Time // when a packet last arrived
 	losses, probes      int       // retransmissions and keep-alives since then
 	delivery, keepAlive *time.Timer
+
+	acknowledged uint64 // bytes that have reached the peer
 }
 
 func (p *Process) newConn(addr *net.TCPAddr) *Conn {

@@ -50,6 +50,13 @@ func (c *Conn) Silence() (silent time.Duration, owes bool) {
 	return time.Since(c.heard), len(c.inFlight) > 0 || c.probes > 0
 }
 
+// Acknowledged implements socket.Simulated.
+func (c *Conn) Acknowledged() uint64 {
+	c.n.mu.Lock()
+	defer c.n.mu.Unlock()
+	return c.acknowledged
+}
+
 // Unsent implements socket.Simulated.
 func (c *Conn) Unsent() bool {
 	c.n.mu.Lock()

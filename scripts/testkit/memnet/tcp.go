@@ -68,6 +68,7 @@ func (c *Conn) deliver() {
 			c.abort(errReset)
 		default:
 			c.inFlight, c.losses = c.inFlight[1:], 0
+			c.acknowledged += uint64(len(s.data))
 			c.peer.receive(*s)
 		}
 	}
@@ -144,6 +145,9 @@ func (c *Conn) notify() {
 func (c *Conn) close() {
 	c.isClosed = true
 	delete(c.process.open, c)
+	if c.resets && c.losses > 0 { // nothing is retransmitted any more
+		c.abort(errReset)
+	}
 	c.enqueue(segment{fin: true, rst: c.resets || c.received.Len() > 0})
 	c.notify()
 }
