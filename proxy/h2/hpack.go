@@ -17,7 +17,7 @@ type encoder struct {
 	// Trailers have their own positions. The cache is cleared when the dynamic table changes.
 	known [16]struct {
 		field hpack.HeaderField
-		index string
+		index byte // 0 if the entry is empty
 	}
 }
 
@@ -87,16 +87,16 @@ func (e *encoder) field(position int, f hpack.HeaderField, timeout string) {
 		f.Value = timeout
 	}
 	k := &e.known[position%len(e.known)]
-	if k.index != "" && k.field == f {
-		e.buf.WriteString(k.index)
+	if k.index != 0 && k.field == f {
+		e.buf.WriteByte(k.index)
 		return
 	}
 	f.Sensitive = f.Sensitive || slices.Contains(neverIndexed, f.Name) && f != noUser
 	before := e.buf.Len()
 	_ = e.hpack.WriteField(f)                 // writing to a bytes.Buffer never fails
 	switch wrote := e.buf.Bytes()[before:]; { // RFC 7541 section 6
-	case wrote[0]&0x80 != 0: // only an index
-		k.field, k.index = f, string(wrote)
+	case wrote[0]&0x80 != 0 && len(wrote) == 1: // only a short index
+		k.field, k.index = f, wrote[0]
 	case wrote[0]&0xc0 == 0x40, wrote[0]&0xe0 == 0x20: // a new table entry, or after a size update
 		clear(e.known[:])
 	}

@@ -63,7 +63,7 @@ func TestEncoderCache(t *testing.T) {
 	}
 	remembered := 0
 	for _, k := range enc.known {
-		if k.index != "" {
+		if k.index != 0 {
 			remembered++
 		}
 	}
