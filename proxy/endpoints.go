@@ -135,7 +135,11 @@ func (s *Server) unavailable(v *membership) error {
 	case v.hasList && len(endpoints) > 0: // or at a fallback
 		return nil
 	}
-	return cmp.Or(v.problem(), error(&unavailableError{reason: "no member has a usable client URL; to see why, run: `etcdops proxy members`"}))
+	cause := director.ErrWrongURLs
+	if slices.ContainsFunc(v.endpoints, func(e member.Endpoint) bool { return e.Reason == member.UnusedUnstarted || e.Changing }) {
+		cause = nil
+	}
+	return cmp.Or(v.problem(), error(&unavailableError{"no member has a usable client URL; to see why, run: `etcdops proxy members`", cause}))
 }
 
 // wrongCluster returns the *member.WrongClusterError in err, or nil.

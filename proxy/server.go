@@ -37,6 +37,7 @@ type Options struct {
 	// AllowClientCertCN: see probe.Options.
 	AllowClientCertCN bool
 	Prefer            state.Preference
+	SkipLeaderCheck   bool // see director.Director
 
 	FailureWait  time.Duration // before a failed endpoint is checked again
 	DrainTimeout time.Duration // for open requests, when the server stops
@@ -146,7 +147,8 @@ func (s *Server) startRelays(ctx context.Context) {
 			TLS: &s.memberTLS, AllowClientCertCN: s.AllowClientCertCN, Explain: s.ExplainMember, DialTimeout: s.DialTimeout,
 			Network: s.Network, Instance: instance,
 		},
-		Config: state.Config{FailureWait: s.FailureWait, Prefer: s.Prefer}, Changed: s.Members.soon, Logger: s.Logger,
+		Config: state.Config{FailureWait: s.FailureWait, Prefer: s.Prefer}, SkipLeaderCheck: s.SkipLeaderCheck,
+		Changed: s.Members.soon, Logger: s.Logger,
 	}
 	options := director.RelayOptions{
 		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits,

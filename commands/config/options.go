@@ -67,6 +67,7 @@ func (c *Config) options() []option {
 			option{name: "peer-auto-tls", field: &c.PeerAutoTLS, usage: "don't verify peer certificates, because they are self-signed; ignored with --peer-cert-file or --peer-trusted-ca-file"},
 			option{name: "peer-tls-server-name", proxyOnly: true, field: &c.PeerTLSServerNames, usage: "accept these `NAMES` in peer certificates, instead of the hosts of the peer URLs"},
 			option{name: "prefer", proxyOnly: true, field: &c.Prefer.Names, usage: "use the members with these `NAMES` while one of them is healthy; none: use all alike (default: the one on this machine, then the near ones)"},
+			option{name: "skip-leader-check", proxyOnly: true, field: &c.SkipLeaderCheck, usage: "don't make a read before a lone write; writes are quicker, but more of them fail when the leader dies"},
 			option{name: "proxy-dial-timeout", field: &c.DialTimeout, value: "1s", usage: "`TIME` limit for connecting to a member; 0: none"},
 			option{name: "proxy-write-timeout", field: &c.WriteTimeout, value: "5s", usage: "`TIME` limit for one write to a member; 0: none"},
 			option{name: "proxy-read-timeout", field: &c.ReadTimeout, value: "0", usage: "`TIME` limit for one read from a member; 0: none, as watches require"},

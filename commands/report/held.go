@@ -13,7 +13,7 @@ import (
 var holdCauses = map[string]string{
 	"leader_stopped": "the leader %s stopped",
 	"member_stopped": "%s stopped",
-	"no_answer":      "%s left a write unanswered",
+	"no_answer":      "no leader answered at %s",
 }
 
 // failureLead is how long before writes were held a request may have failed because of the same event.

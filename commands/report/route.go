@@ -28,7 +28,7 @@ func describeRoute(r *member.Route) string {
 		text += ", the nearest " + english.PluralWord(n, "member", "")
 	case member.Equal:
 		text += english.PluralWord(n, " only", " alike")
-	case member.JustBack:
+	case member.JustBack, member.Slow:
 	}
 	for _, other := range r.Others {
 		switch other.Why {
@@ -36,6 +36,9 @@ func describeRoute(r *member.Route) string {
 			text += fmt.Sprintf("; %s has just come back, and gets them in %s", other.Name, console.Duration(seconds(other.ReturnIn)+time.Second))
 		case member.Near:
 			text += fmt.Sprintf("; %s is %d ms away", other.Name, seconds(other.RoundTrip).Milliseconds())
+		case member.Slow:
+			text += fmt.Sprintf("; %s is slow: a read took %d ms instead of %d", other.Name,
+				seconds(other.Read).Milliseconds(), max(1, seconds(other.ReadElsewhere).Milliseconds()))
 		default:
 		}
 	}

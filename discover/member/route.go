@@ -21,6 +21,10 @@ type Standby struct {
 	Clients   int64   `json:"clients"`                      // that are still there; all JSON and v2 clients count as one
 	RoundTrip float64 `json:"round_trip_seconds,omitempty"` // for Near
 	ReturnIn  float64 `json:"return_in_seconds,omitempty"`  // for JustBack
+
+	// For Slow: the time for the same linearizable read at this member, and at the others.
+	Read          float64 `json:"read_seconds,omitempty"`
+	ReadElsewhere float64 `json:"read_elsewhere_seconds,omitempty"`
 }
 
 // Why is the reason for a Route.
@@ -30,6 +34,7 @@ type Why string
 const (
 	Equal    Why = "equal"     // no member is better than another
 	JustBack Why = "just_back" // a better member hasn't served for a minute yet
+	Slow     Why = "slow"      // another member takes much longer
 	Near     Why = "near"
 	Local    Why = "local"  // the member is on this machine
 	Named    Why = "named"  // by --prefer
@@ -38,7 +43,7 @@ const (
 
 // Add adds a member to Others, once for all its URLs. The strongest reason becomes the route's.
 func (r *Route) Add(other Standby) {
-	order := []Why{Equal, JustBack, Near, Local, Named, Newest}
+	order := []Why{Equal, JustBack, Slow, Near, Local, Named, Newest}
 	r.Why = order[max(slices.Index(order, r.Why), slices.Index(order, other.Why))]
 	if i := slices.IndexFunc(r.Others, func(s Standby) bool { return s.Name == other.Name }); i >= 0 {
 		r.Others[i].Clients += other.Clients

@@ -2,6 +2,7 @@ package director
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"etcdops/discover/member"
@@ -19,14 +20,18 @@ import (
 //	Send       begins an attempt
 //	Done       takes the attempt's Result, and returns Deliver, Retry or Fail
 //
-// Only one goroutine at a time may do that. Respond, Served, ReportOverdue and Abandon are safe in any goroutine.
+// Only one goroutine at a time may do that. Respond, Served, Review, MarkSerializable and Abandon are safe in any.
 type Call struct {
 	Request
 	options *RelayOptions
 
-	isIdle    bool     // the client was, before this call
-	wasUsable bool     // the picked endpoint was, at that time
-	history   *history // nil until the call waits or fails
+	isIdle    bool        // the client was, before this call
+	wasUsable bool        // the picked endpoint was, at that time
+	check     leaderCheck // for the next attempt
+	history   *history    // nil until the call waits or fails
+
+	isSerializable atomic.Bool
+	stuckRenewals  atomic.Int32 // attempts that reviewRenewal has ended since the last prompt answer
 }
 
 // Request describes a call.
@@ -36,6 +41,8 @@ type Request struct {
 	Client  Client
 	Began   time.Time
 	Timeout string // the value of grpc-timeout, or ""
+	// DemandsLeader means that the client has asked for an error while there is no leader.
+	DemandsLeader bool
 }
 
 // history is what has happened to a call that wasn't simply sent and answered.
@@ -71,7 +78,11 @@ func (c *Call) timeLeft(now time.Time) time.Duration {
 }
 
 // Send records that the relay sends the call to the endpoint now. The relay must close the attempt.
-func (c *Call) Send(e *Endpoint, now time.Time) Attempt {
+func (c *Call) Send(e *Endpoint) Attempt {
+	c.check = leaderCheck{}
+	if slow := (state.SlowCall{Endpoint: e.id, Kind: c.timed, Latency: e.pace[c.timed].mean.get()}); e.d.current().AwaitsSlowCall(slow) {
+		e.d.Report(slow)
+	}
 	if h := c.history; h != nil {
 		c.countHeld(true)
 		if h.isRetry {
@@ -82,7 +93,7 @@ func (c *Call) Send(e *Endpoint, now time.Time) Attempt {
 	if c.AwaitsEvent() && !c.IsWrite || c.API == stats.GRPC && c.Shape != policy.Unary { // a stream may have asked nothing yet
 		return Attempt{}
 	}
-	return e.beginAttempt(c.IsWrite, now)
+	return e.beginAttempt(c.IsWrite)
 }
 
 // NoLatency is the latency of an attempt whose member doesn't have the whole request.
@@ -94,29 +105,27 @@ func (c *Call) Respond(e *Endpoint, latency time.Duration) {
 	c.countLatency(e, latency)
 }
 
-// Served records that the member has served the call, or one of its messages. hasStored means that this is a write whose
-// Result won't have stats.Stored, although it has put a key.
-func (c *Call) Served(e *Endpoint, hasStored bool) {
+// Served records that the member has served the call, or one of its messages, at this time. hasStored means that this
+// is a write whose Result won't have stats.Stored, although it has put a key.
+func (c *Call) Served(e *Endpoint, now time.Time, latency time.Duration, hasStored bool) {
 	if e.d.current().AwaitsSuccess(e.id, c.Kind) {
 		e.d.Report(state.CallServed{Endpoint: e.id, Kind: c.Kind})
 	}
+	switch pace := &e.pace[c.timed]; {
+	case c.timed == stats.Untimed, latency < 0, c.isSerializable.Load():
+	case c.timed == stats.Read && max(latency, 2*pace.mean.get()) < timers.SlowCall: // no rule tells such times apart
+	default:
+		pace.add(now, latency)
+	}
+	if c.needsLeader() {
+		e.countWrite(now, latency)
+	} else if c.Shape == policy.KeepAlive && latency < timers.Overdue {
+		c.stuckRenewals.Store(0)
+	}
 	if hasStored {
 		c.options.Outcomes.Add(stats.Stored, c.Began)
-		e.countStored(c.Began)
+		e.d.record(e, state.SawServing, c.Began)
 	}
-}
-
-// ErrOverdue is the cause with which relays end an attempt after Call.ReportOverdue.
-var ErrOverdue = errors.New("no answer, although the member serves other calls")
-
-// ReportOverdue records that the member has owed an answer for timers.Overdue or longer. It reports whether the relay
-// must end the attempt, because it is a keep-alive or a new watch that another member can serve.
-func (c *Call) ReportOverdue(e *Endpoint) (mustEnd bool) {
-	if c.IsProbe || c.mayStaySilent() {
-		return false
-	}
-	e.d.reportIfAwaited(state.CallFailed{Endpoint: e.id, Kind: c.Kind, Why: member.NoAnswer, Began: c.Began, IsOpen: true})
-	return c.isResumed() && len(e.d.current().Substitutes(e.id, c.Kind)) > 0
 }
 
 // Abandon records that the client has left, or that its deadline has passed, after it has asked and before any response.
@@ -185,7 +194,7 @@ func (c *Call) reportAnswer(r *Result) {
 	c.options.Outcomes.Add(r.Outcome, c.Began)
 	switch {
 	case r.Outcome == stats.Stored:
-		e.countStored(c.Began)
+		e.d.record(e, state.SawServing, c.Began)
 	case r.Outcome == stats.Stopped:
 		e.d.Report(state.ExitSeen{Endpoint: e.id})
 	case r.IsClientFault:

@@ -1,11 +1,14 @@
 package director
 
 import (
+	"crypto/x509"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"etcdops/discover/member"
 	"etcdops/proxy/director/state"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
@@ -44,10 +47,10 @@ func TestSuccessTakesNoLock(t *testing.T) {
 		succeed := func() {
 			c.Begin(c.options, c.Request, 0)
 			e, _ := c.Pick()
-			attempt := c.Send(e, c.Began)
-			attempt.Close(true)
+			attempt := c.Send(e)
+			attempt.Close()
 			c.Respond(e, time.Millisecond)
-			c.Served(e, false)
+			c.Served(e, c.Began, time.Millisecond, false)
 			c.Done(&Result{Endpoint: e, End: Answered, Outcome: stats.Stored})
 		}
 		succeed()
@@ -107,15 +110,31 @@ func TestHeldTimeEndsWithHold(t *testing.T) {
 		d := unchecked(1)
 		id := d.Endpoints()[0].id
 		d.Report(state.Result{Probe: state.ProbeID(id + 1)}) // of its first check
-		d.Report(state.WriteOverdue{Endpoint: id, SentAt: time.Now()})
-		time.AfterFunc(time.Second, func() { d.Endpoints()[0].countStored(time.Now()) })
+		d.Report(state.LeaderCheckRequested{Endpoint: id})
+		time.AfterFunc(time.Second, func() { d.Endpoints()[0].countWrite(time.Now(), 0) })
 
 		c := newPut(d.NewSession())
 		e, _ := c.Pick()
 		time.Sleep(time.Minute)
-		c.Send(e, time.Now())
+		c.Send(e)
 		if sent, _, waited, _ := d.HeldWrites.Totals(); sent != 1 || waited != time.Second {
 			t.Errorf("%d writes have waited for %v", sent, waited)
 		}
 	})
+}
+
+// A write only waits until its deadline for a cause that may end by itself.
+func TestOnlyMissingMembersMayRecover(t *testing.T) {
+	for err, want := range map[error]bool{
+		&state.DialError{Step: "dial", Err: syscall.ECONNREFUSED}:                  true,
+		&state.DialError{Step: "TLS handshake", Err: x509.UnknownAuthorityError{}}: false,
+		&state.DialError{Step: "verify", Err: &member.WrongClusterError{}}:         false,
+		ErrWrongURLs: false,
+	} {
+		var c Call
+		c.past().addFailure(&Result{Endpoint: &Endpoint{}, End: NotConnected, Err: err})
+		if c.mayRecover(&Failure{Code: NoAnswer}) != want || c.mayRecover(&Failure{Code: Unavailable, Err: err}) != want {
+			t.Errorf("%v: want %v", err, want)
+		}
+	}
 }

@@ -66,9 +66,6 @@ func (c *Class) AwaitsEvent() bool { return c.Shape == policy.Watch || c.mayStay
 // mayStaySilent reports whether a working member may not even begin its response for hours.
 func (c *Class) mayStaySilent() bool { return c.Shape == policy.Wait || c.Shape == policy.Observe }
 
-// isResumed reports whether clients open the call again by themselves when it ends.
-func (c *Class) isResumed() bool { return c.Shape == policy.Watch || c.Shape == policy.KeepAlive }
-
 // DrainClass returns the class of a call that was sent. mayResend is the result of Call.MayResend.
 func (c *Class) DrainClass(mayResend, hasResponded bool) state.DrainClass {
 	switch {

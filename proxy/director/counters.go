@@ -1,7 +1,6 @@
 package director
 
 import (
-	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -18,7 +17,8 @@ type counters struct {
 	openWrites  atomic.Int64
 	stored      atomic.Uint64
 
-	unanswered         unanswered
+	pace               [stats.Write + 1]pace
+	leader             leaderEvidence
 	retriesExhaustedAt atomicTime    // when a client last got an error that retries hadn't cured
 	history            stats.History // whether the endpoint serves
 }
@@ -28,6 +28,7 @@ func (c *counters) usage() state.Usage {
 	return state.Usage{
 		Sessions: c.sessions.Load(), LastSession: c.lastSession.get(),
 		OpenCalls: c.openReads.Load() + writes, OpenWrites: writes, Stored: c.stored.Load(),
+		UsualDelay: c.pace[stats.Write].usualDelay(time.Now()),
 	}
 }
 
@@ -45,97 +46,62 @@ func (e *Endpoint) removeSession() {
 
 // Attempt is a call that a member has, and should answer soon. The zero value is for any other call.
 type Attempt struct {
-	e       *Endpoint
-	isWrite bool
-	first   int64 // of the unanswered writes to which it belongs
+	e    *Endpoint
+	open *atomic.Int64
 }
 
-func (e *Endpoint) beginAttempt(isWrite bool, now time.Time) Attempt {
-	if !isWrite {
-		e.openReads.Add(1)
-		return Attempt{e: e}
+func (e *Endpoint) beginAttempt(isWrite bool) Attempt {
+	a := Attempt{e, &e.openReads}
+	if isWrite {
+		a.open = &e.openWrites
 	}
-	e.openWrites.Add(1)
-	return Attempt{e, true, e.unanswered.add(now)}
+	a.open.Add(1)
+	return a
 }
 
 // Close records that the member's response has begun, or that none can arrive any more. Only the first call counts.
-func (a *Attempt) Close(isAnswered bool) {
-	e := a.e
-	if e == nil {
-		return
+func (a *Attempt) Close() {
+	if a.e != nil && a.open.Add(-1) == 0 && a.e.d.current().AwaitsOpenCalls {
+		a.e.d.Report(state.Tick{})
 	}
 	a.e = nil
-	var open int64
-	if a.isWrite {
-		open = e.openWrites.Add(-1)
-		if isAnswered {
-			e.unanswered.Store(0)
-		} else if !e.isWriteOverdue(a.first, time.Now()) { // the missing answer says nothing about the leader
-			e.unanswered.remove(a.first)
-		}
-	} else {
-		open = e.openReads.Add(-1)
-	}
-	if open == 0 && e.d.current().AwaitsOpenCalls {
-		e.d.Report(state.Tick{})
+}
+
+// pace is how long a member has recently needed for one kind of call. Of two simultaneous answers, one may be missing.
+type pace struct {
+	mean, peak atomicDuration
+	peakAt     atomicTime
+}
+
+func (p *pace) add(now time.Time, latency time.Duration) {
+	p.mean.smooth(min(latency, 4*p.mean.get()+timers.MinOverdue.Base)) // so that a single outlier has little effect
+	p.addPeak(now, latency)
+}
+
+func (p *pace) addPeak(now time.Time, latency time.Duration) {
+	if latency > timers.SlowCall && latency >= p.longest(now) {
+		p.peak.set(latency)
+		p.peakAt.set(now)
 	}
 }
 
-// reportOverdueWrites is called for each new write. That needs no timer, because only a later write can be held.
-func (e *Endpoint) reportOverdueWrites(now time.Time) {
-	packed := e.unanswered.Load()
-	if first := packed >> countBits; packed != 0 && e.isWriteOverdue(first, now) && e.unanswered.CompareAndSwap(packed, 0) {
-		e.d.Report(state.WriteOverdue{Endpoint: e.id, SentAt: epoch.Add(time.Duration(first<<countBits | countMask))})
-	}
+func (p *pace) longest(now time.Time) time.Duration {
+	return p.peak.get() >> max(0, p.peakAt.age(now)/timers.PeakHalfLife)
 }
 
-func (e *Endpoint) isWriteOverdue(first int64, now time.Time) bool {
-	return time.Duration(sinceEpoch(now)-first<<countBits) >= timers.WriteOverdue.At(e.Status().RTT)
-}
+// usualDelay is short unless answers have been slow both often and recently.
+func (p *pace) usualDelay(now time.Time) time.Duration { return min(8*p.mean.get(), 3*p.longest(now)) }
 
-// unanswered describes the writes that were sent after the last answered one, in one word so that it needs no lock.
-// That is the time since epoch of the first of them, whose lowest bits (about a millisecond) hold their number instead.
-// It is 0 if there are none.
-type unanswered struct{ atomic.Int64 }
+type atomicDuration struct{ atomic.Int64 }
 
-const (
-	countBits = 20
-	countMask = 1<<countBits - 1
-)
+func (a *atomicDuration) set(d time.Duration) { a.Store(int64(d)) }
 
-// add counts a write, and returns the upper bits.
-func (u *unanswered) add(now time.Time) (first int64) {
-	for {
-		old := u.Load()
-		next := cmp.Or(old, sinceEpoch(now)&^countMask) + 1
-		if u.CompareAndSwap(old, next) {
-			return next >> countBits
-		}
-	}
-}
+func (a *atomicDuration) get() time.Duration { return time.Duration(a.Load()) }
 
-// remove undoes add, unless a write has been answered since then.
-func (u *unanswered) remove(first int64) {
-	for old := u.Load(); old != 0 && old>>countBits == first; old = u.Load() {
-		next := old - 1
-		if next&countMask == 0 {
-			next = 0
-		}
-		if u.CompareAndSwap(old, next) {
-			return
-		}
-	}
-}
-
-// countStored counts a write that began at that time, and has succeeded.
-func (e *Endpoint) countStored(began time.Time) {
-	e.d.record(e, state.SawServing, began)
-	e.stored.Add(1)
-	v := e.d.current()
-	if h := v.HoldAt(v.status(e), false); h != nil && h.EndsWhenStored() {
-		e.d.Report(state.Tick{})
-	}
+// smooth adds a sample to a moving average, with the weight that TCP uses for round trips (RFC 6298).
+func (a *atomicDuration) smooth(sample time.Duration) {
+	mean := a.get()
+	a.set(mean + (sample-mean)/8)
 }
 
 // atomicTime is a time since epoch, which keeps the monotonic clock. 0 is the zero time.
@@ -152,4 +118,12 @@ func (a *atomicTime) get() time.Time {
 		return epoch.Add(time.Duration(since))
 	}
 	return time.Time{}
+}
+
+// age returns the time since then; for the zero time, that is forever.
+func (a *atomicTime) age(now time.Time) time.Duration {
+	if since := a.Load(); since != 0 {
+		return time.Duration(sinceEpoch(now) - since)
+	}
+	return forever
 }

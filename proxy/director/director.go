@@ -5,10 +5,11 @@
 //	                                       │
 //	                                   snapshot ──▶ sessions and calls; a new one wakes those that wait
 //
-// A call that succeeds only reads the snapshot and changes counters.
+// On a busy proxy, a call that succeeds only reads the snapshot and changes counters.
 //
 //	Which states can a member have, and what changes them?   state/endpoint.go
 //	When does a write wait?                                  state/hold.go
+//	When is a call overdue, and what follows?                overdue.go
 //	When is a call sent again?                               retry.go
 //	Which timers are there?                                  timers/timers.go
 package director
@@ -31,8 +32,10 @@ import (
 type Director struct {
 	probe.Options
 	state.Config
-	NoMemberWait time.Duration // for tests; 0 means timers.NoMemberWait
-	Relays       []Relay
+	// SkipLeaderCheck limits the read before a write to the times when writes are overdue.
+	SkipLeaderCheck bool
+	NoMemberWait    time.Duration // for tests; 0 means timers.NoMemberWait
+	Relays          []Relay
 	// Changed receives a value when a member fails or comes back, unless that would block. It may be nil.
 	Changed chan<- struct{}
 	Logger  *slog.Logger // must be set

@@ -197,7 +197,7 @@ func TestEvidenceOfTwoURLs(t *testing.T) {
 	d.Update(list)
 	a, b, start := find(d, "http://a:2379"), find(d, "http://b:2379"), time.Now().Add(-time.Hour)
 	d.record(a, state.SawFailure, start)
-	b.countStored(start.Add(time.Minute))
+	d.record(b, state.SawServing, start.Add(time.Minute))
 	if seen := d.Evidence().Members[1]; seen.IsBad() {
 		t.Errorf("one URL works, but got %+v", seen)
 	}

@@ -117,6 +117,8 @@ func (d *Director) perform(action state.Action) (effect func()) {
 		}
 	case state.Record:
 		d.record(l.endpoints[a.Endpoint], a.Sighting, a.At)
+	case state.RecordRead:
+		l.endpoints[a.Endpoint].countRead(time.Now(), a.Took)
 	case state.Log:
 		log := d.Logger.Info
 		if a.Level == slog.LevelWarn {

@@ -11,7 +11,7 @@ import (
 	"etcdops/proxy/stats"
 )
 
-// Failure is why a call gets no further attempt. No member has applied it, unless it is a read.
+// Failure is why a call gets no further attempt. No member has applied it, unless it is a read or a renewal.
 type Failure struct {
 	Code     FailureCode
 	Err      error
@@ -55,26 +55,32 @@ func (c *Call) TryPick() *Endpoint {
 	}
 	v := c.options.Director.current()
 	e := c.Session.tryPick(v, c.Kind, c.isIdle)
-	if e == nil || c.Call.Defragments() {
+	if e == nil || c.Call.Defragments() || c.needsLeaderCheck(v, e, c.Began) {
 		return nil
 	}
 	c.wasUsable = v.status(e).IsUsable
-	if !c.Admit(e, c.Began) {
+	if !c.passes(v, e, c.Began) {
 		return nil
 	}
 	return e
 }
 
-// Admit reports whether the call may still be sent to the endpoint that was picked for it. A write that finds
-// earlier ones overdue begins a hold.
+// Admit reports whether the call may still be sent to the endpoint that was picked for it. A write may begin a leader check.
 func (c *Call) Admit(e *Endpoint, now time.Time) bool {
-	if c.IsWrite {
-		e.reportOverdueWrites(now)
+	if c.needsLeaderCheck(e.d.current(), e, now) {
+		e.d.Report(state.LeaderCheckRequested{Endpoint: e.id})
 	}
-	v := e.d.current()
+	return c.passes(e.d.current(), e, now)
+}
+
+func (c *Call) passes(v *view, e *Endpoint, now time.Time) bool {
 	if v.IsPaused || c.wasUsable && !v.status(e).IsUsable {
 		return false
 	}
+	if !c.needsLeader() {
+		return true
+	}
+	c.joinLeaderCheck(v, e)
 	hold, _ := c.gate(v, e, now)
 	return hold == nil
 }
@@ -105,6 +111,9 @@ func (c *Call) pickOrWait() (*Endpoint, *Failure) {
 	case v.IsPaused:
 		return nil, c.awaitResume()
 	}
+	if c.isOutOfTime(time.Now()) {
+		return nil, c.history.noMember
+	}
 	e, f := c.choose()
 	if f != nil {
 		return nil, c.awaitMember(v, f)
@@ -112,7 +121,7 @@ func (c *Call) pickOrWait() (*Endpoint, *Failure) {
 	c.wasUsable = v.status(e).IsUsable || e.Status().IsUsable
 	switch {
 	case !c.Admit(e, time.Now()):
-		return nil, c.awaitLeader(e)
+		return nil, c.awaitLeader(e, v.status(e).IsStalled)
 	case c.Call.Defragments():
 		return c.awaitDefragTurn(e)
 	}

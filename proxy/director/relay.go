@@ -1,6 +1,7 @@
 package director
 
 import (
+	"errors"
 	"log/slog"
 	"net"
 	"time"
@@ -61,6 +62,9 @@ type Limits struct {
 	HeaderTimeout  time.Duration // for receiving a request's header, after its first byte, and for a TLS handshake
 	IdleTimeout    time.Duration // after which a client connection without a request is closed
 }
+
+// ErrWrongURLs is a cause for Owner.Unavailable that only an operator can fix.
+var ErrWrongURLs = errors.New("the members advertise no usable client URL")
 
 // Owner is the proxy that a relay belongs to.
 type Owner interface {

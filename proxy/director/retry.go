@@ -21,7 +21,8 @@ import (
 //	------------------------+----------------------------------------------+--------------------+----------
 //	NotConnected, Looped    | always                                       | an untried member  | Fail
 //	Interrupted, not sent   | always                                       | an untried member  | Fail
-//	Interrupted, sent       | if it is a read, once                        | an untried member  | Fail
+//	Interrupted, sent       | if it is a renewal; if it is a read, once    | an untried member  | Fail
+//	Interrupted by Review   | the same                                     | as a new call      | Fail
 //	Answered with one of    | after a backoff, until timers.RetryLimit or  | as a new call      | Deliver
 //	  policy.Proofs         |   the deadline; not in timers.RetryCooldown  |                    |
 //	NoAPI                   | if it is a read or wasn't sent, and another  | as a new call      | Deliver
@@ -30,8 +31,8 @@ import (
 //	Answered, Truncated     | never                                        |                    | Deliver
 //
 // A call that demands a leader has timers.FailFastRetryLimit instead, and another proxy's probe gets a member's error at
-// once. NoAPI and Misdirected are retried as often as there are endpoints. A keep-alive isn't a read: if one was sent
-// and interrupted, it fails, and its client renews again.
+// once. NoAPI and Misdirected are retried as often as there are endpoints. A stuck renewal goes to an untried member
+// if there is one. If its stream has had a response, it fails, and its client renews on a new stream.
 //
 // A client with a simple token first tries its own member once more. If no untried member is left, one at which only
 // the connection has failed gets a second attempt. After that, see mayStartOver.
@@ -103,6 +104,7 @@ type round struct {
 	onlyGRPC   []*Endpoint // those of them that serve no HTTP
 	lastResort *Endpoint   // one of them at which only the connection has failed, or nil
 	wasSent    bool
+	mayRecover bool // one of them only hasn't responded
 }
 
 // circumstances are the other facts that a verdict depends on.
@@ -134,13 +136,16 @@ func (c *Call) MayResend() bool { return c.IsRead && (c.history == nil || !c.his
 
 // decide applies the table above. isExhausted means that the member's error outlasts the retries.
 func (h *retries) decide(class Class, r *Result, at circumstances) (verdict Verdict, isExhausted bool) {
-	isIntact := r.IsReplayable && !r.HasResponded
+	isIntact, isRenewal := r.IsReplayable && !r.HasResponded, class.Shape == policy.KeepAlive
 	switch r.End {
 	case NotConnected, Looped, Interrupted:
-		if !isIntact || r.IsSent && (!class.IsRead || h.isResent) {
+		if !isIntact || r.IsSent && !isRenewal && (!class.IsRead || h.isResent) {
 			return Fail, false
 		}
 		h.addFailure(r)
+		if errors.Is(r.Err, ErrOverdue) && (!isRenewal || at.hasSubstitute) { // so that the next member catches up first
+			h.startAsNew(h.cause)
+		}
 		return Retry, false
 	case NoAPI, Misdirected:
 		h.redirects++ // limited, because a call comes back to this member if the others can't be reached
@@ -185,10 +190,11 @@ func (h *retries) addFailure(r *Result) {
 	switch {
 	case e == h.lastResort:
 		h.lastResort = nil
-	case r.IsConnOnly && !slices.Contains(h.tried, e):
+	case (r.IsConnOnly || errors.Is(r.Err, ErrOverdue)) && !slices.Contains(h.tried, e):
 		h.lastResort = e
 	}
 	h.tried = append(h.tried, e)
+	h.mayRecover = h.mayRecover || state.MayRecover(r.Err)
 	if errors.Is(r.Err, probe.ErrOnlyGRPC) {
 		h.onlyGRPC = append(h.onlyGRPC, e)
 	}
@@ -207,8 +213,8 @@ func (h *retries) addFailure(r *Result) {
 	h.isRetry = true
 }
 
-// mayStartOver reports whether a call for which no member is left waits, and then tries all again, for up to
-// timers.NoMemberWait. It doesn't if a member may have received it, if waiting can't cure the errors, or if it is
+// mayStartOver reports whether a call for which no member is left waits, and then tries all again: see
+// awaitMember. It doesn't if a member may have received it, if waiting can't cure the errors, or if it is
 // another proxy's probe, which should learn the truth at once.
 func (h *retries) mayStartOver(class Class) bool {
 	isHopeless := errors.Is(h.lastErr, state.ErrLoop) || len(h.tried) > 0 && len(h.onlyGRPC) == len(h.tried)

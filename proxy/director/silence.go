@@ -6,13 +6,32 @@ import (
 
 	"etcdops/proxy/director/state"
 	"etcdops/proxy/director/timers"
+	"etcdops/proxy/socket"
 )
 
 // Silence is a connection to a member that owes an answer. The zero value owes none.
 type Silence struct {
 	Since time.Time
 
+	acked     uint64    // see Observe
 	elsewhere time.Time // when the member was first seen to answer on another connection
+}
+
+// ErrNoAck is the cause with which relays abort a connection after Silence.Observe.
+var ErrNoAck = errors.New("the network has lost the connection, or the member's machine is down")
+
+// Observe follows the acknowledgements that the member's kernel owes. A paused process still sends those, and other
+// packets don't count, because only one direction may be lost. If one is missing, Observe returns how much longer a write
+// may wait: a direct client with keep-alives gives up after the same time, by TCP_USER_TIMEOUT. Call it every second.
+func (s *Silence) Observe(now time.Time, c *socket.Conn) (left time.Duration, owes bool) {
+	if _, owes = c.Silence(); !owes {
+		*s = Silence{}
+		return 0, false
+	}
+	if acked := c.Acknowledged(); s.Since.IsZero() || acked != s.acked {
+		*s = Silence{Since: now, acked: acked}
+	}
+	return timers.KeepAliveTimeout - now.Sub(s.Since), true
 }
 
 // Advance returns the highest class of calls that have to end now, and false until the timeout has passed. All end if the

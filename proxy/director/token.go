@@ -82,6 +82,13 @@ func (s *Session) setToken(t Token) {
 	}
 }
 
+// hasToken reports whether the session stays at its member because of a simple token.
+func (s *Session) hasToken() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.auth.isSticky
+}
+
 // rememberHome is called before the session leaves a member that fails.
 func (s *Session) rememberHome() {
 	if a := &s.auth; a.isSticky && !a.hasHome() {

@@ -32,13 +32,15 @@ const heldWriteBytes = 8 << 10
 // waits is the record of a call's waiting.
 type waits struct {
 	noMemberSince time.Time
-	defrag        *Defrag // the turn that it has got
+	noMember      *Failure // why it has last waited for a member, since it was last sent
+	defrag        *Defrag  // the turn that it has got
 
 	// For a write, since it was last sent.
-	hold     state.Hold // the one under which its wait is reported
-	heldAt   time.Time
-	heldFor  time.Duration
-	isForced bool // its client has been full
+	hold      state.Hold // the one under which its wait is reported
+	heldAt    time.Time
+	heldFor   time.Duration
+	isUnusual bool // it has waited for more than a prompt read
+	isForced  bool // its client has been full
 }
 
 // wait is like Director.await, but also ends when the client is gone.
@@ -65,42 +67,28 @@ func (c *Call) awaitResume() *Failure {
 	return nil
 }
 
-// awaitMember returns f if the call may wait no longer. before is a view from before f was found.
-func (c *Call) awaitMember(before *view, f *Failure) *Failure {
-	h, now := c.history, time.Now()
-	if h.noMemberSince.IsZero() {
-		h.noMemberSince = now
-	}
-	left := min(c.timeLeft(now), cmp.Or(c.options.Director.NoMemberWait, timers.NoMemberWait)-now.Sub(h.noMemberSince))
-	if left <= 0 || !h.mayStartOver(c.Class) {
-		return f
-	}
-	if len(h.tried) > 0 { // a member that has come back accepts a connection long before its next check
-		left = min(left, timers.RedialBackoff)
-	}
-	h.round = round{}
-	c.wait(left, func(v *view, _ ClientStatus) bool {
-		return v.Generation != before.Generation || v.IsPaused || f.Code == Unavailable && c.options.Owner.Unavailable() == nil
-	})
-	return nil
+func (c *Call) reserveMemory() (free func()) {
+	memory := c.Client.Memory()
+	memory.Add(heldWriteBytes)
+	return func() { memory.Add(-heldWriteBytes) }
 }
 
 // gate is state.Snapshot.Gate for this call.
 func (c *Call) gate(v *view, e *Endpoint, now time.Time) (*state.Hold, time.Duration) {
-	if !c.IsWrite || v.HoldAt(v.status(e), true) == nil {
+	if !c.needsLeader() || v.HoldAt(v.status(e), true) == nil {
 		return nil, 0
 	}
 	h := c.past()
 	heldAt := cmp.Or(h.heldAt, now)
-	return v.Gate(v.status(e), state.Write{Timeout: c.timeLeft(heldAt), Waited: now.Sub(heldAt), IsFull: h.isForced})
+	return v.Gate(v.status(e), state.Write{
+		Timeout: c.timeForWrite(heldAt), Waited: now.Sub(heldAt), IsFull: h.isForced, LeaderCheck: c.check.hold, DemandsLeader: c.DemandsLeader,
+	})
 }
 
 // awaitLeader holds a write until its hold ends, or its endpoint becomes better or worse.
-func (c *Call) awaitLeader(e *Endpoint) *Failure {
+func (c *Call) awaitLeader(e *Endpoint, wasStalled bool) *Failure {
 	h, d, began := c.history, e.d, time.Now()
-	memory := c.Client.Memory()
-	memory.Add(heldWriteBytes)
-	defer memory.Add(-heldWriteBytes)
+	defer c.reserveMemory()()
 	h.isForced = h.isForced || c.Client.Status().IsFull
 	hold, left := c.gate(d.current(), e, began)
 	if hold == nil {
@@ -109,10 +97,12 @@ func (c *Call) awaitLeader(e *Endpoint) *Failure {
 	h.heldAt = cmp.Or(h.heldAt, began)
 	h.noteHold(hold)
 	if left <= 0 {
+		h.isUnusual = true
 		waited := began.Sub(h.heldAt).Round(10 * time.Millisecond)
 		return &Failure{Code: NoLeader, Err: fmt.Errorf("the write was not sent: no leader has answered for %v", waited)}
 	}
 
+	usual := max(timers.MinOverdue.At(e.Status().RTT), 2*e.leader.readCost.get())
 	d.Report(state.WritesWaiting{Hold: hold.ID, Delta: 1})
 	c.wait(left, func(v *view, client ClientStatus) bool {
 		h.isForced = client.IsFull
@@ -120,16 +110,17 @@ func (c *Call) awaitLeader(e *Endpoint) *Failure {
 			h.noteHold(&v.LastStop)
 		}
 		now, _ := c.gate(v, e, began)
-		return now == nil || now.ID != hold.ID || v.status(e).IsUsable != c.wasUsable
+		return now == nil || now.ID != hold.ID || v.status(e).IsUsable != c.wasUsable || v.status(e).IsStalled != wasStalled
 	})
 	d.Report(state.WritesWaiting{Hold: hold.ID, Delta: -1})
 	h.heldFor += time.Since(began)
+	h.isUnusual = h.isUnusual || hold.Endpoint == 0 && !h.hold.IsLeaderCheck() && h.hold.Cause != "" || h.heldFor >= usual
 	return nil
 }
 
-// noteHold keeps the first hold that has a cause, in its latest version.
+// noteHold keeps the first hold that has a cause, in its latest version. Any other cause says more than a leader check.
 func (w *waits) noteHold(hold *state.Hold) {
-	if w.hold.Cause == "" || w.hold.ID == hold.ID {
+	if w.hold.Cause == "" || w.hold.ID == hold.ID || w.hold.IsLeaderCheck() && !hold.IsLeaderCheck() && hold.Cause != "" {
 		w.hold = *hold
 	}
 }
@@ -137,10 +128,10 @@ func (w *waits) noteHold(hold *state.Hold) {
 // countHeld counts a write that has waited for a leader.
 func (c *Call) countHeld(isSent bool) {
 	w, d := &c.history.waits, c.options.Director
-	if hold := w.hold; hold.Cause != "" && d.HeldWrites.Add(hold.Began, w.heldAt, w.heldFor, hold.Cause, hold.Member, isSent) {
+	if hold := w.hold; w.isUnusual && hold.Cause != "" && d.HeldWrites.Add(hold.Began, w.heldAt, w.heldFor, hold.Cause, hold.Member, isSent) {
 		d.inBackground(func() { // the relay may hold the lock of a shared connection
 			d.Logger.Info("writes have waited for a leader", "cause", hold.Cause, "member", hold.Member)
 		})
 	}
-	w.hold, w.heldAt, w.heldFor, w.isForced = state.Hold{}, time.Time{}, 0, false
+	w.hold, w.heldAt, w.heldFor, w.isUnusual, w.isForced, w.noMember = state.Hold{}, time.Time{}, 0, false, false, nil
 }

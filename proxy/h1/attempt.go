@@ -155,7 +155,7 @@ func (a *attempt) receive() (open bool, err error) {
 	x, h := a.x, &a.head
 	a.m.due.Store(false)
 	a.m.setDrainClass(x.class.DrainClass(false, true))
-	a.m.attempt.Close(true)
+	a.m.attempt.Close()
 	switch {
 	case h.status == http.StatusSwitchingProtocols && x.upgrade:
 		a.relayTunnel()
@@ -182,7 +182,11 @@ func (a *attempt) receive() (open bool, err error) {
 		}
 		return false, errRetry
 	}
-	x.routing.Respond(a.m.ep, a.latency())
+	now := time.Now()
+	x.routing.Respond(a.m.ep, a.latency(now))
+	if h.status < http.StatusBadRequest {
+		x.routing.Served(a.m.ep, now, a.latency(now), false)
+	}
 	return a.relay()
 }
 
@@ -236,7 +240,7 @@ func (r memberReader) Read(p []byte) (int, error) {
 	m := r.a.m
 	n, err := m.c.Read(p)
 	if m.renews.Load() && m.asked.Swap(nil) != nil && err == nil && !m.due.Load() {
-		r.a.x.routing.Served(m.ep, false)
+		r.a.x.routing.Served(m.ep, time.Now(), director.NoLatency, false)
 	}
 	return n, err
 }
@@ -254,9 +258,6 @@ func (a *attempt) relay() (open bool, err error) {
 	}
 	put(w, "\r\n")
 	start, _ := a.buf.Peek(a.buf.Reader.Buffered()) // members send a short body together with the header
-	if h.status < http.StatusBadRequest {
-		x.routing.Served(a.m.ep, false)
-	}
 	x.noted.Else = h.status == http.StatusOK && traffic.JSONElse(x.call, start)
 	err = a.response.copyTo(w, chunked, false)
 	if w.Flush() != nil { // even if the response is truncated
@@ -280,7 +281,7 @@ func (a *attempt) relayTunnel() {
 	cc.ignoreGone()
 	x.routing.Respond(a.m.ep, director.NoLatency)
 	if x.class.Shape != policy.KeepAlive {
-		x.routing.Served(a.m.ep, false)
+		x.routing.Served(a.m.ep, time.Now(), director.NoLatency, false)
 	}
 	_ = a.m.c.SetReadDeadline(time.Time{})
 	a.begun = true

@@ -42,7 +42,7 @@ func TestRequestsThatWait(t *testing.T) {
 	}
 }
 
-// A keep-alive is the only write that a client is told to repeat if its outcome is unknown.
+// A keep-alive is the only write that a client is told to repeat although it was sent.
 func TestUnansweredKeepAliveMayBeRepeated(t *testing.T) {
 	for target, want := range map[string]bool{"/v3/lease/keepalive": true, "/v3beta/lease/keepalive": true, "/v3/lease/grant": false} {
 		p := newPeer(t, func(_ net.Conn, req *http.Request) bool {
@@ -51,7 +51,7 @@ func TestUnansweredKeepAliveMayBeRepeated(t *testing.T) {
 		})
 		c := newRig(t, nil, p.url).dial(t)
 		c.send(emptyPost(target))
-		if _, body := c.whole("POST"); !strings.Contains(body, "outcome unknown") || strings.Contains(body, `"code":14`) != want {
+		if _, body := c.whole("POST"); strings.Contains(body, "outcome unknown") == want || strings.Contains(body, `"code":14`) != want {
 			t.Errorf("%s: %s", target, body)
 		}
 	}

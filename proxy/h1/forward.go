@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/proxy/director"
 	"etcdops/proxy/director/state"
@@ -52,7 +55,11 @@ func (x *exchange) beginRouting() {
 		session.UseToken(director.TokenOf(token), x.began)
 	}
 	request := director.Request{Class: x.class, Session: session, Client: x.cc, Began: x.began, Timeout: x.head.first("Grpc-Timeout")}
+	request.DemandsLeader = x.class.IsWrite && x.head.first("Grpc-Metadata-Hasleader") == rpctypes.MetadataHasLeader
 	x.routing.Begin(&x.r.RelayOptions, request, 0)
+	if policy.IsSerializableJSON(x.call, x.replay) {
+		x.routing.MarkSerializable()
+	}
 }
 
 // token returns the auth token of a JSON call, or "".
@@ -73,7 +80,7 @@ func (x *exchange) connect(ctx context.Context, e *director.Endpoint) *memberCon
 	case !x.routing.Admit(e, now):
 		x.release(m, e.Status().IsUsable)
 	default:
-		m.attempt = x.routing.Send(e, now)
+		m.attempt = x.routing.Send(e)
 		return m
 	}
 	return nil
@@ -95,12 +102,12 @@ func (a *attempt) handleError(err error) (open, final bool) {
 		a.count(0)
 		x.countLeft()
 		if !a.begun && x.body.ended.Load() {
-			x.routing.Abandon(e, a.latency())
+			x.routing.Abandon(e, a.latency(time.Now()))
 		}
 		return false, true
 	}
 	result := a.interruption(err)
-	if result.End != director.Looped {
+	if result.End != director.Looped && !errors.Is(err, director.ErrOverdue) {
 		e.RequestCheck()
 	}
 	switch {
@@ -134,9 +141,8 @@ func (a *attempt) truncate(err error) {
 		return
 	}
 	// The end of the connection marks the end of the response, so send RST instead of FIN.
-	if c, ok := socket.Of(x.cc.c).Conn.(interface{ SetLinger(int) error }); ok {
-		_ = c.SetLinger(0)
-		_ = socket.Of(x.cc.c).Close() // not TLS's Close, which would end the stream cleanly
+	if c := socket.Of(x.cc.c); c.ResetOnClose() {
+		_ = c.Close() // not TLS's Close, which would end the stream cleanly
 	}
 }
 
@@ -179,7 +185,7 @@ func lastError(f *director.Failure) error {
 
 // release returns a member connection to its pool, or closes it if it can't be reused.
 func (x *exchange) release(m *memberConn, reusable bool) {
-	m.attempt.Close(false)
+	m.attempt.Close()
 	x.cc.setMember(nil)
 	if !reusable {
 		m.cancel(errUnused)

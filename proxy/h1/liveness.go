@@ -33,73 +33,94 @@ func (cc *clientConn) watch() {
 			cc.r.ProbeConnections(since)
 		}
 	}
+	now, isOwed := since.Add(waited), cc.updateOwed(m)
+	isLate := isOwed && now.Sub(m.owed.Since) >= timers.Overdue
 	switch {
 	case cc.unwatch == nil:
 		cc.unwatch = cc.notifyGone(func() { check(); cc.cancelRequest() })
-	case !m.checked:
+	case !m.checked && waited >= timers.Overdue:
 		m.checked = true
 		check()
-		if cc.x.class.Shape == policy.Wait || cc.isOverdue(m) {
+		if cc.x.class.Shape == policy.Wait || isLate {
 			m.ep.RequestCheck()
 		}
-	case m.renews.Load() && cc.isOverdue(m):
+	case m.renews.Load() && isLate:
 		m.ep.RequestCheck()
-	case waited >= timers.KeepAlive/2:
+	case waited >= timers.KeepAlive/2 && now.Sub(m.pinged) >= timers.Overdue:
+		m.pinged = now
 		m.ep.RequestPing()
 	}
-	if cc.isOverdue(m) && cc.x.routing.ReportOverdue(m.ep) {
+	if isOwed && cc.x.routing.Review(m.ep, &m.owed, m.drainClass() == state.Retryable, now) {
 		m.cancel(director.ErrOverdue)
 		return
 	}
-	if cc.isOverdue(m) && m.ep.IsGivenUp(waited-timers.Overdue) {
+	if isLate && m.ep.IsGivenUp(waited-timers.Overdue) {
 		m.cancel(director.ErrFormerEndpoint)
 		return
 	}
-	lost, next := m.checkSilence(since, cc.x.class.IsRead)
-	if lost {
+	next, err := m.checkSilence(since, &cc.x.class)
+	if err != nil {
 		cc.r.ProbeConnections(m.owes.Since) // at once, so that the retry gets none of these
 		cc.r.Director.Report(state.ConnectionLost{Since: m.owes.Since})
-		m.cancel(errLost)
+		m.sock.Load().ResetOnClose() // otherwise, a write might still arrive after the client's next one
+		m.cancel(err)
 		return
 	}
-	if !m.checked || m.due.Load() || m.renews.Load() {
-		next = timers.Overdue
+	if isOwed {
+		next = min(next, m.owed.NextReview(now))
+	} else if !m.checked || m.due.Load() || m.renews.Load() {
+		next = min(next, timers.Overdue)
 	}
 	cc.slow.Reset(next)
 }
 
-// isOverdue reports whether a member that works would have answered by now. The caller must hold mu.
-func (cc *clientConn) isOverdue(m *memberConn) bool {
-	if !m.renews.Load() {
-		isOwed := m.due.Load() || m.watches.Load() && m.drainClass() == state.Retryable // it hasn't begun
-		return m.checked && isOwed && cc.x.body.ended.Load()
+// updateOwed reports whether it is the member's turn, and then sets m.owed. The caller must hold mu.
+func (cc *clientConn) updateOwed(m *memberConn) bool {
+	since, isRetryable := cc.since, m.drainClass() == state.Retryable
+	switch asked := m.asked.Load(); {
+	case m.renews.Load() && asked != nil:
+		since = *asked
+	case m.renews.Load() && m.sock.Load() != nil:
+		return false
+	case m.due.Load() && cc.x.body.ended.Load():
+	case m.watches.Load() && cc.x.body.ended.Load() && isRetryable: // it hasn't begun
+	default:
+		return false
 	}
-	asked := m.asked.Load()
-	return asked != nil && time.Since(*asked) >= timers.Overdue
+	if !m.owed.Since.Equal(since) {
+		m.owed = director.Owed{Since: since}
+	}
+	return true
 }
 
-// checkSilence reports whether the network has lost the connection of a request that began at that time, or when to
+// checkSilence returns an error if the network has lost the connection of a request that began at that time, or when to
 // ask again. HTTP/1.1 has no PING. In its place, the member's kernel must acknowledge the request, and the
 // keep-alive probe after timers.KeepAlive, within timers.KeepAliveTimeout or the request's state.DrainClass.
-func (m *memberConn) checkSilence(began time.Time, isRead bool) (lost bool, next time.Duration) {
+func (m *memberConn) checkSilence(began time.Time, call *director.Class) (next time.Duration, err error) {
 	sock := m.sock.Load()
 	if sock == nil {
-		return false, timers.Overdue
+		return timers.Overdue, nil
 	}
 	now := time.Now()
-	silent, owes := sock.Silence()
-	if !owes || now.Sub(m.owes.Since) > silent+timers.SlowRequest {
-		m.owes = director.Silence{}
-	}
-	if owes && m.owes.Since.IsZero() {
-		m.owes.Since = now
-	}
+	left, owes := m.owes.Observe(now, sock)
+	var isLost bool
 	switch link := m.ep.Status().LinkLostAt; {
+	case owes && call.IsWrite && m.drainClass() == state.Pinned:
+		if left <= 0 {
+			return 0, director.ErrNoAck
+		}
+		return min(left, timers.Overdue), nil
 	case owes:
 		class, ends := m.owes.Advance(m.ep.Status(), now, timers.KeepAliveTimeout)
-		return ends && m.drainClass() <= class, timers.Overdue
-	case m.due.Load() && isRead: // a balancer acknowledges data even if its own connection is lost; a guess only costs a retry
-		return link.After(began) && link.After(m.dialled) && now.Sub(link) >= timers.KeepAliveTimeout, timers.Overdue
+		isLost = ends && m.drainClass() <= class
+	case m.due.Load() && call.IsRead: // a balancer acknowledges data even if its own connection is lost; a guess only costs a retry
+		isLost = link.After(began) && link.After(m.dialled) && now.Sub(link) >= timers.KeepAliveTimeout
+	default:
+		silent, _ := sock.Silence()
+		return max(timers.Overdue, timers.KeepAlive-silent), nil
 	}
-	return false, max(timers.Overdue, timers.KeepAlive-silent)
+	if isLost {
+		return 0, errLost
+	}
+	return timers.Overdue, nil
 }

@@ -49,6 +49,8 @@ type memberConn struct {
 	sock    atomic.Pointer[socket.Conn] // below c
 	dialled time.Time                   // set before sock
 	checked bool                        // the current request has had its member checked
+	pinged  time.Time                   // when it last had its member pinged
+	owed    director.Owed               // the latest answer that was missing
 	owes    director.Silence            // since an acknowledgement is missing
 }
 

@@ -54,7 +54,7 @@ func (a *attempt) isMissingAPI() bool {
 // interruption returns the result for an attempt that has ended with an error.
 func (a *attempt) interruption(err error) director.Result {
 	r := director.Result{
-		Endpoint: a.m.ep, End: director.Interrupted, Err: err, Latency: a.latency(),
+		Endpoint: a.m.ep, End: director.Interrupted, Err: err, Latency: a.latency(time.Now()),
 		IsSent: a.sent, IsReplayable: a.sending == nil, HasResponded: a.x.answered, IsConnOnly: errors.Is(err, errLost),
 	}
 	if errors.Is(err, state.ErrLoop) {
@@ -64,9 +64,9 @@ func (a *attempt) interruption(err error) director.Result {
 }
 
 // latency returns how long the member has had the request. With a streamed body, that depends on the client.
-func (a *attempt) latency() time.Duration {
+func (a *attempt) latency(now time.Time) time.Duration {
 	if a.sending != nil {
 		return director.NoLatency
 	}
-	return time.Since(a.x.cc.since)
+	return now.Sub(a.x.cc.since)
 }

@@ -210,10 +210,12 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	}
 	cc.startedID = id
 	s := cc.blank()
-	s.path, s.call, s.toCome, s.began = h.path, h.call, h.length, time.Now()
+	s.path, s.call, s.toCome, s.began = h.path, h.call, h.length, cc.rd.now()
 	s.replayable, s.end, s.head, s.timeout = true, end, h.fields, timeout
 	class := director.ClassifyGRPC(h.call, cc.r.ReadOnly, h.check)
-	s.routing.Begin(&cc.r.RelayOptions, director.Request{Class: class, Session: cc.session, Client: s, Began: s.began, Timeout: timeout}, idleFor)
+	s.routing.Begin(&cc.r.RelayOptions, director.Request{
+		Class: class, Session: cc.session, Client: s, Began: s.began, Timeout: timeout, DemandsLeader: h.demandsLeader,
+	}, idleFor)
 	// Shorter headers aren't counted, because several requests may share one.
 	if cc.rd.listSize > lastLimit && !tooLarge {
 		s.large = cc.rd.listSize
@@ -221,7 +223,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	}
 	s.private, s.connStreams = !h.shared(cc.rd.listSize), streams+cc.abandoned
 	s.client.start(s, cc.conn, id)
-	s.client.gotEnd = end
+	s.client.gotEnd, s.isBare = end, end
 	if bridged {
 		cc.hasBridged = true
 		s.call, s.bridge = 0, newBridge(&s.client, h, fields, end)

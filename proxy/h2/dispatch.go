@@ -46,11 +46,11 @@ func (cc *clientConn) route(s *stream, h *requestHead) {
 
 // dispatch places the request on an open connection, or looks for a member in the background.
 func (cc *clientConn) dispatch(s *stream) {
-	if ep := s.routing.TryPick(); ep != nil && !s.private {
+	if ep := s.routing.TryPick(); ep != nil && s.poolKey(ep) == (poolKey{ep: ep}) {
 		if cc.up != nil && cc.up.ep == ep && s.place(cc.up, &cc.rd.b) {
 			return
 		}
-		if cc.up = cc.pool(ep, false).pick(); cc.up != nil && s.place(cc.up, &cc.rd.b) {
+		if cc.up = cc.r.pool(s.poolKey(ep)).pick(); cc.up != nil && s.place(cc.up, &cc.rd.b) {
 			return
 		}
 	}
@@ -128,7 +128,7 @@ func (cc *clientConn) tryMember(s *stream, ep *director.Endpoint, b *batch) (isP
 		return err == nil, err
 	}
 	for { // other requests may take a free slot first
-		m, err := cc.pool(ep, s.private).get(cc.ctx)
+		m, err := cc.r.pool(s.poolKey(ep)).get(&s.routing)
 		if err != nil || !s.routing.Admit(ep, time.Now()) {
 			return false, err
 		}

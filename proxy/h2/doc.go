@@ -13,7 +13,7 @@
 // that doesn't read can't block the reader of another connection. A goroutine that holds a stream's
 // mu may lock a connection's mu, but it must never hold the mu of two connections at the same time.
 //
-// liveness.go notices connections that the network has lost, and overdue.go calls that a member doesn't answer.
+// liveness.go notices connections that the network has lost, and owed.go and overdue.go calls that a member doesn't answer.
 //
 // # Attempts
 //

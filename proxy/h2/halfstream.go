@@ -2,6 +2,7 @@ package h2
 
 import (
 	"bytes"
+	"time"
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
@@ -15,6 +16,7 @@ type halfStream struct {
 	c    *conn
 	peer *halfStream // the half on the other connection, or nil
 	id   uint32
+	debt int32 // its slot in the member connection's debts, or 0
 
 	// sending
 	q         bytes.Buffer        // data that waits for a window
@@ -42,6 +44,8 @@ type halfStream struct {
 	retryable bool             // the request may be sent again; for those who only hold the member connection's lock
 	forwarded bool             // the member has sent more than a header that is kept
 	attempt   director.Attempt // of a member's half
+	latency   time.Duration    // of the member's latest answer
+	renewals  *renewals        // nil unless the call is a keep-alive
 
 	kept []hpack.HeaderField // a member's header that the client hasn't got yet; used only by the member's reader
 
@@ -185,7 +189,10 @@ func (hs *halfStream) rst(code http2.ErrCode) {
 }
 
 func (hs *halfStream) detach() {
-	hs.attempt.Close(false)
+	if m := hs.c.member; m != nil {
+		hs.attempt.Close()
+		m.removeDebt(hs)
+	}
 	hs.detached = true
 	hs.consumed(hs.held, false)
 	delete(hs.c.streams, hs.id)

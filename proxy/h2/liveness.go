@@ -41,14 +41,15 @@ var errNoPong = errors.New("no answer to a PING")
 
 // liveness is what a member connection is waiting for. The connection's mu guards it.
 type liveness struct {
-	heard     time.Time        // when data was last received
-	asked     time.Time        // when the first request after that was sent, or zero
-	pinged    time.Time        // when a PING was sent after that, or zero
-	isSuspect bool             // the PING is overdue
-	silence   director.Silence // since that PING
-	induced   bool             // the PING was sent because another connection is silent
-	pongs     int              // PINGs that the member has acknowledged since its last response
-	backoff   int32            // pingBackoff at the last PING
+	heard      time.Time        // when data was last received
+	asked      time.Time        // when the first request after that was sent, or zero
+	pinged     time.Time        // when a PING was sent after that, or zero
+	isSuspect  bool             // the PING is overdue
+	isUntested bool             // it has been silent since another connection was lost, so it gets no new calls either
+	silence    director.Silence // since that PING
+	induced    bool             // the PING was sent because another connection is silent
+	pongs      int              // PINGs that the member has acknowledged since its last response
+	backoff    int32            // pingBackoff at the last PING
 
 	pingBackoff *atomic.Int32 // of the endpoint's shared pool
 
@@ -60,7 +61,7 @@ type liveness struct {
 func (m *memberConn) onRead() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.heard, m.asked, m.pinged, m.isSuspect = time.Now(), time.Time{}, time.Time{}, false
+	m.heard, m.asked, m.pinged, m.isSuspect, m.isUntested = time.Now(), time.Time{}, time.Time{}, false, false
 }
 
 // expect records that a request, or a part of one, was sent. The caller must hold mu.
@@ -88,10 +89,11 @@ func (m *memberConn) watchBy(t time.Time) {
 	}
 }
 
-// watch takes the next step in the table of Pings.
+// watch reviews the missing answers, and takes the next step in the table of Pings.
 func (m *memberConn) watch() {
 	m.mu.Lock()
 	m.due = time.Time{}
+	m.reviewDebts(time.Now())
 	silentSince := m.step(time.Now())
 	induced := m.induced
 	m.mu.Unlock()
@@ -197,7 +199,9 @@ func (r *Relay) ProbeConnections(since time.Time) {
 		case len(m.streams) == 0:
 			m.closeLocked()
 		case m.pingEarly(time.Now()):
-			m.induced = true
+			m.induced, m.isUntested = true, true
+		default:
+			m.isUntested = !m.pinged.IsZero()
 		}
 		m.mu.Unlock()
 		m.onDrain()

@@ -69,7 +69,7 @@ func TestOverdue(t *testing.T) {
 		test.half.s = &stream{call: policy.CallOf(test.path)}
 		m := &memberConn{conn: &conn{streams: map[uint32]*halfStream{1: &test.half}}}
 		for i, want := range test.want {
-			if calls, locks := m.markOverdue(); len(calls) > 0 != (want == 'c') || locks != (want == 'l') {
+			if calls, locks := m.markOverdue(); calls != (want == 'c') || locks != (want == 'l') {
 				t.Errorf("%s, check %d of %s: calls %v, locks %v", test.path, i+1, test.want, calls, locks)
 			}
 		}
@@ -116,13 +116,13 @@ func TestLostConnection(t *testing.T) {
 func TestStaysOnASilentConnection(t *testing.T) {
 	testnet.Simulate(t, func(t *testing.T) {
 		for name, test := range map[string]struct {
-			quiet           time.Duration // before the PING
-			isAsked         bool          // a request is unanswered
-			watch, snapshot time.Duration // from the PING to their ends
+			quiet         time.Duration // before the PING
+			isAsked       bool          // a request is unanswered
+			watch, pinned time.Duration // from the PING to their ends
 		}{
-			"after a request":     {7 * time.Second, true, 5 * time.Second, 13 * time.Second},
-			"within the snapshot": {2 * time.Second, false, 5 * time.Second, 11 * time.Second},
-			"quiet":               {DefaultPings.Quiet, false, 5 * time.Second, 5 * time.Second},
+			"after a request":   {7 * time.Second, true, 5 * time.Second, 13 * time.Second},
+			"within a response": {2 * time.Second, false, 5 * time.Second, 11 * time.Second},
+			"quiet":             {DefaultPings.Quiet, false, 5 * time.Second, 5 * time.Second},
 		} {
 			member := startMember(t, func(_ *fakeMember, p *peer) {
 				for f := p.next(); f != nil; f = p.next() {
@@ -133,7 +133,7 @@ func TestStaysOnASilentConnection(t *testing.T) {
 			})
 			r := startRigWith(t, defaultPings, member.url)
 			c := dialRig(t, r.addr)
-			for i, path := range []string{pathWatch, pathSnapshot} {
+			for i, path := range []string{pathWatch, pathPut} {
 				c.open(path, true)
 				wait.Until(t, "the response has begun", func() bool { list := r.relay.memberList(); return len(list) > 0 && list[0].replies() > i })
 			}
@@ -150,7 +150,7 @@ func TestStaysOnASilentConnection(t *testing.T) {
 				m.step(m.pinged.Add(after))
 			}
 			m.mu.Unlock()
-			if ends[pathWatch] != test.watch || ends[pathSnapshot] != test.snapshot {
+			if ends[pathWatch] != test.watch || ends[pathPut] != test.pinned {
 				t.Errorf("%s: the calls end after %v", name, ends)
 			}
 		}

@@ -43,6 +43,7 @@ type memberConn struct {
 	progress   bool      // a stream has advanced since the last check
 	progressAt time.Time // when a check last saw that, or no stream
 	promptAt   time.Time // when a check last found no overdue call
+	debts      debts
 	liveness
 
 	provoked atomic.Bool // the member closed the connection, perhaps because of a request
@@ -132,7 +133,7 @@ func (m *memberConn) serve() {
 	m.mu.Unlock()
 	m.pool.remove(m)
 	m.defrag.End(unanswered)
-	if errors.Is(m.err, errNoPong) {
+	if errors.Is(m.err, errNoPong) || errors.Is(m.err, director.ErrNoAck) {
 		m.r.Logger.Warn("connection to a member closed", "endpoint", m.ep.String(), "error", m.err, "open_requests", len(lost))
 	}
 	if len(lost) > 0 || !m.rd.settled {
@@ -158,7 +159,9 @@ func (m *memberConn) usable() bool {
 	return m.usableLocked()
 }
 
-func (m *memberConn) usableLocked() bool { return !m.closed && !m.goaway && !m.isSuspect }
+func (m *memberConn) usableLocked() bool {
+	return !m.closed && !m.goaway && !m.isSuspect && !m.isUntested
+}
 
 // closeBecause closes the connection. Its clients are told the cause. The caller must hold mu.
 func (m *memberConn) closeBecause(cause error) {
@@ -193,7 +196,8 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 	if m.pongs = 0; hs != nil {
 		hs.replied, hs.overdue, m.answered, m.progress = true, false, true, true
 		hs.gotEnd, hs.forwarded = hs.gotEnd || end, !isKept
-		hs.attempt.Close(true)
+		hs.attempt.Close()
+		hs.onAnswered(nil)
 	}
 	m.mu.Unlock()
 	switch {
@@ -300,8 +304,9 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) error {
 	c.mu.Unlock()
 	m.rd.b.add(c)
 	m.mu.Lock()
+	hs.onAnswered(p)
 	if hs.asking {
-		hs.s.routing.Served(m.ep, stats.GRPCStored(hs.s.call, p))
+		hs.s.routing.Served(m.ep, m.heard, hs.latency, stats.GRPCStored(hs.s.call, p))
 	}
 	hs.asking, hs.overdue, hs.checked, m.pongs, m.progress = false, false, false, 0, true
 	hs.forwarded = true

@@ -11,7 +11,7 @@ import (
 	"etcdops/proxy/policy"
 )
 
-// This file tells the director how calls fare at a member, and ends those that have to move.
+// This file examines a member connection's streams every second, and ends calls that have to move.
 
 // check is called every second. It looks for calls that are overdue although the connection may work, and
 // applies ReadTimeout. If the pool is unused, the connection closes after its last stream.
@@ -31,31 +31,30 @@ func (m *memberConn) check(now time.Time, unused bool) {
 		return
 	}
 	calls, locks := m.markOverdue()
-	if len(calls) == 0 {
+	if !calls {
 		m.promptAt = now
 	}
 	switch {
-	case len(calls) > 0 && m.ep.IsGivenUp(now.Sub(m.promptAt)):
+	case calls && m.ep.IsGivenUp(now.Sub(m.promptAt)):
 		m.closeBecause(director.ErrFormerEndpoint)
-	case len(calls) > 0:
+	case calls:
 		m.ep.RequestCheck()
 		if now.Sub(m.heard) > m.overdueAfter() {
 			m.pingEarly(time.Now())
 		}
-		m.reportOverdue(calls)
 	case locks:
 		m.ep.RequestPing()
 	}
 }
 
-// markOverdue returns the calls whose answers have been missing since the last check. Those that may rightly wait for
+// markOverdue reports whether any call's answer has been missing since the last check. Those that may rightly wait for
 // hours count only once, and then as locks, because each check of a member needs a quorum. The caller must hold mu.
-func (m *memberConn) markOverdue() (calls []*halfStream, locks bool) {
+func (m *memberConn) markOverdue() (calls, locks bool) {
 	for _, hs := range m.streams {
 		if hs.overdue && hs.checked {
 			locks = true
 		} else if hs.overdue {
-			calls, hs.checked = append(calls, hs), hs.s.call.Waits()
+			calls, hs.checked = true, hs.s.call.Waits()
 		}
 		switch hs.s.call.Kind() {
 		case policy.Unary, policy.Wait, policy.Observe:
@@ -67,28 +66,6 @@ func (m *memberConn) markOverdue() (calls []*halfStream, locks bool) {
 		}
 	}
 	return calls, locks
-}
-
-// reportOverdue tells the director, and ends the calls that another member can serve. The caller must hold mu.
-func (m *memberConn) reportOverdue(calls []*halfStream) {
-	var moving []*halfStream
-	for _, hs := range calls {
-		if hs.isOwedAnswer() && hs.s.routing.ReportOverdue(m.ep) {
-			moving = append(moving, hs)
-		}
-	}
-	m.endStreams(moving, director.ErrOverdue)
-}
-
-// isOwedAnswer reports whether the member has a message that it must answer, and has not. The caller must hold c.mu.
-func (hs *halfStream) isOwedAnswer() bool {
-	switch hs.s.call.Kind() {
-	case policy.KeepAlive:
-		return hs.asking
-	case policy.Watch:
-		return hs.asking && !hs.replied
-	}
-	return hs.sentEnd && !hs.replied
 }
 
 // drainCalls ends the calls of this class and of lower ones. If none is left, it closes the connection. The caller must hold mu.

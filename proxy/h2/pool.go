@@ -1,7 +1,6 @@
 package h2
 
 import (
-	"context"
 	"errors"
 	"runtime"
 	"slices"
@@ -22,6 +21,8 @@ var (
 type poolKey struct {
 	ep         *director.Endpoint
 	clientConn *clientConn // the only one that uses the pool, or nil if the pool is shared
+	// isPinned is for locks, elections and snapshots. They outlast a gap in the network that ends a write's connection.
+	isPinned bool
 }
 
 // pool contains connections to one member. A shared pool has up to one per core, and more only if no
@@ -71,7 +72,7 @@ func (p *pool) pick() *memberConn {
 }
 
 // get returns a connection with a free slot. If there is none, it dials a new one.
-func (p *pool) get(ctx context.Context) (*memberConn, error) {
+func (p *pool) get(call *director.Call) (*memberConn, error) {
 	if m := p.pick(); m != nil {
 		return m, nil
 	}
@@ -79,12 +80,10 @@ func (p *pool) get(ctx context.Context) (*memberConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case <-d.done:
-		return d.conn, d.err
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := call.AwaitConnection(p.ep, d.done); err != nil {
+		return nil, err
 	}
+	return d.conn, d.err
 }
 
 // start returns the current dial, or starts one unless the pool is full.

@@ -51,6 +51,8 @@ type reader struct {
 	// late is the time when an incomplete header block, or an incomplete frame other than DATA,
 	// began. It is in Unix milliseconds, or 0 if nothing is incomplete.
 	late atomic.Int64
+
+	readAt time.Time // see now
 }
 
 func newReader(c *conn, h handler, limit int) *reader {
@@ -114,10 +116,19 @@ func (rd *reader) run() error {
 		if err := rd.in.Receive(rd.c.nc); err != nil && rd.in.Len() == before { // TLS may return both bytes and an error
 			return err
 		}
+		rd.readAt = time.Time{}
 		if m := rd.c.member; m != nil {
 			m.onRead()
 		}
 	}
+}
+
+// now returns one time for all frames of a read, because asking the clock for each costs CPU time.
+func (rd *reader) now() time.Time {
+	if rd.readAt.IsZero() {
+		rd.readAt = time.Now()
+	}
+	return rd.readAt
 }
 
 // flush flushes the reader's own connection, and the others that it wrote to.

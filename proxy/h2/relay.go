@@ -112,7 +112,7 @@ func (r *Relay) Serve(ctx context.Context, nc net.Conn, buffered []byte) {
 	err := cc.serve()
 	r.mu.Lock()
 	delete(r.clientConns, cc)
-	private := r.pools[poolKey{cc.private, cc}]
+	private := r.pools[poolKey{ep: cc.private, clientConn: cc}]
 	r.mu.Unlock()
 	if private != nil {
 		r.checkPool(private, time.Now())
@@ -222,13 +222,14 @@ func (r *Relay) ReleaseMember(e *director.Endpoint) {
 	b.flush()
 }
 
-// pool returns the shared connections to an endpoint, or those that only this client uses. When a client moves
+// poolKey chooses the shared connections to an endpoint, or those that only this client uses. When a client moves
 // to another endpoint, its connections to the old one close after their last streams.
-func (cc *clientConn) pool(e *director.Endpoint, private bool) *pool {
-	if private {
-		return cc.r.pool(poolKey{e, cc})
+func (s *stream) poolKey(e *director.Endpoint) poolKey {
+	if s.private {
+		return poolKey{ep: e, clientConn: s.client.c.clientConn}
 	}
-	return cc.r.pool(poolKey{ep: e})
+	shape := s.routing.Shape
+	return poolKey{ep: e, isPinned: shape == policy.Wait || shape == policy.Observe || shape == policy.Stream}
 }
 
 func (r *Relay) pool(key poolKey) *pool {

@@ -25,7 +25,8 @@ type requestHead struct {
 	via                             []string
 	token                           director.Token // 0 if there is none
 	check                           bool           // the request is another proxy's check of its endpoint
-	length                          int64          // content-length, or -1
+	demandsLeader                   bool
+	length                          int64 // content-length, or -1
 }
 
 // timeoutField contains the deadline of a call, which is different in each call.
@@ -100,6 +101,8 @@ func parseRequest(fields []hpack.HeaderField, via string) (h *requestHead, ok bo
 			h.via = append(h.via, f.Value)
 		case director.ClusterIDField:
 			h.check = true
+		case rpctypes.MetadataRequireLeaderKey:
+			h.demandsLeader = f.Value == rpctypes.MetadataHasLeader
 		case "host":
 			if h.authority == "" {
 				h.authority = f.Value

@@ -76,7 +76,7 @@ func (s *stream) done(from *halfStream, r *director.Result) (verdict director.Ve
 	}
 	r.IsReplayable, r.HasResponded = s.replayable, s.answered
 	if r.End == director.Interrupted {
-		r.Latency, r.IsClientFault = s.latency(), s.private
+		r.Latency, r.IsClientFault = s.latency(time.Now()), s.private
 	}
 	verdict = s.routing.Done(r)
 	if verdict == director.Retry {
@@ -92,7 +92,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 	ep := from.c.member.ep
 	r := director.Result{
 		Endpoint: ep, End: director.Interrupted, Err: cause, IsSent: sent,
-		IsConnOnly: errors.Is(cause, errAboveGoAway) || errors.Is(cause, errNoPong),
+		IsConnOnly: errors.Is(cause, errAboveGoAway) || errors.Is(cause, errNoPong) || errors.Is(cause, director.ErrNoAck),
 	}
 	if !sent && errors.Is(cause, state.ErrLoop) {
 		r.End = director.Looped
@@ -172,14 +172,14 @@ func (s *stream) abandon() {
 	case s.member == nil:
 		s.routing.Abandon(nil, director.NoLatency)
 	default:
-		s.routing.Abandon(s.member.c.member.ep, s.latency())
+		s.routing.Abandon(s.member.c.member.ep, s.latency(time.Now()))
 	}
 }
 
 // latency returns how long the member has had the whole request. The caller must hold mu.
-func (s *stream) latency() time.Duration {
+func (s *stream) latency(now time.Time) time.Duration {
 	if !s.end {
 		return director.NoLatency
 	}
-	return time.Since(s.began) - s.asked
+	return max(0, now.Sub(s.began)-s.asked)
 }

@@ -42,6 +42,7 @@ type stream struct {
 	toCome      int64 // rest of the content-length, or -1; used only by the client's reader
 	private     bool  // the request uses a member connection that only its client uses
 	connStreams int   // open and recently reset streams of the client connection when the request began
+	isBare      bool  // its HEADERS have END_STREAM; grpc-go treats that differently from an empty DATA frame
 	inspected   bool  // the proxy is read-only, and inspects the request before forwarding it
 	noUser      bool  // the request was sent with the token policy.NoUser
 	noted             // see record.go
@@ -91,19 +92,19 @@ func (s *stream) place(m *memberConn, b *batch) bool {
 	s.holders.Add(1)
 	up.start(s, m.conn, m.newStreamID())
 	up.peer, up.asking, up.retryable = &s.client, len(s.data) > 0, s.replayable && s.routing.MayResend()
-	up.attempt = s.routing.Send(m.ep, s.began.Add(s.asked))
+	up.attempt = s.routing.Send(m.ep)
+	up.onAsked(s.data, s.end, s.began.Add(s.asked))
 	m.expect()
 	s.mark = m.totalOut()
-	bare := s.end && len(s.data) == 0
 	head, last := s.head, len(s.head)-1
 	if head[last] == noUser {
 		if s.noUser = m.ep.NeedsNoUser(m.sock, true); !s.noUser {
 			head = head[:last]
 		}
 	}
-	m.appendHeaders(up.id, head, s.timeout, bare)
+	m.appendHeaders(up.id, head, s.timeout, s.isBare)
 	credit := 0
-	if bare {
+	if s.isBare {
 		up.sentEnd, up.endQueued = true, true
 	} else if len(s.data) > 0 || s.end {
 		credit = up.send(s.data, s.end)
@@ -136,6 +137,9 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 			s.forgetRequest()
 		}
 	}
+	if end && policy.IsSerializableGRPC(s.call, s.data) {
+		s.routing.MarkSerializable()
+	}
 	done := 0
 	if m := s.member; m != nil {
 		m.c.mu.Lock()
@@ -144,8 +148,10 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 			m.asking = true
 			m.c.member.expect()
 		}
-		if end {
-			s.asked = time.Since(s.began)
+		if end || s.routing.Shape != policy.Unary {
+			now := s.client.c.clientConn.rd.now()
+			s.asked = now.Sub(s.began)
+			m.onAsked(p, end, now)
 		}
 		done = m.send(p, end)
 		m.c.mu.Unlock()
@@ -158,7 +164,7 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 }
 
 // beginResponse records that the member's response has begun. It returns false if the response
-// comes from a member that no longer has the request.
+// comes from a member that no longer has the request. Only that member's reader may call it.
 func (s *stream) beginResponse(from *halfStream) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,7 +173,8 @@ func (s *stream) beginResponse(from *halfStream) bool {
 	}
 	if !s.answered {
 		s.answered = true
-		s.routing.Respond(from.c.member.ep, s.latency())
+		m := from.c.member
+		s.routing.Respond(m.ep, s.latency(m.heard))
 		s.forgetRequest()
 	}
 	return true

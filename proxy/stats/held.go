@@ -13,7 +13,7 @@ const (
 	LeaderStopped HoldCause = "leader_stopped" // the leader has begun to stop
 	MemberStopped HoldCause = "member_stopped" // a member has begun to stop, and isn't known to be the leader
 	MemberLost    HoldCause = "member_lost"    // the link to a member has ended without notice
-	NoAnswer      HoldCause = "no_answer"      // a member hasn't answered earlier writes
+	NoAnswer      HoldCause = "no_answer"      // a member hasn't answered a leader check in time
 )
 
 // eventGap is how long no write must have waited before the next one belongs to another event. The two holds

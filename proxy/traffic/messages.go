@@ -51,6 +51,23 @@ func (s *splitter) nextGRPC(p []byte) (m message, rest []byte) {
 	return s.add(p[:n], grpcStart, n == missing), p[n:]
 }
 
+// MessageCounter counts the messages in one direction of a gRPC stream.
+type MessageCounter struct {
+	splitter splitter
+	count    int64
+}
+
+// Add reads the next data, and returns how many messages have ended in total.
+func (c *MessageCounter) Add(p []byte) int64 {
+	for len(p) > 0 {
+		var m message
+		if m, p = c.splitter.nextGRPC(p); m.size > 0 {
+			c.count++
+		}
+	}
+	return c.count
+}
+
 // nextJSON reads up to the end of the next JSON object. It skips whatever stands between two objects.
 func (s *splitter) nextJSON(p []byte) (m message, rest []byte) {
 	for i, c := range p {

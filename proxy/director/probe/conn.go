@@ -34,6 +34,9 @@ type conn struct {
 	firstPong  state.Pong
 	lostLeader atomic.Bool // the member has ended the link for that reason, which also explains the calls that its closing ends
 	needsLogin atomic.Bool // the member has refused Status
+
+	listsMembers atomic.Bool   // see readQuietly
+	term         atomic.Uint64 // the latest one that the member has named
 }
 
 // open returns a new connection on which a member of the cluster has just answered a ping, and who that is.

@@ -73,7 +73,7 @@ func (t *Target) ask(ctx context.Context, p state.Probe, r *state.Result) (err e
 	case state.Read:
 		r.Took, err = c.read(ctx)
 	case state.AwaitLeader:
-		err = c.awaitLeader(ctx, p.RTT)
+		r.Took, r.IsLeaderless, err = c.awaitLeader(ctx, p.RTT)
 	case state.WhoLeads:
 		r.Leader, r.Term = c.whoLeads(ctx)
 	case state.Renew:
@@ -88,7 +88,7 @@ func (t *Target) check(ctx, asking context.Context, p state.Probe, r *state.Resu
 	if err != nil {
 		return nil, t.addURLHint(err)
 	}
-	_, err = c.read(asking)
+	r.Took, err = c.read(asking)
 	if !isNew {
 		return nil, err
 	}

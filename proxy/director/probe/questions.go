@@ -2,18 +2,13 @@ package probe
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
@@ -53,6 +48,7 @@ func (c *conn) ping(ctx context.Context) (state.Pong, member.MemberID, error) {
 	pong := state.Pong{Endpoint: t.ID, Began: time.Now(), IsLocal: isLocal(c.socket)}
 	answer, trailer, err := remote.WatchNothing(ctx, c.client)
 	pong.Took, pong.Revision = time.Since(pong.Began), answer.GetHeader().GetRevision()
+	c.term.Store(max(c.term.Load(), answer.GetHeader().GetRaftTerm()))
 	cluster := member.ClusterID(answer.GetHeader().GetClusterId())
 	if err != nil {
 		field := trailer.Get(ClusterIDField)
@@ -98,59 +94,6 @@ func (c *conn) hasNoAuth(ctx context.Context) bool {
 	sent.Set("grpcgateway-accept", "*/*")
 	answer, _, err := remote.WatchNothing(metadata.NewOutgoingContext(ctx, sent), c.client)
 	return err == nil && !isForbidden(answer)
-}
-
-// read does a linearizable read, and returns how long it took, not counting an election. A member that refuses it, for
-// example because of auth, still has a quorum, which it confirms first (server/etcdserver/v3_server.go, Range).
-func (c *conn) read(ctx context.Context) (time.Duration, error) {
-	var trailer metadata.MD
-	var began time.Time
-	request := &etcdserverpb.RangeRequest{Key: []byte("health"), CountOnly: true}
-	err := rpctypes.ErrGRPCLeaderChanged // a read that waits for an election fails with this
-	for errors.Is(rpctypes.Error(err), rpctypes.ErrLeaderChanged) {
-		began = time.Now()
-		_, err = etcdserverpb.NewKVClient(c.client).Range(c.mark(ctx), request, grpc.Trailer(&trailer))
-	}
-	switch status.Code(err) {
-	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.FailedPrecondition:
-		err = c.explain(ctx, err, trailer)
-		if errors.Is(err, state.ErrTimeout) && !errors.Is(err, state.ErrOthersAnswer) {
-			err = fmt.Errorf("%w to a linearizable read", state.ErrTimeout)
-		}
-		return 0, err
-	case codes.Unimplemented, codes.PermissionDenied, codes.Unauthenticated:
-		if !errors.As(rpctypes.Error(err), new(rpctypes.EtcdError)) { // an ingress doesn't pass reads on
-			return 0, errors.New(remote.Excerpt(status.Convert(err).Message()))
-		}
-	}
-	return time.Since(began), nil
-}
-
-// awaitLeader returns nil once the member has answered a linearizable read, or has said that it has no leader. A member
-// only says that when a call arrives, so it gets cheap ones while the read waits.
-func (c *conn) awaitLeader(ctx context.Context, rtt time.Duration) error {
-	ctx, cancel := context.WithCancelCause(requireLeader(ctx))
-	var asking sync.WaitGroup
-	asking.Go(func() {
-		for {
-			select {
-			case <-time.After(timers.NoLeaderInterval.At(rtt)):
-			case <-ctx.Done():
-				return
-			}
-			_, err := healthpb.NewHealthClient(c.client).Check(c.mark(ctx), &healthpb.HealthCheckRequest{})
-			if errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
-				cancel(rpctypes.ErrNoLeader)
-			}
-		}
-	})
-	_, err := c.read(ctx)
-	cancel(nil)
-	asking.Wait()
-	if errors.Is(err, rpctypes.ErrNoLeader) {
-		return nil
-	}
-	return err
 }
 
 // loginCodes are those of etcd's errors for a missing user, an invalid token and a missing permission.

@@ -16,13 +16,15 @@ type Tick struct{}
 func (Tick) apply(*Machine) {}
 
 // Usage has the counters that successful requests change instead of sending events. The snapshot says when a change is
-// worth a Tick: see ExpectsCalls, AwaitsOpenCalls and Hold.EndsWhenStored.
+// worth a Tick: see ExpectsCalls, AwaitsOpenCalls and Hold.IsLeaderCheck.
 type Usage struct {
 	Sessions    int64
 	LastSession time.Time // when one last ended
 	OpenCalls   int64     // sent and unanswered, without those that wait for an event
 	OpenWrites  int64     // the part of them that needs a leader
 	Stored      uint64    // successful writes, in total
+	// UsualDelay is how long an answer may take before that is unusual for the member, judging by its recent writes.
+	UsualDelay time.Duration
 }
 
 // total returns the sum of the endpoints' usage.
@@ -74,6 +76,11 @@ type (
 		Sighting Sighting
 		At       time.Time
 	}
+	// RecordRead reports that the member has just answered a linearizable read of the proxy.
+	RecordRead struct {
+		Endpoint ID
+		Took     time.Duration
+	}
 	// Log writes a line to the log.
 	Log struct {
 		Level   slog.Level
@@ -92,6 +99,7 @@ func (ReleaseMember) isAction()    {}
 func (ProbeConnections) isAction() {}
 func (RefreshList) isAction()      {}
 func (Record) isAction()           {}
+func (RecordRead) isAction()       {}
 func (Log) isAction()              {}
 
 // Sighting is what a Record says.

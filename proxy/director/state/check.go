@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"etcdops/discover/member"
@@ -26,16 +27,25 @@ type check struct {
 }
 
 // comparison asks the other members for a linearizable read. If none answers, there is no quorum, and clients may as
-// well stay. If one does, the check has only a little longer.
+// well stay. If one does, the member soon counts as stalled, and the check has only a little longer.
 type comparison struct {
 	reads      []ProbeID
 	isAnswered bool
 	stored     uint64    // the checked member's Usage.Stored at the first answer
-	deadline   time.Time // for the check; zero before the first answer, and after the check was cancelled
+	stallAt    time.Time // zero before the first answer
+	isStalled  bool
+	took       time.Duration // the first answer
+	deadline   time.Time     // for the check; zero before the first answer, and after the check was cancelled
 }
 
 type (
-	// CheckRequested reports that a call has failed or is overdue. Such checks are rate-limited.
+	// CallOverdue reports that a member has owed an answer since that time, which is unusually long for it. It is only
+	// needed if Status.AwaitsOverdue says so.
+	CallOverdue struct {
+		Endpoint ID
+		Since    time.Time
+	}
+	// CheckRequested reports that a call has failed, or still waits. Such checks are rate-limited.
 	CheckRequested struct{ Endpoint ID }
 	// CheckNow asks for a check without that limit. The ID 0 means all endpoints.
 	CheckNow struct{ Endpoint ID }
@@ -44,6 +54,17 @@ type (
 	// ExitSeen reports the error "server stopped". A removed member gives no other notice, and fails all writes.
 	ExitSeen struct{ Endpoint ID }
 )
+
+// AwaitsOverdue reports whether CallOverdue would begin a check. One check covers all calls that were sent before it.
+func (e *Status) AwaitsOverdue(since time.Time) bool {
+	return e.State == Serving && !e.isChecking && !e.CheckedFrom.After(since)
+}
+
+func (o CallOverdue) apply(m *Machine) {
+	if e := m.find(o.Endpoint); e != nil && m.status(e).AwaitsOverdue(o.Since) {
+		e.check.isWanted = true
+	}
+}
 
 func (r CheckRequested) apply(m *Machine) {
 	if e := m.find(r.Endpoint); e != nil {
@@ -126,6 +147,9 @@ func (m *Machine) advanceComparison(e *endpoint) {
 	switch c := e.check.comparison; {
 	case c == nil && e.drain == nil && m.dueOrWake(e.check.began.Add(e.scale(timers.SlowProbe))):
 		m.startComparison(e)
+	case c != nil && !c.isStalled && e.state == Serving && m.dueOrWakeIfSet(c.stallAt):
+		c.isStalled = true
+		m.onStall(e, m.now.Sub(e.check.began), c.took)
 	case c != nil && m.dueOrWakeIfSet(c.deadline):
 		c.deadline = time.Time{}
 		m.do(CancelProbe{e.check.probe, ErrOthersAnswer})
@@ -148,12 +172,17 @@ func (m *Machine) startComparison(e *endpoint) {
 				other.check.isWanted = true
 			}
 			if !c.isAnswered {
-				c.isAnswered, c.stored = true, m.usage[e.id].Stored
-				c.deadline = m.now.Add(max(e.scale(timers.PromptOnNewConn), 4*r.Took)) // on a busy machine, all are slow
+				c.isAnswered, c.stored, c.took = true, m.usage[e.id].Stored, r.Took
+				usual := max(4*r.Took, m.usage[e.id].UsualDelay) // on a busy machine, all are slow
+				c.stallAt = m.now.Add(max(e.scale(timers.MinOverdue), usual))
+				c.deadline = m.now.Add(max(e.scale(timers.PromptOnNewConn), usual))
 			}
 		})
 	}
 }
+
+// isStalled reports whether the endpoint still owes a check's read, well after another one has answered a later read.
+func (e *endpoint) isStalled() bool { return e.check.comparison != nil && e.check.comparison.isStalled }
 
 // cancelCheck ends the running check and its comparison.
 func (m *Machine) cancelCheck(e *endpoint) {
@@ -169,7 +198,15 @@ func (m *Machine) cancelCheck(e *endpoint) {
 func (m *Machine) onCheck(e *endpoint, r Result) {
 	compared := cmp.Or(e.check.comparison, &comparison{})
 	m.cancelCheck(e)
+	// Frozen members may still count as serving, but the comparison has just got no answer from them.
+	nobodyReads := r.Reached && errors.Is(r.Err, ErrTimeout) && !compared.isAnswered && e.drain == nil
+	isUnchecked := func(other *endpoint) bool { return other != e && other.state == Serving && other.check.probe == 0 }
 	switch {
+	case nobodyReads && e.state == Serving && slices.ContainsFunc(m.endpoints, isUnchecked):
+		// In a long election, this member is no worse than those. If it failed alone, its clients would go to them.
+		m.do(Record{e.id, SawOutage, e.check.began})
+		CheckNow{}.apply(m)
+		return
 	case r.Err != nil:
 		m.dropLink(e)
 	case r.OpenedLink:
@@ -189,6 +226,8 @@ func (m *Machine) onCheck(e *endpoint, r Result) {
 	case r.Err == nil:
 		m.setHealth(e, checkPassed, nil)
 		m.do(Record{e.id, SawServing, m.now})
+		m.recordRead(e, r)
+		e.facts.CheckedFrom, e.facts.CheckTook = e.check.began, r.Took
 		return
 	case r.Reached:
 		m.setHealth(e, readFailed, r.Err)
@@ -196,8 +235,6 @@ func (m *Machine) onCheck(e *endpoint, r Result) {
 		m.setHealth(e, pingFailed, r.Err)
 	}
 	m.do(Record{e.id, SawFailure, e.check.began})
-	// Frozen members may still count as serving, but the comparison has just got no answer from them.
-	nobodyReads := r.Reached && errors.Is(r.Err, ErrTimeout) && !compared.isAnswered && e.drain == nil
 	if nobodyReads || m.outage() != nil {
 		m.do(Record{e.id, SawOutage, e.check.began})
 	}

@@ -17,7 +17,7 @@ import (
 //	---------------------------------------------------------------+-------------------------------------------------
 //	a call fails or waits, the member answers a linearizable read, | timers.MinEjection has passed; after that, one
 //	  and two later calls fail or wait, too                        |   failure ejects it for twice as long
-//	a keep-alive waits, and still does after that read             | the proxy's own keep-alive works there
+//	the same for a renewal, with only one later one                | the proxy's own keep-alive works there
 //	the member doesn't have the API                                | its link ends
 //	its JSON gateway can't reach it                                | timers.ShortEjection has passed
 //
@@ -51,13 +51,11 @@ type failure struct {
 	isConfirmed bool
 	countsAfter time.Time // calls that began later count as new failures; zero before the read
 	probe       ProbeID
-	ejectAt     time.Time
 }
 
 // counts reports whether another failure brings the ejection closer.
 func (f *failure) counts(c CallFailed) bool {
-	isDecided := f.isEjected || f.probe != 0 || !f.ejectAt.IsZero()
-	return !isDecided && (c.isStuckRenewal() || c.Began.After(f.countsAfter))
+	return !f.isEjected && f.probe == 0 && c.Began.After(f.countsAfter)
 }
 
 // ejection is a failure with its schedule. A zero time never comes.
@@ -77,7 +75,6 @@ type (
 		Kind     Kind
 		Why      member.Failure
 		Began    time.Time
-		IsOpen   bool // it still waits
 	}
 	// CallUnsupported reports that the member doesn't have the call's API.
 	CallUnsupported struct {
@@ -98,8 +95,6 @@ type (
 	}
 )
 
-func (f CallFailed) isStuckRenewal() bool { return f.IsOpen && f.Kind.Call.Kind() == policy.KeepAlive }
-
 func (f CallFailed) apply(m *Machine) {
 	e := m.find(f.Endpoint)
 	if !m.snapshot.AwaitsFailure(f) {
@@ -110,25 +105,22 @@ func (f CallFailed) apply(m *Machine) {
 		return
 	}
 	j.forgetAt = m.now.Add(timers.MaxEjection)
-	isStuck := f.isStuckRenewal()
 	switch {
-	case isStuck || j.countsAfter.IsZero():
+	case j.countsAfter.IsZero():
 		m.start(&j.probe, e, m.promptProbe(Read), func(r Result) {
 			switch {
 			case r.Err != nil:
-			case isStuck:
-				j.ejectAt = m.now.Add(timers.RenewalLag)
 			case j.missing == 0:
-				j.ejectAt = m.now
+				m.eject(e, j)
 			default:
-				j.countsAfter = m.now
+				j.countsAfter = m.now.Add(-r.Took)
 			}
 		})
 	default:
 		j.countsAfter = f.Began
 		j.missing--
 		if j.missing == 0 {
-			j.ejectAt = m.now
+			m.eject(e, j)
 		}
 	}
 }
@@ -168,6 +160,9 @@ func (m *Machine) recordFailure(e *endpoint, kind Kind, why member.Failure) *eje
 	j := first(e.ejections, func(j *ejection) bool { return j.kind == kind })
 	if j == nil {
 		j = &ejection{failure: failure{endpoint: e.id, kind: kind, since: m.now}, missing: laterFailures}
+		if kind.Call.Kind() == policy.KeepAlive { // a lease has no time for more
+			j.missing = 1
+		}
 		e.ejections = append(e.ejections, j)
 	}
 	j.why = why
@@ -178,14 +173,11 @@ func (m *Machine) recordFailure(e *endpoint, kind Kind, why member.Failure) *eje
 func (m *Machine) ejectUntil(j *ejection, forgetAt time.Time) {
 	m.cancel(&j.probe)
 	*j = ejection{failure: j.failure, length: j.length, forgetAt: forgetAt}
-	j.isEjected, j.countsAfter, j.ejectAt = true, time.Time{}, time.Time{}
+	j.isEjected, j.countsAfter = true, time.Time{}
 }
 
 func (m *Machine) advanceEjections(e *endpoint) {
 	for _, j := range e.ejections {
-		if m.dueOrWakeIfSet(j.ejectAt) {
-			m.eject(e, j)
-		}
 		if m.dueOrWakeIfSet(j.renewAt) {
 			j.renewAt = time.Time{}
 			m.probeRenewal(e, j, true)

@@ -10,8 +10,9 @@ import (
 )
 
 // State is what a member can do at one of its client URLs. The endpoints with the highest rank get the new calls.
-// Two things refine that. One that is Serving again gets its clients back only after timers.WarmUp. And when an outage
-// of all members ends, a client with a token stays at its own until that has been checked again.
+// Three things refine that. One that is Serving again gets its clients back only after timers.WarmUp. A slow one loses
+// them: see slow.go. And when an outage of all members ends, a client with a token stays at its own until that has been
+// checked again.
 type State uint8
 
 // The states. A new endpoint is Unchecked.
@@ -144,8 +145,9 @@ type endpoint struct {
 	hold      *hold  // nil unless its writes wait for a leader
 	ejections []*ejection
 	catchUp   catchUp
+	lag       lag
 
-	leaderSeenAt time.Time // writes that were sent earlier say nothing about the leader
+	leaderlessSince time.Time // when it first said that it has no leader; zero once it has answered a read
 }
 
 func (e *endpoint) belongsTo(m member.Member) bool {

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -14,6 +15,9 @@ type Facts struct {
 	RefusesNoUser bool  // the member refuses policy.NoUser although auth is off, as before etcd 3.5.10
 	Revision      int64 // at the last ping
 	Certificate   Certificate
+
+	CheckedFrom time.Time     // when the last passed check began
+	CheckTook   time.Duration // its read
 
 	AnsweredAt time.Time // when the last answered ping began
 	LinkLostAt time.Time // when the network last lost the link, while new connections worked
@@ -63,11 +67,13 @@ func (c CertificateSeen) apply(m *Machine) {
 type rtt struct {
 	samples     []time.Duration // one for each of the last rttPeriods periods that had a ping
 	periodBegan time.Time
+	least       time.Duration // of all pings, so a congested network doesn't raise it
 }
 
 const rttPeriods = 5
 
 func (r *rtt) add(now time.Time, sample time.Duration) {
+	r.least = min(cmp.Or(r.least, sample), sample)
 	if last := len(r.samples) - 1; last >= 0 && now.Sub(r.periodBegan) < timers.RTTPeriod {
 		r.samples[last] = min(r.samples[last], sample)
 		return

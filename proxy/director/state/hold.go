@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -18,16 +19,16 @@ import (
 //	--------------------------------+-------------+-------------------------------------------------------------
 //	any link for probes ends        | each member | it answers a linearizable read, says that it has no leader,
 //	                                |             |   or can't be asked; at the latest after timers.MaxHold
-//	a member has answered no write  | that member | the same, or it stores one of those writes
-//	  for timers.WriteOverdue       |             |
+//	a write needs a leader check:   | that member | the same, or it stores an earlier write
+//	  see director/leader.go        |             |
 //	a member may have begun to stop | all members | it doesn't stop, or another one leads; at the latest
 //	                                |             |   timers.HandOver after the proxy has ended its streams there
 //	it may still lead shortly       | all members | another one leads; at the latest after timers.HandOver
 //	  before timers.LateHandOver    |             |
 //
-// Members are only asked while a write waits, and once for all writes. A write fails unsent after timers.MaxHold, or
-// just before its deadline. It is sent despite a stop after half of that time, and despite any hold if its client has
-// no memory left: see Gate.
+// Members are only asked because of a write, and once for all that wait. A write fails unsent just before its deadline
+// or, without one, after timers.MaxHold. It is sent despite a stop after half of that time, despite a second leader check
+// at its member, and despite any hold if its client has no memory left: see Gate.
 //
 // Like any call, a write also waits during a Pause, while no member can be reached, and for its client's move.
 
@@ -39,17 +40,23 @@ type Hold struct {
 	Cause  stats.HoldCause
 	Member string // the one that has caused it
 	Began  time.Time
+
+	isLeaderless bool // the member has said so; see mayReleaseLeaderless
 }
 
-// EndsWhenStored reports whether a stored write ends the hold, because the member was only slow. Its probe would wait
-// for the member's whole backlog, and the held writes once more. After a link's end, an earlier write proves nothing.
-func (h *Hold) EndsWhenStored() bool { return h.Cause == stats.NoAnswer }
+// IsLeaderCheck reports whether nothing but a missing answer has caused the hold. A stored write then ends it, because
+// the probe may wait for the member's whole backlog. After a link's end, an earlier write proves nothing.
+func (h *Hold) IsLeaderCheck() bool { return h.Cause == stats.NoAnswer }
 
-// HoldAt returns the oldest hold that applies to the endpoint's writes, or nil. An unusable endpoint only gets
-// requests if all are unusable, and then waiting gains nothing.
+// HoldAt returns the oldest hold that applies to the endpoint's writes, or nil.
 func (s *Snapshot) HoldAt(e *Status, withStops bool) *Hold {
+	return s.firstHold(e, func(h *Hold) bool { return h.Endpoint != 0 || withStops })
+}
+
+// An unusable endpoint only gets requests if all are unusable, and then waiting gains nothing.
+func (s *Snapshot) firstHold(e *Status, matches func(*Hold) bool) *Hold {
 	for i := range s.holds {
-		if h := &s.holds[i]; (h.Endpoint == e.ID || h.Endpoint == 0 && withStops) && e.State.rank() > unusable {
+		if h := &s.holds[i]; (h.Endpoint == e.ID || h.Endpoint == 0) && e.State.rank() > unusable && matches(h) {
 			return h
 		}
 	}
@@ -58,23 +65,34 @@ func (s *Snapshot) HoldAt(e *Status, withStops bool) *Hold {
 
 // Write is what Gate has to know about a write.
 type Write struct {
-	Timeout time.Duration // how long its client waits, from when it was first held
+	Timeout time.Duration // how long it may wait, from when it was first held
 	Waited  time.Duration // since then
 	IsFull  bool          // its client has no memory left for waiting
+
+	LeaderCheck   uint64 // the ID of the only such hold for which it waits, or 0
+	DemandsLeader bool   // a member without a leader refuses it
 }
 
 // Gate returns the hold for which a write waits, and how much longer it does so at most. Without a hold, the write is
 // sent. With a hold but no time left, it fails.
 func (s *Snapshot) Gate(e *Status, w Write) (h *Hold, left time.Duration) {
-	limit := min(w.Timeout, timers.MaxHold)
-	// While a member stops, the leader still works, so an attempt after half the time is better than a certain failure.
-	switch h = s.HoldAt(e, w.Waited < limit/2); {
+	forStops := min(w.Timeout, timers.MaxHold) / 2
+	h = s.firstHold(e, func(h *Hold) bool {
+		switch {
+		case h.Endpoint == 0: // the leader still works, so an attempt after half the time is better than a certain failure
+			return w.Waited < forStops
+		case h.isLeaderless && w.DemandsLeader:
+			return false
+		}
+		return !h.IsLeaderCheck() || h.ID == w.LeaderCheck
+	})
+	switch {
 	case h == nil || w.IsFull:
 		return nil, 0
 	case h.Endpoint == 0:
-		return h, limit/2 - w.Waited
+		return h, forStops - w.Waited
 	}
-	return h, limit - w.Waited
+	return h, w.Timeout - w.Waited
 }
 
 // hold is a Hold with its probe.
@@ -87,11 +105,8 @@ type hold struct {
 }
 
 type (
-	// WriteOverdue reports a write that arrives while the member has answered none since another one was sent.
-	WriteOverdue struct {
-		Endpoint ID
-		SentAt   time.Time
-	}
+	// LeaderCheckRequested reports a write whose member has to show first that it has a leader.
+	LeaderCheckRequested struct{ Endpoint ID }
 	// WritesWaiting adds to the number of writes that wait for a hold.
 	WritesWaiting struct {
 		Hold  uint64
@@ -101,14 +116,8 @@ type (
 	Pause struct{ IsOn bool }
 )
 
-// After a failed check, the proxy already knows that the member has no quorum. It only gets writes because no other
-// member is better.
-func (w WriteOverdue) apply(m *Machine) {
-	e := m.find(w.Endpoint)
-	if e == nil || e.state != Serving || e.hold != nil || slices.ContainsFunc(m.stops, (*stop).holdsWrites) {
-		return
-	}
-	if !w.SentAt.Before(e.leaderSeenAt) && m.now.Sub(w.SentAt) < timers.MaxHold { // otherwise, its client has left long ago
+func (r LeaderCheckRequested) apply(m *Machine) {
+	if e := m.find(r.Endpoint); e != nil && e.hold == nil {
 		e.hold = m.newHold(e.id, e, stats.NoAnswer)
 	}
 }
@@ -136,36 +145,66 @@ func (m *Machine) holdAfterLinkEnd(ended *endpoint, cause stats.HoldCause) {
 }
 
 func (m *Machine) newHold(at ID, because *endpoint, cause stats.HoldCause) *hold {
-	return &hold{Hold: Hold{m.newID(), at, cause, because.name(), m.now}, stored: m.usage[at].Stored}
+	return &hold{Hold: Hold{ID: m.newID(), Endpoint: at, Cause: cause, Member: because.name(), Began: m.now}, stored: m.usage[at].Stored}
 }
 
 func (m *Machine) advanceHold(e *endpoint) {
 	switch h := e.hold; {
 	case h == nil:
-	case m.dueOrWake(h.Began.Add(timers.MaxHold)), h.EndsWhenStored() && h.stored != m.usage[e.id].Stored:
+	case h.IsLeaderCheck() && h.stored != m.usage[e.id].Stored, h.isLeaderless && m.mayReleaseLeaderless(e),
+		m.dueOrWake(h.Began.Add(timers.MaxHold)):
 		m.endHold(e)
-	case h.waiting == 0:
+	case h.waiting == 0 && !h.IsLeaderCheck():
 		m.cancel(&h.probe)
 	case h.probe == 0:
 		h.slowAt = m.now.Add(e.scale(timers.SlowProbe))
 		m.awaitLeader(e, e.link == nil)
 	case m.dueOrWakeIfSet(h.slowAt):
 		h.slowAt = time.Time{}
-		m.requestCheck(e)
+		if e.state == Serving {
+			CallOverdue{e.id, m.now}.apply(m)
+		} else {
+			m.requestCheck(e)
+		}
 	}
 }
 
-// awaitLeader ends the hold when the member has reached a leader, or can't be asked. A member that knows that it has
-// no leader keeps writes until there is one, instead of forwarding them (raft/node.go, run).
+// awaitLeader ends the hold when the member has reached a leader, or can't be asked.
 func (m *Machine) awaitLeader(e *endpoint, onNewConn bool) {
-	m.start(&e.hold.probe, e, Probe{Question: AwaitLeader, NewConn: onNewConn, Timeout: timers.MaxHold}, func(r Result) {
-		if r.Err != nil && !onNewConn { // the link may end before a slow election does
+	h, p := e.hold, Probe{Question: AwaitLeader, NewConn: onNewConn, Timeout: timers.MaxHold}
+	if h.isLeaderless {
+		p.Question = Read
+	}
+	m.start(&h.probe, e, p, func(r Result) {
+		switch {
+		case r.IsLeaderless:
+			h.isLeaderless, e.leaderlessSince = true, cmp.Or(e.leaderlessSince, m.now)
+		case r.Err == nil:
+			m.recordRead(e, r)
+			m.endHold(e)
+		case onNewConn:
+			m.endHold(e)
+		default: // the link may end before a slow election does
 			m.awaitLeader(e, true)
-			return
 		}
-		e.leaderSeenAt = m.now
-		m.endHold(e)
 	})
+}
+
+// mayReleaseLeaderless reports whether a member that has no leader gets the writes. It keeps them until there is one,
+// instead of forwarding them (raft/node.go, run). But if it is cut off from the others, that never happens. So another
+// member that may have a leader first gets timers.Overdue to show that.
+func (m *Machine) mayReleaseLeaderless(e *endpoint) bool {
+	mayHaveLeader := func(other *endpoint) bool { return other != e && other.state == Serving }
+	if e.state != Serving || !slices.ContainsFunc(m.endpoints, mayHaveLeader) {
+		return true
+	}
+	isOutrun := e.check.comparison != nil && e.check.comparison.isAnswered
+	return !isOutrun && m.dueOrWake(e.leaderlessSince.Add(timers.Overdue))
+}
+
+func (m *Machine) recordRead(e *endpoint, r Result) {
+	e.leaderlessSince = time.Time{}
+	m.do(RecordRead{e.id, r.Took})
 }
 
 func (m *Machine) endHold(e *endpoint) {

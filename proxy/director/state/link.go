@@ -174,9 +174,9 @@ func (m *Machine) dropLink(e *endpoint) {
 	if l == nil {
 		return
 	}
-	e.link, e.leaderSeenAt = nil, m.now
+	e.link = nil
 	e.facts.LinksEnded++
-	for _, running := range []*ProbeID{&l.ping, &l.redial, &l.handshake, &l.idleConn} {
+	for _, running := range []*ProbeID{&l.ping, &l.redial, &l.handshake, &l.idleConn, &e.lag.probe} {
 		m.cancel(running)
 	}
 	m.clearEjections(e, func(*ejection) bool { return true })

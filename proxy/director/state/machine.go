@@ -8,6 +8,7 @@
 //	drain.go      when the open calls at a failed member end
 //	hold.go       when a write waits; stop.go follows a member that stops
 //	ejection.go   kinds of calls that fail at a healthy member
+//	slow.go       members that take much longer than the others
 //	catchup.go    the read before a client moves
 //	defrag.go     one defragmentation at a time
 //	picker.go     which members are best
@@ -51,6 +52,7 @@ type Machine struct {
 	fallback  fallback
 	stops     []*stop
 	defrag    defrag
+	race      race
 	pausedAt  time.Time // zero unless the proxy is paused
 	probes    map[ProbeID]func(Result)
 
@@ -94,6 +96,7 @@ func (m *Machine) advance() {
 	m.advanceFallback()
 	m.advanceStops()
 	m.advanceDefrag()
+	m.advanceRace()
 	for _, e := range m.endpoints {
 		if e.state == Removed { // a fallback, by a rule for an earlier endpoint
 			continue
@@ -104,6 +107,7 @@ func (m *Machine) advance() {
 		m.advanceEjections(e)
 		m.advanceCatchUp(e)
 		m.advanceCheck(e)
+		m.advanceLag(e)
 	}
 	m.advanceRemoved()
 }

@@ -21,7 +21,7 @@ func (s *Snapshot) Candidates(list []*Status, kinds []Kind) []*Status {
 	if !s.HasQuorum {
 		return unbeaten(list, hasNewerData)
 	}
-	list = s.suited(list, kinds)
+	list = quick(s.suited(list, kinds))
 	warm := Filter(list, func(e *Status) bool { return e.isWarm })
 	list = narrow(list, func(e *Status) bool { // one that has just come back may join the others, but not replace them
 		return e.isWarm || slices.ContainsFunc(warm, func(other *Status) bool { return !s.isBetter(e, other) })
@@ -45,13 +45,15 @@ func (s *Snapshot) MoveTargets(c Client) (list []*Status, isForced bool) {
 	}
 	usable := Filter(s.Endpoints, isUsable)
 	list = s.Candidates(usable, c.Kinds)
-	switch {
-	case !slices.Contains(s.suited(usable, c.Kinds), c.At):
+	switch suited := s.suited(usable, c.Kinds); {
+	case !slices.Contains(suited, c.At):
 		return list, true
+	case c.HasToken && !c.IsIdle:
+		return nil, false
+	case !slices.Contains(quick(suited), c.At):
+		return list, false
 	case c.IsIdle:
 		return Filter(list, func(e *Status) bool { return !s.isBetter(c.At, e) }), false
-	case c.HasToken:
-		return nil, false
 	}
 	return Filter(list, func(e *Status) bool {
 		why := s.advantage(e, c.At)
@@ -106,6 +108,12 @@ func (s *Snapshot) suited(list []*Status, kinds []Kind) []*Status {
 	return list
 }
 
+// quick leaves out the stalled endpoints, and then the slow ones.
+func quick(list []*Status) []*Status {
+	list = narrow(list, func(e *Status) bool { return !e.IsStalled })
+	return narrow(list, func(e *Status) bool { return !e.isSlow })
+}
+
 // narrow is like Filter, but returns the whole list if nothing would be left.
 func narrow(list []*Status, matches func(*Status) bool) []*Status {
 	if some := Filter(list, matches); len(some) > 0 {
@@ -139,6 +147,8 @@ func (s *Snapshot) Route(now time.Time, sessions func(*Status) int64) *member.Ro
 			other.Why = s.advantage(chosen[0], e)
 		}
 		switch {
+		case s.HasQuorum && (e.isSlow || e.IsStalled):
+			other.Why, other.Read, other.ReadElsewhere = member.Slow, e.lastLoss.took.Seconds(), e.lastLoss.elsewhere.Seconds()
 		case other.Why == "" && !e.isWarm:
 			other.Why, other.ReturnIn = member.JustBack, max(0, e.warmAt.Sub(now)).Seconds()
 		case other.Why == "", other.Why == member.Near: // if it is "", only another of the chosen ones is better

@@ -54,7 +54,9 @@ type Result struct {
 	Err     error
 	Reached bool            // a member of the cluster has answered, even if Err isn't nil
 	Member  member.MemberID // the one that has answered; 0 if a proxy has
-	Took    time.Duration   // for a read, not counting an election; for AwaitClose, how long the connection was idle
+	Took    time.Duration   // for a read or a check's read, not counting an election; for AwaitClose, how long the connection was idle
+
+	IsLeaderless bool // for AwaitLeader: the member says so
 
 	OpenedLink bool      // see Check
 	LinkHeard  time.Time // when Probe.Link last received anything
@@ -104,6 +106,9 @@ func isNoResponse(err error) bool {
 	failed, ok := errors.AsType[*DialError](err)
 	return ok && failed.Step == "dial" || errors.Is(err, ErrTimeout) || errors.Is(err, remote.ErrClosed)
 }
+
+// MayRecover reports whether a connection's error may end without an operator, because the member only doesn't respond.
+func MayRecover(err error) bool { return isNoResponse(err) || errors.Is(err, ErrGone) }
 
 // isSilence is like isNoResponse, but false for a refused or closed connection. That says nothing about open calls:
 // the process has exited, or is completing them.

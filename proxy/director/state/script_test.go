@@ -74,15 +74,16 @@ func TestScripts(t *testing.T) {
 }
 
 var results = map[string]Result{
-	"ok":        {},
-	"timeout":   {Err: ErrTimeout},
-	"outrun":    {Err: ErrOthersAnswer},
-	"no-read":   {Err: ErrTimeout, Reached: true},
-	"no-leader": {Err: errors.New("no leader"), Reached: true},
-	"refused":   {Err: &DialError{"URL", "dial", syscall.ECONNREFUSED}},
-	"closed":    {Err: remote.ErrClosed},
-	"expired":   {Err: &DialError{"URL", "TLS handshake", errors.New("expired")}},
-	"loop":      {Err: ErrLoop},
+	"ok":         {},
+	"leaderless": {IsLeaderless: true},
+	"timeout":    {Err: ErrTimeout},
+	"outrun":     {Err: ErrOthersAnswer},
+	"no-read":    {Err: ErrTimeout, Reached: true},
+	"no-leader":  {Err: errors.New("no leader"), Reached: true},
+	"refused":    {Err: &DialError{"URL", "dial", syscall.ECONNREFUSED}},
+	"closed":     {Err: remote.ErrClosed},
+	"expired":    {Err: &DialError{"URL", "TLS handshake", errors.New("expired")}},
+	"loop":       {Err: ErrLoop},
 }
 
 // script is a machine with a clock, and with the probes that it has started.
@@ -194,12 +195,13 @@ func (s *script) event(name string, id ID, args []string) Event {
 	}
 	event := map[string]Event{
 		"check-requested": CheckRequested{id}, "check-now": CheckNow{id}, "ping-requested": PingRequested{id},
-		"loop-detected": LoopDetected{id}, "exit-seen": ExitSeen{id}, "write-overdue": WriteOverdue{id, s.now},
+		"loop-detected": LoopDetected{id}, "exit-seen": ExitSeen{id}, "leader-check": LeaderCheckRequested{id},
 		"pause": Pause{args[0] == "on"}, "pong": Pong{Endpoint: id, Took: duration(args[0])},
 		"certificate":  CertificateSeen{Endpoint: id, NotAfter: s.now.Add(duration(args[0]))},
-		"call-failed":  CallFailed{id, kind, member.Errors, s.now, false},
-		"call-overdue": CallFailed{id, kind, member.NoAnswer, s.now, true},
-		"call-served":  CallServed{id, kind}, "no-api": CallUnsupported{id, kind, member.NoAPI}, "gateway-lost": GatewayLost{id, kind},
+		"call-failed":  CallFailed{id, kind, member.Errors, s.now},
+		"call-overdue": CallOverdue{id, s.now}, "call-stuck": CallFailed{id, kind, member.NoAnswer, s.now},
+		"slow-write":  SlowCall{id, stats.Write, duration(args[0])},
+		"call-served": CallServed{id, kind}, "no-api": CallUnsupported{id, kind, member.NoAPI}, "gateway-lost": GatewayLost{id, kind},
 		"catch-up":         CatchUpRequested{id, s.last.Snapshot.CatchUps},
 		"defrag-requested": DefragRequested{id, uint64(id)}, "defrag-ended": DefragEnded{args[0] == "lost"},
 	}[name]
@@ -308,7 +310,8 @@ func (s *script) describe(snapshot *Snapshot) []string {
 	var states, holds, ejected, caughtUp []string
 	mark := func(is bool, word string) string { return map[bool]string{true: " " + word}[is] }
 	for _, e := range snapshot.Endpoints {
-		states = append(states, s.names[e.ID]+" "+e.State.String()+mark(e.IsRechecking, "(rechecking)")+mark(!e.isWarm, "(warming up)"))
+		states = append(states, s.names[e.ID]+" "+e.State.String()+mark(e.IsRechecking, "(rechecking)")+mark(!e.isWarm, "(warming up)")+
+			mark(e.IsStalled, "(stalled)")+mark(e.isSlow, "(slow)"))
 		if e.CaughtUp > 0 {
 			caughtUp = append(caughtUp, fmt.Sprint(s.names[e.ID], " ", e.CaughtUp))
 		}

@@ -7,6 +7,7 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/proxy/director/timers"
+	"etcdops/proxy/stats"
 )
 
 // Snapshot is all that requests and reports know about the members. It is never changed.
@@ -37,8 +38,9 @@ type Summary struct {
 	AwaitsOpenCalls bool // the end of an endpoint's last open call or write is worth a Tick
 	ExpectsCalls    bool // if not, a new session is worth a Tick
 
-	CatchUps uint64 // the number of the latest catch-up read that has begun
-	Defrag   Defrag
+	CatchUps  uint64 // the number of the latest catch-up read that has begun
+	Defrag    Defrag
+	raceAbove [stats.Write + 1]time.Duration // see AwaitsSlowCall
 	// LastStop is the hold for the latest stop, even if it is over. Its cause may have changed while a write was asleep.
 	LastStop Hold
 }
@@ -51,6 +53,8 @@ type Status struct {
 	Link   ProbeID
 	Reason error // why it isn't serving, or nil
 
+	isChecking  bool
+	lastLoss    loss
 	label       string // for the status
 	warmAt      time.Time
 	servedUntil time.Time
@@ -65,11 +69,14 @@ type Routing struct {
 	// IsRechecking means that an outage of all members has ended, and this endpoint's check hasn't. It is probably
 	// about to serve, so clients with a token wait for it.
 	IsRechecking bool
-	RTT          time.Duration // 0 if it is unknown
+	// IsStalled means that the member owes a check's read, well after another one has answered.
+	IsStalled bool
+	RTT       time.Duration // 0 if it is unknown
 
 	isRTTUncertain bool
 	isPreferred    bool
 	isWarm         bool
+	isSlow         bool
 }
 
 var removedStatus = &Status{}
@@ -124,7 +131,7 @@ func (m *Machine) summary() Summary {
 		IsPaused:        isPaused,
 		IsQuiet:         isPaused && m.dueOrWake(m.pausedAt.Add(timers.SendLag)) && m.total().OpenCalls == 0,
 		AwaitsOpenCalls: isPaused || m.delaysMember(),
-		ExpectsCalls:    m.expectsCalls(), CatchUps: m.catchUps, Defrag: m.defrag.Defrag,
+		ExpectsCalls:    m.expectsCalls(), CatchUps: m.catchUps, Defrag: m.defrag.Defrag, raceAbove: m.raceThresholds(),
 	}
 	if m.lastStop != nil {
 		s.LastStop = m.lastStop.Hold
@@ -137,9 +144,9 @@ func (m *Machine) status(e *endpoint) *Status {
 		Routing: Routing{
 			ID: e.id, MemberID: e.member.ID, State: e.state, IsUsable: m.isUsable(e),
 			IsRechecking: e.check.isRecheck && e.drain == nil, RTT: e.rtt.estimate(), isRTTUncertain: e.rtt.isUncertain(),
-			isPreferred: e.isPreferred, isWarm: m.dueOrWake(e.warmAt),
+			isPreferred: e.isPreferred, isWarm: m.dueOrWake(e.warmAt), IsStalled: e.isStalled(), isSlow: e.lag.isSlow(),
 		},
-		Facts: e.facts, Progress: e.catchUp.Progress, Link: e.linkID(),
+		Facts: e.facts, Progress: e.catchUp.Progress, Link: e.linkID(), isChecking: e.check.probe != 0, lastLoss: e.lag.last,
 		Reason: e.reason, label: e.name(), warmAt: e.warmAt, servedUntil: e.servedUntil,
 	}
 	if e.isFallback { // any member may answer there

@@ -11,11 +11,13 @@ import (
 	"time"
 
 	"etcdops/discover/remote"
+	"etcdops/proxy/stats"
 )
 
 func TestGate(t *testing.T) {
 	const ms = time.Millisecond
 	stop, crash := Hold{ID: 1}, Hold{ID: 2, Endpoint: 7}
+	check := Hold{ID: 4, Endpoint: 7, Cause: stats.NoAnswer, isLeaderless: true}
 	for name, test := range map[string]struct {
 		holds []Hold
 		state State
@@ -24,10 +26,13 @@ func TestGate(t *testing.T) {
 	}{
 		"no hold":                      {nil, Serving, Write{Timeout: time.Hour}, "sent"},
 		"another member's":             {[]Hold{{ID: 3, Endpoint: 8}}, Serving, Write{Timeout: time.Hour}, "sent"},
-		"a crash":                      {[]Hold{crash}, Serving, Write{Timeout: time.Hour}, "2 for 15s"},
+		"a crash":                      {[]Hold{crash}, Serving, Write{Timeout: time.Hour}, "2 for 1h0m0s"},
 		"all members are down":         {[]Hold{crash}, Down, Write{Timeout: time.Hour}, "sent"},
 		"no memory":                    {[]Hold{crash}, Serving, Write{Timeout: time.Hour, IsFull: true}, "sent"},
 		"at the deadline":              {[]Hold{crash}, Degraded, Write{Timeout: 200 * ms, Waited: 200 * ms}, "2 for 0s"},
+		"its leader check":             {[]Hold{check}, Serving, Write{Timeout: time.Hour, LeaderCheck: 4}, "4 for 1h0m0s"},
+		"a second one":                 {[]Hold{check}, Serving, Write{Timeout: time.Hour, LeaderCheck: 3}, "sent"},
+		"it wants the member's error":  {[]Hold{check}, Serving, Write{Timeout: time.Hour, LeaderCheck: 4, DemandsLeader: true}, "sent"},
 		"a stop":                       {[]Hold{stop, crash}, Serving, Write{Timeout: 200 * ms}, "1 for 100ms"},
 		"a stop, after half the time":  {[]Hold{stop}, Serving, Write{Timeout: 200 * ms, Waited: 100 * ms}, "sent"},
 		"a crash that looked like one": {[]Hold{stop, crash}, Serving, Write{Timeout: 200 * ms, Waited: 100 * ms}, "2 for 100ms"},
@@ -108,8 +113,9 @@ func (s *script) randomLine(random *rand.Rand) string {
 		"wait " + pick("5ms", "200ms", "2s", "20s"),
 		pick("list m1 m2 m3 +tunnel", "list m1 +tunnel +vpn", "list m1 m2 m3"),
 		"usage " + name + pick(" sessions=1", " writes=1", " stored=1"),
-		pick("check-requested ", "ping-requested ", "loop-detected ", "exit-seen ", "write-overdue ", "catch-up ") + name,
-		pick("call-failed ", "call-overdue ", "call-served ", "no-api ", "gateway-lost ") + name + pick(" kv/put", " lease/keepalive"),
+		pick("check-requested ", "ping-requested ", "loop-detected ", "exit-seen ", "leader-check ", "catch-up ") + name,
+		"slow-write " + name + " 1s",
+		pick("call-failed ", "call-overdue ", "call-stuck ", "call-served ", "no-api ", "gateway-lost ") + name + pick(" kv/put", " lease/keepalive"),
 	}
 	if s.last.Snapshot.HoldAt(s.last.Snapshot.Find(s.ids[name]), true) != nil {
 		lines = append(lines, "write-waits "+name)
@@ -120,7 +126,7 @@ func (s *script) randomLine(random *rand.Rand) string {
 		case p.Question == "link":
 			lines = append(lines, pick("link-ended ", "link-silent ", "goaway ", "defrag-notice ")+name+pick("", " broken", " begins"))
 		default:
-			result := pick("ok", "ok proxy", "ok 2s leader=1", "ok term=9", "timeout", "refused", "no-leader", "no-read")
+			result := pick("ok", "ok proxy", "ok 2s leader=1", "ok term=9", "timeout", "refused", "no-leader", "no-read", "leaderless")
 			lines = append(lines, fmt.Sprint("answer ", name, " ", p.Question, " ", result))
 		}
 	}

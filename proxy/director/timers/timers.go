@@ -14,9 +14,38 @@ type Scaled struct {
 func (s Scaled) At(rtt time.Duration) time.Duration { return s.Base + s.Trips*rtt }
 
 // Overdue is how long a working member needs at most for a call that waits for no event. It is etcd's default election
-// timeout. The relays look for overdue calls at this interval. Nothing waits longer for such an answer if it can do
-// without: a pause for the open calls, the fallbacks for a first check, or a write's body for 100 Continue.
+// timeout. The relays examine their connections at this interval. Nothing waits longer for such an answer if it can do
+// without: a renewal, a pause for the open calls, the fallbacks for a first check, or a write's body for 100 Continue.
 const Overdue = time.Second
+
+// Calls that take longer than their member has recently needed.
+var (
+	// MinOverdue is the earliest time at which a call is overdue: more than a heartbeat interval. It is also the least
+	// lead that another member must have before clients leave.
+	MinOverdue = Scaled{150 * time.Millisecond, 3}
+	// MaxReadOverdue is the latest one for a read. It leaves time for a second member within a timeout of one second.
+	MaxReadOverdue = Scaled{400 * time.Millisecond, 3}
+)
+
+// Reviewing such calls.
+const (
+	// PeakHalfLife is how quickly a member's slowest answer is forgotten.
+	PeakHalfLife = 5 * time.Second
+	// MinReviewInterval is how often a relay asks about a call that has just become overdue.
+	MinReviewInterval = 50 * time.Millisecond
+	// MaxReviewInterval applies to older ones, of which there may be thousands.
+	MaxReviewInterval = 200 * time.Millisecond
+)
+
+// Slow members.
+const (
+	// SlowCall is the least delay that is worth a move: more than a sync takes on the disks that etcd recommends.
+	SlowCall = 20 * time.Millisecond
+	// SlowPeriod is how long a member must have been slow to lose its clients, and how long they avoid it after a stall.
+	SlowPeriod = 10 * time.Second
+	// RaceInterval is the least time between two comparisons of the members' speed.
+	RaceInterval = time.Second
+)
 
 // Timeouts of probes. A probe on a new connection needs up to six round trips.
 var (
@@ -70,7 +99,7 @@ const (
 	TokenTTL = 5 * time.Minute
 )
 
-// Ejecting a member for one kind of call.
+// Ejecting a member for one kind of call, or because it is slow.
 const (
 	// ClientTimeout is how long a client must have waited before its leaving counts against the member.
 	ClientTimeout = 500 * time.Millisecond
@@ -80,18 +109,16 @@ const (
 	MaxEjection = 16 * time.Minute
 	// ShortEjection applies if a new trial harms no client: the proxy sends its own keep-alive, or can retry the call.
 	ShortEjection = 10 * time.Second
-	// RenewalLag is how much longer than a read a keep-alive may take after an election.
-	RenewalLag = 500 * time.Millisecond
 )
 
 // Calls that wait or are retried.
 const (
-	// NoMemberWait is how long a call waits for any member. Otherwise, clientv3 would retry it for that time, and log
+	// NoMemberWait is how long a read waits for any member. Otherwise, clientv3 would retry it for that time, and log
 	// 100 failures (client/v3/options.go).
 	NoMemberWait = 2500 * time.Millisecond
-	// RedialBackoff is the time between two rounds of connection attempts for such a call.
+	// RedialBackoff is the time between two rounds of connection attempts for such a call. It grows to Overdue.
 	RedialBackoff = 250 * time.Millisecond
-	// MaxHold is how long a write waits for a leader: enough for an election if the election timeout is 5 s.
+	// MaxHold limits a hold, and the waiting of a write without a deadline: enough for an election timeout of 5 s.
 	MaxHold = 15 * time.Second
 	// RetryBackoff precedes the first retry after a member's error. It doubles: an overloaded leader drops proposals, too.
 	RetryBackoff = 25 * time.Millisecond
@@ -105,10 +132,16 @@ const (
 	SendLag = 5 * time.Millisecond
 )
 
+// The leader check before a write.
+const (
+	// LeaderSeenTTL is how long a member's answer shows that it has a leader. If that one dies, the writes of this time are lost.
+	LeaderSeenTTL = 10 * time.Millisecond
+	// MaxLeaderCheck is the most that the check may usually add to a write.
+	MaxLeaderCheck = 10 * time.Millisecond
+)
+
 // Finding out about the leader.
 var (
-	// WriteOverdue is how long a member may answer no write before later ones wait: more than a heartbeat interval.
-	WriteOverdue = Scaled{150 * time.Millisecond, 3}
 	// NoLeaderInterval is how often a member that answers no read is asked whether it has a leader: once a heartbeat.
 	NoLeaderInterval = Scaled{100 * time.Millisecond, 1}
 	// OpenWritesWait is how long the proxy delays a stopping member for the writes that members have.
@@ -137,7 +170,7 @@ const (
 const (
 	// KeepAlive is how long a member may be silent while clients wait there, before the proxy tests it.
 	KeepAlive = 10 * time.Second
-	// KeepAliveTimeout is the time for the answer. Both values are typical of clientv3's users.
+	// KeepAliveTimeout is the time for the answer, and for a write's acknowledgement in TCP. Both values are typical of clientv3's users.
 	KeepAliveTimeout = 3 * time.Second
 	// ResumableDrain lets watches outlast a short pause, because a compaction may keep their clients from resuming them.
 	ResumableDrain = 5 * time.Second

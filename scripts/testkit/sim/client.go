@@ -50,7 +50,7 @@ type Client struct {
 	lastMember *model.Member
 	lastWrite  *Call // the successful one with the highest revision
 	isLooping  bool  // it writes continuously, so pauses between its writes are stalls
-	lostLeases int
+	lostLeases []lostLease
 }
 
 // Client starts a client on the proxy's machine.

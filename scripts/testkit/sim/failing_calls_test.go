@@ -176,7 +176,7 @@ func TestJSONKeepAlivesLeaveTheirMember(t *testing.T) {
 		c := w.Client(JSON)
 		w.M2.Intercept(hangOn("Lease.LeaseKeepAlive"))
 
-		c.sendHTTP("POST /v3/lease/keepalive").gets("502")
+		c.sendHTTP("POST /v3/lease/keepalive").gets("200")
 		c.sendHTTP("POST /v3/lease/keepalive").gets("200")
 		expectNamed(w, w.M2, "LeaseKeepAlive in JSON", member.NoAnswer)
 	})
@@ -184,18 +184,22 @@ func TestJSONKeepAlivesLeaveTheirMember(t *testing.T) {
 
 func TestWebSocketKeepAlivesLeaveTheirMember(t *testing.T) {
 	Run(t, twoPreferringM2, func(w *World) {
-		for m, answers := range map[*model.Member]int64{w.M1: 2, w.M2: 1} {
+		echo := func(m *model.Member, answers int64) {
 			handleHTTP(m, websocket.Handler(func(socket *websocket.Conn) {
 				_, _ = io.CopyN(socket, socket, answers)
 				_, _ = io.Copy(io.Discard, socket)
 			}).ServeHTTP)
 		}
+		echo(w.M1, 2)
 		w.M2.Intercept(hangOn("Lease.LeaseKeepAlive"))
 		c := w.Client(JSON)
 
+		for _, answers := range []int64{1, 0} {
+			echo(w.M2, answers)
+			err := renewTwiceOnWebSocket(c)
+			w.Expect(err != nil && !errors.Is(err, os.ErrDeadlineExceeded), "want that the proxy closes the WebSocket: %v", err)
+		}
 		err := renewTwiceOnWebSocket(c)
-		w.Expect(err != nil && !errors.Is(err, os.ErrDeadlineExceeded), "want that the proxy closes the WebSocket: %v", err)
-		err = renewTwiceOnWebSocket(c)
 		w.Expect(err == nil, "the next WebSocket has got %v", err)
 		expectNamed(w, w.M2, "LeaseKeepAlive in JSON", member.NoAnswer)
 	})

@@ -56,7 +56,7 @@ func (c *Client) figures() (f Figures) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	f.LostLeases = c.lostLeases
+	f.LostLeases = len(c.lostLeases)
 	return f
 }
 

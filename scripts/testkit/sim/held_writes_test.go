@@ -85,9 +85,9 @@ func TestNoHoldWithoutQuorum(t *testing.T) {
 	})
 }
 
-// A frozen leader closes no connection, so only a missing answer shows it.
+// A frozen leader closes no connection, so without the leader check, only a missing answer shows it.
 func TestWritesWaitAfterSilence(t *testing.T) {
-	runBoth(t, Config{Prefer: "m2"}, func(w *World, api API) {
+	runBoth(t, Config{Prefer: "m2", SkipLeaderCheck: true}, func(w *World, api API) {
 		c := w.Client(api)
 		pause := w.Pause(w.M1)
 		first := c.Put("k")

@@ -17,6 +17,7 @@ func (w *World) checkLaws() {
 	w.checkWatches()
 	w.checkClientsAreServed()
 	w.closeClients()
+	w.checkLeases()
 	w.Skip(3 * time.Minute) // for idle connections to close, and for lost writes to arrive after all
 	for _, violation := range violations(w.history.all(), w.Cluster.Events(), w.faults) {
 		w.Expect(false, "%s", violation)

@@ -59,3 +59,16 @@ func TestFaultsOverlap(t *testing.T) {
 		w.Expect(!w.M1.IsRunning(), "m1 has started")
 	})
 }
+
+// The leader check finds the loss, and the write then avoids the connections that haven't answered since.
+func TestLoneWriteSurvivesLostConnections(t *testing.T) {
+	runBoth(t, Config{Members: 1}, func(w *World, api API) {
+		c := w.Client(api)
+		c.Watch("k")
+		c.Put("k").Succeeds()
+		w.Sleep(second)
+
+		w.LoseConnections(w.M1)
+		c.Put("k").Succeeds().Within(second)
+	})
+}

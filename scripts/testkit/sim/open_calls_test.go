@@ -13,7 +13,7 @@ import (
 
 // At a member that stays silent, reads move first. Watches end after 5 s, and calls that nobody resumes after 13 s.
 func TestOpenCallsEndInOrder(t *testing.T) {
-	Run(t, Config{Members: 2, Prefer: "m2"}, func(w *World) {
+	Run(t, Config{Members: 2, Prefer: "m2", SkipLeaderCheck: true}, func(w *World) {
 		c := w.Client(GRPC)
 		watch := c.Watch("k")
 		c.Get("k").At(w.M2)
@@ -50,7 +50,7 @@ func TestShortFreezeEndsNoWatch(t *testing.T) {
 
 		pause := w.Pause(w.M2)
 		c.Get("k").Succeeds()
-		w.Expect(!w.Proxy.Endpoint(w.M2).Used, "m2 is still used")
+		w.Until("m2 has failed", func() bool { return !w.Proxy.Endpoint(w.M2).Used })
 		pause.End()
 		w.Skip(4 * second)
 		w.Expect(w.Proxy.UsesAll(), "m2 isn't back")

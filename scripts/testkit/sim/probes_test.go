@@ -134,7 +134,7 @@ func TestFrozenMemberWithoutCalls(t *testing.T) {
 func TestDialEndsAtFrozenMember(t *testing.T) {
 	runBoth(t, Config{Prefer: "m2"}, func(w *World, api API) {
 		w.Pause(w.M2)
-		w.Client(api).Put("k").Succeeds().Within(3 * second)
+		w.Client(api).Put("k").Succeeds().Within(500 * ms)
 	})
 }
 
@@ -143,6 +143,7 @@ func TestFailedMemberCostsOthersNothing(t *testing.T) {
 	Run(t, Config{Members: 2, Prefer: "m2"}, func(w *World) {
 		w.M2.Intercept(hangOn("KV.Range"))
 		w.Client(GRPC).Get("k").At(w.M1)
+		w.Until("m2 has failed", func() bool { return !w.Proxy.Endpoint(w.M2).Used })
 
 		m1, m2 := probesAt(w.M1, "KV.Range"), probesAt(w.M2, "KV.Range")
 		w.Skip(2 * minute)

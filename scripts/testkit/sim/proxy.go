@@ -49,6 +49,7 @@ func (w *World) startProxy() {
 		Ports: ports.NewGroup(w.Context(), logger, &ports.Listener{Listener: l, URL: p.URL}),
 	}
 	p.ReadOnly, p.Prefer.None = w.config.ReadOnly, w.config.Prefer == "none"
+	p.SkipLeaderCheck = w.config.SkipLeaderCheck
 	if !p.Prefer.None {
 		p.Prefer.Names = strings.Fields(w.config.Prefer)
 	}

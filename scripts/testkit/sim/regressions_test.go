@@ -2,6 +2,8 @@ package sim
 
 import (
 	"context"
+	"errors"
+	"io"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -92,7 +94,7 @@ func TestAbandonedWriteHoldsNoOther(t *testing.T) {
 
 // But one client's cancelled write doesn't hide that another one's is overdue.
 func TestAbandonedWriteHidesNoDeadLeader(t *testing.T) {
-	runBoth(t, Config{Prefer: "m2"}, func(w *World, api API) {
+	runBoth(t, Config{Prefer: "m2", SkipLeaderCheck: true}, func(w *World, api API) {
 		c := w.Client(api)
 		c.Put("k").At(w.M2)
 
@@ -219,5 +221,17 @@ func TestStopIsNoticedBetweenShortConnections(t *testing.T) {
 		w.Stop(w.M1)
 		w.Sleep(second)
 		w.Expect(w.Proxy.Logged("member is stopping") == 1, "the proxy hasn't noticed the stop")
+	})
+}
+
+// A request that has waited keeps its frames. grpc-go never answers one that ends with its header.
+func TestRequestWithoutMessageIsAnswered(t *testing.T) {
+	Run(t, Config{Members: 1}, func(w *World) {
+		c := w.Client(GRPC)
+		defer time.AfterFunc(second, c.cancel).Stop()
+		stream, _ := pb.NewLeaseClient(c.conn).LeaseKeepAlive(c.ctx)
+		_ = stream.CloseSend()
+		_, err := stream.Recv()
+		w.Expect(errors.Is(err, io.EOF), "got %v", err)
 	})
 }

@@ -56,7 +56,7 @@ func TestUnimplementedCallLeavesItsMember(t *testing.T) {
 func TestRetryAfterRefusedConnectionIsCounted(t *testing.T) {
 	runBoth(t, twoPreferringM2, func(w *World, api API) {
 		w.Refuse(w.M2)
-		w.Client(api).Put("k").At(w.M1)
+		w.Client(api).Get("k").At(w.M1)
 		retries := w.Proxy.Stats().Retries
 		w.Expect(retries[stats.NotConnected].Count == 1, "got %v", retries)
 	})

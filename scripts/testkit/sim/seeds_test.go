@@ -233,6 +233,9 @@ func (ts *totals) add(p plan, w *World) {
 	for _, f := range p.faults {
 		faults = append(faults, f.member+": "+f.name)
 	}
+	if !p.leavesQuorum() {
+		faults = append(faults, "no quorum")
+	}
 	w.Logf("%s%v", strings.Join(faults, ", "), one)
 }
 

@@ -79,7 +79,7 @@ func (c *Client) HoldLease(ttl time.Duration) {
 			c.w.timeline.add(c.Name, "gives up its lease, last renewed at %.3f", seconds(renewed))
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.lostLeases++
+			c.lostLeases = append(c.lostLeases, c.w.newLostLease())
 		}
 	})
 }

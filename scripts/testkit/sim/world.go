@@ -36,9 +36,10 @@ type Config struct {
 	ElectionTimeout time.Duration
 	Auth            bool // clients log in, and get simple tokens
 
-	Prefer   string // as in --prefer: names with spaces between them, or "none"
-	Beside   string // the member on whose machine the proxy and the clients run; "" means a machine of their own
-	ReadOnly bool
+	Prefer          string // as in --prefer: names with spaces between them, or "none"
+	Beside          string // the member on whose machine the proxy and the clients run; "" means a machine of their own
+	ReadOnly        bool
+	SkipLeaderCheck bool
 
 	Seed uint64 // for the network and the clients
 }
@@ -122,7 +123,8 @@ func (w *World) RestartProxy() {
 
 func (w *World) awaitMembers() {
 	w.Until("all members serve", func() bool {
-		return w.Cluster.Leader() != nil && !slices.ContainsFunc(w.Cluster.Voters(), func(m *model.Member) bool { return !m.IsServing() })
+		leader := w.Cluster.Leader()
+		return leader != nil && !slices.ContainsFunc(w.Cluster.Voters(), func(m *model.Member) bool { return !m.IsServing() || !m.Follows(leader) })
 	})
 }
 

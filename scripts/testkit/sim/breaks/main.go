@@ -42,6 +42,14 @@ var mutations = []mutation{
 		"TestWritesOutlastSlowElection", "want success",
 	},
 	{
+		"no read goes before a write", "proxy/director/leader.go", "if isSkipped ||", "if true ||",
+		"TestLostLeaderCostsOneElection", "want success",
+	},
+	{
+		"a stuck renewal stays", "proxy/director/overdue.go", "return c.reviewRenewal(e, o, waited)", "return false",
+		"TestLeasesOutlastLostLeader", "although a leader could be reached",
+	},
+	{
 		"a watch loses events", "proxy/h2/member.go", "	done := hs.s.client.send(p, end)",
 		`if strings.HasSuffix(hs.s.path, "Watch") && time.Now().Second() == 3 { p = nil }; done := hs.s.client.send(p, end)`,
 		"TestSeeds/^1$", "has missed or repeated an event",
@@ -51,7 +59,7 @@ var mutations = []mutation{
 		"TestSeeds/^1$", "an idle proxy has sent",
 	},
 	{
-		"a held write's memory isn't freed", "proxy/director/wait.go", "defer memory.Add(-heldWriteBytes)", "",
+		"a held write's memory isn't freed", "proxy/director/wait.go", "memory.Add(-heldWriteBytes)", "",
 		"TestWritesOutlastSlowElection", "bytes count as used",
 	},
 }

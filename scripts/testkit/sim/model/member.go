@@ -57,14 +57,16 @@ type process struct {
 	isServing  atomic.Bool
 
 	// These are guarded by mu.
-	changed       sync.Cond // see await
-	isPaused      bool
-	results       map[uint64]any // of open proposals and reads, by request ID; nil until there is one
-	leaderChanges int
-	leaderLost    context.Context // done when the streams that need a leader have to end
-	loseLeader    context.CancelFunc
-	leaseEnds     map[int64]time.Time // only the leader's count
-	tokenUses     map[string]time.Time
+	changed         sync.Cond // see await
+	isPaused        bool
+	results         map[uint64]any // of open proposals and reads, by request ID; nil until there is one
+	nextReads       *readBatch     // nil if none is queued
+	leaderChanges   int
+	leaderChangedAt time.Time
+	leaderLost      context.Context // done when the streams that need a leader have to end
+	loseLeader      context.CancelFunc
+	leaseEnds       map[int64]time.Time // only the leader's count
+	tokenUses       map[string]time.Time
 }
 
 // ClientURL returns the URL for gRPC and JSON.
@@ -82,6 +84,16 @@ func (m *Member) IsRunning() bool { p := m.process.Load(); return p != nil && p.
 func (m *Member) IsServing() bool {
 	p := m.process.Load()
 	return m.IsRunning() && p.isServing.Load() && p.leader.Load() != 0
+}
+
+// Follows reports whether the member takes that one for the leader.
+func (m *Member) Follows(leader *Member) bool { return m.process.Load().leader.Load() == leader.ID }
+
+// LeaderChangedAt returns when the member last got a new leader, or became one.
+func (m *Member) LeaderChangedAt() time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.process.Load().leaderChangedAt
 }
 
 // Start starts the member, unless it is running or was removed.

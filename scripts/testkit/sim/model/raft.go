@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"io"
 	"log"
 	"time"
@@ -30,6 +31,7 @@ func (p *process) startRaft() {
 	p.term.Store(state.GetTerm())
 	p.connectRaft()
 	p.tasks.Go(p.run)
+	p.tasks.Go(p.serveReads)
 }
 
 func (p *process) stopRaft() {
@@ -123,6 +125,7 @@ func (p *process) follow(leader uint64) {
 	}
 	p.update(func() {
 		p.leaderChanges++
+		p.leaderChangedAt = time.Now()
 		for id := range p.store.leases {
 			p.extendLease(id, p.cluster.ElectionTimeout)
 		}
@@ -185,9 +188,43 @@ func propose[Response any](ctx context.Context, p *process, request *pb.Internal
 	return response, err
 }
 
-// catchUp blocks until the member has applied all that was committed before the call.
+// catchUp blocks until the member has applied all that was committed before the call. As in etcd, a read waits for those
+// that the member has already begun, and so doesn't get their errors (server/etcdserver/v3_server.go, linearizableReadLoop).
 func (p *process) catchUp(ctx context.Context) error {
 	ctx, cancel := p.limit(ctx)
+	defer cancel()
+	var batch *readBatch
+	p.update(func() {
+		if p.nextReads == nil {
+			p.nextReads = &readBatch{}
+		}
+		batch = p.nextReads
+	})
+	if err := p.await(ctx, func() bool { return batch.isDone }); errors.Is(err, raft.ErrStopped) {
+		return rpctypes.ErrGRPCStopped
+	} else if err != nil {
+		return err
+	}
+	return batch.err
+}
+
+// readBatch is the reads that share one question to the leader.
+type readBatch struct {
+	isDone bool
+	err    error
+}
+
+func (p *process) serveReads() {
+	for p.await(p.ctx, func() bool { return p.nextReads != nil }) == nil && p.ctx.Err() == nil {
+		var batch *readBatch
+		p.update(func() { batch, p.nextReads = p.nextReads, nil })
+		err := p.readIndex()
+		p.update(func() { batch.isDone, batch.err = true, err })
+	}
+}
+
+func (p *process) readIndex() error {
+	ctx, cancel := p.limit(context.Background())
 	defer cancel()
 	id, end := p.open()
 	defer end()
@@ -195,7 +232,7 @@ func (p *process) catchUp(ctx context.Context) error {
 	p.update(func() { changes = p.leaderChanges })
 	var index uint64
 	for hasIndex, hasChanged := false, false; !hasIndex; {
-		if err := p.node.ReadIndex(ctx, binary.BigEndian.AppendUint64(nil, id)); err != nil || ctx.Err() != nil {
+		if err := p.node.ReadIndex(ctx, binary.BigEndian.AppendUint64(nil, id)); err != nil || ctx.Err() != nil || p.ctx.Err() != nil {
 			return cmp.Or(context.Cause(ctx), rpctypes.ErrGRPCStopped)
 		}
 		attempt, cancel := context.WithTimeout(ctx, readIndexRetry)

@@ -1,0 +1,106 @@
+package director
+
+import (
+	"errors"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
+	"etcdops/proxy/policy"
+	"etcdops/proxy/stats"
+)
+
+// When is a call overdue, and what follows?
+//
+// A call is overdue after twice the longest time that its member has recently needed for reads, or for writes. The member
+// is then checked, which shows whether it has a leader, or has stalled while another one answers.
+//
+//	the overdue call              | ends
+//	------------------------------+----------------------------------------------------------------------------
+//	a read, or one that isn't     | if the member has stalled, unless the client has a simple token. A large
+//	  sent yet                    |   range stays, because the check's read is answered meanwhile
+//	a renewal                     | after timers.Overdue, if another member is better, or if it has outlasted the
+//	                              |   check: a follower keeps waiting for a former leader
+//	a new watch                   | like a read, or if the member is ejected for watches
+//	a write that was sent         | never, because a paused member would still apply it; but see Silence.Observe
+//
+// retry.go says whether it is then sent again.
+
+// ErrOverdue is the cause with which relays end an attempt after Call.Review.
+var ErrOverdue = errors.New("no answer, although the cluster has a leader")
+
+// Owed is an answer that a member owes.
+type Owed struct {
+	Since time.Time
+
+	leaderAfter time.Duration // how much later the member was found to have a leader, or 0
+}
+
+// NextReview returns the time until Call.Review is due.
+func (o *Owed) NextReview(now time.Time) time.Duration {
+	waited := now.Sub(o.Since)
+	if waited < timers.MinOverdue.Base {
+		return timers.MinOverdue.Base - waited
+	}
+	return min(max(waited/8, timers.MinReviewInterval), timers.MaxReviewInterval)
+}
+
+// Review reports whether the relay must end an attempt that has no answer yet. isRetryable means that the call wasn't
+// sent, or may be sent again.
+func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mustEnd bool) {
+	s, waited := e.Status(), now.Sub(o.Since)
+	limit := c.overdueAfter(e, s.RTT, now)
+	if waited < limit || c.mayStaySilent() || c.Call == 0 || c.Call.MeansOneMember() {
+		return false
+	}
+	if c.needsLeader() && e.leader.seenAt.age(now) >= limit {
+		e.leader.overdueAt.set(now)
+	}
+	if s.AwaitsOverdue(o.Since) {
+		e.d.Report(state.CallOverdue{Endpoint: e.id, Since: o.Since})
+	}
+	if c.Shape == policy.KeepAlive {
+		return c.reviewRenewal(e, o, waited)
+	}
+	if waited >= timers.Overdue {
+		c.reportFailure(e, member.NoAnswer)
+		mustEnd = c.Shape == policy.Watch && len(e.d.current().Substitutes(e.id, c.Kind)) > 0
+	}
+	return mustEnd || isRetryable && s.IsStalled && !c.Session.hasToken()
+}
+
+// overdueAfter doesn't let a few writes that have outlasted a pause hide the next fault.
+func (c *Call) overdueAfter(e *Endpoint, rtt time.Duration, now time.Time) time.Duration {
+	least, writes := timers.MinOverdue.At(rtt), &e.pace[stats.Write]
+	switch {
+	case !c.IsWrite:
+		return min(max(least, 2*e.pace[stats.Read].longest(now)), timers.MaxReadOverdue.At(rtt))
+	case e.leader.isInSlowSpell(now): // the mean may not show that yet
+		return max(least, 2*writes.longest(now))
+	}
+	return max(least, min(2*writes.longest(now), 4*writes.mean.get()))
+}
+
+// reviewRenewal allows each retry four times as long, in case renewals are merely slow. That doesn't apply if the check
+// has had to wait, too, as in an election.
+func (c *Call) reviewRenewal(e *Endpoint, o *Owed, waited time.Duration) (mustEnd bool) {
+	v := e.d.current()
+	s := v.status(e)
+	if o.leaderAfter == 0 && s.CheckedFrom.After(o.Since) {
+		o.leaderAfter = waited
+	}
+	switch {
+	case waited < timers.Overdue || c.IsProbe:
+		return false
+	case s.IsStalled, !s.IsUsable && v.HasQuorum:
+		return true
+	case o.leaderAfter == 0, waited-o.leaderAfter < max(timers.MinOverdue.At(s.RTT), 4*s.CheckTook):
+		return false
+	case o.leaderAfter < timers.MaxReadOverdue.At(s.RTT) && waited < timers.Overdue<<(2*c.stuckRenewals.Load()):
+		return false
+	}
+	c.stuckRenewals.Add(1)
+	e.d.reportIfAwaited(state.CallFailed{Endpoint: e.id, Kind: c.Kind, Why: member.NoAnswer, Began: o.Since})
+	return true
+}

@@ -1,0 +1,122 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"etcdops/discover/remote"
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
+)
+
+// read does a linearizable read, and returns how long it took, not counting an election. A member that refuses it, for
+// example because of auth, still has a quorum, which it confirms first (server/etcdserver/v3_server.go, Range).
+func (c *conn) read(ctx context.Context) (time.Duration, error) { return c.readWith(ctx, c.countKey) }
+
+// linearizableCall is a call that a member only answers after it has reached a leader.
+type linearizableCall func(context.Context, grpc.CallOption) (*etcdserverpb.ResponseHeader, error)
+
+func (c *conn) countKey(ctx context.Context, option grpc.CallOption) (*etcdserverpb.ResponseHeader, error) {
+	request := &etcdserverpb.RangeRequest{Key: []byte("health"), CountOnly: true}
+	answer, err := etcdserverpb.NewKVClient(c.client).Range(ctx, request, option)
+	return answer.GetHeader(), err
+}
+
+// readQuietly is for frequent reads. If the user in our certificate doesn't exist, a member logs a stack trace for each
+// Range (server/auth/store.go, isOpPermitted), but none for its member list. That is linearizable since etcd 3.5, which
+// also added AuthStatus.
+func (c *conn) readQuietly(ctx context.Context, option grpc.CallOption) (*etcdserverpb.ResponseHeader, error) {
+	if c.listsMembers.Load() {
+		answer, err := etcdserverpb.NewClusterClient(c.client).MemberList(ctx, &etcdserverpb.MemberListRequest{Linearizable: true}, option)
+		return answer.GetHeader(), err
+	}
+	header, err := c.countKey(ctx, option)
+	if errors.Is(rpctypes.Error(err), rpctypes.ErrPermissionDenied) {
+		ctx, cancel := withTimeout(ctx, timers.Overdue)
+		defer cancel()
+		_, err := etcdserverpb.NewAuthClient(c.client).AuthStatus(ctx, &etcdserverpb.AuthStatusRequest{})
+		c.listsMembers.Store(err == nil || errors.As(rpctypes.Error(err), new(rpctypes.EtcdError)))
+	}
+	return header, err
+}
+
+func (c *conn) readWith(ctx context.Context, send linearizableCall) (time.Duration, error) {
+	var trailer metadata.MD
+	var began time.Time
+	var header *etcdserverpb.ResponseHeader
+	term := c.term.Load()
+	err := rpctypes.ErrGRPCLeaderChanged // a read that waits for an election fails with this
+	for errors.Is(rpctypes.Error(err), rpctypes.ErrLeaderChanged) {
+		began = time.Now()
+		header, err = send(c.mark(ctx), grpc.Trailer(&trailer))
+	}
+	switch status.Code(err) {
+	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.FailedPrecondition:
+		err = c.explain(ctx, err, trailer)
+		if errors.Is(err, state.ErrTimeout) && !errors.Is(err, state.ErrOthersAnswer) {
+			err = fmt.Errorf("%w to a linearizable read", state.ErrTimeout)
+		}
+		return 0, err
+	case codes.Unimplemented, codes.PermissionDenied, codes.Unauthenticated:
+		if !errors.As(rpctypes.Error(err), new(rpctypes.EtcdError)) { // an ingress doesn't pass reads on
+			return 0, errors.New(remote.Excerpt(status.Convert(err).Message()))
+		}
+	}
+	return c.withoutElection(ctx, time.Since(began), term, header), nil
+}
+
+// withoutElection returns 0 for a slow read during which the term has changed. Only the reads in a member's current batch
+// fail with "leader changed"; one that was queued behind another client's simply takes as long as the election.
+func (c *conn) withoutElection(ctx context.Context, took time.Duration, termBefore uint64, header *etcdserverpb.ResponseHeader) time.Duration {
+	isSlow := took > timers.SlowProbe.Base
+	if header == nil && isSlow { // a refusal has no term
+		answer, _, _ := remote.WatchNothing(c.mark(ctx), c.client)
+		header = answer.GetHeader()
+	}
+	term := header.GetRaftTerm()
+	if term > termBefore {
+		c.term.Store(term)
+		if isSlow {
+			return 0
+		}
+	}
+	return took
+}
+
+// awaitLeader succeeds once the member has answered a linearizable read, or has said that it has no leader. A member
+// only says that when a call arrives, so it gets cheap ones while the read waits.
+func (c *conn) awaitLeader(ctx context.Context, rtt time.Duration) (took time.Duration, isLeaderless bool, err error) {
+	ctx, cancel := context.WithCancelCause(requireLeader(ctx))
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		for {
+			select {
+			case <-time.After(timers.NoLeaderInterval.At(rtt)):
+			case <-ctx.Done():
+				return
+			}
+			_, err := healthpb.NewHealthClient(c.client).Check(c.mark(ctx), &healthpb.HealthCheckRequest{})
+			if errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
+				cancel(rpctypes.ErrNoLeader)
+			}
+		}
+	})
+	took, err = c.readWith(ctx, c.readQuietly)
+	cancel(nil)
+	asking.Wait()
+	if errors.Is(err, rpctypes.ErrNoLeader) {
+		return 0, true, nil
+	}
+	return took, false, err
+}

@@ -1,0 +1,120 @@
+package h2
+
+import (
+	"time"
+
+	"etcdops/proxy/director"
+	"etcdops/proxy/director/timers"
+	"etcdops/proxy/policy"
+	"etcdops/proxy/traffic"
+)
+
+// debts lists the streams on which a member owes an answer. A connection may have thousands of quiet watches, so looking
+// at all its streams that often would be too expensive. The connection's mu guards it.
+type debts struct {
+	slots []debt  // halfStream.debt counts them from 1
+	free  []int32 // the numbers of the empty ones
+	acks  director.Silence
+}
+
+// debt is one missing answer. It isn't part of the stream, because larger streams cost measurable CPU time.
+type debt struct {
+	director.Owed
+	hs *halfStream // nil in an empty slot
+}
+
+// renewals counts the messages of a keep-alive stream. It may carry many leases, so one answer doesn't cover them all.
+type renewals struct{ asked, answered traffic.MessageCounter }
+
+// onAsked records that a part of the request is sent at this time. The caller must hold c.mu.
+func (hs *halfStream) onAsked(p []byte, end bool, now time.Time) {
+	isOwed := end && !hs.replied
+	switch hs.s.routing.Shape {
+	case policy.KeepAlive:
+		if hs.renewals == nil {
+			hs.renewals = &renewals{}
+		}
+		isOwed = hs.renewals.asked.Add(p) > hs.renewals.answered.Add(nil)
+	case policy.Watch:
+		isOwed = len(p) > 0 && !hs.replied
+	case policy.Wait, policy.Observe:
+		isOwed = false
+	case policy.Unary, policy.Stream:
+	}
+	if isOwed && !hs.detached {
+		hs.c.member.addDebt(hs, now)
+	}
+}
+
+// onAnswered records a response's header, or its data. The caller must hold c.mu.
+func (hs *halfStream) onAnswered(p []byte) {
+	m, r := hs.c.member, hs.renewals
+	if r != nil && len(p) == 0 {
+		return
+	}
+	if hs.debt != 0 {
+		hs.latency = m.heard.Sub(m.debts.slots[hs.debt-1].Since)
+	}
+	m.removeDebt(hs)
+	if r != nil && r.answered.Add(p) < r.asked.Add(nil) && !hs.detached {
+		m.addDebt(hs, m.heard)
+	}
+}
+
+func (m *memberConn) addDebt(hs *halfStream, now time.Time) {
+	if hs.debt != 0 {
+		return
+	}
+	l := &m.debts
+	if len(l.free) == len(l.slots) { // otherwise, a review is already due
+		m.watchBy(now.Add(timers.MinOverdue.Base))
+		l.slots, l.free = l.slots[:0], l.free[:0]
+	}
+	if last := len(l.free) - 1; last >= 0 {
+		hs.debt, l.free = l.free[last], l.free[:last]
+	} else {
+		l.slots = append(l.slots, debt{})
+		hs.debt = int32(len(l.slots))
+	}
+	l.slots[hs.debt-1] = debt{director.Owed{Since: now}, hs}
+}
+
+func (m *memberConn) removeDebt(hs *halfStream) {
+	if l := &m.debts; hs.debt != 0 {
+		l.slots[hs.debt-1].hs = nil
+		l.free, hs.debt = append(l.free, hs.debt), 0
+	}
+}
+
+// reviewDebts ends the calls that the director wants elsewhere, and the whole connection if a write waits at a dead
+// machine. The caller must hold mu.
+func (m *memberConn) reviewDebts(now time.Time) {
+	var ending []*halfStream
+	hasWrite := false
+	for i := range m.debts.slots {
+		hs, owed := m.debts.slots[i].hs, &m.debts.slots[i].Owed
+		if hs == nil {
+			continue
+		}
+		m.watchBy(now.Add(max(owed.NextReview(now), timers.MinReviewInterval)))
+		if now.Sub(owed.Since) < timers.MinOverdue.Base {
+			continue
+		}
+		call := &hs.s.routing
+		hasWrite = hasWrite || call.IsWrite
+		// A slow client may have closed the window.
+		if hs.left > 0 && call.Review(m.ep, owed, hs.retryable, now) {
+			ending = append(ending, hs)
+		}
+	}
+	m.endStreams(ending, director.ErrOverdue)
+	if !hasWrite {
+		return
+	}
+	if left, owes := m.debts.acks.Observe(now, m.sock); owes && left <= 0 {
+		m.sock.ResetOnClose() // otherwise, the write might still arrive after the client's next one
+		m.closeBecause(director.ErrNoAck)
+	} else if owes {
+		m.watchBy(now.Add(left))
+	}
+}

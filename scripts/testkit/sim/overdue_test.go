@@ -1,0 +1,144 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+
+	"etcdops/scripts/testkit/sim/model"
+)
+
+// delayRanges returns an interceptor that makes the clients' calls take as long as large ranges.
+func delayRanges(d time.Duration) model.Interceptor { return onClientCalls(func() { time.Sleep(d) }) }
+
+// That holds on new connections, and just after a slow write, large ranges and their checks.
+func TestOverdueReadMeetsTimeoutOfOneSecond(t *testing.T) {
+	t.Parallel()
+	for name, ranges := range map[string]int{"first call": 0, "after large ranges": 2} {
+		t.Run(name, func(t *testing.T) {
+			runEach(t, Config{Prefer: "m3"}, silentFaults, func(w *World, fault memberFault) {
+				grpc, json := w.Client(GRPC), w.Client(JSON)
+				if ranges > 0 {
+					w.M3.Intercept(delayPuts(900*ms, nil))
+					grpc.Put("k").At(w.M3)
+				}
+				w.M3.Intercept(delayRanges(second))
+				for range ranges {
+					grpc.Get("k").At(w.M3)
+					json.Get("k").At(w.M3)
+				}
+				w.Expect(w.Received("KV.Range") == 2*ranges, "a large range was sent twice")
+
+				fault(w, w.M3)
+				for _, read := range []*Call{grpc.Get("k"), json.Get("k")} {
+					read.Succeeds().Within(800 * ms)
+				}
+			})
+		})
+	}
+}
+
+// Each renewal is judged by itself: here, those that follow the election work while the earlier ones are stuck.
+func TestLeasesOutlastLostLeader(t *testing.T) {
+	t.Parallel()
+	for name, config := range map[string]Config{"at the leader": {Prefer: "m1"}, "at a follower": {Prefer: "m2"}, "with a token": {Prefer: "m2", Auth: true}} {
+		t.Run(name, func(t *testing.T) {
+			runEach(t, config, silentFaults, func(w *World, fault memberFault) {
+				for range 4 {
+					w.Client(GRPC).HoldLease(9 * second)
+					w.Client(JSON).HoldLease(9 * second)
+					w.Sleep(750 * ms)
+				}
+				fault(w, w.M1)
+				w.Sleep(12 * second)
+				w.Expect(w.Figures(GRPC).LostLeases+w.Figures(JSON).LostLeases == 0, "leases are lost")
+				expectNoneNamed(w)
+			})
+		})
+	}
+}
+
+// A stream's first renewals are sent again, and answered once. Later ones end the stream, even after another's answer.
+func TestStuckRenewalOnOneStream(t *testing.T) {
+	Run(t, Config{Prefer: "m2"}, func(w *World) {
+		c := w.Client(GRPC)
+		defer time.AfterFunc(10*second, c.cancel).Stop()
+		var renewals atomic.Int64
+		for _, m := range w.Cluster.Members {
+			m.Intercept(func(ctx context.Context, call model.Call) error {
+				if !call.IsProbe && slices.Contains([]int64{1, 5}, renewals.Add(1)) {
+					<-ctx.Done()
+				}
+				return ctx.Err()
+			})
+		}
+		stream, _ := pb.NewLeaseClient(c.conn).LeaseKeepAlive(c.ctx)
+		for _, want := range [][]codes.Code{{codes.OK, codes.OK}, {codes.OK, codes.Unavailable}} {
+			for i := range want {
+				_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: int64(i + 1)}) // Recv returns the error
+			}
+			for i, code := range want {
+				response, err := stream.Recv()
+				w.Expect(status.Code(err) == code && (err != nil || response.GetID() == int64(i+1)), "got %v, %v; want %v", response, err, code)
+			}
+		}
+	})
+}
+
+func TestSlowRenewalsAreNotStarved(t *testing.T) {
+	runBoth(t, Config{}, func(w *World, api API) {
+		c := w.Client(api)
+		c.HoldLease(10 * second)
+		w.Sleep(second)
+		for _, m := range w.Cluster.Members {
+			m.Intercept(onClientCalls(func() { time.Sleep(2500 * ms) }))
+		}
+		w.Sleep(30 * second)
+		w.Expect(w.Figures(api).LostLeases == 0, "the lease is lost")
+	})
+}
+
+// The write doesn't arrive when the network is back, and another client's stream outlasts the gap.
+func TestUnacknowledgedWriteEndsAsDirectly(t *testing.T) {
+	Run(t, Config{Members: 1, SkipLeaderCheck: true}, func(w *World) {
+		c, direct, requests := w.Client(GRPC), w.Client(Direct), handleHTTP(w.M1, echoBody)
+		stream, _ := healthpb.NewHealthClient(w.Client(GRPC).conn).Watch(c.ctx, &healthpb.HealthCheckRequest{})
+		_, _ = stream.Recv()
+		c.Get("k").Succeeds()
+		direct.Get("k").Succeeds()
+		c.sendHTTP("GET /v2/keys/k").gets("200")
+		w.Sleep(10 * ms)
+
+		silence := w.Silence(w.M1)
+		write, v2 := c.Put("k"), c.sendHTTP("PUT /v2/keys/k")
+		limit := direct.Put("k").Fails("timed out").Took
+		for _, took := range []time.Duration{write.Fails("outcome unknown").Took, v2.gets("502", "outcome unknown").took} {
+			w.Expect(isBetween(took, 3*second, limit), "a write has ended after %v, and directly after %v", took, limit)
+		}
+		silence.End()
+		w.Sleep(10 * second)
+		w.Expect(w.Received("KV.Put") == 0 && requests.Load() == 1, "a write has arrived after its end")
+		defer w.M1.AnnounceDefrag()()
+		_, err := stream.Recv()
+		w.Expect(err == nil, "the stream has ended: %v", err)
+	})
+}
+
+// A leader that has only paused passes the write on to its successor.
+func TestNewLeaderEndsNoSentWrite(t *testing.T) {
+	runBoth(t, Config{Prefer: "m1"}, func(w *World, api API) {
+		w.M1.Intercept(delayPuts(7*second, nil))
+		write := w.Client(api).Put("k")
+		w.Sleep(20 * ms)
+		w.Pause(w.M1).For(6 * second)
+		w.Expect(w.Cluster.Leader() != w.M1, "m1 still leads")
+		write.At(w.M1)
+	})
+}
