@@ -30,7 +30,7 @@ const (
 // farMember measures latencies in a cluster on three other machines, of which one is far away.
 func farMember(ctx context.Context, l *lab, r *result) error {
 	r.round = r.rounds - 1 // the figures are those of all rounds together
-	return r.measureInNamespaces(ctx, l, farLoad)
+	return r.measureInNamespaces(ctx, l, r.time, farLoad)
 }
 
 // measureFarMember runs in a network namespace, which is the machine of the proxy and the clients.

@@ -117,12 +117,21 @@ type route struct {
 // startRoutes starts a proxy. It returns the direct route, which leads to the address that each member
 // advertises (see expand), and the route through the proxy.
 func (l *lab) startRoutes(ctx context.Context, members []*variant, advertised string) (routes []route, proxy *variant, err error) {
-	proxy, err = l.startProxy(ctx, members[0], ours, commands[ours]+" --listen-metrics-urls http://HOST:2381")
+	proxy, err = l.startProxyForAll(ctx, members[0], ours, "")
 	if err != nil {
 		return nil, nil, err
 	}
 	routes = []route{{withoutProxy, expandAll(members, advertised)}, {ours, []string{proxy.address}}}
-	return routes, proxy, l.until(ctx, proxy.usesAllMembers)
+	return routes, proxy, nil
+}
+
+// startProxyForAll starts a variant of etcdops with additional flags, and blocks until it can use all three members.
+func (l *lab) startProxyForAll(ctx context.Context, direct *variant, name, flags string) (*variant, error) {
+	proxy, err := l.startProxy(ctx, direct, name, commands[name]+" --listen-metrics-urls http://HOST:2381 "+flags)
+	if err != nil {
+		return nil, err
+	}
+	return proxy, l.until(ctx, proxy.usesAllMembers)
 }
 
 func (v *variant) usesAllMembers(ctx context.Context) error {

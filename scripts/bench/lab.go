@@ -117,6 +117,8 @@ type lab struct {
 	cluster   string // --initial-cluster
 	member    string // client address of the first member, host:port
 	network   *peers.Network
+	// directPeers makes startMembers bypass the forwarders of network, which add latency.
+	directPeers bool
 }
 
 type process struct {

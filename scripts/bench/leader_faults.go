@@ -84,12 +84,9 @@ func (r *result) measureLeaderFault(ctx context.Context, l *lab, f leaderFault) 
 	if err != nil {
 		return 0, err
 	}
-	i := slices.IndexFunc(members, func(m *variant) bool {
-		now, _ := metrics(ctx, m.url())
-		return now["etcd_server_is_leader"] == 1
-	})
-	if i < 0 {
-		return 0, errors.New("no member is the leader")
+	i, err := leaderIndex(ctx, members)
+	if err != nil {
+		return 0, err
 	}
 	sending, stop := context.WithCancel(ctx)
 	defer stop()
@@ -114,6 +111,18 @@ func (r *result) measureLeaderFault(ctx context.Context, l *lab, f leaderFault) 
 		return 0, err
 	}
 	return clients[len(clients)-1].countTwice(ctx, ours)
+}
+
+// leaderIndex returns the position of the leader among the members.
+func leaderIndex(ctx context.Context, members []*variant) (int, error) {
+	i := slices.IndexFunc(members, func(m *variant) bool {
+		now, _ := metrics(ctx, m.url())
+		return now["etcd_server_is_leader"] == 1
+	})
+	if i < 0 {
+		return 0, errors.New("no member is the leader")
+	}
+	return i, nil
 }
 
 func removeMember(ctx context.Context, leader, other *variant) error {

@@ -15,13 +15,14 @@ type workload struct {
 	rounds        int           // number of measurements of each variant; 0 means 35
 	time          time.Duration // length of one measurement; 0 means 400 ms
 	extra         bool          // not part of a run of all loads
+	keepLimits    bool          // -against doesn't replace its limits
 	quick         *rate         // its requests, if -quick can run it
 }
 
 func loads() []*workload {
 	range10, put10 := &rate{conns: 10, streams: 10}, &rate{conns: 10, streams: 10, put: true}
 	range100, jsonPut := &rate{conns: 100, streams: 1}, &rate{conns: 64, streams: 1, put: true, json: true}
-	return []*workload{
+	all := []*workload{
 		{
 			name: "range-10", summary: "v3 range, 100 streams on 10 connections, closed loop",
 			run: range10.run, quick: range10, limits: fewConnections,
@@ -146,6 +147,13 @@ func loads() []*workload {
 			},
 		},
 		{
+			name: "lone-write", summary: "v3 put, one at a time and about 20 a second, at a follower of three members that sync to a disk. The figures are those of all rounds' writes; etcd's CPU time is that of all members, heartbeats included",
+			run: loneWrite, rounds: 45, time: 500 * time.Millisecond, keepLimits: true,
+			extra: true, // TMPDIR is in memory on many machines
+			// A read needs no sync, so it must cost less than the write.
+			limits: []limit{{metric: latencyMedian, atMost: 2, of: unchecked}},
+		},
+		{
 			name: "aborting-clients", summary: "1,000 clients with an open JSON watch disconnect at the same time",
 			run: abortingClients, rounds: 5,
 			limits: []limit{{metric: watchesGone, atMost: 1, of: "direct", plus: 1000}},
@@ -173,6 +181,7 @@ func loads() []*workload {
 			},
 		},
 	}
+	return append(all, failoverLoads()...)
 }
 
 var (

@@ -10,11 +10,13 @@
 // A run of all loads takes about 90 minutes. Don't use the machine for anything else during this time.
 // The faults load requires strace, unshare, ip and nft, and either root or user namespaces.
 // The far-member load requires the same, with nsenter and /dev/net/tun instead of strace.
+// The failover load requires the same without strace. The lone-write load requires that TMPDIR is on a disk.
 //
 // With -against, the only other proxy is an older etcdops, and the limit is 5 % more CPU time than it
 // uses. The loads range-10, put-10, range-100 and watch then also have the variant "listened": the
 // current proxy while "etcdops proxy requests >/dev/null" listens to it. Its limit is 15 % more CPU
-// time. The command's own CPU time is reported, but has no limit.
+// time. The command's own CPU time is reported, but has no limit. The loads failover and lone-write
+// keep their variants and limits, and only add the older etcdops.
 //
 // With -quick, it only compares the CPU time and the rate of the two versions, and shows the noise. That takes
 // five minutes, builds included: see quick.go and docs/benchmarks.md.
@@ -52,7 +54,7 @@ func main() {
 	context.AfterFunc(ctx, stop) // a second signal stops this program at once
 	debug.SetGCPercent(800)      // save CPU time: this process shares the CPUs with the measured programs
 	if name := os.Getenv(faultVariable); name != "" {
-		exitOn(runInNamespace(ctx, name, flag.Arg(0), *rounds, *length))
+		exitOn(runInNamespace(ctx, name, flag.Args(), *rounds, *length))
 		return
 	}
 	if *quick {
@@ -66,7 +68,7 @@ func main() {
 	exitOn(err)
 	for _, l := range chosen {
 		l.rounds, l.time = cmp.Or(*rounds, l.rounds, 35), cmp.Or(*length, l.time, 400*time.Millisecond)
-		if *against != "" {
+		if *against != "" && !l.keepLimits {
 			l.limits = []limit{{metric: proxyCPU, atMost: 1.05, of: before}}
 			if slices.Contains(listenedLoads, l.name) {
 				l.limits = append(l.limits, limit{variant: listened, metric: proxyCPU, atMost: 1.15, of: before})

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// faultVariable is set in a copy of this program that measures one network fault, or the far
+	// faultVariable is set in a copy of this program that measures one fault, or the far
 	// member. Its value is a key of namespaced. The copy runs in network and mount namespaces of its
 	// own, so its links, its firewall rules and its name server don't affect the machine.
 	faultVariable = "BENCH_FAULT"
@@ -28,6 +28,9 @@ func namespaced() map[string]func(ctx context.Context, l *lab, r *result) error 
 	all := map[string]func(context.Context, *lab, *result) error{farLoad: measureFarMember}
 	for _, f := range allNetworkFaults() {
 		all[f.name] = f.run
+	}
+	for _, f := range allFailoverFaults() {
+		all[f.name] = f.measure
 	}
 	return all
 }
@@ -51,24 +54,29 @@ func (r *result) measureNetworkFaults(ctx context.Context, l *lab) error {
 	for _, f := range allNetworkFaults() {
 		names = append(names, f.name)
 	}
-	return r.measureInNamespaces(ctx, l, names...)
+	return r.measureInNamespaces(ctx, l, max(r.time, time.Minute), names...)
 }
 
 // measureInNamespaces starts a copy of this program for each name, and adds the copies' figures.
-func (r *result) measureInNamespaces(ctx context.Context, l *lab, names ...string) error {
+// The length is that of one measurement.
+func (r *result) measureInNamespaces(ctx context.Context, l *lab, length time.Duration, names ...string) error {
 	unshare, err := unshareCommand(ctx)
 	if err != nil {
 		return err
 	}
 	self, selfErr := os.Executable()
-	etcdops, buildErr := l.program(ctx, "etcdops")
+	_, buildErr := l.program(ctx, "etcdops")
 	if err := errors.Join(selfErr, buildErr); err != nil {
 		return err
+	}
+	var programs []string
+	for name, path := range l.programs {
+		programs = append(programs, name+"="+path)
 	}
 	for _, name := range names {
 		// The C library's resolver might ask a daemon outside the namespaces.
 		command := fmt.Sprintf("GODEBUG=netdns=go %s=%s %s %s -rounds %d -time %v %s",
-			faultVariable, name, unshare, self, r.rounds, max(r.time, time.Minute), etcdops)
+			faultVariable, name, unshare, self, r.rounds, length, strings.Join(programs, " "))
 		if _, err := l.start(ctx, name, command); err != nil {
 			return err
 		}
@@ -86,7 +94,8 @@ func (r *result) measureInNamespaces(ctx context.Context, l *lab, names ...strin
 }
 
 // runInNamespace is the main function of the copy. Its files are in the working directory.
-func runInNamespace(ctx context.Context, name, etcdops string, rounds int, length time.Duration) error {
+// Each of the programs has the form NAME=PATH.
+func runInNamespace(ctx context.Context, name string, programs []string, rounds int, length time.Duration) error {
 	interfaces, listErr := net.Interfaces()
 	dir, dirErr := os.Getwd()
 	if err := errors.Join(listErr, dirErr); err != nil {
@@ -101,7 +110,11 @@ func runInNamespace(ctx context.Context, name, etcdops string, rounds int, lengt
 	if _, err := output(ctx, "ip", "link", "set", "lo", "up"); err != nil {
 		return err
 	}
-	b := &bench{dir: dir, programs: map[string]string{"etcdops": etcdops}}
+	b := &bench{dir: dir, programs: map[string]string{}}
+	for _, program := range programs {
+		name, path, _ := strings.Cut(program, "=")
+		b.programs[name] = path
+	}
 	r := &result{workload: &workload{rounds: rounds, time: length}}
 	if err := b.inLab(ctx, func(ctx context.Context, l *lab) error { return measure(ctx, l, r) }); err != nil {
 		return err

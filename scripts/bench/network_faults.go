@@ -70,7 +70,7 @@ func lostConnections(ctx context.Context, l *lab, r *result) error {
 		return err
 	}
 	return r.measureWorkers(ctx, servedAfterLoss, routes, func() error {
-		return dropPackets(ctx, members, "tcp flags & (syn | ack) == syn ct mark set 1; ct mark 1 accept;")
+		return dropPackets(ctx, members, "2379", "tcp flags & (syn | ack) == syn ct mark set 1; ct mark 1 accept;")
 	})
 }
 
@@ -99,19 +99,19 @@ func movedAddress(ctx context.Context, l *lab, r *result) error {
 		return err
 	}
 	return r.measureWorkers(ctx, servedAfterMove, routes, func() error {
-		return errors.Join(publish("SPARE"), dropPackets(ctx, members, ""))
+		return errors.Join(publish("SPARE"), dropPackets(ctx, members, "2379", ""))
 	})
 }
 
-// dropPackets drops the packets to and from the members' client ports, unless the nftables rules in
+// dropPackets drops the packets to and from these ports of the members, unless the nftables rules in
 // exceptions accept them. It drops them on arrival, so that the sender's kernel sees no error.
-func dropPackets(ctx context.Context, members []*variant, exceptions string) error {
+func dropPackets(ctx context.Context, members []*variant, ports, exceptions string) error {
 	const rules = `table ip bench { chain input {
 		type filter hook input priority 0; %s
-		ip daddr { %[2]s } tcp dport 2379 drop
-		ip saddr { %[2]s } tcp sport 2379 drop
+		ip daddr { %[2]s } tcp dport { %[3]s } drop
+		ip saddr { %[2]s } tcp sport { %[3]s } drop
 	}; }`
-	if _, err := output(ctx, "nft", fmt.Sprintf(rules, exceptions, strings.Join(expandAll(members, "HOST"), ","))); err != nil {
+	if _, err := output(ctx, "nft", fmt.Sprintf(rules, exceptions, strings.Join(expandAll(members, "HOST"), ","), ports)); err != nil {
 		return fmt.Errorf("nft: %w", err)
 	}
 	return nil

@@ -70,5 +70,10 @@ more than 10 % of the machine's CPU time, the results are not reliable.
     a watch that is cut can't be resumed. A missed event counts as 2,000 ms.
   - moved address: the names that the members advertise get new addresses, and the packets to and
     from the old client ports are dropped.
+- In failover, the programs of all variants use one cluster of three at the same time, until 18 s after
+  its leader is lost. Each has its own clientv3, a lease of 10 s and a watch, and pauses for 0 to 200 ms
+  between writes. Its stall is its longest time without a successful write. The election lasts from the
+  fault until another member knows a new leader. Here, HAProxy is in TCP mode. It checks /readyz every
+  second, and closes a member's connections after two failures.
 
 `

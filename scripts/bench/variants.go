@@ -40,6 +40,7 @@ const (
 
 var commands = map[string]string{
 	ours:         "etcdops proxy start --initial-cluster CLUSTER --data-dir NAME.etcd --listen-client-urls http://HOST:2379",
+	unchecked:    "etcdops proxy start --initial-cluster CLUSTER --data-dir NAME.etcd --listen-client-urls http://HOST:2379 --skip-leader-check",
 	before:       "before proxy start --initial-cluster CLUSTER --data-dir NAME.etcd --listen-client-urls http://HOST:2379",
 	"gateway":    "etcdops etcd gateway start --endpoints MEMBER --listen-addr HOST:2379",
 	"grpc-proxy": "etcdops etcd grpc-proxy start --endpoints MEMBER --listen-addr HOST:2379",
@@ -81,7 +82,10 @@ func (l *lab) startMembers(ctx context.Context, count int, program, flags string
 		cluster, targets[peerURL] = append(cluster, fmt.Sprintf("m%d=%s", n+1, peerURL)), hosts[n]+":12380"
 	}
 	l.cluster, l.member = strings.Join(cluster, ","), hosts[0]+":2379"
-	if l.network, err = peers.NewNetwork(ctx, targets); err != nil {
+	peerPort := 12380
+	if l.directPeers {
+		peerPort = 2380
+	} else if l.network, err = peers.NewNetwork(ctx, targets); err != nil {
 		return nil, err
 	}
 	var secure *tls.Config
@@ -92,7 +96,7 @@ func (l *lab) startMembers(ctx context.Context, count int, program, flags string
 	}
 	for n, host := range hosts {
 		name := fmt.Sprintf("m%d", n+1)
-		command := fmt.Sprintf("%s %s --listen-peer-urls http://HOST:12380 --initial-cluster %s %s", program, memberFlags, l.cluster, flags)
+		command := fmt.Sprintf("%s %s --listen-peer-urls http://HOST:%d --initial-cluster %s %s", program, memberFlags, peerPort, l.cluster, flags)
 		p, err := l.start(ctx, name, expand(command, name, host))
 		if err != nil {
 			return nil, err
