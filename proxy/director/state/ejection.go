@@ -17,7 +17,7 @@ import (
 //	---------------------------------------------------------------+-------------------------------------------------
 //	a call fails or waits, the member answers a linearizable read, | timers.MinEjection has passed; after that, one
 //	  and two later calls fail or wait, too                        |   failure ejects it for twice as long
-//	the same for a renewal, with only one later one                | the proxy's own keep-alive works there
+//	the same for a renewal, and a later one or the proxy's own     | the proxy's own keep-alive works there
 //	the member doesn't have the API                                | its link ends
 //	its JSON gateway can't reach it                                | timers.ShortEjection has passed
 //
@@ -55,7 +55,7 @@ type failure struct {
 
 // counts reports whether another failure brings the ejection closer.
 func (f *failure) counts(c CallFailed) bool {
-	return !f.isEjected && f.probe == 0 && c.Began.After(f.countsAfter)
+	return !f.isEjected && (f.probe == 0 || !f.countsAfter.IsZero()) && c.Began.After(f.countsAfter)
 }
 
 // ejection is a failure with its schedule. A zero time never comes.
@@ -114,6 +114,7 @@ func (f CallFailed) apply(m *Machine) {
 				m.eject(e, j)
 			default:
 				j.countsAfter = m.now.Add(-r.Took)
+				m.retryRenewal(e, j)
 			}
 		})
 	default:
@@ -122,6 +123,17 @@ func (f CallFailed) apply(m *Machine) {
 		if j.missing == 0 {
 			m.eject(e, j)
 		}
+	}
+}
+
+// retryRenewal sends the proxy's own renewal after a client's, whose stream may continue at another member.
+func (m *Machine) retryRenewal(e *endpoint, j *ejection) {
+	if j.kind.Call.Kind() == policy.KeepAlive {
+		m.start(&j.probe, e, m.promptProbe(Renew), func(r Result) {
+			if errors.Is(r.Err, ErrTimeout) {
+				m.eject(e, j)
+			}
+		})
 	}
 }
 
