@@ -87,7 +87,7 @@ func (e *Endpoint) countRead(now time.Time, took time.Duration) {
 func (e *Endpoint) countWrite(now time.Time, latency time.Duration) {
 	e.leader.seenAt.set(now)
 	if e.leader.isInSlowSpell(now.Add(-latency)) {
-		e.leader.extendSlowSpell(now, latency)
+		e.leader.extendSlowSpell(now, max(latency, e.pace[stats.Write].usualDelay(now))) // a few quicker ones don't end it
 	}
 	if cost := e.leader.readCost.get(); cost > timers.MaxLeaderCheck {
 		usual := cmp.Or(e.pace[stats.Write].mean.get(), cost)
