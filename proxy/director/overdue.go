@@ -25,7 +25,7 @@ import (
 //	a new watch                   | like a read, or if the member is ejected for watches
 //	a write that was sent         | never, because a paused member would still apply it; but see Silence.Observe
 //
-// retry.go says whether it is then sent again.
+// retry.go has the rules for sending it again.
 
 // ErrOverdue is the cause with which relays end an attempt after Call.Review.
 var ErrOverdue = errors.New("no answer, although the cluster has a leader")
