@@ -1,0 +1,60 @@
+package plan
+
+import (
+	"slices"
+
+	"etcdops/discover/health"
+)
+
+// full is for the alarm NOSPACE. It stays until it is disarmed, and each member whose file is full raises it again.
+func (p *planner) full() {
+	voters := p.Members.Voters().Serving().Where(func(m *health.Row) bool { return m.DBSize > 0 })
+	if len(voters) == 0 { // auth hides the sizes
+		p.steps = append(p.steps, Step{Action: health.Ask, Cause: health.Full})
+		return
+	}
+	crowded := p.With(health.NearlyFull)
+	for _, learner := range crowded.Without(crowded.Voters()...) { // etcd doesn't defragment learners
+		p.add(health.Remove, health.Full, health.Rows{learner})
+	}
+	if len(crowded.Voters().Serving()) == 0 && slices.ContainsFunc(voters, func(m health.Row) bool { return m.DBQuota > 0 }) {
+		p.add(health.Disarm, health.Full, voters)
+		return
+	}
+	p.makeRoom(health.Full, voters)
+}
+
+// nearlyFull is for files that will soon raise the alarm, such as that of a member that was away when the others
+// were defragmented. If the free space in them isn't enough, it is up to the operator what to delete.
+func (p *planner) nearlyFull() {
+	crowded := p.With(health.NearlyFull)
+	if len(crowded) > 0 && len(crowded.Voters().Serving().Where((*health.Row).OnlyNeedsDefrag)) == len(crowded) {
+		p.makeRoom(health.NearlyFull, crowded)
+		return
+	}
+	p.add(health.Examine, health.NearlyFull, crowded)
+}
+
+// makeRoom adds the step that defragments some voters, the leader last.
+func (p *planner) makeRoom(cause health.Code, voters health.Rows) {
+	step := Step{Action: health.MakeRoom, Cause: cause, Members: voters}
+	if leader := voters.Leader(); leader != nil {
+		step.Members = append(voters.Without(*leader), *leader)
+		step.Others = p.successor(p.Members.Voters().Serving().Without(*leader))
+	}
+	p.steps = append(p.steps, step)
+}
+
+// successor returns the one of the followers that is linked with most voters, if they are a quorum. Only the leader
+// renews leases, and it doesn't while it is defragmented (server/lease/leasehttp/http.go).
+func (p *planner) successor(followers health.Rows) (best health.Rows) {
+	most := p.Quorum() - 1
+	leader := p.Members.Leader()
+	for _, m := range followers.Where(p.Reliable().Has) {
+		linked := p.Members.Voters().Serving().Where(func(other *health.Row) bool { return other.ID == m.ID || p.IsLinked(&m, other) })
+		if len(linked) > most && linked.Has(leader) {
+			best, most = health.Rows{m}, len(linked)
+		}
+	}
+	return best
+}
