@@ -1,9 +1,7 @@
 package report
 
 import (
-	"etcdops/commands/console"
 	"etcdops/commands/platform"
-	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/prose"
 )
@@ -37,15 +35,6 @@ func (a *adviser) howToStart() prose.Text {
 		return "."
 	}
 	return ": " + a.platform.Start + "."
-}
-
-// managedRecovery is like recovery, where a platform manages the members.
-func (a *adviser) managedRecovery(opening string, from health.Row) []console.Step {
-	return []console.Step{
-		newStep(health.Recover, health.Rows{from}, prose.F("%s. Writes that %s lacks are lost. Keep all other members and their API servers off. On %s, %s.",
-			opening, from.Name, from.Name, a.platform.Recover)),
-		newStep(health.Grow, nil, prose.F("Then restart the control plane and the kubelets, and add each other node again, %s.", a.platform.Join)),
-	}
 }
 
 // freePort returns the step for a member whose port a proxy has.

@@ -2,11 +2,9 @@ package report
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/dustin/go-humanize/english"
 
-	"etcdops/commands/console"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
@@ -49,45 +47,3 @@ func (a *adviser) noQuorum(s plan.Step) words {
 }
 
 func isUnstarted(m *health.Row) bool { return m.Status == member.Unstarted }
-
-// withoutSurvivors says from which member to recover if those of a step are lost.
-func (a *adviser) withoutSurvivors(step, instead plan.Step) []console.Step {
-	opening := "If " + english.PluralWord(len(step.Members), "it is", "they are") + " lost"
-	switch {
-	case len(step.Members.Where(isUnstarted)) == len(step.Members):
-		opening = "If that URL is wrong"
-	case slices.Concat(instead.Members, instead.Others).Has(&step.Members[0]):
-		opening = "If the log names members that aren't listed here, start them. If they are lost"
-	case step.Action != health.Start:
-		opening = "If " + step.Members.Names("and") + " can't be brought back"
-	}
-	silent := instead.Others.Without(instead.Others.Answering()...)
-	switch {
-	case len(instead.Members) > 0:
-		return a.recovery(opening+", "+newest(instead.Members[0], instead.Others), instead.Members[0], instead.Others)
-	case instead.Cause == health.DataDiffers:
-		opening += ", the survivors' data differs. Choose the one that you trust, and"
-	case len(silent) > 0:
-		opening += ", the newest data is unknown while " + silent.Names("and") + " can't be asked:"
-	default:
-		opening += ","
-	}
-	return []console.Step{newStep(health.Recover, nil, prose.F("%s see `etcdops help no-quorum`", opening))}
-}
-
-// newest says why a survivor is the one to recover from. The others are sorted, the newest first.
-func newest(best health.Row, others health.Rows) string {
-	if len(others) == 0 {
-		return best.Name + " has the newest data that is left"
-	}
-	survivors, unit := append(health.Rows{best}, others...), "revision"
-	if plan.ByEntries(survivors) {
-		unit = "entry"
-	}
-	equal := others.Where(func(m *health.Row) bool { return plan.Lead(survivors, &best, m) == 0 })
-	if len(equal) == len(others) {
-		return fmt.Sprintf("%s has the newest data (the same as %s)", best.Name, equal.Names("and"))
-	}
-	next := others[len(equal)]
-	return fmt.Sprintf("%s has the newest data (%s more than %s)", best.Name, console.Counted(plan.Lead(survivors, &best, &next), unit), next.Name)
-}
