@@ -73,7 +73,7 @@ func (t *Target) ask(ctx context.Context, p state.Probe, r *state.Result) (err e
 	case state.Read:
 		r.Took, err = c.read(ctx)
 	case state.AwaitLeader:
-		r.Took, r.IsLeaderless, err = c.awaitLeader(ctx, p.RTT)
+		r.Took, r.IsLeaderless, err = c.awaitLeader(ctx, p)
 	case state.WhoLeads:
 		r.Leader, r.Term = c.whoLeads(ctx)
 	case state.Renew:

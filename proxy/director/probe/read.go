@@ -94,29 +94,44 @@ func (c *conn) withoutElection(ctx context.Context, took time.Duration, termBefo
 	return took
 }
 
+// errPaused means that a member has been late with an answer for which it needs no leader.
+var errPaused = errors.New("the member has paused")
+
 // awaitLeader succeeds once the member has answered a linearizable read, or has said that it has no leader. A member
 // only says that when a call arrives, so it gets cheap ones while the read waits.
-func (c *conn) awaitLeader(ctx context.Context, rtt time.Duration) (took time.Duration, isLeaderless bool, err error) {
+func (c *conn) awaitLeader(ctx context.Context, p state.Probe) (took time.Duration, isLeaderless bool, err error) {
+	began := time.Now()
 	ctx, cancel := context.WithCancelCause(requireLeader(ctx))
 	var asking sync.WaitGroup
-	asking.Go(func() {
-		for {
-			select {
-			case <-time.After(timers.NoLeaderInterval.At(rtt)):
-			case <-ctx.Done():
-				return
-			}
-			_, err := healthpb.NewHealthClient(c.client).Check(c.mark(ctx), &healthpb.HealthCheckRequest{})
-			if errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
-				cancel(rpctypes.ErrNoLeader)
-			}
-		}
-	})
+	asking.Go(func() { cancel(c.pollLeader(ctx, p)) })
 	took, err = c.readWith(ctx, c.readQuietly)
 	cancel(nil)
 	asking.Wait()
-	if errors.Is(err, rpctypes.ErrNoLeader) {
+	switch {
+	case errors.Is(err, rpctypes.ErrNoLeader):
 		return 0, true, nil
+	case errors.Is(context.Cause(ctx), errPaused):
+		return time.Since(began), false, nil
 	}
 	return took, false, err
+}
+
+// pollLeader returns rpctypes.ErrNoLeader, errPaused, or nil when ctx is done. After a pause that is long enough for
+// an election, the member may not know yet that its leader is gone.
+func (c *conn) pollLeader(ctx context.Context, p state.Probe) error {
+	for began := time.Now(); ; {
+		select {
+		case <-time.After(timers.NoLeaderInterval.At(p.RTT)):
+		case <-ctx.Done():
+			return nil
+		}
+		asked := time.Now()
+		_, err := healthpb.NewHealthClient(c.client).Check(c.mark(ctx), &healthpb.HealthCheckRequest{})
+		switch {
+		case errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader):
+			return rpctypes.ErrNoLeader
+		case err == nil && p.UntilPause && time.Since(asked) > timers.SlowProbe.At(p.RTT) && time.Since(began) < timers.Overdue:
+			return errPaused
+		}
+	}
 }

@@ -19,8 +19,8 @@ import (
 //	--------------------------------+-------------+-------------------------------------------------------------
 //	any link for probes ends        | each member | it answers a linearizable read, says that it has no leader,
 //	                                |             |   or can't be asked; at the latest after timers.MaxHold
-//	a write needs a leader check:   | that member | the same, or it stores an earlier write
-//	  see director/leader.go        |             |
+//	a write needs a leader check:   | that member | the same, or it stores an earlier write, or a short pause of
+//	  see director/leader.go        |             |   its own shows that the check is too expensive there
 //	a member may have begun to stop | all members | it doesn't stop, or another one leads; at the latest
 //	                                |             |   timers.HandOver after the proxy has ended its streams there
 //	it may still lead shortly       | all members | another one leads; at the latest after timers.HandOver
@@ -171,7 +171,7 @@ func (m *Machine) advanceHold(e *endpoint) {
 
 // awaitLeader ends the hold when the member has reached a leader, or can't be asked.
 func (m *Machine) awaitLeader(e *endpoint, onNewConn bool) {
-	h, p := e.hold, Probe{Question: AwaitLeader, NewConn: onNewConn, Timeout: timers.MaxHold}
+	h, p := e.hold, Probe{Question: AwaitLeader, NewConn: onNewConn, Timeout: timers.MaxHold, UntilPause: e.hold.IsLeaderCheck()}
 	if h.isLeaderless {
 		p.Question = Read
 	}

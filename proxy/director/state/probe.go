@@ -46,6 +46,8 @@ type Probe struct {
 	Link     ProbeID // the endpoint's link; without one, the probe uses a new connection
 	NewConn  bool    // it does so in any case
 	RTT      time.Duration
+
+	UntilPause bool // AwaitLeader also succeeds after a short pause of the member itself
 }
 
 // Result is the event at the end of a probe.

@@ -153,6 +153,22 @@ func TestSlowClusterHoldsNoWrite(t *testing.T) {
 	})
 }
 
+// Members that are short of CPU pause in turns, so a read takes as long as a write. The write doesn't wait for both.
+func TestPausedMemberEndsLeaderCheck(t *testing.T) {
+	runBoth(t, Config{Prefer: "m2"}, func(w *World, api API) {
+		c := w.Client(api)
+		c.Put("k").Succeeds()
+		w.Sleep(20 * ms)
+
+		leader, follower, write := w.Pause(w.M1), w.Pause(w.M2), c.Put("k")
+		follower.For(300 * ms)
+		w.Sleep(100 * ms)
+		w.Expect(w.Proxy.Stats().Held.Sent == 1, "the write still waits for the read")
+		leader.End()
+		write.Succeeds().At(w.M2)
+	})
+}
+
 // A write that wasn't sent waits as long as its client does. Other calls fail soon.
 func TestWriteWaitsForMemberUntilDeadline(t *testing.T) {
 	faults := map[string]memberFault{"refused": (*World).Crash, "silent": (*World).PowerOff}
