@@ -45,7 +45,7 @@ func (a *attempt) run() (open bool, err error) {
 		err = a.cause(err)
 	}
 	reusable := !a.m.defrag.Load() && x.body.ended.Load() && a.response.ended.Load() && !a.head.last && r.Buffered() == 0 && w.Flush() == nil
-	a.sent = a.m.sent
+	a.sent = a.m.sent.Load()
 	x.release(a.m, reusable)
 	return open, err
 }
@@ -67,7 +67,7 @@ func (a *attempt) send() error {
 		_, _ = w.Write(x.replay)
 		_ = w.Flush() // after an error, there may still be a response to read
 	} else {
-		a.m.sent = true // the body can't be read a second time
+		a.m.sent.Store(true) // the body can't be read a second time
 		a.sending = make(chan struct{})
 		go a.sendBody()
 	}

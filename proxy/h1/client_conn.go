@@ -261,7 +261,8 @@ func (cc *clientConn) setMember(m *memberConn) {
 	if m == nil {
 		return
 	}
-	m.sent, m.checked = false, false
+	m.checked = false
+	m.sent.Store(false)
 	m.due.Store(!cc.x.class.AwaitsEvent())
 	m.renews.Store(cc.x.call.Kind() == policy.KeepAlive)
 	if m.renews.Load() {

@@ -73,7 +73,7 @@ func (x *exchange) usesExpect(p *pool) bool {
 func (a *attempt) awaitContinue() (final bool, err error) {
 	m, q, began := a.m, a.m.pool.loadQuirks(), time.Now()
 	_ = a.buf.Writer.Flush() // after an error, there may still be a response to read
-	m.sent = false
+	m.sent.Store(false)
 	if !q.answersExpect.Load() { // something in between may ignore Expect (RFC 9110 section 10.1.1)
 		_ = m.c.SetReadDeadline(time.Now().Add(timers.Overdue))
 		_, err = a.buf.Reader.Peek(1)

@@ -37,7 +37,7 @@ type memberConn struct {
 	since   time.Time                 // when the connection became idle; zero while it is in use
 	expiry  *time.Timer               // calls pool.expire
 	timeout time.Duration             // time limit for one write; 0 means no limit
-	sent    bool                      // any byte of the current request was passed to write()
+	sent    atomic.Bool               // any byte of the current request was passed to write()
 	due     atomic.Bool               // the current request should get a response soon
 	defrag  atomic.Bool               // the current request is a director.Defrag
 	watches atomic.Bool               // the current request is a watch or a long poll, which its client resumes
@@ -57,7 +57,7 @@ type memberConn struct {
 // Write implements io.Writer. The request counts as sent even after an error. A timeout closes the
 // connection, but after any other error, there may still be a response to read.
 func (m *memberConn) Write(p []byte) (int, error) {
-	m.sent = true
+	m.sent.Store(true)
 	if m.renews.Load() {
 		m.asked.CompareAndSwap(nil, new(time.Now()))
 	}

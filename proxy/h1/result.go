@@ -25,7 +25,7 @@ func (a *attempt) answer() director.Result {
 	body, _ := a.buf.Peek(a.buf.Reader.Buffered()) // members send a short body together with the header
 	r := director.Result{
 		Endpoint: a.m.ep, End: director.Answered, Outcome: stats.HTTPOutcome(x.class.API, x.call, status, body),
-		IsSent:       a.m.sent && !x.upgrade, // a WebSocket that was refused has carried nothing
+		IsSent:       a.m.sent.Load() && !x.upgrade, // a WebSocket that was refused has carried nothing
 		IsReplayable: a.sending == nil, HasResponded: x.answered,
 	}
 	switch {
