@@ -67,10 +67,7 @@ func (c *Collector) look(ctx context.Context, i *Inspector, rows Rows) {
 		return
 	}
 	for n, was := range last {
-		row := &rows[n]
-		row.Links, row.PeerLink, row.PeerLinkReason = was.Links, was.PeerLink, was.PeerLinkReason
-		row.PeerCertificate, row.PeerNoTLS, row.DBQuota = was.PeerCertificate, was.PeerNoTLS, was.DBQuota
-		row.Heard, row.GetsSnapshot, row.NotVoting = was.Heard, was.GetsSnapshot, was.NotVoting
+		rows[n].Observation, rows[n].DBQuota = was.Observation, was.DBQuota
 	}
 }
 
@@ -116,7 +113,7 @@ func (c *Collector) read(ctx context.Context, i *Inspector, rows Rows, forHeartb
 // sameState reports whether a member has given the same answers, apart from its progress.
 func sameState(a, b Row) bool {
 	return a.is(b) && a.Status == b.Status && a.Serves == b.Serves && a.Problem == b.Problem && a.LeaderID == b.LeaderID &&
-		slices.Equal(a.PeerURLs, b.PeerURLs) && (len(a.Alarms) > 0) == (len(b.Alarms) > 0)
+		slices.Equal(a.PeerURLs, b.PeerURLs) && (len(a.Alarms) > 0) == (len(b.Alarms) > 0) && a.PeerAnswers == b.PeerAnswers
 }
 
 // inspectList is like Inspect. But if no voter answers at a URL of its own, it does what the proxy does, and asks
@@ -132,8 +129,8 @@ func (i *Inspector) inspectList(ctx context.Context, list member.List) Rows {
 	answers := make(chan Rows, 1)
 	go func() { answers <- i.Inspect(ctx, fallbacks) }() // now, so that the time limits don't add up
 	rows := i.Inspect(ctx, members)
+	i.askAfterElection(ctx, members, rows)
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.Used && member.Advertisers(members, r.AnsweredAt) == 1 }) {
-		i.askAfterElection(ctx, members, rows)
 		i.confirm(ctx, members, rows)
 		return rows
 	}

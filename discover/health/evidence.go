@@ -27,9 +27,12 @@ type Evidence struct {
 	// Wanted is the depth that "members" has asked for. The agent of an earlier release may answer with less.
 	Wanted Depth `json:"-"`
 
-	// The command adds these from the files of this machine's etcd.
-	Managed   bool            `json:"-"` // another program adds the members, such as kubeadm
-	PortTaken member.MemberID `json:"-"` // a proxy has this member's port; 0 = none
+	// The command adds these, which are about this machine.
+	Managed         bool            `json:"-"` // another program adds the members, such as kubeadm
+	RenewalRestarts bool            `json:"-"` // it restarts etcd to renew certificates
+	PortTaken       member.MemberID `json:"-"` // a proxy has this member's port; 0 = none
+	ViaProxy        bool            `json:"-"` // a proxy was asked
+	OwnFailed       bool            `json:"-"` // the agent knows why the member in Own isn't running
 
 	// Only a running proxy knows the rest.
 	Own             *Own       `json:"own_member,omitempty"`
@@ -119,69 +122,28 @@ type Row struct {
 	Problem Code       `json:"problem,omitempty"` // only DataDiffers leaves a member healthy
 	Since   *time.Time `json:"since,omitempty"`   // when it stopped being healthy, if the running proxy saw that
 
-	Auth            bool         `json:"auth,omitempty"`                 // it has refused a request without a user
-	ClockOffset     int64        `json:"clock_offset_seconds,omitempty"` // how far its clock is ahead, if that is certainly more than a second
-	Certificate     *Certificate `json:"certificate,omitempty"`          // at its client URL; nil without TLS
-	PeerCertificate *Certificate `json:"peer_certificate,omitempty"`     // nil without TLS, or if it wasn't seen
-	PeerNoTLS       bool         `json:"peer_no_tls,omitempty"`          // its peer URL is https, but it answers there without TLS
+	Auth        bool         `json:"auth,omitempty"`                 // it has refused a request without a user
+	ClockOffset int64        `json:"clock_offset_seconds,omitempty"` // how far its clock is ahead, if that is certainly more than a second
+	Certificate *Certificate `json:"certificate,omitempty"`          // at its client URL; nil without TLS
 
 	WantsCertificate bool `json:"wants_client_certificate,omitempty"` // it has asked for one in the TLS handshake
 
-	AnsweredAt string          `json:"answered_at,omitempty"` // a client URL; "" if there was no answer
-	AnsweredBy member.MemberID `json:"-"`                     // the same as ID, unless that is unknown
-	Fallback   string          `json:"fallback,omitempty"`    // the URL at which it answered, if not at its own; see member.List.Fallbacks
-	GRPCOnly   bool            `json:"grpc_only,omitempty"`   // it serves no HTTP at its client URL
+	AnsweredAt string          `json:"answered_at,omitempty"`      // a client URL; "" if there was no answer
+	AnsweredBy member.MemberID `json:"-"`                          // the same as ID, unless that is unknown
+	Fallback   string          `json:"fallback,omitempty"`         // the URL at which it answered, if not at its own; see member.List.Fallbacks
+	GRPCOnly   bool            `json:"grpc_only,omitempty"`        // it serves no HTTP at its client URL
+	LocalURL   bool            `json:"local_client_url,omitempty"` // it can't be asked, because its client URLs only work on its own machine
 
-	// Links are its connections to the other members. There are none if it offers no metrics, or at a Glance.
-	Links     []Link `json:"links,omitempty"`
-	Uncounted bool   `json:"links_uncounted,omitempty"` // at the depth Listen, its heartbeats couldn't be counted
-	// PeerLink is the leader's link to this member: LinkUp, LinkDown or LinkUnconfirmed. It is "" for the leader,
-	// and for members that don't serve.
-	PeerLink       string     `json:"peer_link,omitempty"`
-	PeerLinkReason prose.Text `json:"peer_link_reason,omitempty"` // why it isn't LinkUp
-
-	// For a member that doesn't serve, the others may show more. The leader's metrics aren't read for that at a Glance.
-	Heard        bool `json:"heard,omitempty"`         // another member has just received messages from it, so it runs
-	GetsSnapshot bool `json:"gets_snapshot,omitempty"` // the leader is sending it a copy of the database
-
-	// NotVoting means that the member list has it as a voter, but its metrics as a learner. Some releases of etcd get
-	// there after a learner's peer URL was changed (etcd-io/etcd#21694).
-	NotVoting bool `json:"not_voting,omitempty"`
+	Observation
 
 	Promoting bool `json:"promoting,omitempty"` // the proxy that was asked is becoming this member, or leaving it
 
-	OtherClusterID member.ClusterID `json:"other_cluster_id,omitempty"` // the other cluster that answers at its client URL, if any
+	OtherClusterID     member.ClusterID `json:"other_cluster_id,omitempty"`     // the other cluster that answers at one of its URLs, if any
+	OtherClusterServed bool             `json:"other_cluster_served,omitempty"` // its peer port shows that this one has had a quorum
 
 	serverName    string // for the certificate at AnsweredAt
 	metricsURL    string // one of Inspector.MetricsURLs, if the member is read there
 	laterRevision int64  // from a response after the status; 0 = unknown
 	readTerm      uint64 // in which it has served the read
-	hidesLoss     bool   // it reports a link as up that its heartbeats have shown to be dead
 	failedTLS     bool   // that is why it is unreachable
-}
-
-// Link is a member's connection to the peer URL of another member.
-type Link struct {
-	To    member.MemberID `json:"to"`
-	State string          `json:"state"` // LinkUp, …
-}
-
-// The states of a link.
-const (
-	LinkUp          = "up"
-	LinkDown        = "down"        // both members may work all the same, if the other one can connect
-	LinkUnconfirmed = "unconfirmed" // no sign of a problem
-)
-
-// LinkSilent is the state of several links of a member if at least one of them drops all packets.
-const LinkSilent = "silent"
-
-// Certificate is the certificate at a member's URL.
-type Certificate struct {
-	NotAfter  time.Time `json:"not_after"`
-	NotBefore time.Time `json:"not_before,omitzero"`  // only for a peer certificate
-	OtherName bool      `json:"other_name,omitempty"` // it isn't valid for the URL's host
-	Issuer    string    `json:"issuer,omitempty"`     // only for a peer certificate
-	Doubtful  bool      `json:"doubtful,omitempty"`   // it isn't from our peer CA, or isn't for clients, as which members connect to each other
-	AutoTLS   bool      `json:"auto_tls,omitempty"`   // it is from --peer-auto-tls, so no member verifies it
 }

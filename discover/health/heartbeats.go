@@ -18,7 +18,7 @@ const (
 )
 
 // beatSizes has the bytes that each minor version counts for one heartbeat.
-var beatSizes = map[int]float64{3004: 30, 3005: 30, 3006: 20, 3007: 2}
+var beatSizes = map[int]float64{3004: 30, 3005: 30, 3006: 20, 3007: 2, 3008: 2}
 
 // readingInterval returns the time between two readings that take this long. Three readings then fit into two
 // beats, which is the shortest proof.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -73,8 +74,8 @@ func (i *Inspector) askAfterElection(ctx context.Context, members []member.Membe
 	}
 }
 
-// inspect asks a member at all its own URLs at the same time, and returns the first answer.
-func (i *Inspector) inspect(ctx context.Context, m member.Member, members []member.Member) Row {
+// askClientURLs asks a member at all its own URLs at the same time, and returns the first answer.
+func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members []member.Member) Row {
 	row, clientURLs := newRow(m), m.OwnURLs(members)
 	if !m.Started() || len(clientURLs) == 0 {
 		return row
@@ -126,6 +127,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 	}
 	row.Status, row.Reason, row.OtherClusterID = member.Unreachable, strings.Join(causes, "; "), member.ClusterID(otherCluster.Load())
 	row.Problem, row.failedTLS = cmp.Or(problems...), failedTLS.Load()
+	row.LocalURL = !slices.ContainsFunc(clientURLs, func(u string) bool { return m.URLHint(u, nil) == "" })
 	return row
 }
 

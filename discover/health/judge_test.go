@@ -24,7 +24,7 @@ func evidenceOf(t *testing.T, description string) Evidence {
 		e.Members = append(e.Members, Row{
 			ID: member.MemberID(n + 1), Name: fmt.Sprint("m", n+1), Status: member.Healthy, Serves: true, Role: RoleVoter, Leader: n == 0, LeaderID: 1,
 			RaftIndex: 50000, RaftAppliedIndex: 50000, PeerURLs: []string{fmt.Sprintf("https://10.0.0.%d:2380", n+1)},
-			PeerCertificate: &Certificate{NotAfter: now.AddDate(1, 0, 0)},
+			Observation: Observation{PeerCertificate: &Certificate{NotAfter: now.AddDate(1, 0, 0)}},
 		})
 	}
 	for n := range e.Members {
@@ -267,7 +267,7 @@ func TestRowAsJSON(t *testing.T) {
 func TestVoterThatDoesNotVote(t *testing.T) {
 	var all Rows
 	for id := range member.MemberID(3) {
-		all = append(all, Row{ID: id + 1, Name: fmt.Sprint("m", int(id)+1), Role: RoleVoter, Status: member.Healthy, Serves: true, NotVoting: id == 2})
+		all = append(all, Row{ID: id + 1, Name: fmt.Sprint("m", int(id)+1), Role: RoleVoter, Status: member.Healthy, Serves: true, Observation: Observation{NotVoting: id} == 2})
 	}
 	v := Judge(Evidence{Depth: Listen, Members: all})
 	if stop := v.MayStop(all[1]); stop.MayStop || stop.Code != NotVoting || v.Survives != 0 || v.State != Degraded {

@@ -18,8 +18,10 @@ const (
 	// silenceTime is how long to wait for the heartbeats of a link that etcd reports as up. The proof takes longer
 	// in a large cluster.
 	silenceTime = 10 * time.Second
-	// answerTime is enough for a member to answer one of the leader's heartbeats, also with --heartbeat-interval 500.
+	// answerTime is usually enough for a member to answer one of the leader's heartbeats.
 	answerTime = 600 * time.Millisecond
+	// answerRounds is how often to wait that long, which also covers --heartbeat-interval 1000.
+	answerRounds = 2
 	// snapshotRounds is how often to wait that long if a snapshot fills the network.
 	snapshotRounds = 5
 )
@@ -191,7 +193,7 @@ func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
 		if row.DBQuota == 0 { // the status only has it since etcd 3.6.6
 			row.DBQuota = l.latest(row.ID).Quota()
 		}
-		row.NotVoting = row.Role == RoleVoter && l.latest(row.ID).IsLearner()
+		row.NotVoting = row.Role == RoleVoter && l.latest(row.ID).IsLearner() && !leads(row)
 		if row.NeedsUser && len(leaders) > 1 && leaders.Has(row) {
 			row.LeaderID = row.ID
 		}
@@ -224,7 +226,7 @@ func (l *listener) findRunning(ctx context.Context, i *Inspector, leader *Row) {
 	}
 	for round := range snapshotRounds {
 		open := l.rows.Where(isOpen)
-		if !slices.ContainsFunc(open, func(m Row) bool { return round == 0 || first.SendsSnapshot(m.ID) }) {
+		if !slices.ContainsFunc(open, func(m Row) bool { return round < answerRounds || first.SendsSnapshot(m.ID) }) {
 			return
 		}
 		select {

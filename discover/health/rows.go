@@ -130,6 +130,9 @@ func (rs Rows) names() (names []string) {
 // Answers reports whether the member has answered.
 func (r *Row) Answers() bool { return r.Status == member.Healthy || r.Status == member.Unhealthy }
 
+// Runs reports whether there is evidence that the member's etcd runs.
+func (r *Row) Runs() bool { return r.Answers() || r.PeerAnswers || r.Heard }
+
 // ClientURL returns the URL at which the member has answered. An earlier release doesn't report that.
 func (r *Row) ClientURL() string { return cmp.Or(append([]string{r.AnsweredAt}, r.ClientURLs...)...) }
 

@@ -55,7 +55,7 @@ func runSteps(t *testing.T, steps string) {
 		"unhealthy":   {Status: member.Unhealthy},
 		"unreachable": {Status: member.Unreachable, DBSize: DBSizeUnknown},
 		"auth":        {Serves: true, Status: member.Healthy, DBSize: DBSizeUnknown},
-		"cut-off":     {Serves: true, Status: member.Healthy, PeerLink: LinkDown},
+		"cut-off":     {Serves: true, Status: member.Healthy, Observation: Observation{PeerLink: LinkDown}},
 		"alarm":       {Serves: true, Status: member.Unhealthy, Leader: true, Alarms: []string{"NOSPACE 1"}},
 	}
 	for step := range strings.SplitSeq(steps, "; ") {

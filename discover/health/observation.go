@@ -1,0 +1,61 @@
+package health
+
+import (
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+)
+
+// Observation is what a member's peer port and the members' metrics have shown about it. That is expensive to find
+// out, so the Collector reuses it as a whole.
+type Observation struct {
+	// PeerAnswers means that it doesn't answer at a client URL, but at its peer port, and not as a member of another cluster.
+	PeerAnswers     bool         `json:"peer_answers,omitempty"`
+	PeerCertificate *Certificate `json:"peer_certificate,omitempty"` // nil without TLS, or if it wasn't seen
+	PeerNoTLS       bool         `json:"peer_no_tls,omitempty"`      // its peer URL is https, but it answers there without TLS
+
+	// Links are its connections to the other members. There are none if it offers no metrics, or at a Glance.
+	Links     []Link `json:"links,omitempty"`
+	Uncounted bool   `json:"links_uncounted,omitempty"` // at the depth Listen, its heartbeats couldn't be counted
+	// PeerLink is the leader's link to this member: LinkUp, LinkDown or LinkUnconfirmed. It is "" for the leader,
+	// and for members that don't serve.
+	PeerLink       string     `json:"peer_link,omitempty"`
+	PeerLinkReason prose.Text `json:"peer_link_reason,omitempty"` // why it isn't LinkUp
+
+	// For a member that doesn't serve, the others may show more. The leader's metrics aren't read for that at a Glance.
+	Heard        bool `json:"heard,omitempty"`         // it leads, or the leader has just received messages from it
+	GetsSnapshot bool `json:"gets_snapshot,omitempty"` // the leader is sending it a copy of the database
+
+	// NotVoting means that the member list has it as a voter, but its metrics as a learner. Some releases of etcd get
+	// there after a learner's peer URL was changed (etcd-io/etcd#21694).
+	NotVoting bool `json:"not_voting,omitempty"`
+
+	hidesLoss bool // it reports a link as up that its heartbeats have shown to be dead
+}
+
+// Link is a member's connection to the peer URL of another member.
+type Link struct {
+	To    member.MemberID `json:"to"`
+	State string          `json:"state"` // LinkUp, …
+}
+
+// The states of a link.
+const (
+	LinkUp          = "up"
+	LinkDown        = "down"        // both members may work all the same, if the other one can connect
+	LinkUnconfirmed = "unconfirmed" // no sign of a problem
+)
+
+// LinkSilent is the state of several links of a member if at least one of them drops all packets.
+const LinkSilent = "silent"
+
+// Certificate is the certificate at a member's URL.
+type Certificate struct {
+	NotAfter  time.Time `json:"not_after"`
+	NotBefore time.Time `json:"not_before,omitzero"`  // only for a peer certificate
+	OtherName bool      `json:"other_name,omitempty"` // it isn't valid for the URL's host
+	Issuer    string    `json:"issuer,omitempty"`     // only for a peer certificate
+	Doubtful  bool      `json:"doubtful,omitempty"`   // it isn't from our peer CA, or isn't for clients, as which members connect to each other
+	AutoTLS   bool      `json:"auto_tls,omitempty"`   // it is from --peer-auto-tls, so no member verifies it
+}

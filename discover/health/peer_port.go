@@ -1,0 +1,130 @@
+package health
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+)
+
+const (
+	// peerDialTimeout is short, because firewalls often drop what other machines than members send to peer ports.
+	peerDialTimeout = time.Second
+	// clientHeadStart is how long only a member's client URLs are asked. After that, the timeouts run side by side.
+	clientHeadStart = 500 * time.Millisecond
+)
+
+// PeerAnswer is what a peer port shows. etcd answers there even without a quorum, and before it serves clients.
+type PeerAnswer struct {
+	Runs        bool             // etcd has answered, or a process has begun a TLS handshake that this machine can't complete
+	ClusterID   member.ClusterID // 0 if it is unknown
+	HasServed   bool             // that cluster has stored a client URL, so it has had a quorum
+	NoTLS       bool             // the URL is https, but the answer wasn't
+	Certificate *Certificate     // a server shows it before it asks for the client's
+	Err         error            // of the last URL
+}
+
+// AskPeerPort asks one peer URL after another, until etcd answers.
+func (i *Inspector) AskPeerPort(ctx context.Context, peerURLs []string) (a PeerAnswer) {
+	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
+	defer cancel()
+	d := remote.Dialer{TLS: remote.ForName(i.PeerTLS, ""), DialTimeout: peerDialTimeout, Impatient: true}
+	d.TLS.ClientSessionCache = nil // a resumed session has the certificate of its first connection
+	for _, peerURL := range peerURLs {
+		answer, err := d.Get(ctx, peerURL, "/members")
+		a = PeerAnswer{NoTLS: errors.As(err, new(tls.RecordHeaderError)), Err: err}
+		if a.NoTLS {
+			answer, _ = d.Get(ctx, strings.Replace(peerURL, "s:", ":", 1), "/members")
+		}
+		if answer.Certificate != nil {
+			a.Certificate = describePeer(answer.Certificate, peerURL)
+			a.Certificate.Doubtful = a.Certificate.Doubtful || d.TLS.RootCAs != nil && errors.As(err, new(x509.UnknownAuthorityError))
+		}
+		a.ClusterID, _ = member.ParseClusterID(answer.Header.Get("X-Etcd-Cluster-Id"))
+		var list []*pb.Member
+		_ = json.Unmarshal(answer.Body, &list)
+		a.HasServed = slices.ContainsFunc(list, func(m *pb.Member) bool { return len(m.GetClientURLs()) > 0 })
+		a.Runs = a.ClusterID != 0 || a.Certificate != nil && answer.Status == 0
+		if a.Runs {
+			break
+		}
+	}
+	return a
+}
+
+// inspect asks a member at its client URLs and, unless it answers there, at its peer port.
+func (i *Inspector) inspect(ctx context.Context, m member.Member, members []member.Member) Row {
+	isElsewhere := func(other member.Member) bool { return !member.OnlyLocal(other.PeerURLs...) }
+	if len(m.PeerURLs) == 0 || !isElsewhere(m) && slices.ContainsFunc(members, isElsewhere) { // another member would answer
+		return i.askClientURLs(ctx, m, members)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	askPeer := sync.OnceValue(func() PeerAnswer { return i.AskPeerPort(ctx, m.PeerURLs) })
+	defer time.AfterFunc(clientHeadStart, func() { askPeer() }).Stop()
+	row := i.askClientURLs(ctx, m, members)
+	if !row.Answers() {
+		row.addPeerAnswer(askPeer(), m.ClusterID)
+	}
+	return row
+}
+
+// addPeerAnswer is for a member of this cluster that hasn't answered at a client URL.
+func (r *Row) addPeerAnswer(a PeerAnswer, cluster member.ClusterID) {
+	r.PeerCertificate, r.PeerNoTLS = a.Certificate, a.NoTLS
+	switch problem := connectionProblem(a.Err); {
+	case cluster != 0 && a.ClusterID != 0 && a.ClusterID != cluster:
+		if r.OtherClusterID == 0 {
+			r.Problem, r.Reason = "", fmt.Sprintf("another cluster, %s, answers at its peer port", a.ClusterID)
+		}
+		r.OtherClusterID, r.OtherClusterServed = a.ClusterID, a.HasServed
+	case a.Runs:
+		r.PeerAnswers = a.ClusterID != 0 || r.OtherClusterID == 0 || r.LocalURL
+	case r.LocalURL && (problem == Stopped || problem == NoConnection || problem == Hangs):
+		r.Problem, r.Reason = problem, "at its peer port: "+remote.Cause(a.Err)
+	}
+}
+
+// readPeerCertificates sets the peer certificates of the members that have answered. The others already have theirs.
+func (i *Inspector) readPeerCertificates(ctx context.Context, rows Rows) {
+	var all sync.WaitGroup
+	for n := range rows {
+		if row := &rows[n]; row.Answers() {
+			all.Go(func() {
+				a := i.AskPeerPort(ctx, securePeerURLs(row.PeerURLs))
+				row.PeerCertificate, row.PeerNoTLS = a.Certificate, a.NoTLS
+			})
+		}
+	}
+	all.Wait()
+}
+
+func describePeer(c *x509.Certificate, peerURL string) *Certificate {
+	host, _ := member.HostPort([]string{peerURL})
+	return &Certificate{
+		NotBefore: c.NotBefore, NotAfter: c.NotAfter, OtherName: c.VerifyHostname(host) != nil, Issuer: remote.Excerpt(c.Issuer.String()),
+		Doubtful: slices.Equal(c.ExtKeyUsage, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}),
+		// See SelfCert in client/pkg/transport/listener.go.
+		AutoTLS: bytes.Equal(c.RawIssuer, c.RawSubject) && slices.Equal(c.Subject.Organization, []string{"etcd"}) && c.Subject.CommonName == "",
+	}
+}
+
+// securePeerURLs returns the URLs that use TLS.
+func securePeerURLs(urls []string) []string {
+	return slices.DeleteFunc(slices.Clone(urls), func(raw string) bool {
+		u, err := member.ParseURL(raw)
+		return err != nil || !member.IsSecure(u)
+	})
+}
