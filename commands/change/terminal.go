@@ -1,7 +1,6 @@
 package change
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"fmt"
@@ -62,35 +61,11 @@ func (d *dialogue) refuse(preview *preflight.Preview) error {
 	return err
 }
 
-func notConfirmed(hint prose.Text) error {
-	return console.WithReason(console.ReasonNotConfirmed, refusal(hint, "not confirmed, nothing was changed"))
-}
-
 func (d *dialogue) confirm(ctx context.Context, question string) error {
 	if d.opts.Yes || d.opts.Continue || d.opts.Abort {
 		return nil
 	}
-	if !d.env.StdinTTY {
-		return notConfirmed("add --yes, or run this command in a terminal")
-	}
-	d.env.ReleaseNotes()
-	fmt.Fprintf(d.env.Stderr, "%s [y/N] ", question)
-	typed := make(chan string, 1)
-	go func() {
-		// Reading from a terminal can't be interrupted, but after a signal the process exits anyway.
-		line, _ := bufio.NewReader(d.env.Stdin).ReadString('\n')
-		typed <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case line := <-typed:
-		if line == "y" || line == "yes" {
-			return nil
-		}
-		return notConfirmed("run this command again and answer y, or add --yes")
-	case <-ctx.Done():
-		fmt.Fprintln(d.env.Stderr)
-		return fmt.Errorf("nothing was changed: %w", context.Cause(ctx))
-	}
+	return d.env.Confirm(ctx, question)
 }
 
 // showState shows the state of a promotion or demotion that this command didn't start.
