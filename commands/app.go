@@ -110,6 +110,7 @@ func newApp(env *Env) *cli.App {
 		Commands: []*cli.Command{
 			newDemoCommand(env),
 			newProxyCommand(env),
+			newDefragCommand(env),
 			newMemberCommand(env),
 			newEtcdCommand(env),
 			newEtcdctlCommand(env),

@@ -13,7 +13,7 @@ import (
 // Imports go one way, from commands down to the leaves. New packages must be added here.
 var mayImport = map[string]string{
 	"":                      "commands",
-	"commands":              "commands/agent commands/change commands/cmdline commands/config commands/console commands/control commands/demo commands/logs commands/memberstart commands/monitor commands/report commands/smoke commands/lookup discover/health promote promote/etcd proxy/traffic",
+	"commands":              "commands/agent commands/change commands/cmdline commands/config commands/console commands/control commands/defrag commands/demo commands/logs commands/memberstart commands/monitor commands/report commands/smoke commands/lookup discover/health promote promote/etcd proxy/traffic",
 	"commands/agent":        "commands/config commands/console commands/control commands/logs discover discover/health promote promote/cluster promote/etcd promote/preflight proxy proxy/admin proxy/policy proxy/ports proxy/traffic",
 	"commands/change":       "commands/agent commands/cmdline commands/config commands/console commands/control commands/lookup discover/health discover/health/plan promote promote/cluster promote/etcd promote/preflight",
 	"commands/cmdline":      "commands/compat commands/console docs",
@@ -21,6 +21,7 @@ var mayImport = map[string]string{
 	"commands/config":       "commands/cmdline commands/compat commands/console commands/logs commands/yamlfile discover promote/etcd proxy",
 	"commands/console":      "commands/compat",
 	"commands/control":      "commands/compat commands/console discover discover/health promote promote/preflight proxy/admin proxy/traffic",
+	"commands/defrag":       "commands/console commands/lookup discover/health discover/health/plan",
 	"commands/demo":         "commands/config commands/console commands/control commands/smoke commands/lookup discover/health promote/etcd",
 	"commands/logs":         "commands/console",
 	"commands/memberstart":  "commands/agent commands/config commands/console discover promote promote/etcd",
@@ -41,6 +42,7 @@ var mayImport = map[string]string{
 	"proxy":                 "proxy/admin proxy/director proxy/director/probe proxy/director/state proxy/h1 proxy/h2 proxy/policy proxy/ports proxy/socket proxy/stats proxy/traffic",
 	"discover/datadir":      "discover/prose discover/quote",
 	"discover/dial":         "",
+	"discover/maintenance":  "discover/member discover/remote",
 	"discover/member":       "discover/prose",
 	"discover/prose":        "",
 	"discover/quote":        "",
@@ -61,7 +63,7 @@ var mayImport = map[string]string{
 }
 
 // leaves contains the packages that import none of our packages except other leaves. Any package may import them.
-var leaves = []string{"discover/datadir", "discover/dial", "discover/member", "discover/prose", "discover/quote", "discover/remote", "discover/userfile"}
+var leaves = []string{"discover/datadir", "discover/dial", "discover/maintenance", "discover/member", "discover/prose", "discover/quote", "discover/remote", "discover/userfile"}
 
 // onlyCommands are command-line libraries, which only the packages in commands may import.
 var onlyCommands = []string{"github.com/urfave/cli/", "github.com/olekukonko/tablewriter", "github.com/fatih/color"}

@@ -57,6 +57,10 @@ proxy demote m3
 proxy demote m3 --yes
 proxy demote --endpoints http://10.0.0.3:2379 -y
 member remove 8e9e05c52164694d
+defrag --cluster --command-timeout 10m
+defrag --force
+defrag m2
+proxy defrag
 proxy promote --name m4 --learner --peer-urls=http://10.0.0.4:2380 -y -- --log-level=warn
 proxy promote m4 --peer-cert-file peer.crt
 proxy promote m4 --user root hunter2 --json

@@ -10,6 +10,7 @@ import (
 
 	"etcdops/commands/change"
 	"etcdops/commands/control"
+	"etcdops/commands/defrag"
 	"etcdops/commands/monitor"
 	"etcdops/commands/report"
 	"etcdops/commands/smoke"
@@ -18,6 +19,7 @@ import (
 
 // documents contains what each command prints with -o json.
 var documents = map[string]reflect.Type{
+	"defrag":                  reflect.TypeFor[defrag.Result](),
 	"proxy accept-cluster":    reflect.TypeFor[control.AcceptAnswer](),
 	"proxy clients":           reflect.TypeFor[monitor.Report](),
 	"proxy requests":          reflect.TypeFor[monitor.Line](),

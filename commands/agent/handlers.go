@@ -32,6 +32,8 @@ func (h *handlers) serve(ctx context.Context) (stop func(), err error) {
 	mux := http.NewServeMux()
 	control.ReportRoute.Handle(mux, h.report)
 	control.MembersRoute.Handle(mux, h.evidence)
+	control.AllMembersRoute.Handle(mux, h.allMembers)
+	control.MaintenanceRoute("").Handle(mux, h.maintain)
 	control.MeasureRoute(0).Handle(mux, h.measure)
 	control.DiscoveryRoute.Handle(mux, h.discovery)
 	control.AcceptRoute.Handle(mux, h.acceptCluster)

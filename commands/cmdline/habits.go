@@ -57,6 +57,10 @@ var habits = []habit{
 	{typed: "follow f watch", isSwitch: true, commands: "requests", isUnneeded: true, hint: "the command runs until Ctrl-C"},
 	{typed: "follow f", isSwitch: true, flag: "watch", hint: "use --watch"},
 	{typed: "cluster", isSwitch: true, commands: "members", isUnneeded: true, hint: "all members are asked"},
+	{typed: "cluster", isSwitch: true, commands: "defrag", isUnneeded: true, hint: "it works on all members"},
+	{typed: "move-leader", isSwitch: true, commands: "defrag", isUnneeded: true, hint: "the leader always hands over first"},
+	{typed: "continue", isSwitch: true, commands: "defrag", isUnneeded: true, hint: "each run skips the members that are done"},
+	{typed: "force", isSwitch: true, commands: "defrag", hint: "--yes skips the question, and --allow-downtime also blocks a member that the quorum needs"},
 	{typed: "command-timeout keepalive-time keepalive-timeout", isUnneeded: true, hint: "etcdops has its own time limits"},
 	{typed: "insecure-transport insecure-discovery", isSwitch: true, isUnneeded: true, hint: "https in a URL turns on TLS"},
 
@@ -71,6 +75,7 @@ var habits = []habit{
 	{typed: aWord, commands: "requests clients", flag: "key", hint: "use --key PREFIX"},
 	{typed: aPath, flag: "data-dir", commands: "start status members", hint: "put --data-dir before a data directory"},
 	{typed: aWord, commands: "status members", hint: "`etcdops proxy members` shows all members; to ask whether one may stop, add --may-stop NAME"},
+	{typed: aWord, commands: "defrag", hint: "the command chooses the members itself; --dry-run shows them"},
 	// Without the argument, the line would demote this machine, which may be the wrong one.
 	{typed: aWord + " name", commands: "demote", hint: removeHint},
 }
@@ -126,8 +131,6 @@ const etcdctlCommands = "alarm auth compaction del downgrade elect get lease loc
 // oneMemberHints contains the hints for commands of etcdctl that are meant for one certain member, or for
 // its files. The proxy is the wrong endpoint for them, because it may pick any member.
 var oneMemberHints = map[string]prose.Text{
-	// After its default time limit of 5 s, etcdctl would return while the member is still blocked.
-	"defrag":           "for each member while it isn't the leader: `etcdctl --endpoints URL defrag --command-timeout 10m`; see: `etcdops help database-full`",
 	"endpoint hashkv":  "ask all members: `etcdctl endpoint hashkv --cluster --command-timeout 10m`",
 	"move-leader":      "ask the leader: `etcdctl --endpoints LEADER_URL move-leader NEW_LEADER_ID`; for URLs and IDs: `etcdops proxy members -o wide`",
 	"remove":           removeHint,

@@ -13,8 +13,6 @@ import (
 func TestOneMemberHints(t *testing.T) {
 	program := &cli.Command{Name: "etcdops", Subcommands: []*cli.Command{{Name: "proxy", Subcommands: []*cli.Command{{Name: "members"}}}}}
 	for line, want := range map[string]string{
-		"defrag":                    "etcdctl --endpoints URL defrag --command-timeout 10m;",
-		"proxy defrag --cluster":    "etcdctl --endpoints URL defrag --command-timeout 10m;",
 		"endpoint --cluster hashkv": "etcdctl endpoint hashkv --cluster --command-timeout 10m\n",
 		"endpoint status":           "etcdops proxy members",
 		"move-leader 4f285d21":      "etcdctl --endpoints LEADER_URL move-leader NEW_LEADER_ID;",

@@ -37,7 +37,7 @@ var ExitCodes = []struct {
 	{ExitRefused, ReasonRefused, "the command was refused, and nothing was changed"},
 	{ExitHalfway, ReasonHalfway, "the command was interrupted after some steps: continue or undo them"},
 	{ExitClusterFull, ReasonClusterFull, "the cluster already has all its members"},
-	{ExitLocked, ReasonLocked, "another process is using the data directory, or a promotion is already running"},
+	{ExitLocked, ReasonLocked, "another process is using the data directory, or a promotion or defragmentation is already running"},
 	{ExitNoProxy, ReasonNoProxy, "the command found no proxy to ask, on this machine or in this data directory"},
 	{ExitInterrupted, ReasonInterrupted, "stopped by SIGINT or SIGTERM"},
 }

@@ -25,6 +25,7 @@ const (
 	ReasonPermission    Reason = "permission_denied"
 	ReasonMissingValues Reason = "missing_values"
 	ReasonNotConfirmed  Reason = "not_confirmed"
+	ReasonNoRoom        Reason = "no_room"
 	ReasonUndone        Reason = "undone"
 )
 

@@ -12,6 +12,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/discover"
 	"etcdops/discover/health"
+	"etcdops/discover/maintenance"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -30,17 +31,23 @@ const (
 
 // The requests. Each has a method of Client, and a handler that commands/agent/handlers.go lists.
 var (
-	ReportRoute    = Route[struct{}, admin.Report]{"GET", "/v1/report", quick}
-	MembersRoute   = Route[MembersRequest, Members]{"GET", "/v1/members", slow} // see Client.Members for its time limit
-	AcceptRoute    = Route[AcceptRequest, AcceptAnswer]{"POST", "/v1/cluster/accept", slow}
-	DiscoveryRoute = Route[struct{}, Discovery]{"GET", "/v1/discovery", 4 * slow} // each source has its own time limits
-	StateRoute     = Route[struct{}, State]{"GET", "/v1/promotion", quick}
-	trafficRoute   = Route[traffic.Filter, struct{}]{"GET", "/v1/traffic", quick} // the answer is a stream: see traffic.go
+	ReportRoute     = Route[struct{}, admin.Report]{"GET", "/v1/report", quick}
+	MembersRoute    = Route[MembersRequest, Members]{"GET", "/v1/members", slow} // see Client.Members for its time limit
+	AllMembersRoute = Route[MembersRequest, Members]{"GET", "/v1/maintenance/members", listening}
+	AcceptRoute     = Route[AcceptRequest, AcceptAnswer]{"POST", "/v1/cluster/accept", slow}
+	DiscoveryRoute  = Route[struct{}, Discovery]{"GET", "/v1/discovery", 4 * slow} // each source has its own time limits
+	StateRoute      = Route[struct{}, State]{"GET", "/v1/promotion", quick}
+	trafficRoute    = Route[traffic.Filter, struct{}]{"GET", "/v1/traffic", quick} // the answer is a stream: see traffic.go
 )
 
 // MeasureRoute is a GET, so that the agent stops measuring when the command ends.
 func MeasureRoute(d time.Duration) Route[MeasureRequest, health.Measurement] {
 	return Route[MeasureRequest, health.Measurement]{"GET", "/v1/measurement", d + 2*slow}
+}
+
+// MaintenanceRoute is a GET, so that the agent begins nothing after the command, and so its lock, has ended.
+func MaintenanceRoute(o maintenance.Operation) Route[maintenance.Request, maintenance.Answer] {
+	return Route[maintenance.Request, maintenance.Answer]{"GET", "/v1/maintenance/call", o.Timeout() + quick}
 }
 
 // ChangeRoute is the request for an action.

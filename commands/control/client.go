@@ -15,6 +15,7 @@ import (
 	"etcdops/commands/compat"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
+	"etcdops/discover/maintenance"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote"
@@ -84,6 +85,21 @@ func (c *Client) Members(ctx context.Context, user remote.Credentials, depth hea
 		compat.CompleteEvidence(&answer.Evidence)
 	}
 	return answer, err
+}
+
+// AllMembers is like Members, but the agent also uses the login to get the member list.
+func (c *Client) AllMembers(ctx context.Context, user remote.Credentials, depth health.Depth, metricsURLs ...string) (*Members, error) {
+	answer, err := AllMembersRoute.call(ctx, c, MembersRequest{Credentials: user, Depth: depth, MetricsURLs: metricsURLs})
+	return answer, c.oldAgent(ctx, err)
+}
+
+// Call implements maintenance.Caller.
+func (c *Client) Call(ctx context.Context, r maintenance.Request) (maintenance.Answer, error) {
+	answer, err := MaintenanceRoute(r.Operation).call(ctx, c, r)
+	if err != nil {
+		return maintenance.Answer{}, err
+	}
+	return *answer, nil
 }
 
 // Measure makes the agent read the members' metrics twice, d apart. The user may be empty.

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"net/http"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"etcdops/discover/maintenance"
 	"etcdops/promote"
 	"etcdops/proxy/traffic"
 )
@@ -17,6 +20,14 @@ var errorCodes = map[ErrorCode]error{
 	"exiting":            ErrExiting,
 	"not_open":           promote.ErrNotOpen,
 	"too_many_listeners": traffic.ErrTooMany,
+
+	"balanced":     maintenance.ErrBalanced,
+	"leads":        maintenance.ErrLeads,
+	"not_root":     maintenance.ErrNotRoot,
+	"lease_exists": rpctypes.ErrLeaseExist,
+	"no_lease":     rpctypes.ErrLeaseNotFound,
+	"no_space":     rpctypes.ErrNoSpace,
+	"not_leader":   rpctypes.ErrNotLeader,
 }
 
 // CodeOf returns the code of an error, or "".

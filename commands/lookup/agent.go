@@ -69,7 +69,11 @@ type socket struct {
 
 func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	a, files := s.agent, s.agent.finder.memberFiles()
-	answer, err := a.Client().Members(ctx, q.Login, q.Depth, metricsURLs(files)...)
+	ask := a.Client().Members
+	if q.ToMaintain {
+		ask = a.Client().AllMembers
+	}
+	answer, err := ask(ctx, q.Login, q.Depth, metricsURLs(files)...)
 	// The service of a failed member may be restarted again and again, before it has found the cluster.
 	if control.IsNotRunning(err) || errors.Is(err, control.ErrExiting) || err == nil && answer.ClusterID == 0 && answer.OwnFailure != nil {
 		if failed := a.failedMember(); failed != nil {
@@ -79,6 +83,8 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	switch {
 	case errors.Is(err, os.ErrPermission):
 		return nil, console.Fail(console.ExitFailed, err, AsRoot+", or add --endpoints URL")
+	case errors.As(err, new(*control.OldAgentError)):
+		return nil, console.Fail(console.ExitRefused, err, "to do without it, add --endpoints with a member's URL, and for TLS --cacert, --cert and --key")
 	case err != nil:
 		return nil, a.Failure(ctx, err)
 	case answer.ClusterID == 0 && answer.OwnFailure != nil:
@@ -92,7 +98,7 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	if answer.Depth == health.Glance && (q.Depth == health.Listen || q.Depth == health.Check) {
 		a.finder.Notef("%s runs an earlier version, which checks less; restart it, or add --endpoints", through)
 	}
-	members := &Members{Members: *answer, Through: through, HasProxy: true, NamedDir: a.NamedDir, guard: a.guard()}
+	members := &Members{Members: *answer, Through: through, HasProxy: true, NamedDir: a.NamedDir, Caller: a.Client(), guard: a.guard()}
 	a.finder.addLocal(ctx, members, files)
 	return members, nil
 }

@@ -21,6 +21,7 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
+	"etcdops/discover/maintenance"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 	"etcdops/discover/remote"
@@ -72,6 +73,11 @@ func (c *cluster) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 	answer := &Members{Members: collect(ctx, r, inspector, q), Through: c.describe(r.UsedSource())}
 	answer.TLSFiles, answer.guard, answer.File = &inspector.Files, c.guard(), c.file
+	direct := maintenance.Direct{Access: inspector.Access, List: r.List()}
+	answer.Caller = direct
+	if answering := answer.Evidence.Members.Answering(); len(answering) > 0 {
+		answer.ServerName = direct.ServerName(answering[0].ClientURL())
+	}
 	if c.file != nil { // also if its member has been removed
 		answer.Platform = c.file.Platform
 	}
@@ -176,6 +182,7 @@ func (s *search) isUnanswered() bool {
 // resolve finds the cluster.
 func (c *cluster) resolve(ctx context.Context, login remote.Credentials) (*discover.Resolution, *health.Inspector, error) {
 	s := c.searched
+	c.searched = nil // a later question needs a new member list
 	if s == nil {
 		s = c.search(ctx, login)
 	}

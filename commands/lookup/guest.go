@@ -16,6 +16,7 @@ import (
 	"etcdops/commands/control"
 	"etcdops/discover"
 	"etcdops/discover/health"
+	"etcdops/discover/maintenance"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -50,6 +51,7 @@ func (g *guest) Members(ctx context.Context, q Question) (*Members, error) {
 	answer := &Members{
 		Members: collect(ctx, r, inspector, q), Through: g.agent.Describe(ctx),
 		HasProxy: true, NamedDir: g.agent.NamedDir, Note: unseen("the proxy's own view"),
+		Caller: maintenance.Direct{Access: inspector.Access, List: r.List()},
 	}
 	g.agent.finder.addLocal(ctx, answer, g.agent.finder.memberFiles())
 	return answer, nil

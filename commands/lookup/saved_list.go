@@ -15,8 +15,9 @@ import (
 // savedList is the Target for a named data directory in which no agent is running. It asks the members in the
 // directory's cluster file, or those of a failed member.
 type savedList struct {
-	agent *Agent
-	conf  *config.Config
+	agent  *Agent
+	conf   *config.Config
+	opened *cluster // nil before the first question
 }
 
 func (s *savedList) Members(ctx context.Context, q Question) (*Members, error) {
@@ -49,6 +50,9 @@ func (s *savedList) Status(ctx context.Context) (*Status, error) {
 
 // open returns the cluster in the file, or an error if neither the file nor a setting names one.
 func (s *savedList) open(ctx context.Context) (*cluster, error) {
+	if s.opened != nil {
+		return s.opened, nil
+	}
 	a := s.agent
 	if sources := &s.conf.Sources; s.conf.OnlyEndpointsVariable() { // it may be meant for another program
 		sources.Endpoints, sources.LastEndpoints = nil, sources.Endpoints
@@ -59,5 +63,6 @@ func (s *savedList) open(ctx context.Context) (*cluster, error) {
 	}
 	a.finder.Notef("no proxy answers in %s; using the saved member list there", a.NamedDir)
 	s.conf.Sources.PreferFile = true
-	return &cluster{finder: a.finder, conf: s.conf}, nil
+	s.opened = &cluster{finder: a.finder, conf: s.conf}
+	return s.opened, nil
 }

@@ -14,6 +14,7 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/platform"
 	"etcdops/discover/health"
+	"etcdops/discover/maintenance"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -40,6 +41,8 @@ type Question struct {
 	Depth health.Depth
 	// Collector remembers earlier answers while a command asks repeatedly. It may be nil. An agent has its own.
 	Collector *health.Collector
+	// ToMaintain means that the command will use Members.Caller, which the agents of earlier releases lack.
+	ToMaintain bool
 }
 
 // Members is the evidence about a cluster, and who has collected it.
@@ -49,6 +52,9 @@ type Members struct {
 	HasProxy bool   // the target is an agent
 	NamedDir string // see Agent
 	Note     string // what this user can't see, or ""
+
+	Caller     maintenance.Caller // reaches the members in the same way
+	ServerName string             // that this command expects in their certificates; "" = the host
 
 	File     *platform.Etcd     // in which the cluster was found, or nil
 	Platform *platform.Platform // that of this machine's member, or else of File; may be nil

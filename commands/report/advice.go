@@ -29,6 +29,8 @@ type caller struct {
 	File     *platform.Etcd // see lookup.Members
 	Platform *platform.Platform
 	Blocker  *lookup.Blocker
+
+	ServerName string // see lookup.Members
 }
 
 // adviser describes the steps for one cluster.

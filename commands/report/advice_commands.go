@@ -4,11 +4,16 @@ import (
 	"strings"
 
 	"etcdops/commands/console"
+	"etcdops/discover/health/plan"
 )
 
 // members returns "etcdops proxy members" for the same cluster, with more flags.
 func (a *adviser) members(flags ...string) string {
-	words := append([]string{"etcdops", "proxy", "members"}, flags...)
+	return a.forCluster(append([]string{"etcdops", "proxy", "members"}, flags...))
+}
+
+// forCluster returns a command with the flags that select the same cluster.
+func (a *adviser) forCluster(words []string) string {
 	switch answering := a.all.Answering(); {
 	case a.DataDir != "":
 		words = append(words, "--data-dir", a.DataDir)
@@ -27,6 +32,9 @@ func (a *adviser) members(flags ...string) string {
 		words = append(words, "--endpoints", strings.Join(urls, ","))
 		for _, flag := range a.ctl.TLSFlags(answering) {
 			words = append(words, "--"+flag.Name, flag.Value)
+		}
+		if a.ServerName != "" && plan.UsesTLS(answering) {
+			words = append(words, "--tls-server-name", a.ServerName)
 		}
 	}
 	return console.Quote(words...)

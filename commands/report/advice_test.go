@@ -118,7 +118,7 @@ func TestFor(t *testing.T) {
 		},
 		"a learner can't be defragmented": {
 			members: cluster(full(fine), full(learner)),
-			want:    "etcdctl defrag --command-timeout 10m --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'\netcdctl alarm disarm --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
+			want:    "etcdops defrag --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
 		},
 		"the quorum needs the member that differs": {
 			members: cluster(fine, fine, func(m *health.Row) { m.Problem = health.DataDiffers }, stopped, stopped),
@@ -146,30 +146,30 @@ func TestFor(t *testing.T) {
 		"our clock": {members: cluster(ahead, ahead, ahead), want: "This machine's clock is 5m behind the members'. Check that it is synchronized:\ntimedatectl"},
 		"only the leader's file is too large": {
 			members: cluster(func(m *health.Row) { m.DBQuota = 1100 }, fine, fine),
-			want:    "defragment m1 after m2 has become the leader:\netcdctl move-leader 0000000000000002 --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt' && etcdctl defrag --command-timeout 10m --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
+			want:    "defragment m1:\netcdops defrag --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
 		},
 		"the free space is beyond the quota": {
 			members: cluster(full(func(m *health.Row) { m.DBQuota, m.DBInUse = 800, 690 })),
-			want:    "etcdctl compact 700 --physical --command-timeout 10m --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'\netcdctl defrag --command-timeout 10m --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'\netcdctl alarm disarm --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
+			want:    "etcdops defrag --compact --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
 		},
-		"the new leader disarms the alarm": {
-			members: cluster(full(fine), full(func(m *health.Row) { m.RaftAppliedIndex = 1 }), full(fine)),
-			want:    "etcdctl alarm disarm --endpoints https://10.0.0.3:2379 --cacert '/my ca.crt'",
+		"the only member is nearly full": {
+			members: cluster(func(m *health.Row) { m.DBQuota, m.Auth = 1100, true }), caller: caller{ServerName: "etcd"},
+			want: "etcdops defrag --allow-downtime --user root --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt' --tls-server-name etcd",
 		},
 		"only the alarm is left": {
 			members: cluster(full(func(m *health.Row) { m.DBQuota, m.DBInUse = 8000, 1000 })),
-			want:    "until you disarm it:\netcdctl alarm disarm --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
+			want:    "disarms it:\netcdops defrag --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
 		},
 		"variables, auth and another name": {
 			members: cluster(full(func(m *health.Row) {
 				m.Auth, m.Certificate = true, &health.Certificate{NotAfter: time.Now().AddDate(1, 0, 0), OtherName: true}
-			})),
+			}), full(fine), stopped),
 			caller: caller{Environ: []string{"ETCDCTL_ENDPOINTS=", "ETCDCTL_CACERT=/my ca.crt"}},
-			want:   "env -u ETCDCTL_ENDPOINTS etcdctl alarm disarm --endpoints https://10.0.0.1:2379 --insecure-skip-tls-verify --user root",
+			want:   "env -u ETCDCTL_ENDPOINTS etcdctl member remove 0000000000000003 --endpoints https://10.0.0.1:2379 --insecure-skip-tls-verify --user root",
 		},
 		"a URL stays text": {
 			members: cluster(full(func(m *health.Row) { m.AnsweredAt = "unix://$(x):0" })),
-			want:    "etcdctl alarm disarm --endpoints 'unix://$(x):0'",
+			want:    "etcdops defrag --endpoints 'unix://$(x):0'",
 		},
 	} {
 		report := &control.Members{Evidence: health.Evidence{At: time.Now(), Members: test.members}, TLSFiles: &remote.TLSFiles{CA: "/my ca.crt"}}

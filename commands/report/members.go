@@ -55,7 +55,7 @@ func NewMembers(answers *lookup.Members, user string, environ []string) *Members
 	if r.Writes {
 		r.WritesFailSince = nil
 	}
-	r.Advice = adviceFor(verdict, &r.Members, caller{HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform, Blocker: answers.Blocker})
+	r.Advice = adviceFor(verdict, &r.Members, caller{HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform, Blocker: answers.Blocker, ServerName: answers.ServerName})
 	r.adviseOnOwnFailure()
 	return r
 }
@@ -69,18 +69,21 @@ func (r *Members) Page(c *console.Console, format string) console.Page {
 	page.Origin = cmp.Or(FoundIn(r.ClusterID, r.ConfigFile), fmt.Sprintf("Cluster %s, through %s.", r.ClusterID, r.through))
 	t := console.Table{
 		Header: []string{"NAME", "STATUS", "ROLE", "VERSION", "DB SIZE", "CLIENT URL"},
-		Wide:   []string{"ID", "PEER URL", "USED", "RAFT TERM", "RAFT INDEX"},
+		Wide:   []string{"ID", "PEER URL", "USED", "RAFT TERM", "RAFT INDEX", "DB IN USE"},
 	}
 	for _, m := range r.Rows() {
-		role, size := m.Role, ""
+		role, size, inUse := m.Role, "", ""
 		if m.Leader {
 			role = "leader"
 		}
 		if m.DBSize != health.DBSizeUnknown {
 			size = humanize.Bytes(uint64(m.DBSize))
 		}
+		if m.DBInUse > 0 {
+			inUse = humanize.Bytes(uint64(m.DBInUse))
+		}
 		t.Add(m.Name, r.statusCell(c, &m), role, m.Version, size, []string(m.ClientURLs),
-			m.ID, []string(m.PeerURLs), m.Used, m.RaftTerm, m.RaftIndex)
+			m.ID, []string(m.PeerURLs), m.Used, m.RaftTerm, m.RaftIndex, inUse)
 	}
 	noteFallbacks(&page, r.Fallbacks)
 	r.note(c, &page, r.Rows(), format)

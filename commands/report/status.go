@@ -77,10 +77,6 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 // Page returns the screen for a format.
 func (r *Status) Page(c *console.Console, format string) console.Page {
 	page, stats := console.Page{Verdict: r.verdict(c), Lines: simpleStatus(&r.Report), Advice: r.Advice}, &r.Stats
-	if c.StdoutWidth > 0 && slices.ContainsFunc(r.Advice, func(a console.Advice) bool { return a.Code == string(health.MakeRoom) }) {
-		page.Advice = nil // with the counters, these commands would push the verdict off 24 rows
-		page.Advise("To see the commands that make room:", "etcdops proxy members"+r.dataDirFlag)
-	}
 	page.Origin, page.Healthy = r.origin(), r.Ready && r.cluster.isHealthy()
 	page.Note("", r.Promotion)
 	page.Note("", r.openness())

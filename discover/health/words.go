@@ -183,7 +183,7 @@ func (v *Verdict) describeWarnings() (text string) {
 	for _, p := range v.Problems {
 		switch p.Code {
 		case NearlyFull:
-			text = join(text, fmt.Sprintf("The database of %s is %d%% full; writes stop at 100%%.", p.Names[0], p.Members[0].percentFull()))
+			text = join(text, describeNearlyFull(p.Members))
 		case OurClock:
 			text = join(text, "This machine's clock is wrong.")
 		case WrongClock:
@@ -198,6 +198,15 @@ func (v *Verdict) describeWarnings() (text string) {
 		}
 	}
 	return text
+}
+
+// describeNearlyFull names these members, of which the first is the fullest.
+func describeNearlyFull(members Rows) string {
+	subject := "database of " + members[0].Name + " is"
+	if len(members) > 1 {
+		subject = "databases of " + members.sorted().Names("and") + " are up to"
+	}
+	return fmt.Sprintf("The %s %d%% full; writes stop at 100%%.", subject, members[0].percentFull())
 }
 
 func (v *Verdict) describeEnd(kind, name string, c *Certificate) string {

@@ -21,6 +21,10 @@ var (
 	ErrOtherMember = errors.New("answers at this URL")
 )
 
+// ClusterIDField is a header field for WatchNothing. Members ignore it, but our proxy then answers the call itself,
+// with its cluster's ID in a trailer of this name.
+const ClusterIDField = "etcdops-cluster-id"
+
 // Header returns a response header, which names the member and its cluster, even without a user.
 func Header(ctx context.Context, c *clientv3.Client) (*pb.ResponseHeader, error) {
 	answer, _, err := WatchNothing(ctx, c.ActiveConnection())

@@ -37,23 +37,24 @@ func (p *planner) nearlyFull() {
 
 // makeRoom adds the step that defragments some voters, the leader last.
 func (p *planner) makeRoom(cause health.Code, voters health.Rows) {
-	step := Step{Action: health.MakeRoom, Cause: cause, Members: voters}
 	if leader := voters.Leader(); leader != nil {
-		step.Members = append(voters.Without(*leader), *leader)
-		step.Others = p.successor(p.Members.Voters().Serving().Without(*leader))
+		voters = append(voters.Without(*leader), *leader)
 	}
-	p.steps = append(p.steps, step)
+	p.add(health.MakeRoom, cause, voters)
 }
 
-// successor returns the one of the followers that is linked with most voters, if they are a quorum. Only the leader
-// renews leases, and it doesn't while it is defragmented (server/lease/leasehttp/http.go).
-func (p *planner) successor(followers health.Rows) (best health.Rows) {
-	most := p.Quorum() - 1
-	leader := p.Members.Leader()
-	for _, m := range followers.Where(p.Reliable().Has) {
-		linked := p.Members.Voters().Serving().Where(func(other *health.Row) bool { return other.ID == m.ID || p.IsLinked(&m, other) })
+// Successor returns the follower that should take over before the leader is defragmented, or nil. It is the one that
+// is linked with most voters, if they are a quorum. Only the leader renews leases, and it doesn't while it is
+// defragmented (server/lease/leasehttp/http.go).
+func Successor(v *health.Verdict) (best *health.Row) {
+	most, leader := v.Quorum()-1, v.Members.Leader()
+	if leader == nil {
+		return nil
+	}
+	for _, m := range v.Reliable().Without(*leader) {
+		linked := v.Members.Voters().Serving().Where(func(other *health.Row) bool { return other.ID == m.ID || v.IsLinked(&m, other) })
 		if len(linked) > most && linked.Has(leader) {
-			best, most = health.Rows{m}, len(linked)
+			best, most = &m, len(linked)
 		}
 	}
 	return best

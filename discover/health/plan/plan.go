@@ -19,8 +19,7 @@ type Step struct {
 	Warning bool   // nothing fails because of that problem yet
 	IfLost  []Step // what to do instead if members can't be brought back
 
-	// Others are further members that play a part. For Recover, they are the other survivors, and for MakeRoom
-	// the one that takes over from the leader, if any can.
+	// Others are further members that play a part. For Recover, they are the other survivors.
 	Others health.Rows
 }
 

@@ -23,7 +23,7 @@ import (
 // own cluster in the same field, as 16 hex digits, and doesn't forward the call. Otherwise, two proxies that are each
 // other's endpoint would wait for each other.
 const (
-	ClusterIDField = "etcdops-cluster-id"
+	ClusterIDField = remote.ClusterIDField
 	ClusterIDCall  = etcdserverpb.Watch_Watch_FullMethodName
 )
 

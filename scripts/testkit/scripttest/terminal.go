@@ -14,6 +14,9 @@ import (
 	"github.com/creack/pty"
 )
 
+// erased matches progress that the rest of its line has replaced.
+var erased = regexp.MustCompile(`.*\r\x1b\[K`)
+
 var escapeCode = regexp.MustCompile(`\x1b\[[\d;]*[A-Za-z]|\r`)
 
 // terminal implements the program "terminal", which runs another program on a terminal of 80 columns and 24 rows.
@@ -44,7 +47,7 @@ func terminal(args []string) error {
 		if strings.Contains(lines.Text(), "\x1b[H") {
 			fmt.Println("(redraw)")
 		}
-		line := escapeCode.ReplaceAllString(lines.Text(), "")
+		line := escapeCode.ReplaceAllString(erased.ReplaceAllString(lines.Text(), ""), "")
 		isTooWide = isTooWide || utf8.RuneCountInString(line) > columns && strings.Contains(strings.Trim(line, ` \`), " ")
 		fmt.Println(line)
 		fmt.Fprintln(&screen, line)
@@ -62,8 +65,8 @@ func terminal(args []string) error {
 }
 
 // follow implements the program "follow". It pastes the indented lines of the file "screen" into a shell, and
-// fails if one of these commands does. The commands read its standard input.
-func follow([]string) error {
+// fails if one of these commands does. The commands read its standard input. The last one gets the arguments.
+func follow(args []string) error {
 	screen, err := os.ReadFile("screen")
 	if err != nil {
 		return err
@@ -72,7 +75,7 @@ func follow([]string) error {
 	if commands == "" {
 		return errors.New("there is no command on the screen")
 	}
-	cmd := exec.Command("sh", "-ec", commands)
+	cmd := exec.Command("sh", "-ec", strings.TrimSpace(commands)+" "+strings.Join(args, " "))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	return cmd.Run()
 }

@@ -1,0 +1,176 @@
+package defrag
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"etcdops/commands/console"
+	"etcdops/commands/lookup"
+	"etcdops/discover/health"
+	"etcdops/discover/maintenance"
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+	"etcdops/discover/remote"
+)
+
+const (
+	retryPause = 500 * time.Millisecond
+	// commitPause is longer than etcd waits until it commits a write to the file (--backend-batch-interval).
+	commitPause = 150 * time.Millisecond
+
+	seeMembers prose.Text = "see what to do with `etcdops members`, for the same cluster"
+	logInHint  prose.Text = "add --user root, and --password-file FILE unless you want to type the password"
+)
+
+// cluster is one reading of the cluster, and the way to its members. It never changes.
+type cluster struct {
+	*health.Verdict
+	id      member.ClusterID
+	through string // see lookup.Members
+	caller  maintenance.Caller
+	user    remote.Credentials
+}
+
+// await reads the cluster until neither usable nor objection returns an error, or the time is up. It ends at once
+// after an error for which Failure.MayResolve isn't set.
+func (r *run) await(ctx context.Context, depth health.Depth, limit time.Duration, objection func() error) error {
+	defer r.progress.End()
+	for deadline := time.Now().Add(limit); ; depth = health.Listen { // only that settles doubts about a link
+		err := r.read(ctx, depth)
+		if err == nil && objection != nil {
+			err = objection()
+		}
+		if !mayResolve(err) || depth == health.Listen && time.Now().After(deadline) {
+			return err
+		}
+		if limit > 0 {
+			r.progress.Show("waiting: "+err.Error(), 0)
+		}
+		if err := sleep(ctx, retryPause); err != nil {
+			return err
+		}
+	}
+}
+
+// read replaces r.cluster with a new reading, and returns an error if no member may be defragmented now.
+func (r *run) read(ctx context.Context, depth health.Depth) error {
+	answer, err := r.target.Members(ctx, lookup.Question{Login: r.Login, Depth: depth, Collector: &r.collector, ToMaintain: true})
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err != nil && r.cluster != nil: // it has answered before
+		return console.MayResolve(err)
+	case err != nil:
+		return err
+	case r.cluster != nil && answer.ClusterID != r.cluster.id:
+		return refusal(seeMembers, "%w", &member.WrongClusterError{Pinned: r.cluster.id, Seen: answer.ClusterID})
+	case answer.Limit == health.NeedsCertificates:
+		return console.WithReason(console.ReasonPermission, refusal(lookup.AsRoot, "this user has no certificates for the members"))
+	}
+	answer.Wanted = depth
+	r.cluster = &cluster{health.Judge(answer.Evidence), answer.ClusterID, answer.Through, answer.Caller, r.Login}
+	return r.cluster.usable()
+}
+
+// usable returns the objections that no flag overrides.
+func (c *cluster) usable() error {
+	hidden := c.Members.Voters().Serving().Where(func(m *health.Row) bool { return m.NeedsUser || m.ID == 0 })
+	switch {
+	case c.Has(health.Split):
+		return refusal("see `etcdops help split`", "%s", c.Describe(c.Only(health.Split)[0]))
+	case c.Has(health.Corrupt), c.Has(health.DataDiffers):
+		return refusal("repair that first: see `etcdops help data-differs`", "the members have different data")
+	case len(hidden) > 0 && c.user.Name == "":
+		return loginFailure(maintenance.ErrNotRoot)
+	case len(hidden) > 0:
+		return console.WithReason(console.ReasonLoginFailed,
+			refusal("check --user and --password-file; the user needs the root role", "%s refuses the user %s: %s", hidden[0].Name, c.user.Name, hidden[0].Reason))
+	case len(mayBeBlocked(c.Verdict)) > 0:
+		return console.MayResolve(refusal("run this command again when that member serves, or has been stopped",
+			"no answer from %s, where a defragmentation may be running", mayBeBlocked(c.Verdict).Names("and")))
+	case !c.HasQuorum():
+		return console.MayResolve(refusal(seeMembers, "no voter serves"))
+	}
+	return nil
+}
+
+// call sends a request to a member.
+func (c *cluster) call(ctx context.Context, m *health.Row, request maintenance.Request) (maintenance.Answer, error) {
+	request.ClusterID, request.Member, request.URL, request.User = c.id, m.ID, m.ClientURL(), c.user
+	answer, err := c.caller.Call(ctx, request)
+	switch {
+	case errors.Is(err, maintenance.ErrNotRoot):
+		err = loginFailure(err)
+	case errors.Is(err, maintenance.ErrBalanced):
+		err = refusal("run this command where the members' own URLs can be reached, and name all of them with --endpoints", "%w", err)
+	}
+	return answer, err
+}
+
+// voters returns the voters that serve. The leader is first, because it is the least likely to be blocked.
+func (c *cluster) voters() health.Rows {
+	voters := inOrder(c.Members.Voters().Serving())
+	slices.Reverse(voters)
+	return voters
+}
+
+// check returns an error if a voter couldn't be defragmented because of its URL, or of the user.
+func (c *cluster) check(ctx context.Context) error {
+	for _, m := range c.voters() {
+		if _, err := c.call(ctx, &m, maintenance.Request{Operation: maintenance.Check}); err != nil {
+			return fmt.Errorf("ask %s: %w", m.Name, err)
+		}
+	}
+	return nil
+}
+
+// write grants and revokes a lease at a member. That needs space like any write, but changes no key and no revision.
+func (c *cluster) write(ctx context.Context, m *health.Row) error {
+	request := maintenance.Request{Lease: 1 + rand.Int64N(1<<62), TTL: time.Minute}
+	for _, request.Operation = range []maintenance.Operation{maintenance.GrantLease, maintenance.RevokeLease} {
+		if _, err := c.call(ctx, m, request); err != nil {
+			return fmt.Errorf("write at %s: %w", m.Name, err)
+		}
+		if err := sleep(ctx, commitPause); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// countFreeSpace makes the members report what the last compaction has freed. bbolt only counts a page as free two
+// commits later, which never come in an idle cluster.
+func (c *cluster) countFreeSpace(ctx context.Context) error {
+	if c.Has(health.Full) || isOverQuota(c.Verdict) {
+		return nil
+	}
+	for range 2 {
+		if err := c.write(ctx, &c.voters()[0]); err != nil && !errors.Is(err, rpctypes.ErrNoSpace) {
+			return err
+		}
+	}
+	return nil
+}
+
+func refusal(hint prose.Text, format string, args ...any) error {
+	return console.Fail(console.ExitRefused, fmt.Errorf(format, args...), hint)
+}
+
+func loginFailure(err error) error {
+	return console.WithReason(console.ReasonLoginFailed, refusal(logInHint, "%w", err))
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}

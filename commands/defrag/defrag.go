@@ -1,0 +1,191 @@
+// Package defrag is the work and the dialogue of "defrag". Call [Run].
+//
+// cluster.go gathers the facts, plan.go decides without I/O, and steps.go acts. A run keeps no state on disk: the
+// next one sees from the members what is left to do. Two things keep it from blocking a second member: the lock
+// excludes a run that is alive, and a new reading before each member finds the one that a dead run has left blocked.
+package defrag
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+
+	"etcdops/commands/console"
+	"etcdops/commands/lookup"
+	"etcdops/discover/health"
+	"etcdops/discover/prose"
+	"etcdops/discover/remote"
+)
+
+const (
+	startWait   = 30 * time.Second // for a member that an earlier run has left blocked
+	catchUpWait = 2 * time.Minute  // for the judge's consent, once the work has begun
+)
+
+// Options are the command's flags.
+type Options struct {
+	Compact       bool
+	AllowDowntime bool
+	DryRun        bool
+	Yes           bool
+	JSON          bool
+	Login         remote.Credentials
+}
+
+// run is one use of the command. The JSON is written to standard output, everything else to standard error.
+type run struct {
+	Options
+	env       *console.Console
+	progress  console.Progress
+	target    lookup.Target
+	collector health.Collector
+
+	cluster    *cluster // the last reading
+	result     *Result
+	lock       *lock // nil while the database is too full for one
+	hasChanged bool  // a request that changes the cluster has been sent
+}
+
+// Run shows the plan, asks for confirmation, and takes the steps.
+func Run(ctx context.Context, env *console.Console, target lookup.Target, opts Options) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r := &run{Options: opts, env: env, progress: console.Progress{Console: env}, target: target}
+	if err := r.plan(ctx); err != nil {
+		return r.failure(ctx, err)
+	}
+	r.showPlan()
+	switch {
+	case r.DryRun:
+		return r.document(StatePlanned)
+	case r.isIdle():
+		return r.document(StateDone)
+	case !r.Yes:
+		if err := env.Confirm(ctx, "Continue?"); err != nil {
+			return err
+		}
+	}
+	err := r.work(ctx)
+	if len(r.result.names(Started)) == 0 { // otherwise, the request may be under way, and not yet show at the member
+		r.lock.release(ctx)
+	}
+	if err != nil {
+		return errors.Join(r.document(StateFailed), r.failure(ctx, err))
+	}
+	r.showEnd()
+	return r.document(StateDone)
+}
+
+// plan sets r.result, or returns why the work can't begin.
+func (r *run) plan(ctx context.Context) error {
+	err := r.read(ctx, health.Check)
+	if mayResolve(err) && r.cluster != nil && len(mayBeBlocked(r.cluster.Verdict)) > 0 {
+		err = r.awaitOtherRun(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if err := awaitUnlocked(ctx, r.cluster, &r.progress); err != nil {
+		return err
+	}
+	if err := r.cluster.check(ctx); err != nil {
+		return err
+	}
+	if len(newResult(r.cluster.id, r.cluster.Verdict, r.Compact).names(LittleGain)) > 0 {
+		if err := r.cluster.countFreeSpace(ctx); err != nil {
+			return err
+		}
+	}
+	depth := health.Check
+	if r.DryRun || r.Compact { // otherwise, the reading for the first member comes before any change
+		depth = health.Listen
+	}
+	return r.await(ctx, depth, 0, func() error {
+		r.result = newResult(r.cluster.id, r.cluster.Verdict, r.Compact)
+		return r.mayBlock(r.pending())
+	})
+}
+
+// awaitOtherRun waits for a member that is blocked, unless the run that blocks it is alive.
+func (r *run) awaitOtherRun(ctx context.Context) error {
+	if leader := r.cluster.voters().Leader(); leader != nil { // only the leader knows about the lock
+		if err := awaitUnlocked(ctx, r.cluster, &r.progress); err != nil {
+			return err
+		}
+	}
+	return r.await(ctx, health.Check, startWait, nil)
+}
+
+func (r *run) pending() health.Rows { return r.result.with(Pending, r.cluster.Verdict) }
+
+func (r *run) isIdle() bool { return len(r.pending()) == 0 && !r.result.Alarm }
+
+// mayBlock returns an error unless each of these members could be the next one.
+func (r *run) mayBlock(members health.Rows) error {
+	c := r.cluster
+	if r.AllowDowntime || c.Has(health.Full) {
+		return nil
+	}
+	for _, m := range members {
+		if reason := downtime(c.Verdict, &m); reason != "" {
+			hint := prose.Text("if clients may wait, and leases may expire, add --allow-downtime")
+			if c.Voters > 2 {
+				hint = seeMembers + "; or, " + hint
+			}
+			return console.MayResolve(refusal(hint, "%s must not be blocked: %s", m.Name, reason))
+		}
+	}
+	return nil
+}
+
+func (r *run) document(state State) error {
+	if !r.JSON {
+		return nil
+	}
+	r.result.State, r.result.Alarm = state, r.cluster.Has(health.Full)
+	return r.env.PrintJSON(r.result)
+}
+
+// failure adds to an error what was done, and how to go on.
+func (r *run) failure(ctx context.Context, err error) error {
+	const again prose.Text = "run this command again: it skips the members that are done"
+	known, isKnown := errors.AsType[*console.Failure](err)
+	switch {
+	case errors.Is(err, errNoRoom):
+		return err
+	case r.hasChanged:
+	case !isKnown:
+		return console.Fail(console.ExitFailed, err, "nothing was changed; "+seeMembers)
+	case known.Code == console.ExitRefused:
+		return &prose.Error{Text: "refused, nothing was changed: " + prose.OfError(err), Err: err}
+	default:
+		return err
+	}
+	code, text, hint := console.ExitHalfway, prose.OfError(err), cmp.Or(console.Hint(err), seeMembers+"; then "+again)
+	if ctx.Err() != nil {
+		code, text, hint = console.ExitInterrupted, "interrupted", again
+		if started := r.result.names(Started); len(started) > 0 {
+			text += prose.F(", but %s goes on until it is defragmented", started[0])
+		}
+	}
+	var steps []string
+	if r.result.Compacted {
+		steps = append(steps, "; the history is deleted")
+	}
+	if done := r.result.names(Defragmented); len(done) > 0 {
+		steps = append(steps, "; done: "+english.WordSeries(done, "and"))
+	}
+	if left := r.result.names(Pending); len(left) > 0 {
+		steps = append(steps, "; left: "+english.WordSeries(left, "and"))
+	}
+	return console.Fail(code, &prose.Error{Text: text + prose.Of(strings.Join(steps, ""))}, hint)
+}
+
+func mayResolve(err error) bool {
+	failure, ok := errors.AsType[*console.Failure](err)
+	return ok && failure.MayResolve
+}

@@ -1,0 +1,80 @@
+package defrag
+
+import (
+	"slices"
+
+	"etcdops/discover/health"
+	"etcdops/discover/health/plan"
+)
+
+// This file has the decisions. It does no I/O.
+
+const (
+	leastGain        = 1_000_000 // bytes
+	leastGainPercent = 10        // of the file
+	roomPercent      = 95        // of the quota; a larger file would raise the alarm again with the next writes
+)
+
+// skip returns why a member isn't defragmented, or "".
+func skip(v *health.Verdict, m *health.Row) Outcome {
+	free, isCrowded := m.DBSize-m.DBInUse, v.With(health.NearlyFull).Has(m)
+	switch {
+	case m.Role == health.RoleLearner:
+		return Learner
+	case !m.Serves:
+		return Unavailable
+	case v.Has(health.Full) && (isCrowded || m.DBQuota == 0): // without writes, etcd may not have counted the free space
+		return ""
+	case free*100 < m.DBSize*leastGainPercent, free < leastGain && !isCrowded:
+		return LittleGain
+	}
+	return ""
+}
+
+// inOrder returns the members with the leader last. All runs have this order, so two that have no lock want the
+// same member.
+func inOrder(members health.Rows) health.Rows {
+	leaders := members.Where(func(m *health.Row) bool { return m.Leader })
+	return append(members.Without(leaders...), leaders...)
+}
+
+// mayBeBlocked returns the voters that look as they would during a defragmentation. That goes on if its command
+// ends, and so outlasts the lock.
+func mayBeBlocked(v *health.Verdict) health.Rows {
+	return v.Members.Voters().Where(func(m *health.Row) bool {
+		return slices.Contains([]health.Code{health.Hangs, health.Slow, health.Defragmenting}, m.Problem) || m.Serves && m.DBSize == health.DBSizeUnknown
+	})
+}
+
+// downtime returns why clients may not be served while a member is blocked, or "".
+func downtime(v *health.Verdict, m *health.Row) string {
+	// The member isn't restarted, so it keeps its connections, whatever the certificates are.
+	if stop := v.MayStop(*m); !stop.MayStop && stop.Code != health.CannotReturn {
+		return stop.Reason
+	}
+	if unseen := v.Members.Voters().Where(func(other *health.Row) bool { return other.Heard && !other.Answers() }); len(unseen) > 0 {
+		return "this machine can't see whether " + unseen.Names("or") + " is being defragmented"
+	}
+	if m.Leader && plan.Successor(v) == nil {
+		return "no member can take over as the leader"
+	}
+	return ""
+}
+
+// withoutRoom returns the members that are known to raise the alarm again.
+func withoutRoom(v *health.Verdict) health.Rows {
+	return v.Members.Where(func(m *health.Row) bool { return m.DBQuota > 0 && m.DBSize*100 >= m.DBQuota*roomPercent })
+}
+
+// revision returns the latest revision that a voter has reported.
+func revision(v *health.Verdict) (latest int64) {
+	for _, m := range v.Reliable() {
+		latest = max(latest, m.Revision)
+	}
+	return latest
+}
+
+// isOverQuota reports whether the next write would raise the alarm.
+func isOverQuota(v *health.Verdict) bool {
+	return slices.ContainsFunc(v.Members, func(m health.Row) bool { return m.DBQuota > 0 && m.DBSize >= m.DBQuota })
+}

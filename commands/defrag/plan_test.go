@@ -1,0 +1,131 @@
+package defrag
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"etcdops/commands/console"
+	"etcdops/discover/health"
+	"etcdops/discover/member"
+)
+
+var update = flag.Bool("update", false, "rewrite testdata/screens/defrag.txt")
+
+const mb = 1_000_000
+
+// traits change a healthy member, most of whose file is free.
+var traits = map[string]func(*health.Row){
+	"fine":    func(*health.Row) {},
+	"dense":   func(m *health.Row) { m.DBInUse = m.DBSize * 95 / 100 },
+	"tiny":    func(m *health.Row) { m.DBSize, m.DBInUse = mb/2, mb/50 },
+	"large":   func(m *health.Row) { m.DBSize = m.DBQuota },
+	"noquota": func(m *health.Row) { m.DBQuota = 0 },
+	"learner": func(m *health.Row) { m.Role = health.RoleLearner },
+	"behind":  func(m *health.Row) { m.RaftAppliedIndex = 1 },
+	"differs": func(m *health.Row) { m.Problem = health.DataDiffers },
+	"alarm": func(m *health.Row) {
+		m.Status, m.Problem, m.Alarms = member.Unhealthy, health.Full, []string{"NOSPACE 0000000000000001"}
+	},
+	"down": func(m *health.Row) {
+		*m = health.Row{ID: m.ID, Name: m.Name, Role: m.Role, Status: member.Unreachable, Problem: health.Stopped, Reason: "connection refused", DBSize: health.DBSizeUnknown}
+	},
+	"hangs": func(m *health.Row) { m.Problem = health.Hangs },
+	"heard": func(m *health.Row) { m.Heard = true },
+}
+
+// planned returns a run for members such as "fine dense+learner". m1 leads.
+func planned(members string, opts Options) *run {
+	e, all := health.Evidence{Depth: health.Listen}, strings.Fields(members)
+	for n, names := range all {
+		m := health.Row{
+			ID: member.MemberID(n + 1), Name: fmt.Sprint("m", n+1), Status: member.Healthy, Serves: true, Role: health.RoleVoter, Leader: n == 0,
+			RaftIndex: 90000, RaftAppliedIndex: 90000, Revision: 81234, DBSize: 1000 * mb, DBInUse: 310 * mb, DBQuota: 2100 * mb,
+		}
+		for other := range all {
+			m.Links = append(m.Links, health.Link{To: member.MemberID(other + 1), State: health.LinkUp})
+		}
+		for name := range strings.SplitSeq(names, "+") {
+			traits[name](&m)
+		}
+		e.Members = append(e.Members, m)
+	}
+	c := &cluster{Verdict: health.Judge(e), id: 0x6f0216a79109344e, through: "the proxy at localhost:2379"}
+	return &run{Options: opts, cluster: c, result: newResult(c.id, c.Verdict, opts.Compact)}
+}
+
+func TestPlan(t *testing.T) {
+	for members, want := range map[string]string{
+		"fine fine fine":                        "[m2 m3 m1] [hand_over]",
+		"dense tiny fine":                       "[m3] []",
+		"dense dense dense fine+learner":        "[] []",
+		"dense":                                 "[] []",
+		"fine":                                  "[m1] [downtime] with the flag",
+		"fine fine":                             "[m2 m1] [hand_over downtime] with the flag",
+		"fine fine down":                        "[m2 m1] [hand_over downtime] with the flag",
+		"dense fine dense+behind":               "[m2] [downtime] with the flag",
+		"dense fine dense dense down":           "[m2] []",
+		"dense fine dense dense down+heard":     "[m2] [downtime] with the flag",
+		"dense large dense":                     "[m2] [no_lock]",
+		"alarm":                                 "[m1] [downtime]",
+		"alarm alarm down":                      "[m2 m1] [hand_over downtime no_lock]",
+		"alarm+dense alarm+large+dense dense":   "[m2] [no_lock]",
+		"alarm+dense alarm+noquota+dense dense": "[m2] [no_lock]",
+		"fine fine fine fine down+hangs":        "refused",
+		"alarm alarm down+hangs":                "refused",
+		"fine fine differs":                     "refused",
+		"down down down":                        "refused",
+	} {
+		r := planned(members, Options{})
+		got := fmt.Sprint(r.result.names(Pending), r.result.Risks)
+		if r.cluster.usable() != nil {
+			got = "refused"
+		} else if r.mayBlock(r.pending()) != nil {
+			got += " with the flag"
+		}
+		if got != want {
+			t.Errorf("%s: got %s, want %s", members, got, want)
+		}
+	}
+}
+
+func TestWaitsForPreviousMember(t *testing.T) {
+	for previous, want := range map[string]bool{"dense": false, "behind": true, "down": true} {
+		r := planned("fine "+previous+" fine fine fine", Options{AllowDowntime: true})
+		r.result.member(2).Outcome = Defragmented
+		if err := r.caughtUp(); mayResolve(err) != want {
+			t.Errorf("%s: got %v", previous, err)
+		}
+	}
+}
+
+func TestScreens(t *testing.T) {
+	const path = "../../testdata/screens/defrag.txt"
+	var got strings.Builder
+	for _, test := range []struct {
+		name, members string
+		compact       bool
+	}{
+		{"nothing to do", "dense dense dense", false},
+		{"free space", "fine fine dense learner", false},
+		{"one member", "fine", false},
+		{"only the alarm is left", "alarm+dense", false},
+		{"all risks", "alarm+large+dense alarm+large+dense down", true},
+	} {
+		r := planned(test.members, Options{Compact: test.compact})
+		r.env = &console.Console{Stderr: &got, StderrWidth: 80}
+		r.env.SetColor(console.ColorNever)
+		fmt.Fprintf(&got, "== %s\n", test.name)
+		r.showPlan()
+	}
+	if *update {
+		if err := os.WriteFile(path, []byte(got.String()), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want, err := os.ReadFile(path); err != nil || got.String() != string(want) {
+		t.Errorf("%s differs (%v); run this test with -update, and read the diff:\n%s", path, err, &got)
+	}
+}

@@ -1,0 +1,116 @@
+package defrag
+
+import (
+	"slices"
+
+	"etcdops/discover/health"
+	"etcdops/discover/member"
+)
+
+// Result is the plan, and how far it has got. It is the command's JSON.
+type Result struct {
+	State     State            `json:"state"`
+	ClusterID member.ClusterID `json:"cluster_id"`
+	Members   []Member         `json:"members"` // in the planned order
+	Risks     []Risk           `json:"risks"`
+
+	Revision  int64 `json:"compact_revision,omitempty"` // with --compact, the history before it is deleted
+	Compacted bool  `json:"compacted"`
+	Alarm     bool  `json:"alarm"` // NOSPACE was active when the members were last asked
+	Disarmed  bool  `json:"disarmed"`
+}
+
+// State says how the command has ended.
+type State string
+
+// The states.
+const (
+	StatePlanned State = "planned"
+	StateDone    State = "done"
+	StateFailed  State = "failed"
+)
+
+// Member is one member's part in the plan.
+type Member struct {
+	ID      member.MemberID `json:"id"`
+	Name    string          `json:"name"`
+	Outcome Outcome         `json:"outcome"`
+	Size    int64           `json:"db_size"` // before; see health.Row
+	InUse   int64           `json:"db_in_use"`
+
+	SizeAfter int64   `json:"db_size_after,omitempty"`
+	Seconds   float64 `json:"seconds,omitempty"`
+	Successor string  `json:"handed_over_to,omitempty"`
+}
+
+// Outcome says what has become of a member.
+type Outcome string
+
+// The outcomes. With the last three, the member is skipped.
+const (
+	Pending      Outcome = "pending"
+	Started      Outcome = "started" // it was asked, and hasn't reported success
+	Defragmented Outcome = "defragmented"
+	LittleGain   Outcome = "little_gain"
+	Learner      Outcome = "learner" // etcd refuses the call
+	Unavailable  Outcome = "unavailable"
+)
+
+// Risk is something that the plan warns about.
+type Risk string
+
+// The risks.
+const (
+	RiskHistory  Risk = "history"
+	RiskHandOver Risk = "hand_over"
+	RiskDowntime Risk = "downtime"
+	RiskNoLock   Risk = "no_lock"
+)
+
+// newResult returns the plan for a cluster. What a compaction frees is only known afterwards.
+func newResult(id member.ClusterID, v *health.Verdict, compact bool) *Result {
+	r := &Result{State: StatePlanned, ClusterID: id, Alarm: v.Has(health.Full)}
+	for _, m := range inOrder(v.Members) {
+		outcome := skip(v, &m)
+		if outcome == "" || outcome == LittleGain && compact {
+			outcome = Pending
+		}
+		r.Members = append(r.Members, Member{ID: m.ID, Name: m.Name, Outcome: outcome, Size: m.DBSize, InUse: m.DBInUse})
+	}
+	if compact {
+		r.Revision, r.Risks = revision(v), []Risk{RiskHistory}
+	}
+	pending := r.with(Pending, v)
+	if pending.Leader() != nil && v.Voters > 1 {
+		r.Risks = append(r.Risks, RiskHandOver)
+	}
+	if slices.ContainsFunc(pending, func(m health.Row) bool { return downtime(v, &m) != "" }) {
+		r.Risks = append(r.Risks, RiskDowntime)
+	}
+	if len(pending) > 0 && v.Voters > 1 && (r.Alarm || isOverQuota(v)) {
+		r.Risks = append(r.Risks, RiskNoLock)
+	}
+	return r
+}
+
+// with returns the evidence about the members with an outcome, the leader last.
+func (r *Result) with(outcome Outcome, v *health.Verdict) health.Rows {
+	return inOrder(v.Members.Where(func(m *health.Row) bool {
+		return slices.ContainsFunc(r.Members, func(own Member) bool { return own.ID == m.ID && own.Outcome == outcome })
+	}))
+}
+
+// member returns the entry of a member that is in the plan.
+func (r *Result) member(id member.MemberID) *Member {
+	return &r.Members[slices.IndexFunc(r.Members, func(m Member) bool { return m.ID == id })]
+}
+
+// names returns the members with an outcome.
+func (r *Result) names(outcome Outcome) (names []string) {
+	for _, m := range r.Members {
+		if m.Outcome == outcome {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,130 @@
+package defrag
+
+import (
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+
+	"etcdops/discover/health"
+)
+
+func (r *run) sayf(format string, args ...any) {
+	r.progress.End()
+	r.env.Sayf(format, args...)
+}
+
+func (r *run) showPlan() {
+	r.sayf("%s", r.describeSteps())
+	r.sayf("Cluster %s, through %s.\n", r.cluster.id, r.cluster.through)
+	for _, m := range r.result.Members {
+		r.showMember(&m)
+	}
+	if len(r.pending()) == 0 {
+		return
+	}
+	r.sayf("\nA member serves nobody meanwhile, and needs disk space for a copy of its data.")
+	for _, risk := range r.result.Risks {
+		r.sayf("%s", r.env.Err.Warn.Sprint(r.describeRisk(risk)))
+	}
+	if gaps := health.NotChecked(r.cluster.Unchecked, health.NotListened, health.PeerPortClosed, health.PeerTrust); gaps != "" {
+		r.sayf("%s", gaps)
+	}
+	if !r.DryRun {
+		r.sayf("")
+	}
+}
+
+func (r *run) describeSteps() string {
+	if r.isIdle() {
+		return "Nothing to do: no voter that serves has much free space in its file."
+	}
+	var steps []string
+	if r.Compact {
+		steps = append(steps, fmt.Sprintf("deletes the history before revision %d", r.result.Revision))
+	}
+	switch pending := r.pending(); {
+	case len(pending) == 1:
+		steps = append(steps, "defragments "+pending[0].Name)
+	case len(pending) > 1:
+		steps = append(steps, fmt.Sprintf("defragments %d members one at a time", len(pending)))
+	}
+	if r.result.Alarm {
+		steps = append(steps, "disarms the alarm NOSPACE if there is room")
+	}
+	return "This " + english.OxfordWordSeries(steps, "and") + "."
+}
+
+func (r *run) describeRisk(risk Risk) string {
+	switch risk {
+	case RiskHistory:
+		return "The history is lost, and watches that are behind must read their keys again."
+	case RiskHandOver:
+		return r.pending().Leader().Name + " first hands over the leadership, which can fail the writes of that moment."
+	case RiskNoLock:
+		return "A full database can't store a lock, so a second run could block a second member. Make sure that no other one starts."
+	case RiskDowntime:
+	}
+	needed := &r.pending().Where(func(m *health.Row) bool { return downtime(r.cluster.Verdict, m) != "" })[0]
+	return fmt.Sprintf("While %s is blocked, all clients may wait, and leases may expire: %s.", needed.Name, downtime(r.cluster.Verdict, needed))
+}
+
+// showMember prints a member's line in the plan, or in the progress.
+func (r *run) showMember(m *Member) {
+	text := fmt.Sprintf("%s, %s in use", size(m.Size), size(m.InUse))
+	switch m.Outcome {
+	case Defragmented:
+		text = fmt.Sprintf("%s → %s  %.1fs", size(m.Size), size(m.SizeAfter), m.Seconds)
+		if m.Successor != "" {
+			text += "  after handing the leadership to " + m.Successor
+		}
+	case LittleGain:
+		text += "  skipped: little to gain"
+	case Learner:
+		text = "skipped: etcd doesn't defragment learners"
+	case Unavailable:
+		text = "skipped: " + r.cluster.Members.ByID(m.ID).Reason
+	case Pending, Started:
+	}
+	width := 0
+	for _, other := range r.result.Members {
+		width = max(width, utf8.RuneCountInString(other.Name))
+	}
+	r.sayf("%s%s  %s", m.Name, strings.Repeat(" ", width-utf8.RuneCountInString(m.Name)), text)
+}
+
+// showDefragmenting shows the time so far. The members have the same data, so an earlier one's time is an estimate.
+func (r *run) showDefragmenting(m *health.Row) {
+	var longest float64
+	for _, done := range r.result.Members {
+		longest = max(longest, done.Seconds)
+	}
+	r.progress.Show("defragmenting "+m.Name, time.Duration(longest)*time.Second)
+}
+
+func (r *run) showEnd() {
+	if missed := r.result.names(Unavailable); len(missed) > 0 {
+		r.sayf("Run this command again for %s later: a full file there would stop all writes.", english.WordSeries(missed, "and"))
+	}
+	if crowded := r.cluster.With(health.NearlyFull); len(crowded) > 0 {
+		r.sayf("The database of %s is still nearly full: see `etcdops help database-full`", crowded.Names("and"))
+	}
+	switch done, mark := r.result.names(Defragmented), r.env.Err.Good.Sprint("✓"); {
+	case r.result.Disarmed:
+		r.sayf("%s The alarm NOSPACE is disarmed. Writes work.", mark)
+	case len(done) == 0:
+		r.sayf("%s No member had to be defragmented.", mark)
+	default:
+		r.sayf("%s Defragmented %s.", mark, english.WordSeries(done, "and"))
+	}
+}
+
+func size(bytes int64) string {
+	if bytes <= 0 {
+		return "?"
+	}
+	return humanize.Bytes(uint64(bytes))
+}

@@ -1,0 +1,212 @@
+package maintenance
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/metadata"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+)
+
+// balancerTries is how many connections are made to get past a load balancer to a member, and how many calls on
+// one connection must then reach that member.
+const balancerTries = 20
+
+// Direct is the Caller that connects to the members itself. Each call has its own connection and login, so no
+// token expires during a long run.
+type Direct struct {
+	Access remote.Access
+	List   member.List // for the names in certificates
+}
+
+// Call implements Caller.
+func (d Direct) Call(ctx context.Context, r Request) (answer Answer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, r.Operation.Timeout())
+	defer cancel()
+	s, err := d.open(ctx, r)
+	if err != nil {
+		return Answer{}, remote.Explain(d.Access.Explain, err)
+	}
+	defer s.client.Close()
+	answer, err = s.do(ctx)
+	if remote.IsDenied(err) {
+		err = ErrNotRoot
+	}
+	return answer, err
+}
+
+// ServerName returns the name that the certificate at a URL must have, or "" for its host.
+func (d Direct) ServerName(url string) (name string) {
+	for _, m := range slices.Concat(d.List.Members, d.List.Fallbacks) {
+		if slices.Contains(m.ClientURLs, url) {
+			name = cmp.Or(name, m.ServerName)
+		}
+	}
+	return remote.ForName(d.Access.TLS, name).ServerName
+}
+
+// session is a request with its connection.
+type session struct {
+	Request
+	client *clientv3.Client
+}
+
+// open connects to the request's member. The client never reconnects, because it might reach another one.
+func (d Direct) open(ctx context.Context, r Request) (*session, error) {
+	dialer := d.Access.Dialer(d.ServerName(r.URL))
+	dialer.ClusterID, dialer.ConnectsOnce, dialer.WaitForReady = r.ClusterID, true, false
+	dialer.DialKeepAliveTime, dialer.DialKeepAliveTimeout = callTimeout, callTimeout
+	for range balancerTries {
+		client, err := dialer.Connect(ctx, r.URL)
+		if err != nil {
+			return nil, err
+		}
+		s := &session{r, client}
+		err = s.identify(ctx)
+		if err == nil {
+			return s, nil
+		}
+		_ = client.Close()
+		if !errors.Is(err, remote.ErrOtherMember) {
+			return nil, err
+		}
+	}
+	return nil, ErrBalanced
+}
+
+// identify returns an error unless the member itself answers.
+func (s *session) identify(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	answer, trailer, err := remote.WatchNothing(metadata.AppendToOutgoingContext(ctx, remote.ClusterIDField, "?"), s.client.ActiveConnection())
+	switch {
+	case len(trailer.Get(remote.ClusterIDField)) > 0:
+		return ErrBalanced
+	case err != nil:
+		return remote.ExplainCall(ctx, err)
+	}
+	return remote.CheckMember(answer.GetHeader(), member.Member{ClusterID: s.ClusterID, ID: s.Member})
+}
+
+// logIn returns the context for calls as the request's user.
+func (s *session) logIn(ctx context.Context) (context.Context, error) {
+	if s.User.Name == "" {
+		return ctx, nil
+	}
+	asUser, err := remote.LogIn(ctx, s.client, s.User.Name, s.User.Password)
+	if errors.Is(err, rpctypes.ErrAuthNotEnabled) {
+		return ctx, nil
+	}
+	return asUser, err
+}
+
+func (s *session) do(ctx context.Context) (answer Answer, _ error) {
+	asUser, err := s.logIn(ctx)
+	if err != nil {
+		return answer, err
+	}
+	c, lease := s.client, clientv3.LeaseID(s.Lease)
+	switch s.Operation {
+	case Check:
+		err = s.check(asUser)
+	case Compact:
+		_, err = c.Compact(asUser, s.Revision, clientv3.WithCompactPhysical())
+		if errors.Is(err, rpctypes.ErrCompacted) { // it has waited all the same (compactBarrier in server/storage/mvcc/kvstore.go)
+			err = nil
+		}
+	case Defragment:
+		answer.Took, err = s.defragment(asUser)
+		if err == nil {
+			answer.Size = s.size(ctx)
+		}
+	case MoveLeader:
+		_, err = c.MoveLeader(asUser, uint64(s.Successor))
+	case Disarm:
+		err = s.disarm(asUser)
+	case GrantLease: // clientv3 can't choose the ID
+		_, err = pb.NewLeaseClient(c.ActiveConnection()).LeaseGrant(asUser, &pb.LeaseGrantRequest{ID: s.Lease, TTL: int64(s.TTL.Seconds())})
+	case RenewLease:
+		_, err = c.KeepAliveOnce(asUser, lease)
+	case RevokeLease:
+		_, err = c.Revoke(asUser, lease)
+	case ReadLease:
+		var left *clientv3.LeaseTimeToLiveResponse
+		if left, err = c.TimeToLive(asUser, lease); err == nil {
+			answer.Exists, answer.TTL = left.GrantedTTL > 0, time.Duration(left.TTL)*time.Second
+		}
+	default:
+		err = fmt.Errorf("unknown operation %q", s.Operation)
+	}
+	return answer, err
+}
+
+// check finds a load balancer that chooses a member for each call, and a user without the root role.
+func (s *session) check(ctx context.Context) error {
+	for range balancerTries {
+		if _, err := s.status(ctx); err != nil {
+			return err
+		}
+	}
+	_, err := s.client.RoleList(ctx) // it needs the same role, and changes nothing
+	return err
+}
+
+func (s *session) status(ctx context.Context) (*clientv3.StatusResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	status, err := s.client.Status(ctx, s.URL)
+	if err == nil && member.MemberID(status.Header.GetMemberId()) != s.Member {
+		err = ErrBalanced
+	}
+	return status, err
+}
+
+func (s *session) defragment(ctx context.Context) (time.Duration, error) {
+	switch status, err := s.status(ctx); {
+	case err != nil:
+		return 0, err
+	case member.MemberID(status.Leader) == s.Member && !s.MayLead:
+		return 0, ErrLeads
+	}
+	began := time.Now()
+	_, err := s.client.Defragment(ctx, s.URL)
+	return time.Since(began), err
+}
+
+// size returns the size of the member's file, or 0. It logs in again, because the token may have expired.
+func (s *session) size(ctx context.Context) int64 {
+	asUser, err := s.logIn(ctx)
+	if err != nil {
+		return 0
+	}
+	status, err := s.status(asUser)
+	if err != nil {
+		return 0
+	}
+	return status.DbSize
+}
+
+func (s *session) disarm(ctx context.Context) error {
+	list, err := s.client.AlarmList(ctx)
+	if err != nil {
+		return err
+	}
+	for _, alarm := range list.Alarms {
+		if alarm.Alarm != pb.AlarmType_NOSPACE {
+			continue
+		}
+		if _, err := s.client.AlarmDisarm(ctx, (*clientv3.AlarmMember)(alarm)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
