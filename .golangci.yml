@@ -104,6 +104,10 @@ linters:
       - path: ^discover/datadir/
         linters: [forbidigo]
         text: discover/datadir creates
+      # A recovery runs as the owner of the data, and follows its links as etcd does.
+      - path: ^promote/recovery/
+        linters: [forbidigo]
+        text: discover/datadir creates
       - path: ^main\.go$
         linters: [forbidigo]
       # Tests and their programs print, exit, compare errors exactly and leave

@@ -84,8 +84,8 @@ func TestScripts(t *testing.T) {
 //	SERVICE_DATA_DIR   instead of /var/lib/etcdops
 //	STDIN_IS_TERMINAL  treat standard input as a terminal
 //
-// The value of the following variables is an entry in a promotion's journal, such as add-done.
-// After the entry has been written,
+// The value of the following variables is an entry in a promotion's journal, such as add-done, or a step of a
+// recovery, such as recover-staged. After the entry has been written,
 //
 //	CRASH_AFTER        the proxy is killed
 //	CRASH_ETCD_AFTER   etcd is killed

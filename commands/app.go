@@ -169,8 +169,8 @@ func interruptible(run func(ctx context.Context, c *cli.Context) error) cli.Acti
 func newMemberCommand(env *Env) *cli.Command {
 	return &cli.Command{
 		Name:        "member",
-		Description: "Starts an etcd member. If the cluster already has all its members, it starts a proxy instead.",
-		Subcommands: []*cli.Command{newMemberStartCommand(env)},
+		Description: "Starts an etcd member, or brings back a cluster that has lost its quorum.",
+		Subcommands: []*cli.Command{newMemberStartCommand(env), newMemberRecoverCommand(env)},
 	}
 }
 

@@ -13,14 +13,14 @@ import (
 // Imports go one way, from commands down to the leaves. New packages must be added here.
 var mayImport = map[string]string{
 	"":                      "commands",
-	"commands":              "commands/agent commands/change commands/cmdline commands/config commands/console commands/control commands/defrag commands/demo commands/logs commands/memberstart commands/monitor commands/report commands/smoke commands/lookup discover/health promote promote/etcd proxy/traffic",
-	"commands/agent":        "commands/config commands/console commands/control commands/logs discover discover/health promote promote/cluster promote/etcd promote/preflight proxy proxy/admin proxy/policy proxy/ports proxy/traffic",
+	"commands":              "commands/agent commands/change commands/cmdline commands/config commands/console commands/control commands/defrag commands/demo commands/logs commands/memberrecover commands/memberstart commands/monitor commands/report commands/smoke commands/lookup discover/health promote promote/etcd proxy/traffic",
+	"commands/agent":        "commands/config commands/console commands/control commands/logs discover discover/health promote promote/cluster promote/etcd promote/preflight promote/recovery proxy proxy/admin proxy/policy proxy/ports proxy/traffic",
 	"commands/change":       "commands/agent commands/cmdline commands/config commands/console commands/control commands/lookup discover/health discover/health/plan promote promote/cluster promote/etcd promote/preflight",
 	"commands/cmdline":      "commands/compat commands/console docs",
 	"commands/compat":       "discover/health",
 	"commands/config":       "commands/cmdline commands/compat commands/console commands/logs commands/yamlfile discover promote/etcd proxy",
 	"commands/console":      "commands/compat",
-	"commands/control":      "commands/compat commands/console discover discover/health promote promote/preflight proxy/admin proxy/traffic",
+	"commands/control":      "commands/compat commands/console discover discover/health promote promote/preflight promote/recovery proxy/admin proxy/traffic",
 	"commands/defrag":       "commands/console commands/lookup discover/health discover/health/plan",
 	"commands/demo":         "commands/config commands/console commands/control commands/smoke commands/lookup discover/health promote/etcd",
 	"commands/logs":         "commands/console",
@@ -60,6 +60,10 @@ var mayImport = map[string]string{
 	"proxy/socket":          "",
 	"proxy/traffic":         "proxy/policy proxy/socket proxy/stats",
 	"proxy/stats":           "proxy/policy",
+
+	"commands/memberrecover":   "commands/config commands/console commands/control commands/lookup commands/platform discover/health promote promote/etcd promote/recovery",
+	"promote/recovery":         "discover/health discover/health/plan promote/etcd promote/recovery/storage",
+	"promote/recovery/storage": "promote/etcd",
 }
 
 // leaves contains the packages that import none of our packages except other leaves. Any package may import them.

@@ -24,6 +24,8 @@ var pageValues = map[string][]string{
 	"phase":          {"promote", "PhaseProxy"},
 	"state":          {"discover/health", "Good"},
 	"result":         {"commands/change", "StatePlanned"},
+	"ending":         {"commands/memberrecover", "StatePlanned"},
+	"obstacle":       {"promote/recovery", "EtcdRuns"},
 	"gap":            {"discover/health", "NotAsked"},
 	"role":           {"discover/health", "RoleVoter"},
 	"link":           {"discover/health", "LinkUp", "LinkSilent"},

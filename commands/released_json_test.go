@@ -11,6 +11,7 @@ import (
 	"etcdops/commands/change"
 	"etcdops/commands/control"
 	"etcdops/commands/defrag"
+	"etcdops/commands/memberrecover"
 	"etcdops/commands/monitor"
 	"etcdops/commands/report"
 	"etcdops/commands/smoke"
@@ -20,6 +21,7 @@ import (
 // documents contains what each command prints with -o json.
 var documents = map[string]reflect.Type{
 	"defrag":                  reflect.TypeFor[defrag.Result](),
+	"member recover":          reflect.TypeFor[memberrecover.Result](),
 	"proxy accept-cluster":    reflect.TypeFor[control.AcceptAnswer](),
 	"proxy clients":           reflect.TypeFor[monitor.Report](),
 	"proxy requests":          reflect.TypeFor[monitor.Line](),

@@ -219,7 +219,6 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 		own = &health.Own{
 			ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Version: m.Version,
 			DataDir: "/var/lib/etcdops", Etcd: []string{"/usr/bin/etcd"}, Backup: "backup",
-			Process: &health.Process{UID: 999, User: "etcdops", Unit: "etcdops.service"},
 		}
 	}
 	return &lookup.Members{Through: through, HasProxy: true, Members: control.Members{

@@ -65,7 +65,7 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	}
 	cmd := plan.Program().Command(flags...)
 	cmd.Env = append(etcd.Environment(p.Environ), etcd.WithoutVariables(p.Variables(plan, p.journal.InitialCluster).Set, flags)...)
-	if p.etcdMetrics = p.Phase().IsMember(); p.etcdMetrics {
+	if p.etcdMetrics = p.Phase().IsMember() && !p.agentMetrics; p.etcdMetrics {
 		cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+os.Getenv("NOTIFY_SOCKET"))
 	} else { // the proxy still uses these ports
 		cmd.Env = slices.DeleteFunc(cmd.Env, func(one string) bool { return strings.HasPrefix(one, "ETCD_LISTEN_METRICS_URLS=") })

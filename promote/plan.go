@@ -129,6 +129,14 @@ func (p *Plan) Program() etcd.Binary {
 	return binary
 }
 
+// EtcdPath returns the argument with which etcd.Find finds the member's etcd. Its version may have changed since the plan.
+func (p *Plan) EtcdPath() string {
+	if p.Etcd == etcd.Embedded {
+		return etcd.Embedded
+	}
+	return p.Binary.Path
+}
+
 // renamed returns the name that a folder in the data directory has during the promotion.
 func (p *Plan) renamed(folder string) string { return folder + "." + p.Stamp }
 

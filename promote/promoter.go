@@ -81,13 +81,15 @@ type Promoter struct {
 	last      State           // only the fields about the last operation
 
 	// Only Resume and the current operation use the following fields.
-	end         context.CancelFunc // cancels ctx
-	cluster     *cluster.Cluster
-	stall       time.Duration
-	socket      string         // etcd's private socket; "" if it has none
-	log         etcd.Log       // of the last etcd
-	etcdMetrics bool           // see EtcdServesMetrics
-	drain       *cluster.Drain // for a demotion; nil if etcd has no clients
+	end          context.CancelFunc // cancels ctx
+	cluster      *cluster.Cluster
+	stall        time.Duration
+	socket       string         // etcd's private socket; "" if it has none
+	log          etcd.Log       // of the last etcd
+	etcdMetrics  bool           // see EtcdServesMetrics
+	agentMetrics bool           // etcd is restarted while the agent has those ports
+	startErr     error          // of that restart
+	drain        *cluster.Drain // for a demotion; nil if etcd has no clients
 }
 
 // Open reads the journal, if there is one. After an error, the phase is PhaseProxy.
@@ -158,7 +160,7 @@ func (p *Promoter) followAsMember() {
 // phase is a member's, the proxy must be running. The Promoter calls end, which must cancel ctx, if the
 // process has to exit because etcd has.
 func (p *Promoter) Resume(ctx context.Context, end context.CancelFunc) (err error) {
-	p.locked(func() { p.end, p.isStopped = end, false })
+	p.locked(func() { p.end, p.isStopped, p.startErr = end, false, nil })
 	if p.journal != nil {
 		p.storeChanges()
 		p.logOverrides()
@@ -220,7 +222,7 @@ func (p *Promoter) Stop(ctx context.Context) error {
 	p.running.Load().end()
 	p.Agent.StopProxy(context.WithoutCancel(ctx))
 	if p.etcd == nil {
-		return nil
+		return p.startErr
 	}
 	p.endDrain()
 	if err := p.stopMember(ctx); err != nil {

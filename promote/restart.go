@@ -2,6 +2,8 @@ package promote
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -9,6 +11,7 @@ import (
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote/cluster"
+	"etcdops/promote/etcd"
 )
 
 // prepareTimeout is how long each step that prepares the change of the leader may delay the stop.
@@ -90,4 +93,84 @@ func (p *Promoter) changeLeader(ctx context.Context, drain *cluster.Drain, next 
 	ctx, stop := context.WithTimeout(ctx, moveTimeout)
 	defer stop()
 	return drain.MoveLeader(ctx, next)
+}
+
+// ErrNotServing is wrapped by an error of WithoutEtcd that has occurred after the work was done.
+var ErrNotServing = errors.New("etcd doesn't serve yet")
+
+// WithoutEtcd stops a member's etcd, calls work, and starts etcd again, even if work fails. If work succeeds, it also
+// blocks until etcd serves. No other operation can begin meanwhile.
+func (p *Promoter) WithoutEtcd(work func(context.Context) error) error {
+	result := make(chan error, 1)
+	p.locked(func() {
+		switch phase := p.journal.phase(); {
+		case p.last.Running:
+			result <- ErrRunning
+		case phase != PhaseMember:
+			result <- &PhaseError{phase}
+		case p.ctx == nil || p.ctx.Err() != nil || p.etcd == nil:
+			result <- ErrNotOpen
+		default:
+			p.last = State{Running: true}
+			life := p.ctx // outlasts the operation, as etcd does
+			p.operate(func(context.Context) {
+				err := p.restartAround(life, work)
+				p.locked(func() { p.last.Running = false })
+				result <- err
+			})
+		}
+	})
+	return <-result
+}
+
+func (p *Promoter) restartAround(ctx context.Context, work func(context.Context) error) error {
+	process := p.etcd
+	p.locked(func() { p.etcd = nil }) // so its exit doesn't end the process
+	err := process.Stop(ctx, etcd.DefaultGrace)
+	if err == nil {
+		err = work(ctx)
+	}
+	startErr := p.startAgain(ctx)
+	if err != nil {
+		return err
+	}
+	if startErr == nil {
+		startErr = p.waitUntilServing(ctx)
+	}
+	if startErr != nil {
+		return fmt.Errorf("%w: %w", ErrNotServing, startErr)
+	}
+	return nil
+}
+
+// startAgain ends the process if etcd can't be started, as if etcd had exited.
+func (p *Promoter) startAgain(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	p.agentMetrics = !p.etcdMetrics
+	p.startErr = p.startMember(ctx)
+	p.agentMetrics = false
+	if p.startErr != nil {
+		p.end()
+	}
+	return p.startErr
+}
+
+// waitUntilServing takes any answer as proof, because etcd serves no client before it has had a quorum.
+func (p *Promoter) waitUntilServing(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, DefaultStallTimeout)
+	defer cancel()
+	plan := &p.journal.Plan
+	return p.etcd.Poll(ctx, func(ctx context.Context) (bool, error) {
+		if plan.Binary.SharesPorts() {
+			_, err := p.AskHealth(ctx, "")
+			return err == nil, err
+		}
+		own := member.Member{ID: p.journal.MemberID, Name: plan.Name, ClientURLs: plan.AdvertiseClientURLs} // it has no private socket
+		if row := p.Follower.Inspector("", "").Inspect(ctx, []member.Member{own})[0]; !row.Answers() {
+			return false, errors.New(row.Reason)
+		}
+		return true, nil
+	})
 }

@@ -25,6 +25,7 @@ type handlers struct {
 	*agent
 	collector health.Collector
 	timeline  health.Timeline
+	recovery  lastRecovery
 }
 
 // serve answers requests until stop is called. The agent must hold the data directory's lock.
@@ -38,6 +39,8 @@ func (h *handlers) serve(ctx context.Context) (stop func(), err error) {
 	control.DiscoveryRoute.Handle(mux, h.discovery)
 	control.AcceptRoute.Handle(mux, h.acceptCluster)
 	control.StateRoute.Handle(mux, h.state)
+	control.RecoverRoute.Handle(mux, h.recoverMember)
+	control.RecoveryRoute.Handle(mux, h.recoveryState)
 	control.HandleTraffic(mux, h.traffic)
 	control.HandleOldCommands(mux, h.agent)
 	for _, action := range []control.Action{control.Preview, control.Propose, control.Start, control.Continue, control.Abort, control.Discard, control.Update} {
@@ -139,9 +142,7 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 	evidence := h.collector.Collect(ctx, inspector, last, depth)
 	<-refreshing.Done()
 	if now := h.follower.Last(); !reflect.DeepEqual(now.Members, last.Members) || !reflect.DeepEqual(now.Others, last.Others) {
-		again, done := context.WithTimeout(ctx, refreshWait)
-		defer done()
-		h.members.Refresh(again) // otherwise the proxy would report on the old list
+		h.refresh(ctx) // otherwise the proxy would report on the old list
 		return h.collector.Collect(ctx, inspector, now, depth)
 	}
 	evidence.OldList = depth != health.Glance && (len(refreshed) == 0 || <-refreshed != nil)

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,10 +11,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
+	"etcdops/promote/recovery"
 )
 
 // own describes the member that this agent runs. It returns nil while the agent is a proxy.
@@ -27,7 +26,7 @@ func (h *handlers) own(ctx context.Context, members health.Rows) *health.Own {
 	plan, program := state.Plan, state.Plan.Program()
 	own := &health.Own{
 		ID: state.MemberID, PeerURLs: plan.PeerURLs, DataDir: plan.DataDir, Name: plan.Name, ClientURLs: plan.AdvertiseClientURLs,
-		Etcd: append([]string{program.Path}, program.Args...), Backup: unusedName(plan.DataDir, "backup"),
+		Etcd: append([]string{program.Path}, program.Args...), Backup: recovery.BackupName(plan.DataDir),
 		PID: os.Getpid(), Start: startCommand(os.Args[1:], os.Environ()),
 	}
 	if plan.WALDir != "" {
@@ -51,20 +50,8 @@ func versionSince(ctx context.Context, plan *promote.Plan, start time.Time) stri
 			return ""
 		}
 	}
-	if plan.Etcd == etcd.Embedded {
-		path = etcd.Embedded
-	}
-	binary, _ := etcd.Find(ctx, path)
+	binary, _ := etcd.Find(ctx, plan.EtcdPath())
 	return binary.Version
-}
-
-// unusedName returns name, or name with a number if dir has such a file.
-func unusedName(dir, name string) string {
-	unused := name
-	for n := 2; datadir.Exists(filepath.Join(dir, unused)); n++ {
-		unused = fmt.Sprint(name, n)
-	}
-	return unused
 }
 
 // secret matches the flags, variables and URLs that may have a password or a token.

@@ -37,6 +37,8 @@ var (
 	AcceptRoute     = Route[AcceptRequest, AcceptAnswer]{"POST", "/v1/cluster/accept", slow}
 	DiscoveryRoute  = Route[struct{}, Discovery]{"GET", "/v1/discovery", 4 * slow} // each source has its own time limits
 	StateRoute      = Route[struct{}, State]{"GET", "/v1/promotion", quick}
+	RecoverRoute    = Route[RecoverRequest, Recovery]{"POST", "/v1/recovery", listening}
+	RecoveryRoute   = Route[struct{}, Recovery]{"GET", "/v1/recovery", quick}
 	trafficRoute    = Route[traffic.Filter, struct{}]{"GET", "/v1/traffic", quick} // the answer is a stream: see traffic.go
 )
 

@@ -93,7 +93,6 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 		err := s.noClusterYet(&prose.Error{Text: prose.F("%s has found no cluster yet: %s", answer.Via, answer.RefreshError)})
 		return nil, a.finder.withBlocker(ctx, err, files)
 	}
-	addProcess(answer.Own)
 	through := a.Describe(ctx)
 	if answer.Depth == health.Glance && (q.Depth == health.Listen || q.Depth == health.Check) {
 		a.finder.Notef("%s runs an earlier version, which checks less; restart it, or add --endpoints", through)

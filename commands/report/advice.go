@@ -109,8 +109,9 @@ func (a *adviser) describe(s plan.Step) console.Step {
 
 // ifLost returns what to do instead of a step.
 func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
-	if instead.Action == health.Recover {
-		return a.withoutSurvivors(step, instead)
+	if step.IfLost[0].Action == health.Recover {
+		w := a.recovery(step, instead)
+		return []console.Step{newStep(instead.Action, instead.Members, w.text, w.commands...)}
 	}
 	m, condition := instead.Members[0], "If it is lost"
 	switch {

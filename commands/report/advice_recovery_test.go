@@ -4,49 +4,70 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"etcdops/commands/console"
 	"etcdops/commands/control"
+	"etcdops/commands/lookup"
 	"etcdops/discover/health"
 )
 
-func TestRecovery(t *testing.T) {
-	service, byHand := health.Process{UID: 999, User: "etcd", Unit: "a.socket.service"}, health.Process{UID: 999, User: "etcd"}
-	callers := func(p health.Process) *health.Process { p.IsCallers = true; return &p }
-	start := []string{"etcdops", "proxy", "start"}
-	for name, test := range map[string]struct {
-		own       health.Own
-		codes     string
-		has, isnt string // in the command; without has, there is none
-	}{
-		"another machine":     {own: health.Own{ID: 4, Version: "3.6.1", Process: &service}, codes: "recover"},
-		"an earlier release":  {own: health.Own{ID: 3}, codes: "recover"},
-		"in a container":      {own: health.Own{ID: 3, Version: "3.6.1"}, codes: "recover"},
-		"a replaced program":  {own: health.Own{ID: 3, Process: &service}, codes: "recover"},
-		"a service":           {health.Own{ID: 3, Version: "3.6.1", Process: &service}, "recover discard_data grow", "systemctl stop a.socket.service", "flock"},
-		"the service's user":  {health.Own{ID: 3, Version: "3.6.1", Process: callers(service)}, "recover discard_data grow", "runuser -u etcd", "flock"},
-		"root's service":      {health.Own{ID: 3, Version: "3.6.1", Process: &health.Process{Unit: "e.service"}}, "recover discard_data grow", "systemctl start e &&", "run"},
-		"another user's":      {health.Own{ID: 3, Version: "3.6.1", Process: &byHand, Start: start}, "recover discard_data grow", "run setsid", "systemctl"},
-		"the caller's":        {health.Own{ID: 3, Version: "3.6.1", Process: callers(byHand), Start: start}, "recover discard_data grow", "&& setsid", "runuser"},
-		"a password in flags": {health.Own{ID: 3, Version: "3.6.1", Process: &byHand}, "recover start discard_data grow", "flock", "setsid"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			evidence := health.Evidence{Members: cluster(stopped, stopped, survivor(9, 9), survivor(8, 8), stopped)}
-			verdict := health.Judge(evidence)
-			evidence.Own = &test.own
-			a := &adviser{verdict: verdict, all: verdict.Members, report: &control.Members{Evidence: evidence}}
-			steps := a.recovery("If so", a.all[2], a.all[3:4])
+// recoverOn returns the advice that follows the choice of a survivor on another machine. other may be "".
+func recoverOn(name, other string) string {
+	text := " Writes that " + name + " lacks are lost. Keep all other members and any kube-apiserver off. On " + name +
+		", stop etcd unless it was promoted, and run etcdops member recover\n"
+	if other != "" {
+		text += "On " + other + ", move the data aside, and start a proxy.\n"
+	}
+	return text + "Then restart the clients, and promote proxies: see etcdops help no-quorum"
+}
 
-			var codes []string
-			for _, step := range steps {
-				codes = append(codes, step.Code)
-			}
-			if got := strings.Join(codes, " "); got != test.codes || !slices.Equal(steps[0].Members, []string{"m3"}) {
-				t.Errorf("got %s for %v, want %s for m3", got, steps[0].Members, test.codes)
-			}
-			command := strings.Join(steps[0].Commands, "\n")
-			if (command == "") != (test.has == "") || !strings.Contains(command, test.has) || test.isnt != "" && strings.Contains(command, test.isnt) {
-				t.Errorf("got %q, want %q and not %q", command, test.has, test.isnt)
-			}
-		})
+func TestRecoveryCommandIsOnlyForTheSurvivor(t *testing.T) {
+	for own, want := range map[*health.Own][]string{nil: nil, {ID: 4}: nil, {ID: 3}: {"etcdops member recover --data-dir 'my data'"}} {
+		evidence := health.Evidence{Members: cluster(stopped, stopped, survivor(9, 9), survivor(8, 8), stopped)}
+		verdict := health.Judge(evidence)
+		evidence.Own = own
+		var codes, commands []string
+		for _, step := range console.Urgent(adviceFor(verdict, &control.Members{Evidence: evidence}, caller{DataDir: "my data"})).IfLost {
+			codes, commands = append(append(codes, step.Code), step.Members...), append(commands, step.Commands...)
+		}
+		if got := strings.Join(codes, " "); got != "recover m3 discard_data m4 grow" || !slices.Equal(commands, want) {
+			t.Errorf("on %+v: got %s with %q, want the commands %q", own, got, commands, want)
+		}
+	}
+}
+
+func TestNoQuorumFitsOneScreen(t *testing.T) {
+	const columns, rows = 80, 24 - 1 // the prompt follows
+	for _, path := range []string{
+		"", "/etc/default/etcd", "/etc/kubernetes/manifests/etcd.yaml",
+		"/var/lib/rancher/k3s/server/db/etcd/config", "/var/lib/rancher/rke2/server/db/etcd/config",
+	} {
+		answers := &lookup.Members{Through: path}
+		answers.ClusterID, answers.At, answers.Depth = 1, time.Now(), health.Look
+		members := cluster(stopped, unreachable(health.NoConnection), survivor(9, 9))
+		members[0].Reason, members[1].Reason, members[2].Reason = "connection refused", "no connection in time", "it has no leader"
+		answers.Evidence.Members = members
+		if path == "" {
+			answers.Through, answers.HasProxy = "member m3 at localhost:2379 (etcdops.service)", true
+			answers.Own = &health.Own{ID: 3, PeerURLs: members[2].PeerURLs}
+		} else {
+			answers.Platform = platformAt(t, path)
+		}
+		var screen strings.Builder
+		c := console.New(nil, &screen, &screen)
+		c.StdoutWidth = columns
+		c.SetColor(console.ColorNever)
+		r := NewMembers(answers, "", nil)
+		if err := c.Print("", r, r.Page(&c, "")); err != nil {
+			t.Fatal(err)
+		}
+		used := 0
+		for line := range strings.Lines(screen.String()) {
+			used += 1 + (console.Width(strings.TrimSuffix(line, "\n"))-1)/columns
+		}
+		if used > rows || strings.Contains(screen.String(), "member recover") == answers.Platform.ManagesMembers() {
+			t.Errorf("%d rows:\n%s", used, &screen)
+		}
 	}
 }

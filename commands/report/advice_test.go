@@ -74,15 +74,15 @@ func TestFor(t *testing.T) {
 		"healthy": {members: cluster(fine, fine, fine)},
 		"one to start": {
 			members: cluster(stopped, stopped, stopped, survivor(100, 9), survivor(3212, 9)),
-			want:    "Start etcd on m1, m2 or m3.\nIf they are lost, m5 has the newest data (3,112 entries more than m4). If m5 was promoted, etcdops proxy members there prints the commands. Otherwise, see etcdops help no-quorum",
+			want:    "Start etcd on m1, m2 or m3.\nIf they are lost, m5 has the newest data (3,112 entries more than m4)." + recoverOn("m5", "m4"),
 		},
 		"two to start": {
 			members: cluster(stopped, stopped, stopped, stopped, survivor(1, 1)),
-			want:    "Start etcd on 2 of m1, m2, m3 and m4.\nIf they are lost, m5 has the newest data that is left. If m5 was promoted, etcdops proxy members there prints the commands. Otherwise, see etcdops help no-quorum",
+			want:    "Start etcd on 2 of m1, m2, m3 and m4.\nIf they are lost, m5 has the newest data that is left." + recoverOn("m5", ""),
 		},
 		"with auth, only revisions are known": {
 			members: cluster(stopped, stopped, stopped, survivor(0, 8), survivor(0, 9)),
-			want:    "m5 has the newest data (1 revision more than m4). If m5 was promoted, etcdops proxy members there prints the commands. Otherwise, see etcdops help no-quorum",
+			want:    "m5 has the newest data (1 revision more than m4)." + recoverOn("m5", "m4"),
 		},
 		"a survivor doesn't answer": {
 			members: cluster(stopped, stopped, unreachable(health.Hangs), survivor(5, 5), survivor(5, 5)),
@@ -94,7 +94,7 @@ func TestFor(t *testing.T) {
 		},
 		"equal survivors": {
 			members: cluster(stopped, stopped, survivor(5, 5), survivor(5, 5)),
-			want:    "Start etcd on m1 or m2.\nIf they are lost, m3 has the newest data (the same as m4). If m3 was promoted, etcdops proxy members there prints the commands. Otherwise, see etcdops help no-quorum",
+			want:    "Start etcd on m1 or m2.\nIf they are lost, m3 has the newest data (the same as m4)." + recoverOn("m3", "m4"),
 		},
 		"a learner is no survivor": {
 			members: cluster(stopped, func(m *health.Row) { survivor(5, 5)(m); learner(m) }),
@@ -106,7 +106,7 @@ func TestFor(t *testing.T) {
 		},
 		"added, but never started": {
 			members: cluster(survivor(5, 5), func(m *health.Row) { unreachable("")(m); m.Status = member.Unstarted }),
-			want:    "Start etcd for the new member at https://10.0.0.2:2380.\nIf that URL is wrong, m1 has the newest data that is left. If m1 was promoted, etcdops proxy members there prints the commands. Otherwise, see etcdops help no-quorum",
+			want:    "Start etcd for the new member at https://10.0.0.2:2380.\nIf that URL is wrong, m1 has the newest data that is left." + recoverOn("m1", ""),
 		},
 		"two members that may be lost": {
 			members: cluster(stopped, full(fine), stopped),

@@ -68,7 +68,11 @@ func checkFailure(err error, list []console.Advice, otherHint prose.Text) error 
 		return console.WithReason(console.ReasonCheckFailed, console.FailShown(console.ExitFailed, err, otherHint))
 	}
 	hint := inOneLine(first.Step)
-	if len(first.Commands) == 0 && len(first.IfLost) == 1 { // more would be too long for a line
+	switch {
+	case len(first.Commands) > 0 || len(first.IfLost) == 0:
+	case len(first.IfLost) > 1 && first.IfLost[0].Code == string(health.Recover):
+		hint += " If that isn't possible, see `etcdops help no-quorum`"
+	case len(first.IfLost) == 1: // more would be too long for a line
 		hint += " " + inOneLine(first.IfLost[0])
 	}
 	return console.WithReason(console.ReasonCheckFailed, console.FailAdvised(console.ExitFailed, err, hint))

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 )
 
 // Delete deletes a file or an empty directory. A missing one is not an error.
@@ -120,24 +119,6 @@ func Lock(dataDir string) (*os.File, error) {
 		_, _ = fmt.Fprintln(file, os.Getpid())
 	}
 	return file, nil
-}
-
-// BecomeOwner makes a process of root run as the user and the group of a data directory's agent, until it
-// exits. It returns an absolute path by which the process can then reach the directory.
-func BecomeOwner(dataDir string) (path string, err error) {
-	if path, err = filepath.Abs(dataDir); err != nil {
-		return "", err
-	}
-	info, err := os.Stat(filepath.Join(path, StateFolder))
-	if err != nil || os.Geteuid() != 0 || owner(info) == 0 {
-		return path, err
-	}
-	// With systemd's DynamicUser=, only root may enter the folder above.
-	err = errors.Join(os.Chdir(path), syscall.Setgroups(nil), syscall.Setgid(int(info.Sys().(*syscall.Stat_t).Gid)), syscall.Setuid(int(owner(info))))
-	if _, hidden := os.Stat(path); hidden != nil {
-		path = "/proc/self/cwd"
-	}
-	return path, err
 }
 
 // Exists reports whether this user can see something at a path, which may be a broken link.

@@ -14,20 +14,8 @@ type Own struct {
 	WALDir     string          `json:"wal_dir,omitempty"`
 	Etcd       []string        `json:"etcd,omitempty"`    // the program, and its arguments before etcd's flags
 	Version    string          `json:"version,omitempty"` // of the etcd that runs; "" if unknown
-	Backup     string          `json:"backup,omitempty"`  // a name that is unused in DataDir
+	Backup     string          `json:"backup,omitempty"`  // the folder in DataDir for the next recovery's copy
 	// Start is a command that starts the agent again, in the same folder and with the same variables. It is nil if
 	// it could contain a password.
 	Start []string `json:"start,omitempty"`
-
-	// Process is added by the command, because root doesn't let an agent say which user to become and what to stop.
-	// It is nil if the command can't see the agent, such as in a container.
-	Process *Process `json:"-"`
-}
-
-// Process is an agent as the kernel shows it.
-type Process struct {
-	UID       int
-	User      string // "" if UID has no lasting name, as with systemd's DynamicUser=
-	Unit      string // its service, or ""
-	IsCallers bool   // the command runs as the same user
 }

@@ -58,7 +58,7 @@ func (l Log) Start(cmd *exec.Cmd, log io.Writer) (*Process, error) {
 	}
 	cmd.Stderr = p.lastLog
 	cmd.WaitDelay = DefaultGrace // a child process of etcd may keep its output open
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = cmp.Or(cmd.SysProcAttr, &syscall.SysProcAttr{Setpgid: true})
 	setDeathSignal(cmd.SysProcAttr)
 	started := make(chan error)
 	go func() {

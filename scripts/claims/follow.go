@@ -44,10 +44,7 @@ type page struct {
 	answer
 	Members []row            `json:"members"`
 	Advice  []console.Advice `json:"advice"`
-	Own     struct {
-		PID int `json:"pid"`
-	} `json:"own_member"`
-	Error struct {
+	Error   struct {
 		Action health.Action `json:"action"`
 	} `json:"error"`
 	ClusterID string `json:"cluster_id"`

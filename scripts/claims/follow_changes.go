@@ -5,18 +5,18 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 
-	"etcdops/commands/console"
+	"etcdops/commands/memberrecover"
 	"etcdops/discover/health"
+	"etcdops/promote/recovery"
 	"etcdops/scripts/claims/lab"
 )
 
@@ -93,14 +93,10 @@ func (c *cluster) promoteSpare(ctx context.Context, etcd lab.Etcd, replaced stri
 	if replaced != "" {
 		args = append(args, "--replace="+replaced)
 	}
-	program := etcd.Command[0]
-	if program == own.path {
-		program = "embedded"
-	}
 	if etcd.Minor < firstPromotable {
 		args = append(args, "--stage=env")
 	} else {
-		own.target = slices.Concat(own.target, []string{"--etcd=" + program, "--", "--unsafe-no-fsync"}, m.tlsFlags())
+		own.target = slices.Concat(own.target, []string{own.etcdFlag(etcd), "--", "--unsafe-no-fsync"}, m.tlsFlags())
 	}
 	a, err := own.run(ctx, args...)
 	switch {
@@ -168,22 +164,13 @@ func (f *follower) recoverFrom(ctx context.Context, p *page, named []*member) (e
 	if chosen.lost || chosen.learner || chosen.unstarted {
 		return failure{deadEnd, chosen.name + " can't be recovered from"}
 	}
-	force := chosen.forceNewCluster
-	if chosen.proxy != nil {
-		// Ask while the other survivors still answer.
-		steps, err := f.printedRecovery(ctx, chosen)
-		if err != nil {
-			return err
-		}
-		force = func(ctx context.Context) error { return f.pasteRecovery(ctx, chosen, steps) }
-	}
 	for _, m := range survivors {
 		if m != chosen {
 			m.stop(syscall.SIGTERM)
 			m.lost = true
 		}
 	}
-	if err := force(ctx); err != nil {
+	if _, err := chosen.recover(ctx, "--yes"); err != nil {
 		return err
 	}
 	f.writer.warned()
@@ -197,26 +184,25 @@ func (f *follower) recoverFrom(ctx context.Context, p *page, named []*member) (e
 	return nil
 }
 
-// commitIndex finds what etcd logs at its start.
-var commitIndex = regexp.MustCompile(`"commit-index":(\d+)`)
-
-// newestSurvivor restarts the voters that have their data, and returns the one that logs the highest index.
+// newestSurvivor stops the survivors, and returns the voter whose dry run shows the newest log.
 func newestSurvivor(ctx context.Context, survivors []*member) (newest *member, err error) {
-	highest := -1
+	for _, m := range survivors {
+		m.stop(syscall.SIGTERM)
+	}
+	var highest []uint64
 	for _, m := range survivors {
 		if m.learner || m.unstarted {
 			continue
 		}
-		m.stop(syscall.SIGTERM)
-		if err := errors.Join(m.SetPower(ctx, true), m.start(ctx)); err != nil {
+		if err := m.SetPower(ctx, true); err != nil {
 			return nil, err
 		}
-		found, err := m.waitForLog(ctx, commitIndex)
+		plan, err := m.recover(ctx, "--dry-run")
 		if err != nil {
 			return nil, err
 		}
-		if index, _ := strconv.Atoi(found[1]); index > highest {
-			newest, highest = m, index
+		if last := []uint64{plan.LastTerm, plan.LastIndex}; slices.Compare(last, highest) > 0 {
+			newest, highest = m, last
 		}
 	}
 	if newest == nil {
@@ -225,81 +211,46 @@ func newestSurvivor(ctx context.Context, survivors []*member) (newest *member, e
 	return newest, nil
 }
 
-var readyToServe = regexp.MustCompile(`ready to serve client requests`)
-
-// forceNewCluster stops the member, and runs its etcd once with --force-new-cluster.
-func (m *member) forceNewCluster(ctx context.Context) (err error) {
+// recover runs "member recover" on the member's machine. Unless the member was promoted, it stops it first, and
+// names its etcd. During an upgrade, it follows the hint to name the older one.
+func (m *member) recover(ctx context.Context, mode string) (*recovery.Plan, error) {
+	own := m.cluster.toolOn(m)
+	if m.proxy != nil {
+		result, err := own.recover(ctx, mode)
+		return result.Plan, err
+	}
 	m.stop(syscall.SIGTERM)
-	line := slices.Concat(m.etcd.Command, []string{
-		"--force-new-cluster", "--data-dir=" + m.name, "--name=" + m.ownName(), "--advertise-client-urls=" + m.clientURL(),
-		"--listen-client-urls=unix://client:0", "--listen-peer-urls=unix://peer:0",
-	})
-	if m.process, err = lab.Start(ctx, m.Machine, m.cluster.dir, m.name, line); err != nil {
-		return err
+	result, err := own.recover(ctx, mode, own.etcdFlag(m.etcd))
+	if result.Refusal == nil || result.Refusal.Code != recovery.WrongVersion {
+		return result.Plan, err
 	}
-	defer m.stop(syscall.SIGINT)
-	if _, err := m.waitForLog(ctx, readyToServe); err != nil {
-		return failure{refused, "--force-new-cluster: " + err.Error()}
+	older, err := m.cluster.etcds.Version(minorOf(result.Plan.Version + ".0"))
+	if err == nil {
+		result, err = own.recover(ctx, mode, own.etcdFlag(older))
 	}
-	return nil
+	return result.Plan, err
 }
 
-// waitForLog blocks until the member's present process has logged a text, and returns the submatches.
-func (m *member) waitForLog(ctx context.Context, text *regexp.Regexp) (found []string, err error) {
-	err = until(ctx, func(context.Context) error {
-		running := m.process.Running()
-		if found = text.FindStringSubmatch(m.process.Output()); found == nil && running {
-			return fmt.Errorf("%s hasn't logged %s", m.name, text)
-		}
-		return nil
-	})
-	if err == nil && found == nil {
-		err = fmt.Errorf("%s has exited", m.name)
-	}
-	return found, err
-}
-
-// printedRecovery returns the steps that "proxy members" prints on the machine of a promoted survivor,
-// from the one with the commands on.
-func (f *follower) printedRecovery(ctx context.Context, m *member) (steps []console.Step, err error) {
-	p, err := f.cluster.toolOn(m).ask(ctx)
+func (t *tool) recover(ctx context.Context, flags ...string) (result memberrecover.Result, err error) {
+	ctx, cancel := context.WithTimeout(ctx, pasteTimeout)
+	defer cancel()
+	line := slices.Concat([]string{t.path, "member", "recover", "--output=json"}, flags, t.target)
+	a, err := t.execute(ctx, t.machine, lab.Command(ctx, t.cluster.dir, line), "etcdops "+strings.Join(line[1:], " "))
 	if err != nil {
-		return nil, err
+		return result, err
 	}
-	for _, advice := range p.Advice {
-		for _, step := range append([]console.Step{advice.Step}, advice.IfLost...) {
-			if len(steps) > 0 || health.Action(step.Code) == health.Recover && len(step.Commands) > 0 {
-				steps = append(steps, step)
-			}
-		}
+	if err = json.Unmarshal([]byte(a.stdout), &result); a.exitCode != 0 {
+		err = refusal("member recover", a)
 	}
-	if len(steps) == 0 {
-		return nil, failure{deadEnd, "there are no commands for the recovery on " + m.name}
-	}
-	return steps, nil
+	return result, err
 }
 
-// pasteRecovery pastes the first step on the member's machine. Unless another step says to start the
-// member, the commands have done that.
-func (f *follower) pasteRecovery(ctx context.Context, m *member, steps []console.Step) error {
-	if err := f.paste(ctx, m.Machine, steps[0]); err != nil {
-		return err
+// etcdFlag returns the flag that selects an etcd.
+func (t *tool) etcdFlag(etcd lab.Etcd) string {
+	if etcd.Command[0] == t.path {
+		return "--etcd=embedded"
 	}
-	m.stop(syscall.SIGTERM)
-	if slices.ContainsFunc(steps, func(s console.Step) bool { return health.Action(s.Code) == health.Start }) {
-		return nil
-	}
-	return until(ctx, func(ctx context.Context) error {
-		p, err := f.cluster.toolOn(m).ask(ctx)
-		switch {
-		case err != nil:
-		case p.Own.PID == 0:
-			err = failure{refused, "the commands haven't started " + m.name}
-		default:
-			m.process, err = lab.Adopt(p.Own.PID)
-		}
-		return err
-	})
+	return "--etcd=" + etcd.Command[0]
 }
 
 // chooseHalf does what "etcdops help split" says, up to the promotions. It keeps the original half.

@@ -138,6 +138,7 @@ func (f *follower) giveUp(ctx context.Context, p *page, a console.Advice, gone [
 			if tooFew {
 				return f.do(ctx, p, step)
 			}
+		case health.Action(step.Code) == health.DiscardData: // a part of the recovery
 		case slices.ContainsFunc(named, func(m *member) bool { return slices.Contains(gone, m) }):
 			if err := f.do(ctx, p, step); err != nil {
 				return err

@@ -53,6 +53,6 @@ func (p *planner) missingVoters(voters health.Rows) {
 		if len(survivors) == 0 { // they may wait for members that were added after our last list
 			survivors = hanging
 		}
-		p.steps[last].IfLost = []Step{p.recovery(survivors)}
+		p.steps[last].IfLost = p.recovery(survivors)
 	}
 }

@@ -7,21 +7,45 @@ import (
 	"etcdops/discover/health"
 )
 
-// recovery returns the step that makes the survivor with the newest data a cluster of one. Among several, it chooses
+// recovery returns the steps that lead from the survivors to a new cluster. If it is open which of them to recover,
+// there is only the first.
+func (p *planner) recovery(survivors health.Rows) []Step {
+	first := p.chooseSurvivor(survivors)
+	steps := []Step{first}
+	if len(first.Members) == 0 {
+		return steps
+	}
+	others := p.Members.Without(first.Members...).Where(func(m *health.Row) bool { return first.Others.Has(m) || m.Runs() }) // also learners
+	if len(others) > 0 {
+		steps = append(steps, Step{Action: health.DiscardData, Cause: health.NoQuorum, Members: others})
+	}
+	return append(steps, Step{Action: health.Grow, Cause: health.NoQuorum})
+}
+
+// chooseSurvivor returns the step that makes the survivor with the newest data a cluster of one. Among several, it chooses
 // none if one can't be asked, or if the newest data may be wrong.
-func (p *planner) recovery(survivors health.Rows) Step {
+func (p *planner) chooseSurvivor(survivors health.Rows) Step {
 	slices.SortStableFunc(survivors, func(a, b health.Row) int { return cmp.Compare(Lead(survivors, &b, &a), 0) })
 	step := Step{Action: health.Recover, Cause: health.NoQuorum, Others: survivors}
-	isUnknown := func(m health.Row) bool { return m.Revision == 0 && m.RaftIndex == 0 }
 	switch {
 	case len(survivors) == 0:
 	case len(survivors) > 1 && (p.Has(health.Corrupt) || slices.ContainsFunc(survivors, func(m health.Row) bool { return m.Problem == health.DataDiffers })):
 		step.Cause = health.DataDiffers
-	case len(survivors) == 1 || !slices.ContainsFunc(survivors, isUnknown):
+	case len(survivors) == 1 || !slices.ContainsFunc(survivors, hasUnknownData):
 		step.Members, step.Others = survivors[:1], survivors[1:]
 	}
 	return step
 }
+
+// Newest returns the first of the survivors with the newest data, or nil if one of them can't be asked.
+func Newest(survivors health.Rows) *health.Row {
+	if slices.ContainsFunc(survivors, hasUnknownData) {
+		return nil
+	}
+	return new(slices.MaxFunc(survivors, func(a, b health.Row) int { return cmp.Compare(Lead(survivors, &a, &b), 0) }))
+}
+
+func hasUnknownData(m health.Row) bool { return m.Revision == 0 && m.RaftIndex == 0 }
 
 // Lead returns by how much one survivor is ahead of another: in entries of the log if ByEntries, or else in revisions.
 func Lead(survivors health.Rows, one, other *health.Row) int64 {

@@ -60,20 +60,6 @@ func Start(ctx context.Context, m *Machine, dir, name string, line []string) (*P
 	return p, nil
 }
 
-// Adopt returns a process whose parent has ended. The caller must be the first process of its PID
-// namespace, which makes it the new parent.
-func Adopt(pid int) (p *Process, err error) {
-	p = &Process{done: make(chan struct{})}
-	if p.os, err = os.FindProcess(pid); err != nil {
-		return nil, err
-	}
-	go func() {
-		p.os.Wait()
-		close(p.done)
-	}()
-	return p, nil
-}
-
 // Running reports whether the process exists. p may be nil.
 func (p *Process) Running() bool {
 	if p == nil {

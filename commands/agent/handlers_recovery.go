@@ -1,0 +1,95 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"etcdops/commands/control"
+	"etcdops/discover/member"
+	"etcdops/promote"
+	"etcdops/promote/recovery"
+)
+
+// lastRecovery is the recovery that the agent runs, or has run.
+type lastRecovery struct {
+	sync.Mutex
+	control.Recovery
+}
+
+// Sayf implements recovery.Progress.
+func (l *lastRecovery) Sayf(format string, args ...any) {
+	l.Lock()
+	defer l.Unlock()
+	l.Lines = append(l.Lines, fmt.Sprintf(format, args...))
+}
+
+// recoverMember checks a recovery, and begins it in the background. etcd keeps running if it is refused.
+func (h *handlers) recoverMember(ctx context.Context, request control.RecoverRequest) (control.Recovery, error) {
+	h.recovery.Lock()
+	defer h.recovery.Unlock()
+	state, dataDir := h.promoter.State(), h.promoter.DataDir
+	if h.recovery.Running {
+		return h.recovery.Recovery, nil
+	} else if state.Phase != promote.PhaseMember {
+		return *control.MustStop(dataDir, "the member's "+control.ChangeOf(state.Phase.IsDemotion()).Noun+" is in progress"), nil
+	}
+	h.refresh(ctx)
+	list := h.follower.Last()
+	if !slices.ContainsFunc(list.Members, func(m member.Member) bool { return m.ID == state.MemberID }) {
+		return *control.MustStop(dataDir, "etcdops runs the member, but has no member list that contains it"), nil
+	}
+	r := &recovery.Recovery{
+		Shown: dataDir, Etcd: cmp.Or(request.Etcd, state.Plan.EtcdPath()), IsOwnEtcd: request.Etcd == "",
+		Inspector: h.follower.Inspector("", ""), Environ: h.Environ, Progress: &h.recovery, Journaled: h.Journaled,
+	}
+	r.DataDir, r.WALDir = dataDir, state.Plan.WALDir
+	plan, err := r.CheckRunning(ctx, state.MemberID, list)
+	if err != nil || request.DryRun || plan.IsAlone() {
+		return *control.RecoveryOf(plan, err), nil
+	}
+	h.recovery.Recovery = control.Recovery{Plan: plan, Running: true}
+	go h.runRecovery(ctx, r)
+	return h.recovery.Recovery, nil
+}
+
+func (h *handlers) runRecovery(ctx context.Context, r *recovery.Recovery) {
+	var plan *recovery.Plan
+	h.logger.Warn("making the member a cluster of one")
+	h.recovery.Sayf("stopping etcd")
+	err := h.promoter.WithoutEtcd(func(ctx context.Context) (err error) {
+		plan, err = r.Run(ctx)
+		h.recovery.Sayf("starting etcd")
+		return err
+	})
+	result := control.RecoveryOf(plan, err)
+	if errors.Is(err, promote.ErrNotOpen) {
+		result = control.MustStop(r.DataDir, "etcdops runs the member, but can't start its etcd")
+	}
+	if err != nil {
+		h.logger.Error("the recovery has failed", "error", err)
+	} else {
+		h.logger.Info("the member is a cluster of one", "backup", plan.Backup)
+		h.refresh(ctx)
+	}
+	h.recovery.Lock()
+	defer h.recovery.Unlock()
+	result.Lines = h.recovery.Lines
+	h.recovery.Recovery = *result
+}
+
+// refresh waits a short time for a new member list. After an error, the last one stays.
+func (h *handlers) refresh(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, refreshWait)
+	defer cancel()
+	h.members.Refresh(ctx)
+}
+
+func (h *handlers) recoveryState(context.Context, struct{}) (control.Recovery, error) {
+	h.recovery.Lock()
+	defer h.recovery.Unlock()
+	return h.recovery.Recovery, nil
+}

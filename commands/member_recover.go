@@ -1,0 +1,47 @@
+package commands
+
+import (
+	"context"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"etcdops/commands/cmdline"
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/commands/memberrecover"
+)
+
+func newMemberRecoverCommand(env *Env) *cli.Command {
+	return &cli.Command{
+		Name:     "recover",
+		Category: categoryChange,
+		Usage:    "make this machine's member a cluster of one",
+		Description: `For a cluster that has lost its quorum for good. Writes that this member lacks are lost, and the
+other members must stay off: see "etcdops help no-quorum". The command shows the plan, asks for
+confirmation, and keeps a copy of the data. After an interruption, run it again.
+
+A promoted member needs no flags, and serves afterwards. Stop any other member first, and start
+it afterwards. The TLS files are only used to ask the other members.
+
+Examples:
+  etcdops member recover
+  etcdops member recover --dry-run
+  etcdops member recover --data-dir /var/lib/etcd --etcd /usr/bin/etcd`,
+		Flags: append([]cli.Flag{
+			&cli.BoolFlag{Name: "dry-run", Usage: "show the plan, but change nothing"},
+			&cli.BoolFlag{Name: "yes", Usage: "don't ask for confirmation"},
+			&cli.StringFlag{Name: "data-dir", Usage: "the member's data `DIR` (default: that of this machine's member)"},
+			&cli.StringFlag{Name: "wal-dir", Usage: "the `DIR` with a stopped member's log, if that is outside of the data directory"},
+			&cli.StringFlag{Name: "etcd", Usage: "`FILE` to run as etcd, or \"embedded\" for the built-in etcd (default: a promoted member's, otherwise the etcd on PATH)"},
+			&cli.StringFlag{Name: config.FileFlag, Usage: "`FILE` with the member's etcd settings, if it is in no usual place"},
+			cmdline.OutputFlag(console.FormatJSON),
+		}, config.Flags(func(name string) bool { return slices.Contains([]string{"cacert", "cert", "key"}, name) })...),
+		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
+			return memberrecover.Run(ctx, env.finder(), memberrecover.Options{
+				Flags: config.NewGiven(c, env.Getenv).Flags, DataDir: env.finder().NamedDir(c), Etcd: c.String("etcd"),
+				DryRun: c.Bool("dry-run"), Yes: c.Bool("yes"), AsJSON: c.String(cmdline.Output) == console.FormatJSON, Journaled: env.Journaled,
+			})
+		}),
+	}
+}

@@ -1,0 +1,114 @@
+package memberrecover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/commands/control"
+	"etcdops/commands/lookup"
+	"etcdops/commands/platform"
+	"etcdops/discover/datadir"
+	"etcdops/discover/prose"
+	"etcdops/promote"
+)
+
+const nameDataHint prose.Text = "name the member's data directory with --data-dir"
+
+// find returns the member that the flags name, or else a promoted one, or else the one in this machine's etcd settings.
+func (d *dialogue) find(ctx context.Context) (survivor, error) {
+	file, err := d.namedFile(ctx)
+	if err != nil {
+		return nil, err
+	}
+	dataDir := d.DataDir
+	if file != nil {
+		if dataDir = cmp.Or(d.Flags["data-dir"].Text, file.DataDir()); dataDir == "" {
+			return nil, console.UsageError(nameDataHint, "%s names no data directory", file.Path)
+		}
+	}
+	if dataDir == "" || datadir.Exists(filepath.Join(dataDir, datadir.StateFolder)) {
+		agent, err := d.Agent(ctx, dataDir)
+		if err == nil {
+			switch state, err := agent.Client().State(ctx); {
+			case control.IsNotRunning(err), errors.As(err, new(*control.OldAgentError)): // that release runs no etcd
+				dataDir = agent.NamedDir
+			case err != nil:
+				return nil, agent.Failure(ctx, err)
+			case state.Phase != promote.PhaseProxy:
+				return &running{d.Console, agent, d.Etcd}, nil
+			}
+		} else if !errors.Is(err, lookup.ErrNoProxy) {
+			return nil, console.Fail(console.ExitRefused, err, nameDataHint+", as its user or as root")
+		}
+	}
+	if file == nil {
+		if file, err = d.localFile(dataDir); err != nil {
+			return nil, err
+		}
+	}
+	if d.Flags["data-dir"].Text == "" && file != nil && file.Platform.ManagesMembers() {
+		return nil, console.Fail(console.ExitRefused, fmt.Errorf("%s manages this member, and has its own way to recover it", file.Platform.Name),
+			prose.F("keep all other members off, and %s", file.Platform.Recover))
+	}
+	if dataDir == "" {
+		dataDir = file.DataDir()
+	}
+	return d.openStopped(ctx, dataDir, file)
+}
+
+// namedFile returns the settings in --config-file, or nil without that flag.
+func (d *dialogue) namedFile(ctx context.Context) (file *platform.Etcd, err error) {
+	path := d.Flags[config.FileFlag].Text
+	if path == "" {
+		return file, nil
+	}
+	if file = platform.Named(ctx, d.Root, path); file == nil {
+		return nil, console.UsageError(prose.F("check it with: `ls -lL %s`", console.Quote(path)), "--%s: %s can't be read", config.FileFlag, path)
+	}
+	return file, file.Err
+}
+
+// localFile returns this machine's settings for the member in a data directory, or nil if there are none. If dataDir
+// is "", it returns those of the only member, or an error.
+func (d *dialogue) localFile(dataDir string) (*platform.Etcd, error) {
+	var unread error
+	var found []*platform.Etcd
+	for _, file := range platform.Find(d.Root) {
+		unread = cmp.Or(unread, file.Err)
+		isIn := func(dir string) bool { return sameFile(dir, file.DataDir()) }
+		switch {
+		case !file.IsMember(), slices.ContainsFunc(found, func(other *platform.Etcd) bool { return isIn(other.DataDir()) }):
+		case isIn(dataDir), dataDir == "" && (file.Platform.ManagesMembers() || mayHaveData(file.DataDir())):
+			found = append(found, file)
+		}
+	}
+	switch {
+	case dataDir != "":
+		return cmp.Or(found...), nil
+	case unread != nil: // it may describe the member that is meant
+		return nil, unread
+	case len(found) == 0:
+		return nil, console.UsageError(nameDataHint, "found no member's data on this machine")
+	case len(found) > 1:
+		return nil, console.UsageError(nameDataHint, "both %s and %s describe a member", found[0].Path, found[1].Path)
+	}
+	return found[0], nil
+}
+
+func mayHaveData(dataDir string) bool {
+	_, err := os.Stat(filepath.Join(dataDir, datadir.MemberFolder))
+	return dataDir != "" && (err == nil || errors.Is(err, os.ErrPermission))
+}
+
+func sameFile(path, other string) bool {
+	first, err := os.Stat(path)
+	second, otherErr := os.Stat(other)
+	return err == nil && otherErr == nil && os.SameFile(first, second)
+}

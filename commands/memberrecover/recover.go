@@ -1,0 +1,133 @@
+// Package memberrecover is the dialogue of "etcdops member recover": it finds this machine's member, shows the plan,
+// and asks for confirmation. Call [Run]. Package recovery takes the steps, in the member's agent if that is running,
+// and otherwise in this process.
+package memberrecover
+
+import (
+	"context"
+	"errors"
+	"io"
+	"path/filepath"
+	"strings"
+
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/commands/control"
+	"etcdops/commands/lookup"
+	"etcdops/discover/prose"
+	"etcdops/promote/recovery"
+)
+
+// Options are the flags of "member recover".
+type Options struct {
+	Flags   config.Values // those that are settings of etcd or a proxy; variables may be meant for another etcd
+	DataDir string        // see lookup.Finder.NamedDir
+	Etcd    string        // a path, "embedded" or ""
+	DryRun  bool
+	Yes     bool
+	AsJSON  bool
+
+	Journaled io.Writer // see recovery.Recovery
+}
+
+// The values of Result.State.
+const (
+	StatePlanned   = "planned"   // --dry-run
+	StateRefused   = "refused"   // see Refusal
+	StateRecovered = "recovered" // the member has become a cluster of one
+	StateUnchanged = "unchanged" // it was one already
+)
+
+// Result is what the command prints as JSON.
+type Result struct {
+	State   string                 `json:"state"`
+	Plan    *recovery.Plan         `json:"plan,omitempty"`
+	Refusal *recovery.RefusedError `json:"refusal,omitempty"`
+	Stopped bool                   `json:"stopped"` // no agent runs the member, so the operator must start it
+}
+
+// survivor is this machine's member.
+type survivor interface {
+	check(ctx context.Context) (*control.Recovery, error)
+	// recover shows the progress, and returns the result.
+	recover(ctx context.Context) (*control.Recovery, error)
+}
+
+// dialogue writes the JSON document to standard output, and everything else to standard error.
+type dialogue struct {
+	lookup.Finder
+	Options
+	start prose.Text // tells the operator to start the member; "" if its agent does that
+}
+
+// Run makes this machine's member a cluster of one.
+func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
+	if err := opts.check(); err != nil {
+		return err
+	}
+	d := &dialogue{Finder: finder, Options: opts}
+	member, err := d.find(ctx)
+	if err != nil {
+		return err
+	}
+	r, err := member.check(ctx)
+	switch {
+	case err != nil:
+		return err
+	case r.Failure != nil || r.Plan.IsAlone():
+		return d.finish(r)
+	case r.Running:
+		d.Sayf("The recovery of %s is running.", r.Plan.Name())
+	default:
+		d.showPlan(r.Plan)
+	}
+	if d.DryRun {
+		return d.document(StatePlanned, r)
+	}
+	if !d.Yes && !r.Running {
+		if err := d.Confirm(ctx, "Continue?"); err != nil {
+			return err
+		}
+	}
+	if r, err = member.recover(ctx); err != nil {
+		return err
+	}
+	return d.finish(r)
+}
+
+func (o *Options) check() error {
+	for _, name := range []string{"data-dir", "wal-dir", config.FileFlag} {
+		if value, isSet := o.Flags[name]; isSet && value.Text == "" { // an unset variable of a script mustn't select another member
+			return console.UsageError("name a path, or leave the flag out", "--%s is empty", name)
+		}
+	}
+	if strings.Contains(o.Etcd, "/") { // it runs in another working directory
+		o.Etcd, _ = filepath.Abs(o.Etcd)
+	}
+	return config.CheckEtcdPath(o.Etcd)
+}
+
+func (d *dialogue) finish(r *control.Recovery) error {
+	switch {
+	case r.Refusal != nil:
+		return errors.Join(d.document(StateRefused, r), r.Failure)
+	case r.Failure != nil:
+		return r.Failure
+	case r.Plan.IsAlone():
+		d.Sayf("%s is already a cluster of one, so nothing was changed.", r.Plan.Name())
+		if d.start != "" {
+			d.Sayf("%s", d.start)
+		}
+		return d.document(StateUnchanged, r)
+	}
+	d.showResult(r.Plan)
+	return d.document(StateRecovered, r)
+}
+
+// document prints the Result, if JSON is wanted.
+func (d *dialogue) document(state string, r *control.Recovery) error {
+	if !d.AsJSON {
+		return nil
+	}
+	return d.PrintJSON(Result{State: state, Plan: r.Plan, Refusal: r.Refusal, Stopped: d.start != ""})
+}

@@ -1,0 +1,66 @@
+package memberrecover
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+
+	"etcdops/commands/console"
+	"etcdops/discover/member"
+	"etcdops/promote/recovery"
+)
+
+func (d *dialogue) showPlan(plan *recovery.Plan) {
+	var rows []console.Definition
+	add := func(term, format string, args ...any) {
+		rows = append(rows, console.Definition{Term: term, Text: console.Textf(format, args...)})
+	}
+	add("data", "%s", plan.DataDir)
+	if plan.LastIndex > 0 {
+		add("log", "ends at term %d, index %d", plan.LastTerm, plan.LastIndex)
+	}
+	add("copy", "%s (%s)", plan.Backup, humanize.Bytes(uint64(plan.BackupSize)))
+	add("etcd", "%s (%s)", plan.Etcd.Version, plan.Etcd.Path)
+	if plan.Version == "" && d.start != "" {
+		add("version", "the data doesn't record it: check that the member has run this etcd")
+	}
+	if plan.Member.IsLearner {
+		add("role", "a learner, which may be far behind; it becomes a voter")
+	}
+	if len(plan.Alarms) > 0 {
+		add("alarms", "%s, still active afterwards", strings.Join(plan.Alarms, " and "))
+	}
+	add("keep off", "%s", describe(plan.Removed))
+
+	d.Sayf("%s becomes the only member of cluster %s.\n", plan.Name(), plan.ClusterID)
+	for _, line := range console.Definitions(rows, len("keep off"), d.StderrWidth) {
+		d.Sayf("%s", line)
+	}
+	d.Sayf("\nWrites that %s lacks are lost, and all watchers and caches must restart.", plan.Name())
+	d.Sayf("A network failure looks the same from here, so make sure that the others stay off: they could go on as a second cluster with the same ID.\n")
+}
+
+// describe names members with their addresses: "m2 (10.0.0.2) and m3 (10.0.0.3, a learner)".
+func describe(members []member.Member) string {
+	var names []string
+	for _, m := range members {
+		details, _ := member.HostPort(m.PeerURLs, m.ClientURLs)
+		if m.IsLearner {
+			details += ", a learner"
+		}
+		names = append(names, cmp.Or(m.Name, "an unstarted member")+" ("+details+")")
+	}
+	return english.WordSeries(names, "and")
+}
+
+func (d *dialogue) showResult(plan *recovery.Plan) {
+	if d.start == "" {
+		d.Sayf("%s %s serves as a cluster of one, with the same cluster ID", d.Err.Good.Sprint("✓"), plan.Name())
+	} else {
+		d.Sayf("%s %s is a cluster of one, with the same cluster ID", d.Err.Good.Sprint("✓"), plan.Name())
+		d.Sayf("%s", d.start)
+	}
+	d.Sayf("Restart the clients, and add members: see `etcdops help no-quorum`")
+}

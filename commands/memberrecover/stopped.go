@@ -1,0 +1,134 @@
+package memberrecover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/commands/control"
+	"etcdops/commands/platform"
+	"etcdops/discover/datadir"
+	"etcdops/discover/health"
+	"etcdops/discover/prose"
+	"etcdops/promote"
+	"etcdops/promote/etcd"
+	"etcdops/promote/recovery"
+)
+
+// stopped is a member that no agent runs. This process does the work.
+type stopped struct{ recovery.Recovery }
+
+func (m *stopped) check(ctx context.Context) (*control.Recovery, error) {
+	return control.RecoveryOf(m.Check(ctx)), nil
+}
+
+func (m *stopped) recover(ctx context.Context) (*control.Recovery, error) {
+	return control.RecoveryOf(m.Run(ctx)), nil
+}
+
+// openStopped makes this process the owner of the data, before it reads any of it or runs a program. file may be nil.
+func (d *dialogue) openStopped(ctx context.Context, dataDir string, file *platform.Etcd) (_ survivor, err error) {
+	m := &stopped{recovery.Recovery{Etcd: d.Etcd, Environ: d.Environ, Progress: d.Console, Journaled: d.Journaled}}
+	m.WALDir, d.start = d.Flags["wal-dir"].Text, "Start etcd as usual."
+	if file != nil {
+		m.WALDir = cmp.Or(m.WALDir, file.WALDir())
+		if file.Platform != nil {
+			d.start = prose.F("Start etcd: %s", file.Platform.Start)
+		}
+	}
+	if m.DataDir, err = filepath.Abs(dataDir); err == nil && m.WALDir != "" {
+		m.WALDir, err = filepath.Abs(m.WALDir)
+	}
+	if m.Shown = m.DataDir; err != nil {
+		return nil, err
+	}
+	owner, err := m.owner(file)
+	if err != nil {
+		return nil, err
+	}
+	if m.Inspector, err = d.inspector(ctx, file); err != nil {
+		return nil, err
+	}
+	if m.DataDir, err = owner.Become(m.DataDir); err != nil {
+		return nil, fmt.Errorf("become user %s: %w", datadir.UserName(owner.UID), err)
+	}
+	return m, d.addPromotion(m)
+}
+
+// owner returns the user who has the data, if this process may work as that user.
+func (m *stopped) owner(file *platform.Etcd) (datadir.Owner, error) {
+	owner, err := datadir.OwnerOf(m.Database())
+	name := datadir.UserName(owner.UID)
+	switch {
+	case errors.Is(err, os.ErrPermission):
+		return owner, console.Fail(console.ExitRefused, err, "run this command as etcd's user or as root")
+	case err != nil:
+		return owner, console.UsageError(nameDataHint+"; if no member has its data, see docs/restore.md",
+			"there is no member's data in %s: %s: %v", m.Shown, etcd.Database, etcd.Cause(err))
+	case os.Geteuid() != 0 && os.Geteuid() != owner.UID:
+		return owner, console.Fail(console.ExitRefused, fmt.Errorf("the data belongs to user %s: %w", name, os.ErrPermission), "run this command as that user or as root")
+	case os.Geteuid() != 0:
+		return owner, nil
+	case file != nil && !file.IsNamed() && file.Guard.Author != 0 && int(file.Guard.Author) != owner.UID:
+		return owner, console.Fail(console.ExitRefused, fmt.Errorf("the data belongs to user %s, but another user can change %s", name, file.Path),
+			prose.F("if you trust its content, add: %s", file.Flag()))
+	}
+	if err := cmp.Or(owner.CheckPath(m.Database()), owner.CheckPath(m.WAL())); err != nil {
+		return owner, console.Fail(console.ExitRefused, err, "give all of the data to etcd's user, and run this command as that user")
+	}
+	return owner, nil
+}
+
+// inspector returns how to ask the other members. Without TLS files, it still sees whether they run.
+func (d *dialogue) inspector(ctx context.Context, file *platform.Etcd) (*health.Inspector, error) {
+	flags := maps.Clone(d.Flags)
+	delete(flags, config.FileFlag)
+	values, err := config.Given{Flags: flags}.WithoutFile()
+	if err != nil {
+		return nil, err
+	}
+	conf, err := values.Parse()
+	if err != nil {
+		return nil, err
+	}
+	if file != nil {
+		if own, err := file.Config(ctx, values); err != nil {
+			d.Notef("the other members are asked without the TLS files of %s: %v", file.Path, err)
+		} else {
+			conf = own
+		}
+	}
+	files, err := conf.LoadTLS(ctx, slog.New(slog.DiscardHandler), config.Peers, config.Members)
+	if err != nil {
+		return nil, err
+	}
+	sources := conf.Discovery(files, nil)
+	return sources.Inspector(), nil
+}
+
+// addPromotion takes the log's folder and the program from the journal, if the member was promoted.
+func (d *dialogue) addPromotion(m *stopped) error {
+	const copyHint = "copy its folder member into an empty directory, recover that, and start etcd there"
+	state, _, err := promote.ReadState(m.DataDir)
+	switch {
+	case err != nil:
+		return console.Fail(console.ExitRefused, err, "restore that file; or "+copyHint)
+	case state.Phase == promote.PhaseProxy:
+		return nil
+	case !state.Phase.IsMember() && !slices.Contains([]promote.Phase{promote.PhaseVoter, promote.PhaseLeaving}, state.Phase):
+		// The agent's next steps could delete the data.
+		return console.Fail(console.ExitRefused, fmt.Errorf("%s hasn't finished joining its cluster, or has left it", state.Plan.Name),
+			"recover another member; if this one has the only data, "+copyHint)
+	}
+	m.WALDir, m.Etcd, m.IsOwnEtcd = cmp.Or(m.WALDir, state.Plan.WALDir), cmp.Or(d.Etcd, state.Plan.EtcdPath()), d.Etcd == ""
+	d.start = "Start the member's service as usual."
+	return nil
+}

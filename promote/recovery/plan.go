@@ -1,0 +1,147 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"etcdops/discover/datadir"
+	"etcdops/discover/health"
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+	"etcdops/promote/etcd"
+	"etcdops/promote/recovery/storage"
+)
+
+// Plan describes what a recovery will do.
+type Plan struct {
+	ClusterID member.ClusterID `json:"cluster_id"`
+	Member    member.Member    `json:"member"`
+	Removed   []member.Member  `json:"removed"` // all other members
+	DataDir   string           `json:"data_dir"`
+	WALDir    string           `json:"wal_dir,omitempty"`
+	Version   string           `json:"data_version,omitempty"` // such as "3.5"; "" if it is unknown
+
+	// These are unknown while etcd runs.
+	LastTerm  uint64   `json:"last_term,omitempty"`
+	LastIndex uint64   `json:"last_index,omitempty"`
+	Alarms    []string `json:"alarms,omitempty"`
+
+	// These are empty if the member is alone.
+	Etcd       etcd.Binary `json:"etcd,omitzero"`
+	Backup     string      `json:"backup,omitempty"`
+	BackupSize int64       `json:"backup_size,omitempty"`
+}
+
+// IsAlone reports whether the member is a cluster of one already.
+func (p *Plan) IsAlone() bool { return len(p.Removed) == 0 }
+
+// Name returns the member's name or, if it has none yet, its ID.
+func (p *Plan) Name() string { return cmp.Or(p.Member.Name, p.Member.ID.String()) }
+
+// Check returns the plan for a stopped member, and changes nothing. With a *RefusedError, there may be a plan too.
+func (r *Recovery) Check(ctx context.Context) (*Plan, error) {
+	unlock, err := r.lock()
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	_, plan, err := r.checkStopped(ctx)
+	return plan, err
+}
+
+// CheckRunning is like Check for a member whose etcd runs, so that its files can't be read. It must be in the list.
+func (r *Recovery) CheckRunning(ctx context.Context, id member.MemberID, list member.List) (*Plan, error) {
+	plan := r.newPlan(list.ClusterID, id, list.Members)
+	if plan.IsAlone() {
+		return plan, nil
+	}
+	rows := r.Inspector.Inspect(ctx, append([]member.Member{plan.Member}, plan.Removed...))
+	if version := etcd.Minor(rows[0].ClusterVersion); version != "3.0" { // until all members have been seen
+		plan.Version = version
+	}
+	return plan, r.complete(ctx, plan, rows[0], rows[1:])
+}
+
+func (r *Recovery) lock() (unlock func(), err error) {
+	switch unlock, err = r.Lock(); {
+	case errors.Is(err, storage.ErrEtcdRuns):
+		return nil, refuse(EtcdRuns, "stop its service, and run this command again", "etcd is running in %s", r.Shown)
+	case errors.Is(err, storage.ErrLocked):
+		return nil, refuse(Locked, "wait until it has ended", "another recovery is running in %s", r.Shown)
+	case errors.Is(err, storage.ErrNoLog):
+		return nil, refuse(NoLog, "if the member has a --wal-dir, add that flag; otherwise, "+otherDataHint, "there is no log in %s", cmp.Or(r.WALDir, r.Shown))
+	}
+	return unlock, err
+}
+
+const otherDataHint prose.Text = "recover another member, or restore a snapshot: see docs/restore.md"
+
+func (r *Recovery) checkStopped(ctx context.Context) (*storage.Data, *Plan, error) {
+	data, err := storage.Read(r.Paths)
+	if err != nil {
+		return nil, nil, refuse(Damaged, cmp.Or(datadir.Hint(err, r.DataDir), otherDataHint), "the data in %s can't be used: %v", r.Shown, err)
+	}
+	plan := r.newPlan(data.ClusterID, data.ID, data.Members)
+	plan.Version, plan.Alarms = data.Version, data.Alarms
+	plan.LastTerm, plan.LastIndex = data.Last()
+	switch {
+	case plan.Member.ID == 0:
+		return nil, nil, refuse(NotMember, otherDataHint, "the member in %s was removed from its cluster, or has never joined it", r.Shown)
+	case plan.IsAlone():
+		return data, plan, nil
+	}
+	own, others := r.askOthers(ctx, data)
+	return data, plan, r.complete(ctx, plan, own, others)
+}
+
+func (r *Recovery) newPlan(cluster member.ClusterID, id member.MemberID, members []member.Member) *Plan {
+	plan := &Plan{ClusterID: cluster, DataDir: r.Shown, WALDir: r.WALDir}
+	for _, m := range members {
+		if m.ID == id {
+			plan.Member = m
+		} else {
+			plan.Removed = append(plan.Removed, m)
+		}
+	}
+	slices.SortStableFunc(plan.Removed, func(a, b member.Member) int { return cmp.Compare(a.Name, b.Name) })
+	return plan
+}
+
+// askOthers returns the other members' answers, and what a stopped member would say.
+func (r *Recovery) askOthers(ctx context.Context, data *storage.Data) (own health.Row, others health.Rows) {
+	plan := r.newPlan(data.ClusterID, data.ID, data.Members)
+	own.ID, own.Name, own.ClientURLs = data.ID, plan.Name(), plan.Member.ClientURLs
+	own.RaftIndex, own.Revision = data.Committed(), data.Revision
+	if !plan.Member.IsLearner {
+		own.Role = health.RoleVoter
+	}
+	return own, r.Inspector.Inspect(ctx, plan.Removed)
+}
+
+// complete adds the program and the backup to a plan, unless there is a reason against it.
+func (r *Recovery) complete(ctx context.Context, plan *Plan, own health.Row, others health.Rows) (err error) {
+	if err := cmp.Or(ctx.Err(), checkVoters(own, others)); err != nil {
+		return err
+	}
+	if plan.Etcd, err = etcd.Find(ctx, r.Etcd); err != nil {
+		return refuse(NoEtcd, etcdHint(plan.Version), "%v", err)
+	}
+	if err := checkVersion(plan.Version, plan.Etcd, r.IsOwnEtcd); err != nil {
+		return err
+	}
+	plan.Backup, plan.BackupSize = filepath.Join(r.Shown, BackupName(r.DataDir)), r.Size()
+	return r.checkSpace(plan.BackupSize)
+}
+
+// BackupName returns the folder in a data directory in which the next recovery keeps its copy.
+func BackupName(dataDir string) string {
+	name := "backup"
+	for n := 2; datadir.Exists(filepath.Join(dataDir, name)); n++ {
+		name = fmt.Sprint("backup", n)
+	}
+	return name
+}

@@ -1,0 +1,142 @@
+// Package recovery makes a member a cluster of one, with the same IDs. Call [Recovery.Check] for the plan, and then
+// [Recovery.Run].
+//
+// A temporary etcd does the work on a copy, and the result replaces the member's data with one rename. So there is
+// no journal: after a crash, the member is either as it was, or recovered. Package storage handles the files.
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"etcdops/discover/datadir"
+	"etcdops/discover/health"
+	"etcdops/promote/etcd"
+	"etcdops/promote/recovery/storage"
+)
+
+// Recovery is the recovery of one member. The process must run as the owner of its data.
+type Recovery struct {
+	storage.Paths        // absolute
+	Shown         string // DataDir for people: see datadir.BecomeOwner
+	Etcd          string // see etcd.Find
+	IsOwnEtcd     bool   // the member is known to run with that program
+	Inspector     *health.Inspector
+	Environ       []string
+
+	Progress  Progress
+	Journaled io.Writer // receives a line "recover STEP" after each step
+}
+
+// Progress is told about each step that takes time.
+type Progress interface {
+	Sayf(format string, args ...any)
+}
+
+// ErrMayBeDone is wrapped by the only error of Run after which the member may have changed.
+var ErrMayBeDone = errors.New("the last step may not have reached the disk")
+
+// tempBackup is the name of the backup until it is complete.
+const tempBackup = "backup.tmp"
+
+// Run checks again, because time has passed since the plan, and recovers the member unless it is alone.
+func (r *Recovery) Run(ctx context.Context) (*Plan, error) {
+	unlock, err := r.lock()
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	data, plan, err := r.checkStopped(ctx)
+	if err != nil || plan.IsAlone() {
+		return plan, err
+	}
+	r.clean()
+	defer r.clean()
+
+	r.Progress.Sayf("copying the data to %s", plan.Backup)
+	backup := filepath.Join(r.DataDir, tempBackup)
+	if err := data.CopyTo(ctx, backup); err != nil {
+		return plan, fmt.Errorf("copy the data: %w", err)
+	}
+	r.reached("copied")
+
+	r.Progress.Sayf("removing the other members from a second copy, with etcd %s", plan.Etcd.Version)
+	draft, err := data.NewDraft(ctx)
+	if err != nil {
+		return plan, fmt.Errorf("prepare the second copy: %w", err)
+	}
+	r.reached("drafted")
+	if err := r.runEtcd(ctx, plan, draft, data.MostLearners); err != nil {
+		return plan, err
+	}
+	r.reached("applied")
+	defer draft.Unstage()
+	if err := draft.Stage(ctx); err != nil {
+		return plan, fmt.Errorf("store the result: %w", err)
+	}
+	r.reached("staged")
+	return plan, r.commit(ctx, plan, data, draft)
+}
+
+// commit asks the other voters a last time, because copying may have taken minutes.
+func (r *Recovery) commit(ctx context.Context, plan *Plan, data *storage.Data, draft *storage.Draft) error {
+	own, others := r.askOthers(ctx, data)
+	if err := cmp.Or(ctx.Err(), checkVoters(own, others)); err != nil {
+		return err
+	}
+	if err := storage.Move(filepath.Join(r.DataDir, tempBackup), filepath.Join(r.DataDir, filepath.Base(plan.Backup))); err != nil {
+		return fmt.Errorf("keep the copy: %w", err)
+	}
+	r.reached("kept")
+	if err := draft.Commit(); err != nil {
+		return fmt.Errorf("%w: %w", ErrMayBeDone, err)
+	}
+	r.reached("committed")
+	return nil
+}
+
+func (r *Recovery) reached(step string) { fmt.Fprintln(r.Journaled, "recover", step) }
+
+// clean deletes temporary files. If one stays and is in the way, the step that needs its name reports that.
+func (r *Recovery) clean() { _, _ = r.Clean(), os.RemoveAll(filepath.Join(r.DataDir, tempBackup)) }
+
+// etcdTimeout is how long etcd may take to load the database, and to apply the log.
+const etcdTimeout = 30 * time.Minute
+
+// runEtcd lets etcd apply the draft's log. It only listens on unix sockets in the draft's folder, so it needs no
+// certificates, and no client reaches it. It is killed as soon as its snapshot is on disk, before leases expire.
+func (r *Recovery) runEtcd(ctx context.Context, plan *Plan, draft *storage.Draft, learners int) error {
+	dataDir := draft.DataDir
+	if r.DataDir == datadir.WorkingDir {
+		dataDir = datadir.WorkingDir // which is the draft for etcd
+	}
+	cmd := plan.Etcd.Command(
+		"--data-dir="+dataDir, "--name="+cmp.Or(plan.Member.Name, "default"), "--snapshot-count=1", "--quota-backend-bytes=-1",
+		"--listen-client-urls=unix://client:0", "--listen-peer-urls=unix://peer:0", "--initial-election-tick-advance=false", "--logger=zap",
+		"--advertise-client-urls="+cmp.Or(strings.Join(plan.Member.ClientURLs, ","), "http://localhost:2379"))
+	cmd.Dir = draft.DataDir
+	cmd.Env = append(etcd.Environment(r.Environ), fmt.Sprint("ETCD_MAX_LEARNERS=", max(learners, 1))) // 3.4 and 3.5 would refuse a flag
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}                                              // the terminal may be root's
+	process, err := etcd.Start(cmd, io.Discard)
+	if err != nil {
+		return err
+	}
+	r.reached("started")
+	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
+	defer cancel()
+	err = process.Poll(ctx, func(context.Context) (bool, error) {
+		if draft.HasSnapshot() {
+			return true, nil
+		}
+		return false, errors.New("etcd hasn't applied the log")
+	})
+	return errors.Join(err, process.Kill())
+}

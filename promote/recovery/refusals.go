@@ -1,0 +1,111 @@
+package recovery
+
+import (
+	"slices"
+
+	"github.com/dustin/go-humanize/english"
+	"go.etcd.io/etcd/api/v3/version"
+
+	"etcdops/discover/health"
+	"etcdops/discover/health/plan"
+	"etcdops/discover/prose"
+	"etcdops/promote/etcd"
+)
+
+// Code says why a recovery is refused. docs/json.md explains the values.
+type Code string
+
+// The codes.
+const (
+	EtcdRuns     Code = "etcd_runs"
+	Locked       Code = "locked"
+	NoLog        Code = "no_log"
+	Damaged      Code = "damaged"
+	NotMember    Code = "not_member"
+	HasQuorum    Code = "has_quorum"
+	VoterRuns    Code = "voter_runs"
+	NoEtcd       Code = "no_etcd"
+	WrongVersion Code = "wrong_version"
+	NoSpace      Code = "no_space"
+)
+
+// RefusedError means that a recovery isn't safe, or can't work. Nothing was changed.
+type RefusedError struct {
+	Code    Code       `json:"code"`
+	Problem prose.Text `json:"problem"`
+	Hint    prose.Text `json:"hint"`
+	Newest  string     `json:"newest,omitempty"` // for VoterRuns, the member with the newest data, if that is known
+}
+
+func (e *RefusedError) Error() string { return e.Problem.String() }
+
+func refuse(code Code, hint prose.Text, format string, args ...any) *RefusedError {
+	return &RefusedError{Code: code, Problem: prose.F(format, args...), Hint: hint}
+}
+
+// checkVoters refuses while the cluster has a quorum, or another voter runs.
+func checkVoters(own health.Row, others health.Rows) error {
+	if serving := append(health.Rows{own}, others...).Serving(); len(serving) > 0 {
+		return refuse(HasQuorum, "see what to do with: `etcdops members`", "the cluster has a quorum: %s %s requests",
+			serving.Names("and"), english.PluralWord(len(serving), "serves", "serve"))
+	}
+	running := others.Voters().Where(func(m *health.Row) bool { return m.Runs() || holdsClientPort(m, &own) })
+	if len(running) == 0 {
+		return nil
+	}
+	names := running.Names("and")
+	e := refuse(VoterRuns, "", "etcd still runs on %s, and ", names)
+	switch newest := plan.Newest(append(health.Rows{own}, running...)); {
+	case newest == nil:
+		e.Problem += "it is unknown who has the newest data"
+		e.Hint = "stop all members, and compare their data: see `etcdops help no-quorum`"
+	case newest.ID == own.ID:
+		e.Newest, e.Hint = own.Name, prose.F("stop etcd on %s, and run this command again", names)
+	default:
+		e.Newest, e.Hint = newest.Name, prose.F("stop the other members, and run this command on %s", newest.Name)
+	}
+	if e.Newest != "" {
+		e.Problem += prose.F("%s has the newest data", e.Newest)
+	}
+	if own.Role == health.RoleVoter && 2*(len(running)+1) > len(others.Voters())+1 {
+		e.Hint = prose.F("if %s runs and reaches %s, they have a quorum without a recovery; otherwise, %s", own.Name, names, e.Hint)
+	}
+	return e
+}
+
+// holdsClientPort reports whether a process accepts connections at a member's client URL, but can't be asked. At a URL
+// that members share, such as localhost, that says nothing about this member.
+func holdsClientPort(m, own *health.Row) bool {
+	isShared := slices.ContainsFunc(m.ClientURLs, func(url string) bool { return slices.Contains(own.ClientURLs, url) })
+	return !isShared && m.OtherClusterID == 0 && slices.Contains([]health.Code{health.Hangs, health.OurCertificate, health.ItsCertificate}, m.Problem)
+}
+
+// oldestVersion is the first whose files this package knows. The last is that of the built-in etcd.
+const oldestVersion = "3.4"
+
+// checkVersion refuses another minor version than the data's, which may be "": an older etcd misreads the data, and a
+// newer one upgrades it. But during an upgrade, the member's own etcd may be one ahead of its cluster.
+func checkVersion(data string, binary etcd.Binary, isOwn bool) error {
+	minor := func(version string) int { return health.MinorOf(etcd.Minor(version) + ".0") }
+	has, wants := minor(binary.Version), minor(data)
+	switch {
+	case data == "" && !isOwn && has <= minor(oldestVersion):
+		return refuse(WrongVersion, etcdHint(data), "%s is etcd %s, but the data is from a later version", binary.Path, binary.Version)
+	case data != "" && has != wants && (!isOwn || has != wants+1):
+		return refuse(WrongVersion, etcdHint(data), "%s is etcd %s, but the data is from %s", binary.Path, binary.Version, data)
+	case has < minor(oldestVersion) || has > minor(version.Version):
+		return refuse(WrongVersion, "see \"Disaster recovery\" in etcd's manual", "this etcdops only knows the files of etcd %s to %s, not %s",
+			oldestVersion, etcd.Minor(version.Version), binary.Version)
+	}
+	return nil
+}
+
+func etcdHint(dataVersion string) prose.Text {
+	switch dataVersion {
+	case "":
+		return "name the member's etcd with --etcd PATH"
+	case etcd.Minor(version.Version):
+		return "name the member's etcd with --etcd PATH, or use --etcd embedded"
+	}
+	return prose.F("name an etcd %s with --etcd PATH", dataVersion)
+}

@@ -1,0 +1,112 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go.etcd.io/etcd/server/v3/storage/wal"
+)
+
+// copyChunk is how many bytes are copied before an interruption is noticed.
+const copyChunk = 64 << 20
+
+// CopyTo makes a data directory with the member's database, snapshots and log, and syncs it to disk.
+func (d *Data) CopyTo(ctx context.Context, dataDir string) error {
+	to := Paths{DataDir: dataDir}
+	snapshots, err := filesIn(d.Snap(), ".snap")
+	segments, logErr := filesIn(d.WAL(), ".wal")
+	if err = errors.Join(err, logErr); err != nil {
+		return err
+	}
+	if err := copyFiles(ctx, to.Snap(), slices.Compact(append(snapshots, d.Database(), d.db.path))...); err != nil {
+		return err
+	}
+	if err := copyFiles(ctx, to.WAL(), segments...); err != nil {
+		return err
+	}
+	return errors.Join(syncFile(filepath.Dir(to.Snap())), syncFile(dataDir))
+}
+
+// Size returns the most bytes that CopyTo writes. It needs no lock.
+func (p Paths) Size() (size int64) {
+	databases, _ := filesIn(p.Snap(), "db") // CopyTo reports the errors
+	snapshots, _ := filesIn(p.Snap(), ".snap")
+	segments, _ := filesIn(p.WAL(), ".wal")
+	for _, path := range slices.Concat(databases, snapshots, segments) {
+		if info, err := os.Stat(path); err == nil {
+			size += info.Size()
+		}
+	}
+	return size
+}
+
+// SegmentSize returns the bytes that etcd allocates for each file of a log.
+func SegmentSize() int64 { return wal.SegmentSizeBytes }
+
+// filesIn returns the paths in a folder that have a suffix, sorted.
+func filesIn(folder, suffix string) (paths []string, err error) {
+	entries, err := os.ReadDir(folder)
+	for _, entry := range entries {
+		if strings.HasSuffix(entry.Name(), suffix) {
+			paths = append(paths, filepath.Join(folder, entry.Name()))
+		}
+	}
+	return paths, err
+}
+
+func copyFiles(ctx context.Context, folder string, paths ...string) error {
+	if err := os.MkdirAll(folder, 0o700); err != nil {
+		return err
+	}
+	for _, path := range paths {
+		if err := copyFile(ctx, path, filepath.Join(folder, filepath.Base(path))); err != nil {
+			return err
+		}
+	}
+	return syncFile(folder)
+}
+
+func copyFile(ctx context.Context, from, to string) error {
+	source, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	target, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	for err == nil {
+		if err = ctx.Err(); err == nil {
+			_, err = io.CopyN(target, source, copyChunk)
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		err = target.Sync()
+	}
+	return errors.Join(err, target.Close())
+}
+
+// Move renames a file or a folder so that both it and its new name survive a power cut.
+func Move(from, to string) error {
+	if err := syncFile(from); err != nil {
+		return err
+	}
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return syncFile(filepath.Dir(to))
+}
+
+func syncFile(path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(file.Sync(), file.Close())
+}

@@ -1,0 +1,99 @@
+package storage
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	bolt "go.etcd.io/bbolt"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
+	"go.etcd.io/etcd/server/v3/storage/backend"
+	"go.etcd.io/etcd/server/v3/storage/mvcc"
+	"go.etcd.io/etcd/server/v3/storage/schema"
+	"google.golang.org/protobuf/proto"
+
+	"etcdops/promote/etcd"
+)
+
+// database is what etcd's database has apart from the keys. etcd's own reader would write to the file.
+type database struct {
+	path     string
+	applied  uint64 // the index of the last entry whose result it has
+	revision int64
+	version  string
+	members  map[uint64]membership.Member
+	removed  []string // IDs in hex
+	alarms   []string
+}
+
+func readDatabase(path string) (*database, error) {
+	file, err := bolt.Open(path, 0, &bolt.Options{ReadOnly: true, Timeout: time.Second})
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	db := &database{path: path, members: map[uint64]membership.Member{}}
+	return db, file.View(db.read)
+}
+
+func (db *database) read(tx *bolt.Tx) error {
+	keys := tx.Bucket(schema.Key.Name())
+	if keys == nil {
+		return errors.New("it isn't etcd's")
+	}
+	if last, _ := keys.Cursor().Last(); last != nil {
+		db.revision = mvcc.BytesToRev(last).Main
+	}
+	meta := readBucket(tx, schema.Meta)
+	if index := meta[string(schema.MetaConsistentIndexKeyName)]; index != nil {
+		db.applied = binary.BigEndian.Uint64(index)
+	}
+	db.version = versionOf(readBucket(tx, schema.Cluster), meta)
+	for _, text := range readBucket(tx, schema.Members) {
+		var m membership.Member
+		if err := json.Unmarshal(text, &m); err != nil {
+			return err
+		}
+		db.members[uint64(m.ID)] = m
+	}
+	for id := range readBucket(tx, schema.MembersRemoved) {
+		db.removed = append(db.removed, id)
+	}
+	for key := range readBucket(tx, schema.Alarm) {
+		var alarm pb.AlarmMember
+		if err := proto.Unmarshal([]byte(key), &alarm); err != nil {
+			return err
+		}
+		db.alarms = append(db.alarms, alarm.GetAlarm().String())
+	}
+	slices.Sort(db.alarms)
+	db.alarms = slices.Compact(db.alarms)
+	return nil
+}
+
+// versionOf returns Data.Version. A cluster has the version 3.0 until all its members have been seen.
+func versionOf(cluster, meta map[string][]byte) string {
+	version := etcd.Minor(string(cluster[string(schema.ClusterClusterVersionKeyName)]))
+	switch {
+	case version != "" && version != "3.0":
+		return version
+	case meta[string(schema.MetaTermKeyName)] == nil:
+		return "3.4"
+	}
+	return etcd.Minor(string(meta[string(schema.MetaStorageVersionName)]))
+}
+
+// readBucket returns the content of a small bucket, which may be missing.
+func readBucket(tx *bolt.Tx, name backend.Bucket) map[string][]byte {
+	content := map[string][]byte{}
+	if bucket := tx.Bucket(name.Name()); bucket != nil {
+		cursor := bucket.Cursor()
+		for key, value := cursor.First(); key != nil; key, value = cursor.Next() {
+			content[string(key)] = value
+		}
+	}
+	return content
+}
