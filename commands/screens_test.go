@@ -88,6 +88,8 @@ var clusters = []screenCluster{
 	{"database full, nothing free", newMembers(full(2e9), full(2e9), full(2e9))},
 	{"a learner", newMembers(healthy, learner)},
 	{"one member cut off", newMembers(cannotReach(3), healthy, cutOff)},
+	{"client ports closed", newMembers(hidden, hidden, hidden)},
+	{"all advertise localhost", newMembers(healthy, atLocalhost, atLocalhost)},
 	{"followers apart", newMembers(healthy, cannotReach(3), cannotReach(2))},
 	{"peer certificates expired", newMembers(expired, expired, expired)},
 	{"calls fail at two members", newMembers(healthy, failing("json", "etcdserverpb.KV/Put", member.NoAPI), failing("grpc", "etcdserverpb.Lease/LeaseKeepAlive", member.NoAnswer))},
@@ -132,6 +134,16 @@ func failing(api, call string, failure member.Failure) func(*health.Row) {
 	return func(m *health.Row) {
 		m.Status, m.Failing = member.Healthy, []member.FailingCall{{API: api, Call: call, Failure: failure}}
 	}
+}
+
+func hidden(m *health.Row) {
+	down(m)
+	m.PeerAnswers = true
+}
+
+func atLocalhost(m *health.Row) {
+	hidden(m)
+	m.Problem, m.LocalURL, m.Heard, m.ClientURLs = "", true, true, member.Array[string]{"http://localhost:2379"}
 }
 
 func silent(m *health.Row) {

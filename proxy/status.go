@@ -39,6 +39,7 @@ func (l *MemberList) Status() admin.Status {
 		problem, st.Health = s.unavailable(v), s.director.Snapshot().Health
 		s.addEndpoints(&st, v)
 		st.Route, st.OpenURLs = s.director.Route(), s.openURLs()
+		st.MissingAPIs = s.director.Snapshot().MissingAPIs()
 	}
 	switch wrong := wrongCluster(problem); {
 	case wrong != nil:

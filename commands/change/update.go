@@ -85,6 +85,7 @@ func (d *dialogue) showUpdate(preview *preflight.Preview) {
 	if len(d.opts.Request.PeerURLs) > 0 {
 		d.sayf("If the cluster doesn't know this peer URL yet, add your flags for endpoints, TLS and auth, and run: `etcdctl member update %s --peer-urls %s`", preview.MemberID, console.Quote(strings.Join(plan.PeerURLs, ",")))
 	}
+	d.sayf("If the member runs, first ask whether it may stop: `etcdops proxy members --may-stop %s`", preview.MemberID)
 	if preview.Unit != "" {
 		d.sayf("To apply them, run: `systemctl restart %s`", console.Quote(preview.Unit))
 	} else {

@@ -15,6 +15,8 @@ var topics = map[string]string{
 	"trouble":       "Symptoms",
 	"database-full": "Database full",
 	"no-quorum":     "Without a quorum",
+	"lost-data":     "Lost or damaged data",
+	"platforms":     "On kubeadm, k3s and RKE2",
 	"slow":          "Slow requests",
 	"data-differs":  "Data differs",
 	"split":         "Split cluster",

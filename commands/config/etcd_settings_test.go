@@ -198,7 +198,9 @@ func etcdFlags(conf *embed.Config) *flag.FlagSet {
 	set := flag.NewFlagSet("etcd", flag.ContinueOnError)
 	conf.AddFlags(set)
 	set.StringVar(&conf.ClusterState, "initial-cluster-state", conf.ClusterState, "")
-	set.StringVar((*string)(&conf.V2Deprecation), "v2-deprecation", string(conf.V2Deprecation), "")
+	if field := reflect.ValueOf(conf).Elem().FieldByName("V2Deprecation"); field.IsValid() { // up to etcd 3.7
+		set.Func("v2-deprecation", "", func(value string) error { field.SetString(value); return nil })
+	}
 	return set
 }
 

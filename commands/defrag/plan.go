@@ -52,7 +52,7 @@ func downtime(v *health.Verdict, m *health.Row) string {
 	if stop := v.MayStop(*m); !stop.MayStop && stop.Code != health.CannotReturn {
 		return stop.Reason
 	}
-	if unseen := v.Members.Voters().Where(func(other *health.Row) bool { return other.Heard && !other.Answers() }); len(unseen) > 0 {
+	if unseen := v.Members.Voters().Where(func(other *health.Row) bool { return other.Runs() && !other.Answers() }); len(unseen) > 0 {
 		return "this machine can't see whether " + unseen.Names("or") + " is being defragmented"
 	}
 	if m.Leader && plan.Successor(v) == nil {

@@ -244,7 +244,11 @@ func (c *cluster) noClusterHint(hint prose.Text) prose.Text {
 	hint = "read etcd's log"
 	if p := c.file.Platform; p != nil {
 		hint += prose.F(": `%s`", p.Log)
+		if p.LogNote != "" {
+			hint += " (" + p.LogNote + ")"
+		}
 	}
+	hint += "; if its data is gone or damaged, it must join again or be restored: see `etcdops help lost-data`"
 	if !c.file.NamesOthers() {
 		hint += prose.F("; the file names no other member: to ask one, add --endpoints URL %s", c.file.Flag())
 	}

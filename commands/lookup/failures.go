@@ -110,7 +110,7 @@ func (a *Agent) Failure(ctx context.Context, err error) error {
 	case errors.Is(err, os.ErrPermission):
 		return console.Fail(console.ExitFailed, err, AsRoot)
 	case errors.As(err, new(*control.OldAgentError)):
-		return console.Fail(console.ExitRefused, err, "if it is a service: `systemctl restart NAME`; then run this command again")
+		return console.Fail(console.ExitRefused, err, "if it is a service: `systemctl restart NAME` (for a member, see `etcdops help restart`); then run this command again")
 	case control.IsNotRunning(err) && a.NamedDir != "":
 		return a.noProxyFailure(ctx, "")
 	case control.IsNotRunning(err), errors.Is(err, control.ErrExiting): // a moment ago, it was there

@@ -20,7 +20,7 @@ import (
 	"etcdops/proxy/ports"
 )
 
-// Blocker is a proxy that has the port of a stopped member.
+// Blocker is a proxy that has the port of a member.
 type Blocker struct {
 	Name string // see Agent.Describe
 	Stop string // the command that stops it for good; "" if this user can't see whether that is safe
@@ -48,7 +48,7 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 			}
 			answer.fileID, answer.Platform = m.ID, file.Platform
 			answer.isFileHere = file.Platform != nil
-			if m.Status == member.Unreachable && !m.Heard {
+			if m.Status == member.Unreachable && !m.Runs() || file.SharesPorts() {
 				answer.Blocker = f.blockerOf(ctx, file)
 			}
 			if answer.Blocker != nil {

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"etcdops/commands/config"
@@ -101,6 +102,12 @@ func (e *Etcd) clientURLs() []string {
 // ListenURLs returns the member's --listen-client-urls.
 func (e *Etcd) ListenURLs() []string {
 	return orDefault(e.urls("listen-client-urls"), DefaultClientURL)
+}
+
+// SharesPorts reports whether the member can start while a proxy listens at its port, as with k3s.
+func (e *Etcd) SharesPorts() bool {
+	isOn, _ := strconv.ParseBool(e.values["socket-reuse-port"].Text)
+	return isOn
 }
 
 // ListenPeerURLs returns the member's --listen-peer-urls or, if the file has none, its peer URLs.

@@ -37,7 +37,7 @@ func Find(root string) (found []*Etcd) {
 				e.Err = e.parse(root, content)
 			}
 		}
-		found = append(found, e)
+		found = append(found, e.completed())
 	}
 	return found
 }
@@ -57,6 +57,14 @@ func Named(ctx context.Context, root, path string) *Etcd {
 		}
 	}
 	e.Err = e.parse(root, content)
+	return e.completed()
+}
+
+// completed adapts the platform to the file, which has been read.
+func (e *Etcd) completed() *Etcd {
+	if e.Platform == kubeadm {
+		e.Platform = kubeadmFor(e)
+	}
 	return e
 }
 

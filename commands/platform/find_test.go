@@ -120,7 +120,7 @@ func TestClientCertificate(t *testing.T) {
 		}
 		must(t, ca.WritePair(filepath.Join(root, names[i]), flaw))
 	}
-	if _, err := Find(root)[0].Config(t.Context(), nil); err == nil || !strings.Contains(string(console.Hint(err)), "kubeadm certs renew") {
+	if _, err := Find(root)[0].Config(t.Context(), nil); err == nil || !strings.Contains(string(console.Hint(err)), "before any etcd restarts") {
 		t.Errorf("got %v", err)
 	}
 }

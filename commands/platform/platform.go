@@ -6,18 +6,26 @@
 // the member's certificate would give the member's permissions to every local user.
 package platform
 
-import "etcdops/discover/prose"
+import (
+	"cmp"
+	"path/filepath"
 
-// Platform is a way in which etcd is installed.
+	"etcdops/discover/datadir"
+	"etcdops/discover/prose"
+)
+
+// Platform is a way in which etcd is installed. Its texts only have commands that a test runs, or that the platform's
+// manual gives for that purpose. "etcdops help platforms" has the longer procedures, and names the manuals' pages.
 type Platform struct {
 	Name    string
 	Program string // of etcd's process, for ps
 
-	// Log is the command that shows the end of etcd's log.
-	Log string
-	// Start, Restart and Renew say how to do that on a member's machine. Start does nothing to a member that runs.
-	// Renew is "" if the operator makes the certificates.
-	Start, Restart, Renew prose.Text
+	// Log is the command that shows the end of etcd's log, or leads to it as LogNote says.
+	Log     string
+	LogNote prose.Text
+	// Start, Stop, Restart and Renew say how to do that on a member's machine. Start does nothing to a member that runs.
+	// Renew is "" if the operator makes the certificates. If that restarts etcd, RenewBy says how.
+	Start, Stop, Restart, Renew, RenewBy prose.Text
 	// Join and Recover say how to add a member, and how to make a survivor a cluster of one. Both are "" unless
 	// the platform manages the members.
 	Join, Recover prose.Text
@@ -29,6 +37,9 @@ type Platform struct {
 
 // ManagesMembers reports whether the platform adds the members itself, so that no proxy should be promoted. p may be nil.
 func (p *Platform) ManagesMembers() bool { return p != nil && p.Join != "" }
+
+// RenewalRestarts reports whether the platform restarts etcd to renew its certificates. p may be nil.
+func (p *Platform) RenewalRestarts() bool { return p != nil && p.RenewBy != "" }
 
 // place is a file with etcd's settings. Its content decides in which format it is read.
 type place struct {
@@ -54,44 +65,65 @@ var service = &Platform{
 	Name: "etcd.service", Program: "etcd",
 	Log:     "journalctl -u etcd -n 20",
 	Start:   "`systemctl start etcd`",
+	Stop:    "`systemctl stop etcd`",
 	Restart: "`systemctl restart etcd`",
 
 	workDirs: []string{"/var/lib/etcd", "/"}, // RHEL's unit, and systemd's default
 }
 
+const seeHelp = " (see `etcdops help platforms`)"
+
+// kubeadm is completed by kubeadmFor. Stopping the kubelet leaves etcd running, and the kubelet restarts a killed one.
 var kubeadm = &Platform{
 	Name: "kubeadm", Program: "etcd", client: "healthcheck-client",
-	Log:     "crictl logs --tail 20 $(crictl ps -a -q --latest --name '^etcd$')",
+	Log:     "crictl ps -a | grep etcd",
+	LogNote: "`crictl logs ID` shows the log of this container",
 	Start:   "`systemctl start kubelet`, with etcd.yaml in /etc/kubernetes/manifests",
+	Stop:    "move etcd.yaml out of /etc/kubernetes/manifests, and wait until etcd has exited",
 	Restart: "move etcd.yaml out of /etc/kubernetes/manifests, and back after 20 s",
-	Renew:   "`kubeadm certs renew all`, and then restart the control plane's pods",
-	Join:    "with kubeadm join --control-plane",
-	Recover: "copy /var/lib/etcd, add --force-new-cluster to etcd.yaml in /etc/kubernetes/manifests, and remove that flag as soon as etcd serves",
+	Renew:   "run `kubeadm certs renew all` on all control-plane nodes before any etcd restarts" + seeHelp,
+	Join:    "with kubeadm join --control-plane" + seeHelp,
 }
+
+// kubeadmFor returns the platform of a manifest. On a host that only runs etcd, kubeadm adds no member, and usually
+// lacks the CA's key.
+func kubeadmFor(e *Etcd) *Platform {
+	p := *kubeadm
+	p.Recover = prose.F("copy %s, add --force-new-cluster to etcd.yaml in /etc/kubernetes/manifests, and remove it as soon as etcd serves",
+		cmp.Or(e.values["data-dir"].Text, "etcd's data directory"))
+	if !datadir.Exists(filepath.Join(filepath.Dir(e.Path), "kube-apiserver.yaml")) {
+		p.Renew = "make new ones where the CA's key is, and copy them to all members before any etcd restarts" + seeHelp
+		p.Join = "with etcdctl's member add" + seeHelp
+	}
+	return &p
+}
+
+// joinAsServer has to name the key server: without it and without data, k3s and RKE2 begin a new, empty cluster.
+const joinAsServer = "with server set to a running node, without cluster-init, and with server/db moved aside" + seeHelp
 
 var k3s = &Platform{
 	Name: "k3s", Program: "k3s,k3s-server", client: "client", inDataDir: true,
 	Log:     "journalctl -u k3s -n 20",
 	Start:   "`systemctl start k3s`",
+	Stop:    "`systemctl stop k3s`",
 	Restart: "`systemctl restart k3s`",
-	Renew:   "`systemctl restart k3s`, which renews those that end soon",
-	Join:    "as a k3s server without an old server/db",
-	Recover: "stop k3s, copy its server/db, remove the key server from its config.yaml, run `k3s server --cluster-reset`, and start k3s",
+	Renew:   "k3s does that at its start, on one server at a time" + seeHelp,
+	RenewBy: "`systemctl restart k3s`",
+	Join:    joinAsServer,
+	Recover: "stop k3s, copy its server/db, run `k3s server --cluster-reset` with the service's flags and settings except server, and start k3s",
 }
-
-// withRKE2sCrictl begins a subshell in which bin/crictl works. RKE2 doesn't put it into PATH.
-const withRKE2sCrictl = "(cd /var/lib/rancher/rke2 && export CRI_CONFIG_FILE=agent/etc/crictl.yaml && "
 
 // RKE2's etcd keeps running when the service stops or restarts, so the advice stops etcd itself. RKE2's script that
 // stops all pods is no alternative: it sends SIGKILL, and some releases of it delete mounted data.
 var rke2 = &Platform{
 	Name: "RKE2", Program: "etcd", client: "client", inDataDir: true,
-	Log:   withRKE2sCrictl + "bin/crictl logs --tail 20 $(bin/crictl ps -a -q --latest --name '^etcd$'))",
-	Start: "`systemctl start rke2-server`",
-	Restart: "stop etcd's container, which the kubelet then starts again: `" +
-		withRKE2sCrictl + "bin/crictl stop --timeout 30 $(bin/crictl ps -q --name '^etcd$'))`",
-	Renew: "`systemctl restart rke2-server`, which renews those that end soon",
-	Join:  "as an RKE2 server without an old server/db",
-	Recover: "run `systemctl stop rke2-server` and `pkill -f '^etcd .*/server/db/etcd/config'`; when etcd has exited, " +
-		"copy RKE2's server/db to another disk, remove the key server from its config.yaml, run `rke2 server --cluster-reset`, and start rke2-server",
+	Log:     "journalctl -u rke2-server -n 20",
+	LogNote: "etcd's own log is in /var/log/pods",
+	Start:   "`systemctl start rke2-server`",
+	Stop:    "`systemctl stop rke2-server`, and then send etcd's process SIGTERM",
+	Restart: "stop etcd's container with crictl, and the kubelet starts it again" + seeHelp,
+	Renew:   "RKE2 does that at its start, on one server at a time" + seeHelp,
+	RenewBy: "`systemctl restart rke2-server`",
+	Join:    joinAsServer,
+	Recover: "stop rke2-server, send etcd SIGTERM, copy server/db to another disk, run `rke2 server --cluster-reset` without the setting server, and start rke2-server",
 }

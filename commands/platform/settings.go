@@ -165,7 +165,7 @@ func (e *Etcd) explain(err error) error {
 	case isPath && errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:
 		return unreadable(path.Path+", which belongs to the etcd in "+e.Path+",", err)
 	case errors.Is(err, config.ErrDates) && e.Platform != nil && e.Platform.Renew != "":
-		return console.Fail(console.ExitNoCluster, err, "it has expired, unless the clock is wrong; to renew it: "+e.Platform.Renew)
+		return console.Fail(console.ExitNoCluster, err, "it has expired, unless the clock is wrong; to renew the certificates: "+e.Platform.Renew)
 	case isPath && !errors.Is(err, fs.ErrNotExist) && !e.IsNamed():
 		return console.Fail(console.ExitNoCluster, err, prose.F("if you trust these files, add: %s", e.Flag()))
 	case hasHint:

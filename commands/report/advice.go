@@ -47,16 +47,13 @@ type adviser struct {
 func adviceFor(verdict *health.Verdict, report *control.Members, c caller) []console.Advice {
 	a := &adviser{caller: c, verdict: verdict, report: report, all: verdict.Members, platform: platformOf(c.Platform, c.HasProxy)}
 	a.ctl = plan.Etcdctl{Verdict: verdict, Files: report.TLSFiles, User: c.User, Environ: c.Environ}
-	switch {
-	case report.Limit != health.NoLimit && !verdict.Writes():
-		return []console.Advice{{Number: 1, Step: newStep(health.Ask, nil, "To see why and what to do, run this command as root.")}}
-	case verdict.Has(health.Split) && !verdict.Writes() && !verdict.HasAlarm() && c.HasProxy:
-		return []console.Advice{{Number: 1, Step: newStep(health.AcceptCluster, nil,
-			"If this proxy's half was stopped on purpose (see `etcdops help split`), follow the one that is left:",
-			a.forProxy("accept-cluster", report.ClusterID.String()))}}
-	}
+	return a.adviceOn(plan.For(verdict))
+}
+
+// adviceOn puts the steps of a plan into words.
+func (a *adviser) adviceOn(planned []plan.Step) []console.Advice {
 	warnings, steps := []console.Advice{}, []console.Advice{}
-	for _, step := range plan.For(verdict) {
+	for _, step := range planned {
 		advice := console.Advice{Step: a.describe(step), Warning: step.Warning}
 		for _, instead := range step.IfLost {
 			advice.IfLost = append(advice.IfLost, a.ifLost(step, instead)...)
@@ -83,8 +80,14 @@ func say(text prose.Text, commands ...string) words { return words{text, command
 func (a *adviser) describe(s plan.Step) console.Step {
 	var w words
 	switch s.Cause {
+	case plan.Limited:
+		w = say("To see why and what to do, run this command as root.")
+	case plan.NotReady:
+		w = say("To see each step of the search for the cluster:", a.forProxy("discover"))
+	case plan.OwnFailed:
+		w = say(prose.F("On this machine, %s", a.report.OwnFailure.Hint))
 	case health.Split:
-		w = say("Don't connect or restart the halves: members would be removed, and their writes lost. Choose the half whose data stays: see `etcdops help split`")
+		w = a.split(s)
 	case health.OtherHalf:
 		w = say(prose.F("Don't start %s with the data of the other half. To bring a machine back, see `etcdops help split`", machines(s.Members)))
 	case health.NoQuorum:
@@ -101,10 +104,20 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = a.memberList(s)
 	case health.CutOff, health.Unlinked, health.Unsettled, health.NoLeader, health.CallsFail:
 		w = a.links(s)
-	default:
+	case health.Stopped, health.NoConnection, health.NoAddress, health.Hangs, health.Slow, health.Unusable, health.Snapshot, health.Defragmenting:
 		w = a.absent(s)
+	default: // only the codes are known
+		w = say(prose.F("%s %s (%s).", string(s.Action), s.Members.Names("and"), string(s.Cause)))
 	}
+	w = a.withRestart(a.withLogNote(w), s)
 	return newStep(s.Action, s.Members, w.text, w.commands...)
+}
+
+func (a *adviser) split(s plan.Step) words {
+	if s.Action == health.AcceptCluster {
+		return say("If this proxy's half was stopped on purpose (see `etcdops help split`), follow the one that is left:", a.forProxy("accept-cluster", a.report.ClusterID.String()))
+	}
+	return say("Don't connect or restart the halves: members would be removed, and their writes lost. Choose the half whose data stays: see `etcdops help split`")
 }
 
 // ifLost returns what to do instead of a step.
@@ -113,8 +126,18 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 		w := a.recovery(step, instead)
 		return []console.Step{newStep(instead.Action, instead.Members, w.text, w.commands...)}
 	}
+	if instead.Action == health.Rejoin {
+		return []console.Step{newStep(instead.Action, instead.Members,
+			"If only the data is gone or damaged, etcd can join again with member remove and member add: see `etcdops help lost-data`")}
+	}
 	m, condition := instead.Members[0], "If it is lost"
 	switch {
+	case instead.Cause == health.NotVoting:
+		condition = "If it still doesn't vote"
+	case m.Status == member.Unstarted && m.OtherClusterID != 0:
+		condition = "If that URL is wrong"
+	case a.platform.ManagesMembers() && instead.Cause == health.Stopped && len(step.Members) == 1:
+		condition = "If it or its data is lost"
 	case m.Status == member.Unstarted && len(step.Members) == 1:
 		condition = "If that URL is wrong, or nobody is adding it"
 	case m.Status == member.Unstarted:
@@ -126,14 +149,14 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 	}
 	if instead.Action == health.Remove {
 		var retry prose.Text
-		if plan.MayCountAsConnected(&m) {
+		if plan.MayCountAsConnected(&m) && !m.Answers() {
 			retry = ` (if etcd says "unhealthy cluster", try again later)`
 		}
 		text := prose.F("%s, remove it%s:", condition, retry)
 		if a.platform.ManagesMembers() && m.Status != member.Unstarted {
 			text = prose.F("%s, remove it%s, and then add a node %s:", condition, retry, a.platform.Join)
 		}
-		return []console.Step{newStep(instead.Action, instead.Members, text, a.ctl.Member("remove", &m))}
+		return []console.Step{newStep(instead.Action, instead.Members, text, a.removeLost(&m))}
 	}
 	return []console.Step{newStep(instead.Action, instead.Members,
 		prose.F("%s, promote a proxy in its place, with --replace %s.", condition, a.all.Argument(&m)))}

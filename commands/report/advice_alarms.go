@@ -1,6 +1,10 @@
 package report
 
 import (
+	"cmp"
+	"slices"
+	"strconv"
+
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/prose"
@@ -18,13 +22,15 @@ func (a *adviser) wrongData(s plan.Step) words {
 		return say(prose.F("Don't stop %s before this agrees, or writes fail. Then see `etcdops help data-differs`", s.Members.Names("or")),
 			a.members("--may-stop", s.Members[0].ID.String(), "--wait", "30m"))
 	case s.Action == health.StopMember:
-		return say(prose.F("Stop etcd on %s, and keep a copy of its data. Then remove it, so that nobody starts it again (for a successor, see `etcdops help data-differs`):", machines(s.Members)), removals...)
+		return say(prose.F("Stop etcd on %s, and keep a copy of its data.%s Then remove it, so that nobody starts it again (for a successor, see `etcdops help data-differs`):",
+			machines(s.Members), how("stop it", a.platform.Stop)), removals...)
 	case s.Action == health.Disarm:
 		return say(prose.F("The alarm names %s, which is down. It must not return with its data. Make sure of that, and disarm the alarm (see `etcdops help data-differs`):", names),
 			append(removals, a.ctl.Command(voters[:1], []string{"alarm", "disarm"}))...)
 	case s.Cause == health.Corrupt:
+		oldest := slices.MinFunc(voters, func(a, b health.Row) int { return cmp.Compare(a.Revision, b.Revision) }) // otherwise, each hashes up to its own
 		return say(prose.F("The alarm names %s, but etcd may name the wrong one, so compare the hashes. If they agree with it, stop etcd on %s, keep a copy of its data, and replace the member: see `etcdops help data-differs`",
-			names, machines(s.Members)), a.ctl.Command(voters, []string{"endpoint", "hashkv"}))
+			names, machines(s.Members)), a.ctl.Command(voters, []string{"endpoint", "hashkv", "--rev", strconv.FormatInt(oldest.Revision, 10)}))
 	}
 	return say("Find the member whose data is wrong, and replace it: see `etcdops help data-differs`")
 }

@@ -1,9 +1,11 @@
 package report
 
 import (
+	"slices"
 	"strings"
 
 	"etcdops/commands/console"
+	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 )
 
@@ -38,6 +40,16 @@ func (a *adviser) forCluster(words []string) string {
 		}
 	}
 	return console.Quote(words...)
+}
+
+// removeLost returns the command that removes a member. A platform's long paths would take three more rows.
+func (a *adviser) removeLost(m *health.Row) string {
+	file, hasAuth := a.File, slices.ContainsFunc(a.all, func(m health.Row) bool { return m.Auth })
+	isFoundAgain := file != nil && !file.IsOverridden && !file.IsNamed() && !file.IsAmbiguous && len(plan.VariableNames(a.Environ)) == 0
+	if isFoundAgain && plan.UsesTLS(a.all) && !hasAuth && !m.Answers() {
+		return "etcdops etcdctl member remove " + m.ID.String()
+	}
+	return a.ctl.Member("remove", m)
 }
 
 // wait returns the command that ends when the cluster is healthy.

@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,9 @@ func (a *adviser) absent(s plan.Step) words {
 	on, names := machines(s.Members), s.Members.Names("and")
 	is := english.PluralWord(len(s.Members), "is", "are")
 	host, port := member.HostPort(s.Members[0].ClientURLs)
+	if s.Members[0].LocalURL {
+		host, port = member.HostPort(s.Members[0].PeerURLs)
+	}
 	switch {
 	case s.Action == health.FreePort:
 		return a.freePort(s)
@@ -30,8 +34,10 @@ func (a *adviser) absent(s plan.Step) words {
 		return say(prose.F("Wait until %s %s defragmented:", names, is), a.wait("30m"))
 	case s.Action == health.Wait:
 		return say(prose.F("Other members hear from %s, so etcd runs, and is catching up, being defragmented or waiting for its disk. Wait for it; if that doesn't help, read its log.", on), a.wait("5m"))
-	case s.Members[0].Heard:
-		return say(prose.F("Other members hear from %s, so etcd runs. Let this machine reach its client URL: check the address, --listen-client-urls and the firewall.", on))
+	case s.Action == health.Reach && s.Cause == health.Unusable && s.Members[0].LocalURL:
+		return say(prose.F("Unless that is intended, as with k0s, give %s the machine's own address in --advertise-client-urls and --listen-client-urls.", on))
+	case s.Action == health.Reach && s.Cause == health.Unusable:
+		return say(signOfLife(s.Members) + " Let this machine reach the client URL: check the address, --listen-client-urls and the firewall.")
 	case s.Cause == health.Stopped:
 		return say(prose.F("Start etcd on %s%s The log there says why it has stopped; if it hasn't, check the firewall:", on, a.howToStart()), a.platform.Log)
 	case s.Cause == health.NoConnection:
@@ -46,6 +52,18 @@ func (a *adviser) absent(s plan.Step) words {
 		return say(prose.F("Another cluster answers in place of %s. Stop that etcd, or give it another address.", on))
 	}
 	return say(prose.F("On %s, correct what is said above. etcd's log may say more:", on), a.platform.Log)
+}
+
+// signOfLife says why members that can't be asked count as running.
+func signOfLife(members health.Rows) prose.Text {
+	switch on := machines(members); {
+	case !slices.ContainsFunc(members, func(m health.Row) bool { return !m.Heard }):
+		return prose.F("Other members hear from %s, so etcd runs.", on)
+	case !slices.ContainsFunc(members, func(m health.Row) bool { return !m.PeerAnswers }):
+		return prose.F("etcd runs on %s, and answers at the peer port.", on)
+	default:
+		return prose.F("Other members are connected to %s, so etcd probably runs.", on)
+	}
 }
 
 // hanging says how to tell apart the reasons for which etcd accepts connections, but doesn't answer.
@@ -71,15 +89,15 @@ func (a *adviser) links(s plan.Step) words {
 	case s.Cause == health.Unlinked:
 		return say(prose.F("On %s, check that the peer port of %s can be reached:", machine(first), others.Names("and")), portChecks(others)...)
 	case s.Cause == health.CutOff && first.PeerNoTLS:
-		return say(prose.F("On %s, etcd listens for peers without TLS. Restart it with https in --listen-peer-urls.", machine(first)) + a.howToRestart())
+		return say(prose.F("On %s, etcd listens for peers without TLS. It needs https in --listen-peer-urls.", machine(first)))
 	case s.Cause == health.CutOff:
 		_, port := member.HostPort(first.PeerURLs)
-		var restart prose.Text
-		if a.verdict.MayStop(first).MayStop { // after a late error, etcd may take a link that works for lost
-			restart = " If it is open, restart etcd there." + a.howToRestart()
+		text := prose.F("If the peer URL is wrong, correct it: `etcdctl member update %s --peer-urls URL`. Otherwise, open port %s in the firewall of %s. There, ss shows whether etcd only listens on loopback.",
+			first.ID, port, machine(first))
+		if s.Restart != nil {
+			text += " If all that is right, etcd has to connect again."
 		}
-		return say(prose.F("If the peer URL is wrong, correct it: `etcdctl member update %s --peer-urls URL`. Otherwise, open port %s in the firewall of %s.%s This shows there whether etcd only listens on loopback:",
-			first.ID, port, machine(first), restart), console.Quote("ss", "-ltn", "sport = :"+port))
+		return say(text, console.Quote("ss", "-ltn", "sport = :"+port))
 	case len(leader) > 0 || s.Cause == health.CallsFail:
 		return say(prose.F("On %s, check that the peer port of the leader can be reached, and read etcd's log:", machines(s.Members)), append(portChecks(leader), a.platform.Log)...)
 	}
@@ -111,6 +129,12 @@ func (a *adviser) memberList(s plan.Step) words {
 		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at its machine's address, and set that: `etcdctl member update %s --peer-urls URL`", m.Name, listed, m.ID))
 	case s.Action == health.Wait:
 		return say("A new member is joining. To wait for it:", a.wait("5m"))
+	case s.Action == health.Rejoin:
+		return say(prose.F("The etcd at %s was started as a cluster of its own, %s. %s", listed, m.OtherClusterID, a.howToJoin()))
+	case s.Action == health.Examine && s.Cause == health.Unstarted:
+		return say(prose.F("etcd runs at %s, but hasn't joined yet. If that lasts, its log there names the peers that it can't reach:", listed), a.platform.Log)
+	case s.Action == health.Restart:
+		return say(prose.F("%s calls itself a learner, which etcd 3.4 and 3.5 also do by mistake after a snapshot.", m.Name))
 	case s.Cause == health.NotVoting:
 		return say(prose.F("etcd can't make %s a voter any more. Remove it, and add it again with an empty data directory:", m.Name), a.ctl.Member("remove", &m))
 	case s.Action == health.Remove:
@@ -121,19 +145,27 @@ func (a *adviser) memberList(s plan.Step) words {
 		return say(prose.F("Start etcd for %s, unless a promotion is doing that.", newMembers(s.Members)))
 	case s.Cause == health.LocalPeerURL:
 		own := m.ReachablePeerURL()
-		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at %s (--listen-peer-urls), and tell the cluster:", m.Name, listed, own),
+		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at %s (--listen-peer-urls), and tell the cluster with the command below.", m.Name, listed, own),
 			a.ctl.Member("update", &m, plan.Flag{Name: "peer-urls", Value: own}))
 	case s.Cause == health.SameName:
-		return say(prose.F("Several members have the name %s, so none can be added. Restart %s with another --name.", m.Name, machines(s.Members)) + a.howToRestart())
+		return say(prose.F("Several members have the name %s, so none can be added. Give %s another --name.", m.Name, machines(s.Members)))
 	case s.Cause == health.Learner:
 		return say(prose.F("%s is a learner, and doesn't vote. Unless that is intended, or its promotion is still running, make it a voter:", m.Name), a.ctl.Member("promote", &m))
 	case s.Cause == health.LeftBehind:
 		return say("If the cluster was restored without this machine, " + promote.LeftBehindHint + ".")
 	}
 	own := a.report.Own
-	return say(prose.F("For %s, the cluster has the peer URL %s, but this machine uses %s. Correct the cluster with etcdctl's \"member update %s\", or run this and restart the service:",
+	return say(prose.F("For %s, the cluster has the peer URL %s, but this machine uses %s. Correct the cluster with etcdctl's \"member update %s\", or else this machine with the command below.",
 		m.Name, listed, strings.Join(own.PeerURLs, ","), m.ID),
 		console.Quote("etcdops", "proxy", "promote", "--update", "--initial-advertise-peer-urls", listed, "--data-dir", own.DataDir))
+}
+
+// howToJoin is for an etcd that was started as a new cluster by mistake.
+func (a *adviser) howToJoin() prose.Text {
+	if a.platform.ManagesMembers() {
+		return prose.F("Add that node again %s.", a.platform.Join)
+	}
+	return "Stop that etcd, move its data directory aside, and start it with --initial-cluster-state existing: see `etcdops help lost-data`"
 }
 
 // newMembers names members that have never started, and so have no names.
@@ -151,13 +183,11 @@ func (a *adviser) certificates(s plan.Step) words {
 	on, files := machines(s.Members), a.report.TLSFiles
 	switch {
 	case s.Cause == health.PeerExpires:
-		return say(prose.F("Before %s, replace the files in --peer-cert-file and --peer-key-file on %s. etcd loads them without a restart.",
-			s.Members[0].PeerCertificate.NotAfter.UTC().Format(until), on) + a.howToRenew())
+		return say(prose.F("Before %s, renew %s", s.Members[0].PeerCertificate.NotAfter.UTC().Format(until), a.toRenew("peer-", on)))
 	case s.Cause == health.Expires:
-		return say(prose.F("Before %s, replace the files in --cert-file and --key-file on %s. etcd loads them without a restart.",
-			s.Members[0].Certificate.NotAfter.UTC().Format(until), on) + a.howToRenew())
+		return say(prose.F("Before %s, renew %s", s.Members[0].Certificate.NotAfter.UTC().Format(until), a.toRenew("", on)))
 	case s.Cause == health.PeerRefused:
-		return say(prose.F("Replace the files in --peer-cert-file and --peer-key-file on %s. etcd loads them without a restart. Until then, a member that stops may not come back.", on) + a.howToRenew())
+		return say(prose.F("Renew %s Until then, a member that stops may not come back.", a.toRenew("peer-", on)))
 	case s.Cause == health.ItsCertificate:
 		var commands []string
 		for _, m := range s.Members {
@@ -172,6 +202,14 @@ func (a *adviser) certificates(s plan.Step) words {
 	}
 	return say(prose.F("Check that --trusted-ca-file on %s has the issuer of this machine's certificate, and that its dates are valid there:", on),
 		console.Quote("openssl", "x509", "-noout", "-issuer", "-dates", "-in", files.Cert))
+}
+
+// toRenew says which certificates to renew on some machines, and how. prefix is that of etcd's flags.
+func (a *adviser) toRenew(prefix, on string) prose.Text {
+	if a.platform.Renew != "" {
+		return prose.F("the certificates on %s: %s.", on, a.platform.Renew)
+	}
+	return prose.F("the files in --%scert-file and --%skey-file on %s. etcd loads them without a restart.", prefix, prefix, on)
 }
 
 func (a *adviser) clock(s plan.Step) words {

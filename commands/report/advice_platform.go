@@ -1,7 +1,11 @@
 package report
 
 import (
+	"slices"
+	"strings"
+
 	"etcdops/commands/platform"
+	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/prose"
 )
@@ -26,8 +30,45 @@ func how(verb string, way prose.Text) prose.Text {
 	return prose.F(" To %s: %s.", verb, way)
 }
 
-func (a *adviser) howToRestart() prose.Text { return how("restart it", a.platform.Restart) }
-func (a *adviser) howToRenew() prose.Text   { return how("renew them", a.platform.Renew) }
+// withLogNote adds what the platform's command for the log leaves out.
+func (a *adviser) withLogNote(w words) words {
+	if note := a.platform.LogNote; note != "" && slices.Contains(w.commands, a.platform.Log) {
+		w.text = prose.Text(strings.TrimSuffix(string(w.text), ":")) + " (" + note + "):"
+	}
+	return w
+}
+
+// withRestart adds the restart that a step needs. No other words advise one.
+func (a *adviser) withRestart(w words, s plan.Step) words {
+	r := s.Restart
+	if r == nil {
+		return w
+	}
+	way, name := a.platform.Restart, r.Member.Name
+	if s.Action == health.RenewCertificate || s.Action == health.RenewPeerCertificate {
+		way = a.platform.RenewBy
+	}
+	if a.verdict.With(health.SameName).Has(&r.Member) {
+		name = machine(r.Member)
+	}
+	var text prose.Text
+	switch r.Consent {
+	case plan.Refused:
+		return say(w.text+prose.F(" That needs a restart, but %s must not stop before the other problems are solved.", name), w.commands...)
+	case plan.Deferred:
+		return say(w.text+" That needs a restart, which has to wait for the one in another step.", w.commands...)
+	case plan.AtRisk:
+		text = prose.F(" Restart %s when writes may stop for a moment, because %s.", name, r.Reason)
+	case plan.Agreed:
+		text = prose.F(" Restart %s only if --may-stop agrees.", name)
+		w.commands = append(w.commands, a.members("--may-stop", a.all.Argument(&r.Member), "--wait", "5m"))
+	}
+	w.text += text + how("restart it", way)
+	if r.HasMore {
+		w.text += " Then ask again for the next member."
+	}
+	return w
+}
 
 // howToStart returns the end of a sentence that begins with "Start etcd".
 func (a *adviser) howToStart() prose.Text {
@@ -39,8 +80,11 @@ func (a *adviser) howToStart() prose.Text {
 
 // freePort returns the step for a member whose port a proxy has.
 func (a *adviser) freePort(s plan.Step) words {
-	if a.Blocker.Stop == "" {
-		return say(prose.F("%s is down, and %s has its port. To see what to do, run this command as root.", s.Members[0].Name, a.Blocker.Name))
+	switch m := s.Members[0]; {
+	case a.Blocker.Stop == "":
+		return say(prose.F("The port of %s is taken by %s. To see what to do, run this command as root.", m.Name, a.Blocker.Name))
+	case m.Runs():
+		return say(prose.F("The clients of %s on this machine reach %s instead. Stop the proxy, and give it other --listen-client-urls:", m.Name, a.Blocker.Name), a.Blocker.Stop)
 	}
 	var start prose.Text
 	if p := a.Platform; p != nil {

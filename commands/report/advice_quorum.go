@@ -16,6 +16,9 @@ func (a *adviser) noQuorum(s plan.Step) words {
 	if s.Action == health.Ask {
 		return say("The cluster also has an alarm. When it has a leader again, this shows the steps for that:", a.members())
 	}
+	if s.Action == health.Rejoin {
+		return a.otherCluster(s)
+	}
 	if s.Action == health.OpenPeerPorts {
 		return say("The member that was asked has never seen a quorum. Start all members, check on each that the others' peer ports can be reached, and read etcd's log:",
 			append(portChecks(s.Members), a.platform.Log)...)
@@ -33,7 +36,7 @@ func (a *adviser) noQuorum(s plan.Step) words {
 		place = "for"
 	}
 	whom := english.WordSeries(names, "and")
-	switch needed := a.verdict.Quorum() - a.verdict.Answering; {
+	switch needed := a.verdict.Quorum() - len(a.all.Voters().Where((*health.Row).Runs)); {
 	case needed >= len(s.Members) || needed < 1:
 	case needed == 1:
 		whom = english.WordSeries(names, "or")
@@ -44,6 +47,16 @@ func (a *adviser) noQuorum(s plan.Step) words {
 		return say(prose.F("Start etcd %s %s%s If it runs there, fix the network.", place, whom, a.howToStart()))
 	}
 	return say(prose.F("Start etcd %s %s%s", place, whom, a.howToStart()))
+}
+
+// otherCluster is for members that have never had a quorum, because the others have another cluster ID.
+func (a *adviser) otherCluster(s plan.Step) words {
+	if served := s.Others.Where(func(m *health.Row) bool { return m.OtherClusterServed }); len(served) > 0 {
+		return say(prose.F("etcd on %s was started as a new cluster, but cluster %s already exists on %s. %s",
+			machines(s.Members), served[0].OtherClusterID, served.Names("and"), a.howToJoin()))
+	}
+	return say("The members were started with different settings, so they have different cluster IDs. Stop them, move their data directories aside, " +
+		"and start all with the same --initial-cluster and --initial-cluster-token.")
 }
 
 func isUnstarted(m *health.Row) bool { return m.Status == member.Unstarted }

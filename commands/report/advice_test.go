@@ -64,6 +64,7 @@ func full(more change) change {
 }
 
 func TestFor(t *testing.T) {
+	const orRejoin = "\nIf only the data is gone or damaged, etcd can join again with member remove and member add: see etcdops help lost-data"
 	ahead := func(m *health.Row) { m.ClockOffset = 300 }
 	restored := func(m *health.Row) { unreachable("")(m); m.OtherClusterID = 7 }
 	for name, test := range map[string]struct {
@@ -110,7 +111,7 @@ func TestFor(t *testing.T) {
 		},
 		"two members that may be lost": {
 			members: cluster(stopped, full(fine), stopped),
-			want:    "If m3 is lost, remove it:\netcdctl member remove 0000000000000003 --endpoints https://10.0.0.2:2379 --cacert '/my ca.crt'",
+			want: "If m3 is lost, remove it:\netcdctl member remove 0000000000000003 --endpoints https://10.0.0.2:2379 --cacert '/my ca.crt'" + orRejoin,
 		},
 		"etcd may not have noticed that a machine is off": {
 			members: cluster(fine, fine, unreachable(health.NoConnection), learner),
@@ -165,7 +166,7 @@ func TestFor(t *testing.T) {
 				m.Auth, m.Certificate = true, &health.Certificate{NotAfter: time.Now().AddDate(1, 0, 0), OtherName: true}
 			}), full(fine), stopped),
 			caller: caller{Environ: []string{"ETCDCTL_ENDPOINTS=", "ETCDCTL_CACERT=/my ca.crt"}},
-			want:   "env -u ETCDCTL_ENDPOINTS etcdctl member remove 0000000000000003 --endpoints https://10.0.0.1:2379 --insecure-skip-tls-verify --user root",
+			want:   "env -u ETCDCTL_ENDPOINTS etcdctl member remove 0000000000000003 --endpoints https://10.0.0.1:2379 --insecure-skip-tls-verify --user root" + orRejoin,
 		},
 		"a URL stays text": {
 			members: cluster(full(func(m *health.Row) { m.AnsweredAt = "unix://$(x):0" })),

@@ -44,7 +44,8 @@ type Members struct {
 // NewMembers adds the verdict and what to do to the evidence. The printed commands are for the etcd user who has
 // logged in, if any, and for a shell with these variables.
 func NewMembers(answers *lookup.Members, user string, environ []string) *Members {
-	answers.Managed = answers.Platform.ManagesMembers()
+	answers.Managed, answers.RenewalRestarts = answers.Platform.ManagesMembers(), answers.Platform.RenewalRestarts()
+	answers.ViaProxy, answers.OwnFailed = answers.HasProxy, answers.OwnFailure != nil
 	verdict := health.Judge(answers.Evidence)
 	r := &Members{Members: answers.Members, Health: verdict, Writes: verdict.Writes(), Unchecked: verdict.Unchecked}
 	r.through, r.user = answers.Through, user
@@ -56,7 +57,6 @@ func NewMembers(answers *lookup.Members, user string, environ []string) *Members
 		r.WritesFailSince = nil
 	}
 	r.Advice = adviceFor(verdict, &r.Members, caller{HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform, Blocker: answers.Blocker, ServerName: answers.ServerName})
-	r.adviseOnOwnFailure()
 	return r
 }
 

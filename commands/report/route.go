@@ -71,6 +71,16 @@ func noteRoute(page *console.Page, s *admin.Status) {
 	}
 }
 
+// noteMissingAPIs names the APIs that clients have asked for, and that no member serves.
+func noteMissingAPIs(page *console.Page, apis []string) {
+	for _, api := range apis {
+		page.Note("", map[string]string{
+			"v2":   "A client has used the v2 API, which no member serves. Switch that client to v3; only etcd up to 3.5 has --enable-v2.",
+			"json": "A client has used the JSON API, which no member serves at its client URL. See etcd's --enable-grpc-gateway and --listen-client-http-urls.",
+		}[api])
+	}
+}
+
 // describeFailing says how a kind of call fails at a member.
 func describeFailing(call member.FailingCall) string {
 	how := map[member.Failure]string{

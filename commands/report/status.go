@@ -14,6 +14,7 @@ import (
 	"etcdops/commands/lookup"
 	"etcdops/discover"
 	"etcdops/discover/health"
+	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
@@ -68,8 +69,9 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 	r.Writes, r.WritesFailSince = r.cluster.Writes, r.cluster.WritesFailSince
 	r.LendsCertificate = len(r.Status.OpenURLs) > 0 && slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.WantsCertificate })
 	r.Advice = append([]console.Advice{}, r.cluster.Advice...)
-	if !r.Ready && console.Urgent(r.Advice) == nil && !r.Limited {
-		r.Advice = append(r.Advice, console.Advice{Number: 1, Step: newStep(health.Ask, nil, "To see each step of the search for the cluster:", "etcdops proxy discover"+r.dataDirFlag)})
+	if !r.Ready && !r.Limited {
+		a := &adviser{caller: caller{DataDir: agent.NamedDir}, platform: anyPlatform}
+		r.Advice = append(r.Advice, a.adviceOn(plan.ForUnreadyProxy(r.Health))...)
 	}
 	return r
 }
@@ -85,6 +87,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		return page // there are no counters
 	}
 	noteRoute(&page, &r.Status)
+	noteMissingAPIs(&page, r.Status.MissingAPIs)
 	page.Note("", failures(stats.Failures))
 	page.Note("", heldWrites(stats.Held, stats.Failures))
 	requests, connections, bytes := map[string]int64{}, map[string]int64{}, map[string]admin.ByteCount{}

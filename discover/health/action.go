@@ -15,6 +15,8 @@ const (
 	RenewClientCertificate Action = "renew_client_certificate" // give this machine a certificate that they accept
 	SetClock               Action = "set_clock"                // without members, this machine's
 	Rename                 Action = "rename"                   // restart it with another --name
+	Restart                Action = "restart"                  // restart it with the same settings
+	Rejoin                 Action = "rejoin"                   // let it join with an empty data directory, under its own service
 	Replace                Action = "replace"                  // promote a proxy with --replace
 	StopMember             Action = "stop"                     // stop etcd there, and keep it from starting with its data
 	ChooseData             Action = "choose_data"              // find out whose data is wrong

@@ -53,6 +53,9 @@ func Judge(e Evidence) *Verdict {
 	v.findAlarms()
 	v.findMemberProblems()
 	v.findLinkProblems()
+	if shared := v.PortTaken().Where((*Row).Runs); len(shared) > 0 {
+		v.add(PortShared, shared...)
+	}
 	v.findWarnings()
 	v.Unchecked = v.unchecked(v.Members.Answering(), v.Members.Voters().Serving())
 
@@ -321,10 +324,28 @@ func concerned(problems []Problem) (members Rows) {
 	return members
 }
 
+// MayRun reports whether a member must not be treated as lost. A follower's link stays up for minutes after a machine
+// has died, so it only counts if the leader, which knows better, can't be asked.
+func (v *Verdict) MayRun(m *Row) bool {
+	isLeaderHidden := v.Members.Leader() == nil && slices.ContainsFunc(v.Members, func(other Row) bool { return other.Heard })
+	isLinked := slices.ContainsFunc(v.Members.Serving(), func(other Row) bool { return other.link(m.ID) == LinkUp })
+	return m.Runs() || isLeaderHidden && isLinked && !m.LocalURL
+}
+
+// Hidden returns the members that run, but whose client URLs this machine can't reach.
+func (v *Verdict) Hidden() Rows {
+	return v.Members.Where(func(m *Row) bool {
+		return m.Status == member.Unreachable && v.MayRun(m) && slices.Contains([]Code{Stopped, NoConnection, NoAddress, Unusable}, v.objection(m))
+	})
+}
+
+// Evidence returns what was judged.
+func (v *Verdict) Evidence() *Evidence { return &v.evidence }
+
 // IsManaged reports whether another program adds the members, so that no proxy should be promoted.
 func (v *Verdict) IsManaged() bool { return v.evidence.Managed }
 
-// PortTaken returns the member that can't start because a proxy has its port, if there is one.
+// PortTaken returns the member at whose port a proxy listens, if there is one.
 func (v *Verdict) PortTaken() Rows {
 	return v.Members.Where(func(m *Row) bool { return m.ID != 0 && m.ID == v.evidence.PortTaken })
 }

@@ -267,7 +267,7 @@ func TestRowAsJSON(t *testing.T) {
 func TestVoterThatDoesNotVote(t *testing.T) {
 	var all Rows
 	for id := range member.MemberID(3) {
-		all = append(all, Row{ID: id + 1, Name: fmt.Sprint("m", int(id)+1), Role: RoleVoter, Status: member.Healthy, Serves: true, Observation: Observation{NotVoting: id} == 2})
+		all = append(all, Row{ID: id + 1, Name: fmt.Sprint("m", int(id)+1), Role: RoleVoter, Status: member.Healthy, Serves: true, Observation: Observation{NotVoting: id == 2}})
 	}
 	v := Judge(Evidence{Depth: Listen, Members: all})
 	if stop := v.MayStop(all[1]); stop.MayStop || stop.Code != NotVoting || v.Survives != 0 || v.State != Degraded {

@@ -57,6 +57,7 @@ const (
 	Silent      Code = "link_silent"      // the first member gets no heartbeats from at least one of the others
 	Unsettled   Code = "link_unconfirmed" // the link from the first member to the second may be down
 	PeerRefused Code = "peer_certificate_invalid"
+	PortShared  Code = "port_shared" // it runs, but a proxy gets the connections at one of its ports
 
 	CallsFail    Code = "calls_fail" // see Row.Failing
 	NearlyFull   Code = "nearly_full"
@@ -79,6 +80,7 @@ const (
 // connectionProblem returns the problem of a member that can't be asked because of err, or "".
 func connectionProblem(err error) Code {
 	switch {
+	case err == nil:
 	case errors.As(err, new(*net.DNSError)):
 		return NoAddress
 	case remote.RefusesOurCertificate(err):

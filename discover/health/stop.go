@@ -24,7 +24,7 @@ func (v *Verdict) MayStop(m Row) Stop {
 	rest := v.Members.Voters().Without(m)
 	ready := rest.Where(func(other *Row) bool {
 		objection := v.objection(other)
-		return objection == "" || objection == PeerRefused && isRepair && v.behind(other) <= mostBehind
+		return objection == "" || v.isVouchedFor(other) || objection == PeerRefused && isRepair && v.behind(other) <= mostBehind
 	})
 	flaws := slices.Concat(v.objections(rest.Without(ready...)), v.linkProblems(ready))
 	group := largestGroup(ready, v.IsLinked)
@@ -52,6 +52,11 @@ func (v *Verdict) MayStop(m Row) Stop {
 	stop.Unchecked = v.unchecked(v.Members.Serving(), ready)
 	stop.Reason = v.describeConsent(&m, group, flaws, stop.Unchecked)
 	return stop
+}
+
+// isVouchedFor reports whether the leader's word has to do for a member, because no other machine can ever ask it.
+func (v *Verdict) isVouchedFor(m *Row) bool {
+	return m.LocalURL && m.Heard && v.objection(m) == Unusable && !v.isRefused(m)
 }
 
 // preventsReturn returns the members whose peer certificates would keep a member from the leader after a

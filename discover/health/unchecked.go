@@ -23,6 +23,7 @@ type Gap string
 const (
 	NotAsked       Gap = "not_asked"         // the depth was Glance
 	NoMetrics      Gap = "links"             // these members don't show their links
+	NoStatus       Gap = "status"            // these members run, but their client URLs only work on their own machines
 	OldList        Gap = "member_list"       // see Evidence.OldList
 	OldLinks       Gap = "recent_links"      // the agent has answered a Check with a Look
 	WhoseData      Gap = "data"              // the alarm CORRUPT doesn't say whose data is wrong
@@ -41,6 +42,7 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps member.Array[Unchecked])
 			gaps = append(gaps, Unchecked{code, members.names(), v.describeGap(code, members)})
 		}
 	}
+	add(NoStatus, linked.Without(linked.Answering()...))
 	if len(linked) < 2 {
 		linked = nil
 	}
@@ -54,7 +56,7 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps member.Array[Unchecked])
 		}
 	default:
 		read := linked.Where(func(m *Row) bool { return len(m.Links) > 0 })
-		add(NoMetrics, linked.Without(read...))
+		add(NoMetrics, linked.Answering().Without(read...))
 		add(NoHeartbeats, read.Where(func(m *Row) bool { return m.Uncounted }))
 		if depth != Listen {
 			add(NotListened, read)
@@ -116,6 +118,8 @@ func (v *Verdict) describeGap(code Gap, members Rows) string {
 			return "the links between them, because the member list needs a login"
 		}
 		return "the links of " + names + ", because there is no /metrics at the client port"
+	case NoStatus:
+		return "the data and the links of " + names + ", which this machine can't ask"
 	case OldList:
 		return "whether members were added or removed, because the list can't be refreshed"
 	case OldLinks:

@@ -59,7 +59,7 @@ func (v *Verdict) describeMembers(works string) string {
 	learners := v.objections(v.Members.Without(v.Members.Voters()...))
 	learners = slices.DeleteFunc(learners, func(p Problem) bool { return p.Code == Behind || p.Code == PeerRefused })
 	var buts []string
-	if problems := slices.Concat(flaws, v.Only(CallsFail)); len(problems) > 0 {
+	if problems := slices.Concat(flaws, only(v.Problems, CallsFail, PortShared)); len(problems) > 0 {
 		buts = append(buts, v.describeAll(problems))
 	}
 	if ailing := concerned(slices.Concat(learners, v.Only(CutOff))).Without(v.Members.Voters()...); len(ailing) > 0 && v.Healthy == v.Voters {
@@ -70,6 +70,10 @@ func (v *Verdict) describeMembers(works string) string {
 		text = fmt.Sprintf("%d of %d members healthy, %d cut off.", v.Healthy-v.CutOff, v.Voters, v.CutOff)
 	case len(buts) > 0 && v.Healthy == v.Voters:
 		text = english.Plural(v.Voters, "member serves", "members serve")
+	}
+	hidden := v.Hidden().Voters().Where((*Row).Runs)
+	if len(hidden) > 0 {
+		text = strings.TrimSuffix(text, ".") + ", and " + english.Plural(len(hidden), "more runs.", "more run.")
 	}
 	if len(buts) > 0 {
 		text = strings.TrimSuffix(text, ".") + ", but " + strings.Join(buts, "; ") + "."
@@ -85,7 +89,7 @@ func (v *Verdict) describeMembers(works string) string {
 		text, routine = text+" "+works+".", routine[:2]
 	case v.Answering < v.Quorum():
 		text += " " + works + ", but most members can't be reached from here."
-	case len(flaws) > 0:
+	case len(flaws)+len(hidden) > 0:
 		text += " " + works + "; losing one may stop them."
 	case v.Healthy-v.CutOff < v.Voters:
 		text += " " + works + "; losing one more stops them."
@@ -125,8 +129,10 @@ func (v *Verdict) explain() {
 		switch m := &v.Members[n]; {
 		case m.GetsSnapshot:
 			m.Reason = "it is receiving a snapshot from the leader"
-		case m.Status == member.Unstarted && m.Heard:
+		case m.Status == member.Unstarted && m.Runs():
 			m.Reason = "it has started, and is joining"
+		case m.LocalURL && m.Runs():
+			m.Reason = "it runs, but its --advertise-client-urls only work on its own machine"
 		case m.Problem == NoLeader && len(v.Members.Voters().Serving()) > 0:
 			m.Reason = noLeader + ", but others have one: it has just started, or can't reach their peer URLs"
 		}
@@ -226,6 +232,8 @@ func (v *Verdict) describeConsent(m *Row, group Rows, flaws []Problem, gaps []Un
 	switch {
 	case m.Role == RoleLearner:
 		text = "it is a learner, and the cluster doesn't need it for a quorum."
+	case len(group.Answering()) < len(group):
+		text = group.Names("and") + " run, and have a leader."
 	case v.HasAlarm():
 		text = group.Names("and") + " have a leader and all the data."
 	}
@@ -304,11 +312,15 @@ func (v *Verdict) describeMember(code Code, m *Row) string {
 		return "is cut off: the leader can't reach it"
 	case code == Behind, code == Slow && behind > 0:
 		return "is " + humanize.Comma(behind) + " " + english.PluralWord(int(behind), "entry", "") + " behind"
+	case code == PortShared:
+		return "shares a port with a proxy, which gets its clients there"
+	case m.LocalURL && m.Runs():
+		return "runs, but only the leader's machine can tell whether it follows"
 	case code == NotVoting:
 		return "is a voter only in the member list, and doesn't vote"
 	case code == Snapshot:
 		return "is receiving a snapshot"
-	case code == Unstarted && m.Heard:
+	case code == Unstarted && m.Runs():
 		return "member " + m.ID.String() + " is still joining"
 	case code == Unstarted:
 		return "member " + m.ID.String() + " was added, but has never started"

@@ -79,9 +79,8 @@ func Advertisers(members []Member, clientURL string) (count int) {
 	return count
 }
 
-// AdvertiseHint tells the operator how to correct a client URL that the member advertises. A
-// restart is enough, because etcd publishes its URLs at each start. The zero Member stands for an
-// endpoint that the operator gave.
+// AdvertiseHint tells the operator how to correct a client URL that the member advertises. Only the plan
+// advises the restart that this needs. The zero Member stands for an endpoint that the operator gave.
 func (m Member) AdvertiseHint(clientURL string) string {
 	if !m.Started() {
 		return "correct --endpoints"
@@ -90,7 +89,7 @@ func (m Member) AdvertiseHint(clientURL string) string {
 	if err != nil || u.Port() == "" {
 		u = &url.URL{Scheme: "http", Host: ":2379"}
 	}
-	return fmt.Sprintf("restart %s with its own address in --advertise-client-urls, such as %s://%s",
+	return fmt.Sprintf("%s needs its own address in --advertise-client-urls, such as %s://%s",
 		m.Name, u.Scheme, net.JoinHostPort(cmp.Or(m.remoteHost(), "HOST"), u.Port()))
 }
 
@@ -103,7 +102,7 @@ func (m Member) URLHint(clientURL string, err error) string {
 		return ""
 	}
 	if unknown, ok := errors.AsType[*net.DNSError](err); ok && unknown.IsNotFound {
-		return "add that name to DNS, or " + m.AdvertiseHint(clientURL)
+		return "add that name to DNS; otherwise, " + m.AdvertiseHint(clientURL)
 	}
 	if leadsHere(u) && m.remoteHost() != "" {
 		return "that URL points to this machine, not to " + m.Name + ": " + m.AdvertiseHint(clientURL)

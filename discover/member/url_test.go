@@ -43,7 +43,7 @@ func TestParseURL(t *testing.T) {
 
 func TestURLHint(t *testing.T) {
 	const (
-		restart = "restart m1 with its own address in --advertise-client-urls, such as "
+		restart = "m1 needs its own address in --advertise-client-urls, such as "
 		here    = "that URL points to this machine, not to m1: " + restart
 	)
 	refused, unknown := errors.New("connection refused"), &net.DNSError{IsNotFound: true}
@@ -57,8 +57,8 @@ func TestURLHint(t *testing.T) {
 		{"http://0.0.0.0:2379", "http://[2001:db8::1]:2380", refused, here + "http://[2001:db8::1]:2379"},
 		{"http://[::]:2379", "http://192.0.2.1:2380", refused, here + "http://192.0.2.1:2379"},
 		{"unix:///run/etcd.sock", "http://192.0.2.1:2380", refused, here + "http://192.0.2.1:2379"},
-		{"http://m1.local:2379", "http://192.0.2.1:2380", unknown, "add that name to DNS, or " + restart + "http://192.0.2.1:2379"},
-		{"http://m1.local:2379", "http://localhost:2380", unknown, "add that name to DNS, or " + restart + "http://HOST:2379"},
+		{"http://m1.local:2379", "http://192.0.2.1:2380", unknown, "add that name to DNS; otherwise, " + restart + "http://192.0.2.1:2379"},
+		{"http://m1.local:2379", "http://localhost:2380", unknown, "add that name to DNS; otherwise, " + restart + "http://HOST:2379"},
 		{"http://m1.local:2379", "http://192.0.2.1:2380", refused, ""},
 		{"http://192.0.2.1:2379", "http://192.0.2.1:2380", refused, ""},
 		{"http://localhost:2379", "http://localhost:2380", refused, ""}, // the member runs on this machine

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"etcdops/discover/member"
@@ -83,13 +84,12 @@ func (l *Learner) Get(ctx context.Context, path, query string) (remote.Response,
 type received struct {
 	snapshot int64  // bytes of snapshots that are still being received or haven't been applied yet
 	log      int64  // bytes of log files and database
-	saved    string // the newest snapshot that was received completely
+	database uint64 // its inode, which changes when a snapshot is applied; 0 = unknown
 }
 
 // received measures the size of the learner's files. etcd receives a database as snap/tmp*, renames
-// it to INDEX.snap.db, and renames that to db when it is applied. A new TERM-INDEX.snap shows that
-// the database is complete (server/etcdserver/api/snap). Files that can't be read are ignored,
-// because etcd may have just deleted them.
+// it to INDEX.snap.db, and renames that to db when it is applied (server/etcdserver/api/snap).
+// Files that can't be read are ignored, because etcd may have just deleted them.
 func (l *Learner) received() received {
 	var r received
 	wal := cmp.Or(l.WALDir, filepath.Join(l.DataDir, etcd.MemberFolder, "wal"))
@@ -101,12 +101,12 @@ func (l *Learner) received() received {
 				continue
 			}
 			switch name := entry.Name(); {
-			case folder == wal, name == "db":
+			case folder == wal:
 				r.log += info.Size()
+			case name == "db":
+				r.log, r.database = r.log+info.Size(), info.Sys().(*syscall.Stat_t).Ino
 			case strings.HasPrefix(name, "tmp"), strings.HasSuffix(name, ".snap.db"):
 				r.snapshot += info.Size()
-			case strings.HasSuffix(name, ".snap"):
-				r.saved = max(r.saved, name)
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -51,15 +52,16 @@ type pace struct {
 func (p *pace) add(s sample) {
 	best, got := p.best, s.received
 	s.index = max(s.index, best.index)
-	if got.saved > best.received.saved {
+	isApplied := got.database != 0 && got.database != best.received.database
+	if isApplied {
 		best.received.snapshot = 0 // so that the next snapshot counts as progress from its first byte
 	}
 	if len(p.window) == 0 || s.known && !best.known || s.applied > best.applied && s.behind() > readyBehind ||
-		got.snapshot > best.received.snapshot || got.log > best.received.log || got.saved > best.received.saved {
+		got.snapshot > best.received.snapshot || got.log > best.received.log || isApplied {
 		p.moved = s.at
 	}
 	p.best = sample{known: s.known || best.known, applied: max(s.applied, best.applied), index: s.index, received: received{
-		max(got.snapshot, best.received.snapshot), max(got.log, best.received.log), max(got.saved, best.received.saved),
+		max(got.snapshot, best.received.snapshot), max(got.log, best.received.log), cmp.Or(got.database, best.received.database),
 	}}
 	p.window = append(p.window, s)
 	p.window = slices.DeleteFunc(p.window, func(old sample) bool {

@@ -26,17 +26,22 @@ func TestReceived(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := received{snapshot: 110, log: 3000, saved: "0000000000000002-0000000000000012.snap"}
-	if got := j.received(); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
+	before := j.received()
+	if before.snapshot != 110 || before.log != 3000 {
+		t.Errorf("got %+v", before)
+	}
+	if err := os.Rename(filepath.Join(dir, "member/snap/00000000000000aa.snap.db"), filepath.Join(dir, "member/snap/db")); err != nil {
+		t.Fatal(err)
+	}
+	if after := j.received(); after.database == before.database { // etcd 3.8 writes no .snap file for that
+		t.Errorf("an applied snapshot isn't noticed: %+v", after)
 	}
 	j.WALDir = t.TempDir()
 	if err := os.WriteFile(filepath.Join(j.WALDir, "0.wal"), make([]byte, 4000), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	want.log = 5000
-	if got := j.received(); got != want {
-		t.Errorf("with a --wal-dir: got %+v, want %+v", got, want)
+	if got := j.received(); got.log != 4100 {
+		t.Errorf("with a --wal-dir: got %+v", got)
 	}
 }
 
@@ -117,8 +122,8 @@ func TestPace(t *testing.T) {
 		"a second snapshot": {
 			samples: []sample{
 				{at: at(0), received: received{snapshot: 500}},
-				{at: at(20), received: received{saved: "1-1.snap"}},
-				{at: at(40), received: received{saved: "1-1.snap", snapshot: 10}},
+				{at: at(20), received: received{database: 2}},
+				{at: at(40), received: received{database: 2, snapshot: 10}},
 			},
 			dbSize: 1000,
 			want:   Progress{Unknown: true, SnapshotBytes: 10, SnapshotTotal: 1000, Rate: -1},

@@ -53,7 +53,7 @@ func (c *check) cluster() {
 	for i, m := range members {
 		switch {
 		case m.Role == health.RoleVoter || m.Status == member.Unstarted:
-		case m.Answers() || m.Heard:
+		case m.Runs():
 			c.refuse(c.learnerHint(&m), "%s is still joining, as a learner", describe(&m))
 		default:
 			c.refuse(c.lostHint(&m), "%s is a learner, and is %s: %s", describe(&m), m.Status, m.Reason)
@@ -64,7 +64,7 @@ func (c *check) cluster() {
 				"this machine can't use the peer URL of %s, %s", m.Name, strings.Join(m.PeerURLs, ","))
 		}
 		if i > 0 && m.Name == members[i-1].Name && m.Answers() && members[i-1].Answers() { // otherwise, one may be lost
-			c.refuse("restart one of them with another --name", "two members have the name %s, so etcd's --initial-cluster can't list them", m.Name)
+			c.refuse("one of them needs another --name; see: `etcdops proxy members`", "two members have the name %s, so etcd's --initial-cluster can't list them", m.Name)
 		}
 		if m.Name == c.Plan.Name {
 			c.refuse("choose another name", "%s already has that name", describe(&m))

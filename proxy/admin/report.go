@@ -33,6 +33,7 @@ type Status struct {
 	PeerURLs         []string          `json:"peer_urls"`
 	Endpoints        []member.Endpoint `json:"endpoints"`
 	Route            *member.Route     `json:"route,omitempty"`         // nil if no member answers, or no proxy is running
+	MissingAPIs      []string          `json:"missing_apis,omitempty"`  // "json" or "v2": clients have used them, and no member has them
 	Health           member.Tally      `json:"-"`                       // only for /readyz: commands ask the members
 	NoProxy          bool              `json:"-"`                       // no proxy is running, so nothing checks the members
 	NotReady         []prose.Text      `json:"not_ready"`               // why /readyz fails; empty if it succeeds

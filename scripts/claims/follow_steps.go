@@ -129,11 +129,16 @@ func (f *follower) giveUp(ctx context.Context, p *page, a console.Advice, gone [
 	voters := f.cluster.listed(p.voters())
 	left := slices.DeleteFunc(slices.Clone(voters), func(m *member) bool { return m.lost })
 	tooFew, taken := len(left) <= len(voters)/2, false
+	isRejoin := func(s console.Step) bool { return health.Action(s.Code) == health.Rejoin }
+	if len(p.Advice) == 1 && len(gone) == 1 && slices.ContainsFunc(a.IfLost, isRejoin) && gone[0].mayRejoin() {
+		return f.rejoin(ctx, p, gone[0])
+	}
 	for _, step := range a.IfLost {
 		named, err := f.named(p, step)
 		switch {
 		case err != nil:
 			return err
+		case isRejoin(step): // it is an alternative to the others
 		case health.Action(step.Code) == health.Recover:
 			if tooFew {
 				return f.do(ctx, p, step)

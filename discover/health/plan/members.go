@@ -23,16 +23,12 @@ func (p *planner) members() {
 	}
 	rest := p.Members.Without(p.With(health.LocalPeerURL)...).Where(func(m *health.Row) bool { return !m.Promoting })
 	p.absent(rest)
+	p.hidden(rest)
 	rest = rest.Where(func(m *health.Row) bool { return !p.isLockedOut(m) })
 	p.links(rest)
 	p.add(health.Examine, health.NoLeader, p.With(health.NoLeader).Where(rest.Has))
 	p.add(health.Examine, health.Slow, p.With(health.Slow).Where(rest.Has))
-
-	for _, m := range p.With(health.NotVoting) {
-		if len(p.Members.Voters().Serving().Without(m)) >= member.Quorum(p.Voters-1) { // otherwise, etcd refuses
-			p.add(health.Remove, health.NotVoting, health.Rows{m})
-		}
-	}
+	p.notVoting()
 
 	p.solve(health.Snapshot, health.Wait)
 	p.solve(health.Defragmenting, health.Wait)
@@ -49,9 +45,34 @@ func (p *planner) members() {
 
 func isHeard(m *health.Row) bool { return m.Heard }
 
-// absent adds the steps for those of the members that don't answer. One that the others hear isn't lost.
+// staleLearnerFlag is the last version that still calls itself a learner after a snapshot has made it a voter.
+const staleLearnerFlag = 3005
+
+func (p *planner) notVoting() {
+	for _, m := range p.With(health.NotVoting) {
+		var steps []Step
+		if len(p.Members.Voters().Serving().Without(m)) >= member.Quorum(p.Voters-1) { // otherwise, etcd refuses
+			steps = []Step{{Action: health.Remove, Cause: health.NotVoting, Members: health.Rows{m}}}
+		}
+		if minor := health.MinorOf(m.Version); minor != 0 && minor <= staleLearnerFlag {
+			steps = []Step{{Action: health.Restart, Cause: health.NotVoting, Members: health.Rows{m}, IfLost: steps}}
+		}
+		p.steps = append(p.steps, steps...)
+	}
+}
+
+// hidden adds the steps for those of the members that run, although their client URLs can't be reached.
+func (p *planner) hidden(members health.Rows) {
+	hidden := p.Hidden().Where(members.Has).Without(p.With(health.Corrupt)...)
+	local := hidden.Where(func(m *health.Row) bool { return m.LocalURL })
+	p.add(health.Reach, health.Unusable, hidden.Without(local...))
+	p.add(health.Reach, health.Unusable, local)
+}
+
+// absent adds the steps for those of the members that neither answer, nor are hidden, nor are heard by the leader.
 func (p *planner) absent(members health.Rows) {
-	members = members.Without(p.With(health.Corrupt)...) // see wrongData
+	members = members.Without(p.Hidden()...).Without(p.With(health.Corrupt)...) // for these, see wrongData
+	members = members.Without(p.failedJoins(members)...)
 	for _, kind := range []struct {
 		cause  health.Code
 		action health.Action
@@ -66,18 +87,46 @@ func (p *planner) absent(members health.Rows) {
 		found := p.With(kind.cause).Where(members.Has).Where(func(m *health.Row) bool {
 			return !m.Heard && m.Status != member.Unknown && (kind.cause != health.Hangs || m.PeerCertificate == nil || !p.isLockedOut(m))
 		})
-		if len(found) == 0 {
+		if len(found) > 0 {
+			p.steps = append(p.steps, Step{Action: kind.action, Cause: kind.cause, Members: found, IfLost: p.ifLost(kind.cause, found)})
+		}
+	}
+}
+
+// failedJoins adds the steps for those of the members that were added and started, but haven't joined. It returns them.
+func (p *planner) failedJoins(members health.Rows) (started health.Rows) {
+	for _, m := range p.With(health.Unstarted).Where(members.Has) {
+		one := health.Rows{m}
+		switch {
+		case m.OtherClusterID != 0:
+			p.steps = append(p.steps, Step{Action: health.Rejoin, Cause: health.Unstarted, Members: one, IfLost: p.ifLost(health.Unstarted, one)})
+		case m.PeerAnswers && !m.Heard:
+			p.add(health.Examine, health.Unstarted, one)
+		default:
 			continue
 		}
-		step := Step{Action: kind.action, Cause: kind.cause, Members: found}
-		for _, m := range found.Without(found.Answering()...) {
-			if action := IfLost(p.Verdict, &m); action != "" {
-				step.IfLost = append(step.IfLost, Step{Action: action, Cause: kind.cause, Members: health.Rows{m}})
-			}
-		}
-		p.steps = append(p.steps, step)
+		started = append(started, m)
 	}
-	p.add(health.Reach, health.Unusable, p.with(health.Stopped, health.NoConnection, health.NoAddress, health.Unusable).Where(members.Has).Where(isHeard))
+	return started
+}
+
+// ifLost returns what to do instead for members that won't come back as they were.
+func (p *planner) ifLost(cause health.Code, members health.Rows) (steps []Step) {
+	var onLiveMachines health.Rows
+	for _, m := range members {
+		action := IfLost(p.Verdict, &m)
+		if action == "" {
+			continue
+		}
+		steps = append(steps, Step{Action: action, Cause: cause, Members: health.Rows{m}})
+		if cause == health.Stopped || m.OtherClusterID != 0 && cause != health.Unstarted {
+			onLiveMachines = append(onLiveMachines, m)
+		}
+	}
+	if len(onLiveMachines) > 0 && !p.IsManaged() { // there, joining again follows each removal
+		steps = append(steps, Step{Action: health.Rejoin, Cause: cause, Members: onLiveMachines})
+	}
+	return steps
 }
 
 // IfLost returns how to get rid of a member that won't come back: Replace if a promotion would be accepted now, or
@@ -85,7 +134,7 @@ func (p *planner) absent(members health.Rows) {
 func IfLost(v *health.Verdict, m *health.Row) health.Action {
 	rest := v.Members.Without(*m)
 	switch {
-	case m.ID == 0 || m.Heard || !v.HasQuorum() || v.Has(health.Split):
+	case m.ID == 0 || v.MayRun(m) || !v.HasQuorum() || v.Has(health.Split):
 		return ""
 	case m.Role == health.RoleLearner, m.Status == member.Unstarted, v.Has(health.SameName), // it needs no successor, or has one
 		len(rest.Voters()) < len(rest), len(v.Refused().Without(*m)) > 0, len(v.AgainstChange(m.ID)) > 0, !versionsAllowReplace(rest),

@@ -16,12 +16,20 @@ type Step struct {
 	Action  health.Action
 	Cause   health.Code // the problem that it solves
 	Members health.Rows
-	Warning bool   // nothing fails because of that problem yet
-	IfLost  []Step // what to do instead if members can't be brought back
+	Warning bool     // nothing fails because of that problem yet
+	IfLost  []Step   // what to do instead if members can't be brought back
+	Restart *Restart // nil unless the step needs one
 
 	// Others are further members that play a part. For Recover, they are the other survivors.
 	Others health.Rows
 }
+
+// The causes that aren't problems of the cluster.
+const (
+	OwnFailed health.Code = "own_failed" // see health.Evidence.OwnFailed
+	Limited   health.Code = "limited"    // see health.Limit
+	NotReady  health.Code = "not_ready"  // the proxy isn't
+)
 
 // planner collects the steps for one verdict.
 type planner struct {
@@ -31,30 +39,63 @@ type planner struct {
 
 // For returns the warnings, and then the steps. It returns none for a healthy cluster.
 func For(v *health.Verdict) []Step {
-	p := &planner{Verdict: v}
-	if v.Has(health.Split) { // any other step could join the halves
+	switch e := v.Evidence(); {
+	case e.Limit != health.NoLimit && !v.Writes():
+		return []Step{{Action: health.Ask, Cause: Limited}}
+	case v.Has(health.Split) && e.ViaProxy && !v.Writes() && !v.HasAlarm():
+		return []Step{{Action: health.AcceptCluster, Cause: health.Split}}
+	case v.Has(health.Split): // any other step could join the halves
 		return []Step{{Action: health.ChooseHalf, Cause: health.Split}}
 	}
+	p := &planner{Verdict: v}
 	p.warnings()
-	for n := range p.steps {
-		p.steps[n].Warning = true
+	warnings := p.steps
+	for n := range warnings {
+		warnings[n].Warning = true
 	}
-	if blocked := v.PortTaken().Without(p.with(health.Corrupt, health.OtherHalf)...); len(blocked) > 0 {
-		p.add(health.FreePort, health.Stopped, blocked)
-		return p.steps // the commands of later steps might need that proxy
+	p.steps = nil
+	p.repairs()
+	p.ownFailure()
+	judgeRestarts(v, p.steps, warnings)
+	return append(warnings, p.steps...)
+}
+
+// ForUnreadyProxy returns what to do in addition, if the proxy that was asked isn't ready.
+func ForUnreadyProxy(v *health.Verdict) []Step {
+	if slices.ContainsFunc(For(v), func(s Step) bool { return !s.Warning }) {
+		return nil
 	}
-	if len(v.Members) > 1 && !slices.ContainsFunc(v.Members, func(m health.Row) bool { return len(m.ClientURLs) > 0 || m.Answers() }) {
-		p.add(health.OpenPeerPorts, health.NoQuorum, v.Members) // storing a client URL is a cluster's first write
-		return p.steps
-	}
-	p.access()
-	if !v.HasQuorum() {
+	return []Step{{Action: health.Ask, Cause: NotReady}}
+}
+
+// repairs adds the steps for what already fails.
+func (p *planner) repairs() {
+	hasServed := func(m health.Row) bool { return len(m.ClientURLs) > 0 || m.Answers() } // storing that URL is a cluster's first write
+	switch blocked := p.PortTaken().Without(p.with(health.Corrupt, health.OtherHalf)...); {
+	case len(blocked) > 0: // the commands of later steps might need that proxy
+		p.steps = append(p.steps, Step{Action: health.FreePort, Cause: health.Stopped, Members: blocked, IfLost: p.ifLost(health.Stopped, blocked)})
+	case len(p.Members) > 1 && !slices.ContainsFunc(p.Members, hasServed):
+		p.firstQuorum()
+	case !p.HasQuorum():
+		p.access()
 		p.quorum()
-		return p.steps
+	default:
+		p.access()
+		p.alarms()
+		p.members()
 	}
-	p.alarms()
-	p.members()
-	return p.steps
+}
+
+// ownFailure gives the step that starts this machine's member the cause that its agent knows, or begins with such a step.
+func (p *planner) ownFailure() {
+	e := p.Evidence()
+	own := p.Members.Where(func(m *health.Row) bool { return e.OwnFailed && e.Own != nil && m.ID == e.Own.ID })
+	isItsStart := func(s Step) bool { return s.Action == health.Start && len(s.Members) == 1 && own.Has(&s.Members[0]) }
+	if n := slices.IndexFunc(p.steps, isItsStart); n >= 0 {
+		p.steps[n].Cause = OwnFailed
+	} else if len(own) > 0 {
+		p.steps = slices.Insert(p.steps, 0, Step{Action: health.Start, Cause: OwnFailed, Members: own})
+	}
 }
 
 // add adds a step, unless it has no members.

@@ -10,7 +10,8 @@ import (
 func (p *planner) quorum() {
 	p.add(health.RenewPeerCertificate, health.PeerRefused, p.Refused())
 	voters := p.Members.Voters().Where(func(m *health.Row) bool { return !m.NotVoting })
-	if len(voters.Answering()) < p.Quorum() {
+	p.hidden(voters)
+	if len(voters.Answering())+len(p.Hidden().Voters()) < p.Quorum() {
 		p.missingVoters(voters.Without(p.With(health.OtherHalf)...))
 	} else {
 		if len(p.Refused()) == 0 {
@@ -25,16 +26,27 @@ func (p *planner) quorum() {
 	}
 }
 
+// firstQuorum is for a member list from a cluster that has never had a quorum, and so has no data.
+func (p *planner) firstQuorum() {
+	foreign := p.Members.Where(func(m *health.Row) bool { return m.OtherClusterID != 0 })
+	ours := p.Members.Where((*health.Row).Runs)
+	if len(foreign) > 0 && len(ours) > 0 {
+		p.steps = append(p.steps, Step{Action: health.Rejoin, Cause: health.NoQuorum, Members: ours, Others: foreign})
+		return
+	}
+	p.add(health.OpenPeerPorts, health.NoQuorum, p.Members)
+}
+
 // missingVoters is for a cluster in which too few voters answer.
 func (p *planner) missingVoters(voters health.Rows) {
-	answering := len(voters.Answering())
+	answering, running := len(voters.Answering()), voters.Where((*health.Row).Runs)
 	foreign := voters.Where(func(m *health.Row) bool { return m.OtherClusterID != 0 })
 	hanging := p.With(health.Hangs).Voters()
-	gone := p.with(health.Stopped, health.NoConnection, health.NoAddress, health.Unstarted).Voters()
+	gone := p.with(health.Stopped, health.NoConnection, health.NoAddress, health.Unstarted).Voters().Without(running...)
 	switch {
 	case len(foreign) >= p.Quorum() || len(foreign) > 0 && answering == 0: // it was restored; the notes say how to follow it
 		return
-	case answering+len(hanging)+len(p.With(health.Stopped)) == 0: // the fault may be this machine's
+	case len(running)+len(hanging)+len(p.With(health.Stopped)) == 0: // the fault may be this machine's
 		p.absent(voters)
 		return
 	}
@@ -42,12 +54,16 @@ func (p *planner) missingVoters(voters health.Rows) {
 		p.add(health.Wait, health.Defragmenting, defragmenting)
 		return
 	}
-	p.add(health.Examine, health.Unusable, p.With(health.Unusable).Voters().Without(voters.Answering()...))
+	p.add(health.Examine, health.Unusable, p.With(health.Unusable).Voters().Without(running...))
+	gone = gone.Without(p.failedJoins(voters)...)
 	// A member that was started without a quorum only seems to hang, so it comes first if it would make one.
-	if len(gone) == 0 || answering+len(hanging) >= p.Quorum() {
+	if len(gone) == 0 || len(running.Without(hanging...))+len(hanging) >= p.Quorum() {
 		p.add(health.Examine, health.Hangs, hanging)
 	}
 	p.add(health.Start, health.NoQuorum, gone)
+	if answering > 0 && len(running) >= p.Quorum() { // enough voters run, so none has to be given up
+		return
+	}
 	if last := len(p.steps) - 1; len(gone)+len(hanging)+len(foreign) > 0 {
 		survivors := voters.Without(slices.Concat(gone, foreign, p.steps[last].Members)...)
 		if len(survivors) == 0 { // they may wait for members that were added after our last list

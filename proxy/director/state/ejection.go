@@ -288,3 +288,18 @@ func (s *Snapshot) FailingCalls(id ID) (list []member.FailingCall) {
 	}
 	return list
 }
+
+// MissingAPIs returns the APIs that calls have found at none of the usable endpoints.
+func (s *Snapshot) MissingAPIs() (names []string) {
+	for _, api := range []stats.API{stats.JSON, stats.V2} {
+		mayHaveIt := func(e *Status) bool {
+			return e.IsUsable && !slices.ContainsFunc(s.failures, func(f failure) bool {
+				return f.endpoint == e.ID && f.kind.API == api && (f.why == member.NoAPI || f.why == member.OnlyGRPC)
+			})
+		}
+		if s.AnyUsable && !slices.ContainsFunc(s.Endpoints, mayHaveIt) {
+			names = append(names, api.String())
+		}
+	}
+	return names
+}
