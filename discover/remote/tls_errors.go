@@ -25,8 +25,8 @@ const (
 
 // Alert returns the alert with which a TLS handshake was rejected.
 func Alert(err error) (alert tls.AlertError, found bool) {
-	if alert, found = errors.AsType[tls.AlertError](err); found {
-		return alert, true
+	if alert, found = errors.AsType[tls.AlertError](err); found || err == nil {
+		return alert, found
 	}
 	// Alerts sent by the peer have no exported type (crypto/tls/alert.go), and gRPC only passes on their text.
 	_, text, found := strings.Cut(err.Error(), "remote error: ")
