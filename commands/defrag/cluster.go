@@ -13,6 +13,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
 	"etcdops/discover/health"
+	"etcdops/discover/health/plan"
 	"etcdops/discover/maintenance"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
@@ -91,11 +92,16 @@ func (c *cluster) usable() error {
 	case len(hidden) > 0:
 		return console.WithReason(console.ReasonLoginFailed,
 			refusal("check --user and --password-file; the user needs the root role", "%s refuses the user %s: %s", hidden[0].Name, c.user.Name, hidden[0].Reason))
-	case len(mayBeBlocked(c.Verdict)) > 0:
+	case len(plan.MayBeBlocked(c.Verdict)) > 0:
 		return console.MayResolve(refusal("run this command again when that member serves, or has been stopped",
-			"no answer from %s, where a defragmentation may be running", mayBeBlocked(c.Verdict).Names("and")))
+			"no answer from %s, where a defragmentation may be running", plan.MayBeBlocked(c.Verdict).Names("and")))
 	case !c.HasQuorum():
 		return console.MayResolve(refusal(seeMembers, "no voter serves"))
+	}
+	for _, m := range c.voters() {
+		if m.DBSize == health.DBSizeUnknown { // with auth, it is asked for that after the read
+			return console.MayResolve(refusal(seeMembers, "%s hasn't reported its status: %s", m.Name, m.Reason))
+		}
 	}
 	return nil
 }

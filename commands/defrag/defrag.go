@@ -17,12 +17,13 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
 	"etcdops/discover/health"
+	"etcdops/discover/health/plan"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
 
 const (
-	startWait   = 30 * time.Second // for a member that an earlier run has left blocked
+	startWait   = 30 * time.Second // before any change, as for a member that an earlier run has left blocked
 	catchUpWait = 2 * time.Minute  // for the judge's consent, once the work has begun
 )
 
@@ -83,7 +84,7 @@ func Run(ctx context.Context, env *console.Console, target lookup.Target, opts O
 // plan sets r.result, or returns why the work can't begin.
 func (r *run) plan(ctx context.Context) error {
 	err := r.read(ctx, health.Check)
-	if mayResolve(err) && r.cluster != nil && len(mayBeBlocked(r.cluster.Verdict)) > 0 {
+	if mayResolve(err) && r.cluster != nil && len(plan.MayBeBlocked(r.cluster.Verdict)) > 0 {
 		err = r.awaitOtherRun(ctx)
 	}
 	if err != nil {

@@ -38,14 +38,6 @@ func inOrder(members health.Rows) health.Rows {
 	return append(members.Without(leaders...), leaders...)
 }
 
-// mayBeBlocked returns the voters that look as they would during a defragmentation. That goes on if its command
-// ends, and so outlasts the lock.
-func mayBeBlocked(v *health.Verdict) health.Rows {
-	return v.Members.Voters().Where(func(m *health.Row) bool {
-		return slices.Contains([]health.Code{health.Hangs, health.Slow, health.Defragmenting}, m.Problem) || m.Serves && m.DBSize == health.DBSizeUnknown
-	})
-}
-
 // downtime returns why clients may not be served while a member is blocked, or "".
 func downtime(v *health.Verdict, m *health.Row) string {
 	// The member isn't restarted, so it keeps its connections, whatever the certificates are.
@@ -61,9 +53,9 @@ func downtime(v *health.Verdict, m *health.Row) string {
 	return ""
 }
 
-// withoutRoom returns the members that are known to raise the alarm again.
+// withoutRoom returns the members that are known to raise the alarm again. One that doesn't serve gets no writes.
 func withoutRoom(v *health.Verdict) health.Rows {
-	return v.Members.Where(func(m *health.Row) bool { return m.DBQuota > 0 && m.DBSize*100 >= m.DBQuota*roomPercent })
+	return v.Members.Serving().Where(func(m *health.Row) bool { return m.DBQuota > 0 && m.DBSize*100 >= m.DBQuota*roomPercent })
 }
 
 // revision returns the latest revision that a voter has reported.

@@ -109,6 +109,7 @@ func TestScreens(t *testing.T) {
 		compact       bool
 	}{
 		{"nothing to do", "dense dense dense", false},
+		{"no free space", "large+dense", false},
 		{"free space", "fine fine dense learner", false},
 		{"one member", "fine", false},
 		{"only the alarm is left", "alarm+dense", false},

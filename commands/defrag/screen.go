@@ -23,6 +23,9 @@ func (r *run) showPlan() {
 	for _, m := range r.result.Members {
 		r.showMember(&m)
 	}
+	if crowded := r.cluster.With(health.NearlyFull); r.isIdle() && len(crowded) > 0 {
+		r.sayf("\nThe database of %s is nearly full. To delete the history of all keys, add --compact.", crowded.Names("and"))
+	}
 	if len(r.pending()) == 0 {
 		return
 	}

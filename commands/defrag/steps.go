@@ -84,7 +84,7 @@ func (r *run) step(ctx context.Context) error {
 	}
 	limit := catchUpWait
 	if !r.hasChanged {
-		limit = 0
+		limit = startWait
 	}
 	r.progress.ShowOnTerminal("checking the members and their links")
 	err := r.await(ctx, health.Listen, limit, func() error {

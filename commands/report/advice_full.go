@@ -52,7 +52,7 @@ func (a *adviser) nearlyFull(s plan.Step) words {
 	switch stop := a.verdict.MayStop(voters[0]); {
 	case stop.Code == health.TooFewVoters:
 		text, flags = text+" (clients wait meanwhile, and leases may expire)", append(flags, "--allow-downtime")
-	case !stop.MayStop:
+	case !stop.MayStop, len(plan.MayBeBlocked(a.verdict)) > 0:
 		text += " (repair the other members first)"
 	}
 	return say(text+":", a.defrag(flags...))

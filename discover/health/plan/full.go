@@ -13,6 +13,9 @@ func (p *planner) full() {
 		p.steps = append(p.steps, Step{Action: health.Ask, Cause: health.Full})
 		return
 	}
+	if p.defragMustWait() {
+		return
+	}
 	crowded := p.With(health.NearlyFull)
 	for _, learner := range crowded.Without(crowded.Voters()...) { // etcd doesn't defragment learners
 		p.add(health.Remove, health.Full, health.Rows{learner})
@@ -28,11 +31,30 @@ func (p *planner) full() {
 // were defragmented. If the free space in them isn't enough, it is up to the operator what to delete.
 func (p *planner) nearlyFull() {
 	crowded := p.With(health.NearlyFull)
-	if len(crowded) > 0 && len(crowded.Voters().Serving().Where((*health.Row).OnlyNeedsDefrag)) == len(crowded) {
+	ready := crowded.Voters().Serving().Where(func(m *health.Row) bool {
+		stop := p.MayStop(*m)
+		return m.OnlyNeedsDefrag() && (stop.MayStop || stop.Code == health.TooFewVoters)
+	})
+	if len(ready) == len(crowded) && !p.defragMustWait() {
 		p.makeRoom(health.NearlyFull, crowded)
 		return
 	}
 	p.add(health.Examine, health.NearlyFull, crowded)
+}
+
+// defragMustWait reports whether other steps must come first: "etcdops defrag" would refuse, or miss a voter that runs
+// and so raises the alarm again. Members that only advertise localhost need the command on each machine instead.
+func (p *planner) defragMustWait() bool {
+	missed := p.Members.Voters().Where(func(m *health.Row) bool { return m.Runs() && !m.Answers() && !m.LocalURL })
+	return p.Has(health.DataDiffers) || len(missed) > 0 || len(MayBeBlocked(p.Verdict)) > 0
+}
+
+// MayBeBlocked returns the voters that look as they would during a defragmentation. That goes on if the command
+// that has begun it ends.
+func MayBeBlocked(v *health.Verdict) health.Rows {
+	return v.Members.Voters().Where(func(m *health.Row) bool {
+		return slices.Contains([]health.Code{health.Hangs, health.Slow, health.Defragmenting}, m.Problem)
+	})
 }
 
 // makeRoom adds the step that defragments some voters, the leader last.

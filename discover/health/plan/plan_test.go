@@ -152,6 +152,7 @@ func TestFor(t *testing.T) {
 		{"a file that wasn't defragmented", []change{fine, fine, sized(990, 10)}, "make_room m3"},
 		{"the same at the leader", []change{sized(990, 10), fine, fine}, "make_room m1"},
 		{"nearly full of keys", []change{fine, fine, sized(990, 900)}, "examine m3"},
+		{"a member that may be blocked comes first", []change{full, full, unreachable(health.Defragmenting)}, "wait m3"},
 		{"a full learner", []change{full, both(full, learner)}, "remove m2; make_room m1"},
 		{"the quorum before the alarm", []change{both(full, noLeader), stopped, off}, "start m2 m3 (recover m1; grow); ask"},
 		{"a silent member would make a quorum", []change{noLeader, silent, stopped}, "examine m2; start m3 (recover with m1 and m2)"},
