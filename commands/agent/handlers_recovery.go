@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"etcdops/commands/control"
 	"etcdops/discover/member"
@@ -37,9 +38,8 @@ func (h *handlers) recoverMember(ctx context.Context, request control.RecoverReq
 	} else if state.Phase != promote.PhaseMember {
 		return *control.MustStop(dataDir, "the member's "+control.ChangeOf(state.Phase.IsDemotion()).Noun+" is in progress"), nil
 	}
-	h.refresh(ctx)
-	list := h.follower.Last()
-	if !slices.ContainsFunc(list.Members, func(m member.Member) bool { return m.ID == state.MemberID }) {
+	list, isListed := h.listWith(ctx, state.MemberID)
+	if !isListed {
 		return *control.MustStop(dataDir, "etcdops runs the member, but has no member list that contains it"), nil
 	}
 	r := &recovery.Recovery{
@@ -54,6 +54,20 @@ func (h *handlers) recoverMember(ctx context.Context, request control.RecoverReq
 	h.recovery.Recovery = control.Recovery{Plan: plan, Running: true}
 	go h.runRecovery(ctx, r)
 	return h.recovery.Recovery, nil
+}
+
+// listWith waits a short time for a member list that has this member. After a restart, only its own etcd can answer.
+func (h *handlers) listWith(ctx context.Context, id member.MemberID) (list member.List, isListed bool) {
+	ctx, cancel := context.WithTimeout(ctx, 2*refreshWait)
+	defer cancel()
+	for {
+		h.refresh(ctx)
+		list = h.follower.Last()
+		isListed = slices.ContainsFunc(list.Members, func(m member.Member) bool { return m.ID == id })
+		if isListed || !sleep(ctx, time.Second) {
+			return list, isListed
+		}
+	}
 }
 
 func (h *handlers) runRecovery(ctx context.Context, r *recovery.Recovery) {

@@ -50,7 +50,8 @@ func (d *Data) NewDraft(ctx context.Context) (*Draft, error) {
 	}
 	lastTerm, _ := d.Last()
 	draft := &Draft{Paths: Paths{DataDir: dir}, original: d, term: max(lastTerm, d.log.state.GetTerm()) + 1, index: d.log.lastIndex()}
-	var entries []*raftpb.Entry
+	// The uncommitted entries are written again, because Read has emptied those that remove a member.
+	entries := slices.DeleteFunc(slices.Clone(d.log.entries), func(e *raftpb.Entry) bool { return e.GetIndex() <= d.Committed() })
 	for draft.index < d.db.applied { // etcd would skip a change at these indexes
 		draft.index++
 		entries = append(entries, emptyEntry(draft.term, draft.index))

@@ -34,9 +34,9 @@ func (d *Data) readMembers() error {
 		if err := proto.Unmarshal(entry.GetData(), change); err != nil {
 			return err
 		}
-		if change.GetType() == raftpb.ConfChangeRemoveNode && change.GetNodeId() == uint64(d.ID) && entry.GetIndex() > d.Committed() {
-			d.log.entries = d.log.entries[:n] // the quorum was lost while this member was leaving
-			break
+		if change.GetType() == raftpb.ConfChangeRemoveNode && entry.GetIndex() > d.Committed() { // that member still votes
+			d.log.entries[n] = emptyEntry(entry.GetTerm(), entry.GetIndex())
+			continue
 		}
 		if err := list.apply(change, d.db, entry.GetIndex() <= d.db.applied); err != nil {
 			return err
