@@ -24,6 +24,7 @@ var errorCodes = map[ErrorCode]error{
 	"balanced":     maintenance.ErrBalanced,
 	"leads":        maintenance.ErrLeads,
 	"not_root":     maintenance.ErrNotRoot,
+	"auth_failed":  rpctypes.ErrAuthFailed,
 	"lease_exists": rpctypes.ErrLeaseExist,
 	"no_lease":     rpctypes.ErrLeaseNotFound,
 	"no_space":     rpctypes.ErrNoSpace,

@@ -25,8 +25,9 @@ const (
 	// commitPause is longer than etcd waits until it commits a write to the file (--backend-batch-interval).
 	commitPause = 150 * time.Millisecond
 
-	seeMembers prose.Text = "see what to do with `etcdops members`, for the same cluster"
-	logInHint  prose.Text = "add --user root, and --password-file FILE unless you want to type the password"
+	seeMembers    prose.Text = "see what to do with `etcdops members`, for the same cluster"
+	logInHint     prose.Text = "add --user root, and --password-file FILE unless you want to type the password"
+	checkUserHint prose.Text = "check --user and --password-file; the user needs the root role"
 )
 
 // cluster is one reading of the cluster, and the way to its members. It never changes.
@@ -88,10 +89,9 @@ func (c *cluster) usable() error {
 	case c.Has(health.Corrupt), c.Has(health.DataDiffers):
 		return refusal("repair that first: see `etcdops help data-differs`", "the members have different data")
 	case len(hidden) > 0 && c.user.Name == "":
-		return loginFailure(maintenance.ErrNotRoot)
+		return loginFailure(logInHint, maintenance.ErrNotRoot)
 	case len(hidden) > 0:
-		return console.WithReason(console.ReasonLoginFailed,
-			refusal("check --user and --password-file; the user needs the root role", "%s refuses the user %s: %s", hidden[0].Name, c.user.Name, hidden[0].Reason))
+		return loginFailure(checkUserHint, fmt.Errorf("%s refuses the user %s: %s", hidden[0].Name, c.user.Name, hidden[0].Reason))
 	case len(plan.MayBeBlocked(c.Verdict)) > 0:
 		return console.MayResolve(refusal("run this command again when that member serves, or has been stopped",
 			"no answer from %s, where a defragmentation may be running", plan.MayBeBlocked(c.Verdict).Names("and")))
@@ -112,7 +112,9 @@ func (c *cluster) call(ctx context.Context, m *health.Row, request maintenance.R
 	answer, err := c.caller.Call(ctx, request)
 	switch {
 	case errors.Is(err, maintenance.ErrNotRoot):
-		err = loginFailure(err)
+		err = loginFailure(logInHint, err)
+	case errors.Is(err, rpctypes.ErrAuthFailed):
+		err = loginFailure(checkUserHint, err)
 	case errors.Is(err, maintenance.ErrBalanced):
 		err = refusal("run this command where the members' own URLs can be reached, and name all of them with --endpoints", "%w", err)
 	}
@@ -168,8 +170,8 @@ func refusal(hint prose.Text, format string, args ...any) error {
 	return console.Fail(console.ExitRefused, fmt.Errorf(format, args...), hint)
 }
 
-func loginFailure(err error) error {
-	return console.WithReason(console.ReasonLoginFailed, refusal(logInHint, "%w", err))
+func loginFailure(hint prose.Text, err error) error {
+	return console.WithReason(console.ReasonLoginFailed, refusal(hint, "%w", err))
 }
 
 func sleep(ctx context.Context, d time.Duration) error {

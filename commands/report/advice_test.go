@@ -111,7 +111,7 @@ func TestFor(t *testing.T) {
 		},
 		"two members that may be lost": {
 			members: cluster(stopped, full(fine), stopped),
-			want: "If m3 is lost, remove it:\netcdctl member remove 0000000000000003 --endpoints https://10.0.0.2:2379 --cacert '/my ca.crt'" + orRejoin,
+			want:    "If m3 is lost, remove it:\netcdctl member remove 0000000000000003 --endpoints https://10.0.0.2:2379 --cacert '/my ca.crt'" + orRejoin,
 		},
 		"etcd may not have noticed that a machine is off": {
 			members: cluster(fine, fine, unreachable(health.NoConnection), learner),
