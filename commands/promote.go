@@ -101,7 +101,7 @@ func checkFormerFlags(c *cli.Context) error {
 	case c.Bool("voter") && c.IsSet("stage"):
 		return console.UsageError("remove --voter; when etcd has caught up, run: `etcdctl member promote ID`", "--voter was removed: --stage env adds a learner")
 	case c.IsSet("listen-client-urls") && c.Bool("update"):
-		return console.UsageError("change --listen-client-urls of `etcdops proxy start`, and restart it", "--update can't change --listen-client-urls")
+		return console.UsageError("change --listen-client-urls of `etcdops proxy start`; to apply that, see `etcdops help restart`", "--update can't change --listen-client-urls")
 	}
 	return nil
 }

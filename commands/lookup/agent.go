@@ -95,7 +95,7 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 	through := a.Describe(ctx)
 	if answer.Depth == health.Glance && (q.Depth == health.Listen || q.Depth == health.Check) {
-		a.finder.Notef("%s runs an earlier version, which checks less; restart it, or add --endpoints", through)
+		a.finder.Notef("%s runs an earlier version, which checks less; to check everything, add --endpoints", through)
 	}
 	members := &Members{Members: *answer, Through: through, HasProxy: true, NamedDir: a.NamedDir, Caller: a.Client(), guard: a.guard()}
 	a.finder.addLocal(ctx, members, files)
@@ -127,7 +127,7 @@ func (s *socket) Discover(ctx context.Context) (*Discovery, error) {
 	switch {
 	case err == nil:
 		if d.Precedence == nil {
-			a.finder.Notef("%s runs an earlier version; restart it to see the precedence of its sources", a.Describe(ctx))
+			a.finder.Notef("%s runs an earlier version, which doesn't show the precedence of its sources", a.Describe(ctx))
 		}
 		return &Discovery{Discovery: *d, Origin: "This is the search of " + a.Describe(ctx) + "."}, nil
 	case isOld:

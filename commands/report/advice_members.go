@@ -130,7 +130,7 @@ func (a *adviser) memberList(s plan.Step) words {
 	case s.Action == health.Wait:
 		return say("A new member is joining. To wait for it:", a.wait("5m"))
 	case s.Action == health.Rejoin:
-		return say(prose.F("The etcd at %s was started as a cluster of its own, %s. %s", listed, m.OtherClusterID, a.howToJoin()))
+		return say(prose.F("The etcd at %s belongs to another cluster, %s. If it was meant to join this one, and nobody needs its data, %s", listed, m.OtherClusterID, a.howToJoin()))
 	case s.Action == health.Examine && s.Cause == health.Unstarted:
 		return say(prose.F("etcd runs at %s, but hasn't joined yet. If that lasts, its log there names the peers that it can't reach:", listed), a.platform.Log)
 	case s.Action == health.Restart:
@@ -160,12 +160,12 @@ func (a *adviser) memberList(s plan.Step) words {
 		console.Quote("etcdops", "proxy", "promote", "--update", "--initial-advertise-peer-urls", listed, "--data-dir", own.DataDir))
 }
 
-// howToJoin is for an etcd that was started as a new cluster by mistake.
+// howToJoin ends a sentence about an etcd that was started as a new cluster by mistake.
 func (a *adviser) howToJoin() prose.Text {
 	if a.platform.ManagesMembers() {
-		return prose.F("Add that node again %s.", a.platform.Join)
+		return prose.F("add that node again %s.", a.platform.Join)
 	}
-	return "Stop that etcd, move its data directory aside, and start it with --initial-cluster-state existing: see `etcdops help lost-data`"
+	return "stop that etcd, move its data directory aside, and start it with --initial-cluster-state existing: see `etcdops help lost-data`"
 }
 
 // newMembers names members that have never started, and so have no names.

@@ -51,12 +51,13 @@ func (a *adviser) noQuorum(s plan.Step) words {
 
 // otherCluster is for members that have never had a quorum, because the others have another cluster ID.
 func (a *adviser) otherCluster(s plan.Step) words {
+	const ifRestored = "After a restore, keep the data, and restore all members alike: see docs/restore.md. Otherwise, "
 	if served := s.Others.Where(func(m *health.Row) bool { return m.OtherClusterServed }); len(served) > 0 {
-		return say(prose.F("etcd on %s was started as a new cluster, but cluster %s already exists on %s. %s",
+		return say(prose.F("etcd on %s was started as a new cluster, but cluster %s already exists on %s. "+ifRestored+"%s",
 			machines(s.Members), served[0].OtherClusterID, served.Names("and"), a.howToJoin()))
 	}
-	return say("The members were started with different settings, so they have different cluster IDs. Stop them, move their data directories aside, " +
-		"and start all with the same --initial-cluster and --initial-cluster-token.")
+	return say("The members were started with different settings, so they have different cluster IDs. " + ifRestored +
+		"stop them, move their data directories aside, and start all with the same --initial-cluster and --initial-cluster-token.")
 }
 
 func isUnstarted(m *health.Row) bool { return m.Status == member.Unstarted }

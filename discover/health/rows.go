@@ -62,6 +62,12 @@ func (rs Rows) Leader() (leader *Row) {
 	return leader
 }
 
+// LeaderLast returns the members in the order in which to work on them.
+func (rs Rows) LeaderLast() Rows {
+	leaders := rs.Where(func(m *Row) bool { return m.Leader })
+	return append(rs.Without(leaders...), leaders...)
+}
+
 // byLeader returns a group for each leader that serving voters name, the largest first.
 func (rs Rows) byLeader() (groups []Rows) {
 	rest := rs.Voters().Serving().Where(func(m *Row) bool { return m.LeaderID != 0 })

@@ -170,6 +170,8 @@ func TestFor(t *testing.T) {
 		{"the same, and one is down", []change{hidden, hidden, stopped}, "reach m1 m2; start m3"},
 		{"no recovery while a quorum runs", []change{noLeader, hidden, stopped}, "reach m2; examine m1; start m3"},
 		{"the same with a silent member", []change{noLeader, both(silent, atPeerPort), stopped}, "examine m2; start m3"},
+		{"no running member is left out", []change{hidden, both(silent, atPeerPort), both(silent, atPeerPort)}, "reach m1; examine m2 m3 (recover with m1, m2 and m3)"},
+		{"it couldn't come back", []change{fine, both(localhost, cutOff, expired)}, "renew_peer_certificate m2; set_peer_url m2, m2 must stay"},
 		{"silent, but it runs", []change{fine, fine, both(silent, atPeerPort)}, "examine m3"},
 		{"only a follower can be asked", []change{both(stopped, heard), linkedTo(3), stopped}, "reach m1 m3"},
 		{"the leader knows better", []change{fine, linkedTo(3), off}, "reach m3 (replace m3)"},

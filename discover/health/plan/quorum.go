@@ -26,7 +26,7 @@ func (p *planner) quorum() {
 	}
 }
 
-// firstQuorum is for a member list from a cluster that has never had a quorum, and so has no data.
+// firstQuorum is for a member list from a cluster that has never had a quorum: a new one, or a restored one.
 func (p *planner) firstQuorum() {
 	foreign := p.Members.Where(func(m *health.Row) bool { return m.OtherClusterID != 0 })
 	ours := p.Members.Where((*health.Row).Runs)
@@ -65,7 +65,7 @@ func (p *planner) missingVoters(voters health.Rows) {
 		return
 	}
 	if last := len(p.steps) - 1; len(gone)+len(hanging)+len(foreign) > 0 {
-		survivors := voters.Without(slices.Concat(gone, foreign, p.steps[last].Members)...)
+		survivors := voters.Without(slices.Concat(gone, foreign, p.steps[last].Members.Without(running...))...)
 		if len(survivors) == 0 { // they may wait for members that were added after our last list
 			survivors = hanging
 		}

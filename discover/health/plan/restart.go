@@ -44,8 +44,7 @@ func toRestart(v *health.Verdict, s *Step) (members health.Rows) {
 		members = s.Members[:1].Where(func(m *health.Row) bool { return m.PeerNoTLS || v.MayStop(*m).MayStop })
 	default:
 	}
-	leaders := members.Where(func(m *health.Row) bool { return m.Leader })
-	return append(members.Without(leaders...), leaders...)
+	return members.LeaderLast()
 }
 
 // judgeRestarts sets Restart for each step that needs one.
@@ -59,7 +58,7 @@ func judgeRestarts(v *health.Verdict, repairs, warnings []Step) {
 	isTaken := false
 	for _, steps := range [][]Step{repairs, warnings} {
 		for n := range steps {
-			r := nextRestart(v, toRestart(v, &steps[n]), needed)
+			r := nextRestart(v, &steps[n], needed)
 			if r != nil && isTaken {
 				r.Consent = Deferred
 			}
@@ -68,14 +67,15 @@ func judgeRestarts(v *health.Verdict, repairs, warnings []Step) {
 	}
 }
 
-// nextRestart returns the first of the members with the best answer, or nil if there are none.
-func nextRestart(v *health.Verdict, members health.Rows, needed []string) (best *Restart) {
+// nextRestart returns the first of the step's members with the best answer, or nil if there are none.
+func nextRestart(v *health.Verdict, s *Step, needed []string) (best *Restart) {
+	members, canReturn := toRestart(v, s), len(v.Refused()) == 0 || s.Cause == health.PeerRefused
 	for _, m := range members {
 		stop := v.MayStop(m)
 		r := &Restart{Member: m, Consent: Refused, Reason: stop.Reason, HasMore: len(members) > 1}
 		if stop.MayStop {
 			r.Consent = Agreed
-		} else if !slices.ContainsFunc(stop.PreventedBy, func(name string) bool { return !slices.Contains(needed, name) }) {
+		} else if canReturn && !slices.ContainsFunc(stop.PreventedBy, func(name string) bool { return !slices.Contains(needed, name) }) {
 			r.Consent = AtRisk
 		}
 		if best == nil || r.Consent < best.Consent {
