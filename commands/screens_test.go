@@ -186,7 +186,7 @@ func ledBy(number member.MemberID) func(*health.Row) {
 
 func corrupt(m *health.Row) {
 	m.Status, m.Problem, m.Reason = member.Unhealthy, health.Corrupt, "alarm CORRUPT: members have different data"
-	m.Alarms = member.Array[string]{"CORRUPT 8e9e05c52164694f"}
+	m.Alarms = []remote.Alarm{{Kind: remote.AlarmCorrupt, Member: 0x8e9e05c52164694f}}
 }
 
 func noLeader(m *health.Row) {
@@ -198,7 +198,7 @@ func noLeader(m *health.Row) {
 func full(inUse int64) func(*health.Row) {
 	return func(m *health.Row) {
 		m.Status, m.Problem, m.Reason = member.Unhealthy, health.Full, "alarm NOSPACE: the database has reached its space quota"
-		m.Alarms, m.DBSize, m.DBInUse, m.DBQuota, m.Revision = member.Array[string]{"NOSPACE 8e9e05c52164694e"}, 1<<31, inUse, 1<<31, 7340211
+		m.Alarms, m.DBSize, m.DBInUse, m.DBQuota, m.Revision = []remote.Alarm{{Kind: remote.AlarmNoSpace, Member: 0x8e9e05c52164694e}}, 1<<31, inUse, 1<<31, 7340211
 		m.ClientURLs[0] = strings.Replace(m.ClientURLs[0], "http", "https", 1)
 	}
 }

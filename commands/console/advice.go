@@ -27,6 +27,15 @@ type Step struct {
 	MemberIDs []string   `json:"member_ids,omitempty"` // in the same order
 	Text      prose.Text `json:"text"`
 	Commands  []string   `json:"commands"` // for a shell: see Quote
+	Typed     []string   `json:"-"`        // replaces Commands for a person, whom they may ask first; usually nil
+}
+
+// Shown returns the commands for a screen.
+func (s *Step) Shown() []string {
+	if s.Typed != nil {
+		return s.Typed
+	}
+	return s.Commands
 }
 
 // Advise adds to Advice.
@@ -53,7 +62,7 @@ func writeAdvice(w io.Writer, list []Advice, width int) {
 		}
 		for _, step := range append([]Step{a.Step}, a.IfLost...) {
 			fmt.Fprintln(w, Wrap(Escape(step.Text), width))
-			for _, command := range step.Commands {
+			for _, command := range step.Shown() {
 				fmt.Fprintln(w, CommandLine(command, width))
 			}
 		}

@@ -83,12 +83,13 @@ func (r *run) read(ctx context.Context, depth health.Depth) error {
 // usable returns the objections that no flag overrides.
 func (c *cluster) usable() error {
 	hidden := c.Members.Voters().Serving().Where(func(m *health.Row) bool { return m.NeedsUser || m.ID == 0 })
+	hasAuth := slices.ContainsFunc(c.Members, func(m health.Row) bool { return m.Auth })
 	switch {
 	case c.Has(health.Split):
 		return refusal("see `etcdops help split`", "%s", c.Describe(c.Only(health.Split)[0]))
 	case c.Has(health.Corrupt), c.Has(health.DataDiffers):
 		return refusal("repair that first: see `etcdops help data-differs`", "the members have different data")
-	case len(hidden) > 0 && c.user.Name == "":
+	case c.user.Name == "" && (len(hidden) > 0 || hasAuth): // during NOSPACE, old releases let anybody compact
 		return loginFailure(logInHint, maintenance.ErrNotRoot)
 	case len(hidden) > 0:
 		return loginFailure(checkUserHint, fmt.Errorf("%s refuses the user %s: %s", hidden[0].Name, c.user.Name, hidden[0].Reason))
@@ -123,7 +124,7 @@ func (c *cluster) call(ctx context.Context, m *health.Row, request maintenance.R
 
 // voters returns the voters that serve. The leader is first, because it is the least likely to be blocked.
 func (c *cluster) voters() health.Rows {
-	voters := inOrder(c.Members.Voters().Serving())
+	voters := c.Members.Voters().Serving().LeaderLast()
 	slices.Reverse(voters)
 	return voters
 }

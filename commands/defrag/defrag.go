@@ -128,11 +128,14 @@ func (r *run) isIdle() bool { return len(r.pending()) == 0 && !r.result.Alarm }
 // mayBlock returns an error unless each of these members could be the next one.
 func (r *run) mayBlock(members health.Rows) error {
 	c := r.cluster
+	if missed := plan.Missed(c.Verdict); len(missed) > 0 && len(members) > 0 && !c.Has(health.Full) {
+		return console.MayResolve(refusal(seeMembers, "this machine can't see whether %s is being defragmented", missed.Names("or")))
+	}
 	if r.AllowDowntime || c.Has(health.Full) {
 		return nil
 	}
 	for _, m := range members {
-		if reason := downtime(c.Verdict, &m); reason != "" {
+		if reason := plan.Downtime(c.Verdict, &m); reason != "" {
 			hint := prose.Text("if clients may wait, and leases may expire, add --allow-downtime")
 			if c.Voters > 2 {
 				hint = seeMembers + "; or, " + hint

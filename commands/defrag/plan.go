@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"etcdops/discover/health"
-	"etcdops/discover/health/plan"
 )
 
 // This file has the decisions. It does no I/O.
@@ -27,28 +26,6 @@ func skip(v *health.Verdict, m *health.Row) Outcome {
 		return ""
 	case free*100 < m.DBSize*leastGainPercent, free < leastGain && !isCrowded:
 		return LittleGain
-	}
-	return ""
-}
-
-// inOrder returns the members with the leader last. All runs have this order, so two that have no lock want the
-// same member.
-func inOrder(members health.Rows) health.Rows {
-	leaders := members.Where(func(m *health.Row) bool { return m.Leader })
-	return append(members.Without(leaders...), leaders...)
-}
-
-// downtime returns why clients may not be served while a member is blocked, or "".
-func downtime(v *health.Verdict, m *health.Row) string {
-	// The member isn't restarted, so it keeps its connections, whatever the certificates are.
-	if stop := v.MayStop(*m); !stop.MayStop && stop.Code != health.CannotReturn {
-		return stop.Reason
-	}
-	if unseen := v.Members.Voters().Where(func(other *health.Row) bool { return other.Runs() && !other.Answers() }); len(unseen) > 0 {
-		return "this machine can't see whether " + unseen.Names("or") + " is being defragmented"
-	}
-	if m.Leader && plan.Successor(v) == nil {
-		return "no member can take over as the leader"
 	}
 	return ""
 }

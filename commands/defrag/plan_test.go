@@ -10,6 +10,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 var update = flag.Bool("update", false, "rewrite testdata/screens/defrag.txt")
@@ -27,13 +28,15 @@ var traits = map[string]func(*health.Row){
 	"behind":  func(m *health.Row) { m.RaftAppliedIndex = 1 },
 	"differs": func(m *health.Row) { m.Problem = health.DataDiffers },
 	"alarm": func(m *health.Row) {
-		m.Status, m.Problem, m.Alarms = member.Unhealthy, health.Full, []string{"NOSPACE 0000000000000001"}
+		m.Status, m.Problem, m.Alarms = member.Unhealthy, health.Full, []remote.Alarm{{Kind: remote.AlarmNoSpace, Member: 1}}
 	},
 	"down": func(m *health.Row) {
 		*m = health.Row{ID: m.ID, Name: m.Name, Role: m.Role, Status: member.Unreachable, Problem: health.Stopped, Reason: "connection refused", DBSize: health.DBSizeUnknown}
 	},
-	"hangs": func(m *health.Row) { m.Problem = health.Hangs },
-	"heard": func(m *health.Row) { m.Heard = true },
+	"hangs":     func(m *health.Row) { m.Problem = health.Hangs },
+	"localhost": func(m *health.Row) { m.LocalURL, m.Problem = true, "" },
+	"auth":      func(m *health.Row) { m.Auth = true },
+	"heard":     func(m *health.Row) { m.Heard = true },
 }
 
 // planned returns a run for members such as "fine dense+learner". m1 leads.
@@ -58,16 +61,17 @@ func planned(members string, opts Options) *run {
 
 func TestPlan(t *testing.T) {
 	for members, want := range map[string]string{
-		"fine fine fine":                        "[m2 m3 m1] [hand_over]",
-		"dense tiny fine":                       "[m3] []",
-		"dense dense dense fine+learner":        "[] []",
-		"dense":                                 "[] []",
-		"fine":                                  "[m1] [downtime] with the flag",
-		"fine fine":                             "[m2 m1] [hand_over downtime] with the flag",
-		"fine fine down":                        "[m2 m1] [hand_over downtime] with the flag",
-		"dense fine dense+behind":               "[m2] [downtime] with the flag",
-		"dense fine dense dense down":           "[m2] []",
-		"dense fine dense dense down+heard":     "[m2] [downtime] with the flag",
+		"fine fine fine":                    "[m2 m3 m1] [hand_over]",
+		"dense tiny fine":                   "[m3] []",
+		"dense dense dense fine+learner":    "[] []",
+		"dense":                             "[] []",
+		"fine":                              "[m1] [downtime] with the flag",
+		"fine fine":                         "[m2 m1] [hand_over downtime] with the flag",
+		"fine fine down":                    "[m2 m1] [hand_over downtime] with the flag",
+		"dense fine dense+behind":           "[m2] [downtime] with the flag",
+		"dense fine dense dense down":       "[m2] []",
+		"dense fine dense dense down+heard": "refused",
+		"fine down+heard+localhost down+heard+localhost": "[m1] [downtime no_lock] with the flag",
 		"dense large dense":                     "[m2] [no_lock]",
 		"alarm":                                 "[m1] [downtime]",
 		"alarm alarm down":                      "[m2 m1] [hand_over downtime no_lock]",
@@ -76,11 +80,12 @@ func TestPlan(t *testing.T) {
 		"fine fine fine fine down+hangs":        "refused",
 		"alarm alarm down+hangs":                "refused",
 		"fine fine differs":                     "refused",
+		"alarm+auth":                            "refused",
 		"down down down":                        "refused",
 	} {
 		r := planned(members, Options{})
 		got := fmt.Sprint(r.result.names(Pending), r.result.Risks)
-		if r.cluster.usable() != nil {
+		if r.cluster.usable() != nil || planned(members, Options{AllowDowntime: true}).mayBlock(r.pending()) != nil {
 			got = "refused"
 		} else if r.mayBlock(r.pending()) != nil {
 			got += " with the flag"

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"etcdops/discover/health"
+	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
 )
 
@@ -70,7 +71,7 @@ const (
 // newResult returns the plan for a cluster. What a compaction frees is only known afterwards.
 func newResult(id member.ClusterID, v *health.Verdict, compact bool) *Result {
 	r := &Result{State: StatePlanned, ClusterID: id, Alarm: v.Has(health.Full)}
-	for _, m := range inOrder(v.Members) {
+	for _, m := range v.Members.LeaderLast() {
 		outcome := skip(v, &m)
 		if outcome == "" || outcome == LittleGain && compact {
 			outcome = Pending
@@ -81,23 +82,24 @@ func newResult(id member.ClusterID, v *health.Verdict, compact bool) *Result {
 		r.Revision, r.Risks = revision(v), []Risk{RiskHistory}
 	}
 	pending := r.with(Pending, v)
-	if pending.Leader() != nil && v.Voters > 1 {
+	if pending.Leader() != nil && plan.Successor(v) != nil {
 		r.Risks = append(r.Risks, RiskHandOver)
 	}
-	if slices.ContainsFunc(pending, func(m health.Row) bool { return downtime(v, &m) != "" }) {
+	if slices.ContainsFunc(pending, func(m health.Row) bool { return plan.Downtime(v, &m) != "" }) {
 		r.Risks = append(r.Risks, RiskDowntime)
 	}
-	if len(pending) > 0 && v.Voters > 1 && (r.Alarm || isOverQuota(v)) {
+	if len(pending) > 0 && v.Voters > 1 && (r.Alarm || isOverQuota(v) || len(plan.Unseen(v)) > 0) {
 		r.Risks = append(r.Risks, RiskNoLock)
 	}
 	return r
 }
 
-// with returns the evidence about the members with an outcome, the leader last.
+// with returns the evidence about the members with an outcome, the leader last. All runs have this order, so two that
+// have no lock want the same member.
 func (r *Result) with(outcome Outcome, v *health.Verdict) health.Rows {
-	return inOrder(v.Members.Where(func(m *health.Row) bool {
+	return v.Members.Where(func(m *health.Row) bool {
 		return slices.ContainsFunc(r.Members, func(own Member) bool { return own.ID == m.ID && own.Outcome == outcome })
-	}))
+	}).LeaderLast()
 }
 
 // member returns the entry of a member that is in the plan.

@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/discover/health"
+	"etcdops/discover/health/plan"
 )
 
 func (r *run) sayf(format string, args ...any) {
@@ -68,11 +69,14 @@ func (r *run) describeRisk(risk Risk) string {
 	case RiskHandOver:
 		return r.pending().Leader().Name + " first hands over the leadership, which can fail the writes of that moment."
 	case RiskNoLock:
+		if unseen := plan.Unseen(r.cluster.Verdict); len(unseen) > 0 {
+			return "Another run may have left " + unseen.Names("or") + " blocked. Make sure on their machines that they serve, and that no other run starts."
+		}
 		return "A full database can't store a lock, so a second run could block a second member. Make sure that no other one starts."
 	case RiskDowntime:
 	}
-	needed := &r.pending().Where(func(m *health.Row) bool { return downtime(r.cluster.Verdict, m) != "" })[0]
-	return fmt.Sprintf("While %s is blocked, all clients may wait, and leases may expire: %s.", needed.Name, downtime(r.cluster.Verdict, needed))
+	needed := &r.pending().Where(func(m *health.Row) bool { return plan.Downtime(r.cluster.Verdict, m) != "" })[0]
+	return fmt.Sprintf("While %s is blocked, all clients may wait, and leases may expire: %s.", needed.Name, plan.Downtime(r.cluster.Verdict, needed))
 }
 
 // showMember prints a member's line in the plan, or in the progress.

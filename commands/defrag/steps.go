@@ -142,7 +142,7 @@ func (r *run) handOver(ctx context.Context, leader, successor *health.Row) error
 	case !errors.Is(err, rpctypes.ErrNotLeader):
 		return fmt.Errorf("hand the leadership from %s to %s: %w", leader.Name, successor.Name, err)
 	}
-	return nil
+	return r.await(ctx, health.Check, catchUpWait, nil) // calls about the lock go to the new leader: a follower may fail to pass them on
 }
 
 func (r *run) defragment(ctx context.Context, m *health.Row) error {

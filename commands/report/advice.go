@@ -110,7 +110,20 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = say(prose.F("%s %s (%s).", string(s.Action), s.Members.Names("and"), string(s.Cause)))
 	}
 	w = a.withRestart(a.withLogNote(w), s)
-	return newStep(s.Action, s.Members, w.text, w.commands...)
+	step := newStep(s.Action, s.Members, w.text, w.commands...)
+	if s.Defrag != nil && s.Action != health.Examine {
+		return confirmed(step)
+	}
+	return step
+}
+
+// confirmed gives programs the step's commands with --yes, because they run them without a terminal.
+func confirmed(step console.Step) console.Step {
+	step.Typed, step.Commands = step.Commands, nil
+	for _, command := range step.Typed {
+		step.Commands = append(step.Commands, command+" --yes")
+	}
+	return step
 }
 
 func (a *adviser) split(s plan.Step) words {
@@ -124,7 +137,7 @@ func (a *adviser) split(s plan.Step) words {
 func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 	if step.IfLost[0].Action == health.Recover {
 		w := a.recovery(step, instead)
-		return []console.Step{newStep(instead.Action, instead.Members, w.text, w.commands...)}
+		return []console.Step{confirmed(newStep(instead.Action, instead.Members, w.text, w.commands...))}
 	}
 	if instead.Action == health.Rejoin {
 		return []console.Step{newStep(instead.Action, instead.Members,

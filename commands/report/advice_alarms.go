@@ -31,6 +31,8 @@ func (a *adviser) wrongData(s plan.Step) words {
 		oldest := slices.MinFunc(voters, func(a, b health.Row) int { return cmp.Compare(a.Revision, b.Revision) }) // otherwise, each hashes up to its own
 		return say(prose.F("The alarm names %s, but etcd may name the wrong one, so compare the hashes. If they agree with it, stop etcd on %s, keep a copy of its data, and replace the member: see `etcdops help data-differs`",
 			names, machines(s.Members)), a.ctl.Command(voters, []string{"endpoint", "hashkv", "--rev", strconv.FormatInt(oldest.Revision, 10)}))
+	case len(s.Members) > 0:
+		return say(prose.F("The revision of %s is the highest, so the others may have lost their data. Compare the keys before you stop or remove any member: see `etcdops help data-differs`", names))
 	}
 	return say("Find the member whose data is wrong, and replace it: see `etcdops help data-differs`")
 }

@@ -25,13 +25,13 @@ func (a *adviser) full(s plan.Step) words {
 	largest := slices.MaxFunc(s.Members, func(a, b health.Row) int { return cmp.Compare(a.DBSize, b.DBSize) })
 	switch free := humanize.Bytes(uint64(max(largest.DBSize-largest.DBInUse, 0))); {
 	case s.Action == health.Disarm:
-		w = say("There is room again, but the alarm stays until this disarms it:", a.defrag())
+		w = say("There is room again, but the alarm stays until this disarms it:", a.defrag(s))
 	case largest.DBInUse == 0: // the agent is an earlier release
-		w = say("Defragment the members, and disarm the alarm:", a.defrag())
-	case largest.OnlyNeedsDefrag():
-		w = say(prose.F("%s of it is free space. Defragment the members, and disarm the alarm:", free), a.defrag())
+		w = say("Defragment the members, and disarm the alarm:", a.defrag(s))
+	case !s.Defrag.Compact:
+		w = say(prose.F("%s of it is free space. Defragment the members, and disarm the alarm:", free), a.defrag(s))
 	default:
-		w = say(prose.F("Only %s is free space. Delete the keys' history, defragment the members, and disarm the alarm:", free), a.defrag("--compact"))
+		w = say(prose.F("Only %s is free space. Delete the keys' history, defragment the members, and disarm the alarm (if that isn't enough, see `etcdops help database-full`):", free), a.defrag(s))
 	}
 	if down := a.verdict.With(health.Full).Where(a.all.Has).Without(a.all.Serving()...); len(down) > 0 {
 		w.text = prose.F("%s may raise the alarm again when it is back. %s", down.Names("or"), w.text)
@@ -41,25 +41,28 @@ func (a *adviser) full(s plan.Step) words {
 
 // nearlyFull is for the time before the alarm.
 func (a *adviser) nearlyFull(s plan.Step) words {
-	voters := s.Members.Voters().Serving()
-	if len(voters) == 0 {
+	if s.Defrag == nil {
 		return say("Make room before writes stop: see `etcdops help database-full`")
 	}
-	text, flags := prose.F("Much of the file is free space. Before writes stop, defragment %s", voters.Names("and")), []string{}
-	if len(voters.Where((*health.Row).OnlyNeedsDefrag)) < len(voters) {
-		text, flags = "Make room before writes stop. This deletes the keys' history", []string{"--compact"}
+	text := prose.F("Before writes stop, return the free space in the file of %s", s.Members.Voters().Serving().Names("and"))
+	if s.Defrag.Compact {
+		text = "Make room before writes stop. This deletes the keys' history"
 	}
-	switch stop := a.verdict.MayStop(voters[0]); {
-	case stop.Code == health.TooFewVoters:
-		text, flags = text+" (clients wait meanwhile, and leases may expire)", append(flags, "--allow-downtime")
-	case !stop.MayStop, len(plan.MayBeBlocked(a.verdict)) > 0:
-		text += " (repair the other members first)"
+	if s.Defrag.AllowDowntime {
+		text += " (clients may wait meanwhile, and leases may expire)"
 	}
-	return say(text+":", a.defrag(flags...))
+	return say(text+":", a.defrag(s))
 }
 
-// defrag returns "etcdops defrag" for the same cluster, with more flags.
-func (a *adviser) defrag(flags ...string) string {
+// defrag returns the step's "etcdops defrag", for the same cluster.
+func (a *adviser) defrag(s plan.Step) string {
+	var flags []string
+	if s.Defrag.Compact {
+		flags = append(flags, "--compact")
+	}
+	if s.Defrag.AllowDowntime {
+		flags = append(flags, "--allow-downtime")
+	}
 	if a.User != "" || slices.ContainsFunc(a.all, func(m health.Row) bool { return m.Auth }) {
 		flags = append(flags, "--user", cmp.Or(a.User, "root"))
 	}

@@ -64,7 +64,9 @@ func TestKubeadmOnlyJoinsBesideAPIServer(t *testing.T) {
 // The last row of the terminal has the next prompt.
 func TestOneFaultFitsTerminal(t *testing.T) {
 	local := func(m *health.Row) { unreachable("")(m); m.LocalURL, m.Heard = true, true }
-	corrupt := func(m *health.Row) { m.Status, m.Alarms = member.Unhealthy, []string{"CORRUPT 03"} }
+	corrupt := func(m *health.Row) {
+		m.Status, m.Alarms = member.Unhealthy, []remote.Alarm{{Kind: remote.AlarmCorrupt, Member: 3}}
+	}
 	clusters := map[string]health.Rows{
 		"expiring": cluster(expiring, expiring, expiring), "localhost": cluster(fine, local, local), "corrupt": cluster(corrupt, corrupt, corrupt),
 		"full": cluster(full(fine), full(fine), full(fine)), "no quorum": cluster(survivor(5, 5), stopped, stopped),

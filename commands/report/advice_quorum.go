@@ -43,10 +43,17 @@ func (a *adviser) noQuorum(s plan.Step) words {
 	default:
 		whom = fmt.Sprintf("%d of %s", needed, whom)
 	}
+	text := prose.F("Start etcd %s %s%s", place, whom, a.howToStart())
 	if a.verdict.Has(health.NoConnection) || a.verdict.Has(health.NoAddress) { // they may have a quorum of their own
-		return say(prose.F("Start etcd %s %s%s If it runs there, fix the network.", place, whom, a.howToStart()))
+		text += " If it runs there, fix the network."
 	}
-	return say(prose.F("Start etcd %s %s%s", place, whom, a.howToStart()))
+	if len(added) > 0 {
+		text += " A new member needs --initial-cluster-state existing."
+	}
+	if len(s.Members)-len(added) >= a.verdict.Quorum() { // they could begin an empty cluster with the same ID
+		text += " Start none that has lost its data."
+	}
+	return say(text)
 }
 
 // otherCluster is for members that have never had a quorum, because the others have another cluster ID.

@@ -29,7 +29,7 @@ func TestRecoveryCommandIsOnlyForTheSurvivor(t *testing.T) {
 		evidence.Own = own
 		var codes, commands []string
 		for _, step := range console.Urgent(adviceFor(verdict, &control.Members{Evidence: evidence}, caller{DataDir: "my data"})).IfLost {
-			codes, commands = append(append(codes, step.Code), step.Members...), append(commands, step.Commands...)
+			codes, commands = append(append(codes, step.Code), step.Members...), append(commands, step.Shown()...)
 		}
 		if got := strings.Join(codes, " "); got != "recover m3 discard_data m4 grow" || !slices.Equal(commands, want) {
 			t.Errorf("on %+v: got %s with %q, want the commands %q", own, got, commands, want)

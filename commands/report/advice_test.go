@@ -58,7 +58,7 @@ func survivor(index uint64, revision int64) change {
 
 func full(more change) change {
 	return func(m *health.Row) {
-		m.Status, m.Problem, m.Alarms = member.Unhealthy, health.Full, []string{"NOSPACE 01"}
+		m.Status, m.Problem, m.Alarms = member.Unhealthy, health.Full, []remote.Alarm{{Kind: remote.AlarmNoSpace, Member: 1}}
 		more(m)
 	}
 }
@@ -75,11 +75,11 @@ func TestFor(t *testing.T) {
 		"healthy": {members: cluster(fine, fine, fine)},
 		"one to start": {
 			members: cluster(stopped, stopped, stopped, survivor(100, 9), survivor(3212, 9)),
-			want:    "Start etcd on m1, m2 or m3.\nIf they are lost, m5 has the newest data (3,112 entries more than m4)." + recoverOn("m5", "m4"),
+			want:    "Start etcd on m1, m2 or m3. Start none that has lost its data.\nIf they are lost, m5 has the newest data (3,112 entries more than m4)." + recoverOn("m5", "m4"),
 		},
 		"two to start": {
 			members: cluster(stopped, stopped, stopped, stopped, survivor(1, 1)),
-			want:    "Start etcd on 2 of m1, m2, m3 and m4.\nIf they are lost, m5 has the newest data that is left." + recoverOn("m5", ""),
+			want:    "Start etcd on 2 of m1, m2, m3 and m4. Start none that has lost its data.\nIf they are lost, m5 has the newest data that is left." + recoverOn("m5", ""),
 		},
 		"with auth, only revisions are known": {
 			members: cluster(stopped, stopped, stopped, survivor(0, 8), survivor(0, 9)),
@@ -91,7 +91,7 @@ func TestFor(t *testing.T) {
 		},
 		"this machine may be in the smaller part of the network": {
 			members: cluster(unreachable(health.NoConnection), unreachable(health.NoConnection), survivor(0, 0), survivor(0, 0), stopped),
-			want:    "Start etcd on m1, m2 or m5. If it runs there, fix the network.\nIf they are lost, see etcdops help no-quorum",
+			want:    "Start etcd on m1, m2 or m5. If it runs there, fix the network. Start none that has lost its data.\nIf they are lost, see etcdops help no-quorum",
 		},
 		"equal survivors": {
 			members: cluster(stopped, stopped, survivor(5, 5), survivor(5, 5)),
@@ -99,7 +99,7 @@ func TestFor(t *testing.T) {
 		},
 		"a learner is no survivor": {
 			members: cluster(stopped, func(m *health.Row) { survivor(5, 5)(m); learner(m) }),
-			want:    "Start etcd on m1.\nIf it is lost, see etcdops help no-quorum",
+			want:    "Start etcd on m1. Start none that has lost its data.\nIf it is lost, see etcdops help no-quorum",
 		},
 		"this machine may be cut off": {
 			members: cluster(unreachable(health.NoConnection), unreachable(health.NoConnection)),
@@ -107,7 +107,7 @@ func TestFor(t *testing.T) {
 		},
 		"added, but never started": {
 			members: cluster(survivor(5, 5), func(m *health.Row) { unreachable("")(m); m.Status = member.Unstarted }),
-			want:    "Start etcd for the new member at https://10.0.0.2:2380.\nIf that URL is wrong, m1 has the newest data that is left." + recoverOn("m1", ""),
+			want:    "Start etcd for the new member at https://10.0.0.2:2380. A new member needs --initial-cluster-state existing.\nIf that URL is wrong, m1 has the newest data that is left." + recoverOn("m1", ""),
 		},
 		"two members that may be lost": {
 			members: cluster(stopped, full(fine), stopped),
@@ -147,7 +147,7 @@ func TestFor(t *testing.T) {
 		"our clock": {members: cluster(ahead, ahead, ahead), want: "This machine's clock is 5m behind the members'. Check that it is synchronized:\ntimedatectl"},
 		"only the leader's file is too large": {
 			members: cluster(func(m *health.Row) { m.DBQuota = 1100 }, fine, fine),
-			want:    "defragment m1:\netcdops defrag --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
+			want:    "the file of m1:\netcdops defrag --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
 		},
 		"the free space is beyond the quota": {
 			members: cluster(full(func(m *health.Row) { m.DBQuota, m.DBInUse = 800, 690 })),
@@ -182,7 +182,7 @@ func TestFor(t *testing.T) {
 		slices.SortStableFunc(list, func(a, b console.Advice) int { return a.Number - b.Number })
 		for _, a := range list {
 			for _, step := range append([]console.Step{a.Step}, a.IfLost...) {
-				lines = append(append(lines, step.Text.String()), step.Commands...)
+				lines = append(append(lines, step.Text.String()), step.Shown()...)
 			}
 		}
 		if got := strings.Join(lines, "\n"); !strings.HasSuffix(got, test.want) || (got == "") != (test.want == "") {

@@ -80,7 +80,7 @@ func checkFailure(err error, list []console.Advice, otherHint prose.Text) error 
 
 func inOneLine(step console.Step) prose.Text {
 	var commands []prose.Text
-	for _, command := range step.Commands {
+	for _, command := range step.Shown() {
 		commands = append(commands, prose.F("`%s`", command))
 	}
 	if len(commands) == 0 {

@@ -13,6 +13,7 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/remote"
 )
 
 // Evidence is what was seen of a cluster.
@@ -107,9 +108,7 @@ type Row struct {
 	PeerURLs   member.Array[string] `json:"peer_urls"`
 	ClientURLs member.Array[string] `json:"client_urls"`
 
-	// Alarms are the cluster's active alarms, as reported by this member. Each has a kind and the ID
-	// of the member that raised it, such as "NOSPACE 8e9e05c52164694d".
-	Alarms member.Array[string] `json:"alarms"`
+	Alarms member.Array[remote.Alarm] `json:"alarms"` // the cluster's, as reported by this member
 
 	Used      bool       `json:"used"`           // whether the proxy sends requests to it
 	Why       prose.Text `json:"why"`            // why the proxy doesn't

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -104,7 +103,7 @@ func TestParseAlarms(t *testing.T) {
 		"alarm:NOSPACE",
 	}
 	want := []string{"NOSPACE 91bc3c398fb3c146", "CORRUPT 91bc3c398fb3c146", "NOSPACE"}
-	if got := alarms(problems); !slices.Equal(got, want) {
+	if got := remote.ParseAlarms(problems); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

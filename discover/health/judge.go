@@ -342,9 +342,6 @@ func (v *Verdict) Hidden() Rows {
 // Evidence returns what was judged.
 func (v *Verdict) Evidence() *Evidence { return &v.evidence }
 
-// IsManaged reports whether another program adds the members, so that no proxy should be promoted.
-func (v *Verdict) IsManaged() bool { return v.evidence.Managed }
-
 // PortTaken returns the member at whose port a proxy listens, if there is one.
 func (v *Verdict) PortTaken() Rows {
 	return v.Members.Where(func(m *Row) bool { return m.ID != 0 && m.ID == v.evidence.PortTaken })

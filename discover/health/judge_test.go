@@ -66,9 +66,9 @@ func change(t *testing.T, e *Evidence, m *Row, what string, others []string) {
 			}
 		}
 	case remote.AlarmNoSpace, remote.AlarmCorrupt:
-		m.Status, m.Alarms = member.Unhealthy, []string{what}
+		m.Status, m.Alarms = member.Unhealthy, []remote.Alarm{{Kind: what}}
 		for _, other := range others {
-			m.Alarms = append(m.Alarms, what+" "+id(other).String())
+			m.Alarms = append(m.Alarms, remote.Alarm{Kind: what, Member: id(other)})
 		}
 	case "learner":
 		m.Role = RoleLearner

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 // world is the truth about a cluster. Sets of members are bit masks. It shares no code with the judge.
@@ -125,7 +126,7 @@ func (w world) evidence() Evidence {
 			m.Status, m.Problem = member.Unhealthy, NoLeader
 		}
 		if m.Answers() && w.isFull {
-			m.Status, m.Alarms = member.Unhealthy, []string{"NOSPACE 01"}
+			m.Status, m.Alarms = member.Unhealthy, []remote.Alarm{{Kind: remote.AlarmNoSpace, Member: 1}}
 		}
 		if m.Serves && has(w.wrongData, n) {
 			m.Problem = DataDiffers

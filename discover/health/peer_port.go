@@ -26,8 +26,8 @@ const (
 	clientHeadStart = 500 * time.Millisecond
 )
 
-// PeerAnswer is what a peer port shows. etcd answers there even without a quorum, and before it serves clients.
-type PeerAnswer struct {
+// peerAnswer is what a peer port shows. etcd answers there even without a quorum, and before it serves clients.
+type peerAnswer struct {
 	Runs        bool             // etcd has answered, or a process has begun a TLS handshake that this machine can't complete
 	ClusterID   member.ClusterID // 0 if it is unknown
 	HasServed   bool             // that cluster has stored a client URL, so it has had a quorum
@@ -36,15 +36,15 @@ type PeerAnswer struct {
 	Err         error            // of the last URL
 }
 
-// AskPeerPort asks one peer URL after another, until etcd answers.
-func (i *Inspector) AskPeerPort(ctx context.Context, peerURLs []string) (a PeerAnswer) {
+// askPeerPort asks one peer URL after another, until etcd answers.
+func (i *Inspector) askPeerPort(ctx context.Context, peerURLs []string) (a peerAnswer) {
 	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
 	defer cancel()
 	d := remote.Dialer{TLS: remote.ForName(i.PeerTLS, ""), DialTimeout: peerDialTimeout, Impatient: true}
 	d.TLS.ClientSessionCache = nil // a resumed session has the certificate of its first connection
 	for _, peerURL := range peerURLs {
 		answer, err := d.Get(ctx, peerURL, "/members")
-		a = PeerAnswer{NoTLS: errors.As(err, new(tls.RecordHeaderError)), Err: err}
+		a = peerAnswer{NoTLS: errors.As(err, new(tls.RecordHeaderError)), Err: err}
 		if a.NoTLS {
 			answer, _ = d.Get(ctx, strings.Replace(peerURL, "s:", ":", 1), "/members")
 		}
@@ -72,7 +72,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	askPeer := sync.OnceValue(func() PeerAnswer { return i.AskPeerPort(ctx, m.PeerURLs) })
+	askPeer := sync.OnceValue(func() peerAnswer { return i.askPeerPort(ctx, m.PeerURLs) })
 	defer time.AfterFunc(clientHeadStart, func() { askPeer() }).Stop()
 	row := i.askClientURLs(ctx, m, members)
 	if !row.Answers() {
@@ -82,7 +82,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 }
 
 // addPeerAnswer is for a member of this cluster that hasn't answered at a client URL.
-func (r *Row) addPeerAnswer(a PeerAnswer, cluster member.ClusterID) {
+func (r *Row) addPeerAnswer(a peerAnswer, cluster member.ClusterID) {
 	r.PeerCertificate, r.PeerNoTLS = a.Certificate, a.NoTLS
 	switch problem := connectionProblem(a.Err); {
 	case cluster != 0 && a.ClusterID != 0 && a.ClusterID != cluster:
@@ -103,7 +103,7 @@ func (i *Inspector) readPeerCertificates(ctx context.Context, rows Rows) {
 	for n := range rows {
 		if row := &rows[n]; row.Answers() {
 			all.Go(func() {
-				a := i.AskPeerPort(ctx, securePeerURLs(row.PeerURLs))
+				a := i.askPeerPort(ctx, securePeerURLs(row.PeerURLs))
 				row.PeerCertificate, row.PeerNoTLS = a.Certificate, a.NoTLS
 			})
 		}

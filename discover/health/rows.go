@@ -12,6 +12,7 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/discover/quote"
+	"etcdops/discover/remote"
 )
 
 // Rows are the evidence about several members.
@@ -89,10 +90,9 @@ func (rs Rows) alarm(kind string) (named Rows, isActive bool) {
 	}
 	for _, witness := range witnesses {
 		for _, alarm := range witness.Alarms {
-			text, isKind := strings.CutPrefix(alarm, kind)
+			id, isKind := alarm.Member, alarm.Kind == kind
 			isActive = isActive || isKind
-			var id member.MemberID
-			if !isKind || id.UnmarshalText([]byte(strings.TrimSpace(text))) != nil || id == 0 || named.ByID(id) != nil {
+			if !isKind || id == 0 || named.ByID(id) != nil {
 				continue
 			}
 			if m := rs.ByID(id); m != nil {
@@ -103,6 +103,12 @@ func (rs Rows) alarm(kind string) (named Rows, isActive bool) {
 		}
 	}
 	return named.sorted(), isActive
+}
+
+// MayDiffer reports whether there is a sign that the members have different data.
+func (rs Rows) MayDiffer() bool {
+	_, isCorrupt := rs.alarm(remote.AlarmCorrupt)
+	return isCorrupt || slices.ContainsFunc(rs, func(m Row) bool { return m.Problem == DataDiffers })
 }
 
 // sorted returns a copy that is sorted by name.

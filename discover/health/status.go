@@ -39,7 +39,7 @@ func (r *Row) fill(status *clientv3.StatusResponse) {
 	r.Leader, r.LeaderID, r.Version = status.Leader == status.Header.GetMemberId(), member.MemberID(status.Leader), status.Version
 	r.DBSize, r.DBInUse, r.DBQuota, r.Revision = status.DbSize, status.DbSizeInUse, status.DbSizeQuota, status.Header.GetRevision()
 	r.RaftTerm, r.RaftIndex, r.RaftAppliedIndex = status.RaftTerm, status.RaftIndex, status.RaftAppliedIndex
-	r.Alarms, r.Downgrading = alarms(status.Errors), status.DowngradeInfo.GetEnabled()
+	r.Alarms, r.Downgrading = remote.ParseAlarms(status.Errors), status.DowngradeInfo.GetEnabled()
 	switch {
 	case status.Leader == 0:
 		r.Status, r.Serves, r.Problem, r.Reason = member.Unhealthy, false, NoLeader, noLeader
@@ -64,11 +64,4 @@ func describeErrors(errors []string) (problem Code, reason string) {
 		}
 	}
 	return problem, strings.Join(reasons, "; ")
-}
-
-func alarms(errors []string) (found []string) {
-	for _, alarm := range remote.ParseAlarms(errors) {
-		found = append(found, alarm.String())
-	}
-	return found
 }

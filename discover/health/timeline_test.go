@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/proxy/stats"
 )
 
@@ -56,7 +57,7 @@ func runSteps(t *testing.T, steps string) {
 		"unreachable": {Status: member.Unreachable, DBSize: DBSizeUnknown},
 		"auth":        {Serves: true, Status: member.Healthy, DBSize: DBSizeUnknown},
 		"cut-off":     {Serves: true, Status: member.Healthy, Observation: Observation{PeerLink: LinkDown}},
-		"alarm":       {Serves: true, Status: member.Unhealthy, Leader: true, Alarms: []string{"NOSPACE 1"}},
+		"alarm":       {Serves: true, Status: member.Unhealthy, Leader: true, Alarms: []remote.Alarm{{Kind: remote.AlarmNoSpace, Member: 1}}},
 	}
 	for step := range strings.SplitSeq(steps, "; ") {
 		words := strings.Fields(step)

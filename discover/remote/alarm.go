@@ -23,6 +23,17 @@ type Alarm struct {
 // String returns the kind and the member's ID.
 func (a Alarm) String() string { return strings.TrimSpace(a.Kind + " " + a.Member.String()) }
 
+// MarshalText implements encoding.TextMarshaler.
+func (a Alarm) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler. The agents of earlier releases may send an ID of zeros.
+func (a *Alarm) UnmarshalText(text []byte) error {
+	kind, hex, _ := strings.Cut(string(text), " ")
+	id, _ := strconv.ParseUint(hex, 16, 64)
+	*a = Alarm{kind, member.MemberID(id)}
+	return nil
+}
+
 // alarmText matches an AlarmMember in the errors of a status response
 // (server/etcdserver/api/v3rpc/maintenance.go). The white space varies.
 var alarmText = regexp.MustCompile(`^(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)`)

@@ -63,6 +63,7 @@ func (r *Recovery) CheckRunning(ctx context.Context, id member.MemberID, list me
 	if version := etcd.Minor(rows[0].ClusterVersion); version != "3.0" { // until all members have been seen
 		plan.Version = version
 	}
+	plan.BackupSize = r.Size()
 	return plan, r.complete(ctx, plan, rows[0], rows[1:])
 }
 
@@ -95,6 +96,7 @@ func (r *Recovery) checkStopped(ctx context.Context) (*storage.Data, *Plan, erro
 		return data, plan, nil
 	}
 	own, others := r.askOthers(ctx, data)
+	plan.BackupSize = data.Size()
 	return data, plan, r.complete(ctx, plan, own, others)
 }
 
@@ -133,7 +135,7 @@ func (r *Recovery) complete(ctx context.Context, plan *Plan, own health.Row, oth
 	if err := checkVersion(plan.Version, plan.Etcd, r.IsOwnEtcd); err != nil {
 		return err
 	}
-	plan.Backup, plan.BackupSize = filepath.Join(r.Shown, BackupName(r.DataDir)), r.Size()
+	plan.Backup = filepath.Join(r.Shown, BackupName(r.DataDir))
 	return r.checkSpace(plan.BackupSize)
 }
 

@@ -213,7 +213,6 @@ func (f *follower) paste(ctx context.Context, on *lab.Machine, step console.Step
 	}
 	var script string
 	for _, line := range step.Commands {
-		line = strings.Replace(line, "etcdops defrag", "etcdops defrag --yes", 1) // there is no terminal
 		script += "{\n" + line + "\n} || exit\n"
 	}
 	ctx, cancel := context.WithTimeout(ctx, pasteTimeout)

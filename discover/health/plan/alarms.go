@@ -1,6 +1,10 @@
 package plan
 
-import "etcdops/discover/health"
+import (
+	"slices"
+
+	"etcdops/discover/health"
+)
 
 // alarms adds the steps for wrong data, or else for a full database. etcd doesn't compact during the alarm CORRUPT.
 func (p *planner) alarms() {
@@ -14,6 +18,8 @@ func (p *planner) wrongData() {
 	odd, named := p.With(health.DataDiffers), p.With(health.Corrupt)
 	switch {
 	case p.mustStay(odd): // see members
+	case p.IsMinority(odd) && odd[0].Problem == health.DataDiffers && isNewest(&odd[0], p.Members.Without(odd...)): // the others may have lost their data
+		p.add(health.ChooseData, health.DataDiffers, odd)
 	case p.IsMinority(odd) && odd[0].Problem == health.DataDiffers:
 		p.add(health.StopMember, health.DataDiffers, odd)
 	case p.IsMinority(odd): // only the alarm names them
@@ -23,6 +29,10 @@ func (p *planner) wrongData() {
 	case len(odd) > 0 || p.Has(health.Corrupt):
 		p.steps = append(p.steps, Step{Action: health.ChooseData, Cause: health.DataDiffers})
 	}
+}
+
+func isNewest(m *health.Row, others health.Rows) bool {
+	return !slices.ContainsFunc(others, func(other health.Row) bool { return other.Revision >= m.Revision })
 }
 
 // mustStay reports whether the members with wrong data are a minority that the quorum still needs.

@@ -44,7 +44,7 @@ func (e Etcdctl) Command(to health.Rows, args []string, flags ...Flag) string {
 		flags = append(flags, Flag{"endpoints", m.ClientURL()}) // a list couldn't continue in the next line
 	}
 	flags = append(flags, e.TLSFlags(to)...)
-	if SkipsVerifying(to) {
+	if skipsVerifying(to) {
 		flags = append(flags, Flag{"insecure-skip-tls-verify", "true"})
 	}
 	if _, hasUser := e.variable("user"); !hasUser && (e.User != "" || slices.ContainsFunc(e.Verdict.Members, func(m health.Row) bool { return m.Auth })) {
@@ -91,8 +91,8 @@ func UsesTLS(members health.Rows) bool {
 	})
 }
 
-// SkipsVerifying reports whether a command for these members can't verify them, because a certificate has other names.
-func SkipsVerifying(members health.Rows) bool {
+// skipsVerifying reports whether a command for these members can't verify them, because a certificate has other names.
+func skipsVerifying(members health.Rows) bool {
 	return slices.ContainsFunc(members, func(m health.Row) bool { return m.Certificate != nil && m.Certificate.OtherName })
 }
 

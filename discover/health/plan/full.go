@@ -1,10 +1,14 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 
 	"etcdops/discover/health"
 )
+
+// Defrag has the flags that "etcdops defrag" needs.
+type Defrag struct{ Compact, AllowDowntime bool }
 
 // full is for the alarm NOSPACE. It stays until it is disarmed, and each member whose file is full raises it again.
 func (p *planner) full() {
@@ -20,33 +24,66 @@ func (p *planner) full() {
 	for _, learner := range crowded.Without(crowded.Voters()...) { // etcd doesn't defragment learners
 		p.add(health.Remove, health.Full, health.Rows{learner})
 	}
+	largest := slices.MaxFunc(voters, func(a, b health.Row) int { return cmp.Compare(a.DBSize, b.DBSize) })
+	step := Step{Action: health.MakeRoom, Cause: health.Full, Members: voters.LeaderLast(), Defrag: &Defrag{Compact: needsCompaction(largest)}}
 	if len(crowded.Voters().Serving()) == 0 && slices.ContainsFunc(voters, func(m health.Row) bool { return m.DBQuota > 0 }) {
-		p.add(health.Disarm, health.Full, voters)
-		return
+		step.Action, step.Members, step.Defrag.Compact = health.Disarm, voters, false
 	}
-	p.makeRoom(health.Full, voters)
+	p.steps = append(p.steps, step)
 }
+
+// needsCompaction is false if the space in use is unknown, as with the agent of an earlier release.
+func needsCompaction(m health.Row) bool { return m.DBInUse > 0 && !m.OnlyNeedsDefrag() }
 
 // nearlyFull is for files that will soon raise the alarm, such as that of a member that was away when the others
 // were defragmented. If the free space in them isn't enough, it is up to the operator what to delete.
 func (p *planner) nearlyFull() {
 	crowded := p.With(health.NearlyFull)
-	ready := crowded.Voters().Serving().Where(func(m *health.Row) bool {
-		stop := p.MayStop(*m)
-		return m.OnlyNeedsDefrag() && (stop.MayStop || stop.Code == health.TooFewVoters)
-	})
-	if len(ready) == len(crowded) && !p.defragMustWait() {
-		p.makeRoom(health.NearlyFull, crowded)
+	if len(crowded) == 0 {
 		return
 	}
-	p.add(health.Examine, health.NearlyFull, crowded)
+	voters := crowded.Voters().Serving()
+	step := Step{Action: health.Examine, Cause: health.NearlyFull, Members: crowded}
+	hasDowntime := slices.ContainsFunc(voters, func(m health.Row) bool { return Downtime(p.Verdict, &m) != "" })
+	isUnavoidable := p.Voters <= 2 || len(Unseen(p.Verdict)) == p.Voters-1
+	if len(voters) > 0 && !p.defragMustWait() && (!hasDowntime || isUnavoidable) {
+		step.Defrag = &Defrag{Compact: slices.ContainsFunc(voters, needsCompaction), AllowDowntime: hasDowntime}
+		if len(voters.Where((*health.Row).OnlyNeedsDefrag)) == len(crowded) {
+			step.Action, step.Members = health.MakeRoom, voters.LeaderLast()
+		}
+	}
+	p.steps = append(p.steps, step)
 }
 
-// defragMustWait reports whether other steps must come first: "etcdops defrag" would refuse, or miss a voter that runs
-// and so raises the alarm again. Members that only advertise localhost need the command on each machine instead.
+// defragMustWait reports whether other steps must come first: "etcdops defrag" would refuse, or miss a voter that then
+// raises the alarm again.
 func (p *planner) defragMustWait() bool {
-	missed := p.Members.Voters().Where(func(m *health.Row) bool { return m.Runs() && !m.Answers() && !m.LocalURL })
-	return p.Has(health.DataDiffers) || len(missed) > 0 || len(MayBeBlocked(p.Verdict)) > 0
+	return p.Has(health.DataDiffers) || len(Missed(p.Verdict)) > 0 || len(MayBeBlocked(p.Verdict)) > 0
+}
+
+// Unseen returns the voters that run, but can't be asked.
+func Unseen(v *health.Verdict) health.Rows {
+	return v.Members.Voters().Where(func(m *health.Row) bool { return m.Runs() && !m.Answers() })
+}
+
+// Missed is like Unseen, without the members that advertise only localhost. Those need the command on each machine.
+func Missed(v *health.Verdict) health.Rows {
+	return Unseen(v).Where(func(m *health.Row) bool { return !m.LocalURL })
+}
+
+// Downtime returns why clients may not be served while a member is defragmented, or "".
+func Downtime(v *health.Verdict, m *health.Row) string {
+	// The member isn't restarted, so it keeps its connections, whatever the certificates are.
+	if stop := v.MayStop(*m); !stop.MayStop && stop.Code != health.CannotReturn {
+		return stop.Reason
+	}
+	if unseen := Unseen(v); len(unseen) > 0 {
+		return "this machine can't see whether " + unseen.Names("or") + " is being defragmented"
+	}
+	if m.Leader && Successor(v) == nil {
+		return "no member can take over as the leader"
+	}
+	return ""
 }
 
 // MayBeBlocked returns the voters that look as they would during a defragmentation. That goes on if the command
@@ -55,14 +92,6 @@ func MayBeBlocked(v *health.Verdict) health.Rows {
 	return v.Members.Voters().Where(func(m *health.Row) bool {
 		return slices.Contains([]health.Code{health.Hangs, health.Slow, health.Defragmenting}, m.Problem)
 	})
-}
-
-// makeRoom adds the step that defragments some voters, the leader last.
-func (p *planner) makeRoom(cause health.Code, voters health.Rows) {
-	if leader := voters.Leader(); leader != nil {
-		voters = append(voters.Without(*leader), *leader)
-	}
-	p.add(health.MakeRoom, cause, voters)
 }
 
 // Successor returns the follower that should take over before the leader is defragmented, or nil. It is the one that

@@ -123,7 +123,7 @@ func (p *planner) ifLost(cause health.Code, members health.Rows) (steps []Step) 
 			onLiveMachines = append(onLiveMachines, m)
 		}
 	}
-	if len(onLiveMachines) > 0 && !p.IsManaged() { // there, joining again follows each removal
+	if len(onLiveMachines) > 0 && !p.Evidence().Managed { // there, joining again follows each removal
 		steps = append(steps, Step{Action: health.Rejoin, Cause: cause, Members: onLiveMachines})
 	}
 	return steps
@@ -138,7 +138,7 @@ func IfLost(v *health.Verdict, m *health.Row) health.Action {
 		return ""
 	case m.Role == health.RoleLearner, m.Status == member.Unstarted, v.Has(health.SameName), // it needs no successor, or has one
 		len(rest.Voters()) < len(rest), len(v.Refused().Without(*m)) > 0, len(v.AgainstChange(m.ID)) > 0, !versionsAllowReplace(rest),
-		v.IsManaged():
+		v.Evidence().Managed:
 		return health.Remove
 	}
 	return health.Replace

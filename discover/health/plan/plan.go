@@ -17,6 +17,7 @@ type Step struct {
 	Cause   health.Code // the problem that it solves
 	Members health.Rows
 	Warning bool     // nothing fails because of that problem yet
+	Defrag  *Defrag  // nil unless "etcdops defrag" can take the step now
 	IfLost  []Step   // what to do instead if members can't be brought back
 	Restart *Restart // nil unless the step needs one
 

@@ -10,6 +10,7 @@ import (
 
 	"etcdops/discover/health"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 type change = func(*health.Row)
@@ -65,7 +66,7 @@ func noTLS(m *health.Row)      { m.PeerNoTLS, m.PeerLink = true, health.LinkDown
 func fine(*health.Row)         {}
 func learner(m *health.Row)    { m.Role = health.RoleLearner }
 func promoting(m *health.Row)  { m.Promoting = true }
-func corrupt(m *health.Row)    { m.Alarms = []string{"CORRUPT 01"} }
+func corrupt(m *health.Row)    { m.Alarms = []remote.Alarm{{Kind: remote.AlarmCorrupt, Member: 1}} }
 func notVoting(m *health.Row)  { m.NotVoting = true }
 func heard(m *health.Row)      { m.Heard = true }
 func snapshot(m *health.Row)   { m.Heard, m.GetsSnapshot = true, true }
@@ -80,6 +81,10 @@ func linkedTo(id member.MemberID) change {
 	return func(m *health.Row) { m.Links = []health.Link{{To: id, State: health.LinkUp}} }
 }
 
+func differs(revision int64) change {
+	return func(m *health.Row) { m.Problem, m.Revision = health.DataDiffers, revision }
+}
+
 func sized(file, inUse int64) change {
 	return func(m *health.Row) { m.DBSize, m.DBInUse = file, inUse }
 }
@@ -89,7 +94,7 @@ func noLeader(m *health.Row) {
 }
 
 func full(m *health.Row) {
-	m.Status, m.Problem, m.Alarms, m.DBSize = member.Unhealthy, health.Full, []string{"NOSPACE 01"}, m.DBQuota
+	m.Status, m.Problem, m.Alarms, m.DBSize = member.Unhealthy, health.Full, []remote.Alarm{{Kind: remote.AlarmNoSpace, Member: 1}}, m.DBQuota
 }
 
 func describe(steps []Step) string {
@@ -172,6 +177,8 @@ func TestFor(t *testing.T) {
 		{"the same with a silent member", []change{noLeader, both(silent, atPeerPort), stopped}, "examine m2; start m3"},
 		{"no running member is left out", []change{hidden, both(silent, atPeerPort), both(silent, atPeerPort)}, "reach m1; examine m2 m3 (recover with m1, m2 and m3)"},
 		{"it couldn't come back", []change{fine, both(localhost, cutOff, expired)}, "renew_peer_certificate m2; set_peer_url m2, m2 must stay"},
+		{"older data", []change{fine, fine, differs(3)}, "stop m3"},
+		{"the majority may have been wiped", []change{fine, fine, differs(9000)}, "choose_data m3"},
 		{"silent, but it runs", []change{fine, fine, both(silent, atPeerPort)}, "examine m3"},
 		{"only a follower can be asked", []change{both(stopped, heard), linkedTo(3), stopped}, "reach m1 m3"},
 		{"the leader knows better", []change{fine, linkedTo(3), off}, "reach m3 (replace m3)"},

@@ -29,7 +29,7 @@ func (p *planner) chooseSurvivor(survivors health.Rows) Step {
 	step := Step{Action: health.Recover, Cause: health.NoQuorum, Others: survivors}
 	switch {
 	case len(survivors) == 0:
-	case len(survivors) > 1 && (p.Has(health.Corrupt) || slices.ContainsFunc(survivors, func(m health.Row) bool { return m.Problem == health.DataDiffers })):
+	case len(survivors) > 1 && (p.Has(health.Corrupt) || survivors.MayDiffer()):
 		step.Cause = health.DataDiffers
 	case len(survivors) == 1 || !slices.ContainsFunc(survivors, hasUnknownData):
 		step.Members, step.Others = survivors[:1], survivors[1:]
@@ -37,9 +37,9 @@ func (p *planner) chooseSurvivor(survivors health.Rows) Step {
 	return step
 }
 
-// Newest returns the first of the survivors with the newest data, or nil if one of them can't be asked.
+// Newest returns the first of the survivors with the newest data, or nil if one of them can't be asked or may be wrong.
 func Newest(survivors health.Rows) *health.Row {
-	if slices.ContainsFunc(survivors, hasUnknownData) {
+	if slices.ContainsFunc(survivors, hasUnknownData) || survivors.MayDiffer() {
 		return nil
 	}
 	return new(slices.MaxFunc(survivors, func(a, b health.Row) int { return cmp.Compare(Lead(survivors, &a, &b), 0) }))

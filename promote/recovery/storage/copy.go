@@ -33,8 +33,15 @@ func (d *Data) CopyTo(ctx context.Context, dataDir string) error {
 }
 
 // Size returns the most bytes that CopyTo writes. It needs no lock.
-func (p Paths) Size() (size int64) {
+func (p Paths) Size() int64 {
 	databases, _ := filesIn(p.Snap(), "db") // CopyTo reports the errors
+	return p.sizeWith(databases)
+}
+
+// Size is like Paths.Size, but leaves out unused databases, such as that of an interrupted recovery.
+func (d *Data) Size() int64 { return d.sizeWith(slices.Compact([]string{d.Database(), d.db.path})) }
+
+func (p Paths) sizeWith(databases []string) (size int64) {
 	snapshots, _ := filesIn(p.Snap(), ".snap")
 	segments, _ := filesIn(p.WAL(), ".wal")
 	for _, path := range slices.Concat(databases, snapshots, segments) {
