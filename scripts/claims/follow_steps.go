@@ -265,6 +265,9 @@ func (f *follower) byHand(ctx context.Context, p *page, action health.Action, na
 func (f *follower) openPeerPorts(ctx context.Context, p *page, named []*member) (changed bool, err error) {
 	m := named[0]
 	changed, err = openLinks(ctx, m, named[1:], named)
+	if changed { // the link may only go down for good after this wait, and the restart is still to be tried then
+		delete(f.seen, p.state())
+	}
 	for began := time.Now(); err == nil && changed && (p.isCutOff(m) || len(p.Members) == 0) && time.Since(began) < reconnectTime; {
 		time.Sleep(settleTime)
 		p, err = f.tool.ask(ctx, "--check", listenOnce)
