@@ -37,7 +37,7 @@ func withoutRoom(v *health.Verdict) health.Rows {
 
 // revision returns the latest revision that a voter has reported.
 func revision(v *health.Verdict) (latest int64) {
-	for _, m := range v.Reliable() {
+	for _, m := range v.Members.Voters().Serving() {
 		latest = max(latest, m.Revision)
 	}
 	return latest

@@ -27,6 +27,23 @@ func (r *run) work(ctx context.Context) error {
 			return err
 		}
 	}
+	for {
+		if err := r.defragmentPending(ctx); err != nil || !r.cluster.Has(health.Full) {
+			return err
+		}
+		// These would raise the alarm again. The hand-over brings back a member that only the old leader couldn't reach.
+		returned := r.result.with(Unavailable, r.cluster.Verdict).Serving()
+		if len(returned) == 0 {
+			return r.disarm(ctx)
+		}
+		for _, m := range returned {
+			r.result.member(m.ID).Outcome = Pending
+		}
+	}
+}
+
+// defragmentPending takes steps until no member is pending, and waits for the last one to catch up.
+func (r *run) defragmentPending(ctx context.Context) error {
 	for left := len(r.pending()) + spareSteps; len(r.pending()) > 0; left-- {
 		if left == 0 {
 			return errors.New("the leader keeps changing, or the lock can't be renewed")
@@ -35,10 +52,7 @@ func (r *run) work(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.await(ctx, health.Check, catchUpWait, r.caughtUp); err != nil || !r.cluster.Has(health.Full) {
-		return err
-	}
-	return r.disarm(ctx)
+	return r.await(ctx, health.Check, catchUpWait, r.caughtUp)
 }
 
 // takeLock gets the lock, unless this run has it. If the plan has said so, it does without.
