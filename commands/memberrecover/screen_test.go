@@ -1,0 +1,43 @@
+package memberrecover
+
+import (
+	"flag"
+	"os"
+	"strings"
+	"testing"
+
+	"etcdops/commands/console"
+	"etcdops/commands/lookup"
+	"etcdops/discover/member"
+	"etcdops/promote/etcd"
+	"etcdops/promote/recovery"
+)
+
+var update = flag.Bool("update", false, "update the expected screen")
+
+func TestScreen(t *testing.T) {
+	var screen strings.Builder
+	c := console.New(nil, &screen, &screen)
+	c.StderrWidth = 80
+	c.SetColor(console.ColorNever)
+	plan := &recovery.Plan{
+		ClusterID: 0x6f0216a79109344e, Member: member.Member{ID: 1, Name: "m1"}, Version: "3.5", LastTerm: 7, LastIndex: 81234, Alarms: []string{"NOSPACE"},
+		DataDir: "/var/lib/etcd", Backup: "/var/lib/etcd/backup", BackupSize: 310e6, Etcd: etcd.Binary{Path: "/usr/bin/etcd", Version: "3.5.16"},
+		Removed: []member.Member{
+			{Name: "m2", PeerURLs: []string{"http://10.0.0.2:2380"}},
+			{Name: "m3\x1b[2J", PeerURLs: []string{"http://[2001:db8::3]:2380"}},
+			{PeerURLs: []string{"http://10.0.0.4:2380"}, IsLearner: true},
+		},
+	}
+	d := &dialogue{Finder: lookup.Finder{Console: &c}, start: "Start etcd: `systemctl start etcd`"}
+	d.showPlan(plan)
+	d.showResult(plan)
+
+	const path = "../../testdata/screens/recover.txt"
+	if *update {
+		os.WriteFile(path, []byte(screen.String()), 0o644)
+	}
+	if want, err := os.ReadFile(path); string(want) != screen.String() {
+		t.Errorf("%s is out of date (%v): run this test with -update and read the diff", path, err)
+	}
+}
