@@ -21,8 +21,8 @@ func newMemberRecoverCommand(env *Env) *cli.Command {
 other members must stay off: see "etcdops help no-quorum". The command shows the plan, asks for
 confirmation, and keeps a copy of the data. After an interruption, run it again.
 
-A promoted member needs no flags, and serves afterwards. Stop any other member first, and start
-it afterwards. The TLS files are only used to ask the other members.
+A promoted member needs no flags, and serves afterwards. If the member wasn't promoted, stop its
+etcd first, and start it afterwards. The TLS files are only used to ask the other members.
 
 Examples:
   etcdops member recover
