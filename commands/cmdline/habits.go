@@ -131,7 +131,7 @@ const etcdctlCommands = "alarm auth compaction del downgrade elect get lease loc
 // oneMemberHints contains the hints for commands of etcdctl that are meant for one certain member, or for
 // its files. The proxy is the wrong endpoint for them, because it may pick any member.
 var oneMemberHints = map[string]prose.Text{
-	"endpoint hashkv":  "ask all members: `etcdctl endpoint hashkv --cluster --command-timeout 10m`; to compare them during writes, add --rev",
+	"endpoint hashkv":  "ask all members, with --rev during writes: `etcdctl endpoint hashkv --cluster --command-timeout 10m`",
 	"move-leader":      "ask the leader: `etcdctl --endpoints LEADER_URL move-leader NEW_LEADER_ID`; for URLs and IDs: `etcdops proxy members -o wide`",
 	"remove":           removeHint,
 	"snapshot":         "ask a healthy member: `etcdctl --endpoints URL snapshot save backup.db`; for URLs: `etcdops proxy members`",

@@ -83,7 +83,7 @@ func (c *cluster) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 	c.finder.addLocal(ctx, answer, c.memberFiles())
 	if c.file != nil && c.file.ListsItself() && answer.fileID == 0 && r.Members[0].ID != 0 {
-		answer.Note = "the member in " + c.file.Path + " isn't in this cluster; to add it, see: etcdops help lost-data"
+		answer.Note = prose.F("the member in %s isn't in this cluster; to add it, see: `etcdops help lost-data`", c.file.Path)
 	}
 	return answer, nil
 }

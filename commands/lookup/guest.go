@@ -50,7 +50,7 @@ func (g *guest) Members(ctx context.Context, q Question) (*Members, error) {
 	inspector.ThroughProxy = true
 	answer := &Members{
 		Members: collect(ctx, r, inspector, q), Through: g.agent.Describe(ctx),
-		HasProxy: true, NamedDir: g.agent.NamedDir, Note: unseen("the proxy's own view"),
+		HasProxy: true, NamedDir: g.agent.NamedDir, Note: prose.Of(unseen("the proxy's own view")),
 		Caller: maintenance.Direct{Access: inspector.Access, List: r.List()},
 	}
 	g.agent.finder.addLocal(ctx, answer, g.agent.finder.memberFiles())

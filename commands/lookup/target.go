@@ -48,10 +48,10 @@ type Question struct {
 // Members is the evidence about a cluster, and who has collected it.
 type Members struct {
 	control.Members
-	Through  string // the target, as the screen names it
-	HasProxy bool   // the target is an agent
-	NamedDir string // see Agent
-	Note     string // what this user can't see, or ""
+	Through  string     // the target, as the screen names it
+	HasProxy bool       // the target is an agent
+	NamedDir string     // see Agent
+	Note     prose.Text // what this user can't see, or ""
 
 	Caller     maintenance.Caller // reaches the members in the same way
 	ServerName string             // that this command expects in their certificates; "" = the host
