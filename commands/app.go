@@ -96,7 +96,7 @@ func (env *Env) with(c console.Console) *Env {
 
 // Categories of commands, in the order of the help.
 const (
-	categoryStart  = "Start here"
+	categoryStart  = "Start"
 	categoryLook   = "Look"
 	categoryChange = "Change"
 	categoryMore   = "More"

@@ -13,7 +13,7 @@ func newCompletionCommand(env *Env) *cli.Command {
 	return &cli.Command{
 		Name:      "completion",
 		Category:  categoryMore,
-		Usage:     "print a script that completes commands and flags in a shell",
+		Usage:     "print a script for completion in a shell",
 		ArgsUsage: "bash|zsh|fish",
 		Description: `Examples:
   source <(etcdops completion bash)

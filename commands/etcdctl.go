@@ -24,7 +24,7 @@ func newEtcdctlCommand(env *Env) *cli.Command {
 	return &cli.Command{
 		Name:      "etcdctl",
 		Category:  categoryMore,
-		Usage:     "etcdctl, with this machine's endpoint and certificates",
+		Usage:     "etcdctl, with a member's URL and TLS files",
 		ArgsUsage: "[etcdctl's arguments]",
 		Description: `Runs the installed etcdctl with the TLS files that "proxy members" would use, and with one member
 that answers: this machine's if it can serve, or else one that a note names. Flags and ETCDCTL_ variables

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,6 +14,8 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/compat"
 	"etcdops/commands/console"
+	"etcdops/discover"
+	"etcdops/scripts/testkit/screentest"
 )
 
 func TestHelp(t *testing.T) {
@@ -21,11 +24,11 @@ func TestHelp(t *testing.T) {
 		want []string
 		not  []string
 	}{
-		"program":            {"--help", []string{"\nStart here\n  demo ", "\n  proxy start ", "\n  member start ", "\n  group show ", "in trouble: etcdops help ", "help trouble"}, []string{"__complete", "secret"}},
-		"nothing":            {"", []string{"\nStart here\n  demo "}, nil},
-		"short":              {"-h", []string{"\nStart here\n"}, nil},
-		"one dash":           {"-help", []string{"\nStart here\n"}, nil},
-		"command":            {"help", []string{"\nStart here\n"}, nil},
+		"program":            {"--help", []string{"\nStart   demo ", "  proxy start ", "  member start ", "  group show ", "etcdops help trouble"}, []string{"__complete", "secret"}},
+		"nothing":            {"", []string{"\nStart   demo "}, nil},
+		"short":              {"-h", []string{"\nStart   demo "}, nil},
+		"one dash":           {"-help", []string{"\nStart   demo "}, nil},
+		"command":            {"help", []string{"\nStart   demo "}, nil},
 		"group":              {"group --help", []string{"\n  show ", "\n  start "}, []string{"secret", "demo"}},
 		"group alone":        {"group", []string{"\n  show ", "\n  start "}, nil},
 		"command of a group": {"group show --help", []string{"Usage: etcdops group show [flags] [word...]", "-n, --name VALUE", "-o, --output FORMAT", "(wide|json)", "--help-all"}, []string{"enable-v2", "--rare", "ignored"}},
@@ -34,9 +37,11 @@ func TestHelp(t *testing.T) {
 		"before the command": {"--help group show", []string{"Usage: etcdops group show [flags] [word...]"}, nil},
 		"behind an argument": {"group show a --help", []string{"Usage: etcdops group show [flags] [word...]"}, nil},
 		"between flags":      {"version -o json --help", []string{"Usage: etcdops version [flags]", "etcdops version -o json"}, nil},
-		"topic":              {"help no-quorum", []string{"Without a quorum\n\n", "\n1. Start ", "\n    etcdops proxy members\n", "see restore.md in"}, []string{"Start here"}},
+		"topic":              {"help no-quorum", []string{"Without a quorum\n\n", "\n1. Start ", "\n    etcdops proxy members\n", "etcdops help restore"}, []string{"demo"}},
+		"restore":            {"help restore", []string{" etcdutl snapshot restore ", " etcdops proxy accept-cluster "}, nil},
+		"exit codes":         {"help exit-codes", []string{"\n  0    success\n", "\n  130  stopped "}, []string{"|"}},
 		"topic after a flag": {"--help no-quorum --color never", []string{"Without a quorum\n\n"}, nil},
-		"help for a group":   {"help proxy", []string{"\n  promote "}, []string{"no-quorum"}},
+		"help for a group":   {"help proxy", []string{"  promote "}, []string{"no-quorum"}},
 		"built-in etcd":      {"help etcd", []string{"Usage: etcdops etcd [etcd's flags]"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -55,6 +60,41 @@ func TestHelp(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The shell's prompt needs the last of 24 rows.
+func TestHelpFitsATerminal(t *testing.T) {
+	for _, line := range []string{"--help", "proxy", "help trouble", "help database-full", "help restart", "help replace", "help upgrade", "help backup", "help exit-codes"} {
+		shown := run(t, strings.Fields(line)...).stdout
+		if rows := strings.Count(shown, "\n"); rows == 0 || rows > 23 || regexp.MustCompile(`.{81}`).MatchString(shown) {
+			t.Errorf("%s has %d rows, or is too wide:\n%s", line, rows, shown)
+		}
+	}
+}
+
+func TestStartHelpHasTheSourcesInOrder(t *testing.T) {
+	rows := strings.Split(run(t, "proxy", "start", "--help").stdout, "\n")
+	onScreen := strings.Join(rows[max(0, len(rows)-24):], "\n")
+	var want string
+	for i, name := range discover.SourceFlags {
+		want += fmt.Sprintf(`  --%s \w+ +%d\. .*\n`, name, i+1)
+	}
+	if !regexp.MustCompile(want).MatchString(onScreen) {
+		t.Errorf("no match for %s in\n%s", want, onScreen)
+	}
+}
+
+func TestCommandsPage(t *testing.T) {
+	env, _, _ := testEnv()
+	screentest.Compare(t, "../docs/reference/commands.md", cmdline.Reference(program(newApp(env))))
+}
+
+func TestReleasedTopics(t *testing.T) {
+	for name := range strings.FieldsSeq("trouble database-full no-quorum slow data-differs split load who-changed restart") {
+		if got := run(t, "help", name); got.code != console.ExitDone {
+			t.Errorf("%s: %+v", name, got)
+		}
 	}
 }
 
@@ -141,7 +181,8 @@ func TestHelpUsesPlainWords(t *testing.T) {
 func TestTopicsExist(t *testing.T) {
 	files, _ := filepath.Glob("../*/*.*")
 	deeper, _ := filepath.Glob("../*/*/*.go")
-	for _, file := range slices.Concat(files, deeper, []string{"../README.md"}) {
+	reference, _ := filepath.Glob("../docs/reference/*.md")
+	for _, file := range slices.Concat(files, deeper, reference, []string{"../README.md"}) {
 		text, _ := os.ReadFile(file)
 		for _, found := range regexp.MustCompile(`etcdops help ([a-z-]+)`).FindAllSubmatch(text, -1) {
 			if !strings.HasSuffix(file, "_test.go") && run(t, "help", string(found[1])).code != 0 {

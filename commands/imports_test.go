@@ -144,6 +144,11 @@ func TestContributingNamesFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	design, err := os.ReadFile("../docs/design.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text = append(text, design...)
 	for _, found := range regexp.MustCompile("`([a-z0-9_/]+\\.(?:go|md|txtar))`").FindAllStringSubmatch(string(text), -1) {
 		paths := []string{"../" + found[1], found[1], "config/" + found[1]} // some paths are shortened
 		if !slices.ContainsFunc(paths, func(path string) bool { _, err := os.Stat(path); return err == nil }) {

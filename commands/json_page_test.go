@@ -14,7 +14,7 @@ import (
 	"etcdops/commands/console"
 )
 
-// pageValues has the const blocks of each set of values in docs/json.md: a package, and one constant of each block.
+// pageValues has the const blocks of each set of values in docs/reference/json.md: a package, and one constant of each block.
 var pageValues = map[string][]string{
 	"member status":  {"discover/member", "Healthy"},
 	"problem":        {"discover/health", "Stopped", "Split"},
@@ -49,7 +49,7 @@ var pageValues = map[string][]string{
 	"step":           {"promote", "StepAdd"},
 }
 
-// docs/json.md has exactly the keys and types that the commands print.
+// docs/reference/json.md has exactly the keys and types that the commands print.
 func TestJSONPageHasAllKeys(t *testing.T) {
 	page, printed, documented := readJSONPage(t), surface{}, surface{}
 	for command, document := range documents {
@@ -82,7 +82,7 @@ func TestJSONPageHasAllKeys(t *testing.T) {
 	compareWithPage(t, printed, documented)
 }
 
-// docs/json.md has exactly the values of the constants.
+// docs/reference/json.md has exactly the values of the constants.
 func TestJSONPageHasAllValues(t *testing.T) {
 	page, code, declared, documented := readJSONPage(t), parseProduct(t), surface{}, surface{}
 	for set, blocks := range pageValues {
@@ -104,12 +104,12 @@ func compareWithPage(t *testing.T, code, page surface) {
 	t.Helper()
 	for _, line := range slices.Sorted(maps.Keys(code)) {
 		if !page[line] {
-			t.Errorf("add to docs/json.md: %s", line)
+			t.Errorf("add to docs/reference/json.md: %s", line)
 		}
 	}
 	for _, line := range slices.Sorted(maps.Keys(page)) {
 		if !code[line] {
-			t.Errorf("only in docs/json.md: %s", line)
+			t.Errorf("only in docs/reference/json.md: %s", line)
 		}
 	}
 }
@@ -121,7 +121,7 @@ var typeLink = regexp.MustCompile(`^\[(.*?)\]\(#`)
 
 func readJSONPage(t *testing.T) jsonPage {
 	t.Helper()
-	text, err := os.ReadFile("../docs/json.md")
+	text, err := os.ReadFile("../docs/reference/json.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,10 +17,9 @@ func newProxyStartCommand(env *Env) *cli.Command {
 		Name:     "start",
 		Category: categoryStart,
 		Usage:    "run the proxy: an etcd endpoint on this machine",
-		Description: `Listens for etcd clients, and forwards each request to a healthy member. One
-of the first three flags tells the proxy how to find the cluster. It then follows changes
-to the members. Each flag can also be set as an ETCD_ variable. In a systemd unit that runs
-"etcd --proxy on ...", just replace "etcd" with "etcdops proxy start".
+		Description: `Listens for etcd clients, and forwards each request to a healthy member. It finds the
+cluster through the first of the five numbered flags that works. If none is set, it asks
+localhost:2380 and localhost:7001. Each flag can also be an ETCD_ variable, or a key in --config-file.
 
 Examples:
   etcdops proxy start --initial-cluster http://127.0.0.1:2380

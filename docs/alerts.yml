@@ -1,4 +1,4 @@
-# Alerting rules for etcdops proxies. metrics.md describes the metrics. To test the rules, run
+# Alerting rules for etcdops proxies. reference/metrics.md describes the metrics. To test the rules, run
 # promtool test rules alerts_test.yml
 groups:
   - name: etcdops-proxy

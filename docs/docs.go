@@ -3,7 +3,16 @@ package docs
 
 import _ "embed" // for go:embed
 
-// Trouble is the text of trouble.md.
-//
-//go:embed trouble.md
-var Trouble string
+// The texts of the guides that have topics.
+var (
+	//go:embed trouble.md
+	Trouble string
+	//go:embed maintenance.md
+	Maintenance string
+	//go:embed promote.md
+	Promote string
+	//go:embed restore.md
+	Restore string
+	//go:embed kubernetes.md
+	Kubernetes string
+)

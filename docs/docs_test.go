@@ -16,13 +16,35 @@ import (
 var repository = os.DirFS("..")
 
 func TestLinksLeadSomewhere(t *testing.T) {
-	for _, page := range pages(t) {
+	for _, page := range append(pages(t), "CONTRIBUTING.md") {
 		for _, link := range links(read(t, page)) {
 			file, anchor := follow(page, link)
 			if _, err := fs.Stat(repository, file); err != nil {
 				t.Errorf("%s links to %s: %v", page, link, err)
 			} else if anchor != "" && !slices.Contains(anchors(read(t, file)), anchor) {
 				t.Errorf("%s links to %s, but %s has no such heading", page, link, file)
+			}
+		}
+	}
+}
+
+// Released alerts, messages, help and man pages name these files.
+func TestReleasedPathsStay(t *testing.T) {
+	for name := range strings.FieldsSeq(`alerts.yml dashboard.json kubernetes.yaml kubernetes.md leader.md metrics.md
+		promote.md proxy.md restore.md security.md service.md trouble.md upgrading.md`) {
+		read(t, "docs/"+name)
+	}
+}
+
+func TestCodeNamesPagesThatExist(t *testing.T) {
+	named := regexp.MustCompile(`\bdocs/[\w./-]+\.md`)
+	for _, pattern := range []string{"*/*.go", "*/*/*.go", "*/*/*/*.go", "docs/*.*", "scripts/package/*"} {
+		files, _ := fs.Glob(repository, pattern)
+		for _, file := range files {
+			for _, page := range named.FindAllString(read(t, file), -1) {
+				if _, err := fs.Stat(repository, page); err != nil {
+					t.Errorf("%s: %v", file, err)
+				}
 			}
 		}
 	}
@@ -59,6 +81,7 @@ func TestCommandsAreFound(t *testing.T) {
 		{"block in a list", "1. Run:\n\n       one\n", "one\n"},
 		{"prompt", "    $ one\n    output\n\n    more output\n", "one\n"},
 		{"fences", "```\none\n```\n\n```yaml\nkey: value\n```\n\n```diff\n-old\n+new\n```\n", "one\nold\nnew\n"},
+		{"whole script", "```bash\none\n```\n", ""},
 		{"loop", "    for x in a b; do\n      one $x\n    done\n    two\n", "for x in a b; do one $x; done\ntwo\n"},
 		{"folder", "    cd /etc\n    one &&\n    two\n", "cd /etc; one && two\n"},
 		{"quotes", "    jq '.a\n      | .b' file\n", "jq '.a | .b' file\n"},
@@ -73,9 +96,9 @@ func TestCommandsAreFound(t *testing.T) {
 }
 
 func TestReadmeHasTheRangeOfTheBenchmarks(t *testing.T) {
-	ratios := throughputRatios(read(t, "docs/benchmarks.md"))
+	ratios := throughputRatios(read(t, "docs/reference/benchmarks.md"))
 	if len(ratios) == 0 {
-		t.Fatal("docs/benchmarks.md has no throughput ratios")
+		t.Fatal("docs/reference/benchmarks.md has no throughput ratios")
 	}
 	want := fmt.Sprintf("%s to %s times", slices.Min(ratios), slices.Max(ratios))
 	if !strings.Contains(read(t, "README.md"), want) {

@@ -122,9 +122,9 @@ func TestPhaseOfEveryJournal(t *testing.T) {
 	t.Logf("%d journals", count)
 }
 
-// TestContributingHasTheTable checks the table of phases in CONTRIBUTING.md.
-func TestContributingHasTheTable(t *testing.T) {
-	text, err := os.ReadFile("../CONTRIBUTING.md")
+// TestDesignHasTheTable checks the table of phases in docs/design.md.
+func TestDesignHasTheTable(t *testing.T) {
+	text, err := os.ReadFile("../docs/design.md")
 	if err != nil {
 		t.Fatal(err)
 	}

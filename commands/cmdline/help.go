@@ -28,7 +28,11 @@ func PrintHelp(c *console.Console, l *Line) {
 		h.title("Examples")
 		fmt.Fprintln(c.Stdout, d.examples) // not wrapped, so that they can be pasted
 	}
-	h.print(d.sections)
+	if len(l.Command().Subcommands) > 0 {
+		h.printCommands(d.sections)
+	} else {
+		h.printFlags(d.sections)
+	}
 	if d.note != "" {
 		h.paragraph("\n" + d.note)
 	}
@@ -53,7 +57,7 @@ func describe(l *Line) description {
 		}
 		d.note = d.synopsis + " --help shows a command's flags and examples."
 		if len(l.Path) == 1 {
-			d.note += "\nIf the cluster is in trouble: " + l.Name() + " help trouble"
+			d.note += "\nGuides: " + l.Name() + " help trouble, restart, upgrade, backup, restore or exit-codes."
 		}
 	case !command.SkipFlagParsing:
 		d.synopsis += " [flags]"
@@ -63,6 +67,12 @@ func describe(l *Line) description {
 		d.synopsis += " " + command.ArgsUsage
 	}
 	return d
+}
+
+// describeAll describes a command, such as "proxy start", with all its flags.
+func describeAll(program *cli.Command, command string) description {
+	l, _ := Parse(program, append(strings.Fields(command), "--help-all")) // can't fail: the command exists
+	return describe(l)
 }
 
 type help struct {
@@ -89,15 +99,41 @@ func addRow(sections []section, title, left, right string) []section {
 	return sections
 }
 
-func (h help) print(sections []section) {
+func (h help) printFlags(sections []section) {
 	for _, s := range sections {
 		h.title(s.title)
-		var list []console.Definition
-		for _, row := range s.rows {
-			list = append(list, console.Definition{Term: row[0], Text: console.Escape(row[1])})
-		}
-		fmt.Fprintln(h.Stdout, console.JoinLines(console.Definitions(list, 0, h.width)...))
+		fmt.Fprintln(h.Stdout, strings.Join(columns(s.rows, 0, h.width), "\n"))
 	}
+}
+
+// printCommands puts the titles beside the commands, so that all fit on one screen.
+func (h help) printCommands(sections []section) {
+	var titleWidth, nameWidth int
+	for _, s := range sections {
+		titleWidth = max(titleWidth, len(s.title))
+		for _, row := range s.rows {
+			nameWidth = max(nameWidth, len(row[0]))
+		}
+	}
+	fmt.Fprintln(h.Stdout)
+	for _, s := range sections {
+		for _, line := range columns(s.rows, nameWidth, h.width-titleWidth) {
+			fmt.Fprintf(h.Stdout, "%s%*s%s\n", h.Out.Strong.Sprint(s.title), titleWidth-len(s.title), "", line)
+			s.title = ""
+		}
+	}
+}
+
+// columns returns the lines of two columns. The left one has at least leftWidth, and the right one is wrapped.
+func columns(rows [][2]string, leftWidth, width int) (lines []string) {
+	var list []console.Definition
+	for _, row := range rows {
+		list = append(list, console.Definition{Term: row[0], Text: console.Escape(row[1])})
+	}
+	for _, line := range console.Definitions(list, leftWidth, width) {
+		lines = append(lines, string(line))
+	}
+	return lines
 }
 
 // leaf is a command without subcommands.

@@ -2,12 +2,9 @@ package cmdline
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v2"
-
-	"etcdops/commands/console"
 )
 
 // ManPages returns a man page in man(7) format for the program and for each of its commands. The keys
@@ -15,10 +12,9 @@ import (
 func ManPages(program *cli.Command, version, date string) map[string]string {
 	pages := map[string]string{}
 	add := func(usage, command string) {
-		l, _ := Parse(program, append(strings.Fields(command), "--help-all")) // can't fail: the command exists
-		name := strings.ReplaceAll(l.Name(), " ", "-")
+		name := strings.Join(strings.Fields(program.Name+" "+command), "-")
 		pages[name+".1"] = roff(".TH %q 1 "+date+" %q\n.SH NAME\n%s \\- %s\n", strings.ToUpper(name), program.Name+" "+version, name, usage) +
-			describe(l).roff()
+			describeAll(program, command).roff()
 	}
 	usage, _, _ := strings.Cut(program.Description, ".")
 	add(usage, "")
@@ -50,16 +46,12 @@ func files() string {
 		{"/etc/etcdops/proxy.yaml", "the service's config file; each flag of etcdops proxy start is a key"},
 		{"/etc/default/etcdops", "the service's environment variables; they override the config file"},
 		{"/var/lib/etcdops", "the service's data directory"},
-		{"/usr/share/doc/etcdops/docs", "the documentation; begin with proxy.md"},
+		{"/usr/share/doc/etcdops/docs", "the documentation; begin with tutorial.md or proxy.md"},
 	}}.roff()
 }
 
 func exitStatus() string {
-	s := section{title: "Exit status"}
-	for _, exit := range console.ExitCodes {
-		s.rows = append(s.rows, [2]string{strconv.Itoa(exit.Code), exit.Meaning})
-	}
-	return s.roff() + roff(".PP\n%s\n", "etcdops etcd, member start and demo -- COMMAND exit with the code of the program that they run.")
+	return section{"Exit status", exitCodes()}.roff() + roff(".PP\n%s\n", otherExitCodes)
 }
 
 // roff returns all sections after NAME.

@@ -21,8 +21,8 @@ func TestExitCodesAreDocumented(t *testing.T) {
 			t.Errorf("the man page lacks %q", row)
 		}
 	}
-	if !strings.Contains(readFile(t, "../../README.md"), table+"\n") {
-		t.Errorf("README.md lacks this table:\n%s", table)
+	if !strings.Contains(topics["exit-codes"], table+"\n") {
+		t.Errorf("the help lacks this table:\n%s", table)
 	}
 	for _, constant := range regexp.MustCompile(`(Exit\w+) += (\d+)`).FindAllStringSubmatch(readFile(t, "../console/failure.go"), -1) {
 		if !strings.Contains(table, "\n| "+constant[2]+" |") {

@@ -10,19 +10,24 @@ import (
 	"etcdops/docs"
 )
 
-// topics maps each word that "etcdops help" accepts to a heading in docs/trouble.md.
+// topics maps each word that "etcdops help" accepts to its text, in Markdown.
 var topics = map[string]string{
-	"trouble":       "Symptoms",
-	"database-full": "Database full",
-	"no-quorum":     "Without a quorum",
-	"lost-data":     "Lost or damaged data",
-	"platforms":     "On kubeadm, k3s and RKE2",
-	"slow":          "Slow requests",
-	"data-differs":  "Data differs",
-	"split":         "Split cluster",
-	"load":          "Who loads my etcd?",
-	"who-changed":   "Who changed this key?",
-	"restart":       "Restarting members",
+	"trouble":       markdownSection(docs.Trouble, "Symptoms"),
+	"database-full": markdownSection(docs.Trouble, "Database full"),
+	"no-quorum":     markdownSection(docs.Trouble, "Without a quorum"),
+	"lost-data":     markdownSection(docs.Trouble, "Lost or damaged data"),
+	"slow":          markdownSection(docs.Trouble, "Slow requests"),
+	"data-differs":  markdownSection(docs.Trouble, "Data differs"),
+	"split":         markdownSection(docs.Trouble, "Split cluster"),
+	"load":          markdownSection(docs.Trouble, "Who loads my etcd?"),
+	"who-changed":   markdownSection(docs.Trouble, "Who changed this key?"),
+	"restart":       markdownSection(docs.Maintenance, "Restarting members"),
+	"upgrade":       markdownSection(docs.Maintenance, "Upgrading etcd"),
+	"backup":        markdownSection(docs.Maintenance, "Backups"),
+	"replace":       markdownSection(docs.Promote, "Replacing a member"),
+	"restore":       markdownSection(docs.Restore, "Restoring a snapshot"),
+	"platforms":     markdownSection(docs.Kubernetes, "On kubeadm, k3s and RKE2"),
+	"exit-codes":    exitCodesSection(),
 }
 
 func topicNames() []string { return slices.Sorted(maps.Keys(topics)) }
@@ -41,12 +46,21 @@ func nearTopic(word string) string {
 	return Nearest(word, topicNames())
 }
 
-// printTopic prints a topic's section. Its lines are already short enough for a terminal.
+// printTopic prints a topic. Outside its tables, the lines are already short enough for a terminal.
 func (h help) printTopic(name string) {
-	section := markdownSection(docs.Trouble, topics[name])
+	var lines []string
+	var table [][2]string
 	inScreen := false // a screen needs all columns, so it has fences instead of an indent
-	for line := range strings.Lines(section) {
-		switch line = strings.TrimSuffix(line, "\n"); {
+	for line := range strings.SplitSeq(topics[name]+"\n", "\n") {
+		if strings.HasPrefix(line, "|") {
+			left, right, _ := strings.Cut(plainText(strings.Trim(line, "| ")), " | ")
+			table = append(table, [2]string{left, right})
+			continue
+		}
+		if table != nil {
+			lines, table = append(lines, columns(table[2:], 0, h.width)...), nil // without the header
+		}
+		switch {
 		case line == "```":
 			inScreen = !inScreen
 			continue
@@ -56,9 +70,10 @@ func (h help) printTopic(name string) {
 		default:
 			line = plainText(line)
 		}
-		fmt.Fprintln(h.Stdout, line)
+		lines = append(lines, line)
 	}
-	if h.StdoutWidth > 0 && strings.Count(section, "\n") >= 23 { // its beginning may have left the screen
+	fmt.Fprint(h.Stdout, strings.Join(lines, "\n"))
+	if h.StdoutWidth > 0 && len(lines) > 24 { // its beginning may have left the screen
 		fmt.Fprintln(h.Stdout, "\n"+h.Out.Faint.Sprint("To read this from the top: etcdops help "+name+" | less"))
 	}
 }

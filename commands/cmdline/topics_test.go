@@ -5,20 +5,19 @@ import (
 	"testing"
 
 	"etcdops/commands/console"
-	"etcdops/docs"
 )
 
 func TestTopicsFitATerminal(t *testing.T) {
-	for name, title := range topics {
-		if !strings.Contains(docs.Trouble, "\n## "+title+"\n") {
-			t.Errorf("%s: docs/trouble.md has no section %q", name, title)
+	for name, text := range topics {
+		if strings.Count(text, "\n") < 2 {
+			t.Errorf("%s: its page has no section %q", name, text)
 		}
 		var out strings.Builder
 		c := console.New(nil, &out, &out)
 		c.SetColor(console.ColorNever)
 		PrintHelp(&c, &Line{topic: name})
 		for line := range strings.SplitSeq(out.String(), "\n") {
-			hasMarkup := strings.HasPrefix(line, "#") || strings.Contains(line, "](") || strings.Contains(line, "`") || strings.Contains(line, "**")
+			hasMarkup := strings.IndexAny(line, "#|") == 0 || strings.Contains(line, "](") || strings.Contains(line, "`") || strings.Contains(line, "**")
 			if len([]rune(line)) > 80 || hasMarkup {
 				t.Errorf("%s: %q is too long, or contains markup", name, line)
 			}

@@ -21,9 +21,11 @@ func (c *Config) options() []option {
 	d := &c.Sources
 	return slices.Concat(
 		group("",
-			option{name: "initial-cluster", field: &d.InitialCluster, kind: kindList, usage: "find the cluster through these peer `URLS`, with or without NAME= before each"},
-			option{name: "endpoints", proxyOnly: true, field: &d.Endpoints, usage: "or through these client `URLS`, if this machine can't reach the peer URLs"},
-			option{name: "discovery-srv", field: &d.SRVDomain, usage: "or through the SRV records of this DNS `DOMAIN`"},
+			option{name: "discovery", field: &d.DiscoveryURL, usage: "1. v2 discovery `URL`, which ends with the token"},
+			option{name: "discovery-token", field: &d.DiscoveryToken, usage: "2. v3 discovery `TOKEN`, at --discovery-endpoints"},
+			option{name: "discovery-srv", field: &d.SRVDomain, usage: "3. DNS `DOMAIN` with SRV records of the members"},
+			option{name: "initial-cluster", field: &d.InitialCluster, kind: kindList, usage: "4. peer `URLS` of members, with or without NAME="},
+			option{name: "endpoints", proxyOnly: true, field: &d.Endpoints, usage: "5. client `URLS` of members"},
 			option{name: "listen-client-urls", field: &c.ListenClientURLs, value: "http://localhost:2379", example: "http://127.0.0.1:2379 or unix:///run/etcd.sock", usage: "listen for clients on these `URLS`: http, https or unix"},
 			option{name: "data-dir", field: &c.DataDir, usage: "`DIR` for the proxy's state (default: default.etcd in the current folder; with --name p1, p1.etcd)"},
 			option{name: "proxy", field: &c.mode, value: "on", values: []string{"on", "readwrite", "readonly"}, also: []string{"off"}, usage: "`MODE`: readwrite is the same as on; readonly refuses everything that isn't known to be a read"},
@@ -32,10 +34,8 @@ func (c *Config) options() []option {
 			option{name: "key", proxyOnly: true, field: new(string), usage: "private key `FILE` for --cert"}),
 
 		// The discovery flags of etcd 3.5 (for a URL) and 3.7 (for a token; server/embed/config.go).
-		group("Find the cluster in another way",
-			option{name: "discovery", field: &d.DiscoveryURL, usage: "v2 discovery `URL`, which ends with the token"},
+		group("Finding the cluster",
 			option{name: "discovery-proxy", field: &d.DiscoveryProxy, usage: "HTTP proxy `URL` for the discovery URL"},
-			option{name: "discovery-token", field: &d.DiscoveryToken, usage: "v3 discovery `TOKEN`"},
 			option{name: "discovery-endpoints", field: &d.DiscoveryEndpoints, usage: "client `URLS` of the etcd cluster that stores --discovery-token"},
 			option{name: "discovery-srv-name", field: &d.SRVName, usage: "look up _etcd-server-`NAME`._tcp instead of _etcd-server._tcp"},
 			option{name: "strict-sources", proxyOnly: true, field: &d.Strict, usage: "if several flags say where the cluster is and the first one fails, don't try the others"},

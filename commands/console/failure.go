@@ -24,7 +24,7 @@ const (
 	ExitInterrupted = 130
 )
 
-// ExitCodes is the table of exit codes in the man page. README.md has the same rows.
+// ExitCodes is the table of exit codes in the help, the man page and the manual.
 var ExitCodes = []struct {
 	Code    int
 	reason  Reason

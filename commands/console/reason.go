@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// Reason tells programs why a command has failed. docs/json.md explains the values.
+// Reason tells programs why a command has failed. docs/reference/json.md explains the values.
 type Reason string
 
 // The reasons. Those of the first group are the names of the exit codes, and the others are more exact.

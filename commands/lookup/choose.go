@@ -12,7 +12,7 @@ import (
 	"etcdops/discover/prose"
 )
 
-// This file has the table in docs/inspect.md, "Which proxy and which cluster". It does no I/O.
+// This file has the table in docs/reference/lookup.md, "Which proxy and which cluster". It does no I/O.
 
 // reason is why something is a candidate. The reasons are in the order of precedence, apart from localEtcd.
 type reason int

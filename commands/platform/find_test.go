@@ -149,13 +149,13 @@ func TestServerCA(t *testing.T) {
 }
 
 func TestPageHasAllPlaces(t *testing.T) {
-	page, err := os.ReadFile("../../docs/platforms.md")
+	page, err := os.ReadFile("../../docs/reference/lookup.md")
 	must(t, err)
 	rest := string(page)
 	for _, p := range places {
 		var found bool
 		if _, rest, found = strings.Cut(rest, "`"+p.path+"`"); !found {
-			t.Fatalf("docs/platforms.md lacks %s, or has another order", p.path)
+			t.Fatalf("docs/reference/lookup.md lacks %s, or has another order", p.path)
 		}
 	}
 }

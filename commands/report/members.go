@@ -22,7 +22,7 @@ import (
 	"etcdops/discover/prose"
 )
 
-// Members is the result of "proxy members". docs/json.md lists all its keys: these fields, and those of
+// Members is the result of "proxy members". docs/reference/json.md lists all its keys: these fields, and those of
 // control.Members, which has a health.Row for each member.
 type Members struct {
 	control.Members

@@ -1,6 +1,6 @@
 package health
 
-// Action is the kind of a step in a plan. docs/json.md has the same list for programs.
+// Action is the kind of a step in a plan. docs/reference/json.md has the same list for programs.
 type Action string
 
 // The actions that are done by hand. Their commands only help to find out how.

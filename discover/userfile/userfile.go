@@ -19,7 +19,7 @@ import (
 // Limit is the largest size of a kind of file, in bytes.
 type Limit int64
 
-// The limits. docs/files.md states them.
+// The limits. docs/reference/files.md states them.
 const (
 	TextLimit Limit = 1 << 20  // a config file or a password file
 	TLSLimit  Limit = 16 << 20 // certificates, a key or revocation lists

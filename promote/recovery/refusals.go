@@ -12,7 +12,7 @@ import (
 	"etcdops/promote/etcd"
 )
 
-// Code says why a recovery is refused. docs/json.md explains the values.
+// Code says why a recovery is refused. docs/reference/json.md explains the values.
 type Code string
 
 // The codes.

@@ -25,7 +25,7 @@ type collector struct{ Reporter }
 // Describe implements prometheus.Collector. It sends nothing: Collect describes each metric.
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
-// Collect implements prometheus.Collector. To add a metric, add it here and to docs/metrics.md.
+// Collect implements prometheus.Collector. To add a metric, add it here and to docs/reference/metrics.md.
 func (c collector) Collect(to chan<- prometheus.Metric) {
 	status, stats := c.Status(), c.Stats()
 	gauge, counter := samples{to, prometheus.GaugeValue}, samples{to, prometheus.CounterValue}

@@ -59,10 +59,10 @@ func described(t *testing.T) (rows, names []string) {
 	return slices.Compact(rows), names
 }
 
-// TestMetricsAreDocumented checks that docs/metrics.md lists exactly our metrics, labels and
+// TestMetricsAreDocumented checks that docs/reference/metrics.md lists exactly our metrics, labels and
 // values.
 func TestMetricsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../docs/metrics.md")
+	page, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@
 // watches requests that take long.
 //
 // The relay doesn't use http.Server and http.Transport, because they retry some requests, change
-// headers, and need several times as much CPU (docs/benchmarks.md, v2).
+// headers, and need several times as much CPU (docs/reference/benchmarks.md, v2).
 package h1
 
 import (

@@ -43,7 +43,7 @@ const (
 	Observe               // a stream of events that clients don't resume
 )
 
-// affinity is why it matters which member gets a call (docs/proxy.md, "State at one member"). 0 means that it doesn't.
+// affinity is why it matters which member gets a call (docs/reference/routing.md, "State at one member"). 0 means that it doesn't.
 type affinity uint8
 
 const (

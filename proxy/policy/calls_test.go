@@ -65,9 +65,9 @@ func TestEveryCallIsClassified(t *testing.T) {
 	}
 }
 
-// TestReadonlyPageIsTheTable checks the table in docs/readonly.md. UPDATE_DOCS=1 updates it.
+// TestReadonlyPageIsTheTable checks the table in docs/reference/routing.md. UPDATE_DOCS=1 updates it.
 func TestReadonlyPageIsTheTable(t *testing.T) {
-	const file, begin, end = "../../docs/readonly.md", "<!-- table: made by go test -->\n", "<!-- end of the table -->\n"
+	const file, begin, end = "../../docs/reference/routing.md", "<!-- table: made by go test -->\n", "<!-- end of the table -->\n"
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -98,16 +98,16 @@ func TestReadonlyPageIsTheTable(t *testing.T) {
 		return
 	}
 	if os.Getenv("UPDATE_DOCS") == "" {
-		t.Fatal("the table in docs/readonly.md is out of date: run UPDATE_DOCS=1 go test ./proxy/policy")
+		t.Fatal("the table in docs/reference/routing.md is out of date: run UPDATE_DOCS=1 go test ./proxy/policy")
 	}
 	if err := os.WriteFile(file, []byte(before+begin+table.String()+end+after), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestStatePageIsTheTable checks which calls each row of "State at one member" in docs/proxy.md names.
+// TestStatePageIsTheTable checks which calls each row of "State at one member" in docs/reference/routing.md names.
 func TestStatePageIsTheTable(t *testing.T) {
-	text, err := os.ReadFile("../../docs/proxy.md")
+	text, err := os.ReadFile("../../docs/reference/routing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func TestStatePageIsTheTable(t *testing.T) {
 	}
 }
 
-// nameOnPage returns the name of a call in docs/proxy.md, which has one name for all health calls.
+// nameOnPage returns the name of a call in docs/reference/routing.md, which has one name for all health calls.
 func nameOnPage(c call) string {
 	if strings.HasPrefix(c.method, "/grpc.health.") {
 		return "Health"

@@ -5,7 +5,7 @@
 //
 //	go run ./scripts/bench [-load NAME,...] [-rounds N] [-time D] [-against COMMIT|BINARY]
 //	go run ./scripts/bench -quick -against COMMIT|BINARY [-load NAME,...] [-time D]
-//	go run ./scripts/bench >all.md    # docs/benchmarks.md has the main figures
+//	go run ./scripts/bench >all.md    # docs/reference/benchmarks.md has the main figures
 //
 // A run of all loads takes about 90 minutes. Don't use the machine for anything else during this time.
 // The faults load requires strace, unshare, ip and nft, and either root or user namespaces.
@@ -19,7 +19,7 @@
 // keep their variants and limits, and only add the older etcdops.
 //
 // With -quick, it only compares the CPU time and the rate of the two versions, and shows the noise. That takes
-// five minutes, builds included: see quick.go and docs/benchmarks.md.
+// five minutes, builds included: see quick.go and docs/reference/benchmarks.md.
 //
 // To add a load, add an entry to loads.go. Its run function starts processes in a lab and adds figures
 // to the result. The entry's limits apply to these figures. To test that clients are served while the

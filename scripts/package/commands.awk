@@ -4,6 +4,7 @@
 #  - If the block has prompts ("$ "), the other lines are output.
 #  - A block with box-drawing characters is a picture.
 #  - A fence that names a language other than sh or diff, such as ```yaml or ```text, has no commands.
+#    ```bash is for a whole script, which test-pages runs as one.
 # In the text, a command is in backquotes, and begins with the name of a program.
 
 BEGIN {
@@ -23,7 +24,7 @@ FNR == 1 { text(); block() }
 }
 fenced {
 	if (language == "diff") sub(/^[-+]/, "")
-	if (language ~ /^(|sh|diff)$/) lines[++count] = $0
+	if (language == "" || language == "sh" || language == "diff") lines[++count] = $0
 	next
 }
 /^ *$/ { text(); next }

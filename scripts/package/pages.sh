@@ -9,9 +9,10 @@
 #	exit_code  the expected exit code, if not 0
 
 # read_pages writes the commands that are to be run to $work/commands, and the others to $work/marked.
+# The tutorial is left out, because it runs as a whole.
 read_pages() {
 	local pages
-	mapfile -t pages < <(find docs -name '*.md' | LC_ALL=C sort)
+	mapfile -t pages < <(find docs -name '*.md' ! -name tutorial.md | LC_ALL=C sort)
 	awk -f scripts/package/commands.awk README.md "${pages[@]}" | awk '!seen[$0]++' >"$work/all"
 	sed -n 's/^\t//p' scripts/package/not-run.txt >"$work/marked"
 	grep -vxFf "$work/marked" "$work/all" >"$work/commands"
