@@ -27,7 +27,7 @@ func (p *planner) members() {
 	rest = rest.Where(func(m *health.Row) bool { return !p.isLockedOut(m) })
 	p.links(rest)
 	p.add(health.Examine, health.NoLeader, p.With(health.NoLeader).Where(rest.Has))
-	p.add(health.Examine, health.Slow, p.With(health.Slow).Where(rest.Has))
+	p.add(health.Examine, health.Slow, p.With(health.Slow).Without(p.cutOff()...).Where(rest.Has))
 	p.notVoting()
 
 	p.solve(health.Snapshot, health.Wait)
@@ -176,13 +176,22 @@ func (p *planner) isLockedOut(m *health.Row) bool {
 	return p.Refused().Has(m) || leader != nil && p.Refused().Has(leader)
 }
 
-// links adds the steps for those of the members that serve, but can't be reached by others.
+// cutOff returns the members that hear the leader, although it can't reach them. One whose peer port was closed while
+// it ran only looks slow: it keeps sending its messages on the leader's old connection.
+func (p *planner) cutOff() health.Rows {
+	leader := p.Members.Leader()
+	return slices.Concat(p.With(health.CutOff), p.With(health.Slow).Where(func(m *health.Row) bool {
+		return leader != nil && slices.Contains(leader.Links, health.Link{To: m.ID, State: health.LinkDown})
+	}))
+}
+
+// links adds the steps for those of the members that answer, but can't be reached by others.
 func (p *planner) links(members health.Rows) {
-	for _, m := range p.With(health.CutOff).Where(members.Has) {
+	for _, m := range p.cutOff().Where(members.Has) {
 		p.add(health.OpenPeerPorts, health.CutOff, append(health.Rows{m}, p.Members.Voters().Serving().Without(m)...))
 	}
 	problems := slices.Concat(p.Only(health.Unlinked), p.Only(health.Silent))
-	done := p.With(health.CutOff)
+	done := p.cutOff()
 	for _, from := range members.Without(done...) {
 		var to health.Rows
 		for _, problem := range problems {

@@ -89,6 +89,8 @@ func sized(file, inUse int64) change {
 	return func(m *health.Row) { m.DBSize, m.DBInUse = file, inUse }
 }
 
+func slow(m *health.Row) { m.Status, m.Serves, m.Problem = member.Unhealthy, false, health.Slow }
+
 func noLeader(m *health.Row) {
 	m.Status, m.Serves, m.Problem, m.Leader = member.Unhealthy, false, health.NoLeader, false
 }
@@ -144,6 +146,8 @@ func TestFor(t *testing.T) {
 		{"the same in a cluster of one", []change{noLeader, unstarted}, "start unstarted (recover m1; grow)"},
 		{"localhost in member add", []change{fine, fine, fine, both(unstarted, localhost)}, "remove unstarted"},
 		{"localhost in a cluster of one", []change{localhost}, "set_peer_url m1, m1 restarts at a risk"},
+		{"slow", []change{fine, fine, slow}, "examine m3"},
+		{"slow behind a closed peer port", []change{func(m *health.Row) { m.Links = []health.Link{{To: 3, State: health.LinkDown}} }, fine, slow}, "open_peer_ports m3 m1 m2, m3 restarts"},
 		{"localhost is no firewall", []change{fine, fine, both(localhost, cutOff)}, "set_peer_url m3, m3 restarts"},
 		{"all on one machine", []change{localhost, localhost, both(localhost, cutOff)}, "open_peer_ports m3 m1 m2, m3 restarts"},
 		{"a snapshot", []change{fine, fine, both(silent, snapshot)}, "wait m3"},
