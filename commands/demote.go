@@ -14,7 +14,7 @@ func newProxyDemoteCommand(env *Env) *cli.Command {
 		Category: categoryChange,
 		Usage:    "make the member on this machine a proxy again",
 		Description: `Removes the member from the cluster, and runs a proxy on the same client URLs. No client
-request fails, with a few exceptions for HTTP clients: see docs/promote.md. The command shows
+request fails, unless the member has JSON or v2 clients: see docs/promote.md. The command shows
 the plan and asks for confirmation. Ctrl-C stops only this command. The member's data is kept
 until you delete it with --discard-data.
 

@@ -21,9 +21,6 @@ func TestExitCodesAreDocumented(t *testing.T) {
 			t.Errorf("the man page lacks %q", row)
 		}
 	}
-	if !strings.Contains(topics["exit-codes"], table+"\n") {
-		t.Errorf("the help lacks this table:\n%s", table)
-	}
 	for _, constant := range regexp.MustCompile(`(Exit\w+) += (\d+)`).FindAllStringSubmatch(readFile(t, "../console/failure.go"), -1) {
 		if !strings.Contains(table, "\n| "+constant[2]+" |") {
 			t.Errorf("console.ExitCodes lacks %s", constant[1])

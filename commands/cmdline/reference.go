@@ -2,6 +2,7 @@ package cmdline
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,9 +16,14 @@ import (
 func Reference(program *cli.Command) string {
 	var index [][2]string
 	var details []string
+	start := describeAll(program, "proxy start")
 	for _, leaf := range leaves(program, "") {
 		index = append(index, [2]string{fmt.Sprintf("[%s](#%s)", leaf.name, strings.ReplaceAll(leaf.name, " ", "-")), leaf.Usage})
-		details = append(details, "## "+leaf.name, describeAll(program, leaf.name).markdown())
+		d := describeAll(program, leaf.name)
+		if d.synopsis != start.synopsis {
+			d.shortenFlagsOf(start)
+		}
+		details = append(details, "## "+leaf.name, d.markdown())
 	}
 	return paragraphs(
 		"# Commands and flags",
@@ -45,6 +51,25 @@ func exitCodesSection() string {
 	return paragraphs("## Exit codes", markdownTable("Code", exitCodes()), otherExitCodes)
 }
 
+// shortenFlagsOf replaces the rows of flags that "proxy start" explains in the same words with their names.
+func (d *description) shortenFlagsOf(start description) {
+	var own []section
+	var shared []string
+	for _, s := range d.sections {
+		for _, row := range s.rows {
+			if slices.ContainsFunc(start.sections, func(s section) bool { return slices.Contains(s.rows, row) }) {
+				shared = append(shared, "`"+strings.Fields(row[0])[0]+"`")
+			} else {
+				own = addRow(own, s.title, row[0], row[1])
+			}
+		}
+	}
+	d.sections = own
+	if shared != nil {
+		d.note = paragraphs(console.Wrap("As in [proxy start](#proxy-start): "+strings.Join(shared, ", ")+".", 110), d.note)
+	}
+}
+
 // markdown leaves out the examples, because the guides have tested ones.
 func (d description) markdown() string {
 	parts := []string{"```text\n" + d.synopsis + "\n```", console.Wrap(markdownEscapes.Replace(d.text), 110)}
@@ -69,4 +94,6 @@ func markdownTable(title string, rows [][2]string) string {
 	return strings.Join(lines, "\n")
 }
 
-func paragraphs(texts ...string) string { return strings.TrimSpace(strings.Join(texts, "\n\n")) }
+func paragraphs(texts ...string) string {
+	return strings.Join(slices.DeleteFunc(texts, func(text string) bool { return text == "" }), "\n\n")
+}

@@ -89,11 +89,11 @@ func markdownSection(page, title string) string {
 var markdownLink = regexp.MustCompile(`\[([^]]*)\]\(([^)#]*)[^)]*\)`)
 
 // plainText removes Markdown's markup from a line, without making it longer. A link to another page
-// is followed by that page's name, unless the name is the link's text.
+// is followed by that page's name, unless the link's text is that name, or the command for a topic.
 func plainText(line string) string {
 	line = markdownLink.ReplaceAllStringFunc(line, func(link string) string {
 		parts := markdownLink.FindStringSubmatch(link)
-		if text, page := parts[1], parts[2]; !strings.HasSuffix(text, page) {
+		if text, page := parts[1], parts[2]; !strings.HasSuffix(text, page) && !strings.HasPrefix(text, "`etcdops help ") {
 			return text + " (" + page + ")"
 		}
 		return parts[1]

@@ -37,6 +37,7 @@ func TestMarkdownSection(t *testing.T) {
 func TestPlainText(t *testing.T) {
 	for line, want := range map[string]string{
 		"**Don't** run `etcd`":          "Don't run etcd",
+		"[`etcdops help a`](a.md#part)": "etcdops help a",
 		"see [a.md](a.md#part).":        "see a.md.",
 		"[restore it](a.md), [b](#two)": "restore it (a.md), b",
 	} {

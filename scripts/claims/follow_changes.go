@@ -43,7 +43,7 @@ func (f *follower) grow(ctx context.Context, p *page) error {
 	return f.replace(ctx, p, []string{""})
 }
 
-// etcdFor returns the etcd for a new member: the one whose minor version is the cluster's. docs/promote.md
+// etcdFor returns the etcd for a new member: the one whose minor version is the cluster's. docs/reference/changes.md
 // has two exceptions, in which it is the next one: all members that are left run that, or one of them does and
 // the cluster's can't be promoted.
 func (c *cluster) etcdFor(p *page) (lab.Etcd, error) {
