@@ -233,7 +233,18 @@ func (r *Relay) ReleaseMember(e *director.Endpoint) {
 // ProbeConnections implements director.Relay. It closes idle connections: they can't be tested, and new ones are cheap.
 func (r *Relay) ProbeConnections(since time.Time) {
 	for _, p := range r.pools.Range {
-		p.(*pool).closeConns(errUnused, func(m *memberConn) bool { return m.isIdle() && m.since.Before(since) })
+		p.(*pool).closeIdle(since)
+	}
+}
+
+// closeIdle closes the connections that have been idle since before that time. Each overdue request calls it, so it
+// must not visit the busy ones: a backlog would then cost quadratic time under the lock.
+func (p *pool) closeIdle(since time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for len(p.idle) > 0 && p.idle[0].since.Before(since) {
+		p.idle[0].cancel(errUnused)
+		p.idle = slices.Delete(p.idle, 0, 1)
 	}
 }
 
