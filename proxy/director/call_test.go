@@ -2,6 +2,7 @@ package director
 
 import (
 	"crypto/x509"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -18,13 +19,18 @@ import (
 // testClient is a client that never leaves, and its proxy.
 type testClient struct {
 	Owner
-	memory policy.Share
-	asked  atomic.Int64
+	memory       policy.Share
+	asked        atomic.Int64
+	isSubscribed atomic.Bool
 }
 
-func (*testClient) Unavailable() error                   { return nil }
-func (*testClient) Subscribe() (<-chan struct{}, func()) { return nil, func() {} }
-func (c *testClient) Memory() *policy.Share              { return &c.memory }
+func (*testClient) Unavailable() error      { return nil }
+func (c *testClient) Memory() *policy.Share { return &c.memory }
+
+func (c *testClient) Subscribe() (<-chan struct{}, func()) {
+	c.isSubscribed.Store(true)
+	return nil, func() {}
+}
 
 func (c *testClient) Status() ClientStatus {
 	c.asked.Add(1)
@@ -64,6 +70,45 @@ func TestSuccessTakesNoLock(t *testing.T) {
 		}
 		s.mu.Unlock()
 		d.loop.mu.Unlock()
+	}
+}
+
+// Probes report under the loop's lock. Behind thousands of calls, their results would make healthy members seem stalled.
+func TestBacklogTakesNoLock(t *testing.T) {
+	const backlog = 10
+	for name, cause := range map[string]func(*Endpoint) state.Event{
+		"leader check": func(e *Endpoint) state.Event { return state.LeaderCheckRequested{Endpoint: e.id} },
+		"link's end":   func(e *Endpoint) state.Event { return state.LinkEnded{Link: e.Status().Link, IsBroken: true} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := unchecked(1)
+			e := d.Endpoints()[0]
+			d.Report(state.Result{Probe: state.ProbeID(e.id + 1), OpenedLink: true}) // of its first check
+			d.Report(cause(e))
+
+			var calls sync.WaitGroup
+			defer calls.Wait()
+			defer d.Update(members("http://other:2379")) // ends the hold
+			session := d.NewSession()
+			holdWrite := func() {
+				c := newPut(session)
+				calls.Go(func() {
+					e.RequestCheck()
+					e.RequestPing()
+					_, _ = c.Pick()
+				})
+				wait.Until(t, "the write waits", c.Client.(*testClient).isSubscribed.Load)
+			}
+			for before := (*view)(nil); before != d.current(); holdWrite() {
+				before = d.current()
+			}
+
+			d.loop.mu.Lock()
+			defer d.loop.mu.Unlock()
+			for range backlog {
+				holdWrite()
+			}
+		})
 	}
 }
 

@@ -43,11 +43,12 @@ type Director struct {
 	// HeldWrites counts the writes that have waited for a leader.
 	HeldWrites stats.HeldWrites
 
-	loop   loop
-	view   atomic.Pointer[view]
-	turn   atomic.Uint64 // counts the choices, so that equal members take turns
-	tokens tokenUses
-	quorum stats.History // whether any endpoint serves
+	loop    loop
+	view    atomic.Pointer[view]
+	turn    atomic.Uint64 // counts the choices, so that equal members take turns
+	tokens  tokenUses
+	waiting waitingWrites
+	quorum  stats.History // whether any endpoint serves
 }
 
 // Update replaces the member list: see state.ListUpdated. If there are fallbacks, it may block for a second to find out

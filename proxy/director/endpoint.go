@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"time"
 
 	"etcdops/discover/member"
 	"etcdops/proxy/director/probe"
@@ -81,10 +82,14 @@ func (e *Endpoint) NeedsNoUser(c *socket.Conn, isV3 bool) bool {
 }
 
 // RequestCheck asks for a check, because a connection has failed or a call is overdue.
-func (e *Endpoint) RequestCheck() { e.d.Report(state.CheckRequested{Endpoint: e.id}) }
+func (e *Endpoint) RequestCheck() { e.d.request(e.d.current(), state.CheckRequested{Endpoint: e.id}) }
 
 // RequestPing asks whether the member still answers, for calls that may rightly wait for hours.
-func (e *Endpoint) RequestPing() { e.d.Report(state.PingRequested{Endpoint: e.id}) }
+func (e *Endpoint) RequestPing() {
+	if v := e.d.current(); v.status(e).AwaitsPingRequest(time.Now()) {
+		e.d.request(v, state.PingRequested{Endpoint: e.id})
+	}
+}
 
 // Dial is like probe.Target.Connect. The kernel accepts connections even if the member's process is frozen. So Dial
 // requests a check if it takes long, and gives up when the endpoint's link ends.

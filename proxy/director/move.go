@@ -90,8 +90,9 @@ func (s *Session) substitute(v *view, kind state.Kind) *Endpoint {
 func (s *Session) awaitCatchUp(e *Endpoint, after uint64) bool {
 	s.mu.Unlock()
 	defer s.mu.Lock()
-	failures := e.Status().Failures
-	s.d.Report(state.CatchUpRequested{Endpoint: e.id, After: after})
+	before := s.d.current()
+	failures := before.status(e).Failures
+	s.d.request(before, state.CatchUpRequested{Endpoint: e.id, After: after})
 	s.d.await(nil, forever, func(v *view) bool {
 		now := v.status(e)
 		return now.CaughtUp > after || now.Failures != failures || now.State == state.Removed

@@ -67,8 +67,8 @@ func (c *Call) TryPick() *Endpoint {
 
 // Admit reports whether the call may still be sent to the endpoint that was picked for it. A write may begin a leader check.
 func (c *Call) Admit(e *Endpoint, now time.Time) bool {
-	if c.needsLeaderCheck(e.d.current(), e, now) {
-		e.d.Report(state.LeaderCheckRequested{Endpoint: e.id})
+	if v := e.d.current(); c.needsLeaderCheck(v, e, now) {
+		e.d.request(v, state.LeaderCheckRequested{Endpoint: e.id})
 	}
 	return c.passes(e.d.current(), e, now)
 }

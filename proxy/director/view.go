@@ -3,18 +3,20 @@ package director
 import (
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"etcdops/proxy/director/state"
 )
 
-// view is a snapshot with the Endpoint for each status. It is never changed.
+// view is a snapshot with the Endpoint for each status.
 type view struct {
 	*state.Snapshot
 	endpoints []*Endpoint // in the order of Snapshot.Endpoints
 	isLast    bool        // Run has ended
 	// replaced is closed when there is a newer view. Its receivers are the director's only wait queue.
 	replaced chan struct{}
+	requests sync.Map // from state.Event to *sync.Once; see Director.request
 }
 
 func (v *view) endpoint(s *state.Status) *Endpoint { return v.endpoints[slices.Index(v.Endpoints, s)] }
@@ -37,6 +39,13 @@ func (d *Director) publish(s *state.Snapshot) {
 	if old := d.view.Swap(v); old != nil {
 		close(old.replaced)
 	}
+}
+
+// request is like Report, for an event that adds nothing if it is repeated while the view is the same. Only the first
+// call reports it. Otherwise, the results of probes would queue behind a backlog of calls, and members would seem slow.
+func (d *Director) request(v *view, event state.Event) {
+	once, _ := v.requests.LoadOrStore(event, new(sync.Once))
+	once.(*sync.Once).Do(func() { d.Report(event) })
 }
 
 // OwnerChanged makes the waiting calls ask Owner.Unavailable again. Call it only after Run is ready.

@@ -3,6 +3,7 @@ package director
 import (
 	"cmp"
 	"fmt"
+	"sync"
 	"time"
 
 	"etcdops/proxy/director/state"
@@ -103,7 +104,7 @@ func (c *Call) awaitLeader(e *Endpoint, wasStalled bool) *Failure {
 	}
 
 	usual := max(timers.MinOverdue.At(e.Status().RTT), 2*e.leader.readCost.get())
-	d.Report(state.WritesWaiting{Hold: hold.ID, Delta: 1})
+	d.countWaiting(hold, 1)
 	c.wait(left, func(v *view, client ClientStatus) bool {
 		h.isForced = client.IsFull
 		if v.LastStop.ID == hold.ID {
@@ -112,10 +113,39 @@ func (c *Call) awaitLeader(e *Endpoint, wasStalled bool) *Failure {
 		now, _ := c.gate(v, e, began)
 		return now == nil || now.ID != hold.ID || v.status(e).IsUsable != c.wasUsable || v.status(e).IsStalled != wasStalled
 	})
-	d.Report(state.WritesWaiting{Hold: hold.ID, Delta: -1})
+	d.countWaiting(hold, -1)
 	h.heldFor += time.Since(began)
 	h.isUnusual = h.isUnusual || hold.Endpoint == 0 && !h.hold.IsLeaderCheck() && h.hold.Cause != "" || h.heldFor >= usual
 	return nil
+}
+
+// countWaiting adds 1 or -1 to a hold's writes. The state machine only learns of the first and the last one, and not
+// even that for a leader check, whose read is made anyway.
+func (d *Director) countWaiting(hold *state.Hold, delta int) {
+	if !hold.IsLeaderCheck() && d.waiting.add(hold.ID, delta) {
+		d.Report(state.WritesWaiting{Hold: hold.ID, Delta: delta})
+	}
+}
+
+// waitingWrites counts the writes of each hold.
+type waitingWrites struct {
+	mu     sync.Mutex
+	byHold map[uint64]int
+}
+
+func (w *waitingWrites) add(hold uint64, delta int) (isFirstOrLast bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.byHold == nil {
+		w.byHold = map[uint64]int{}
+	}
+	before := w.byHold[hold]
+	if before+delta == 0 {
+		delete(w.byHold, hold)
+		return true
+	}
+	w.byHold[hold] = before + delta
+	return before == 0
 }
 
 // noteHold keeps the first hold that has a cause, in its latest version. Any other cause says more than a leader check.

@@ -32,6 +32,7 @@ type conn struct {
 	socket     *observedConn
 	client     *grpc.ClientConn
 	firstPong  state.Pong
+	verifying  sharedPing
 	lostLeader atomic.Bool // the member has ended the link for that reason, which also explains the calls that its closing ends
 	needsLogin atomic.Bool // the member has refused Status
 

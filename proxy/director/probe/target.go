@@ -140,8 +140,17 @@ func (t *Target) Verify(ctx context.Context, ping state.Probe) error {
 	}
 	ctx, cancel := withTimeout(ctx, ping.Timeout)
 	defer cancel()
-	c, isNew, err := t.reach(ctx, ping, &state.Result{})
-	if err == nil && isNew {
+	if link := t.link(ping.Link); link != nil {
+		err := link.verifying.await(ctx, func() error {
+			_, err := link.pingLink(ctx, ping)
+			return err
+		})
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+	}
+	c, _, err := t.open(ctx)
+	if err == nil {
 		c.close()
 	}
 	return err

@@ -98,7 +98,7 @@ func (s *Snapshot) Gate(e *Status, w Write) (h *Hold, left time.Duration) {
 // hold is a Hold with its probe.
 type hold struct {
 	Hold
-	waiting int    // writes
+	waiting int    // the sum of WritesWaiting
 	stored  uint64 // Usage.Stored at its start
 	probe   ProbeID
 	slowAt  time.Time // when that probe causes a check, because the member itself may be frozen
@@ -107,7 +107,8 @@ type hold struct {
 type (
 	// LeaderCheckRequested reports a write whose member has to show first that it has a leader.
 	LeaderCheckRequested struct{ Endpoint ID }
-	// WritesWaiting adds to the number of writes that wait for a hold.
+	// WritesWaiting reports that the first write waits for a hold (Delta 1), or that the last one has left (-1). These
+	// add up, because one may overtake another.
 	WritesWaiting struct {
 		Hold  uint64
 		Delta int

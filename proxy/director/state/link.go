@@ -95,10 +95,14 @@ func (l ConnectionLost) apply(m *Machine) {
 	}
 }
 
-// requestPing causes about one ping per timers.KeepAlive at most.
+// AwaitsPingRequest reports whether PingRequested would cause a ping: about one per timers.KeepAlive at most.
+func (e *Status) AwaitsPingRequest(now time.Time) bool {
+	return e.Link != 0 && now.Sub(e.pingRequestedAt) >= timers.KeepAlive-timers.Overdue
+}
+
 func (m *Machine) requestPing(e *endpoint) {
-	if l := e.link; l != nil && m.now.Sub(l.requestedAt) >= timers.KeepAlive-timers.Overdue {
-		l.requestedAt = m.now
+	if m.status(e).AwaitsPingRequest(m.now) {
+		e.link.requestedAt = m.now
 		m.ping(e)
 	}
 }

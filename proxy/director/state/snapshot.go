@@ -53,11 +53,12 @@ type Status struct {
 	Link   ProbeID
 	Reason error // why it isn't serving, or nil
 
-	isChecking  bool
-	lastLoss    loss
-	label       string // for the status
-	warmAt      time.Time
-	servedUntil time.Time
+	isChecking      bool
+	pingRequestedAt time.Time
+	lastLoss        loss
+	label           string // for the status
+	warmAt          time.Time
+	servedUntil     time.Time
 }
 
 // Routing is the part of a status whose change begins a new generation.
@@ -148,6 +149,9 @@ func (m *Machine) status(e *endpoint) *Status {
 		},
 		Facts: e.facts, Progress: e.catchUp.Progress, Link: e.linkID(), isChecking: e.check.probe != 0, lastLoss: e.lag.last,
 		Reason: e.reason, label: e.name(), warmAt: e.warmAt, servedUntil: e.servedUntil,
+	}
+	if e.link != nil {
+		s.pingRequestedAt = e.link.requestedAt
 	}
 	if e.isFallback { // any member may answer there
 		s.label = e.url
