@@ -43,6 +43,7 @@ func (d *Director) publish(s *state.Snapshot) {
 
 // request is like Report, for an event that adds nothing if it is repeated while the view is the same. Only the first
 // call reports it. Otherwise, the results of probes would queue behind a backlog of calls, and members would seem slow.
+// If the event's effect depends on the time, the caller must first ask the snapshot whether it is due.
 func (d *Director) request(v *view, event state.Event) {
 	once, _ := v.requests.LoadOrStore(event, new(sync.Once))
 	once.(*sync.Once).Do(func() { d.Report(event) })

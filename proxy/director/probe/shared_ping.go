@@ -8,49 +8,45 @@ import (
 // sharedPing lets new connections share the pings that verify them. Each answer changes the snapshot, which wakes all
 // waiting calls, so a ping for each connection would make a backlog cost quadratic time.
 type sharedPing struct {
-	mu       sync.Mutex
-	begun    uint64        // counts the pings
-	answered uint64        // the number of the last one that has succeeded
-	running  chan struct{} // closed at the end of the current one; nil without one
+	mu      sync.Mutex
+	begun   uint64        // counts the pings
+	ended   uint64        // the number of the last one that its sender hasn't given up
+	result  error         // of that one
+	running chan struct{} // closed at the end of the current one; nil without one
 }
 
-// await returns nil when a ping has succeeded that began after this call. It sends one itself if none is running.
-func (s *sharedPing) await(ctx context.Context, ping func() error) (err error) {
+// await returns the result of a ping that has begun after this call. It sends one itself if none is running.
+func (s *sharedPing) await(ctx context.Context, ping func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for before := s.begun; err == nil && s.answered <= before; {
-		if s.running == nil {
-			err = s.send(ping)
-		} else {
-			err = s.awaitEnd(ctx, s.running)
+	for before := s.begun; s.ended <= before; {
+		switch running := s.running; {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case running == nil:
+			s.send(ctx, ping)
+		default:
+			s.mu.Unlock()
+			select {
+			case <-running:
+			case <-ctx.Done():
+			}
+			s.mu.Lock()
 		}
 	}
-	return err
+	return s.result
 }
 
-// send unlocks s.mu meanwhile.
-func (s *sharedPing) send(ping func() error) error {
+// send runs a ping, and unlocks s.mu meanwhile.
+func (s *sharedPing) send(ctx context.Context, ping func() error) {
 	s.begun++
 	s.running = make(chan struct{})
 	s.mu.Unlock()
 	err := ping()
 	s.mu.Lock()
-	if err == nil {
-		s.answered = s.begun
+	if ctx.Err() == nil {
+		s.ended, s.result = s.begun, err
 	}
 	close(s.running)
 	s.running = nil
-	return err
-}
-
-// awaitEnd unlocks s.mu meanwhile.
-func (s *sharedPing) awaitEnd(ctx context.Context, running <-chan struct{}) error {
-	s.mu.Unlock()
-	defer s.mu.Lock()
-	select {
-	case <-running:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

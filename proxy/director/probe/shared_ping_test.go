@@ -13,7 +13,7 @@ import (
 // A ping that is already running can't verify a connection, because the process may have changed after its answer.
 func TestConnectionsShareTheNextPing(t *testing.T) {
 	const trip = time.Second
-	for name, first := range map[string]error{"the first succeeds": nil, "the first fails": io.EOF} {
+	for name, test := range map[string]struct{ first, second error }{"the first fails": {io.EOF, nil}, "the second fails": {nil, io.EOF}} {
 		synctest.Test(t, func(t *testing.T) {
 			var (
 				s     sharedPing
@@ -34,9 +34,9 @@ func TestConnectionsShareTheNextPing(t *testing.T) {
 				})
 				synctest.Wait()
 			}
-			verify(t.Context(), first, first, trip)
+			verify(t.Context(), test.first, test.first, trip)
 			for range 100 {
-				verify(t.Context(), nil, nil, 2*trip)
+				verify(t.Context(), test.second, test.second, 2*trip)
 			}
 			short, cancel := context.WithTimeout(t.Context(), trip/2)
 			defer cancel()
@@ -47,4 +47,28 @@ func TestConnectionsShareTheNextPing(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLeavingClientFailsNoOtherPing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var (
+			s   sharedPing
+			all sync.WaitGroup
+		)
+		for range 3 {
+			all.Go(func() {
+				ctx, leave := context.WithCancel(t.Context())
+				defer leave()
+				err := s.await(ctx, func() error {
+					time.Sleep(time.Second)
+					leave()
+					return ctx.Err()
+				})
+				if ctx.Err() == nil {
+					t.Errorf("got %v from the ping of a client that has left", err)
+				}
+			})
+		}
+		all.Wait()
+	})
 }
