@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -41,8 +42,9 @@ func TestMain(m *testing.M) {
 		return
 	}
 	watchdog.Start()
-	// The tests mostly wait for the Promoter's timers, so the number of CPUs is too low a default.
-	flag.Set("test.parallel", "40")
+	// The tests mostly wait for the Promoter's timers, so the number of CPUs is too low a default. With many more,
+	// they compete for the CPU under the race detector, and each takes nearly as long as all together.
+	flag.Set("test.parallel", fmt.Sprint(6*runtime.NumCPU()))
 	m.Run()
 }
 
