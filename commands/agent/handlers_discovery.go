@@ -71,7 +71,12 @@ func noClusterHint(sources *discover.Config, r *discover.Resolution, err error) 
 	case sources.DiscoveryToken != "":
 		return prose.F("check the token with: `%s`", console.Quote("etcdctl", "--endpoints", strings.Join(sources.DiscoveryEndpoints, ","),
 			"get", "--prefix", "/_etcd/registry/"+sources.DiscoveryToken))
-	default:
-		return prose.F("check the records with: `%s`", console.Quote("dig", "+short", "SRV", "_etcd-server._tcp."+sources.SRVDomain))
 	}
+	dig := []string{"dig", "+short"}
+	for _, source := range r.Sources {
+		for _, name := range source.DNS {
+			dig = append(dig, name.Name, "SRV")
+		}
+	}
+	return prose.F("check the records with: `%s`", console.Quote(dig...))
 }
