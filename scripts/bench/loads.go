@@ -22,6 +22,8 @@ type workload struct {
 func loads() []*workload {
 	range10, put10 := &rate{conns: 10, streams: 10}, &rate{conns: 10, streams: 10, put: true}
 	range100, jsonPut := &rate{conns: 100, streams: 1}, &rate{conns: 64, streams: 1, put: true, json: true}
+	tls10, tls100 := &rate{conns: 10, streams: 10, tls: true}, &rate{conns: 100, streams: 1, tls: true}
+	tls1000 := &rate{conns: 1000, streams: 1, tls: true}
 	all := []*workload{
 		{
 			name: "range-10", summary: "v3 range, 100 streams on 10 connections, closed loop",
@@ -60,15 +62,15 @@ func loads() []*workload {
 		},
 		{
 			name: "tls-10", summary: "v3 range, 100 streams on 10 connections, closed loop, https to the member",
-			run: rate{conns: 10, streams: 10}.runTLS, limits: tlsLimits(0.95, 0.9, 1.05),
+			run: tls10.runTLS, quick: tls10, limits: tlsLimits(0.95, 0.9, 1.05),
 		},
 		{
 			name: "tls-100", summary: "v3 range, 100 streams on 100 connections, closed loop, https to the member",
-			run: rate{conns: 100, streams: 1}.runTLS, limits: tlsLimits(0.9, 0.85, 0.9),
+			run: tls100.runTLS, quick: tls100, limits: tlsLimits(0.9, 0.85, 0.9),
 		},
 		{
 			name: "tls-1000", summary: "v3 range, 1,000 streams on 1,000 connections, closed loop, https to the member",
-			run: rate{conns: 1000, streams: 1}.runTLS, limits: tlsLimits(1, 0.85, 0.85),
+			run: tls1000.runTLS, quick: tls1000, limits: tlsLimits(1, 0.85, 0.85),
 			rounds: 15, time: time.Second, // a request takes too long for shorter measurements
 		},
 		{

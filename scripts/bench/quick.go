@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,7 @@ const (
 	quickLoads = "range-10,put-10,range-100,json-put"
 	// quickTime leaves a part of five minutes for "go run" and for the last round.
 	quickTime = 280 * time.Second
-	// turnTime is the length of one measurement. It is short, so that both versions find the machine equally fast.
+	// turnTime is the usual length of one measurement. It is short, so that both versions find the machine equally fast.
 	turnTime = 100 * time.Millisecond
 	// minRounds are measured even if the builds have used up the time.
 	minRounds = 5
@@ -34,7 +35,7 @@ func runQuickly(ctx context.Context, names, against string, length time.Duration
 	}
 	for _, load := range chosen {
 		if load.quick == nil {
-			return fmt.Errorf("-quick can't run %s; its loads are %s", load.name, quickLoads)
+			return fmt.Errorf("-quick can't run %s; its loads are %s and those with TLS", load.name, quickLoads)
 		}
 	}
 	return withBench(ctx, against, func(b *bench) error { return b.compareQuickly(ctx, chosen, end) })
@@ -78,13 +79,17 @@ func (b *bench) compareQuickly(ctx context.Context, chosen []*workload, end time
 // compareFor starts a member, and measures rounds for the given time.
 func (l *lab) compareFor(ctx context.Context, r *result, length time.Duration) error {
 	began := time.Now()
-	members, err := l.startMembers(ctx, 1, "etcdops etcd", "")
+	var memberFlags, proxyFlags string
+	if r.quick.tls {
+		memberFlags, proxyFlags = memberTLS, trustMember
+	}
+	members, err := l.startMembers(ctx, 1, "etcdops etcd", memberFlags)
 	if err != nil {
 		return err
 	}
-	members[0].json = r.quick.json
+	members[0].json, members[0].tls = r.quick.json, nil // the proxies' clients speak http
 	for names := []string{before, ours}; r.round < minRounds || time.Since(began) < length; r.round++ {
-		if err := l.compareOnce(ctx, r, members[0], names); err != nil {
+		if err := l.compareOnce(ctx, r, members[0], names, proxyFlags); err != nil {
 			return err
 		}
 		slices.Reverse(names)
@@ -94,7 +99,7 @@ func (l *lab) compareFor(ctx context.Context, r *result, length time.Duration) e
 
 // compareOnce adds the figures of one round. It starts new proxies, so that differences between processes
 // of the same program count as noise.
-func (l *lab) compareOnce(ctx context.Context, r *result, direct *variant, names []string) error {
+func (l *lab) compareOnce(ctx context.Context, r *result, direct *variant, names []string, flags string) error {
 	var proxies []*variant
 	defer func() {
 		for _, v := range proxies {
@@ -102,13 +107,13 @@ func (l *lab) compareOnce(ctx context.Context, r *result, direct *variant, names
 		}
 	}()
 	for _, name := range names {
-		v, err := l.startProxy(ctx, direct, name, "")
+		v, err := l.startProxy(ctx, direct, name, commands[name]+flags)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		proxies = append(proxies, v)
 	}
-	turns := &result{workload: &workload{time: turnTime}}
+	turns := &result{workload: &workload{time: cmp.Or(r.time, turnTime)}}
 	for turns.round = range 4 {
 		for _, v := range proxies {
 			err := r.quick.measure(ctx, turns, v)

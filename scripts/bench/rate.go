@@ -22,6 +22,7 @@ type rate struct {
 	conns, streams int     // streams per connection
 	put            bool    // instead of get
 	v2, json       bool    // instead of gRPC
+	tls            bool    // the member speaks https
 	perSecond      float64 // rate of an open loop; 0 means a closed loop
 	open           bool    // open loop, at half the highest rate that the "direct" variant reaches
 }

@@ -26,11 +26,16 @@ func tlsLimits(httpRate, httpsRate, cpu float64) []limit {
 	}
 }
 
+// The flags of a member that speaks https, and of its proxy.
+const (
+	memberTLS   = "--listen-client-urls https://HOST:2379 --advertise-client-urls https://HOST:2379" + serveTLS
+	trustMember = " --cacert ca.pem"
+)
+
 // runTLS is like run, but the member speaks https. Clients speak http to one proxy, and https to
 // another.
 func (load rate) runTLS(ctx context.Context, l *lab, r *result) error {
-	const flags = "--listen-client-urls https://HOST:2379 --advertise-client-urls https://HOST:2379" + serveTLS
-	variants, err := l.startMembers(ctx, 1, "etcdops etcd", flags)
+	variants, err := l.startMembers(ctx, 1, "etcdops etcd", memberTLS)
 	if err != nil {
 		return err
 	}
@@ -45,7 +50,7 @@ func (load rate) runTLS(ctx context.Context, l *lab, r *result) error {
 		} else {
 			clients.tls = nil
 		}
-		v, err := l.startProxy(ctx, &clients, name, command+" --cacert ca.pem")
+		v, err := l.startProxy(ctx, &clients, name, command+trustMember)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
