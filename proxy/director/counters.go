@@ -69,13 +69,14 @@ func (a *Attempt) Close() {
 
 // pace is how long a member has recently needed for one kind of call. Of two simultaneous answers, one may be missing.
 type pace struct {
-	mean, peak atomicDuration
-	peakAt     atomicTime
+	mean, peak         atomicDuration
+	peakAt, answeredAt atomicTime
 }
 
 func (p *pace) add(now time.Time, latency time.Duration) {
 	p.mean.smooth(min(latency, 4*p.mean.get()+timers.MinOverdue.Base)) // so that a single outlier has little effect
 	p.addPeak(now, latency)
+	p.answeredAt.set(now)
 }
 
 func (p *pace) addPeak(now time.Time, latency time.Duration) {

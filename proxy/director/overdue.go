@@ -50,7 +50,7 @@ func (o *Owed) NextReview(now time.Time) time.Duration {
 // sent, or may be sent again.
 func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mustEnd bool) {
 	s, waited := e.Status(), now.Sub(o.Since)
-	limit := c.overdueAfter(e, s.RTT, now)
+	limit := e.OverdueAfter(c.IsWrite, now)
 	if waited < limit || c.mayStaySilent() || c.Call == 0 || c.Call.MeansOneMember() {
 		return false
 	}
@@ -70,12 +70,18 @@ func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mu
 	return mustEnd || isRetryable && s.IsStalled && !c.Session.hasToken()
 }
 
-// overdueAfter doesn't let a few writes that have outlasted a pause hide the next fault.
-func (c *Call) overdueAfter(e *Endpoint, rtt time.Duration, now time.Time) time.Duration {
-	least, writes := timers.MinOverdue.At(rtt), &e.pace[stats.Write]
+// OverdueAfter returns how long a call must have waited before Call.Review can have any effect. A few calls that are
+// large, or have outlasted a pause, don't hide the next fault.
+func (e *Endpoint) OverdueAfter(isWrite bool, now time.Time) time.Duration {
+	rtt := e.Status().RTT
+	least, reads, writes := timers.MinOverdue.At(rtt), &e.pace[stats.Read], &e.pace[stats.Write]
 	switch {
-	case !c.IsWrite:
-		return min(max(least, 2*e.pace[stats.Read].longest(now)), timers.MaxReadOverdue.At(rtt))
+	case !isWrite:
+		most := timers.MaxReadOverdue.At(rtt)
+		if reads.answeredAt.age(now) < most { // a saturated member would otherwise be checked continuously
+			most = max(most, min(4*reads.mean.get(), timers.Overdue))
+		}
+		return min(max(least, 2*reads.longest(now)), most)
 	case e.leader.isInSlowSpell(now): // the mean may not show that yet
 		return max(least, 2*writes.longest(now))
 	}

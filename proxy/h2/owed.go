@@ -20,7 +20,8 @@ type debts struct {
 // debt is one missing answer. It isn't part of the stream, because larger streams cost measurable CPU time.
 type debt struct {
 	director.Owed
-	hs *halfStream // nil in an empty slot
+	hs      *halfStream // nil in an empty slot
+	isWrite bool        // so that a review only loads the streams that are overdue
 }
 
 // renewals counts the messages of a keep-alive stream. It may carry many leases, so one answer doesn't cover them all.
@@ -76,7 +77,7 @@ func (m *memberConn) addDebt(hs *halfStream, now time.Time) {
 		l.slots = append(l.slots, debt{})
 		hs.debt = int32(len(l.slots))
 	}
-	l.slots[hs.debt-1] = debt{director.Owed{Since: now}, hs}
+	l.slots[hs.debt-1] = debt{director.Owed{Since: now}, hs, hs.s.routing.IsWrite}
 }
 
 func (m *memberConn) removeDebt(hs *halfStream) {
@@ -89,24 +90,33 @@ func (m *memberConn) removeDebt(hs *halfStream) {
 // reviewDebts ends the calls that the director wants elsewhere, and the whole connection if a write waits at a dead
 // machine. The caller must hold mu.
 func (m *memberConn) reviewDebts(now time.Time) {
+	if len(m.debts.free) == len(m.debts.slots) {
+		return
+	}
 	var ending []*halfStream
 	hasWrite := false
+	next := timers.MinOverdue.Base // for the calls that are still to come
+	readLimit, writeLimit := m.ep.OverdueAfter(false, now), m.ep.OverdueAfter(true, now)
 	for i := range m.debts.slots {
-		hs, owed := m.debts.slots[i].hs, &m.debts.slots[i].Owed
-		if hs == nil {
+		d := &m.debts.slots[i]
+		if d.hs == nil {
 			continue
 		}
-		m.watchBy(now.Add(max(owed.NextReview(now), timers.MinReviewInterval)))
-		if now.Sub(owed.Since) < timers.MinOverdue.Base {
+		waited, limit := now.Sub(d.Since), readLimit
+		if d.isWrite {
+			limit, hasWrite = writeLimit, hasWrite || waited >= timers.MinOverdue.Base
+		}
+		if waited < limit {
+			next = min(next, limit-waited)
 			continue
 		}
-		call := &hs.s.routing
-		hasWrite = hasWrite || call.IsWrite
+		next = min(next, d.NextReview(now))
 		// A slow client may have closed the window.
-		if hs.left > 0 && call.Review(m.ep, owed, hs.retryable, now) {
-			ending = append(ending, hs)
+		if d.hs.left > 0 && d.hs.s.routing.Review(m.ep, &d.Owed, d.hs.retryable, now) {
+			ending = append(ending, d.hs)
 		}
 	}
+	m.watchBy(now.Add(max(next, timers.MinReviewInterval)))
 	m.endStreams(ending, director.ErrOverdue)
 	if !hasWrite {
 		return

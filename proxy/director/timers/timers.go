@@ -23,7 +23,8 @@ var (
 	// MinOverdue is the earliest time at which a call is overdue: more than a heartbeat interval. It is also the least
 	// lead that another member must have before clients leave.
 	MinOverdue = Scaled{150 * time.Millisecond, 3}
-	// MaxReadOverdue is the latest one for a read. It leaves time for a second member within a timeout of one second.
+	// MaxReadOverdue is the latest one for a read, unless the member keeps answering slow reads. It leaves time for a
+	// second member within a timeout of one second.
 	MaxReadOverdue = Scaled{400 * time.Millisecond, 3}
 )
 

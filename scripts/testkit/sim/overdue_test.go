@@ -21,7 +21,7 @@ func delayRanges(d time.Duration) model.Interceptor { return onClientCalls(func(
 // That holds on new connections, and just after a slow write, large ranges and their checks.
 func TestOverdueReadMeetsTimeoutOfOneSecond(t *testing.T) {
 	t.Parallel()
-	for name, ranges := range map[string]int{"first call": 0, "after large ranges": 2} {
+	for name, ranges := range map[string]int{"first call": 0, "after large ranges": 2, "after many of them": 10} {
 		t.Run(name, func(t *testing.T) {
 			runEach(t, Config{Prefer: "m3"}, silentFaults, func(w *World, fault memberFault) {
 				grpc, json := w.Client(GRPC), w.Client(JSON)
@@ -140,5 +140,23 @@ func TestNewLeaderEndsNoSentWrite(t *testing.T) {
 		w.Pause(w.M1).For(6 * second)
 		w.Expect(w.Cluster.Leader() != w.M1, "m1 still leads")
 		write.At(w.M1)
+	})
+}
+
+// A check would add to the backlog of a member that evidently works.
+func TestSaturatedMemberIsNotChecked(t *testing.T) {
+	runBoth(t, Config{Prefer: "m3"}, func(w *World, api API) {
+		c := w.Client(api)
+		w.M3.Intercept(delayRanges(600 * ms))
+		pingsAfterReads := func() int {
+			for range 60 {
+				c.Get("k")
+				w.Sleep(50 * ms)
+			}
+			return w.Probes("Watch.Watch")
+		}
+		before := pingsAfterReads()
+		checks := pingsAfterReads() - before
+		w.Expect(checks == 0, "the member was checked %d times", checks)
 	})
 }
