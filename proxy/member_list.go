@@ -189,7 +189,7 @@ func (l *MemberList) change(f func(*membership)) {
 	f(&next)
 	l.now.Store(&next)
 	if s := l.server.Load(); s != nil {
-		s.director.OwnerChanged()
+		s.director.WakeCalls()
 	}
 }
 

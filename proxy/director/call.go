@@ -39,6 +39,7 @@ type Request struct {
 	Class
 	Session *Session
 	Client  Client
+	Token   Token // 0 if the call has none
 	Began   time.Time
 	Timeout string // the value of grpc-timeout, or ""
 	// DemandsLeader means that the client has asked for an error while there is no leader.
@@ -93,7 +94,7 @@ func (c *Call) Send(e *Endpoint) Attempt {
 	if c.AwaitsEvent() && !c.IsWrite || c.API == stats.GRPC && c.Shape != policy.Unary { // a stream may have asked nothing yet
 		return Attempt{}
 	}
-	return e.beginAttempt(c.IsWrite)
+	return e.beginAttempt(&c.Class)
 }
 
 // NoLatency is the latency of an attempt whose member doesn't have the whole request.
@@ -116,6 +117,9 @@ func (c *Call) Served(e *Endpoint, now time.Time, latency time.Duration, hasStor
 	case c.timed == stats.Read && max(latency, 2*pace.mean.get()) < timers.SlowCall: // no rule tells such times apart
 	default:
 		pace.add(now, latency)
+	}
+	if c.Call.IsLogin() {
+		e.d.logins.add(now, latency)
 	}
 	if c.needsLeader() {
 		e.countWrite(now, latency)
@@ -192,6 +196,9 @@ func (c *Call) reportAnswer(r *Result) {
 		return
 	}
 	c.options.Outcomes.Add(r.Outcome, c.Began)
+	if c.Call.IsLogin() { // the client's other calls may have been refused meanwhile
+		c.Session.noteLogin()
+	}
 	switch {
 	case r.Outcome == stats.Stored:
 		e.d.record(e, state.SawServing, c.Began)
@@ -199,7 +206,7 @@ func (c *Call) reportAnswer(r *Result) {
 		e.d.Report(state.ExitSeen{Endpoint: e.id})
 	case r.IsClientFault:
 	case r.IsTokenRefused:
-		c.Session.noteRefusedToken()
+		c.Session.noteRefusedToken(refusedCall{c.Token, c.Call})
 	case r.Outcome == stats.Failed, r.IsUnimplemented:
 		c.reportFailure(e, member.Errors)
 	case r.Outcome == stats.TimedOut:

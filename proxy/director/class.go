@@ -69,6 +69,7 @@ func (c *Class) mayStaySilent() bool { return c.Shape == policy.Wait || c.Shape 
 // DrainClass returns the class of a call that was sent. mayResend is the result of Call.MayResend.
 func (c *Class) DrainClass(mayResend, hasResponded bool) state.DrainClass {
 	switch {
+	case c.Call.IsLogin(): // Call.Review ends it earlier, unless the member is only busy
 	case c.Shape == policy.KeepAlive, !hasResponded && (mayResend || c.Shape == policy.Watch):
 		return state.Retryable
 	case c.Shape == policy.Watch:

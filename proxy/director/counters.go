@@ -14,7 +14,8 @@ type counters struct {
 	sessions    atomic.Int64
 	lastSession atomicTime
 	openReads   atomic.Int64 // and other calls that need no leader to take them
-	openWrites  atomic.Int64
+	openWrites  atomic.Int64 // without logins
+	openLogins  atomic.Int64
 	stored      atomic.Uint64
 
 	pace               [stats.Write + 1]pace
@@ -24,7 +25,7 @@ type counters struct {
 }
 
 func (c *counters) usage() state.Usage {
-	writes := c.openWrites.Load()
+	writes := c.openWrites.Load() + c.openLogins.Load()
 	return state.Usage{
 		Sessions: c.sessions.Load(), LastSession: c.lastSession.get(),
 		OpenCalls: c.openReads.Load() + writes, OpenWrites: writes, Stored: c.stored.Load(),
@@ -50,9 +51,12 @@ type Attempt struct {
 	open *atomic.Int64
 }
 
-func (e *Endpoint) beginAttempt(isWrite bool) Attempt {
+func (e *Endpoint) beginAttempt(c *Class) Attempt {
 	a := Attempt{e, &e.openReads}
-	if isWrite {
+	switch {
+	case c.Call.IsLogin():
+		a.open = &e.openLogins
+	case c.IsWrite:
 		a.open = &e.openWrites
 	}
 	a.open.Add(1)

@@ -47,6 +47,7 @@ type Director struct {
 	view    atomic.Pointer[view]
 	turn    atomic.Uint64 // counts the choices, so that equal members take turns
 	tokens  tokenUses
+	logins  loginPace
 	waiting waitingWrites
 	quorum  stats.History // whether any endpoint serves
 }

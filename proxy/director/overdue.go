@@ -22,6 +22,8 @@ import (
 //	  sent yet                    |   range stays, because the check's read is answered meanwhile
 //	a renewal                     | after timers.Overdue, if another member is better, or if it has outlasted the
 //	                              |   check: a follower keeps waiting for a former leader
+//	a login                       | like a read or like a renewal, but only once, and not while the member may still
+//	                              |   be hashing passwords: see login.go
 //	a new watch                   | like a read, or if the member is ejected for watches
 //	a write that was sent         | never, because a paused member would still apply it; but see Silence.Observe
 //
@@ -46,6 +48,12 @@ func (o *Owed) NextReview(now time.Time) time.Duration {
 	return min(max(waited/8, timers.MinReviewInterval), timers.MaxReviewInterval)
 }
 
+// hasOutlastedCheck reports whether the member has reached a leader since, and has had enough time after that. A busy
+// member gets more, because it is slow in the check, too.
+func (o *Owed) hasOutlastedCheck(s *state.Status, waited time.Duration) bool {
+	return o.leaderAfter > 0 && waited-o.leaderAfter >= max(timers.MinOverdue.At(s.RTT), 4*s.CheckTook)
+}
+
 // Review reports whether the relay must end an attempt that has no answer yet. isRetryable means that the call wasn't
 // sent, or may be sent again.
 func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mustEnd bool) {
@@ -60,12 +68,18 @@ func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mu
 	if s.AwaitsOverdue(o.Since) {
 		e.d.Report(state.CallOverdue{Endpoint: e.id, Since: o.Since})
 	}
+	if o.leaderAfter == 0 && s.CheckedFrom.After(o.Since) {
+		o.leaderAfter = waited
+	}
 	if c.Shape == policy.KeepAlive {
 		return c.reviewRenewal(e, o, waited)
 	}
 	if waited >= timers.Overdue {
 		c.reportFailure(e, member.NoAnswer)
 		mustEnd = c.Shape == policy.Watch && len(e.d.current().Substitutes(e.id, c.Kind)) > 0
+	}
+	if c.Call.IsLogin() {
+		return isRetryable && c.reviewLogin(e, o, now)
 	}
 	return mustEnd || isRetryable && s.IsStalled && !c.Session.hasToken()
 }
@@ -93,15 +107,12 @@ func (e *Endpoint) OverdueAfter(isWrite bool, now time.Time) time.Duration {
 func (c *Call) reviewRenewal(e *Endpoint, o *Owed, waited time.Duration) (mustEnd bool) {
 	v := e.d.current()
 	s := v.status(e)
-	if o.leaderAfter == 0 && s.CheckedFrom.After(o.Since) {
-		o.leaderAfter = waited
-	}
 	switch {
 	case waited < timers.Overdue || c.IsProbe:
 		return false
 	case s.IsStalled, !s.IsUsable && v.HasQuorum:
 		return true
-	case o.leaderAfter == 0, waited-o.leaderAfter < max(timers.MinOverdue.At(s.RTT), 4*s.CheckTook):
+	case !o.hasOutlastedCheck(s, waited):
 		return false
 	case o.leaderAfter < timers.MaxReadOverdue.At(s.RTT) && waited < timers.Overdue<<(2*c.stuckRenewals.Load()):
 		return false

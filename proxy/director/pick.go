@@ -55,7 +55,7 @@ func (c *Call) TryPick() *Endpoint {
 	}
 	v := c.options.Director.current()
 	e := c.Session.tryPick(v, c.Kind, c.isIdle)
-	if e == nil || c.Call.Defragments() || c.needsLeaderCheck(v, e, c.Began) {
+	if e == nil || c.Call.Defragments() || c.hangingHome(v) != nil || c.needsLeaderCheck(v, e, c.Began) {
 		return nil
 	}
 	c.wasUsable = v.status(e).IsUsable
@@ -91,6 +91,7 @@ func (c *Call) Pick() (e *Endpoint, f *Failure) {
 		if e = c.TryPick(); e != nil {
 			return e, nil
 		}
+		c.awaitHome()
 	}
 	c.awaitBackoff()
 	for e == nil && f == nil {

@@ -68,7 +68,7 @@ var ErrWrongURLs = errors.New("the members advertise no usable client URL")
 
 // Owner is the proxy that a relay belongs to.
 type Owner interface {
-	// Unavailable returns the reason why no request for the cluster can be served now, or nil. See OwnerChanged.
+	// Unavailable returns the reason why no request for the cluster can be served now, or nil. See WakeCalls.
 	Unavailable() error
 	// ClusterID returns the ID of the cluster, or 0. Other proxies ask for it when they check this proxy.
 	ClusterID() member.ClusterID

@@ -32,7 +32,8 @@ import (
 //
 // A call that demands a leader has timers.FailFastRetryLimit instead, and another proxy's probe gets a member's error at
 // once. NoAPI and Misdirected are retried as often as there are endpoints. A stuck renewal goes to an untried member
-// if there is one. If its stream has had a response, it fails, and its client renews on a new stream.
+// if there is one. If its stream has had a response, it fails, and its client renews on a new stream. A login counts
+// as a read here, because it changes no data.
 //
 // A client with a simple token first tries its own member once more. If no untried member is left, one at which only
 // the connection has failed gets a second attempt. After that, see mayStartOver.
@@ -87,7 +88,7 @@ type retries struct {
 	round
 	isRetry   bool        // an attempt has failed since the call was last sent
 	cause     stats.Cause // of the first such attempt
-	isResent  bool        // a second member has got the call, although the first may have processed it
+	isResent  bool        // the call was sent again, although a member may have processed it
 	redirects int         // retries after NoAPI and Misdirected
 
 	last    *Endpoint // where the call has last failed
@@ -131,7 +132,7 @@ func (c *Call) decide(r *Result) Verdict {
 	return verdict
 }
 
-// MayResend reports whether another member may get the call although it was sent, provided that it is replayable.
+// MayResend reports whether the call may be sent a second time, provided that it is replayable.
 func (c *Call) MayResend() bool { return c.IsRead && (c.history == nil || !c.history.isResent) }
 
 // decide applies the table above. isExhausted means that the member's error outlasts the retries.

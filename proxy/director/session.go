@@ -228,6 +228,7 @@ func (s *Session) use(e *Endpoint) {
 	}
 	if home := s.auth.home; home != nil && e != s.ep && e.hasMemberOf(home) {
 		s.auth.home = nil
+		s.endRefusal()
 	}
 	s.ep, s.listVersion = e, s.d.current().ListVersion
 	s.noteTokenUse()

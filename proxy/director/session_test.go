@@ -141,7 +141,7 @@ func TestTokenAfterOutage(t *testing.T) {
 		expectAt(other, "after that check")
 		showStates(d, state.Serving, own)
 		expectAt(other, "while its token works")
-		s.noteRefusedToken()
+		s.noteRefusedToken(refusedCall{token: TokenOf("a.1")})
 		expectAt(own, "after a refusal")
 	}
 }

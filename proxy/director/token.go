@@ -2,16 +2,20 @@ package director
 
 import (
 	"hash/maphash"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"etcdops/proxy/director/state"
 	"etcdops/proxy/director/timers"
+	"etcdops/proxy/policy"
 )
 
 // Only the member that receives a simple token renews it. At the others, it expires timers.TokenTTL after the login.
 // So a client with one stays at its member, and returns there if it had to leave and another member refuses the token.
+// The client gets that refusal at once, so that it can log in. If it sends the same token again instead, only its own
+// member can serve it: see awaitHome.
 
 // Token identifies an auth token without containing it. 0 is an unknown one, as in a login.
 type Token uint64
@@ -29,16 +33,31 @@ func TokenOf(value string) Token {
 	return Token(maphash.String(tokenSeed, value))
 }
 
-// auth is what a session knows about its client's token. Session.mu guards it, except for lastUse.
+// auth is what a session knows about its client's token. Session.mu guards it, but the atomic fields may be read without.
 type auth struct {
 	lastUse  atomic.Int64 // of UseToken, in Unix seconds; or 0
 	token    Token
 	isSticky bool // it is a simple one
 
-	home      *Endpoint // where the token was valid when the session had to leave, or nil
-	leftHome  time.Time
-	isRefused bool // by another member, since then
+	home     *Endpoint // where the token was valid when the session had to leave, or nil
+	leftHome time.Time
+	refusal  atomic.Pointer[refusal] // nil unless the session wants to return home
 }
+
+// refusal lists what other members have refused since a session left home. It is never changed.
+type refusal struct {
+	home  *Endpoint
+	calls []refusedCall
+}
+
+// refusedCall includes the method, because members don't check the token for all of them.
+type refusedCall struct {
+	token Token
+	call  policy.Call
+}
+
+// maxRefusedCalls limits that list, for a shared session. Further calls don't wait.
+const maxRefusedCalls = 64
 
 // UseToken records that the client has an auth token. A new session begins at the member that last received it. A shared
 // session has to be told at each call, and then stays while any of its clients has a simple token.
@@ -74,6 +93,7 @@ func (s *Session) setToken(t Token) {
 		return
 	}
 	a.token, a.home, s.generation = t, nil, 0
+	s.endRefusal()
 	s.settled.Store(nil)
 	if last := s.d.tokens.slot(t).Load(); isFirst && last != nil && last.token == t {
 		s.use(last.at)
@@ -92,7 +112,8 @@ func (s *Session) hasToken() bool {
 // rememberHome is called before the session leaves a member that fails.
 func (s *Session) rememberHome() {
 	if a := &s.auth; a.isSticky && !a.hasHome() {
-		a.home, a.leftHome, a.isRefused = s.ep, time.Now(), false
+		a.home, a.leftHome = s.ep, time.Now()
+		s.endRefusal()
 	}
 }
 
@@ -100,13 +121,17 @@ func (s *Session) rememberHome() {
 func (a *auth) hasHome() bool { return a.home != nil && time.Since(a.leftHome) < timers.TokenTTL }
 
 // noteRefusedToken makes the session return home as soon as that member can serve.
-func (s *Session) noteRefusedToken() {
+func (s *Session) noteRefusedToken(c refusedCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if a := &s.auth; !a.isRefused && a.hasHome() {
-		a.isRefused = true
+	switch a, r := &s.auth, s.auth.refusal.Load(); {
+	case !a.hasHome(), c.token <= anyMember:
+	case r == nil:
+		a.refusal.Store(&refusal{a.home, []refusedCall{c}})
 		s.settled.Store(nil)
 		s.d.Report(state.CheckNow{Endpoint: a.home.id})
+	case len(r.calls) < maxRefusedCalls && !slices.Contains(r.calls, c):
+		a.refusal.Store(&refusal{a.home, append(slices.Clip(r.calls), c)})
 	}
 }
 
@@ -115,13 +140,46 @@ func (s *Session) noteRefusedToken() {
 func (s *Session) noteLogin() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.auth.isRefused = false
+	s.endRefusal()
+}
+
+// endRefusal also wakes the calls in awaitHome.
+func (s *Session) endRefusal() {
+	if s.auth.refusal.Swap(nil) != nil {
+		s.d.WakeCalls()
+	}
+}
+
+// hangingHome returns the only member that may still accept the call's token, if that hangs. Otherwise, it returns nil.
+func (c *Call) hangingHome(v *view) *Endpoint {
+	r := c.Session.auth.refusal.Load()
+	if r != nil && v.status(r.home).IsHanging() && slices.Contains(r.calls, refusedCall{c.Token, c.Call}) {
+		return r.home
+	}
+	return nil
+}
+
+// awaitHome waits for one check of such a member, as a direct client would wait at the member itself.
+func (c *Call) awaitHome() {
+	before := c.options.Director.current()
+	home := c.hangingHome(before)
+	if home == nil {
+		return
+	}
+	defer c.reserveMemory()()
+	home.d.request(before, state.CheckNow{Endpoint: home.id})
+	c.wait(c.timeLeft(time.Now())/2, func(v *view, client ClientStatus) bool { // the other half is for a login after all
+		return client.IsFull || c.hangingHome(v) == nil || v.status(home).FailedChecks != before.status(home).FailedChecks
+	})
 }
 
 // returnHome leaves a serving member only by a move, because other clients of a shared session may have written there.
 func (s *Session) returnHome(v *view) {
 	a := &s.auth
-	if !a.isRefused || !a.hasHome() {
+	if !a.hasHome() {
+		s.endRefusal()
+	}
+	if a.refusal.Load() == nil {
 		return
 	}
 	switch e := s.sameMember(v, a.home, nil); {
@@ -129,7 +187,7 @@ func (s *Session) returnHome(v *view) {
 	case v.status(s.ep).State != state.Serving:
 		s.use(e)
 	case v.status(e).State == state.Serving:
-		a.isRefused = false
+		s.endRefusal()
 		s.beginMove(e)
 	}
 }

@@ -49,8 +49,9 @@ func (d *Director) request(v *view, event state.Event) {
 	once.(*sync.Once).Do(func() { d.Report(event) })
 }
 
-// OwnerChanged makes the waiting calls ask Owner.Unavailable again. Call it only after Run is ready.
-func (d *Director) OwnerChanged() {
+// WakeCalls makes the waiting calls notice a change that isn't part of a snapshot, as of Owner.Unavailable. Call it only
+// after Run is ready.
+func (d *Director) WakeCalls() {
 	d.loop.mu.Lock()
 	defer d.loop.mu.Unlock()
 	d.publish(d.view.Load().Snapshot)

@@ -16,7 +16,7 @@ type Client interface {
 	Status() ClientStatus
 	// Subscribe returns a channel that receives a value when the status may have changed, until stop is called.
 	Subscribe() (changed <-chan struct{}, stop func())
-	// Memory returns the share that a held write counts against.
+	// Memory returns the share that a waiting call counts against.
 	Memory() *policy.Share
 }
 
@@ -27,8 +27,8 @@ type ClientStatus struct {
 	IsSending bool // the relay is still buffering the request
 }
 
-// heldWriteBytes is the memory for a held write's goroutine.
-const heldWriteBytes = 8 << 10
+// waitingCallBytes is the memory for a waiting call's goroutine.
+const waitingCallBytes = 8 << 10
 
 // waits is the record of a call's waiting.
 type waits struct {
@@ -70,8 +70,8 @@ func (c *Call) awaitResume() *Failure {
 
 func (c *Call) reserveMemory() (free func()) {
 	memory := c.Client.Memory()
-	memory.Add(heldWriteBytes)
-	return func() { memory.Add(-heldWriteBytes) }
+	memory.Add(waitingCallBytes)
+	return func() { memory.Add(-waitingCallBytes) }
 }
 
 // gate is state.Snapshot.Gate for this call.

@@ -62,7 +62,7 @@ func (a *attempt) send() error {
 			return err
 		}
 	}
-	a.m.setDrainClass(x.class.DrainClass(x.body.ended.Load() && x.routing.MayResend(), false))
+	a.m.setProgress(&x.class, x.body.ended.Load() && x.routing.MayResend(), false)
 	if x.body.ended.Load() {
 		_, _ = w.Write(x.replay)
 		_ = w.Flush() // after an error, there may still be a response to read
@@ -154,7 +154,7 @@ func (a *attempt) cause(err error) error {
 func (a *attempt) receive() (open bool, err error) {
 	x, h := a.x, &a.head
 	a.m.due.Store(false)
-	a.m.setDrainClass(x.class.DrainClass(false, true))
+	a.m.setProgress(&x.class, false, true)
 	a.m.attempt.Close()
 	switch {
 	case h.status == http.StatusSwitchingProtocols && x.upgrade:

@@ -50,11 +50,11 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 }
 
 func (x *exchange) beginRouting() {
-	session := x.r.session
+	request := director.Request{Class: x.class, Session: x.r.session, Client: x.cc, Began: x.began, Timeout: x.head.first("Grpc-Timeout")}
 	if token := x.token(); token != "" {
-		session.UseToken(director.TokenOf(token), x.began)
+		request.Token = director.TokenOf(token)
+		request.Session.UseToken(request.Token, x.began)
 	}
-	request := director.Request{Class: x.class, Session: session, Client: x.cc, Began: x.began, Timeout: x.head.first("Grpc-Timeout")}
 	request.DemandsLeader = x.class.IsWrite && x.head.first("Grpc-Metadata-Hasleader") == rpctypes.MetadataHasLeader
 	x.routing.Begin(&x.r.RelayOptions, request, 0)
 	if policy.IsSerializableJSON(x.call, x.replay) {

@@ -50,7 +50,7 @@ func (cc *clientConn) watch() {
 		m.pinged = now
 		m.ep.RequestPing()
 	}
-	if isOwed && cc.x.routing.Review(m.ep, &m.owed, m.drainClass() == state.Retryable, now) {
+	if isOwed && cc.x.routing.Review(m.ep, &m.owed, m.isRetryable(), now) {
 		m.cancel(director.ErrOverdue)
 		return
 	}
@@ -76,7 +76,7 @@ func (cc *clientConn) watch() {
 
 // updateOwed reports whether it is the member's turn, and then sets m.owed. The caller must hold mu.
 func (cc *clientConn) updateOwed(m *memberConn) bool {
-	since, isRetryable := cc.since, m.drainClass() == state.Retryable
+	since, isRetryable := cc.since, m.isRetryable()
 	switch asked := m.asked.Load(); {
 	case m.renews.Load() && asked != nil:
 		since = *asked

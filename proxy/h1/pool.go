@@ -42,6 +42,7 @@ type memberConn struct {
 	defrag  atomic.Bool               // the current request is a director.Defrag
 	watches atomic.Bool               // the current request is a watch or a long poll, which its client resumes
 	class   atomic.Int32              // the current request's state.DrainClass
+	resends atomic.Bool               // it may be sent a second time
 	renews  atomic.Bool               // the current request is a keep-alive, which may have many messages
 	asked   atomic.Pointer[time.Time] // when its first unanswered message was sent, or nil
 
@@ -73,7 +74,14 @@ func (m *memberConn) Write(p []byte) (int, error) {
 
 func (m *memberConn) drainClass() state.DrainClass { return state.DrainClass(m.class.Load()) }
 
-func (m *memberConn) setDrainClass(class state.DrainClass) { m.class.Store(int32(class)) }
+// setProgress records how far a request has got that was sent.
+func (m *memberConn) setProgress(call *director.Class, mayResend, hasResponded bool) {
+	m.class.Store(int32(call.DrainClass(mayResend, hasResponded)))
+	m.resends.Store(mayResend)
+}
+
+// isRetryable reports whether the current request would get another attempt.
+func (m *memberConn) isRetryable() bool { return m.drainClass() == state.Retryable || m.resends.Load() }
 
 // isIdle reports whether the connection has no request. The caller must hold its pool's mu.
 func (m *memberConn) isIdle() bool { return !m.since.IsZero() }
@@ -199,7 +207,7 @@ func (p *pool) put(m *memberConn) {
 		return
 	}
 	m.since = time.Now()
-	m.setDrainClass(state.Retryable)
+	m.class.Store(int32(state.Retryable))
 	p.idle = append(p.idle, m)
 }
 

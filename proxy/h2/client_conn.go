@@ -214,7 +214,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	s.replayable, s.end, s.head, s.timeout = true, end, h.fields, timeout
 	class := director.ClassifyGRPC(h.call, cc.r.ReadOnly, h.check)
 	s.routing.Begin(&cc.r.RelayOptions, director.Request{
-		Class: class, Session: cc.session, Client: s, Began: s.began, Timeout: timeout, DemandsLeader: h.demandsLeader,
+		Class: class, Session: cc.session, Client: s, Token: h.token, Began: s.began, Timeout: timeout, DemandsLeader: h.demandsLeader,
 	}, idleFor)
 	// Shorter headers aren't counted, because several requests may share one.
 	if cc.rd.listSize > lastLimit && !tooLarge {

@@ -60,6 +60,9 @@ func (e *Status) AwaitsOverdue(since time.Time) bool {
 	return e.State == Serving && !e.isChecking && !e.CheckedFrom.After(since)
 }
 
+// IsHanging reports whether the last check has timed out. Such a member may only pause, and still know its tokens.
+func (e *Status) IsHanging() bool { return errors.Is(e.Reason, ErrTimeout) }
+
 func (o CallOverdue) apply(m *Machine) {
 	if e := m.find(o.Endpoint); e != nil && m.status(e).AwaitsOverdue(o.Since) {
 		e.check.isWanted = true
@@ -234,6 +237,7 @@ func (m *Machine) onCheck(e *endpoint, r Result) {
 	default:
 		m.setHealth(e, pingFailed, r.Err)
 	}
+	e.facts.FailedChecks++
 	m.do(Record{e.id, SawFailure, e.check.began})
 	if nobodyReads || m.outage() != nil {
 		m.do(Record{e.id, SawOutage, e.check.began})

@@ -10,9 +10,9 @@ import (
 )
 
 // State is what a member can do at one of its client URLs. The endpoints with the highest rank get the new calls.
-// Three things refine that. One that is Serving again gets its clients back only after timers.WarmUp. A slow one loses
-// them: see slow.go. And when an outage of all members ends, a client with a token stays at its own until that has been
-// checked again.
+// Three things refine that. One that is Serving again gets its clients back only after timers.WarmUp. A slow or stalled
+// one loses them: see slow.go. And a client with a token waits for a check of its own member when an outage of all
+// members ends, or if another one refuses that token.
 type State uint8
 
 // The states. A new endpoint is Unchecked.

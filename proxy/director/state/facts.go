@@ -16,8 +16,9 @@ type Facts struct {
 	Revision      int64 // at the last ping
 	Certificate   Certificate
 
-	CheckedFrom time.Time     // when the last passed check began
-	CheckTook   time.Duration // its read
+	CheckedFrom  time.Time     // when the last passed check began
+	CheckTook    time.Duration // its read
+	FailedChecks uint64
 
 	AnsweredAt time.Time // when the last answered ping began
 	LinkLostAt time.Time // when the network last lost the link, while new connections worked

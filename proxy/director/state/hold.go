@@ -30,7 +30,9 @@ import (
 // or, without one, after timers.MaxHold. It is sent despite a stop after half of that time, despite a second leader check
 // at its member, and despite any hold if its client has no memory left: see Gate.
 //
-// Like any call, a write also waits during a Pause, while no member can be reached, and for its client's move.
+// Like any call, a write also waits during a Pause, while no member can be reached, for a connection, for a retry's
+// backoff, and while its next member catches up. If its token has been refused, it waits for one check of the hanging
+// member that knows that token: see director/token.go.
 
 // Hold is one reason for writes to wait.
 type Hold struct {

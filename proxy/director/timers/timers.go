@@ -1,5 +1,5 @@
 // Package timers lists the durations of the director and of both relays, each with its reason. The only others are
-// those that operators set: director.Limits and state.Config.FailureWait.
+// those that operators set (director.Limits, state.Config.FailureWait), and clients' deadlines (policy.WaitLimit).
 package timers
 
 import "time"
@@ -15,7 +15,7 @@ func (s Scaled) At(rtt time.Duration) time.Duration { return s.Base + s.Trips*rt
 
 // Overdue is how long a working member needs at most for a call that waits for no event. It is etcd's default election
 // timeout. The relays examine their connections at this interval. Nothing waits longer for such an answer if it can do
-// without: a renewal, a pause for the open calls, the fallbacks for a first check, or a write's body for 100 Continue.
+// without: a renewal, a login, a pause for the open calls, the fallbacks for a first check, or a write's body for 100 Continue.
 const Overdue = time.Second
 
 // Calls that take longer than their member has recently needed.
@@ -32,6 +32,8 @@ var (
 const (
 	// PeakHalfLife is how quickly a member's slowest answer is forgotten.
 	PeakHalfLife = 5 * time.Second
+	// PasswordHash is the time for a login with etcd's default --bcrypt-cost. It applies until one has been answered.
+	PasswordHash = 100 * time.Millisecond
 	// MinReviewInterval is how often a relay asks about a call that has just become overdue.
 	MinReviewInterval = 50 * time.Millisecond
 	// MaxReviewInterval applies to older ones, of which there may be thousands.
@@ -50,7 +52,7 @@ const (
 
 // Timeouts of probes. A probe on a new connection needs up to six round trips.
 var (
-	// CheckTimeout applies while no other member answers either. It is etcd's own allowance for a slow disk.
+	// CheckTimeout applies while no other member answers either, and at a drained one. It is etcd's own allowance for a slow disk.
 	CheckTimeout = Scaled{5 * time.Second, 6}
 	// PromptOnLink is the timeout for an answer on an open connection, including the member's own trip to the leader.
 	PromptOnLink = Scaled{Overdue, 3}
