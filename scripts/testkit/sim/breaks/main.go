@@ -59,7 +59,7 @@ var mutations = []mutation{
 		"TestSeeds/^1$", "an idle proxy has sent",
 	},
 	{
-		"a held write's memory isn't freed", "proxy/director/wait.go", "memory.Add(-heldWriteBytes)", "",
+		"a held write's memory isn't freed", "proxy/director/wait.go", "memory.Add(-waitingCallBytes)", "",
 		"TestWritesOutlastSlowElection", "bytes count as used",
 	},
 }
