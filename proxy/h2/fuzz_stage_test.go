@@ -1,9 +1,9 @@
 package h2
 
 import (
+	"bytes"
 	"fmt"
 	"io"
-	"runtime"
 	"testing"
 	"testing/synctest"
 
@@ -22,7 +22,7 @@ type fuzzStage struct {
 func newFuzzStage(t *testing.T) *fuzzStage {
 	stage := &fuzzStage{far: make(chan testnet.Conn, 100)}
 	stage.rig = startFuzzRig(t, stage.accept)
-	stage.before = runtime.NumGoroutine()
+	stage.before = goroutines()
 	return stage
 }
 
@@ -94,5 +94,9 @@ func (stage *fuzzStage) empty() bool {
 			return false
 		}
 	}
-	return stage.relay.Memory.Used() == 0 && runtime.NumGoroutine() <= stage.before+fuzzGoroutines
+	return stage.relay.Memory.Used() == 0 && goroutines() <= stage.before+fuzzGoroutines
 }
+
+// goroutines counts with the world stopped. runtime.NumGoroutine includes ended ones while the garbage collector frees
+// their stacks (runtime/mgcmark.go, markrootFreeGStacks), and that can outlast any wait in simulated time.
+func goroutines() int { return 1 + bytes.Count(stacks(), []byte("\n\ngoroutine ")) }
