@@ -24,12 +24,12 @@ type clientConn struct {
 	session *director.Session
 	ctx     context.Context
 
-	searching atomic.Int64       // requests that are looking for a member
-	private   *director.Endpoint // the endpoint that this client has its own connections to; guarded by Relay.mu
+	up        atomic.Pointer[memberConn] // see placeOnShared
+	searching atomic.Int64               // requests that are looking for a member
+	private   *director.Endpoint         // the endpoint that this client has its own connections to; guarded by Relay.mu
 
 	// Used only by the reader.
-	up           *memberConn // the shared member connection of the last request
-	hasRequested bool        // the client has sent a request
+	hasRequested bool // the client has sent a request
 	last         *requestHead
 	limitLogged  time.Time // see logStreamLimit
 	waste        allowance // for streams that end without a response, see flood.go

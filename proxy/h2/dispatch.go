@@ -46,15 +46,24 @@ func (cc *clientConn) route(s *stream, h *requestHead) {
 
 // dispatch places the request on an open connection, or looks for a member in the background.
 func (cc *clientConn) dispatch(s *stream) {
-	if ep := s.routing.TryPick(); ep != nil && s.poolKey(ep) == (poolKey{ep: ep}) {
-		if cc.up != nil && cc.up.ep == ep && s.place(cc.up, &cc.rd.b) {
-			return
-		}
-		if cc.up = cc.r.pool(s.poolKey(ep)).pick(); cc.up != nil && s.place(cc.up, &cc.rd.b) {
-			return
-		}
+	if ep := s.routing.TryPick(); ep == nil || !cc.placeOnShared(s, ep, &cc.rd.b) {
+		cc.find(s)
 	}
-	cc.find(s)
+}
+
+// placeOnShared places the request on an open shared connection, if it may use one. A client keeps its connection, also
+// for a request that has waited. Otherwise, it may end up alone on another one, where no system call serves several requests.
+func (cc *clientConn) placeOnShared(s *stream, ep *director.Endpoint, b *batch) bool {
+	key := poolKey{ep: ep}
+	if s.poolKey(ep) != key {
+		return false
+	}
+	if m := cc.up.Load(); m != nil && m.ep == ep && s.place(m, b) {
+		return true
+	}
+	m := cc.r.pool(key).pick()
+	cc.up.Store(m)
+	return m != nil && s.place(m, b)
 }
 
 func (cc *clientConn) refuse(s *stream, reason stats.Reason, status int, message string) {
@@ -127,14 +136,16 @@ func (cc *clientConn) tryMember(s *stream, ep *director.Endpoint, b *batch) (isP
 		err = cc.defragment(s, ep, defrag, b)
 		return err == nil, err
 	}
+	s.startAttempt()
+	if cc.placeOnShared(s, ep, b) {
+		return true, nil
+	}
 	for { // other requests may take a free slot first
 		m, err := cc.r.pool(s.poolKey(ep)).get(&s.routing)
 		if err != nil || !s.routing.Admit(ep, time.Now()) {
 			return false, err
 		}
-		s.mu.Lock()
-		s.asked = time.Since(s.began) // the search isn't this member's latency
-		s.mu.Unlock()
+		s.startAttempt()
 		if s.place(m, b) {
 			return true, nil
 		}
@@ -145,6 +156,13 @@ func (cc *clientConn) tryMember(s *stream, ep *director.Endpoint, b *batch) (isP
 			return false, errNoSlot
 		}
 	}
+}
+
+// startAttempt leaves the time until now out of the member's latency.
+func (s *stream) startAttempt() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.asked = time.Since(s.began)
 }
 
 // Status implements director.Client. Held writes also use up the client's connection window, half of which may be

@@ -5,10 +5,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"golang.org/x/net/http2"
 
+	"etcdops/proxy/director/state"
 	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
@@ -52,6 +54,31 @@ func TestPrivateConnection(t *testing.T) {
 	}
 	c.nc.Close()
 	wait.Until(t, "the connections close with the client", func() bool { return r.countConnections() == 0 })
+}
+
+// A request that has waited, as a write does for a leader check, uses the same connection as its client's other ones.
+func TestClientKeepsConnectionAfterWait(t *testing.T) {
+	for name, waits := range map[string][]bool{"the first waits": {true, false}, "the second waits": {false, true}} {
+		t.Run(name, func(t *testing.T) {
+			testnet.Simulate(t, func(t *testing.T) {
+				r := startRig(t, startMember(t, behave(nil)).url)
+				other := dialRig(t, r.addr)
+				other.wait(other.open(pathRange, false))
+				c := dialRig(t, r.addr)
+				for before, isPaused := range waits {
+					r.director.Report(state.Pause{IsOn: isPaused})
+					c.open(pathWatch, true)
+					time.Sleep(10 * time.Millisecond)
+					r.director.Report(state.Pause{})
+					wait.Until(t, "the watch is open", func() bool { return memberStreams(r.relay) == before+1 })
+				}
+				time.Sleep(100 * time.Millisecond)
+				if n := r.countConnections(); n != 1 {
+					t.Errorf("%d connections, want 1", n)
+				}
+			})
+		})
+	}
 }
 
 // A request that makes members close their connections affects other clients only once.
