@@ -23,6 +23,7 @@ func loads() []*workload {
 	range10, put10 := &rate{conns: 10, streams: 10}, &rate{conns: 10, streams: 10, put: true}
 	range100, jsonPut := &rate{conns: 100, streams: 1}, &rate{conns: 64, streams: 1, put: true, json: true}
 	tls10, tls100 := &rate{conns: 10, streams: 10, tls: true}, &rate{conns: 100, streams: 1, tls: true}
+	range1000, put1000 := &rate{conns: 1000, streams: 1}, &rate{conns: 1000, streams: 1, put: true}
 	tls1000 := &rate{conns: 1000, streams: 1, tls: true}
 	all := []*workload{
 		{
@@ -44,7 +45,7 @@ func loads() []*workload {
 		},
 		{
 			name: "range-1000", summary: "v3 range, 1,000 streams on 1,000 connections, closed loop",
-			run: rate{conns: 1000, streams: 1}.run,
+			run: range1000.run, quick: range1000, time: 400 * time.Millisecond,
 			limits: []limit{
 				{metric: throughput, atLeast: 0.9, of: "direct"},
 				{metric: proxyCPU, atMost: 1.1, of: "gateway"},
@@ -53,7 +54,7 @@ func loads() []*workload {
 		},
 		{
 			name: "put-1000", summary: "v3 put, 1,000 streams on 1,000 connections, closed loop",
-			run: rate{conns: 1000, streams: 1, put: true}.run,
+			run: put1000.run, quick: put1000, time: 400 * time.Millisecond,
 			limits: []limit{
 				{metric: throughput, atLeast: 0.9, of: "direct"},
 				{metric: proxyCPU, atMost: 1.15, of: "gateway"},
