@@ -19,6 +19,7 @@ import (
 // leaderEvidence is what an endpoint's answers have shown about its leader.
 type leaderEvidence struct {
 	seenAt    atomicTime
+	expiresAt atomicTime     // from then on, a write needs new evidence
 	overdueAt atomicTime     // when a write was last found overdue, while no other one was answered
 	readCost  atomicDuration // the usual time for the proxy's read
 	slowUntil atomicTime     // see extendSlowSpell
@@ -28,7 +29,27 @@ func (l *leaderEvidence) needsCheck(now time.Time, rtt time.Duration, isSkipped 
 	if isSkipped || max(rtt, l.readCost.get()) > timers.MaxLeaderCheck || l.isInSlowSpell(now) {
 		return l.overdueAt.get().After(l.seenAt.get())
 	}
-	return l.seenAt.age(now) > timers.LeaderSeenTTL
+	return l.expiresAt.age(now) > 0
+}
+
+// renew records an answer that needed a leader, and that counts for the given time.
+func (l *leaderEvidence) renew(now time.Time, ttl time.Duration) {
+	l.seenAt.set(now)
+	if l.expiresAt.age(now) > -ttl {
+		l.expiresAt.set(now.Add(ttl))
+	}
+}
+
+// backlogWrites is the number of open writes from which a member counts as having a backlog.
+const backlogWrites = 64
+
+// evidenceTTL returns how long the answer to a write counts. A member with a backlog answers in batches, which are up to
+// one latency apart. About as many writes arrive in that time as are open, and a dead leader loses the open ones anyway.
+func evidenceTTL(latency time.Duration, openWrites int64) time.Duration {
+	if openWrites < backlogWrites {
+		return timers.LeaderSeenTTL
+	}
+	return min(max(latency, timers.LeaderSeenTTL), timers.MinOverdue.Base)
 }
 
 func (l *leaderEvidence) isInSlowSpell(now time.Time) bool { return l.slowUntil.age(now) < 0 }
@@ -75,7 +96,7 @@ func (c *Call) joinLeaderCheck(v *view, e *Endpoint) {
 
 // countRead records a linearizable read of the proxy that has just been answered.
 func (e *Endpoint) countRead(now time.Time, took time.Duration) {
-	e.leader.seenAt.set(now)
+	e.leader.renew(now, timers.LeaderSeenTTL)
 	e.leader.readCost.smooth(min(took, 3*timers.MaxLeaderCheck)) // so that only several slow reads count as usual
 	e.leader.extendSlowSpell(now, took)
 	e.pace[stats.Write].addPeak(now, took) // a write would have taken at least as long
@@ -85,7 +106,7 @@ func (e *Endpoint) countRead(now time.Time, took time.Duration) {
 // estimate up to date: a read takes no longer. With a slow disk, it takes far less, so the estimate also sinks over
 // about a hundred writes, until one is tried.
 func (e *Endpoint) countWrite(now time.Time, latency time.Duration) {
-	e.leader.seenAt.set(now)
+	e.leader.renew(now, evidenceTTL(latency, e.openWrites.Load()))
 	if e.leader.isInSlowSpell(now.Add(-latency)) {
 		e.leader.extendSlowSpell(now, max(latency, e.pace[stats.Write].usualDelay(now))) // a few quicker ones don't end it
 	}

@@ -137,7 +137,8 @@ const (
 
 // The leader check before a write.
 const (
-	// LeaderSeenTTL is how long a member's answer shows that it has a leader. If that one dies, the writes of this time are lost.
+	// LeaderSeenTTL is how long an answer shows that a member without a backlog has a leader. If that one dies, the writes
+	// of this time are lost.
 	LeaderSeenTTL = 10 * time.Millisecond
 	// MaxLeaderCheck is the most that the check may usually add to a write.
 	MaxLeaderCheck = 10 * time.Millisecond

@@ -84,6 +84,34 @@ func TestLeaderCheckIsOnlyForLoneWrites(t *testing.T) {
 	})
 }
 
+// A member with a backlog answers in batches. The gaps between those cause no check, but a dead leader still does.
+func TestBacklogNeedsNoLeaderCheck(t *testing.T) {
+	runBoth(t, Config{Prefer: "m2"}, func(w *World, api API) {
+		for _, m := range w.Cluster.Members {
+			w.SlowDisk(m, 10*ms)
+		}
+		c := w.Client(api)
+		batch := func() {
+			for _, write := range atOnce(100, c.Put, "k") {
+				write.Succeeds()
+			}
+			w.Sleep(20 * ms)
+		}
+		batch()
+		batch() // this one makes the proxy compare the members' speed, with a read at each
+		before := w.Probes("KV.Range")
+		for range 5 {
+			batch()
+		}
+		reads := w.Probes("KV.Range") - before
+		w.Expect(reads == 0, "%d reads between the batches", reads)
+
+		w.PowerOff(w.M1)
+		w.Sleep(150 * ms)
+		c.Put("k").Succeeds()
+	})
+}
+
 func TestSkipLeaderCheck(t *testing.T) {
 	Run(t, Config{SkipLeaderCheck: true}, func(w *World) {
 		w.Expect(readsFor(w.Client(GRPC), 50*ms) == 0, "the proxy has read first")
