@@ -68,11 +68,11 @@ func TestClientKeepsConnectionAfterWait(t *testing.T) {
 				for before, isPaused := range waits {
 					r.director.Report(state.Pause{IsOn: isPaused})
 					c.open(pathWatch, true)
-					time.Sleep(10 * time.Millisecond)
+					testnet.Advance(10 * time.Millisecond)
 					r.director.Report(state.Pause{})
 					wait.Until(t, "the watch is open", func() bool { return memberStreams(r.relay) == before+1 })
 				}
-				time.Sleep(100 * time.Millisecond)
+				testnet.Advance(100 * time.Millisecond)
 				if n := r.countConnections(); n != 1 {
 					t.Errorf("%d connections, want 1", n)
 				}
