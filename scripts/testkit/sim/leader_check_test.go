@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"etcdops/discover/member"
 	"etcdops/proxy/policy"
 	"etcdops/scripts/testkit/sim/model"
 )
@@ -109,6 +110,39 @@ func TestBacklogNeedsNoLeaderCheck(t *testing.T) {
 		w.PowerOff(w.M1)
 		w.Sleep(150 * ms)
 		c.Put("k").Succeeds()
+	})
+}
+
+// Only the writes until 150 ms after the member's last answer are lost with the leader.
+func TestLeaderDiesDuringBacklog(t *testing.T) {
+	runBoth(t, Config{Prefer: "m2"}, func(w *World, api API) {
+		for _, m := range w.Cluster.Members {
+			w.SlowDisk(m, 30*ms)
+		}
+		c := w.Client(api)
+		writeFor := func(d time.Duration) (writes []*Call) {
+			for range d / (10 * ms) {
+				writes = append(writes, atOnce(25, c.Put, "k")...)
+				w.Sleep(10 * ms)
+			}
+			return writes
+		}
+		open := slices.DeleteFunc(writeFor(150*ms), func(write *Call) bool { return !write.IsOpen() })
+		w.Expect(len(open) >= 64, "%d open writes are no backlog", len(open))
+
+		w.PowerOff(w.M1)
+		lastAnswer := time.Now()
+		later := writeFor(250 * ms)
+		for _, write := range open { // the member still answers those that were committed
+			if !write.IsOpen() {
+				lastAnswer = member.Later(lastAnswer, write.began.Add(write.Took))
+			}
+		}
+		later = slices.DeleteFunc(later, func(write *Call) bool { return write.began.Sub(lastAnswer) <= 150*ms })
+		w.Expect(len(later) > 0, "no write is late enough")
+		for _, write := range later {
+			write.Succeeds()
+		}
 	})
 }
 

@@ -45,6 +45,27 @@ func TestOverdueReadMeetsTimeoutOfOneSecond(t *testing.T) {
 	}
 }
 
+// A member that is cut off still answers serializable reads. If those are slow, a stuck read is overdue after a second.
+func TestSlowReadsDoNotHidePartition(t *testing.T) {
+	runBoth(t, Config{Prefer: "m3"}, func(w *World, api API) {
+		c, local := w.Client(api), w.Client(api)
+		readLocally := func() {
+			for range 20 {
+				local.GetLocal("k")
+				w.Sleep(100 * ms)
+			}
+		}
+		c.Get("k").At(w.M3)
+		w.M3.Intercept(delayRanges(600 * ms))
+		readLocally()
+
+		w.Partition(w.M3)
+		read := c.Get("k")
+		readLocally()
+		read.Succeeds().Within(1500 * ms)
+	})
+}
+
 // Each renewal is judged by itself: here, those that follow the election work while the earlier ones are stuck.
 func TestLeasesOutlastLostLeader(t *testing.T) {
 	t.Parallel()
