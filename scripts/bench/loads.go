@@ -105,7 +105,7 @@ func loads() []*workload {
 		},
 		{
 			name: "watch", summary: "10,000 watches of one key on 100 connections, one write a second; a request is one event",
-			run: watch, rounds: 11,
+			run: watch, rounds: 11, quick: &rate{watches: true},
 			limits: []limit{{metric: latency99, atMost: 1.3, of: "direct"}},
 		},
 		{

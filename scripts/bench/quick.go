@@ -35,7 +35,7 @@ func runQuickly(ctx context.Context, names, against string, length time.Duration
 	}
 	for _, load := range chosen {
 		if load.quick == nil {
-			return fmt.Errorf("-quick can't run %s; its loads are %s and those with TLS or 1,000 connections", load.name, quickLoads)
+			return fmt.Errorf("-quick can't run %s; its loads are %s, watch and those with TLS or 1,000 connections", load.name, quickLoads)
 		}
 	}
 	return withBench(ctx, against, func(b *bench) error { return b.compareQuickly(ctx, chosen, end) })
@@ -112,6 +112,9 @@ func (l *lab) compareOnce(ctx context.Context, r *result, direct *variant, names
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		proxies = append(proxies, v)
+	}
+	if r.quick.watches {
+		return watchTogether(ctx, r, direct, proxies)
 	}
 	turns := &result{workload: &workload{time: cmp.Or(r.time, turnTime)}}
 	for turns.round = range 4 {

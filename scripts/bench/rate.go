@@ -25,6 +25,7 @@ type rate struct {
 	tls            bool    // the member speaks https
 	perSecond      float64 // rate of an open loop; 0 means a closed loop
 	open           bool    // open loop, at half the highest rate that the "direct" variant reaches
+	watches        bool    // for -quick: see watchTogether
 }
 
 func (load rate) run(ctx context.Context, l *lab, r *result) error {

@@ -51,6 +51,54 @@ func watch(ctx context.Context, l *lab, r *result) error {
 	})
 }
 
+// watchTogether adds the figures of one round for -quick. A write takes only a moment of each second, so turns would
+// find the machine at different speeds. Instead, all proxies relay the events of the same writes.
+func watchTogether(ctx context.Context, r *result, member *variant, proxies []*variant) error {
+	const writes = 8
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	direct, err := member.dial(ctx)
+	if err != nil {
+		return err
+	}
+	open, start := make([]watches, len(proxies)), make([]usage, len(proxies))
+	for i, v := range proxies {
+		if open[i], err = openWatches(ctx, v); err != nil {
+			return err
+		}
+	}
+	latencies := make([][]time.Duration, len(proxies))
+	for n := range 1 + writes {
+		second := time.After(time.Second)
+		if err := putWatched(ctx, direct); err != nil {
+			return err
+		}
+		for i, w := range open {
+			more, err := w.collect()
+			if err != nil {
+				return err
+			}
+			latencies[i] = append(latencies[i], more...)
+		}
+		<-second
+		if n == 0 { // the warm-up
+			for i, v := range proxies {
+				start[i], latencies[i] = v.usage(), nil
+			}
+		}
+	}
+	end := make([]usage, len(proxies))
+	for i, v := range proxies {
+		end[i] = v.usage()
+	}
+	for i, v := range proxies {
+		if err := r.addRequests(v, start[i], end[i], latencies[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 type watches chan event
 
 // event reports that a watch was created, has received a write, or has failed.
@@ -108,11 +156,17 @@ func (w watches) receive(ctx context.Context, conn *grpc.ClientConn) error {
 
 // write puts a value and returns when all watches have received it.
 func (w watches) write(ctx context.Context, conn *grpc.ClientConn) ([]time.Duration, error) {
-	value := strconv.FormatInt(time.Now().UnixNano(), 10)
-	if _, err := etcdserverpb.NewKVClient(conn).Put(ctx, &etcdserverpb.PutRequest{Key: []byte(watchedKey), Value: []byte(value)}); err != nil {
+	if err := putWatched(ctx, conn); err != nil {
 		return nil, err
 	}
 	return w.collect()
+}
+
+// putWatched writes the current time to the watched key.
+func putWatched(ctx context.Context, conn *grpc.ClientConn) error {
+	value := strconv.FormatInt(time.Now().UnixNano(), 10)
+	_, err := etcdserverpb.NewKVClient(conn).Put(ctx, &etcdserverpb.PutRequest{Key: []byte(watchedKey), Value: []byte(value)})
+	return err
 }
 
 // collect returns the latency of the next event of each watch.
