@@ -72,16 +72,13 @@ func (x *exchange) token() string {
 
 // connect returns a connection on which the request may be sent now, or nil if it has to pick again.
 func (x *exchange) connect(ctx context.Context, e *director.Endpoint) *memberConn {
-	m, now, err := x.r.pool(e).take(ctx, x.cc)
-	switch {
-	case err != nil: // also if the client has left, which the next Pick finds
-		x.release(m, false)
-		x.routing.Done(&director.Result{Endpoint: e, End: director.NotConnected, Err: err, IsReplayable: true})
-	case !x.routing.Admit(e, now):
-		x.release(m, e.Status().IsUsable)
-	default:
+	m, err := x.r.pool(e).take(ctx, x)
+	if err == nil {
 		m.attempt = x.routing.Send(e)
 		return m
+	}
+	if !errors.Is(err, errNotAdmitted) { // also if the client has left, which the next Pick finds
+		x.routing.Done(&director.Result{Endpoint: e, End: director.NotConnected, Err: err, IsReplayable: true})
 	}
 	return nil
 }

@@ -96,6 +96,8 @@ type pool struct {
 	mu   sync.Mutex
 	all  map[*memberConn]struct{}
 	idle []*memberConn // the most recently used one is the last
+	// Watches and locks have their own queue: they keep their connections, and would delay the short requests.
+	short, long queue
 }
 
 func (r *Relay) pool(e *director.Endpoint) *pool {
@@ -106,18 +108,34 @@ func (r *Relay) pool(e *director.Endpoint) *pool {
 	return p.(*pool)
 }
 
-// take returns an idle connection or a new one, and the current time. After an error, nothing was sent.
-func (p *pool) take(ctx context.Context, cc *clientConn) (m *memberConn, now time.Time, err error) {
-	m = p.pop()
-	for m != nil && socket.Of(m.c).Ended() {
-		m.cancel(errUnused)
-		m = p.pop()
+// take returns a free connection or a new one, on which the request may be sent now.
+func (p *pool) take(ctx context.Context, x *exchange) (*memberConn, error) {
+	g := p.await(x.cc)
+	for g.conn != nil && socket.Of(g.conn.c).Ended() {
+		g.conn.cancel(errUnused)
+		g = p.await(x.cc)
 	}
-	if m == nil {
+	m, err := g.conn, g.err
+	switch {
+	case err != nil:
+	case m != nil:
+		err = m.assign(x)
+	case x.routing.Admit(p.ep, time.Now()):
 		m = p.add(ctx)
+		err = m.assign(x)
+	default:
+		err = errNotAdmitted
 	}
-	cc.setMember(m)
-	now = cc.since
+	if g.turnIn != nil {
+		p.endTurn(g.turnIn, err)
+	}
+	return m, err
+}
+
+// assign gives the connection to a request, and dials it if it is new. After an error, it is released again.
+func (m *memberConn) assign(x *exchange) (err error) {
+	x.cc.setMember(m)
+	now := x.cc.since
 	if m.c == nil {
 		err = m.dial()
 		now = m.dialled
@@ -125,7 +143,14 @@ func (p *pool) take(ctx context.Context, cc *clientConn) (m *memberConn, now tim
 	if m.ctx.Err() != nil {
 		err = context.Cause(m.ctx)
 	}
-	return m, now, err
+	switch {
+	case err != nil:
+		x.release(m, false)
+	case !x.routing.Admit(m.ep, now):
+		x.release(m, m.ep.Status().IsUsable)
+		return errNotAdmitted
+	}
+	return err
 }
 
 func (m *memberConn) dial() (err error) {
@@ -140,9 +165,8 @@ func (m *memberConn) dial() (err error) {
 	return nil
 }
 
+// pop returns an idle connection, or nil. The caller must hold mu.
 func (p *pool) pop() *memberConn {
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	for len(p.idle) > 0 {
 		m := p.idle[len(p.idle)-1]
 		p.idle = p.idle[:len(p.idle)-1]
@@ -206,9 +230,11 @@ func (p *pool) put(m *memberConn) {
 		m.cancel(errUnused)
 		return
 	}
-	m.since = time.Now()
 	m.class.Store(int32(state.Retryable))
-	p.idle = append(p.idle, m)
+	if !p.short.handOver(m) && !p.long.handOver(m) {
+		m.since = time.Now()
+		p.idle = append(p.idle, m)
+	}
 }
 
 // closeConns closes the connections that match.

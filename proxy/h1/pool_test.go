@@ -59,10 +59,15 @@ func TestPoolIsBounded(t *testing.T) {
 func TestIdleConnectionsExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := new(Relay).pool(endpointOf(t))
+		pop := func() *memberConn {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			return p.pop()
+		}
 		m := p.add(t.Context())
 		p.put(m)
 		time.Sleep(timers.IdleMemberConn / 2)
-		if p.pop() != m {
+		if pop() != m {
 			t.Fatal("the connection expired too early")
 		}
 		time.Sleep(timers.IdleMemberConn)
@@ -71,7 +76,7 @@ func TestIdleConnectionsExpire(t *testing.T) {
 		}
 		p.put(m)
 		time.Sleep(timers.IdleMemberConn + 1)
-		if p.pop() != nil || len(p.all) > 0 || m.ctx.Err() == nil {
+		if pop() != nil || len(p.all) > 0 || m.ctx.Err() == nil {
 			t.Error("the idle connection did not expire")
 		}
 	})

@@ -1,0 +1,141 @@
+package h1
+
+import (
+	"container/list"
+	"errors"
+	"time"
+
+	"etcdops/proxy/director/timers"
+)
+
+// A new connection costs the proxy several times as much as a request. If each request of a backlog dialled, a proxy that
+// is short of CPU time would complete nothing else, and its probes would be late. So only a few dial at a time. The others
+// wait in a queue until a connection or a turn to dial is free. They need no reviews: those that dial notice a fault for all.
+
+// dialsPerMillisecond limits the simultaneous dials of a queue, for each millisecond of the round trip. So a far
+// member gets its connections at the same rate as a near one, and that is about as many as one core can open.
+const dialsPerMillisecond = 16
+
+func (p *pool) dialLimit() int {
+	return dialsPerMillisecond * max(1, int(p.ep.Status().RTT.Milliseconds()))
+}
+
+// errNotAdmitted means that a request has to pick again, because something has changed while it waited.
+var errNotAdmitted = errors.New("the request may no longer go to this member")
+
+// queueFor returns nil for a request that dials at once, because it is urgent, or has its own rules for leaving a member.
+func (p *pool) queueFor(x *exchange) *queue {
+	switch {
+	case x.class.AwaitsEvent():
+		return &p.long
+	case x.class.IsOrdinary() && x.body.ended.Load():
+		return &p.short
+	}
+	return nil
+}
+
+// await blocks until a connection is free, or the request may dial.
+func (p *pool) await(cc *clientConn) grant {
+	p.mu.Lock()
+	if m := p.pop(); m != nil {
+		p.mu.Unlock()
+		return grant{conn: m}
+	}
+	q := p.queueFor(cc.x)
+	if q == nil {
+		p.mu.Unlock()
+		return grant{}
+	}
+	granted, place := q.join(p.dialLimit())
+	p.mu.Unlock()
+	select {
+	case g := <-granted:
+		return g
+	case <-time.After(timers.SlowRequest):
+	}
+	changed, stop := cc.Subscribe()
+	defer stop()
+	for !cc.closed.Load() {
+		select {
+		case g := <-granted:
+			return g
+		case <-changed:
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q.leave(place)
+	return <-granted
+}
+
+func (p *pool) endTurn(q *queue, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q.endDial(err, p.dialLimit())
+}
+
+// grant ends a request's wait. With neither a connection nor an error, the request dials.
+type grant struct {
+	conn   *memberConn
+	err    error
+	turnIn *queue // whose limit the dial counts against, or nil
+}
+
+// queue has the requests for which a pool has no connection. While any of them waits, at least one other dials.
+// Its methods don't block, and need the pool's mu.
+type queue struct {
+	waiting  list.List // of chan grant; the oldest is the first
+	dials    int
+	failures int // of dials, since a connection was last opened or has become free
+}
+
+// join adds a request, which will receive one grant.
+func (q *queue) join(limit int) (granted <-chan grant, place *list.Element) {
+	c := make(chan grant, 1)
+	place = q.waiting.PushBack(c)
+	q.startDials(limit)
+	return c, place
+}
+
+// leave grants errClientLeft, unless the request already has its grant.
+func (q *queue) leave(place *list.Element) {
+	if c := q.waiting.Remove(place).(chan grant); len(c) == 0 {
+		c <- grant{err: errClientLeft}
+	}
+}
+
+// handOver gives a free connection to the oldest request, and reports whether there was one.
+func (q *queue) handOver(m *memberConn) bool {
+	q.failures = 0
+	return q.grantNext(grant{conn: m})
+}
+
+// endDial ends a turn. Once a whole set of dials has failed, the waiting requests get the error, instead of finding it
+// out a few at a time.
+func (q *queue) endDial(err error, limit int) {
+	q.dials--
+	switch {
+	case err == nil:
+		q.failures = 0
+	case !errors.Is(err, errClientLeft) && !errors.Is(err, errNotAdmitted):
+		q.failures++
+		for q.failures >= dialsPerMillisecond && q.waiting.Len() > 0 {
+			q.grantNext(grant{err: err})
+		}
+	}
+	q.startDials(limit)
+}
+
+func (q *queue) startDials(limit int) {
+	for q.dials < limit && q.grantNext(grant{turnIn: q}) {
+		q.dials++
+	}
+}
+
+func (q *queue) grantNext(g grant) bool {
+	first := q.waiting.Front()
+	if first != nil {
+		q.waiting.Remove(first).(chan grant) <- g
+	}
+	return first != nil
+}
