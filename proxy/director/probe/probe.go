@@ -6,7 +6,6 @@ package probe
 import (
 	"context"
 	"errors"
-	"time"
 
 	"etcdops/proxy/director/state"
 )
@@ -31,6 +30,9 @@ func (t *Target) Run(ctx context.Context, p state.Probe) {
 		r.Err = t.ask(asking, p, &r)
 	}
 	cancel()
+	if p.IsComparison {
+		yield()
+	}
 	if c := t.link(p.Link); c != nil {
 		r.LinkHeard = c.socket.heardAt()
 	}
@@ -38,16 +40,6 @@ func (t *Target) Run(ctx context.Context, p state.Probe) {
 	t.Events.Report(r)
 	if opened != nil {
 		opened.monitor(ctx)
-	}
-}
-
-// withTimeout sets no deadline, because gRPC would send that to the member, whose error could then come first.
-func withTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(timeout, func() { cancel(state.ErrTimeout) })
-	return ctx, func() {
-		timer.Stop()
-		cancel(nil)
 	}
 }
 

@@ -167,7 +167,7 @@ func (m *Machine) startComparison(e *endpoint) {
 		if other == e || !hasLink && (e.state != Serving || other.state == Looping) {
 			continue
 		}
-		m.start(&c.reads[i], other, Probe{Question: Read, Timeout: m.checkTimeout(other)}, func(r Result) {
+		m.start(&c.reads[i], other, Probe{Question: Read, IsComparison: true, Timeout: m.checkTimeout(other)}, func(r Result) {
 			if r.Err != nil {
 				return
 			}

@@ -64,7 +64,7 @@ func (s LinkSilent) apply(m *Machine) {
 	if e == nil || e.link.redial != 0 {
 		return
 	}
-	m.start(&e.link.redial, e, Probe{Question: Ping, NewConn: true, Timeout: m.checkTimeout(e)}, func(r Result) {
+	m.start(&e.link.redial, e, Probe{Question: Ping, NewConn: true, IsComparison: true, Timeout: m.checkTimeout(e)}, func(r Result) {
 		if r.Err == nil && !r.LinkHeard.After(s.Since) {
 			e.facts.LinkLostAt = m.now
 			m.cancelCheck(e)

@@ -48,6 +48,8 @@ type Probe struct {
 	RTT      time.Duration
 
 	UntilPause bool // AwaitLeader also succeeds after a short pause of the member itself
+	// IsComparison means that its answer counts against an earlier probe, which it must not overtake within the proxy.
+	IsComparison bool
 }
 
 // Result is the event at the end of a probe.
