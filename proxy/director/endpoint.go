@@ -91,9 +91,14 @@ func (e *Endpoint) RequestPing() {
 	}
 }
 
-// Dial is like probe.Target.Connect. The kernel accepts connections even if the member's process is frozen. So Dial
-// requests a check if it takes long, and gives up when the endpoint's link ends.
+// Dial is DialAt for the address in the endpoint's URL.
 func (e *Endpoint) Dial(ctx context.Context, proto string) (net.Conn, error) {
+	return e.DialAt(ctx, e.Address, proto)
+}
+
+// DialAt is like probe.Target.Connect. The kernel accepts connections even if the member's process is frozen. So DialAt
+// requests a check if it takes long, and gives up when the endpoint's link ends.
+func (e *Endpoint) DialAt(ctx context.Context, address, proto string) (net.Conn, error) {
 	before := e.Status()
 	ctx, cancel := context.WithCancelCause(ctx)
 	isOver := func(v *view) bool {
@@ -114,7 +119,7 @@ func (e *Endpoint) Dial(ctx context.Context, proto string) (net.Conn, error) {
 	defer watching.Wait()
 	defer cancel(nil)
 
-	c, err := e.target.Connect(ctx, proto, e.ping())
+	c, err := e.target.Connect(ctx, address, proto, e.ping())
 	if ctx.Err() == nil && !errors.Is(err, probe.ErrOnlyGRPC) && (err != nil || !e.Status().IsUsable) {
 		e.RequestCheck()
 	}

@@ -1,6 +1,7 @@
 package h1
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -30,6 +31,7 @@ var (
 type memberConn struct {
 	ep      *director.Endpoint
 	pool    *pool
+	address string           // to dial
 	attempt director.Attempt // of the current request
 	c       net.Conn         // nil while dialling
 	ctx     context.Context  // done when the connection is closed; its cause is the reason
@@ -96,8 +98,9 @@ type pool struct {
 	mu   sync.Mutex
 	all  map[*memberConn]struct{}
 	idle []*memberConn // the most recently used one is the last
-	// Watches and locks have their own queue: they keep their connections, and would delay the short requests.
-	short, long queue
+	// Watches keep their connections, and would delay the short requests. Locks and other long requests would delay the
+	// watches, because they keep dialling a member that has stalled.
+	short, watches, long queue
 }
 
 func (r *Relay) pool(e *director.Endpoint) *pool {
@@ -121,13 +124,13 @@ func (p *pool) take(ctx context.Context, x *exchange) (*memberConn, error) {
 	case m != nil:
 		err = m.assign(x)
 	case x.routing.Admit(p.ep, time.Now()):
-		m = p.add(ctx)
+		m = p.add(ctx, cmp.Or(g.address, p.ep.Address))
 		err = m.assign(x)
 	default:
 		err = errNotAdmitted
 	}
 	if g.turnIn != nil {
-		p.endTurn(g.turnIn, err)
+		p.endTurn(g.turnIn, m, err)
 	}
 	return m, err
 }
@@ -154,7 +157,7 @@ func (m *memberConn) assign(x *exchange) (err error) {
 }
 
 func (m *memberConn) dial() (err error) {
-	if m.c, err = m.ep.Dial(m.ctx, "http/1.1"); err != nil {
+	if m.c, err = m.ep.DialAt(m.ctx, m.address, "http/1.1"); err != nil {
 		return err
 	}
 	m.dialled = time.Now()
@@ -179,8 +182,8 @@ func (p *pool) pop() *memberConn {
 }
 
 // add returns a new connection that isn't dialled yet. It is closed when ctx is done.
-func (p *pool) add(ctx context.Context) *memberConn {
-	m := &memberConn{ep: p.ep, pool: p, timeout: p.r.WriteTimeout}
+func (p *pool) add(ctx context.Context, address string) *memberConn {
+	m := &memberConn{ep: p.ep, pool: p, address: address, timeout: p.r.WriteTimeout}
 	m.ctx, m.cancel = context.WithCancelCause(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -231,7 +234,7 @@ func (p *pool) put(m *memberConn) {
 		return
 	}
 	m.class.Store(int32(state.Retryable))
-	if !p.short.handOver(m) && !p.long.handOver(m) {
+	if !p.short.handOver(m) && !p.watches.handOver(m) && !p.long.handOver(m) {
 		m.since = time.Now()
 		p.idle = append(p.idle, m)
 	}

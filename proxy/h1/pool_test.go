@@ -64,7 +64,7 @@ func TestIdleConnectionsExpire(t *testing.T) {
 			defer p.mu.Unlock()
 			return p.pop()
 		}
-		m := p.add(t.Context())
+		m := p.add(t.Context(), p.ep.Address)
 		p.put(m)
 		time.Sleep(timers.IdleMemberConn / 2)
 		if pop() != m {

@@ -1,11 +1,12 @@
 package h1
 
 import (
-	"container/list"
 	"errors"
+	"net"
 	"time"
 
 	"etcdops/proxy/director/timers"
+	"etcdops/proxy/policy"
 )
 
 // A new connection costs the proxy several times as much as a request. If each request of a backlog dialled, a proxy that
@@ -26,6 +27,8 @@ var errNotAdmitted = errors.New("the request may no longer go to this member")
 // queueFor returns nil for a request that dials at once, because it is urgent, or has its own rules for leaving a member.
 func (p *pool) queueFor(x *exchange) *queue {
 	switch {
+	case x.class.Shape == policy.Watch && x.body.ended.Load():
+		return &p.watches
 	case x.class.AwaitsEvent():
 		return &p.long
 	case x.class.IsOrdinary() && x.body.ended.Load():
@@ -46,10 +49,10 @@ func (p *pool) await(cc *clientConn) grant {
 		p.mu.Unlock()
 		return grant{}
 	}
-	granted, place := q.join(p.dialLimit())
+	w := q.join(cc.ip, p.dialLimit())
 	p.mu.Unlock()
 	select {
-	case g := <-granted:
+	case g := <-w.granted:
 		return g
 	case <-time.After(timers.SlowRequest):
 	}
@@ -57,85 +60,80 @@ func (p *pool) await(cc *clientConn) grant {
 	defer stop()
 	for !cc.closed.Load() {
 		select {
-		case g := <-granted:
+		case g := <-w.granted:
 			return g
 		case <-changed:
 		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	q.leave(place)
-	return <-granted
+	q.waiting.grant(w, grant{err: errClientLeft})
+	return <-w.granted
 }
 
-func (p *pool) endTurn(q *queue, err error) {
+func (p *pool) endTurn(q *queue, m *memberConn, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	q.endDial(err, p.dialLimit())
+	q.endDial(m, err, p.dialLimit())
 }
 
 // grant ends a request's wait. With neither a connection nor an error, the request dials.
 type grant struct {
-	conn   *memberConn
-	err    error
-	turnIn *queue // whose limit the dial counts against, or nil
+	conn    *memberConn
+	err     error
+	turnIn  *queue // whose limit the dial counts against, or nil
+	address string // to dial instead of the endpoint's name, or ""
 }
 
 // queue has the requests for which a pool has no connection. While any of them waits, at least one other dials.
 // Its methods don't block, and need the pool's mu.
 type queue struct {
-	waiting  list.List // of chan grant; the oldest is the first
+	waiting  waiters
 	dials    int
 	failures int // of dials, since a connection was last opened or has become free
+	// address is the one that the last dial has reached. Requests that have waited for their turn dial it, so that a
+	// slow lookup or an unreachable first address delays them only once.
+	address string
 }
 
-// join adds a request, which will receive one grant.
-func (q *queue) join(limit int) (granted <-chan grant, place *list.Element) {
-	c := make(chan grant, 1)
-	place = q.waiting.PushBack(c)
-	q.startDials(limit)
-	return c, place
-}
-
-// leave grants errClientLeft, unless the request already has its grant.
-func (q *queue) leave(place *list.Element) {
-	if c := q.waiting.Remove(place).(chan grant); len(c) == 0 {
-		c <- grant{err: errClientLeft}
+// join adds a request from this client address.
+func (q *queue) join(ip string, limit int) *waiter {
+	if q.waiting.isEmpty() {
+		q.address = ""
 	}
+	w := q.waiting.add(ip)
+	q.startDials(limit)
+	return w
 }
 
-// handOver gives a free connection to the oldest request, and reports whether there was one.
+// handOver gives a free connection to the next request, and reports whether there was one.
 func (q *queue) handOver(m *memberConn) bool {
 	q.failures = 0
-	return q.grantNext(grant{conn: m})
+	return q.waiting.grantNext(grant{conn: m})
 }
 
 // endDial ends a turn. Once a whole set of dials has failed, the waiting requests get the error, instead of finding it
 // out a few at a time.
-func (q *queue) endDial(err error, limit int) {
+func (q *queue) endDial(m *memberConn, err error, limit int) {
 	q.dials--
 	switch {
 	case err == nil:
 		q.failures = 0
+		if reached, ok := m.c.RemoteAddr().(*net.TCPAddr); ok {
+			q.address = reached.String()
+		}
 	case !errors.Is(err, errClientLeft) && !errors.Is(err, errNotAdmitted):
 		q.failures++
-		for q.failures >= dialsPerMillisecond && q.waiting.Len() > 0 {
-			q.grantNext(grant{err: err})
+		q.address = ""
+		for q.failures >= dialsPerMillisecond && !q.waiting.isEmpty() {
+			q.waiting.grantNext(grant{err: err})
 		}
 	}
 	q.startDials(limit)
 }
 
 func (q *queue) startDials(limit int) {
-	for q.dials < limit && q.grantNext(grant{turnIn: q}) {
+	for q.dials < limit && q.waiting.grantNext(grant{turnIn: q, address: q.address}) {
 		q.dials++
 	}
-}
-
-func (q *queue) grantNext(g grant) bool {
-	first := q.waiting.Front()
-	if first != nil {
-		q.waiting.Remove(first).(chan grant) <- g
-	}
-	return first != nil
 }

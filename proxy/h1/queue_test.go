@@ -2,7 +2,10 @@ package h1
 
 import (
 	"context"
+	"fmt"
 	"net"
+	"net/http"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -16,6 +19,7 @@ import (
 const (
 	burstSize = 5 * dialsPerMillisecond
 	getKey    = "GET /v2/keys/k HTTP/1.1\r\nHost: h\r\n\r\n"
+	longPoll  = "GET /v2/keys/k?wait=true HTTP/1.1\r\nHost: h\r\n\r\n"
 )
 
 // heldDials is a network on which each dial to one peer waits for its result from the test.
@@ -45,7 +49,10 @@ func (h *heldDials) Dial(ctx context.Context, network, address string, timeout t
 // burst sends the request on burstSize connections. The proxy uses the first of two members, whose dials are held.
 func burst(t *testing.T, request string) (dials *heldDials, clients []*conversation) {
 	t.Helper()
-	first := newPeer(t, respond(ok("first")))
+	var served atomic.Int64
+	first := newPeer(t, func(c net.Conn, req *http.Request) bool {
+		return respond(fmt.Sprintf("HTTP/1.1 200 OK\r\nNumber: %d\r\nContent-Length: 5\r\n\r\nfirst", served.Add(1)))(c, req)
+	})
 	g := startAt(t, first, newPeer(t, respond(ok("second"))))
 	dials = &heldDials{Network: g.relay.Director.Network, from: g, to: first, results: make(chan error)}
 	g.relay.Director.Network = dials
@@ -72,6 +79,7 @@ func TestBacklogSharesConnections(t *testing.T) {
 		dials, clients := burst(t, getKey)
 		dials.results <- nil
 		expectBodies(t, clients[dialsPerMillisecond+1:], "first")
+		testnet.Advance(0) // the request that has got the free turn may not have run yet
 		if n := dials.begun.Load(); n != dialsPerMillisecond+1 {
 			t.Errorf("%d requests have dialled", n)
 		}
@@ -91,7 +99,7 @@ func TestUrgentRequestsDoNotQueue(t *testing.T) {
 
 func TestLongPollsDoNotDelayShortRequests(t *testing.T) {
 	testnet.Simulate(t, func(t *testing.T) {
-		dials, polls := burst(t, "GET /v2/keys/k?wait=true HTTP/1.1\r\nHost: h\r\n\r\n")
+		dials, polls := burst(t, longPoll)
 		dials.from.dial(t).send(getKey)
 		testnet.Advance(time.Millisecond)
 		if n := dials.begun.Load(); n != dialsPerMillisecond+1 {
@@ -146,6 +154,57 @@ func TestClientsLeaveQueue(t *testing.T) {
 		expectBodies(t, clients[burstSize/2:], "first")
 		if n := dials.to.hits.Load(); n != burstSize/2 {
 			t.Errorf("the member got %d requests of %d remaining clients", n, burstSize/2)
+		}
+	})
+}
+
+func TestClientsTakeTurnsInQueue(t *testing.T) {
+	testnet.Simulate(t, func(t *testing.T) {
+		dials, _ := burst(t, getKey)
+		c, err := testnet.HostOf(t).Neighbour("127.0.0.2").DialAddress(t.Context(), dials.from.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		other := talk(t, c)
+		other.send(getKey)
+		testnet.Advance(time.Millisecond)
+		dials.results <- nil // the burst gets the next turn to dial, and the other client gets this connection
+		if place, _ := other.whole("GET"); place.Header.Get("Number") != "2" {
+			t.Errorf("the other client's request was number %s", place.Header.Get("Number"))
+		}
+	})
+}
+
+const lookupTime = time.Second
+
+// slowDNS is a network that needs lookupTime for the name "member".
+type slowDNS struct{ probe.Network }
+
+func (n slowDNS) Dial(ctx context.Context, network, address string, timeout time.Duration) (net.Conn, error) {
+	if port, isName := strings.CutPrefix(address, "member:"); isName {
+		<-time.After(lookupTime)
+		address = "127.0.0.1:" + port
+	}
+	return n.Network.Dial(ctx, network, address, timeout)
+}
+
+// The second burst needs its own lookup, because the name may have another address by then.
+func TestQueueWaitsForOneLookup(t *testing.T) {
+	testnet.Simulate(t, func(t *testing.T) {
+		member := newPeer(t, respond(""))
+		g := newRig(t, nil, strings.Replace(member.url, "127.0.0.1", "member", 1))
+		g.relay.Director.Network = slowDNS{g.relay.Director.Network}
+		for range 2 {
+			for range burstSize {
+				g.dial(t).send(longPoll)
+			}
+			testnet.Advance(lookupTime / 2)
+			before := member.hits.Load()
+			testnet.Advance(lookupTime)
+			if after := member.hits.Swap(0); before != 0 || after != burstSize {
+				t.Fatalf("of %d long polls, the member has %d before the lookup, and %d after it", burstSize, before, after)
+			}
 		}
 	})
 }

@@ -19,7 +19,7 @@ const optionsLimit = 16 << 10
 
 // sendOptions sends a request that net/http answers without asking etcd. Other proxies do the same because of ClusterIDField.
 func (t *Target) sendOptions(ctx context.Context, connection string) (net.Conn, error) {
-	c, err := t.dial(ctx, "http/1.1")
+	c, err := t.dial(ctx, t.Address, "http/1.1")
 	if err == nil {
 		_, _ = fmt.Fprintf(c, "OPTIONS * HTTP/1.1\r\nHost: %s\r\n%s: ?\r\nConnection: %s\r\n\r\n", t.Authority, ClusterIDField, connection)
 	}

@@ -106,8 +106,9 @@ func (t *Target) link(id state.ProbeID) *conn {
 
 // Connect opens a connection for an application protocol, "h2" or "http/1.1", and verifies with the ping that a member of
 // the cluster answers there. The error is a *state.DialError, which may wrap a *member.WrongClusterError or ErrOnlyGRPC.
-func (t *Target) Connect(ctx context.Context, proto string, ping state.Probe) (net.Conn, error) {
-	c, err := t.dial(ctx, proto)
+// address is t.Address, or one that its name has just led to.
+func (t *Target) Connect(ctx context.Context, address, proto string, ping state.Probe) (net.Conn, error) {
+	c, err := t.dial(ctx, address, proto)
 	if err != nil {
 		return nil, t.addURLHint(err)
 	}
@@ -177,12 +178,12 @@ func (t *Target) dialError(step string, err error) error {
 }
 
 // dial connects to the endpoint, without verifying who answers.
-func (t *Target) dial(ctx context.Context, proto string) (net.Conn, error) {
+func (t *Target) dial(ctx context.Context, address, proto string) (net.Conn, error) {
 	connect := dial.Dial
 	if t.Options.Network != nil {
 		connect = t.Options.Network.Dial
 	}
-	nc, err := connect(ctx, t.Network, t.Address, t.Options.DialTimeout)
+	nc, err := connect(ctx, t.Network, address, t.Options.DialTimeout)
 	if err != nil {
 		if op, ok := errors.AsType[*net.OpError](err); ok {
 			err = op.Err // DialError already has the address
@@ -214,7 +215,7 @@ func (t *Target) dial(ctx context.Context, proto string) (net.Conn, error) {
 }
 
 func (t *Target) handshake(ctx context.Context) error {
-	c, err := t.dial(ctx, "http/1.1")
+	c, err := t.dial(ctx, t.Address, "http/1.1")
 	if err != nil {
 		return err
 	}

@@ -129,7 +129,8 @@ func TestConnect(t *testing.T) {
 		"no HTTP/2":                   {url: secure.URL, proto: "h2", tls: trust, step: "TLS handshake"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			nc, err := newTarget(t, c.url, c.tls).Connect(t.Context(), c.proto, state.Probe{}) // without a cluster ID, nothing is verified
+			target := newTarget(t, c.url, c.tls)
+			nc, err := target.Connect(t.Context(), target.Address, c.proto, state.Probe{}) // without a cluster ID, nothing is verified
 			if err == nil {
 				_ = nc.Close()
 			}
@@ -154,7 +155,7 @@ func TestConnectVerifiesTheAddress(t *testing.T) {
 	moved.ClusterID = 7
 	moved.links.Store(state.ProbeID(1), c) // as if its name had resolved to the other address
 
-	_, err = moved.Connect(t.Context(), "http/1.1", state.Probe{Link: 1, Timeout: longTimeout})
+	_, err = moved.Connect(t.Context(), moved.Address, "http/1.1", state.Probe{Link: 1, Timeout: longTimeout})
 	if foreign, ok := errors.AsType[*member.WrongClusterError](err); !ok || foreign.Seen != 8 {
 		t.Errorf("got %v", err)
 	}

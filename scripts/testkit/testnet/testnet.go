@@ -18,7 +18,7 @@ import (
 	"etcdops/scripts/testkit/memnet"
 )
 
-// Host is the only machine of a simulation. Its address is 127.0.0.1, and packets arrive at once.
+// Host is the main machine of a simulation. Its address is 127.0.0.1, and packets arrive at once.
 type Host struct {
 	*memnet.Process // owns all sockets
 
@@ -62,6 +62,9 @@ func HostOf(t *testing.T) *Host {
 
 // LoseConnections drops all further packets of the connections that are open to an address.
 func (h *Host) LoseConnections(address string) { h.network.LoseConnectionsTo(address) }
+
+// Neighbour returns a process on a new machine with this address.
+func (h *Host) Neighbour(ip string) *memnet.Process { return h.network.Machine(ip).Start() }
 
 // Conn is a real or a simulated TCP connection.
 type Conn interface {
