@@ -130,7 +130,7 @@ func (e *Endpoint) DialAt(ctx context.Context, address, proto string) (net.Conn,
 func (e *Endpoint) ProbeExit(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, timers.CloseReason)
 	defer cancel()
-	return e.target.Verify(ctx, e.ping()) != nil && ctx.Err() == nil
+	return e.target.Verify(ctx, e.Address, e.ping()) != nil && ctx.Err() == nil
 }
 
 func (e *Endpoint) ping() state.Probe {

@@ -41,8 +41,8 @@ type conn struct {
 }
 
 // open returns a new connection on which a member of the cluster has just answered a ping, and who that is.
-func (t *Target) open(ctx context.Context) (*conn, member.MemberID, error) {
-	nc, err := t.dial(ctx, t.Address, "h2")
+func (t *Target) open(ctx context.Context, address string) (*conn, member.MemberID, error) {
+	nc, err := t.dial(ctx, address, "h2")
 	if err != nil {
 		return nil, 0, err
 	}

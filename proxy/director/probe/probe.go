@@ -50,7 +50,7 @@ func (t *Target) ask(ctx context.Context, p state.Probe, r *state.Result) (err e
 	c, isNew := t.link(p.Link), p.NewConn || p.Link == 0
 	switch {
 	case isNew:
-		if c, r.Member, err = t.open(ctx); err != nil {
+		if c, r.Member, err = t.open(ctx, t.Address); err != nil {
 			return err
 		}
 		defer c.close()
@@ -101,7 +101,7 @@ func (t *Target) reach(ctx context.Context, p state.Probe, r *state.Result) (c *
 	}
 	isNew = c == nil || err != nil && ctx.Err() == nil
 	if isNew {
-		c, r.Member, err = t.open(ctx)
+		c, r.Member, err = t.open(ctx, t.Address)
 	}
 	r.Reached = err == nil
 	return c, isNew, err

@@ -106,9 +106,12 @@ func (t *Target) link(id state.ProbeID) *conn {
 
 // Connect opens a connection for an application protocol, "h2" or "http/1.1", and verifies with the ping that a member of
 // the cluster answers there. The error is a *state.DialError, which may wrap a *member.WrongClusterError or ErrOnlyGRPC.
-// address is t.Address, or one that its name has just led to.
+// address is t.Address, or one that its name has just led to, which is then tried first.
 func (t *Target) Connect(ctx context.Context, address, proto string, ping state.Probe) (net.Conn, error) {
 	c, err := t.dial(ctx, address, proto)
+	if err != nil && address != t.Address && ctx.Err() == nil {
+		return t.Connect(ctx, t.Address, proto, ping)
+	}
 	if err != nil {
 		return nil, t.addURLHint(err)
 	}
@@ -116,9 +119,9 @@ func (t *Target) Connect(ctx context.Context, address, proto string, ping state.
 	if l := t.link(ping.Link); l != nil && l.socket.RemoteAddr().String() != c.RemoteAddr().String() {
 		ping.Link = 0
 	}
-	err = t.Verify(ctx, ping)
+	err = t.Verify(ctx, address, ping)
 	if err == nil && proto != "h2" && t.refusesHTTP(ctx, ping.Timeout) {
-		if err = t.Verify(ctx, ping); err == nil { // otherwise, the member has just exited
+		if err = t.Verify(ctx, address, ping); err == nil { // otherwise, the member has just exited
 			_ = c.Close()
 			return nil, t.dialError("HTTP", ErrOnlyGRPC)
 		}
@@ -134,8 +137,8 @@ func (t *Target) Connect(ctx context.Context, address, proto string, ping state.
 	return nil, t.dialError("verify", err)
 }
 
-// Verify returns nil if a member of the cluster answers the ping, on the link or on a new connection.
-func (t *Target) Verify(ctx context.Context, ping state.Probe) error {
+// Verify returns nil if a member of the cluster answers the ping, on the link or on a new connection to the address.
+func (t *Target) Verify(ctx context.Context, address string, ping state.Probe) error {
 	if t.ClusterID == 0 {
 		return nil
 	}
@@ -150,7 +153,7 @@ func (t *Target) Verify(ctx context.Context, ping state.Probe) error {
 			return err
 		}
 	}
-	c, _, err := t.open(ctx)
+	c, _, err := t.open(ctx, address)
 	if err == nil {
 		c.close()
 	}

@@ -20,6 +20,7 @@ import (
 	"etcdops/scripts/testkit/certs"
 	"etcdops/scripts/testkit/loopback"
 	"etcdops/scripts/testkit/peers"
+	"etcdops/scripts/testkit/testnet"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -146,7 +147,9 @@ func TestConnect(t *testing.T) {
 func TestConnectVerifiesTheAddress(t *testing.T) {
 	right, wrong := peers.NewMember(t, http.NotFound), peers.NewMember(t, http.NotFound)
 	wrong.ClusterID.Store(8)
-	c, _, err := newTarget(t, right.URL, nil).open(t.Context())
+	named := newTarget(t, right.URL, nil)
+	named.ClusterID = 7
+	c, _, err := named.open(t.Context(), named.Address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,9 +158,23 @@ func TestConnectVerifiesTheAddress(t *testing.T) {
 	moved.ClusterID = 7
 	moved.links.Store(state.ProbeID(1), c) // as if its name had resolved to the other address
 
-	_, err = moved.Connect(t.Context(), moved.Address, "http/1.1", state.Probe{Link: 1, Timeout: longTimeout})
-	if foreign, ok := errors.AsType[*member.WrongClusterError](err); !ok || foreign.Seen != 8 {
-		t.Errorf("got %v", err)
+	for _, target := range []*Target{moved, named} {
+		_, err = target.Connect(t.Context(), moved.Address, "http/1.1", state.Probe{Link: 1, Timeout: longTimeout})
+		if foreign, ok := errors.AsType[*member.WrongClusterError](err); !ok || foreign.Seen != 8 {
+			t.Errorf("%s: got %v", target.URL, err)
+		}
+	}
+}
+
+func TestConnectTriesNameAfterFormerAddress(t *testing.T) {
+	target := newTarget(t, peers.NewMember(t, http.NotFound).URL, nil)
+	c, err := target.Connect(t.Context(), testnet.Reserve(t), "http/1.1", state.Probe{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if got := c.RemoteAddr().String(); got != target.Address {
+		t.Errorf("connected to %s, want %s", got, target.Address)
 	}
 }
 

@@ -26,6 +26,9 @@ import (
 //	it may still lead shortly       | all members | another one leads; at the latest after timers.HandOver
 //	  before timers.LateHandOver    |             |
 //
+// A write needs a leader check unless its member has just answered a write or a linearizable read. Where the check is
+// expensive, it is only made after an overdue write.
+//
 // Members are only asked because of a write, and once for all that wait. A write fails unsent just before its deadline
 // or, without one, after timers.MaxHold. It is sent despite a stop after half of that time, despite a second leader check
 // at its member, and despite any hold if its client has no memory left: see Gate.

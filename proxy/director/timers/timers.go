@@ -1,5 +1,6 @@
 // Package timers lists the durations of the director and of both relays, each with its reason. The only others are
-// those that operators set (director.Limits, state.Config.FailureWait), and clients' deadlines (policy.WaitLimit).
+// those that operators set (director.Limits, state.Config.FailureWait), clients' deadlines (policy.WaitLimit), and the
+// TCP settings in discover/dial.
 package timers
 
 import "time"
