@@ -18,7 +18,6 @@ import (
 const (
 	evictionWait  = 500 * time.Millisecond // how long to wait if the connection to evict has unread data
 	evictionPause = time.Millisecond       // between two checks
-	pollInterval  = 5 * time.Millisecond   // between two checks whether connections are still open
 	// After reading data, the proxy has readGrace to process it before the connection can be evicted.
 	readGrace = 10 * time.Millisecond
 
@@ -53,7 +52,8 @@ type connections struct {
 	refusals *stats.Refusals
 
 	mu      sync.Mutex
-	open    int // including evicted connections that are being closed
+	open    int           // including evicted connections that are being closed
+	emptied chan struct{} // closed when open becomes 0; nil unless somebody waits for that
 	http1   int
 	bridges int // places of HTTP/2 requests; their only file is the member connection
 	places  map[net.Conn]*place
@@ -240,7 +240,10 @@ func (c *connections) remove(s net.Conn) {
 	if p := c.places[s]; p != nil {
 		c.forget(p)
 	}
-	c.open--
+	if c.open--; c.open == 0 && c.emptied != nil {
+		close(c.emptied)
+		c.emptied = nil
+	}
 }
 
 // forget frees a place. The caller must hold c.mu.
@@ -279,12 +282,22 @@ func (c *connections) count() int {
 
 // wait blocks until no connection is open. It returns false if ctx is done first.
 func (c *connections) wait(ctx context.Context) bool {
-	for c.count() > 0 {
-		if !sleep(ctx, pollInterval) {
-			return false
-		}
+	c.mu.Lock()
+	if c.open == 0 {
+		c.mu.Unlock()
+		return true
 	}
-	return true
+	if c.emptied == nil {
+		c.emptied = make(chan struct{})
+	}
+	emptied := c.emptied
+	c.mu.Unlock()
+	select {
+	case <-emptied:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // sleep returns false if ctx is done before d has passed.

@@ -1,10 +1,12 @@
 package proxy
 
 import (
+	"context"
 	"io"
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"etcdops/proxy/h2"
@@ -108,4 +110,21 @@ func TestStageMakesNewest(t *testing.T) {
 	if _, err := io.Copy(io.Discard, first.in); err != nil {
 		t.Errorf("the first connection was not evicted: %v", err)
 	}
+}
+
+func TestWaitEndsWithLastConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const lifetime = 1001 * time.Millisecond
+		c, began := &connections{open: 2}, time.Now()
+		time.AfterFunc(lifetime/4, func() { c.remove(nil) })
+		time.AfterFunc(lifetime, func() { c.remove(nil) })
+		ctx, cancel := context.WithTimeout(t.Context(), lifetime/2)
+		defer cancel()
+		if c.wait(ctx) {
+			t.Error("the wait has ended with an open connection")
+		}
+		if !c.wait(t.Context()) || time.Since(began) != lifetime {
+			t.Errorf("the wait has ended after %v, want %v", time.Since(began), lifetime)
+		}
+	})
 }
