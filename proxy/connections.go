@@ -300,13 +300,11 @@ func (c *connections) wait(ctx context.Context) bool {
 	}
 }
 
-// sleep returns false if ctx is done before d has passed.
-func sleep(ctx context.Context, d time.Duration) bool {
+// sleep blocks until d has passed, or ctx is done.
+func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):
-		return true
 	case <-ctx.Done():
-		return false
 	}
 }
 
