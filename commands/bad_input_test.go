@@ -58,8 +58,8 @@ const (
 // badInputs contains invalid command lines. The last two are only noticed when the proxy starts.
 var badInputs = map[string]badInput{
 	"wait for nothing": {
-		line: "proxy members --wait 1m", code: console.ExitUsage,
-		message: "--wait requires --check or --may-stop", hint: "for example: etcdops proxy members --check --wait 5m",
+		line: "proxy members --wait 1m --watch", code: console.ExitUsage,
+		message: "--watch can't be used with --wait", hint: "remove one of them",
 	},
 	"negative wait": {
 		line: "proxy status --check --wait -1s", code: console.ExitUsage, message: "--wait must not be negative", hint: "for example: --wait 5m",

@@ -30,7 +30,7 @@ Examples:
 			&cli.BoolFlag{Name: "compact", Usage: "first delete the history of all keys"},
 			&cli.BoolFlag{Name: "allow-downtime", Usage: "also block a member that the quorum needs, as in a cluster of one"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "only show the plan"},
-			&cli.BoolFlag{Name: "yes", Usage: "don't ask for confirmation"},
+			cmdline.YesFlag(),
 			cmdline.OutputFlag(console.FormatJSON),
 		}, lookup.LoginFlags(), config.SourceFlags()),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error { return runDefrag(ctx, env, c) }),

@@ -30,7 +30,7 @@ Examples:
   etcdops member recover --data-dir /var/lib/etcd --etcd /usr/bin/etcd`,
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "dry-run", Usage: "show the plan, but change nothing"},
-			&cli.BoolFlag{Name: "yes", Usage: "don't ask for confirmation"},
+			cmdline.YesFlag(),
 			&cli.StringFlag{Name: "data-dir", Usage: "the member's data `DIR` (default: that of this machine's member)"},
 			&cli.StringFlag{Name: "wal-dir", Usage: "the `DIR` with a stopped member's log, if that is outside of the data directory"},
 			&cli.StringFlag{Name: "etcd", Usage: "`FILE` to run as etcd, or \"embedded\" for the built-in etcd (default: a promoted member's, otherwise the etcd on PATH)"},

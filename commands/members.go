@@ -46,7 +46,7 @@ Examples:
 			&cli.BoolFlag{Name: "check", Usage: "exit with 1 unless every member has started and is healthy, writes work, and all voters can reach each other"},
 			&cli.StringSliceFlag{Name: "may-stop", Usage: "exit with 0 if the cluster survives without the member `NAME`, and otherwise with 1"},
 			&cli.DurationFlag{Name: "measure", Usage: "name the members whose disk or network is slow during this `TIME`, such as 10s"},
-		}, cmdline.RepeatFlags("--check or --may-stop"), []cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple)}, lookup.LoginFlags(), config.SourceFlags()),
+		}, cmdline.RepeatFlags("--check (the default) or --may-stop"), []cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple)}, lookup.LoginFlags(), config.SourceFlags()),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			opts, err := readMembersOptions(ctx, env, c)
 			if err != nil {

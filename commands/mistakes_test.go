@@ -23,7 +23,7 @@ proxy promote m4 --json -- --discovery-password=hunter2
 proxy members --insecure-skip-tls-verify
 proxy members --dial-timeout 2s --command-timeout=5s --cluster
 --cacert ca.crt demote
---endpoints=http://10.0.0.1:2379 --user root:hunter2 member list -w table
+--endpoints=http://10.0.0.1:2379 --user root:hunter2 member list --json
 --endpoints http://10.0.0.1:2379 --password hunter2 endpoint health
 --endpoints http://10.0.0.1:2379 endpoint status --cluster
 --endpoints http://10.0.0.1:2379 get foo
@@ -120,5 +120,24 @@ func TestClientsAndRequestsRefuse(t *testing.T) {
 		for command := range strings.FieldsSeq(c.commands) {
 			s.check([]typed{{line: "etcdops proxy " + command + " " + c.flags, code: c.code, stderr: []string{"^etcdops: .*" + c.message + `.*\nhint: `}}})
 		}
+	}
+}
+
+// What people type out of habit runs, if it can mean only one thing.
+func TestShortForms(t *testing.T) {
+	s := newShell(t)
+	s.startMember()
+	s.start("etcdops start --endpoints $CLIENT --data-dir p --listen-client-urls http://$P")
+	s.start("etcdops start --endpoints $DOWN --data-dir q --listen-client-urls http://$Q")
+	s.await([]typed{
+		{line: "etcdops status --data-dir p --wait 1m"},
+		{line: "etcdops status --data-dir q"},
+		{line: "etcdops status --data-dir q --wait 1ms", code: 1},
+		{line: "etcdops members --data-dir p --wait 1m"},
+		{line: "etcdops --endpoints $CLIENT member list -w table", stdout: []string{`^m1 +healthy`}},
+		{line: "etcdops defrag --data-dir p --compact --allow-downtime -y -o json", stdout: []string{`"state": "done"`}},
+	})
+	for _, command := range newProxyCommand(nil).Subcommands {
+		s.check([]typed{{line: "etcdops " + command.Name + " --help", stdout: []string{"etcdops proxy " + command.Name}}})
 	}
 }

@@ -43,7 +43,7 @@ type Options struct {
 func Flags(abortUsage string) []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "dry-run", Usage: "show the plan, but change nothing"},
-		&cli.BoolFlag{Name: "yes", Usage: "don't ask for confirmation"},
+		cmdline.YesFlag(),
 		&cli.BoolFlag{Name: "continue", Usage: "continue after an interruption"},
 		&cli.BoolFlag{Name: "abort", Usage: abortUsage},
 		lookup.DataDirFlag(),

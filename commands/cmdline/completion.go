@@ -45,7 +45,7 @@ func Complete(program *cli.Command, words []string) []string {
 	case len(l.Path) == 1 && slices.Contains(words[:len(words)-1], "help"):
 		return matches("", last, append(topicNames(), visible(command)...))
 	case len(l.Path) == 1:
-		return matches("", last, slices.Concat(visible(command), shortcuts, []string{"help"}))
+		return matches("", last, slices.Concat(visible(command), visible(command.Command("proxy")), []string{"help"}))
 	case len(command.Subcommands) > 0:
 		return matches("", last, visible(command))
 	case strings.Contains(command.ArgsUsage, "|"):

@@ -78,7 +78,7 @@ func (c *correction) read(words []string) error {
 	for len(words) > 0 && words[0] != "--" && !c.line.Command().SkipFlagParsing {
 		word, isEarly := words[0], len(c.line.Command().Subcommands) > 0
 		words = words[1:]
-		switch sub := c.line.Command().Command(word); {
+		switch path := c.line.pathAfter(word); {
 		case isFlag(word):
 			one := item{}
 			one.name, one.value, one.hasValue = strings.Cut(word, "=")
@@ -94,13 +94,11 @@ func (c *correction) read(words []string) error {
 		case c.isEtcds && isIn(etcdSubcommands, word):
 		case !isEarly:
 			c.addArgument(word)
-		case sub != nil:
-			c.line.Path = append(c.line.Path, sub)
+		case path != nil:
+			c.line.Path = path
 		case oneMemberHint(word, words) == "" && etcdCommands[word] != "":
 			c.line.Path, c.isEtcds = pathTo(program, etcdCommands[word]), true
 			c.say(prose.F("use `%s`", c.line.Name()))
-		case pathTo(program, "proxy "+word) != nil:
-			c.line.Path = pathTo(program, "proxy "+word)
 		default:
 			return c.line.unknownCommand(word, words)
 		}
@@ -208,7 +206,7 @@ func (c *correction) say(hint prose.Text) {
 // pathTo returns the Path of a command such as "proxy members", or nil.
 func pathTo(program *cli.Command, name string) []*cli.Command {
 	path := []*cli.Command{program}
-	for word := range strings.FieldsSeq(name) {
+	for word := range strings.SplitSeq(name, " ") {
 		sub := path[len(path)-1].Command(word)
 		if sub == nil {
 			return nil

@@ -82,3 +82,8 @@ func Nearest(name string, candidates []string) string {
 	}
 	return best
 }
+
+// YesFlag returns the flag of the commands that ask before they change something.
+func YesFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "don't ask for confirmation"}
+}

@@ -45,7 +45,6 @@ var habits = []habit{
 	{typed: "json", isSwitch: true, flag: "log-format=json", hint: "use --log-format json"},
 	{typed: "wide", isSwitch: true, commands: "status members clients requests", flag: "output=wide", hint: "use --output wide"},
 	{typed: "format", flag: "output", hint: "use --output, or -o"},
-	{typed: "y", isSwitch: true, flag: "yes", hint: "use --yes"},
 	{typed: "u", flag: "user", hint: "use --user"},
 	{typed: "d", flag: "discovery-srv", hint: "use --discovery-srv"},
 	{typed: "endpoint", flag: "endpoints", hint: "use --endpoints"},
@@ -118,7 +117,7 @@ func kindsOf(argument string) []string {
 
 // etcdCommands maps commands of etcd and etcdctl to ours.
 var etcdCommands = map[string]string{
-	"list": "proxy members", "add": "proxy promote", "endpoint": "proxy members", "health": "proxy members",
+	"add": "proxy promote", "endpoint": "proxy members", "health": "proxy members",
 	"gateway": "proxy start", "grpc-proxy": "proxy start",
 }
 

@@ -65,9 +65,6 @@ func newLine(program *cli.Command, words []string) *Line {
 	return &Line{Path: []*cli.Command{program}, flags: make([][]string, 1), words: words}
 }
 
-// shortcuts are the commands before which the word "proxy" may be left out.
-var shortcuts = []string{"members", "status", "discover", "smoke-test", "promote", "demote"}
-
 // joinedFormat matches -wjson and the like, which etcdctl accepts.
 var joinedFormat = regexp.MustCompile(`^(-[ow])(json|table|simple|wide)$`)
 
@@ -77,9 +74,6 @@ func (l *Line) parse(words []string) error {
 		word := joinedFormat.ReplaceAllString(words[0], "$1=$2")
 		if len(l.Path) == 1 && strings.TrimLeft(word, "-") == "version" {
 			word = "version" // --version is the command
-		}
-		if len(l.Path) == 1 && l.topic == "" && slices.Contains(shortcuts, word) {
-			word, words = "proxy", append([]string{"proxy"}, words...)
 		}
 		command := l.Command()
 		if command.SkipFlagParsing {
@@ -107,11 +101,11 @@ func (l *Line) parse(words []string) error {
 		case l.topic != "":
 			return console.UsageError(prose.F("run `%s help %s`", l.Path[0].Name, l.topic), "unexpected argument %q", word)
 		case len(command.Subcommands) > 0:
-			sub := command.Command(word)
-			if sub == nil {
+			path := l.pathAfter(word)
+			if path == nil {
 				return l.unknownCommand(word, words)
 			}
-			l.Path, l.flags = append(l.Path, sub), append(l.flags, nil)
+			l.Path, l.flags = path, append(l.flags, make([][]string, len(path)-len(l.flags))...)
 			early, words = nil, append(early, words...)
 		default:
 			l.args = append(l.args, word)
@@ -122,6 +116,20 @@ func (l *Line) parse(words []string) error {
 		return l.unknownFlag(written, flagName(written))
 	}
 	l.Help = l.Help || len(l.Command().Subcommands) > 0
+	return nil
+}
+
+// pathAfter returns the Path after the name of a command, or nil if there is no such command. The word "proxy" may be
+// left out, and etcdctl's "member list" is "proxy members".
+func (l *Line) pathAfter(word string) []*cli.Command {
+	switch sub := l.Command().Command(word); {
+	case sub != nil:
+		return append(l.Path, sub)
+	case l.Command().Name == "member" && word == "list":
+		return pathTo(l.Path[0], "proxy members")
+	case len(l.Path) == 1:
+		return pathTo(l.Path[0], "proxy "+word)
+	}
 	return nil
 }
 

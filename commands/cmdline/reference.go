@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/console"
@@ -29,7 +28,7 @@ func Reference(program *cli.Command) string {
 		"# Commands and flags",
 		"<!-- made from the help: go test ./commands -run TestCommandsPage -update -->",
 		markdownTable("Command", index),
-		"The word `proxy` may be left out before "+english.WordSeries(shortcuts, "and")+".\n"+
+		"The word `proxy` may be left out before each of its commands, and `member list` is `proxy members`.\n"+
 			"As in etcdctl, flags such as `--endpoints` may stand before the command.",
 		"The command `help` also has these topics: "+strings.Join(topicNames(), ", ")+".",
 		exitCodesSection(),
