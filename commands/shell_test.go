@@ -91,12 +91,16 @@ func (s *shell) start(line string) (stop func(os.Signal)) {
 }
 
 // startMember starts a cluster with the only member m1 at $CLIENT and $PEER, and waits until it is healthy.
-func (s *shell) startMember() {
-	s.start(`etcdops etcd --name m1 --data-dir m1 --initial-cluster m1=http://$PEER --log-level fatal
-		--listen-client-urls http://$CLIENT --advertise-client-urls http://$CLIENT
-		--listen-peer-urls http://$PEER --initial-advertise-peer-urls http://$PEER
-		--unsafe-no-fsync --bcrypt-cost 4 --heartbeat-interval 20 --election-timeout 100`)
-	s.await([]typed{{line: "etcdops members --check --endpoints $CLIENT"}})
+func (s *shell) startMember() { s.startEtcd("m1", "$CLIENT", "$PEER", "") }
+
+// startEtcd is like startMember. The flags override the usual ones.
+func (s *shell) startEtcd(name, client, peer, flags string) (stop func(os.Signal)) {
+	stop = s.start(fmt.Sprintf(`etcdops etcd --name %s --data-dir %[1]s --log-level fatal
+		--listen-client-urls http://%s --advertise-client-urls http://%[2]s
+		--listen-peer-urls http://%s --initial-advertise-peer-urls http://%[3]s
+		--unsafe-no-fsync --bcrypt-cost 4 --heartbeat-interval 20 --election-timeout 100 %s`, name, client, peer, flags))
+	s.await([]typed{{line: "etcdops members --check --endpoints " + client}})
+	return stop
 }
 
 // awaitProxy waits until the proxy in a data directory is ready, and has saved the member list.

@@ -25,7 +25,7 @@ func (s *search) fallbacks() (list []member.Member) {
 
 func clientURLsOf(members []member.Member) (urls []string) {
 	for _, m := range members {
-		urls = appendNew(urls, m.ClientURLs...)
+		urls = appendNew(urls, slices.Concat(m.ClientURLs, m.OwnURLs(members))...)
 	}
 	return urls
 }

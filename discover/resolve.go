@@ -123,6 +123,8 @@ func clientURLs(members []member.Member) []ClientURL {
 			case !usable:
 			case err != nil:
 				row.Used, row.Why = false, prose.OfError(err)
+			case m.Endpoint != "":
+				row.Used, row.Why = false, member.WhyLocal
 			case !slices.Contains(m.OwnURLs(members), rawURL):
 				row.Used, row.Why = false, member.WhyShared
 			default:

@@ -27,7 +27,7 @@ func (s *search) whyIgnored(a *PeerAnswer) (why prose.Text) {
 	listed := a.list[:a.Members] // without those of addMembers
 	isSaved := a.ClusterID == s.file.ClusterID && s.file.Flags == s.config.canonicalFlags()
 	isKnown, isLast := a.ClusterID == s.pin || isSaved, s.isLastResort(s.trying)
-	if isLast && a.ClusterID == defaultClusterID {
+	if isLast && a.ClusterID == member.StockClusterID {
 		isKnown = isKnown && slices.ContainsFunc(s.sources, func(s Source) bool { return s.hasFailedAt(machineOf(a.URL)) })
 	}
 	if a.err != nil || isKnown {
@@ -41,9 +41,6 @@ func (s *search) whyIgnored(a *PeerAnswer) (why prose.Text) {
 	}
 	return why
 }
-
-// defaultClusterID is the ID of every single etcd with the default peer URL, so it only identifies one together with a host.
-const defaultClusterID member.ClusterID = 0xcdf818194e3a8c32
 
 func (s *Source) hasFailedAt(host string) bool {
 	return s.State == SourceFailed && slices.ContainsFunc(s.URLs, func(u string) bool { return machineOf(u) == host })

@@ -27,7 +27,7 @@ func TestEndpointsVariableNeedsTheSameCluster(t *testing.T) {
 		"its own ID, elsewhere":      {named: ours, pin: clusterB, elsewhere: true, counts: true},
 		"another ID is pinned":       {named: ours, listed: theirs, pin: clusterB},
 		"saved for these flags":      {named: ours, file: clusterFile{ClusterID: clusterA, Flags: "initial-cluster=" + ours}, counts: true},
-		"the default ID, elsewhere":  {named: ours, listed: "http://localhost:2380", pin: defaultClusterID, elsewhere: true},
+		"the default ID, elsewhere":  {named: ours, listed: "http://localhost:2380", pin: member.StockClusterID, elsewhere: true},
 		"saved for other flags":      {named: ours, listed: theirs, file: clusterFile{ClusterID: clusterA, Flags: "initial-cluster=" + theirs}},
 	} {
 		s := newSearch(Config{InitialCluster: test.named, LastEndpoints: []string{"http://any:2379"}}, test.pin, "")

@@ -30,10 +30,12 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 				e.Reason, e.Why = member.UnusedOtherHalf, member.WhyOtherHalf
 			case err != nil:
 				e.Reason, e.Why = member.UnusedUnreadable, prose.OfError(err)
-			case !slices.Contains(m.OwnURLs(list.Members), raw):
+			case m.Endpoint == "" && !slices.Contains(m.OwnURLs(list.Members), raw):
 				e.Reason, e.Shared, e.Why = member.UnusedDuplicate, true, member.WhyShared
 			case s != nil && s.isOwnURL(raw):
 				s.dropOwnAddress(&e, m)
+			case m.Endpoint != "":
+				e.Reason, e.Why = member.UnusedUnreachable, member.WhyLocal
 			case s != nil && s.Leaving == m.ID && m.ID != 0:
 				e.Reason, e.Changing, e.Why = member.UnusedOwnAddress, true, prose.F("%s is this machine's member, which leaves the cluster", m.Name)
 			default:

@@ -1,6 +1,7 @@
 package platform
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -29,7 +30,7 @@ func (e *Etcd) ListsItself() bool {
 // Is reports whether the file describes this member.
 func (e *Etcd) Is(m member.Member) bool {
 	name, clientURLs := e.values["name"].Text, e.clientURLs()
-	if shareURL(distinctive(e.PeerURLs()), m.PeerURLs) {
+	if shareURL(distinctive(e.PeerURLs()), m.PeerURLs) || e.wasEditedFor(m) {
 		return true
 	}
 	if len(e.namedURLs()) > 0 {
@@ -37,6 +38,17 @@ func (e *Etcd) Is(m member.Member) bool {
 	}
 	// Members behind a load balancer share a client URL, so that isn't enough.
 	return shareURL(clientURLs, m.ClientURLs) && (name == m.Name || name == "" && shareURL(e.PeerURLs(), m.PeerURLs))
+}
+
+// wasEditedFor reports whether m is the file's member, but first started before the file had a peer URL, as after the
+// installation of a package. etcd keeps its first peer URL, and takes its name and client URLs from each start.
+func (e *Etcd) wasEditedFor(m member.Member) bool {
+	advertised := e.urls("advertise-client-urls")
+	if e.ownName() != "" {
+		advertised = orDefault(advertised, DefaultClientURL)
+	}
+	isHere := e.Platform != nil || member.Member{PeerURLs: e.PeerURLs()}.RemoteHost() == ""
+	return e.IsMember() && isHere && member.IsStock(m) && cmp.Or(e.ownName(), m.Name) == m.Name && member.SamePeerURLs(advertised, m.ClientURLs)
 }
 
 // Names reports whether these are the members of the file's cluster. Its own member may have left.
@@ -61,7 +73,7 @@ func (e *Etcd) WhyNot(url string, members []member.Member) prose.Text {
 			return ""
 		}
 		return "the file has no URL that identifies the cluster there; --endpoints would use it"
-	case e.Names(members), len(members) == 0 && slices.Contains(named, url):
+	case !e.NamesCluster(), e.Names(members), len(members) == 0 && slices.Contains(named, url):
 		return ""
 	case len(members) == 0:
 		return "it may be another cluster, and shows its members only after a login"

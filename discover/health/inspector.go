@@ -166,7 +166,7 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 		return err
 	}
 	row.AnsweredBy, row.AnsweredAt, row.serverName = member.MemberID(header.GetMemberId()), clientURL, m.ServerName
-	row.Revision, row.Auth = header.GetRevision(), denied
+	row.Revision, row.Auth, row.Fallback = header.GetRevision(), denied, m.Endpoint
 	if !denied {
 		if status.Leader != 0 {
 			row.read(ctx, c)

@@ -111,8 +111,8 @@ func (i *Inspector) readTwice(ctx context.Context, m member.Member, list member.
 
 // placesOf returns a copy of m for each URL at which no other member should answer.
 func placesOf(m member.Member, list member.List) (places []member.Member, err error) {
-	for _, clientURL := range m.ClientURLs {
-		if member.Advertisers(list.Members, clientURL) == 1 {
+	for _, clientURL := range m.OwnURLs(list.Members) {
+		if member.Advertisers(list.Members, clientURL) <= 1 {
 			place := m
 			place.ClientURLs = []string{clientURL}
 			places = append(places, place)

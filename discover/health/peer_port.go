@@ -67,7 +67,7 @@ func (i *Inspector) askPeerPort(ctx context.Context, peerURLs []string) (a peerA
 // inspect asks a member at its client URLs and, unless it answers there, at its peer port.
 func (i *Inspector) inspect(ctx context.Context, m member.Member, members []member.Member) Row {
 	isElsewhere := func(other member.Member) bool { return !member.OnlyLocal(other.PeerURLs...) }
-	if len(m.PeerURLs) == 0 || !isElsewhere(m) && slices.ContainsFunc(members, isElsewhere) { // another member would answer
+	if len(m.PeerURLs) == 0 || m.Endpoint != "" || !isElsewhere(m) && slices.ContainsFunc(members, isElsewhere) { // another member would answer
 		return i.askClientURLs(ctx, m, members)
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -11,7 +11,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/metadata"
 
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
@@ -87,14 +86,14 @@ func (d Direct) open(ctx context.Context, r Request) (*session, error) {
 func (s *session) identify(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	answer, trailer, err := remote.WatchNothing(metadata.AppendToOutgoingContext(ctx, remote.ClusterIDField, "?"), s.client.ActiveConnection())
+	header, isProxy, err := remote.Identify(ctx, s.client)
 	switch {
-	case len(trailer.Get(remote.ClusterIDField)) > 0:
+	case isProxy:
 		return ErrBalanced
 	case err != nil:
-		return remote.ExplainCall(ctx, err)
+		return err
 	}
-	return remote.CheckMember(answer.GetHeader(), member.Member{ClusterID: s.ClusterID, ID: s.Member})
+	return remote.CheckMember(header, member.Member{ClusterID: s.ClusterID, ID: s.Member})
 }
 
 // logIn returns the context for calls as the request's user.

@@ -25,6 +25,10 @@ type Member struct {
 	ClientURLs []string  `json:"client_urls"` // empty until the member has started
 	IsLearner  bool      `json:"is_learner"`
 	ServerName string    `json:"-"` // the name that certificates at ClientURLs must have; "" = the host
+
+	// Endpoint is the URL that the operator gave for a stock etcd whose ClientURLs only work on its own machine, or "".
+	// It is used in their place, because another etcd with the same IDs may answer at them here. See IsStock.
+	Endpoint string `json:"-"`
 }
 
 // List is the member list of a cluster.
@@ -76,6 +80,15 @@ func (m Member) Is(other Member) bool {
 // IsAt reports whether the member advertises a URL, to clients or to peers.
 func (m Member) IsAt(rawURL string) bool {
 	return slices.Contains(m.ClientURLs, rawURL) || slices.Contains(PeerURLSet(m.PeerURLs), rawURL)
+}
+
+// StockClusterID is the ID of each stock etcd that has the default --initial-cluster-token.
+const StockClusterID ClusterID = 0xcdf818194e3a8c32
+
+// IsStock reports whether a list has a single member with the default peer URL. etcd derives its IDs from that URL,
+// so they only identify such a cluster together with an address.
+func IsStock(members ...Member) bool {
+	return len(members) == 1 && len(members[0].PeerURLs) == 1 && IsDefaultURL(members[0].PeerURLs[0])
 }
 
 // FromEtcd converts the members in a response from etcd.

@@ -56,12 +56,18 @@ func Address(u *url.URL) (network, address string) {
 // IsSecure reports whether a URL uses TLS.
 func IsSecure(u *url.URL) bool { return u.Scheme == "https" || u.Scheme == "unixs" }
 
-// WhyShared explains why OwnURLs leaves out a URL.
-const WhyShared = "several members advertise this URL, so their own URLs are used"
+// These explain why OwnURLs leaves out a URL.
+const (
+	WhyShared = "several members advertise this URL, so their own URLs are used"
+	WhyLocal  = "the URL only works on the member's machine, so the given endpoint is used"
+)
 
 // OwnURLs returns the member's client URLs without those that it shares with other members of the
-// list, such as the URL of a load balancer. If no valid URL would be left, it returns all.
+// list, such as the URL of a load balancer. If no valid URL would be left, it returns all. An Endpoint replaces them.
 func (m Member) OwnURLs(members []Member) []string {
+	if m.Endpoint != "" {
+		return []string{m.Endpoint}
+	}
 	own := slices.DeleteFunc(slices.Clone(m.ClientURLs), func(raw string) bool { return Advertisers(members, raw) > 1 })
 	if slices.ContainsFunc(own, func(raw string) bool { _, err := ParseURL(raw); return err == nil }) {
 		return own
@@ -90,7 +96,7 @@ func (m Member) AdvertiseHint(clientURL string) string {
 		u = &url.URL{Scheme: "http", Host: ":2379"}
 	}
 	return fmt.Sprintf("%s needs its own address in --advertise-client-urls, such as %s://%s",
-		m.Name, u.Scheme, net.JoinHostPort(cmp.Or(m.remoteHost(), "HOST"), u.Port()))
+		m.Name, u.Scheme, net.JoinHostPort(cmp.Or(m.RemoteHost(), "HOST"), u.Port()))
 }
 
 // URLHint returns an AdvertiseHint if a client URL failed with err because only the member's own
@@ -104,14 +110,14 @@ func (m Member) URLHint(clientURL string, err error) string {
 	if unknown, ok := errors.AsType[*net.DNSError](err); ok && unknown.IsNotFound {
 		return "add that name to DNS; otherwise, " + m.AdvertiseHint(clientURL)
 	}
-	if leadsHere(u) && m.remoteHost() != "" {
+	if leadsHere(u) && m.RemoteHost() != "" {
 		return "that URL points to this machine, not to " + m.Name + ": " + m.AdvertiseHint(clientURL)
 	}
 	return ""
 }
 
-// remoteHost returns the host of a peer URL that points to another machine, or "".
-func (m Member) remoteHost() string {
+// RemoteHost returns the host of a peer URL that points to another machine, or "".
+func (m Member) RemoteHost() string {
 	for _, raw := range m.PeerURLs {
 		if u, err := ParseURL(raw); err == nil && !leadsHere(u) {
 			return u.Hostname()

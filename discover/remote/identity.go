@@ -31,6 +31,12 @@ func Header(ctx context.Context, c *clientv3.Client) (*pb.ResponseHeader, error)
 	return answer.GetHeader(), ExplainCall(ctx, err)
 }
 
+// Identify is like Header, but one of our proxies answers it itself, without a header.
+func Identify(ctx context.Context, c *clientv3.Client) (_ *pb.ResponseHeader, isProxy bool, _ error) {
+	answer, trailer, err := WatchNothing(metadata.AppendToOutgoingContext(ctx, ClusterIDField, "?"), c.ActiveConnection())
+	return answer.GetHeader(), len(trailer.Get(ClusterIDField)) > 0, ExplainCall(ctx, err)
+}
+
 // WatchNothing requests a watch of no keys, and returns the response and the trailer. Every voter
 // refuses it, even without a quorum or permissions, with a response that has a header (etcd 3.4 to
 // 3.7, server/etcdserver/api/v3rpc/watch.go).
