@@ -64,6 +64,7 @@ func TestReleasedJournals(t *testing.T) {
 		undone:     added + "learner learner learner learner undoing undone undone",
 
 		"056e7863-failed/etcdops/promotion.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
+		"0f07a4c5-failed/etcdops/promotion.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 
 		"7c1f8e5-demoted.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member leaving left",
 		updated:                   "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
@@ -114,6 +115,15 @@ func TestReleasedUpdate(t *testing.T) {
 		if got["quota-backend-bytes"] != test.quota || got["max-wals"] != test.maxWALs || got["log-level"] != "warn" {
 			t.Errorf("%+v: got %v", test, got)
 		}
+	}
+}
+
+// The member's name led to 127.0.1.1 on its own machine, as on Debian.
+func TestReleasedHosts(t *testing.T) {
+	dir, _ := cutJournal(t, "0f07a4c5-hosts.journal", 10)
+	plan := openDir(t, dir).State().Plan
+	if want := (Hosts{"m2": {Local: "127.0.1.1", External: "10.0.0.2"}}); !reflect.DeepEqual(plan.Hosts, want) {
+		t.Errorf("got %v, want %v", plan.Hosts, want)
 	}
 }
 

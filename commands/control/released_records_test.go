@@ -6,9 +6,15 @@ import (
 	"testing"
 )
 
-// TestReleasedRecords reads the records that 056e7863 wrote, and writes them again. Nothing may get lost.
+// TestReleasedRecords reads the records that the releases wrote, and writes them again. Nothing may get lost.
 func TestReleasedRecords(t *testing.T) {
-	const released = "../../testdata/data-dirs/056e7863-failed"
+	for _, release := range []string{"056e7863", "0f07a4c5"} {
+		t.Run(release, func(t *testing.T) { rewriteRecords(t, "../../testdata/data-dirs/"+release+"-failed") })
+	}
+}
+
+func rewriteRecords(t *testing.T, released string) {
+	t.Helper()
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(released)); err != nil {
 		t.Fatal(err)
