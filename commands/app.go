@@ -33,13 +33,16 @@ type Env struct {
 	// Etcd runs the built-in etcd, and may exit the process. argv[0] is the program's name.
 	Etcd func(argv []string)
 
+	// Exec replaces this process with another program.
+	Exec func(path string, argv, environ []string) error
+
 	kept agent.KeptPorts
 }
 
 // NewEnv returns the environment of this process.
 func NewEnv(stdin io.Reader, stdout, stderr io.Writer) *Env {
 	kept := agent.TakePorts() // before the variables are copied
-	env := &Env{Console: console.New(stdin, stdout, stderr), kept: kept, Journaled: io.Discard, Etcd: runBuiltInEtcd}
+	env := &Env{Console: console.New(stdin, stdout, stderr), kept: kept, Journaled: io.Discard, Etcd: runBuiltInEtcd, Exec: syscall.Exec}
 	env.Machine = lookup.ThisMachine(env.Getenv)
 	return env
 }

@@ -134,10 +134,7 @@ func TestNeverAnotherCluster(t *testing.T) {
 	stop := s.start("etcdops proxy start --endpoints $CLIENT --data-dir p --listen-client-urls http://$P")
 	s.await([]typed{{line: "etcdops status --check"}, {line: "etcdops members --check"}})
 
-	// This etcdctl is no valid program, so an attempt to run it ends with exit code 1.
-	s.write("bin/etcdctl")
-	s.must(os.Chmod("bin/etcdctl", 0o700))
-	t.Setenv("PATH", s.expand("$PWD/bin"))
+	s.installEtcdctl()
 	refuses := func(variables string, stderr ...string) {
 		t.Helper()
 		s.check([]typed{
@@ -162,8 +159,8 @@ func TestNeverAnotherCluster(t *testing.T) {
 	s.check([]typed{
 		{line: "ETCD_ENDPOINTS=$DOWN etcdops smoke-test", code: 1},
 		{line: "ETCD_ENDPOINTS=http://$CLIENT etcdops members --check --data-dir missing", code: 8},
-		{line: "ETCDCTL_ENDPOINTS=http://$CLIENT" + put, code: 2, stderr: []string{"variables lead to cluster"}},
-		{line: "ETCDCTL_ENDPOINTS=http://$CLIENT" + files + put, code: 2, stderr: []string{"variables lead to cluster"}},
+		{line: "ETCDCTL_ENDPOINTS=http://$CLIENT" + put, code: 2, stderr: []string{"which is meant: .*through ETCDCTL_ENDPOINTS"}},
+		{line: "ETCDCTL_ENDPOINTS=http://$CLIENT" + files + put, code: 2, stderr: []string{"which is meant: .*through ETCDCTL_ENDPOINTS"}},
 		// The other etcd is down too, but could be back while etcdctl waits.
 		{line: "ETCDCTL_ENDPOINTS=$ALSO_DOWN" + put, code: 1, stderr: []string{"variables may name another cluster"}},
 	})

@@ -19,8 +19,8 @@ func newDefragCommand(env *Env) *cli.Command {
 		Category: categoryChange,
 		Usage:    "make room in the members' databases",
 		Description: `Defragments one member at a time, the leader last, and skips those with little to gain. If there
-is room afterwards, it disarms the alarm NOSPACE. It finds the cluster as "etcdops members" does, shows the plan, and
-asks for confirmation. After an interruption, run it again.
+is room afterwards, it disarms the alarm NOSPACE. It finds the cluster as "etcdops members" does, but refuses to
+guess between two. It shows the plan, and asks for confirmation. After an interruption, run it again.
 
 Examples:
   etcdops defrag --dry-run
@@ -42,12 +42,16 @@ func runDefrag(ctx context.Context, env *Env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	target, err := env.finder().ForMembers(ctx, c, lookup.ToAct, login)
+	purpose := lookup.ToChange
+	if c.Bool("compact") {
+		purpose = lookup.ToDelete
+	}
+	target, err := env.finder().ForMembers(ctx, c, purpose, login)
 	if err != nil {
 		return err
 	}
 	return defrag.Run(ctx, &env.Console, target, defrag.Options{
 		Compact: c.Bool("compact"), AllowDowntime: c.Bool("allow-downtime"), DryRun: c.Bool("dry-run"), Yes: c.Bool("yes"),
-		JSON: c.String(cmdline.Output) == console.FormatJSON, Login: login,
+		JSON: c.String(cmdline.Output) == console.FormatJSON,
 	})
 }

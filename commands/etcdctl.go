@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -16,7 +15,6 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
-	"etcdops/discover/datadir"
 	"etcdops/discover/userfile"
 )
 
@@ -56,29 +54,18 @@ func runEtcdctl(ctx context.Context, env *Env, c *cli.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	err = syscall.Exec(program, slices.Concat([]string{"etcdctl"}, flags, line.Args), line.Environ)
+	err = env.Exec(program, slices.Concat([]string{"etcdctl"}, flags, line.Args), line.Environ)
 	return console.Fail(console.ExitFailed, fmt.Errorf("run %s: %w", program, err), "install etcdctl again")
 }
 
 // connectionFlags returns the flags that the operator has left out.
 func connectionFlags(ctx context.Context, env *Env, c *cli.Context, line *cmdline.Etcdctl) (flags []string, _ error) {
-	needsEndpoint, user := !line.NamesCluster(), os.Geteuid()
-	hasFiles := line.Given["cacert"] != "" && line.Given["cert"] != "" && line.Given["key"] != ""
-	if !needsEndpoint && hasFiles && !line.MayNameTwoClusters() || strings.HasPrefix(line.Given["endpoints"], "unix:") { // with files, etcdctl would speak TLS there
-		return nil, nil
-	}
 	found, err := env.finder().ForEtcdctl(ctx, c, line)
-	switch {
-	case err != nil && (needsEndpoint || line.Given[config.FileFlag] != ""):
+	if err != nil {
 		return nil, err
-	case err != nil: // the operator's flags may be enough
-		env.Notef("etcdctl gets only your own flags: %v", err)
-	case needsEndpoint:
-		flags = append(flags, "--endpoints="+found.Endpoint)
 	}
-	if os.Geteuid() != user { // to read what a failed member has left
-		folder, _ := os.Getwd()
-		env.Notef("etcdctl runs as user %s, in %s", datadir.UserName(os.Geteuid()), folder)
+	if found.Endpoint != "" {
+		flags = append(flags, "--endpoints="+found.Endpoint)
 	}
 	for _, file := range []struct {
 		flag, path string

@@ -3,8 +3,10 @@ package commands
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,6 +41,10 @@ func testEnv(environ ...string) (env *Env, stdout, stderr *bytes.Buffer) {
 		Console: console.Console{Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stderr, Environ: environ},
 		Machine: lookup.Machine{RunDirs: []string{"/dev/null/nobody registers here"}},
 		Etcd:    func(argv []string) { fmt.Fprintf(stdout, "etcd runs %q\n", argv) },
+		Exec: func(_ string, argv, environ []string) error {
+			fmt.Fprintln(stdout, argv, slices.DeleteFunc(environ, func(entry string) bool { return !strings.HasPrefix(entry, "ETCDCTL_") }))
+			return errors.ErrUnsupported
+		},
 	}
 	env.SetColor(console.ColorNever)
 	return env, stdout, stderr

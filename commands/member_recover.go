@@ -38,8 +38,12 @@ Examples:
 			cmdline.OutputFlag(console.FormatJSON),
 		}, config.Flags(func(name string) bool { return slices.Contains([]string{"cacert", "cert", "key"}, name) })...),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
+			given := config.NewGiven(c, env.Getenv)
+			if err := env.finder().DropEmpty(ctx, given); err != nil {
+				return err
+			}
 			return memberrecover.Run(ctx, env.finder(), memberrecover.Options{
-				Flags: config.NewGiven(c, env.Getenv).Flags, DataDir: env.finder().NamedDir(c), Etcd: c.String("etcd"),
+				Given: given, DataDir: env.finder().Quiet().NamedDir(c), Etcd: c.String("etcd"),
 				DryRun: c.Bool("dry-run"), Yes: c.Bool("yes"), AsJSON: c.String(cmdline.Output) == console.FormatJSON, Journaled: env.Journaled,
 			})
 		}),

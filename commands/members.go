@@ -14,10 +14,12 @@ import (
 	"etcdops/commands/lookup"
 	"etcdops/commands/report"
 	"etcdops/discover/health"
+	"etcdops/discover/remote"
 )
 
 type membersOptions struct {
 	lookup.Question
+	Login   remote.Credentials // from the flags
 	Check   bool
 	MayStop string        // a member's name or ID; "" if not set
 	Measure time.Duration // 0 if not set
@@ -54,7 +56,7 @@ Examples:
 			}
 			purpose := lookup.ToShow
 			if opts.Check || opts.MayStop != "" {
-				purpose = lookup.ToAct
+				purpose = lookup.ToCheck
 			}
 			return cmdline.Repeat(ctx, c, &env.Console, func(ctx context.Context, out console.Console) error {
 				env := env.with(out)
@@ -99,7 +101,7 @@ func readMembersOptions(ctx context.Context, env *Env, c *cli.Context) (_ *membe
 	return opts, err
 }
 
-func runProxyMembers(ctx context.Context, env *Env, t lookup.Target, opts *membersOptions) error {
+func runProxyMembers(ctx context.Context, env *Env, t *lookup.Target, opts *membersOptions) error {
 	answers, err := t.Members(ctx, opts.Question)
 	if err != nil {
 		return err
@@ -122,9 +124,9 @@ func runProxyMembers(ctx context.Context, env *Env, t lookup.Target, opts *membe
 }
 
 // runMeasure watches the members, and names those that are slow. It only fails if it can measure none.
-func runMeasure(ctx context.Context, env *Env, t lookup.Target, opts *membersOptions) error {
+func runMeasure(ctx context.Context, env *Env, t *lookup.Target, opts *membersOptions) error {
 	fmt.Fprintf(env.Stderr, "measuring for %s\n", report.TypedDuration(opts.Measure))
-	m, err := t.Measure(ctx, opts.Login, opts.Measure)
+	m, err := t.Measure(ctx, opts.Measure)
 	if err != nil {
 		return err
 	}

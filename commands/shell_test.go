@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -61,14 +62,17 @@ func (s *shell) expand(text string) string {
 	})
 }
 
-// write creates a file. The directory "root" stands for "/" when commands look for this machine's etcd.
+// write creates a file. The directory "root", or the variable ROOT, stands for "/" when commands look for this machine's etcd.
 func (s *shell) write(path string, lines ...string) {
 	s.must(os.MkdirAll(filepath.Dir(path), 0o700))
 	s.must(os.WriteFile(path, []byte(s.expand(strings.Join(lines, "\n"))+"\n"), 0o600))
 }
 
 func (s *shell) split(line string) (environ, argv []string) {
-	words := strings.Fields(s.expand("XDG_RUNTIME_DIR=$PWD/run " + line))
+	if !strings.Contains(line, "XDG_RUNTIME_DIR=") {
+		line = "XDG_RUNTIME_DIR=$PWD/run " + line
+	}
+	words := strings.Fields(s.expand(line))
 	program := slices.Index(words, programName)
 	return words[:program:program], words[program:]
 }
@@ -103,6 +107,13 @@ func (s *shell) startEtcd(name, client, peer, flags string) (stop func(os.Signal
 	return stop
 }
 
+// installEtcdctl puts an etcdctl into PATH. An attempt to run it prints its arguments and variables, and exits with 1.
+func (s *shell) installEtcdctl() {
+	s.write("bin/etcdctl")
+	s.must(os.Chmod("bin/etcdctl", 0o700))
+	s.t.Setenv("PATH", s.expand("$PWD/bin"))
+}
+
 // awaitProxy waits until the proxy in a data directory is ready, and has saved the member list.
 func (s *shell) awaitProxy(dataDir string) {
 	s.await([]typed{{line: "etcdops status --check --data-dir " + dataDir}})
@@ -135,7 +146,7 @@ func (s *shell) await(table []typed) {
 func (s *shell) run(line string) result {
 	environ, argv := s.split(line)
 	env, stdout, stderr := testEnv(environ...)
-	env.Machine = lookup.Machine{RunDirs: lookup.ThisMachine(env.Getenv).RunDirs[:1], Root: s.expand("$PWD/root")}
+	env.Machine = lookup.Machine{RunDirs: lookup.ThisMachine(env.Getenv).RunDirs[:1], Root: cmp.Or(env.Getenv("ROOT"), s.expand("$PWD/root"))}
 	code := Run(s.t.Context(), env, argv)
 	return result{code: code, stdout: stdout.String(), stderr: stderr.String()}
 }

@@ -46,12 +46,9 @@ Examples:
 }
 
 func checkSmokeTestFlags(c *cli.Context) error {
-	for _, name := range []string{"prefix", "data-dir"} {
-		if c.IsSet(name) && c.String(name) == "" { // probably a script's variable that isn't set
-			return console.UsageError("give it a value, or leave it out", "--%s is empty", name)
-		}
-	}
 	switch {
+	case c.String("prefix") == "": // probably a script's variable that isn't set
+		return console.UsageError("give it a value, or leave it out", "--prefix is empty")
 	case c.IsSet("endpoints") && c.IsSet("data-dir"):
 		return console.UsageError("remove one of them", "--endpoints can't be used with --data-dir")
 	case c.Duration("wait") < 0:
@@ -65,8 +62,12 @@ func runProxySmokeTest(ctx context.Context, env *Env, c *cli.Context, login remo
 	if err != nil {
 		return err
 	}
-	test := smoke.Test{Access: client.Access, Prefix: c.String("prefix"), ReadOnly: c.Bool("read-only")}
+	test := smoke.Test{Access: client.Access, Prefix: c.String("prefix"), ReadOnly: c.Bool("read-only"), Expected: client.Expected}
 	r := test.Run(ctx, client.URLs...)
+	if r.NeedsLogin() && client.TakeEtcdctlLogin(ctx) {
+		test.Access = client.Access
+		r = test.Run(ctx, client.URLs...)
+	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -39,7 +39,7 @@ func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName st
 	list, err := c.MemberList(listCtx, clientv3.WithSerializable())
 	if remote.IsDenied(err) {
 		var asUser context.Context
-		if asUser, err = remote.LogIn(listCtx, c, a.Username, a.Password); err == nil {
+		if asUser, err = remote.LogIn(listCtx, c, a.Login); err == nil {
 			list, err = c.MemberList(asUser, clientv3.WithSerializable())
 		}
 	}

@@ -110,13 +110,13 @@ func (f *Follower) Refresh(ctx context.Context) (member.List, error) {
 // RefreshAll is like Refresh, for an operator who is about to act. It always compares the lists of all members
 // and of all named peers. If no peer URL can be used, as with expired certificates, it asks at the client URLs,
 // as this user if necessary.
-func (f *Follower) RefreshAll(ctx context.Context, user, password string) (member.List, error) {
+func (f *Follower) RefreshAll(ctx context.Context, login remote.Credentials) (member.List, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s, last := f.newSearch(), f.last.Load()
 	err := f.search(ctx, s)
 	if !last.access.isClient { // otherwise, the list would come and go with the user
-		s.config.Members.Username, s.config.Members.Password = user, password
+		s.config.Members.Login = login
 	}
 	if err != nil && !last.access.isClient {
 		voters, _ := askableURLs(last.Members, true)
@@ -304,18 +304,18 @@ func (f *Follower) Source() string {
 
 // LastFor is like Last, but logs in if the members only return their list to a user. If that fails,
 // it returns the last list and the error, which is remote.ErrNeedsUser if the user name is empty.
-func (f *Follower) LastFor(ctx context.Context, user, password string) (list member.List, err error) {
+func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (list member.List, err error) {
 	last := f.last.Load()
 	list = last.List
 	if !last.isHidden {
 		return list, nil
-	} else if user == "" {
+	} else if login.Name == "" {
 		return list, remote.ErrNeedsUser
 	}
 	first, others := last.urls(0, f.UsesFallback())
 	for _, clientURL := range append(first, others...) {
 		asking, cancel := context.WithTimeout(ctx, membersTimeout)
-		id, members, _, listErr := listMembers(asking, &f.Inspector(user, password).Access, clientURL, last.access.ServerName, false)
+		id, members, _, listErr := listMembers(asking, &f.Inspector(login).Access, clientURL, last.access.ServerName, false)
 		cancel()
 		if err = cmp.Or(listErr, remote.CheckCluster(list.ClusterID, id)); err == nil {
 			list.Members = members
@@ -347,15 +347,15 @@ func (f *Follower) Sources() Config {
 	return config
 }
 
-// Dialer returns what connects to one of the members. It logs in unless the user name is empty.
-func (f *Follower) Dialer(user, password string) remote.Dialer {
-	return remote.Dialer{TLS: f.Inspector("", "").TLS, ClusterID: f.Last().ClusterID, Username: user, Password: password}
+// Dialer returns what connects to one of the members. It doesn't log in.
+func (f *Follower) Dialer() remote.Dialer {
+	return remote.Dialer{TLS: f.Inspector(remote.Credentials{}).TLS, ClusterID: f.Last().ClusterID}
 }
 
 // Inspector returns an Inspector for the members. It logs in unless the user name is empty.
-func (f *Follower) Inspector(user, password string) *health.Inspector {
+func (f *Follower) Inspector(login remote.Credentials) *health.Inspector {
 	inspector := f.Sources().Inspector()
-	inspector.Username, inspector.Password = user, password
+	inspector.Login = login
 	inspector.TLS = remote.ForName(inspector.TLS, f.last.Load().access.clientName())
 	return inspector
 }

@@ -59,7 +59,7 @@ func TestFarMemberWithTLSAndAuth(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			inspector.Username, inspector.Password = "root", "secret"
+			inspector.Login.Name, inspector.Login.Password = "root", "secret"
 			if row := inspector.Inspect(t.Context(), found.Members)[0]; row.Status != member.Healthy || !row.Leader || row.Reason != "" {
 				t.Errorf("got %+v", row)
 			}

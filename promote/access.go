@@ -6,13 +6,8 @@ import (
 	"strings"
 
 	"etcdops/discover"
+	"etcdops/discover/remote"
 	"etcdops/promote/cluster"
-)
-
-// The settings with which a command can connect to the members in the agent's place.
-var (
-	clientTLSSettings = []string{"cacert", "trusted-ca-file", "cert-file", "key-file", "client-cert-file", "client-key-file", "ETCD_CACERT", "ETCD_CERT", "ETCD_KEY"}
-	peerTLSSettings   = []string{"peer-trusted-ca-file", "peer-cert-file", "peer-key-file", "peer-client-cert-file", "peer-client-key-file", "peer-auto-tls"}
 )
 
 // ClusterSettings returns the settings of a proxy that finds a member's cluster, by the names of their flags. It asks
@@ -21,8 +16,12 @@ func (p *Promoter) ClusterSettings(peerURLs []string) map[string]string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	plan := &p.journal.Plan
-	settings := only(p.proxySettings(), clientTLSSettings)
-	maps.Copy(settings, only(p.MemberSettings(plan), peerTLSSettings))
+	settings := maps.Collect(maps.All(p.TLS))
+	for name, value := range remote.TLSSettingsIn(p.MemberSettings(plan)) {
+		if strings.HasPrefix(name, "peer-") { // see followAsMember
+			settings[name] = value
+		}
+	}
 	settings["initial-cluster"] = strings.Join(slices.Concat(peerURLs, []string{p.journal.InitialCluster}), ",")
 	settings["cluster-id"] = plan.ClusterID.String()
 	return settings
@@ -41,18 +40,4 @@ func (p *Promoter) MemberURLs() (urls []string) {
 	}
 	peers, _ := discover.ParseInitialCluster(p.journal.InitialCluster) // the promotion has written it
 	return append(urls, peers...)
-}
-
-// proxySettings returns Settings, and the TLS files that etcd has no flags for.
-func (p *Promoter) proxySettings() map[string]string {
-	settings := map[string]string{"cacert": p.CAFile, "ETCD_CACERT": p.LastResort.CA, "ETCD_CERT": p.LastResort.Cert, "ETCD_KEY": p.LastResort.Key}
-	maps.Copy(settings, p.Settings)
-	return settings
-}
-
-// only returns the settings with these names that have a value.
-func only(settings map[string]string, names []string) map[string]string {
-	chosen := maps.Clone(settings)
-	maps.DeleteFunc(chosen, func(name, value string) bool { return value == "" || !slices.Contains(names, name) })
-	return chosen
 }

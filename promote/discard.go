@@ -29,7 +29,7 @@ func RemovedMember(ctx context.Context, dataDir, walDir string, f *discover.Foll
 		return 0, err
 	}
 	// That list may be outdated, so ask for it again with a linearizable read.
-	c := &cluster.Cluster{ID: clusterID, TLS: f.Dialer("", "").TLS, Endpoints: cluster.ClientURLs(last.Members, 0)}
+	c := &cluster.Cluster{ID: clusterID, TLS: f.Dialer().TLS, Endpoints: cluster.ClientURLs(last.Members, 0)}
 	defer c.Close()
 	members, err := c.Members(ctx)
 	if err != nil || slices.ContainsFunc(members, func(m member.Member) bool { return m.ID == id }) {

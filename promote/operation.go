@@ -131,12 +131,12 @@ func (p *Promoter) connect(ctx context.Context, user remote.Credentials) *cluste
 			_ = sleep(ctx, restartPause)
 		}
 	}
-	last, _ = p.Follower.LastFor(ctx, user.Name, user.Password) // the first request reports the same error
+	last, _ = p.Follower.LastFor(ctx, user) // the first request reports the same error
 	id, own := last.ClusterID, member.MemberID(0)
 	if p.journal != nil { // the proxy may follow another cluster now
 		id, own = p.journal.Plan.ClusterID, p.journal.MemberID
 	}
-	c := &cluster.Cluster{ID: id, TLS: p.Follower.Dialer("", "").TLS, Username: user.Name, Password: user.Password, Reporter: p}
+	c := &cluster.Cluster{ID: id, TLS: p.Follower.Dialer().TLS, Login: user, Reporter: p}
 	c.Endpoints = cluster.ClientURLs(last.Members, own)
 	return c
 }

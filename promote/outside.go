@@ -13,6 +13,7 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/prose"
+	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
 )
 
@@ -151,8 +152,8 @@ func (p *Promoter) stopOutside(ctx context.Context) error {
 
 // hasQuorumWithout reports whether this machine's member is known to be free to stop.
 func (p *Promoter) hasQuorumWithout(ctx context.Context) bool {
-	list, err := p.Follower.RefreshAll(ctx, "", "")
-	verdict := health.Judge(new(health.Collector).Collect(ctx, p.Follower.Inspector("", ""), list, health.Listen))
+	list, err := p.Follower.RefreshAll(ctx, remote.Credentials{})
+	verdict := health.Judge(new(health.Collector).Collect(ctx, p.Follower.Inspector(remote.Credentials{}), list, health.Listen))
 	own := verdict.Members.ByID(p.journal.MemberID)
 	return err == nil && own != nil && verdict.MayStop(*own).MayStop
 }

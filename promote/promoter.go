@@ -58,10 +58,10 @@ type Promoter struct {
 	// Settings maps the names of etcd's flags, such as "data-dir", to the values that the proxy was
 	// started with. Paths are absolute.
 	Settings          map[string]string
-	Environ           []string        // of this process; etcd gets most of it: see etcd.Environment
-	CAFile            string          // that the proxy trusts for the members; absolute, or ""
-	LastResort        remote.TLSFiles // that the proxy also uses for the members, from variables
-	AllowClientCertCN bool            // of the proxy
+	Environ           []string           // of this process; etcd gets most of it: see etcd.Environment
+	CAFile            string             // that the proxy trusts for the members; absolute, or ""
+	TLS               remote.TLSSettings // of the proxy
+	AllowClientCertCN bool               // of the proxy
 	Logger            *slog.Logger
 	Log               io.Writer // receives etcd's log
 	// Journaled receives a line "STEP EVENT" after each new entry in the journal.

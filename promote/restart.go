@@ -168,7 +168,7 @@ func (p *Promoter) waitUntilServing(ctx context.Context) error {
 			return err == nil, err
 		}
 		own := member.Member{ID: p.journal.MemberID, Name: plan.Name, ClientURLs: plan.AdvertiseClientURLs} // it has no private socket
-		if row := p.Follower.Inspector("", "").Inspect(ctx, []member.Member{own})[0]; !row.Answers() {
+		if row := p.Follower.Inspector(remote.Credentials{}).Inspect(ctx, []member.Member{own})[0]; !row.Answers() {
 			return false, errors.New(row.Reason)
 		}
 		return true, nil

@@ -9,6 +9,7 @@ import (
 
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 )
 
 const stagedName = "staged.json"
@@ -20,13 +21,13 @@ type Staged struct {
 	MemberID  member.MemberID `json:"member_id"`
 	Endpoints []string        `json:"endpoints"` // of the other members
 	// TLS contains the proxy's settings for the Endpoints, so that a command can ask them without the proxy.
-	TLS map[string]string `json:"tls"`
+	TLS remote.TLSSettings `json:"tls"`
 
 	file string // in the folder StateFolder
 }
 
 func newStaged(plan *Plan, id member.MemberID, endpoints []string, settings map[string]string) *Staged {
-	s := &Staged{Request: plan.Request, MemberID: id, Endpoints: endpoints, TLS: only(settings, clientTLSSettings), file: stagedName}
+	s := &Staged{Request: plan.Request, MemberID: id, Endpoints: endpoints, TLS: remote.TLSSettingsIn(settings), file: stagedName}
 	s.AddOnly = false
 	return s
 }
@@ -67,7 +68,7 @@ func (p *Promoter) stage(ctx context.Context, plan *Plan) error {
 	}
 	p.Agent.RefreshSoon()
 	p.locked(func() { p.last.MemberID, p.last.Variables = id, p.Variables(plan, initialCluster) })
-	if err := p.setStaged(newStaged(plan, id, p.cluster.Endpoints, p.proxySettings())); err != nil {
+	if err := p.setStaged(newStaged(plan, id, p.cluster.Endpoints, p.TLS)); err != nil {
 		p.Sayf("--abort and --continue won't know this member: %v", err)
 	}
 	return nil

@@ -27,6 +27,7 @@ import (
 	"etcdops/commands/logs"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
+	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 	"etcdops/proxy"
@@ -243,7 +244,7 @@ func (a *agent) openControl() error {
 		return err
 	}
 	a.undo = append(a.undo, stop)
-	if unregister, err := control.Register(a.RunDir, a.Status()); err != nil {
+	if unregister, err := control.Register(a.RunDir, a.Status(), func() member.ClusterID { return a.follower.Sources().ClusterID }); err != nil {
 		a.logger.Warn("not registered: other commands need --data-dir", "error", err, "hint", datadir.Hint(err, a.RunDir))
 	} else {
 		a.undo = append(a.undo, unregister)

@@ -31,7 +31,7 @@ func (a *agent) openDataDir() (err error) {
 	if ca := cmp.Or(a.conf.CACertFile, a.conf.TrustedCAFile, a.conf.PeerTrustedCAFile); ca != "" {
 		p.CAFile, _ = filepath.Abs(ca) // this has just worked for the data directory
 	}
-	p.LastResort = a.conf.LastResortFiles()
+	p.TLS = a.conf.TLSSettings()
 	for _, u := range a.conf.ClientURLs() {
 		p.ClientURLs = append(p.ClientURLs, u.String())
 	}

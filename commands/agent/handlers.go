@@ -93,12 +93,12 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	report := control.Members{
 		Via:    fmt.Sprintf("proxy process %d (%s)", status.PID, status.DataDir),
 		Source: h.follower.Source(), ClusterID: status.ClusterID, RefreshError: cmp.Or(status.RefreshError, prose.Of(status.Waiting)),
-		TLSFiles: &h.follower.Inspector("", "").Files, OwnFailure: h.failure.Load(),
+		TLS: h.promoter.TLS, TLSFiles: new(h.promoter.TLS.Files()), OwnFailure: h.failure.Load(),
 	}
 	if status.ListAt == nil {
 		return report, nil
 	}
-	inspector := h.follower.Inspector(r.Name, r.Password)
+	inspector := h.follower.Inspector(r.Credentials)
 	inspector.MetricsURLs = r.MetricsURLs
 	report.ListAt, report.Evidence = *status.ListAt, h.collect(ctx, inspector, r.Wanted())
 	status = h.Status()
@@ -134,7 +134,7 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 		if depth == health.Glance {
 			_, _ = h.follower.Refresh(refreshing)
 		} else {
-			_, err = h.follower.RefreshAll(refreshing, inspector.Username, inspector.Password)
+			_, err = h.follower.RefreshAll(refreshing, inspector.Login)
 		}
 		refreshed <- err
 		done()
@@ -157,11 +157,11 @@ func (h *handlers) measure(ctx context.Context, r control.MeasureRequest) (healt
 	refreshing, done := context.WithTimeout(ctx, refreshWait)
 	defer done()
 	_, _ = h.follower.Refresh(refreshing) // after an error, the last list stays
-	list, err := h.follower.LastFor(ctx, r.User.Name, r.User.Password)
+	list, err := h.follower.LastFor(ctx, r.User)
 	if err != nil && !errors.Is(err, remote.ErrNeedsUser) {
 		return health.Measurement{}, remote.Explain(nil, err)
 	}
-	inspector := h.follower.Inspector("", "")
+	inspector := h.follower.Inspector(remote.Credentials{})
 	inspector.MetricsURLs = r.MetricsURLs
 	measurement, err := inspector.Measure(ctx, list, r.Duration)
 	if err != nil { // if the command has ended instead, nobody gets this answer

@@ -11,6 +11,7 @@ import (
 
 	"etcdops/commands/control"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/promote/recovery"
 )
@@ -44,7 +45,7 @@ func (h *handlers) recoverMember(ctx context.Context, request control.RecoverReq
 	}
 	r := &recovery.Recovery{
 		Shown: dataDir, Etcd: cmp.Or(request.Etcd, state.Plan.EtcdPath()), IsOwnEtcd: request.Etcd == "",
-		Inspector: h.follower.Inspector("", ""), Environ: h.Environ, Progress: &h.recovery, Journaled: h.Journaled,
+		Inspector: h.follower.Inspector(remote.Credentials{}), Environ: h.Environ, Progress: &h.recovery, Journaled: h.Journaled,
 	}
 	r.DataDir, r.WALDir = dataDir, state.Plan.WALDir
 	plan, err := r.CheckRunning(ctx, state.MemberID, list)

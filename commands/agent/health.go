@@ -53,7 +53,7 @@ func (a *agent) askAlarms(endpoints []member.Endpoint, q admin.HealthQuery) (adm
 	}
 	ctx, cancel := context.WithTimeout(a.ctx, alarmTimeout) // not the probe's context: other probes get this answer too
 	defer cancel()
-	dialer := a.follower.Inspector("", "").Dialer(serverName)
+	dialer := a.follower.Inspector(remote.Credentials{}).Dialer(serverName)
 	dialer.Query = q.String()
 	health, err := readHealth(dialer.Get(ctx, chosen.URL, "/health"))
 	if !strings.HasPrefix(health.Reason, "ALARM") { // other reasons only concern that member

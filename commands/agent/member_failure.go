@@ -68,8 +68,6 @@ func (a *agent) leaveFailure() {
 	failed := &control.FailedMember{MemberFailure: *failure, Own: (&handlers{agent: a}).own(a.kill, nil), Settings: a.promoter.ClusterSettings(last.PeerURLs)}
 	failed.Retries, failed.Own.PID = false, 0
 	failed.Settings["endpoints"] = strings.Join(a.conf.Sources.Endpoints, ",")
-	failed.Settings["tls-server-name"] = strings.Join(a.conf.TLSServerNames, ",")
-	failed.Settings["peer-tls-server-name"] = strings.Join(a.conf.PeerTLSServerNames, ",")
 	if err := failed.Write(a.conf.DataDir); err != nil {
 		a.logger.Warn("other commands won't know why the member has stopped", "error", err)
 	}

@@ -81,7 +81,7 @@ func (now membership) lacks(p control.MemberPort) bool {
 // withHolder returns the entry for the member that has the port now. A service tries to start every second, so each
 // socket is only asked until it answers, or wants a certificate that the proxy doesn't have.
 func (a *agent) withHolder(ctx context.Context, p control.MemberPort, inodes []uint32) control.MemberPort {
-	if slices.Contains(inodes, p.Inode) && (p.HasIDs() || a.follower.Sources().Members.Files.Cert == "") {
+	if slices.Contains(inodes, p.Inode) && (p.HasIDs() || a.conf.MemberFiles().Cert == "") {
 		return p
 	}
 	if held := ports.HeldByMember(ctx, p.Address, a.peerPorts()); len(held) > 0 {

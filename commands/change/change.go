@@ -38,6 +38,7 @@ type dialogue struct {
 	phase    promote.Phase // the last known one
 	pid      int           // of the proxy
 
+	hasLogin bool      // logIn has succeeded
 	lines    int       // number of lines shown
 	proposed bool      // a hint contains a complete command
 	printed  bool      // the variables were printed
@@ -131,11 +132,15 @@ func (d *dialogue) resume(ctx context.Context, state *control.State) (_ *control
 	return d.begin(ctx, control.Continue)
 }
 
-// logIn reads the password of --user, once.
+// logIn reads the password of --user, once. Without that flag, etcdctl's login may count.
 func (d *dialogue) logIn(ctx context.Context) (err error) {
-	if d.login.Name == "" {
-		d.login, err = lookup.Login(ctx, d.env, d.opts.User, d.opts.PasswordFile)
+	if d.hasLogin {
+		return nil
 	}
+	if d.login, err = lookup.Login(ctx, d.env, d.opts.User, d.opts.PasswordFile); err == nil && d.login.Name == "" {
+		d.login = d.proxy.EtcdctlLogin(ctx)
+	}
+	d.hasLogin = err == nil
 	return err
 }
 

@@ -33,10 +33,12 @@ func (d *dialogue) withoutAgent(ctx context.Context) error {
 	if o.PasswordFile != "" {
 		_ = d.logIn(ctx) // while root can still read the file; finishStaged reports the error
 	}
-	dir, err := datadir.BecomeOwner(o.DataDir)
-	if err != nil {
-		return lookup.ErrNoProxy
-	}
+	return datadir.AsOwner(o.DataDir, func(dir string) error { return d.showOutside(ctx, dir) })
+}
+
+// showOutside is the part of withoutAgent that runs as the owner of the data directory, which it reaches at dir.
+func (d *dialogue) showOutside(ctx context.Context, dir string) error {
+	o := d.opts
 	state, outside, _ := promote.ReadState(dir)
 	isAskedFor := func(name string) bool { return o.Request.Name == "" || o.Request.Name == name }
 	switch plan := state.Plan; {
@@ -87,15 +89,11 @@ func (d *dialogue) finishStaged(ctx context.Context, staged *promote.Staged) (er
 	if err := d.logIn(ctx); err != nil {
 		return err
 	}
-	values := config.Values{}
-	for name, text := range staged.TLS {
-		values[name] = config.Value{Text: text, Where: "the proxy's --" + name}
-	}
-	conf, err := values.Parse()
+	conf, err := config.AgentValues(staged.TLS, nil).Parse()
 	if err != nil {
 		return err
 	}
-	report, err := d.finder.Endpoints(conf, staged.Endpoints).Members(ctx, lookup.Question{Login: d.login, Depth: health.Glance})
+	report, err := d.finder.Endpoints(conf, staged.Endpoints, d.login).Members(ctx, lookup.Question{Depth: health.Glance})
 	if err != nil {
 		return err
 	}

@@ -1,23 +1,25 @@
 package cmdline
 
 import (
+	"maps"
 	"slices"
 	"strings"
 )
 
 // Etcdctl is a command line of etcdctl, with its variables.
 type Etcdctl struct {
-	Args    []string          // without --config-file, which is ours
+	Args    []string          // without --config-file, which is ours, and without empty endpoints
 	Environ []string          // without the variables that a flag overrides, because etcdctl refuses to have both
 	Given   map[string]string // the values of etcdctlFlags in either of them
+	Flags   []string          // the names in Given that are no variables
 
-	words          []string // the command and its arguments
-	help           bool
-	hasClusterFlag bool
+	words []string // the command and its arguments
+	help  bool
 }
 
-// etcdctlFlags are the flags of all etcdctl's commands that take a value, and ours.
-const etcdctlFlags = "endpoints discovery-srv discovery-srv-name cacert cert key user password write-out dial-timeout command-timeout " + ConfigFile
+// etcdctlFlags are the flags of all etcdctl's commands that take a value, two that name a cluster, and ours.
+const etcdctlFlags = "endpoints discovery-srv discovery-srv-name cacert cert key user password write-out dial-timeout command-timeout " +
+	"data-dir initial-cluster " + ConfigFile
 
 // ParseEtcdctl finds out what the operator has already told etcdctl. It refuses nothing.
 func ParseEtcdctl(args, environ []string) *Etcdctl {
@@ -36,7 +38,7 @@ func ParseEtcdctl(args, environ []string) *Etcdctl {
 		case len(args) > 1:
 			l.Given[name], count = args[1], 2
 		}
-		if l.Given[name] == "" || name != ConfigFile {
+		if value, isSet := l.Given[name]; !isSet || name != ConfigFile && (name != "endpoints" || value != "") {
 			l.Args = append(l.Args, args[:count]...)
 		}
 		args = args[count:]
@@ -60,12 +62,13 @@ func etcdctlFlag(word string) (name, value string, hasValue bool) {
 }
 
 func (l *Etcdctl) addVariables(environ []string) {
-	l.hasClusterFlag = l.NamesCluster()
+	l.Flags = slices.Collect(maps.Keys(l.Given))
+	hasClusterFlag := l.NamesCluster()
 	for _, entry := range environ {
 		variable, value, _ := strings.Cut(entry, "=")
 		name, isEtcdctls := strings.CutPrefix(strings.ToLower(strings.ReplaceAll(variable, "_", "-")), "etcdctl-")
 		if isEtcdctls && isIn(etcdctlFlags, name) {
-			if _, hasFlag := l.Given[name]; hasFlag || value == "" || l.hasClusterFlag && isIn("endpoints discovery-srv", name) {
+			if _, hasFlag := l.Given[name]; hasFlag || value == "" || hasClusterFlag && isIn("endpoints discovery-srv", name) {
 				continue
 			}
 			l.Given[name] = value
@@ -77,14 +80,9 @@ func (l *Etcdctl) addVariables(environ []string) {
 // NamesCluster reports whether the operator has told etcdctl where to connect.
 func (l *Etcdctl) NamesCluster() bool { return l.Given["endpoints"]+l.Given["discovery-srv"] != "" }
 
-// MayNameTwoClusters reports whether a variable names a cluster beside --config-file.
-func (l *Etcdctl) MayNameTwoClusters() bool {
-	return l.Given[ConfigFile] != "" && l.NamesCluster() && !l.hasClusterFlag
-}
-
 // NeedsCluster reports whether the command sends requests. The others must work on a day when no member answers.
 func (l *Etcdctl) NeedsCluster() bool {
 	begins := func(command string) bool { return strings.HasPrefix(strings.Join(l.words, " ")+" ", command+" ") }
-	return !l.help && len(l.words) > 0 && !slices.ContainsFunc(l.Args, func(arg string) bool { return strings.HasPrefix(arg, "--data-dir") }) &&
+	return !l.help && len(l.words) > 0 && (l.Given["data-dir"] == "" || !slices.Contains(l.Flags, "data-dir")) &&
 		!slices.ContainsFunc([]string{"help", "version", "options", "completion", "snapshot status", "snapshot restore"}, begins)
 }

@@ -62,7 +62,6 @@ type Config struct {
 
 	mode, clusterID         string
 	socketMode, socketOwner string
-	user, password          string // see WithEtcdctl
 	values                  Values
 	lastResort              lastResort
 }
@@ -95,6 +94,17 @@ func FileValue(path, key, text string) Value {
 // Values maps flag names to the settings that were given.
 type Values map[string]Value
 
+// AgentValues returns the settings that an agent has stored or sent. guard may be nil.
+func AgentValues(settings map[string]string, guard *Guard) Values {
+	values := Values{}
+	for name, text := range settings {
+		if text != "" {
+			values[name] = Value{Text: text, Where: "the proxy's --" + name, Guard: guard}
+		}
+	}
+	return values
+}
+
 // Parse parses the values. Every error is a usage error that names the setting. If the only error
 // is about allowedCN, Parse also returns the configuration, for commands that don't start a proxy.
 func (v Values) Parse() (*Config, error) {
@@ -118,8 +128,8 @@ func (v Values) Parse() (*Config, error) {
 	c.noteUnprotected()
 	c.ReadOnly = c.mode == "readonly"
 	c.DataDir = v.DataDir()
-	if client := &c.Sources.DiscoveryClient; client.Password == "" {
-		client.Username, client.Password, _ = strings.Cut(client.Username, ":")
+	if login := &c.Sources.DiscoveryClient.Login; login.Password == "" {
+		login.Name, login.Password, _ = strings.Cut(login.Name, ":")
 	}
 	for _, check := range []func() error{c.readLastResort, c.checkSources, c.checkMetricsURLs, c.checkPairs, c.readPrefer, c.readSocketAccess} {
 		if err := check(); err != nil {

@@ -84,7 +84,7 @@ func TestRead(t *testing.T) {
 		{"file: sections", settings{file: "peer-transport-security:\nclient-transport-security: {allowed-hostname: [a, b]}"}, func(c *Config) any { return &c.ClientCertAllowedHostnames }, "[a b]", "client-cert-allowed-hostname in FILE"},
 		{"file: keys of members", settings{file: "heartbeat-interval: 100\nsocket-options: {reuse-port: true}\nlog-outputs: [stderr]\nname: c"}, name, "c", "name in FILE"},
 		{"file: discovery", settings{file: "discovery-config: {token: T, client: {endpoints: [a:1, b:1], dial-timeout: 3000000000}}"}, func(c *Config) any { return &c.Sources.DiscoveryClient.DialTimeout }, "3s", "discovery-dial-timeout in FILE"},
-		{"file: a user with the password", settings{args: "--discovery-user u:p"}, func(c *Config) any { return &c.Sources.DiscoveryClient.Password }, "p", "--discovery-password"},
+		{"file: a user with the password", settings{args: "--discovery-user u:p"}, func(c *Config) any { return &c.Sources.DiscoveryClient.Login.Password }, "p", "--discovery-password"},
 		{"etcdctl's name", settings{args: "--cert a --key b", environ: map[string]string{"ETCD_CLIENT_CERT_FILE": "c"}}, func(c *Config) any { return &c.ClientCertFile }, "a", "--cert"},
 		{"etcdctl's name in a variable, under a flag", settings{args: "--client-key-file a --client-cert-file b", environ: map[string]string{"ETCD_KEY": "c"}}, func(c *Config) any { return &c.ClientKeyFile }, "a", "--client-key-file"},
 		{"etcdctl's name in a variable, over the file", settings{environ: map[string]string{"ETCD_CERT": "a", "ETCD_KEY": "b"}, file: "client-cert-file: c\nclient-key-file: d"}, func(c *Config) any { return &c.ClientCertFile }, "a", "ETCD_CERT"},

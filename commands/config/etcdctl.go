@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -17,9 +16,10 @@ var etcdctlSettings = map[string]string{
 	"ETCDCTL_USER": "", "ETCDCTL_PASSWORD": "",
 }
 
-// EtcdctlVariables returns the names of the variables that are set and tell etcdctl how to reach a cluster.
+// EtcdctlVariables returns the names of the variables that are set and tell etcdctl how to reach a cluster,
+// apart from the login.
 func EtcdctlVariables(getenv func(string) string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(etcdctlSettings)), func(name string) bool { return getenv(name) == "" })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(etcdctlSettings)), func(name string) bool { return getenv(name) == "" || etcdctlSettings[name] == "" })
 }
 
 // EtcdctlNamesCluster reports whether etcdctl's variables say where a cluster is.
@@ -27,14 +27,22 @@ func EtcdctlNamesCluster(getenv func(string) string) bool {
 	return getenv("ETCDCTL_ENDPOINTS")+getenv("ETCDCTL_DISCOVERY_SRV") != ""
 }
 
+// EtcdctlValues returns the settings in EtcdctlVariables.
+func EtcdctlValues(getenv func(string) string) Values {
+	values := Values{}
+	for _, variable := range EtcdctlVariables(getenv) {
+		values[etcdctlSettings[variable]] = variableValue(variable, unquote(getenv(variable)))
+	}
+	return values
+}
+
 // WithEtcdctl returns the configuration for the cluster that etcdctl would use. Our own settings override
 // etcdctl's variables. It has no data directory.
 func (c *Config) WithEtcdctl(getenv func(string) string) (*Config, error) {
-	values := Values{}
-	maps.Copy(values, c.values)
-	for _, variable := range EtcdctlVariables(getenv) {
-		if name := etcdctlSettings[variable]; name != "" && values[name].Text == "" {
-			values[name] = variableValue(variable, unquote(getenv(variable)))
+	values := EtcdctlValues(getenv)
+	for name, own := range c.values {
+		if own.Text != "" {
+			values[name] = own
 		}
 	}
 	with, err := values.Parse()
@@ -42,11 +50,13 @@ func (c *Config) WithEtcdctl(getenv func(string) string) (*Config, error) {
 		return nil, err
 	}
 	with.DataDir = ""
-	name, password, _ := strings.Cut(getenv("ETCDCTL_USER"), ":")
-	if password = cmp.Or(getenv("ETCDCTL_PASSWORD"), password); password != "" {
-		with.user, with.password = name, password
-	}
 	return with, nil
+}
+
+// EtcdctlLogin returns the login in etcdctl's variables.
+func EtcdctlLogin(getenv func(string) string) remote.Credentials {
+	name, password, _ := strings.Cut(getenv("ETCDCTL_USER"), ":")
+	return remote.Credentials{Name: name, Password: cmp.Or(getenv("ETCDCTL_PASSWORD"), password)}
 }
 
 // EtcdctlFileVariables are etcdctl's variables for TLS files.
@@ -64,18 +74,4 @@ func (c *Config) WithEtcdctlFiles(getenv func(string) string) (*Config, error) {
 		return nil, err
 	}
 	return with, nil
-}
-
-// MemberFiles returns the absolute paths of the TLS files for the members' client URLs.
-func (c *Config) MemberFiles() remote.TLSFiles { return c.likelyMemberFiles().absolute() }
-
-// absolute returns the paths for a command of etcdctl.
-func (f tlsFiles) absolute() remote.TLSFiles {
-	abs := func(path string) string {
-		if path != "" {
-			path, _ = filepath.Abs(path)
-		}
-		return path
-	}
-	return remote.TLSFiles{CA: abs(*f.ca), Cert: abs(*f.cert), Key: abs(*f.key)}
 }

@@ -12,7 +12,6 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover"
-	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
 )
 
@@ -173,6 +172,3 @@ func (c *Config) likelyMemberFiles() tlsFiles {
 	}
 	return c.memberFiles()
 }
-
-// LastResortFiles returns the absolute paths in ETCD_CACERT, ETCD_CERT and ETCD_KEY, as far as they are the last resort.
-func (c *Config) LastResortFiles() remote.TLSFiles { return c.lastResort.files().absolute() }

@@ -51,8 +51,8 @@ func (c *Config) options() []option {
 			option{name: "discovery-cert", field: &c.DiscoveryCertFile, usage: "client certificate `FILE`"},
 			option{name: "discovery-key", field: &c.DiscoveryKeyFile, usage: "private key `FILE` for --discovery-cert"},
 			option{name: "discovery-cacert", field: &c.DiscoveryCAFile, usage: "`FILE` with the CA that signed the services' certificates"},
-			option{name: "discovery-user", field: &d.DiscoveryClient.Username, usage: "`NAME` or NAME:PASSWORD of a user"},
-			option{name: "discovery-password", field: &d.DiscoveryClient.Password, usage: "`PASSWORD` of --discovery-user"}),
+			option{name: "discovery-user", field: &d.DiscoveryClient.Login.Name, usage: "`NAME` or NAME:PASSWORD of a user"},
+			option{name: "discovery-password", field: &d.DiscoveryClient.Login.Password, usage: "`PASSWORD` of --discovery-user"}),
 
 		group("Connections to members",
 			option{name: "client-cert-file", field: &c.ClientCertFile, usage: "client certificate `FILE`, the same as --cert; if neither is set, --cert-file is used"},

@@ -9,6 +9,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover"
+	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
 )
@@ -19,13 +20,34 @@ func (c *Config) Discovery(t *TLS, logger *slog.Logger) discover.Config {
 	sources.DataDir, sources.DialTimeout, sources.Logger = c.DataDir, c.DialTimeout, logger
 	sources.PeerTLS, sources.DiscoveryTLS, sources.ExplainPeer = t.Peers, t.Discovery, c.Explain(Peers, t.Peers)
 	sources.Members = remote.Access{
-		TLS: t.Members, Files: c.MemberFiles(), Explain: c.Explain(Members, t.Members), DialTimeout: c.DialTimeout, Username: c.user, Password: c.password,
+		TLS: t.Members, Settings: c.TLSSettings(), Explain: c.Explain(Members, t.Members), DialTimeout: c.DialTimeout,
 	}
 	sources.Origins = map[string]discover.Origin{}
 	for _, name := range discover.SourceFlags {
 		sources.Origins[name] = cmp.Or(c.values[name].Origin, c.values[etcd.Variable(name)].Origin) // see SetLastResortAside
 	}
 	return sources
+}
+
+// ClusterID returns --cluster-id, or 0 for any cluster, even if Sources has been replaced.
+func (c *Config) ClusterID() member.ClusterID {
+	id, _ := ParseClusterID(c.clusterID)
+	return id
+}
+
+// KeepSourceFlags removes the sources in variables and in the config file. Their endpoints stay, but only as another
+// way to the same cluster.
+func (c *Config) KeepSourceFlags() {
+	d := &c.Sources
+	isFlag := func(field any) bool { return c.values[c.nameOf(field)].Origin.SetBy == discover.SetByFlag }
+	for _, field := range []*string{&d.DiscoveryURL, &d.DiscoveryToken, &d.SRVDomain, &d.InitialCluster} {
+		if !isFlag(field) {
+			*field = ""
+		}
+	}
+	if !isFlag(&d.Endpoints) {
+		d.Endpoints, d.LastEndpoints = nil, slices.Concat(d.Endpoints, d.LastEndpoints)
+	}
 }
 
 func hasSeveralURLs(text string) bool { return strings.Count(text, "://") > 1 }

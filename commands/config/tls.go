@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover/prose"
+	"etcdops/discover/remote"
 	"etcdops/discover/userfile"
 )
 
@@ -132,6 +134,29 @@ func (c *Config) peerFiles() tlsFiles {
 	}
 	return f
 }
+
+// TLSSettings returns the settings for connections to members, for another process.
+func (c *Config) TLSSettings() remote.TLSSettings {
+	all := map[string]string{
+		"client-cert-file": c.ClientCertFile, "client-key-file": c.ClientKeyFile, // see readLastResort
+		"ETCD_CACERT": c.lastResort.ca, "ETCD_CERT": c.lastResort.cert, "ETCD_KEY": c.lastResort.key,
+	}
+	for name, given := range c.values {
+		if _, isSet := all[name]; !isSet {
+			all[name] = given.Text
+		}
+	}
+	settings := remote.TLSSettingsIn(all)
+	for name, text := range settings {
+		if isPath(name) || strings.HasPrefix(name, "ETCD_") {
+			settings[name], _ = filepath.Abs(text)
+		}
+	}
+	return settings
+}
+
+// MemberFiles returns the absolute paths of the TLS files for the members' client URLs.
+func (c *Config) MemberFiles() remote.TLSFiles { return c.TLSSettings().Files() }
 
 func (c *Config) checkPairs() error {
 	for _, pair := range [][2]*string{

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"etcdops/commands/console"
+	"etcdops/discover/remote"
 )
 
 // tlsFolder is a folder with TLS files. Most of them are invalid.
@@ -468,4 +469,21 @@ func textOf(err error) string {
 		return ""
 	}
 	return err.Error()
+}
+
+// Another process gets the same TLS settings from TLSSettings, and nothing else.
+func TestTLSSettingsAreComplete(t *testing.T) {
+	want := remote.TLSSettings{
+		"trusted-ca-file": "/ca", "peer-cert-file": "/cert", "peer-key-file": "/key", "ETCD_CACERT": "/other",
+		"tls-server-name": "a,b", "peer-tls-server-name": "c", "tls-min-version": "TLS1.3", "peer-auto-tls": "true",
+	}
+	values := AgentValues(want, nil)
+	values["discovery-password"], values["ETCD_KEY"] = Value{Text: "secret"}, Value{Text: "-----BEGIN PRIVATE KEY-----"}
+	c, err := values.Parse()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := c.TLSSettings(); !maps.Equal(got, want) || got.Files() != (remote.TLSFiles{CA: "/ca"}) {
+		t.Errorf("got %v with the files %v, want %v", got, got.Files(), want)
+	}
 }

@@ -25,12 +25,8 @@ func NewGiven(c *cli.Context, getenv func(string) string) Given {
 	return Given{Variables: variables(getenv), Flags: flags(c)}
 }
 
-// AddFlag adds a setting from the command line of another program, unless its text is "".
-func (g Given) AddFlag(name, text string) {
-	if text != "" {
-		g.Flags[name] = flagValue(name, text)
-	}
-}
+// AddFlag adds a setting from the command line of another program.
+func (g Given) AddFlag(name, text string) { g.Flags[name] = flagValue(name, text) }
 
 // HasFlag reports whether one of these flags is set.
 func (g Given) HasFlag(names ...string) bool {

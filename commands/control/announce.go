@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"strconv"
 	"time"
+
+	"etcdops/discover/member"
 )
 
 // An agent announces its registration on an abstract unix socket, which needs no writable folder: unix(7).
@@ -21,12 +23,12 @@ const (
 
 func announcementAddress(pid int) string { return "@etcdops/" + strconv.Itoa(pid) }
 
-// announce sends a text to everybody who connects, until stop is called.
-func announce(pid int, text []byte) (stop func(), err error) {
+// announce sends a registration to everybody who connects, until stop is called.
+func announce(r Registration, clusterID func() member.ClusterID) (stop func(), err error) {
 	if runtime.GOOS != "linux" {
 		return nil, errors.ErrUnsupported
 	}
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: announcementAddress(pid)})
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: announcementAddress(r.PID)})
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +40,8 @@ func announce(pid int, text []byte) (stop func(), err error) {
 			case err != nil:
 				time.Sleep(acceptPause)
 			default:
-				_, _ = conn.Write(text) // it fits into the socket's buffer
+				r.ClusterID = clusterID()
+				_ = json.NewEncoder(conn).Encode(r) // it fits into the socket's buffer
 				_ = conn.Close()
 			}
 		}
@@ -61,6 +64,6 @@ func (r *Registration) ReadAnnouncement(ctx context.Context) bool {
 		return false
 	}
 	r.DataDir, r.ListenClientURLs, r.Started = announced.DataDir, announced.ListenClientURLs, announced.Started
-	r.ReadOnly = announced.ReadOnly
+	r.ReadOnly, r.ClusterID = announced.ReadOnly, announced.ClusterID
 	return true
 }

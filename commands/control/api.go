@@ -75,14 +75,15 @@ func (r MembersRequest) Wanted() health.Depth {
 
 // Members is the evidence about a cluster, and how the cluster was found.
 type Members struct {
-	Via          string           `json:"via"`              // which proxy or source was asked
-	Source       string           `json:"source,omitempty"` // through which the proxy has found the cluster, such as discover.SourceEndpoints
-	ClusterID    member.ClusterID `json:"cluster_id"`
-	ListAt       time.Time        `json:"list_at"` // when the member list was received
-	RefreshError prose.Text       `json:"refresh_error,omitempty"`
-	Fallbacks    []string         `json:"fallbacks,omitempty"`          // the URLs that the proxy uses instead of the advertised ones
-	TLSFiles     *remote.TLSFiles `json:"tls_files,omitempty"`          // nil if they are unknown
-	OwnFailure   *MemberFailure   `json:"own_member_failure,omitempty"` // nil unless the etcd of Own has failed
+	Via          string             `json:"via"`              // which proxy or source was asked
+	Source       string             `json:"source,omitempty"` // through which the proxy has found the cluster, such as discover.SourceEndpoints
+	ClusterID    member.ClusterID   `json:"cluster_id"`
+	ListAt       time.Time          `json:"list_at"` // when the member list was received
+	RefreshError prose.Text         `json:"refresh_error,omitempty"`
+	Fallbacks    []string           `json:"fallbacks,omitempty"`          // the URLs that the proxy uses instead of the advertised ones
+	TLS          remote.TLSSettings `json:"tls_settings,omitempty"`       // agents up to 0f07a4c5 only send TLSFiles
+	TLSFiles     *remote.TLSFiles   `json:"tls_files,omitempty"`          // TLS.Files; nil if they are unknown
+	OwnFailure   *MemberFailure     `json:"own_member_failure,omitempty"` // nil unless the etcd of Own has failed
 	health.Evidence
 }
 

@@ -41,7 +41,7 @@ func (m *Members) OwnAnswers() bool {
 type FailedMember struct {
 	MemberFailure
 	Own *health.Own `json:"own_member"`
-	// Settings are flags of "proxy start" that find the cluster, with the TLS files.
+	// Settings are flags of "proxy start" that find the cluster, with its remote.TLSSettings.
 	Settings map[string]string `json:"settings"`
 }
 
@@ -67,7 +67,7 @@ func (f *FailedMember) Write(dataDir string) error {
 }
 
 // ReadFailedMember returns nil if there is no such file, or if it is damaged. It names other files, so a
-// command's dataDir must be from datadir.BecomeOwner.
+// command's dataDir must be from datadir.AsOwner.
 func ReadFailedMember(dataDir string) *FailedMember {
 	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateFolder))
 	if err != nil {

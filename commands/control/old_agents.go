@@ -72,6 +72,12 @@ func translate(answer any) {
 	}
 }
 
+// CanMaintain reports whether the agent has MaintenanceRoute, which releases up to 056e7863 lack.
+func (c *Client) CanMaintain(ctx context.Context) bool {
+	_, err := Route[struct{}, struct{}]{"OPTIONS", MaintenanceRoute("").path, quick}.call(ctx, c, struct{}{})
+	return !errors.Is(err, errUnknownRoute)
+}
+
 // oldAgent replaces errUnknownRoute with an *OldAgentError.
 func (c *Client) oldAgent(ctx context.Context, err error) error {
 	if !errors.Is(err, errUnknownRoute) {

@@ -17,6 +17,7 @@ import (
 
 	"etcdops/commands/compat"
 	"etcdops/discover/datadir"
+	"etcdops/discover/member"
 	"etcdops/promote"
 	"etcdops/proxy/admin"
 )
@@ -30,6 +31,8 @@ type Registration struct {
 	Started          time.Time `json:"started"`
 	Network          string    `json:"network,omitempty"`   // the network namespace where its addresses are valid; "" if unknown, as with ba54547
 	ReadOnly         bool      `json:"read_only,omitempty"` // for users who can't ask; releases up to 056e7863 don't set it
+
+	ClusterID member.ClusterID `json:"cluster_id,omitempty"` // it can change, so it is announced, but not in the file
 
 	Mode      string `json:"-"` // Status.Mode, or "unknown" if the proxy doesn't answer
 	IsMember  bool   `json:"-"` // etcd has replaced the proxy
@@ -51,12 +54,13 @@ func Named(dataDir string) *Registration {
 
 // Register lets other commands find this process, until unregister is called. It announces the process, and
 // writes a file into a run directory. It only fails if neither is possible.
-func Register(runDir string, status admin.Status) (unregister func(), err error) {
+func Register(runDir string, status admin.Status, clusterID func() member.ClusterID) (unregister func(), err error) {
 	dataDir, _ := filepath.Abs(status.DataDir) // can't fail: the data directory is open
-	text, _ := json.Marshal(Registration{
+	r := Registration{
 		PID: os.Getpid(), DataDir: dataDir, Control: Socket(dataDir), ListenClientURLs: status.ListenClientURLs,
 		Started: status.Started, Network: networkNamespace(), ReadOnly: status.Mode == "readonly",
-	})
+	}
+	text, _ := json.Marshal(r)
 	name := fmt.Sprintf("%.8x.json", sha256.Sum256([]byte(dataDir)))
 	dir, err := datadir.Make(runDir, 0o755)
 	if err == nil {
@@ -64,7 +68,7 @@ func Register(runDir string, status admin.Status) (unregister func(), err error)
 		err = dir.WriteFile(name, append(text, '\n'), 0o644)
 	}
 	remove := func() { _ = datadir.Delete(filepath.Join(runDir, name)) }
-	stop, announceErr := announce(os.Getpid(), text)
+	stop, announceErr := announce(r, clusterID)
 	if announceErr != nil {
 		return remove, err
 	}
@@ -149,7 +153,7 @@ func (r *Registration) Ask(ctx context.Context) bool {
 
 // SetStatus sets the fields that the proxy reports.
 func (r *Registration) SetStatus(s *admin.Status) {
-	r.Mode, r.PID, r.ListenClientURLs = s.Mode, cmp.Or(r.PID, s.PID), s.ListenClientURLs
+	r.Mode, r.PID, r.ListenClientURLs, r.ClusterID = s.Mode, cmp.Or(r.PID, s.PID), s.ListenClientURLs, s.ClusterID
 	r.IsMember = promote.Phase(s.Phase).IsMember() || s.Phase == "" && compat.IsMember(s.Mode)
 }
 

@@ -62,7 +62,7 @@ func (r *run) await(ctx context.Context, depth health.Depth, limit time.Duration
 
 // read replaces r.cluster with a new reading, and returns an error if no member may be defragmented now.
 func (r *run) read(ctx context.Context, depth health.Depth) error {
-	answer, err := r.target.Members(ctx, lookup.Question{Login: r.Login, Depth: depth, Collector: &r.collector, ToMaintain: true})
+	answer, err := r.target.Members(ctx, lookup.Question{Depth: depth, Collector: &r.collector, ToMaintain: true})
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -76,7 +76,7 @@ func (r *run) read(ctx context.Context, depth health.Depth) error {
 		return console.WithReason(console.ReasonPermission, refusal(lookup.AsRoot, "this user has no certificates for the members"))
 	}
 	answer.Wanted = depth
-	r.cluster = &cluster{health.Judge(answer.Evidence), answer.ClusterID, answer.Through, answer.Caller, r.Login}
+	r.cluster = &cluster{health.Judge(answer.Evidence), answer.ClusterID, answer.Through, answer.Caller, answer.Login}
 	return r.cluster.usable()
 }
 

@@ -19,7 +19,6 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/prose"
-	"etcdops/discover/remote"
 )
 
 const (
@@ -34,7 +33,6 @@ type Options struct {
 	DryRun        bool
 	Yes           bool
 	JSON          bool
-	Login         remote.Credentials
 }
 
 // run is one use of the command. The JSON is written to standard output, everything else to standard error.
@@ -42,7 +40,7 @@ type run struct {
 	Options
 	env       *console.Console
 	progress  console.Progress
-	target    lookup.Target
+	target    *lookup.Target
 	collector health.Collector
 
 	cluster    *cluster // the last reading
@@ -52,7 +50,7 @@ type run struct {
 }
 
 // Run shows the plan, asks for confirmation, and takes the steps.
-func Run(ctx context.Context, env *console.Console, target lookup.Target, opts Options) error {
+func Run(ctx context.Context, env *console.Console, target *lookup.Target, opts Options) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	r := &run{Options: opts, env: env, progress: console.Progress{Console: env}, target: target}

@@ -60,7 +60,7 @@ func address(r *control.Registration) string {
 	return strings.TrimPrefix(r.ListenClientURLs[0], "http://")
 }
 
-// socket is the Target for an agent whose control socket this user may use. The agent asks the members, because
+// socket is the asker for an agent whose control socket this user may use. The agent asks the members, because
 // only it has the TLS files.
 type socket struct {
 	agent *Agent
@@ -73,7 +73,7 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	if q.ToMaintain {
 		ask = a.Client().AllMembers
 	}
-	answer, err := ask(ctx, q.Login, q.Depth, metricsURLs(files)...)
+	answer, err := ask(ctx, q.login, q.Depth, metricsURLs(files)...)
 	// The service of a failed member may be restarted again and again, before it has found the cluster.
 	if control.IsNotRunning(err) || errors.Is(err, control.ErrExiting) || err == nil && answer.ClusterID == 0 && answer.OwnFailure != nil {
 		if failed := a.failedMember(); failed != nil {
@@ -98,6 +98,7 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 		a.finder.Notef("%s runs an earlier version, which checks less; to check everything, add --endpoints", through)
 	}
 	members := &Members{Members: *answer, Through: through, HasProxy: true, NamedDir: a.NamedDir, Caller: a.Client(), guard: a.guard()}
+	members.NeedsEndpoints = !a.Client().CanMaintain(ctx)
 	a.finder.addLocal(ctx, members, files)
 	return members, nil
 }

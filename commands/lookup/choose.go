@@ -10,6 +10,7 @@ import (
 	"etcdops/commands/control"
 	"etcdops/discover"
 	"etcdops/discover/prose"
+	"etcdops/discover/remote"
 )
 
 // This file has the table in docs/reference/lookup.md, "Which proxy and which cluster". It does no I/O.
@@ -81,7 +82,7 @@ func choose(k *facts) choice {
 
 // namesCluster reports whether the settings name a cluster. --data-dir and the demo come before variables that do.
 func (k *facts) namesCluster() bool {
-	isByFlag := k.given.HasFlag(config.FileFlag) || k.given.HasFlag(discover.SourceFlags...)
+	isByFlag := k.given.HasFlag(discover.SourceFlags...) || k.given.HasFlag(config.FileFlag) && (!k.purpose.changes() || !k.isDecided())
 	switch {
 	case k.purpose == toControl, k.inDemo, k.given.HasFlag("data-dir") && !isByFlag:
 		return false
@@ -89,6 +90,24 @@ func (k *facts) namesCluster() bool {
 		return len(k.conf.Sources.Endpoints) > 0
 	}
 	return k.hasEtcdFile() || k.conf.Sources.NamesCluster()
+}
+
+// isDecided reports whether a flag alone says which cluster a command changes. Beside a file, --data-dir may be etcd's.
+func (k *facts) isDecided() bool {
+	return k.given.HasFlag(discover.SourceFlags...) || k.given.HasFlag("data-dir") && (k.hasState || !k.given.HasFlag(config.FileFlag))
+}
+
+// narrowed returns a copy of conf. If a flag decides about a change, no other source can come before it, or replace it.
+func (k *facts) narrowed(conf *config.Config) *config.Config {
+	conf = new(*conf)
+	if k.purpose.changes() && k.isDecided() {
+		conf.KeepSourceFlags()
+	}
+	return conf
+}
+
+func (k *facts) hasTLSFiles() bool {
+	return k.etcdctlHasFiles || k.conf.MemberFiles() != remote.TLSFiles{}
 }
 
 // hasEtcdFile reports whether the config file may be etcd's. It isn't if it works for the proxy in a named directory.
@@ -101,7 +120,7 @@ func (k *facts) namedCluster() choice {
 		c = k.configFile()
 	}
 	switch {
-	case k.purpose != ToShow && k.purpose != ToAct:
+	case k.purpose != ToShow && !k.purpose.acts():
 	case k.given.HasFlag("endpoints") && k.etcdctlHasFiles:
 		c.candidates = append(c.candidates, candidate{reason: byEtcdctlFiles})
 	case !k.hasEtcdFile() && k.conf.OnlyEndpointsVariable(): // it may be meant for another program
@@ -211,7 +230,7 @@ func (k *facts) localEtcd() (c choice) {
 		}
 	}
 	c.candidates = slices.Insert(c.candidates, before, candidate{reason: byDefaults})
-	if !slices.ContainsFunc(files, func(file *etcdFile) bool { return !file.isMember || file.NamesCluster() }) {
+	if !slices.ContainsFunc(files, func(file *etcdFile) bool { return !file.isMember && !k.hasTLSFiles() || file.NamesCluster() }) {
 		c.candidates = append(c.candidates, candidate{reason: byDefaultPort})
 	}
 	return c

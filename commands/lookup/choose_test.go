@@ -18,6 +18,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/discover/datadir"
+	"etcdops/discover/member"
 	"etcdops/proxy/admin"
 )
 
@@ -118,7 +119,7 @@ func TestPrecedence(t *testing.T) {
 // chosen describes the candidates of a command. A question mark follows one that needs its member to be listed.
 func chosen(t *testing.T, f Finder, c *cli.Context, command string) string {
 	t.Helper()
-	purposes := map[string]Purpose{"members": ToShow, "check": ToAct, "discover": toDiscover, "status": toControl, "smoke-test": toConnect}
+	purposes := map[string]Purpose{"members": ToShow, "check": ToCheck, "discover": toDiscover, "status": toControl, "smoke-test": toConnect}
 	k, err := f.readSettings(t.Context(), purposes[command], config.NewGiven(c, f.Getenv))
 	must(t, err)
 	f.addEtcdctl(k)
@@ -202,7 +203,7 @@ func startAgent(t *testing.T, dir string) {
 	must(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
 	go func() { _ = http.Serve(listener, http.NotFoundHandler()) }()
-	unregister, err := control.Register("run", admin.Status{DataDir: dir})
+	unregister, err := control.Register("run", admin.Status{DataDir: dir}, func() member.ClusterID { return 0 })
 	must(t, err)
 	t.Cleanup(unregister)
 }

@@ -28,6 +28,10 @@ type Client struct {
 	Access remote.Access
 	Agent  string // see Agent.Describe; "" if the operator has named the URLs
 	Flags  string // with which "proxy members" asks the same cluster; "", or begins with a space
+
+	Expected member.Member // see Agent.expected
+
+	target *Target // the same cluster
 }
 
 var clientTLSFlags = []string{
@@ -46,22 +50,25 @@ func ClientFlags() []cli.Flag {
 // ForClient returns the named URLs, or one of the agent's. The choice never depends on what answers, so a verdict can't
 // be about another cluster.
 func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Credentials) (*Client, error) {
-	k, err := f.readSettings(ctx, toConnect, config.NewGiven(c, f.Getenv))
+	given := config.NewGiven(c, f.Getenv)
+	if err := f.DropEmpty(ctx, config.Given{Flags: given.Flags}); err != nil {
+		return nil, err
+	}
+	k, err := f.readSettings(ctx, toConnect, given)
 	if err != nil {
 		return nil, err
 	}
 	client, values := &Client{URLs: k.conf.Sources.Endpoints}, k.values
-	switch {
-	case c.IsSet("endpoints") && len(client.URLs) == 0:
-		return nil, console.UsageError("give it a value, or leave it out", "--endpoints is empty")
-	case k.namesCluster():
+	if k.namesCluster() {
+		with, _ := k.conf.WithEtcdctlFiles(f.Getenv)
+		client.target = f.Endpoints(cmp.Or(with, k.conf), client.URLs, login)
 		client.Flags = " " + console.Quote("--endpoints", strings.Join(client.URLs, ","))
 		for _, name := range clientTLSFlags {
 			if c.IsSet(name) {
 				client.Flags += " " + console.Quote("--"+name, c.String(name))
 			}
 		}
-	default:
+	} else {
 		a, err := f.listening(ctx, k)
 		if err != nil {
 			return nil, err
@@ -73,12 +80,37 @@ func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Cred
 		}
 		listener := preferredURL(a.ListenClientURLs, slices.ContainsFunc(clientTLSFlags, c.IsSet))
 		client = &Client{URLs: []string{dialURL(listener, a.PID, isAutoTLS)}, Agent: a.Describe(ctx), Flags: a.Flag()}
+		client.Expected, client.target = a.expected(ctx), a.target(a.asker(ctx, k.conf))
 	}
 	if slices.ContainsFunc(client.URLs, isSecure) || slices.ContainsFunc(clientTLSFlags, c.IsSet) {
 		client.Access, err = f.clientTLS(ctx, values)
 	}
-	client.Access.Username, client.Access.Password = login.Name, login.Password
+	client.Access.Login = login
 	return client, err
+}
+
+// TakeEtcdctlLogin is for a cluster that has asked for a login. It reports whether it has added etcdctl's to Access.
+func (c *Client) TakeEtcdctlLogin(ctx context.Context) bool {
+	if c.Access.Login.Name != "" || !c.target.takeEtcdctlLogin(ctx) {
+		return false
+	}
+	c.Access.Login = c.target.login
+	return true
+}
+
+// expected returns the IDs with which the agent's client URLs must answer; 0 = any.
+func (a *Agent) expected(ctx context.Context) member.Member {
+	if a.Forbidden {
+		a.ReadAnnouncement(ctx)
+	}
+	m := member.Member{ClusterID: a.ClusterID}
+	if state, err := a.Client().State(ctx); err == nil && state.Phase.IsMember() {
+		m.ClusterID = cmp.Or(m.ClusterID, state.Plan.ClusterID)
+		if m.ClusterID == member.StockClusterID { // a package's etcd has it too
+			m.ID = state.MemberID
+		}
+	}
+	return m
 }
 
 // listening is like chooseAgent, but returns an agent whose client URLs are known.

@@ -29,7 +29,7 @@ import (
 	"etcdops/promote/etcd"
 )
 
-// cluster is the Target for a cluster that settings name. This process finds and asks the members itself.
+// cluster is the asker for a cluster that settings name. This process finds and asks the members itself.
 type cluster struct {
 	finder Finder
 	conf   *config.Config
@@ -56,9 +56,9 @@ func (c *cluster) guard() *config.Guard {
 }
 
 // Endpoints returns the cluster at these client URLs. conf has its TLS files.
-func (f Finder) Endpoints(conf *config.Config, urls []string) Target {
+func (f Finder) Endpoints(conf *config.Config, urls []string, login remote.Credentials) *Target {
 	askOnly(conf, urls)
-	return &cluster{finder: f, conf: conf}
+	return &Target{attempt: &attempt{asker: &cluster{finder: f, conf: conf}}, finder: f, login: login}
 }
 
 // askOnly replaces all sources with these client URLs.
@@ -67,16 +67,17 @@ func askOnly(conf *config.Config, endpoints []string) {
 }
 
 func (c *cluster) Members(ctx context.Context, q Question) (*Members, error) {
-	r, inspector, err := c.resolve(ctx, q.Login)
+	r, inspector, err := c.resolve(ctx, q.login)
 	if err != nil {
 		return nil, err
 	}
 	answer := &Members{Members: collect(ctx, r, inspector, q), Through: c.describe(r.UsedSource())}
-	answer.TLSFiles, answer.guard, answer.File = &inspector.Files, c.guard(), c.file
+	answer.TLS, answer.TLSFiles = inspector.Settings, new(inspector.Settings.Files())
+	answer.guard, answer.File = c.guard(), c.file
 	direct := maintenance.Direct{Access: inspector.Access, List: r.List()}
 	answer.Caller = direct
 	if answering := answer.Evidence.Members.Answering(); len(answering) > 0 {
-		answer.ServerName = direct.ServerName(answering[0].ClientURL())
+		answer.ServerName = cmp.Or(answer.TLS["tls-server-name"], direct.ServerName(answering[0].ClientURL()))
 	}
 	if c.file != nil { // also if its member has been removed
 		answer.Platform = c.file.Platform
@@ -169,7 +170,7 @@ func (c *cluster) search(ctx context.Context, login remote.Credentials) *search 
 	return s
 }
 
-func (s *search) hasTLSFiles() bool { return s.sources.Members.Files != remote.TLSFiles{} }
+func (s *search) hasTLSFiles() bool { return s.sources.Members.Settings.Files() != remote.TLSFiles{} }
 
 func (s *search) hasTLSError() bool {
 	return slices.ContainsFunc(s.Errors(), func(err error) bool { return remote.TLSCause(err) != "" })
@@ -269,7 +270,7 @@ func (c *cluster) describe(source string) string {
 	case source == discover.SourceDefault:
 		return "etcd's default peer URLs on localhost"
 	case c.reason == byDefaultPort:
-		return "the member at " + platform.DefaultClientURL
+		return "the member at " + c.conf.Sources.Endpoints[0]
 	}
 	return c.conf.WhereName(source)
 }
@@ -281,10 +282,7 @@ func loadSources(ctx context.Context, conf *config.Config, login remote.Credenti
 		return discover.Config{}, err
 	}
 	sources := conf.Discovery(files, nil)
-	sources.BootstrapWait = control.BootstrapWait
-	if login.Name != "" {
-		sources.Members.Username, sources.Members.Password = login.Name, login.Password
-	}
+	sources.BootstrapWait, sources.Members.Login = control.BootstrapWait, login
 	return sources, nil
 }
 

@@ -1,12 +1,13 @@
 package lookup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -16,6 +17,8 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/discover"
+	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
@@ -35,71 +38,81 @@ const etcdctlsDefault = "127.0.0.1:2379"
 // line's own files replace those that would be found.
 func (f Finder) ForEtcdctl(ctx context.Context, c *cli.Context, line *cmdline.Etcdctl) (Connection, error) {
 	given := config.NewGiven(c, f.Getenv)
-	for _, name := range []string{"cacert", "cert", "key", config.FileFlag} {
-		given.AddFlag(name, line.Given[name])
+	for name, text := range line.Given {
+		isFile := text != "" && slices.Contains([]string{"cacert", "cert", "key"}, name)
+		if isFile || slices.Contains(choosingFlags, name) && slices.Contains(line.Flags, name) {
+			given.AddFlag(name, text)
+		}
 	}
-	purpose := ToAct
-	if line.NamesCluster() { // the choice only decides about the TLS files
-		purpose = ToShow
-	}
-	k, err := f.readSettings(ctx, purpose, given)
-	if err != nil {
+	if err := f.DropEmpty(ctx, given); err != nil {
 		return Connection{}, err
 	}
-	f.addMachine(ctx, k)
-	chosen := choose(k)
-	used, err := f.try(ctx, k, chosen, remote.Credentials{})
-	if err == nil && used.cluster != nil && line.MayNameTwoClusters() {
-		err = used.cluster.checkEtcdctlsVariables(ctx, given.File().Text)
+	if !line.NamesCluster() {
+		return f.chooseForEtcdctl(ctx, toRunEtcdctl, given, line)
 	}
-	var conn Connection
+	if !given.HasFlag(discover.SourceFlags...) && given.HasFlag(config.FileFlag) {
+		if err := f.Quiet().checkEtcdctlsVariables(ctx, given); err != nil {
+			return Connection{}, err
+		}
+	}
+	hasFiles := line.Given["cacert"] != "" && line.Given["cert"] != "" && line.Given["key"] != ""
+	if hasFiles || strings.HasPrefix(line.Given["endpoints"], "unix:") { // with files, etcdctl would speak TLS there
+		return Connection{}, nil
+	}
+	// The choice only decides about the TLS files.
+	maps.DeleteFunc(given.Flags, func(name string, _ config.Value) bool { return slices.Contains(discover.SourceFlags, name) })
+	conn, err := f.chooseForEtcdctl(ctx, ToShow, given, line)
+	if err != nil && !given.HasFlag(config.FileFlag) { // the operator's flags may be enough
+		f.Notef("etcdctl gets only your own flags: %v", err)
+		return Connection{}, nil
+	}
+	return conn, err
+}
+
+func (f Finder) chooseForEtcdctl(ctx context.Context, purpose Purpose, given config.Given, line *cmdline.Etcdctl) (conn Connection, _ error) {
+	k, err := f.readSettings(ctx, purpose, given)
+	if err != nil {
+		return conn, err
+	}
+	t, err := f.find(ctx, k, remote.Credentials{})
+	t.hasTriedEtcdctl = true // etcdctl logs in by itself
+	if err := t.checkRivals(ctx, k); err != nil {
+		return conn, err
+	}
 	if err == nil {
-		conn, err = f.connectionTo(ctx, used, line)
+		conn, err = f.connectionTo(ctx, t, line)
 	}
-	// With a CA, etcdctl speaks TLS at its default endpoint, which no candidate does.
-	if err != nil && used != nil && purpose == ToAct && given.HasFlag("cacert") && !slices.ContainsFunc(chosen.candidates, candidate.namesCluster) {
+	// etcdctl may get through with flags that we lack, such as --insecure-skip-tls-verify.
+	if err != nil && t.reason >= byPlatform && t.pin == 0 && purpose.changes() && given.HasFlag("cacert") && !slices.ContainsFunc(choose(k).candidates, candidate.namesCluster) {
 		f.Notef("etcdctl uses its default endpoint, %s: %v", etcdctlsDefault, err)
 		return Connection{Endpoint: etcdctlsDefault}, nil
 	}
 	return conn, err
 }
 
-// checkEtcdctlsVariables returns an error if etcdctl's variables may lead to another cluster than the file at path.
-func (c *cluster) checkEtcdctlsVariables(ctx context.Context, path string) error {
-	named, err := new(config.Config).WithEtcdctl(c.finder.Getenv)
-	if err != nil {
-		return nil //nolint:nilerr // etcdctl has its own rules for them
-	}
-	other := &cluster{finder: c.finder, conf: new(*c.conf)}
-	other.conf.Sources, other.conf.DataDir = named.Sources, ""
-	there := other.search(ctx, remote.Credentials{})
-	if there.err != nil && (there.Resolution == nil || there.hasTLSError()) {
-		return nil //nolint:nilerr // etcdctl reports that, or has been told not to verify
-	}
-	members := []member.Member{{ClientURLs: named.Sources.Endpoints}}
-	if there.err == nil {
-		members = there.Members
-	}
-	if file := cmp.Or(c.file, c.alsoMembers); file != nil && (!file.NamesCluster() || file.Names(members)) {
+// checkEtcdctlsVariables returns an error if etcdctl's variables may lead to another cluster than the config file.
+func (f Finder) checkEtcdctlsVariables(ctx context.Context, given config.Given) error {
+	inFile := f.filesCluster(ctx, given)
+	if inFile == nil {
 		return nil
 	}
-	const hint = "unset ETCDCTL_ENDPOINTS and ETCDCTL_DISCOVERY_SRV, or add --endpoints"
-	switch own := c.search(ctx, remote.Credentials{}); {
-	case own.err == nil && there.err == nil && own.ClusterID == there.ClusterID,
-		own.err == nil && there.err != nil && advertises(own.Members, named.Sources.Endpoints):
-		return nil
-	case there.err != nil: // etcdctl would wait for whatever starts there
-		return console.Fail(console.ExitFailed, fmt.Errorf("etcdctl's variables may name another cluster than %s: %w", path, there.err), hint)
+	switch named := f.etcdctlsCluster(ctx, inFile.tls); {
+	case compare(named, *inFile) == same:
+	case named.err == nil:
+		return twoClusters(named, *inFile)
+	case named.isSilent: // etcdctl would wait for whatever starts there
+		return console.Fail(console.ExitFailed, fmt.Errorf("etcdctl's variables may name another cluster than %s: %w", inFile.name, named.err),
+			"unset ETCDCTL_ENDPOINTS and ETCDCTL_DISCOVERY_SRV, or add --endpoints")
 	}
-	return console.UsageError(hint, "etcdctl's variables lead to cluster %s, which %s doesn't name", there.ClusterID, path)
+	return nil // etcdctl reports other errors, or has been told not to verify
 }
 
 // connectionTo returns what a line of etcdctl lacks to reach a target.
-func (f Finder) connectionTo(ctx context.Context, used *attempt, line *cmdline.Etcdctl) (Connection, error) {
+func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Etcdctl) (Connection, error) {
 	if used.cluster != nil && line.NamesCluster() {
 		return Connection{Files: used.cluster.conf.MemberFiles(), Guard: used.cluster.guard()}, nil
 	}
-	if s, ok := used.target.(*socket); ok && line.NamesCluster() { // the agent may have found no cluster
+	if s, ok := used.asker.(*socket); ok && line.NamesCluster() { // the agent may have found no cluster
 		if first, _, _ := strings.Cut(line.Given["endpoints"], ","); s.agent.isPlainAt(ctx, first) {
 			return Connection{}, nil
 		}
@@ -107,7 +120,7 @@ func (f Finder) connectionTo(ctx context.Context, used *attempt, line *cmdline.E
 			return Connection{Files: *answer.TLSFiles, Guard: s.agent.guard()}, nil
 		}
 	}
-	answer, err := used.target.Members(ctx, Question{Depth: health.Glance})
+	answer, err := used.Members(ctx, Question{Depth: health.Glance})
 	if err != nil {
 		return Connection{}, err
 	}
@@ -181,8 +194,10 @@ func (a *Agent) isPlainAt(ctx context.Context, endpoint string) bool {
 // guard returns the protection for the TLS files that an agent names.
 func (a *Agent) guard() *config.Guard {
 	uid := uint32(a.UID)
-	if info, err := os.Lstat(a.Control); err == nil && uid == 0 {
-		uid = info.Sys().(*syscall.Stat_t).Uid
+	for _, path := range []string{a.Control, filepath.Join(a.DataDir, datadir.StateFolder)} { // it may have exited
+		if info, err := os.Lstat(path); err == nil && uid == 0 {
+			uid = info.Sys().(*syscall.Stat_t).Uid
+		}
 	}
 	if uid == 0 || int(uid) == os.Geteuid() {
 		return nil

@@ -6,11 +6,15 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"etcdops/commands/config"
+	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/platform"
+	"etcdops/discover"
 	"etcdops/discover/datadir"
+	"etcdops/discover/userfile"
 	"etcdops/promote/etcd"
 )
 
@@ -19,12 +23,19 @@ type Purpose int
 
 // The purposes.
 const (
-	ToShow     Purpose = iota // it only prints, and says what it has asked
-	ToAct                     // its exit code is a verdict, or it changes something
-	toDiscover                // it shows a search
-	toControl                 // it needs an agent
-	toConnect                 // it is an ordinary client of an agent, or of named URLs
+	ToShow       Purpose = iota // it only prints, and says what it has asked
+	ToCheck                     // its exit code is a verdict
+	ToChange                    // it changes something, so it refuses if the operator may mean another cluster
+	ToDelete                    // it deletes data, so it also refuses if two clusters can't be compared
+	toRunEtcdctl                // like ToChange, but as etcdctl alone, it takes any etcd at the default URLs
+	toDiscover                  // it shows a search
+	toControl                   // it needs an agent
+	toConnect                   // it is an ordinary client of an agent, or of named URLs
 )
+
+func (p Purpose) changes() bool { return p == ToChange || p == ToDelete || p == toRunEtcdctl }
+
+func (p Purpose) acts() bool { return p == ToCheck || p.changes() }
 
 func (p Purpose) needsAgent() bool { return p == toControl || p == toConnect }
 
@@ -38,11 +49,13 @@ type facts struct {
 	refusal error          // why a proxy would refuse the config file, or nil
 	file    *etcdFile      // the config file, unless it is only a proxy's
 
-	inDemo  bool
-	dataDir string                // see Finder.NamedDir
-	inDir   *control.Registration // the agent in dataDir, which may not be running
+	inDemo   bool
+	hasState bool                  // etcdops has used dataDir
+	dataDir  string                // see Finder.NamedDir
+	inDir    *control.Registration // the agent in dataDir, which may not be running
 
-	etcdctlHasCluster, etcdctlHasFiles bool // in its variables
+	etcdctlVariables                   []string // see config.EtcdctlVariables
+	etcdctlHasCluster, etcdctlHasFiles bool     // in those
 
 	// These are only gathered if the settings name nothing, because a frozen agent makes that slow.
 	agents  sightings
@@ -73,6 +86,31 @@ func newEtcdFile(ctx context.Context, file *platform.Etcd) *etcdFile {
 	}
 }
 
+// DropEmpty removes the flags that could name a cluster, but are empty. A script's variable is then probably unset, so
+// it returns an error unless another flag names the cluster. The same holds for a config file of zero bytes.
+func (f Finder) DropEmpty(ctx context.Context, given config.Given) error {
+	empty := ""
+	for _, name := range choosingFlags {
+		if flag, isSet := given.Flags[name]; isSet && strings.Trim(flag.Text, ", \t\r\n") == "" {
+			empty = flag.Where
+			delete(given.Flags, name)
+			delete(given.Variables, name) // the flag overrides it
+		}
+	}
+	if given.HasFlag("data-dir") || given.HasFlag(discover.SourceFlags...) {
+		return nil
+	}
+	path := given.File()
+	if content, err := userfile.Read(ctx, path.Text, userfile.TextLimit); err == nil && len(content) == 0 {
+		return console.UsageError("write the settings into that file, or leave it out", "%s: %s is empty", path.Where, path.Text)
+	}
+	file := platform.Named(ctx, f.Root, given.Flags[config.FileFlag].Text)
+	if empty == "" || file != nil && (file.HasSource() || file.IsOurs()) {
+		return nil
+	}
+	return console.UsageError("give it a value, or leave it out", "%s is empty", empty)
+}
+
 // readSettings returns the facts in a command's flags, variables and config file.
 func (f Finder) readSettings(ctx context.Context, purpose Purpose, given config.Given) (_ *facts, err error) {
 	k := &facts{purpose: purpose, given: given, inDemo: f.demoDir(given) != ""}
@@ -81,6 +119,7 @@ func (f Finder) readSettings(ctx context.Context, purpose Purpose, given config.
 	}
 	all, refusal := given.Read(ctx)
 	k.dataDir = f.namedDir(given, all)
+	k.hasState = datadir.Exists(filepath.Join(k.dataDir, datadir.StateFolder))
 	if purpose == toConnect { // a proxy's file has the members' URLs and TLS files, not those for its clients
 		f.noteUnread(ctx, given, refusal)
 		k.conf, err = k.values.Parse()
@@ -134,7 +173,7 @@ func (f Finder) noteUnread(ctx context.Context, given config.Given, err error) {
 
 // addEtcdctl adds the facts in etcdctl's variables.
 func (f Finder) addEtcdctl(k *facts) {
-	k.etcdctlHasCluster = config.EtcdctlNamesCluster(f.Getenv)
+	k.etcdctlVariables, k.etcdctlHasCluster = config.EtcdctlVariables(f.Getenv), config.EtcdctlNamesCluster(f.Getenv)
 	k.etcdctlHasFiles = slices.ContainsFunc(config.EtcdctlFileVariables, func(name string) bool { return f.Getenv(name) != "" })
 }
 

@@ -10,37 +10,31 @@ import (
 	"etcdops/discover/prose"
 )
 
-// failedMember returns what the agent has left if it has ended because etcd has failed, or nil. Root becomes the
-// directory's owner, because it doesn't read the files of other users.
-func (a *Agent) failedMember() *control.FailedMember {
-	if a.DataDir == "" || !datadir.Exists(control.FailedMemberPath(a.DataDir)) {
-		return nil
+// failedMember returns what the agent has left if it has ended because etcd has failed, or nil.
+func (a *Agent) failedMember() (failed *control.FailedMember) {
+	if a.DataDir != "" {
+		_ = datadir.AsOwner(a.DataDir, func(path string) error {
+			failed = control.ReadFailedMember(path)
+			return nil
+		})
 	}
-	path, err := datadir.BecomeOwner(a.DataDir)
-	if err != nil {
-		return nil
-	}
-	return control.ReadFailedMember(path)
+	return failed
 }
 
-// askInstead asks the members as the agent of a failed member would have.
-func (a *Agent) askInstead(ctx context.Context, failed *control.FailedMember, q Question) (*Members, error) {
-	values := config.Values{}
-	for name, text := range failed.Settings {
-		if text != "" {
-			values[name] = config.Value{Text: text, Where: "the member's --" + name}
+// askInstead asks the members as the agent of a failed member would have, and as its user, who has chosen the files.
+func (a *Agent) askInstead(ctx context.Context, failed *control.FailedMember, q Question) (answer *Members, err error) {
+	err = datadir.AsOwner(a.DataDir, func(string) error {
+		conf, err := config.AgentValues(failed.Settings, nil).Parse()
+		if err == nil {
+			conf.DataDir = ""
+			answer, err = (&cluster{finder: a.finder, conf: conf}).Members(ctx, q)
 		}
-	}
-	var answer *Members
-	conf, err := values.Parse()
-	if err == nil {
-		conf.DataDir = ""
-		answer, err = (&cluster{finder: a.finder, conf: conf}).Members(ctx, q)
-	}
+		return err
+	})
 	if err != nil {
 		return nil, withoutCluster(&failed.MemberFailure, prose.OfError(err))
 	}
-	answer.Own, answer.Through = failed.Own, "the member's data in "+a.DataDir
+	answer.Own, answer.Through, answer.guard = failed.Own, "the member's data in "+a.DataDir, a.guard()
 	if !answer.OwnAnswers() { // somebody may have started etcd without etcdops
 		answer.OwnFailure = &failed.MemberFailure
 	}

@@ -119,9 +119,8 @@ func (a *Agent) Failure(ctx context.Context, err error) error {
 	return console.Fail(console.ExitFailed, err, "check the proxy's log, and whether its process is running")
 }
 
-// noProxyFailure ends a command that has found no agent in the named data directory. Root becomes the directory's
-// owner, because it doesn't read the files of other users. hint is used unless there is a more
-// exact one; it may be empty.
+// noProxyFailure ends a command that has found no agent in the named data directory. hint is used unless there is a
+// more exact one; it may be empty.
 func (a *Agent) noProxyFailure(ctx context.Context, hint prose.Text) error {
 	absolute, _ := filepath.Abs(a.NamedDir)
 	for _, r := range a.finder.search(ctx).others {
@@ -129,11 +128,10 @@ func (a *Agent) noProxyFailure(ctx context.Context, hint prose.Text) error {
 			return obstacleFailure([]sighting{r})
 		}
 	}
-	path, _ := datadir.BecomeOwner(a.NamedDir) // after an error, the text is less exact
-	err := noProxyIn(a.NamedDir, path)
+	err := datadir.AsOwner(a.NamedDir, func(path string) error { return noProxyIn(a.NamedDir, path) })
 	if outside, ok := errors.AsType[*promote.OutsideError](err); ok {
 		hint = outside.TakeOverHint()
-	} else if failed := control.ReadFailedMember(path); failed != nil {
+	} else if failed := a.failedMember(); failed != nil {
 		err, hint = fmt.Errorf("%w: %w", err, &prose.Error{Text: failed.Reason}), failed.Hint+"; then start its service again"
 	} else if errors.Is(err, errStartedByHand) {
 		hint = "see the members with: `etcdops proxy members --endpoints URL`"

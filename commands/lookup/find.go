@@ -1,9 +1,11 @@
 package lookup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 
 	"github.com/urfave/cli/v2"
@@ -24,36 +26,58 @@ func DataDirFlag() cli.Flag {
 	return &cli.StringFlag{Name: "data-dir", Usage: "`DIR` of the proxy or member, if several run here or another user has started it"}
 }
 
-// ForMembers returns the target of "proxy members". It may already ask for the member list, with this login.
-func (f Finder) ForMembers(ctx context.Context, c *cli.Context, purpose Purpose, login remote.Credentials) (Target, error) {
-	k, err := f.readSettings(ctx, purpose, config.NewGiven(c, f.Getenv))
+// ForMembers returns the target of "proxy members" and "defrag". login is from the flags, and may be empty.
+func (f Finder) ForMembers(ctx context.Context, c *cli.Context, purpose Purpose, login remote.Credentials) (*Target, error) {
+	given := config.NewGiven(c, f.Getenv)
+	if purpose.changes() {
+		if err := f.DropEmpty(ctx, given); err != nil {
+			return nil, err
+		}
+	}
+	k, err := f.readSettings(ctx, purpose, given)
 	if err != nil {
 		return nil, err
 	}
 	f.addEtcdctl(k)
-	f.addMachine(ctx, k)
-	chosen := choose(k)
-	f.noteEtcdctl(ctx, chosen)
-	used, err := f.try(ctx, k, chosen, login)
-	if err != nil {
-		return nil, err
+	t, err := f.find(ctx, k, login)
+	if err == nil {
+		err = t.checkRivals(ctx, k)
 	}
-	return used.target, nil
+	return t, err
+}
+
+// find chooses the target for settings that have been read. After an error, the target can only be identified.
+func (f Finder) find(ctx context.Context, k *facts, login remote.Credentials) (*Target, error) {
+	f.addMachine(ctx, k)
+	used, err := f.try(ctx, k, choose(k), login)
+	t := &Target{attempt: cmp.Or(used, &attempt{err: err}), finder: f, login: login}
+	if err != nil {
+		return t, err
+	}
+	if own := config.EtcdctlLogin(f.Getenv); used.reason == byEtcdctl && own.Password != "" {
+		t.login = cmp.Or(login, own)
+	}
+	conf := k.conf
+	if used.cluster != nil {
+		conf = used.cluster.conf
+	}
+	t.pin, t.rivals = conf.ClusterID(), rivalsOf(k, used)
+	return t, nil
 }
 
 // ForDiscover returns the target of "proxy discover".
-func (f Finder) ForDiscover(ctx context.Context, c *cli.Context) (Target, error) {
+func (f Finder) ForDiscover(ctx context.Context, c *cli.Context) (*Target, error) {
 	return f.ForMembers(ctx, c, toDiscover, remote.Credentials{})
 }
 
 // ForStatus returns the target of "proxy status", which is always an agent.
-func (f Finder) ForStatus(ctx context.Context, c *cli.Context) (Target, error) {
+func (f Finder) ForStatus(ctx context.Context, c *cli.Context) (*Target, error) {
 	a, err := f.chooseAgent(ctx, &facts{purpose: toControl, dataDir: f.NamedDir(c)})
 	if err != nil {
 		return nil, err
 	}
 	if !a.Forbidden {
-		return a.target(ctx, nil), nil
+		return a.target(a.asker(ctx, nil)), nil
 	}
 	values, err := config.NewGiven(c, f.Getenv).Read(ctx) // for the TLS files in the variables
 	if err != nil {
@@ -63,7 +87,7 @@ func (f Finder) ForStatus(ctx context.Context, c *cli.Context) (Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.target(ctx, conf), nil
+	return a.target(a.asker(ctx, conf)), nil
 }
 
 // Agent is like ForStatus, for a command that needs the control socket. namedDir is from NamedDir. An agent in a
@@ -88,6 +112,12 @@ func (f Finder) NamedDir(c *cli.Context) string {
 	return f.namedDir(given, all)
 }
 
+// Quiet returns a Finder that prints no notes.
+func (f Finder) Quiet() Finder {
+	f.Console = &console.Console{Stderr: io.Discard, Environ: f.Environ}
+	return f
+}
+
 // chooseAgent returns the agent for a command that needs one. There is never a second candidate.
 func (f Finder) chooseAgent(ctx context.Context, k *facts) (*Agent, error) {
 	f.addMachine(ctx, k)
@@ -104,8 +134,12 @@ func (f Finder) chooseAgent(ctx context.Context, k *facts) (*Agent, error) {
 
 func (f Finder) agentOf(c candidate) *Agent { return &Agent{c.agent, c.dataDir, f} }
 
-// target decides how an agent is asked. conf has the command's own settings.
-func (a *Agent) target(ctx context.Context, conf *config.Config) Target {
+func (a *Agent) target(way asker) *Target {
+	return &Target{attempt: &attempt{candidate: candidate{agent: a.Registration}, asker: way}, finder: a.finder}
+}
+
+// asker decides how an agent is asked. conf has the command's own settings.
+func (a *Agent) asker(ctx context.Context, conf *config.Config) asker {
 	switch {
 	case a.Forbidden:
 		return newGuest(a, conf)

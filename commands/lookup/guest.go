@@ -23,7 +23,7 @@ import (
 	"etcdops/proxy/admin"
 )
 
-// guest is the Target for the agent of another user. It asks at the agent's client URLs, like any client.
+// guest is the asker for the agent of another user. It asks at the agent's client URLs, like any client.
 type guest struct {
 	agent *Agent
 	conf  *config.Config
@@ -43,7 +43,7 @@ func newGuest(a *Agent, conf *config.Config) *guest {
 func unseen(rest string) string { return "only the client URL was asked; run this as root for " + rest }
 
 func (g *guest) Members(ctx context.Context, q Question) (*Members, error) {
-	r, inspector, err := g.resolve(ctx, q.Login)
+	r, inspector, err := g.resolve(ctx, q.login)
 	if err != nil {
 		return nil, err
 	}

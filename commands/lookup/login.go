@@ -10,7 +10,9 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/discover/health"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/discover/userfile"
@@ -39,6 +41,41 @@ func Login(ctx context.Context, c *console.Console, nameFlag, file string) (user
 		password, err = askPassword(ctx, c, name)
 	}
 	return remote.Credentials{Name: name, Password: password}, err
+}
+
+// takeEtcdctlLogin is for a cluster that has asked for a login. It sets the one in etcdctl's variables, unless the
+// target has one, or the password may be meant for another cluster. It reports whether it has done so.
+func (t *Target) takeEtcdctlLogin(ctx context.Context) bool {
+	f, login := t.finder, config.EtcdctlLogin(t.finder.Getenv)
+	if t.login.Name != "" || login.Name == "" || t.hasTriedEtcdctl {
+		return false
+	}
+	t.hasTriedEtcdctl = true
+	if login.Password == "" {
+		f.Notef("ETCDCTL_USER ignored: it has no password, and ETCDCTL_PASSWORD isn't set")
+		return false
+	}
+	if config.EtcdctlNamesCluster(f.Getenv) {
+		if own := t.identify(ctx); compare(own, f.etcdctlsCluster(ctx, own.tls)) != same {
+			f.Notef("ETCDCTL_USER ignored: etcdctl's variables may name another cluster")
+			return false
+		}
+	}
+	t.login = login
+	return true
+}
+
+// neededLogin returns the login that Members would use.
+func (t *Target) neededLogin(ctx context.Context) remote.Credentials {
+	if t.login.Name == "" && config.EtcdctlLogin(t.finder.Getenv).Name != "" {
+		_, _ = t.Members(ctx, Question{Depth: health.Glance}) // the command's own request reports the error
+	}
+	return t.login
+}
+
+// EtcdctlLogin returns the login in etcdctl's variables if the agent's cluster asks for one, and it is meant for that.
+func (a *Agent) EtcdctlLogin(ctx context.Context) remote.Credentials {
+	return a.target(&socket{agent: a}).neededLogin(ctx)
 }
 
 // readPassword returns the first line of a file. Its spaces are a part of the password.

@@ -22,6 +22,7 @@ func (f Finder) explain(ctx context.Context, k *facts, used *attempt, tried []*a
 	case last.reason == byLocalProxy && last.agent != nil:
 		proxy := f.agentOf(last.candidate)
 		f.Notef("%s may serve another cluster than ETCD_ENDPOINTS; to use it, unset that variable", proxy.Describe(ctx))
+	case k.purpose.changes() && len(rivalsOf(k, used)) > 0: // checkRivals names them
 	case used.reason == byPlatform, used.reason == byDefaults && len(used.members) > 0:
 		f.noteOtherFiles(ctx, k, used, tried)
 	}
@@ -76,12 +77,12 @@ func (f Finder) hasTakenPort(ctx context.Context, k *facts, other *etcdFile, use
 }
 
 // noteEtcdctl says why etcdctl's variables are ignored, if any are.
-func (f Finder) noteEtcdctl(ctx context.Context, c choice) {
-	variables := config.EtcdctlVariables(f.Getenv)
-	if slices.ContainsFunc(c.candidates, func(c candidate) bool { return c.reason == byEtcdctlFiles }) {
+func (f Finder) noteEtcdctl(ctx context.Context, k *facts, c choice, used *attempt) {
+	variables := slices.Clone(k.etcdctlVariables)
+	if used.reason == byDefaultPort || slices.ContainsFunc(c.candidates, func(c candidate) bool { return c.reason == byEtcdctlFiles }) {
 		variables = slices.DeleteFunc(variables, func(name string) bool { return slices.Contains(config.EtcdctlFileVariables, name) })
 	}
-	if len(variables) == 0 || len(c.candidates) == 0 {
+	if len(variables) == 0 || k.purpose.changes() && k.etcdctlHasCluster && !k.isDecided() { // see checkRivals
 		return
 	}
 	why := "ETCDCTL_ENDPOINTS isn't set"

@@ -12,7 +12,7 @@ import (
 	"etcdops/discover/remote"
 )
 
-// savedList is the Target for a named data directory in which no agent is running. It asks the members in the
+// savedList is the asker for a named data directory in which no agent is running. It asks the members in the
 // directory's cluster file, or those of a failed member.
 type savedList struct {
 	agent  *Agent

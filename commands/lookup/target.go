@@ -2,15 +2,18 @@
 // for the commands that look, and an [Agent] for those that need the control socket.
 //
 // facts.go gathers what the choice depends on, choose.go turns that into ordered candidates without I/O, and try.go
-// asks them. The result is one of four targets, each in its own file: the agent, the agent as a guest, the saved member
-// list of an agent that isn't running, and the cluster itself. Callers don't need to know which one they have.
+// asks them. Before a change, rivals.go compares the result with the other clusters that the operator may mean.
+// A target asks in one of four ways, each in its own file: the agent, the agent as a guest, the saved member list of
+// an agent that isn't running, and the cluster itself. Callers don't need to know which one they have.
 package lookup
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"etcdops/commands/config"
+	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/platform"
 	"etcdops/discover/health"
@@ -22,9 +25,67 @@ import (
 	"etcdops/proxy/admin"
 )
 
-// Target answers the questions of "proxy members", "proxy discover" and "proxy status". Its errors have an exit
+// Target is the agent or the cluster that a command has chosen. It adds the login to each question, and compares
+// each answer with --cluster-id.
+type Target struct {
+	*attempt
+	finder Finder
+	login  remote.Credentials
+	pin    member.ClusterID // 0 = any
+	rivals []candidate      // see rivalsOf
+
+	hasTriedEtcdctl bool // see takeEtcdctlLogin
+}
+
+// Members collects evidence about the members. If they ask for a login, and the command has none, it tries etcdctl's.
+func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
+	q.login = t.login
+	answer, err := t.asker.Members(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.checkPin(answer.ClusterID); err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(answer.Evidence.Members, func(m health.Row) bool { return m.Auth }) && t.takeEtcdctlLogin(ctx) {
+		asUser, err := t.Members(ctx, q)
+		if err == nil {
+			return asUser, nil
+		}
+		t.login = q.login
+		t.finder.Notef("ETCDCTL_USER ignored: %v", err) // a check doesn't need it
+	}
+	answer.Login = t.login
+	switch {
+	case len(t.rivals) == 0:
+	case t.agent == nil:
+		answer.NeedsEndpoints = true
+	case !t.finder.agentOf(t.candidate).isEtcdctlEndpoint(ctx):
+		answer.NamedDir = t.agent.DataDir
+	}
+	return answer, nil
+}
+
+// Measure reads the members' metrics twice, d apart.
+func (t *Target) Measure(ctx context.Context, d time.Duration) (*Measurement, error) {
+	m, err := t.asker.Measure(ctx, t.neededLogin(ctx), d)
+	if err != nil {
+		return nil, err
+	}
+	return m, t.checkPin(m.ClusterID)
+}
+
+func (t *Target) checkPin(seen member.ClusterID) error {
+	if t.pin == 0 || seen == t.pin {
+		return nil
+	}
+	return console.Fail(console.ExitNoCluster, &member.WrongClusterError{Pinned: t.pin, Seen: seen},
+		"check --cluster-id, and name a member of that cluster with --endpoints")
+}
+
+// asker answers the questions of "proxy members", "proxy discover" and "proxy status". Its errors have an exit
 // code and a hint.
-type Target interface {
+type asker interface {
 	// Members collects evidence about the members.
 	Members(ctx context.Context, q Question) (*Members, error)
 	// Measure reads the members' metrics twice, d apart.
@@ -37,12 +98,13 @@ type Target interface {
 
 // Question says what to ask the members.
 type Question struct {
-	Login remote.Credentials // may be empty
 	Depth health.Depth
 	// Collector remembers earlier answers while a command asks repeatedly. It may be nil. An agent has its own.
 	Collector *health.Collector
 	// ToMaintain means that the command will use Members.Caller, which the agents of earlier releases lack.
 	ToMaintain bool
+
+	login remote.Credentials // the Target sets it
 }
 
 // Members is the evidence about a cluster, and who has collected it.
@@ -54,7 +116,10 @@ type Members struct {
 	Note     prose.Text // what this user can't see, or ""
 
 	Caller     maintenance.Caller // reaches the members in the same way
+	Login      remote.Credentials // with which they were asked; may be empty
 	ServerName string             // that this command expects in their certificates; "" = the host
+	// NeedsEndpoints means that "defrag" might refuse this way to the cluster, so advice must name a member.
+	NeedsEndpoints bool
 
 	File     *platform.Etcd     // in which the cluster was found, or nil
 	Platform *platform.Platform // that of this machine's member, or else of File; may be nil

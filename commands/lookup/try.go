@@ -16,8 +16,8 @@ import (
 // attempt is a candidate, and what it has answered.
 type attempt struct {
 	candidate
-	target  Target          // nil if the candidate doesn't exist, or after err
-	cluster *cluster        // the target, unless that is an agent
+	asker                   // nil if the candidate doesn't exist, or after err
+	cluster *cluster        // the asker, unless that is an agent
 	err     error           // why its settings can't be used
 	members []member.Member // empty if it hasn't answered, or wasn't asked
 	outcome outcome
@@ -61,6 +61,7 @@ func (f Finder) try(ctx context.Context, k *facts, c choice, login remote.Creden
 	if best.file != nil {
 		best.file.IsAmbiguous = best.mayBeAnother(tried)
 	}
+	f.noteEtcdctl(ctx, k, c, best)
 	f.explain(ctx, k, best, tried)
 	return best, best.err
 }
@@ -69,7 +70,7 @@ func (f Finder) try(ctx context.Context, k *facts, c choice, login remote.Creden
 // failed, a command that acts only takes another way to that cluster.
 func bestOf(tried []*attempt, purpose Purpose) *attempt {
 	usable := slices.DeleteFunc(slices.Clone(tried), func(a *attempt) bool {
-		return a.outcome == skipped || purpose == ToAct && a.mayBeAnother(tried)
+		return a.outcome == skipped || purpose.acts() && a.mayBeAnother(tried)
 	})
 	if len(usable) == 0 {
 		return nil
@@ -100,9 +101,9 @@ func advertises(members []member.Member, urls []string) bool {
 func (a *attempt) judge() outcome {
 	hasAnswered := len(a.members) > 0
 	switch {
-	case a.target != nil && a.cluster == nil, hasAnswered && (a.file == nil || slices.ContainsFunc(a.members, a.file.Is)):
+	case a.asker != nil && a.cluster == nil, hasAnswered && (a.file == nil || slices.ContainsFunc(a.members, a.file.Is)):
 		return found
-	case a.needsMember, a.target == nil && (a.err == nil || a.reason == byEtcdctlFiles): // those may be meant for another user
+	case a.needsMember, a.asker == nil && (a.err == nil || a.reason == byEtcdctlFiles): // those may be meant for another user
 		return skipped
 	case hasAnswered:
 		return withoutMember
@@ -120,7 +121,7 @@ func (a *attempt) judge() outcome {
 	return namedFailed
 }
 
-// open returns an attempt with the candidate's target. before is the best attempt so far.
+// open returns an attempt with the candidate's asker. before is the best attempt so far.
 func (f Finder) open(ctx context.Context, k *facts, c candidate, before *attempt) *attempt {
 	a := &attempt{candidate: c}
 	if c.reason == byLocalProxy && before.cluster.searched.isUnanswered() {
@@ -129,7 +130,7 @@ func (f Finder) open(ctx context.Context, k *facts, c candidate, before *attempt
 		}
 	}
 	if a.agent != nil {
-		a.target = f.agentOf(a.candidate).target(ctx, new(*k.conf))
+		a.asker = f.agentOf(a.candidate).asker(ctx, k.narrowed(k.conf))
 		return a
 	}
 	conf, err := f.configOf(ctx, k, c, before)
@@ -140,13 +141,13 @@ func (f Finder) open(ctx context.Context, k *facts, c candidate, before *attempt
 	if k.given.HasFlag("endpoints") && k.purpose != toDiscover && len(conf.Sources.Endpoints) > 0 {
 		askOnly(conf, conf.Sources.Endpoints)
 	}
-	a.cluster = &cluster{finder: f, conf: conf, reason: c.reason}
+	a.cluster = &cluster{finder: f, conf: k.narrowed(conf), reason: c.reason}
 	if c.file != nil {
 		a.cluster.file = c.file.Etcd
 	} else if k.hasEtcdFile() {
 		a.cluster.alsoMembers = k.file.Etcd
 	}
-	a.target = a.cluster
+	a.asker = a.cluster
 	return a
 }
 
@@ -171,12 +172,31 @@ func (f Finder) configOf(ctx context.Context, k *facts, c candidate, before *att
 		}
 		return conf, err
 	case c.reason == byDefaultPort && f.memberHasDefaultPort(ctx):
-		conf := *k.conf
-		askOnly(&conf, []string{platform.DefaultClientURL})
-		conf.ListenClientURLs = nil // a proxy would get other ones
-		return &conf, nil
+		return f.atDefaultPort(ctx, k)
 	}
 	return nil, nil
+}
+
+// atDefaultPort returns the settings for the member at etcd's default client port. As etcdctl does, it uses TLS if it
+// has files for that, but not if the member doesn't.
+func (f Finder) atDefaultPort(ctx context.Context, k *facts) (*config.Config, error) {
+	conf, endpoint := new(*k.conf), platform.DefaultClientURL
+	if secure := "https://" + etcdctlsDefault; k.hasTLSFiles() && hasCertificate(ctx, secure) {
+		with, err := conf.WithEtcdctlFiles(f.Getenv)
+		if err != nil {
+			return nil, err
+		}
+		conf, endpoint = cmp.Or(with, conf), secure
+	}
+	askOnly(conf, []string{endpoint})
+	conf.ListenClientURLs = nil // a proxy would get other ones
+	return conf, nil
+}
+
+// hasCertificate reports whether a server begins a TLS handshake.
+func hasCertificate(ctx context.Context, url string) bool {
+	answer, _ := new(remote.Access).ImpatientDialer("").Get(ctx, url, "/version")
+	return answer.Certificate != nil
 }
 
 // ask gets the member list, if the choice can depend on it. A cluster keeps the result for the command's own question.
@@ -187,8 +207,8 @@ func (a *attempt) ask(ctx context.Context, purpose Purpose, login remote.Credent
 		if a.cluster.searched.err == nil {
 			a.members = a.cluster.searched.Members
 		}
-	case a.target != nil && purpose == ToAct:
-		answer, err := a.target.Members(ctx, Question{Login: login, Depth: health.Glance})
+	case a.asker != nil && purpose.acts():
+		answer, err := a.Members(ctx, Question{login: login, Depth: health.Glance})
 		if err != nil {
 			return
 		}

@@ -42,7 +42,7 @@ func (d *dialogue) find(ctx context.Context) (survivor, error) {
 			case err != nil:
 				return nil, agent.Failure(ctx, err)
 			case state.Phase != promote.PhaseProxy:
-				return &running{d.Console, agent, d.Etcd}, nil
+				return &running{d.Console, agent, d.Etcd}, d.checkVariables(ctx, agent.DataDir)
 			}
 		} else if !errors.Is(err, lookup.ErrNoProxy) {
 			return nil, console.Fail(console.ExitRefused, err, nameDataHint+", as its user or as root")
@@ -60,7 +60,31 @@ func (d *dialogue) find(ctx context.Context) (survivor, error) {
 	if dataDir == "" {
 		dataDir = file.DataDir()
 	}
+	if err := d.checkVariables(ctx, dataDir); err != nil {
+		return nil, err
+	}
 	return d.openStopped(ctx, dataDir, file)
+}
+
+// checkVariables returns an error if a variable names another member's data directory, unless --data-dir decides.
+func (d *dialogue) checkVariables(ctx context.Context, chosen string) error {
+	if d.HasFlag("data-dir") {
+		return nil
+	}
+	inFile := d.Variables[config.FileFlag]
+	file := platform.Named(ctx, d.Root, inFile.Text)
+	if inFile.Text != "" && (file == nil || file.Err != nil) {
+		d.Notef("%s ignored: %s can't be read", inFile.Where, inFile.Text)
+	}
+	inFile.Text = cmp.Or(file, new(platform.Etcd)).DataDir()
+	for _, other := range []config.Value{d.Variables["data-dir"], inFile} {
+		isProxys := datadir.Exists(filepath.Join(other.Text, datadir.ProxyFolder))
+		if other.Text != "" && other.Text != chosen && !sameFile(other.Text, chosen) && !isProxys {
+			return console.UsageError(prose.F("for the first, add `--data-dir %s`; for the second, use only `--data-dir %s`", console.Quote(chosen), console.Quote(other.Text)),
+				"can't tell which is meant: the member in %s or the one in %s (through %s)", chosen, other.Text, other.Where)
+		}
+	}
+	return nil
 }
 
 // namedFile returns the settings in --config-file, or nil without that flag.

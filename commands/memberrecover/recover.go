@@ -20,12 +20,12 @@ import (
 
 // Options are the flags of "member recover".
 type Options struct {
-	Flags   config.Values // those that are settings of etcd or a proxy; variables may be meant for another etcd
-	DataDir string        // see lookup.Finder.NamedDir
-	Etcd    string        // a path, "embedded" or ""
-	DryRun  bool
-	Yes     bool
-	AsJSON  bool
+	config.Given        // the variables may be meant for another etcd, so they are only compared
+	DataDir      string // see lookup.Finder.NamedDir
+	Etcd         string // a path, "embedded" or ""
+	DryRun       bool
+	Yes          bool
+	AsJSON       bool
 
 	Journaled io.Writer // see recovery.Recovery
 }
@@ -96,10 +96,8 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 }
 
 func (o *Options) check() error {
-	for _, name := range []string{"data-dir", "wal-dir", config.FileFlag} {
-		if value, isSet := o.Flags[name]; isSet && value.Text == "" { // an unset variable of a script mustn't select another member
-			return console.UsageError("name a path, or leave the flag out", "--%s is empty", name)
-		}
+	if value, isSet := o.Flags["wal-dir"]; isSet && value.Text == "" { // probably a script's variable that isn't set
+		return console.UsageError("give it a value, or leave it out", "--wal-dir is empty")
 	}
 	if strings.Contains(o.Etcd, "/") { // it runs in another working directory
 		o.Etcd, _ = filepath.Abs(o.Etcd)

@@ -30,7 +30,8 @@ type caller struct {
 	Platform *platform.Platform
 	Blocker  *lookup.Blocker
 
-	ServerName string // see lookup.Members
+	ServerName     string // see lookup.Members
+	NeedsEndpoints bool
 }
 
 // adviser describes the steps for one cluster.

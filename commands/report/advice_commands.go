@@ -16,14 +16,22 @@ func (a *adviser) members(flags ...string) string {
 
 // forCluster returns a command with the flags that select the same cluster.
 func (a *adviser) forCluster(words []string) string {
-	switch answering := a.all.Answering(); {
+	switch {
 	case a.DataDir != "":
 		words = append(words, "--data-dir", a.DataDir)
 	case a.File != nil && !a.File.IsOverridden:
 		if a.File.IsNamed() || a.File.IsAmbiguous {
 			words = append(words, "--config-file", a.File.Path)
 		}
-	case !a.HasProxy && len(answering) > 0:
+	case !a.HasProxy:
+		return a.withEndpoints(words)
+	}
+	return console.Quote(words...)
+}
+
+// withEndpoints returns a command with the flags that reach a member directly, if one answers.
+func (a *adviser) withEndpoints(words []string) string {
+	if answering := a.all.Answering(); len(answering) > 0 {
 		var urls []string
 		for _, m := range answering {
 			urls = append(urls, m.ClientURL())

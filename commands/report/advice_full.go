@@ -56,15 +56,18 @@ func (a *adviser) nearlyFull(s plan.Step) words {
 
 // defrag returns the step's "etcdops defrag", for the same cluster.
 func (a *adviser) defrag(s plan.Step) string {
-	var flags []string
+	words := []string{"etcdops", "defrag"}
 	if s.Defrag.Compact {
-		flags = append(flags, "--compact")
+		words = append(words, "--compact")
 	}
 	if s.Defrag.AllowDowntime {
-		flags = append(flags, "--allow-downtime")
+		words = append(words, "--allow-downtime")
 	}
 	if a.User != "" || slices.ContainsFunc(a.all, func(m health.Row) bool { return m.Auth }) {
-		flags = append(flags, "--user", cmp.Or(a.User, "root"))
+		words = append(words, "--user", cmp.Or(a.User, "root"))
 	}
-	return a.forCluster(append([]string{"etcdops", "defrag"}, flags...))
+	if a.NeedsEndpoints {
+		return a.withEndpoints(words)
+	}
+	return a.forCluster(words)
 }

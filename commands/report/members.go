@@ -56,7 +56,7 @@ func NewMembers(answers *lookup.Members, user string, environ []string) *Members
 	if r.Writes {
 		r.WritesFailSince = nil
 	}
-	r.Advice = adviceFor(verdict, &r.Members, caller{HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform, Blocker: answers.Blocker, ServerName: answers.ServerName})
+	r.Advice = adviceFor(verdict, &r.Members, caller{HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform, Blocker: answers.Blocker, ServerName: answers.ServerName, NeedsEndpoints: answers.NeedsEndpoints})
 	return r
 }
 

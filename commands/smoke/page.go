@@ -28,7 +28,7 @@ func (r *Report) Page(colors console.Palette, agent string) console.Page {
 	}
 	e := r.Endpoints[0]
 	page.Origin = fmt.Sprintf("Tried %s.", cmp.Or(agent, e.URL))
-	if e.ClusterID != 0 {
+	if e.ClusterID != 0 && e.FailedStep != Connect {
 		page.Origin = fmt.Sprintf("Cluster %s, through %s.", e.ClusterID, cmp.Or(agent, e.URL))
 	}
 	table := console.Table{Header: []string{"STEP", "RESULT", "TIME"}}
@@ -115,6 +115,8 @@ func (e Endpoint) hint(flags string) prose.Text {
 	switch err := e.cause; {
 	case errors.Is(err, errAcceptsWrites), errors.Is(err, errOtherCause) && remote.IsDenied(err):
 		return "start the proxy with --proxy readonly, or remove --read-only"
+	case errors.Is(err, errOtherEtcd):
+		return prose.F("stop the etcd that has taken this port; then see: `etcdops proxy status%s`", flags)
 	case isRefusal(err) && e.FailedStep == Lease:
 		return "if this proxy is meant to be read-only, add --read-only"
 	case errors.Is(err, rpctypes.ErrAuthFailed):

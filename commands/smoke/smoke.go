@@ -26,6 +26,7 @@ type Test struct {
 	Access   remote.Access // the TLS settings and the login
 	Prefix   string        // of the random key
 	ReadOnly bool          // writes must be refused
+	Expected member.Member // its IDs must answer; 0 = any
 }
 
 // Report is the result of a Test.
@@ -118,6 +119,12 @@ func judge(want Outcome, err error) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %w", errOtherCause, err)
+}
+
+// NeedsLogin reports whether a step was denied, and all endpoints belong to one cluster.
+func (r *Report) NeedsLogin() bool {
+	return slices.ContainsFunc(r.Endpoints, func(e Endpoint) bool { return remote.IsDenied(e.cause) }) &&
+		!slices.ContainsFunc(r.Endpoints, func(e Endpoint) bool { return e.ClusterID != r.Endpoints[0].ClusterID })
 }
 
 func (r *Report) failed() []Endpoint {

@@ -38,6 +38,7 @@ const (
 
 var (
 	errAcceptsWrites = errors.New("the endpoint accepts writes")
+	errOtherEtcd     = errors.New("another cluster answers at this URL")
 	errOtherCause    = errors.New("it failed, but not because the endpoint is read-only")
 )
 
@@ -65,7 +66,7 @@ type session struct {
 
 func (s *session) plan() []request {
 	plan := []request{{Connect, OK, s.connect}}
-	if s.Access.Username != "" {
+	if s.Access.Login.Name != "" {
 		plan = append(plan, request{Login, OK, s.logIn})
 	}
 	if s.ReadOnly {
@@ -102,11 +103,14 @@ func (s *session) connect(ctx context.Context) (err error) {
 		return cmp.Or(remote.Explain(s.Access.Explain, cause), err)
 	}
 	s.clusterID = member.ClusterID(header.GetClusterId())
+	if err == nil && s.Expected.ClusterID != 0 && remote.CheckMember(header, s.Expected) != nil {
+		return fmt.Errorf("%w: member %s of cluster %s", errOtherEtcd, member.MemberID(header.GetMemberId()), s.clusterID)
+	}
 	return err
 }
 
 func (s *session) logIn(ctx context.Context) error {
-	answer, err := s.client.Authenticate(ctx, s.Access.Username, s.Access.Password)
+	answer, err := s.client.Authenticate(ctx, s.Access.Login.Name, s.Access.Login.Password)
 	switch {
 	case errors.Is(err, rpctypes.ErrAuthNotEnabled): // etcd's own client continues, too
 		return nil

@@ -27,6 +27,35 @@ func BecomeOwner(dataDir string) (path string, err error) {
 	return ownerOf(info).Become(path)
 }
 
+// AsOwner is like BecomeOwner, but only while read runs, and it keeps the working directory. The whole process is
+// that user meanwhile. If there is no such user, read runs as the current one.
+func AsOwner(dataDir string, read func(path string) error) (err error) {
+	path, _ := filepath.Abs(dataDir)
+	info, err := os.Stat(filepath.Join(path, StateFolder))
+	if err != nil || os.Geteuid() != 0 || owner(info) == 0 {
+		return read(path)
+	}
+	dir, err := os.OpenFile(path, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	groups, _ := os.Getgroups()
+	o, gid := ownerOf(info), os.Getegid()
+	defer func() {
+		if failed := errors.Join(syscall.Seteuid(0), syscall.Setegid(gid), syscall.Setgroups(groups)); err == nil {
+			err = failed
+		}
+	}()
+	if err := errors.Join(syscall.Setgroups(nil), syscall.Setegid(o.gid), syscall.Seteuid(o.UID)); err != nil {
+		return fmt.Errorf("become user %s: %w", UserName(o.UID), err)
+	}
+	if _, hidden := os.Stat(path); hidden != nil { // see WorkingDir
+		path = fmt.Sprint("/proc/self/fd/", dir.Fd())
+	}
+	return read(path)
+}
+
 // Owner is the user whose data a command works on.
 type Owner struct {
 	UID    int

@@ -180,7 +180,7 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 		return nil
 	}
 	// Log in after the read, because without a quorum a login blocks until the time limit.
-	asUser, err := remote.LogIn(ctx, c, i.Username, i.Password)
+	asUser, err := remote.LogIn(ctx, c, i.Login)
 	if err == nil {
 		status, err = c.Status(asUser, clientURL)
 	}
@@ -197,7 +197,7 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 // of a voter (server/etcdserver/api/v3rpc/interceptor.go).
 func (i *Inspector) askLearner(ctx context.Context, m member.Member, row *Row, all Rows) {
 	voters := all.Voters().Serving()
-	if i.Username == "" || len(voters) == 0 {
+	if i.Login.Name == "" || len(voters) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
@@ -224,7 +224,7 @@ func (i *Inspector) statusWithToken(ctx context.Context, at, of *Row) (*clientv3
 		return nil, err
 	}
 	defer issuer.Close()
-	asUser, err := remote.LogIn(ctx, issuer, i.Username, i.Password)
+	asUser, err := remote.LogIn(ctx, issuer, i.Login)
 	if err != nil {
 		return nil, err
 	}

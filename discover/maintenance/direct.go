@@ -101,7 +101,7 @@ func (s *session) logIn(ctx context.Context) (context.Context, error) {
 	if s.User.Name == "" {
 		return ctx, nil
 	}
-	asUser, err := remote.LogIn(ctx, s.client, s.User.Name, s.User.Password)
+	asUser, err := remote.LogIn(ctx, s.client, s.User)
 	if errors.Is(err, rpctypes.ErrAuthNotEnabled) {
 		return ctx, nil
 	}

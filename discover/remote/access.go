@@ -11,18 +11,11 @@ const callsTimeout = 3 * time.Second
 
 // Access has the settings for asking members at their client URLs. The zero value doesn't log in.
 type Access struct {
-	TLS                *tls.Config           // for https client URLs; nil = the system's CAs, and no client certificate
-	Explain            func(err error) error // see Explain; may be nil
-	Files              TLSFiles              // from which TLS was loaded
-	Username, Password string                // for members that require authentication
-	DialTimeout        time.Duration         // for connecting to one address
-}
-
-// TLSFiles are the absolute paths with which another program, such as etcdctl, reaches the members. Each may be "".
-type TLSFiles struct {
-	CA   string `json:"cacert,omitempty"`
-	Cert string `json:"cert,omitempty"`
-	Key  string `json:"key,omitempty"`
+	TLS         *tls.Config           // for https client URLs; nil = the system's CAs, and no client certificate
+	Explain     func(err error) error // see Explain; may be nil
+	Settings    TLSSettings           // from which TLS was loaded
+	Login       Credentials           // for members that require authentication
+	DialTimeout time.Duration         // for connecting to one address
 }
 
 // Dialer returns a Dialer that requires certificates for serverName; "" = the host. It doesn't log in.
@@ -42,7 +35,7 @@ func (a *Access) ImpatientDialer(serverName string) Dialer {
 func (r Response) CallsLimit() time.Duration { return callsTimeout + 4*r.Took }
 
 // Credentials are the login of an etcd user. They are only needed if the cluster has auth enabled, and are
-// never written to disk.
+// never stored or logged.
 type Credentials struct {
 	Name     string `json:"name"`
 	Password string `json:"password"`

@@ -3,7 +3,7 @@
 //
 // Start with [Dialer.Open]. It returns a client that has logged in and reached the right member:
 //
-//	d := remote.Dialer{TLS: conf, Username: user, Password: password}
+//	d := remote.Dialer{TLS: conf, Login: login}
 //	client, _, err := d.Open(ctx, m, m.ClientURLs[0])
 //	…
 //	_, err = client.Defragment(ctx, m.ClientURLs[0])
@@ -39,7 +39,7 @@ type Dialer struct {
 	DialTimeout time.Duration // for connecting to one address in Get, and for a login; 0 = none
 
 	ClusterID            member.ClusterID // every gRPC response must contain this ID; 0 = any
-	Username, Password   string           // if both are set, a new client logs in
+	Login                Credentials      // if it is set, a new client logs in
 	DialKeepAliveTime    time.Duration    // how long a call may be silent before a PING is sent; 0 = no PINGs
 	DialKeepAliveTimeout time.Duration    // for the answer to a PING
 	WaitForReady         bool             // if connecting fails, a call keeps trying until its deadline
@@ -120,7 +120,7 @@ func (d Dialer) Connect(ctx context.Context, clientURL string) (*clientv3.Client
 	}
 	c, err := clientv3.New(clientv3.Config{
 		Context: ctx, Endpoints: []string{clientURL}, TLS: d.TLS, Logger: zap.NewNop(),
-		Username: d.Username, Password: d.Password, DialTimeout: d.DialTimeout,
+		Username: d.Login.Name, Password: d.Login.Password, DialTimeout: d.DialTimeout,
 		DialKeepAliveTime: d.DialKeepAliveTime, DialKeepAliveTimeout: d.DialKeepAliveTimeout,
 		MaxCallRecvMsgSize: BodyLimit, // otherwise clientv3 raises the connection's limit to 2 GiB for each call
 		MaxUnaryRetries:    1,         // the operator needs to see the first failure

@@ -79,14 +79,14 @@ func CheckCluster(pinned, seen member.ClusterID) error {
 }
 
 // LogIn logs in on a client without a user, and returns a context for calls as that user. Unlike
-// Dialer.Username, it lets the caller first make the calls that need no quorum, which a login does.
-func LogIn(ctx context.Context, c *clientv3.Client, user, password string) (context.Context, error) {
-	if user == "" || password == "" {
+// Dialer.Login, it lets the caller first make the calls that need no quorum, which a login does.
+func LogIn(ctx context.Context, c *clientv3.Client, login Credentials) (context.Context, error) {
+	if login.Name == "" || login.Password == "" {
 		return nil, ErrNeedsUser
 	}
-	answer, err := c.Authenticate(ctx, user, password)
+	answer, err := c.Authenticate(ctx, login.Name, login.Password)
 	if err != nil {
-		return nil, fmt.Errorf("log in as %s: %w", user, err)
+		return nil, fmt.Errorf("log in as %s: %w", login.Name, err)
 	}
 	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, answer.Token), nil
 }

@@ -99,10 +99,10 @@ type Cluster struct {
 	ID member.ClusterID // every response must contain this ID
 	// TLS is for https endpoints. If nil, the system's CAs are trusted and no client certificate is sent.
 	TLS *tls.Config
-	// Username and Password belong to a user that has the root role, if the cluster has auth enabled.
-	Username, Password string
-	Endpoints          []string // client URLs of started voters
-	Reporter           Reporter
+	// Login is that of a user that has the root role, if the cluster has auth enabled.
+	Login     remote.Credentials
+	Endpoints []string // client URLs of started voters
+	Reporter  Reporter
 
 	next     int                         // index in Endpoints of the voter to ask next
 	clients  map[string]*clientv3.Client // by endpoint

@@ -159,7 +159,7 @@ func (c *Cluster) call(ctx context.Context, endpoint string, timeout time.Durati
 
 func (c *Cluster) dialer() remote.Dialer {
 	return remote.Dialer{
-		TLS: c.TLS, ClusterID: c.ID, Username: c.Username, Password: c.Password,
+		TLS: c.TLS, ClusterID: c.ID, Login: c.Login,
 		DialTimeout: loginTimeout, DialKeepAliveTime: pingInterval, DialKeepAliveTimeout: pingTimeout,
 	}
 }

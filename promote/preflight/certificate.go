@@ -20,7 +20,7 @@ func (c *check) serverCertificate() {
 	if !hasHTTPS(slices.Concat(c.promoter.ClientURLs, c.promoter.MoreClientURLs(c.Plan))) {
 		return
 	}
-	client := c.promoter.Follower.Dialer("", "").TLS // other proxies probably have the same settings
+	client := c.promoter.Follower.Dialer().TLS // other proxies probably have the same settings
 	roots := client.RootCAs
 	if etcd.IsOn(c.settings["auto-tls"]) && c.settings["cert-file"] == "" {
 		cert, key := etcd.AutoTLSFiles(c.Plan.DataDir)

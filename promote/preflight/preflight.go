@@ -175,11 +175,11 @@ func (c *check) promotion(ctx context.Context) error {
 
 // list returns a copy of the current member list, sorted by name.
 func (c *check) list(ctx context.Context) ([]member.Member, error) {
-	last, err := c.promoter.Follower.RefreshAll(ctx, c.user.Name, c.user.Password)
+	last, err := c.promoter.Follower.RefreshAll(ctx, c.user)
 	if err != nil {
 		return nil, fmt.Errorf("get the member list: %w", err)
 	}
-	switch last, err = c.promoter.Follower.LastFor(ctx, c.user.Name, c.user.Password); {
+	switch last, err = c.promoter.Follower.LastFor(ctx, c.user); {
 	case errors.Is(err, rpctypes.ErrAuthFailed):
 		c.loginErr = cluster.ErrWrongPassword
 	case errors.Is(err, remote.ErrNeedsUser):
@@ -195,14 +195,14 @@ func (c *check) list(ctx context.Context) ([]member.Member, error) {
 func (c *check) judge(ctx context.Context, members []member.Member, depth health.Depth) {
 	f := c.promoter.Follower
 	list := member.List{Members: members, Others: f.Last().Others}
-	c.verdict = health.Judge(new(health.Collector).Collect(ctx, f.Inspector(c.user.Name, c.user.Password), list, depth))
+	c.verdict = health.Judge(new(health.Collector).Collect(ctx, f.Inspector(c.user), list, depth))
 	c.members = c.verdict.Members
 }
 
 // logIn sets loginErr.
 func (c *check) logIn(ctx context.Context) {
 	if members := c.healthy(); len(members) > 0 && c.loginErr == nil {
-		voter := &cluster.Cluster{TLS: c.promoter.Follower.Dialer("", "").TLS, Endpoints: []string{members[0].AnsweredAt}, Username: c.user.Name, Password: c.user.Password}
+		voter := &cluster.Cluster{TLS: c.promoter.Follower.Dialer().TLS, Endpoints: []string{members[0].AnsweredAt}, Login: c.user}
 		defer voter.Close()
 		c.loginErr = voter.CheckUser(ctx)
 	}

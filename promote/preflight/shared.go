@@ -140,7 +140,7 @@ func (c *check) inheritV2(ctx context.Context, m health.Row) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	switch answer, _ := c.promoter.Follower.Dialer("", "").Get(ctx, m.AnsweredAt, "/v2/stats/self"); {
+	switch answer, _ := c.promoter.Follower.Dialer().Get(ctx, m.AnsweredAt, "/v2/stats/self"); {
 	case answer.Status != http.StatusOK:
 	case c.Plan.AddOnly || hasV2(c.Plan.Binary.Version):
 		c.inherit("enable-v2", "true")
@@ -154,7 +154,7 @@ func hasV2(version string) bool { return slices.Contains([]string{"3.4", "3.5"},
 // auth checks that clients will still be able to log in. One may log in at one member and use the token at
 // another, so the new member must issue the same kind of token.
 func (c *check) auth(ctx context.Context, m health.Row) {
-	client, err := c.promoter.Follower.Dialer("", "").Connect(ctx, m.AnsweredAt)
+	client, err := c.promoter.Follower.Dialer().Connect(ctx, m.AnsweredAt)
 	if err != nil {
 		return
 	}

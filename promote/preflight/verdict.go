@@ -87,7 +87,7 @@ func (c *check) learnerHint(m *health.Row) prose.Text {
 
 // etcdctl writes the commands in hints.
 func (c *check) etcdctl() plan.Etcdctl {
-	return plan.Etcdctl{Verdict: c.verdict, Files: &c.promoter.Follower.Inspector("", "").Files, User: c.user.Name, Environ: c.environ}
+	return plan.Etcdctl{Verdict: c.verdict, Files: new(c.promoter.TLS.Files()), User: c.user.Name, Environ: c.environ}
 }
 
 func (c *check) refuseOnce(hint prose.Text, problem string) {

@@ -1,0 +1,273 @@
+package commands
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"etcdops/commands/console"
+	"etcdops/scripts/testkit/screentest"
+)
+
+// A way names a cluster with a flag or a variable, in which # stands for that cluster: see startTwoClusters.
+type way struct{ name, text string }
+
+func (w way) to(cluster string) string { return strings.ReplaceAll(w.text, "#", cluster) }
+
+var (
+	clusterWays = []way{
+		{"--endpoints", "--endpoints=http://$CLIENT#"},
+		{"--initial-cluster", "--initial-cluster=http://$PEER#"},
+		{"--data-dir", "--data-dir=proxy#"},
+		{"--config-file", "--config-file=proxy#.yaml"},
+		{"ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER=http://$PEER#"},
+		{"ETCD_ENDPOINTS", "ETCD_ENDPOINTS=http://$CLIENT#"},
+		{"ETCD_CONFIG_FILE", "ETCD_CONFIG_FILE=proxy#.yaml"},
+		{"ETCD_DATA_DIR", "ETCD_DATA_DIR=proxy#"},
+		{"this machine's proxy", "XDG_RUNTIME_DIR=$PWD/run#"},
+		{"ETCDCTL_ENDPOINTS", "ETCDCTL_ENDPOINTS=http://$CLIENT#"},
+		{"this machine's file", "ROOT=$PWD/root#"},
+	}
+	memberWays = []way{
+		{"--data-dir", "--data-dir=member#"},
+		{"--config-file", "--config-file=root#/etc/etcd.env"},
+		{"ETCD_DATA_DIR", "ETCD_DATA_DIR=member#"},
+		{"ETCD_CONFIG_FILE", "ETCD_CONFIG_FILE=root#/etc/etcd.env"},
+		{"this machine's file", "ROOT=$PWD/root#"},
+	}
+)
+
+const pairsLegend = `A cell has four results, for these clusters in its row and its column: A and A, A and B, A and S,
+S and B. S doesn't answer. A result is the cluster that the command uses, or else its exit code.
+`
+
+// Each command, with each pair of ways to name a cluster. The table is in testdata/screens/two-clusters.txt.
+func TestEachPairOfWays(t *testing.T) {
+	s := startTwoClusters(t)
+	without := func(names ...string) []way {
+		return slices.DeleteFunc(slices.Clone(clusterWays), func(w way) bool { return slices.Contains(names, w.name) })
+	}
+	table := pairsLegend + s.pairs("members --check -o json", clusterWays)
+	table += s.pairs("etcdctl put k v", without("--initial-cluster", "--data-dir"))
+	s.raiseAlarms()
+	table += s.pairs("defrag --dry-run -o json", clusterWays) + s.pairs("defrag --compact --dry-run -o json", clusterWays)
+	s.stopMembers()
+	table += s.pairs("member recover --dry-run --etcd embedded -o json", memberWays)
+	s.check([]typed{{line: "etcdops member recover --dry-run --etcd embedded --config-file rootA/etc/etcd.env", stderr: []string{"!ignored"}}})
+	screentest.Compare(t, s.screens+"/two-clusters.txt", table)
+}
+
+// twoClusters is a shell with the clusters A and B, and with S, whose member doesn't run. Each has a proxy.
+type twoClusters struct {
+	*shell
+	screens string
+	stops   []func(os.Signal)
+}
+
+func startTwoClusters(t *testing.T) *twoClusters {
+	screens, err := filepath.Abs("../testdata/screens")
+	s := &twoClusters{shell: newShell(t), screens: screens}
+	s.must(err)
+	s.installEtcdctl()
+	const withoutMetrics = "--listen-client-http-urls http://$HTTP#" // they would take most of the time
+	for _, name := range []string{"A", "B", "S"} {
+		of := strings.NewReplacer("#", name).Replace
+		if name != "S" {
+			s.stops = append(s.stops, s.startEtcd(of("member#"), of("$CLIENT#"), of("$PEER#"), of(withoutMetrics)))
+		}
+		s.write(of("proxy#.yaml"), of("endpoints: http://$CLIENT#"))
+		s.write(of("root#/etc/etcd.env"), of("ETCD_NAME=member#\nETCD_DATA_DIR=$PWD/member#"),
+			of("ETCD_LISTEN_CLIENT_URLS=http://$CLIENT#\nETCD_INITIAL_ADVERTISE_PEER_URLS=http://$PEER#"))
+		s.start(of("XDG_RUNTIME_DIR=$PWD/run# etcdops start --config proxy#.yaml --data-dir proxy# --listen-client-urls http://$PROXY# --log-level error"))
+		s.await([]typed{{line: of("XDG_RUNTIME_DIR=$PWD/run# etcdops status")}})
+		if name != "S" {
+			s.awaitProxy(of("proxy#"))
+		}
+	}
+	return s
+}
+
+// raiseAlarms raises NOSPACE in A and B, so that defrag plans at once, without waiting for commits.
+func (s *twoClusters) raiseAlarms() {
+	for _, endpoint := range []string{"$CLIENTA", "$CLIENTB"} {
+		c, err := clientv3.NewFromURL(s.expand(endpoint))
+		s.must(err)
+		list, err := c.MemberList(s.t.Context())
+		s.must(err)
+		alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE, MemberID: list.Header.MemberId}
+		_, err = pb.NewMaintenanceClient(c.ActiveConnection()).Alarm(s.t.Context(), alarm)
+		s.must(errors.Join(err, c.Close()))
+	}
+}
+
+func (s *twoClusters) stopMembers() {
+	for _, stop := range s.stops {
+		stop(os.Kill)
+	}
+}
+
+// pairs returns the table for one command.
+func (s *twoClusters) pairs(command string, ways []way) string {
+	var table strings.Builder
+	fmt.Fprintf(&table, "\netcdops %s\n%23s", command, "")
+	for n := range ways {
+		fmt.Fprintf(&table, " %4d", n+1)
+	}
+	for i, row := range ways {
+		fmt.Fprintf(&table, "\n%2d %-20s%s", i+1, row.name, strings.Repeat("    -", i+1))
+		for _, column := range ways[i+1:] {
+			table.WriteString(" ")
+			for _, pair := range []string{"AA", "AB", "AS", "SB"} {
+				table.WriteString(s.used(command, row.to(pair[:1]), column.to(pair[1:])))
+			}
+		}
+	}
+	return table.String() + "\n"
+}
+
+var silentWay = regexp.MustCompile(`(CLIENT|PEER|[a-z])S\b`)
+
+var offeredFlags = regexp.MustCompile(`for the first, add (.*); for the second, (?:add|use only) ([^"\n]*)`)
+
+// used runs a command with flags and variables, and returns the cluster that it has used, or else its exit code. If it
+// refuses to choose between A and B, the two flags in the hint must lead to them.
+func (s *twoClusters) used(command string, settings ...string) string {
+	line := "etcdops " + command
+	for _, setting := range settings {
+		if strings.HasPrefix(setting, "-") {
+			line += " " + setting
+		} else {
+			line = setting + " " + line
+		}
+	}
+	got := s.run(line)
+	for _, name := range []string{"A", "B", "S"} {
+		isEndpoint := strings.HasPrefix(got.stdout, "[etcdctl") && strings.Contains(got.stdout, s.expand("$CLIENT"+name))
+		if isEndpoint || got.code == console.ExitDone && strings.Contains(got.stdout, `"member`+name+`"`) {
+			return name
+		}
+	}
+	if flags := offeredFlags.FindStringSubmatch(got.stderr); flags != nil && len(settings) == 2 && !silentWay.MatchString(line) {
+		if both := s.used(command, append(settings, flags[1])...) + s.used(command, append(settings, flags[2])...); both != "AB" && both != "BA" {
+			s.t.Errorf("%s: the flags in the hint lead to %s:\n%s", line, both, got.stderr)
+		}
+	}
+	return fmt.Sprint(got.code)
+}
+
+func TestEmptyValueChoosesNothing(t *testing.T) {
+	s := startTwoClusters(t)
+	s.raiseAlarms()
+	s.must(os.WriteFile("empty.yaml", nil, 0o600))
+	s.write("comments.yaml", "# nothing")
+	const beside, defrag = "XDG_RUNTIME_DIR=$PWD/runA", "defrag --dry-run --allow-downtime -o json"
+	for command, flags := range map[string]string{
+		defrag:           "--endpoints= --endpoints=, --initial-cluster= --discovery-srv=",
+		"etcdctl defrag": "--endpoints= --initial-cluster=",
+		"member recover": "--wal-dir=",
+	} {
+		for flag := range strings.FieldsSeq(flags + " --data-dir= --config-file= --config-file=empty.yaml") {
+			s.check([]typed{{line: beside + " ETCDCTL_ENDPOINTS=$CLIENTA etcdops " + command + " " + flag, code: 2, stderr: []string{" is empty"}}})
+		}
+	}
+	for _, command := range []string{defrag, "etcdctl put k v"} {
+		for flags, want := range map[string]string{
+			"--config-file=comments.yaml":                   "A",
+			"--config-file=comments.yaml --endpoints=":      "2",
+			"--config-file=proxyB.yaml --endpoints=":        "B",
+			"--config-file= --endpoints=$CLIENTB":           "B",
+			"--config-file=empty.yaml --endpoints=$CLIENTB": "B",
+		} {
+			if got := s.used(command, beside, flags); got != want {
+				t.Errorf("%s %s: got %s, want %s", command, flags, got, want)
+			}
+		}
+	}
+	s.check([]typed{{line: beside + " etcdops members --endpoints=", stdout: []string{"memberA"}}})
+}
+
+func TestClusterIDHoldsForEachWay(t *testing.T) {
+	s := startTwoClusters(t)
+	pin := "--cluster-id=" + regexp.MustCompile(`Cluster (\w+)`).FindStringSubmatch(s.run("etcdops members --endpoints $CLIENTA").stderr)[1]
+	for _, w := range clusterWays {
+		a, b := w.to("A"), w.to("B")
+		got := s.used("members --check -o json", a, pin) + s.used("members --check -o json", b, pin) + s.used("defrag --compact --allow-downtime -y", b, pin)
+		if got != "A33" {
+			t.Errorf("%s: got %s, want A33", w.name, got)
+		}
+	}
+}
+
+// Stock etcds have the same IDs, so their addresses tell them apart. Both advertise the address of the first one.
+func TestTwoStockEtcds(t *testing.T) {
+	s := newShell(t)
+	s.installEtcdctl()
+	const stock = "--initial-advertise-peer-urls http://localhost:2380 --advertise-client-urls http://$HERE"
+	s.startEtcd("here", "$HERE", "$HERE_PEER", stock)
+	s.startEtcd("there", "$THERE", "$THERE_PEER", stock)
+	s.write("there.yaml", "endpoints: $THERE")
+	s.start("etcdops start --config there.yaml --data-dir p --listen-client-urls http://$P")
+	s.awaitProxy("p")
+	const defrag = " etcdops defrag --compact --allow-downtime --dry-run"
+	s.check([]typed{
+		{line: "etcdops etcdctl put k v", code: 1, stdout: []string{"--endpoints=http://$THERE "}},
+		{line: "ETCD_ENDPOINTS=$THERE etcdops etcdctl put k v", code: 1, stdout: []string{"--endpoints=http://$THERE "}},
+		{line: "etcdops members --endpoints $P", stdout: []string{"^there "}},
+		{line: "ETCD_ENDPOINTS=$HERE etcdops etcdctl --config-file there.yaml put k v", code: 2},
+		{line: "ETCDCTL_ENDPOINTS=$HERE" + defrag, code: 2},
+		{line: "ETCDCTL_ENDPOINTS=$THERE" + defrag},
+		{line: "ETCDCTL_ENDPOINTS=$P" + defrag},
+	})
+}
+
+func TestEtcdctlsLogin(t *testing.T) {
+	s := newShell(t)
+	s.startMember()
+	s.startEtcd("other", "$OTHER", "$OTHER_PEER", "")
+	s.start("etcdops start --endpoints $CLIENT --data-dir p --listen-client-urls http://$P")
+	s.awaitProxy("p")
+	const root = "ETCDCTL_USER=root:secret "
+	s.check([]typed{{line: root + "etcdops smoke-test", stdout: []string{"!login"}}})
+
+	s.enableAuth()
+	for _, endpoints := range []string{"", "$P", "$CLIENT"} {
+		variables := root + "ETCDCTL_ENDPOINTS=" + endpoints
+		s.check([]typed{
+			{line: variables + " etcdops smoke-test", stdout: []string{"^login +ok"}},
+			{line: variables + " etcdops members -o json", stdout: []string{`"leader": true`, "!secret"}, stderr: []string{"!ETCDCTL_USER"}},
+			{line: variables + " etcdops defrag --allow-downtime -y"},
+		})
+	}
+	isIgnored := []string{"ETCDCTL_USER ignored"}
+	s.check([]typed{
+		{line: root + "etcdops defrag --allow-downtime -y --endpoints $CLIENT"},
+		{line: root + "etcdops promote m2 --stage env -y --dry-run --peer-urls http://$NEW_PEER"},
+		{line: root + "etcdops smoke-test --user root:wrong", code: 1},
+		{line: root + "ETCDCTL_ENDPOINTS=$OTHER etcdops smoke-test", code: 1, stderr: isIgnored},
+		{line: root + "ETCDCTL_ENDPOINTS=$OTHER etcdops defrag --data-dir p", code: console.ExitRefused, stderr: isIgnored},
+		{line: "ETCDCTL_USER=root etcdops members --check", stderr: isIgnored},
+		{line: "ETCDCTL_USER=root:wrong etcdops members --check"},
+		{line: "ETCDCTL_USER=root:wrong etcdops members --check --endpoints $CLIENT", stderr: isIgnored},
+	})
+}
+
+// The advised defrag isn't one that refuses to guess.
+func TestAdviceNamesTheCluster(t *testing.T) {
+	s := startTwoClusters(t)
+	s.raiseAlarms()
+	for _, variables := range []string{"XDG_RUNTIME_DIR=$PWD/runA", "ETCD_CONFIG_FILE=rootA/etc/etcd.env"} {
+		variables += " ETCDCTL_ENDPOINTS=$CLIENTB"
+		advice := regexp.MustCompile(`defrag --[^"]*`).FindString(s.run(variables + " etcdops members -o json").stdout)
+		if got := s.used(advice+" --dry-run -o json", variables); got != "A" {
+			t.Errorf("%s etcdops %s: got %s, want A", variables, advice, got)
+		}
+	}
+}
