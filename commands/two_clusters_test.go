@@ -259,9 +259,11 @@ func TestEtcdctlsLogin(t *testing.T) {
 	})
 }
 
-// The advised defrag isn't one that refuses to guess.
+// Hints and advice have flags with which the command doesn't refuse.
 func TestAdviceNamesTheCluster(t *testing.T) {
 	s := startTwoClusters(t)
+	s.write("dir.yaml", "data-dir: proxyA")
+	s.check([]typed{{line: "ETCD_DATA_DIR=proxyB etcdops etcdctl --config-file dir.yaml defrag", code: 2, stderr: []string{"--endpoints http://$CLIENTA", "!--data-dir"}}})
 	s.raiseAlarms()
 	for _, variables := range []string{"XDG_RUNTIME_DIR=$PWD/runA", "ETCD_CONFIG_FILE=rootA/etc/etcd.env"} {
 		variables += " ETCDCTL_ENDPOINTS=$CLIENTB"

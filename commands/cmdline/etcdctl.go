@@ -11,7 +11,7 @@ type Etcdctl struct {
 	Args    []string          // without --config-file, which is ours, and without empty endpoints
 	Environ []string          // without the variables that a flag overrides, because etcdctl refuses to have both
 	Given   map[string]string // the values of etcdctlFlags in either of them
-	Flags   []string          // the names in Given that are no variables
+	Flags   []string          // the names in Given that are on the command line
 
 	words []string // the command and its arguments
 	help  bool

@@ -117,7 +117,7 @@ func kindsOf(argument string) []string {
 
 // etcdCommands maps commands of etcd and etcdctl to ours.
 var etcdCommands = map[string]string{
-	"add": "proxy promote", "endpoint": "proxy members", "health": "proxy members",
+	"list": "proxy members", "add": "proxy promote", "endpoint": "proxy members", "health": "proxy members",
 	"gateway": "proxy start", "grpc-proxy": "proxy start",
 }
 

@@ -98,6 +98,11 @@ func (g *Guard) Open(path string, kind userfile.Kind) (*datadir.Found, error) {
 // readTLSFile returns the content of the file in a setting.
 func (c *Config) readTLSFile(ctx context.Context, path *string, kind userfile.Kind) ([]byte, error) {
 	guard := c.values[c.nameOf(path)].Guard
+	for name := range c.lastResort.variables() {
+		if given := c.values[name]; given.Text == *path {
+			guard = cmp.Or(guard, given.Guard)
+		}
+	}
 	if guard == nil {
 		return userfile.Read(ctx, *path, userfile.TLSLimit)
 	}

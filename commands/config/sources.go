@@ -9,7 +9,6 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover"
-	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
 )
@@ -27,12 +26,6 @@ func (c *Config) Discovery(t *TLS, logger *slog.Logger) discover.Config {
 		sources.Origins[name] = cmp.Or(c.values[name].Origin, c.values[etcd.Variable(name)].Origin) // see SetLastResortAside
 	}
 	return sources
-}
-
-// ClusterID returns --cluster-id, or 0 for any cluster, even if Sources has been replaced.
-func (c *Config) ClusterID() member.ClusterID {
-	id, _ := ParseClusterID(c.clusterID)
-	return id
 }
 
 // KeepSourceFlags removes the sources in variables and in the config file. Their endpoints stay, but only as another

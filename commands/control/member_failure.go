@@ -66,14 +66,17 @@ func (f *FailedMember) Write(dataDir string) error {
 	return dir.WriteFile(failedMemberName, append(text, '\n'), 0o600)
 }
 
-// ReadFailedMember returns nil if there is no such file, or if it is damaged. It names other files, so a
-// command's dataDir must be from datadir.AsOwner.
+// ReadFailedMember returns nil if there is no such file, or if it is damaged. It names other files, so that
+// of another user isn't read: see datadir.AsOwner.
 func ReadFailedMember(dataDir string) *FailedMember {
 	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateFolder))
 	if err != nil {
 		return nil
 	}
 	defer dir.Close()
+	if info, err := dir.Lstat("."); err != nil || !datadir.Trusted(info) {
+		return nil
+	}
 	f := new(FailedMember)
 	if text, err := dir.ReadFile(failedMemberName); err != nil || json.Unmarshal(text, f) != nil {
 		return nil

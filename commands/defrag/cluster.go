@@ -27,7 +27,7 @@ const (
 
 	seeMembers    prose.Text = "see what to do with `etcdops members`, for the same cluster"
 	logInHint     prose.Text = "add --user root, and --password-file FILE unless you want to type the password"
-	checkUserHint prose.Text = "check --user and --password-file; the user needs the root role"
+	checkUserHint prose.Text = "check --user and --password-file, or ETCDCTL_USER; the user needs the root role"
 )
 
 // cluster is one reading of the cluster, and the way to its members. It never changes.

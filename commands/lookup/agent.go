@@ -76,8 +76,8 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	answer, err := ask(ctx, q.login, q.Depth, metricsURLs(files)...)
 	// The service of a failed member may be restarted again and again, before it has found the cluster.
 	if control.IsNotRunning(err) || errors.Is(err, control.ErrExiting) || err == nil && answer.ClusterID == 0 && answer.OwnFailure != nil {
-		if failed := a.failedMember(); failed != nil {
-			return a.askInstead(ctx, failed, q)
+		if members, err := a.askInstead(ctx, q); members != nil || err != nil {
+			return members, err
 		}
 	}
 	switch {
@@ -98,7 +98,7 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 		a.finder.Notef("%s runs an earlier version, which checks less; to check everything, add --endpoints", through)
 	}
 	members := &Members{Members: *answer, Through: through, HasProxy: true, NamedDir: a.NamedDir, Caller: a.Client(), guard: a.guard()}
-	members.NeedsEndpoints = !a.Client().CanMaintain(ctx)
+	members.NeedsEndpoints = !q.ToMaintain && !a.Client().CanMaintain(ctx)
 	a.finder.addLocal(ctx, members, files)
 	return members, nil
 }

@@ -80,7 +80,8 @@ func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Cred
 		}
 		listener := preferredURL(a.ListenClientURLs, slices.ContainsFunc(clientTLSFlags, c.IsSet))
 		client = &Client{URLs: []string{dialURL(listener, a.PID, isAutoTLS)}, Agent: a.Describe(ctx), Flags: a.Flag()}
-		client.Expected, client.target = a.expected(ctx), a.target(a.asker(ctx, k.conf))
+		client.target = a.target(a.asker(ctx, k.conf)) // for a guest, this sets a.ClusterID
+		client.Expected = a.expected(ctx)
 	}
 	if slices.ContainsFunc(client.URLs, isSecure) || slices.ContainsFunc(clientTLSFlags, c.IsSet) {
 		client.Access, err = f.clientTLS(ctx, values)
@@ -100,9 +101,6 @@ func (c *Client) TakeEtcdctlLogin(ctx context.Context) bool {
 
 // expected returns the IDs with which the agent's client URLs must answer; 0 = any.
 func (a *Agent) expected(ctx context.Context) member.Member {
-	if a.Forbidden {
-		a.ReadAnnouncement(ctx)
-	}
 	m := member.Member{ClusterID: a.ClusterID}
 	if state, err := a.Client().State(ctx); err == nil && state.Phase.IsMember() {
 		m.ClusterID = cmp.Or(m.ClusterID, state.Plan.ClusterID)

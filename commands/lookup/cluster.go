@@ -63,7 +63,7 @@ func (f Finder) Endpoints(conf *config.Config, urls []string, login remote.Crede
 
 // askOnly replaces all sources with these client URLs.
 func askOnly(conf *config.Config, endpoints []string) {
-	conf.Sources, conf.DataDir = discover.Config{Endpoints: endpoints}, ""
+	conf.Sources, conf.DataDir = discover.Config{Endpoints: endpoints, ClusterID: conf.Sources.ClusterID}, ""
 }
 
 func (c *cluster) Members(ctx context.Context, q Question) (*Members, error) {

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,7 +17,6 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/discover"
-	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
@@ -83,7 +81,8 @@ func (f Finder) chooseForEtcdctl(ctx context.Context, purpose Purpose, given con
 		conn, err = f.connectionTo(ctx, t, line)
 	}
 	// etcdctl may get through with flags that we lack, such as --insecure-skip-tls-verify.
-	if err != nil && t.reason >= byPlatform && t.pin == 0 && purpose.changes() && given.HasFlag("cacert") && !slices.ContainsFunc(choose(k).candidates, candidate.namesCluster) {
+	meansAnyEtcd := t.reason >= byPlatform && t.pin == 0 && !slices.ContainsFunc(choose(k).candidates, candidate.namesCluster)
+	if err != nil && meansAnyEtcd && purpose.changes() && given.HasFlag("cacert") {
 		f.Notef("etcdctl uses its default endpoint, %s: %v", etcdctlsDefault, err)
 		return Connection{Endpoint: etcdctlsDefault}, nil
 	}
@@ -99,7 +98,7 @@ func (f Finder) checkEtcdctlsVariables(ctx context.Context, given config.Given) 
 	switch named := f.etcdctlsCluster(ctx, inFile.tls); {
 	case compare(named, *inFile) == same:
 	case named.err == nil:
-		return twoClusters(named, *inFile)
+		return twoClusters(toRunEtcdctl, named, *inFile)
 	case named.isSilent: // etcdctl would wait for whatever starts there
 		return console.Fail(console.ExitFailed, fmt.Errorf("etcdctl's variables may name another cluster than %s: %w", inFile.name, named.err),
 			"unset ETCDCTL_ENDPOINTS and ETCDCTL_DISCOVERY_SRV, or add --endpoints")
@@ -194,10 +193,8 @@ func (a *Agent) isPlainAt(ctx context.Context, endpoint string) bool {
 // guard returns the protection for the TLS files that an agent names.
 func (a *Agent) guard() *config.Guard {
 	uid := uint32(a.UID)
-	for _, path := range []string{a.Control, filepath.Join(a.DataDir, datadir.StateFolder)} { // it may have exited
-		if info, err := os.Lstat(path); err == nil && uid == 0 {
-			uid = info.Sys().(*syscall.Stat_t).Uid
-		}
+	if info, err := os.Lstat(a.Control); err == nil && uid == 0 {
+		uid = info.Sys().(*syscall.Stat_t).Uid
 	}
 	if uid == 0 || int(uid) == os.Geteuid() {
 		return nil

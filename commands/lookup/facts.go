@@ -27,7 +27,7 @@ const (
 	ToCheck                     // its exit code is a verdict
 	ToChange                    // it changes something, so it refuses if the operator may mean another cluster
 	ToDelete                    // it deletes data, so it also refuses if two clusters can't be compared
-	toRunEtcdctl                // like ToChange, but as etcdctl alone, it takes any etcd at the default URLs
+	toRunEtcdctl                // like ToChange, but it accepts any etcd at the default URLs, as etcdctl does
 	toDiscover                  // it shows a search
 	toControl                   // it needs an agent
 	toConnect                   // it is an ordinary client of an agent, or of named URLs
@@ -105,7 +105,7 @@ func (f Finder) DropEmpty(ctx context.Context, given config.Given) error {
 		return console.UsageError("write the settings into that file, or leave it out", "%s: %s is empty", path.Where, path.Text)
 	}
 	file := platform.Named(ctx, f.Root, given.Flags[config.FileFlag].Text)
-	if empty == "" || file != nil && (file.HasSource() || file.IsOurs()) {
+	if empty == "" || file != nil && !file.IsEmpty() && (file.HasSource() || file.IsOurs()) {
 		return nil
 	}
 	return console.UsageError("give it a value, or leave it out", "%s is empty", empty)

@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"context"
+	"os"
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
@@ -10,31 +11,35 @@ import (
 	"etcdops/discover/prose"
 )
 
-// failedMember returns what the agent has left if it has ended because etcd has failed, or nil.
-func (a *Agent) failedMember() (failed *control.FailedMember) {
-	if a.DataDir != "" {
-		_ = datadir.AsOwner(a.DataDir, func(path string) error {
-			failed = control.ReadFailedMember(path)
-			return nil
-		})
+// askInstead asks the members as the agent would have, if that has ended because its etcd has failed. Otherwise, both
+// results are nil. It runs as the agent's user, who has chosen the URLs and the files.
+func (a *Agent) askInstead(ctx context.Context, q Question) (answer *Members, err error) {
+	if a.DataDir == "" || !datadir.Exists(control.FailedMemberPath(a.DataDir)) {
+		return answer, nil
 	}
-	return failed
-}
-
-// askInstead asks the members as the agent of a failed member would have, and as its user, who has chosen the files.
-func (a *Agent) askInstead(ctx context.Context, failed *control.FailedMember, q Question) (answer *Members, err error) {
-	err = datadir.AsOwner(a.DataDir, func(string) error {
-		conf, err := config.AgentValues(failed.Settings, nil).Parse()
-		if err == nil {
-			conf.DataDir = ""
-			answer, err = (&cluster{finder: a.finder, conf: conf}).Members(ctx, q)
+	caller := os.Geteuid()
+	err = datadir.AsOwner(a.DataDir, func(path string) (err error) {
+		if failed := control.ReadFailedMember(path); failed != nil {
+			answer, err = a.askFor(ctx, failed, q)
+		}
+		if answer != nil && os.Geteuid() != caller {
+			answer.guard = &config.Guard{Author: uint32(os.Geteuid())}
 		}
 		return err
 	})
+	return answer, err
+}
+
+func (a *Agent) askFor(ctx context.Context, failed *control.FailedMember, q Question) (answer *Members, _ error) {
+	conf, err := config.AgentValues(failed.Settings, nil).Parse()
+	if err == nil {
+		conf.DataDir = ""
+		answer, err = (&cluster{finder: a.finder, conf: conf}).Members(ctx, q)
+	}
 	if err != nil {
 		return nil, withoutCluster(&failed.MemberFailure, prose.OfError(err))
 	}
-	answer.Own, answer.Through, answer.guard = failed.Own, "the member's data in "+a.DataDir, a.guard()
+	answer.Own, answer.Through = failed.Own, "the member's data in "+a.DataDir
 	if !answer.OwnAnswers() { // somebody may have started etcd without etcdops
 		answer.OwnFailure = &failed.MemberFailure
 	}

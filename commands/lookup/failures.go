@@ -128,10 +128,14 @@ func (a *Agent) noProxyFailure(ctx context.Context, hint prose.Text) error {
 			return obstacleFailure([]sighting{r})
 		}
 	}
-	err := datadir.AsOwner(a.NamedDir, func(path string) error { return noProxyIn(a.NamedDir, path) })
+	var failed *control.FailedMember
+	err := datadir.AsOwner(a.NamedDir, func(path string) error {
+		failed = control.ReadFailedMember(path)
+		return noProxyIn(a.NamedDir, path)
+	})
 	if outside, ok := errors.AsType[*promote.OutsideError](err); ok {
 		hint = outside.TakeOverHint()
-	} else if failed := a.failedMember(); failed != nil {
+	} else if failed != nil {
 		err, hint = fmt.Errorf("%w: %w", err, &prose.Error{Text: failed.Reason}), failed.Hint+"; then start its service again"
 	} else if errors.Is(err, errStartedByHand) {
 		hint = "see the members with: `etcdops proxy members --endpoints URL`"

@@ -61,7 +61,7 @@ func (f Finder) find(ctx context.Context, k *facts, login remote.Credentials) (*
 	if used.cluster != nil {
 		conf = used.cluster.conf
 	}
-	t.pin, t.rivals = conf.ClusterID(), rivalsOf(k, used)
+	t.pin, t.rivals = conf.Sources.ClusterID, rivalsOf(k, used)
 	return t, nil
 }
 
@@ -142,7 +142,7 @@ func (a *Agent) target(way asker) *Target {
 func (a *Agent) asker(ctx context.Context, conf *config.Config) asker {
 	switch {
 	case a.Forbidden:
-		return newGuest(a, conf)
+		return newGuest(ctx, a, conf)
 	case a.NamedDir != "" && !a.Client().IsListening(ctx):
 		return &savedList{agent: a, conf: conf}
 	}

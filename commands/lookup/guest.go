@@ -30,12 +30,15 @@ type guest struct {
 }
 
 // newGuest replaces all sources in conf with the agent's client URLs, or only with one that needs no TLS.
-func newGuest(a *Agent, conf *config.Config) *guest {
+func newGuest(ctx context.Context, a *Agent, conf *config.Config) *guest {
 	urls := a.ListenClientURLs
 	if i := slices.IndexFunc(urls, func(u string) bool { return strings.HasPrefix(u, "http://") }); i >= 0 {
 		urls = urls[i : i+1]
 	}
 	askOnly(conf, urls)
+	if a.ReadAnnouncement(ctx) && conf.Sources.ClusterID == 0 { // another etcd may have taken the port of its member
+		conf.Sources.ClusterID, conf.Sources.PinnedBy = a.ClusterID, "the running proxy"
+	}
 	return &guest{a, conf}
 }
 
@@ -150,6 +153,9 @@ func (g *guest) resolve(ctx context.Context, login remote.Credentials) (*discove
 func (g *guest) failure(ctx context.Context, r *discover.Resolution, err error) error {
 	if errors.Is(r.Explained(), discover.ErrCannotForward) {
 		return console.Fail(console.ExitNoCluster, fmt.Errorf("%s is running, but %w", g.agent.Describe(ctx), discover.ErrCannotForward), AsRoot)
+	}
+	if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok {
+		return console.Fail(console.ExitNoCluster, fmt.Errorf("at %s, %w", address(g.agent.Registration), wrong), "to see why, "+AsRoot)
 	}
 	cause := err.Error()
 	if causes, ok := errors.AsType[discover.NoMemberError](err); ok {

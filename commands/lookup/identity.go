@@ -18,11 +18,12 @@ type identity struct {
 	id        member.ClusterID // 0 after err
 	err       error
 	isSilent  bool            // nothing answers at etcdctl's variables, although they are valid
-	members   []member.Member // empty after err, and if the list needs a login
+	members   []member.Member // empty after err, and if a missing login hides the list
 	addresses []string        // that lead to it: see addressesOf
 	file      *etcdFile       // that describes it, or nil
 
 	name, flag string        // how it was found, and what selects it
+	dataDir    string        // of its agent, or ""
 	tls        config.Values // with which it was asked
 }
 
@@ -73,7 +74,7 @@ func (t *Target) identify(ctx context.Context) identity {
 		who.tls = config.AgentValues(conf.TLSSettings(), t.cluster.guard())
 	}
 	if t.agent != nil {
-		urls, who.flag = append(urls, t.agent.ListenClientURLs...), console.Quote("--data-dir", t.agent.DataDir)
+		urls, who.dataDir = append(urls, t.agent.ListenClientURLs...), t.agent.DataDir
 	}
 	who.addresses = addressesOf(ctx, urls)
 	return who

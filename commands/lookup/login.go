@@ -73,7 +73,7 @@ func (t *Target) neededLogin(ctx context.Context) remote.Credentials {
 	return t.login
 }
 
-// EtcdctlLogin returns the login in etcdctl's variables if the agent's cluster asks for one, and it is meant for that.
+// EtcdctlLogin returns the login in etcdctl's variables if the agent's cluster asks for one: see takeEtcdctlLogin.
 func (a *Agent) EtcdctlLogin(ctx context.Context) remote.Credentials {
 	return a.target(&socket{agent: a}).neededLogin(ctx)
 }

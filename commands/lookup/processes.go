@@ -56,7 +56,7 @@ func (t *processTable) agents() (agents []*process) {
 		}
 		p := &process{pid: proc.PID, uid: userOf(proc), args: args}
 		p.dataDir, p.hasDataDir = t.lockedDataDir(proc.PID)
-		isStarting := strings.Contains(filepath.Base(args[0]), "etcdops") && strings.Contains(line, " proxy start ")
+		isStarting := strings.Contains(filepath.Base(args[0]), "etcdops") && (slices.Index(args, "start") == 1 || strings.Contains(line, " proxy start "))
 		p.isAgent = p.dataDir != "" || isStarting
 		if p.uid >= 0 {
 			p.unit = t.unitOf(proc, p.uid)
@@ -66,7 +66,7 @@ func (t *processTable) agents() (agents []*process) {
 	return agents
 }
 
-var agentCommand = regexp.MustCompile(` (proxy start|member start|demo) `)
+var agentCommand = regexp.MustCompile(` (start|demo) `)
 
 // userOf returns the effective user of a process, or -1 if it has exited.
 func userOf(proc procfs.Proc) int {

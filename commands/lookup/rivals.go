@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
@@ -57,7 +58,7 @@ func (t *Target) checkRivals(ctx context.Context, k *facts) error {
 		other := t.finder.Quiet().identifyRival(ctx, k, rival, chosen)
 		switch found := compare(chosen, other); {
 		case found == different, found == unknown && k.purpose == ToDelete:
-			return twoClusters(chosen, other)
+			return twoClusters(k.purpose, chosen, other)
 		case found == unknown:
 			t.finder.Notef("using %s; it can't be compared with %s", chosen.describe(), other.describe())
 		}
@@ -69,7 +70,13 @@ func (t *Target) checkRivals(ctx context.Context, k *facts) error {
 func (f Finder) identifyRival(ctx context.Context, k *facts, rival candidate, chosen identity) identity {
 	switch rival.reason {
 	case byEtcdctl:
-		return f.etcdctlsCluster(ctx, chosen.tls)
+		who := f.etcdctlsCluster(ctx, chosen.tls)
+		for _, name := range []string{"cacert", "cert", "key"} { // otherwise, those of the config file would count
+			if path := f.Getenv("ETCDCTL_" + strings.ToUpper(name)); path != "" && who.flag != "" && k.given.File().Text != "" {
+				who.flag += " " + console.Quote("--"+name, path)
+			}
+		}
+		return who
 	case byConfigFile:
 		return *cmp.Or(f.filesCluster(ctx, k.given), &chosen)
 	default:
@@ -126,9 +133,19 @@ func (f Finder) etcdctlsCluster(ctx context.Context, tls config.Values) identity
 }
 
 // twoClusters is the refusal to choose between a and b.
-func twoClusters(a, b identity) error {
-	return console.UsageError(prose.F("for the first, add `%s`; for the second, add `%s`", cmp.Or(a.flag, "--endpoints URL"), cmp.Or(b.flag, "--endpoints URL")),
-		"can't tell which is meant: %s or %s", a.describe(), b.describe())
+func twoClusters(purpose Purpose, a, b identity) error {
+	hint := prose.F("for the first, add `%s`; for the second, add `%s`", a.flagFor(purpose), b.flagFor(purpose))
+	if a.id == b.id {
+		hint = "all etcds that began with the default peer URL have this ID; " + hint
+	}
+	return console.UsageError(hint, "can't tell which is meant: %s or %s", a.describe(), b.describe())
+}
+
+func (who identity) flagFor(purpose Purpose) string {
+	if who.dataDir != "" && purpose != toRunEtcdctl { // etcdctl has its own --data-dir
+		return console.Quote("--data-dir", who.dataDir)
+	}
+	return cmp.Or(who.flag, "--endpoints URL")
 }
 
 func (who identity) describe() prose.Text {

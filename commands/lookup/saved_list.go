@@ -21,8 +21,8 @@ type savedList struct {
 }
 
 func (s *savedList) Members(ctx context.Context, q Question) (*Members, error) {
-	if failed := s.agent.failedMember(); failed != nil {
-		return s.agent.askInstead(ctx, failed, q)
+	if members, err := s.agent.askInstead(ctx, q); members != nil || err != nil {
+		return members, err
 	}
 	c, err := s.open(ctx)
 	if err != nil {

@@ -26,7 +26,7 @@ import (
 )
 
 // Target is the agent or the cluster that a command has chosen. It adds the login to each question, and compares
-// each answer with --cluster-id.
+// the members' cluster with --cluster-id.
 type Target struct {
 	*attempt
 	finder Finder
@@ -49,8 +49,8 @@ func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 	if slices.ContainsFunc(answer.Evidence.Members, func(m health.Row) bool { return m.Auth }) && t.takeEtcdctlLogin(ctx) {
 		asUser, err := t.Members(ctx, q)
-		if err == nil {
-			return asUser, nil
+		if err == nil || q.ToMaintain || ctx.Err() != nil {
+			return asUser, err
 		}
 		t.login = q.login
 		t.finder.Notef("ETCDCTL_USER ignored: %v", err) // a check doesn't need it

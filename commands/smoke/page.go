@@ -120,7 +120,7 @@ func (e Endpoint) hint(flags string) prose.Text {
 	case isRefusal(err) && e.FailedStep == Lease:
 		return "if this proxy is meant to be read-only, add --read-only"
 	case errors.Is(err, rpctypes.ErrAuthFailed):
-		return "check --user and --password-file"
+		return "check --user and --password-file, or ETCDCTL_USER"
 	case remote.IsDenied(err):
 		return "use a --user whose role has access to the keys below --prefix"
 	case remote.TLSCause(err) != "":

@@ -28,7 +28,7 @@ func BecomeOwner(dataDir string) (path string, err error) {
 }
 
 // AsOwner is like BecomeOwner, but only while read runs, and it keeps the working directory. The whole process is
-// that user meanwhile. If there is no such user, read runs as the current one.
+// that user meanwhile. If no agent has used the directory, the user stays the same.
 func AsOwner(dataDir string, read func(path string) error) (err error) {
 	path, _ := filepath.Abs(dataDir)
 	info, err := os.Stat(filepath.Join(path, StateFolder))
