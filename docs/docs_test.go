@@ -60,7 +60,7 @@ func TestPackagedPagesLinkOnlyToPackagedFiles(t *testing.T) {
 	}
 }
 
-// The script runs the commands themselves in "scripts/verify install".
+// The script runs the commands themselves in "scripts/verify pages".
 func TestEveryCommandIsRunOrListed(t *testing.T) {
 	// go test only notices changes to files that the test itself has read.
 	for _, name := range []string{"test-pages", "pages.sh", "commands.awk", "not-run.txt"} {

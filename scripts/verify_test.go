@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -24,7 +25,7 @@ true  1  passes
 	a/*.go
 	c/*_test.go
 false 2  fails
-	b/*
+	b/* d/
 
 all   -  every part
 	go.mod
@@ -50,6 +51,9 @@ func TestChanged(t *testing.T) {
 		{"on a branch", "git checkout -qb x; rm b/two; git commit -qam x" + list, `BY false 2 b/two total 2$`, 0},
 		{"without main", "git branch -m x; rm b/two" + list, `BY false 2 b/two total 2$`, 0},
 		{"a test", "mkdir c; touch c/x_test.go" + list, `BY true 1 c/x_test.go total 1$`, 0},
+		{"a folder", "mkdir d; touch d/x.go" + list, `BY false 2 d/x.go total 2$`, 0},
+		{"not its tests or subfolders", "mkdir -p d/e; touch d/x_test.go d/e/x.md" + list, `^No part is needed`, 0},
+		{"an argument", "echo 'echo:a/b 1 prints' >scripts/verify-parts.txt; scripts/verify", `^== echo:a/b a/b PART`, 0},
 		{"the row all", "touch go.mod" + list, `BY true 1 go.mod false 2 go.mod total 3$`, 0},
 		{"in no row", "touch new" + list, `^verify: new is in no row .* true 1 new false 2 new total 3$`, 0},
 		{"a part passes", "rm a/one.go; cd b; ../scripts/verify changed", `total 1 == true PART RESULT TIME true passed \d+ s$`, 0},
@@ -72,8 +76,9 @@ func TestChanged(t *testing.T) {
 }
 
 func TestChangedReadsTheRealTable(t *testing.T) {
-	output, code := inRepository(t, read(t, "verify-parts.txt"), "mkdir proxy; touch proxy/new.go; scripts/verify changed --list")
-	if code != 0 || !strings.Contains(output, "\nsim ") || strings.Contains(output, "\ninstall ") {
+	const change = "mkdir -p proxy/director; touch proxy/director/new{,_test}.go; scripts/verify changed --list"
+	output, code := inRepository(t, read(t, "verify-parts.txt"), change)
+	if code != 0 || !slices.Equal(findAll(`(?m)^(\S+) +\d+ `, output), []string{"machines", "race", "sim"}) {
 		t.Errorf("exit code %d:\n%s", code, output)
 	}
 }
@@ -81,25 +86,30 @@ func TestChangedReadsTheRealTable(t *testing.T) {
 func TestEveryPartHasARow(t *testing.T) {
 	_, script, _ := strings.Cut(read(t, "verify"), "\n# The parts.")
 	script, _, _ = strings.Cut(script, "\n# The end of the parts.")
-	functions, rows := findAll(`(?m)^(\w+)\(\)`, script), findAll(`(?m)^(\w+) +\d+ .*\n\t\S`, read(t, "verify-parts.txt"))
+	functions := findAll(`(?m)^(\w+)\(\)`, script)
+	rows := slices.Compact(findAll(`(?m)^(\w+)\S* +\d+ `, read(t, "verify-parts.txt")))
 	if len(rows) == 0 || !slices.Equal(functions, rows) {
 		t.Errorf("verify has the parts %q,\nbut verify-parts.txt has %q", functions, rows)
 	}
 }
 
-func TestTableMatchesTheRepository(t *testing.T) {
-	listed, err := exec.CommandContext(t.Context(), "git", "-C", "..", "ls-files", "-z").Output()
-	if err != nil || len(listed) == 0 {
-		t.Skip("needs git and a clone of the repository")
+func TestEveryFuzzTestHasARow(t *testing.T) {
+	var packages []string
+	for _, file := range gitFiles(t, "grep", "-lz", "^func Fuzz", "--", "*_test.go") {
+		packages = append(packages, filepath.Dir(file))
 	}
-	files := strings.Split(strings.TrimSuffix(string(listed), "\x00"), "\x00")
+	slices.Sort(packages)
+	packages = slices.Compact(packages)
+	if rows := findAll(`(?m)^fuzz:(\S+)`, read(t, "verify-parts.txt")); !slices.Equal(packages, rows) {
+		t.Errorf("%q have fuzz tests,\nbut verify-parts.txt has rows for %q", packages, rows)
+	}
+}
+
+func TestTableMatchesTheRepository(t *testing.T) {
+	files := gitFiles(t, "ls-files", "-z")
 	unknown := slices.Clone(files)
-	for _, line := range findAll(`(?m)^\t(.*)`, read(t, "verify-parts.txt")) {
-		for pattern := range strings.FieldsSeq(line) {
-			expression := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, ".*") + "$")
-			matches := func(file string) bool {
-				return strings.HasSuffix(file, "_test.go") == strings.HasSuffix(pattern, "_test.go") && expression.MatchString(file)
-			}
+	for _, row := range readRows(t) {
+		for pattern, matches := range row.patterns {
 			if !slices.ContainsFunc(files, matches) {
 				t.Errorf("%s in verify-parts.txt matches no tracked file", pattern)
 			}
@@ -109,6 +119,85 @@ func TestTableMatchesTheRepository(t *testing.T) {
 	if len(unknown) > 0 {
 		t.Errorf("add these files to a row of verify-parts.txt: %q", unknown)
 	}
+}
+
+// TestBudgets limits the minutes for a change to one page, and to all files of one folder. With -v, it prints them.
+func TestBudgets(t *testing.T) {
+	const pageMinutes, folderMinutes = 5, 20
+	rows := readRows(t)
+	check := func(name string, files []string, budget int) {
+		parts, minutes := selectParts(rows, files)
+		if minutes > budget {
+			t.Errorf("%s selects %d minutes, want at most %d: %s", name, minutes, budget, parts)
+		} else if testing.Verbose() {
+			t.Logf("%2d %s %s", minutes, name, parts)
+		}
+	}
+	folders := map[string][]string{}
+	for _, file := range gitFiles(t, "ls-files", "-z", "--", ":!go.mod", ":!go.sum") { // these two change every package
+		if strings.HasSuffix(file, ".md") {
+			check(file, []string{file}, pageMinutes)
+		}
+		folder, _, _ := strings.Cut(filepath.Dir(file), "/testdata") // a package includes its test data
+		folders[folder] = append(folders[folder], file)
+	}
+	for folder, files := range folders {
+		check(folder, files, folderMinutes)
+	}
+}
+
+// row is a row of verify-parts.txt. The row "all" has the minutes of all parts.
+type row struct {
+	name     string
+	minutes  int
+	patterns map[string]func(file string) bool
+}
+
+func readRows(t *testing.T) (rows []row) {
+	t.Helper()
+	total := 0
+	for _, match := range regexp.MustCompile(`(?m)^(\w\S*) +(\d+|-) .*((?:\n\t.*)*)`).FindAllStringSubmatch(read(t, "verify-parts.txt"), -1) {
+		r := row{name: match[1], patterns: map[string]func(string) bool{}}
+		r.minutes, _ = strconv.Atoi(match[2]) // 0 for "-"
+		total += r.minutes
+		if r.name == "all" {
+			r.minutes = total
+		}
+		for pattern := range strings.FieldsSeq(match[3]) {
+			expression := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, ".*") + "$")
+			r.patterns[pattern] = func(file string) bool {
+				return strings.HasSuffix(file, "_test.go") == strings.HasSuffix(pattern, "_test.go") &&
+					(expression.MatchString(file) || filepath.Dir(file)+"/" == pattern)
+			}
+		}
+		rows = append(rows, r)
+	}
+	return rows
+}
+
+func selectParts(rows []row, files []string) (parts []string, minutes int) {
+	for _, row := range rows {
+		for _, matches := range row.patterns {
+			if row.minutes > 0 && slices.ContainsFunc(files, matches) {
+				parts = append(parts, row.name)
+				minutes += row.minutes
+				break
+			}
+		}
+	}
+	return parts, minutes
+}
+
+// gitFiles returns the files of this repository that a git command with -z lists.
+func gitFiles(t *testing.T, args ...string) []string {
+	t.Helper()
+	git := exec.CommandContext(t.Context(), "git", args...)
+	git.Dir = ".."
+	listed, err := git.Output()
+	if err != nil || len(listed) == 0 {
+		t.Skip("needs git and a clone of the repository")
+	}
+	return strings.Split(strings.TrimSuffix(string(listed), "\x00"), "\x00")
 }
 
 // inRepository runs shell commands in a new git repository with scripts/verify, a table, a/one.go and b/two.

@@ -3,18 +3,41 @@
 
 root=$box/root home=$box/root/root
 
-start_machine() {
-	local n
+prepare_machine() {
 	new_debian
-	cp "$dist"/*_amd64.deb "$dist"/*-linux-amd64.tar.gz "$home"
+	build_package
+	tar -czf "$home/etcdops-1.0.0-linux-amd64.tar.gz" -C scripts/package INSTALL # scripts/package/test has the real one
 	make_certificates
 	install_etcd
 	install_tools
+}
+
+# copy_machine copies the box before its start. The programs are hard links, because nothing changes them in place.
+copy_machine() { # FOLDER
+	mkdir -p "$1/root"
+	cp -al "$box/share" "$1"
+	cp -al "$root/usr" "$1/root"
+	tar -c -C "$root" --exclude ./usr --exclude './var/cache/apt/archives/*.deb' . | tar -x --numeric-owner -C "$1/root"
+}
+
+start_machine() {
+	local n
 	scripts/sdbox start "$box"
 	for n in 1 2 3 4 5 7; do
 		in_network ip address add 10.0.0.$n/32 dev lo
 		echo "10.0.0.$n m$n" >>"$root/etc/hosts"
 	done
+}
+
+# build_package builds one package like scripts/release, but leaves the generated documents empty.
+build_package() {
+	local files=$work/package
+	mkdir -p "$files/man"
+	cp -r scripts/package/* commands/cmdline/completion.{bash,zsh,fish} docs LICENSE "$files"
+	touch "$files"/{man/etcdops.1,changelog,third-party}.gz
+	go build -C scripts/package -o "$files/" github.com/goreleaser/nfpm/v2/cmd/nfpm
+	CGO_ENABLED=0 go build -ldflags='-s -w -X etcdops/commands.release=1.0.0' -o "$files/etcdops-linux-amd64" .
+	env -C "$files" ARCH=amd64 VERSION=1.0.0 MAINTAINER=test ./nfpm package --packager deb --target "$home"
 }
 
 in_network() { nsenter --net --target "$(cat "$box/pid")" "$@"; }
