@@ -98,7 +98,7 @@ func (f Finder) checkEtcdctlsVariables(ctx context.Context, given config.Given) 
 	switch named := f.etcdctlsCluster(ctx, inFile.tls); {
 	case compare(named, *inFile) == same:
 	case named.err == nil:
-		return twoClusters(toRunEtcdctl, named, *inFile)
+		return twoClusters(false, named, *inFile)
 	case named.isSilent: // etcdctl would wait for whatever starts there
 		return console.Fail(console.ExitFailed, fmt.Errorf("etcdctl's variables may name another cluster than %s: %w", inFile.name, named.err),
 			"unset ETCDCTL_ENDPOINTS and ETCDCTL_DISCOVERY_SRV, or add --endpoints")

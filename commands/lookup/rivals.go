@@ -9,6 +9,7 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/discover"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
@@ -18,11 +19,12 @@ import (
 
 // rivalsOf returns what must lead to the same cluster as the attempt that is used. It does no I/O.
 func rivalsOf(k *facts, used *attempt) (rivals []candidate) {
-	if k.isDecided() {
-		return nil
-	}
-	if k.given.HasFlag(config.FileFlag) && slices.ContainsFunc(slices.Collect(maps.Keys(k.given.Variables)), choosesCluster) {
+	mayOverrideFile := k.given.HasFlag("data-dir") || slices.ContainsFunc(slices.Collect(maps.Keys(k.given.Variables)), choosesCluster)
+	if k.given.HasFlag(config.FileFlag) && mayOverrideFile && !k.given.HasFlag(discover.SourceFlags...) {
 		rivals = append(rivals, candidate{reason: byConfigFile})
+	}
+	if k.isDecided() {
+		return rivals
 	}
 	if k.etcdctlHasCluster && used.reason != byEtcdctl {
 		rivals = append(rivals, candidate{reason: byEtcdctl})
@@ -58,7 +60,7 @@ func (t *Target) checkRivals(ctx context.Context, k *facts) error {
 		other := t.finder.Quiet().identifyRival(ctx, k, rival, chosen)
 		switch found := compare(chosen, other); {
 		case found == different, found == unknown && k.purpose == ToDelete:
-			return twoClusters(k.purpose, chosen, other)
+			return twoClusters(k.purpose != toRunEtcdctl && !k.given.HasFlag("data-dir"), chosen, other)
 		case found == unknown:
 			t.finder.Notef("using %s; it can't be compared with %s", chosen.describe(), other.describe())
 		}
@@ -132,17 +134,18 @@ func (f Finder) etcdctlsCluster(ctx context.Context, tls config.Values) identity
 	return who
 }
 
-// twoClusters is the refusal to choose between a and b.
-func twoClusters(purpose Purpose, a, b identity) error {
-	hint := prose.F("for the first, add `%s`; for the second, add `%s`", a.flagFor(purpose), b.flagFor(purpose))
+// twoClusters is the refusal to choose between a and b. Its hint can't offer --data-dir if the line already has that
+// flag, or is for etcdctl, which has its own.
+func twoClusters(offersDataDir bool, a, b identity) error {
+	hint := prose.F("for the first, add `%s`; for the second, add `%s`", a.flagFor(offersDataDir), b.flagFor(offersDataDir))
 	if a.id == b.id {
 		hint = "all etcds that began with the default peer URL have this ID; " + hint
 	}
 	return console.UsageError(hint, "can't tell which is meant: %s or %s", a.describe(), b.describe())
 }
 
-func (who identity) flagFor(purpose Purpose) string {
-	if who.dataDir != "" && purpose != toRunEtcdctl { // etcdctl has its own --data-dir
+func (who identity) flagFor(offersDataDir bool) string {
+	if who.dataDir != "" && offersDataDir {
 		return console.Quote("--data-dir", who.dataDir)
 	}
 	return cmp.Or(who.flag, "--endpoints URL")
