@@ -87,6 +87,8 @@ func (s *Server) addHealth(e *member.Endpoint, from *director.Endpoint) {
 	e.Used, e.Failing, e.Defragmenting = status.IsUsable, s.director.Snapshot().FailingCalls(status.ID), errors.Is(reason, state.ErrDefragmenting)
 	if reason != nil {
 		e.Why = prose.OfError(reason)
+	} else if !s.ReadOnly {
+		e.NoLeaderCheck = from.WhyNoLeaderCheck()
 	}
 	if failed, ok := errors.AsType[*state.DialError](reason); ok {
 		e.NoConnection = failed.Step == "dial"

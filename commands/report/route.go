@@ -71,6 +71,38 @@ func noteRoute(page *console.Page, s *admin.Status) {
 	}
 }
 
+// noCheckReasons are in the order of the screen.
+var noCheckReasons = []struct {
+	code member.NoCheck
+	text string
+}{
+	{member.OneVoter, "a single voter needs none."},
+	{member.Skipped, "--skip-leader-check is set." + noCheckRisk},
+	{member.Far, "the round trip takes more than 10 ms." + noCheckRisk},
+	{member.SlowReads, "linearizable reads are too slow." + noCheckRisk},
+	{member.LogsReads, "etcd 3.4 would log an error for each check." + noCheckRisk +
+		" To turn it on, give the proxy a certificate whose common name is an etcd user, and restart the proxy."},
+}
+
+const noCheckRisk = " If the leader dies, more writes fail."
+
+// noteLeaderCheck names the members that get writes without the leader check.
+func noteLeaderCheck(page *console.Page, s *admin.Status) {
+	for _, reason := range noCheckReasons {
+		var names []string
+		for _, e := range s.Endpoints {
+			isUnused := func(other member.Standby) bool { return other.Name == e.MemberName && other.Clients == 0 }
+			if e.NoLeaderCheck == reason.code && s.Route != nil && !slices.ContainsFunc(s.Route.Others, isUnused) {
+				names = append(names, e.MemberName)
+			}
+		}
+		if len(names) > 0 {
+			slices.Sort(names)
+			page.Note("", "The leader check is off at "+english.WordSeries(slices.Compact(names), "and")+": "+reason.text)
+		}
+	}
+}
+
 // noteMissingAPIs names the APIs that clients have asked for, and that no member serves.
 func noteMissingAPIs(page *console.Page, apis []string) {
 	for _, api := range apis {

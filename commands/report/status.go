@@ -87,6 +87,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		return page // there are no counters
 	}
 	noteRoute(&page, &r.Status)
+	noteLeaderCheck(&page, &r.Status)
 	noteMissingAPIs(&page, r.Status.MissingAPIs)
 	page.Note("", failures(stats.Failures))
 	page.Note("", heldWrites(stats.Held, stats.Failures))

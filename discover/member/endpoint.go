@@ -15,6 +15,7 @@ type Endpoint struct {
 
 	Failing       []FailingCall `json:"failing_calls,omitempty"`
 	Defragmenting bool          `json:"defragmenting,omitempty"` // the member has announced it
+	NoLeaderCheck NoCheck       `json:"no_leader_check,omitempty"`
 
 	Foreign      ClusterID `json:"foreign,omitempty"`  // the other cluster that answers at the URL, if any
 	Fallback     bool      `json:"fallback,omitempty"` // the URL replaces the advertised ones, which can't be reached

@@ -52,6 +52,18 @@ func (r *Route) Add(other Standby) {
 	}
 }
 
+// NoCheck is why a proxy sends writes to a member without checking first that it has a leader.
+type NoCheck string
+
+// The reasons.
+const (
+	OneVoter  NoCheck = "one_voter"  // it can't lose its leader
+	Skipped   NoCheck = "skipped"    // by --skip-leader-check
+	LogsReads NoCheck = "logs_reads" // it would log an error for each check
+	Far       NoCheck = "far"
+	SlowReads NoCheck = "slow_reads"
+)
+
 // FailingCall is a kind of call that has failed at one member for a proxy's clients, and works at another.
 type FailingCall struct {
 	API     string    `json:"api"`            // "grpc", "json", "v2" or "other"

@@ -31,7 +31,8 @@ type Call struct {
 	history   *history    // nil until the call waits or fails
 
 	isSerializable atomic.Bool
-	stuckRenewals  atomic.Int32 // attempts that reviewRenewal has ended since the last prompt answer
+	stuckRenewals  atomic.Int32   // attempts that reviewRenewal has ended since the last prompt answer
+	maxPause       atomicDuration // how long a renewal stays at a silent member because of its token; see renewal.go
 }
 
 // Request describes a call.
@@ -86,10 +87,14 @@ func (c *Call) Send(e *Endpoint) Attempt {
 	}
 	if h := c.history; h != nil {
 		c.countHeld(true)
+		h.sentAt = time.Now()
 		if h.isRetry {
 			h.isRetry = false
 			c.options.Retries[h.cause].Add(1)
 		}
+	}
+	if c.Shape == policy.Watch && !e.Status().IsUsable { // so that it leaves soon, if another member serves
+		e.d.request(e.d.current(), state.CheckNow{Endpoint: e.id})
 	}
 	if c.AwaitsEvent() && !c.IsWrite || c.API == stats.GRPC && c.Shape != policy.Unary { // a stream may have asked nothing yet
 		return Attempt{}
@@ -156,6 +161,9 @@ func (c *Call) Done(r *Result) Verdict {
 	verdict := Deliver
 	if r.End != Answered || r.Proof != nil {
 		c.reportEnd(r)
+		if c.isMovable() && r.End == Interrupted {
+			c.prepareMove(r)
+		}
 		verdict = c.decide(r)
 	}
 	if verdict == Deliver && r.End == Answered {
@@ -176,6 +184,7 @@ func (c *Call) reportEnd(r *Result) {
 		e.d.Report(state.CallUnsupported{Endpoint: e.id, Kind: c.Kind, Why: member.OnlyGRPC})
 	case r.Proof != nil && r.Proof.Gateway:
 		e.d.Report(state.GatewayLost{Endpoint: e.id, Kind: c.Kind})
+		e.d.tokens.noteFailure(c.Token)
 	case r.End == Truncated:
 		c.reportFailure(e, member.Errors)
 	case r.End == Interrupted && r.IsSent && !r.HasResponded:
@@ -216,14 +225,15 @@ func (c *Call) reportAnswer(r *Result) {
 
 func (c *Call) reportFailure(e *Endpoint, why member.Failure) {
 	if !c.IsProbe {
-		e.d.reportIfAwaited(state.CallFailed{Endpoint: e.id, Kind: c.Kind, Why: why, Began: c.Began})
+		c.reportFailureSince(e, why, c.Began)
 	}
 }
 
-func (d *Director) reportIfAwaited(failed state.CallFailed) {
-	if d.current().AwaitsFailure(failed) {
-		d.Report(failed)
+func (c *Call) reportFailureSince(e *Endpoint, why member.Failure, began time.Time) {
+	if failed := (state.CallFailed{Endpoint: e.id, Kind: c.Kind, Why: why, Began: began}); e.d.current().AwaitsFailure(failed) {
+		e.d.Report(failed)
 	}
+	e.d.tokens.noteFailure(c.Token)
 }
 
 func (c *Call) countLatency(e *Endpoint, latency time.Duration) {

@@ -54,7 +54,7 @@ func classOf(path string) Class { return ClassifyGRPC(policy.CallAt("/v3"+path),
 
 func TestDrainClass(t *testing.T) {
 	for path, want := range map[string][2]state.DrainClass{ // before and after the response has begun
-		"/kv/range": {state.Retryable, state.Pinned}, "/lease/keepalive": {state.Retryable, state.Retryable}, "/watch": {state.Retryable, state.Resumable},
+		"/kv/range": {state.Retryable, state.Pinned}, "/lease/keepalive": {state.Pinned, state.Pinned}, "/watch": {state.Retryable, state.Resumable},
 		"/maintenance/snapshot": {state.Retryable, state.Pinned}, "/election/observe": {state.Retryable, state.Pinned},
 		"/kv/put": {state.Pinned, state.Pinned}, "/kv/txn": {state.Pinned, state.Pinned}, "/lock/lock": {state.Pinned, state.Pinned}, "/election/campaign": {state.Pinned, state.Pinned},
 	} {

@@ -16,6 +16,7 @@ type counters struct {
 	openReads   atomic.Int64 // and other calls that need no leader to take them
 	openWrites  atomic.Int64 // without logins
 	openLogins  atomic.Int64
+	sent        atomic.Uint64
 	stored      atomic.Uint64
 
 	pace               [stats.Write + 1]pace
@@ -28,9 +29,19 @@ func (c *counters) usage() state.Usage {
 	writes := c.openWrites.Load() + c.openLogins.Load()
 	return state.Usage{
 		Sessions: c.sessions.Load(), LastSession: c.lastSession.get(),
-		OpenCalls: c.openReads.Load() + writes, OpenWrites: writes, Stored: c.stored.Load(),
+		OpenCalls: c.openReads.Load() + writes, OpenWrites: writes, Sent: c.sent.Load(), Stored: c.stored.Load(),
 		UsualDelay: c.pace[stats.Write].usualDelay(time.Now()),
+		RecentRead: c.recentLatency(false), RecentWrite: c.recentLatency(true),
 	}
+}
+
+// recentLatency rises at once, while the mean needs several calls for that.
+func (c *counters) recentLatency(isWrite bool) time.Duration {
+	p := &c.pace[stats.Read]
+	if isWrite {
+		p = &c.pace[stats.Write]
+	}
+	return max(p.last.get(), p.mean.get())
 }
 
 func (e *Endpoint) addSession() {
@@ -60,6 +71,10 @@ func (e *Endpoint) beginAttempt(c *Class) Attempt {
 		a.open = &e.openWrites
 	}
 	a.open.Add(1)
+	e.sent.Add(1)
+	if e.d.current().IsOverBudget {
+		e.d.Report(state.Tick{})
+	}
 	return a
 }
 
@@ -73,13 +88,14 @@ func (a *Attempt) Close() {
 
 // pace is how long a member has recently needed for one kind of call. Of two simultaneous answers, one may be missing.
 type pace struct {
-	mean, peak         atomicDuration
+	mean, peak, last   atomicDuration
 	peakAt, answeredAt atomicTime
 }
 
 func (p *pace) add(now time.Time, latency time.Duration) {
 	p.mean.smooth(min(latency, 4*p.mean.get()+timers.MinOverdue.Base)) // so that a single outlier has little effect
 	p.addPeak(now, latency)
+	p.last.set(latency)
 	p.answeredAt.set(now)
 }
 

@@ -10,6 +10,7 @@
 //	Which states can a member have, and what changes them?   state/endpoint.go
 //	When does a write wait?                                  state/hold.go
 //	When is a call overdue, and what follows?                overdue.go
+//	When does a renewal leave its member?                    renewal.go
 //	When is a call sent again?                               retry.go
 //	Which timers are there?                                  timers/timers.go
 package director

@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"etcdops/discover/member"
@@ -28,9 +29,10 @@ type Endpoint struct {
 	Latency *stats.Latency // of the member's responses
 	Bytes   *socket.Bytes  // on the connections to the member
 
-	d      *Director
-	id     state.ID
-	target *probe.Target
+	d        *Director
+	id       state.ID
+	target   *probe.Target
+	lastDial atomic.Pointer[failedDial] // nil unless it has failed
 	counters
 }
 
@@ -97,9 +99,13 @@ func (e *Endpoint) Dial(ctx context.Context, proto string) (net.Conn, error) {
 }
 
 // DialAt is like probe.Target.Connect. The kernel accepts connections even if the member's process is frozen. So DialAt
-// requests a check if it takes long, and gives up when the endpoint's link ends.
+// requests a check if it takes long, and gives up when the endpoint's link ends. While the member is down, most calls get
+// the error of another call's attempt.
 func (e *Endpoint) DialAt(ctx context.Context, address, proto string) (net.Conn, error) {
-	before := e.Status()
+	before, began := e.Status(), time.Now()
+	if failed := e.lastDial.Load(); failed != nil && !before.IsUsable && !e.takeDialTurn(failed) {
+		return nil, failed.err
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	isOver := func(v *view) bool {
 		now := v.status(e)
@@ -120,10 +126,28 @@ func (e *Endpoint) DialAt(ctx context.Context, address, proto string) (net.Conn,
 	defer cancel(nil)
 
 	c, err := e.target.Connect(ctx, address, proto, e.ping())
-	if ctx.Err() == nil && !errors.Is(err, probe.ErrOnlyGRPC) && (err != nil || !e.Status().IsUsable) {
+	switch {
+	case ctx.Err() != nil, errors.Is(err, probe.ErrOnlyGRPC):
+	case err != nil:
+		e.lastDial.Store(&failedDial{err, began})
+		e.RequestCheck()
+	case e.lastDial.Swap(nil) != nil: // the result wakes the other calls
+		e.d.Report(state.CheckNow{Endpoint: e.id})
+	case !e.Status().IsUsable:
 		e.RequestCheck()
 	}
 	return c, err
+}
+
+// failedDial is the result that calls share while a member is down.
+type failedDial struct {
+	err   error
+	began time.Time // of the latest attempt, which may still be running
+}
+
+// takeDialTurn reports true for one call per timers.RedialBackoff.
+func (e *Endpoint) takeDialTurn(last *failedDial) bool {
+	return time.Since(last.began) >= timers.RedialBackoff && e.lastDial.CompareAndSwap(last, &failedDial{last.err, time.Now()})
 }
 
 // ProbeExit reports whether the process that served the endpoint has exited. It returns false if it can't find out quickly.

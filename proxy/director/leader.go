@@ -14,42 +14,50 @@ import (
 //
 // A dead leader closes no connection, and a write that finds that out is lost. So a linearizable read goes first, unless
 // the member has just shown that it has a leader, by answering a write or such a read. Where that read would be
-// expensive, it is only made after a write was overdue. state/hold.go has the waiting.
+// expensive or useless, it is only made after a write was overdue. state/hold.go has the waiting.
 
 // leaderEvidence is what an endpoint's answers have shown about its leader.
 type leaderEvidence struct {
 	seenAt    atomicTime
-	expiresAt atomicTime     // from then on, a write needs new evidence
 	overdueAt atomicTime     // when a write was last found overdue, while no other one was answered
 	readCost  atomicDuration // the usual time for the proxy's read
 	slowUntil atomicTime     // see extendSlowSpell
 }
 
-func (l *leaderEvidence) needsCheck(now time.Time, rtt time.Duration, isSkipped bool) bool {
-	if isSkipped || max(rtt, l.readCost.get()) > timers.MaxLeaderCheck || l.isInSlowSpell(now) {
-		return l.overdueAt.get().After(l.seenAt.get())
-	}
-	return l.expiresAt.age(now) > 0
+// WhyNoLeaderCheck returns "" if writes at the endpoint are checked.
+func (e *Endpoint) WhyNoLeaderCheck() member.NoCheck {
+	return e.whyNoLeaderCheck(e.d.current(), time.Now())
 }
 
-// renew records an answer that needed a leader, and that counts for the given time.
-func (l *leaderEvidence) renew(now time.Time, ttl time.Duration) {
-	l.seenAt.set(now)
-	if l.expiresAt.age(now) > -ttl {
-		l.expiresAt.set(now.Add(ttl))
+func (e *Endpoint) whyNoLeaderCheck(v *view, now time.Time) member.NoCheck {
+	switch s := v.status(e); {
+	case v.HasOneVoter:
+		return member.OneVoter
+	case e.d.SkipLeaderCheck:
+		return member.Skipped
+	case s.LogsReads:
+		return member.LogsReads
+	case s.RTT > timers.NearRTT:
+		return member.Far
+	case e.leader.readCost.get() > e.maxReadCost(), e.leader.isInSlowSpell(now):
+		return member.SlowReads
 	}
+	return ""
 }
 
-// backlogWrites is the number of open writes from which a member counts as having a backlog.
-const backlogWrites = 64
+// maxReadCost returns the most that the check may usually add to a write.
+func (e *Endpoint) maxReadCost() time.Duration {
+	return min(max(e.pace[stats.Write].mean.get(), timers.CheapLeaderCheck), timers.MaxLeaderCheck)
+}
 
-// evidenceTTL returns how long the answer to a write counts. A member with a backlog answers in batches, which are up to
-// one latency apart. About as many writes arrive in that time as are open, and a dead leader loses the open ones anyway.
-func evidenceTTL(latency time.Duration, openWrites int64) time.Duration {
-	if openWrites < backlogWrites {
-		return timers.LeaderSeenTTL
+// lacksLeaderEvidence lets an answer count for a usual write's time. A busy member answers in batches, which are up to
+// that far apart. About as many writes arrive in that time as are open, and a dead leader loses the open ones anyway.
+func (e *Endpoint) lacksLeaderEvidence(v *view, now time.Time) bool {
+	l := &e.leader
+	if l.seenAt.age(now) <= min(max(e.pace[stats.Write].mean.get(), timers.MinLeaderSeenTTL), timers.MinOverdue.Base) {
+		return false
 	}
-	return min(max(latency, timers.LeaderSeenTTL), timers.MinOverdue.Base)
+	return e.whyNoLeaderCheck(v, now) == "" || l.overdueAt.get().After(l.seenAt.get())
 }
 
 func (l *leaderEvidence) isInSlowSpell(now time.Time) bool { return l.slowUntil.age(now) < 0 }
@@ -80,7 +88,7 @@ func (c *Call) needsLeaderCheck(v *view, e *Endpoint, now time.Time) bool {
 		return false
 	}
 	s := v.status(e)
-	return s.State == state.Serving && v.HoldAt(s, true) == nil && e.leader.needsCheck(now, s.RTT, e.d.SkipLeaderCheck)
+	return s.State == state.Serving && v.HoldAt(s, true) == nil && e.lacksLeaderEvidence(v, now)
 }
 
 // joinLeaderCheck chooses the write's check. While a member stops, that would be too early.
@@ -96,21 +104,23 @@ func (c *Call) joinLeaderCheck(v *view, e *Endpoint) {
 
 // countRead records a linearizable read of the proxy that has just been answered.
 func (e *Endpoint) countRead(now time.Time, took time.Duration) {
-	e.leader.renew(now, timers.LeaderSeenTTL)
-	e.leader.readCost.smooth(min(took, 3*timers.MaxLeaderCheck)) // so that only several slow reads count as usual
+	e.leader.seenAt.set(now)
+	e.leader.readCost.smooth(min(took, 3*e.maxReadCost())) // so that only several slow reads count as usual
 	e.leader.extendSlowSpell(now, took)
-	e.pace[stats.Write].addPeak(now, took) // a write would have taken at least as long
+	writes := &e.pace[stats.Write] // a write would have taken at least as long
+	writes.addPeak(now, took)
+	writes.last.set(max(writes.last.get(), took))
 }
 
 // countWrite records a write that has just succeeded. While reads are too expensive to be made, the writes keep their
 // estimate up to date: a read takes no longer. With a slow disk, it takes far less, so the estimate also sinks over
 // about a hundred writes, until one is tried.
 func (e *Endpoint) countWrite(now time.Time, latency time.Duration) {
-	e.leader.renew(now, evidenceTTL(latency, e.openWrites.Load()))
+	e.leader.seenAt.set(now)
 	if e.leader.isInSlowSpell(now.Add(-latency)) {
 		e.leader.extendSlowSpell(now, max(latency, e.pace[stats.Write].usualDelay(now))) // a few quicker ones don't end it
 	}
-	if cost := e.leader.readCost.get(); cost > timers.MaxLeaderCheck {
+	if cost := e.leader.readCost.get(); cost > e.maxReadCost() {
 		usual := cmp.Or(e.pace[stats.Write].mean.get(), cost)
 		e.leader.readCost.set(min(usual, cost+(usual/8-cost)/256))
 	}

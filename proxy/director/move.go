@@ -24,7 +24,7 @@ func (s *Session) considerMove(v *view, isIdle bool) {
 	if isIdle {
 		s.listVersion = v.ListVersion
 	}
-	targets, isForced := v.MoveTargets(state.Client{At: v.status(s.ep), Kinds: s.kinds, HasToken: s.auth.isSticky, IsIdle: isIdle})
+	targets, isForced := v.MoveTargets(state.Client{At: v.status(s.ep), Kinds: s.routedKinds(v), HasToken: s.auth.isSticky, IsIdle: isIdle})
 	if isForced {
 		s.rememberHome()
 	}

@@ -21,7 +21,7 @@ import (
 //	a read, or one that isn't     | if the member has stalled, unless the client has a simple token. A large
 //	  sent yet                    |   range stays, because the check's read is answered meanwhile
 //	a renewal                     | after timers.Overdue, if another member is better, or if it has outlasted the
-//	                              |   check: a follower keeps waiting for a former leader
+//	                              |   check: a follower keeps waiting for a former leader; see renewal.go
 //	a login                       | like a read or like a renewal, but only once, and not while the member may still
 //	                              |   be hashing passwords: see login.go
 //	a new watch                   | like a read, or if the member is ejected for watches
@@ -76,7 +76,8 @@ func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mu
 	}
 	if waited >= timers.Overdue {
 		c.reportFailure(e, member.NoAnswer)
-		mustEnd = c.Shape == policy.Watch && len(e.d.current().Substitutes(e.id, c.Kind)) > 0
+		v := e.d.current()
+		mustEnd = c.Shape == policy.Watch && len(v.Substitutes(e.id, c.routedKind(v))) > 0
 	}
 	if c.Call.IsLogin() {
 		return isRetryable && c.reviewLogin(e, o, now)
@@ -87,37 +88,21 @@ func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mu
 // OverdueAfter returns how long a call must have waited before Call.Review can have any effect. A few calls that are
 // large, or have outlasted a pause, don't hide the next fault.
 func (e *Endpoint) OverdueAfter(isWrite bool, now time.Time) time.Duration {
-	rtt := e.Status().RTT
-	least, reads, writes := timers.MinOverdue.At(rtt), &e.pace[stats.Read], &e.pace[stats.Write]
+	v, reads, writes := e.d.current(), &e.pace[stats.Read], &e.pace[stats.Write]
+	rtt := v.status(e).RTT
+	least := timers.MinOverdue.At(rtt)
+	for _, other := range v.endpoints { // the client may just have come from there
+		least = max(least, v.CheckDelay(other.recentLatency(isWrite)))
+	}
 	switch {
 	case !isWrite:
 		most := timers.MaxReadOverdue.At(rtt)
 		if reads.answeredAt.age(now) < most { // a saturated member would otherwise be checked continuously
 			most = max(most, min(4*reads.mean.get(), timers.Overdue))
 		}
-		return min(max(least, 2*reads.longest(now)), most)
+		return max(least, min(2*reads.longest(now), most))
 	case e.leader.isInSlowSpell(now): // the mean may not show that yet
 		return max(least, 2*writes.longest(now))
 	}
-	return max(least, min(2*writes.longest(now), 4*writes.mean.get()))
-}
-
-// reviewRenewal allows each retry four times as long, in case renewals are merely slow. That doesn't apply if the check
-// has had to wait, too, as in an election.
-func (c *Call) reviewRenewal(e *Endpoint, o *Owed, waited time.Duration) (mustEnd bool) {
-	v := e.d.current()
-	s := v.status(e)
-	switch {
-	case waited < timers.Overdue || c.IsProbe:
-		return false
-	case s.IsStalled, !s.IsUsable && v.HasQuorum:
-		return true
-	case !o.hasOutlastedCheck(s, waited):
-		return false
-	case o.leaderAfter < timers.MaxReadOverdue.At(s.RTT) && waited < timers.Overdue<<(2*c.stuckRenewals.Load()):
-		return false
-	}
-	c.stuckRenewals.Add(1)
-	e.d.reportIfAwaited(state.CallFailed{Endpoint: e.id, Kind: c.Kind, Why: member.NoAnswer, Began: o.Since})
-	return true
+	return max(least, 2*writes.mean.get(), min(2*writes.longest(now), 4*writes.mean.get()))
 }

@@ -54,7 +54,7 @@ func (c *Call) TryPick() *Endpoint {
 		return nil
 	}
 	v := c.options.Director.current()
-	e := c.Session.tryPick(v, c.Kind, c.isIdle)
+	e := c.Session.tryPick(v, c.routedKind(v), c.isIdle)
 	if e == nil || c.Call.Defragments() || c.hangingHome(v) != nil || c.needsLeaderCheck(v, e, c.Began) {
 		return nil
 	}
@@ -135,7 +135,9 @@ func (c *Call) choose() (e *Endpoint, f *Failure) {
 	switch {
 	case unavailable != nil:
 	case len(h.tried) == 0:
-		e = c.Session.pick(c.Kind)
+		e = c.Session.pick(c.routedKind(c.options.Director.current()))
+	case c.maxPause.get() > 0 && len(h.tried) == 1 && h.last.Status().IsUsable: // its session may have moved, and logged in again
+		e = h.last
 	default:
 		e = cmp.Or(c.Session.pickOther(h.tried), h.lastResort)
 	}

@@ -32,7 +32,7 @@ import (
 //
 // A call that demands a leader has timers.FailFastRetryLimit instead, and another proxy's probe gets a member's error at
 // once. NoAPI and Misdirected are retried as often as there are endpoints. A stuck renewal goes to an untried member
-// if there is one. If its stream has had a response, it fails, and its client renews on a new stream. A login counts
+// if there is one. A gRPC keep-alive stream also moves after a response: see renewal.go. A login counts
 // as a read here, because it changes no data.
 //
 // A client with a simple token first tries its own member once more. If no untried member is left, one at which only
@@ -94,6 +94,7 @@ type retries struct {
 	last    *Endpoint // where the call has last failed
 	lastErr error     // and why; a loop doesn't replace another error
 
+	sentAt       time.Time // of the latest attempt
 	firstProofAt time.Time
 	backoff      time.Duration // the latest one
 	notBefore    time.Time     // for the next attempt
@@ -124,7 +125,7 @@ func (c *Call) decide(r *Result) Verdict {
 	verdict, isExhausted := c.past().decide(c.Class, r, circumstances{
 		now: now, timeLeft: c.timeLeft(now), rtt: v.status(e).RTT, endpoints: len(v.Endpoints),
 		isCoolingDown: now.Sub(e.retriesExhaustedAt.get()) <= timers.RetryCooldown,
-		hasSubstitute: len(v.Substitutes(e.id, c.Kind)) > 0,
+		hasSubstitute: len(v.Substitutes(e.id, c.routedKind(v))) > 0,
 	})
 	if isExhausted {
 		e.retriesExhaustedAt.set(now)
@@ -215,9 +216,9 @@ func (h *retries) addFailure(r *Result) {
 }
 
 // mayStartOver reports whether a call for which no member is left waits, and then tries all again: see
-// awaitMember. It doesn't if a member may have received it, if waiting can't cure the errors, or if it is
-// another proxy's probe, which should learn the truth at once.
+// awaitMember. It doesn't if a member may have received it, unless it is a gRPC keep-alive; if waiting can't cure the
+// errors; or if it is another proxy's probe, which should learn the truth at once.
 func (h *retries) mayStartOver(class Class) bool {
 	isHopeless := errors.Is(h.lastErr, state.ErrLoop) || len(h.tried) > 0 && len(h.onlyGRPC) == len(h.tried)
-	return !h.wasSent && !isHopeless && !class.IsProbe
+	return (!h.wasSent || class.isMovable()) && !isHopeless && !class.IsProbe
 }

@@ -23,6 +23,8 @@ type Token uint64
 // anyMember is the Token of a client that no member has to keep: it has a JWT, or no token any more.
 const anyMember Token = 1
 
+func (t Token) isSimple() bool { return t > anyMember }
+
 var tokenSeed = maphash.MakeSeed()
 
 // TokenOf returns the Token for the value of a header field. A JWT has three parts, and a simple token two.
@@ -95,8 +97,8 @@ func (s *Session) setToken(t Token) {
 	a.token, a.home, s.generation = t, nil, 0
 	s.endRefusal()
 	s.settled.Store(nil)
-	if last := s.d.tokens.slot(t).Load(); isFirst && last != nil && last.token == t {
-		s.use(last.at)
+	if last := s.d.tokens.see(t); isFirst && last != nil && last.at.Load() != nil {
+		s.use(last.at.Load())
 	} else {
 		s.noteTokenUse()
 	}
@@ -125,7 +127,7 @@ func (s *Session) noteRefusedToken(c refusedCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch a, r := &s.auth, s.auth.refusal.Load(); {
-	case !a.hasHome(), c.token <= anyMember:
+	case !a.hasHome(), !c.token.isSimple():
 	case r == nil:
 		a.refusal.Store(&refusal{a.home, []refusedCall{c}})
 		s.settled.Store(nil)
@@ -189,21 +191,5 @@ func (s *Session) returnHome(v *view) {
 	case v.status(e).State == state.Serving:
 		s.endRefusal()
 		s.beginMove(e)
-	}
-}
-
-// tokenUses remembers where tokens were last used, for clients that reconnect. A new entry may replace any other.
-type tokenUses [1 << 12]atomic.Pointer[tokenUse]
-
-type tokenUse struct {
-	token Token
-	at    *Endpoint
-}
-
-func (u *tokenUses) slot(t Token) *atomic.Pointer[tokenUse] { return &u[t%Token(len(u))] }
-
-func (s *Session) noteTokenUse() {
-	if t := s.auth.token; t > anyMember && s.ep != nil {
-		s.d.tokens.slot(t).Store(&tokenUse{t, s.ep})
 	}
 }

@@ -165,16 +165,11 @@ func (s *stream) startAttempt() {
 	s.asked = time.Since(s.began)
 }
 
-// Status implements director.Client. Held writes also use up the client's connection window, half of which may be
-// waiting for its refill. The client's reads and keep-alives need the rest.
+// Status implements director.Client.
 func (s *stream) Status() director.ClientStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.client.c
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	isFull := c.buffered.Full() || c.window-c.recvLeft-c.recvOwed > c.window*7/16
-	return director.ClientStatus{IsGone: s.cancelled.Load(), IsFull: isFull, IsSending: !s.end}
+	return director.ClientStatus{IsGone: s.cancelled.Load(), IsFull: s.Memory().Full(), IsSending: !s.end}
 }
 
 // Subscribe implements director.Client.

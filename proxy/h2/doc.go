@@ -20,7 +20,8 @@
 // director.Call decides whether a request is sent again; result.go gives it the facts. A request is "sent" once any byte
 // of its HEADERS was passed to write(), unless the member answers with REFUSED_STREAM, or with a final GOAWAY below the
 // stream. grpc-go's first GOAWAY, with 2^31-1, proves nothing. A request is replayable while the replay buffer has all of
-// it, which is at most 64 KiB. If it gets no other attempt, the client sees this:
+// it, which is at most 64 KiB. A keep-alive stream stays replayable: see keepalive.go. If a request gets no other
+// attempt, the client sees this:
 //
 //	the request                            | the client gets
 //	---------------------------------------+--------------------------------------------------------------

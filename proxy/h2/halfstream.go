@@ -32,6 +32,7 @@ type halfStream struct {
 	// receiving
 	left    int64 // how many bytes the peer may still send
 	held    int64 // received, but not yet consumed
+	advance int64 // the part of that which the connection's window already has back; see advanceCredit
 	owed    int64 // consumed, but not yet returned to the peer's window
 	window  int64 // size of the peer's window
 	use     creditUse

@@ -6,22 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/net/http2"
-	"golang.org/x/net/http2/hpack"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"etcdops/proxy/director"
 	"etcdops/proxy/director/state"
 	"etcdops/proxy/director/timers"
-	"etcdops/proxy/stats"
 )
 
 type memberConn struct {
@@ -188,171 +180,6 @@ func (m *memberConn) streamGone() {
 		m.closeLocked()
 	}
 }
-
-func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLarge bool) error {
-	m.mu.Lock()
-	hs := m.streams[id]
-	known, isKept := m.wasOpened(id), hs != nil && !hs.replied && !end && m.keepHeaders(hs, fields)
-	if m.pongs = 0; hs != nil {
-		hs.replied, hs.overdue, m.answered, m.progress = true, false, true, true
-		hs.gotEnd, hs.forwarded = hs.gotEnd || end, !isKept
-		hs.attempt.Close()
-		hs.onAnswered(nil)
-	}
-	m.mu.Unlock()
-	switch {
-	case hs == nil && !known:
-		return connError{http2.ErrCodeProtocol, "HEADERS on an idle stream"}
-	case hs == nil:
-		return nil // the client has just reset the stream
-	case tooLarge:
-		return http2.StreamError{StreamID: id, Code: http2.ErrCodeEnhanceYourCalm}
-	}
-	s := hs.s
-	if end && valueOf(fields, ":status") != "" && m.r.Instance.Refused(valueOf(fields, "proxy-status")) {
-		// The request came back to us, and we refused it: no member has processed it.
-		m.closeHalf(hs)
-		s.onLost(hs, false, state.ErrLoop, &m.rd.b)
-		return nil
-	}
-	if isKept || end && m.reportAnswer(hs, fields) {
-		return nil
-	}
-	if err := m.sendKept(hs); err != nil {
-		return err
-	}
-	return m.forwardHeaders(hs, fields, end)
-}
-
-// forwardHeaders sends a member's header or trailers to the client.
-func (m *memberConn) forwardHeaders(hs *halfStream, fields []hpack.HeaderField, end bool) error {
-	s := hs.s
-	if !s.beginResponse(hs) {
-		if m.defrag != nil { // its client has left
-			m.close()
-		}
-		return nil
-	}
-	c := s.client.c
-	if end && s.noUser && valueOf(fields, "grpc-message") == invalidToken {
-		fields = slices.Clone(fields)
-		explainNoUser(fields)
-	}
-	if end {
-		s.recordTrailers(fields)
-	}
-	c.mu.Lock()
-	bad := s.client.began && !end || !s.client.began && valueOf(fields, ":status") == ""
-	if !bad {
-		s.client.headers(fields, end)
-		if !end && strings.HasPrefix(valueOf(fields, ":status"), "1") {
-			s.client.began = false // the final response is still to come
-		}
-	}
-	c.mu.Unlock()
-	if bad {
-		return http2.StreamError{StreamID: hs.id, Code: http2.ErrCodeProtocol}
-	}
-	m.rd.b.add(c)
-	if end {
-		m.ep.Answers.GRPC(s.call, valueOf(fields, "grpc-status"))
-		if m.closeHalf(hs) {
-			s.holders.Add(-1) // see freelist.go
-		}
-	}
-	return nil
-}
-
-// If auth is enabled, members respond with invalidToken to requests with the token policy.NoUser.
-var invalidToken = rpctypes.ErrorDesc(rpctypes.ErrGRPCInvalidAuthToken)
-
-// explainNoUser replaces the error for an invalid token with the error for a missing one, because the client
-// sent none. After the original error, clientv3 would retry the call a hundred times to renew the token.
-func explainNoUser(fields []hpack.HeaderField) {
-	for i := range fields {
-		switch fields[i].Name {
-		case "grpc-status":
-			fields[i].Value = strconv.Itoa(int(status.Code(rpctypes.ErrGRPCUserEmpty)))
-		case "grpc-message":
-			fields[i].Value = rpctypes.ErrorDesc(rpctypes.ErrGRPCUserEmpty)
-		}
-	}
-}
-
-// closeHalf ends a stream, and reports whether the connection no longer refers to it.
-func (m *memberConn) closeHalf(hs *halfStream) (gone bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	hs.conclude()
-	return !hs.listed
-}
-
-func (m *memberConn) onData(hs *halfStream, p []byte, end bool) error {
-	if err := m.sendKept(hs); err != nil {
-		return err
-	}
-	c := hs.s.client.c
-	if hs.s.noteResponse(p); end {
-		hs.s.record(codes.Internal) // as grpc-go reports a response without trailers
-	}
-	c.mu.Lock()
-	if !hs.s.client.began {
-		c.mu.Unlock()
-		return http2.StreamError{StreamID: hs.id, Code: http2.ErrCodeProtocol}
-	}
-	done := hs.s.client.send(p, end)
-	c.mu.Unlock()
-	m.rd.b.add(c)
-	m.mu.Lock()
-	hs.onAnswered(p)
-	if hs.asking {
-		hs.s.routing.Served(m.ep, m.heard, hs.latency, stats.GRPCStored(hs.s.call, p))
-	}
-	hs.asking, hs.overdue, hs.checked, m.pongs, m.progress = false, false, false, 0, true
-	hs.forwarded = true
-	hs.consumed(int64(done), done == len(p))
-	if end {
-		hs.conclude()
-	}
-	m.mu.Unlock()
-	if end {
-		m.reportTruncation(hs)
-	}
-	return nil
-}
-
-func (m *memberConn) onReset(hs *halfStream, code http2.ErrCode) error {
-	if code == http2.ErrCodeRefusedStream {
-		hs.s.onLost(hs, false, errors.New("stream refused"), &m.rd.b)
-		return nil
-	}
-	if err := m.sendKept(hs); err != nil {
-		return err
-	}
-	s := hs.s
-	if code == http2.ErrCodeCancel { // the client's deadline has passed
-		if _, first := s.finish(&m.rd.b); !first {
-			return nil
-		}
-		s.abandon()
-		s.record(codes.DeadlineExceeded)
-		m.ep.Answers.GRPC(s.call, grpcCancelled)
-	} else {
-		if !s.beginResponse(hs) {
-			return nil
-		}
-		s.record(codes.Internal)
-		m.reportTruncation(hs)
-	}
-	c := s.client.c
-	c.mu.Lock()
-	s.client.resetAfterData(code)
-	c.mu.Unlock()
-	m.rd.b.add(c)
-	return nil
-}
-
-var errProtocol = errors.New("the member violated the HTTP/2 protocol")
 
 // After errAboveGoAway, the same member may accept the request on another connection.
 var errAboveGoAway = errors.New("stream not processed")

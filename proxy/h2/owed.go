@@ -25,7 +25,10 @@ type debt struct {
 }
 
 // renewals counts the messages of a keep-alive stream. It may carry many leases, so one answer doesn't cover them all.
-type renewals struct{ asked, answered traffic.MessageCounter }
+type renewals struct {
+	asked, answered traffic.MessageCounter
+	partial         []byte // the start of an answer; guarded by stream.mu
+}
 
 // onAsked records that a part of the request is sent at this time. The caller must hold c.mu.
 func (hs *halfStream) onAsked(p []byte, end bool, now time.Time) {

@@ -203,16 +203,21 @@ func (r *Relay) ReleaseMember(e *director.Endpoint) {
 	var b batch
 	for _, m := range slices.DeleteFunc(r.memberList(), func(m *memberConn) bool { return m.ep != e }) {
 		var endless []*stream
+		var moving []*halfStream
 		m.mu.Lock()
 		m.goaway = true
 		for _, hs := range m.streams {
 			kind := hs.s.call.Kind()
 			isLink := kind == policy.Observe && hs.s.routing.IsProbe // of another proxy
-			if kind == policy.Watch || kind == policy.KeepAlive && hs.replied && !hs.sentEnd || isLink {
+			switch {
+			case kind == policy.KeepAlive && !hs.sentEnd:
+				moving = append(moving, hs)
+			case kind == policy.Watch || isLink:
 				endless = append(endless, hs.s)
 				hs.s.holders.Add(1)
 			}
 		}
+		m.endStreams(moving, errStopping)
 		m.streamGone()
 		m.mu.Unlock()
 		for _, s := range endless {

@@ -81,6 +81,7 @@ func (s *stream) done(from *halfStream, r *director.Result) (verdict director.Ve
 	verdict = s.routing.Done(r)
 	if verdict == director.Retry {
 		s.private = s.private || from.c.member.provoked.Load()
+		s.hasMoved, s.answered = s.hasMoved || s.answered, false
 		s.member = nil // from now on, new data from the client is added to the replay buffer
 	}
 	return verdict, true
@@ -148,7 +149,7 @@ func (s *stream) failUnplaced(f *director.Failure, b *batch) {
 		status = grpcFailedPrecondition
 	case f.Code == director.NoLeader:
 		message = "etcdops: " + message
-	case s.wasPlaced() && !s.call.ChangesNothing():
+	case s.wasPlaced() && !s.call.ChangesNothing() && !s.isKeepAlive():
 		message = safeToRetry // a direct client would try again, too
 	case f.Code == director.NoAnswer:
 		message = fmt.Sprintf("etcdops: no member answered %s: %v", s.path, f.Err)
@@ -168,7 +169,7 @@ func (s *stream) abandon() {
 	defer s.mu.Unlock()
 	hasAsked := s.end || s.received > 0 && s.routing.Shape != policy.Unary && s.routing.Shape != policy.Stream
 	switch {
-	case !hasAsked || s.answered || s.bridge != nil:
+	case !hasAsked || s.answered || s.hasMoved || s.bridge != nil:
 	case s.member == nil:
 		s.routing.Abandon(nil, director.NoLatency)
 	default:

@@ -52,9 +52,10 @@ type stream struct {
 	member     *halfStream         // nil if no member has the request
 	first      halfStream          // member points to this for the first member
 	mark       uint64              // the member connection's totalOut before the HEADERS
-	answered   bool                // the member's HEADERS have been forwarded
+	answered   bool                // the current member's HEADERS have been forwarded
+	hasMoved   bool                // those of an earlier member have; see keepalive.go
 	cancelled  atomic.Bool         // the client reset it or disconnected, or we answered it
-	replayable bool                // head and data contain the whole request so far
+	replayable bool                // head and data contain the whole request so far; but see keepalive.go
 	head       []hpack.HeaderField // may be shared with other requests
 	timeout    string              // value of grpc-timeout
 	large      int                 // size of a long header, counted in Memory.Replay; or 0
@@ -129,9 +130,8 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 		s.client.credit(len(p), false, b)
 		return
 	}
-	if s.replayable && !s.answered {
-		// Until a member is found, the stream's window limits the buffer.
-		if s.member == nil || len(s.data)+len(p) <= replayLimit && !s.client.c.buffered.Full() {
+	if s.replayable {
+		if s.mayBuffer(len(s.data) + len(p)) {
 			s.buffer(p)
 		} else {
 			s.forgetRequest()
@@ -157,10 +157,22 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 		m.c.mu.Unlock()
 		b.add(m.c)
 	} else {
+		s.client.advanceCredit()
 		s.notify()
 	}
 	s.mu.Unlock()
 	s.client.credit(done, done == len(p), b)
+}
+
+// mayBuffer reports whether the replay buffer may grow to this size. The caller must hold s.mu.
+func (s *stream) mayBuffer(size int) bool {
+	switch {
+	case s.member == nil: // the stream's window limits it
+		return true
+	case s.isKeepAlive():
+		return size <= maxRenewalBytes || !s.client.c.buffered.Full()
+	}
+	return size <= replayLimit && !s.client.c.buffered.Full()
 }
 
 // beginResponse records that the member's response has begun. It returns false if the response
@@ -175,7 +187,9 @@ func (s *stream) beginResponse(from *halfStream) bool {
 		s.answered = true
 		m := from.c.member
 		s.routing.Respond(m.ep, s.latency(m.heard))
-		s.forgetRequest()
+		if !s.isKeepAlive() {
+			s.forgetRequest()
+		}
 	}
 	return true
 }

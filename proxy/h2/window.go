@@ -67,11 +67,14 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 	c := hs.c
 	n = min(n, hs.held)
 	hs.held -= n
+	repaid := min(n, hs.advance)
+	hs.advance -= repaid
+	c.granted.Add(int(-repaid))
 	if c.closed {
 		return false
 	}
 	if c.clientConn != nil {
-		wrote = c.refill(n)
+		wrote = c.refill(n - repaid)
 	}
 	if hs.detached || hs.gotEnd {
 		return wrote
@@ -94,6 +97,20 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 	c.appendUint32(http2.FrameWindowUpdate, hs.id, uint32(hs.owed))
 	hs.owed = 0
 	return true
+}
+
+// advanceCredit returns a waiting request's data to the connection's window, as far as the client's memory allows.
+// Otherwise, a few held writes would block its reads and renewals. Only the client's reader may call it.
+func (hs *halfStream) advanceCredit() {
+	c := hs.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.buffered.Full() && !c.granted.Full() {
+		n := hs.held - hs.advance
+		hs.advance = hs.held
+		c.granted.Add(int(n))
+		c.refill(n)
+	}
 }
 
 // credit calls consumed. The caller must not hold the mu of any connection.

@@ -58,7 +58,7 @@ func TestWindowAfterUnplacedRequests(t *testing.T) {
 			cc := r.relay.clientConnList()[0]
 			cc.mu.Lock()
 			defer cc.mu.Unlock()
-			return clientWindow-cc.recvLeft-cc.recvOwed == 60000
+			return cc.streams[id].held == 60000
 		})
 		p.nc.Close()
 		if o := c.wait(id); o.fields["grpc-status"] != "14" {

@@ -17,6 +17,7 @@ type call struct {
 	member  affinity
 	login   bool
 	single  bool          // the call makes at most one proposal
+	relayed bool          // the member makes it with a client of its own, whose errors prove nothing
 	request proto.Message // the type of the message, if the call is inspected
 }
 
@@ -100,12 +101,12 @@ var calls = [...]call{
 	{method: "/etcdserverpb.Auth/RoleGrantPermission", paths: []string{"/auth/role/grant"}},
 	{method: "/etcdserverpb.Auth/RoleRevokePermission", paths: []string{"/auth/role/revoke"}},
 	{method: "/v3lockpb.Lock/Lock", paths: []string{"/lock/lock"}, kind: Wait},
-	{method: "/v3lockpb.Lock/Unlock", paths: []string{"/lock/unlock"}},
+	{method: "/v3lockpb.Lock/Unlock", paths: []string{"/lock/unlock"}, single: true, relayed: true},
 	{method: "/v3electionpb.Election/Campaign", paths: []string{"/election/campaign"}, kind: Wait},
-	{method: "/v3electionpb.Election/Proclaim", paths: []string{"/election/proclaim"}},
+	{method: "/v3electionpb.Election/Proclaim", paths: []string{"/election/proclaim"}, single: true, relayed: true},
 	{method: "/v3electionpb.Election/Leader", paths: []string{"/election/leader"}, access: repeatable},
 	{method: "/v3electionpb.Election/Observe", paths: []string{"/election/observe"}, access: repeatable, kind: Observe},
-	{method: "/v3electionpb.Election/Resign", paths: []string{"/election/resign"}},
+	{method: "/v3electionpb.Election/Resign", paths: []string{"/election/resign"}, single: true, relayed: true},
 	{method: "/grpc.health.v1.Health/Check", access: read, member: describesMember},
 	{method: "/grpc.health.v1.Health/List", access: read, member: describesMember},
 	{method: "/grpc.health.v1.Health/Watch", access: read, kind: Observe, member: describesMember},

@@ -11,7 +11,7 @@ const (
 // Memory counts the bytes that all clients of one proxy use together. The zero value is ready to use.
 type Memory struct {
 	Replay  atomic.Int64 // requests that are buffered to inspect them, or to send them again
-	Windows atomic.Int64 // by how much the windows of HTTP/2 streams have grown
+	Windows atomic.Int64 // by how much the windows of HTTP/2 streams and connections have grown
 	Waiting atomic.Int64 // data in long queues for HTTP/2 connections; package h2 limits it
 }
 

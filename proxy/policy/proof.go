@@ -33,7 +33,7 @@ var Proofs = []Proof{
 // steps and pass on the errors of each. Watches and keep-alives are resumed just when a stopping leader hands over,
 // and clientv3 ends them for good after "no leader". They are only repeated before their first response.
 func (c Call) HasProofs() bool {
-	return c.IsProposal() || calls[c].access == read && c.Kind() == Unary || c.Kind() == Watch || c.Kind() == KeepAlive
+	return c.IsProposal() && !calls[c].relayed || calls[c].access == read && c.Kind() == Unary || c.Kind() == Watch || c.Kind() == KeepAlive
 }
 
 // GRPCProof returns the proof that a gRPC status is for the call, or nil.

@@ -18,6 +18,7 @@ func TestProposals(t *testing.T) {
 	want := []string{
 		"etcdserverpb.KV/Put", "etcdserverpb.KV/DeleteRange", "etcdserverpb.KV/Txn", "etcdserverpb.KV/Compact",
 		"etcdserverpb.Lease/LeaseGrant", "etcdserverpb.Lease/LeaseRevoke", "etcdserverpb.Auth/Authenticate",
+		"v3lockpb.Lock/Unlock", "v3electionpb.Election/Proclaim", "v3electionpb.Election/Resign",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v", got)
@@ -40,6 +41,8 @@ func TestProofs(t *testing.T) {
 		{"/kv/put", codes.Unavailable, `connection error: desc = "error reading from server: EOF"`, false, false},
 		{"/lock/lock", codes.Unknown, "raft proposal dropped", false, false},
 		{"/lock/unlock", codes.Unknown, "raft proposal dropped", false, false},
+		{"/election/proclaim", codes.Unknown, "raft proposal dropped", false, false},
+		{"/election/resign", codes.Unavailable, "etcdserver: no leader", false, false},
 		{"/election/campaign", codes.Unavailable, "etcdserver: no leader", false, false},
 		{"/election/leader", codes.Unavailable, "etcdserver: leader changed", false, false},
 		{"/watch", codes.Unavailable, "etcdserver: no leader", true, true},

@@ -37,6 +37,8 @@ type conn struct {
 	needsLogin atomic.Bool // the member has refused Status
 
 	listsMembers atomic.Bool   // see readQuietly
+	logsReads    atomic.Bool   // the same
+	userExists   atomic.Bool   // the same
 	term         atomic.Uint64 // the latest one that the member has named
 }
 

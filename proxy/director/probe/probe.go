@@ -66,6 +66,7 @@ func (t *Target) ask(ctx context.Context, p state.Probe, r *state.Result) (err e
 		r.Took, err = c.read(ctx)
 	case state.AwaitLeader:
 		r.Took, r.IsLeaderless, err = c.awaitLeader(ctx, p)
+		r.IsLogged = c.logsReads.Load()
 	case state.WhoLeads:
 		r.Leader, r.Term = c.whoLeads(ctx)
 	case state.Renew:

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"strings"
 	"sync"
 	"time"
 
@@ -34,21 +36,32 @@ func (c *conn) countKey(ctx context.Context, option grpc.CallOption) (*etcdserve
 }
 
 // readQuietly is for frequent reads. If the user in our certificate doesn't exist, a member logs a stack trace for each
-// Range (server/auth/store.go, isOpPermitted), but none for its member list. That is linearizable since etcd 3.5, which
-// also added AuthStatus.
+// Range (server/auth/store.go, isOpPermitted), but none for its member list.
 func (c *conn) readQuietly(ctx context.Context, option grpc.CallOption) (*etcdserverpb.ResponseHeader, error) {
 	if c.listsMembers.Load() {
 		answer, err := etcdserverpb.NewClusterClient(c.client).MemberList(ctx, &etcdserverpb.MemberListRequest{Linearizable: true}, option)
 		return answer.GetHeader(), err
 	}
 	header, err := c.countKey(ctx, option)
-	if errors.Is(rpctypes.Error(err), rpctypes.ErrPermissionDenied) {
-		ctx, cancel := withTimeout(ctx, timers.Overdue)
-		defer cancel()
-		_, err := etcdserverpb.NewAuthClient(c.client).AuthStatus(ctx, &etcdserverpb.AuthStatusRequest{})
-		c.listsMembers.Store(err == nil || errors.As(rpctypes.Error(err), new(rpctypes.EtcdError)))
+	if errors.Is(rpctypes.Error(err), rpctypes.ErrPermissionDenied) && !c.userExists.Load() {
+		c.findQuietRead(ctx)
 	}
 	return header, err
+}
+
+// findQuietRead is called after a Range was denied. The member list is linearizable since etcd 3.5, which also added
+// AuthStatus. In 3.4, only the refusal of a call for root shows whether the user exists (IsAdminPermitted). If auth
+// has just been disabled, that call fails because of its revision.
+func (c *conn) findQuietRead(ctx context.Context) {
+	ctx, cancel := withTimeout(ctx, timers.Overdue)
+	defer cancel()
+	_, err := etcdserverpb.NewAuthClient(c.client).AuthStatus(ctx, &etcdserverpb.AuthStatusRequest{})
+	c.listsMembers.Store(err == nil || errors.As(rpctypes.Error(err), new(rpctypes.EtcdError)))
+	if status.Code(err) == codes.Unimplemented {
+		_, err = etcdserverpb.NewMaintenanceClient(c.client).HashKV(ctx, &etcdserverpb.HashKVRequest{Revision: math.MaxInt64})
+		c.userExists.Store(strings.HasSuffix(status.Convert(err).Message(), "permission denied"))
+		c.logsReads.Store(!c.userExists.Load() && ctx.Err() == nil)
+	}
 }
 
 func (c *conn) readWith(ctx context.Context, send linearizableCall) (time.Duration, error) {

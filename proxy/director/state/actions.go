@@ -16,23 +16,27 @@ type Tick struct{}
 func (Tick) apply(*Machine) {}
 
 // Usage has the counters that successful requests change instead of sending events. The snapshot says when a change is
-// worth a Tick: see ExpectsCalls, AwaitsOpenCalls and Hold.IsLeaderCheck.
+// worth a Tick: see ExpectsCalls, AwaitsOpenCalls, IsOverBudget and Hold.IsLeaderCheck.
 type Usage struct {
 	Sessions    int64
 	LastSession time.Time // when one last ended
 	OpenCalls   int64     // sent and unanswered, without those that wait for an event
 	OpenWrites  int64     // the part of them that needs a leader
+	Sent        uint64    // such calls, in total
 	Stored      uint64    // successful writes, in total
 	// UsualDelay is how long an answer may take before that is unusual for the member, judging by its recent writes.
 	UsualDelay time.Duration
+	// RecentRead and RecentWrite are the latency of the latest such call, or the usual one if that is longer.
+	RecentRead, RecentWrite time.Duration
 }
 
-// total returns the sum of the endpoints' usage.
+// total returns the sum of the endpoints' usage, with the longest latencies.
 func (m *Machine) total() (sum Usage) {
 	for _, u := range m.usage {
 		sum.Sessions += u.Sessions
 		sum.OpenCalls += u.OpenCalls
 		sum.OpenWrites += u.OpenWrites
+		sum.RecentRead, sum.RecentWrite = max(sum.RecentRead, u.RecentRead), max(sum.RecentWrite, u.RecentWrite)
 		sum.LastSession = member.Later(sum.LastSession, u.LastSession)
 	}
 	return sum

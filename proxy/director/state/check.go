@@ -97,9 +97,13 @@ func (x ExitSeen) apply(m *Machine) {
 	}
 }
 
-// requestCheck does nothing for an endpoint that isn't in use, because that has its backoff.
+// requestCheck does nothing for an endpoint that isn't in use, because that has its backoff. Nor does it if the budget is
+// used up and a second's wait is usual. An open call then causes the check when it is overdue.
 func (m *Machine) requestCheck(e *endpoint) {
-	c := &e.check
+	c, u := &e.check, m.total()
+	if e.state == Serving && m.usage[e.id].OpenCalls > 0 && m.snapshot.CheckDelay(max(u.RecentRead, u.RecentWrite)) > timers.Overdue {
+		return
+	}
 	if !c.isRequested && (m.isUsable(e) || !m.anyUsable()) {
 		c.isRequested = true
 		c.requestedAt = member.Later(m.now, c.requestedAt.Add(min(m.config.FailureWait, timers.RequestedCheckInterval)))
@@ -200,6 +204,9 @@ func (m *Machine) cancelCheck(e *endpoint) {
 
 func (m *Machine) onCheck(e *endpoint, r Result) {
 	compared := cmp.Or(e.check.comparison, &comparison{})
+	if r.Err == nil && r.Took > e.scale(timers.SlowProbe) && (!compared.isAnswered || compared.took > timers.SlowCall) {
+		m.noteDraw()
+	}
 	m.cancelCheck(e)
 	// Frozen members may still count as serving, but the comparison has just got no answer from them.
 	nobodyReads := r.Reached && errors.Is(r.Err, ErrTimeout) && !compared.isAnswered && e.drain == nil
@@ -237,6 +244,7 @@ func (m *Machine) onCheck(e *endpoint, r Result) {
 	default:
 		m.setHealth(e, pingFailed, r.Err)
 	}
+	m.drainAfterFailedCheck(e)
 	e.facts.FailedChecks++
 	m.do(Record{e.id, SawFailure, e.check.began})
 	if nobodyReads || m.outage() != nil {

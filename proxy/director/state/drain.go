@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -14,7 +15,7 @@ type DrainClass int32
 
 // The classes, in the order in which their calls end.
 const (
-	Retryable DrainClass = iota // another member can serve them at once: reads, keep-alives, and calls that weren't sent
+	Retryable DrainClass = iota // another member can serve them at once: reads, JSON renewals, and calls that weren't sent
 	Resumable                   // watches
 	Pinned                      // sent writes, snapshots, locks and the rest
 )
@@ -25,7 +26,8 @@ func (c DrainClass) Timeout() time.Duration {
 }
 
 // drain ends the open calls at an endpoint, one class after another. It begins if the member is silent in a check while
-// another one answers, or announces a defragmentation while another one serves. It lasts until the member is back.
+// another one answers, or announces a defragmentation while another one serves, or leaves the cluster. It lasts until the
+// member is back.
 type drain struct {
 	since    time.Time
 	cause    error
@@ -51,6 +53,18 @@ func (m *Machine) updateDrains(changed *endpoint) {
 				m.startDrain(e, e.reason)
 			}
 		}
+	}
+}
+
+// drainAfterFailedCheck ends what a drain has missed: the calls that arrived later, while no member was better, and the
+// watches at a member that fails without being silent. If another check is due, the member may just have recovered.
+func (m *Machine) drainAfterFailedCheck(e *endpoint) {
+	switch {
+	case !m.hasQuorum() || e.check.isRecheck:
+	case e.drain != nil && e.drain.isComplete():
+		m.do(DrainCalls{e.id, Pinned, e.reason})
+	case e.drain == nil && m.now.Sub(cmp.Or(e.servedUntil, e.addedAt)) >= Resumable.Timeout():
+		m.do(DrainCalls{e.id, Resumable, e.reason})
 	}
 }
 

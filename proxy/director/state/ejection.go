@@ -248,6 +248,19 @@ func (s *Snapshot) IsEjected(id ID, kind Kind) bool {
 	return s.hasFailure(kind, func(f *failure) bool { return f.endpoint == id && f.isEjected })
 }
 
+// FailingSince returns when the failures began that have last ejected a member for this kind, or the zero time. A
+// missing API doesn't count.
+func (s *Snapshot) FailingSince(kind Kind) (since time.Time) {
+	for _, f := range s.failures {
+		if f.kind == kind && f.isEjected && !f.isMissingAPI() {
+			since = member.Later(since, f.since)
+		}
+	}
+	return since
+}
+
+func (f *failure) isMissingAPI() bool { return f.why == member.NoAPI || f.why == member.OnlyGRPC }
+
 // AwaitsFailure reports whether the event would change anything. Of thousands of calls that fail together, few do.
 // None does at a member that fails its checks, or if no other member could serve the call.
 func (s *Snapshot) AwaitsFailure(c CallFailed) bool {
@@ -294,7 +307,7 @@ func (s *Snapshot) MissingAPIs() (names []string) {
 	for _, api := range []stats.API{stats.JSON, stats.V2} {
 		mayHaveIt := func(e *Status) bool {
 			return e.IsUsable && !slices.ContainsFunc(s.failures, func(f failure) bool {
-				return f.endpoint == e.ID && f.kind.API == api && (f.why == member.NoAPI || f.why == member.OnlyGRPC)
+				return f.endpoint == e.ID && f.kind.API == api && f.isMissingAPI()
 			})
 		}
 		if s.AnyUsable && !slices.ContainsFunc(s.Endpoints, mayHaveIt) {

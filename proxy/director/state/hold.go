@@ -11,7 +11,7 @@ import (
 
 // When does a write wait?
 //
-// A write is a call that makes one proposal, such as Put, Txn or a login, but not a lock. A follower forwards it to the
+// A write is a call that makes one proposal, such as Put, Unlock or a login, but not Lock. A follower forwards it to the
 // member that it takes for the leader. If that one is gone or is handing over, the write is lost, and nobody is told.
 // So it waits in the proxy while a hold applies to its member:
 //
@@ -163,7 +163,7 @@ func (m *Machine) advanceHold(e *endpoint) {
 	case h.waiting == 0 && !h.IsLeaderCheck():
 		m.cancel(&h.probe)
 	case h.probe == 0:
-		h.slowAt = m.now.Add(e.scale(timers.SlowProbe))
+		h.slowAt = m.now.Add(max(e.scale(timers.SlowProbe), m.snapshot.CheckDelay(m.total().RecentWrite)))
 		m.awaitLeader(e, e.link == nil)
 	case m.dueOrWakeIfSet(h.slowAt):
 		h.slowAt = time.Time{}
@@ -182,6 +182,9 @@ func (m *Machine) awaitLeader(e *endpoint, onNewConn bool) {
 		p.Question = Read
 	}
 	m.start(&h.probe, e, p, func(r Result) {
+		if r.IsLogged && e.link != nil {
+			e.link.logsReads = true
+		}
 		switch {
 		case r.IsLeaderless:
 			h.isLeaderless, e.leaderlessSince = true, cmp.Or(e.leaderlessSince, m.now)

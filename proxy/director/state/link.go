@@ -14,6 +14,7 @@ type link struct {
 	id              ProbeID
 	member          member.MemberID // the one that answers; 0 if a proxy does
 	isDefragmenting bool
+	logsReads       bool
 
 	ping        ProbeID
 	probedAt    time.Time // when the last check or ping ended

@@ -22,6 +22,10 @@ func (u ListUpdated) apply(m *Machine) {
 		if !slices.ContainsFunc(u.Members, advertises) {
 			m.remove(e)
 		}
+		// A member that is cut off never learns of its removal, and no check would find that out.
+		if !slices.ContainsFunc(u.Members, e.belongsTo) && m.expectsCalls() && (e.drain == nil || e.drain.isComplete()) {
+			e.drain = &drain{since: m.now, cause: ErrGone, next: Resumable}
+		}
 	}
 	duplicates := map[string]bool{}
 	for _, v := range u.Members {

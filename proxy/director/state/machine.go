@@ -9,6 +9,7 @@
 //	hold.go       when a write waits; stop.go follows a member that stops
 //	ejection.go   kinds of calls that fail at a healthy member
 //	slow.go       members that take much longer than the others
+//	budget.go     how many quorum reads a cluster gets that is slow everywhere
 //	catchup.go    the read before a client moves
 //	defrag.go     one defragmentation at a time
 //	picker.go     which members are best
@@ -53,6 +54,7 @@ type Machine struct {
 	stops     []*stop
 	defrag    defrag
 	race      race
+	budget    budget
 	pausedAt  time.Time // zero unless the proxy is paused
 	probes    map[ProbeID]func(Result)
 
@@ -82,6 +84,7 @@ func New(config Config, random *rand.Rand) *Machine {
 
 // Step handles an event. usage has the current counters of the endpoints.
 func (m *Machine) Step(now time.Time, usage map[ID]Usage, event Event) Output {
+	m.creditCalls(usage)
 	m.now, m.usage, m.actions = now, usage, nil
 	event.apply(m)
 	for before := -1; before != len(m.actions); { // what one rule has done may make another one due
@@ -140,6 +143,7 @@ func (m *Machine) start(running *ProbeID, e *endpoint, p Probe, handle func(Resu
 		*running = 0
 		handle(r)
 	}
+	m.chargeProbe(e, p.Question)
 	m.do(p)
 }
 

@@ -61,6 +61,7 @@ type Result struct {
 	Took    time.Duration   // for a read or a check's read, not counting an election; for AwaitClose, how long the connection was idle
 
 	IsLeaderless bool // for AwaitLeader: the member says so
+	IsLogged     bool // for AwaitLeader: the member logs an error for each such read
 
 	OpenedLink bool      // see Check
 	LinkHeard  time.Time // when Probe.Link last received anything

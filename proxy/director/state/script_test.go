@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"os"
@@ -179,7 +180,7 @@ func (s *script) event(name string, id ID, args []string) Event {
 		return s.answer(id, Question(args[0]), args[1:])
 	case "usage":
 		writes := number(args, "writes")
-		s.usage[id] = Usage{Sessions: number(args, "sessions"), OpenCalls: writes, OpenWrites: writes, Stored: uint64(number(args, "stored"))}
+		s.usage[id] = Usage{Sessions: number(args, "sessions"), OpenCalls: writes, OpenWrites: writes, Sent: uint64(number(args, "sent")), Stored: uint64(number(args, "stored"))}
 		return Tick{}
 	case "link-ended":
 		return LinkEnded{link(), args[0] == "broken"}
@@ -240,7 +241,7 @@ func (s *script) answer(id ID, q Question, args []string) Result {
 }
 
 func (s *script) step(event Event, prefix string) {
-	s.last = s.m.Step(s.now, s.usage, event)
+	s.last = s.m.Step(s.now, maps.Clone(s.usage), event)
 	var lines []string
 	for _, a := range s.last.Actions {
 		lines = append(lines, s.perform(a))
@@ -257,7 +258,7 @@ func (s *script) step(event Event, prefix string) {
 			fmt.Fprintf(&s.output, "\t%s%s\n", prefix, line)
 		}
 	}
-	if again := s.m.Step(s.now, s.usage, Tick{}); again.Snapshot != s.last.Snapshot || again.Actions != nil || !again.WakeAt.Equal(s.last.WakeAt) {
+	if again := s.m.Step(s.now, maps.Clone(s.usage), Tick{}); again.Snapshot != s.last.Snapshot || again.Actions != nil || !again.WakeAt.Equal(s.last.WakeAt) {
 		s.t.Errorf("after %#v, another Tick has changed something: %+v", event, again)
 	}
 }

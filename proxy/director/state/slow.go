@@ -97,7 +97,7 @@ func (c SlowCall) apply(m *Machine) {
 func (m *Machine) raceThresholds() [stats.Write + 1]time.Duration {
 	above := [...]time.Duration{math.MaxInt64, math.MaxInt64, math.MaxInt64}
 	r, runners := &m.race, m.runners()
-	if len(runners) < 2 || r.cause.Endpoint != 0 || !m.dueOrWake(r.startAt.Add(timers.RaceInterval)) {
+	if len(runners) < 2 || r.cause.Endpoint != 0 || m.isOverBudget() || !m.dueOrWake(r.startAt.Add(timers.RaceInterval)) {
 		return above
 	}
 	suspects := Filter(runners, func(e *endpoint) bool { return e.lag.losses > 0 })
@@ -176,6 +176,9 @@ func (m *Machine) judgeRace() {
 	if isDraw && r.cause.Latency >= timers.SlowCall {
 		d.latency, d.backoff = r.cause.Latency, min(max(2*d.backoff, timers.RaceInterval), timers.MaxEjection)
 		d.until = m.now.Add(d.backoff)
+		if r.cause.Kind == stats.Write || r.took[r.cause.Endpoint] > timers.SlowCall { // otherwise, the ranges are only large
+			m.noteDraw()
+		}
 	}
 }
 

@@ -29,6 +29,8 @@ type Summary struct {
 	Health       member.Tally
 	AnyUsable    bool
 	HasQuorum    bool // an endpoint is Serving
+	HasOneVoter  bool // by the cluster's own list; one that was made from the given endpoints has no peer URLs
+	IsOverBudget bool // see budget.go; each call is then worth a Tick
 	UsesFallback bool // a member answers at a fallback, and none at an advertised URL
 	// IsFallbackUndecided means that the first calls would wait at one silent URL after another.
 	IsFallbackUndecided bool
@@ -50,8 +52,9 @@ type Status struct {
 	Routing
 	Facts
 	Progress
-	Link   ProbeID
-	Reason error // why it isn't serving, or nil
+	Link      ProbeID
+	Reason    error // why it isn't serving, or nil
+	LogsReads bool  // see Result.IsLogged
 
 	isChecking      bool
 	pingRequestedAt time.Time
@@ -129,6 +132,7 @@ func (m *Machine) summary() Summary {
 	s := Summary{
 		ListVersion: m.listVersion, Health: m.tally(), AnyUsable: m.anyUsable(), HasQuorum: m.hasQuorum(),
 		UsesFallback: m.usesFallback(), IsFallbackUndecided: m.isFallbackUndecided(),
+		HasOneVoter: len(m.members) == 1 && len(m.members[0].PeerURLs) > 0, IsOverBudget: m.isOverBudget(),
 		IsPaused:        isPaused,
 		IsQuiet:         isPaused && m.dueOrWake(m.pausedAt.Add(timers.SendLag)) && m.total().OpenCalls == 0,
 		AwaitsOpenCalls: isPaused || m.delaysMember(),
@@ -151,7 +155,7 @@ func (m *Machine) status(e *endpoint) *Status {
 		Reason: e.reason, label: e.name(), warmAt: e.warmAt, servedUntil: e.servedUntil,
 	}
 	if e.link != nil {
-		s.pingRequestedAt = e.link.requestedAt
+		s.pingRequestedAt, s.LogsReads = e.link.requestedAt, e.link.logsReads
 	}
 	if e.isFallback { // any member may answer there
 		s.label = e.url

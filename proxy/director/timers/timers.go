@@ -101,6 +101,8 @@ const (
 	ClientIdle = 5 * time.Second
 	// TokenTTL is etcd's default for simple tokens, which only the member that receives them renews (auth/simple_token.go).
 	TokenTTL = 5 * time.Minute
+	// NewToken is how long after its first use all members still accept one, even with a much shorter --auth-token-ttl.
+	NewToken = 2 * time.Second
 )
 
 // Ejecting a member for one kind of call, or because it is slow.
@@ -120,7 +122,8 @@ const (
 	// NoMemberWait is how long a read waits for any member. Otherwise, clientv3 would retry it for that time, and log
 	// 100 failures (client/v3/options.go).
 	NoMemberWait = 2500 * time.Millisecond
-	// RedialBackoff is the time between two rounds of connection attempts for such a call. It grows to Overdue.
+	// RedialBackoff is the time between two attempts to connect to a member that is down, for all calls together. A
+	// call that has waited for long asks less often, but at least once per Overdue.
 	RedialBackoff = 250 * time.Millisecond
 	// MaxHold limits a hold, and the waiting of a write without a deadline: enough for an election timeout of 5 s.
 	MaxHold = 15 * time.Second
@@ -138,11 +141,13 @@ const (
 
 // The leader check before a write.
 const (
-	// LeaderSeenTTL is how long an answer shows that a member without a backlog has a leader. If that one dies, the writes
-	// of this time are lost.
-	LeaderSeenTTL = 10 * time.Millisecond
-	// MaxLeaderCheck is the most that the check may usually add to a write.
-	MaxLeaderCheck = 10 * time.Millisecond
+	// MinLeaderSeenTTL is how long an answer at least shows that a member has a leader. If that one dies, the writes of
+	// this time are lost.
+	MinLeaderSeenTTL = 10 * time.Millisecond
+	// CheapLeaderCheck is what the check may always add to a write.
+	CheapLeaderCheck = 10 * time.Millisecond
+	// MaxLeaderCheck is what it may add to a write that takes at least as long itself.
+	MaxLeaderCheck = 50 * time.Millisecond
 )
 
 // Finding out about the leader.
@@ -186,6 +191,10 @@ const (
 	// SilenceInterval is how often such a connection is examined: the answer may wait unread in its socket.
 	SilenceInterval = 250 * time.Millisecond
 )
+
+// TokenPause returns how long a renewal with a simple token stays there: a third of the TTL. Clients renew after the
+// first third, which leaves the last one for a new login.
+func TokenPause(ttlSeconds int64) time.Duration { return time.Duration(ttlSeconds) * time.Second / 3 }
 
 // Connections to members.
 const (

@@ -5,12 +5,15 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
 
 // Process owns listeners and connections. Set its exported fields before its first connection.
 type Process struct {
+	// Dials counts its attempts to connect.
+	Dials atomic.Int64
 	// UserTimeout is how long sent data may remain unacknowledged. Initially, it is that of package dial.
 	UserTimeout time.Duration
 	// Buffer is how many bytes a connection accepts that its peer hasn't read.
@@ -104,6 +107,7 @@ func (p *Process) DialAddress(ctx context.Context, address string) (net.Conn, er
 
 // connect tries a handshake after one round trip, and again 1, 2, 4 … 64 s later.
 func (p *Process) connect(ctx context.Context, address string) (*Conn, error) {
+	p.Dials.Add(1)
 	host, _, _ := net.SplitHostPort(address)
 	p.n.mu.Lock()
 	to := p.n.machines[host]

@@ -50,6 +50,7 @@ type Client struct {
 	lastMember *model.Member
 	lastWrite  *Call // the successful one with the highest revision
 	isLooping  bool  // it writes continuously, so pauses between its writes are stalls
+	isForeign  bool  // it stands for other machines, and is in no figures
 	lostLeases []lostLease
 }
 

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/net/websocket"
 	"google.golang.org/grpc/codes"
@@ -70,6 +69,27 @@ func TestFailingWritesLeaveTheirMember(t *testing.T) {
 		w.Skip(minute)
 		w.Client(GRPC).Put("k").At(w.M2)
 		expectNoneNamed(w)
+	})
+}
+
+// The neighbour's token has expired at m1. The writer's has, too, but m2 is of no use to it, so it logs in there.
+func TestOldTokenIgnoresNeighboursFailures(t *testing.T) {
+	runBoth(t, Config{Members: 2, Prefer: "m2", Auth: true}, func(w *World, api API) {
+		writer, neighbour := w.Client(api), w.Client(api)
+		for range 3 {
+			writer.Put("k").At(w.M2)
+			neighbour.Put("k").At(w.M2)
+			w.Skip(2 * minute)
+		}
+		w.M2.Intercept(delayPuts(0, rpctypes.ErrGRPCTimeout))
+		failThreePuts(writer, "timed out")
+		w.M2.Intercept(nil)
+		writer.Put("k").Wait()
+		writer.Put("k").At(w.M1)
+		writer.Put("k").At(w.M1)
+
+		neighbour.Get("k").At(w.M2)
+		neighbour.Put("k").At(w.M2)
 	})
 }
 
@@ -140,33 +160,22 @@ func TestOutageClearsFailingCalls(t *testing.T) {
 	})
 }
 
-// A stuck keep-alive is ended, but not the client's watch. The proxy's own renewals show when the member works again.
+// A stuck keep-alive moves, but not the client's watch. The proxy's own renewals show when the member works again.
 func TestKeepAlivesLeaveTheirMember(t *testing.T) {
 	Run(t, twoPreferringM2, func(w *World) {
 		c := w.Client(GRPC)
 		watch := c.Watch("k")
-		open := func() pb.Lease_LeaseKeepAliveClient {
-			stream, _ := pb.NewLeaseClient(c.conn).LeaseKeepAlive(c.ctx)
-			return stream
-		}
-		renew := func(stream pb.Lease_LeaseKeepAliveClient, memberID uint64, code codes.Code) {
-			w.Helper()
-			defer time.AfterFunc(5*second, c.cancel).Stop()
-			_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}) // Recv returns the error
-			response, err := stream.Recv()
-			w.Expect(response.GetHeader().GetMemberId() == memberID && status.Code(err) == code, "got %v, %v", response, err)
-		}
-		first := open()
-		renew(first, w.M2.ID, codes.OK)
+		first := openKeepAlive(c, 60)
+		first.renew(1).at(w.M2)
 
 		w.M2.Intercept(hangOn("Lease.LeaseKeepAlive"))
-		renew(first, 0, codes.Unavailable)
-		renew(open(), w.M1.ID, codes.OK)
+		first.renew(1).at(w.M1)
+		openKeepAlive(c, 60).renew(1).at(w.M1)
 		expectNamed(w, w.M2, "LeaseKeepAlive", member.NoAnswer)
 
 		w.M2.Intercept(nil)
 		w.Skip(12 * second)
-		renew(open(), w.M2.ID, codes.OK)
+		openKeepAlive(c, 60).renew(1).at(w.M2)
 		w.Expect(len(watch.Errors()) == 0, "the watch has ended: %v", watch.Errors())
 	})
 }

@@ -74,6 +74,13 @@ func (w *World) SlowDisk(m *model.Member, delay time.Duration) *Fault {
 	return f
 }
 
+// SlowDisks is SlowDisk for all members, until the scenario is over.
+func (w *World) SlowDisks(delay time.Duration) {
+	for _, m := range w.Cluster.Members {
+		w.SlowDisk(m, delay)
+	}
+}
+
 // Remove proposes to remove a member. Without a working leader, nothing happens.
 func (w *World) Remove(m *model.Member) { w.event(m.Name+" is removed", m.Remove) }
 

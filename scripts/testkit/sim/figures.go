@@ -18,7 +18,7 @@ type Figures struct {
 // Figures returns the figures of all clients with an API, so far.
 func (w *World) Figures(api API) (f Figures) {
 	for _, c := range w.clients {
-		if c.API == api {
+		if c.API == api && !c.isForeign {
 			f.Add(c.figures())
 		}
 	}

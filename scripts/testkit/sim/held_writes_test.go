@@ -34,10 +34,11 @@ func TestWritesWaitAfterCrash(t *testing.T) {
 		writes := []*httpCall{
 			c.sendHTTP("POST /v3/kv/txn"), c.sendHTTP("PUT /v2/keys/k"), c.sendHTTP("POST /v2/keys/queue"),
 			c.sendHTTP("DELETE /v2/keys/k"), c.sendHTTP("GET /v2/keys/k?quorum=true"),
+			c.sendHTTP("POST /v3/lock/unlock"), c.sendHTTP("POST /v3/election/resign"), c.sendHTTP("POST /v3/election/proclaim"),
 		}
 		w.Sleep(500 * ms)
 		c.GetLocal("k").At(w.M2)
-		for _, line := range []string{"GET /v2/keys/k", "GET /v2/keys/k?quorum=false", "POST /v3/lock/unlock"} {
+		for _, line := range []string{"GET /v2/keys/k", "GET /v2/keys/k?quorum=false", "POST /v3/lock/lock"} {
 			c.sendHTTP(line).gets("200")
 		}
 		w.Expect(w.Received("KV.Put") == 0 && requests.Load() == 3, "m2 has got a write without a leader")
@@ -48,8 +49,8 @@ func TestWritesWaitAfterCrash(t *testing.T) {
 			write.gets("200")
 		}
 		held := w.Proxy.Stats().Held
-		w.Expect(requests.Load() == 8 && held.Sent == 7 && held.NotSent == 0, "%d HTTP requests; %+v", requests.Load(), held)
-		w.Expect(held.Last != nil && held.Last.Writes == 7 && held.Last.Member == "m1" && held.Last.At.Before(sent), "want m1's crash: %+v", held.Last)
+		w.Expect(requests.Load() == 11 && held.Sent == 10 && held.NotSent == 0, "%d HTTP requests; %+v", requests.Load(), held)
+		w.Expect(held.Last != nil && held.Last.Writes == 10 && held.Last.Member == "m1" && held.Last.At.Before(sent), "want m1's crash: %+v", held.Last)
 	})
 }
 
@@ -121,17 +122,17 @@ func TestHeldWritesUseMemory(t *testing.T) {
 	})
 }
 
-// Large held writes leave room in the connection's window for the client's other calls.
+// Held writes may be larger than the connection's window, and than their streams'. The client's other calls still pass.
 func TestHeldWritesBlockNoReads(t *testing.T) {
 	Run(t, Config{Prefer: "m2"}, func(w *World) {
 		c := crashLeader(w)
-		w.M2.Intercept(hangOn("KV.Put"))
-
-		atOnce(40, c.Put, strings.Repeat("k", 60<<10))
+		writes := append(atOnce(30, c.Put, strings.Repeat("k", 60<<10)), atOnce(5, c.Put, strings.Repeat("k", 200<<10))...)
 		w.Sleep(600 * ms)
-		w.Expect(w.Received("KV.Put") >= 32, "only %d of 40 writes are at the member", w.Received("KV.Put"))
+		w.Expect(w.Received("KV.Put") == 0, "%d writes are at the member", w.Received("KV.Put"))
 		c.GetLocal("k").At(w.M2).Within(10 * ms)
-		c.Close()
+		for _, write := range writes {
+			write.Succeeds()
+		}
 	})
 }
 

@@ -48,16 +48,35 @@ func (w *World) checkWatches() {
 	for _, watch := range w.watches {
 		var got, want []string
 		w.Until("the watch of "+watch.client.Name+" has all events", func() bool {
-			got, want = watch.Values(), nil
-			for _, event := range w.Cluster.Events() {
-				if string(event.Kv.Key) == watch.key {
-					want = append(want, string(event.Kv.Value))
-				}
-			}
+			got, want = watch.Values(), w.valuesOf(watch.key)
 			return len(got) >= len(want) || !slices.Equal(got, want[:len(got)]) || watch.client.ctx.Err() != nil
 		})
 		w.Expect(slices.Equal(got, want[:min(len(got), len(want))]), "the watch of %s has missed or repeated an event: got %v, want %v", watch.client.Name, got, want)
 	}
+}
+
+// checkWatchesDuring checks that no watch through the proxy needs the fault's repair, if the cluster works without it.
+// A fault that is shorter than a drain says nothing about that.
+func (w *World) checkWatchesDuring(f *Fault) {
+	if time.Since(f.began) < 10*time.Second || !w.hasReachedLeader(w.newLostLease()) {
+		return
+	}
+	for _, watch := range w.watches {
+		want := len(w.valuesOf(watch.key))
+		w.Until("the watch of "+watch.client.Name+" continues before the repair", func() bool {
+			return watch.client.API == Direct || len(watch.Values()) >= want
+		})
+	}
+}
+
+// valuesOf returns all values that the key has had.
+func (w *World) valuesOf(key string) (values []string) {
+	for _, event := range w.Cluster.Events() {
+		if string(event.Kv.Key) == key {
+			values = append(values, string(event.Kv.Value))
+		}
+	}
+	return values
 }
 
 // checkClientsAreServed checks that no fault has left a client stuck.

@@ -88,9 +88,7 @@ func TestLeaderCheckIsOnlyForLoneWrites(t *testing.T) {
 // A member with a backlog answers in batches. The gaps between those cause no check, but a dead leader still does.
 func TestBacklogNeedsNoLeaderCheck(t *testing.T) {
 	runBoth(t, Config{Prefer: "m2"}, func(w *World, api API) {
-		for _, m := range w.Cluster.Members {
-			w.SlowDisk(m, 10*ms)
-		}
+		w.SlowDisks(10 * ms)
 		c := w.Client(api)
 		batch := func() {
 			for _, write := range atOnce(100, c.Put, "k") {
@@ -116,9 +114,7 @@ func TestBacklogNeedsNoLeaderCheck(t *testing.T) {
 // Only the writes until 150 ms after the member's last answer are lost with the leader.
 func TestLeaderDiesDuringBacklog(t *testing.T) {
 	runBoth(t, Config{Prefer: "m2"}, func(w *World, api API) {
-		for _, m := range w.Cluster.Members {
-			w.SlowDisk(m, 30*ms)
-		}
+		w.SlowDisks(30 * ms)
 		c := w.Client(api)
 		writeFor := func(d time.Duration) (writes []*Call) {
 			for range d / (10 * ms) {
@@ -146,24 +142,54 @@ func TestLeaderDiesDuringBacklog(t *testing.T) {
 	})
 }
 
-func TestSkipLeaderCheck(t *testing.T) {
-	Run(t, Config{SkipLeaderCheck: true}, func(w *World) {
-		w.Expect(readsFor(w.Client(GRPC), 50*ms) == 0, "the proxy has read first")
+func TestLeaderCheckIsOff(t *testing.T) {
+	t.Parallel()
+	for want, config := range map[member.NoCheck]Config{member.Skipped: {SkipLeaderCheck: true}, member.OneVoter: {Members: 1}, member.Far: {Prefer: "m1"}} {
+		t.Run(string(want), func(t *testing.T) {
+			Run(t, config, func(w *World) {
+				if want == member.Far {
+					w.Delay(w.M1, 6*ms)
+					w.RestartProxy()
+				}
+				w.Sleep(second)
+				w.Expect(readsFor(w.Client(GRPC), 50*ms) == 0, "the proxy has read first")
+				w.Expect(w.Proxy.Endpoint(w.M1).NoLeaderCheck == want, "the status has %+v", w.Proxy.Endpoint(w.M1))
+			})
+		})
+	}
+}
+
+// Other machines' writes make the read wait for the disk, too.
+func TestLeaderCheckOnOrdinaryDisks(t *testing.T) {
+	runEach(t, Config{Prefer: "m2"}, map[string]time.Duration{"3ms": 3 * ms, "8ms": 8 * ms, "15ms": 15 * ms}, func(w *World, disk time.Duration) {
+		w.SlowDisks(disk)
+		w.Client(Direct).Load("other", 10*ms)
+		c := w.Client(GRPC)
+		reads := readsFor(c, 150*ms)
+		w.Expect(reads >= 20 && w.Proxy.Endpoint(w.M2).NoLeaderCheck == "", "%d reads; %+v", reads, w.Proxy.Endpoint(w.M2))
+
+		w.PowerOff(w.M1)
+		w.Sleep(150 * ms)
+		write := c.Put("k")
+		election := w.Election(w.M1)
+		write.Succeeds().Within(election + 500*ms)
 	})
 }
 
 // The check ends while reads are slow, and begins again afterwards. A slow disk alone doesn't make it expensive.
 func TestLeaderCheckFollowsItsCost(t *testing.T) {
 	Run(t, Config{Members: 1}, func(w *World) {
+		w.EditList("is made from an endpoint", func(list *member.List) { list.Members[0].PeerURLs = nil })
 		c := w.Client(GRPC)
 		expect := func(when string, want int) {
 			w.Helper()
-			readsFor(c, 50*ms)
-			got := readsFor(c, 50*ms)
+			readsFor(c, 200*ms)
+			got := readsFor(c, 200*ms)
 			w.Expect(got == want, "%s: %d reads, want %d", when, got, want)
 		}
-		delay := w.Delay(w.M1, 50*ms)
+		delay := w.Delay(w.M1, 70*ms)
 		expect("far away", 0)
+		w.Expect(w.Proxy.Endpoint(w.M1).NoLeaderCheck == member.SlowReads, "the status has %+v", w.Proxy.Endpoint(w.M1))
 		delay.End()
 		expect("near again", 20)
 		w.SlowDisk(w.M1, 30*ms)
@@ -201,11 +227,10 @@ func TestSerializableTxnNeedsNoLeader(t *testing.T) {
 // All disks are slow, so nobody has lost a leader, and no member is worse than the others.
 func TestSlowClusterHoldsNoWrite(t *testing.T) {
 	runBoth(t, Config{Prefer: "m2"}, func(w *World, api API) {
-		for _, m := range w.Cluster.Members {
-			w.SlowDisk(m, 200*ms)
-		}
+		w.SlowDisks(200 * ms)
 		c := w.Client(api)
 		c.Load("k", 100*ms)
+		w.Until("a slow read has ended the checks", func() bool { return w.Proxy.Endpoint(w.M2).NoLeaderCheck == member.SlowReads })
 		w.Sleep(5 * second)
 
 		held := w.Proxy.Stats().Held.Sent

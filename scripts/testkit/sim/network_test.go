@@ -62,13 +62,15 @@ func TestFaultsOverlap(t *testing.T) {
 
 // The leader check finds the loss, and the write then avoids the connections that haven't answered since.
 func TestLoneWriteSurvivesLostConnections(t *testing.T) {
-	runBoth(t, Config{Members: 1}, func(w *World, api API) {
+	runBoth(t, Config{Prefer: "m1"}, func(w *World, api API) {
 		c := w.Client(api)
 		c.Watch("k")
 		c.Put("k").Succeeds()
 		w.Sleep(second)
 
-		w.LoseConnections(w.M1)
+		for _, m := range w.Cluster.Members {
+			w.LoseConnections(m)
+		}
 		c.Put("k").Succeeds().Within(second)
 	})
 }

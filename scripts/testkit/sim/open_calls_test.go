@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
 	"etcdops/scripts/testkit/sim/model"
 )
 
@@ -122,5 +124,46 @@ func TestDefragmentationWithoutResponse(t *testing.T) {
 		w.Expect(first.Load() == 1 && others.Load() == 0, "two defragmentations at once")
 		pause.End()
 		next.gets("200")
+	})
+}
+
+// The watch arrives long after the drain, while the other members are away.
+func TestLateWatchLeavesMemberThatCannotServe(t *testing.T) {
+	t.Parallel()
+	for _, api := range []API{GRPC, JSON} {
+		t.Run(string(api), func(t *testing.T) {
+			runEach(t, Config{Prefer: "m3"}, map[string]memberFault{"crash": (*World).Crash, "refusal": (*World).Refuse}, func(w *World, fault memberFault) {
+				c := w.Client(api)
+				watch := c.Watch("k")
+				w.Partition(w.M3)
+				w.Sleep(30 * second)
+				first, other := fault(w, w.M1), fault(w, w.M2)
+				first.For(2 * second)
+				other.End()
+				w.Until("m1 serves", func() bool { return w.Proxy.Endpoint(w.M1).Why == "" })
+
+				c.Put("k").Succeeds()
+				took := w.Until("the watch has the event", func() bool { return len(watch.Values()) == 1 })
+				w.Expect(took < 11*second, "that took %v", took)
+			})
+		})
+	}
+}
+
+func TestWatchLeavesMemberThatIsNotDrained(t *testing.T) {
+	runEach(t, Config{Prefer: "m3"}, map[string]func(*World){
+		"errors": func(w *World) {
+			w.M3.Intercept(func(context.Context, model.Call) error { return rpctypes.ErrGRPCNoLeader })
+		},
+		"removed": func(w *World) { w.Hide(w.M3) },
+	}, func(w *World, fault func(*World)) {
+		watches := []*Watch{w.Client(GRPC).Watch("k"), w.Client(JSON).Watch("k")}
+		w.Sleep(second)
+		w.Partition(w.M3)
+		fault(w)
+		w.Sleep(20 * second)
+		w.Client(GRPC).Put("k").Succeeds()
+		w.Sleep(second)
+		w.Expect(len(watches[0].Values())+len(watches[1].Values()) == 2, "a watch is still at m3")
 	})
 }

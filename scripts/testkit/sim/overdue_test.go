@@ -1,16 +1,10 @@
 package sim
 
 import (
-	"context"
-	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/status"
 
 	"etcdops/scripts/testkit/sim/model"
 )
@@ -84,33 +78,6 @@ func TestLeasesOutlastLostLeader(t *testing.T) {
 			})
 		})
 	}
-}
-
-// A stream's first renewals are sent again, and answered once. Later ones end the stream, even after another's answer.
-func TestStuckRenewalOnOneStream(t *testing.T) {
-	Run(t, Config{Prefer: "m2"}, func(w *World) {
-		c := w.Client(GRPC)
-		defer time.AfterFunc(10*second, c.cancel).Stop()
-		var renewals atomic.Int64
-		for _, m := range w.Cluster.Members {
-			m.Intercept(func(ctx context.Context, call model.Call) error {
-				if !call.IsProbe && slices.Contains([]int64{1, 5}, renewals.Add(1)) {
-					<-ctx.Done()
-				}
-				return ctx.Err()
-			})
-		}
-		stream, _ := pb.NewLeaseClient(c.conn).LeaseKeepAlive(c.ctx)
-		for _, want := range [][]codes.Code{{codes.OK, codes.OK}, {codes.OK, codes.Unavailable}} {
-			for i := range want {
-				_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: int64(i + 1)}) // Recv returns the error
-			}
-			for i, code := range want {
-				response, err := stream.Recv()
-				w.Expect(status.Code(err) == code && (err != nil || response.GetID() == int64(i+1)), "got %v, %v; want %v", response, err, code)
-			}
-		}
-	})
 }
 
 func TestSlowRenewalsAreNotStarved(t *testing.T) {

@@ -81,7 +81,8 @@ var faultKinds = []faultKind{
 type plan struct {
 	Config
 	faults    []plannedFault
-	hasBursts bool // see sendBurst
+	hasBursts bool          // see sendBurst
+	disk      time.Duration // of all members, beyond the model's millisecond
 }
 
 type plannedFault struct {
@@ -100,6 +101,7 @@ func newPlan(seed uint64) plan {
 	upTo := func(limits ...time.Duration) time.Duration {
 		return 1 + time.Duration(r.Int64N(int64(pick(r, limits...))))
 	}
+	p.disk = upTo(2*ms, 8*ms, 19*ms)
 	var at time.Duration
 	for n, hasRemoval := 1+r.IntN(4), false; len(p.faults) < n; {
 		f := plannedFault{faultKind: pick(r, faultKinds...), member: pick(r, "m1", "m1", "m2", "m2", "m3")}
@@ -111,6 +113,10 @@ func newPlan(seed uint64) plan {
 		}
 		at += upTo(10*ms, 2*second, 10*second)
 		f.from, f.until = at, at+upTo(second, 8*second, 25*second)
+		if len(p.faults) == 0 && r.IntN(5) == 0 { // the other faults begin when all its timers have run out
+			at += minute + upTo(2*minute)
+			f.until = at + minute
+		}
 		if f.name == stopping { // the member first waits for the direct clients' watches
 			f.until += 5*second + 2*p.ElectionTimeout
 		}
@@ -134,6 +140,10 @@ func (p plan) leavesQuorum() bool {
 
 // play gives each API the same clients, so that their figures can be compared.
 func (p plan) play(w *World, sum *totals) {
+	w.SlowDisks(p.disk)
+	foreign := w.Client(Direct)
+	foreign.isForeign = true
+	foreign.KeepWriting("foreign", 30*ms)
 	w.Programs(3, 10*p.ElectionTimeout, 500*ms, allAPIs...)
 	var readers, bursting []*Client
 	for _, api := range allAPIs {
@@ -166,8 +176,13 @@ func (p plan) causeFaults(w *World, bursting []*Client) {
 	var actions []action
 	for _, planned := range p.faults {
 		var f *Fault
-		actions = append(actions, action{planned.from, func() { sendBurst(w, bursting); f = planned.cause(w, w.Member(planned.member)) }}, action{planned.until, func() {
+		actions = append(actions, action{planned.from, func() {
+			sendBurst(w, bursting)
+			f = planned.cause(w, w.Member(planned.member))
+			sendLargeWrites(bursting)
+		}}, action{planned.until, func() {
 			if f != nil {
+				w.checkWatchesDuring(f)
 				f.End()
 			}
 		}})
@@ -175,7 +190,7 @@ func (p plan) causeFaults(w *World, bursting []*Client) {
 	slices.SortFunc(actions, func(a, b action) int { return cmp.Compare(a.at, b.at) })
 	began := time.Now()
 	for _, a := range actions {
-		w.Sleep(time.Until(began.Add(a.at)))
+		w.Rest(time.Until(began.Add(a.at)))
 		a.do()
 	}
 }
@@ -188,6 +203,17 @@ func sendBurst(w *World, clients []*Client) {
 		}
 		w.Sleep(time.Duration(w.random.Int64N(int64(3 * ms))))
 	}
+}
+
+// sendLargeWrites sends more than fits into a replay buffer, and together about half of a connection's window.
+func sendLargeWrites(clients []*Client) {
+	time.AfterFunc(200*ms, func() {
+		for _, c := range clients {
+			for _, size := range []int{16, 60, 60, 60, 60, 60, 60, 60, 100} {
+				c.work(put, strings.Repeat("k", size<<10))
+			}
+		}
+	})
 }
 
 // playReturn lets the readers return to a preferred member that they have left, and that now lags behind.

@@ -13,9 +13,9 @@ func (w *World) Programs(n int, ttl, pause time.Duration, apis ...API) {
 	for range n {
 		for _, api := range apis {
 			c := w.Client(api)
+			c.KeepWriting(c.Name, pause)
 			c.HoldLease(ttl)
 			c.Watch(c.Name)
-			c.KeepWriting(c.Name, pause)
 		}
 		w.Sleep(ttl / 3 / time.Duration(n))
 	}
@@ -93,8 +93,12 @@ func (c *Client) repeat(pause time.Duration, step func(*rand.Rand)) {
 	c.w.tasks.Go(func() {
 		for c.working.Err() == nil {
 			step(r)
+			wait := time.Duration(r.Int64N(2*int64(pause) + 1))
+			if !c.isLooping || c.isForeign {
+				wait = max(wait, time.Until(time.Unix(0, c.w.restUntil.Load())))
+			}
 			select {
-			case <-time.After(time.Duration(r.Int64N(2*int64(pause) + 1))):
+			case <-time.After(wait):
 			case <-c.working.Done():
 			}
 		}

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,16 +53,17 @@ type World struct {
 	M1, M2, M3 *model.Member // nil in a smaller cluster
 	Proxy      *Proxy
 
-	config   Config
-	network  *memnet.Network
-	machine  *memnet.Machine // of the proxy and the clients
-	random   *rand.Rand
-	timeline *timeline
-	history  history
-	faults   []*Fault
-	clients  []*Client
-	watches  []*Watch
-	tasks    sync.WaitGroup // of the clients
+	config    Config
+	network   *memnet.Network
+	machine   *memnet.Machine // of the proxy and the clients
+	random    *rand.Rand
+	timeline  *timeline
+	history   history
+	faults    []*Fault
+	clients   []*Client
+	watches   []*Watch
+	restUntil atomic.Int64   // see Rest, in Unix nanoseconds
+	tasks     sync.WaitGroup // of the clients
 }
 
 // Run plays a scenario in parallel with other tests, and then checks the laws.
@@ -156,6 +158,15 @@ func (w *World) Sleep(d time.Duration) { time.Sleep(d) }
 func (w *World) Skip(d time.Duration) {
 	w.Cluster.SkipHeartbeats(d)
 	time.Sleep(d)
+}
+
+// Rest is like Sleep. To make minutes cheap, workloads pause after 20 s, until shortly before the end. Leases, watches and
+// the programs whose stalls are measured continue.
+func (w *World) Rest(d time.Duration) {
+	end := time.Now().Add(d)
+	time.Sleep(min(d, 20*time.Second))
+	w.restUntil.Store(end.Add(-5 * time.Second).UnixNano())
+	time.Sleep(time.Until(end))
 }
 
 // Until waits for a condition, for up to two minutes, and returns how long that took, to within 2 %.

@@ -42,7 +42,7 @@ var mutations = []mutation{
 		"TestWritesOutlastSlowElection", "want success",
 	},
 	{
-		"no read goes before a write", "proxy/director/leader.go", "if isSkipped ||", "if true ||",
+		"no read goes before a write", "proxy/director/leader.go", "case e.d.SkipLeaderCheck:", "case true:",
 		"TestLostLeaderCostsOneElection", "want success",
 	},
 	{
@@ -50,8 +50,8 @@ var mutations = []mutation{
 		"TestLeasesOutlastLostLeader", "although a leader could be reached",
 	},
 	{
-		"a watch loses events", "proxy/h2/member.go", "	done := hs.s.client.send(p, end)",
-		`if strings.HasSuffix(hs.s.path, "Watch") && time.Now().Second() == 3 { p = nil }; done := hs.s.client.send(p, end)`,
+		"a watch loses events", "proxy/h2/response.go", "	var done int",
+		`if strings.HasSuffix(hs.s.path, "Watch") && time.Now().Second() == 3 { p = nil }; var done int`,
 		"TestSeeds/^1$", "has missed or repeated an event",
 	},
 	{

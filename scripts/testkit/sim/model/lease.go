@@ -20,6 +20,9 @@ func (s *services) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 		if err == nil && !isFirst {
 			err = s.p.runInterceptor(stream.Context(), Call{Method: "Lease.LeaseKeepAlive"})
 		}
+		if err == nil {
+			err = s.p.checkToken(stream.Context())
+		}
 		if errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {

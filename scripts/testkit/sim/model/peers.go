@@ -105,7 +105,7 @@ func (p *process) servePeers() {
 	routes.HandleFunc("/members", func(w http.ResponseWriter, _ *http.Request) {
 		var list []member.Member
 		for _, m := range p.cluster.Voters() {
-			list = append(list, member.Member{ID: member.MemberID(m.ID), Name: m.Name, ClientURLs: []string{m.ClientURL()}})
+			list = append(list, member.Member{ID: member.MemberID(m.ID), Name: m.Name, PeerURLs: []string{m.PeerURL()}, ClientURLs: []string{m.ClientURL()}})
 		}
 		_ = json.NewEncoder(w).Encode(list)
 	})

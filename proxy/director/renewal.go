@@ -1,0 +1,61 @@
+package director
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"etcdops/discover/member"
+	"etcdops/proxy/director/timers"
+	"etcdops/proxy/policy"
+	"etcdops/proxy/stats"
+)
+
+// When does a renewal leave its member?
+//
+// When it is stuck, and when the member stops or crashes. A gRPC stream then moves, like a new call with
+// the unanswered requests. Other streams end if they have had a response.
+//
+// Members check the token at each renewal, and a simple one may have expired at the others. A pause can't be told
+// from a failure until it is over. So such a stream stays at a silent member as long as its leases allow: see
+// timers.TokenPause.
+
+// isMovable reports whether the call can continue at another member after its response has begun.
+func (c *Class) isMovable() bool { return c.Shape == policy.KeepAlive && c.API == stats.GRPC }
+
+// Renewed records an answer on a gRPC keep-alive stream, after which its earlier attempts no longer count.
+func (c *Call) Renewed(ttlSeconds int64) {
+	c.history = nil
+	if pause := timers.TokenPause(ttlSeconds); pause > 0 && c.Token.isSimple() {
+		c.maxPause.set(min(cmp.Or(c.maxPause.get(), pause), pause))
+	}
+}
+
+// prepareMove makes an interrupted stream count as one without a response. If it has stayed for a while, and wasn't
+// stuck, this is a new fault: a rolling restart may fit between two renewals.
+func (c *Call) prepareMove(r *Result) {
+	r.HasResponded = r.HasResponded && !r.IsReplayable
+	if time.Since(c.past().sentAt) >= timers.Overdue && !errors.Is(r.Err, ErrOverdue) {
+		c.history = nil
+	}
+}
+
+// reviewRenewal allows each retry four times as long, in case renewals are merely slow. That doesn't apply if the check
+// has had to wait, too, as in an election.
+func (c *Call) reviewRenewal(e *Endpoint, o *Owed, waited time.Duration) (mustEnd bool) {
+	v := e.d.current()
+	s := v.status(e)
+	switch {
+	case c.IsProbe:
+		return false
+	case !s.IsUsable && v.HasQuorum, s.IsStalled && waited >= timers.Overdue:
+		return waited >= c.maxPause.get()
+	case waited < timers.Overdue, !o.hasOutlastedCheck(s, waited):
+		return false
+	case o.leaderAfter < timers.MaxReadOverdue.At(s.RTT) && waited < timers.Overdue<<(2*c.stuckRenewals.Load()):
+		return false
+	}
+	c.stuckRenewals.Add(1)
+	c.reportFailureSince(e, member.NoAnswer, o.Since)
+	return true
+}

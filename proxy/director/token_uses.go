@@ -1,0 +1,75 @@
+package director
+
+import (
+	"sync/atomic"
+	"time"
+
+	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
+	"etcdops/proxy/stats"
+)
+
+// A member may be ejected for a kind of call because of one program's requests. Other members would refuse the simple
+// tokens of its neighbours. So a call with such a token only leaves if the token is new, if its own calls have failed,
+// too, or if the member lacks the API.
+
+// tokenUses remembers simple tokens across their clients' connections. A new entry may replace any other.
+type tokenUses [1 << 12]atomic.Pointer[tokenUse]
+
+type tokenUse struct {
+	token    Token
+	firstAt  time.Time
+	failedAt atomicTime               // when one of its calls last counted against a member
+	at       atomic.Pointer[Endpoint] // of its latest gRPC session
+}
+
+// see returns the token's entry, which it adds if necessary. It returns nil unless the token is a simple one.
+func (u *tokenUses) see(t Token) *tokenUse {
+	if !t.isSimple() {
+		return nil
+	}
+	slot := &u[t%Token(len(u))]
+	use := slot.Load()
+	if use == nil || use.token != t {
+		use = &tokenUse{token: t, firstAt: time.Now()}
+		slot.Store(use)
+	}
+	return use
+}
+
+func (u *tokenUses) noteFailure(t Token) {
+	if use := u.see(t); use != nil {
+		use.failedAt.set(time.Now())
+	}
+}
+
+func (s *Session) noteTokenUse() {
+	if use := s.d.tokens.see(s.auth.token); use != nil && s.ep != nil {
+		use.at.Store(s.ep)
+	}
+}
+
+// ignoresEjection reports whether the token's calls of this kind stay at a member that is ejected for them.
+func (u *tokenUses) ignoresEjection(v *view, t Token, kind state.Kind) bool {
+	use := u.see(t)
+	return use != nil && use.failedAt.get().Before(v.FailingSince(kind)) && time.Since(use.firstAt) > timers.NewToken
+}
+
+// routedKind returns the kind whose ejections apply to the call.
+func (c *Call) routedKind(v *view) state.Kind {
+	if c.options.Director.tokens.ignoresEjection(v, c.Token, c.Kind) {
+		return state.Kind{API: stats.GRPC} // no member is ejected for unknown calls
+	}
+	return c.Kind
+}
+
+// routedKinds returns the kinds whose ejections move the whole session. A shared one has the tokens of many programs,
+// which are only useless at a member without a JSON gateway.
+func (s *Session) routedKinds(v *view) []state.Kind {
+	return state.Filter(s.kinds, func(kind state.Kind) bool {
+		if s.isShared && s.auth.isSticky {
+			return kind.API == stats.JSON && v.FailingSince(kind).IsZero()
+		}
+		return !s.d.tokens.ignoresEjection(v, s.auth.token, kind)
+	})
+}
