@@ -57,6 +57,33 @@ func TestUnansweredKeepAliveMayBeRepeated(t *testing.T) {
 	}
 }
 
+// An error of the v2 API has the code for "try again" only if that is safe, and may help.
+func TestV2ErrorCode(t *testing.T) {
+	const read = "GET /v2/keys/a HTTP/1.1\r\nHost: a\r\n\r\n"
+	mute := []string{newPeer(t, func(net.Conn, *http.Request) bool { return false }).url}
+	for name, tc := range map[string]struct {
+		request           string
+		members           []string
+		status            int
+		readOnly, hasCode bool
+	}{
+		"unsent write":     {request: emptyPost("/v2/keys/a"), status: 503, hasCode: true},
+		"unanswered read":  {request: read, members: mute, status: 502, hasCode: true},
+		"unanswered write": {request: emptyPost("/v2/keys/a"), members: mute, status: 502},
+		"refused write":    {request: emptyPost("/v2/keys/a"), members: mute, readOnly: true, status: 501},
+		"JSON gateway":     {request: emptyPost("/v3/kv/put"), status: 503},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newRig(t, func(r *Relay) { r.ReadOnly = tc.readOnly }, tc.members...).dial(t)
+			c.send(tc.request)
+			if res, body := c.whole("POST"); res.StatusCode != tc.status || strings.Contains(body, `"errorCode":300`) != tc.hasCode {
+				t.Errorf("got %d %s", res.StatusCode, body)
+			}
+		})
+	}
+}
+
 func emptyPost(target string) string {
 	return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", target)
 }

@@ -23,15 +23,21 @@ func (x *exchange) refuse(no *refusal) (open bool) {
 	return x.replyJSON(no.status, no.text, true)
 }
 
-// replyJSON responds with a JSON message, as etcd's proxy does. If the client may repeat the request, the JSON
-// gateway's responses also have a gRPC code. Without it, Patroni gives up and demotes its PostgreSQL primary.
+// replyJSON responds with a JSON message, as etcd's proxy does. If the client may repeat the request, the response
+// also has its API's code for that. Without it, Patroni gives up and demotes its PostgreSQL primary.
 func (x *exchange) replyJSON(status int, text string, mayRepeat bool) (open bool) {
 	answer := struct {
 		Message string `json:"message"`
 		Code    int    `json:"code,omitempty"`
+		V2Code  int    `json:"errorCode,omitempty"`
 	}{Message: text}
-	if mayRepeat && x.class.API == stats.JSON && (status == http.StatusBadGateway || status == http.StatusServiceUnavailable) {
-		answer.Code = 14 // UNAVAILABLE
+	if mayRepeat && (status == http.StatusBadGateway || status == http.StatusServiceUnavailable) {
+		switch x.class.API {
+		case stats.JSON:
+			answer.Code = 14 // UNAVAILABLE
+		case stats.V2:
+			answer.V2Code = 300 // EcodeRaftInternal, which members send when a request times out
+		}
 	}
 	body, _ := json.Marshal(answer) // can't fail
 	h := http.Header{"Content-Type": {"application/json"}}
