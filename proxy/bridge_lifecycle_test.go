@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -22,12 +23,12 @@ import (
 	"etcdops/scripts/testkit/wait"
 )
 
-// watchedMember echoes the lines of a request to /v3/watch, holds long polls until they get a value from
+// watchedMember echoes the lines of a request below /v3, holds long polls until they get a value from
 // event, and counts both while they are open.
 func watchedMember(t testing.TB, open *atomic.Int64, event <-chan string) string {
 	t.Helper()
 	return startMember(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/v3/watch" && r.URL.RawQuery != "wait=true" {
+		if !strings.HasPrefix(r.URL.Path, "/v3/") && r.URL.RawQuery != "wait=true" {
 			_, _ = io.WriteString(w, "ok")
 			return
 		}
@@ -182,19 +183,19 @@ func TestBridgeDrains(t *testing.T) {
 		p := startFor(t, watchedMember(t, &open, event), func(s *Server) { s.DrainTimeout = time.Hour })
 		unattended, c := speakHTTP2(p.dial(t)), speakHTTP2(p.dial(t))
 		unattended.gets(unattended.open("GET", "/version", true), "<end>")
-		watch := c.post("/v3/watch", "created\n")
-		c.gets(watch, "created")
+		first := c.post("/v3/maintenance/snapshot", "created\n")
+		c.gets(first, "created")
 
 		limit, reachLimit := context.WithCancel(t.Context())
 		defer reachLimit()
 		failed := make(chan int, 1)
 		go func() { failed <- p.drain(limit) }()
 		wait.Until(t, "the idle connection is closed", func() bool { return p.h2.Stats.Connections.Load() == 1 })
-		late := c.open("POST", "/v3/watch", false) // the client hasn't read the GOAWAY yet
+		late := c.open("POST", "/v3/maintenance/snapshot", false) // the client hasn't read the GOAWAY yet
 		_ = c.Data(late, false, []byte("created\n"))
 		c.gets(late, "created")
 		event <- "event"
-		c.gets(watch, "event<end>")
+		c.gets(first, "event<end>")
 
 		reachLimit()
 		c.gets(late, "<INTERNAL_ERROR>")

@@ -39,11 +39,11 @@ func (p *running) handOverInVain(t *testing.T) {
 	p.handOver(t)
 }
 
-// waitingMember starts a member that answers immediately, except for paths below /wait.
+// waitingMember starts a member that answers immediately, except for paths below /wait and /v3.
 func waitingMember(t testing.TB, leave <-chan struct{}) string {
 	t.Helper()
 	return startMember(t, func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasPrefix(r.URL.Path, "/wait") {
+		if strings.HasPrefix(r.URL.Path, "/wait") || strings.HasPrefix(r.URL.Path, "/v3") {
 			select {
 			case <-leave:
 			case <-r.Context().Done():
@@ -83,6 +83,7 @@ func TestHandOver(t *testing.T) {
 	tests.Go(func() { t.Run("drain ends early", testDrainEndsEarly) })
 	tests.Go(func() { t.Run("loses no client", testHandOverLosesNoClient) })
 	tests.Go(func() { t.Run("signal afterwards", testSignalAfterTheHandOver) })
+	tests.Go(func() { t.Run("waits continue", testWaitsContinueAfterHandOver) })
 	tests.Wait()
 }
 
@@ -152,7 +153,7 @@ func TestDrainCounts(t *testing.T) {
 		p := startFor(t, waitingMember(t, leave), func(s *Server) { s.DrainTimeout = 20 * time.Millisecond })
 		var clients sync.WaitGroup
 		c := http.Client{Transport: &http.Transport{DialContext: dialerOf(t, 1)}}
-		for _, path := range []string{"/wait", "/wait?wait=true", "/wait?wait=true&recursive=true"} {
+		for _, path := range []string{"/wait", "/v3/lock/lock", "/v3/election/campaign"} {
 			clients.Go(func() {
 				if res, err := c.Get("http://" + p.addr + path); err == nil {
 					res.Body.Close()

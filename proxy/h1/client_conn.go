@@ -116,6 +116,9 @@ func (cc *clientConn) serveOne(ctx context.Context) (open bool) {
 		count.Waits.Add(1)
 		defer count.Waits.Add(-1)
 	}
+	if x.class.Shape != policy.Unary {
+		defer cc.r.track(x)()
+	}
 	return x.run(ctx)
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"etcdops/proxy/director"
@@ -36,6 +37,7 @@ type exchange struct {
 	complete bool   // the whole response was written
 
 	routing director.Call
+	aborted atomic.Bool // by Relay.EndWaits, which says nothing about the member
 
 	// See record.go.
 	noted    traffic.Request

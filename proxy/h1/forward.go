@@ -12,7 +12,6 @@ import (
 	"etcdops/proxy/director"
 	"etcdops/proxy/director/state"
 	"etcdops/proxy/policy"
-	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
 )
 
@@ -98,7 +97,7 @@ func (a *attempt) handleError(err error) (open, final bool) {
 	case errors.Is(err, errClientLeft) || isRefused || x.cc.closed.Load():
 		a.count(0)
 		x.countLeft()
-		if !a.begun && x.body.ended.Load() {
+		if !a.begun && x.body.ended.Load() && !x.aborted.Load() {
 			x.routing.Abandon(e, a.latency(time.Now()))
 		}
 		return false, true
@@ -134,12 +133,8 @@ func (a *attempt) truncate(err error) {
 		x.countLost()
 		x.r.Logger.Warn("response truncated", "endpoint", a.m.ep.String(), "error", err)
 	}
-	if a.response.left >= 0 || x.head.minor > 0 {
-		return
-	}
-	// The end of the connection marks the end of the response, so send RST instead of FIN.
-	if c := socket.Of(x.cc.c); c.ResetOnClose() {
-		_ = c.Close() // not TLS's Close, which would end the stream cleanly
+	if a.response.left < 0 && x.head.minor == 0 {
+		x.closeTruncated()
 	}
 }
 

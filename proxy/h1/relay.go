@@ -6,7 +6,7 @@
 // client_conn.go waits for a request, request_head.go parses it, exchange.go decides what happens to it,
 // forward.go asks the director for a member, and attempt.go sends it there and relays the response.
 // response.go writes the proxy's own responses, and the headers of the members' responses. liveness.go
-// watches requests that take long.
+// watches requests that take long, and drain.go ends them when the proxy stops.
 //
 // The relay doesn't use http.Server and http.Transport, because they retry some requests, change
 // headers, and need several times as much CPU (docs/reference/benchmarks.md, v2).
@@ -35,6 +35,9 @@ type Relay struct {
 	pools       sync.Map          // from *director.Endpoint to *pool
 	clientConns sync.Map          // of *clientConn
 	draining    atomic.Bool
+
+	mu      sync.Mutex
+	lasting map[*exchange]bool // the open requests that aren't policy.Unary
 }
 
 // Stats contains totals since the relay's start, and how many connections and requests are open.
@@ -61,12 +64,4 @@ func (r *Relay) Serve(ctx context.Context, c net.Conn, buffered []byte) {
 	defer r.Stats.Connections.Add(-1)
 	defer context.AfterFunc(ctx, cc.close)()
 	cc.serve(ctx)
-}
-
-// Drain closes idle client connections immediately, and the others after their next response.
-func (r *Relay) Drain() {
-	r.draining.Store(true)
-	for cc := range r.clientConns.Range {
-		cc.(*clientConn).closeIfIdle()
-	}
 }

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"etcdops/proxy/director"
-	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
 	"etcdops/proxy/traffic"
 )
@@ -117,7 +116,7 @@ func (cc *clientConn) serve() error {
 
 func (cc *clientConn) abandon(b *batch) {
 	cc.mu.Lock()
-	open := cc.collect(false)
+	open := cc.collect(anyStream)
 	for _, s := range open {
 		s.client.forget()
 	}
@@ -157,11 +156,10 @@ func (cc *clientConn) check(now time.Time) {
 // busy reports whether a stream is open, or has been since the last check. The caller must hold mu.
 func (cc *clientConn) busy() bool { return len(cc.streams) > 0 || cc.nextID != cc.busyID }
 
-// collect returns the open streams, or only those that won't end on their own. A lease keep-alive may be for a
-// single response, so it only counts after that. The caller must hold mu.
-func (cc *clientConn) collect(onlyEndless bool) (open []*stream) {
+// collect returns the open streams that match. The caller must hold mu.
+func (cc *clientConn) collect(matches func(*halfStream) bool) (open []*stream) {
 	for _, hs := range cc.streams {
-		if kind := hs.s.call.Kind(); !onlyEndless || kind == policy.Watch || kind == policy.KeepAlive && hs.began {
+		if matches(hs) {
 			hs.s.holders.Add(1)
 			open = append(open, hs.s)
 		}

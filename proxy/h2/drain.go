@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"etcdops/proxy/director/timers"
+	"etcdops/proxy/policy"
 )
 
 // drainPing is the payload of the PING after the first GOAWAY. A client that acknowledges it has
@@ -110,19 +111,43 @@ func (cc *clientConn) streamGone() {
 	}
 }
 
-// endWatches ends all endless streams if Relay.EndWatches has been called.
-func (cc *clientConn) endWatches() {
-	if message := cc.r.watchesEnd.Load(); message != nil {
-		var b batch
-		cc.end(*message, true, &b)
+// EndWaits ends the open gRPC watches, keep-alive streams, Observe and Health/Watch calls with UNAVAILABLE. If withLocks
+// is set, it also ends Lock and Campaign, and keep-alive streams without a response. Call it after Drain.
+func (r *Relay) EndWaits(message string, withLocks bool) {
+	var b batch
+	for _, cc := range r.clientConnList() {
+		cc.drain() // a new client must not repeat its call on this connection
+		cc.end(message, func(hs *halfStream) bool {
+			kind := hs.s.call.Kind()
+			return isResumable(hs) || kind == policy.Observe || withLocks && (kind == policy.Wait || kind == policy.KeepAlive && !hs.gotEnd)
+		}, &b)
 		b.flush()
 	}
 }
 
-// end answers the open requests, or only the endless ones, with UNAVAILABLE. It resets those that aren't gRPC.
-func (cc *clientConn) end(message string, onlyEndless bool, b *batch) {
+// isResumable reports whether a client's stream won't end on its own, and clients resume it on another connection. A
+// lease keep-alive may be for a single response, so it only counts after that. The caller must hold the connection's mu.
+func isResumable(hs *halfStream) bool {
+	kind := hs.s.call.Kind()
+	return kind == policy.Watch || kind == policy.KeepAlive && hs.began
+}
+
+// anyStream matches all streams.
+func anyStream(*halfStream) bool { return true }
+
+// endWatches ends all resumable streams if Relay.EndWatches has been called.
+func (cc *clientConn) endWatches() {
+	if message := cc.r.watchesEnd.Load(); message != nil {
+		var b batch
+		cc.end(*message, isResumable, &b)
+		b.flush()
+	}
+}
+
+// end answers the open requests that match with UNAVAILABLE. It resets those that aren't gRPC.
+func (cc *clientConn) end(message string, matches func(*halfStream) bool, b *batch) {
 	cc.mu.Lock()
-	open := cc.collect(onlyEndless)
+	open := cc.collect(matches)
 	cc.mu.Unlock()
 	for _, s := range open {
 		if s.bridge != nil {
@@ -146,7 +171,7 @@ func (cc *clientConn) abort(message string) {
 	cc.sentGoAway = true
 	cc.mu.Unlock()
 	var b batch
-	cc.end(message, false, &b)
+	cc.end(message, anyStream, &b)
 	cc.lastGoAway()
 	b.flush()
 	cc.finish()

@@ -24,7 +24,7 @@ import (
 // response as it arrives. It fails if the response is missing or incomplete.
 //
 //	http [-unix PATH] [-cacert FILE] [-cert FILE -key FILE] [-tls 1.2] [-h2] [-chunked]
-//	     [-authorization TOKEN] [-limit TIME] METHOD URL [BODY]
+//	     [-authorization TOKEN] [-limit TIME] [-after FILE] METHOD URL [BODY]
 func HTTP(args []string) error {
 	flags := flag.NewFlagSet("http", flag.ContinueOnError)
 	unix := flags.String("unix", "", "connect to this socket")
@@ -33,6 +33,7 @@ func HTTP(args []string) error {
 	h2 := flags.Bool("h2", false, "offer HTTP/2; without TLS, use it")
 	chunked := flags.Bool("chunked", false, "send the body without its length")
 	authorization := flags.String("authorization", "", "value of the Authorization field")
+	after := flags.String("after", "", `print "waiting" after 100 Continue, and send the body once this file exists`)
 	limit := flags.Duration("limit", 10*time.Minute, "time limit for the request")
 	if err := flags.Parse(args); err != nil || flags.NArg() < 2 || flags.NArg() > 3 {
 		return errors.New("usage: http [FLAG...] METHOD URL [BODY]")
@@ -60,6 +61,11 @@ func HTTP(args []string) error {
 	if err != nil {
 		return err
 	}
+	if *after != "" {
+		transport.ExpectContinueTimeout = *limit
+		req.Header.Set("Expect", "100-continue")
+		req.Body = lateBody{req.Body, *after}
+	}
 	if *chunked {
 		req.ContentLength = -1
 	}
@@ -79,4 +85,18 @@ func HTTP(args []string) error {
 	_, err = io.Copy(os.Stdout, res.Body)
 	fmt.Println()
 	return err
+}
+
+// lateBody is a body that blocks until a file exists.
+type lateBody struct {
+	io.ReadCloser
+	file string
+}
+
+func (b lateBody) Read(p []byte) (int, error) {
+	fmt.Println("waiting")
+	for _, err := os.Stat(b.file); err != nil; _, err = os.Stat(b.file) {
+		time.Sleep(10 * time.Millisecond)
+	}
+	return b.ReadCloser.Read(p)
 }

@@ -10,9 +10,12 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
 
+	"etcdops/proxy/policy"
 	"etcdops/scripts/testkit/loopback"
 )
 
@@ -36,7 +39,7 @@ func NewMember(t testing.TB, handler http.HandlerFunc) *Member {
 func ServeMember(t testing.TB, l net.Listener, handler http.HandlerFunc) *Member {
 	m := &Member{URL: "http://" + l.Addr().String()}
 	m.ClusterID.Store(7)
-	calls := grpc.NewServer()
+	calls := grpc.NewServer(grpc.UnknownServiceHandler(waitForEvent))
 	pb.RegisterWatchServer(calls, memberServices{m: m})
 	pb.RegisterKVServer(calls, memberServices{m: m})
 	healthpb.RegisterHealthServer(calls, health.NewServer())
@@ -52,6 +55,14 @@ func ServeMember(t testing.TB, l net.Listener, handler http.HandlerFunc) *Member
 	go s.Serve(l)
 	t.Cleanup(func() { _ = s.Close() })
 	return m
+}
+
+// waitForEvent never answers the calls that may stay open for a long time. The others are unimplemented.
+func waitForEvent(_ any, s grpc.ServerStream) error {
+	if method, _ := grpc.MethodFromServerStream(s); policy.CallOf(method).Kind() != policy.Unary {
+		<-s.Context().Done()
+	}
+	return status.Error(codes.Unimplemented, "unknown method")
 }
 
 type memberServices struct {
