@@ -78,6 +78,10 @@ func runApp(ctx context.Context, env *Env, app *cli.App, argv []string) int {
 		env.SayNotes(line.Notes)
 		err = app.RunContext(ctx, argv)
 	}
+	if queue, ok := env.Stderr.(*logs.Queue); ok { // an agent's error follows its log
+		defer queue.Flush()
+		errorOutput = logs.Errors(&env.Console)
+	}
 	if err != nil {
 		env.Stderr = errorOutput
 		return env.Report(line.Name(), err, line.Output == console.FormatJSON)

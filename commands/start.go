@@ -57,6 +57,9 @@ func waitForConfig(c *cli.Context, env *Env) (conf *config.Config, err error) {
 	return conf, err
 }
 
+// runProxyStart runs the agent. It puts a queue in front of standard error, which runApp flushes.
 func runProxyStart(ctx context.Context, env *Env, conf *config.Config) error {
+	unqueued := env.Console
+	env.Stderr = conf.Log(&unqueued).Queue()
 	return agent.Run(ctx, agent.Env{Console: &env.Console, RunDir: env.RunDirs[0], Version: readVersions().Etcdops, Journaled: env.Journaled, Kept: env.kept}, conf)
 }

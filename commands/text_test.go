@@ -15,6 +15,8 @@ import (
 // no text from a cluster gets past the escaping there.
 var printsItself = map[string]string{
 	"agent/greeting.go":   "it prints console.Text and the log",
+	"agent/metrics.go":    "it only reads a counter of the log",
+	"start.go":            "it passes the stream to the log's queue",
 	"app.go":              "it passes the streams to the library",
 	"completion.go":       "completion",
 	"change/terminal.go":  "the variables, questions and numbers",

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"etcdops/commands/config"
+	"etcdops/commands/logs"
 	"etcdops/discover/prose"
 	"etcdops/proxy"
 	"etcdops/proxy/admin"
@@ -71,6 +72,9 @@ func (a *agent) Status() admin.Status {
 func (a *agent) Stats() admin.Stats {
 	st, presented := a.proxyStats()
 	st.Refreshes = a.members.Refreshes()
+	if queue, ok := a.Stderr.(*logs.Queue); ok {
+		st.DroppedLogLines = queue.Dropped()
+	}
 	files := a.tls.Load()
 	st.Certificates = []admin.Certificate{}
 	for i, conf := range []*tls.Config{files.Listener, files.Members, files.Peers} {

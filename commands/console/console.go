@@ -38,7 +38,7 @@ func New(stdin io.Reader, stdout, stderr io.Writer) Console {
 
 // width returns the number of columns of a terminal, and 0 for anything else.
 func width(stream any) int {
-	file, ok := stream.(*os.File)
+	file, ok := File(stream)
 	if !ok || !term.IsTerminal(int(file.Fd())) {
 		return 0
 	}
@@ -46,6 +46,15 @@ func width(stream any) int {
 		return columns
 	}
 	return 80 // a serial console doesn't know its size
+}
+
+// File returns the file of a stream, even if that is behind a writer with an Unwrap method, such as the log's queue.
+func File(stream any) (file *os.File, ok bool) {
+	if wrapper, ok := stream.(interface{ Unwrap() io.Writer }); ok {
+		stream = wrapper.Unwrap()
+	}
+	file, ok = stream.(*os.File)
+	return file, ok
 }
 
 // ToStderr returns a copy that prints its pages to standard error.

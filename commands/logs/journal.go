@@ -3,7 +3,6 @@ package logs
 import (
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"strings"
 	"syscall"
@@ -57,7 +56,7 @@ func Errors(c *console.Console) io.Writer {
 // isJournal reports whether standard error is connected to the journal. The variable isn't enough,
 // because a process whose output is redirected inherits it (systemd.exec(5)).
 func isJournal(c *console.Console) bool {
-	file, ok := c.Stderr.(*os.File)
+	file, ok := console.File(c.Stderr)
 	if !ok {
 		return false
 	}

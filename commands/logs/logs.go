@@ -4,7 +4,7 @@
 //	the journal       the same lines, each with its priority: see journal.go
 //	a terminal        short lines that fit its width, unless they are JSON: see terminal.go
 //
-// Call [New], and then [Output.Logger].
+// Call [New], and then [Output.Logger]. The agent's standard error is a [Queue], so that no write to it blocks.
 package logs
 
 import (
@@ -68,10 +68,11 @@ func withLists(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// escaper escapes the characters that could control a terminal, and that slog and etcd leave in their lines.
+// escaper escapes the characters that could control a terminal, and that slog and etcd leave in their lines. It
+// writes whole lines, up to maxLine, so that a Queue drops no part of one.
 type escaper struct {
 	to      io.Writer
-	partial []byte // the start of a character that the next write completes
+	partial []byte // the start of a line or a character that a later write completes
 }
 
 func (e *escaper) Write(p []byte) (int, error) {
@@ -79,6 +80,9 @@ func (e *escaper) Write(p []byte) (int, error) {
 	end := max(len(text)-utf8.UTFMax, 0)
 	for end < len(text) && utf8.FullRune(text[end:]) {
 		end++
+	}
+	if lineEnd := bytes.LastIndexByte(text, '\n') + 1; len(text)-lineEnd < maxLine {
+		end = lineEnd
 	}
 	e.partial = bytes.Clone(text[end:])
 	_, err := io.WriteString(e.to, quote.JSON(string(text[:end])))

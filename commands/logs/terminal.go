@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -101,7 +100,7 @@ func format(c *console.Console, r slog.Record) string {
 
 // columns returns the current width of the terminal, which may have been resized since the start.
 func columns(c *console.Console) int {
-	if file, ok := c.Stderr.(*os.File); ok {
+	if file, ok := console.File(c.Stderr); ok {
 		if width, _, err := term.GetSize(int(file.Fd())); err == nil && width > 0 {
 			return width
 		}

@@ -32,6 +32,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 
 	gauge.add("build_info", "The version of the proxy; always 1.", 1, "version", status.Version, "go_version", runtime.Version())
 	gauge.add("ready", "1 if /readyz succeeds, else 0.", oneIf(len(status.NotReady) == 0))
+	counter.add("dropped_log_lines_total", "Log lines that were dropped because the log wasn't read fast enough.", float64(stats.DroppedLogLines))
 
 	for _, r := range stats.Requests {
 		counter.add("requests_total", "Finished requests, by API, call or HTTP method, result, and the member that answered; member=none means that the proxy itself answered.",

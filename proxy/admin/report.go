@@ -74,6 +74,7 @@ type Stats struct {
 
 	ConnectionLimit int   `json:"client_connections_limit"`
 	Watches         int64 `json:"watches"` // now; unlike Open, it counts each watch on a gRPC stream, and those of all APIs
+	DroppedLogLines int   `json:"dropped_log_lines"`
 }
 
 // MarshalJSON adds a field with the name of a count's label in /metrics, if that isn't "reason".
