@@ -106,7 +106,7 @@ func TestDrainHTTP2(t *testing.T) {
 		"/etcdserverpb.Watch/Watch":          {unavailable, 0},
 		"/v3electionpb.Election/Observe":     {unavailable, 0},
 		"/grpc.health.v1.Health/Watch":       {unavailable, 0},
-		"/etcdserverpb.Lease/LeaseKeepAlive": {unavailable, lockGrace},
+		"/etcdserverpb.Lease/LeaseKeepAlive": {unavailable, 0},
 		"/v3lockpb.Lock/Lock":                {unknown, lockGrace},
 		"/v3electionpb.Election/Campaign":    {unknown, lockGrace},
 		"/etcdserverpb.KV/Put":               {unknown, drainTime},

@@ -112,14 +112,16 @@ func (cc *clientConn) streamGone() {
 }
 
 // EndWaits ends the open gRPC watches, keep-alive streams, Observe and Health/Watch calls with UNAVAILABLE. If withLocks
-// is set, it also ends Lock and Campaign, and keep-alive streams without a response. Call it after Drain.
+// is set, it also ends Lock and Campaign. Call it after Drain.
 func (r *Relay) EndWaits(message string, withLocks bool) {
 	var b batch
 	for _, cc := range r.clientConnList() {
 		cc.drain() // a new client must not repeat its call on this connection
 		cc.end(message, func(hs *halfStream) bool {
 			kind := hs.s.call.Kind()
-			return isResumable(hs) || kind == policy.Observe || withLocks && (kind == policy.Wait || kind == policy.KeepAlive && !hs.gotEnd)
+			// A clientv3 without leases keeps a stream open that never gets a response.
+			staysOpen := kind == policy.KeepAlive && !hs.gotEnd && time.Since(hs.s.began) >= timers.SlowRequest
+			return isResumable(hs) || staysOpen || kind == policy.Observe || withLocks && kind == policy.Wait
 		}, &b)
 		b.flush()
 	}
