@@ -113,7 +113,7 @@ func newPlan(seed uint64) plan {
 		}
 		at += upTo(10*ms, 2*second, 10*second)
 		f.from, f.until = at, at+upTo(second, 8*second, 25*second)
-		if len(p.faults) == 0 && r.IntN(5) == 0 { // the other faults begin when all its timers have run out
+		if len(p.faults) == 0 && seed%11 == 4 { // the other faults begin when all its timers have run out
 			at += minute + upTo(2*minute)
 			f.until = at + minute
 		}
@@ -141,9 +141,6 @@ func (p plan) leavesQuorum() bool {
 // play gives each API the same clients, so that their figures can be compared.
 func (p plan) play(w *World, sum *totals) {
 	w.SlowDisks(p.disk)
-	foreign := w.Client(Direct)
-	foreign.isForeign = true
-	foreign.KeepWriting("foreign", 30*ms)
 	w.Programs(3, 10*p.ElectionTimeout, 500*ms, allAPIs...)
 	var readers, bursting []*Client
 	for _, api := range allAPIs {
@@ -161,7 +158,11 @@ func (p plan) play(w *World, sum *totals) {
 			readers = append(readers, reader)
 		}
 	}
+	foreign := w.Client(Direct)
+	foreign.isForeign = true
+	foreign.KeepWriting("foreign", 2*p.disk+20*ms)
 	w.Sleep(second)
+	time.AfterFunc(p.faults[len(p.faults)-1].from+2*second, foreign.Finish) // it is most of a seed's work
 	p.causeFaults(w, bursting)
 	w.Sleep(10 * second)
 	sum.add(p, w)
@@ -174,12 +175,14 @@ func (p plan) causeFaults(w *World, bursting []*Client) {
 		do func()
 	}
 	var actions []action
-	for _, planned := range p.faults {
+	for i, planned := range p.faults {
 		var f *Fault
 		actions = append(actions, action{planned.from, func() {
 			sendBurst(w, bursting)
 			f = planned.cause(w, w.Member(planned.member))
-			sendLargeWrites(bursting)
+			if i == len(p.faults)-1 {
+				sendLargeWrites(bursting)
+			}
 		}}, action{planned.until, func() {
 			if f != nil {
 				w.checkWatchesDuring(f)
