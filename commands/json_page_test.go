@@ -35,6 +35,7 @@ var pageValues = map[string][]string{
 	"speed":          {"discover/health", "LatencyOK"},
 	"unused":         {"discover/member", "UnusedLearner"},
 	"preference":     {"discover/member", "JustBack"},
+	"no check":       {"discover/member", "OneVoter"},
 	"hold":           {"proxy/stats", "LeaderStopped"},
 	"source":         {"discover", "SourceDiscovery"},
 	"source state":   {"discover", "SourceUsed"},

@@ -81,7 +81,7 @@ var noCheckReasons = []struct {
 	{member.Far, "the round trip takes more than 10 ms." + noCheckRisk},
 	{member.SlowReads, "linearizable reads are too slow." + noCheckRisk},
 	{member.LogsReads, "etcd 3.4 would log an error for each check." + noCheckRisk +
-		" To turn it on, give the proxy a certificate whose common name is an etcd user, and restart the proxy."},
+		" If the proxy's certificate has a common name, create a user with that name, and restart the proxy."},
 }
 
 const noCheckRisk = " If the leader dies, more writes fail."

@@ -1,9 +1,12 @@
 package report
 
 import (
+	"reflect"
 	"testing"
 
+	"etcdops/commands/console"
 	"etcdops/discover/member"
+	"etcdops/proxy/admin"
 )
 
 func TestDescribeRoute(t *testing.T) {
@@ -23,6 +26,22 @@ func TestDescribeRoute(t *testing.T) {
 	} {
 		if got := describeRoute(&route); got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// A member without clients isn't named, and one with two URLs only once.
+func TestNoteLeaderCheck(t *testing.T) {
+	for _, reason := range noCheckReasons {
+		status := admin.Status{Route: &member.Route{Others: []member.Standby{{Name: "m3"}, {Name: "m2", Clients: 1}}}}
+		for _, name := range []string{"m2", "m1", "m3", "m1"} {
+			status.Endpoints = append(status.Endpoints, member.Endpoint{MemberName: name, NoLeaderCheck: reason.code})
+		}
+		var got, want console.Page
+		noteLeaderCheck(&got, &status)
+		want.Note("", "The leader check is off at m1 and m2: "+reason.text)
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v", got)
 		}
 	}
 }

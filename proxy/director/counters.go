@@ -26,20 +26,23 @@ type counters struct {
 }
 
 func (c *counters) usage() state.Usage {
-	writes := c.openWrites.Load() + c.openLogins.Load()
+	now, writes := time.Now(), c.openWrites.Load()+c.openLogins.Load()
 	return state.Usage{
 		Sessions: c.sessions.Load(), LastSession: c.lastSession.get(),
 		OpenCalls: c.openReads.Load() + writes, OpenWrites: writes, Sent: c.sent.Load(), Stored: c.stored.Load(),
-		UsualDelay: c.pace[stats.Write].usualDelay(time.Now()),
-		RecentRead: c.recentLatency(false), RecentWrite: c.recentLatency(true),
+		UsualDelay: c.pace[stats.Write].usualDelay(now),
+		RecentRead: c.recentLatency(false, now), RecentWrite: c.recentLatency(true, now),
 	}
 }
 
 // recentLatency rises at once, while the mean needs several calls for that.
-func (c *counters) recentLatency(isWrite bool) time.Duration {
+func (c *counters) recentLatency(isWrite bool, now time.Time) time.Duration {
 	p := &c.pace[stats.Read]
 	if isWrite {
 		p = &c.pace[stats.Write]
+	}
+	if p.answeredAt.age(now) > timers.LatencyTTL {
+		return 0
 	}
 	return max(p.last.get(), p.mean.get())
 }

@@ -109,7 +109,10 @@ func (e *Endpoint) countRead(now time.Time, took time.Duration) {
 	e.leader.extendSlowSpell(now, took)
 	writes := &e.pace[stats.Write] // a write would have taken at least as long
 	writes.addPeak(now, took)
-	writes.last.set(max(writes.last.get(), took))
+	if took > e.recentLatency(true, now) {
+		writes.last.set(took)
+		writes.answeredAt.set(now)
+	}
 }
 
 // countWrite records a write that has just succeeded. While reads are too expensive to be made, the writes keep their

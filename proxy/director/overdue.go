@@ -20,8 +20,8 @@ import (
 //	------------------------------+----------------------------------------------------------------------------
 //	a read, or one that isn't     | if the member has stalled, unless the client has a simple token. A large
 //	  sent yet                    |   range stays, because the check's read is answered meanwhile
-//	a renewal                     | after timers.Overdue, if another member is better, or if it has outlasted the
-//	                              |   check: a follower keeps waiting for a former leader; see renewal.go
+//	a renewal                     | if another member is better, or if it has outlasted the check: a follower keeps
+//	                              |   waiting for a former leader. See renewal.go
 //	a login                       | like a read or like a renewal, but only once, and not while the member may still
 //	                              |   be hashing passwords: see login.go
 //	a new watch                   | like a read, or if the member is ejected for watches
@@ -59,6 +59,9 @@ func (o *Owed) hasOutlastedCheck(s *state.Status, waited time.Duration) bool {
 func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mustEnd bool) {
 	s, waited := e.Status(), now.Sub(o.Since)
 	limit := e.OverdueAfter(c.IsWrite, now)
+	if c.Shape == policy.KeepAlive { // it waits for no disk
+		limit = min(limit, timers.PromptOnLink.At(s.RTT))
+	}
 	if waited < limit || c.mayStaySilent() || c.Call == 0 || c.Call.MeansOneMember() {
 		return false
 	}
@@ -85,14 +88,16 @@ func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mu
 	return mustEnd || isRetryable && s.IsStalled && !c.Session.hasToken()
 }
 
-// OverdueAfter returns how long a call must have waited before Call.Review can have any effect. A few calls that are
+// OverdueAfter returns how long a read or a write must have waited before Call.Review can have any effect. A few calls that are
 // large, or have outlasted a pause, don't hide the next fault.
 func (e *Endpoint) OverdueAfter(isWrite bool, now time.Time) time.Duration {
 	v, reads, writes := e.d.current(), &e.pace[stats.Read], &e.pace[stats.Write]
 	rtt := v.status(e).RTT
 	least := timers.MinOverdue.At(rtt)
-	for _, other := range v.endpoints { // the client may just have come from there
-		least = max(least, v.CheckDelay(other.recentLatency(isWrite)))
+	if s := v.status(e); s.IsUsable && !s.IsStalled {
+		for _, other := range v.endpoints { // the client may just have come from there
+			least = max(least, v.CheckDelay(other.recentLatency(isWrite, now)))
+		}
 	}
 	switch {
 	case !isWrite:

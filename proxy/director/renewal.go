@@ -28,7 +28,18 @@ func (c *Call) Renewed(ttlSeconds int64) {
 	c.history = nil
 	if pause := timers.TokenPause(ttlSeconds); pause > 0 && c.Token.isSimple() {
 		c.maxPause.set(min(cmp.Or(c.maxPause.get(), pause), pause))
+		c.options.Director.tokens.see(c.Token).maxPause.set(c.maxPause.get())
 	}
+}
+
+// tokenPause returns how long a renewal stays at a silent member. Some libraries open a stream for each renewal, so
+// before the first answer, the token's last stream counts.
+func (c *Call) tokenPause() time.Duration {
+	use := c.options.Director.tokens.see(c.Token)
+	if use == nil || !c.isMovable() || c.Began.Sub(use.firstAt) <= timers.NewToken {
+		return c.maxPause.get()
+	}
+	return cmp.Or(c.maxPause.get(), use.maxPause.get(), timers.ResumableDrain)
 }
 
 // prepareMove makes an interrupted stream count as one without a response. If it has stayed for a while, and wasn't
@@ -48,8 +59,10 @@ func (c *Call) reviewRenewal(e *Endpoint, o *Owed, waited time.Duration) (mustEn
 	switch {
 	case c.IsProbe:
 		return false
-	case !s.IsUsable && v.HasQuorum, s.IsStalled && waited >= timers.Overdue:
-		return waited >= c.maxPause.get()
+	case !s.IsUsable && v.HasQuorum:
+		return waited >= c.tokenPause()
+	case s.IsStalled:
+		return waited >= timers.Overdue && c.tokenPause() == 0
 	case waited < timers.Overdue, !o.hasOutlastedCheck(s, waited):
 		return false
 	case o.leaderAfter < timers.MaxReadOverdue.At(s.RTT) && waited < timers.Overdue<<(2*c.stuckRenewals.Load()):

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -13,13 +14,15 @@ import (
 // tokens of its neighbours. So a call with such a token only leaves if the token is new, if its own calls have failed,
 // too, or if the member lacks the API.
 
-// tokenUses remembers simple tokens across their clients' connections. A new entry may replace any other.
-type tokenUses [1 << 12]atomic.Pointer[tokenUse]
+// tokenUses remembers simple tokens across their clients' connections. A new entry may replace any other in
+// its bucket, so tokens that stay in use soon have one each.
+type tokenUses [1 << 12][4]atomic.Pointer[tokenUse]
 
 type tokenUse struct {
 	token    Token
 	firstAt  time.Time
 	failedAt atomicTime               // when one of its calls last counted against a member
+	maxPause atomicDuration           // of its latest keep-alive stream
 	at       atomic.Pointer[Endpoint] // of its latest gRPC session
 }
 
@@ -28,12 +31,14 @@ func (u *tokenUses) see(t Token) *tokenUse {
 	if !t.isSimple() {
 		return nil
 	}
-	slot := &u[t%Token(len(u))]
-	use := slot.Load()
-	if use == nil || use.token != t {
-		use = &tokenUse{token: t, firstAt: time.Now()}
-		slot.Store(use)
+	bucket := &u[t%Token(len(u))]
+	for i := range bucket {
+		if use := bucket[i].Load(); use != nil && use.token == t {
+			return use
+		}
 	}
+	use := &tokenUse{token: t, firstAt: time.Now()}
+	bucket[rand.IntN(len(bucket))].Store(use)
 	return use
 }
 

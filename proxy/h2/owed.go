@@ -98,8 +98,9 @@ func (m *memberConn) reviewDebts(now time.Time) {
 	}
 	var ending []*halfStream
 	hasWrite := false
-	next := timers.MinOverdue.Base // for the calls that are still to come
-	readLimit, writeLimit := m.ep.OverdueAfter(false, now), m.ep.OverdueAfter(true, now)
+	next := timers.MinOverdue.Base                                  // for the calls that are still to come
+	readLimit := min(m.ep.OverdueAfter(false, now), timers.Overdue) // also for renewals
+	writeLimit := m.ep.OverdueAfter(true, now)
 	for i := range m.debts.slots {
 		d := &m.debts.slots[i]
 		if d.hs == nil {

@@ -80,7 +80,7 @@ func (s *stream) done(from *halfStream, r *director.Result) (verdict director.Ve
 	}
 	verdict = s.routing.Done(r)
 	if verdict == director.Retry {
-		s.private = s.private || from.c.member.provoked.Load()
+		s.private = s.private || from.c.member.provoked.Load() && !s.answered // a header that was answered is harmless
 		s.hasMoved, s.answered = s.hasMoved || s.answered, false
 		s.member = nil // from now on, new data from the client is added to the replay buffer
 	}

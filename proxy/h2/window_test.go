@@ -111,7 +111,7 @@ func TestWindowAfterCancelOnADeadConnection(t *testing.T) {
 	wait.Until(t, "the data is queued", func() bool {
 		cc.mu.Lock()
 		defer cc.mu.Unlock()
-		return clientWindow-cc.recvLeft-cc.recvOwed == 15005
+		return cc.streams[id].held == 15005
 	})
 	cc.mu.Lock()
 	s := cc.streams[id].s

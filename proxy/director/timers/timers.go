@@ -33,6 +33,8 @@ var (
 const (
 	// PeakHalfLife is how quickly a member's slowest answer is forgotten.
 	PeakHalfLife = 5 * time.Second
+	// LatencyTTL is how long slow answers can delay a check, so that a hiccup doesn't hide a quiet proxy's next fault.
+	LatencyTTL = time.Minute
 	// PasswordHash is the time for a login with etcd's default --bcrypt-cost. It applies until one has been answered.
 	PasswordHash = 100 * time.Millisecond
 	// MinReviewInterval is how often a relay asks about a call that has just become overdue.
@@ -192,9 +194,12 @@ const (
 	SilenceInterval = 250 * time.Millisecond
 )
 
-// TokenPause returns how long a renewal with a simple token stays there: a third of the TTL. Clients renew after the
-// first third, which leaves the last one for a new login.
-func TokenPause(ttlSeconds int64) time.Duration { return time.Duration(ttlSeconds) * time.Second / 3 }
+// TokenPause returns how long a renewal with a simple token stays there. Clients renew after a third of the TTL, and
+// clientv3 needs the last seconds to get another member's refusal, log in, and renew on a new stream.
+func TokenPause(ttlSeconds int64) time.Duration {
+	third := time.Duration(ttlSeconds) * time.Second / 3
+	return max(third, 2*third-2500*time.Millisecond)
+}
 
 // Connections to members.
 const (

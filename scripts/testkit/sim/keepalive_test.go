@@ -8,6 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -166,9 +170,9 @@ func TestRefusalEndsKeepAliveStream(t *testing.T) {
 func TestKeepAliveWithOldTokenStaysDuringPause(t *testing.T) {
 	Run(t, Config{Prefer: "m2", Auth: true}, func(w *World) {
 		c := w.Client(GRPC)
-		k := openKeepAlive(c, 30)
-		for range 16 {
-			w.Skip(20 * second)
+		k := openKeepAlive(c, 19)
+		for range 21 {
+			w.Skip(15 * second)
 			k.renew(3).at(w.M2)
 		}
 		for _, m := range []*model.Member{w.M2, w.M1} {
@@ -177,12 +181,44 @@ func TestKeepAliveWithOldTokenStaysDuringPause(t *testing.T) {
 			c.Get("k")
 			pause.For(8 * second)
 			k.at(w.M2)
-			w.Until("the member is back", w.Proxy.UsesAll)
+			w.Until("the member is back", func() bool { k.renew(3).at(w.M2); w.Sleep(second); return w.Proxy.UsesAll() })
 		}
 
 		pause := w.Pause(w.M2)
 		k.renew(1).ends("invalid auth token")
 		w.Expect(isBetween(time.Since(pause.began), 10*second, 11*second), "the stream has ended after %v", time.Since(pause.began))
+	})
+}
+
+// clientv3 keeps its lease, although the stream first waits for the only member that knows its token.
+func TestLeaseWithOldTokenOutlastsItsMember(t *testing.T) {
+	runEach(t, Config{Prefer: "m2", Auth: true}, silentFaults, func(w *World, fault memberFault) {
+		for _, ttl := range []time.Duration{8, 10, 15, 30} {
+			w.Client(GRPC).HoldLease(ttl * second)
+		}
+		w.Skip(5*minute + 10*second)
+		fault(w, w.M2)
+		w.Sleep(35 * second)
+		w.Expect(w.Figures(GRPC).LostLeases == 0, "leases are lost")
+	})
+}
+
+// Unlike clientv3, some libraries open a stream for each renewal, without another login.
+func TestSingleRenewalWithTokenStaysDuringPause(t *testing.T) {
+	Run(t, Config{Prefer: "m2", Auth: true}, func(w *World) {
+		k := openKeepAlive(w.Client(GRPC), 30)
+		login, _ := pb.NewAuthClient(k.conn).Authenticate(k.ctx, &pb.AuthenticateRequest{})
+		conn, _ := grpc.NewClient("passthrough:///"+strings.TrimPrefix(w.Proxy.URL, "http://"),
+			grpc.WithContextDialer(k.process.DialAddress), grpc.WithTransportCredentials(insecure.NewCredentials()))
+		defer conn.Close()
+		for _, length := range []time.Duration{0, 7 * second} {
+			pause := w.Pause(w.M2)
+			k.stream, _ = pb.NewLeaseClient(conn).LeaseKeepAlive(metadata.AppendToOutgoingContext(k.ctx, "token", login.GetToken()))
+			k.renew(1)
+			pause.For(length)
+			k.at(w.M2)
+			w.Sleep(5 * second)
+		}
 	})
 }
 

@@ -61,3 +61,23 @@ func TestSlowClusterGetsFewReads(t *testing.T) {
 		c.Get("k").Succeeds().Within(10 * second)
 	})
 }
+
+// One slow moment of the whole cluster doesn't delay renewals at all, and other calls only for a minute.
+func TestHiccupHidesNoLaterFault(t *testing.T) {
+	runEach(t, Config{Prefer: "m2"}, map[string]time.Duration{"soon": second, "later": 2 * minute}, func(w *World, gap time.Duration) {
+		c := w.Client(GRPC)
+		k := openKeepAlive(c, 600)
+		k.renew(1).at(w.M2)
+		hiccup, read := w.Pause(w.M1), c.Get("k")
+		hiccup.For(700 * ms)
+		read.Succeeds()
+		w.Sleep(gap)
+
+		pause := w.Pause(w.M2)
+		if gap > minute {
+			c.Get("k").Succeeds().Within(800 * ms)
+		}
+		k.renew(1).at(w.M1, w.M3)
+		w.Expect(time.Since(pause.began) < 2*second, "the renewal has taken %v", time.Since(pause.began))
+	})
+}
