@@ -42,6 +42,8 @@ const (
 	etcdsVariable = "ETCDS"
 	// releasesVariable is the path of a directory with test binaries of the releases: ba54547/etcdops and so on.
 	releasesVariable = "RELEASES"
+	// resultsVariable is the path of a directory in which scripts can leave files for scripts/verify to print.
+	resultsVariable = "RESULTS"
 )
 
 var commands = map[string]func(ts *testscript.TestScript, neg bool, args []string){
@@ -139,7 +141,7 @@ func setUp(env *testscript.Env) error {
 	} {
 		env.Setenv(name, value)
 	}
-	for _, name := range []string{etcdsVariable, releasesVariable} {
+	for _, name := range []string{etcdsVariable, releasesVariable, resultsVariable} {
 		if dir := os.Getenv(name); dir != "" {
 			env.Setenv(name, dir)
 		}
