@@ -157,6 +157,10 @@ func loads() []*workload {
 			limits: []limit{{metric: latencyMedian, atMost: 2, of: unchecked}},
 		},
 		{
+			name: "cloud-disk", summary: "v3 put at random times, at a follower of three members whose syncs take 8 ms longer, while the other follower gets 100 puts a second",
+			run: cloudDisk, rounds: 7, time: 4 * time.Second, keepLimits: true, extra: true,
+		},
+		{
 			name: "aborting-clients", summary: "1,000 clients with an open JSON watch disconnect at the same time",
 			run: abortingClients, rounds: 5,
 			limits: []limit{{metric: watchesGone, atMost: 1, of: "direct", plus: 1000}},

@@ -11,6 +11,7 @@
 // The faults load requires strace, unshare, ip and nft, and either root or user namespaces.
 // The far-member load requires the same, with nsenter and /dev/net/tun instead of strace.
 // The failover load requires the same without strace. The lone-write load requires that TMPDIR is on a disk.
+// The cloud-disk load requires strace.
 //
 // With -against, the only other proxy is an older etcdops, and the limit is 5 % more CPU time than it
 // uses. The loads range-10, put-10, range-100 and watch then also have the variant "listened": the
