@@ -60,6 +60,9 @@ func TestUnansweredKeepAliveMayBeRepeated(t *testing.T) {
 // An error of the v2 API has the code for "try again" only if that is safe, and may help.
 func TestV2ErrorCode(t *testing.T) {
 	const read = "GET /v2/keys/a HTTP/1.1\r\nHost: a\r\n\r\n"
+	put := func(form string) string {
+		return fmt.Sprintf("PUT /v2/keys/a?ttl=30 HTTP/1.1\r\nHost: a\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: %d\r\n\r\n%s", len(form), form)
+	}
 	mute := []string{newPeer(t, func(net.Conn, *http.Request) bool { return false }).url}
 	for name, tc := range map[string]struct {
 		request           string
@@ -67,11 +70,15 @@ func TestV2ErrorCode(t *testing.T) {
 		status            int
 		readOnly, hasCode bool
 	}{
-		"unsent write":     {request: emptyPost("/v2/keys/a"), status: 503, hasCode: true},
-		"unanswered read":  {request: read, members: mute, status: 502, hasCode: true},
-		"unanswered write": {request: emptyPost("/v2/keys/a"), members: mute, status: 502},
-		"refused write":    {request: emptyPost("/v2/keys/a"), members: mute, readOnly: true, status: 501},
-		"JSON gateway":     {request: emptyPost("/v3/kv/put"), status: 503},
+		"unsent write":       {request: emptyPost("/v2/keys/a"), status: 503, hasCode: true},
+		"unanswered read":    {request: read, members: mute, status: 502, hasCode: true},
+		"unanswered write":   {request: emptyPost("/v2/keys/a"), members: mute, status: 502},
+		"unanswered swap":    {request: put("prevValue=a&value=b"), members: mute, status: 502},
+		"unanswered set":     {request: put(""), members: mute, status: 502},
+		"unanswered renewal": {request: put("prevValue=a&value=a"), members: mute, status: 502, hasCode: true},
+		"unanswered refresh": {request: put("refresh=true"), members: mute, status: 502, hasCode: true},
+		"refused write":      {request: emptyPost("/v2/keys/a"), members: mute, readOnly: true, status: 501},
+		"JSON gateway":       {request: emptyPost("/v3/kv/put"), status: 503},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
+	"strings"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -122,7 +124,21 @@ func (a *attempt) handleError(err error) (open, final bool) {
 	if !isRead {
 		text = "outcome unknown: " + text
 	}
-	return x.replyJSON(http.StatusBadGateway, text, isRead || x.class.Shape == policy.KeepAlive), true
+	return x.replyJSON(http.StatusBadGateway, text, isRead || x.isRenewal()), true
+}
+
+// isRenewal reports whether the request only extends a TTL, which does no harm twice. In the v2 API, that is a refresh,
+// or a write of the value that the key must already have. Patroni renews its lock with such a write.
+func (x *exchange) isRenewal() bool {
+	if x.class.API != stats.V2 || x.head.method != http.MethodPut || x.try.sending != nil {
+		return x.class.Shape == policy.KeepAlive
+	}
+	_, query, _ := strings.Cut(x.head.target, "?")
+	if strings.HasPrefix(x.head.first("Content-Type"), "application/x-www-form-urlencoded") {
+		query = string(x.replay) + "&" + query // members prefer the body's values
+	}
+	form, _ := url.ParseQuery(query)
+	return form.Has("ttl") && (form.Get("refresh") == "true" || form.Has("prevValue") && form.Get("prevValue") == form.Get("value"))
 }
 
 // truncate ends a response that the member hasn't completed.

@@ -39,8 +39,12 @@ func TestSlowClusterGetsFewReads(t *testing.T) {
 	}
 	cases := map[string]load{}
 	for _, l := range []load{
-		{30 * ms, 10 * second, false, put}, {200 * ms, 10 * second, false, put}, {500 * ms, second, false, put},
-		{200 * ms, 10 * second, true, put}, {300 * ms, second, true, put}, {300 * ms, 5 * second, true, get},
+		{30 * ms, 10 * second, false, put},
+		{200 * ms, 10 * second, false, put},
+		{500 * ms, second, false, put},
+		{200 * ms, 10 * second, true, put},
+		{300 * ms, second, true, put},
+		{300 * ms, 5 * second, true, get},
 	} {
 		cases[fmt.Sprint(l.op, l.disk, l.pause, l.isBusy)] = l
 	}
