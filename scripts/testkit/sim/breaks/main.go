@@ -51,7 +51,7 @@ var mutations = []mutation{
 	},
 	{
 		"a watch loses events", "proxy/h2/response.go", "	var done int",
-		`if strings.HasSuffix(hs.s.path, "Watch") && time.Now().Second() == 3 { p = nil }; var done int`,
+		`if strings.HasSuffix(hs.s.path, "Watch") && len(p) > 0 && p[len(p)-1] == '3' { p = nil }; var done int`,
 		"TestSeeds/^1$", "has missed or repeated an event",
 	},
 	{

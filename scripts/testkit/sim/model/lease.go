@@ -78,9 +78,13 @@ func (p *process) serveRenewal(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// renewHere first waits for the grant, whose index is the lease's ID.
+// renewHere first waits for the grant, whose index is the lease's ID. A lease that has expired can't be renewed, so it
+// then waits for the revocation, or for the end of its leadership (server/lease/lessor.go, Renew).
 func (p *process) renewHere(id int64) (ttl int64) {
-	_ = p.await(p.ctx, func() bool { return p.store.applied >= uint64(id) })
+	_ = p.await(p.ctx, func() bool {
+		isExpiring := p.leads() && p.store.leases[id] > 0 && time.Now().After(p.leaseEnds[id])
+		return p.store.applied >= uint64(id) && !isExpiring
+	})
 	p.update(func() { ttl = p.extendLease(id, 0) })
 	return ttl
 }
