@@ -141,11 +141,14 @@ func TestRecordsOfRefusals(t *testing.T) {
 
 // The member's answer depends on the key, so a key with another request's result would show.
 func TestReusedStreamsKeepTheirKeys(t *testing.T) {
+	hangs := make(chan struct{}, 100)
 	r := startRig(t, startAnswering(t, func(p *peer, id uint32, data []byte) {
 		switch text := string(data); {
 		case strings.Contains(text, "/reset"):
 			p.reset(id, http2.ErrCodeInternal)
-		case !strings.Contains(text, "/hang"):
+		case strings.Contains(text, "/hang"):
+			hangs <- struct{}{}
+		default:
 			p.respondToTxn(id, strings.Contains(text, "/then"))
 		}
 	}).url)
@@ -170,6 +173,7 @@ func TestReusedStreamsKeepTheirKeys(t *testing.T) {
 				}
 			}
 		}
+		<-hangs // later requests can overtake one that waits for the first connection
 		c.reset(hung, http2.ErrCodeCancel)
 		want = append(want, "Watch [/hang"+n+"] Canceled [m1]", "Txn [/else"+n+"=delete] OK [m1]", "Txn [/then"+n+"=put] OK [m1]",
 			"Range [/reset"+n+"] Internal [m1]", "Range [] OK [m1]")
