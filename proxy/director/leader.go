@@ -62,11 +62,12 @@ func (e *Endpoint) lacksLeaderEvidence(v *view, now time.Time) bool {
 
 func (l *leaderEvidence) isInSlowSpell(now time.Time) bool { return l.slowUntil.age(now) < 0 }
 
-// extendSlowSpell suspends the checks for a few times a long answer's latency. A slow read begins such a spell, and slow
-// writes continue it. So a cluster that has become slow delays writes only once, and a hiccup has no lasting effect.
-func (l *leaderEvidence) extendSlowSpell(now time.Time, latency time.Duration) {
+// extendSlowSpell suspends the checks after a slow answer, for a few times its latency or the usual delay, so that some
+// quicker answers in between don't end the spell. A slow read begins it, and only slow writes continue it. So a cluster
+// that has become slow delays writes only once, and a hiccup has no lasting effect.
+func (l *leaderEvidence) extendSlowSpell(now time.Time, latency, usual time.Duration) {
 	if latency > timers.MinOverdue.Base {
-		l.slowUntil.set(member.Later(l.slowUntil.get(), now.Add(3*min(latency, timers.Overdue))))
+		l.slowUntil.set(member.Later(l.slowUntil.get(), now.Add(3*min(max(latency, usual), timers.Overdue))))
 	}
 }
 
@@ -106,7 +107,7 @@ func (c *Call) joinLeaderCheck(v *view, e *Endpoint) {
 func (e *Endpoint) countRead(now time.Time, took time.Duration) {
 	e.leader.seenAt.set(now)
 	e.leader.readCost.smooth(min(took, 3*e.maxReadCost())) // so that only several slow reads count as usual
-	e.leader.extendSlowSpell(now, took)
+	e.leader.extendSlowSpell(now, took, 0)
 	writes := &e.pace[stats.Write] // a write would have taken at least as long
 	writes.addPeak(now, took)
 	if took > e.recentLatency(true, now) {
@@ -121,7 +122,7 @@ func (e *Endpoint) countRead(now time.Time, took time.Duration) {
 func (e *Endpoint) countWrite(now time.Time, latency time.Duration) {
 	e.leader.seenAt.set(now)
 	if e.leader.isInSlowSpell(now.Add(-latency)) {
-		e.leader.extendSlowSpell(now, max(latency, e.pace[stats.Write].usualDelay(now))) // a few quicker ones don't end it
+		e.leader.extendSlowSpell(now, latency, e.pace[stats.Write].usualDelay(now))
 	}
 	if cost := e.leader.readCost.get(); cost > e.maxReadCost() {
 		usual := cmp.Or(e.pace[stats.Write].mean.get(), cost)

@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"etcdops/discover/member"
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/policy"
 	"etcdops/scripts/testkit/sim/model"
 )
@@ -166,6 +167,7 @@ func TestLeaderCheckOnOrdinaryDisks(t *testing.T) {
 		w.Client(Direct).Load("other", 10*ms)
 		c := w.Client(GRPC)
 		reads := readsFor(c, 150*ms)
+		w.Sleep(3 * timers.Overdue) // a burst of the load can make a single read slow, which is the next test's case
 		w.Expect(reads >= 20 && w.Proxy.Endpoint(w.M2).NoLeaderCheck == "", "%d reads; %+v", reads, w.Proxy.Endpoint(w.M2))
 
 		w.PowerOff(w.M1)
@@ -173,6 +175,29 @@ func TestLeaderCheckOnOrdinaryDisks(t *testing.T) {
 		write := c.Put("k")
 		election := w.Election(w.M1)
 		write.Succeeds().Within(election + 500*ms)
+	})
+}
+
+// One slow read suspends the check for three times its length. Writes at the disks' usual pace don't prolong that.
+func TestLeaderCheckResumesAfterOneSlowRead(t *testing.T) {
+	runBoth(t, Config{Prefer: "m2"}, func(w *World, api API) {
+		w.SlowDisks(30 * ms)
+		c := w.Client(api)
+		readsFor(c, 150*ms)
+		w.Sleep(150 * ms)
+
+		pause, write := w.Pause(w.M1), c.Put("k")
+		pause.For(200 * ms)
+		write.Succeeds()
+		w.Expect(w.Proxy.Endpoint(w.M2).NoLeaderCheck == member.SlowReads, "the status has %+v", w.Proxy.Endpoint(w.M2))
+		for range 5 {
+			w.Sleep(150 * ms)
+			c.Put("k").Succeeds()
+		}
+
+		w.PowerOff(w.M1)
+		w.Sleep(150 * ms)
+		c.Put("k").Succeeds()
 	})
 }
 
