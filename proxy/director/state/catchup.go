@@ -48,12 +48,15 @@ func (m *Machine) advanceCatchUp(e *endpoint) {
 	}
 }
 
-// failCatchUp ends all moves to the endpoint, and keeps other clients from trying the same.
+// failCatchUp ends all moves to the endpoint, and keeps other clients from trying the same. In a cluster that is
+// slow everywhere, such a failure is usual, so the check depends on the budget.
 func (m *Machine) failCatchUp(e *endpoint) {
 	e.catchUp.wanted = 0
 	e.catchUp.Failures++
 	e.warmAt = m.now.Add(timers.WarmUp)
-	m.requestCheck(e)
+	if !m.isOverBudget() {
+		m.requestCheck(e)
+	}
 }
 
 // promptProbe returns a probe on the link that a working member answers in time, with the leader's help.
