@@ -31,11 +31,14 @@ type check struct {
 type comparison struct {
 	reads      []ProbeID
 	isAnswered bool
-	stored     uint64    // the checked member's Usage.Stored at the first answer
-	stallAt    time.Time // zero before the first answer
-	isStalled  bool
-	took       time.Duration // the first answer
-	deadline   time.Time     // for the check; zero before the first answer, and after the check was cancelled
+
+	// These are set at the first answer.
+	answeredAt time.Time
+	took       time.Duration
+	stored     uint64 // the checked member's Usage.Stored
+
+	usual                  time.Duration // the checked member's highest Usage.UsualDelay since then
+	isStalled, isCancelled bool
 }
 
 type (
@@ -154,11 +157,23 @@ func (m *Machine) advanceComparison(e *endpoint) {
 	switch c := e.check.comparison; {
 	case c == nil && e.drain == nil && m.dueOrWake(e.check.began.Add(e.scale(timers.SlowProbe))):
 		m.startComparison(e)
-	case c != nil && !c.isStalled && e.state == Serving && m.dueOrWakeIfSet(c.stallAt):
+	case c != nil && c.isAnswered && !c.isCancelled:
+		m.judgeComparison(e, c)
+	}
+}
+
+// judgeComparison follows the member's usual delay, because on slow disks a burst makes all writes take longer.
+func (m *Machine) judgeComparison(e *endpoint, c *comparison) {
+	c.usual = max(c.usual, m.usage[e.id].UsualDelay)
+	isLate := func(least timers.Scaled) bool {
+		return m.dueOrWake(c.answeredAt.Add(max(e.scale(least), c.usual, 4*c.took))) // on a busy machine, all are slow
+	}
+	switch {
+	case !c.isStalled && e.state == Serving && isLate(timers.MinOverdue):
 		c.isStalled = true
 		m.onStall(e, m.now.Sub(e.check.began), c.took)
-	case c != nil && m.dueOrWakeIfSet(c.deadline):
-		c.deadline = time.Time{}
+	case isLate(timers.PromptOnNewConn):
+		c.isCancelled = true
 		m.do(CancelProbe{e.check.probe, ErrOthersAnswer})
 	}
 }
@@ -179,10 +194,7 @@ func (m *Machine) startComparison(e *endpoint) {
 				other.check.isWanted = true
 			}
 			if !c.isAnswered {
-				c.isAnswered, c.stored, c.took = true, m.usage[e.id].Stored, r.Took
-				usual := max(4*r.Took, m.usage[e.id].UsualDelay) // on a busy machine, all are slow
-				c.stallAt = m.now.Add(max(e.scale(timers.MinOverdue), usual))
-				c.deadline = m.now.Add(max(e.scale(timers.PromptOnNewConn), usual))
+				c.isAnswered, c.answeredAt, c.took, c.stored = true, m.now, r.Took, m.usage[e.id].Stored
 			}
 		})
 	}

@@ -33,7 +33,7 @@ import (
 //	list m1 m2 +tunnel        a member list; + marks a fallback
 //	wait 1s                   lets time pass
 //	answer m1 check WORD…     ends the member's probe with that question; see results
-//	usage m1 WORD=N…          sets sessions, writes or stored
+//	usage m1 WORD=N…          sets sessions, writes, sent, stored or usual-ms
 //	EVENT m1 [ARGUMENT]       see script.event
 
 var update = flag.Bool("update", false, "write the output into the scripts")
@@ -180,7 +180,11 @@ func (s *script) event(name string, id ID, args []string) Event {
 		return s.answer(id, Question(args[0]), args[1:])
 	case "usage":
 		writes := number(args, "writes")
-		s.usage[id] = Usage{Sessions: number(args, "sessions"), OpenCalls: writes, OpenWrites: writes, Sent: uint64(number(args, "sent")), Stored: uint64(number(args, "stored"))}
+		s.usage[id] = Usage{
+			Sessions: number(args, "sessions"), OpenCalls: writes, OpenWrites: writes,
+			Sent: uint64(number(args, "sent")), Stored: uint64(number(args, "stored")),
+			UsualDelay: time.Duration(number(args, "usual-ms")) * time.Millisecond,
+		}
 		return Tick{}
 	case "link-ended":
 		return LinkEnded{link(), args[0] == "broken"}
