@@ -287,9 +287,9 @@ var badInputs = map[string]badInput{
 		`proxy promote --abort --dry-run`, nil, console.ExitUsage,
 		"--abort and --dry-run contradict each other", "use one of them",
 	},
-	"promote, flags for an etcd that it doesn't start": {
-		`proxy promote m4 --stage env -- --quota-backend-bytes=1`, nil, console.ExitUsage,
-		"--stage env and etcd's own flags contradict each other", "use one of them",
+	"promote, a negative time to wait": {
+		`proxy promote m4 --wait=-1s`, nil, console.ExitUsage,
+		"--wait must not be negative", "for example: --wait 5m",
 	},
 	"promote, no time": {
 		`proxy promote m4 --stall-timeout -1m`, nil, console.ExitUsage,

@@ -20,8 +20,8 @@ func newProxyPromoteCommand(env *Env) *cli.Command {
 		Category:  categoryChange,
 		Usage:     "make this machine a member of the cluster",
 		ArgsUsage: "NAME [-- " + cmdline.EtcdArgs + "]",
-		Description: `Turns the proxy on this machine into the member NAME. No client request fails. The command
-first shows the plan and asks for confirmation. If values are missing,
+		Description: `Turns the proxy on this machine into the member NAME. No client request fails, except with
+etcd 3.4, for which the proxy stops first. The command shows the plan and asks for confirmation. If values are missing,
 such as the name, URLs or certificates, it prints the complete command. Ctrl-C stops only this command. The
 promotion continues: to see its progress, run the command again.
 

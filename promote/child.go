@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -34,13 +35,10 @@ const (
 )
 
 // startEtcd starts etcd. During a promotion, etcd shares its client URLs with the proxy, and later with the
-// proxy of a demotion. So we connect to it on a private socket.
+// proxy of a demotion. So we connect to it on a private socket. etcd 3.4 can do neither.
 func (p *Promoter) startEtcd(ctx context.Context) error {
 	p.endDrain()
 	plan := &p.journal.Plan
-	if !plan.Binary.SharesPorts() && !p.Phase().IsMember() { // only ba54547 began such promotions
-		return errors.New("etcd 3.4 can't listen on the proxy's ports while the proxy is running: undo the promotion, and use --stage env; if the member can already vote, stop the proxy and start etcd with its variables")
-	}
 	if err := p.waitForLock(ctx); err != nil {
 		return err
 	}
@@ -71,9 +69,12 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 		cmd.Env = slices.DeleteFunc(cmd.Env, func(one string) bool { return strings.HasPrefix(one, "ETCD_LISTEN_METRICS_URLS=") })
 	}
 	// If a variable is repeated, the last value is used.
-	cmd.Env = append(cmd.Env, "ETCD_LISTEN_CLIENT_URLS="+strings.Join(p.etcdURLs(), ","), "ETCD_SOCKET_REUSE_PORT=true")
+	cmd.Env = append(cmd.Env, "ETCD_LISTEN_CLIENT_URLS="+strings.Join(p.etcdURLs(), ","))
+	if plan.Binary.SharesPorts() {
+		cmd.Env = append(cmd.Env, "ETCD_SOCKET_REUSE_PORT=true")
+	}
 	if urls := p.HTTPURLs(plan); len(urls) > 0 {
-		cmd.Env = append(cmd.Env, etcd.Variable(httpURLsFlag)+"="+strings.Join(besideProxy(p.httpSocket(), urls), ","))
+		cmd.Env = append(cmd.Env, etcd.Variable(httpURLsFlag)+"="+strings.Join(p.listenAt(p.httpSocket(), urls), ","))
 	}
 	for name, value := range p.log.Overrides() {
 		cmd.Env = append(cmd.Env, etcd.Variable(name)+"="+value)
@@ -93,16 +94,32 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 
 // learner returns how to reach an etcd of this member.
 func (p *Promoter) learner(process *etcd.Process) *cluster.Learner {
-	return &cluster.Learner{
-		ID: p.journal.MemberID, Process: process, Socket: p.httpSocket(), Host: p.allowedHost(),
-		DataDir: p.DataDir, WALDir: p.journal.Plan.WALDir,
+	plan := &p.journal.Plan
+	socketURL := func(path string) string { return (&url.URL{Scheme: "unix", Path: path}).String() }
+	l := &cluster.Learner{
+		ID: p.journal.MemberID, Process: process, DataDir: p.DataDir, WALDir: plan.WALDir,
+		GRPCURL: socketURL(p.socket), HTTPURL: socketURL(p.httpSocket()),
+		Dialer: remote.Dialer{Host: p.allowedHost(), TLS: cluster.LocalTLS(p.Follower.Dialer().TLS)},
 	}
+	if !plan.Binary.SharesPorts() {
+		l.GRPCURL = preferPlain(p.GRPCURLs(plan))
+		l.HTTPURL = cmp.Or(preferPlain(p.HTTPURLs(plan)), l.GRPCURL)
+	}
+	return l
+}
+
+// preferPlain returns the first URL that needs no certificate, or else the first one, or "".
+func preferPlain(urls []string) string {
+	if i := slices.IndexFunc(urls, func(raw string) bool { return Scheme(raw) == "http" }); i >= 0 {
+		return urls[i]
+	}
+	return cmp.Or(urls...)
 }
 
 // healthTimeout is longer than etcd waits for a quorum by default, so that its own reason arrives.
 const healthTimeout = 15 * time.Second
 
-// AskHealth returns etcd's response at /health.
+// AskHealth passes a user's request for /health on to etcd. Our own checks use cluster.Learner.Read.
 func (p *Promoter) AskHealth(ctx context.Context, query string) (remote.Response, error) {
 	child := p.child.Load()
 	if child == nil {
@@ -141,16 +158,15 @@ func (p *Promoter) killEtcd() {
 
 // etcdURLs returns the URLs at which etcd listens for gRPC clients.
 func (p *Promoter) etcdURLs() []string {
-	urls := besideProxy(p.socket, p.GRPCURLs(&p.journal.Plan))
-	if !p.journal.Plan.Binary.SharesPorts() { // it doesn't need a private socket, and can't listen on a path
-		return urls[1:]
-	}
-	return urls
+	return p.listenAt(p.socket, p.GRPCURLs(&p.journal.Plan))
 }
 
-// besideProxy returns the URLs of a private socket and of the client URLs. etcd can't share a unix socket with
+// listenAt returns the URLs of a private socket and of the client URLs. etcd can't share a unix socket with
 // the proxy, so it gets another path.
-func besideProxy(private string, clientURLs []string) []string {
+func (p *Promoter) listenAt(private string, clientURLs []string) []string {
+	if !p.journal.Plan.Binary.SharesPorts() { // it needs no private socket, and can't listen on a path
+		return clientURLs
+	}
 	urls := []string{"unix://" + private}
 	for _, raw := range clientURLs {
 		if strings.HasPrefix(raw, "unix") {

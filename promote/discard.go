@@ -80,23 +80,23 @@ func (p *Promoter) WALDir() string {
 	return p.Settings["wal-dir"]
 }
 
-// Discard deletes the data of members that have left the cluster.
-func Discard(dataDir string) error { return deleteMatching(dataDir, keptFolder) }
+// Discard deletes the data of members that have left the cluster, and reports whether there was any.
+func Discard(dataDir string) (bool, error) { return deleteMatching(dataDir, keptFolder) }
 
 // deleteMatching deletes the entries of a directory, which may be missing, whose names match.
-func deleteMatching(path string, pattern *regexp.Regexp) error {
+func deleteMatching(path string, pattern *regexp.Regexp) (found bool, _ error) {
 	dir, err := datadir.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return false, nil
 	} else if err != nil {
-		return err
+		return false, err
 	}
 	defer dir.Close()
 	names, err := dir.Names()
 	for _, name := range names {
 		if pattern.MatchString(name) {
-			err = errors.Join(err, dir.Remove(name))
+			found, err = true, errors.Join(err, dir.Remove(name))
 		}
 	}
-	return err
+	return found, err
 }

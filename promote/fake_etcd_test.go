@@ -41,6 +41,9 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	if len(os.Args) > 1 && os.Args[1] == "--version" { // no version, so the plan's stays
+		return
+	}
 	watchdog.Start()
 	// The tests mostly wait for the Promoter's timers, so the number of CPUs is too low a default. With many more,
 	// they compete for the CPU under the race detector, and each takes nearly as long as all together.
@@ -81,6 +84,7 @@ func runEtcd() error {
 	}
 	calls := grpc.NewServer()
 	pb.RegisterMaintenanceServer(calls, fakeEtcd{peer: peer})
+	pb.RegisterKVServer(calls, fakeEtcd{})
 	server := newServer(calls, http.NewServeMux())
 	for _, listener := range listeners {
 		go server.Serve(listener)
@@ -128,10 +132,15 @@ func join(peer string) (<-chan string, error) {
 	return exit, nil
 }
 
-// fakeEtcd answers the gRPC calls of a drain.
+// fakeEtcd answers the gRPC calls of a hand-over and a drain.
 type fakeEtcd struct {
 	pb.UnimplementedMaintenanceServer
+	pb.UnimplementedKVServer
 	peer string
+}
+
+func (fakeEtcd) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, error) {
+	return &pb.RangeResponse{Header: header(m3)}, nil
 }
 
 func (fakeEtcd) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
@@ -154,7 +163,6 @@ func (e fakeEtcd) MoveLeader(_ context.Context, r *pb.MoveLeaderRequest) (*pb.Mo
 func newServer(calls *grpc.Server, pages *http.ServeMux) *http.Server {
 	for path, text := range map[string]string{
 		"/version": `{"etcdserver":"3.7.3","etcdcluster":"3.7.0"}`,
-		"/health":  `{"health":"true"}`,
 		"/metrics": fmt.Sprint("etcd_server_proposals_applied_total ", raftIndex),
 	} {
 		pages.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, text) })

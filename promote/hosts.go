@@ -1,7 +1,9 @@
 package promote
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"net"
 	"slices"
 	"time"
@@ -23,7 +25,8 @@ type Addresses struct {
 }
 
 // LookUpHosts resolves the names in a request and in the proxy's URLs, and returns those that lead to this machine.
-// If a name leads to loopback, other machines are expected at the address from which this one reaches the members.
+// If a name leads to loopback, other machines are expected at the address from which this one reaches the members,
+// unless this machine still has the one in r.Hosts.
 func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []string) Hosts {
 	var names []string
 	for _, raw := range slices.Concat(r.PeerURLs, r.AdvertiseClientURLs, p.ClientURLs) {
@@ -37,11 +40,11 @@ func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []stri
 		if len(ips) == 0 {
 			continue
 		}
-		at := Addresses{Local: ips[0].String()}
+		at := Addresses{Local: ips[0].String(), External: r.Hosts[name].External}
 		if i := slices.IndexFunc(ips, net.IP.IsGlobalUnicast); i >= 0 {
 			at.External = ips[i].String()
-		} else {
-			at.External = SourceAddress(ctx, memberURLs)
+		} else if !member.IsOwnAddress(net.ParseIP(at.External)) {
+			at.External = cmp.Or(SourceAddress(ctx, memberURLs), at.External)
 		}
 		if hosts == nil {
 			hosts = Hosts{}
@@ -49,6 +52,18 @@ func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []stri
 		hosts[name] = at
 	}
 	return hosts
+}
+
+// refreshHosts looks up the member's names, because a machine may get another address at each boot. A name that
+// doesn't lead to this machine keeps its addresses in the journal.
+func (p *Promoter) refreshHosts(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	hosts := p.LookUpHosts(ctx, p.journal.Plan.Request, p.MemberURLs())
+	p.locked(func() {
+		p.hosts = hosts
+		p.readChanges()
+	})
 }
 
 // ownAddresses returns the addresses of a name that belong to this machine. IPv4 comes first, as in net.Listen.
@@ -88,6 +103,16 @@ func (h Hosts) IsLoopbackAlias(raw string) bool {
 		}
 	}
 	return false
+}
+
+// with returns the names of both. For a name that both have, the newer addresses count.
+func (h Hosts) with(newer Hosts) Hosts {
+	if len(newer) == 0 {
+		return h
+	}
+	all := maps.Collect(maps.All(h))
+	maps.Copy(all, newer)
+	return all
 }
 
 // resolve returns the URLs with their local addresses instead of names.

@@ -29,7 +29,7 @@ const (
 // The steps of a promotion, in order.
 const (
 	StepAdd      = "add"       // the new member is added to the cluster as a learner
-	StepStart    = "start"     // etcd starts while the proxy is running
+	StepStart    = "start"     // etcd starts beside the proxy or, with 3.4, after the proxy has stopped
 	StepCatchUp  = "catch-up"  // the learner catches up and becomes a voter
 	StepHandOver = "hand-over" // clients connect to etcd instead of the proxy
 	StepFinish   = "finish"    // the proxy's last requests finish, and its folder is deleted
@@ -210,6 +210,16 @@ func (j *journal) append(e entry) error {
 
 func (j *journal) has(step, event string) bool {
 	return slices.ContainsFunc(j.entries, func(e entry) bool { return e.Step == step && e.Event == event })
+}
+
+// timeOf returns when an entry was written, or the zero time.
+func (j *journal) timeOf(step, event string) time.Time {
+	for _, e := range j.entries {
+		if e.Step == step && e.Event == event {
+			return e.Time
+		}
+	}
+	return time.Time{}
 }
 
 // steps returns the completed and the remaining steps of the promotion.

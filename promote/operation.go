@@ -171,6 +171,7 @@ type State struct {
 	Progress   *cluster.Progress `json:"progress,omitempty"`
 	Variables  Variables         `json:"variables"`                 // settings of the new member; empty until it has been added
 	Failed     int               `json:"failed_requests,omitempty"` // requests that were aborted when the proxy stopped
+	Downtime   time.Duration     `json:"downtime_ns,omitempty"`     // how long neither the proxy nor etcd served the clients
 	Took       time.Duration     `json:"took_ns,omitempty"`
 }
 

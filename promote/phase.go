@@ -76,6 +76,18 @@ const (
 	endsProcess               // with etcd's exit code, so that the service manager restarts both
 )
 
+// rules returns the row of the current phase, adapted to the member's etcd. j may be nil.
+func (j *journal) rules() rules {
+	r := phases[j.phase()]
+	switch {
+	case j.outside() != nil:
+		r.runs, r.onRestart = proxyPart, waits
+	case r.runs == proxyPart|etcdPart && !j.Plan.Binary.SharesPorts(): // clients have no endpoint, so nothing waits
+		r.runs, r.onRestart = etcdPart, r.onContinue
+	}
+	return r
+}
+
 // phase returns the phase that the entries lead to. j may be nil.
 func (j *journal) phase() Phase {
 	if j == nil {
@@ -113,7 +125,7 @@ var phaseAfter = map[[2]string]Phase{
 	{StepFinish, eventDone}:   PhaseMember,
 }
 
-// IsMember reports whether etcd has replaced the proxy. In all other phases, a proxy serves the clients.
+// IsMember reports whether etcd has replaced the proxy. For the other phases, see Promoter.NeedsProxy.
 func (p Phase) IsMember() bool { return phases[p].runs == etcdPart }
 
 // IsUndo reports whether a promotion is being undone.

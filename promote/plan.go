@@ -60,7 +60,8 @@ type Plan struct {
 	// ServiceSettings are the service's own values of the settings that the plan overrides, as they were
 	// when the plan was made. If one of them changes, it overrides the plan.
 	ServiceSettings map[string]string `json:"service_settings,omitempty"`
-	Outside         *Outside          `json:"outside,omitempty"` // if ba54547 began the promotion, until the agent starts etcd
+	ServiceEtcd     string            `json:"service_etcd,omitempty"` // likewise, Promoter.Etcd
+	Outside         *Outside          `json:"outside,omitempty"`      // if ba54547 began the promotion, until the agent starts etcd
 }
 
 // Old is a member that the new member replaces.
@@ -116,6 +117,15 @@ func (p *Promoter) HTTPURLs(plan *Plan) []string {
 // GRPCURLs returns the member's --listen-client-urls.
 func (p *Promoter) GRPCURLs(plan *Plan) []string {
 	return plan.Hosts.resolve(without(slices.Concat(p.ClientURLs, p.MoreClientURLs(plan)), p.HTTPURLs(plan)))
+}
+
+// URLsWithoutCertificate returns the member's client URLs at which etcd asks for no certificate.
+func (p *Promoter) URLsWithoutCertificate(plan *Plan) []string {
+	settings := p.MemberSettings(plan)
+	checksClients := settings["trusted-ca-file"] != "" || etcd.IsOn(settings["client-cert-auth"])
+	return slices.DeleteFunc(slices.Concat(p.GRPCURLs(plan), p.HTTPURLs(plan)), func(raw string) bool {
+		return checksClients && strings.HasSuffix(Scheme(raw), "s")
+	})
 }
 
 const httpURLsFlag = "listen-client-http-urls"

@@ -58,6 +58,7 @@ type Promoter struct {
 	// Settings maps the names of etcd's flags, such as "data-dir", to the values that the proxy was
 	// started with. Paths are absolute.
 	Settings          map[string]string
+	Etcd              string             // the service's choice of a program, as in Request; only "member start" has one
 	Environ           []string           // of this process; etcd gets most of it: see etcd.Environment
 	CAFile            string             // that the proxy trusts for the members; absolute, or ""
 	TLS               remote.TLSSettings // of the proxy
@@ -77,6 +78,7 @@ type Promoter struct {
 	journal   *journal        // nil in PhaseProxy
 	staged    *Staged         // nil in the other phases
 	etcd      *etcd.Process   // nil until it is started
+	hosts     Hosts           // see refreshHosts
 	isStopped bool            // from Stop until Resume or Close
 	last      State           // only the fields about the last operation
 
@@ -126,6 +128,13 @@ func (p *Promoter) Phase() Phase {
 	return p.journal.phase()
 }
 
+// NeedsProxy reports whether a process that starts in the current phase must start a proxy.
+func (p *Promoter) NeedsProxy() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.journal.rules().runs&proxyPart != 0
+}
+
 // Sources returns the configured sources, with what the journal knows about the cluster.
 func (p *Promoter) Sources(configured discover.Config) discover.Config {
 	if j := p.journal; j != nil {
@@ -156,26 +165,30 @@ func (p *Promoter) followAsMember() {
 	p.Follower.SetOwnMember(plan.PeerURLs, peers, conf)
 }
 
-// Resume starts etcd if the phase requires it, and does what the table says for a restart. Unless the
-// phase is a member's, the proxy must be running. The Promoter calls end, which must cancel ctx, if the
+// Resume starts etcd if the phase requires it, and does what the table says for a restart. If
+// NeedsProxy says so, the proxy must be running. The Promoter calls end, which must cancel ctx, if the
 // process has to exit because etcd has.
 func (p *Promoter) Resume(ctx context.Context, end context.CancelFunc) (err error) {
 	p.locked(func() { p.end, p.isStopped, p.startErr = end, false, nil })
 	if p.journal != nil {
+		p.refreshHosts(ctx)
+		if err := p.refreshBinary(ctx); err != nil {
+			return err
+		}
 		p.storeChanges()
 		p.logOverrides()
 	}
-	rules := phases[p.Phase()]
+	rules := p.journal.rules()
 	if outside := p.Outside(); outside != nil {
 		p.Logger.Warn("the promotion waits: see etcdops proxy promote", "reason", outside)
-		rules.runs, rules.onRestart = proxyPart, waits
 	}
-	switch rules.runs {
-	case etcdPart:
+	switch {
+	case rules.runs == proxyPart:
+	case p.Phase().IsMember():
 		if err := p.startMember(ctx); err != nil {
 			return err
 		}
-	case proxyPart | etcdPart:
+	default:
 		err = halfway(StepStart, p.start(ctx))
 	}
 	p.mu.Lock()

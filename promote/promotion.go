@@ -26,6 +26,7 @@ func (p *Promoter) promoteNew(ctx context.Context, plan *Plan) error {
 	if plan.AddOnly {
 		return p.stage(ctx, plan)
 	}
+	plan.ServiceEtcd = p.Etcd
 	journal, err := createJournal(new(p.recordService(*plan)))
 	if err != nil {
 		return err
@@ -116,11 +117,10 @@ func (p *Promoter) add(ctx context.Context) error {
 	return nil
 }
 
-// start renames the folders that prevent etcd from starting, and starts etcd while the proxy is
-// still running.
+// start renames the folders that prevent etcd from starting, and starts etcd.
 func (p *Promoter) start(ctx context.Context) error {
 	p.Follower.StopWriting()
-	if err := p.Agent.Proxy().Hold(ctx); err != nil {
+	if err := p.preparePorts(ctx); err != nil {
 		return err
 	}
 	if !p.journal.has(StepStart, eventDone) {
@@ -137,6 +137,20 @@ func (p *Promoter) start(ctx context.Context) error {
 		return err
 	}
 	p.Sayf("started etcd %s, process %d", p.journal.Plan.Binary.Version, p.etcd.Pid())
+	return nil
+}
+
+// preparePorts lets etcd listen at the proxy's URLs. The proxy keeps their clients if etcd can share a port, and
+// stops otherwise.
+func (p *Promoter) preparePorts(ctx context.Context) error {
+	if p.journal.Plan.Binary.SharesPorts() {
+		return p.Agent.Proxy().Hold(ctx)
+	}
+	if p.Agent.Proxy() != nil {
+		failed := p.Agent.StopProxy(context.WithoutCancel(ctx))
+		p.locked(func() { p.last.Failed = failed })
+		p.Sayf("stopped the proxy")
+	}
 	return nil
 }
 
@@ -176,9 +190,9 @@ func (p *Promoter) waitServing(ctx context.Context) error {
 	return p.keepRunning(ctx, func(l *cluster.Learner) error { return p.cluster.WaitServing(ctx, l, p.stall) })
 }
 
-// handOver hands the client URLs over to the new member.
+// handOver hands the client URLs over to the new member, unless it already has them to itself.
 func (p *Promoter) handOver(ctx context.Context) error {
-	if err := p.waitServing(ctx); err != nil {
+	if err := p.waitServing(ctx); err != nil || !p.journal.Plan.Binary.SharesPorts() {
 		return err
 	}
 	if old := p.journal.Plan.Old; old != nil && !old.IsLost() { // the proxy can hold requests while the leader changes, but etcd can't
@@ -200,8 +214,13 @@ func (p *Promoter) givePorts(ctx context.Context) error {
 // finish stops the proxy and deletes its folder.
 func (p *Promoter) finish(ctx context.Context) error {
 	p.followAsMember()
-	p.stopProxy(ctx)
-	p.Sayf("stopped the proxy")
+	if p.Agent.Proxy() != nil {
+		p.stopProxy(ctx)
+		p.Sayf("stopped the proxy")
+	}
+	if j := p.journal; !j.Plan.Binary.SharesPorts() {
+		p.locked(func() { p.last.Downtime = j.timeOf(StepHandOver, eventDone).Sub(j.timeOf(StepStart, eventBegin)) })
+	}
 	if err := p.etcd.Err(); err != nil {
 		return err
 	}

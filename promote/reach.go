@@ -32,6 +32,9 @@ func (p *Promoter) awaitReached(ctx context.Context, l *cluster.Learner) error {
 	if isVoter, err := p.cluster.IsVoter(ctx, l.ID); isVoter || errors.As(err, new(*cluster.LearnerError)) {
 		return err
 	}
+	if err := p.cluster.CheckUser(ctx); err != nil { // after a restart, the password is missing
+		return err
+	}
 	err := p.cluster.AwaitReached(ctx, l, plan.ListenPeerURLs, patience)
 	if unreached, ok := errors.AsType[*cluster.UnreachedError](err); ok {
 		return p.explainUnreached(ctx, l, unreached)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
@@ -157,19 +159,13 @@ func (p *Promoter) startAgain(ctx context.Context) error {
 	return p.startErr
 }
 
-// waitUntilServing takes any answer as proof, because etcd serves no client before it has had a quorum.
+// waitUntilServing doesn't wait for an alarm to end, because a recovery keeps alarms.
 func (p *Promoter) waitUntilServing(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, DefaultStallTimeout)
 	defer cancel()
-	plan := &p.journal.Plan
 	return p.etcd.Poll(ctx, func(ctx context.Context) (bool, error) {
-		if plan.Binary.SharesPorts() {
-			_, err := p.AskHealth(ctx, "")
+		if err := p.learner(p.etcd).Read(ctx); !errors.Is(err, rpctypes.ErrCorrupt) {
 			return err == nil, err
-		}
-		own := member.Member{ID: p.journal.MemberID, Name: plan.Name, ClientURLs: plan.AdvertiseClientURLs} // it has no private socket
-		if row := p.Follower.Inspector(remote.Credentials{}).Inspect(ctx, []member.Member{own})[0]; !row.Answers() {
-			return false, errors.New(row.Reason)
 		}
 		return true, nil
 	})

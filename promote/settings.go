@@ -2,6 +2,7 @@ package promote
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"reflect"
 	"slices"
@@ -70,11 +71,7 @@ func (p Plan) apply(r Request) Plan {
 	if len(r.AdvertiseClientURLs) > 0 {
 		p.AdvertiseClientURLs = r.AdvertiseClientURLs
 	}
-	if len(r.Hosts) > 0 {
-		p.Hosts = Hosts{}
-		maps.Copy(p.Hosts, before.Hosts)
-		maps.Copy(p.Hosts, r.Hosts)
-	}
+	p.Hosts = p.Hosts.with(r.Hosts)
 	if !reflect.DeepEqual(p.Request, before) {
 		p.MoreClientURLs = moreClientURLs(splitList(p.ServiceSettings[listenClientURLsFlag]), &p.Request)
 	}
@@ -89,13 +86,14 @@ func (p Plan) apply(r Request) Plan {
 	return p
 }
 
-// effectivePlan returns the plan that the member is started with, given the stored one.
-func (p *Promoter) effectivePlan(plan Plan) Plan {
+// effectivePlan returns the plan that the member is started with, given the stored one and its names' current addresses.
+func (p *Promoter) effectivePlan(plan Plan, hosts Hosts) Plan {
 	plan.DataDir = p.DataDir // it may have been moved
 	if walDir := p.Settings["wal-dir"]; walDir != plan.WALDir && etcd.FindLog(p.DataDir, walDir) == nil {
 		plan.WALDir = walDir
 	}
-	var changed Request
+	plan.Hosts = hosts.with(plan.Hosts) // earlier releases stored none, which is no reason to derive other URLs
+	changed := Request{Hosts: hosts}
 	for name := range plan.overrides() {
 		switch value := p.Settings[name]; {
 		case value == "" || value == plan.ServiceSettings[name]:
@@ -133,7 +131,7 @@ func (p *Promoter) readChanges() {
 	if j.MemberID == 0 {
 		return
 	}
-	j.Plan = p.effectivePlan(p.recordService(j.stored))
+	j.Plan = p.effectivePlan(p.recordService(j.stored), p.hosts)
 	if phase := j.phase(); phase.IsMember() || phase == PhaseLeaving {
 		if id, cluster, err := etcd.ReadIDs(p.DataDir, j.Plan.WALDir); err == nil {
 			j.MemberID, j.Plan.ClusterID = id, cluster
@@ -141,10 +139,31 @@ func (p *Promoter) readChanges() {
 	}
 }
 
-// storeChanges stores what readChanges has found. The process must hold the directory's lock.
+// refreshBinary finds out which etcd a member runs now: a package may have replaced the file, or the service may
+// name another one. If the stored program doesn't work, its start reports that.
+func (p *Promoter) refreshBinary(ctx context.Context) error {
+	if !p.Phase().IsMember() {
+		return nil
+	}
+	plan := &p.journal.Plan
+	if p.Etcd != "" && p.Etcd != plan.ServiceEtcd {
+		binary, err := etcd.Find(ctx, p.Etcd)
+		if err == nil {
+			p.locked(func() { plan.Etcd, plan.ServiceEtcd, plan.Binary = p.Etcd, p.Etcd, binary })
+		}
+		return err
+	}
+	if binary, err := etcd.Find(ctx, plan.EtcdPath()); err == nil {
+		p.locked(func() { plan.Binary.Version = binary.Version })
+	}
+	return nil
+}
+
+// storeChanges stores what readChanges and refreshBinary have found. The process must hold the directory's lock.
 func (p *Promoter) storeChanges() {
 	j := p.journal
 	plan := p.recordService(j.stored)
+	plan.Etcd, plan.ServiceEtcd, plan.Binary = j.Plan.Etcd, j.Plan.ServiceEtcd, j.Plan.Binary
 	if plan.ClusterID != j.Plan.ClusterID {
 		p.Logger.Info("the member's data was restored", "cluster_id", j.Plan.ClusterID, "member_id", j.MemberID)
 		plan.ClusterID = j.Plan.ClusterID
@@ -195,7 +214,7 @@ func (p *Promoter) Updated(r Request, binary etcd.Binary) (*Plan, member.MemberI
 	if err != nil {
 		return nil, 0, err
 	}
-	return new(p.effectivePlan(plan)), p.journal.MemberID, nil
+	return new(p.effectivePlan(plan, p.hosts.with(r.Hosts))), p.journal.MemberID, nil
 }
 
 // Update stores other settings for the member's next start. binary is only used if the request names an

@@ -10,6 +10,7 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/promote/cluster"
 )
 
 const stagedName = "staged.json"
@@ -63,7 +64,9 @@ func readStagedFile(dataDir string) ([]byte, error) {
 // stage only adds the member.
 func (p *Promoter) stage(ctx context.Context, plan *Plan) error {
 	id, initialCluster, err := p.cluster.Add(ctx, plan.Name, plan.PeerURLs)
-	if err != nil {
+	if err != nil && !errors.As(err, new(*cluster.UnknownOutcomeError)) {
+		return &UndoneError{Err: err, Refused: true}
+	} else if err != nil {
 		return err
 	}
 	p.Agent.RefreshSoon()

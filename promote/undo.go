@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"time"
 
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
@@ -27,7 +28,10 @@ func (p *Promoter) undo(ctx context.Context) (err error) {
 		err = errors.Join(err, p.record(stepUndo, eventRevoked))
 	}
 	if err == nil && p.journal.has(StepStart, eventBegin) {
-		err = p.restoreFolders(ctx)
+		err = p.stopEtcd(ctx, etcd.DefaultGrace)
+		if err == nil {
+			err = errors.Join(p.restoreFolders(), p.restartProxy())
+		}
 	}
 	if err == nil {
 		err = p.stayProxy(ctx)
@@ -118,10 +122,21 @@ func (p *Promoter) findLearner(ctx context.Context) (member.MemberID, error) {
 	return 0, nil
 }
 
-func (p *Promoter) restoreFolders(ctx context.Context) error {
-	if err := p.stopEtcd(ctx, etcd.DefaultGrace); err != nil {
+// restartProxy starts the proxy if preparePorts has stopped it.
+func (p *Promoter) restartProxy() error {
+	if p.Agent.Proxy() != nil {
+		return nil
+	}
+	if err := p.Agent.StartProxy(); err != nil {
 		return err
 	}
+	downtime := time.Since(p.journal.timeOf(StepStart, eventBegin))
+	p.locked(func() { p.last.Downtime = downtime })
+	p.Sayf("started the proxy again; local clients had no endpoint for %v", downtime.Round(10*time.Millisecond))
+	return nil
+}
+
+func (p *Promoter) restoreFolders() error {
 	plan, dir := &p.journal.Plan, p.journal.data
 	// If "member" is still the leftover folder of an earlier join, keep it.
 	if _, err := dir.Lstat(plan.renamed(etcd.MemberFolder)); err == nil || !plan.Leftover {
@@ -147,5 +162,6 @@ func deleteLog(walDir string) error {
 		return nil
 	}
 	// These are all the files that etcd creates there (server/storage/wal).
-	return deleteMatching(walDir, regexp.MustCompile(`\.(wal|wal\.broken|tmp)$`))
+	_, err := deleteMatching(walDir, regexp.MustCompile(`\.(wal|wal\.broken|tmp)$`))
+	return err
 }

@@ -11,6 +11,7 @@ import (
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/proxy/director"
+	"etcdops/proxy/ports"
 )
 
 // endpoints returns the client URLs of a list, with the reasons why some are never used. It passes the
@@ -109,7 +110,7 @@ func (s *Server) warnOpen() {
 func (s *Server) openURLs() (open []string) {
 	for _, l := range s.Ports.Listeners {
 		checksClients := l.Secure && s.listenTLS.Load().ClientAuth == tls.RequireAndVerifyClientCert
-		if !checksClients && l.IsOpen() && !slices.Contains(open, l.URL) {
+		if !checksClients && ports.IsOpen(l.URL) && !slices.Contains(open, l.URL) {
 			open = append(open, l.URL)
 		}
 	}

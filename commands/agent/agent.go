@@ -21,6 +21,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
+
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
@@ -28,6 +30,7 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 	"etcdops/proxy"
@@ -118,7 +121,7 @@ func newAgent(kill context.Context, env Env, conf *config.Config, hangups <-chan
 	a.logger, a.undo = slog.New(limited), []func(){func() { limited.flush(kill) }}
 	a.promoter = &promote.Promoter{
 		Agent: a, Environ: a.Environ, Log: a.out.Etcd(), Logger: a.logger, Journaled: a.Journaled, SocketAccess: conf.SocketAccess,
-		AllowClientCertCN: conf.AllowClientCertCN,
+		AllowClientCertCN: conf.AllowClientCertCN, Etcd: conf.MemberEtcd,
 	}
 	return a
 }
@@ -141,10 +144,14 @@ func (a *agent) run(stop context.Context) error {
 	ctx, end := context.WithCancel(a.ctx) // it also ends if a member's etcd exits
 	var tasks sync.WaitGroup
 	tasks.Go(func() { a.watchTLS(ctx) })
+	isMember := a.promoter.Phase().IsMember() // then etcd tells the service manager that it is ready
 	err := a.promoter.Resume(ctx, end)
 	if err == nil {
 		a.greetAsMember()
-		a.notify("READY=1\nSTATUS=looking for the cluster")
+		a.notify("STATUS=looking for the cluster")
+		if !isMember {
+			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady)
+		}
 		if sleep(ctx, settleTime) {
 			a.forgetFailure()
 		}
@@ -216,6 +223,9 @@ func (a *agent) start() error {
 	case phase.IsMember():
 		a.Kept.Close()
 		return inOrder(a.openControl, a.recallFailure)
+	case !a.promoter.NeedsProxy():
+		a.logger.Warn("clients have no endpoint until the promotion has ended", "hint", prose.Text("see its progress with: `etcdops proxy promote`"))
+		return inOrder(a.openControl, func() error { return a.serveMetrics(false) })
 	case phase == promote.PhaseProxy: // if it can't listen, it only creates a data directory to record a member's ports
 		return inOrder(a.listen, a.openControl, a.serve)
 	}

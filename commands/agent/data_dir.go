@@ -94,7 +94,7 @@ func (a *agent) discardMember(isForeign bool) error {
 		return console.Fail(console.ExitRefused, fmt.Errorf("member %s was removed from the cluster, but its data is still in %s", id, dir), discardHint)
 	}
 	if id, err = a.promoter.SetMemberAside(); err == nil {
-		err = promote.Discard(dir)
+		_, err = promote.Discard(dir)
 	}
 	if err != nil {
 		return fmt.Errorf("discard the data of the removed member: %w", err)

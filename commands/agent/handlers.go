@@ -104,7 +104,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	status = h.Status()
 	report.AddUse(status.Endpoints)
 	report.Fallbacks = status.UsedFallbacks()
-	report.Own = h.own(ctx, report.Members)
+	report.Own = h.own(report.Members)
 	if report.OwnAnswers() {
 		h.failure.CompareAndSwap(report.OwnFailure, nil) // unless etcd has failed again
 	}

@@ -15,12 +15,15 @@ import (
 	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/promote/cluster"
+	"etcdops/promote/etcd"
 	"etcdops/promote/preflight"
 )
 
 func (h *handlers) state(context.Context, struct{}) (control.State, error) {
 	s := h.promoter.State()
+	undone, isUndone := errors.AsType[*promote.UndoneError](s.Err)
 	return control.State{
+		Busy:  isUndone && undone.Refused && cluster.IsBusy(undone),
 		State: s, Failure: explain(s.Err, control.ChangeOf(s.OfDemotion), s.Phase), PID: os.Getpid(),
 		Member: s.Phase.IsMember(), Undoing: s.Phase.IsUndo() || s.Phase.IsDemotion(), Demoting: s.Phase.IsDemotion(),
 	}, nil
@@ -38,7 +41,8 @@ func (h *handlers) change(ctx context.Context, action control.Action, r control.
 	case control.Abort:
 		return nil, p.Abort(r.Options)
 	case control.Discard:
-		return nil, promote.Discard(p.DataDir)
+		deleted, err := promote.Discard(p.DataDir)
+		return &preflight.Preview{Unchanged: !deleted}, err
 	}
 	return checkAndBegin(ctx, p, action, r)
 }
@@ -48,7 +52,7 @@ func checkAndBegin(ctx context.Context, p *promote.Promoter, action control.Acti
 	if action == control.Preview && !r.DryRun { // Start checks again
 		depth = health.Look
 	}
-	preview, err := preflight.Run(ctx, p, r.Request, preflight.Options{User: r.User, IsDryRun: r.DryRun, Depth: depth, Environ: r.Environ})
+	preview, err := preflight.Run(ctx, p, r.Request, preflight.Options{User: r.User, IsDryRun: r.DryRun, Waits: r.Waits, Depth: depth, Environ: r.Environ})
 	switch {
 	case err != nil || len(preview.Refusals) > 0 || action == control.Preview || r.DryRun:
 		return preview, err
@@ -110,7 +114,7 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 	case errors.As(err, &replaced):
 		f.Hint = prose.F("if you want to keep that member, stop this proxy and delete %s", replaced.Journal)
 	case errors.As(err, &undone) && undone.Refused:
-		f.Message, f.Hint = "refused, nothing was changed: "+f.Message, "if another member is joining, wait for it; otherwise fix the cause; then run this command again"
+		f.Message, f.Hint = "refused, nothing was changed: "+f.Message, "if another member is joining, wait for it with --wait 5m; otherwise fix the cause; then run this command again"
 		if needsUser {
 			f.Hint = cluster.UserHint
 		}
@@ -119,6 +123,8 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 		f.Code, f.Message, f.Hint = console.ExitFailed, prose.F("%s undone: %s", change.Noun, f.Message), "fix the cause, then run this command again; "+undone.Log.Hint("in the proxy's log")
 		if learner, ok := errors.AsType[*cluster.LearnerError](err); ok {
 			f.Hint = cmp.Or(learner.Hint, f.Hint)
+		} else if exit, ok := errors.AsType[*etcd.ExitError](err); ok && exit.PortInUse() {
+			f.Hint = etcd.PortInUseHint + "; then run this command again"
 		}
 	case errors.As(err, &half) && needsUser:
 		f.Code, f.Hint = console.ExitHalfway, "run this command again with --user NAME --password-file FILE for an etcd user that has the root role"

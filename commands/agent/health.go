@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/proxy/admin"
@@ -17,6 +18,9 @@ import (
 
 // alarmTimeout is how long a probe waits for a member to report its alarms.
 const alarmTimeout = 2 * time.Second
+
+// firstWithoutV2 is the first version whose /health never writes to the log: see cluster.Learner.Read.
+const firstWithoutV2 = 3006
 
 // Health implements admin.Reporter. A member's etcd answers for itself. A proxy answers from what it knows, so that
 // the probes of many machines cause no quorum reads.
@@ -39,7 +43,7 @@ func (a *agent) Health(ctx context.Context, q admin.HealthQuery) admin.Health {
 	return a.alarms.get(q, a.conf.RefreshInterval, func() (admin.Health, error) { return a.askAlarms(status.Endpoints, q) })
 }
 
-// askAlarms asks one of the members in use. Unlike the call Alarm, its /health needs neither a quorum nor a user.
+// askAlarms asks one of the members in use.
 func (a *agent) askAlarms(endpoints []member.Endpoint, q admin.HealthQuery) (admin.Health, error) {
 	used := slices.DeleteFunc(endpoints, func(e member.Endpoint) bool { return !e.Used })
 	if len(used) == 0 {
@@ -54,12 +58,35 @@ func (a *agent) askAlarms(endpoints []member.Endpoint, q admin.HealthQuery) (adm
 	ctx, cancel := context.WithTimeout(a.ctx, alarmTimeout) // not the probe's context: other probes get this answer too
 	defer cancel()
 	dialer := a.follower.Inspector(remote.Credentials{}).Dialer(serverName)
-	dialer.Query = q.String()
+	client, probed, err := dialer.Probe(ctx, chosen.URL)
+	if err != nil {
+		return admin.Healthy, err
+	}
+	defer client.Close()
+	if health.MinorOf(probed.Version) < firstWithoutV2 {
+		status, err := client.Status(ctx, chosen.URL)
+		if err == nil {
+			return healthDuring(remote.ParseAlarms(status.Errors), q), nil
+		} else if !remote.IsDenied(err) {
+			return admin.Healthy, err
+		}
+	}
+	dialer.Query = q.String() // /health needs neither a quorum nor a user
 	health, err := readHealth(dialer.Get(ctx, chosen.URL, "/health"))
 	if !strings.HasPrefix(health.Reason, "ALARM") { // other reasons only concern that member
 		health = admin.Healthy
 	}
 	return health, err
+}
+
+// healthDuring returns what etcd's /health says about these alarms.
+func healthDuring(alarms []remote.Alarm, q admin.HealthQuery) admin.Health {
+	for _, alarm := range alarms {
+		if alarm.Kind == remote.AlarmNoSpace && !q.ExcludeNoSpace || alarm.Kind == remote.AlarmCorrupt && !q.ExcludeCorrupt {
+			return admin.Unhealthy("ALARM " + alarm.Kind)
+		}
+	}
+	return admin.Healthy
 }
 
 func readHealth(response remote.Response, err error) (health admin.Health, _ error) {

@@ -132,6 +132,8 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 		code, hint = max(exit.Code, console.ExitFailed), exit.Log.Hint("in the service's log")
 		if exit.BadAddress() {
 			hint = prose.F("if this machine has a new address, run: `%s --initial-advertise-peer-urls URL --advertise-client-urls URL`", update)
+		} else if exit.PortInUse() {
+			hint = etcd.PortInUseHint
 		} else if diskErr != nil {
 			hint = datadir.Hint(diskErr, etcdFolder(conf, exit))
 		} else if exit.Code > 0 {

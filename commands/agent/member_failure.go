@@ -21,7 +21,7 @@ const settleTime = 3 * time.Second
 
 // isOnlyMember reports whether this agent runs a member, and has never run a proxy, whose ports it might still have.
 func (a *agent) isOnlyMember() bool {
-	return a.promoter.Phase().IsMember() && a.server.Load() == nil && a.counted.Load() == nil
+	return a.promoter.Phase().IsMember() && a.server.Load() == nil && a.counted.Load() == nil && len(a.metrics) == 0
 }
 
 // canTryAgain reports whether a new agent would start etcd in the same way as this one.
@@ -65,7 +65,7 @@ func (a *agent) leaveFailure() {
 		return
 	}
 	last := a.follower.Last()
-	failed := &control.FailedMember{MemberFailure: *failure, Own: (&handlers{agent: a}).own(a.kill, nil), Settings: a.promoter.ClusterSettings(last.PeerURLs)}
+	failed := &control.FailedMember{MemberFailure: *failure, Own: (&handlers{agent: a}).own(nil), Settings: a.promoter.ClusterSettings(last.PeerURLs)}
 	failed.Retries, failed.Own.PID = false, 0
 	failed.Settings["endpoints"] = strings.Join(a.conf.Sources.Endpoints, ",")
 	if err := failed.Write(a.conf.DataDir); err != nil {

@@ -56,8 +56,12 @@ func (a *agent) Status() admin.Status {
 	st.Phase, st.Mode, st.ListenClientURLs = string(state.Phase), "on", a.promoter.ClientURLs
 	if state.Phase.IsMember() {
 		st.Mode = "member " + state.Plan.Name
+		st.OpenURLs = slices.DeleteFunc(a.promoter.URLsWithoutCertificate(state.Plan), func(raw string) bool { return !ports.IsOpen(raw) })
 	} else if a.conf.ReadOnly {
 		st.Mode = "readonly"
+	}
+	if st.NoProxy && state.Phase.IsChanging() && !state.Phase.IsMember() {
+		st.NotReady = append([]prose.Text{"the proxy has stopped, and the new member doesn't serve yet"}, st.NotReady...)
 	}
 	if failure := a.failure.Load(); failure != nil {
 		st.NotReady = append([]prose.Text{"the member " + failure.Describe()}, st.NotReady...)

@@ -1,24 +1,18 @@
 package agent
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"time"
-
-	"golang.org/x/sys/unix"
 
 	"etcdops/discover/health"
-	"etcdops/promote"
-	"etcdops/promote/etcd"
 	"etcdops/promote/recovery"
 )
 
 // own describes the member that this agent runs. It returns nil while the agent is a proxy.
-func (h *handlers) own(ctx context.Context, members health.Rows) *health.Own {
+func (h *handlers) own(members health.Rows) *health.Own {
 	state := h.promoter.State()
 	if !state.Phase.IsMember() {
 		return nil
@@ -27,31 +21,15 @@ func (h *handlers) own(ctx context.Context, members health.Rows) *health.Own {
 	own := &health.Own{
 		ID: state.MemberID, PeerURLs: plan.PeerURLs, DataDir: plan.DataDir, Name: plan.Name, ClientURLs: plan.AdvertiseClientURLs,
 		Etcd: append([]string{program.Path}, program.Args...), Backup: recovery.BackupName(plan.DataDir),
-		PID: os.Getpid(), Start: startCommand(os.Args[1:], os.Environ()),
+		Version: plan.Binary.Version, PID: os.Getpid(), Start: startCommand(os.Args[1:], os.Environ()),
 	}
 	if plan.WALDir != "" {
 		own.WALDir, _ = filepath.Abs(plan.WALDir) // it only fails without a working directory, in which etcd wouldn't find its log
 	}
 	if row := members.ByID(own.ID); row != nil && row.Version != "" {
 		own.Version = row.Version
-	} else {
-		own.Version = versionSince(ctx, plan, h.Status().Started)
 	}
 	return own
-}
-
-// versionSince returns the version of a member that can't be asked. It returns "" if its program has changed since
-// the start. The plan only has the version at the promotion.
-func versionSince(ctx context.Context, plan *promote.Plan, start time.Time) string {
-	path := plan.Program().Path
-	for _, stat := range []func(string, *unix.Stat_t) error{unix.Stat, unix.Lstat} {
-		var info unix.Stat_t
-		if stat(path, &info) != nil || time.Unix(info.Ctim.Unix()).After(start) { // package managers preserve the time of modification
-			return ""
-		}
-	}
-	binary, _ := etcd.Find(ctx, plan.EtcdPath())
-	return binary.Version
 }
 
 // secret matches the flags, variables and URLs that may have a password or a token.

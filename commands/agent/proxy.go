@@ -28,7 +28,7 @@ func (a *agent) StartProxy() error {
 	}
 	err := inOrder(a.loadTLS, a.listen, a.serve)
 	if err != nil {
-		a.logger.Error("the proxy can't start, so this machine stays a member", "error", err)
+		a.logger.Error("the proxy can't start", "error", err)
 		a.StopProxy(a.ctx)
 	}
 	return err

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"syscall"
 	"time"
 
 	"etcdops/commands/console"
@@ -32,11 +31,14 @@ type dialogue struct {
 	client *control.Client
 	login  remote.Credentials
 
-	through  string        // describes the proxy, for the plan
-	endpoint string        // client URL of a member
-	plan     *promote.Plan // the last known one
-	phase    promote.Phase // the last known one
-	pid      int           // of the proxy
+	through string             // describes the proxy, for the plan
+	preview *preflight.Preview // nil unless this command has made the plan
+	plan    *promote.Plan      // the last known one
+	phase   promote.Phase      // the last known one
+	changed bool               // see Result
+
+	deadline time.Time // of --wait
+	awaited  string    // the last problem that was waited for
 
 	hasLogin bool      // logIn has succeeded
 	lines    int       // number of lines shown
@@ -50,7 +52,10 @@ type dialogue struct {
 const followInterval = 100 * time.Millisecond
 
 // run connects to the agent, and calls change with its state. It adds --data-dir and --user to hints if they are set.
-func run(ctx context.Context, finder lookup.Finder, opts *Options, change func(*dialogue, context.Context, *control.State) error) (err error) {
+func run(ctx context.Context, finder lookup.Finder, opts *Options, change attempt) (err error) {
+	if opts.Wait < 0 {
+		return console.UsageError("for example: --wait 5m", "--wait must not be negative")
+	}
 	if opts.Continue && opts.Abort {
 		return console.UsageError("use one of them", "--continue and --abort contradict each other")
 	}
@@ -62,7 +67,7 @@ func run(ctx context.Context, finder lookup.Finder, opts *Options, change func(*
 	if opts.Request.Update { // it also works without an agent
 		err = d.update(ctx)
 	} else if state, stateErr := d.state(ctx); stateErr == nil {
-		err = change(d, ctx, state)
+		err = d.repeat(ctx, state, change)
 	} else if !control.IsNotRunning(stateErr) {
 		return d.proxy.Failure(ctx, stateErr)
 	} else if err = d.withoutAgent(ctx); errors.Is(err, lookup.ErrNoProxy) {
@@ -97,7 +102,7 @@ func (d *dialogue) start(ctx context.Context, show func(*preflight.Preview)) (_ 
 	if err != nil {
 		return nil, err
 	}
-	d.plan, d.endpoint = preview.Plan, preview.Endpoint
+	d.plan, d.preview = preview.Plan, preview
 	d.through = d.proxy.Describe(ctx)
 	show(preview)
 	switch {
@@ -155,11 +160,11 @@ func (d *dialogue) begin(ctx context.Context, action control.Action) (*control.S
 	return d.follow(ctx)
 }
 
-// ask sends an action to the agent. Only control.Preview has a result.
+// ask sends an action to the agent. Only control.Preview and control.Discard have a result.
 func (d *dialogue) ask(ctx context.Context, action control.Action) (*preflight.Preview, error) {
 	answer, err := d.client.Change(ctx, action, control.ChangeRequest{
 		Request: d.opts.Request, Options: promote.Options{User: d.login, StallTimeout: d.opts.StallTimeout},
-		DryRun: d.opts.DryRun, Environ: plan.VariableNames(d.opts.Environ),
+		DryRun: d.opts.DryRun, Waits: d.opts.Wait > 0, Environ: plan.VariableNames(d.opts.Environ),
 	})
 	switch {
 	case ctx.Err() != nil && action != control.Preview:
@@ -168,6 +173,9 @@ func (d *dialogue) ask(ctx context.Context, action control.Action) (*preflight.P
 		return nil, proxyEnded()
 	case err != nil:
 		return nil, d.proxy.Failure(ctx, err)
+	case answer.Failure != nil && answer.Failure.Code == console.ExitLocked && d.waitsFor(answer.Failure.Error()),
+		answer.Preview != nil && answer.Preview.Busy && d.waitsFor(answer.Preview.Refusals[0].Problem):
+		return nil, errBusy
 	case answer.Failure != nil:
 		return nil, answer.Failure
 	case answer.Preview != nil && len(answer.Preview.Refusals) > 0:
@@ -185,13 +193,15 @@ func (d *dialogue) follow(ctx context.Context) (*control.State, error) {
 		case ctx.Err() != nil:
 			return nil, d.interrupted(ctx)
 		case errors.Is(err, control.ErrNoAnswer):
-		case err != nil && errors.Is(syscall.Kill(d.pid, 0), syscall.ESRCH):
+		case err != nil:
 			return nil, proxyEnded()
-		case err != nil: // for a moment, while the agent starts again
+		case state.Busy && d.waitsFor("another change of the members was faster"):
+			return nil, errBusy
 		default:
 			if err := d.show(state); err != nil {
 				return nil, err
 			}
+			d.changed = !state.Running && d.hasChanged(state.Failure)
 			if !state.Running && state.Failure != nil {
 				d.endLine()
 				return nil, errors.Join(d.document(StateFailed, state), state.Failure)
@@ -209,7 +219,7 @@ func (d *dialogue) follow(ctx context.Context) (*control.State, error) {
 func (d *dialogue) state(ctx context.Context) (*control.State, error) {
 	state, err := d.client.State(ctx)
 	if err == nil {
-		d.pid, d.phase, d.plan = state.PID, state.Phase, cmp.Or(state.Plan, d.plan)
+		d.phase, d.plan = state.Phase, cmp.Or(state.Plan, d.plan)
 	}
 	return state, err
 }

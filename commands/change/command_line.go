@@ -77,6 +77,7 @@ func (o *Options) commandLine(r *preflight.Proposal) string {
 		{r.AddOnly, "--stage=env"},
 		{o.HasEnvFormat, "--env-format=" + o.EnvFormat},
 		{o.StallTimeout != promote.DefaultStallTimeout, "--stall-timeout=" + o.StallTimeout.String()},
+		{o.Wait > 0, "--wait=" + o.Wait.String()},
 		{o.DryRun, "--dry-run"},
 		{o.Yes, "--yes"},
 		{len(r.EtcdFlags) > 0, "--"},

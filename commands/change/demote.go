@@ -28,19 +28,20 @@ func (d *dialogue) demote(ctx context.Context, state *control.State) (err error)
 		return refusal("see the members with: `etcdops proxy members`", "no demotion is in progress: this machine is a proxy")
 	case state.Phase == promote.PhaseProxy:
 		d.sayf("this machine is a proxy")
-		if err := d.document(StateProxy, state); err != nil || d.opts.DryRun || !d.opts.Discard {
-			return err
+		if d.opts.Discard && !d.opts.DryRun {
+			if err = d.confirm(ctx, "Delete the data of members that have left the cluster?"); err == nil {
+				err = d.discard(ctx)
+			}
 		}
-		if err := d.confirm(ctx, "Delete the data of members that have left the cluster?"); err != nil {
-			return err
-		}
-		return d.discard(ctx)
+		return errors.Join(d.document(StateProxy, state), err)
 	case state.Phase == promote.PhaseMember && !isResumed:
 		state, err = d.start(ctx, d.showDemotionPlan)
 	case state.Phase == promote.PhaseMember && !state.Running:
 		return refusal("start one with: `etcdops proxy demote`", "no demotion is in progress")
 	case state.Phase == promote.PhaseMember, state.Phase.IsDemotion():
 		state, err = d.resume(ctx, state)
+	case state.Running && d.waitsFor(state.Plan.Name+" is still being promoted"):
+		return errBusy
 	default:
 		return refusal("continue or undo that with: `etcdops proxy promote`", "%s is still being promoted", state.Plan.Name)
 	}
@@ -62,8 +63,9 @@ func (d *dialogue) demote(ctx context.Context, state *control.State) (err error)
 
 // discard deletes the data that demotions have kept.
 func (d *dialogue) discard(ctx context.Context) error {
-	_, err := d.ask(ctx, control.Discard)
+	answer, err := d.ask(ctx, control.Discard)
 	if err == nil {
+		d.changed = answer == nil || !answer.Unchanged // agents up to 0f07a4c5 don't tell
 		d.sayf("deleted the data of members that have left the cluster")
 	}
 	return err

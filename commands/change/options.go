@@ -23,6 +23,7 @@ type Options struct {
 	DataDir      string // "" = the only proxy on this machine
 	Request      promote.Request
 	StallTimeout time.Duration
+	Wait         time.Duration // for other changes, and for members that are starting
 	DryRun       bool
 	Yes          bool
 	Continue     bool
@@ -44,6 +45,7 @@ func Flags(abortUsage string) []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "dry-run", Usage: "show the plan, but change nothing"},
 		cmdline.YesFlag(),
+		&cli.DurationFlag{Name: "wait", Usage: "wait for at most this `TIME`, such as 5m, while another member joins, leaves or starts"},
 		&cli.BoolFlag{Name: "continue", Usage: "continue after an interruption"},
 		&cli.BoolFlag{Name: "abort", Usage: abortUsage},
 		lookup.DataDirFlag(),
@@ -58,6 +60,7 @@ func ReadOptions(finder lookup.Finder, c *cli.Context, environ []string) *Option
 	return &Options{
 		DataDir: finder.NamedDir(c), DryRun: c.Bool("dry-run"), Yes: c.Bool("yes"), Continue: c.Bool("continue"), Abort: c.Bool("abort"),
 		Output: c.String(cmdline.Output), User: c.String("user"), PasswordFile: c.String("password-file"), Environ: environ,
+		Wait: c.Duration("wait"),
 	}
 }
 
@@ -76,7 +79,6 @@ func (o *Options) check() error {
 		{r.Update && r.AddOnly, "--update", "--stage"},
 		{r.Update && r.Replace != "", "--update", "--replace"},
 		{r.AddOnly && r.Replace != "", "--stage", "--replace"},
-		{r.AddOnly && len(r.EtcdFlags) > 0, "--stage env", "etcd's own flags"}, // --stage env doesn't start etcd
 	} {
 		if pair.both {
 			return console.UsageError("use one of them", "%s and %s contradict each other", pair.first, pair.last)

@@ -14,6 +14,7 @@ import (
 	"etcdops/commands/lookup"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
+	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/promote"
@@ -22,6 +23,23 @@ import (
 
 // This file is about members whose etcd isn't the agent's child: the operator has started it after
 // --stage env, or the release ba54547 has.
+
+// showManualSteps says how to go on after --stage env. Agents up to 0f07a4c5 report neither the owner nor etcdctl's flags.
+func (d *dialogue) showManualSteps(id member.MemberID) {
+	dir, etcdctl := d.plan.DataDir, cmp.Or(d.preview.Etcdctl, console.Quote("etcdctl", "--endpoints", d.preview.Endpoint))
+	d.sayf("  1. Stop this proxy, disable its service, and delete %s.", filepath.Join(dir, datadir.ProxyFolder))
+	d.sayf("  2. Start etcd with these variables, as %s, who owns the data directory. For another user, first run: `chown -R USER: %s`",
+		cmp.Or(d.preview.Owner, "the proxy's user"), console.Quote(dir))
+	d.sayf("  3. When etcd has caught up, make it a voter:")
+	d.sayf("    `%s member promote %s`", etcdctl, id)
+	d.sayf("To undo this instead:")
+	d.sayf("    `%s member remove %s`", etcdctl, id)
+	if d.env.StdoutWidth > 0 { // the variables have pushed the plan off the screen
+		for _, note := range d.preview.Notes {
+			d.sayf("note: %s", note)
+		}
+	}
+}
 
 // withoutAgent answers "proxy promote" from a data directory in which no agent is running. It returns
 // lookup.ErrNoProxy unless there is such a member.
@@ -71,7 +89,7 @@ func (d *dialogue) resumeStaged(ctx context.Context, staged *promote.Staged) (er
 	if d.opts.Abort {
 		state, err = d.begin(ctx, control.Abort)
 	} else if err = d.finishStaged(ctx, staged); errors.Is(err, errNotStarted) {
-		typed := d.opts.Request // --stage env needed neither an etcd nor its flags
+		typed := d.opts.Request // --stage env also works without an etcd and its flags
 		d.opts.Request = staged.Request
 		d.opts.Request.Etcd, d.opts.Request.EtcdFlags = cmp.Or(typed.Etcd, staged.Etcd), append(staged.EtcdFlags, typed.EtcdFlags...)
 		state, err = d.start(ctx, d.showPromotionPlan)
@@ -104,8 +122,9 @@ func (d *dialogue) finishStaged(ctx context.Context, staged *promote.Staged) (er
 	case members[i].Status == member.Unstarted:
 		return errNotStarted
 	case members[i].Role == health.RoleLearner:
+		etcdctl := plan.Etcdctl{Verdict: health.Judge(report.Evidence), Files: new(staged.TLS.Files()), User: d.login.Name, Environ: d.opts.Environ}
 		return console.Fail(console.ExitHalfway, fmt.Errorf("%s has started, but is still a learner", staged.Name),
-			prose.F("when it has caught up, run: `etcdctl --endpoints %s member promote %s`", console.Quote(staged.Endpoints[0]), staged.MemberID))
+			prose.F("when it has caught up, run: `%s member promote %s`", etcdctl.ForMembers(), staged.MemberID))
 	}
 	d.sayf("%s is a member of cluster %s (member ID %s)", staged.Name, report.ClusterID, staged.MemberID)
 	return d.document(StateMember, &control.State{State: promote.State{Plan: &promote.Plan{Request: staged.Request, ClusterID: report.ClusterID}, MemberID: staged.MemberID}})

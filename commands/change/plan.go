@@ -45,6 +45,7 @@ func (d *dialogue) showPromotionPlan(preview *preflight.Preview) {
 			rows = append(rows, row("after boot", "started by "+preview.Unit+", like the proxy"))
 		}
 	}
+	rows = append(rows, row("afterwards", "local clients use only "+plan.Name+", without failover"))
 	d.showRows(slices.Concat(machine, rows, d.settingsRows(preview)))
 }
 
@@ -108,6 +109,9 @@ func (d *dialogue) showRows(rows []console.Definition) {
 func clientURLRow(preview *preflight.Preview) console.Definition {
 	urls := strings.Split(variableMap(preview.Variables)["ETCD_LISTEN_CLIENT_URLS"], ",")
 	urls = slices.DeleteFunc(urls, func(u string) bool { return slices.Contains(preview.Closed, u) })
+	if !preview.Plan.Binary.SharesPorts() {
+		return row("downtime", "local clients have no endpoint until "+preview.Plan.Name+" has caught up: etcd 3.4 can't share the proxy's ports")
+	}
 	return row("client URL", strings.Join(urls, ",")+"  stays open")
 }
 

@@ -2,7 +2,7 @@ package change
 
 import (
 	"context"
-	"path/filepath"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +29,9 @@ func Promote(ctx context.Context, finder lookup.Finder, opts *Options) error {
 func (d *dialogue) promote(ctx context.Context, state *control.State) (err error) {
 	if state.Staged != nil && !state.Running && (d.opts.Continue || d.opts.Abort) {
 		return d.resumeStaged(ctx, state.Staged)
+	}
+	if state.Running && (state.Phase == promote.PhaseProxy || state.Phase.IsDemotion()) && d.waitsFor(promote.ErrRunning.Error()) {
+		return errBusy
 	}
 	if r := &d.opts.Request; state.Phase == promote.PhaseProxy && len(r.PeerURLs) == 0 {
 		r.PeerURLs = r.ListenPeerURLs
@@ -92,22 +95,19 @@ func (d *dialogue) finishPromotion(state *control.State) error {
 	done := d.env.Err.Good.Sprint("✓")
 	switch {
 	case state.Phase.IsMember():
-		failed := "no request"
-		if state.Failed > 0 {
-			failed = english.Plural(state.Failed, "request", "")
+		clients := "no request failed"
+		if !state.Plan.Binary.SharesPorts() {
+			clients = fmt.Sprint("local clients had no endpoint for ", state.Downtime.Round(10*time.Millisecond))
+		} else if state.Failed > 0 {
+			clients = english.Plural(state.Failed, "request", "") + " failed"
 		}
-		d.sayf("%s %s is a member (%v, %s failed)", done, state.Plan.Name, state.Took.Round(10*time.Millisecond), failed)
+		d.sayf("%s %s is a member (%v, %s)", done, state.Plan.Name, state.Took.Round(10*time.Millisecond), clients)
 		return d.document(StateMember, state)
 	case state.Phase != promote.PhaseProxy:
 		return d.restarted()
 	case d.opts.Request.AddOnly:
 		d.sayf("%s %s was added as a learner (%s). Now:", done, d.opts.Request.Name, state.MemberID)
-		d.sayf("  1. Stop this proxy, disable its service, and delete %s.", filepath.Join(variableMap(state.Variables)["ETCD_DATA_DIR"], "proxy"))
-		d.sayf("  2. Start etcd with these variables.")
-		d.sayf("  3. When etcd has caught up, make it a voter:")
-		d.sayf("    `etcdctl --endpoints %s member promote %s`", console.Quote(d.endpoint), state.MemberID)
-		d.sayf("To undo this instead:")
-		d.sayf("    `etcdctl --endpoints %s member remove %s`", console.Quote(d.endpoint), state.MemberID)
+		d.showManualSteps(state.MemberID)
 		state.Plan = d.plan // the agent keeps none for --stage env
 		return d.document(StateAdded, state)
 	}

@@ -27,6 +27,7 @@ const (
 // Result is what promote and demote print as JSON.
 type Result struct {
 	State       string              `json:"state"`
+	Changed     bool                `json:"changed"` // the cluster or this machine isn't as the command found it
 	Plan        *promote.Plan       `json:"plan,omitempty"`
 	Demotion    *Demotion           `json:"demotion,omitempty"`
 	MemberID    member.MemberID     `json:"member_id,omitempty"`
@@ -38,6 +39,7 @@ type Result struct {
 	MustBeEqual []string            `json:"must_be_equal,omitempty"`
 	Notes       []prose.Text        `json:"notes,omitempty"`
 	Failed      int                 `json:"failed_requests"`
+	Downtime    float64             `json:"downtime_seconds,omitempty"` // see promote.State
 	Error       string              `json:"error,omitempty"`
 }
 
@@ -68,6 +70,17 @@ func (d *dialogue) demotion(preview *preflight.Preview) *Demotion {
 	return demotion
 }
 
+// hasChanged reports whether an operation that has ended with this failure, or with none, has left a change behind.
+func (d *dialogue) hasChanged(failure *console.Failure) bool {
+	switch {
+	case failure == nil:
+		return d.preview == nil || !d.preview.Unchanged
+	case failure.Code == console.ExitFailed && d.preview != nil: // it was undone, but that brings no lost member back
+		return !d.opts.Request.Demote && d.plan.Old.IsLost()
+	}
+	return failure.Code != console.ExitRefused
+}
+
 // document prints the Result, if JSON is wanted.
 func (d *dialogue) document(name string, state *control.State) error {
 	if d.opts.Output != console.FormatJSON {
@@ -76,6 +89,10 @@ func (d *dialogue) document(name string, state *control.State) error {
 	r := Result{
 		State: name, Plan: state.Plan, MemberID: state.MemberID, Done: state.Done, Left: state.Left,
 		Variables: variableMap(state.Variables), Unset: state.Variables.Unset, Failed: state.Failed,
+		Changed: d.changed, Downtime: state.Downtime.Seconds(),
+	}
+	if name == StateAdded {
+		r.Notes = d.preview.Notes
 	}
 	if r.Plan != nil && state.Phase.IsDemotion() {
 		r.Plan.Demote = true

@@ -54,6 +54,9 @@ func (d *dialogue) refuse(preview *preflight.Preview) error {
 	for _, r := range others {
 		d.sayf("%s %s\n%s %s", d.env.Err.Bad.Sprint("refused:"), quote.OneLine(r.Problem), d.env.Err.Strong.Sprint("hint:"), quote.OneLine(r.Hint))
 	}
+	if preview.Busy && d.opts.Wait == 0 {
+		d.sayf("note: with --wait 5m, this command waits while a member joins, leaves or starts")
+	}
 	err := refusal(all[0].Hint, "refused, nothing was changed: %s", all[0].Problem)
 	if d.proposed {
 		return console.WithReason(console.ReasonMissingValues, err)

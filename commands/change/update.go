@@ -39,6 +39,7 @@ func (d *dialogue) update(ctx context.Context) error {
 		return d.refuse(answer.Preview)
 	}
 	d.showUpdate(answer.Preview)
+	d.changed = !d.opts.DryRun && !answer.Preview.Unchanged
 	name := StateUpdated
 	if d.opts.DryRun {
 		name = StatePlanned

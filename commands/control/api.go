@@ -122,6 +122,7 @@ type AcceptAnswer struct {
 type State struct {
 	promote.State
 	Failure *console.Failure `json:"failure,omitempty"` // of the last operation
+	Busy    bool             `json:"busy,omitempty"`    // it has changed nothing, because another change was in the way
 	PID     int              `json:"pid"`
 
 	// Earlier releases have these fields instead of the phase.
@@ -149,12 +150,13 @@ type ChangeRequest struct {
 	promote.Request
 	promote.Options
 	DryRun  bool     `json:"dry_run,omitempty"` // for Preview and Update
+	Waits   bool     `json:"waits,omitempty"`   // see preflight.Options
 	Environ []string `json:"environ,omitempty"` // for the commands in hints: see plan.VariableNames
 }
 
 // ChangeAnswer is empty if the action has begun.
 type ChangeAnswer struct {
-	Preview *preflight.Preview `json:"preview,omitempty"` // for Preview and Update, and for Start if it is refused
+	Preview *preflight.Preview `json:"preview,omitempty"` // for Preview, Update and Discard, and for Start if it is refused
 	Failure *console.Failure   `json:"failure,omitempty"`
 	Cause   ErrorCode          `json:"cause,omitempty"` // of Failure
 }

@@ -16,9 +16,6 @@ func (d *demo) explain() {
 		fmt.Fprintln(d.env.Stdout, console.CommandLine(line, d.env.StdoutWidth))
 	}
 	fmt.Fprintln(d.env.Stdout)
-	if !d.binary.SharesPorts() && d.KillEvery == 0 {
-		d.say("etcd 3.4 can't take over the proxy's port, so promote only adds the member.")
-	}
 	if d.Keep != "" {
 		d.say("Ctrl-C stops everything. The data and logs stay in %s.", d.Keep)
 		return
@@ -55,9 +52,6 @@ func (d *demo) ownCommands() []string {
 	promote := []string{"promote", fmt.Sprint("m", d.Size+1), "--peer-urls", d.sparePeer, "--etcd", path}
 	if d.ListenURLs != d.spareClient { // a socket or 0.0.0.0 can't be advertised
 		promote = append(promote, "--advertise-client-urls", d.spareClient)
-	}
-	if !d.binary.SharesPorts() {
-		return append(lines, command(append(promote, "--stage", "env")...))
 	}
 	return append(lines, command(promote...)+" -- --unsafe-no-fsync") // otherwise, a temporary folder is refused
 }

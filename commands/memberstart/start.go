@@ -55,6 +55,7 @@ type starter struct {
 //
 //	data directory holds     discovery  registry                      result
 //	an unfinished promotion  any        not read                      a proxy, which continues the promotion
+//	a promoted member        any        not read                      the agent, which runs etcd: see startPromoted
 //	a member's log           any        not read                      etcd, even if other settings are wrong
 //	a folder "proxy"         set        not read                      a proxy *
 //	a folder "proxy"         not set    –                             refused, because etcd wouldn't start there
@@ -76,7 +77,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 	if err != nil {
 		return console.Fail(console.ExitRefused, fmt.Errorf("read the data directory: %w", err), "run this command as a user who can read the data directory")
 	}
-	state, _, err := promote.ReadState(dataDir)
+	state, outside, err := promote.ReadState(dataDir)
 	isPromoting := err != nil || state.Phase.IsChanging() && !state.Phase.IsMember()
 	wasProxy := datadir.Exists(filepath.Join(dataDir, datadir.ProxyFolder))
 	if errors.Is(valuesErr, config.ErrFurtherDocuments) && (isMember || wasProxy || isPromoting) { // this machine has run with that file
@@ -85,6 +86,9 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 	}
 	for _, name := range config.QuotedVariables(m.env.Getenv) {
 		m.env.Notef("%s has quotes or spaces around its value, which etcd takes as a part of it", name)
+	}
+	if state.Phase.IsMember() && outside == nil {
+		return m.startPromoted(ctx, valuesErr)
 	}
 	if isMember && !isPromoting {
 		return m.becomeEtcd(ctx)
@@ -130,6 +134,22 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 		return err
 	}
 	return m.join(ctx, wasProxy)
+}
+
+// startPromoted runs the agent, which gives etcd the settings of its promotion. Up to 0f07a4c5, this command ran etcd
+// alone, so it still does with settings that only etcd accepts.
+func (m *starter) startPromoted(ctx context.Context, valuesErr error) error {
+	delete(m.values, "proxy")
+	m.conf, m.proxyErr = m.values.Parse()
+	err := cmp.Or(valuesErr, m.proxyErr)
+	if force := m.values["force-new-cluster"]; etcd.IsOn(force.Text) {
+		err = fmt.Errorf("%s is set", force.Where)
+	}
+	if err == nil {
+		return m.becomeProxy(ctx)
+	}
+	m.env.Notef("etcd starts without the settings of its promotion: %v", err)
+	return m.becomeEtcd(ctx)
 }
 
 // checkNames returns an error if a peer URL in --initial-cluster has no name. A proxy accepts that, but

@@ -152,9 +152,9 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 		condition = "If that URL is wrong"
 	case a.platform.ManagesMembers() && instead.Cause == health.Stopped && len(step.Members) == 1:
 		condition = "If it or its data is lost"
-	case m.Status == member.Unstarted && len(step.Members) == 1:
+	case m.IsOnlyAdded() && len(step.Members) == 1:
 		condition = "If that URL is wrong, or nobody is adding it"
-	case m.Status == member.Unstarted:
+	case m.IsOnlyAdded():
 		condition = "If " + strings.Join(m.PeerURLs, ",") + " is wrong"
 	case a.verdict.With(health.SameName).Has(&m):
 		condition = "If " + machine(m) + " is lost"

@@ -139,6 +139,8 @@ func (a *adviser) memberList(s plan.Step) words {
 		return say(prose.F("etcd can't make %s a voter any more. Remove it, and add it again with an empty data directory:", m.Name), a.ctl.Member("remove", &m))
 	case s.Action == health.Remove:
 		return say(prose.F("A member was added with the peer URL %s, which no other machine can use. Remove it, and add it with its own address:", listed), a.ctl.Member("remove", &m))
+	case s.Cause == health.Unstarted && len(s.Members.Where((*health.Row).IsOnlyAdded)) == 0:
+		return say(prose.F("Start etcd on %s, with the same --initial-cluster or discovery token as the others.", machines(s.Members)))
 	case s.Cause == health.Unstarted && len(s.Members.Voters()) > 0:
 		return say(prose.F("Start etcd for %s, with no old data and --initial-cluster-state existing. The quorum already counts it.", newMembers(s.Members)))
 	case s.Cause == health.Unstarted:

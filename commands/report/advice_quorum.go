@@ -7,7 +7,6 @@ import (
 
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
-	"etcdops/discover/member"
 	"etcdops/discover/prose"
 )
 
@@ -23,7 +22,7 @@ func (a *adviser) noQuorum(s plan.Step) words {
 		return say("The member that was asked has never seen a quorum. Start all members, check on each that the others' peer ports can be reached, and read etcd's log:",
 			append(portChecks(s.Members), a.platform.Log)...)
 	}
-	added := s.Members.Where(isUnstarted)
+	added := s.Members.Where((*health.Row).IsOnlyAdded)
 	var names []string
 	for _, m := range s.Members.Without(added...) {
 		names = append(names, m.Name)
@@ -66,5 +65,3 @@ func (a *adviser) otherCluster(s plan.Step) words {
 	return say("The members were started with different settings, so they have different cluster IDs. " + ifRestored +
 		"stop them, move their data directories aside, and start all with the same --initial-cluster and --initial-cluster-token.")
 }
-
-func isUnstarted(m *health.Row) bool { return m.Status == member.Unstarted }

@@ -31,7 +31,7 @@ func (a *adviser) recovery(step, instead plan.Step) words {
 func (a *adviser) withoutSurvivors(step, instead plan.Step) words {
 	opening := "If " + english.PluralWord(len(step.Members), "it is", "they are") + " lost"
 	switch {
-	case len(step.Members.Where(isUnstarted)) == len(step.Members):
+	case len(step.Members.Where((*health.Row).IsOnlyAdded)) == len(step.Members):
 		opening = "If that URL is wrong"
 	case slices.Concat(instead.Members, instead.Others).Has(&step.Members[0]):
 		opening = "If the log names members that aren't listed here, start them. If they are lost"

@@ -106,7 +106,7 @@ func TestFor(t *testing.T) {
 			want:    "Check that m1 (10.0.0.1) and m2 (10.0.0.2) are up, and that no firewall blocks port 2379:\nping -c 3 10.0.0.1",
 		},
 		"added, but never started": {
-			members: cluster(survivor(5, 5), func(m *health.Row) { unreachable("")(m); m.Status = member.Unstarted }),
+			members: cluster(survivor(5, 5), func(m *health.Row) { unreachable("")(m); m.Status, m.Name = member.Unstarted, "unstarted" }),
 			want:    "Start etcd for the new member at https://10.0.0.2:2380. A new member needs --initial-cluster-state existing.\nIf that URL is wrong, m1 has the newest data that is left." + recoverOn("m1", ""),
 		},
 		"two members that may be lost": {

@@ -125,7 +125,7 @@ func TestInspectUnreachableMembers(t *testing.T) {
 		{"not etcd", member.Member{ID: 1, Name: "m", ClientURLs: []string{peer.URL}}, member.Unreachable, "not from etcd"},
 		{"http to a TLS port", member.Member{ID: 1, Name: "m", ClientURLs: []string{"http://" + secure.Listener.Addr().String()}}, member.Unreachable, "it speaks TLS"},
 		{"bad URL", member.Member{ID: 1, Name: "m", ClientURLs: []string{"m:2379"}}, member.Unreachable, "no scheme"},
-		{"no client URL", member.Member{ID: 1, Name: "m"}, member.Unknown, "no client URL"},
+		{"no client URL", member.Member{ID: 1, Name: "m"}, member.Unstarted, "founding member"},
 		{"unstarted", member.Member{ID: 1}, member.Unstarted, "never started"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

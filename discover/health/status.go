@@ -23,13 +23,20 @@ func newRow(m member.Member) Row {
 	}
 	switch {
 	case !m.Started():
-		row.Name, row.Status = "unstarted", member.Unstarted
+		row.Name, row.Status = noName, member.Unstarted
 		row.Reason = "it was added, but has never started"
-	case len(m.ClientURLs) == 0:
-		row.Reason = "it advertises no client URL"
+	case len(m.ClientURLs) == 0: // a member publishes them when it first has a quorum
+		row.Status, row.Why, row.Reason = member.Unstarted, member.Unstarted, "it is a founding member, but has never joined"
 	}
 	return row
 }
+
+// noName is shown for a member that has no name yet.
+const noName = "unstarted"
+
+// IsOnlyAdded reports whether the member was added to a running cluster, and has never started. The members with
+// which a cluster was founded or restored have their names before they start.
+func (r *Row) IsOnlyAdded() bool { return r.Status == member.Unstarted && r.Name == noName }
 
 // noLeader begins the reason of a member that knows no leader.
 const noLeader = "it has no leader"

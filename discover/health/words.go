@@ -320,6 +320,8 @@ func (v *Verdict) describeMember(code Code, m *Row) string {
 		return "is a voter only in the member list, and doesn't vote"
 	case code == Snapshot:
 		return "is receiving a snapshot"
+	case code == Unstarted && !m.IsOnlyAdded():
+		return "hasn't joined the cluster yet"
 	case code == Unstarted && m.Runs():
 		return "member " + m.ID.String() + " is still joining"
 	case code == Unstarted:

@@ -46,7 +46,7 @@ func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Dur
 		progress := pace.progress(dbSize)
 		c.Reporter.Progress(&progress)
 		switch err = errors.Join(err, learnerErr); {
-		case len(c.alarms) > 0 && !isUnknown: // it would never report that it is healthy
+		case len(c.alarms) > 0 && !isUnknown: // writes fail, and only a learner can be undone
 			return true, c.failForAlarms(l.ID)
 		case err != nil:
 			near = 0
@@ -117,7 +117,7 @@ func (c *Cluster) IsVoter(ctx context.Context, id member.MemberID) (bool, error)
 func (c *Cluster) WaitServing(ctx context.Context, l *Learner, timeout time.Duration) error {
 	problem := fmt.Sprintf("the new member is a voter, but didn't serve requests within %s", timeout)
 	return c.Wait(ctx, l, timeout, "etcd to serve", problem, func(ctx context.Context) error {
-		err := l.askHealth(ctx)
+		err := l.Read(ctx)
 		if err != nil {
 			_, _, statusErr := c.status(ctx) // this may add the log entry that etcd is waiting for
 			err = errors.Join(err, statusErr)

@@ -29,9 +29,10 @@ const fakeLearner = 0xb9
 func newFakeLearner(t *testing.T, applied ...uint64) *Learner {
 	t.Helper()
 	l := &Learner{ID: fakeLearner, Process: &etcd.Process{}, DataDir: t.TempDir()}
-	l.Socket = filepath.Join(l.DataDir, "member.sock")
+	l.HTTPURL = "unix://" + filepath.Join(l.DataDir, "member.sock")
+	l.GRPCURL = l.HTTPURL
 	if len(applied) > 0 {
-		serve(t, l.Socket, "/metrics", func() string {
+		serve(t, l.HTTPURL, "/metrics", func() string {
 			now := applied[0]
 			if len(applied) > 1 {
 				applied = applied[1:]
@@ -42,9 +43,9 @@ func newFakeLearner(t *testing.T, applied ...uint64) *Learner {
 	return l
 }
 
-func serve(t *testing.T, socket, path string, page func() string) {
+func serve(t *testing.T, url, path string, page func() string) {
 	t.Helper()
-	listener, err := net.Listen("unix", socket)
+	listener, err := net.Listen("unix", strings.TrimPrefix(url, "unix://"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -248,7 +249,7 @@ func TestApplied(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newFakeLearner(t)
-			serve(t, l.Socket, "/metrics", func() string { return test.page })
+			serve(t, l.HTTPURL, "/metrics", func() string { return test.page })
 			synctest.Test(t, func(t *testing.T) { // so that no timeout expires: see add_test.go
 				if got, err := l.applied(t.Context()); got != test.want || (err == nil) != test.ok {
 					t.Errorf("got %d, %v", got, err)

@@ -155,7 +155,7 @@ func inTheWay(members []member.Member, name string, peerURLs []string) error {
 		case slices.ContainsFunc(peerURLs, func(u string) bool { return slices.Contains(m.PeerURLs, u) }):
 			return fmt.Errorf("%s already has that peer URL", Describe(m))
 		case !m.Started():
-			return fmt.Errorf("%s was added, but has never started", Describe(m))
+			return fmt.Errorf("%s %w", Describe(m), errUnstarted)
 		}
 	}
 	return nil
@@ -241,7 +241,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 			err = c.call(ctx, c.voter(), changeTimeout, change)
 			outcome := classify(err)
 			if outcome == refused && !isFinal(err) {
-				return fmt.Errorf("the cluster refused: %s", quote.OneLine(err.Error()))
+				return fmt.Errorf("the cluster refused: %s%.0w", quote.OneLine(err.Error()), err)
 			}
 			if outcome == unknown && !isUnknown {
 				isUnknown = true
@@ -255,7 +255,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 		case isFinal(err):
 			return err
 		case time.Since(began) >= limit:
-			return fmt.Errorf("gave up after %s: %s", time.Since(began).Round(time.Second), quote.OneLine(err.Error()))
+			return fmt.Errorf("gave up after %s: %s%.0w", time.Since(began).Round(time.Second), quote.OneLine(err.Error()), err)
 		case ctx.Err() == nil && time.Since(said) >= sayInterval:
 			said = time.Now()
 			c.Reporter.Sayf("%s: %s", what, quote.OneLine(err.Error()))

@@ -44,10 +44,9 @@ type openRequests struct {
 // OpenDrain opens the requests at all URLs where etcd listens for clients. Call End when the member has been removed.
 func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) {
 	dialer := c.dialer()
-	dialer.TLS = cmp.Or(c.TLS, &tls.Config{}).Clone()
-	dialer.TLS.InsecureSkipVerify = true // the certificate may not contain the address for listening
-	dialer.DialKeepAliveTime = 0         // a local connection can't get lost, and a late answer would end the drain early
-	dialer.ConnectsOnce = true           // a new connection would reach the proxy, and hide the GOAWAY
+	dialer.TLS = LocalTLS(c.TLS)
+	dialer.DialKeepAliveTime = 0 // a local connection can't get lost, and a late answer would end the drain early
+	dialer.ConnectsOnce = true   // a new connection would reach the proxy, and hide the GOAWAY
 	d := &Drain{tls: dialer.TLS}
 	d.ctx, d.end = context.WithCancel(context.WithoutCancel(ctx))
 	for i, url := range urls {
@@ -68,6 +67,14 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 	}
 	d.LookForWatches(ctx)
 	return d, nil
+}
+
+// LocalTLS returns the configuration for a URL at which our own etcd listens. Its certificate may not contain that
+// address. conf is the one for other members, and may be nil.
+func LocalTLS(conf *tls.Config) *tls.Config {
+	conf = cmp.Or(conf, &tls.Config{}).Clone()
+	conf.InsecureSkipVerify = true
+	return conf
 }
 
 func (r *openRequests) begin(ctx context.Context) (err error) {

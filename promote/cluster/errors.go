@@ -26,6 +26,13 @@ var (
 // UserHint says what to do about these errors.
 const UserHint prose.Text = "add --user NAME --password-file FILE for an etcd user that has the root role"
 
+var errUnstarted = errors.New("was added, but has never started")
+
+// IsBusy reports whether a change has failed because another member is joining or leaving, or has just started.
+func IsBusy(err error) bool {
+	return errors.Is(err, errUnstarted) || errors.Is(err, rpctypes.ErrTooManyLearners) || errors.Is(err, rpctypes.ErrUnhealthy)
+}
+
 // UnknownOutcomeError reports that a change was requested, but it is unknown whether the cluster has
 // made the change or will still make it. The member list will show the result.
 type UnknownOutcomeError struct{ Err error }

@@ -3,10 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
@@ -22,31 +21,31 @@ import (
 
 const learnerTimeout = 2 * time.Second // for a request to the learner
 
-// Learner is the new member. Requests to it use a private unix socket without TLS, and don't require
-// authentication.
+// Learner is the new member. Requests to it need no login.
 type Learner struct {
 	ID      member.MemberID
 	Process *etcd.Process
-	Socket  string
-	Host    string // for the Host header; "" = localhost
+	GRPCURL string
+	HTTPURL string
+	Dialer  remote.Dialer // for both URLs
 	DataDir string
 	WALDir  string // "" = inside DataDir
 }
 
-// askHealth returns nil if the new member has just completed a linearizable read (checkAPI in
-// server/etcdserver/api/etcdhttp/health.go), so it can serve requests. The member list may
-// already show it as started seven seconds before that.
-func (l *Learner) askHealth(ctx context.Context) error {
-	response, err := l.get(ctx, "/health")
+// Read returns nil if the member has just completed a linearizable read, so it can serve requests. The member list
+// may already show it as started seven seconds before that. etcd checks permissions after the read.
+//
+// /health is no alternative: with --enable-v2, it adds an entry to the log at which etcd 3.6 panics (etcd-io/etcd#20809).
+func (l *Learner) Read(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, learnerTimeout)
+	defer cancel()
+	client, err := l.Dialer.Connect(ctx, l.GRPCURL)
 	if err != nil {
 		return err
 	}
-	var answer struct{ Health, Reason string }
-	if err := json.Unmarshal(response.Body, &answer); err != nil {
-		return fmt.Errorf("response with status %d: %w", response.Status, err)
-	}
-	if answer.Health != "true" {
-		return errors.New("not healthy: " + answer.Reason)
+	defer client.Close()
+	if _, err := client.Get(ctx, "health", clientv3.WithCountOnly()); !remote.IsDenied(err) {
+		return err
 	}
 	return nil
 }
@@ -56,7 +55,9 @@ func (l *Learner) askHealth(ctx context.Context) error {
 var appliedMetric = regexp.MustCompile(`(?m)^etcd_server_proposals_applied_total (\S+)$`)
 
 func (l *Learner) applied(ctx context.Context) (uint64, error) {
-	metrics, err := l.get(ctx, "/metrics")
+	ctx, cancel := context.WithTimeout(ctx, learnerTimeout)
+	defer cancel()
+	metrics, err := l.Get(ctx, "/metrics", "")
 	if err != nil {
 		return 0, fmt.Errorf("the new member doesn't answer: %w", err)
 	}
@@ -68,16 +69,11 @@ func (l *Learner) applied(ctx context.Context) (uint64, error) {
 	return uint64(index), err
 }
 
-func (l *Learner) get(ctx context.Context, path string) (remote.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, learnerTimeout)
-	defer cancel()
-	return l.Get(ctx, path, "")
-}
-
 // Get sends an HTTP request to the new member.
 func (l *Learner) Get(ctx context.Context, path, query string) (remote.Response, error) {
-	socket := url.URL{Scheme: "unix", Path: l.Socket}
-	response, err := remote.Dialer{Host: l.Host, Query: query}.Get(ctx, socket.String(), path)
+	dialer := l.Dialer
+	dialer.Query = query
+	response, err := dialer.Get(ctx, l.HTTPURL, path)
 	return response, remote.Explain(nil, err)
 }
 

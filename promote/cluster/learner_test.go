@@ -1,11 +1,21 @@
 package cluster
 
 import (
+	"context"
+	"errors"
+	"net"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+
+	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/wait"
 )
 
 // TestWaitServingHasALimit tests an etcd that never listens on its socket.
@@ -28,18 +38,38 @@ func TestWaitServingHasALimit(t *testing.T) {
 	})
 }
 
-func TestAskHealth(t *testing.T) {
-	for page, want := range map[string]string{
-		`{"health":"true","reason":""}`:                "",
-		`{"health":"false","reason":"RAFT NO LEADER"}`: "not healthy: RAFT NO LEADER",
-		"404 page not found":                           "response with status 200",
+// fixedRange answers each linearizable read with an error, or with none.
+type fixedRange struct {
+	pb.UnimplementedKVServer
+	err error
+}
+
+func (f fixedRange) Range(_ context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
+	if r.Serializable {
+		return nil, errors.New("this read proves nothing")
+	}
+	return &pb.RangeResponse{}, f.err
+}
+
+func TestRead(t *testing.T) {
+	for answer, serves := range map[error]bool{
+		nil: true, rpctypes.ErrGRPCUserEmpty: true, rpctypes.ErrGRPCPermissionDenied: true,
+		rpctypes.ErrGRPCNoLeader: false, rpctypes.ErrGRPCNotSupportedForLearner: false,
 	} {
-		l := newFakeLearner(t)
-		serve(t, l.Socket, "/health", func() string { return page })
-		synctest.Test(t, func(t *testing.T) { // so that no timeout expires: see add_test.go
-			if err := l.askHealth(t.Context()); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-				t.Errorf("%s: got %v", page, err)
-			}
+		l, server := newFakeLearner(t), grpc.NewServer()
+		listener, err := net.Listen("unix", strings.TrimPrefix(l.GRPCURL, "unix://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		pb.RegisterKVServer(server, fixedRange{err: answer})
+		go server.Serve(listener)
+		t.Cleanup(server.Stop)
+		wait.Until(t, "the member has answered", func() bool {
+			err = l.Read(t.Context())
+			return !errors.Is(err, remote.ErrNoResponse)
 		})
+		if (err == nil) != serves {
+			t.Errorf("%v: got %v", answer, err)
+		}
 	}
 }

@@ -175,6 +175,9 @@ func (c *Cluster) Close() {
 // CheckUser returns an error if the cluster would refuse a change because the user is missing or wrong. It
 // changes nothing, and ignores all other errors.
 func (c *Cluster) CheckUser(ctx context.Context) error {
+	if len(c.Endpoints) == 0 {
+		return nil
+	}
 	err := c.call(ctx, c.voter(), readTimeout, func(ctx context.Context, client *clientv3.Client) error {
 		_, err := client.RoleList(ctx) // like a change, this needs the root role
 		return err

@@ -3,6 +3,7 @@ package etcd
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
 	"regexp"
 	"slices"
@@ -99,10 +100,15 @@ func (l *lastLines) rejection() (cause string) {
 	for _, line := range l.lines {
 		if entry := parseEntry(line); entry.Error != "EOF" && (entry.Msg == "rejected connection" || entry.Msg == "rejected connection on peer endpoint") {
 			cause = entry.Error
+		} else if found := plainRejection.FindStringSubmatch(line); found != nil && found[1] != "EOF" {
+			cause = found[1]
 		}
 	}
 	return cause
 }
+
+// plainRejection matches the same in etcd 3.4's log.
+var plainRejection = regexp.MustCompile(`embed: rejected connection from \S+ \(error "(.*)", ServerName`)
 
 // RemovedText is what etcd logs after its member has been removed from the cluster (api/rafthttp/util.go
 // in server/etcdserver).
@@ -115,17 +121,19 @@ func explain(line string) (rank int, cause string) {
 	begins := func(text string) bool { return strings.HasPrefix(line, text) }
 	switch {
 	case has(RemovedText):
-		return 5, RemovedText
+		return 6, RemovedText
 	case has("flocked by another process"), has("file already locked"):
 		// etcd doesn't log this as an error, but then waits without a time limit
 		// (server/storage/backend.go).
-		return 4, "the data directory is in use by another process"
+		return 5, "the data directory is in use by another process"
 	case begins("flag provided but not defined"), begins("invalid value "), begins("invalid boolean value "): // from package flag
-		return 3, line
+		return 4, line
 	case begins("panic: "), begins("fatal error: "):
-		return 1, line
+		return 2, line
+	case slices.Contains([]string{"panic", "fatal"}, parseEntry(line).Level): // it has more details than Go's line
+		return 3, loggedError(line)
 	}
-	return 2, loggedError(line)
+	return 1, loggedError(line)
 }
 
 // plainError matches a line in etcd 3.4's log with the level error or critical:
@@ -142,6 +150,8 @@ func loggedError(line string) string {
 		return entry.Error
 	case !slices.Contains([]string{"error", "dpanic", "panic", "fatal"}, entry.Level):
 		return ""
+	case entry.Panic != nil: // etcd has recovered from it, and panics again (pkg/schedule)
+		return fmt.Sprint("panic: ", entry.Panic)
 	case entry.Error == "":
 		return entry.Msg
 	case entry.Msg == "discovery failed":
@@ -154,7 +164,10 @@ func loggedError(line string) string {
 }
 
 // logEntry is a line of the log since etcd 3.5.
-type logEntry struct{ Level, Msg, Error string }
+type logEntry struct {
+	Level, Msg, Error string
+	Panic             any
+}
 
 // consoleEntry matches a line with --log-format=console: the time, the level, the caller, the message, and
 // other fields as JSON.
@@ -164,6 +177,9 @@ var consoleEntry = regexp.MustCompile(`^\d{4}-\S+\t(\w+)\t(?:\S+\t)*?\S+:\d+\t([
 func parseEntry(line string) (entry logEntry) {
 	found := consoleEntry.FindStringSubmatch(line)
 	if found == nil {
+		if fields, _, hasStack := strings.Cut(line, `,"stacktrace":"`); hasStack { // it may exceed keptLineSize
+			line = fields + "}"
+		}
 		_ = json.Unmarshal([]byte(line), &entry)
 		return entry
 	}

@@ -16,6 +16,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"etcdops/discover/prose"
 )
 
 // DefaultGrace is how long etcd may take to stop before it is killed. A leader needs a few hundred
@@ -140,6 +142,12 @@ func (e *ExitError) AsRemoved() *ExitError {
 
 // BadAddress reports whether etcd couldn't listen on an address that this machine doesn't have.
 func (e *ExitError) BadAddress() bool { return strings.Contains(e.Text, syscall.EADDRNOTAVAIL.Error()) }
+
+// PortInUse reports whether another program listens at one of etcd's addresses.
+func (e *ExitError) PortInUse() bool { return strings.Contains(e.Text, syscall.EADDRINUSE.Error()) }
+
+// PortInUseHint says what to do about that. Debian's package starts its etcd when it is installed.
+const PortInUseHint prose.Text = "stop the other program, which `ss -ltnp` shows; if it is the etcd package's own service, and no member that you need: `systemctl disable --now etcd.service`"
 
 // ClusterNotReady reports whether etcd refused to join because the cluster hasn't decided on its version
 // yet, or because a member hasn't applied the change that added the new member. etcd reports the same

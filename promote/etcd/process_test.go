@@ -131,7 +131,12 @@ func TestLastLinesCause(t *testing.T) {
 			log:  `{"level":"warn","msg":"server error","error":"the member has been permanently removed from the cluster"}` + "\n" + `{"level":"error","msg":"x"}`,
 			want: RemovedText,
 		},
-		"go panic": {log: "panic: oh\n\ngoroutine 1 [running]:\n" + strings.Repeat("main.main()\n", keptLines), want: "panic: oh"},
+		"go panic":             {log: "panic: oh\n\ngoroutine 1 [running]:\n" + strings.Repeat("main.main()\n", keptLines), want: "panic: oh"},
+		"panic after an error": {log: `{"level":"error","msg":"unrelated"}` + "\npanic: oh\n", want: "panic: oh"},
+		"panic in a job": {
+			log:  `{"level":"panic","msg":"execute job failed","panic":"detected disallowed v2 WAL","stacktrace":"` + strings.Repeat("x", keptLineSize) + "\"}\npanic: execute job failed\n",
+			want: "panic: detected disallowed v2 WAL",
+		},
 		"flags refused": {
 			log:  `{"level":"warn","msg":"failed to verify flags","error":"--a and --b"}` + "\n",
 			want: "--a and --b",

@@ -67,7 +67,7 @@ func (c *check) clientCertificates(chain []*x509.Certificate, roots *x509.CertPo
 	// or, if there is none, the port's server certificate (grpcGatewayDial in server/embed/etcd.go;
 	// baseConfig in client/pkg/transport/listener.go).
 	certFile := c.settings["cert-file"]
-	if c.settings["client-cert-file"] != "" {
+	if c.settings["client-cert-file"] != "" && c.Plan.Binary.SharesPorts() { // etcd 3.4 has no such flag
 		if certFile, chain = c.settings["client-cert-file"], c.loadPair("client-cert-file", "client-key-file"); chain == nil {
 			return
 		}

@@ -22,7 +22,7 @@ func (c *check) cluster() {
 	var leaving member.MemberID
 	switch {
 	case c.verdict.Has(health.NoQuorum) && c.verdict.Answering > 0: // so --replace can't work either
-		c.refuse(promote.NoQuorumHint, "no member can be added or replaced now: %s", c.verdict)
+		c.refuseUntil(members.Voters(), promote.NoQuorumHint, "no member can be added or replaced now: %s", c.verdict)
 		return
 	case c.Plan.Replace == "":
 	case old == nil:
@@ -36,6 +36,9 @@ func (c *check) cluster() {
 		return
 	case old.Status == member.Unknown:
 		c.refuse("see the reason with: `etcdops proxy members`", "it is unknown whether %s is lost", old.Name)
+	case old.Status == member.Unstarted && members.ByID(old.ID).Heard:
+		c.refuse("see its progress with: `etcdops proxy members`", "%s isn't lost: it has started, and is joining", old.Name)
+		return
 	case !c.verdict.Writes():
 		c.refuse("see the reason with: `etcdops proxy members`", "no member can be replaced now: %s", c.verdict)
 		return
@@ -54,7 +57,7 @@ func (c *check) cluster() {
 		switch {
 		case m.Role == health.RoleVoter || m.Status == member.Unstarted:
 		case m.Runs():
-			c.refuse(c.learnerHint(&m), "%s is still joining, as a learner", describe(&m))
+			c.refuseUntil(health.Rows{m}, c.learnerHint(&m), "%s is still joining, as a learner", describe(&m))
 		default:
 			c.refuse(c.lostHint(&m), "%s is a learner, and is %s: %s", describe(&m), m.Status, m.Reason)
 		}

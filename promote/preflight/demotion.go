@@ -1,8 +1,10 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 
+	"etcdops/discover/health"
 	"etcdops/discover/prose"
 	"etcdops/promote"
 )
@@ -15,27 +17,30 @@ func (c *check) demotion(ctx context.Context) error {
 	}
 	c.Plan = state.Plan // a copy, which describes the member that leaves
 	c.Plan.Demote = true
-	if !c.Plan.Binary.SharesPorts() {
-		c.refuse(prose.F("run: `etcdctl member remove %s`; then restart this service with --discard-data", state.MemberID.String()), "a proxy can't listen on the ports of etcd 3.4")
-		return nil
-	}
 	members, err := c.list(ctx)
 	if err != nil {
 		return err
 	}
 	c.MemberID, c.Closed, c.Variables = state.MemberID, c.promoter.MoreClientURLs(state.Plan), state.Variables
 	c.judge(ctx, members, c.depth)
+	if !c.Plan.Binary.SharesPorts() {
+		own := cmp.Or(c.members.ByID(state.MemberID), &health.Row{ID: state.MemberID})
+		c.refuse(prose.F("upgrade etcd first; or run: `%s`; then restart this service with --discard-data", c.etcdctl().Member("remove", own)),
+			"a proxy can't listen on the ports of etcd 3.4")
+		return nil
+	}
 	c.logIn(ctx)
 	c.refuseLogin()
 	if c.isHidden {
 		return nil
 	}
 	if len(c.members.Voters().Serving()) == 0 {
-		c.refuse(promote.NoQuorumHint+"; if the cluster was restored without this machine, "+promote.LeftBehindHint,
+		c.refuseUntil(c.members.Voters(), promote.NoQuorumHint+"; if the cluster was restored without this machine, "+promote.LeftBehindHint,
 			"%s can't leave the cluster now: %s", c.Plan.Name, c.verdict)
 		return nil
 	}
 	c.refuseProblems(state.MemberID)
+	c.compareList(ctx, members)
 	c.Members = c.verdict.Voters
 	if c.Members == 1 {
 		c.refuse("first make another machine a member", "%s is the only voter, and holds all data", state.Plan.Name)

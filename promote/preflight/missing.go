@@ -12,6 +12,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/discover/prose"
+	"etcdops/discover/quote"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
@@ -26,14 +27,20 @@ func (c *check) missingSettings(ctx context.Context) (isComplete bool) {
 	if len(plan.AdvertiseClientURLs) == 0 {
 		p.needs, p.AdvertiseClientURLs = append(p.needs, "a client URL that other machines can reach"), []string{c.proposeClientURL(clientURL)}
 	}
-	if !plan.AddOnly {
-		clients, peers := probe(ctx, clientURL), probe(ctx, peerURL)
+	onlyNotes := plan.AddOnly && len(p.needs) == 0 // the operator's own tools may add the certificates
+	clients, peers := probe(ctx, clientURL), probe(ctx, peerURL)
+	if !onlyNotes {
 		c.missingHTTPS(p, clients, peers)
-		if len(p.needs) > 0 {
-			plan = c.promoter.Plan(p.Request, plan.Binary, c.members)
-		}
-		c.missingForClients(p, plan, clients)
-		c.missingForPeers(p, plan, peers)
+	}
+	if len(p.needs) > 0 {
+		plan = c.promoter.Plan(p.Request, plan.Binary, c.members)
+	}
+	c.missingForClients(p, plan, clients)
+	c.missingForPeers(p, plan, peers)
+	if onlyNotes && len(p.needs) > 0 {
+		c.note("the variables lack %s; give them to etcd yourself, or repeat this command with flags like these after --: `%s`",
+			english.OxfordWordSeries(p.needs, "and"), quote.Shell(p.EtcdFlags[len(c.request.EtcdFlags):]...))
+		p.needs = nil
 	}
 	if p.NeedsUser = len(p.needs) > 0 && c.loginErr != nil && c.user.Name == ""; p.NeedsUser {
 		p.needs = append(p.needs, "an etcd user that has the root role")
@@ -58,7 +65,7 @@ func (c *check) propose(p *Proposal) {
 	if len(p.create) > 0 {
 		hint = prose.F("create %s for %s, signed by the members' CA, for serverAuth and clientAuth; then %s", english.WordSeries(p.create, "and"), promote.Host(cmp.Or(c.Plan.PeerURLs...)), hint)
 	}
-	c.Refusals = slices.Insert(c.Refusals, 0, Refusal{who + " needs " + english.OxfordWordSeries(p.needs, "and"), hint, p})
+	c.Refusals = slices.Insert(c.Refusals, 0, Refusal{Problem: who + " needs " + english.OxfordWordSeries(p.needs, "and"), Hint: hint, Proposal: p})
 }
 
 // proposal returns the one that propose has added, or nil.

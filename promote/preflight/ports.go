@@ -3,12 +3,15 @@ package preflight
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
+	"errors"
 	"maps"
 	"net"
 	"net/url"
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 
 	"etcdops/discover/prose"
 	"etcdops/promote"
@@ -92,6 +95,10 @@ func (c *check) ports(ctx context.Context) {
 			}
 			listener, err := new(net.ListenConfig).Listen(ctx, "tcp", u.Host)
 			if err != nil {
+				hint := hint
+				if errors.Is(err, syscall.EADDRINUSE) && !slices.ContainsFunc(c.promoter.ClientURLs, func(own string) bool { return promote.Port(own) == u.Port() }) {
+					hint += "; or " + etcd.PortInUseHint
+				}
 				c.refuseHere(cmp.Or(c.swappedPorts(), hint), "etcd can't listen on %s: %v", raw, etcd.Cause(err))
 				continue
 			}
@@ -105,17 +112,40 @@ func (c *check) ports(ctx context.Context) {
 	try(c.promoter.MoreClientURLs(c.Plan), "advertise this machine's IP address, or start the proxy with --listen-client-urls http://0.0.0.0:2379")
 }
 
-const stageHint prose.Text = "use --stage env, and start etcd yourself with the printed variables"
-
+// handOver checks that etcd can take the proxy's place.
 func (c *check) handOver() {
-	if err := c.proxy.CanHandOver(); err != nil {
-		c.refuseHere(stageHint, "%v", err)
+	stageHint := prose.Text("use --stage env, and start etcd yourself with the printed variables")
+	if c.Plan.Old != nil {
+		stageHint = "remove the old member yourself, leave out --replace, " + stageHint
+	}
+	if err := c.proxy.CanHandOver(); err != nil && c.Plan.Binary.SharesPorts() {
+		c.refuse(stageHint, "%v", err)
 	}
 	if c.promoter.Settings["proxy"] == "readonly" {
-		c.refuseHere("to allow writes, restart the proxy with --proxy=on first", "this proxy is read-only, but the member would accept writes")
+		c.refuse("to allow writes, restart the proxy with --proxy=on first", "this proxy is read-only, but the member would accept writes")
 	}
 	if runtime.GOOS != "linux" {
-		c.refuseHere(stageHint, "promotion requires Linux")
+		c.refuse(stageHint, "promotion requires Linux")
+	}
+}
+
+// withoutSharing checks that etcd 3.4 can listen at the client URLs, and that the agent can ask it there.
+func (c *check) withoutSharing(ctx context.Context) {
+	if c.Plan.Binary.SharesPorts() {
+		return
+	}
+	for _, raw := range c.promoter.ClientURLs {
+		if promote.Port(raw) == "" {
+			c.refuse("restart the proxy without that URL, or use etcd 3.5", "etcd 3.4 can't listen on the unix socket %s", raw)
+		}
+	}
+	if urls := c.promoter.HTTPURLs(c.Plan); len(urls) > 0 && c.Plan.Binary.CheckFlags(ctx, []string{"--listen-client-http-urls=" + urls[0]}) != nil {
+		c.refuse("remove that setting, or use a newer etcd", "etcd %s has no --listen-client-http-urls", c.Plan.Binary.Version)
+	}
+	if ca := readChain(c.settings["trusted-ca-file"]); len(ca) > 0 && !c.request.Update && len(c.promoter.URLsWithoutCertificate(c.Plan)) == 0 {
+		if own := readChain(c.promoter.TLS.Files().Cert); len(own) == 0 || verify(own, poolOf(ca), x509.ExtKeyUsageClientAuth) != nil {
+			c.refuse("restart the proxy with --cert and --key from that CA", "etcd 3.4 is asked at its client URL, which needs a certificate from the CA in %s", c.file("trusted-ca-file"))
+		}
 	}
 }
 
@@ -123,7 +153,7 @@ func (c *check) handOver() {
 func (c *check) flags(ctx context.Context) {
 	if flags := c.Plan.EtcdFlags; c.Plan.Binary.Path != "" && (len(flags) > 0 || c.request.Update) {
 		if err := c.Plan.Program().CheckFlags(ctx, flags); err != nil {
-			c.refuseHere("correct the flag after --, or choose another etcd with --etcd PATH", "etcd wouldn't start: %v", err)
+			c.refuse("correct the flag after --, or choose another etcd with --etcd PATH", "etcd wouldn't start: %v", err)
 		}
 	}
 	for _, flag := range slices.Sorted(maps.Keys(promote.NotForMembers)) {
@@ -132,7 +162,7 @@ func (c *check) flags(ctx context.Context) {
 			if flag == "force-new-cluster" {
 				hint = promote.ForceNewClusterHint
 			}
-			c.refuseHere(hint, "--%s can't be set for the new member", flag)
+			c.refuse(hint, "--%s can't be set for the new member", flag)
 		}
 	}
 }

@@ -13,11 +13,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
@@ -41,6 +43,11 @@ type Preview struct {
 	// MustBeEqual are the new member's values of settings that can't be read from the others, as flags.
 	MustBeEqual []string     `json:"must_be_equal,omitempty"`
 	Notes       []prose.Text `json:"notes,omitempty"` // what the operator should know, but is no reason to refuse
+
+	Busy      bool   `json:"busy,omitempty"`      // each refusal ends with another change, or with a member's start
+	Unchanged bool   `json:"unchanged,omitempty"` // what the request asks for is already the case
+	Etcdctl   string `json:"etcdctl,omitempty"`   // the beginning of a command that changes the members
+	Owner     string `json:"owner,omitempty"`     // the user of this process, who owns the data directory
 }
 
 // Refusal is a reason not to start a promotion.
@@ -64,13 +71,14 @@ type Proposal struct {
 type Options struct {
 	User     remote.Credentials
 	IsDryRun bool
+	Waits    bool         // the command will use Preview.Busy
 	Depth    health.Depth // of the evidence about the cluster
 	Environ  []string     // see plan.VariableNames
 }
 
 // Run plans the requested promotion, demotion or update, and checks it.
 func Run(ctx context.Context, p *promote.Promoter, r promote.Request, o Options) (*Preview, error) {
-	c := &check{promoter: p, request: r, user: o.User, isDryRun: o.IsDryRun, depth: o.Depth, environ: o.Environ, Preview: Preview{Unit: serviceUnit(), Refusals: []Refusal{}}}
+	c := &check{promoter: p, request: r, user: o.User, isDryRun: o.IsDryRun, waits: o.Waits, depth: o.Depth, environ: o.Environ, Preview: Preview{Unit: serviceUnit(), Refusals: []Refusal{}}}
 	run := c.promotion
 	if r.Demote {
 		run = c.demotion
@@ -80,6 +88,7 @@ func Run(ctx context.Context, p *promote.Promoter, r promote.Request, o Options)
 	if err := run(ctx); err != nil {
 		return nil, err
 	}
+	c.Busy = c.transient > 0 && c.transient == len(c.Refusals)
 	return &c.Preview, ctx.Err()
 }
 
@@ -92,6 +101,7 @@ type check struct {
 	lacks    []string // see promote.Request.Lacks; request has proposals for them
 	user     remote.Credentials
 	isDryRun bool
+	waits    bool
 	environ  []string
 	settings map[string]string // of the new member: see promote.Promoter.MemberSettings
 	depth    health.Depth
@@ -100,6 +110,8 @@ type check struct {
 	isHidden bool        // only the members' endpoints are known, because of loginErr
 	noEtcd   error       // why the plan has no etcd program
 	loginErr error       // why the cluster would refuse a change
+
+	transient int // the number of refusals that will end by themselves: see refuseUntil
 }
 
 func (c *check) promotion(ctx context.Context) error {
@@ -116,10 +128,12 @@ func (c *check) promotion(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	listed := slices.Clone(members)
 	members = slices.DeleteFunc(members, func(m member.Member) bool {
 		// Leave out the new member if an earlier attempt has already added it.
 		return !m.Started() && m.IsLearner && member.SamePeerURLs(m.PeerURLs, r.PeerURLs)
 	})
+	c.Unchanged = r.AddOnly && len(members) < len(listed)
 	c.judge(ctx, members, c.depth)
 	c.logIn(ctx)
 	c.lacks = r.Lacks()
@@ -147,14 +161,18 @@ func (c *check) promotion(ctx context.Context) error {
 	c.urls()
 	c.loopback(ctx)
 	c.ports(ctx)
-	c.handOver()
 	c.flags(ctx)
-	c.dataDir()
-	c.limits()
+	if !r.AddOnly {
+		c.handOver()
+		c.withoutSharing(ctx)
+		c.dataDir()
+		c.limits()
+	}
 	c.serverCertificate()
 	if c.peerCertificate() && isComplete {
 		c.peers(ctx)
 	}
+	c.compareList(ctx, listed)
 
 	if c.proposal() != nil && len(c.Refusals) > 1 {
 		c.Refusals[0].Hint = "see the other refusals, too; then " + c.Refusals[0].Hint
@@ -164,6 +182,7 @@ func (c *check) promotion(ctx context.Context) error {
 		members = slices.DeleteFunc(members, func(m member.Member) bool { return m.ID == old.ID })
 	}
 	c.Variables = p.Variables(c.Plan, cluster.InitialCluster(members, r.Name, r.PeerURLs))
+	c.Etcdctl, c.Owner = c.etcdctl().ForMembers(), datadir.UserName(os.Geteuid())
 	for _, m := range c.members {
 		if m.Role == health.RoleVoter {
 			c.Members++
@@ -189,6 +208,19 @@ func (c *check) list(ctx context.Context) ([]member.Member, error) {
 	}
 	c.isHidden = c.loginErr != nil
 	return slices.SortedFunc(slices.Values(last.Members), func(a, b member.Member) int { return cmp.Compare(a.Name, b.Name) }), nil
+}
+
+// compareList marks all refusals as transient if the members are no longer those that were checked.
+func (c *check) compareList(ctx context.Context, checked []member.Member) {
+	if !c.waits || c.transient == len(c.Refusals) {
+		return
+	}
+	isSame := func(a, b member.Member) bool {
+		return a.ID == b.ID && a.IsLearner == b.IsLearner && slices.Equal(a.ClientURLs, b.ClientURLs)
+	}
+	if now, err := c.list(ctx); err == nil && !slices.EqualFunc(now, checked, isSame) {
+		c.transient = len(c.Refusals)
+	}
 }
 
 // judge takes a new reading of these members, and sets the verdict.
@@ -230,16 +262,33 @@ func (c *check) healthy() health.Rows {
 	return c.members.Where(func(m *health.Row) bool { return m.Status == member.Healthy })
 }
 
-func (c *check) note(text string, args ...any) { c.Notes = append(c.Notes, prose.F(text, args...)) }
+func (c *check) note(text string, args ...any) {
+	if note := prose.F(text, args...); !slices.Contains(c.Notes, note) {
+		c.Notes = append(c.Notes, note)
+	}
+}
 
 func (c *check) refuse(hint prose.Text, problem string, args ...any) {
 	c.Refusals = append(c.Refusals, Refusal{Problem: fmt.Sprintf(problem, args...), Hint: hint})
 }
 
-// refuseHere is like refuse, but for problems that only matter if etcdops starts etcd on this machine.
-// With AddOnly, the operator starts etcd.
+// refuseUntil is like refuse, for a problem that ends by itself if all of these members are changing.
+func (c *check) refuseUntil(members health.Rows, hint prose.Text, problem string, args ...any) {
+	c.refuse(hint, problem, args...)
+	if len(members.Where(isChanging)) == len(members) {
+		c.transient++
+	}
+}
+
+// isChanging reports whether a member may be joining, starting or leaving. Nothing suggests that of one that is down.
+func isChanging(m *health.Row) bool { return m.Status == member.Unstarted || m.Runs() }
+
+// refuseHere is like refuse, for problems with this machine or the member's settings. With AddOnly, they are notes,
+// because the operator may start etcd elsewhere, or with more settings.
 func (c *check) refuseHere(hint prose.Text, problem string, args ...any) {
-	if !c.Plan.AddOnly {
+	if c.Plan.AddOnly {
+		c.note("%s; %s", fmt.Sprintf(problem, args...), hint)
+	} else {
 		c.refuse(hint, problem, args...)
 	}
 }

@@ -61,7 +61,7 @@ func TestChecks(t *testing.T) {
 		"peer URL taken":             {func(_ *testing.T, c *check) { c.Plan.PeerURLs = []string{"http://10.0.0.1:2380"} }, "already has that peer URL"},
 		"another learner":            {func(_ *testing.T, c *check) { c.members[0].Role = health.RoleLearner }, "is still joining"},
 		"an unreachable member":      {func(_ *testing.T, c *check) { c.members[0].Status = member.Unreachable }, "is unreachable: "},
-		"never started":              {func(_ *testing.T, c *check) { c.members[0].Status = member.Unstarted }, "has never started"},
+		"never started":              {func(_ *testing.T, c *check) { c.members[0].Status, c.members[0].Name = member.Unstarted, "unstarted" }, "has never started"},
 		"another version":            {func(_ *testing.T, c *check) { c.members[0].Version = "3.5.35" }, "runs etcd 3.5.35, but"},
 		"peer port in use":           {func(_ *testing.T, c *check) { c.Plan.ListenPeerURLs = []string{busy} }, "can't listen on " + busy + ": address already in use"},
 		"address of another machine": {func(_ *testing.T, c *check) { c.Plan.ListenPeerURLs = []string{"http://192.0.2.1:2380"} }, "cannot assign"},
@@ -80,7 +80,7 @@ func TestChecks(t *testing.T) {
 		"another member's client URL": {func(_ *testing.T, c *check) {
 			c.Plan.AdvertiseClientURLs, c.members[0].ClientURLs = []string{"http://10.0.0.1:2379"}, []string{"http://10.0.0.1:2379"}
 		}, "already has the client URL"},
-		"etcd 3.4":        {func(_ *testing.T, c *check) { c.Plan.Binary.Version, c.members[0].Version = "3.4.40", "3.4.1" }, "etcd 3.4 can't listen"},
+		"etcd 3.4":        {func(_ *testing.T, c *check) { c.Plan.Binary.Version, c.members[0].Version = "3.4.40", "3.4.1" }, ""},
 		"port not shared": {func(_ *testing.T, c *check) { c.proxy = idleProxy{err: errors.New("no option")} }, "no option"},
 		"read-only":       {func(_ *testing.T, c *check) { c.promoter.Settings["proxy"] = "readonly" }, "accept writes"},
 		"a config file":   {func(_ *testing.T, c *check) { c.Plan.EtcdFlags = append(c.Plan.EtcdFlags, "--config-file", "x") }, "--config-file can't be set"},

@@ -90,11 +90,7 @@ func (c *check) quota(members health.Rows) bool {
 	}
 	switch own := c.ownQuota(); {
 	case own < least && own < max(enough, spaceFactor*c.database()):
-		hint := prose.Text("remove the smaller quota")
-		if !c.Plan.AddOnly {
-			hint += prose.F(", or add: -- --%s=%s", quotaFlag, most)
-		}
-		c.refuse(hint,
+		c.refuse(prose.F("remove the smaller quota, or add: -- --%s=%s", quotaFlag, most),
 			"%s would have a space quota of %s, but the others have %s: when it is full, writes stop on all members", c.Plan.Name, size(own), size(least))
 	case own < least:
 		c.note("its space quota of %s is below the others' %s: when it is full, writes stop on all members", size(own), size(least))

@@ -8,12 +8,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/user"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 	"etcdops/discover/remote"
@@ -90,10 +89,11 @@ func (c *check) unreadable(flag string, err error) {
 		c.refuseHere("use a file in the format PEM", "etcd can't use --%s: %v", flag, err)
 		return
 	}
-	name := strconv.Itoa(os.Geteuid())
-	if found, err := user.LookupId(name); err == nil {
-		name = found.Username
+	if c.Plan.AddOnly { // etcd may run as another user
+		c.note("not checked: %s: %v", c.file(flag), etcd.Cause(err))
+		return
 	}
+	name := datadir.UserName(os.Geteuid())
 	c.refuseHere(prose.F("check the path and the permissions with: `ls -l %s`", quote.Shell(c.settings[flag])), "etcd runs as user %s, and can't read %s: %v", name, c.file(flag), etcd.Cause(err))
 }
 

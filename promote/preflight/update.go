@@ -42,6 +42,10 @@ func (c *check) update(ctx context.Context) error {
 		return nil
 	}
 	c.flags(ctx)
+	c.withoutSharing(ctx)
+	if stored, _, err := c.promoter.Updated(promote.Request{}, binary); err == nil {
+		c.Unchanged = stored.EtcdPath() == plan.EtcdPath() && slices.Equal(c.promoter.Variables(stored, "").Set, c.promoter.Variables(plan, "").Set)
+	}
 	c.survivesReboot(binary.Path, "copy it to /usr/local/bin, for example")
 	before := c.promoter.State().Plan
 	for _, raw := range plan.AdvertiseClientURLs {

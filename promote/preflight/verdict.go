@@ -27,7 +27,9 @@ func (c *check) refuseProblems(leaving member.MemberID) {
 		case health.Unlinked, health.Silent:
 			c.refuseOnce("fix that first; see: `etcdops proxy members --check --wait 1s`", c.verdict.Describe(p))
 		case health.Unsettled, health.Snapshot:
-			c.refuseOnce("wait for it with: `etcdops proxy members --check --wait 5m`", c.verdict.Describe(p))
+			if problem := c.verdict.Describe(p); !c.isRefused(problem) {
+				c.refuseUntil(nil, "wait for it with: `etcdops proxy members --check --wait 5m`", "%s", problem)
+			}
 		default:
 			for _, m := range p.Members {
 				c.refuseMember(&m)
@@ -42,13 +44,13 @@ func (c *check) refuseProblems(leaving member.MemberID) {
 // refuseMember refuses because of a member that doesn't serve.
 func (c *check) refuseMember(m *health.Row) {
 	switch {
-	case m.Status == member.Unstarted && member.SamePeerURLs(m.PeerURLs, c.request.PeerURLs) && c.ifLost(m) != "": // a learner would have been adopted
+	case m.IsOnlyAdded() && member.SamePeerURLs(m.PeerURLs, c.request.PeerURLs) && c.ifLost(m) != "": // a learner would have been adopted
 		c.refuse("a promotion adds its member as a learner; if that entry is for this machine, "+c.ifLost(m),
 			"the voter at %s (%s) was added, but has never started", strings.Join(m.PeerURLs, ","), m.ID)
-	case m.Status == member.Unstarted && (m.Role == health.RoleVoter || !c.request.Demote):
-		c.refuse(c.learnerHint(m), "the member at %s (%s) was added, but has never started", strings.Join(m.PeerURLs, ","), m.ID)
+	case m.IsOnlyAdded() && (m.Role == health.RoleVoter || !c.request.Demote):
+		c.refuseUntil(health.Rows{*m}, c.learnerHint(m), "the member at %s (%s) was added, but has never started", strings.Join(m.PeerURLs, ","), m.ID)
 	case m.Role == health.RoleVoter: // a learner prevents a promotion anyway, and never a demotion
-		c.refuse(c.lostHint(m), "%s is %s: %s", describe(m), m.Status, m.Reason)
+		c.refuseUntil(health.Rows{*m}, c.lostHint(m), "%s is %s: %s", describe(m), m.Status, m.Reason)
 	}
 }
 
@@ -91,9 +93,13 @@ func (c *check) etcdctl() plan.Etcdctl {
 }
 
 func (c *check) refuseOnce(hint prose.Text, problem string) {
-	if !slices.ContainsFunc(c.Refusals, func(r Refusal) bool { return r.Problem == problem }) {
+	if !c.isRefused(problem) {
 		c.refuse(hint, "%s", problem)
 	}
+}
+
+func (c *check) isRefused(problem string) bool {
+	return slices.ContainsFunc(c.Refusals, func(r Refusal) bool { return r.Problem == problem })
 }
 
 func describe(m *health.Row) string { return fmt.Sprintf("member %s (%s)", m.Name, m.ID) }

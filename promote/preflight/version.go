@@ -10,7 +10,6 @@ import (
 	"go.etcd.io/etcd/api/v3/version"
 
 	"etcdops/discover/health"
-	"etcdops/discover/health/plan"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
@@ -89,8 +88,6 @@ func (c *check) version() {
 		c.refuse(hint, "the members that stay run etcd %s, so the cluster's version will rise to %s, but %s is etcd %s", running, from, binary.Path, binary.Version)
 	case isKnown && !fits:
 		c.refuse(hint, "the cluster runs etcd %s, but %s is etcd %s", running, binary.Path, binary.Version)
-	case !binary.SharesPorts():
-		c.refuse(hint, "etcd 3.4 can't listen on the proxy's ports while the proxy is running")
 	case isKnown && ours > theirs.newest:
 		c.note("this begins an upgrade from etcd %s to %s; to stay at %s, use --etcd PATH", from, ours, from)
 	}
@@ -122,15 +119,10 @@ func (v versions) suitsEmbedded() bool {
 
 // hint says which etcd to choose for a new member.
 func (v versions) hint() prose.Text {
-	from, to := v.advisable()
 	other := prose.F("use --etcd PATH with an etcd %s", v.advised())
 	switch {
 	case v.cluster == 0:
 		return prose.F("add --etcd PATH, or --etcd embedded for the built-in etcd %s", version.Version)
-	case to == plan.WithoutSharing:
-		return stageHint
-	case from == plan.WithoutSharing:
-		return prose.F("use --etcd PATH with an etcd %s", to)
 	case v.suitsEmbedded():
 		return prose.F("add --etcd embedded for the built-in etcd %s, or %s", version.Version, other)
 	}
@@ -191,7 +183,7 @@ func (c *check) nextVersion(ctx context.Context, old etcd.Binary) {
 	}
 	binary := c.Plan.Binary
 	switch ours := minorOf(binary.Version); {
-	case ours > theirs.cluster+1 || ours < theirs.newest-1 || !binary.SharesPorts():
+	case ours > theirs.cluster+1 || ours < theirs.newest-1:
 		c.refuse(prose.F("use an etcd %s; upgrade by one minor version at a time", theirs.newest),
 			"the cluster's version is %s, but %s is etcd %s", theirs.cluster, binary.Path, binary.Version)
 	case ours < theirs.cluster:

@@ -108,13 +108,14 @@ func (h holder) isMember(ctx context.Context, peerPorts []uint16) bool {
 	if len(h.others) == 0 {
 		return false
 	}
-	health, isListening := ask(ctx, h.address, "/health") // etcd has this path at its client and metrics ports
-	if !isListening || health.Status == http.StatusNotFound {
+	// etcd has this path at its client and metrics ports. Unlike /health, it never writes to the log.
+	metrics, isListening := ask(ctx, h.address, "/metrics")
+	if !isListening || metrics.Status == http.StatusNotFound {
 		return false
 	}
 	for _, other := range h.others {
 		isKnown := isUsualPeerPort(other.Port()) || slices.Contains(peerPorts, other.Port())
-		if !isKnown && (h.isVague || health.Status == 0) {
+		if !isKnown && (h.isVague || metrics.Status == 0) {
 			continue // don't bother a port that probably has nothing to do with etcd
 		}
 		answer, isListening := ask(ctx, other, "/members")

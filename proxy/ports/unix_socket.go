@@ -8,11 +8,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	"etcdops/discover/datadir"
+	"etcdops/discover/member"
 )
 
 // Beside etcd, listenUnix replaces the socket of another process, which keeps its
@@ -41,12 +43,15 @@ func (g *Group) listenUnix(ctx context.Context, path string) (net.Listener, erro
 	return l, nil
 }
 
-// IsOpen reports whether every user of this machine can connect. For a unix socket, see unix(7).
-func (l *Listener) IsOpen() bool {
-	if l.path == "" {
+// IsOpen reports whether every user of this machine can connect to a URL that is being listened on. For a unix socket,
+// see unix(7).
+func IsOpen(rawURL string) bool {
+	u, err := member.ParseURL(rawURL)
+	if err != nil || !strings.HasPrefix(u.Scheme, "unix") {
 		return true
 	}
-	path, err := filepath.Abs(l.path)
+	_, path := member.Address(u)
+	path, err = filepath.Abs(path)
 	for needed := fs.FileMode(0o002); err == nil; needed = 0o001 {
 		var info fs.FileInfo
 		if info, err = os.Stat(path); err != nil || info.Mode()&needed == 0 {

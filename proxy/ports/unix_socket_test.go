@@ -99,7 +99,7 @@ func TestIsOpen(t *testing.T) {
 		if err := os.Chmod(path, test.socket); err != nil {
 			t.Fatal(err)
 		}
-		if (&Listener{path: path}).IsOpen() != test.want {
+		if IsOpen("unix://"+path) != test.want {
 			t.Errorf("%o in %o: %v", test.socket, test.folder, !test.want)
 		}
 	}

@@ -3,13 +3,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -44,8 +42,7 @@ func (f *follower) grow(ctx context.Context, p *page) error {
 }
 
 // etcdFor returns the etcd for a new member: the one whose minor version is the cluster's. docs/reference/changes.md
-// has two exceptions, in which it is the next one: all members that are left run that, or one of them does and
-// the cluster's can't be promoted.
+// has an exception, in which it is the next one: all members that are left run that.
 func (c *cluster) etcdFor(p *page) (lab.Etcd, error) {
 	var running []int
 	minor := 0
@@ -54,11 +51,8 @@ func (c *cluster) etcdFor(p *page) (lab.Etcd, error) {
 			running, minor = append(running, minorOf(r.Version)), max(minor, minorOf(r.ClusterVersion))
 		}
 	}
-	switch {
-	case minor == 0:
+	if minor == 0 {
 		return c.etcd, nil
-	case minor < firstPromotable:
-		return c.etcds.Version(slices.Max(running))
 	}
 	return c.etcds.Version(max(minor, slices.Min(running)))
 }
@@ -93,19 +87,13 @@ func (c *cluster) promoteSpare(ctx context.Context, etcd lab.Etcd, replaced stri
 	if replaced != "" {
 		args = append(args, "--replace="+replaced)
 	}
-	if etcd.Minor < firstPromotable {
-		args = append(args, "--stage=env")
-	} else {
-		own.target = slices.Concat(own.target, []string{own.etcdFlag(etcd), "--", "--unsafe-no-fsync"}, m.tlsFlags())
-	}
+	own.target = slices.Concat(own.target, []string{own.etcdFlag(etcd), "--", "--unsafe-no-fsync"}, m.tlsFlags())
 	a, err := own.run(ctx, args...)
 	switch {
 	case err != nil:
 		return nil, err
 	case a.exitCode != 0:
 		return nil, refusal("promote "+m.name, a)
-	case etcd.Minor < firstPromotable:
-		return m, m.startWithVariables(ctx, a.stdout)
 	}
 	return m, nil
 }
@@ -117,26 +105,6 @@ func (m *member) mountDisk() error {
 	}
 	m.hasDisk = true
 	return syscall.Mount("claims", m.dataDir(), "tmpfs", 0, "mode=700")
-}
-
-// startWithVariables starts etcd in the place of the proxy, after "promote --stage env". It leaves it to
-// the advice to make the member a voter.
-func (m *member) startWithVariables(ctx context.Context, variables string) error {
-	m.stop(syscall.SIGTERM)
-	if err := os.RemoveAll(filepath.Join(m.dataDir(), "proxy")); err != nil {
-		return err
-	}
-	// etcd refuses a flag whose variable is set.
-	for _, flag := range m.tlsFlags() {
-		name, value, _ := strings.Cut(strings.TrimPrefix(flag, "--"), "=")
-		variables += fmt.Sprintf("export ETCD_%s='%s'\n", strings.ToUpper(strings.ReplaceAll(name, "-", "_")), cmp.Or(value, "true"))
-	}
-	m.proxy, m.variables, m.learner = nil, variables, true
-	if err := m.start(ctx); err != nil {
-		return err
-	}
-	m.servesWithin(ctx, recoveryTimeout)
-	return nil
 }
 
 // toolOn returns the tool on the machine of a member that is or was a proxy.

@@ -169,7 +169,6 @@ func predecessorLost(d *dice) fault { return lostAt(d, *d.predecessor) }
 // promotedVoter replaces a voter with a promoted proxy, which no other fault stops.
 func promotedVoter(d *dice) fault {
 	index := d.victim(true)
-	d.plan.versions = promotable
 	d.plan.route = proxyWithClients // it learns the new URL, which --endpoints would lack
 	return fault{name: memberName(index) + " replaced with a promoted proxy", stage: joins, cause: func(ctx context.Context, c *cluster) error {
 		old := c.members[index]
@@ -218,23 +217,18 @@ type versions int
 
 const (
 	oneVersion  versions = iota
-	promotable           // etcdops can run it
 	upgrading            // there is a newer one
 	downgrading          // there is an older one to which it can be downgraded
 )
 
-const (
-	firstPromotable   = 5 // the first minor version that can share its port with a proxy
-	firstDowngradable = 6
-)
+const firstDowngradable = 6
 
 // firstEtcd returns the etcd with which the cluster starts. The seeds use those that fit in turn.
 func (p *plan) firstEtcd(all lab.Etcds) (lab.Etcd, error) {
 	fitting := slices.DeleteFunc(slices.Clone(all), func(e lab.Etcd) bool {
 		_, noNewer := all.Version(e.Minor + 1)
 		_, noOlder := all.Version(e.Minor - 1)
-		return p.versions == promotable && e.Minor < firstPromotable ||
-			p.versions == upgrading && noNewer != nil ||
+		return p.versions == upgrading && noNewer != nil ||
 			p.versions == downgrading && (noOlder != nil || e.Minor < firstDowngradable)
 	})
 	if len(fitting) == 0 {

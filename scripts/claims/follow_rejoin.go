@@ -19,7 +19,7 @@ import (
 // mayRejoin reports whether the member's own service could join with its present settings.
 func (m *member) mayRejoin() bool {
 	isOtherVersion := func(other *member) bool { return other.etcd.Minor != m.etcd.Minor }
-	return m.proxy == nil && m.variables == "" && !m.alone && !m.expired && !m.learner && !slices.ContainsFunc(m.cluster.members, isOtherVersion)
+	return m.proxy == nil && !m.alone && !m.expired && !m.learner && !slices.ContainsFunc(m.cluster.members, isOtherVersion)
 }
 
 // rejoin does what "etcdops help lost-data" says.

@@ -32,9 +32,8 @@ type member struct {
 	flags   []string     // in addition to those of all members; the last value of a flag counts
 	process *lab.Process // nil after stop
 
-	proxy     []string // the command, if the member is a promoted proxy
-	variables string   // for a shell, if the member was added with "promote --stage env"
-	hasDisk   bool     // see mountDisk
+	proxy   []string // the command, if the member is a promoted proxy
+	hasDisk bool     // see mountDisk
 
 	// What the faults have done to it:
 	frozen       bool
@@ -72,11 +71,8 @@ func (m *member) start(ctx context.Context) (err error) {
 }
 
 func (m *member) command() []string {
-	switch {
-	case m.proxy != nil:
+	if m.proxy != nil {
 		return m.proxy
-	case m.variables != "":
-		return slices.Concat([]string{"/bin/sh", "-c", m.variables + "\n" + `exec "$@"`, "sh"}, m.etcd.Command)
 	}
 	return slices.Concat(m.etcd.Command, []string{
 		"--name=" + m.ownName(), "--data-dir=" + m.name, "--unsafe-no-fsync", "--logger=zap",

@@ -22,9 +22,17 @@ type Etcdctl struct {
 // Flag is a flag of etcdctl. One with the value "true" is written without it.
 type Flag struct{ Name, Value string }
 
-// Member returns "etcdctl member VERB ID". It goes to a voter, because a proxy may be read-only. That is the leader
-// if possible, because etcd checks the links of the member that is asked.
+// Member returns "etcdctl member VERB ID".
 func (e Etcdctl) Member(verb string, m *health.Row, flags ...Flag) string {
+	return e.Command(e.voterFor(m), []string{"member", verb, m.ID.String()}, flags...)
+}
+
+// ForMembers returns "etcdctl" with the flags of Member, for a member that has no ID yet.
+func (e Etcdctl) ForMembers() string { return e.Command(e.voterFor(&health.Row{}), nil) }
+
+// voterFor returns whom to ask for a change of m: a voter, because a proxy may be read-only. That is the leader
+// if possible, because etcd checks the links of the member that is asked.
+func (e Etcdctl) voterFor(m *health.Row) health.Rows {
 	voters := e.Verdict.Members.Voters().Serving().Without(e.Verdict.With(health.NotVoting)...)
 	if others := voters.Without(*m); len(others) > 0 {
 		voters = others
@@ -32,7 +40,7 @@ func (e Etcdctl) Member(verb string, m *health.Row, flags ...Flag) string {
 	if leader := voters.Leader(); leader != nil {
 		voters = health.Rows{*leader}
 	}
-	return e.Command(voters[:min(len(voters), 1)], []string{"member", verb, m.ID.String()}, flags...)
+	return voters[:min(len(voters), 1)]
 }
 
 // Command returns a command for these members, in this order.

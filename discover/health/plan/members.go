@@ -134,11 +134,11 @@ func (p *planner) ifLost(cause health.Code, members health.Rows) (steps []Step) 
 func IfLost(v *health.Verdict, m *health.Row) health.Action {
 	rest := v.Members.Without(*m)
 	switch {
-	case m.ID == 0 || v.MayRun(m) || !v.HasQuorum() || v.Has(health.Split):
+	case m.ID == 0 || m.Status == member.Unknown || v.MayRun(m) || !v.HasQuorum() || v.Has(health.Split):
 		return ""
-	case m.Role == health.RoleLearner, m.Status == member.Unstarted, v.Has(health.SameName), // it needs no successor, or has one
-		len(rest.Voters()) < len(rest), len(v.Refused().Without(*m)) > 0, len(v.AgainstChange(m.ID)) > 0, !versionsAllowReplace(rest),
-		v.Evidence().Managed:
+	case m.Role == health.RoleLearner, m.IsOnlyAdded(), v.Has(health.SameName), // it needs no successor, or has one
+		len(rest.Voters()) < len(rest), len(v.Refused().Without(*m)) > 0, len(v.AgainstChange(m.ID)) > 0, v.Evidence().Managed,
+		slices.ContainsFunc(rest, func(other health.Row) bool { return other.Downgrading }): // then etcd lets nobody join
 		return health.Remove
 	}
 	return health.Replace
@@ -149,22 +149,6 @@ func IfLost(v *health.Verdict, m *health.Row) health.Action {
 // (mayRemoveMember, server/etcdserver/server.go). No metric says how long they have been.
 func MayCountAsConnected(m *health.Row) bool {
 	return m.Role != health.RoleLearner && m.Status != member.Unstarted && m.Problem != health.Stopped
-}
-
-// WithoutSharing is the version that can't listen beside a proxy, as health.MinorOf returns it.
-const WithoutSharing = 3004
-
-// versionsAllowReplace reports whether a promoted proxy could join these members. etcd lets nobody join during a
-// downgrade. And 3.4 can't share a proxy's ports, so it is only added with --stage env, which replaces nobody.
-func versionsAllowReplace(members health.Rows) bool {
-	newest := 0
-	for _, m := range members {
-		if m.Downgrading {
-			return false
-		}
-		newest = max(newest, health.MinorOf(m.Version))
-	}
-	return newest != WithoutSharing
 }
 
 // otherHalf is for members that have been a cluster of their own, and are down now.

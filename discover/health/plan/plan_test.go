@@ -128,7 +128,7 @@ func TestFor(t *testing.T) {
 	}{
 		{"healthy", []change{fine, fine, fine}, ""},
 		{"one lost", []change{fine, fine, stopped}, "start m3 (replace m3; rejoin m3)"},
-		{"lost, with etcd 3.4", []change{runs("3.4.23"), runs("3.4.23"), stopped}, "start m3 (remove m3; rejoin m3)"},
+		{"lost, with etcd 3.4", []change{runs("3.4.23"), runs("3.4.23"), stopped}, "start m3 (replace m3; rejoin m3)"},
 		{"lost, on the way to 3.5", []change{runs("3.4.23"), runs("3.5.35"), stopped}, "start m3 (replace m3; rejoin m3)"},
 		{"lost during a downgrade", []change{runs("3.5.35"), func(m *health.Row) { m.Downgrading = true }, stopped}, "start m3 (remove m3; rejoin m3)"},
 		{"two lost", []change{fine, fine, fine, stopped, off}, "start m4 (remove m4; rejoin m4); reach m5 (remove m5)"},
@@ -142,6 +142,7 @@ func TestFor(t *testing.T) {
 		{"a learner that nobody promotes", []change{fine, fine, learner}, "promote_learner m3"},
 		{"a learner that this machine promotes", []change{fine, both(learner, promoting)}, ""},
 		{"a dead learner", []change{fine, fine, both(learner, stopped)}, "start m3 (remove m3; rejoin m3)"},
+		{"a founding member", []change{fine, fine, both(unstarted, namedM3)}, "start m3 (replace m3)"},
 		{"a wrong URL in member add", []change{fine, fine, fine, unstarted}, "start unstarted (remove unstarted)"},
 		{"the same in a cluster of one", []change{noLeader, unstarted}, "start unstarted (recover m1; grow)"},
 		{"localhost in member add", []change{fine, fine, fine, both(unstarted, localhost)}, "remove unstarted"},
