@@ -20,7 +20,8 @@ func newMemberStartCommand(env *Env) *cli.Command {
 exits with its exit code. With --discovery (etcd 3.4 to 3.6) or --discovery-token (3.6 and
 later), it starts a proxy instead if the cluster already has all its members. Later starts
 run the proxy again. The proxy uses the same discovery settings, client URLs and data
-directory. With --discovery-fallback=exit, the command exits with 6 instead.
+directory. With --discovery-fallback=exit, the command exits with 6 instead. If that proxy
+was promoted, the command runs its member as "proxy start" does.
 
 Examples:
   etcdops member start --etcd embedded -- --name m1 --data-dir /tmp/m1.etcd

@@ -45,6 +45,24 @@ func (p *Promoter) Continue(o Options) error {
 	return p.begin(o, func(now Phase) work { return workOf[phases[now].onContinue] })
 }
 
+// continueWithoutProxy keeps trying until clients have an endpoint, or the operator is needed. After a power cut,
+// the other members may start much later than this machine.
+func (p *Promoter) continueWithoutProxy(ctx context.Context) error {
+	for {
+		err := workOf[phases[p.Phase()].onContinue](p, ctx)
+		if p.Phase().IsMember() || p.Agent.Proxy() != nil || ctx.Err() != nil {
+			return err
+		}
+		p.Logger.Warn("clients still have no endpoint", "error", err)
+		if cluster.IsAuth(err) || errors.As(err, new(*ReplacedError)) || sleep(ctx, restartPause) != nil {
+			return err
+		}
+		p.locked(func() { p.last.Lines = nil })
+		p.cluster.Close()
+		p.cluster = p.connect(ctx, remote.Credentials{})
+	}
+}
+
 // Abort undoes a promotion or demotion, if that is still possible. It interrupts the current operation.
 func (p *Promoter) Abort(o Options) error {
 	if phases[p.Phase()].onAbort != refuses {

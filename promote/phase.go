@@ -10,7 +10,7 @@ const (
 	PhasePlanned    Phase = "planned"     // the learner may have been added
 	PhaseLearner    Phase = "learner"     // etcd may have been started
 	PhaseMaybeVoter Phase = "maybe-voter" // the learner catches up, and may already be a voter
-	PhaseVoter      Phase = "voter"       // clients still connect to the proxy
+	PhaseVoter      Phase = "voter"       // the member may not serve yet
 	PhaseFinishing  Phase = "finishing"   // clients connect to etcd; a proxy that still runs completes its requests
 	PhaseMember     Phase = "member"
 
@@ -22,7 +22,7 @@ const (
 	PhaseLeft    Phase = "left"    // the member has been removed, but its data hasn't been set aside
 )
 
-// phases says everything that depends on the phase.
+// phases says what depends on the phase. For etcd 3.4, see journal.rules.
 var phases = map[Phase]rules{
 	// parts that run, after a restart, --continue, --abort, if etcd exits
 	PhaseProxy:      {proxyPart, waits, refuses, refuses, staysDown},

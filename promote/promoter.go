@@ -194,9 +194,12 @@ func (p *Promoter) Resume(ctx context.Context, end context.CancelFunc) (err erro
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ctx, p.last = ctx, State{Err: err, OfDemotion: p.journal.phase().IsDemotion()}
-	if rules.onRestart == waits {
+	switch { // with auth enabled, a step that needs a user fails, and the operator must continue
+	case rules.onRestart == waits:
 		p.operate(p.guardEtcd)
-	} else { // with auth enabled, a step that needs a user fails, and the operator must continue
+	case rules.runs == etcdPart:
+		p.run(Options{}, (*Promoter).continueWithoutProxy)
+	default:
 		p.run(Options{}, workOf[rules.onRestart])
 	}
 	return nil

@@ -12,7 +12,6 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
-	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
@@ -99,7 +98,7 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 		outside  *promote.OutsideError
 	)
 	f := &console.Failure{Code: console.ExitRefused, Message: quote.OneLine(prose.OfError(err))}
-	needsUser := errors.Is(err, remote.ErrNeedsUser) || errors.Is(err, cluster.ErrNeedsRoot) || errors.Is(err, cluster.ErrWrongPassword)
+	needsUser := cluster.IsAuth(err)
 	switch {
 	case errors.Is(err, promote.ErrRunning), errors.As(err, &other) && other.Phase.IsChanging():
 		f.Code, f.Hint = console.ExitLocked, prose.F("see its progress with: `%s`", change.Command)
@@ -114,7 +113,7 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 	case errors.As(err, &replaced):
 		f.Hint = prose.F("if you want to keep that member, stop this proxy and delete %s", replaced.Journal)
 	case errors.As(err, &undone) && undone.Refused:
-		f.Message, f.Hint = "refused, nothing was changed: "+f.Message, "if another member is joining, wait for it with --wait 5m; otherwise fix the cause; then run this command again"
+		f.Message, f.Hint = "refused, nothing was changed: "+f.Message, "if another member is joining, wait for it, as --wait does; otherwise fix the cause; then run this command again"
 		if needsUser {
 			f.Hint = cluster.UserHint
 		}

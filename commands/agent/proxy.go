@@ -133,11 +133,15 @@ func (a *agent) StopProxy(ctx context.Context) (failed int) {
 		store := a.keepPorts()
 		failed = s.Stop(ctx)
 		store()
-		if a.ctx.Err() == nil {
+		switch {
+		case a.ctx.Err() != nil:
+			a.logger.Info("stopped")
+		case a.promoter.Phase().IsMember():
 			a.notify("STATUS=etcd serves the clients")
 			a.logger.Info("the proxy has stopped, and etcd serves the clients")
-		} else {
-			a.logger.Info("stopped")
+		default:
+			a.notify("STATUS=the proxy has left its ports to etcd")
+			a.logger.Info("the proxy has left its ports to etcd")
 		}
 		last := s.Stats()
 		last.MemberConnections = []admin.ConnectionCount{}

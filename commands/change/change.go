@@ -173,7 +173,7 @@ func (d *dialogue) ask(ctx context.Context, action control.Action) (*preflight.P
 		return nil, proxyEnded()
 	case err != nil:
 		return nil, d.proxy.Failure(ctx, err)
-	case answer.Failure != nil && answer.Failure.Code == console.ExitLocked && d.waitsFor(answer.Failure.Error()),
+	case answer.Failure != nil && answer.Failure.Code == console.ExitLocked && action != control.Abort && d.waitsFor(answer.Failure.Error()),
 		answer.Preview != nil && answer.Preview.Busy && d.waitsFor(answer.Preview.Refusals[0].Problem):
 		return nil, errBusy
 	case answer.Failure != nil:

@@ -64,8 +64,8 @@ func (d *dialogue) demote(ctx context.Context, state *control.State) (err error)
 // discard deletes the data that demotions have kept.
 func (d *dialogue) discard(ctx context.Context) error {
 	answer, err := d.ask(ctx, control.Discard)
-	if err == nil {
-		d.changed = answer == nil || !answer.Unchanged // agents up to 0f07a4c5 don't tell
+	if err == nil && (answer == nil || !answer.Unchanged) { // agents up to 0f07a4c5 don't tell
+		d.changed = true
 		d.sayf("deleted the data of members that have left the cluster")
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
@@ -25,12 +26,17 @@ import (
 // --stage env, or the release ba54547 has.
 
 // showManualSteps says how to go on after --stage env. Agents up to 0f07a4c5 report neither the owner nor etcdctl's flags.
-func (d *dialogue) showManualSteps(id member.MemberID) {
+func (d *dialogue) showManualSteps(id member.MemberID, variables promote.Variables) {
 	dir, etcdctl := d.plan.DataDir, cmp.Or(d.preview.Etcdctl, console.Quote("etcdctl", "--endpoints", d.preview.Endpoint))
-	d.sayf("  1. Stop this proxy, disable its service, and delete %s.", filepath.Join(dir, datadir.ProxyFolder))
-	d.sayf("  2. Start etcd with these variables, as %s, who owns the data directory. For another user, first run: `chown -R USER: %s`",
+	d.sayf("1. Stop this proxy, disable its service, and delete %s.", filepath.Join(dir, datadir.ProxyFolder))
+	d.sayf("2. Start etcd with these variables, as %s, who owns the data directory. For another user, first run: `chown -R USER: %s`",
 		cmp.Or(d.preview.Owner, "the proxy's user"), console.Quote(dir))
-	d.sayf("  3. When etcd has caught up, make it a voter:")
+	for _, one := range variables.Set {
+		if path, found := strings.CutPrefix(one, "ETCD_CLIENT_KEY_FILE="); found { // the operator hasn't typed this one
+			d.sayf("That user must be able to read the TLS files, including the proxy's %s.", path)
+		}
+	}
+	d.sayf("3. When etcd runs and has caught up, make it a voter:")
 	d.sayf("    `%s member promote %s`", etcdctl, id)
 	d.sayf("To undo this instead:")
 	d.sayf("    `%s member remove %s`", etcdctl, id)

@@ -110,7 +110,7 @@ func clientURLRow(preview *preflight.Preview) console.Definition {
 	urls := strings.Split(variableMap(preview.Variables)["ETCD_LISTEN_CLIENT_URLS"], ",")
 	urls = slices.DeleteFunc(urls, func(u string) bool { return slices.Contains(preview.Closed, u) })
 	if !preview.Plan.Binary.SharesPorts() {
-		return row("downtime", "local clients have no endpoint until "+preview.Plan.Name+" has caught up: etcd 3.4 can't share the proxy's ports")
+		return row("downtime", "local clients have no endpoint until "+preview.Plan.Name+" has caught up, so requests and watches fail: etcd 3.4 can't share a port")
 	}
 	return row("client URL", strings.Join(urls, ",")+"  stays open")
 }

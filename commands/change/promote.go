@@ -107,7 +107,7 @@ func (d *dialogue) finishPromotion(state *control.State) error {
 		return d.restarted()
 	case d.opts.Request.AddOnly:
 		d.sayf("%s %s was added as a learner (%s). Now:", done, d.opts.Request.Name, state.MemberID)
-		d.showManualSteps(state.MemberID)
+		d.showManualSteps(state.MemberID, state.Variables)
 		state.Plan = d.plan // the agent keeps none for --stage env
 		return d.document(StateAdded, state)
 	}

@@ -56,7 +56,7 @@ type Config struct {
 	DiscoveryInsecureTransport, DiscoveryInsecureSkipTLS bool
 
 	DiscardData bool
-	MemberEtcd  string // --etcd of "member start", if that has fallen back to this proxy
+	MemberEtcd  string // --etcd of "member start", if that runs the agent
 
 	Notes compat.Notes // about the settings that are ignored
 

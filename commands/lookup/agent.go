@@ -159,6 +159,6 @@ func (s *socket) Status(ctx context.Context) (*Status, error) {
 	if err != nil {
 		return nil, s.agent.Failure(ctx, err)
 	}
-	status.Report, status.State = *report, state.State
+	status.Report, status.State = *report, *state
 	return status, nil
 }

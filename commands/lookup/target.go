@@ -21,7 +21,6 @@ import (
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
-	"etcdops/promote"
 	"etcdops/proxy/admin"
 )
 
@@ -154,7 +153,7 @@ type Discovery struct {
 // Status is what an agent reports about itself and its cluster.
 type Status struct {
 	admin.Report
-	State   promote.State // empty if Limited
+	State   control.State // empty if Limited
 	Cluster *Members      // nil if the agent has found none
 	Agent   *Agent
 	Limited bool   // only the client URL was asked, so there are no counters

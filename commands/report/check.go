@@ -54,7 +54,7 @@ func (r *Members) Check() error {
 func (r *Status) Check() error {
 	switch {
 	case !r.Ready:
-		return checkFailure(&prose.Error{Text: "not ready: " + prose.Join(r.Status.NotReady, "; ")}, r.Advice, prose.F("see each step with: `etcdops proxy discover%s`", r.dataDirFlag))
+		return checkFailure(&prose.Error{Text: "not ready: " + prose.Join(r.Status.NotReady, "; ")}, r.Advice, cmp.Or(r.Promotion, prose.F("see each step with: `etcdops proxy discover%s`", r.dataDirFlag)))
 	case !r.Writes:
 		return checkFailure(errors.New(r.Health.String()), r.Advice, troubleHint)
 	}

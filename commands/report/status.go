@@ -59,6 +59,9 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 	if state.Plan != nil && state.Phase.IsChanging() {
 		change := control.ChangeOf(state.Phase.IsDemotion())
 		r.Promotion = prose.F("The %s of %s isn't finished: see `%s%s`", change.Noun, state.Plan.Name, change.Command, r.dataDirFlag)
+		if state.Failure != nil {
+			r.Promotion += prose.F(" (%s)", state.Failure.Message)
+		}
 	}
 	r.cluster.Health = health.Judge(health.Evidence{})
 	if answers.Cluster != nil {
@@ -69,7 +72,7 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 	r.Writes, r.WritesFailSince = r.cluster.Writes, r.cluster.WritesFailSince
 	r.LendsCertificate = len(r.Status.OpenURLs) > 0 && slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.WantsCertificate })
 	r.Advice = append([]console.Advice{}, r.cluster.Advice...)
-	if !r.Ready && !r.Limited {
+	if !r.Ready && !r.Limited && r.Promotion == "" {
 		a := &adviser{caller: caller{DataDir: agent.NamedDir}, platform: anyPlatform}
 		r.Advice = append(r.Advice, a.adviceOn(plan.ForUnreadyProxy(r.Health))...)
 	}
@@ -146,7 +149,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	return page
 }
 
-// openness says who gets into the cluster with the proxy's certificate, or returns "".
+// openness says who gets into the cluster without a certificate, or returns "".
 func (r *Status) openness() string {
 	if !r.LendsCertificate {
 		return ""

@@ -47,7 +47,7 @@ const (
 	Split       Code = "split"            // several clusters have this ID, and each has a leader
 	OtherHalf   Code = "other_half"       // its data is that of another half of a split cluster
 	NoQuorum    Code = "no_quorum"        // too few voters answer
-	Unstarted   Code = "unstarted"        // it was added, but has never started
+	Unstarted   Code = "unstarted"        // it is in the member list, but has never joined
 	Unusable    Code = "unusable"         // it doesn't serve for another reason, which is Row.Reason
 	Snapshot    Code = "gets_snapshot"    // it doesn't serve, because it is receiving a copy of the database
 	NotVoting   Code = "not_voting"       // see Row.NotVoting

@@ -35,7 +35,7 @@ func newRow(m member.Member) Row {
 const noName = "unstarted"
 
 // IsOnlyAdded reports whether the member was added to a running cluster, and has never started. The members with
-// which a cluster was founded or restored have their names before they start.
+// which a cluster was founded have their names before they start.
 func (r *Row) IsOnlyAdded() bool { return r.Status == member.Unstarted && r.Name == noName }
 
 // noLeader begins the reason of a member that knows no leader.

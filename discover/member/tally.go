@@ -11,7 +11,7 @@ const (
 	Healthy     = "healthy"     // it served a read; a voter needs a quorum for that
 	Unhealthy   = "unhealthy"   // it answers, but can't serve a read, or reports an alarm
 	Unreachable = "unreachable" // it doesn't answer at any of its client URLs
-	Unstarted   = "unstarted"   // added to the cluster, but never started
+	Unstarted   = "unstarted"   // in the member list, but has never joined
 	Unknown     = "unknown"     // it has no client URL
 )
 

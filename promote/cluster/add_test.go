@@ -116,7 +116,7 @@ func TestAddAnswers(t *testing.T) {
 			f.members = append(f.members, test.members...)
 			c := newCluster(f)
 			id, initialCluster, err := add(t, c)
-			if isRefusal := isAuth(err) && name != "added, then the list requires authentication"; isRefusal && as[*UnknownOutcomeError](err) {
+			if isRefusal := IsAuth(err) && name != "added, then the list requires authentication"; isRefusal && as[*UnknownOutcomeError](err) {
 				t.Errorf("the outcome is known, but the error is %v", err)
 			}
 			if asked := f.asked(); asked != test.wantAsked && test.wantAsked >= 0 {

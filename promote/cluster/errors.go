@@ -80,7 +80,7 @@ func classify(err error) outcome {
 	switch {
 	case slices.ContainsFunc(transientErrors, func(known error) bool { return errors.Is(err, known) }):
 		return transient
-	case isAuth(err):
+	case IsAuth(err):
 		return refused
 	}
 	code := status.Code(err)
@@ -106,7 +106,8 @@ func authProblem(err error) error {
 	return err
 }
 
-func isAuth(err error) bool {
+// IsAuth reports whether a request has failed because the user is missing or wrong.
+func IsAuth(err error) bool {
 	return errors.Is(err, remote.ErrNeedsUser) || errors.Is(err, ErrWrongPassword) || errors.Is(err, ErrNeedsRoot)
 }
 
@@ -114,7 +115,7 @@ func isAuth(err error) bool {
 func isFinal(err error) bool {
 	var wrong *member.WrongClusterError
 	var learner *LearnerError
-	return isAuth(err) || errors.As(err, &wrong) || errors.As(err, &learner)
+	return IsAuth(err) || errors.As(err, &wrong) || errors.As(err, &learner)
 }
 
 // Describe returns the name and ID of a member for a message.

@@ -182,7 +182,7 @@ func (c *Cluster) CheckUser(ctx context.Context) error {
 		_, err := client.RoleList(ctx) // like a change, this needs the root role
 		return err
 	})
-	if !isAuth(err) {
+	if !IsAuth(err) {
 		return nil
 	}
 	return err

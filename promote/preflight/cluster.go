@@ -36,7 +36,7 @@ func (c *check) cluster() {
 		return
 	case old.Status == member.Unknown:
 		c.refuse("see the reason with: `etcdops proxy members`", "it is unknown whether %s is lost", old.Name)
-	case old.Status == member.Unstarted && members.ByID(old.ID).Heard:
+	case old.Status == member.Unstarted && !members.ByID(old.ID).IsOnlyAdded() && c.verdict.MayRun(members.ByID(old.ID)):
 		c.refuse("see its progress with: `etcdops proxy members`", "%s isn't lost: it has started, and is joining", old.Name)
 		return
 	case !c.verdict.Writes():

@@ -38,26 +38,26 @@ const (
 func (c *check) dataDir() {
 	dir, wal := c.Plan.DataDir, c.Plan.WALDir
 	if found, err := etcd.HasLog(dir, wal); err != nil || found {
-		c.refuseHere("use an etcdops proxy with another --data-dir", "%s contains the data of a member", dir)
+		c.refuse("use an etcdops proxy with another --data-dir", "%s contains the data of a member", dir)
 	}
 	if entries, err := os.ReadDir(wal); wal != "" && err == nil && len(entries) > 0 {
-		c.refuseHere("empty that directory, or start the proxy with another --wal-dir", "etcd would delete the files in --wal-dir %s", wal)
+		c.refuse("empty that directory, or start the proxy with another --wal-dir", "etcd would delete the files in --wal-dir %s", wal)
 	}
 	if folder, err := datadir.Open(dir); err == nil {
 		defer folder.Close()
 		if other := folder.Other; other != 0 && os.Geteuid() == 0 {
-			c.refuseHere("run the proxy as that user, or use a --data-dir that only root can replace",
+			c.refuse("run the proxy as that user, or use a --data-dir that only root can replace",
 				"etcd would run as root in %s, and user %d could make it overwrite any file", dir, other)
 		}
 	}
 	var disk unix.Statfs_t
 	if err := unix.Statfs(dir, &disk); err != nil {
-		c.refuseHere(prose.F("check it with: df %s", dir), "%s: %v", dir, err)
+		c.refuse(prose.F("check it with: df %s", dir), "%s: %v", dir, err)
 		return
 	}
 	need, free := uint64(spaceFactor*c.database()+logSpace), disk.Bavail*uint64(disk.Bsize)
 	if free < need {
-		c.refuseHere("free some space", "%s has %s of free space, but the member needs %s", dir, humanize.IBytes(free), humanize.IBytes(need))
+		c.refuse("free some space", "%s has %s of free space, but the member needs %s", dir, humanize.IBytes(free), humanize.IBytes(need))
 	}
 	c.survivesReboot(dir, "start the proxy with a --data-dir on a disk")
 	c.survivesReboot(wal, "start the proxy with a --wal-dir on a disk")
@@ -70,7 +70,7 @@ func (c *check) survivesReboot(path string, hint prose.Text) {
 		return // with this flag, the data doesn't survive a crash anyway
 	}
 	if problem := temporary(path); problem != "" {
-		c.refuseHere(hint+"; for a test, add: -- --unsafe-no-fsync", "%s is %s", path, problem)
+		c.refuse(hint+"; for a test, add: -- --unsafe-no-fsync", "%s is %s", path, problem)
 	}
 }
 
@@ -112,14 +112,14 @@ func (c *check) limits() {
 	// Only the hard limit matters, because Go programs raise the soft limit to it.
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err == nil {
 		if open := c.proxy.Connections(); files.Max < uint64(open+reservedFiles) {
-			c.refuseHere(prose.F("raise LimitNOFILE= or ulimit -Hn to more than %d and restart the proxy", open+reservedFiles),
+			c.refuse(prose.F("raise LimitNOFILE= or ulimit -Hn to more than %d and restart the proxy", open+reservedFiles),
 				"etcd may open %d files, but needs %d for itself and %d for the connections that are open now", files.Max, reservedFiles, open)
 		}
 	}
 	// etcd needs memory for its database's pages and for an index of the keys.
 	need := uint64(c.database() + logSpace)
 	if limit := memoryLimit("/sys/fs/cgroup", controlGroups()); limit < need {
-		c.refuseHere("raise MemoryMax= or MemoryHigh= and restart the proxy", "this process may use %s of memory, but the member needs %s", humanize.IBytes(limit), humanize.IBytes(need))
+		c.refuse("raise MemoryMax= or MemoryHigh= and restart the proxy", "this process may use %s of memory, but the member needs %s", humanize.IBytes(limit), humanize.IBytes(need))
 	}
 }
 

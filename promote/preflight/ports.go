@@ -114,6 +114,9 @@ func (c *check) ports(ctx context.Context) {
 
 // handOver checks that etcd can take the proxy's place.
 func (c *check) handOver() {
+	if c.Plan.AddOnly {
+		return
+	}
 	stageHint := prose.Text("use --stage env, and start etcd yourself with the printed variables")
 	if c.Plan.Old != nil {
 		stageHint = "remove the old member yourself, leave out --replace, " + stageHint
@@ -136,13 +139,13 @@ func (c *check) withoutSharing(ctx context.Context) {
 	}
 	for _, raw := range c.promoter.ClientURLs {
 		if promote.Port(raw) == "" {
-			c.refuse("restart the proxy without that URL, or use etcd 3.5", "etcd 3.4 can't listen on the unix socket %s", raw)
+			c.refuseHere("restart the proxy without that URL, or upgrade the cluster first", "etcd 3.4 can't listen on the unix socket %s", raw)
 		}
 	}
 	if urls := c.promoter.HTTPURLs(c.Plan); len(urls) > 0 && c.Plan.Binary.CheckFlags(ctx, []string{"--listen-client-http-urls=" + urls[0]}) != nil {
-		c.refuse("remove that setting, or use a newer etcd", "etcd %s has no --listen-client-http-urls", c.Plan.Binary.Version)
+		c.refuseHere("remove that setting, or use a newer etcd", "etcd %s has no --listen-client-http-urls", c.Plan.Binary.Version)
 	}
-	if ca := readChain(c.settings["trusted-ca-file"]); len(ca) > 0 && !c.request.Update && len(c.promoter.URLsWithoutCertificate(c.Plan)) == 0 {
+	if ca := readChain(c.settings["trusted-ca-file"]); len(ca) > 0 && !c.request.Update && !c.Plan.AddOnly && len(c.promoter.URLsWithoutCertificate(c.Plan)) == 0 {
 		if own := readChain(c.promoter.TLS.Files().Cert); len(own) == 0 || verify(own, poolOf(ca), x509.ExtKeyUsageClientAuth) != nil {
 			c.refuse("restart the proxy with --cert and --key from that CA", "etcd 3.4 is asked at its client URL, which needs a certificate from the CA in %s", c.file("trusted-ca-file"))
 		}
@@ -153,7 +156,7 @@ func (c *check) withoutSharing(ctx context.Context) {
 func (c *check) flags(ctx context.Context) {
 	if flags := c.Plan.EtcdFlags; c.Plan.Binary.Path != "" && (len(flags) > 0 || c.request.Update) {
 		if err := c.Plan.Program().CheckFlags(ctx, flags); err != nil {
-			c.refuse("correct the flag after --, or choose another etcd with --etcd PATH", "etcd wouldn't start: %v", err)
+			c.refuseHere("correct the flag after --, or choose another etcd with --etcd PATH", "etcd wouldn't start: %v", err)
 		}
 	}
 	for _, flag := range slices.Sorted(maps.Keys(promote.NotForMembers)) {

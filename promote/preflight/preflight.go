@@ -16,6 +16,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -47,7 +48,7 @@ type Preview struct {
 	Busy      bool   `json:"busy,omitempty"`      // each refusal ends with another change, or with a member's start
 	Unchanged bool   `json:"unchanged,omitempty"` // what the request asks for is already the case
 	Etcdctl   string `json:"etcdctl,omitempty"`   // the beginning of a command that changes the members
-	Owner     string `json:"owner,omitempty"`     // the user of this process, who owns the data directory
+	Owner     string `json:"owner,omitempty"`     // of the data directory
 }
 
 // Refusal is a reason not to start a promotion.
@@ -149,6 +150,9 @@ func (c *check) promotion(ctx context.Context) error {
 	isComplete := c.missingSettings(ctx)
 	if len(c.lacks) > 0 { // the other checks would judge values that the operator hasn't chosen
 		c.version()
+		c.flags(ctx)
+		c.withoutSharing(ctx)
+		c.handOver()
 		return nil
 	}
 	if p.Follower.UsesFallback() { // a member that advertises the proxy's address looks healthy
@@ -162,9 +166,9 @@ func (c *check) promotion(ctx context.Context) error {
 	c.loopback(ctx)
 	c.ports(ctx)
 	c.flags(ctx)
+	c.withoutSharing(ctx)
+	c.handOver()
 	if !r.AddOnly {
-		c.handOver()
-		c.withoutSharing(ctx)
 		c.dataDir()
 		c.limits()
 	}
@@ -182,7 +186,10 @@ func (c *check) promotion(ctx context.Context) error {
 		members = slices.DeleteFunc(members, func(m member.Member) bool { return m.ID == old.ID })
 	}
 	c.Variables = p.Variables(c.Plan, cluster.InitialCluster(members, r.Name, r.PeerURLs))
-	c.Etcdctl, c.Owner = c.etcdctl().ForMembers(), datadir.UserName(os.Geteuid())
+	c.Etcdctl = c.etcdctl().ForMembers()
+	if info, err := os.Stat(p.DataDir); err == nil {
+		c.Owner = datadir.UserName(int(info.Sys().(*syscall.Stat_t).Uid))
+	}
 	for _, m := range c.members {
 		if m.Role == health.RoleVoter {
 			c.Members++
@@ -272,7 +279,7 @@ func (c *check) refuse(hint prose.Text, problem string, args ...any) {
 	c.Refusals = append(c.Refusals, Refusal{Problem: fmt.Sprintf(problem, args...), Hint: hint})
 }
 
-// refuseUntil is like refuse, for a problem that ends by itself if all of these members are changing.
+// refuseUntil is like refuse, for a problem that ends by itself unless one of these members is down.
 func (c *check) refuseUntil(members health.Rows, hint prose.Text, problem string, args ...any) {
 	c.refuse(hint, problem, args...)
 	if len(members.Where(isChanging)) == len(members) {
