@@ -113,7 +113,7 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 	case errors.As(err, &replaced):
 		f.Hint = prose.F("if you want to keep that member, stop this proxy and delete %s", replaced.Journal)
 	case errors.As(err, &undone) && undone.Refused:
-		f.Message, f.Hint = "refused, nothing was changed: "+f.Message, "if another member is joining, wait for it, as --wait does; otherwise fix the cause; then run this command again"
+		f.Message, f.Hint = "refused, nothing was changed: "+f.Message, "if another member is joining, wait for it; otherwise fix the cause; then run this command again"
 		if needsUser {
 			f.Hint = cluster.UserHint
 		}
