@@ -35,7 +35,7 @@ const (
 )
 
 // startEtcd starts etcd. During a promotion, etcd shares its client URLs with the proxy, and later with the
-// proxy of a demotion. So we connect to it on a private socket. etcd 3.4 can do neither.
+// proxy of a demotion. So we connect to it on a private socket. etcd 3.4 has neither shared ports nor that socket.
 func (p *Promoter) startEtcd(ctx context.Context) error {
 	p.endDrain()
 	plan := &p.journal.Plan

@@ -60,7 +60,7 @@ type Plan struct {
 	// ServiceSettings are the service's own values of the settings that the plan overrides, as they were
 	// when the plan was made. If one of them changes, it overrides the plan.
 	ServiceSettings map[string]string `json:"service_settings,omitempty"`
-	ServiceEtcd     string            `json:"service_etcd,omitempty"` // likewise, Promoter.Etcd
+	ServiceEtcd     string            `json:"service_etcd,omitempty"` // the last value of Promoter.Etcd; a new one replaces Etcd
 	Outside         *Outside          `json:"outside,omitempty"`      // if ba54547 began the promotion, until the agent starts etcd
 }
 

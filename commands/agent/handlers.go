@@ -103,9 +103,8 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	report.ListAt, report.Evidence = *status.ListAt, h.collect(ctx, inspector, r.Wanted())
 	status = h.Status()
 	report.AddUse(status.Endpoints)
-	state := h.promoter.State()
-	if own := report.Members.ByID(state.MemberID); own != nil && state.Phase.IsChanging() && !state.Phase.IsMember() && status.NoProxy {
-		own.Promoting = true // otherwise, the proxy has said so
+	if own := report.Members.ByID(h.promoter.State().MemberID); own != nil && isWithoutEndpoint(&status) {
+		own.Promoting = true // a running proxy reports this itself
 	}
 	report.Fallbacks = status.UsedFallbacks()
 	report.Own = h.own(report.Members)

@@ -13,6 +13,7 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/logs"
 	"etcdops/discover/prose"
+	"etcdops/promote"
 	"etcdops/proxy"
 	"etcdops/proxy/admin"
 	"etcdops/proxy/ports"
@@ -60,7 +61,7 @@ func (a *agent) Status() admin.Status {
 	} else if a.conf.ReadOnly {
 		st.Mode = "readonly"
 	}
-	if st.NoProxy && state.Phase.IsChanging() && !state.Phase.IsMember() {
+	if isWithoutEndpoint(&st) {
 		st.NotReady = append([]prose.Text{"the proxy has stopped, and the new member doesn't serve yet"}, st.NotReady...)
 	}
 	if failure := a.failure.Load(); failure != nil {
@@ -70,6 +71,12 @@ func (a *agent) Status() admin.Status {
 		st.NotReady = append([]prose.Text{"draining: the proxy is stopping"}, st.NotReady...)
 	}
 	return st
+}
+
+// isWithoutEndpoint reports whether a promotion has stopped the proxy, and etcd hasn't replaced it yet.
+func isWithoutEndpoint(st *admin.Status) bool {
+	phase := promote.Phase(st.Phase)
+	return st.NoProxy && phase.IsChanging() && !phase.IsMember()
 }
 
 // Stats implements admin.Reporter.

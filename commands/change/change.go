@@ -195,7 +195,7 @@ func (d *dialogue) follow(ctx context.Context) (*control.State, error) {
 		case errors.Is(err, control.ErrNoAnswer):
 		case err != nil:
 			return nil, proxyEnded()
-		case state.Busy && d.waitsFor("another change of the members was faster"):
+		case state.Busy && d.waitsFor("another member is joining or leaving"):
 			return nil, errBusy
 		default:
 			if err := d.show(state); err != nil {

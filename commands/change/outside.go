@@ -28,6 +28,9 @@ import (
 // showManualSteps says how to go on after --stage env. Agents up to 0f07a4c5 report neither the owner nor etcdctl's flags.
 func (d *dialogue) showManualSteps(id member.MemberID, variables promote.Variables) {
 	dir, etcdctl := d.plan.DataDir, cmp.Or(d.preview.Etcdctl, console.Quote("etcdctl", "--endpoints", d.preview.Endpoint))
+	if len(d.preview.Notes) > 0 { // the variables may have pushed them off the screen
+		d.sayf("%s", d.env.Err.Warn.Sprint("First read the notes in the plan above: etcd may need more settings."))
+	}
 	d.sayf("1. Stop this proxy, disable its service, and delete %s.", filepath.Join(dir, datadir.ProxyFolder))
 	d.sayf("2. Start etcd with these variables, as %s, who owns the data directory. For another user, first run: `chown -R USER: %s`",
 		cmp.Or(d.preview.Owner, "the proxy's user"), console.Quote(dir))
@@ -40,11 +43,6 @@ func (d *dialogue) showManualSteps(id member.MemberID, variables promote.Variabl
 	d.sayf("    `%s member promote %s`", etcdctl, id)
 	d.sayf("To undo this instead:")
 	d.sayf("    `%s member remove %s`", etcdctl, id)
-	if d.env.StdoutWidth > 0 { // the variables have pushed the plan off the screen
-		for _, note := range d.preview.Notes {
-			d.sayf("note: %s", note)
-		}
-	}
 }
 
 // withoutAgent answers "proxy promote" from a data directory in which no agent is running. It returns

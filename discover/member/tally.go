@@ -12,7 +12,7 @@ const (
 	Unhealthy   = "unhealthy"   // it answers, but can't serve a read, or reports an alarm
 	Unreachable = "unreachable" // it doesn't answer at any of its client URLs
 	Unstarted   = "unstarted"   // in the member list, but has never joined
-	Unknown     = "unknown"     // it has no client URL
+	Unknown     = "unknown"     // it can't be asked
 )
 
 // Quorum returns how many of these voters are needed for writes.

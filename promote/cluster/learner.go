@@ -35,7 +35,7 @@ type Learner struct {
 // Read returns nil if the member has just completed a linearizable read, so it can serve requests. The member list
 // may already show it as started seven seconds before that. etcd checks permissions after the read.
 //
-// /health is no alternative: with --enable-v2, it adds an entry to the log at which etcd 3.6 panics (etcd-io/etcd#20809).
+// Don't use /health: with --enable-v2, it adds an entry to the log at which etcd 3.6 panics (etcd-io/etcd#20809).
 func (l *Learner) Read(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, learnerTimeout)
 	defer cancel()

@@ -147,7 +147,7 @@ func (e *ExitError) BadAddress() bool { return strings.Contains(e.Text, syscall.
 func (e *ExitError) PortInUse() bool { return strings.Contains(e.Text, syscall.EADDRINUSE.Error()) }
 
 // PortInUseHint says what to do about that. Debian's package starts its etcd when it is installed.
-const PortInUseHint prose.Text = "stop the other program, which `ss -ltnp` shows; if it is the etcd package's own service, and no member that you need: `systemctl disable --now etcd.service`"
+const PortInUseHint prose.Text = "stop the other program, which `ss -ltnp` shows; if it is the etcd package's own service, and you don't use it, run: `systemctl disable --now etcd.service`"
 
 // ClusterNotReady reports whether etcd refused to join because the cluster hasn't decided on its version
 // yet, or because a member hasn't applied the change that added the new member. etcd reports the same

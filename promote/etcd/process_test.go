@@ -180,3 +180,13 @@ func TestLastLinesStaysSmall(t *testing.T) {
 		t.Errorf("kept %d lines of %d bytes", len(l.lines), len(l.lines[0]))
 	}
 }
+
+func TestRejectionInPlainLog(t *testing.T) {
+	log := newLastLines(io.Discard)
+	for _, cause := range []string{"remote error: tls: bad certificate", "EOF"} {
+		log.keep(`2027-01-01 15:00:00.000000 I | embed: rejected connection from "10.0.0.1:4321" (error "` + cause + `", ServerName "")`)
+	}
+	if got := log.rejection(); got != "remote error: tls: bad certificate" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -45,7 +45,7 @@ type Preview struct {
 	MustBeEqual []string     `json:"must_be_equal,omitempty"`
 	Notes       []prose.Text `json:"notes,omitempty"` // what the operator should know, but is no reason to refuse
 
-	Busy      bool   `json:"busy,omitempty"`      // each refusal ends with another change, or with a member's start
+	Busy      bool   `json:"busy,omitempty"`      // only another change or a member's start is in the way
 	Unchanged bool   `json:"unchanged,omitempty"` // what the request asks for is already the case
 	Etcdctl   string `json:"etcdctl,omitempty"`   // the beginning of a command that changes the members
 	Owner     string `json:"owner,omitempty"`     // of the data directory
@@ -287,7 +287,7 @@ func (c *check) refuseUntil(members health.Rows, hint prose.Text, problem string
 	}
 }
 
-// isChanging reports whether a member may be joining, starting or leaving. Nothing suggests that of one that is down.
+// isChanging reports whether a member may be joining, starting or leaving.
 func isChanging(m *health.Row) bool { return m.Status == member.Unstarted || m.Runs() }
 
 // refuseHere is like refuse, for problems with this machine or the member's settings. With AddOnly, they are notes,
