@@ -13,13 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/etcd/etcdctl/v3/ctlv3"
-	"go.etcd.io/etcd/etcdutl/v3/etcdutl"
 	"go.etcd.io/etcd/server/v3/etcdmain"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 
 	"etcdops/commands"
-	"etcdops/commands/lookup"
+	"etcdops/commands/builtin"
 	"etcdops/scripts/testkit/certs"
 	"etcdops/scripts/testkit/clients"
 	"etcdops/scripts/testkit/faststart"
@@ -44,7 +42,7 @@ func TestMain(m *testing.M) {
 		"etcdops": etcdops,
 		"etcd":    etcd,
 		"etcdctl": etcdctl,
-		"etcdutl": etcdutlSnapshot,
+		"etcdutl": tool,
 
 		"certs":    certs.Main,
 		"http":     clients.HTTP,
@@ -97,10 +95,11 @@ func etcdops(args []string) error {
 	if len(args) > 0 && args[0] == "etcd" {
 		saveCPU()
 	}
+	builtin.Main()
 	env := commands.NewEnv(os.Stdin, os.Stdout, os.Stderr)
 	env.StdinTTY = env.StdinTTY || os.Getenv("STDIN_IS_TERMINAL") != ""
 	// Commands find only the script's proxies, not the others on this machine.
-	env.Machine = lookup.Machine{RunDirs: env.RunDirs[:1], ServiceDataDir: os.Getenv("SERVICE_DATA_DIR"), ProcDir: os.Getenv("PROC_DIR"), Root: os.Getenv("ROOT_DIR")}
+	env.RunDirs, env.ServiceDataDir, env.ProcDir, env.Root = env.RunDirs[:1], os.Getenv("SERVICE_DATA_DIR"), os.Getenv("PROC_DIR"), os.Getenv("ROOT_DIR")
 	if server := os.Getenv("NAME_SERVER"); server != "" {
 		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, server)
@@ -150,13 +149,11 @@ func etcdctl(args []string) error {
 	if os.Getenv(scripttest.RetriedVariable) == "" && !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--command-timeout") }) {
 		os.Args = slices.Insert(os.Args, 1, "--command-timeout=1m", "--dial-timeout=1m")
 	}
-	ctlv3.MustStart()
-	return nil
+	return tool(args)
 }
 
-// etcdutlSnapshot runs "etcdutl snapshot".
-func etcdutlSnapshot(args []string) error {
-	command := etcdutl.NewSnapshotCommand()
-	command.SetArgs(args[1:])
-	return command.Execute()
+// tool runs the built-in etcdctl or etcdutl.
+func tool([]string) error {
+	os.Exit(commands.Main(os.Args, os.Stdin, os.Stdout, os.Stderr))
+	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/agent"
+	"etcdops/commands/builtin"
 	"etcdops/commands/cmdline"
 	"etcdops/commands/console"
 	"etcdops/commands/logs"
@@ -49,6 +50,9 @@ func NewEnv(stdin io.Reader, stdout, stderr io.Writer) *Env {
 
 // Main runs a command line and returns the exit code. argv[0] is the program's name.
 func Main(argv []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	if code, isTool := builtin.Main(); isTool {
+		return code
+	}
 	//nolint:forbidigo // this is the root context
 	return Run(context.Background(), NewEnv(stdin, stdout, stderr), argv)
 }
@@ -121,6 +125,7 @@ func newApp(env *Env) *cli.App {
 			newMemberCommand(env),
 			newEtcdCommand(env),
 			newEtcdctlCommand(env),
+			newEtcdutlCommand(env),
 			newVersionCommand(env),
 			newCompletionCommand(env),
 		},

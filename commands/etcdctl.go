@@ -1,17 +1,17 @@
 package commands
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
 
+	"etcdops/commands/builtin"
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
@@ -24,7 +24,7 @@ func newEtcdctlCommand(env *Env) *cli.Command {
 		Category:  categoryMore,
 		Usage:     "etcdctl, with a member's URL and TLS files",
 		ArgsUsage: "[etcdctl's arguments]",
-		Description: `Runs the installed etcdctl with the TLS files that "proxy members" would use, and with one member
+		Description: `Runs the etcdctl in PATH, or else the built-in one. It gets the TLS files that "proxy members" would use, and one member
 that answers: this machine's if it can serve, or else one that a note names. Flags and ETCDCTL_ variables
 override them. To choose among several files with etcd's settings, begin with --config-file FILE.
 
@@ -38,12 +38,7 @@ Examples:
 }
 
 // runEtcdctl replaces this process with etcdctl.
-func runEtcdctl(ctx context.Context, env *Env, c *cli.Context) error {
-	program, err := exec.LookPath("etcdctl")
-	if err != nil {
-		return console.Fail(console.ExitFailed, errors.New("there is no etcdctl in PATH"),
-			"on Debian and Ubuntu: `apt install etcd-client`; otherwise, copy it to /usr/bin from an archive at https://github.com/etcd-io/etcd/releases")
-	}
+func runEtcdctl(ctx context.Context, env *Env, c *cli.Context) (err error) {
 	line := cmdline.ParseEtcdctl(c.Args().Slice(), env.Environ)
 	var flags []string
 	if line.NeedsCluster() {
@@ -54,8 +49,16 @@ func runEtcdctl(ctx context.Context, env *Env, c *cli.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	err = env.Exec(program, slices.Concat([]string{"etcdctl"}, flags, line.Args), line.Environ)
-	return console.Fail(console.ExitFailed, fmt.Errorf("run %s: %w", program, err), "install etcdctl again")
+	return execTool(env, builtin.Etcdctl, slices.Concat(flags, line.Args), line.Environ)
+}
+
+// execTool replaces this process with etcdctl or etcdutl.
+func execTool(env *Env, tool string, args, environ []string) error {
+	program, _, err := builtin.Find(tool)
+	if err == nil {
+		err = env.Exec(program, append([]string{tool}, args...), environ)
+	}
+	return console.Fail(console.ExitFailed, fmt.Errorf("run %s: %w", cmp.Or(program, tool), err), "install that program again")
 }
 
 // connectionFlags returns the flags that the operator has left out.

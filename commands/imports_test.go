@@ -13,7 +13,7 @@ import (
 // Imports go one way, from commands down to the leaves. New packages must be added here.
 var mayImport = map[string]string{
 	"":                      "commands",
-	"commands":              "commands/agent commands/change commands/cmdline commands/config commands/console commands/control commands/defrag commands/demo commands/logs commands/memberrecover commands/memberstart commands/monitor commands/report commands/smoke commands/lookup discover/health promote promote/etcd proxy/traffic",
+	"commands":              "commands/agent commands/builtin commands/change commands/cmdline commands/config commands/console commands/control commands/defrag commands/demo commands/logs commands/memberrecover commands/memberstart commands/monitor commands/report commands/smoke commands/lookup discover/health promote promote/etcd proxy/traffic",
 	"commands/agent":        "commands/config commands/console commands/control commands/logs discover discover/health promote promote/cluster promote/etcd promote/preflight promote/recovery proxy proxy/admin proxy/policy proxy/ports proxy/traffic",
 	"commands/change":       "commands/agent commands/cmdline commands/config commands/console commands/control commands/lookup discover/health discover/health/plan promote promote/cluster promote/etcd promote/preflight",
 	"commands/cmdline":      "commands/compat commands/console docs",
@@ -21,6 +21,7 @@ var mayImport = map[string]string{
 	"commands/config":       "commands/cmdline commands/compat commands/console commands/logs commands/yamlfile discover promote/etcd proxy",
 	"commands/console":      "commands/compat",
 	"commands/control":      "commands/compat commands/console discover discover/health promote promote/preflight promote/recovery proxy/admin proxy/traffic",
+	"commands/builtin":      "",
 	"commands/defrag":       "commands/console commands/lookup discover/health discover/health/plan",
 	"commands/demo":         "commands/config commands/console commands/control commands/smoke commands/lookup discover/health promote/etcd",
 	"commands/logs":         "commands/console",
@@ -113,11 +114,11 @@ func TestBinaryHasNoTestTools(t *testing.T) {
 }
 
 // If a package opens the terminal when it is initialized, an ssh session in which a proxy was started
-// can't end.
+// can't end. Package builtin closes it again for etcdctl's progress bar: see built-in-tools.txtar.
 func TestBinaryOpensNoTerminal(t *testing.T) {
 	t.Parallel()
 	for _, file := range goList(t, "-deps", "-f", `{{$dir := .Dir}}{{range .GoFiles}}{{$dir}}/{{.}}{{"\n"}}{{end}}`, "..") {
-		if file == "" {
+		if file == "" || strings.Contains(file, "/cheggaaa/pb/") || strings.HasSuffix(file, "/builtin/terminal.go") {
 			continue
 		}
 		text, err := os.ReadFile(file)

@@ -99,7 +99,7 @@ func readPromoteOptions(env *Env, c *cli.Context) (*change.Options, error) {
 func checkFormerFlags(c *cli.Context) error {
 	switch {
 	case c.Bool("voter") && c.IsSet("stage"):
-		return console.UsageError("remove --voter; when etcd has caught up, run: `etcdctl member promote ID`", "--voter was removed: --stage env adds a learner")
+		return console.UsageError("remove --voter; when etcd has caught up, run: `etcdops etcdctl member promote ID`", "--voter was removed: --stage env adds a learner")
 	case c.IsSet("listen-client-urls") && c.Bool("update"):
 		return console.UsageError("change --listen-client-urls of `etcdops proxy start`; to apply that, see `etcdops help restart`", "--update can't change --listen-client-urls")
 	}

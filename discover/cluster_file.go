@@ -26,6 +26,8 @@ type clusterFile struct {
 	Written    time.Time        `json:"written,omitzero"`
 	ServerName string           `json:"server_name,omitempty"`  // see access.ServerName
 	Others     []member.Half    `json:"other_halves,omitempty"` // see member.List.Others
+	Members    []member.Member  `json:"members,omitempty"`      // to see who has left while the proxy was down
+	Removed    member.Removed   `json:"removed,omitempty"`
 }
 
 // FileReport describes a cluster file.

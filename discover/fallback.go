@@ -13,10 +13,11 @@ import (
 )
 
 // fallbacks returns member.List.Fallbacks, without the members behind them.
-func (s *search) fallbacks() (list []member.Member) {
+func (s *search) fallbacks(removed member.Removed) (list []member.Member) {
 	for _, clientURL := range appendNew(nil, slices.Concat(s.given, clientURLsOf(s.found.list))...) {
-		if _, err := member.ParseURL(clientURL); err == nil && member.Advertisers(s.found.list, clientURL) != 1 &&
-			!(member.List{Others: s.others}).IsInOtherHalf(clientURL) {
+		count := member.Advertisers(s.found.list, clientURL)
+		isExcluded := member.List{Others: s.others}.IsInOtherHalf(clientURL) || count == 0 && member.Advertisers(removed, clientURL) > 0
+		if _, err := member.ParseURL(clientURL); err == nil && count != 1 && !isExcluded {
 			list = append(list, s.found.unknownMember(clientURL))
 		}
 	}

@@ -25,6 +25,7 @@ type Follower struct {
 	last   atomic.Pointer[goodList]  // the last good list; empty until there is one
 	own    atomic.Pointer[ownMember] // nil unless this machine has run a member
 	source atomic.Value              // see Source
+	failed atomic.Pointer[error]     // see Failure
 	file   clusterFileWriter
 
 	mu       sync.Mutex // held by Refresh and Accept
@@ -87,7 +88,7 @@ func NewFollower(config Config) *Follower {
 //
 // Members with different lists may be halves of a split cluster: see compareLists. Refresh asks all of them at
 // its first answer and if two voters disagree; otherwise, see suspectTargets. It never
-// moves to another half, until Accept is called.
+// moves to another half or to member.Removed, until Accept is called.
 //
 // After a change, Refresh writes the cluster file; a failed write is only logged. On an error,
 // Refresh returns the last good list, which is empty if there was none. The errors are those of
@@ -134,7 +135,7 @@ func (f *Follower) RefreshAll(ctx context.Context, login remote.Credentials) (me
 
 func (f *Follower) newSearch() *search {
 	s := newSearch(*f.config.Load(), f.pin, f.pinnedBy)
-	s.known, s.others = f.Last().Members, f.Last().Others
+	s.known, s.others, s.last = f.Last().Members, f.Last().Others, f.Last()
 	return s
 }
 
@@ -181,6 +182,9 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 		return nil
 	}
 	if err := s.resolve(ctx); err != nil {
+		if ctx.Err() == nil && !s.isAccepting {
+			f.failed.Store(&err)
+		}
 		return err
 	}
 	f.source.Store(usedSource(s.sources))
@@ -257,8 +261,13 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 			"reason", "each half has a leader and takes its own writes",
 			"hint", prose.F("see `etcdops help split`; to change the half, stop etcd in this one, and run: `etcdops proxy accept-cluster %s`", m.ClusterID))
 	}
+	if gone := m.Removed[min(len(s.last.Removed), len(m.Removed)):]; len(gone) > 0 {
+		s.log.Warn("a quorum of voters has left at once, and gets no requests if it comes back", "removed", names(gone), "members", names(m.Members))
+	}
+	f.failed.Store(nil)
 	f.last.Store(&goodList{m, s.found.access, s.given, s.found.Members == 0})
 	file := clusterFile{PeerURLs: m.PeerURLs, Endpoints: s.given, ClusterID: m.ClusterID, Flags: s.config.canonicalFlags(), Written: m.At, ServerName: s.found.ServerName}
+	file.Members, file.Removed = byID(m.Members), m.Removed
 	for _, half := range m.Others {
 		file.Others = append(file.Others, member.Half{Members: half.Members, AskedAt: half.AskedAt})
 	}
@@ -272,11 +281,13 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 }
 
 // Accept switches to another cluster if one of the last known members, or a peer from the sources,
-// belongs to it. It also forgets the other halves of a split cluster. On an error, nothing changes.
+// belongs to it. It also forgets the other halves of a split cluster, and removed members.
+// On an error, nothing changes.
 func (f *Follower) Accept(ctx context.Context, clusterID member.ClusterID) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s := newSearch(*f.config.Load(), clusterID, pinnedByOperator)
+	s.isAccepting = true
 	err := f.search(ctx, s)
 	if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok {
 		return fmt.Errorf("no member of cluster %s answered, only members of cluster %s", clusterID, wrong.Seen)
@@ -295,6 +306,9 @@ func (f *Follower) Accept(ctx context.Context, clusterID member.ClusterID) error
 // Last returns the last good list, which is empty if there was none. It doesn't wait for a Refresh
 // in progress.
 func (f *Follower) Last() member.List { return f.last.Load().List }
+
+// Failure returns why the last complete search has found no member, or nil if there is a newer list.
+func (f *Follower) Failure() error { return *cmp.Or(f.failed.Load(), new(error)) }
 
 // Source returns the name of the source through which the cluster was last found, or "" until then.
 func (f *Follower) Source() string {

@@ -44,8 +44,8 @@ func (s *search) namedURLs() (named []target) {
 	return named
 }
 
-// allTargets returns the named peers and the URLs of all voters. A member's peer port may be closed to us, so unless
-// clients are waiting for the first list, it is also asked at its client URLs.
+// allTargets returns the named peers and the URLs of all voters, also of removed ones. A member's peer port may
+// be closed to us, so unless clients are waiting for the first list, it is also asked at its client URLs.
 func (s *search) allTargets(named []target) []target {
 	var members []member.Member
 	for _, m := range slices.Concat(s.found.list, s.known) {
@@ -56,7 +56,7 @@ func (s *search) allTargets(named []target) []target {
 	if len(members) == 1 { // it has answered
 		members = nil
 	}
-	targets := slices.Concat(named, targetsOf(members, s.found.access), s.otherTargets())
+	targets := slices.Concat(named, targetsOf(members, s.found.access), s.otherTargets(), targetsOf(s.last.Removed, s.found.access))
 	if !s.isFirst() && !s.found.isClient {
 		targets = append(targets, targetsOf(members, access{isClient: true})...)
 	}
@@ -133,10 +133,12 @@ func (s *search) compareLists(ctx context.Context, targets []target) {
 	}
 }
 
-// use replaces the list that was found. The members are still asked in the same way.
+// use replaces the list that was found, but never with that of removed members. The members are still asked in the same way.
 func (s *search) use(a PeerAnswer) {
-	a.access = s.found.access
-	s.found, s.differs = &a, nil
+	if len(s.removedIn(&a)) == 0 {
+		a.access = s.found.access
+		s.found, s.differs = &a, nil
+	}
 }
 
 // isMajority reports whether the answers are from a quorum of the voters in a list.

@@ -121,6 +121,7 @@ func (s *search) ask(ctx context.Context, urls []string, by access) {
 			if a.err == nil && len(a.list) == 0 {
 				s.addMembers(&a)
 			}
+			s.readmit(askCtx, &a)
 			switch good := s.record(a); {
 			case good && s.config.AskAll:
 				lead = 0
@@ -163,6 +164,8 @@ func (s *search) record(a PeerAnswer) (good bool) {
 	case s.pin != 0 && a.ClusterID != s.pin:
 		a.State = PeerRefused
 		a.Reason = prose.F("it belongs to cluster %s, but cluster %s is pinned by %s", a.ClusterID, s.pin, s.pinnedBy)
+	case len(s.removedIn(&a)) > 0:
+		a.State, a.Reason = PeerFailed, prose.F("it still lists the removed members %s", names(s.removedIn(&a)))
 	case slices.ContainsFunc(s.others, func(h member.Half) bool { return a.isFrom(h, s.known) }):
 		a.State = PeerFailed
 		a.Reason = prose.F("it belongs to another half of the cluster; to follow that half, run: `etcdops proxy accept-cluster %s`", a.ClusterID.String())

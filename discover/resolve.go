@@ -79,8 +79,8 @@ type ClientURL struct {
 // Resolve finds the cluster once, without changing anything. It tries the sources in the order of
 // precedence and asks their peers. Even after an error, the Resolution shows what was tried. If no
 // cluster was found, the error wraps ErrNoCluster. It also wraps a *member.WrongClusterError if all
-// peers that answered belong to another cluster, or a *WaitingError if the cluster hasn't
-// bootstrapped in time. If --initial-cluster is invalid, the error is a *BadSourceError.
+// peers that answered belong to another cluster, a *member.OnlyRemovedError, or a *WaitingError if the
+// cluster hasn't bootstrapped in time. If --initial-cluster is invalid, the error is a *BadSourceError.
 func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	s := newSearch(config, config.ClusterID, cmp.Or(config.PinnedBy, pinnedByConfig))
 	err := s.resolve(ctx)
@@ -146,14 +146,16 @@ const (
 
 // search tries each source once. If several sources name a peer, it is asked only once.
 type search struct {
-	config   Config
-	log      *slog.Logger
-	pin      member.ClusterID // the cluster that peers must belong to; 0 = any
-	pinnedBy string
-	known    []member.Member // the last good list; see isBehind and addMembers
-	given    []string        // client URLs from --endpoints or from SRV records
-	assumed  []string        // client URLs that count as the members if etcd returns no list
-	others   []member.Half   // see member.List.Others
+	config      Config
+	log         *slog.Logger
+	pin         member.ClusterID // the cluster that peers must belong to; 0 = any
+	pinnedBy    string
+	isAccepting bool            // for Follower.Accept, which forgets what was excluded
+	known       []member.Member // the last good list; see isBehind and addMembers
+	given       []string        // client URLs from --endpoints or from SRV records
+	assumed     []string        // client URLs that count as the members if etcd returns no list
+	others      []member.Half   // see member.List.Others
+	last        member.List     // the last good list or, unlike known, the saved one; see removed.go
 
 	file     clusterFile
 	filePath string // "" if no data directory is set
@@ -204,6 +206,9 @@ func (s *search) outcome(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrNoCluster, context.Cause(ctx))
 	case s.waitsFor != nil:
 		return fmt.Errorf("%w: %w", ErrNoCluster, s.waitsFor)
+	}
+	if err := s.onlyRemoved(); err != nil {
+		return fmt.Errorf("%w%.0w", err, ErrNoCluster)
 	}
 	for _, peer := range slices.Backward(s.peers) {
 		if peer.State == PeerRefused {
@@ -283,7 +288,11 @@ func some[T ~string](list []T) []T {
 }
 
 func (s *search) list() member.List {
-	return member.List{ClusterID: s.found.ClusterID, Members: s.found.list, PeerURLs: s.urls(false), At: time.Now(), Fallbacks: s.fallbacks(), Others: s.others}
+	removed := removedAfter(s.last, s.found.ClusterID, s.found.list)
+	return member.List{
+		ClusterID: s.found.ClusterID, Members: s.found.list, PeerURLs: s.urls(false), At: time.Now(),
+		Fallbacks: s.fallbacks(removed), Others: s.others, Removed: removed,
+	}
 }
 
 func (s *search) urls(ofClients bool) []string {

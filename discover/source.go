@@ -177,12 +177,13 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 	start := time.Now()
 	defer func() { source.Took = member.Milliseconds(time.Since(start)) }()
 	var err error
+	var removed member.Removed
 	s.given, s.assumed = s.config.Endpoints, s.config.Endpoints
 	switch source.Name {
 	case SourceClusterFile:
-		s.given, s.assumed = s.savedEndpoints(), s.file.ClientURLs
-		if s.pinnedBy != pinnedByOperator && len(s.known) == 0 {
-			s.others = s.file.Others
+		s.given, s.assumed, removed = s.savedEndpoints(), s.file.ClientURLs, s.file.Removed
+		if !s.isAccepting && len(s.known) == 0 {
+			s.others, s.last = s.file.Others, member.List{ClusterID: s.file.ClusterID, Members: s.file.Members, Removed: s.file.Removed}
 		}
 		// Check the cluster ID, because another cluster may use these addresses now.
 		if s.pin == 0 && s.file.ClusterID != 0 && !s.config.AnyCluster {
@@ -203,7 +204,7 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 		askCtx, cancel := context.WithTimeout(ctx, sourceTimeout)
 		defer cancel()
 		s.trying = source.Name
-		s.ask(askCtx, source.URLs, source.access)
+		s.ask(askCtx, withRemoved(source.URLs, removed, source.access), source.access)
 		s.trying = ""
 		if s.found == nil {
 			causes := make([]prose.Text, len(source.URLs))

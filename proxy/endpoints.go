@@ -52,6 +52,7 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 		}
 	}
 	if s != nil {
+		s.removed.Store(&list.Removed)
 		s.director.Update(voters, slices.DeleteFunc(slices.Clone(list.Fallbacks), func(m member.Member) bool { return s.isOwnURL(m.ClientURLs[0]) })...)
 		s.firstList.Do(func() {
 			s.warnOpen()

@@ -64,6 +64,7 @@ type Server struct {
 	Memory policy.Memory
 
 	listenTLS   atomic.Pointer[tls.Config]
+	removed     atomic.Pointer[member.Removed] // set before the director gets a list
 	memberTLS   atomic.Pointer[tls.Config]
 	director    *director.Director
 	h1          *h1.Relay
@@ -144,7 +145,8 @@ func (s *Server) startRelays(ctx context.Context) {
 	instance := policy.NewInstance()
 	s.director = &director.Director{
 		Options: probe.Options{
-			TLS: &s.memberTLS, AllowClientCertCN: s.AllowClientCertCN, Explain: s.ExplainMember, DialTimeout: s.DialTimeout,
+			IsRemoved: func(id member.MemberID) bool { return s.removed.Load().Has(id) },
+			TLS:       &s.memberTLS, AllowClientCertCN: s.AllowClientCertCN, Explain: s.ExplainMember, DialTimeout: s.DialTimeout,
 			Network: s.Network, Instance: instance,
 		},
 		Config: state.Config{FailureWait: s.FailureWait, Prefer: s.Prefer}, SkipLeaderCheck: s.SkipLeaderCheck,

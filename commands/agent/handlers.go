@@ -96,12 +96,14 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 		TLS: h.promoter.TLS, TLSFiles: new(h.promoter.TLS.Files()), OwnFailure: h.failure.Load(),
 	}
 	if status.ListAt == nil {
+		h.addSearchFailure(&report.Evidence)
 		return report, nil
 	}
 	inspector := h.follower.Inspector(r.Credentials)
 	inspector.MetricsURLs = r.MetricsURLs
 	report.ListAt, report.Evidence = *status.ListAt, h.collect(ctx, inspector, r.Wanted())
 	status = h.Status()
+	h.addSearchFailure(&report.Evidence)
 	report.AddUse(status.Endpoints)
 	if own := report.Members.ByID(h.promoter.State().MemberID); own != nil && isWithoutEndpoint(&status) {
 		own.Promoting = true // a running proxy reports this itself
@@ -120,6 +122,12 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 		h.timeline.Mark(&report.Evidence, began, seen)
 	}
 	return report, nil
+}
+
+// addSearchFailure adds who answers instead of the members.
+func (h *handlers) addSearchFailure(e *health.Evidence) {
+	e.WrongCluster, _ = errors.AsType[*member.WrongClusterError](h.follower.Failure())
+	e.OnlyRemoved, _ = errors.AsType[*member.OnlyRemovedError](h.follower.Failure())
 }
 
 // collect refreshes the member list and asks the members at the same time, because both are

@@ -109,7 +109,7 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 	case errors.As(err, &outside):
 		f.Hint = outside.StopHint() + "; then repeat this command"
 	case errors.As(err, &voter):
-		f.Hint = prose.F("continue with: `etcdops proxy promote --continue`; or remove the member yourself: `etcdctl member remove %s`", voter.ID)
+		f.Hint = prose.F("continue with: `etcdops proxy promote --continue`; or remove the member yourself: `etcdops etcdctl member remove %s`", voter.ID)
 	case errors.As(err, &replaced):
 		f.Hint = prose.F("if you want to keep that member, stop this proxy and delete %s", replaced.Journal)
 	case errors.As(err, &undone) && undone.Refused:

@@ -1,9 +1,11 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/url"
+	"slices"
 	"strings"
 
 	"etcdops/commands/console"
@@ -35,7 +37,7 @@ func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL
 		d.Precedence = discover.TryPrecedence(ctx, sources, r)
 	}
 	if err != nil {
-		d.Failure = &console.Failure{Code: console.ExitNoCluster, Message: prose.OfError(err), Hint: noClusterHint(&sources, r, err)}
+		d.Failure, _ = errors.AsType[*console.Failure](console.Fail(console.ExitNoCluster, err, cmp.Or(KnownCause(r, err), noClusterHint(&sources, r))))
 	}
 	return d, nil
 }
@@ -50,19 +52,34 @@ func (h *handlers) discovery(ctx context.Context, _ struct{}) (control.Discovery
 	return Discover(ctx, h.follower.Sources(), listenURLs)
 }
 
-func noClusterHint(sources *discover.Config, r *discover.Resolution, err error) prose.Text {
+// KnownCause returns the hint for a search that has seen why it has failed, or "". No general hint may replace it.
+func KnownCause(r *discover.Resolution, err error) prose.Text {
 	var wrong *member.WrongClusterError
+	var removed *member.OnlyRemovedError
 	switch {
 	case errors.As(err, &wrong):
 		return prose.F("if that is the right cluster, for example after a restore, run this on the proxy's machine: `etcdops proxy accept-cluster %s`", wrong.Seen)
+	case errors.As(err, &removed):
+		return removed.Hint("")
 	case errors.As(err, new(*discover.WaitingError)):
 		return "start the missing members; to wait for them without a time limit, run: `etcdops proxy start`"
-	case !sources.NamesCluster():
-		return "name the cluster with --initial-cluster, --endpoints, --discovery, --discovery-token or --discovery-srv"
 	case errors.As(r.Explained(), new(remote.SettingError)):
-		return "correct the TLS flags named in the error"
+		return "correct the TLS flags named in the error; if the members' CA was replaced, etcd only loads the new one when it restarts"
 	case errors.Is(r.Explained(), discover.ErrOtherPort):
 		return "use --initial-cluster for peer URLs (usually port 2380), and --endpoints for client URLs (2379)"
+	case slices.ContainsFunc(r.Errors(), remote.HasBadCertificate):
+		return "check the dates and the names of the members' certificates"
+	}
+	return ""
+}
+
+// noClusterHint says what to check if the cause is unknown.
+func noClusterHint(sources *discover.Config, r *discover.Resolution) prose.Text {
+	switch {
+	case !sources.NamesCluster():
+		return "name the cluster with --initial-cluster, --endpoints, --discovery, --discovery-token or --discovery-srv"
+	case slices.ContainsFunc(r.Sources, func(s discover.Source) bool { return s.Registry != nil && len(s.URLs) > 0 }):
+		return "check whether a member is listening there; a token only names the first members, so name a present one with --initial-cluster, or use a new token for a new cluster"
 	case len(r.Peers) > 0:
 		return "check the URL, and whether a member is listening there"
 	case sources.DiscoveryURL != "":

@@ -123,7 +123,7 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 	case errors.As(err, new(*datadir.LockedError)):
 		patience, code, hint = shortPatience, console.ExitLocked, "stop that process, or use another --data-dir for this proxy"
 	case errors.Is(err, promote.ErrLostData): // the data may be on a disk that isn't mounted yet
-		patience, code, hint = shortPatience, console.ExitRefused, prose.F("restore the data; to run a proxy here instead, run: `etcdctl member remove ID`; then: `%s`", console.Quote("mv", dir, dir+".old"))
+		patience, code, hint = shortPatience, console.ExitRefused, prose.F("restore the data; to run a proxy here instead, run: `etcdops etcdctl member remove ID`; then: `%s`", console.Quote("mv", dir, dir+".old"))
 	case errors.As(err, &exit) && exit.Removed():
 		patience, code, hint = 0, console.ExitRefused, discardHint
 	case errors.As(err, &path) && path.Op == "fork/exec":

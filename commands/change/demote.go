@@ -17,7 +17,7 @@ func Demote(ctx context.Context, finder lookup.Finder, opts *Options) error {
 	err := run(ctx, finder, opts, (*dialogue).demote)
 	if errors.Is(err, lookup.ErrNoProxy) {
 		return console.Fail(console.ExitNoProxy, err, "if it has exited, "+lookup.StartAgain+
-			"; for a member that wasn't made with proxy promote, run: `etcdctl member remove ID`; then start a proxy with the member's data directory and --discard-data")
+			"; for a member that wasn't made with proxy promote, run: `etcdops etcdctl member remove ID`; then start a proxy with the member's data directory and --discard-data")
 	}
 	return err
 }

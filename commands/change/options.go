@@ -120,7 +120,7 @@ func (o *Options) checkPromotion(state *control.State) error {
 	case isProxy && r.Name+r.Replace == "" && len(r.PeerURLs) == 0 && state.Failure != nil: // how the last promotion ended
 		return state.Failure
 	case isProxy && (o.Continue || o.Abort):
-		return refusal("start one with: `etcdops proxy promote NAME`; to remove a learner that was added with --stage env: `etcdctl member remove ID`", "no promotion is in progress")
+		return refusal("start one with: `etcdops proxy promote NAME`; to remove a learner that was added with --stage env: `etcdops etcdctl member remove ID`", "no promotion is in progress")
 	case isProxy:
 		return nil
 	case state.Phase.IsDemotion():

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -126,7 +127,8 @@ func (d *dialogue) finishStaged(ctx context.Context, staged *promote.Staged) (er
 	case members[i].Status == member.Unstarted:
 		return errNotStarted
 	case members[i].Role == health.RoleLearner:
-		etcdctl := plan.Etcdctl{Verdict: health.Judge(report.Evidence), Files: new(staged.TLS.Files()), User: d.login.Name, Environ: d.opts.Environ}
+		_, missing := exec.LookPath("etcdctl")
+		etcdctl := plan.Etcdctl{Verdict: health.Judge(report.Evidence), Files: new(staged.TLS.Files()), User: d.login.Name, Environ: d.opts.Environ, IsMissing: missing != nil}
 		return console.Fail(console.ExitHalfway, fmt.Errorf("%s has started, but is still a learner", staged.Name),
 			prose.F("when it has caught up, run: `%s member promote %s`", etcdctl.ForMembers(), staged.MemberID))
 	}

@@ -84,7 +84,7 @@ func (d *dialogue) showUpdate(preview *preflight.Preview) {
 		return
 	}
 	if len(d.opts.Request.PeerURLs) > 0 {
-		d.sayf("If the cluster doesn't know this peer URL yet, add your flags for endpoints, TLS and auth, and run: `etcdctl member update %s --peer-urls %s`", preview.MemberID, console.Quote(strings.Join(plan.PeerURLs, ",")))
+		d.sayf("If the cluster doesn't know this peer URL yet, add your flags for endpoints, TLS and auth, and run: `etcdops etcdctl member update %s --peer-urls %s`", preview.MemberID, console.Quote(strings.Join(plan.PeerURLs, ",")))
 	}
 	d.sayf("If the member runs, first ask whether it may stop: `etcdops proxy members --may-stop %s`", preview.MemberID)
 	if preview.Unit != "" {

@@ -130,12 +130,12 @@ const etcdctlCommands = "alarm auth compaction del downgrade elect get lease loc
 // oneMemberHints contains the hints for commands of etcdctl that are meant for one certain member, or for
 // its files. The proxy is the wrong endpoint for them, because it may pick any member.
 var oneMemberHints = map[string]prose.Text{
-	"endpoint hashkv":  "ask all members, with --rev during writes: `etcdctl endpoint hashkv --cluster --command-timeout 10m`",
-	"move-leader":      "ask the leader: `etcdctl --endpoints LEADER_URL move-leader NEW_LEADER_ID`; for URLs and IDs: `etcdops proxy members -o wide`",
+	"endpoint hashkv":  "ask all members, with --rev during writes: `etcdops etcdctl endpoint hashkv --cluster --command-timeout 10m`",
+	"move-leader":      "ask the leader: `etcdops etcdctl --endpoints LEADER_URL move-leader NEW_LEADER_ID`; for URLs and IDs: `etcdops proxy members -o wide`",
 	"remove":           removeHint,
-	"snapshot":         "ask a healthy member: `etcdctl --endpoints URL snapshot save backup.db`; for URLs: `etcdops proxy members`",
-	"snapshot restore": "use etcdutl on each member's machine: etcdutl snapshot restore --help",
-	"snapshot status":  "use etcdutl for that: etcdutl snapshot status FILE",
+	"snapshot":         "to save one: `etcdops etcdctl snapshot save backup.db`",
+	"snapshot restore": "that takes several steps: see `etcdops help restore`",
+	"snapshot status":  "use etcdutl for that: `etcdops etcdutl snapshot status FILE`",
 }
 
 // oneMemberHint returns the entry of oneMemberHints for a command and the words after it, or "".

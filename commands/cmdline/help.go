@@ -115,7 +115,6 @@ func (h help) printCommands(sections []section) {
 			nameWidth = max(nameWidth, len(row[0]))
 		}
 	}
-	fmt.Fprintln(h.Stdout)
 	for _, s := range sections {
 		for _, line := range columns(s.rows, nameWidth, h.width-titleWidth) {
 			fmt.Fprintf(h.Stdout, "%s%*s%s\n", h.Out.Strong.Sprint(s.title), titleWidth-len(s.title), "", line)

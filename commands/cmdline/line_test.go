@@ -16,8 +16,8 @@ func TestOneMemberHints(t *testing.T) {
 		"endpoint --cluster hashkv": "etcdctl endpoint hashkv --cluster --command-timeout 10m\n",
 		"endpoint status":           "etcdops proxy members",
 		"move-leader 4f285d21":      "etcdctl --endpoints LEADER_URL move-leader NEW_LEADER_ID;",
-		"snapshot save a.db":        "etcdctl --endpoints URL snapshot save backup.db;",
-		"snapshot restore a.db":     "etcdutl snapshot restore --help\n",
+		"snapshot save a.db":        "etcdops etcdctl snapshot save backup.db\n",
+		"snapshot restore a.db":     "etcdops help restore\n",
 		"snapshot status a.db":      "etcdutl snapshot status FILE\n",
 	} {
 		t.Run(line, func(t *testing.T) {

@@ -37,7 +37,7 @@ func Reference(program *cli.Command) string {
 }
 
 // otherExitCodes names the commands to which console.ExitCodes doesn't apply.
-const otherExitCodes = "The commands etcd, etcdctl, member start and demo -- COMMAND exit with the code\nof the program that they run."
+const otherExitCodes = "The commands etcd, etcdctl, etcdutl, member start and demo -- COMMAND exit with\nthe code of the program that they run."
 
 func exitCodes() (rows [][2]string) {
 	for _, exit := range console.ExitCodes {

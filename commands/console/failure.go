@@ -103,6 +103,20 @@ func Hint(err error) prose.Text {
 	return ""
 }
 
+// Refusal is an entry of "refusals" in a command's JSON.
+type Refusal struct {
+	Problem prose.Text `json:"problem"`
+	Hint    prose.Text `json:"hint"`
+}
+
+// RefusalsOf returns an entry if err is a refusal, and otherwise none.
+func RefusalsOf(err error) []Refusal {
+	if f, ok := errors.AsType[*Failure](err); ok && (f.Code == ExitRefused || f.Code == ExitLocked) {
+		return []Refusal{{prose.OfError(err), f.Hint}}
+	}
+	return nil
+}
+
 // UsageError returns the *Failure for a mistake in the command line, the environment or the
 // config file.
 func UsageError(hint prose.Text, format string, args ...any) error {

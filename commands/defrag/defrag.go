@@ -55,7 +55,7 @@ func Run(ctx context.Context, env *console.Console, target *lookup.Target, opts 
 	defer cancel()
 	r := &run{Options: opts, env: env, progress: console.Progress{Console: env}, target: target}
 	if err := r.plan(ctx); err != nil {
-		return r.failure(ctx, err)
+		return errors.Join(r.documentRefusal(err), r.failure(ctx, err))
 	}
 	r.showPlan()
 	switch {
@@ -73,6 +73,9 @@ func Run(ctx context.Context, env *console.Console, target *lookup.Target, opts 
 		r.lock.release(ctx)
 	}
 	if err != nil {
+		if !r.hasChanged {
+			r.result.Refusals = console.RefusalsOf(err)
+		}
 		return errors.Join(r.document(StateFailed), r.failure(ctx, err))
 	}
 	r.showEnd()
@@ -129,6 +132,11 @@ func (r *run) mayBlock(members health.Rows) error {
 	if missed := plan.Missed(c.Verdict); len(missed) > 0 && len(members) > 0 && !c.Has(health.Full) {
 		return console.MayResolve(refusal(seeMembers, "this machine can't see whether %s is being defragmented", missed.Names("or")))
 	}
+	if risky := plan.MayCrash(c.Verdict).Where(members.Has); len(risky) > 0 && !r.AllowDowntime {
+		return console.MayResolve(refusal(
+			prose.F("first bring the other voters back: %s; or, if each member has %s of free disk space, add --allow-downtime", seeMembers, risky[0].CopySize()),
+			"etcd %s crashes if its disk has no room for a copy of the data, and the quorum needs %s: %s", risky[0].Version, risky[0].Name, plan.Downtime(c.Verdict, &risky[0])))
+	}
 	if r.AllowDowntime || c.Has(health.Full) {
 		return nil
 	}
@@ -150,6 +158,20 @@ func (r *run) document(state State) error {
 	}
 	r.result.State, r.result.Alarm = state, r.cluster.Has(health.Full)
 	return r.env.PrintJSON(r.result)
+}
+
+// documentRefusal prints the JSON if the plan is refused, with as much of it as is known.
+func (r *run) documentRefusal(err error) error {
+	refusals := console.RefusalsOf(err)
+	if !r.JSON || len(refusals) == 0 {
+		return nil
+	}
+	result := new(Result)
+	if r.cluster != nil {
+		result = newResult(r.cluster.id, r.cluster.Verdict, r.Compact)
+	}
+	result.State, result.Refusals = StateRefused, refusals
+	return r.env.PrintJSON(result)
 }
 
 // failure adds to an error what was done, and how to go on.

@@ -15,7 +15,7 @@ const (
 )
 
 // skip returns why a member isn't defragmented, or "".
-func skip(v *health.Verdict, m *health.Row) Outcome {
+func skip(v *health.Verdict, m *health.Row, compact bool) Outcome {
 	free, isCrowded := m.DBSize-m.DBInUse, v.With(health.NearlyFull).Has(m)
 	switch {
 	case m.Role == health.RoleLearner:
@@ -23,6 +23,8 @@ func skip(v *health.Verdict, m *health.Row) Outcome {
 	case !m.Serves:
 		return Unavailable
 	case v.Has(health.Full) && (isCrowded || m.DBQuota == 0): // without writes, etcd may not have counted the free space
+		return ""
+	case compact && isCrowded: // "in use" includes the pages that are half empty
 		return ""
 	case free*100 < m.DBSize*leastGainPercent, free < leastGain && !isCrowded:
 		return LittleGain

@@ -33,6 +33,10 @@ var traits = map[string]func(*health.Row){
 	"down": func(m *health.Row) {
 		*m = health.Row{ID: m.ID, Name: m.Name, Role: m.Role, Status: member.Unreachable, Problem: health.Stopped, Reason: "connection refused", DBSize: health.DBSizeUnknown}
 	},
+	"3.4.34":    func(m *health.Row) { m.Version = "3.4.34" },
+	"3.4.35":    func(m *health.Row) { m.Version = "3.4.35" },
+	"3.5.16":    func(m *health.Row) { m.Version = "3.5.16" },
+	"3.5.17":    func(m *health.Row) { m.Version = "3.5.17" },
 	"hangs":     func(m *health.Row) { m.Problem = health.Hangs },
 	"localhost": func(m *health.Row) { m.LocalURL, m.Problem = true, "" },
 	"auth":      func(m *health.Row) { m.Auth = true },
@@ -59,6 +63,13 @@ func planned(members string, opts Options) *run {
 	return &run{Options: opts, cluster: c, result: newResult(c.id, c.Verdict, opts.Compact)}
 }
 
+func TestCompactSkipsNoNearlyFullMember(t *testing.T) {
+	v := planned("large+dense dense", Options{}).cluster.Verdict
+	if full, other := skip(v, &v.Members[0], true), skip(v, &v.Members[1], true); full != "" || other != LittleGain {
+		t.Errorf("got %q and %q", full, other)
+	}
+}
+
 func TestPlan(t *testing.T) {
 	for members, want := range map[string]string{
 		"fine fine fine":                    "[m2 m3 m1] [hand_over]",
@@ -80,6 +91,10 @@ func TestPlan(t *testing.T) {
 		"fine fine fine fine down+hangs":        "refused",
 		"alarm alarm down+hangs":                "refused",
 		"fine fine differs":                     "refused",
+		"alarm+3.4.34 alarm+3.4.35 down":        "[m2 m1] [hand_over downtime no_lock] with the flag",
+		"alarm+3.5.17 alarm+3.5.16 down":        "[m2 m1] [hand_over downtime no_lock] with the flag",
+		"alarm+3.5.17 alarm+3.4.35 down":        "[m2 m1] [hand_over downtime no_lock]",
+		"alarm+3.4.34 down+learner":             "[m1] [downtime]",
 		"alarm+auth":                            "refused",
 		"down down down":                        "refused",
 	} {

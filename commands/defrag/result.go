@@ -3,6 +3,7 @@ package defrag
 import (
 	"slices"
 
+	"etcdops/commands/console"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
@@ -19,6 +20,8 @@ type Result struct {
 	Compacted bool  `json:"compacted"`
 	Alarm     bool  `json:"alarm"` // NOSPACE was active when the members were last asked
 	Disarmed  bool  `json:"disarmed"`
+
+	Refusals []console.Refusal `json:"refusals,omitempty"`
 }
 
 // State says how the command has ended.
@@ -27,6 +30,7 @@ type State string
 // The states.
 const (
 	StatePlanned State = "planned"
+	StateRefused State = "refused" // before the plan was confirmed
 	StateDone    State = "done"
 	StateFailed  State = "failed"
 )
@@ -72,7 +76,7 @@ const (
 func newResult(id member.ClusterID, v *health.Verdict, compact bool) *Result {
 	r := &Result{State: StatePlanned, ClusterID: id, Alarm: v.Has(health.Full)}
 	for _, m := range v.Members.LeaderLast() {
-		outcome := skip(v, &m)
+		outcome := skip(v, &m, compact)
 		if outcome == "" || outcome == LittleGain && compact {
 			outcome = Pending
 		}

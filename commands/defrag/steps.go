@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"syscall"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -141,7 +143,7 @@ func (r *run) skipDone() {
 	for _, m := range r.pending() {
 		entry := r.result.member(m.ID)
 		entry.Size, entry.InUse = m.DBSize, m.DBInUse
-		if outcome := skip(r.cluster.Verdict, &m); outcome != "" {
+		if outcome := skip(r.cluster.Verdict, &m, r.Compact); outcome != "" {
 			entry.Outcome = outcome
 			r.showMember(entry)
 		}
@@ -167,6 +169,12 @@ func (r *run) defragment(ctx context.Context, m *health.Row) error {
 	switch answer, err := r.cluster.call(ctx, m, maintenance.Request{Operation: maintenance.Defragment, MayLead: m.Leader}); {
 	case errors.Is(err, maintenance.ErrLeads):
 		entry.Outcome = Pending
+	case isDiskFull(err):
+		hint := prose.F("%s needs about %s of free disk space for a copy of its data; free that", m.Name, m.CopySize())
+		if plan.CrashesWithoutSpace(m) {
+			hint += prose.F(", and restart %s, because etcd %s crashes after this error", m.Name, m.Version)
+		}
+		return console.Fail(console.ExitHalfway, fmt.Errorf("defragment %s: %w", m.Name, err), hint+"; check the other disks, and run this command again")
 	case err != nil:
 		return console.Fail(console.ExitHalfway, fmt.Errorf("defragment %s: %w", m.Name, err),
 			prose.F("%s may still be working; read its log, check that its disk has room for a copy of the data, and run this command again", m.Name))
@@ -175,6 +183,11 @@ func (r *run) defragment(ctx context.Context, m *health.Row) error {
 		r.showMember(entry)
 	}
 	return nil
+}
+
+// isDiskFull reports whether etcd couldn't write a file for lack of space. It only passes on the system's text.
+func isDiskFull(err error) bool {
+	return err != nil && (strings.Contains(err.Error(), syscall.ENOSPC.Error()) || strings.Contains(err.Error(), syscall.EDQUOT.Error()))
 }
 
 // disarm ends the alarm if there is room. A member may hide its quota, so only a write at each one proves that.

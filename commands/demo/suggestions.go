@@ -3,7 +3,6 @@ package demo
 import (
 	"fmt"
 	"os/exec"
-	"strings"
 
 	"etcdops/commands/console"
 	"etcdops/promote/etcd"
@@ -29,10 +28,7 @@ func (d *demo) clientCommands() []string {
 	if _, err := exec.LookPath("etcdctl"); err == nil {
 		return []string{"export ETCDCTL_ENDPOINTS=" + console.Quote(endpoint), "etcdctl put foo bar"}
 	}
-	if socket, isSocket := strings.CutPrefix(endpoint, "unix://"); isSocket {
-		endpoint = "--unix-socket " + socket + " http://localhost"
-	}
-	return []string{"curl " + endpoint + `/v3/kv/put -d '{"key":"Zm9v","value":"YmFy"}'`} // foo and bar in base64
+	return []string{programName(d.self) + " etcdctl put foo bar --endpoints " + console.Quote(endpoint)}
 }
 
 // ownCommands returns commands of etcdops. They name the data directory, so that they never reach another proxy: not

@@ -91,6 +91,9 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 		return nil, withoutCluster(answer.OwnFailure, answer.RefreshError)
 	case answer.ClusterID == 0:
 		err := s.noClusterYet(&prose.Error{Text: prose.F("%s has found no cluster yet: %s", answer.Via, answer.RefreshError)})
+		if answer.OnlyRemoved != nil {
+			err = console.Fail(console.ExitNoCluster, err, answer.OnlyRemoved.Hint(a.Flag()))
+		}
 		return nil, a.finder.withBlocker(ctx, err, files)
 	}
 	through := a.Describe(ctx)
@@ -147,6 +150,8 @@ func (s *socket) Status(ctx context.Context) (*Status, error) {
 		if status.Cluster, err = s.Members(ctx, Question{Depth: health.Glance}); err == nil {
 			report, err = client.Report(ctx) // the proxy has just checked the members too, so its state may have changed
 		}
+	} else if err == nil {
+		status.Cluster = s.whoAnswersInstead(ctx)
 	}
 	var state *control.State
 	if err == nil {
@@ -161,4 +166,13 @@ func (s *socket) Status(ctx context.Context) (*Status, error) {
 	}
 	status.Report, status.State = *report, *state
 	return status, nil
+}
+
+// whoAnswersInstead returns evidence without members if that shows why the agent has found no cluster, or else nil.
+func (s *socket) whoAnswersInstead(ctx context.Context) *Members {
+	answer, err := s.agent.Client().Members(ctx, remote.Credentials{}, health.Glance)
+	if err != nil || answer.WrongCluster == nil && answer.OnlyRemoved == nil {
+		return nil
+	}
+	return &Members{Members: *answer, HasProxy: true, NamedDir: s.agent.NamedDir}
 }

@@ -129,7 +129,7 @@ func (c *cluster) Discover(ctx context.Context) (*Discovery, error) {
 		return nil, err
 	}
 	if d.Failure != nil {
-		d.Failure.Hint = c.noClusterHint(d.Failure.Hint)
+		d.Failure.Hint = c.noClusterHint(d.Resolution, d.Failure, d.Failure.Hint)
 	}
 	if c.file != nil {
 		d.Origin = "The settings are from " + c.file.Path + "."
@@ -213,8 +213,8 @@ func (c *cluster) failure(s *search, err error) error {
 	}
 	if slices.ContainsFunc(s.Errors(), isSilence) { // etcd serves no clients before it has had a quorum
 		hint := waitsForQuorum
-		if c.file != nil && c.file.IsMember() {
-			hint = c.noClusterHint("") + "; " + hint
+		if c.askedMember(s.Resolution) != nil {
+			hint = c.noClusterHint(s.Resolution, err, "") + "; " + hint
 		}
 		return console.FailInCluster(console.ExitNoCluster, err, string(health.Recover), hint)
 	}
@@ -222,9 +222,9 @@ func (c *cluster) failure(s *search, err error) error {
 		return console.Fail(console.ExitNoCluster, err, prose.F("to use the certificates of this machine's etcd, add: %s", files[0].Flag()))
 	}
 	if s.sources.NamesCluster() {
-		return console.Fail(console.ExitNoCluster, err, c.noClusterHint("to see each step, run `etcdops proxy discover` with the same settings"))
+		return console.Fail(console.ExitNoCluster, err, c.noClusterHint(s.Resolution, err, "to see each step, run `etcdops proxy discover` with the same settings"))
 	}
-	return console.Fail(console.ExitNoCluster, err, c.noClusterHint("name the cluster with --initial-cluster, --endpoints or --config-file"))
+	return console.Fail(console.ExitNoCluster, err, c.noClusterHint(s.Resolution, err, "name the cluster with --initial-cluster, --endpoints or --config-file"))
 }
 
 const waitsForQuorum = "if etcd was just started there, it waits for a quorum: " + promote.NoQuorumHint
@@ -234,29 +234,46 @@ func isSilence(err error) bool {
 	return errors.Is(err, remote.ErrNoResponse) || errors.Is(err, remote.ErrNoHandshake)
 }
 
-// noClusterHint returns a better hint if the command was probably meant for the service, or for this machine's etcd.
-func (c *cluster) noClusterHint(hint prose.Text) prose.Text {
+// askedMember returns the file of this machine's member if a search was for it, or has asked at its address. Otherwise, it returns nil.
+func (c *cluster) askedMember(r *discover.Resolution) *platform.Etcd {
+	for _, file := range c.memberFiles() {
+		isAsked := func(a discover.PeerAnswer) bool { return file.IsAt([]string{a.URL}) }
+		if file == c.file || c.reason != byDefaults && !file.IsEmpty() && slices.ContainsFunc(r.Peers, isAsked) {
+			return file
+		}
+	}
+	return nil
+}
+
+// noClusterHint returns a better hint if the search has seen the cause, or if the command was probably meant for the
+// service, or for this machine's etcd.
+func (c *cluster) noClusterHint(r *discover.Resolution, err error, hint prose.Text) prose.Text {
 	const forService = "the service isn't running: see `journalctl -u etcdops -n 20`; to ask its cluster without it, add: --config /etc/etcdops/proxy.yaml"
-	switch {
+	file := c.askedMember(r)
+	switch known := agent.KnownCause(r, err); {
 	case c.reason == byDefaultPort:
 		return "no known file has the settings of that member: add --config-file FILE, or --endpoints with --cacert, --cert and --key"
+	case known != "" && file != nil && file.Platform.ManagesMembers() && slices.ContainsFunc(r.Errors(), remote.HasBadCertificate):
+		return known + "; to renew them: " + file.Platform.Renew
+	case known != "":
+		return known
 	case c.reason == byDefaults && c.finder.hasService():
 		return forService
-	case c.file == nil || !c.file.IsMember():
+	case file == nil:
 		return hint
 	}
 	hint = "read etcd's log"
-	if p := c.file.Platform; p != nil {
+	if p := file.Platform; p != nil {
 		hint += prose.F(": `%s`", p.Log)
 		if p.LogNote != "" {
 			hint += " (" + p.LogNote + ")"
 		}
 	}
 	hint += "; if its data is gone or damaged, it must join again or be restored: see `etcdops help lost-data`"
-	if !c.file.NamesOthers() {
+	if file == c.file && !file.NamesOthers() {
 		hint += prose.F("; the file names no other member: to ask one, add --endpoints URL %s", c.file.Flag())
 	}
-	if !c.file.IsNamed() && c.finder.hasService() && !c.finder.serviceHasMetMember() {
+	if file == c.file && !file.IsNamed() && c.finder.hasService() && !c.finder.serviceHasMetMember() {
 		hint += "; also, " + forService
 	}
 	return hint

@@ -1,6 +1,7 @@
 package lookup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -38,15 +39,23 @@ func metricsURLs(files []*platform.Etcd) (urls []string) {
 	return urls
 }
 
-// addLocal sets answer.fileID if one of the files describes one of the members.
+// addLocal adds what is known about this machine. It sets answer.fileID if one of the files describes one of the members.
 func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform.Etcd) {
+	answer.LacksEtcdctl = f.LacksEtcdctl
+	installed := f.memberFiles()
+	for _, m := range answer.Evidence.Members { // also if auth hides the list, or the operator has named a copy of the file
+		isIt := func(file *platform.Etcd) bool { return file.Is(memberOf(&m)) || m.ID == 0 && file.IsAt(m.ClientURLs) }
+		if n := slices.IndexFunc(installed, isIt); n >= 0 && answer.Own == nil && !m.Promoting {
+			answer.Platform = installed[n].Platform
+		}
+	}
 	for _, file := range files {
 		for _, m := range answer.Evidence.Members {
 			isOurs := m.Promoting || answer.Own != nil && answer.Own.ID == m.ID
 			if isOurs || !file.Is(memberOf(&m)) {
 				continue
 			}
-			answer.fileID, answer.Platform = m.ID, file.Platform
+			answer.fileID, answer.Platform = m.ID, cmp.Or(file.Platform, answer.Platform)
 			answer.isFileHere = file.Platform != nil
 			if m.Status == member.Unreachable && !m.Runs() || file.SharesPorts() {
 				answer.Blocker = f.blockerOf(ctx, file)

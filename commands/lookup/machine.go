@@ -3,6 +3,7 @@ package lookup
 import (
 	"context"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 
@@ -19,11 +20,13 @@ type Machine struct {
 	ServiceDataDir string   // counts as named by the operator
 	ProcDir        string   // the process table: proc(5)
 	Root           string   // below which platforms keep etcd's settings
+	LacksEtcdctl   bool     // there is none in PATH
 }
 
 // ThisMachine returns the places where agents are usually found.
 func ThisMachine(getenv func(string) string) Machine {
-	return Machine{RunDirs: control.RunDirs(getenv), ServiceDataDir: serviceDataDir, ProcDir: "/proc", Root: "/"}
+	_, err := exec.LookPath("etcdctl")
+	return Machine{RunDirs: control.RunDirs(getenv), ServiceDataDir: serviceDataDir, ProcDir: "/proc", Root: "/", LacksEtcdctl: err != nil}
 }
 
 // sighting is an agent that a search has found.

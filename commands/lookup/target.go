@@ -119,6 +119,7 @@ type Members struct {
 	ServerName string             // that this command expects in their certificates; "" = the host
 	// NeedsEndpoints means that "defrag" might refuse this way to the cluster, so advice must name a member.
 	NeedsEndpoints bool
+	LacksEtcdctl   bool // see Machine
 
 	File     *platform.Etcd     // in which the cluster was found, or nil
 	Platform *platform.Platform // that of this machine's member, or else of File; may be nil
@@ -154,7 +155,7 @@ type Discovery struct {
 type Status struct {
 	admin.Report
 	State   control.State // empty if Limited
-	Cluster *Members      // nil if the agent has found none
+	Cluster *Members      // nil, or without members, if the agent has found none
 	Agent   *Agent
 	Limited bool   // only the client URL was asked, so there are no counters
 	Note    string // what this user can't see, or ""

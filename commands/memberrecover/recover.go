@@ -33,17 +33,18 @@ type Options struct {
 // The values of Result.State.
 const (
 	StatePlanned   = "planned"   // --dry-run
-	StateRefused   = "refused"   // see Refusal
+	StateRefused   = "refused"   // see Refusals
 	StateRecovered = "recovered" // the member has become a cluster of one
 	StateUnchanged = "unchanged" // it was one already
 )
 
 // Result is what the command prints as JSON.
 type Result struct {
-	State   string                 `json:"state"`
-	Plan    *recovery.Plan         `json:"plan,omitempty"`
-	Refusal *recovery.RefusedError `json:"refusal,omitempty"`
-	Stopped bool                   `json:"stopped"` // no agent runs the member, so the operator must start it
+	State    string                 `json:"state"`
+	Plan     *recovery.Plan         `json:"plan,omitempty"`
+	Refusal  *recovery.RefusedError `json:"refusal,omitempty"`
+	Refusals []console.Refusal      `json:"refusals,omitempty"` // also those that have no code
+	Stopped  bool                   `json:"stopped"`            // no agent runs the member, so the operator must start it
 }
 
 // survivor is this machine's member.
@@ -67,6 +68,9 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 	}
 	d := &dialogue{Finder: finder, Options: opts}
 	member, err := d.find(ctx)
+	if refusals := console.RefusalsOf(err); len(refusals) > 0 && d.AsJSON {
+		return errors.Join(d.PrintJSON(Result{State: StateRefused, Refusals: refusals}), err)
+	}
 	if err != nil {
 		return err
 	}
@@ -127,5 +131,9 @@ func (d *dialogue) document(state string, r *control.Recovery) error {
 	if !d.AsJSON {
 		return nil
 	}
-	return d.PrintJSON(Result{State: state, Plan: r.Plan, Refusal: r.Refusal, Stopped: d.start != ""})
+	result := Result{State: state, Plan: r.Plan, Refusal: r.Refusal, Stopped: d.start != ""}
+	if r.Refusal != nil {
+		result.Refusals = []console.Refusal{{Problem: r.Refusal.Problem, Hint: r.Refusal.Hint}}
+	}
+	return d.PrintJSON(result)
 }

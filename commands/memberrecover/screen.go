@@ -56,11 +56,16 @@ func describe(members []member.Member) string {
 }
 
 func (d *dialogue) showResult(plan *recovery.Plan) {
-	if d.start == "" {
-		d.Sayf("%s %s serves as a cluster of one, with the same cluster ID", d.Err.Good.Sprint("✓"), plan.Name())
-	} else {
-		d.Sayf("%s %s is a cluster of one, with the same cluster ID", d.Err.Good.Sprint("✓"), plan.Name())
+	is := "is"
+	if d.start == "" && len(plan.Alarms) == 0 {
+		is = "serves as"
+	}
+	d.Sayf("%s %s %s a cluster of one, with the same cluster ID", d.Err.Good.Sprint("✓"), plan.Name(), is)
+	if d.start != "" {
 		d.Sayf("%s", d.start)
+	}
+	for _, alarm := range plan.Alarms {
+		d.Sayf("%s See what to do with: `etcdops members`", d.Err.Bad.Sprintf("Writes fail while the alarm %s is active.", alarm))
 	}
 	d.Sayf("Restart the clients, and add members: see `etcdops help no-quorum`")
 }

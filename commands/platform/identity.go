@@ -40,6 +40,11 @@ func (e *Etcd) Is(m member.Member) bool {
 	return shareURL(clientURLs, m.ClientURLs) && (name == m.Name || name == "" && shareURL(e.PeerURLs(), m.PeerURLs))
 }
 
+// IsAt reports whether the file's member has one of the URLs. That is only enough to choose advice.
+func (e *Etcd) IsAt(urls []string) bool {
+	return shareURL(slices.Concat(e.PeerURLs(), e.clientURLs()), urls)
+}
+
 // wasEditedFor reports whether m is the file's member, but first started before the file had a peer URL, as after the
 // installation of a package. etcd keeps its first peer URL, and takes its name and client URLs from each start.
 func (e *Etcd) wasEditedFor(m member.Member) bool {

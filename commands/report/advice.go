@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -32,6 +33,7 @@ type caller struct {
 
 	ServerName     string // see lookup.Members
 	NeedsEndpoints bool
+	LacksEtcdctl   bool
 }
 
 // adviser describes the steps for one cluster.
@@ -46,8 +48,8 @@ type adviser struct {
 
 // adviceFor returns the warnings, and then what to do, the first step last. It is empty for a healthy cluster.
 func adviceFor(verdict *health.Verdict, report *control.Members, c caller) []console.Advice {
-	a := &adviser{caller: c, verdict: verdict, report: report, all: verdict.Members, platform: platformOf(c.Platform, c.HasProxy)}
-	a.ctl = plan.Etcdctl{Verdict: verdict, Files: report.TLSFiles, User: c.User, Environ: c.Environ}
+	a := &adviser{caller: c, verdict: verdict, report: report, all: verdict.Members, platform: cmp.Or(c.Platform, anyPlatform)}
+	a.ctl = plan.Etcdctl{Verdict: verdict, Files: report.TLSFiles, User: c.User, Environ: c.Environ, IsMissing: c.LacksEtcdctl}
 	return a.adviceOn(plan.For(verdict))
 }
 
@@ -89,6 +91,10 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = say(prose.F("On this machine, %s", a.report.OwnFailure.Hint))
 	case health.Split:
 		w = a.split(s)
+	case health.OnlyRemoved:
+		w = a.onlyRemoved(s)
+	case health.OtherCluster:
+		w = a.replaced(s)
 	case health.OtherHalf:
 		w = say(prose.F("Don't start %s with the data of the other half. To bring a machine back, see `etcdops help split`", machines(s.Members)))
 	case health.NoQuorum:
@@ -109,6 +115,9 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = a.absent(s)
 	default: // only the codes are known
 		w = say(prose.F("%s %s (%s).", string(s.Action), s.Members.Names("and"), string(s.Cause)))
+	}
+	if secured := s.Members.Where(func(m *health.Row) bool { return m.PeerOnlyTLS }); len(secured) > 0 && !s.Warning {
+		w = say(prose.F("On %s, etcd listens for peers with https, but the member list still has http. Go back to http, and then change one member at a time, beginning with: `etcdops etcdctl member update ID --peer-urls URL`", machines(secured)))
 	}
 	w = a.withRestart(a.withLogNote(w), s)
 	step := newStep(s.Action, s.Members, w.text, w.commands...)
@@ -136,6 +145,9 @@ func (a *adviser) split(s plan.Step) words {
 
 // ifLost returns what to do instead of a step.
 func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
+	if instead.Action == health.AcceptCluster {
+		return []console.Step{a.describe(instead)}
+	}
 	if step.IfLost[0].Action == health.Recover {
 		w := a.recovery(step, instead)
 		return []console.Step{confirmed(newStep(instead.Action, instead.Members, w.text, w.commands...))}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
@@ -24,6 +25,9 @@ func (a *adviser) full(s plan.Step) words {
 	var w words
 	largest := slices.MaxFunc(s.Members, func(a, b health.Row) int { return cmp.Compare(a.DBSize, b.DBSize) })
 	switch free := humanize.Bytes(uint64(max(largest.DBSize-largest.DBInUse, 0))); {
+	case len(s.Others) > 0:
+		w = say(prose.F("To make room before all voters are back, first check that %s %s of free disk space. Otherwise, etcd %s crashes, and the quorum is lost:",
+			s.Others.Names("and")+english.PluralWord(len(s.Others), " has", " each have"), largest.CopySize(), s.Others[0].Version), a.defrag(s))
 	case s.Action == health.Disarm:
 		w = say("There is room again, but the alarm stays until this disarms it:", a.defrag(s))
 	case largest.DBInUse == 0: // the agent is an earlier release

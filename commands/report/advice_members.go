@@ -92,8 +92,12 @@ func (a *adviser) links(s plan.Step) words {
 		return say(prose.F("On %s, etcd listens for peers without TLS. It needs https in --listen-peer-urls.", machine(first)))
 	case s.Cause == health.CutOff:
 		_, port := member.HostPort(first.PeerURLs)
-		text := prose.F("If the peer URL is wrong, correct it: `etcdctl member update %s --peer-urls URL`. Otherwise, open port %s in the firewall of %s. There, ss shows whether etcd only listens on loopback.",
-			first.ID, port, machine(first))
+		example := ""
+		if strings.HasPrefix(cmp.Or(first.PeerURLs...), "http:") {
+			example = ", or still http while etcd listens with https"
+		}
+		text := prose.F("If the peer URL is wrong%s, correct it: `etcdops etcdctl member update %s --peer-urls URL`. Otherwise, open port %s in the firewall of %s. There, ss shows whether etcd only listens on loopback.",
+			example, first.ID, port, machine(first))
 		if s.Restart != nil {
 			text += " If all that is right, etcd has to connect again."
 		}
@@ -126,7 +130,7 @@ func (a *adviser) memberList(s plan.Step) words {
 	case s.Action == health.Wait && m.Promoting:
 		return say("This machine is joining or leaving the cluster. If that was interrupted, run that command with --continue. To wait for it:", a.wait("30m"))
 	case s.Action == health.Examine && s.Cause == health.LocalPeerURL:
-		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at its machine's address, and set that: `etcdctl member update %s --peer-urls URL`", m.Name, listed, m.ID))
+		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at its machine's address, and set that: `etcdops etcdctl member update %s --peer-urls URL`", m.Name, listed, m.ID))
 	case s.Action == health.Wait:
 		return say("A new member is joining. To wait for it:", a.wait("5m"))
 	case s.Action == health.Rejoin:
@@ -142,7 +146,7 @@ func (a *adviser) memberList(s plan.Step) words {
 	case s.Cause == health.Unstarted && len(s.Members.Where((*health.Row).IsOnlyAdded)) == 0:
 		return say(prose.F("Start etcd on %s, with the same --initial-cluster or discovery token as the others.", machines(s.Members)))
 	case s.Cause == health.Unstarted && len(s.Members.Voters()) > 0:
-		return say(prose.F("Start etcd for %s, with no old data and --initial-cluster-state existing. The quorum already counts it.", newMembers(s.Members)))
+		return say(prose.F("Start etcd for %s, with --initial-cluster-state existing, and with no old data unless it was just restored. The quorum already counts it.", newMembers(s.Members)))
 	case s.Cause == health.Unstarted:
 		return say(prose.F("Start etcd for %s, unless a promotion is doing that.", newMembers(s.Members)))
 	case s.Cause == health.LocalPeerURL:
@@ -202,7 +206,7 @@ func (a *adviser) certificates(s plan.Step) words {
 	case files == nil || files.Cert == "":
 		return say(prose.F("Set --cert and --key to a client certificate from the CA in --trusted-ca-file on %s.", on))
 	}
-	return say(prose.F("Check that --trusted-ca-file on %s has the issuer of this machine's certificate, and that its dates are valid there:", on),
+	return say(prose.F("Check that --trusted-ca-file on %s has the issuer of this machine's certificate, and that its dates are valid there (etcd only loads a new CA when it restarts):", on),
 		console.Quote("openssl", "x509", "-noout", "-issuer", "-dates", "-in", files.Cert))
 }
 

@@ -13,15 +13,6 @@ import (
 // anyPlatform fits etcd's own service, and a promoted proxy.
 var anyPlatform = &platform.Platform{Program: "etcd,etcdops", Log: "journalctl -u 'etcd*' -n 20"}
 
-// platformOf returns how the members are operated, if all are like the one on this machine. Where proxies run, some
-// may have been promoted.
-func platformOf(local *platform.Platform, hasProxy bool) *platform.Platform {
-	if local == nil || hasProxy && !local.ManagesMembers() {
-		return anyPlatform
-	}
-	return local
-}
-
 // how returns a sentence with the platform's way to do something, after a space, or "" if that is unknown.
 func how(verb string, way prose.Text) prose.Text {
 	if way == "" {

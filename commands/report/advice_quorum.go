@@ -1,12 +1,14 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
+	"etcdops/discover/member"
 	"etcdops/discover/prose"
 )
 
@@ -47,7 +49,7 @@ func (a *adviser) noQuorum(s plan.Step) words {
 		text += " If it runs there, fix the network."
 	}
 	if len(added) > 0 {
-		text += " A new member needs --initial-cluster-state existing."
+		text += " A new member needs --initial-cluster-state existing, and no old data unless it was just restored."
 	}
 	if len(s.Members)-len(added) >= a.verdict.Quorum() { // they could begin an empty cluster with the same ID
 		text += " Start none that has lost its data."
@@ -64,4 +66,30 @@ func (a *adviser) otherCluster(s plan.Step) words {
 	}
 	return say("The members were started with different settings, so they have different cluster IDs. " + ifRestored +
 		"stop them, move their data directories aside, and start all with the same --initial-cluster and --initial-cluster-token.")
+}
+
+// onlyRemoved is for the members that a recovery has removed, if they are back and the survivors aren't.
+func (a *adviser) onlyRemoved(s plan.Step) words {
+	switch s.Action {
+	case health.StopMember:
+		return say(prose.F("Stop etcd on %s, and keep it from starting again.%s", machines(s.Members), how("stop it", a.platform.Stop)))
+	case health.Start:
+		return say(prose.F("Start etcd on %s%s", machines(s.Members), a.howToStart()))
+	default:
+		return say("If that data is lost, let the removed members run instead, and follow them. They lack all later writes:", a.forProxy("accept-cluster", a.report.OnlyRemoved.ClusterID.String()))
+	}
+}
+
+// replaced is for a cluster in whose place another one answers.
+func (a *adviser) replaced(s plan.Step) words {
+	ours, other := cmp.Or(a.report.WrongCluster, &member.WrongClusterError{Pinned: a.report.ClusterID}).Pinned, a.verdict.OtherCluster
+	switch s.Action {
+	case health.AcceptCluster:
+		return say(prose.F("If somebody has restored cluster %s as %s, run this for each proxy:", ours, other), a.forProxy("accept-cluster", other.String()))
+	case health.Start:
+		return say(prose.F("Unless the cluster was restored, start etcd on %s%s", machines(s.Members), a.howToStart()))
+	default:
+		return say("Unless the cluster was restored, an address leads to the wrong etcd, or a member was started without its data. This shows where:",
+			a.forCluster([]string{"etcdops", "proxy", "discover"}))
+	}
 }

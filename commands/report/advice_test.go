@@ -66,7 +66,6 @@ func full(more change) change {
 func TestFor(t *testing.T) {
 	const orRejoin = "\nIf only the data is gone or damaged, etcd can join again with member remove and member add: see etcdops help lost-data"
 	ahead := func(m *health.Row) { m.ClockOffset = 300 }
-	restored := func(m *health.Row) { unreachable("")(m); m.OtherClusterID = 7 }
 	for name, test := range map[string]struct {
 		members health.Rows
 		caller  caller
@@ -107,7 +106,7 @@ func TestFor(t *testing.T) {
 		},
 		"added, but never started": {
 			members: cluster(survivor(5, 5), func(m *health.Row) { unreachable("")(m); m.Status, m.Name = member.Unstarted, "unstarted" }),
-			want:    "Start etcd for the new member at https://10.0.0.2:2380. A new member needs --initial-cluster-state existing.\nIf that URL is wrong, m1 has the newest data that is left." + recoverOn("m1", ""),
+			want:    "Start etcd for the new member at https://10.0.0.2:2380. A new member needs --initial-cluster-state existing, and no old data unless it was just restored.\nIf that URL is wrong, m1 has the newest data that is left." + recoverOn("m1", ""),
 		},
 		"two members that may be lost": {
 			members: cluster(stopped, full(fine), stopped),
@@ -131,7 +130,6 @@ func TestFor(t *testing.T) {
 			}),
 			want: "On m3, the clock is 5s ahead of this machine's. Check there that it is synchronized:\ntimedatectl",
 		},
-		"another cluster answers": {members: cluster(restored, restored, stopped)},
 		"nobody has a leader": {
 			members: cluster(survivor(1, 1), survivor(1, 1), survivor(1, 1)),
 			want:    "nc -vz -w 3 10.0.0.2 2380\nnc -vz -w 3 10.0.0.3 2380\n" + anyPlatform.Log,

@@ -101,7 +101,7 @@ func (r *Members) PrintMayStop(c *console.Console, name, format string) error {
 	case err != nil || stop.MayStop:
 		return err
 	case stop.Code == health.TooFewVoters:
-		return console.Final(checkFailure(errors.New(stop.Reason), r.Advice, "first grow the cluster to 3 members with: `etcdops proxy promote`"))
+		return console.Final(checkFailure(errors.New(stop.Reason), r.Advice, "first grow the cluster to 3 members with: `etcdops proxy promote`; to shrink it from 2 to 1, remove or demote the member while it runs"))
 	case stop.Code == health.Unlinked:
 		return checkFailure(errors.New(stop.Reason), r.Advice, "fix that first; see: `etcdops proxy members --check --wait 1s`")
 	}

@@ -48,15 +48,18 @@ func NewMembers(answers *lookup.Members, user string, environ []string) *Members
 	answers.ViaProxy, answers.OwnFailed = answers.HasProxy, answers.OwnFailure != nil
 	verdict := health.Judge(answers.Evidence)
 	r := &Members{Members: answers.Members, Health: verdict, Writes: verdict.Writes(), Unchecked: verdict.Unchecked}
-	r.through, r.user = answers.Through, user
+	r.through, r.user, r.restart = answers.Through, user, cmp.Or(answers.Platform, anyPlatform).Restart
 	r.Members.Members = verdict.Members
 	if answers.File != nil {
-		r.ConfigFile, r.restart = answers.File.Path, platformOf(answers.Platform, false).Restart
+		r.ConfigFile = answers.File.Path
 	}
 	if r.Writes {
 		r.WritesFailSince = nil
 	}
-	r.Advice = adviceFor(verdict, &r.Members, caller{HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform, Blocker: answers.Blocker, ServerName: answers.ServerName, NeedsEndpoints: answers.NeedsEndpoints})
+	r.Advice = adviceFor(verdict, &r.Members, caller{
+		HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform,
+		Blocker: answers.Blocker, ServerName: answers.ServerName, NeedsEndpoints: answers.NeedsEndpoints, LacksEtcdctl: answers.LacksEtcdctl,
+	})
 	return r
 }
 
@@ -88,7 +91,7 @@ func (r *Members) Page(c *console.Console, format string) console.Page {
 	noteFallbacks(&page, r.Fallbacks)
 	r.note(c, &page, r.Rows(), format)
 	r.noteOwnFailure(&page)
-	if r.RefreshError != "" {
+	if r.RefreshError != "" && !r.isDisplaced() {
 		page.Note("", prose.F("This list is %v old. The last refresh failed: %s", time.Since(r.ListAt).Round(time.Second), r.RefreshError))
 	}
 	page.Tables = []console.Table{t}
@@ -101,6 +104,11 @@ func FoundIn(id member.ClusterID, file string) string {
 		return ""
 	}
 	return fmt.Sprintf("Cluster %s, found in %s.", id, file)
+}
+
+// isDisplaced reports whether the verdict says who answers instead of the members.
+func (r *Members) isDisplaced() bool {
+	return r.Health.Has(health.OnlyRemoved) || r.Health.Has(health.OtherCluster)
 }
 
 // isHealthy reports whether nothing is known to fail. There may be warnings, and things that couldn't be checked.

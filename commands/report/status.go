@@ -190,7 +190,7 @@ func (r *Status) verdict(c *console.Console) console.Text {
 	}
 	lines := []console.Text{own, r.cluster.verdict(p)}
 	switch {
-	case s.ClusterID == 0:
+	case s.ClusterID == 0 && !r.cluster.isDisplaced():
 		lines = []console.Text{p.Bad.Sprint("Writes fail: the proxy has no cluster. Reads fail too."), own}
 	case !isSound:
 		lines[0], lines[1] = lines[1], lines[0]

@@ -134,7 +134,7 @@ func (i *Inspector) inspectList(ctx context.Context, list member.List) Rows {
 		i.confirm(ctx, members, rows)
 		return rows
 	}
-	others := <-answers
+	others := (<-answers).Where(func(r *Row) bool { return !list.Removed.Has(r.AnsweredBy) })
 	if len(others.Answering()) > 0 && !slices.ContainsFunc(members, func(m member.Member) bool { return m.ID != 0 }) {
 		return others
 	}

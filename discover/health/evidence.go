@@ -41,6 +41,9 @@ type Evidence struct {
 	// RefusedAsFull is when a member last refused a client's write because the database is full. It is
 	// nil if a write that needs space has succeeded since then, or a member has shown that there is no alarm.
 	RefusedAsFull *time.Time `json:"refused_as_full,omitempty"`
+	// These say who has answered instead of the members, if the last search for them has failed.
+	WrongCluster *member.WrongClusterError `json:"wrong_cluster,omitempty"`
+	OnlyRemoved  *member.OnlyRemovedError  `json:"only_removed,omitempty"`
 }
 
 // Depth says how much is asked. Each includes the earlier ones.

@@ -103,7 +103,7 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 				cancel()
 				return
 			}
-			if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok {
+			if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok && m.URLHint(clientURL, nil) == "" { // any etcd may be at localhost
 				otherCluster.Store(uint64(wrong.Seen))
 			}
 			if remote.TLSCause(err) != "" {

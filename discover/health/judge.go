@@ -40,6 +40,8 @@ type Verdict struct {
 	Members   Rows                    `json:"-"` // sorted by name
 	Halves    []Rows                  `json:"-"` // if the cluster is split: the voters of each half, ours first
 
+	OtherCluster member.ClusterID `json:"-"` // with the problem of this name
+
 	Sentences
 
 	evidence Evidence
@@ -48,6 +50,7 @@ type Verdict struct {
 // Judge returns the verdict about a cluster. It does no I/O, and doesn't read the clock.
 func Judge(e Evidence) *Verdict {
 	v := &Verdict{evidence: e, Members: e.Members.sorted()}
+	v.findWhoAnswersInstead()
 	v.findHalves()
 	v.count()
 	v.findAlarms()
@@ -153,6 +156,25 @@ func (v *Verdict) link(from, to *Row) string {
 	return LinkDown // what keeps the leader out probably keeps the others out, too
 }
 
+// findWhoAnswersInstead is for a cluster that doesn't serve, while removed members or another cluster answer. Any
+// etcd may answer at the address of a member that has never joined, so that doesn't count.
+func (v *Verdict) findWhoAnswersInstead() {
+	e, voters := &v.evidence, v.Members.Voters()
+	foreign := voters.Where(func(m *Row) bool { return m.OtherClusterID != 0 && m.Status != member.Unstarted })
+	isSilent := len(voters.Where((*Row).Runs)) == 0
+	switch {
+	case len(voters.Serving()) > 0:
+	case isSilent && e.OnlyRemoved != nil:
+		v.add(OnlyRemoved, RowsOf(e.OnlyRemoved.Removed)...)
+	case len(foreign) >= member.Quorum(len(voters)), isSilent && len(foreign) > 0:
+		v.OtherCluster = foreign[0].OtherClusterID
+		v.add(OtherCluster, foreign...)
+	case isSilent && e.WrongCluster != nil:
+		v.OtherCluster = e.WrongCluster.Seen
+		v.add(OtherCluster)
+	}
+}
+
 // findHalves sets Halves if members with this cluster ID follow different leaders, and all of them serve.
 func (v *Verdict) findHalves() {
 	ours := v.Members.Voters().Where(func(m *Row) bool { return !v.isInOtherHalf(m) && m.Status != member.Unknown })
@@ -161,12 +183,9 @@ func (v *Verdict) findHalves() {
 		v.Halves = []Rows{ours}
 	}
 	for _, half := range v.evidence.Halves {
-		var others Rows
-		for _, m := range half.Members {
-			others = append(others, newRow(m))
-		}
-		if half.Answers || slices.ContainsFunc(v.Members.Serving(), func(m Row) bool { return others.Has(&m) }) {
-			v.Halves = append(v.Halves, others.sorted())
+		others := RowsOf(half.Members)
+		if half.Answers && !v.Has(OnlyRemoved) || slices.ContainsFunc(v.Members.Serving(), func(m Row) bool { return others.Has(&m) }) {
+			v.Halves = append(v.Halves, others)
 		}
 	}
 	if len(v.Halves) < 2 {

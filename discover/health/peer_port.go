@@ -32,6 +32,7 @@ type peerAnswer struct {
 	ClusterID   member.ClusterID // 0 if it is unknown
 	HasServed   bool             // that cluster has stored a client URL, so it has had a quorum
 	NoTLS       bool             // the URL is https, but the answer wasn't
+	OnlyTLS     bool             // the URL is http, but the port speaks TLS
 	Certificate *Certificate     // a server shows it before it asks for the client's
 	Err         error            // of the last URL
 }
@@ -47,6 +48,10 @@ func (i *Inspector) askPeerPort(ctx context.Context, peerURLs []string) (a peerA
 		a = peerAnswer{NoTLS: errors.As(err, new(tls.RecordHeaderError)), Err: err}
 		if a.NoTLS {
 			answer, _ = d.Get(ctx, strings.Replace(peerURL, "s:", ":", 1), "/members")
+		}
+		if err != nil && connectionProblem(err) == "" && strings.HasPrefix(peerURL, "http:") {
+			answer, _ = d.Get(ctx, strings.Replace(peerURL, ":", "s:", 1), "/members")
+			a.OnlyTLS = answer.Certificate != nil
 		}
 		if answer.Certificate != nil {
 			a.Certificate = describePeer(answer.Certificate, peerURL)
@@ -83,7 +88,8 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 
 // addPeerAnswer is for a member of this cluster that hasn't answered at a client URL.
 func (r *Row) addPeerAnswer(a peerAnswer, cluster member.ClusterID) {
-	r.PeerCertificate, r.PeerNoTLS = a.Certificate, a.NoTLS
+	r.PeerCertificate, r.PeerNoTLS, r.PeerOnlyTLS = a.Certificate, a.NoTLS, a.OnlyTLS
+	r.PeerClosed = connectionProblem(a.Err) == Stopped
 	switch problem := connectionProblem(a.Err); {
 	case cluster != 0 && a.ClusterID != 0 && a.ClusterID != cluster:
 		if r.OtherClusterID == 0 {
@@ -91,7 +97,7 @@ func (r *Row) addPeerAnswer(a peerAnswer, cluster member.ClusterID) {
 		}
 		r.OtherClusterID, r.OtherClusterServed = a.ClusterID, a.HasServed
 	case a.Runs:
-		r.PeerAnswers = a.ClusterID != 0 || r.OtherClusterID == 0 || r.LocalURL
+		r.PeerAnswers = a.ClusterID != 0 || r.OtherClusterID == 0
 	case r.LocalURL && (problem == Stopped || problem == NoConnection || problem == Hangs):
 		r.Problem, r.Reason = problem, "at its peer port: "+remote.Cause(a.Err)
 	}

@@ -44,20 +44,22 @@ const (
 
 // The problems that only Judge finds.
 const (
-	Split       Code = "split"            // several clusters have this ID, and each has a leader
-	OtherHalf   Code = "other_half"       // its data is that of another half of a split cluster
-	NoQuorum    Code = "no_quorum"        // too few voters answer
-	Unstarted   Code = "unstarted"        // it is in the member list, but has never joined
-	Unusable    Code = "unusable"         // it doesn't serve for another reason, which is Row.Reason
-	Snapshot    Code = "gets_snapshot"    // it doesn't serve, because it is receiving a copy of the database
-	NotVoting   Code = "not_voting"       // see Row.NotVoting
-	Behind      Code = "behind"           // it hasn't applied many entries of the log
-	CutOff      Code = "cut_off"          // the leader can't reach it
-	Unlinked    Code = "link_down"        // the first member can't reach the second
-	Silent      Code = "link_silent"      // the first member gets no heartbeats from at least one of the others
-	Unsettled   Code = "link_unconfirmed" // the link from the first member to the second may be down
-	PeerRefused Code = "peer_certificate_invalid"
-	PortShared  Code = "port_shared" // it runs, but a proxy gets the connections at one of its ports
+	Split        Code = "split"            // several clusters have this ID, and each has a leader
+	OtherHalf    Code = "other_half"       // its data is that of another half of a split cluster
+	OnlyRemoved  Code = "only_removed"     // only these members answer, which aren't in the list: see member.Removed
+	OtherCluster Code = "other_cluster"    // Verdict.OtherCluster answers instead of ours
+	NoQuorum     Code = "no_quorum"        // too few voters answer
+	Unstarted    Code = "unstarted"        // it is in the member list, but has never joined
+	Unusable     Code = "unusable"         // it doesn't serve for another reason, which is Row.Reason
+	Snapshot     Code = "gets_snapshot"    // it doesn't serve, because it is receiving a copy of the database
+	NotVoting    Code = "not_voting"       // see Row.NotVoting
+	Behind       Code = "behind"           // it hasn't applied many entries of the log
+	CutOff       Code = "cut_off"          // the leader can't reach it
+	Unlinked     Code = "link_down"        // the first member can't reach the second
+	Silent       Code = "link_silent"      // the first member gets no heartbeats from at least one of the others
+	Unsettled    Code = "link_unconfirmed" // the link from the first member to the second may be down
+	PeerRefused  Code = "peer_certificate_invalid"
+	PortShared   Code = "port_shared" // it runs, but a proxy gets the connections at one of its ports
 
 	CallsFail    Code = "calls_fail" // see Row.Failing
 	NearlyFull   Code = "nearly_full"

@@ -11,6 +11,14 @@ import (
 	"etcdops/discover/remote"
 )
 
+// RowsOf returns what a member list says about its members, sorted by name.
+func RowsOf(members []member.Member) (rows Rows) {
+	for _, m := range members {
+		rows = append(rows, newRow(m))
+	}
+	return rows.sorted()
+}
+
 // newRow returns what the member list says about a member.
 func newRow(m member.Member) Row {
 	row := Row{

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"etcdops/discover/member"
 )
 
@@ -111,3 +113,6 @@ func (r *Row) OnlyNeedsDefrag() bool {
 	}
 	return r.DBInUse > 0 && r.DBInUse*100 <= limit*(nearlyFull-10)
 }
+
+// CopySize returns about how much free disk space a defragmentation needs, such as "12 MB".
+func (r *Row) CopySize() string { return humanize.Bytes(uint64(max(cmp.Or(r.DBInUse, r.DBSize), 0))) }

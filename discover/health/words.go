@@ -33,6 +33,10 @@ func (v *Verdict) ForReadOnly() string {
 func (v *Verdict) sentences(works string) string {
 	var text string
 	switch {
+	case v.Has(OnlyRemoved):
+		return "Writes fail: " + v.evidence.OnlyRemoved.Error() + "."
+	case v.Has(OtherCluster):
+		return fmt.Sprintf("Writes fail: another cluster, %s, answers instead of ours.", v.OtherCluster)
 	case v.Split != "" && !v.Writes() && v.Alarm == "":
 		return v.Split + " Writes fail in the first, which the proxy serves."
 	case v.Split != "":
@@ -43,6 +47,8 @@ func (v *Verdict) sentences(works string) string {
 		text = cmp.Or(v.Alarm, "Writes fail.") + " " + v.Limit
 	case v.Alarm != "" && !v.Has(NoQuorum):
 		return v.Alarm
+	case v.Answering == 0 && (v.Has(OurCertificate) || v.Has(ItsCertificate)):
+		return "New connections from here fail: a certificate is refused. Open ones may still work, and the cluster may serve others."
 	case !v.Writes():
 		return v.Tally.String()
 	case v.Differs != "":

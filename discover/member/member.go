@@ -45,6 +45,8 @@ type List struct {
 
 	// Others are the other halves of a split cluster. Their members get no requests, even if they are in the list.
 	Others []Half
+	// Removed get no requests, at whichever URL they answer.
+	Removed Removed
 }
 
 // IsInOtherHalf reports whether a client URL leads to another half of a split cluster.
@@ -131,8 +133,9 @@ func (m Member) MarshalJSON() ([]byte, error) {
 // WrongClusterError reports that a member doesn't belong to the expected cluster. Such a member
 // gets no client requests.
 type WrongClusterError struct {
-	Pinned, Seen ClusterID
-	PinnedBy     string // the setting or file that contains Pinned, such as --cluster-id; may be empty
+	Pinned   ClusterID `json:"pinned"`
+	Seen     ClusterID `json:"seen"`
+	PinnedBy string    `json:"-"` // the setting or file that contains Pinned, such as --cluster-id; may be empty
 }
 
 func (e *WrongClusterError) Error() string {

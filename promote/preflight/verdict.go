@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 
@@ -89,7 +90,8 @@ func (c *check) learnerHint(m *health.Row) prose.Text {
 
 // etcdctl writes the commands in hints.
 func (c *check) etcdctl() plan.Etcdctl {
-	return plan.Etcdctl{Verdict: c.verdict, Files: new(c.promoter.TLS.Files()), User: c.user.Name, Environ: c.environ}
+	_, err := exec.LookPath("etcdctl")
+	return plan.Etcdctl{Verdict: c.verdict, Files: new(c.promoter.TLS.Files()), User: c.user.Name, Environ: c.environ, IsMissing: err != nil}
 }
 
 func (c *check) refuseOnce(hint prose.Text, problem string) {

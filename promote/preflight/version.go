@@ -187,7 +187,7 @@ func (c *check) nextVersion(ctx context.Context, old etcd.Binary) {
 		c.refuse(prose.F("use an etcd %s; upgrade by one minor version at a time", theirs.newest),
 			"the cluster's version is %s, but %s is etcd %s", theirs.cluster, binary.Path, binary.Version)
 	case ours < theirs.cluster:
-		c.note("an older etcd only starts after: `etcdctl downgrade enable %s`", ours)
+		c.note("an older etcd only starts after: `etcdops etcdctl downgrade enable %s`", ours)
 	case ours > theirs.cluster:
 		c.noteUpgrade(theirs.all)
 	}

@@ -12,6 +12,7 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/quote"
 	"etcdops/promote/etcd"
 	"etcdops/promote/recovery/storage"
 )
@@ -56,10 +57,15 @@ func (r *Recovery) Check(ctx context.Context) (*Plan, error) {
 // CheckRunning is like Check for a member whose etcd runs, so that its files can't be read. It must be in the list.
 func (r *Recovery) CheckRunning(ctx context.Context, id member.MemberID, list member.List) (*Plan, error) {
 	plan := r.newPlan(list.ClusterID, id, list.Members)
-	if plan.IsAlone() {
+	rows := r.inspect(ctx, append([]member.Member{plan.Member}, plan.Removed...))
+	switch {
+	case !plan.IsAlone():
+	case rows[0].Problem == health.Hangs, rows[0].Problem == health.NoLeader: // only its log shows if it waits for a removed member
+		return plan, refuse(EtcdRuns, prose.F("unless it is still starting, stop its service, and run: `etcdops member recover --data-dir %s`", quote.Shell(r.Shown)),
+			"%s lists no other member, but doesn't serve", plan.Name())
+	default:
 		return plan, nil
 	}
-	rows := r.Inspector.Inspect(ctx, append([]member.Member{plan.Member}, plan.Removed...))
 	if version := etcd.Minor(rows[0].ClusterVersion); version != "3.0" { // until all members have been seen
 		plan.Version = version
 	}
@@ -121,7 +127,23 @@ func (r *Recovery) askOthers(ctx context.Context, data *storage.Data) (own healt
 	if !plan.Member.IsLearner {
 		own.Role = health.RoleVoter
 	}
-	return own, r.Inspector.Inspect(ctx, plan.Removed)
+	return own, r.inspect(ctx, plan.Removed)
+}
+
+// inspect asks each member for a read that needs a quorum. Our list may be old, so a learner that serves it has been
+// promoted since.
+func (r *Recovery) inspect(ctx context.Context, members []member.Member) health.Rows {
+	asVoters := slices.Clone(members)
+	for n := range asVoters {
+		asVoters[n].IsLearner = false
+	}
+	rows := r.Inspector.Inspect(ctx, asVoters)
+	for n, m := range members {
+		if m.IsLearner && !rows[n].Serves {
+			rows[n].Role = health.RoleLearner
+		}
+	}
+	return rows
 }
 
 // complete adds the program and the backup to a plan, unless there is a reason against it.

@@ -82,6 +82,7 @@ func (r *Recovery) Run(ctx context.Context) (*Plan, error) {
 	if err := draft.Stage(ctx); err != nil {
 		return plan, fmt.Errorf("store the result: %w", err)
 	}
+	plan.Alarms = draft.Alarms
 	r.reached("staged")
 	return plan, r.commit(ctx, plan, data, draft)
 }
@@ -119,7 +120,7 @@ func (r *Recovery) runEtcd(ctx context.Context, plan *Plan, draft *storage.Draft
 		dataDir = datadir.WorkingDir // which is the draft for etcd
 	}
 	cmd := plan.Etcd.Command(
-		"--data-dir="+dataDir, "--name="+cmp.Or(plan.Member.Name, "default"), "--snapshot-count=1", "--quota-backend-bytes=-1",
+		"--data-dir="+dataDir, "--name="+cmp.Or(plan.Member.Name, "default"), fmt.Sprint("--snapshot-count=", draft.SnapshotCount), "--quota-backend-bytes=-1",
 		"--listen-client-urls=unix://client:0", "--listen-peer-urls=unix://peer:0", "--initial-election-tick-advance=false", "--logger=zap",
 		"--advertise-client-urls="+cmp.Or(strings.Join(plan.Member.ClientURLs, ","), "http://localhost:2379"))
 	cmd.Dir = draft.DataDir

@@ -43,13 +43,16 @@ func refuse(code Code, hint prose.Text, format string, args ...any) *RefusedErro
 	return &RefusedError{Code: code, Problem: prose.F(format, args...), Hint: hint}
 }
 
-// checkVoters refuses while the cluster has a quorum, or another voter runs.
+// checkVoters refuses while the cluster has a quorum, another voter runs, or a learner that may have newer data. A learner
+// never forgets its last leader, so it proves no quorum.
 func checkVoters(own health.Row, others health.Rows) error {
-	if serving := append(health.Rows{own}, others...).Serving(); len(serving) > 0 {
+	if v := health.Judge(health.Evidence{Members: append(health.Rows{own}, others...)}); v.HasQuorum() {
+		serving := v.Members.Voters().Serving()
 		return refuse(HasQuorum, "see what to do with: `etcdops members`", "the cluster has a quorum: %s %s requests",
 			serving.Names("and"), english.PluralWord(len(serving), "serves", "serve"))
 	}
-	running := others.Voters().Where(func(m *health.Row) bool { return m.Runs() || holdsClientPort(m, &own) })
+	voters := others.Voters().Where(func(m *health.Row) bool { return m.Runs() || holdsClientPort(m, &own) })
+	running := slices.Concat(voters, plan.LearnersAhead(others, append(health.Rows{own}, voters...)))
 	if len(running) == 0 {
 		return nil
 	}
@@ -67,17 +70,18 @@ func checkVoters(own health.Row, others health.Rows) error {
 	if e.Newest != "" {
 		e.Problem += prose.F("%s has the newest data", e.Newest)
 	}
-	if own.Role == health.RoleVoter && 2*(len(running)+1) > len(others.Voters())+1 {
-		e.Hint = prose.F("if %s runs and reaches %s, they have a quorum without a recovery; otherwise, %s", own.Name, names, e.Hint)
+	if own.Role == health.RoleVoter && len(voters) > 0 && 2*(len(voters)+1) > len(others.Voters())+1 {
+		e.Hint = prose.F("if %s runs and reaches %s, they have a quorum without a recovery; otherwise, %s", own.Name, voters.Names("and"), e.Hint)
 	}
 	return e
 }
 
 // holdsClientPort reports whether a process accepts connections at a member's client URL, but can't be asked. At a URL
-// that members share, such as localhost, that says nothing about this member.
+// that members share, such as localhost, that says nothing about this member. etcd opens its peer port first, so
+// without that, a silent process is another one, such as a proxy that waits for a member.
 func holdsClientPort(m, own *health.Row) bool {
 	isShared := slices.ContainsFunc(m.ClientURLs, func(url string) bool { return slices.Contains(own.ClientURLs, url) })
-	return !isShared && m.OtherClusterID == 0 && slices.Contains([]health.Code{health.Hangs, health.OurCertificate, health.ItsCertificate}, m.Problem)
+	return !isShared && m.OtherClusterID == 0 && (m.Problem == health.Hangs && !m.PeerClosed || m.Problem == health.OurCertificate || m.Problem == health.ItsCertificate)
 }
 
 // oldestVersion is the first whose files this package knows. The last is that of the built-in etcd.

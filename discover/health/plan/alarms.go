@@ -6,13 +6,16 @@ import (
 	"etcdops/discover/health"
 )
 
-// alarms adds the steps for wrong data, or else for a full database. etcd doesn't compact during the alarm CORRUPT.
+// alarms adds the steps for wrong data, or else for a full database.
 func (p *planner) alarms() {
 	p.wrongData()
-	if p.Has(health.Full) && !p.Has(health.Corrupt) {
+	if p.needsRoom() && len(MayCrash(p.Verdict)) == 0 {
 		p.full()
 	}
 }
+
+// needsRoom is false during the alarm CORRUPT, because etcd doesn't compact then.
+func (p *planner) needsRoom() bool { return p.Has(health.Full) && !p.Has(health.Corrupt) }
 
 func (p *planner) wrongData() {
 	odd, named := p.With(health.DataDiffers), p.With(health.Corrupt)

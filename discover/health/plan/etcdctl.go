@@ -17,6 +17,8 @@ type Etcdctl struct {
 	Files   *remote.TLSFiles // nil if they are unknown
 	User    string           // who has logged in; may be ""
 	Environ []string         // of that shell: NAME=value
+
+	IsMissing bool // etcdctl isn't installed, so the commands use the built-in one
 }
 
 // Flag is a flag of etcdctl. One with the value "true" is written without it.
@@ -61,6 +63,9 @@ func (e Etcdctl) Command(to health.Rows, args []string, flags ...Flag) string {
 
 	var unset []string
 	words := append([]string{"etcdctl"}, args...)
+	if e.IsMissing {
+		words = slices.Insert(words, 0, "etcdops")
+	}
 	if _, isSet := e.variable("discovery-srv"); isSet { // it excludes --endpoints
 		unset = append(unset, "-u", variableOf("discovery-srv"))
 	}

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"etcdops/discover/health"
@@ -28,6 +29,8 @@ func (p *planner) full() {
 	step := Step{Action: health.MakeRoom, Cause: health.Full, Members: voters.LeaderLast(), Defrag: &Defrag{Compact: needsCompaction(largest)}}
 	if len(crowded.Voters().Serving()) == 0 && slices.ContainsFunc(voters, func(m health.Row) bool { return m.DBQuota > 0 }) {
 		step.Action, step.Members, step.Defrag.Compact = health.Disarm, voters, false
+	} else if step.Others = MayCrash(p.Verdict); len(step.Others) > 0 { // the operator must look at their disks
+		step.Action, step.Defrag.AllowDowntime = health.Examine, true
 	}
 	p.steps = append(p.steps, step)
 }
@@ -84,6 +87,24 @@ func Downtime(v *health.Verdict, m *health.Row) string {
 		return "no member can take over as the leader"
 	}
 	return ""
+}
+
+// CrashesWithoutSpace reports whether a member's etcd crashes after a defragmentation that has run out of disk space.
+// That was fixed in 3.4.35 and 3.5.17.
+func CrashesWithoutSpace(m *health.Row) bool {
+	var minor, patch int
+	_, err := fmt.Sscanf(m.Version, "3.%d.%d", &minor, &patch)
+	return err == nil && (minor < 4 || minor == 4 && patch < 35 || minor == 5 && patch < 17)
+}
+
+// MayCrash returns the members whose defragmentation could cost the quorum for good, so that not even NOSPACE
+// justifies it. The voter that is down may have crashed in that way, and members usually have equal disks.
+func MayCrash(v *health.Verdict) health.Rows {
+	voters := v.Members.Voters()
+	if len(voters.Serving())+len(Unseen(v)) == len(voters) {
+		return nil
+	}
+	return voters.Serving().Where(func(m *health.Row) bool { return CrashesWithoutSpace(m) && Downtime(v, m) != "" })
 }
 
 // MayBeBlocked returns the voters that look as they would during a defragmentation. That goes on if the command

@@ -21,7 +21,8 @@ type Step struct {
 	IfLost  []Step   // what to do instead if members can't be brought back
 	Restart *Restart // nil unless the step needs one
 
-	// Others are further members that play a part. For Recover, they are the other survivors.
+	// Others are further members that play a part. For Recover, they are the other survivors. For a full
+	// database, they are those of MayCrash.
 	Others health.Rows
 }
 
@@ -43,6 +44,12 @@ func For(v *health.Verdict) []Step {
 	switch e := v.Evidence(); {
 	case e.Limit != health.NoLimit && !v.Writes():
 		return []Step{{Action: health.Ask, Cause: Limited}}
+	case v.Has(health.OnlyRemoved):
+		accept := []Step{{Action: health.AcceptCluster, Cause: health.OnlyRemoved}}
+		return []Step{
+			{Action: health.StopMember, Cause: health.OnlyRemoved, Members: v.With(health.OnlyRemoved)},
+			{Action: health.Start, Cause: health.OnlyRemoved, Members: health.RowsOf(e.OnlyRemoved.Survivors), IfLost: accept},
+		}
 	case v.Has(health.Split) && e.ViaProxy && !v.Writes() && !v.HasAlarm():
 		return []Step{{Action: health.AcceptCluster, Cause: health.Split}}
 	case v.Has(health.Split): // any other step could join the halves
@@ -77,6 +84,8 @@ func (p *planner) repairs() {
 		p.steps = append(p.steps, Step{Action: health.FreePort, Cause: health.Stopped, Members: blocked, IfLost: p.ifLost(health.Stopped, blocked)})
 	case len(p.Members) > 1 && !slices.ContainsFunc(p.Members, hasServed):
 		p.firstQuorum()
+	case p.Has(health.OtherCluster):
+		p.otherCluster()
 	case !p.HasQuorum():
 		p.access()
 		p.quorum()
@@ -84,6 +93,9 @@ func (p *planner) repairs() {
 		p.access()
 		p.alarms()
 		p.members()
+		if p.needsRoom() && len(MayCrash(p.Verdict)) > 0 { // the voters that are down come first
+			p.full()
+		}
 	}
 }
 

@@ -37,16 +37,27 @@ func (p *planner) firstQuorum() {
 	p.add(health.OpenPeerPorts, health.NoQuorum, p.Members)
 }
 
+// otherCluster is for a cluster in whose place another one answers. Only the operator knows whether that is its restored
+// copy. A promoted member can't follow it.
+func (p *planner) otherCluster() {
+	voters := p.Members.Voters()
+	step := Step{Action: health.Start, Cause: health.OtherCluster, Members: voters.Without(voters.Where((*health.Row).Runs)...)}
+	if len(p.With(health.OtherCluster)) > 0 || len(voters) == 0 {
+		step.Action = health.Examine
+	}
+	if p.Evidence().Own == nil {
+		step.IfLost = []Step{{Action: health.AcceptCluster, Cause: health.OtherCluster}}
+	}
+	p.steps = append(p.steps, step)
+}
+
 // missingVoters is for a cluster in which too few voters answer.
 func (p *planner) missingVoters(voters health.Rows) {
 	answering, running := len(voters.Answering()), voters.Where((*health.Row).Runs)
 	foreign := voters.Where(func(m *health.Row) bool { return m.OtherClusterID != 0 })
 	hanging := p.With(health.Hangs).Voters()
 	gone := p.with(health.Stopped, health.NoConnection, health.NoAddress, health.Unstarted).Voters().Without(running...)
-	switch {
-	case len(foreign) >= p.Quorum() || len(foreign) > 0 && answering == 0: // it was restored; the notes say how to follow it
-		return
-	case len(running)+len(hanging)+len(p.With(health.Stopped)) == 0: // the fault may be this machine's
+	if len(running)+len(hanging)+len(foreign)+len(p.With(health.Stopped)) == 0 { // the fault may be this machine's
 		p.absent(voters)
 		return
 	}
@@ -64,7 +75,7 @@ func (p *planner) missingVoters(voters health.Rows) {
 	if answering > 0 && len(running) >= p.Quorum() { // enough voters run, so none has to be given up
 		return
 	}
-	if last := len(p.steps) - 1; len(gone)+len(hanging)+len(foreign) > 0 {
+	if last := len(p.steps) - 1; last >= 0 && len(gone)+len(hanging)+len(foreign) > 0 {
 		survivors := voters.Without(slices.Concat(gone, foreign, p.steps[last].Members.Without(running...))...)
 		if len(survivors) == 0 { // they may wait for members that were added after our last list
 			survivors = hanging

@@ -5,12 +5,13 @@ import (
 	"slices"
 
 	"etcdops/discover/health"
+	"etcdops/discover/member"
 )
 
 // recovery returns the steps that lead from the survivors to a new cluster. If it is open which of them to recover,
 // there is only the first.
 func (p *planner) recovery(survivors health.Rows) []Step {
-	first := p.chooseSurvivor(survivors)
+	first := p.chooseSurvivor(slices.Concat(survivors, LearnersAhead(p.Members, survivors)))
 	steps := []Step{first}
 	if len(first.Members) == 0 {
 		return steps
@@ -20,6 +21,14 @@ func (p *planner) recovery(survivors health.Rows) []Step {
 		steps = append(steps, Step{Action: health.DiscardData, Cause: health.NoQuorum, Members: others})
 	}
 	return append(steps, Step{Action: health.Grow, Cause: health.NoQuorum})
+}
+
+// LearnersAhead returns the learners among the members that run, and may have newer data than all of the survivors.
+func LearnersAhead(members, survivors health.Rows) health.Rows {
+	return members.Where(func(m *health.Row) bool {
+		newest := Newest(slices.Concat(survivors, health.Rows{*m}))
+		return m.Role == health.RoleLearner && m.Status != member.Unstarted && m.Runs() && len(survivors) > 0 && (newest == nil || newest.ID == m.ID)
+	})
 }
 
 // chooseSurvivor returns the step that makes the survivor with the newest data a cluster of one. Among several, it chooses

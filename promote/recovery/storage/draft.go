@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
@@ -27,6 +28,10 @@ const (
 // Stage and Commit. Until Commit, the member would start as before.
 type Draft struct {
 	Paths
+	// SnapshotCount makes etcd take its first snapshot after the last entry. Each one costs a copy of the v2 store.
+	SnapshotCount uint64
+	Alarms        []string // after Stage; unlike Data.Alarms, with the changes that were only in the log
+
 	original    *Data
 	term, index uint64   // of the last entry that the snapshot must include
 	staged      []string // files among the member's that only count after Commit
@@ -36,6 +41,7 @@ type Draft struct {
 //
 // etcd's --force-new-cluster would first drop the entries that the log doesn't record as committed. Clients may have
 // been told that those were written, and the database may have them. So they are kept, as a new leader would.
+// Afterwards, d no longer has the entries, so don't call Last.
 func (d *Data) NewDraft(ctx context.Context) (*Draft, error) {
 	parent := filepath.Join(d.Snap(), tempFolder)
 	if err := os.MkdirAll(parent, 0o700); err != nil {
@@ -63,7 +69,13 @@ func (d *Data) NewDraft(ctx context.Context) (*Draft, error) {
 		entry.Data, _ = proto.Marshal(change) // can't fail for this type
 		entries = append(entries, entry)
 	}
-	// At best, etcd takes a snapshot after every other entry.
+	draft.SnapshotCount = draft.index - d.log.start.GetIndex()
+	if d.log.start.GetIndex() > 0 && d.log.v2 == nil { // without that snapshot's file, etcd may count from an earlier one
+		draft.SnapshotCount = 1
+	}
+	d.log.entries = nil
+	defer debug.FreeOSMemory() // etcd is about to read the same log
+	// etcd takes a snapshot when it has applied more entries than its count.
 	return draft, appendTo(draft.WAL(), nil, append(entries, emptyEntry(draft.term, draft.index+1)))
 }
 
@@ -86,10 +98,14 @@ func emptyEntry(term, index uint64) *raftpb.Entry {
 	return &raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Term: &term, Index: &index}
 }
 
-// HasSnapshot reports whether etcd, with --snapshot-count=1, has applied the changes and taken a snapshot.
+// HasSnapshot reports whether etcd, with SnapshotCount, has applied the changes and taken a snapshot.
 func (d *Draft) HasSnapshot() bool {
 	return slices.ContainsFunc([]uint64{d.index, d.index + 1}, func(index uint64) bool {
-		_, err := wal.Verify(zap.NewNop(), d.WAL(), &walpb.Snapshot{Term: &d.term, Index: &index})
+		snapshot := &walpb.Snapshot{Term: &d.term, Index: &index}
+		_, err := os.Stat(snapshotFile(d.Paths, snapshot))
+		if err == nil { // reading the log is expensive
+			_, err = wal.Verify(zap.NewNop(), d.WAL(), snapshot)
+		}
 		return err == nil
 	})
 }
@@ -105,7 +121,7 @@ func (d *Draft) Stage(ctx context.Context) error {
 	if start.GetIndex() < d.index || len(result.Members) != 1 || !slices.Equal(start.GetConfState().GetVoters(), []uint64{uint64(result.ID)}) {
 		return errors.New("etcd hasn't made the member a cluster of one")
 	}
-	d.staged = []string{snapshotDatabase(to, start), snapshotFile(to, start)}
+	d.Alarms, d.staged = result.Alarms, []string{snapshotDatabase(to, start), snapshotFile(to, start)}
 	if err := errors.Join(Move(d.Database(), d.staged[0]), Move(snapshotFile(d.Paths, start), d.staged[1])); err != nil {
 		return err
 	}

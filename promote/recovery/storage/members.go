@@ -26,6 +26,7 @@ func (d *Data) readMembers() error {
 		return err
 	}
 	d.MostLearners = list.learners()
+	awaited := memberList{} // only the database records that their removal is committed
 	for n, entry := range d.log.entries {
 		if entry.GetType() != raftpb.EntryConfChange {
 			continue
@@ -38,10 +39,16 @@ func (d *Data) readMembers() error {
 			d.log.entries[n] = emptyEntry(entry.GetTerm(), entry.GetIndex())
 			continue
 		}
+		if m, isListed := list[change.GetNodeId()]; isListed && change.GetType() == raftpb.ConfChangeRemoveNode && entry.GetIndex() > d.log.state.GetCommit() {
+			awaited[change.GetNodeId()] = m
+		}
 		if err := list.apply(change, d.db, entry.GetIndex() <= d.db.applied); err != nil {
 			return err
 		}
 		d.MostLearners = max(d.MostLearners, list.learners())
+	}
+	if _, isMember := list[uint64(d.ID)]; isMember && len(list) == 1 { // etcd 3.4 to 3.6 would still wait for their votes
+		maps.Copy(list, awaited)
 	}
 	for _, id := range slices.Sorted(maps.Keys(list)) {
 		m := list[id]

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -60,11 +61,15 @@ func (c *conn) ping(ctx context.Context) (state.Pong, member.MemberID, error) {
 	if err := remote.CheckCluster(t.ClusterID, cluster); err != nil {
 		return pong, 0, err
 	}
+	id := member.MemberID(answer.GetHeader().GetMemberId())
+	if t.Options.IsRemoved != nil && t.Options.IsRemoved(id) { // at a name that it doesn't advertise, or behind a load balancer
+		return pong, 0, fmt.Errorf("the removed member %s answers", id)
+	}
 	pong.RefusesNoUser = hidesUser && (answer == nil || isForbidden(answer) && c.hasNoAuth(ctx))
 	if ctx.Err() == nil { // otherwise, hasNoAuth may have failed
 		t.Events.Report(pong)
 	}
-	return pong, member.MemberID(answer.GetHeader().GetMemberId()), nil
+	return pong, id, nil
 }
 
 // pingLink is like ping, and also reports if the link stays silent for a while.

@@ -33,6 +33,8 @@ type Options struct {
 	TLS *atomic.Pointer[tls.Config]
 	// Explain describes a TLS error to an operator, and returns nil for other errors. It may be nil.
 	Explain func(err error) error
+	// IsRemoved reports whether a member must get no requests: see member.Removed. It may be nil.
+	IsRemoved func(member.MemberID) bool
 	// AllowClientCertCN lets requests without a token run as the user named in our certificate.
 	AllowClientCertCN bool
 	DialTimeout       time.Duration   // 0 means no limit

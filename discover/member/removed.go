@@ -1,0 +1,52 @@
+package member
+
+import (
+	"slices"
+
+	"github.com/dustin/go-humanize/english"
+
+	"etcdops/discover/prose"
+)
+
+// Removed are voters that have left the member list together, and were a quorum. After a recovery, they don't know
+// that they have left, so they can go on as a second cluster with the same ID. etcd never adds a removed ID again.
+type Removed []Member
+
+// Has reports whether one of them has this ID.
+func (r Removed) Has(id MemberID) bool { return HasID(r, id) }
+
+// In returns those of the members that were removed.
+func (r Removed) In(members []Member) Removed {
+	return slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !r.Has(m.ID) })
+}
+
+// HasID reports whether one of the members has this ID. No member has the ID 0.
+func HasID(members []Member, id MemberID) bool {
+	return id != 0 && slices.ContainsFunc(members, func(m Member) bool { return m.ID == id })
+}
+
+// OnlyRemovedError reports that only removed members answer.
+type OnlyRemovedError struct {
+	ClusterID ClusterID `json:"cluster_id"`
+	Removed   []Member  `json:"removed"`   // all that they list, even if some are silent
+	Survivors []Member  `json:"survivors"` // the voters of the last list
+}
+
+func (e *OnlyRemovedError) Error() string {
+	return "only removed members answer (" + series(e.Removed) + "), and their data is outdated"
+}
+
+// Hint says what to do. flags select the proxy, and are "" or begin with a space.
+func (e *OnlyRemovedError) Hint(flags string) prose.Text {
+	return prose.F("stop etcd on %s, and start it on %s; only if that data is lost, follow the removed members: `etcdops proxy accept-cluster %s%s`",
+		series(e.Removed), series(e.Survivors), e.ClusterID, flags)
+}
+
+func series(members []Member) string {
+	var names []string
+	for _, m := range members {
+		names = append(names, m.Name)
+	}
+	slices.Sort(names)
+	return english.WordSeries(names, "and")
+}

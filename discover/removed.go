@@ -1,0 +1,68 @@
+package discover
+
+import (
+	"context"
+	"slices"
+
+	"etcdops/discover/member"
+)
+
+// This file keeps a proxy from returning to the members that a recovery has removed: see member.Removed. Unlike
+// halves.go, it doesn't need both sides to answer at the same time.
+
+// removedAfter returns List.Removed for the list that follows another. It does no I/O.
+func removedAfter(last member.List, id member.ClusterID, next []member.Member) member.Removed {
+	if id != last.ClusterID {
+		return nil
+	}
+	voters := slices.DeleteFunc(slices.Clone(last.Members), func(m member.Member) bool { return m.IsLearner || m.ID == 0 })
+	gone := slices.DeleteFunc(byID(voters), func(m member.Member) bool { return member.HasID(next, m.ID) })
+	if len(gone) < member.Quorum(len(voters)) || next[0].ID == 0 { // if auth hides the list, nobody is known to have left
+		return last.Removed
+	}
+	return slices.Concat(last.Removed, gone)
+}
+
+// removedIn returns the removed members that an answer still lists.
+func (s *search) removedIn(a *PeerAnswer) member.Removed {
+	if a.err != nil || a.ClusterID != s.last.ClusterID {
+		return nil
+	}
+	return s.last.Removed.In(a.list)
+}
+
+// isFromSurvivor reports whether an answer is from a voter of the last list.
+func (s *search) isFromSurvivor(a *PeerAnswer) bool {
+	return slices.ContainsFunc(a.list, func(m member.Member) bool { return m.IsAt(a.URL) && member.HasID(votersOf(s.last.Members), m.ID) })
+}
+
+// readmit forgets the removed members that a survivor lists again, as after a restore. It must have a leader, because
+// a member also lists them while it replays its log.
+func (s *search) readmit(ctx context.Context, a *PeerAnswer) {
+	back := s.removedIn(a)
+	if len(back) == 0 || !s.isFromSurvivor(a) || s.confirm(ctx, *a).ID == 0 {
+		return
+	}
+	s.last.Removed = slices.DeleteFunc(slices.Clone(s.last.Removed), func(m member.Member) bool { return back.Has(m.ID) })
+	s.others = slices.DeleteFunc(slices.Clone(s.others), func(h member.Half) bool { return len(back.In(h.Members)) > 0 })
+}
+
+// onlyRemoved returns a *member.OnlyRemovedError if that is why a search has failed, or else nil.
+func (s *search) onlyRemoved() (err error) {
+	for _, a := range s.peers {
+		switch removed := s.removedIn(&a); {
+		case len(removed) == 0:
+		case s.isFromSurvivor(&a):
+			return nil
+		default:
+			err = &member.OnlyRemovedError{ClusterID: a.ClusterID, Removed: removed, Survivors: votersOf(s.last.Members)}
+		}
+	}
+	return err
+}
+
+// withRemoved adds the URLs of the removed members, so that a search that fails can tell whether they answer.
+func withRemoved(urls []string, removed member.Removed, by access) []string {
+	more, _ := askableURLs(removed, by.isClient)
+	return appendNew(slices.Clone(urls), more...)
+}
