@@ -30,7 +30,7 @@ func newProxyAcceptClusterCommand(env *Env) *cli.Command {
 		Description: `A proxy follows one cluster, identified by its ID. A restore with a new --initial-cluster-token
 changes the ID. Requests then fail with status 503, and the error contains the new ID.
 This command makes the proxy follow the new cluster without a restart. At least one member
-must be reachable. With the same ID, it ends a split: see etcdops help split.
+must be reachable. With the same ID, it forgets a split or removed members: see etcdops help split.
 
 Examples:
   etcdops proxy accept-cluster cdf818194e3a8c32

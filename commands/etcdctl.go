@@ -40,6 +40,9 @@ Examples:
 // runEtcdctl replaces this process with etcdctl.
 func runEtcdctl(ctx context.Context, env *Env, c *cli.Context) (err error) {
 	line := cmdline.ParseEtcdctl(c.Args().Slice(), env.Environ)
+	if env.LacksEtcdctl && line.ReadsSnapshot() { // it would print its help, and exit with 0
+		return console.UsageError("use `etcdops etcdutl` with the same arguments", "the built-in etcdctl only saves snapshots")
+	}
 	var flags []string
 	if line.NeedsCluster() {
 		if flags, err = connectionFlags(ctx, env, c, line); err != nil {

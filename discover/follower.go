@@ -88,7 +88,7 @@ func NewFollower(config Config) *Follower {
 //
 // Members with different lists may be halves of a split cluster: see compareLists. Refresh asks all of them at
 // its first answer and if two voters disagree; otherwise, see suspectTargets. It never
-// moves to another half or to member.Removed, until Accept is called.
+// moves to another half, until Accept is called. For the members that a recovery has removed, see removed.go.
 //
 // After a change, Refresh writes the cluster file; a failed write is only logged. On an error,
 // Refresh returns the last good list, which is empty if there was none. The errors are those of

@@ -11,13 +11,15 @@ import (
 // halves.go, it doesn't need both sides to answer at the same time.
 
 // removedAfter returns List.Removed for the list that follows another. It does no I/O.
-func removedAfter(last member.List, id member.ClusterID, next []member.Member) member.Removed {
-	if id != last.ClusterID {
+func removedAfter(last member.List, next *PeerAnswer) member.Removed {
+	if next.ClusterID != last.ClusterID {
 		return nil
 	}
 	voters := slices.DeleteFunc(slices.Clone(last.Members), func(m member.Member) bool { return m.IsLearner || m.ID == 0 })
-	gone := slices.DeleteFunc(byID(voters), func(m member.Member) bool { return member.HasID(next, m.ID) })
-	if len(gone) < member.Quorum(len(voters)) || next[0].ID == 0 { // if auth hides the list, nobody is known to have left
+	gone := slices.DeleteFunc(byID(voters), func(m member.Member) bool { return member.HasID(next.list, m.ID) })
+	// Nobody is known to have left if auth hides the list, or if it is an early one from a member that replays its log.
+	isUnknown := next.Members == 0 || len(votersOf(next.list)) == 0 || next.isBehind(last.Members)
+	if isUnknown || len(gone) < member.Quorum(len(voters)) {
 		return last.Removed
 	}
 	return slices.Concat(last.Removed, gone)

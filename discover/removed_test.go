@@ -19,7 +19,8 @@ func TestRemovedAfter(t *testing.T) {
 		"abc a":       "b, c",
 		"abc ad ade":  "b, c",
 		"abc a ade d": "a, b, c, e",
-		"abcXY X":     "a, b, c",
+		"abcXY x":     "a, b, c",
+		"abc X":       "",
 		"abc ab a":    "",
 		"abcd ab":     "",
 		"abcde abc":   "",
@@ -29,12 +30,12 @@ func TestRemovedAfter(t *testing.T) {
 	} {
 		last := member.List{ClusterID: 1}
 		for letters := range strings.FieldsSeq(lists) {
-			last.Members, last.Removed = list(letters), removedAfter(last, 1, list(letters))
+			last.Members, last.Removed = list(letters), removedAfter(last, &PeerAnswer{ClusterID: 1, Members: len(strings.Trim(letters, "?")), list: list(letters)})
 		}
 		if got := names(last.Removed); got != want {
 			t.Errorf("%s: got %q, want %q", lists, got, want)
 		}
-		if got := removedAfter(last, 2, list("z")); got != nil {
+		if got := removedAfter(last, &PeerAnswer{ClusterID: 2, Members: 1, list: list("z")}); got != nil {
 			t.Errorf("%s: another cluster inherits %v", lists, got)
 		}
 	}

@@ -26,12 +26,13 @@ type Resolution struct {
 	Others []member.Half `json:"other_halves,omitempty"` // see member.List
 
 	Fallbacks []member.Member `json:"-"` // see member.List
-	firstPeer string          // see Precedence
+	removed   member.Removed
+	firstPeer string // see Precedence
 }
 
 // List returns the member list that was found.
 func (r *Resolution) List() member.List {
-	return member.List{ClusterID: r.ClusterID, Members: r.Members, PeerURLs: r.PeerURLs, Fallbacks: r.Fallbacks, Others: r.Others}
+	return member.List{ClusterID: r.ClusterID, Members: r.Members, PeerURLs: r.PeerURLs, Fallbacks: r.Fallbacks, Others: r.Others, Removed: r.removed}
 }
 
 // UsedSource returns the name of the source that has found the cluster, or "".
@@ -92,7 +93,7 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 		}
 		m := s.list()
 		r.ClusterID, r.Members, r.PeerURLs, r.Clients = m.ClusterID, m.Members, m.PeerURLs, clientURLs(m.Members)
-		r.Fallbacks, r.Others = m.Fallbacks, m.Others
+		r.Fallbacks, r.Others, r.removed = m.Fallbacks, m.Others, m.Removed
 		for n, c := range r.Clients {
 			if m.IsInOtherHalf(c.URL) {
 				r.Clients[n].Used, r.Clients[n].Why = false, member.WhyOtherHalf
@@ -207,13 +208,13 @@ func (s *search) outcome(ctx context.Context) error {
 	case s.waitsFor != nil:
 		return fmt.Errorf("%w: %w", ErrNoCluster, s.waitsFor)
 	}
-	if err := s.onlyRemoved(); err != nil {
-		return fmt.Errorf("%w%.0w", err, ErrNoCluster)
-	}
 	for _, peer := range slices.Backward(s.peers) {
 		if peer.State == PeerRefused {
 			return fmt.Errorf("%w: %w", ErrNoCluster, &member.WrongClusterError{Pinned: s.pin, Seen: peer.ClusterID, PinnedBy: s.pinnedBy})
 		}
+	}
+	if err := s.onlyRemoved(); err != nil {
+		return fmt.Errorf("%w%.0w", err, ErrNoCluster)
 	}
 	return s.failure()
 }
@@ -288,7 +289,7 @@ func some[T ~string](list []T) []T {
 }
 
 func (s *search) list() member.List {
-	removed := removedAfter(s.last, s.found.ClusterID, s.found.list)
+	removed := removedAfter(s.last, s.found)
 	return member.List{
 		ClusterID: s.found.ClusterID, Members: s.found.list, PeerURLs: s.urls(false), At: time.Now(),
 		Fallbacks: s.fallbacks(removed), Others: s.others, Removed: removed,

@@ -126,6 +126,9 @@ func (s *search) planFile(anySet bool) Source {
 		source.settle(SourceNotSet, "there is no "+s.filePath)
 		return source
 	}
+	if !s.isAccepting && len(s.known) == 0 { // also with other flags, which are likely after a recovery
+		s.last = member.List{ClusterID: f.ClusterID, Members: f.Members, Removed: f.Removed}
+	}
 	source.URLs, source.access.ServerName = f.PeerURLs, f.ServerName
 	if len(f.ClientURLs) > 0 {
 		// The endpoints come first, because the advertised URLs may never have worked here.
@@ -183,7 +186,7 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 	case SourceClusterFile:
 		s.given, s.assumed, removed = s.savedEndpoints(), s.file.ClientURLs, s.file.Removed
 		if !s.isAccepting && len(s.known) == 0 {
-			s.others, s.last = s.file.Others, member.List{ClusterID: s.file.ClusterID, Members: s.file.Members, Removed: s.file.Removed}
+			s.others = s.file.Others
 		}
 		// Check the cluster ID, because another cluster may use these addresses now.
 		if s.pin == 0 && s.file.ClusterID != 0 && !s.config.AnyCluster {

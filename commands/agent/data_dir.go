@@ -89,7 +89,7 @@ func (a *agent) discardMember(isForeign bool) error {
 		return console.Fail(console.ExitRefused, fmt.Errorf("can't find out whether the member in %s was removed from the cluster: %w", dir, err), hint)
 	case id == 0:
 		return console.Fail(console.ExitRefused, errors.New("an etcd member that etcdops didn't promote has its data in "+cmp.Or(a.conf.WALDir, dir)),
-			"start etcd with that data directory, or use another --data-dir for the proxy; if the member was removed from the cluster, add --discard-data")
+			"start etcd with that data directory, or use another --data-dir for the proxy; if the member was removed from the cluster, add --discard-data; after a restore, see docs/restore.md")
 	default:
 		return console.Fail(console.ExitRefused, fmt.Errorf("member %s was removed from the cluster, but its data is still in %s", id, dir), discardHint)
 	}

@@ -58,7 +58,7 @@ func KnownCause(r *discover.Resolution, err error) prose.Text {
 	var removed *member.OnlyRemovedError
 	switch {
 	case errors.As(err, &wrong):
-		return prose.F("if that is the right cluster, for example after a restore, run this on the proxy's machine: `etcdops proxy accept-cluster %s`", wrong.Seen)
+		return wrong.Hint("")
 	case errors.As(err, &removed):
 		return removed.Hint("")
 	case errors.As(err, new(*discover.WaitingError)):

@@ -82,7 +82,15 @@ func (l *Etcdctl) NamesCluster() bool { return l.Given["endpoints"]+l.Given["dis
 
 // NeedsCluster reports whether the command sends requests. The others must work on a day when no member answers.
 func (l *Etcdctl) NeedsCluster() bool {
-	begins := func(command string) bool { return strings.HasPrefix(strings.Join(l.words, " ")+" ", command+" ") }
 	return !l.help && len(l.words) > 0 && (l.Given["data-dir"] == "" || !slices.Contains(l.Flags, "data-dir")) &&
-		!slices.ContainsFunc([]string{"help", "version", "options", "completion", "snapshot status", "snapshot restore"}, begins)
+		!slices.ContainsFunc([]string{"help", "version", "options", "completion"}, l.begins) && !l.ReadsSnapshot()
+}
+
+// ReadsSnapshot reports whether the command is one that etcd 3.6 has moved to etcdutl.
+func (l *Etcdctl) ReadsSnapshot() bool {
+	return l.begins("snapshot status") || l.begins("snapshot restore")
+}
+
+func (l *Etcdctl) begins(command string) bool {
+	return strings.HasPrefix(strings.Join(l.words, " ")+" ", command+" ")
 }

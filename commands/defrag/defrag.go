@@ -134,7 +134,7 @@ func (r *run) mayBlock(members health.Rows) error {
 	}
 	if risky := plan.MayCrash(c.Verdict).Where(members.Has); len(risky) > 0 && !r.AllowDowntime {
 		return console.MayResolve(refusal(
-			prose.F("first bring the other voters back: %s; or, if each member has %s of free disk space, add --allow-downtime", seeMembers, risky[0].CopySize()),
+			prose.F("first bring the other voters back: %s; or, if each member has %s of free disk space, add --allow-downtime", seeMembers, members.CopySize()),
 			"etcd %s crashes if its disk has no room for a copy of the data, and the quorum needs %s: %s", risky[0].Version, risky[0].Name, plan.Downtime(c.Verdict, &risky[0])))
 	}
 	if r.AllowDowntime || c.Has(health.Full) {

@@ -170,11 +170,11 @@ func (r *run) defragment(ctx context.Context, m *health.Row) error {
 	case errors.Is(err, maintenance.ErrLeads):
 		entry.Outcome = Pending
 	case isDiskFull(err):
-		hint := prose.F("%s needs about %s of free disk space for a copy of its data; free that", m.Name, m.CopySize())
+		hint := prose.F("%s needs about %s of free disk space for a copy of its data; delete the partial copy member/snap/db.tmp.* there at once", m.Name, health.Rows{*m}.CopySize())
 		if plan.CrashesWithoutSpace(m) {
 			hint += prose.F(", and restart %s, because etcd %s crashes after this error", m.Name, m.Version)
 		}
-		return console.Fail(console.ExitHalfway, fmt.Errorf("defragment %s: %w", m.Name, err), hint+"; check the other disks, and run this command again")
+		return console.Fail(console.ExitHalfway, fmt.Errorf("defragment %s: %w", m.Name, err), hint+"; make that room on all members, and run this command again")
 	case err != nil:
 		return console.Fail(console.ExitHalfway, fmt.Errorf("defragment %s: %w", m.Name, err),
 			prose.F("%s may still be working; read its log, check that its disk has room for a copy of the data, and run this command again", m.Name))

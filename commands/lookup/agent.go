@@ -93,6 +93,8 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 		err := s.noClusterYet(&prose.Error{Text: prose.F("%s has found no cluster yet: %s", answer.Via, answer.RefreshError)})
 		if answer.OnlyRemoved != nil {
 			err = console.Fail(console.ExitNoCluster, err, answer.OnlyRemoved.Hint(a.Flag()))
+		} else if answer.WrongCluster != nil {
+			err = console.Fail(console.ExitNoCluster, err, answer.WrongCluster.Hint(a.Flag()))
 		}
 		return nil, a.finder.withBlocker(ctx, err, files)
 	}

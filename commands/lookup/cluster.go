@@ -213,7 +213,7 @@ func (c *cluster) failure(s *search, err error) error {
 	}
 	if slices.ContainsFunc(s.Errors(), isSilence) { // etcd serves no clients before it has had a quorum
 		hint := waitsForQuorum
-		if c.askedMember(s.Resolution) != nil {
+		if c.askedMember(s.Resolution) != nil || agent.KnownCause(s.Resolution, err) != "" {
 			hint = c.noClusterHint(s.Resolution, err, "") + "; " + hint
 		}
 		return console.FailInCluster(console.ExitNoCluster, err, string(health.Recover), hint)

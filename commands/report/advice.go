@@ -116,10 +116,7 @@ func (a *adviser) describe(s plan.Step) console.Step {
 	default: // only the codes are known
 		w = say(prose.F("%s %s (%s).", string(s.Action), s.Members.Names("and"), string(s.Cause)))
 	}
-	if secured := s.Members.Where(func(m *health.Row) bool { return m.PeerOnlyTLS }); len(secured) > 0 && !s.Warning {
-		w = say(prose.F("On %s, etcd listens for peers with https, but the member list still has http. Go back to http, and then change one member at a time, beginning with: `etcdops etcdctl member update ID --peer-urls URL`", machines(secured)))
-	}
-	w = a.withRestart(a.withLogNote(w), s)
+	w = a.withRestart(a.withLogNote(a.withPeerScheme(w, s)), s)
 	step := newStep(s.Action, s.Members, w.text, w.commands...)
 	if s.Defrag != nil && s.Action != health.Examine {
 		return confirmed(step)

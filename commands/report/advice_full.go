@@ -27,7 +27,7 @@ func (a *adviser) full(s plan.Step) words {
 	switch free := humanize.Bytes(uint64(max(largest.DBSize-largest.DBInUse, 0))); {
 	case len(s.Others) > 0:
 		w = say(prose.F("To make room before all voters are back, first check that %s %s of free disk space. Otherwise, etcd %s crashes, and the quorum is lost:",
-			s.Others.Names("and")+english.PluralWord(len(s.Others), " has", " each have"), largest.CopySize(), s.Others[0].Version), a.defrag(s))
+			s.Others.Names("and")+english.PluralWord(len(s.Others), " has", " each have"), s.Others.CopySize(), s.Others[0].Version), a.defrag(s))
 	case s.Action == health.Disarm:
 		w = say("There is room again, but the alarm stays until this disarms it:", a.defrag(s))
 	case largest.DBInUse == 0: // the agent is an earlier release

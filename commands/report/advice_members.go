@@ -92,12 +92,8 @@ func (a *adviser) links(s plan.Step) words {
 		return say(prose.F("On %s, etcd listens for peers without TLS. It needs https in --listen-peer-urls.", machine(first)))
 	case s.Cause == health.CutOff:
 		_, port := member.HostPort(first.PeerURLs)
-		example := ""
-		if strings.HasPrefix(cmp.Or(first.PeerURLs...), "http:") {
-			example = ", or still http while etcd listens with https"
-		}
-		text := prose.F("If the peer URL is wrong%s, correct it: `etcdops etcdctl member update %s --peer-urls URL`. Otherwise, open port %s in the firewall of %s. There, ss shows whether etcd only listens on loopback.",
-			example, first.ID, port, machine(first))
+		text := prose.F("If the peer URL is wrong, correct it: `etcdops etcdctl member update %s --peer-urls URL`. Otherwise, open port %s in the firewall of %s. There, ss shows whether etcd only listens on loopback.",
+			first.ID, port, machine(first))
 		if s.Restart != nil {
 			text += " If all that is right, etcd has to connect again."
 		}
@@ -110,6 +106,15 @@ func (a *adviser) links(s plan.Step) words {
 		voters = voters.Without(first)
 	}
 	return say(prose.F("On %s, check that the peer ports of the others can be reached, and read etcd's log:", machines(s.Members)), append(portChecks(voters), a.platform.Log)...)
+}
+
+// withPeerScheme replaces the search for a cause if a member of the step speaks TLS at a peer URL with http.
+func (a *adviser) withPeerScheme(w words, s plan.Step) words {
+	secured := a.all.Where(func(m *health.Row) bool { return m.PeerOnlyTLS })
+	if len(s.Members.Where(secured.Has)) == 0 || s.Warning || s.Defrag != nil || s.Action != health.Examine && s.Action != health.OpenPeerPorts {
+		return w
+	}
+	return say(prose.F("On %s, etcd listens for peers with https, but the member list still has http. Go back to http. Then change one member at a time, and first run `etcdops etcdctl member update ID --peer-urls URL` for it.", machines(secured)))
 }
 
 // portChecks returns a command for each member that connects to its peer port.
@@ -206,7 +211,7 @@ func (a *adviser) certificates(s plan.Step) words {
 	case files == nil || files.Cert == "":
 		return say(prose.F("Set --cert and --key to a client certificate from the CA in --trusted-ca-file on %s.", on))
 	}
-	return say(prose.F("Check that --trusted-ca-file on %s has the issuer of this machine's certificate, and that its dates are valid there (etcd only loads a new CA when it restarts):", on),
+	return say(prose.F("Check that --trusted-ca-file on %s has the issuer of this machine's certificate, and that its dates are valid there (etcd only loads a new CA when it restarts, and writes may stop until most members have done so):", on),
 		console.Quote("openssl", "x509", "-noout", "-issuer", "-dates", "-in", files.Cert))
 }
 

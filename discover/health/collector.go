@@ -99,6 +99,7 @@ func (c *Collector) read(ctx context.Context, i *Inspector, rows Rows, forHeartb
 	began, asked := time.Now(), slices.Clone(rows)
 	i.readPeerCertificates(ctx, rows)
 	leader := i.readLinks(ctx, rows, forHeartbeats)
+	i.findPeerTLS(ctx, rows)
 	if ctx.Err() != nil {
 		return
 	}

@@ -14,7 +14,7 @@ type Observation struct {
 	PeerAnswers     bool         `json:"peer_answers,omitempty"`
 	PeerCertificate *Certificate `json:"peer_certificate,omitempty"` // nil without TLS, or if it wasn't seen
 	PeerNoTLS       bool         `json:"peer_no_tls,omitempty"`      // its peer URL is https, but it answers there without TLS
-	PeerOnlyTLS     bool         `json:"peer_only_tls,omitempty"`    // the other way round; only known if it doesn't answer at a client URL
+	PeerOnlyTLS     bool         `json:"peer_only_tls,omitempty"`    // the other way round; only looked for after a sign of trouble
 	PeerClosed      bool         `json:"-"`                          // it doesn't answer at a client URL, and its peer port refuses connections
 
 	// Links are its connections to the other members. There are none if it offers no metrics, or at a Glance.

@@ -117,6 +117,20 @@ func (i *Inspector) readPeerCertificates(ctx context.Context, rows Rows) {
 	all.Wait()
 }
 
+// findPeerTLS sets PeerOnlyTLS for the members that have answered, but have no leader or can't be reached by others.
+func (i *Inspector) findPeerTLS(ctx context.Context, rows Rows) {
+	var all sync.WaitGroup
+	unlinked := rows.Answering().Where(func(m *Row) bool {
+		return m.Problem == NoLeader || slices.ContainsFunc(rows, func(other Row) bool { return other.link(m.ID) == LinkDown })
+	})
+	for n := range rows {
+		if row := &rows[n]; unlinked.Has(row) && len(securePeerURLs(row.PeerURLs)) == 0 {
+			all.Go(func() { row.PeerOnlyTLS = i.askPeerPort(ctx, row.PeerURLs).OnlyTLS })
+		}
+	}
+	all.Wait()
+}
+
 func describePeer(c *x509.Certificate, peerURL string) *Certificate {
 	host, _ := member.HostPort([]string{peerURL})
 	return &Certificate{

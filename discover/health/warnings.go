@@ -114,5 +114,11 @@ func (r *Row) OnlyNeedsDefrag() bool {
 	return r.DBInUse > 0 && r.DBInUse*100 <= limit*(nearlyFull-10)
 }
 
-// CopySize returns about how much free disk space a defragmentation needs, such as "12 MB".
-func (r *Row) CopySize() string { return humanize.Bytes(uint64(max(cmp.Or(r.DBInUse, r.DBSize), 0))) }
+// CopySize returns about how much free disk space lets each of the members be defragmented, such as "12 MB".
+func (rs Rows) CopySize() string {
+	var size int64
+	for _, m := range rs {
+		size = max(size, cmp.Or(m.DBInUse, m.DBSize))
+	}
+	return humanize.Bytes(uint64(size + size/5)) // etcd only fills the pages of the copy to 90%, and the text is rounded
+}

@@ -146,6 +146,11 @@ func (e *WrongClusterError) Error() string {
 	return text
 }
 
+// Hint says what to do. flags select the proxy, and are "" or begin with a space.
+func (e *WrongClusterError) Hint(flags string) prose.Text {
+	return prose.F("if that is the right cluster, for example after a restore, run this on the proxy's machine: `etcdops proxy accept-cluster %s%s`", e.Seen, flags)
+}
+
 // ID identifies a member or a cluster. 0 means unknown. As text and in JSON, it is 16 hex digits, or ""
 // if unknown. etcd's JSON has decimal IDs, but etcdctl doesn't accept decimal IDs, and some JSON
 // parsers round them. Print an ID with %s, not with %x.

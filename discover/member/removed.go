@@ -9,7 +9,7 @@ import (
 )
 
 // Removed are voters that have left the member list together, and were a quorum. After a recovery, they don't know
-// that they have left, so they can go on as a second cluster with the same ID. etcd never adds a removed ID again.
+// that they have left, so they can go on as a second cluster with the same ID. Only a restore brings an ID back.
 type Removed []Member
 
 // Has reports whether one of them has this ID.
@@ -33,7 +33,7 @@ type OnlyRemovedError struct {
 }
 
 func (e *OnlyRemovedError) Error() string {
-	return "only removed members answer (" + series(e.Removed) + "), and their data is outdated"
+	return "only removed members answer (" + series(e.Removed) + "), and they lack the later writes"
 }
 
 // Hint says what to do. flags select the proxy, and are "" or begin with a space.

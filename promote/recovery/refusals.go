@@ -73,6 +73,10 @@ func checkVoters(own health.Row, others health.Rows) error {
 	if own.Role == health.RoleVoter && len(voters) > 0 && 2*(len(voters)+1) > len(others.Voters())+1 {
 		e.Hint = prose.F("if %s runs and reaches %s, they have a quorum without a recovery; otherwise, %s", own.Name, voters.Names("and"), e.Hint)
 	}
+	if unasked := running.Where(func(m *health.Row) bool { return !m.Runs() && m.Problem != health.Hangs }); len(unasked) > 0 {
+		e.Problem = prose.F("etcd or a proxy runs on %s, but can't be asked: %s", unasked.Names("and"), unasked[0].Reason)
+		e.Hint = "add --cacert, --cert and --key; if that is a proxy, you can stop it instead"
+	}
 	return e
 }
 

@@ -72,7 +72,8 @@ func (p *planner) missingVoters(voters health.Rows) {
 		p.add(health.Examine, health.Hangs, hanging)
 	}
 	p.add(health.Start, health.NoQuorum, gone)
-	if answering > 0 && len(running) >= p.Quorum() { // enough voters run, so none has to be given up
+	hasKnownCause := slices.ContainsFunc(running, func(m health.Row) bool { return m.PeerOnlyTLS })
+	if (answering > 0 || hasKnownCause) && len(running) >= p.Quorum() { // enough voters run, so none has to be given up
 		return
 	}
 	if last := len(p.steps) - 1; last >= 0 && len(gone)+len(hanging)+len(foreign) > 0 {
