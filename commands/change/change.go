@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"time"
 
 	"etcdops/commands/console"
@@ -36,6 +37,8 @@ type dialogue struct {
 	plan    *promote.Plan      // the last known one
 	phase   promote.Phase      // the last known one
 	changed bool               // see Result
+
+	reopeningPID int // see control.State
 
 	deadline time.Time // of --wait
 	awaited  string    // the last problem that was waited for
@@ -193,6 +196,7 @@ func (d *dialogue) follow(ctx context.Context) (*control.State, error) {
 		case ctx.Err() != nil:
 			return nil, d.interrupted(ctx)
 		case errors.Is(err, control.ErrNoAnswer):
+		case err != nil && d.reopeningPID != 0 && !errors.Is(syscall.Kill(d.reopeningPID, 0), syscall.ESRCH):
 		case err != nil:
 			return nil, proxyEnded()
 		case state.Busy && d.waitsFor("another member is joining or leaving"):
@@ -219,7 +223,7 @@ func (d *dialogue) follow(ctx context.Context) (*control.State, error) {
 func (d *dialogue) state(ctx context.Context) (*control.State, error) {
 	state, err := d.client.State(ctx)
 	if err == nil {
-		d.phase, d.plan = state.Phase, cmp.Or(state.Plan, d.plan)
+		d.reopeningPID, d.phase, d.plan = state.ReopeningPID, state.Phase, cmp.Or(state.Plan, d.plan)
 	}
 	return state, err
 }

@@ -129,6 +129,9 @@ type State struct {
 	Member   bool `json:"member"`
 	Undoing  bool `json:"undoing,omitempty"` // also during a demotion
 	Demoting bool `json:"demoting,omitempty"`
+
+	// ReopeningPID is PID for the agent of 7c1f8e5, which closes its socket for a moment during a demotion. Otherwise, it is 0.
+	ReopeningPID int `json:"-"`
 }
 
 // Action is what to do about a promotion or demotion.

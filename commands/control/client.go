@@ -128,8 +128,11 @@ func (c *Client) Change(ctx context.Context, action Action, r ChangeRequest) (*C
 // State returns the agent's phase. If an earlier release reports none, it is one that commands treat alike.
 func (c *Client) State(ctx context.Context) (*State, error) {
 	s, err := StateRoute.call(ctx, c, struct{}{})
+	if err != nil || s.Phase != "" {
+		return s, c.oldAgent(ctx, err)
+	}
+	s.ReopeningPID = s.PID
 	switch {
-	case err != nil || s.Phase != "":
 	case s.Plan == nil:
 		s.Phase = promote.PhaseProxy
 	case s.Demoting:
@@ -143,7 +146,7 @@ func (c *Client) State(ctx context.Context) (*State, error) {
 	default:
 		s.Phase = promote.PhaseMember
 	}
-	return s, c.oldAgent(ctx, err)
+	return s, nil
 }
 
 // failure explains why a request has no complete response.
