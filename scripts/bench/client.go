@@ -117,6 +117,15 @@ func (c *grpcClient) get(ctx context.Context) error {
 	return nil
 }
 
+// count is a linearizable read that lets other clients write the key.
+func (c *grpcClient) count(ctx context.Context) error {
+	res, err := c.kv.Range(ctx, &etcdserverpb.RangeRequest{Key: []byte(c.key), CountOnly: true})
+	if err == nil && res.Count != 1 {
+		return fmt.Errorf("count %s: got %v", c.key, res)
+	}
+	return err
+}
+
 // httpClient uses the v2 API or the JSON gateway. It avoids http.Client, which would use more CPU time than the
 // proxies that we measure.
 type httpClient struct {

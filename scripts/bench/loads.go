@@ -25,6 +25,7 @@ func loads() []*workload {
 	tls10, tls100 := &rate{conns: 10, streams: 10, tls: true}, &rate{conns: 100, streams: 1, tls: true}
 	range1000, put1000 := &rate{conns: 1000, streams: 1}, &rate{conns: 1000, streams: 1, put: true}
 	tls1000 := &rate{conns: 1000, streams: 1, tls: true}
+	lone, write150 := &moderate{perSecond: 20, minGap: 25 * time.Millisecond}, &moderate{perSecond: 150}
 	all := []*workload{
 		{
 			name: "range-10", summary: "v3 range, 100 streams on 10 connections, closed loop",
@@ -150,11 +151,14 @@ func loads() []*workload {
 			},
 		},
 		{
-			name: "lone-write", summary: "v3 put, one at a time and about 20 a second, at a follower of three members that sync to a disk. The figures are those of all rounds' writes; etcd's CPU time is that of all members, heartbeats included",
-			run: loneWrite, rounds: 45, time: 500 * time.Millisecond, keepLimits: true,
-			extra: true, // TMPDIR is in memory on many machines
-			// A read needs no sync, so it must cost less than the write.
-			limits: []limit{{metric: latencyMedian, atMost: 2, of: unchecked}},
+			name: "lone-write", summary: "v3 put, 20 a second and at least 25 ms apart" + atFollower,
+			run: lone.run, quick: &rate{moderate: lone}, rounds: 30, time: 500 * time.Millisecond, keepLimits: true,
+			limits: []limit{{metric: proxyCPU, atMost: 2, of: unchecked}, {metric: checkLatency, atMost: 1.2}},
+		},
+		{
+			name: "write-150", summary: "v3 put, 150 a second at random times" + atFollower,
+			run: write150.run, quick: &rate{moderate: write150}, rounds: 15, time: 500 * time.Millisecond, keepLimits: true,
+			limits: []limit{{metric: proxyCPU, atMost: 1.5, of: unchecked}},
 		},
 		{
 			name: "cloud-disk", summary: "v3 put at random times, at a follower of three members whose syncs take 8 ms longer, while the other follower gets 100 puts a second",
@@ -190,6 +194,10 @@ func loads() []*workload {
 	}
 	return append(all, failoverLoads()...)
 }
+
+// atFollower ends the summaries of the moderate loads.
+const atFollower = ", at a follower of three members that sync their logs to TMPDIR. The figures are those of all rounds' requests;" +
+	" etcd's CPU time is that of all members, heartbeats included"
 
 var (
 	// listenedLoads have the variant "listened" if -against is given.

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	quickLoads = "range-10,put-10,range-100,json-put"
+	quickLoads = "range-10,put-10,range-100,json-put,lone-write,write-150"
 	// quickTime leaves a part of five minutes for "go run" and for the last round.
 	quickTime = 280 * time.Second
 	// turnTime is the usual length of one measurement. It is short, so that both versions find the machine equally fast.
@@ -41,13 +41,13 @@ func runQuickly(ctx context.Context, names, against string, length time.Duration
 	return withBench(ctx, against, func(b *bench) error { return b.compareQuickly(ctx, chosen, end) })
 }
 
-// compareQuickly prints how the CPU time and the rate differ from those of the older etcdops. The loads share
+// compareQuickly prints how the CPU time and the rate or latency differ from those of the older etcdops. The loads share
 // the time until end. It fails if a load misses the limit by more than the noise.
 func (b *bench) compareQuickly(ctx context.Context, chosen []*workload, end time.Time) error {
 	if _, err := b.program(ctx, ours); err != nil {
 		return err
 	}
-	var costs, rates [][]string
+	var costs, rates, latencies [][]string
 	var slower []string
 	for n, load := range chosen {
 		share, r := max(0, time.Until(end))/time.Duration(len(chosen)-n), &result{workload: load}
@@ -59,15 +59,24 @@ func (b *bench) compareQuickly(ctx context.Context, chosen []*workload, end time
 		if verdict == missed {
 			slower = append(slower, load.name)
 		}
-		row := func(metric, last string) []string {
+		row := func(metric string, more ...string) []string {
 			medians := number(r.median(before, metric)) + " → " + number(r.median(ours, metric))
-			return []string{load.name, fmt.Sprint(r.round), medians, r.change(metric).String(), last}
+			return append([]string{load.name, fmt.Sprint(r.round), medians, r.change(metric).String()}, more...)
 		}
 		costs = append(costs, row(proxyCPU, verdict))
-		rates = append(rates, row(throughput, fmt.Sprintf("%.0f", r.median(ours, otherCPU))))
+		if load.quick.moderate != nil { // its rate is fixed
+			latencies = append(latencies, row(latencyMedian))
+		} else {
+			rates = append(rates, row(throughput, fmt.Sprintf("%.0f", r.median(ours, otherCPU))))
+		}
 	}
 	fmt.Println(b.machine(ctx))
-	fmt.Println(table([]string{"load", "rounds", throughput, "change", otherCPU}, rates))
+	if rates != nil {
+		fmt.Println(table([]string{"load", "rounds", throughput, "change", otherCPU}, rates))
+	}
+	if latencies != nil {
+		fmt.Println(table([]string{"load", "rounds", latencyMedian, "change"}, latencies))
+	}
 	fmt.Println(table([]string{"load", "rounds", proxyCPU, "change", fmt.Sprintf("CPU ≤ +%d %%", quickLimit)}, costs))
 	fmt.Printf("± is the 95 %% confidence interval. %q: it includes the limit.\n", unknown)
 	if slower != nil {
@@ -76,20 +85,16 @@ func (b *bench) compareQuickly(ctx context.Context, chosen []*workload, end time
 	return nil
 }
 
-// compareFor starts a member, and measures rounds for the given time.
+// compareFor starts a cluster, and measures rounds for the given time.
 func (l *lab) compareFor(ctx context.Context, r *result, length time.Duration) error {
 	began := time.Now()
-	var memberFlags, proxyFlags string
-	if r.quick.tls {
-		memberFlags, proxyFlags = memberTLS, trustMember
-	}
-	members, err := l.startMembers(ctx, 1, "etcdops etcd", memberFlags)
+	members, proxyFlags, err := l.startQuickCluster(ctx, r.quick)
 	if err != nil {
 		return err
 	}
 	members[0].json, members[0].tls = r.quick.json, nil // the proxies' clients speak http
 	for names := []string{before, ours}; r.round < minRounds || time.Since(began) < length; r.round++ {
-		if err := l.compareOnce(ctx, r, members[0], names, proxyFlags); err != nil {
+		if err := l.compareOnce(ctx, r, members, names, proxyFlags); err != nil {
 			return err
 		}
 		slices.Reverse(names)
@@ -97,9 +102,25 @@ func (l *lab) compareFor(ctx context.Context, r *result, length time.Duration) e
 	return nil
 }
 
+// startQuickCluster returns the members for a load, and the flags that proxies need to use the first one.
+func (l *lab) startQuickCluster(ctx context.Context, load *rate) (members []*variant, proxyFlags string, err error) {
+	switch {
+	case load.moderate != nil:
+		if members, err = l.startSyncingMembers(ctx, "etcdops etcd"); err == nil {
+			proxyFlags = " --prefer " + members[0].etcd.name
+		}
+	case load.tls:
+		members, err = l.startMembers(ctx, 1, "etcdops etcd", memberTLS)
+		proxyFlags = trustMember
+	default:
+		members, err = l.startMembers(ctx, 1, "etcdops etcd", "")
+	}
+	return members, proxyFlags, err
+}
+
 // compareOnce adds the figures of one round. It starts new proxies, so that differences between processes
 // of the same program count as noise.
-func (l *lab) compareOnce(ctx context.Context, r *result, direct *variant, names []string, flags string) error {
+func (l *lab) compareOnce(ctx context.Context, r *result, members []*variant, names []string, flags string) error {
 	var proxies []*variant
 	defer func() {
 		for _, v := range proxies {
@@ -107,14 +128,17 @@ func (l *lab) compareOnce(ctx context.Context, r *result, direct *variant, names
 		}
 	}()
 	for _, name := range names {
-		v, err := l.startProxy(ctx, direct, name, commands[name]+flags)
+		v, err := l.startProxy(ctx, members[0], name, commands[name]+flags)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		proxies = append(proxies, v)
 	}
 	if r.quick.watches {
-		return watchTogether(ctx, r, direct, proxies)
+		return watchTogether(ctx, r, members[0], proxies)
+	}
+	if r.quick.moderate != nil {
+		return r.quick.moderate.compare(ctx, r, members, proxies)
 	}
 	turns := &result{workload: &workload{time: cmp.Or(r.time, turnTime)}}
 	for turns.round = range 4 {

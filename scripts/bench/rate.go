@@ -19,13 +19,14 @@ import (
 // for the response before it sends its next request. In an open loop, requests are sent at fixed times,
 // even if earlier ones haven't been answered yet.
 type rate struct {
-	conns, streams int     // streams per connection
-	put            bool    // instead of get
-	v2, json       bool    // instead of gRPC
-	tls            bool    // the member speaks https
-	perSecond      float64 // rate of an open loop; 0 means a closed loop
-	open           bool    // open loop, at half the highest rate that the "direct" variant reaches
-	watches        bool    // for -quick: see watchTogether
+	conns, streams int       // streams per connection
+	put            bool      // instead of get
+	v2, json       bool      // instead of gRPC
+	tls            bool      // the member speaks https
+	perSecond      float64   // rate of an open loop; 0 means a closed loop
+	open           bool      // open loop, at half the highest rate that the "direct" variant reaches
+	watches        bool      // for -quick: see watchTogether
+	moderate       *moderate // for -quick: it replaces the other fields
 }
 
 func (load rate) run(ctx context.Context, l *lab, r *result) error {

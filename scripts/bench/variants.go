@@ -162,8 +162,7 @@ func (l *lab) startVariants(ctx context.Context, r *result, program, flags strin
 		proxies = []string{before, ours}
 	}
 	for _, name := range proxies {
-		if path, err := l.program(ctx, strings.Fields(commands[name])[0]); err == nil && path == "" {
-			r.notes = append(r.notes, name+" is not available on this machine.")
+		if !l.isAvailable(ctx, r, name) {
 			continue
 		}
 		v, err := l.startProxy(ctx, variants[0], name, "")
@@ -180,6 +179,15 @@ func (l *lab) startVariants(ctx context.Context, r *result, program, flags strin
 		variants = append(variants, v)
 	}
 	return variants, nil
+}
+
+// isAvailable reports whether a variant's program exists for this machine. If not, it adds a note to the result.
+func (l *lab) isAvailable(ctx context.Context, r *result, name string) bool {
+	if path, err := l.program(ctx, strings.Fields(commands[name])[0]); err == nil && path == "" {
+		r.notes = append(r.notes, name+" is not available on this machine.")
+		return false
+	}
+	return true
 }
 
 // startListened starts etcdops and "proxy requests", and waits until the proxy sends to the command.
