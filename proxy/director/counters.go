@@ -18,6 +18,7 @@ type counters struct {
 	openLogins  atomic.Int64
 	sent        atomic.Uint64
 	stored      atomic.Uint64
+	inlineReads atomic.Uint64
 
 	pace               [stats.Write + 1]pace
 	leader             leaderEvidence
@@ -30,7 +31,7 @@ func (c *counters) usage() state.Usage {
 	return state.Usage{
 		Sessions: c.sessions.Load(), LastSession: c.lastSession.get(),
 		OpenCalls: c.openReads.Load() + writes, OpenWrites: writes, Sent: c.sent.Load(), Stored: c.stored.Load(),
-		UsualDelay: c.pace[stats.Write].usualDelay(now),
+		InlineReads: c.inlineReads.Load(), UsualDelay: c.pace[stats.Write].usualDelay(now),
 		RecentRead: c.recentLatency(false, now), RecentWrite: c.recentLatency(true, now),
 	}
 }

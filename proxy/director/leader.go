@@ -15,6 +15,9 @@ import (
 // A dead leader closes no connection, and a write that finds that out is lost. So a linearizable read goes first, unless
 // the member has just shown that it has a leader, by answering a write or such a read. Where that read would be
 // expensive or useless, it is only made after a write was overdue. state/hold.go has the waiting.
+//
+// A hold and its probe cost twice the CPU time of the write itself. So where the read is prompt, the gRPC relay repeats the
+// last probe's read inline. That only adds evidence: whatever the answer, the write is then picked like any other.
 
 // leaderEvidence is what an endpoint's answers have shown about its leader.
 type leaderEvidence struct {
@@ -100,6 +103,32 @@ func (c *Call) joinLeaderCheck(v *view, e *Endpoint) {
 		c.check = leaderCheck{at: e}
 	case h.Endpoint != 0:
 		c.check = leaderCheck{e, h.ID}
+	}
+}
+
+// InlineCheck returns where a relay may make the leader check of a call that TryPick has refused, or nil. While another
+// write is open, its answer may come first, which only a hold notices.
+func (c *Call) InlineCheck() (*Endpoint, state.LeaderRead) {
+	v, now := c.options.Director.current(), c.Began
+	e := c.Session.tryPick(v, c.routedKind(v), false)
+	switch {
+	case e == nil, !c.needsLeaderCheck(v, e, now), e.whyNoLeaderCheck(v, now) != "", v.status(e).LeaderRead.Method == "":
+	case e.openWrites.Load() > 0, e.leader.readCost.get() > timers.CheapLeaderCheck/2:
+	case c.timeLeft(now) <= timers.CheapLeaderCheck, c.Client.Memory().Full(), c.options.Owner.Unavailable() != nil:
+	default:
+		return e, v.status(e).LeaderRead
+	}
+	return nil, state.LeaderRead{}
+}
+
+// CountInlineCheck records the end of such a check, which is due after timers.CheapLeaderCheck. Without an answer, the
+// read would have taken at least that long.
+func (e *Endpoint) CountInlineCheck(began time.Time, hasLeader bool) {
+	e.inlineReads.Add(1)
+	if hasLeader {
+		e.countRead(time.Now(), time.Since(began))
+	} else {
+		e.leader.readCost.smooth(timers.CheapLeaderCheck)
 	}
 }
 

@@ -30,6 +30,7 @@ type clientConn struct {
 	// Used only by the reader.
 	hasRequested bool // the client has sent a request
 	last         *requestHead
+	unplaced     []*stream // see dispatch
 	limitLogged  time.Time // see logStreamLimit
 	waste        allowance // for streams that end without a response, see flood.go
 	noise        allowance // for useless frames

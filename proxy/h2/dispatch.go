@@ -44,11 +44,30 @@ func (cc *clientConn) route(s *stream, h *requestHead) {
 	cc.dispatch(s)
 }
 
-// dispatch places the request on an open connection, or looks for a member in the background.
+// dispatch places the request on an open connection, or leaves it for dispatchUnplaced.
 func (cc *clientConn) dispatch(s *stream) {
-	if ep := s.routing.TryPick(); ep == nil || !cc.placeOnShared(s, ep, &cc.rd.b) {
-		cc.find(s)
+	if !cc.tryPlace(s, &cc.rd.b) {
+		s.holders.Add(1)
+		cc.unplaced = append(cc.unplaced, s)
 	}
+}
+
+// dispatchUnplaced lets the requests wait for a leader check, or for a member. The reader calls it after all frames in its
+// buffer, because a Txn's data may show that it needs no leader.
+func (cc *clientConn) dispatchUnplaced() {
+	for _, s := range cc.unplaced {
+		if !cc.checkLeader(s) {
+			cc.find(s)
+			s.holders.Add(-1)
+		}
+	}
+	cc.unplaced = nil
+}
+
+// tryPlace places a new request, unless that would block.
+func (cc *clientConn) tryPlace(s *stream, b *batch) bool {
+	ep := s.routing.TryPick()
+	return ep != nil && cc.placeOnShared(s, ep, b)
 }
 
 // placeOnShared places the request on an open shared connection, if it may use one. A client keeps its connection, also

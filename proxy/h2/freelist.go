@@ -10,6 +10,7 @@ package h2
 //	the member half, from the member's  | the response is complete; if the stream ends in
 //	  reader and its connection's queue |   any other way, the reference is never released
 //	a credit                            | the credit is applied
+//	a request that isn't placed at once | it is placed, or its search begins
 //	a search for a member               | the search ends
 //	clientConn.collect                  | never released
 //

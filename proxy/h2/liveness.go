@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
-	"golang.org/x/net/http2/hpack"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"etcdops/proxy/director"
@@ -156,27 +155,16 @@ func (m *memberConn) pingEarly(now time.Time) (sent bool) {
 	return true
 }
 
-// ping sends a PING. The last free one is followed by a cheap call, whose response allows more PINGs. The
-// reader ignores that response, like one to a stream that was reset. The caller must hold mu.
+// ping sends a PING. The last free one is followed by a cheap call, whose response allows more PINGs.
+// The caller must hold mu.
 func (m *memberConn) ping(now time.Time) {
 	m.pinged, m.induced, m.backoff = now, false, m.pingBackoff.Load()
 	m.appendFrame(http2.FramePing, 0, 0, make([]byte, 8))
 	m.watchBy(now.Add(m.overdueAfter()))
-	if m.pongs < freePings-1 || !m.admit() {
-		return
+	if m.pongs >= freePings-1 && m.admit() {
+		m.abandoned++ // the call takes a slot for a moment
+		m.sendOwnCall(healthpb.Health_Check_FullMethodName, "")
 	}
-	id := m.newStreamID()
-	m.abandoned++ // the call takes a slot for a moment
-	m.appendHeaders(id, []hpack.HeaderField{
-		{Name: ":method", Value: "POST"},
-		{Name: ":path", Value: healthpb.Health_Check_FullMethodName},
-		{Name: "content-type", Value: "application/grpc"},
-		{Name: "te", Value: "trailers"},
-		{Name: "via", Value: m.r.via},
-	}, "", false)
-	message := make([]byte, max(0, min(5, m.sendWin, m.initWin))) // an empty one, as far as the windows allow
-	m.sendWin -= int64(len(message))
-	m.appendFrame(http2.FrameData, http2.FlagDataEndStream, id, message)
 }
 
 // pingLessOften handles too_many_pings. Connections that are closed for the same rate count once.

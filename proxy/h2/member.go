@@ -3,6 +3,7 @@ package h2
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
 
 	"etcdops/proxy/director"
 	"etcdops/proxy/director/state"
@@ -27,15 +29,16 @@ type memberConn struct {
 	announce context.CancelFunc // cancels gotSettings
 
 	// Guarded by conn.mu.
-	maxStreams int64     // the member's MAX_CONCURRENT_STREAMS
-	abandoned  int       // calls reset without a response since the last check, which may still run
-	goaway     bool      // the connection accepts no new streams, and closes after its last stream
-	cause      error     // why we closed the connection, or nil
-	answered   bool      // the member has begun a response
-	progress   bool      // a stream has advanced since the last check
-	progressAt time.Time // when a check last saw that, or no stream
-	promptAt   time.Time // when a check last found no overdue call
-	debts      debts
+	maxStreams  int64     // the member's MAX_CONCURRENT_STREAMS
+	abandoned   int       // calls reset without a response since the last check, which may still run
+	goaway      bool      // the connection accepts no new streams, and closes after its last stream
+	cause       error     // why we closed the connection, or nil
+	answered    bool      // the member has begun a response
+	progress    bool      // a stream has advanced since the last check
+	progressAt  time.Time // when a check last saw that, or no stream
+	promptAt    time.Time // when a check last found no overdue call
+	debts       debts
+	leaderCheck leaderCheck
 	liveness
 
 	provoked atomic.Bool // the member closed the connection, perhaps because of a request
@@ -169,9 +172,28 @@ func (m *memberConn) newStreamID() uint32 {
 	return m.nextID - 2
 }
 
+// sendOwnCall sends a gRPC call with a short message, and returns its ID. It has no halfStream, so the reader drops its
+// response. The caller must hold mu.
+func (m *memberConn) sendOwnCall(method, message string, more ...hpack.HeaderField) uint32 {
+	id := m.newStreamID()
+	m.appendHeaders(id, append([]hpack.HeaderField{
+		{Name: ":method", Value: "POST"},
+		{Name: ":path", Value: method},
+		{Name: "content-type", Value: "application/grpc"},
+		{Name: "te", Value: "trailers"},
+		{Name: "via", Value: m.r.via},
+	}, more...), "", false)
+	data := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...)
+	data = data[:max(0, min(int64(len(data)), m.sendWin, m.initWin))] // as far as the windows allow; the call then fails
+	m.sendWin -= int64(len(data))
+	m.appendFrame(http2.FrameData, http2.FlagDataEndStream, id, data)
+	return id
+}
+
 // admit reports whether the connection accepts a new stream now. The caller must hold mu.
 func (m *memberConn) admit() bool {
-	return m.usableLocked() && int64(len(m.streams)+m.abandoned) < m.maxStreams && len(m.out) < outLimit
+	open := len(m.streams) + m.abandoned + min(len(m.leaderCheck.writes), 1)
+	return m.usableLocked() && int64(open) < m.maxStreams && len(m.out) < outLimit
 }
 
 // streamGone closes the connection after its last stream if it accepts no new ones; the caller must hold mu.

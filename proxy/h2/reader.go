@@ -133,6 +133,9 @@ func (rd *reader) now() time.Time {
 
 // flush flushes the reader's own connection, and the others that it wrote to.
 func (rd *reader) flush() {
+	if cc := rd.c.clientConn; cc != nil {
+		cc.dispatchUnplaced()
+	}
 	rd.b.add(rd.c)
 	rd.b.flush()
 }

@@ -32,8 +32,11 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 	switch {
 	case hs == nil && !known:
 		return connError{http2.ErrCodeProtocol, "HEADERS on an idle stream"}
-	case hs == nil:
-		return nil // the client has just reset the stream
+	case hs == nil: // the client has just reset the stream, or the call is the relay's own
+		if end {
+			m.endLeaderCheck(id, valueOf(fields, "grpc-status"), &m.rd.b)
+		}
+		return nil
 	case tooLarge:
 		return http2.StreamError{StreamID: id, Code: http2.ErrCodeEnhanceYourCalm}
 	}

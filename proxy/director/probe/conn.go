@@ -36,7 +36,7 @@ type conn struct {
 	lostLeader atomic.Bool // the member has ended the link for that reason, which also explains the calls that its closing ends
 	needsLogin atomic.Bool // the member has refused Status
 
-	listsMembers atomic.Bool   // see readQuietly
+	listsMembers atomic.Bool   // see quietRead
 	logsReads    atomic.Bool   // the same
 	userExists   atomic.Bool   // the same
 	term         atomic.Uint64 // the latest one that the member has named

@@ -65,7 +65,7 @@ func (t *Target) ask(ctx context.Context, p state.Probe, r *state.Result) (err e
 	case state.Read:
 		r.Took, err = c.read(ctx)
 	case state.AwaitLeader:
-		r.Took, r.IsLeaderless, err = c.awaitLeader(ctx, p)
+		err = c.awaitLeader(ctx, p, r)
 		r.IsLogged = c.logsReads.Load()
 	case state.WhoLeads:
 		r.Leader, r.Term = c.whoLeads(ctx)

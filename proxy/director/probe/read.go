@@ -16,6 +16,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"etcdops/discover/remote"
 	"etcdops/proxy/director/state"
@@ -29,24 +30,38 @@ func (c *conn) read(ctx context.Context) (time.Duration, error) { return c.readW
 // linearizableCall is a call that a member only answers after it has reached a leader.
 type linearizableCall func(context.Context, grpc.CallOption) (*etcdserverpb.ResponseHeader, error)
 
+var (
+	countRequest = &etcdserverpb.RangeRequest{Key: []byte("health"), CountOnly: true}
+	listRequest  = &etcdserverpb.MemberListRequest{Linearizable: true}
+)
+
 func (c *conn) countKey(ctx context.Context, option grpc.CallOption) (*etcdserverpb.ResponseHeader, error) {
-	request := &etcdserverpb.RangeRequest{Key: []byte("health"), CountOnly: true}
-	answer, err := etcdserverpb.NewKVClient(c.client).Range(ctx, request, option)
+	answer, err := etcdserverpb.NewKVClient(c.client).Range(ctx, countRequest, option)
 	return answer.GetHeader(), err
 }
 
-// readQuietly is for frequent reads. If the user in our certificate doesn't exist, a member logs a stack trace for each
-// Range (server/auth/store.go, isOpPermitted), but none for its member list.
-func (c *conn) readQuietly(ctx context.Context, option grpc.CallOption) (*etcdserverpb.ResponseHeader, error) {
-	if c.listsMembers.Load() {
-		answer, err := etcdserverpb.NewClusterClient(c.client).MemberList(ctx, &etcdserverpb.MemberListRequest{Linearizable: true}, option)
-		return answer.GetHeader(), err
+// quietRead is for frequent reads. If the user in our certificate doesn't exist, a member logs a stack trace for each
+// Range (server/auth/store.go, isOpPermitted), but none for its member list. If the call has been quiet, it sets sent.
+func (c *conn) quietRead(sent *state.LeaderRead) linearizableCall {
+	return func(ctx context.Context, option grpc.CallOption) (*etcdserverpb.ResponseHeader, error) {
+		if c.listsMembers.Load() {
+			answer, err := etcdserverpb.NewClusterClient(c.client).MemberList(ctx, listRequest, option)
+			*sent = describeRead(etcdserverpb.Cluster_MemberList_FullMethodName, listRequest, err)
+			return answer.GetHeader(), err
+		}
+		header, err := c.countKey(ctx, option)
+		*sent = describeRead(etcdserverpb.KV_Range_FullMethodName, countRequest, err)
+		if errors.Is(rpctypes.Error(err), rpctypes.ErrPermissionDenied) && !c.userExists.Load() {
+			*sent = state.LeaderRead{}
+			c.findQuietRead(ctx)
+		}
+		return header, err
 	}
-	header, err := c.countKey(ctx, option)
-	if errors.Is(rpctypes.Error(err), rpctypes.ErrPermissionDenied) && !c.userExists.Load() {
-		c.findQuietRead(ctx)
-	}
-	return header, err
+}
+
+func describeRead(method string, request proto.Message, result error) state.LeaderRead {
+	message, _ := proto.Marshal(request) // gRPC has just done the same
+	return state.LeaderRead{Method: method, Message: string(message), Code: status.Code(result)}
 }
 
 // findQuietRead is called after a Range was denied. The member list is linearizable since etcd 3.5, which also added
@@ -112,21 +127,26 @@ var errPaused = errors.New("the member has paused")
 
 // awaitLeader succeeds once the member has answered a linearizable read, or has said that it has no leader. A member
 // only says that when a call arrives, so it gets cheap ones while the read waits.
-func (c *conn) awaitLeader(ctx context.Context, p state.Probe) (took time.Duration, isLeaderless bool, err error) {
+func (c *conn) awaitLeader(ctx context.Context, p state.Probe, r *state.Result) error {
 	began := time.Now()
 	ctx, cancel := context.WithCancelCause(requireLeader(ctx))
 	var asking sync.WaitGroup
 	asking.Go(func() { cancel(c.pollLeader(ctx, p)) })
-	took, err = c.readWith(ctx, c.readQuietly)
+	var sent state.LeaderRead
+	took, err := c.readWith(ctx, c.quietRead(&sent))
 	cancel(nil)
 	asking.Wait()
 	switch {
 	case errors.Is(err, rpctypes.ErrNoLeader):
-		return 0, true, nil
+		r.IsLeaderless = true
 	case errors.Is(context.Cause(ctx), errPaused):
-		return time.Since(began), false, nil
+		r.Took = time.Since(began)
+	case err != nil:
+		return err
+	default:
+		r.Took, r.Read = took, sent
 	}
-	return took, false, err
+	return nil
 }
 
 // pollLeader returns rpctypes.ErrNoLeader, errPaused, or nil when ctx is done. After a pause that is long enough for

@@ -24,6 +24,7 @@ type Usage struct {
 	OpenWrites  int64     // the part of them that needs a leader
 	Sent        uint64    // such calls, in total
 	Stored      uint64    // successful writes, in total
+	InlineReads uint64    // leader checks that a relay has made, in total
 	// UsualDelay is how long an answer may take before that is unusual for the member, judging by its recent writes.
 	UsualDelay time.Duration
 	// RecentRead and RecentWrite are the latency of the latest such call, or the usual one if that is longer.

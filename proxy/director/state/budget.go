@@ -32,10 +32,11 @@ func (m *Machine) chargeProbe(e *endpoint, q Question) {
 	}
 }
 
-// creditCalls counts the calls since the last step.
+// creditCalls counts the calls and the relays' reads since the last step.
 func (m *Machine) creditCalls(usage map[ID]Usage) {
 	for id, u := range usage {
-		m.budget.debt = max(0, m.budget.debt-callPayment*int(u.Sent-m.usage[id].Sent))
+		reads, calls := int(u.InlineReads-m.usage[id].InlineReads), int(u.Sent-m.usage[id].Sent)
+		m.budget.debt = min(max(0, m.budget.debt+readPrice*reads-callPayment*calls), maxDebt)
 	}
 }
 

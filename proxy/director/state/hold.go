@@ -27,7 +27,7 @@ import (
 //	  before timers.LateHandOver    |             |
 //
 // A write needs a leader check unless its member has just answered a write or a linearizable read. Where the check is
-// expensive, it is only made after an overdue write.
+// expensive, it is only made after an overdue write. A prompt one may need no hold: see director/leader.go.
 //
 // Members are only asked because of a write, and once for all that wait. A write fails unsent just before its deadline
 // or, without one, after timers.MaxHold. It is sent despite a stop after half of that time, despite a second leader check
@@ -182,8 +182,8 @@ func (m *Machine) awaitLeader(e *endpoint, onNewConn bool) {
 		p.Question = Read
 	}
 	m.start(&h.probe, e, p, func(r Result) {
-		if r.IsLogged && e.link != nil {
-			e.link.logsReads = true
+		if l := e.link; l != nil {
+			l.logsReads, l.leaderRead = l.logsReads || r.IsLogged, r.Read
 		}
 		switch {
 		case r.IsLeaderless:

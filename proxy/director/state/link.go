@@ -15,6 +15,7 @@ type link struct {
 	member          member.MemberID // the one that answers; 0 if a proxy does
 	isDefragmenting bool
 	logsReads       bool
+	leaderRead      LeaderRead
 
 	ping        ProbeID
 	probedAt    time.Time // when the last check or ping ended

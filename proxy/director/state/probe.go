@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"time"
 
+	"google.golang.org/grpc/codes"
+
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -60,14 +62,23 @@ type Result struct {
 	Member  member.MemberID // the one that has answered; 0 if a proxy has
 	Took    time.Duration   // for a read or a check's read, not counting an election; for AwaitClose, how long the connection was idle
 
-	IsLeaderless bool // for AwaitLeader: the member says so
-	IsLogged     bool // for AwaitLeader: the member logs an error for each such read
+	IsLeaderless bool       // for AwaitLeader: the member says so
+	IsLogged     bool       // for AwaitLeader: the member logs an error for each such read
+	Read         LeaderRead // for AwaitLeader: what the member has answered, if a relay may repeat it
 
 	OpenedLink bool      // see Check
 	LinkHeard  time.Time // when Probe.Link last received anything
 
 	Leader member.MemberID // for WhoLeads; 0 if it is unknown
 	Term   uint64          // the same
+}
+
+// LeaderRead is a gRPC call that shows that a member has a leader. Which one that is depends on its auth. The zero value
+// is none.
+type LeaderRead struct {
+	Method  string
+	Message string     // encoded
+	Code    codes.Code // of the answer, which may be a refusal
 }
 
 func (r Result) apply(m *Machine) {

@@ -52,9 +52,10 @@ type Status struct {
 	Routing
 	Facts
 	Progress
-	Link      ProbeID
-	Reason    error // why it isn't serving, or nil
-	LogsReads bool  // see Result.IsLogged
+	Link       ProbeID
+	Reason     error      // why it isn't serving, or nil
+	LogsReads  bool       // see Result.IsLogged
+	LeaderRead LeaderRead // see Result.Read
 
 	isChecking      bool
 	pingRequestedAt time.Time
@@ -155,7 +156,7 @@ func (m *Machine) status(e *endpoint) *Status {
 		Reason: e.reason, label: e.name(), warmAt: e.warmAt, servedUntil: e.servedUntil,
 	}
 	if e.link != nil {
-		s.pingRequestedAt, s.LogsReads = e.link.requestedAt, e.link.logsReads
+		s.pingRequestedAt, s.LogsReads, s.LeaderRead = e.link.requestedAt, e.link.logsReads, e.link.leaderRead
 	}
 	if e.isFallback { // any member may answer there
 		s.label = e.url

@@ -146,7 +146,7 @@ const (
 	// MinLeaderSeenTTL is how long an answer at least shows that a member has a leader. If that one dies, the writes of
 	// this time are lost.
 	MinLeaderSeenTTL = 10 * time.Millisecond
-	// CheapLeaderCheck is what the check may always add to a write.
+	// CheapLeaderCheck is what the check may always add to a write. It is also the timeout of an inline check.
 	CheapLeaderCheck = 10 * time.Millisecond
 	// MaxLeaderCheck is what it may add to a write that takes at least as long itself.
 	MaxLeaderCheck = 50 * time.Millisecond
