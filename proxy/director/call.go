@@ -141,7 +141,7 @@ func (c *Call) Served(e *Endpoint, now time.Time, latency time.Duration, hasStor
 // e is the endpoint that has the call, or nil. A client that leaves early says nothing about the cluster.
 func (c *Call) Abandon(e *Endpoint, latency time.Duration) {
 	waited := time.Since(c.Began)
-	if c.IsProbe || c.mayStaySilent() || c.API == stats.Other || waited < min(policy.WaitLimit(c.Timeout), timers.ClientTimeout) {
+	if c.IsProbe || c.MayStaySilent() || c.API == stats.Other || waited < min(policy.WaitLimit(c.Timeout), timers.ClientTimeout) {
 		return
 	}
 	if !c.AwaitsEvent() {

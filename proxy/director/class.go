@@ -61,15 +61,15 @@ func ClassifyHTTP(call policy.Call, method, target string, isWebSocket, isReadOn
 }
 
 // AwaitsEvent reports whether the call waits for an event, so that a late response is no sign of a failure.
-func (c *Class) AwaitsEvent() bool { return c.Shape == policy.Watch || c.mayStaySilent() }
+func (c *Class) AwaitsEvent() bool { return c.Shape == policy.Watch || c.MayStaySilent() }
 
 // IsOrdinary reports whether the call has one prompt answer, and Call.Review only ends it because its member has stalled.
 func (c *Class) IsOrdinary() bool {
 	return c.Shape == policy.Unary && c.Call != 0 && !c.Call.MeansOneMember() && !c.Call.IsLogin()
 }
 
-// mayStaySilent reports whether a working member may not even begin its response for hours.
-func (c *Class) mayStaySilent() bool { return c.Shape == policy.Wait || c.Shape == policy.Observe }
+// MayStaySilent reports whether a working member may not even begin its response for hours.
+func (c *Class) MayStaySilent() bool { return c.Shape == policy.Wait || c.Shape == policy.Observe }
 
 // DrainClass returns the class of a call that was sent. mayResend is the result of Call.MayResend.
 func (c *Class) DrainClass(mayResend, hasResponded bool) state.DrainClass {

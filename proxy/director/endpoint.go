@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -98,33 +97,13 @@ func (e *Endpoint) Dial(ctx context.Context, proto string) (net.Conn, error) {
 	return e.DialAt(ctx, e.Address, proto)
 }
 
-// DialAt is like probe.Target.Connect. The kernel accepts connections even if the member's process is frozen. So DialAt
-// requests a check if it takes long, and gives up when the endpoint's link ends. While the member is down, most calls get
-// the error of another call's attempt.
+// DialAt is like probe.Target.Connect. The kernel accepts connections even if the member's process is frozen, so the relay
+// must review the calls that wait for it. While the member is down, most calls get the error of another call's attempt.
 func (e *Endpoint) DialAt(ctx context.Context, address, proto string) (net.Conn, error) {
-	before, began := e.Status(), time.Now()
-	if failed := e.lastDial.Load(); failed != nil && !before.IsUsable && !e.takeDialTurn(failed) {
+	began := time.Now()
+	if failed := e.lastDial.Load(); failed != nil && !e.Status().IsUsable && !e.takeDialTurn(failed) {
 		return nil, failed.err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	isOver := func(v *view) bool {
-		now := v.status(e)
-		// If the network has only lost the link, the member itself is fine.
-		if before.Link != 0 && now.Link != before.Link && !now.LinkLostAt.After(before.LinkLostAt) {
-			cancel(state.ErrGone)
-		}
-		return ctx.Err() != nil
-	}
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		if !e.d.await(ctx.Done(), timers.PromptOnNewConn.At(before.RTT), isOver) {
-			e.RequestCheck()
-			e.d.await(ctx.Done(), forever, isOver)
-		}
-	})
-	defer watching.Wait()
-	defer cancel(nil)
-
 	c, err := e.target.Connect(ctx, address, proto, e.ping())
 	switch {
 	case ctx.Err() != nil, errors.Is(err, probe.ErrOnlyGRPC):

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"etcdops/discover/remote"
+	"etcdops/proxy/director/state"
 	"etcdops/proxy/director/timers"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
@@ -77,6 +78,9 @@ func (c *Call) AwaitConnection(e *Endpoint, isDialled <-chan struct{}) error {
 		case <-isDialled:
 			return nil
 		case now := <-time.After(owed.NextReview(time.Now())):
+			if c.wasUsable && !e.Status().IsUsable {
+				return state.ErrGone
+			}
 			if c.isOutOfTime(now) || c.Client.Status().IsGone || c.Review(e, &owed, true, now) {
 				return ErrOverdue
 			}

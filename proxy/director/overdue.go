@@ -14,7 +14,8 @@ import (
 // When is a call overdue, and what follows?
 //
 // A call is overdue after twice the longest time that its member has recently needed for reads, or for writes. The member
-// is then checked, which shows whether it has a leader, or has stalled while another one answers.
+// is then checked, which shows whether it has a leader, or has stalled while another one answers. Any answer that
+// is missing for timers.Overdue also requests a check, which is rate-limited.
 //
 //	the overdue call              | ends
 //	------------------------------+----------------------------------------------------------------------------
@@ -58,11 +59,14 @@ func (o *Owed) hasOutlastedCheck(s *state.Status, waited time.Duration) bool {
 // sent, or may be sent again.
 func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mustEnd bool) {
 	s, waited := e.Status(), now.Sub(o.Since)
+	if waited >= timers.Overdue {
+		e.RequestCheck()
+	}
 	limit := e.OverdueAfter(c.IsWrite, now)
 	if c.Shape == policy.KeepAlive { // it waits for no disk
 		limit = min(limit, timers.PromptOnLink.At(s.RTT))
 	}
-	if waited < limit || c.mayStaySilent() || c.Call == 0 || c.Call.MeansOneMember() {
+	if waited < limit || c.MayStaySilent() || c.Call == 0 || c.Call.MeansOneMember() {
 		return false
 	}
 	if c.needsLeader() && e.leader.seenAt.age(now) >= limit {
@@ -88,7 +92,7 @@ func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mu
 	return mustEnd || isRetryable && s.IsStalled && !c.Session.hasToken()
 }
 
-// OverdueAfter returns how long a read or a write must have waited before Call.Review can have any effect. A few calls that are
+// OverdueAfter returns how long a read or a write must have waited to be overdue. A few calls that are
 // large, or have outlasted a pause, don't hide the next fault.
 func (e *Endpoint) OverdueAfter(isWrite bool, now time.Time) time.Duration {
 	v, reads, writes := e.d.current(), &e.pace[stats.Read], &e.pace[stats.Write]

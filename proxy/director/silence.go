@@ -54,8 +54,8 @@ func (s *Silence) Advance(e *state.Status, now time.Time, timeout time.Duration)
 // ErrFormerEndpoint is the cause with which relays close a connection for Endpoint.IsGivenUp.
 var ErrFormerEndpoint = errors.New("no answer at a former endpoint")
 
-// IsGivenUp reports whether a connection whose calls have been overdue for this time has to be closed, because it leads
+// IsGivenUp reports whether a connection that has owed an answer for this time has to be closed, because it leads
 // to a former fallback. No check would ever drain it.
-func (e *Endpoint) IsGivenUp(overdueFor time.Duration) bool {
-	return e.Fallback && e.IsRemoved() && overdueFor >= timers.KeepAliveTimeout
+func (e *Endpoint) IsGivenUp(waited time.Duration) bool {
+	return e.Fallback && e.IsRemoved() && waited >= timers.Overdue+timers.KeepAliveTimeout
 }

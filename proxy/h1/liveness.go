@@ -34,18 +34,15 @@ func (cc *clientConn) watch() {
 		}
 	}
 	now, isOwed := since.Add(waited), cc.updateOwed(m)
-	isLate := isOwed && now.Sub(m.owed.Since) >= timers.Overdue
 	switch {
 	case cc.unwatch == nil:
 		cc.unwatch = cc.notifyGone(func() { check(); cc.cancelRequest() })
 	case !m.checked && waited >= timers.Overdue:
 		m.checked = true
 		check()
-		if cc.x.class.Shape == policy.Wait || isLate {
+		if cc.x.class.Shape == policy.Wait || m.sock.Load() == nil { // no review covers these
 			m.ep.RequestCheck()
 		}
-	case m.renews.Load() && isLate:
-		m.ep.RequestCheck()
 	case waited >= timers.KeepAlive/2 && now.Sub(m.pinged) >= timers.Overdue:
 		m.pinged = now
 		m.ep.RequestPing()
@@ -54,7 +51,7 @@ func (cc *clientConn) watch() {
 		m.cancel(director.ErrOverdue)
 		return
 	}
-	if isLate && m.ep.IsGivenUp(waited-timers.Overdue) {
+	if isOwed && m.ep.IsGivenUp(now.Sub(m.owed.Since)) {
 		m.cancel(director.ErrFormerEndpoint)
 		return
 	}

@@ -6,6 +6,8 @@
 // dispatch asks the director for a member and places the stream on a connection to it. The stream
 // then has a halfStream on each connection, which forwards data and flow-control credit.
 //
+// A lone write first waits for a read: see leader_check.go.
+//
 // A request that isn't gRPC gets a [Bridge] instead of a member, and the HTTP/1.1 relay serves it.
 //
 // Each connection has one goroutine that reads. It handles all frames in its buffer, and then
@@ -13,7 +15,7 @@
 // that doesn't read can't block the reader of another connection. A goroutine that holds a stream's
 // mu may lock a connection's mu, but it must never hold the mu of two connections at the same time.
 //
-// liveness.go notices connections that the network has lost, and owed.go and overdue.go calls that a member doesn't answer.
+// liveness.go notices connections that the network has lost, and owed.go calls that a member doesn't answer.
 //
 // # Attempts
 //

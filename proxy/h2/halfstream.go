@@ -39,8 +39,6 @@ type halfStream struct {
 	gotEnd  bool // END_STREAM or RST_STREAM was received
 	replied bool // a member's HEADERS were received
 	asking  bool // data was sent to a member, and none has been received since
-	overdue bool // a member's answer was already missing at the last check
-	checked bool // a lock or an election has caused a check of its member
 
 	retryable bool             // the request may be sent again; for those who only hold the member connection's lock
 	forwarded bool             // the member has sent more than a header that is kept

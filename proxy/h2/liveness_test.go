@@ -45,37 +45,6 @@ const (
 	pathSnapshot  = "/etcdserverpb.Maintenance/Snapshot"
 )
 
-// A member is checked if a call has been waiting since the last check. For a lock, it is checked only once.
-func TestOverdue(t *testing.T) {
-	for _, test := range []struct {
-		path string
-		half halfStream
-		want string // for three checks: calls, locks or nothing
-	}{
-		{pathRange, halfStream{sentEnd: true}, "-cc"},
-		{pathRange, halfStream{}, "---"},
-		{pathRange, halfStream{sentEnd: true, replied: true}, "---"},
-		{pathWatch, halfStream{replied: true, left: 1}, "---"},
-		{pathWatch, halfStream{asking: true, left: 1}, "-cl"},
-		{pathKeepAlive, halfStream{asking: true, replied: true, left: 1}, "-cc"},
-		{pathKeepAlive, halfStream{asking: true, replied: true}, "---"}, // its client doesn't read
-		{pathSnapshot, halfStream{sentEnd: true, replied: true, left: 1}, "-cc"},
-		{pathSnapshot, halfStream{sentEnd: true, replied: true}, "---"},
-		{"/v3electionpb.Election/Observe", halfStream{sentEnd: true}, "-cl"},
-		{pathKeepAlive, halfStream{replied: true}, "---"},
-		{"/v3lockpb.Lock/Lock", halfStream{sentEnd: true}, "-cl"},
-		{"/v3electionpb.Election/Campaign", halfStream{sentEnd: true}, "-cl"},
-	} {
-		test.half.s = &stream{call: policy.CallOf(test.path)}
-		m := &memberConn{conn: &conn{streams: map[uint32]*halfStream{1: &test.half}}}
-		for i, want := range test.want {
-			if calls, locks := m.markOverdue(); calls != (want == 'c') || locks != (want == 'l') {
-				t.Errorf("%s, check %d of %s: calls %v, locks %v", test.path, i+1, test.want, calls, locks)
-			}
-		}
-	}
-}
-
 func defaultPings(r *Relay) { r.Pings = DefaultPings }
 
 // startForgetful starts a member whose first connection is lost once a request has arrived on it.

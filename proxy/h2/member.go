@@ -36,7 +36,6 @@ type memberConn struct {
 	answered    bool      // the member has begun a response
 	progress    bool      // a stream has advanced since the last check
 	progressAt  time.Time // when a check last saw that, or no stream
-	promptAt    time.Time // when a check last found no overdue call
 	debts       debts
 	leaderCheck leaderCheck
 	liveness

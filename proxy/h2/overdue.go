@@ -6,17 +6,13 @@ import (
 
 	"golang.org/x/net/http2"
 
-	"etcdops/proxy/director"
 	"etcdops/proxy/director/state"
-	"etcdops/proxy/policy"
 )
 
-// This file examines a member connection's streams every second, and ends calls that have to move.
+// This file examines a member connection every second, and ends calls that have to move.
 
-// check is called every second. It looks for calls that are overdue although the connection may work, and
-// applies ReadTimeout. If the pool is unused, the connection closes after its last stream.
+// check is called every second. It applies ReadTimeout. If the pool is unused, the connection closes after its last stream.
 func (m *memberConn) check(now time.Time, unused bool) {
-	defer m.onDrain()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.abandoned = 0; unused {
@@ -28,44 +24,10 @@ func (m *memberConn) check(now time.Time, unused bool) {
 	}
 	if limit := m.r.ReadTimeout; limit > 0 && now.Sub(m.progressAt) > limit {
 		m.closeBecause(errors.New("no response within --proxy-read-timeout"))
-		return
 	}
-	calls, locks := m.markOverdue()
-	if !calls {
-		m.promptAt = now
-	}
-	switch {
-	case calls && m.ep.IsGivenUp(now.Sub(m.promptAt)):
-		m.closeBecause(director.ErrFormerEndpoint)
-	case calls:
-		m.ep.RequestCheck()
-		if now.Sub(m.heard) > m.overdueAfter() {
-			m.pingEarly(time.Now())
-		}
-	case locks:
+	if m.pool.isPinned && len(m.streams) > 0 {
 		m.ep.RequestPing()
 	}
-}
-
-// markOverdue reports whether any call's answer has been missing since the last check. Those that may rightly wait for
-// hours count only once, and then as locks, because each check of a member needs a quorum. The caller must hold mu.
-func (m *memberConn) markOverdue() (calls, locks bool) {
-	for _, hs := range m.streams {
-		if hs.overdue && hs.checked {
-			locks = true
-		} else if hs.overdue {
-			calls, hs.checked = true, hs.s.call.Waits()
-		}
-		switch hs.s.call.Kind() {
-		case policy.Unary, policy.Wait, policy.Observe:
-			hs.overdue = hs.sentEnd && !hs.replied
-		case policy.Stream: // unless a slow client has closed the window
-			hs.overdue = hs.sentEnd && hs.left > 0
-		case policy.KeepAlive, policy.Watch:
-			hs.overdue = hs.asking && hs.left > 0
-		}
-	}
-	return calls, locks
 }
 
 // drainCalls ends the calls of this class and of lower ones. If none is left, it closes the connection. The caller must hold mu.

@@ -40,10 +40,8 @@ func (hs *halfStream) onAsked(p []byte, end bool, now time.Time) {
 		}
 		isOwed = hs.renewals.asked.Add(p) > hs.renewals.answered.Add(nil)
 	case policy.Watch:
-		isOwed = len(p) > 0 && !hs.replied
-	case policy.Wait, policy.Observe:
-		isOwed = false
-	case policy.Unary, policy.Stream:
+		isOwed = len(p) > 0
+	case policy.Unary, policy.Stream, policy.Wait, policy.Observe:
 	}
 	if isOwed && !hs.detached {
 		hs.c.member.addDebt(hs, now)
@@ -60,9 +58,16 @@ func (hs *halfStream) onAnswered(p []byte) {
 		hs.latency = m.heard.Sub(m.debts.slots[hs.debt-1].Since)
 	}
 	m.removeDebt(hs)
-	if r != nil && r.answered.Add(p) < r.asked.Add(nil) && !hs.detached {
+	owesMore := hs.s.routing.Shape == policy.Stream && hs.sentEnd && len(p) > 0 || r != nil && r.answered.Add(p) < r.asked.Add(nil)
+	if owesMore && !hs.detached {
 		m.addDebt(hs, m.heard)
 	}
+}
+
+// mayStayOpen reports whether the stream's debt only causes one check, and ends nothing. A lock may wait for hours, some
+// requests on a watch stream get no answer, and a long response may pause.
+func (hs *halfStream) mayStayOpen() bool {
+	return hs.s.routing.MayStaySilent() || hs.replied && hs.renewals == nil
 }
 
 func (m *memberConn) addDebt(hs *halfStream, now time.Time) {
@@ -97,10 +102,11 @@ func (m *memberConn) reviewDebts(now time.Time) {
 		return
 	}
 	var ending []*halfStream
+	var oldest time.Duration
 	hasWrite := false
-	next := timers.MinOverdue.Base                                  // for the calls that are still to come
-	readLimit := min(m.ep.OverdueAfter(false, now), timers.Overdue) // also for renewals
-	writeLimit := m.ep.OverdueAfter(true, now)
+	next := timers.MinOverdue.Base // for the calls that are still to come
+	readLimit := min(m.ep.OverdueAfter(false, now), timers.Overdue)
+	writeLimit := min(m.ep.OverdueAfter(true, now), timers.Overdue)
 	for i := range m.debts.slots {
 		d := &m.debts.slots[i]
 		if d.hs == nil {
@@ -115,13 +121,25 @@ func (m *memberConn) reviewDebts(now time.Time) {
 			continue
 		}
 		next = min(next, d.NextReview(now))
-		// A slow client may have closed the window.
-		if d.hs.left > 0 && d.hs.s.routing.Review(m.ep, &d.Owed, d.hs.retryable, now) {
-			ending = append(ending, d.hs)
+		switch hs := d.hs; {
+		case hs.left <= 0: // a slow client has closed the window
+		case !hs.mayStayOpen():
+			oldest = max(oldest, waited)
+			if hs.s.routing.Review(m.ep, &d.Owed, hs.retryable, now) {
+				ending = append(ending, hs)
+			}
+		case waited >= timers.Overdue:
+			m.ep.RequestCheck()
+			m.removeDebt(hs)
 		}
 	}
 	m.watchBy(now.Add(max(next, timers.MinReviewInterval)))
 	m.endStreams(ending, director.ErrOverdue)
+	if m.ep.IsGivenUp(oldest) {
+		m.closeBecause(director.ErrFormerEndpoint)
+	} else if min(oldest, now.Sub(m.heard)) >= timers.Overdue && len(m.streams) > 0 { // it may have been lost since its last PING
+		m.pingEarly(now)
+	}
 	if !hasWrite {
 		return
 	}

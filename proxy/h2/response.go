@@ -23,7 +23,7 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 	hs := m.streams[id]
 	known, isKept := m.wasOpened(id), hs != nil && !hs.replied && !end && m.keepHeaders(hs, fields)
 	if m.pongs = 0; hs != nil {
-		hs.replied, hs.overdue, m.answered, m.progress = true, false, true, true
+		hs.replied, m.answered, m.progress = true, true, true
 		hs.gotEnd, hs.forwarded = hs.gotEnd || end, !isKept
 		hs.attempt.Close()
 		hs.onAnswered(nil)
@@ -159,7 +159,7 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) (err error) {
 	if hs.asking {
 		hs.s.routing.Served(m.ep, m.heard, hs.latency, stats.GRPCStored(hs.s.call, p))
 	}
-	hs.asking, hs.overdue, hs.checked, m.pongs, m.progress = false, false, false, 0, true
+	hs.asking, m.pongs, m.progress = false, 0, true
 	hs.forwarded = true
 	hs.consumed(int64(done), done == len(p))
 	if end {

@@ -231,9 +231,6 @@ func (s *stream) cancel(b *batch) {
 		m.abandoned++
 	}
 	hs.rst(http2.ErrCodeCancel)
-	if hs.overdue && !hs.checked { // the next check of the connection would no longer find this stream
-		m.ep.RequestCheck()
-	}
 }
 
 // fail answers the client with a gRPC status and more fields. If the response has already begun,

@@ -151,9 +151,6 @@ func init() {
 // Kind returns how the call is answered.
 func (c Call) Kind() Kind { return calls[c].kind }
 
-// Waits reports whether the call waits for an event, so that a late response is no sign of a failure.
-func (c Call) Waits() bool { return c.Kind() == Watch || c.Kind() == Wait || c.Kind() == Observe }
-
 // ChangesNothing reports whether the call may be sent to a second member.
 func (c Call) ChangesNothing() bool { return calls[c].access == read || calls[c].access == repeatable }
 

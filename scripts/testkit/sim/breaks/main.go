@@ -46,6 +46,10 @@ var mutations = []mutation{
 		"TestLostLeaderCostsOneElection", "want success",
 	},
 	{
+		"any end of an inline check shows a leader", "proxy/h2/leader_check.go", "status == c.status", "true",
+		"TestFailedInlineCheckProvesNothing", "want success",
+	},
+	{
 		"a stuck renewal stays", "proxy/director/overdue.go", "return c.reviewRenewal(e, o, waited)", "return false",
 		"TestLeasesOutlastLostLeader", "although a leader could be reached",
 	},

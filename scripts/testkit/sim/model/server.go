@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/etcdserverpb/gw"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
@@ -66,6 +67,7 @@ func (p *process) serveClients() {
 	pb.RegisterKVServer(p.grpc, s)
 	pb.RegisterWatchServer(p.grpc, s)
 	pb.RegisterLeaseServer(p.grpc, s)
+	v3lockpb.RegisterLockServer(p.grpc, v3lockpb.UnimplementedLockServer{}) // only for interceptors
 	pb.RegisterAuthServer(p.grpc, s)
 	pb.RegisterMaintenanceServer(p.grpc, s)
 	p.health = health.NewServer()

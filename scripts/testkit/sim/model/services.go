@@ -54,6 +54,14 @@ func (s *services) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusR
 	})
 }
 
+// Snapshot sends one empty part. Its end is the call "Maintenance.Snapshot.End" to an interceptor.
+func (s *services) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_SnapshotServer) error {
+	if err := stream.Send(&pb.SnapshotResponse{}); err != nil {
+		return err
+	}
+	return s.p.runInterceptor(stream.Context(), Call{Method: "Maintenance.Snapshot.End"})
+}
+
 func write[Response any](ctx context.Context, p *process, request *pb.InternalRaftRequest) (*Response, error) {
 	if err := p.checkToken(ctx); err != nil {
 		return nil, err
