@@ -59,7 +59,7 @@ func (o *Owed) hasOutlastedCheck(s *state.Status, waited time.Duration) bool {
 // sent, or may be sent again.
 func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mustEnd bool) {
 	s, waited := e.Status(), now.Sub(o.Since)
-	if waited >= timers.Overdue {
+	if waited >= timers.Overdue && !c.Call.Defragments() && c.API != stats.Other { // those may take minutes, as a profile does
 		e.RequestCheck()
 	}
 	limit := e.OverdueAfter(c.IsWrite, now)
@@ -92,8 +92,8 @@ func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mu
 	return mustEnd || isRetryable && s.IsStalled && !c.Session.hasToken()
 }
 
-// OverdueAfter returns how long a read or a write must have waited to be overdue. A few calls that are
-// large, or have outlasted a pause, don't hide the next fault.
+// OverdueAfter returns how long a read or a write must have waited to be overdue. A few calls that are large, or have
+// outlasted a pause, don't hide the next fault.
 func (e *Endpoint) OverdueAfter(isWrite bool, now time.Time) time.Duration {
 	v, reads, writes := e.d.current(), &e.pace[stats.Read], &e.pace[stats.Write]
 	rtt := v.status(e).RTT

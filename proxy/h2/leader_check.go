@@ -1,6 +1,7 @@
 package h2
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -23,22 +24,20 @@ type leaderCheck struct {
 	writes  []*stream
 }
 
-// checkLeader reports whether the request now waits for an inline check. All clients use the same connection for that,
-// so that they share the read.
+// checkLeader reports whether the request now waits for an inline check. All clients use the first free connection for
+// that, so that they share the read.
 func (cc *clientConn) checkLeader(s *stream) bool {
 	ep, read := s.routing.InlineCheck()
-	if ep == nil {
-		return false
-	}
-	conns := cc.r.pool(poolKey{ep: ep}).list()
-	return len(conns) > 0 && conns[0].joinLeaderCheck(s, read, &cc.rd.b)
+	return ep != nil && slices.ContainsFunc(cc.r.pool(poolKey{ep: ep}).list(), func(m *memberConn) bool {
+		return m.joinLeaderCheck(s, read, &cc.rd.b)
+	})
 }
 
 func (m *memberConn) joinLeaderCheck(s *stream, read state.LeaderRead, b *batch) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := &m.leaderCheck
-	if !m.admit() || len(c.writes) >= m.r.MaxStreams {
+	if c.id == 0 && !m.admit() || len(c.writes) >= m.r.MaxStreams {
 		return false
 	}
 	if c.id == 0 {
@@ -51,6 +50,7 @@ func (m *memberConn) joinLeaderCheck(s *stream, read state.LeaderRead, b *batch)
 			m.endLeaderCheck(id, "", &b)
 			b.flush()
 		})
+		m.expect()
 		m.r.tasks.Add(1)
 		b.add(m.conn)
 	}

@@ -50,24 +50,18 @@ func (hs *halfStream) onAsked(p []byte, end bool, now time.Time) {
 
 // onAnswered records a response's header, or its data. The caller must hold c.mu.
 func (hs *halfStream) onAnswered(p []byte) {
-	m, r := hs.c.member, hs.renewals
-	if r != nil && len(p) == 0 {
+	m, r, isLong := hs.c.member, hs.renewals, hs.s.routing.Shape == policy.Stream && hs.sentEnd
+	if (r != nil || isLong) && len(p) == 0 {
 		return
 	}
 	if hs.debt != 0 {
 		hs.latency = m.heard.Sub(m.debts.slots[hs.debt-1].Since)
 	}
 	m.removeDebt(hs)
-	owesMore := hs.s.routing.Shape == policy.Stream && hs.sentEnd && len(p) > 0 || r != nil && r.answered.Add(p) < r.asked.Add(nil)
+	owesMore := isLong || r != nil && r.answered.Add(p) < r.asked.Add(nil)
 	if owesMore && !hs.detached {
 		m.addDebt(hs, m.heard)
 	}
-}
-
-// mayStayOpen reports whether the stream's debt only causes one check, and ends nothing. A lock may wait for hours, some
-// requests on a watch stream get no answer, and a long response may pause.
-func (hs *halfStream) mayStayOpen() bool {
-	return hs.s.routing.MayStaySilent() || hs.replied && hs.renewals == nil
 }
 
 func (m *memberConn) addDebt(hs *halfStream, now time.Time) {
@@ -98,7 +92,7 @@ func (m *memberConn) removeDebt(hs *halfStream) {
 // reviewDebts ends the calls that the director wants elsewhere, and the whole connection if a write waits at a dead
 // machine. The caller must hold mu.
 func (m *memberConn) reviewDebts(now time.Time) {
-	if len(m.debts.free) == len(m.debts.slots) {
+	if len(m.debts.free) == len(m.debts.slots) || m.defrag != nil { // a defragmentation is expected to take long
 		return
 	}
 	var ending []*halfStream
@@ -121,16 +115,12 @@ func (m *memberConn) reviewDebts(now time.Time) {
 			continue
 		}
 		next = min(next, d.NextReview(now))
-		switch hs := d.hs; {
-		case hs.left <= 0: // a slow client has closed the window
-		case !hs.mayStayOpen():
-			oldest = max(oldest, waited)
-			if hs.s.routing.Review(m.ep, &d.Owed, hs.retryable, now) {
-				ending = append(ending, hs)
-			}
-		case waited >= timers.Overdue:
-			m.ep.RequestCheck()
-			m.removeDebt(hs)
+		if d.hs.left <= 0 { // a slow client has closed the window
+			continue
+		}
+		oldest = max(oldest, waited)
+		if m.review(d, now) {
+			ending = append(ending, d.hs)
 		}
 	}
 	m.watchBy(now.Add(max(next, timers.MinReviewInterval)))
@@ -149,4 +139,19 @@ func (m *memberConn) reviewDebts(now time.Time) {
 	} else if owes {
 		m.watchBy(now.Add(left))
 	}
+}
+
+// review reports whether a call must end. Some silences only cause a check: a long response may pause, a lock may wait for
+// hours, and some requests on a watch stream get no answer. For the last two, one check is enough.
+func (m *memberConn) review(d *debt, now time.Time) (mustEnd bool) {
+	switch hs, call := d.hs, &d.hs.s.routing; {
+	case hs.renewals != nil, !hs.replied && !call.MayStaySilent():
+		return call.Review(m.ep, &d.Owed, hs.retryable, now)
+	case now.Sub(d.Since) >= timers.Overdue:
+		m.ep.RequestCheck()
+		if call.AwaitsEvent() {
+			m.removeDebt(hs)
+		}
+	}
+	return false
 }

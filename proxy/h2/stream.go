@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/policy"
 )
 
@@ -229,6 +230,9 @@ func (s *stream) cancel(b *batch) {
 			return
 		}
 		m.abandoned++
+	}
+	if hs.debt != 0 && time.Since(m.debts.slots[hs.debt-1].Since) >= timers.SlowCall {
+		m.ep.RequestCheck() // a client with a short timeout leaves before any review
 	}
 	hs.rst(http2.ErrCodeCancel)
 }

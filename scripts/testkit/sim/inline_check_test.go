@@ -94,6 +94,15 @@ func TestFailedInlineCheckProvesNothing(t *testing.T) {
 	})
 }
 
+// The read finds that out, and the write isn't lost.
+func TestInlineCheckOnLostConnection(t *testing.T) {
+	Run(t, Config{Prefer: "m2"}, func(w *World) {
+		c, _ := inlineReads(w, nil)
+		w.LoseConnections(w.M2)
+		c.Put("k").Succeeds().Within(second)
+	})
+}
+
 // A read that outlasts the inline check would be made twice for each write.
 func TestInlineCheckIsOnlyForPromptReads(t *testing.T) {
 	Run(t, Config{Prefer: "m2"}, func(w *World) {

@@ -118,12 +118,13 @@ func (w *World) checkLeaks() {
 		w.Expect(count.Count == 0, "leak: %d of the kind %q count as open", count.Count, count.Reason)
 	}
 	w.Expect(p.Memory.Used() == 0, "leak: %d bytes count as used", p.Memory.Used())
-	pooled := 0 // connections, each with its reader
+	pools := 1 + min(1, w.Received("Lock.Lock")+w.Received("Maintenance.Snapshot")) // those calls have their own
+	pooled := 0                                                                     // connections, each with its reader
 	for _, count := range stats.MemberConnections {
 		if count.Protocol == "http2" {
 			pooled += int(count.Count)
 			// A pool has one connection for each core. Those that a fault has made silent may recover beside their substitutes.
-			w.Expect(int(count.Count) <= runtime.GOMAXPROCS(0)*(1+8*len(w.faults)), "leak: %d connections to %s", count.Count, count.Member)
+			w.Expect(int(count.Count) <= pools*runtime.GOMAXPROCS(0)*(1+8*len(w.faults)), "leak: %d connections to %s", count.Count, count.Member)
 		}
 	}
 	w.Expect(len(p.process.Peers()) <= len(w.Cluster.Voters())+pooled, "leak: an idle proxy has connections to %v", p.process.Peers())

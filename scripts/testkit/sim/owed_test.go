@@ -2,7 +2,9 @@ package sim
 
 import (
 	"context"
+	"net/http"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -31,6 +33,58 @@ func TestMissingAnswerRevealsHangingDatabase(t *testing.T) {
 		call.begin(w.Client(GRPC))
 		took := w.Until("m2 has failed", func() bool { return !w.Proxy.Endpoint(w.M2).Used })
 		w.Expect(took < 3500*ms, "that took %v", took)
+	})
+}
+
+// The client gives up each call before it is overdue, and its watch keeps the connection busy.
+func TestShortTimeoutsRevealHangingDatabase(t *testing.T) {
+	calls := map[string]rareCall{"read": {grpc: pb.KV_Range_FullMethodName}, "lock": rareCalls["lock"], "status": rareCalls["status"]}
+	runEach(t, Config{Prefer: "m2"}, calls, func(w *World, call rareCall) {
+		c := w.Client(GRPC)
+		c.Watch("k")
+		w.Sleep(second)
+		w.M2.Intercept(hangOn("KV.Range", call.method))
+		ctx, cancel := context.WithCancel(c.ctx)
+		time.AfterFunc(50*ms, cancel)
+		_ = c.conn.Invoke(ctx, call.grpc, &emptypb.Empty{}, &emptypb.Empty{})
+		w.Sleep(2 * second)
+		w.Expect(!w.Proxy.Endpoint(w.M2).Used, "m2 is still used")
+	})
+}
+
+// The member passes the first check.
+func TestPausedSnapshotRepeatsCheck(t *testing.T) {
+	Run(t, Config{Prefer: "m2"}, func(w *World) {
+		w.M2.Intercept(hangOn("Maintenance.Snapshot.End"))
+		rareCalls["half a snapshot"].begin(w.Client(GRPC))
+		w.Sleep(3 * second)
+		w.M2.Intercept(hangOn("KV.Range"))
+		w.Sleep(6 * second)
+		w.Expect(!w.Proxy.Endpoint(w.M2).Used, "m2 is still used")
+	})
+}
+
+func TestLongRequestsRepeatNoCheck(t *testing.T) {
+	lines := map[string]string{"gRPC": "", "JSON": "POST /v3/maintenance/defragment", "profile": "GET /debug/pprof/profile"}
+	runEach(t, Config{Prefer: "m2"}, lines, func(w *World, line string) {
+		done := make(chan struct{})
+		defer close(done)
+		handleHTTP(w.M2, func(http.ResponseWriter, *http.Request) { <-done })
+		w.M2.Intercept(func(_ context.Context, call model.Call) error {
+			if call.Method == "Maintenance.Defragment" {
+				<-done
+			}
+			return nil
+		})
+		if line == "" {
+			rareCall{grpc: pb.Maintenance_Defragment_FullMethodName}.begin(w.Client(GRPC))
+		} else {
+			w.Client(JSON).sendHTTP(line)
+		}
+		w.Sleep(3 * second)
+		before := w.Probes("KV.Range")
+		w.Sleep(12 * second)
+		w.Expect(w.Probes("KV.Range") == before, "%d more reads", w.Probes("KV.Range")-before)
 	})
 }
 
