@@ -19,7 +19,7 @@
 // time. The command's own CPU time is reported, but has no limit. The loads failover, lone-write and write-150
 // keep their variants and limits, and only add the older etcdops.
 //
-// With -quick, it only compares the CPU time and the rate of the two versions, and shows the noise. That takes
+// With -quick, it only compares the CPU time and the speed of the two versions, and shows the noise. That takes
 // five minutes, builds included: see quick.go and docs/reference/benchmarks.md.
 //
 // To add a load, add an entry to loads.go. Its run function starts processes in a lab and adds figures

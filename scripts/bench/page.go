@@ -56,6 +56,8 @@ more than 10 % of the machine's CPU time, the results are not reliable.
   it takes more than 2 s. The figure is the time from the fault until no client has failures any
   more. clientv3 sends requests to all members in turn, even to one that doesn't answer.
   All clients send a PING after 10 s of silence, and wait 3 s for the answer.
+- In lone-write and write-150, three members sync their logs, and all variants use the same follower.
+  skip-leader-check is etcdops with that flag. direct-read sends linearizable reads instead of puts.
 - In far-member, each of three members has its own network namespace. The round trip to one follower
   takes 80 ms. Each of 12 clients writes a key and reads it, five times. A proxy gets 12 clients at
   its start, and 12 more when it has checked all members.
