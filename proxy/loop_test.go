@@ -25,7 +25,7 @@ func follows(url *atomic.Value) func(s *Server) {
 
 // getLoop makes a request that loops. It retries if the cluster ID check timed out on a busy
 // machine.
-func (p *running) getLoop(t *testing.T) string {
+func (p *running) getLoop(t testing.TB) string {
 	t.Helper()
 	for {
 		status, body := get(t, "http://"+p.addr+"/version")
@@ -104,4 +104,25 @@ func TestForwardedToItself(t *testing.T) {
 	if n := p.log.count(warning); n != 1 {
 		t.Errorf("%d warnings", n)
 	}
+}
+
+// The other proxy finds its cluster while the request waits. The client gets the loop, not the earlier error.
+func TestLoopAfterWaiting(t *testing.T) {
+	simulate(t, func(t testing.TB) {
+		var ofP, ofQ atomic.Value
+		found := make(chan struct{})
+		q := startServer(t, func(s *Server) {
+			follows(&ofQ)(s)
+			source := s.Members.Source
+			s.Members.Source = refreshFunc(func(ctx context.Context) (member.List, error) {
+				<-found
+				return source.Refresh(ctx)
+			})
+		})
+		ofP.Store("http://" + q.addr)
+		p := startServer(t, follows(&ofP))
+		ofQ.Store("http://" + p.addr)
+		time.AfterFunc(time.Second, func() { close(found) })
+		p.getLoop(t)
+	})
 }

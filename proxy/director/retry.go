@@ -92,7 +92,7 @@ type retries struct {
 	redirects int         // retries after NoAPI and Misdirected
 
 	last    *Endpoint // where the call has last failed
-	lastErr error     // and why; a loop doesn't replace another error
+	lastErr error     // and why; a loop doesn't replace another error of the same round
 
 	sentAt       time.Time // of the latest attempt
 	firstProofAt time.Time
@@ -200,7 +200,7 @@ func (h *retries) addFailure(r *Result) {
 	if errors.Is(r.Err, probe.ErrOnlyGRPC) {
 		h.onlyGRPC = append(h.onlyGRPC, e)
 	}
-	if h.lastErr == nil || r.End != Looped {
+	if len(h.tried) == 1 || r.End != Looped {
 		h.last, h.lastErr = e, r.Err
 	}
 	switch {
