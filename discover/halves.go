@@ -13,8 +13,8 @@ import (
 
 // How much longer than the first peer the others may take to return their lists.
 const (
-	listPatience  = time.Second
-	firstPatience = 100 * time.Millisecond // at a proxy's start
+	compareTimeout      = time.Second
+	firstCompareTimeout = 100 * time.Millisecond // at a proxy's start
 )
 
 // target is a URL that can be asked for the member list.
@@ -152,11 +152,11 @@ func isMajority(answers []PeerAnswer, list []member.Member) bool {
 
 // askAll returns s.found, and the lists of this cluster that the targets return soon.
 func (s *search) askAll(ctx context.Context, targets []target) []PeerAnswer {
-	patience := listPatience
+	timeout := compareTimeout
 	if s.isFirst() {
-		patience = firstPatience
+		timeout = firstCompareTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience+2*time.Duration(s.found.Took))
+	ctx, cancel := context.WithTimeout(ctx, timeout+2*time.Duration(s.found.Took))
 	defer cancel()
 	answers, unbiased := make([]PeerAnswer, len(targets)), &search{config: s.config} // it checks each cluster ID, and doesn't wait for a stopped member
 	var all sync.WaitGroup

@@ -89,9 +89,9 @@ func (s *search) readRegistry(ctx context.Context, source *Source) error {
 }
 
 const (
-	bootstrapPause     = 200 * time.Millisecond // minimum time between two reads of a registry that isn't full yet; doubles after each failed read
-	bootstrapPauseMost = 5 * time.Second        // longest pause after failed reads
-	bootstrapLook      = 10 * time.Second       // how long to wait for an event from the service before the registry is read again
+	bootstrapPause    = 200 * time.Millisecond // minimum time between two reads of a registry that isn't full yet; doubles after each failed read
+	maxBootstrapPause = 5 * time.Second        // longest pause after failed reads
+	bootstrapLook     = 10 * time.Second       // how long to wait for an event from the service before the registry is read again
 )
 
 // awaitBootstrap reads the registry again after each change, until the cluster has bootstrapped.
@@ -106,7 +106,7 @@ func (s *search) awaitBootstrap(ctx context.Context, source *Source, service reg
 		waitCtx, cancel = context.WithTimeout(ctx, limit)
 	}
 	defer cancel()
-	trouble, least := "", bootstrapPause
+	trouble, minPause := "", bootstrapPause
 	for !source.Registry.Bootstrapped() {
 		waiting := &WaitingError{source.Name, source.Registry.Progress() + trouble}
 		if limit < 0 {
@@ -115,7 +115,7 @@ func (s *search) awaitBootstrap(ctx context.Context, source *Source, service reg
 		if s.config.Waiting != nil {
 			s.config.Waiting(waiting)
 		}
-		pause := time.After(least)
+		pause := time.After(minPause)
 		if trouble == "" {
 			eventCtx, cancel := context.WithTimeout(waitCtx, bootstrapLook)
 			service.await(eventCtx)
@@ -132,9 +132,9 @@ func (s *search) awaitBootstrap(ctx context.Context, source *Source, service reg
 		case errors.As(err, &final) && final.ofToken:
 			return err
 		case err != nil:
-			trouble, least = ", "+err.Error(), min(2*least, bootstrapPauseMost)
+			trouble, minPause = ", "+err.Error(), min(2*minPause, maxBootstrapPause)
 		default:
-			trouble, least, source.Registry = "", bootstrapPause, registry
+			trouble, minPause, source.Registry = "", bootstrapPause, registry
 		}
 	}
 	return nil

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	redirectsMost = 5
-	keyNotFound   = 100 // etcd's error code for a missing key of the v2 API (server/etcdserver/api/v2error/error.go of 3.5)
+	maxRedirects = 5
+	keyNotFound  = 100 // etcd's error code for a missing key of the v2 API (server/etcdserver/api/v2error/error.go of 3.5)
 )
 
 // urlRegistry reads a registry over the v2 API, with GET only. These are the responses and their
@@ -60,8 +60,8 @@ func newURLRegistry(config Config) (*urlRegistry, error) {
 func checkRedirect(next *http.Request, before []*http.Request) error {
 	last := before[len(before)-1].URL
 	switch {
-	case len(before) > redirectsMost:
-		return notDiscovery(fmt.Sprintf("it redirects more than %d times", redirectsMost))
+	case len(before) > maxRedirects:
+		return notDiscovery(fmt.Sprintf("it redirects more than %d times", maxRedirects))
 	case last.Scheme == "https" && next.URL.Scheme != "https":
 		return notDiscovery("it redirects from https to " + next.URL.Scheme + "://" + next.URL.Host)
 	}

@@ -281,9 +281,9 @@ func groupByCause(names []string, causes []prose.Text) prose.Text {
 func joinSome(list []string, separator string) string { return strings.Join(some(list), separator) }
 
 func some[T ~string](list []T) []T {
-	const most = 5
-	if len(list) > most {
-		return append(list[:most:most], "…")
+	const maxShown = 5
+	if len(list) > maxShown {
+		return append(list[:maxShown:maxShown], "…")
 	}
 	return list
 }

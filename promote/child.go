@@ -30,8 +30,8 @@ const (
 	// stopGrace is how long a member may take to stop. A leader first transfers its leadership,
 	// which takes up to 7 s.
 	stopGrace = time.Minute
-	// startPatience is how long a starting member may wait for a quorum.
-	startPatience = 365 * 24 * time.Hour
+	// startTimeout is how long a starting member may wait for a quorum.
+	startTimeout = 365 * 24 * time.Hour
 )
 
 // startEtcd starts etcd. During a promotion, etcd shares its client URLs with the proxy, and later with the
@@ -256,7 +256,7 @@ func (p *Promoter) startMember(ctx context.Context) error {
 	}
 	// etcd isn't ready until the cluster has a quorum, which may take a long time if other members are
 	// down. The service manager must not stop this member in the meantime.
-	_, _ = daemon.SdNotify(false, fmt.Sprintf("STATUS=member %s is starting, which needs a quorum\nEXTEND_TIMEOUT_USEC=%d", plan.Name, startPatience.Microseconds()))
+	_, _ = daemon.SdNotify(false, fmt.Sprintf("STATUS=member %s is starting, which needs a quorum\nEXTEND_TIMEOUT_USEC=%d", plan.Name, startTimeout.Microseconds()))
 	if err := p.startEtcd(ctx); err != nil {
 		return err
 	}

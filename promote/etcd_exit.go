@@ -66,8 +66,8 @@ func (p *Promoter) wasRemoved(ctx context.Context) bool {
 	return p.etcd != nil && errors.As(p.exitError(ctx), &exit) && exit.Removed()
 }
 
-// removalPatience is how long the other members may take to agree that this one was removed.
-const removalPatience = 5 * time.Second
+// removalTimeout is how long the other members may take to agree that this one was removed.
+const removalTimeout = 5 * time.Second
 
 // exitError returns why etcd has exited on its own, or nil. Its log may not show a removal, so the cluster is asked.
 func (p *Promoter) exitError(ctx context.Context) error {
@@ -75,7 +75,7 @@ func (p *Promoter) exitError(ctx context.Context) error {
 	if !ok || !exit.MayBeRemoved() {
 		return p.etcd.Err()
 	}
-	ctx, cancel := context.WithTimeout(ctx, removalPatience)
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
 	mayBeOwn := func(m member.Member) bool { return m.ID == p.journal.MemberID || m.ID == 0 } // with auth, IDs may be hidden
 	for {

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// reachPatience is how long it may take until the new member can be reached. It usually takes under a second.
-	reachPatience = time.Minute
+	// reachTimeout is how long it may take until the new member can be reached. It usually takes under a second.
+	reachTimeout = time.Minute
 	// connectTimeout is for a connection to one of this machine's own URLs.
 	connectTimeout = 5 * time.Second
 )
@@ -28,14 +28,14 @@ const (
 // awaitReached waits until the new member can be reached at the URLs that it advertises. If it can't, the
 // error is a *cluster.LearnerError that names the likely cause.
 func (p *Promoter) awaitReached(ctx context.Context, l *cluster.Learner) error {
-	plan, patience := &p.journal.Plan, min(p.stall, reachPatience)
+	plan, timeout := &p.journal.Plan, min(p.stall, reachTimeout)
 	if isVoter, err := p.cluster.IsVoter(ctx, l.ID); isVoter || errors.As(err, new(*cluster.LearnerError)) {
 		return err
 	}
 	if err := p.cluster.CheckUser(ctx); err != nil { // after a restart, the password is missing
 		return err
 	}
-	err := p.cluster.AwaitReached(ctx, l, plan.ListenPeerURLs, patience)
+	err := p.cluster.AwaitReached(ctx, l, plan.ListenPeerURLs, timeout)
 	if unreached, ok := errors.AsType[*cluster.UnreachedError](err); ok {
 		return p.explainUnreached(ctx, l, unreached)
 	} else if err != nil {
@@ -49,7 +49,7 @@ func (p *Promoter) awaitReached(ctx context.Context, l *cluster.Learner) error {
 			continue
 		}
 		var last error
-		err := p.cluster.Wait(ctx, l, patience, "a connection to "+raw, "the new member can't be reached at "+raw, func(ctx context.Context) error {
+		err := p.cluster.Wait(ctx, l, timeout, "a connection to "+raw, "the new member can't be reached at "+raw, func(ctx context.Context) error {
 			last = Connect(ctx, raw)
 			if isOutOfReach(last) {
 				p.Sayf("not confirmed: %s doesn't answer from this machine; try it from another one", raw)

@@ -100,7 +100,7 @@ func TestBridgedLongBodies(t *testing.T) {
 	var clients sync.WaitGroup
 	for _, body := range []io.Reader{bytes.NewReader(sent), io.MultiReader(bytes.NewReader(sent))} { // with and without a length
 		clients.Go(func() {
-			res, err := (&http.Client{Transport: transport, Timeout: patience}).Post("http://"+p.addr+"/v3/kv/put", "text/plain", body)
+			res, err := (&http.Client{Transport: transport, Timeout: testTimeout}).Post("http://"+p.addr+"/v3/kv/put", "text/plain", body)
 			if err != nil {
 				t.Error(err)
 				return

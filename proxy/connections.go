@@ -26,7 +26,7 @@ const (
 	idleSample       = 2000 // how many connections are compared to find an idle one to evict
 
 	reservedFiles = 100 // open files for everything except client connections
-	mostFiles     = 1 << 20
+	maxFiles      = 1 << 20
 )
 
 // connections tracks a server's client connections. When all places are taken, a new connection evicts
@@ -167,7 +167,7 @@ func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *pl
 		oldest = p
 	}
 	if oldest == p || now.Sub(oldest.since) < firstRequestTime && c.fresh.Len() <= len(c.places)/4 {
-		switch idle := c.mostIdle(p); {
+		switch idle := c.maxIdle(p); {
 		case idle == nil:
 		case idle.relayed.Evict():
 			c.forget(idle)
@@ -191,13 +191,13 @@ func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *pl
 	return oldest, stats.Silent, false
 }
 
-// mostIdle returns the idle connection that a new one may replace, or nil. The caller must hold c.mu.
-func (c *connections) mostIdle(newcomer *place) (best *place) {
+// maxIdle returns the idle connection that a new one may replace, or nil. The caller must hold c.mu.
+func (c *connections) maxIdle(newcomer *place) (best *place) {
 	var bestSince time.Time
-	most, seen := c.hosts[newcomer.host]-1, 0
+	maxConns, seen := c.hosts[newcomer.host]-1, 0
 	for _, p := range c.places { // in random order
 		n := c.hosts[p.host]
-		if p.relayed == nil || n < most {
+		if p.relayed == nil || n < maxConns {
 			continue
 		}
 		if seen++; seen > idleSample {
@@ -207,8 +207,8 @@ func (c *connections) mostIdle(newcomer *place) (best *place) {
 		if !idle {
 			continue
 		}
-		if best == nil || n > most || since.Before(bestSince) {
-			best, bestSince, most = p, since, n
+		if best == nil || n > maxConns || since.Before(bestSince) {
+			best, bestSince, maxConns = p, since, n
 		}
 	}
 	return best
@@ -313,6 +313,6 @@ func sleep(ctx context.Context, d time.Duration) {
 func filesForConns() int {
 	var limit unix.Rlimit
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) // can't fail
-	files := int(min(limit.Cur, mostFiles))
+	files := int(min(limit.Cur, maxFiles))
 	return max(reservedFiles, files-reservedFiles)
 }

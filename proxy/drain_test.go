@@ -164,7 +164,7 @@ func TestDrainEndsAnotherProxysLink(t *testing.T) {
 		if n := p.Connections(); n > 0 {
 			t.Errorf("%d connections are open", n)
 		}
-		time.Sleep(2 * patience)
+		time.Sleep(2 * testTimeout)
 	})
 }
 
@@ -186,7 +186,7 @@ func TestDrainLetsAFreeLockBeTaken(t *testing.T) {
 // HTTP/1.0 has no chunks, so only a reset shows that the response is incomplete.
 func TestDrainResetsHTTP10(t *testing.T) {
 	p := startForEvents(t)
-	p.DrainTimeout = patience
+	p.DrainTimeout = testTimeout
 	c := p.dial(t)
 	c.send("GET /v2/keys/a?wait=true&begun HTTP/1.0\r\n\r\n")
 	_, _ = c.in.Peek(1)

@@ -58,7 +58,7 @@ func (p *running) startRequest(t *testing.T) (answer <-chan string) {
 	t.Helper()
 	got := make(chan string, 1)
 	go func() {
-		c := http.Client{Timeout: patience, Transport: &http.Transport{}}
+		c := http.Client{Timeout: testTimeout, Transport: &http.Transport{}}
 		defer c.CloseIdleConnections()
 		res, err := c.Get("http://" + p.addr + "/wait")
 		if err != nil {
@@ -90,7 +90,7 @@ func TestHandOver(t *testing.T) {
 // During a drain, new clients are still served, with one request each.
 func testDrainByRequest(t *testing.T) {
 	leave := make(chan struct{})
-	p := startFor(t, waitingMember(t, leave), func(s *Server) { s.DrainTimeout = patience })
+	p := startFor(t, waitingMember(t, leave), func(s *Server) { s.DrainTimeout = testTimeout })
 	p.handOverInVain(t)
 	slow := p.startRequest(t)
 	mute, err := net.Dial("tcp", p.addr) // never sends anything
@@ -102,7 +102,7 @@ func testDrainByRequest(t *testing.T) {
 	go func() { failed <- p.stop() }()
 	wait.Until(t, "the proxy is draining", isDraining(p))
 	for range 3 {
-		c := http.Client{Timeout: patience}
+		c := http.Client{Timeout: testTimeout}
 		began := time.Now()
 		res, err := c.Get("http://" + p.addr + "/version")
 		if err != nil && time.Since(began) > drainFirstByte {
@@ -207,7 +207,7 @@ func testHandOverLosesNoClient(t *testing.T) {
 	var clients sync.WaitGroup
 	for range 20 {
 		clients.Go(func() {
-			c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}
+			c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: testTimeout}
 			for ctx.Err() == nil {
 				body := "failed"
 				res, err := c.Get("http://" + p.addr + "/version")
@@ -251,7 +251,7 @@ func testHandOverLosesNoClient(t *testing.T) {
 
 // A client that started to connect before the hand-over is still served, even if a signal follows.
 func testSignalAfterTheHandOver(t *testing.T) {
-	for limit := time.Now().Add(patience); !signalAfterTheHandOver(t); {
+	for limit := time.Now().Add(testTimeout); !signalAfterTheHandOver(t); {
 		if time.Now().After(limit) {
 			t.Fatal("the machine was too busy to connect in time")
 		}

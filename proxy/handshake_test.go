@@ -62,7 +62,7 @@ func startSecured(t *testing.T, ca authority, auth bool, verify error) *running 
 
 func (p *running) tryTLS(t *testing.T, conf *tls.Config) error {
 	t.Helper()
-	c := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: conf}}
+	c := http.Client{Timeout: testTimeout, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: conf}}
 	res, err := c.Get("https://" + p.addr + "/version")
 	if err != nil {
 		return err

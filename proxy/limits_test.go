@@ -56,7 +56,7 @@ func (p *running) dialFrom(t testing.TB, host byte) *rawClient {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(testTimeout))
 	return &rawClient{t, c, bufio.NewReader(c)}
 }
 

@@ -77,7 +77,7 @@ func heldWrites(counted *stats.HeldWrites) *admin.HeldWrites {
 	sent, notSent, waited, last := counted.Totals()
 	held := &admin.HeldWrites{Sent: sent, NotSent: notSent, Seconds: waited.Seconds()}
 	if last.Writes > 0 {
-		held.Last = &admin.HoldEvent{At: last.At, Cause: string(last.Cause), Member: last.Member, Writes: last.Writes, Longest: last.Longest.Seconds()}
+		held.Last = &admin.HoldEvent{At: last.At, Cause: string(last.Cause), Member: last.Member, Writes: last.Writes, MaxWait: last.MaxWait.Seconds()}
 	}
 	return held
 }

@@ -25,8 +25,8 @@ import (
 	"etcdops/scripts/testkit/wait"
 )
 
-// patience is how long the tests wait for a condition.
-const patience = time.Minute
+// testTimeout is how long the tests wait for a condition.
+const testTimeout = time.Minute
 
 // logBook is a log that can be read while it is written.
 type logBook struct {
@@ -62,8 +62,8 @@ func startServer(t testing.TB, change func(s *Server)) *running {
 	logger := slog.New(slog.NewTextHandler(log, nil))
 	s := &Server{
 		Options: Options{
-			Options: ports.Options{ListenClientURLs: []url.URL{{Scheme: "http", Host: reserve(t)}}}, DrainTimeout: patience,
-			Limits: director.Limits{DialTimeout: patience, MaxStreams: 10000, MaxHeaderBytes: 64 << 10, HeaderTimeout: patience, IdleTimeout: patience},
+			Options: ports.Options{ListenClientURLs: []url.URL{{Scheme: "http", Host: reserve(t)}}}, DrainTimeout: testTimeout,
+			Limits: director.Limits{DialTimeout: testTimeout, MaxStreams: 10000, MaxHeaderBytes: 64 << 10, HeaderTimeout: testTimeout, IdleTimeout: testTimeout},
 		},
 		Members: NewMemberList(20*time.Millisecond, logger), Logger: logger,
 	}
@@ -118,7 +118,7 @@ func (p *running) refreshed(t *testing.T) {
 
 func get(t testing.TB, url string) (int, string) {
 	t.Helper()
-	c := http.Client{Transport: &http.Transport{DialContext: dialerOf(t, 1), DisableKeepAlives: true}, Timeout: patience}
+	c := http.Client{Transport: &http.Transport{DialContext: dialerOf(t, 1), DisableKeepAlives: true}, Timeout: testTimeout}
 	res, err := c.Get(url)
 	if err != nil {
 		t.Fatal(err)
@@ -279,7 +279,7 @@ func TestSniff(t *testing.T) {
 					}
 				}
 			}()
-			first, two, err := sniff(far, patience)
+			first, two, err := sniff(far, testTimeout)
 			if err != nil || two != tc.two || !strings.HasPrefix(tc.sent, string(first)) {
 				t.Fatalf("%q, %v, %v", first, two, err)
 			}

@@ -28,12 +28,12 @@ import (
 )
 
 const (
-	// forever is the patience for errors that may resolve without an operator.
+	// forever is the retry timeout for errors that may resolve without an operator.
 	forever = time.Duration(math.MaxInt64)
-	// shortPatience is for errors that an operator usually has to fix, such as a port in use. We still
+	// shortRetryTimeout is for errors that an operator usually has to fix, such as a port in use. We still
 	// retry briefly, because a previous process may be shutting down. Retrying also keeps systemd from
 	// giving up, which happens after five starts in ten seconds.
-	shortPatience = 5 * time.Second
+	shortRetryTimeout = 5 * time.Second
 	// startTime is the maximum duration of a start. A process that fails later was already running, so
 	// its failure isn't retried.
 	startTime = time.Minute
@@ -46,12 +46,12 @@ func Retry(ctx context.Context, hangups <-chan os.Signal, conf *config.Config, c
 }
 
 // keepStarting repeats f until f succeeds, until ctx is done, or until the same error has lasted for the
-// returned patience. SIGHUP ends the pause between two attempts.
-func keepStarting(ctx context.Context, hangups <-chan os.Signal, logger *slog.Logger, f func() (patience time.Duration, err error)) error {
+// returned timeout. SIGHUP ends the pause between two attempts.
+func keepStarting(ctx context.Context, hangups <-chan os.Signal, logger *slog.Logger, f func() (retryTimeout time.Duration, err error)) error {
 	last, since := "", time.Time{}
 	for {
 		attempt := time.Now()
-		patience, err := f()
+		retryTimeout, err := f()
 		if err == nil || time.Since(attempt) > startTime {
 			return err
 		}
@@ -61,7 +61,7 @@ func keepStarting(ctx context.Context, hangups <-chan os.Signal, logger *slog.Lo
 			last, since = text, attempt
 		}
 		switch {
-		case time.Since(since) >= patience:
+		case time.Since(since) >= retryTimeout:
 			return err
 		case ctx.Err() != nil:
 			return nil
@@ -80,7 +80,7 @@ func keepStarting(ctx context.Context, hangups <-chan os.Signal, logger *slog.Lo
 
 // explainStart adds an exit code and a hint to the error of a proxy or member, and returns how long to
 // keep retrying.
-func explainStart(conf *config.Config, err error) (patience time.Duration, _ error) {
+func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _ error) {
 	if err == nil {
 		return 0, nil
 	}
@@ -93,22 +93,22 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 	dir := conf.DataDir
 	absolute, _ := filepath.Abs(dir)
 	update := "etcdops proxy promote --update --data-dir " + console.Quote(absolute)
-	patience, code, hint := forever, console.ExitFailed, cmp.Or(datadir.Hint(err, dir), "fix the cause, then start again")
+	retryTimeout, code, hint := forever, console.ExitFailed, cmp.Or(datadir.Hint(err, dir), "fix the cause, then start again")
 	diskErr := datadir.DiskError(err.Error())
 	switch {
 	case errors.As(err, &failure):
 		if failure.Code != console.ExitFailed && !failure.MayResolve {
-			patience = 0
+			retryTimeout = 0
 		}
-		return patience, err
+		return retryTimeout, err
 	case errors.As(err, &listen) && errors.As(err, &memberPort):
-		patience, hint = memberPort.explain(listen.Setting)
+		retryTimeout, hint = memberPort.explain(listen.Setting)
 	case errors.As(err, &listen) && errors.Is(err, syscall.EADDRINUSE):
-		patience, hint = shortPatience, prose.F("another process is listening there: find it with `ss -ltnp`, or choose another %s", listen.Setting)
+		retryTimeout, hint = shortRetryTimeout, prose.F("another process is listening there: find it with `ss -ltnp`, or choose another %s", listen.Setting)
 	case errors.As(err, &listen) && errors.Is(err, syscall.EACCES) && !strings.HasPrefix(listen.URL, "unix"):
-		patience, hint = 0, prose.F("choose port 1024 or higher in %s, or add to the unit: AmbientCapabilities=CAP_NET_BIND_SERVICE", listen.Setting)
+		retryTimeout, hint = 0, prose.F("choose port 1024 or higher in %s, or add to the unit: AmbientCapabilities=CAP_NET_BIND_SERVICE", listen.Setting)
 	case errors.As(err, &listen) && errors.Is(err, syscall.EPERM):
-		patience, hint = 0, "only root can give a socket to another user: set only a group of the proxy's user, for example: --unix-socket-owner=:GROUP"
+		retryTimeout, hint = 0, "only root can give a socket to another user: set only a group of the proxy's user, for example: --unix-socket-owner=:GROUP"
 	case errors.As(err, &listen) && errors.As(err, &lookup):
 		hint = prose.F("add %s to /etc/hosts, or use an IP address in %s", lookup.Name, listen.Setting)
 	case errors.As(err, &listen) && strings.HasPrefix(listen.URL, "unix") && diskErr != nil:
@@ -121,11 +121,11 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 	case errors.Is(err, fs.ErrPermission) && errors.As(err, &path) && path.Path == absolute && !conf.IsSet(&conf.DataDir):
 		hint = prose.F("set --data-dir to a directory of user %s, such as one that StateDirectory= in its unit creates", datadir.UserName(os.Geteuid()))
 	case errors.As(err, new(*datadir.LockedError)):
-		patience, code, hint = shortPatience, console.ExitLocked, "stop that process, or use another --data-dir for this proxy"
+		retryTimeout, code, hint = shortRetryTimeout, console.ExitLocked, "stop that process, or use another --data-dir for this proxy"
 	case errors.Is(err, promote.ErrLostData): // the data may be on a disk that isn't mounted yet
-		patience, code, hint = shortPatience, console.ExitRefused, prose.F("restore the data; to run a proxy here instead, run: `etcdops etcdctl member remove ID`; then: `%s`", console.Quote("mv", dir, dir+".old"))
+		retryTimeout, code, hint = shortRetryTimeout, console.ExitRefused, prose.F("restore the data; to run a proxy here instead, run: `etcdops etcdctl member remove ID`; then: `%s`", console.Quote("mv", dir, dir+".old"))
 	case errors.As(err, &exit) && exit.Removed():
-		patience, code, hint = 0, console.ExitRefused, discardHint
+		retryTimeout, code, hint = 0, console.ExitRefused, discardHint
 	case errors.As(err, &path) && path.Op == "fork/exec":
 		hint = prose.F("install etcd there, or choose another one: `%s --etcd PATH`", update)
 	case errors.As(err, &exit):
@@ -143,10 +143,10 @@ func explainStart(conf *config.Config, err error) (patience time.Duration, _ err
 			code = 128 + int(exit.Signal)
 		}
 		if code != console.ExitFailed { // etcd exits with 1 if it can't use a port or a file, which may be temporary
-			patience = 0
+			retryTimeout = 0
 		}
 	}
-	return patience, console.Fail(code, err, hint)
+	return retryTimeout, console.Fail(code, err, hint)
 }
 
 // etcdFolder returns the folder that an error of etcd's disk is about.

@@ -16,9 +16,9 @@ import (
 	"etcdops/proxy/ports"
 )
 
-// Each new error restarts the patience period. A proxy that has waited for a file still retries when a
+// Each new error restarts the retry timeout. A proxy that has waited for a file still retries when a
 // port is in use, but not forever.
-func TestPatienceBeginsWithItsError(t *testing.T) {
+func TestRetryTimeoutBeginsWithItsError(t *testing.T) {
 	absent, inUse := errors.New("no such file"), errors.New("address in use")
 	for _, test := range []struct {
 		name  string
@@ -33,7 +33,7 @@ func TestPatienceBeginsWithItsError(t *testing.T) {
 					case since < time.Minute:
 						return forever, absent
 					case since < test.freed:
-						return shortPatience, inUse
+						return shortRetryTimeout, inUse
 					}
 					return 0, nil
 				})
@@ -47,13 +47,13 @@ func TestPatienceBeginsWithItsError(t *testing.T) {
 
 func TestExplainStart(t *testing.T) {
 	for _, test := range []struct {
-		name     string
-		err      error
-		patience time.Duration
-		hint     string
+		name         string
+		err          error
+		retryTimeout time.Duration
+		hint         string
 	}{
 		{"an address that comes late", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRNOTAVAIL}, forever, "choose an address of this host"},
-		{"an address in use", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRINUSE}, shortPatience, "ss -ltnp"},
+		{"an address in use", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRINUSE}, shortRetryTimeout, "ss -ltnp"},
 		{"a port for root", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EACCES}, 0, "CAP_NET_BIND_SERVICE"},
 		{"a folder for root", &ports.ListenError{URL: "unix:///run/p", Err: syscall.EACCES}, forever, "where a socket can be created"},
 		{"a socket on a full disk", &ports.ListenError{URL: "unix:///p", Err: syscall.ENOSPC}, forever, "the disk is full"},
@@ -65,9 +65,9 @@ func TestExplainStart(t *testing.T) {
 		{"a mistake", console.UsageError("write a", "b"), 0, "write a"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			patience, err := explainStart(&config.Config{}, test.err)
-			if patience != test.patience || !strings.Contains(console.Hint(err).String(), test.hint) {
-				t.Errorf("got %v and %q, want %v and %q", patience, console.Hint(err), test.patience, test.hint)
+			retryTimeout, err := explainStart(&config.Config{}, test.err)
+			if retryTimeout != test.retryTimeout || !strings.Contains(console.Hint(err).String(), test.hint) {
+				t.Errorf("got %v and %q, want %v and %q", retryTimeout, console.Hint(err), test.retryTimeout, test.hint)
 			}
 		})
 	}

@@ -37,9 +37,9 @@ func (a *agent) noteResult(err error) {
 		a.forgetFailure()
 		return
 	}
-	patience, explained := explainStart(a.conf, err)
+	retryTimeout, explained := explainStart(a.conf, err)
 	a.failure.Store(&control.MemberFailure{
-		Reason: quote.OneLine(prose.OfError(explained)), Hint: console.Hint(explained), At: time.Now(), Retries: patience > 0,
+		Reason: quote.OneLine(prose.OfError(explained)), Hint: console.Hint(explained), At: time.Now(), Retries: retryTimeout > 0,
 	})
 }
 

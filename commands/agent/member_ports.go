@@ -44,12 +44,12 @@ func (e *memberPortError) Error() string {
 }
 
 // explain returns how long to keep trying, and the ways out. setting is the one with the address.
-func (e *memberPortError) explain(setting string) (patience time.Duration, hint prose.Text) {
+func (e *memberPortError) explain(setting string) (retryTimeout time.Duration, hint prose.Text) {
 	hint = prose.F("choose another port in %s; or run no proxy here, and disable its service (`sudo etcdops members` works without it)", setting)
 	if e.unsaved != nil {
 		return 0, hint + "; otherwise, the proxy may take the port when that etcd restarts"
 	}
-	return shortPatience, hint + prose.F("; or, if that etcd is gone for good, run: `%s`", console.Quote("rm", e.path))
+	return shortRetryTimeout, hint + prose.F("; or, if that etcd is gone for good, run: `%s`", console.Quote("rm", e.path))
 }
 
 // listenURL is a TCP URL at which the proxy is set to listen.

@@ -16,8 +16,8 @@ import (
 	"etcdops/promote/preflight"
 )
 
-// updatePatience is how long an update waits for an agent that is starting or stopping.
-const updatePatience = 10 * time.Second
+// updateTimeout is how long an update waits for an agent that is starting or stopping.
+const updateTimeout = 10 * time.Second
 
 // update stores other settings for this machine's member, and shows them.
 func (d *dialogue) update(ctx context.Context) error {
@@ -26,7 +26,7 @@ func (d *dialogue) update(ctx context.Context) error {
 		return console.UsageError("for example: `etcdops proxy promote --update -- --quota-backend-bytes=8000000000`", "--update needs URLs, --etcd, or etcd's flags after --")
 	}
 	answer, err := d.askUpdate(ctx)
-	for began := time.Now(); isRestarting(answer, err) && time.Since(began) < updatePatience && ctx.Err() == nil; {
+	for began := time.Now(); isRestarting(answer, err) && time.Since(began) < updateTimeout && ctx.Err() == nil; {
 		time.Sleep(followInterval)
 		answer, err = d.askUpdate(ctx)
 	}

@@ -48,5 +48,5 @@ func (c *Config) tolerate(o *option, err error) bool {
 		return false
 	}
 	c.Notes.Add(where, row.Now, row.Hint)
-	return o.set(strconv.Itoa(o.least)) == nil
+	return o.set(strconv.Itoa(o.min)) == nil
 }

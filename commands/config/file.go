@@ -18,8 +18,8 @@ import (
 	"etcdops/discover/userfile"
 )
 
-// mostValues is the limit for the items of a list.
-const mostValues = yamlfile.MostValues
+// maxValues is the limit for the items of a list.
+const maxValues = yamlfile.MaxValues
 
 // ErrFurtherDocuments is wrapped by the error of ReadEtcd if etcd's config file has settings that etcd doesn't read.
 var ErrFurtherDocuments = errors.New("etcd reads only the first document of a file")

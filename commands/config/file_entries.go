@@ -110,13 +110,13 @@ func (r *fileReader) isIgnored(name string) bool {
 	return isFlag && o.field == nil && otherNames[name] == ""
 }
 
-// longestKey is more than the length of any key that etcd knows.
-const longestKey = 500
+// maxKeyLen is more than the length of any key that etcd knows.
+const maxKeyLen = 500
 
 // isBelowIgnored reports whether a key is a part of the value of a flag that only a member uses.
 func (r *fileReader) isBelowIgnored(key string) bool {
 	for i, char := range key {
-		if char == '.' && i < longestKey && r.isIgnored(flagName(key[:i])) {
+		if char == '.' && i < maxKeyLen && r.isIgnored(flagName(key[:i])) {
 			return true
 		}
 	}

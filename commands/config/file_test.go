@@ -117,7 +117,7 @@ func TestRefusedFiles(t *testing.T) {
 	files := maps.Clone(refusedFiles)
 	files["name: &a "+strings.Repeat("x", 100_000)+"\ncors: ["+strings.Repeat("*a,", 5_000)+"]"] = "FILE is too large: the limit is 10,000 values"
 	files["{"+strings.Repeat("a,", 500_000)+"}"] = "FILE is too large: the limit is 10,000 values"
-	files["cors: "+strings.Repeat("a ", mostValues+1)] = "cors in FILE: the list is too large"
+	files["cors: "+strings.Repeat("a ", maxValues+1)] = "cors in FILE: the list is too large"
 	files["#"+strings.Repeat("x", int(userfile.TextLimit))] = "--config-file: FILE is too large: the size limit is 1 MiB"
 	for text, want := range files {
 		_, path, err := settings{file: text}.read(t)

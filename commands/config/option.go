@@ -32,7 +32,7 @@ type option struct {
 	values []string // the allowed values, if there is a fixed set
 	also   []string // other allowed values, not shown in the help
 
-	least, most int // limits of a number, or of a duration in milliseconds
+	min, max int // limits of a number, or of a duration in milliseconds
 }
 
 // kind is the type of a setting's value.
@@ -111,8 +111,8 @@ func (o *option) set(text string) error {
 	if len(o.values) > 0 && !slices.Contains(o.values, text) && !slices.Contains(o.also, text) {
 		return errors.New("not an allowed value")
 	}
-	if o.kind == kindList && len(splitNames(text)) > mostValues {
-		return fmt.Errorf("the list is too large: the limit is %s items", humanize.Comma(mostValues))
+	if o.kind == kindList && len(splitNames(text)) > maxValues {
+		return fmt.Errorf("the list is too large: the limit is %s items", humanize.Comma(maxValues))
 	}
 	var err error
 	switch field := o.field.(type) {
@@ -139,10 +139,10 @@ func (o *option) set(text string) error {
 		switch {
 		case err != nil || *field < 0:
 			return fmt.Errorf("%q isn't a whole number", text)
-		case *field < o.least:
-			return tooSmallError(fmt.Sprintf("must be at least %d", o.least))
-		case o.most > 0 && *field > o.most:
-			return fmt.Errorf("must be at most %d", o.most)
+		case *field < o.min:
+			return tooSmallError(fmt.Sprintf("must be at least %d", o.min))
+		case o.max > 0 && *field > o.max:
+			return fmt.Errorf("must be at most %d", o.max)
 		}
 	case *time.Duration:
 		unit := ""
@@ -153,10 +153,10 @@ func (o *option) set(text string) error {
 		switch {
 		case err != nil || *field < 0:
 			return fmt.Errorf("%q isn't a duration", text)
-		case o.least > 0 && *field == 0:
+		case o.min > 0 && *field == 0:
 			return errors.New("must be greater than zero")
-		case *field < time.Duration(o.least)*time.Millisecond:
-			return tooSmallError(fmt.Sprintf("%v is shorter than %v", *field, time.Duration(o.least)*time.Millisecond))
+		case *field < time.Duration(o.min)*time.Millisecond:
+			return tooSmallError(fmt.Sprintf("%v is shorter than %v", *field, time.Duration(o.min)*time.Millisecond))
 		}
 	}
 	return err

@@ -36,23 +36,23 @@ func TestEndlessAnswer(t *testing.T) {
 				_, _ = io.Copy(conn, io.MultiReader(strings.NewReader(start), spaces{}))
 			}
 		}()
-		if _, err := patientRoute.call(t.Context(), client, ""); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := slowRoute.call(t.Context(), client, ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", start, err)
 		}
 	}
 }
 
-var patientRoute = Route[string, string]{"POST", "/test", time.Minute}
+var slowRoute = Route[string, string]{"POST", "/test", time.Minute}
 
 func TestLargeRequest(t *testing.T) {
 	const want = "request is larger than the limit of 4.0 MiB"
-	if _, err := patientRoute.call(t.Context(), &Client{}, strings.Repeat("x", requestLimit)); err == nil || !strings.Contains(err.Error(), want) {
+	if _, err := slowRoute.call(t.Context(), &Client{}, strings.Repeat("x", requestLimit)); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("the command got %v", err)
 	}
 	mux := http.NewServeMux()
-	patientRoute.Handle(mux, func(context.Context, string) (string, error) { return "", nil })
+	slowRoute.Handle(mux, func(context.Context, string) (string, error) { return "", nil })
 	HandleTraffic(mux, nil)
-	for path, method := range map[string]string{patientRoute.path: patientRoute.method, trafficRoute.path: trafficRoute.method} {
+	for path, method := range map[string]string{slowRoute.path: slowRoute.method, trafficRoute.path: trafficRoute.method} {
 		res := httptest.NewRecorder()
 		mux.ServeHTTP(res, httptest.NewRequestWithContext(t.Context(), method, path, spaces{}))
 		if res.Code != http.StatusBadRequest || !strings.Contains(res.Body.String(), want) {

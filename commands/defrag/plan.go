@@ -9,9 +9,9 @@ import (
 // This file has the decisions. It does no I/O.
 
 const (
-	leastGain        = 1_000_000 // bytes
-	leastGainPercent = 10        // of the file
-	roomPercent      = 95        // of the quota; a larger file would raise the alarm again with the next writes
+	minGain        = 1_000_000 // bytes
+	minGainPercent = 10        // of the file
+	roomPercent    = 95        // of the quota; a larger file would raise the alarm again with the next writes
 )
 
 // skip returns why a member isn't defragmented, or "".
@@ -26,7 +26,7 @@ func skip(v *health.Verdict, m *health.Row, compact bool) Outcome {
 		return ""
 	case compact && isCrowded: // "in use" includes the pages that are half empty
 		return ""
-	case free*100 < m.DBSize*leastGainPercent, free < leastGain && !isCrowded:
+	case free*100 < m.DBSize*minGainPercent, free < minGain && !isCrowded:
 		return LittleGain
 	}
 	return ""

@@ -108,11 +108,11 @@ func (r *run) showMember(m *Member) {
 
 // showDefragmenting shows the time so far. The members have the same data, so an earlier one's time is an estimate.
 func (r *run) showDefragmenting(m *health.Row) {
-	var longest float64
+	var maxSeconds float64
 	for _, done := range r.result.Members {
-		longest = max(longest, done.Seconds)
+		maxSeconds = max(maxSeconds, done.Seconds)
 	}
-	r.progress.Show("defragmenting "+m.Name, time.Duration(longest)*time.Second)
+	r.progress.Show("defragmenting "+m.Name, time.Duration(maxSeconds)*time.Second)
 }
 
 func (r *run) showEnd() {

@@ -68,7 +68,7 @@ func (d *demo) run(name string, program etcd.Binary, args ...string) (*etcd.Proc
 }
 
 func (d *demo) waitHealthy(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	err := d.proxy.Poll(ctx, func(ctx context.Context) (bool, error) {
 		for _, m := range d.members {
@@ -149,9 +149,9 @@ func (d *demo) noteNoKill() {
 	}
 }
 
-// poll repeats try until it succeeds, the proxy exits, or patience is over.
+// poll repeats try until it succeeds, the proxy exits, or startTimeout has passed.
 func (d *demo) poll(ctx context.Context, try func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return d.proxy.Poll(ctx, func(ctx context.Context) (bool, error) {
 		err := try(ctx)

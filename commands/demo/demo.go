@@ -29,7 +29,7 @@ const DefaultMembers = 3
 
 const (
 	maxMembers   = 9
-	patience     = time.Minute     // how long the cluster may take to become healthy
+	startTimeout = time.Minute     // how long the cluster may take to become healthy
 	folderPrefix = "etcdops-demo-" // of the names of all demo folders
 	lockFile     = "lock"
 )

@@ -17,7 +17,7 @@ import (
 const (
 	noKey      = "etcdops-demo/none"
 	writePause = 10 * time.Millisecond
-	mostWrites = 300              // at most, on each route: enough for an election, and a slow machine can catch up
+	maxWrites  = 300              // at most, on each route: enough for an election, and a slow machine can catch up
 	writeLimit = 20 * time.Second // longer than etcd's own, and than the proxy's
 )
 
@@ -95,7 +95,7 @@ func (c *comparison) close() {
 // waits for an earlier one, as if each came from another program.
 func (c *comparison) run(ctx context.Context, stop <-chan struct{}) {
 	defer c.open.Wait()
-	for ticker := time.Tick(writePause); c.sent < mostWrites; {
+	for ticker := time.Tick(writePause); c.sent < maxWrites; {
 		c.sent++
 		for _, r := range []*route{&c.proxied, &c.direct} {
 			c.open.Go(func() {

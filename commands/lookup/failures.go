@@ -57,15 +57,15 @@ func severalFailure(agents []sighting) error {
 	return console.UsageError("add --data-dir DIR", "%d proxies or members are running here: %s", len(all), strings.Join(all, ", "))
 }
 
-// mostOthers limits the list of other proxies, because every user can start any number of them.
-const mostOthers = 5
+// maxOthers limits the list of other proxies, because every user can start any number of them.
+const maxOthers = 5
 
 // obstacleFailure sorts and lists the proxies that a command doesn't use. The hint is for the first one.
 func obstacleFailure(others []sighting) error {
 	slices.SortStableFunc(others, func(a, b sighting) int { return cmp.Compare(a.obstacle, b.obstacle) })
 	var texts []string
 	var hints []prose.Text
-	for _, r := range others[:min(len(others), mostOthers)] {
+	for _, r := range others[:min(len(others), maxOthers)] {
 		name, flag := ProcessName(r.PID, r.Unit), "its --data-dir"
 		if r.DataDir != "" {
 			flag = console.Quote("--data-dir", r.DataDir)

@@ -127,7 +127,7 @@ func (g *guest) noteOpenness(ctx context.Context, status *Status) {
 	}
 	if i := slices.IndexFunc(rows, isHidden); i >= 0 {
 		access := remote.Access{TLS: &tls.Config{InsecureSkipVerify: true}}
-		answer, _ := access.ImpatientDialer("").Get(ctx, rows[i].ClientURLs[0], "/version")
+		answer, _ := access.InteractiveDialer("").Get(ctx, rows[i].ClientURLs[0], "/version")
 		rows[i].WantsCertificate = answer.WantsCertificate
 	}
 }

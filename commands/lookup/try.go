@@ -195,7 +195,7 @@ func (f Finder) atDefaultPort(ctx context.Context, k *facts) (*config.Config, er
 
 // hasCertificate reports whether a server begins a TLS handshake.
 func hasCertificate(ctx context.Context, url string) bool {
-	answer, _ := new(remote.Access).ImpatientDialer("").Get(ctx, url, "/version")
+	answer, _ := new(remote.Access).InteractiveDialer("").Get(ctx, url, "/version")
 	return answer.Certificate != nil
 }
 

@@ -48,7 +48,7 @@ func isAllKeys(r *traffic.Record) bool { return string(r.Key) == zero && string(
 // describeKeys returns the key or the range of a request, and the number of its other keys.
 func describeKeys(r *traffic.Record) string {
 	text := escape(string(r.Key))
-	if len(r.Key) >= traffic.LongestKey {
+	if len(r.Key) >= traffic.MaxKeyLen {
 		text += "…"
 	}
 	switch {
@@ -74,14 +74,14 @@ func describeKeys(r *traffic.Record) string {
 }
 
 const (
-	separators    = "/:" // end the name of a folder
-	longestPrefix = 100  // in bytes
+	separators   = "/:" // end the name of a folder
+	maxPrefixLen = 100  // in bytes
 )
 
 // prefixOf returns the group of a request's key: its first two folders or, below a selected prefix, the
 // next folder. A key without such a folder is its own group.
 func prefixOf(r *traffic.Record, below int) []byte {
-	key := r.Key[:min(len(r.Key), longestPrefix)]
+	key := r.Key[:min(len(r.Key), maxPrefixLen)]
 	if isAllKeys(r) {
 		return []byte(allKeys)
 	}

@@ -36,7 +36,7 @@ func TestEscape(t *testing.T) {
 }
 
 func TestPrefixOf(t *testing.T) {
-	long := strings.Repeat("k", longestPrefix)
+	long := strings.Repeat("k", maxPrefixLen)
 	for _, c := range []struct{ key, end, selected, want string }{
 		{"", "", "", ""},
 		{"/", "", "", "/"},

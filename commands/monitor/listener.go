@@ -43,8 +43,8 @@ func Listen(ctx context.Context, finder lookup.Finder, c *cli.Context, filter tr
 		return nil, console.UsageError(`write a backslash as \\, and other bytes as the output shows them, such as \x00`, "--key: invalid escape sequence in %q", c.String("key"))
 	case c.IsSet("key") && len(filter.Prefix) == 0:
 		return nil, console.UsageError("for example: --key /jobs/", "--key must not be empty")
-	case len(filter.Prefix) > traffic.LongestKey:
-		return nil, console.UsageError("use the beginning of the key", "--key is longer than %d bytes", traffic.LongestKey)
+	case len(filter.Prefix) > traffic.MaxKeyLen:
+		return nil, console.UsageError("use the beginning of the key", "--key is longer than %d bytes", traffic.MaxKeyLen)
 	case c.IsSet("for") && c.Duration("for") <= 0:
 		return nil, console.UsageError("for example: --for 1m", "--for must be greater than zero")
 	}

@@ -150,13 +150,13 @@ func (l *Log) printJSON(value any) {
 
 // printCells prints one line. What doesn't fit into the terminal follows in indented lines: the key, and the wide columns.
 func (l *Log) printCells(cells []string, failed bool) {
-	const longestPadded, longestClient = 40, len("kube-apiserver, pid 1234567") // a longer cell doesn't widen its column
+	const maxPaddedLen, maxClientLen = 40, len("kube-apiserver, pid 1234567") // a longer cell doesn't widen its column
 	if l.StdoutWidth > 0 && l.StdoutWidth < 100 {
-		cells[clientColumn] = cut(cells[clientColumn], longestClient)
+		cells[clientColumn] = cut(cells[clientColumn], maxClientLen)
 	}
 	rest, more := l.StdoutWidth, ""
 	for i, cell := range cells {
-		if width := console.Width(cell); width <= longestPadded && i != keyColumn && i != resultColumn {
+		if width := console.Width(cell); width <= maxPaddedLen && i != keyColumn && i != resultColumn {
 			l.widths[i] = max(l.widths[i], width)
 		}
 	}
@@ -167,7 +167,7 @@ func (l *Log) printCells(cells []string, failed bool) {
 		for i := range cells {
 			rest -= l.widths[i] + len(console.Gap)
 		}
-		l.widths[keyColumn] = min(l.widths[keyColumn]+rest+len(console.Gap), 2*longestPadded)
+		l.widths[keyColumn] = min(l.widths[keyColumn]+rest+len(console.Gap), 2*maxPaddedLen)
 		if key := cells[keyColumn]; console.Width(key)+len(cells[resultColumn]) > l.widths[keyColumn]+l.widths[resultColumn] {
 			cells[keyColumn], more = "", indent(key, l.StdoutWidth)+more
 		}

@@ -26,8 +26,8 @@ func (l *Log) noteUnread(r *traffic.Record, client *Client) {
 
 // await lets NoteEnded look for the end of a program that is on the screen.
 func (l *Log) await(c *Client) {
-	const mostRunning = 1000
-	if (c.Parent != "" || c.Unit != "") && len(l.running) < mostRunning {
+	const maxRunning = 1000
+	if (c.Parent != "" || c.Unit != "") && len(l.running) < maxRunning {
 		l.running[c.PID] = c
 	}
 }
@@ -35,7 +35,7 @@ func (l *Log) await(c *Client) {
 // NoteEnded says who has started the programs on the screen that have ended since the last call, because their
 // process IDs no longer help. Those of one loop share a note.
 func (l *Log) NoteEnded() {
-	const mostPIDs = 5 // in a note
+	const maxPIDs = 5 // in a note
 	type origin struct{ program, startedBy string }
 	pids := map[origin][]int{}
 	for _, c := range l.running {
@@ -51,9 +51,9 @@ func (l *Log) NoteEnded() {
 		for _, pid := range slices.Sorted(slices.Values(pids[o])) {
 			list = append(list, strconv.Itoa(pid))
 		}
-		text := strings.Join(list[:min(len(list), mostPIDs)], ", ")
-		if len(list) > mostPIDs {
-			text += fmt.Sprintf(" and %d more", len(list)-mostPIDs)
+		text := strings.Join(list[:min(len(list), maxPIDs)], ", ")
+		if len(list) > maxPIDs {
+			text += fmt.Sprintf(" and %d more", len(list)-maxPIDs)
 		}
 		l.note(fmt.Sprintf("%s (pid %s) has ended; it was started %s", o.program, text, o.startedBy))
 	}

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	screenRows        = 14        // on a terminal, at most
-	screenLines       = 23        // so that the verdict stays on the screen, with the prompt
-	longestInSentence = 50        // of a prefix
-	notableData       = 100_000   // bytes per second
-	notableResponse   = 1_000_000 // bytes
+	screenRows       = 14        // on a terminal, at most
+	screenLines      = 23        // so that the verdict stays on the screen, with the prompt
+	maxLenInSentence = 50        // of a prefix
+	notableData      = 100_000   // bytes per second
+	notableResponse  = 1_000_000 // bytes
 )
 
 // Scope is the line that says whose requests both commands can see.
@@ -155,7 +155,7 @@ func (r *Report) verdict() []string {
 	case rows[0].Prefix == noKey:
 		text = fmt.Sprintf("%s requests/s in %s. %s have no key.", rate, length, share(rows[0].Requests, r.Requests))
 	case r.Keys != nil:
-		text = fmt.Sprintf("%s requests/s in %s. %s are for %s.", rate, length, share(rows[0].Requests, r.Requests), cut(rows[0].Prefix, longestInSentence))
+		text = fmt.Sprintf("%s requests/s in %s. %s are for %s.", rate, length, share(rows[0].Requests, r.Requests), cut(rows[0].Prefix, maxLenInSentence))
 	case len(rows) == 1:
 		text = fmt.Sprintf("%s requests/s in %s, all from %s.", rate, length, rows[0].inSentence())
 	default:
@@ -165,10 +165,10 @@ func (r *Report) verdict() []string {
 	lines := []string{text}
 	// Large responses take a member's memory, however few the requests are.
 	if top := slices.MaxFunc(rows, func(a, b Row) int { return cmp.Compare(a.ResponseBytes, b.ResponseBytes) }); r.rate(top.ResponseBytes) >= notableData {
-		lines = append(lines, fmt.Sprintf("%s/s of responses, %s of it for %s.", r.data(r.ResponseBytes), share(top.ResponseBytes, r.ResponseBytes), cmp.Or(cut(top.Prefix, longestInSentence), top.inSentence())))
+		lines = append(lines, fmt.Sprintf("%s/s of responses, %s of it for %s.", r.data(r.ResponseBytes), share(top.ResponseBytes, r.ResponseBytes), cmp.Or(cut(top.Prefix, maxLenInSentence), top.inSentence())))
 	}
 	if l := &r.Largest; l.Bytes >= notableResponse {
-		call := strings.TrimSuffix(l.Call+" "+cut(l.Keys, longestInSentence), " -")
+		call := strings.TrimSuffix(l.Call+" "+cut(l.Keys, maxLenInSentence), " -")
 		lines = append(lines, fmt.Sprintf("The largest response has %s: %s by %s.", humanize.Bytes(uint64(l.Bytes)), call, l.inSentence()))
 	}
 	return lines

@@ -169,8 +169,8 @@ var (
 )
 
 const (
-	longestComm = 15 // the kernel cuts a process's name there
-	longestName = 30
+	maxCommLen = 15 // the kernel cuts a process's name there
+	maxNameLen = 30
 )
 
 // name returns the name of a process, or of the script that it interprets. It is "" if the process has ended.
@@ -180,7 +180,7 @@ func (p *Programs) name(pid int) string {
 		return ""
 	}
 	name := strings.TrimSuffix(string(comm), "\n")
-	if len(name) == longestComm || interpreter.MatchString(name) || shell.MatchString(name) {
+	if len(name) == maxCommLen || interpreter.MatchString(name) || shell.MatchString(name) {
 		args, _ := datadir.ReadKernelFile(p.path(pid, "cmdline"))
 		first, _, _ := strings.Cut(string(args), "\x00")
 		if file := script.FindSubmatch(args); file != nil && interpreter.MatchString(name) && !codeOption.Match(file[0]) {
@@ -191,5 +191,5 @@ func (p *Programs) name(pid int) string {
 			name = whole
 		}
 	}
-	return escape(name[:min(len(name), longestName)])
+	return escape(name[:min(len(name), maxNameLen)])
 }

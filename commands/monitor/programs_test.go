@@ -43,7 +43,7 @@ func TestProgramNames(t *testing.T) {
 		{"php", "php --run put();//secret", "php"},
 		{"kube-controller", "/bin/kube-controller-manager -v", "kube-controller-manager"},
 		{"fifteen-letters", "other", "fifteen-letters"},
-		{strings.Repeat("x", 15), strings.Repeat("x", 99), strings.Repeat("x", longestName)},
+		{strings.Repeat("x", 15), strings.Repeat("x", 99), strings.Repeat("x", maxNameLen)},
 		{"a\x1b[2J\n\xff", "a", `a\x1b[2J\n\xff`},
 	} {
 		proc := t.TempDir()

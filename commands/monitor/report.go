@@ -71,7 +71,7 @@ func (c Call) String() string {
 	return strings.TrimSuffix(c.Call+" "+c.Prefix, " ")
 }
 
-const mostCalls = 10 // of a Row
+const maxCalls = 10 // of a Row
 
 // Report returns the rows, the busiest one first. Add must not be called after it.
 func (t *Tally) Report(began time.Time, length time.Duration) *Report {
@@ -135,7 +135,7 @@ func busiestFirst(uses map[use]*Counts) []use {
 
 func (t *Tally) calls(uses map[use]*Counts) []Call {
 	list := []Call{}
-	for _, u := range busiestFirst(uses)[:min(len(uses), mostCalls)] {
+	for _, u := range busiestFirst(uses)[:min(len(uses), maxCalls)] {
 		list = append(list, t.call(u, uses[u]))
 	}
 	return list

@@ -9,7 +9,7 @@ import (
 
 // shorten cuts the texts in the first and the last column until the table fits, so that each row is one line.
 func shorten(t *console.Table, width int) {
-	const least, namesFirst = 16, 8 // the first column may be that much wider than the last one
+	const minWidth, namesFirst = 16, 8 // the first column may be that much wider than the last one
 	last := len(t.Header) - 1
 	for column := 1; column <= last; column++ {
 		width -= len(console.Gap)
@@ -17,8 +17,8 @@ func shorten(t *console.Table, width int) {
 			width -= t.ColumnWidth(column)
 		}
 	}
-	cutColumn(t, 0, max(width-t.ColumnWidth(last), (width+namesFirst)/2, least))
-	cutColumn(t, last, max(width-t.ColumnWidth(0), least))
+	cutColumn(t, 0, max(width-t.ColumnWidth(last), (width+namesFirst)/2, minWidth))
+	cutColumn(t, last, max(width-t.ColumnWidth(0), minWidth))
 }
 
 func cutColumn(t *console.Table, column, width int) {

@@ -12,13 +12,13 @@ import (
 
 const (
 	// These limit the memory. What doesn't fit is still counted: in the row "(others)", or under a shorter prefix.
-	mostRows  = 20_000
-	mostUses  = 100_000 // of all rows together
-	mostBelow = 5_000   // rows below one folder
-	// If a folder has more rows below it than mostFolders, their names are probably IDs. The report only
+	maxRows     = 20_000
+	maxUses     = 100_000 // of all rows together
+	maxChildren = 5_000   // rows below one folder
+	// If a folder has more rows below it than maxDirs, their names are probably IDs. The report only
 	// keeps those with 1 % of the folder's requests.
-	mostFolders = 200
-	mostNames   = 4 // of APIs and of certificates, in a row
+	maxDirs  = 200
+	maxNames = 4 // of APIs and of certificates, in a row
 
 	others   = "(others)"
 	noKey    = "(no key)"
@@ -127,7 +127,7 @@ func (t *Tally) countsOf(r *traffic.Record) Counts {
 
 // addUnread remembers a client whose keys are unknown.
 func (t *Tally) addUnread(client *Client, requests int64) {
-	if t.unread[client.id()] == nil && len(t.unread) >= mostRows {
+	if t.unread[client.id()] == nil && len(t.unread) >= maxRows {
 		client = &Client{Name: others}
 	}
 	if t.unread[client.id()] == nil {
@@ -167,7 +167,7 @@ func (t *Tally) count(r *traffic.Record, counts Counts) {
 
 func addNames(list []string, names ...string) []string {
 	for _, name := range names {
-		if name != "" && len(list) < mostNames && !slices.Contains(list, name) {
+		if name != "" && len(list) < maxNames && !slices.Contains(list, name) {
 			list = append(list, name)
 		}
 	}
@@ -175,7 +175,7 @@ func addNames(list []string, names ...string) []string {
 }
 
 func (t *Tally) row(name string, client *Client) *row {
-	if t.rows[name] == nil && len(t.rows) >= mostRows {
+	if t.rows[name] == nil && len(t.rows) >= maxRows {
 		name, client = others, &Client{Name: others}
 	}
 	if t.rows[name] == nil {
@@ -186,8 +186,8 @@ func (t *Tally) row(name string, client *Client) *row {
 
 func (t *Tally) rowOfPrefix(prefix string) *row {
 	prefix = cmp.Or(prefix, noKey)
-	if folder := t.folderOf(prefix); t.rows[prefix] == nil && folder != prefix && len(t.rows) < mostRows {
-		if t.folders[folder]++; t.folders[folder] > mostBelow {
+	if folder := t.folderOf(prefix); t.rows[prefix] == nil && folder != prefix && len(t.rows) < maxRows {
+		if t.folders[folder]++; t.folders[folder] > maxChildren {
 			prefix = folder
 		}
 	}
@@ -210,12 +210,12 @@ func (t *Tally) folderOf(prefix string) string {
 // use returns the counts for a use. Once there are many, it is a less exact one. A few are left for
 // each row, so that a client with many prefixes doesn't hide what the others do.
 func (t *Tally) use(r *row, u use) *Counts {
-	const leastUses = 4
+	const minUses = 4
 	for i, u := range []use{u, {u.call, t.parentOf(u.with)}, {u.call, ""}} {
 		if c := r.uses[u]; c != nil {
 			return c
 		}
-		if t.uses < mostUses && len(r.uses) < (i+1)*mostFolders || len(r.uses) < (i+1)*leastUses {
+		if t.uses < maxUses && len(r.uses) < (i+1)*maxDirs || len(r.uses) < (i+1)*minUses {
 			t.uses++
 			r.uses[u] = &Counts{}
 			return r.uses[u]
@@ -241,7 +241,7 @@ func (t *Tally) fold() {
 	for _, name := range slices.Collect(maps.Keys(t.rows)) {
 		from, into := t.rows[name], name
 		var client *Client
-		if folder := t.folderOf(name); t.folders[folder] > mostFolders && 100*from.Requests <= requests[folder] {
+		if folder := t.folderOf(name); t.folders[folder] > maxDirs && 100*from.Requests <= requests[folder] {
 			into = folder
 		} else if !t.ByKey {
 			client = cmp.Or(t.Programs.ended(from.client), from.client)
@@ -276,12 +276,12 @@ func (t *Tally) merge(into, from *row) {
 type latencies [20 * perDoubling]uint32
 
 const (
-	shortest    = 100 * time.Microsecond
+	minLatency  = 100 * time.Microsecond
 	perDoubling = 8
 )
 
 func (l *latencies) add(d time.Duration) {
-	l[min(int(math.Ceil(perDoubling*math.Log2(float64(max(d, shortest))/float64(shortest)))), len(l)-1)]++
+	l[min(int(math.Ceil(perDoubling*math.Log2(float64(max(d, minLatency))/float64(minLatency)))), len(l)-1)]++
 }
 
 // p99 returns the time within which 99 % of the requests have ended, or 0 if there were none.
@@ -293,7 +293,7 @@ func (l *latencies) p99() time.Duration {
 	for i, n := range l {
 		seen += int64(n)
 		if n > 0 && 100*seen >= 99*total {
-			return time.Duration(float64(shortest) * math.Exp2(float64(i)/perDoubling)).Round(time.Microsecond)
+			return time.Duration(float64(minLatency) * math.Exp2(float64(i)/perDoubling)).Round(time.Microsecond)
 		}
 	}
 	return 0

@@ -82,7 +82,7 @@ func rowsOf(r *Report) (rows []string) {
 // An IPv6 address has the separator of a key, but its first part isn't a client.
 func TestManyClientsOfOnePrefix(t *testing.T) {
 	tally := Tally{Programs: NewPrograms(t.TempDir()), ByKey: true}
-	for i := range 5 * mostFolders {
+	for i := range 5 * maxDirs {
 		tally.Add(&traffic.Record{Peer: remote(fmt.Sprintf("fd00::%x", i)), Call: "Put", Key: []byte("/a/b")})
 	}
 	if got := rowsOf(tally.Report(time.Now(), time.Second)); !slices.Equal(got, []string{"/a/: Put"}) {
@@ -172,7 +172,7 @@ func TestP99(t *testing.T) {
 		took, want time.Duration
 	}{
 		{0, 0, 0, 0},
-		{0, 1, -time.Second, shortest},
+		{0, 1, -time.Second, minLatency},
 		{99, 1, time.Second, time.Millisecond},
 		{98, 2, time.Second, time.Second},
 		{0, 1, 24 * time.Hour, 90 * time.Second},
@@ -191,7 +191,7 @@ func TestP99(t *testing.T) {
 func TestManyRowsBelowAFolder(t *testing.T) {
 	for _, c := range []struct{ selected, format, sum string }{{"", "job-%d", noFolder}, {"", "/jobs/%d/", "/jobs/"}, {"/jobs/", "/jobs/%d", "/jobs/"}} {
 		tally := Tally{Programs: NewPrograms(t.TempDir()), ByKey: true, Prefix: []byte(c.selected)}
-		for i := range 2 * mostBelow {
+		for i := range 2 * maxChildren {
 			if i%10 == 9 {
 				i = 7
 			}

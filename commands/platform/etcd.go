@@ -137,13 +137,13 @@ func orDefault(urls []string, other string) []string {
 	return urls
 }
 
-// mostURLs is far more than a member has.
-const mostURLs = 100
+// maxURLs is far more than a member has.
+const maxURLs = 100
 
 // dialable returns each URL once, with loopback in place of a wildcard. It leaves out unix sockets, whose paths
 // depend on etcd's working directory.
 func dialable(urls []string) (found []string) {
-	for _, raw := range urls[:min(len(urls), mostURLs)] {
+	for _, raw := range urls[:min(len(urls), maxURLs)] {
 		raw = strings.TrimSuffix(strings.ToLower(raw), "/")
 		if u, err := url.Parse(raw); err == nil && net.ParseIP(u.Hostname()).IsUnspecified() {
 			raw = u.Scheme + "://127.0.0.1:" + u.Port()

@@ -96,7 +96,7 @@ func splitWords(text string) (words []string) {
 // splitScript returns the words of each command in a script.
 func splitScript(script string) (commands [][]string) {
 	var words []string
-	for _, token := range scriptToken.FindAllStringSubmatch(script+"\n\n", mostTokens) {
+	for _, token := range scriptToken.FindAllStringSubmatch(script+"\n\n", maxTokens) {
 		switch {
 		case token[2] != "":
 			words = append(words, unquote(token[2]))
@@ -107,8 +107,8 @@ func splitScript(script string) (commands [][]string) {
 	return commands
 }
 
-// mostTokens is far more than a script has that starts etcd.
-const mostTokens = 10_000
+// maxTokens is far more than a script has that starts etcd.
+const maxTokens = 10_000
 
 // scriptFlags returns the flags of the only command in a script that starts etcd or kube-apiserver. It returns none
 // if the script may change the settings, and reports whether it has found them all.

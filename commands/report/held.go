@@ -27,12 +27,12 @@ func heldWrites(held *admin.HeldWrites, failures *admin.Failures) string {
 	}
 	last := held.Last
 	event := fmt.Sprintf(cmp.Or(holdCauses[last.Cause], "%s stopped serving"), last.Member)
-	longest := time.Duration(last.Longest * float64(time.Second))
-	text := fmt.Sprintf("%s ago, %s: %s waited up to %s", console.Duration(time.Since(last.At)), event, console.Counted(last.Writes, "write"), waitTime(longest))
+	maxWait := time.Duration(last.MaxWait * float64(time.Second))
+	text := fmt.Sprintf("%s ago, %s: %s waited up to %s", console.Duration(time.Since(last.At)), event, console.Counted(last.Writes, "write"), waitTime(maxWait))
 	switch {
 	case failures == nil || failures.Last != nil && failures.Last.After(last.At.Add(-failureLead)):
 		return text + "."
-	case time.Since(last.At) < longest+etcdTimeLimit:
+	case time.Since(last.At) < maxWait+etcdTimeLimit:
 		return text + ", and none has failed so far."
 	}
 	return text + ", and none failed."

@@ -22,7 +22,7 @@ func TestHeldWrites(t *testing.T) {
 		{"member_lost", 12 * time.Minute, new(now.Add(-11 * time.Minute)), "m2 stopped serving: 41 writes waited up to 38 ms."},
 		{"no_answer", -time.Hour, nil, "no leader answered at m2: 41 writes waited up to 38 ms, and none has failed so far."},
 	} {
-		held := &admin.HeldWrites{Last: &admin.HoldEvent{At: now.Add(-c.ago), Cause: c.cause, Member: "m2", Writes: 41, Longest: 0.0375}}
+		held := &admin.HeldWrites{Last: &admin.HoldEvent{At: now.Add(-c.ago), Cause: c.cause, Member: "m2", Writes: 41, MaxWait: 0.0375}}
 		if got := heldWrites(held, &admin.Failures{Last: c.lastFailure}); !strings.HasSuffix(got, c.want) {
 			t.Errorf("got %q, want %q", got, c.want)
 		}

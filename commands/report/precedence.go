@@ -127,8 +127,8 @@ func (r *Discover) savedList() string {
 }
 
 func setBy(origin discover.Origin) string {
-	const longestName = 14
-	if name := filepath.Base(origin.ConfigFile); origin.SetBy == discover.SetByFile && console.Width(name) <= longestName {
+	const maxNameLen = 14
+	if name := filepath.Base(origin.ConfigFile); origin.SetBy == discover.SetByFile && console.Width(name) <= maxNameLen {
 		return name
 	}
 	return string(origin.SetBy)

@@ -71,15 +71,15 @@ var valueCauses = []cause{
 
 // These limit the search for a cause, so that it is quick in a file that is no config file at all.
 const (
-	longestLine = 500
-	mostLines   = 2000
+	maxLineLen = 500
+	maxLines   = 2000
 )
 
 // CauseOn returns the usage error for a known mistake on a line, or nil.
 func (f *File) CauseOn(line int) error { return f.causeBetween(line, line) }
 
 // CauseFrom is like CauseOn, but also searches the lines that follow.
-func (f *File) CauseFrom(line int) error { return f.causeBetween(line, line+mostLines) }
+func (f *File) CauseFrom(line int) error { return f.causeBetween(line, line+maxLines) }
 
 func (f *File) causeBetween(first, last int) error {
 	causes, number := configCauses, 0
@@ -93,7 +93,7 @@ func (f *File) causeBetween(first, last int) error {
 			continue
 		}
 		for _, c := range causes {
-			if (c != tab || !isJSON) && c.pattern.MatchString(line[:min(len(line), longestLine)]) {
+			if (c != tab || !isJSON) && c.pattern.MatchString(line[:min(len(line), maxLineLen)]) {
 				return f.failure(c, f.Line(number))
 			}
 		}

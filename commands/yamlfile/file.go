@@ -39,9 +39,9 @@ type File struct {
 
 // Aliases can repeat a part of a file without end, so the values have a limit of their own.
 const (
-	MostValues = 10_000
-	valueSize  = 200 // in addition to the length of its text and of the keys above it
-	mostSize   = MostValues*valueSize + int(userfile.TextLimit)
+	MaxValues = 10_000
+	valueSize = 200 // in addition to the length of its text and of the keys above it
+	maxSize   = MaxValues*valueSize + int(userfile.TextLimit)
 )
 
 // manifestLine shows that a text which can't be parsed was meant for Kubernetes.
@@ -55,7 +55,7 @@ func Parse(path string, content []byte) *File {
 	switch {
 	case errors.Is(err, errTooLarge):
 		f.Err = console.UsageError("check that this is the right file, and that no alias contains itself",
-			"%s is too large: the limit is %s values, including those that aliases repeat", path, humanize.Comma(MostValues))
+			"%s is too large: the limit is %s values, including those that aliases repeat", path, humanize.Comma(MaxValues))
 	case err != nil && f.IsManifest:
 		f.Err = cmp.Or(f.CauseFrom(1), console.UsageError("check the indentation, quotes and brackets there", "%s: %.200s", path, err))
 	case err != nil:
@@ -75,7 +75,7 @@ func Text(content []byte) string {
 var errTooLarge = errors.New("too many values")
 
 func (f *File) readDocuments() error {
-	if countMarks(f.Text) > MostValues {
+	if countMarks(f.Text) > MaxValues {
 		return errTooLarge
 	}
 	decoder := yaml.NewDecoder(strings.NewReader(withYAMLEscapes(f.Text)))
@@ -132,7 +132,7 @@ func (f *File) resolveAliases(node *yaml.Node, keysAbove int) error {
 			continue
 		}
 		f.size += valueSize + keys + len(child.Value)
-		if f.size > mostSize {
+		if f.size > maxSize {
 			return errTooLarge
 		}
 		if err := f.resolveAliases(child, keys); err != nil {

@@ -36,14 +36,14 @@ func (i *Inspector) confirm(ctx context.Context, members []member.Member, rows R
 // differing reports for each member whether its data differs from that of most others. If there is no such
 // majority, that is true for all that have a conflict.
 func differing(rows Rows) []bool {
-	conflicts, most := make([]int, len(rows)), 0
+	conflicts, maxConflicts := make([]int, len(rows)), 0
 	for a := range rows {
 		for b := range rows {
 			if isAhead(&rows[a], &rows[b]) || isAhead(&rows[b], &rows[a]) {
 				conflicts[a]++
 			}
 		}
-		most = max(most, conflicts[a])
+		maxConflicts = max(maxConflicts, conflicts[a])
 	}
 	known := 0
 	for _, row := range rows {
@@ -53,7 +53,7 @@ func differing(rows Rows) []bool {
 	}
 	differs := make([]bool, len(rows))
 	for n, count := range conflicts {
-		differs[n] = count > 0 && (count == most || 2*count >= known)
+		differs[n] = count > 0 && (count == maxConflicts || 2*count >= known)
 	}
 	return differs
 }

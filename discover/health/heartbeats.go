@@ -26,15 +26,15 @@ func readingInterval(took time.Duration) time.Duration {
 	return beat - min(took, beat/2)*3/4 - beatSlack
 }
 
-// heard returns a member's links as its heartbeats show them. While isPatient is set, links without a
+// heard returns a member's links as its heartbeats show them. While inGracePeriod is set, links without a
 // proof are unconfirmed. After that, they are the suspects.
-func (l *listener) heard(from *Row, isPatient bool) []Link {
+func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
 	links := l.reported(from)
-	if beatSizes[MinorOf(from.Version)] == 0 || !isPatient && l.beatsSlowly() {
+	if beatSizes[MinorOf(from.Version)] == 0 || !inGracePeriod && l.beatsSlowly() {
 		from.Uncounted = true
 		return links
 	}
-	senders := l.senders(from, isPatient)
+	senders := l.senders(from, inGracePeriod)
 	isProven := l.hearsAll(from, senders)
 	var suspects Rows
 	if !isProven {
@@ -50,7 +50,7 @@ func (l *listener) heard(from *Row, isPatient bool) []Link {
 		case isProven:
 			link.State = LinkUp // even if etcd has missed that it is up again
 		case suspects.ByID(link.To) == nil:
-		case isPatient:
+		case inGracePeriod:
 			link.State = LinkUnconfirmed
 		case len(suspects) == 1, l.latest(from.ID).IsLeader() && !l.getsMessages(from.ID, link.To):
 			link.State = LinkDown
@@ -79,10 +79,10 @@ func (l *listener) suspects(to *Row, senders Rows) Rows {
 	return senders
 }
 
-// senders returns the members whose heartbeats may arrive at a member. Without isPatient, it leaves out those that
+// senders returns the members whose heartbeats may arrive at a member. Without inGracePeriod, it leaves out those that
 // haven't sent it anything since the first reading.
-func (l *listener) senders(to *Row, isPatient bool) Rows {
-	return l.maySend(to).Where(func(m *Row) bool { return !l.isGone(m) && (isPatient || !l.sendsNothing(m, to)) })
+func (l *listener) senders(to *Row, inGracePeriod bool) Rows {
+	return l.maySend(to).Where(func(m *Row) bool { return !l.isGone(m) && (inGracePeriod || !l.sendsNothing(m, to)) })
 }
 
 // sendsNothing reports whether a member is known to have sent another nothing since the first reading.
@@ -119,11 +119,11 @@ func (l *listener) hearsAll(m *Row, senders Rows) bool {
 	useful := slices.DeleteFunc(slices.Clone(l.readings[m.ID]), func(r reading) bool {
 		return r.err != nil || slices.ContainsFunc(others, func(other Row) bool { isUp, _ := r.Link(m.ID, other.ID); return isUp })
 	})
-	sum, least := bytesPerBeat(m, senders)
+	sum, minSize := bytesPerBeat(m, senders)
 	for n, first := range useful {
 		for _, last := range useful[n+1:] {
 			beats := math.Ceil(float64(last.answered.Sub(first.asked)+beatSlack) / float64(beat))
-			if len(senders) > 0 && last.Received(0)-first.Received(0) > beats*(sum-least)+least {
+			if len(senders) > 0 && last.Received(0)-first.Received(0) > beats*(sum-minSize)+minSize {
 				return true
 			}
 		}
@@ -172,13 +172,13 @@ func (l *listener) span(id member.MemberID) (first, last reading, isKnown bool) 
 
 // bytesPerBeat returns what a member counts for one heartbeat from all senders, and from the smallest. A link has
 // two streams. On one of them, a heartbeat from an earlier version counts with that version's size.
-func bytesPerBeat(m *Row, senders Rows) (sum, least float64) {
-	own, least := beatSizes[MinorOf(m.Version)], math.Inf(1)
+func bytesPerBeat(m *Row, senders Rows) (sum, minSize float64) {
+	own, minSize := beatSizes[MinorOf(m.Version)], math.Inf(1)
 	for _, sender := range senders {
 		size := own + max(own, beatSizes[MinorOf(sender.Version)])
-		sum, least = sum+size, min(least, size)
+		sum, minSize = sum+size, min(minSize, size)
 	}
-	return sum, least
+	return sum, minSize
 }
 
 // getsMessages reports whether a member has just received raft messages from another. These are counted for each

@@ -135,7 +135,7 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 // member can't be reached there.
 func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Member, row *Row) error {
 	asked := time.Now()
-	c, answer, err := i.ImpatientDialer(m.ServerName).Probe(ctx, clientURL)
+	c, answer, err := i.InteractiveDialer(m.ServerName).Probe(ctx, clientURL)
 	if err != nil {
 		return err
 	}

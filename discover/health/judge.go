@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// mostBehind is how many entries a member may lack. With more, etcd refuses new writes at that member
+	// maxBehind is how many entries a member may lack. With more, etcd refuses new writes at that member
 	// (maxGapBetweenApplyAndCommitIndex in server/etcdserver/v3_server.go).
-	mostBehind = 5000
+	maxBehind = 5000
 	// refusalCounts is how long a client's refused write proves that the database is full.
 	refusalCounts = time.Minute
 )
@@ -94,7 +94,7 @@ func (v *Verdict) objection(m *Row) Code {
 		return NotVoting
 	case v.isRefused(m):
 		return PeerRefused
-	case v.behind(m) > mostBehind:
+	case v.behind(m) > maxBehind:
 		return Behind
 	}
 	return ""

@@ -51,8 +51,8 @@ func (i *Inspector) readLinks(ctx context.Context, rows Rows, forHeartbeats bool
 			l.setLinks(l.reported)
 			break
 		}
-		isPatient := time.Since(began) < min(max(silenceTime, time.Duration(len(rows)+2)*beat), settleTime)
-		l.setLinks(func(from *Row) []Link { return l.heard(from, isPatient) })
+		inGracePeriod := time.Since(began) < min(max(silenceTime, time.Duration(len(rows)+2)*beat), settleTime)
+		l.setLinks(func(from *Row) []Link { return l.heard(from, inGracePeriod) })
 		if len(l.readings) == 0 || round >= 2 && (l.isSettled() || time.Since(began) >= settleTime) {
 			break
 		}
@@ -87,7 +87,7 @@ func (l *listener) read(ctx context.Context, i *Inspector, isFirst bool) {
 func (i *Inspector) readMetricsOf(ctx context.Context, row *Row) reading {
 	r := reading{asked: time.Now(), err: remote.ErrNoMetrics}
 	if !row.GRPCOnly || row.metricsURL != "" {
-		r.Metrics, r.err = i.ImpatientDialer(row.serverName).Metrics(ctx, row.ID, cmp.Or(row.metricsURL, row.AnsweredAt))
+		r.Metrics, r.err = i.InteractiveDialer(row.serverName).Metrics(ctx, row.ID, cmp.Or(row.metricsURL, row.AnsweredAt))
 	}
 	if errors.Is(r.err, remote.ErrNoMetrics) {
 		if metrics, at := i.localMetrics(ctx, row.ID); metrics != nil {
@@ -104,7 +104,7 @@ func (i *Inspector) localMetrics(ctx context.Context, id member.MemberID) (_ rem
 		return nil, ""
 	}
 	for _, at := range i.MetricsURLs {
-		if metrics, err := i.ImpatientDialer("").Metrics(ctx, id, at); err == nil {
+		if metrics, err := i.InteractiveDialer("").Metrics(ctx, id, at); err == nil {
 			return metrics, at
 		}
 	}

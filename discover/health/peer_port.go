@@ -41,7 +41,7 @@ type peerAnswer struct {
 func (i *Inspector) askPeerPort(ctx context.Context, peerURLs []string) (a peerAnswer) {
 	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
 	defer cancel()
-	d := remote.Dialer{TLS: remote.ForName(i.PeerTLS, ""), DialTimeout: peerDialTimeout, Impatient: true}
+	d := remote.Dialer{TLS: remote.ForName(i.PeerTLS, ""), DialTimeout: peerDialTimeout, Interactive: true}
 	d.TLS.ClientSessionCache = nil // a resumed session has the certificate of its first connection
 	for _, peerURL := range peerURLs {
 		answer, err := d.Get(ctx, peerURL, "/members")

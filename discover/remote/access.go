@@ -23,10 +23,10 @@ func (a *Access) Dialer(serverName string) Dialer {
 	return Dialer{TLS: ForName(a.TLS, serverName), DialTimeout: a.DialTimeout, WaitForReady: true}
 }
 
-// ImpatientDialer is like Dialer, with the short time limits for an operator who is waiting.
-func (a *Access) ImpatientDialer(serverName string) Dialer {
+// InteractiveDialer is like Dialer, with the short time limits for an operator who is waiting.
+func (a *Access) InteractiveDialer(serverName string) Dialer {
 	d := a.Dialer(serverName)
-	d.DialTimeout, d.Impatient = min(cmp.Or(a.DialTimeout, callsTimeout), callsTimeout), true
+	d.DialTimeout, d.Interactive = min(cmp.Or(a.DialTimeout, callsTimeout), callsTimeout), true
 	return d
 }
 

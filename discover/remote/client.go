@@ -45,9 +45,9 @@ type Dialer struct {
 	WaitForReady         bool             // if connecting fails, a call keeps trying until its deadline
 	ConnectsOnce         bool             // a client whose connection has ended or got GOAWAY makes no other
 
-	Impatient bool   // an HTTP response must arrive within about StepTimeout
-	Host      string // for the Host header in Get; "" = the host of the URL
-	Query     string // for the URL in Get, without "?"
+	Interactive bool   // an HTTP response must arrive within about StepTimeout
+	Host        string // for the Host header in Get; "" = the host of the URL
+	Query       string // for the URL in Get, without "?"
 
 	httpErr     error        // what was wrong with the response that Probe got
 	hasAnswered *atomic.Bool // gRPC works, so httpErr explains no later error

@@ -94,12 +94,12 @@ func decode(text []byte) (blocks []*pem.Block) {
 	return blocks
 }
 
-// mostParts ends the search in a file that only happens to look like DER.
-const mostParts = 10_000
+// maxBlocks ends the search in a file that only happens to look like DER.
+const maxBlocks = 10_000
 
 // splitDER returns the ASN.1 sequences with which a content begins, and what follows them.
 func splitDER(content []byte) (parts [][]byte, _ []byte) {
-	for len(parts) < mostParts {
+	for len(parts) < maxBlocks {
 		var value asn1.RawValue
 		rest, err := asn1.Unmarshal(content, &value)
 		if err != nil || value.Tag != asn1.TagSequence || !value.IsCompound || value.Class != asn1.ClassUniversal {

@@ -22,13 +22,13 @@ import (
 )
 
 const (
-	// patience is how long a request is repeated if it was refused for a temporary reason. For
+	// retryTimeout is how long a request is repeated if it was refused for a temporary reason. For
 	// example, "unhealthy cluster" lasts for about five seconds after a member has started
 	// (HealthInterval, server/etcdserver/server.go).
-	patience = 20 * time.Second
-	// unknownPatience is how long to watch the member list for a change if the request to make that change
+	retryTimeout = 20 * time.Second
+	// unknownOutcomeTimeout is how long to watch the member list for a change if the request to make that change
 	// got no response. An election takes less time.
-	unknownPatience = time.Minute
+	unknownOutcomeTimeout = time.Minute
 
 	firstPause  = 250 * time.Millisecond // before the second request; the pause doubles after each request
 	maxPause    = 2 * time.Second
@@ -221,7 +221,7 @@ func (c *Cluster) MoveLeader(ctx context.Context, from, to member.MemberID) erro
 // Cluster. isDone returns an error if the change is impossible.
 func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool, error), change request) (failed error) {
 	began, pause := time.Now(), firstPause
-	limit, what := patience, "waiting until the cluster accepts the change"
+	limit, what := retryTimeout, "waiting until the cluster accepts the change"
 	var said time.Time
 	isUnknown := false // true if the cluster may have made the change although we got no response
 	defer func() {
@@ -235,7 +235,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 			if done, impossible := isDone(members); done || impossible != nil {
 				return impossible
 			}
-			if isUnknown && time.Since(began) >= patience {
+			if isUnknown && time.Since(began) >= retryTimeout {
 				return errors.New("the member list doesn't show the change, and there was no response")
 			}
 			err = c.call(ctx, c.voter(), changeTimeout, change)
@@ -245,7 +245,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 			}
 			if outcome == unknown && !isUnknown {
 				isUnknown = true
-				limit, what = time.Since(began)+unknownPatience, "looking for the change in the member list"
+				limit, what = time.Since(began)+unknownOutcomeTimeout, "looking for the change in the member list"
 			}
 			if err == nil {
 				continue

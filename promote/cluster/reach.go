@@ -42,8 +42,8 @@ const anyMember member.MemberID = 0
 
 // AwaitReached waits until the voters can connect to the learner, which listens for them on these URLs. A
 // voter's link also comes up when the learner connects, so it has to stay up until the voter's own attempt
-// would have timed out: see remote.Metrics.Link. If patience ends first, the error is an *UnreachedError.
-func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []string, patience time.Duration) error {
+// would have timed out: see remote.Metrics.Link. If the timeout ends first, the error is an *UnreachedError.
+func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []string, timeout time.Duration) error {
 	began, names := time.Now(), map[member.MemberID]string{anyMember: "the other members"}
 	members, _ := c.Members(ctx) // only for messages
 	for _, m := range members {
@@ -52,7 +52,7 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 	dialTimeout, links, said := time.Second+c.electionTimeout(ctx), map[member.MemberID]link{}, began
 	return l.Process.Poll(ctx, func(ctx context.Context) (bool, error) {
 		if _, _, err := c.status(ctx); err != nil {
-			return isFinal(err) || time.Since(began) > patience+dialTimeout, err
+			return isFinal(err) || time.Since(began) > timeout+dialTimeout, err
 		}
 		if len(c.alarms) > 0 { // writes fail while we wait
 			return true, c.failForAlarms(l.ID)
@@ -75,9 +75,9 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 		case left == 0:
 			c.Reporter.Sayf("the other members can reach it")
 			return true, nil
-		case len(unreached.By) > 0 && took > patience:
+		case len(unreached.By) > 0 && took > timeout:
 			return true, unreached
-		case took > patience+2*dialTimeout: // the links go down again and again
+		case took > timeout+2*dialTimeout: // the links go down again and again
 			return true, &UnreachedError{[]string{names[anyMember]}}
 		case len(unreached.By) > 0 && time.Since(said) >= sayInterval:
 			said = time.Now()

@@ -77,23 +77,23 @@ func (c *check) quota(members health.Rows) bool {
 		c.fitsDatabase()
 		return false
 	}
-	least, most := slices.Min(quotas), strconv.FormatInt(slices.Max(quotas), 10)
+	minQuota, maxQuota := slices.Min(quotas), strconv.FormatInt(slices.Max(quotas), 10)
 	if slices.Max(quotas) == math.MaxInt64 {
-		most = "-1"
+		maxQuota = "-1"
 	}
-	if own := c.settings[quotaFlag]; (own == "" || own == "0") && !c.request.Update && most != strconv.FormatInt(defaultQuota, 10) {
-		c.inherit(quotaFlag, most)
+	if own := c.settings[quotaFlag]; (own == "" || own == "0") && !c.request.Update && maxQuota != strconv.FormatInt(defaultQuota, 10) {
+		c.inherit(quotaFlag, maxQuota)
 	}
-	enough := int64(quotaSlack * float64(least))
-	if least == defaultQuota {
+	enough := int64(quotaSlack * float64(minQuota))
+	if minQuota == defaultQuota {
 		enough = smallQuota
 	}
 	switch own := c.ownQuota(); {
-	case own < least && own < max(enough, spaceFactor*c.database()):
-		c.refuse(prose.F("remove the smaller quota, or add: -- --%s=%s", quotaFlag, most),
-			"%s would have a space quota of %s, but the others have %s: when it is full, writes stop on all members", c.Plan.Name, size(own), size(least))
-	case own < least:
-		c.note("its space quota of %s is below the others' %s: when it is full, writes stop on all members", size(own), size(least))
+	case own < minQuota && own < max(enough, spaceFactor*c.database()):
+		c.refuse(prose.F("remove the smaller quota, or add: -- --%s=%s", quotaFlag, maxQuota),
+			"%s would have a space quota of %s, but the others have %s: when it is full, writes stop on all members", c.Plan.Name, size(own), size(minQuota))
+	case own < minQuota:
+		c.note("its space quota of %s is below the others' %s: when it is full, writes stop on all members", size(own), size(minQuota))
 	}
 	return true
 }

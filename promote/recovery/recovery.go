@@ -74,7 +74,7 @@ func (r *Recovery) Run(ctx context.Context) (*Plan, error) {
 		return plan, fmt.Errorf("prepare the second copy: %w", err)
 	}
 	r.reached("drafted")
-	if err := r.runEtcd(ctx, plan, draft, data.MostLearners); err != nil {
+	if err := r.runEtcd(ctx, plan, draft, data.MaxLearners); err != nil {
 		return plan, err
 	}
 	r.reached("applied")

@@ -137,7 +137,7 @@ type HoldEvent struct {
 	Cause   string    `json:"cause"` // a stats.HoldCause
 	Member  string    `json:"member"`
 	Writes  int64     `json:"writes"`
-	Longest float64   `json:"longest_seconds"`
+	MaxWait float64   `json:"longest_seconds"`
 }
 
 // Count is a count by reason, kind or result.

@@ -104,18 +104,18 @@ func (p *pace) add(now time.Time, latency time.Duration) {
 }
 
 func (p *pace) addPeak(now time.Time, latency time.Duration) {
-	if latency > timers.SlowCall && latency >= p.longest(now) {
+	if latency > timers.SlowCall && latency >= p.max(now) {
 		p.peak.set(latency)
 		p.peakAt.set(now)
 	}
 }
 
-func (p *pace) longest(now time.Time) time.Duration {
+func (p *pace) max(now time.Time) time.Duration {
 	return p.peak.get() >> max(0, p.peakAt.age(now)/timers.PeakHalfLife)
 }
 
 // usualDelay is short unless answers have been slow both often and recently.
-func (p *pace) usualDelay(now time.Time) time.Duration { return min(8*p.mean.get(), 3*p.longest(now)) }
+func (p *pace) usualDelay(now time.Time) time.Duration { return min(8*p.mean.get(), 3*p.max(now)) }
 
 type atomicDuration struct{ atomic.Int64 }
 

@@ -13,20 +13,20 @@ import (
 
 // loginPace is how long the cluster needs for logins.
 type loginPace struct {
-	least  atomicDuration // about the time for one hash; 0 before the first login
+	min    atomicDuration // about the time for one hash; 0 before the first login
 	recent pace
 }
 
 func (p *loginPace) add(now time.Time, latency time.Duration) {
 	if latency > 0 {
-		p.least.set(min(cmp.Or(p.least.get(), latency), latency))
+		p.min.set(min(cmp.Or(p.min.get(), latency), latency))
 		p.recent.addPeak(now, latency)
 	}
 }
 
 // overdueAfter returns twice the time that a member may need for that many logins, with a single core.
 func (p *loginPace) overdueAfter(open int64, now time.Time) time.Duration {
-	return 2 * max(time.Duration(open)*cmp.Or(p.least.get(), timers.PasswordHash), p.recent.longest(now))
+	return 2 * max(time.Duration(open)*cmp.Or(p.min.get(), timers.PasswordHash), p.recent.max(now))
 }
 
 // reviewLogin is Review for a login that may be sent again.

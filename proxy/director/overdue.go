@@ -97,21 +97,21 @@ func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mu
 func (e *Endpoint) OverdueAfter(isWrite bool, now time.Time) time.Duration {
 	v, reads, writes := e.d.current(), &e.pace[stats.Read], &e.pace[stats.Write]
 	rtt := v.status(e).RTT
-	least := timers.MinOverdue.At(rtt)
+	minDelay := timers.MinOverdue.At(rtt)
 	if s := v.status(e); s.IsUsable && !s.IsStalled {
 		for _, other := range v.endpoints { // the client may just have come from there
-			least = max(least, v.CheckDelay(other.recentLatency(isWrite, now)))
+			minDelay = max(minDelay, v.CheckDelay(other.recentLatency(isWrite, now)))
 		}
 	}
 	switch {
 	case !isWrite:
-		most := timers.MaxReadOverdue.At(rtt)
-		if reads.answeredAt.age(now) < most { // a saturated member would otherwise be checked continuously
-			most = max(most, min(4*reads.mean.get(), timers.Overdue))
+		maxDelay := timers.MaxReadOverdue.At(rtt)
+		if reads.answeredAt.age(now) < maxDelay { // a saturated member would otherwise be checked continuously
+			maxDelay = max(maxDelay, min(4*reads.mean.get(), timers.Overdue))
 		}
-		return max(least, min(2*reads.longest(now), most))
+		return max(minDelay, min(2*reads.max(now), maxDelay))
 	case e.leader.isInSlowSpell(now): // the mean may not show that yet
-		return max(least, 2*writes.longest(now))
+		return max(minDelay, 2*writes.max(now))
 	}
-	return max(least, 2*writes.mean.get(), min(2*writes.longest(now), 4*writes.mean.get()))
+	return max(minDelay, 2*writes.mean.get(), min(2*writes.max(now), 4*writes.mean.get()))
 }

@@ -125,7 +125,7 @@ func (b *body) copyTo(dst *bufio.Writer, chunked, flush bool) error {
 }
 
 // replayLimit is the maximum length of a body that can be sent again, in bytes.
-const replayLimit = policy.LeastShare
+const replayLimit = policy.MinShare
 
 // inspect buffers and checks a body for a read-only proxy, before anything is sent to a member. A client that
 // waits for 100 Continue gets 417 (RFC 9110 section 15.5.18).

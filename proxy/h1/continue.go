@@ -42,18 +42,18 @@ type continueCost struct {
 	far     atomic.Int32
 }
 
-func (c *continueCost) least(rtt time.Duration) time.Duration {
+func (c *continueCost) minDelay(rtt time.Duration) time.Duration {
 	return min(rtt, cmp.Or(time.Duration(c.fastest.Load()), rtt))
 }
 
 func (c *continueCost) isLow(rtt time.Duration) bool {
-	return c.least(rtt) <= timers.NearRTT || c.far.Load() < farAfter
+	return c.minDelay(rtt) <= timers.NearRTT || c.far.Load() < farAfter
 }
 
 func (c *continueCost) add(took, rtt time.Duration) {
-	if least := c.least(rtt); least > timers.NearRTT {
-		c.fastest.Store(int64(min(took, least)))
-		if (took - least).Abs() <= least/4 {
+	if minDelay := c.minDelay(rtt); minDelay > timers.NearRTT {
+		c.fastest.Store(int64(min(took, minDelay)))
+		if (took - minDelay).Abs() <= minDelay/4 {
 			c.far.Add(1)
 		}
 	}

@@ -33,19 +33,19 @@ func liveHeap() int64 {
 }
 
 // maxHeap reads a body and returns the maximum size of the heap during that time.
-func maxHeap(t *testing.T, body io.Reader) (most int64) {
+func maxHeap(t *testing.T, body io.Reader) (peak int64) {
 	t.Helper()
 	for range hugeLooks {
 		if n, err := io.CopyN(io.Discard, body, hugeBody/hugeLooks); err != nil {
 			t.Errorf("%d bytes, then %v", n, err)
-			return most
+			return peak
 		}
-		most = max(most, liveHeap())
+		peak = max(peak, liveHeap())
 	}
 	if n, err := io.Copy(io.Discard, body); n > 0 || err != nil {
 		t.Errorf("%d bytes too many, %v", n, err)
 	}
-	return most
+	return peak
 }
 
 // A body of 64 MiB adds less than 1 MiB to the heap, in both directions and with any framing.
@@ -114,10 +114,10 @@ func chunks(c io.Writer) error {
 	return err
 }
 
-func checkGrowth(t *testing.T, before, most int64) {
+func checkGrowth(t *testing.T, before, peak int64) {
 	t.Helper()
-	t.Logf("%d KiB, with client and member", (most-before)/1024)
-	if most-before > hugeAdds {
-		t.Errorf("the heap grew by %d bytes from %d", most-before, before)
+	t.Logf("%d KiB, with client and member", (peak-before)/1024)
+	if peak-before > hugeAdds {
+		t.Errorf("the heap grew by %d bytes from %d", peak-before, before)
 	}
 }

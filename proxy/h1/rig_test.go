@@ -25,8 +25,8 @@ import (
 	"etcdops/scripts/testkit/testnet"
 )
 
-// patience is how long the tests wait for a condition.
-const patience = time.Minute
+// testTimeout is how long the tests wait for a condition.
+const testTimeout = time.Minute
 
 // peer is a member with scripted faults.
 type peer struct {
@@ -125,10 +125,10 @@ type rig struct {
 func newRig(t *testing.T, set func(*Relay), urls ...string) *rig {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	d := &director.Director{Options: probe.Options{TLS: new(atomic.Pointer[tls.Config]), DialTimeout: patience}, Logger: slog.New(slog.DiscardHandler)}
+	d := &director.Director{Options: probe.Options{TLS: new(atomic.Pointer[tls.Config]), DialTimeout: testTimeout}, Logger: slog.New(slog.DiscardHandler)}
 	r := &Relay{RelayOptions: director.RelayOptions{
 		Tap: &traffic.Tap{}, Memory: &policy.Memory{},
-		Director: d, Instance: policy.NewInstance(), Limits: director.Limits{HeaderTimeout: patience, IdleTimeout: patience, MaxHeaderBytes: headLimit},
+		Director: d, Instance: policy.NewInstance(), Limits: director.Limits{HeaderTimeout: testTimeout, IdleTimeout: testTimeout, MaxHeaderBytes: headLimit},
 		Owner: readyOwner{}, Logger: d.Logger, Counters: &stats.Counters{Refusals: stats.Refusals{Logger: d.Logger}},
 	}}
 	if set != nil {
@@ -172,7 +172,7 @@ func newRig(t *testing.T, set func(*Relay), urls ...string) *rig {
 		cancel()
 		select {
 		case <-g.done:
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Error("the relay does not stop")
 		}
 	})
@@ -229,7 +229,7 @@ func (g *rig) dial(t *testing.T) *conversation {
 
 func talk(t *testing.T, c net.Conn) *conversation {
 	t.Helper()
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	return &conversation{t, c, bufio.NewReader(c)}
@@ -237,7 +237,7 @@ func talk(t *testing.T, c net.Conn) *conversation {
 
 func (c *conversation) send(raw string) {
 	c.t.Helper()
-	_ = c.SetDeadline(time.Now().Add(patience)) // extended for each request; if c is closed, the write fails
+	_ = c.SetDeadline(time.Now().Add(testTimeout)) // extended for each request; if c is closed, the write fails
 	if _, err := io.WriteString(c.Conn, raw); err != nil {
 		c.t.Fatalf("send: %v", err)
 	}

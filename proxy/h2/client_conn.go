@@ -80,7 +80,7 @@ func (r *Relay) newClientConn(ctx context.Context, nc net.Conn, first []byte) *c
 	cc := &clientConn{conn: c, session: r.Director.NewSession(), ctx: ctx, busyAt: time.Now()}
 	c.clientConn = cc
 	cc.rd = newReader(c, cc, r.MaxHeaderBytes)
-	cc.waste = allowance{resetBurst * max(r.MaxStreams, leastResets), cc.busyAt}
+	cc.waste = allowance{resetBurst * max(r.MaxStreams, minResets), cc.busyAt}
 	cc.noise = allowance{uselessBurst, cc.busyAt}
 	cc.rd.in.Fill(first)
 	c.sock.NonBlocking(0, c.onDrain)

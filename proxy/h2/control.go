@@ -58,7 +58,7 @@ func (rd *reader) settings(f *frame) error {
 	if f.flags.Has(http2.FlagSettingsAck) {
 		rd.c.mu.Lock()
 		defer rd.c.mu.Unlock()
-		if rd.c.trip.shortest == 0 {
+		if rd.c.trip.min == 0 {
 			rd.c.trip.measured(time.Since(rd.c.greeted))
 		}
 		return nil

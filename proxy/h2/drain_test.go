@@ -65,7 +65,7 @@ func TestDrainKeepsResponseComplete(t *testing.T) {
 			t.Parallel()
 			r := startRig(t, startMember(t, bigResponse(n)).url)
 			c := dialRig(t, r.addr)
-			_ = c.nc.(patientConn).Conn.(*net.TCPConn).SetReadBuffer(32 << 10)
+			_ = c.nc.(deadlineConn).Conn.(*net.TCPConn).SetReadBuffer(32 << 10)
 			_ = c.fr.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 30})
 			c.window(0, 1<<30)
 			id := c.open(pathRange, false)
@@ -177,7 +177,7 @@ func TestFinishWaitsForTheFlusher(t *testing.T) {
 	<-entered
 	c.finish()
 	close(h.leave)
-	_ = far.SetReadDeadline(time.Now().Add(patience))
+	_ = far.SetReadDeadline(time.Now().Add(testTimeout))
 	if got, err := io.ReadAll(far); string(got) != "the last frame" {
 		t.Fatalf("got %q, %v", got, err)
 	}

@@ -30,7 +30,7 @@ import (
 //	  (9511), frames without content    |                               |
 //	  (9518), unknown frames            |                               |
 //	doesn't read the replies to them    | outLimit, and one buffer      | we stop reading from it
-//	doesn't read, or keeps all windows  | outLimit, and leastRead in    | closed with GOAWAY
+//	doesn't read, or keeps all windows  | outLimit, and minRead in    | closed with GOAWAY
 //	  closed or almost closed           | timers.StalledClient                    |
 //	  (CVE-2019-9517)                   |                               |
 //	reads slowly or only some streams,  | waitingCap for all clients    | the connection with the
@@ -43,13 +43,13 @@ import (
 // response, and each response allows more PINGs.
 const (
 	resetBurst   = 2
-	leastResets  = 1000 // is used if MaxStreams is less
+	minResets    = 1000 // is used if MaxStreams is less
 	uselessBurst = 10000
 	uselessRate  = 1000
 	settingsCost = 100       // because a SETTINGS frame may change all streams
 	requestEarns = 4         // more useless frames for each request
 	earnPiece    = 8         // each time that responses have this many bytes, they allow one more useless frame
-	leastRead    = 1 << 10   // in bytes; a smaller window counts as closed
+	minRead      = 1 << 10   // in bytes; a smaller window counts as closed
 	waitingCap   = 256 << 20 // in bytes, not counting the first outLimit bytes of each connection
 )
 
@@ -70,7 +70,7 @@ func (a *allowance) renew(rate, burst, earned int) bool {
 
 // countWasted returns an error if too many streams have ended without a response.
 func (cc *clientConn) countWasted() error {
-	rate := max(cc.r.MaxStreams, leastResets)
+	rate := max(cc.r.MaxStreams, minResets)
 	if cc.waste.left--; cc.waste.left >= 0 || cc.waste.renew(rate, resetBurst*rate, 0) {
 		return nil
 	}
@@ -133,14 +133,14 @@ func (c *conn) stalled(now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	pending := c.sock.Pending()
-	gone, least := c.given-min(uint64(pending), c.given), uint64(1)
+	gone, minProgress := c.given-min(uint64(pending), c.given), uint64(1)
 	isFine := !c.finishing && c.queued+len(c.out)+pending <= outLimit
 	if c.queued > outLimit/2 && !c.finishing { // don't count replies to PING as progress
-		gone, least = c.taken, leastRead
+		gone, minProgress = c.taken, minRead
 		isFine = isFine || c.caughtUp || pending == 0 && c.hasOpenWindow()
 	}
 	c.caughtUp = false
-	if isFine || gone < c.moved || gone-c.moved >= least {
+	if isFine || gone < c.moved || gone-c.moved >= minProgress {
 		c.moved, c.movedAt = gone, now
 		return false
 	}
@@ -153,12 +153,12 @@ func (c *conn) stalled(now time.Time) bool {
 func (c *conn) hasOpenWindow() bool {
 	window := c.initWin
 	for _, hs := range c.streams {
-		if window >= leastRead {
+		if window >= minRead {
 			break
 		}
 		window = hs.win
 	}
-	return min(window, c.sendWin) >= leastRead
+	return min(window, c.sendWin) >= minRead
 }
 
 // count updates this connection's part of Memory.Waiting. The caller must hold mu.
@@ -181,13 +181,13 @@ func (c *conn) count(pending int) {
 func (r *Relay) relieve() {
 	defer r.relieving.Unlock()
 	for r.Memory.Waiting.Load() > waitingCap {
-		var most *conn
+		var largest *conn
 		held := 0
 		look := func(c *conn) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			if c.counted > held {
-				most, held = c, c.counted
+				largest, held = c, c.counted
 			}
 		}
 		for _, cc := range r.clientConnList() {
@@ -197,14 +197,14 @@ func (r *Relay) relieve() {
 			look(m.conn)
 		}
 		switch {
-		case most == nil:
+		case largest == nil:
 			return
-		case most.member != nil:
-			r.Logger.Warn("member reads too slowly, connection closed", "endpoint", most.member.ep.String(), "bytes", held)
-			most.close()
+		case largest.member != nil:
+			r.Logger.Warn("member reads too slowly, connection closed", "endpoint", largest.member.ep.String(), "bytes", held)
+			largest.close()
 		default:
-			r.Logger.Warn("client reads too slowly, connection closed", "client", most.nc.RemoteAddr().String(), "bytes", held)
-			most.clientConn.enhanceYourCalm("the client reads too slowly")
+			r.Logger.Warn("client reads too slowly, connection closed", "client", largest.nc.RemoteAddr().String(), "bytes", held)
+			largest.clientConn.enhanceYourCalm("the client reads too slowly")
 		}
 	}
 }

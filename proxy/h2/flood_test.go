@@ -115,10 +115,10 @@ func TestFloods(t *testing.T) {
 		return func(int) string { return frame }
 	}
 	for _, tc := range []struct {
-		name  string
-		round func(n int) string
-		most  int // maximum number of accepted streams
-		mute  bool
+		name    string
+		round   func(n int) string
+		maximum int // maximum number of accepted streams
+		mute    bool
 	}{
 		{"CONTINUATION without end", func(n int) string {
 			if n == 0 {
@@ -136,39 +136,39 @@ func TestFloods(t *testing.T) {
 		{"rapid reset", func(n int) string {
 			id, head := request(n, false)
 			return head + rawFrame(http2.FrameRSTStream, 0, id, uint32s(8)...)
-		}, resetBurst * leastResets, false},
+		}, resetBurst * minResets, false},
 		{"makes us reset: WINDOW_UPDATE of 0", func(n int) string {
 			id, head := request(n, false)
 			return head + rawFrame(http2.FrameWindowUpdate, 0, id, uint32s(0)...)
-		}, resetBurst * leastResets, false},
+		}, resetBurst * minResets, false},
 		{"makes us reset: a window over 2^31-1", func(n int) string {
 			id, head := request(n, false)
 			return head + rawFrame(http2.FrameWindowUpdate, 0, id, uint32s(maxWindow)...)
-		}, resetBurst * leastResets, false},
+		}, resetBurst * minResets, false},
 		{"makes us reset: DATA after END_STREAM", func(n int) string {
 			id, head := request(n, true)
 			return head + rawFrame(http2.FrameData, 0, id, 1)
-		}, resetBurst * leastResets, false},
+		}, resetBurst * minResets, false},
 		{"makes us reset: HEADERS after END_STREAM", func(n int) string {
 			_, head := request(n, true)
 			_, again := request(n, true)
 			return head + again
-		}, resetBurst * leastResets, false},
+		}, resetBurst * minResets, false},
 		{"makes us reset: PRIORITY with a wrong size", func(n int) string {
 			id, head := request(n, false)
 			return head + rawFrame(http2.FramePriority, 0, id, 1)
-		}, resetBurst * leastResets, false},
+		}, resetBurst * minResets, false},
 		{"makes us reset: a stream depends on itself", func(n int) string {
 			id, head := request(n, false)
 			return head + rawFrame(http2.FramePriority, 0, id, append(uint32s(id), 1)...)
-		}, resetBurst * leastResets, false},
+		}, resetBurst * minResets, false},
 		{"makes us reset: invalid request", func(n int) string {
 			return rawFrame(http2.FrameHeaders, http2.FlagHeadersEndHeaders|http2.FlagDataEndStream, uint32(2*n+3), 0x82)
-		}, resetBurst * leastResets, false},
+		}, resetBurst * minResets, false},
 		{"more streams than allowed", func(n int) string {
 			_, head := request(n, false)
 			return head
-		}, (resetBurst + 1) * leastResets, false},
+		}, (resetBurst + 1) * minResets, false},
 		{"PING", same(rawFrame(http2.FramePing, 0, 0, make([]byte, 8)...)), 0, false},
 		{"PING without reading the replies", same(rawFrame(http2.FramePing, 0, 0, make([]byte, 8)...)), 0, true},
 		{"PING acknowledgements", same(rawFrame(http2.FramePing, http2.FlagSettingsAck, 0, make([]byte, 8)...)), 0, false},
@@ -195,14 +195,14 @@ func TestFloods(t *testing.T) {
 				return head + rawFrame(http2.FrameRSTStream, 0, 3, uint32s(8)...)
 			}
 			return rawFrame(http2.FrameData, 0, 3, 1)
-		}, resetBurst * leastResets, false},
+		}, resetBurst * minResets, false},
 		{"RST_STREAM of a closed stream", same(rawFrame(http2.FrameRSTStream, 0, watch, uint32s(8)...)), 0, false},
 		{"GOAWAY", same(rawFrame(http2.FrameGoAway, 0, 0, uint32s(0, 0)...)), 0, false},
 		{"unknown frames", same(rawFrame(0xfa, 0, 0, 1, 2, 3)), 0, false},
 	} {
 		testnet.SimulateCase(t, tc.name, func(t *testing.T) {
 			m := startMember(t, behave(nil))
-			r := startRigWith(t, func(r *Relay) { r.MaxStreams = leastResets }, m.url)
+			r := startRigWith(t, func(r *Relay) { r.MaxStreams = minResets }, m.url)
 			check := otherClient(t, r, m)
 			c := dialRig(t, r.addr)
 			c.open(pathWatch, true) // stream 1
@@ -219,7 +219,7 @@ func TestFloods(t *testing.T) {
 			cc.mu.Lock()
 			taken, held := int(cc.nextID/2)-1, cc.queued+len(cc.out)+cc.sock.Pending()
 			cc.mu.Unlock()
-			if taken > tc.most+2 { // the watch, and the stream above the limit
+			if taken > tc.maximum+2 { // the watch, and the stream above the limit
 				t.Errorf("%d streams were accepted in %d rounds", taken, rounds)
 			}
 			if held > 2*outLimit {

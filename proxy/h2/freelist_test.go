@@ -239,7 +239,7 @@ func (s *stream) heldBytes() int {
 func TestFreeStreamsHoldLittle(t *testing.T) {
 	t.Parallel()
 	const streams, piece, pieces = 50, 15000, 4
-	const most = freeData + 200
+	const maximum = freeData + 200
 	m := startMember(t, func(_ *fakeMember, p *peer) {
 		p.window(0, 1<<30)
 		for fr := p.next(); fr != nil; fr = p.next() {
@@ -286,7 +286,7 @@ func TestFreeStreamsHoldLittle(t *testing.T) {
 				held += hs.s.heldBytes() - hs.q.Cap()
 			}
 			cc.mu.Unlock()
-			if held > streams*most {
+			if held > streams*maximum {
 				t.Errorf("the streams hold %d bytes after the start of their responses", held)
 			}
 			for id := uint32(1); id < client.nextID; id += 2 {
@@ -305,7 +305,7 @@ func TestFreeStreamsHoldLittle(t *testing.T) {
 			for _, s := range cc.free {
 				held += s.heldBytes()
 			}
-			if held > len(cc.free)*most {
+			if held > len(cc.free)*maximum {
 				t.Errorf("%d free streams hold %d bytes", len(cc.free), held)
 			}
 		})

@@ -211,7 +211,7 @@ func TestIdleClientReconnects(t *testing.T) {
 		wait.Until(t, "the watch has arrived", func() bool { return m.count(pathWatch) == 1 })
 		conn := dialGRPC(t, r.addr)
 		for range 2 {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			err := conn.Invoke(ctx, pathRange, []byte{}, new([]byte), grpc.ForceCodec(bare{}))
 			cancel()
 			if err != nil {

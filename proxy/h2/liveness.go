@@ -72,7 +72,7 @@ func (m *memberConn) expect() {
 }
 
 func (m *memberConn) overdueAfter() time.Duration {
-	return min(m.r.Pings.Overdue+2*m.trip.shortest, m.r.Pings.Timeout)
+	return min(m.r.Pings.Overdue+2*m.trip.min, m.r.Pings.Timeout)
 }
 
 // watchBy makes watch run no later than at t. A timer that fires earlier is kept, because resetting it for
@@ -169,11 +169,11 @@ func (m *memberConn) ping(now time.Time) {
 
 // pingLessOften handles too_many_pings. Connections that are closed for the same rate count once.
 func (m *memberConn) pingLessOften() {
-	const most = 10
+	const maxCount = 10
 	m.mu.Lock()
 	refused := m.backoff
 	m.mu.Unlock()
-	if refused < most && m.pingBackoff.CompareAndSwap(refused, refused+1) {
+	if refused < maxCount && m.pingBackoff.CompareAndSwap(refused, refused+1) {
 		m.r.Logger.Warn("member says too_many_pings, sending half as many", "endpoint", m.ep.String(), "interval", m.r.Pings.Quiet<<(refused+1))
 	}
 }

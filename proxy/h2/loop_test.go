@@ -119,7 +119,7 @@ func TestLoopOfALongRequest(t *testing.T) {
 	t.Parallel()
 	value := strings.Repeat("x", 300<<10)
 	put := func(r *rig) error {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		_, err := newClient(t, r.addr).Put(ctx, "foo", value)
 		return err

@@ -180,21 +180,21 @@ type testClient struct {
 	windows map[uint32]int64 // what untilOpen has counted
 }
 
-type patientConn struct{ testnet.Conn }
+type deadlineConn struct{ testnet.Conn }
 
-func (c patientConn) Read(p []byte) (int, error) {
-	_ = c.SetReadDeadline(time.Now().Add(patience))
+func (c deadlineConn) Read(p []byte) (int, error) {
+	_ = c.SetReadDeadline(time.Now().Add(testTimeout))
 	return c.Conn.Read(p)
 }
 
-func (c patientConn) Write(p []byte) (int, error) {
-	_ = c.SetWriteDeadline(time.Now().Add(patience))
+func (c deadlineConn) Write(p []byte) (int, error) {
+	_ = c.SetWriteDeadline(time.Now().Add(testTimeout))
 	return c.Conn.Write(p)
 }
 
 func dialRig(t *testing.T, addr string) *testClient {
 	t.Helper()
-	nc := patientConn{testnet.Dial(t, addr)}
+	nc := deadlineConn{testnet.Dial(t, addr)}
 	if _, err := io.WriteString(nc, Preface); err != nil {
 		t.Fatal(err)
 	}

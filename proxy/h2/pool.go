@@ -53,7 +53,7 @@ func (p *pool) pick() *memberConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var best *memberConn
-	least, usable := 0, 0
+	minStreams, usable := 0, 0
 	for _, m := range p.conns {
 		m.mu.Lock()
 		n, free := len(m.streams), m.admit()
@@ -61,11 +61,11 @@ func (p *pool) pick() *memberConn {
 			usable++
 		}
 		m.mu.Unlock()
-		if free && (best == nil || n < least) {
-			best, least = m, n
+		if free && (best == nil || n < minStreams) {
+			best, minStreams = m, n
 		}
 	}
-	if best != nil && least > 0 && usable < runtime.GOMAXPROCS(0) && p.clientConn == nil && p.dial == nil {
+	if best != nil && minStreams > 0 && usable < runtime.GOMAXPROCS(0) && p.clientConn == nil && p.dial == nil {
 		p.connect()
 	}
 	return best

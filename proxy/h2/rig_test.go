@@ -27,8 +27,8 @@ import (
 	"etcdops/scripts/testkit/testnet"
 )
 
-// patience is how long the tests wait for a condition.
-const patience = time.Minute
+// testTimeout is how long the tests wait for a condition.
+const testTimeout = time.Minute
 
 func unreachable(t *testing.T) string {
 	t.Helper()
@@ -52,11 +52,11 @@ func startRigWith(t *testing.T, change func(r *Relay), urls ...string) *rig {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	log := slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	d := &director.Director{Options: probe.Options{DialTimeout: patience}, Logger: log} // without Run, it assumes that all members are healthy
+	d := &director.Director{Options: probe.Options{DialTimeout: testTimeout}, Logger: log} // without Run, it assumes that all members are healthy
 	r := &Relay{Bridges: mirror{}, RelayOptions: director.RelayOptions{
 		Tap: &traffic.Tap{}, Memory: &policy.Memory{},
 		Director: d, Instance: policy.NewInstance(), Owner: readyOwner{},
-		Limits:   director.Limits{DialTimeout: patience, MaxStreams: 10000, MaxHeaderBytes: 256 << 10},
+		Limits:   director.Limits{DialTimeout: testTimeout, MaxStreams: 10000, MaxHeaderBytes: 256 << 10},
 		Counters: &stats.Counters{Refusals: stats.Refusals{Logger: log}}, Logger: log,
 	}}
 	d.Relays = []director.Relay{r}
@@ -141,7 +141,7 @@ func (w testWriter) Write(p []byte) (int, error) {
 func newClient(t *testing.T, addr string) *clientv3.Client {
 	t.Helper()
 	c, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{"http://" + addr}, DialTimeout: patience, Logger: zap.NewNop(),
+		Endpoints: []string{"http://" + addr}, DialTimeout: testTimeout, Logger: zap.NewNop(),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -70,8 +70,8 @@ func TestSlowReader(t *testing.T) {
 		{"JSON watches", 48, true, initWindow, 1 << 30, nothing, nothing, false},
 		{"a quiet stream with a window", 48, true, 0, 0, func(c *testClient) { c.window(c.open(pathKeepAlive, true), initWindow) }, nothing, false},
 		{"short calls", 48, false, 0, 0, nothing, func(c *testClient) { c.wait(c.open(pathPut, false)) }, false},
-		{"one of many streams", 300, false, 0, 0, nothing, func(c *testClient) { c.window(1, leastRead) }, false},
-		{"slowly, with the connection's window", 300, false, initWindow, 0, nothing, func(c *testClient) { c.window(0, leastRead) }, false},
+		{"one of many streams", 300, false, 0, 0, nothing, func(c *testClient) { c.window(1, minRead) }, false},
+		{"slowly, with the connection's window", 300, false, initWindow, 0, nothing, func(c *testClient) { c.window(0, minRead) }, false},
 		{"nothing: the connection's window is closed", 48, false, initWindow, 0, nothing, nothing, true},
 		{"nothing: JSON with closed windows", 48, true, 0, 0, nothing, nothing, true},
 	} {

@@ -137,7 +137,7 @@ func echo(nc net.Conn) {
 // own replay buffer. The test doesn't run with the race detector, because that makes sync.Pool drop
 // items at random.
 func TestNothingIsAllocated(t *testing.T) {
-	const streams, most = 1000, 0.1
+	const streams, maximum = 1000, 0.1
 	for _, c := range []struct {
 		name           string
 		atOnce, length int
@@ -208,7 +208,7 @@ func TestNothingIsAllocated(t *testing.T) {
 			round()
 			// Turn off the relay's check of the client, because it allocates.
 			rig.stopChecking(rig.relay.clientConnList()[0])
-			bound := most
+			bound := maximum
 			if c.deadline {
 				bound++
 			}

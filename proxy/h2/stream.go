@@ -16,7 +16,7 @@ import (
 )
 
 // replayLimit is the maximum length of a request that can be sent to another member, in bytes.
-const replayLimit = policy.LeastShare
+const replayLimit = policy.MinShare
 
 // gRPC status codes of the proxy's own responses (grpc.io, doc/statuscodes.md).
 const (

@@ -191,7 +191,7 @@ func TestManyClientsLeaveNothing(t *testing.T) {
 	for i := range 20 {
 		wg.Go(func() {
 			for j := range 10 {
-				c, err := clientv3.New(clientv3.Config{Endpoints: []string{r.addr}, DialTimeout: patience, Logger: zap.NewNop()})
+				c, err := clientv3.New(clientv3.Config{Endpoints: []string{r.addr}, DialTimeout: testTimeout, Logger: zap.NewNop()})
 				if err != nil {
 					t.Error(err)
 					return

@@ -25,16 +25,16 @@ const (
 
 // roundTrip describes the round trip to the peer. The connection's mu guards it.
 type roundTrip struct {
-	shortest time.Duration // 0 if unknown
-	window   int64         // the largest window that a stream has needed
+	min    time.Duration // 0 if unknown
+	window int64         // the largest window that a stream has needed
 }
 
 // measured adds a measurement, and reports whether it is close to the shortest round trip.
 func (t *roundTrip) measured(trip time.Duration) bool {
-	if t.shortest == 0 || trip < t.shortest {
-		t.shortest = max(trip, 1)
+	if t.min == 0 || trip < t.min {
+		t.min = max(trip, 1)
 	}
-	return trip <= t.shortest*5/4
+	return trip <= t.min*5/4
 }
 
 // creditUse tracks one credit of a stream at a time.
@@ -128,7 +128,7 @@ func (hs *halfStream) credit(n int, dry bool, b *batch) {
 // grow enlarges the stream's window, and returns by how much. The caller must hold c.mu.
 func (hs *halfStream) grow() (more int64) {
 	c, share := hs.c, &hs.s.client.c.granted
-	limit := min(maxStreamWindow, max(nearWindow, int64(c.trip.shortest.Seconds()*streamRate)))
+	limit := min(maxStreamWindow, max(nearWindow, int64(c.trip.min.Seconds()*streamRate)))
 	if c.clientConn != nil {
 		limit = min(limit, clientWindow) // all streams of a client share its connection window
 	}

@@ -253,7 +253,7 @@ func TestWindowGrows(t *testing.T) {
 				if err := hs.received(n); err != nil {
 					t.Fatal(err)
 				}
-				c.trip.shortest = tc.trip // regardless of what was measured
+				c.trip.min = tc.trip // regardless of what was measured
 				hs.consumed(n, tc.dry)
 			}
 			if hs.window != tc.want || c.r.Memory.Windows.Load() != tc.want-streamWindow {

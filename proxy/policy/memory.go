@@ -39,11 +39,11 @@ func (s *Share) Add(n int) {
 	}
 }
 
-// LeastShare is how much each client may always use, in bytes, even if the budget is used up.
-const LeastShare = 64 << 10
+// MinShare is how much each client may always use, in bytes, even if the budget is used up.
+const MinShare = 64 << 10
 
-// Full reports whether the client uses more than LeastShare, and more than is left for others. So
+// Full reports whether the client uses more than MinShare, and more than is left for others. So
 // no client can use more than half of a budget.
 func (s *Share) Full() bool {
-	return s.used.Load() > max(LeastShare, s.limit-s.total.Load())
+	return s.used.Load() > max(MinShare, s.limit-s.total.Load())
 }

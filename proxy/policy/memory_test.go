@@ -2,7 +2,7 @@ package policy
 
 import "testing"
 
-// Even if other clients use as much as they can, each client can still use LeastShare.
+// Even if other clients use as much as they can, each client can still use MinShare.
 func TestBudgetIsShared(t *testing.T) {
 	for _, greedy := range []int{1, 2, 50} {
 		var m Memory
@@ -13,10 +13,10 @@ func TestBudgetIsShared(t *testing.T) {
 				clients[i].Add(1 << 10)
 			}
 		}
-		if most := clients[0].used.Load(); most > ReplayLimit/2+1<<10 {
-			t.Errorf("the first of %d clients uses %d bytes", greedy, most)
+		if maximum := clients[0].used.Load(); maximum > ReplayLimit/2+1<<10 {
+			t.Errorf("the first of %d clients uses %d bytes", greedy, maximum)
 		}
-		if last := clients[greedy].used.Load(); last < LeastShare {
+		if last := clients[greedy].used.Load(); last < MinShare {
 			t.Errorf("with %d other clients, the last one gets only %d bytes", greedy, last)
 		}
 		for i := range clients {

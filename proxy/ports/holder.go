@@ -145,7 +145,7 @@ func localDialer(conf *tls.Config) remote.Dialer {
 	if conf != nil {
 		unverified.Certificates, unverified.GetClientCertificate = conf.Certificates, conf.GetClientCertificate
 	}
-	return remote.Dialer{TLS: unverified, DialTimeout: remote.StepTimeout, Impatient: true}
+	return remote.Dialer{TLS: unverified, DialTimeout: remote.StepTimeout, Interactive: true}
 }
 
 // dialable returns the "host:port" at which this machine reaches a socket.

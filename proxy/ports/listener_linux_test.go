@@ -49,7 +49,7 @@ func TestListenTCP(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer c.Close()
-				_ = beside.(*net.TCPListener).SetDeadline(time.Now().Add(patience))
+				_ = beside.(*net.TCPListener).SetDeadline(time.Now().Add(testTimeout))
 				far, err := beside.Accept()
 				if err != nil {
 					t.Fatalf("connection to %s: %v", target, err)

@@ -18,8 +18,8 @@ import (
 	"etcdops/scripts/testkit/loopback"
 )
 
-// patience is how long the tests wait for a condition.
-const patience = time.Minute
+// testTimeout is how long the tests wait for a condition.
+const testTimeout = time.Minute
 
 // running is a Group whose listeners answer every request with "proxied".
 type running struct {
@@ -68,7 +68,7 @@ func reserve(t *testing.T) string {
 
 func get(t *testing.T, url string) string {
 	t.Helper()
-	c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}
+	c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: testTimeout}
 	res, err := c.Get(url)
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func (p *running) handOver(t *testing.T) { t.Helper(); p.must(t, p.HandOver) }
 
 func (p *running) must(t *testing.T, do func(context.Context) error) {
 	t.Helper()
-	for limit := time.Now().Add(patience); ; {
+	for limit := time.Now().Add(testTimeout); ; {
 		err := do(t.Context())
 		if err == nil {
 			return
@@ -102,7 +102,7 @@ func (p *running) must(t *testing.T, do func(context.Context) error) {
 // checkRefusal checks that the method fails with an error that contains the text.
 func (p *running) checkRefusal(t *testing.T, method func(context.Context) error, text string) {
 	t.Helper()
-	for limit := time.Now().Add(patience); ; {
+	for limit := time.Now().Add(testTimeout); ; {
 		err := method(t.Context())
 		if err != nil && strings.Contains(err.Error(), text) {
 			return

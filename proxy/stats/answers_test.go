@@ -101,8 +101,8 @@ func TestAnswersAreBounded(t *testing.T) {
 	if total != 3*tries {
 		t.Errorf("%d of %d responses are counted", total, 3*tries)
 	}
-	if most := 2*len(verbs)*numClasses + policy.NumCalls*(numClasses+numCodes); len(counted(&a)) > most {
-		t.Errorf("%d series, want at most %d", len(counted(&a)), most)
+	if maximum := 2*len(verbs)*numClasses + policy.NumCalls*(numClasses+numCodes); len(counted(&a)) > maximum {
+		t.Errorf("%d series, want at most %d", len(counted(&a)), maximum)
 	}
 }
 

@@ -26,7 +26,7 @@ type HoldEvent struct {
 	Cause   HoldCause
 	Member  string
 	Writes  int64
-	Longest time.Duration
+	MaxWait time.Duration
 }
 
 // HeldWrites counts the writes that have waited for a leader.
@@ -54,7 +54,7 @@ func (h *HeldWrites) Add(at, since time.Time, waited time.Duration, cause HoldCa
 	h.lastEnd = time.Now()
 	h.waited += waited
 	h.last.Writes++
-	h.last.Longest = max(h.last.Longest, waited)
+	h.last.MaxWait = max(h.last.MaxWait, waited)
 	if at.Before(h.last.At) {
 		h.last.At = at
 	}

@@ -38,8 +38,8 @@ func (r Reason) String() string {
 	}[r]
 }
 
-// longestRequest is the maximum length of a request's name in the log, in bytes.
-const longestRequest = 200
+// maxRequestLen is the maximum length of a request's name in the log, in bytes.
+const maxRequestLen = 200
 
 // Refusals counts refusals and logs them.
 type Refusals struct {
@@ -57,7 +57,7 @@ func (r *Refusals) Refuse(reason Reason, description, client string) {
 	if before, _, isKey := strings.Cut(description, "/keys/"); isKey {
 		description = before + "/keys"
 	}
-	description = description[:min(len(description), longestRequest)]
+	description = description[:min(len(description), maxRequestLen)]
 	switch reason {
 	case TLSHandshake:
 		r.Logger.Warn("refused", "reason", description, "client", client)

@@ -36,7 +36,7 @@ func (k *Keys) readWire(s *shape, in branch, wire []byte, depth int) (whole bool
 	for whole = depth > 0; whole && len(wire) > 0; {
 		var number protowire.Number
 		var value []byte
-		if k.fields++; k.fields > mostFields {
+		if k.fields++; k.fields > maxFields {
 			return false
 		}
 		number, value, wire, whole = nextField(wire)

@@ -64,7 +64,7 @@ func (k *Keys) readJSON(s *shape, in branch, decoder *json.Decoder, depth int) b
 	valid := true
 	for valid && decoder.More() {
 		switch k.fields++; {
-		case k.fields > mostFields:
+		case k.fields > maxFields:
 			return false
 		case first == json.Delim('['):
 			valid = k.readJSON(s, in, decoder, depth-1)

@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// LongestKey is how much of a key is read, in bytes.
-const LongestKey = 1 << 10
+// MaxKeyLen is how much of a key is read, in bytes.
+const MaxKeyLen = 1 << 10
 
 const (
-	keysLimit  = 16 << 10      // for all keys of a request, in bytes; further keys are only counted
-	mostKeys   = 128           // etcd's default limit on the operations of a Txn
-	mostFields = 16 * mostKeys // of a request; limits the time for reading it
+	keysLimit = 16 << 10     // for all keys of a request, in bytes; further keys are only counted
+	maxKeys   = 128          // etcd's default limit on the operations of a Txn
+	maxFields = 16 * maxKeys // of a request; limits the time for reading it
 )
 
 // Change is what a request does to a key.
@@ -71,13 +71,13 @@ func (k *Keys) add(next key) {
 	if k.changes = k.changes || next.then|next.otherwise != 0; len(next.start) == 0 { // the member refuses it
 		return
 	}
-	next.start, next.end = next.start[:min(len(next.start), LongestKey)], next.end[:min(len(next.end), LongestKey)]
+	next.start, next.end = next.start[:min(len(next.start), MaxKeyLen)], next.end[:min(len(next.end), MaxKeyLen)]
 	i := slices.IndexFunc(k.list, func(o key) bool { return bytes.Equal(o.start, next.start) && bytes.Equal(o.end, next.end) })
 	switch {
 	case i >= 0:
 		k.list[i].then |= next.then
 		k.list[i].otherwise |= next.otherwise
-	case len(k.list) == mostKeys || k.size > keysLimit:
+	case len(k.list) == maxKeys || k.size > keysLimit:
 		k.more++
 	default:
 		k.list, k.size = append(k.list, next), k.size+len(next.start)+len(next.end)
@@ -105,7 +105,7 @@ func (k *Keys) Shrink() {
 	}
 }
 
-func (k *Keys) isLarge() bool { return len(k.list) > 4 || cap(k.memory) > LongestKey }
+func (k *Keys) isLarge() bool { return len(k.list) > 4 || cap(k.memory) > MaxKeyLen }
 
 // folder returns the range of the keys below a name, as a lock or a directory of the v2 API has them.
 func folder(name []byte) (start, end []byte) {

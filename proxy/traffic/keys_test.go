@@ -179,11 +179,11 @@ func hasKey(m protoreflect.MessageDescriptor, depth int) bool {
 func TestLimitsOnKeys(t *testing.T) {
 	var many, long ops
 	deep := &pb.TxnRequest{Success: ops{put("/deep")}}
-	for i := range mostKeys + 2 {
+	for i := range maxKeys + 2 {
 		many = append(many, get(fmt.Sprint(i), ""))
 	}
 	for i := range 20 {
-		long = append(long, get(fmt.Sprint(i, strings.Repeat("k", 2*LongestKey)), ""))
+		long = append(long, get(fmt.Sprint(i, strings.Repeat("k", 2*MaxKeyLen)), ""))
 		deep = &pb.TxnRequest{Success: ops{nested(deep)}}
 	}
 	for name, c := range map[string]struct {
@@ -191,8 +191,8 @@ func TestLimitsOnKeys(t *testing.T) {
 		words int
 		end   string
 	}{
-		"many": {&pb.TxnRequest{Success: many}, mostKeys + 1, " 127 +2"},
-		"long": {&pb.TxnRequest{Success: long}, 18, " 16" + strings.Repeat("k", LongestKey-2) + " +3"},
+		"many": {&pb.TxnRequest{Success: many}, maxKeys + 1, " 127 +2"},
+		"long": {&pb.TxnRequest{Success: long}, 18, " 16" + strings.Repeat("k", MaxKeyLen-2) + " +3"},
 		"deep": {deep, 1, "?"},
 	} {
 		if got := readAll(t, txnCall, c.txn); len(strings.Fields(got)) != c.words || !strings.HasSuffix(got, c.end) {
@@ -309,7 +309,7 @@ func FuzzKeys(f *testing.F) {
 		keys[1].ReadHTTP(call, "POST", "/v3/maintenance/alarm", body) // only Alarm looks at its path
 		keys[2].ReadHTTP(0, "PUT", "/v2/keys"+string(body), nil)
 		for _, k := range keys {
-			if len(k.list) > mostKeys || len(k.memory) > keysLimit+2*LongestKey {
+			if len(k.list) > maxKeys || len(k.memory) > keysLimit+2*MaxKeyLen {
 				t.Errorf("%d keys in %d bytes", len(k.list), len(k.memory))
 			}
 		}

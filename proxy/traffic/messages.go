@@ -4,7 +4,7 @@ import "encoding/binary"
 
 // How much of a message on a stream is read, in bytes.
 const (
-	grpcStart = messagePrefix + 3*longestWatched
+	grpcStart = messagePrefix + 3*maxWatchedLen
 	jsonStart = 4 << 10
 )
 

@@ -134,8 +134,8 @@ func (c *coder) flag(field *bool) {
 }
 
 const (
-	lengthSize    = 4
-	longestRecord = 1 << 20
+	lengthSize   = 4
+	maxRecordLen = 1 << 20
 )
 
 // Append appends the record's length and its fields.
@@ -162,8 +162,8 @@ func (r *Reader) Next() (*Record, error) {
 		return nil, err
 	}
 	length := binary.BigEndian.Uint32(r.data)
-	if length > longestRecord {
-		return nil, &remote.TooLargeError{What: "a record", Limit: longestRecord}
+	if length > maxRecordLen {
+		return nil, &remote.TooLargeError{What: "a record", Limit: maxRecordLen}
 	}
 	if err := r.read(int(length)); err != nil {
 		return nil, err

@@ -52,8 +52,8 @@ func (r *Request) record() Record {
 	return record
 }
 
-// longestPath limits the paths of unknown calls, in bytes.
-const longestPath = 60
+// maxPathLen limits the paths of unknown calls, in bytes.
+const maxPathLen = 60
 
 // methods contains the name of each call without its service.
 var methods = func() (all [policy.NumCalls]string) {
@@ -69,10 +69,10 @@ func (r *Request) name() string {
 	case r.Call != 0:
 		return methods[r.Call]
 	case isV2Key(r.Path):
-		return r.Method[:min(len(r.Method), longestPath)]
+		return r.Method[:min(len(r.Method), maxPathLen)]
 	}
 	name := strings.TrimSpace(r.Method + " " + r.Path)
-	return name[:min(len(name), longestPath)]
+	return name[:min(len(name), maxPathLen)]
 }
 
 // isWrite reports whether the request may change something. A lease's keep-alive doesn't count.

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	mostListeners = 8
+	maxListeners = 8
 	// bufferLimit is how many bytes of records may wait for a listener, about 25,000 requests. The write that is in progress may have as many.
 	bufferLimit = 2 << 20
 	// sendPause follows each write. Waking up costs far more than a record.
@@ -32,7 +32,7 @@ const (
 var ErrClosed = errors.New("no proxy is running in this process")
 
 // ErrTooMany means that no further listener is accepted.
-var ErrTooMany = fmt.Errorf("%d commands are already listening to this proxy", mostListeners)
+var ErrTooMany = fmt.Errorf("%d commands are already listening to this proxy", maxListeners)
 
 // Tap passes the requests of one proxy to its listeners. The zero value is ready to use.
 type Tap struct {
@@ -115,7 +115,7 @@ func (t *Tap) Listen(filter Filter, clients Clients) (*Listener, error) {
 	if t.isClosed {
 		return nil, ErrClosed
 	}
-	if len(t.list()) == mostListeners {
+	if len(t.list()) == maxListeners {
 		return nil, ErrTooMany
 	}
 	l := &Listener{tap: t, clients: clients, filter: filter, filled: make(chan struct{}, 1), urgent: make(chan struct{}, 1), closed: make(chan struct{})}

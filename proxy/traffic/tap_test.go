@@ -83,7 +83,7 @@ func TestFilter(t *testing.T) {
 		"the key itself":      {Filter{Prefix: b}, request("Txn", &pb.TxnRequest{Success: ops{put("/b1"), del("/b", "")}}), "/b 2 1 false"},
 		"the branch that ran": {Filter{Prefix: b}, request("Txn", &pb.TxnRequest{Success: ops{get("/b", ""), del("/b1", "")}}), "/b1 2 1 false"},
 		"shrunk":              {Filter{Prefix: b}, with(request("Txn", &pb.TxnRequest{Success: ops{put("/1"), put("/2"), put("/3"), put("/4"), put("/b")}}), func(r *Request) { r.Keys.Shrink() }), " 0 0 true"},
-		"too many fields":     {Filter{Prefix: b}, request("Txn", &pb.TxnRequest{Success: append(slices.Repeat(ops{put("/a")}, mostFields), put("/b"))}), " 0 0 true"},
+		"too many fields":     {Filter{Prefix: b}, request("Txn", &pb.TxnRequest{Success: append(slices.Repeat(ops{put("/a")}, maxFields), put("/b"))}), " 0 0 true"},
 		"Txn that reads":      {Filter{Writes: true}, request("Txn", &pb.TxnRequest{Success: ops{get("/a", "")}}), ""},
 		"keep-alive":          {Filter{Writes: true}, request("LeaseKeepAlive", &pb.LeaseKeepAliveRequest{}), ""},
 		"list alarms":         {Filter{Writes: true}, request("Alarm", &pb.AlarmRequest{}), ""},
@@ -159,7 +159,7 @@ func TestListenerThatDoesNotRead(t *testing.T) {
 
 func TestNinthListener(t *testing.T) {
 	var tap Tap
-	for range mostListeners {
+	for range maxListeners {
 		listen(t, &tap, Filter{})
 	}
 	if _, err := tap.Listen(Filter{}, clients{}); err != ErrTooMany {

@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// longestWatched is how much of a stream's key is kept, in bytes.
-const longestWatched = 200
+// maxWatchedLen is how much of a stream's key is kept, in bytes.
+const maxWatchedLen = 200
 
 // include makes k a range that contains these keys, too.
 func (k *key) include(keys *Keys) {
 	for _, next := range keys.list {
 		switch {
-		case k.start == nil && len(next.start) <= longestWatched && len(next.end) <= longestWatched:
+		case k.start == nil && len(next.start) <= maxWatchedLen && len(next.end) <= maxWatchedLen:
 			*k = key{start: slices.Clone(next.start), end: slices.Clone(next.end)}
 		case k.start == nil:
 			*k = commonPrefix(next, next)
@@ -24,7 +24,7 @@ func (k *key) include(keys *Keys) {
 
 // commonPrefix returns the longest prefix that contains both keys or ranges.
 func commonPrefix(a, b key) key {
-	n := min(commonLength(a.start, b.start), a.prefixLength(), b.prefixLength(), longestWatched)
+	n := min(commonLength(a.start, b.start), a.prefixLength(), b.prefixLength(), maxWatchedLen)
 	if n == 0 || a.start[0] == 0 {
 		return key{start: []byte{0}, end: []byte(noEnd)} // all keys
 	}

@@ -27,7 +27,7 @@ func TestWatchReceive(t *testing.T) {
 	on := func(key, end string) []byte { return framed(create(key, end)) }
 	cancel := framed(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{}}})
 	progress := framed(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
-	long := strings.Repeat("k", longestWatched)
+	long := strings.Repeat("k", maxWatchedLen)
 	for name, c := range map[string]struct {
 		messages [][]byte
 		want     string

@@ -14,7 +14,7 @@ const (
 	electionTime = ": election, ms"
 	medianStall  = ": median stall, ms"
 	addedStall   = ": median stall minus election, ms"
-	longestStall = ": longest stall, ms"
+	maxStall     = ": longest stall, ms"
 	failedWrites = ": failed writes"
 	lostLeases   = ": lost leases"
 )
@@ -142,7 +142,7 @@ func (f failoverFault) addFigures(r *result, variant string, election time.Durat
 	r.add(variant, f.name+electionTime, milliseconds(election))
 	r.add(variant, f.name+medianStall, median(stalls))
 	r.add(variant, f.name+addedStall, median(stalls)-milliseconds(election))
-	r.add(variant, f.name+longestStall, slices.Max(stalls))
+	r.add(variant, f.name+maxStall, slices.Max(stalls))
 	r.add(variant, f.name+failedWrites, float64(failed))
 	r.add(variant, f.name+lostLeases, float64(lost))
 }

@@ -28,7 +28,7 @@ type leaderFault struct {
 }
 
 func (f leaderFault) failed() string  { return "leader " + f.name + ": failed requests" }
-func (f leaderFault) longest() string { return "leader " + f.name + ": longest wait, ms" }
+func (f leaderFault) maxWait() string { return "leader " + f.name + ": longest wait, ms" }
 
 func allLeaderFaults() []leaderFault {
 	signal := func(s syscall.Signal) func(context.Context, *variant, *variant) error {
@@ -105,7 +105,7 @@ func (r *result) measureLeaderFault(ctx context.Context, l *lab, f leaderFault) 
 	all.Wait()
 	for n, route := range routes {
 		r.add(route.name, f.failed(), float64(clients[n].failed))
-		r.add(route.name, f.longest(), milliseconds(clients[n].longest))
+		r.add(route.name, f.maxWait(), milliseconds(clients[n].maxWait))
 	}
 	if err != nil {
 		return 0, err
@@ -142,7 +142,7 @@ type steadyClient struct {
 	*clientv3.Client
 	mu      sync.Mutex
 	failed  int
-	longest time.Duration
+	maxWait time.Duration
 }
 
 // send writes a new key each time until ctx is cancelled, and then waits for the open requests.
@@ -167,7 +167,7 @@ func (c *steadyClient) do(ctx context.Context, op clientv3.Op) {
 	_, err := c.Do(ctx, op)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.longest = max(c.longest, time.Since(began))
+	c.maxWait = max(c.maxWait, time.Since(began))
 	if err != nil {
 		c.failed++
 	}

@@ -124,7 +124,7 @@ func loads() []*workload {
 			limits: []limit{
 				{metric: failedRequests, atMost: 0},
 				{metric: missedEvents, atMost: 0},
-				{metric: longestRequest, atMost: 2, of: "direct", or: 500},
+				{metric: maxRequestTime, atMost: 2, of: "direct", or: 500},
 			},
 		},
 		{

@@ -14,7 +14,7 @@ import (
 const (
 	failedRequests = "failed requests %"
 	missedEvents   = "missed or repeated events"
-	longestRequest = "longest request ms"
+	maxRequestTime = "longest request ms"
 )
 
 func promotion(ctx context.Context, l *lab, r *result) error {
@@ -66,7 +66,7 @@ func (r *result) underLoad(ctx context.Context, variants []*variant, action func
 		return err
 	}
 	for i, v := range variants {
-		r.add(v.name, longestRequest, milliseconds(reports[i].Longest))
+		r.add(v.name, maxRequestTime, milliseconds(reports[i].MaxLatency))
 		r.add(v.name, failedRequests, 100*float64(reports[i].Failed)/float64(reports[i].Requests))
 		r.add(v.name, missedEvents, float64(reports[i].Lost+reports[i].Duplicates))
 	}

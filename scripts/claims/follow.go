@@ -23,8 +23,8 @@ import (
 const (
 	// maxSteps is about twice as many as any three faults need.
 	maxSteps = 20
-	// patience is how long the advice may stay the same after it was followed.
-	patience = 90 * time.Second
+	// adviceTimeout is how long the advice may stay the same after it was followed.
+	adviceTimeout = 90 * time.Second
 	// settleTime passes between two questions.
 	settleTime = 2 * time.Second
 )
@@ -136,7 +136,7 @@ func (f *follower) nextPage(ctx context.Context) (*page, error) {
 	var previous string
 	var lastErr error
 	// On a slow machine, a few answers can use up all the time.
-	for deadline, asked := time.Now().Add(patience), 0; time.Now().Before(deadline) || asked < 5; asked++ {
+	for deadline, asked := time.Now().Add(adviceTimeout), 0; time.Now().Before(deadline) || asked < 5; asked++ {
 		p, err := f.tool.ask(ctx)
 		if err == nil && (p.needsCheck() || f.seen[p.state()]) {
 			p, err = f.tool.ask(ctx, "--check", listenOnce)

@@ -119,14 +119,14 @@ func MayBeBlocked(v *health.Verdict) health.Rows {
 // is linked with most voters, if they are a quorum. Only the leader renews leases, and it doesn't while it is
 // defragmented (server/lease/leasehttp/http.go).
 func Successor(v *health.Verdict) (best *health.Row) {
-	most, leader := v.Quorum()-1, v.Members.Leader()
+	maxLinks, leader := v.Quorum()-1, v.Members.Leader()
 	if leader == nil {
 		return nil
 	}
 	for _, m := range v.Reliable().Without(*leader) {
 		linked := v.Members.Voters().Serving().Where(func(other *health.Row) bool { return other.ID == m.ID || v.IsLinked(&m, other) })
-		if len(linked) > most && linked.Has(leader) {
-			best, most = &m, len(linked)
+		if len(linked) > maxLinks && linked.Has(leader) {
+			best, maxLinks = &m, len(linked)
 		}
 	}
 	return best

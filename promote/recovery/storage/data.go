@@ -99,8 +99,8 @@ type Data struct {
 	ID        member.MemberID
 	ClusterID member.ClusterID
 	// Members is the member list at the end of the log. It lacks ID if the member was removed.
-	Members      []member.Member
-	MostLearners int // that the cluster has had at once since the last snapshot
+	Members     []member.Member
+	MaxLearners int // that the cluster has had at once since the last snapshot
 
 	Version  string   // of the cluster, such as "3.5"; "" if it is unknown, but at least 3.5
 	Revision int64    // of the newest key in the database
@@ -129,7 +129,7 @@ func Read(p Paths) (d *Data, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the database: %w", err)
 	}
-	if d.db.applied > d.log.lastIndex()+mostUnlogged {
+	if d.db.applied > d.log.lastIndex()+maxUnlogged {
 		return nil, errors.New("the database doesn't belong to the log")
 	}
 	d.ID, d.ClusterID = member.MemberID(d.log.ids.GetNodeID()), member.ClusterID(d.log.ids.GetClusterID())
@@ -137,8 +137,8 @@ func Read(p Paths) (d *Data, err error) {
 	return d, d.readMembers()
 }
 
-// mostUnlogged is far more entries than a follower applies before they are in its log.
-const mostUnlogged = 100_000
+// maxUnlogged is far more entries than a follower applies before they are in its log.
+const maxUnlogged = 100_000
 
 // Committed returns the index of the last entry that the member knows to be committed. The log's own record may be
 // older than the database's, because etcd doesn't write it to disk at once.

@@ -25,7 +25,7 @@ func (d *Data) readMembers() error {
 	if err != nil {
 		return err
 	}
-	d.MostLearners = list.learners()
+	d.MaxLearners = list.learners()
 	awaited := memberList{} // only the database records that their removal is committed
 	for n, entry := range d.log.entries {
 		if entry.GetType() != raftpb.EntryConfChange {
@@ -45,7 +45,7 @@ func (d *Data) readMembers() error {
 		if err := list.apply(change, d.db, entry.GetIndex() <= d.db.applied); err != nil {
 			return err
 		}
-		d.MostLearners = max(d.MostLearners, list.learners())
+		d.MaxLearners = max(d.MaxLearners, list.learners())
 	}
 	if _, isMember := list[uint64(d.ID)]; isMember && len(list) == 1 { // etcd 3.4 to 3.6 would still wait for their votes
 		maps.Copy(list, awaited)

@@ -68,13 +68,13 @@ func (c CertificateSeen) apply(m *Machine) {
 type rtt struct {
 	samples     []time.Duration // one for each of the last rttPeriods periods that had a ping
 	periodBegan time.Time
-	least       time.Duration // of all pings, so a congested network doesn't raise it
+	min         time.Duration // of all pings, so a congested network doesn't raise it
 }
 
 const rttPeriods = 5
 
 func (r *rtt) add(now time.Time, sample time.Duration) {
-	r.least = min(cmp.Or(r.least, sample), sample)
+	r.min = min(cmp.Or(r.min, sample), sample)
 	if last := len(r.samples) - 1; last >= 0 && now.Sub(r.periodBegan) < timers.RTTPeriod {
 		r.samples[last] = min(r.samples[last], sample)
 		return
@@ -107,9 +107,9 @@ func (e *endpoint) scale(d timers.Scaled) time.Duration { return d.At(e.rtt.esti
 
 // viaLeader scales the timeout for a call that a member passes on to the leader, which may be the farthest member.
 func (m *Machine) viaLeader(d timers.Scaled) time.Duration {
-	longest := d.Base
+	maxDuration := d.Base
 	for _, e := range m.endpoints {
-		longest = max(longest, e.scale(d))
+		maxDuration = max(maxDuration, e.scale(d))
 	}
-	return longest
+	return maxDuration
 }

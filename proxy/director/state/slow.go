@@ -195,7 +195,7 @@ func (m *Machine) raceResult(e *endpoint) (result loss, isLost bool) {
 		return loss{}, false
 	}
 	result = loss{m.now, m.race.took[e.id], slices.Sorted(maps.Values(others))[min(1, len(others)-1)]}
-	return result, result.took > slowFactor*(result.elsewhere+e.rtt.least)+timers.SlowCall
+	return result, result.took > slowFactor*(result.elsewhere+e.rtt.min)+timers.SlowCall
 }
 
 // onStall is called when the endpoint's check has waited for this time, and another member has needed much less.

@@ -18,7 +18,7 @@ type Report struct {
 	// or a watch missed. Duplicates counts events that arrived twice or out of order, and keys that
 	// were written twice.
 	Events, Lost, Duplicates int
-	Longest                  time.Duration // the duration of the longest successful request
+	MaxLatency               time.Duration // the duration of the longest successful request
 
 	mu           sync.Mutex
 	tolerate     *regexp.Regexp   // matches errors that don't count as failures; may be nil
@@ -34,7 +34,7 @@ func newReport(tolerate *regexp.Regexp) *Report {
 // String returns one line with all results.
 func (r *Report) String() string {
 	return fmt.Sprintf("requests %d failed %d tolerated %d events %d lost %d duplicates %d longest %v",
-		r.Requests, r.Failed, r.Tolerated, r.Events, r.Lost, r.Duplicates, r.Longest.Round(time.Millisecond))
+		r.Requests, r.Failed, r.Tolerated, r.Events, r.Lost, r.Duplicates, r.MaxLatency.Round(time.Millisecond))
 }
 
 // Consistent reports whether the watches saw each acknowledged write exactly once.
@@ -50,7 +50,7 @@ func (r *Report) request(name string, took time.Duration, err error) {
 	r.Requests++
 	switch {
 	case err == nil:
-		r.Longest = max(r.Longest, took)
+		r.MaxLatency = max(r.MaxLatency, took)
 		return
 	case r.tolerate != nil && r.tolerate.MatchString(err.Error()):
 		r.Tolerated++

@@ -130,8 +130,8 @@ func (n *Network) path(a, b *Machine) Path {
 
 // delay returns the time for one packet.
 func (n *Network) delay(a, b *Machine) time.Duration {
-	least := n.path(a, b).Delay
-	return least + time.Duration(n.random.Int64N(int64(least/4)+1))
+	minDelay := n.path(a, b).Delay
+	return minDelay + time.Duration(n.random.Int64N(int64(minDelay/4)+1))
 }
 
 // fate is what happens to a packet.

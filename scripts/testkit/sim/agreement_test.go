@@ -15,7 +15,7 @@ func TestDeadMachineStallsAsOnRealEtcd(t *testing.T) {
 		w.Sleep(12 * second)
 
 		f := w.Figures(Direct)
-		w.Expect(f.Stalls[0] > 3*second && isBetween(f.LongestStall(), 7*second, 11*second), "stalls: %v", f.Stalls)
+		w.Expect(f.Stalls[0] > 3*second && isBetween(f.MaxStall(), 7*second, 11*second), "stalls: %v", f.Stalls)
 	})
 }
 

@@ -91,7 +91,7 @@ func TestClientsLeaveRemovedMember(t *testing.T) {
 		w.Sleep(5 * second)
 
 		f := w.Figures(api)
-		w.Expect(f.FailedWrites <= 1 && f.LostLeases == 0 && f.LongestStall() < second, "%v", f)
+		w.Expect(f.FailedWrites <= 1 && f.LostLeases == 0 && f.MaxStall() < second, "%v", f)
 		w.Expect(w.Proxy.Logged("endpoint removed") == 1, "the proxy still has m3")
 	})
 }

@@ -78,8 +78,8 @@ func (f Figures) Failures() int { return f.FailedWrites + f.FailedReads + f.Lost
 // MedianStall returns the median of Stalls, or 0.
 func (f Figures) MedianStall() time.Duration { return f.stall(len(f.Stalls) / 2) }
 
-// LongestStall returns the longest of Stalls, or 0.
-func (f Figures) LongestStall() time.Duration { return f.stall(len(f.Stalls) - 1) }
+// MaxStall returns the longest of Stalls, or 0.
+func (f Figures) MaxStall() time.Duration { return f.stall(len(f.Stalls) - 1) }
 
 func (f Figures) stall(i int) time.Duration {
 	if len(f.Stalls) == 0 {
@@ -90,5 +90,5 @@ func (f Figures) stall(i int) time.Duration {
 
 func (f Figures) String() string {
 	return fmt.Sprintf("%d calls; failed: %d writes, %d reads; %d leases lost; stalls: median %.1f s, longest %.1f s",
-		f.Calls, f.FailedWrites, f.FailedReads, f.LostLeases, f.MedianStall().Seconds(), f.LongestStall().Seconds())
+		f.Calls, f.FailedWrites, f.FailedReads, f.LostLeases, f.MedianStall().Seconds(), f.MaxStall().Seconds())
 }

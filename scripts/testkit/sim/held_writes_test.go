@@ -58,7 +58,7 @@ func TestWritesWaitAfterCrash(t *testing.T) {
 func TestHeldWriteIsNotSent(t *testing.T) {
 	Run(t, Config{Prefer: "m2"}, func(w *World) {
 		c := crashLeader(w)
-		patient, cancelled := w.Client(JSON).Put("k"), c.Put("k")
+		longTimeout, cancelled := w.Client(JSON).Put("k"), c.Put("k")
 
 		c.sendHTTP("POST /v3/kv/put", "Grpc-Timeout", "100m").gets("503", "the write was not sent")
 		c.Timeout = 200 * ms
@@ -67,7 +67,7 @@ func TestHeldWriteIsNotSent(t *testing.T) {
 		w.Sleep(200 * ms)
 		w.Expect(w.Proxy.Stats().Held.NotSent == 3, "want three writes that wait no more: %+v", w.Proxy.Stats().Held)
 
-		patient.Succeeds()
+		longTimeout.Succeeds()
 		c.Put("k").Succeeds()
 		w.Expect(w.Received("KV.Put") == 2, "the members have got %d puts", w.Received("KV.Put"))
 	})

@@ -129,12 +129,12 @@ func (w *World) checkLeaks() {
 	}
 	w.Expect(len(p.process.Peers()) <= len(w.Cluster.Voters())+pooled, "leak: an idle proxy has connections to %v", p.process.Peers())
 	atStart, _ := startGoroutines.Load(w.Cluster.Size)
-	running, most := proxyGoroutines(), atStart.(int)+pooled
-	for waited := 0; len(running) > most && waited < 3; waited++ { // failed calls are remembered for a while
+	running, maximum := proxyGoroutines(), atStart.(int)+pooled
+	for waited := 0; len(running) > maximum && waited < 3; waited++ { // failed calls are remembered for a while
 		w.Skip(12 * time.Minute)
 		running = proxyGoroutines()
 	}
-	w.Expect(len(running) <= most, "leak: an idle proxy has %d goroutines instead of %d:\n%s", len(running), most, strings.Join(running, "\n\n"))
+	w.Expect(len(running) <= maximum, "leak: an idle proxy has %d goroutines instead of %d:\n%s", len(running), maximum, strings.Join(running, "\n\n"))
 	p.stop()
 	w.Sleep(time.Second)
 	w.Expect(len(p.process.Peers()) == 0, "leak: a stopped proxy has connections to %v", p.process.Peers())

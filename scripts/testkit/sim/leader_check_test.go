@@ -285,19 +285,19 @@ func TestPausedMemberEndsLeaderCheck(t *testing.T) {
 func TestWriteWaitsForMemberUntilDeadline(t *testing.T) {
 	faults := map[string]memberFault{"refused": (*World).Crash, "silent": (*World).PowerOff}
 	runEach(t, Config{Members: 1}, faults, func(w *World, fault memberFault) {
-		patient, hurried := w.Client(GRPC), w.Client(GRPC)
-		patient.Timeout, hurried.Timeout = minute, 8*second
+		longTimeout, hurried := w.Client(GRPC), w.Client(GRPC)
+		longTimeout.Timeout, hurried.Timeout = minute, 8*second
 		down := fault(w, w.M1)
 		w.Proxy.CheckMembers()
 		w.Until("m1 has failed", func() bool { return !w.Proxy.UsesAll() })
 
-		write, json := patient.Put("k"), patient.sendHTTP("POST /v3/kv/txn", "Grpc-Timeout", "60S")
+		write, json := longTimeout.Put("k"), longTimeout.sendHTTP("POST /v3/kv/txn", "Grpc-Timeout", "60S")
 		took := hurried.Put("k").Fails("no member answered").Fails("dial").Took
 		w.Expect(isBetween(took, 7500*ms, 7800*ms), "the cause came after %v", took)
 		w.Client(JSON).Put("k").Fails("502").Within(5 * second)
-		for ctx, want := range map[context.Context]time.Duration{patient.ctx: 15 * second, clientv3.WithRequireLeader(patient.ctx): 2500 * ms} {
+		for ctx, want := range map[context.Context]time.Duration{longTimeout.ctx: 15 * second, clientv3.WithRequireLeader(longTimeout.ctx): 2500 * ms} {
 			began := time.Now()
-			_, err := pb.NewKVClient(patient.conn).Put(ctx, &pb.PutRequest{})
+			_, err := pb.NewKVClient(longTimeout.conn).Put(ctx, &pb.PutRequest{})
 			w.Expect(err != nil && isBetween(time.Since(began), want, want+2*second), "got %v after %v, want %v", err, time.Since(began), want)
 		}
 

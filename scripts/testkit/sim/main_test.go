@@ -39,4 +39,4 @@ func watchAllMembers(w *World) {
 	}
 }
 
-func isBetween(d, least, most time.Duration) bool { return least <= d && d <= most }
+func isBetween(d, minimum, maximum time.Duration) bool { return minimum <= d && d <= maximum }

@@ -151,11 +151,11 @@ func TestFollowerStopsAfterStatusError(t *testing.T) {
 // While a promotion pauses the proxy, a client learns before its deadline that its write wasn't sent.
 func TestPauseKeepsDeadlines(t *testing.T) {
 	Run(t, Config{}, func(w *World) {
-		patient, hurried := w.Client(GRPC), w.Client(GRPC)
+		longTimeout, hurried := w.Client(GRPC), w.Client(GRPC)
 		hurried.Timeout = second
 
 		resume := w.Proxy.Pause(w.Context())
-		write := patient.Put("k")
+		write := longTimeout.Put("k")
 		hurried.Put("k").Fails("was not sent")
 		w.Sleep(5 * second)
 		resume()
