@@ -9,14 +9,14 @@ import (
 )
 
 type badInput struct {
-	line    string   // $DIR stands for the folder
+	line    string   // $DIR stands for the directory
 	environ []string // NAME=value
 	code    int
 	message string
 	hint    string
 }
 
-// TestBadInput runs each line in a folder that makeBadFolder has filled.
+// TestBadInput runs each line in a directory that makeBadDir has filled.
 func TestBadInput(t *testing.T) { refuseBadInput(t, badInputs) }
 
 func refuseBadInput(t *testing.T, inputs map[string]badInput) {
@@ -24,13 +24,13 @@ func refuseBadInput(t *testing.T, inputs map[string]badInput) {
 	for name, test := range inputs {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
-			makeBadFolder(t)
+			makeBadDir(t)
 			dir, err := os.Getwd()
 			if err != nil {
 				t.Fatal(err)
 			}
 			fill := strings.NewReplacer("$DIR", dir).Replace
-			before := listFolder(t)
+			before := listDir(t)
 			env, stdout, stderr := testEnv(append([]string{"XDG_RUNTIME_DIR=" + dir}, test.environ...)...)
 			code := Run(t.Context(), env, append([]string{programName}, strings.Fields(fill(test.line))...))
 			want := fill("etcdops: " + test.message + "\nhint: " + test.hint + "\n")
@@ -40,8 +40,8 @@ func refuseBadInput(t *testing.T, inputs map[string]badInput) {
 			if stdout.Len() > 0 {
 				t.Errorf("stdout: %s", stdout)
 			}
-			if after := listFolder(t); after != before {
-				t.Errorf("the folder was\n%sand is\n%s", before, after)
+			if after := listDir(t); after != before {
+				t.Errorf("the directory was\n%sand is\n%s", before, after)
 			}
 		})
 	}
@@ -363,13 +363,13 @@ var badInputs = map[string]badInput{
 		`demo -- no-such-program`, nil, console.ExitUsage,
 		"can't run no-such-program: executable file not found in $PATH", "put the program and its arguments after --",
 	},
-	"folder to keep is not empty": {
+	"directory to keep is not empty": {
 		`demo --keep member`, nil, console.ExitUsage,
-		"--keep: member is not empty", "choose an empty folder, or one that doesn't exist yet",
+		"--keep: member is not empty", "choose an empty directory, or one that doesn't exist yet",
 	},
-	"folder to keep is a file": {
+	"directory to keep is a file": {
 		`demo --keep file`, nil, console.ExitUsage,
-		"--keep: file: not a directory", "choose a folder that you can write to",
+		"--keep: file: not a directory", "choose a directory that you can write to",
 	},
 	"demo url without scheme": {
 		`demo --listen-client-urls localhost:2379`, nil, console.ExitUsage,

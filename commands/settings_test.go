@@ -54,7 +54,7 @@ func TestSettingsOfAProxy(t *testing.T) {
 		t.Error("the proxy also listens at the file's URL")
 	}
 
-	// Other commands find the file's relative paths from any folder.
+	// Other commands find the file's relative paths from any directory.
 	t.Chdir(t.TempDir())
 	s.await([]typed{{line: "etcdops proxy discover --config $PWD/etcd.yml", stdout: []string{`^cluster file +used`}}})
 }

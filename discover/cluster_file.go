@@ -43,7 +43,7 @@ func clusterFilePath(dataDir string) string {
 	if dataDir == "" {
 		return ""
 	}
-	return filepath.Join(dataDir, datadir.ProxyFolder, datadir.ClusterFile)
+	return filepath.Join(dataDir, datadir.ProxyDir, datadir.ClusterFile)
 }
 
 func readClusterFile(path string) (clusterFile, error) {

@@ -57,7 +57,7 @@ func TestClusterFileRoundTrip(t *testing.T) {
 	}
 	entries, err := os.ReadDir(filepath.Join(dataDir, "proxy"))
 	if err != nil || len(entries) != 1 {
-		t.Errorf("folder has %v, %v, want only the cluster file", entries, err)
+		t.Errorf("directory has %v, %v, want only the cluster file", entries, err)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestBadClusterFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 		}, "larger than the limit of 32 MiB"},
-		{"a folder", func(t *testing.T, dataDir string) {
+		{"a directory", func(t *testing.T, dataDir string) {
 			if err := os.MkdirAll(filepath.Join(dataDir, "proxy", "cluster"), 0o700); err != nil {
 				t.Fatal(err)
 			}

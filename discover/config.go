@@ -71,7 +71,7 @@ type Config struct {
 	DataDir string // contains the cluster file, proxy/cluster; "" = there is none
 
 	// ClusterFile, if it exists, is read instead of the one in DataDir. A promotion renames the
-	// folder "proxy", but a proxy that starts during the promotion still needs the file. If
+	// directory "proxy", but a proxy that starts during the promotion still needs the file. If
 	// ClusterFile is set, no cluster file is written until Follower.ResumeWriting is called.
 	ClusterFile string
 

@@ -392,7 +392,7 @@ func resumable(conf *tls.Config) *tls.Config {
 }
 
 // StopWriting stops writing the cluster file until ResumeWriting is called. When it returns, no
-// write is in progress, so a promotion can rename the folder.
+// write is in progress, so a promotion can rename the directory.
 func (f *Follower) StopWriting() { f.file.stop(true) }
 
 // ResumeWriting undoes the effect of StopWriting and Config.ClusterFile: the next Refresh writes

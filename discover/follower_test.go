@@ -110,7 +110,7 @@ func TestFollowerKeepsTheLastGoodList(t *testing.T) {
 		t.Errorf("before the first answer: %+v, %v", m, err)
 	}
 	if _, err := os.Stat(filepath.Join(dataDir, "proxy")); !os.IsNotExist(err) {
-		t.Errorf("a folder was created before the first answer: %v", err)
+		t.Errorf("a directory was created before the first answer: %v", err)
 	}
 	peer.set(func(p *fakePeer) { p.down = false })
 	good := refresh(t, f)
@@ -387,7 +387,7 @@ func TestFollowerStopsWriting(t *testing.T) {
 		t.Errorf("the member list is no longer refreshed: %+v", m)
 	}
 	if _, err := os.Stat(filepath.Join(dataDir, "proxy")); !os.IsNotExist(err) {
-		t.Errorf("the folder is back: %v", err)
+		t.Errorf("the directory is back: %v", err)
 	}
 	f.ResumeWriting()
 	refresh(t, f)
@@ -396,9 +396,9 @@ func TestFollowerStopsWriting(t *testing.T) {
 	}
 }
 
-// A proxy that starts during a promotion reads the cluster file in the renamed folder, and writes
+// A proxy that starts during a promotion reads the cluster file in the renamed directory, and writes
 // none.
-func TestFollowerReadsTheRenamedFolder(t *testing.T) {
+func TestFollowerReadsTheRenamedDir(t *testing.T) {
 	first, second := newPeer(t, clusterA), newPeer(t, clusterA)
 	dataDir := t.TempDir()
 	config := Config{InitialCluster: cluster(first.URL), DataDir: dataDir}
@@ -418,9 +418,9 @@ func TestFollowerReadsTheRenamedFolder(t *testing.T) {
 		t.Errorf("got %+v", m)
 	}
 	if _, err := os.Stat(filepath.Join(dataDir, "proxy")); !os.IsNotExist(err) {
-		t.Errorf("the folder is back: %v", err)
+		t.Errorf("the directory is back: %v", err)
 	}
-	// The promotion is undone: the folder gets its old name back, and the file is read and written
+	// The promotion is undone: the directory gets its old name back, and the file is read and written
 	// again.
 	if err := os.Rename(aside, filepath.Join(dataDir, "proxy")); err != nil {
 		t.Fatal(err)
@@ -431,7 +431,7 @@ func TestFollowerReadsTheRenamedFolder(t *testing.T) {
 		t.Errorf("the file has %s", file)
 	}
 	if m := refresh(t, NewFollower(config)); len(m.Members) != 2 {
-		t.Errorf("without the renamed folder: %+v", m)
+		t.Errorf("without the renamed directory: %+v", m)
 	}
 }
 

@@ -59,7 +59,7 @@ func TestURLRegistryCauses(t *testing.T) {
 		{"auth enabled", answer(401, `{"message":"Insufficient credentials"}`), "", nil, "it requires authentication", true},
 		{"unavailable", answer(503, ""), "", nil, "responded with status 503", false},
 		{"too many requests", answer(429, ""), "", nil, "responded with status 429", false},
-		{"the token is a key with a value", answer(200, `{"node":{"value":"3"}}`), "", nil, "not a folder", true},
+		{"the token is a key with a value", answer(200, `{"node":{"value":"3"}}`), "", nil, "not a directory", true},
 		{"huge", answer(200, `{"node":{"value":"`+strings.Repeat("x", remote.BodyLimit)+`"}}`), "", nil, "its response is larger than the limit of 4.0 MiB", true},
 		{"huge header", func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("X", strings.Repeat("x", remote.HeaderLimit))

@@ -26,7 +26,7 @@ const (
 //	_config/size  200, a node with a number  the size of the cluster
 //	              200, another value         bad size
 //	              404, code 100              size missing, or token not found if TOKEN is missing, too
-//	TOKEN         200, a folder              its nodes, except _config, are the members
+//	TOKEN         200, a directory              its nodes, except _config, are the members
 //	              404, code 100              token not found
 //	either        3xx                        followed up to five times, but not from https to http
 //	              401                        authentication is required: the URL must contain the user
@@ -79,7 +79,7 @@ type keyNode struct {
 }
 
 func (r *urlRegistry) look(ctx context.Context) (*Registry, error) {
-	folder, err := r.get(ctx, "", nil)
+	dir, err := r.get(ctx, "", nil)
 	if err != nil {
 		return nil, err
 	}
@@ -90,11 +90,11 @@ func (r *urlRegistry) look(ctx context.Context) (*Registry, error) {
 	case err != nil:
 		return nil, err
 	}
-	if !folder.Dir {
-		return nil, &RegistryError{Reason: "the token is a key with a value, not a folder", ofToken: true}
+	if !dir.Dir {
+		return nil, &RegistryError{Reason: "the token is a key with a value, not a directory", ofToken: true}
 	}
 	var members []Registration
-	for _, node := range folder.Nodes {
+	for _, node := range dir.Nodes {
 		if id := path.Base(node.Key); id != "_config" && !node.Dir {
 			members = append(members, newRegistration(id, node.Value, node.CreatedIndex))
 		}

@@ -83,7 +83,7 @@ func TestCommandsAreFound(t *testing.T) {
 		{"fences", "```\none\n```\n\n```yaml\nkey: value\n```\n\n```diff\n-old\n+new\n```\n", "one\nold\nnew\n"},
 		{"whole script", "```bash\none\n```\n", ""},
 		{"loop", "    for x in a b; do\n      one $x\n    done\n    two\n", "for x in a b; do one $x; done\ntwo\n"},
-		{"folder", "    cd /etc\n    one &&\n    two\n", "cd /etc; one && two\n"},
+		{"directory", "    cd /etc\n    one &&\n    two\n", "cd /etc; one && two\n"},
 		{"quotes", "    jq '.a\n      | .b' file\n", "jq '.a | .b' file\n"},
 		{"text", "Run `etcdctl\nget a` or `members --check`, not `--flag`.\n", "etcdctl get a\netcdops proxy members --check\n"},
 	} {

@@ -198,7 +198,7 @@ func (p *Promoter) waitForLock(ctx context.Context) error {
 		case !errors.Is(err, datadir.ErrLocked):
 			return err
 		case time.Since(began) > stopGrace:
-			return fmt.Errorf("another process is using %s", p.journal.data.Path(etcd.MemberFolder))
+			return fmt.Errorf("another process is using %s", p.journal.data.Path(etcd.MemberDir))
 		}
 		if err := sleep(ctx, lockInterval); err != nil {
 			return err
@@ -216,7 +216,7 @@ func (p *Promoter) allowedHost() string {
 // privateSocket returns the path of the unix socket on which we connect to etcd. etcd may be
 // unable to use it: see startEtcd.
 func (p *Promoter) privateSocket() string {
-	return filepath.Join(p.DataDir, datadir.StateFolder, "member.sock")
+	return filepath.Join(p.DataDir, datadir.StateDir, "member.sock")
 }
 
 // socketPaths returns the paths of the unix:// client URLs.
@@ -231,9 +231,9 @@ func (p *Promoter) socketPaths() (paths []string) {
 
 // deleteSockets deletes etcd's unix sockets, except the links at the proxy's paths. etcd must not be running.
 func (p *Promoter) deleteSockets() error {
-	failed := errors.Join(datadir.Delete(p.privateSocket()), datadir.Delete(filepath.Join(p.DataDir, datadir.StateFolder, httpSocketName)))
+	failed := errors.Join(datadir.Delete(p.privateSocket()), datadir.Delete(filepath.Join(p.DataDir, datadir.StateDir, httpSocketName)))
 	if p.socket != "" && p.socket != p.privateSocket() {
-		failed = errors.Join(failed, datadir.DeleteFolder(filepath.Dir(p.socket)))
+		failed = errors.Join(failed, datadir.DeleteDir(filepath.Dir(p.socket)))
 	}
 	p.socket = ""
 	for _, path := range p.socketPaths() {

@@ -145,7 +145,7 @@ func (p *Promoter) resetGateway() cluster.ResetGateway {
 	}
 }
 
-// keepData renames the folder of the member that has left.
+// keepData renames the directory of the member that has left.
 func (p *Promoter) keepData(ctx context.Context) error {
 	if err := p.stopEtcd(ctx, removedGrace); err != nil {
 		return err

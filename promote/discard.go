@@ -38,15 +38,15 @@ func RemovedMember(ctx context.Context, dataDir, walDir string, f *discover.Foll
 	return id, nil
 }
 
-// keptFolder matches the names of the folders that setAside creates.
-var keptFolder = regexp.MustCompile(`^member\.[0-9a-f]{16}$`)
+// keptDir matches the names of the directories that setAside creates.
+var keptDir = regexp.MustCompile(`^member\.[0-9a-f]{16}$`)
 
-// setAside renames the folder with a removed member's data, and returns its new path. The log in an external
+// setAside renames the directory with a removed member's data, and returns its new path. The log in an external
 // --wal-dir is deleted, because the next member needs an empty directory. It isn't needed to restore a
 // snapshot.
 func setAside(dir *datadir.Dir, walDir string, id member.MemberID) (string, error) {
-	name := etcd.MemberFolder + "." + id.String()
-	return dir.Path(name), errors.Join(dir.Rename(etcd.MemberFolder, name), deleteLog(walDir))
+	name := etcd.MemberDir + "." + id.String()
+	return dir.Path(name), errors.Join(dir.Rename(etcd.MemberDir, name), deleteLog(walDir))
 }
 
 // SetMemberAside renames the data of a member that has no place in the cluster, and deletes the journal if
@@ -72,7 +72,7 @@ func (p *Promoter) SetMemberAside() (member.MemberID, error) {
 	return id, err
 }
 
-// WALDir returns the folder of the member's log, or "" if it is in the data directory. Call it before Resume.
+// WALDir returns the directory of the member's log, or "" if it is in the data directory. Call it before Resume.
 func (p *Promoter) WALDir() string {
 	if p.journal != nil {
 		return p.journal.Plan.WALDir
@@ -81,7 +81,7 @@ func (p *Promoter) WALDir() string {
 }
 
 // Discard deletes the data of members that have left the cluster, and reports whether there was any.
-func Discard(dataDir string) (bool, error) { return deleteMatching(dataDir, keptFolder) }
+func Discard(dataDir string) (bool, error) { return deleteMatching(dataDir, keptDir) }
 
 // deleteMatching deletes the entries of a directory, which may be missing, whose names match.
 func deleteMatching(path string, pattern *regexp.Regexp) (found bool, _ error) {

@@ -32,7 +32,7 @@ const (
 	StepStart    = "start"     // etcd starts beside the proxy or, with 3.4, after the proxy has stopped
 	StepCatchUp  = "catch-up"  // the learner catches up and becomes a voter
 	StepHandOver = "hand-over" // clients connect to etcd instead of the proxy
-	StepFinish   = "finish"    // the proxy's last requests finish, and its folder is deleted
+	StepFinish   = "finish"    // the proxy's last requests finish, and its directory is deleted
 	stepUndo     = "undo"      // of a promotion; after StepHandOver, its events record a demotion
 	stepUpdate   = "update"    // its entry contains a plan that replaces the earlier one
 )
@@ -68,7 +68,7 @@ type journal struct {
 	InitialCluster string          // the value for etcd's --initial-cluster; empty until the member has been added
 
 	data    *datadir.Dir // the data directory
-	dir     *datadir.Dir // the folder StateFolder in data
+	dir     *datadir.Dir // the directory StateDir in data
 	name    string       // of the file in dir
 	file    *os.File
 	end     int64 // offset after the last complete line
@@ -100,7 +100,7 @@ func openJournal(dataDir string) (*journal, error) {
 }
 
 func openJournalFile(dataDir, name string) (*journal, error) {
-	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateFolder))
+	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateDir))
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func createJournal(plan *Plan) (*journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := datadir.Make(filepath.Join(plan.DataDir, datadir.StateFolder), 0o700)
+	dir, err := datadir.Make(filepath.Join(plan.DataDir, datadir.StateDir), 0o700)
 	if err != nil {
 		return nil, err
 	}

@@ -103,9 +103,9 @@ func (j *journal) translatePlan(old *plan1, hasLog bool) {
 			plan.Inherited[name] = v.Value
 		}
 	}
-	// Format 1 doesn't say whether a failed join had left a folder behind.
-	_, notRenamed := j.data.Lstat(plan.renamed(etcd.MemberFolder))
-	_, missing := j.data.Lstat(etcd.MemberFolder)
+	// Format 1 doesn't say whether a failed join had left a directory behind.
+	_, notRenamed := j.data.Lstat(plan.renamed(etcd.MemberDir))
+	_, missing := j.data.Lstat(etcd.MemberDir)
 	isLearners := j.has("aside", eventDone) && !j.has(stepUndo, "cleared") && !j.has(stepUndo, eventDone)
 	plan.Leftover = notRenamed == nil || missing == nil && !hasLog && !isLearners
 }
@@ -122,7 +122,7 @@ func (j *journal) translateEntries(sharesPorts bool) {
 			}
 		}
 		switch {
-		case e.Step == "aside" && e.Event == eventBegin: // it renamed the folders
+		case e.Step == "aside" && e.Event == eventBegin: // it renamed the directories
 			add(StepStart, eventBegin)
 		case e.Step == stepUndo && (e.Event == "cleared" || e.Event == eventDone):
 			add(stepUndo, eventRemoved)

@@ -29,7 +29,7 @@ func cutJournal(t *testing.T, name string, n int, replace ...string) (dataDir st
 	}
 	lines := slices.Collect(strings.Lines(strings.NewReplacer(replace...).Replace(string(text))))
 	dataDir = t.TempDir()
-	put(t, filepath.Join(dataDir, datadir.StateFolder, journalName), strings.Join(lines[:n+1], ""))
+	put(t, filepath.Join(dataDir, datadir.StateDir, journalName), strings.Join(lines[:n+1], ""))
 	return dataDir, n+1 == len(lines)
 }
 
@@ -155,7 +155,7 @@ func TestReleasedStaged(t *testing.T) {
 // The member keeps the settings that ba54547 gave it, even if the service doesn't have them.
 func TestFormat1Variables(t *testing.T) {
 	dir, _ := cutJournal(t, handedOver, 18)
-	before, _ := os.ReadFile(filepath.Join(dir, datadir.StateFolder, journalName))
+	before, _ := os.ReadFile(filepath.Join(dir, datadir.StateDir, journalName))
 	got := openDir(t, dir).State().Variables.Set
 	want := []string{
 		"ETCD_NAME=m2", "ETCD_INITIAL_CLUSTER=m1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380",
@@ -167,12 +167,12 @@ func TestFormat1Variables(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
-	if after, _ := os.ReadFile(filepath.Join(dir, datadir.StateFolder, journalName)); !bytes.Equal(before, after) {
+	if after, _ := os.ReadFile(filepath.Join(dir, datadir.StateDir, journalName)); !bytes.Equal(before, after) {
 		t.Error("reading has changed the journal")
 	}
 }
 
-// The folder of a failed join is set aside and put back, but a learner's folder is deleted by an undo.
+// The directory of a failed join is set aside and put back, but a learner's directory is deleted by an undo.
 func TestFormat1Leftover(t *testing.T) {
 	for _, test := range []struct {
 		entries int
@@ -225,7 +225,7 @@ func TestFormat1Variants(t *testing.T) {
 		{8, "", "", `{"time":"2026-12-25T00:00:00Z","step":"undo","event":"removed"}`, PhaseUndone}, // added by 7c1f8e5
 	} {
 		dir, _ := cutJournal(t, handedOver, test.entries, test.old, test.new)
-		if path := filepath.Join(dir, datadir.StateFolder, journalName); test.more != "" {
+		if path := filepath.Join(dir, datadir.StateDir, journalName); test.more != "" {
 			text, _ := os.ReadFile(path)
 			put(t, path, string(text)+test.more+"\n")
 		}
@@ -241,8 +241,8 @@ func TestFormat1Variants(t *testing.T) {
 }
 
 func TestOutside(t *testing.T) {
-	was := unitFolder
-	t.Cleanup(func() { unitFolder = was })
+	was := unitDir
+	t.Cleanup(func() { unitDir = was })
 	for _, test := range []struct {
 		service, file string
 		isLocked      bool
@@ -256,8 +256,8 @@ func TestOutside(t *testing.T) {
 		{`"unit":"etcd-m2.service",`, "multi-user.target.wants/etcd-m2.service", false, "run: systemctl disable --now etcd-m2.service; then"},
 		{`"unit":"p.service","drop_in":true,`, "p.service.d/zz-etcdops-member.conf", true, "zz-etcdops-member.conf && systemctl daemon-reload && systemctl restart p.service; then"},
 	} {
-		if unitFolder = t.TempDir(); test.file != "" {
-			put(t, filepath.Join(unitFolder, test.file), "")
+		if unitDir = t.TempDir(); test.file != "" {
+			put(t, filepath.Join(unitDir, test.file), "")
 		}
 		dir, _ := cutJournal(t, handedOver, 18, `"service":{`, `"service":{`+test.service)
 		put(t, filepath.Join(dir, etcd.Database), "")

@@ -68,7 +68,7 @@ func TestJournalDeterminesThePhase(t *testing.T) {
 
 func TestIncompleteJournal(t *testing.T) {
 	j := newJournal(t)
-	path := filepath.Join(j.Plan.DataDir, datadir.StateFolder, journalName)
+	path := filepath.Join(j.Plan.DataDir, datadir.StateDir, journalName)
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func TestIncompleteJournal(t *testing.T) {
 func TestHugeFiles(t *testing.T) {
 	for _, name := range []string{journalName, "promotion-done-1.journal", stagedName} {
 		dataDir := t.TempDir()
-		path := filepath.Join(dataDir, datadir.StateFolder, name)
+		path := filepath.Join(dataDir, datadir.StateDir, name)
 		if err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, []byte("{}\n"), 0o600), os.Truncate(path, 2<<30)); err != nil {
 			t.Fatal(err)
 		}
@@ -108,7 +108,7 @@ func TestInvalidJournal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newJournal(t)
-			if err := os.WriteFile(filepath.Join(j.Plan.DataDir, datadir.StateFolder, journalName), []byte(content), 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(j.Plan.DataDir, datadir.StateDir, journalName), []byte(content), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := openJournal(j.Plan.DataDir); err == nil || errors.Is(err, os.ErrNotExist) {

@@ -19,7 +19,7 @@ import (
 	"etcdops/scripts/testkit/wait"
 )
 
-// leftoverFile marks the folder of an earlier, failed join.
+// leftoverFile marks the directory of an earlier, failed join.
 const leftoverFile = "member/leftover"
 
 // machine runs a Promoter as the agent does, with a fake agent, cluster and etcd.
@@ -199,7 +199,7 @@ func (m *machine) endEtcd(cause string) (hasRestarted func() bool) {
 type state struct {
 	phase   promote.Phase
 	runs    string // "proxy", "etcd" or both
-	folders string // in the data directory, except our own
+	dirs    string // in the data directory, except our own
 	members string
 }
 
@@ -225,7 +225,7 @@ func (m *machine) expect(err error, want outcome) {
 		m.t.Fatalf("\n got phase %s, error %q (%v), events\n\t%s\nwant phase %s, error %q, events\n\t%s",
 			m.Phase(), describe(err), err, events, want.state.phase, want.err, want.events)
 	}
-	var runs, folders, members []string
+	var runs, dirs, members []string
 	if m.agent.runs.Load() {
 		runs = append(runs, "proxy")
 	}
@@ -236,7 +236,7 @@ func (m *machine) expect(err error, want outcome) {
 	must(m.t, err)
 	for _, file := range files {
 		if file.Name() != "etcdops" {
-			folders = append(folders, file.Name())
+			dirs = append(dirs, file.Name())
 		}
 	}
 	for _, one := range m.cluster.list() {
@@ -245,7 +245,7 @@ func (m *machine) expect(err error, want outcome) {
 	read, _, err := promote.ReadState(m.DataDir)
 	onDisk := read.Phase
 	must(m.t, err)
-	if got := (state{onDisk, strings.Join(runs, " "), strings.Join(folders, " "), strings.Join(members, " ")}); got != want.state {
+	if got := (state{onDisk, strings.Join(runs, " "), strings.Join(dirs, " "), strings.Join(members, " ")}); got != want.state {
 		m.t.Fatalf("\n got %q\nwant %q", got, want.state)
 	}
 	if m.ctx.Err() != nil {

@@ -27,15 +27,15 @@ type Outside struct {
 	SharesPorts bool   `json:"shares_ports"`         // a proxy can listen beside that etcd
 }
 
-// unitFolder is where ba54547 wrote units and drop-ins. Tests change it.
-var unitFolder = "/etc/systemd/system"
+// unitDir is where ba54547 wrote units and drop-ins. Tests change it.
+var unitDir = "/etc/systemd/system"
 
 // file returns the file that makes systemd start the etcd at boot.
 func (o *Outside) file() string {
 	if o.DropIn {
-		return filepath.Join(unitFolder, o.Unit+".d", "zz-etcdops-member.conf")
+		return filepath.Join(unitDir, o.Unit+".d", "zz-etcdops-member.conf")
 	}
-	return filepath.Join(unitFolder, "multi-user.target.wants", o.Unit)
+	return filepath.Join(unitDir, "multi-user.target.wants", o.Unit)
 }
 
 // OutsideError reports that the member's etcd isn't the agent's child: it is running, or a unit starts it.

@@ -52,8 +52,8 @@ type Plan struct {
 	WALDir         string      `json:"wal_dir,omitempty"` // of the member's log, if it is outside of DataDir
 	Binary         etcd.Binary `json:"binary"`
 	Old            *Old        `json:"old,omitempty"`      // the member to remove; nil if there is none
-	Leftover       bool        `json:"leftover,omitempty"` // an earlier, failed join left a folder "member" behind
-	Stamp          string      `json:"stamp"`              // part of the names of renamed folders
+	Leftover       bool        `json:"leftover,omitempty"` // an earlier, failed join left a directory "member" behind
+	Stamp          string      `json:"stamp"`              // part of the names of renamed directories
 
 	// Inherited are settings of the other members. They apply unless the service or a flag has a value.
 	Inherited map[string]string `json:"inherited,omitempty"`
@@ -84,7 +84,7 @@ func (p *Promoter) Plan(r Request, binary etcd.Binary, members []health.Row) *Pl
 			return !IsReachable(raw, members) || slices.Contains(p.HTTPURLs(&Plan{Request: r}), raw)
 		})
 	}
-	_, noLeftover := os.Lstat(filepath.Join(p.DataDir, etcd.MemberFolder))
+	_, noLeftover := os.Lstat(filepath.Join(p.DataDir, etcd.MemberDir))
 	var old *Old
 	// etcdctl prints IDs without leading zeros. A name can imitate an ID.
 	id := fmt.Sprintf("%016s", strings.ToLower(r.Replace))
@@ -147,8 +147,8 @@ func (p *Plan) EtcdPath() string {
 	return p.Binary.Path
 }
 
-// renamed returns the name that a folder in the data directory has during the promotion.
-func (p *Plan) renamed(folder string) string { return folder + "." + p.Stamp }
+// renamed returns the name that a directory in the data directory has during the promotion.
+func (p *Plan) renamed(dir string) string { return dir + "." + p.Stamp }
 
 // Variables returns all settings of the new member, including the flags after --, so etcd needs nothing else.
 // The first ones are the same as in the output of "etcdctl member add". Unset lists the variables that would

@@ -141,7 +141,7 @@ func (p *Promoter) Sources(configured discover.Config) discover.Config {
 		if configured.ClusterID == 0 {
 			configured.ClusterID, configured.PinnedBy = j.Plan.ClusterID, "the data of "+j.Plan.Name
 		}
-		configured.ClusterFile = filepath.Join(j.Plan.DataDir, j.Plan.renamed(datadir.ProxyFolder), datadir.ClusterFile)
+		configured.ClusterFile = filepath.Join(j.Plan.DataDir, j.Plan.renamed(datadir.ProxyDir), datadir.ClusterFile)
 	}
 	return configured
 }

@@ -117,14 +117,14 @@ func (p *Promoter) add(ctx context.Context) error {
 	return nil
 }
 
-// start renames the folders that prevent etcd from starting, and starts etcd.
+// start renames the directories that prevent etcd from starting, and starts etcd.
 func (p *Promoter) start(ctx context.Context) error {
 	p.Follower.StopWriting()
 	if err := p.preparePorts(ctx); err != nil {
 		return err
 	}
 	if !p.journal.has(StepStart, eventDone) {
-		if err := p.renameFolders(); err != nil {
+		if err := p.renameDirs(); err != nil {
 			return err
 		}
 	}
@@ -154,18 +154,18 @@ func (p *Promoter) preparePorts(ctx context.Context) error {
 	return nil
 }
 
-func (p *Promoter) renameFolders() error {
+func (p *Promoter) renameDirs() error {
 	plan := &p.journal.Plan
-	// If there is a folder "proxy", etcd 3.6 and later refuse to start, and earlier versions start
+	// If there is a directory "proxy", etcd 3.6 and later refuse to start, and earlier versions start
 	// as a proxy (server/etcdmain/etcd.go).
-	for _, folder := range []string{datadir.ProxyFolder, etcd.MemberFolder} {
-		if folder == etcd.MemberFolder && !plan.Leftover {
+	for _, dir := range []string{datadir.ProxyDir, etcd.MemberDir} {
+		if dir == etcd.MemberDir && !plan.Leftover {
 			continue
 		}
-		if _, err := p.journal.data.Lstat(plan.renamed(folder)); err == nil {
-			continue // this folder was renamed before an interruption
+		if _, err := p.journal.data.Lstat(plan.renamed(dir)); err == nil {
+			continue // this directory was renamed before an interruption
 		}
-		if err := p.journal.data.Rename(folder, plan.renamed(folder)); err != nil {
+		if err := p.journal.data.Rename(dir, plan.renamed(dir)); err != nil {
 			return err
 		}
 	}
@@ -211,7 +211,7 @@ func (p *Promoter) givePorts(ctx context.Context) error {
 	return nil
 }
 
-// finish stops the proxy and deletes its folder.
+// finish stops the proxy and deletes its directory.
 func (p *Promoter) finish(ctx context.Context) error {
 	p.followAsMember()
 	if p.Agent.Proxy() != nil {
@@ -224,10 +224,10 @@ func (p *Promoter) finish(ctx context.Context) error {
 	if err := p.etcd.Err(); err != nil {
 		return err
 	}
-	if err := p.journal.data.Remove(p.journal.Plan.renamed(datadir.ProxyFolder)); err != nil {
+	if err := p.journal.data.Remove(p.journal.Plan.renamed(datadir.ProxyDir)); err != nil {
 		return err
 	}
-	p.Sayf("deleted %s", p.journal.data.Path(datadir.ProxyFolder))
+	p.Sayf("deleted %s", p.journal.data.Path(datadir.ProxyDir))
 	if old := p.journal.Plan.Old; old != nil && !old.IsLost() {
 		return p.removeOld(ctx)
 	}

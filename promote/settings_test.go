@@ -118,7 +118,7 @@ func TestSettingsOfAnEarlierRelease(t *testing.T) {
 	}
 }
 
-func TestMovedFolders(t *testing.T) {
+func TestMovedDirs(t *testing.T) {
 	dir, wal := filepath.Join(t.TempDir(), "moved"), t.TempDir()
 	if err := errors.Join(os.Rename(promoted(t, "", false), dir), os.WriteFile(filepath.Join(wal, "0.wal"), nil, 0o600)); err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ type Staged struct {
 	// TLS contains the proxy's settings for the Endpoints, so that a command can ask them without the proxy.
 	TLS remote.TLSSettings `json:"tls"`
 
-	file string // in the folder StateFolder
+	file string // in the directory StateDir
 }
 
 func newStaged(plan *Plan, id member.MemberID, endpoints []string, settings map[string]string) *Staged {
@@ -48,7 +48,7 @@ func readStaged(dataDir string) (*Staged, error) {
 }
 
 func readStagedFile(dataDir string) ([]byte, error) {
-	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateFolder))
+	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateDir))
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (p *Promoter) setStaged(s *Staged) error {
 	if s == nil && p.staged == nil {
 		return nil
 	}
-	dir, err := datadir.Make(filepath.Join(p.DataDir, datadir.StateFolder), 0o700)
+	dir, err := datadir.Make(filepath.Join(p.DataDir, datadir.StateDir), 0o700)
 	if err != nil {
 		return err
 	}

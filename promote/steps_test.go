@@ -96,8 +96,8 @@ func TestPromotion(t *testing.T) {
 				state{"voter", "proxy etcd", "member proxy.old", "m1 m2 m3"},
 			},
 		},
-		"leftover folder is set aside": {
-			prepare: leaveFolder,
+		"leftover directory is set aside": {
+			prepare: leaveDir,
 			want:    outcome{"", adding + starting + catchingUp + handingOver + finishing, state{"member", "etcd", "member member.old", "m1 m2 m3"}},
 		},
 		"lost member is removed first": {
@@ -136,12 +136,12 @@ func TestPromotion(t *testing.T) {
 
 func failEtcd(m *machine) { m.cluster.locked(func() { m.cluster.failure = diskFull }) }
 
-func leaveFolder(m *machine) {
+func leaveDir(m *machine) {
 	m.plan.Leftover = true
 	must(m.t, writeFile(filepath.Join(m.DataDir, leftoverFile), nil))
 }
 
-func TestUndoRestoresLeftoverFolder(t *testing.T) {
+func TestUndoRestoresLeftoverDir(t *testing.T) {
 	t.Parallel()
 	restored := state{"proxy", "proxy", "member proxy", "m1 m2"}
 	for name, undo := range map[string]func(*machine){
@@ -168,10 +168,10 @@ func TestUndoRestoresLeftoverFolder(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMachine(t)
-			leaveFolder(m)
+			leaveDir(m)
 			undo(m)
 			if files, _ := filepath.Glob(filepath.Join(m.DataDir, "member/*")); len(files) != 1 || !strings.HasSuffix(files[0], leftoverFile) {
-				t.Errorf("the folder contains %q", files)
+				t.Errorf("the directory contains %q", files)
 			}
 		})
 	}

@@ -30,7 +30,7 @@ func (p *Promoter) undo(ctx context.Context) (err error) {
 	if err == nil && p.journal.has(StepStart, eventBegin) {
 		err = p.stopEtcd(ctx, etcd.DefaultGrace)
 		if err == nil {
-			err = errors.Join(p.restoreFolders(), p.restartProxy())
+			err = errors.Join(p.restoreDirs(), p.restartProxy())
 		}
 	}
 	if err == nil {
@@ -116,7 +116,7 @@ func (p *Promoter) findLearner(ctx context.Context) (member.MemberID, error) {
 		case ours:
 			return m.ID, nil
 		case m.Name == plan.Name, slices.ContainsFunc(plan.PeerURLs, func(u string) bool { return slices.Contains(m.PeerURLs, u) }):
-			return 0, &ReplacedError{m, filepath.Join(plan.DataDir, datadir.StateFolder, journalName)}
+			return 0, &ReplacedError{m, filepath.Join(plan.DataDir, datadir.StateDir, journalName)}
 		}
 	}
 	return 0, nil
@@ -136,19 +136,19 @@ func (p *Promoter) restartProxy() error {
 	return nil
 }
 
-func (p *Promoter) restoreFolders() error {
+func (p *Promoter) restoreDirs() error {
 	plan, dir := &p.journal.Plan, p.journal.data
-	// If "member" is still the leftover folder of an earlier join, keep it.
-	if _, err := dir.Lstat(plan.renamed(etcd.MemberFolder)); err == nil || !plan.Leftover {
-		if err := dir.Remove(etcd.MemberFolder); err != nil {
+	// If "member" is still the leftover directory of an earlier join, keep it.
+	if _, err := dir.Lstat(plan.renamed(etcd.MemberDir)); err == nil || !plan.Leftover {
+		if err := dir.Remove(etcd.MemberDir); err != nil {
 			return err
 		}
 	}
-	if err := dir.Remove(plan.renamed(etcd.MemberFolder + ".undone")); err != nil { // from an undo by ba54547
+	if err := dir.Remove(plan.renamed(etcd.MemberDir + ".undone")); err != nil { // from an undo by ba54547
 		return err
 	}
-	for _, folder := range []string{etcd.MemberFolder, datadir.ProxyFolder} {
-		if err := dir.Rename(plan.renamed(folder), folder); err != nil {
+	for _, name := range []string{etcd.MemberDir, datadir.ProxyDir} {
+		if err := dir.Rename(plan.renamed(name), name); err != nil {
 			return err
 		}
 	}

@@ -51,8 +51,8 @@ func TestChanged(t *testing.T) {
 		{"on a branch", "git checkout -qb x; rm b/two; git commit -qam x" + list, `BY false 2 b/two total 2$`, 0},
 		{"without main", "git branch -m x; rm b/two" + list, `BY false 2 b/two total 2$`, 0},
 		{"a test", "mkdir c; touch c/x_test.go" + list, `BY true 1 c/x_test.go total 1$`, 0},
-		{"a folder", "mkdir d; touch d/x.go" + list, `BY false 2 d/x.go total 2$`, 0},
-		{"not its tests or subfolders", "mkdir -p d/e; touch d/x_test.go d/e/x.md" + list, `^No part is needed`, 0},
+		{"a directory", "mkdir d; touch d/x.go" + list, `BY false 2 d/x.go total 2$`, 0},
+		{"not its tests or subdirectories", "mkdir -p d/e; touch d/x_test.go d/e/x.md" + list, `^No part is needed`, 0},
 		{"an argument", "echo 'echo:a/b 1 prints' >scripts/verify-parts.txt; scripts/verify", `^== echo:a/b a/b PART`, 0},
 		{"the row all", "touch go.mod" + list, `BY true 1 go.mod false 2 go.mod total 3$`, 0},
 		{"in no row", "touch new" + list, `^verify: new is in no row .* true 1 new false 2 new total 3$`, 0},
@@ -121,9 +121,9 @@ func TestTableMatchesTheRepository(t *testing.T) {
 	}
 }
 
-// TestBudgets limits the minutes for a change to one page, and to all files of one folder. With -v, it prints them.
+// TestBudgets limits the minutes for a change to one page, and to all files of one directory. With -v, it prints them.
 func TestBudgets(t *testing.T) {
-	const pageMinutes, folderMinutes = 5, 20
+	const pageMinutes, dirMinutes = 5, 20
 	rows := readRows(t)
 	check := func(name string, files []string, budget int) {
 		parts, minutes := selectParts(rows, files)
@@ -133,16 +133,16 @@ func TestBudgets(t *testing.T) {
 			t.Logf("%2d %s %s", minutes, name, parts)
 		}
 	}
-	folders := map[string][]string{}
+	dirs := map[string][]string{}
 	for _, file := range gitFiles(t, "ls-files", "-z", "--", ":!go.mod", ":!go.sum") { // these two change every package
 		if strings.HasSuffix(file, ".md") {
 			check(file, []string{file}, pageMinutes)
 		}
-		folder, _, _ := strings.Cut(filepath.Dir(file), "/testdata") // a package includes its test data
-		folders[folder] = append(folders[folder], file)
+		dir, _, _ := strings.Cut(filepath.Dir(file), "/testdata") // a package includes its test data
+		dirs[dir] = append(dirs[dir], file)
 	}
-	for folder, files := range folders {
-		check(folder, files, folderMinutes)
+	for dir, files := range dirs {
+		check(dir, files, dirMinutes)
 	}
 }
 

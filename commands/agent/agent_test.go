@@ -105,7 +105,7 @@ func TestSamePort(t *testing.T) {
 // agent with the same data directory, the second one must leave them alone.
 func TestSecondAgentDuringAPromotion(t *testing.T) {
 	dir := t.TempDir()
-	socket, state := filepath.Join(dir, "p.sock"), filepath.Join(dir, datadir.StateFolder)
+	socket, state := filepath.Join(dir, "p.sock"), filepath.Join(dir, datadir.StateDir)
 	if err := errors.Join(os.Mkdir(state, 0o700), os.WriteFile(filepath.Join(state, "promotion.journal"), []byte(`{"name":"m2"}`+"\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}

@@ -135,7 +135,7 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 		} else if exit.PortInUse() {
 			hint = etcd.PortInUseHint
 		} else if diskErr != nil {
-			hint = datadir.Hint(diskErr, etcdFolder(conf, exit))
+			hint = datadir.Hint(diskErr, etcdDir(conf, exit))
 		} else if exit.Code > 0 {
 			hint += prose.F("; to change the member's flags: `%s -- FLAGS`", update)
 		}
@@ -149,8 +149,8 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 	return retryTimeout, console.Fail(code, err, hint)
 }
 
-// etcdFolder returns the folder that an error of etcd's disk is about.
-func etcdFolder(conf *config.Config, exit *etcd.ExitError) string {
+// etcdDir returns the directory that an error of etcd's disk is about.
+func etcdDir(conf *config.Config, exit *etcd.ExitError) string {
 	if conf.WALDir != "" && strings.Contains(exit.Text, conf.WALDir) {
 		return conf.WALDir
 	}

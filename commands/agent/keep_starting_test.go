@@ -55,7 +55,7 @@ func TestExplainStart(t *testing.T) {
 		{"an address that comes late", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRNOTAVAIL}, forever, "choose an address of this host"},
 		{"an address in use", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRINUSE}, shortRetryTimeout, "ss -ltnp"},
 		{"a port for root", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EACCES}, 0, "CAP_NET_BIND_SERVICE"},
-		{"a folder for root", &ports.ListenError{URL: "unix:///run/p", Err: syscall.EACCES}, forever, "where a socket can be created"},
+		{"a directory for root", &ports.ListenError{URL: "unix:///run/p", Err: syscall.EACCES}, forever, "where a socket can be created"},
 		{"a socket on a full disk", &ports.ListenError{URL: "unix:///p", Err: syscall.ENOSPC}, forever, "the disk is full"},
 		{"a quota", fmt.Errorf("lock: %w", syscall.EDQUOT), forever, "the disk quota is used up"},
 		{"a failing disk", fmt.Errorf("lock: %w", syscall.EIO), forever, "journalctl -k"},

@@ -32,7 +32,7 @@ func (d *dialogue) showManualSteps(id member.MemberID, variables promote.Variabl
 	if len(d.preview.Notes) > 0 { // the variables may have pushed them off the screen
 		d.sayf("%s", d.env.Err.Warn.Sprint("First read the notes in the plan above: etcd may need more settings."))
 	}
-	d.sayf("1. Stop this proxy, disable its service, and delete %s.", filepath.Join(dir, datadir.ProxyFolder))
+	d.sayf("1. Stop this proxy, disable its service, and delete %s.", filepath.Join(dir, datadir.ProxyDir))
 	d.sayf("2. Start etcd with these variables, as %s, who owns the data directory. For another user, first run: `chown -R USER: %s`",
 		cmp.Or(d.preview.Owner, "the proxy's user"), console.Quote(dir))
 	for _, one := range variables.Set {
@@ -65,7 +65,7 @@ func (d *dialogue) showOutside(ctx context.Context, dir string) error {
 	state, outside, _ := promote.ReadState(dir)
 	isAskedFor := func(name string) bool { return o.Request.Name == "" || o.Request.Name == name }
 	switch plan := state.Plan; {
-	case state.Staged != nil && isAskedFor(state.Staged.Name) && (o.Continue || datadir.Exists(filepath.Join(dir, etcd.MemberFolder))):
+	case state.Staged != nil && isAskedFor(state.Staged.Name) && (o.Continue || datadir.Exists(filepath.Join(dir, etcd.MemberDir))):
 		if err := d.finishStaged(ctx, state.Staged); !errors.Is(err, errNotStarted) {
 			return err
 		}

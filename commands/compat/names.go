@@ -64,7 +64,7 @@ var Names = []Name{
 	{Flag, promote, "supervisor", Nothing, inService, ""}, // "systemd" is an error if there is no service
 	{Flag, promote, "unit", Nothing, inService, ""},
 	{Switch, promote, "voter", Nothing, "the member joins as a learner, and becomes a voter when it has caught up", ""}, // an error with --stage env
-	{Switch, promote, "keep-proxy-dir", Nothing, "the folder \"proxy\", which only holds the member list, is deleted", ""},
+	{Switch, promote, "keep-proxy-dir", Nothing, "the directory \"proxy\", which only holds the member list, is deleted", ""},
 	{Flag, promote, "stop-timeout", Nothing, "the proxy's --drain-timeout limits how long requests may take to finish", ""},
 	{Flag, promote, "cert", Nothing, ownTLS, ownTLSHint},
 	{Flag, promote, "key", Nothing, ownTLS, ownTLSHint},

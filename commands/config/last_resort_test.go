@@ -42,7 +42,7 @@ func TestLastResortSettings(t *testing.T) {
 
 // The files in the variables come after the others, and a broken one changes nothing.
 func TestLastResortTLS(t *testing.T) {
-	f := newTLSFolder(t)
+	f := newTLSDir(t)
 	conf, _, err := settings{
 		args:    strings.ReplaceAll("--discovery-srv a.test --peer-cert-file @good.pem --peer-key-file @good-key.pem --peer-trusted-ca-file @good.pem", "@", f.dir+"/"),
 		environ: map[string]string{"ETCD_CACERT": f.path("other.pem"), "ETCD_CERT": f.path("other.pem"), "ETCD_KEY": f.path("other-key.pem")},

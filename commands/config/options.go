@@ -27,7 +27,7 @@ func (c *Config) options() []option {
 			option{name: "initial-cluster", field: &d.InitialCluster, kind: kindList, usage: "4. peer `URLS` of members, with or without NAME="},
 			option{name: "endpoints", proxyOnly: true, field: &d.Endpoints, usage: "5. tried last: client `URLS` of members"},
 			option{name: "listen-client-urls", field: &c.ListenClientURLs, value: "http://localhost:2379", example: "http://127.0.0.1:2379 or unix:///run/etcd.sock", usage: "listen for clients on these `URLS`: http, https or unix"},
-			option{name: "data-dir", field: &c.DataDir, usage: "`DIR` for the proxy's state (default: default.etcd in the current folder; with --name p1, p1.etcd)"},
+			option{name: "data-dir", field: &c.DataDir, usage: "`DIR` for the proxy's state (default: default.etcd in the current directory; with --name p1, p1.etcd)"},
 			option{name: "proxy", field: &c.mode, value: "on", values: []string{"on", "readwrite", "readonly"}, also: []string{"off"}, usage: "`MODE`: readwrite is the same as on; readonly refuses everything that isn't known to be a read"},
 			option{name: "cacert", proxyOnly: true, field: &c.CACertFile, usage: "`FILE` with the CA that signed the members' certificates"},
 			option{name: "cert", proxyOnly: true, field: new(string), usage: "client certificate `FILE` for the members"},

@@ -22,11 +22,11 @@ func isFileContent(text string) bool {
 	return strings.Contains(text, "-----BEGIN ") || strings.Contains(text, "LS0tLS1CRUdJTi")
 }
 
-// resolvePaths makes the relative paths in the values of a config file start in that file's folder. A path
-// that exists only in the current folder stays as it is, because scripts rely on that.
+// resolvePaths makes the relative paths in the values of a config file start in that file's directory. A path
+// that exists only in the current directory stays as it is, because scripts rely on that.
 func (v Values) resolvePaths(file string) {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
-		return // a pipe has no folder
+		return // a pipe has no directory
 	}
 	v.MapPaths(func(path Value) Value {
 		if !filepath.IsAbs(path.Text) {
@@ -48,7 +48,7 @@ func FirstExisting(paths ...string) string {
 
 // hasState reports whether a proxy has run in a data directory.
 func hasState(dataDir string) bool {
-	return datadir.Exists(filepath.Join(dataDir, datadir.StateFolder))
+	return datadir.Exists(filepath.Join(dataDir, datadir.StateDir))
 }
 
 // CheckEtcdPath returns a usage error unless the value of --etcd is a path, etcd.Embedded or empty.

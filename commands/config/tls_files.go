@@ -59,7 +59,7 @@ func (c *Config) unusable(file *string, err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		hint = prose.F("user %s must be able to read it, for example through its group; %s", datadir.UserName(os.Geteuid()), hint)
 	case errors.Is(err, fs.ErrNotExist) && !filepath.IsAbs(*file) && datadir.Exists(beside):
-		hint = prose.F("a proxy reads relative paths from the current folder: start it in %s, or use the path %s", filepath.Dir(c.values[FileFlag].Text), beside)
+		hint = prose.F("a proxy reads relative paths from the current directory: start it in %s, or use the path %s", filepath.Dir(c.values[FileFlag].Text), beside)
 	}
 	return c.BadFile(file, hint, "%w", err)
 }

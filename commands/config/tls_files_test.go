@@ -15,7 +15,7 @@ import (
 )
 
 func TestEachRevocationListCounts(t *testing.T) {
-	f := newTLSFolder(t)
+	f := newTLSDir(t)
 	_, key, _ := ed25519.GenerateKey(nil)
 	var lists [][]byte
 	for serial, name := range []string{"a", "b"} {
@@ -52,7 +52,7 @@ func TestEachRevocationListCounts(t *testing.T) {
 }
 
 func TestSkippedCAIsLogged(t *testing.T) {
-	f := newTLSFolder(t)
+	f := newTLSDir(t)
 	good, err := os.ReadFile(f.path("good.pem"))
 	if err != nil {
 		t.Fatal(err)

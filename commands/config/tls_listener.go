@@ -173,7 +173,7 @@ func (c *Config) selfSigned(secure []url.URL, logger *slog.Logger) (*tls.Certifi
 // it. It doesn't replace one that they have seen since: that of 7c1f8e5, or of a member that ba54547 has made.
 func (c *Config) copyFormerCert(to *datadir.Dir) error {
 	const marker = "moved"
-	from, err := datadir.Open(filepath.Join(c.DataDir, datadir.StateFolder, "auto-tls"))
+	from, err := datadir.Open(filepath.Join(c.DataDir, datadir.StateDir, "auto-tls"))
 	if err != nil {
 		return nil //nolint:nilerr // there is none
 	}

@@ -27,15 +27,15 @@ import (
 	"etcdops/discover/remote"
 )
 
-// tlsFolder is a folder with TLS files. Most of them are invalid.
-type tlsFolder struct {
+// tlsDir is a directory with TLS files. Most of them are invalid.
+type tlsDir struct {
 	t   *testing.T
 	dir string
 }
 
-func newTLSFolder(t *testing.T) *tlsFolder {
+func newTLSDir(t *testing.T) *tlsDir {
 	t.Helper()
-	f := &tlsFolder{t, t.TempDir()}
+	f := &tlsDir{t, t.TempDir()}
 	f.certificate("good", nil)
 	f.certificate("other", nil)
 	f.certificate("expired", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Hour) })
@@ -47,9 +47,9 @@ func newTLSFolder(t *testing.T) *tlsFolder {
 	return f
 }
 
-func (f *tlsFolder) path(name string) string { return filepath.Join(f.dir, name) }
+func (f *tlsDir) path(name string) string { return filepath.Join(f.dir, name) }
 
-func (f *tlsFolder) write(name string, text []byte) {
+func (f *tlsDir) write(name string, text []byte) {
 	f.t.Helper()
 	if err := os.WriteFile(f.path(name), text, 0o600); err != nil {
 		f.t.Fatal(err)
@@ -58,7 +58,7 @@ func (f *tlsFolder) write(name string, text []byte) {
 
 // certificate creates NAME.pem and NAME-key.pem, for servers and clients at 127.0.0.1. The callback can
 // change the certificate before it is signed.
-func (f *tlsFolder) certificate(name string, change func(*x509.Certificate)) {
+func (f *tlsDir) certificate(name string, change func(*x509.Certificate)) {
 	f.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -83,8 +83,8 @@ func (f *tlsFolder) certificate(name string, change func(*x509.Certificate)) {
 	f.write(name+"-key.pem", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}))
 }
 
-// configOf returns the configuration for some flags. "@" stands for the folder.
-func (f *tlsFolder) configOf(flags string) *Config {
+// configOf returns the configuration for some flags. "@" stands for the directory.
+func (f *tlsDir) configOf(flags string) *Config {
 	f.t.Helper()
 	conf, _, err := settings{args: strings.ReplaceAll(flags, "@", f.dir+"/")}.read(f.t)
 	if err != nil {
@@ -97,7 +97,7 @@ var quiet = slog.New(slog.DiscardHandler)
 
 // Each error is one line with the flag and the file.
 func TestBadTLS(t *testing.T) {
-	f := newTLSFolder(t)
+	f := newTLSDir(t)
 	const https = "--listen-client-urls https://127.0.0.1:2379 "
 	for _, test := range []struct{ name, flags, message string }{
 		{"missing certificate", "--cert-file @none --key-file @good-key.pem", "--cert-file: open @none: no such file or directory"},
@@ -142,7 +142,7 @@ func TestBadTLS(t *testing.T) {
 }
 
 func TestSharedCertificates(t *testing.T) {
-	f := newTLSFolder(t)
+	f := newTLSDir(t)
 	for _, test := range []struct{ name, flags, members, peers string }{
 		{"members get the listener's", "--cert-file @good.pem --key-file @good-key.pem", "good", ""},
 		{"a certificate only for servers isn't used", "--cert-file @server.pem --key-file @server-key.pem --peer-cert-file @server.pem --peer-key-file @server-key.pem", "", ""},
@@ -175,7 +175,7 @@ func TestSharedCertificates(t *testing.T) {
 }
 
 func TestProtocols(t *testing.T) {
-	f := newTLSFolder(t)
+	f := newTLSDir(t)
 	conf, err := f.configOf("--listen-client-urls https://127.0.0.1:2379 --cert-file @good.pem --key-file @good-key.pem --discovery-cacert @good.pem "+
 		"--tls-max-version TLS1.2 --cipher-suites TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305").LoadTLS(t.Context(), quiet, TLSUses...)
 	if err != nil {
@@ -190,7 +190,7 @@ func TestProtocols(t *testing.T) {
 }
 
 func TestUselessSettings(t *testing.T) {
-	f := newTLSFolder(t)
+	f := newTLSDir(t)
 	for _, test := range []struct{ name, flags, want string }{
 		{"nothing", "", ""},
 		{"--auto-tls and a certificate", "--listen-client-urls https://127.0.0.1:2379 --auto-tls", `msg="setting has no effect: another certificate is set" setting=--auto-tls given=--cert-file`},
@@ -213,7 +213,7 @@ func TestUselessSettings(t *testing.T) {
 // If a CA is set, servers are verified even with flags that turn this off. Their certificate must be for
 // one of the configured names or, if there are none, for the host.
 func TestVerification(t *testing.T) {
-	f := newTLSFolder(t)
+	f := newTLSDir(t)
 	for _, name := range []string{"m1", "m2", "m3"} {
 		f.certificate(name, func(c *x509.Certificate) { c.IPAddresses, c.DNSNames = nil, []string{name + ".test"} })
 	}
@@ -266,7 +266,7 @@ func TestVerification(t *testing.T) {
 }
 
 func TestExplain(t *testing.T) {
-	f := newTLSFolder(t)
+	f := newTLSDir(t)
 	const own, peers = "--cert-file @good.pem --key-file @good-key.pem", "--peer-cert-file @good.pem --peer-key-file @good-key.pem"
 	refused := func(text string) error { return errors.New("remote error: tls: " + text) }
 	for _, test := range []struct {
@@ -299,7 +299,7 @@ func TestExplain(t *testing.T) {
 
 // A peer closes the connection if our certificate is for another machine.
 func TestExplainClosedConnection(t *testing.T) {
-	f := newTLSFolder(t)
+	f := newTLSDir(t)
 	f.certificate("other", func(c *x509.Certificate) { c.DNSNames = []string{"other.test"} })
 	c := f.configOf("--peer-cert-file @other.pem --peer-key-file @other-key.pem")
 	loaded, err := c.LoadTLS(t.Context(), quiet, Peers)
@@ -312,7 +312,7 @@ func TestExplainClosedConnection(t *testing.T) {
 }
 
 func TestClientCheck(t *testing.T) {
-	f := newTLSFolder(t)
+	f := newTLSDir(t)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -349,7 +349,7 @@ func TestClientCheck(t *testing.T) {
 // read, or isn't valid for one of the addresses.
 func TestAutoTLS(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "p.etcd")
-	f := &tlsFolder{t, filepath.Join(dir, "fixtures", "client")}
+	f := &tlsDir{t, filepath.Join(dir, "fixtures", "client")}
 	const one = "https://127.0.0.1:2379"
 	load := func(urls string) *x509.Certificate {
 		t.Helper()
@@ -420,7 +420,7 @@ func TestAutoTLS(t *testing.T) {
 // If the files for one use become invalid, that use keeps its old configuration, and the others are
 // reloaded.
 func TestLoadAgain(t *testing.T) {
-	f := newTLSFolder(t)
+	f := newTLSDir(t)
 	replace := func(from, to string) {
 		t.Helper()
 		for _, suffix := range []string{".pem", "-key.pem"} {

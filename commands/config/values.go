@@ -39,11 +39,11 @@ func (g Given) File() Value { return cmp.Or(g.Flags[FileFlag], g.Variables[FileF
 // Read returns the settings, with those of the config file. Unlike in etcd, flags and variables override the file. It
 // waits for a file that is a pipe until ctx is done.
 //
-// Relative paths in the file start in the file's folder, so that a command can read the config file of a
-// service from anywhere. If a path exists only in the current folder, that one is used.
+// Relative paths in the file start in the file's directory, so that a command can read the config file of a
+// service from anywhere. If a path exists only in the current directory, that one is used.
 func (g Given) Read(ctx context.Context) (Values, error) { return g.read(ctx, true) }
 
-// ReadForStart is like Read, but all relative paths start in the current folder, as in etcd. A proxy
+// ReadForStart is like Read, but all relative paths start in the current directory, as in etcd. A proxy
 // creates its data directory, so the place must not depend on what exists.
 func (g Given) ReadForStart(ctx context.Context) (Values, error) { return g.read(ctx, false) }
 

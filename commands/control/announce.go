@@ -13,7 +13,7 @@ import (
 	"etcdops/discover/member"
 )
 
-// An agent announces its registration on an abstract unix socket, which needs no writable folder: unix(7).
+// An agent announces its registration on an abstract unix socket, which needs no writable directory: unix(7).
 // So ordinary users learn the client URLs of a service. The agent reads nothing from this socket.
 
 const (

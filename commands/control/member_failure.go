@@ -49,12 +49,12 @@ const failedMemberName = "failure.json"
 
 // FailedMemberPath returns the path of the file in a data directory.
 func FailedMemberPath(dataDir string) string {
-	return filepath.Join(dataDir, datadir.StateFolder, failedMemberName)
+	return filepath.Join(dataDir, datadir.StateDir, failedMemberName)
 }
 
 // Write writes the file. The caller must hold the directory's lock.
 func (f *FailedMember) Write(dataDir string) error {
-	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateFolder))
+	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateDir))
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (f *FailedMember) Write(dataDir string) error {
 // ReadFailedMember returns nil if there is no such file, or if it is damaged. It names other files, so that
 // of another user isn't read: see datadir.AsOwner.
 func ReadFailedMember(dataDir string) *FailedMember {
-	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateFolder))
+	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateDir))
 	if err != nil {
 		return nil
 	}

@@ -36,7 +36,7 @@ const memberPortsName = "member-ports.json"
 
 // MemberPortsPath returns the path of the record in a data directory.
 func MemberPortsPath(dataDir string) string {
-	return filepath.Join(dataDir, datadir.StateFolder, memberPortsName)
+	return filepath.Join(dataDir, datadir.StateDir, memberPortsName)
 }
 
 // ReadMemberPorts returns the record of a data directory, or nil if this user can't see one. An error means that the
@@ -45,7 +45,7 @@ func ReadMemberPorts(dataDir string) (MemberPorts, error) {
 	if !datadir.Exists(MemberPortsPath(dataDir)) {
 		return nil, nil
 	}
-	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateFolder))
+	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateDir))
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func ReadMemberPorts(dataDir string) (MemberPorts, error) {
 
 // Write replaces the record, or deletes it if it is empty. The caller must hold the directory's lock.
 func (m MemberPorts) Write(dataDir string) error {
-	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateFolder))
+	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateDir))
 	if err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ func Register(runDir string, status admin.Status, clusterID func() member.Cluste
 	return func() { remove(); stop() }, nil
 }
 
-// RunDirs returns the folders where proxies register: the user's runtime directory first.
+// RunDirs returns the directories where proxies register: the user's runtime directory first.
 func RunDirs(getenv func(string) string) []string {
 	var dirs []string
 	d := getenv("XDG_RUNTIME_DIR")

@@ -16,7 +16,7 @@ import (
 
 // Socket returns the path of the control socket in a data directory.
 func Socket(dataDir string) string {
-	return filepath.Join(dataDir, datadir.StateFolder, "control.sock")
+	return filepath.Join(dataDir, datadir.StateDir, "control.sock")
 }
 
 // Listen opens the control socket of a data directory, for root and this user. The caller must hold the

@@ -34,7 +34,7 @@ func (d *demo) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	d.conf.DataDir = d.folder.Path("proxy.etcd")
+	d.conf.DataDir = d.dir.Path("proxy.etcd")
 	d.proxy, err = d.run("proxy", etcd.Binary{Path: d.self}, "proxy", "start", "--data-dir", d.conf.DataDir, "--listen-client-urls", d.ListenURLs,
 		"--initial-cluster", d.conf.Sources.InitialCluster, "--proxy-refresh-interval", "5s") // to notice changes to the members soon
 	if err != nil {
@@ -48,16 +48,16 @@ func (d *demo) start(ctx context.Context) (err error) {
 }
 
 func (d *demo) startMember(m *demoMember) (err error) {
-	m.etcd, err = d.run(m.name, d.binary, "--name", m.name, "--data-dir", d.folder.Path(m.name),
+	m.etcd, err = d.run(m.name, d.binary, "--name", m.name, "--data-dir", d.dir.Path(m.name),
 		"--listen-client-urls", m.client, "--advertise-client-urls", m.client,
 		"--listen-peer-urls", m.peer, "--initial-advertise-peer-urls", m.peer,
-		"--initial-cluster", d.conf.Sources.InitialCluster, "--initial-cluster-token", d.folder.Path(""),
+		"--initial-cluster", d.conf.Sources.InitialCluster, "--initial-cluster-token", d.dir.Path(""),
 		"--log-level", "warn")
 	return err
 }
 
 func (d *demo) run(name string, program etcd.Binary, args ...string) (*etcd.Process, error) {
-	log, err := d.folder.OpenFile(name+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND)
+	log, err := d.dir.OpenFile(name+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func (d *demo) leaderIfHealthy(ctx context.Context) (leader *demoMember, err err
 
 // proxyFailure returns the error that the proxy printed before it exited.
 func (d *demo) proxyFailure() error {
-	log, err := d.folder.ReadFile("proxy.log")
+	log, err := d.dir.ReadFile("proxy.log")
 	_, failure, _ := strings.Cut("\n"+string(log), "\netcdops: ")
 	message, hint, _ := strings.Cut(failure, "\nhint: ")
 	if message == "" {
@@ -202,5 +202,5 @@ func (d *demo) close(ctx context.Context) error {
 		d.say("All data and logs are in %s.", d.Keep)
 		return nil
 	}
-	return datadir.DeleteFolder(d.folder.Path(""))
+	return datadir.DeleteDir(d.dir.Path(""))
 }

@@ -1,4 +1,4 @@
-// Package demo runs a cluster and a proxy in a temporary folder, for "etcdops demo". Call [Run].
+// Package demo runs a cluster and a proxy in a temporary directory, for "etcdops demo". Call [Run].
 package demo
 
 import (
@@ -30,7 +30,7 @@ const DefaultMembers = 3
 const (
 	maxMembers   = 9
 	startTimeout = time.Minute     // how long the cluster may take to become healthy
-	folderPrefix = "etcdops-demo-" // of the names of all demo folders
+	dirPrefix    = "etcdops-demo-" // of the names of all demo directories
 	lockFile     = "lock"
 )
 
@@ -51,7 +51,7 @@ type Options struct {
 type demo struct {
 	Options
 	env     *console.Console
-	folder  *datadir.Dir
+	dir     *datadir.Dir
 	lock    *os.File // see deleteDeadDemos
 	members []*demoMember
 	conf    *config.Config
@@ -75,7 +75,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) (err error) {
 	if d.self, err = os.Executable(); err != nil {
 		return fmt.Errorf("find our own binary: %w", err)
 	}
-	for _, step := range []func(context.Context) error{d.check, d.findEtcd, d.plan, d.makeFolder} {
+	for _, step := range []func(context.Context) error{d.check, d.findEtcd, d.plan, d.makeDir} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -175,45 +175,45 @@ func (d *demo) plan(ctx context.Context) error {
 	return nil
 }
 
-func (d *demo) makeFolder(context.Context) error {
+func (d *demo) makeDir(context.Context) error {
 	if d.Keep == "" {
 		deleteDeadDemos()
-		dir, err := datadir.Temp(folderPrefix)
+		dir, err := datadir.Temp(dirPrefix)
 		if err == nil {
-			d.folder, err = datadir.Open(dir)
+			d.dir, err = datadir.Open(dir)
 		}
 		if err == nil {
-			d.lock, err = d.folder.Lock(lockFile)
+			d.lock, err = d.dir.Lock(lockFile)
 		}
 		return err
 	}
 	entries, err := os.ReadDir(d.Keep)
 	if len(entries) > 0 {
-		return console.UsageError("choose an empty folder, or one that doesn't exist yet", "--keep: %s is not empty", d.Keep)
+		return console.UsageError("choose an empty directory, or one that doesn't exist yet", "--keep: %s is not empty", d.Keep)
 	}
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
-		d.folder, err = datadir.Make(d.Keep, 0o700)
+		d.dir, err = datadir.Make(d.Keep, 0o700)
 	}
 	if err != nil {
-		return console.UsageError("choose a folder that you can write to", "--keep: %s: %v", d.Keep, etcd.Cause(err))
+		return console.UsageError("choose a directory that you can write to", "--keep: %s: %v", d.Keep, etcd.Cause(err))
 	}
 	return nil
 }
 
-// deleteDeadDemos deletes the folders of demos that were killed: no process holds their locks.
+// deleteDeadDemos deletes the directories of demos that were killed: no process holds their locks.
 func deleteDeadDemos() {
-	locks, _ := filepath.Glob(filepath.Join(os.TempDir(), folderPrefix+"*", lockFile))
+	locks, _ := filepath.Glob(filepath.Join(os.TempDir(), dirPrefix+"*", lockFile))
 	for _, path := range locks {
-		folder, err := datadir.Open(filepath.Dir(path))
+		dir, err := datadir.Open(filepath.Dir(path))
 		if err != nil {
 			continue
 		}
-		lock, err := folder.Lock(lockFile)
+		lock, err := dir.Lock(lockFile)
 		if err == nil {
-			_ = datadir.DeleteFolder(folder.Path(""))
+			_ = datadir.DeleteDir(dir.Path(""))
 		}
 		_ = lock.Close()
-		_ = folder.Close()
+		_ = dir.Close()
 	}
 }
 

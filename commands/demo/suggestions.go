@@ -49,7 +49,7 @@ func (d *demo) ownCommands() []string {
 	if d.ListenURLs != d.spareClient { // a socket or 0.0.0.0 can't be advertised
 		promote = append(promote, "--advertise-client-urls", d.spareClient)
 	}
-	return append(lines, command(promote...)+" -- --unsafe-no-fsync") // otherwise, a temporary folder is refused
+	return append(lines, command(promote...)+" -- --unsafe-no-fsync") // otherwise, a temporary directory is refused
 }
 
 // programName returns what a shell needs to run this program, whose path is own.

@@ -176,7 +176,7 @@ var testFiles = []struct{ word, path, text string }{
 	{"failed", control.FailedMemberPath("service"), "{}"},
 }
 
-// machineWith changes to a new folder with testFiles. The words p and q stand for proxies in these data directories.
+// machineWith changes to a new directory with testFiles. The words p and q stand for proxies in these data directories.
 func machineWith(t *testing.T, description string) Machine {
 	t.Helper()
 	root, words := t.TempDir(), strings.Fields(description)

@@ -121,7 +121,7 @@ func (c *cluster) Discover(ctx context.Context) (*Discovery, error) {
 	if c.file != nil {
 		listenURLs = nil // a proxy would get other ones
 		d.ConfigFile, d.TLSFiles = c.file.Path, c.conf.MemberFiles()
-		d.HasAgent = len(c.finder.search(ctx).proxies) > 0 || c.finder.serviceHas(etcd.MemberFolder)
+		d.HasAgent = len(c.finder.search(ctx).proxies) > 0 || c.finder.serviceHas(etcd.MemberDir)
 		d.Swappable = !c.file.IsNamed() && slices.ContainsFunc([]string{d.TLSFiles.CA, d.TLSFiles.Cert, d.TLSFiles.Key}, isSwappable)
 		d.HasPackage = c.finder.Root != "" && datadir.Exists(filepath.Join(c.finder.Root, "/etc/etcdops/proxy.yaml"))
 	}

@@ -119,7 +119,7 @@ func (f Finder) readSettings(ctx context.Context, purpose Purpose, given config.
 	}
 	all, refusal := given.Read(ctx)
 	k.dataDir = f.namedDir(given, all)
-	k.hasState = datadir.Exists(filepath.Join(k.dataDir, datadir.StateFolder))
+	k.hasState = datadir.Exists(filepath.Join(k.dataDir, datadir.StateDir))
 	if purpose == toConnect { // a proxy's file has the members' URLs and TLS files, not those for its clients
 		f.noteUnread(ctx, given, refusal)
 		k.conf, err = k.values.Parse()
@@ -158,7 +158,7 @@ func (f Finder) namedDir(given config.Given, all config.Values) string {
 	if dir := f.demoDir(given); dir != "" {
 		return dir
 	}
-	if dir := all["data-dir"].Text; dir != "" && datadir.Exists(filepath.Join(dir, datadir.StateFolder)) {
+	if dir := all["data-dir"].Text; dir != "" && datadir.Exists(filepath.Join(dir, datadir.StateDir)) {
 		return dir
 	}
 	return ""
@@ -191,14 +191,14 @@ func (f Finder) addMachine(ctx context.Context, k *facts) {
 		k.others = obstacleFailure(k.agents.others)
 	}
 	k.service = service{
-		dataDir: f.ServiceDataDir, hasList: f.serviceHas(datadir.ProxyFolder), hasMember: f.serviceHas(etcd.MemberFolder),
+		dataDir: f.ServiceDataDir, hasList: f.serviceHas(datadir.ProxyDir), hasMember: f.serviceHas(etcd.MemberDir),
 		hasFailedMember: f.serviceHasFailedMember(), hasMetMember: f.serviceHasMetMember(),
 	}
 	if k.purpose.needsAgent() {
 		return
 	}
 	if info, err := os.Stat(k.conf.DataDir); err == nil && !datadir.Trusted(info) {
-		k.conf.DataDir = "" // another user owns the folder, and may have put other servers into its cluster file
+		k.conf.DataDir = "" // another user owns the directory, and may have put other servers into its cluster file
 	}
 	if len(k.agents.proxies) > 0 {
 		return

@@ -82,7 +82,7 @@ func obstacleFailure(others []sighting) error {
 		case otherUser:
 			text, hint = fmt.Sprintf("user %s runs a proxy (%s), which is only asked with %s", datadir.UserName(r.UID), name, flag), "as root or as that user, add that flag"
 		case inContainer:
-			text, hint = name+" runs a proxy in a container, or in a private folder", "run this command there, for example with kubectl exec"
+			text, hint = name+" runs a proxy in a container, or in a private directory", "run this command there, for example with kubectl exec"
 		case noObstacle:
 		}
 		texts, hints = append(texts, text), append(hints, hint)
@@ -157,7 +157,7 @@ func noProxyIn(dataDir, path string) error {
 	switch state, outside, err := promote.ReadState(path); {
 	case errors.Is(err, datadir.ErrTooLarge):
 		return fmt.Errorf("%w in %s: %w", ErrNoProxy, dataDir, err)
-	case state.Staged != nil && datadir.Exists(filepath.Join(path, etcd.MemberFolder)):
+	case state.Staged != nil && datadir.Exists(filepath.Join(path, etcd.MemberDir)):
 		return fmt.Errorf("%w in %s: %w", ErrNoProxy, dataDir, errStartedByHand)
 	case state.Phase == promote.PhaseProxy:
 		return fmt.Errorf("%w in %s", ErrNoProxy, dataDir)

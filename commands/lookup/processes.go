@@ -81,7 +81,7 @@ func userOf(proc procfs.Proc) int {
 // path is valid here.
 func (t *processTable) lockedDataDir(pid int) (dataDir string, isValid bool) {
 	for link, path := range datadir.OpenFiles(t.dir, pid) {
-		if dataDir, found := strings.CutSuffix(path, "/"+datadir.StateFolder+"/lock"); found {
+		if dataDir, found := strings.CutSuffix(path, "/"+datadir.StateDir+"/lock"); found {
 			return dataDir, sameFile(link, path)
 		}
 	}

@@ -57,7 +57,7 @@ func (s *savedList) open(ctx context.Context) (*cluster, error) {
 	if sources := &s.conf.Sources; s.conf.OnlyEndpointsVariable() { // it may be meant for another program
 		sources.Endpoints, sources.LastEndpoints = nil, sources.Endpoints
 	}
-	_, err := os.Stat(filepath.Join(a.NamedDir, datadir.ProxyFolder, datadir.ClusterFile))
+	_, err := os.Stat(filepath.Join(a.NamedDir, datadir.ProxyDir, datadir.ClusterFile))
 	if errors.Is(err, os.ErrNotExist) && !s.conf.Sources.NamesCluster() {
 		return nil, a.noProxyFailure(ctx, "use the proxy's --data-dir, or name the cluster with --initial-cluster or --endpoints; or "+StartAgain)
 	}

@@ -33,7 +33,7 @@ func (d *dialogue) find(ctx context.Context) (survivor, error) {
 			return nil, console.UsageError(nameDataHint, "%s names no data directory", file.Path)
 		}
 	}
-	if dataDir == "" || datadir.Exists(filepath.Join(dataDir, datadir.StateFolder)) {
+	if dataDir == "" || datadir.Exists(filepath.Join(dataDir, datadir.StateDir)) {
 		agent, err := d.Agent(ctx, dataDir)
 		if err == nil {
 			switch state, err := agent.Client().State(ctx); {
@@ -78,7 +78,7 @@ func (d *dialogue) checkVariables(ctx context.Context, chosen string) error {
 	}
 	inFile.Text = cmp.Or(file, new(platform.Etcd)).DataDir()
 	for _, other := range []config.Value{d.Variables["data-dir"], inFile} {
-		isProxys := datadir.Exists(filepath.Join(other.Text, datadir.ProxyFolder))
+		isProxys := datadir.Exists(filepath.Join(other.Text, datadir.ProxyDir))
 		if other.Text != "" && other.Text != chosen && !sameFile(other.Text, chosen) && !isProxys {
 			return console.UsageError(prose.F("for the first, add `--data-dir %s`; for the second, use only `--data-dir %s`", console.Quote(chosen), console.Quote(other.Text)),
 				"can't tell which is meant: the member in %s or the one in %s (through %s)", chosen, other.Text, other.Where)
@@ -127,7 +127,7 @@ func (d *dialogue) localFile(dataDir string) (*platform.Etcd, error) {
 }
 
 func mayHaveData(dataDir string) bool {
-	_, err := os.Stat(filepath.Join(dataDir, datadir.MemberFolder))
+	_, err := os.Stat(filepath.Join(dataDir, datadir.MemberDir))
 	return dataDir != "" && (err == nil || errors.Is(err, os.ErrPermission))
 }
 

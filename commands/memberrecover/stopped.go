@@ -114,9 +114,9 @@ func (d *dialogue) inspector(ctx context.Context, file *platform.Etcd) (*health.
 	return sources.Inspector(), nil
 }
 
-// addPromotion takes the log's folder and the program from the journal, if the member was promoted.
+// addPromotion takes the log's directory and the program from the journal, if the member was promoted.
 func (d *dialogue) addPromotion(m *stopped) error {
-	const copyHint = "copy its folder member into an empty directory, recover that, and start etcd there"
+	const copyHint = "copy its directory member into an empty directory, recover that, and start etcd there"
 	state, _, err := promote.ReadState(m.DataDir)
 	switch {
 	case err != nil:

@@ -40,10 +40,10 @@ func (m *starter) join(ctx context.Context, wasProxy bool) error {
 		}
 	}
 	if wasProxy {
-		return m.refuseProxyFolder()
+		return m.refuseProxyDir()
 	}
 	dataDir := m.conf.DataDir
-	isLeftover := datadir.Exists(filepath.Join(dataDir, etcd.MemberFolder))
+	isLeftover := datadir.Exists(filepath.Join(dataDir, etcd.MemberDir))
 	isAsked, ended := m.runEtcd()
 	if isMember, err := etcd.HasLog(dataDir, m.conf.WALDir); ended == nil || isAsked || isMember || err != nil {
 		return ended
@@ -54,7 +54,7 @@ func (m *starter) join(ctx context.Context, wasProxy bool) error {
 	if !isLeftover {
 		aside, err := etcd.SetAsideFailedStart(dataDir)
 		if err != nil {
-			return console.Fail(console.ExitHalfway, err, "move that folder away by hand, then start again")
+			return console.Fail(console.ExitHalfway, err, "move that directory away by hand, then start again")
 		}
 		m.logger.Info("renamed the data of the failed start", "folder", cmp.Or(aside, "none"))
 	}

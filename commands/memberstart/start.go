@@ -57,12 +57,12 @@ type starter struct {
 //	an unfinished promotion  any        not read                      a proxy, which continues the promotion
 //	a promoted member        any        not read                      the agent, which runs etcd: see startPromoted
 //	a member's log           any        not read                      etcd, even if other settings are wrong
-//	a folder "proxy"         set        not read                      a proxy *
-//	a folder "proxy"         not set    –                             refused, because etcd wouldn't start there
+//	a directory "proxy"         set        not read                      a proxy *
+//	a directory "proxy"         not set    –                             refused, because etcd wouldn't start there
 //	anything else            not set    –                             etcd
 //	anything                 set        unknown token                 exit code 3
 //	anything                 set        full, without this machine    a proxy **
-//	a folder "proxy"         set        anything else                 refused, because etcd wouldn't start there
+//	a directory "proxy"         set        anything else                 refused, because etcd wouldn't start there
 //	anything else            set        has a place for this machine  etcd
 //	anything else            set        can't be read now             etcd, which keeps trying
 //
@@ -79,7 +79,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 	}
 	state, outside, err := promote.ReadState(dataDir)
 	isPromoting := err != nil || state.Phase.IsChanging() && !state.Phase.IsMember()
-	wasProxy := datadir.Exists(filepath.Join(dataDir, datadir.ProxyFolder))
+	wasProxy := datadir.Exists(filepath.Join(dataDir, datadir.ProxyDir))
 	if errors.Is(valuesErr, config.ErrFurtherDocuments) && (isMember || wasProxy || isPromoting) { // this machine has run with that file
 		m.env.Notef("%v; %s", valuesErr, console.Hint(valuesErr))
 		valuesErr = nil
@@ -103,7 +103,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 	discovers := values["discovery"].Text+values["discovery-token"].Text != ""
 	switch {
 	case !isPromoting && !discovers && wasProxy:
-		return m.refuseProxyFolder()
+		return m.refuseProxyDir()
 	case !isPromoting && !discovers:
 		if err := checkNames(values["initial-cluster"]); err != nil {
 			return err
@@ -124,7 +124,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 	case wasProxy && m.Fallback == FallbackProxy && m.proxyErr != nil:
 		return m.proxyErr
 	case wasProxy && m.Fallback == FallbackProxy:
-		m.logger.Info("this machine ran a proxy before; starting it again", "folder", filepath.Join(dataDir, datadir.ProxyFolder))
+		m.logger.Info("this machine ran a proxy before; starting it again", "folder", filepath.Join(dataDir, datadir.ProxyDir))
 		return m.becomeProxy(ctx)
 	}
 	if err := m.findEtcd(ctx); err != nil {
@@ -196,9 +196,9 @@ func (m *starter) checkDiscovery(ctx context.Context) (err error) {
 	})
 }
 
-func (m *starter) refuseProxyFolder() error {
-	return console.Fail(console.ExitRefused, fmt.Errorf("%s belongs to a proxy, and etcd doesn't start while this folder exists", filepath.Join(m.values.DataDir(), datadir.ProxyFolder)),
-		"make this machine a member with: `etcdops proxy promote`; or move that folder away")
+func (m *starter) refuseProxyDir() error {
+	return console.Fail(console.ExitRefused, fmt.Errorf("%s belongs to a proxy, and etcd doesn't start while this directory exists", filepath.Join(m.values.DataDir(), datadir.ProxyDir)),
+		"make this machine a member with: `etcdops proxy promote`; or move that directory away")
 }
 
 func (m *starter) becomeProxy(ctx context.Context) error {
@@ -206,7 +206,7 @@ func (m *starter) becomeProxy(ctx context.Context) error {
 		return m.proxyErr
 	}
 	m.conf.MemberEtcd = m.Etcd
-	if strings.Contains(m.Etcd, "/") { // "proxy promote" offers it in another folder
+	if strings.Contains(m.Etcd, "/") { // "proxy promote" offers it in another directory
 		m.conf.MemberEtcd, _ = filepath.Abs(m.Etcd)
 	}
 	return m.StartProxy(ctx, m.conf)

@@ -74,19 +74,19 @@ func describeKeys(r *traffic.Record) string {
 }
 
 const (
-	separators   = "/:" // end the name of a folder
+	separators   = "/:" // end the name of a directory
 	maxPrefixLen = 100  // in bytes
 )
 
-// prefixOf returns the group of a request's key: its first two folders or, below a selected prefix, the
-// next folder. A key without such a folder is its own group.
+// prefixOf returns the group of a request's key: its first two directories or, below a selected prefix, the
+// next directory. A key without such a directory is its own group.
 func prefixOf(r *traffic.Record, below int) []byte {
 	key := r.Key[:min(len(r.Key), maxPrefixLen)]
 	if isAllKeys(r) {
 		return []byte(allKeys)
 	}
-	first := folderEnd(key, max(below, 1))
-	if second := folderEnd(key, first); first > 0 && second > 0 && below == 0 {
+	first := dirEnd(key, max(below, 1))
+	if second := dirEnd(key, first); first > 0 && second > 0 && below == 0 {
 		return key[:second]
 	} else if first > 0 {
 		return key[:first]
@@ -94,16 +94,16 @@ func prefixOf(r *traffic.Record, below int) []byte {
 	return key
 }
 
-// parentOf returns the first of a prefix's two folders, or else the prefix.
+// parentOf returns the first of a prefix's two directories, or else the prefix.
 func parentOf(prefix string) string {
-	if first := folderEnd([]byte(prefix), 1); first > 0 {
+	if first := dirEnd([]byte(prefix), 1); first > 0 {
 		return prefix[:first]
 	}
 	return prefix
 }
 
-// folderEnd returns the position after the first separator from a position on, or 0.
-func folderEnd(key []byte, from int) int {
+// dirEnd returns the position after the first separator from a position on, or 0.
+func dirEnd(key []byte, from int) int {
 	if i := bytes.IndexAny(key[min(from, len(key)):], separators); i >= 0 {
 		return from + i + 1
 	}

@@ -28,9 +28,9 @@ func cutColumn(t *console.Table, column, width int) {
 }
 
 var (
-	firstFolder = regexp.MustCompile(`^( *\S+ |)…?/[^/]+(/.+)`) // after a call, or alone
-	clientID    = regexp.MustCompile(`, [pu]id \d+$`)
-	word        = regexp.MustCompile(`\S+`)
+	firstDir = regexp.MustCompile(`^( *\S+ |)…?/[^/]+(/.+)`) // after a call, or alone
+	clientID = regexp.MustCompile(`, [pu]id \d+$`)
+	word     = regexp.MustCompile(`\S+`)
 )
 
 // cutWords shortens the words that are too long for a line. If width is 0, it returns the text.
@@ -41,10 +41,10 @@ func cutWords(text string, width int) string {
 	return word.ReplaceAllStringFunc(text, func(w string) string { return cut(w, width) })
 }
 
-// cut shortens a text to a width: it leaves out the first folders, and then the end, except for a client's ID.
+// cut shortens a text to a width: it leaves out the first directories, and then the end, except for a client's ID.
 func cut(text string, width int) string {
-	for console.Width(text) > width && firstFolder.MatchString(text) {
-		text = firstFolder.ReplaceAllString(text, "$1…$2")
+	for console.Width(text) > width && firstDir.MatchString(text) {
+		text = firstDir.ReplaceAllString(text, "$1…$2")
 	}
 	if console.Width(text) <= width {
 		return text

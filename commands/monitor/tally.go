@@ -14,15 +14,15 @@ const (
 	// These limit the memory. What doesn't fit is still counted: in the row "(others)", or under a shorter prefix.
 	maxRows     = 20_000
 	maxUses     = 100_000 // of all rows together
-	maxChildren = 5_000   // rows below one folder
-	// If a folder has more rows below it than maxDirs, their names are probably IDs. The report only
-	// keeps those with 1 % of the folder's requests.
+	maxChildren = 5_000   // rows below one directory
+	// If a directory has more rows below it than maxDirs, their names are probably IDs. The report only
+	// keeps those with 1 % of the directory's requests.
 	maxDirs  = 200
 	maxNames = 4 // of APIs and of certificates, in a row
 
-	others   = "(others)"
-	noKey    = "(no key)"
-	noFolder = "(keys without folder)"
+	others = "(others)"
+	noKey  = "(no key)"
+	noDir  = "(keys without folder)"
 )
 
 // Tally adds up records by client or by key prefix. Set the exported fields, call Add, and then Report.
@@ -32,7 +32,7 @@ type Tally struct {
 	Prefix   []byte // of the proxy's filter
 
 	rows    map[string]*row   // by the client's name, or by prefix
-	folders map[string]int    // how many rows there are below a folder
+	dirs    map[string]int    // how many rows there are below a directory
 	before  map[uint64]Counts // the bytes of each stream that was open at the beginning
 	uses    int
 	dropped int64
@@ -77,7 +77,7 @@ func (c *Counts) add(o *Counts) {
 // Add counts a record.
 func (t *Tally) Add(r *traffic.Record) {
 	if t.rows == nil {
-		t.rows, t.folders, t.before, t.unread = map[string]*row{}, map[string]int{}, map[uint64]Counts{}, map[string]*Unread{}
+		t.rows, t.dirs, t.before, t.unread = map[string]*row{}, map[string]int{}, map[uint64]Counts{}, map[string]*Unread{}
 	}
 	switch {
 	case r.Kind == traffic.Connected:
@@ -186,23 +186,23 @@ func (t *Tally) row(name string, client *Client) *row {
 
 func (t *Tally) rowOfPrefix(prefix string) *row {
 	prefix = cmp.Or(prefix, noKey)
-	if folder := t.folderOf(prefix); t.rows[prefix] == nil && folder != prefix && len(t.rows) < maxRows {
-		if t.folders[folder]++; t.folders[folder] > maxChildren {
-			prefix = folder
+	if dir := t.dirOf(prefix); t.rows[prefix] == nil && dir != prefix && len(t.rows) < maxRows {
+		if t.dirs[dir]++; t.dirs[dir] > maxChildren {
+			prefix = dir
 		}
 	}
 	return t.row(prefix, nil)
 }
 
-// folderOf returns the row into which the row of a prefix may be merged, or else the prefix.
-func (t *Tally) folderOf(prefix string) string {
+// dirOf returns the row into which the row of a prefix may be merged, or else the prefix.
+func (t *Tally) dirOf(prefix string) string {
 	switch {
 	case prefix == noKey || prefix == allKeys || prefix == others:
 		return prefix
 	case len(t.Prefix) > 0:
 		return string(t.Prefix)
-	case folderEnd([]byte(prefix), 1) == 0:
-		return noFolder
+	case dirEnd([]byte(prefix), 1) == 0:
+		return noDir
 	}
 	return parentOf(prefix)
 }
@@ -232,17 +232,17 @@ func (t *Tally) parentOf(with string) string {
 	return parentOf(with)
 }
 
-// fold merges the rows of a program's ended processes, and those below a folder that has too many.
+// fold merges the rows of a program's ended processes, and those below a directory that has too many.
 func (t *Tally) fold() {
-	requests := map[string]int64{} // by folder
+	requests := map[string]int64{} // by directory
 	for name, r := range t.rows {
-		requests[t.folderOf(name)] += r.Requests
+		requests[t.dirOf(name)] += r.Requests
 	}
 	for _, name := range slices.Collect(maps.Keys(t.rows)) {
 		from, into := t.rows[name], name
 		var client *Client
-		if folder := t.folderOf(name); t.folders[folder] > maxDirs && 100*from.Requests <= requests[folder] {
-			into = folder
+		if dir := t.dirOf(name); t.dirs[dir] > maxDirs && 100*from.Requests <= requests[dir] {
+			into = dir
 		} else if !t.ByKey {
 			client = cmp.Or(t.Programs.ended(from.client), from.client)
 			into = client.id()
@@ -272,7 +272,7 @@ func (t *Tally) merge(into, from *row) {
 	}
 }
 
-// latencies is a histogram whose buckets grow by 9 %, from shortest to about 100 s.
+// latencies is a histogram whose buckets grow by 9 %, from minLatency to about 100 s.
 type latencies [20 * perDoubling]uint32
 
 const (

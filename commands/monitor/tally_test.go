@@ -187,9 +187,9 @@ func TestP99(t *testing.T) {
 	}
 }
 
-// Many keys or folders that are each used rarely are added up, and a busy one among them keeps its row.
-func TestManyRowsBelowAFolder(t *testing.T) {
-	for _, c := range []struct{ selected, format, sum string }{{"", "job-%d", noFolder}, {"", "/jobs/%d/", "/jobs/"}, {"/jobs/", "/jobs/%d", "/jobs/"}} {
+// Many keys or directories that are each used rarely are added up, and a busy one among them keeps its row.
+func TestManyRowsBelowADir(t *testing.T) {
+	for _, c := range []struct{ selected, format, sum string }{{"", "job-%d", noDir}, {"", "/jobs/%d/", "/jobs/"}, {"/jobs/", "/jobs/%d", "/jobs/"}} {
 		tally := Tally{Programs: NewPrograms(t.TempDir()), ByKey: true, Prefix: []byte(c.selected)}
 		for i := range 2 * maxChildren {
 			if i%10 == 9 {

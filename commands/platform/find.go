@@ -96,7 +96,7 @@ func (e *Etcd) read(path string) ([]byte, error) {
 func (e *Etcd) trust(path string, file *datadir.Found) error {
 	name := datadir.UserName(int(file.Other))
 	isPod := strings.HasSuffix(filepath.Dir(e.Path), "/etc/kubernetes/manifests")
-	isEtcds := name == etcdUser || file.InOthersFolder && e.Platform != nil && e.Platform.inDataDir
+	isEtcds := name == etcdUser || file.InOthersDir && e.Platform != nil && e.Platform.inDataDir
 	isKubes := name == kubeUser && isPod
 	isSecondAuthor := isPod && e.Guard.Author != 0 && e.Guard.Author != file.Other // could name the first one's keys
 	switch {
@@ -105,7 +105,7 @@ func (e *Etcd) trust(path string, file *datadir.Found) error {
 	case file.IsShared():
 		return fmt.Errorf("%s isn't used, because other users can change it", path)
 	case isKubes && isWrittenByRoot(file):
-	// kubeadm writes the manifests and the keys as root, into kube's folders. A replacement would belong to kube.
+	// kubeadm writes the manifests and the keys as root, into kube's directories. A replacement would belong to kube.
 	default:
 		e.Guard.Author = cmp.Or(e.Guard.Author, file.Other)
 	}

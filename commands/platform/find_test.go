@@ -14,7 +14,7 @@ import (
 	"etcdops/scripts/testkit/certs"
 )
 
-// write puts a file below root. ROOT in its text stands for that folder.
+// write puts a file below root. ROOT in its text stands for that directory.
 func write(t *testing.T, root, path, text string) {
 	t.Helper()
 	path = filepath.Join(root, path)

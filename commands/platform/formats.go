@@ -26,7 +26,7 @@ var (
 // parse reads the settings in any of the three formats. As in etcd, a config file replaces all flags and variables.
 func (e *Etcd) parse(root string, content []byte) (err error) {
 	file := yamlfile.Parse(e.Path, content)
-	paths := hostPaths{folders: e.folders(root)}
+	paths := hostPaths{dirs: e.dirs(root)}
 	switch text := userfile.Text(content); {
 	case file.IsManifest:
 		paths.container, err = e.parseManifest(file)
@@ -38,7 +38,7 @@ func (e *Etcd) parse(root string, content []byte) (err error) {
 	}
 	if named := e.values[config.FileFlag]; named.Text != "" && err == nil {
 		named = paths.find(named)
-		paths.folders = slices.Insert(paths.folders, 1, filepath.Dir(named.Text))
+		paths.dirs = slices.Insert(paths.dirs, 1, filepath.Dir(named.Text))
 		err = e.readConfig(named)
 	}
 	e.values.MapPaths(paths.find)

@@ -150,7 +150,7 @@ func TestQuoting(t *testing.T) {
 
 func TestRelativePaths(t *testing.T) {
 	const variable = "ETCD_TRUSTED_CA_FILE=pki/ca"
-	for _, c := range []struct{ text, folder string }{
+	for _, c := range []struct{ text, dir string }{
 		{variable, "etc/default"},
 		{variable, "var/lib/etcd"},
 		{variable, "current"},
@@ -162,14 +162,14 @@ func TestRelativePaths(t *testing.T) {
 		write(t, root, "etc/default/etcd", c.text)
 		write(t, root, "conf/etcd.yml", "client-transport-security: {trusted-ca-file: pki/ca}")
 		write(t, root, "current/pki/ca", "")
-		write(t, root, c.folder+"/pki/ca", "")
+		write(t, root, c.dir+"/pki/ca", "")
 		t.Chdir(root + "/current")
 		got, _ := filepath.Abs(Named(t.Context(), root, root+"/etc/default/etcd").values["trusted-ca-file"].Text)
-		if got != filepath.Join(root, c.folder, "pki/ca") {
-			t.Errorf("%s: got %s", c.folder, got)
+		if got != filepath.Join(root, c.dir, "pki/ca") {
+			t.Errorf("%s: got %s", c.dir, got)
 		}
 		if got := Find(root)[0].values["trusted-ca-file"].Text; !filepath.IsAbs(got) {
-			t.Errorf("%s: a file that wasn't named uses the current folder", c.folder)
+			t.Errorf("%s: a file that wasn't named uses the current directory", c.dir)
 		}
 	}
 }

@@ -13,22 +13,22 @@ import (
 // hostPaths finds the files that etcd's settings name on this machine.
 type hostPaths struct {
 	container *container // nil unless etcd runs in one
-	folders   []string   // in which a relative path may start
+	dirs      []string   // in which a relative path may start
 }
 
-// folders returns where a relative path may start. It starts in etcd's working directory, but only a manifest
-// names that. The current folder only counts for a file that the operator has named.
-func (e *Etcd) folders(root string) []string {
-	folders := []string{filepath.Dir(e.Path)}
+// dirs returns where a relative path may start. It starts in etcd's working directory, but only a manifest
+// names that. The current directory only counts for a file that the operator has named.
+func (e *Etcd) dirs(root string) []string {
+	dirs := []string{filepath.Dir(e.Path)}
 	if e.Platform != nil {
-		for _, folder := range e.Platform.workDirs {
-			folders = append(folders, filepath.Join(root, folder))
+		for _, dir := range e.Platform.workDirs {
+			dirs = append(dirs, filepath.Join(root, dir))
 		}
 	}
 	if e.IsNamed() {
-		folders = append(folders, ".")
+		dirs = append(dirs, ".")
 	}
-	return folders
+	return dirs
 }
 
 // find returns a setting with the path that its file has on the host.
@@ -39,8 +39,8 @@ func (h hostPaths) find(path config.Value) config.Value {
 		paths = append(paths, onHost)
 	}
 	if !filepath.IsAbs(path.Text) {
-		for _, folder := range h.folders {
-			paths = append(paths, filepath.Join(folder, path.Text))
+		for _, dir := range h.dirs {
+			paths = append(paths, filepath.Join(dir, path.Text))
 		}
 	}
 	if len(paths) > 0 {
@@ -68,8 +68,8 @@ func (c *container) mounted(path string) (volume, onHost string) {
 		}
 	}
 	for _, v := range yamlfile.Items(yamlfile.Get(c.pod, "volumes")) {
-		if folder := textAt(v, "hostPath", "path"); folder != "" && volume != "" && textAt(v, "name") == volume {
-			return volume, filepath.Join(folder, inVolume)
+		if dir := textAt(v, "hostPath", "path"); dir != "" && volume != "" && textAt(v, "name") == volume {
+			return volume, filepath.Join(dir, inVolume)
 		}
 	}
 	return volume, ""

@@ -31,7 +31,7 @@ type Platform struct {
 	Join, Recover prose.Text
 
 	client    string   // its client certificate, beside the CA and without .crt or .key
-	workDirs  []string // the folders in which etcd usually runs
+	workDirs  []string // the directories in which etcd usually runs
 	inDataDir bool     // its file is in etcd's data directory, whose owner is therefore etcd's user
 }
 

@@ -42,7 +42,7 @@ type Status struct {
 	cluster     Members // empty if the proxy has found none
 	member      string  // the name of this machine's member, if it has replaced the proxy
 	process     string  // the unit or the process ID
-	dataDir     string  // unlike Status.DataDir, it is valid in this process's folder
+	dataDir     string  // unlike Status.DataDir, it is valid in this process's directory
 	dataDirFlag string  // selects the same proxy in other commands: see lookup.Agent.Flag
 }
 

@@ -135,7 +135,7 @@ func (f *File) Line(number int) string { return fmt.Sprintf("line %d of %s", num
 func (f *File) failure(c cause, place string) error {
 	switch {
 	case c.filter == "":
-	case f.IsManifest: // the kubelet would start a converted copy in the same folder
+	case f.IsManifest: // the kubelet would start a converted copy in the same directory
 		c.hint = "type that line again, with plain spaces"
 	default:
 		c.hint = userfile.ConvertHint(f.Path, f.content, c.filter, ".yaml")

@@ -76,7 +76,7 @@ func open(path string, mode fs.FileMode, links *int) (*Dir, error) {
 	name := filepath.Base(path)
 	info, err := parent.Lstat(name)
 	if err != nil || info.Mode().Type() != fs.ModeSymlink {
-		return parent.folder(name, mode)
+		return parent.dir(name, mode)
 	}
 	target, err := parent.root.Readlink(name)
 	switch *links++; {
@@ -94,9 +94,9 @@ func open(path string, mode fs.FileMode, links *int) (*Dir, error) {
 	return open(filepath.Clean(target), mode, links)
 }
 
-// folder opens a subdirectory, which must not be a symbolic link. If it is missing and mode isn't
+// dir opens a subdirectory, which must not be a symbolic link. If it is missing and mode isn't
 // 0, it is created.
-func (d *Dir) folder(name string, mode fs.FileMode) (folder *Dir, err error) {
+func (d *Dir) dir(name string, mode fs.FileMode) (dir *Dir, err error) {
 	defer d.wrapOpenError(name, &err)
 	if mode != 0 {
 		if err := d.root.Mkdir(name, mode); err != nil && !errors.Is(err, fs.ErrExist) {

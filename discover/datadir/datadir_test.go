@@ -71,9 +71,9 @@ func TestLock(t *testing.T) {
 // a different file.
 func TestPlantedLinks(t *testing.T) {
 	for name, plant := range map[string]func(t *testing.T, path, victim string){
-		"a link":    func(t *testing.T, path, victim string) { t.Helper(); must(t, os.Symlink(victim, path)) },
-		"hard link": func(t *testing.T, path, victim string) { t.Helper(); must(t, os.Link(victim, path)) },
-		"a folder":  func(t *testing.T, path, _ string) { t.Helper(); must(t, os.Mkdir(path, 0o700)) },
+		"a link":      func(t *testing.T, path, victim string) { t.Helper(); must(t, os.Symlink(victim, path)) },
+		"hard link":   func(t *testing.T, path, victim string) { t.Helper(); must(t, os.Link(victim, path)) },
+		"a directory": func(t *testing.T, path, _ string) { t.Helper(); must(t, os.Mkdir(path, 0o700)) },
 		"writable by others": func(t *testing.T, path, _ string) {
 			t.Helper()
 			must(t, errors.Join(os.WriteFile(path, nil, 0o600), os.Chmod(path, 0o666)))
@@ -99,7 +99,7 @@ func TestPlantedLinks(t *testing.T) {
 			if _, err := d.OpenFile("file", os.O_RDWR); err == nil {
 				t.Error("the file was opened for writing")
 			}
-			if name != "a folder" {
+			if name != "a directory" {
 				must(t, d.WriteFile("file", []byte("new"), 0o600))
 			}
 			must(t, d.Remove("file"))
@@ -110,19 +110,19 @@ func TestPlantedLinks(t *testing.T) {
 	}
 }
 
-func TestPlantedFolder(t *testing.T) {
+func TestPlantedDir(t *testing.T) {
 	path := t.TempDir()
 	must(t, os.Mkdir(filepath.Join(path, "victim"), 0o700))
-	must(t, os.Symlink("victim", filepath.Join(path, "folder")))
+	must(t, os.Symlink("victim", filepath.Join(path, "directory")))
 	d := mustOpen(t, path)
-	if _, err := d.folder("folder", 0o700); err == nil {
-		t.Error("a link was opened as a folder")
+	if _, err := d.dir("directory", 0o700); err == nil {
+		t.Error("a link was opened as a directory")
 	}
-	if err := d.Rename("folder", "other"); err == nil {
+	if err := d.Rename("directory", "other"); err == nil {
 		t.Error("a link was renamed")
 	}
-	if os.Lchown(filepath.Join(path, "folder"), 12345, 12345) == nil { // only root can change the owner
-		if _, err := Open(filepath.Join(path, "folder")); err == nil || !strings.Contains(err.Error(), "symbolic link of user 12345") {
+	if os.Lchown(filepath.Join(path, "directory"), 12345, 12345) == nil { // only root can change the owner
+		if _, err := Open(filepath.Join(path, "directory")); err == nil || !strings.Contains(err.Error(), "symbolic link of user 12345") {
 			t.Errorf("another user's link was followed: %v", err)
 		}
 	}
@@ -135,9 +135,9 @@ func TestPlantedFolder(t *testing.T) {
 	}
 }
 
-// TestPublicFolder opens a directory that another user has created in a place where every user can
+// TestPublicDir opens a directory that another user has created in a place where every user can
 // create files.
-func TestPublicFolder(t *testing.T) {
+func TestPublicDir(t *testing.T) {
 	path := t.TempDir()
 	theirs := filepath.Join(path, "theirs")
 	must(t, os.Mkdir(theirs, 0o700))

@@ -17,10 +17,10 @@ type Found struct {
 
 	// Other is another user who can change or replace the file, as in Dir. 0 means none.
 	Other uint32
-	// InOthersFolder means that the path may lead to another file when it is opened again.
-	InOthersFolder bool
+	// InOthersDir means that the path may lead to another file when it is opened again.
+	InOthersDir bool
 
-	path []fs.FileInfo // the file, and then each folder above it
+	path []fs.FileInfo // the file, and then each directory above it
 }
 
 // OpenFound opens a regular file for reading. Like Open, it follows no links of other users.
@@ -52,7 +52,7 @@ func (d *Dir) openFound(name string) (_ *Found, target string, err error) {
 	if err != nil {
 		return nil, "", err
 	}
-	f := &Found{File: file, Other: d.Other, InOthersFolder: d.Other != 0}
+	f := &Found{File: file, Other: d.Other, InOthersDir: d.Other != 0}
 	info, err := file.Stat()
 	for path := d.Path(name); err == nil; info, err = os.Stat(path) {
 		f.path = append(f.path, info)
@@ -83,7 +83,7 @@ func (f *Found) IsShared() bool {
 }
 
 // IsSwappable reports whether another user can make the path lead to another file.
-func (f *Found) IsSwappable() bool { return f.InOthersFolder || f.IsShared() }
+func (f *Found) IsSwappable() bool { return f.InOthersDir || f.IsShared() }
 
 // OpenNamedBy is like OpenFound, for a secret whose path another user has chosen. That user must own the file, or be
 // able to read it. With uid 0, there is no such condition.

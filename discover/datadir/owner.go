@@ -11,7 +11,7 @@ import (
 	"syscall"
 )
 
-// WorkingDir is the path of a data directory whose owner may not enter the folder above, as with systemd's DynamicUser=.
+// WorkingDir is the path of a data directory whose owner may not enter the directory above, as with systemd's DynamicUser=.
 const WorkingDir = "/proc/self/cwd"
 
 // BecomeOwner makes a process of root run as the user and the group of a data directory's agent, until it
@@ -20,7 +20,7 @@ func BecomeOwner(dataDir string) (path string, err error) {
 	if path, err = filepath.Abs(dataDir); err != nil {
 		return "", err
 	}
-	info, err := os.Stat(filepath.Join(path, StateFolder))
+	info, err := os.Stat(filepath.Join(path, StateDir))
 	if err != nil {
 		return path, err
 	}
@@ -31,7 +31,7 @@ func BecomeOwner(dataDir string) (path string, err error) {
 // that user meanwhile. If no agent has used the directory, the user stays the same.
 func AsOwner(dataDir string, read func(path string) error) (err error) {
 	path, _ := filepath.Abs(dataDir)
-	info, err := os.Stat(filepath.Join(path, StateFolder))
+	info, err := os.Stat(filepath.Join(path, StateDir))
 	if err != nil || os.Geteuid() != 0 || owner(info) == 0 {
 		return read(path)
 	}
@@ -101,12 +101,12 @@ func (o Owner) checkPath(path string, links *int) error {
 		if err != nil {
 			continue
 		}
-		folder, err := filepath.EvalSymlinks(filepath.Dir(path))
+		dir, err := filepath.EvalSymlinks(filepath.Dir(path))
 		if *links++; err != nil || *links > maxLinks {
 			return &fs.PathError{Op: "open", Path: path, Err: syscall.ELOOP}
 		}
 		if !filepath.IsAbs(target) {
-			target = filepath.Join(folder, target)
+			target = filepath.Join(dir, target)
 		}
 		if err := o.checkPath(filepath.Clean(target), links); err != nil {
 			return err

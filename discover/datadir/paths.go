@@ -12,10 +12,10 @@ import (
 )
 
 // Delete deletes a file or an empty directory. A missing one is not an error.
-func Delete(path string) error { return orMissing(inFolder(path, (*os.Root).Remove)) }
+func Delete(path string) error { return orMissing(inDir(path, (*os.Root).Remove)) }
 
-// DeleteFolder deletes a directory and everything in it. A missing directory is not an error.
-func DeleteFolder(path string) error { return orMissing(inFolder(path, (*os.Root).RemoveAll)) }
+// DeleteDir deletes a directory and everything in it. A missing directory is not an error.
+func DeleteDir(path string) error { return orMissing(inDir(path, (*os.Root).RemoveAll)) }
 
 func orMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
@@ -26,15 +26,15 @@ func orMissing(err error) error {
 
 // Link creates a hard link to a file in the same directory.
 func Link(path, next string) error {
-	return inFolder(path, func(folder *os.Root, name string) error { return folder.Link(name, filepath.Base(next)) })
+	return inDir(path, func(dir *os.Root, name string) error { return dir.Link(name, filepath.Base(next)) })
 }
 
 // Replace renames a file within its directory. If a file with the new name exists, it is replaced.
 func Replace(path, next string) error {
-	return inFolder(path, func(folder *os.Root, name string) error { return folder.Rename(name, filepath.Base(next)) })
+	return inDir(path, func(dir *os.Root, name string) error { return dir.Rename(name, filepath.Base(next)) })
 }
 
-func inFolder(path string, do func(folder *os.Root, name string) error) error {
+func inDir(path string, do func(dir *os.Root, name string) error) error {
 	dir, err := Open(filepath.Dir(path))
 	if err != nil {
 		return err
@@ -45,16 +45,16 @@ func inFolder(path string, do func(folder *os.Root, name string) error) error {
 
 // Names in an etcd data directory.
 const (
-	StateFolder  = "etcdops" // our folder; etcd only warns about a folder that it doesn't know
-	MemberFolder = "member"  // etcd's data
-	ProxyFolder  = "proxy"   // the proxy's folder; etcd 3.6 and later refuse to start if it exists
-	ClusterFile  = "cluster" // in ProxyFolder, the last known member list
+	StateDir    = "etcdops" // our directory; etcd only warns about a directory that it doesn't know
+	MemberDir   = "member"  // etcd's data
+	ProxyDir    = "proxy"   // the proxy's directory; etcd 3.6 and later refuse to start if it exists
+	ClusterFile = "cluster" // in ProxyDir, the last known member list
 )
 
-// DoneJournals returns the names of the files in StateFolder that the release ba54547 left after each
+// DoneJournals returns the names of the files in StateDir that the release ba54547 left after each
 // promotion, the oldest first.
 func DoneJournals(dataDir string) []string {
-	names, _ := fs.Glob(os.DirFS(filepath.Join(dataDir, StateFolder)), "promotion-done-*.journal")
+	names, _ := fs.Glob(os.DirFS(filepath.Join(dataDir, StateDir)), "promotion-done-*.journal")
 	return names
 }
 
@@ -99,7 +99,7 @@ func (e *LockedError) Error() string {
 // necessary. If another process holds the lock, the error is a *LockedError. Don't delete the file:
 // two processes could then lock different files with the same name.
 func Lock(dataDir string) (*os.File, error) {
-	dir, err := Make(filepath.Join(dataDir, StateFolder), 0o700)
+	dir, err := Make(filepath.Join(dataDir, StateDir), 0o700)
 	if err != nil {
 		return nil, fmt.Errorf("lock the data directory: %w", err)
 	}

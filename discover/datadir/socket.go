@@ -44,13 +44,13 @@ type Access struct {
 
 // ListenSocket listens on a unix socket. Like DialSocket, it accepts long paths. Close doesn't delete the socket.
 func ListenSocket(ctx context.Context, path string, access Access) (l net.Listener, err error) {
-	err = inFolder(path, func(folder *os.Root, name string) error {
+	err = inDir(path, func(dir *os.Root, name string) error {
 		short := path
 		if len(path) > MaxSocketPath {
 			if runtime.GOOS != "linux" {
 				return fmt.Errorf("path of %d bytes is too long for a socket: %s", len(path), path)
 			}
-			dir, err := folder.Open(".")
+			dir, err := dir.Open(".")
 			if err != nil {
 				return err
 			}
@@ -125,12 +125,12 @@ func setAccess(path string, access Access) error {
 // withSocket gives the callback a short path to a unix socket. With /proc on Linux, this path refers
 // to the same socket even if another user replaces the file in the meantime.
 func withSocket(path string, use func(short string) error) error {
-	return inFolder(path, func(folder *os.Root, name string) error {
-		info, err := folder.Lstat(name)
+	return inDir(path, func(dir *os.Root, name string) error {
+		info, err := dir.Lstat(name)
 		short := path
 		if _, noProc := os.Stat("/proc/self/fd"); err == nil && noProc == nil { // a chroot may have no /proc
 			var socket *os.File
-			if socket, err = folder.OpenFile(name, oPath, 0); err != nil {
+			if socket, err = dir.OpenFile(name, oPath, 0); err != nil {
 				return err
 			}
 			defer socket.Close()

@@ -14,8 +14,8 @@ type Own struct {
 	WALDir     string          `json:"wal_dir,omitempty"`
 	Etcd       []string        `json:"etcd,omitempty"`    // the program, and its arguments before etcd's flags
 	Version    string          `json:"version,omitempty"` // of the etcd that runs; "" if unknown
-	Backup     string          `json:"backup,omitempty"`  // the folder in DataDir for the next recovery's copy
-	// Start is a command that starts the agent again, in the same folder and with the same variables. It is nil if
+	Backup     string          `json:"backup,omitempty"`  // the directory in DataDir for the next recovery's copy
+	// Start is a command that starts the agent again, in the same directory and with the same variables. It is nil if
 	// it could contain a password.
 	Start []string `json:"start,omitempty"`
 }

@@ -88,16 +88,16 @@ type received struct {
 // Files that can't be read are ignored, because etcd may have just deleted them.
 func (l *Learner) received() received {
 	var r received
-	wal := cmp.Or(l.WALDir, filepath.Join(l.DataDir, etcd.MemberFolder, "wal"))
-	for _, folder := range []string{wal, filepath.Join(l.DataDir, etcd.MemberFolder, "snap")} {
-		entries, _ := os.ReadDir(folder)
+	wal := cmp.Or(l.WALDir, filepath.Join(l.DataDir, etcd.MemberDir, "wal"))
+	for _, dir := range []string{wal, filepath.Join(l.DataDir, etcd.MemberDir, "snap")} {
+		entries, _ := os.ReadDir(dir)
 		for _, entry := range entries {
 			info, err := entry.Info()
 			if err != nil || !info.Mode().IsRegular() {
 				continue
 			}
 			switch name := entry.Name(); {
-			case folder == wal:
+			case dir == wal:
 				r.log += info.Size()
 			case name == "db":
 				r.log, r.database = r.log+info.Size(), info.Sys().(*syscall.Stat_t).Ino

@@ -11,7 +11,7 @@ func TestReceived(t *testing.T) {
 	dir := t.TempDir()
 	j := &Learner{DataDir: dir}
 	if got := j.received(); got != (received{}) {
-		t.Errorf("no folder: %+v", got)
+		t.Errorf("no directory: %+v", got)
 	}
 	for name, size := range map[string]int{
 		"snap/tmp123": 10, "snap/00000000000000aa.snap.db": 100, "snap/db": 1000, "wal/0.wal": 2000,

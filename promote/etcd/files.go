@@ -15,11 +15,11 @@ import (
 	"etcdops/discover/datadir"
 )
 
-// MemberFolder is the folder in the data directory where etcd keeps a member's data.
-const MemberFolder = datadir.MemberFolder
+// MemberDir is the directory in the data directory where etcd keeps a member's data.
+const MemberDir = datadir.MemberDir
 
 // Database is the file in the data directory that a running etcd holds a lock on.
-const Database = MemberFolder + "/snap/db"
+const Database = MemberDir + "/snap/db"
 
 // LockHolder returns the ID of the process that holds a lock on a file, or 0 if that is unknown (fdinfo in proc(5)).
 func LockHolder(path string) (pid int) {
@@ -43,15 +43,15 @@ func LockHolder(path string) (pid int) {
 // AutoTLSFiles returns the paths of the certificate and the key for etcd's --auto-tls
 // (server/embed/config.go; SelfCert in client/pkg/transport). etcd uses these files if they exist.
 func AutoTLSFiles(dataDir string) (cert, key string) {
-	folder := filepath.Join(dataDir, "fixtures/client")
-	return filepath.Join(folder, "cert.pem"), filepath.Join(folder, "key.pem")
+	dir := filepath.Join(dataDir, "fixtures/client")
+	return filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
 }
 
 // HasLog reports whether a data directory or walDir, which may be empty, contains a member's log. Other
 // files don't prove that there is a member, because a failed join may leave them behind.
 func HasLog(dataDir, walDir string) (bool, error) {
-	for _, folder := range []string{filepath.Join(dataDir, MemberFolder, "wal"), walDir} {
-		entries, err := os.ReadDir(folder)
+	for _, dir := range []string{filepath.Join(dataDir, MemberDir, "wal"), walDir} {
+		entries, err := os.ReadDir(dir)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return false, err
 		}
@@ -65,7 +65,7 @@ func HasLog(dataDir, walDir string) (bool, error) {
 // FindLog returns nil if there is a member's log where etcd looks for it: in walDir, or in the data
 // directory if walDir is empty. If there is none, the error is fs.ErrNotExist.
 func FindLog(dataDir, walDir string) error {
-	entries, err := os.ReadDir(cmp.Or(walDir, filepath.Join(dataDir, MemberFolder, "wal")))
+	entries, err := os.ReadDir(cmp.Or(walDir, filepath.Join(dataDir, MemberDir, "wal")))
 	if err == nil && !slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return IsLog(entry.Name()) }) {
 		return fs.ErrNotExist
 	}
@@ -76,20 +76,20 @@ func FindLog(dataDir, walDir string) error {
 // server/storage/wal/util.go).
 func IsLog(name string) bool { return strings.HasSuffix(name, ".wal") }
 
-// SetAsideFailedStart renames the folder that etcd left behind in a data directory after it failed to
-// join a cluster. It returns the new path, or "" if there was no such folder.
+// SetAsideFailedStart renames the directory that etcd left behind in a data directory after it failed to
+// join a cluster. It returns the new path, or "" if there was no such directory.
 func SetAsideFailedStart(dataDir string) (string, error) {
 	dir, err := datadir.Open(dataDir)
 	if err != nil {
 		return "", err
 	}
 	defer dir.Close()
-	if _, err := dir.Lstat(MemberFolder); errors.Is(err, fs.ErrNotExist) {
+	if _, err := dir.Lstat(MemberDir); errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
-	aside := MemberFolder + "." + Stamp()
-	return dir.Path(aside), dir.Rename(MemberFolder, aside)
+	aside := MemberDir + "." + Stamp()
+	return dir.Path(aside), dir.Rename(MemberDir, aside)
 }
 
-// Stamp returns the current time in the format for the names of renamed folders.
+// Stamp returns the current time in the format for the names of renamed directories.
 func Stamp() string { return time.Now().UTC().Format("20060102T150405Z") }

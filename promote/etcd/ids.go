@@ -25,7 +25,7 @@ const headLimit = 64 << 10
 // ReadIDs returns the IDs of the member and the cluster from a member's log. Each of the log's files begins
 // with them (Create in server/storage/wal/wal.go).
 func ReadIDs(dataDir, walDir string) (id member.MemberID, cluster member.ClusterID, err error) {
-	dir, err := datadir.Open(cmp.Or(walDir, filepath.Join(dataDir, MemberFolder, "wal")))
+	dir, err := datadir.Open(cmp.Or(walDir, filepath.Join(dataDir, MemberDir, "wal")))
 	if err != nil {
 		return 0, 0, err
 	}

@@ -45,7 +45,7 @@ func (l Log) Hint(place prose.Text) prose.Text {
 	case l.has(os.DevNull):
 		hint = "to see etcd's log, change --log-outputs"
 	default:
-		path, _ := filepath.Abs(l.Outputs[0]) // etcd has the same current folder
+		path, _ := filepath.Abs(l.Outputs[0]) // etcd has the same current directory
 		hint = prose.F("see etcd's log in %s", path)
 	}
 	if l.HidesWarnings() {

@@ -29,7 +29,7 @@ func relayNotifications(cmd *exec.Cmd) (end func(), err error) {
 	path := filepath.Join(dir, "notify.sock")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
-		_ = datadir.DeleteFolder(dir)
+		_ = datadir.DeleteDir(dir)
 		return nil, fmt.Errorf("relay notifications: %w", err)
 	}
 	cmd.Env = append(slices.Clip(cmd.Env), "NOTIFY_SOCKET="+path) // if a name is repeated, the last value is used
@@ -48,6 +48,6 @@ func relayNotifications(cmd *exec.Cmd) (end func(), err error) {
 	return func() {
 		_ = conn.Close()
 		<-done
-		_ = datadir.DeleteFolder(dir)
+		_ = datadir.DeleteDir(dir)
 	}, nil
 }

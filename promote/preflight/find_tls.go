@@ -42,7 +42,7 @@ func (c *check) findCertificate(role, ca string, urls []string) (found string) {
 	return found
 }
 
-// nearbyFiles returns the proxy's CA, and the files in the folders of the known certificates.
+// nearbyFiles returns the proxy's CA, and the files in the directories of the known certificates.
 func (c *check) nearbyFiles() []string {
 	files := []string{c.promoter.CAFile}
 	for _, known := range []string{c.promoter.CAFile, c.settings["client-cert-file"], c.settings["cert-file"], c.settings["peer-cert-file"]} {

@@ -43,9 +43,9 @@ func (c *check) dataDir() {
 	if entries, err := os.ReadDir(wal); wal != "" && err == nil && len(entries) > 0 {
 		c.refuse("empty that directory, or start the proxy with another --wal-dir", "etcd would delete the files in --wal-dir %s", wal)
 	}
-	if folder, err := datadir.Open(dir); err == nil {
-		defer folder.Close()
-		if other := folder.Other; other != 0 && os.Geteuid() == 0 {
+	if opened, err := datadir.Open(dir); err == nil {
+		defer opened.Close()
+		if other := opened.Other; other != 0 && os.Geteuid() == 0 {
 			c.refuse("run the proxy as that user, or use a --data-dir that only root can replace",
 				"etcd would run as root in %s, and user %d could make it overwrite any file", dir, other)
 		}
@@ -81,7 +81,7 @@ func temporary(path string) string {
 		path = filepath.Dir(path)
 		real, err = filepath.EvalSymlinks(path)
 	}
-	// The system deletes old files in these folders, and all files of a service with PrivateTmp=
+	// The system deletes old files in these directories, and all files of a service with PrivateTmp=
 	// when it stops (tmpfiles.d(5), systemd.exec(5)).
 	for _, temp := range []string{"/tmp", "/var/tmp"} {
 		if strings.HasPrefix(real+"/", temp+"/") {

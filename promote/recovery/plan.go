@@ -161,7 +161,7 @@ func (r *Recovery) complete(ctx context.Context, plan *Plan, own health.Row, oth
 	return r.checkSpace(plan.BackupSize)
 }
 
-// BackupName returns the folder in a data directory in which the next recovery keeps its copy.
+// BackupName returns the directory in a data directory in which the next recovery keeps its copy.
 func BackupName(dataDir string) string {
 	name := "backup"
 	for n := 2; datadir.Exists(filepath.Join(dataDir, name)); n++ {

@@ -112,7 +112,7 @@ func (r *Recovery) clean() { _, _ = r.Clean(), os.RemoveAll(filepath.Join(r.Data
 // etcdTimeout is how long etcd may take to load the database, and to apply the log.
 const etcdTimeout = 30 * time.Minute
 
-// runEtcd lets etcd apply the draft's log. It only listens on unix sockets in the draft's folder, so it needs no
+// runEtcd lets etcd apply the draft's log. It only listens on unix sockets in the draft's directory, so it needs no
 // certificates, and no client reaches it. It is killed as soon as its snapshot is on disk, before leases expire.
 func (r *Recovery) runEtcd(ctx context.Context, plan *Plan, draft *storage.Draft, learners int) error {
 	dataDir := draft.DataDir

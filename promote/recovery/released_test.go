@@ -20,10 +20,10 @@ func TestReleasedRecovery(t *testing.T) {
 	if err := os.CopyFS(dir, archive); err != nil {
 		t.Fatal(err)
 	}
-	for folder, members := range map[string]int{".": 1, "backup": 2} {
-		data, err := storage.Read(storage.Paths{DataDir: filepath.Join(dir, folder)})
+	for subdir, members := range map[string]int{".": 1, "backup": 2} {
+		data, err := storage.Read(storage.Paths{DataDir: filepath.Join(dir, subdir)})
 		if err != nil || len(data.Members) != members || data.ClusterID != 0x1c45a069f3a1d796 {
-			t.Errorf("%s: got %+v, %v, want %d members", folder, data, err, members)
+			t.Errorf("%s: got %+v, %v, want %d members", subdir, data, err, members)
 		}
 	}
 	if got := BackupName(dir); got != "backup2" {

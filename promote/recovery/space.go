@@ -16,28 +16,28 @@ import (
 // on another disk. What an interrupted recovery has left counts as free.
 func (r *Recovery) checkSpace(size int64) error {
 	parts := []struct {
-		folder string
-		bytes  int64
+		dir   string
+		bytes int64
 	}{{r.DataDir, size}, {r.Snap(), size + storage.SegmentSize()}, {r.WAL(), 2 * storage.SegmentSize()}}
 	for _, part := range parts {
 		var disk unix.Statfs_t
-		if err := unix.Statfs(part.folder, &disk); err != nil {
-			return &fs.PathError{Op: "statfs", Path: part.folder, Err: err}
+		if err := unix.Statfs(part.dir, &disk); err != nil {
+			return &fs.PathError{Op: "statfs", Path: part.dir, Err: err}
 		}
 		free, needed := disk.Bavail*uint64(disk.Bsize), uint64(0)
 		for _, other := range parts {
-			if onSameDisk(part.folder, other.folder) {
+			if onSameDisk(part.dir, other.dir) {
 				needed += uint64(other.bytes)
 			}
 		}
 		for _, temp := range append(r.TempPaths(), filepath.Join(r.DataDir, tempBackup)) {
-			if onSameDisk(part.folder, temp) {
+			if onSameDisk(part.dir, temp) {
 				free += sizeOf(temp)
 			}
 		}
 		if free < needed && disk.Blocks > 0 { // some file systems report no size
 			return refuse(NoSpace, "free some space there, and run this command again", "%s has %s of free space, but the recovery needs %s",
-				strings.Replace(part.folder, r.DataDir, r.Shown, 1), humanize.Bytes(free), humanize.Bytes(needed))
+				strings.Replace(part.dir, r.DataDir, r.Shown, 1), humanize.Bytes(free), humanize.Bytes(needed))
 		}
 	}
 	return nil
@@ -48,7 +48,7 @@ func onSameDisk(path, other string) bool {
 	return errors.Join(unix.Stat(path, &a), unix.Stat(other, &b)) == nil && a.Dev == b.Dev
 }
 
-// sizeOf returns the bytes in a file or folder, as far as it can be read.
+// sizeOf returns the bytes in a file or directory, as far as it can be read.
 func sizeOf(path string) (size uint64) {
 	_ = filepath.Walk(path, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil {

@@ -150,15 +150,15 @@ func TestSelfUnixPaths(t *testing.T) {
 		listener, url string
 		want          bool
 	}{
-		"relative and absolute":        {"p.sock", "unix://" + abs, true},
-		"absolute and relative":        {abs, "unix://p.sock", true},
-		"both relative":                {"./p.sock", "unix://p.sock", true},
-		"relative, not a clean path":   {abs, "unix://sub/../p.sock", true},
-		"through a link to the folder": {abs, "unix://" + dir + "/link/p.sock", true},
-		"through a link to the socket": {abs, "unix://link.sock", true},
-		"doesn't exist yet":            {"new.sock", "unix://" + dir + "/new.sock", true},
-		"another socket":               {abs, "unix://other.sock", false},
-		"another that doesn't exist":   {abs, "unix://sub/p.sock", false},
+		"relative and absolute":           {"p.sock", "unix://" + abs, true},
+		"absolute and relative":           {abs, "unix://p.sock", true},
+		"both relative":                   {"./p.sock", "unix://p.sock", true},
+		"relative, not a clean path":      {abs, "unix://sub/../p.sock", true},
+		"through a link to the directory": {abs, "unix://" + dir + "/link/p.sock", true},
+		"through a link to the socket":    {abs, "unix://link.sock", true},
+		"doesn't exist yet":               {"new.sock", "unix://" + dir + "/new.sock", true},
+		"another socket":                  {abs, "unix://other.sock", false},
+		"another that doesn't exist":      {abs, "unix://sub/p.sock", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := Self{Listeners: []net.Addr{unixAddr(c.listener)}}

@@ -78,7 +78,7 @@ func TestSocketIsNeverOpen(t *testing.T) {
 	}
 }
 
-// A socket is open to all users if they may write to it and search all of its folders.
+// A socket is open to all users if they may write to it and search all of its directories.
 func TestIsOpen(t *testing.T) {
 	dir, err := os.MkdirTemp("/tmp", "") //nolint:usetesting // all users must be able to search its parents
 	if err != nil {
@@ -90,17 +90,17 @@ func TestIsOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, test := range []struct {
-		folder, socket fs.FileMode
-		want           bool
+		dir, socket fs.FileMode
+		want        bool
 	}{{0o755, 0o666, true}, {0o755, 0o660, false}, {0o750, 0o666, false}} {
-		if err := os.Chmod(dir, test.folder); err != nil {
+		if err := os.Chmod(dir, test.dir); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.Chmod(path, test.socket); err != nil {
 			t.Fatal(err)
 		}
 		if IsOpen("unix://"+path) != test.want {
-			t.Errorf("%o in %o: %v", test.socket, test.folder, !test.want)
+			t.Errorf("%o in %o: %v", test.socket, test.dir, !test.want)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (k *Keys) readV2(method, escaped string, recursive bool) {
 	name, _ := url.PathUnescape(escaped) // the relay has checked it
 	next := key{start: []byte(path.Clean("/" + name))}
 	if recursive {
-		next.start, next.end = folder(next.start)
+		next.start, next.end = dir(next.start)
 	}
 	switch method {
 	case http.MethodPut, http.MethodPost:

@@ -107,8 +107,8 @@ func (k *Keys) Shrink() {
 
 func (k *Keys) isLarge() bool { return len(k.list) > 4 || cap(k.memory) > MaxKeyLen }
 
-// folder returns the range of the keys below a name, as a lock or a directory of the v2 API has them.
-func folder(name []byte) (start, end []byte) {
+// dir returns the range of the keys below a name, as a lock or a directory of the v2 API has them.
+func dir(name []byte) (start, end []byte) {
 	start = append(slices.Clip(bytes.TrimSuffix(name, []byte("/"))), '/')
 	return start, PrefixEnd(start)
 }

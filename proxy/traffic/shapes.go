@@ -94,7 +94,7 @@ var shapes = func() (all [policy.NumCalls]*shape) {
 func (k *Keys) addFrom(s *shape, in branch, start, end []byte) {
 	next := key{start: start, end: end}
 	if s.isName && len(start) > 0 {
-		next.start, next.end = folder(start)
+		next.start, next.end = dir(start)
 	}
 	if in != failure {
 		next.then = s.change

@@ -67,7 +67,7 @@ func (b *bench) older(ctx context.Context, against string) (string, error) {
 	return path, build(ctx, source, path)
 }
 
-// build builds etcdops. With -trimpath, versions in different folders share the packages in Go's cache.
+// build builds etcdops. With -trimpath, versions in different directories share the packages in Go's cache.
 func build(ctx context.Context, source, path string) error {
 	_, err := output(ctx, "env", "CGO_ENABLED=0", "go", "build", "-C", source, "-trimpath", "-o", path, ".")
 	return err
@@ -109,7 +109,7 @@ func output(ctx context.Context, program string, args ...string) (string, error)
 	return line, err
 }
 
-// lab holds the processes of a load and the folder where they run.
+// lab holds the processes of a load and the directory where they run.
 type lab struct {
 	*bench
 	dir       string

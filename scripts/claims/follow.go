@@ -62,7 +62,7 @@ type row struct {
 	ClusterVersion string   `json:"cluster_version"`
 }
 
-// followSeed runs a follower in a new folder below dir, and cleans up after it.
+// followSeed runs a follower in a new directory below dir, and cleans up after it.
 func followSeed(ctx context.Context, opts options, etcds lab.Etcds, seed int, dir string) *way {
 	w := &way{}
 	f := &follower{trial: newTrial(opts, newFollowPlan(seed), dir, &w.record), way: w, seen: map[string]bool{}}
@@ -84,7 +84,7 @@ func followSeed(ctx context.Context, opts options, etcds lab.Etcds, seed int, di
 	return w
 }
 
-// installPrograms fills the folder that is first on the PATH of pasted commands.
+// installPrograms fills the directory that is first on the PATH of pasted commands.
 func (f *follower) installPrograms(context.Context) error {
 	etcdctl, err := f.cluster.etcds.Etcdctl(f.cluster.etcd.Minor)
 	if err != nil {

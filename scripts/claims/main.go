@@ -19,7 +19,7 @@
 // stop although a visible expired certificate keeps it from coming back, or a seed couldn't be completed.
 //
 // With -follow, the seeds have other plans, with two or three faults, and test the advice. -etcd must
-// then have 3.5 and 3.6, each with its etcdctl in the same folder. The program takes the first step of
+// then have 3.5 and 3.6, each with its etcdctl in the same directory. The program takes the first step of
 // the advice and asks again, until --check passes, no advice is left, and each member accepts a write.
 // It pastes the commands, and does the other steps by their code, for the named members only. A seed
 // fails if a step is refused or can't be taken, if a state comes back, if there is no advice although the

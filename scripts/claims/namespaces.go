@@ -13,7 +13,7 @@ import (
 	"syscall"
 )
 
-// dirVariable is set in the copy of this program that runs the seeds. Its value is an empty folder.
+// dirVariable is set in the copy of this program that runs the seeds. Its value is an empty directory.
 const dirVariable = "CLAIMS_DIR"
 
 // runInNamespaces runs a copy of this program in new PID, mount and network namespaces. When the

@@ -48,7 +48,7 @@ type stopTrial struct {
 	stopped *member
 }
 
-// runSeed runs a stopTrial in a new folder below dir, and cleans up after it.
+// runSeed runs a stopTrial in a new directory below dir, and cleans up after it.
 func runSeed(ctx context.Context, opts options, seed int, dir string) *result {
 	r := &result{}
 	t := &stopTrial{trial: newTrial(opts, newPlan(seed), dir, &r.record), result: r}
@@ -74,7 +74,7 @@ func newTrial(opts options, p *plan, dir string, r *record) *trial {
 	return t
 }
 
-// finish ends all processes, completes the record, and deletes the folder.
+// finish ends all processes, completes the record, and deletes the directory.
 func (t *trial) finish(keepLogs bool) {
 	r := t.record
 	for _, m := range t.cluster.where(func(m *member) bool { return m.process != nil && !m.process.Running() }) {

@@ -1,4 +1,4 @@
-# Functions of the tests in this folder. They run in the repository's root, and $box is a new folder
+# Functions of the tests in this directory. They run in the repository's root, and $box is a new directory
 # for scripts/sdbox.
 
 # Without this, a check that prints nothing would end the test without a word.

@@ -13,7 +13,7 @@ prepare_machine() {
 }
 
 # copy_machine copies the box before its start. The programs are hard links, because nothing changes them in place.
-copy_machine() { # FOLDER
+copy_machine() { # DIR
 	mkdir -p "$1/root"
 	cp -al "$box/share" "$1"
 	cp -al "$root/usr" "$1/root"
@@ -57,17 +57,17 @@ certificate() { # NAME FLAG...
 		-keyout "$home/$1.key" -out "$home/$1.crt" "${@:2}" 2>"$work/openssl.log" || { cat "$work/openssl.log"; return 1; }
 }
 
-# put_certificates copies ca.crt into a folder of the box, and certificates with their keys under the
+# put_certificates copies ca.crt into a directory of the box, and certificates with their keys under the
 # names that a page uses. In /etc/etcdops, the service can read them.
-put_certificates() { # FOLDER [client|member:NAME]...
-	local folder=$1 pair
-	mkdir -p "$root$folder"
-	cp "$home/ca.crt" "$root$folder"
+put_certificates() { # DIR [client|member:NAME]...
+	local directory=$1 pair
+	mkdir -p "$root$directory"
+	cp "$home/ca.crt" "$root$directory"
 	for pair in "${@:2}"; do
-		cp "$home/${pair%:*}.crt" "$root$folder/${pair#*:}.crt"
-		cp "$home/${pair%:*}.key" "$root$folder/${pair#*:}.key"
+		cp "$home/${pair%:*}.crt" "$root$directory/${pair#*:}.crt"
+		cp "$home/${pair%:*}.key" "$root$directory/${pair#*:}.key"
 	done
-	[ "$folder" != /etc/etcdops ] || on sh -c 'chgrp etcdops /etc/etcdops/*.key; chmod 640 /etc/etcdops/*.key'
+	[ "$directory" != /etc/etcdops ] || on sh -c 'chgrp etcdops /etc/etcdops/*.key; chmod 640 /etc/etcdops/*.key'
 }
 
 # install_etcd installs etcd 3.6. The long timeouts are for slow machines. If /srv/share/crash

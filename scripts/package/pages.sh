@@ -5,7 +5,7 @@
 #
 #	fill       a sed script that fills in placeholders, or adds flags that the page asks for
 #	answer     what to type at the command's prompt
-#	folder     where to run the command, if not in /root
+#	directory     where to run the command, if not in /root
 #	exit_code  the expected exit code, if not 0
 
 # read_pages writes the commands that are to be run to $work/commands, and the others to $work/marked.
@@ -59,7 +59,7 @@ type_in() { printf %s "${answer:+$answer$'\n'}" | terminal "$1"; }
 terminal() {
 	local code=0
 	echo "\$ $1"
-	on env -C "${folder:-/root}" SHELL=/bin/bash TERM=dumb SYSTEMD_PAGER= EDITOR=/srv/share/editor \
+	on env -C "${directory:-/root}" SHELL=/bin/bash TERM=dumb SYSTEMD_PAGER= EDITOR=/srv/share/editor \
 		script --quiet --return --command "set -eo pipefail; $1" /dev/null | sed -u 's/\r*$//; s/.*\r//' | tee "${output:-$work/output}" || code=$?
 	[ $code = "${exit_code:-0}" ] && return
 	echo "exit code $code instead of ${exit_code:-0}: $1" >&2

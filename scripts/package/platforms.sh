@@ -18,7 +18,7 @@ kubeadm() {
 	start_cluster $pki/{ca.crt,healthcheck-client.crt,healthcheck-client.key}
 }
 
-# kubespray_kubeadm has root's manifests and keys in the folders of another user.
+# kubespray_kubeadm has root's manifests and keys in the directories of another user.
 kubespray_kubeadm() {
 	kubeadm
 	on useradd --system kube
@@ -82,7 +82,7 @@ rancher() { # k3s|rke2 USER
 	CONFIG
 	on chown -R "$2:$2" "$server/db/etcd" "${files[@]}"
 	on chmod 700 "$server"{,/db,/db/etcd,/tls}
-	# A pod gets its files as mounts, so it doesn't have to enter the folders above them.
+	# A pod gets its files as mounts, so it doesn't have to enter the directories above them.
 	member_unit etcd "/srv/share/3.5/etcd --config-file $settings" "User=$2" AmbientCapabilities=CAP_DAC_READ_SEARCH
 	other_members 3.5 "${files[@]}"
 	start_cluster

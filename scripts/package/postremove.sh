@@ -15,7 +15,7 @@ may_have_member_data() {
 	[ -n "$found" ]
 }
 
-rest= # the folders that are kept
+rest= # the directories that are kept
 if ! may_have_member_data; then
 	rm -rf /var/lib/etcdops || true # may be a mount point
 elif ! may_have_member_data -regextype posix-extended -regex '.*/member\.[0-9a-f]{16}' -prune -o; then # as a demotion names it

@@ -8,7 +8,7 @@ data-dir: /var/lib/etcdops
 # To find the cluster, the proxy needs the peer URL of at least one member:
 #initial-cluster: http://10.0.0.1:2380
 
-# If the members use TLS, put the files into this folder. The group etcdops
+# If the members use TLS, put the files into this directory. The group etcdops
 # must be able to read them.
 #peer-trusted-ca-file: ca.crt
 #peer-client-cert-file: client.crt

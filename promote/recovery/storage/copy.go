@@ -55,27 +55,27 @@ func (p Paths) sizeWith(databases []string) (size int64) {
 // SegmentSize returns the bytes that etcd allocates for each file of a log.
 func SegmentSize() int64 { return wal.SegmentSizeBytes }
 
-// filesIn returns the paths in a folder that have a suffix, sorted.
-func filesIn(folder, suffix string) (paths []string, err error) {
-	entries, err := os.ReadDir(folder)
+// filesIn returns the paths in a directory that have a suffix, sorted.
+func filesIn(dir, suffix string) (paths []string, err error) {
+	entries, err := os.ReadDir(dir)
 	for _, entry := range entries {
 		if strings.HasSuffix(entry.Name(), suffix) {
-			paths = append(paths, filepath.Join(folder, entry.Name()))
+			paths = append(paths, filepath.Join(dir, entry.Name()))
 		}
 	}
 	return paths, err
 }
 
-func copyFiles(ctx context.Context, folder string, paths ...string) error {
-	if err := os.MkdirAll(folder, 0o700); err != nil {
+func copyFiles(ctx context.Context, dir string, paths ...string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	for _, path := range paths {
-		if err := copyFile(ctx, path, filepath.Join(folder, filepath.Base(path))); err != nil {
+		if err := copyFile(ctx, path, filepath.Join(dir, filepath.Base(path))); err != nil {
 			return err
 		}
 	}
-	return syncFile(folder)
+	return syncFile(dir)
 }
 
 func copyFile(ctx context.Context, from, to string) error {
@@ -99,7 +99,7 @@ func copyFile(ctx context.Context, from, to string) error {
 	return errors.Join(err, target.Close())
 }
 
-// Move renames a file or a folder so that both it and its new name survive a power cut.
+// Move renames a file or a directory so that both it and its new name survive a power cut.
 func Move(from, to string) error {
 	if err := syncFile(from); err != nil {
 		return err

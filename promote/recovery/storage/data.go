@@ -26,12 +26,12 @@ type Paths struct {
 	WALDir  string // "" if the log is in DataDir
 }
 
-// Snap returns the folder with the database and the snapshots.
-func (p Paths) Snap() string { return filepath.Join(p.DataDir, datadir.MemberFolder, "snap") }
+// Snap returns the directory with the database and the snapshots.
+func (p Paths) Snap() string { return filepath.Join(p.DataDir, datadir.MemberDir, "snap") }
 
-// WAL returns the folder with the log.
+// WAL returns the directory with the log.
 func (p Paths) WAL() string {
-	return cmp.Or(p.WALDir, filepath.Join(p.DataDir, datadir.MemberFolder, "wal"))
+	return cmp.Or(p.WALDir, filepath.Join(p.DataDir, datadir.MemberDir, "wal"))
 }
 
 // Database returns the file with the keys.
@@ -47,12 +47,12 @@ var (
 // Lock keeps etcd and other callers away from the data. An etcd that starts meanwhile waits for the database, which
 // it opens before it reads any other file.
 func (p Paths) Lock() (unlock func(), err error) {
-	folder, err := flock(p.Snap(), unix.LOCK_EX, ErrLocked)
+	dir, err := flock(p.Snap(), unix.LOCK_EX, ErrLocked)
 	if err != nil {
 		return nil, err
 	}
 	database, err := flock(p.Database(), unix.LOCK_SH, ErrEtcdRuns) // shared, so that Read can open it
-	unlock = func() { _, _ = database.Close(), folder.Close() }
+	unlock = func() { _, _ = database.Close(), dir.Close() }
 	if err == nil {
 		err = p.checkLogIsFree()
 	}

@@ -18,9 +18,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Temporary names, which etcd ignores. Each is in the folder to which its files move, as that may be a disk of its own.
+// Temporary names, which etcd ignores. Each is in the directory to which its files move, as that may be a disk of its own.
 const (
-	tempFolder  = "recovery.tmp"
+	tempDir     = "recovery.tmp"
 	tempSegment = "segment.tmp"
 )
 
@@ -43,7 +43,7 @@ type Draft struct {
 // been told that those were written, and the database may have them. So they are kept, as a new leader would.
 // Afterwards, d no longer has the entries, so don't call Last.
 func (d *Data) NewDraft(ctx context.Context) (*Draft, error) {
-	parent := filepath.Join(d.Snap(), tempFolder)
+	parent := filepath.Join(d.Snap(), tempDir)
 	if err := os.MkdirAll(parent, 0o700); err != nil {
 		return nil, err
 	}
@@ -143,14 +143,14 @@ func stageSegment(ctx context.Context, log string, snapshot *walpb.Snapshot, ent
 	if err != nil {
 		return err
 	}
-	folder := filepath.Join(log, tempFolder)
-	if err := copyFiles(ctx, folder, last); err != nil {
+	dir := filepath.Join(log, tempDir)
+	if err := copyFiles(ctx, dir, last); err != nil {
 		return err
 	}
-	if err := appendTo(folder, snapshot, entries); err != nil {
+	if err := appendTo(dir, snapshot, entries); err != nil {
 		return err
 	}
-	return errors.Join(Move(filepath.Join(folder, filepath.Base(last)), filepath.Join(log, tempSegment)), os.RemoveAll(folder))
+	return errors.Join(Move(filepath.Join(dir, filepath.Base(last)), filepath.Join(log, tempSegment)), os.RemoveAll(dir))
 }
 
 // Commit makes the member a cluster of one, by renaming one file.
@@ -172,7 +172,7 @@ func (d *Draft) Unstage() {
 
 // TempPaths returns what an interrupted draft may have left.
 func (p Paths) TempPaths() []string {
-	return []string{filepath.Join(p.Snap(), tempFolder), filepath.Join(p.WAL(), tempFolder), filepath.Join(p.WAL(), tempSegment)}
+	return []string{filepath.Join(p.Snap(), tempDir), filepath.Join(p.WAL(), tempDir), filepath.Join(p.WAL(), tempSegment)}
 }
 
 // Clean deletes TempPaths. The caller must hold the lock.

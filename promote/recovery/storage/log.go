@@ -79,8 +79,8 @@ func snapshotDatabase(p Paths, s *walpb.Snapshot) string {
 }
 
 // lastSegment returns the file of a log to which etcd appends.
-func lastSegment(folder string) (string, error) {
-	segments, err := filesIn(folder, ".wal")
+func lastSegment(dir string) (string, error) {
+	segments, err := filesIn(dir, ".wal")
 	if len(segments) > 0 {
 		return segments[len(segments)-1], nil
 	}
@@ -90,12 +90,12 @@ func lastSegment(folder string) (string, error) {
 	return "", err
 }
 
-// appendTo appends a snapshot's record, which may be nil, and entries to the last segment in a folder. All entries
+// appendTo appends a snapshot's record, which may be nil, and entries to the last segment in a directory. All entries
 // of the log count as committed afterwards.
-func appendTo(folder string, snapshot *walpb.Snapshot, entries []*raftpb.Entry) error {
-	w, err := openAtEnd(folder)
-	if errors.Is(err, io.ErrUnexpectedEOF) && wal.Repair(zap.NewNop(), folder) { // a crash has torn the last record
-		w, err = openAtEnd(folder)
+func appendTo(dir string, snapshot *walpb.Snapshot, entries []*raftpb.Entry) error {
+	w, err := openAtEnd(dir)
+	if errors.Is(err, io.ErrUnexpectedEOF) && wal.Repair(zap.NewNop(), dir) { // a crash has torn the last record
+		w, err = openAtEnd(dir)
 	}
 	if err != nil {
 		return err
@@ -107,8 +107,8 @@ func appendTo(folder string, snapshot *walpb.Snapshot, entries []*raftpb.Entry) 
 	return errors.Join(err, w.Save(&raftpb.HardState{Term: last.Term, Commit: last.Index}, entries), w.Close())
 }
 
-func openAtEnd(folder string) (*wal.WAL, error) {
-	w, err := wal.Open(zap.NewNop(), folder, &walpb.Snapshot{Index: new(uint64(math.MaxUint64))})
+func openAtEnd(dir string) (*wal.WAL, error) {
+	w, err := wal.Open(zap.NewNop(), dir, &walpb.Snapshot{Index: new(uint64(math.MaxUint64))})
 	if err != nil {
 		return nil, err
 	}

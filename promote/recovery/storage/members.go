@@ -69,8 +69,8 @@ func (d *Data) snapshotMembers() (memberList, error) {
 	}
 	for _, id := range slices.Concat(roles.GetVoters(), roles.GetLearners()) {
 		m, isStored := d.db.members[id]
-		if folder, err := store.Get(membership.MemberStoreKey(types.ID(id)), true, false); err == nil && !isStored {
-			for _, attributes := range folder.Node.Nodes {
+		if dir, err := store.Get(membership.MemberStoreKey(types.ID(id)), true, false); err == nil && !isStored {
+			for _, attributes := range dir.Node.Nodes {
 				if err := json.Unmarshal([]byte(*attributes.Value), &m); err != nil {
 					return nil, err
 				}

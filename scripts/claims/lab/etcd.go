@@ -63,7 +63,7 @@ func (all Etcds) Etcdctl(minor int) (string, error) {
 		found = path
 	}
 	if found == "" {
-		return "", errors.New("no program in -etcd has an etcdctl in its folder")
+		return "", errors.New("no program in -etcd has an etcdctl in its directory")
 	}
 	return found, nil
 }

@@ -32,7 +32,7 @@ func (t *Transcript) String() string {
 	return t.text.String()
 }
 
-// KeepLogs copies the logs in dir and the transcript to a new temporary folder, and returns its path.
+// KeepLogs copies the logs in dir and the transcript to a new temporary directory, and returns its path.
 func (t *Transcript) KeepLogs(dir string, seed int) (string, error) {
 	kept, err := os.MkdirTemp("", fmt.Sprintf("claims-seed-%d-", seed))
 	if err != nil {

@@ -52,8 +52,8 @@ func TestReadTable(t *testing.T) {
 
 // A new version of etcd may have calls that are missing from the tables.
 func TestEveryCallHasRequests(t *testing.T) {
-	const folder = "../../../testdata/requests/"
-	rows, err := readTables([]string{folder + "calls.table", folder + "readonly.table"})
+	const dir = "../../../testdata/requests/"
+	rows, err := readTables([]string{dir + "calls.table", dir + "readonly.table"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -67,7 +67,7 @@
 //
 // "cluster" starts member mI on machine I, where it also listens on 127.0.0.1. "cluster N kubeadm"
 // makes a cluster with auth enabled, in which clients and peers need TLS and a certificate. Each
-// machine then has these files in the folder machineI: ca.crt, password, and a .crt and a .key for
+// machine then has these files in the directory machineI: ca.crt, password, and a .crt and a .key for
 // server, peer and apiserver-etcd-client. The first two are valid for mI, $IPI and localhost.
 //
 // So that one script can test both kinds of cluster, "on" replaces these arguments with flags for

@@ -16,7 +16,7 @@ import (
 // subnet is the beginning of the machines' addresses. It only exists in a script's own namespaces.
 const subnet = "10.55.0."
 
-// machine is a network namespace with a folder in the script's directory.
+// machine is a network namespace with a directory in the script's directory.
 type machine struct {
 	name   string // the first argument of "on"
 	dir    string
@@ -55,7 +55,7 @@ func export(ts *testscript.TestScript, name, value string) {
 	all.environ = append(all.environ, name+"="+value) // the last value of a variable is used
 }
 
-// newMachine starts the process that holds a new network namespace, and makes the machine's folder.
+// newMachine starts the process that holds a new network namespace, and makes the machine's directory.
 func newMachine(ts *testscript.TestScript, name string) *machine {
 	holder := exec.Command("sleep", "infinity")
 	holder.Dir = "/" // so it doesn't count as one of the script's processes

@@ -16,7 +16,7 @@ import (
 // machineVariable contains the name of the machine on which a program runs.
 const machineVariable = "MACHINE"
 
-// namespaceFile is a link to the network namespace, in a machine's folder.
+// namespaceFile is a link to the network namespace, in a machine's directory.
 const namespaceFile = "net"
 
 func machineDir(work, name string) string { return filepath.Join(work, "machine"+name) }
@@ -52,7 +52,7 @@ func on(args []string) error {
 	return syscall.Exec(program, line, os.Environ())
 }
 
-// expandFlags replaces each argument @LIST with the flags of this list in a machine's folder.
+// expandFlags replaces each argument @LIST with the flags of this list in a machine's directory.
 func expandFlags(dir string, args []string) ([]string, error) {
 	var line []string
 	for _, arg := range args {

@@ -115,7 +115,7 @@ func listeningSockets(ts *testscript.TestScript) map[string]string {
 	return found
 }
 
-// addListeningSockets adds the sockets in the network namespace of the process with the folder dir.
+// addListeningSockets adds the sockets in the network namespace of the process with the directory dir.
 func addListeningSockets(ts *testscript.TestScript, found map[string]string, dir string) {
 	const (
 		tcpListen  = 0x0a    // TCP_LISTEN in the kernel's include/net/tcp_states.h

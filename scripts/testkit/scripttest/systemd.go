@@ -12,7 +12,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-const unitFolder = "/etc/systemd/system"
+const unitDir = "/etc/systemd/system"
 
 // packagedUnit is the unit in our packages. Scripts replace its command, user and directories.
 const packagedUnit = "scripts/package/etcdops.service"
@@ -52,7 +52,7 @@ func unit(ts *testscript.TestScript, neg bool, args []string) {
 	changes := fmt.Sprintf(replacements, bin+"/"+strings.Join(words[n:], " "), name, bin, strings.Join(words[:n], " "))
 	text, err := os.ReadFile(packagedUnit)
 	ts.Check(err)
-	path := filepath.Join(unitFolder, name+".service")
+	path := filepath.Join(unitDir, name+".service")
 	ts.Defer(func() {
 		log, _ := exec.Command("journalctl", "--quiet", "--no-pager", "--lines=40", "--output=cat", "--unit="+name).Output()
 		ts.Logf("-- %s --\n%s", name, log)

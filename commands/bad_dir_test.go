@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// makeBadFolder creates, in the working directory, the files that the tests' command lines use.
-func makeBadFolder(t *testing.T) {
+// makeBadDir creates, in the working directory, the files that the tests' command lines use.
+func makeBadDir(t *testing.T) {
 	t.Helper()
 	for path, text := range map[string]string{
 		"file": "", "empty": "\n", "password": "secret\n", "garbage": "no: PEM: nor YAML\n",
@@ -28,7 +28,7 @@ func makeBadFolder(t *testing.T) {
 	}
 }
 
-func listFolder(t *testing.T) string {
+func listDir(t *testing.T) string {
 	t.Helper()
 	var text strings.Builder
 	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
