@@ -60,7 +60,8 @@ func (a *agent) reviewMemberPorts(record control.MemberPorts) control.MemberPort
 }
 
 // ends reports whether the entry for a free port ends: its cluster lists neither that member, nor one that may have
-// been added in its place. It does no I/O.
+// been added in its place. The list of a cluster that is split or has no quorum may be outdated, so it ends no entry.
+// The method does no I/O.
 func (now membership) ends(p control.MemberPort) bool {
 	if !now.lacks(p) || !now.isCurrent || len(now.Others) > 0 {
 		return false

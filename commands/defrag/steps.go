@@ -150,6 +150,7 @@ func (r *run) skipDone() {
 	}
 }
 
+// handOver moves the leadership before the leader is defragmented, because a blocked leader would renew no leases.
 func (r *run) handOver(ctx context.Context, leader, successor *health.Row) error {
 	r.hasChanged = true
 	switch _, err := r.cluster.call(ctx, leader, maintenance.Request{Operation: maintenance.MoveLeader, Successor: successor.ID}); {

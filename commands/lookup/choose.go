@@ -13,7 +13,7 @@ import (
 	"etcdops/discover/remote"
 )
 
-// This file has the table in docs/reference/lookup.md, "Which proxy and which cluster". It does no I/O.
+// This file has the order in docs/reference/lookup.md, "Which proxy and which cluster". It does no I/O.
 
 // reason is why something is a candidate. The reasons are in the order of precedence, apart from localEtcd.
 type reason int

@@ -22,7 +22,7 @@ import (
 	"etcdops/proxy/admin"
 )
 
-// precedence is the table in docs/reference/lookup.md. See machineWith for the words that describe a machine.
+// precedence is the order in docs/reference/lookup.md. See machineWith for the words that describe a machine.
 var precedence = []struct{ line, machine, want string }{
 	// Flags.
 	{"members --endpoints a:1 --data-dir p", "p", "settings"},

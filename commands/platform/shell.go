@@ -111,7 +111,8 @@ func splitScript(script string) (commands [][]string) {
 const maxTokens = 10_000
 
 // scriptFlags returns the flags of the only command in a script that starts etcd or kube-apiserver. It returns none
-// if the script may change the settings, and reports whether it has found them all.
+// if the script may change the settings, and reports whether it has found them all. A script may change them
+// if it sets one of etcd's or the pod's variables, or uses cd, source or eval.
 func scriptFlags(script string, env *environment) (flags []string, isComplete bool) {
 	changesSettings := func(word string) bool {
 		name, _, isAssignment := strings.Cut(word, "=")

@@ -25,6 +25,7 @@ func (p *pool) dialLimit() int {
 var errNotAdmitted = errors.New("the request may no longer go to this member")
 
 // queueFor returns nil for a request that dials at once, because it is urgent, or has its own rules for leaving a member.
+// Watches have their own queue. Locks, elections and watches with a streamed body share another one.
 func (p *pool) queueFor(x *exchange) *queue {
 	switch {
 	case x.class.Shape == policy.Watch && x.body.ended.Load():
