@@ -5,13 +5,22 @@
 //	                                       │
 //	                                   snapshot ──▶ sessions and calls; a new one wakes those that wait
 //
-// On a busy proxy, a call that succeeds only reads the snapshot and changes counters.
+// On a busy proxy, a call that succeeds only reads the snapshot and changes counters. Waiting calls that need the same
+// thing share one event, and new connections share one ping. Otherwise, a backlog would delay the results of probes, and
+// a proxy that is short of CPU time would take healthy members for stalled. For the same reason, calls wait for a
+// connection in their relay, so that a snapshot only wakes the few that dial.
 //
 //	Which states can a member have, and what changes them?   state/endpoint.go
 //	When does a write wait?                                  state/hold.go
 //	When is a call overdue, and what follows?                overdue.go
 //	When does a renewal leave its member?                    renewal.go
 //	When is a call sent again?                               retry.go
+//	When does a write need a leader check?                   leader.go
+//	Which member does a client get?                          state/picker.go
+//	When is a member slow?                                   state/slow.go
+//	How many reads does a slow cluster get?                  state/budget.go
+//	How long do open calls stay at a member that fails?      state/drain.go
+//	What happens when a member stops?                        state/stop.go
 //	Which timers are there?                                  timers/timers.go
 package director
 

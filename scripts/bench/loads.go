@@ -209,6 +209,8 @@ var (
 		{metric: proxyCPU, atMost: 0.2, of: "grpc-proxy"},
 		{metric: etcdCPU, atMost: 1.05, of: "direct"},
 	}
+	// HAProxy needs less CPU time for v2, where it makes about five system calls per request, and etcdops seven. Go tries
+	// a read before it waits for one, and etcdops checks whether a member has closed an idle connection before using it.
 	v2Limits = []limit{
 		{metric: throughput, atLeast: 1.5, of: "v2-proxy"},
 		{metric: proxyCPU, atMost: 0.4, of: "v2-proxy"},

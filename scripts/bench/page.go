@@ -50,7 +50,8 @@ more than 10 % of the machine's CPU time, the results are not reliable.
   kernel does in softirqs is charged to the process that it interrupts.
 - The client is grpc-go without clientv3, or plain HTTP/1.1 for v2. It checks every
   response, and a wrong or missing one stops the run. Values have 64 bytes. Each client has its
-  own key. etcd runs with ` + "`--unsafe-no-fsync`" + `, so the disk doesn't matter.
+  own key. etcd runs with ` + "`--unsafe-no-fsync`" + `, so the disk doesn't matter. The exceptions are
+  lone-write, write-150, cloud-disk and the four faults of a follower.
 - The loads idle-proxies and faults use clusters of three members. In the faults load, each of
   12 clients repeatedly puts a value, reads it and waits for its event on a watch. This fails if
   it takes more than 2 s. The figure is the time from the fault until no client has failures any
