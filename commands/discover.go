@@ -48,7 +48,7 @@ func runProxyDiscover(ctx context.Context, env *Env, c *cli.Context) error {
 		env.Notef("%s", d.Note)
 	}
 	if d.Failure != nil {
-		return console.FailShown(d.Failure.Code, d.Failure, d.Failure.Hint)
+		return console.FailHintOnly(d.Failure.Code, d.Failure, d.Failure.Hint)
 	}
 	return nil
 }

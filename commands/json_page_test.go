@@ -63,7 +63,7 @@ func TestJSONPageHasAllKeys(t *testing.T) {
 	env, _, stderr := testEnv()
 	env.HoldNotes()
 	env.Notef("a note")
-	env.Report(programName, console.FailInCluster(console.ExitFailed, errors.New("failed"), "recover", ""), true)
+	env.Report(programName, console.FailWithAction(console.ExitFailed, errors.New("failed"), "recover", ""), true)
 	printed.addJSON("stderr", stderr.Bytes())
 	maps.DeleteFunc(printed, func(line string, _ bool) bool { return strings.Contains(line, ".refusals[].proposal.") }) // it becomes a part of the hint
 

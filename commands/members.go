@@ -78,7 +78,7 @@ func readMembersOptions(ctx context.Context, env *Env, c *cli.Context) (_ *membe
 		return nil, err
 	}
 	opts := &membersOptions{
-		Question: lookup.Question{Depth: health.Look, Collector: new(health.Collector)},
+		Question: lookup.Question{Depth: health.DepthLinks, Collector: new(health.Collector)},
 		Check:    c.Bool("check"), Measure: c.Duration("measure"), Output: c.String(cmdline.Output),
 	}
 	if c.IsSet("may-stop") {
@@ -93,9 +93,9 @@ func readMembersOptions(ctx context.Context, env *Env, c *cli.Context) (_ *membe
 	}
 	switch {
 	case opts.MayStop != "", c.IsSet("wait"): // these have the time to count heartbeats
-		opts.Depth = health.Listen
+		opts.Depth = health.DepthHeartbeats
 	case opts.Check: // probes run it with short timeouts
-		opts.Depth = health.Check
+		opts.Depth = health.DepthFreshLinks
 	}
 	opts.Login, err = lookup.Login(ctx, &env.Console, c.String("user"), c.String("password-file"))
 	return opts, err

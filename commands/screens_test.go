@@ -33,7 +33,7 @@ const through = "the proxy at localhost:2379"
 func TestScreens(t *testing.T) {
 	for name, print := range map[string]func(*console.Console, screenCluster) error{
 		"members": func(c *console.Console, in screenCluster) error {
-			r := report.NewMembers(in.cluster(health.Look), "", nil)
+			r := report.NewMembers(in.cluster(health.DepthLinks), "", nil)
 			return c.Print("", r, r.Page(c, ""))
 		},
 		"status": func(c *console.Console, in screenCluster) error {
@@ -215,7 +215,7 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 	since := time.Now().Add(-12 * time.Minute)
 	members := slices.Clone(in.members)
 	for i := range members {
-		if depth == health.Glance {
+		if depth == health.DepthStatus {
 			members[i].Links, members[i].PeerCertificate = nil, nil
 		}
 		if members[i].Status != member.Healthy {
@@ -247,7 +247,7 @@ func (in screenCluster) status() *lookup.Status {
 		r.Status.NotReady = []prose.Text{"no member reached: http://127.0.0.1:2380: connection refused"}
 		return r
 	}
-	r.Status.ClusterID, r.Cluster = 0x6f0216a79109344e, in.cluster(health.Glance)
+	r.Status.ClusterID, r.Cluster = 0x6f0216a79109344e, in.cluster(health.DepthStatus)
 	for _, m := range in.members {
 		r.Stats.Requests = append(r.Stats.Requests, admin.RequestCount{API: "grpc", Method: "etcdserverpb.KV/Range", Result: "OK", Member: m.Name, Count: 128422})
 		r.Stats.MemberConnections = append(r.Stats.MemberConnections, admin.ConnectionCount{Member: m.Name, Protocol: "http2", Count: 2})

@@ -39,12 +39,12 @@ func ReadRegistry(ctx context.Context, config Config) (*Registry, error) {
 		return nil, err
 	}
 	defer service.close()
-	return look(ctx, service)
+	return fetchRegistry(ctx, service)
 }
 
 type registryService interface {
-	// look reads the registry. A *RegistryError is permanent.
-	look(ctx context.Context) (*Registry, error)
+	// fetch reads the registry. A *RegistryError is permanent.
+	fetch(ctx context.Context) (*Registry, error)
 	// await blocks until the registry may have changed since the last call of look.
 	await(ctx context.Context)
 	close()
@@ -57,12 +57,12 @@ func newRegistryService(config Config, byURL bool) (registryService, error) {
 	return &tokenRegistry{config: config, endpoints: config.DiscoveryEndpoints}, nil
 }
 
-// look reads a registry within sourceTimeout. The error is a *RegistryError, or describes only the
+// fetchRegistry reads a registry within sourceTimeout. The error is a *RegistryError, or describes only the
 // cause, in one line.
-func look(ctx context.Context, service registryService) (*Registry, error) {
+func fetchRegistry(ctx context.Context, service registryService) (*Registry, error) {
 	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
 	defer cancel()
-	registry, err := service.look(ctx)
+	registry, err := service.fetch(ctx)
 	if err != nil && !errors.As(err, new(*RegistryError)) {
 		err = errors.New(remote.Cause(err))
 	}
@@ -77,7 +77,7 @@ func (s *search) readRegistry(ctx context.Context, source *Source) error {
 		return err
 	}
 	defer service.close()
-	if source.Registry, err = look(ctx, service); err != nil {
+	if source.Registry, err = fetchRegistry(ctx, service); err != nil {
 		return err
 	}
 	if err := s.awaitBootstrap(ctx, source, service); err != nil {
@@ -89,9 +89,9 @@ func (s *search) readRegistry(ctx context.Context, source *Source) error {
 }
 
 const (
-	bootstrapPause    = 200 * time.Millisecond // minimum time between two reads of a registry that isn't full yet; doubles after each failed read
-	maxBootstrapPause = 5 * time.Second        // longest pause after failed reads
-	bootstrapLook     = 10 * time.Second       // how long to wait for an event from the service before the registry is read again
+	bootstrapPause        = 200 * time.Millisecond // minimum time between two reads of a registry that isn't full yet; doubles after each failed read
+	maxBootstrapPause     = 5 * time.Second        // longest pause after failed reads
+	bootstrapPollInterval = 10 * time.Second       // how long to wait for an event from the service before the registry is read again
 )
 
 // awaitBootstrap reads the registry again after each change, until the cluster has bootstrapped.
@@ -106,9 +106,9 @@ func (s *search) awaitBootstrap(ctx context.Context, source *Source, service reg
 		waitCtx, cancel = context.WithTimeout(ctx, limit)
 	}
 	defer cancel()
-	trouble, minPause := "", bootstrapPause
+	lastError, minPause := "", bootstrapPause
 	for !source.Registry.Bootstrapped() {
-		waiting := &WaitingError{source.Name, source.Registry.Progress() + trouble}
+		waiting := &WaitingError{source.Name, source.Registry.Progress() + lastError}
 		if limit < 0 {
 			return waiting
 		}
@@ -116,8 +116,8 @@ func (s *search) awaitBootstrap(ctx context.Context, source *Source, service reg
 			s.config.Waiting(waiting)
 		}
 		pause := time.After(minPause)
-		if trouble == "" {
-			eventCtx, cancel := context.WithTimeout(waitCtx, bootstrapLook)
+		if lastError == "" {
+			eventCtx, cancel := context.WithTimeout(waitCtx, bootstrapPollInterval)
 			service.await(eventCtx)
 			cancel()
 		}
@@ -126,15 +126,15 @@ func (s *search) awaitBootstrap(ctx context.Context, source *Source, service reg
 		case <-waitCtx.Done():
 			return waiting
 		}
-		registry, err := look(ctx, service)
+		registry, err := fetchRegistry(ctx, service)
 		var final *RegistryError
 		switch {
 		case errors.As(err, &final) && final.ofToken:
 			return err
 		case err != nil:
-			trouble, minPause = ", "+err.Error(), min(2*minPause, maxBootstrapPause)
+			lastError, minPause = ", "+err.Error(), min(2*minPause, maxBootstrapPause)
 		default:
-			trouble, minPause, source.Registry = "", bootstrapPause, registry
+			lastError, minPause, source.Registry = "", bootstrapPause, registry
 		}
 	}
 	return nil

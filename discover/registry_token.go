@@ -36,10 +36,10 @@ func (r *tokenRegistry) close() {
 	}
 }
 
-func (r *tokenRegistry) look(ctx context.Context) (*Registry, error) {
+func (r *tokenRegistry) fetch(ctx context.Context) (*Registry, error) {
 	var causes []string
 	for untried := len(r.endpoints); untried > 0; untried-- {
-		registry, err := r.lookAtFirst(ctx, untried)
+		registry, err := r.fetchFromFirst(ctx, untried)
 		if err == nil || errors.As(err, new(*RegistryError)) {
 			return registry, err
 		}
@@ -50,9 +50,9 @@ func (r *tokenRegistry) look(ctx context.Context) (*Registry, error) {
 	return nil, errors.New(strings.Join(causes, "; "))
 }
 
-// lookAtFirst reads the registry at the first endpoint. All untried endpoints share the remaining
+// fetchFromFirst reads the registry at the first endpoint. All untried endpoints share the remaining
 // time.
-func (r *tokenRegistry) lookAtFirst(ctx context.Context, untried int) (*Registry, error) {
+func (r *tokenRegistry) fetchFromFirst(ctx context.Context, untried int) (*Registry, error) {
 	deadline, _ := ctx.Deadline()
 	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/time.Duration(untried))
 	defer cancel()

@@ -78,7 +78,7 @@ type keyNode struct {
 	CreatedIndex uint64    `json:"createdIndex"`
 }
 
-func (r *urlRegistry) look(ctx context.Context) (*Registry, error) {
+func (r *urlRegistry) fetch(ctx context.Context) (*Registry, error) {
 	dir, err := r.get(ctx, "", nil)
 	if err != nil {
 		return nil, err

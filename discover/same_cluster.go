@@ -34,7 +34,7 @@ func (s *search) whyIgnored(a *PeerAnswer) (why prose.Text) {
 		return ""
 	}
 	if isLast {
-		why = whyNotNamed(s.sources, a.ClusterID, listed)
+		why = whyClusterMayDiffer(s.sources, a.ClusterID, listed)
 	}
 	if why == "" && s.config.Expected != nil && (s.trying == SourceInitialCluster || s.trying == SourceEndpoints) {
 		why = s.config.Expected.WhyNot(a.URL, listed)
@@ -58,8 +58,8 @@ func machineOf(raw string) string {
 	return u.Hostname()
 }
 
-// whyNotNamed returns why the cluster at ETCD_ENDPOINTS may be another one than that of the failed sources, or "".
-func whyNotNamed(sources []Source, id member.ClusterID, listed []member.Member) prose.Text {
+// whyClusterMayDiffer returns why the cluster at ETCD_ENDPOINTS may be different from that of the failed sources, or "".
+func whyClusterMayDiffer(sources []Source, id member.ClusterID, listed []member.Member) prose.Text {
 	why := "shows its members only after a login"
 	for _, m := range listed {
 		why = "has no peer URL that identifies it as the configured one"

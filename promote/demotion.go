@@ -114,7 +114,7 @@ func (p *Promoter) leave(ctx context.Context) (err error) {
 	ctx, cancel := p.whileEtcdRuns(ctx) // the cluster may need its vote
 	defer cancel(nil)
 	drain.ForwardSockets(ctx, p.ClientURLs[0])
-	drain.LookForWatches(ctx)
+	drain.DetectWatches(ctx)
 	if err := etcd.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}

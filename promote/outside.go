@@ -153,7 +153,7 @@ func (p *Promoter) stopOutside(ctx context.Context) error {
 // hasQuorumWithout reports whether this machine's member is known to be free to stop.
 func (p *Promoter) hasQuorumWithout(ctx context.Context) bool {
 	list, err := p.Follower.RefreshAll(ctx, remote.Credentials{})
-	verdict := health.Judge(new(health.Collector).Collect(ctx, p.Follower.Inspector(remote.Credentials{}), list, health.Listen))
+	verdict := health.Judge(new(health.Collector).Collect(ctx, p.Follower.Inspector(remote.Credentials{}), list, health.DepthHeartbeats))
 	own := verdict.Members.ByID(p.journal.MemberID)
 	return err == nil && own != nil && verdict.MayStop(*own).MayStop
 }

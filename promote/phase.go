@@ -23,7 +23,7 @@ const (
 )
 
 // phases says what depends on the phase. For etcd 3.4, see journal.rules.
-var phases = map[Phase]rules{
+var phases = map[Phase]phaseRules{
 	// parts that run, after a restart, --continue, --abort, if etcd exits
 	PhaseProxy:      {proxyPart, waits, refuses, refuses, staysDown},
 	PhasePlanned:    {proxyPart, waits, promotes, undoes, staysDown},
@@ -39,8 +39,8 @@ var phases = map[Phase]rules{
 	PhaseLeft:       {proxyPart, demotes, demotes, demotes, staysDown},
 }
 
-// rules are a row of phases.
-type rules struct {
+// phaseRules say which parts run in a phase, and what a restart, --continue, --abort and the exit of etcd do then.
+type phaseRules struct {
 	runs                           parts
 	onRestart, onContinue, onAbort action
 	onExit                         exitRule
@@ -77,7 +77,7 @@ const (
 )
 
 // rules returns the row of the current phase, adapted to the member's etcd. j may be nil.
-func (j *journal) rules() rules {
+func (j *journal) rules() phaseRules {
 	r := phases[j.phase()]
 	switch {
 	case j.outside() != nil:

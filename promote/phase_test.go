@@ -29,7 +29,7 @@ func (h history) lastIndex(entry string) int {
 	return -1
 }
 
-func (h history) rules() (r rules) {
+func (h history) rules() (r phaseRules) {
 	removed := h.has("undo removed")
 	if !h.isMember() {
 		r.runs |= proxyPart

@@ -66,7 +66,7 @@ func (p *Promoter) successor(ctx context.Context, id member.MemberID) (member.Me
 // judge returns the verdict from one answer of each member. It is quick, because clients may be waiting.
 func (p *Promoter) judge(ctx context.Context, members []member.Member) *health.Verdict {
 	rows := p.Follower.Inspector(p.cluster.Login).Inspect(ctx, members)
-	return health.Judge(health.Evidence{At: time.Now(), Depth: health.Glance, Members: rows})
+	return health.Judge(health.Evidence{At: time.Now(), Depth: health.DepthStatus, Members: rows})
 }
 
 // pause holds the requests of the proxy's clients while f changes the leader.

@@ -23,7 +23,7 @@ const prepareTimeout = 2 * time.Second
 // machines' proxies can't foresee. So it is made to hand over just after it has begun to stop, while they hold their
 // writes. With auth, that needs a password, and etcd is simply stopped.
 func (p *Promoter) stopMember(ctx context.Context) error {
-	drain, next := p.prepareChange(ctx)
+	drain, next := p.prepareLeaderTransfer(ctx)
 	if drain == nil {
 		return p.etcd.Stop(ctx, stopGrace)
 	}
@@ -38,8 +38,9 @@ func (p *Promoter) stopMember(ctx context.Context) error {
 	return <-stopped
 }
 
-// prepareChange returns nil unless this machine's member leads, and another one can.
-func (p *Promoter) prepareChange(ctx context.Context) (*cluster.Drain, member.MemberID) {
+// prepareLeaderTransfer chooses the next leader, and opens the drain that keeps etcd running during the transfer.
+// It returns nil if this machine's member isn't the leader, or if no other member can take over.
+func (p *Promoter) prepareLeaderTransfer(ctx context.Context) (*cluster.Drain, member.MemberID) {
 	if p.Phase() != PhaseMember || !p.etcd.IsRunning() {
 		return nil, 0
 	}

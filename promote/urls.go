@@ -84,7 +84,7 @@ func listenURLs(advertised []string) []string {
 			raw = Scheme(raw) + "://0.0.0.0:" + port
 		}
 		if !anyCovers(urls, raw) {
-			urls = append(slices.DeleteFunc(urls, func(other string) bool { return covers(raw, other) }), raw)
+			urls = append(slices.DeleteFunc(urls, func(other string) bool { return listensAt(raw, other) }), raw)
 		}
 	}
 	return urls
@@ -132,7 +132,7 @@ func needsAddress(proxyURLs []string, advertised string) bool {
 
 // Listeners returns the URLs in listen at which connections to an advertised URL may arrive.
 func Listeners(listen []string, advertised string) []string {
-	found := slices.DeleteFunc(slices.Clone(listen), func(one string) bool { return !covers(one, advertised) })
+	found := slices.DeleteFunc(slices.Clone(listen), func(one string) bool { return !listensAt(one, advertised) })
 	if _, ip, _ := split(advertised); len(found) > 0 || ip.IsValid() && !isElsewhere(advertised) {
 		return found
 	}
@@ -174,11 +174,11 @@ func without(urls, others []string) []string {
 }
 
 func anyCovers(listen []string, advertised string) bool {
-	return slices.ContainsFunc(listen, func(one string) bool { return covers(one, advertised) })
+	return slices.ContainsFunc(listen, func(one string) bool { return listensAt(one, advertised) })
 }
 
-// covers reports whether a program that listens on the first URL can be reached at the second one.
-func covers(listen, advertised string) bool {
+// listensAt reports whether a program that listens on the first URL can be reached at the second one.
+func listensAt(listen, advertised string) bool {
 	host, ip, port := split(listen)
 	toHost, toIP, toPort := split(advertised)
 	from := scope(listen)

@@ -18,7 +18,7 @@ import (
 func (s *Server) CheckMembers() { s.director.Report(state.CheckNow{}) }
 
 // Evidence returns what the server has seen of the cluster.
-func (s *Server) Evidence() member.ClusterSightings {
+func (s *Server) Evidence() member.ClusterHistory {
 	seen := s.director.Evidence()
 	seen.Space = s.counters.Outcomes.Space.Evidence()
 	return seen

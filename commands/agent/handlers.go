@@ -115,7 +115,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	}
 	report.OwnFailure = h.failure.Load()
 	if ctx.Err() == nil { // otherwise, the members only seem to be unreachable
-		var seen member.ClusterSightings
+		var seen member.ClusterHistory
 		if s := h.server.Load(); s != nil {
 			seen = s.Evidence()
 		}
@@ -134,7 +134,7 @@ func (h *handlers) addSearchFailure(e *health.Evidence) {
 // slow if members hang or are far away. If the list has changed, it asks again.
 func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, depth health.Depth) health.Evidence {
 	last, wait := h.follower.Last(), refreshWait
-	if depth == health.Listen {
+	if depth == health.DepthHeartbeats {
 		wait *= 3
 	}
 	refreshed := make(chan error, 1)
@@ -142,7 +142,7 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 	defer done()
 	go func() { // after an error, the last list stays
 		var err error
-		if depth == health.Glance {
+		if depth == health.DepthStatus {
 			_, _ = h.follower.Refresh(refreshing)
 		} else {
 			_, err = h.follower.RefreshAll(refreshing, inspector.Login)
@@ -156,7 +156,7 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 		h.refresh(ctx) // otherwise the proxy would report on the old list
 		return h.collector.Collect(ctx, inspector, now, depth)
 	}
-	evidence.OldList = depth != health.Glance && (len(refreshed) == 0 || <-refreshed != nil)
+	evidence.OldList = depth != health.DepthStatus && (len(refreshed) == 0 || <-refreshed != nil)
 	return evidence
 }
 

@@ -34,7 +34,7 @@ func (h *handlers) change(ctx context.Context, action control.Action, r control.
 	switch action {
 	case control.Propose:
 		r.Etcd = cmp.Or(r.Etcd, h.conf.MemberEtcd)
-		return preflight.Run(ctx, p, r.Request, preflight.Options{User: r.User, IsDryRun: r.DryRun, Depth: health.Glance})
+		return preflight.Run(ctx, p, r.Request, preflight.Options{User: r.User, IsDryRun: r.DryRun, Depth: health.DepthStatus})
 	case control.Continue:
 		return nil, p.Continue(r.Options)
 	case control.Abort:
@@ -47,9 +47,9 @@ func (h *handlers) change(ctx context.Context, action control.Action, r control.
 }
 
 func checkAndBegin(ctx context.Context, p *promote.Promoter, action control.Action, r control.ChangeRequest) (*preflight.Preview, error) {
-	depth := health.Listen
+	depth := health.DepthHeartbeats
 	if action == control.Preview && !r.DryRun { // Start checks again
-		depth = health.Look
+		depth = health.DepthLinks
 	}
 	preview, err := preflight.Run(ctx, p, r.Request, preflight.Options{User: r.User, IsDryRun: r.DryRun, Waits: r.Waits, Depth: depth, Environ: r.Environ})
 	switch {

@@ -97,7 +97,7 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 	diskErr := datadir.DiskError(err.Error())
 	switch {
 	case errors.As(err, &failure):
-		if failure.Code != console.ExitFailed && !failure.MayResolve {
+		if failure.Code != console.ExitFailed && !failure.Retryable {
 			retryTimeout = 0
 		}
 		return retryTimeout, err

@@ -114,7 +114,7 @@ func (a *agent) askMembership(ctx context.Context, entries control.MemberPorts) 
 	if !slices.ContainsFunc(entries, now.lacks) {
 		return now
 	}
-	rows := new(health.Collector).Collect(ctx, sources.Inspector(), now.List, health.Glance).Members
+	rows := new(health.Collector).Collect(ctx, sources.Inspector(), now.List, health.DepthStatus).Members
 	for _, m := range rows.Answering() {
 		now.answering = append(now.answering, m.ID)
 	}

@@ -21,9 +21,9 @@ import (
 	"etcdops/promote/preflight"
 )
 
-// dialogue controls and shows a promotion or demotion. The variables or the JSON document are
+// command controls and shows a promotion or demotion. The variables or the JSON document are
 // written to standard output, everything else to standard error.
-type dialogue struct {
+type command struct {
 	control.Change
 	env    *console.Console
 	finder lookup.Finder
@@ -62,7 +62,7 @@ func run(ctx context.Context, finder lookup.Finder, opts *Options, change attemp
 	if opts.Continue && opts.Abort {
 		return console.UsageError("use one of them", "--continue and --abort contradict each other")
 	}
-	d := &dialogue{Change: control.ChangeOf(opts.Request.Demote), env: finder.Console, finder: finder, opts: opts}
+	d := &command{Change: control.ChangeOf(opts.Request.Demote), env: finder.Console, finder: finder, opts: opts}
 	if d.proxy, err = finder.Agent(ctx, opts.DataDir); err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func withFlags(hint prose.Text, flags string) prose.Text {
 
 // start shows the plan of a new change, asks for confirmation, and follows the change. Like resume and
 // follow, it returns the state at the end. That is nil after an error or a dry run.
-func (d *dialogue) start(ctx context.Context, show func(*preflight.Preview)) (_ *control.State, err error) {
+func (d *command) start(ctx context.Context, show func(*preflight.Preview)) (_ *control.State, err error) {
 	if err := d.logIn(ctx); err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (d *dialogue) start(ctx context.Context, show func(*preflight.Preview)) (_ 
 }
 
 // resume follows, continues or aborts a change that another command has started.
-func (d *dialogue) resume(ctx context.Context, state *control.State) (_ *control.State, err error) {
+func (d *command) resume(ctx context.Context, state *control.State) (_ *control.State, err error) {
 	d.showState(state)
 	switch {
 	case d.opts.DryRun:
@@ -141,7 +141,7 @@ func (d *dialogue) resume(ctx context.Context, state *control.State) (_ *control
 }
 
 // logIn reads the password of --user, once. Without that flag, etcdctl's login may count.
-func (d *dialogue) logIn(ctx context.Context) (err error) {
+func (d *command) logIn(ctx context.Context) (err error) {
 	if d.hasLogin {
 		return nil
 	}
@@ -152,7 +152,7 @@ func (d *dialogue) logIn(ctx context.Context) (err error) {
 	return err
 }
 
-func (d *dialogue) begin(ctx context.Context, action control.Action) (*control.State, error) {
+func (d *command) begin(ctx context.Context, action control.Action) (*control.State, error) {
 	if err := d.confirm(ctx, "Continue?"); err != nil {
 		return nil, err
 	}
@@ -164,7 +164,7 @@ func (d *dialogue) begin(ctx context.Context, action control.Action) (*control.S
 }
 
 // ask sends an action to the agent. Only control.Preview and control.Discard have a result.
-func (d *dialogue) ask(ctx context.Context, action control.Action) (*preflight.Preview, error) {
+func (d *command) ask(ctx context.Context, action control.Action) (*preflight.Preview, error) {
 	answer, err := d.client.Change(ctx, action, control.ChangeRequest{
 		Request: d.opts.Request, Options: promote.Options{User: d.login, StallTimeout: d.opts.StallTimeout},
 		DryRun: d.opts.DryRun, Waits: d.opts.Wait > 0, Environ: plan.VariableNames(d.opts.Environ),
@@ -188,7 +188,7 @@ func (d *dialogue) ask(ctx context.Context, action control.Action) (*preflight.P
 }
 
 // follow shows the agent's progress until its operation has ended.
-func (d *dialogue) follow(ctx context.Context) (*control.State, error) {
+func (d *command) follow(ctx context.Context) (*control.State, error) {
 	defer d.endLine()
 	for {
 		state, err := d.state(ctx)
@@ -220,7 +220,7 @@ func (d *dialogue) follow(ctx context.Context) (*control.State, error) {
 	}
 }
 
-func (d *dialogue) state(ctx context.Context) (*control.State, error) {
+func (d *command) state(ctx context.Context) (*control.State, error) {
 	state, err := d.client.State(ctx)
 	if err == nil {
 		d.reopeningPID, d.phase, d.plan = state.ReopeningPID, state.Phase, cmp.Or(state.Plan, d.plan)
@@ -232,11 +232,11 @@ func proxyEnded() error {
 	return console.Fail(console.ExitHalfway, errors.New("the proxy has exited"), "start it again with the same flags as before, then repeat this command")
 }
 
-// lastLook is how long an interrupted command waits for the current phase.
-const lastLook = time.Second
+// finalStatusTimeout is how long an interrupted command waits for the current phase.
+const finalStatusTimeout = time.Second
 
-func (d *dialogue) interrupted(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLook)
+func (d *command) interrupted(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalStatusTimeout)
 	defer cancel()
 	_, _ = d.state(ctx) // otherwise, the last known phase counts
 	hint := prose.Text("run this command again to see the progress")
@@ -248,12 +248,12 @@ func (d *dialogue) interrupted(ctx context.Context) error {
 }
 
 // restarted returns the error for a change that has stopped half-way without an error.
-func (d *dialogue) restarted() error {
+func (d *command) restarted() error {
 	return console.Fail(console.ExitHalfway, errors.New("the proxy was restarted, which interrupted the "+d.Noun), d.ContinueHint(d.phase))
 }
 
 // undone ends a command whose change was undone. That is only a success with --abort.
-func (d *dialogue) undone(name string, state *control.State) error {
+func (d *command) undone(name string, state *control.State) error {
 	if err := d.document(name, state); err != nil || d.opts.Abort {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 // Demote starts a demotion. If one is already in progress, it continues it, undoes it or shows its progress.
 func Demote(ctx context.Context, finder lookup.Finder, opts *Options) error {
 	opts.Request = promote.Request{Demote: true}
-	err := run(ctx, finder, opts, (*dialogue).demote)
+	err := run(ctx, finder, opts, (*command).demote)
 	if errors.Is(err, lookup.ErrNoProxy) {
 		return console.Fail(console.ExitNoProxy, err, "if it has exited, "+lookup.StartAgain+
 			"; for a member that wasn't made with proxy promote, run: `etcdops etcdctl member remove ID`; then start a proxy with the member's data directory and --discard-data")
@@ -22,7 +22,7 @@ func Demote(ctx context.Context, finder lookup.Finder, opts *Options) error {
 	return err
 }
 
-func (d *dialogue) demote(ctx context.Context, state *control.State) (err error) {
+func (d *command) demote(ctx context.Context, state *control.State) (err error) {
 	switch isResumed := d.opts.Continue || d.opts.Abort; {
 	case state.Phase == promote.PhaseProxy && d.opts.Abort:
 		return refusal("see the members with: `etcdops proxy members`", "no demotion is in progress: this machine is a proxy")
@@ -62,7 +62,7 @@ func (d *dialogue) demote(ctx context.Context, state *control.State) (err error)
 }
 
 // discard deletes the data that demotions have kept.
-func (d *dialogue) discard(ctx context.Context) error {
+func (d *command) discard(ctx context.Context) error {
 	answer, err := d.ask(ctx, control.Discard)
 	if err == nil && (answer == nil || !answer.Unchanged) { // agents up to 0f07a4c5 don't tell
 		d.changed = true

@@ -27,7 +27,7 @@ import (
 // --stage env, or the release ba54547 has.
 
 // showManualSteps says how to go on after --stage env. Agents up to 0f07a4c5 report neither the owner nor etcdctl's flags.
-func (d *dialogue) showManualSteps(id member.MemberID, variables promote.Variables) {
+func (d *command) showManualSteps(id member.MemberID, variables promote.Variables) {
 	dir, etcdctl := d.plan.DataDir, cmp.Or(d.preview.Etcdctl, console.Quote("etcdctl", "--endpoints", d.preview.Endpoint))
 	if len(d.preview.Notes) > 0 { // the variables may have pushed them off the screen
 		d.sayf("%s", d.env.Err.Warn.Sprint("First read the notes in the plan above: etcd may need more settings."))
@@ -48,7 +48,7 @@ func (d *dialogue) showManualSteps(id member.MemberID, variables promote.Variabl
 
 // withoutAgent answers "proxy promote" from a data directory in which no agent is running. It returns
 // lookup.ErrNoProxy unless there is such a member.
-func (d *dialogue) withoutAgent(ctx context.Context) error {
+func (d *command) withoutAgent(ctx context.Context) error {
 	o := d.opts
 	if o.DataDir == "" || o.Abort || o.Request.Demote || o.Request.AddOnly {
 		return lookup.ErrNoProxy
@@ -60,7 +60,7 @@ func (d *dialogue) withoutAgent(ctx context.Context) error {
 }
 
 // showOutside is the part of withoutAgent that runs as the owner of the data directory, which it reaches at dir.
-func (d *dialogue) showOutside(ctx context.Context, dir string) error {
+func (d *command) showOutside(ctx context.Context, dir string) error {
 	o := d.opts
 	state, outside, _ := promote.ReadState(dir)
 	isAskedFor := func(name string) bool { return o.Request.Name == "" || o.Request.Name == name }
@@ -83,7 +83,7 @@ func (d *dialogue) showOutside(ctx context.Context, dir string) error {
 
 // resumeStaged runs --abort or --continue after --stage env. If nobody has started the member, --continue
 // promotes it as usual.
-func (d *dialogue) resumeStaged(ctx context.Context, staged *promote.Staged) (err error) {
+func (d *command) resumeStaged(ctx context.Context, staged *promote.Staged) (err error) {
 	if name := d.opts.Request.Name; name != "" && name != staged.Name {
 		return refusal("leave out the name", "--stage env has added %s, not %s", staged.Name, name)
 	}
@@ -108,7 +108,7 @@ func (d *dialogue) resumeStaged(ctx context.Context, staged *promote.Staged) (er
 var errNotStarted = errors.New("the member hasn't started")
 
 // finishStaged asks the cluster what has become of a staged member, and returns nil if it is a voter.
-func (d *dialogue) finishStaged(ctx context.Context, staged *promote.Staged) (err error) {
+func (d *command) finishStaged(ctx context.Context, staged *promote.Staged) (err error) {
 	if err := d.logIn(ctx); err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (d *dialogue) finishStaged(ctx context.Context, staged *promote.Staged) (er
 	if err != nil {
 		return err
 	}
-	report, err := d.finder.Endpoints(conf, staged.Endpoints, d.login).Members(ctx, lookup.Question{Depth: health.Glance})
+	report, err := d.finder.Endpoints(conf, staged.Endpoints, d.login).Members(ctx, lookup.Question{Depth: health.DepthStatus})
 	if err != nil {
 		return err
 	}

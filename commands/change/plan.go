@@ -15,7 +15,7 @@ import (
 )
 
 // showPromotionPlan shows what a promotion will do.
-func (d *dialogue) showPromotionPlan(preview *preflight.Preview) {
+func (d *command) showPromotionPlan(preview *preflight.Preview) {
 	plan, now := preview.Plan, preview.Members
 	members := func(n int) string { return english.Plural(n, "member", "") + "; " + survives(n) }
 	var rows []console.Definition
@@ -50,9 +50,9 @@ func (d *dialogue) showPromotionPlan(preview *preflight.Preview) {
 }
 
 // isBrief reports whether the plan must share a screen with the steps.
-func (d *dialogue) isBrief() bool { return d.env.StderrWidth > 0 && !d.opts.DryRun }
+func (d *command) isBrief() bool { return d.env.StderrWidth > 0 && !d.opts.DryRun }
 
-func (d *dialogue) settingsRows(preview *preflight.Preview) (rows []console.Definition) {
+func (d *command) settingsRows(preview *preflight.Preview) (rows []console.Definition) {
 	if plan := preview.Plan; len(plan.Inherited) > 0 {
 		rows = append(rows, row("takes over", strings.Join(asFlags(plan.Inherited), " ")+" from the other members"))
 	}
@@ -81,7 +81,7 @@ func asFlags(settings map[string]string) (flags []string) {
 	return flags
 }
 
-func (d *dialogue) showDemotionPlan(preview *preflight.Preview) {
+func (d *command) showDemotionPlan(preview *preflight.Preview) {
 	plan, now := preview.Plan, preview.Members
 	d.sayf("%s leaves cluster %s, which shrinks from %d to %d members.\n", plan.Name, plan.ClusterID, now, now-1)
 	data := "deleted"
@@ -96,7 +96,7 @@ func (d *dialogue) showDemotionPlan(preview *preflight.Preview) {
 }
 
 // showRows shows the table of a plan.
-func (d *dialogue) showRows(rows []console.Definition) {
+func (d *command) showRows(rows []console.Definition) {
 	if d.through != "" {
 		rows = append([]console.Definition{row("through", d.through)}, rows...)
 	}

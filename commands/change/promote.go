@@ -23,10 +23,10 @@ func Promote(ctx context.Context, finder lookup.Finder, opts *Options) error {
 	if err := opts.check(); err != nil {
 		return err
 	}
-	return run(ctx, finder, opts, (*dialogue).promote)
+	return run(ctx, finder, opts, (*command).promote)
 }
 
-func (d *dialogue) promote(ctx context.Context, state *control.State) (err error) {
+func (d *command) promote(ctx context.Context, state *control.State) (err error) {
 	if state.Staged != nil && !state.Running && (d.opts.Continue || d.opts.Abort) {
 		return d.resumeStaged(ctx, state.Staged)
 	}
@@ -73,7 +73,7 @@ func (d *dialogue) promote(ctx context.Context, state *control.State) (err error
 
 // missingValues returns the error for a request without a name or a peer URL. It names all that is missing, and has
 // the agent's proposal. An agent has none if it knows no cluster, or is from an earlier release.
-func (d *dialogue) missingValues(ctx context.Context) error {
+func (d *command) missingValues(ctx context.Context) error {
 	if err := d.logIn(ctx); err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (d *dialogue) missingValues(ctx context.Context) error {
 	return console.WithReason(console.ReasonMissingValues, console.UsageError(hint, "%s", problem))
 }
 
-func (d *dialogue) finishPromotion(state *control.State) error {
+func (d *command) finishPromotion(state *control.State) error {
 	done := d.env.Err.Good.Sprint("✓")
 	switch {
 	case state.Phase.IsMember():
@@ -122,7 +122,7 @@ type Expected struct {
 }
 
 // checkExpected returns an error if the plan isn't as expected.
-func (d *dialogue) checkExpected(ctx context.Context, want Expected) error {
+func (d *command) checkExpected(ctx context.Context, want Expected) error {
 	if len(want.ListenURLs) == 0 && !want.Service {
 		return nil
 	}

@@ -40,7 +40,7 @@ func severalReplaced() error {
 }
 
 // checkReplaced returns an error if --replace has two values, unless they are the name and the ID of one member.
-func (d *dialogue) checkReplaced(ctx context.Context, state *control.State) error {
+func (d *command) checkReplaced(ctx context.Context, state *control.State) error {
 	if len(d.opts.replaced) < 2 {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (d *dialogue) checkReplaced(ctx context.Context, state *control.State) erro
 	if err := d.logIn(ctx); err != nil {
 		return err
 	}
-	answer, err := d.client.Members(ctx, d.login, health.Glance)
+	answer, err := d.client.Members(ctx, d.login, health.DepthStatus)
 	if err != nil {
 		return d.proxy.Failure(ctx, err)
 	}

@@ -51,7 +51,7 @@ type Demotion struct {
 }
 
 // planned returns the Result of a dry run.
-func (d *dialogue) planned(preview *preflight.Preview) Result {
+func (d *command) planned(preview *preflight.Preview) Result {
 	r := Result{
 		State: StatePlanned, Plan: preview.Plan, MemberID: preview.MemberID, Variables: variableMap(preview.Variables),
 		Unset: preview.Variables.Unset, MustBeEqual: preview.MustBeEqual, Notes: preview.Notes,
@@ -62,7 +62,7 @@ func (d *dialogue) planned(preview *preflight.Preview) Result {
 	return r
 }
 
-func (d *dialogue) demotion(preview *preflight.Preview) *Demotion {
+func (d *command) demotion(preview *preflight.Preview) *Demotion {
 	demotion := &Demotion{VotersLeft: preview.Members - 1, ClosedClientURLs: preview.Closed}
 	if !d.opts.Discard {
 		demotion.KeptData = preview.Plan.DataDir + "/member." + preview.MemberID.String()
@@ -71,7 +71,7 @@ func (d *dialogue) demotion(preview *preflight.Preview) *Demotion {
 }
 
 // hasChanged reports whether an operation that has ended with this failure, or with none, has left a change behind.
-func (d *dialogue) hasChanged(failure *console.Failure) bool {
+func (d *command) hasChanged(failure *console.Failure) bool {
 	switch {
 	case failure == nil:
 		return d.preview == nil || !d.preview.Unchanged
@@ -82,7 +82,7 @@ func (d *dialogue) hasChanged(failure *console.Failure) bool {
 }
 
 // document prints the Result, if JSON is wanted.
-func (d *dialogue) document(name string, state *control.State) error {
+func (d *command) document(name string, state *control.State) error {
 	if d.opts.Output != console.FormatJSON {
 		return nil
 	}

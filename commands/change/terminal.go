@@ -20,12 +20,12 @@ import (
 
 const progressPause = 5 * time.Second // between two progress lines if there is no terminal
 
-func (d *dialogue) sayf(format string, args ...any) {
+func (d *command) sayf(format string, args ...any) {
 	d.endLine()
 	d.env.Sayf(format, args...)
 }
 
-func (d *dialogue) endLine() {
+func (d *command) endLine() {
 	if d.open {
 		fmt.Fprint(d.env.Stderr, "\r\033[K")
 		d.open = false
@@ -33,7 +33,7 @@ func (d *dialogue) endLine() {
 }
 
 // withCommands replaces the proposals in refusals with command lines in their hints.
-func (d *dialogue) withCommands(all []preflight.Refusal) []preflight.Refusal {
+func (d *command) withCommands(all []preflight.Refusal) []preflight.Refusal {
 	for i, r := range all {
 		if r.Proposal != nil {
 			d.proposed = true
@@ -43,7 +43,7 @@ func (d *dialogue) withCommands(all []preflight.Refusal) []preflight.Refusal {
 	return all
 }
 
-func (d *dialogue) refuse(preview *preflight.Preview) error {
+func (d *command) refuse(preview *preflight.Preview) error {
 	all, others := d.withCommands(preview.Refusals), preview.Refusals[1:]
 	if d.opts.Output == console.FormatJSON {
 		if err := d.env.PrintJSON(Result{State: StateRefused, Plan: preview.Plan, Refusals: all}); err != nil {
@@ -64,7 +64,7 @@ func (d *dialogue) refuse(preview *preflight.Preview) error {
 	return err
 }
 
-func (d *dialogue) confirm(ctx context.Context, question string) error {
+func (d *command) confirm(ctx context.Context, question string) error {
 	if d.opts.Yes || d.opts.Continue || d.opts.Abort {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (d *dialogue) confirm(ctx context.Context, question string) error {
 }
 
 // showState shows the state of a promotion or demotion that this command didn't start.
-func (d *dialogue) showState(state *control.State) {
+func (d *command) showState(state *control.State) {
 	what, how := d.Noun, "was interrupted"
 	switch {
 	case d.opts.Request.Demote:
@@ -89,7 +89,7 @@ func (d *dialogue) showState(state *control.State) {
 }
 
 // showSteps describes each step on a terminal. A pipe gets the steps' names, as in JSON.
-func (d *dialogue) showSteps(heading string, steps []string) {
+func (d *command) showSteps(heading string, steps []string) {
 	if d.env.StderrWidth > 0 {
 		for _, step := range steps {
 			d.sayf("  %s  %s", heading, promote.DescribeStep(step))
@@ -99,7 +99,7 @@ func (d *dialogue) showSteps(heading string, steps []string) {
 	}
 }
 
-func (d *dialogue) show(state *control.State) error {
+func (d *command) show(state *control.State) error {
 	if len(state.Variables.Set) > 0 && !d.printed && !d.opts.Abort && !d.opts.Request.Demote && !state.Phase.IsUndo() {
 		d.printed = true
 		d.showLines(state.Lines[:cmp.Or(state.AddedAt, len(state.Lines))])
@@ -125,7 +125,7 @@ func (d *dialogue) show(state *control.State) error {
 }
 
 // showLines shows those of the agent's lines that are new.
-func (d *dialogue) showLines(lines []string) {
+func (d *command) showLines(lines []string) {
 	for _, line := range lines[min(d.lines, len(lines)):] {
 		d.sayf("%s", line)
 	}
@@ -134,7 +134,7 @@ func (d *dialogue) showLines(lines []string) {
 
 // showVariables prints all variables for whoever will use them. A person who only follows the steps sees those that
 // "etcdctl member add" prints.
-func (d *dialogue) showVariables(variables promote.Variables) error {
+func (d *command) showVariables(variables promote.Variables) error {
 	d.endLine()
 	onTerminal := d.env.StdoutWidth > 0
 	wantsAll := d.opts.Output != console.FormatJSON && (!onTerminal || d.opts.Request.AddOnly || d.opts.HasEnvFormat)
@@ -151,7 +151,7 @@ func (d *dialogue) showVariables(variables promote.Variables) error {
 	return d.printVariables(variables)
 }
 
-func (d *dialogue) printVariables(variables promote.Variables) error {
+func (d *command) printVariables(variables promote.Variables) error {
 	return variables.Format(d.env.Stdout, d.opts.EnvFormat)
 }
 

@@ -39,7 +39,7 @@ func TestConfirm(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			env, stdout, _ := testEnv()
 			env.Stdin, env.StdinTTY = strings.NewReader(test.typed), test.terminal
-			err := (&dialogue{env: env, opts: &Options{Yes: test.yes}}).confirm(t.Context(), "Continue?")
+			err := (&command{env: env, opts: &Options{Yes: test.yes}}).confirm(t.Context(), "Continue?")
 			var failure *console.Failure
 			if refused := errors.As(err, &failure) && failure.Code == console.ExitRefused; refused != test.refused {
 				t.Errorf("got %v", err)
@@ -79,7 +79,7 @@ func TestConfirmIsInterrupted(t *testing.T) {
 	env.Stdin, env.StdinTTY = reader, true
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := (&dialogue{env: env, opts: &Options{}}).confirm(ctx, "Continue?"); !errors.Is(err, context.Canceled) {
+	if err := (&command{env: env, opts: &Options{}}).confirm(ctx, "Continue?"); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 	if want := "Continue? [y/N] \n"; stderr.String() != want {
@@ -94,7 +94,7 @@ func TestPlanFits(t *testing.T) {
 	plan := &promote.Plan{}
 	plan.PeerURLs = []string{"http://10.0.0.4:2380"}
 	plan.Binary = etcd.Binary{Version: "3.7.3", Path: "/opt/" + strings.Repeat("a", 50) + "/etcd", Args: []string{"etcd"}}
-	terminal := &dialogue{env: env, opts: &Options{}}
+	terminal := &command{env: env, opts: &Options{}}
 	terminal.showPromotionPlan(&preflight.Preview{Plan: plan, Members: 3})
 	if want := "/etcd\n              etcd\n  quorum"; !strings.Contains(stderr.String(), want) {
 		t.Errorf("%q is missing in\n%s", want, stderr)
@@ -124,7 +124,7 @@ func TestScreensOfPromote(t *testing.T) {
 		env, _, _ := testEnv()
 		env.Stdout, env.Stderr, env.StdoutWidth, env.StderrWidth = &screens, &screens, test.width, test.width
 		variables := promoter.Variables(plan, test.first+"=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380,m4=http://10.0.0.4:2380")
-		d := &dialogue{env: env, opts: &Options{EnvFormat: promote.FormatShell, HasEnvFormat: test.hasEnvFormat}, through: "the proxy at localhost:2379 (etcdops.service)"}
+		d := &command{env: env, opts: &Options{EnvFormat: promote.FormatShell, HasEnvFormat: test.hasEnvFormat}, through: "the proxy at localhost:2379 (etcdops.service)"}
 		d.showPromotionPlan(&preflight.Preview{Plan: plan, Members: 3, Unit: "etcdops.service", Variables: variables, MustBeEqual: []string{"--max-txn-ops=128"}})
 		state := &control.State{State: promote.State{Phase: promote.PhaseMember, Plan: plan, Variables: variables, Took: 3700 * time.Millisecond, AddedAt: 1, Lines: []string{
 			"added m4 as a learner (ae687868b10d0eb3)", "started etcd 3.7.3, process 260", "the other members can reach it",
@@ -142,7 +142,7 @@ func TestScreensOfPromote(t *testing.T) {
 func TestStepsOnATerminal(t *testing.T) {
 	env, _, stderr := testEnv()
 	env.StderrWidth = 80
-	terminal := &dialogue{Change: control.ChangeOf(false), env: env, opts: &Options{}}
+	terminal := &command{Change: control.ChangeOf(false), env: env, opts: &Options{}}
 	terminal.showState(&control.State{State: promote.State{
 		Phase: promote.PhaseMaybeVoter, Plan: &promote.Plan{Request: promote.Request{Name: "m4"}},
 		Done: []string{promote.StepAdd, promote.StepStart}, Left: []string{promote.StepCatchUp, promote.StepHandOver, promote.StepFinish},

@@ -20,7 +20,7 @@ import (
 const updateTimeout = 10 * time.Second
 
 // update stores other settings for this machine's member, and shows them.
-func (d *dialogue) update(ctx context.Context) error {
+func (d *command) update(ctx context.Context) error {
 	r := &d.opts.Request
 	if len(r.PeerURLs)+len(r.ListenPeerURLs)+len(r.AdvertiseClientURLs)+len(r.EtcdFlags)+len(r.Etcd) == 0 {
 		return console.UsageError("for example: `etcdops proxy promote --update -- --quota-backend-bytes=8000000000`", "--update needs URLs, --etcd, or etcd's flags after --")
@@ -48,7 +48,7 @@ func (d *dialogue) update(ctx context.Context) error {
 }
 
 // askUpdate asks the agent. If none is running, it does the agent's work.
-func (d *dialogue) askUpdate(ctx context.Context) (*control.ChangeAnswer, error) {
+func (d *command) askUpdate(ctx context.Context) (*control.ChangeAnswer, error) {
 	request := control.ChangeRequest{Request: d.opts.Request, DryRun: d.opts.DryRun}
 	answer, err := d.client.Change(ctx, control.Update, request)
 	if !control.IsNotRunning(err) || d.opts.DataDir == "" {
@@ -68,7 +68,7 @@ func isRestarting(answer *control.ChangeAnswer, err error) bool {
 		err == nil && errors.Is(answer.Cause.Err(), promote.ErrNotOpen)
 }
 
-func (d *dialogue) showUpdate(preview *preflight.Preview) {
+func (d *command) showUpdate(preview *preflight.Preview) {
 	plan := preview.Plan
 	d.sayf("%s %s these settings at its next start.\n", plan.Name, map[bool]string{true: "would get", false: "gets"}[d.opts.DryRun])
 	rows := []console.Definition{

@@ -16,10 +16,10 @@ const retryInterval = time.Second
 var errBusy = errors.New("another change is in the way")
 
 // attempt promotes or demotes, beginning in a state.
-type attempt func(*dialogue, context.Context, *control.State) error
+type attempt func(*command, context.Context, *control.State) error
 
 // repeat makes attempts until one doesn't return errBusy. Each has its own plan, because the members have changed.
-func (d *dialogue) repeat(ctx context.Context, state *control.State, change attempt) error {
+func (d *command) repeat(ctx context.Context, state *control.State, change attempt) error {
 	d.deadline = time.Now().Add(d.opts.Wait)
 	for request := d.opts.Request; ; d.opts.Request, d.lines = request, 0 {
 		err := change(d, ctx, state)
@@ -38,7 +38,7 @@ func (d *dialogue) repeat(ctx context.Context, state *control.State, change atte
 }
 
 // waitsFor reports whether --wait has time left for a problem that will end by itself, and tells the operator.
-func (d *dialogue) waitsFor(problem string) bool {
+func (d *command) waitsFor(problem string) bool {
 	hasTime := time.Now().Before(d.deadline)
 	switch {
 	case hasTime && problem != d.awaited:

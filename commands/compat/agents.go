@@ -32,7 +32,7 @@ func IsMember(mode string) bool { return strings.HasPrefix(mode, "member ") }
 
 // CompleteEvidence adds what these agents don't report.
 func CompleteEvidence(e *health.Evidence) {
-	e.At, e.Depth = time.Now(), health.Glance
+	e.At, e.Depth = time.Now(), health.DepthStatus
 	for n := range e.Members {
 		m := &e.Members[n]
 		// With an alarm, they don't read. The log grows slowly then, so a member that follows it is close to the leader.

@@ -213,7 +213,7 @@ func (c *Config) Bad(field any, hint prose.Text, problem string, args ...any) er
 // BadFile is like Bad, but for a file or directory that may become usable later. For example, a missing
 // file may be created, or a certificate may become valid when the clock is corrected after boot.
 func (c *Config) BadFile(field any, hint prose.Text, problem string, args ...any) error {
-	return console.MayResolve(c.Bad(field, hint, problem, args...))
+	return console.MarkRetryable(c.Bad(field, hint, problem, args...))
 }
 
 // ErrDates is wrapped by the error for a certificate that has expired, or isn't valid yet.

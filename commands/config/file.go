@@ -29,7 +29,7 @@ func parseFile(file Value, content []byte, readErr error, isMember bool) (Values
 	if unusable, ok := errors.AsType[*userfile.ContentError](readErr); ok {
 		return Values{}, console.UsageError(unusable.Hint, "%s: %w", file.Where, readErr)
 	} else if readErr != nil {
-		return Values{}, console.MayResolve(console.UsageError("use a YAML file that this user can read, with etcd's flag names as keys", "%s: %w", file.Where, readErr))
+		return Values{}, console.MarkRetryable(console.UsageError("use a YAML file that this user can read, with etcd's flag names as keys", "%s: %w", file.Where, readErr))
 	}
 	r := newFileReader(yamlfile.Parse(file.Text, content))
 	if isMember {

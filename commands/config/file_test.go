@@ -122,7 +122,7 @@ func TestRefusedFiles(t *testing.T) {
 	for text, want := range files {
 		_, path, err := settings{file: text}.read(t)
 		failure, ok := errors.AsType[*console.Failure](err)
-		if !ok || failure.Code != console.ExitUsage || failure.MayResolve || failure.Hint == "" || !strings.HasPrefix(failure.Message.String(), strings.ReplaceAll(want, "FILE", path)) {
+		if !ok || failure.Code != console.ExitUsage || failure.Retryable || failure.Hint == "" || !strings.HasPrefix(failure.Message.String(), strings.ReplaceAll(want, "FILE", path)) {
 			t.Errorf("%.80q: got %v, want %s", text, err, want)
 		}
 	}

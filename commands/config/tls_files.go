@@ -21,7 +21,7 @@ import (
 	"etcdops/discover/userfile"
 )
 
-// readPEM returns the parts of one kind in the file of a setting, in DER.
+// readPEM returns the DER content of the PEM blocks of one type in a setting's file.
 func (c *Config) readPEM(ctx context.Context, file *string, kind userfile.Kind, logger *slog.Logger) ([][]byte, error) {
 	content, err := c.readTLSFile(ctx, file, kind)
 	if err != nil {

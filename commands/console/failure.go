@@ -52,10 +52,10 @@ type Failure struct {
 	Hint    prose.Text `json:"hint"`             // what to type next; if empty, --help is suggested
 	Action  string     `json:"action,omitempty"` // the hint as a health.Action, if it is about the cluster
 
-	MayResolve bool `json:"-"` // the same command may work later, without a configuration change
-	shown      bool // the printed page already shows the error
-	advised    bool // and what to do
-	err        error
+	Retryable bool `json:"-"` // the same command may work later, without a configuration change
+	shown     bool // the printed page already shows the error
+	advised   bool // and what to do
+	err       error
 }
 
 func (f *Failure) Error() string { return f.Message.String() }
@@ -69,28 +69,28 @@ func Fail(code int, err error, hint prose.Text) error {
 	return &Failure{Code: code, Message: prose.OfError(err), Hint: hint, err: err}
 }
 
-// FailInCluster is Fail for a hint that programs can follow by its action.
-func FailInCluster(code int, err error, action string, hint prose.Text) error {
+// FailWithAction is Fail for a hint that programs can follow by its action.
+func FailWithAction(code int, err error, action string, hint prose.Text) error {
 	return &Failure{Code: code, Message: prose.OfError(err), Hint: hint, Action: action, err: err}
 }
 
-// FailShown is Fail for an error that the printed page already shows.
-func FailShown(code int, err error, hint prose.Text) error {
+// FailHintOnly is Fail for an error that the printed page already shows.
+func FailHintOnly(code int, err error, hint prose.Text) error {
 	return &Failure{Code: code, Message: prose.OfError(err), Hint: hint, err: err, shown: true}
 }
 
-// FailAdvised is Fail for an error for which the printed page also says what to do.
-func FailAdvised(code int, err error, hint prose.Text) error {
+// FailSilent is Fail for an error for which the printed page also says what to do.
+func FailSilent(code int, err error, hint prose.Text) error {
 	return &Failure{Code: code, Message: prose.OfError(err), Hint: hint, err: err, shown: true, advised: true}
 }
 
 // Exit returns an error that makes the program exit with a code and print nothing.
 func Exit(code int) error { return &Failure{Code: code} }
 
-// MayResolve sets the field MayResolve if err contains a *Failure.
-func MayResolve(err error) error {
+// Retryable sets the field Retryable if err contains a *Failure.
+func MarkRetryable(err error) error {
 	if failure, ok := errors.AsType[*Failure](err); ok {
-		failure.MayResolve = true
+		failure.Retryable = true
 	}
 	return err
 }

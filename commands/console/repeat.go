@@ -28,15 +28,15 @@ const (
 	progressInterval = 10 * time.Second
 )
 
-// errFinal marks an error for which Wait doesn't try again.
-var errFinal = errors.New("")
+// errPermanent marks an error for which Wait doesn't try again.
+var errPermanent = errors.New("")
 
-// Final returns an error like err, which waiting can't resolve.
-func Final(err error) error { return fmt.Errorf("%w%w", err, errFinal) }
+// Permanent returns an error like err, which waiting can't resolve.
+func Permanent(err error) error { return fmt.Errorf("%w%w", err, errPermanent) }
 
-func isFinal(err error) bool {
+func isPermanent(err error) bool {
 	failure, ok := errors.AsType[*Failure](err)
-	return ok && failure.Code == ExitUsage || errors.Is(err, errFinal) || errors.Is(err, os.ErrPermission)
+	return ok && failure.Code == ExitUsage || errors.Is(err, errPermanent) || errors.Is(err, os.ErrPermission)
 }
 
 // result is what an Attempt has printed and returned.
@@ -61,7 +61,7 @@ func (c *Console) Wait(ctx context.Context, limit time.Duration, attempt Attempt
 	defer cancel()
 	last := c.record(ctx, attempt)
 	said, saidAt := "", time.Time{}
-	for last.err != nil && !isFinal(last.err) && limited.Err() == nil {
+	for last.err != nil && !isPermanent(last.err) && limited.Err() == nil {
 		if reason := quote.OneLine(last.err.Error()); reason != said &&
 			(numbers.ReplaceAllString(reason, "") != numbers.ReplaceAllString(said, "") || time.Since(saidAt) >= progressInterval) {
 			c.Sayf("waiting: %s", quote.OneLine(prose.OfError(last.err)))
@@ -78,7 +78,7 @@ func (c *Console) Wait(ctx context.Context, limit time.Duration, attempt Attempt
 	switch {
 	case last.err != nil && ctx.Err() != nil:
 		return ctx.Err()
-	case last.err != nil && !isFinal(last.err):
+	case last.err != nil && !isPermanent(last.err):
 		c.Sayf("stopped waiting after %v", limit)
 	}
 	_, _ = last.stderr.WriteTo(c.Stderr)
@@ -98,7 +98,7 @@ func (c *Console) Watch(ctx context.Context, asJSON bool, attempt Attempt) error
 		switch {
 		case ctx.Err() != nil:
 			return Exit(ExitInterrupted)
-		case isFirst && isFinal(r.err):
+		case isFirst && isPermanent(r.err):
 			return r.err
 		}
 		c.ReleaseNotes()

@@ -31,7 +31,7 @@ func TestWait(t *testing.T) {
 			}
 			return behind(n)
 		}, "0", "waiting: m3 is 100,000 entries behind\nstopped waiting after 15.5s\n", 15500 * time.Millisecond},
-		"final": {func(context.Context, int) error { return Final(errors.New("wrong password")) }, "0", "", 0},
+		"final": {func(context.Context, int) error { return Permanent(errors.New("wrong password")) }, "0", "", 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var stdout, stderr strings.Builder

@@ -25,7 +25,7 @@ import (
 const (
 	quick = 10 * time.Second
 	slow  = 30 * time.Second // longer than it takes to ask distant members, or to run "etcd --version"
-	// listening is longer than it takes to collect evidence at the depth health.Listen.
+	// listening is longer than it takes to collect evidence at health.DepthHeartbeats.
 	listening = 2 * time.Minute
 )
 
@@ -61,16 +61,16 @@ func ChangeRoute(action Action) Route[ChangeRequest, ChangeAnswer] {
 type MembersRequest struct {
 	remote.Credentials
 	Depth       health.Depth `json:"depth"`
-	Fresh       bool         `json:"fresh,omitempty"`        // with health.Look, it stands for health.Check, which 056e7863 would take for a Glance
+	Fresh       bool         `json:"fresh,omitempty"`        // with health.DepthLinks, it stands for health.DepthFreshLinks, which 056e7863 would take for DepthStatus
 	MetricsURLs []string     `json:"metrics_urls,omitempty"` // see health.Inspector
 }
 
 // Wanted returns the depth that the command asks for.
 func (r MembersRequest) Wanted() health.Depth {
 	if r.Fresh {
-		return health.Check
+		return health.DepthFreshLinks
 	}
-	return cmp.Or(r.Depth, health.Glance)
+	return cmp.Or(r.Depth, health.DepthStatus)
 }
 
 // Members is the evidence about a cluster, and how the cluster was found.

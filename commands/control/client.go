@@ -73,12 +73,12 @@ func (c *Client) Report(ctx context.Context) (*admin.Report, error) {
 // Members makes the agent collect evidence. The user may be empty. An earlier release may answer at a lower depth.
 func (c *Client) Members(ctx context.Context, user remote.Credentials, depth health.Depth, metricsURLs ...string) (*Members, error) {
 	route := MembersRoute
-	if depth != health.Glance {
+	if depth != health.DepthStatus {
 		route.timeout = listening
 	}
 	request := MembersRequest{Credentials: user, Depth: depth, MetricsURLs: metricsURLs}
-	if depth == health.Check {
-		request.Depth, request.Fresh = health.Look, true
+	if depth == health.DepthFreshLinks {
+		request.Depth, request.Fresh = health.DepthLinks, true
 	}
 	answer, err := route.call(ctx, c, request)
 	if err == nil && answer.Depth == "" {

@@ -40,15 +40,15 @@ type cluster struct {
 }
 
 // await reads the cluster until neither usable nor objection returns an error, or the time is up. It ends at once
-// after an error for which Failure.MayResolve isn't set.
+// after an error for which Failure.Retryable isn't set.
 func (r *run) await(ctx context.Context, depth health.Depth, limit time.Duration, objection func() error) error {
 	defer r.progress.End()
-	for deadline := time.Now().Add(limit); ; depth = health.Listen { // only that settles doubts about a link
+	for deadline := time.Now().Add(limit); ; depth = health.DepthHeartbeats { // only that settles doubts about a link
 		err := r.read(ctx, depth)
 		if err == nil && objection != nil {
 			err = objection()
 		}
-		if !mayResolve(err) || depth == health.Listen && time.Now().After(deadline) {
+		if !isRetryable(err) || depth == health.DepthHeartbeats && time.Now().After(deadline) {
 			return err
 		}
 		if limit > 0 {
@@ -67,7 +67,7 @@ func (r *run) read(ctx context.Context, depth health.Depth) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil && r.cluster != nil: // it has answered before
-		return console.MayResolve(err)
+		return console.MarkRetryable(err)
 	case err != nil:
 		return err
 	case r.cluster != nil && answer.ClusterID != r.cluster.id:
@@ -94,14 +94,14 @@ func (c *cluster) usable() error {
 	case len(hidden) > 0:
 		return loginFailure(checkUserHint, fmt.Errorf("%s refuses the user %s: %s", hidden[0].Name, c.user.Name, hidden[0].Reason))
 	case len(plan.MayBeBlocked(c.Verdict)) > 0:
-		return console.MayResolve(refusal("run this command again when that member serves, or has been stopped",
+		return console.MarkRetryable(refusal("run this command again when that member serves, or has been stopped",
 			"no answer from %s, where a defragmentation may be running", plan.MayBeBlocked(c.Verdict).Names("and")))
 	case !c.HasQuorum():
-		return console.MayResolve(refusal(seeMembers, "no voter serves"))
+		return console.MarkRetryable(refusal(seeMembers, "no voter serves"))
 	}
 	for _, m := range c.voters() {
 		if m.DBSize == health.DBSizeUnknown { // with auth, it is asked for that after the read
-			return console.MayResolve(refusal(seeMembers, "%s hasn't reported its status: %s", m.Name, m.Reason))
+			return console.MarkRetryable(refusal(seeMembers, "%s hasn't reported its status: %s", m.Name, m.Reason))
 		}
 	}
 	return nil

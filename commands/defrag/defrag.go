@@ -84,8 +84,8 @@ func Run(ctx context.Context, env *console.Console, target *lookup.Target, opts 
 
 // plan sets r.result, or returns why the work can't begin.
 func (r *run) plan(ctx context.Context) error {
-	err := r.read(ctx, health.Check)
-	if mayResolve(err) && r.cluster != nil && len(plan.MayBeBlocked(r.cluster.Verdict)) > 0 {
+	err := r.read(ctx, health.DepthFreshLinks)
+	if isRetryable(err) && r.cluster != nil && len(plan.MayBeBlocked(r.cluster.Verdict)) > 0 {
 		err = r.awaitOtherRun(ctx)
 	}
 	if err != nil {
@@ -102,9 +102,9 @@ func (r *run) plan(ctx context.Context) error {
 			return err
 		}
 	}
-	depth := health.Check
+	depth := health.DepthFreshLinks
 	if r.DryRun || r.Compact { // otherwise, the reading for the first member comes before any change
-		depth = health.Listen
+		depth = health.DepthHeartbeats
 	}
 	return r.await(ctx, depth, 0, func() error {
 		r.result = newResult(r.cluster.id, r.cluster.Verdict, r.Compact)
@@ -119,7 +119,7 @@ func (r *run) awaitOtherRun(ctx context.Context) error {
 			return err
 		}
 	}
-	return r.await(ctx, health.Check, startWait, nil)
+	return r.await(ctx, health.DepthFreshLinks, startWait, nil)
 }
 
 func (r *run) pending() health.Rows { return r.result.with(Pending, r.cluster.Verdict) }
@@ -130,10 +130,10 @@ func (r *run) isIdle() bool { return len(r.pending()) == 0 && !r.result.Alarm }
 func (r *run) mayBlock(members health.Rows) error {
 	c := r.cluster
 	if missed := plan.Missed(c.Verdict); len(missed) > 0 && len(members) > 0 && !c.Has(health.Full) {
-		return console.MayResolve(refusal(seeMembers, "this machine can't see whether %s is being defragmented", missed.Names("or")))
+		return console.MarkRetryable(refusal(seeMembers, "this machine can't see whether %s is being defragmented", missed.Names("or")))
 	}
 	if risky := plan.MayCrash(c.Verdict).Where(members.Has); len(risky) > 0 && !r.AllowDowntime {
-		return console.MayResolve(refusal(
+		return console.MarkRetryable(refusal(
 			prose.F("first bring the other voters back: %s; or, if each member has %s of free disk space, add --allow-downtime", seeMembers, members.CopySize()),
 			"etcd %s crashes if its disk has no room for a copy of the data, and the quorum needs %s: %s", risky[0].Version, risky[0].Name, plan.Downtime(c.Verdict, &risky[0])))
 	}
@@ -146,7 +146,7 @@ func (r *run) mayBlock(members health.Rows) error {
 			if c.Voters > 2 {
 				hint = seeMembers + "; or, " + hint
 			}
-			return console.MayResolve(refusal(hint, "%s must not be blocked: %s", m.Name, reason))
+			return console.MarkRetryable(refusal(hint, "%s must not be blocked: %s", m.Name, reason))
 		}
 	}
 	return nil
@@ -209,7 +209,7 @@ func (r *run) failure(ctx context.Context, err error) error {
 	return console.Fail(code, &prose.Error{Text: text + prose.Of(strings.Join(steps, ""))}, hint)
 }
 
-func mayResolve(err error) bool {
+func isRetryable(err error) bool {
 	failure, ok := errors.AsType[*console.Failure](err)
-	return ok && failure.MayResolve
+	return ok && failure.Retryable
 }

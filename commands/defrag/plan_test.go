@@ -45,7 +45,7 @@ var traits = map[string]func(*health.Row){
 
 // planned returns a run for members such as "fine dense+learner". m1 leads.
 func planned(members string, opts Options) *run {
-	e, all := health.Evidence{Depth: health.Listen}, strings.Fields(members)
+	e, all := health.Evidence{Depth: health.DepthHeartbeats}, strings.Fields(members)
 	for n, names := range all {
 		m := health.Row{
 			ID: member.MemberID(n + 1), Name: fmt.Sprint("m", n+1), Status: member.Healthy, Serves: true, Role: health.RoleVoter, Leader: n == 0,
@@ -115,7 +115,7 @@ func TestWaitsForPreviousMember(t *testing.T) {
 	for previous, want := range map[string]bool{"dense": false, "behind": true, "down": true} {
 		r := planned("fine "+previous+" fine fine fine", Options{AllowDowntime: true})
 		r.result.member(2).Outcome = Defragmented
-		if err := r.caughtUp(); mayResolve(err) != want {
+		if err := r.caughtUp(); isRetryable(err) != want {
 			t.Errorf("%s: got %v", previous, err)
 		}
 	}

@@ -48,7 +48,7 @@ type Member struct {
 	Successor string  `json:"handed_over_to,omitempty"`
 }
 
-// Outcome says what has become of a member.
+// Outcome is the status of a member's defragmentation.
 type Outcome string
 
 // The outcomes. With the last three, the member is skipped.

@@ -54,7 +54,7 @@ func (r *run) defragmentPending(ctx context.Context) error {
 			return err
 		}
 	}
-	return r.await(ctx, health.Check, catchUpWait, r.caughtUp)
+	return r.await(ctx, health.DepthFreshLinks, catchUpWait, r.caughtUp)
 }
 
 // takeLock gets the lock, unless this run has it. If the plan has said so, it does without.
@@ -103,7 +103,7 @@ func (r *run) step(ctx context.Context) error {
 		limit = startWait
 	}
 	r.progress.ShowOnTerminal("checking the members and their links")
-	err := r.await(ctx, health.Listen, limit, func() error {
+	err := r.await(ctx, health.DepthHeartbeats, limit, func() error {
 		if err := r.caughtUp(); err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func (r *run) caughtUp() error {
 	done := r.result.with(Defragmented, c.Verdict)
 	all := slices.Concat(done, r.pending())
 	if late := slices.Concat(all.Without(all.Serving()...), done.Where(c.With(health.Behind).Has)); len(late) > 0 {
-		return console.MayResolve(refusal(seeMembers+"; then run this command again", "%s doesn't serve, or hasn't caught up", late[0].Name))
+		return console.MarkRetryable(refusal(seeMembers+"; then run this command again", "%s doesn't serve, or hasn't caught up", late[0].Name))
 	}
 	return nil
 }
@@ -159,7 +159,7 @@ func (r *run) handOver(ctx context.Context, leader, successor *health.Row) error
 	case !errors.Is(err, rpctypes.ErrNotLeader):
 		return fmt.Errorf("hand the leadership from %s to %s: %w", leader.Name, successor.Name, err)
 	}
-	return r.await(ctx, health.Check, catchUpWait, nil) // calls about the lock go to the new leader: a follower may fail to pass them on
+	return r.await(ctx, health.DepthFreshLinks, catchUpWait, nil) // calls about the lock go to the new leader: a follower may fail to pass them on
 }
 
 func (r *run) defragment(ctx context.Context, m *health.Row) error {
@@ -208,7 +208,7 @@ func (r *run) disarm(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.await(ctx, health.Check, catchUpWait, nil); err != nil {
+	if err := r.await(ctx, health.DepthFreshLinks, catchUpWait, nil); err != nil {
 		return err
 	}
 	if r.cluster.Has(health.Full) {

@@ -90,7 +90,7 @@ func (d *demo) waitHealthy(ctx context.Context) error {
 
 // leaderIfHealthy returns the leader. It returns an error if the proxy doesn't use all members.
 func (d *demo) leaderIfHealthy(ctx context.Context) (leader *demoMember, err error) {
-	report, err := control.Named(d.conf.DataDir).Client().Members(ctx, remote.Credentials{}, health.Glance)
+	report, err := control.Named(d.conf.DataDir).Client().Members(ctx, remote.Credentials{}, health.DepthStatus)
 	if err != nil {
 		return nil, err
 	}

@@ -76,7 +76,7 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	answer, err := ask(ctx, q.login, q.Depth, metricsURLs(files)...)
 	// The service of a failed member may be restarted again and again, before it has found the cluster.
 	if control.IsNotRunning(err) || errors.Is(err, control.ErrExiting) || err == nil && answer.ClusterID == 0 && answer.OwnFailure != nil {
-		if members, err := a.askInstead(ctx, q); members != nil || err != nil {
+		if members, err := a.askMembersDirectly(ctx, q); members != nil || err != nil {
 			return members, err
 		}
 	}
@@ -99,7 +99,7 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 		return nil, a.finder.withBlocker(ctx, err, files)
 	}
 	through := a.Describe(ctx)
-	if answer.Depth == health.Glance && (q.Depth == health.Listen || q.Depth == health.Check) {
+	if answer.Depth == health.DepthStatus && (q.Depth == health.DepthHeartbeats || q.Depth == health.DepthFreshLinks) {
 		a.finder.Notef("%s runs an earlier version, which checks less; to check everything, add --endpoints", through)
 	}
 	members := &Members{Members: *answer, Through: through, HasProxy: true, NamedDir: a.NamedDir, Caller: a.Client(), guard: a.guard()}
@@ -149,7 +149,7 @@ func (s *socket) Status(ctx context.Context) (*Status, error) {
 	status, client := &Status{Agent: s.agent}, s.agent.Client()
 	report, err := client.Report(ctx)
 	if err == nil && report.Status.ClusterID != 0 {
-		if status.Cluster, err = s.Members(ctx, Question{Depth: health.Glance}); err == nil {
+		if status.Cluster, err = s.Members(ctx, Question{Depth: health.DepthStatus}); err == nil {
 			report, err = client.Report(ctx) // the proxy has just checked the members too, so its state may have changed
 		}
 	} else if err == nil {
@@ -172,7 +172,7 @@ func (s *socket) Status(ctx context.Context) (*Status, error) {
 
 // whoAnswersInstead returns evidence without members if that shows why the agent has found no cluster, or else nil.
 func (s *socket) whoAnswersInstead(ctx context.Context) *Members {
-	answer, err := s.agent.Client().Members(ctx, remote.Credentials{}, health.Glance)
+	answer, err := s.agent.Client().Members(ctx, remote.Credentials{}, health.DepthStatus)
 	if err != nil || answer.WrongCluster == nil && answer.OnlyRemoved == nil {
 		return nil
 	}

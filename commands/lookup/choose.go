@@ -74,7 +74,7 @@ func choose(k *facts) choice {
 		return k.agent(candidate{reason: byOnlyAgent, agent: k.agents.proxies[0].Registration, note: noteOf(k.others)})
 	case k.purpose.needsAgent():
 		return k.stoppedAgent()
-	case slices.ContainsFunc(k.agents.others, func(r sighting) bool { return r.obstacle <= silent }):
+	case slices.ContainsFunc(k.agents.others, func(r foundAgent) bool { return r.skipReason <= silent }):
 		return k.besideBlockedAgent()
 	}
 	return k.withoutAgent().withNote(noteOf(k.others))

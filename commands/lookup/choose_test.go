@@ -125,8 +125,8 @@ func chosen(t *testing.T, f Finder, c *cli.Context, command string) string {
 	f.addEtcdctl(k)
 	f.addMachine(t.Context(), k)
 	if datadir.Exists("blocked") {
-		k.agents.others = []sighting{{control.Named("service"), notStarted}}
-		k.others = obstacleFailure(k.agents.others)
+		k.agents.others = []foundAgent{{control.Named("service"), notStarted}}
+		k.others = skippedFailure(k.agents.others)
 	}
 	var all []string
 	result := choose(k)

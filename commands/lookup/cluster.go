@@ -216,7 +216,7 @@ func (c *cluster) failure(s *search, err error) error {
 		if c.askedMember(s.Resolution) != nil || agent.KnownCause(s.Resolution, err) != "" {
 			hint = c.noClusterHint(s.Resolution, err, "") + "; " + hint
 		}
-		return console.FailInCluster(console.ExitNoCluster, err, string(health.Recover), hint)
+		return console.FailWithAction(console.ExitNoCluster, err, string(health.Recover), hint)
 	}
 	if files := c.memberFiles(); s.hasTLSError() && !s.hasTLSFiles() && c.file == nil && len(files) > 0 && !files[0].IsStock() {
 		return console.Fail(console.ExitNoCluster, err, prose.F("to use the certificates of this machine's etcd, add: %s", files[0].Flag()))

@@ -115,11 +115,11 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 		if first, _, _ := strings.Cut(line.Given["endpoints"], ","); s.agent.isPlainAt(ctx, first) {
 			return Connection{}, nil
 		}
-		if answer, err := s.agent.Client().Members(ctx, remote.Credentials{}, health.Glance); err == nil && answer.TLSFiles != nil {
+		if answer, err := s.agent.Client().Members(ctx, remote.Credentials{}, health.DepthStatus); err == nil && answer.TLSFiles != nil {
 			return Connection{Files: *answer.TLSFiles, Guard: s.agent.guard()}, nil
 		}
 	}
-	answer, err := used.Members(ctx, Question{Depth: health.Glance})
+	answer, err := used.Members(ctx, Question{Depth: health.DepthStatus})
 	if err != nil {
 		return Connection{}, err
 	}
@@ -169,7 +169,7 @@ func membersHere(ctx context.Context, answer *Members) health.Rows {
 		}
 		return slices.ContainsFunc(urls, func(raw string) bool {
 			u, err := url.Parse(raw)
-			return err == nil && covers(ctx, []string{"http://0.0.0.0:" + u.Port()}, []string{raw})
+			return err == nil && reachesListener(ctx, []string{"http://0.0.0.0:" + u.Port()}, []string{raw})
 		})
 	})
 }
@@ -187,7 +187,7 @@ func (a *Agent) isEtcdctlEndpoint(ctx context.Context) bool {
 // files, it takes such an endpoint for https.
 func (a *Agent) isPlainAt(ctx context.Context, endpoint string) bool {
 	plain := slices.DeleteFunc(slices.Clone(a.ListenClientURLs), func(u string) bool { return !strings.HasPrefix(u, "http://") })
-	return endpoint != "" && !strings.Contains(endpoint, "://") && covers(ctx, plain, []string{"http://" + endpoint})
+	return endpoint != "" && !strings.Contains(endpoint, "://") && reachesListener(ctx, plain, []string{"http://" + endpoint})
 }
 
 // guard returns the protection for the TLS files that an agent names.

@@ -58,7 +58,7 @@ type facts struct {
 	etcdctlHasCluster, etcdctlHasFiles bool     // in those
 
 	// These are only gathered if the settings name nothing, because a frozen agent makes that slow.
-	agents  sightings
+	agents  searchResult
 	others  error // describes agents.others; nil if there are none
 	service service
 	files   []*etcdFile // in the order of the platforms
@@ -188,7 +188,7 @@ func (f Finder) addMachine(ctx context.Context, k *facts) {
 	}
 	k.agents = f.search(ctx)
 	if len(k.agents.others) > 0 {
-		k.others = obstacleFailure(k.agents.others)
+		k.others = skippedFailure(k.agents.others)
 	}
 	k.service = service{
 		dataDir: f.ServiceDataDir, hasList: f.serviceHas(datadir.ProxyDir), hasMember: f.serviceHas(etcd.MemberDir),
@@ -217,7 +217,7 @@ func (f Finder) agentIn(ctx context.Context, namedDir string) *control.Registrat
 		absolute, _ := filepath.Abs(namedDir)
 		found := f.search(ctx)
 		for _, r := range slices.Concat(found.proxies, found.others) {
-			if r.Forbidden && r.obstacle == noObstacle && r.DataDir == absolute {
+			if r.Forbidden && r.skipReason == notSkipped && r.DataDir == absolute {
 				return r.Registration
 			}
 		}

@@ -11,9 +11,9 @@ import (
 	"etcdops/discover/prose"
 )
 
-// askInstead asks the members as the agent would have, if that has ended because its etcd has failed. Otherwise, both
+// askMembersDirectly asks the members as the agent would have, if that has ended because its etcd has failed. Otherwise, both
 // results are nil. It runs as the agent's user, who has chosen the URLs and the files.
-func (a *Agent) askInstead(ctx context.Context, q Question) (answer *Members, err error) {
+func (a *Agent) askMembersDirectly(ctx context.Context, q Question) (answer *Members, err error) {
 	if a.DataDir == "" || !datadir.Exists(control.FailedMemberPath(a.DataDir)) {
 		return answer, nil
 	}

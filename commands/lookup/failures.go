@@ -45,7 +45,7 @@ func (m *Machine) noAgentFailure(ctx context.Context) error {
 }
 
 // severalFailure ends a command that could mean each of these agents.
-func severalFailure(agents []sighting) error {
+func severalFailure(agents []foundAgent) error {
 	var all []string
 	for _, r := range agents {
 		mode := ""
@@ -60,9 +60,9 @@ func severalFailure(agents []sighting) error {
 // maxOthers limits the list of other proxies, because every user can start any number of them.
 const maxOthers = 5
 
-// obstacleFailure sorts and lists the proxies that a command doesn't use. The hint is for the first one.
-func obstacleFailure(others []sighting) error {
-	slices.SortStableFunc(others, func(a, b sighting) int { return cmp.Compare(a.obstacle, b.obstacle) })
+// skippedFailure sorts and lists the proxies that a command doesn't use. The hint is for the first one.
+func skippedFailure(others []foundAgent) error {
+	slices.SortStableFunc(others, func(a, b foundAgent) int { return cmp.Compare(a.skipReason, b.skipReason) })
 	var texts []string
 	var hints []prose.Text
 	for _, r := range others[:min(len(others), maxOthers)] {
@@ -71,7 +71,7 @@ func obstacleFailure(others []sighting) error {
 			flag = console.Quote("--data-dir", r.DataDir)
 		}
 		text, hint := fmt.Sprintf("%s runs a proxy too (%s)", name, flag), prose.Text("to use it, add that flag")
-		switch r.obstacle {
+		switch r.skipReason {
 		case notStarted:
 			text, hint = name+" is running, but can't start yet or is stopping", "see its log"
 			if r.Unit != "" {
@@ -83,7 +83,7 @@ func obstacleFailure(others []sighting) error {
 			text, hint = fmt.Sprintf("user %s runs a proxy (%s), which is only asked with %s", datadir.UserName(r.UID), name, flag), "as root or as that user, add that flag"
 		case inContainer:
 			text, hint = name+" runs a proxy in a container, or in a private directory", "run this command there, for example with kubectl exec"
-		case noObstacle:
+		case notSkipped:
 		}
 		texts, hints = append(texts, text), append(hints, hint)
 	}
@@ -91,9 +91,9 @@ func obstacleFailure(others []sighting) error {
 		texts = append(texts, fmt.Sprintf("and %d more", more))
 	}
 	code, err := console.ExitNoProxy, errors.New(strings.Join(texts, "; "))
-	if slices.ContainsFunc(others, func(r sighting) bool { return r.obstacle == silent }) {
+	if slices.ContainsFunc(others, func(r foundAgent) bool { return r.skipReason == silent }) {
 		code = console.ExitFailed // a script must not restart it
-	} else if others[0].obstacle == notStarted {
+	} else if others[0].skipReason == notStarted {
 		err = fmt.Errorf("%w%.0w", err, errNotStarted)
 	}
 	return console.Fail(code, err, hints[0])
@@ -124,8 +124,8 @@ func (a *Agent) Failure(ctx context.Context, err error) error {
 func (a *Agent) noProxyFailure(ctx context.Context, hint prose.Text) error {
 	absolute, _ := filepath.Abs(a.NamedDir)
 	for _, r := range a.finder.search(ctx).others {
-		if r.obstacle == notStarted && (r.DataDir == absolute || r.DataDir == "" && r.Unit == "etcdops.service" && absolute == a.finder.ServiceDataDir) {
-			return obstacleFailure([]sighting{r})
+		if r.skipReason == notStarted && (r.DataDir == absolute || r.DataDir == "" && r.Unit == "etcdops.service" && absolute == a.finder.ServiceDataDir) {
+			return skippedFailure([]foundAgent{r})
 		}
 	}
 	var failed *control.FailedMember

@@ -103,7 +103,7 @@ func (g *guest) Status(ctx context.Context) (*Status, error) {
 		PID: a.PID, Mode: "unknown", DataDir: a.DataDir, ListenClientURLs: a.ListenClientURLs, Started: a.Started,
 		PeerURLs: []string{}, Endpoints: []member.Endpoint{}, NotReady: []prose.Text{},
 	}
-	switch cluster, err := g.Members(ctx, Question{Depth: health.Glance}); {
+	switch cluster, err := g.Members(ctx, Question{Depth: health.DepthStatus}); {
 	case errors.Is(err, discover.ErrCannotForward):
 		status.Status.NotReady = []prose.Text{prose.OfError(err)}
 	case err != nil:

@@ -61,7 +61,7 @@ func (t *Target) identify(ctx context.Context) identity {
 	who := identity{err: t.err, file: t.file}
 	var answer *Members
 	if who.err == nil {
-		answer, who.err = t.asker.Members(ctx, Question{Depth: health.Glance, login: t.login})
+		answer, who.err = t.asker.Members(ctx, Question{Depth: health.DepthStatus, login: t.login})
 	}
 	var urls []string
 	switch {

@@ -98,10 +98,12 @@ func (f Finder) blockerOf(ctx context.Context, file *platform.Etcd) *Blocker {
 }
 
 // collide reports whether two programs can't both listen at their URLs.
-func collide(ctx context.Context, a, b []string) bool { return covers(ctx, a, b) || covers(ctx, b, a) }
+func collide(ctx context.Context, a, b []string) bool {
+	return reachesListener(ctx, a, b) || reachesListener(ctx, b, a)
+}
 
-// covers reports whether a connection to one of the URLs reaches one of the listeners.
-func covers(ctx context.Context, listeners, urls []string) bool {
+// reachesListener reports whether a connection to one of the URLs reaches one of the listeners.
+func reachesListener(ctx context.Context, listeners, urls []string) bool {
 	var parsed []url.URL
 	for _, raw := range listeners {
 		if u, err := url.Parse(raw); err == nil {

@@ -68,7 +68,7 @@ func (t *Target) takeEtcdctlLogin(ctx context.Context) bool {
 // neededLogin returns the login that Members would use.
 func (t *Target) neededLogin(ctx context.Context) remote.Credentials {
 	if t.login.Name == "" && config.EtcdctlLogin(t.finder.Getenv).Name != "" {
-		_, _ = t.Members(ctx, Question{Depth: health.Glance}) // the command's own request reports the error
+		_, _ = t.Members(ctx, Question{Depth: health.DepthStatus}) // the command's own request reports the error
 	}
 	return t.login
 }

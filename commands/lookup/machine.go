@@ -29,62 +29,62 @@ func ThisMachine(getenv func(string) string) Machine {
 	return Machine{RunDirs: control.RunDirs(getenv), ServiceDataDir: serviceDataDir, ProcDir: "/proc", Root: "/", LacksEtcdctl: err != nil}
 }
 
-// sighting is an agent that a search has found.
-type sighting struct {
+// foundAgent is an agent that a search has found.
+type foundAgent struct {
 	*control.Registration
-	obstacle obstacle
+	skipReason skipReason
 }
 
-// obstacle is why commands don't use an agent that they have found.
-type obstacle int
+// skipReason is why commands don't use an agent that they have found.
+type skipReason int
 
 // The obstacles. Up to silent, the agent belongs to this user, to root or to a service.
 const (
-	noObstacle  obstacle = iota // another agent is preferred
-	notStarted                  // it can't start yet, or is stopping
-	silent                      // it belongs to another user, and doesn't announce its client URLs
-	otherUser                   // neither root nor a service has started it, so it gets no requests
-	inContainer                 // its data directory can't be reached from here
+	notSkipped  skipReason = iota // another agent is preferred
+	notStarted                    // it can't start yet, or is stopping
+	silent                        // it belongs to another user, and doesn't announce its client URLs
+	otherUser                     // neither root nor a service has started it, so it gets no requests
+	inContainer                   // its data directory can't be reached from here
 )
 
-// sightings are the result of Machine.search.
-type sightings struct {
-	proxies []sighting // a command without --data-dir means one of these
-	others  []sighting // these are only listed
-	hidden  bool       // this user can't see all processes, so there may be more
+// searchResult is the result of Machine.search.
+type searchResult struct {
+	proxies []foundAgent // a command without --data-dir means one of these
+	others  []foundAgent // these are only listed
+	hidden  bool         // this user can't see all processes, so there may be more
 }
 
 // search finds the agents in this network namespace: those that have registered, the service's, and those in
 // the process table. It prefers the registered ones, and then those whose control socket this user may use.
-func (m *Machine) search(ctx context.Context) sightings {
-	var all []sighting
+func (m *Machine) search(ctx context.Context) searchResult {
+	var all []foundAgent
 	for _, r := range control.Registered(ctx, m.RunDirs) {
-		all = append(all, sighting{Registration: r})
+		all = append(all, foundAgent{Registration: r})
 	}
 	registered := len(all)
 	if m.ServiceDataDir != "" {
-		service := sighting{Registration: control.Named(m.ServiceDataDir)}
+		service := foundAgent{Registration: control.Named(m.ServiceDataDir)}
 		if !slices.ContainsFunc(all, service.sameDataDir) && service.Ask(ctx) && !service.Forbidden {
 			all = append(all, service)
 		}
 	}
 	table := readProcessTable(m.ProcDir)
 	for _, p := range table.agents() {
-		r := sighting{Registration: p.registration()}
-		if i := slices.IndexFunc(all, func(known sighting) bool { return known.PID == r.PID || p.hasDataDir && r.sameDataDir(known) }); i >= 0 {
+		r := foundAgent{Registration: p.registration()}
+		if i := slices.IndexFunc(all, func(known foundAgent) bool { return known.PID == r.PID || p.hasDataDir && r.sameDataDir(known) }); i >= 0 {
 			all[i].Unit = r.Unit
 		} else if p.contact(ctx, &r) {
 			all = append(all, r)
 		}
 	}
-	found := sightings{hidden: table.isHidden}
-	for _, isPreferred := range []func(sighting) bool{
-		func(r sighting) bool { return slices.Contains(all[:registered], r) },
-		func(r sighting) bool { return r.obstacle == noObstacle && !r.Forbidden },
-		func(r sighting) bool { return r.obstacle == noObstacle },
+	found := searchResult{hidden: table.isHidden}
+	for _, isPreferred := range []func(foundAgent) bool{
+		func(r foundAgent) bool { return slices.Contains(all[:registered], r) },
+		func(r foundAgent) bool { return r.skipReason == notSkipped && !r.Forbidden },
+		func(r foundAgent) bool { return r.skipReason == notSkipped },
 	} {
 		if slices.ContainsFunc(all, isPreferred) {
-			found.proxies = slices.DeleteFunc(slices.Clone(all), func(r sighting) bool { return !isPreferred(r) })
+			found.proxies = slices.DeleteFunc(slices.Clone(all), func(r foundAgent) bool { return !isPreferred(r) })
 			all = slices.DeleteFunc(slices.Clone(all), isPreferred)
 			break
 		}
@@ -108,7 +108,7 @@ func (m *Machine) serviceHasFailedMember() bool {
 	return m.ServiceDataDir != "" && datadir.Exists(control.FailedMemberPath(m.ServiceDataDir))
 }
 
-func (r sighting) sameDataDir(other sighting) bool {
+func (r foundAgent) sameDataDir(other foundAgent) bool {
 	return sameFile(r.DataDir, other.DataDir)
 }
 

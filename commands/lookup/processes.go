@@ -155,25 +155,25 @@ func (p *process) registration() *control.Registration {
 }
 
 // contact completes r as far as this user may ask the process, and reports whether that is an agent.
-func (p *process) contact(ctx context.Context, r *sighting) bool {
+func (p *process) contact(ctx context.Context, r *foundAgent) bool {
 	self := os.Geteuid()
 	switch {
 	case p.dataDir != "" && !p.hasDataDir:
-		r.obstacle = inContainer
+		r.skipReason = inContainer
 		return true
 	case p.uid != 0 && p.uid != self && p.unit == "":
-		r.obstacle = otherUser
+		r.skipReason = otherUser
 		return p.isAgent
 	}
 	isFound := p.dataDir != "" || r.ReadAnnouncement(ctx)
 	r.Forbidden = p.uid != self && self != 0
 	switch {
 	case r.Forbidden && !isFound:
-		r.obstacle = silent
+		r.skipReason = silent
 	case !r.Forbidden:
 		r.Control = control.Socket(r.DataDir)
 		if !isFound || !r.Ask(ctx) {
-			r.obstacle = notStarted
+			r.skipReason = notStarted
 		}
 	}
 	return p.isAgent || isFound

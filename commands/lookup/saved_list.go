@@ -21,7 +21,7 @@ type savedList struct {
 }
 
 func (s *savedList) Members(ctx context.Context, q Question) (*Members, error) {
-	if members, err := s.agent.askInstead(ctx, q); members != nil || err != nil {
+	if members, err := s.agent.askMembersDirectly(ctx, q); members != nil || err != nil {
 		return members, err
 	}
 	c, err := s.open(ctx)

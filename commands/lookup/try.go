@@ -208,7 +208,7 @@ func (a *attempt) ask(ctx context.Context, purpose Purpose, login remote.Credent
 			a.members = a.cluster.searched.Members
 		}
 	case a.asker != nil && purpose.acts():
-		answer, err := a.Members(ctx, Question{login: login, Depth: health.Glance})
+		answer, err := a.Members(ctx, Question{login: login, Depth: health.DepthStatus})
 		if err != nil {
 			return
 		}

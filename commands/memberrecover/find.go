@@ -22,7 +22,7 @@ import (
 const nameDataHint prose.Text = "name the member's data directory with --data-dir"
 
 // find returns the member that the flags name, or else a promoted one, or else the one in this machine's etcd settings.
-func (d *dialogue) find(ctx context.Context) (survivor, error) {
+func (d *command) find(ctx context.Context) (localMember, error) {
 	file, err := d.namedFile(ctx)
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func (d *dialogue) find(ctx context.Context) (survivor, error) {
 }
 
 // checkVariables returns an error if a variable names another member's data directory, unless --data-dir decides.
-func (d *dialogue) checkVariables(ctx context.Context, chosen string) error {
+func (d *command) checkVariables(ctx context.Context, chosen string) error {
 	if d.HasFlag("data-dir") {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (d *dialogue) checkVariables(ctx context.Context, chosen string) error {
 }
 
 // namedFile returns the settings in --config-file, or nil without that flag.
-func (d *dialogue) namedFile(ctx context.Context) (file *platform.Etcd, err error) {
+func (d *command) namedFile(ctx context.Context) (file *platform.Etcd, err error) {
 	path := d.Flags[config.FileFlag].Text
 	if path == "" {
 		return file, nil
@@ -101,7 +101,7 @@ func (d *dialogue) namedFile(ctx context.Context) (file *platform.Etcd, err erro
 
 // localFile returns this machine's settings for the member in a data directory, or nil if there are none. If dataDir
 // is "", it returns those of the only member, or an error.
-func (d *dialogue) localFile(dataDir string) (*platform.Etcd, error) {
+func (d *command) localFile(dataDir string) (*platform.Etcd, error) {
 	var unread error
 	var found []*platform.Etcd
 	for _, file := range platform.Find(d.Root) {

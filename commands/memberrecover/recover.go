@@ -47,15 +47,15 @@ type Result struct {
 	Stopped  bool                   `json:"stopped"`            // no agent runs the member, so the operator must start it
 }
 
-// survivor is this machine's member.
-type survivor interface {
+// localMember is this machine's member.
+type localMember interface {
 	check(ctx context.Context) (*control.Recovery, error)
 	// recover shows the progress, and returns the result.
 	recover(ctx context.Context) (*control.Recovery, error)
 }
 
-// dialogue writes the JSON document to standard output, and everything else to standard error.
-type dialogue struct {
+// command writes the JSON document to standard output, and everything else to standard error.
+type command struct {
 	lookup.Finder
 	Options
 	start prose.Text // tells the operator to start the member; "" if its agent does that
@@ -66,7 +66,7 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 	if err := opts.check(); err != nil {
 		return err
 	}
-	d := &dialogue{Finder: finder, Options: opts}
+	d := &command{Finder: finder, Options: opts}
 	member, err := d.find(ctx)
 	if refusals := console.RefusalsOf(err); len(refusals) > 0 && d.AsJSON {
 		return errors.Join(d.PrintJSON(Result{State: StateRefused, Refusals: refusals}), err)
@@ -109,7 +109,7 @@ func (o *Options) check() error {
 	return config.CheckEtcdPath(o.Etcd)
 }
 
-func (d *dialogue) finish(r *control.Recovery) error {
+func (d *command) finish(r *control.Recovery) error {
 	switch {
 	case r.Refusal != nil:
 		return errors.Join(d.document(StateRefused, r), r.Failure)
@@ -127,7 +127,7 @@ func (d *dialogue) finish(r *control.Recovery) error {
 }
 
 // document prints the Result, if JSON is wanted.
-func (d *dialogue) document(state string, r *control.Recovery) error {
+func (d *command) document(state string, r *control.Recovery) error {
 	if !d.AsJSON {
 		return nil
 	}

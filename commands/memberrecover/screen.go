@@ -12,7 +12,7 @@ import (
 	"etcdops/promote/recovery"
 )
 
-func (d *dialogue) showPlan(plan *recovery.Plan) {
+func (d *command) showPlan(plan *recovery.Plan) {
 	var rows []console.Definition
 	add := func(term, format string, args ...any) {
 		rows = append(rows, console.Definition{Term: term, Text: console.Textf(format, args...)})
@@ -55,7 +55,7 @@ func describe(members []member.Member) string {
 	return english.WordSeries(names, "and")
 }
 
-func (d *dialogue) showResult(plan *recovery.Plan) {
+func (d *command) showResult(plan *recovery.Plan) {
 	is := "is"
 	if d.start == "" && len(plan.Alarms) == 0 {
 		is = "serves as"

@@ -29,7 +29,7 @@ func TestScreen(t *testing.T) {
 			{PeerURLs: []string{"http://10.0.0.4:2380"}, IsLearner: true},
 		},
 	}
-	d := &dialogue{Finder: lookup.Finder{Console: &c}, start: "Start etcd: `systemctl start etcd`"}
+	d := &command{Finder: lookup.Finder{Console: &c}, start: "Start etcd: `systemctl start etcd`"}
 	d.showPlan(plan)
 	d.showResult(plan)
 

@@ -35,7 +35,7 @@ func (m *stopped) recover(ctx context.Context) (*control.Recovery, error) {
 }
 
 // openStopped makes this process the owner of the data, before it reads any of it or runs a program. file may be nil.
-func (d *dialogue) openStopped(ctx context.Context, dataDir string, file *platform.Etcd) (_ survivor, err error) {
+func (d *command) openStopped(ctx context.Context, dataDir string, file *platform.Etcd) (_ localMember, err error) {
 	m := &stopped{recovery.Recovery{Etcd: d.Etcd, Environ: d.Environ, Progress: d.Console, Journaled: d.Journaled}}
 	m.WALDir, d.start = d.Flags["wal-dir"].Text, "Start etcd as usual."
 	if file != nil {
@@ -88,7 +88,7 @@ func (m *stopped) owner(file *platform.Etcd) (datadir.Owner, error) {
 }
 
 // inspector returns how to ask the other members. Without TLS files, it still sees whether they run.
-func (d *dialogue) inspector(ctx context.Context, file *platform.Etcd) (*health.Inspector, error) {
+func (d *command) inspector(ctx context.Context, file *platform.Etcd) (*health.Inspector, error) {
 	flags := maps.Clone(d.Flags)
 	delete(flags, config.FileFlag)
 	values, err := config.Given{Flags: flags}.WithoutFile()
@@ -115,7 +115,7 @@ func (d *dialogue) inspector(ctx context.Context, file *platform.Etcd) (*health.
 }
 
 // addPromotion takes the log's directory and the program from the journal, if the member was promoted.
-func (d *dialogue) addPromotion(m *stopped) error {
+func (d *command) addPromotion(m *stopped) error {
 	const copyHint = "copy its directory member into an empty directory, recover that, and start etcd there"
 	state, _, err := promote.ReadState(m.DataDir)
 	switch {

@@ -73,7 +73,7 @@ func (a *adviser) hanging(members health.Rows) words {
 	switch {
 	case a.verdict.Has(health.NoQuorum): // it serves no clients before the cluster has stored its URLs
 		otherwise = "If it was just started, it is waiting for a quorum, and its log names the peers that it can't reach:"
-	case a.report.Depth == health.Glance && a.verdict.Writes():
+	case a.report.Depth == health.DepthStatus && a.verdict.Writes():
 		return say(prose.F("%s may be catching up, have an expired certificate, or hang. To tell these apart:", machines(members)), a.members())
 	}
 	return say(prose.F("On %s, see whether etcd waits for its disk (STAT is D) or is suspended (T; kill -CONT continues it). %s", machines(members), otherwise), threads, a.platform.Log)

@@ -88,7 +88,7 @@ func TestOneFaultFitsTerminal(t *testing.T) {
 	} {
 		for name, rows := range clusters {
 			answers := &lookup.Members{Platform: platformAt(t, path), File: &platform.Etcd{Path: path, Guard: new(config.Guard)}}
-			answers.ClusterID, answers.Evidence = 1, health.Evidence{At: time.Now(), Depth: health.Look, Members: rows}
+			answers.ClusterID, answers.Evidence = 1, health.Evidence{At: time.Now(), Depth: health.DepthLinks, Members: rows}
 			answers.TLSFiles = &remote.TLSFiles{CA: pki + "server-ca.crt", Cert: pki + "client.crt", Key: pki + "client.key"}
 			var screen strings.Builder
 			c := &console.Console{Stdout: &screen, StdoutWidth: 80}

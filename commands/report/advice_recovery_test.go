@@ -44,7 +44,7 @@ func TestNoQuorumFitsOneScreen(t *testing.T) {
 		"/var/lib/rancher/k3s/server/db/etcd/config", "/var/lib/rancher/rke2/server/db/etcd/config",
 	} {
 		answers := &lookup.Members{Through: path}
-		answers.ClusterID, answers.At, answers.Depth = 1, time.Now(), health.Look
+		answers.ClusterID, answers.At, answers.Depth = 1, time.Now(), health.DepthLinks
 		members := cluster(stopped, unreachable(health.NoConnection), survivor(9, 9))
 		members[0].Reason, members[1].Reason, members[2].Reason = "connection refused", "no connection in time", "it has no leader"
 		answers.Evidence.Members = members

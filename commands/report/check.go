@@ -16,7 +16,7 @@ import (
 	"etcdops/discover/prose"
 )
 
-// This file has the errors of --check, --may-stop and --measure. Those from console.Final end a --wait.
+// This file has the errors of --check, --may-stop and --measure. Those from console.Permanent end a --wait.
 
 const troubleHint prose.Text = "see `etcdops help trouble`"
 
@@ -25,7 +25,7 @@ func (r *Members) LoginFailure() error {
 	for _, m := range r.Rows() {
 		if r.user != "" && m.NeedsUser {
 			err := console.Fail(console.ExitFailed, fmt.Errorf("member %s, for user %s: %s", m.Name, r.user, m.Reason), "check --user and --password-file")
-			return console.Final(console.WithReason(console.ReasonLoginFailed, err))
+			return console.Permanent(console.WithReason(console.ReasonLoginFailed, err))
 		}
 	}
 	return nil
@@ -34,7 +34,7 @@ func (r *Members) LoginFailure() error {
 // Check returns an error unless the verdict is good. Call it after printing the page.
 func (r *Members) Check() error {
 	if r.Limit != health.NoLimit {
-		return console.Final(console.FailShown(console.ExitFailed, errors.New(r.Health.String()), lookup.AsRoot))
+		return console.Permanent(console.FailHintOnly(console.ExitFailed, errors.New(r.Health.String()), lookup.AsRoot))
 	}
 	if r.Health.State == health.Good {
 		return nil
@@ -65,7 +65,7 @@ func (r *Status) Check() error {
 func checkFailure(err error, list []console.Advice, otherHint prose.Text) error {
 	first := console.Urgent(list)
 	if first == nil {
-		return console.WithReason(console.ReasonCheckFailed, console.FailShown(console.ExitFailed, err, otherHint))
+		return console.WithReason(console.ReasonCheckFailed, console.FailHintOnly(console.ExitFailed, err, otherHint))
 	}
 	hint := inOneLine(first.Step)
 	switch {
@@ -75,7 +75,7 @@ func checkFailure(err error, list []console.Advice, otherHint prose.Text) error 
 	case len(first.IfLost) == 1: // more would be too long for a line
 		hint += " " + inOneLine(first.IfLost[0])
 	}
-	return console.WithReason(console.ReasonCheckFailed, console.FailAdvised(console.ExitFailed, err, hint))
+	return console.WithReason(console.ReasonCheckFailed, console.FailSilent(console.ExitFailed, err, hint))
 }
 
 func inOneLine(step console.Step) prose.Text {
@@ -101,7 +101,7 @@ func (r *Members) PrintMayStop(c *console.Console, name, format string) error {
 	case err != nil || stop.MayStop:
 		return err
 	case stop.Code == health.TooFewVoters:
-		return console.Final(checkFailure(errors.New(stop.Reason), r.Advice, "first grow the cluster to 3 members with: `etcdops proxy promote`; to shrink it from 2 to 1, remove or demote the member while it runs"))
+		return console.Permanent(checkFailure(errors.New(stop.Reason), r.Advice, "first grow the cluster to 3 members with: `etcdops proxy promote`; to shrink it from 2 to 1, remove or demote the member while it runs"))
 	case stop.Code == health.Unlinked:
 		return checkFailure(errors.New(stop.Reason), r.Advice, "fix that first; see: `etcdops proxy members --check --wait 1s`")
 	}
@@ -117,11 +117,11 @@ func (r *Members) toStop(name string) (none health.Row, _ error) {
 	case err != nil:
 		return none, err
 	case r.Limit != health.NoLimit:
-		return none, console.Final(console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop. "+r.Health.Limit), lookup.AsRoot))
+		return none, console.Permanent(console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop. "+r.Health.Limit), lookup.AsRoot))
 	case slices.ContainsFunc(r.Rows(), func(m health.Row) bool { return m.ID == 0 }):
 		err = console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop: the member list needs a login"), "ask with --endpoints and --user")
 		if r.user == "" { // with a user, the list returns with the quorum
-			err = console.Final(err)
+			err = console.Permanent(err)
 		}
 		return none, err
 	case len(named) == 0:

@@ -35,8 +35,8 @@ func MeasurePage(p console.Palette, m *health.Measurement) console.Page {
 		page.Lines = append(page.Lines, strings.Join(table.Rows[len(table.Rows)-1], "\t")+"\n")
 		page.Note(row.Name, row.Reason)
 		if m.Enough && len(m.Findings) == 0 {
-			noteDoubt(&page, row.Name, "log writes", row.LogWrite, health.LogWriteLimit)
-			noteDoubt(&page, row.Name, "database commits", row.DBCommit, health.DBCommitLimit)
+			noteBorderline(&page, row.Name, "log writes", row.LogWrite, health.LogWriteLimit)
+			noteBorderline(&page, row.Name, "database commits", row.DBCommit, health.DBCommitLimit)
 		}
 	}
 	page.Tables, page.Verdict = []console.Table{table}, measureVerdict(p, m)
@@ -121,8 +121,8 @@ func measuredRow(m *health.Measurement, name string) health.MeasuredMember {
 	return m.Members[slices.IndexFunc(m.Members, func(row health.MeasuredMember) bool { return row.Name == name })]
 }
 
-// noteDoubt explains a time that is neither fine nor called slow.
-func noteDoubt(page *console.Page, name, operations string, l *health.Latency, limit member.Milliseconds) {
+// noteBorderline explains a time that is neither fine nor called slow.
+func noteBorderline(page *console.Page, name, operations string, l *health.Latency, limit member.Milliseconds) {
 	switch {
 	case l == nil:
 	case l.State == health.LatencyNear:

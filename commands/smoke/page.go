@@ -104,9 +104,9 @@ func (r *Report) Failure(flags string) error {
 	}
 	e := r.failed()[0]
 	err := fmt.Errorf("the %s step failed at %s: %w", e.FailedStep, e.URL, e.cause)
-	err = console.FailShown(console.ExitFailed, err, e.hint(flags))
+	err = console.FailHintOnly(console.ExitFailed, err, e.hint(flags))
 	if errors.Is(err, rpctypes.ErrAuthFailed) {
-		return console.Final(console.WithReason(console.ReasonLoginFailed, err))
+		return console.Permanent(console.WithReason(console.ReasonLoginFailed, err))
 	}
 	return console.WithReason(console.ReasonCheckFailed, err)
 }

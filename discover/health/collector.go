@@ -10,8 +10,8 @@ import (
 	"etcdops/discover/prose"
 )
 
-// lookLasts is how long a Look may reuse the links and peer certificates.
-const lookLasts = 5 * time.Second
+// linksMaxAge is how long DepthLinks may reuse the links and peer certificates.
+const linksMaxAge = 5 * time.Second
 
 // Collector collects evidence. It remembers its last readings, so that frequent commands cost the members
 // little. The zero value is ready for concurrent use.
@@ -19,7 +19,7 @@ type Collector struct {
 	leaderLinks leaderLinks
 
 	mu     sync.Mutex
-	looked time.Time // when the reading in last began
+	readAt time.Time // when the reading in last began
 	last   Rows
 }
 
@@ -31,14 +31,14 @@ func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List,
 	}
 	switch {
 	case e.Limit != NoLimit:
-	case depth == Listen, (depth == Look || depth == Check) && c.knowsHiddenLoss():
-		e.Depth, e.Members = Listen, c.listen(ctx, i, list, e.Members)
-	case depth == Check:
+	case depth == DepthHeartbeats, (depth == DepthLinks || depth == DepthFreshLinks) && c.knowsHiddenLoss():
+		e.Depth, e.Members = DepthHeartbeats, c.listen(ctx, i, list, e.Members)
+	case depth == DepthFreshLinks:
 		c.read(ctx, i, e.Members, false)
-	case depth == Look:
-		c.look(ctx, i, e.Members)
+	case depth == DepthLinks:
+		c.readCached(ctx, i, e.Members)
 	default:
-		e.Depth = Glance
+		e.Depth = DepthStatus
 		c.leaderLinks.mark(ctx, i, e.Members)
 	}
 	for n, m := range e.Members {
@@ -57,12 +57,12 @@ func (c *Collector) knowsHiddenLoss() bool {
 	return slices.ContainsFunc(c.last, func(m Row) bool { return m.hidesLoss })
 }
 
-// look adds the last reading to the rows, or a new one if that is old or a member has changed since.
-func (c *Collector) look(ctx context.Context, i *Inspector, rows Rows) {
+// readCached adds the last reading to the rows, or a new one if that is old or a member has changed since.
+func (c *Collector) readCached(ctx context.Context, i *Inspector, rows Rows) {
 	c.mu.Lock()
-	looked, last := c.looked, c.last
+	readAt, last := c.readAt, c.last
 	c.mu.Unlock()
-	if time.Since(looked) >= lookLasts || !slices.EqualFunc(rows, last, sameState) {
+	if time.Since(readAt) >= linksMaxAge || !slices.EqualFunc(rows, last, sameState) {
 		c.read(ctx, i, rows, false)
 		return
 	}
@@ -107,7 +107,7 @@ func (c *Collector) read(ctx context.Context, i *Inspector, rows Rows, forHeartb
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if slices.EqualFunc(rows, asked, sameState) { // otherwise, only the metrics have shown the leaders
-		c.looked, c.last = began, slices.Clone(rows)
+		c.readAt, c.last = began, slices.Clone(rows)
 	}
 }
 

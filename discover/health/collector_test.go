@@ -19,8 +19,8 @@ func TestSecondLookHasTheSameEvidence(t *testing.T) {
 		new(fake.Member).Serve(t, "m3:2380")
 		second := slices.Clone(first)
 		var collector Collector
-		collector.look(t.Context(), &Inspector{}, first)
-		collector.look(t.Context(), &Inspector{}, second)
+		collector.readCached(t.Context(), &Inspector{}, first)
+		collector.readCached(t.Context(), &Inspector{}, second)
 		if !first[2].PeerNoTLS || c.pages.Load() != 3 || !reflect.DeepEqual(first, second) {
 			t.Errorf("%d requests for metrics\nfirst:  %+v\nsecond: %+v", c.pages.Load(), first, second)
 		}

@@ -51,17 +51,17 @@ type Depth string
 
 // The depths.
 const (
-	// Glance gets each member's status and one read, and the leader's links at most once a minute. All
+	// DepthStatus gets each member's status and one read, and the leader's links at most once a minute. All
 	// machines may poll at this depth.
-	Glance Depth = "glance"
-	// Look also gets the links and peer certificates of all members, unless they were read within five seconds.
-	// While the Collector knows of a link that only Listen finds dead, it listens instead.
-	Look Depth = "look"
-	// Check is a Look that always reads them, because scripts act on the result.
-	Check Depth = "check"
-	// Listen also waits 3 to 15 s for the links' heartbeats, and for the links of a member
+	DepthStatus Depth = "glance"
+	// DepthLinks also gets the links and peer certificates of all members, unless they were read within five seconds.
+	// While the Collector knows of a link that only DepthHeartbeats finds dead, it listens instead.
+	DepthLinks Depth = "look"
+	// DepthFreshLinks is DepthLinks that always reads them, because scripts act on the result.
+	DepthFreshLinks Depth = "check"
+	// DepthHeartbeats also waits 3 to 15 s for the links' heartbeats, and for the links of a member
 	// that has just started. If a member changes meanwhile, it starts over once.
-	Listen Depth = "listen"
+	DepthHeartbeats Depth = "listen"
 )
 
 // Limit says why a caller who can only ask a proxy doesn't know the other members.

@@ -156,24 +156,24 @@ func notUp(rows Rows) string {
 	return strings.Join(texts, ", ")
 }
 
-// A Look reuses a reading for five seconds, unless a member has changed.
+// DepthLinks reuses a reading for five seconds, unless a member has changed.
 func TestLookIsReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &beatingCluster{versions: []string{"3.5", "3.5", "3.5"}, down: []string{"13"}}
 		inspected := c.start(t, rand.New(rand.NewPCG(1, 0)))
 		var collector Collector
-		look := func(ctx context.Context, after time.Duration, pages int64) {
+		collect := func(ctx context.Context, after time.Duration, pages int64) {
 			time.Sleep(after)
 			rows := slices.Clone(inspected)
-			collector.look(ctx, &Inspector{}, rows)
+			collector.readCached(ctx, &Inspector{}, rows)
 			if rows[2].PeerLink != LinkDown || rows[2].DBQuota != 1000 || c.pages.Load() != pages {
 				t.Errorf("after %v: %d requests, %+v", time.Since(c.began), c.pages.Load(), rows[2])
 			}
 		}
-		look(t.Context(), 0, 3)
-		look(t.Context(), 4*time.Second, 3)
-		look(t.Context(), time.Second, 6)
+		collect(t.Context(), 0, 3)
+		collect(t.Context(), 4*time.Second, 3)
+		collect(t.Context(), time.Second, 6)
 		inspected[1].LeaderID = 3
-		look(t.Context(), 0, 9)
+		collect(t.Context(), 0, 9)
 	})
 }

@@ -70,7 +70,7 @@ func Judge(e Evidence) *Verdict {
 	default:
 		v.State = Good
 	}
-	if v.Writes() && e.Depth != Glance && !v.Has(Split) {
+	if v.Writes() && e.Depth != DepthStatus && !v.Has(Split) {
 		v.Survives = v.survives()
 	}
 	v.explain()

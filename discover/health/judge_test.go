@@ -19,7 +19,7 @@ var now = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 func evidenceOf(t *testing.T, description string) Evidence {
 	t.Helper()
 	parts := strings.Split(description, "; ")
-	e := Evidence{At: now, Depth: Listen}
+	e := Evidence{At: now, Depth: DepthHeartbeats}
 	for n := range int(parts[0][0] - '0') {
 		e.Members = append(e.Members, Row{
 			ID: member.MemberID(n + 1), Name: fmt.Sprint("m", n+1), Status: member.Healthy, Serves: true, Role: RoleVoter, Leader: n == 0, LeaderID: 1,
@@ -93,11 +93,11 @@ func change(t *testing.T, e *Evidence, m *Row, what string, others []string) {
 	case "no-metrics":
 		m.Links = nil
 	case "glance":
-		e.Depth, m.Links, m.PeerCertificate = Glance, nil, nil
+		e.Depth, m.Links, m.PeerCertificate = DepthStatus, nil, nil
 	case "look":
-		e.Depth = Look
+		e.Depth = DepthLinks
 	case "check":
-		e.Depth, e.Wanted = Check, Check
+		e.Depth, e.Wanted = DepthFreshLinks, DepthFreshLinks
 	case "auth":
 		m.NeedsUser = true
 	case "nearly-full":
@@ -269,7 +269,7 @@ func TestVoterThatDoesNotVote(t *testing.T) {
 	for id := range member.MemberID(3) {
 		all = append(all, Row{ID: id + 1, Name: fmt.Sprint("m", int(id)+1), Role: RoleVoter, Status: member.Healthy, Serves: true, Observation: Observation{NotVoting: id == 2}})
 	}
-	v := Judge(Evidence{Depth: Listen, Members: all})
+	v := Judge(Evidence{Depth: DepthHeartbeats, Members: all})
 	if stop := v.MayStop(all[1]); stop.MayStop || stop.Code != NotVoting || v.Survives != 0 || v.State != Degraded {
 		t.Errorf("got %q and %+v", v, stop)
 	}

@@ -17,16 +17,16 @@ import (
 )
 
 const (
-	glanceInterval = time.Minute     // between two requests for metrics, which are expensive for the leader
-	linkSettles    = 5 * time.Second // after a member's start, its link may be in either state; see remote.Metrics.Link
+	metricsInterval = time.Minute     // between two requests for metrics, which are expensive for the leader
+	linkSettles     = 5 * time.Second // after a member's start, its link may be in either state; see remote.Metrics.Link
 )
 
 // leaderLinks knows which members the leader can reach at their peer URLs. It gets the leader's metrics at most
 // once a minute, even if that fails. The zero value is ready for concurrent use.
 type leaderLinks struct {
-	mu       sync.Mutex
-	last     leaderReading
-	troubled map[member.MemberID]time.Time // when members were last seen down or starting, since shortly before the last reading
+	mu            sync.Mutex
+	last          leaderReading
+	lastUnhealthy map[member.MemberID]time.Time // when members were last seen down or starting, since shortly before the last reading
 }
 
 // leaderReading is the result of one request for the leader's metrics.
@@ -41,14 +41,14 @@ type leaderReading struct {
 func (l *leaderLinks) mark(ctx context.Context, inspector *Inspector, rows Rows) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.noteTrouble(rows)
+	l.recordUnhealthy(rows)
 	leader := rows.Leader()
 	for n := range rows {
 		row := &rows[n]
 		if len(rows) == 1 || row == leader || !row.Serves {
 			continue
 		}
-		if time.Since(l.last.at) >= glanceInterval {
+		if time.Since(l.last.at) >= metricsInterval {
 			if why := whyUnreadable(leader, rows, ""); why != "" {
 				row.setPeerLink(LinkUnconfirmed, why)
 				continue
@@ -57,7 +57,7 @@ func (l *leaderLinks) mark(ctx context.Context, inspector *Inspector, rows Rows)
 		}
 		l.apply(row, leader)
 	}
-	if was := rows.ByID(l.last.leader.ID); was != nil && was.Serves && l.troubled[was.ID].IsZero() {
+	if was := rows.ByID(l.last.leader.ID); was != nil && was.Serves && l.lastUnhealthy[was.ID].IsZero() {
 		was.DBQuota = cmp.Or(was.DBQuota, l.last.leader.DBQuota)
 	}
 }
@@ -67,18 +67,18 @@ func (l *leaderLinks) remember(leader *Row, rows Rows) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if leader != nil && len(leader.Links) > 0 {
-		l.last, l.troubled = leaderReading{at: time.Now(), leader: *leader, members: slices.Clone(rows)}, nil
+		l.last, l.lastUnhealthy = leaderReading{at: time.Now(), leader: *leader, members: slices.Clone(rows)}, nil
 	}
-	l.noteTrouble(rows)
+	l.recordUnhealthy(rows)
 }
 
-func (l *leaderLinks) noteTrouble(rows Rows) {
-	if l.troubled == nil {
-		l.troubled = map[member.MemberID]time.Time{}
+func (l *leaderLinks) recordUnhealthy(rows Rows) {
+	if l.lastUnhealthy == nil {
+		l.lastUnhealthy = map[member.MemberID]time.Time{}
 	}
 	for _, row := range rows {
 		if !row.Serves {
-			l.troubled[row.ID] = time.Now()
+			l.lastUnhealthy[row.ID] = time.Now()
 		}
 	}
 }
@@ -102,7 +102,7 @@ func whyUnreadable(leader *Row, rows Rows, otherwise string) string {
 func (l *leaderLinks) read(ctx context.Context, inspector *Inspector, leader *Row, rows Rows) {
 	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
 	defer cancel()
-	maps.DeleteFunc(l.troubled, func(_ member.MemberID, at time.Time) bool { return time.Since(at) > linkSettles })
+	maps.DeleteFunc(l.lastUnhealthy, func(_ member.MemberID, at time.Time) bool { return time.Since(at) > linkSettles })
 	r := inspector.readMetricsOf(ctx, leader)
 	l.last = leaderReading{at: r.asked, leader: *leader, members: slices.Clone(rows), err: r.err}
 	if errors.Is(r.err, remote.ErrOtherMember) {
@@ -120,7 +120,7 @@ func (l *leaderLinks) read(ctx context.Context, inspector *Inspector, leader *Ro
 			suspects = append(suspects, member.Member{ID: row.ID, Name: row.Name, IsLearner: row.Role == RoleLearner, ClientURLs: []string{row.AnsweredAt}, ServerName: row.serverName})
 		}
 	}
-	l.noteTrouble(inspector.Inspect(ctx, suspects))
+	l.recordUnhealthy(inspector.Inspect(ctx, suspects))
 }
 
 // apply sets what the last reading says about a serving member. leader is nil if it is unknown now.
@@ -140,7 +140,7 @@ func (l *leaderLinks) apply(row, leader *Row) {
 		return
 	case then == nil:
 		reason = "it is new"
-	case !l.troubled[row.ID].IsZero(), last.leader.link(row.ID) != LinkUp && last.leader.link(row.ID) != LinkDown:
+	case !l.lastUnhealthy[row.ID].IsZero(), last.leader.link(row.ID) != LinkUp && last.leader.link(row.ID) != LinkDown:
 		reason = "it was down or starting"
 	case !slices.Equal(row.PeerURLs, then.PeerURLs):
 		reason = "its peer URL has changed"

@@ -43,7 +43,7 @@ const (
 )
 
 // Latency is the 99th percentile of the time for an operation. etcd only counts operations in
-// ranges of time, so it is a range too.
+// histogram buckets, so it is a range.
 type Latency struct {
 	Over  member.Milliseconds `json:"over_ms"`
 	UpTo  member.Milliseconds `json:"up_to_ms,omitempty"` // 0 = etcd has no range for such a long time

@@ -111,7 +111,7 @@ func (w world) isPlain() bool {
 
 // evidence returns what the members show of the world.
 func (w world) evidence() Evidence {
-	e := Evidence{At: now, Depth: Listen}
+	e := Evidence{At: now, Depth: DepthHeartbeats}
 	for n := range w.size {
 		m := Row{ID: member.MemberID(n + 1), Name: fmt.Sprint("m", n+1), Role: RoleVoter, PeerURLs: []string{"https://m:2380"}}
 		if n >= w.voters {

@@ -17,15 +17,15 @@ type Observation struct {
 	PeerOnlyTLS     bool         `json:"peer_only_tls,omitempty"`    // the other way round; only looked for after a sign of trouble
 	PeerClosed      bool         `json:"-"`                          // it doesn't answer at a client URL, and its peer port refuses connections
 
-	// Links are its connections to the other members. There are none if it offers no metrics, or at a Glance.
+	// Links are its connections to the other members. There are none if it offers no metrics, or at DepthStatus.
 	Links     []Link `json:"links,omitempty"`
-	Uncounted bool   `json:"links_uncounted,omitempty"` // at the depth Listen, its heartbeats couldn't be counted
+	Uncounted bool   `json:"links_uncounted,omitempty"` // at DepthHeartbeats, its heartbeats couldn't be counted
 	// PeerLink is the leader's link to this member: LinkUp, LinkDown or LinkUnconfirmed. It is "" for the leader,
 	// and for members that don't serve.
 	PeerLink       string     `json:"peer_link,omitempty"`
 	PeerLinkReason prose.Text `json:"peer_link_reason,omitempty"` // why it isn't LinkUp
 
-	// For a member that doesn't serve, the others may show more. The leader's metrics aren't read for that at a Glance.
+	// For a member that doesn't serve, the others may show more. The leader's metrics aren't read for that at DepthStatus.
 	Heard        bool `json:"heard,omitempty"`         // it leads, or the leader has just received messages from it
 	GetsSnapshot bool `json:"gets_snapshot,omitempty"` // the leader is sending it a copy of the database
 

@@ -24,7 +24,7 @@ func (v *Verdict) MayStop(m Row) Stop {
 	rest := v.Members.Voters().Without(m)
 	ready := rest.Where(func(other *Row) bool {
 		objection := v.objection(other)
-		return objection == "" || v.isVouchedFor(other) || objection == PeerRefused && isRepair && v.behind(other) <= maxBehind
+		return objection == "" || v.isOnlyKnownToLeader(other) || objection == PeerRefused && isRepair && v.behind(other) <= maxBehind
 	})
 	flaws := slices.Concat(v.objections(rest.Without(ready...)), v.linkProblems(ready))
 	group := largestGroup(ready, v.IsLinked)
@@ -54,8 +54,8 @@ func (v *Verdict) MayStop(m Row) Stop {
 	return stop
 }
 
-// isVouchedFor reports whether the leader's word has to do for a member, because no other machine can ever ask it.
-func (v *Verdict) isVouchedFor(m *Row) bool {
+// isOnlyKnownToLeader reports whether the leader's word has to do for a member, because no other machine can ever ask it.
+func (v *Verdict) isOnlyKnownToLeader(m *Row) bool {
 	return m.LocalURL && m.Heard && v.objection(m) == Unusable && !v.isRefused(m)
 }
 
@@ -84,7 +84,7 @@ func (v *Verdict) AgainstChange(leaving member.MemberID) []Problem {
 		case PeerRefused:
 			return old != nil
 		case Unsettled:
-			return v.evidence.Depth != Listen
+			return v.evidence.Depth != DepthHeartbeats
 		case Silent: // if the old member doesn't hear the first one either, it is their link
 			return old != nil && p.Members[0].link(leaving) == LinkSilent && old.link(p.Members[0].ID) != LinkUp
 		default:

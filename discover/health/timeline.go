@@ -13,9 +13,9 @@ import (
 // is ready for concurrent use.
 type Timeline struct {
 	mu      sync.Mutex
-	members map[memberKey]memberSightings
-	quorum  member.Sightings // whether any member can serve
-	alarms  member.Sightings // whether the cluster is free of alarms
+	members map[memberKey]memberHistory
+	quorum  member.History // whether any member can serve
+	alarms  member.History // whether the cluster is free of alarms
 }
 
 // memberKey includes the name, because the ID is 0 if the member list is unknown.
@@ -24,13 +24,13 @@ type memberKey struct {
 	name string
 }
 
-type memberSightings struct {
-	serves member.Sightings // apart from alarms
-	link   member.Sightings // whether the leader can reach it
+type memberHistory struct {
+	serves member.History // apart from alarms
+	link   member.History // whether the leader can reach it
 }
 
 // Mark records a poll that began at that time, and sets the times in its evidence. seen is empty if no proxy is running.
-func (t *Timeline) Mark(e *Evidence, began time.Time, seen member.ClusterSightings) {
+func (t *Timeline) Mark(e *Evidence, began time.Time, seen member.ClusterHistory) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	rows := e.Members
@@ -47,16 +47,16 @@ func (t *Timeline) Mark(e *Evidence, began time.Time, seen member.ClusterSightin
 		e.RefusedAsFull = &seen.Space.LastBad
 	}
 
-	hasQuorum, members := len(rows.Voters().Serving()) > 0, map[memberKey]memberSightings{}
+	hasQuorum, members := len(rows.Voters().Serving()) > 0, map[memberKey]memberHistory{}
 	for i := range rows {
 		row, key := &rows[i], memberKey{rows[i].ID, rows[i].Name}
 		m := t.members[key]
 		m.serves = afterPoll(m.serves, row.Serves, began, seen.Members[row.ID])
 		switch {
 		case row.Status != member.Healthy:
-			m.link = member.Sightings{}
+			m.link = member.History{}
 		case row.PeerLink != LinkUnconfirmed:
-			m.link = afterPoll(m.link, row.PeerLink != LinkDown, began, member.Sightings{})
+			m.link = afterPoll(m.link, row.PeerLink != LinkDown, began, member.History{})
 		}
 		members[key] = m
 		switch {
@@ -79,18 +79,18 @@ func (t *Timeline) Mark(e *Evidence, began time.Time, seen member.ClusterSightin
 }
 
 // afterPoll adds the result of a poll, and what the proxy has seen, to the evidence for a state.
-func afterPoll(old member.Sightings, isGood bool, began time.Time, seen member.Sightings) member.Sightings {
+func afterPoll(old member.History, isGood bool, began time.Time, seen member.History) member.History {
 	if isGood {
-		return old.Merge(member.Sightings{Good: began})
+		return old.Merge(member.History{Good: began})
 	}
 	if !seen.IsBad() && seen.Good.After(began) { // the proxy disagrees; otherwise each poll would be a new beginning
-		seen = member.Sightings{}
+		seen = member.History{}
 	}
-	return extend(old, seen.Merge(member.Sightings{FirstBad: began, LastBad: began}))
+	return extend(old, seen.Merge(member.History{FirstBad: began, LastBad: began}))
 }
 
 // extend merges the evidence, but keeps the beginning of a bad state that hasn't ended, so that it never changes.
-func extend(old, more member.Sightings) member.Sightings {
+func extend(old, more member.History) member.History {
 	merged := old.Merge(more)
 	if old.IsBad() && merged.Good.Before(old.FirstBad) {
 		merged.Good, merged.FirstBad = old.Good, old.FirstBad

@@ -70,8 +70,8 @@ func runSteps(t *testing.T, steps string) {
 		row := rows[words[1]]
 		row.ID, row.Role = 1, RoleVoter
 		report := Evidence{Members: Rows{row}}
-		line.Mark(&report, time.Now(), member.ClusterSightings{
-			Members: map[member.MemberID]member.Sightings{1: serves.Evidence()}, Quorum: serves.Evidence(), Space: space.Evidence(),
+		line.Mark(&report, time.Now(), member.ClusterHistory{
+			Members: map[member.MemberID]member.History{1: serves.Evidence()}, Quorum: serves.Evidence(), Space: space.Evidence(),
 		})
 		if got := second(report.Members[0].Since) + " " + second(report.WritesFailSince) + " " + second(report.RefusedAsFull); got != strings.Join(words[2:], " ") {
 			t.Errorf("%s: got %s", step, got)
@@ -86,7 +86,7 @@ func TestTimelineIfProxyDisagrees(t *testing.T) {
 	for i, status := range []string{member.Healthy, member.Unreachable, member.Unreachable} {
 		began := start.Add(time.Duration(i) * time.Minute)
 		report := Evidence{Members: Rows{{ID: 1, Status: status, Serves: status == member.Healthy}}}
-		line.Mark(&report, began, member.ClusterSightings{Members: map[member.MemberID]member.Sightings{1: {Good: began.Add(time.Millisecond)}}})
+		line.Mark(&report, began, member.ClusterHistory{Members: map[member.MemberID]member.History{1: {Good: began.Add(time.Millisecond)}}})
 		if since := report.Members[0].Since; i > 0 && (since == nil || !since.Equal(start.Add(time.Minute))) {
 			t.Errorf("poll %d: got %v", i, since)
 		}

@@ -21,14 +21,14 @@ type Gap string
 
 // The gaps.
 const (
-	NotAsked       Gap = "not_asked"         // the depth was Glance
+	NotAsked       Gap = "not_asked"         // the depth was DepthStatus
 	NoMetrics      Gap = "links"             // these members don't show their links
 	NoStatus       Gap = "status"            // these members run, but their client URLs only work on their own machines
 	OldList        Gap = "member_list"       // see Evidence.OldList
-	OldLinks       Gap = "recent_links"      // the agent has answered a Check with a Look
+	OldLinks       Gap = "recent_links"      // the agent has answered DepthFreshLinks with DepthLinks
 	WhoseData      Gap = "data"              // the alarm CORRUPT doesn't say whose data is wrong
-	NotListened    Gap = "silent_links"      // the depth wasn't Listen, so a link that drops all packets may count as up
-	NoHeartbeats   Gap = "heartbeats"        // the same at the depth Listen: see Row.Uncounted
+	NotListened    Gap = "silent_links"      // the depth wasn't DepthHeartbeats, so a link that drops all packets may count as up
+	NoHeartbeats   Gap = "heartbeats"        // the same at DepthHeartbeats: see Row.Uncounted
 	PeerPortClosed Gap = "peer_certificates" // this machine can't reach these members' peer URLs
 	PeerTrust      Gap = "peer_trust"        // the members may have settings with which they accept these members' unusual certificates
 	NoUser         Gap = "alarms"            // with auth, a member only shows its alarms and its log to a user
@@ -49,25 +49,25 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps member.Array[Unchecked])
 	switch depth := v.evidence.Depth; {
 	case v.evidence.Limit != NoLimit:
 		add(NoMembers, v.Members)
-	case depth == Glance:
+	case depth == DepthStatus:
 		add(NotAsked, linked)
-		if v.evidence.Wanted == Check {
+		if v.evidence.Wanted == DepthFreshLinks {
 			add(NotListened, linked)
 		}
 	default:
 		read := linked.Where(func(m *Row) bool { return len(m.Links) > 0 })
 		add(NoMetrics, linked.Answering().Without(read...))
 		add(NoHeartbeats, read.Where(func(m *Row) bool { return m.Uncounted }))
-		if depth != Listen {
+		if depth != DepthHeartbeats {
 			add(NotListened, read)
 		}
-		if depth == Look && v.evidence.Wanted == Check {
+		if depth == DepthLinks && v.evidence.Wanted == DepthFreshLinks {
 			add(OldLinks, linked)
 		}
 		add(PeerPortClosed, members.Where(func(m *Row) bool {
 			return len(v.Members) > 1 && m.PeerCertificate == nil && !m.PeerNoTLS && len(securePeerURLs(m.PeerURLs)) > 0
 		}))
-		add(PeerTrust, members.Where(v.isDoubtful))
+		add(PeerTrust, members.Where(v.hasUnverifiedPeerCert))
 	}
 	if v.evidence.OldList {
 		add(OldList, v.Members)
@@ -79,8 +79,8 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps member.Array[Unchecked])
 	return gaps
 }
 
-// isDoubtful reports whether a member's peer certificate only works with another CA or a second certificate.
-func (v *Verdict) isDoubtful(m *Row) bool {
+// hasUnverifiedPeerCert reports whether a member's peer certificate only works with another CA or a second certificate.
+func (v *Verdict) hasUnverifiedPeerCert(m *Row) bool {
 	c := m.PeerCertificate
 	if c == nil || c.AutoTLS || len(v.Members) == 1 {
 		return false

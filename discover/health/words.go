@@ -91,7 +91,7 @@ func (v *Verdict) describeMembers(works string) string {
 	case v.Survives > 0:
 		text += fmt.Sprintf(" Writes survive the loss of %d.", v.Survives)
 		routine = []Gap{NoUser} // it has a warning of its own
-	case v.evidence.Depth == Glance && v.survives() > 0:
+	case v.evidence.Depth == DepthStatus && v.survives() > 0:
 		text, routine = text+" "+works+".", routine[:2]
 	case v.Answering < v.Quorum():
 		text += " " + works + ", but most members can't be reached from here."
@@ -102,7 +102,7 @@ func (v *Verdict) describeMembers(works string) string {
 	default:
 		text += " Losing one stops writes."
 	}
-	if v.evidence.Wanted == Check && v.State == Good { // a check that passes is a claim, too
+	if v.evidence.Wanted == DepthFreshLinks && v.State == Good { // a check that passes is a claim, too
 		routine = []Gap{NoUser}
 	}
 	return join(text, NotChecked(v.Unchecked, routine...))

@@ -28,7 +28,7 @@ const (
 //
 // After a *LearnerError, or after the learner's process has exited, the learner can't become a voter.
 func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Duration) error {
-	if voter, err := c.IsVoter(ctx, l.ID); voter || isFinal(err) {
+	if voter, err := c.IsVoter(ctx, l.ID); voter || isPermanent(err) {
 		return err
 	}
 	defer c.Reporter.Progress(nil)
@@ -37,7 +37,7 @@ func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Dur
 	near, isUnknown, said := 0, false, ""
 	err := l.Process.Poll(ctx, func(ctx context.Context) (bool, error) {
 		index, dbSize, err := c.status(ctx)
-		if isFinal(err) {
+		if isPermanent(err) {
 			return true, err
 		}
 		oldLog = cmp.Or(oldLog, index)
@@ -59,7 +59,7 @@ func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Dur
 			}
 			// The leader needs the votes of a majority for this change. Together with the new
 			// member, these voters are also a majority of the enlarged cluster.
-			if err = c.promote(ctx, l.ID); err == nil || isFinal(err) {
+			if err = c.promote(ctx, l.ID); err == nil || isPermanent(err) {
 				if err == nil && c.silent != nil {
 					c.Reporter.Sayf("most members are healthy, but not all: %s", quote.OneLine(c.silent.Error()))
 				}
@@ -91,7 +91,7 @@ func (c *Cluster) promote(ctx context.Context, id member.MemberID) error {
 		return err
 	})
 	if errors.Is(err, rpctypes.ErrMemberNotLearner) || errors.Is(err, rpctypes.ErrMemberNotFound) {
-		if voter, listErr := c.IsVoter(ctx, id); voter || isFinal(listErr) {
+		if voter, listErr := c.IsVoter(ctx, id); voter || isPermanent(listErr) {
 			return listErr
 		}
 	}

@@ -240,7 +240,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 			}
 			err = c.call(ctx, c.voter(), changeTimeout, change)
 			outcome := classify(err)
-			if outcome == refused && !isFinal(err) {
+			if outcome == refused && !isPermanent(err) {
 				return fmt.Errorf("the cluster refused: %s%.0w", quote.OneLine(err.Error()), err)
 			}
 			if outcome == unknown && !isUnknown {
@@ -252,7 +252,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 			}
 		}
 		switch {
-		case isFinal(err):
+		case isPermanent(err):
 			return err
 		case time.Since(began) >= limit:
 			return fmt.Errorf("gave up after %s: %s%.0w", time.Since(began).Round(time.Second), quote.OneLine(err.Error()), err)

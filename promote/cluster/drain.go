@@ -27,7 +27,7 @@ import (
 type Drain struct {
 	open       []*openRequests // the first one is at the private socket, which has no other clients
 	last       *openRequests   // keeps etcd running; set by Wait
-	hasWatches bool            // see LookForWatches
+	hasWatches bool            // see DetectWatches
 	tls        *tls.Config     // for this machine's URLs
 
 	ctx        context.Context // done after End
@@ -65,7 +65,7 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 			d.closeAtEnd(d.open[i].idle)
 		}
 	}
-	d.LookForWatches(ctx)
+	d.DetectWatches(ctx)
 	return d, nil
 }
 

@@ -111,8 +111,8 @@ func IsAuth(err error) bool {
 	return errors.Is(err, remote.ErrNeedsUser) || errors.Is(err, ErrWrongPassword) || errors.Is(err, ErrNeedsRoot)
 }
 
-// isFinal reports whether a retry would be pointless, even with another voter.
-func isFinal(err error) bool {
+// isPermanent reports whether a retry would be pointless, even with another voter.
+func isPermanent(err error) bool {
 	var wrong *member.WrongClusterError
 	var learner *LearnerError
 	return IsAuth(err) || errors.As(err, &wrong) || errors.As(err, &learner)

@@ -52,7 +52,7 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 	dialTimeout, links, said := time.Second+c.electionTimeout(ctx), map[member.MemberID]link{}, began
 	return l.Process.Poll(ctx, func(ctx context.Context) (bool, error) {
 		if _, _, err := c.status(ctx); err != nil {
-			return isFinal(err) || time.Since(began) > timeout+dialTimeout, err
+			return isPermanent(err) || time.Since(began) > timeout+dialTimeout, err
 		}
 		if len(c.alarms) > 0 { // writes fail while we wait
 			return true, c.failForAlarms(l.ID)

@@ -60,7 +60,7 @@ func (c *Cluster) Members(ctx context.Context) (members []member.Member, err err
 			c.setUp = time.Since(began)
 		}
 		switch {
-		case err == nil, isFinal(err):
+		case err == nil, isPermanent(err):
 			return members, err
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
@@ -94,7 +94,7 @@ func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err e
 			return err
 		})
 		switch {
-		case isFinal(err):
+		case isPermanent(err):
 			return 0, 0, err
 		case err != nil:
 			causes = append(causes, fmt.Errorf("%s: %s%.0w", endpoint, quote.OneLine(err.Error()), err))

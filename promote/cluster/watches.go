@@ -29,9 +29,9 @@ const (
 // ResetGateway ends open JSON calls: see etcd.Process.ResetGateway.
 type ResetGateway func(socket string)
 
-// LookForWatches finds out whether etcd has a watch of any kind. If not, slow JSON calls get all the time that etcd allows.
+// DetectWatches finds out whether etcd has a watch of any kind. If not, slow JSON calls get all the time that etcd allows.
 // OpenDrain calls it; call it again if SIGTERM doesn't follow at once.
-func (d *Drain) LookForWatches(ctx context.Context) {
+func (d *Drain) DetectWatches(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	metrics, _ := remote.Dialer{}.Metrics(ctx, 0, d.open[0].client.Endpoints()[0])

@@ -96,12 +96,12 @@ func (d *Director) Route() *member.Route {
 }
 
 // Evidence returns what the director has seen, which doesn't include Space.
-func (d *Director) Evidence() member.ClusterSightings {
-	all := member.ClusterSightings{Members: map[member.MemberID]member.Sightings{}, Quorum: d.quorum.Evidence()}
+func (d *Director) Evidence() member.ClusterHistory {
+	all := member.ClusterHistory{Members: map[member.MemberID]member.History{}, Quorum: d.quorum.Evidence()}
 	for _, e := range d.Endpoints() {
 		seen := e.history.Evidence()
 		if other, ok := all.Members[e.MemberID]; ok { // a member fails when its last URL does
-			both := member.Sightings{Good: member.Later(seen.Good, other.Good)}
+			both := member.History{Good: member.Later(seen.Good, other.Good)}
 			if seen.IsBad() && other.IsBad() {
 				both.FirstBad, both.LastBad = member.Later(seen.FirstBad, other.FirstBad), member.Later(seen.LastBad, other.LastBad)
 			}
@@ -113,8 +113,8 @@ func (d *Director) Evidence() member.ClusterSightings {
 }
 
 // record adds to the evidence.
-func (d *Director) record(e *Endpoint, sighting state.Sighting, at time.Time) {
-	switch sighting {
+func (d *Director) record(e *Endpoint, observation state.Observation, at time.Time) {
+	switch observation {
 	case state.SawServing:
 		e.history.Good(at)
 		d.quorum.Good(at)

@@ -116,7 +116,7 @@ func (d *Director) perform(action state.Action) (effect func()) {
 		default:
 		}
 	case state.Record:
-		d.record(l.endpoints[a.Endpoint], a.Sighting, a.At)
+		d.record(l.endpoints[a.Endpoint], a.Observation, a.At)
 	case state.RecordRead:
 		l.endpoints[a.Endpoint].countRead(time.Now(), a.Took)
 	case state.Log:

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// hugeBody is much more than the relay may buffer, in bytes. The heap is measured hugeLooks times.
-	hugeBody, hugeLooks = 64 << 20, 8
+	// hugeBody is much more than the relay may buffer, in bytes. The heap is measured heapSamples times.
+	hugeBody, heapSamples = 64 << 20, 8
 	// hugeAdds is how much an exchange may add to the heap, in bytes.
 	hugeAdds = 1 << 20
 )
@@ -35,8 +35,8 @@ func liveHeap() int64 {
 // maxHeap reads a body and returns the maximum size of the heap during that time.
 func maxHeap(t *testing.T, body io.Reader) (peak int64) {
 	t.Helper()
-	for range hugeLooks {
-		if n, err := io.CopyN(io.Discard, body, hugeBody/hugeLooks); err != nil {
+	for range heapSamples {
+		if n, err := io.CopyN(io.Discard, body, hugeBody/heapSamples); err != nil {
 			t.Errorf("%d bytes, then %v", n, err)
 			return peak
 		}

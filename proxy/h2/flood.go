@@ -183,7 +183,7 @@ func (r *Relay) relieve() {
 	for r.Memory.Waiting.Load() > waitingCap {
 		var largest *conn
 		held := 0
-		look := func(c *conn) {
+		consider := func(c *conn) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			if c.counted > held {
@@ -191,10 +191,10 @@ func (r *Relay) relieve() {
 			}
 		}
 		for _, cc := range r.clientConnList() {
-			look(cc.conn)
+			consider(cc.conn)
 		}
 		for _, m := range r.memberList() {
-			look(m.conn)
+			consider(m.conn)
 		}
 		switch {
 		case largest == nil:

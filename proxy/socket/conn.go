@@ -42,7 +42,7 @@ type Conn struct {
 	pending []byte   // data that the kernel hasn't accepted yet; drain writes it
 	err     error
 
-	look look
+	peeker peeker
 }
 
 // Bytes counts the bytes read and written on one or more connections.
@@ -53,11 +53,11 @@ type Bytes struct{ Read, Written atomic.Int64 }
 func New(c net.Conn, watcher *Watcher) *Conn {
 	raw, _ := c.(syscall.Conn).SyscallConn() // can't fail: c isn't nil
 	s := &Conn{Conn: c, raw: raw, watcher: watcher, Count: &Bytes{}}
-	s.in.do, s.out.do, s.look.do = s.in.receive, s.out.send, s.look.at
+	s.in.do, s.out.do, s.peeker.do = s.in.receive, s.out.send, s.peeker.at
 	s.in.deadline.arm, s.out.deadline.arm = c.SetReadDeadline, c.SetWriteDeadline
 	if simulated, ok := c.(Simulated); ok {
 		k := kernel{simulated}
-		s.in.kernel, s.out.kernel, s.look.kernel = k, k, k
+		s.in.kernel, s.out.kernel, s.peeker.kernel = k, k, k
 	}
 	return s
 }
@@ -220,14 +220,14 @@ func (c *Conn) named(op string, err error) error {
 // or there is unread data. Call it between two exchanges, when no data is expected. It works even
 // while another goroutine is in Read, and even after a deadline has passed.
 func (c *Conn) Ended() bool {
-	c.look.Lock()
-	defer c.look.Unlock()
-	err := c.raw.Control(c.look.do)
-	return c.look.ended || err != nil
+	c.peeker.Lock()
+	defer c.peeker.Unlock()
+	err := c.raw.Control(c.peeker.do)
+	return c.peeker.ended || err != nil
 }
 
-// look checks for received data without consuming it.
-type look struct {
+// peeker checks for received data without consuming it.
+type peeker struct {
 	sync.Mutex
 	kernel kernel
 	do     func(fd uintptr) // created once, to avoid allocations
@@ -235,7 +235,7 @@ type look struct {
 	ended  bool
 }
 
-func (l *look) at(fd uintptr) {
+func (l *peeker) at(fd uintptr) {
 	_, err := l.kernel.recv(fd, l.one[:], unix.MSG_PEEK)
 	l.ended = !errors.Is(err, unix.EAGAIN)
 }

@@ -13,20 +13,20 @@ type History struct {
 	goodAt atomic.Int64 // evidence.Good in Unix seconds, or 0 while the state is bad
 
 	mu       sync.Mutex
-	evidence member.Sightings
+	evidence member.History
 }
 
 // Good records that the state was good at that time. While it stays good, only one call per second takes a lock.
 func (h *History) Good(at time.Time) {
 	if at.Unix() != h.goodAt.Load() {
-		h.add(member.Sightings{Good: at})
+		h.add(member.History{Good: at})
 	}
 }
 
 // Bad records that something that began at that time has just shown the state to be bad.
-func (h *History) Bad(began time.Time) { h.add(member.Sightings{FirstBad: began, LastBad: time.Now()}) }
+func (h *History) Bad(began time.Time) { h.add(member.History{FirstBad: began, LastBad: time.Now()}) }
 
-func (h *History) add(e member.Sightings) {
+func (h *History) add(e member.History) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.evidence = h.evidence.Merge(e); h.evidence.IsBad() {
@@ -37,7 +37,7 @@ func (h *History) add(e member.Sightings) {
 }
 
 // Evidence returns what has been recorded.
-func (h *History) Evidence() member.Sightings {
+func (h *History) Evidence() member.History {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.evidence

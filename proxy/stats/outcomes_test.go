@@ -115,7 +115,7 @@ func TestSpace(t *testing.T) {
 		first, last := add(Full), add(Full)
 		add(Normal)
 		o.Add(Stored, stored) // it began before the database was full
-		if got := o.Space.Evidence(); got != (member.Sightings{Good: stored, FirstBad: first, LastBad: last}) || o.Errors.Load() != 2 || !o.Last.Load().Equal(last) {
+		if got := o.Space.Evidence(); got != (member.History{Good: stored, FirstBad: first, LastBad: last}) || o.Errors.Load() != 2 || !o.Last.Load().Equal(last) {
 			t.Errorf("got %v, %d errors, the last at %v", got, o.Errors.Load(), o.Last.Load())
 		}
 		if add(Stored); o.Space.Evidence().IsBad() {

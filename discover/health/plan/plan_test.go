@@ -30,7 +30,7 @@ func judge(changes ...change) *health.Verdict {
 		change(&m)
 		all = append(all, m)
 	}
-	return health.Judge(health.Evidence{At: now, Depth: health.Look, Members: all})
+	return health.Judge(health.Evidence{At: now, Depth: health.DepthLinks, Members: all})
 }
 
 func both(changes ...change) change {

@@ -77,9 +77,9 @@ type (
 	RefreshList struct{}
 	// Record adds to the evidence for "since when" in the status.
 	Record struct {
-		Endpoint ID
-		Sighting Sighting
-		At       time.Time
+		Endpoint    ID
+		Observation Observation
+		At          time.Time
 	}
 	// RecordRead reports that the member has just answered a linearizable read of the proxy.
 	RecordRead struct {
@@ -107,13 +107,13 @@ func (Record) isAction()           {}
 func (RecordRead) isAction()       {}
 func (Log) isAction()              {}
 
-// Sighting is what a Record says.
-type Sighting string
+// Observation is what a Record says.
+type Observation string
 
-// The sightings.
+// The observations.
 const (
-	SawServing  Sighting = "serving"
-	SawOpenLink Sighting = "open link" // a frozen member keeps its link, too, so this doesn't end an outage
-	SawFailure  Sighting = "failure"
-	SawOutage   Sighting = "outage" // no member serves
+	SawServing  Observation = "serving"
+	SawOpenLink Observation = "open link" // a frozen member keeps its link, too, so this doesn't end an outage
+	SawFailure  Observation = "failure"
+	SawOutage   Observation = "outage" // no member serves
 )

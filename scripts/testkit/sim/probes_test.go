@@ -206,8 +206,8 @@ func TestEvidenceOfClosedConnection(t *testing.T) {
 		w.Skip(10 * second)
 
 		seen := w.Proxy.Evidence()
-		for _, sightings := range []member.Sightings{seen.Members[1], seen.Quorum} {
-			w.Expect(sightings.IsBad() && (time.Since(sightings.Good) < 30*second) == byMember, "got %+v", seen)
+		for _, history := range []member.History{seen.Members[1], seen.Quorum} {
+			w.Expect(history.IsBad() && (time.Since(history.Good) < 30*second) == byMember, "got %+v", seen)
 		}
 	})
 }

@@ -6,26 +6,26 @@ import "time"
 // has seen the change. It leaves some room for monitoring that polls once a minute.
 const shortly = 75 * time.Second
 
-// Sightings are what is known about a state that is good or bad, such as "the member can serve".
+// History is what is known about a state that is good or bad, such as "the member can serve".
 // The zero value knows nothing.
-type Sightings struct {
+type History struct {
 	Good              time.Time // when the state was last seen to be good
 	FirstBad, LastBad time.Time // when it was seen to be bad after that; zero if it wasn't
 }
 
-// ClusterSightings are what a proxy has seen of the cluster, in its checks and in its clients' responses.
-type ClusterSightings struct {
-	Members map[MemberID]Sightings // whether each voter can serve
-	Quorum  Sightings              // whether any member can serve
-	Space   Sightings              // whether the database has space
+// ClusterHistory is what a proxy has seen of the cluster, in its checks and in its clients' responses.
+type ClusterHistory struct {
+	Members map[MemberID]History // whether each voter can serve
+	Quorum  History              // whether any member can serve
+	Space   History              // whether the database has space
 }
 
 // IsBad reports whether the state was bad when it was last seen.
-func (s Sightings) IsBad() bool { return !s.FirstBad.IsZero() }
+func (s History) IsBad() bool { return !s.FirstBad.IsZero() }
 
 // Merge returns what follows from both. A bad state ends with any later evidence for the good one.
-func (s Sightings) Merge(other Sightings) Sightings {
-	merged := Sightings{Good: Later(s.Good, other.Good)}
+func (s History) Merge(other History) History {
+	merged := History{Good: Later(s.Good, other.Good)}
 	for _, bad := range []time.Time{s.FirstBad, s.LastBad, other.FirstBad, other.LastBad} {
 		if !bad.After(merged.Good) {
 			continue
@@ -40,7 +40,7 @@ func (s Sightings) Merge(other Sightings) Sightings {
 
 // Since returns when the bad state began. It returns nil if the state isn't bad, or if it wasn't
 // seen to be good shortly before.
-func (s Sightings) Since() *time.Time {
+func (s History) Since() *time.Time {
 	if !s.IsBad() || s.FirstBad.Sub(s.Good) > shortly {
 		return nil
 	}
