@@ -9,10 +9,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"etcdops/commands/clients"
 	"etcdops/commands/cmdline"
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
-	"etcdops/commands/monitor"
 	"etcdops/proxy/traffic"
 )
 
@@ -33,7 +33,7 @@ Examples:
 		Flags: []cli.Flag{
 			lookup.DataDirFlag(),
 			&cmdline.Choice{StringFlag: cli.StringFlag{Name: "by", Value: "client", Usage: "group the requests by"}, Values: []string{"client", "key"}},
-			monitor.KeyFlag(),
+			clients.KeyFlag(),
 			&cli.DurationFlag{Name: "for", Value: 5 * time.Second, Usage: "listen for this `TIME`, or until Ctrl-C"},
 			&cli.BoolFlag{Name: "watch", Usage: "redraw the screen every two seconds, until Ctrl-C"},
 			cmdline.OutputFlag(console.FormatWide, console.FormatJSON),
@@ -42,7 +42,7 @@ Examples:
 			if c.Bool("watch") && c.IsSet("for") {
 				return console.UsageError("remove one of them", "--for can't be used with --watch")
 			}
-			programs := monitor.NewPrograms("/proc")
+			programs := clients.NewPrograms("/proc")
 			return cmdline.Repeat(ctx, c, &env.Console, func(ctx context.Context, out console.Console) error {
 				return runProxyClients(ctx, env.with(out), c, programs)
 			})
@@ -50,8 +50,8 @@ Examples:
 	}
 }
 
-func runProxyClients(ctx context.Context, env *Env, c *cli.Context, programs *monitor.Programs) error {
-	l, err := monitor.Listen(ctx, env.finder(), c, traffic.Filter{})
+func runProxyClients(ctx context.Context, env *Env, c *cli.Context, programs *clients.Programs) error {
+	l, err := clients.Listen(ctx, env.finder(), c, traffic.Filter{})
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func runProxyClients(ctx context.Context, env *Env, c *cli.Context, programs *mo
 	} else if env.StderrWidth > 0 || length > 10*time.Second {
 		l.Announce(length)
 	}
-	tally := &monitor.Tally{Programs: programs, ByKey: c.String("by") == "key"}
+	tally := &clients.Tally{Programs: programs, ByKey: c.String("by") == "key"}
 	report, err := l.Count(ctx, tally, length)
 	if ctx.Err() != nil && env.StdoutWidth > 0 {
 		fmt.Fprintln(env.Stdout) // after the terminal's ^C

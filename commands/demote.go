@@ -5,7 +5,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"etcdops/commands/change"
+	"etcdops/commands/promotion"
 )
 
 func newProxyDemoteCommand(env *Env) *cli.Command {
@@ -22,12 +22,12 @@ Examples:
   etcdops proxy demote
   etcdops proxy demote --continue
   etcdops proxy demote --abort`,
-		Flags: append(change.Flags("keep the member; only possible until it has left the cluster"),
+		Flags: append(promotion.Flags("keep the member; only possible until it has left the cluster"),
 			&cli.BoolFlag{Name: "discard-data", Usage: "delete the member's data when it has left the cluster"}),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
-			opts := change.ReadOptions(env.finder(), c, env.Environ)
+			opts := promotion.ReadOptions(env.finder(), c, env.Environ)
 			opts.Discard = c.Bool("discard-data")
-			return change.Demote(ctx, env.finder(), opts)
+			return promotion.Demote(ctx, env.finder(), opts)
 		}),
 	}
 }

@@ -13,24 +13,24 @@ import (
 // Imports go one way, from commands down to the leaves. New packages must be added here.
 var mayImport = map[string]string{
 	"":                      "commands",
-	"commands":              "commands/agent commands/builtin commands/change commands/cmdline commands/config commands/console commands/control commands/defrag commands/demo commands/logs commands/memberrecover commands/memberstart commands/monitor commands/report commands/smoke commands/lookup discover/health promote promote/etcd proxy/traffic",
-	"commands/agent":        "commands/config commands/console commands/control commands/logs discover discover/health promote promote/cluster promote/etcd promote/preflight promote/recovery proxy proxy/admin proxy/policy proxy/ports proxy/traffic",
-	"commands/change":       "commands/agent commands/cmdline commands/config commands/console commands/control commands/lookup discover/health discover/health/plan promote promote/cluster promote/etcd promote/preflight",
+	"commands":              "commands/agent commands/builtin commands/promotion commands/cmdline commands/config commands/console commands/control commands/defrag commands/demo commands/logs commands/memberrecover commands/memberstart commands/clients commands/report commands/smoke commands/lookup discover/health promote promote/etcd proxy/traffic",
+	"commands/agent":        "commands/config commands/console commands/control commands/defrag/maintenance commands/logs discover discover/health promote promote/cluster promote/etcd promote/preflight promote/recovery proxy proxy/admin proxy/policy proxy/ports proxy/traffic",
+	"commands/promotion":    "commands/agent commands/cmdline commands/config commands/console commands/control commands/lookup discover/health discover/health/plan promote promote/cluster promote/etcd promote/preflight",
 	"commands/cmdline":      "commands/compat commands/console docs",
 	"commands/compat":       "discover/health",
 	"commands/config":       "commands/cmdline commands/compat commands/console commands/logs commands/yamlfile discover promote/etcd proxy",
 	"commands/console":      "commands/compat",
-	"commands/control":      "commands/compat commands/console discover discover/health promote promote/preflight promote/recovery proxy/admin proxy/traffic",
+	"commands/control":      "commands/compat commands/console commands/defrag/maintenance discover discover/health promote promote/preflight promote/recovery proxy/admin proxy/policy proxy/traffic",
 	"commands/builtin":      "",
-	"commands/defrag":       "commands/console commands/lookup discover/health discover/health/plan",
+	"commands/defrag":       "commands/console commands/defrag/maintenance commands/lookup discover/health discover/health/plan",
 	"commands/demo":         "commands/config commands/console commands/control commands/smoke commands/lookup discover/health promote/etcd",
 	"commands/logs":         "commands/console",
 	"commands/memberstart":  "commands/agent commands/config commands/console discover promote promote/etcd",
-	"commands/monitor":      "commands/console commands/control commands/lookup promote proxy/socket proxy/traffic",
+	"commands/clients":      "commands/console commands/control commands/lookup promote proxy/socket proxy/traffic",
 	"commands/platform":     "commands/config commands/console commands/yamlfile discover",
 	"commands/report":       "commands/platform commands/console commands/control commands/lookup discover discover/health discover/health/plan promote promote/etcd proxy/admin",
 	"commands/smoke":        "commands/console",
-	"commands/lookup":       "commands/agent commands/cmdline commands/config commands/console commands/control commands/platform discover discover/health promote promote/etcd proxy/admin proxy/policy proxy/ports",
+	"commands/lookup":       "commands/cmdline commands/config commands/console commands/control commands/defrag/maintenance commands/platform discover discover/health promote promote/etcd proxy/admin proxy/policy proxy/ports",
 	"commands/yamlfile":     "commands/console",
 	"discover":              "discover/health",
 	"discover/health":       "",
@@ -43,7 +43,6 @@ var mayImport = map[string]string{
 	"proxy":                 "proxy/admin proxy/director proxy/director/probe proxy/director/state proxy/h1 proxy/h2 proxy/policy proxy/ports proxy/socket proxy/stats proxy/traffic",
 	"discover/datadir":      "discover/prose discover/quote",
 	"discover/dial":         "",
-	"discover/maintenance":  "discover/member discover/remote",
 	"discover/member":       "discover/prose",
 	"discover/prose":        "",
 	"discover/quote":        "",
@@ -62,13 +61,14 @@ var mayImport = map[string]string{
 	"proxy/traffic":         "proxy/policy proxy/socket proxy/stats",
 	"proxy/stats":           "proxy/policy",
 
-	"commands/memberrecover":   "commands/config commands/console commands/control commands/lookup commands/platform discover/health promote promote/etcd promote/recovery",
-	"promote/recovery":         "discover/health discover/health/plan promote/etcd promote/recovery/storage",
-	"promote/recovery/storage": "promote/etcd",
+	"commands/defrag/maintenance": "",
+	"commands/memberrecover":      "commands/config commands/console commands/control commands/lookup commands/platform discover/health promote promote/etcd promote/recovery",
+	"promote/recovery":            "discover/health discover/health/plan promote/etcd promote/recovery/storage",
+	"promote/recovery/storage":    "promote/etcd",
 }
 
 // leaves contains the packages that import none of our packages except other leaves. Any package may import them.
-var leaves = []string{"discover/datadir", "discover/dial", "discover/maintenance", "discover/member", "discover/prose", "discover/quote", "discover/remote", "discover/userfile"}
+var leaves = []string{"discover/datadir", "discover/dial", "discover/member", "discover/prose", "discover/quote", "discover/remote", "discover/userfile"}
 
 // onlyCommands are command-line libraries, which only the packages in commands may import.
 var onlyCommands = []string{"github.com/urfave/cli/", "github.com/olekukonko/tablewriter", "github.com/fatih/color"}

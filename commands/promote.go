@@ -6,10 +6,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"etcdops/commands/change"
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/promotion"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
@@ -38,7 +38,7 @@ Examples:
 			if err != nil {
 				return err
 			}
-			return change.Promote(ctx, env.finder(), opts)
+			return promotion.Promote(ctx, env.finder(), opts)
 		}),
 	}
 }
@@ -58,11 +58,11 @@ func promoteFlags() []cli.Flag {
 		&cli.DurationFlag{Name: "stall-timeout", Value: promote.DefaultStallTimeout, Usage: "undo the promotion if the new member gets no data for this `TIME`"},
 		choice("env-format", promote.FormatShell, "print the variables as `FORMAT`",
 			promote.FormatShell, promote.FormatEnvFile, promote.FormatSystemd, promote.FormatJSON),
-	}, change.Flags("undo a promotion; only possible until the new member can vote")...)
+	}, promotion.Flags("undo a promotion; only possible until the new member can vote")...)
 }
 
-func readPromoteOptions(env *Env, c *cli.Context) (*change.Options, error) {
-	opts := change.ReadOptions(env.finder(), c, env.Environ)
+func readPromoteOptions(env *Env, c *cli.Context) (*promotion.Options, error) {
+	opts := promotion.ReadOptions(env.finder(), c, env.Environ)
 	opts.StallTimeout, opts.EnvFormat, opts.HasEnvFormat = c.Duration("stall-timeout"), c.String("env-format"), c.IsSet("env-format")
 	opts.Request = promote.Request{
 		PeerURLs: config.SplitURLs(c.String("initial-advertise-peer-urls")), ListenPeerURLs: config.SplitURLs(c.String("listen-peer-urls")),
@@ -88,7 +88,7 @@ func readPromoteOptions(env *Env, c *cli.Context) (*change.Options, error) {
 		}
 	}
 	opts.Request.EtcdFlags = words
-	opts.Expected = change.Expected{
+	opts.Expected = promotion.Expected{
 		ListenURLs: config.SplitURLs(c.String("listen-client-urls")),
 		Service:    c.String("supervisor") == "systemd" && !c.IsSet("unit") && !c.IsSet("stage"),
 	}

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"etcdops/commands/change"
+	"etcdops/commands/clients"
 	"etcdops/commands/control"
 	"etcdops/commands/defrag"
 	"etcdops/commands/memberrecover"
-	"etcdops/commands/monitor"
+	"etcdops/commands/promotion"
 	"etcdops/commands/report"
 	"etcdops/commands/smoke"
 	"etcdops/discover/health"
@@ -23,12 +23,12 @@ var documents = map[string]reflect.Type{
 	"defrag":                  reflect.TypeFor[defrag.Result](),
 	"member recover":          reflect.TypeFor[memberrecover.Result](),
 	"proxy accept-cluster":    reflect.TypeFor[control.AcceptAnswer](),
-	"proxy clients":           reflect.TypeFor[monitor.Report](),
-	"proxy requests":          reflect.TypeFor[monitor.Line](),
-	"proxy demote":            reflect.TypeFor[change.Result](),
+	"proxy clients":           reflect.TypeFor[clients.Report](),
+	"proxy requests":          reflect.TypeFor[clients.Line](),
+	"proxy demote":            reflect.TypeFor[promotion.Result](),
 	"proxy discover":          reflect.TypeFor[report.Discover](),
 	"proxy members":           reflect.TypeFor[report.Members](),
-	"proxy promote":           reflect.TypeFor[change.Result](),
+	"proxy promote":           reflect.TypeFor[promotion.Result](),
 	"proxy smoke-test":        reflect.TypeFor[smoke.Report](),
 	"proxy status":            reflect.TypeFor[report.Status](),
 	"proxy members --measure": reflect.TypeFor[health.Measurement](),
@@ -48,7 +48,7 @@ func (s surface) addDocuments(t *testing.T) {
 		env, stdout, _ := testEnv()
 		env.Command = command
 		value := filled(document).Addr().Interface()
-		if report, ok := value.(*change.Result); ok {
+		if report, ok := value.(*promotion.Result); ok {
 			report.State = "member" // only a success has all fields
 		}
 		if err := env.PrintJSON(value); err != nil {

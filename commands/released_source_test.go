@@ -28,7 +28,7 @@ var fixedValues = []struct{ field, pkg, constant string }{
 	{"proxy members .members[].role", "discover/health", "RoleVoter"},
 	{"proxy members .members[].status", "discover/member", "Healthy"},
 	{"proxy promote .done[]", "promote", "StepAdd"},
-	{"proxy promote .state", "commands/change", "StatePlanned"},
+	{"proxy promote .state", "commands/promotion", "StatePlanned"},
 	{"proxy status .status.endpoints[].reason", "discover/member", "UnusedLearner"},
 }
 

@@ -6,10 +6,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"etcdops/commands/clients"
 	"etcdops/commands/cmdline"
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
-	"etcdops/commands/monitor"
 	"etcdops/proxy/traffic"
 )
 
@@ -28,7 +28,7 @@ Examples:
   etcdops proxy requests --slower 100ms -o json`,
 		Flags: []cli.Flag{
 			lookup.DataDirFlag(),
-			monitor.KeyFlag(),
+			clients.KeyFlag(),
 			&cli.StringFlag{Name: "client", Usage: "only this `CLIENT`: a program, process ID, user, unit, address or certificate's common name"},
 			&cli.BoolFlag{Name: "writes", Usage: "only requests that may change something"},
 			&cli.DurationFlag{Name: "slower", Usage: "only requests that take at least this `TIME`, except watches and locks"},
@@ -46,17 +46,17 @@ func runProxyRequests(ctx context.Context, env *Env, c *cli.Context) error {
 	} else if c.IsSet("client") && c.String("client") == "" {
 		return console.UsageError("see the clients with: `etcdops proxy clients`", "--client must not be empty")
 	}
-	log := &monitor.Log{
-		Console: &env.Console, Programs: monitor.NewPrograms("/proc"),
+	log := &clients.Log{
+		Console: &env.Console, Programs: clients.NewPrograms("/proc"),
 		Format: c.String(cmdline.Output), Client: c.String("client"), HasKey: c.IsSet("key"),
 	}
-	l, err := monitor.Listen(ctx, env.finder(), c, traffic.Filter{Writes: c.Bool("writes"), Failed: c.Bool("failed"), Slower: c.Duration("slower")})
+	l, err := clients.Listen(ctx, env.finder(), c, traffic.Filter{Writes: c.Bool("writes"), Failed: c.Bool("failed"), Slower: c.Duration("slower")})
 	if err != nil {
 		return err
 	}
 	defer l.Close()
 	l.Announce(c.Duration("for"))
-	env.Sayf("%s", env.Err.Faint.Sprint(monitor.Scope))
+	env.Sayf("%s", env.Err.Faint.Sprint(clients.Scope))
 	if err := log.Start(); err != nil {
 		return err
 	}

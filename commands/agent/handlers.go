@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"reflect"
 	"time"
 
@@ -187,4 +188,14 @@ func (h *handlers) traffic(filter traffic.Filter) (*traffic.Listener, error) {
 		return nil, traffic.ErrClosed
 	}
 	return s.Listen(filter)
+}
+
+func (h *handlers) discovery(ctx context.Context, _ struct{}) (control.Discovery, error) {
+	var listenURLs []url.URL
+	for _, raw := range h.Status().ListenClientURLs {
+		if u, err := url.Parse(raw); err == nil && !h.promoter.Phase().IsMember() { // otherwise etcd listens there
+			listenURLs = append(listenURLs, *u)
+		}
+	}
+	return control.Discover(ctx, h.follower.Sources(), listenURLs)
 }

@@ -8,8 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/commands/control"
+	"etcdops/commands/defrag/maintenance"
 	"etcdops/discover/health"
-	"etcdops/discover/maintenance"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"etcdops/commands/console"
+	"etcdops/commands/defrag/maintenance"
 	"etcdops/discover"
 	"etcdops/discover/health"
-	"etcdops/discover/maintenance"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"etcdops/commands/compat"
+	"etcdops/commands/defrag/maintenance"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
-	"etcdops/discover/maintenance"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote"

@@ -11,10 +11,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/commands/console"
+	"etcdops/commands/defrag/maintenance"
 	"etcdops/commands/lookup"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
-	"etcdops/discover/maintenance"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"

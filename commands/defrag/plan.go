@@ -6,7 +6,8 @@ import (
 	"etcdops/discover/health"
 )
 
-// This file has the decisions. It does no I/O.
+// This file decides which members are worth defragmenting, without I/O. Whether that is safe is decided in
+// discover/health/plan/defrag.go.
 
 const (
 	minGain        = 1_000_000 // bytes

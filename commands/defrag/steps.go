@@ -11,9 +11,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/commands/console"
+	"etcdops/commands/defrag/maintenance"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
-	"etcdops/discover/maintenance"
 	"etcdops/discover/prose"
 )
 

@@ -12,16 +12,15 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"etcdops/commands/agent"
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
+	"etcdops/commands/defrag/maintenance"
 	"etcdops/commands/platform"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
-	"etcdops/discover/maintenance"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 	"etcdops/discover/remote"
@@ -125,7 +124,7 @@ func (c *cluster) Discover(ctx context.Context) (*Discovery, error) {
 		d.Swappable = !c.file.IsNamed() && slices.ContainsFunc([]string{d.TLSFiles.CA, d.TLSFiles.Cert, d.TLSFiles.Key}, isSwappable)
 		d.HasPackage = c.finder.Root != "" && datadir.Exists(filepath.Join(c.finder.Root, "/etc/etcdops/proxy.yaml"))
 	}
-	if d.Discovery, err = agent.Discover(ctx, sources, listenURLs); err != nil {
+	if d.Discovery, err = control.Discover(ctx, sources, listenURLs); err != nil {
 		return nil, err
 	}
 	if d.Failure != nil {
@@ -213,7 +212,7 @@ func (c *cluster) failure(s *search, err error) error {
 	}
 	if slices.ContainsFunc(s.Errors(), isSilence) { // etcd serves no clients before it has had a quorum
 		hint := waitsForQuorum
-		if c.askedMember(s.Resolution) != nil || agent.KnownCause(s.Resolution, err) != "" {
+		if c.askedMember(s.Resolution) != nil || control.KnownCause(s.Resolution, err) != "" {
 			hint = c.noClusterHint(s.Resolution, err, "") + "; " + hint
 		}
 		return console.FailWithAction(console.ExitNoCluster, err, string(health.Recover), hint)
@@ -250,7 +249,7 @@ func (c *cluster) askedMember(r *discover.Resolution) *platform.Etcd {
 func (c *cluster) noClusterHint(r *discover.Resolution, err error, hint prose.Text) prose.Text {
 	const forService = "the service isn't running: see `journalctl -u etcdops -n 20`; to ask its cluster without it, add: --config /etc/etcdops/proxy.yaml"
 	file := c.askedMember(r)
-	switch known := agent.KnownCause(r, err); {
+	switch known := control.KnownCause(r, err); {
 	case c.reason == byDefaultPort:
 		return "no known file has the settings of that member: add --config-file FILE, or --endpoints with --cacert, --cert and --key"
 	case known != "" && file != nil && file.Platform.ManagesMembers() && slices.ContainsFunc(r.Errors(), remote.HasBadCertificate):

@@ -1,0 +1,300 @@
+package clients
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"etcdops/proxy/traffic"
+)
+
+const (
+	// These limit the memory. What doesn't fit is still counted: in the row "(others)", or under a shorter prefix.
+	maxRows     = 20_000
+	maxUses     = 100_000 // of all rows together
+	maxChildren = 5_000   // rows below one directory
+	// If a directory has more rows below it than maxDirs, their names are probably IDs. The report only
+	// keeps those with 1 % of the directory's requests.
+	maxDirs  = 200
+	maxNames = 4 // of APIs and of certificates, in a row
+
+	others = "(others)"
+	noKey  = "(no key)"
+	noDir  = "(keys without folder)"
+)
+
+// Tally adds up records by client or by key prefix. Set the exported fields, call Add, and then Report.
+type Tally struct {
+	Programs *Programs
+	ByKey    bool
+	Prefix   []byte // of the proxy's filter
+
+	rows    map[string]*row   // by the client's name, or by prefix
+	dirs    map[string]int    // how many rows there are below a directory
+	before  map[uint64]Counts // the bytes of each stream that was open at the beginning
+	uses    int
+	dropped int64
+	largest Largest
+	unread  map[string]*Unread // by Client.id
+}
+
+// row contains the sums for one client or prefix.
+type row struct {
+	Counts
+	client       *Client
+	apis         []string
+	certificates []string
+	uses         map[use]*Counts
+	times        latencies
+}
+
+// use is a call with a prefix or, in the row of a prefix, with a client.
+type use struct{ call, with string }
+
+// Counts are totals for the time of a report, except Watches and Connections, which are those at its end.
+type Counts struct {
+	Requests      int64 `json:"requests"`
+	Writes        int64 `json:"writes"`
+	Failed        int64 `json:"failed"`
+	Watches       int64 `json:"watches"`
+	Connections   int64 `json:"connections"`
+	RequestBytes  int64 `json:"request_bytes"`
+	ResponseBytes int64 `json:"response_bytes"`
+}
+
+func (c *Counts) add(o *Counts) {
+	c.Requests += o.Requests
+	c.Writes += o.Writes
+	c.Failed += o.Failed
+	c.Watches += o.Watches
+	c.Connections += o.Connections
+	c.RequestBytes += o.RequestBytes
+	c.ResponseBytes += o.ResponseBytes
+}
+
+// Add counts a record.
+func (t *Tally) Add(r *traffic.Record) {
+	if t.rows == nil {
+		t.rows, t.dirs, t.before, t.unread = map[string]*row{}, map[string]int{}, map[uint64]Counts{}, map[string]*Unread{}
+	}
+	switch {
+	case r.Kind == traffic.Connected:
+		t.Programs.Connected(&r.Peer)
+	case r.Kind == traffic.Dropped:
+		t.dropped += r.Count
+	case r.Kind == traffic.WasOpen:
+		t.Programs.Client(&r.Peer) // before the program ends
+		t.before[r.Stream] = Counts{RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes}
+	case r.Kind == traffic.IsOpen && r.Stream == 0:
+		if !t.ByKey && len(t.Prefix) == 0 {
+			t.count(r, Counts{Connections: 1})
+		}
+	case r.Kind == traffic.IsOpen || r.Kind.IsRequest():
+		counts := t.countsOf(r)
+		if r.Unread && (t.ByKey || len(t.Prefix) > 0) {
+			t.addUnread(t.Programs.Client(&r.Peer), counts.Requests)
+		}
+		isIdle := counts == Counts{} && len(r.Key) == 0 // such as a keep-alive stream between two renewals
+		if !isIdle && (!r.Unread || len(t.Prefix) == 0) {
+			t.count(r, counts)
+		}
+	}
+}
+
+// countsOf returns what a request or an open stream adds. The requests of a stream are its messages, or else
+// the stream itself if it has begun since the beginning. Its bytes are counted at its end, or at ours.
+func (t *Tally) countsOf(r *traffic.Record) Counts {
+	if r.Kind == traffic.Message {
+		return Counts{Requests: 1}
+	}
+	c := Counts{Requests: 1, Writes: oneIf(r.Write), Failed: oneIf(r.Failed), RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes}
+	if r.Stream == 0 {
+		return c
+	}
+	before, wasOpen := t.before[r.Stream]
+	if wasOpen || r.HasMessages {
+		c.Requests = 0
+	}
+	if r.Kind == traffic.IsOpen {
+		c.Watches = r.Watches
+	}
+	c.RequestBytes -= before.RequestBytes
+	c.ResponseBytes -= before.ResponseBytes
+	return c
+}
+
+// addUnread remembers a client whose keys are unknown.
+func (t *Tally) addUnread(client *Client, requests int64) {
+	if t.unread[client.id()] == nil && len(t.unread) >= maxRows {
+		client = &Client{Name: others}
+	}
+	if t.unread[client.id()] == nil {
+		t.unread[client.id()] = &Unread{Client: *client}
+	}
+	t.unread[client.id()].Requests += requests
+}
+
+func oneIf(yes bool) int64 {
+	if yes {
+		return 1
+	}
+	return 0
+}
+
+func (t *Tally) count(r *traffic.Record, counts Counts) {
+	client, prefix := t.Programs.Client(&r.Peer), string(prefixOf(r, len(t.Prefix)))
+	var into *row
+	with := prefix
+	if t.ByKey {
+		into, with = t.rowOfPrefix(prefix), cmp.Or(client.Program, client.Name)
+	} else {
+		into = t.row(client.Name, client)
+	}
+	into.Counts.add(&counts)
+	into.apis, into.certificates = addNames(into.apis, r.API), addNames(into.certificates, r.Certificate)
+	if r.Kind == traffic.Ended && !r.Lasting {
+		into.times.add(r.Duration)
+	}
+	if (r.Stream == 0 || r.Finite) && r.ResponseBytes > t.largest.Bytes {
+		t.largest = Largest{*client, escape(r.Call), describeKeys(r), r.ResponseBytes}
+	}
+	if r.Call != "" {
+		t.use(into, use{r.Call, with}).add(&counts)
+	}
+}
+
+func addNames(list []string, names ...string) []string {
+	for _, name := range names {
+		if name != "" && len(list) < maxNames && !slices.Contains(list, name) {
+			list = append(list, name)
+		}
+	}
+	return list
+}
+
+func (t *Tally) row(name string, client *Client) *row {
+	if t.rows[name] == nil && len(t.rows) >= maxRows {
+		name, client = others, &Client{Name: others}
+	}
+	if t.rows[name] == nil {
+		t.rows[name] = &row{client: client, uses: map[use]*Counts{}}
+	}
+	return t.rows[name]
+}
+
+func (t *Tally) rowOfPrefix(prefix string) *row {
+	prefix = cmp.Or(prefix, noKey)
+	if dir := t.dirOf(prefix); t.rows[prefix] == nil && dir != prefix && len(t.rows) < maxRows {
+		if t.dirs[dir]++; t.dirs[dir] > maxChildren {
+			prefix = dir
+		}
+	}
+	return t.row(prefix, nil)
+}
+
+// dirOf returns the row into which the row of a prefix may be merged, or else the prefix.
+func (t *Tally) dirOf(prefix string) string {
+	switch {
+	case prefix == noKey || prefix == allKeys || prefix == others:
+		return prefix
+	case len(t.Prefix) > 0:
+		return string(t.Prefix)
+	case dirEnd([]byte(prefix), 1) == 0:
+		return noDir
+	}
+	return parentOf(prefix)
+}
+
+// use returns the counts for a use. Once there are many, it is a less exact one. A few are left for
+// each row, so that a client with many prefixes doesn't hide what the others do.
+func (t *Tally) use(r *row, u use) *Counts {
+	const minUses = 4
+	for i, u := range []use{u, {u.call, t.parentOf(u.with)}, {u.call, ""}} {
+		if c := r.uses[u]; c != nil {
+			return c
+		}
+		if t.uses < maxUses && len(r.uses) < (i+1)*maxDirs || len(r.uses) < (i+1)*minUses {
+			t.uses++
+			r.uses[u] = &Counts{}
+			return r.uses[u]
+		}
+	}
+	return &Counts{}
+}
+
+// parentOf returns a less exact use.with. A client has none.
+func (t *Tally) parentOf(with string) string {
+	if t.ByKey {
+		return with
+	}
+	return parentOf(with)
+}
+
+// fold merges the rows of a program's ended processes, and those below a directory that has too many.
+func (t *Tally) fold() {
+	requests := map[string]int64{} // by directory
+	for name, r := range t.rows {
+		requests[t.dirOf(name)] += r.Requests
+	}
+	for _, name := range slices.Collect(maps.Keys(t.rows)) {
+		from, into := t.rows[name], name
+		var client *Client
+		if dir := t.dirOf(name); t.dirs[dir] > maxDirs && 100*from.Requests <= requests[dir] {
+			into = dir
+		} else if !t.ByKey {
+			client = cmp.Or(t.Programs.ended(from.client), from.client)
+			into = client.id()
+		}
+		if into != name {
+			delete(t.rows, name)
+			t.merge(t.row(into, client), from)
+		}
+	}
+	for _, u := range slices.Collect(maps.Values(t.unread)) {
+		if client := t.Programs.ended(&u.Client); client != nil {
+			delete(t.unread, u.id())
+			t.addUnread(client, u.Requests)
+		}
+	}
+}
+
+func (t *Tally) merge(into, from *row) {
+	into.Counts.add(&from.Counts)
+	into.apis, into.certificates = addNames(into.apis, from.apis...), addNames(into.certificates, from.certificates...)
+	for i, n := range from.times {
+		into.times[i] += n
+	}
+	t.uses -= len(from.uses)
+	for u, counts := range from.uses {
+		t.use(into, u).add(counts)
+	}
+}
+
+// latencies is a histogram whose buckets grow by 9 %, from minLatency to about 100 s.
+type latencies [20 * perDoubling]uint32
+
+const (
+	minLatency  = 100 * time.Microsecond
+	perDoubling = 8
+)
+
+func (l *latencies) add(d time.Duration) {
+	l[min(int(math.Ceil(perDoubling*math.Log2(float64(max(d, minLatency))/float64(minLatency)))), len(l)-1)]++
+}
+
+// p99 returns the time within which 99 % of the requests have ended, or 0 if there were none.
+func (l *latencies) p99() time.Duration {
+	var total, seen int64
+	for _, n := range l {
+		total += int64(n)
+	}
+	for i, n := range l {
+		seen += int64(n)
+		if n > 0 && 100*seen >= 99*total {
+			return time.Duration(float64(minLatency) * math.Exp2(float64(i)/perDoubling)).Round(time.Microsecond)
+		}
+	}
+	return 0
+}

@@ -1,0 +1,88 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/url"
+	"slices"
+	"strings"
+
+	"etcdops/commands/console"
+	"etcdops/discover"
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+	"etcdops/discover/remote"
+	"etcdops/proxy/policy"
+)
+
+// Discover searches like a proxy with these sources and client URLs, but changes nothing. It runs in the
+// agent, or in a command that has the proxy's flags.
+func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL) (Discovery, error) {
+	sources.AskAll, sources.CompareLists, sources.BootstrapWait = true, true, BootstrapWait
+	r, err := discover.Resolve(ctx, sources)
+	if err != nil && !errors.Is(err, discover.ErrNoCluster) {
+		return Discovery{}, err
+	}
+	isOwn := policy.IsOwnURL(ctx, listenURLs)
+	for i := range r.Clients {
+		if c := &r.Clients[i]; c.Used && isOwn(c.URL) { // a proxy doesn't forward requests to itself
+			c.Used, c.Why = false, member.WhyOwnAddress
+		}
+	}
+	r.CheckFallbacks(ctx, sources.Inspector(), isOwn)
+	d := Discovery{Resolution: r}
+	if !sources.PreferFile { // otherwise, these aren't the proxy's settings
+		d.Precedence = discover.TryPrecedence(ctx, sources, r)
+	}
+	if err != nil {
+		d.Failure, _ = errors.AsType[*console.Failure](console.Fail(console.ExitNoCluster, err, cmp.Or(KnownCause(r, err), noClusterHint(&sources, r))))
+	}
+	return d, nil
+}
+
+// KnownCause returns the hint for a search that has seen why it has failed, or "". No general hint may replace it.
+func KnownCause(r *discover.Resolution, err error) prose.Text {
+	var wrong *member.WrongClusterError
+	var removed *member.OnlyRemovedError
+	switch {
+	case errors.As(err, &wrong):
+		return wrong.Hint("")
+	case errors.As(err, &removed):
+		return removed.Hint("")
+	case errors.As(err, new(*discover.WaitingError)):
+		return "start the missing members; to wait for them without a time limit, run: `etcdops proxy start`"
+	case errors.As(r.Explained(), new(remote.SettingError)):
+		return "correct the TLS flags named in the error; if the members' CA was replaced, etcd only loads the new one when it restarts"
+	case errors.Is(r.Explained(), discover.ErrOtherPort):
+		return "use --initial-cluster for peer URLs (usually port 2380), and --endpoints for client URLs (2379)"
+	case slices.ContainsFunc(r.Errors(), remote.HasBadCertificate):
+		return "check the dates and the names of the members' certificates"
+	}
+	return ""
+}
+
+// noClusterHint says what to check if the cause is unknown.
+func noClusterHint(sources *discover.Config, r *discover.Resolution) prose.Text {
+	switch {
+	case !sources.NamesCluster():
+		return "name the cluster with --initial-cluster, --endpoints, --discovery, --discovery-token or --discovery-srv"
+	case slices.ContainsFunc(r.Sources, func(s discover.Source) bool { return s.Registry != nil && len(s.URLs) > 0 }):
+		return "check whether a member is listening there; a token only names the first members, so name a present one with --initial-cluster, or use a new token for a new cluster"
+	case len(r.Peers) > 0:
+		return "check the URL, and whether a member is listening there"
+	case sources.DiscoveryURL != "":
+		u, _ := discover.ParseDiscoveryURL(sources.DiscoveryURL) // the URL has already been checked
+		return prose.F("check the token with: `%s`", console.Quote("curl", "-i", u.Redacted()+"/_config/size"))
+	case sources.DiscoveryToken != "":
+		return prose.F("check the token with: `%s`", console.Quote("etcdctl", "--endpoints", strings.Join(sources.DiscoveryEndpoints, ","),
+			"get", "--prefix", "/_etcd/registry/"+sources.DiscoveryToken))
+	}
+	dig := []string{"dig", "+short"}
+	for _, source := range r.Sources {
+		for _, name := range source.DNS {
+			dig = append(dig, name.Name, "SRV")
+		}
+	}
+	return prose.F("check the records with: `%s`", console.Quote(dig...))
+}

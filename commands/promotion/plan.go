@@ -1,0 +1,136 @@
+package promotion
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+
+	"etcdops/commands/console"
+	"etcdops/discover/member"
+	"etcdops/promote/etcd"
+	"etcdops/promote/preflight"
+)
+
+// showPromotionPlan shows what a promotion will do.
+func (d *command) showPromotionPlan(preview *preflight.Preview) {
+	plan, now := preview.Plan, preview.Members
+	members := func(n int) string { return english.Plural(n, "member", "") + "; " + survives(n) }
+	var rows []console.Definition
+	switch old := plan.Old; old {
+	case nil:
+		d.sayf("%s joins cluster %s, which grows from %d to %d members.\n", plan.Name, plan.ClusterID, now, now+1)
+		rows = []console.Definition{row("quorum", quorum(now+1))}
+		if now > 1 && member.Quorum(now+1) > member.Quorum(now) {
+			rows[0].Text += ", as before"
+		}
+	default:
+		d.sayf("%s replaces %s, which is %s, in cluster %s.\n", plan.Name, old.Name, old.Status, plan.ClusterID)
+		rows = []console.Definition{row("first", old.Name+" is removed: "+members(now-1)), row("then", plan.Name+" joins: "+members(now))}
+		if !old.IsLost() {
+			rows = []console.Definition{row("first", plan.Name+" joins: "+members(now+1)), row("then", old.Name+" is removed, and its etcd stops: "+members(now))}
+		}
+	}
+	var machine []console.Definition
+	if !d.isBrief() { // the operator has just typed it
+		machine = append(machine, row("peer URL", strings.Join(plan.PeerURLs, ",")))
+	}
+	if !plan.AddOnly {
+		machine = append(machine, clientURLRow(preview), etcdRow(plan.Binary))
+		if preview.Unit == "" {
+			rows = append(rows, row("after boot", "no systemd service: make sure that something starts this proxy"))
+		} else if !d.isBrief() {
+			rows = append(rows, row("after boot", "started by "+preview.Unit+", like the proxy"))
+		}
+	}
+	rows = append(rows, row("afterwards", "local clients use only "+plan.Name+", without failover"))
+	d.showRows(slices.Concat(machine, rows, d.settingsRows(preview)))
+}
+
+// isBrief reports whether the plan must share a screen with the steps.
+func (d *command) isBrief() bool { return d.env.StderrWidth > 0 && !d.opts.DryRun }
+
+func (d *command) settingsRows(preview *preflight.Preview) (rows []console.Definition) {
+	if plan := preview.Plan; len(plan.Inherited) > 0 {
+		rows = append(rows, row("takes over", strings.Join(asFlags(plan.Inherited), " ")+" from the other members"))
+	}
+	switch {
+	case len(preview.MustBeEqual) == 0:
+	case d.isBrief():
+		rows = append(rows, row("check", "limits and timeouts must equal the others'; --dry-run lists them"))
+	default:
+		rows = append(rows, row("check", "these must be equal on all members, but can't be read there: "+strings.Join(preview.MustBeEqual, " ")))
+	}
+	for _, note := range preview.Notes {
+		rows = append(rows, row("note", note))
+	}
+	return rows
+}
+
+func etcdRow(b etcd.Binary) console.Definition {
+	return row("etcd", b.Version+"  "+strings.Join(append([]string{b.Path}, b.Args...), " "))
+}
+
+// asFlags returns settings as flags, sorted by name.
+func asFlags(settings map[string]string) (flags []string) {
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		flags = append(flags, "--"+name+"="+settings[name])
+	}
+	return flags
+}
+
+func (d *command) showDemotionPlan(preview *preflight.Preview) {
+	plan, now := preview.Plan, preview.Members
+	d.sayf("%s leaves cluster %s, which shrinks from %d to %d members.\n", plan.Name, plan.ClusterID, now, now-1)
+	data := "deleted"
+	if path := d.demotion(preview).KeptData; path != "" {
+		data = "kept in " + path
+	}
+	rows := []console.Definition{clientURLRow(preview), row("quorum", quorum(now-1)), row("data", data)}
+	if len(preview.Closed) > 0 {
+		rows = append(rows, row("closes", strings.Join(preview.Closed, ",")+", because the proxy doesn't listen there"))
+	}
+	d.showRows(rows)
+}
+
+// showRows shows the table of a plan.
+func (d *command) showRows(rows []console.Definition) {
+	if d.through != "" {
+		rows = append([]console.Definition{row("through", d.through)}, rows...)
+	}
+	for _, line := range console.Definitions(rows, len("client URL"), d.env.StderrWidth) {
+		d.sayf("%s", line)
+	}
+	d.sayf("")
+}
+
+func clientURLRow(preview *preflight.Preview) console.Definition {
+	urls := strings.Split(variableMap(preview.Variables)["ETCD_LISTEN_CLIENT_URLS"], ",")
+	urls = slices.DeleteFunc(urls, func(u string) bool { return slices.Contains(preview.Closed, u) })
+	if !preview.Plan.Binary.SharesPorts() {
+		return row("downtime", "local clients have no endpoint until "+preview.Plan.Name+" has caught up, so requests and watches fail: etcd 3.4 can't share a port")
+	}
+	return row("client URL", strings.Join(urls, ",")+"  stays open")
+}
+
+func quorum(voters int) string {
+	return fmt.Sprintf("%d of %d; %s", member.Quorum(voters), voters, survives(voters))
+}
+
+// survives describes what a cluster with this number of voters can lose.
+func survives(voters int) string {
+	switch voters {
+	case 1:
+		return "survives no failure"
+	case 2:
+		return "both must run: losing either one stops writes"
+	}
+	return fmt.Sprintf("survives the loss of %d", voters-member.Quorum(voters))
+}
+
+// row returns a row of a plan. The text is a string or a prose.Text.
+func row(term string, text any) console.Definition {
+	return console.Definition{Term: term, Text: console.Escape(text)}
+}

@@ -1,0 +1,153 @@
+package promotion
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/commands/control"
+	"etcdops/commands/lookup"
+	"etcdops/discover/prose"
+	"etcdops/promote"
+)
+
+// Promote starts a promotion. If one is already in progress, it continues it, undoes it or shows its progress.
+func Promote(ctx context.Context, finder lookup.Finder, opts *Options) error {
+	opts.Request.EtcdFlags = withAbsolutePaths(opts.Request.EtcdFlags)
+	if err := opts.check(); err != nil {
+		return err
+	}
+	return run(ctx, finder, opts, (*command).promote)
+}
+
+func (d *command) promote(ctx context.Context, state *control.State) (err error) {
+	if state.Staged != nil && !state.Running && (d.opts.Continue || d.opts.Abort) {
+		return d.resumeStaged(ctx, state.Staged)
+	}
+	if state.Running && (state.Phase == promote.PhaseProxy || state.Phase.IsDemotion()) && d.waitsFor(promote.ErrRunning.Error()) {
+		return errBusy
+	}
+	if r := &d.opts.Request; state.Phase == promote.PhaseProxy && len(r.PeerURLs) == 0 {
+		r.PeerURLs = r.ListenPeerURLs
+	}
+	if err := d.checkReplaced(ctx, state); err != nil {
+		return err
+	}
+	if err := d.opts.checkPromotion(state); err != nil {
+		return err
+	}
+	switch {
+	case state.Phase == promote.PhaseProxy && len(d.opts.Request.Lacks()) > 0:
+		return d.missingValues(ctx)
+	case state.Phase == promote.PhaseProxy:
+		if err := d.checkExpected(ctx, d.opts.Expected); err != nil {
+			return err
+		}
+		state, err = d.start(ctx, d.showPromotionPlan)
+	case state.Phase.IsMember() && state.Running:
+		state, err = d.follow(ctx)
+	case state.Phase == promote.PhaseMember:
+		d.sayf("%s is a member of cluster %s (member ID %s)", state.Plan.Name, state.Plan.ClusterID, state.MemberID)
+		if flag := otherFlag(&d.opts.Request, &state.Plan.Request); flag != "" {
+			d.sayf("note: the different %s has no effect; to change a member's settings, add --update", flag)
+		}
+		if (d.opts.HasEnvFormat || d.opts.DryRun) && d.opts.Output != console.FormatJSON {
+			return d.printVariables(state.Variables)
+		}
+		return d.document(StateMember, state)
+	default:
+		d.opts.Abort = d.opts.Abort || state.Phase.IsUndo()
+		state, err = d.resume(ctx, state)
+	}
+	if state == nil {
+		return err
+	}
+	return d.finishPromotion(state)
+}
+
+// missingValues returns the error for a request without a name or a peer URL. It names all that is missing, and has
+// the agent's proposal. An agent has none if it knows no cluster, or is from an earlier release.
+func (d *command) missingValues(ctx context.Context) error {
+	if err := d.logIn(ctx); err != nil {
+		return err
+	}
+	r := d.opts.Request
+	problem := "the new member needs " + english.WordSeries(r.Lacks(), "and")
+	hint := prose.Text("for example: `etcdops proxy promote m4 --peer-urls http://10.0.0.4:2380 --advertise-client-urls http://10.0.0.4:2379`")
+	answer, err := d.client.Change(ctx, control.Propose, control.ChangeRequest{Request: r, Options: promote.Options{User: d.login}, DryRun: d.opts.DryRun})
+	if err == nil && answer.Preview != nil {
+		all := d.withCommands(answer.Preview.Refusals)
+		problem, hint = all[0].Problem, all[0].Hint
+		for _, other := range all[1:] { // what no proposal can solve, such as a missing etcd
+			problem, hint = problem+"; also, "+other.Problem, other.Hint+"; "+hint
+		}
+	}
+	return console.WithReason(console.ReasonMissingValues, console.UsageError(hint, "%s", problem))
+}
+
+func (d *command) finishPromotion(state *control.State) error {
+	done := d.env.Err.Good.Sprint("✓")
+	switch {
+	case state.Phase.IsMember():
+		clients := "no request failed"
+		if !state.Plan.Binary.SharesPorts() {
+			clients = fmt.Sprint("local clients had no endpoint for ", state.Downtime.Round(10*time.Millisecond))
+		} else if state.Failed > 0 {
+			clients = english.Plural(state.Failed, "request", "") + " failed"
+		}
+		d.sayf("%s %s is a member (%v, %s)", done, state.Plan.Name, state.Took.Round(10*time.Millisecond), clients)
+		return d.document(StateMember, state)
+	case state.Phase != promote.PhaseProxy:
+		return d.restarted()
+	case d.opts.Request.AddOnly:
+		d.sayf("%s %s was added as a learner (%s). Now:", done, d.opts.Request.Name, state.MemberID)
+		d.showManualSteps(state.MemberID, state.Variables)
+		state.Plan = d.plan // the agent keeps none for --stage env
+		return d.document(StateAdded, state)
+	}
+	d.sayf("%s promotion undone: this machine is still a proxy", done)
+	return d.undone(StateUndone, state)
+}
+
+// Expected is what flags in compat.Names expect of a plan. They can't change it.
+type Expected struct {
+	ListenURLs []string
+	Service    bool // a systemd service starts the member after a boot
+}
+
+// checkExpected returns an error if the plan isn't as expected.
+func (d *command) checkExpected(ctx context.Context, want Expected) error {
+	if len(want.ListenURLs) == 0 && !want.Service {
+		return nil
+	}
+	answer, err := d.client.Change(ctx, control.Preview, control.ChangeRequest{Request: d.opts.Request, DryRun: true})
+	if err != nil {
+		return d.proxy.Failure(ctx, err)
+	} else if answer.Failure != nil {
+		return answer.Failure
+	}
+	if want.Service && answer.Preview.Unit == "" {
+		return console.UsageError("run the proxy as a systemd service first, or remove --supervisor",
+			"--supervisor systemd: no unit is written for etcd, and this proxy has none, so nothing would start the member after a boot")
+	}
+	planned := variableMap(answer.Preview.Variables)["ETCD_LISTEN_CLIENT_URLS"]
+	if len(want.ListenURLs) > 0 && !slices.Equal(urlSet(want.ListenURLs), urlSet(config.SplitURLs(planned))) {
+		return console.UsageError(prose.F("remove this flag; for other URLs, first restart the proxy with --listen-client-urls %s", console.Quote(strings.Join(want.ListenURLs, ","))),
+			"--listen-client-urls can't be chosen here: the member will listen on %s", planned)
+	}
+	return nil
+}
+
+func urlSet(urls []string) (set []string) {
+	for _, u := range urls {
+		set = append(set, strings.TrimSuffix(u, "/"))
+	}
+	slices.Sort(set)
+	return slices.Compact(set)
+}
