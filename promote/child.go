@@ -15,6 +15,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/datadir"
 	"etcdops/discover/remote"
 	"etcdops/promote/cluster"
@@ -200,7 +201,7 @@ func (p *Promoter) waitForLock(ctx context.Context) error {
 		case time.Since(began) > stopGrace:
 			return fmt.Errorf("another process is using %s", p.journal.data.Path(etcd.MemberDir))
 		}
-		if err := sleep(ctx, lockInterval); err != nil {
+		if err := clock.Sleep(ctx, lockInterval); err != nil {
 			return err
 		}
 	}

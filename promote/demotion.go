@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/datadir"
 	"etcdops/promote/cluster"
 )
@@ -122,13 +123,13 @@ func (p *Promoter) leave(ctx context.Context) (err error) {
 	if err := drain.Wait(ctx, p.resetGateway()); err != nil {
 		return err
 	}
-	if err := sleep(ctx, moveGrace); err != nil {
+	if err := clock.Sleep(ctx, moveGrace); err != nil {
 		return err
 	}
 	if err := p.pause(ctx, func(ctx context.Context) error { return drain.MoveLeader(ctx, next) }); err != nil {
 		return fmt.Errorf("make member %s the leader: %w", next, err)
 	}
-	if err := sleep(ctx, drainGrace-moveGrace); err != nil {
+	if err := clock.Sleep(ctx, drainGrace-moveGrace); err != nil {
 		return err
 	}
 	return p.cluster.Remove(ctx, p.journal.MemberID, false)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/member"
 	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
@@ -30,7 +31,7 @@ func (p *Promoter) keepRunning(ctx context.Context, f func(*cluster.Learner) err
 		if _, signal := p.etcd.Exit(); signal == 0 && !isEarly && phases[p.Phase()].onExit != restarts {
 			return err
 		}
-		if err := sleep(ctx, restartPause); err != nil {
+		if err := clock.Sleep(ctx, restartPause); err != nil {
 			return err
 		}
 	}
@@ -45,7 +46,7 @@ func (p *Promoter) guardEtcd(ctx context.Context) {
 			case <-p.etcd.Done():
 			}
 		}
-		if ctx.Err() != nil || p.wasRemoved(ctx) || sleep(ctx, restartPause) != nil {
+		if ctx.Err() != nil || p.wasRemoved(ctx) || clock.Sleep(ctx, restartPause) != nil {
 			return
 		}
 		_ = p.start(ctx) // after an error, the loop tries again
@@ -83,7 +84,7 @@ func (p *Promoter) exitError(ctx context.Context) error {
 		if err == nil && list.ClusterID == p.journal.Plan.ClusterID && len(list.Members) > 0 && !slices.ContainsFunc(list.Members, mayBeOwn) {
 			return exit.AsRemoved()
 		}
-		if sleep(ctx, restartPause) != nil {
+		if clock.Sleep(ctx, restartPause) != nil {
 			return exit
 		}
 	}
@@ -100,13 +101,4 @@ func (p *Promoter) whileEtcdRuns(ctx context.Context) (context.Context, context.
 		}
 	}(p.etcd.Done())
 	return ctx, cancel
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote/cluster"
@@ -54,7 +55,7 @@ func (p *Promoter) continueWithoutProxy(ctx context.Context) error {
 			return err
 		}
 		p.Logger.Warn("clients still have no endpoint", "error", err)
-		if cluster.IsAuth(err) || errors.As(err, new(*ReplacedError)) || sleep(ctx, restartPause) != nil {
+		if cluster.IsAuth(err) || errors.As(err, new(*ReplacedError)) || clock.Sleep(ctx, restartPause) != nil {
 			return err
 		}
 		p.locked(func() { p.last.Lines = nil })
@@ -146,7 +147,7 @@ func (p *Promoter) connect(ctx context.Context, user remote.Credentials) *cluste
 	for began := time.Now(); len(cluster.ClientURLs(last.Members, 0)) == 0 && time.Since(began) < clusterReady && ctx.Err() == nil; { // the process has just started
 		var err error
 		if last, err = p.Follower.Refresh(ctx); err != nil || len(cluster.ClientURLs(last.Members, 0)) == 0 {
-			_ = sleep(ctx, restartPause)
+			_ = clock.Sleep(ctx, restartPause)
 		}
 	}
 	last, _ = p.Follower.LastFor(ctx, user) // the first request reports the same error

@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
@@ -90,7 +91,7 @@ func (p *Promoter) changeLeader(ctx context.Context, drain *cluster.Drain, next 
 	if err := drain.Wait(ctx, p.resetGateway()); err != nil {
 		return err
 	}
-	if err := sleep(ctx, moveGrace); err != nil {
+	if err := clock.Sleep(ctx, moveGrace); err != nil {
 		return err
 	}
 	ctx, stop := context.WithTimeout(ctx, moveTimeout)

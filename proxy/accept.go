@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"etcdops/discover/clock"
 	"etcdops/proxy/h2"
 	"etcdops/proxy/ports"
 	"etcdops/proxy/socket"
@@ -28,7 +29,7 @@ func (s *Server) accept(ctx context.Context, l *ports.Listener) {
 				return
 			}
 			s.Logger.Warn("accept failed", "url", l.URL, "error", err)
-			sleep(ctx, acceptPause)
+			_ = clock.Sleep(ctx, acceptPause)
 			continue
 		}
 		c := socket.New(nc, s.watcher)

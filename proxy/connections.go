@@ -300,14 +300,6 @@ func (c *connections) wait(ctx context.Context) bool {
 	}
 }
 
-// sleep blocks until d has passed, or ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}
-
 // filesForConns returns what the limit on open files leaves for client connections. The Go runtime has
 // already raised that limit to its maximum.
 func filesForConns() int {

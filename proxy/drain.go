@@ -3,6 +3,8 @@ package proxy
 import (
 	"context"
 	"time"
+
+	"etcdops/discover/clock"
 )
 
 // stoppingMessage is the response to gRPC requests that the drain ends.
@@ -41,7 +43,7 @@ func (s *Server) drain(ctx context.Context) (failed int) {
 	s.h2.Drain()
 	s.h2.EndWatches(stoppingMessage)
 	s.startDraining()
-	sleep(limit, time.Until(handed.Add(handoverGrace)))
+	_ = clock.Sleep(limit, time.Until(handed.Add(handoverGrace)))
 	defer context.AfterFunc(ctx, cancel)()
 	if handed.IsZero() {
 		s.endWaits(limit)

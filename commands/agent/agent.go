@@ -28,6 +28,7 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/logs"
 	"etcdops/discover"
+	"etcdops/discover/clock"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
@@ -152,7 +153,7 @@ func (a *agent) run(stop context.Context) error {
 		if !isMember {
 			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady)
 		}
-		if sleep(ctx, settleTime) {
+		if clock.Sleep(ctx, settleTime) == nil {
 			a.forgetFailure()
 		}
 		<-ctx.Done()

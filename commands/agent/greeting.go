@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"time"
@@ -10,6 +9,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover"
+	"etcdops/discover/clock"
 	"etcdops/discover/prose"
 	"etcdops/proxy/admin"
 )
@@ -34,7 +34,7 @@ func (a *agent) greet() {
 		a.say(a.Stderr, a.greeting(st)+"\nCtrl-C stops the proxy. Its log follows.\n")
 	}
 	a.log.succeed(a.Stderr)
-	for !isReady(st) && sleep(a.ctx, greetingWait/10) {
+	for !isReady(st) && clock.Sleep(a.ctx, greetingWait/10) == nil {
 		if st = a.members.Status(); isReady(st) && !st.NoProxy {
 			a.say(a.log, "\n"+a.greeting(st)+"\n")
 		}
@@ -47,19 +47,9 @@ const statusInterval = 5 * time.Millisecond
 // awaitStatus returns the proxy's status when it is as wanted, after the time limit, or when the agent stops.
 func (a *agent) awaitStatus(limit time.Duration, wanted func(admin.Status) bool) admin.Status {
 	for began := time.Now(); ; {
-		if st := a.members.Status(); wanted(st) || time.Since(began) > limit || !sleep(a.ctx, statusInterval) {
+		if st := a.members.Status(); wanted(st) || time.Since(began) > limit || clock.Sleep(a.ctx, statusInterval) != nil {
 			return st
 		}
-	}
-}
-
-// sleep reports whether the time has passed before ctx was done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 

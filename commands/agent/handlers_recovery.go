@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"etcdops/commands/control"
+	"etcdops/discover/clock"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote"
@@ -65,7 +66,7 @@ func (h *handlers) listWith(ctx context.Context, id member.MemberID) (list membe
 		h.refresh(ctx)
 		list = h.follower.Last()
 		isListed = slices.ContainsFunc(list.Members, func(m member.Member) bool { return m.ID == id })
-		if isListed || !sleep(ctx, time.Second) {
+		if isListed || clock.Sleep(ctx, time.Second) != nil {
 			return list, isListed
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
+	"etcdops/discover/clock"
 	"etcdops/promote"
 )
 
@@ -35,7 +36,7 @@ func (a *agent) extendStop() (done func()) {
 	ctx, cancel := context.WithDeadline(a.kill, deadline)
 	var asking sync.WaitGroup
 	asking.Go(func() {
-		for more := true; more; more = sleep(ctx, time.Second) {
+		for more := true; more; more = clock.Sleep(ctx, time.Second) == nil {
 			_, _ = daemon.SdNotify(false, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", max(time.Until(deadline), 0).Microseconds()))
 		}
 	})

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/term"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 )
@@ -67,7 +68,7 @@ func (c *Console) Wait(ctx context.Context, limit time.Duration, attempt Attempt
 			c.Sayf("waiting: %s", quote.OneLine(prose.OfError(last.err)))
 			said, saidAt = reason, time.Now()
 		}
-		if !sleep(limited, waitInterval) {
+		if clock.Sleep(limited, waitInterval) != nil {
 			break
 		}
 		next := c.record(limited, attempt)
@@ -116,7 +117,7 @@ func (c *Console) Watch(ctx context.Context, asJSON bool, attempt Attempt) error
 		if _, err := io.WriteString(c.Stdout, text); err != nil {
 			return fmt.Errorf("print the result: %w", err)
 		}
-		if !sleep(ctx, WatchInterval-time.Since(began)) {
+		if clock.Sleep(ctx, WatchInterval-time.Since(began)) != nil {
 			return Exit(ExitInterrupted)
 		}
 	}
@@ -136,13 +137,4 @@ func (c *Console) screen(text string) string {
 	}
 	lines = append(lines, "", string(c.Out.Faint.Sprint(footer)))
 	return home + clearLine + strings.Join(lines, "\n"+clearLine) + "\n" + clearBelow
-}
-
-// sleep reports whether the time has passed before ctx was done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }

@@ -13,6 +13,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/defrag/maintenance"
 	"etcdops/commands/lookup"
+	"etcdops/discover/clock"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
@@ -54,7 +55,7 @@ func (r *run) await(ctx context.Context, depth health.Depth, limit time.Duration
 		if limit > 0 {
 			r.progress.Show("waiting: "+err.Error(), 0)
 		}
-		if err := sleep(ctx, retryPause); err != nil {
+		if err := clock.Sleep(ctx, retryPause); err != nil {
 			return err
 		}
 	}
@@ -146,7 +147,7 @@ func (c *cluster) write(ctx context.Context, m *health.Row) error {
 		if _, err := c.call(ctx, m, request); err != nil {
 			return fmt.Errorf("write at %s: %w", m.Name, err)
 		}
-		if err := sleep(ctx, commitPause); err != nil {
+		if err := clock.Sleep(ctx, commitPause); err != nil {
 			return err
 		}
 	}
@@ -173,13 +174,4 @@ func refusal(hint prose.Text, format string, args ...any) error {
 
 func loginFailure(hint prose.Text, err error) error {
 	return console.WithReason(console.ReasonLoginFailed, refusal(hint, "%w", err))
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/defrag/maintenance"
+	"etcdops/discover/clock"
 )
 
 const (
@@ -43,7 +44,7 @@ func acquire(ctx context.Context, c *cluster) (*lock, error) {
 	l.renewed.Store(&sent)
 	ctx, l.stop = context.WithCancel(ctx)
 	go func() {
-		for sleep(ctx, renewInterval) == nil && l.isHeld() {
+		for clock.Sleep(ctx, renewInterval) == nil && l.isHeld() {
 			l.renew(ctx)
 		}
 	}()
@@ -66,7 +67,7 @@ func awaitUnlocked(ctx context.Context, c *cluster, p *console.Progress) error {
 			last = lease.TTL
 		}
 		p.Show("waiting for the lock of an earlier run", 0)
-		if err := sleep(ctx, retryPause); err != nil {
+		if err := clock.Sleep(ctx, retryPause); err != nil {
 			return err
 		}
 	}

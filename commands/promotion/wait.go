@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"etcdops/commands/control"
+	"etcdops/discover/clock"
 	"etcdops/discover/quote"
 )
 
@@ -26,10 +27,8 @@ func (d *command) repeat(ctx context.Context, state *control.State, change attem
 		if !errors.Is(err, errBusy) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, retryInterval) != nil {
 			return ctx.Err()
-		case <-time.After(retryInterval):
 		}
 		if state, err = d.state(ctx); err != nil {
 			return d.proxy.Failure(ctx, err)

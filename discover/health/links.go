@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -229,10 +230,8 @@ func (l *listener) findRunning(ctx context.Context, i *Inspector, leader *Row) {
 		if !slices.ContainsFunc(open, func(m Row) bool { return round < answerRounds || first.SendsSnapshot(m.ID) }) {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, answerTime) != nil {
 			return
-		case <-time.After(answerTime):
 		}
 		asking, cancel := context.WithTimeout(ctx, readingTimeout)
 		last := i.readMetricsOf(asking, leader)

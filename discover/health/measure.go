@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -94,10 +95,8 @@ func (i *Inspector) readTwice(ctx context.Context, m member.Member, list member.
 	if err != nil {
 		return nil, nil, err
 	}
-	select {
-	case <-ctx.Done():
+	if clock.Sleep(ctx, d) != nil {
 		return nil, nil, ctx.Err()
-	case <-time.After(d):
 	}
 	place.ID = first.Member()
 	switch second, err = i.readMetrics(ctx, place); {

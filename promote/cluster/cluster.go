@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/member"
 	"etcdops/discover/quote"
 	"etcdops/discover/remote"
@@ -260,7 +261,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 			said = time.Now()
 			c.Reporter.Sayf("%s: %s", what, quote.OneLine(err.Error()))
 		}
-		if !sleep(ctx, pause) {
+		if clock.Sleep(ctx, pause) != nil {
 			return fmt.Errorf("%w: last error: %s", context.Cause(ctx), quote.OneLine(err.Error()))
 		}
 		pause = min(2*pause, maxPause)
@@ -276,14 +277,4 @@ func ClientURLs(members []member.Member, except member.MemberID) (urls []string)
 		}
 	}
 	return urls
-}
-
-// sleep reports whether the time has passed before ctx was done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
@@ -57,7 +58,7 @@ func (d *Drain) ForwardSockets(ctx context.Context, proxyURL string) {
 func (r *openRequests) awaitProgress(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	if sleep(ctx, secondDeletion) {
+	if clock.Sleep(ctx, secondDeletion) == nil {
 		_, _ = pb.NewMaintenanceClient(r.client.ActiveConnection()).Status(ctx, &pb.StatusRequest{}) // an error is an answer, too
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/procfs"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/member"
 	"etcdops/discover/quote"
 )
@@ -84,7 +85,7 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 			c.Reporter.Sayf("waiting for connections to %s, %v so far: %v", strings.Join(listenURLs, ","), took.Round(time.Second), unreached)
 		}
 		if len(unreached.By) == 0 || time.Since(began) > sayInterval {
-			sleep(ctx, min(left, linkInterval))
+			_ = clock.Sleep(ctx, min(left, linkInterval))
 		}
 		return false, errors.New("the other members haven't reached it yet")
 	})

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc/connectivity"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -86,7 +87,7 @@ func (d *Drain) endPrivateWatches(ctx context.Context, reset ResetGateway) {
 // settle waits for the calls that etcd has already read, however slow its disks are: listing the alarms is a proposal,
 // which is applied after theirs. It reports whether that has worked.
 func (d *Drain) settle(ctx context.Context) bool {
-	if !d.hasWatches || !sleep(ctx, beforeProposal) {
+	if !d.hasWatches || clock.Sleep(ctx, beforeProposal) != nil {
 		return false
 	}
 	i := slices.IndexFunc(d.open, (*openRequests).isReady)
@@ -98,7 +99,7 @@ func (d *Drain) settle(ctx context.Context) bool {
 		grace = followerGrace
 	}
 	_, err := client.AlarmList(ctx)
-	return err == nil && sleep(ctx, grace)
+	return err == nil && clock.Sleep(ctx, grace) == nil
 }
 
 // isReady reports whether the connection has got no GOAWAY.

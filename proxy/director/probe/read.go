@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/remote"
 	"etcdops/proxy/director/state"
 	"etcdops/proxy/director/timers"
@@ -153,9 +154,7 @@ func (c *conn) awaitLeader(ctx context.Context, p state.Probe, r *state.Result) 
 // an election, the member may not know yet that its leader is gone.
 func (c *conn) pollLeader(ctx context.Context, p state.Probe) error {
 	for began := time.Now(); ; {
-		select {
-		case <-time.After(timers.NoLeaderInterval.At(p.RTT)):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, timers.NoLeaderInterval.At(p.RTT)) != nil {
 			return nil
 		}
 		asked := time.Now()

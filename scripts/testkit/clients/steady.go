@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"etcdops/discover/clock"
 	"etcdops/scripts/testkit/certs"
 )
 
@@ -91,7 +92,7 @@ func (s *steady) run() error {
 	defer stop()
 	context.AfterFunc(running, stop) // a second signal ends the program even if a request hangs
 	fmt.Println("ready")
-	for s.after != "" && sleep(running, 5*time.Millisecond) {
+	for s.after != "" && clock.Sleep(running, 5*time.Millisecond) == nil {
 		if _, err := os.Stat(s.after); err == nil {
 			break
 		}
@@ -118,7 +119,7 @@ func (s *steady) send(ctx, running context.Context, senders []sender) int64 {
 				if s.count != 0 && i >= s.count {
 					return
 				}
-				if s.rate > 0 && !sleep(running, time.Duration(i+1)*time.Second/time.Duration(s.rate)-time.Since(began)) {
+				if s.rate > 0 && clock.Sleep(running, time.Duration(i+1)*time.Second/time.Duration(s.rate)-time.Since(began)) != nil {
 					return
 				}
 				key := s.prefix + strconv.Itoa(i%s.keys)
@@ -134,15 +135,4 @@ func (s *steady) send(ctx, running context.Context, senders []sender) int64 {
 	}
 	workers.Wait()
 	return sent.Load()
-}
-
-// sleep waits for d, and reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d > 0 {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
-	}
-	return ctx.Err() == nil
 }

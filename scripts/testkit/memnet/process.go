@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"etcdops/discover/clock"
 )
 
 // Process owns listeners and connections. Set its exported fields before its first connection.
@@ -114,9 +116,7 @@ func (p *Process) connect(ctx context.Context, address string) (*Conn, error) {
 	wait := 2 * p.n.delay(p.machine, to)
 	p.n.mu.Unlock()
 	for try := range 8 {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, wait) != nil {
 			return nil, context.Cause(ctx)
 		}
 		if c, err := p.handshake(to, address); c != nil || err != nil {

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"time"
 
+	"etcdops/discover/clock"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
@@ -49,11 +51,11 @@ func (p *process) renew(ctx context.Context, id int64) (ttl int64, err error) {
 		case p.ID:
 			return p.renewHere(id), nil
 		case 0:
-			if !sleep(ctx, p.cluster.ElectionTimeout) {
+			if clock.Sleep(ctx, p.cluster.ElectionTimeout) != nil {
 				return 0, rpctypes.ErrGRPCNoLeader
 			}
 		default:
-			if ttl, err = p.forwardRenewal(ctx, p.cluster.Members[leader-1], id); err == nil || !sleep(ctx, 50*time.Millisecond) {
+			if ttl, err = p.forwardRenewal(ctx, p.cluster.Members[leader-1], id); err == nil || clock.Sleep(ctx, 50*time.Millisecond) != nil {
 				return ttl, context.Cause(ctx)
 			}
 		}

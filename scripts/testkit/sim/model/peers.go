@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/encoding/protodelim"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/member"
 	"etcdops/scripts/testkit/memnet"
 )
@@ -53,7 +54,7 @@ func (p *process) send(messages []*raftpb.Message) {
 
 // keepStream loses the messages that are sent while there is no connection.
 func (p *process) keepStream(to *Member, outbox <-chan *raftpb.Message) {
-	for pause := time.Duration(0); !to.isRemoved.Load() && sleep(p.ctx, pause); pause = dialPause {
+	for pause := time.Duration(0); !to.isRemoved.Load() && clock.Sleep(p.ctx, pause) == nil; pause = dialPause {
 		c, err := p.raftSockets.Dial(p.ctx, "tcp", to.address(raftPort), dialTimeout)
 		for len(outbox) > 0 {
 			<-outbox

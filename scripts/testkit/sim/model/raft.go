@@ -9,6 +9,8 @@ import (
 	"log"
 	"time"
 
+	"etcdops/discover/clock"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/raft/v3"
@@ -93,7 +95,7 @@ func (p *process) handle(ready raft.Ready) {
 	if p.leads() {
 		p.send(ready.Messages)
 	}
-	if ready.MustSync && (!sleep(p.ctx, syncTime+time.Duration(p.diskDelay.Load())) || !p.awaitResume()) {
+	if ready.MustSync && (clock.Sleep(p.ctx, syncTime+time.Duration(p.diskDelay.Load())) != nil || !p.awaitResume()) {
 		return
 	}
 	check(p.log.Append(ready.Entries))

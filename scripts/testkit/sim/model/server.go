@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"etcdops/discover/clock"
 	"etcdops/proxy/director"
 )
 
@@ -78,7 +79,7 @@ func (p *process) serveClients() {
 		for {
 			if _, err := propose[pb.EmptyResponse](p.ctx, p, &pb.InternalRaftRequest{}); err == nil {
 				break
-			} else if !sleep(p.ctx, dialPause) {
+			} else if clock.Sleep(p.ctx, dialPause) != nil {
 				return
 			}
 		}
