@@ -14,6 +14,8 @@ import (
 	"etcdops/commands/console"
 )
 
+const jsonPageFile = "docs/reference/json.md"
+
 // pageValues has the const blocks of each set of values in docs/reference/json.md: a package, and one constant of each block.
 var pageValues = map[string][]string{
 	"member status":  {"discover/member", "Healthy"},
@@ -52,7 +54,68 @@ var pageValues = map[string][]string{
 
 // docs/reference/json.md has exactly the keys and types that the commands print.
 func TestJSONPageHasAllKeys(t *testing.T) {
-	page, printed, documented := readJSONPage(t), surface{}, surface{}
+	page, documented := readJSONPage(t), surface{}
+	for _, row := range page["documents"] {
+		for _, command := range strings.Split(row[0], ", ") {
+			page.addKeys(documented, command, "", row[1])
+		}
+	}
+	compareWithPage(t, jsonPageFile, printedKeys(t), documented)
+}
+
+// The samples and the table in "Fields for runbooks" only have keys that their commands print.
+func TestJSONPageSamplesHaveRealKeys(t *testing.T) {
+	printed := printedKeys(t)
+	commands := []string{"proxy status", "proxy members", "proxy promote", "stderr"}
+	samples := regexp.MustCompile("(?s)```json\n(.*?)```").FindAllStringSubmatch(readManualPage(t, jsonPageFile), -1)
+	fields := readJSONPage(t)["fields for runbooks"]
+	if len(samples) != len(commands) || len(fields) == 0 {
+		t.Fatalf("found %d samples and %d fields; want a table of fields, and samples of %q", len(samples), len(fields), commands)
+	}
+	for i, command := range commands {
+		sample := surface{}
+		sample.addJSON(command, []byte(samples[i][1]))
+		if len(sample) == 0 {
+			t.Errorf("the sample of %s isn't valid JSON", command)
+		}
+		for line := range sample {
+			if !printed[line] {
+				t.Errorf("only in a sample: %s", line)
+			}
+		}
+	}
+	for _, row := range fields {
+		for command := range strings.SplitSeq(row[1], ", ") {
+			for _, key := range inBackticks(row[0]) {
+				if line := "json " + command + " ." + key; !printed[line+" string"] && !printed[line+" boolean"] {
+					t.Errorf("%s prints no string or boolean %s", command, key)
+				}
+			}
+		}
+	}
+}
+
+// docs/upgrading.md has exactly the former keys that are still printed as copies.
+func TestReleasesPageHasAllCopies(t *testing.T) {
+	const file = "docs/upgrading.md"
+	printed, documented := surface{}, surface{}
+	for _, name := range compat.Names {
+		if name.Kind == compat.Field {
+			printed.add("copy `%s` %s %s", name.Commands, name.Name, name.Now)
+		}
+	}
+	for _, row := range parseTables(readManualPage(t, file))["0.2.0"] {
+		for i, key := range inBackticks(row[1]) {
+			documented.add("copy %s %s %s", row[0], key, inBackticks(row[2])[i])
+		}
+	}
+	compareWithPage(t, file, printed, documented)
+}
+
+// printedKeys returns the keys and types of all documents, and of errors.
+func printedKeys(t *testing.T) surface {
+	t.Helper()
+	printed := surface{}
 	for command, document := range documents {
 		env, stdout, _ := testEnv() // without a Command, there are no former keys
 		if err := env.PrintJSON(filled(document).Addr().Interface()); err != nil {
@@ -66,21 +129,7 @@ func TestJSONPageHasAllKeys(t *testing.T) {
 	env.Report(programName, console.FailWithAction(console.ExitFailed, errors.New("failed"), "recover", ""), true)
 	printed.addJSON("stderr", stderr.Bytes())
 	maps.DeleteFunc(printed, func(line string, _ bool) bool { return strings.Contains(line, ".refusals[].proposal.") }) // it becomes a part of the hint
-
-	for _, row := range page["json"] {
-		for _, command := range strings.Split(row[0], ", ") {
-			page.addKeys(documented, command, "", row[1])
-		}
-	}
-	for _, name := range compat.Names {
-		if name.Kind == compat.Field {
-			printed.add("copy `%s` `%s` `%s`", name.Commands, name.Name, name.Now)
-		}
-	}
-	for _, row := range page["copies for older scripts"] {
-		documented.add("copy %s", strings.Join(row, " "))
-	}
-	compareWithPage(t, printed, documented)
+	return printed
 }
 
 // docs/reference/json.md has exactly the values of the constants.
@@ -98,19 +147,19 @@ func TestJSONPageHasAllValues(t *testing.T) {
 			}
 		}
 	}
-	compareWithPage(t, declared, documented)
+	compareWithPage(t, jsonPageFile, declared, documented)
 }
 
-func compareWithPage(t *testing.T, code, page surface) {
+func compareWithPage(t *testing.T, file string, code, page surface) {
 	t.Helper()
 	for _, line := range slices.Sorted(maps.Keys(code)) {
 		if !page[line] {
-			t.Errorf("add to docs/reference/json.md: %s", line)
+			t.Errorf("add to %s: %s", file, line)
 		}
 	}
 	for _, line := range slices.Sorted(maps.Keys(page)) {
 		if !code[line] {
-			t.Errorf("only in docs/reference/json.md: %s", line)
+			t.Errorf("only in %s: %s", file, line)
 		}
 	}
 }
@@ -122,26 +171,35 @@ var typeLink = regexp.MustCompile(`^\[(.*?)\]\(#`)
 
 func readJSONPage(t *testing.T) jsonPage {
 	t.Helper()
-	text, err := os.ReadFile("../docs/reference/json.md")
+	return parseTables(readManualPage(t, jsonPageFile))
+}
+
+func readManualPage(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile("../" + file)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return string(text)
+}
+
+func parseTables(text string) jsonPage {
 	page, heading := jsonPage{}, ""
-	for line := range strings.SplitSeq(string(text), "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		cells := strings.Split(strings.Trim(line, "| "), " | ")
 		switch {
 		case strings.HasPrefix(line, "#"):
 			heading = strings.ToLower(strings.TrimLeft(line, "# "))
 		case heading == "other values" && len(cells) == 2:
 			page[strings.ToLower(cells[0])] = [][]string{cells[1:]}
-		case strings.HasPrefix(line, "| `"), heading == "json" && strings.Contains(line, "](#"):
+		case strings.HasPrefix(line, "| `"), heading == "documents" && strings.Contains(line, "](#"):
 			page[heading] = append(page[heading], cells)
 		}
 	}
 	return page
 }
 
-// addKeys adds the keys of a value, in the form of surface.addJSON. kind is a cell of the column Type.
+// addKeys adds the keys of a value, in the form of surface.addJSON. kind is an entry in the column Type.
 func (page jsonPage) addKeys(s surface, command, path, kind string) {
 	link := typeLink.FindStringSubmatch(kind)
 	if link == nil || pageValues[strings.ToLower(link[1])] != nil {
@@ -152,8 +210,9 @@ func (page jsonPage) addKeys(s surface, command, path, kind string) {
 		return
 	}
 	for _, row := range page[link[1]] {
-		for _, key := range inBackticks(row[0]) {
-			page.addKeys(s, command, strings.TrimSuffix(fmt.Sprint(path, ".", key), ".*"), row[1])
+		kinds := strings.Split(row[1], ", ") // one for all keys, or one for each
+		for i, key := range inBackticks(row[0]) {
+			page.addKeys(s, command, strings.TrimSuffix(fmt.Sprint(path, ".", key), ".*"), kinds[min(i, len(kinds)-1)])
 		}
 	}
 }

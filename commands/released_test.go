@@ -25,7 +25,7 @@ const (
 	earlierFile  = "../testdata/released-ba54547.txt" // the lines of ba54547 that aren't in releasedFile
 )
 
-// staysDifferent lists the lines in earlierFile that no longer hold: see docs/reference/release-0.1.md. It maps the
+// staysDifferent lists the lines in earlierFile that no longer hold: see 0.2.0 in docs/upgrading.md. It maps the
 // beginning of a line to the words that may follow.
 var staysDifferent = map[string][]string{
 	"variable ": {"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"},
