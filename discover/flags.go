@@ -14,19 +14,12 @@ import (
 	"etcdops/discover/prose"
 )
 
-// BadSourceError reports why the value of a source flag can't be used. All Parse functions return it.
-type BadSourceError struct {
-	Problem string     // includes the value, without passwords
-	Hint    prose.Text // how to correct the value
-}
-
-func (e *BadSourceError) Error() string { return e.Problem }
-
-func badSource(value, reason string, hint prose.Text) *BadSourceError {
+// badSource returns the error of all Parse functions: why the value of a source flag can't be used.
+func badSource(value, reason string, hint prose.Text) *prose.Problem {
 	if at := strings.LastIndex(value, "@"); at >= 0 {
 		value = "…" + value[at:] // without a password in the URL
 	}
-	return &BadSourceError{fmt.Sprintf("%q: %s", value, reason), hint}
+	return &prose.Problem{Message: fmt.Sprintf("%q: %s", value, reason), Hint: hint}
 }
 
 // ParseDiscoveryURL reads a v2 discovery URL. Its path is the token's key, in a discovery service
@@ -146,7 +139,7 @@ func ParseInitialCluster(value string) ([]string, error) {
 	return peerURLs, nil
 }
 
-// parseEntry reads name=peerURL, or only a peer URL. An error is a *BadSourceError.
+// parseEntry reads name=peerURL, or only a peer URL. An error is a *prose.Problem.
 func parseEntry(entry string) (name, peerURL string, err error) {
 	name, rawURL, found := strings.Cut(entry, "=")
 	if !found {
@@ -163,9 +156,9 @@ func parseEntry(entry string) (name, peerURL string, err error) {
 	return strings.TrimSpace(name), peerURL, nil
 }
 
-func badEntry(entry, reason string) *BadSourceError {
+func badEntry(entry, reason string) *prose.Problem {
 	bad := badSource(entry, reason, "use the form http://host:2380 or name=http://host:2380")
-	bad.Problem = "bad entry " + bad.Problem
+	bad.Message = "bad entry " + bad.Message
 	return bad
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 )
 
 func TestParseInitialCluster(t *testing.T) {
@@ -72,9 +73,9 @@ func TestParseInitialClusterNamesTheBadEntry(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			_, err := ParseInitialCluster(test.value)
-			var bad *BadSourceError
+			var bad *prose.Problem
 			if !errors.As(err, &bad) {
-				t.Fatalf("got %v, want a BadSourceError", err)
+				t.Fatalf("got %v, want a prose.Problem", err)
 			}
 			if !strings.Contains(err.Error(), strconv.Quote(test.entry)) || bad.Hint == "" || !strings.Contains(err.Error(), test.reason) {
 				t.Errorf("got hint %q, message %q", bad.Hint, err)
@@ -115,9 +116,9 @@ func FuzzParseInitialCluster(f *testing.F) {
 	f.Fuzz(func(t *testing.T, value string) {
 		peerURLs, err := ParseInitialCluster(value)
 		if err != nil {
-			var bad *BadSourceError
+			var bad *prose.Problem
 			if !errors.As(err, &bad) || bad.Hint == "" || strings.Contains(err.Error(), "\n") {
-				t.Fatalf("error %q is not a one-line BadSourceError with a hint", err)
+				t.Fatalf("error %q is not a one-line prose.Problem with a hint", err)
 			}
 			return
 		}

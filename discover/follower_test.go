@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/fake"
 )
@@ -437,7 +438,7 @@ func TestFollowerReadsTheRenamedDir(t *testing.T) {
 
 func TestFollowerWithABadClusterFails(t *testing.T) {
 	_, err := ask(t, NewFollower(Config{InitialCluster: "oops"}).Refresh)
-	var bad *BadSourceError
+	var bad *prose.Problem
 	if !errors.As(err, &bad) {
 		t.Errorf("got %v", err)
 	}

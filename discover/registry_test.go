@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/fake"
 )
@@ -429,7 +430,7 @@ func TestParseDiscoveryURL(t *testing.T) {
 		"http://a/T?size=3":                                                      "",
 	} {
 		got, err := ParseDiscoveryURL(raw)
-		var bad *BadSourceError
+		var bad *prose.Problem
 		switch {
 		case want == "" && (!errors.As(err, &bad) || bad.Hint == ""):
 			t.Errorf("%q: got %v, %v", raw, got, err)

@@ -81,7 +81,7 @@ type ClientURL struct {
 // precedence and asks their peers. Even after an error, the Resolution shows what was tried. If no
 // cluster was found, the error wraps ErrNoCluster. It also wraps a *member.WrongClusterError if all
 // peers that answered belong to another cluster, a *member.OnlyRemovedError, or a *WaitingError if the
-// cluster hasn't bootstrapped in time. If --initial-cluster is invalid, the error is a *BadSourceError.
+// cluster hasn't bootstrapped in time. If --initial-cluster is invalid, the error is a *prose.Problem.
 func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	s := newSearch(config, config.ClusterID, cmp.Or(config.PinnedBy, pinnedByConfig))
 	err := s.resolve(ctx)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/scripts/testkit/fake"
 )
 
@@ -275,8 +276,8 @@ func TestPinnedClusterIsKept(t *testing.T) {
 func TestBadInitialClusterAsksNobody(t *testing.T) {
 	peer := newPeer(t, clusterA)
 	resolution, err := resolve(t, Config{InitialCluster: cluster(peer.URL) + ",oops"})
-	var bad *BadSourceError
-	if !errors.As(err, &bad) || !strings.Contains(bad.Problem, `"oops"`) || errors.Is(err, ErrNoCluster) || peer.timesAsked() > 0 {
+	var bad *prose.Problem
+	if !errors.As(err, &bad) || !strings.Contains(bad.Message, `"oops"`) || errors.Is(err, ErrNoCluster) || peer.timesAsked() > 0 {
 		t.Errorf("got %v", err)
 	}
 	if len(resolution.Sources) != 1 || resolution.Sources[0].State != SourceFailed {

@@ -67,7 +67,7 @@ func (s *Source) settle(state, reason string) {
 
 // plan lists the sources in the order in which they are tried: first the cluster file, then the
 // configured sources, and then etcd's default peers. Sources that won't be tried already have a
-// state. The error is a *BadSourceError.
+// state. The error is a *prose.Problem.
 func (s *search) plan() error {
 	c := &s.config
 	isStatic := strings.TrimSpace(c.InitialCluster) != ""

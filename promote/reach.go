@@ -107,7 +107,7 @@ func (p *Promoter) explainUnreached(ctx context.Context, l *cluster.Learner, unr
 	if rejection == "" && err == nil && p.log.HidesWarnings() && Scheme(raw) == "https" {
 		hint += "; if it is open, the TLS handshake may fail: " + etcd.MoreLogHint
 	}
-	return &cluster.LearnerError{Reason: "the new member can't be reached at its peer URL " + strings.Join(plan.PeerURLs, ",") + ": " + cause, Hint: hint + againHint}
+	return cluster.NewLearnerError("the new member can't be reached at its peer URL "+strings.Join(plan.PeerURLs, ",")+": "+cause, hint+againHint)
 }
 
 const againHint prose.Text = "; then run this command again"

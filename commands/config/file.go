@@ -26,7 +26,7 @@ var ErrFurtherDocuments = errors.New("etcd reads only the first document of a fi
 
 // parseFile returns the settings that a proxy or a member takes from a config file, given the results of reading it.
 func parseFile(file Value, content []byte, readErr error, isMember bool) (Values, error) {
-	if unusable, ok := errors.AsType[*userfile.ContentError](readErr); ok {
+	if unusable, ok := errors.AsType[*prose.Problem](readErr); ok {
 		return Values{}, console.UsageError(unusable.Hint, "%s: %w", file.Where, readErr)
 	} else if readErr != nil {
 		return Values{}, console.MarkRetryable(console.UsageError("use a YAML file that this user can read, with etcd's flag names as keys", "%s: %w", file.Where, readErr))

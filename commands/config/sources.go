@@ -9,6 +9,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover"
+	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
 )
@@ -63,8 +64,8 @@ func (c *Config) checkSources() error {
 		{&d.Endpoints, d.Endpoints, parseEndpoint},
 	} {
 		for _, value := range check.values {
-			if bad, ok := errors.AsType[*discover.BadSourceError](check.parse(value)); ok && value != "" {
-				return c.Bad(check.field, bad.Hint, "%s", bad.Problem)
+			if bad, ok := errors.AsType[*prose.Problem](check.parse(value)); ok && value != "" {
+				return c.Bad(check.field, bad.Hint, "%s", bad.Message)
 			}
 			if slices.ContainsFunc(splitAtCommas(value), hasSeveralURLs) || check.field != &d.InitialCluster && hasSeveralURLs(value) {
 				return c.Bad(check.field, "put commas between the URLs of a list; --discovery and --discovery-proxy take only one", "one URL contains another")

@@ -47,7 +47,7 @@ func (c *Config) warnSkipped(file *string, count int, logger *slog.Logger) {
 
 // unusable returns the error for a file that can't be read, or that doesn't contain what its setting needs.
 func (c *Config) unusable(file *string, err error) error {
-	if content, ok := errors.AsType[*userfile.ContentError](err); ok {
+	if content, ok := errors.AsType[*prose.Problem](err); ok {
 		return c.Bad(file, content.Hint, "%w", err)
 	}
 	path, _ := filepath.Abs(*file) // a service may have another working directory than the user's shell

@@ -103,16 +103,10 @@ func Hint(err error) prose.Text {
 	return ""
 }
 
-// Refusal is an entry of "refusals" in a command's JSON.
-type Refusal struct {
-	Problem prose.Text `json:"problem"`
-	Hint    prose.Text `json:"hint"`
-}
-
-// RefusalsOf returns an entry if err is a refusal, and otherwise none.
-func RefusalsOf(err error) []Refusal {
+// RefusalsOf returns the entry for "refusals" in a command's JSON if err is a refusal, and otherwise none.
+func RefusalsOf(err error) []prose.Problem {
 	if f, ok := errors.AsType[*Failure](err); ok && (f.Code == ExitRefused || f.Code == ExitLocked) {
-		return []Refusal{{prose.OfError(err), f.Hint}}
+		return []prose.Problem{{Message: err.Error(), Hint: f.Hint}}
 	}
 	return nil
 }

@@ -66,8 +66,6 @@ func RecoveryOf(plan *recovery.Plan, err error) *Recovery {
 
 // MustStop returns the refusal for a member whose agent can't do the work.
 func MustStop(dataDir, why string) *Recovery {
-	return RecoveryOf(nil, &recovery.RefusedError{
-		Code: recovery.EtcdRuns, Problem: prose.Of(why),
-		Hint: prose.F("stop its service, and run: `etcdops member recover --data-dir %s`", console.Quote(dataDir)),
-	})
+	hint := prose.F("stop its service, and run: `etcdops member recover --data-dir %s`", console.Quote(dataDir))
+	return RecoveryOf(nil, &recovery.RefusedError{Code: recovery.EtcdRuns, Problem: prose.Problem{Message: why, Hint: hint}})
 }

@@ -3,10 +3,10 @@ package defrag
 import (
 	"slices"
 
-	"etcdops/commands/console"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 )
 
 // Result is the plan, and how far it has got. It is the command's JSON.
@@ -21,7 +21,7 @@ type Result struct {
 	Alarm     bool  `json:"alarm"` // NOSPACE was active when the members were last asked
 	Disarmed  bool  `json:"disarmed"`
 
-	Refusals []console.Refusal `json:"refusals,omitempty"`
+	Refusals []prose.Problem `json:"refusals,omitempty"`
 }
 
 // State says how the command has ended.

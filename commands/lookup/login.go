@@ -81,7 +81,7 @@ func (a *Agent) EtcdctlLogin(ctx context.Context) remote.Credentials {
 // readPassword returns the first line of a file. Its spaces are a part of the password.
 func readPassword(ctx context.Context, file string) (string, error) {
 	content, err := userfile.Read(ctx, file, userfile.TextLimit)
-	if tooLarge, ok := errors.AsType[*userfile.ContentError](err); ok {
+	if tooLarge, ok := errors.AsType[*prose.Problem](err); ok {
 		return "", console.UsageError(tooLarge.Hint, "--password-file: %w", err)
 	} else if err != nil {
 		return "", console.UsageError(prose.F("check the path and the permissions with: `ls -l %s`", console.Quote(file)), "--password-file: %w", err)

@@ -43,7 +43,7 @@ type Result struct {
 	State    string                 `json:"state"`
 	Plan     *recovery.Plan         `json:"plan,omitempty"`
 	Refusal  *recovery.RefusedError `json:"refusal,omitempty"`
-	Refusals []console.Refusal      `json:"refusals,omitempty"` // also those that have no code
+	Refusals []prose.Problem        `json:"refusals,omitempty"` // also those that have no code
 	Stopped  bool                   `json:"stopped"`            // no agent runs the member, so the operator must start it
 }
 
@@ -133,7 +133,7 @@ func (d *command) document(state string, r *control.Recovery) error {
 	}
 	result := Result{State: state, Plan: r.Plan, Refusal: r.Refusal, Stopped: d.start != ""}
 	if r.Refusal != nil {
-		result.Refusals = []console.Refusal{{Problem: r.Refusal.Problem, Hint: r.Refusal.Hint}}
+		result.Refusals = []prose.Problem{r.Refusal.Problem}
 	}
 	return d.PrintJSON(result)
 }

@@ -177,7 +177,7 @@ func (d *command) ask(ctx context.Context, action control.Action) (*preflight.Pr
 	case err != nil:
 		return nil, d.proxy.Failure(ctx, err)
 	case answer.Failure != nil && answer.Failure.Code == console.ExitLocked && action != control.Abort && d.waitsFor(answer.Failure.Error()),
-		answer.Preview != nil && answer.Preview.Busy && d.waitsFor(answer.Preview.Refusals[0].Problem):
+		answer.Preview != nil && answer.Preview.Busy && d.waitsFor(answer.Preview.Refusals[0].Message):
 		return nil, errBusy
 	case answer.Failure != nil:
 		return nil, answer.Failure

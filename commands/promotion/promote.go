@@ -83,9 +83,9 @@ func (d *command) missingValues(ctx context.Context) error {
 	answer, err := d.client.Change(ctx, control.Propose, control.ChangeRequest{Request: r, Options: promote.Options{User: d.login}, DryRun: d.opts.DryRun})
 	if err == nil && answer.Preview != nil {
 		all := d.withCommands(answer.Preview.Refusals)
-		problem, hint = all[0].Problem, all[0].Hint
+		problem, hint = all[0].Message, all[0].Hint
 		for _, other := range all[1:] { // what no proposal can solve, such as a missing etcd
-			problem, hint = problem+"; also, "+other.Problem, other.Hint+"; "+hint
+			problem, hint = problem+"; also, "+other.Message, other.Hint+"; "+hint
 		}
 	}
 	return console.WithReason(console.ReasonMissingValues, console.UsageError(hint, "%s", problem))

@@ -52,12 +52,12 @@ func (d *command) refuse(preview *preflight.Preview) error {
 		others = nil
 	}
 	for _, r := range others {
-		d.sayf("%s %s\n%s %s", d.env.Err.Bad.Sprint("refused:"), quote.OneLine(r.Problem), d.env.Err.Strong.Sprint("hint:"), quote.OneLine(r.Hint))
+		d.sayf("%s %s\n%s %s", d.env.Err.Bad.Sprint("refused:"), quote.OneLine(r.Message), d.env.Err.Strong.Sprint("hint:"), quote.OneLine(r.Hint))
 	}
 	if preview.Busy && d.opts.Wait == 0 {
 		d.sayf("note: with --wait 5m, this command waits while a member joins, leaves or starts")
 	}
-	err := refusal(all[0].Hint, "refused, nothing was changed: %s", all[0].Problem)
+	err := refusal(all[0].Hint, "refused, nothing was changed: %s", all[0].Message)
 	if d.proposed {
 		return console.WithReason(console.ReasonMissingValues, err)
 	}

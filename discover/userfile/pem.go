@@ -36,7 +36,7 @@ type Blocks struct {
 
 // PEM returns the parts of one kind in a file's content. Beyond what Text does, it accepts indented lines, files that were
 // joined without a line break, and revocation lists in DER. If there is no such part and it can tell why, the error
-// is a *ContentError. Otherwise the file may be incomplete.
+// is a *prose.Problem. Otherwise the file may be incomplete.
 func PEM(path string, content []byte, kind Kind) (Blocks, error) {
 	text := plainPEM(content)
 	blocks := decode([]byte(text))
@@ -65,7 +65,7 @@ func PEM(path string, content []byte, kind Kind) (Blocks, error) {
 		return found, nil
 	}
 	if problem, hint := explain(path, text, content, blocks, kind); problem != "" {
-		return found, &ContentError{path + " " + problem, hint}
+		return found, badContent(path, problem, hint)
 	}
 	return found, fmt.Errorf("there is no PEM %s in %s", nouns[kind], path)
 }
@@ -171,7 +171,7 @@ func explainDER(der []byte, kind Kind) (problem, command string) {
 	return "is in the format DER, not PEM", "openssl x509 -inform DER -in FILE -out NEW"
 }
 
-// CheckForEtcd returns a *ContentError if etcd wouldn't find all the blocks in a file that PEM finds.
+// CheckForEtcd returns a *prose.Problem if etcd wouldn't find all the blocks in a file that PEM finds.
 func CheckForEtcd(path string, content []byte) error {
 	if len(decode(content)) >= len(decode([]byte(plainPEM(content)))) {
 		return nil
@@ -183,5 +183,5 @@ func CheckForEtcd(path string, content []byte) error {
 	} else if bytes.Contains(content, []byte(byteOrderMark)) {
 		problem = "has a byte order mark"
 	}
-	return &ContentError{path + " " + problem, ConvertHint(path, content, tidy, ".pem")}
+	return badContent(path, problem, ConvertHint(path, content, tidy, ".pem"))
 }

@@ -25,19 +25,17 @@ const (
 	TLSLimit  Limit = 16 << 20 // certificates, a key or revocation lists
 )
 
-// ContentError reports a file that was complete when it was read, and can't be used as it is.
-type ContentError struct {
-	Problem string     // begins with the path
-	Hint    prose.Text // how to convert or replace the file
+// badContent returns the error for a file that was complete when it was read, and can't be used as it is. Other errors
+// of this package aren't a *prose.Problem.
+func badContent(path, problem string, hint prose.Text) error {
+	return &prose.Problem{Message: path + " " + problem, Hint: hint}
 }
-
-func (e *ContentError) Error() string { return e.Problem }
 
 // pipes maps the path of each pipe to its last content, because a pipe can be read only once.
 var pipes sync.Map
 
 // Read returns the content of a file. It waits for the writer of a pipe until ctx is done. If a pipe is read
-// again and has no new writer, Read returns the same content. A file beyond the limit is a *ContentError.
+// again and has no new writer, Read returns the same content. A file beyond the limit is a *prose.Problem.
 func Read(ctx context.Context, path string, limit Limit) ([]byte, error) {
 	type result struct {
 		content []byte
@@ -60,7 +58,7 @@ func Read(ctx context.Context, path string, limit Limit) ([]byte, error) {
 // doesn't wait.
 func ReadStored(path string, limit Limit) ([]byte, error) {
 	if info, err := os.Stat(path); err == nil && info.Mode().Type() == fs.ModeNamedPipe {
-		return nil, &ContentError{path + " is a pipe, which can be read only once", "save its content in a file, and use that"}
+		return nil, badContent(path, "is a pipe, which can be read only once", "save its content in a file, and use that")
 	}
 	return read(path, limit)
 }
@@ -94,7 +92,7 @@ func read(path string, limit Limit) ([]byte, error) {
 func ReadOpen(file io.Reader, path string, limit Limit) ([]byte, error) {
 	content, err := io.ReadAll(io.LimitReader(file, int64(limit)+1))
 	if len(content) > int(limit) {
-		return nil, &ContentError{fmt.Sprintf("%s is too large: the size limit is %d MiB", path, limit>>20), prose.F("check that this is the right file: `ls -lL %s`", quote.Shell(path))}
+		return nil, badContent(path, fmt.Sprintf("is too large: the size limit is %d MiB", limit>>20), prose.F("check that this is the right file: `ls -lL %s`", quote.Shell(path)))
 	}
 	return content, err
 }

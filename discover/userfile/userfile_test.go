@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"etcdops/discover/prose"
+
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/encoding/unicode/utf32"
@@ -22,7 +24,7 @@ func TestLimit(t *testing.T) {
 		if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, int64(size))); err != nil {
 			t.Fatal(err)
 		}
-		if content, err := Read(t.Context(), path, TextLimit); errors.As(err, new(*ContentError)) != isRefused || !isRefused && len(content) != int(size) {
+		if content, err := Read(t.Context(), path, TextLimit); errors.As(err, new(*prose.Problem)) != isRefused || !isRefused && len(content) != int(size) {
 			t.Errorf("%d bytes: got %d, %v", size, len(content), err)
 		}
 	}
@@ -38,7 +40,7 @@ func TestPipe(t *testing.T) {
 	if _, err := Read(ctx, unused, TextLimit); !errors.Is(err, context.Canceled) {
 		t.Errorf("without a writer: got %v", err)
 	}
-	if _, err := ReadStored(path, TextLimit); !errors.As(err, new(*ContentError)) {
+	if _, err := ReadStored(path, TextLimit); !errors.As(err, new(*prose.Problem)) {
 		t.Errorf("ReadStored: got %v", err)
 	}
 	go func() { _ = os.WriteFile(path, []byte("secret"), 0o600) }()
@@ -130,7 +132,7 @@ func TestPEMNamesTheCause(t *testing.T) {
 		{one[:80], Certificate, ""}, // the file may still be being written
 	} {
 		_, err := PEM("f", []byte(test.content), test.kind)
-		if err == nil || errors.As(err, new(*ContentError)) != (test.want != "") || !strings.Contains(err.Error(), test.want) {
+		if err == nil || errors.As(err, new(*prose.Problem)) != (test.want != "") || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%q: got %v, want %s", test.content, err, test.want)
 		}
 	}

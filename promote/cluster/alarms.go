@@ -48,7 +48,7 @@ func (c *Cluster) Disarm(ctx context.Context, learner member.MemberID) error {
 		}
 	}
 	if cause := explainAlarms(alarms, learner); cause != nil && *cause != c.explained {
-		c.Reporter.Sayf("%s", cause.Reason)
+		c.Reporter.Sayf("%s", cause.Message)
 		c.Reporter.Sayf("next, %s", cause.Hint)
 	}
 	return nil
@@ -91,18 +91,18 @@ func explainAlarms(alarms []remote.Alarm, learner member.MemberID) *LearnerError
 	case len(alarms) == 0:
 		return nil
 	case has(remote.AlarmCorrupt, false):
-		return &LearnerError{"members have different data, so writes fail (alarm CORRUPT)", repair}
+		return NewLearnerError("members have different data, so writes fail (alarm CORRUPT)", repair)
 	case has(remote.AlarmNoSpace, false):
-		return &LearnerError{"another member's database has reached its space quota, so writes fail (alarm NOSPACE)", repair}
+		return NewLearnerError("another member's database has reached its space quota, so writes fail (alarm NOSPACE)", repair)
 	case has(remote.AlarmCorrupt, true):
-		return &LearnerError{
+		return NewLearnerError(
 			"the learner's data differed from the leader's (alarm CORRUPT)",
 			"check this machine's disk, and promote again if the other members pass: `etcdops proxy members --check`",
-		}
+		)
 	}
 	// No finite quota is sure to be enough: a learner may apply old writes faster than it compacts them.
-	return &LearnerError{
+	return NewLearnerError(
 		"the learner reached its space quota (alarm NOSPACE): it replays the cluster's log, including writes that the others have compacted and defragmented",
 		"promote again, and give etcd --quota-backend-bytes=-1 (after --, unless you start it yourself); the others' quota still limits the data. Then defragment the new member, and give it their quota",
-	}
+	)
 }

@@ -72,7 +72,7 @@ func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Dur
 			}
 		}
 		if idle := pace.idle(); idle >= stallTimeout {
-			return true, &LearnerError{Reason: fmt.Sprintf("the new member got no data for %s: %s", idle.Round(time.Second), quote.OneLine(err.Error()))}
+			return true, NewLearnerError(fmt.Sprintf("the new member got no data for %s: %s", idle.Round(time.Second), quote.OneLine(err.Error())), "")
 		}
 		return false, err
 	})
@@ -106,7 +106,7 @@ func (c *Cluster) IsVoter(ctx context.Context, id member.MemberID) (bool, error)
 	}
 	i := slices.IndexFunc(members, func(m member.Member) bool { return m.ID == id })
 	if i < 0 {
-		return false, &LearnerError{Reason: fmt.Sprintf("member %s was removed from the cluster", id)}
+		return false, NewLearnerError(fmt.Sprintf("member %s was removed from the cluster", id), "")
 	}
 	return !members[i].IsLearner, nil
 }
@@ -137,7 +137,7 @@ func (c *Cluster) Wait(ctx context.Context, l *Learner, timeout time.Duration, w
 		case err == nil:
 			return true, nil
 		case time.Since(began) >= timeout:
-			return true, &LearnerError{Reason: problem + ": " + quote.OneLine(err.Error())}
+			return true, NewLearnerError(problem+": "+quote.OneLine(err.Error()), "")
 		case time.Since(said) >= sayInterval:
 			said = time.Now()
 			c.Reporter.Sayf("waiting for %s, %v so far: %s", what, time.Since(began).Round(time.Second), quote.OneLine(err.Error()))

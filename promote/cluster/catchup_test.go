@@ -112,7 +112,7 @@ func TestCatchUpAnswers(t *testing.T) {
 				defer voter.mu.Unlock()
 				voter.index = 10000
 			}}
-			if test.want != nil && test.want(&LearnerError{Reason: "the new member got no data"}) {
+			if test.want != nil && test.want(NewLearnerError("the new member got no data", "")) {
 				stall = time.Second
 			}
 			err := c.CatchUp(t.Context(), newFakeLearner(t, test.applied...), stall)

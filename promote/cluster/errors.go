@@ -51,12 +51,12 @@ func (e *VoterError) Error() string {
 }
 
 // LearnerError reports why the new member can't become a voter, or doesn't serve requests.
-type LearnerError struct {
-	Reason string
-	Hint   prose.Text // what to do; may be empty
-}
+type LearnerError struct{ prose.Problem }
 
-func (e *LearnerError) Error() string { return e.Reason }
+// NewLearnerError returns a LearnerError. The hint may be empty.
+func NewLearnerError(message string, hint prose.Text) *LearnerError {
+	return &LearnerError{prose.Problem{Message: message, Hint: hint}}
+}
 
 // outcome is the result of a request for a change.
 type outcome int

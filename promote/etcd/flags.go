@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 
+	"etcdops/discover/prose"
 	"etcdops/discover/userfile"
 )
 
@@ -91,7 +92,7 @@ func IsOn(value string) bool {
 func PeerTLS(settings map[string]string) (*tls.Config, error) {
 	for _, flag := range []string{"peer-cert-file", "peer-key-file", "peer-trusted-ca-file", "peer-client-cert-file", "peer-client-key-file"} {
 		// etcd's library would wait for a pipe, and read a file of any size.
-		if _, err := userfile.ReadStored(settings[flag], userfile.TLSLimit); errors.As(err, new(*userfile.ContentError)) {
+		if _, err := userfile.ReadStored(settings[flag], userfile.TLSLimit); errors.As(err, new(*prose.Problem)) {
 			return nil, err
 		}
 	}

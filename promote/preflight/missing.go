@@ -65,7 +65,8 @@ func (c *check) propose(p *Proposal) {
 	if len(p.create) > 0 {
 		hint = prose.F("create %s for %s, signed by the members' CA, for serverAuth and clientAuth; then %s", english.WordSeries(p.create, "and"), promote.Host(cmp.Or(c.Plan.PeerURLs...)), hint)
 	}
-	c.Refusals = slices.Insert(c.Refusals, 0, Refusal{Problem: who + " needs " + english.OxfordWordSeries(p.needs, "and"), Hint: hint, Proposal: p})
+	problem := prose.Problem{Message: who + " needs " + english.OxfordWordSeries(p.needs, "and"), Hint: hint}
+	c.Refusals = slices.Insert(c.Refusals, 0, Refusal{Problem: problem, Proposal: p})
 }
 
 // proposal returns the one that propose has added, or nil.

@@ -53,8 +53,7 @@ type Preview struct {
 
 // Refusal is a reason not to start a promotion.
 type Refusal struct {
-	Problem string     `json:"problem"`
-	Hint    prose.Text `json:"hint"` // what to do
+	prose.Problem
 	// Proposal solves the problem. The command adds its command line to Hint, and then removes it.
 	Proposal *Proposal `json:"proposal,omitempty"`
 }
@@ -276,7 +275,7 @@ func (c *check) note(text string, args ...any) {
 }
 
 func (c *check) refuse(hint prose.Text, problem string, args ...any) {
-	c.Refusals = append(c.Refusals, Refusal{Problem: fmt.Sprintf(problem, args...), Hint: hint})
+	c.Refusals = append(c.Refusals, Refusal{Problem: prose.Problem{Message: fmt.Sprintf(problem, args...), Hint: hint}})
 }
 
 // refuseUntil is like refuse, for a problem that ends by itself unless one of these members is down.

@@ -147,7 +147,7 @@ func TestChecks(t *testing.T) {
 			switch {
 			case test.want == "" && len(c.Refusals) > 0:
 				t.Errorf("got %+v", c.Refusals)
-			case test.want != "" && (len(c.Refusals) == 0 || !strings.Contains(c.Refusals[len(c.Refusals)-1].Problem, test.want) || c.Refusals[0].Hint == ""):
+			case test.want != "" && (len(c.Refusals) == 0 || !strings.Contains(c.Refusals[len(c.Refusals)-1].Message, test.want) || c.Refusals[0].Hint == ""):
 				t.Errorf("got %+v, want %q", c.Refusals, test.want)
 			}
 		})

@@ -82,7 +82,7 @@ func (c *check) readPEM(flag string, kind userfile.Kind) (content []byte, isRead
 
 // unreadable refuses a file. etcd runs as the same user as this process.
 func (c *check) unreadable(flag string, err error) {
-	if unusable, ok := errors.AsType[*userfile.ContentError](err); ok {
+	if unusable, ok := errors.AsType[*prose.Problem](err); ok {
 		c.refuseHere(unusable.Hint, "etcd can't use --%s: %v", flag, err)
 		return
 	} else if !errors.As(err, new(*fs.PathError)) {

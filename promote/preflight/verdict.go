@@ -101,7 +101,7 @@ func (c *check) refuseOnce(hint prose.Text, problem string) {
 }
 
 func (c *check) isRefused(problem string) bool {
-	return slices.ContainsFunc(c.Refusals, func(r Refusal) bool { return r.Problem == problem })
+	return slices.ContainsFunc(c.Refusals, func(r Refusal) bool { return r.Message == problem })
 }
 
 func describe(m *health.Row) string { return fmt.Sprintf("member %s (%s)", m.Name, m.ID) }

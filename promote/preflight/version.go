@@ -73,7 +73,7 @@ func (c *check) version() {
 	isWrongPath := c.noEtcd != nil && c.request.Etcd != ""
 	if p := c.proposal(); p != nil && !p.AddOnly && !isWrongPath && !fits && theirs.suitsEmbedded() {
 		p.Etcd = etcd.Embedded
-		c.Refusals[0].Problem += "; it also needs etcd " + etcd.Minor(version.Version) + ", such as the built-in one"
+		c.Refusals[0].Message += "; it also needs etcd " + etcd.Minor(version.Version) + ", such as the built-in one"
 		return
 	}
 	running := strings.Join(theirs.all, " and ")

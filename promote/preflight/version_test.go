@@ -55,7 +55,7 @@ func TestVersions(t *testing.T) {
 		}
 		c.version()
 		found, notes := append(c.Refusals, Refusal{})[0], prose.Join(c.Notes, "").String()
-		if len(c.Refusals) != min(len(test.problem), 1) || !strings.Contains(found.Problem, test.problem) || !strings.Contains(found.Hint.String(), test.hint) ||
+		if len(c.Refusals) != min(len(test.problem), 1) || !strings.Contains(found.Message, test.problem) || !strings.Contains(found.Hint.String(), test.hint) ||
 			len(c.Notes) != min(len(test.note), 1) || !strings.HasPrefix(notes, test.note) {
 			t.Errorf("%+v: got %+v and %q", test, c.Refusals, c.Notes)
 		}
@@ -87,7 +87,7 @@ func TestNextVersion(t *testing.T) {
 func TestProposalSelectsEtcd(t *testing.T) {
 	c := &check{Preview: Preview{Plan: &promote.Plan{Binary: etcd.Binary{Version: "3.4.23"}}}, members: []health.Row{{Version: "3.7.1"}}}
 	c.propose(&Proposal{})
-	if c.version(); len(c.Refusals) != 1 || c.proposal().Etcd != etcd.Embedded || !strings.Contains(c.Refusals[0].Problem, "etcd 3.7") {
+	if c.version(); len(c.Refusals) != 1 || c.proposal().Etcd != etcd.Embedded || !strings.Contains(c.Refusals[0].Message, "etcd 3.7") {
 		t.Errorf("got %+v", c.Refusals)
 	}
 }
@@ -95,7 +95,7 @@ func TestProposalSelectsEtcd(t *testing.T) {
 func TestProposalHidesNoWrongPath(t *testing.T) {
 	c := &check{request: promote.Request{Etcd: "/typo"}, noEtcd: errors.New("no program /typo"), Preview: Preview{Plan: &promote.Plan{}}, members: []health.Row{{Version: "3.7.1"}}}
 	c.propose(&Proposal{})
-	if c.version(); len(c.Refusals) != 2 || c.Refusals[1].Problem != "no program /typo" {
+	if c.version(); len(c.Refusals) != 2 || c.Refusals[1].Message != "no program /typo" {
 		t.Errorf("got %+v", c.Refusals)
 	}
 }

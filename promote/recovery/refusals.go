@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/dustin/go-humanize/english"
@@ -31,16 +32,13 @@ const (
 
 // RefusedError means that a recovery isn't safe, or can't work. Nothing was changed.
 type RefusedError struct {
-	Code    Code       `json:"code"`
-	Problem prose.Text `json:"problem"`
-	Hint    prose.Text `json:"hint"`
-	Newest  string     `json:"newest,omitempty"` // for VoterRuns, the member with the newest data, if that is known
+	Code Code `json:"code"`
+	prose.Problem
+	Newest string `json:"newest,omitempty"` // for VoterRuns, the member with the newest data, if that is known
 }
 
-func (e *RefusedError) Error() string { return e.Problem.String() }
-
 func refuse(code Code, hint prose.Text, format string, args ...any) *RefusedError {
-	return &RefusedError{Code: code, Problem: prose.F(format, args...), Hint: hint}
+	return &RefusedError{Code: code, Problem: prose.Problem{Message: fmt.Sprintf(format, args...), Hint: hint}}
 }
 
 // checkVoters refuses while the cluster has a quorum, another voter runs, or a learner that may have newer data. A learner
@@ -60,7 +58,7 @@ func checkVoters(own health.Row, others health.Rows) error {
 	e := refuse(VoterRuns, "", "etcd still runs on %s, and ", names)
 	switch newest := plan.Newest(append(health.Rows{own}, running...)); {
 	case newest == nil:
-		e.Problem += "it is unknown who has the newest data"
+		e.Message += "it is unknown who has the newest data"
 		e.Hint = "stop all members, and compare their data: see `etcdops help no-quorum`"
 	case newest.ID == own.ID:
 		e.Newest, e.Hint = own.Name, prose.F("stop etcd on %s, and run this command again", names)
@@ -68,13 +66,13 @@ func checkVoters(own health.Row, others health.Rows) error {
 		e.Newest, e.Hint = newest.Name, prose.F("stop the other members, and run this command on %s", newest.Name)
 	}
 	if e.Newest != "" {
-		e.Problem += prose.F("%s has the newest data", e.Newest)
+		e.Message += fmt.Sprintf("%s has the newest data", e.Newest)
 	}
 	if own.Role == health.RoleVoter && len(voters) > 0 && 2*(len(voters)+1) > len(others.Voters())+1 {
 		e.Hint = prose.F("if %s runs and reaches %s, they have a quorum without a recovery; otherwise, %s", own.Name, voters.Names("and"), e.Hint)
 	}
 	if unasked := running.Where(func(m *health.Row) bool { return !m.Runs() && m.Problem != health.Hangs }); len(unasked) > 0 {
-		e.Problem = prose.F("etcd or a proxy runs on %s, but can't be asked: %s", unasked.Names("and"), unasked[0].Reason)
+		e.Message = fmt.Sprintf("etcd or a proxy runs on %s, but can't be asked: %s", unasked.Names("and"), unasked[0].Reason)
 		e.Hint = "add --cacert, --cert and --key; if that is a proxy, you can stop it instead"
 	}
 	return e
