@@ -3,12 +3,12 @@ package agent
 import (
 	"cmp"
 	"context"
-	"errors"
 	"strings"
 	"time"
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/discover/userfile"
 	"etcdops/proxy/admin"
 )
 
@@ -24,7 +24,7 @@ type tlsFiles struct {
 // keep a member from leaving: its proxy then serves with the member list that it has.
 func (a *agent) loadTLS() (err error) {
 	a.reloadTLS(func(use string, failure error) {
-		if use == config.Peers && errors.Is(failure, config.ErrDates) && a.promoter.Phase().IsMember() {
+		if use == config.Peers && userfile.IsOutOfDate(failure) && a.promoter.Phase().IsMember() {
 			a.logger.Warn("the member list can't be refreshed with this certificate", "error", failure, "hint", console.Hint(failure))
 		} else {
 			err = cmp.Or(err, failure)

@@ -216,9 +216,6 @@ func (c *Config) BadFile(field any, hint prose.Text, problem string, args ...any
 	return console.MarkRetryable(c.Bad(field, hint, problem, args...))
 }
 
-// ErrDates is wrapped by the error for a certificate that has expired, or isn't valid yet.
-var ErrDates = errors.New("is valid")
-
 // Requires returns the usage error for a field that requires another one.
 func (c *Config) Requires(field, other any) error {
 	return console.UsageError(prose.F("add %s", c.Where(other)), "%s requires %s", c.Where(field), c.Where(other))

@@ -191,7 +191,7 @@ func (c *Config) clientTLS(ctx context.Context, f tlsFiles, names *[]string, unv
 	}
 	switch {
 	case pair == nil:
-	case usableFor(pair.Leaf, x509.ExtKeyUsageClientAuth):
+	case userfile.IsUsableFor(pair.Leaf, x509.ExtKeyUsageClientAuth):
 		conf.Certificates = []tls.Certificate{*pair}
 	default:
 		logger.Info("client certificate isn't sent: it is only valid for servers", "setting", c.Where(f.cert))
@@ -218,11 +218,7 @@ func verifyNames(conf *tls.Config, names []string) {
 	conf.InsecureSkipVerify = true
 	conf.VerifyConnection = func(state tls.ConnectionState) error {
 		leaf := state.PeerCertificates[0]
-		options := x509.VerifyOptions{Roots: conf.RootCAs, Intermediates: x509.NewCertPool()}
-		for _, issuer := range state.PeerCertificates[1:] {
-			options.Intermediates.AddCert(issuer)
-		}
-		_, err := leaf.Verify(options)
+		_, err := leaf.Verify(x509.VerifyOptions{Roots: conf.RootCAs, Intermediates: userfile.CertPool(state.PeerCertificates[1:])})
 		if err == nil && !slices.ContainsFunc(names, func(name string) bool { return leaf.VerifyHostname(name) == nil }) {
 			err = x509.HostnameError{Certificate: leaf, Host: strings.Join(names, ", ")}
 		}
@@ -274,11 +270,4 @@ func (t *TLS) Checksum(c *Config) [sha256.Size]byte {
 	}
 	fmt.Fprint(sum, c.AutoTLS && t.Listener != nil && time.Now().After(t.Listener.Certificates[0].Leaf.NotAfter))
 	return [sha256.Size]byte(sum.Sum(nil))
-}
-
-// usableFor reports whether a certificate is valid for an extended key usage. A certificate that lists
-// none is valid for all (RFC 5280 section 4.2.1.12).
-func usableFor(leaf *x509.Certificate, use x509.ExtKeyUsage) bool {
-	return len(leaf.ExtKeyUsage)+len(leaf.UnknownExtKeyUsage) == 0 ||
-		slices.Contains(leaf.ExtKeyUsage, use) || slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageAny)
 }

@@ -12,8 +12,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
-	"time"
 
 	"etcdops/commands/console"
 	"etcdops/discover/datadir"
@@ -78,20 +76,14 @@ func (c *Config) loadPair(ctx context.Context, f tlsFiles, use x509.ExtKeyUsage,
 	if err != nil {
 		return nil, err
 	}
-	pair, err := tls.X509KeyPair(encodePEM(userfile.Certificate, chain), encodePEM(userfile.Key, keys))
-	if err != nil {
-		return nil, c.BadFile(f.cert, prose.F("check both files: `openssl x509 -in %s -noout -pubkey`; `openssl pkey -in %s -pubout`", console.Quote(cert), console.Quote(key)),
-			"can't use %s with %s: %s", cert, key, plainError(err))
+	pair, bad := userfile.KeyPair(cert, key, encodePEM(userfile.Certificate, chain), encodePEM(userfile.Key, keys))
+	if bad != nil {
+		return nil, c.BadFile(f.cert, bad.Hint, "%w", bad)
 	}
-	leaf := pair.Leaf
-	if now := time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
-		return nil, c.BadFile(f.cert, "renew the certificate, or check this machine's clock with: date -u", "%s %w from %s to %s",
-			cert, ErrDates, leaf.NotBefore.UTC().Format(time.RFC3339), leaf.NotAfter.UTC().Format(time.RFC3339))
-	}
-	if !f.isServers && !usableFor(leaf, use) {
+	if !f.isServers && !userfile.IsUsableFor(pair.Leaf, use) {
 		return nil, c.BadFile(f.cert, prose.F("create a certificate with the extended key usage %s", use.String()), "%s doesn't have the extended key usage %s", cert, use)
 	}
-	return &pair, nil
+	return pair, nil
 }
 
 func encodePEM(kind userfile.Kind, parts [][]byte) []byte {
@@ -108,11 +100,7 @@ func (c *Config) loadCA(ctx context.Context, file *string, logger *slog.Logger) 
 	if len(certs) == 0 {
 		return nil, err
 	}
-	pool := x509.NewCertPool()
-	for _, cert := range certs {
-		pool.AddCert(cert)
-	}
-	return pool, nil
+	return userfile.CertPool(certs), nil
 }
 
 // readCAs returns the certificates in a file, or none if the setting is empty.
@@ -132,7 +120,7 @@ func (c *Config) readCAs(ctx context.Context, file *string, logger *slog.Logger)
 	}
 	switch {
 	case len(certs) == 0:
-		return nil, c.unusable(file, fmt.Errorf("%s: %s", *file, plainError(err)))
+		return nil, c.unusable(file, fmt.Errorf("%s: %s", *file, userfile.PlainError(err)))
 	case len(certs) < len(parts):
 		c.warnSkipped(file, len(parts)-len(certs), logger)
 	}
@@ -160,7 +148,7 @@ func (c *Config) loadRevoked(ctx context.Context, logger *slog.Logger) (all revo
 	for _, der := range parts {
 		list, err := x509.ParseRevocationList(der)
 		if err != nil {
-			return nil, c.unusable(file, fmt.Errorf("%s: %s", *file, plainError(err)))
+			return nil, c.unusable(file, fmt.Errorf("%s: %s", *file, userfile.PlainError(err)))
 		}
 		serials := map[string]bool{}
 		for _, entry := range list.RevokedCertificateEntries {
@@ -182,8 +170,4 @@ func (r revoked) contains(chain []*x509.Certificate) bool {
 		}
 	}
 	return false
-}
-
-func plainError(err error) string {
-	return strings.TrimPrefix(strings.TrimPrefix(err.Error(), "tls: "), "x509: ")
 }

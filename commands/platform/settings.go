@@ -18,6 +18,7 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/userfile"
 )
 
 // Config returns the settings with which a command asks this cluster. Those in given override the file's,
@@ -164,7 +165,7 @@ func (e *Etcd) explain(err error) error {
 	switch {
 	case isPath && errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:
 		return unreadable(path.Path+", which belongs to the etcd in "+e.Path+",", err)
-	case errors.Is(err, config.ErrDates) && e.Platform != nil && e.Platform.Renew != "":
+	case userfile.IsOutOfDate(err) && e.Platform != nil && e.Platform.Renew != "":
 		return console.Fail(console.ExitNoCluster, err, "it has expired, unless the clock is wrong; to renew the certificates: "+e.Platform.Renew)
 	case isPath && !errors.Is(err, fs.ErrNotExist) && !e.IsNamed():
 		return console.Fail(console.ExitNoCluster, err, prose.F("if you trust these files, add: %s", e.Flag()))

@@ -12,13 +12,14 @@ import (
 	"strings"
 
 	"etcdops/discover/remote"
+	"etcdops/discover/userfile"
 	"etcdops/promote"
 )
 
 // findCA returns the file with the CA that signed a member's certificate. given may be empty.
 func (c *check) findCA(theirs handshake, given string) string {
 	for _, path := range c.nearbyFiles() {
-		if chain := readChain(path); given == "" && theirs.chain != nil && len(chain) > 0 && chain[0].IsCA && verify(theirs.chain, poolOf(chain), x509.ExtKeyUsageAny) == nil {
+		if chain := readChain(path); given == "" && theirs.chain != nil && len(chain) > 0 && chain[0].IsCA && verify(theirs.chain, userfile.CertPool(chain), x509.ExtKeyUsageAny) == nil {
 			return path
 		}
 	}
@@ -28,7 +29,7 @@ func (c *check) findCA(theirs handshake, given string) string {
 // findCertificate returns a certificate that has a key, and is valid for the hosts of the URLs. It prefers a
 // file that is named after the role.
 func (c *check) findCertificate(role, ca string, urls []string) (found string) {
-	roots := poolOf(readChain(ca))
+	roots := userfile.CertPool(readChain(ca))
 	for _, path := range c.nearbyFiles() {
 		chain := readChain(path)
 		_, noKey := os.Stat(keyOf(path))

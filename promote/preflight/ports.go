@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"etcdops/discover/prose"
+	"etcdops/discover/userfile"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
@@ -146,7 +147,7 @@ func (c *check) withoutSharing(ctx context.Context) {
 		c.refuseHere("remove that setting, or use a newer etcd", "etcd %s has no --listen-client-http-urls", c.Plan.Binary.Version)
 	}
 	if ca := readChain(c.settings["trusted-ca-file"]); len(ca) > 0 && !c.request.Update && !c.Plan.AddOnly && len(c.promoter.URLsWithoutCertificate(c.Plan)) == 0 {
-		if own := readChain(c.promoter.TLS.Files().Cert); len(own) == 0 || verify(own, poolOf(ca), x509.ExtKeyUsageClientAuth) != nil {
+		if own := readChain(c.promoter.TLS.Files().Cert); len(own) == 0 || verify(own, userfile.CertPool(ca), x509.ExtKeyUsageClientAuth) != nil {
 			c.refuse("restart the proxy with --cert and --key from that CA", "etcd 3.4 is asked at its client URL, which needs a certificate from the CA in %s", c.file("trusted-ca-file"))
 		}
 	}

@@ -2,7 +2,6 @@ package preflight
 
 import (
 	"cmp"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
@@ -40,14 +38,8 @@ func (c *check) loadPair(certFlag, keyFlag string) []*x509.Certificate {
 	if !isRead {
 		return nil
 	}
-	pair, err := tls.X509KeyPair(certText, keyText)
-	if err != nil {
-		c.refuseHere("use a certificate in PEM, and its own key", "etcd can't use %s with %s: %s", c.file(certFlag), c.file(keyFlag), strings.TrimPrefix(err.Error(), "tls: "))
-		return nil
-	}
-	if leaf, now := pair.Leaf, time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
-		c.refuseHere("renew the certificate, or check this machine's clock with: date -u", "%s is only valid from %s to %s",
-			c.file(certFlag), leaf.NotBefore.UTC().Format(time.RFC3339), leaf.NotAfter.UTC().Format(time.RFC3339))
+	if _, bad := userfile.KeyPair(cert, key, certText, keyText); bad != nil {
+		c.refuseHere(bad.Hint, "--%s: %v", certFlag, bad)
 		return nil
 	}
 	return readChain(cert)
@@ -61,7 +53,7 @@ func (c *check) loadCA(flag string) *x509.CertPool {
 	if _, isRead := c.readPEM(flag, userfile.Certificate); !isRead {
 		return nil
 	}
-	return poolOf(readChain(c.settings[flag]))
+	return userfile.CertPool(readChain(c.settings[flag]))
 }
 
 // readPEM returns the content of a setting's file, or refuses it. etcd reads fewer forms than the proxy does.
@@ -97,10 +89,9 @@ func (c *check) unreadable(flag string, err error) {
 	c.refuseHere(prose.F("check the path and the permissions with: `ls -l %s`", quote.Shell(c.settings[flag])), "etcd runs as user %s, and can't read %s: %v", name, c.file(flag), etcd.Cause(err))
 }
 
-// usable checks a certificate's extended key usage. One that lists none is valid for all (RFC 5280, 4.2.1.12).
+// usable checks a certificate's extended key usage.
 func (c *check) usable(flag string, chain []*x509.Certificate, use x509.ExtKeyUsage) bool {
-	uses := chain[0].ExtKeyUsage
-	if len(uses) == 0 || slices.Contains(uses, use) || slices.Contains(uses, x509.ExtKeyUsageAny) {
+	if userfile.IsUsableFor(chain[0], use) {
 		return true
 	}
 	role := map[x509.ExtKeyUsage]string{x509.ExtKeyUsageClientAuth: "client", x509.ExtKeyUsageServerAuth: "server"}[use]
@@ -132,7 +123,7 @@ func namesOf(leaf *x509.Certificate) string {
 
 // verify verifies a certificate that is followed by its issuers. If roots is nil, the system's CAs are trusted.
 func verify(chain []*x509.Certificate, roots *x509.CertPool, use x509.ExtKeyUsage) error {
-	_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: poolOf(chain[1:]), KeyUsages: []x509.ExtKeyUsage{use}})
+	_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: userfile.CertPool(chain[1:]), KeyUsages: []x509.ExtKeyUsage{use}})
 	return err
 }
 
@@ -146,12 +137,4 @@ func readChain(path string) (chain []*x509.Certificate) {
 		}
 	}
 	return chain
-}
-
-func poolOf(certificates []*x509.Certificate) *x509.CertPool {
-	pool := x509.NewCertPool()
-	for _, one := range certificates {
-		pool.AddCert(one)
-	}
-	return pool
 }
