@@ -105,8 +105,8 @@ func newMembers(changes ...func(*health.Row)) (members []health.Row) {
 	for i, change := range changes {
 		m := health.Row{
 			ID: firstID + member.MemberID(i), Name: fmt.Sprintf("m%d", i+1), Role: health.RoleVoter, Version: "3.7.3", DBSize: 36864,
-			ClientURLs: member.Array[string]{fmt.Sprintf("http://10.0.0.%d:2379", i+1)}, Used: true, Serves: true, Leader: i == 0,
-			PeerURLs: member.Array[string]{fmt.Sprintf("http://10.0.0.%d:2380", i+1)},
+			ClientURLs: []string{fmt.Sprintf("http://10.0.0.%d:2379", i+1)}, Used: true, Serves: true, Leader: i == 0,
+			PeerURLs: []string{fmt.Sprintf("http://10.0.0.%d:2380", i+1)},
 		}
 		for to := range changes {
 			if to != i {
@@ -143,7 +143,7 @@ func hidden(m *health.Row) {
 
 func atLocalhost(m *health.Row) {
 	hidden(m)
-	m.Problem, m.LocalURL, m.Heard, m.ClientURLs = "", true, true, member.Array[string]{"http://localhost:2379"}
+	m.Problem, m.LocalURL, m.Heard, m.ClientURLs = "", true, true, []string{"http://localhost:2379"}
 }
 
 func silent(m *health.Row) {
@@ -206,8 +206,8 @@ func full(inUse int64) func(*health.Row) {
 func on(name, clientURL string, change func(*health.Row)) func(*health.Row) {
 	return func(m *health.Row) {
 		change(m)
-		m.PeerURLs = member.Array[string]{strings.NewReplacer("https", "http", "2379", "2380").Replace(clientURL)}
-		m.Name, m.ClientURLs = name, member.Array[string]{clientURL}
+		m.PeerURLs = []string{strings.NewReplacer("https", "http", "2379", "2380").Replace(clientURL)}
+		m.Name, m.ClientURLs = name, []string{clientURL}
 	}
 }
 

@@ -77,10 +77,10 @@ func (a access) clientName() string {
 
 // Certificate describes a peer's certificate.
 type Certificate struct {
-	Subject  string               `json:"subject"`
-	Names    member.Array[string] `json:"names"` // DNS names and IP addresses
-	Issuer   string               `json:"issuer"`
-	NotAfter time.Time            `json:"not_after"`
+	Subject  string    `json:"subject"`
+	Names    []string  `json:"names"` // DNS names and IP addresses
+	Issuer   string    `json:"issuer"`
+	NotAfter time.Time `json:"not_after"`
 }
 
 // ask asks one peer after another for the member list, until one returns a good list. If a peer

@@ -9,18 +9,18 @@ import (
 
 // Precedence says what the configured sources find now, without the cluster file.
 type Precedence struct {
-	Source    string                     `json:"source"`     // the one that wins; "" if none finds a cluster
-	ClusterID member.ClusterID           `json:"cluster_id"` // of the cluster that it finds
-	Sources   member.Array[RankedSource] `json:"sources"`
-	Peers     member.Array[PeerAnswer]   `json:"peers"`
-	FirstPeer string                     `json:"first_peer"` // the URL that has returned the member list, or ""
+	Source    string           `json:"source"`     // the one that wins; "" if none finds a cluster
+	ClusterID member.ClusterID `json:"cluster_id"` // of the cluster that it finds
+	Sources   []RankedSource   `json:"sources"`
+	Peers     []PeerAnswer     `json:"peers"`
+	FirstPeer string           `json:"first_peer"` // the URL that has returned the member list, or ""
 }
 
 // RankedSource is a source with its setting, and its place in the order of precedence.
 type RankedSource struct {
 	Rank int `json:"rank"` // from 1
 	Source
-	Values member.Array[string] `json:"values"` // without passwords
+	Values []string `json:"values"` // without passwords
 	Origin
 }
 

@@ -17,18 +17,18 @@ import (
 // Registry is what a discovery service knows about a token: the size of the new cluster, and which
 // members have registered. Members that were added after the bootstrap are not in it.
 type Registry struct {
-	Size    int                        `json:"size"`
-	Members member.Array[Registration] `json:"members"` // in the order of their creation
+	Size    int            `json:"size"`
+	Members []Registration `json:"members"` // in the order of their creation
 }
 
 // Registration is one entry of a registry.
 type Registration struct {
-	ID        string               `json:"id"` // the last part of the key: etcd's member ID in hex
-	Name      string               `json:"name"`
-	PeerURLs  member.Array[string] `json:"peer_urls"`
-	Created   uint64               `json:"created"`    // v2 createdIndex, v3 create revision
-	InCluster bool                 `json:"in_cluster"` // whether it is one of the first Size entries
-	Problem   string               `json:"problem"`    // why the entry can't be used, or ""
+	ID        string   `json:"id"` // the last part of the key: etcd's member ID in hex
+	Name      string   `json:"name"`
+	PeerURLs  []string `json:"peer_urls"`
+	Created   uint64   `json:"created"`    // v2 createdIndex, v3 create revision
+	InCluster bool     `json:"in_cluster"` // whether it is one of the first Size entries
+	Problem   string   `json:"problem"`    // why the entry can't be used, or ""
 }
 
 // ReadRegistry reads the registry once, without registering. The config must name a discovery

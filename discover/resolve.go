@@ -16,12 +16,12 @@ import (
 
 // Resolution describes how the cluster was found, or why it wasn't.
 type Resolution struct {
-	Sources   member.Array[Source]        `json:"sources"`    // in the order of precedence
-	Peers     member.Array[PeerAnswer]    `json:"peers"`      // in the order in which they were asked
-	ClusterID member.ClusterID            `json:"cluster_id"` // 0 if none was found
-	Members   member.Array[member.Member] `json:"members"`
-	PeerURLs  member.Array[string]        `json:"peer_urls"` // of the members, without duplicates
-	Clients   member.Array[ClientURL]     `json:"clients"`
+	Sources   []Source         `json:"sources"`    // in the order of precedence
+	Peers     []PeerAnswer     `json:"peers"`      // in the order in which they were asked
+	ClusterID member.ClusterID `json:"cluster_id"` // 0 if none was found
+	Members   []member.Member  `json:"members"`
+	PeerURLs  []string         `json:"peer_urls"` // of the members, without duplicates
+	Clients   []ClientURL      `json:"clients"`
 
 	Others []member.Half `json:"other_halves,omitempty"` // see member.List
 

@@ -41,14 +41,14 @@ const (
 
 // Source is a source of peer URLs, and the result of trying it.
 type Source struct {
-	Name   string               `json:"source"` // SourceDiscovery, …
-	State  string               `json:"state"`  // SourceUsed, …
-	URLs   member.Array[string] `json:"urls"`   // the URLs that are asked for the member list
-	Reason string               `json:"reason"`
+	Name   string   `json:"source"` // SourceDiscovery, …
+	State  string   `json:"state"`  // SourceUsed, …
+	URLs   []string `json:"urls"`   // the URLs that are asked for the member list
+	Reason string   `json:"reason"`
 
-	Registry *Registry             `json:"registry,omitempty"` // the discovery service's response
-	DNS      member.Array[DNSName] `json:"dns"`                // the names whose SRV records were looked up
-	File     *FileReport           `json:"file,omitempty"`     // the cluster file
+	Registry *Registry   `json:"registry,omitempty"` // the discovery service's response
+	DNS      []DNSName   `json:"dns"`                // the names whose SRV records were looked up
+	File     *FileReport `json:"file,omitempty"`     // the cluster file
 
 	Took member.Milliseconds `json:"took_ms"`
 

@@ -32,23 +32,23 @@ const (
 
 // DNSName is a name whose SRV records were looked up.
 type DNSName struct {
-	Name    string                  `json:"name"`
-	State   string                  `json:"state"` // DNSFound, …
-	Reason  string                  `json:"reason"`
-	Records member.Array[SRVRecord] `json:"records"`
-	Took    member.Milliseconds     `json:"took_ms"`
+	Name    string              `json:"name"`
+	State   string              `json:"state"` // DNSFound, …
+	Reason  string              `json:"reason"`
+	Records []SRVRecord         `json:"records"`
+	Took    member.Milliseconds `json:"took_ms"`
 }
 
 // SRVRecord is an SRV record that was found.
 type SRVRecord struct {
-	Target    string               `json:"target"` // without the final dot
-	Port      uint16               `json:"port"`
-	Priority  uint16               `json:"priority"`
-	Weight    uint16               `json:"weight"`
-	Addresses member.Array[string] `json:"addresses"` // of the target
-	PeerURL   string               `json:"peer_url"`  // a client URL in the record of a client port; "" if it is skipped
-	State     string               `json:"state"`     // RecordUsed or RecordSkipped
-	Reason    string               `json:"reason"`    // why it is skipped
+	Target    string   `json:"target"` // without the final dot
+	Port      uint16   `json:"port"`
+	Priority  uint16   `json:"priority"`
+	Weight    uint16   `json:"weight"`
+	Addresses []string `json:"addresses"` // of the target
+	PeerURL   string   `json:"peer_url"`  // a client URL in the record of a client port; "" if it is skipped
+	State     string   `json:"state"`     // RecordUsed or RecordSkipped
+	Reason    string   `json:"reason"`    // why it is skipped
 }
 
 // clientService is how the names of the records of client ports begin.

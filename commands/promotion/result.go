@@ -45,9 +45,9 @@ type Result struct {
 
 // Demotion is what a demotion would do.
 type Demotion struct {
-	VotersLeft       int                  `json:"voters_left"`
-	ClosedClientURLs member.Array[string] `json:"closed_client_urls"`
-	KeptData         string               `json:"kept_data,omitempty"` // "" with --discard-data
+	VotersLeft       int      `json:"voters_left"`
+	ClosedClientURLs []string `json:"closed_client_urls"`
+	KeptData         string   `json:"kept_data,omitempty"` // "" with --discard-data
 }
 
 // planned returns the Result of a dry run.

@@ -26,11 +26,11 @@ import (
 // control.Members, which has a health.Row for each member.
 type Members struct {
 	control.Members
-	Health    *health.Verdict                `json:"health"`
-	Writes    bool                           `json:"writes"` // the cluster accepts writes
-	Unchecked member.Array[health.Unchecked] `json:"unchecked"`
-	Advice    []console.Advice               `json:"advice"`
-	Stop      *health.Stop                   `json:"may_stop,omitempty"`
+	Health    *health.Verdict    `json:"health"`
+	Writes    bool               `json:"writes"` // the cluster accepts writes
+	Unchecked []health.Unchecked `json:"unchecked"`
+	Advice    []console.Advice   `json:"advice"`
+	Stop      *health.Stop       `json:"may_stop,omitempty"`
 
 	ConfigFile string `json:"config_file,omitempty"` // etcd's file in which the cluster was found
 

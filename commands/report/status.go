@@ -15,7 +15,6 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
-	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 	"etcdops/proxy/admin"
@@ -26,11 +25,11 @@ type Status struct {
 	Ready  bool `json:"ready"`  // as at /readyz
 	Writes bool `json:"writes"` // the cluster accepts writes; a read-only proxy still refuses them
 	admin.Report
-	Health          *health.Verdict                `json:"health"`
-	Unchecked       member.Array[health.Unchecked] `json:"unchecked"`
-	WritesFailSince *time.Time                     `json:"writes_fail_since,omitempty"`
-	Advice          []console.Advice               `json:"advice"`
-	Source          string                         `json:"source,omitempty"` // see control.Members
+	Health          *health.Verdict    `json:"health"`
+	Unchecked       []health.Unchecked `json:"unchecked"`
+	WritesFailSince *time.Time         `json:"writes_fail_since,omitempty"`
+	Advice          []console.Advice   `json:"advice"`
+	Source          string             `json:"source,omitempty"` // see control.Members
 
 	Promotion prose.Text `json:"promotion,omitempty"` // if one is in progress or was interrupted
 	Unit      string     `json:"unit,omitempty"`      // the systemd service

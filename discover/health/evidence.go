@@ -108,10 +108,10 @@ type Row struct {
 	RaftAppliedIndex uint64 `json:"raft_applied_index"` // of the last entry that the member has applied; 0 = unknown, as with etcd before 3.4
 	Revision         int64  `json:"revision"`           // of its data; 0 = unknown
 
-	PeerURLs   member.Array[string] `json:"peer_urls"`
-	ClientURLs member.Array[string] `json:"client_urls"`
+	PeerURLs   []string `json:"peer_urls"`
+	ClientURLs []string `json:"client_urls"`
 
-	Alarms member.Array[remote.Alarm] `json:"alarms"` // the cluster's, as reported by this member
+	Alarms []remote.Alarm `json:"alarms"` // the cluster's, as reported by this member
 
 	Used      bool       `json:"used"`           // whether the proxy sends requests to it
 	Why       prose.Text `json:"why"`            // why the proxy doesn't

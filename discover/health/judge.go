@@ -35,10 +35,10 @@ type Verdict struct {
 	Unconfirmed int `json:"unconfirmed,omitempty"` // healthy voters for which that is unknown
 	Survives    int `json:"survives"`              // writes are known to survive the loss of any this many voters
 
-	Problems  member.Array[Problem]   `json:"problems"`
-	Unchecked member.Array[Unchecked] `json:"-"`
-	Members   Rows                    `json:"-"` // sorted by name
-	Halves    []Rows                  `json:"-"` // if the cluster is split: the voters of each half, ours first
+	Problems  []Problem   `json:"problems"`
+	Unchecked []Unchecked `json:"-"`
+	Members   Rows        `json:"-"` // sorted by name
+	Halves    []Rows      `json:"-"` // if the cluster is split: the voters of each half, ours first
 
 	OtherCluster member.ClusterID `json:"-"` // with the problem of this name
 

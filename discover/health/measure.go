@@ -20,12 +20,12 @@ const readingTimeout = 8 * time.Second
 
 // Measurement says how fast the members' disks and their network were for some time.
 type Measurement struct {
-	ClusterID member.ClusterID             `json:"cluster_id"`
-	Seconds   float64                      `json:"seconds"`  // between the two readings
-	Writes    int                          `json:"writes"`   // entries that the cluster has committed in this time
-	Enough    bool                         `json:"enough"`   // there were at least EnoughWrites
-	Findings  member.Array[Finding]        `json:"findings"` // the most serious first
-	Members   member.Array[MeasuredMember] `json:"members"`  // sorted by name
+	ClusterID member.ClusterID `json:"cluster_id"`
+	Seconds   float64          `json:"seconds"`  // between the two readings
+	Writes    int              `json:"writes"`   // entries that the cluster has committed in this time
+	Enough    bool             `json:"enough"`   // there were at least EnoughWrites
+	Findings  []Finding        `json:"findings"` // the most serious first
+	Members   []MeasuredMember `json:"members"`  // sorted by name
 
 	PartialList bool `json:"partial_list"` // Members are the given endpoints, because the member list needs a login
 }
@@ -40,11 +40,11 @@ type MeasuredMember struct {
 	Measured bool            `json:"measured"`
 	Reason   string          `json:"reason"` // why it wasn't measured, or why figures are missing
 
-	LogWrite       *Latency           `json:"log_write"`       // nil if there was none
-	DBCommit       *Latency           `json:"db_commit"`       // nil if there was none
-	SlowApplies    *int               `json:"slow_applies"`    // etcd also counts slow reads
-	LateHeartbeats *int               `json:"late_heartbeats"` // that it has sent, as the leader
-	ToPeers        member.Array[Trip] `json:"to_peers"`
+	LogWrite       *Latency `json:"log_write"`       // nil if there was none
+	DBCommit       *Latency `json:"db_commit"`       // nil if there was none
+	SlowApplies    *int     `json:"slow_applies"`    // etcd also counts slow reads
+	LateHeartbeats *int     `json:"late_heartbeats"` // that it has sent, as the leader
+	ToPeers        []Trip   `json:"to_peers"`
 
 	// NeedsCertificate means that it wasn't measured because the TLS handshake failed.
 	NeedsCertificate bool `json:"-"`

@@ -29,9 +29,9 @@ const (
 
 // Finding is a problem that a measurement has found.
 type Finding struct {
-	Problem   string               `json:"problem"`                 // SlowDisk, …
-	Members   member.Array[string] `json:"members"`                 // names; only SlowLinks has more than one
-	RoundTrip member.Milliseconds  `json:"round_trip_ms,omitempty"` // the shortest of the slow ones
+	Problem   string              `json:"problem"`                 // SlowDisk, …
+	Members   []string            `json:"members"`                 // names; only SlowLinks has more than one
+	RoundTrip member.Milliseconds `json:"round_trip_ms,omitempty"` // the shortest of the slow ones
 }
 
 // How a Latency compares with its limit.

@@ -7,16 +7,15 @@ import (
 	"syscall"
 	"time"
 
-	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
 
 // Problem is something that is wrong with the cluster, or will be.
 type Problem struct {
-	Code    Code                 `json:"code"`
-	Names   member.Array[string] `json:"members"`           // of the members that it concerns
-	Warning bool                 `json:"warning,omitempty"` // nothing fails because of it yet
-	Members Rows                 `json:"-"`
+	Code    Code     `json:"code"`
+	Names   []string `json:"members"`           // of the members that it concerns
+	Warning bool     `json:"warning,omitempty"` // nothing fails because of it yet
+	Members Rows     `json:"-"`
 }
 
 func newProblem(code Code, members ...Row) Problem {

@@ -8,12 +8,12 @@ import (
 
 // Stop is the answer to the question whether a member may stop.
 type Stop struct {
-	Name        string                  `json:"name"`
-	MayStop     bool                    `json:"may_stop"`
-	Reason      string                  `json:"reason"`
-	PreventedBy member.Array[string]    `json:"prevented_by"`   // names of members; empty if the cluster is too small
-	Code        Code                    `json:"code,omitempty"` // of the first reason against it
-	Unchecked   member.Array[Unchecked] `json:"unchecked"`
+	Name        string      `json:"name"`
+	MayStop     bool        `json:"may_stop"`
+	Reason      string      `json:"reason"`
+	PreventedBy []string    `json:"prevented_by"`   // names of members; empty if the cluster is too small
+	Code        Code        `json:"code,omitempty"` // of the first reason against it
+	Unchecked   []Unchecked `json:"unchecked"`
 }
 
 // MayStop judges the cluster that would be left without a member. That needs a quorum of voters that have all the

@@ -11,9 +11,9 @@ import (
 
 // Unchecked is evidence that an answer lacks.
 type Unchecked struct {
-	Code   Gap                  `json:"code"`
-	Names  member.Array[string] `json:"members"`
-	Reason string               `json:"reason"` // what wasn't checked and why, for people
+	Code   Gap      `json:"code"`
+	Names  []string `json:"members"`
+	Reason string   `json:"reason"` // what wasn't checked and why, for people
 }
 
 // Gap is the kind of evidence that is missing.
@@ -36,7 +36,7 @@ const (
 )
 
 // unchecked returns what is unknown about the certificates of some members, and about the links between others.
-func (v *Verdict) unchecked(members, linked Rows) (gaps member.Array[Unchecked]) {
+func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 	add := func(code Gap, members Rows) {
 		if len(members) > 0 {
 			gaps = append(gaps, Unchecked{code, members.names(), v.describeGap(code, members)})

@@ -5,12 +5,6 @@ import (
 	"time"
 )
 
-// Array is a slice that is encoded as an empty JSON array if it is nil, not as null.
-type Array[T any] []T
-
-// MarshalJSON implements json.Marshaler.
-func (a Array[T]) MarshalJSON() ([]byte, error) { return json.Marshal(append([]T{}, a...)) }
-
 // Milliseconds is a duration that is encoded in JSON as a number of milliseconds.
 type Milliseconds time.Duration
 

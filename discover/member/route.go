@@ -8,10 +8,10 @@ import (
 
 // Route says which members a proxy's new clients get.
 type Route struct {
-	Members Array[string] `json:"members"`
-	Why     Why           `json:"why"`
-	Others  []Standby     `json:"others,omitempty"`  // the other members that can serve as well
-	Unknown []string      `json:"unknown,omitempty"` // the names in --prefer that no voter has
+	Members []string  `json:"members"`
+	Why     Why       `json:"why"`
+	Others  []Standby `json:"others,omitempty"`  // the other members that can serve as well
+	Unknown []string  `json:"unknown,omitempty"` // the names in --prefer that no voter has
 }
 
 // Standby is a member that gets no new clients while a better one serves.
