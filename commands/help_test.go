@@ -102,7 +102,7 @@ func TestUnknownTopic(t *testing.T) {
 	for line, want := range map[string]string{
 		"help no-qourum":      "did you mean etcdops help no-quorum?",
 		"help quorum":         "did you mean etcdops help no-quorum?",
-		"no-quorum":           "hint: run etcdops to list all commands",
+		"no-quorum":           "did you mean etcdops help no-quorum?",
 		"help qqq":            `unknown command or topic "qqq"`,
 		"help promot":         "did you mean etcdops proxy promote?",
 		"help no-quorum more": `unexpected argument "more"`,

@@ -31,6 +31,11 @@ proxy members --dial-timeout 2s --command-timeout=5s --cluster
 --endpoints http://10.0.0.1:2379
 proxy stop
 split
+backup x.db
+restore x.db
+compact
+help topics
+--proxy on --initial-cluster m1=http://10.0.0.1:2380
 proxy status --endpoints http://10.0.0.1:2379 --cacert ca.crt
 proxy status --password hunter2
 proxy status --cluster
@@ -65,6 +70,7 @@ proxy promote --name m4 --learner --peer-urls=http://10.0.0.4:2380 -y -- --log-l
 proxy promote m4 --peer-cert-file peer.crt
 proxy promote m4 --user root hunter2 --json
 proxy promote m4 --check
+proxy promote m4 -- --cert-file=server.crt --dry-run
 proxy promote m5 --replace m3 --replace m4
 proxy promote m5 --replace m3,m4
 `

@@ -25,7 +25,6 @@ type Line struct {
 	Output  string         // value of --output
 	Notes   compat.Notes   // about former flags that have no effect
 
-	words []string   // as they were typed
 	flags [][]string // for each command in Path
 	args  []string
 	topic string // a key of topics, or ""
@@ -36,7 +35,7 @@ type Line struct {
 // mean the same before their command as after it. Words after "--", or after a command with SkipFlagParsing, are not
 // parsed. After an error, the line contains the words before the wrong one.
 func Parse(program *cli.Command, words []string) (*Line, error) {
-	l := newLine(program, words)
+	l := &Line{Path: []*cli.Command{program}, flags: make([][]string, 1)}
 	err := l.parse(words)
 	if err != nil && asksForJSON(words) {
 		l.Output = console.FormatJSON
@@ -59,10 +58,6 @@ func asksForJSON(words []string) bool {
 		}
 	}
 	return false
-}
-
-func newLine(program *cli.Command, words []string) *Line {
-	return &Line{Path: []*cli.Command{program}, flags: make([][]string, 1), words: words}
 }
 
 // joinedFormat matches -wjson and the like, which etcdctl accepts.
@@ -122,13 +117,14 @@ func (l *Line) parse(words []string) error {
 // pathAfter returns the Path after the name of a command, or nil if there is no such command. The word "proxy" may be
 // left out, and etcdctl's "member list" is "proxy members".
 func (l *Line) pathAfter(word string) []*cli.Command {
+	proxy := l.Path[0].Command("proxy")
 	switch sub := l.Command().Command(word); {
 	case sub != nil:
 		return append(l.Path, sub)
 	case l.Command().Name == "member" && word == "list":
-		return pathTo(l.Path[0], "proxy members")
-	case len(l.Path) == 1:
-		return pathTo(l.Path[0], "proxy "+word)
+		return []*cli.Command{l.Path[0], proxy, proxy.Command("members")}
+	case len(l.Path) == 1 && proxy.Command(word) != nil:
+		return []*cli.Command{l.Path[0], proxy, proxy.Command(word)}
 	}
 	return nil
 }
@@ -186,8 +182,8 @@ func (l *Line) Name() string {
 // ArgsUsage is empty.
 func (l *Line) Argv() ([]string, error) {
 	command := l.Command()
-	if l.hasExtraArgument() {
-		return nil, console.UsageError(l.correct(""), "unexpected argument %q", l.args[0])
+	if len(l.args) > 0 && command.ArgsUsage == "" {
+		return nil, console.UsageError(l.habitHint(kindsOf(l.args[0])...), "unexpected argument %q", l.args[0])
 	}
 	var argv []string
 	for i, command := range l.Path {
@@ -198,8 +194,6 @@ func (l *Line) Argv() ([]string, error) {
 	}
 	return append(argv, l.args...), nil
 }
-
-func (l *Line) hasExtraArgument() bool { return len(l.args) > 0 && l.Command().ArgsUsage == "" }
 
 // addFlag parses a flag, and returns the next words without the flag's value.
 func (l *Line) addFlag(word string, next []string) ([]string, error) {

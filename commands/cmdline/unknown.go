@@ -1,7 +1,6 @@
 package cmdline
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -22,7 +21,7 @@ func (l *Line) unknownCommand(word string, next []string) error {
 	if near == "" {
 		near = names[Nearest(word, slices.Sorted(maps.Keys(names)))]
 	}
-	if topic := nearTopic(word); near == "" && topic != "" && l.takesTopic() {
+	if topic := nearTopic(word); topics[word] != "" || near == "" && topic != "" && l.takesTopic() {
 		near = "help " + topic
 	}
 	switch forOne := oneMemberHint(word, next); {
@@ -32,10 +31,10 @@ func (l *Line) unknownCommand(word string, next []string) error {
 		hint = "use etcdctl for that; `etcdops etcdctl` runs it with this machine's endpoint and certificates"
 	case word == "stop" || word == "restart":
 		hint = prose.F("for the service: `systemctl %s etcdops`; otherwise, Ctrl-C or SIGTERM stops a proxy", word)
-	case etcdCommands[word] != "" && slices.ContainsFunc(l.words, isFlag):
-		hint = cmp.Or(l.correct(""), hint)
 	case near != "":
 		hint = prose.F("did you mean `%s %s`? Or %s", program.Name, near, hint)
+	case l.takesTopic():
+		hint = prose.F("the topics are %s; %s", english.WordSeries(topicNames(), "and"), hint)
 	}
 	if l.takesTopic() {
 		return console.UsageError(hint, "unknown command or topic %q", word)
@@ -49,13 +48,13 @@ const EtcdArgs = "etcd's flags"
 func (l *Line) unknownFlag(written, name string) error {
 	var hint prose.Text
 	owners, takesEtcds := l.owners(name), strings.Contains(l.Command().ArgsUsage, EtcdArgs)
-	switch near, corrected := Nearest(name, l.flagNames()), l.correct(name); {
+	switch near, usual := Nearest(name, l.flagNames()), l.habitHint(name); {
 	case strings.HasPrefix(l.Command().ArgsUsage, "-- "):
 		hint = prose.F("put etcd's own flags after --, for example: `%s -- --name m1`", l.Name())
+	case usual != "":
+		hint = usual
 	case slices.Contains(visible(l.Command()), name):
 		hint = prose.F("did you mean `%s %s`?", l.Name(), name)
-	case corrected != "":
-		hint = corrected
 	case len(owners) > 0 && (!takesEtcds || !slices.Contains(owners, "`etcdops proxy start`")): // it shares most flags with etcd
 		hint = prose.F("%s is a flag of %s", Dashed(name), prose.Text(english.WordSeries(owners, "and")))
 	case near != "" && len(owners) == 0:
