@@ -15,7 +15,7 @@ import (
 func TestVersion(t *testing.T) {
 	want := "(etcd " + etcdversion.Version + ", " + runtime.Version() + ")\n"
 	got := run(t, "version")
-	if flag := run(t, "--version"); !strings.HasPrefix(got.stdout, "etcdops ") || !strings.HasSuffix(got.stdout, want) || flag != got {
+	if flag := run(t, "--version"); !strings.HasPrefix(got.stdout, "etcdops "+release+" (") || !strings.HasSuffix(got.stdout, want) || flag != got {
 		t.Errorf("got %+v and %+v, want %s", got, flag, want)
 	}
 	got = run(t, "version", "-o", "json")
@@ -23,7 +23,7 @@ func TestVersion(t *testing.T) {
 	if err := json.Unmarshal([]byte(got.stdout), &parsed); err != nil {
 		t.Fatalf("%v in %+v", err, got)
 	}
-	if parsed.Etcd != etcdversion.Version || parsed.Go != runtime.Version() || parsed.Etcdops == "" {
+	if parsed.Etcd != etcdversion.Version || parsed.Go != runtime.Version() || parsed.Etcdops != release {
 		t.Errorf("got %+v", parsed)
 	}
 }

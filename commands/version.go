@@ -1,11 +1,9 @@
 package commands
 
 import (
-	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 	etcdversion "go.etcd.io/etcd/api/v3/version"
@@ -34,8 +32,9 @@ func newVersionCommand(env *Env) *cli.Command {
 	}
 }
 
-// release is the version, set by scripts/release. Other builds show the version of the module.
-var release string
+// release is the version of etcdops. The scripts read it from this line, and a test compares the manual with it.
+// It is a variable, so that scripts/release can build a release candidate.
+var release = "1.0.0"
 
 type versions struct {
 	Etcdops string `json:"etcdops"`
@@ -57,14 +56,10 @@ func (v versions) String() string {
 func readVersions() versions {
 	v := versions{Etcdops: release, Etcd: etcdversion.Version, Go: runtime.Version()}
 	if build, ok := debug.ReadBuildInfo(); ok {
-		v.Etcdops = cmp.Or(release, strings.TrimPrefix(build.Main.Version, "v"))
 		for _, setting := range build.Settings {
 			switch setting.Key {
 			case "vcs.revision":
 				v.Commit = setting.Value
-				if strings.Contains(v.Etcdops, v.Commit[:12]) { // a pseudo-version repeats the commit and the date
-					v.Etcdops = "(devel)"
-				}
 			case "vcs.time":
 				v.Date = setting.Value
 			}

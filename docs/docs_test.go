@@ -36,6 +36,27 @@ func TestReleasedPathsStay(t *testing.T) {
 	}
 }
 
+// The names of packages and images, and the newest release, have the version of the program.
+func TestOneVersion(t *testing.T) {
+	read(t, "commands/version.go") // so that go test notices a change
+	output, err := exec.CommandContext(t.Context(), "../scripts/version").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	version := strings.TrimSpace(string(output))
+	if newest := regexp.MustCompile(`## \d.*`).FindString(read(t, "docs/upgrading.md")); newest != "## "+version {
+		t.Errorf("docs/upgrading.md begins with %q, but the version is %q", newest, version)
+	}
+	named := regexp.MustCompile(`etcdops[-_: ](\d+\.\d+\.\d+)`)
+	for _, page := range append(pages(t), "docs/kubernetes.yaml") {
+		for _, found := range named.FindAllStringSubmatch(read(t, page), -1) {
+			if found[1] != version {
+				t.Errorf("%s has %s, but the version is %q", page, found[0], version)
+			}
+		}
+	}
+}
+
 func TestCodeNamesPagesThatExist(t *testing.T) {
 	named := regexp.MustCompile(`\bdocs/[\w./-]+\.md`)
 	for _, pattern := range []string{"*/*.go", "*/*/*.go", "*/*/*/*.go", "docs/*.*", "scripts/package/*"} {

@@ -5,6 +5,8 @@
 set -E
 trap '[ $BASH_SUBSHELL != 0 ] || echo "failed in ${BASH_SOURCE[0]}:$LINENO (called from lines ${BASH_LINENO[*]}): $BASH_COMMAND" >&2' ERR
 
+VERSION=$(scripts/version)
+
 step() { echo "== $*"; }
 
 # new_debian copies a new Debian system into the box. The caller starts and stops it.

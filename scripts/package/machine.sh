@@ -6,7 +6,7 @@ root=$box/root home=$box/root/root
 prepare_machine() {
 	new_debian
 	build_package
-	tar -czf "$home/etcdops-1.0.0-linux-amd64.tar.gz" -C scripts/package INSTALL # scripts/package/test has the real one
+	tar -czf "$home/etcdops-$VERSION-linux-amd64.tar.gz" -C scripts/package INSTALL # scripts/package/test has the real one
 	make_certificates
 	install_etcd
 	install_tools
@@ -36,8 +36,8 @@ build_package() {
 	cp -r scripts/package/* commands/cmdline/completion.{bash,zsh,fish} docs LICENSE "$files"
 	touch "$files"/{man/etcdops.1,changelog,third-party}.gz
 	go build -C scripts/package -o "$files/" github.com/goreleaser/nfpm/v2/cmd/nfpm
-	CGO_ENABLED=0 go build -ldflags='-s -w -X etcdops/commands.release=1.0.0' -o "$files/etcdops-linux-amd64" .
-	env -C "$files" ARCH=amd64 VERSION=1.0.0 MAINTAINER=test ./nfpm package --packager deb --target "$home"
+	CGO_ENABLED=0 go build -ldflags='-s -w' -o "$files/etcdops-linux-amd64" .
+	env -C "$files" ARCH=amd64 VERSION=$VERSION MAINTAINER=test ./nfpm package --packager deb --target "$home"
 }
 
 in_network() { nsenter --net --target "$(cat "$box/pid")" "$@"; }
@@ -126,7 +126,7 @@ borrow() {
 new_package() {
 	on dpkg --purge etcdops
 	on rm -rf /etc/etcdops /var/lib/etcdops /etc/systemd/system/etcdops.service.d
-	on dpkg --install /root/etcdops_1.0.0_amd64.deb
+	on dpkg --install /root/etcdops_${VERSION}_amd64.deb
 }
 
 # new_cluster replaces m1 to m3 with a new cluster, which has another ID. With https, it requires

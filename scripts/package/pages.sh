@@ -5,7 +5,7 @@
 #
 #	fill       a sed script that fills in placeholders, or adds flags that the page asks for
 #	answer     what to type at the command's prompt
-#	directory     where to run the command, if not in /root
+#	directory  where to run the command, if not in /root
 #	exit_code  the expected exit code, if not 0
 
 # read_pages writes the commands that are to be run to $work/commands, and the others to $work/marked.
