@@ -301,7 +301,7 @@ var badInputs = map[string]badInput{
 	},
 	"promote, peer url without scheme": {
 		`proxy promote m4 --initial-advertise-peer-urls 10.0.0.4:2380`, nil, console.ExitUsage,
-		`--initial-advertise-peer-urls: "10.0.0.4:2380" isn't a valid URL for etcd`, memberHint,
+		`--peer-urls: "10.0.0.4:2380" isn't a valid URL for etcd`, memberHint,
 	},
 	"promote, peer url on a socket": {
 		`proxy promote m4 --listen-peer-urls unix:///run/peer.sock`, nil, console.ExitUsage,

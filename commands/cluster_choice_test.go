@@ -39,7 +39,7 @@ func TestVariablesChooseTheCluster(t *testing.T) {
 		{
 			line: "ETCDCTL_ENDPOINTS=$CLIENT etcdops proxy discover", code: 3,
 			stdout: []string{`^No cluster found\.$`, `^http://$DOWN: connection refused$`},
-			stderr: []string{`^This is the search of the proxy at $P\.$`, `^note: ETCDCTL_ENDPOINTS ignored: a proxy is running here$`, `^hint: check the URL`},
+			stderr: []string{`^These are the settings of the proxy at $P\.$`, `^note: ETCDCTL_ENDPOINTS ignored: a proxy is running here$`, `^hint: check the URL`},
 		},
 		{line: "etcdops proxy discover --cacert missing.crt", code: 2, stderr: []string{`missing.crt`}},
 	})

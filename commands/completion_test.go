@@ -74,6 +74,8 @@ func TestCompletionInBash(t *testing.T) {
 		"value":            {"etcdops version -o js", "json"},
 		"value, split":     {"etcdops version --output = js", "json"},
 		"argument":         {"etcdops completion z", "zsh"},
+		"peer URLs":        {"etcdops promote m4 --pe", "--peer-urls"},
+		"built-in etcd":    {"etcdops promote m4 --etcd e", "embedded"},
 		"nothing to offer": {"etcdops version qqq", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

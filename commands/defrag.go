@@ -18,9 +18,13 @@ func newDefragCommand(env *Env) *cli.Command {
 		Name:     "defrag",
 		Category: categoryChange,
 		Usage:    "make room in the members' databases",
-		Description: `Defragments one member at a time, the leader last, and skips those with little to gain. If there
-is room afterwards, it disarms the alarm NOSPACE. It finds the cluster as "etcdops members" does, but refuses to
-guess between two. It shows the plan, and asks for confirmation. After an interruption, run it again.
+		Description: `Defragments one member at a time, the leader last, and skips those with little to gain. If there is
+room afterwards, it disarms the alarm NOSPACE.
+
+It finds the cluster as "etcdops members" does, but refuses to guess between two. It shows the plan,
+and asks for confirmation. After an interruption, run it again.
+
+Usual flags: compact dry-run yes allow-downtime user endpoints
 
 Examples:
   etcdops defrag --dry-run
@@ -32,7 +36,7 @@ Examples:
 			&cli.BoolFlag{Name: "dry-run", Usage: "only show the plan"},
 			cmdline.YesFlag(),
 			cmdline.OutputFlag(console.FormatJSON),
-		}, lookup.LoginFlags(), config.SourceFlags()),
+		}, lookup.LoginFlags(), []cli.Flag{lookup.DataDirFlag()}, config.SourceFlags()),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error { return runDefrag(ctx, env, c) }),
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/lookup"
 	"etcdops/commands/report"
 )
 
@@ -16,18 +17,23 @@ func newProxyDiscoverCommand(env *Env) *cli.Command {
 		Name:     "discover",
 		Category: categoryLook,
 		Usage:    "how the proxy finds its cluster, or why it can't",
-		Description: `Shows the places that may know the cluster (the sources) in their order of precedence, and tries them now.
-It uses the settings of the proxy on this machine; to try others, add the flags of "proxy start". Without a proxy, it
-reads the files of this machine's etcd, and prints safe settings for a proxy beside it. -o wide adds all answers. It
-changes nothing. It exits with 3 if a restart would find no cluster, or if that doesn't bootstrap within 10 s.
+		Description: `Shows the places that may know the cluster (the sources) in their order of precedence, and tries
+them now. It uses the settings of the proxy on this machine; to try others, add the flags of "proxy
+start".
+
+Without a proxy, it reads the files of this machine's etcd, and prints safe settings for a proxy
+beside it. -o wide adds all answers. It changes nothing. It exits with 3 if a restart would find no
+cluster, or if that doesn't bootstrap within 10 s.
+
+Usual flags: config-file initial-cluster endpoints output
 
 Examples:
   etcdops proxy discover
-  etcdops proxy discover --initial-cluster http://127.0.0.1:2380
-  etcdops proxy discover --discovery-srv example.org
-  etcdops proxy discover --discovery http://127.0.0.1:2379/v2/keys/T
+  etcdops proxy discover --config-file /etc/etcdops/proxy.yaml
+  etcdops proxy discover --initial-cluster http://10.0.0.1:2380
   etcdops proxy discover --discovery-srv example.org -o json`,
-		Flags:  append([]cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple)}, config.Flags(nil)...),
+		Flags: append([]cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple), lookup.DataDirFlag()},
+			config.Flags(func(name string) bool { return name != "data-dir" })...),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error { return runProxyDiscover(ctx, env, c) }),
 	}
 }

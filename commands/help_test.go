@@ -31,8 +31,8 @@ func TestHelp(t *testing.T) {
 		"command":            {"help", []string{"\nStart   demo "}, nil},
 		"group":              {"group --help", []string{"\n  show ", "\n  start "}, []string{"secret", "demo"}},
 		"group alone":        {"group", []string{"\n  show ", "\n  start "}, nil},
-		"command of a group": {"group show --help", []string{"Usage: etcdops group show [flags] [word...]", "-n, --name VALUE", "-o, --output FORMAT", "(wide|json)", "--help-all"}, []string{"enable-v2", "--rare", "ignored"}},
-		"all flags":          {"group show --help-all", []string{"\nOthers\n  --rare\n", "\nThe other flags of an etcd member are accepted, but ignored by the proxy."}, []string{"enable-v2"}},
+		"command of a group": {"group show --help", []string{"Usage: etcdops group show [flags] [word...]", "-n, --name VALUE", "-o, --output FORMAT", "(wide|json)", "--help-all explains --force, --count and more."}, []string{"In detail", "enable-v2", "--rare", "ignored"}},
+		"all flags":          {"group show --help-all", []string{"\nOthers\n  --rare\n\nIn detail.\n", "\nThe other flags of an etcd member are accepted, but ignored by the proxy."}, []string{"enable-v2"}},
 		"help for a command": {"help group show", []string{"Usage: etcdops group show [flags] [word...]"}, nil},
 		"before the command": {"--help group show", []string{"Usage: etcdops group show [flags] [word...]"}, nil},
 		"behind an argument": {"group show a --help", []string{"Usage: etcdops group show [flags] [word...]"}, nil},
@@ -65,7 +65,15 @@ func TestHelp(t *testing.T) {
 
 // The shell's prompt needs the last of 24 rows.
 func TestHelpFitsATerminal(t *testing.T) {
-	for _, line := range []string{"--help", "proxy", "help trouble", "help database-full", "help restart", "help replace", "help upgrade", "help backup", "help exit-codes"} {
+	env, _, _ := testEnv()
+	lines := []string{"--help", "proxy", "help trouble", "help database-full", "help restart", "help replace", "help upgrade", "help backup", "help exit-codes"}
+	for _, command := range newApp(env).VisibleCommands() {
+		lines = append(lines, "help "+command.Name)
+		for _, sub := range command.Subcommands {
+			lines = append(lines, command.Name+" "+sub.Name+" --help")
+		}
+	}
+	for _, line := range lines {
 		shown := run(t, strings.Fields(line)...).stdout
 		if rows := strings.Count(shown, "\n"); rows == 0 || rows > 23 || regexp.MustCompile(`.{81}`).MatchString(shown) {
 			t.Errorf("%s has %d rows, or is too wide:\n%s", line, rows, shown)

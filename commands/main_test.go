@@ -83,8 +83,8 @@ func sampleApp(env *Env) *cli.App {
 			cmdline.OutputFlag(console.FormatWide, console.FormatJSON),
 		}
 	}
-	group := &cli.Command{Name: "group", Usage: "commands that show", Subcommands: []*cli.Command{
-		{Name: "show", Usage: "show", ArgsUsage: "[word...]", Flags: flags(), Action: interruptible(show)},
+	group := &cli.Command{Name: "group", Usage: "commands that show", Description: "Commands that show.", Subcommands: []*cli.Command{
+		{Name: "show", Usage: "show", Description: "Shows.\n\nIn detail.\n\nUsual flags: output name", ArgsUsage: "[word...]", Flags: flags(), Action: interruptible(show)},
 		{Name: "start", Usage: "start", Flags: flags(), Action: interruptible(show)},
 		{Name: "secret", Usage: "hidden", Hidden: true, Action: interruptible(show)},
 	}}

@@ -19,10 +19,13 @@ func newMemberRecoverCommand(env *Env) *cli.Command {
 		Usage:    "make this machine's member a cluster of one",
 		Description: `For a cluster that has lost its quorum for good. Writes that this member lacks are lost, and the
 other members must stay off: see "etcdops help no-quorum". The command shows the plan, asks for
-confirmation, and keeps a copy of the data. After an interruption, run it again.
+confirmation, and keeps a copy of the data.
 
-A promoted member needs no flags, and serves afterwards. If the member wasn't promoted, stop its
-etcd first, and start it afterwards. The TLS files are only used to ask the other members.
+After an interruption, run it again. A promoted member needs no flags, and serves afterwards. If the
+member wasn't promoted, stop its etcd first, and start it afterwards. The TLS files are only used to
+ask the other members.
+
+Usual flags: dry-run yes data-dir etcd
 
 Examples:
   etcdops member recover

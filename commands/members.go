@@ -31,24 +31,27 @@ func newProxyMembersCommand(env *Env) *cli.Command {
 		Name:     "members",
 		Category: categoryLook,
 		Usage:    "is the cluster healthy?",
-		Description: `Asks the proxy on this machine, unless flags or ETCD_ variables name a cluster. Without a proxy,
-it uses etcdctl's variables, or else the files of this machine's etcd, which may need root. It works even if the cluster has no
-quorum. If something fails, the last lines say what to do. --check alone is quick, and doesn't check for
-packet loss. --check --wait and --may-stop take some seconds, because they count the heartbeats between the members.
+		Description: `Shows the health of each member, and what to do about a fault.
+
+It asks the proxy on this machine, unless flags or ETCD_ variables name a cluster. Without a proxy, it
+uses etcdctl's variables, or else the files of this machine's etcd, which may need root. It works
+even if the cluster has no quorum. 
+--check alone
+is quick, and doesn't check for packet loss. --check --wait and --may-stop take some seconds,
+because they count the heartbeats between the members.
+
+Usual flags: check may-stop wait endpoints output
 
 Examples:
   etcdops members
-  etcdops proxy members --data-dir /tmp/proxy.etcd
-  etcdops proxy members --endpoints http://127.0.0.1:2379 -o json
-  etcdops proxy members --check
+  etcdops proxy members --endpoints http://10.0.0.1:2379 -o json
   etcdops proxy members --check --wait 1m
-  etcdops proxy members --may-stop m2 --wait 5m
-  etcdops proxy members --measure 10s`,
+  etcdops proxy members --may-stop m2 --wait 5m`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "check", Usage: "exit with 1 unless every member has started and is healthy, writes work, and all voters can reach each other"},
 			&cli.StringSliceFlag{Name: "may-stop", Usage: "exit with 0 if the cluster survives without the member `NAME`, and otherwise with 1"},
 			&cli.DurationFlag{Name: "measure", Usage: "name the members whose disk or network is slow during this `TIME`, such as 10s"},
-		}, cmdline.RepeatFlags("--check (the default) or --may-stop"), []cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple)}, lookup.LoginFlags(), config.SourceFlags()),
+		}, cmdline.RepeatFlags("--check (the default) or --may-stop"), []cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple)}, lookup.LoginFlags(), []cli.Flag{lookup.DataDirFlag()}, config.SourceFlags()),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			opts, err := readMembersOptions(ctx, env, c)
 			if err != nil {

@@ -21,17 +21,20 @@ func newProxyPromoteCommand(env *Env) *cli.Command {
 		Category:  categoryChange,
 		Usage:     "make this machine a member of the cluster",
 		ArgsUsage: "NAME [-- " + cmdline.EtcdArgs + "]",
-		Description: `Turns the proxy on this machine into the member NAME. No client request fails, except with
-etcd 3.4, for which the proxy stops first. The command shows the plan and asks for confirmation. If values are missing,
-such as the name, URLs or certificates, it prints the complete command. Ctrl-C stops only this command. The
-promotion continues: to see its progress, run the command again.
+		Description: `Turns this machine's proxy into the member NAME, after you confirm the plan.
+
+No client request fails, except with etcd 3.4, for which the proxy stops first. Clients must open
+their watches again. If values are missing,
+such as the name, URLs or certificates, it prints the complete command. Ctrl-C stops only this
+command. The promotion continues: to see its progress, run the command again. --peer-urls can also
+be written as --initial-advertise-peer-urls.
+
+Usual flags: peer-urls advertise-client-urls etcd dry-run yes
 
 Examples:
-  etcdops proxy promote
-  etcdops proxy promote m4 --initial-advertise-peer-urls http://10.0.0.4:2380 \
+  etcdops proxy promote m4 --peer-urls http://10.0.0.4:2380 \
       --advertise-client-urls http://10.0.0.4:2379
   etcdops proxy promote --continue
-  etcdops proxy promote --abort
   etcdops proxy promote --update -- --quota-backend-bytes=8000000000`,
 		Flags: promoteFlags(),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
@@ -49,7 +52,7 @@ func promoteFlags() []cli.Flag {
 		return &cmdline.Choice{StringFlag: cli.StringFlag{Name: name, Value: value, Usage: usage}, Values: values}
 	}
 	return append([]cli.Flag{
-		&cli.StringFlag{Name: "initial-advertise-peer-urls", Aliases: []string{"peer-urls"}, Usage: "`URLS` at which the other members can reach this machine; or --peer-urls"},
+		&cli.StringFlag{Name: "peer-urls", Aliases: []string{"initial-advertise-peer-urls"}, Usage: "`URLS` at which the other members reach this one"},
 		&cli.StringSliceFlag{Name: "replace", KeepSpace: true, Usage: "take the place of the member with this `NAME` or ID, which is removed"},
 		&cli.BoolFlag{Name: "update", Usage: "change the URLs, the etcd or the flags of this machine's member for its next start; \"-- --NAME=\" removes a flag"},
 		choice("stage", "", "stop after this `STAGE`: \"env\" only adds the member and prints its variables, so that you can start etcd yourself", "env"),
@@ -69,7 +72,7 @@ func readPromoteOptions(env *Env, c *cli.Context) (*promotion.Options, error) {
 	opts := promotion.ReadOptions(env.finder(), c, env.Environ)
 	opts.StallTimeout, opts.EnvFormat, opts.HasEnvFormat = c.Duration("stall-timeout"), c.String("env-format"), c.IsSet("env-format")
 	opts.Request = promote.Request{
-		PeerURLs: config.SplitURLs(c.String("initial-advertise-peer-urls")), ListenPeerURLs: config.SplitURLs(c.String("listen-peer-urls")),
+		PeerURLs: config.SplitURLs(c.String("peer-urls")), ListenPeerURLs: config.SplitURLs(c.String("listen-peer-urls")),
 		AdvertiseClientURLs: config.SplitURLs(c.String("advertise-client-urls")), Etcd: c.String("etcd"), AddOnly: c.String("stage") != "",
 		Update: c.Bool("update"),
 	}

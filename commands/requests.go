@@ -18,9 +18,12 @@ func newProxyRequestsCommand(env *Env) *cli.Command {
 		Name:     "requests",
 		Category: categoryLook,
 		Usage:    "print each request with its client and key",
-		Description: `Prints the requests that pass through this machine's proxy, until Ctrl-C, also after a restart.
-It never shows values, and never delays a client. Only root and the proxy's user can use it. See
-also: etcdops help who-changed
+		Description: `Prints the requests that pass through this machine's proxy, until Ctrl-C, also after a restart. It
+never shows values, and never delays a client.
+
+Only root and the proxy's user can use it. See also: etcdops help who-changed
+
+Usual flags: key client writes slower failed for output
 
 Examples:
   etcdops proxy requests --writes --key /jobs/7

@@ -18,8 +18,10 @@ func newProxySmokeTestCommand(env *Env) *cli.Command {
 		Name:     "smoke-test",
 		Category: categoryLook,
 		Usage:    "do writes, reads, watches and leases work?",
-		Description: `Watches, writes, reads and deletes one random key on a short lease, through this machine's proxy
-or at each of --endpoints. Exits with 1 if a step fails.
+		Description: `Watches, writes, reads and deletes one random key on a short lease, through this machine's proxy or
+at each of --endpoints. Exits with 1 if a step fails.
+
+Usual flags: wait endpoints read-only prefix user password-file output
 
 Examples:
   etcdops proxy smoke-test --wait 1m

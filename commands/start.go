@@ -17,16 +17,19 @@ func newProxyStartCommand(env *Env) *cli.Command {
 		Name:     "start",
 		Category: categoryStart,
 		Usage:    "run the proxy: an etcd endpoint on this machine",
-		Description: `Listens for etcd clients, and forwards each request to a healthy member. It finds the
-cluster through the first of the five numbered flags that works. If none is set, it asks
-localhost:2380 and localhost:7001. Each flag can also be an ETCD_ variable, or a key in --config-file.
+		Description: `Listens for etcd clients, and forwards each request to a healthy member. It finds the cluster
+through the first of the five numbered flags that works.
+
+If none is set, it asks localhost:2380 and localhost:7001. After a restart, it first tries its saved
+member list. Each flag can also be an ETCD_ variable, or a key in --config-file.
+
+Usual flags: discovery discovery-token discovery-srv initial-cluster endpoints listen-client-urls data-dir
 
 Examples:
-  etcdops proxy start --initial-cluster http://127.0.0.1:2380
+  etcdops proxy start --initial-cluster http://10.0.0.1:2380
   etcdops proxy start --endpoints https://m1:2379 --cacert ca.crt
-  etcdops proxy start --discovery-srv example.org --data-dir /tmp/proxy.etcd
-  etcdops proxy start --proxy readonly
-  ETCD_INITIAL_CLUSTER=http://127.0.0.1:2380 etcdops proxy start`,
+  etcdops proxy start --discovery-srv example.org --proxy readonly
+  etcdops proxy start --config-file /etc/etcdops/proxy.yaml`,
 		Flags: config.Flags(nil),
 		Action: func(c *cli.Context) error {
 			conf, err := waitForConfig(c, env)

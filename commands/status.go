@@ -17,9 +17,13 @@ func newProxyStatusCommand(env *Env) *cli.Command {
 		Name:     "status",
 		Category: categoryLook,
 		Usage:    "is the proxy ready, and what is it doing?",
-		Description: `Finds the proxy on this machine, also if it is a service. Shows the health of the members, and
-the same data as /metrics at --listen-metrics-urls. Users other than root and the proxy's own only
-see what its client URL tells them. If something fails, the last lines say what to do.
+		Description: `Shows whether this machine's proxy is ready, and whether its clients get errors.
+
+It also shows the health of the members, and the
+same data as /metrics at --listen-metrics-urls. Users other than root and the proxy's own only see
+what its client URL tells them. If something fails, the last lines say what to do.
+
+Usual flags: check wait watch output data-dir
 
 Examples:
   etcdops status

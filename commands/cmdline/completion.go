@@ -78,9 +78,12 @@ func (l *Line) awaitsValue(word string) bool {
 	return strings.HasPrefix(word, "-") && flag != nil && takesValue(flag)
 }
 
-// values returns the allowed values of a flag, or nil if all values are allowed.
+// values returns the fixed values of a flag.
 func (l *Line) values(written string) []string {
 	flag, _ := l.find(strings.TrimLeft(written, "-"))
+	if flag != nil && flag.Names()[0] == "etcd" {
+		return []string{"embedded"} // for the beginning of a path, the shell offers files
+	}
 	if choice, ok := flag.(*Choice); ok {
 		return choice.Values
 	}

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/console"
 )
 
-// PrintHelp prints a line's topic, or the help of its command. Flags with a category are only shown with
-// --help-all.
+// PrintHelp prints a line's topic, or the help of its command. Without --help-all, that fits on one screen.
 func PrintHelp(c *console.Console, l *Line) {
 	h := help{c, cmp.Or(c.StdoutWidth, 80)}
 	if l.topic != "" {
@@ -21,9 +21,11 @@ func PrintHelp(c *console.Console, l *Line) {
 	}
 	d := describe(l)
 	if len(l.Command().Subcommands) == 0 {
-		d.text = "Usage: " + d.synopsis + "\n\n" + d.text
+		h.paragraph("Usage: " + d.synopsis)
 	}
-	h.paragraph(strings.TrimSpace(d.text))
+	if d.summary != "" {
+		h.paragraph(d.summary)
+	}
 	if d.examples != "" {
 		h.title("Examples")
 		fmt.Fprintln(c.Stdout, d.examples) // not wrapped, so that they can be pasted
@@ -33,6 +35,9 @@ func PrintHelp(c *console.Console, l *Line) {
 	} else {
 		h.printFlags(d.sections)
 	}
+	if l.HelpAll && d.details != "" {
+		h.paragraph("\n" + d.details)
+	}
 	if d.note != "" {
 		h.paragraph("\n" + d.note)
 	}
@@ -40,15 +45,24 @@ func PrintHelp(c *console.Console, l *Line) {
 
 // description is the documentation of a command, for its help and its man page.
 type description struct {
-	synopsis, text, examples string
-	sections                 []section // of commands or flags
-	note                     string    // after the sections
+	synopsis, examples string
+	summary, details   string    // the first paragraph, and the rest
+	sections           []section // of commands or flags
+	note               string    // after the sections
 }
 
+func (d description) text() string { return strings.TrimSpace(d.summary + " " + d.details) }
+
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// describe reads a command's Description. That has a summary, and may continue with a paragraph of details, with
+// "Usual flags:" and their names, and with "Examples:".
 func describe(l *Line) description {
 	command := l.Command()
 	text, examples, _ := strings.Cut(command.Description, "Examples:")
-	d := description{synopsis: l.Name(), text: strings.Join(strings.Fields(text), " "), examples: strings.Trim(examples, "\n")}
+	text, usual, _ := strings.Cut(text, "Usual flags:")
+	summary, details, _ := strings.Cut(text, "\n\n")
+	d := description{synopsis: l.Name(), summary: oneLine(summary), details: oneLine(details), examples: strings.Trim(examples, "\n")}
 	switch {
 	case len(command.Subcommands) > 0:
 		d.synopsis += " COMMAND"
@@ -61,7 +75,7 @@ func describe(l *Line) description {
 		}
 	case !command.SkipFlagParsing:
 		d.synopsis += " [flags]"
-		d.addFlags(l)
+		d.addFlags(l, strings.Fields(usual))
 	}
 	if command.ArgsUsage != "" {
 		d.synopsis += " " + command.ArgsUsage
@@ -152,26 +166,34 @@ func leaves(command *cli.Command, prefix string) (found []leaf) {
 	return found
 }
 
-// addFlags adds the flags of a line's command, and those of the program.
-func (d *description) addFlags(l *Line) {
-	const first = "Flags"
-	hasHidden := false
+// addFlags adds the flags of a line's command, and those of the program. The usual ones come first. Without --help-all,
+// the others are only named, unless they have a category.
+func (d *description) addFlags(l *Line, usual []string) {
+	for _, name := range usual {
+		flag, _ := l.find(name)
+		d.addFlag("Usual flags", flag)
+	}
+	var more []string
 	for _, flag := range slices.Concat(l.Command().Flags, l.Path[0].Flags) {
-		title, documented := cmp.Or(flag.(cli.CategorizableFlag).GetCategory(), first), flag.(cli.DocGenerationFlag)
-		if !isVisible(flag) {
-			hasHidden = hasHidden || title != formerCategory
-			continue
+		name, category := flag.Names()[0], flag.(cli.CategorizableFlag).GetCategory()
+		switch {
+		case slices.Contains(usual, name) || category == formerCategory:
+		case !isVisible(flag):
+			d.note = "The other flags of an etcd member are accepted, but ignored by the proxy."
+		case l.HelpAll || len(usual) == 0:
+			d.addFlag(cmp.Or(category, "Flags"), flag)
+		case category == "" && name != colorFlag:
+			more = append(more, Dashed(name))
 		}
-		d.sections = addRow(d.sections, title, flagSyntax(documented), flagUsage(documented))
 	}
-	if len(d.sections) > 1 && !l.HelpAll {
-		d.sections = addRow(d.sections, first, "--help-all", "show all flags")[:1]
-		return
+	if len(usual) > 0 && !l.HelpAll {
+		d.note = "--help-all explains " + english.WordSeries(append(more, "more"), "and") + "."
 	}
-	d.sections = addRow(d.sections, first, "--help", "show this")
-	if hasHidden {
-		d.note = "The other flags of an etcd member are accepted, but ignored by the proxy."
-	}
+}
+
+func (d *description) addFlag(title string, flag cli.Flag) {
+	documented := flag.(cli.DocGenerationFlag)
+	d.sections = addRow(d.sections, title, flagSyntax(documented), flagUsage(documented))
 }
 
 // flagSyntax returns the syntax of a flag, such as "-o, --output FORMAT".

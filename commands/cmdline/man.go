@@ -57,8 +57,8 @@ func exitStatus() string {
 // roff returns all sections after NAME.
 func (d description) roff() string {
 	page := roff(".SH SYNOPSIS\n%s\n", d.synopsis)
-	if d.text != "" {
-		page += roff(".SH DESCRIPTION\n%s\n", d.text)
+	if d.text() != "" {
+		page += roff(".SH DESCRIPTION\n%s\n", d.text())
 	}
 	for _, s := range d.sections {
 		page += s.roff()

@@ -2,6 +2,7 @@ package cmdline
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,13 +16,11 @@ import (
 func Reference(program *cli.Command) string {
 	var index [][2]string
 	var details []string
-	start := describeAll(program, "proxy start")
+	explained := map[[2]string]string{}
 	for _, leaf := range leaves(program, "") {
-		index = append(index, [2]string{fmt.Sprintf("[%s](#%s)", leaf.name, strings.ReplaceAll(leaf.name, " ", "-")), leaf.Usage})
+		index = append(index, [2]string{commandLink(leaf.name), leaf.Usage})
 		d := describeAll(program, leaf.name)
-		if d.synopsis != start.synopsis {
-			d.shortenFlagsOf(start)
-		}
+		d.omitRepeatedFlags(leaf.name, explained)
 		details = append(details, "## "+leaf.name, d.markdown())
 	}
 	return paragraphs(
@@ -29,7 +28,7 @@ func Reference(program *cli.Command) string {
 		"<!-- made from the help: go test ./commands -run TestCommandsPage -update -->",
 		markdownTable("Command", index),
 		"The word `proxy` may be left out before each of its commands, and `member list` is `proxy members`.\n"+
-			"As in etcdctl, flags such as `--endpoints` may stand before the command.",
+			"As in etcdctl, flags such as `--endpoints` may stand before the command. `--color` works with all commands.",
 		"The command `help` also has these topics: "+strings.Join(topicNames(), ", ")+".",
 		exitCodesSection(),
 		paragraphs(details...),
@@ -50,28 +49,41 @@ func exitCodesSection() string {
 	return paragraphs("## Exit codes", markdownTable("Code", exitCodes()), otherExitCodes)
 }
 
-// shortenFlagsOf replaces the rows of flags that "proxy start" explains in the same words with their names.
-func (d *description) shortenFlagsOf(start description) {
+// maxNamedFlags is how many flags of another command the page names.
+const maxNamedFlags = 8
+
+// omitRepeatedFlags replaces the rows that the page already has with their names. explained has the command that
+// first had each row.
+func (d *description) omitRepeatedFlags(command string, explained map[[2]string]string) {
 	var own []section
-	var shared []string
+	repeated := map[string][]string{}
 	for _, s := range d.sections {
 		for _, row := range s.rows {
-			if slices.ContainsFunc(start.sections, func(s section) bool { return slices.Contains(s.rows, row) }) {
-				shared = append(shared, "`"+strings.Fields(row[0])[0]+"`")
-			} else {
-				own = addRow(own, s.title, row[0], row[1])
+			switch first, name := explained[row], strings.TrimSuffix(strings.Fields(row[0])[0], ","); {
+			case first == "":
+				own, explained[row] = addRow(own, s.title, row[0], row[1]), command
+			case name != Dashed(colorFlag):
+				repeated[first] = append(repeated[first], "`"+name+"`")
 			}
 		}
 	}
-	d.sections = own
-	if shared != nil {
-		d.note = paragraphs(console.Wrap("As in [proxy start](#proxy-start): "+strings.Join(shared, ", ")+".", 110), d.note)
+	var lines []string
+	for _, first := range slices.Sorted(maps.Keys(repeated)) {
+		names := repeated[first]
+		if len(names) > maxNamedFlags {
+			names = append(names[:maxNamedFlags], "and others that `--help-all` lists")
+		}
+		lines = append(lines, "As in "+commandLink(first)+": "+strings.Join(names, ", ")+".")
 	}
+	d.sections, d.note = own, paragraphs(strings.Join(lines, "\n"), d.note)
 }
 
-// markdown leaves out the examples, because the guides have tested ones.
+func commandLink(name string) string {
+	return fmt.Sprintf("[%s](#%s)", name, strings.ReplaceAll(name, " ", "-"))
+}
+
 func (d description) markdown() string {
-	parts := []string{"```text\n" + d.synopsis + "\n```", console.Wrap(markdownEscapes.Replace(d.text), 110)}
+	parts := []string{"```text\n" + paragraphs(d.synopsis, d.examples) + "\n```", console.Wrap(markdownEscapes.Replace(d.text()), 110)}
 	for _, s := range d.sections {
 		var rows [][2]string
 		for _, row := range s.rows {

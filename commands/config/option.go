@@ -78,11 +78,11 @@ func Flags(only func(name string) bool) []cli.Flag {
 	return list
 }
 
-// SourceFlags returns the flags for finding the cluster and connecting to it.
+// SourceFlags returns the flags for finding the cluster and connecting to it, except --data-dir.
 func SourceFlags() []cli.Flag {
 	return Flags(func(name string) bool {
 		switch name {
-		case "initial-cluster", "endpoints", "strict-sources", "cluster-id", "data-dir", "name", "proxy-dial-timeout", FileFlag,
+		case "initial-cluster", "endpoints", "strict-sources", "cluster-id", "name", "proxy-dial-timeout", FileFlag,
 			"client-cert-file", "client-key-file", "cert", "key", "cacert", "cert-file", "key-file", "trusted-ca-file",
 			"peer-client-cert-file", "peer-client-key-file", "peer-cert-file", "peer-key-file", "peer-trusted-ca-file", "peer-auto-tls",
 			"tls-server-name", "peer-tls-server-name", "tls-min-version", "tls-max-version", "cipher-suites":

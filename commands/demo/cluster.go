@@ -21,7 +21,6 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
-	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
 )
@@ -109,15 +108,15 @@ func (d *demo) leaderIfHealthy(ctx context.Context) (leader *demoMember, err err
 	return leader, nil
 }
 
-// proxyFailure returns the error that the proxy printed before it exited.
+// proxyFailure shows the last two lines of the proxy's log, which usually are its error and its hint.
 func (d *demo) proxyFailure() error {
 	log, err := d.dir.ReadFile("proxy.log")
-	_, failure, _ := strings.Cut("\n"+string(log), "\netcdops: ")
-	message, hint, _ := strings.Cut(failure, "\nhint: ")
-	if message == "" {
-		message, hint = fmt.Sprintf("the proxy exited: %v", d.proxy.Err()), "run the demo again with --keep DIR and see DIR/proxy.log"
+	lines := strings.Split(strings.TrimSpace(string(log)), "\n")
+	for _, line := range lines[max(0, len(lines)-2):] {
+		d.say("proxy.log: %s", line)
 	}
-	return console.Fail(console.ExitFailed, errors.Join(errors.New(message), err), prose.Of(hint))
+	return console.Fail(console.ExitFailed, errors.Join(errors.New("the demo's proxy has exited"), err),
+		"for its whole log, run the demo again with --keep DIR")
 }
 
 // killLeaders kills the leader every KillEvery and starts it again. It skips a turn if a member isn't

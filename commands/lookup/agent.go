@@ -135,7 +135,7 @@ func (s *socket) Discover(ctx context.Context) (*Discovery, error) {
 		if d.Precedence == nil {
 			a.finder.Notef("%s runs an earlier version, which doesn't show the precedence of its sources", a.Describe(ctx))
 		}
-		return &Discovery{Discovery: *d, Origin: "This is the search of " + a.Describe(ctx) + "."}, nil
+		return &Discovery{Discovery: *d, Origin: "These are the settings of " + a.Describe(ctx) + "."}, nil
 	case isOld:
 		a.finder.Notef("%s runs version %s, which can't show its search; using its saved member list", a.Describe(ctx), old.Version)
 		s.conf.DataDir, s.conf.Sources.PreferFile = a.DataDir, true

@@ -56,7 +56,7 @@ func (o *Options) commandLine(r *preflight.Proposal) string {
 	}
 	for _, flag := range [][2]string{
 		{"data-dir", o.DataDir},
-		{"initial-advertise-peer-urls", strings.Join(r.PeerURLs, ",")},
+		{"peer-urls", strings.Join(r.PeerURLs, ",")},
 		{"listen-peer-urls", strings.Join(r.ListenPeerURLs, ",")},
 		{"advertise-client-urls", strings.Join(r.AdvertiseClientURLs, ",")},
 		{"replace", r.Replace},

@@ -100,7 +100,7 @@ func (o *Options) check() error {
 		flag string
 		urls []string
 	}{
-		{"initial-advertise-peer-urls", r.PeerURLs}, {"listen-peer-urls", r.ListenPeerURLs}, {"advertise-client-urls", r.AdvertiseClientURLs},
+		{"peer-urls", r.PeerURLs}, {"listen-peer-urls", r.ListenPeerURLs}, {"advertise-client-urls", r.AdvertiseClientURLs},
 	} {
 		for _, raw := range list.urls {
 			if u, err := member.ParseURL(raw); err != nil || strings.HasPrefix(u.Scheme, "unix") || strings.Trim(u.Path, "/") != "" || u.User != nil {
@@ -150,7 +150,7 @@ func otherFlag(asked, has *promote.Request) string {
 		name       string
 		asked, has []string
 	}{
-		{"--initial-advertise-peer-urls", asked.PeerURLs, has.PeerURLs},
+		{"--peer-urls", asked.PeerURLs, has.PeerURLs},
 		{"--listen-peer-urls", asked.ListenPeerURLs, has.ListenPeerURLs},
 		{"--advertise-client-urls", asked.AdvertiseClientURLs, has.AdvertiseClientURLs},
 		{"flag after --", asked.EtcdFlags, withAbsolutePaths(has.EtcdFlags)},

@@ -33,9 +33,12 @@ func (a *adviser) full(s plan.Step) words {
 	case largest.DBInUse == 0: // the agent is an earlier release
 		w = say("Defragment the members, and disarm the alarm:", a.defrag(s))
 	case !s.Defrag.Compact:
-		w = say(prose.F("%s of it is free space. Defragment the members, and disarm the alarm:", free), a.defrag(s))
+		w = say(prose.F("%s can be reclaimed. Defragment the members, and disarm the alarm:", free), a.defrag(s))
 	default:
-		w = say(prose.F("Only %s is free space. Delete the keys' history, defragment the members, and disarm the alarm (if that isn't enough, see `etcdops help database-full`):", free), a.defrag(s))
+		w = say(prose.F("Only %s can be reclaimed. Delete the keys' history, defragment the members, and disarm the alarm (if that isn't enough, see `etcdops help database-full`):", free), a.defrag(s))
+	}
+	if largest.DBQuota > 0 && s.Action == health.MakeRoom && s.Cause == health.Full {
+		w.text = prose.F("The quota is %s. %s", humanize.Bytes(uint64(largest.DBQuota)), w.text)
 	}
 	if down := a.verdict.With(health.Full).Where(a.all.Has).Without(a.all.Serving()...); len(down) > 0 {
 		w.text = prose.F("%s may raise the alarm again when it is back. %s", down.Names("or"), w.text)

@@ -168,7 +168,7 @@ func (a *adviser) memberList(s plan.Step) words {
 	own := a.report.Own
 	return say(prose.F("For %s, the cluster has the peer URL %s, but this machine uses %s. Correct the cluster with etcdctl's \"member update %s\", or else this machine with the command below.",
 		m.Name, listed, strings.Join(own.PeerURLs, ","), m.ID),
-		console.Quote("etcdops", "proxy", "promote", "--update", "--initial-advertise-peer-urls", listed, "--data-dir", own.DataDir))
+		console.Quote("etcdops", "proxy", "promote", "--update", "--peer-urls", listed, "--data-dir", own.DataDir))
 }
 
 // howToJoin ends a sentence about an etcd that was started as a new cluster by mistake.

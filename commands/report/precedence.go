@@ -79,7 +79,6 @@ func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format 
 				result = c.Out.Bad.Sprint("another cluster")
 			}
 		case s.State == discover.SourceNotUsed && s.Name == discover.SourceDefault && r.hasSettings():
-			result = c.Out.Faint.Sprintf("only without 1 to %d", s.Rank-1)
 		case winner != 0:
 			result = c.Out.Faint.Sprintf("%d comes first", winner)
 		case needsNote(&s.Source):

@@ -163,9 +163,9 @@ func (r *Status) origin() string {
 	case "":
 		return fmt.Sprintf("This is %s (data in %s).", r.process, r.dataDir)
 	case discover.SourceClusterFile:
-		return fmt.Sprintf("Found by %s through the saved member list in %s.", r.process, r.dataDir)
+		return fmt.Sprintf("This is %s, using the saved member list in %s.", r.process, r.dataDir)
 	}
-	return fmt.Sprintf("Found by %s through %s (data in %s).", r.process, r.Source, r.dataDir)
+	return fmt.Sprintf("This is %s, using %s (data in %s).", r.process, r.Source, r.dataDir)
 }
 
 // verdict returns one line each for the proxy, the cluster, the clients and their route. If writes fail, that comes first.
@@ -237,7 +237,7 @@ func failures(f *admin.Failures) string {
 	if f.Timeouts > 0 {
 		kinds = append(kinds, console.Counted(f.Timeouts, "time-out"))
 	}
-	kinds = append(kinds, humanize.Comma(f.Lost)+" lost by the proxy")
+	kinds = append(kinds, humanize.Comma(f.Lost)+" without a member's response")
 	return fmt.Sprintf("Failed: %s; the last one %s ago.", strings.Join(kinds, ", "), console.Duration(time.Since(*f.Last)))
 }
 

@@ -38,9 +38,9 @@ func (c *check) swappedPorts() prose.Text {
 	client := misplaced(c.Plan.AdvertiseClientURLs, forClients, append(forPeers, peerPort))
 	switch {
 	case peer != "" && client != "":
-		return prose.F("the ports look swapped: %s is usually for clients (--advertise-client-urls), and %s for members (--initial-advertise-peer-urls)", peer, client)
+		return prose.F("the ports look swapped: %s is usually for clients (--advertise-client-urls), and %s for members (--peer-urls)", peer, client)
 	case peer != "":
-		return prose.F("check --initial-advertise-peer-urls: port %s is usually for clients, not for members", peer)
+		return prose.F("check --peer-urls: port %s is usually for clients, not for members", peer)
 	case client != "":
 		return prose.F("check --advertise-client-urls: port %s is usually for members, not for clients", client)
 	}

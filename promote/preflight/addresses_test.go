@@ -20,7 +20,7 @@ func TestSwappedPorts(t *testing.T) {
 		{"2380", "2379", "2379", "2380", "swapped"},
 		{"7001", "4001", "4001", "7001", "swapped"},
 		{"7001", "4001", "2379", "2380", "swapped"},
-		{"2380", "2379", "2379", "4001", "check --initial-advertise-peer-urls"},
+		{"2380", "2379", "2379", "4001", "check --peer-urls"},
 		{"2380", "2379", "7001", "2380", "check --advertise-client-urls"},
 	} {
 		at := func(port string) []string { return []string{"http://10.0.0.1:" + port} }

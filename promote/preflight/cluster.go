@@ -22,7 +22,11 @@ func (c *check) cluster() {
 	var leaving member.MemberID
 	switch {
 	case c.verdict.Has(health.NoQuorum) && c.verdict.Answering > 0: // so --replace can't work either
-		c.refuseUntil(members.Voters(), promote.NoQuorumHint, "no member can be added or replaced now: %s", c.verdict)
+		hint := promote.NoQuorumHint
+		if slices.ContainsFunc(members.Voters(), func(m health.Row) bool { return m.IsOnlyAdded() && slices.Equal(m.PeerURLs, c.Plan.PeerURLs) }) {
+			hint = "this machine was already added as a voter: stop the proxy, and start etcd here in an empty directory, with the variables that `etcdctl member add` printed"
+		}
+		c.refuseUntil(members.Voters(), hint, "no member can be added or replaced now: %s", c.verdict)
 		return
 	case c.Plan.Replace == "":
 	case old == nil:

@@ -24,7 +24,7 @@ func (c *check) urls() {
 	for _, list := range []struct {
 		flag string
 		urls []string
-	}{{"--initial-advertise-peer-urls", c.Plan.PeerURLs}, {"--advertise-client-urls", c.Plan.AdvertiseClientURLs}} {
+	}{{"--peer-urls", c.Plan.PeerURLs}, {"--advertise-client-urls", c.Plan.AdvertiseClientURLs}} {
 		for _, raw := range list.urls {
 			if !promote.IsReachable(raw, c.members) {
 				c.refuse("use the address of this machine", "%s %s: other machines can't reach it", list.flag, raw)
