@@ -61,7 +61,7 @@ func (h help) printTopic(name string) {
 			lines, table = append(lines, columns(table[2:], 0, h.width)...), nil // without the header
 		}
 		switch {
-		case line == "```":
+		case strings.HasPrefix(line, "```"):
 			inScreen = !inScreen
 			continue
 		case inScreen || strings.HasPrefix(line, "    "): // printed as they are

@@ -55,7 +55,7 @@ function block(    i, n, prompts, command) {
 # continues reports whether a command needs the next line. An assignment and cd only prepare that line.
 function continues(command) {
 	if (command ~ /(\\|&&|\|)$/ || inQuotes(command)) return 1
-	if (command ~ /^for /) return command !~ /[;&] done/
+	if (command ~ /^(\(set -e; )?for /) return command !~ /[;&] done/
 	return command ~ /^(cd [^ ]+|[a-z]+=[^ ]+( [a-z]+=[^ ]+)*)$/
 }
 

@@ -100,6 +100,6 @@ serves() {
 		in_background "$command"
 		eventually "${@:2}"
 		ctrl_c
-		rm -rf "$home/default.etcd"
+		rm -rf "$home"/{default,proxy}.etcd
 	done <<<"$commands"
 }

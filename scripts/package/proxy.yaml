@@ -1,5 +1,6 @@
 # Settings of etcdops.service. Each flag of "etcdops proxy start" is also a key
 # here. After a change, run: systemctl restart etcdops
+# A complete example is in /usr/share/doc/etcdops/docs/service.md.
 data-dir: /var/lib/etcdops
 
 # If this machine runs an etcd member, the proxy can't have port 2379. For safe
