@@ -167,7 +167,7 @@ func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *pl
 		oldest = p
 	}
 	if oldest == p || now.Sub(oldest.since) < firstRequestTime && c.fresh.Len() <= len(c.places)/4 {
-		switch idle := c.maxIdle(p); {
+		switch idle := c.idleToReplace(p); {
 		case idle == nil:
 		case idle.relayed.Evict():
 			c.forget(idle)
@@ -191,8 +191,8 @@ func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *pl
 	return oldest, stats.Silent, false
 }
 
-// maxIdle returns the idle connection that a new one may replace, or nil. The caller must hold c.mu.
-func (c *connections) maxIdle(newcomer *place) (best *place) {
+// idleToReplace returns the idle connection that a new one may replace, or nil. The caller must hold c.mu.
+func (c *connections) idleToReplace(newcomer *place) (best *place) {
 	var bestSince time.Time
 	maxConns, seen := c.hosts[newcomer.host]-1, 0
 	for _, p := range c.places { // in random order

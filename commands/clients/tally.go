@@ -15,10 +15,10 @@ const (
 	maxRows     = 20_000
 	maxUses     = 100_000 // of all rows together
 	maxChildren = 5_000   // rows below one directory
-	// If a directory has more rows below it than maxDirs, their names are probably IDs. The report only
+	// If a directory has more rows below it than maxRowsPerDir, their names are probably IDs. The report only
 	// keeps those with 1 % of the directory's requests.
-	maxDirs  = 200
-	maxNames = 4 // of APIs and of certificates, in a row
+	maxRowsPerDir = 200
+	maxNames      = 4 // of APIs and of certificates, in a row
 
 	others = "(others)"
 	noKey  = "(no key)"
@@ -215,7 +215,7 @@ func (t *Tally) use(r *row, u use) *Counts {
 		if c := r.uses[u]; c != nil {
 			return c
 		}
-		if t.uses < maxUses && len(r.uses) < (i+1)*maxDirs || len(r.uses) < (i+1)*minUses {
+		if t.uses < maxUses && len(r.uses) < (i+1)*maxRowsPerDir || len(r.uses) < (i+1)*minUses {
 			t.uses++
 			r.uses[u] = &Counts{}
 			return r.uses[u]
@@ -241,7 +241,7 @@ func (t *Tally) fold() {
 	for _, name := range slices.Collect(maps.Keys(t.rows)) {
 		from, into := t.rows[name], name
 		var client *Client
-		if dir := t.dirOf(name); t.dirs[dir] > maxDirs && 100*from.Requests <= requests[dir] {
+		if dir := t.dirOf(name); t.dirs[dir] > maxRowsPerDir && 100*from.Requests <= requests[dir] {
 			into = dir
 		} else if !t.ByKey {
 			client = cmp.Or(t.Programs.ended(from.client), from.client)

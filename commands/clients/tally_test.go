@@ -82,7 +82,7 @@ func rowsOf(r *Report) (rows []string) {
 // An IPv6 address has the separator of a key, but its first part isn't a client.
 func TestManyClientsOfOnePrefix(t *testing.T) {
 	tally := Tally{Programs: NewPrograms(t.TempDir()), ByKey: true}
-	for i := range 5 * maxDirs {
+	for i := range 5 * maxRowsPerDir {
 		tally.Add(&traffic.Record{Peer: remote(fmt.Sprintf("fd00::%x", i)), Call: "Put", Key: []byte("/a/b")})
 	}
 	if got := rowsOf(tally.Report(time.Now(), time.Second)); !slices.Equal(got, []string{"/a/: Put"}) {

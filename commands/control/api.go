@@ -25,19 +25,19 @@ import (
 const (
 	quick = 10 * time.Second
 	slow  = 30 * time.Second // longer than it takes to ask distant members, or to run "etcd --version"
-	// listening is longer than it takes to collect evidence at health.DepthHeartbeats.
-	listening = 2 * time.Minute
+	// heartbeatsTimeout is longer than it takes to collect evidence at health.DepthHeartbeats.
+	heartbeatsTimeout = 2 * time.Minute
 )
 
 // The requests. Each has a method of Client, and a handler that commands/agent/handlers.go lists.
 var (
 	ReportRoute     = Route[struct{}, admin.Report]{"GET", "/v1/report", quick}
 	MembersRoute    = Route[MembersRequest, Members]{"GET", "/v1/members", slow} // see Client.Members for its time limit
-	AllMembersRoute = Route[MembersRequest, Members]{"GET", "/v1/maintenance/members", listening}
+	AllMembersRoute = Route[MembersRequest, Members]{"GET", "/v1/maintenance/members", heartbeatsTimeout}
 	AcceptRoute     = Route[AcceptRequest, AcceptAnswer]{"POST", "/v1/cluster/accept", slow}
 	DiscoveryRoute  = Route[struct{}, Discovery]{"GET", "/v1/discovery", 4 * slow} // each source has its own time limits
 	StateRoute      = Route[struct{}, State]{"GET", "/v1/promotion", quick}
-	RecoverRoute    = Route[RecoverRequest, Recovery]{"POST", "/v1/recovery", listening}
+	RecoverRoute    = Route[RecoverRequest, Recovery]{"POST", "/v1/recovery", heartbeatsTimeout}
 	RecoveryRoute   = Route[struct{}, Recovery]{"GET", "/v1/recovery", quick}
 	trafficRoute    = Route[traffic.Filter, struct{}]{"GET", "/v1/traffic", quick} // the answer is a stream: see traffic.go
 )
@@ -54,7 +54,7 @@ func MaintenanceRoute(o maintenance.Operation) Route[maintenance.Request, mainte
 
 // ChangeRoute is the request for an action.
 func ChangeRoute(action Action) Route[ChangeRequest, ChangeAnswer] {
-	return Route[ChangeRequest, ChangeAnswer]{"POST", "/v1/promotion/" + string(action), listening}
+	return Route[ChangeRequest, ChangeAnswer]{"POST", "/v1/promotion/" + string(action), heartbeatsTimeout}
 }
 
 // MembersRequest has no Depth if it is from an earlier release.

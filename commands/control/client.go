@@ -74,7 +74,7 @@ func (c *Client) Report(ctx context.Context) (*admin.Report, error) {
 func (c *Client) Members(ctx context.Context, user remote.Credentials, depth health.Depth, metricsURLs ...string) (*Members, error) {
 	route := MembersRoute
 	if depth != health.DepthStatus {
-		route.timeout = listening
+		route.timeout = heartbeatsTimeout
 	}
 	request := MembersRequest{Credentials: user, Depth: depth, MetricsURLs: metricsURLs}
 	if depth == health.DepthFreshLinks {

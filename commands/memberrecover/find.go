@@ -22,19 +22,19 @@ import (
 const nameDataHint prose.Text = "name the member's data directory with --data-dir"
 
 // find returns the member that the flags name, or else a promoted one, or else the one in this machine's etcd settings.
-func (d *command) find(ctx context.Context) (localMember, error) {
-	file, err := d.namedFile(ctx)
+func (cmd *command) find(ctx context.Context) (localMember, error) {
+	file, err := cmd.namedFile(ctx)
 	if err != nil {
 		return nil, err
 	}
-	dataDir := d.DataDir
+	dataDir := cmd.DataDir
 	if file != nil {
-		if dataDir = cmp.Or(d.Flags["data-dir"].Text, file.DataDir()); dataDir == "" {
+		if dataDir = cmp.Or(cmd.Flags["data-dir"].Text, file.DataDir()); dataDir == "" {
 			return nil, console.UsageError(nameDataHint, "%s names no data directory", file.Path)
 		}
 	}
 	if dataDir == "" || datadir.Exists(filepath.Join(dataDir, datadir.StateDir)) {
-		agent, err := d.Agent(ctx, dataDir)
+		agent, err := cmd.Agent(ctx, dataDir)
 		if err == nil {
 			switch state, err := agent.Client().State(ctx); {
 			case control.IsNotRunning(err), errors.As(err, new(*control.OldAgentError)): // that release runs no etcd
@@ -42,42 +42,42 @@ func (d *command) find(ctx context.Context) (localMember, error) {
 			case err != nil:
 				return nil, agent.Failure(ctx, err)
 			case state.Phase != promote.PhaseProxy:
-				return &running{d.Console, agent, d.Etcd}, d.checkVariables(ctx, agent.DataDir)
+				return &running{cmd.Console, agent, cmd.Etcd}, cmd.checkVariables(ctx, agent.DataDir)
 			}
 		} else if !errors.Is(err, lookup.ErrNoProxy) {
 			return nil, console.Fail(console.ExitRefused, err, nameDataHint+", as its user or as root")
 		}
 	}
 	if file == nil {
-		if file, err = d.localFile(dataDir); err != nil {
+		if file, err = cmd.localFile(dataDir); err != nil {
 			return nil, err
 		}
 	}
-	if d.Flags["data-dir"].Text == "" && file != nil && file.Platform.ManagesMembers() {
+	if cmd.Flags["data-dir"].Text == "" && file != nil && file.Platform.ManagesMembers() {
 		return nil, console.Fail(console.ExitRefused, fmt.Errorf("%s manages this member, and has its own way to recover it", file.Platform.Name),
 			prose.F("keep all other members off, and %s", file.Platform.Recover))
 	}
 	if dataDir == "" {
 		dataDir = file.DataDir()
 	}
-	if err := d.checkVariables(ctx, dataDir); err != nil {
+	if err := cmd.checkVariables(ctx, dataDir); err != nil {
 		return nil, err
 	}
-	return d.openStopped(ctx, dataDir, file)
+	return cmd.openStopped(ctx, dataDir, file)
 }
 
 // checkVariables returns an error if a variable names another member's data directory, unless --data-dir decides.
-func (d *command) checkVariables(ctx context.Context, chosen string) error {
-	if d.HasFlag("data-dir") {
+func (cmd *command) checkVariables(ctx context.Context, chosen string) error {
+	if cmd.HasFlag("data-dir") {
 		return nil
 	}
-	inFile := d.Variables[config.FileFlag]
-	file := platform.Named(ctx, d.Root, inFile.Text)
+	inFile := cmd.Variables[config.FileFlag]
+	file := platform.Named(ctx, cmd.Root, inFile.Text)
 	if inFile.Text != "" && (file == nil || file.Err != nil) {
-		d.Notef("%s ignored: %s can't be read", inFile.Where, inFile.Text)
+		cmd.Notef("%s ignored: %s can't be read", inFile.Where, inFile.Text)
 	}
 	inFile.Text = cmp.Or(file, new(platform.Etcd)).DataDir()
-	for _, other := range []config.Value{d.Variables["data-dir"], inFile} {
+	for _, other := range []config.Value{cmd.Variables["data-dir"], inFile} {
 		isProxys := datadir.Exists(filepath.Join(other.Text, datadir.ProxyDir))
 		if other.Text != "" && other.Text != chosen && !sameFile(other.Text, chosen) && !isProxys {
 			return console.UsageError(prose.F("for the first, add `--data-dir %s`; for the second, use only `--data-dir %s`", console.Quote(chosen), console.Quote(other.Text)),
@@ -88,12 +88,12 @@ func (d *command) checkVariables(ctx context.Context, chosen string) error {
 }
 
 // namedFile returns the settings in --config-file, or nil without that flag.
-func (d *command) namedFile(ctx context.Context) (file *platform.Etcd, err error) {
-	path := d.Flags[config.FileFlag].Text
+func (cmd *command) namedFile(ctx context.Context) (file *platform.Etcd, err error) {
+	path := cmd.Flags[config.FileFlag].Text
 	if path == "" {
 		return file, nil
 	}
-	if file = platform.Named(ctx, d.Root, path); file == nil {
+	if file = platform.Named(ctx, cmd.Root, path); file == nil {
 		return nil, console.UsageError(prose.F("check it with: `ls -lL %s`", console.Quote(path)), "--%s: %s can't be read", config.FileFlag, path)
 	}
 	return file, file.Err
@@ -101,10 +101,10 @@ func (d *command) namedFile(ctx context.Context) (file *platform.Etcd, err error
 
 // localFile returns this machine's settings for the member in a data directory, or nil if there are none. If dataDir
 // is "", it returns those of the only member, or an error.
-func (d *command) localFile(dataDir string) (*platform.Etcd, error) {
+func (cmd *command) localFile(dataDir string) (*platform.Etcd, error) {
 	var unread error
 	var found []*platform.Etcd
-	for _, file := range platform.Find(d.Root) {
+	for _, file := range platform.Find(cmd.Root) {
 		unread = cmp.Or(unread, file.Err)
 		isIn := func(dir string) bool { return sameFile(dir, file.DataDir()) }
 		switch {

@@ -109,31 +109,31 @@ func (o *Options) check() error {
 	return config.CheckEtcdPath(o.Etcd)
 }
 
-func (d *command) finish(r *control.Recovery) error {
+func (cmd *command) finish(r *control.Recovery) error {
 	switch {
 	case r.Refusal != nil:
-		return errors.Join(d.document(StateRefused, r), r.Failure)
+		return errors.Join(cmd.document(StateRefused, r), r.Failure)
 	case r.Failure != nil:
 		return r.Failure
 	case r.Plan.IsAlone():
-		d.Sayf("%s is already a cluster of one, so nothing was changed.", r.Plan.Name())
-		if d.start != "" {
-			d.Sayf("%s", d.start)
+		cmd.Sayf("%s is already a cluster of one, so nothing was changed.", r.Plan.Name())
+		if cmd.start != "" {
+			cmd.Sayf("%s", cmd.start)
 		}
-		return d.document(StateUnchanged, r)
+		return cmd.document(StateUnchanged, r)
 	}
-	d.showResult(r.Plan)
-	return d.document(StateRecovered, r)
+	cmd.showResult(r.Plan)
+	return cmd.document(StateRecovered, r)
 }
 
 // document prints the Result, if JSON is wanted.
-func (d *command) document(state string, r *control.Recovery) error {
-	if !d.AsJSON {
+func (cmd *command) document(state string, r *control.Recovery) error {
+	if !cmd.AsJSON {
 		return nil
 	}
-	result := Result{State: state, Plan: r.Plan, Refusal: r.Refusal, Stopped: d.start != ""}
+	result := Result{State: state, Plan: r.Plan, Refusal: r.Refusal, Stopped: cmd.start != ""}
 	if r.Refusal != nil {
 		result.Refusals = []prose.Problem{r.Refusal.Problem}
 	}
-	return d.PrintJSON(result)
+	return cmd.PrintJSON(result)
 }

@@ -12,7 +12,7 @@ import (
 	"etcdops/promote/recovery"
 )
 
-func (d *command) showPlan(plan *recovery.Plan) {
+func (cmd *command) showPlan(plan *recovery.Plan) {
 	var rows []console.Definition
 	add := func(term, format string, args ...any) {
 		rows = append(rows, console.Definition{Term: term, Text: console.Textf(format, args...)})
@@ -23,7 +23,7 @@ func (d *command) showPlan(plan *recovery.Plan) {
 	}
 	add("copy", "%s (%s)", plan.Backup, humanize.Bytes(uint64(plan.BackupSize)))
 	add("etcd", "%s (%s)", plan.Etcd.Version, plan.Etcd.Path)
-	if plan.Version == "" && d.start != "" {
+	if plan.Version == "" && cmd.start != "" {
 		add("version", "the data doesn't record it: check that the member has run this etcd")
 	}
 	if plan.Member.IsLearner {
@@ -34,12 +34,12 @@ func (d *command) showPlan(plan *recovery.Plan) {
 	}
 	add("keep off", "%s", describe(plan.Removed))
 
-	d.Sayf("%s becomes the only member of cluster %s.\n", plan.Name(), plan.ClusterID)
-	for _, line := range console.Definitions(rows, len("keep off"), d.StderrWidth) {
-		d.Sayf("%s", line)
+	cmd.Sayf("%s becomes the only member of cluster %s.\n", plan.Name(), plan.ClusterID)
+	for _, line := range console.Definitions(rows, len("keep off"), cmd.StderrWidth) {
+		cmd.Sayf("%s", line)
 	}
-	d.Sayf("\nWrites that %s lacks are lost, and all watchers and caches must restart.", plan.Name())
-	d.Sayf("A network failure looks the same from here, so make sure that the others stay off: they could go on as a second cluster with the same ID.\n")
+	cmd.Sayf("\nWrites that %s lacks are lost, and all watchers and caches must restart.", plan.Name())
+	cmd.Sayf("A network failure looks the same from here, so make sure that the others stay off: they could go on as a second cluster with the same ID.\n")
 }
 
 // describe names members with their addresses: "m2 (10.0.0.2) and m3 (10.0.0.3, a learner)".
@@ -55,17 +55,17 @@ func describe(members []member.Member) string {
 	return english.WordSeries(names, "and")
 }
 
-func (d *command) showResult(plan *recovery.Plan) {
+func (cmd *command) showResult(plan *recovery.Plan) {
 	is := "is"
-	if d.start == "" && len(plan.Alarms) == 0 {
+	if cmd.start == "" && len(plan.Alarms) == 0 {
 		is = "serves as"
 	}
-	d.Sayf("%s %s %s a cluster of one, with the same cluster ID", d.Err.Good.Sprint("✓"), plan.Name(), is)
-	if d.start != "" {
-		d.Sayf("%s", d.start)
+	cmd.Sayf("%s %s %s a cluster of one, with the same cluster ID", cmd.Err.Good.Sprint("✓"), plan.Name(), is)
+	if cmd.start != "" {
+		cmd.Sayf("%s", cmd.start)
 	}
 	for _, alarm := range plan.Alarms {
-		d.Sayf("%s See what to do with: `etcdops members`", d.Err.Bad.Sprintf("Writes fail while the alarm %s is active.", alarm))
+		cmd.Sayf("%s See what to do with: `etcdops members`", cmd.Err.Bad.Sprintf("Writes fail while the alarm %s is active.", alarm))
 	}
-	d.Sayf("Restart the clients, and add members: see `etcdops help no-quorum`")
+	cmd.Sayf("Restart the clients, and add members: see `etcdops help no-quorum`")
 }

@@ -35,13 +35,13 @@ func (m *stopped) recover(ctx context.Context) (*control.Recovery, error) {
 }
 
 // openStopped makes this process the owner of the data, before it reads any of it or runs a program. file may be nil.
-func (d *command) openStopped(ctx context.Context, dataDir string, file *platform.Etcd) (_ localMember, err error) {
-	m := &stopped{recovery.Recovery{Etcd: d.Etcd, Environ: d.Environ, Progress: d.Console, Journaled: d.Journaled}}
-	m.WALDir, d.start = d.Flags["wal-dir"].Text, "Start etcd as usual."
+func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platform.Etcd) (_ localMember, err error) {
+	m := &stopped{recovery.Recovery{Etcd: cmd.Etcd, Environ: cmd.Environ, Progress: cmd.Console, Journaled: cmd.Journaled}}
+	m.WALDir, cmd.start = cmd.Flags["wal-dir"].Text, "Start etcd as usual."
 	if file != nil {
 		m.WALDir = cmp.Or(m.WALDir, file.WALDir())
 		if file.Platform != nil {
-			d.start = prose.F("Start etcd: %s", file.Platform.Start)
+			cmd.start = prose.F("Start etcd: %s", file.Platform.Start)
 		}
 	}
 	if m.DataDir, err = filepath.Abs(dataDir); err == nil && m.WALDir != "" {
@@ -54,13 +54,13 @@ func (d *command) openStopped(ctx context.Context, dataDir string, file *platfor
 	if err != nil {
 		return nil, err
 	}
-	if m.Inspector, err = d.inspector(ctx, file); err != nil {
+	if m.Inspector, err = cmd.inspector(ctx, file); err != nil {
 		return nil, err
 	}
 	if m.DataDir, err = owner.Become(m.DataDir); err != nil {
 		return nil, fmt.Errorf("become user %s: %w", datadir.UserName(owner.UID), err)
 	}
-	return m, d.addPromotion(m)
+	return m, cmd.addPromotion(m)
 }
 
 // owner returns the user who has the data, if this process may work as that user.
@@ -88,8 +88,8 @@ func (m *stopped) owner(file *platform.Etcd) (datadir.Owner, error) {
 }
 
 // inspector returns how to ask the other members. Without TLS files, it still sees whether they run.
-func (d *command) inspector(ctx context.Context, file *platform.Etcd) (*health.Inspector, error) {
-	flags := maps.Clone(d.Flags)
+func (cmd *command) inspector(ctx context.Context, file *platform.Etcd) (*health.Inspector, error) {
+	flags := maps.Clone(cmd.Flags)
 	delete(flags, config.FileFlag)
 	values, err := config.Given{Flags: flags}.WithoutFile()
 	if err != nil {
@@ -101,7 +101,7 @@ func (d *command) inspector(ctx context.Context, file *platform.Etcd) (*health.I
 	}
 	if file != nil {
 		if own, err := file.Config(ctx, values); err != nil {
-			d.Notef("the other members are asked without the TLS files of %s: %v", file.Path, err)
+			cmd.Notef("the other members are asked without the TLS files of %s: %v", file.Path, err)
 		} else {
 			conf = own
 		}
@@ -115,7 +115,7 @@ func (d *command) inspector(ctx context.Context, file *platform.Etcd) (*health.I
 }
 
 // addPromotion takes the log's directory and the program from the journal, if the member was promoted.
-func (d *command) addPromotion(m *stopped) error {
+func (cmd *command) addPromotion(m *stopped) error {
 	const copyHint = "copy its directory member into an empty directory, recover that, and start etcd there"
 	state, _, err := promote.ReadState(m.DataDir)
 	switch {
@@ -128,7 +128,7 @@ func (d *command) addPromotion(m *stopped) error {
 		return console.Fail(console.ExitRefused, fmt.Errorf("%s hasn't finished joining its cluster, or has left it", state.Plan.Name),
 			"recover another member; if this one has the only data, "+copyHint)
 	}
-	m.WALDir, m.Etcd, m.IsOwnEtcd = cmp.Or(m.WALDir, state.Plan.WALDir), cmp.Or(d.Etcd, state.Plan.EtcdPath()), d.Etcd == ""
-	d.start = "Start the member's service as usual."
+	m.WALDir, m.Etcd, m.IsOwnEtcd = cmp.Or(m.WALDir, state.Plan.WALDir), cmp.Or(cmd.Etcd, state.Plan.EtcdPath()), cmd.Etcd == ""
+	cmd.start = "Start the member's service as usual."
 	return nil
 }

@@ -97,118 +97,118 @@ func withFlags(hint prose.Text, flags string) prose.Text {
 
 // start shows the plan of a new change, asks for confirmation, and follows the change. Like resume and
 // follow, it returns the state at the end. That is nil after an error or a dry run.
-func (d *command) start(ctx context.Context, show func(*preflight.Preview)) (_ *control.State, err error) {
-	if err := d.logIn(ctx); err != nil {
+func (cmd *command) start(ctx context.Context, show func(*preflight.Preview)) (_ *control.State, err error) {
+	if err := cmd.logIn(ctx); err != nil {
 		return nil, err
 	}
-	preview, err := d.ask(ctx, control.Preview)
+	preview, err := cmd.ask(ctx, control.Preview)
 	if err != nil {
 		return nil, err
 	}
-	d.plan, d.preview = preview.Plan, preview
-	d.through = d.proxy.Describe(ctx)
+	cmd.plan, cmd.preview = preview.Plan, preview
+	cmd.through = cmd.proxy.Describe(ctx)
 	show(preview)
 	switch {
-	case !d.opts.DryRun:
-		return d.begin(ctx, control.Start)
-	case d.opts.Output == console.FormatJSON:
-		return nil, d.env.PrintJSON(d.planned(preview))
-	case d.opts.Request.Demote:
+	case !cmd.opts.DryRun:
+		return cmd.begin(ctx, control.Start)
+	case cmd.opts.Output == console.FormatJSON:
+		return nil, cmd.env.PrintJSON(cmd.planned(preview))
+	case cmd.opts.Request.Demote:
 		return nil, nil
 	}
-	if len(preview.Plan.EtcdFlags) > 0 && d.env.StdoutWidth > 0 {
-		d.sayf("etcd gets the flags after --, and these variables:")
+	if len(preview.Plan.EtcdFlags) > 0 && cmd.env.StdoutWidth > 0 {
+		cmd.sayf("etcd gets the flags after --, and these variables:")
 	}
-	return nil, d.printVariables(preview.Variables)
+	return nil, cmd.printVariables(preview.Variables)
 }
 
 // resume follows, continues or aborts a change that another command has started.
-func (d *command) resume(ctx context.Context, state *control.State) (_ *control.State, err error) {
-	d.showState(state)
+func (cmd *command) resume(ctx context.Context, state *control.State) (_ *control.State, err error) {
+	cmd.showState(state)
 	switch {
-	case d.opts.DryRun:
-		return nil, d.document(StateUnderWay, state)
-	case state.Running && !d.opts.Abort:
-		return d.follow(ctx)
+	case cmd.opts.DryRun:
+		return nil, cmd.document(StateUnderWay, state)
+	case state.Running && !cmd.opts.Abort:
+		return cmd.follow(ctx)
 	}
-	if err := d.logIn(ctx); err != nil {
+	if err := cmd.logIn(ctx); err != nil {
 		return nil, err
 	}
-	if d.opts.Abort {
-		return d.begin(ctx, control.Abort)
+	if cmd.opts.Abort {
+		return cmd.begin(ctx, control.Abort)
 	}
-	return d.begin(ctx, control.Continue)
+	return cmd.begin(ctx, control.Continue)
 }
 
 // logIn reads the password of --user, once. Without that flag, etcdctl's login may count.
-func (d *command) logIn(ctx context.Context) (err error) {
-	if d.hasLogin {
+func (cmd *command) logIn(ctx context.Context) (err error) {
+	if cmd.hasLogin {
 		return nil
 	}
-	if d.login, err = lookup.Login(ctx, d.env, d.opts.User, d.opts.PasswordFile); err == nil && d.login.Name == "" {
-		d.login = d.proxy.EtcdctlLogin(ctx)
+	if cmd.login, err = lookup.Login(ctx, cmd.env, cmd.opts.User, cmd.opts.PasswordFile); err == nil && cmd.login.Name == "" {
+		cmd.login = cmd.proxy.EtcdctlLogin(ctx)
 	}
-	d.hasLogin = err == nil
+	cmd.hasLogin = err == nil
 	return err
 }
 
-func (d *command) begin(ctx context.Context, action control.Action) (*control.State, error) {
-	if err := d.confirm(ctx, "Continue?"); err != nil {
+func (cmd *command) begin(ctx context.Context, action control.Action) (*control.State, error) {
+	if err := cmd.confirm(ctx, "Continue?"); err != nil {
 		return nil, err
 	}
-	_, err := d.ask(ctx, action)
+	_, err := cmd.ask(ctx, action)
 	if failure, ok := errors.AsType[*console.Failure](err); err != nil && (!ok || failure.Code != console.ExitLocked || action != control.Abort) {
 		return nil, err // otherwise, another --abort was faster
 	}
-	return d.follow(ctx)
+	return cmd.follow(ctx)
 }
 
 // ask sends an action to the agent. Only control.Preview and control.Discard have a result.
-func (d *command) ask(ctx context.Context, action control.Action) (*preflight.Preview, error) {
-	answer, err := d.client.Change(ctx, action, control.ChangeRequest{
-		Request: d.opts.Request, Options: promote.Options{User: d.login, StallTimeout: d.opts.StallTimeout},
-		DryRun: d.opts.DryRun, Waits: d.opts.Wait > 0, Environ: plan.VariableNames(d.opts.Environ),
+func (cmd *command) ask(ctx context.Context, action control.Action) (*preflight.Preview, error) {
+	answer, err := cmd.client.Change(ctx, action, control.ChangeRequest{
+		Request: cmd.opts.Request, Options: promote.Options{User: cmd.login, StallTimeout: cmd.opts.StallTimeout},
+		DryRun: cmd.opts.DryRun, Waits: cmd.opts.Wait > 0, Environ: plan.VariableNames(cmd.opts.Environ),
 	})
 	switch {
 	case ctx.Err() != nil && action != control.Preview:
-		return nil, d.interrupted(ctx)
+		return nil, cmd.interrupted(ctx)
 	case err != nil && action != control.Preview && !errors.Is(err, control.ErrNoAnswer):
 		return nil, proxyEnded()
 	case err != nil:
-		return nil, d.proxy.Failure(ctx, err)
-	case answer.Failure != nil && answer.Failure.Code == console.ExitLocked && action != control.Abort && d.waitsFor(answer.Failure.Error()),
-		answer.Preview != nil && answer.Preview.Busy && d.waitsFor(answer.Preview.Refusals[0].Message):
+		return nil, cmd.proxy.Failure(ctx, err)
+	case answer.Failure != nil && answer.Failure.Code == console.ExitLocked && action != control.Abort && cmd.waitsFor(answer.Failure.Error()),
+		answer.Preview != nil && answer.Preview.Busy && cmd.waitsFor(answer.Preview.Refusals[0].Message):
 		return nil, errBusy
 	case answer.Failure != nil:
 		return nil, answer.Failure
 	case answer.Preview != nil && len(answer.Preview.Refusals) > 0:
-		return nil, d.refuse(answer.Preview)
+		return nil, cmd.refuse(answer.Preview)
 	}
 	return answer.Preview, nil
 }
 
 // follow shows the agent's progress until its operation has ended.
-func (d *command) follow(ctx context.Context) (*control.State, error) {
-	defer d.endLine()
+func (cmd *command) follow(ctx context.Context) (*control.State, error) {
+	defer cmd.endLine()
 	for {
-		state, err := d.state(ctx)
+		state, err := cmd.state(ctx)
 		switch {
 		case ctx.Err() != nil:
-			return nil, d.interrupted(ctx)
+			return nil, cmd.interrupted(ctx)
 		case errors.Is(err, control.ErrNoAnswer):
-		case err != nil && d.reopeningPID != 0 && !errors.Is(syscall.Kill(d.reopeningPID, 0), syscall.ESRCH):
+		case err != nil && cmd.reopeningPID != 0 && !errors.Is(syscall.Kill(cmd.reopeningPID, 0), syscall.ESRCH):
 		case err != nil:
 			return nil, proxyEnded()
-		case state.Busy && d.waitsFor("another member is joining or leaving"):
+		case state.Busy && cmd.waitsFor("another member is joining or leaving"):
 			return nil, errBusy
 		default:
-			if err := d.show(state); err != nil {
+			if err := cmd.show(state); err != nil {
 				return nil, err
 			}
-			d.changed = !state.Running && d.hasChanged(state.Failure)
+			cmd.changed = !state.Running && cmd.hasChanged(state.Failure)
 			if !state.Running && state.Failure != nil {
-				d.endLine()
-				return nil, errors.Join(d.document(StateFailed, state), state.Failure)
+				cmd.endLine()
+				return nil, errors.Join(cmd.document(StateFailed, state), state.Failure)
 			} else if !state.Running {
 				return state, nil
 			}
@@ -220,10 +220,10 @@ func (d *command) follow(ctx context.Context) (*control.State, error) {
 	}
 }
 
-func (d *command) state(ctx context.Context) (*control.State, error) {
-	state, err := d.client.State(ctx)
+func (cmd *command) state(ctx context.Context) (*control.State, error) {
+	state, err := cmd.client.State(ctx)
 	if err == nil {
-		d.reopeningPID, d.phase, d.plan = state.ReopeningPID, state.Phase, cmp.Or(state.Plan, d.plan)
+		cmd.reopeningPID, cmd.phase, cmd.plan = state.ReopeningPID, state.Phase, cmp.Or(state.Plan, cmd.plan)
 	}
 	return state, err
 }
@@ -235,30 +235,30 @@ func proxyEnded() error {
 // finalStatusTimeout is how long an interrupted command waits for the current phase.
 const finalStatusTimeout = time.Second
 
-func (d *command) interrupted(ctx context.Context) error {
+func (cmd *command) interrupted(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalStatusTimeout)
 	defer cancel()
-	_, _ = d.state(ctx) // otherwise, the last known phase counts
+	_, _ = cmd.state(ctx) // otherwise, the last known phase counts
 	hint := prose.Text("run this command again to see the progress")
-	if d.phase.CanAbort() {
-		until := map[bool]string{false: "until the new member can vote", true: "until the member has left"}[d.opts.Request.Demote]
-		hint += prose.F("; %s, undo the %s with: `%s --abort`", until, d.Noun, d.Command)
+	if cmd.phase.CanAbort() {
+		until := map[bool]string{false: "until the new member can vote", true: "until the member has left"}[cmd.opts.Request.Demote]
+		hint += prose.F("; %s, undo the %s with: `%s --abort`", until, cmd.Noun, cmd.Command)
 	}
 	return console.Fail(console.ExitInterrupted, errors.New("interrupted, but the proxy continues without this command"), hint)
 }
 
 // restarted returns the error for a change that has stopped half-way without an error.
-func (d *command) restarted() error {
-	return console.Fail(console.ExitHalfway, errors.New("the proxy was restarted, which interrupted the "+d.Noun), d.ContinueHint(d.phase))
+func (cmd *command) restarted() error {
+	return console.Fail(console.ExitHalfway, errors.New("the proxy was restarted, which interrupted the "+cmd.Noun), cmd.ContinueHint(cmd.phase))
 }
 
 // undone ends a command whose change was undone. That is only a success with --abort.
-func (d *command) undone(name string, state *control.State) error {
-	if err := d.document(name, state); err != nil || d.opts.Abort {
+func (cmd *command) undone(name string, state *control.State) error {
+	if err := cmd.document(name, state); err != nil || cmd.opts.Abort {
 		return err
 	}
 	return console.WithReason(console.ReasonUndone,
-		console.Fail(console.ExitFailed, errors.New("another command has undone the "+d.Noun), "run the same command again to start over"))
+		console.Fail(console.ExitFailed, errors.New("another command has undone the "+cmd.Noun), "run the same command again to start over"))
 }
 
 func refusal(hint prose.Text, message string, args ...any) error {

@@ -22,25 +22,25 @@ func Demote(ctx context.Context, finder lookup.Finder, opts *Options) error {
 	return err
 }
 
-func (d *command) demote(ctx context.Context, state *control.State) (err error) {
-	switch isResumed := d.opts.Continue || d.opts.Abort; {
-	case state.Phase == promote.PhaseProxy && d.opts.Abort:
+func (cmd *command) demote(ctx context.Context, state *control.State) (err error) {
+	switch isResumed := cmd.opts.Continue || cmd.opts.Abort; {
+	case state.Phase == promote.PhaseProxy && cmd.opts.Abort:
 		return refusal("see the members with: `etcdops proxy members`", "no demotion is in progress: this machine is a proxy")
 	case state.Phase == promote.PhaseProxy:
-		d.sayf("this machine is a proxy")
-		if d.opts.Discard && !d.opts.DryRun {
-			if err = d.confirm(ctx, "Delete the data of members that have left the cluster?"); err == nil {
-				err = d.discard(ctx)
+		cmd.sayf("this machine is a proxy")
+		if cmd.opts.Discard && !cmd.opts.DryRun {
+			if err = cmd.confirm(ctx, "Delete the data of members that have left the cluster?"); err == nil {
+				err = cmd.discard(ctx)
 			}
 		}
-		return errors.Join(d.document(StateProxy, state), err)
+		return errors.Join(cmd.document(StateProxy, state), err)
 	case state.Phase == promote.PhaseMember && !isResumed:
-		state, err = d.start(ctx, d.showDemotionPlan)
+		state, err = cmd.start(ctx, cmd.showDemotionPlan)
 	case state.Phase == promote.PhaseMember && !state.Running:
 		return refusal("start one with: `etcdops proxy demote`", "no demotion is in progress")
 	case state.Phase == promote.PhaseMember, state.Phase.IsDemotion():
-		state, err = d.resume(ctx, state)
-	case state.Running && d.waitsFor(state.Plan.Name+" is still being promoted"):
+		state, err = cmd.resume(ctx, state)
+	case state.Running && cmd.waitsFor(state.Plan.Name+" is still being promoted"):
 		return errBusy
 	default:
 		return refusal("continue or undo that with: `etcdops proxy promote`", "%s is still being promoted", state.Plan.Name)
@@ -49,24 +49,24 @@ func (d *command) demote(ctx context.Context, state *control.State) (err error) 
 	case state == nil:
 		return err
 	case state.Phase.IsMember():
-		d.sayf("%s stays a member", state.Plan.Name)
-		return d.undone(StateMember, state)
+		cmd.sayf("%s stays a member", state.Plan.Name)
+		return cmd.undone(StateMember, state)
 	case state.Phase != promote.PhaseProxy:
-		return d.restarted()
+		return cmd.restarted()
 	}
-	d.sayf("%s this machine is a proxy again, and %s has left the cluster (%v)", d.env.Err.Good.Sprint("✓"), d.plan.Name, state.Took.Round(10*time.Millisecond))
-	if err := d.document(StateProxy, state); err != nil || d.opts.Abort || !d.opts.Discard {
+	cmd.sayf("%s this machine is a proxy again, and %s has left the cluster (%v)", cmd.env.Err.Good.Sprint("✓"), cmd.plan.Name, state.Took.Round(10*time.Millisecond))
+	if err := cmd.document(StateProxy, state); err != nil || cmd.opts.Abort || !cmd.opts.Discard {
 		return err
 	}
-	return d.discard(ctx)
+	return cmd.discard(ctx)
 }
 
 // discard deletes the data that demotions have kept.
-func (d *command) discard(ctx context.Context) error {
-	answer, err := d.ask(ctx, control.Discard)
+func (cmd *command) discard(ctx context.Context) error {
+	answer, err := cmd.ask(ctx, control.Discard)
 	if err == nil && (answer == nil || !answer.Unchanged) { // agents up to 0f07a4c5 don't tell
-		d.changed = true
-		d.sayf("deleted the data of members that have left the cluster")
+		cmd.changed = true
+		cmd.sayf("deleted the data of members that have left the cluster")
 	}
 	return err
 }

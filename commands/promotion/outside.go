@@ -27,96 +27,96 @@ import (
 // --stage env, or the release ba54547 has.
 
 // showManualSteps says how to go on after --stage env. Agents up to 0f07a4c5 report neither the owner nor etcdctl's flags.
-func (d *command) showManualSteps(id member.MemberID, variables promote.Variables) {
-	dir, etcdctl := d.plan.DataDir, cmp.Or(d.preview.Etcdctl, console.Quote("etcdctl", "--endpoints", d.preview.Endpoint))
-	if len(d.preview.Notes) > 0 { // the variables may have pushed them off the screen
-		d.sayf("%s", d.env.Err.Warn.Sprint("First read the notes in the plan above: etcd may need more settings."))
+func (cmd *command) showManualSteps(id member.MemberID, variables promote.Variables) {
+	dir, etcdctl := cmd.plan.DataDir, cmp.Or(cmd.preview.Etcdctl, console.Quote("etcdctl", "--endpoints", cmd.preview.Endpoint))
+	if len(cmd.preview.Notes) > 0 { // the variables may have pushed them off the screen
+		cmd.sayf("%s", cmd.env.Err.Warn.Sprint("First read the notes in the plan above: etcd may need more settings."))
 	}
-	d.sayf("1. Stop this proxy, disable its service, and delete %s.", filepath.Join(dir, datadir.ProxyDir))
-	d.sayf("2. Start etcd with these variables, as %s, who owns the data directory. For another user, first run: `chown -R USER: %s`",
-		cmp.Or(d.preview.Owner, "the proxy's user"), console.Quote(dir))
+	cmd.sayf("1. Stop this proxy, disable its service, and delete %s.", filepath.Join(dir, datadir.ProxyDir))
+	cmd.sayf("2. Start etcd with these variables, as %s, who owns the data directory. For another user, first run: `chown -R USER: %s`",
+		cmp.Or(cmd.preview.Owner, "the proxy's user"), console.Quote(dir))
 	for _, one := range variables.Set {
 		if path, found := strings.CutPrefix(one, "ETCD_CLIENT_KEY_FILE="); found { // the operator hasn't typed this one
-			d.sayf("That user must be able to read the TLS files, including the proxy's %s.", path)
+			cmd.sayf("That user must be able to read the TLS files, including the proxy's %s.", path)
 		}
 	}
-	d.sayf("3. When etcd runs and has caught up, make it a voter:")
-	d.sayf("    `%s member promote %s`", etcdctl, id)
-	d.sayf("To undo this instead:")
-	d.sayf("    `%s member remove %s`", etcdctl, id)
+	cmd.sayf("3. When etcd runs and has caught up, make it a voter:")
+	cmd.sayf("    `%s member promote %s`", etcdctl, id)
+	cmd.sayf("To undo this instead:")
+	cmd.sayf("    `%s member remove %s`", etcdctl, id)
 }
 
 // withoutAgent answers "proxy promote" from a data directory in which no agent is running. It returns
 // lookup.ErrNoProxy unless there is such a member.
-func (d *command) withoutAgent(ctx context.Context) error {
-	o := d.opts
+func (cmd *command) withoutAgent(ctx context.Context) error {
+	o := cmd.opts
 	if o.DataDir == "" || o.Abort || o.Request.Demote || o.Request.AddOnly {
 		return lookup.ErrNoProxy
 	}
 	if o.PasswordFile != "" {
-		_ = d.logIn(ctx) // while root can still read the file; finishStaged reports the error
+		_ = cmd.logIn(ctx) // while root can still read the file; finishStaged reports the error
 	}
-	return datadir.AsOwner(o.DataDir, func(dir string) error { return d.showOutside(ctx, dir) })
+	return datadir.AsOwner(o.DataDir, func(dir string) error { return cmd.showOutside(ctx, dir) })
 }
 
 // showOutside is the part of withoutAgent that runs as the owner of the data directory, which it reaches at dir.
-func (d *command) showOutside(ctx context.Context, dir string) error {
-	o := d.opts
+func (cmd *command) showOutside(ctx context.Context, dir string) error {
+	o := cmd.opts
 	state, outside, _ := promote.ReadState(dir)
 	isAskedFor := func(name string) bool { return o.Request.Name == "" || o.Request.Name == name }
 	switch plan := state.Plan; {
 	case state.Staged != nil && isAskedFor(state.Staged.Name) && (o.Continue || datadir.Exists(filepath.Join(dir, etcd.MemberDir))):
-		if err := d.finishStaged(ctx, state.Staged); !errors.Is(err, errNotStarted) {
+		if err := cmd.finishStaged(ctx, state.Staged); !errors.Is(err, errNotStarted) {
 			return err
 		}
 	case state.Phase.IsMember() && plan.Outside != nil && isAskedFor(plan.Name):
-		d.sayf("%s is a member of cluster %s (member ID %s)", plan.Name, plan.ClusterID, state.MemberID)
+		cmd.sayf("%s is a member of cluster %s (member ID %s)", plan.Name, plan.ClusterID, state.MemberID)
 		if outside != nil {
-			d.sayf("note: its etcd is run by %s, not by etcdops", outside.RunBy)
+			cmd.sayf("note: its etcd is run by %s, not by etcdops", outside.RunBy)
 		} else {
-			d.sayf("note: its etcd isn't running; to start it, %s", lookup.StartAgain)
+			cmd.sayf("note: its etcd isn't running; to start it, %s", lookup.StartAgain)
 		}
-		return d.document(StateMember, &control.State{State: state})
+		return cmd.document(StateMember, &control.State{State: state})
 	}
 	return lookup.ErrNoProxy
 }
 
 // resumeStaged runs --abort or --continue after --stage env. If nobody has started the member, --continue
 // promotes it as usual.
-func (d *command) resumeStaged(ctx context.Context, staged *promote.Staged) (err error) {
-	if name := d.opts.Request.Name; name != "" && name != staged.Name {
+func (cmd *command) resumeStaged(ctx context.Context, staged *promote.Staged) (err error) {
+	if name := cmd.opts.Request.Name; name != "" && name != staged.Name {
 		return refusal("leave out the name", "--stage env has added %s, not %s", staged.Name, name)
 	}
-	if err := d.logIn(ctx); err != nil {
+	if err := cmd.logIn(ctx); err != nil {
 		return err
 	}
 	var state *control.State
-	if d.opts.Abort {
-		state, err = d.begin(ctx, control.Abort)
-	} else if err = d.finishStaged(ctx, staged); errors.Is(err, errNotStarted) {
-		typed := d.opts.Request // --stage env also works without an etcd and its flags
-		d.opts.Request = staged.Request
-		d.opts.Request.Etcd, d.opts.Request.EtcdFlags = cmp.Or(typed.Etcd, staged.Etcd), append(staged.EtcdFlags, typed.EtcdFlags...)
-		state, err = d.start(ctx, d.showPromotionPlan)
+	if cmd.opts.Abort {
+		state, err = cmd.begin(ctx, control.Abort)
+	} else if err = cmd.finishStaged(ctx, staged); errors.Is(err, errNotStarted) {
+		typed := cmd.opts.Request // --stage env also works without an etcd and its flags
+		cmd.opts.Request = staged.Request
+		cmd.opts.Request.Etcd, cmd.opts.Request.EtcdFlags = cmp.Or(typed.Etcd, staged.Etcd), append(staged.EtcdFlags, typed.EtcdFlags...)
+		state, err = cmd.start(ctx, cmd.showPromotionPlan)
 	}
 	if state == nil {
 		return err
 	}
-	return d.finishPromotion(state)
+	return cmd.finishPromotion(state)
 }
 
 var errNotStarted = errors.New("the member hasn't started")
 
 // finishStaged asks the cluster what has become of a staged member, and returns nil if it is a voter.
-func (d *command) finishStaged(ctx context.Context, staged *promote.Staged) (err error) {
-	if err := d.logIn(ctx); err != nil {
+func (cmd *command) finishStaged(ctx context.Context, staged *promote.Staged) (err error) {
+	if err := cmd.logIn(ctx); err != nil {
 		return err
 	}
 	conf, err := config.AgentValues(staged.TLS, nil).Parse()
 	if err != nil {
 		return err
 	}
-	report, err := d.finder.Endpoints(conf, staged.Endpoints, d.login).Members(ctx, lookup.Question{Depth: health.DepthStatus})
+	report, err := cmd.finder.Endpoints(conf, staged.Endpoints, cmd.login).Members(ctx, lookup.Question{Depth: health.DepthStatus})
 	if err != nil {
 		return err
 	}
@@ -128,10 +128,10 @@ func (d *command) finishStaged(ctx context.Context, staged *promote.Staged) (err
 		return errNotStarted
 	case members[i].Role == health.RoleLearner:
 		_, missing := exec.LookPath("etcdctl")
-		etcdctl := plan.Etcdctl{Verdict: health.Judge(report.Evidence), Files: new(staged.TLS.Files()), User: d.login.Name, Environ: d.opts.Environ, IsMissing: missing != nil}
+		etcdctl := plan.Etcdctl{Verdict: health.Judge(report.Evidence), Files: new(staged.TLS.Files()), User: cmd.login.Name, Environ: cmd.opts.Environ, IsMissing: missing != nil}
 		return console.Fail(console.ExitHalfway, fmt.Errorf("%s has started, but is still a learner", staged.Name),
 			prose.F("when it has caught up, run: `%s member promote %s`", etcdctl.ForMembers(), staged.MemberID))
 	}
-	d.sayf("%s is a member of cluster %s (member ID %s)", staged.Name, report.ClusterID, staged.MemberID)
-	return d.document(StateMember, &control.State{State: promote.State{Plan: &promote.Plan{Request: staged.Request, ClusterID: report.ClusterID}, MemberID: staged.MemberID}})
+	cmd.sayf("%s is a member of cluster %s (member ID %s)", staged.Name, report.ClusterID, staged.MemberID)
+	return cmd.document(StateMember, &control.State{State: promote.State{Plan: &promote.Plan{Request: staged.Request, ClusterID: report.ClusterID}, MemberID: staged.MemberID}})
 }

@@ -15,50 +15,50 @@ import (
 )
 
 // showPromotionPlan shows what a promotion will do.
-func (d *command) showPromotionPlan(preview *preflight.Preview) {
+func (cmd *command) showPromotionPlan(preview *preflight.Preview) {
 	plan, now := preview.Plan, preview.Members
 	members := func(n int) string { return english.Plural(n, "member", "") + "; " + survives(n) }
 	var rows []console.Definition
 	switch old := plan.Old; old {
 	case nil:
-		d.sayf("%s joins cluster %s, which grows from %d to %d members.\n", plan.Name, plan.ClusterID, now, now+1)
+		cmd.sayf("%s joins cluster %s, which grows from %d to %d members.\n", plan.Name, plan.ClusterID, now, now+1)
 		rows = []console.Definition{row("quorum", quorum(now+1))}
 		if now > 1 && member.Quorum(now+1) > member.Quorum(now) {
 			rows[0].Text += ", as before"
 		}
 	default:
-		d.sayf("%s replaces %s, which is %s, in cluster %s.\n", plan.Name, old.Name, old.Status, plan.ClusterID)
+		cmd.sayf("%s replaces %s, which is %s, in cluster %s.\n", plan.Name, old.Name, old.Status, plan.ClusterID)
 		rows = []console.Definition{row("first", old.Name+" is removed: "+members(now-1)), row("then", plan.Name+" joins: "+members(now))}
 		if !old.IsLost() {
 			rows = []console.Definition{row("first", plan.Name+" joins: "+members(now+1)), row("then", old.Name+" is removed, and its etcd stops: "+members(now))}
 		}
 	}
 	var machine []console.Definition
-	if !d.isBrief() { // the operator has just typed it
+	if !cmd.isBrief() { // the operator has just typed it
 		machine = append(machine, row("peer URL", strings.Join(plan.PeerURLs, ",")))
 	}
 	if !plan.AddOnly {
 		machine = append(machine, clientURLRow(preview), etcdRow(plan.Binary))
 		if preview.Unit == "" {
 			rows = append(rows, row("after boot", "no systemd service: make sure that something starts this proxy"))
-		} else if !d.isBrief() {
+		} else if !cmd.isBrief() {
 			rows = append(rows, row("after boot", "started by "+preview.Unit+", like the proxy"))
 		}
 	}
 	rows = append(rows, row("afterwards", "local clients use only "+plan.Name+", without failover"))
-	d.showRows(slices.Concat(machine, rows, d.settingsRows(preview)))
+	cmd.showRows(slices.Concat(machine, rows, cmd.settingsRows(preview)))
 }
 
 // isBrief reports whether the plan must share a screen with the steps.
-func (d *command) isBrief() bool { return d.env.StderrWidth > 0 && !d.opts.DryRun }
+func (cmd *command) isBrief() bool { return cmd.env.StderrWidth > 0 && !cmd.opts.DryRun }
 
-func (d *command) settingsRows(preview *preflight.Preview) (rows []console.Definition) {
+func (cmd *command) settingsRows(preview *preflight.Preview) (rows []console.Definition) {
 	if plan := preview.Plan; len(plan.Inherited) > 0 {
 		rows = append(rows, row("takes over", strings.Join(asFlags(plan.Inherited), " ")+" from the other members"))
 	}
 	switch {
 	case len(preview.MustBeEqual) == 0:
-	case d.isBrief():
+	case cmd.isBrief():
 		rows = append(rows, row("check", "limits and timeouts must equal the others'; --dry-run lists them"))
 	default:
 		rows = append(rows, row("check", "these must be equal on all members, but can't be read there: "+strings.Join(preview.MustBeEqual, " ")))
@@ -81,29 +81,29 @@ func asFlags(settings map[string]string) (flags []string) {
 	return flags
 }
 
-func (d *command) showDemotionPlan(preview *preflight.Preview) {
+func (cmd *command) showDemotionPlan(preview *preflight.Preview) {
 	plan, now := preview.Plan, preview.Members
-	d.sayf("%s leaves cluster %s, which shrinks from %d to %d members.\n", plan.Name, plan.ClusterID, now, now-1)
+	cmd.sayf("%s leaves cluster %s, which shrinks from %d to %d members.\n", plan.Name, plan.ClusterID, now, now-1)
 	data := "deleted"
-	if path := d.demotion(preview).KeptData; path != "" {
+	if path := cmd.demotion(preview).KeptData; path != "" {
 		data = "kept in " + path
 	}
 	rows := []console.Definition{clientURLRow(preview), row("quorum", quorum(now-1)), row("data", data)}
 	if len(preview.Closed) > 0 {
 		rows = append(rows, row("closes", strings.Join(preview.Closed, ",")+", because the proxy doesn't listen there"))
 	}
-	d.showRows(rows)
+	cmd.showRows(rows)
 }
 
 // showRows shows the table of a plan.
-func (d *command) showRows(rows []console.Definition) {
-	if d.through != "" {
-		rows = append([]console.Definition{row("through", d.through)}, rows...)
+func (cmd *command) showRows(rows []console.Definition) {
+	if cmd.through != "" {
+		rows = append([]console.Definition{row("through", cmd.through)}, rows...)
 	}
-	for _, line := range console.Definitions(rows, len("client URL"), d.env.StderrWidth) {
-		d.sayf("%s", line)
+	for _, line := range console.Definitions(rows, len("client URL"), cmd.env.StderrWidth) {
+		cmd.sayf("%s", line)
 	}
-	d.sayf("")
+	cmd.sayf("")
 }
 
 func clientURLRow(preview *preflight.Preview) console.Definition {

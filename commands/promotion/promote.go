@@ -26,63 +26,63 @@ func Promote(ctx context.Context, finder lookup.Finder, opts *Options) error {
 	return run(ctx, finder, opts, (*command).promote)
 }
 
-func (d *command) promote(ctx context.Context, state *control.State) (err error) {
-	if state.Staged != nil && !state.Running && (d.opts.Continue || d.opts.Abort) {
-		return d.resumeStaged(ctx, state.Staged)
+func (cmd *command) promote(ctx context.Context, state *control.State) (err error) {
+	if state.Staged != nil && !state.Running && (cmd.opts.Continue || cmd.opts.Abort) {
+		return cmd.resumeStaged(ctx, state.Staged)
 	}
-	if state.Running && (state.Phase == promote.PhaseProxy || state.Phase.IsDemotion()) && d.waitsFor(promote.ErrRunning.Error()) {
+	if state.Running && (state.Phase == promote.PhaseProxy || state.Phase.IsDemotion()) && cmd.waitsFor(promote.ErrRunning.Error()) {
 		return errBusy
 	}
-	if r := &d.opts.Request; state.Phase == promote.PhaseProxy && len(r.PeerURLs) == 0 {
+	if r := &cmd.opts.Request; state.Phase == promote.PhaseProxy && len(r.PeerURLs) == 0 {
 		r.PeerURLs = r.ListenPeerURLs
 	}
-	if err := d.checkReplaced(ctx, state); err != nil {
+	if err := cmd.checkReplaced(ctx, state); err != nil {
 		return err
 	}
-	if err := d.opts.checkPromotion(state); err != nil {
+	if err := cmd.opts.checkPromotion(state); err != nil {
 		return err
 	}
 	switch {
-	case state.Phase == promote.PhaseProxy && len(d.opts.Request.Lacks()) > 0:
-		return d.missingValues(ctx)
+	case state.Phase == promote.PhaseProxy && len(cmd.opts.Request.Lacks()) > 0:
+		return cmd.missingValues(ctx)
 	case state.Phase == promote.PhaseProxy:
-		if err := d.checkExpected(ctx, d.opts.Expected); err != nil {
+		if err := cmd.checkExpected(ctx, cmd.opts.Expected); err != nil {
 			return err
 		}
-		state, err = d.start(ctx, d.showPromotionPlan)
+		state, err = cmd.start(ctx, cmd.showPromotionPlan)
 	case state.Phase.IsMember() && state.Running:
-		state, err = d.follow(ctx)
+		state, err = cmd.follow(ctx)
 	case state.Phase == promote.PhaseMember:
-		d.sayf("%s is a member of cluster %s (member ID %s)", state.Plan.Name, state.Plan.ClusterID, state.MemberID)
-		if flag := otherFlag(&d.opts.Request, &state.Plan.Request); flag != "" {
-			d.sayf("note: the different %s has no effect; to change a member's settings, add --update", flag)
+		cmd.sayf("%s is a member of cluster %s (member ID %s)", state.Plan.Name, state.Plan.ClusterID, state.MemberID)
+		if flag := otherFlag(&cmd.opts.Request, &state.Plan.Request); flag != "" {
+			cmd.sayf("note: the different %s has no effect; to change a member's settings, add --update", flag)
 		}
-		if (d.opts.HasEnvFormat || d.opts.DryRun) && d.opts.Output != console.FormatJSON {
-			return d.printVariables(state.Variables)
+		if (cmd.opts.HasEnvFormat || cmd.opts.DryRun) && cmd.opts.Output != console.FormatJSON {
+			return cmd.printVariables(state.Variables)
 		}
-		return d.document(StateMember, state)
+		return cmd.document(StateMember, state)
 	default:
-		d.opts.Abort = d.opts.Abort || state.Phase.IsUndo()
-		state, err = d.resume(ctx, state)
+		cmd.opts.Abort = cmd.opts.Abort || state.Phase.IsUndo()
+		state, err = cmd.resume(ctx, state)
 	}
 	if state == nil {
 		return err
 	}
-	return d.finishPromotion(state)
+	return cmd.finishPromotion(state)
 }
 
 // missingValues returns the error for a request without a name or a peer URL. It names all that is missing, and has
 // the agent's proposal. An agent has none if it knows no cluster, or is from an earlier release.
-func (d *command) missingValues(ctx context.Context) error {
-	if err := d.logIn(ctx); err != nil {
+func (cmd *command) missingValues(ctx context.Context) error {
+	if err := cmd.logIn(ctx); err != nil {
 		return err
 	}
-	r := d.opts.Request
+	r := cmd.opts.Request
 	problem := "the new member needs " + english.WordSeries(r.Lacks(), "and")
 	hint := prose.Text("for example: `etcdops proxy promote m4 --peer-urls http://10.0.0.4:2380 --advertise-client-urls http://10.0.0.4:2379`")
-	answer, err := d.client.Change(ctx, control.Propose, control.ChangeRequest{Request: r, Options: promote.Options{User: d.login}, DryRun: d.opts.DryRun})
+	answer, err := cmd.client.Change(ctx, control.Propose, control.ChangeRequest{Request: r, Options: promote.Options{User: cmd.login}, DryRun: cmd.opts.DryRun})
 	if err == nil && answer.Preview != nil {
-		all := d.withCommands(answer.Preview.Refusals)
+		all := cmd.withCommands(answer.Preview.Refusals)
 		problem, hint = all[0].Message, all[0].Hint
 		for _, other := range all[1:] { // what no proposal can solve, such as a missing etcd
 			problem, hint = problem+"; also, "+other.Message, other.Hint+"; "+hint
@@ -91,8 +91,8 @@ func (d *command) missingValues(ctx context.Context) error {
 	return console.WithReason(console.ReasonMissingValues, console.UsageError(hint, "%s", problem))
 }
 
-func (d *command) finishPromotion(state *control.State) error {
-	done := d.env.Err.Good.Sprint("✓")
+func (cmd *command) finishPromotion(state *control.State) error {
+	done := cmd.env.Err.Good.Sprint("✓")
 	switch {
 	case state.Phase.IsMember():
 		clients := "no request failed"
@@ -101,18 +101,18 @@ func (d *command) finishPromotion(state *control.State) error {
 		} else if state.Failed > 0 {
 			clients = english.Plural(state.Failed, "request", "") + " failed"
 		}
-		d.sayf("%s %s is a member (%v, %s)", done, state.Plan.Name, state.Took.Round(10*time.Millisecond), clients)
-		return d.document(StateMember, state)
+		cmd.sayf("%s %s is a member (%v, %s)", done, state.Plan.Name, state.Took.Round(10*time.Millisecond), clients)
+		return cmd.document(StateMember, state)
 	case state.Phase != promote.PhaseProxy:
-		return d.restarted()
-	case d.opts.Request.AddOnly:
-		d.sayf("%s %s was added as a learner (%s). Now:", done, d.opts.Request.Name, state.MemberID)
-		d.showManualSteps(state.MemberID, state.Variables)
-		state.Plan = d.plan // the agent keeps none for --stage env
-		return d.document(StateAdded, state)
+		return cmd.restarted()
+	case cmd.opts.Request.AddOnly:
+		cmd.sayf("%s %s was added as a learner (%s). Now:", done, cmd.opts.Request.Name, state.MemberID)
+		cmd.showManualSteps(state.MemberID, state.Variables)
+		state.Plan = cmd.plan // the agent keeps none for --stage env
+		return cmd.document(StateAdded, state)
 	}
-	d.sayf("%s promotion undone: this machine is still a proxy", done)
-	return d.undone(StateUndone, state)
+	cmd.sayf("%s promotion undone: this machine is still a proxy", done)
+	return cmd.undone(StateUndone, state)
 }
 
 // Expected is what flags in compat.Names expect of a plan. They can't change it.
@@ -122,13 +122,13 @@ type Expected struct {
 }
 
 // checkExpected returns an error if the plan isn't as expected.
-func (d *command) checkExpected(ctx context.Context, want Expected) error {
+func (cmd *command) checkExpected(ctx context.Context, want Expected) error {
 	if len(want.ListenURLs) == 0 && !want.Service {
 		return nil
 	}
-	answer, err := d.client.Change(ctx, control.Preview, control.ChangeRequest{Request: d.opts.Request, DryRun: true})
+	answer, err := cmd.client.Change(ctx, control.Preview, control.ChangeRequest{Request: cmd.opts.Request, DryRun: true})
 	if err != nil {
-		return d.proxy.Failure(ctx, err)
+		return cmd.proxy.Failure(ctx, err)
 	} else if answer.Failure != nil {
 		return answer.Failure
 	}

@@ -40,28 +40,28 @@ func severalReplaced() error {
 }
 
 // checkReplaced returns an error if --replace has two values, unless they are the name and the ID of one member.
-func (d *command) checkReplaced(ctx context.Context, state *control.State) error {
-	if len(d.opts.replaced) < 2 {
+func (cmd *command) checkReplaced(ctx context.Context, state *control.State) error {
+	if len(cmd.opts.replaced) < 2 {
 		return nil
 	}
 	isBoth := func(name string, id member.MemberID) bool {
-		a, b := d.opts.replaced[0], d.opts.replaced[1]
+		a, b := cmd.opts.replaced[0], cmd.opts.replaced[1]
 		return id != 0 && (a == name && idOf(b) == id || b == name && idOf(a) == id)
 	}
 	if plan := state.Plan; plan != nil && plan.Old != nil && isBoth(plan.Old.Name, plan.Old.ID) { // it may have been removed
-		d.opts.Request.Replace = plan.Replace
+		cmd.opts.Request.Replace = plan.Replace
 		return nil
 	}
-	if err := d.logIn(ctx); err != nil {
+	if err := cmd.logIn(ctx); err != nil {
 		return err
 	}
-	answer, err := d.client.Members(ctx, d.login, health.DepthStatus)
+	answer, err := cmd.client.Members(ctx, cmd.login, health.DepthStatus)
 	if err != nil {
-		return d.proxy.Failure(ctx, err)
+		return cmd.proxy.Failure(ctx, err)
 	}
 	for _, m := range answer.Members {
 		if isBoth(m.Name, m.ID) {
-			d.opts.Request.Replace = m.ID.String() // another member may have the same name
+			cmd.opts.Request.Replace = m.ID.String() // another member may have the same name
 			return nil
 		}
 	}

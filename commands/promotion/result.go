@@ -51,48 +51,48 @@ type Demotion struct {
 }
 
 // planned returns the Result of a dry run.
-func (d *command) planned(preview *preflight.Preview) Result {
+func (cmd *command) planned(preview *preflight.Preview) Result {
 	r := Result{
 		State: StatePlanned, Plan: preview.Plan, MemberID: preview.MemberID, Variables: variableMap(preview.Variables),
 		Unset: preview.Variables.Unset, MustBeEqual: preview.MustBeEqual, Notes: preview.Notes,
 	}
-	if d.opts.Request.Demote {
-		r.Demotion = d.demotion(preview)
+	if cmd.opts.Request.Demote {
+		r.Demotion = cmd.demotion(preview)
 	}
 	return r
 }
 
-func (d *command) demotion(preview *preflight.Preview) *Demotion {
+func (cmd *command) demotion(preview *preflight.Preview) *Demotion {
 	demotion := &Demotion{VotersLeft: preview.Members - 1, ClosedClientURLs: preview.Closed}
-	if !d.opts.Discard {
+	if !cmd.opts.Discard {
 		demotion.KeptData = preview.Plan.DataDir + "/member." + preview.MemberID.String()
 	}
 	return demotion
 }
 
 // hasChanged reports whether an operation that has ended with this failure, or with none, has left a change behind.
-func (d *command) hasChanged(failure *console.Failure) bool {
+func (cmd *command) hasChanged(failure *console.Failure) bool {
 	switch {
 	case failure == nil:
-		return d.preview == nil || !d.preview.Unchanged
-	case failure.Code == console.ExitFailed && d.preview != nil: // it was undone, but that brings no lost member back
-		return !d.opts.Request.Demote && d.plan.Old.IsLost()
+		return cmd.preview == nil || !cmd.preview.Unchanged
+	case failure.Code == console.ExitFailed && cmd.preview != nil: // it was undone, but that brings no lost member back
+		return !cmd.opts.Request.Demote && cmd.plan.Old.IsLost()
 	}
 	return failure.Code != console.ExitRefused
 }
 
 // document prints the Result, if JSON is wanted.
-func (d *command) document(name string, state *control.State) error {
-	if d.opts.Output != console.FormatJSON {
+func (cmd *command) document(name string, state *control.State) error {
+	if cmd.opts.Output != console.FormatJSON {
 		return nil
 	}
 	r := Result{
 		State: name, Plan: state.Plan, MemberID: state.MemberID, Done: state.Done, Left: state.Left,
 		Variables: variableMap(state.Variables), Unset: state.Variables.Unset, Failed: state.Failed,
-		Changed: d.changed, Downtime: state.Downtime.Seconds(),
+		Changed: cmd.changed, Downtime: state.Downtime.Seconds(),
 	}
 	if name == StateAdded {
-		r.Notes = d.preview.Notes
+		r.Notes = cmd.preview.Notes
 	}
 	if r.Plan != nil && state.Phase.IsDemotion() {
 		r.Plan.Demote = true
@@ -100,7 +100,7 @@ func (d *command) document(name string, state *control.State) error {
 	if state.Failure != nil {
 		r.Error = state.Failure.Error()
 	}
-	return d.env.PrintJSON(r)
+	return cmd.env.PrintJSON(r)
 }
 
 func variableMap(variables promote.Variables) map[string]string {

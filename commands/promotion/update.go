@@ -20,45 +20,45 @@ import (
 const updateTimeout = 10 * time.Second
 
 // update stores other settings for this machine's member, and shows them.
-func (d *command) update(ctx context.Context) error {
-	r := &d.opts.Request
+func (cmd *command) update(ctx context.Context) error {
+	r := &cmd.opts.Request
 	if len(r.PeerURLs)+len(r.ListenPeerURLs)+len(r.AdvertiseClientURLs)+len(r.EtcdFlags)+len(r.Etcd) == 0 {
 		return console.UsageError("for example: `etcdops proxy promote --update -- --quota-backend-bytes=8000000000`", "--update needs URLs, --etcd, or etcd's flags after --")
 	}
-	answer, err := d.askUpdate(ctx)
+	answer, err := cmd.askUpdate(ctx)
 	for began := time.Now(); isRestarting(answer, err) && time.Since(began) < updateTimeout && ctx.Err() == nil; {
 		time.Sleep(followInterval)
-		answer, err = d.askUpdate(ctx)
+		answer, err = cmd.askUpdate(ctx)
 	}
 	switch {
 	case err != nil:
-		return d.proxy.Failure(ctx, err)
+		return cmd.proxy.Failure(ctx, err)
 	case answer.Failure != nil:
 		return answer.Failure
 	case len(answer.Preview.Refusals) > 0:
-		return d.refuse(answer.Preview)
+		return cmd.refuse(answer.Preview)
 	}
-	d.showUpdate(answer.Preview)
-	d.changed = !d.opts.DryRun && !answer.Preview.Unchanged
+	cmd.showUpdate(answer.Preview)
+	cmd.changed = !cmd.opts.DryRun && !answer.Preview.Unchanged
 	name := StateUpdated
-	if d.opts.DryRun {
+	if cmd.opts.DryRun {
 		name = StatePlanned
 	}
-	return d.document(name, &control.State{State: promote.State{Plan: answer.Preview.Plan, MemberID: answer.Preview.MemberID}})
+	return cmd.document(name, &control.State{State: promote.State{Plan: answer.Preview.Plan, MemberID: answer.Preview.MemberID}})
 }
 
 // askUpdate asks the agent. If none is running, it does the agent's work.
-func (d *command) askUpdate(ctx context.Context) (*control.ChangeAnswer, error) {
-	request := control.ChangeRequest{Request: d.opts.Request, DryRun: d.opts.DryRun}
-	answer, err := d.client.Change(ctx, control.Update, request)
-	if !control.IsNotRunning(err) || d.opts.DataDir == "" {
+func (cmd *command) askUpdate(ctx context.Context) (*control.ChangeAnswer, error) {
+	request := control.ChangeRequest{Request: cmd.opts.Request, DryRun: cmd.opts.DryRun}
+	answer, err := cmd.client.Change(ctx, control.Update, request)
+	if !control.IsNotRunning(err) || cmd.opts.DataDir == "" {
 		return answer, err
 	}
-	dir, err := datadir.BecomeOwner(filepath.Dir(filepath.Dir(d.client.Path)))
+	dir, err := datadir.BecomeOwner(filepath.Dir(filepath.Dir(cmd.client.Path)))
 	if err != nil {
 		return nil, err
 	}
-	d.client.Path = control.Socket(dir) // for another attempt
+	cmd.client.Path = control.Socket(dir) // for another attempt
 	return agent.UpdateStopped(ctx, dir, request)
 }
 
@@ -68,9 +68,9 @@ func isRestarting(answer *control.ChangeAnswer, err error) bool {
 		err == nil && errors.Is(answer.Cause.Err(), promote.ErrNotOpen)
 }
 
-func (d *command) showUpdate(preview *preflight.Preview) {
+func (cmd *command) showUpdate(preview *preflight.Preview) {
 	plan := preview.Plan
-	d.sayf("%s %s these settings at its next start.\n", plan.Name, map[bool]string{true: "would get", false: "gets"}[d.opts.DryRun])
+	cmd.sayf("%s %s these settings at its next start.\n", plan.Name, map[bool]string{true: "would get", false: "gets"}[cmd.opts.DryRun])
 	rows := []console.Definition{
 		row("peer URL", strings.Join(plan.PeerURLs, ",")+", listening on "+strings.Join(plan.ListenPeerURLs, ",")),
 		row("client URL", strings.Join(plan.AdvertiseClientURLs, ",")),
@@ -79,17 +79,17 @@ func (d *command) showUpdate(preview *preflight.Preview) {
 	if len(plan.EtcdFlags) > 0 {
 		rows = append(rows, row("flags", console.Quote(plan.EtcdFlags...)))
 	}
-	d.showRows(append(rows, d.settingsRows(preview)...))
-	if d.opts.DryRun {
+	cmd.showRows(append(rows, cmd.settingsRows(preview)...))
+	if cmd.opts.DryRun {
 		return
 	}
-	if len(d.opts.Request.PeerURLs) > 0 {
-		d.sayf("If the cluster doesn't know this peer URL yet, add your flags for endpoints, TLS and auth, and run: `etcdops etcdctl member update %s --peer-urls %s`", preview.MemberID, console.Quote(strings.Join(plan.PeerURLs, ",")))
+	if len(cmd.opts.Request.PeerURLs) > 0 {
+		cmd.sayf("If the cluster doesn't know this peer URL yet, add your flags for endpoints, TLS and auth, and run: `etcdops etcdctl member update %s --peer-urls %s`", preview.MemberID, console.Quote(strings.Join(plan.PeerURLs, ",")))
 	}
-	d.sayf("If the member runs, first ask whether it may stop: `etcdops proxy members --may-stop %s`", preview.MemberID)
+	cmd.sayf("If the member runs, first ask whether it may stop: `etcdops proxy members --may-stop %s`", preview.MemberID)
 	if preview.Unit != "" {
-		d.sayf("To apply them, run: `systemctl restart %s`", console.Quote(preview.Unit))
+		cmd.sayf("To apply them, run: `systemctl restart %s`", console.Quote(preview.Unit))
 	} else {
-		d.sayf("To apply them, %s.", lookup.StartAgain)
+		cmd.sayf("To apply them, %s.", lookup.StartAgain)
 	}
 }

@@ -20,31 +20,31 @@ var errBusy = errors.New("another change is in the way")
 type attempt func(*command, context.Context, *control.State) error
 
 // repeat makes attempts until one doesn't return errBusy. Each has its own plan, because the members have changed.
-func (d *command) repeat(ctx context.Context, state *control.State, change attempt) error {
-	d.deadline = time.Now().Add(d.opts.Wait)
-	for request := d.opts.Request; ; d.opts.Request, d.lines = request, 0 {
-		err := change(d, ctx, state)
+func (cmd *command) repeat(ctx context.Context, state *control.State, change attempt) error {
+	cmd.deadline = time.Now().Add(cmd.opts.Wait)
+	for request := cmd.opts.Request; ; cmd.opts.Request, cmd.lines = request, 0 {
+		err := change(cmd, ctx, state)
 		if !errors.Is(err, errBusy) {
 			return err
 		}
 		if clock.Sleep(ctx, retryInterval) != nil {
 			return ctx.Err()
 		}
-		if state, err = d.state(ctx); err != nil {
-			return d.proxy.Failure(ctx, err)
+		if state, err = cmd.state(ctx); err != nil {
+			return cmd.proxy.Failure(ctx, err)
 		}
 	}
 }
 
 // waitsFor reports whether --wait has time left for a problem that will end by itself, and tells the operator.
-func (d *command) waitsFor(problem string) bool {
-	hasTime := time.Now().Before(d.deadline)
+func (cmd *command) waitsFor(problem string) bool {
+	hasTime := time.Now().Before(cmd.deadline)
 	switch {
-	case hasTime && problem != d.awaited:
-		d.awaited = problem
-		d.sayf("waiting: %s", quote.OneLine(problem))
-	case !hasTime && d.opts.Wait > 0:
-		d.sayf("stopped waiting after %v", d.opts.Wait)
+	case hasTime && problem != cmd.awaited:
+		cmd.awaited = problem
+		cmd.sayf("waiting: %s", quote.OneLine(problem))
+	case !hasTime && cmd.opts.Wait > 0:
+		cmd.sayf("stopped waiting after %v", cmd.opts.Wait)
 	}
 	return hasTime
 }

@@ -165,8 +165,8 @@ func (m *Machine) advanceComparison(e *endpoint) {
 // judgeComparison follows the member's usual delay, because on slow disks a burst makes all writes take longer.
 func (m *Machine) judgeComparison(e *endpoint, c *comparison) {
 	c.usual = max(c.usual, m.usage[e.id].UsualDelay)
-	isLate := func(min timers.Scaled) bool {
-		return m.dueOrWake(c.answeredAt.Add(max(e.scale(min), c.usual, 4*c.took))) // on a busy machine, all are slow
+	isLate := func(minDelay timers.Scaled) bool {
+		return m.dueOrWake(c.answeredAt.Add(max(e.scale(minDelay), c.usual, 4*c.took))) // on a busy machine, all are slow
 	}
 	switch {
 	case !c.isStalled && e.state == Serving && isLate(timers.MinOverdue):
