@@ -13,9 +13,9 @@ func newProxyDemoteCommand(env *Env) *cli.Command {
 		Name:     "demote",
 		Category: categoryChange,
 		Usage:    "make the member on this machine a proxy again",
-		Description: `Removes the member from the cluster, and runs a proxy on the same client URLs. No client request
-fails, unless the member has JSON or v2 clients: see docs/promote.md. The command shows the plan and
-asks for confirmation.
+		Description: `Removes the member from the cluster, and runs a proxy on the same client URLs, after you confirm
+the plan. Clients must open their watches again. No other request fails, unless the member has JSON
+or v2 clients: see docs/promote.md.
 
 Ctrl-C stops only this command. The member's data is kept until you delete it with --discard-data.
 

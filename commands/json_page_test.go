@@ -12,6 +12,8 @@ import (
 
 	"etcdops/commands/compat"
 	"etcdops/commands/console"
+	"etcdops/discover"
+	"etcdops/discover/health"
 )
 
 const jsonPageFile = "docs/reference/json.md"
@@ -224,4 +226,12 @@ func inBackticks(cell string) (words []string) {
 		}
 	}
 	return words
+}
+
+func TestEmptyListsAreArrays(t *testing.T) {
+	var text strings.Builder
+	values := []any{discover.Resolution{}, discover.Source{}, discover.Precedence{}, health.Row{}, health.Verdict{}, health.Measurement{}}
+	if err := console.WriteJSON(&text, values, ""); err != nil || strings.Contains(text.String(), "null") || !strings.Contains(text.String(), `"alarms":[]`) {
+		t.Errorf("got %s, %v", &text, err)
+	}
 }

@@ -24,10 +24,9 @@ func newProxyPromoteCommand(env *Env) *cli.Command {
 		Description: `Turns this machine's proxy into the member NAME, after you confirm the plan.
 
 No client request fails, except with etcd 3.4, for which the proxy stops first. Clients must open
-their watches again. If values are missing,
-such as the name, URLs or certificates, it prints the complete command. Ctrl-C stops only this
-command. The promotion continues: to see its progress, run the command again. --peer-urls can also
-be written as --initial-advertise-peer-urls.
+their watches again. If values are missing, such as the name, URLs or certificates, the command
+prints the complete line. Ctrl-C stops only this command. The promotion continues: to see its
+progress, run the command again. --peer-urls can also be written as --initial-advertise-peer-urls.
 
 Usual flags: peer-urls advertise-client-urls etcd dry-run yes
 

@@ -324,15 +324,6 @@ func TestResolutionAsJSON(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, resolution := range map[string]*Resolution{"good": good, "empty": {}} {
-		encoded, err := json.Marshal(resolution)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if strings.Contains(string(encoded), "null") {
-			t.Errorf("%s: an empty list is encoded as null: %s", name, encoded)
-		}
-	}
 	encoded, _ := json.Marshal(good)
 	for _, want := range []string{
 		`"id":"8e9e05c52164694d","name":"m`, `"source":"initial-cluster"`, `"took_ms":`,

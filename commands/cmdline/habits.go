@@ -44,7 +44,7 @@ var habits = []habit{
 	{typed: "client-urls", needs: "advertise-client-urls", commands: "promote", hint: "use --advertise-client-urls"},
 	{typed: "name", commands: "promote", hint: "write the name without --name"},
 	{typed: "learner", commands: "promote", hint: "leave it out, because the member always joins as a learner"},
-	{typed: "prefix", commands: "requests clients", hint: "use --key PREFIX"},
+	{typed: "prefix", commands: "requests clients", hint: "use only --key PREFIX"},
 	{typed: "follow f watch", commands: "requests", hint: "leave it out, because the command runs until Ctrl-C"},
 	{typed: "follow f", needs: "watch", hint: "use --watch"},
 	{typed: "cluster", commands: "members", hint: "leave it out, because all members are asked"},
@@ -55,7 +55,7 @@ var habits = []habit{
 	{typed: "command-timeout keepalive-time keepalive-timeout", hint: "leave it out, because etcdops has its own timeouts"},
 	{typed: "insecure-transport insecure-discovery", hint: "leave it out, because https in a URL turns on TLS"},
 
-	{typed: "proxy", commands: "etcdops", hint: "put the command before etcd's flags: `etcdops proxy start --proxy on`"},
+	{typed: "proxy", commands: "etcdops", hint: "put the command before etcd's flags: `etcdops proxy start`"},
 	{typed: "password", commands: "etcdops", hint: passwordHint},
 	{typed: "password", needs: "password-file", hint: passwordHint},
 	{typed: "insecure-skip-tls-verify", needs: "tls-server-name", hint: "certificates are always checked: use --cacert FILE, and --tls-server-name NAME if they are for another name"},
@@ -65,7 +65,7 @@ var habits = []habit{
 
 	{typed: aPeerURL, needs: "initial-cluster", hint: "put --initial-cluster before peer URLs, and commas between them"},
 	{typed: aURL, needs: "endpoints", hint: "put --endpoints before client URLs, and commas between them"},
-	{typed: aWord, commands: "requests clients", needs: "key", hint: "use --key PREFIX"},
+	{typed: aWord, commands: "requests clients", hint: "use --key PREFIX"},
 	{typed: aPath, needs: "data-dir", commands: "start status members", hint: "put --data-dir before a data directory"},
 	{typed: aWord, commands: "status members", hint: "`etcdops proxy members` shows all members; to ask whether one may stop, add --may-stop NAME"},
 	{typed: aWord, commands: "defrag", hint: "the command chooses the members itself; --dry-run shows them"},

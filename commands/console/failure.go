@@ -87,7 +87,7 @@ func FailSilent(code int, err error, hint prose.Text) error {
 // Exit returns an error that makes the program exit with a code and print nothing.
 func Exit(code int) error { return &Failure{Code: code} }
 
-// Retryable sets the field Retryable if err contains a *Failure.
+// MarkRetryable sets the field Retryable if err contains a *Failure.
 func MarkRetryable(err error) error {
 	if failure, ok := errors.AsType[*Failure](err); ok {
 		failure.Retryable = true

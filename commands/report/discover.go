@@ -68,7 +68,7 @@ func (r *Discover) searchPage(c *console.Console) console.Page {
 		if s.State == discover.SourceNotSet || s.Name == discover.SourceDefault && s.State == discover.SourceNotUsed {
 			continue
 		}
-		sources.Add(s.Name, paint(c.Out, s.State), rounded(s.Took), []string(s.URLs))
+		sources.Add(s.Name, paint(c.Out, s.State), rounded(s.Took), s.URLs)
 		if needsNote(&s) {
 			page.Note(s.Name, s.Reason)
 		}
@@ -93,7 +93,7 @@ func (r *Discover) details(c *console.Console, page *console.Page, sources []dis
 				dns.Add(name.Name, state, "", "", "", "", took)
 			}
 			for _, record := range name.Records {
-				dns.Add(name.Name, state, fmt.Sprintf("%s:%d", record.Target, record.Port), strconv.Itoa(int(record.Priority)), []string(record.Addresses), record.PeerURL, took)
+				dns.Add(name.Name, state, fmt.Sprintf("%s:%d", record.Target, record.Port), strconv.Itoa(int(record.Priority)), record.Addresses, record.PeerURL, took)
 				page.Note(record.Target, record.Reason)
 			}
 		}
@@ -101,7 +101,7 @@ func (r *Discover) details(c *console.Console, page *console.Page, sources []dis
 			continue
 		}
 		for _, m := range s.Registry.Members {
-			registered.Add(m.ID, m.Name, []string(m.PeerURLs), m.Created, m.InCluster)
+			registered.Add(m.ID, m.Name, m.PeerURLs, m.Created, m.InCluster)
 			page.Note(m.Name, m.Problem)
 			if m.Problem == "" && !m.InCluster {
 				page.Note(m.Name, fmt.Sprintf("registered when the cluster already had all %d members", s.Registry.Size))

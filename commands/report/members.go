@@ -85,8 +85,8 @@ func (r *Members) Page(c *console.Console, format string) console.Page {
 		if m.DBInUse > 0 {
 			inUse = humanize.Bytes(uint64(m.DBInUse))
 		}
-		t.Add(m.Name, r.statusCell(c, &m), role, m.Version, size, []string(m.ClientURLs),
-			m.ID, []string(m.PeerURLs), m.Used, m.RaftTerm, m.RaftIndex, inUse)
+		t.Add(m.Name, r.statusCell(c, &m), role, m.Version, size, m.ClientURLs,
+			m.ID, m.PeerURLs, m.Used, m.RaftTerm, m.RaftIndex, inUse)
 	}
 	noteFallbacks(&page, r.Fallbacks)
 	r.note(c, &page, r.Rows(), format)

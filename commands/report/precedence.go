@@ -78,7 +78,7 @@ func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format 
 			if p.ClusterID != r.ClusterID {
 				result = c.Out.Bad.Sprint("another cluster")
 			}
-		case s.State == discover.SourceNotUsed && s.Name == discover.SourceDefault && r.hasSettings():
+		case s.State == discover.SourceNotUsed && s.Name == discover.SourceDefault && r.hasSettings(): // "not used", whichever source wins
 		case winner != 0:
 			result = c.Out.Faint.Sprintf("%d comes first", winner)
 		case needsNote(&s.Source):

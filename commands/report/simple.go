@@ -38,7 +38,7 @@ func simpleMembers(members []health.Row) (lines console.Lines) {
 		}
 		notes := quote.OneLine(strings.Join(slices.Compact([]string{m.Reason, m.Why.String(), m.Skew}), "\n"))
 		lines.Add(m.ID, m.Name, m.Status, leader, m.Role, cmp.Or(m.Version, unknown), size, term, index,
-			[]string(m.PeerURLs), []string(m.ClientURLs), m.Used, notes)
+			m.PeerURLs, m.ClientURLs, m.Used, notes)
 	}
 	return lines
 }
@@ -111,13 +111,13 @@ func addCounts(lines *console.Lines, kind string, counts []admin.Count) {
 // Resolution returns the lines of "proxy discover". The first column is the kind of the line.
 func simpleResolution(r *discover.Resolution) console.Lines {
 	var sources, files, dns, registered, rest console.Lines
-	all := []discover.Source(r.Sources)
+	all := r.Sources
 	if len(all) > 0 && all[0].Name == discover.SourceClusterFile && (all[0].State == discover.SourceNotSet || all[0].State == discover.SourceNotUsed) {
 		all = slices.Concat(all[1:], all[:1]) // as in ba54547, a file that isn't tried first comes last
 	}
 	for _, s := range all {
 		if s.Name != discover.SourceEndpoints || s.State != discover.SourceNotSet { // ba54547 didn't have this source
-			sources.Add("source", s.Name, s.State, []string(s.URLs), took(s.Took), quote.OneLine(s.Reason))
+			sources.Add("source", s.Name, s.State, s.URLs, took(s.Took), quote.OneLine(s.Reason))
 		}
 		if f := s.File; f != nil {
 			fileAge := ""
@@ -134,7 +134,7 @@ func simpleResolution(r *discover.Resolution) console.Lines {
 			if why == "" && !m.InCluster {
 				why = fmt.Sprintf("the first %d by creation are the cluster", s.Registry.Size)
 			}
-			registered.Add("registered", m.ID, m.Name, []string(m.PeerURLs), fmt.Sprint(m.Created), m.InCluster, why)
+			registered.Add("registered", m.ID, m.Name, m.PeerURLs, fmt.Sprint(m.Created), m.InCluster, why)
 		}
 	}
 	for _, p := range r.Peers {
@@ -159,7 +159,7 @@ func addRecords(lines *console.Lines, name *discover.DNSName) {
 		if name.State == discover.DNSNearMiss {
 			why = cmp.Or(why, name.Reason)
 		}
-		lines.Add("dns", name.Name, name.State, fmt.Sprintf("%s:%d", r.Target, r.Port), number(int64(r.Priority)), []string(r.Addresses), r.PeerURL, took(name.Took), why)
+		lines.Add("dns", name.Name, name.State, fmt.Sprintf("%s:%d", r.Target, r.Port), number(int64(r.Priority)), r.Addresses, r.PeerURL, took(name.Took), why)
 	}
 }
 

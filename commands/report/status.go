@@ -110,7 +110,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		Wide:   []string{"RECEIVED", "SENT"},
 	}
 	for _, m := range r.cluster.Rows() {
-		members.Add(m.Name, r.cluster.statusCell(c, &m), humanize.Comma(requests[m.Name]), humanize.Comma(connections[m.Name]), []string(m.ClientURLs),
+		members.Add(m.Name, r.cluster.statusCell(c, &m), humanize.Comma(requests[m.Name]), humanize.Comma(connections[m.Name]), m.ClientURLs,
 			humanize.Bytes(uint64(bytes[m.Name].Received)), humanize.Bytes(uint64(bytes[m.Name].Sent)))
 	}
 	noteFallbacks(&page, r.Status.UsedFallbacks())

@@ -55,7 +55,7 @@ const (
 	// machines may poll at this depth.
 	DepthStatus Depth = "glance"
 	// DepthLinks also gets the links and peer certificates of all members, unless they were read within five seconds.
-	// While the Collector knows of a link that only DepthHeartbeats finds dead, it listens instead.
+	// While the Collector knows of a link that only DepthHeartbeats finds dead, it uses that depth instead.
 	DepthLinks Depth = "look"
 	// DepthFreshLinks is DepthLinks that always reads them, because scripts act on the result.
 	DepthFreshLinks Depth = "check"

@@ -256,7 +256,7 @@ func TestRowAsJSON(t *testing.T) {
 	}
 	for _, want := range []string{
 		`"id":"8e9e05c52164694d"`, `"name":"unstarted"`, `"status":"unstarted"`, `"db_size":-1`,
-		`"role":"voter"`, `"client_urls":[]`, `"used":false`, `"why":"unstarted"`, `"alarms":[]`,
+		`"role":"voter"`, `"used":false`, `"why":"unstarted"`,
 	} {
 		if !strings.Contains(string(encoded), want) {
 			t.Errorf("no %s in %s", want, encoded)

@@ -31,7 +31,7 @@ func KeyPair(certPath, keyPath string, certPEM, keyPEM []byte) (*tls.Certificate
 	}
 	if leaf, now := pair.Leaf, time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
 		return nil, &PairError{isOutOfDate: true, Problem: prose.Problem{
-			Message: fmt.Sprintf("%s is valid from %s to %s", certPath,
+			Message: fmt.Sprintf("%s is only valid from %s to %s", certPath,
 				leaf.NotBefore.UTC().Format(time.RFC3339), leaf.NotAfter.UTC().Format(time.RFC3339)),
 			Hint: "renew the certificate, or check this machine's clock with: date -u",
 		}}

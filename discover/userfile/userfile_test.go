@@ -11,11 +11,11 @@ import (
 	"syscall"
 	"testing"
 
-	"etcdops/discover/prose"
-
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/encoding/unicode/utf32"
+
+	"etcdops/discover/prose"
 )
 
 func TestLimit(t *testing.T) {

@@ -52,6 +52,8 @@ type Preview struct {
 }
 
 // Refusal is a reason not to start a promotion.
+//
+//nolint:errname // it is never returned as an error
 type Refusal struct {
 	prose.Problem
 	// Proposal solves the problem. The command adds its command line to Hint, and then removes it.

@@ -30,8 +30,8 @@ import (
 //	  (9511), frames without content    |                               |
 //	  (9518), unknown frames            |                               |
 //	doesn't read the replies to them    | outLimit, and one buffer      | we stop reading from it
-//	doesn't read, or keeps all windows  | outLimit, and minRead in    | closed with GOAWAY
-//	  closed or almost closed           | timers.StalledClient                    |
+//	doesn't read, or keeps all windows  | outLimit, and minRead in      | closed with GOAWAY
+//	  closed or almost closed           | timers.StalledClient          |
 //	  (CVE-2019-9517)                   |                               |
 //	reads slowly or only some streams,  | waitingCap for all clients    | the connection with the
 //	  or stalls many connections        |                               | most data is closed

@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"time"
 
-	"etcdops/discover/clock"
-
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"etcdops/discover/clock"
 )
 
 // LeaseKeepAlive handles one renewal at a time, so one that is stuck blocks its stream.

@@ -9,13 +9,13 @@ import (
 	"log"
 	"time"
 
-	"etcdops/discover/clock"
-
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"etcdops/discover/clock"
 )
 
 const (
