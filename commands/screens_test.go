@@ -259,3 +259,16 @@ func (in screenCluster) status() *lookup.Status {
 	r.Stats.Open = []admin.Count{{Reason: "watch", Count: 1932}, {Reason: "unary", Count: 3}}
 	return r
 }
+
+// Right after its start, a proxy has no cluster, but requests only wait for one.
+func TestStatusDuringTheFirstSearch(t *testing.T) {
+	for failed, want := range []string{"Starting: ", "Writes fail: "} {
+		env, stdout, _ := testEnv()
+		status := screenCluster{}.status()
+		status.Stats.Refreshes = []admin.Count{{Reason: "ok"}, {Reason: "failed", Count: int64(failed)}}
+		r := report.NewStatus(status, nil)
+		if err := env.Print("", r, r.Page(&env.Console, "")); err != nil || !strings.HasPrefix(stdout.String(), want) {
+			t.Errorf("after %d failed searches: %v\n%s", failed, err, stdout)
+		}
+	}
+}

@@ -157,6 +157,12 @@ func (r *Status) openness() string {
 		strings.Join(r.Status.OpenURLs, ", "))
 }
 
+// isStarting reports whether a proxy has no cluster although no search has failed.
+func (r *Status) isStarting() bool {
+	refreshes := r.Stats.Refreshes
+	return r.member == "" && r.Status.ClusterID == 0 && r.Status.Waiting == "" && len(refreshes) > 0 && sum(refreshes, "failed") == 0
+}
+
 // origin says which proxy was asked, and how it has found the cluster.
 func (r *Status) origin() string {
 	switch r.Source {
@@ -189,6 +195,8 @@ func (r *Status) verdict(c *console.Console) console.Text {
 	}
 	lines := []console.Text{own, r.cluster.verdict(p)}
 	switch {
+	case r.isStarting():
+		lines = []console.Text{"Starting: the proxy's first search for the cluster hasn't ended.", own}
 	case s.ClusterID == 0 && !r.cluster.isDisplaced():
 		lines = []console.Text{p.Bad.Sprint("Writes fail: the proxy has no cluster. Reads fail too."), own}
 	case !isSound:
