@@ -245,7 +245,7 @@ func failures(f *admin.Failures) string {
 	if f.Timeouts > 0 {
 		kinds = append(kinds, console.Counted(f.Timeouts, "time-out"))
 	}
-	kinds = append(kinds, humanize.Comma(f.Lost)+" without a member's response")
+	kinds = append(kinds, humanize.Comma(f.Lost)+" unanswered")
 	return fmt.Sprintf("Failed: %s; the last one %s ago.", strings.Join(kinds, ", "), console.Duration(time.Since(*f.Last)))
 }
 
