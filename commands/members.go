@@ -35,10 +35,8 @@ func newProxyMembersCommand(env *Env) *cli.Command {
 
 It asks the proxy on this machine, unless flags or ETCD_ variables name a cluster. Without a proxy, it
 uses etcdctl's variables, or else the files of this machine's etcd, which may need root. It works
-even if the cluster has no quorum. 
---check alone
-is quick, and doesn't check for packet loss. --check --wait and --may-stop take some seconds,
-because they count the heartbeats between the members.
+even if the cluster has no quorum. --check alone is quick, and doesn't check for packet loss.
+--check --wait and --may-stop take some seconds, because they count the heartbeats between the members.
 
 Usual flags: check may-stop wait endpoints output
 

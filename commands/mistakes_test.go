@@ -70,7 +70,6 @@ proxy promote --name m4 --learner --peer-urls=http://10.0.0.4:2380 -y -- --log-l
 proxy promote m4 --peer-cert-file peer.crt
 proxy promote m4 --user root hunter2 --json
 proxy promote m4 --check
-proxy promote m4 -- --cert-file=server.crt --dry-run
 proxy promote m5 --replace m3 --replace m4
 proxy promote m5 --replace m3,m4
 `

@@ -2,7 +2,6 @@ package commands
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -64,9 +63,6 @@ func promoteFlags() []cli.Flag {
 	}, promotion.Flags("undo a promotion; only possible until the new member can vote")...)
 }
 
-// onlyBeforeDashes are flags that people append to a suggested line, after etcd's own. etcd has none of them.
-var onlyBeforeDashes = strings.Fields("dry-run yes y wait output o etcd replace user password-file peer-urls")
-
 func readPromoteOptions(env *Env, c *cli.Context) (*promotion.Options, error) {
 	opts := promotion.ReadOptions(env.finder(), c, env.Environ)
 	opts.StallTimeout, opts.EnvFormat, opts.HasEnvFormat = c.Duration("stall-timeout"), c.String("env-format"), c.IsSet("env-format")
@@ -91,9 +87,6 @@ func readPromoteOptions(env *Env, c *cli.Context) (*promotion.Options, error) {
 	for _, flag := range etcd.SplitFlags(words) {
 		if flag.Name == "" {
 			return nil, console.UsageError("write etcd's flags as --NAME=VALUE", "unexpected argument %q", flag.Words[0])
-		}
-		if slices.Contains(onlyBeforeDashes, flag.Name) {
-			return nil, console.UsageError("put it before --", "%s is a flag of this command, not of etcd", cmdline.Dashed(flag.Name))
 		}
 	}
 	opts.Request.EtcdFlags = words

@@ -3,7 +3,6 @@ package cmdline
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -188,17 +187,9 @@ func (d *description) addFlags(l *Line, usual []string) {
 		}
 	}
 	if len(usual) > 0 && !l.HelpAll {
-		if rows := d.sections[0].rows; !rank.MatchString(rows[0][1]) { // a rank means nothing without the whole list
-			for i := range rows {
-				rows[i][1] = rank.ReplaceAllString(rows[i][1], "")
-			}
-		}
 		d.note = "--help-all explains " + english.WordSeries(append(more, "more"), "and") + "."
 	}
 }
-
-// rank matches the number with which the usage of a source begins.
-var rank = regexp.MustCompile(`^\d\. `)
 
 func (d *description) addFlag(title string, flag cli.Flag) {
 	documented := flag.(cli.DocGenerationFlag)

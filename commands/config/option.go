@@ -15,6 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/cmdline"
+	"etcdops/discover"
 )
 
 // option is a setting. Its flag, its variable and its key in the config file have the same name.
@@ -64,6 +65,9 @@ func kindOf(field any) kind {
 func Flags(only func(name string) bool) []cli.Flag {
 	var list []cli.Flag
 	for _, o := range new(Config).options() {
+		if rank := slices.Index(discover.SourceFlags, o.name) + 1; rank > 0 && only == nil { // other commands show only some sources
+			o.usage = fmt.Sprintf("%d. %s", rank, o.usage)
+		}
 		text := cli.StringFlag{Name: o.name, Category: o.group, Value: o.value, Usage: o.usage, Hidden: o.field == nil}
 		switch {
 		case only != nil && !only(o.name):

@@ -21,11 +21,11 @@ func (c *Config) options() []option {
 	d := &c.Sources
 	return slices.Concat(
 		group("",
-			option{name: "discovery", field: &d.DiscoveryURL, usage: "1. v2 discovery `URL` with its token"},
-			option{name: "discovery-token", field: &d.DiscoveryToken, usage: "2. v3 discovery `TOKEN`, at --discovery-endpoints"},
-			option{name: "discovery-srv", field: &d.SRVDomain, usage: "3. DNS `DOMAIN` with SRV records of the members"},
-			option{name: "initial-cluster", field: &d.InitialCluster, kind: kindList, usage: "4. peer `URLS` of members, with or without NAME="},
-			option{name: "endpoints", proxyOnly: true, field: &d.Endpoints, usage: "5. client `URLS` of members"},
+			option{name: "discovery", field: &d.DiscoveryURL, usage: "v2 discovery `URL` with its token"},
+			option{name: "discovery-token", field: &d.DiscoveryToken, usage: "v3 discovery `TOKEN`, at --discovery-endpoints"},
+			option{name: "discovery-srv", field: &d.SRVDomain, usage: "DNS `DOMAIN` with SRV records of the members"},
+			option{name: "initial-cluster", field: &d.InitialCluster, kind: kindList, usage: "peer `URLS` of members, with or without NAME="},
+			option{name: "endpoints", proxyOnly: true, field: &d.Endpoints, usage: "client `URLS` of members"},
 			option{name: "listen-client-urls", field: &c.ListenClientURLs, value: "http://localhost:2379", example: "http://127.0.0.1:2379 or unix:///run/etcd.sock", usage: "listen for clients on these `URLS`: http, https or unix"},
 			option{name: "data-dir", field: &c.DataDir, usage: "`DIR` for the proxy's state (default: default.etcd in the current directory; with --name p1, p1.etcd)"},
 			option{name: "proxy", field: &c.mode, value: "on", values: []string{"on", "readwrite", "readonly"}, also: []string{"off"}, usage: "`MODE`: readwrite is the same as on; readonly refuses everything that isn't known to be a read"},

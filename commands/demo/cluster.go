@@ -113,7 +113,7 @@ func (d *demo) proxyFailure() error {
 	log, err := d.dir.ReadFile("proxy.log")
 	lines := strings.Split(strings.TrimSpace(string(log)), "\n")
 	for _, line := range lines[max(0, len(lines)-2):] {
-		d.say("proxy.log: %s", line)
+		d.env.Sayf("proxy.log: %s", line)
 	}
 	return console.Fail(console.ExitFailed, errors.Join(errors.New("the demo's proxy has exited"), err),
 		"for its whole log, run the demo again with --keep DIR")

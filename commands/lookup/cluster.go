@@ -123,7 +123,7 @@ func (c *cluster) Discover(ctx context.Context) (*Discovery, error) {
 		d.HasAgent = len(c.finder.search(ctx).proxies) > 0 || c.finder.serviceHas(etcd.MemberDir)
 		d.Swappable = !c.file.IsNamed() && slices.ContainsFunc([]string{d.TLSFiles.CA, d.TLSFiles.Cert, d.TLSFiles.Key}, isSwappable)
 		d.HasPackage = c.finder.Root != "" && datadir.Exists(filepath.Join(c.finder.Root, "/etc/etcdops/proxy.yaml"))
-	} else if c.conf.CertFile != "" || !c.conf.AutoTLS { // which would write a certificate
+	} else if c.conf.CertFile != "" || !c.conf.AutoTLS { // --auto-tls would write a certificate
 		// This is only a note, because the search needs no listener.
 		if _, err := c.conf.LoadTLS(ctx, slog.New(slog.DiscardHandler), config.Listener); err != nil {
 			c.finder.Notef("as this user, the proxy would not start: %s", quote.OneLine(err.Error()))

@@ -157,7 +157,7 @@ func (c *check) withoutSharing(ctx context.Context) {
 func (c *check) flags(ctx context.Context) {
 	if flags := c.Plan.EtcdFlags; c.Plan.Binary.Path != "" && (len(flags) > 0 || c.request.Update) {
 		if err := c.Plan.Program().CheckFlags(ctx, flags); err != nil {
-			c.refuseHere("correct the flag after --, or choose another etcd with --etcd PATH", "etcd wouldn't start: %v", err)
+			c.refuseHere("correct the flag after --, or choose another etcd with --etcd PATH; put flags of etcdops, such as --dry-run, before --", "etcd wouldn't start: %v", err)
 		}
 	}
 	for _, flag := range slices.Sorted(maps.Keys(promote.NotForMembers)) {
