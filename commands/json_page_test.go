@@ -19,6 +19,7 @@ import (
 const jsonPageFile = "docs/reference/json.md"
 
 // pageValues has the const blocks of each set of values in docs/reference/json.md: a package, and one constant of each block.
+// The names of the sets are also in testdata/released.txt.
 var pageValues = map[string][]string{
 	"member status":  {"discover/member", "Healthy"},
 	"problem":        {"discover/health", "Stopped", "Split"},
@@ -136,20 +137,27 @@ func printedKeys(t *testing.T) surface {
 
 // docs/reference/json.md has exactly the values of the constants.
 func TestJSONPageHasAllValues(t *testing.T) {
-	page, code, declared, documented := readJSONPage(t), parseProduct(t), surface{}, surface{}
-	for set, blocks := range pageValues {
-		for _, constant := range blocks[1:] {
-			for _, value := range code.in(blocks[0]).constBlock(constant) {
-				declared.add("%s = %s", set, value)
-			}
-		}
+	page, declared, documented := readJSONPage(t), surface{}, surface{}
+	declared.addPageValues(parseProduct(t))
+	for set := range pageValues {
 		for _, row := range page[set] {
 			for _, value := range inBackticks(row[0]) {
-				documented.add("%s = %s", set, value)
+				documented.add("value of %s = %s", set, value)
 			}
 		}
 	}
 	compareWithPage(t, jsonPageFile, declared, documented)
+}
+
+// addPageValues adds the values that the code declares for each set in pageValues.
+func (s surface) addPageValues(code source) {
+	for set, blocks := range pageValues {
+		for _, constant := range blocks[1:] {
+			for _, value := range code.in(blocks[0]).constBlock(constant) {
+				s.add("value of %s = %s", set, value)
+			}
+		}
+	}
 }
 
 func compareWithPage(t *testing.T, file string, code, page surface) {

@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// fixedValues lists the JSON fields that have a fixed set of values. Each set is a const block,
-// identified by its package and one of its constants.
+// fixedValues lists the JSON fields whose values the releases before 1.0.0 recorded. Each set is a const block,
+// identified by its package and one of its constants. A new set belongs in pageValues.
 var fixedValues = []struct{ field, pkg, constant string }{
 	{"proxy discover .peers[].state", "discover", "PeerAnswered"},
 	{"proxy discover .sources[].dns[].records[].state", "discover", "RecordUsed"},

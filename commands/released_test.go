@@ -54,6 +54,7 @@ func TestReleased(t *testing.T) {
 	s.addSettings(t, root, code)
 	s.addDocuments(t)
 	s.addFixedValues(code)
+	s.addPageValues(code)
 	s.addProxy(t, code)
 
 	for line := range strings.Lines(string(text)) {
