@@ -66,8 +66,9 @@ func TestReleasedJournals(t *testing.T) {
 		"056e7863-failed/etcdops/promotion.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 		"0f07a4c5-failed/etcdops/promotion.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 
-		"7c1f8e5-demoted.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member leaving left",
-		updated:                   "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
+		"e041bca5-promoted.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
+		"7c1f8e5-demoted.journal":   "planned planned planned learner learner maybe-voter voter voter finishing finishing member leaving left",
+		updated:                     "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
 	} {
 		flags := 2
 		if name == updated {
@@ -124,6 +125,14 @@ func TestReleasedHosts(t *testing.T) {
 	plan := openDir(t, dir).State().Plan
 	if want := (Hosts{"m2": {Local: "127.0.1.1", External: "10.0.0.2"}}); !reflect.DeepEqual(plan.Hosts, want) {
 		t.Errorf("got %v, want %v", plan.Hosts, want)
+	}
+}
+
+// The promoted member was restarted with "member start --etcd embedded".
+func TestReleasedServiceEtcd(t *testing.T) {
+	dir, _ := cutJournal(t, "e041bca5-promoted.journal", 11)
+	if got := openDir(t, dir).State().Plan.ServiceEtcd; got != "embedded" {
+		t.Errorf("got %q, want embedded", got)
 	}
 }
 
