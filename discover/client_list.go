@@ -1,6 +1,7 @@
 package discover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,11 +9,13 @@ import (
 	"slices"
 	"strings"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
 
@@ -76,4 +79,50 @@ func mayBeElsewhere(members []member.Member, clientURL string) bool {
 		return own == clientURL || member.IsDefaultURL(own) && member.IsDefaultURL(clientURL) && strings.HasSuffix(own, ":"+port)
 	}
 	return member.IsStock(members...) && member.OnlyLocal(members[0].ClientURLs...) && !slices.ContainsFunc(members[0].ClientURLs, isSame)
+}
+
+// isHidden reports whether a good answer has no member list: see member.List.IsHidden.
+func (a *PeerAnswer) isHidden() bool { return a.Members == 0 }
+
+// addMembers adds members to an answer without a member list. If auth is enabled, etcd returns the
+// list only to a logged-in user. In that case, the last known members are used or, if there are
+// none, one member for each client URL that was given.
+func (s *search) addMembers(a *PeerAnswer) {
+	if len(s.known) > 0 {
+		a.ClusterID, a.list = cmp.Or(a.ClusterID, s.known[0].ClusterID), s.known
+		return
+	}
+	for _, clientURL := range s.assumed {
+		a.list = append(a.list, a.unknownMember(clientURL))
+	}
+}
+
+// unknownMember returns a member of the peer's cluster of which only a client URL is known.
+func (a *PeerAnswer) unknownMember(clientURL string) member.Member {
+	_, host, _ := strings.Cut(clientURL, "://")
+	return member.Member{ClusterID: a.ClusterID, Name: host, ClientURLs: []string{clientURL}, ServerName: a.clientName()}
+}
+
+// LastFor is like Last, but logs in if the members only return their list to a user. It doesn't store that list, which
+// is up to date because a login needs a quorum. If it fails, it returns the last list and the error, which is
+// remote.ErrNeedsUser if there is no user.
+func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (member.List, error) {
+	last := f.last.Load()
+	if !last.IsHidden {
+		return last.List, nil
+	} else if login.Name == "" || login.Password == "" {
+		return last.List, remote.ErrNeedsUser
+	}
+	s := newSearch(f.Sources(), last.ClusterID, "the running proxy")
+	s.config.Members.Login = login
+	s.last, s.others, s.given = last.List, last.Others, last.given
+	first, others := last.urls(0, f.UsesFallback())
+	s.ask(ctx, appendNew(first, others...), last.access)
+	if s.found == nil || s.found.isHidden() {
+		failed := s.peers[max(0, slices.IndexFunc(s.peers, func(a PeerAnswer) bool { return errors.Is(a.err, rpctypes.ErrAuthFailed) }))]
+		return last.List, cmp.Or[error](failed.err, &prose.Error{Text: failed.Reason})
+	}
+	list := s.list()
+	s.identify(ctx, list.Fallbacks, nil, true)
+	return list, nil
 }

@@ -28,6 +28,19 @@ type clusterFile struct {
 	Others     []member.Half    `json:"other_halves,omitempty"` // see member.List.Others
 	Members    []member.Member  `json:"members,omitempty"`      // to see who has left while the proxy was down
 	Removed    member.Removed   `json:"removed,omitempty"`
+
+	Earlier [][]member.Member `json:"earlier,omitempty"` // see member.List.Earlier
+}
+
+// members returns the saved members. Files from before 1.0.0 only have their URLs.
+func (f *clusterFile) members() (list []member.Member) {
+	if len(f.Members)+len(f.ClientURLs) > 0 {
+		return f.Members
+	}
+	for _, peerURL := range f.PeerURLs {
+		list = append(list, member.Member{PeerURLs: []string{peerURL}})
+	}
+	return list
 }
 
 // FileReport describes a cluster file.

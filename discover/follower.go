@@ -10,8 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
@@ -41,9 +39,6 @@ type goodList struct {
 	member.List
 	access access
 	given  []string // see search.given
-	// isHidden means that auth is enabled, and etcd didn't return the list. So the members are those
-	// of the last list, or only their endpoints are known.
-	isHidden bool
 }
 
 // ownMember is the member on this machine.
@@ -83,12 +78,13 @@ func NewFollower(config Config) *Follower {
 // third refresh, the new list is used. So a disconnected voter with an old list can't prevent a
 // change, and a voter that is slightly behind only delays the change until the next refresh.
 //
-// A voter that hasn't caught up, or that belongs to another cluster, counts as not answering. If no
-// voter answers, Refresh asks the other members, and then tries the sources.
+// A voter that hasn't caught up, or that belongs to another cluster, counts as not answering. So does one that
+// hides the list, while another one shows it. If no voter answers, Refresh asks the other members, those of earlier
+// lists and this machine's own, and then tries the sources.
 //
-// Members with different lists may be halves of a split cluster: see compareLists. Refresh asks all of them at
+// Members with different lists may be halves of a split cluster: see chooseList. Refresh asks all of them at
 // its first answer and if two voters disagree; otherwise, see suspectTargets. It never
-// moves to another half, until Accept is called. For the members that a recovery has removed, see removed.go.
+// moves to another half, until Accept is called. For outdated lists and recoveries, see earlier.go.
 //
 // After a change, Refresh writes the cluster file; a failed write is only logged. On an error,
 // Refresh returns the last good list, which is empty if there was none. The errors are those of
@@ -100,11 +96,7 @@ func (f *Follower) Refresh(ctx context.Context) (member.List, error) {
 	if err := f.search(ctx, s); err != nil {
 		return f.Last(), err
 	}
-	targets := s.suspectTargets(f.named)
-	if s.isFirst() || s.differs != nil {
-		targets = s.allTargets(f.named)
-	}
-	s.compareLists(ctx, targets)
+	s.review(ctx, f.named, s.isFirst() || s.differs != nil)
 	return f.finish(ctx, s)
 }
 
@@ -122,14 +114,14 @@ func (f *Follower) RefreshAll(ctx context.Context, login remote.Credentials) (me
 	if err != nil && !last.access.isClient {
 		voters, _ := askableURLs(last.Members, true)
 		s.ask(ctx, voters, access{isClient: true})
-		if s.found != nil && s.found.Members > 0 {
+		if s.found != nil && !s.found.isHidden() {
 			s.found.access, s.given, err = last.access, last.given, nil // for the next refresh
 		}
 	}
 	if err != nil {
 		return f.Last(), err
 	}
-	s.compareLists(ctx, s.allTargets(f.named))
+	s.review(ctx, f.named, true)
 	return f.finish(ctx, s)
 }
 
@@ -152,7 +144,8 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 	last := f.last.Load()
 	if own := f.own.Load(); own != nil {
 		s.config.BootstrapWait, s.config.PeerTLS, s.given = -1, cmp.Or(own.peerTLS, s.config.PeerTLS), last.given
-		if len(last.Members) == 0 || last.isHidden {
+		s.ownURLs = appendNew(slices.Clone(own.peerURLs), own.others...)
+		if len(last.Members) == 0 || last.IsHidden {
 			s.ask(ctx, own.peerURLs, access{})
 			if s.found == nil {
 				s.ask(ctx, own.others, access{})
@@ -168,12 +161,15 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 		s.ask(ctx, voters, last.access)
 		switch {
 		case s.found == nil:
-			s.ask(ctx, others, last.access)
-		case f.differed > 0 || !sameMembers(s.found.list, last.Members):
+			s.ask(ctx, appendNew(others, urlsOf(last.access, last.Earlier...)...), last.access)
+		case f.differed > 0, !sameMembers(s.found.list, last.Members), s.found.isHidden() && !last.IsHidden:
 			second, cancel := context.WithTimeout(ctx, othersTimeout)
 			defer cancel()
 			s.ask(second, voters, last.access)
 		}
+	}
+	if s.found == nil {
+		s.ask(ctx, s.ownURLs, access{})
 	}
 	if s.found != nil {
 		if f.Source() == "" {
@@ -265,9 +261,9 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 		s.log.Warn("a quorum of voters has left at once, and gets no requests if it comes back", "removed", names(gone), "members", names(m.Members))
 	}
 	f.failed.Store(nil)
-	f.last.Store(&goodList{m, s.found.access, s.given, s.found.Members == 0})
+	f.last.Store(&goodList{m, s.found.access, s.given})
 	file := clusterFile{PeerURLs: m.PeerURLs, Endpoints: s.given, ClusterID: m.ClusterID, Flags: s.config.canonicalFlags(), Written: m.At, ServerName: s.found.ServerName}
-	file.Members, file.Removed = byID(m.Members), m.Removed
+	file.Members, file.Earlier, file.Removed = byID(m.Members), m.Earlier, m.Removed
 	for _, half := range m.Others {
 		file.Others = append(file.Others, member.Half{Members: half.Members, AskedAt: half.AskedAt})
 	}
@@ -314,31 +310,6 @@ func (f *Follower) Failure() error { return *cmp.Or(f.failed.Load(), new(error))
 func (f *Follower) Source() string {
 	name, _ := f.source.Load().(string)
 	return name
-}
-
-// LastFor is like Last, but logs in if the members only return their list to a user. If that fails,
-// it returns the last list and the error, which is remote.ErrNeedsUser if the user name is empty.
-func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (list member.List, err error) {
-	last := f.last.Load()
-	list = last.List
-	if !last.isHidden {
-		return list, nil
-	} else if login.Name == "" {
-		return list, remote.ErrNeedsUser
-	}
-	first, others := last.urls(0, f.UsesFallback())
-	for _, clientURL := range append(first, others...) {
-		asking, cancel := context.WithTimeout(ctx, membersTimeout)
-		id, members, _, listErr := listMembers(asking, &f.Inspector(login).Access, clientURL, last.access.ServerName, false)
-		cancel()
-		if err = cmp.Or(listErr, remote.CheckCluster(list.ClusterID, id)); err == nil {
-			list.Members = members
-		}
-		if err == nil || errors.Is(err, rpctypes.ErrAuthFailed) {
-			break
-		}
-	}
-	return list, err
 }
 
 // SetOwnMember tells f about the member on this machine. Its peer URLs are asked first while f has no

@@ -17,92 +17,31 @@ const (
 	firstCompareTimeout = 100 * time.Millisecond // at a proxy's start
 )
 
-// target is a URL that can be asked for the member list.
-type target struct {
-	url string
-	access
-}
-
-// witness is a voter that has a leader, and the list that it gave before and after it had served a read. So
-// that list is up to date.
-type witness struct {
-	PeerAnswer
-	self member.Member
-}
-
-// namedURLs returns the URLs of the source that has answered. For the cluster file, it adds those in the flags.
-func (s *search) namedURLs() (named []target) {
-	isFile := usedSource(s.sources) == SourceClusterFile && s.file.Flags == s.config.canonicalFlags()
-	for _, source := range s.sources {
-		isOurs := isFile && !s.isLastResort(source.Name)
-		if source.Name != SourceDefault && source.Name != SourceClusterFile && (source.State == SourceUsed || isOurs) {
-			for _, url := range source.URLs {
-				named = append(named, target{url, source.access})
-			}
-		}
-	}
-	return named
-}
-
-// allTargets returns the named peers and the URLs of all voters, also of removed ones. A member's peer port may
-// be closed to us, so unless clients are waiting for the first list, it is also asked at its client URLs.
-func (s *search) allTargets(named []target) []target {
-	var members []member.Member
-	for _, m := range slices.Concat(s.found.list, s.known) {
-		if !slices.ContainsFunc(members, m.Is) {
-			members = append(members, m)
-		}
-	}
-	if len(members) == 1 { // it has answered
-		members = nil
-	}
-	targets := slices.Concat(named, targetsOf(members, s.found.access), s.otherTargets(), targetsOf(s.last.Removed, s.found.access))
-	if !s.isFirst() && !s.found.isClient {
-		targets = append(targets, targetsOf(members, access{isClient: true})...)
-	}
-	return targets
-}
-
-// suspectTargets returns what a regular refresh has reason to ask, which is usually nothing: the other halves, the
-// named peers if the list has only one voter, and the client URLs of the voters whose peer URLs have just failed.
-func (s *search) suspectTargets(named []target) []target {
-	targets := s.otherTargets()
-	if len(named) > 1 && len(votersOf(s.found.list)) == 1 {
-		return append(targets, named...)
-	}
-	failed := slices.DeleteFunc(slices.Clone(s.found.list), func(m member.Member) bool {
-		return m.IsAt(s.found.URL) || !slices.ContainsFunc(s.peers, func(a PeerAnswer) bool { return a.State == PeerFailed && !a.isClient && m.IsAt(a.URL) })
-	})
-	return append(targets, targetsOf(failed, access{isClient: true})...)
-}
-
-// otherTargets returns the URLs of the known other halves.
-func (s *search) otherTargets() (targets []target) {
-	for _, half := range s.others {
-		targets = slices.Concat(targets, targetsOf(half.Members, s.found.access), targetsOf(half.Members, access{ServerName: s.found.clientName(), isClient: true}))
-	}
-	return targets
-}
-
-func targetsOf(members []member.Member, by access) (targets []target) {
-	voters, _ := askableURLs(members, by.isClient)
-	for _, url := range voters {
-		targets = append(targets, target{url, by})
-	}
-	return targets
-}
-
 // isFirst reports whether this is a proxy's first search.
 func (s *search) isFirst() bool { return len(s.known) == 0 && !s.config.CompareLists }
 
-// compareLists asks for more lists. If these differ, it finds out which are from members that have a leader, and
-// uses such a list. If two of these members don't both list each other, the cluster is split. It then stays with the
-// half that it knows, or else takes the largest, and adds the rest to s.others.
-func (s *search) compareLists(ctx context.Context, targets []target) {
+// compareLists asks for more lists, and uses the best. It returns the answers, beginning with the one that was found before.
+func (s *search) compareLists(ctx context.Context, targets []target) []PeerAnswer {
 	answers := s.withoutOthers(s.askAll(ctx, targets))
-	if !slices.ContainsFunc(answers, func(a PeerAnswer) bool { return !sameMembers(a.list, s.found.list) }) {
-		return
+	lists := where(answers, func(a PeerAnswer) bool { return !a.isHidden() })
+	for _, a := range lists {
+		if s.found.isHidden() && a.isClient { // a peer port may give an outdated list, so that needs a witness
+			s.use(a)
+		}
 	}
+	if len(where(lists, s.agrees)) < len(lists) {
+		s.chooseList(ctx, lists)
+	}
+	return answers
+}
+
+// agrees reports whether an answer has the list that was found.
+func (s *search) agrees(a PeerAnswer) bool { return sameMembers(a.list, s.found.list) }
+
+// chooseList finds out which of the differing lists are from members that have a leader, and uses such a list. If two of
+// these members don't both list each other, the cluster is split. It then stays with the half that it knows, or else
+// takes the largest, and adds the rest to s.others.
+func (s *search) chooseList(ctx context.Context, answers []PeerAnswer) {
 	known := s.known
 	if len(known) == 0 {
 		known = s.found.list
@@ -125,7 +64,8 @@ func (s *search) compareLists(ctx context.Context, targets []target) {
 	}
 	halves := groupHalves(append(ours, witnesses...))
 	slices.SortStableFunc(halves, func(a, b []witness) int {
-		return cmp.Or(s.countKnown(b)-s.countKnown(a), len(votersOf(b[0].list))-len(votersOf(a[0].list)))
+		return cmp.Or(len(s.removedIn(&a[0].PeerAnswer))-len(s.removedIn(&b[0].PeerAnswer)),
+			s.countKnown(b)-s.countKnown(a), len(votersOf(b[0].list))-len(votersOf(a[0].list)))
 	})
 	s.use(halves[0][0].PeerAnswer)
 	for _, half := range halves[1:] {
@@ -171,7 +111,7 @@ func (s *search) askAll(ctx context.Context, targets []target) []PeerAnswer {
 	}
 	all.Wait()
 	return append([]PeerAnswer{*s.found}, slices.DeleteFunc(answers, func(a PeerAnswer) bool {
-		return a.err != nil || a.Members == 0 || a.ClusterID != s.pin
+		return a.err != nil || a.isHidden() || a.ClusterID != s.pin
 	})...)
 }
 
@@ -204,53 +144,6 @@ func (s *search) withoutOthers(answers []PeerAnswer) []PeerAnswer {
 func (a *PeerAnswer) isFrom(half member.Half, ours []member.Member) bool {
 	return !sameMembers(a.list, ours) && slices.ContainsFunc(a.list, half.Has) &&
 		(half.IsAt(a.URL) || len(ours) > 0 && !slices.ContainsFunc(ours, half.Has))
-}
-
-// witnesses returns those of the answers that are from voters with a leader.
-func (s *search) witnesses(ctx context.Context, answers []PeerAnswer) []witness {
-	found := make([]witness, len(answers))
-	var all sync.WaitGroup
-	for n, a := range answers {
-		all.Go(func() { found[n] = witness{a, s.confirm(ctx, a)} })
-	}
-	all.Wait()
-	return slices.DeleteFunc(found, func(w witness) bool { return w.self.ID == 0 })
-}
-
-// confirm returns the voter that has given an answer, if it serves a read and then gives the same list again.
-// Otherwise, it returns the zero value.
-func (s *search) confirm(ctx context.Context, a PeerAnswer) member.Member {
-	voters := votersOf(a.list)
-	advertisers := slices.DeleteFunc(slices.Clone(voters), func(m member.Member) bool { return !m.IsAt(a.URL) })
-	isCertain := len(advertisers) == 1
-	if isCertain {
-		voters = advertisers
-	}
-	if len(voters) != 1 {
-		return member.Member{}
-	}
-	asked := voters[0]
-	if a.isClient { // it may advertise a URL that only works on its own machine
-		asked.ClientURLs = []string{a.URL}
-	}
-	row := s.config.Inspector().Inspect(ctx, []member.Member{asked})[0]
-	if !row.Serves {
-		return member.Member{}
-	}
-	// The only voter in a list may not be the one that gave it: a new member begins with the cluster's first list.
-	// So the voter is asked itself. If auth prevents that, the same host has to do.
-	var again PeerAnswer
-	if !isCertain {
-		again = s.askOne(ctx, row.AnsweredAt, access{ServerName: voters[0].ServerName, isClient: true})
-	}
-	giver, _ := member.HostPort([]string{a.URL})
-	if host, _ := member.HostPort(row.ClientURLs); isCertain || again.Members == 0 && giver == host {
-		again = s.askOne(ctx, a.URL, a.access)
-	}
-	if !sameMembers(again.list, a.list) {
-		return member.Member{}
-	}
-	return voters[0]
 }
 
 // groupHalves puts witnesses that list each other into one group.
@@ -289,6 +182,11 @@ func newHalf(witnesses []witness, ours []member.Member) member.Half {
 		half.AskedAt = appendNew(half.AskedAt, w.URL)
 	}
 	return half
+}
+
+// where returns a copy of a list with only the items that match.
+func where[T any](list []T, matches func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(item T) bool { return !matches(item) })
 }
 
 func votersOf(members []member.Member) []member.Member {

@@ -153,7 +153,7 @@ func (s *search) ask(ctx context.Context, urls []string, by access) {
 }
 
 // record stores a peer's answer with its state, and reports whether it is a good list. The first
-// good list is used.
+// good list is used. An answer without a list only counts if it is the first, and any real list replaces it.
 func (s *search) record(a PeerAnswer) (good bool) {
 	switch ignored := s.whyIgnored(&a); {
 	case a.err != nil:
@@ -171,9 +171,11 @@ func (s *search) record(a PeerAnswer) (good bool) {
 		a.Reason = prose.F("it belongs to another half of the cluster; to follow that half, run: `etcdops proxy accept-cluster %s`", a.ClusterID.String())
 	case len(s.known) > 0 && a.isBehind(s.known):
 		a.State, a.Reason = PeerFailed, "it has not caught up with the cluster yet, so its list is outdated"
-	case s.found == nil:
+	case s.found != nil && a.isHidden():
 		a.State = PeerAnswered
-		if a.Members == 0 {
+	case s.found == nil || s.found.isHidden():
+		a.State = PeerAnswered
+		if a.isHidden() {
 			a.Reason = "it returns the member list only to a logged-in user, so only the URLs that are already known are used"
 		}
 		s.found = &a
@@ -188,7 +190,7 @@ func (s *search) record(a PeerAnswer) (good bool) {
 	}
 	s.log.Debug("peer asked", "peer_url", a.URL, "state", a.State, "reason", a.Reason)
 	*s.answer(a.URL, a.access) = a
-	return a.State == PeerAnswered
+	return a.State == PeerAnswered && (!a.isHidden() || s.found == &a)
 }
 
 // explain wraps a peer's error in one with a text for operators.
@@ -245,25 +247,6 @@ func (s *search) askOne(ctx context.Context, url string, by access) PeerAnswer {
 	}
 	a.Members, a.Took = len(a.list), member.Milliseconds(time.Since(start))
 	return a
-}
-
-// addMembers adds members to an answer without a member list. If auth is enabled, etcd returns the
-// list only to a logged-in user. In that case, the last known members are used or, if there are
-// none, one member for each client URL that was given.
-func (s *search) addMembers(a *PeerAnswer) {
-	if len(s.known) > 0 {
-		a.ClusterID, a.list = cmp.Or(a.ClusterID, s.known[0].ClusterID), s.known
-		return
-	}
-	for _, clientURL := range s.assumed {
-		a.list = append(a.list, a.unknownMember(clientURL))
-	}
-}
-
-// unknownMember returns a member of the peer's cluster of which only a client URL is known.
-func (a *PeerAnswer) unknownMember(clientURL string) member.Member {
-	_, host, _ := strings.Cut(clientURL, "://")
-	return member.Member{ClusterID: a.ClusterID, Name: host, ClientURLs: []string{clientURL}, ServerName: a.clientName()}
 }
 
 func (c Config) peerDialer(by access) remote.Dialer {

@@ -8,22 +8,7 @@ import (
 )
 
 // This file keeps a proxy from returning to the members that a recovery has removed: see member.Removed. Unlike
-// halves.go, it doesn't need both sides to answer at the same time.
-
-// removedAfter returns List.Removed for the list that follows another. It does no I/O.
-func removedAfter(last member.List, next *PeerAnswer) member.Removed {
-	if next.ClusterID != last.ClusterID {
-		return nil
-	}
-	voters := slices.DeleteFunc(slices.Clone(last.Members), func(m member.Member) bool { return m.IsLearner || m.ID == 0 })
-	gone := slices.DeleteFunc(byID(voters), func(m member.Member) bool { return member.HasID(next.list, m.ID) })
-	// Nobody is known to have left if auth hides the list, or if it is an early one from a member that replays its log.
-	isUnknown := next.Members == 0 || len(votersOf(next.list)) == 0 || next.isBehind(last.Members)
-	if isUnknown || len(gone) < member.Quorum(len(voters)) {
-		return last.Removed
-	}
-	return slices.Concat(last.Removed, gone)
-}
+// halves.go, it doesn't need both sides to answer at the same time. earlier.go decides who is banned.
 
 // removedIn returns the removed members that an answer still lists.
 func (s *search) removedIn(a *PeerAnswer) member.Removed {
@@ -42,7 +27,7 @@ func (s *search) isFromSurvivor(a *PeerAnswer) bool {
 // a member also lists them while it replays its log.
 func (s *search) readmit(ctx context.Context, a *PeerAnswer) {
 	back := s.removedIn(a)
-	if len(back) == 0 || !s.isFromSurvivor(a) || s.confirm(ctx, *a).ID == 0 {
+	if len(back) == 0 || !s.isFromSurvivor(a) || len(s.witnesses(ctx, []PeerAnswer{*a})) == 0 {
 		return
 	}
 	s.last.Removed = slices.DeleteFunc(slices.Clone(s.last.Removed), func(m member.Member) bool { return back.Has(m.ID) })
@@ -61,10 +46,4 @@ func (s *search) onlyRemoved() (err error) {
 		}
 	}
 	return err
-}
-
-// withRemoved adds the URLs of the removed members, so that a search that fails can tell whether they answer.
-func withRemoved(urls []string, removed member.Removed, by access) []string {
-	more, _ := askableURLs(removed, by.isClient)
-	return appendNew(slices.Clone(urls), more...)
 }

@@ -27,12 +27,13 @@ type Resolution struct {
 
 	Fallbacks []member.Member `json:"-"` // see member.List
 	removed   member.Removed
+	isHidden  bool
 	firstPeer string // see Precedence
 }
 
 // List returns the member list that was found.
 func (r *Resolution) List() member.List {
-	return member.List{ClusterID: r.ClusterID, Members: r.Members, PeerURLs: r.PeerURLs, Fallbacks: r.Fallbacks, Others: r.Others, Removed: r.removed}
+	return member.List{ClusterID: r.ClusterID, Members: r.Members, PeerURLs: r.PeerURLs, Fallbacks: r.Fallbacks, Others: r.Others, Removed: r.removed, IsHidden: r.isHidden}
 }
 
 // UsedSource returns the name of the source that has found the cluster, or "".
@@ -94,6 +95,7 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 		m := s.list()
 		r.ClusterID, r.Members, r.PeerURLs, r.Clients = m.ClusterID, m.Members, m.PeerURLs, clientURLs(m.Members)
 		r.Fallbacks, r.Others, r.removed = m.Fallbacks, m.Others, m.Removed
+		r.isHidden = m.IsHidden
 		for n, c := range r.Clients {
 			if m.IsInOtherHalf(c.URL) {
 				r.Clients[n].Used, r.Clients[n].Why = false, member.WhyOtherHalf
@@ -156,7 +158,8 @@ type search struct {
 	given       []string        // client URLs from --endpoints or from SRV records
 	assumed     []string        // client URLs that count as the members if etcd returns no list
 	others      []member.Half   // see member.List.Others
-	last        member.List     // the last good list or, unlike known, the saved one; see removed.go
+	last        member.List     // the last good list or, unlike known, the saved one; see earlier.go
+	ownURLs     []string        // the peer URLs from Follower.SetOwnMember
 
 	file     clusterFile
 	filePath string // "" if no data directory is set
@@ -166,6 +169,7 @@ type search struct {
 	peers    []PeerAnswer
 	found    *PeerAnswer   // the peer whose list is used
 	differs  *PeerAnswer   // a peer whose list differs
+	heard    []witness     // all that were found so far
 	waitsFor *WaitingError // set if a source is waiting for a bootstrap
 }
 
@@ -289,10 +293,10 @@ func some[T ~string](list []T) []T {
 }
 
 func (s *search) list() member.List {
-	removed := removedAfter(s.last, s.found)
+	earlier, removed := s.decision()
 	return member.List{
 		ClusterID: s.found.ClusterID, Members: s.found.list, PeerURLs: s.urls(false), At: time.Now(),
-		Fallbacks: s.fallbacks(removed), Others: s.others, Removed: removed,
+		Fallbacks: s.fallbacks(removed), Others: s.others, Earlier: earlier, Removed: removed, IsHidden: s.found.isHidden(),
 	}
 }
 

@@ -127,7 +127,7 @@ func (s *search) planFile(anySet bool) Source {
 		return source
 	}
 	if !s.isAccepting && len(s.known) == 0 { // also with other flags, which are likely after a recovery
-		s.last = member.List{ClusterID: f.ClusterID, Members: f.Members, Removed: f.Removed}
+		s.last = member.List{ClusterID: f.ClusterID, Members: f.Members, Earlier: f.Earlier, Removed: f.Removed}
 	}
 	source.URLs, source.access.ServerName = f.PeerURLs, f.ServerName
 	if len(f.ClientURLs) > 0 {
@@ -180,13 +180,15 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 	start := time.Now()
 	defer func() { source.Took = member.Milliseconds(time.Since(start)) }()
 	var err error
-	var removed member.Removed
+	var unlisted []string
 	s.given, s.assumed = s.config.Endpoints, s.config.Endpoints
 	switch source.Name {
 	case SourceClusterFile:
-		s.given, s.assumed, removed = s.savedEndpoints(), s.file.ClientURLs, s.file.Removed
+		s.given, s.assumed = s.savedEndpoints(), s.file.ClientURLs
+		// The removed members are asked so that a search that fails can tell whether they answer.
+		unlisted = append(urlsOf(source.access, s.file.Earlier...), urlsOf(source.access, s.file.Removed)...)
 		if !s.isAccepting && len(s.known) == 0 {
-			s.others = s.file.Others
+			s.others, s.last.Members = s.file.Others, s.file.members()
 		}
 		// Check the cluster ID, because another cluster may use these addresses now.
 		if s.pin == 0 && s.file.ClusterID != 0 && !s.config.AnyCluster {
@@ -207,7 +209,7 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 		askCtx, cancel := context.WithTimeout(ctx, sourceTimeout)
 		defer cancel()
 		s.trying = source.Name
-		s.ask(askCtx, withRemoved(source.URLs, removed, source.access), source.access)
+		s.ask(askCtx, appendNew(slices.Clone(source.URLs), unlisted...), source.access)
 		s.trying = ""
 		if s.found == nil {
 			causes := make([]prose.Text, len(source.URLs))

@@ -3,7 +3,6 @@ package promote
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"etcdops/discover/clock"
@@ -78,10 +77,9 @@ func (p *Promoter) exitError(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
-	mayBeOwn := func(m member.Member) bool { return m.ID == p.journal.MemberID || m.ID == 0 } // with auth, IDs may be hidden
 	for {
 		list, err := p.Follower.Refresh(ctx)
-		if err == nil && list.ClusterID == p.journal.Plan.ClusterID && len(list.Members) > 0 && !slices.ContainsFunc(list.Members, mayBeOwn) {
+		if err == nil && list.ClusterID == p.journal.Plan.ClusterID && !list.IsHidden && !member.HasID(list.Members, p.journal.MemberID) {
 			return exit.AsRemoved()
 		}
 		if clock.Sleep(ctx, restartPause) != nil {

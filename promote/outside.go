@@ -155,7 +155,7 @@ func (p *Promoter) hasQuorumWithout(ctx context.Context) bool {
 	list, err := p.Follower.RefreshAll(ctx, remote.Credentials{})
 	verdict := health.Judge(new(health.Collector).Collect(ctx, p.Follower.Inspector(remote.Credentials{}), list, health.DepthHeartbeats))
 	own := verdict.Members.ByID(p.journal.MemberID)
-	return err == nil && own != nil && verdict.MayStop(*own).MayStop
+	return err == nil && !list.IsHidden && own != nil && verdict.MayStop(*own).MayStop
 }
 
 // adopt records that the member's etcd is the agent's child from now on. Any other etcd in its data directory

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"etcdops/commands/control"
+	"etcdops/commands/defrag/maintenance"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
@@ -34,7 +35,7 @@ func (h *handlers) serve(ctx context.Context) (stop func(), err error) {
 	mux := http.NewServeMux()
 	control.ReportRoute.Handle(mux, h.report)
 	control.MembersRoute.Handle(mux, h.evidence)
-	control.AllMembersRoute.Handle(mux, h.allMembers)
+	control.AllMembersRoute.Handle(mux, h.evidence)
 	control.MaintenanceRoute("").Handle(mux, h.maintain)
 	control.MeasureRoute(0).Handle(mux, h.measure)
 	control.DiscoveryRoute.Handle(mux, h.discovery)
@@ -102,10 +103,15 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	}
 	inspector := h.follower.Inspector(r.Credentials)
 	inspector.MetricsURLs = r.MetricsURLs
-	report.ListAt, report.Evidence = *status.ListAt, h.collect(ctx, inspector, r.Wanted())
+	evidence, list := h.collect(ctx, inspector, r.Wanted())
+	report.ListAt, report.Evidence = *status.ListAt, evidence
 	status = h.Status()
 	h.addSearchFailure(&report.Evidence)
-	report.AddUse(status.Endpoints)
+	if h.follower.Last().IsHidden && !list.IsHidden {
+		report.AddUseByURL(status.Endpoints, list)
+	} else {
+		report.AddUse(status.Endpoints)
+	}
 	if own := report.Members.ByID(h.promoter.State().MemberID); own != nil && isWithoutEndpoint(&status) {
 		own.Promoting = true // a running proxy reports this itself
 	}
@@ -132,8 +138,9 @@ func (h *handlers) addSearchFailure(e *health.Evidence) {
 }
 
 // collect refreshes the member list and asks the members at the same time, because both are
-// slow if members hang or are far away. If the list has changed, it asks again.
-func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, depth health.Depth) health.Evidence {
+// slow if members hang or are far away. If the list has changed, it asks again. It also returns the list, for which
+// it logs in if necessary. If that fails, the list is unconfirmed, and the rows show why.
+func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, depth health.Depth) (health.Evidence, member.List) {
 	last, wait := h.follower.Last(), refreshWait
 	if depth == health.DepthHeartbeats {
 		wait *= 3
@@ -151,14 +158,16 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 		refreshed <- err
 		done()
 	}()
-	evidence := h.collector.Collect(ctx, inspector, last, depth)
+	list, _ := h.follower.LastFor(ctx, inspector.Login)
+	evidence := h.collector.Collect(ctx, inspector, list, depth)
 	<-refreshing.Done()
-	if now := h.follower.Last(); !reflect.DeepEqual(now.Members, last.Members) || !reflect.DeepEqual(now.Others, last.Others) {
+	if now := h.follower.Last(); !reflect.DeepEqual(now.Members, last.Members) || !reflect.DeepEqual(now.Others, last.Others) || now.IsHidden != last.IsHidden {
 		h.refresh(ctx) // otherwise the proxy would report on the old list
-		return h.collector.Collect(ctx, inspector, now, depth)
+		list, _ = h.follower.LastFor(ctx, inspector.Login)
+		return h.collector.Collect(ctx, inspector, list, depth), list
 	}
 	evidence.OldList = depth != health.DepthStatus && (len(refreshed) == 0 || <-refreshed != nil)
-	return evidence
+	return evidence, list
 }
 
 // measure returns a measurement without members if the agent has found no cluster yet.
@@ -198,4 +207,10 @@ func (h *handlers) discovery(ctx context.Context, _ struct{}) (control.Discovery
 		}
 	}
 	return control.Discover(ctx, h.follower.Sources(), listenURLs)
+}
+
+// maintain makes a call with the proxy's TLS files. A read-only proxy does that too: only root and the agent's own
+// user can ask, and they can read those files.
+func (h *handlers) maintain(ctx context.Context, r maintenance.Request) (maintenance.Answer, error) {
+	return maintenance.Direct{Access: h.follower.Inspector(r.User).Access, List: h.follower.Last()}.Call(ctx, r)
 }

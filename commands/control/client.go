@@ -87,7 +87,7 @@ func (c *Client) Members(ctx context.Context, user remote.Credentials, depth hea
 	return answer, err
 }
 
-// AllMembers is like Members, but the agent also uses the login to get the member list.
+// AllMembers is like Members, but agents up to 1.0.0 only get the member list with the login at this route.
 func (c *Client) AllMembers(ctx context.Context, user remote.Credentials, depth health.Depth, metricsURLs ...string) (*Members, error) {
 	answer, err := AllMembersRoute.call(ctx, c, MembersRequest{Credentials: user, Depth: depth, MetricsURLs: metricsURLs})
 	return answer, c.oldAgent(ctx, err)

@@ -83,7 +83,7 @@ func (r *run) read(ctx context.Context, depth health.Depth) error {
 
 // usable returns the objections that no flag overrides.
 func (c *cluster) usable() error {
-	hidden := c.Members.Voters().Serving().Where(func(m *health.Row) bool { return m.NeedsUser || m.ID == 0 })
+	hidden := c.Members.Voters().Serving().Where(func(m *health.Row) bool { return m.NeedsUser })
 	hasAuth := slices.ContainsFunc(c.Members, func(m health.Row) bool { return m.Auth })
 	switch {
 	case c.Has(health.Split):
@@ -99,6 +99,8 @@ func (c *cluster) usable() error {
 			"no answer from %s, where a defragmentation may be running", plan.MayBeBlocked(c.Verdict).Names("and")))
 	case !c.HasQuorum():
 		return console.MarkRetryable(refusal(seeMembers, "no voter serves"))
+	case c.Evidence().ListUnconfirmed:
+		return console.MarkRetryable(refusal(seeMembers, "no member has returned the member list"))
 	}
 	for _, m := range c.voters() {
 		if m.DBSize == health.DBSizeUnknown { // with auth, it is asked for that after the read

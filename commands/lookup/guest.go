@@ -65,7 +65,7 @@ func (g *guest) Measure(ctx context.Context, login remote.Credentials, d time.Du
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(r.Members, func(m member.Member) bool { return m.ID != 0 }) {
+	if r.List().IsHidden {
 		return nil, console.Fail(console.ExitFailed, errors.New("the member list needs a login"), "add --user NAME, or "+AsRoot)
 	}
 	list := r.List()

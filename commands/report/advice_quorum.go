@@ -70,13 +70,15 @@ func (a *adviser) otherCluster(s plan.Step) words {
 
 // onlyRemoved is for the members that a recovery has removed, if they are back and the survivors aren't.
 func (a *adviser) onlyRemoved(s plan.Step) words {
+	accept := a.forProxy("accept-cluster", a.report.OnlyRemoved.ClusterID.String())
 	switch s.Action {
 	case health.StopMember:
-		return say(prose.F("Stop etcd on %s, and keep it from starting again.%s", machines(s.Members), how("stop it", a.platform.Stop)))
+		return say(prose.F("If %s, stop etcd on %s, and keep it from starting again.%s If nobody did, stop nothing, and only run: `%s`",
+			member.RecoveryCondition, machines(s.Members), how("stop it", a.platform.Stop), accept))
 	case health.Start:
-		return say(prose.F("Start etcd on %s%s", machines(s.Members), a.howToStart()))
+		return say(prose.F("After such a recovery, start etcd on %s%s", machines(s.Members), a.howToStart()))
 	default:
-		return say("If that data is lost, let the removed members run instead, and follow them. They lack all later writes:", a.forProxy("accept-cluster", a.report.OnlyRemoved.ClusterID.String()))
+		return say("If the recovered data is lost, let the removed members run instead, and follow them. They lack all later writes:", accept)
 	}
 }
 

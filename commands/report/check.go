@@ -36,6 +36,9 @@ func (r *Members) Check() error {
 	if r.Limit != health.NoLimit {
 		return console.Permanent(console.FailHintOnly(console.ExitFailed, errors.New(r.Health.String()), lookup.AsRoot))
 	}
+	if r.Health.State == health.Good && r.ListUnconfirmed && r.user != "" {
+		return console.WithReason(console.ReasonCheckFailed, r.unconfirmedFailure("all members are healthy"))
+	}
 	if r.Health.State == health.Good {
 		return nil
 	}
@@ -118,12 +121,8 @@ func (r *Members) toStop(name string) (none health.Row, _ error) {
 		return none, err
 	case r.Limit != health.NoLimit:
 		return none, console.Permanent(console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop. "+r.Health.Limit), lookup.AsRoot))
-	case slices.ContainsFunc(r.Rows(), func(m health.Row) bool { return m.ID == 0 }):
-		err = console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop: the member list needs a login"), "ask with --endpoints and --user")
-		if r.user == "" { // with a user, the list returns with the quorum
-			err = console.Permanent(err)
-		}
-		return none, err
+	case r.ListUnconfirmed, r.OldList && slices.ContainsFunc(r.Rows(), func(m health.Row) bool { return m.NeedsUser }):
+		return none, r.unconfirmedFailure("a member may stop")
 	case len(named) == 0:
 		var words []string
 		for _, m := range r.Rows() {
@@ -134,6 +133,19 @@ func (r *Members) toStop(name string) (none health.Row, _ error) {
 		return none, console.UsageError("use the ID that -o wide shows", "--may-stop: %d members have the name %q", len(named), name)
 	}
 	return named[0], nil
+}
+
+// unconfirmedFailure is the error for a claim that needs the member list, if no member has returned it.
+func (r *Members) unconfirmedFailure(claim string) error {
+	err := fmt.Errorf("can't tell whether %s: the member list needs a login", claim)
+	if r.user != "" { // the list returns with the quorum
+		return console.Fail(console.ExitFailed, err, "a login needs a quorum: ask again with --wait 5m, or ask a member with --endpoints")
+	}
+	err = console.Fail(console.ExitFailed, err, "add --user NAME")
+	if r.ListUnconfirmed { // otherwise, a peer URL may answer again
+		return console.Permanent(err)
+	}
+	return err
 }
 
 // MeasureFailure returns an error if no member could be measured.

@@ -42,7 +42,7 @@ func MeasurePage(p console.Palette, m *health.Measurement) console.Page {
 	page.Tables, page.Verdict = []console.Table{table}, measureVerdict(p, m)
 	page.Healthy = len(m.Findings) == 0 && !slices.ContainsFunc(m.Members, func(row health.MeasuredMember) bool { return !row.Measured })
 	if m.PartialList {
-		page.Note("", "These are the given endpoints, because the member list needs a login. To measure all members, add --user NAME.")
+		page.Note("", "The member list is unconfirmed, because it needs a login. To measure all members, add --user NAME.")
 	}
 	if slices.ContainsFunc(m.Members, func(row health.MeasuredMember) bool { return row.LogWrite != nil || row.DBCommit != nil }) {
 		page.Note("", "Disk times are 99th percentiles, which etcd only records as ranges.")

@@ -46,6 +46,9 @@ type Members struct {
 func NewMembers(answers *lookup.Members, user string, environ []string) *Members {
 	answers.Managed, answers.RenewalRestarts = answers.Platform.ManagesMembers(), answers.Platform.RenewalRestarts()
 	answers.ViaProxy, answers.OwnFailed = answers.HasProxy, answers.OwnFailure != nil
+	if slices.ContainsFunc(answers.Evidence.Members, func(m health.Row) bool { return m.ID == 0 }) {
+		answers.ListUnconfirmed = true // agents up to 1.0.0 don't say so
+	}
 	verdict := health.Judge(answers.Evidence)
 	r := &Members{Members: answers.Members, Health: verdict, Writes: verdict.Writes(), Unchecked: verdict.Unchecked}
 	r.through, r.user, r.restart = answers.Through, user, cmp.Or(answers.Platform, anyPlatform).Restart
@@ -196,9 +199,6 @@ func (r *Members) note(c *console.Console, page *console.Page, members health.Ro
 		if m.Since != nil && c.StdoutWidth == 0 {
 			page.Note(m.Name, "not healthy for "+console.Duration(time.Since(*m.Since)))
 		}
-		if m.ID == 0 {
-			page.Note("", "These are the given endpoints, because the member list needs a login. There may be more members: ask with --endpoints and --user.")
-		}
 		if m.Fallback != "" {
 			page.Note(m.Name, "it answers at "+m.Fallback+", but not at a client URL of its own")
 		}
@@ -206,6 +206,19 @@ func (r *Members) note(c *console.Console, page *console.Page, members health.Ro
 			page.Note(m.Name, "the client URL serves only gRPC, no HTTP (--listen-client-http-urls)")
 		}
 	}
+	page.Note("", r.describeUnconfirmed())
+}
+
+// describeUnconfirmed returns the note for a member list that auth hides, or "". With a Limit, the verdict says that.
+func (r *Members) describeUnconfirmed() prose.Text {
+	if !r.ListUnconfirmed || r.Limit != health.NoLimit {
+		return ""
+	}
+	text := prose.Text("The member list is unconfirmed, because it needs a login.")
+	if r.ViaProxy {
+		text += " With peer URLs in --initial-cluster, the proxy would follow changes of the members."
+	}
+	return text
 }
 
 func noteFallbacks(page *console.Page, urls []string) {

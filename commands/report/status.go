@@ -35,6 +35,8 @@ type Status struct {
 	Unit      string     `json:"unit,omitempty"`      // the systemd service
 	Limited   bool       `json:"limited,omitempty"`   // only the client URL was asked, so there are no counters
 
+	ListUnconfirmed bool `json:"list_unconfirmed,omitempty"` // auth hides the member list from the proxy
+
 	// LendsCertificate means that clients without a certificate get into a cluster that requires one.
 	LendsCertificate bool `json:"lends_certificate,omitempty"`
 
@@ -69,6 +71,7 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 	r.cluster.isReadOnly = r.Status.Mode == "readonly" || agent.ReadOnly
 	r.Health, r.Unchecked, r.Source = r.cluster.Health, r.cluster.Unchecked, r.cluster.Source
 	r.Writes, r.WritesFailSince = r.cluster.Writes, r.cluster.WritesFailSince
+	r.ListUnconfirmed = r.cluster.ListUnconfirmed && !r.Limited
 	r.LendsCertificate = len(r.Status.OpenURLs) > 0 && slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.WantsCertificate })
 	r.Advice = append([]console.Advice{}, r.cluster.Advice...)
 	if !r.Ready && !r.Limited && r.Promotion == "" {

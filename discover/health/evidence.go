@@ -25,6 +25,8 @@ type Evidence struct {
 	Limit   Limit         `json:"-"`
 	OldList bool          `json:"old_list,omitempty"` // the member list couldn't be refreshed for this reading
 
+	ListUnconfirmed bool `json:"list_unconfirmed,omitempty"` // see member.List.IsHidden
+
 	// Wanted is the depth that "members" has asked for. The agent of an earlier release may answer with less.
 	Wanted Depth `json:"-"`
 

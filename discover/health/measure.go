@@ -27,7 +27,7 @@ type Measurement struct {
 	Findings  []Finding        `json:"findings"` // the most serious first
 	Members   []MeasuredMember `json:"members"`  // sorted by name
 
-	PartialList bool `json:"partial_list"` // Members are the given endpoints, because the member list needs a login
+	PartialList bool `json:"partial_list"` // see member.List.IsHidden
 }
 
 // MeasuredMember is a row of a Measurement. Unless Measured is set, it has no figures.
@@ -80,7 +80,7 @@ func (i *Inspector) Measure(ctx context.Context, list member.List, d time.Durati
 	}
 	measurement := compare(all, d)
 	measurement.ClusterID = list.ClusterID
-	measurement.PartialList = slices.ContainsFunc(list.Members, func(m member.Member) bool { return m.ID == 0 })
+	measurement.PartialList = list.IsHidden
 	return measurement, ctx.Err()
 }
 

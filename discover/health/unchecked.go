@@ -24,7 +24,7 @@ const (
 	NotAsked       Gap = "not_asked"         // the depth was DepthStatus
 	NoMetrics      Gap = "links"             // these members don't show their links
 	NoStatus       Gap = "status"            // these members run, but their client URLs only work on their own machines
-	OldList        Gap = "member_list"       // see Evidence.OldList
+	OldList        Gap = "member_list"       // see Evidence.OldList and Evidence.ListUnconfirmed
 	OldLinks       Gap = "recent_links"      // the agent has answered DepthFreshLinks with DepthLinks
 	WhoseData      Gap = "data"              // the alarm CORRUPT doesn't say whose data is wrong
 	NotListened    Gap = "silent_links"      // the depth wasn't DepthHeartbeats, so a link that drops all packets may count as up
@@ -69,7 +69,7 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 		}))
 		add(PeerTrust, members.Where(v.hasUnverifiedPeerCert))
 	}
-	if v.evidence.OldList {
+	if v.evidence.OldList || (v.evidence.ListUnconfirmed && v.evidence.Limit == NoLimit) {
 		add(OldList, v.Members)
 	}
 	if v.Has(Corrupt) && !slices.ContainsFunc(v.Members, func(m Row) bool { return v.hasWrongData(&m) }) {
@@ -121,6 +121,9 @@ func (v *Verdict) describeGap(code Gap, members Rows) string {
 	case NoStatus:
 		return "the data and the links of " + names + ", which this machine can't ask"
 	case OldList:
+		if v.evidence.ListUnconfirmed {
+			return "whether the cluster has other members"
+		}
 		return "whether members were added or removed, because the list can't be refreshed"
 	case OldLinks:
 		return "whether links or peer certificates changed in the last five seconds, because the proxy runs an earlier version"

@@ -1,6 +1,8 @@
 package health
 
 import (
+	"slices"
+
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 )
@@ -10,6 +12,22 @@ import (
 func (e *Evidence) AddUse(endpoints []member.Endpoint) {
 	for n := range e.Members {
 		e.Members[n].addUse(endpoints)
+	}
+}
+
+// AddUseByURL is like AddUse, for a list that auth hides from the proxy. The proxy's IDs are then missing or outdated.
+func (e *Evidence) AddUseByURL(endpoints []member.Endpoint, list member.List) {
+	endpoints, all := slices.Clone(endpoints), slices.Concat(list.Members, list.Fallbacks)
+	for n, endpoint := range endpoints {
+		if i := slices.IndexFunc(all, func(m member.Member) bool { return m.IsAt(endpoint.URL) }); i >= 0 {
+			endpoints[n].MemberID = all[i].ID
+		}
+	}
+	e.AddUse(endpoints)
+	for n, m := range e.Members {
+		if !m.Used && !slices.ContainsFunc(endpoints, func(e member.Endpoint) bool { return e.MemberID == m.ID }) {
+			e.Members[n].Why = "not in the proxy's list, because the member list needs a login; with peer URLs in --initial-cluster, the proxy would follow changes"
+		}
 	}
 }
 

@@ -43,6 +43,14 @@ type List struct {
 	// If the member behind it is unknown, its ID is 0 and its name is the address.
 	Fallbacks []Member
 
+	// IsHidden means that auth is enabled, and etcd has answered without a list. Members are then those of the last list,
+	// or only their endpoints are known. They get requests, but nobody has confirmed that they are the members.
+	IsHidden bool
+
+	// Earlier are lists before this one, oldest first, while it is undecided whether this one is outdated or follows a
+	// recovery. Their members are still asked for the list.
+	Earlier [][]Member
+
 	// Others are the other halves of a split cluster. Their members get no requests, even if they are in the list.
 	Others []Half
 	// Removed get no requests, at whichever URL they answer.

@@ -33,13 +33,17 @@ type OnlyRemovedError struct {
 }
 
 func (e *OnlyRemovedError) Error() string {
-	return "only removed members answer (" + series(e.Removed) + "), and they lack the later writes"
+	return "only removed members answer (" + series(e.Removed) + "), and the proxy refuses them"
 }
+
+// RecoveryCondition begins the advice to stop removed members. A ban that 1.0.0 has saved may concern the living members,
+// and only the operator can tell.
+const RecoveryCondition prose.Text = "somebody ran member recover, --force-new-cluster or k3s's --cluster-reset"
 
 // Hint says what to do. flags select the proxy, and are "" or begin with a space.
 func (e *OnlyRemovedError) Hint(flags string) prose.Text {
-	return prose.F("stop etcd on %s, and start it on %s; only if that data is lost, follow the removed members: `etcdops proxy accept-cluster %s%s`",
-		series(e.Removed), series(e.Survivors), e.ClusterID, flags)
+	return prose.F("if %s, stop etcd on %s, and start it on %s; if nobody did, or if the recovered data is lost, follow the members that answer: `etcdops proxy accept-cluster %s%s`",
+		RecoveryCondition, series(e.Removed), series(e.Survivors), e.ClusterID, flags)
 }
 
 func series(members []Member) string {

@@ -1,0 +1,224 @@
+package discover
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"etcdops/discover/member"
+	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/life"
+)
+
+var seeds = flag.Int("seeds", 300, "TestLives plays `N` seeds")
+
+// maxRefreshes is how many refreshes a proxy may need after a step: one for each voter, and those that end with ErrDisagree.
+const maxRefreshes = life.Machines + disagreeLimit
+
+// TestLives plays random lives of a cluster whose members replay their whole log at each start, as etcd 3.5 does before
+// its first snapshot. To repeat one: go test ./discover -run 'TestLives/^17$'.
+func TestLives(t *testing.T) {
+	for seed := 1; seed <= *seeds; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				plan := life.New(seed, 1, 25)
+				l := &fakeLife{t: t, fakeSite: newFakeSite(t), random: rand.New(rand.NewPCG(uint64(seed), 1))}
+				l.configure(plan.Proxies[0])
+				for _, step := range plan.Steps {
+					t.Log(step)
+					l.play(step)
+					l.await(step, step.Duties[0])
+				}
+			})
+		})
+	}
+}
+
+// fakeLife plays a life.Life with one proxy.
+type fakeLife struct {
+	*fakeSite
+	t       *testing.T
+	random  *rand.Rand
+	history [][]member.Member                    // all lists in the living cluster's log
+	logs    [life.Machines + 1][][]member.Member // those that each machine has
+	config  Config
+	proxy   *Follower // nil while it is off
+}
+
+func (l *fakeLife) configure(p life.Proxy) {
+	host := []string{"m", "m", "alias"}[l.random.IntN(3)]
+	var peerURLs []string
+	for _, machine := range p.Named {
+		if p.ByClient {
+			l.config.Endpoints = append(l.config.Endpoints, fmt.Sprintf("http://%s%d:2379", host, machine))
+		} else {
+			peerURLs = append(peerURLs, fmt.Sprintf("http://%s%d:2380", host, machine))
+		}
+	}
+	l.config.InitialCluster, l.config.DataDir = strings.Join(peerURLs, ","), l.t.TempDir()
+	l.t.Log(l.config.canonicalFlags())
+}
+
+func clusterIDOf(c life.Cluster) member.ClusterID { return member.ClusterID(1000 + c.Token) }
+
+func entriesOf(c life.Cluster) (list []member.Member) {
+	for _, m := range c.Members {
+		list = append(list, entryOf(m))
+	}
+	return list
+}
+
+func turnOff(e *fakeEtcd) { e.isOn, e.isReady, e.hasQuorum = false, false, false }
+
+func (l *fakeLife) play(step life.Step) {
+	list := entriesOf(step.Cluster)
+	switch step.Action {
+	case life.ProxyOn:
+		l.proxy = NewFollower(l.config)
+	case life.ProxyOff:
+		l.proxy = nil
+	case life.Found, life.Restore:
+		for machine := range l.logs {
+			l.change(turnOff, machine)
+		}
+		l.history = [][]member.Member{unstarted(list, 0), list}
+	case life.Join:
+		l.history = append(l.history, unstarted(list, len(list)-1))
+		l.logs[step.On[0]] = slices.Clone(l.history)
+		l.change(func(e *fakeEtcd) { *e = fakeEtcd{id: list[len(list)-1].ID, clusterID: clusterIDOf(step.Cluster)} }, step.On...)
+		l.replay(step.On...)
+		l.history = append(l.history, list)
+	case life.Promote:
+		l.history = append(l.history, list)
+	case life.Remove:
+		l.history = append(l.history, list)
+		if l.etcd(step.On[0]).isOn && l.oneIn(2) { // it has applied its own removal
+			l.logs[step.On[0]] = slices.Clone(l.history)
+		}
+		l.change(turnOff, step.On...)
+	case life.Kill:
+		l.change(turnOff, step.On...)
+	case life.Recover:
+		l.history = append(l.history, list)
+		l.logs[step.On[0]] = slices.Clone(l.history)
+		l.replay(step.On...)
+	case life.Start, life.Boot: // the worst case is a retired machine that nobody tells to exit
+		l.replay(step.On...)
+	case life.Return:
+		l.replay(step.On...)
+		l.change(func(e *fakeEtcd) { e.isReady, e.hasQuorum = true, true }, step.On...)
+	case life.SetAuth:
+	}
+	l.replicate(step.Cluster)
+}
+
+// unstarted returns a list as it was before the members from an index on had published their client URLs.
+func unstarted(list []member.Member, from int) []member.Member {
+	list = slices.Clone(list)
+	for n := from; n < len(list); n++ {
+		list[n].ClientURLs = nil
+	}
+	return list
+}
+
+// replay starts machines, which show some lists of their logs, and then the last. Meanwhile, the proxy may refresh and restart.
+func (l *fakeLife) replay(machines ...int) {
+	for _, machine := range machines {
+		log := l.logs[machine]
+		for n, list := range log {
+			l.change(func(e *fakeEtcd) { e.isOn, e.list = true, list }, machine)
+			if l.proxy != nil && (l.oneIn(len(log)) || n == 1 && l.oneIn(2)) {
+				l.t.Logf("  m%d replays %s", machine, names(list))
+				l.refresh()
+				if l.oneIn(4) {
+					l.t.Log("  the proxy restarts")
+					l.proxy = NewFollower(l.config)
+				}
+			}
+		}
+	}
+}
+
+// replicate lets the running members catch up, if they have a quorum.
+func (l *fakeLife) replicate(c life.Cluster) {
+	for _, m := range c.Members {
+		if !m.IsRunning || c.Serving() == nil {
+			l.change(func(e *fakeEtcd) { e.hasQuorum = false }, m.Machine)
+			continue
+		}
+		l.logs[m.Machine] = slices.Clone(l.history)
+		l.change(func(e *fakeEtcd) {
+			*e = fakeEtcd{id: member.MemberID(m.ID), clusterID: clusterIDOf(c), list: entriesOf(c), isOn: true, isReady: true, hasQuorum: true, hasAuth: c.HasAuth}
+		}, m.Machine)
+	}
+}
+
+func (l *fakeLife) oneIn(n int) bool { return l.random.IntN(n) == 0 }
+
+func (l *fakeLife) refresh() error {
+	list, err := l.proxy.Refresh(l.t.Context())
+	l.t.Logf("    has [%s], bans [%s], error: %.100v", names(list.Members), names(list.Removed), err)
+	return err
+}
+
+// await refreshes until the proxy does its duty.
+func (l *fakeLife) await(step life.Step, duty life.Duty) {
+	if l.proxy == nil {
+		return
+	}
+	var err error
+	for range maxRefreshes {
+		err = l.refresh()
+		if l.sendsTo(duty.Avoids) {
+			l.t.Fatal("the proxy uses the old half")
+		}
+		if !duty.Serves {
+			return
+		}
+		saved, _ := readClusterFile(clusterFilePath(l.config.DataDir))
+		if duty.MayNeedAccept && (saved.ClusterID != clusterIDOf(step.Cluster) || len(saved.Removed.In(entriesOf(step.Cluster))) > 0) {
+			err = l.proxy.Accept(l.t.Context(), clusterIDOf(step.Cluster))
+			l.t.Log("  accept-cluster:", err)
+		}
+		if err = errors.Join(err, l.check(step, duty)); err == nil {
+			return
+		}
+	}
+	l.t.Fatal(err)
+}
+
+// check returns why the proxy doesn't do the duty to serve, or nil.
+func (l *fakeLife) check(step life.Step, duty life.Duty) error {
+	truth := entriesOf(step.Cluster)
+	list, err := l.proxy.LastFor(l.t.Context(), remote.Credentials{})
+	if duty.MayBeHidden && errors.Is(err, remote.ErrNeedsUser) {
+		list, err = l.proxy.LastFor(l.t.Context(), remote.Credentials{Name: "root", Password: "secret"})
+	}
+	switch {
+	case !l.sendsTo(step.Serving()):
+		return errors.New("the proxy uses no living member")
+	case len(list.Removed.In(truth)) > 0:
+		return errors.New("the proxy bans a living member")
+	case err != nil:
+		return err
+	case !sameMembers(list.Members, truth):
+		return fmt.Errorf("the members are %s, not %s", names(truth), names(list.Members))
+	case slices.ContainsFunc(duty.Bans, func(machine int) bool { return !list.Removed.Has(l.etcd(machine).id) }):
+		return fmt.Errorf("the proxy doesn't ban all of %v", duty.Bans)
+	}
+	return nil
+}
+
+// sendsTo reports whether the director would use one of the machines, if no other one served.
+func (l *fakeLife) sendsTo(machines []int) bool {
+	list := l.proxy.Last()
+	return slices.ContainsFunc(clientURLsOf(slices.Concat(votersOf(list.Members), list.Fallbacks)), func(url string) bool {
+		e := l.etcd(machineAt(url))
+		return slices.Contains(machines, machineAt(url)) && e.clusterID == list.ClusterID && !list.Removed.Has(e.id) && !list.IsInOtherHalf(url)
+	})
+}
