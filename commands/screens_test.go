@@ -75,6 +75,12 @@ type screenCluster struct {
 // onPromoted is the cluster whose m3 runs on this machine, in the package's service.
 const onPromoted = "no quorum, on a promoted member"
 
+// These clusters have a special member list.
+const (
+	hiddenList  = "auth hides the member list"
+	onlyRemoved = "only removed members answer"
+)
+
 var clusters = []screenCluster{
 	{"healthy", newMembers(healthy, healthy, healthy)},
 	{"one member down", newMembers(healthy, healthy, down)},
@@ -98,6 +104,8 @@ var clusters = []screenCluster{
 	{"alarm CORRUPT", newMembers(corrupt, corrupt, corrupt)},
 	{"IPv6", newMembers(healthy, on("m2", "https://[2001:db8:85a3:1234:5678:8a2e:370:7334]:2379", healthy), on("m3", "https://[2001:db8:85a3:1234:5678:8a2e:370:7335]:2379", down))},
 	{"long names", newMembers(healthy, healthy, on("etcd-2.etcd-headless.production.svc.cluster.local", "https://etcd-2.etcd-headless.production.svc.cluster.local:2379", down))},
+	{hiddenList, newMembers(needsUser, needsUser, needsUser)},
+	{onlyRemoved, newMembers(down)},
 	{"nothing found", nil},
 }
 
@@ -120,6 +128,11 @@ func newMembers(changes ...func(*health.Row)) (members []health.Row) {
 }
 
 func healthy(m *health.Row) { m.Status = member.Healthy }
+
+func needsUser(m *health.Row) {
+	m.Status, m.Reason, m.DBSize = member.Healthy, remote.ErrNeedsUser.Error(), health.DBSizeUnknown
+	m.Auth, m.NeedsUser, m.Leader = true, true, false
+}
 
 func learner(m *health.Row) {
 	m.Status, m.Role, m.Used, m.Why = member.Healthy, health.RoleLearner, false, "learner: it serves no linearizable reads"
@@ -233,9 +246,17 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 			DataDir: "/var/lib/etcdops", Etcd: []string{"/usr/bin/etcd"}, Backup: "backup",
 		}
 	}
+	var removed *member.OnlyRemovedError
+	if in.name == onlyRemoved {
+		removed = &member.OnlyRemovedError{ClusterID: 0x6f0216a79109344e, Survivors: []member.Member{{Name: "m1"}}, Removed: []member.Member{{Name: "m2"}, {Name: "m3"}}}
+	}
+	source := discover.SourceInitialCluster
+	if in.name == hiddenList {
+		source = discover.SourceEndpoints
+	}
 	return &lookup.Members{Through: through, HasProxy: true, Members: control.Members{
-		Source: discover.SourceInitialCluster, ClusterID: 0x6f0216a79109344e,
-		Evidence: health.Evidence{At: time.Now(), Depth: depth, Members: members, WritesFailSince: &since, Own: own},
+		Source: source, ClusterID: 0x6f0216a79109344e,
+		Evidence: health.Evidence{At: time.Now(), Depth: depth, Members: members, WritesFailSince: &since, Own: own, OnlyRemoved: removed, ListUnconfirmed: in.name == hiddenList},
 		TLSFiles: &remote.TLSFiles{CA: "/etc/etcdops/ca.crt", Cert: "/etc/etcdops/client.crt", Key: "/etc/etcdops/client.key"},
 	}}
 }

@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"etcdops/discover/member"
-	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
 
@@ -117,10 +116,15 @@ func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (membe
 	s.config.Members.Login = login
 	s.last, s.others, s.given = last.List, last.Others, last.given
 	first, others := last.urls(0, f.UsesFallback())
-	s.ask(ctx, appendNew(first, others...), last.access)
+	s.ask(ctx, appendNew(first, slices.Concat(others, last.given)...), last.access)
 	if s.found == nil || s.found.isHidden() {
-		failed := s.peers[max(0, slices.IndexFunc(s.peers, func(a PeerAnswer) bool { return errors.Is(a.err, rpctypes.ErrAuthFailed) }))]
-		return last.List, cmp.Or[error](failed.err, &prose.Error{Text: failed.Reason})
+		err := errors.New("no member has returned it")
+		for _, a := range s.peers {
+			if a.err != nil && !errors.Is(err, rpctypes.ErrAuthFailed) {
+				err = a.err
+			}
+		}
+		return last.List, err
 	}
 	list := s.list()
 	s.identify(ctx, list.Fallbacks, nil, true)

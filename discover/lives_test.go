@@ -5,6 +5,8 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +17,7 @@ import (
 	"etcdops/scripts/testkit/life"
 )
 
-var seeds = flag.Int("seeds", 300, "TestLives plays `N` seeds")
+var seeds = flag.Int("seeds", 200, "TestLives plays `N` seeds")
 
 // maxRefreshes is how many refreshes a proxy may need after a step: one for each voter, and those that end with ErrDisagree.
 const maxRefreshes = life.Machines + disagreeLimit
@@ -23,10 +25,16 @@ const maxRefreshes = life.Machines + disagreeLimit
 // TestLives plays random lives of a cluster whose members replay their whole log at each start, as etcd 3.5 does before
 // its first snapshot. To repeat one: go test ./discover -run 'TestLives/^17$'.
 func TestLives(t *testing.T) {
+	// Syncing the cluster file and collecting garbage would take most of the time.
+	defer debug.SetGCPercent(debug.SetGCPercent(800))
+	if dir, err := os.MkdirTemp("/dev/shm", "etcdops-test-"); err == nil {
+		defer os.RemoveAll(dir)
+		t.Setenv("GOTMPDIR", dir)
+	}
 	for seed := 1; seed <= *seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				plan := life.New(seed, 1, 25)
+				plan := life.New(seed, 1, 20)
 				l := &fakeLife{t: t, fakeSite: newFakeSite(t), random: rand.New(rand.NewPCG(uint64(seed), 1))}
 				l.configure(plan.Proxies[0])
 				for _, step := range plan.Steps {

@@ -25,7 +25,7 @@ const retryInterval = time.Second
 // Source finds the cluster's members. discover.Follower implements it.
 type Source interface {
 	// Refresh returns the current members. Its error wraps a *member.WrongClusterError if all
-	// peers that answer belong to another cluster.
+	// peers that answer belong to another cluster. With an error, it returns the last good list.
 	Refresh(ctx context.Context) (member.List, error)
 	// Accept switches to another cluster if a peer of that cluster answers.
 	Accept(ctx context.Context, id member.ClusterID) error
@@ -114,7 +114,10 @@ func (l *MemberList) Refresh(ctx context.Context) (changed bool) {
 		l.notify(fmt.Sprintf("following cluster %s, %s", list.ClusterID, english.Plural(l.Endpoints(), "endpoint", "")))
 		return !reflect.DeepEqual(old.list.Members, list.Members)
 	case old.hasList:
-		age := time.Since(old.list.At).Round(time.Second)
+		if list.At.After(old.list.At) { // a command has refreshed the Source, which may have banned members
+			l.change(func(v *membership) { v.list, v.endpoints = list, l.endpoints(list) })
+		}
+		age := time.Since(l.now.Load().list.At).Round(time.Second)
 		if old.err == nil || (wrongCluster(old.err) == nil) != (wrong == nil) {
 			l.logger.Warn("refresh failed, keeping the last member list", "age", age, "error", err)
 		}

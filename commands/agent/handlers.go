@@ -161,13 +161,19 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 	list, _ := h.follower.LastFor(ctx, inspector.Login)
 	evidence := h.collector.Collect(ctx, inspector, list, depth)
 	<-refreshing.Done()
-	if now := h.follower.Last(); !reflect.DeepEqual(now.Members, last.Members) || !reflect.DeepEqual(now.Others, last.Others) || now.IsHidden != last.IsHidden {
+	if hasChanged(last, h.follower.Last()) {
 		h.refresh(ctx) // otherwise the proxy would report on the old list
 		list, _ = h.follower.LastFor(ctx, inspector.Login)
 		return h.collector.Collect(ctx, inspector, list, depth), list
 	}
 	evidence.OldList = depth != health.DepthStatus && (len(refreshed) == 0 || <-refreshed != nil)
 	return evidence, list
+}
+
+// hasChanged reports whether two lists differ in what the proxy or the judge would do.
+func hasChanged(last, now member.List) bool {
+	return !reflect.DeepEqual(now.Members, last.Members) || !reflect.DeepEqual(now.Others, last.Others) ||
+		len(now.Removed) != len(last.Removed) || now.IsHidden != last.IsHidden
 }
 
 // measure returns a measurement without members if the agent has found no cluster yet.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize/english"
@@ -36,7 +35,7 @@ func (r *Members) Check() error {
 	if r.Limit != health.NoLimit {
 		return console.Permanent(console.FailHintOnly(console.ExitFailed, errors.New(r.Health.String()), lookup.AsRoot))
 	}
-	if r.Health.State == health.Good && r.ListUnconfirmed && r.user != "" {
+	if r.Health.State == health.Good && r.missedList {
 		return console.WithReason(console.ReasonCheckFailed, r.unconfirmedFailure("all members are healthy"))
 	}
 	if r.Health.State == health.Good {
@@ -116,12 +115,14 @@ func (r *Members) toStop(name string) (none health.Row, _ error) {
 	named := r.Rows().Where(func(m *health.Row) bool {
 		return m.Name == name || fmt.Sprintf("%016s", name) == m.ID.String()
 	})
+	isKnownVoter := len(named) == 1 && named[0].ID != 0 && named[0].Role == health.RoleVoter
 	switch err := r.LoginFailure(); {
 	case err != nil:
 		return none, err
 	case r.Limit != health.NoLimit:
 		return none, console.Permanent(console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop. "+r.Health.Limit), lookup.AsRoot))
-	case r.ListUnconfirmed, r.OldList && slices.ContainsFunc(r.Rows(), func(m health.Row) bool { return m.NeedsUser }):
+	case r.missedList && !r.Health.HasQuorum() && isKnownVoter: // the answer is no, whatever the list is
+	case r.ListUnconfirmed, r.OldList && needsUser(r.Rows()):
 		return none, r.unconfirmedFailure("a member may stop")
 	case len(named) == 0:
 		var words []string
@@ -138,7 +139,7 @@ func (r *Members) toStop(name string) (none health.Row, _ error) {
 // unconfirmedFailure is the error for a claim that needs the member list, if no member has returned it.
 func (r *Members) unconfirmedFailure(claim string) error {
 	err := fmt.Errorf("can't tell whether %s: the member list needs a login", claim)
-	if r.user != "" { // the list returns with the quorum
+	if r.user != "" || r.missedList { // the list returns with the quorum
 		return console.Fail(console.ExitFailed, err, "a login needs a quorum: ask again with --wait 5m, or ask a member with --endpoints")
 	}
 	err = console.Fail(console.ExitFailed, err, "add --user NAME")

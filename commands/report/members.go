@@ -38,6 +38,7 @@ type Members struct {
 	through string     // see lookup.Members
 	user    string     // who has logged in, or ""
 
+	missedList bool // the login wasn't refused, but hasn't brought the member list, as without a quorum
 	isReadOnly bool // the verdict is for the users of a read-only proxy
 }
 
@@ -46,11 +47,12 @@ type Members struct {
 func NewMembers(answers *lookup.Members, user string, environ []string) *Members {
 	answers.Managed, answers.RenewalRestarts = answers.Platform.ManagesMembers(), answers.Platform.RenewalRestarts()
 	answers.ViaProxy, answers.OwnFailed = answers.HasProxy, answers.OwnFailure != nil
+	missedList := answers.ListUnconfirmed && answers.Login.Name != "" && !needsUser(answers.Evidence.Members)
 	if slices.ContainsFunc(answers.Evidence.Members, func(m health.Row) bool { return m.ID == 0 }) {
 		answers.ListUnconfirmed = true // agents up to 1.0.0 don't say so
 	}
 	verdict := health.Judge(answers.Evidence)
-	r := &Members{Members: answers.Members, Health: verdict, Writes: verdict.Writes(), Unchecked: verdict.Unchecked}
+	r := &Members{Members: answers.Members, Health: verdict, Writes: verdict.Writes(), Unchecked: verdict.Unchecked, missedList: missedList}
 	r.through, r.user, r.restart = answers.Through, user, cmp.Or(answers.Platform, anyPlatform).Restart
 	r.Members.Members = verdict.Members
 	if answers.File != nil {
@@ -64,6 +66,10 @@ func NewMembers(answers *lookup.Members, user string, environ []string) *Members
 		Blocker: answers.Blocker, ServerName: answers.ServerName, NeedsEndpoints: answers.NeedsEndpoints, LacksEtcdctl: answers.LacksEtcdctl,
 	})
 	return r
+}
+
+func needsUser(rows health.Rows) bool {
+	return slices.ContainsFunc(rows, func(m health.Row) bool { return m.NeedsUser })
 }
 
 // Rows returns the members, sorted by name.
