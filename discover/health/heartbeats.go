@@ -8,7 +8,7 @@ import (
 	"etcdops/discover/member"
 )
 
-// If a link drops all packets, etcd 3.5 and later report it as up until TCP gives up. But each link that a member
+// If a link drops all packets, etcd 3.5 and later may report it as up until TCP gives up. But each link that a member
 // has opened brings it heartbeats at a fixed rate (server/etcdserver/api/rafthttp/stream.go). etcd counts those of
 // all links together, so the count proves that all are alive, or that one isn't.
 

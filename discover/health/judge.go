@@ -343,7 +343,7 @@ func concerned(problems []Problem) (members Rows) {
 	return members
 }
 
-// MayRun reports whether a member must not be treated as lost. A follower's link stays up for minutes after a machine
+// MayRun reports whether a member must not be treated as lost. A follower's link may stay up for minutes after a machine
 // has died, so it only counts if the leader, which knows better, can't be asked.
 func (v *Verdict) MayRun(m *Row) bool {
 	isLeaderHidden := v.Members.Leader() == nil && slices.ContainsFunc(v.Members, func(other Row) bool { return other.Heard })

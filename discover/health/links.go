@@ -148,7 +148,7 @@ func (l *listener) isStarting(m *Row) bool {
 	return last.err != nil || last.Metrics != nil && age < settleTime
 }
 
-// reported returns a member's links as etcd reports them. One that drops all packets stays up for minutes.
+// reported returns a member's links as etcd reports them. One that drops all packets may stay up for minutes.
 func (l *listener) reported(from *Row) []Link {
 	return reportedLinks(from, l.rows, l.latest(from.ID).Metrics)
 }
