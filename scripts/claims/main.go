@@ -25,6 +25,11 @@
 // fails if a step is refused or can't be taken, if a state comes back, if there is no advice although the
 // cluster isn't healthy, or if an acknowledged write is lost without a warning.
 //
+// With -lives, the seeds test how proxies follow the member list. Each is a random life of a cluster without
+// TLS: members join, leave, lose power, and are recovered or restored, while four proxies start and stop.
+// A seed fails if a proxy doesn't do its duty within a minute after a step. Package life has the plans
+// and the duties, and package lives plays them.
+//
 // To read the program, begin with trial.go, or with follow.go. To add a fault, add an entry to faults.go
 // or follow_plan.go. That changes the plans of all seeds.
 package main
@@ -55,7 +60,7 @@ var errFailed = errors.New("failed")
 type options struct {
 	first, seeds, parallel int
 	etcdops, etcds         string
-	follow, verbose        bool
+	follow, lives, verbose bool
 }
 
 // The main goroutine stays on the first thread. So that thread never enters a machine's namespace,
@@ -70,6 +75,7 @@ func main() {
 	flag.StringVar(&opts.etcdops, "etcdops", "", "test the binary at `PATH` (default: build this checkout)")
 	flag.StringVar(&opts.etcds, "etcd", builtIn, "use the etcd binaries `PATH,...` in turn; "+builtIn+` is "etcdops etcd"`)
 	flag.BoolVar(&opts.follow, "follow", false, "follow the advice until the cluster is healthy")
+	flag.BoolVar(&opts.lives, "lives", false, "test that proxies follow the members through random lives of a cluster")
 	flag.BoolVar(&opts.verbose, "v", false, "print the steps and the whole answers, and keep the logs of failed seeds")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -88,6 +94,8 @@ func run(ctx context.Context, opts options) error {
 	switch {
 	case flag.NArg() > 0:
 		return fmt.Errorf("unexpected argument %q", flag.Arg(0))
+	case opts.follow && opts.lives:
+		return errors.New("use either -follow or -lives")
 	case opts.seeds < 1 || opts.parallel < 1 || opts.first < 0:
 		return errors.New("-seeds and -parallel must be greater than zero, and -first must not be negative")
 	}
@@ -98,12 +106,15 @@ func run(ctx context.Context, opts options) error {
 	if err := prepareNamespaces(dir); err != nil {
 		return err
 	}
-	if !opts.follow {
+	if !opts.follow && !opts.lives {
 		return runSeeds(opts, totals, func(seed int) *result { return runSeed(ctx, opts, seed, dir) })
 	}
 	etcds, err := lab.FindEtcds(ctx, opts.etcdCommands())
 	if err != nil {
 		return err
+	}
+	if opts.lives {
+		return runLives(ctx, opts, etcds, dir)
 	}
 	return runSeeds(opts, wayTotals, func(seed int) *way { return followSeed(ctx, opts, etcds, seed, dir) })
 }
