@@ -75,7 +75,21 @@ func (s *search) decision() (earlier [][]member.Member, removed member.Removed) 
 			serving = append(serving, w.self)
 		}
 	}
-	return decide(s.last, s.found.list, serving)
+	earlier, removed = decide(s.last, s.found.list, serving)
+	if len(s.known) == 0 && len(s.sources) > 0 && s.sources[0].State == SourceNotUsed {
+		// The cluster file is for other flags. These may mean a copy of its cluster, so its members must not be asked.
+		for n := range earlier {
+			earlier[n] = withoutURLs(earlier[n])
+		}
+	}
+	return earlier, removed
+}
+
+func withoutURLs(members []member.Member) (list []member.Member) {
+	for _, m := range members {
+		list = append(list, member.Member{ID: m.ID, Name: m.Name, IsLearner: m.IsLearner})
+	}
+	return list
 }
 
 // isUndecided reports whether another witness could change the decision.
@@ -92,7 +106,7 @@ func (s *search) review(ctx context.Context, named []target, asksAll bool) {
 	if asksAll || s.isUndecided() {
 		targets = s.allTargets(named)
 	}
-	answers := s.compareLists(ctx, append(targets, s.unlistedTargets(ctx, named)...))
+	answers := s.compareLists(ctx, slices.Concat(targets, s.unlistedTargets(ctx, named), s.peerTargets()))
 	s.confirmIfUndecided(ctx, where(answers[1:], s.agrees)...)
 
 	// Without a quorum, nobody can confirm a list. A retired machine must not displace the members that are left.

@@ -16,7 +16,9 @@ import (
 func (s *search) fallbacks(removed member.Removed) (list []member.Member) {
 	for _, clientURL := range appendNew(nil, slices.Concat(s.given, clientURLsOf(s.found.list))...) {
 		count := member.Advertisers(s.found.list, clientURL)
-		isExcluded := member.List{Others: s.others}.IsInOtherHalf(clientURL) || count == 0 && member.Advertisers(removed, clientURL) > 0
+		// If the list is hidden, a new member may have a banned one's address. The director tells them apart by their IDs.
+		isBanned := count == 0 && member.Advertisers(removed, clientURL) > 0 && !s.found.isHidden()
+		isExcluded := member.List{Others: s.others}.IsInOtherHalf(clientURL) || isBanned
 		if _, err := member.ParseURL(clientURL); err == nil && count != 1 && !isExcluded {
 			list = append(list, s.found.unknownMember(clientURL))
 		}

@@ -152,16 +152,6 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 			}
 		}
 	}
-	if last.IsHidden && s.found == nil { // the endpoints may only have answered sooner after an outage
-		peerURLs, _ := ParseInitialCluster(s.config.InitialCluster)
-		peers, cancel := context.WithTimeout(ctx, compareTimeout)
-		defer cancel()
-		s.given = last.given
-		s.ask(peers, peerURLs, access{})
-		if s.found != nil {
-			f.source.Store(SourceInitialCluster)
-		}
-	}
 	if len(last.Members) > 0 && s.found == nil {
 		// Only the first search waits for a bootstrap: later, the known members may come back.
 		s.config.BootstrapWait = -1

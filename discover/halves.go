@@ -25,8 +25,9 @@ func (s *search) compareLists(ctx context.Context, targets []target) []PeerAnswe
 	answers := s.withoutOthers(s.askAll(ctx, targets))
 	lists := where(answers, func(a PeerAnswer) bool { return !a.isHidden() })
 	for _, a := range lists {
-		if s.found.isHidden() && a.isClient { // a peer port may give an outdated list, so that needs a witness
-			s.use(a)
+		// A peer port may give an outdated list, so that needs a witness.
+		if s.found.isHidden() && len(s.removedIn(&a)) == 0 && (a.isClient || len(s.witnesses(ctx, []PeerAnswer{a})) > 0) {
+			s.found = &a
 		}
 	}
 	if len(where(lists, s.agrees)) < len(lists) {
@@ -42,7 +43,11 @@ func (s *search) agrees(a PeerAnswer) bool { return sameMembers(a.list, s.found.
 // these members don't both list each other, the cluster is split. It then stays with the half that it knows, or else
 // takes the largest, and adds the rest to s.others.
 func (s *search) chooseList(ctx context.Context, answers []PeerAnswer) {
-	known := s.known
+	last := s.known
+	if len(last) == 0 && usedSource(s.sources) == SourceClusterFile {
+		last = where(s.file.Members, func(m member.Member) bool { return m.ID != 0 })
+	}
+	known := last
 	if len(known) == 0 {
 		known = s.found.list
 	}
@@ -58,7 +63,7 @@ func (s *search) chooseList(ctx context.Context, answers []PeerAnswer) {
 		return
 	}
 	ours := s.witnesses(ctx, usual)
-	if len(ours) == 0 && isMajority(usual, s.known) { // they may be electing a leader
+	if len(ours) == 0 && isMajority(usual, last) { // they may be electing a leader
 		s.use(usual[0])
 		return
 	}

@@ -27,7 +27,7 @@ const maxRefreshes = life.Machines + disagreeLimit
 func TestLives(t *testing.T) {
 	// Syncing the cluster file and collecting garbage would take most of the time.
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
-	if dir, err := os.MkdirTemp("/dev/shm", "etcdops-test-"); err == nil {
+	if dir, err := os.MkdirTemp("/dev/shm", "etcdops-test-"); err == nil { //nolint:usetesting // t.TempDir may be on a disk
 		defer os.RemoveAll(dir)
 		t.Setenv("GOTMPDIR", dir)
 	}
@@ -61,6 +61,9 @@ type fakeLife struct {
 func (l *fakeLife) configure(p life.Proxy) {
 	host := []string{"m", "m", "alias"}[l.random.IntN(3)]
 	var peerURLs []string
+	if p.ByClient && l.oneIn(3) { // another source must do no harm
+		peerURLs = []string{peerURLOf(1)}
+	}
 	for _, machine := range p.Named {
 		if p.ByClient {
 			l.config.Endpoints = append(l.config.Endpoints, fmt.Sprintf("http://%s%d:2379", host, machine))

@@ -129,8 +129,43 @@ func TestSurvivorMustGiveTheListItself(t *testing.T) {
 		s.expect("m3, m4, m5", "")
 		s.show(4, 1, 2, 3)
 		s.expect("m1, m2, m3", "")
+		if s.reads > 0 {
+			s.t.Errorf("%d reads for a list that nobody can confirm", s.reads)
+		}
 		s.serve(3, 4, 5)
 		s.expect("m3, m4, m5", "")
+	})
+}
+
+func TestRestartBesideTheOldHalf(t *testing.T) {
+	runScenario(t, Config{InitialCluster: peerURLOf(2)}, func(s *scenario) {
+		s.serve(1, 2, 3)
+		s.expect("m1, m2, m3", "")
+		s.change(turnOff, 2, 3)
+		s.show(1, 1)
+		s.expect("m1", "")
+		s.serve(1, 2, 3)
+		s.show(1, 1)
+		s.restart()
+		s.expect("m1", "")
+		s.serve(1)
+		s.expect("m1", "m2, m3")
+	})
+}
+
+// m4 has a copy of the cluster, with the same ID.
+func TestOtherFlagsLeaveTheSavedMembers(t *testing.T) {
+	runScenario(t, Config{InitialCluster: peerURLOf(1)}, func(s *scenario) {
+		s.serve(1, 2, 3)
+		s.expect("m1, m2, m3", "")
+		s.config.InitialCluster = peerURLOf(4)
+		s.restart()
+		s.show(4, 4)
+		s.expect("m4", "")
+		s.change(turnOff, 4)
+		if list, err := s.proxy.Refresh(s.t.Context()); err == nil {
+			s.t.Errorf("has returned to %s", names(list.Members))
+		}
 	})
 }
 
@@ -190,6 +225,16 @@ func TestRetiredMachineAndSRVRecords(t *testing.T) {
 	})
 }
 
+func TestRetiredMachineAndEndpoints(t *testing.T) {
+	runScenario(t, Config{InitialCluster: peerURLOf(1), Endpoints: []string{clientURLOf(3)}}, func(s *scenario) {
+		s.show(1, 1, 2)
+		s.serve(3)
+		s.expect("m1, m2", "")
+		s.expect("m1, m2", "")
+		s.expect("m3", "") // it was the turn of m2
+	})
+}
+
 func TestRestoreAfterAllMembersWereReplaced(t *testing.T) {
 	runScenario(t, Config{InitialCluster: "http://m1:2380,http://m4:2380"}, func(s *scenario) {
 		s.serve(1, 2, 3)
@@ -231,6 +276,38 @@ func TestPeerURLsEndAHiddenList(t *testing.T) {
 		s.expect("m1:2379", "")
 		s.closed = nil
 		s.expect("m1, m2", "")
+	})
+}
+
+// The only named peer is retired, and the others' peer ports are closed for a while.
+func TestRetiredPeerEndsNoHiddenList(t *testing.T) {
+	runScenario(t, Config{InitialCluster: peerURLOf(1), Endpoints: []string{clientURLOf(4)}}, func(s *scenario) {
+		s.serve(4, 5)
+		s.expect("m4, m5", "")
+		s.change(enableAuth, 4, 5)
+		s.closed = []string{"m4:2380", "m5:2380"}
+		s.show(1, 1, 2, 3)
+		for range 3 {
+			s.expect("m4, m5", "")
+		}
+		s.closed = nil
+		if s.expect("m4, m5", "").IsHidden {
+			s.t.Error("the list is still unconfirmed")
+		}
+	})
+}
+
+func TestNewMemberAtABannedAddressWithAuth(t *testing.T) {
+	runScenario(t, Config{Endpoints: []string{clientURLOf(1), clientURLOf(2)}}, func(s *scenario) {
+		s.serve(1, 2, 3)
+		s.expect("m1, m2, m3", "")
+		s.change(turnOff, 2, 3)
+		s.serve(1)
+		s.expect("m1", "m2, m3")
+		s.change(enableAuth, 1)
+		if list := s.expect("m1", "m2, m3"); names(list.Fallbacks) != "m2:2379" {
+			s.t.Errorf("the fallbacks are %v", list.Fallbacks)
+		}
 	})
 }
 

@@ -42,8 +42,7 @@ func (s *search) allTargets(named []target) []target {
 	targets := slices.Concat(named, targetsOf(members, s.found.access), s.otherTargets(), targetsOf(s.last.Removed, s.found.access))
 	if s.isUndecided() { // a survivor may only be reachable at a given endpoint
 		earlier, _ := s.decision()
-		targets = slices.Concat(targets, targetsAt(urlsOf(s.found.access, earlier...), s.found.access),
-			targetsAt(s.given, access{ServerName: s.found.clientName(), isClient: true}))
+		targets = slices.Concat(targets, targetsAt(urlsOf(s.found.access, earlier...), s.found.access), s.givenTargets())
 	}
 	if !s.isFirst() && !s.found.isClient {
 		targets = append(targets, targetsOf(members, access{isClient: true})...)
@@ -76,10 +75,26 @@ func (s *search) unlistedTargets(ctx context.Context, named []target) []target {
 		defer cancel()
 		_ = (&search{config: s.config}).readSRV(ctx, &srv) // after an error, it has no URLs
 	}
-	all := slices.Concat(named, targetsAt(srv.URLs, srv.access), targetsAt(s.ownURLs, access{}), targetsAt(urlsOf(s.found.access, s.found.list), s.found.access))
+	all := slices.Concat(named, s.givenTargets(), targetsAt(srv.URLs, srv.access), targetsAt(s.ownURLs, access{}),
+		targetsAt(urlsOf(s.found.access, s.found.list), s.found.access))
 	return slices.DeleteFunc(all, func(t target) bool {
 		return slices.ContainsFunc(votersOf(s.found.list), func(m member.Member) bool { return m.IsAt(t.url) })
 	})
+}
+
+// peerTargets returns the known peer URLs if auth hides the list, and the operator has also named peers. After an outage,
+// an endpoint may have answered before them.
+func (s *search) peerTargets() []target {
+	named, _ := ParseInitialCluster(s.config.InitialCluster)
+	if len(named) == 0 || !s.found.isHidden() {
+		return nil
+	}
+	earlier, _ := s.decision()
+	return targetsAt(append(named, urlsOf(access{}, append(earlier, s.found.list)...)...), access{})
+}
+
+func (s *search) givenTargets() []target {
+	return targetsAt(s.given, access{ServerName: s.found.clientName(), isClient: true})
 }
 
 // otherTargets returns the URLs of the known other halves.

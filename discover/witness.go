@@ -11,7 +11,7 @@ import (
 	"etcdops/discover/remote"
 )
 
-// witness is a voter that has served a read, and has then given the list of this answer. So that list is up to date.
+// witness is a voter that has given the list of this answer before and after it has served a read. So that list is up to date.
 type witness struct {
 	PeerAnswer
 	self member.Member
@@ -47,7 +47,7 @@ func (a *PeerAnswer) witnessURLs() []string {
 	return clientURLsOf(votersOf(a.list))
 }
 
-// confirm returns the voter at a client URL, if it serves a read and then gives the list of an answer. Otherwise, it
+// confirm returns the voter at a client URL, if it is a witness for an answer. Otherwise, it
 // returns the zero value. It uses one connection, because a load balancer would pass a second one to another member.
 func (s *search) confirm(ctx context.Context, a PeerAnswer, clientURL string) (none member.Member) {
 	c, probed, err := s.config.Members.InteractiveDialer(a.list[0].ServerName).Probe(ctx, clientURL)
@@ -55,24 +55,23 @@ func (s *search) confirm(ctx context.Context, a PeerAnswer, clientURL string) (n
 		return none
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, probed.CallsLimit())
+	ctx, cancel := context.WithTimeout(ctx, 2*probed.CallsLimit()) // with auth, each list needs another connection
 	defer cancel()
-	// etcd checks the permission only after it has confirmed the quorum (Range in server/etcdserver/v3_server.go).
-	if _, err := c.Get(clientv3.WithRequireLeader(ctx), "health", clientv3.WithCountOnly()); err != nil && !remote.IsDenied(err) {
-		return none
-	}
 	header, _ := remote.Header(ctx, c) // without one, no voter matches
 	self := where(votersOf(a.list), func(m member.Member) bool { return remote.CheckMember(header, m) == nil })
-	if len(self) != 1 {
+	givesList := func() bool {
+		answer, err := c.MemberList(ctx, clientv3.WithSerializable())
+		if remote.IsDenied(err) {
+			return sameMembers(s.askOne(ctx, a.urlOf(self[0], clientURL), a.access).list, a.list)
+		}
+		return err == nil && sameMembers(member.FromEtcd(a.ClusterID, answer.Members), a.list)
+	}
+	if len(self) != 1 || !givesList() {
 		return none
 	}
-	var again []member.Member
-	if answer, err := c.MemberList(ctx, clientv3.WithSerializable()); err == nil {
-		again = member.FromEtcd(a.ClusterID, answer.Members)
-	} else if remote.IsDenied(err) {
-		again = s.askOne(ctx, a.urlOf(self[0], clientURL), a.access).list
-	}
-	if !sameMembers(again, a.list) {
+	// etcd checks the permission only after it has confirmed the quorum (Range in server/etcdserver/v3_server.go).
+	_, err = c.Get(clientv3.WithRequireLeader(ctx), "health", clientv3.WithCountOnly())
+	if (err != nil && !remote.IsDenied(err)) || !givesList() {
 		return none
 	}
 	return self[0]
