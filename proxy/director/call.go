@@ -128,6 +128,9 @@ func (c *Call) Served(e *Endpoint, now time.Time, latency time.Duration, hasStor
 	}
 	if c.needsLeader() {
 		e.countWrite(now, latency)
+		if e.Status().State == state.Degraded { // it has a quorum again, perhaps after a recovery: see state.RefreshList
+			e.RequestCheck()
+		}
 	} else if c.Shape == policy.KeepAlive && latency < timers.Overdue {
 		c.stuckRenewals.Store(0)
 	}

@@ -82,7 +82,7 @@ func (e *Endpoint) NeedsNoUser(c *socket.Conn, isV3 bool) bool {
 	return c.CertUser && (!isV3 || !e.Status().RefusesNoUser)
 }
 
-// RequestCheck asks for a check, because a connection has failed or a call is overdue.
+// RequestCheck asks for a check, because a connection or a call contradicts the endpoint's state.
 func (e *Endpoint) RequestCheck() { e.d.request(e.d.current(), state.CheckRequested{Endpoint: e.id}) }
 
 // RequestPing asks whether the member still answers, for calls that may rightly wait for hours.

@@ -48,7 +48,7 @@ type (
 		Endpoint ID
 		Since    time.Time
 	}
-	// CheckRequested reports that a call has failed, or still waits. Such checks are rate-limited.
+	// CheckRequested reports that a call has failed, still waits, or has succeeded unexpectedly. Such checks are rate-limited.
 	CheckRequested struct{ Endpoint ID }
 	// CheckNow asks for a check without that limit. The ID 0 means all endpoints.
 	CheckNow struct{ Endpoint ID }

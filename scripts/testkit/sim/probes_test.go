@@ -211,3 +211,20 @@ func TestEvidenceOfClosedConnection(t *testing.T) {
 		}
 	})
 }
+
+// A recovery usually follows a long outage. The proxy must not write there for a whole backoff before it refreshes its list.
+func TestWriteEndsTheBackoff(t *testing.T) {
+	Run(t, Config{}, func(w *World) {
+		w.Crash(w.M3)
+		lost := w.Crash(w.M2)
+		w.Sleep(minute)
+		w.Proxy.CheckMembers() // the next ones follow after at least 20 s
+		w.Sleep(5 * second)
+		lost.End()
+		w.Sleep(8 * second)
+
+		w.Client(GRPC).Put("k").Succeeds()
+		w.Sleep(100 * ms)
+		w.Expect(w.Proxy.Logged("writes work again") == 1, "the proxy hasn't checked the member")
+	})
+}
