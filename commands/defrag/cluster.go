@@ -94,13 +94,13 @@ func (c *cluster) usable() error {
 		return loginFailure(logInHint, maintenance.ErrNotRoot)
 	case len(hidden) > 0:
 		return loginFailure(checkUserHint, fmt.Errorf("%s refuses the user %s: %s", hidden[0].Name, c.user.Name, hidden[0].Reason))
+	case c.Evidence().ListUnconfirmed:
+		return console.MarkRetryable(refusal(seeMembers, "can't get the member list, which needs a login and therefore a quorum"))
 	case len(plan.MayBeBlocked(c.Verdict)) > 0:
 		return console.MarkRetryable(refusal("run this command again when that member serves, or has been stopped",
 			"no answer from %s, where a defragmentation may be running", plan.MayBeBlocked(c.Verdict).Names("and")))
 	case !c.HasQuorum():
 		return console.MarkRetryable(refusal(seeMembers, "no voter serves"))
-	case c.Evidence().ListUnconfirmed:
-		return console.MarkRetryable(refusal(seeMembers, "no member has returned the member list"))
 	}
 	for _, m := range c.voters() {
 		if m.DBSize == health.DBSizeUnknown { // with auth, it is asked for that after the read

@@ -131,12 +131,17 @@ func (r *Members) stopPage(c *console.Console) console.Page {
 	reason := console.Textf(" %s.", r.Stop.Reason)
 	if r.Stop.MayStop {
 		page.Verdict = c.Out.Good.Sprint(r.Stop.Name+" may stop:") + reason
+		used := r.Rows().Serving().Where(func(m *health.Row) bool { return m.Used })
+		if r.ViaProxy && len(used) == 1 && used[0].Name == r.Stop.Name {
+			page.Note("", "But this proxy uses no other member, so requests through it may fail meanwhile. See why: run this command without --may-stop.")
+		}
 		if r.restart != "" {
 			page.Advise("To restart it, on its machine: " + r.restart)
 		}
 		return page
 	}
 	page.Verdict, page.Advice = c.Out.Bad.Sprint(r.Stop.Name+" must not stop:")+reason, r.Advice
+	page.Note("", r.describeUnconfirmed())
 	for _, m := range r.Health.With(health.CutOff) {
 		page.Note(m.Name, m.PeerLinkReason)
 	}
@@ -220,7 +225,7 @@ func (r *Members) describeUnconfirmed() prose.Text {
 	if !r.ListUnconfirmed || r.Limit != health.NoLimit {
 		return ""
 	}
-	text := prose.Text("The member list is unconfirmed, because it needs a login.")
+	text := prose.Text("The member list is unconfirmed, because it needs a login. It may lack members, or name removed ones, which must stay off.")
 	if r.ViaProxy {
 		text += " With peer URLs in --initial-cluster, the proxy would follow changes of the members."
 	}
