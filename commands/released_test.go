@@ -22,7 +22,7 @@ import (
 
 const (
 	releasedFile = "../testdata/released.txt"
-	earlierFile  = "../testdata/released-ba54547.txt" // the lines of ba54547 that aren't in releasedFile
+	earlierFile  = "../testdata/released-ba54547.txt" // the lines of 0.1.0 that aren't in releasedFile
 )
 
 // staysDifferent lists the lines in earlierFile that no longer hold: see 0.2.0 in docs/upgrading.md. It maps the
@@ -93,7 +93,7 @@ func (s surface) checkEarlier(t *testing.T, root *cli.Command) {
 			differs = differs || slices.ContainsFunc(rests, func(rest string) bool { return strings.HasPrefix(line, start+rest) })
 		}
 		if !holds && !differs {
-			t.Errorf("released in ba54547, but missing now: %s", line)
+			t.Errorf("released in 0.1.0, but missing now: %s", line)
 		} else if holds && differs {
 			t.Errorf("works again, so remove it from staysDifferent: %s", line)
 		}

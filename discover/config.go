@@ -52,7 +52,7 @@ type Config struct {
 	// LastEndpoints are like Endpoints, but may be meant for another program. They are only asked if all other sources
 	// have failed, only count for the same cluster, and aren't a flag of the cluster file.
 	LastEndpoints []string
-	// HasLastEndpoints is set even if none of them can be used. 7c1f8e5 saved them as a flag, so a cluster file that was
+	// HasLastEndpoints is set even if none of them can be used. 0.2.0 saved them as a flag, so a cluster file that was
 	// written for the same flags and some endpoints is valid.
 	HasLastEndpoints bool
 	// Expected describes the cluster at InitialCluster and Endpoints, if those include guesses such as localhost. It may be nil.
@@ -131,7 +131,7 @@ func (c Config) canonicalFlags() string {
 	return cmp.Or(strings.Join(flags, " "), "default")
 }
 
-// updateFlags returns the flags of a cluster file as canonicalFlags would write them now. ba54547 kept the
+// updateFlags returns the flags of a cluster file as canonicalFlags would write them now. 0.1.0 kept the
 // capital letters of hosts, which also affected the order of the peers.
 func (c Config) updateFlags(saved string) string {
 	var flags []string

@@ -134,7 +134,7 @@ func (s *search) planFile(anySet bool) Source {
 		// The endpoints come first, because the advertised URLs may never have worked here.
 		source.URLs, source.access.isClient = appendNew(slices.Clone(s.savedEndpoints()), f.ClientURLs...), true
 		if given := s.savedEndpoints(); len(given) > 0 && mayBeElsewhere([]member.Member{{PeerURLs: f.PeerURLs, ClientURLs: f.ClientURLs}}, given[0]) {
-			source.URLs = given // releases up to 0f07a4c5 saved the URLs that member.Member.Endpoint replaces
+			source.URLs = given // releases up to 0.5.0 saved the URLs that member.Member.Endpoint replaces
 		}
 	}
 	source.File = &FileReport{Path: s.filePath, Written: f.Written, Flags: f.Flags, ClusterID: f.ClusterID}

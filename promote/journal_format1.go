@@ -14,7 +14,7 @@ import (
 	"etcdops/promote/etcd"
 )
 
-// Format 1 is the journal of the release ba54547. There, the command ran the promotion and started etcd in
+// Format 1 is the journal of release 0.1.0. There, the command ran the promotion and started etcd in
 // a unit or a session of its own: see outside.go. Such a journal is translated when it is read, and replaced
 // before the first new entry is written.
 
@@ -59,7 +59,7 @@ func (j *journal) translate(plan, entries []byte) error {
 		if err := json.Unmarshal(line, &e); err != nil {
 			return err
 		}
-		if !e.At.IsZero() { // 7c1f8e5 may have added entries of format 2
+		if !e.At.IsZero() { // 0.2.0 may have added entries of format 2
 			j.entries[i].Time = e.At
 		}
 		if e.Facts.MemberID != 0 {
@@ -137,7 +137,7 @@ func (j *journal) translateEntries(sharesPorts bool) {
 	j.entries = entries
 }
 
-// openDone opens the journal of the promotion with which ba54547 made the member whose data is in the
+// openDone opens the journal of the promotion with which 0.1.0 made the member whose data is in the
 // directory. The error is fs.ErrNotExist if there is none.
 func openDone(dataDir string) (*journal, error) {
 	for _, name := range slices.Backward(datadir.DoneJournals(dataDir)) {

@@ -161,7 +161,7 @@ func TestReleasedStaged(t *testing.T) {
 	}
 }
 
-// The member keeps the settings that ba54547 gave it, even if the service doesn't have them.
+// The member keeps the settings that 0.1.0 gave it, even if the service doesn't have them.
 func TestFormat1Variables(t *testing.T) {
 	dir, _ := cutJournal(t, handedOver, 18)
 	before, _ := os.ReadFile(filepath.Join(dir, datadir.StateDir, journalName))
@@ -203,7 +203,7 @@ func TestFormat1Leftover(t *testing.T) {
 	}
 }
 
-// If the operator has started etcd after --stage env, no undo may delete its data, whatever ba54547 did later.
+// If the operator has started etcd after --stage env, no undo may delete its data, whatever 0.1.0 did later.
 func TestFormat1StartedByHand(t *testing.T) {
 	for _, replace := range [][]string{
 		nil,
@@ -231,7 +231,7 @@ func TestFormat1Variants(t *testing.T) {
 		{4, `"voter":false`, `"voter":true`, "", PhasePlanned},
 		{8, `"voter":false`, `"wal_dir":"` + walDir + `"`, `{"at":"2026-12-25T00:00:00Z","step":"undo","event":"begin"}`, PhaseUndoing},
 		{9, "", "", `{"step":"undo","event":"begin"}` + "\n" + `{"step":"undo","event":"revoked"}`, PhaseMaybeVoter},
-		{8, "", "", `{"time":"2026-12-25T00:00:00Z","step":"undo","event":"removed"}`, PhaseUndone}, // added by 7c1f8e5
+		{8, "", "", `{"time":"2026-12-25T00:00:00Z","step":"undo","event":"removed"}`, PhaseUndone}, // added by 0.2.0
 	} {
 		dir, _ := cutJournal(t, handedOver, test.entries, test.old, test.new)
 		if path := filepath.Join(dir, datadir.StateDir, journalName); test.more != "" {

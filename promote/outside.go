@@ -17,7 +17,7 @@ import (
 	"etcdops/promote/etcd"
 )
 
-// Outside says how ba54547 started a member's etcd: in a systemd unit, or else in a session of its own. The
+// Outside says how 0.1.0 started a member's etcd: in a systemd unit, or else in a session of its own. The
 // agent takes the member over as soon as nothing else runs it. It never stops that etcd of its own accord,
 // because an upgrade must not restart a member.
 type Outside struct {
@@ -27,7 +27,7 @@ type Outside struct {
 	SharesPorts bool   `json:"shares_ports"`         // a proxy can listen beside that etcd
 }
 
-// unitDir is where ba54547 wrote units and drop-ins. Tests change it.
+// unitDir is where 0.1.0 wrote units and drop-ins. Tests change it.
 var unitDir = "/etc/systemd/system"
 
 // file returns the file that makes systemd start the etcd at boot.
@@ -122,7 +122,7 @@ func (p *Promoter) InTheWay() *OutsideError {
 	return nil
 }
 
-// stopOutside tells an etcd that ba54547 started to stop, but only for --continue and --abort, and only if
+// stopOutside tells an etcd that 0.1.0 started to stop, but only for --continue and --abort, and only if
 // the agent can start it again and the cluster can do without it in the meantime.
 func (p *Promoter) stopOutside(ctx context.Context) error {
 	var isAsked bool

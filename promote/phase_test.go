@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// history is the entries of a journal, each as "STEP EVENT". Its methods answer as release 7c1f8e5 does,
+// history is the entries of a journal, each as "STEP EVENT". Its methods answer as release 0.2.0 does,
 // which has no phases.
 type history []string
 

@@ -61,7 +61,7 @@ type Plan struct {
 	// when the plan was made. If one of them changes, it overrides the plan.
 	ServiceSettings map[string]string `json:"service_settings,omitempty"`
 	ServiceEtcd     string            `json:"service_etcd,omitempty"` // the last value of Promoter.Etcd; a new one replaces Etcd
-	Outside         *Outside          `json:"outside,omitempty"`      // if ba54547 began the promotion, until the agent starts etcd
+	Outside         *Outside          `json:"outside,omitempty"`      // if 0.1.0 began the promotion, until the agent starts etcd
 }
 
 // Old is a member that the new member replaces.

@@ -168,7 +168,7 @@ func (p *Promoter) storeChanges() {
 		p.Logger.Info("the member's data was restored", "cluster_id", j.Plan.ClusterID, "member_id", j.MemberID)
 		plan.ClusterID = j.Plan.ClusterID
 	}
-	if reflect.DeepEqual(plan, j.stored) || j.isFormat1 { // until the promotion goes on, ba54547 can still read it
+	if reflect.DeepEqual(plan, j.stored) || j.isFormat1 { // until the promotion goes on, 0.1.0 can still read it
 		return
 	}
 	var err error

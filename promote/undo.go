@@ -144,7 +144,7 @@ func (p *Promoter) restoreDirs() error {
 			return err
 		}
 	}
-	if err := dir.Remove(plan.renamed(etcd.MemberDir + ".undone")); err != nil { // from an undo by ba54547
+	if err := dir.Remove(plan.renamed(etcd.MemberDir + ".undone")); err != nil { // from an undo by 0.1.0
 		return err
 	}
 	for _, name := range []string{etcd.MemberDir, datadir.ProxyDir} {

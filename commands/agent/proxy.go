@@ -74,7 +74,7 @@ func (a *agent) listen() error {
 }
 
 // withoutHTTPURLs returns urls without those that match and are only in --listen-client-http-urls. The
-// proxy starts without such URLs, because ba54547 and 7c1f8e5 ignored that flag.
+// proxy starts without such URLs, because 0.1.0 and 0.2.0 ignored that flag.
 func (a *agent) withoutHTTPURLs(urls []url.URL, matches func(url.URL) bool) []url.URL {
 	return slices.DeleteFunc(slices.Clone(urls), func(u url.URL) bool { return !slices.Contains(a.conf.ListenClientURLs, u) && matches(u) })
 }

@@ -11,7 +11,7 @@ import (
 	"etcdops/discover/prose"
 )
 
-// This file reads the answers of agents up to 96824d5e, which have texts where today's have codes. The texts
+// This file reads the answers of agents up to 0.3.0, which have texts where today's have codes. The texts
 // are those of the releases: don't change them with today's wording.
 
 // ErrorCode returns the control.ErrorCode for the text of an error, or "".

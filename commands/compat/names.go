@@ -56,7 +56,7 @@ const (
 	ownTLSHint prose.Text = "set them for `etcdops proxy start`; if auth is enabled, add --user"
 )
 
-// Names contains the former names. All of them are from ba54547.
+// Names contains the former names. All of them are from 0.1.0.
 var Names = []Name{
 	{Switch, "demo", "once", Same, "checks the proxy and exits", ""},
 

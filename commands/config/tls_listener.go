@@ -169,8 +169,8 @@ func (c *Config) selfSigned(secure []url.URL, logger *slog.Logger) (*tls.Certifi
 	return pair, nil
 }
 
-// copyFormerCert copies the certificate of ba54547 from where that release had it, once, because clients trust
-// it. It doesn't replace one that they have seen since: that of 7c1f8e5, or of a member that ba54547 has made.
+// copyFormerCert copies the certificate of 0.1.0 from where that release had it, once, because clients trust
+// it. It doesn't replace one that they have seen since: that of 0.2.0, or of a member that 0.1.0 has made.
 func (c *Config) copyFormerCert(to *datadir.Dir) error {
 	const marker = "moved"
 	from, err := datadir.Open(filepath.Join(c.DataDir, datadir.StateDir, "auto-tls"))

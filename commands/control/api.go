@@ -61,7 +61,7 @@ func ChangeRoute(action Action) Route[ChangeRequest, ChangeAnswer] {
 type MembersRequest struct {
 	remote.Credentials
 	Depth       health.Depth `json:"depth"`
-	Fresh       bool         `json:"fresh,omitempty"`        // with health.DepthLinks, it stands for health.DepthFreshLinks, which 056e7863 would take for DepthStatus
+	Fresh       bool         `json:"fresh,omitempty"`        // with health.DepthLinks, it stands for health.DepthFreshLinks, which 0.4.0 would take for DepthStatus
 	MetricsURLs []string     `json:"metrics_urls,omitempty"` // see health.Inspector
 }
 
@@ -81,7 +81,7 @@ type Members struct {
 	ListAt       time.Time          `json:"list_at"` // when the member list was received
 	RefreshError prose.Text         `json:"refresh_error,omitempty"`
 	Fallbacks    []string           `json:"fallbacks,omitempty"`          // the URLs that the proxy uses instead of the advertised ones
-	TLS          remote.TLSSettings `json:"tls_settings,omitempty"`       // agents up to 0f07a4c5 only send TLSFiles
+	TLS          remote.TLSSettings `json:"tls_settings,omitempty"`       // agents up to 0.5.0 only send TLSFiles
 	TLSFiles     *remote.TLSFiles   `json:"tls_files,omitempty"`          // TLS.Files; nil if they are unknown
 	OwnFailure   *MemberFailure     `json:"own_member_failure,omitempty"` // nil unless the etcd of Own has failed
 	health.Evidence
@@ -93,7 +93,7 @@ const BootstrapWait = 10 * time.Second
 // Discovery is the result of one search for the cluster.
 type Discovery struct {
 	Resolution *discover.Resolution `json:"resolution"`
-	Precedence *discover.Precedence `json:"precedence,omitempty"` // nil if the settings are unknown, as with agents up to 056e7863
+	Precedence *discover.Precedence `json:"precedence,omitempty"` // nil if the settings are unknown, as with agents up to 0.4.0
 	Failure    *console.Failure     `json:"failure,omitempty"`    // if no cluster was found
 }
 
@@ -130,7 +130,7 @@ type State struct {
 	Undoing  bool `json:"undoing,omitempty"` // also during a demotion
 	Demoting bool `json:"demoting,omitempty"`
 
-	// ReopeningPID is PID for the agent of 7c1f8e5, which closes its socket for a moment during a demotion. Otherwise, it is 0.
+	// ReopeningPID is PID for the agent of 0.2.0, which closes its socket for a moment during a demotion. Otherwise, it is 0.
 	ReopeningPID int `json:"-"`
 }
 

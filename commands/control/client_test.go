@@ -76,7 +76,7 @@ func TestRoutesHaveATimeout(t *testing.T) {
 	}
 }
 
-// The agent of release 7c1f8e5 reports no phase.
+// The agent of release 0.2.0 reports no phase.
 func TestStateOfAnOldAgent(t *testing.T) {
 	for answer, want := range map[string]promote.Phase{
 		`{"member":false}`:                            promote.PhaseProxy,

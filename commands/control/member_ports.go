@@ -18,7 +18,7 @@ type MemberPort struct {
 	Address netip.AddrPort `json:"address"` // of the member's socket, so it may be a wildcard
 	At      time.Time      `json:"at"`      // when the member was found
 
-	// The rest is about the member that was last seen there. 056e7863 wrote none of it, and a member may not tell.
+	// The rest is about the member that was last seen there. 0.4.0 wrote none of it, and a member may not tell.
 	ClusterID member.ClusterID `json:"cluster_id,omitzero"`
 	MemberID  member.MemberID  `json:"member_id,omitzero"`
 	PeerURLs  []string         `json:"peer_urls,omitempty"` // only for comparing them with a member list

@@ -12,8 +12,8 @@ import (
 )
 
 // After an upgrade, a command meets the agent of an earlier release until that is restarted. After a
-// roll-back, it is the other way round. 7c1f8e5 has today's requests, except Update, DiscoveryRoute,
-// MeasureRoute and trafficRoute. ba54547 has
+// roll-back, it is the other way round. 0.2.0 has today's requests, except Update, DiscoveryRoute,
+// MeasureRoute and trafficRoute. 0.1.0 has
 // MembersRoute, AcceptRoute and those below.
 
 // OldAgentError means that the running agent doesn't know a request.
@@ -30,7 +30,7 @@ var (
 	statusRoute  = Route[struct{}, admin.Status]{"GET", "/v1/status", quick}
 )
 
-// figures is ba54547's admin.Report. It has other fields for what is called Used today.
+// figures is 0.1.0's admin.Report. It has other fields for what is called Used today.
 type figures struct {
 	Status struct {
 		admin.Status
@@ -44,7 +44,7 @@ type oldEndpoint struct {
 	Healthy bool `json:"healthy"`
 }
 
-// oldReport asks an agent of ba54547 for its report.
+// oldReport asks an agent of 0.1.0 for its report.
 func (c *Client) oldReport(ctx context.Context) (*admin.Report, error) {
 	f, err := figuresRoute.call(ctx, c, struct{}{})
 	if err != nil {
@@ -72,7 +72,7 @@ func translate(answer any) {
 	}
 }
 
-// CanMaintain reports whether the agent has MaintenanceRoute, which releases up to 056e7863 lack.
+// CanMaintain reports whether the agent has MaintenanceRoute, which releases up to 0.4.0 lack.
 func (c *Client) CanMaintain(ctx context.Context) bool {
 	_, err := Route[struct{}, struct{}]{"OPTIONS", MaintenanceRoute("").path, quick}.call(ctx, c, struct{}{})
 	return !errors.Is(err, errUnknownRoute)
@@ -90,7 +90,7 @@ func (c *Client) oldAgent(ctx context.Context, err error) error {
 	return &OldAgentError{report.Status.Version}
 }
 
-// HandleOldCommands answers the commands of ba54547. Its promote would run the steps itself, so its first request
+// HandleOldCommands answers the commands of 0.1.0. Its promote would run the steps itself, so its first request
 // is refused.
 func HandleOldCommands(mux *http.ServeMux, agent admin.Reporter) {
 	statusRoute.Handle(mux, func(context.Context, struct{}) (admin.Status, error) { return agent.Status(), nil })

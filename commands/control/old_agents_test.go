@@ -24,7 +24,7 @@ import (
 	"etcdops/proxy/traffic"
 )
 
-// firstAgent answers like the agent of ba54547, in a new data directory.
+// firstAgent answers like the agent of 0.1.0, in a new data directory.
 func firstAgent(t *testing.T) (dataDir string) {
 	t.Helper()
 	dataDir = t.TempDir()

@@ -29,8 +29,8 @@ type Registration struct {
 	Control          string    `json:"control"` // path of the control socket
 	ListenClientURLs []string  `json:"listen_client_urls"`
 	Started          time.Time `json:"started"`
-	Network          string    `json:"network,omitempty"`   // the network namespace where its addresses are valid; "" if unknown, as with ba54547
-	ReadOnly         bool      `json:"read_only,omitempty"` // for users who can't ask; releases up to 056e7863 don't set it
+	Network          string    `json:"network,omitempty"`   // the network namespace where its addresses are valid; "" if unknown, as with 0.1.0
+	ReadOnly         bool      `json:"read_only,omitempty"` // for users who can't ask; releases up to 0.4.0 don't set it
 
 	ClusterID member.ClusterID `json:"cluster_id,omitempty"` // it can change, so it is announced, but not in the file
 

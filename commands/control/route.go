@@ -14,7 +14,7 @@ import (
 )
 
 // marksField is in the header of requests and answers whose sender knows error codes, and the marks of prose.Text. Releases up to
-// 96824d5e don't.
+// 0.3.0 don't.
 const marksField = "Etcdops-Marks"
 
 // Route is one request, with the types of its body and of its answer.

@@ -159,7 +159,7 @@ func (s *socket) Status(ctx context.Context) (*Status, error) {
 	if err == nil {
 		state, err = client.State(ctx)
 	}
-	if errors.As(err, new(*control.OldAgentError)) { // the agent of ba54547 doesn't know the journal
+	if errors.As(err, new(*control.OldAgentError)) { // the agent of 0.1.0 doesn't know the journal
 		onDisk, _, _ := promote.ReadState(s.agent.DataDir)
 		state, err = &control.State{State: onDisk}, nil
 	}

@@ -11,7 +11,7 @@ import (
 	"etcdops/discover/datadir"
 )
 
-// serviceDataDir is the data directory of the packaged service, and of the unit in ba54547's docs.
+// serviceDataDir is the data directory of the packaged service, and of the unit in 0.1.0's docs.
 const serviceDataDir = "/var/lib/etcdops"
 
 // Machine says where commands look for agents and for etcd. An empty field means nowhere.

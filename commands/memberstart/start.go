@@ -136,7 +136,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 	return m.join(ctx, wasProxy)
 }
 
-// startPromoted runs the agent, which gives etcd the settings of its promotion. Up to 0f07a4c5, this command ran etcd
+// startPromoted runs the agent, which gives etcd the settings of its promotion. Up to 0.5.0, this command ran etcd
 // alone, so it still does with settings that only etcd accepts.
 func (m *starter) startPromoted(ctx context.Context, valuesErr error) error {
 	delete(m.values, "proxy")

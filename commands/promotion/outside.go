@@ -24,9 +24,9 @@ import (
 )
 
 // This file is about members whose etcd isn't the agent's child: the operator has started it after
-// --stage env, or the release ba54547 has.
+// --stage env, or release 0.1.0 has.
 
-// showManualSteps says how to go on after --stage env. Agents up to 0f07a4c5 report neither the owner nor etcdctl's flags.
+// showManualSteps says how to go on after --stage env. Agents up to 0.5.0 report neither the owner nor etcdctl's flags.
 func (cmd *command) showManualSteps(id member.MemberID, variables promote.Variables) {
 	dir, etcdctl := cmd.plan.DataDir, cmp.Or(cmd.preview.Etcdctl, console.Quote("etcdctl", "--endpoints", cmd.preview.Endpoint))
 	if len(cmd.preview.Notes) > 0 { // the variables may have pushed them off the screen

@@ -113,10 +113,10 @@ func simpleResolution(r *discover.Resolution) console.Lines {
 	var sources, files, dns, registered, rest console.Lines
 	all := r.Sources
 	if len(all) > 0 && all[0].Name == discover.SourceClusterFile && (all[0].State == discover.SourceNotSet || all[0].State == discover.SourceNotUsed) {
-		all = slices.Concat(all[1:], all[:1]) // as in ba54547, a file that isn't tried first comes last
+		all = slices.Concat(all[1:], all[:1]) // as in 0.1.0, a file that isn't tried first comes last
 	}
 	for _, s := range all {
-		if s.Name != discover.SourceEndpoints || s.State != discover.SourceNotSet { // ba54547 didn't have this source
+		if s.Name != discover.SourceEndpoints || s.State != discover.SourceNotSet { // 0.1.0 didn't have this source
 			sources.Add("source", s.Name, s.State, s.URLs, took(s.Took), quote.OneLine(s.Reason))
 		}
 		if f := s.File; f != nil {

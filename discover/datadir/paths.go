@@ -51,7 +51,7 @@ const (
 	ClusterFile = "cluster" // in ProxyDir, the last known member list
 )
 
-// DoneJournals returns the names of the files in StateDir that the release ba54547 left after each
+// DoneJournals returns the names of the files in StateDir that release 0.1.0 left after each
 // promotion, the oldest first.
 func DoneJournals(dataDir string) []string {
 	names, _ := fs.Glob(os.DirFS(filepath.Join(dataDir, StateDir)), "promotion-done-*.journal")

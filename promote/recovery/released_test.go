@@ -9,7 +9,7 @@ import (
 	"etcdops/promote/recovery/storage"
 )
 
-// TestReleasedRecovery opens the data of one of two members after 0f07a4c5 has recovered it, and its backup.
+// TestReleasedRecovery opens the data of one of two members after 0.5.0 has recovered it, and its backup.
 func TestReleasedRecovery(t *testing.T) {
 	archive, err := zip.OpenReader("../../testdata/data-dirs/0f07a4c5-recovered.zip")
 	if err != nil {
