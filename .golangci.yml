@@ -54,6 +54,13 @@ linters:
         - pattern: ^(transport\.SelfCert|fileutil\.(TouchDirAll|CreateDirAll|LockFile|TryLockFile|Purge.*))$ # of etcd
           msg: *files
 
+    govet:
+      settings:
+        printf:
+          # vet finds other wrappers of fmt.Sprintf itself, but not function fields, or the
+          # methods of an interface that another package implements.
+          funcs: [Logf, Sayf]
+
     revive:
       rules:
         - name: exported

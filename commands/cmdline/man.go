@@ -13,7 +13,8 @@ func ManPages(program *cli.Command, version, date string) map[string]string {
 	pages := map[string]string{}
 	add := func(usage, command string) {
 		name := strings.Join(strings.Fields(program.Name+" "+command), "-")
-		pages[name+".1"] = roff(".TH %q 1 "+date+" %q\n.SH NAME\n%s \\- %s\n", strings.ToUpper(name), program.Name+" "+version, name, usage) +
+		pages[name+".1"] = roff(".TH %q 1 ", strings.ToUpper(name)) + date +
+			roff(" %q\n.SH NAME\n%s \\- %s\n", program.Name+" "+version, name, usage) +
 			describeAll(program, command).roff()
 	}
 	usage, _, _ := strings.Cut(program.Description, ".")
@@ -81,11 +82,14 @@ func (s section) roff() string {
 }
 
 // roff is like fmt.Sprintf for strings, but escapes the characters that are special in man(7).
-func roff(format string, texts ...string) string {
-	escape := strings.NewReplacer(`\`, `\e`, "-", `\-`, `"`, `\(dq`, "'", `\(aq`, "\n.", "\n\\&.")
-	args := make([]any, len(texts))
-	for i, text := range texts {
-		args[i] = strings.TrimPrefix(escape.Replace("\n"+text), "\n") // the first line may begin with a dot, too
+func roff(format string, args ...any) string {
+	if false {
+		_ = fmt.Sprintf(format, args...) // makes go vet check the formats of the callers
 	}
-	return fmt.Sprintf(strings.ReplaceAll(format, "%q", `"%s"`), args...)
+	escape := strings.NewReplacer(`\`, `\e`, "-", `\-`, `"`, `\(dq`, "'", `\(aq`, "\n.", "\n\\&.")
+	escaped := make([]any, len(args))
+	for i, arg := range args {
+		escaped[i] = strings.TrimPrefix(escape.Replace(fmt.Sprint("\n", arg)), "\n") // the first line may begin with a dot, too
+	}
+	return fmt.Sprintf(strings.ReplaceAll(format, "%q", `"%s"`), escaped...)
 }

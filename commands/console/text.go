@@ -20,6 +20,9 @@ type Text string
 // Textf is like fmt.Sprintf, but escapes the arguments that aren't of type Text. Backticks in the format mark
 // commands for Wrap, as in a prose.Text.
 func Textf(format string, args ...any) Text {
+	if false {
+		_ = fmt.Sprintf(format, args...) // makes go vet check the formats of the callers
+	}
 	escaped := make([]any, len(args))
 	for i, arg := range args {
 		escaped[i] = argument{arg}

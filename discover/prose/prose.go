@@ -31,6 +31,9 @@ func Of(text string) Text { return Text(escape.Replace(text)) }
 
 // F is like fmt.Sprintf. Only the format and arguments of type Text can mark commands.
 func F(format string, args ...any) Text {
+	if false {
+		_ = fmt.Sprintf(format, args...) // makes go vet check the formats of the callers
+	}
 	escaped := make([]any, len(args))
 	for i, arg := range args {
 		escaped[i] = argument{arg}

@@ -41,7 +41,7 @@ func (r *Report) String() string {
 func (r *Report) Consistent() bool { return r.Events > 0 && r.Lost+r.Duplicates == 0 }
 
 func (r *Report) printf(format string, args ...any) {
-	fmt.Fprintf(os.Stderr, time.Now().Format("15:04:05.000000 ")+format+"\n", args...)
+	fmt.Fprintln(os.Stderr, time.Now().Format("15:04:05.000000"), fmt.Sprintf(format, args...))
 }
 
 func (r *Report) request(name string, took time.Duration, err error) {
