@@ -16,6 +16,12 @@ import (
 
 const lookupTimeout = time.Second
 
+// These ask the machine for its names and addresses. Tests change them.
+var (
+	lookupNetIP    = (*net.Resolver).LookupNetIP
+	interfaceAddrs = net.InterfaceAddrs
+)
+
 // Self detects URLs that reach one of our own listeners.
 type Self struct{ Listeners []net.Addr }
 
@@ -56,8 +62,8 @@ func (s *Self) Is(ctx context.Context, u *url.URL) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", u.Hostname())
-	interfaces, _ := net.InterfaceAddrs()
+	ips, _ := lookupNetIP(net.DefaultResolver, ctx, "ip", u.Hostname())
+	interfaces, _ := interfaceAddrs()
 	return reaches(ips, bound, interfaces)
 }
 

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"net/url"
@@ -22,9 +23,6 @@ var interfaces = []net.Addr{
 
 // lookup is a fake name server. Like a real one, it ignores case and a final dot.
 func lookup(host string) []netip.Addr {
-	if ip, err := netip.ParseAddr(host); err == nil {
-		return []netip.Addr{ip}
-	}
 	switch strings.TrimSuffix(strings.ToLower(host), ".") {
 	case "localhost":
 		return []netip.Addr{netip.MustParseAddr("::1"), netip.MustParseAddr("::ffff:127.0.0.1")}
@@ -42,7 +40,21 @@ func lookup(host string) []netip.Addr {
 	return nil
 }
 
+// fakeMachine replaces this machine's addresses and its name server until the test ends.
+func fakeMachine(t *testing.T) {
+	realLookup, realAddrs := lookupNetIP, interfaceAddrs
+	t.Cleanup(func() { lookupNetIP, interfaceAddrs = realLookup, realAddrs })
+	interfaceAddrs = func() ([]net.Addr, error) { return interfaces, nil }
+	lookupNetIP = func(r *net.Resolver, ctx context.Context, network, host string) ([]netip.Addr, error) {
+		if _, err := netip.ParseAddr(host); err == nil {
+			return realLookup(r, ctx, network, host) // it only parses the address
+		}
+		return lookup(host), nil
+	}
+}
+
 func TestSelf(t *testing.T) {
+	fakeMachine(t)
 	for name, c := range map[string]struct {
 		listener net.Addr
 		url      string
@@ -106,11 +118,7 @@ func TestSelf(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, u := Self{[]net.Addr{c.listener}}, parseURL(t, c.url)
-			got := s.Is(t.Context(), u)
-			if u.Scheme != "unix" && u.Scheme != "unixs" {
-				got = reaches(lookup(u.Hostname()), s.boundTo(u.Port()), interfaces)
-			}
-			if got != c.want {
+			if got := s.Is(t.Context(), u); got != c.want {
 				t.Errorf("%s on %s: %v", c.url, c.listener, got)
 			}
 		})
