@@ -1,9 +1,7 @@
 package defrag
 
 import (
-	"flag"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
@@ -11,9 +9,8 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/screentest"
 )
-
-var update = flag.Bool("update", false, "rewrite testdata/screens/defrag.txt")
 
 const mb = 1_000_000
 
@@ -141,12 +138,5 @@ func TestScreens(t *testing.T) {
 		fmt.Fprintf(&got, "== %s\n", test.name)
 		r.showPlan()
 	}
-	if *update {
-		if err := os.WriteFile(path, []byte(got.String()), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if want, err := os.ReadFile(path); err != nil || got.String() != string(want) {
-		t.Errorf("%s differs (%v); run this test with -update, and read the diff:\n%s", path, err, &got)
-	}
+	screentest.Compare(t, path, got.String())
 }

@@ -1,8 +1,6 @@
 package memberrecover
 
 import (
-	"flag"
-	"os"
 	"strings"
 	"testing"
 
@@ -11,9 +9,8 @@ import (
 	"etcdops/discover/member"
 	"etcdops/promote/etcd"
 	"etcdops/promote/recovery"
+	"etcdops/scripts/testkit/screentest"
 )
-
-var update = flag.Bool("update", false, "update the expected screen")
 
 func TestScreen(t *testing.T) {
 	var screen strings.Builder
@@ -34,10 +31,5 @@ func TestScreen(t *testing.T) {
 	d.showResult(plan)
 
 	const path = "../../testdata/screens/recover.txt"
-	if *update {
-		os.WriteFile(path, []byte(screen.String()), 0o644)
-	}
-	if want, err := os.ReadFile(path); string(want) != screen.String() {
-		t.Errorf("%s is out of date (%v): run this test with -update and read the diff", path, err)
-	}
+	screentest.Compare(t, path, screen.String())
 }

@@ -1,9 +1,7 @@
 package smoke
 
 import (
-	"flag"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -14,9 +12,8 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/screentest"
 )
-
-var update = flag.Bool("update", false, "write the screens to testdata/screens")
 
 // answers has the errors that an endpoint returns.
 type answers map[StepName]error
@@ -52,14 +49,7 @@ func TestScreens(t *testing.T) {
 		fmt.Fprintln(&screens)
 	}
 	const file = "../../testdata/screens/smoke-test.txt"
-	if *update {
-		if err := os.WriteFile(file, []byte(screens.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if want, err := os.ReadFile(file); err != nil || string(want) != screens.String() {
-		t.Errorf("%s is out of date (%v): run this test with -update and read the diff", file, err)
-	}
+	screentest.Compare(t, file, screens.String())
 }
 
 func newReport(readOnly bool, endpoints []answers) *Report {

@@ -20,6 +20,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"etcdops/scripts/testkit/screentest"
 )
 
 func described() map[string][]string {
@@ -65,7 +67,7 @@ func TestEveryCallIsClassified(t *testing.T) {
 	}
 }
 
-// TestReadonlyPageIsTheTable checks the table in docs/reference/routing.md. UPDATE_DOCS=1 updates it.
+// TestReadonlyPageIsTheTable checks the table in docs/reference/routing.md. The flag -update writes it.
 func TestReadonlyPageIsTheTable(t *testing.T) {
 	const file, begin, end = "../../docs/reference/routing.md", "<!-- table: made by go test -->\n", "<!-- end of the table -->\n"
 	text, err := os.ReadFile(file)
@@ -73,7 +75,7 @@ func TestReadonlyPageIsTheTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	before, rest, found := strings.Cut(string(text), begin)
-	was, after, ended := strings.Cut(rest, end)
+	_, after, ended := strings.Cut(rest, end)
 	if !found || !ended {
 		t.Fatal("the page has no table")
 	}
@@ -94,15 +96,7 @@ func TestReadonlyPageIsTheTable(t *testing.T) {
 		fmt.Fprintf(&table, "| %s | %s |\n", service, strings.Join(slices.Compact(passing[service]), ", "))
 	}
 	table.WriteString("\n")
-	if was == table.String() {
-		return
-	}
-	if os.Getenv("UPDATE_DOCS") == "" {
-		t.Fatal("the table in docs/reference/routing.md is out of date: run UPDATE_DOCS=1 go test ./proxy/policy")
-	}
-	if err := os.WriteFile(file, []byte(before+begin+table.String()+end+after), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	screentest.Compare(t, file, before+begin+table.String()+end+after)
 }
 
 // TestStatePageIsTheTable checks which calls each row of "State at one member" in docs/reference/routing.md names.

@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"math"
@@ -18,12 +17,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rogpeppe/go-internal/diff"
-
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
+	"etcdops/scripts/testkit/screentest"
 )
 
 // The files in testdata are scripts. Each line is an event; the indented lines below it are the actions that follow, and
@@ -35,8 +33,6 @@ import (
 //	answer m1 check WORD…     ends the member's probe with that question; see results
 //	usage m1 WORD=N…          sets sessions, writes, sent, stored or usual-ms
 //	EVENT m1 [ARGUMENT]       see script.event
-
-var update = flag.Bool("update", false, "write the output into the scripts")
 
 func TestScripts(t *testing.T) {
 	paths, _ := filepath.Glob("testdata/*.txt")
@@ -62,14 +58,7 @@ func TestScripts(t *testing.T) {
 				}
 				got.WriteString(line)
 			}
-			if *update {
-				err = os.WriteFile(path, []byte(got.String()), 0o644)
-			} else if d := diff.Diff(path, want, "got", []byte(got.String())); d != nil {
-				err = errors.New(string(d))
-			}
-			if err != nil {
-				t.Error(err)
-			}
+			screentest.Compare(t, path, got.String())
 		})
 	}
 }
