@@ -193,6 +193,20 @@ func TestFileMeansTheSameToEtcd(t *testing.T) {
 	})
 }
 
+// A promoted member inherits each setting of the proxy that isn't proxyOnly, so etcd must know it.
+func TestOwnOptionsAreProxyOnly(t *testing.T) {
+	// etcd 3.5 has these flags (server/etcdmain/config.go), but the linked etcd no longer does.
+	removed := strings.Fields(`discovery discovery-proxy proxy proxy-dial-timeout proxy-failure-wait
+		proxy-read-timeout proxy-refresh-interval proxy-write-timeout`)
+	linked := etcdFlags(embed.NewConfig())
+	for _, o := range new(Config).options() {
+		inEtcd := linked.Lookup(o.name) != nil || o.name == FileFlag || slices.Contains(removed, o.name)
+		if o.field != nil && !o.proxyOnly && !inEtcd { // those without a field are memberOptions
+			t.Errorf("etcd has no --%s: set proxyOnly in options.go, or list it here if an older etcd has it", o.name)
+		}
+	}
+}
+
 // etcdFlags returns etcd's flags, with the two that server/etcdmain/config.go adds.
 func etcdFlags(conf *embed.Config) *flag.FlagSet {
 	set := flag.NewFlagSet("etcd", flag.ContinueOnError)
