@@ -53,9 +53,15 @@ type source map[string][]*ast.File
 
 func parseProduct(t *testing.T) source {
 	t.Helper()
+	return parseFiles(t, "*.go", slices.Collect(maps.Keys(mayImport))...)
+}
+
+// parseFiles parses those files of the packages whose names match the pattern.
+func parseFiles(t *testing.T, pattern string, packages ...string) source {
+	t.Helper()
 	code := source{}
-	for pkg := range mayImport {
-		paths, _ := filepath.Glob(filepath.Join("..", pkg, "*.go"))
+	for _, pkg := range packages {
+		paths, _ := filepath.Glob(filepath.Join("..", pkg, pattern))
 		for _, path := range paths {
 			if strings.HasSuffix(path, "_test.go") {
 				continue
