@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -135,8 +134,6 @@ func hostOf(t *testing.T, rawURL string) string {
 }
 
 func TestMain(m *testing.M) {
-	// The race detector crashes if two threads run the timers of one synctest bubble (golang/go#78156).
-	runtime.GOMAXPROCS(1)
 	fake.OnlyLoopback()
 	m.Run()
 }
