@@ -8,6 +8,9 @@ import (
 	"etcdops/promote/etcd"
 )
 
+// srvVariable makes etcdctl ignore its endpoints, so it would write to the cluster in that domain instead of the demo's.
+const srvVariable = "ETCDCTL_DISCOVERY_SRV"
+
 // explain prints what to type next.
 func (d *demo) explain() {
 	fmt.Fprintln(d.env.Stdout)
@@ -25,7 +28,7 @@ func (d *demo) explain() {
 // clientCommands returns the commands that write a key.
 func (d *demo) clientCommands() []string {
 	endpoint := d.conf.ListenClientURLs[0].String()
-	if _, err := exec.LookPath("etcdctl"); err == nil {
+	if _, err := exec.LookPath("etcdctl"); err == nil && d.env.Getenv(srvVariable) == "" {
 		return []string{"export ETCDCTL_ENDPOINTS=" + console.Quote(endpoint), "etcdctl put foo bar"}
 	}
 	return []string{programName(d.self) + " etcdctl put foo bar --endpoints " + console.Quote(endpoint)}
