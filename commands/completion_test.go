@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"etcdops/commands/console"
+	"etcdops/scripts/testkit/needs"
 )
 
 func TestComplete(t *testing.T) {
@@ -53,11 +54,7 @@ func TestComplete(t *testing.T) {
 
 // TestCompletionInBash loads the script into a bash without any configuration.
 func TestCompletionInBash(t *testing.T) {
-	bash, err := exec.LookPath("bash")
-	if err != nil {
-		t.Logf("bash isn't available: %v", err)
-		return
-	}
+	bash := needs.Program(t, "bash")
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

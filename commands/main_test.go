@@ -15,6 +15,7 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
+	"etcdops/scripts/testkit/confine"
 	"etcdops/scripts/testkit/watchdog"
 )
 
@@ -22,6 +23,7 @@ import (
 const mainVariable = "COMMANDS_TEST_MAIN"
 
 func TestMain(m *testing.M) {
+	confine.Connections()
 	if os.Getenv(mainVariable) != "" {
 		os.Exit(Main(os.Args, os.Stdin, os.Stdout, os.Stderr))
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"etcdops/scripts/testkit/needs"
 )
 
 var nasty = []string{
@@ -42,12 +44,8 @@ func format(t *testing.T, set []string, name string) string {
 func TestVariablesInShells(t *testing.T) {
 	text := format(t, nasty, FormatShell)
 	for _, shell := range []string{"sh", "bash", "dash"} {
-		path, err := exec.LookPath(shell)
-		if err != nil && shell != "sh" {
-			continue // this shell isn't installed; sh always is
-		}
 		t.Run(shell, func(t *testing.T) {
-			cmd := exec.CommandContext(t.Context(), path, "-euc", text+"exec env -0")
+			cmd := exec.CommandContext(t.Context(), needs.Program(t, shell), "-euc", text+"exec env -0")
 			cmd.Env = []string{"PATH=/usr/bin:/bin", "ETCD_PROXY=on", "ETCD_DISCOVERY=http://x", "HOME=/root"}
 			output, err := cmd.Output()
 			if err != nil {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"etcdops/scripts/testkit/needs"
 	"etcdops/scripts/testkit/watchdog"
 )
 
@@ -191,23 +192,20 @@ func selectParts(rows []row, files []string) (parts []string, minutes int) {
 // gitFiles returns the files of this repository that a git command with -z lists.
 func gitFiles(t *testing.T, args ...string) []string {
 	t.Helper()
-	git := exec.CommandContext(t.Context(), "git", args...)
+	git := exec.CommandContext(t.Context(), "git", append([]string{"-c", "safe.directory=*"}, args...)...) // root may test a user's clone
 	git.Dir = ".."
 	listed, err := git.Output()
-	if err != nil || len(listed) == 0 {
-		t.Skip("needs git and a clone of the repository")
+	if err == nil && len(listed) == 0 {
+		err = os.ErrNotExist
 	}
+	needs.Check(t, "git and a clone of the repository", err)
 	return strings.Split(strings.TrimSuffix(string(listed), "\x00"), "\x00")
 }
 
 // inRepository runs shell commands in a new git repository with scripts/verify, a table, a/one.go and b/two.
 func inRepository(t *testing.T, table, commands string) (output string, code int) {
 	t.Helper()
-	for _, program := range []string{"bash", "git"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(err)
-		}
-	}
+	needs.Program(t, "git")
 	const setup = `mkdir scripts a b; echo one >a/one.go; echo two >b/two
 		echo "$1" >scripts/verify; chmod +x scripts/verify; echo "$2" >scripts/verify-parts.txt
 		git init -q --template= -b main; git add .; git commit -qm first

@@ -18,6 +18,7 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/proxy/ports"
 	"etcdops/scripts/testkit/loopback"
+	"etcdops/scripts/testkit/needs"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -170,9 +171,7 @@ func TestControlAndRegistration(t *testing.T) {
 // Root's requests may contain a password. They are sent to another user's proxy only if root has
 // named that user's directory.
 func TestForeignProxies(t *testing.T) {
-	if os.Geteuid() != 0 {
-		return // only root can create another user's files
-	}
+	needs.Root(t)
 	p := start(t, nil)
 	run := p.RunDir
 	names, err := filepath.Glob(filepath.Join(run, "*.json"))

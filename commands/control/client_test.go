@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"etcdops/promote"
+	"etcdops/scripts/testkit/needs"
 )
 
 // frozenProxy listens but never accepts, like a suspended proxy.
@@ -150,11 +151,13 @@ func TestRegisteredWithFrozenProxies(t *testing.T) {
 	if len(found) != frozen || found[0].DataDir != "0" || found[frozen-1].DataDir != fmt.Sprint(frozen-1) || found[1].Forbidden {
 		t.Errorf("got %+v", found)
 	}
-	// Only root can give the directory to another user.
-	if os.Chown(run, 12345, -1) == nil && len(Registered(t.Context(), []string{run})) > 0 {
-		t.Error("another user's directory was read")
-	}
-	if dirs := RunDirs(func(string) string { return run }); os.Geteuid() == 0 && len(dirs) != 1 {
-		t.Errorf("another user's directory is used: %q", dirs)
-	}
+	t.Run("directory of another user", func(t *testing.T) {
+		needs.Root(t)
+		if err := os.Chown(run, 12345, -1); err != nil || len(Registered(t.Context(), []string{run})) > 0 {
+			t.Errorf("the directory was read, or is still ours: %v", err)
+		}
+		if dirs := RunDirs(func(string) string { return run }); len(dirs) != 1 {
+			t.Errorf("the directory is used: %q", dirs)
+		}
+	})
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"etcdops/scripts/testkit/needs"
 )
 
 func must(t *testing.T, err error) {
@@ -80,11 +82,9 @@ func TestPlantedLinks(t *testing.T) {
 		},
 		"another user's file": func(t *testing.T, path, _ string) {
 			t.Helper()
-			if os.Geteuid() != 0 {
-				path += ".none" // only root can create such a file; without root, test a missing file, which is also an error
-			}
+			needs.Root(t)
 			must(t, os.WriteFile(path, nil, 0o600))
-			_ = os.Chown(path, 12345, 12345)
+			must(t, os.Chown(path, 12345, 12345))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -121,11 +121,13 @@ func TestPlantedDir(t *testing.T) {
 	if err := d.Rename("directory", "other"); err == nil {
 		t.Error("a link was renamed")
 	}
-	if os.Lchown(filepath.Join(path, "directory"), 12345, 12345) == nil { // only root can change the owner
+	t.Run("link of another user", func(t *testing.T) {
+		needs.Root(t)
+		must(t, os.Lchown(filepath.Join(path, "directory"), 12345, 12345))
 		if _, err := Open(filepath.Join(path, "directory")); err == nil || !strings.Contains(err.Error(), "symbolic link of user 12345") {
 			t.Errorf("another user's link was followed: %v", err)
 		}
-	}
+	})
 	must(t, os.Symlink("loop", filepath.Join(path, "loop")))
 	if _, err := Open(filepath.Join(path, "loop")); err == nil {
 		t.Error("a loop of links was opened")
@@ -141,9 +143,8 @@ func TestPublicDir(t *testing.T) {
 	path := t.TempDir()
 	theirs := filepath.Join(path, "theirs")
 	must(t, os.Mkdir(theirs, 0o700))
-	if os.Chown(theirs, 12345, 12345) != nil {
-		return // only root can run this test
-	}
+	needs.Root(t)
+	must(t, os.Chown(theirs, 12345, 12345))
 	mustOpen(t, theirs)
 	must(t, os.Chmod(path, 0o777|os.ModeSticky))
 	if _, err := Make(filepath.Join(theirs, "etcdops"), 0o700); !errors.Is(err, fs.ErrPermission) {

@@ -9,15 +9,15 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"etcdops/scripts/testkit/needs"
 )
 
 // TestSocketOwner changes the owner of a socket with CAP_CHOWN, but without CAP_FOWNER, as in many
-// containers. For an ordinary user, the owner stays the same.
+// containers.
 func TestSocketOwner(t *testing.T) {
-	user, group := 12345, 12345
-	if os.Geteuid() != 0 {
-		user, group = os.Geteuid(), os.Getegid()
-	}
+	needs.Root(t)
+	const user, group = 12345, 12345
 	path := filepath.Join(t.TempDir(), "socket")
 	done := make(chan error)
 	go func() {

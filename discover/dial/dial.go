@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"syscall"
 	"time"
 )
 
@@ -21,11 +22,14 @@ const (
 // keepAlive detects a dead host within 25 s, but not a hanging etcd, because the kernel answers.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: time.Second, Count: 15}
 
+// Control may refuse a connection before it is made. Only tests set it, to stay away from the machine's own etcd.
+var Control func(network, address string, c syscall.RawConn) error
+
 // Dial connects to an address on the network "tcp" or "unix", and returns a *net.TCPConn or a
 // *net.UnixConn. The timeout applies to each address of a name, and doesn't include the DNS lookup;
 // 0 means no limit. If no address can be reached, the error is the *net.OpError that came first.
 func Dial(ctx context.Context, network, address string, timeout time.Duration) (net.Conn, error) {
-	dialer := net.Dialer{Timeout: timeout, KeepAliveConfig: keepAlive}
+	dialer := net.Dialer{Timeout: timeout, KeepAliveConfig: keepAlive, Control: Control}
 	if network == "unix" {
 		return dialer.DialContext(ctx, network, address)
 	}

@@ -17,6 +17,7 @@ import (
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 	"etcdops/scripts/testkit/certs"
+	"etcdops/scripts/testkit/needs"
 )
 
 type idleProxy struct {
@@ -88,8 +89,9 @@ func TestChecks(t *testing.T) {
 		"a failed join":   {func(t *testing.T, c *check) { makeFile(t, filepath.Join(c.Plan.DataDir, "member", "snap", "db")) }, ""},
 		"another user's directory": {func(t *testing.T, c *check) {
 			t.Helper()
-			if os.Chown(c.Plan.DataDir, 12345, -1) != nil { // this check can only be tested as root
-				c.refuse("only root can change the owner", "user 12345")
+			needs.Root(t)
+			if err := os.Chown(c.Plan.DataDir, 12345, -1); err != nil {
+				t.Fatal(err)
 			}
 		}, "user 12345"},
 		"files in --wal-dir": {func(t *testing.T, c *check) { c.Plan.WALDir = files }, "etcd would delete"},
@@ -157,9 +159,7 @@ func TestChecks(t *testing.T) {
 // TestProgramInMemory tests a machine that boots from the network and only has its data on a disk.
 func TestProgramInMemory(t *testing.T) {
 	file, err := os.CreateTemp("/dev/shm", "etcdops-test-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	needs.Check(t, "a writable /dev/shm", err)
 	defer os.Remove(file.Name())
 	defer file.Close()
 	if problem := temporary(file.Name()); problem != "" {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"etcdops/scripts/testkit/needs"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -37,10 +38,11 @@ func TestOverlap(t *testing.T) {
 func TestKernelListsListeners(t *testing.T) {
 	for _, address := range []string{"127.0.0.1:0", "[::1]:0", ":0"} {
 		t.Run(address, func(t *testing.T) {
+			if address == "[::1]:0" {
+				needs.IPv6(t)
+			}
 			l, err := net.Listen("tcp", address)
-			if err != nil && address == "[::1]:0" {
-				t.Skip(err) // no IPv6
-			} else if err != nil {
+			if err != nil {
 				t.Fatal(err)
 			}
 			defer l.Close()

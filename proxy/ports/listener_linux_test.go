@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcdops/scripts/testkit/loopback"
+	"etcdops/scripts/testkit/needs"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -44,6 +45,9 @@ func TestListenTCP(t *testing.T) {
 				targets = append(targets, "[::1]:"+port)
 			}
 			for _, target := range targets {
+				if target == "[::1]:"+port {
+					needs.IPv6(t)
+				}
 				c, err := net.Dial("tcp", target)
 				if err != nil {
 					t.Fatal(err)

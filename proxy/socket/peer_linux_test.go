@@ -6,11 +6,16 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"etcdops/scripts/testkit/needs"
 )
 
 func TestPeerOverTCP(t *testing.T) {
 	for _, host := range []string{"127.0.0.1", "127.0.0.2", "::1"} {
 		t.Run(host, func(t *testing.T) {
+			if host == "::1" {
+				needs.IPv6(t)
+			}
 			l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
 			if err != nil {
 				t.Fatal(err)
@@ -23,9 +28,7 @@ func TestPeerOverTCP(t *testing.T) {
 // A listener on [::] gets IPv4 clients with mapped addresses. So does this one, which is only on loopback.
 func TestPeerOfDualStackListener(t *testing.T) {
 	fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	needs.Check(t, "a kernel with IPv6", err)
 	file := os.NewFile(uintptr(fd), "listener")
 	defer file.Close()
 	if err := unix.Bind(fd, &unix.SockaddrInet6{Addr: [16]byte(net.IPv4(127, 0, 0, 1))}); err != nil {

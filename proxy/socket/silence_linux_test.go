@@ -35,13 +35,13 @@ func TestSilence(t *testing.T) {
 	})
 }
 
-// dropPackets makes the kernel drop all packets that arrive for a connection.
+// dropPackets makes the kernel drop all packets that arrive for a connection, because their TTL is too low. Unlike
+// a socket filter, that needs no capability.
 func dropPackets(t *testing.T, c net.Conn) {
 	t.Helper()
 	raw, _ := c.(*net.TCPConn).SyscallConn()
 	_ = raw.Control(func(fd uintptr) {
-		dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
-		if err := unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll); err != nil {
+		if err := unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_MINTTL, 255); err != nil {
 			t.Error(err)
 		}
 	})

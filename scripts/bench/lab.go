@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"etcdops/discover/quote"
 	"etcdops/scripts/testkit/loopback"
 	"etcdops/scripts/testkit/peers"
 )
@@ -28,18 +29,26 @@ const (
 // bench holds the data that all loads share.
 type bench struct {
 	dir      string            // for all files of the processes
+	loopback int               // the hosts are in 127.loopback.0.0/16
 	hosts    int               // number of loopback addresses in use
 	programs map[string]string // paths by name
 }
 
 // withBench creates a bench for the callback, and deletes its files afterwards. against may be empty.
 func withBench(ctx context.Context, against string, run func(b *bench) error) error {
+	network, err := loopback.Claim(2379, 2380, 2381, 3379, 4001, 12380)
+	if taken, ok := errors.AsType[*loopback.TakenError](err); ok {
+		return fmt.Errorf("%w\n%s", err, taken.Hint(quote.Shell(append([]string{"go", "run", "./scripts/bench"}, os.Args[1:]...)...)))
+	} else if err != nil {
+		return err
+	}
+	defer network.Close()
 	dir, err := os.MkdirTemp("", "etcdops-bench-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	b := &bench{dir: dir, programs: map[string]string{}}
+	b := &bench{dir: dir, loopback: network.N, programs: map[string]string{}}
 	if against != "" {
 		if b.programs[before], err = b.older(ctx, against); err != nil {
 			return fmt.Errorf("-against %s: %w", against, err)
@@ -75,7 +84,7 @@ func build(ctx context.Context, source, path string) error {
 
 func (b *bench) host() string {
 	b.hosts++
-	return fmt.Sprintf("127.%d.%d.%d", loopback.Network(), 1+b.hosts/250, 1+b.hosts%250)
+	return fmt.Sprintf("127.%d.%d.%d", b.loopback, 1+b.hosts/250, 1+b.hosts%250)
 }
 
 // program builds or downloads a program and returns its path. If the program isn't available for

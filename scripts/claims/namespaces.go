@@ -94,6 +94,12 @@ func prepareNamespaces(dir string) error {
 	if err := syscall.Mount("proc", "/proc", "proc", 0, ""); err != nil {
 		return fmt.Errorf("mount /proc: %w", err)
 	}
+	// The control socket of this machine's service works from every network namespace.
+	for _, service := range []string{"/var/lib/etcdops", "/run/etcdops"} {
+		if err := syscall.Mount("claims", service, "tmpfs", 0, "mode=700"); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("hide %s: %w", service, err)
+		}
+	}
 	// Each member preallocates 128 MB for its log. Unlike tmpfs, ramfs doesn't support that, so etcd
 	// makes sparse files, which need almost no memory.
 	if err := syscall.Mount("claims", dir, "ramfs", 0, "mode=700"); err != nil {

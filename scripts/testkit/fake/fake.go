@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/confine"
 )
 
 // Member is a member's client port, with HTTP and gRPC. The scripts proxy-members-*.txtar test
@@ -167,12 +168,13 @@ func DialSilence(t *testing.T) {
 	}})
 }
 
-// OnlyLoopback makes all other addresses refuse connections. Call it in TestMain.
+// OnlyLoopback calls confine.Connections, and makes names such as m1 refuse connections. Call it in TestMain.
 func OnlyLoopback() {
+	confine.Connections()
 	network := remote.Dial
 	remote.Dial = func(ctx context.Context, kind, address string, timeout time.Duration) (net.Conn, error) {
 		host, _, _ := net.SplitHostPort(address)
-		if ip := net.ParseIP(host); ip != nil && !ip.IsLoopback() || memberName.MatchString(host) {
+		if memberName.MatchString(host) {
 			return nil, syscall.ECONNREFUSED
 		}
 		return network(ctx, kind, address, timeout)

@@ -1,4 +1,4 @@
-// Package loopback finds unused loopback addresses for tests.
+// Package loopback finds unused loopback addresses for tests: [Reserve] finds one, and [Claim] a network with fixed ports.
 package loopback
 
 import (
@@ -6,27 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"sync"
 	"syscall"
 )
-
-// Network returns N for a network 127.N.0.0/16 that only this process uses.
-func Network() int {
-	n, _ := network()
-	return n
-}
-
-// network also returns a listener. Its port shows other processes that the network is in use.
-var network = sync.OnceValues(func() (int, net.Listener) {
-	for i := range 250 {
-		n := 1 + (os.Getpid()+i)%250
-		if mark, err := net.Listen("tcp", fmt.Sprintf("127.%d.0.1:2378", n)); err == nil {
-			return n, mark
-		}
-	}
-	panic("no loopback network is free")
-})
 
 // Reserve returns an address, host:port, that refuses connections until somebody listens on it.
 // Until ctx is done, the system doesn't assign the port to a process that asks for any free port.

@@ -29,6 +29,8 @@
 //	snapshot FILE [user=NAME:PASSWORD] [but=GLOB]... DIR...
 //	                                        records the members, the files in DIR, and the script's processes and sockets
 //	publicdir VAR                           makes a directory that every user can read
+//	needs root|full-root|ipv6|hostip|PROGRAM
+//	                                        skips the rest of the script if this machine lacks that: see package needs
 //
 // Scripts that run under a real systemd ("scripts/verify systemd") can also use:
 //
@@ -39,7 +41,7 @@
 //
 // Each script has its own loopback addresses, $IP1 to $IP12, so it can use fixed ports. $ANYPORT is
 // a port that is free on all addresses. $HOSTIP is a non-loopback address of this machine, or
-// 127.0.0.1 if there is none.
+// empty. For etcdops, localhost refuses connections at etcd's usual ports: see package confine.
 //
 // # Machines
 //

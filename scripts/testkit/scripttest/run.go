@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"etcdops/scripts/testkit/loopback"
 )
 
 var (
@@ -25,8 +27,9 @@ type script struct{ path, text string }
 
 // runner starts scripts in a given order, which t.Parallel doesn't.
 type runner struct {
-	update bool
-	slots  chan struct{} // has a value for each script that is running
+	update  bool
+	network *loopback.Network
+	slots   chan struct{} // has a value for each script that is running
 }
 
 // Run runs the scripts in a directory as subtests with the names of their files.
@@ -37,9 +40,13 @@ func Run(t *testing.T, dir string, update bool) {
 			ossignal.Notify(make(chan os.Signal, 1), sig)
 		}
 	}
-	r := runner{update, make(chan struct{}, flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int))}
+	if filepath.Base(dir) == "systemd" && !isInBox() {
+		t.Fatal("these scripts would change this machine's services\nhint: run them with: scripts/verify systemd")
+	}
+	all := readScripts(t, dir)
+	r := runner{update, claimNetwork(t, all), make(chan struct{}, flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int))}
 	var running sync.WaitGroup
-	for _, s := range readScripts(t, dir) {
+	for _, s := range all {
 		if each := eachLine.FindStringSubmatch(s.text); each != nil {
 			r.startEach(t, &running, s, each[1], strings.Split(each[2], " | "))
 		} else {
@@ -107,7 +114,7 @@ func (r runner) start(running *sync.WaitGroup, f func()) {
 // run runs a script as a subtest, and blocks until it has ended.
 func (r runner) run(t *testing.T, s script, environ ...string) {
 	t.Run(strings.TrimSuffix(filepath.Base(s.path), ".txtar"), func(t *testing.T) {
-		p := params(s.path, r.update, environ...)
+		p := params(s.path, r.update, append(environ, addressVariables(t, s, r.network)...)...)
 		p.Deadline, _ = t.Deadline()
 		testscript.RunT(inlineT{t}, p)
 	})

@@ -3,23 +3,19 @@ package scripttest
 import (
 	"flag"
 	"fmt"
-	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"etcdops/scripts/testkit/confine"
 	"etcdops/scripts/testkit/faststart/onecore"
-	"etcdops/scripts/testkit/loopback"
 	"etcdops/scripts/testkit/scripttest/session"
 	"etcdops/scripts/testkit/watchdog"
 )
@@ -48,7 +44,7 @@ const (
 
 var commands = map[string]func(ts *testscript.TestScript, neg bool, args []string){
 	"start": start, "startmany": startMany, "again": again, "restart": restart, "signal": signal, "exited": exited, "pid": pid,
-	"until": until, "untillog": untilLog, "publicdir": publicDir,
+	"until": until, "untillog": untilLog, "publicdir": publicDir, "needs": need,
 	"cluster": cluster, "join": join, "healthy": healthy, "advertise": advertise, "partition": partition, "heal": heal, "leader": leader, "auth": auth,
 	"snapshot": snapshot,
 	"unit":     unit,
@@ -58,12 +54,6 @@ var commands = map[string]func(ts *testscript.TestScript, neg bool, args []strin
 // Main runs the tests of m. If the binary was started under the name of a program, Main runs that program
 // instead. No process of a script outlives the tests: see package watchdog.
 func Main(m *testing.M, programs map[string]func(args []string) error) {
-	// Scripts use a directory in memory, because etcd syncs its log to disk after every write.
-	var shm syscall.Statfs_t
-	err := syscall.Statfs("/dev/shm", &shm)
-	if err == nil && shm.Bavail > 4<<30/4096 && os.Getenv("GOTMPDIR") == "" {
-		os.Setenv("GOTMPDIR", "/dev/shm")
-	}
 	// A script waits for timers most of the time, so it takes about seven to keep a core busy. The
 	// -parallel flag overrides this.
 	if err := flag.Set("test.parallel", strconv.Itoa(min(7*onecore.Normal, 48))); err != nil {
@@ -80,6 +70,9 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 			if name != "on" && outsideMachines() { // on the host, it would send packets to the host's network
 				main, args = on, slices.Concat([]string{"0"}, os.Args)
 			}
+			if os.Getenv(machineVariable) == "" && !isInBox() {
+				confine.Connections()
+			}
 			if err := main(args); err != nil {
 				fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
 				os.Exit(1)
@@ -88,6 +81,7 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 	}
 	if mains[filepath.Base(os.Args[0])] == nil {
 		runtime.GOMAXPROCS(onecore.Normal)
+		prepareProcess()
 		setTimerSlack()
 		watchdog.Start()
 	}
@@ -103,9 +97,6 @@ func params(file string, update bool, environ ...string) testscript.Params {
 		},
 		// The condition [VAR=VALUE] is true if "#each" has set VAR to VALUE.
 		Condition: func(condition string) (bool, error) {
-			if condition == "root" { // true if scripts can run programs as other users
-				return os.Geteuid() == 0, nil
-			}
 			name, _, _ := strings.Cut(condition, "=")
 			known := slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, name+"=") })
 			if !known {
@@ -116,18 +107,8 @@ func params(file string, update bool, environ ...string) testscript.Params {
 	}
 }
 
-const addresses = 12 // loopback addresses for each script
-
-var scripts atomic.Uint32 // number of scripts that were started
-
 func setUp(env *testscript.Env) error {
-	number := scripts.Add(1) % 250
-	n := loopback.Network()
-	for i := 1; i <= addresses; i++ {
-		env.Setenv(fmt.Sprintf("IP%d", i), fmt.Sprintf("127.%d.%d.%d", n, number, i))
-	}
-	// The port is below the range from which the kernel assigns ports.
-	env.Setenv("ANYPORT", strconv.Itoa(20000+50*n+int(number%50)))
+	env.Values[testKey{}] = env.T()
 	root, err := os.Getwd()
 	if err != nil {
 		return err
@@ -136,7 +117,7 @@ func setUp(env *testscript.Env) error {
 	for name, value := range map[string]string{
 		"XDG_RUNTIME_DIR": run, "NO_COLOR": "1", "GORACE": "atexit_sleep_ms=0 log_path=" + filepath.Join(env.WorkDir, "data-race"),
 		"DOCS": filepath.Join(root, "docs"), "REQUESTS": filepath.Join(root, "testdata", "requests"),
-		"DATA_DIRS": filepath.Join(root, "testdata", "data-dirs"), "HOSTIP": hostIP(), session.Variable: session.ID(),
+		"DATA_DIRS": filepath.Join(root, "testdata", "data-dirs"), "HOSTIP": confine.HostIP(), session.Variable: session.ID(),
 		"GODEBUG": "memprofilerate=0", // a test binary would record a heap profile
 	} {
 		env.Setenv(name, value)
@@ -168,16 +149,4 @@ func setUp(env *testscript.Env) error {
 		}
 	})
 	return os.Mkdir(run, 0o700)
-}
-
-// hostIP returns this machine's first non-loopback IPv4 address, or 127.0.0.1 if there is none. Data
-// sent to it doesn't leave the machine.
-func hostIP() string {
-	addresses, _ := net.InterfaceAddrs()
-	for _, a := range addresses {
-		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().Is4() && p.Addr().IsGlobalUnicast() {
-			return p.Addr().String()
-		}
-	}
-	return "127.0.0.1"
 }

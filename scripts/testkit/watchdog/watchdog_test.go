@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"etcdops/scripts/testkit/needs"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -91,9 +92,10 @@ func TestChild(t *testing.T) {
 		must(t, sh("sleep infinity &", syscall.SysProcAttr{Setsid: true}).Wait())
 		must(t, sh("sleep infinity", syscall.SysProcAttr{Setsid: true}).Process.Signal(syscall.SIGSTOP))
 		sh("trap '' TERM HUP INT; while :; do sleep infinity & sleep 0.05; done", syscall.SysProcAttr{Setpgid: true})
-		if os.Geteuid() == 0 {
+		t.Run("another user", func(t *testing.T) {
+			needs.Root(t)
 			sh("sleep infinity", syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: 65534, Gid: 65534}})
-		}
+		})
 		fmt.Println("started")
 		time.Sleep(time.Hour)
 	default:
