@@ -18,6 +18,12 @@ new_debian() {
 # on runs a command in the box, as root, without the variables of this machine.
 on() { timeout 5m scripts/sdbox run "$box" /usr/bin/env -i HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin "$@"; }
 
+# in_network runs a program of this machine in the box's network.
+in_network() { nsenter --net --target "$(scripts/sdbox pid "$box")" "$@"; }
+
+# rpm runs this machine's rpm on the box's files. The package's scripts see no systemd, no network and no other process.
+rpm() { unshare --net --pid --fork --mount-proc="$box/root/proc" rpm --root "$box/root" "$@"; }
+
 # fails is like "!", which "set -e" ignores.
 fails() { ! "$@"; }
 

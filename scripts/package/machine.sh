@@ -29,18 +29,10 @@ start_machine() {
 	done
 }
 
-# build_package builds one package like scripts/release, but leaves the generated documents empty.
 build_package() {
-	local files=$work/package
-	mkdir -p "$files/man"
-	cp -r scripts/package/* commands/cmdline/completion.{bash,zsh,fish} docs LICENSE "$files"
-	touch "$files"/{man/etcdops.1,changelog,third-party}.gz
-	go build -C scripts/package -o "$files/" github.com/goreleaser/nfpm/v2/cmd/nfpm
-	CGO_ENABLED=0 go build -ldflags='-s -w' -o "$files/etcdops-linux-amd64" .
-	env -C "$files" ARCH=amd64 VERSION=$VERSION MAINTAINER=test ./nfpm package --packager deb --target "$home"
+	CGO_ENABLED=0 go build -ldflags='-s -w' -o "$work/program" .
+	scripts/package/pack . "$work/program" "$VERSION" "$home/etcdops_${VERSION}_amd64.deb"
 }
-
-in_network() { nsenter --net --target "$(cat "$box/pid")" "$@"; }
 
 # make_certificates makes a CA, and a certificate each for clients and members. All members share one,
 # because a connection to an address of the box also comes from that address.
