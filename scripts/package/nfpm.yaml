@@ -15,8 +15,14 @@ contents:
   - {src: "etcdops-linux-${ARCH}", dst: /usr/bin/etcdops, expand: true}
   - {src: etcdops.service, dst: /usr/lib/systemd/system/etcdops.service}
   - {src: sysusers.conf, dst: /usr/lib/sysusers.d/etcdops.conf}
-  - {src: proxy.yaml, dst: /etc/etcdops/proxy.yaml, type: config|noreplace}
-  - {src: environment, dst: /etc/default/etcdops, type: config|noreplace}
+  - {src: proxy.yaml, dst: /etc/etcdops/proxy.yaml, type: config|noreplace, packager: rpm}
+  - {src: environment, dst: /etc/default/etcdops, type: config|noreplace, packager: rpm}
+  # dpkg stops to ask about an edited conffile whenever ours changes. So the deb only has templates,
+  # from which postinstall.sh creates the settings (Debian Policy, 10.7.3).
+  - {src: proxy.yaml, dst: /usr/share/etcdops/proxy.yaml, packager: deb}
+  - {src: environment, dst: /usr/share/etcdops/environment, packager: deb}
+  # Without a conffile in it, dpkg would delete /etc/etcdops before a purge if that is empty or a symbolic link.
+  - {src: empty, dst: /etc/etcdops/.keep, type: config, packager: deb}
   - {src: completion.bash, dst: /usr/share/bash-completion/completions/etcdops}
   - {src: completion.zsh, dst: /usr/share/zsh/vendor-completions/_etcdops, packager: deb}
   - {src: completion.zsh, dst: /usr/share/zsh/site-functions/_etcdops, packager: rpm}

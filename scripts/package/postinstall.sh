@@ -8,6 +8,21 @@ elif ! runuser -u etcdops -- test -x /etc/etcdops 2>/dev/null; then
 	echo "etcdops: /etc/etcdops is unchanged, but the packaged service needs: chgrp etcdops /etc/etcdops; chmod g+rx /etc/etcdops"
 fi
 
+# create_settings copies a template, unless the file or a link already exists. The file appears complete or not at all.
+# Another user may own the directory, so none of these commands follows a link in it.
+create_settings() { # TEMPLATE FILE
+	if [ -e "$2" ] || [ -L "$2" ]; then return; fi
+	rm -f "$2.dpkg-new"
+	(umask 022 && dd if="$1" of="$2.dpkg-new" conv=excl,fsync status=none)
+	mv -T "$2.dpkg-new" "$2"
+}
+
+# Only the first installation of the deb creates the settings, so a file that was deleted stays deleted.
+if [ "$1" = configure ] && [ -z "${2:-}" ]; then
+	create_settings /usr/share/etcdops/proxy.yaml /etc/etcdops/proxy.yaml
+	create_settings /usr/share/etcdops/environment /etc/default/etcdops
+fi
+
 # is_listening succeeds if a program listens at a TCP port, given in hex. In these tables, 0A is that state.
 is_listening() { grep -Eqs "^ *[0-9]+: [0-9A-F]+:$1 [0-9A-F:]+ 0A " /proc/net/tcp /proc/net/tcp6; }
 

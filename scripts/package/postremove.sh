@@ -2,7 +2,14 @@
 set -e
 has_our_group() { [ "$(stat -c %G /etc/etcdops 2>/dev/null)" = etcdops ]; }
 case $1 in
-purge) ! has_our_group || { rm -rf /etc/etcdops && echo "etcdops: deleted /etc/etcdops, with any certificates and keys in it"; } ;; # otherwise it isn't ours
+purge)
+	for file in /etc/etcdops/proxy.yaml /etc/default/etcdops; do
+		rm -f "$file" "$file.dpkg-new"
+	done
+	if has_our_group; then # otherwise the directory isn't ours
+		rm -rf /etc/etcdops && echo "etcdops: deleted /etc/etcdops, with any certificates and keys in it"
+	fi
+	;;
 0) rmdir /etc/etcdops 2>/dev/null || true ;; # rpm, which keeps changed settings
 *) exit 0 ;;
 esac
