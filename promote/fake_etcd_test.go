@@ -44,6 +44,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "--version" { // no version, so the plan's stays
 		return
 	}
+	syscall.Umask(0o022) // a copy of a journal is refused if its group may write it
 	watchdog.Start()
 	// The tests mostly wait for the Promoter's timers, so the number of CPUs is too low a default. With many more,
 	// they compete for the CPU under the race detector, and each takes nearly as long as all together.

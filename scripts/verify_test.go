@@ -35,6 +35,7 @@ none  -  no part
 `
 
 func TestChanged(t *testing.T) {
+	needs.Program(t, "git")
 	const list = "; scripts/verify changed --list"
 	for _, test := range []struct {
 		name, commands string
