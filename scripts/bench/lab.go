@@ -37,8 +37,10 @@ type bench struct {
 // withBench creates a bench for the callback, and deletes its files afterwards. against may be empty.
 func withBench(ctx context.Context, against string, run func(b *bench) error) error {
 	network, err := loopback.Claim(2379, 2380, 2381, 3379, 4001, 12380)
-	if taken, ok := errors.AsType[*loopback.TakenError](err); ok {
-		return fmt.Errorf("%w\n%s", err, taken.Hint(quote.Shell(append([]string{"go", "run", "./scripts/bench"}, os.Args[1:]...)...)))
+	if errors.Is(err, loopback.ErrTaken) {
+		return fmt.Errorf("%w\nhint: download what the benchmark needs, and give it a network of its own:\n"+
+			"  go mod download && scripts/tools etcds && scripts/tools haproxy\n"+
+			"  scripts/isolate go run ./scripts/bench %s", err, quote.Shell(os.Args[1:]...))
 	} else if err != nil {
 		return err
 	}

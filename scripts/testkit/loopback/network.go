@@ -17,20 +17,11 @@ type Network struct {
 	locks []net.Listener
 }
 
-// TakenError means that a program listens at a port on all addresses, and so in every Network.
-type TakenError struct{ Port int }
-
-func (e *TakenError) Error() string {
-	return fmt.Sprintf("another program listens at port %d on all addresses, so it would get the test's requests", e.Port)
-}
-
-// Hint returns the ways out for a command that was refused.
-func (e *TakenError) Hint(command string) string {
-	return "hint: stop that program, or use a network namespace:\n  go mod download && scripts/isolate " + command
-}
+// ErrTaken means that a program listens at a port on all addresses, and so in every Network.
+var ErrTaken = errors.New("another program listens there on all addresses, and would get our requests")
 
 // Claim returns an unused Network in which the ports are free. Until Close, it listens at these ports of 127.N.0.1, so
-// that no program can begin to listen there on all addresses. If one already does, the error is a [TakenError].
+// that no program can begin to listen there on all addresses. If one already does, the error is [ErrTaken].
 func Claim(ports ...int) (*Network, error) {
 	n, err := unusedNetwork()
 	if err != nil {
@@ -39,7 +30,7 @@ func Claim(ports ...int) (*Network, error) {
 	for _, port := range slices.Compact(slices.Sorted(slices.Values(ports))) {
 		l, err := net.Listen("tcp", fmt.Sprintf("127.%d.0.1:%d", n.N, port))
 		if errors.Is(err, syscall.EADDRINUSE) {
-			err = &TakenError{port}
+			err = fmt.Errorf("can't use port %d: %w", port, ErrTaken)
 		}
 		if err != nil {
 			n.Close()

@@ -21,8 +21,7 @@ func portOf(l net.Listener) int { return l.Addr().(*net.TCPAddr).Port }
 
 func TestClaimRefusesListenerOnAllAddresses(t *testing.T) {
 	port := portOf(ListenShared(t, ":0")) // as a promoted member listens
-	_, err := Claim(port)
-	if taken, ok := errors.AsType[*TakenError](err); !ok || taken.Port != port {
+	if _, err := Claim(port); !errors.Is(err, ErrTaken) {
 		t.Errorf("got %v", err)
 	}
 }

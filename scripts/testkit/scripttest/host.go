@@ -50,8 +50,8 @@ func claimNetwork(t *testing.T, all []script) *loopback.Network {
 		}
 	}
 	network, err := loopback.Claim(ports...)
-	if taken, ok := errors.AsType[*loopback.TakenError](err); ok {
-		t.Fatalf("no script was run: %v\n%s", err, taken.Hint("go test ./..."))
+	if errors.Is(err, loopback.ErrTaken) {
+		t.Fatalf("%v\nhint: no script was run; give the tests a network of their own:\n  go mod download && scripts/isolate go test ./...", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}
