@@ -28,8 +28,8 @@ func (d *demo) explain() {
 // clientCommands returns the commands that write a key.
 func (d *demo) clientCommands() []string {
 	endpoint := d.conf.ListenClientURLs[0].String()
-	if _, err := exec.LookPath("etcdctl"); err == nil && d.env.Getenv(srvVariable) == "" {
-		return []string{"export ETCDCTL_ENDPOINTS=" + console.Quote(endpoint), "etcdctl put foo bar"}
+	if _, err := exec.LookPath("etcdctl"); err == nil {
+		return []string{"unset " + srvVariable, "export ETCDCTL_ENDPOINTS=" + console.Quote(endpoint), "etcdctl put foo bar"}
 	}
 	return []string{programName(d.self) + " etcdctl put foo bar --endpoints " + console.Quote(endpoint)}
 }
