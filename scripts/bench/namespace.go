@@ -110,7 +110,7 @@ func runInNamespace(ctx context.Context, name string, programs []string, rounds 
 	if _, err := output(ctx, "ip", "link", "set", "lo", "up"); err != nil {
 		return err
 	}
-	b := &bench{dir: dir, programs: map[string]string{}}
+	b := &bench{dir: dir, loopback: 1, programs: map[string]string{}}
 	for _, program := range programs {
 		name, path, _ := strings.Cut(program, "=")
 		b.programs[name] = path

@@ -17,7 +17,7 @@ import (
 var usualPorts = []uint16{2379, 2380, 2381, 2382, 4001, 7001, 12379, 23790}
 
 // Connections makes package dial report "connection refused" for other machines, and for etcd's usual ports on this one.
-// These ports still work in a loopback.Network.
+// These ports still work from 127.1.0.0 on, where loopback.Claim finds its networks.
 func Connections() {
 	dial.Control = func(_, address string, _ syscall.RawConn) error {
 		if strings.HasPrefix(address, ":") {
@@ -32,7 +32,7 @@ func Connections() {
 
 func mayBeForeign(to netip.AddrPort) bool {
 	ip := to.Addr().Unmap()
-	if ip.Is4() && ip.IsLoopback() && ip.As4()[1] != 0 { // in a loopback.Network
+	if ip.Is4() && ip.IsLoopback() && ip.As4()[1] != 0 {
 		return false
 	}
 	return slices.Contains(usualPorts, to.Port()) || !isThisMachine(ip)

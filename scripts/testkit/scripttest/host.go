@@ -38,7 +38,7 @@ func isInBox() bool {
 }
 
 // fixedPort matches a port at one of a script's own addresses or names.
-var fixedPort = regexp.MustCompile(`(?:\$\{?IP\d+\}?'?|%ip|\.test):(\d{4,5})\b`)
+var fixedPort = regexp.MustCompile(`(?:\$\w+'?|\}|%ip|\.test):(\d{4,5})\b`)
 
 // claimNetwork returns a network in which the ports of all scripts are free, or fails the test.
 func claimNetwork(t *testing.T, all []script) *loopback.Network {

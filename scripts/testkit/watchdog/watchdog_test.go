@@ -35,10 +35,14 @@ func TestNothingIsLeft(t *testing.T) {
 		{"killed", "processes", "0", kill},
 		{"process group killed", "processes", "0", func(pid int) error { return kill(-pid) }},
 		{"timeout", "processes", "2s", func(int) error { return nil }},
+		{"process of another user", "users", "0", kill},
 		{"nested test binary", "binary", "0", kill},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
+			if c.role == "users" {
+				needs.Root(t)
+			}
 			unrelated := exec.CommandContext(t.Context(), "sleep", "infinity")
 			must(t, unrelated.Start())
 			binary := child(c.role, "-test.timeout="+c.timeout)
@@ -83,7 +87,7 @@ func TestChild(t *testing.T) {
 		binary := child("processes")
 		binary.Stdout = os.Stdout
 		t.Fatal(binary.Run())
-	case "processes":
+	case "processes", "users":
 		sh := func(script string, attr syscall.SysProcAttr) *exec.Cmd {
 			cmd := &exec.Cmd{Path: "/bin/sh", Args: []string{"sh", "-c", script}, Dir: "/", Env: []string{}, Stdout: os.Stdout, SysProcAttr: &attr}
 			must(t, cmd.Start())
@@ -92,10 +96,9 @@ func TestChild(t *testing.T) {
 		must(t, sh("sleep infinity &", syscall.SysProcAttr{Setsid: true}).Wait())
 		must(t, sh("sleep infinity", syscall.SysProcAttr{Setsid: true}).Process.Signal(syscall.SIGSTOP))
 		sh("trap '' TERM HUP INT; while :; do sleep infinity & sleep 0.05; done", syscall.SysProcAttr{Setpgid: true})
-		t.Run("another user", func(t *testing.T) {
-			needs.Root(t)
+		if os.Getenv(roleVariable) == "users" {
 			sh("sleep infinity", syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: 65534, Gid: 65534}})
-		})
+		}
 		fmt.Println("started")
 		time.Sleep(time.Hour)
 	default:
