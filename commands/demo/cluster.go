@@ -161,7 +161,8 @@ func (d *demo) poll(ctx context.Context, try func(context.Context) error) error 
 func (d *demo) runCommand(ctx context.Context) error {
 	endpoint := d.conf.ListenClientURLs[0].String()
 	cmd := exec.CommandContext(ctx, d.Command[0], d.Command[1:]...)
-	cmd.Env = append(slices.Clone(d.env.Environ), "ETCDCTL_ENDPOINTS="+endpoint, "ETCD_ENDPOINTS="+endpoint, srvVariable+"=")
+	cmd.Env = slices.DeleteFunc(slices.Clone(d.env.Environ), func(entry string) bool { return strings.HasPrefix(entry, srvVariable+"=") })
+	cmd.Env = append(cmd.Env, "ETCDCTL_ENDPOINTS="+endpoint, "ETCD_ENDPOINTS="+endpoint)
 	cmd.Env = append(cmd.Env, lookup.DemoEntry(cmd.Env, d.conf.DataDir))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = d.env.Stdin, d.env.Stdout, d.env.Stderr
 	cmd.Cancel = func() error {
