@@ -12,7 +12,7 @@ import (
 )
 
 // nobody implements the program "nobody", which runs another program as a user without permissions.
-// If this process may not change its user, it keeps it. So a script that relies on the change says "needs root".
+// A script says "needs root" first.
 //
 //	nobody PROGRAM [ARG...]
 func nobody(programs map[string]func(args []string) error, args []string) error {
@@ -20,10 +20,8 @@ func nobody(programs map[string]func(args []string) error, args []string) error 
 		return errors.New("usage: nobody PROGRAM [ARG...]")
 	}
 	const id = 65534 // "nobody" on most systems
-	if syscall.Setgroups(nil) == nil {
-		if err := errors.Join(syscall.Setgid(id), syscall.Setuid(id)); err != nil {
-			return err
-		}
+	if err := errors.Join(syscall.Setgroups(nil), syscall.Setgid(id), syscall.Setuid(id)); err != nil {
+		return err
 	}
 	os.Args = args
 	return programs[args[0]](args[1:])
