@@ -2,14 +2,18 @@ package commands
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 
 	"github.com/urfave/cli/v2"
 
+	"etcdops/commands/agent"
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
 	"etcdops/commands/report"
+	"etcdops/discover/datadir"
 )
 
 func newProxyDiscoverCommand(env *Env) *cli.Command {
@@ -23,26 +27,73 @@ start".
 
 Without a proxy, it reads the files of this machine's etcd, and prints safe settings for a proxy
 beside it. -o wide adds all answers. It changes nothing. It exits with 3 if a restart would find no
-cluster, or if that doesn't bootstrap within 10 s.
+cluster, or if that doesn't bootstrap within 10 s. With --check, it exits with 2 if the proxy or
+its member couldn't start with the given settings.
 
-Usual flags: config-file initial-cluster endpoints output
+Usual flags: check config-file initial-cluster endpoints output
 
 Examples:
   etcdops proxy discover
-  etcdops proxy discover --config-file /etc/etcdops/proxy.yaml
+  etcdops proxy discover --check --config-file /etc/etcdops/proxy.yaml
   etcdops proxy discover --initial-cluster http://10.0.0.1:2380
   etcdops proxy discover --discovery-srv example.org -o json`,
-		Flags: append([]cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple), lookup.DataDirFlag()},
-			config.Flags(func(name string) bool { return name != "data-dir" })...),
+		Flags: append([]cli.Flag{
+			&cli.BoolFlag{Name: "check", Usage: "also check that a start would work"},
+			cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple), lookup.DataDirFlag(),
+		}, config.Flags(func(name string) bool { return name != "data-dir" })...),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error { return runProxyDiscover(ctx, env, c) }),
 	}
 }
 
 func runProxyDiscover(ctx context.Context, env *Env, c *cli.Context) error {
+	if c.Bool("check") {
+		return checkSettings(ctx, env, c)
+	}
 	t, err := env.finder().ForDiscover(ctx, c)
 	if err != nil {
 		return err
 	}
+	return showSearch(ctx, env, c, t)
+}
+
+// checkSettings is --check. It never asks a running agent, because that still has its old settings.
+func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
+	given := config.NewGiven(c, env.Getenv)
+	values, err := given.Read(ctx)
+	if err != nil {
+		return err
+	}
+	values.MapPaths(func(path config.Value) config.Value { // Owner.Become leaves the working directory
+		path.Text, _ = filepath.Abs(path.Text)
+		return path
+	})
+	conf, err := values.Parse()
+	if err != nil {
+		return err
+	}
+	if given.File().Text == "" && !conf.Sources.NamesCluster() {
+		return console.UsageError("add --config-file /etc/etcdops/proxy.yaml, or the flags of `etcdops proxy start`", "--check needs the settings of the next start")
+	}
+	env.SayNotes(conf.Notes)
+	// Root can't start in another user's data directory, and must not run the etcd that is named there.
+	dir, _ := filepath.Abs(conf.DataDir)
+	if owner, err := datadir.OwnerOf(filepath.Join(dir, datadir.StateDir)); err == nil {
+		if conf.DataDir, err = owner.Become(dir); err != nil {
+			return err
+		}
+	}
+	role, err := agent.Check(ctx, conf, env.Environ)
+	if err != nil {
+		return err
+	}
+	if err := showSearch(ctx, env, c, env.finder().Settings(conf)); err != nil {
+		return err
+	}
+	env.Notef("the settings are valid for %s as user %s; the ports weren't tested", role, datadir.UserName(os.Geteuid()))
+	return nil
+}
+
+func showSearch(ctx context.Context, env *Env, c *cli.Context, t *lookup.Target) error {
 	d, err := t.Discover(ctx)
 	if err != nil {
 		return err

@@ -247,9 +247,7 @@ func (p *Promoter) deleteSockets() error {
 // operator can change them.
 func (p *Promoter) startMember(ctx context.Context) error {
 	plan := &p.journal.Plan
-	if err := etcd.FindLog(p.DataDir, plan.WALDir); errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s is a member, but %w in %s", plan.Name, ErrLostData, cmp.Or(plan.WALDir, p.DataDir))
-	} else if err != nil {
+	if err := p.findData(); err != nil {
 		return err
 	}
 	if err := p.deleteSockets(); err != nil {
@@ -263,6 +261,16 @@ func (p *Promoter) startMember(ctx context.Context) error {
 	}
 	go p.linkSockets(ctx, p.etcd)
 	return nil
+}
+
+// findData returns an error unless the member's log exists.
+func (p *Promoter) findData() error {
+	plan := &p.journal.Plan
+	err := etcd.FindLog(p.DataDir, plan.WALDir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s is a member, but %w in %s", plan.Name, ErrLostData, cmp.Or(plan.WALDir, p.DataDir))
+	}
+	return err
 }
 
 // linkSockets makes etcd's unix sockets available at the proxy's paths, as soon as etcd has created them.

@@ -114,6 +114,11 @@ func (p *Promoter) HTTPURLs(plan *Plan) []string {
 	return splitList(p.MemberSettings(plan)[httpURLsFlag])
 }
 
+// MetricsURLs returns the member's --listen-metrics-urls.
+func (p *Promoter) MetricsURLs(plan *Plan) []string {
+	return splitList(p.MemberSettings(plan)["listen-metrics-urls"])
+}
+
 // GRPCURLs returns the member's --listen-client-urls.
 func (p *Promoter) GRPCURLs(plan *Plan) []string {
 	return plan.Hosts.resolve(without(slices.Concat(p.ClientURLs, p.MoreClientURLs(plan)), p.HTTPURLs(plan)))

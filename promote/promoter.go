@@ -8,6 +8,7 @@
 package promote
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -115,10 +116,14 @@ func (p *Promoter) Open() (err error) {
 func ReadState(dataDir string) (State, *OutsideError, error) {
 	p := &Promoter{DataDir: dataDir}
 	err := p.Open()
-	if p.journal != nil {
-		defer p.journal.close()
-	}
+	defer p.CloseJournal()
 	return p.State(), p.Outside(), err
+}
+
+// ReadMember takes the steps of a member's start that only read. State then has the plan that etcd would get.
+func (p *Promoter) ReadMember(ctx context.Context) error {
+	p.refreshHosts(ctx)
+	return cmp.Or(p.refreshBinary(ctx), p.findData())
 }
 
 // Phase returns the current phase.
@@ -211,10 +216,15 @@ func (p *Promoter) Close(ctx context.Context) (err error) {
 		err = p.Stop(ctx)
 	}
 	p.locked(func() { p.isStopped = false })
+	p.CloseJournal()
+	return err
+}
+
+// CloseJournal undoes Open. After Resume, call Close instead.
+func (p *Promoter) CloseJournal() {
 	if p.journal != nil {
 		p.journal.close()
 	}
-	return err
 }
 
 // IsUnchanged reports whether a member that was stopped still has the same settings and IDs. If so, Resume

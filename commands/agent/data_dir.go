@@ -17,36 +17,12 @@ import (
 
 // openDataDir finds out whether this machine is a proxy or a member, or in between, and loads the TLS
 // files. It creates no files, except those of --auto-tls.
-func (a *agent) openDataDir() (err error) {
-	if err := a.conf.CheckDataDir(); err != nil {
+func (a *agent) openDataDir() error {
+	hasLog, err := a.readDataDir()
+	if err != nil {
 		return err
 	}
 	p := a.promoter
-	if p.DataDir, err = filepath.Abs(a.conf.DataDir); err != nil {
-		return err
-	}
-	if p.Settings, err = a.conf.EtcdSettings(); err != nil {
-		return err
-	}
-	if ca := cmp.Or(a.conf.CACertFile, a.conf.TrustedCAFile, a.conf.PeerTrustedCAFile); ca != "" {
-		p.CAFile, _ = filepath.Abs(ca) // this has just worked for the data directory
-	}
-	p.TLS = a.conf.TLSSettings()
-	for _, u := range a.conf.ClientURLs() {
-		p.ClientURLs = append(p.ClientURLs, u.String())
-	}
-	journalErr, hasLog := p.Open(), false
-	if p.Phase() == promote.PhaseProxy {
-		hasLog, err = etcd.HasLog(a.conf.DataDir, a.conf.WALDir)
-	}
-	switch {
-	case err != nil:
-		return console.Fail(console.ExitRefused, fmt.Errorf("look for a member's data: %w", err), datadir.Hint(err, a.conf.DataDir))
-	case journalErr != nil && hasLog:
-		return console.Fail(console.ExitRefused, journalErr, cmp.Or(datadir.Hint(journalErr, a.conf.DataDir), "restore that file, which shows whether this machine is a member"))
-	case journalErr != nil:
-		a.logger.Error("the journal of a promotion can't be read: starting as a proxy", "error", journalErr)
-	}
 	if err := a.loadTLS(); err != nil && !p.Phase().IsMember() {
 		return err
 	} else if err != nil { // etcd must run even if a file that only the proxy needs is missing
@@ -59,6 +35,41 @@ func (a *agent) openDataDir() (err error) {
 		return a.discardMember(hasLog)
 	}
 	return nil
+}
+
+// readDataDir passes the settings to the Promoter, and lets it read its journal. hasLog reports whether the directory
+// has the data of a member that etcdops didn't promote.
+func (a *agent) readDataDir() (hasLog bool, err error) {
+	if err := a.conf.CheckDataDir(); err != nil {
+		return false, err
+	}
+	p := a.promoter
+	if p.DataDir, err = filepath.Abs(a.conf.DataDir); err != nil {
+		return false, err
+	}
+	if p.Settings, err = a.conf.EtcdSettings(); err != nil {
+		return false, err
+	}
+	if ca := cmp.Or(a.conf.CACertFile, a.conf.TrustedCAFile, a.conf.PeerTrustedCAFile); ca != "" {
+		p.CAFile, _ = filepath.Abs(ca) // this has just worked for the data directory
+	}
+	p.TLS = a.conf.TLSSettings()
+	for _, u := range a.conf.ClientURLs() {
+		p.ClientURLs = append(p.ClientURLs, u.String())
+	}
+	journalErr := p.Open()
+	if p.Phase() == promote.PhaseProxy {
+		hasLog, err = etcd.HasLog(a.conf.DataDir, a.conf.WALDir)
+	}
+	switch {
+	case err != nil:
+		return false, console.Fail(console.ExitRefused, fmt.Errorf("look for a member's data: %w", err), datadir.Hint(err, a.conf.DataDir))
+	case journalErr != nil && hasLog:
+		return false, console.Fail(console.ExitRefused, journalErr, cmp.Or(datadir.Hint(journalErr, a.conf.DataDir), "restore that file, which shows whether this machine is a member"))
+	case journalErr != nil:
+		a.logger.Error("the journal of a promotion can't be read: starting as a proxy", "error", journalErr)
+	}
+	return hasLog, nil
 }
 
 // discardMember deletes the data of a member that was removed from the cluster, if --discard-data is set.

@@ -43,11 +43,8 @@ func (a *agent) listenOptions() proxy.Options {
 
 // listen opens the client URLs and the metrics URLs. After an error, call StopProxy.
 func (a *agent) listen() error {
-	// If only some endpoints are our own, as on a machine that was a member, the proxy asks the others.
-	endpoints, isOwn := a.conf.Sources.Endpoints, policy.IsOwnURL(a.ctx, a.conf.ListenClientURLs)
-	if len(endpoints) > 0 && !slices.ContainsFunc(endpoints, func(u string) bool { return !isOwn(u) }) {
-		return a.conf.Bad(&a.conf.Sources.Endpoints, "use the members' client URLs; if a member is listening there, set other --listen-client-urls for the proxy",
-			"%s is this proxy itself", endpoints[0])
+	if err := a.refuseOwnEndpoints(); err != nil {
+		return err
 	}
 	besideEtcd, options := a.promoter.Phase() != promote.PhaseProxy, a.listenOptions().Options
 	options.Kept = a.Kept
@@ -71,6 +68,17 @@ func (a *agent) listen() error {
 			a.ports.Close()
 		}
 	}
+}
+
+// refuseOwnEndpoints returns an error if all --endpoints lead to this proxy. If only some do, as on a machine that was
+// a member, the proxy asks the others.
+func (a *agent) refuseOwnEndpoints() error {
+	endpoints, isOwn := a.conf.Sources.Endpoints, policy.IsOwnURL(a.ctx, a.conf.ListenClientURLs)
+	if len(endpoints) > 0 && !slices.ContainsFunc(endpoints, func(u string) bool { return !isOwn(u) }) {
+		return a.conf.Bad(&a.conf.Sources.Endpoints, "use the members' client URLs; if a member is listening there, set other --listen-client-urls for the proxy",
+			"%s is this proxy itself", endpoints[0])
+	}
+	return nil
 }
 
 // withoutHTTPURLs returns urls without those that match and are only in --listen-client-http-urls. The

@@ -40,11 +40,20 @@ type TLS struct {
 	Discovery *tls.Config // nil = http
 
 	lastResort lastResortTLS
+	isCheck    bool // see CheckTLS
 }
 
 // LoadTLS loads the TLS files for the given uses.
 func (c *Config) LoadTLS(ctx context.Context, logger *slog.Logger, uses ...string) (*TLS, error) {
-	t := &TLS{}
+	return new(TLS).loadAll(ctx, c, logger, uses)
+}
+
+// CheckTLS is like LoadTLS, but writes nothing. With --auto-tls, the listener gets an empty certificate.
+func (c *Config) CheckTLS(ctx context.Context, uses ...string) (*TLS, error) {
+	return (&TLS{isCheck: true}).loadAll(ctx, c, slog.New(slog.DiscardHandler), uses)
+}
+
+func (t *TLS) loadAll(ctx context.Context, c *Config, logger *slog.Logger, uses []string) (*TLS, error) {
 	for _, use := range uses {
 		if err := t.Load(ctx, use, c, logger); err != nil {
 			return nil, err

@@ -57,6 +57,8 @@ func (t *TLS) loadListener(ctx context.Context, c *Config, logger *slog.Logger) 
 		fields := []*[]url.URL{&c.ListenClientURLs, &c.ListenClientHTTPURLs, &c.ListenMetricsURLs}
 		field := fields[slices.IndexFunc(fields, func(urls *[]url.URL) bool { return slices.ContainsFunc(*urls, isSecure) })]
 		return c.Bad(field, "add --cert-file and --key-file, or --auto-tls", "https needs a certificate")
+	case pair == nil && t.isCheck:
+		pair = new(tls.Certificate)
 	case pair == nil:
 		if pair, err = c.selfSigned(secure, logger); err != nil {
 			return err

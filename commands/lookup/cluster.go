@@ -60,6 +60,11 @@ func (f Finder) Endpoints(conf *config.Config, urls []string, login remote.Crede
 	return &Target{attempt: &attempt{asker: &cluster{finder: f, conf: conf}}, finder: f, login: login}
 }
 
+// Settings returns the cluster that a proxy with these settings would find.
+func (f Finder) Settings(conf *config.Config) *Target {
+	return &Target{attempt: &attempt{asker: &cluster{finder: f, conf: conf}}, finder: f}
+}
+
 // askOnly replaces all sources with these client URLs.
 func askOnly(conf *config.Config, endpoints []string) {
 	conf.Sources, conf.DataDir = discover.Config{Endpoints: endpoints, ClusterID: conf.Sources.ClusterID}, ""
@@ -123,11 +128,8 @@ func (c *cluster) Discover(ctx context.Context) (*Discovery, error) {
 		d.HasAgent = len(c.finder.search(ctx).proxies) > 0 || c.finder.serviceHas(etcd.MemberDir)
 		d.Swappable = !c.file.IsNamed() && slices.ContainsFunc([]string{d.TLSFiles.CA, d.TLSFiles.Cert, d.TLSFiles.Key}, isSwappable)
 		d.HasPackage = c.finder.Root != "" && datadir.Exists(filepath.Join(c.finder.Root, "/etc/etcdops/proxy.yaml"))
-	} else if c.conf.CertFile != "" || !c.conf.AutoTLS { // --auto-tls would write a certificate
-		// This is only a note, because the search needs no listener.
-		if _, err := c.conf.LoadTLS(ctx, slog.New(slog.DiscardHandler), config.Listener); err != nil {
-			c.finder.Notef("as this user, the proxy would not start: %s", quote.OneLine(err.Error()))
-		}
+	} else if _, err := c.conf.CheckTLS(ctx, config.Listener); err != nil { // only a note, because the search needs no listener
+		c.finder.Notef("as this user, the proxy would not start: %s", quote.OneLine(err.Error()))
 	}
 	if d.Discovery, err = control.Discover(ctx, sources, listenURLs); err != nil {
 		return nil, err

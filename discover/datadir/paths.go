@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // Delete deletes a file or an empty directory. A missing one is not an error.
@@ -104,7 +107,7 @@ func Lock(dataDir string) (*os.File, error) {
 		return nil, fmt.Errorf("lock the data directory: %w", err)
 	}
 	defer dir.Close()
-	file, err := dir.Lock("lock")
+	file, err := dir.Lock(lockName)
 	if errors.Is(err, ErrLocked) {
 		defer file.Close()
 		text, _ := io.ReadAll(io.LimitReader(file, 32))
@@ -119,6 +122,41 @@ func Lock(dataDir string) (*os.File, error) {
 		_, _ = fmt.Fprintln(file, os.Getpid())
 	}
 	return file, nil
+}
+
+// lockName is the file in StateDir that Lock locks.
+const lockName = "lock"
+
+// CheckLock returns an error if this user couldn't create, lock or write to a data directory. It changes nothing, and
+// ignores who holds the lock now.
+func CheckLock(dataDir string) error {
+	state := filepath.Join(dataDir, StateDir)
+	if err := cmp.Or(CheckWritable(existing(dataDir)), CheckWritable(existing(state))); err != nil {
+		return err
+	}
+	dir, err := Open(state)
+	if err != nil {
+		return orMissing(err)
+	}
+	defer dir.Close()
+	file, err := dir.OpenFile(lockName, os.O_RDWR)
+	if err != nil {
+		return orMissing(err)
+	}
+	return file.Close()
+}
+
+// CheckWritable returns an error if this user couldn't create a file in a directory.
+func CheckWritable(path string) error {
+	dir, err := Open(path)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if err := unix.Access(path, unix.W_OK|unix.X_OK); err != nil {
+		return &fs.PathError{Op: "write to", Path: path, Err: err}
+	}
+	return nil
 }
 
 // Exists reports whether this user can see something at a path, which may be a broken link.

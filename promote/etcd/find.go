@@ -78,17 +78,23 @@ func (b Binary) CheckFlags(ctx context.Context, flags []string) error {
 
 // version returns the output of etcd --version. etcd parses the other flags first.
 func (b Binary) version(ctx context.Context, flags []string) ([]byte, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, binaryTimeout, errors.New("no response in time"))
-	defer cancel()
-	cmd := exec.CommandContext(ctx, b.Path, slices.Concat(b.Args, []string{"--version"}, flags)...)
-	cmd.Env = Environment(os.Environ())                  // without ETCD_ variables, which would change its settings
-	cmd.WaitDelay = binaryTimeout                        // a child process may keep the pipe open
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // the path may be from another user, and the terminal root's
-	answer, err := combinedOutput(cmd)
-	if err = cmp.Or(context.Cause(ctx), err); err != nil {
+	answer, err := b.run(ctx, append([]string{"--version"}, flags...), Environment(os.Environ())) // ETCD_ variables would change its settings
+	if err != nil {
 		return answer, fmt.Errorf("run %s --version: %w", b.Path, Cause(err))
 	}
 	return answer, nil
+}
+
+// run returns the output of an etcd that is expected to exit at once.
+func (b Binary) run(ctx context.Context, flags, environ []string) ([]byte, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, binaryTimeout, errors.New("no response in time"))
+	defer cancel()
+	cmd := exec.CommandContext(ctx, b.Path, slices.Concat(b.Args, flags)...)
+	cmd.Env = environ
+	cmd.WaitDelay = binaryTimeout                        // a child process may keep the pipe open
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // the path may be from another user, and the terminal root's
+	answer, err := combinedOutput(cmd)
+	return answer, cmp.Or(context.Cause(ctx), err)
 }
 
 // combinedOutput is like cmd.CombinedOutput, but kills a program that prints too much.

@@ -1,0 +1,115 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/discover/datadir"
+	"etcdops/discover/member"
+	"etcdops/promote"
+	"etcdops/promote/preflight"
+	"etcdops/proxy/ports"
+)
+
+// unitDirs are the directories that systemd creates when it starts scripts/package/etcdops.service.
+var unitDirs = []string{"/var/lib/etcdops", "/run/etcdops-proxy"}
+
+// Check takes the steps of a start that only read, and returns a usage error if this user couldn't start with these
+// settings. Another agent may be running with the same data directory and ports. role is what would start, in words.
+func Check(ctx context.Context, conf *config.Config, environ []string) (role string, err error) {
+	a := &agent{conf: conf, ctx: ctx, logger: slog.New(slog.DiscardHandler), promoter: &promote.Promoter{Environ: environ}}
+	defer a.promoter.CloseJournal()
+	if err := a.check(); err != nil {
+		_, err = explainStart(conf, err)
+		return "", console.UsageError(console.Hint(err), "a start as user %s would fail: %w", datadir.UserName(os.Geteuid()), err)
+	}
+	if state := a.promoter.State(); state.Phase.IsMember() {
+		return "member " + state.Plan.Name, nil
+	}
+	return "the proxy", nil
+}
+
+func (a *agent) check() error {
+	hasForeignMember, err := a.readDataDir()
+	if err != nil {
+		return err
+	}
+	if err := datadir.CheckLock(a.promoter.DataDir); err != nil && !isLeftToUnit(a.promoter.DataDir) {
+		return fmt.Errorf("%s: %w", a.conf.Where(&a.conf.DataDir), err)
+	}
+	files, err := a.conf.CheckTLS(a.ctx, config.TLSUses...)
+	if err != nil {
+		return err
+	}
+	a.tls.Store(&tlsFiles{TLS: *files})
+	switch {
+	case a.promoter.Phase().IsMember():
+		return a.checkMember()
+	case hasForeignMember && !a.conf.DiscardData: // without that flag, it only explains the refusal
+		return a.discardMember(true)
+	}
+	return inOrder(
+		a.refuseOwnEndpoints,
+		func() error { return a.checkURLs("--listen-client-urls", urlStrings(a.conf.ListenClientURLs)) },
+		func() error { return a.checkURLs("--listen-metrics-urls", urlStrings(a.conf.ListenMetricsURLs)) },
+	)
+}
+
+func (a *agent) checkMember() error {
+	p := a.promoter
+	if err := p.ReadMember(a.ctx); err != nil {
+		return err
+	}
+	if refusals := preflight.Restart(a.ctx, p); len(refusals) > 0 {
+		return console.Fail(console.ExitUsage, &refusals[0].Problem, refusals[0].Hint)
+	}
+	plan := p.State().Plan
+	return inOrder(
+		func() error { return a.checkURLs("--listen-client-urls", p.GRPCURLs(plan)) },
+		func() error { return a.checkURLs("--listen-client-http-urls", p.HTTPURLs(plan)) },
+		func() error { return a.checkURLs("--listen-peer-urls", plan.ListenPeerURLs) },
+		func() error { return a.checkURLs("--listen-metrics-urls", p.MetricsURLs(plan)) },
+	)
+}
+
+func (a *agent) checkURLs(setting string, urls []string) error {
+	for _, raw := range urls {
+		if err := checkAddress(a.ctx, raw); err != nil {
+			return &ports.ListenError{URL: raw, Setting: setting, Err: err}
+		}
+	}
+	return nil
+}
+
+// checkAddress returns an error if this user can't listen at a URL's address, or create a file beside its unix socket.
+// It never opens the URL's own port or socket, because that could take clients from a service, or keep it from starting.
+func checkAddress(ctx context.Context, raw string) error {
+	u, err := member.ParseURL(raw)
+	if err != nil {
+		return err
+	}
+	if network, path := member.Address(u); network == "unix" {
+		if isLeftToUnit(path) {
+			return nil
+		}
+		return datadir.CheckWritable(filepath.Dir(path))
+	}
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(u.Hostname(), "0"))
+	if err != nil {
+		return err
+	}
+	return l.Close()
+}
+
+// isLeftToUnit reports whether a path is in one of unitDirs that doesn't exist yet.
+func isLeftToUnit(path string) bool {
+	return slices.ContainsFunc(unitDirs, func(dir string) bool { return strings.HasPrefix(path+"/", dir+"/") && !datadir.Exists(dir) })
+}

@@ -1,0 +1,36 @@
+package preflight
+
+import (
+	"context"
+	"slices"
+
+	"etcdops/discover/prose"
+	"etcdops/promote"
+	"etcdops/promote/etcd"
+)
+
+// Restart returns the reasons why a member's etcd would refuse its settings. It needs no agent, and asks no other member.
+func Restart(ctx context.Context, p *promote.Promoter) []Refusal {
+	state := p.State()
+	c := &check{promoter: p}
+	c.setPlan(state.Plan)
+	c.listenerFiles("", slices.Concat(p.GRPCURLs(c.Plan), p.HTTPURLs(c.Plan)))
+	c.listenerFiles("peer-", c.Plan.ListenPeerURLs)
+	if err := c.Plan.Program().CheckSettings(ctx, p.Environ, state.Variables.Set, c.settings); err != nil {
+		c.refuse("correct that value in the service's settings; sizes are in bytes, and the longest unit of time is h", "etcd refuses a setting: %v", err)
+	}
+	return c.Refusals
+}
+
+// listenerFiles checks that etcd has the TLS files for these URLs. prefix is that of their flags.
+func (c *check) listenerFiles(prefix string, urls []string) {
+	if !hasHTTPS(urls) {
+		return
+	}
+	cert, key := prefix+"cert-file", prefix+"key-file"
+	if c.settings[cert] == "" && !etcd.IsOn(c.settings[prefix+"auto-tls"]) {
+		c.refuse(prose.F("add --%s and --%s", cert, key), "the member has an https URL, but no --%s", cert)
+	}
+	c.loadPair(cert, key)
+	c.loadCA(prefix + "trusted-ca-file")
+}
