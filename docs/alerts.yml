@@ -1,5 +1,5 @@
-# Alerting rules for etcdops proxies. reference/metrics.md describes the metrics. To test the rules, run
-# promtool test rules alerts_test.yml
+# Alerting rules for etcdops proxies and promoted members. reference/metrics.md describes the metrics.
+# To test the rules, run: promtool test rules alerts_test.yml
 groups:
   - name: etcdops-proxy
     rules:
@@ -70,8 +70,37 @@ groups:
           description: >-
             If the other members are down, and not only unreachable from this proxy, the cluster has
             lost its quorum: writes and linearizable reads fail. To see which members have no
-            leader, run: etcdops proxy members. First try to start the missing members. If that is
-            impossible, restore the cluster from a snapshot.
+            leader, run: etcdops proxy members. Start the missing members with their data, or fix the
+            network. Only if they are lost, recover the cluster from the member with the newest data.
+            For the steps, run: etcdops help no-quorum.
+
+      # A proxy has the first metric, and a promoted member the second.
+      - alert: EtcdopsNoQuorum
+        expr: etcdops_proxy_has_leader == 0 or etcd_server_has_leader{job="etcdops"} == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The etcd endpoint at {{ $labels.instance }} has no leader
+          description: >-
+            Writes and linearizable reads fail on this machine. Either the cluster has lost its
+            quorum, or this machine is cut off from it. To see the members, run: etcdops proxy
+            members. Start the missing members with their data, or fix the network. Only if they
+            are lost, recover the cluster from the member with the newest data. For the steps, run:
+            etcdops help no-quorum.
+
+      # After a restart of the service, EtcdopsProxyGone fires instead.
+      - alert: EtcdopsMemberNotAnswering
+        expr: etcdops_member_up == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: The promoted etcd member at {{ $labels.instance }} doesn't answer
+          description: >-
+            Its etcd is running, but doesn't answer requests for its metrics. Programs on its machine
+            probably can't use etcd. On that machine, run: etcdops proxy members; journalctl -u
+            etcdops -n 50.
 
       - alert: EtcdopsEndpointDown
         expr: etcdops_proxy_endpoint_up == 0

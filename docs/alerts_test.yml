@@ -639,3 +639,31 @@ tests:
                 proxies have this alert, check the member. If only this proxy has it, check the network
                 with: curl 'http://m%271:2379/version'. If the member's machine is permanently gone,
                 remove or replace the member.
+
+  # A proxy and a promoted member have no leader for 10 minutes. A short election, or an etcd of another job, raises no alert.
+  - interval: 1m
+    input_series:
+      - series: etcdops_proxy_has_leader{job="etcdops", instance="a:2381"}
+        values: 1 0 1 0x9 1x5
+      - series: etcd_server_has_leader{job="etcdops", instance="b:2381"}
+        values: 1 0 1 0x9 1x5
+      - series: etcd_server_has_leader{job="etcd", instance="c:2379"}
+        values: 0x20
+      - series: etcdops_member_up{job="etcdops", instance="d:2381"}
+        values: 1 0 1 0x9 1x5
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - labels: ALERTS{alertname="EtcdopsNoQuorum", alertstate="firing", severity="critical", job="etcdops", instance="a:2381"}
+            value: 1
+          - labels: ALERTS{alertname="EtcdopsNoQuorum", alertstate="firing", severity="critical", job="etcdops", instance="b:2381"}
+            value: 1
+          - labels: ALERTS{alertname="EtcdopsMemberNotAnswering", alertstate="firing", severity="critical", job="etcdops", instance="d:2381"}
+            value: 1
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 14m
+        exp_samples: []

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -129,6 +130,23 @@ func (p *Promoter) AskHealth(ctx context.Context, query string) (remote.Response
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	return child.Get(ctx, "/health", query)
+}
+
+// metricsTimeout is half of Prometheus' default for a scrape, so that our own metrics arrive if etcd is frozen.
+const metricsTimeout = 5 * time.Second
+
+// AskMetrics returns etcd's /metrics, or nil if it doesn't answer. hasEtcd is false unless etcd is running.
+func (p *Promoter) AskMetrics(ctx context.Context) (page []byte, hasEtcd bool) {
+	child := p.child.Load()
+	if child == nil || !child.Process.IsRunning() {
+		return nil, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, metricsTimeout)
+	defer cancel()
+	if answer, err := child.Get(ctx, "/metrics", ""); err == nil && answer.Status == http.StatusOK {
+		page = answer.Body
+	}
+	return page, true
 }
 
 // EtcdServesMetrics reports whether etcd listens on --listen-metrics-urls, because it was started without

@@ -19,7 +19,7 @@ import (
 func scrape(t *testing.T, s *Server) string {
 	t.Helper()
 	answer := httptest.NewRecorder()
-	admin.NewHandler(reporter{s.Members, s}, s.Logger).ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), "GET", "/metrics", nil))
+	admin.NewHandler(reporter{s.Members, s}, reporter{}, s.Logger).ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), "GET", "/metrics", nil))
 	if answer.Code != 200 {
 		t.Fatalf("got %d %s", answer.Code, answer.Body)
 	}
@@ -137,3 +137,5 @@ func (r reporter) Stats() admin.Stats {
 	st.Refreshes = r.list.Refreshes()
 	return st
 }
+
+func (reporter) AskMetrics(context.Context) ([]byte, bool) { return nil, false }

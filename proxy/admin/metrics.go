@@ -32,6 +32,9 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 
 	gauge.add("build_info", "The version of the proxy; always 1.", 1, "version", status.Version, "go_version", runtime.Version())
 	gauge.add("ready", "1 if /readyz succeeds, else 0.", oneIf(len(status.NotReady) == 0))
+	if !status.NoProxy && status.Health.Answering > 0 {
+		gauge.add("has_leader", "1 if one of the members that answer has a leader, else 0.", oneIf(status.Health.Healthy > 0))
+	}
 	counter.add("dropped_log_lines_total", "Log lines that were dropped because the log wasn't read fast enough.", float64(stats.DroppedLogLines))
 
 	for _, r := range stats.Requests {
@@ -166,13 +169,13 @@ type Reporter interface {
 }
 
 // NewHandler returns the handler of /livez, /readyz, /health and /metrics.
-func NewHandler(p Reporter, logger *slog.Logger) http.Handler {
+func NewHandler(p Reporter, etcd Etcd, logger *slog.Logger) http.Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collector{p}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{
+	mux.Handle("GET /metrics", withEtcd(etcd, promhttp.HandlerFor(registry, promhttp.HandlerOpts{
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelWarn), ErrorHandling: promhttp.ContinueOnError,
-	}))
+	})))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { answerProbe(w, "ok", nil) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		status, ok := p.Status(), "ok"

@@ -25,7 +25,7 @@ var (
 type everything struct{}
 
 func (everything) Status() Status {
-	return Status{ListAt: new(time.Time), Endpoints: []member.Endpoint{{URL: "http://m:2379", Used: true}}}
+	return Status{ListAt: new(time.Time), Health: member.Tally{Answering: 1}, Endpoints: []member.Endpoint{{URL: "http://m:2379", Used: true}}}
 }
 
 func (everything) Health(context.Context, HealthQuery) Health { return Healthy }
