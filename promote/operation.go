@@ -21,6 +21,8 @@ const DefaultStallTimeout = 10 * time.Minute
 type Options struct {
 	User         remote.Credentials `json:"user"` // with the root role
 	StallTimeout time.Duration      `json:"stall_timeout_ns"`
+
+	isAbort bool
 }
 
 // work is what an operation does.
@@ -51,11 +53,7 @@ func (p *Promoter) Continue(o Options) error {
 func (p *Promoter) continueWithoutProxy(ctx context.Context) error {
 	for {
 		err := workOf[phases[p.Phase()].onContinue](p, ctx)
-		if p.Phase().IsMember() || p.Agent.Proxy() != nil || ctx.Err() != nil {
-			return err
-		}
-		p.Logger.Warn("clients still have no endpoint", "error", err)
-		if cluster.IsAuth(err) || errors.As(err, new(*ReplacedError)) || clock.Sleep(ctx, restartPause) != nil {
+		if !p.mustRetry(ctx, err) || clock.Sleep(ctx, restartPause) != nil {
 			return err
 		}
 		p.locked(func() { p.last.Lines = nil })
@@ -64,12 +62,23 @@ func (p *Promoter) continueWithoutProxy(ctx context.Context) error {
 	}
 }
 
+// mustRetry reports whether work that has ended with err leaves the clients without an endpoint, and may succeed without
+// the operator. That only happens with etcd 3.4, for which the proxy stops.
+func (p *Promoter) mustRetry(ctx context.Context, err error) bool {
+	if p.Phase().IsMember() || p.Agent.Proxy() != nil || ctx.Err() != nil {
+		return false
+	}
+	p.Logger.Warn("clients still have no endpoint", "error", err)
+	return !cluster.IsAuth(err) && !errors.As(err, new(*ReplacedError))
+}
+
 // Abort undoes a promotion or demotion, if that is still possible. It interrupts the current operation.
 func (p *Promoter) Abort(o Options) error {
 	if phases[p.Phase()].onAbort != refuses {
 		p.Sayf("interrupted by --abort")
 		p.running.Load().end()
 	}
+	o.isAbort = true
 	return p.begin(o, func(now Phase) work {
 		if now == PhaseProxy && p.staged != nil {
 			return (*Promoter).unstage
@@ -99,19 +108,44 @@ func (p *Promoter) begin(o Options, choose func(Phase) work) error {
 }
 
 // run runs an operation in the background. The caller must hold p.mu.
+//
+// While mustRetry says so, it makes further attempts. State shows the error between them, so a command still ends.
 func (p *Promoter) run(o Options, w work) {
 	phase, began := p.journal.phase(), time.Now()
 	p.last = State{Running: true, OfDemotion: phase == PhaseMember || phase.IsDemotion()}
 	p.operate(func(ctx context.Context) {
-		p.cluster, p.stall = p.connect(ctx, o.User), cmp.Or(o.StallTimeout, DefaultStallTimeout)
-		err := w(p, ctx)
-		p.cluster.Close()
-		if undone, ok := errors.AsType[*UndoneError](err); ok {
-			undone.Log = p.log
+		for {
+			p.cluster, p.stall = p.connect(ctx, o.User), cmp.Or(o.StallTimeout, DefaultStallTimeout)
+			err := w(p, ctx)
+			p.cluster.Close()
+			if undone, ok := errors.AsType[*UndoneError](err); ok {
+				undone.Log = p.log
+			}
+			willRetry := p.mustRetry(ctx, err)
+			p.locked(func() {
+				p.last.Running, p.last.WillRetry = false, willRetry
+				p.last.Err, p.last.Took = err, time.Since(began)
+			})
+			if !willRetry || clock.Sleep(ctx, restartPause) != nil || !p.beginRetry() {
+				break
+			}
+			if !o.isAbort || errors.As(err, new(*cluster.VoterError)) { // without the cluster, an abort doesn't change the phase
+				w = workOf[phases[p.Phase()].onContinue]
+			}
 		}
-		p.locked(func() { p.last.Running, p.last.Err, p.last.Took = false, err, time.Since(began) })
 		p.guardEtcd(ctx)
 	})
+}
+
+// beginRetry marks the current operation as running again. It returns false if a command has just begun another one.
+func (p *Promoter) beginRetry() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.last.Running {
+		return false
+	}
+	p.last = State{Running: true}
+	return true
 }
 
 // operation is the goroutine that does the work, and then calls guardEtcd until the next operation.
@@ -184,6 +218,7 @@ type State struct {
 	// The following fields are about the last operation.
 	Running    bool              `json:"running"`
 	Err        error             `json:"-"`
+	WillRetry  bool              `json:"-"` // after Err, without the operator
 	OfDemotion bool              `json:"-"`
 	Lines      []string          `json:"lines,omitempty"`    // the events so far
 	AddedAt    int               `json:"added_at,omitempty"` // how many Lines there were when it had added the member

@@ -21,9 +21,13 @@ import (
 func (h *handlers) state(context.Context, struct{}) (control.State, error) {
 	s := h.promoter.State()
 	undone, isUndone := errors.AsType[*promote.UndoneError](s.Err)
+	failure := explain(s.Err, control.ChangeOf(s.OfDemotion), s.Phase)
+	if s.WillRetry && failure != nil {
+		failure.Hint = "local clients have no endpoint, so the proxy's process keeps trying; fix the cause, and see the result with: `etcdops proxy status`"
+	}
 	return control.State{
 		Busy:  isUndone && undone.Refused && cluster.IsBusy(undone),
-		State: s, Failure: explain(s.Err, control.ChangeOf(s.OfDemotion), s.Phase), PID: os.Getpid(),
+		State: s, Failure: failure, PID: os.Getpid(),
 		Member: s.Phase.IsMember(), Undoing: s.Phase.IsUndo() || s.Phase.IsDemotion(), Demoting: s.Phase.IsDemotion(),
 	}, nil
 }

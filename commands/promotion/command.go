@@ -157,8 +157,8 @@ func (cmd *command) begin(ctx context.Context, action control.Action) (*control.
 		return nil, err
 	}
 	_, err := cmd.ask(ctx, action)
-	if failure, ok := errors.AsType[*console.Failure](err); err != nil && (!ok || failure.Code != console.ExitLocked || action != control.Abort) {
-		return nil, err // otherwise, another --abort was faster
+	if failure, ok := errors.AsType[*console.Failure](err); err != nil && (!ok || failure.Code != console.ExitLocked || action == control.Start) {
+		return nil, err // otherwise, another command or the agent's own retry was faster
 	}
 	return cmd.follow(ctx)
 }
