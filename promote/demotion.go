@@ -116,6 +116,7 @@ func (p *Promoter) leave(ctx context.Context) (err error) {
 	defer cancel(nil)
 	drain.ForwardSockets(ctx, p.ClientURLs[0])
 	drain.DetectWatches(ctx)
+	drain.EndWatchesThrough(p.MoreClientURLs(&p.journal.Plan), p.resetGateway())
 	if err := etcd.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}
@@ -138,8 +139,8 @@ func (p *Promoter) leave(ctx context.Context) (err error) {
 // resetGateway returns the function that ends the JSON watches of the current etcd process.
 func (p *Promoter) resetGateway() cluster.ResetGateway {
 	process := p.etcd
-	return func(socket string) {
-		if err := process.ResetGateway(socket); err != nil && process.IsRunning() {
+	return func(address string) {
+		if err := process.ResetGateway(address); err != nil && process.IsRunning() {
 			p.Logger.Warn("etcd may wait for HTTP/1.1 watches, which can't be ended", "error", err)
 			p.Sayf("etcd may wait for HTTP/1.1 watches, which can't be ended: %v", err)
 		}

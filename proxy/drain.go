@@ -26,7 +26,7 @@ const (
 )
 
 // drain ends the requests that wait for events, waits up to DrainTimeout for the others, and aborts the rest.
-// It returns how many it aborted then, not counting gRPC streams, because clients reopen those.
+// It returns how many it aborted then, not counting watches and other streams, because clients reopen those.
 //
 // After a hand-over, etcd serves new connections, so a long drain costs clients nothing. Only gRPC watches and
 // lease keep-alives end at once, and the listeners stay open during the drain, for at least handoverGrace.
@@ -76,6 +76,7 @@ func (s *Server) stopAccepting() {
 
 func (s *Server) abortRequests() (failed int) {
 	all, waits := int(s.h1.Stats.Inflight.Load()), int(s.h1.Stats.Waits.Load())
+	watches := s.h1.EndWaits(false)
 	open := s.h2.Open()
 	s.h2.Abort(stoppingMessage)
 	streams, locks := int(open["stream"]+open["watch"]+open["lease_keepalive"]), int(open["wait"])
@@ -84,7 +85,7 @@ func (s *Server) abortRequests() (failed int) {
 	grace, cancel := context.WithTimeout(s.kill, abortGrace)
 	defer cancel()
 	s.conns.wait(grace)
-	return all - streams
+	return all - streams - watches
 }
 
 // Pause holds new requests until resume is called, for example while the leader changes: see director.Director.Pause.

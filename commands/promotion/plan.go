@@ -63,6 +63,10 @@ func (cmd *command) settingsRows(preview *preflight.Preview) (rows []console.Def
 	default:
 		rows = append(rows, row("check", "these must be equal on all members, but can't be read there: "+strings.Join(preview.MustBeEqual, " ")))
 	}
+	return append(rows, noteRows(preview)...)
+}
+
+func noteRows(preview *preflight.Preview) (rows []console.Definition) {
 	for _, note := range preview.Notes {
 		rows = append(rows, row("note", note))
 	}
@@ -92,7 +96,7 @@ func (cmd *command) showDemotionPlan(preview *preflight.Preview) {
 	if len(preview.Closed) > 0 {
 		rows = append(rows, row("closes", strings.Join(preview.Closed, ",")+", because the proxy doesn't listen there"))
 	}
-	cmd.showRows(rows)
+	cmd.showRows(append(rows, noteRows(preview)...))
 }
 
 // showRows shows the table of a plan.

@@ -122,7 +122,7 @@ func (d *Drain) Wait(ctx context.Context, reset ResetGateway) error {
 			_ = r.client.Close() // etcd continues with the next URL
 			if r == private {
 				d.last = nil
-				go d.endPrivateWatches(ctx, reset)
+				go d.endGatewayWatches(ctx, r, followerGrace, reset)
 			}
 		case <-ctx.Done():
 			return context.Cause(ctx)

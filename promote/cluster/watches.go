@@ -28,7 +28,7 @@ const (
 )
 
 // ResetGateway ends open JSON calls: see etcd.Process.ResetGateway.
-type ResetGateway func(socket string)
+type ResetGateway func(address string)
 
 // DetectWatches finds out whether etcd has a watch of any kind. If not, slow JSON calls get all the time that etcd allows.
 // OpenDrain calls it; call it again if SIGTERM doesn't follow at once.
@@ -69,24 +69,35 @@ func dialOptions(ctx context.Context, rawURL, fields string) net.Conn {
 // endWatchesAt ends the JSON watches if etcd has begun to stop at r's URL, but sends no GOAWAY.
 func (d *Drain) endWatchesAt(ctx context.Context, r *openRequests, reset ResetGateway) {
 	_, _ = r.idle.Read(make([]byte, 1))
-	if d.settle(ctx) && r.isReady() {
+	if d.settle(ctx, followerGrace) && r.isReady() {
 		reset("")
 	}
 }
 
-// endPrivateWatches ends the JSON watches if they pass through the private socket, which has got GOAWAY. etcd would wait
-// for them there.
-func (d *Drain) endPrivateWatches(ctx context.Context, reset ResetGateway) {
-	to, err := member.ParseURL(d.open[0].client.Endpoints()[0])
-	if err == nil && d.settle(ctx) {
-		_, path := member.Address(to)
-		reset(path)
+// EndWatchesThrough ends the JSON watches as soon as etcd closes one of these URLs, if they pass through it. The proxy
+// doesn't listen there, so etcd's gateway can't connect again, and all JSON calls fail for as long as etcd waits.
+func (d *Drain) EndWatchesThrough(urls []string, reset ResetGateway) {
+	for _, r := range d.open {
+		go func() {
+			if slices.Contains(urls, r.client.Endpoints()[0]) && r.client.ActiveConnection().WaitForStateChange(d.ctx, connectivity.Ready) {
+				d.endGatewayWatches(d.ctx, r, afterProposal, reset)
+			}
+		}()
+	}
+}
+
+// endGatewayWatches ends the JSON watches if they pass through r's URL, which has got GOAWAY. etcd would wait for them there.
+func (d *Drain) endGatewayWatches(ctx context.Context, r *openRequests, atFollower time.Duration, reset ResetGateway) {
+	to, err := member.ParseURL(r.client.Endpoints()[0])
+	if err == nil && d.settle(ctx, atFollower) {
+		_, address := member.Address(to)
+		reset(address)
 	}
 }
 
 // settle waits for the calls that etcd has already read, however slow its disks are: listing the alarms is a proposal,
-// which is applied after theirs. It reports whether that has worked.
-func (d *Drain) settle(ctx context.Context) bool {
+// which is applied after theirs. It reports whether that has worked. At a follower, atFollower replaces afterProposal.
+func (d *Drain) settle(ctx context.Context, atFollower time.Duration) bool {
 	if !d.hasWatches || clock.Sleep(ctx, beforeProposal) != nil {
 		return false
 	}
@@ -96,7 +107,7 @@ func (d *Drain) settle(ctx context.Context) bool {
 	}
 	client, grace := d.open[i].client, afterProposal
 	if status, err := client.Status(ctx, client.Endpoints()[0]); err == nil && status.Leader != status.Header.GetMemberId() {
-		grace = followerGrace
+		grace = atFollower
 	}
 	_, err := client.AlarmList(ctx)
 	return err == nil && clock.Sleep(ctx, grace) == nil

@@ -15,9 +15,9 @@ import (
 const filterVariable = "ETCDOPS_PIDFD_GETFD"
 
 // ResetGateway closes the connections that etcd has to itself. Its JSON gateway is a gRPC client, so this ends all
-// open JSON calls; etcd has no request for that. If socket isn't empty, only connections to that unix socket are
-// closed. It needs Linux 5.6, and the permission to trace the process.
-func (p *Process) ResetGateway(socket string) error {
+// open JSON calls; etcd has no request for that. If address isn't empty, only connections to that unix socket or
+// IP:PORT are closed. It needs Linux 5.6, and the permission to trace the process.
+func (p *Process) ResetGateway(address string) error {
 	if mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0); (mode != 0 || err != nil) && os.Getenv(filterVariable) == "" {
 		return errors.New("this process has a system call filter, and " + filterVariable + " isn't set")
 	}
@@ -29,7 +29,7 @@ func (p *Process) ResetGateway(socket string) error {
 	if err != nil {
 		return err
 	}
-	own := ownConnections{pid: p.Pid(), socket: socket, seen: map[[2]netip.AddrPort]bool{}}
+	own := ownConnections{pid: p.Pid(), address: address, seen: map[[2]netip.AddrPort]bool{}}
 	var failed error
 	err = p.cmd.Process.WithHandle(func(pidfd uintptr) {
 		for _, number := range numbers {
@@ -51,9 +51,9 @@ func (p *Process) ResetGateway(socket string) error {
 
 // ownConnections finds the connections that have both ends in one process.
 type ownConnections struct {
-	pid    int
-	socket string                     // see ResetGateway
-	seen   map[[2]netip.AddrPort]bool // local and remote address
+	pid     int
+	address string                     // see ResetGateway
+	seen    map[[2]netip.AddrPort]bool // local and remote address
 }
 
 // has reports whether fd is such a connection. For TCP, that is only known at the second end.
@@ -66,13 +66,19 @@ func (c ownConnections) has(fd int) bool {
 	if path, ok := remote.(*unix.SockaddrUnix); ok {
 		peer, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
 		if err == nil && int(peer.Pid) == os.Getpid() { // we may have taken a socket's place: see cluster.Drain.ForwardSockets
-			return c.socket == "" && path.Name != "" && path.Name != "@" // our own clients have no name
+			return c.address == "" && path.Name != "" && path.Name != "@" // our own clients have no name
 		}
-		return err == nil && int(peer.Pid) == c.pid && (c.socket == "" || c.socket == path.Name)
+		return err == nil && int(peer.Pid) == c.pid && (c.address == "" || c.address == path.Name)
 	}
 	from, to := addrPort(local), addrPort(remote)
 	c.seen[[2]netip.AddrPort{from, to}] = true
-	return c.socket == "" && from.IsValid() && c.seen[[2]netip.AddrPort{to, from}]
+	return from.IsValid() && c.seen[[2]netip.AddrPort{to, from}] && (c.address == "" || c.isAtAddress(from) || c.isAtAddress(to))
+}
+
+// isAtAddress reports whether a listener at c.address has this end of a connection.
+func (c ownConnections) isAtAddress(end netip.AddrPort) bool {
+	listener, _ := netip.ParseAddrPort(c.address) // a path matches nothing
+	return end == listener || (listener.Addr().IsUnspecified() && end.Port() == listener.Port())
 }
 
 func addrPort(address unix.Sockaddr) netip.AddrPort {

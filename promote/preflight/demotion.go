@@ -29,6 +29,9 @@ func (c *check) demotion(ctx context.Context) error {
 			"a proxy can't listen on the ports of etcd 3.4")
 		return nil
 	}
+	if len(c.Closed) > 0 { // see cluster.Drain.EndWatchesThrough
+		c.note("JSON calls may get 503 for a moment, or for about 7 s if a watch is open at the URL that closes")
+	}
 	c.logIn(ctx)
 	c.refuseLogin()
 	if c.isHidden {

@@ -18,15 +18,17 @@ func (r *Relay) Drain() {
 }
 
 // EndWaits aborts the open watches, long polls, Observe calls and keep-alive streams. If withLocks is set,
-// it also aborts Lock and Campaign.
-func (r *Relay) EndWaits(withLocks bool) {
+// it also aborts Lock and Campaign. It returns their number.
+func (r *Relay) EndWaits(withLocks bool) (ended int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for x := range r.lasting {
 		if x.isEndless() || withLocks && x.class.Shape == policy.Wait {
 			x.abort()
+			ended++
 		}
 	}
+	return ended
 }
 
 // track lets EndWaits find a request until untrack is called.
