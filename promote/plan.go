@@ -57,6 +57,9 @@ type Plan struct {
 
 	// Inherited are settings of the other members. They apply unless the service or a flag has a value.
 	Inherited map[string]string `json:"inherited,omitempty"`
+	// ProposedFlags would make the member take the user from a client's certificate, as other members were seen to do.
+	// They are never used unasked, because they change who is root.
+	ProposedFlags []string `json:"proposed_flags,omitempty"`
 	// ServiceSettings are the service's own values of the settings that the plan overrides, as they were
 	// when the plan was made. If one of them changes, it overrides the plan.
 	ServiceSettings map[string]string `json:"service_settings,omitempty"`

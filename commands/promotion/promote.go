@@ -102,6 +102,9 @@ func (cmd *command) finishPromotion(state *control.State) error {
 			clients = english.Plural(state.Failed, "request", "") + " failed"
 		}
 		cmd.sayf("%s %s is a member (%v, %s)", done, state.Plan.Name, state.Took.Round(10*time.Millisecond), clients)
+		for _, note := range cmd.memberNotes(state) {
+			cmd.sayf("warning: %s", note)
+		}
 		return cmd.document(StateMember, state)
 	case state.Phase != promote.PhaseProxy:
 		return cmd.restarted()

@@ -93,6 +93,8 @@ func (cmd *command) document(name string, state *control.State) error {
 	}
 	if name == StateAdded {
 		r.Notes = cmd.preview.Notes
+	} else if name == StateMember {
+		r.Notes = cmd.memberNotes(state)
 	}
 	if r.Plan != nil && state.Phase.IsDemotion() {
 		r.Plan.Demote = true
@@ -101,6 +103,16 @@ func (cmd *command) document(name string, state *control.State) error {
 		r.Error = state.Failure.Error()
 	}
 	return cmd.env.PrintJSON(r)
+}
+
+// memberNotes returns what the operator may still have to do for a new member.
+func (cmd *command) memberNotes(state *control.State) []prose.Text {
+	flags := state.Plan.ProposedFlags
+	if len(flags) == 0 || variableMap(state.Variables)["ETCD_CLIENT_CERT_AUTH"] != "" {
+		return nil
+	}
+	return []prose.Text{prose.F("%s refuses clients that log in by certificate; to accept them, run this and restart %s: `etcdops proxy promote%s --update -- %s`",
+		state.Plan.Name, state.Plan.Name, cmd.proxy.Flag(), console.Quote(flags...))}
 }
 
 func variableMap(variables promote.Variables) map[string]string {

@@ -3,6 +3,7 @@ package preflight
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"net/http"
 	"slices"
@@ -11,9 +12,12 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"etcdops/discover/health"
 	"etcdops/discover/prose"
+	"etcdops/discover/quote"
 	"etcdops/discover/remote"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
@@ -48,6 +52,7 @@ func (c *check) sharedSettings(ctx context.Context) {
 	isQuotaKnown := c.quota(members)
 	c.inheritV2(ctx, slices.MinFunc(members, byVersion))
 	c.auth(ctx, members[0])
+	c.certificateUsers(ctx, members)
 	for _, one := range unreported {
 		c.MustBeEqual = append(c.MustBeEqual, "--"+one[0]+"="+cmp.Or(c.settings[one[0]], one[1]))
 	}
@@ -177,4 +182,38 @@ func (c *check) auth(ctx context.Context, m health.Row) {
 	if ours, _, _ := strings.Cut(cmp.Or(c.settings["auth-token"], "simple"), ","); ours != theirs {
 		c.refuseHere(hint, "%s would refuse the other members' auth tokens: they use %s tokens, but it would use %s tokens", c.Plan.Name, theirs, ours)
 	}
+}
+
+// certificateUsers warns if the new member would refuse clients that log in with their certificate at another member.
+func (c *check) certificateUsers(ctx context.Context, members health.Rows) {
+	if c.settings["client-cert-auth"] != "" || !hasHTTPS(c.promoter.GRPCURLs(c.Plan)) {
+		return
+	}
+	i := slices.IndexFunc(members, func(m health.Row) bool { return c.takesUserFromCertificate(ctx, m.AnsweredAt) })
+	if i < 0 {
+		return
+	}
+	c.Plan.ProposedFlags = []string{"--client-cert-auth"}
+	if c.settings["trusted-ca-file"] == "" {
+		c.Plan.ProposedFlags = append(c.Plan.ProposedFlags, "--trusted-ca-file="+c.findCA(handshake{}, ""))
+	}
+	c.note("%s will refuse clients that log in by certificate, unlike %s; to accept them, add after --: `%s`",
+		c.Plan.Name, members[i].Name, quote.Shell(c.Plan.ProposedFlags...))
+}
+
+// takesUserFromCertificate reads a key with the proxy's certificate, and without a login. With auth, a member that ignores
+// certificates answers "user name is empty". Any other one checks the permissions, even of an empty common name.
+func (c *check) takesUserFromCertificate(ctx context.Context, clientURL string) bool {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	client, err := c.promoter.Follower.Dialer().Connect(ctx, clientURL)
+	if err != nil {
+		return false
+	}
+	defer client.Close()
+	if _, err := client.Get(ctx, "health", clientv3.WithSerializable(), clientv3.WithCountOnly()); err != nil {
+		return errors.Is(err, rpctypes.ErrPermissionDenied)
+	}
+	_, err = client.Authenticate(ctx, "", "") // shows whether auth is enabled; etcd 3.4 has no AuthStatus
+	return errors.Is(err, rpctypes.ErrAuthFailed)
 }
