@@ -38,6 +38,7 @@ const (
 
 var (
 	errAcceptsWrites = errors.New("the endpoint accepts writes")
+	errNotRenewed    = errors.New("the lease was granted, but not renewed")
 	errOtherEtcd     = errors.New("another cluster answers at this URL")
 	errOtherCause    = errors.New("it failed, but not because the endpoint is read-only")
 )
@@ -79,7 +80,7 @@ func (s *session) plan() []request {
 		}...)
 	}
 	return append(plan, []request{
-		{Lease, OK, s.grant},
+		{Lease, OK, s.grantAndRenew},
 		{Watch, OK, s.watch},
 		{Write, OK, s.write},
 		{Event, OK, s.awaitEvent},
@@ -134,6 +135,18 @@ func (s *session) grant(ctx context.Context) error {
 		s.lease = answer.ID
 	}
 	return err
+}
+
+// grantAndRenew also tests a renewal, which a follower sends to the leader on another connection than writes.
+func (s *session) grantAndRenew(ctx context.Context) error {
+	if err := s.grant(ctx); err != nil {
+		return err
+	}
+	// An old leader may answer before it has applied the grant. If the lease is really gone, the write fails.
+	if _, err := s.client.KeepAliveOnce(ctx, s.lease); err != nil && !errors.Is(err, rpctypes.ErrLeaseNotFound) {
+		return fmt.Errorf("%w: %w", errNotRenewed, remote.ExplainCall(ctx, err))
+	}
+	return nil
 }
 
 // watch opens the stream itself, because clientv3 would hide a broken one by opening another.
