@@ -25,8 +25,9 @@ func newEtcdctlCommand(env *Env) *cli.Command {
 		Usage:     "etcdctl, with a member's URL and TLS files",
 		ArgsUsage: "[etcdctl's arguments]",
 		Description: `Runs the etcdctl in PATH, or else the built-in one. It gets the TLS files that "proxy members" would use, and one member
-that answers: this machine's if it can serve, or else one that a note names. Flags and ETCDCTL_ variables
-override them. To choose among several files with etcd's settings, begin with --config-file FILE.
+that answers: this machine's if it can serve, or else one that a note names. Commands such as lock and watch get all
+voters that serve. Flags and ETCDCTL_ variables override them.
+To choose among several files with etcd's settings, begin with --config-file FILE.
 
 Examples:
   etcdops etcdctl member list
@@ -39,12 +40,13 @@ Examples:
 
 // runEtcdctl replaces this process with etcdctl.
 func runEtcdctl(ctx context.Context, env *Env, c *cli.Context) (err error) {
-	line := cmdline.ParseEtcdctl(c.Args().Slice(), env.Environ)
-	if env.LacksEtcdctl && line.ReadsSnapshot() { // it would print its help, and exit with 0
+	args, isWrapped := builtin.Unwrap(c.Args().Slice(), env.Environ)
+	line := cmdline.ParseEtcdctl(args, env.Environ)
+	if (env.LacksEtcdctl || isWrapped) && line.ReadsSnapshot() { // it would print its help, and exit with 0
 		return console.UsageError("use `etcdops etcdutl` with the same arguments", "the built-in etcdctl only saves snapshots")
 	}
 	var flags []string
-	if line.NeedsCluster() {
+	if line.NeedsCluster() && !isWrapped { // a wrapper has got the flags already
 		if flags, err = connectionFlags(ctx, env, c, line); err != nil {
 			return err
 		}
@@ -52,14 +54,14 @@ func runEtcdctl(ctx context.Context, env *Env, c *cli.Context) (err error) {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return execTool(env, builtin.Etcdctl, slices.Concat(flags, line.Args), line.Environ)
+	return execTool(env, builtin.Etcdctl, isWrapped, slices.Concat(flags, line.Args), line.Environ)
 }
 
 // execTool replaces this process with etcdctl or etcdutl.
-func execTool(env *Env, tool string, args, environ []string) error {
-	program, _, err := builtin.Find(tool)
+func execTool(env *Env, tool string, isWrapped bool, args, environ []string) error {
+	program, _, err := builtin.Find(tool, isWrapped)
 	if err == nil {
-		err = env.Exec(program, append([]string{tool}, args...), environ)
+		err = env.Exec(program, append([]string{tool}, args...), builtin.Mark(args, environ))
 	}
 	return console.Fail(console.ExitFailed, fmt.Errorf("run %s: %w", cmp.Or(program, tool), err), "install that program again")
 }

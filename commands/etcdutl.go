@@ -27,10 +27,11 @@ Examples:
 }
 
 func runEtcdutl(env *Env, args []string) error {
+	args, isWrapped := builtin.Unwrap(args, env.Environ)
 	isAvailable := len(args) == 0 || slices.Contains(args, "snapshot") || slices.Contains([]string{"help", "--help", "-h"}, args[0])
-	if _, isBuiltIn, _ := builtin.Find(builtin.Etcdutl); isBuiltIn && !isAvailable {
+	if _, isBuiltIn, _ := builtin.Find(builtin.Etcdutl, isWrapped); isBuiltIn && !isAvailable {
 		return console.UsageError("see `etcdops etcdutl snapshot --help`; for other commands, install etcdutl from a release of etcd",
 			`the built-in etcdutl only has the command "snapshot"`)
 	}
-	return execTool(env, builtin.Etcdutl, args, env.Environ)
+	return execTool(env, builtin.Etcdutl, isWrapped, args, env.Environ)
 }

@@ -22,9 +22,9 @@ const (
 	Etcdutl = "etcdutl"
 )
 
-// Find returns the tool in PATH, or else this program.
-func Find(tool string) (path string, isBuiltIn bool, err error) {
-	if path, err = exec.LookPath(tool); err == nil {
+// Find returns the tool in PATH, unless that is a wrapper of this program (see [Unwrap]), or else this program.
+func Find(tool string, isWrapped bool) (path string, isBuiltIn bool, err error) {
+	if path, err = exec.LookPath(tool); err == nil && !isWrapped {
 		return path, false, nil
 	}
 	path, err = os.Executable()

@@ -17,9 +17,10 @@ type Etcdctl struct {
 	help  bool
 }
 
-// etcdctlFlags are the flags of all etcdctl's commands that take a value, two that name a cluster, and ours.
+// etcdctlFlags are the flags of all etcdctl's commands that take a value, those of lock and watch, two that name a
+// cluster, and ours.
 const etcdctlFlags = "endpoints discovery-srv discovery-srv-name cacert cert key user password write-out dial-timeout command-timeout " +
-	"data-dir initial-cluster " + ConfigFile
+	"keepalive-time keepalive-timeout max-request-bytes max-recv-bytes auth-jwt-token ttl rev data-dir initial-cluster " + ConfigFile
 
 // ParseEtcdctl finds out what the operator has already told etcdctl. It refuses nothing.
 func ParseEtcdctl(args, environ []string) *Etcdctl {
@@ -89,6 +90,13 @@ func (l *Etcdctl) NeedsCluster() bool {
 // ReadsSnapshot reports whether the command is one that etcd 3.6 has moved to etcdutl.
 func (l *Etcdctl) ReadsSnapshot() bool {
 	return l.begins("snapshot status") || l.begins("snapshot restore")
+}
+
+// IsLongRunning reports whether the command keeps a lease or a watch, and so must outlive a member.
+func (l *Etcdctl) IsLongRunning() bool {
+	return slices.ContainsFunc([][]string{{"lock"}, {"elect"}, {"watch"}, {"lease", "keep-alive"}, {"make-mirror"}}, func(command []string) bool {
+		return len(l.words) >= len(command) && slices.EqualFunc(command, l.words[:len(command)], strings.HasPrefix) // etcdctl accepts abbreviations
+	})
 }
 
 func (l *Etcdctl) begins(command string) bool {

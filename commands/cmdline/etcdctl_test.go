@@ -22,3 +22,14 @@ func TestParseEtcdctl(t *testing.T) {
 		}
 	}
 }
+
+func TestIsLongRunning(t *testing.T) {
+	for args, want := range map[string]bool{
+		"lock l -- job": true, "-w json --debug watch k": true, "--ttl 5 lock l": true, "lease --max-recv-bytes 9 keep 1": true, "make-mirror b": true,
+		"get lock": false, "--user watch defrag": false, "lease grant 5": false, "lease": false, "endpoint status": false,
+	} {
+		if got := ParseEtcdctl(strings.Fields(args), nil).IsLongRunning(); got != want {
+			t.Errorf("%s: got %v, want %v", args, got, want)
+		}
+	}
+}

@@ -24,7 +24,7 @@ import (
 
 // Connection is how another program reaches the cluster that "proxy members" would ask.
 type Connection struct {
-	Endpoint string
+	Endpoint string // or several with the same scheme, separated by commas
 	Files    remote.TLSFiles
 	Guard    *config.Guard // for Files; nil if the operator has named them
 }
@@ -128,14 +128,15 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 		conn.Files = *answer.TLSFiles
 	}
 	if !line.NamesCluster() {
-		conn.Endpoint, err = f.endpointOf(ctx, answer)
+		conn.Endpoint, err = f.endpointOf(ctx, answer, line)
 	}
 	return conn, err
 }
 
 // endpointOf returns the URL of one member. It prefers voters that serve, and among those the one in the config file, or
 // else this machine's. Commands such as defrag only act on the endpoint, so it names any member but this machine's.
-func (f Finder) endpointOf(ctx context.Context, answer *Members) (string, error) {
+// A long-running command also gets the other voters that serve, unless they may have different data.
+func (f Finder) endpointOf(ctx context.Context, answer *Members, line *cmdline.Etcdctl) (string, error) {
 	all, here := answer.Evidence.Members, membersHere(ctx, answer)
 	inFile := all.Where(func(m *health.Row) bool { return m.ID != 0 && m.ID == answer.fileID })
 	all = slices.Concat(inFile, here, all).Answering()
@@ -143,7 +144,10 @@ func (f Finder) endpointOf(ctx context.Context, answer *Members) (string, error)
 	if len(all) == 0 {
 		return "", console.Fail(console.ExitNoCluster, errors.New("no member answers at its client URL"), "see why with: `etcdops members`")
 	}
+	urls := withOtherVoters(all[0].AnsweredAt, all)
 	switch m := &all[0]; {
+	case line.IsLongRunning() && len(urls) > 1 && !health.Judge(answer.Evidence).Has(health.Split):
+		return strings.Join(urls, ","), nil
 	case len(here) == 1 && here.Has(m):
 	case len(here) == 1 && !inFile.Has(m):
 		f.Notef("the member on this machine can't serve, so the endpoint is %s (%s)", m.Name, m.AnsweredAt)
@@ -151,6 +155,19 @@ func (f Finder) endpointOf(ctx context.Context, answer *Members) (string, error)
 		f.Notef("the endpoint is %s (%s); to use another member, add --endpoints", m.Name, m.AnsweredAt)
 	}
 	return all[0].AnsweredAt, nil
+}
+
+// withOtherVoters returns first, and the URLs of the voters that serve with the same scheme: etcdctl decides by its
+// first endpoint whether all of them use TLS.
+func withOtherVoters(first string, members health.Rows) []string {
+	urls := []string{first}
+	scheme, _, _ := strings.Cut(first, ":")
+	for _, m := range members.Voters().Serving() {
+		if strings.HasPrefix(m.AnsweredAt, scheme+":") && !slices.Contains(urls, m.AnsweredAt) {
+			urls = append(urls, m.AnsweredAt)
+		}
+	}
+	return urls
 }
 
 // membersHere returns the member that the agent or a platform runs, or else those with an address of this machine.
