@@ -48,12 +48,17 @@ func compare(a, b identity) relation {
 		return same
 	case b.id == 0 && b.file != nil && b.file.isMember && len(a.members) > 0:
 		return different
-	case slices.ContainsFunc(a.addresses, func(address string) bool { return slices.Contains(b.addresses, address) }):
+	case overlap(a.addresses, b.addresses):
 		return same
 	case len(a.members) > 0 && len(b.members) > 0:
 		return different
 	}
 	return unknown
+}
+
+// overlap reports whether two lists have an address in common.
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(address string) bool { return slices.Contains(b, address) })
 }
 
 // identify asks the target who it is.

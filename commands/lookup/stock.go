@@ -1,0 +1,55 @@
+package lookup
+
+import (
+	"context"
+	"slices"
+
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/discover"
+	"etcdops/discover/health"
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+)
+
+// CheckStock returns an error if a stock etcd has answered on this machine, but the target was named by a URL that may
+// lead to another one. Both would advertise localhost, and have the same IDs: see member.IsStock.
+func (t *Target) CheckStock(ctx context.Context, members health.Rows) error {
+	if len(members) != 1 || !member.IsStock(memberOf(&members[0])) || !member.OnlyLocal(members[0].AnsweredAt) || t.reason == byPlatform {
+		return nil
+	}
+	m := members[0]
+	own := addressesOf(ctx, slices.Concat([]string{m.AnsweredAt}, m.ClientURLs, m.PeerURLs))
+	named, err := t.namedOtherThan(ctx, own)
+	for _, url := range named {
+		isOwnProxy := func(p foundAgent) bool {
+			if !p.Ask(ctx) || p.Forbidden || !reachesListener(ctx, p.ListenClientURLs, []string{url}) {
+				return false
+			}
+			a := t.finder.Quiet().agentOf(candidate{agent: p.Registration})
+			others, err := a.target(a.asker(ctx, new(config.Config))).namedOtherThan(ctx, own)
+			return err == nil && len(others) == 0
+		}
+		if !slices.ContainsFunc(t.finder.search(ctx).proxies, isOwnProxy) {
+			return console.UsageError(
+				prose.F("for this machine's, use `%s`; for another one, use --endpoints with its own client URL", console.Quote("--endpoints", m.AnsweredAt)),
+				"can't tell the etcd behind %s from the one at %s: all etcds with the default peer URL have the same IDs", url, m.AnsweredAt)
+		}
+	}
+	return err
+}
+
+// namedOtherThan returns the URLs in the target's sources that lead to none of these addresses: see addressesOf.
+func (t *Target) namedOtherThan(ctx context.Context, addresses []string) (urls []string, _ error) {
+	found, err := t.Discover(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, source := range found.Resolution.Sources {
+		// The flags count even if the saved list was used, because that only has the advertised URLs.
+		if source.Name != discover.SourceDefault && (source.Name != discover.SourceClusterFile || source.State == discover.SourceUsed) {
+			urls = append(urls, source.URLs...)
+		}
+	}
+	return slices.DeleteFunc(urls, func(url string) bool { return overlap(addressesOf(ctx, []string{url}), addresses) }), nil
+}
