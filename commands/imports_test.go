@@ -25,7 +25,7 @@ var mayImport = map[string]string{
 	"commands/defrag":       "commands/console commands/defrag/maintenance commands/lookup discover/health discover/health/plan",
 	"commands/demo":         "commands/config commands/console commands/control commands/smoke commands/lookup discover/health promote/etcd",
 	"commands/logs":         "commands/console",
-	"commands/memberstart":  "commands/agent commands/config commands/console discover promote promote/etcd",
+	"commands/memberstart":  "commands/agent commands/config commands/console discover promote promote/etcd promote/recovery/storage",
 	"commands/clients":      "commands/console commands/control commands/lookup promote proxy/socket proxy/traffic",
 	"commands/platform":     "commands/config commands/console commands/yamlfile discover",
 	"commands/report":       "commands/platform commands/console commands/control commands/lookup discover discover/health discover/health/plan promote promote/etcd proxy/admin",

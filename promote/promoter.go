@@ -58,8 +58,13 @@ type Promoter struct {
 	SocketAccess datadir.Access // for those of unix sockets
 	// Settings maps the names of etcd's flags, such as "data-dir", to the values that the proxy was
 	// started with. Paths are absolute.
-	Settings          map[string]string
-	Etcd              string             // the service's choice of a program, as in Request; only "member start" has one
+	Settings map[string]string
+	Etcd     string // the service's choice of a program, as in Request; only "member start" has one
+
+	// DataVersion returns the version of etcd that the data needs, or "". If it is set and Etcd isn't, the etcd in PATH
+	// replaces one that is too old.
+	DataVersion func() string
+
 	Environ           []string           // of this process; etcd gets most of it: see etcd.Environment
 	CAFile            string             // that the proxy trusts for the members; absolute, or ""
 	TLS               remote.TLSSettings // of the proxy

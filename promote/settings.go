@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/promote/etcd"
@@ -156,7 +157,23 @@ func (p *Promoter) refreshBinary(ctx context.Context) error {
 	if binary, err := etcd.Find(ctx, plan.EtcdPath()); err == nil {
 		p.locked(func() { plan.Binary.Version = binary.Version })
 	}
+	if p.DataVersion != nil && p.Etcd == "" {
+		p.replaceOldBinary(ctx, plan)
+	}
 	return nil
+}
+
+// replaceOldBinary takes the etcd in PATH if only that one is new enough for the data. Up to 0.5.0, "member start"
+// always ran it, so it may have upgraded the data without a trace in the journal.
+func (p *Promoter) replaceOldBinary(ctx context.Context, plan *Plan) {
+	needed := health.MinorOf(p.DataVersion())
+	if health.MinorOf(plan.Binary.Version) >= needed {
+		return
+	}
+	if binary, err := etcd.Find(ctx, ""); err == nil && health.MinorOf(binary.Version) >= needed {
+		p.Logger.Warn("the stored etcd is too old for the data; using the one in PATH", "path", binary.Path, "before", plan.EtcdPath())
+		p.locked(func() { plan.Etcd, plan.Binary = binary.Path, binary })
+	}
 }
 
 // storeChanges stores what readChanges and refreshBinary have found. The process must hold the directory's lock.

@@ -122,7 +122,7 @@ func newAgent(kill context.Context, env Env, conf *config.Config, hangups <-chan
 	a.logger, a.undo = slog.New(limited), []func(){func() { limited.flush(kill) }}
 	a.promoter = &promote.Promoter{
 		Agent: a, Environ: a.Environ, Log: a.out.Etcd(), Logger: a.logger, Journaled: a.Journaled, SocketAccess: conf.SocketAccess,
-		AllowClientCertCN: conf.AllowClientCertCN, Etcd: conf.MemberEtcd,
+		AllowClientCertCN: conf.AllowClientCertCN, Etcd: conf.MemberEtcd, DataVersion: conf.DataVersion,
 	}
 	return a
 }

@@ -58,6 +58,8 @@ type Config struct {
 	DiscardData bool
 	MemberEtcd  string // --etcd of "member start", if that runs the agent
 
+	DataVersion func() string // only from "member start": see promote.Promoter
+
 	Notes compat.Notes // about the settings that are ignored
 
 	mode, clusterID         string

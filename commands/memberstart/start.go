@@ -19,6 +19,7 @@ import (
 	"etcdops/discover/prose"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
+	"etcdops/promote/recovery/storage"
 )
 
 // The flag --discovery-fallback and its values (etcd 3.5, server/etcdmain/config.go).
@@ -205,6 +206,7 @@ func (m *starter) becomeProxy(ctx context.Context) error {
 	if m.proxyErr != nil {
 		return m.proxyErr
 	}
+	m.conf.DataVersion = func() string { return storage.ReadVersion(storage.Paths{DataDir: m.conf.DataDir}) }
 	m.conf.MemberEtcd = m.Etcd
 	if strings.Contains(m.Etcd, "/") { // "proxy promote" offers it in another directory
 		m.conf.MemberEtcd, _ = filepath.Abs(m.Etcd)

@@ -1,9 +1,11 @@
 package storage
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -24,9 +26,20 @@ type database struct {
 	applied  uint64 // the index of the last entry whose result it has
 	revision int64
 	version  string
+	format   string // the storage version; "" before 3.6
 	members  map[uint64]membership.Member
 	removed  []string // IDs in hex
 	alarms   []string
+}
+
+// ReadVersion returns the oldest minor version of etcd that can use the data, or "" if the database can't be read.
+func ReadVersion(p Paths) string {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() { _ = recover() }() // see Read
+	if db, err := readDatabase(p.Database()); err == nil {
+		return cmp.Or(db.format, db.version) // in a downgrade, the format changes last
+	}
+	return ""
 }
 
 func readDatabase(path string) (*database, error) {
@@ -52,6 +65,7 @@ func (db *database) read(tx *bolt.Tx) error {
 		db.applied = binary.BigEndian.Uint64(index)
 	}
 	db.version = versionOf(readBucket(tx, schema.Cluster), meta)
+	db.format = etcd.Minor(string(meta[string(schema.MetaStorageVersionName)]))
 	for _, text := range readBucket(tx, schema.Members) {
 		var m membership.Member
 		if err := json.Unmarshal(text, &m); err != nil {
