@@ -76,7 +76,7 @@ groups:
 
       # A proxy has the first metric, and a promoted member the second.
       - alert: EtcdopsNoQuorum
-        expr: etcdops_proxy_has_leader == 0 or etcd_server_has_leader{job="etcdops"} == 0
+        expr: etcdops_proxy_has_quorum == 0 or etcd_server_has_leader{job="etcdops"} == 0
         for: 1m
         labels:
           severity: critical

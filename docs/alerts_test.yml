@@ -643,7 +643,7 @@ tests:
   # A proxy and a promoted member have no leader for 10 minutes. A short election, or an etcd of another job, raises no alert.
   - interval: 1m
     input_series:
-      - series: etcdops_proxy_has_leader{job="etcdops", instance="a:2381"}
+      - series: etcdops_proxy_has_quorum{job="etcdops", instance="a:2381"}
         values: 1 0 1 0x9 1x5
       - series: etcd_server_has_leader{job="etcdops", instance="b:2381"}
         values: 1 0 1 0x9 1x5

@@ -33,7 +33,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	gauge.add("build_info", "The version of the proxy; always 1.", 1, "version", status.Version, "go_version", runtime.Version())
 	gauge.add("ready", "1 if /readyz succeeds, else 0.", oneIf(len(status.NotReady) == 0))
 	if !status.NoProxy && status.Health.Answering > 0 {
-		gauge.add("has_leader", "1 if one of the members that answer has a leader, else 0.", oneIf(status.Health.Healthy > 0))
+		gauge.add("has_quorum", "0 if members answer, but each was found unable to serve writes, else 1.", oneIf(status.Health.Healthy > 0))
 	}
 	counter.add("dropped_log_lines_total", "Log lines that were dropped because the log wasn't read fast enough.", float64(stats.DroppedLogLines))
 
