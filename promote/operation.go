@@ -121,7 +121,7 @@ func (p *Promoter) run(o Options, w work) {
 			if undone, ok := errors.AsType[*UndoneError](err); ok {
 				undone.Log = p.log
 			}
-			willRetry := p.mustRetry(ctx, err)
+			willRetry := p.mustRetry(ctx, err) && !o.isAbort // the phase may not show the abort yet
 			p.locked(func() {
 				p.last.Running, p.last.WillRetry = false, willRetry
 				p.last.Err, p.last.Took = err, time.Since(began)
@@ -129,9 +129,7 @@ func (p *Promoter) run(o Options, w work) {
 			if !willRetry || clock.Sleep(ctx, restartPause) != nil || !p.beginRetry() {
 				break
 			}
-			if !o.isAbort || errors.As(err, new(*cluster.VoterError)) { // without the cluster, an abort doesn't change the phase
-				w = workOf[phases[p.Phase()].onContinue]
-			}
+			w = workOf[phases[p.Phase()].onContinue]
 		}
 		p.guardEtcd(ctx)
 	})
