@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 
@@ -75,22 +76,38 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 		return console.UsageError("add --config-file /etc/etcdops/proxy.yaml, or the flags of `etcdops proxy start`", "--check needs the settings of the next start")
 	}
 	env.SayNotes(conf.Notes)
-	// Root can't start in another user's data directory, and must not run the etcd that is named there.
-	dir, _ := filepath.Abs(conf.DataDir)
-	if owner, err := datadir.OwnerOf(filepath.Join(dir, datadir.StateDir)); err == nil {
-		if conf.DataDir, err = owner.Become(dir); err != nil {
-			return err
-		}
+	if err := becomeServiceUser(conf); err != nil {
+		return conf.Bad(&conf.DataDir, "run this command as the service's user", "%w", err)
 	}
-	role, err := agent.Check(ctx, conf, env.Environ)
+	member, err := agent.Check(ctx, conf, env.Environ)
 	if err != nil {
 		return err
 	}
-	if err := showSearch(ctx, env, c, env.finder().Settings(conf)); err != nil {
+	role := "the proxy"
+	if member != nil {
+		role = "member " + member.Name
+		conf.Sources.ClusterID, conf.Sources.PinnedBy = member.ClusterID, "the data of "+member.Name
+	}
+	err = showSearch(ctx, env, c, env.finder().Settings(conf))
+	if failure, ok := errors.AsType[*console.Failure](err); ok && failure.Code == console.ExitNoCluster && member != nil && ctx.Err() == nil {
+		env.Notef("a member starts without these sources; they only matter after a demotion")
+	} else if err != nil {
 		return err
 	}
 	env.Notef("the settings are valid for %s as user %s; the ports weren't tested", role, datadir.UserName(os.Geteuid()))
 	return nil
+}
+
+// becomeServiceUser makes root run as the user whose agent has used the data directory, if there is one. Root couldn't
+// take that user's lock, and must not run the etcd that is named there.
+func becomeServiceUser(conf *config.Config) (err error) {
+	state, _ := filepath.Abs(filepath.Join(conf.DataDir, datadir.StateDir))
+	if owner, unused := datadir.OwnerOf(state); unused == nil && os.Geteuid() == 0 && owner.UID != 0 {
+		if err = owner.CheckPath(state); err == nil {
+			conf.DataDir, err = owner.Become(filepath.Dir(state))
+		}
+	}
+	return err
 }
 
 func showSearch(ctx context.Context, env *Env, c *cli.Context, t *lookup.Target) error {

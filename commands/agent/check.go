@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -23,18 +24,19 @@ import (
 var unitDirs = []string{"/var/lib/etcdops", "/run/etcdops-proxy"}
 
 // Check takes the steps of a start that only read, and returns a usage error if this user couldn't start with these
-// settings. Another agent may be running with the same data directory and ports. role is what would start, in words.
-func Check(ctx context.Context, conf *config.Config, environ []string) (role string, err error) {
+// settings. Another agent may be running with the same data directory and ports. It returns the plan of the promoted
+// member, or nil for a proxy.
+func Check(ctx context.Context, conf *config.Config, environ []string) (*promote.Plan, error) {
 	a := &agent{conf: conf, ctx: ctx, logger: slog.New(slog.DiscardHandler), promoter: &promote.Promoter{Environ: environ}}
 	defer a.promoter.CloseJournal()
 	if err := a.check(); err != nil {
 		_, err = explainStart(conf, err)
-		return "", console.UsageError(console.Hint(err), "a start as user %s would fail: %w", datadir.UserName(os.Geteuid()), err)
+		return nil, console.UsageError(console.Hint(err), "check failed for user %s: %w", datadir.UserName(os.Geteuid()), err)
 	}
 	if state := a.promoter.State(); state.Phase.IsMember() {
-		return "member " + state.Plan.Name, nil
+		return state.Plan, nil
 	}
-	return "the proxy", nil
+	return nil, nil
 }
 
 func (a *agent) check() error {
@@ -56,10 +58,10 @@ func (a *agent) check() error {
 	case hasForeignMember && !a.conf.DiscardData: // without that flag, it only explains the refusal
 		return a.discardMember(true)
 	}
-	return inOrder(
-		a.refuseOwnEndpoints,
-		func() error { return a.checkURLs("--listen-client-urls", urlStrings(a.conf.ListenClientURLs)) },
-		func() error { return a.checkURLs("--listen-metrics-urls", urlStrings(a.conf.ListenMetricsURLs)) },
+	return cmp.Or(
+		a.refuseOwnEndpoints(),
+		a.checkURLs("--listen-client-urls", urlStrings(a.conf.ListenClientURLs)),
+		a.checkURLs("--listen-metrics-urls", urlStrings(a.conf.ListenMetricsURLs)),
 	)
 }
 
@@ -72,11 +74,11 @@ func (a *agent) checkMember() error {
 		return console.Fail(console.ExitUsage, &refusals[0].Problem, refusals[0].Hint)
 	}
 	plan := p.State().Plan
-	return inOrder(
-		func() error { return a.checkURLs("--listen-client-urls", p.GRPCURLs(plan)) },
-		func() error { return a.checkURLs("--listen-client-http-urls", p.HTTPURLs(plan)) },
-		func() error { return a.checkURLs("--listen-peer-urls", plan.ListenPeerURLs) },
-		func() error { return a.checkURLs("--listen-metrics-urls", p.MetricsURLs(plan)) },
+	return cmp.Or(
+		a.checkURLs("--listen-client-urls", p.GRPCURLs(plan)),
+		a.checkURLs("--listen-client-http-urls", p.HTTPURLs(plan)),
+		a.checkURLs("--listen-peer-urls", plan.ListenPeerURLs),
+		a.checkURLs("--listen-metrics-urls", p.MetricsURLs(plan)),
 	)
 }
 

@@ -28,9 +28,6 @@ func (a *agent) openDataDir() error {
 	} else if err != nil { // etcd must run even if a file that only the proxy needs is missing
 		a.logger.Warn("TLS files not loaded, etcdops might be unable to reach the other members", "error", err)
 	}
-	if outside := p.InTheWay(); outside != nil {
-		return console.Fail(console.ExitRefused, outside, outside.TakeOverHint())
-	}
 	if hasLog || p.Phase().IsMember() && a.conf.DiscardData {
 		return a.discardMember(hasLog)
 	}
@@ -68,6 +65,9 @@ func (a *agent) readDataDir() (hasLog bool, err error) {
 		return false, console.Fail(console.ExitRefused, journalErr, cmp.Or(datadir.Hint(journalErr, a.conf.DataDir), "restore that file, which shows whether this machine is a member"))
 	case journalErr != nil:
 		a.logger.Error("the journal of a promotion can't be read: starting as a proxy", "error", journalErr)
+	}
+	if outside := p.InTheWay(); outside != nil {
+		return false, console.Fail(console.ExitRefused, outside, outside.TakeOverHint())
 	}
 	return hasLog, nil
 }

@@ -91,9 +91,10 @@ func (cmd *command) document(name string, state *control.State) error {
 		Variables: variableMap(state.Variables), Unset: state.Variables.Unset, Failed: state.Failed,
 		Changed: cmd.changed, Downtime: state.Downtime.Seconds(),
 	}
-	if name == StateAdded {
+	switch name {
+	case StateAdded:
 		r.Notes = cmd.preview.Notes
-	} else if name == StateMember {
+	case StateMember:
 		r.Notes = cmd.memberNotes(state)
 	}
 	if r.Plan != nil && state.Phase.IsDemotion() {

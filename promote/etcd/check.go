@@ -7,10 +7,17 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"go.etcd.io/etcd/server/v3/auth"
+	"go.uber.org/zap"
+
+	"etcdops/discover/datadir"
 )
 
 // noDataDir can never be a directory. etcd 3.4 to 3.7 validate their settings, and then exit because they can't list
@@ -30,7 +37,27 @@ func (b Binary) CheckSettings(ctx context.Context, environ, variables []string, 
 	case !strings.Contains(cause, noDataDir):
 		return errors.New(cause)
 	}
-	// etcd reads this value only after it has opened its ports (parseCompactionRetention in server/embed/etcd.go).
+	return checkLateSettings(settings)
+}
+
+// relativeKey matches a key file in --auth-token whose place depends on the service's working directory.
+var relativeKey = regexp.MustCompile(`-key=[^/]`)
+
+// checkLateSettings checks the values that etcd only refuses after it has opened a file or a port.
+func checkLateSettings(settings map[string]string) error {
+	if token := settings["auth-token"]; !relativeKey.MatchString(token) {
+		if _, err := auth.NewTokenProvider(zap.NewNop(), token, nil, 0); err != nil {
+			return fmt.Errorf("--auth-token has a wrong option, or a key file that can't be used: %w", err)
+		}
+	}
+	for _, path := range LogOf(settings).Outputs {
+		if filepath.IsAbs(path) && !datadir.Exists(path) && !IsOn(settings["enable-log-rotation"]) { // a rotation creates its directory
+			if err := datadir.CheckWritable(filepath.Dir(path)); err != nil {
+				return fmt.Errorf("--log-outputs: %w", err)
+			}
+		}
+	}
+	// See parseCompactionRetention in server/embed/etcd.go.
 	retention := cmp.Or(settings["auto-compaction-retention"], "0")
 	_, noNumber := strconv.ParseUint(retention, 10, 63)
 	if _, noTime := time.ParseDuration(retention); noNumber != nil && noTime != nil {

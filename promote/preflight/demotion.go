@@ -3,6 +3,7 @@ package preflight
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"etcdops/discover/health"
 	"etcdops/discover/prose"
@@ -30,7 +31,7 @@ func (c *check) demotion(ctx context.Context) error {
 		return nil
 	}
 	if len(c.Closed) > 0 { // see cluster.Drain.EndWatchesThrough
-		c.note("JSON calls may get 503 for a moment, or for about 7 s if a watch is open at the URL that closes")
+		c.note("JSON calls may get 503 for a moment, or for about 7 s if a watch is open at %s", strings.Join(c.Closed, " or "))
 	}
 	c.logIn(ctx)
 	c.refuseLogin()

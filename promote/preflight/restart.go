@@ -16,6 +16,7 @@ func Restart(ctx context.Context, p *promote.Promoter) []Refusal {
 	c.setPlan(state.Plan)
 	c.listenerFiles("", slices.Concat(p.GRPCURLs(c.Plan), p.HTTPURLs(c.Plan)))
 	c.listenerFiles("peer-", c.Plan.ListenPeerURLs)
+	c.flags(ctx) // a newer etcd may lack one
 	if err := c.Plan.Program().CheckSettings(ctx, p.Environ, state.Variables.Set, c.settings); err != nil {
 		c.refuse("correct that value in the service's settings; sizes are in bytes, and the longest unit of time is h", "etcd refuses a setting: %v", err)
 	}
