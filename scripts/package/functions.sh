@@ -10,9 +10,9 @@ VERSION=$(scripts/version)
 step() { echo "== $*"; }
 
 # new_debian copies a new Debian system into the box. The caller starts and stops it.
-new_debian() {
+new_debian() { # [ansible]
 	mkdir -p "$box/share"
-	cp -a "$(scripts/tools debian)" "$box/root"
+	cp -a "$(scripts/tools "${1:-debian}")" "$box/root"
 }
 
 # on runs a command in the box, as root, without the variables of this machine.

@@ -41,7 +41,7 @@ make_certificates() {
 	local signed=(-CA "$home/ca.crt" -CAkey "$home/ca.key" -addext basicConstraints=CA:FALSE)
 	certificate client "${signed[@]}" -addext extendedKeyUsage=clientAuth
 	certificate member "${signed[@]}" -addext extendedKeyUsage=serverAuth,clientAuth \
-		-addext "subjectAltName=$(printf 'IP:10.0.0.%d,' 1 2 3 4)$(printf 'DNS:m%d,' 1 2 3)IP:127.0.0.1,DNS:localhost"
+		-addext "subjectAltName=$(printf 'IP:10.0.0.%d,' 1 2 3 4 5)$(printf 'DNS:m%d,' 1 2 3)IP:127.0.0.1,DNS:localhost"
 }
 
 certificate() { # NAME FLAG...

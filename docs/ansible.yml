@@ -1,0 +1,132 @@
+# Installs etcdops on Debian or Ubuntu, and promotes some of the proxies to members.
+# ansible.md has an inventory, and explains the variables.
+
+- name: Run the service
+  hosts: etcdops
+  become: true
+  gather_facts: false
+  serial: [1, 25%]
+  any_errors_fatal: true
+  vars:
+    # Checks the config file that follows it, as the service's user and in its directory. That user
+    # can't open Ansible's temporary files, so it gets the text through a pipe of its own.
+    etcdops_check: >-
+      sh -c 'cd /etc/etcdops && runuser -u etcdops --
+      sh -c "cat | etcdops proxy discover --check --config-file /dev/stdin" <"$0"'
+    etcdops_restart_due: >-
+      {{ "outdated" in etcdops_state.stdout or
+         ("running" in etcdops_state.stdout and etcdops_file is changed) }}
+  tasks:
+    - name: Copy the package
+      ansible.builtin.copy:
+        src: "{{ etcdops_package }}"
+        dest: /var/cache/etcdops.deb
+        mode: "0644"
+      register: etcdops_deb
+
+    - name: Install the package
+      ansible.builtin.apt:
+        deb: /var/cache/etcdops.deb
+      when: not (ansible_check_mode and etcdops_deb is changed)
+
+    - name: Copy the certificates and keys
+      ansible.builtin.copy:
+        src: "{{ item }}"
+        dest: /etc/etcdops/
+        owner: root
+        group: etcdops
+        mode: "0640"
+      loop: "{{ etcdops_tls_files | default([]) }}"
+      diff: false
+
+    - name: Write the config
+      ansible.builtin.template:
+        src: "{{ etcdops_config }}"
+        dest: /etc/etcdops/proxy.yaml
+        owner: root
+        group: etcdops
+        mode: "0640"
+        validate: "{{ etcdops_check }} %s"
+      register: etcdops_file
+
+    - name: Check an unchanged config, whose certificates may be new
+      ansible.builtin.command: "{{ etcdops_check }} /etc/etcdops/proxy.yaml"
+      changed_when: false
+      when: etcdops_file is not changed and not ansible_check_mode
+
+    # Unlike a handler, "outdated" survives a failed run. "member" includes an unfinished promotion.
+    - name: Inspect the service
+      ansible.builtin.shell: |
+        set -e
+        show() { systemctl show etcdops --timestamp us+utc --value --property "$1"; }
+        [ "$(show LoadState)" = not-found ] || echo installed
+        [ ! -e /var/lib/etcdops/etcdops/promotion.journal ] || echo member
+        pid=$(show MainPID)
+        [ "$pid" != 0 ] || exit 0
+        echo running
+        if grep -qsx "PPid:.$pid" /proc/[0-9]*/status; then echo member; fi # its child is etcd
+        find /usr/bin/etcdops /etc/etcdops/proxy.yaml -newerct "$(show ExecMainStartTimestamp)" -printf 'outdated\n'
+      register: etcdops_state
+      check_mode: false
+      changed_when: false
+
+    - name: Start the service, or restart a proxy
+      ansible.builtin.systemd:
+        name: etcdops
+        enabled: true
+        state: "{{ 'restarted' if etcdops_restart_due and 'member' not in etcdops_state.stdout else 'started' }}"
+      timeout: 600 # systemd itself has no limit for this service
+      register: etcdops_service
+      when: "'installed' in etcdops_state.stdout"
+
+    - name: Leave a member's restart to the operator
+      ansible.builtin.debug:
+        msg: "A restart is due on {{ inventory_hostname }}: see etcdops help restart"
+      when: etcdops_restart_due and 'member' in etcdops_state.stdout
+
+    - name: Wait until the proxy serves
+      ansible.builtin.command: etcdops proxy status --data-dir /var/lib/etcdops --check --wait 2m
+      changed_when: false
+      when: not ansible_check_mode and 'member' not in etcdops_state.stdout
+
+- name: Promote one machine at a time
+  hosts: etcdops
+  become: true
+  gather_facts: false
+  serial: 1
+  any_errors_fatal: true
+  vars:
+    # A dry run asks the running proxy, so that must already have its package and settings.
+    etcdops_too_early: "{{ ansible_check_mode and (etcdops_deb is changed or etcdops_service is changed) }}"
+  tasks:
+    # This does nothing on a member, and continues an interrupted promotion.
+    - name: Promote the proxy
+      ansible.builtin.command:
+        cmd: >-
+          etcdops proxy promote --data-dir /var/lib/etcdops --output json --wait 5m
+          {{ '--dry-run' if ansible_check_mode else '--yes' }}
+          {% if etcdops_user is defined %} --user {{ etcdops_user | quote }} --password-file /dev/stdin {% endif %}
+          {{ etcdops_promote }}
+        stdin: "{{ etcdops_password | default(omit) }}"
+      no_log: true
+      register: etcdops_promotion
+      check_mode: false
+      changed_when: false
+      ignore_errors: true
+      when: etcdops_promote is defined and not etcdops_too_early
+
+    - name: Stop after a failure, and show its cause
+      ansible.builtin.fail:
+        msg:
+          - "{{ etcdops_promotion.stderr | default(etcdops_promotion.msg, true) }}"
+          - "{{ (etcdops_promotion.stdout | default('{}', true) | from_json).refusals | default([]) }}"
+      when: etcdops_promotion is failed
+
+    - name: Report the promotion
+      ansible.builtin.debug:
+        msg: "{{ inventory_hostname }}: {{ result.state }}"
+      vars:
+        result: "{{ {'state': 'not checked', 'changed': false} if etcdops_too_early else etcdops_promotion.stdout | from_json }}"
+      changed_when: result.changed or result.state in ['planned', 'under way']
+      failed_when: result.state != 'member' and not ansible_check_mode
+      when: etcdops_promote is defined
