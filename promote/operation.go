@@ -112,6 +112,7 @@ func (p *Promoter) begin(o Options, choose func(Phase) work) error {
 // While mustRetry says so, it makes further attempts. State shows the error between them, so a command still ends.
 func (p *Promoter) run(o Options, w work) {
 	phase, began := p.journal.phase(), time.Now()
+	o.User = cmp.Or(o.User, p.last.retryUser)
 	p.last = State{Running: true, OfDemotion: phase == PhaseMember || phase.IsDemotion()}
 	p.operate(func(ctx context.Context) {
 		for {
@@ -125,6 +126,9 @@ func (p *Promoter) run(o Options, w work) {
 			p.locked(func() {
 				p.last.Running, p.last.WillRetry = false, willRetry
 				p.last.Err, p.last.Took = err, time.Since(began)
+				if willRetry {
+					p.last.retryUser = o.User
+				}
 			})
 			if !willRetry || clock.Sleep(ctx, restartPause) != nil || !p.beginRetry() {
 				break
@@ -225,6 +229,8 @@ type State struct {
 	Failed     int               `json:"failed_requests,omitempty"` // requests that were aborted when the proxy stopped
 	Downtime   time.Duration     `json:"downtime_ns,omitempty"`     // how long neither the proxy nor etcd served the clients
 	Took       time.Duration     `json:"took_ns,omitempty"`
+
+	retryUser remote.Credentials // with WillRetry, so that a --continue without a user doesn't end the attempts
 }
 
 // State returns the current state.
