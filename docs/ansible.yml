@@ -124,7 +124,7 @@
 
     - name: Report the promotion
       ansible.builtin.debug:
-        msg: "{{ inventory_hostname }}: {{ result.state }}"
+        msg: "{{ [inventory_hostname ~ ': ' ~ result.state] + result.notes | default([]) }}"
       vars:
         result: "{{ {'state': 'not checked', 'changed': false} if etcdops_too_early else etcdops_promotion.stdout | from_json }}"
       changed_when: result.changed or result.state in ['planned', 'under way']

@@ -33,6 +33,9 @@ func (c *check) demotion(ctx context.Context) error {
 	if len(c.Closed) > 0 { // see cluster.Drain.EndWatchesThrough
 		c.note("JSON calls may get 503 for a moment, or for about 7 s if a watch is open at %s", strings.Join(c.Closed, " or "))
 	}
+	if own := c.members.ByID(state.MemberID); own != nil && hasHTTPS(c.promoter.ClientURLs) && c.takesUserFromCertificate(ctx, own.AnsweredAt) {
+		c.note("clients that log in by certificate will need a password, because a proxy can't pass their certificate on")
+	}
 	c.logIn(ctx)
 	c.refuseLogin()
 	if c.isHidden {
