@@ -5,8 +5,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/urfave/cli/v2"
+	"golang.org/x/sys/unix"
 
 	"etcdops/commands/agent"
 	"etcdops/commands/cmdline"
@@ -79,6 +81,10 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 	if err := becomeServiceUser(conf); err != nil {
 		return conf.Bad(&conf.DataDir, "run this command as the service's user", "%w", err)
 	}
+	// Root may have read the service's file. A draft elsewhere, such as Ansible's, gets its permissions later.
+	if file := given.File(); strings.HasPrefix(file.Text, "/etc/") && unix.Access(file.Text, unix.R_OK) != nil {
+		return console.UsageError(datadir.Hint(os.ErrPermission, file.Text), "%s: the service's user can't read %s", file.Where, file.Text)
+	}
 	member, err := agent.Check(ctx, conf, env.Environ)
 	if err != nil {
 		return err
@@ -94,7 +100,10 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 	} else if err != nil {
 		return err
 	}
-	env.Notef("the settings are valid for %s as user %s; the ports weren't tested", role, datadir.UserName(os.Geteuid()))
+	env.Notef("the settings are valid for %s as user %s; the ports and a unit's sandbox weren't tested", role, datadir.UserName(os.Geteuid()))
+	if os.Geteuid() == 0 {
+		env.Notef("to test the packaged service's permissions, begin this command with: `runuser -u etcdops --`")
+	}
 	return nil
 }
 

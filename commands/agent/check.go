@@ -75,9 +75,9 @@ func (a *agent) checkMember() error {
 	}
 	plan := p.State().Plan
 	return cmp.Or(
+		a.checkURLs("--listen-peer-urls", plan.ListenPeerURLs),
 		a.checkURLs("--listen-client-urls", p.GRPCURLs(plan)),
 		a.checkURLs("--listen-client-http-urls", p.HTTPURLs(plan)),
-		a.checkURLs("--listen-peer-urls", plan.ListenPeerURLs),
 		a.checkURLs("--listen-metrics-urls", p.MetricsURLs(plan)),
 	)
 }

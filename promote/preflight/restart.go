@@ -9,16 +9,20 @@ import (
 	"etcdops/promote/etcd"
 )
 
-// Restart returns the reasons why a member's etcd would refuse its settings. It needs no agent, and asks no other member.
+// Restart returns the reasons why a member's etcd would refuse its settings, or the other members its certificate.
+// It needs no agent, and sends no requests.
 func Restart(ctx context.Context, p *promote.Promoter) []Refusal {
 	state := p.State()
 	c := &check{promoter: p}
 	c.setPlan(state.Plan)
 	c.listenerFiles("", slices.Concat(p.GRPCURLs(c.Plan), p.HTTPURLs(c.Plan)))
 	c.listenerFiles("peer-", c.Plan.ListenPeerURLs)
+	if hasHTTPS(c.Plan.ListenPeerURLs) {
+		c.peerCertificate()
+	}
 	c.flags(ctx) // a newer etcd may lack one
 	if err := c.Plan.Program().CheckSettings(ctx, p.Environ, state.Variables.Set, c.settings); err != nil {
-		c.refuse("correct that value in the service's settings; sizes are in bytes, and the longest unit of time is h", "etcd refuses a setting: %v", err)
+		c.refuse("correct that value in the service's settings; `etcdops etcd --help` describes the formats", "etcd refuses a setting: %v", err)
 	}
 	return c.Refusals
 }
