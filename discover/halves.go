@@ -31,7 +31,9 @@ func (s *search) compareLists(ctx context.Context, targets []target) []PeerAnswe
 		}
 	}
 	if len(where(lists, s.agrees)) < len(lists) {
-		s.chooseList(ctx, lists)
+		// The choice counts the voters that agree, so each of them must have been asked.
+		unasked := where(targetsOf(s.found.list, s.found.access), func(t target) bool { return !slices.Contains(targets, t) })
+		s.chooseList(ctx, append(lists, where(s.askAll(ctx, unasked)[1:], s.agrees)...))
 	}
 	return answers
 }

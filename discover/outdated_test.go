@@ -324,3 +324,17 @@ func TestListForAUserIsNotStored(t *testing.T) {
 		}
 	})
 }
+
+// The leader m1 was forced to be a cluster of one, and only its client port shows that. The others are electing a leader.
+func TestElectingMajorityIsNotBanned(t *testing.T) {
+	runScenario(t, Config{InitialCluster: peerURLOf(2)}, func(s *scenario) {
+		s.serve(1, 2, 3)
+		s.expect("m1, m2, m3", "")
+		s.closed = []string{"m1:2380"}
+		s.serve(1)
+		s.change(func(e *fakeEtcd) { e.hasQuorum = false }, 2, 3)
+		for range 6 {
+			s.expect("m1, m2, m3", "")
+		}
+	})
+}
