@@ -183,7 +183,10 @@ func (d *demo) makeDir(context.Context) error {
 			d.dir, err = datadir.Open(dir)
 		}
 		if err == nil {
-			d.lock, err = d.dir.Lock(lockFile)
+			d.lock, err = d.dir.Lock(lockFile + ".new")
+		}
+		if err == nil { // another demo must never see the file unlocked
+			err = d.dir.Rename(lockFile+".new", lockFile)
 		}
 		return err
 	}
