@@ -92,9 +92,16 @@ func (l *Etcdctl) ReadsSnapshot() bool {
 	return l.begins("snapshot status") || l.begins("snapshot restore")
 }
 
-// IsLongRunning reports whether the command keeps a lease or a watch, and so must outlive a member.
-func (l *Etcdctl) IsLongRunning() bool {
-	return slices.ContainsFunc([][]string{{"lock"}, {"elect"}, {"watch"}, {"lease", "keep-alive"}, {"make-mirror"}}, func(command []string) bool {
+// NeedsAllVoters reports whether the command keeps a lease or a watch, and so must outlive a member.
+//
+// With several endpoints, etcdctl may show a new simple token to a member that hasn't applied the login yet, and then
+// gives up a watch. That risk is better than a lost lock, but worse than a watch that waits for its member.
+func (l *Etcdctl) NeedsAllVoters() bool {
+	commands := [][]string{{"lock"}, {"elect"}, {"lease", "keep-alive"}}
+	if l.Given["user"] == "" {
+		commands = append(commands, []string{"watch"}, []string{"make-mirror"})
+	}
+	return slices.ContainsFunc(commands, func(command []string) bool {
 		return len(l.words) >= len(command) && slices.EqualFunc(command, l.words[:len(command)], strings.HasPrefix) // etcdctl accepts abbreviations
 	})
 }

@@ -146,7 +146,7 @@ func (f Finder) endpointOf(ctx context.Context, answer *Members, line *cmdline.E
 	}
 	urls := withOtherVoters(all[0].AnsweredAt, all)
 	switch m := &all[0]; {
-	case line.IsLongRunning() && len(urls) > 1 && !health.Judge(answer.Evidence).Has(health.Split):
+	case line.NeedsAllVoters() && len(urls) > 1 && !health.Judge(answer.Evidence).Has(health.Split):
 		return strings.Join(urls, ","), nil
 	case len(here) == 1 && here.Has(m):
 	case len(here) == 1 && !inFile.Has(m):
