@@ -61,6 +61,8 @@ type agent struct {
 
 	ctx, kill context.Context    // done when the process should stop; and when it should do so at once
 	end       context.CancelFunc // cancels ctx
+	starting  context.Context    // done when the Promoter has resumed, or with ctx
+	resumed   context.CancelFunc // cancels starting
 	hangups   <-chan os.Signal
 	tasks     sync.WaitGroup // goroutines that end with ctx
 	undo      []func()       // of the steps of open
@@ -147,6 +149,7 @@ func (a *agent) run(stop context.Context) error {
 	tasks.Go(func() { a.watchTLS(ctx) })
 	isMember := a.promoter.Phase().IsMember() // then etcd tells the service manager that it is ready
 	err := a.promoter.Resume(ctx, end)
+	a.resumed()
 	if err == nil {
 		a.greetAsMember()
 		a.notify("STATUS=looking for the cluster")
@@ -177,6 +180,7 @@ func (a *agent) run(stop context.Context) error {
 // open starts what lives as long as the agent, and the proxy if the phase requires it.
 func (a *agent) open(stop context.Context) error {
 	a.ctx, a.end = context.WithCancel(stop)
+	a.starting, a.resumed = context.WithCancel(a.ctx)
 	if err := inOrder(a.openDataDir, a.prepareMembers, a.start); err != nil {
 		return err
 	}

@@ -34,6 +34,11 @@ func (h *handlers) state(context.Context, struct{}) (control.State, error) {
 
 // change begins an action. It returns a preview if that was requested, or if Start is refused.
 func (h *handlers) change(ctx context.Context, action control.Action, r control.ChangeRequest) (*preflight.Preview, error) {
+	select {
+	case <-h.starting.Done(): // clients are served a moment before the Promoter accepts work
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	p := h.promoter
 	switch action {
 	case control.Propose:
