@@ -75,7 +75,7 @@ func (c *Class) MayStaySilent() bool { return c.Shape == policy.Wait || c.Shape 
 func (c *Class) DrainClass(mayResend, hasResponded bool) state.DrainClass {
 	switch {
 	case c.Call.IsLogin(): // Call.Review ends it earlier, unless the member is only busy
-	case c.isMovable(): // Call.Review moves it at its next renewal, but only if another member is better
+	case c.isMovable(): // it only moves if another member is better: see Call.DrainClassAt and Call.Review
 	case c.Shape == policy.KeepAlive, !hasResponded && (mayResend || c.Shape == policy.Watch):
 		return state.Retryable
 	case c.Shape == policy.Watch:

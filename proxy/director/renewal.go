@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/proxy/director/state"
 	"etcdops/proxy/director/timers"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
@@ -13,8 +14,8 @@ import (
 
 // When does a renewal leave its member?
 //
-// When it is stuck, and when the member stops or crashes. A gRPC stream then moves, like a new call with
-// the unanswered requests. Other streams end if they have had a response.
+// When it is stuck, when the member stops or crashes, and when the member has failed a check while the others serve. A
+// gRPC stream then moves, like a new call with the unanswered requests. Other streams end if they have had a response.
 //
 // Members check the token at each renewal, and a simple one may have expired at the others. A pause can't be told
 // from a failure until it is over. So such a stream stays at a silent member as long as its leases allow: see
@@ -22,6 +23,15 @@ import (
 
 // isMovable reports whether the call can continue at another member after its response has begun.
 func (c *Class) isMovable() bool { return c.Shape == policy.KeepAlive && c.API == stats.GRPC }
+
+// DrainClassAt is like DrainClass, but also knows whether a keep-alive stream has to leave this endpoint now.
+func (c *Call) DrainClassAt(e *Endpoint, mayResend, hasResponded bool) state.DrainClass {
+	v := e.d.current()
+	if c.isMovable() && !c.Token.isSimple() && v.OthersServe(v.status(e)) {
+		return state.Movable
+	}
+	return c.DrainClass(mayResend, hasResponded)
+}
 
 // Renewed records an answer on a gRPC keep-alive stream, after which its earlier attempts no longer count.
 func (c *Call) Renewed(ttlSeconds int64) {
@@ -59,7 +69,7 @@ func (c *Call) reviewRenewal(e *Endpoint, o *Owed, waited time.Duration) (mustEn
 	switch {
 	case c.IsProbe:
 		return false
-	case !s.IsUsable && v.HasQuorum:
+	case v.OthersServe(s):
 		return waited >= c.tokenPause()
 	case s.IsStalled:
 		return waited >= timers.Overdue && c.tokenPause() == 0

@@ -34,7 +34,7 @@ func (m *memberConn) check(now time.Time, unused bool) {
 func (m *memberConn) drainCalls(class state.DrainClass, cause error) {
 	var ending []*halfStream
 	for _, hs := range m.streams {
-		if hs.s.routing.DrainClass(hs.retryable, hs.forwarded) <= class {
+		if hs.s.routing.DrainClassAt(m.ep, hs.retryable, hs.forwarded) <= class {
 			ending = append(ending, hs)
 		}
 	}

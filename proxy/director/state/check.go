@@ -15,6 +15,7 @@ import (
 // a check is a quorum read.
 type check struct {
 	probe      ProbeID
+	passed     ProbeID // the latest check that has passed
 	began      time.Time
 	comparison *comparison // nil unless the running check is slow
 
@@ -115,6 +116,9 @@ func (m *Machine) requestCheck(e *endpoint) {
 
 // recheck checks an endpoint that has probably recovered together with another one.
 func (e *endpoint) recheck() { e.check.isWanted, e.check.isRecheck = true, true }
+
+// isRechecking is explained at Routing.IsRechecking.
+func (e *endpoint) isRechecking() bool { return e.check.isRecheck && e.drain == nil }
 
 func (m *Machine) advanceCheck(e *endpoint) {
 	c := &e.check
@@ -249,6 +253,7 @@ func (m *Machine) onCheck(e *endpoint, r Result) {
 		m.setHealth(e, checkPassed, nil)
 		m.do(Record{e.id, SawServing, m.now})
 		m.recordRead(e, r)
+		e.check.passed = r.Probe
 		e.facts.CheckedFrom, e.facts.CheckTook = e.check.began, r.Took
 		return
 	case r.Reached:

@@ -15,12 +15,13 @@ type DrainClass int32
 
 // The classes, in the order in which their calls end.
 const (
-	Retryable DrainClass = iota // another member can serve them at once: reads, JSON renewals, and calls that weren't sent
-	Resumable                   // watches
-	Pinned                      // sent writes, snapshots, locks and the rest
+	Movable   DrainClass = iota - 1 // gRPC keep-alive streams without a simple token, once the other members are known to serve
+	Retryable                       // another member can serve them at once: reads, JSON renewals, and calls that weren't sent
+	Resumable                       // watches
+	Pinned                          // sent writes, snapshots, locks and the rest
 )
 
-// Timeout returns how long a call stays, from when the member was asked and didn't answer.
+// Timeout returns how long a call stays, from when the member was asked and didn't answer. It isn't defined for Movable.
 func (c DrainClass) Timeout() time.Duration {
 	return [...]time.Duration{Resumable: timers.ResumableDrain, Pinned: timers.PinnedDrain}[c]
 }
@@ -56,11 +57,43 @@ func (m *Machine) updateDrains(changed *endpoint) {
 	}
 }
 
+// isUnconfirmed reports whether the endpoint counts as serving only by a check from before another one's failure. It may
+// have frozen, or lost its quorum, at the same time. That doesn't matter if the failed member is exiting or was removed.
+func (e *endpoint) isUnconfirmed(failed *endpoint) bool {
+	isGone := failed.state == Removed || isClosed(failed.reason)
+	return !isGone && e.state == Serving && e.check.passed <= failed.failedAfter
+}
+
+// othersServe reports whether the endpoint has failed, and each one that would get its streams has passed a check since.
+func (m *Machine) othersServe(e *endpoint) bool {
+	return e.state != Serving && m.hasQuorum() &&
+		!slices.ContainsFunc(m.endpoints, func(other *endpoint) bool { return other.isUnconfirmed(e) })
+}
+
+// advanceFailover checks the other members once after an endpoint's failure, unless nothing depends on the result. If they
+// serve, its keep-alive streams move without waiting for a renewal: a member that is cut off would end them with "no leader".
+func (m *Machine) advanceFailover(e *endpoint) {
+	if e.state == Serving || e.state.isNew() || e.isRechecking() {
+		e.hasFailedOver = false
+		return
+	}
+	for _, other := range m.endpoints {
+		if other.isUnconfirmed(e) && other.check.probe == 0 && (e.drain != nil || m.total().Sessions > 0) {
+			m.startCheck(other)
+		}
+	}
+	othersServe := m.othersServe(e)
+	if othersServe && !e.hasFailedOver {
+		m.do(DrainCalls{e.id, Movable, e.reason})
+	}
+	e.hasFailedOver = othersServe
+}
+
 // drainAfterFailedCheck ends what a drain has missed: the calls that arrived later, while no member was better, and the
 // watches at a member that fails without being silent. If another check is due, the member may just have recovered.
 func (m *Machine) drainAfterFailedCheck(e *endpoint) {
 	switch {
-	case !m.hasQuorum() || e.check.isRecheck:
+	case !m.othersServe(e) || e.check.isRecheck:
 	case e.drain != nil && e.drain.isComplete():
 		m.do(DrainCalls{e.id, Pinned, e.reason})
 	case e.drain == nil && m.now.Sub(cmp.Or(e.servedUntil, e.addedAt)) >= Resumable.Timeout():
@@ -93,7 +126,7 @@ func (m *Machine) advanceDrain(e *endpoint) {
 		d.next, d.deadline = d.next+1, time.Time{}
 	case d.deadline.IsZero() && m.dueOrWake(d.since.Add(d.next.Timeout()-timers.Overdue)):
 		p := Probe{Question: Ping, NewConn: true, Timeout: m.viaLeader(timers.PromptOnNewConn)}
-		if m.hasQuorum() { // it has to do as well as the others
+		if m.othersServe(e) { // it has to do as well as the others
 			p.Question = Read
 		}
 		d.deadline = m.now.Add(p.Timeout)

@@ -99,7 +99,7 @@ func (m *Machine) transition(e *endpoint, t trigger) bool {
 	switch {
 	case from == to, from.isNew(), to == Removed:
 	case from == Serving:
-		e.servedUntil = m.now
+		e.servedUntil, e.failedAfter = m.now, ProbeID(m.lastID)
 		m.do(RefreshList{}) // it may have been removed
 	case to == Serving:
 		e.warmAt = m.now.Add(timers.WarmUp)
@@ -131,11 +131,13 @@ type endpoint struct {
 	isPreferred bool
 	addedAt     time.Time
 
-	state       State
-	reason      error     // why it isn't serving; nil while it is new
-	warmAt      time.Time // see timers.WarmUp
-	servedUntil time.Time
-	loggedDown  bool
+	state         State
+	reason        error     // why it isn't serving; nil while it is new
+	warmAt        time.Time // see timers.WarmUp
+	servedUntil   time.Time
+	failedAfter   ProbeID // probes with higher IDs have begun after servedUntil
+	loggedDown    bool
+	hasFailedOver bool // see advanceFailover
 
 	facts     Facts
 	rtt       rtt

@@ -25,6 +25,7 @@ func (u ListUpdated) apply(m *Machine) {
 		// A member that is cut off never learns of its removal, and no check would find that out.
 		if !slices.ContainsFunc(u.Members, e.belongsTo) && m.expectsCalls() && (e.drain == nil || e.drain.isComplete()) {
 			e.drain = &drain{since: m.now, cause: ErrGone, next: Resumable}
+			m.do(DrainCalls{e.id, Movable, ErrGone})
 		}
 	}
 	duplicates := map[string]bool{}

@@ -105,6 +105,7 @@ func (m *Machine) advance() {
 			continue
 		}
 		m.advanceLink(e)
+		m.advanceFailover(e)
 		m.advanceDrain(e)
 		m.advanceHold(e)
 		m.advanceEjections(e)

@@ -13,7 +13,7 @@ import (
 	"etcdops/discover/remote"
 )
 
-// ProbeID identifies a probe, and the link that it has opened. 0 is none.
+// ProbeID identifies a probe, and the link that it has opened. Later probes have higher IDs, and 0 is none.
 type ProbeID uint64
 
 // Question is what a probe asks.
@@ -128,7 +128,8 @@ func MayRecover(err error) bool { return isNoResponse(err) || errors.Is(err, Err
 
 // isSilence is like isNoResponse, but false for a refused or closed connection. That says nothing about open calls:
 // the process has exited, or is completing them.
-func isSilence(err error) bool {
-	isClosed := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, remote.ErrClosed)
-	return isNoResponse(err) && !isClosed
+func isSilence(err error) bool { return isNoResponse(err) && !isClosed(err) }
+
+func isClosed(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, remote.ErrClosed)
 }

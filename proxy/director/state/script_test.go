@@ -276,7 +276,7 @@ func (s *script) perform(action Action) string {
 		s.probes = slices.Delete(s.probes, i, i+1)
 		return line
 	case DrainCalls:
-		return fmt.Sprintf("drain %s %s", s.names[a.Endpoint], []string{"retryable", "resumable", "pinned"}[a.Class])
+		return fmt.Sprintf("drain %s %s", s.names[a.Endpoint], []string{"movable", "retryable", "resumable", "pinned"}[a.Class-Movable])
 	case ReleaseMember:
 		return "release " + s.names[a.Endpoint]
 	case ForgetEndpoint:

@@ -58,6 +58,7 @@ type Status struct {
 	LeaderRead LeaderRead // see Result.Read
 
 	isChecking      bool
+	othersServe     bool
 	pingRequestedAt time.Time
 	lastLoss        loss
 	label           string // for the status
@@ -94,6 +95,11 @@ func (s *Snapshot) Find(id ID) *Status {
 		}
 	}
 	return removedStatus
+}
+
+// OthersServe reports whether the endpoint can't serve, and the usable ones have shown since its failure that they can.
+func (s *Snapshot) OthersServe(e *Status) bool {
+	return e.othersServe || (e.State == Removed && s.HasQuorum)
 }
 
 // AllChecked reports whether the first check of each endpoint has ended.
@@ -149,11 +155,11 @@ func (m *Machine) status(e *endpoint) *Status {
 	s := &Status{
 		Routing: Routing{
 			ID: e.id, MemberID: e.member.ID, State: e.state, IsUsable: m.isUsable(e),
-			IsRechecking: e.check.isRecheck && e.drain == nil, RTT: e.rtt.estimate(), isRTTUncertain: e.rtt.isUncertain(),
+			IsRechecking: e.isRechecking(), RTT: e.rtt.estimate(), isRTTUncertain: e.rtt.isUncertain(),
 			isPreferred: e.isPreferred, isWarm: m.dueOrWake(e.warmAt), IsStalled: e.isStalled(), isSlow: e.lag.isSlow(),
 		},
 		Facts: e.facts, Progress: e.catchUp.Progress, Link: e.linkID(), isChecking: e.check.probe != 0, lastLoss: e.lag.last,
-		Reason: e.reason, label: e.name(), warmAt: e.warmAt, servedUntil: e.servedUntil,
+		Reason: e.reason, label: e.name(), warmAt: e.warmAt, servedUntil: e.servedUntil, othersServe: m.othersServe(e),
 	}
 	if e.link != nil {
 		s.pingRequestedAt, s.LogsReads, s.LeaderRead = e.link.requestedAt, e.link.logsReads, e.link.leaderRead

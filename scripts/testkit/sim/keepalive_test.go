@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
@@ -244,5 +245,54 @@ func TestUnansweredRenewalsUseMemory(t *testing.T) {
 		streams[0].renew(1)
 		streams[1].renew(10000).ends("lost member")
 		streams[0].at(w.M1, w.M3)
+	})
+}
+
+// A member that is cut off ends such a stream with "no leader" before the next renewal is due.
+func TestIdleKeepAliveLeavesCutOffMember(t *testing.T) {
+	runEach(t, Config{Members: 5, Prefer: "m2"}, map[string]func(*World){
+		"alone":                 func(*World) {},
+		"another one is, too":   func(w *World) { w.Partition(w.M3) },
+		"another one is frozen": func(w *World) { w.Pause(w.M3) },
+	}, func(w *World, secondFault func(*World)) {
+		var streams []*keepAlive
+		for range 6 {
+			k := openKeepAlive(w.Client(GRPC), 30)
+			k.stream, _ = pb.NewLeaseClient(k.conn).LeaseKeepAlive(clientv3.WithRequireLeader(k.ctx))
+			k.renew(1).at(w.M2)
+			streams = append(streams, k)
+		}
+		w.Partition(w.M2)
+		secondFault(w)
+		w.Client(GRPC).Get("k")
+		w.Sleep(10 * second)
+		for _, k := range streams {
+			k.renew(1).at()
+		}
+	})
+}
+
+// The frozen members still count as serving when the checks of the running ones fail.
+func TestStreamsStayWithoutQuorum(t *testing.T) {
+	runBoth(t, Config{Members: 5, Prefer: "m4"}, func(w *World, api API) {
+		c, own := w.Client(api), w.Member("m4")
+		watch, k := c.Watch("k"), openKeepAlive(w.Client(GRPC), 60)
+		k.renew(1).at(own)
+		w.Sleep(second)
+		pauses := []*Fault{w.Pause(w.M1), w.Pause(w.M2), w.Pause(w.M3)}
+		own.Intercept(func(_ context.Context, call model.Call) error { // so that its checks end first
+			if call.Method == "KV.Range" {
+				return rpctypes.ErrGRPCNoLeader
+			}
+			return nil
+		})
+		w.Sleep(25 * second)
+		own.Intercept(nil)
+		for _, pause := range pauses {
+			pause.End()
+		}
+		w.Until("all members are back", w.Proxy.UsesAll)
+		w.Expect(len(watch.Errors()) == 0, "the watch has ended: %v", watch.Errors())
+		k.renew(1).at(own)
 	})
 }
