@@ -20,7 +20,7 @@ import (
 //	Send       begins an attempt
 //	Done       takes the attempt's Result, and returns Deliver, Retry or Fail
 //
-// Only one goroutine at a time may do that. Respond, Served, Review, MarkSerializable and Abandon are safe in any.
+// Only one goroutine at a time may do that. Respond, Served, Review, TokenRefused, MarkSerializable and Abandon are safe in any.
 type Call struct {
 	Request
 	options *RelayOptions
@@ -62,6 +62,7 @@ func (c *Call) Begin(o *RelayOptions, r Request, idleFor time.Duration) {
 		r.Timeout = ""
 	}
 	if r.Call.IsLogin() {
+		r.Token = 0 // relays don't forward it: see policy.IsTokenField
 		r.Session.noteLogin()
 	}
 	*c = Call{Request: r, options: o, isIdle: r.Session.beginCall(r.Began, idleFor)}
@@ -218,7 +219,7 @@ func (c *Call) reportAnswer(r *Result) {
 		e.d.Report(state.ExitSeen{Endpoint: e.id})
 	case r.IsClientFault:
 	case r.IsTokenRefused:
-		c.Session.noteRefusedToken(refusedCall{c.Token, c.Call})
+		c.TokenRefused(e)
 	case r.Outcome == stats.Failed, r.IsUnimplemented:
 		c.reportFailure(e, member.Errors)
 	case r.Outcome == stats.TimedOut:

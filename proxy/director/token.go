@@ -122,12 +122,22 @@ func (s *Session) rememberHome() {
 // hasHome reports whether the token can still be valid at a member that the session has left.
 func (a *auth) hasHome() bool { return a.home != nil && time.Since(a.leftHome) < timers.TokenTTL }
 
+// TokenRefused records that the member has refused the call's token or, if the client sent none, policy.NoUser.
+func (c *Call) TokenRefused(e *Endpoint) {
+	if use := e.d.tokens.see(c.Token); use != nil {
+		use.isRefused.Store(true)
+		c.Session.noteRefusedToken(refusedCall{c.Token, c.Call})
+	} else if c.Token == 0 && e.Status().AwaitsNoUserRefused() {
+		e.d.Report(state.NoUserRefused{Endpoint: e.id})
+	}
+}
+
 // noteRefusedToken makes the session return home as soon as that member can serve.
 func (s *Session) noteRefusedToken(c refusedCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch a, r := &s.auth, s.auth.refusal.Load(); {
-	case !a.hasHome(), !c.token.isSimple():
+	case !a.hasHome():
 	case r == nil:
 		a.refusal.Store(&refusal{a.home, []refusedCall{c}})
 		s.settled.Store(nil)

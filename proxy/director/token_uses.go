@@ -12,18 +12,20 @@ import (
 
 // A member may be ejected for a kind of call because of one program's requests. Other members would refuse the simple
 // tokens of its neighbours. So a call with such a token only leaves if the token is new, if its own calls have failed,
-// too, or if the member lacks the API.
+// too, or if the member lacks the API. Once a member has refused the token, only a missing API sends its calls away: they
+// would fail elsewhere, and the token would meanwhile expire at the only member that knows it.
 
 // tokenUses remembers simple tokens across their clients' connections. A new entry may replace any other in
 // its bucket, so tokens that stay in use soon have one each.
 type tokenUses [1 << 12][4]atomic.Pointer[tokenUse]
 
 type tokenUse struct {
-	token    Token
-	firstAt  time.Time
-	failedAt atomicTime               // when one of its calls last counted against a member
-	maxPause atomicDuration           // of its latest keep-alive stream
-	at       atomic.Pointer[Endpoint] // of its latest gRPC session
+	token     Token
+	firstAt   time.Time
+	failedAt  atomicTime               // when one of its calls last counted against a member
+	isRefused atomic.Bool              // by any member
+	maxPause  atomicDuration           // of its latest keep-alive stream
+	at        atomic.Pointer[Endpoint] // of its latest gRPC session
 }
 
 // see returns the token's entry, which it adds if necessary. It returns nil unless the token is a simple one.
@@ -57,7 +59,14 @@ func (s *Session) noteTokenUse() {
 // ignoresEjection reports whether the token's calls of this kind stay at a member that is ejected for them.
 func (u *tokenUses) ignoresEjection(v *view, t Token, kind state.Kind) bool {
 	use := u.see(t)
-	return use != nil && use.failedAt.get().Before(v.FailingSince(kind)) && time.Since(use.firstAt) > timers.NewToken
+	if use == nil {
+		return false
+	}
+	since := v.FailingSince(kind)
+	if use.isRefused.Load() {
+		return !since.IsZero()
+	}
+	return use.failedAt.get().Before(since) && time.Since(use.firstAt) > timers.NewToken
 }
 
 // routedKind returns the kind whose ejections apply to the call.

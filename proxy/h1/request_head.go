@@ -112,6 +112,9 @@ func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn, host string, ask
 		// Write this before any empty field from the client, because etcd reads only the first one.
 		put(w, "Authorization: ", policy.NoUser, "\r\n")
 	}
+	if x.call.IsLogin() {
+		h.fields = slices.DeleteFunc(h.fields, func(f field) bool { return policy.IsTokenField(f.name, f.value) })
+	}
 	h.passOn(w, ours)
 	if needsNoUser && x.upgrade && h.first("Sec-Websocket-Protocol") == "" {
 		// For WebSockets, etcd reads the token from Sec-WebSocket-Protocol or, if the client sent

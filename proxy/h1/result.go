@@ -29,8 +29,10 @@ func (a *attempt) answer() director.Result {
 		IsReplayable: a.sending == nil, HasResponded: x.answered,
 	}
 	switch {
-	case status == http.StatusUnauthorized:
-		r.IsTokenRefused = x.token() != "" && bytes.Contains(body, invalidToken)
+	case status == http.StatusOK:
+		r.IsTokenRefused = x.call.Kind() == policy.Watch && policy.IsWatchRefused(body)
+	case x.class.API == stats.JSON && bytes.Contains(body, invalidToken): // 401 or, from a lock, 500
+		r.IsTokenRefused = true
 	case status == http.StatusNotFound && a.isMissingAPI():
 		r.End = director.NoAPI
 	case status == http.StatusMisdirectedRequest && !a.m.ep.TLS && x.head.host != "" && a.host != x.head.host:

@@ -16,7 +16,7 @@ import (
 
 // requestHead contains what the relay needs to know about a request. It is never changed.
 type requestHead struct {
-	// fields are the client's, without the value of timeoutField, and then the proxy's own.
+	// fields are the client's, without the value of timeoutField and a login's token, and then the proxy's own.
 	fields                          []hpack.HeaderField
 	ours                            int // how many of the fields are the proxy's own
 	call                            policy.Call
@@ -117,6 +117,9 @@ func parseRequest(fields []hpack.HeaderField, via string) (h *requestHead, ok bo
 		h.ours = 1
 	}
 	h.fields = h.fields[:len(fields)+h.ours]
+	if h.call.IsLogin() {
+		h.fields = slices.DeleteFunc(h.fields, func(f hpack.HeaderField) bool { return policy.IsTokenField(f.Name, f.Value) })
+	}
 	ok = h.method != "" && h.method != "CONNECT" && validName(strings.ToLower(h.method)) &&
 		h.scheme != "" && plainText(h.authority) && plainText(h.path) &&
 		(strings.HasPrefix(h.path, "/") || h.path == "*" && h.method == "OPTIONS")

@@ -1,6 +1,7 @@
 package h2
 
 import (
+	"slices"
 	"testing"
 
 	"golang.org/x/net/http2/hpack"
@@ -80,6 +81,14 @@ func TestRepeatedContentType(t *testing.T) {
 		if h, _ := parseRequest(fieldsOf("content-type", first, "content-type", "application/grpc"), ""); h.grpc() {
 			t.Errorf("%q, then gRPC's: accepted", first)
 		}
+	}
+}
+
+func TestLoginHasNoToken(t *testing.T) {
+	login := []string{":path", "/etcdserverpb.Auth/Authenticate"}
+	h, _ := parseRequest(fieldsOf(append(login, "token", "old.1", "authorization", "old.1", "authorization", "Basic gateway")...), "us")
+	if want := fieldsOf(append(login, "authorization", "Basic gateway", "via", "us")...); !slices.Equal(h.fields, want) {
+		t.Errorf("got %v", h.fields)
 	}
 }
 

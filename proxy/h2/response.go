@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"etcdops/proxy/director/state"
+	"etcdops/proxy/policy"
 	"etcdops/proxy/stats"
 )
 
@@ -159,6 +160,7 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) (err error) {
 	if hs.asking {
 		hs.s.routing.Served(m.ep, m.heard, hs.latency, stats.GRPCStored(hs.s.call, p))
 	}
+	isRefused := hs.asking && hs.s.routing.Shape == policy.Watch && policy.IsWatchRefused(p)
 	hs.asking, m.pongs, m.progress = false, 0, true
 	hs.forwarded = true
 	hs.consumed(int64(done), done == len(p))
@@ -166,6 +168,9 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) (err error) {
 		hs.conclude()
 	}
 	m.mu.Unlock()
+	if isRefused {
+		hs.s.routing.TokenRefused(m.ep)
+	}
 	if end {
 		m.reportTruncation(hs)
 	}

@@ -53,6 +53,11 @@ type (
 func (p Pong) apply(m *Machine) {
 	if e := m.find(p.Endpoint); e != nil {
 		f := &e.facts
+		if e.link != nil && f.RefusesNoUser != p.RefusesNoUser { // auth is enabled or disabled at all members
+			for _, other := range m.endpoints {
+				m.ping(other)
+			}
+		}
 		f.AnsweredAt, f.Revision, f.IsLocal, f.RefusesNoUser = p.Began, p.Revision, p.IsLocal, p.RefusesNoUser
 		e.rtt.add(m.now, p.Took)
 	}

@@ -45,6 +45,9 @@ type (
 	}
 	// PingRequested reports calls that may rightly wait for hours, and so wouldn't notice a frozen member.
 	PingRequested struct{ Endpoint ID }
+	// NoUserRefused reports that the member has refused a call without a token. An old member also refuses policy.NoUser
+	// after "auth disable", which a ping finds out. It is only needed if Status.AwaitsNoUserRefused says so.
+	NoUserRefused struct{ Endpoint ID }
 	// ConnectionLost reports a connection that has been silent since it was asked. A network that loses one connection
 	// has often lost all, and each would otherwise cost a request.
 	ConnectionLost struct{ Since time.Time }
@@ -90,6 +93,15 @@ func (r PingRequested) apply(m *Machine) {
 	}
 }
 
+func (r NoUserRefused) apply(m *Machine) {
+	if e := m.find(r.Endpoint); e != nil {
+		m.ping(e)
+	}
+}
+
+// AwaitsNoUserRefused reports whether NoUserRefused would cause a ping. One runs at a time.
+func (e *Status) AwaitsNoUserRefused() bool { return e.Link != 0 && !e.isPinging }
+
 func (l ConnectionLost) apply(m *Machine) {
 	m.do(ProbeConnections(l))
 	for _, e := range m.endpoints {
@@ -134,7 +146,7 @@ func (m *Machine) advanceLink(e *endpoint) {
 
 func (m *Machine) ping(e *endpoint) {
 	l := e.link
-	if l.ping != 0 {
+	if l == nil || l.ping != 0 {
 		return
 	}
 	m.start(&l.ping, e, Probe{Question: Ping, Timeout: e.scale(timers.PromptOnLink)}, func(r Result) {

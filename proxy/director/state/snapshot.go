@@ -58,6 +58,7 @@ type Status struct {
 	LeaderRead LeaderRead // see Result.Read
 
 	isChecking      bool
+	isPinging       bool
 	othersServe     bool
 	pingRequestedAt time.Time
 	lastLoss        loss
@@ -162,6 +163,7 @@ func (m *Machine) status(e *endpoint) *Status {
 		Reason: e.reason, label: e.name(), warmAt: e.warmAt, servedUntil: e.servedUntil, othersServe: m.othersServe(e),
 	}
 	if e.link != nil {
+		s.isPinging = e.link.ping != 0
 		s.pingRequestedAt, s.LogsReads, s.LeaderRead = e.link.requestedAt, e.link.logsReads, e.link.leaderRead
 	}
 	if e.isFallback { // any member may answer there

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -162,6 +163,31 @@ func TestOnlyLoneLoginLeavesSilentMember(t *testing.T) {
 				logins.Wait()
 				got := w.Received(loginMethod) - before
 				w.Expect(got == test.logins+test.resent, "the members have received %d logins", got)
+			})
+		})
+	}
+}
+
+// Reads fail for a moment, so the token's reads go to a member at which it has expired. They return after one refusal,
+// also if a neighbour's success there has made the whole client move.
+func TestRefusedTokenReturnsFromSubstitute(t *testing.T) {
+	t.Parallel()
+	for name, hasNeighbour := range map[string]bool{"alone": false, "with a neighbour": true} {
+		t.Run(name, func(t *testing.T) {
+			runWithOldToken(t, func(w *World, c *tokenClient) {
+				w.M2.Intercept(failNext(slices.Repeat([]error{rpctypes.ErrGRPCCorrupt}, 3)...))
+				for range 3 {
+					c.expect(c.reads, false, second)
+					w.Sleep(10 * ms)
+				}
+				if hasNeighbour {
+					neighbour := newTokenClient(w, c.api)
+					neighbour.expect(neighbour.reads, true, second)
+				}
+				c.expect(c.reads, false, second)
+				for range 5 {
+					c.expect(c.reads, true, second)
+				}
 			})
 		})
 	}
