@@ -27,7 +27,7 @@ func (c *Class) isMovable() bool { return c.Shape == policy.KeepAlive && c.API =
 // DrainClassAt is like DrainClass, but also knows whether a keep-alive stream has to leave this endpoint now.
 func (c *Call) DrainClassAt(e *Endpoint, mayResend, hasResponded bool) state.DrainClass {
 	v := e.d.current()
-	if c.isMovable() && !c.Token.isSimple() && v.OthersServe(v.status(e)) {
+	if c.isMovable() && !c.IsProbe && !c.Token.isSimple() && v.OthersServe(v.status(e)) {
 		return state.Movable
 	}
 	return c.DrainClass(mayResend, hasResponded)

@@ -122,12 +122,12 @@ func (s *Session) rememberHome() {
 // hasHome reports whether the token can still be valid at a member that the session has left.
 func (a *auth) hasHome() bool { return a.home != nil && time.Since(a.leftHome) < timers.TokenTTL }
 
-// TokenRefused records that the member has refused the call's token or, if the client sent none, policy.NoUser.
+// TokenRefused records that the member has refused the call's token. If the client sent none, that may be policy.NoUser.
 func (c *Call) TokenRefused(e *Endpoint) {
 	if use := e.d.tokens.see(c.Token); use != nil {
 		use.isRefused.Store(true)
 		c.Session.noteRefusedToken(refusedCall{c.Token, c.Call})
-	} else if c.Token == 0 && e.Status().AwaitsNoUserRefused() {
+	} else if c.Token == 0 && e.target.HidesUser() && e.Status().AwaitsNoUserRefused() {
 		e.d.Report(state.NoUserRefused{Endpoint: e.id})
 	}
 }

@@ -30,7 +30,7 @@ func (a *attempt) answer() director.Result {
 	}
 	switch {
 	case status == http.StatusOK:
-		r.IsTokenRefused = x.call.Kind() == policy.Watch && policy.IsWatchRefused(body)
+		r.IsTokenRefused = x.call.Kind() == policy.Watch && policy.IsWatchRefused(body, x.token() != "")
 	case x.class.API == stats.JSON && bytes.Contains(body, invalidToken): // 401 or, from a lock, 500
 		r.IsTokenRefused = true
 	case status == http.StatusNotFound && a.isMissingAPI():

@@ -160,7 +160,7 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) (err error) {
 	if hs.asking {
 		hs.s.routing.Served(m.ep, m.heard, hs.latency, stats.GRPCStored(hs.s.call, p))
 	}
-	isRefused := hs.asking && hs.s.routing.Shape == policy.Watch && policy.IsWatchRefused(p)
+	isRefused := hs.asking && hs.s.routing.Shape == policy.Watch && policy.IsWatchRefused(p, hs.s.routing.Token != 0)
 	hs.asking, m.pongs, m.progress = false, 0, true
 	hs.forwarded = true
 	hs.consumed(int64(done), done == len(p))

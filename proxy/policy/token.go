@@ -27,7 +27,8 @@ var (
 
 // IsWatchRefused reports whether the answer to a new watch may mean that its token is invalid. Members say that in a
 // message instead of a status, and older ones call it "permission denied" (server/etcdserver/api/v3rpc/watch.go, recvLoop).
-func IsWatchRefused(answer []byte) bool {
+// That only counts if the client sent no token, because a real user may well lack the permission.
+func IsWatchRefused(answer []byte, hasToken bool) bool {
 	answer = answer[:min(len(answer), maxRefusalBytes)]
-	return bytes.Contains(answer, watchInvalidToken) || bytes.Contains(answer, watchDenied)
+	return bytes.Contains(answer, watchInvalidToken) || (!hasToken && bytes.Contains(answer, watchDenied))
 }

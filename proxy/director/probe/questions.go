@@ -42,7 +42,7 @@ func requireLeader(ctx context.Context) context.Context {
 func (c *conn) ping(ctx context.Context) (state.Pong, member.MemberID, error) {
 	t := c.t
 	ctx = c.mark(ctx)
-	hidesUser := t.TLS && t.Options.hidesUser(t.Options.TLS.Load()) // even if the connection is older than the certificate
+	hidesUser := t.HidesUser() // even if the connection is older than the certificate
 	if hidesUser {
 		ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, policy.NoUser)
 	}
@@ -71,6 +71,9 @@ func (c *conn) ping(ctx context.Context) (state.Pong, member.MemberID, error) {
 	}
 	return pong, id, nil
 }
+
+// HidesUser reports whether the member would take a user from our current certificate, which clients must not get.
+func (t *Target) HidesUser() bool { return t.TLS && t.Options.hidesUser(t.Options.TLS.Load()) }
 
 // pingLink is like ping, and also reports if the link stays silent for a while.
 func (c *conn) pingLink(ctx context.Context, p state.Probe) (member.MemberID, error) {

@@ -64,7 +64,8 @@ func (e *endpoint) isUnconfirmed(failed *endpoint) bool {
 	return !isGone && e.state == Serving && e.check.passed <= failed.failedAfter
 }
 
-// othersServe reports whether the endpoint has failed, and each one that would get its streams has passed a check since.
+// othersServe reports whether the endpoint isn't serving, and others are. None of them may be unconfirmed, because any
+// could get its streams.
 func (m *Machine) othersServe(e *endpoint) bool {
 	return e.state != Serving && m.hasQuorum() &&
 		!slices.ContainsFunc(m.endpoints, func(other *endpoint) bool { return other.isUnconfirmed(e) })
@@ -124,9 +125,10 @@ func (m *Machine) advanceDrain(e *endpoint) {
 		m.cancel(&d.probe)
 		m.do(DrainCalls{e.id, d.next, d.cause})
 		d.next, d.deadline = d.next+1, time.Time{}
+	case m.hasQuorum() && !m.othersServe(e): // the checks of advanceFailover decide which question it gets
 	case d.deadline.IsZero() && m.dueOrWake(d.since.Add(d.next.Timeout()-timers.Overdue)):
 		p := Probe{Question: Ping, NewConn: true, Timeout: m.viaLeader(timers.PromptOnNewConn)}
-		if m.othersServe(e) { // it has to do as well as the others
+		if m.hasQuorum() { // it has to do as well as the others
 			p.Question = Read
 		}
 		d.deadline = m.now.Add(p.Timeout)

@@ -72,8 +72,9 @@ var checkable = []State{Unchecked, Bypassed, Serving, Degraded, Defragmenting, D
 // transitions has all changes of state. A trigger does nothing in other states.
 //
 // A check that passes leaves its connection open as the link, which ends when the member stops, crashes or loses its
-// leader. A check runs at the start, when the link ends, after a failed ping, when calls fail or are overdue, and with a
-// backoff while the endpoint isn't Serving. Holds, drains and ejections concern calls, and change no state.
+// leader. A check runs at the start, when the link ends, after a failed ping, when calls fail or are overdue, after another
+// endpoint's failure, and with a backoff while the endpoint isn't Serving. Holds, drains and ejections concern calls, and
+// change no state.
 var transitions = [...]struct {
 	from []State
 	to   State

@@ -12,7 +12,7 @@ import (
 type Facts struct {
 	IsLocal       bool  // the address belongs to this machine
 	IsMember      bool  // the last link has reached a member, not a proxy
-	RefusesNoUser bool  // the member refuses policy.NoUser although auth is off, as before etcd 3.5.10
+	RefusesNoUser bool  // the member refuses policy.NoUser although auth is off, as before etcd 3.4.28 and 3.5.10
 	Revision      int64 // at the last ping
 	Certificate   Certificate
 

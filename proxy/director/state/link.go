@@ -17,11 +17,12 @@ type link struct {
 	logsReads       bool
 	leaderRead      LeaderRead
 
-	ping        ProbeID
-	probedAt    time.Time // when the last check or ping ended
-	requestedAt time.Time // when waiting calls last caused a ping
-	redial      ProbeID   // a ping on a new connection, because the link is silent
-	handshake   ProbeID
+	ping         ProbeID
+	isPingWanted bool      // see NoUserRefused
+	probedAt     time.Time // when the last check or ping ended
+	requestedAt  time.Time // when waiting calls last caused a ping
+	redial       ProbeID   // a ping on a new connection, because the link is silent
+	handshake    ProbeID
 
 	idleConn      ProbeID // see watchShutdown
 	idleConnFails bool
@@ -94,13 +95,13 @@ func (r PingRequested) apply(m *Machine) {
 }
 
 func (r NoUserRefused) apply(m *Machine) {
-	if e := m.find(r.Endpoint); e != nil {
-		m.ping(e)
+	if e := m.find(r.Endpoint); e != nil && e.link != nil {
+		e.link.isPingWanted = true
 	}
 }
 
-// AwaitsNoUserRefused reports whether NoUserRefused would cause a ping. One runs at a time.
-func (e *Status) AwaitsNoUserRefused() bool { return e.Link != 0 && !e.isPinging }
+// AwaitsNoUserRefused reports whether NoUserRefused would cause another ping.
+func (e *Status) AwaitsNoUserRefused() bool { return e.Link != 0 && !e.isPingWanted }
 
 func (l ConnectionLost) apply(m *Machine) {
 	m.do(ProbeConnections(l))
@@ -130,7 +131,9 @@ func (m *Machine) advanceLink(e *endpoint) {
 	}
 	m.watchShutdown(e)
 	interval := timers.PingInterval
-	if e.rtt.isUncertain() {
+	if l.isPingWanted { // a client without a user may be refused thousands of times a second
+		interval = timers.SlowProbe.Base
+	} else if e.rtt.isUncertain() {
 		interval = timers.RemeasureInterval
 	}
 	if e.state == Looping || e.check.probe != 0 || l.ping != 0 || !m.dueOrWake(l.probedAt.Add(interval)) {
@@ -138,7 +141,8 @@ func (m *Machine) advanceLink(e *endpoint) {
 	}
 	l.probedAt = m.now
 	m.wakeBy(m.now.Add(interval))
-	if e.rtt.isUncertain() || m.total().Sessions > 0 || e.facts.RefusesNoUser {
+	if l.isPingWanted || e.rtt.isUncertain() || m.total().Sessions > 0 || e.facts.RefusesNoUser {
+		l.isPingWanted = false
 		m.ping(e)
 	}
 	m.refreshCertificate(e)

@@ -58,7 +58,7 @@ type Status struct {
 	LeaderRead LeaderRead // see Result.Read
 
 	isChecking      bool
-	isPinging       bool
+	isPingWanted    bool
 	othersServe     bool
 	pingRequestedAt time.Time
 	lastLoss        loss
@@ -98,7 +98,7 @@ func (s *Snapshot) Find(id ID) *Status {
 	return removedStatus
 }
 
-// OthersServe reports whether the endpoint can't serve, and the usable ones have shown since its failure that they can.
+// OthersServe reports whether the endpoint isn't serving, and the usable ones are: see Machine.othersServe.
 func (s *Snapshot) OthersServe(e *Status) bool {
 	return e.othersServe || (e.State == Removed && s.HasQuorum)
 }
@@ -163,7 +163,7 @@ func (m *Machine) status(e *endpoint) *Status {
 		Reason: e.reason, label: e.name(), warmAt: e.warmAt, servedUntil: e.servedUntil, othersServe: m.othersServe(e),
 	}
 	if e.link != nil {
-		s.isPinging = e.link.ping != 0
+		s.isPingWanted = e.link.isPingWanted
 		s.pingRequestedAt, s.LogsReads, s.LeaderRead = e.link.requestedAt, e.link.logsReads, e.link.leaderRead
 	}
 	if e.isFallback { // any member may answer there
