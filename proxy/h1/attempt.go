@@ -259,7 +259,11 @@ func (a *attempt) relay() (open bool, err error) {
 	put(w, "\r\n")
 	start, _ := a.buf.Peek(a.buf.Reader.Buffered()) // members send a short body together with the header
 	x.noted.Else = h.status == http.StatusOK && traffic.JSONElse(x.call, start)
-	err = a.response.copyTo(w, chunked, false)
+	if chunked && h.chunked {
+		err = a.response.relayChunks(w)
+	} else {
+		err = a.response.copyTo(w, chunked, false)
+	}
 	if w.Flush() != nil { // even if the response is truncated
 		return false, errClientLeft
 	}

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 
@@ -97,7 +96,7 @@ func (b *body) copyTo(dst *bufio.Writer, chunked, flush bool) error {
 		n, err := b.Read(p[:])
 		if n > 0 {
 			if chunked {
-				put(dst, strconv.FormatInt(int64(n), 16), "\r\n")
+				writeChunkSize(dst, int64(n))
 			}
 			_, broken := dst.Write(p[:n])
 			if chunked {
@@ -116,9 +115,7 @@ func (b *body) copyTo(dst *bufio.Writer, chunked, flush bool) error {
 		case !errors.Is(err, io.EOF):
 			return err
 		case chunked:
-			put(dst, "0\r\n")
-			(&head{fields: b.trailer}).passOn(dst, ourFields)
-			put(dst, "\r\n")
+			b.writeLastChunk(dst)
 		}
 		return nil
 	}
