@@ -76,14 +76,15 @@ func (v *variant) dial(ctx context.Context) (*grpc.ClientConn, error) {
 type data struct {
 	key, value string
 	puts       int
+	size       int // of a value, in bytes
 }
 
-func newData(client int) data { return data{key: fmt.Sprintf("bench/%06d", client)} }
+func newData(client int) data { return data{key: fmt.Sprintf("bench/%06d", client), size: 64} }
 
 func (d *data) change() {
 	d.puts++
 	d.value = fmt.Sprintf("%s:%d:", d.key, d.puts)
-	d.value += strings.Repeat("x", 64-len(d.value))
+	d.value += strings.Repeat("x", d.size-len(d.value))
 }
 
 // grpcClient is one stream of a connection.

@@ -130,6 +130,10 @@ type lab struct {
 	network   *peers.Network
 	// directPeers makes startMembers bypass the forwarders of network, which add latency.
 	directPeers bool
+	// json makes the clients of all variants use the JSON gateway.
+	json bool
+	// largeMessages adds haproxyBuffers to the configuration of HAProxy.
+	largeMessages bool
 }
 
 type process struct {

@@ -16,6 +16,7 @@ type workload struct {
 	time          time.Duration // length of one measurement; 0 means 400 ms
 	extra         bool          // not part of a run of all loads
 	keepLimits    bool          // -against doesn't replace its limits
+	keepRivals    bool          // -against doesn't drop the gateway and HAProxy
 	quick         *rate         // its requests, if -quick can run it
 }
 
@@ -25,6 +26,8 @@ func loads() []*workload {
 	tls10, tls100 := &rate{conns: 10, streams: 10, tls: true}, &rate{conns: 100, streams: 1, tls: true}
 	range1000, put1000 := &rate{conns: 1000, streams: 1}, &rate{conns: 1000, streams: 1, put: true}
 	tls1000 := &rate{conns: 1000, streams: 1, tls: true}
+	jsonRange := &rate{conns: 64, streams: 1, json: true}
+	putLarge, list := &rate{conns: 4, streams: 1, put: true, valueSize: 200_000}, &rate{conns: 4, streams: 1, list: true}
 	lone, write150 := &moderate{perSecond: 20, minGap: 25 * time.Millisecond}, &moderate{perSecond: 150}
 	all := []*workload{
 		{
@@ -77,19 +80,31 @@ func loads() []*workload {
 		},
 		{
 			name: "v2-get", summary: "v2 GET, 64 connections, closed loop, etcd 3.5",
-			run: rate{conns: 64, streams: 1, v2: true}.run, limits: v2Limits,
+			run: rate{conns: 64, streams: 1, v2: true}.run, limits: v2Limits, keepRivals: true,
 		},
 		{
 			name: "v2-put", summary: "v2 PUT, 64 connections, closed loop, etcd 3.5",
 			run: rate{conns: 64, streams: 1, v2: true, put: true}.run, limits: v2Limits,
 		},
 		{
+			name: "put-large", summary: "v3 put of 200 kB, 4 connections, closed loop",
+			run: putLarge.runBesideRivals, quick: putLarge, rounds: 25, keepRivals: true, extra: true,
+		},
+		{
+			name: "list", summary: "v3 range of 500 values of 4 kB, 4 connections, closed loop",
+			run: list.runBesideRivals, quick: list, rounds: 25, keepRivals: true, extra: true,
+		},
+		{
+			name: "json-range", summary: "v3 range through the JSON gateway, 64 connections, closed loop",
+			run: jsonRange.runBesideRivals, quick: jsonRange, rounds: 25, keepRivals: true, extra: true,
+		},
+		{
 			name: "json-put", summary: "v3 put through the JSON gateway, 64 connections, closed loop",
-			run: jsonPut.runJSON, quick: jsonPut, extra: true,
+			run: jsonPut.runBesideRivals, quick: jsonPut, rounds: 25, keepRivals: true, extra: true,
 		},
 		{
 			name: "json-single", summary: "v3 put through the JSON gateway, 1 connection, closed loop",
-			run: rate{conns: 1, streams: 1, put: true, json: true}.runJSON, extra: true,
+			run: rate{conns: 1, streams: 1, put: true, json: true}.runBesideRivals, extra: true,
 		},
 		{
 			name: "single", summary: "v3 range, 1 stream on 1 connection, closed loop",

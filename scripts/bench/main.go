@@ -17,7 +17,8 @@
 // uses. The loads range-10, put-10, range-100 and watch then also have the variant "listened": the
 // current proxy while "etcdops proxy requests >/dev/null" listens to it. Its limit is 15 % more CPU
 // time. The command's own CPU time is reported, but has no limit. The loads failover, lone-write and write-150
-// keep their variants and limits, and only add the older etcdops.
+// keep their variants and limits, and only add the older etcdops. The loads put-large, list, json-range, json-put and
+// v2-get keep the gateway and HAProxy.
 //
 // With -quick, it only compares the CPU time and the speed of the two versions, and shows the noise. That takes
 // five minutes, builds included: see quick.go and CONTRIBUTING.md.

@@ -35,7 +35,7 @@ func runQuickly(ctx context.Context, names, against string, length time.Duration
 	}
 	for _, load := range chosen {
 		if load.quick == nil {
-			return fmt.Errorf("-quick can't run %s; its loads are %s, watch and those with TLS or 1,000 connections", load.name, quickLoads)
+			return fmt.Errorf("-quick can't run %s; its loads are %s, put-large, list, json-range, watch and those with TLS or 1,000 connections", load.name, quickLoads)
 		}
 	}
 	return withBench(ctx, against, func(b *bench) error { return b.compareQuickly(ctx, chosen, end) })

@@ -21,6 +21,8 @@ import (
 type rate struct {
 	conns, streams int       // streams per connection
 	put            bool      // instead of get
+	list           bool      // instead of get, with gRPC: see listKeys
+	valueSize      int       // in bytes, for puts with gRPC; 0 means 64
 	v2, json       bool      // instead of gRPC
 	tls            bool      // the member speaks https
 	perSecond      float64   // rate of an open loop; 0 means a closed loop
@@ -63,14 +65,12 @@ func (load rate) run(ctx context.Context, l *lab, r *result) error {
 	return nil
 }
 
-// runJSON is like run, with writes to the JSON gateway.
-func (load rate) runJSON(ctx context.Context, l *lab, r *result) error {
-	variants, err := l.startVariants(ctx, r, "etcdops etcd", "", "gateway", ours)
+// runBesideRivals is like run, but the only other proxies are the gateway and HAProxy.
+func (load rate) runBesideRivals(ctx context.Context, l *lab, r *result) error {
+	l.json, l.largeMessages = load.json, load.isLarge()
+	variants, err := l.startVariants(ctx, r, "etcdops etcd", "", "gateway", "haproxy", ours)
 	if err != nil {
 		return err
-	}
-	for _, v := range variants {
-		v.json = load.json
 	}
 	return r.turns(ctx, variants, load.measure)
 }
@@ -84,6 +84,11 @@ func (load rate) measure(ctx context.Context, r *result, v *variant) error {
 	clients, err := v.connect(ctx, load.conns, load.streams)
 	if err != nil {
 		return fmt.Errorf("connect: %w", err)
+	}
+	if load.isLarge() {
+		if err := load.enlarge(ctx, clients); err != nil {
+			return fmt.Errorf("prepare: %w", err)
+		}
 	}
 	var measuring, ended atomic.Bool
 	next := func() (time.Time, bool) { return time.Now(), !ended.Load() }

@@ -117,6 +117,13 @@ func (r *result) String() string {
 	if limits != nil {
 		text += "\n" + table([]string{"limit", "measured", ""}, limits)
 	}
+	if r.keepRivals {
+		var ratios [][]string
+		for _, other := range []string{"gateway", "haproxy", before} {
+			ratios = append(ratios, []string{other, number(r.ratio(before, other, proxyCPU)), number(r.ratio(ours, other, proxyCPU))})
+		}
+		text += "\n" + table([]string{"proxy CPU ÷ that of", before, ours}, ratios)
+	}
 	for _, note := range r.notes {
 		text += "\n" + note + "\n"
 	}

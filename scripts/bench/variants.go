@@ -68,6 +68,12 @@ backend etcd
 	server m1 MEMBER PROTOCOL
 `
 
+// haproxyBuffers lets HAProxy move large messages with less CPU time than its defaults of 16 and 64 KiB do.
+const haproxyBuffers = `global
+	tune.bufsize 65536
+	tune.h2.initial-window-size 1048576
+`
+
 // memberFlags are the flags that all members have: see expand.
 const memberFlags = "--name NAME --data-dir NAME.etcd --log-level error --unsafe-no-fsync" +
 	" --listen-client-urls http://HOST:2379 --advertise-client-urls http://HOST:2379 --initial-advertise-peer-urls http://HOST:2380"
@@ -101,7 +107,7 @@ func (l *lab) startMembers(ctx context.Context, count int, program, flags string
 		if err != nil {
 			return nil, err
 		}
-		members = append(members, &variant{name: "direct", address: host + ":2379", etcd: p, tls: secure, v2: strings.Contains(flags, "--enable-v2")})
+		members = append(members, &variant{name: "direct", address: host + ":2379", etcd: p, tls: secure, json: l.json, v2: strings.Contains(flags, "--enable-v2")})
 	}
 	return members, l.awaitAll(ctx, members)
 }
@@ -139,11 +145,15 @@ func (l *lab) startProxy(ctx context.Context, direct *variant, name, command str
 	host := l.host()
 	v.name, v.address = name, host+":2379"
 	protocol := "proto h2"
-	if v.v2 {
+	if v.v2 || v.json {
 		protocol = ""
 	}
+	config := haproxyConfig
+	if l.largeMessages {
+		config += haproxyBuffers
+	}
 	fill := strings.NewReplacer("NAME", name, "HOST", host, "MEMBER", l.member, "CLUSTER", l.cluster, "PROTOCOL", protocol, "CORES", fmt.Sprint(runtime.NumCPU()))
-	err := os.WriteFile(filepath.Join(l.dir, "haproxy.cfg"), []byte(fill.Replace(haproxyConfig)), 0o600)
+	err := os.WriteFile(filepath.Join(l.dir, "haproxy.cfg"), []byte(fill.Replace(config)), 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -160,6 +170,9 @@ func (l *lab) startVariants(ctx context.Context, r *result, program, flags strin
 	}
 	if l.programs[before] != "" {
 		proxies = []string{before, ours}
+		if r.keepRivals {
+			proxies = []string{"gateway", "haproxy", before, ours}
+		}
 	}
 	for _, name := range proxies {
 		if !l.isAvailable(ctx, r, name) {
