@@ -152,19 +152,35 @@ func parseFields(list []field, lines string) ([]field, *refusal) {
 			return list, no
 		}
 		name, value, ok := strings.Cut(line, ":")
+		isCommon := isCommonName(name)
 		switch {
 		case line[0] == ' ' || line[0] == '\t':
 			return list, bad("a header field is folded")
 		case !ok:
 			return list, bad("a header field has no colon")
-		case !httpguts.ValidHeaderFieldName(name):
+		case !isCommon && !httpguts.ValidHeaderFieldName(name):
 			return list, bad("a header field name is invalid")
 		case len(list) == maxFields:
 			return list, &refusal{stats.HeaderTooLong, http.StatusRequestHeaderFieldsTooLarge, "more than " + strconv.Itoa(maxFields) + " header fields"}
 		}
-		list = append(list, field{lines[:len(lines)-len(rest)], http.CanonicalHeaderKey(name), textproto.TrimString(value)})
+		if !isCommon {
+			name = http.CanonicalHeaderKey(name)
+		}
+		list = append(list, field{lines[:len(lines)-len(rest)], name, textproto.TrimString(value)})
 		lines = rest
 	}
+}
+
+// isCommonName reports whether etcd or its clients send this field name with most messages. These names are valid and
+// canonical, and comparing them is faster than checking each letter.
+func isCommonName(name string) bool {
+	switch name {
+	case "Accept", "Accept-Encoding", "Content-Length", "Content-Type", "Date", "Host", "User-Agent",
+		"Access-Control-Allow-Headers", "Access-Control-Allow-Methods", "Access-Control-Allow-Origin",
+		"Grpc-Metadata-Content-Type", "X-Etcd-Cluster-Id", "X-Etcd-Index", "X-Raft-Index", "X-Raft-Term":
+		return true
+	}
+	return false
 }
 
 // cutLine returns the first line and the rest. It refuses control characters except tabs.
