@@ -153,15 +153,19 @@ func (h *head) first(name string) string {
 func (h *head) passOn(w *bufio.Writer, skipNames []string) {
 	for i := range h.fields {
 		f := &h.fields[i]
-		if !slices.Contains(hopByHop, f.name) && !slices.Contains(skipNames, f.name) && !slices.Contains(h.options, f.name) {
+		if !isHopByHop(f.name) && !slices.Contains(skipNames, f.name) && !slices.Contains(h.options, f.name) {
 			put(w, f.line)
 		}
 	}
 }
 
-// hopByHop are the fields that are only for one connection (RFC 9110 section 7.6.1, RFC 2616 section 13.5.1).
-var hopByHop = []string{
-	"Connection", "Content-Length", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization", "Proxy-Connection", "Te", "Transfer-Encoding", "Upgrade",
+// isHopByHop reports whether a field is only for one connection (RFC 9110 section 7.6.1, RFC 2616 section 13.5.1).
+func isHopByHop(name string) bool {
+	switch name {
+	case "Connection", "Content-Length", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization", "Proxy-Connection", "Te", "Transfer-Encoding", "Upgrade":
+		return true
+	}
+	return false
 }
 
 func (h *head) writeFraming(w *bufio.Writer, chunked bool) {
