@@ -10,8 +10,13 @@ import (
 	"etcdops/proxy/director"
 )
 
-// poolCap is the maximum number of connections in a pool.
-const poolCap = 100
+const (
+	// poolCap is the maximum number of connections in a pool.
+	poolCap = 100
+	// maxSpread is the maximum number of connections that a shared pool opens to use more cores. Each
+	// further one costs the member CPU time, because fewer requests share a system call.
+	maxSpread = 4
+)
 
 var (
 	errNoSlot = errors.New("no stream slot is free at the member")
@@ -25,8 +30,8 @@ type poolKey struct {
 	isPinned bool
 }
 
-// pool contains connections to one member. A shared pool has up to one per core, and more only if no
-// stream slot is free. A client's own pool opens new streams on only one connection. That way
+// pool contains connections to one member. A shared pool has up to one per core, but at most maxSpread. It only
+// has more if no stream slot is free. A client's own pool opens new streams on only one connection. That way
 // --max-connections, which limits client connections, also limits the connections in these pools.
 type pool struct {
 	poolKey
@@ -48,7 +53,7 @@ type dial struct {
 }
 
 // pick returns the least busy connection with a free slot, or nil. It never blocks. If that connection already
-// has streams, and a shared pool has fewer connections than there are cores, pick starts dialling another one.
+// has streams, and a shared pool is below its usual size, pick starts dialling another one.
 func (p *pool) pick() *memberConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -65,7 +70,7 @@ func (p *pool) pick() *memberConn {
 			best, minStreams = m, n
 		}
 	}
-	if best != nil && minStreams > 0 && usable < runtime.GOMAXPROCS(0) && p.clientConn == nil && p.dial == nil {
+	if best != nil && minStreams > 0 && usable < min(runtime.GOMAXPROCS(0), maxSpread) && p.clientConn == nil && p.dial == nil {
 		p.connect()
 	}
 	return best

@@ -1,6 +1,7 @@
 package h2
 
 import (
+	"fmt"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -20,6 +21,31 @@ func (r *rig) countConnections() (n int) {
 		n += k
 	}
 	return n
+}
+
+// Clients share one connection for each core, but at most four, unless those have no free slot.
+func TestPoolSize(t *testing.T) {
+	const clients = 12
+	for _, tc := range []struct{ cores, slots, want int }{{1, 100, 1}, {2, 100, 2}, {64, 100, 4}, {64, 2, 6}} {
+		t.Run(fmt.Sprintf("%d cores, %d slots", tc.cores, tc.slots), func(t *testing.T) {
+			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(tc.cores))
+			slots := http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: uint32(tc.slots)}
+			r := startRig(t, startMember(t, behave(nil), first(slots)).url)
+			for before := range clients {
+				dialRig(t, r.addr).open(pathWatch, true)
+				wait.Until(t, "the watch is open", func() bool { return memberStreams(r.relay) == before+1 })
+				wait.Until(t, "no dial is in progress", func() bool {
+					p := r.relay.poolList()[0]
+					p.mu.Lock()
+					defer p.mu.Unlock()
+					return p.dial == nil
+				})
+			}
+			if n := r.countConnections(); n != tc.want {
+				t.Errorf("%d connections, want %d", n, tc.want)
+			}
+		})
+	}
 }
 
 // A request that can't use a shared connection is sent on a connection that only its client uses.

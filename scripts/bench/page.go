@@ -42,7 +42,7 @@ more than 10 % of the machine's CPU time, the results are not reliable.
 - direct is etcd without a proxy. gateway is ` + "`etcd gateway`" + `, which copies bytes;
   grpc-proxy is ` + "`etcd grpc-proxy`" + `; v2-proxy is ` + "`etcd --proxy on`" + ` of etcd 3.5; haproxy is
   HAProxy with a thread per core, in HTTP/2 mode for gRPC and in HTTP mode for v2.
-- direct-few is like direct, but all streams share one connection per core. etcdops connects
+- direct-few is like direct, but all streams share one connection per core, at most four. etcdops connects
   to etcd in the same way, and no proxy can save etcd more CPU time than direct-few does.
 - In the tls loads, the member and direct clients speak https. Clients speak http to etcdops, and
   https to "etcdops with TLS". The handshakes are complete before a measurement begins.

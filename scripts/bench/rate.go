@@ -42,7 +42,7 @@ func (load rate) run(ctx context.Context, l *lab, r *result) error {
 	}
 	if !load.v2 && !load.open && load.conns > 1 {
 		few := *variants[0]
-		few.name, few.conns = "direct-few", runtime.NumCPU()
+		few.name, few.conns = "direct-few", min(runtime.NumCPU(), 4)
 		variants = slices.Insert(variants, 1, &few)
 	}
 	if load.open {
