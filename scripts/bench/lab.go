@@ -132,8 +132,8 @@ type lab struct {
 	directPeers bool
 	// json makes the clients of all variants use the JSON gateway.
 	json bool
-	// largeMessages adds haproxyBuffers to the configuration of HAProxy.
-	largeMessages bool
+	// haproxyTuning is added to haproxyConfig.
+	haproxyTuning string
 }
 
 type process struct {

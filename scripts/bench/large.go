@@ -18,6 +18,18 @@ const (
 // isLarge reports whether the load's requests or responses are large.
 func (load rate) isLarge() bool { return load.list || load.valueSize > 0 }
 
+// haproxyTuning returns settings with which HAProxy needs less CPU time for the load than with its defaults.
+func (load rate) haproxyTuning() string {
+	const window = "global\n\ttune.h2.initial-window-size 1048576\n"
+	switch {
+	case load.list: // with larger buffers, HAProxy 2.6 truncates some responses
+		return window
+	case load.isLarge():
+		return window + "\ttune.bufsize 65536\n"
+	}
+	return ""
+}
+
 // enlarge prepares gRPC clients and their member for a measurement with large messages.
 func (load rate) enlarge(ctx context.Context, clients []client) error {
 	var last *grpcClient

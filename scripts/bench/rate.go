@@ -67,7 +67,7 @@ func (load rate) run(ctx context.Context, l *lab, r *result) error {
 
 // runBesideRivals is like run, but the only other proxies are the gateway and HAProxy.
 func (load rate) runBesideRivals(ctx context.Context, l *lab, r *result) error {
-	l.json, l.largeMessages = load.json, load.isLarge()
+	l.json, l.haproxyTuning = load.json, load.haproxyTuning()
 	variants, err := l.startVariants(ctx, r, "etcdops etcd", "", "gateway", "haproxy", ours)
 	if err != nil {
 		return err

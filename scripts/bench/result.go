@@ -117,7 +117,7 @@ func (r *result) String() string {
 	if limits != nil {
 		text += "\n" + table([]string{"limit", "measured", ""}, limits)
 	}
-	if r.keepRivals {
+	if r.keepRivals && slices.Contains(header, before) {
 		var ratios [][]string
 		for _, other := range []string{"gateway", "haproxy", before} {
 			ratios = append(ratios, []string{other, number(r.ratio(before, other, proxyCPU)), number(r.ratio(ours, other, proxyCPU))})

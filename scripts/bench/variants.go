@@ -68,12 +68,6 @@ backend etcd
 	server m1 MEMBER PROTOCOL
 `
 
-// haproxyBuffers lets HAProxy move large messages with less CPU time than its defaults of 16 and 64 KiB do.
-const haproxyBuffers = `global
-	tune.bufsize 65536
-	tune.h2.initial-window-size 1048576
-`
-
 // memberFlags are the flags that all members have: see expand.
 const memberFlags = "--name NAME --data-dir NAME.etcd --log-level error --unsafe-no-fsync" +
 	" --listen-client-urls http://HOST:2379 --advertise-client-urls http://HOST:2379 --initial-advertise-peer-urls http://HOST:2380"
@@ -148,12 +142,8 @@ func (l *lab) startProxy(ctx context.Context, direct *variant, name, command str
 	if v.v2 || v.json {
 		protocol = ""
 	}
-	config := haproxyConfig
-	if l.largeMessages {
-		config += haproxyBuffers
-	}
 	fill := strings.NewReplacer("NAME", name, "HOST", host, "MEMBER", l.member, "CLUSTER", l.cluster, "PROTOCOL", protocol, "CORES", fmt.Sprint(runtime.NumCPU()))
-	err := os.WriteFile(filepath.Join(l.dir, "haproxy.cfg"), []byte(fill.Replace(config)), 0o600)
+	err := os.WriteFile(filepath.Join(l.dir, "haproxy.cfg"), []byte(fill.Replace(haproxyConfig+l.haproxyTuning)), 0o600)
 	if err != nil {
 		return nil, err
 	}
