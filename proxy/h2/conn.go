@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -43,6 +44,8 @@ type conn struct {
 	// The connection is either to a client or to a member, so one of these is nil.
 	clientConn *clientConn
 	member     *memberConn
+
+	widened atomic.Pointer[halfStream] // a half of one of the client's streams, or nil; see widen
 
 	mu        sync.Mutex
 	out       []byte // frames that are not written yet

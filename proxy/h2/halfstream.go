@@ -1,13 +1,13 @@
 package h2
 
 import (
-	"bytes"
 	"time"
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
 	"etcdops/proxy/director"
+	"etcdops/proxy/socket"
 )
 
 // halfStream is a stream's state on one of its two connections. That connection's mu guards it.
@@ -19,7 +19,7 @@ type halfStream struct {
 	debt int32 // its slot in the member connection's debts, or 0
 
 	// sending
-	q         bytes.Buffer        // data that waits for a window
+	q         socket.Queue        // data that waits for a window
 	win       int64               // the peer's window
 	listed    bool                // in c.ready
 	began     bool                // HEADERS were sent
@@ -79,7 +79,7 @@ func (hs *halfStream) send(p []byte, end bool) (done int) {
 			return done
 		}
 	}
-	hs.q.Write(p)
+	hs.q.Add(p)
 	c.queued += len(p)
 	hs.markReady()
 	return done
@@ -196,8 +196,11 @@ func (hs *halfStream) detach() {
 	hs.consumed(hs.held, false)
 	delete(hs.c.streams, hs.id)
 	hs.c.queued -= hs.q.Len()
-	hs.s.client.c.granted.Add(int(streamWindow - hs.window))
-	hs.window = streamWindow
+	if hs.window > streamWindow {
+		hs.s.client.c.granted.Add(int(streamWindow - hs.window))
+		hs.s.client.c.widened.CompareAndSwap(hs, nil)
+		hs.window = streamWindow
+	}
 	if b := hs.s.bridge; b != nil {
 		b.cancel()
 		b.changed.Broadcast()
@@ -216,7 +219,8 @@ func (hs *halfStream) forget() {
 	if n := hs.q.Len(); n > 0 && hs.c.member != nil { // these bytes still use up the client's window
 		hs.owe(n, true)
 	}
-	hs.q, hs.trailers = bytes.Buffer{}, nil
+	hs.q.Drop()
+	hs.trailers = nil
 	if hs.c.member != nil {
 		hs.c.member.streamGone()
 	} else {
@@ -242,12 +246,10 @@ func (c *conn) produce() {
 			}
 			if n > 0 {
 				last := n == hs.q.Len()
-				hs.write(hs.q.Next(n), last && hs.endQueued && hs.trailers == nil)
+				hs.write(hs.q.Bytes()[:n], last && hs.endQueued && hs.trailers == nil)
+				hs.q.Consume(n)
 				c.queued -= n
 				hs.owe(n, last)
-				if last && hs.q.Cap() > streamWindow+1 {
-					hs.q = bytes.Buffer{}
-				}
 			}
 		}
 		hs.listed = false

@@ -31,8 +31,8 @@ type poolKey struct {
 }
 
 // pool contains connections to one member. A shared pool has up to one per core, but at most maxSpread. It only
-// has more if no stream slot is free. A client's own pool opens new streams on only one connection. That way
-// --max-connections, which limits client connections, also limits the connections in these pools.
+// has more if no stream slot is free. A client's own pool opens new streams on only one connection.
+// That way --max-connections, which limits client connections, also limits the connections in these pools.
 type pool struct {
 	poolKey
 	r *Relay

@@ -13,6 +13,7 @@ import (
 	"etcdops/proxy/director"
 	"etcdops/proxy/director/timers"
 	"etcdops/proxy/policy"
+	"etcdops/proxy/socket"
 )
 
 // replayLimit is the maximum length of a request that can be sent to another member, in bytes.
@@ -60,10 +61,10 @@ type stream struct {
 	head       []hpack.HeaderField // may be shared with other requests
 	timeout    string              // value of grpc-timeout
 	large      int                 // size of a long header, counted in Memory.Replay; or 0
-	data       []byte
-	end        bool          // END_STREAM was received from the client
-	asked      time.Duration // from began until the member had the whole request
-	changed    chan struct{} // see Subscribe; nil until the request has waited
+	data       []byte              // the replay buffer; other streams reuse its array, so keep no slice of it after unlocking mu
+	end        bool                // END_STREAM was received from the client
+	asked      time.Duration       // from began until the member had the whole request
+	changed    chan struct{}       // see Subscribe; nil until the request has waited
 
 	// routing belongs to the goroutine that looks for a member. While a member has the request, mu guards it.
 	routing director.Call
@@ -264,7 +265,7 @@ func (s *stream) fail(status int, message string, b *batch, more ...hpack.Header
 // buffer adds data to the replay buffer. The caller must hold s.mu.
 func (s *stream) buffer(p []byte) {
 	s.client.c.buffered.Add(len(p))
-	s.data = append(s.data, p...)
+	s.data = socket.Append(s.data, p)
 }
 
 // forgetRequest frees the replay buffer. The caller must hold s.mu.
@@ -273,6 +274,7 @@ func (s *stream) forgetRequest() {
 	s.client.c.buffered.Add(-len(s.data) - s.large)
 	s.replayable, s.head, s.timeout, s.large = false, nil, "", 0
 	if s.data = s.data[:0]; cap(s.data) > freeData {
+		socket.Release(s.data)
 		s.data = nil
 	}
 }

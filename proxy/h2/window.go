@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
+
+	"etcdops/proxy/policy"
 )
 
 const (
@@ -17,8 +19,8 @@ const (
 	streamRate = 256 << 20
 )
 
-// A window grows only if it limits the sender, which then has to wait for each credit. In this
-// case, the first byte that needs a credit arrives one round trip after we have sent the credit.
+// Except in widen, a window grows only if it limits the sender, which then has to wait for each credit.
+// In this case, the first byte that needs a credit arrives one round trip after we have sent the credit.
 // The round-trip time is the shortest time measured from our SETTINGS to their acknowledgement, or
 // from a credit to its first use. PINGs would be more precise, but etcd closes connections that
 // send many.
@@ -93,6 +95,9 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 	if dry && hs.use.limited {
 		hs.owed += hs.grow()
 	}
+	if dry && hs.window == streamWindow {
+		hs.owed += hs.widen()
+	}
 	hs.left += hs.owed
 	c.appendUint32(http2.FrameWindowUpdate, hs.id, uint32(hs.owed))
 	hs.owed = 0
@@ -142,6 +147,19 @@ func (hs *halfStream) grow() (more int64) {
 	return more
 }
 
+// widen gives a long message nearWindow at once, and returns by how much the window has grown. With the first window, the
+// sender and the proxy would wake each other for every 32 KiB. Only one stream of a client is widened at a time, so that
+// a stalled client holds little more memory. Watches aren't, because they would keep that place. The caller must hold c.mu.
+func (hs *halfStream) widen() (more int64) {
+	client, isUnary := hs.s.client.c, hs.s.call != 0 && hs.s.call.Kind() == policy.Unary
+	if !isUnary || client.granted.Full() || !client.widened.CompareAndSwap(nil, hs) {
+		return 0
+	}
+	hs.window = nearWindow
+	client.granted.Add(nearWindow - streamWindow)
+	return nearWindow - streamWindow
+}
+
 // credit means that n bytes from a half-stream have left its peer's queue, which is now empty if dry is set.
 type credit struct {
 	from *halfStream
@@ -159,10 +177,11 @@ func (hs *halfStream) owe(n int, dry bool) {
 	}
 }
 
-// refill returns n bytes to the peer's connection window, in batches.
+// refill returns n bytes to the peer's connection window, in batches. These get smaller when stalled streams hold
+// much of the window, so that the rest of it stays usable for other calls.
 func (c *conn) refill(n int64) (wrote bool) {
 	c.recvOwed += n
-	if c.recvOwed < c.window/2 {
+	if c.recvOwed == 0 || c.recvLeft < 0 || c.recvOwed < min(c.window/2, c.recvLeft) {
 		return false
 	}
 	c.appendUint32(http2.FrameWindowUpdate, 0, uint32(c.recvOwed))

@@ -1,6 +1,7 @@
 // Package socket wraps the TCP and unix connections of the data path. It adds reads that use no
 // buffer while they wait, writes that never block, and a callback when the peer disconnects. Call
-// [New] with each accepted or dialled connection, and put TLS on top.
+// [New] with each accepted or dialled connection, and put TLS on top. [Queue] and [Append]
+// reuse the memory of large messages.
 package socket
 
 import (
