@@ -83,7 +83,7 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 	}
 	hs.owed += n
 	batch := hs.window / 2
-	if hs.window > streamWindow { // the round trip is long
+	if hs.window > nearWindow { // the round trip is long
 		batch = hs.window / 4
 	}
 	if hs.owed < batch {

@@ -241,8 +241,9 @@ func (l *peeker) at(fd uintptr) {
 	l.ended = !errors.Is(err, unix.EAGAIN)
 }
 
-// atOnce is the maximum size of a read or write system call, in bytes.
-const atOnce = 64 << 10
+// atOnce is the maximum size of a read or write system call, in bytes. It is above BufferSize, so that a full
+// buffer and the frames that a relay adds to it take one write.
+const atOnce = 96 << 10
 
 type transfer struct {
 	kernel kernel
