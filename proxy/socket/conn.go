@@ -1,6 +1,7 @@
 // Package socket wraps the TCP and unix connections of the data path. It adds reads that use no
 // buffer while they wait, writes that never block, and a callback when the peer disconnects. Call
-// [New] with each accepted or dialled connection, and put TLS on top.
+// [New] with each accepted or dialled connection, and put TLS on top. [Queue] and [Append]
+// reuse the memory of large messages.
 package socket
 
 import (
@@ -240,8 +241,9 @@ func (l *peeker) at(fd uintptr) {
 	l.ended = !errors.Is(err, unix.EAGAIN)
 }
 
-// atOnce is the maximum size of a read or write system call, in bytes.
-const atOnce = 64 << 10
+// atOnce is the maximum size of a read or write system call, in bytes. It is above BufferSize, so that a full
+// buffer and the frames that a relay adds to it take one write.
+const atOnce = 96 << 10
 
 type transfer struct {
 	kernel kernel

@@ -42,7 +42,7 @@ func (load rate) run(ctx context.Context, l *lab, r *result) error {
 	}
 	if !load.v2 && !load.open && load.conns > 1 {
 		few := *variants[0]
-		few.name, few.conns = "direct-few", runtime.NumCPU()
+		few.name, few.conns = "direct-few", min(runtime.NumCPU(), 4)
 		variants = slices.Insert(variants, 1, &few)
 	}
 	if load.open {
@@ -67,7 +67,7 @@ func (load rate) run(ctx context.Context, l *lab, r *result) error {
 
 // runBesideRivals is like run, but the only other proxies are the gateway and HAProxy.
 func (load rate) runBesideRivals(ctx context.Context, l *lab, r *result) error {
-	l.json, l.largeMessages = load.json, load.isLarge()
+	l.json, l.haproxyTuning = load.json, load.haproxyTuning()
 	variants, err := l.startVariants(ctx, r, "etcdops etcd", "", "gateway", "haproxy", ours)
 	if err != nil {
 		return err
