@@ -45,7 +45,7 @@ type conn struct {
 	clientConn *clientConn
 	member     *memberConn
 
-	widened atomic.Pointer[halfStream] // a half of one of the client's streams, or nil; see widen
+	widened atomic.Pointer[stream] // one of the client's streams, or nil; see widen
 
 	mu        sync.Mutex
 	out       []byte // frames that are not written yet

@@ -196,10 +196,10 @@ func (hs *halfStream) detach() {
 	hs.consumed(hs.held, false)
 	delete(hs.c.streams, hs.id)
 	hs.c.queued -= hs.q.Len()
-	if hs.window > streamWindow {
-		hs.s.client.c.granted.Add(int(streamWindow - hs.window))
-		hs.s.client.c.widened.CompareAndSwap(hs, nil)
-		hs.window = streamWindow
+	hs.s.client.c.granted.Add(int(streamWindow - hs.window))
+	hs.window = streamWindow
+	if hs.c.member == nil || hs.s.cancelled.Load() { // otherwise, the response may still wait for the client
+		hs.s.client.c.widened.CompareAndSwap(hs.s, nil)
 	}
 	if b := hs.s.bridge; b != nil {
 		b.cancel()

@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -68,6 +69,41 @@ func TestOneStreamIsWidened(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A response keeps that place until its client has read it, even if the member has ended it.
+func TestUnreadResponseStaysTheWidenedOne(t *testing.T) {
+	testnet.Simulate(t, func(t *testing.T) {
+		var calls atomic.Int64
+		m := startMember(t, behave(func(p *peer, id uint32) {
+			p.begin(id)
+			p.sendLong(id, make([]byte, 2*maxFrame))
+			if calls.Add(1) == 1 {
+				p.sendLong(id, make([]byte, 4*maxFrame)) // more than the client's window
+				_ = p.fr.WriteData(id, true, nil)
+			}
+		}))
+		m.armed.Store(true)
+		r := startRig(t, m.url)
+		c := dialRig(t, r.addr)
+		c.window(0, 1<<20)
+		go func() { _, _ = io.Copy(io.Discard, c.nc) }()
+		isWidened := func() bool {
+			c.open(pathRange, false)
+			testnet.Advance(10 * time.Millisecond)
+			return r.relay.Memory.Windows.Load() > 0
+		}
+		unread := c.open(pathRange, false)
+		testnet.Advance(10 * time.Millisecond)
+		if isWidened() {
+			t.Error("a second response is widened")
+		}
+		c.window(unread, 1<<20)
+		testnet.Advance(10 * time.Millisecond)
+		if !isWidened() {
+			t.Error("the place isn't free after the client has read the response")
+		}
+	})
 }
 
 // A client's other calls can use all of its connection window that stalled requests don't hold.

@@ -149,10 +149,11 @@ func (hs *halfStream) grow() (more int64) {
 
 // widen gives a long message nearWindow at once, and returns by how much the window has grown. With the first window, the
 // sender and the proxy would wake each other for every 32 KiB. Only one stream of a client is widened at a time, so that
-// a stalled client holds little more memory. Watches aren't, because they would keep that place. The caller must hold c.mu.
+// a stalled client holds little more memory. It must be a unary call, because a watch would keep that place.
+// The caller must hold c.mu.
 func (hs *halfStream) widen() (more int64) {
 	client, isUnary := hs.s.client.c, hs.s.call != 0 && hs.s.call.Kind() == policy.Unary
-	if !isUnary || client.granted.Full() || !client.widened.CompareAndSwap(nil, hs) {
+	if !isUnary || client.granted.Full() || (client.widened.Load() != hs.s && !client.widened.CompareAndSwap(nil, hs.s)) {
 		return 0
 	}
 	hs.window = nearWindow

@@ -41,7 +41,7 @@ more than 10 % of the machine's CPU time, the results are not reliable.
   parentheses, is the median of the ratios of all rounds.
 - direct is etcd without a proxy. gateway is ` + "`etcd gateway`" + `, which copies bytes;
   grpc-proxy is ` + "`etcd grpc-proxy`" + `; v2-proxy is ` + "`etcd --proxy on`" + ` of etcd 3.5; haproxy is
-  HAProxy with a thread per core, in HTTP/2 mode for gRPC and in HTTP mode for v2.
+  HAProxy with a thread per core, in HTTP/2 mode for gRPC and in HTTP mode for JSON and v2.
 - direct-few is like direct, but all streams share one connection per core, at most four. etcdops connects
   to etcd in the same way, and no proxy can save etcd more CPU time than direct-few does.
 - In the tls loads, the member and direct clients speak https. Clients speak http to etcdops, and

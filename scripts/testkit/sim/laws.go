@@ -123,7 +123,7 @@ func (w *World) checkLeaks() {
 	for _, count := range stats.MemberConnections {
 		if count.Protocol == "http2" {
 			pooled += int(count.Count)
-			// A pool has one connection for each core. Those that a fault has made silent may recover beside their substitutes.
+			// A pool has at most one connection for each core. Those that a fault has made silent may recover beside their substitutes.
 			w.Expect(int(count.Count) <= pools*runtime.GOMAXPROCS(0)*(1+8*len(w.faults)), "leak: %d connections to %s", count.Count, count.Member)
 		}
 	}
