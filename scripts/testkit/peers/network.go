@@ -1,14 +1,13 @@
 package peers
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"io"
 	"net"
-	"net/http"
+	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // Network forwards connections to the peer ports of etcd members, and can partition a member.
@@ -64,14 +63,24 @@ func (n *Network) serve(l net.Listener, peerURL, target string) {
 }
 
 func (n *Network) forward(c net.Conn, peerURL, target string) {
-	var head bytes.Buffer
-	request, err := http.ReadRequest(bufio.NewReader(io.TeeReader(c, &head)))
-	if err != nil {
-		_ = c.Close()
-		return
+	from := &sender{}
+	from.peerURL.Store(new(""))
+	forward(&peerConn{c, io.TeeReader(c, from), func() { n.wait(*from.peerURL.Load(), peerURL) }}, target, 0)
+}
+
+// sender finds the member that uses a connection. The first request may not name it, because etcd also sends raft
+// messages on connections that it has opened for its probes.
+type sender struct{ peerURL atomic.Pointer[string] }
+
+var peerURLsField = regexp.MustCompile(`(?i)\r\nX-PeerURLs: ([^\r]+)\r`) // only members send it
+
+func (s *sender) Write(p []byte) (int, error) {
+	if *s.peerURL.Load() == "" {
+		if field := peerURLsField.FindSubmatch(p); field != nil {
+			s.peerURL.Store(new(string(field[1])))
+		}
 	}
-	client := request.Header.Get("X-PeerURLs") // only members send this header
-	forward(&peerConn{c, io.MultiReader(&head, c), func() { n.wait(client, peerURL) }}, target, 0)
+	return len(p), nil
 }
 
 // wait blocks while one of the two members is partitioned. If the client isn't a member, client is ""
