@@ -75,7 +75,7 @@ func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName st
 func mayBeElsewhere(members []member.Member, clientURL string) bool {
 	_, port := member.HostPort([]string{clientURL})
 	isSame := func(own string) bool {
-		return own == clientURL || member.IsDefaultURL(own) && member.IsDefaultURL(clientURL) && strings.HasSuffix(own, ":"+port)
+		return own == clientURL || (member.IsDefaultURL(own) && member.IsDefaultURL(clientURL) && strings.HasSuffix(own, ":"+port))
 	}
 	return member.IsStock(members...) && member.OnlyLocal(members[0].ClientURLs...) && !slices.ContainsFunc(members[0].ClientURLs, isSame)
 }

@@ -29,7 +29,7 @@ func ParseDiscoveryURL(raw string) (*url.URL, error) {
 	u, err := url.Parse(strings.TrimSpace(raw))
 	reason := ""
 	switch {
-	case err != nil || u.Scheme != "http" && u.Scheme != "https":
+	case err != nil || (u.Scheme != "http" && u.Scheme != "https"):
 		reason = "it is not an http or https URL"
 	case u.Hostname() == "":
 		reason = "it has no host"

@@ -267,7 +267,7 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 	for _, half := range m.Others {
 		file.Others = append(file.Others, member.Half{Members: half.Members, AskedAt: half.AskedAt})
 	}
-	if own := f.own.Load(); s.found.isClient || own != nil && own.peerTLS != nil { // the next process won't have the member's certificate
+	if own := f.own.Load(); s.found.isClient || (own != nil && own.peerTLS != nil) { // the next process won't have the member's certificate
 		file.ClientURLs = s.urls(true)
 	}
 	if err := f.file.write(file); err != nil {

@@ -150,7 +150,7 @@ func (s *search) withoutOthers(answers []PeerAnswer) []PeerAnswer {
 // members of that half. It is empty if it is unknown.
 func (a *PeerAnswer) isFrom(half member.Half, ours []member.Member) bool {
 	return !sameMembers(a.list, ours) && slices.ContainsFunc(a.list, half.Has) &&
-		(half.IsAt(a.URL) || len(ours) > 0 && !slices.ContainsFunc(ours, half.Has))
+		(half.IsAt(a.URL) || (len(ours) > 0 && !slices.ContainsFunc(ours, half.Has)))
 }
 
 // groupHalves puts witnesses that list each other into one group.
@@ -171,7 +171,7 @@ func groupHalves(witnesses []witness) (halves [][]witness) {
 func (s *search) countKnown(half []witness) int {
 	isSaved := usedSource(s.sources) == SourceClusterFile
 	return len(slices.DeleteFunc(slices.Clone(half[0].list), func(m member.Member) bool {
-		isKnown := slices.ContainsFunc(s.known, m.Is) || isSaved && slices.ContainsFunc(s.file.PeerURLs, m.IsAt)
+		isKnown := slices.ContainsFunc(s.known, m.Is) || (isSaved && slices.ContainsFunc(s.file.PeerURLs, m.IsAt))
 		return !isKnown || !slices.ContainsFunc(half, func(w witness) bool { return w.self.Is(m) })
 	}))
 }

@@ -95,7 +95,7 @@ func (s *search) plan() error {
 	switch {
 	case anySet:
 		fallback.State, fallback.Reason = SourceNotUsed, "only used if no flag says where the cluster is"
-	case (file.State == "" || c.PreferFile && file.State == SourceFailed) && s.file.Flags != c.canonicalFlags():
+	case (file.State == "" || (c.PreferFile && file.State == SourceFailed)) && s.file.Flags != c.canonicalFlags():
 		fallback.State, fallback.Reason = SourceNotUsed, "only used if no member list was saved"
 	}
 	s.sources = slices.Concat([]Source{file}, flags, []Source{fallback})

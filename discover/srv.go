@@ -89,7 +89,7 @@ func findPeers(ctx context.Context, domain, suffix string) (names []DNSName, pee
 	if len(recordURLs(names)) == 0 {
 		clients := lookUpAll(ctx, []srvQuestion{{clientService + "-ssl" + end, "https", ""}, {clientService + end, "http", ""}})
 		for _, name := range clients {
-			if name.State == DNSFound || name.State == DNSFailed && names[0].State != DNSFailed {
+			if name.State == DNSFound || (name.State == DNSFailed && names[0].State != DNSFailed) {
 				names = append(names, name)
 			}
 		}

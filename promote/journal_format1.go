@@ -107,7 +107,7 @@ func (j *journal) translatePlan(old *plan1, hasLog bool) {
 	_, notRenamed := j.data.Lstat(plan.renamed(etcd.MemberDir))
 	_, missing := j.data.Lstat(etcd.MemberDir)
 	isLearners := j.has("aside", eventDone) && !j.has(stepUndo, "cleared") && !j.has(stepUndo, eventDone)
-	plan.Leftover = notRenamed == nil || missing == nil && !hasLog && !isLearners
+	plan.Leftover = notRenamed == nil || (missing == nil && !hasLog && !isLearners)
 }
 
 // translateEntries keeps the entries that begin a phase. An unfinished hand-over is repeated, because the

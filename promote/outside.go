@@ -116,7 +116,7 @@ func (e *OutsideError) canStop() bool { return !e.hasUnit && e.pid != 0 }
 
 // InTheWay is like Outside, but returns nil if a proxy can run beside that etcd. Call it before Resume.
 func (p *Promoter) InTheWay() *OutsideError {
-	if e := p.Outside(); e != nil && (p.Phase().IsMember() || e.running && !p.journal.Plan.Outside.SharesPorts) {
+	if e := p.Outside(); e != nil && (p.Phase().IsMember() || (e.running && !p.journal.Plan.Outside.SharesPorts)) {
 		return e
 	}
 	return nil

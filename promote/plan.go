@@ -93,7 +93,7 @@ func (p *Promoter) Plan(r Request, binary etcd.Binary, members []health.Row) *Pl
 	id := fmt.Sprintf("%016s", strings.ToLower(r.Replace))
 	isID := slices.ContainsFunc(members, func(m health.Row) bool { return m.ID.String() == id })
 	for _, m := range members {
-		if r.Replace != "" && m.ID != 0 && (id == m.ID.String() || r.Replace == m.Name && !isID) {
+		if r.Replace != "" && m.ID != 0 && (id == m.ID.String() || (r.Replace == m.Name && !isID)) {
 			old = &Old{m.ID, m.Name, m.Status}
 		}
 	}

@@ -76,7 +76,7 @@ func (p *Promoter) unconfirmedURLs(ctx context.Context) []string {
 	// A machine behind a NAT may be unable to reach its own public address, although the members can.
 	isBehindNAT := !slices.ContainsFunc(plan.PeerURLs, func(raw string) bool { return Connect(ctx, raw) == nil })
 	return slices.DeleteFunc(urls, func(raw string) bool {
-		return member.Advertisers(others, raw) > 0 || isBehindNAT && slices.ContainsFunc(plan.PeerURLs, func(peer string) bool { return Host(peer) == Host(raw) })
+		return member.Advertisers(others, raw) > 0 || (isBehindNAT && slices.ContainsFunc(plan.PeerURLs, func(peer string) bool { return Host(peer) == Host(raw) }))
 	})
 }
 

@@ -105,7 +105,7 @@ func (p *Promoter) setStaged(s *Staged) error {
 		err = dir.WriteFile(stagedName, append(text, '\n'), 0o600)
 	}
 	if old := p.staged; err == nil && old != nil {
-		if isReplaced := s != nil && old.file == stagedName || p.journal != nil && old.file == journalName; !isReplaced {
+		if isReplaced := (s != nil && old.file == stagedName) || (p.journal != nil && old.file == journalName); !isReplaced {
 			err = dir.Remove(old.file)
 		}
 	}

@@ -109,7 +109,7 @@ func (p *Promoter) findLearner(ctx context.Context) (member.MemberID, error) {
 	for _, m := range members {
 		// If the response to the add request was lost, the member's ID is unknown, so compare its
 		// peer URLs.
-		ours := m.ID == id || id == 0 && !m.Started() && member.SamePeerURLs(m.PeerURLs, plan.PeerURLs)
+		ours := m.ID == id || (id == 0 && !m.Started() && member.SamePeerURLs(m.PeerURLs, plan.PeerURLs))
 		switch {
 		case ours && !m.IsLearner:
 			return 0, &cluster.VoterError{ID: m.ID}

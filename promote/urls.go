@@ -133,7 +133,7 @@ func needsAddress(proxyURLs []string, advertised string) bool {
 // Listeners returns the URLs in listen at which connections to an advertised URL may arrive.
 func Listeners(listen []string, advertised string) []string {
 	found := slices.DeleteFunc(slices.Clone(listen), func(one string) bool { return !listensAt(one, advertised) })
-	if _, ip, _ := split(advertised); len(found) > 0 || ip.IsValid() && !isElsewhere(advertised) {
+	if _, ip, _ := split(advertised); len(found) > 0 || (ip.IsValid() && !isElsewhere(advertised)) {
 		return found
 	}
 	// A NAT or a load balancer may forward to any port that other machines can reach.
@@ -183,5 +183,5 @@ func listensAt(listen, advertised string) bool {
 	toHost, toIP, toPort := split(advertised)
 	from := scope(listen)
 	isLocalhost := func(host string) bool { return host == "localhost" || host == "127.0.0.1" || host == "::1" }
-	return port == toPort && (isLocalhost(host) && isLocalhost(toHost) && ip.IsValid() != toIP.IsValid() || from == nowhere || from == everywhere && !toIP.IsValid() || host == toHost || ip.IsValid() && ip == toIP)
+	return port == toPort && ((isLocalhost(host) && isLocalhost(toHost) && ip.IsValid() != toIP.IsValid()) || from == nowhere || (from == everywhere && !toIP.IsValid()) || host == toHost || (ip.IsValid() && ip == toIP))
 }

@@ -166,7 +166,7 @@ func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *pl
 	if p.isBridge() && now.Sub(oldest.since) < firstRequestTime {
 		oldest = p
 	}
-	if oldest == p || now.Sub(oldest.since) < firstRequestTime && c.fresh.Len() <= len(c.places)/4 {
+	if oldest == p || (now.Sub(oldest.since) < firstRequestTime && c.fresh.Len() <= len(c.places)/4) {
 		switch idle := c.idleToReplace(p); {
 		case idle == nil:
 		case idle.relayed.Evict():

@@ -28,7 +28,7 @@ func (a *agent) openDataDir() error {
 	} else if err != nil { // etcd must run even if a file that only the proxy needs is missing
 		a.logger.Warn("TLS files not loaded, etcdops might be unable to reach the other members", "error", err)
 	}
-	if hasLog || p.Phase().IsMember() && a.conf.DiscardData {
+	if hasLog || (p.Phase().IsMember() && a.conf.DiscardData) {
 		return a.discardMember(hasLog)
 	}
 	return nil

@@ -36,7 +36,7 @@ func (a *agent) Health(ctx context.Context, q admin.HealthQuery) admin.Health {
 		return health
 	}
 	status := a.members.Status()
-	if health := status.ProxyHealth(q); health != admin.Healthy || q.ExcludeNoSpace && q.ExcludeCorrupt {
+	if health := status.ProxyHealth(q); health != admin.Healthy || (q.ExcludeNoSpace && q.ExcludeCorrupt) {
 		return health
 	}
 	q.Serializable = true
@@ -82,7 +82,7 @@ func (a *agent) askAlarms(endpoints []member.Endpoint, q admin.HealthQuery) (adm
 // healthDuring returns what etcd's /health says about these alarms.
 func healthDuring(alarms []remote.Alarm, q admin.HealthQuery) admin.Health {
 	for _, alarm := range alarms {
-		if alarm.Kind == remote.AlarmNoSpace && !q.ExcludeNoSpace || alarm.Kind == remote.AlarmCorrupt && !q.ExcludeCorrupt {
+		if (alarm.Kind == remote.AlarmNoSpace && !q.ExcludeNoSpace) || (alarm.Kind == remote.AlarmCorrupt && !q.ExcludeCorrupt) {
 			return admin.Unhealthy("ALARM " + alarm.Kind)
 		}
 	}

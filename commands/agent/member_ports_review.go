@@ -170,6 +170,6 @@ func mayBeLocal(ctx context.Context, rawURL string, entries control.MemberPorts)
 	}
 	isName := net.ParseIP(host) == nil // Debian gives a machine's own name the address 127.0.1.1
 	return slices.ContainsFunc(ips, func(ip netip.Addr) bool {
-		return slices.Contains(own, ip.Unmap().WithZone("")) || isName && ip.IsLoopback()
+		return slices.Contains(own, ip.Unmap().WithZone("")) || (isName && ip.IsLoopback())
 	})
 }

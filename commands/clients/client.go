@@ -71,5 +71,5 @@ func (c *Client) is(text string) bool {
 	if text == c.Name || text == c.Program || text == c.User || text == c.Unit {
 		return true
 	}
-	return c.PID != 0 && text == strconv.Itoa(c.PID) || c.UID != nil && text == "uid "+strconv.Itoa(*c.UID)
+	return (c.PID != 0 && text == strconv.Itoa(c.PID)) || (c.UID != nil && text == "uid "+strconv.Itoa(*c.UID))
 }

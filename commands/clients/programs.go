@@ -82,7 +82,7 @@ func (p *Programs) Client(peer *socket.Peer) *Client {
 func (p *Programs) owner(peer *socket.Peer) (pid int, isFinal bool) {
 	began, self := time.Now(), os.Geteuid()
 	switch pid = p.owners[peer.Inode]; {
-	case pid != 0 || self != 0 && peer.UID != self:
+	case pid != 0 || (self != 0 && peer.UID != self):
 		return pid, true
 	case p.busyUntil.Sub(began) > 2*searchBurst:
 		return 0, false

@@ -215,7 +215,7 @@ func (t *Tally) use(r *row, u use) *Counts {
 		if c := r.uses[u]; c != nil {
 			return c
 		}
-		if t.uses < maxUses && len(r.uses) < (i+1)*maxRowsPerDir || len(r.uses) < (i+1)*minUses {
+		if (t.uses < maxUses && len(r.uses) < (i+1)*maxRowsPerDir) || len(r.uses) < (i+1)*minUses {
 			t.uses++
 			r.uses[u] = &Counts{}
 			return r.uses[u]

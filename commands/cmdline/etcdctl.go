@@ -39,7 +39,7 @@ func ParseEtcdctl(args, environ []string) *Etcdctl {
 		case len(args) > 1:
 			l.Given[name], count = args[1], 2
 		}
-		if value, isSet := l.Given[name]; !isSet || name != ConfigFile && (name != "endpoints" || value != "") {
+		if value, isSet := l.Given[name]; !isSet || (name != ConfigFile && (name != "endpoints" || value != "")) {
 			l.Args = append(l.Args, args[:count]...)
 		}
 		args = args[count:]
@@ -69,7 +69,7 @@ func (l *Etcdctl) addVariables(environ []string) {
 		variable, value, _ := strings.Cut(entry, "=")
 		name, isEtcdctls := strings.CutPrefix(strings.ToLower(strings.ReplaceAll(variable, "_", "-")), "etcdctl-")
 		if isEtcdctls && isIn(etcdctlFlags, name) {
-			if _, hasFlag := l.Given[name]; hasFlag || value == "" || hasClusterFlag && isIn("endpoints discovery-srv", name) {
+			if _, hasFlag := l.Given[name]; hasFlag || value == "" || (hasClusterFlag && isIn("endpoints discovery-srv", name)) {
 				continue
 			}
 			l.Given[name] = value

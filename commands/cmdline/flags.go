@@ -75,7 +75,7 @@ func Nearest(name string, candidates []string) string {
 	best, bestDistance := "", max(2, len(name)/3)+1
 	for _, candidate := range candidates {
 		distance := smetrics.WagnerFischer(name, candidate, 1, 1, 1)
-		isCloser := distance < bestDistance || distance == bestDistance && best != "" && len(candidate) == len(name)
+		isCloser := distance < bestDistance || (distance == bestDistance && best != "" && len(candidate) == len(name))
 		if isCloser && distance < len(candidate) {
 			best, bestDistance = candidate, distance
 		}

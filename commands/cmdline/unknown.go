@@ -21,7 +21,7 @@ func (l *Line) unknownCommand(word string, next []string) error {
 	if near == "" {
 		near = names[Nearest(word, slices.Sorted(maps.Keys(names)))]
 	}
-	if topic := nearTopic(word); topics[word] != "" || near == "" && topic != "" && l.takesTopic() {
+	if topic := nearTopic(word); topics[word] != "" || (near == "" && topic != "" && l.takesTopic()) {
 		near = "help " + topic
 	}
 	switch forOne := oneMemberHint(word, next); {

@@ -41,7 +41,7 @@ func (r *fileReader) flatten(document *yaml.Node) []entry {
 // appendValue appends the entry for the value of a key, or those for the keys below it.
 func (r *fileReader) appendValue(entries []entry, e entry, value *yaml.Node) []entry {
 	o, isFlag := r.options[flagName(e.key)]
-	isSetting := isFlag && !r.isIgnored(o.name) || e.key == allowedCN
+	isSetting := (isFlag && !r.isIgnored(o.name)) || e.key == allowedCN
 	switch {
 	case yamlfile.IsNull(value) && strings.ContainsAny(e.key, ":=") && !r.isBelowIgnored(e.key):
 		return append(entries, e.with(joinedKey))
@@ -86,7 +86,7 @@ func (r *fileReader) appendSection(entries []entry, parent entry, section *yaml.
 
 // isRepetition reports whether two values are the same text, or aliases of the same node.
 func isRepetition(a, b *yaml.Node) bool {
-	return a == b || a.Value == b.Value && len(a.Content)+len(b.Content) == 0
+	return a == b || (a.Value == b.Value && len(a.Content)+len(b.Content) == 0)
 }
 
 func (e entry) with(m mistake) entry {

@@ -38,7 +38,7 @@ func (v Values) SetLastResortAside(levels ...Values) {
 	for _, level := range levels {
 		maps.Copy(merged, level)
 		endpoints := level["endpoints"]
-		hasEndpoints = hasEndpoints || endpoints.Text != "" && endpoints.Origin.SetBy != discover.SetByVariable
+		hasEndpoints = hasEndpoints || (endpoints.Text != "" && endpoints.Origin.SetBy != discover.SetByVariable)
 	}
 	if hasEndpoints || !merged.hasPeerSource() {
 		return

@@ -28,7 +28,7 @@ func SplitURLs(text string) (list []string) {
 		isSocket := false
 		for _, at := range listWord.FindAllStringIndex(part, -1) {
 			word := part[at[0]:at[1]]
-			if urlLike.MatchString(word) && isSocket || urlLike.MatchString(last) && !isSocket {
+			if (urlLike.MatchString(word) && isSocket) || (urlLike.MatchString(last) && !isSocket) {
 				list, start, isSocket = append(list, part[start:at[0]]), at[0], false
 			}
 			last, isSocket = word, isSocket || socketURL.MatchString(word)

@@ -67,7 +67,7 @@ func (c *Config) checkSources() error {
 			if bad, ok := errors.AsType[*prose.Problem](check.parse(value)); ok && value != "" {
 				return c.Bad(check.field, bad.Hint, "%s", bad.Message)
 			}
-			if slices.ContainsFunc(splitAtCommas(value), hasSeveralURLs) || check.field != &d.InitialCluster && hasSeveralURLs(value) {
+			if slices.ContainsFunc(splitAtCommas(value), hasSeveralURLs) || (check.field != &d.InitialCluster && hasSeveralURLs(value)) {
 				return c.Bad(check.field, "put commas between the URLs of a list; --discovery and --discovery-proxy take only one", "one URL contains another")
 			}
 		}

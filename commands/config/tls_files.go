@@ -164,7 +164,7 @@ func (c *Config) loadRevoked(ctx context.Context, logger *slog.Logger) (all revo
 func (r revoked) contains(chain []*x509.Certificate) bool {
 	for i, cert := range chain {
 		for _, list := range r {
-			if list.serials[cert.SerialNumber.String()] && (i == 0 && len(r) == 1 || list.issuer == cert.Issuer.String()) {
+			if list.serials[cert.SerialNumber.String()] && ((i == 0 && len(r) == 1) || list.issuer == cert.Issuer.String()) {
 				return true
 			}
 		}

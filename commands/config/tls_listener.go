@@ -189,7 +189,7 @@ func (c *Config) copyFormerCert(to *datadir.Dir) error {
 		key, _ := now.Leaf.PublicKey.(*ecdsa.PublicKey)
 		isEtcds := key != nil && key.Curve == elliptic.P521() // a learner creates one too, but no client sees it
 		hasLog, _ := etcd.HasLog(c.DataDir, c.WALDir)
-		if !isEtcds || hasLog && len(datadir.DoneJournals(c.DataDir)) > 0 {
+		if !isEtcds || (hasLog && len(datadir.DoneJournals(c.DataDir)) > 0) {
 			names = nil
 		}
 	}

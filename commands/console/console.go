@@ -99,7 +99,7 @@ const (
 func (c *Console) SetColor(mode string) {
 	wants := func(terminal bool) bool {
 		auto := terminal && c.Getenv("NO_COLOR") == "" && c.Getenv("TERM") != "dumb"
-		return mode == ColorAlways || mode != ColorNever && auto
+		return mode == ColorAlways || (mode != ColorNever && auto)
 	}
 	c.Out, c.Err = newPalette(wants(c.StdoutWidth > 0)), newPalette(wants(c.StderrWidth > 0))
 }

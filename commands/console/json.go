@@ -60,7 +60,7 @@ func prepare(v reflect.Value) {
 	case kind == reflect.Struct:
 		for field, value := range v.Fields() {
 			tag := field.Tag.Get("json")
-			if isLeftOut := tag == "-" || strings.Contains(tag, ",omitzero") && value.IsZero(); !isLeftOut {
+			if isLeftOut := tag == "-" || (strings.Contains(tag, ",omitzero") && value.IsZero()); !isLeftOut {
 				prepare(value)
 			}
 		}

@@ -37,7 +37,7 @@ func Permanent(err error) error { return fmt.Errorf("%w%w", err, errPermanent) }
 
 func isPermanent(err error) bool {
 	failure, ok := errors.AsType[*Failure](err)
-	return ok && failure.Code == ExitUsage || errors.Is(err, errPermanent) || errors.Is(err, os.ErrPermission)
+	return (ok && failure.Code == ExitUsage) || errors.Is(err, errPermanent) || errors.Is(err, os.ErrPermission)
 }
 
 // result is what an Attempt has printed and returned.

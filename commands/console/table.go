@@ -113,7 +113,7 @@ func fit(rows [][]string, width int) (parts [][][]string) {
 	used := 0
 	for column := 1; column < len(rows[0]); column++ {
 		needed := len(Gap) + columnWidth(rows, column)
-		if used == 0 || width > 0 && used+needed > width {
+		if used == 0 || (width > 0 && used+needed > width) {
 			parts, used = append(parts, make([][]string, len(rows))), first
 			for i, row := range rows {
 				parts[len(parts)-1][i] = []string{row[0]}

@@ -125,14 +125,14 @@ func registered(ctx context.Context, dir *datadir.Dir, name string) *Registratio
 	defer file.Close()
 	var r Registration
 	text, err := datadir.ReadAll(file)
-	if err != nil || json.Unmarshal(text, &r) != nil || strings.TrimSpace(r.Control) == "" || r.Network != "" && r.Network != networkNamespace() {
+	if err != nil || json.Unmarshal(text, &r) != nil || strings.TrimSpace(r.Control) == "" || (r.Network != "" && r.Network != networkNamespace()) {
 		return nil
 	}
 	if !r.Ask(ctx) {
 		return nil
 	}
 	info, err := file.Stat()
-	if err != nil || r.Forbidden && int(info.Sys().(*syscall.Stat_t).Uid) == os.Geteuid() {
+	if err != nil || (r.Forbidden && int(info.Sys().(*syscall.Stat_t).Uid) == os.Geteuid()) {
 		return nil // our proxy has exited, and the socket now belongs to another user
 	}
 	return &r
@@ -154,7 +154,7 @@ func (r *Registration) Ask(ctx context.Context) bool {
 // SetStatus sets the fields that the proxy reports.
 func (r *Registration) SetStatus(s *admin.Status) {
 	r.Mode, r.PID, r.ListenClientURLs, r.ClusterID = s.Mode, cmp.Or(r.PID, s.PID), s.ListenClientURLs, s.ClusterID
-	r.IsMember = promote.Phase(s.Phase).IsMember() || s.Phase == "" && compat.IsMember(s.Mode)
+	r.IsMember = promote.Phase(s.Phase).IsMember() || (s.Phase == "" && compat.IsMember(s.Mode))
 }
 
 // networkNamespace returns the ID of this process's network namespace: namespaces(7).

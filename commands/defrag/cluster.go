@@ -49,7 +49,7 @@ func (r *run) await(ctx context.Context, depth health.Depth, limit time.Duration
 		if err == nil && objection != nil {
 			err = objection()
 		}
-		if !isRetryable(err) || depth == health.DepthHeartbeats && time.Now().After(deadline) {
+		if !isRetryable(err) || (depth == health.DepthHeartbeats && time.Now().After(deadline)) {
 			return err
 		}
 		if limit > 0 {

@@ -77,7 +77,7 @@ func newResult(id member.ClusterID, v *health.Verdict, compact bool) *Result {
 	r := &Result{State: StatePlanned, ClusterID: id, Alarm: v.Has(health.Full)}
 	for _, m := range v.Members.LeaderLast() {
 		outcome := skip(v, &m, compact)
-		if outcome == "" || outcome == LittleGain && compact {
+		if outcome == "" || (outcome == LittleGain && compact) {
 			outcome = Pending
 		}
 		r.Members = append(r.Members, Member{ID: m.ID, Name: m.Name, Outcome: outcome, Size: m.DBSize, InUse: m.DBInUse})

@@ -75,7 +75,7 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 	answer, err := ask(ctx, q.login, q.Depth, metricsURLs(files)...)
 	// The service of a failed member may be restarted again and again, before it has found the cluster.
-	if control.IsNotRunning(err) || errors.Is(err, control.ErrExiting) || err == nil && answer.ClusterID == 0 && answer.OwnFailure != nil {
+	if control.IsNotRunning(err) || errors.Is(err, control.ErrExiting) || (err == nil && answer.ClusterID == 0 && answer.OwnFailure != nil) {
 		if members, err := a.askMembersDirectly(ctx, q); members != nil || err != nil {
 			return members, err
 		}
@@ -173,7 +173,7 @@ func (s *socket) Status(ctx context.Context) (*Status, error) {
 // whoAnswersInstead returns evidence without members if that shows why the agent has found no cluster, or else nil.
 func (s *socket) whoAnswersInstead(ctx context.Context) *Members {
 	answer, err := s.agent.Client().Members(ctx, remote.Credentials{}, health.DepthStatus)
-	if err != nil || answer.WrongCluster == nil && answer.OnlyRemoved == nil {
+	if err != nil || (answer.WrongCluster == nil && answer.OnlyRemoved == nil) {
 		return nil
 	}
 	return &Members{Members: *answer, HasProxy: true, NamedDir: s.agent.NamedDir}

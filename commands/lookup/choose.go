@@ -48,7 +48,7 @@ type candidate struct {
 
 // namesCluster reports whether the candidate stands for one cluster, rather than for whatever runs on this machine.
 func (c candidate) namesCluster() bool {
-	return c.reason < byPlatform || c.reason == byPlatform && c.file.NamesCluster()
+	return c.reason < byPlatform || (c.reason == byPlatform && c.file.NamesCluster())
 }
 
 // choice is the result of choose.
@@ -82,7 +82,7 @@ func choose(k *facts) choice {
 
 // namesCluster reports whether the settings name a cluster. --data-dir and the demo come before variables that do.
 func (k *facts) namesCluster() bool {
-	isByFlag := k.given.HasFlag(discover.SourceFlags...) || k.given.HasFlag(config.FileFlag) && (!k.purpose.changes() || !k.isDecided())
+	isByFlag := k.given.HasFlag(discover.SourceFlags...) || (k.given.HasFlag(config.FileFlag) && (!k.purpose.changes() || !k.isDecided()))
 	switch {
 	case k.purpose == toControl, k.inDemo, k.given.HasFlag("data-dir") && !isByFlag:
 		return false
@@ -94,7 +94,7 @@ func (k *facts) namesCluster() bool {
 
 // isDecided reports whether a flag alone says which cluster a command changes. Beside a file, --data-dir may be etcd's.
 func (k *facts) isDecided() bool {
-	return k.given.HasFlag(discover.SourceFlags...) || k.given.HasFlag("data-dir") && (k.hasState || !k.given.HasFlag(config.FileFlag))
+	return k.given.HasFlag(discover.SourceFlags...) || (k.given.HasFlag("data-dir") && (k.hasState || !k.given.HasFlag(config.FileFlag)))
 }
 
 // narrowed returns a copy of conf. If a flag decides about a change, no other source can come before it, or replace it.
@@ -133,11 +133,11 @@ func (k *facts) namedCluster() choice {
 // only the member list shows whose it is.
 func (k *facts) configFile() choice {
 	asEtcds := candidate{reason: byConfigFile, file: k.file}
-	if k.file.Platform != nil || !k.file.IsYAML && k.refusal != nil {
+	if k.file.Platform != nil || (!k.file.IsYAML && k.refusal != nil) {
 		return only(asEtcds)
 	}
 	if k.refusal == nil {
-		if !k.conf.Sources.NamesCluster() || k.conf.OnlyEndpointsVariable() && k.purpose != toDiscover {
+		if !k.conf.Sources.NamesCluster() || (k.conf.OnlyEndpointsVariable() && k.purpose != toDiscover) {
 			return only(asEtcds)
 		}
 		asProxys := candidate{reason: bySettings}
@@ -192,7 +192,7 @@ func (k *facts) stoppedService() choice {
 // may be that this machine's etcd has the agent's port.
 func (k *facts) besideBlockedAgent() choice {
 	s := k.service
-	hasOwnCluster := s.hasFailedMember || !s.hasMetMember && (s.hasList || s.hasMember)
+	hasOwnCluster := s.hasFailedMember || (!s.hasMetMember && (s.hasList || s.hasMember))
 	switch {
 	case !errors.Is(k.others, errNotStarted), k.etcdctlHasCluster, hasOwnCluster, len(k.files) == 0:
 		return refuse(k.others)
@@ -230,7 +230,7 @@ func (k *facts) localEtcd() (c choice) {
 		}
 	}
 	c.candidates = slices.Insert(c.candidates, before, candidate{reason: byDefaults})
-	if !slices.ContainsFunc(files, func(file *etcdFile) bool { return !file.isMember && !k.hasTLSFiles() || file.NamesCluster() }) {
+	if !slices.ContainsFunc(files, func(file *etcdFile) bool { return (!file.isMember && !k.hasTLSFiles()) || file.NamesCluster() }) {
 		c.candidates = append(c.candidates, candidate{reason: byDefaultPort})
 	}
 	return c

@@ -244,7 +244,7 @@ func isSilence(err error) bool {
 func (c *cluster) askedMember(r *discover.Resolution) *platform.Etcd {
 	for _, file := range c.memberFiles() {
 		isAsked := func(a discover.PeerAnswer) bool { return file.IsAt([]string{a.URL}) }
-		if file == c.file || c.reason != byDefaults && !file.IsEmpty() && slices.ContainsFunc(r.Peers, isAsked) {
+		if file == c.file || (c.reason != byDefaults && !file.IsEmpty() && slices.ContainsFunc(r.Peers, isAsked)) {
 			return file
 		}
 	}

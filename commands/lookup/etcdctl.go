@@ -38,7 +38,7 @@ func (f Finder) ForEtcdctl(ctx context.Context, c *cli.Context, line *cmdline.Et
 	given := config.NewGiven(c, f.Getenv)
 	for name, text := range line.Given {
 		isFile := text != "" && slices.Contains([]string{"cacert", "cert", "key"}, name)
-		if isFile || slices.Contains(choosingFlags, name) && slices.Contains(line.Flags, name) {
+		if isFile || (slices.Contains(choosingFlags, name) && slices.Contains(line.Flags, name)) {
 			given.AddFlag(name, text)
 		}
 	}
@@ -174,7 +174,7 @@ func withOtherVoters(first string, members health.Rows) []string {
 func membersHere(ctx context.Context, answer *Members) health.Rows {
 	all := answer.Evidence.Members
 	here := all.Where(func(m *health.Row) bool {
-		return m.ID != 0 && (answer.isFileHere && m.ID == answer.fileID || answer.Own != nil && m.ID == answer.Own.ID)
+		return m.ID != 0 && ((answer.isFileHere && m.ID == answer.fileID) || (answer.Own != nil && m.ID == answer.Own.ID))
 	})
 	if len(here) > 0 {
 		return here

@@ -44,20 +44,20 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 	answer.LacksEtcdctl = f.LacksEtcdctl
 	installed := f.memberFiles()
 	for _, m := range answer.Evidence.Members { // also if auth hides the list, or the operator has named a copy of the file
-		isIt := func(file *platform.Etcd) bool { return file.Is(memberOf(&m)) || m.ID == 0 && file.IsAt(m.ClientURLs) }
+		isIt := func(file *platform.Etcd) bool { return file.Is(memberOf(&m)) || (m.ID == 0 && file.IsAt(m.ClientURLs)) }
 		if n := slices.IndexFunc(installed, isIt); n >= 0 && answer.Own == nil && !m.Promoting {
 			answer.Platform = installed[n].Platform
 		}
 	}
 	for _, file := range files {
 		for _, m := range answer.Evidence.Members {
-			isOurs := m.Promoting || answer.Own != nil && answer.Own.ID == m.ID
+			isOurs := m.Promoting || (answer.Own != nil && answer.Own.ID == m.ID)
 			if isOurs || !file.Is(memberOf(&m)) {
 				continue
 			}
 			answer.fileID, answer.Platform = m.ID, cmp.Or(file.Platform, answer.Platform)
 			answer.isFileHere = file.Platform != nil
-			if m.Status == member.Unreachable && !m.Runs() || file.SharesPorts() {
+			if (m.Status == member.Unreachable && !m.Runs()) || file.SharesPorts() {
 				answer.Blocker = f.blockerOf(ctx, file)
 			}
 			if answer.Blocker != nil {
@@ -130,7 +130,7 @@ func (f Finder) withBlocker(ctx context.Context, err error, files []*platform.Et
 // this machine's etcd.
 func (m *Machine) startHint(ctx context.Context, usual prose.Text) prose.Text {
 	mayBeMember := func(file *platform.Etcd) bool {
-		return file.IsMember() && !file.IsEmpty() || file.Platform != nil && errors.Is(file.Err, fs.ErrPermission)
+		return (file.IsMember() && !file.IsEmpty()) || (file.Platform != nil && errors.Is(file.Err, fs.ErrPermission))
 	}
 	var hint prose.Text
 	switch {

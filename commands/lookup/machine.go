@@ -71,7 +71,7 @@ func (m *Machine) search(ctx context.Context) searchResult {
 	table := readProcessTable(m.ProcDir)
 	for _, p := range table.agents() {
 		r := foundAgent{Registration: p.registration()}
-		if i := slices.IndexFunc(all, func(known foundAgent) bool { return known.PID == r.PID || p.hasDataDir && r.sameDataDir(known) }); i >= 0 {
+		if i := slices.IndexFunc(all, func(known foundAgent) bool { return known.PID == r.PID || (p.hasDataDir && r.sameDataDir(known)) }); i >= 0 {
 			all[i].Unit = r.Unit
 		} else if p.contact(ctx, &r) {
 			all = append(all, r)

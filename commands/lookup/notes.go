@@ -82,7 +82,7 @@ func (f Finder) noteEtcdctl(ctx context.Context, k *facts, c choice, used *attem
 	if used.reason == byDefaultPort || slices.ContainsFunc(c.candidates, func(c candidate) bool { return c.reason == byEtcdctlFiles }) {
 		variables = slices.DeleteFunc(variables, func(name string) bool { return slices.Contains(config.EtcdctlFileVariables, name) })
 	}
-	if len(variables) == 0 || k.purpose.changes() && k.etcdctlHasCluster && !k.isDecided() { // see checkRivals
+	if len(variables) == 0 || (k.purpose.changes() && k.etcdctlHasCluster && !k.isDecided()) { // see checkRivals
 		return
 	}
 	why := "ETCDCTL_ENDPOINTS isn't set"

@@ -94,7 +94,7 @@ func (t *processTable) unitOf(proc procfs.Proc, uid int) string {
 	group := controlGroup(proc)
 	unit := systemService(group)
 	own, err := proc.Stat()
-	if unit == "" || err != nil || uid != 0 && t.isHidden {
+	if unit == "" || err != nil || (uid != 0 && t.isHidden) {
 		return ""
 	}
 	if _, err := os.Lstat("/run/systemd/units/invocation:" + unit); err != nil { // systemd deletes it when the unit stops

@@ -34,7 +34,7 @@ func rivalsOf(k *facts, used *attempt) (rivals []candidate) {
 		return rivals
 	}
 	for _, file := range k.files {
-		if file.isMember && file.NamesCluster() || file.Err != nil && file.Platform != nil {
+		if (file.isMember && file.NamesCluster()) || (file.Err != nil && file.Platform != nil) {
 			rivals = append(rivals, candidate{reason: byPlatform, file: file})
 		}
 	}
@@ -104,7 +104,7 @@ func (f Finder) filesCluster(ctx context.Context, given config.Given) *identity 
 
 // identifiesCluster reports whether the settings stand for one cluster, rather than for whatever runs on this machine.
 func (k *facts) identifiesCluster() bool {
-	return k.dataDir != "" || k.refusal == nil && k.conf.Sources.NamesCluster() || k.file != nil && k.file.NamesCluster()
+	return k.dataDir != "" || (k.refusal == nil && k.conf.Sources.NamesCluster()) || (k.file != nil && k.file.NamesCluster())
 }
 
 // etcdctlsCluster identifies the cluster in etcdctl's variables. tls has the files that those lack.

@@ -70,7 +70,7 @@ func (f Finder) try(ctx context.Context, k *facts, c choice, login remote.Creden
 // failed, a command that acts only takes another way to that cluster.
 func bestOf(tried []*attempt, purpose Purpose) *attempt {
 	usable := slices.DeleteFunc(slices.Clone(tried), func(a *attempt) bool {
-		return a.outcome == skipped || purpose.acts() && a.mayBeAnother(tried)
+		return a.outcome == skipped || (purpose.acts() && a.mayBeAnother(tried))
 	})
 	if len(usable) == 0 {
 		return nil

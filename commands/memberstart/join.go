@@ -145,7 +145,7 @@ func (m *starter) runEtcd() (isAsked bool, err error) {
 		select {
 		case <-process.Done():
 		case sig := <-signals:
-			isAsked = isAsked || sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2
+			isAsked = isAsked || (sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2)
 			_ = process.Signal(sig) // an error means that etcd has already exited
 		}
 	}

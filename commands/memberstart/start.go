@@ -79,7 +79,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 		return console.Fail(console.ExitRefused, fmt.Errorf("read the data directory: %w", err), "run this command as a user who can read the data directory")
 	}
 	state, outside, err := promote.ReadState(dataDir)
-	isPromoting := err != nil || state.Phase.IsChanging() && !state.Phase.IsMember()
+	isPromoting := err != nil || (state.Phase.IsChanging() && !state.Phase.IsMember())
 	wasProxy := datadir.Exists(filepath.Join(dataDir, datadir.ProxyDir))
 	if errors.Is(valuesErr, config.ErrFurtherDocuments) && (isMember || wasProxy || isPromoting) { // this machine has run with that file
 		m.env.Notef("%v; %s", valuesErr, console.Hint(valuesErr))

@@ -65,10 +65,10 @@ func (c *container) list(key string) []*yaml.Node { return yamlfile.Items(yamlfi
 // roleBySettings recognizes an etcd that its image or an unknown program starts. Sidecars often have etcd's image
 // too, but then they have a command of their own.
 func (c *container) roleBySettings() role {
-	hasCommand := len(c.list("command")) > 0 || len(c.words) > 0 && !isFlag(c.words[0])
+	hasCommand := len(c.list("command")) > 0 || (len(c.words) > 0 && !isFlag(c.words[0]))
 	hasImage := etcdImage.MatchString(textAt(c.node, "image"))
 	hasVariables := slices.ContainsFunc(c.list("env"), func(v *yaml.Node) bool { return textAt(v, "name") == "ETCD_ADVERTISE_CLIENT_URLS" })
-	if slices.ContainsFunc(c.words, memberFlag.MatchString) || hasVariables || hasImage && !hasCommand {
+	if slices.ContainsFunc(c.words, memberFlag.MatchString) || hasVariables || (hasImage && !hasCommand) {
 		return resemblesEtcd
 	}
 	return unrelated

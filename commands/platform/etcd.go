@@ -46,10 +46,10 @@ func (e *Etcd) IsNamed() bool { return e.Guard == nil }
 // IsMember reports whether the file has the settings of a member, rather than those of a proxy or a client.
 func (e *Etcd) IsMember() bool {
 	dataDir := e.values["data-dir"].Text
-	isProxy := cmp.Or(e.values["proxy"].Text, "off") != "off" || dataDir != "" && datadir.Exists(filepath.Join(dataDir, datadir.ProxyDir))
+	isProxy := cmp.Or(e.values["proxy"].Text, "off") != "off" || (dataDir != "" && datadir.Exists(filepath.Join(dataDir, datadir.ProxyDir)))
 	hasOwnURLs := len(e.urls("advertise-client-urls", "initial-advertise-peer-urls", "listen-peer-urls")) > 0
 	hasData := dataDir != "" && datadir.Exists(filepath.Join(dataDir, datadir.MemberDir)) && !e.IsOurs()
-	return e.Err == nil && !e.isClient && !isProxy && (hasOwnURLs || hasData || e.Platform != nil && !e.IsYAML)
+	return e.Err == nil && !e.isClient && !isProxy && (hasOwnURLs || hasData || (e.Platform != nil && !e.IsYAML))
 }
 
 // PeerURLs returns where this machine reaches the member's peer port. There are none unless IsMember.
@@ -81,7 +81,7 @@ func (e *Etcd) IsEmpty() bool { return e.Err == nil && len(e.values) == 0 }
 func (e *Etcd) IsOurs() bool {
 	path, _ := filepath.Abs(e.Path)
 	dataDir := e.values["data-dir"].Text
-	return filepath.Dir(path) == "/etc/etcdops" || dataDir != "" && datadir.Exists(filepath.Join(dataDir, datadir.StateDir))
+	return filepath.Dir(path) == "/etc/etcdops" || (dataDir != "" && datadir.Exists(filepath.Join(dataDir, datadir.StateDir)))
 }
 
 // IsStock reports whether the member has etcd's default peer URL, as after the installation of a package.

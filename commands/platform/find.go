@@ -96,11 +96,11 @@ func (e *Etcd) read(path string) ([]byte, error) {
 func (e *Etcd) trust(path string, file *datadir.Found) error {
 	name := datadir.UserName(int(file.Other))
 	isPod := strings.HasSuffix(filepath.Dir(e.Path), "/etc/kubernetes/manifests")
-	isEtcds := name == etcdUser || file.InOthersDir && e.Platform != nil && e.Platform.inDataDir
+	isEtcds := name == etcdUser || (file.InOthersDir && e.Platform != nil && e.Platform.inDataDir)
 	isKubes := name == kubeUser && isPod
 	isSecondAuthor := isPod && e.Guard.Author != 0 && e.Guard.Author != file.Other // could name the first one's keys
 	switch {
-	case file.Other != 0 && (!isEtcds && !isKubes || isSecondAuthor):
+	case file.Other != 0 && ((!isEtcds && !isKubes) || isSecondAuthor):
 		return fmt.Errorf("%s isn't used, because user %s can change it", path, name)
 	case file.IsShared():
 		return fmt.Errorf("%s isn't used, because other users can change it", path)

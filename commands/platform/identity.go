@@ -37,7 +37,7 @@ func (e *Etcd) Is(m member.Member) bool {
 		clientURLs = distinctive(clientURLs)
 	}
 	// Members behind a load balancer share a client URL, so that isn't enough.
-	return shareURL(clientURLs, m.ClientURLs) && (name == m.Name || name == "" && shareURL(e.PeerURLs(), m.PeerURLs))
+	return shareURL(clientURLs, m.ClientURLs) && (name == m.Name || (name == "" && shareURL(e.PeerURLs(), m.PeerURLs)))
 }
 
 // IsAt reports whether the file's member has one of the URLs. That is only enough to choose advice.

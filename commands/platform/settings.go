@@ -140,7 +140,7 @@ func (e *Etcd) tlsFiles(ctx context.Context, use string, ca config.Value, given 
 		ca = config.Value{}
 	}
 	pairs = slices.DeleteFunc(pairs, func(p pair) bool { return p.cert.Text == "" || given[prefix+"cert-file"].Text != "" })
-	if len(pairs) == 0 || e.IsMember() && e.values[prefix+"trusted-ca-file"].Text == "" {
+	if len(pairs) == 0 || (e.IsMember() && e.values[prefix+"trusted-ca-file"].Text == "") {
 		pairs = append(pairs, pair{})
 	}
 	for _, p := range pairs {

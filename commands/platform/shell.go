@@ -49,7 +49,7 @@ func shellScript(words []string) (script string, found bool) {
 	shell := slices.IndexFunc(words, func(word string) bool { return slices.Contains(shells, filepath.Base(word)) })
 	words = words[shell+1:]
 	option := slices.IndexFunc(words, scriptOption.MatchString)
-	if option < 0 || shell < 0 && words[0] != "-c" {
+	if option < 0 || (shell < 0 && words[0] != "-c") {
 		return "", false
 	}
 	for _, word := range words[option:] {
@@ -133,7 +133,7 @@ func scriptFlags(script string, env *environment) (flags []string, isComplete bo
 	}
 	for i, word := range starts[0] {
 		isValue := i > 0 && isFlag(starts[0][i-1]) && !strings.Contains(starts[0][i-1], "=")
-		if strings.HasPrefix(word, "$") && !isValue || strings.Contains(word, "`") {
+		if (strings.HasPrefix(word, "$") && !isValue) || strings.Contains(word, "`") {
 			return nil, false
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // SetReplace stores the values of --replace. It returns an error if they can't all stand for one member.
 func (o *Options) SetReplace(values []string) error {
 	o.replaced = slices.Compact(slices.Sorted(slices.Values(values)))
-	if len(o.replaced) > 2 || len(o.replaced) == 2 && !slices.ContainsFunc(o.replaced, mayBeID) {
+	if len(o.replaced) > 2 || (len(o.replaced) == 2 && !slices.ContainsFunc(o.replaced, mayBeID)) {
 		return severalReplaced()
 	}
 	if len(values) > 0 {
@@ -46,7 +46,7 @@ func (cmd *command) checkReplaced(ctx context.Context, state *control.State) err
 	}
 	isBoth := func(name string, id member.MemberID) bool {
 		a, b := cmd.opts.replaced[0], cmd.opts.replaced[1]
-		return id != 0 && (a == name && idOf(b) == id || b == name && idOf(a) == id)
+		return id != 0 && ((a == name && idOf(b) == id) || (b == name && idOf(a) == id))
 	}
 	if plan := state.Plan; plan != nil && plan.Old != nil && isBoth(plan.Old.Name, plan.Old.ID) { // it may have been removed
 		cmd.opts.Request.Replace = plan.Replace

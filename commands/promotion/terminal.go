@@ -108,7 +108,7 @@ func (cmd *command) show(state *control.State) error {
 		}
 	}
 	cmd.showLines(state.Lines)
-	if state.Progress == nil || !state.Progress.Unknown && state.Progress.Behind == 0 {
+	if state.Progress == nil || (!state.Progress.Unknown && state.Progress.Behind == 0) {
 		return nil
 	}
 	text := describeProgress(state.Progress)

@@ -65,7 +65,7 @@ func (cmd *command) askUpdate(ctx context.Context) (*control.ChangeAnswer, error
 // isRestarting reports whether an agent was starting or stopping. One whose etcd fails does that every second.
 func isRestarting(answer *control.ChangeAnswer, err error) bool {
 	return errors.As(err, new(*datadir.LockedError)) || errors.Is(err, control.ErrExiting) ||
-		err == nil && errors.Is(answer.Cause.Err(), promote.ErrNotOpen)
+		(err == nil && errors.Is(answer.Cause.Err(), promote.ErrNotOpen))
 }
 
 func (cmd *command) showUpdate(preview *preflight.Preview) {

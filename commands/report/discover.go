@@ -65,7 +65,7 @@ func (r *Discover) searchPage(c *console.Console) console.Page {
 	page := r.newPage(c, r.UsedSource())
 	sources := console.Table{Header: []string{"SOURCE", "STATE"}, Wide: []string{"TIME", "URL"}}
 	for _, s := range r.Sources {
-		if s.State == discover.SourceNotSet || s.Name == discover.SourceDefault && s.State == discover.SourceNotUsed {
+		if s.State == discover.SourceNotSet || (s.Name == discover.SourceDefault && s.State == discover.SourceNotUsed) {
 			continue
 		}
 		sources.Add(s.Name, paint(c.Out, s.State), rounded(s.Took), s.URLs)

@@ -30,7 +30,7 @@ func heldWrites(held *admin.HeldWrites, failures *admin.Failures) string {
 	maxWait := time.Duration(last.MaxWait * float64(time.Second))
 	text := fmt.Sprintf("%s ago, %s: %s waited up to %s", console.Duration(time.Since(last.At)), event, console.Counted(last.Writes, "write"), waitTime(maxWait))
 	switch {
-	case failures == nil || failures.Last != nil && failures.Last.After(last.At.Add(-failureLead)):
+	case failures == nil || (failures.Last != nil && failures.Last.After(last.At.Add(-failureLead))):
 		return text + "."
 	case time.Since(last.At) < maxWait+etcdTimeLimit:
 		return text + ", and none has failed so far."

@@ -51,7 +51,7 @@ var manifestLine = regexp.MustCompile(`(?m)^[^\w#\n]*(apiVersion|kind)["']? *:|"
 func Parse(path string, content []byte) *File {
 	f := &File{Path: path, Text: Text(content), content: content}
 	err := f.readDocuments()
-	f.IsManifest = len(Objects(f.Documents...)) > 0 || err != nil && manifestLine.MatchString(f.Text)
+	f.IsManifest = len(Objects(f.Documents...)) > 0 || (err != nil && manifestLine.MatchString(f.Text))
 	switch {
 	case errors.Is(err, errTooLarge):
 		f.Err = console.UsageError("check that this is the right file, and that no alias contains itself",

@@ -115,7 +115,7 @@ func (d *Dir) dir(name string, mode fs.FileMode) (dir *Dir, err error) {
 	case !Trusted(before):
 		// If every user can write to the parent, another user may have created this directory to
 		// trick us. An ordinary user only checks this if the parent has the sticky bit, like /tmp.
-		if parent, err := d.Lstat("."); err != nil || parent.Mode()&0o002 != 0 && (os.Geteuid() == 0 || parent.Mode()&fs.ModeSticky != 0) {
+		if parent, err := d.Lstat("."); err != nil || (parent.Mode()&0o002 != 0 && (os.Geteuid() == 0 || parent.Mode()&fs.ModeSticky != 0)) {
 			return nil, fmt.Errorf("belongs to user %d, and every user can create directories in %s: %w", owner(before), d.path, errors.Join(err, os.ErrPermission))
 		}
 		other = owner(before)

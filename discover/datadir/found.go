@@ -76,9 +76,9 @@ func (f *Found) IsShared() bool {
 	}
 	return slices.ContainsFunc(f.path, func(info fs.FileInfo) bool {
 		mode := info.Mode()
-		isWritable := mode&0o002 != 0 || mode&0o020 != 0 && !slices.Contains(ownGroups, group(info))
+		isWritable := mode&0o002 != 0 || (mode&0o020 != 0 && !slices.Contains(ownGroups, group(info)))
 		isProtected := info.IsDir() && mode&fs.ModeSticky != 0
-		return isWritable && !isProtected || !Trusted(info) && owner(info) != f.Other
+		return (isWritable && !isProtected) || (!Trusted(info) && owner(info) != f.Other)
 	})
 }
 

@@ -30,7 +30,7 @@ func readingInterval(took time.Duration) time.Duration {
 // proof are unconfirmed. After that, they are the suspects.
 func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
 	links := l.reported(from)
-	if beatSizes[MinorOf(from.Version)] == 0 || !inGracePeriod && l.beatsSlowly() {
+	if beatSizes[MinorOf(from.Version)] == 0 || (!inGracePeriod && l.beatsSlowly()) {
 		from.Uncounted = true
 		return links
 	}
@@ -57,7 +57,7 @@ func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
 		case link.State == LinkUp:
 			link.State = LinkSilent
 		}
-		from.hidesLoss = from.hidesLoss || wasUp && link.State != LinkUp && l.rows.ByID(link.To).Serves
+		from.hidesLoss = from.hidesLoss || (wasUp && link.State != LinkUp && l.rows.ByID(link.To).Serves)
 	}
 	return links
 }
@@ -97,7 +97,7 @@ func (l *listener) maySend(to *Row) Rows {
 	return l.rows.Where(func(m *Row) bool {
 		isUp, losses := l.latest(to.ID).Link(to.ID, m.ID)
 		before, last := l.lastTwo(m.ID)
-		return isUp || losses > 0 && last.Sent(to.ID) > before.Sent(to.ID) && !l.getsMessages(to.ID, m.ID)
+		return isUp || (losses > 0 && last.Sent(to.ID) > before.Sent(to.ID) && !l.getsMessages(to.ID, m.ID))
 	})
 }
 
@@ -105,7 +105,7 @@ func (l *listener) maySend(to *Row) Rows {
 func (l *listener) isGone(m *Row) bool {
 	return (m.Problem == Hangs || m.Problem == NoConnection) && m.PeerCertificate == nil && !slices.ContainsFunc(l.rows, func(other Row) bool {
 		possible := l.maySend(&other)
-		return l.getsMessages(other.ID, m.ID) || possible.Has(m) && l.hearsAll(&other, possible)
+		return l.getsMessages(other.ID, m.ID) || (possible.Has(m) && l.hearsAll(&other, possible))
 	})
 }
 
@@ -148,7 +148,7 @@ func (l *listener) beatsSlowly() bool {
 		}
 	}
 	return !slices.ContainsFunc(l.rows, func(m Row) bool {
-		return l.hearsAll(&m, l.senders(&m, true)) || len(l.rows) > 2 && l.sendsHeartbeats(&m)
+		return l.hearsAll(&m, l.senders(&m, true)) || (len(l.rows) > 2 && l.sendsHeartbeats(&m))
 	})
 }
 

@@ -184,7 +184,7 @@ func (v *Verdict) findHalves() {
 	}
 	for _, half := range v.evidence.Halves {
 		others := RowsOf(half.Members)
-		if half.Answers && !v.Has(OnlyRemoved) || slices.ContainsFunc(v.Members.Serving(), func(m Row) bool { return others.Has(&m) }) {
+		if (half.Answers && !v.Has(OnlyRemoved)) || slices.ContainsFunc(v.Members.Serving(), func(m Row) bool { return others.Has(&m) }) {
 			v.Halves = append(v.Halves, others)
 		}
 	}
@@ -209,7 +209,7 @@ func (v *Verdict) findHalves() {
 func (v *Verdict) isInOtherHalf(m *Row) bool {
 	return slices.ContainsFunc(v.evidence.Halves, func(half member.Half) bool {
 		return half.Has(member.Member{ID: m.ID, Name: m.Name, ClientURLs: m.ClientURLs})
-	}) || len(v.Halves) > 1 && slices.Concat(v.Halves[1:]...).Has(m)
+	}) || (len(v.Halves) > 1 && slices.Concat(v.Halves[1:]...).Has(m))
 }
 
 // count counts the voters.
@@ -237,7 +237,7 @@ func (v *Verdict) findAlarms() {
 	}
 	named, isActive := v.Members.alarm(remote.AlarmNoSpace)
 	areHidden := v.Healthy > 0 && !slices.ContainsFunc(v.Members, func(m Row) bool { return m.DBSize != DBSizeUnknown })
-	if at := v.evidence.RefusedAsFull; isActive || areHidden && at != nil && v.evidence.At.Sub(*at) < refusalCounts {
+	if at := v.evidence.RefusedAsFull; isActive || (areHidden && at != nil && v.evidence.At.Sub(*at) < refusalCounts) {
 		v.add(Full, named...)
 	}
 }
@@ -348,7 +348,7 @@ func concerned(problems []Problem) (members Rows) {
 func (v *Verdict) MayRun(m *Row) bool {
 	isLeaderHidden := v.Members.Leader() == nil && slices.ContainsFunc(v.Members, func(other Row) bool { return other.Heard })
 	isLinked := slices.ContainsFunc(v.Members.Serving(), func(other Row) bool { return other.link(m.ID) == LinkUp })
-	return m.Runs() || isLeaderHidden && isLinked && !m.LocalURL
+	return m.Runs() || (isLeaderHidden && isLinked && !m.LocalURL)
 }
 
 // Hidden returns the members that run, but whose client URLs this machine can't reach.

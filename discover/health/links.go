@@ -54,7 +54,7 @@ func (i *Inspector) readLinks(ctx context.Context, rows Rows, forHeartbeats bool
 		}
 		inGracePeriod := time.Since(began) < min(max(silenceTime, time.Duration(len(rows)+2)*beat), settleTime)
 		l.setLinks(func(from *Row) []Link { return l.heard(from, inGracePeriod) })
-		if len(l.readings) == 0 || round >= 2 && (l.isSettled() || time.Since(began) >= settleTime) {
+		if len(l.readings) == 0 || (round >= 2 && (l.isSettled() || time.Since(began) >= settleTime)) {
 			break
 		}
 		select {
@@ -72,13 +72,13 @@ func (l *listener) read(ctx context.Context, i *Inspector, isFirst bool) {
 	results := make([]*reading, len(l.rows))
 	var all sync.WaitGroup
 	for n, row := range l.rows {
-		if isFirst && row.Answers() && row.ID != 0 || len(l.readings[row.ID]) > 0 {
+		if (isFirst && row.Answers() && row.ID != 0) || len(l.readings[row.ID]) > 0 {
 			all.Go(func() { results[n] = new(i.readMetricsOf(ctx, &l.rows[n])) })
 		}
 	}
 	all.Wait()
 	for n, r := range results {
-		if r != nil && (!isFirst || !errors.Is(r.err, remote.ErrNoMetrics) && !errors.Is(r.err, remote.ErrOtherMember)) {
+		if r != nil && (!isFirst || (!errors.Is(r.err, remote.ErrNoMetrics) && !errors.Is(r.err, remote.ErrOtherMember))) {
 			l.readings[l.rows[n].ID] = append(l.readings[l.rows[n].ID], *r)
 		}
 	}
@@ -145,7 +145,7 @@ func (l *listener) setLinks(linksOf func(from *Row) []Link) {
 func (l *listener) isStarting(m *Row) bool {
 	last := l.latest(m.ID)
 	age := last.answered.Add(time.Duration(m.ClockOffset) * time.Second).Sub(last.Started())
-	return last.err != nil || last.Metrics != nil && age < settleTime
+	return last.err != nil || (last.Metrics != nil && age < settleTime)
 }
 
 // reported returns a member's links as etcd reports them. One that drops all packets may stay up for minutes.

@@ -55,13 +55,13 @@ func (i *Inspector) askPeerPort(ctx context.Context, peerURLs []string) (a peerA
 		}
 		if answer.Certificate != nil {
 			a.Certificate = describePeer(answer.Certificate, peerURL)
-			a.Certificate.Doubtful = a.Certificate.Doubtful || d.TLS.RootCAs != nil && errors.As(err, new(x509.UnknownAuthorityError))
+			a.Certificate.Doubtful = a.Certificate.Doubtful || (d.TLS.RootCAs != nil && errors.As(err, new(x509.UnknownAuthorityError)))
 		}
 		a.ClusterID, _ = member.ParseClusterID(answer.Header.Get("X-Etcd-Cluster-Id"))
 		var list []*pb.Member
 		_ = json.Unmarshal(answer.Body, &list)
 		a.HasServed = slices.ContainsFunc(list, func(m *pb.Member) bool { return len(m.GetClientURLs()) > 0 })
-		a.Runs = a.ClusterID != 0 || a.Certificate != nil && answer.Status == 0
+		a.Runs = a.ClusterID != 0 || (a.Certificate != nil && answer.Status == 0)
 		if a.Runs {
 			break
 		}
@@ -72,7 +72,7 @@ func (i *Inspector) askPeerPort(ctx context.Context, peerURLs []string) (a peerA
 // inspect asks a member at its client URLs and, unless it answers there, at its peer port.
 func (i *Inspector) inspect(ctx context.Context, m member.Member, members []member.Member) Row {
 	isElsewhere := func(other member.Member) bool { return !member.OnlyLocal(other.PeerURLs...) }
-	if len(m.PeerURLs) == 0 || m.Endpoint != "" || !isElsewhere(m) && slices.ContainsFunc(members, isElsewhere) { // another member would answer
+	if len(m.PeerURLs) == 0 || m.Endpoint != "" || (!isElsewhere(m) && slices.ContainsFunc(members, isElsewhere)) { // another member would answer
 		return i.askClientURLs(ctx, m, members)
 	}
 	ctx, cancel := context.WithCancel(ctx)

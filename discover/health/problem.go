@@ -107,7 +107,7 @@ const clockTolerance = time.Second
 func clockOffset(header http.Header, asked, answered time.Time) int64 {
 	earliest, err := http.ParseTime(header.Get("Date"))
 	latest := earliest.Add(time.Second) // Date has no fractions
-	if err != nil || earliest.Sub(answered) <= clockTolerance && asked.Sub(latest) <= clockTolerance {
+	if err != nil || (earliest.Sub(answered) <= clockTolerance && asked.Sub(latest) <= clockTolerance) {
 		return 0
 	}
 	return earliest.Unix() - answered.Unix()

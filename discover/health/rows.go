@@ -126,7 +126,7 @@ var plainName = regexp.MustCompile(`^\w[\w.:@-]*$`)
 // easy to type and fits no other member, and otherwise its ID.
 func (rs Rows) Argument(m *Row) string {
 	fitting := rs.Where(func(other *Row) bool { return other.Name == m.Name || other.ID.String() == m.Name })
-	if m.ID == 0 || plainName.MatchString(m.Name) && len(fitting) <= 1 {
+	if m.ID == 0 || (plainName.MatchString(m.Name) && len(fitting) <= 1) {
 		return quote.Shell(m.Name)
 	}
 	return m.ID.String()

@@ -35,8 +35,8 @@ func (r *Row) addUse(endpoints []member.Endpoint) {
 	r.Used, r.Failing = false, nil
 	var why []prose.Text
 	for _, e := range endpoints {
-		r.Used = r.Used || e.Used && e.URL == r.Fallback
-		if e.MemberID != r.ID || r.ID == 0 && e.MemberName != r.Name || e.Shared {
+		r.Used = r.Used || (e.Used && e.URL == r.Fallback)
+		if e.MemberID != r.ID || (r.ID == 0 && e.MemberName != r.Name) || e.Shared {
 			continue
 		}
 		r.Failing, r.Promoting = append(r.Failing, e.Failing...), r.Promoting || e.Changing

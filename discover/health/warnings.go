@@ -72,7 +72,7 @@ func (v *Verdict) hasLocalPeerURL(m *Row) bool {
 	case len(v.Members) == 1:
 		return m.AnsweredAt != "" && !member.OnlyLocal(m.AnsweredAt)
 	}
-	isMissed := m.PeerLink == LinkDown || m.Status == member.Unstarted && !m.Heard
+	isMissed := m.PeerLink == LinkDown || (m.Status == member.Unstarted && !m.Heard)
 	return isMissed && slices.ContainsFunc(v.Members, func(other Row) bool { return !member.OnlyLocal(other.PeerURLs...) })
 }
 

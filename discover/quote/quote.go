@@ -40,7 +40,7 @@ func replaceUnprintable(text string, replace func(char string) string) string {
 	copied := 0
 	for i := 0; i < len(text); {
 		char, size := utf8.DecodeRuneInString(text[i:])
-		if !strconv.IsPrint(char) || char == utf8.RuneError && size == 1 {
+		if !strconv.IsPrint(char) || (char == utf8.RuneError && size == 1) {
 			result.WriteString(text[copied:i] + replace(text[i:i+size]))
 			copied = i + size
 		}
@@ -82,7 +82,7 @@ func Word(word string) string {
 	}
 	var format strings.Builder
 	for i, b := range []byte(word) {
-		if b == '%' || b == '-' && i == 0 || !plainWord.Match([]byte{b}) {
+		if b == '%' || (b == '-' && i == 0) || !plainWord.Match([]byte{b}) {
 			fmt.Fprintf(&format, `\%03o`, b)
 		} else {
 			format.WriteByte(b)

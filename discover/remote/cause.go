@@ -102,7 +102,7 @@ func explainTimeout(ctx context.Context, err, late error) error {
 
 func isTimeout(err error) bool {
 	timeout, ok := errors.AsType[net.Error](err)
-	return ok && timeout.Timeout() || errors.Is(err, context.DeadlineExceeded)
+	return (ok && timeout.Timeout()) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // DNSCause returns the text of a DNS error without our source port. The port is different each

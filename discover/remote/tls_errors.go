@@ -46,7 +46,7 @@ func Alert(err error) (alert tls.AlertError, found bool) {
 func RefusesOurCertificate(err error) bool {
 	alert, _ := Alert(err)
 	const bad, unknown, unobtainable, badStatus, badHash = 42, 46, 111, 113, 114
-	return bad <= alert && alert <= unknown ||
+	return (bad <= alert && alert <= unknown) ||
 		slices.Contains([]tls.AlertError{AlertUnknownCA, AlertCertificateRequired, unobtainable, badStatus, badHash}, alert)
 }
 

@@ -25,7 +25,7 @@ const (
 
 // matches reports whether a block is of this kind. Keys have several types.
 func (k Kind) matches(block *pem.Block) bool {
-	return block.Type == string(k) || k == Key && strings.HasSuffix(block.Type, " "+string(Key))
+	return block.Type == string(k) || (k == Key && strings.HasSuffix(block.Type, " "+string(Key)))
 }
 
 // Blocks are the parts of a TLS file that are of one kind.

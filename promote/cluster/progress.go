@@ -56,7 +56,7 @@ func (p *pace) add(s sample) {
 	if isApplied {
 		best.received.snapshot = 0 // so that the next snapshot counts as progress from its first byte
 	}
-	if len(p.window) == 0 || s.known && !best.known || s.applied > best.applied && s.behind() > readyBehind ||
+	if len(p.window) == 0 || (s.known && !best.known) || (s.applied > best.applied && s.behind() > readyBehind) ||
 		got.snapshot > best.received.snapshot || got.log > best.received.log || isApplied {
 		p.moved = s.at
 	}

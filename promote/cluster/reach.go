@@ -126,7 +126,7 @@ func oldestConnection(listenURLs []string) (inode uint64) {
 		u, _ := url.Parse(raw) // etcd listens there
 		ip := net.ParseIP(u.Hostname())
 		for _, s := range slices.Concat(v4, v6) {
-			isThere := ip.IsUnspecified() || ip.Equal(s.LocalAddr) || ip == nil && s.LocalAddr.IsLoopback()
+			isThere := ip.IsUnspecified() || ip.Equal(s.LocalAddr) || (ip == nil && s.LocalAddr.IsLoopback())
 			if s.St == established && s.Inode != 0 && isThere && u.Port() == strconv.FormatUint(s.LocalPort, 10) {
 				inode = min(cmp.Or(inode, s.Inode), s.Inode)
 			}

@@ -105,7 +105,7 @@ func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err e
 			c.inQuorum[member.MemberID(now.Header.MemberId)] = endpoint
 		}
 		// After an election, the old leader may still think that it is the leader.
-		if best == nil || now.Leader == now.Header.MemberId && now.RaftTerm >= best.RaftTerm {
+		if best == nil || (now.Leader == now.Header.MemberId && now.RaftTerm >= best.RaftTerm) {
 			best, c.leader, c.leaderID = now, endpoint, member.MemberID(now.Leader)
 		}
 	}

@@ -240,7 +240,7 @@ func Environment(environ []string) []string {
 	clean := make([]string, 0, len(environ))
 	for _, entry := range environ {
 		name, _, _ := strings.Cut(entry, "=")
-		if strings.HasPrefix(name, "ETCD_") && name != "ETCD_UNSUPPORTED_ARCH" || name == "NOTIFY_SOCKET" {
+		if (strings.HasPrefix(name, "ETCD_") && name != "ETCD_UNSUPPORTED_ARCH") || name == "NOTIFY_SOCKET" {
 			continue
 		}
 		switch strings.ToUpper(name) {

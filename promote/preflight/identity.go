@@ -48,7 +48,7 @@ func (c *check) readIdentity(ctx context.Context) identity {
 func (id identity) complete(r promote.Request, members health.Rows) promote.Request {
 	// A lost member leaves its name and URLs to its replacement, and one that hasn't started may stand for this machine.
 	others := members.Where(func(m *health.Row) bool {
-		return m.Status == member.Healthy || m.Status != member.Unstarted && m.Name != r.Replace && m.ID.String() != r.Replace
+		return m.Status == member.Healthy || (m.Status != member.Unstarted && m.Name != r.Replace && m.ID.String() != r.Replace)
 	})
 	r.Name = cmp.Or(r.Name, id.name(others))
 	if len(r.PeerURLs) > 0 {

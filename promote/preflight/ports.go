@@ -65,7 +65,7 @@ func isPlain(raw string) bool { return !strings.HasSuffix(promote.Scheme(raw), "
 func (c *check) clientURL(raw string) {
 	for _, m := range c.members {
 		switch isTheirs := slices.ContainsFunc(m.PeerURLs, func(peer string) bool { return promote.Host(peer) == promote.Host(raw) }); {
-		case !slices.Contains(m.ClientURLs, raw) || c.Plan.Old.IsLost() && m.ID == c.Plan.Old.ID:
+		case !slices.Contains(m.ClientURLs, raw) || (c.Plan.Old.IsLost() && m.ID == c.Plan.Old.ID):
 		case isTheirs:
 			c.refuse("use this machine's own address", "member %s (%s) already has the client URL %s", m.Name, m.ID, raw)
 			return

@@ -97,7 +97,7 @@ func (c *Call) Send(e *Endpoint) Attempt {
 	if c.Shape == policy.Watch && !e.Status().IsUsable { // so that it leaves soon, if another member serves
 		e.d.request(e.d.current(), state.CheckNow{Endpoint: e.id})
 	}
-	if c.AwaitsEvent() && !c.IsWrite || c.API == stats.GRPC && c.Shape != policy.Unary { // a stream may have asked nothing yet
+	if (c.AwaitsEvent() && !c.IsWrite) || (c.API == stats.GRPC && c.Shape != policy.Unary) { // a stream may have asked nothing yet
 		return Attempt{}
 	}
 	return e.beginAttempt(&c.Class)

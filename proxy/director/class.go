@@ -41,7 +41,7 @@ var (
 func ClassifyHTTP(call policy.Call, method, target string, isWebSocket, isReadOnly bool) Class {
 	c := ClassifyGRPC(call, isReadOnly, false)
 	path, _, _ := strings.Cut(target, "?")
-	c.IsRead = !isWebSocket && (policy.HTTPRead(method, path) || isReadOnly && call.Inspected()) // a WebSocket may carry any call
+	c.IsRead = !isWebSocket && (policy.HTTPRead(method, path) || (isReadOnly && call.Inspected())) // a WebSocket may carry any call
 	switch {
 	case strings.HasPrefix(path, "/v3"):
 		c.API, c.IsWrite = stats.JSON, c.IsWrite && method == http.MethodPost

@@ -62,7 +62,7 @@ func (e *Endpoint) Status() *state.Status { return e.d.current().status(e) }
 func (e *Endpoint) IsRemoved() bool { return e.Status().State == state.Removed }
 
 func (e *Endpoint) hasMemberOf(other *Endpoint) bool {
-	return e == other || e.MemberID == other.MemberID && e.MemberID != 0
+	return e == other || (e.MemberID == other.MemberID && e.MemberID != 0)
 }
 
 // Name returns the member's name or, if it has none, its ID.

@@ -17,7 +17,7 @@ type move struct {
 // considerMove begins a move if the session's member can serve, but another one suits it better.
 func (s *Session) considerMove(v *view, isIdle bool) {
 	isIdle = isIdle && s.listVersion != v.ListVersion
-	if to := s.move.to.Load(); to != nil && to != s.ep || s.generation == v.Generation && !isIdle {
+	if to := s.move.to.Load(); (to != nil && to != s.ep) || (s.generation == v.Generation && !isIdle) {
 		return
 	}
 	s.generation = v.Generation

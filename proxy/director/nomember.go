@@ -34,7 +34,7 @@ func (c *Call) awaitMember(before *view, f *Failure) *Failure {
 	}
 	h.round, h.noMember, c.check = round{}, f, leaderCheck{}
 	c.wait(left, func(v *view, _ ClientStatus) bool {
-		return v.Generation != before.Generation || v.IsPaused || f.Code == Unavailable && c.options.Owner.Unavailable() == nil
+		return v.Generation != before.Generation || v.IsPaused || (f.Code == Unavailable && c.options.Owner.Unavailable() == nil)
 	})
 	return nil
 }
@@ -42,7 +42,7 @@ func (c *Call) awaitMember(before *view, f *Failure) *Failure {
 // waitsUntilDeadline reports whether the call is one that a direct client would keep until it has a connection, and
 // wouldn't retry after the proxy's error.
 func (c *Call) waitsUntilDeadline() bool {
-	changes := c.IsWrite || !c.IsRead && c.Call != 0 && c.Shape != policy.KeepAlive
+	changes := c.IsWrite || (!c.IsRead && c.Call != 0 && c.Shape != policy.KeepAlive)
 	return changes && !c.DemandsLeader && (c.API == stats.GRPC || c.hasDeadline())
 }
 

@@ -89,7 +89,7 @@ func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mu
 	if c.Call.IsLogin() {
 		return isRetryable && c.reviewLogin(e, o, now)
 	}
-	return mustEnd || isRetryable && s.IsStalled && !c.Session.hasToken()
+	return mustEnd || (isRetryable && s.IsStalled && !c.Session.hasToken())
 }
 
 // OverdueAfter returns how long a read or a write must have waited to be overdue. A few calls that are large, or have

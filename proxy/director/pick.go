@@ -74,7 +74,7 @@ func (c *Call) Admit(e *Endpoint, now time.Time) bool {
 }
 
 func (c *Call) passes(v *view, e *Endpoint, now time.Time) bool {
-	if v.IsPaused || c.wasUsable && !v.status(e).IsUsable {
+	if v.IsPaused || (c.wasUsable && !v.status(e).IsUsable) {
 		return false
 	}
 	if !c.needsLeader() {

@@ -141,7 +141,7 @@ func (h *retries) decide(class Class, r *Result, at circumstances) (verdict Verd
 	isIntact, isRenewal := r.IsReplayable && !r.HasResponded, class.Shape == policy.KeepAlive
 	switch r.End {
 	case NotConnected, Looped, Interrupted:
-		if !isIntact || r.IsSent && !isRenewal && (!class.IsRead || h.isResent) {
+		if !isIntact || (r.IsSent && !isRenewal && (!class.IsRead || h.isResent)) {
 			return Fail, false
 		}
 		h.addFailure(r)
@@ -219,6 +219,6 @@ func (h *retries) addFailure(r *Result) {
 // awaitMember. It doesn't if a member may have received it, unless it is a gRPC keep-alive; if waiting can't cure the
 // errors; or if it is another proxy's probe, which should learn the truth at once.
 func (h *retries) mayStartOver(class Class) bool {
-	isHopeless := errors.Is(h.lastErr, state.ErrLoop) || len(h.tried) > 0 && len(h.onlyGRPC) == len(h.tried)
+	isHopeless := errors.Is(h.lastErr, state.ErrLoop) || (len(h.tried) > 0 && len(h.onlyGRPC) == len(h.tried))
 	return (!h.wasSent || class.isMovable()) && !isHopeless && !class.IsProbe
 }

@@ -73,7 +73,7 @@ func (s *Session) Close() {
 // measures that itself.
 func (s *Session) beginCall(now time.Time, idleFor time.Duration) (isIdle bool) {
 	if !s.isShared {
-		return idleFor > timers.TokenTTL || idleFor > timers.ClientIdle && s.auth.lastUse.Load() == 0
+		return idleFor > timers.TokenTTL || (idleFor > timers.ClientIdle && s.auth.lastUse.Load() == 0)
 	}
 	if s.lastCall.Load() == now.Unix() {
 		return false
@@ -85,7 +85,7 @@ func (s *Session) beginCall(now time.Time, idleFor time.Duration) (isIdle bool) 
 // tryPick returns the endpoint for a new call, or nil if there is none or the call has to wait for a move.
 func (s *Session) tryPick(v *view, kind state.Kind, isIdle bool) *Endpoint {
 	c := s.settled.Load()
-	if c == nil || isIdle || c.generation != v.Generation || v.HasFailed(kind) && !slices.Contains(c.kinds, kind) {
+	if c == nil || isIdle || c.generation != v.Generation || (v.HasFailed(kind) && !slices.Contains(c.kinds, kind)) {
 		c = s.settle(kind, isIdle)
 	}
 	if c == nil || len(v.Substitutes(c.ep.id, kind)) > 0 {
@@ -125,7 +125,7 @@ func (s *Session) update(v *view, kind state.Kind, isIdle bool) *Endpoint {
 		s.kinds, s.generation = append(s.kinds, kind), 0
 	}
 	s.returnHome(v)
-	if s.ep != nil && (s.mayUse(v, s.ep) || v.status(s.ep).State != state.Removed && !v.AnyUsable) {
+	if s.ep != nil && (s.mayUse(v, s.ep) || (v.status(s.ep).State != state.Removed && !v.AnyUsable)) {
 		s.considerMove(v, isIdle)
 		return s.ep
 	}
@@ -137,7 +137,7 @@ func (s *Session) update(v *view, kind state.Kind, isIdle bool) *Endpoint {
 // merely been checked first.
 func (s *Session) mayUse(v *view, e *Endpoint) bool {
 	status := v.status(e)
-	return status.IsUsable || s.auth.isSticky && status.IsRechecking
+	return status.IsUsable || (s.auth.isSticky && status.IsRechecking)
 }
 
 // pickOther returns an endpoint for a call that has failed at those in tried, or nil. The session keeps its own as long

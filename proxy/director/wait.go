@@ -115,7 +115,7 @@ func (c *Call) awaitLeader(e *Endpoint, wasStalled bool) *Failure {
 	})
 	d.countWaiting(hold, -1)
 	h.heldFor += time.Since(began)
-	h.isUnusual = h.isUnusual || hold.Endpoint == 0 && !h.hold.IsLeaderCheck() && h.hold.Cause != "" || h.heldFor >= usual
+	h.isUnusual = h.isUnusual || (hold.Endpoint == 0 && !h.hold.IsLeaderCheck() && h.hold.Cause != "") || h.heldFor >= usual
 	return nil
 }
 
@@ -150,7 +150,7 @@ func (w *waitingWrites) add(hold uint64, delta int) (isFirstOrLast bool) {
 
 // noteHold keeps the first hold that has a cause, in its latest version. Any other cause says more than a leader check.
 func (w *waits) noteHold(hold *state.Hold) {
-	if w.hold.Cause == "" || w.hold.ID == hold.ID || w.hold.IsLeaderCheck() && !hold.IsLeaderCheck() && hold.Cause != "" {
+	if w.hold.Cause == "" || w.hold.ID == hold.ID || (w.hold.IsLeaderCheck() && !hold.IsLeaderCheck() && hold.Cause != "") {
 		w.hold = *hold
 	}
 }

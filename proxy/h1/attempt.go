@@ -166,7 +166,7 @@ func (a *attempt) receive() (open bool, err error) {
 		a.response.open(a.buf.Reader, 0, false)
 	default:
 		a.response.open(a.buf.Reader, h.length, h.chunked)
-		h.last = h.last || h.length < 0 && !h.chunked
+		h.last = h.last || (h.length < 0 && !h.chunked)
 	}
 	if x.r.Instance.Refused(h.joined("Proxy-Status", "")) {
 		_, _ = io.CopyN(io.Discard, &a.response, replayLimit) // so that the connection can be reused

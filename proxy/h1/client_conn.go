@@ -271,7 +271,7 @@ func (cc *clientConn) setMember(m *memberConn) {
 	if m.renews.Load() {
 		m.asked.Store(nil)
 	}
-	m.watches.Store(cc.x.class.Shape == policy.Watch || cc.x.upgrade && cc.x.call.Kind() == policy.KeepAlive)
+	m.watches.Store(cc.x.class.Shape == policy.Watch || (cc.x.upgrade && cc.x.call.Kind() == policy.KeepAlive))
 	if cc.closed.Load() {
 		m.cancel(errClientLeft)
 	}

@@ -23,7 +23,7 @@ func (r *Relay) EndWaits(withLocks bool) (ended int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for x := range r.lasting {
-		if x.isEndless() || withLocks && x.class.Shape == policy.Wait {
+		if x.isEndless() || (withLocks && x.class.Shape == policy.Wait) {
 			x.abort()
 			ended++
 		}
@@ -52,7 +52,7 @@ func (x *exchange) isEndless() bool {
 	case policy.Watch, policy.Observe:
 		return x.class.API == stats.JSON || x.class.IsRead // members ignore wait=true in a v2 write
 	case policy.KeepAlive: // a single renewal may be chunked, too, but its body ends promptly
-		return x.upgrade || x.head.chunked && !x.body.ended.Load() && time.Since(x.began) >= timers.SlowRequest
+		return x.upgrade || (x.head.chunked && !x.body.ended.Load() && time.Since(x.began) >= timers.SlowRequest)
 	}
 	return false
 }

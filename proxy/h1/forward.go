@@ -138,7 +138,7 @@ func (x *exchange) isRenewal() bool {
 		query = string(x.replay) + "&" + query // members prefer the body's values
 	}
 	form, _ := url.ParseQuery(query)
-	return form.Has("ttl") && (form.Get("refresh") == "true" || form.Has("prevValue") && form.Get("prevValue") == form.Get("value"))
+	return form.Has("ttl") && (form.Get("refresh") == "true" || (form.Has("prevValue") && form.Get("prevValue") == form.Get("value")))
 }
 
 // truncate ends a response that the member hasn't completed.

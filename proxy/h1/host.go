@@ -24,7 +24,7 @@ import (
 
 // hostFor returns the Host header for an HTTP request that a client has addressed to host, which may be "".
 func hostFor(e *director.Endpoint, q *quirks, host string) string {
-	if e.TLS || host == "" || needsNoDNS(host) && !q.refusesOwnHost.Load() {
+	if e.TLS || host == "" || (needsNoDNS(host) && !q.refusesOwnHost.Load()) {
 		return e.Authority
 	}
 	return host

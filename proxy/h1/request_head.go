@@ -43,7 +43,7 @@ func (h *requestHead) parse(raw string) *refusal {
 		return &refusal{stats.Malformed, http.StatusMethodNotAllowed, "CONNECT is not supported"}
 	}
 	h.method, h.minor = method, minor
-	if h.target, h.host, ok = originForm(target); !ok || h.target == "*" && method != http.MethodOptions {
+	if h.target, h.host, ok = originForm(target); !ok || (h.target == "*" && method != http.MethodOptions) {
 		return bad("the request's target is invalid")
 	}
 	path, _, _ := strings.Cut(h.target, "?")
@@ -57,7 +57,7 @@ func (h *requestHead) parse(raw string) *refusal {
 		return nil
 	}
 	host := h.joined("Host", "") // several values are joined by commas, which aren't valid
-	if host == "" || host != h.lastHost && !validHost(host) {
+	if host == "" || (host != h.lastHost && !validHost(host)) {
 		return bad("the request must have exactly one Host field, with one name or address")
 	}
 	h.host, h.lastHost = cmp.Or(h.host, host), host

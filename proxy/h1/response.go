@@ -112,11 +112,11 @@ func (h *responseHead) parse(raw string) error {
 	code, _, _ := strings.Cut(text, " ")
 	status, err := strconv.ParseUint(code, 10, 16)
 	old := version == "HTTP/1.0"
-	if version != "HTTP/1.1" && !old || err != nil || len(code) != 3 || status < 100 || h.chunked && old {
+	if (version != "HTTP/1.1" && !old) || err != nil || len(code) != 3 || status < 100 || (h.chunked && old) {
 		return errBadResponse
 	}
 	h.status, h.text = int(status), text
-	h.last = slices.Contains(h.options, "Close") || old && !slices.Contains(h.options, "Keep-Alive")
+	h.last = slices.Contains(h.options, "Close") || (old && !slices.Contains(h.options, "Keep-Alive"))
 	return nil
 }
 

@@ -198,7 +198,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 		return cc.resetStream(id, http2.ErrCodeRefusedStream)
 	}
 	h, timeout, ok := cc.request(fields)
-	if !tooLarge && (!ok || end && h.length > 0) {
+	if !tooLarge && (!ok || (end && h.length > 0)) {
 		return cc.resetStream(id, http2.ErrCodeProtocol)
 	}
 	bridged := !h.grpc() && h.path != TestPath
@@ -291,7 +291,7 @@ func (cc *clientConn) onTrailers(hs *halfStream, fields []hpack.HeaderField, end
 func (cc *clientConn) onData(hs *halfStream, p []byte, end bool) error {
 	s := hs.s
 	if s.toCome >= 0 { // the length must match content-length (RFC 9113 section 8.1.1)
-		if s.toCome -= int64(len(p)); s.toCome < 0 || end && s.toCome > 0 {
+		if s.toCome -= int64(len(p)); s.toCome < 0 || (end && s.toCome > 0) {
 			return http2.StreamError{StreamID: hs.id, Code: http2.ErrCodeProtocol}
 		}
 	}

@@ -121,7 +121,7 @@ func (r *Relay) EndWaits(message string, withLocks bool) {
 			kind := hs.s.call.Kind()
 			// A clientv3 without leases keeps a stream open that never gets a response.
 			staysOpen := kind == policy.KeepAlive && !hs.gotEnd && time.Since(hs.s.began) >= timers.SlowRequest
-			return isResumable(hs) || staysOpen || kind == policy.Observe || withLocks && kind == policy.Wait
+			return isResumable(hs) || staysOpen || kind == policy.Observe || (withLocks && kind == policy.Wait)
 		}, &b)
 		b.flush()
 	}
@@ -131,7 +131,7 @@ func (r *Relay) EndWaits(message string, withLocks bool) {
 // lease keep-alive may be for a single response, so it only counts after that. The caller must hold the connection's mu.
 func isResumable(hs *halfStream) bool {
 	kind := hs.s.call.Kind()
-	return kind == policy.Watch || kind == policy.KeepAlive && hs.began
+	return kind == policy.Watch || (kind == policy.KeepAlive && hs.began)
 }
 
 // anyStream matches all streams.

@@ -137,7 +137,7 @@ func (c *conn) stalled(now time.Time) bool {
 	isFine := !c.finishing && c.queued+len(c.out)+pending <= outLimit
 	if c.queued > outLimit/2 && !c.finishing { // don't count replies to PING as progress
 		gone, minProgress = c.taken, minRead
-		isFine = isFine || c.caughtUp || pending == 0 && c.hasOpenWindow()
+		isFine = isFine || c.caughtUp || (pending == 0 && c.hasOpenWindow())
 	}
 	c.caughtUp = false
 	if isFine || gone < c.moved || gone-c.moved >= minProgress {

@@ -60,7 +60,7 @@ func (f *frame) check() error {
 	case http2.FrameRSTStream:
 		wrongStream, wrongSize = !onStream, size != 4
 	case http2.FrameSettings:
-		wrongStream, wrongSize = onStream, size%6 != 0 || f.flags.Has(http2.FlagSettingsAck) && size > 0
+		wrongStream, wrongSize = onStream, size%6 != 0 || (f.flags.Has(http2.FlagSettingsAck) && size > 0)
 	case http2.FramePing:
 		wrongStream, wrongSize = onStream, size != 8
 	case http2.FrameGoAway:

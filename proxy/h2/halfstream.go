@@ -103,10 +103,10 @@ func (hs *halfStream) write(p []byte, end bool) {
 
 // markReady adds the half-stream to c.ready if it has something that can be sent.
 func (hs *halfStream) markReady() {
-	if hs.listed || hs.detached || hs.q.Len() > 0 && hs.win <= 0 {
+	if hs.listed || hs.detached || (hs.q.Len() > 0 && hs.win <= 0) {
 		return
 	}
-	if hs.q.Len() > 0 || hs.endQueued && !hs.sentEnd || hs.reset {
+	if hs.q.Len() > 0 || (hs.endQueued && !hs.sentEnd) || hs.reset {
 		hs.listed = true
 		hs.c.ready = append(hs.c.ready, hs)
 	}

@@ -91,7 +91,7 @@ func (e *encoder) field(position int, f hpack.HeaderField, timeout string) {
 		e.buf.WriteByte(k.index)
 		return
 	}
-	f.Sensitive = f.Sensitive || slices.Contains(neverIndexed, f.Name) && f != noUser
+	f.Sensitive = f.Sensitive || (slices.Contains(neverIndexed, f.Name) && f != noUser)
 	before := e.buf.Len()
 	_ = e.hpack.WriteField(f)                 // writing to a bytes.Buffer never fails
 	switch wrote := e.buf.Bytes()[before:]; { // RFC 7541 section 6

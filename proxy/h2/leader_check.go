@@ -37,7 +37,7 @@ func (m *memberConn) joinLeaderCheck(s *stream, read state.LeaderRead, b *batch)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := &m.leaderCheck
-	if c.id == 0 && !m.admit() || len(c.writes) >= m.r.MaxStreams {
+	if (c.id == 0 && !m.admit()) || len(c.writes) >= m.r.MaxStreams {
 		return false
 	}
 	if c.id == 0 {

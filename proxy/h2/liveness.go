@@ -79,7 +79,7 @@ func (m *memberConn) overdueAfter() time.Duration {
 // each request costs CPU. The caller must hold mu.
 func (m *memberConn) watchBy(t time.Time) {
 	switch {
-	case m.r.Pings == Pings{} || !m.due.IsZero() && !t.Before(m.due):
+	case m.r.Pings == Pings{} || (!m.due.IsZero() && !t.Before(m.due)):
 	case m.timer == nil:
 		m.due, m.timer = t, time.AfterFunc(time.Until(t), m.watch)
 	default:

@@ -58,7 +58,7 @@ func (hs *halfStream) onAnswered(p []byte) {
 		hs.latency = m.heard.Sub(m.debts.slots[hs.debt-1].Since)
 	}
 	m.removeDebt(hs)
-	owesMore := isLong || r != nil && r.answered.Add(p) < r.asked.Add(nil)
+	owesMore := isLong || (r != nil && r.answered.Add(p) < r.asked.Add(nil))
 	if owesMore && !hs.detached {
 		m.addDebt(hs, m.heard)
 	}

@@ -144,9 +144,9 @@ func (rd *reader) flush() {
 func (rd *reader) noteLate(whole bool) {
 	rest := rd.in.Bytes()
 	switch {
-	case rd.blockID == 0 && (len(rest) == 0 || len(rest) >= frameHead && http2.FrameType(rest[3]) == http2.FrameData):
+	case rd.blockID == 0 && (len(rest) == 0 || (len(rest) >= frameHead && http2.FrameType(rest[3]) == http2.FrameData)):
 		rd.late.Store(0)
-	case rd.late.Load() == 0 || whole && rd.blockID == 0:
+	case rd.late.Load() == 0 || (whole && rd.blockID == 0):
 		rd.late.Store(time.Now().UnixMilli())
 	}
 }

@@ -88,7 +88,7 @@ func (r *Relay) checkPool(p *pool, now time.Time) {
 func (r *Relay) unused(p *pool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !p.ep.IsRemoved() && (p.clientConn == nil || r.clientConns[p.clientConn] && p.clientConn.private == p.ep) {
+	if !p.ep.IsRemoved() && (p.clientConn == nil || (r.clientConns[p.clientConn] && p.clientConn.private == p.ep)) {
 		return false
 	}
 	p.mu.Lock()

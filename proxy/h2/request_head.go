@@ -91,7 +91,7 @@ func parseRequest(fields []hpack.HeaderField, via string) (h *requestHead, ok bo
 			}
 		case "content-length":
 			n, err := strconv.ParseUint(f.Value, 10, 63)
-			if err != nil || h.length >= 0 && h.length != int64(n) {
+			if err != nil || (h.length >= 0 && h.length != int64(n)) {
 				return h, false
 			}
 			h.length = int64(n)
@@ -122,7 +122,7 @@ func parseRequest(fields []hpack.HeaderField, via string) (h *requestHead, ok bo
 	}
 	ok = h.method != "" && h.method != "CONNECT" && validName(strings.ToLower(h.method)) &&
 		h.scheme != "" && plainText(h.authority) && plainText(h.path) &&
-		(strings.HasPrefix(h.path, "/") || h.path == "*" && h.method == "OPTIONS")
+		(strings.HasPrefix(h.path, "/") || (h.path == "*" && h.method == "OPTIONS"))
 	return h, ok
 }
 

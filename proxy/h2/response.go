@@ -48,7 +48,7 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 		s.onLost(hs, false, state.ErrLoop, &m.rd.b)
 		return nil
 	}
-	if isKept || end && m.reportAnswer(hs, fields) {
+	if isKept || (end && m.reportAnswer(hs, fields)) {
 		return nil
 	}
 	if err := m.sendKept(hs); err != nil {

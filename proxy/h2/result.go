@@ -80,7 +80,7 @@ func (s *stream) done(from *halfStream, r *director.Result) (verdict director.Ve
 	}
 	verdict = s.routing.Done(r)
 	if verdict == director.Retry {
-		s.private = s.private || from.c.member.provoked.Load() && !s.answered // a header that was answered is harmless
+		s.private = s.private || (from.c.member.provoked.Load() && !s.answered) // a header that was answered is harmless
 		s.hasMoved, s.answered = s.hasMoved || s.answered, false
 		s.member = nil // from now on, new data from the client is added to the replay buffer
 	}
@@ -167,7 +167,7 @@ func (s *stream) failUnplaced(f *director.Failure, b *batch) {
 func (s *stream) abandon() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	hasAsked := s.end || s.received > 0 && s.routing.Shape != policy.Unary && s.routing.Shape != policy.Stream
+	hasAsked := s.end || (s.received > 0 && s.routing.Shape != policy.Unary && s.routing.Shape != policy.Stream)
 	switch {
 	case !hasAsked || s.answered || s.hasMoved || s.bridge != nil:
 	case s.member == nil:

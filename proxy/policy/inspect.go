@@ -130,7 +130,7 @@ func inspectJSON(message protoreflect.MessageDescriptor, isList bool, decoder *j
 	switch {
 	case depth == 0:
 		return errTooDeep
-	case err != nil || isList != (token == json.Delim('[')) || !isList && token != json.Delim('{'):
+	case err != nil || isList != (token == json.Delim('[')) || (!isList && token != json.Delim('{')):
 		return errNotReadable
 	}
 	seen := map[protoreflect.Descriptor]bool{}
@@ -165,7 +165,7 @@ func inspectKey(message protoreflect.MessageDescriptor, seen map[protoreflect.De
 		return fmt.Errorf("it has an unknown key %.40q in a %s", key, message.Name())
 	}
 	oneof := field.ContainingOneof()
-	if seen[field] || oneof != nil && seen[oneof] {
+	if seen[field] || (oneof != nil && seen[oneof]) {
 		return fmt.Errorf("it repeats the key %.40q, or sets two fields of one oneof", key)
 	}
 	seen[field], seen[oneof] = true, true

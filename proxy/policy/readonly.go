@@ -12,7 +12,7 @@ import (
 // a second member if the first one doesn't answer. path has no query. GET and HEAD are reads in
 // etcd's v2 API, and no write in the JSON gateway accepts them.
 func HTTPRead(method, path string) bool {
-	return slices.Contains(safeMethods, method) || method == "POST" && CallAt(path).ChangesNothing()
+	return slices.Contains(safeMethods, method) || (method == "POST" && CallAt(path).ChangesNothing())
 }
 
 var safeMethods = []string{"GET", "HEAD", "OPTIONS"}

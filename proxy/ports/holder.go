@@ -94,7 +94,7 @@ func HeldByMember(ctx context.Context, wanted netip.AddrPort, peerPorts []uint16
 func holderOf(l tcpListener, all []tcpListener, inodes map[uint32]bool) holder {
 	h := holder{address: l.address, isVague: inodes == nil && l.cgroup == 0}
 	for _, other := range all {
-		isSame := inodes[other.inode] || inodes == nil && other.uid == l.uid && other.cgroup == l.cgroup
+		isSame := inodes[other.inode] || (inodes == nil && other.uid == l.uid && other.cgroup == l.cgroup)
 		if isSame && other.address.Port() != l.address.Port() {
 			h.others = append(h.others, other.address)
 		}
@@ -119,7 +119,7 @@ func (h holder) isMember(ctx context.Context, peerPorts []uint16) bool {
 			continue // don't bother a port that probably has nothing to do with etcd
 		}
 		answer, isListening := ask(ctx, other, "/members")
-		if answer.Header.Get("X-Etcd-Cluster-ID") != "" || isKnown && isListening && answer.Status == 0 {
+		if answer.Header.Get("X-Etcd-Cluster-ID") != "" || (isKnown && isListening && answer.Status == 0) {
 			return true
 		}
 	}

@@ -35,7 +35,7 @@ func (s MemberSocket) Identify(ctx context.Context, conf *tls.Config) (member.Me
 	}
 	errs := []error{errors.New("the member's client port wasn't found")}
 	for _, other := range s.holder.others {
-		if isUsualPeerPort(other.Port()) || s.holder.isVague && !isUsualPeerPort(other.Port()+1) {
+		if isUsualPeerPort(other.Port()) || (s.holder.isVague && !isUsualPeerPort(other.Port()+1)) {
 			continue // don't bother a port that is probably not etcd's client port
 		}
 		m, err := identifyAt(ctx, dialer, other)

@@ -33,7 +33,7 @@ func (d *deadline) set(t time.Time) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.wanted = t
-	if t.IsZero() || !d.armed.IsZero() && t.After(d.armed) {
+	if t.IsZero() || (!d.armed.IsZero() && t.After(d.armed)) {
 		return nil
 	}
 	d.armed = t

@@ -11,7 +11,7 @@ func (c *Conn) silence() (silent time.Duration, owes bool) {
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			silent = time.Duration(min(info.Last_ack_recv, info.Last_data_recv)) * time.Millisecond
 			// Data stays unsent although the window is open if this machine's firewall drops it.
-			owes = info.Unacked > 0 || info.Probes > 0 || info.Notsent_bytes > 0 && info.Snd_wnd > 0
+			owes = info.Unacked > 0 || info.Probes > 0 || (info.Notsent_bytes > 0 && info.Snd_wnd > 0)
 		}
 	})
 	return silent, owes

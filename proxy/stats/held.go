@@ -44,7 +44,7 @@ func (h *HeldWrites) Add(at, since time.Time, waited time.Duration, cause HoldCa
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	gap := since.Sub(h.lastEnd)
-	first = gap > eventGap || gap > otherMemberGap && member != h.last.Member
+	first = gap > eventGap || (gap > otherMemberGap && member != h.last.Member)
 	if first {
 		h.last = HoldEvent{At: at, Cause: cause, Member: member}
 	}

@@ -108,7 +108,7 @@ func errorOutcome(call policy.Call, code codes.Code, message string) Outcome {
 		}
 	case cannotServe.MatchString(message):
 		return Failed
-	case code == codes.Unavailable && (isUnary || strings.HasPrefix(message, "etcdserver: ") && message != stopped):
+	case code == codes.Unavailable && (isUnary || (strings.HasPrefix(message, "etcdserver: ") && message != stopped)):
 		return Failed
 	}
 	return Normal

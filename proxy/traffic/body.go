@@ -20,7 +20,7 @@ type Body struct {
 
 // BeginBody returns nil if nobody listens, or if the call has no keys. Otherwise, the caller must call End.
 func (t *Tap) BeginBody(call policy.Call) *Body {
-	if !t.Listening() || shapes[call] == nil && call != alarmCall {
+	if !t.Listening() || (shapes[call] == nil && call != alarmCall) {
 		return nil
 	}
 	return &Body{tap: t}

@@ -25,7 +25,7 @@ func (k *Keys) ReadGRPC(call policy.Call, body []byte) {
 	case s != nil:
 		length, rest := messageLength(body), body[messagePrefix:]
 		whole := k.readWire(s, always, rest[:min(length, int64(len(rest)))], deepest) && length <= int64(len(rest))
-		k.complete = whole || s.hasOneKey() && len(k.list) > 0
+		k.complete = whole || (s.hasOneKey() && len(k.list) > 0)
 		k.copyKeys()
 	}
 }
@@ -81,7 +81,7 @@ func nextField(wire []byte) (number protowire.Number, value, rest []byte, whole 
 // DeleteRange has found no key.
 func GRPCElse(call policy.Call, data []byte) bool {
 	const header, succeeded = 1, 2 // the second field, "deleted" for DeleteRange, is left out if it is false or 0
-	if call != txnCall && call != deleteCall || len(data) < messagePrefix || data[0] != 0 {
+	if (call != txnCall && call != deleteCall) || len(data) < messagePrefix || data[0] != 0 {
 		return false
 	}
 	first, _, rest, whole := nextField(data[messagePrefix:])

@@ -34,7 +34,7 @@ func (k *Keys) ReadHTTP(call policy.Call, method, target string, body []byte) {
 func (k *Keys) readJSONBody(call policy.Call, body []byte) {
 	if s := shapes[call]; s != nil {
 		decoder := json.NewDecoder(bytes.NewReader(body[:min(len(body), bodyStart)]))
-		k.complete = k.readJSON(s, always, decoder, deepest) || s.hasOneKey() && len(k.list) > 0
+		k.complete = k.readJSON(s, always, decoder, deepest) || (s.hasOneKey() && len(k.list) > 0)
 	}
 }
 

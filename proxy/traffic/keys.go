@@ -35,7 +35,7 @@ const noEnd = "\x00"
 // overlaps reports whether the key has a prefix, or the range can contain a key that has it.
 func (k *key) overlaps(prefix []byte) bool {
 	return bytes.HasPrefix(k.start, prefix) ||
-		bytes.Compare(k.start, prefix) < 0 && (string(k.end) == noEnd || bytes.Compare(k.end, prefix) > 0)
+		(bytes.Compare(k.start, prefix) < 0 && (string(k.end) == noEnd || bytes.Compare(k.end, prefix) > 0))
 }
 
 // PrefixEnd returns the end of the range of all keys with a prefix.

@@ -146,7 +146,7 @@ func (w *WebSocket) readHeader(c byte) {
 	case 127:
 		size += 8
 	}
-	if len(w.header) < size || w.header[1]&masked != 0 && len(w.header) < size+maskSize {
+	if len(w.header) < size || (w.header[1]&masked != 0 && len(w.header) < size+maskSize) {
 		return
 	}
 	if size > 2 {

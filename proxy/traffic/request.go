@@ -39,7 +39,7 @@ func (r *Request) record() Record {
 	now := time.Now()
 	record := Record{
 		Kind: Ended, Peer: *r.Conn.Peer(), Certificate: r.Conn.CertName, Time: now.UnixMicro(), Duration: now.Sub(r.Began),
-		API: r.API.String(), Call: r.name(), Write: r.isWrite(), Lasting: r.Stream != nil || r.Call.Kind() != policy.Unary && r.Call.Kind() != policy.KeepAlive,
+		API: r.API.String(), Call: r.name(), Write: r.isWrite(), Lasting: r.Stream != nil || (r.Call.Kind() != policy.Unary && r.Call.Kind() != policy.KeepAlive),
 		Result: r.Code.String(), Member: r.Member, RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes,
 	}
 	givenUp := r.Code == codes.Canceled || r.Code == codes.DeadlineExceeded // which is how a client ends a watch
@@ -97,7 +97,7 @@ type Filter struct {
 // apply reports whether the filter selects a request, and sets the record's key. A request whose keys are
 // unknown is selected by any prefix, and marked as Unread.
 func (f *Filter) apply(r *Request, record *Record) bool {
-	if f.Writes && !record.Write || f.Failed && !record.Failed || f.Slower > 0 && (record.Lasting || record.Duration < f.Slower) {
+	if (f.Writes && !record.Write) || (f.Failed && !record.Failed) || (f.Slower > 0 && (record.Lasting || record.Duration < f.Slower)) {
 		return false
 	}
 	record.Key, record.End, record.Change, record.Count, record.Unread = nil, nil, 0, 0, false
@@ -135,7 +135,7 @@ func (f *Filter) choose(r *Request) (best *key) {
 // changeOf returns what the request is known to have done to one of its keys.
 func (r *Request) changeOf(k *key) Change {
 	switch {
-	case r.Code != codes.OK || r.Status >= http.StatusBadRequest || r.Else && r.Call == deleteCall:
+	case r.Code != codes.OK || r.Status >= http.StatusBadRequest || (r.Else && r.Call == deleteCall):
 		return 0
 	case r.Else:
 		return k.otherwise

@@ -209,5 +209,5 @@ func (s *Stream) describe(keys *Keys, r *Record) {
 func (s *Stream) copyKey(to *Keys) {
 	to.Reset()
 	to.add(s.key)
-	to.complete = s.key.start != nil || s.call.Kind() == policy.Watch && s.watches == 0
+	to.complete = s.key.start != nil || (s.call.Kind() == policy.Watch && s.watches == 0)
 }

@@ -119,7 +119,7 @@ func (p *planner) ifLost(cause health.Code, members health.Rows) (steps []Step) 
 			continue
 		}
 		steps = append(steps, Step{Action: action, Cause: cause, Members: health.Rows{m}})
-		if cause == health.Stopped || m.OtherClusterID != 0 && cause != health.Unstarted {
+		if cause == health.Stopped || (m.OtherClusterID != 0 && cause != health.Unstarted) {
 			onLiveMachines = append(onLiveMachines, m)
 		}
 	}
@@ -157,7 +157,7 @@ func (p *planner) otherHalf() { p.solve(health.OtherHalf, health.StopMember) }
 // isLockedOut reports whether a peer certificate is enough to keep a member from the leader.
 func (p *planner) isLockedOut(m *health.Row) bool {
 	leader := p.Members.Leader()
-	return p.Refused().Has(m) || leader != nil && p.Refused().Has(leader)
+	return p.Refused().Has(m) || (leader != nil && p.Refused().Has(leader))
 }
 
 // cutOff returns the members that hear the leader, although it can't reach them. One whose peer port was closed while

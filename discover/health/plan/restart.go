@@ -62,7 +62,7 @@ func judgeRestarts(v *health.Verdict, repairs, warnings []Step) {
 			if r != nil && isTaken {
 				r.Consent = Deferred
 			}
-			steps[n].Restart, isTaken = r, isTaken || r != nil && r.Consent <= AtRisk
+			steps[n].Restart, isTaken = r, isTaken || (r != nil && r.Consent <= AtRisk)
 		}
 	}
 }

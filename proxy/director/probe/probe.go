@@ -100,7 +100,7 @@ func (t *Target) reach(ctx context.Context, p state.Probe, r *state.Result) (c *
 	if c = t.link(p.Link); c != nil {
 		r.Member, err = c.pingLink(ctx, p)
 	}
-	isNew = c == nil || err != nil && ctx.Err() == nil
+	isNew = c == nil || (err != nil && ctx.Err() == nil)
 	if isNew {
 		c, r.Member, err = t.open(ctx, t.Address)
 	}

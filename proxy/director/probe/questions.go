@@ -65,7 +65,7 @@ func (c *conn) ping(ctx context.Context) (state.Pong, member.MemberID, error) {
 	if t.Options.IsRemoved != nil && t.Options.IsRemoved(id) { // at a name that it doesn't advertise, or behind a load balancer
 		return pong, 0, fmt.Errorf("the removed member %s answers", id)
 	}
-	pong.RefusesNoUser = hidesUser && (answer == nil || isForbidden(answer) && c.hasNoAuth(ctx))
+	pong.RefusesNoUser = hidesUser && (answer == nil || (isForbidden(answer) && c.hasNoAuth(ctx)))
 	if ctx.Err() == nil { // otherwise, hasNoAuth may have failed
 		t.Events.Report(pong)
 	}

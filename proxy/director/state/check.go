@@ -187,7 +187,7 @@ func (m *Machine) startComparison(e *endpoint) {
 	e.check.comparison = c
 	for i, other := range m.endpoints {
 		hasLink := other.link != nil
-		if other == e || !hasLink && (e.state != Serving || other.state == Looping) {
+		if other == e || (!hasLink && (e.state != Serving || other.state == Looping)) {
 			continue
 		}
 		m.start(&c.reads[i], other, Probe{Question: Read, IsComparison: true, Timeout: m.checkTimeout(other)}, func(r Result) {
@@ -284,7 +284,7 @@ func (m *Machine) setHealth(e *endpoint, t trigger, reason error) {
 	}
 	if e.state == Serving && bestBefore < fullyWorks {
 		for _, other := range m.endpoints { // they may have a leader again, too
-			if other.state.rank() == mayAnswer || bestBefore == unusable && isNoResponse(other.reason) {
+			if other.state.rank() == mayAnswer || (bestBefore == unusable && isNoResponse(other.reason)) {
 				other.recheck()
 			}
 		}

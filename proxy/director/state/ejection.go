@@ -280,7 +280,7 @@ func sameEjections(a, b []failure) bool {
 
 // AwaitsSuccess reports whether CallServed would change anything.
 func (s *Snapshot) AwaitsSuccess(id ID, kind Kind) bool {
-	return s.hasFailure(kind, func(f *failure) bool { return f.endpoint == id || f.isEjected && !f.isConfirmed })
+	return s.hasFailure(kind, func(f *failure) bool { return f.endpoint == id || (f.isEjected && !f.isConfirmed) })
 }
 
 func (s *Snapshot) hasFailure(kind Kind, matches func(*failure) bool) bool {

@@ -102,7 +102,7 @@ func (r *rtt) estimate() time.Duration {
 // isUncertain reports whether the member may be far, but too few pings have shown that.
 func (r *rtt) isUncertain() bool {
 	n := len(r.samples)
-	return n == 1 && r.estimate() > timers.NearRTT || n > 1 && isMuchLonger(r.samples[n-1], r.estimate())
+	return (n == 1 && r.estimate() > timers.NearRTT) || (n > 1 && isMuchLonger(r.samples[n-1], r.estimate()))
 }
 
 // isMuchLonger compares two round-trip times. An unknown one is neither longer nor shorter.

@@ -87,7 +87,7 @@ func (m *Machine) isFallbackUndecided() bool {
 func (m *Machine) neededFallbacks() []member.Member {
 	return Filter(m.fallback.members, func(v member.Member) bool {
 		return !slices.ContainsFunc(m.endpoints, func(e *endpoint) bool {
-			return e.isAdvertised() && (e.state.hasAnswered() && m.isUsable(e) || e.url == v.ClientURLs[0])
+			return e.isAdvertised() && ((e.state.hasAnswered() && m.isUsable(e)) || e.url == v.ClientURLs[0])
 		})
 	})
 }

@@ -168,5 +168,5 @@ func (s *Snapshot) UnknownNames() []string {
 
 func hasName(m member.Member, name string) bool {
 	var id member.MemberID
-	return name == m.Name || id.UnmarshalText([]byte(name)) == nil && id == m.ID && id != 0
+	return name == m.Name || (id.UnmarshalText([]byte(name)) == nil && id == m.ID && id != 0)
 }

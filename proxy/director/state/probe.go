@@ -120,7 +120,7 @@ func (e *DialError) Unwrap() error { return e.Err }
 // can cause any of these errors.
 func isNoResponse(err error) bool {
 	failed, ok := errors.AsType[*DialError](err)
-	return ok && failed.Step == "dial" || errors.Is(err, ErrTimeout) || errors.Is(err, remote.ErrClosed)
+	return (ok && failed.Step == "dial") || errors.Is(err, ErrTimeout) || errors.Is(err, remote.ErrClosed)
 }
 
 // MayRecover reports whether a connection's error may end without an operator, because the member only doesn't respond.

@@ -260,7 +260,7 @@ func (m *Machine) advanceLag(e *endpoint) {
 	if l.losses == 0 {
 		return
 	}
-	if !l.isConfirmed && e.state != Serving || m.dueOrWake(cmp.Or(l.slowUntil, l.last.at.Add(timers.MinEjection))) {
+	if (!l.isConfirmed && e.state != Serving) || m.dueOrWake(cmp.Or(l.slowUntil, l.last.at.Add(timers.MinEjection))) {
 		if l.isConfirmed && e.state == Serving {
 			m.info("member is no longer avoided as slow", "endpoint", e.String())
 		}

@@ -98,7 +98,7 @@ func (m *Machine) suspectStop(e *endpoint) {
 		m.stops = append(m.stops, s)
 	}
 	m.start(&s.hold.probe, e, Probe{Question: Ping, NewConn: true, Timeout: e.scale(timers.PromptOnNewConn)}, func(r Result) {
-		if errors.Is(r.Err, ErrTimeout) || r.Err == nil && r.Member != 0 {
+		if errors.Is(r.Err, ErrTimeout) || (r.Err == nil && r.Member != 0) {
 			m.dismissStop(s)
 			return
 		}
@@ -148,7 +148,7 @@ func (m *Machine) advanceStops() {
 func (m *Machine) mayRelease(s *stop) bool {
 	after := func(d timers.Scaled) bool { return m.dueOrWake(s.phaseBegan.Add(s.endpoint.scale(d))) }
 	isQuiet := m.dueOrWake(s.began.Add(timers.SendLag)) && m.total().OpenWrites == 0
-	return after(timers.OpenWritesWait) || isQuiet && (s.hasAsked || !m.expectsCalls() || after(timers.FirstWriteWait))
+	return after(timers.OpenWritesWait) || (isQuiet && (s.hasAsked || !m.expectsCalls() || after(timers.FirstWriteWait)))
 }
 
 func (m *Machine) release(s *stop) {
