@@ -18,7 +18,7 @@ func TestVariablesChooseTheCluster(t *testing.T) {
 	s.write("c.yaml", "initial-cluster: m1=http://$PEER")
 	s.await([]typed{
 		{line: "ETCDCTL_ENDPOINTS=$CLIENT etcdops proxy members --check", stderr: []string{`^Cluster [0-9a-f]+, through ETCDCTL_ENDPOINTS\.$`, `!^note`}},
-		{line: "ETCDCTL_ENDPOINTS=$CLIENT etcdops proxy discover", stderr: []string{`^That is ETCDCTL_ENDPOINTS\.$`}},
+		{line: "ETCDCTL_ENDPOINTS=$CLIENT etcdops proxy discover", stderr: []string{`^The search used ETCDCTL_ENDPOINTS\.$`}},
 		{
 			line:   "ETCDCTL_ENDPOINTS=$DOWN etcdops proxy members --initial-cluster m1=http://$PEER --check",
 			stderr: []string{`^Cluster [0-9a-f]+, through --initial-cluster\.$`, `^note: ETCDCTL_ENDPOINTS ignored: other settings name the cluster$`},

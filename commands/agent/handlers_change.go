@@ -110,7 +110,7 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 	needsUser := cluster.IsAuth(err)
 	switch {
 	case errors.Is(err, promote.ErrRunning), errors.As(err, &other) && other.Phase.IsChanging():
-		f.Code, f.Hint = console.ExitLocked, prose.F("see its progress with: `%s`", change.Command)
+		f.Code, f.Hint = console.ExitLocked, prose.F("if that change is still running, add --wait 5m; see its progress with: `%s`", change.Command)
 	case other != nil && other.Phase == promote.PhaseProxy:
 		f.Message, f.Hint = "this machine is a proxy, not a member", "make it a member with: `etcdops proxy promote NAME`"
 	case errors.As(err, new(*promote.NoFlagError)):
@@ -122,7 +122,7 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 	case errors.As(err, &replaced):
 		f.Hint = prose.F("if you want to keep that member, stop this proxy and delete %s", replaced.Journal)
 	case errors.As(err, &undone) && undone.Refused:
-		f.Message, f.Hint = "refused, nothing was changed: "+f.Message, "if another member is joining, wait for it; otherwise fix the cause; then run this command again"
+		f.Message, f.Hint = "refused, nothing was changed: "+f.Message, "if another member is joining or leaving, add --wait 5m; otherwise, fix the cause, and run this command again"
 		if needsUser {
 			f.Hint = cluster.UserHint
 		}

@@ -48,7 +48,7 @@ var habits = []habit{
 	{typed: "follow f watch", commands: "requests", hint: "leave it out, because the command runs until Ctrl-C"},
 	{typed: "follow f", needs: "watch", hint: "use --watch"},
 	{typed: "cluster", commands: "members", hint: "leave it out, because all members are asked"},
-	{typed: "cluster", commands: "defrag", hint: "leave it out, because it works on all members"},
+	{typed: "cluster", commands: "defrag", hint: "leave it out, because defrag always works on all members"},
 	{typed: "move-leader", commands: "defrag", hint: "leave it out, because the leader always hands over first"},
 	{typed: "continue", commands: "defrag", hint: "leave it out, because each run skips the members that are done"},
 	{typed: "force", commands: "defrag", hint: "--yes skips the question, and --allow-downtime also blocks a member that the quorum needs"},

@@ -30,7 +30,7 @@ func (r *run) showPlan() {
 	if len(r.pending()) == 0 {
 		return
 	}
-	r.sayf("\nA member serves nobody meanwhile, and needs disk space for a copy of its data.")
+	r.sayf("\nWhile a member is defragmented, it serves no clients, and needs disk space for a copy of its data.")
 	if old := r.pending().Where(plan.CrashesWithoutSpace); len(old) > 0 {
 		r.sayf("%s", r.env.Err.Warn.Sprintf("With less than about %s free, etcd %s crashes.", old.CopySize(), old[0].Version))
 	}
@@ -47,7 +47,7 @@ func (r *run) showPlan() {
 
 func (r *run) describeSteps() string {
 	if r.isIdle() {
-		return "Nothing to do: no voter that serves has much free space in its file."
+		return "Nothing to do: no available voter has much space to reclaim."
 	}
 	var steps []string
 	if r.Compact {
@@ -70,12 +70,12 @@ func (r *run) describeRisk(risk Risk) string {
 	case RiskHistory:
 		return "The history is lost, and watches that are behind must read their keys again."
 	case RiskHandOver:
-		return r.pending().Leader().Name + " first hands over the leadership, which can fail the writes of that moment."
+		return r.pending().Leader().Name + " first hands over the leadership, so a few writes may fail at that moment."
 	case RiskNoLock:
 		if unseen := plan.Unseen(r.cluster.Verdict); len(unseen) > 0 {
 			return "Another run may have left " + unseen.Names("or") + " blocked. Make sure on their machines that they serve, and that no other run starts."
 		}
-		return "A full database can't store a lock, so a second run could block a second member. Make sure that no other one starts."
+		return "A full database can't store a lock, so a second run could block a second member. Make sure that no other run starts."
 	case RiskDowntime:
 	}
 	needed := &r.pending().Where(func(m *health.Row) bool { return plan.Downtime(r.cluster.Verdict, m) != "" })[0]

@@ -140,7 +140,7 @@ func (c *cluster) Discover(ctx context.Context) (*Discovery, error) {
 	if c.file != nil {
 		d.Origin = "The settings are from " + c.file.Path + "."
 	} else if source := d.Resolution.UsedSource(); source != "" && c.describe(source) != cmdline.Dashed(source) { // the verdict names the flag
-		d.Origin = "That is " + c.describe(source) + "."
+		d.Origin = "The search used " + c.describe(source) + "."
 	}
 	return d, nil
 }

@@ -39,7 +39,7 @@ func (cmd *command) showPlan(plan *recovery.Plan) {
 		cmd.Sayf("%s", line)
 	}
 	cmd.Sayf("\nWrites that %s lacks are lost, and all watchers and caches must restart.", plan.Name())
-	cmd.Sayf("A network failure looks the same from here, so make sure that the others stay off: they could go on as a second cluster with the same ID.\n")
+	cmd.Sayf("Make sure that the other members are off, and stay off. If only the network has failed, they could go on as a second cluster with the same ID.\n")
 }
 
 // describe names members with their addresses: "m2 (10.0.0.2) and m3 (10.0.0.3, a learner)".

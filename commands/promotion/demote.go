@@ -43,7 +43,7 @@ func (cmd *command) demote(ctx context.Context, state *control.State) (err error
 	case state.Running && cmd.waitsFor(state.Plan.Name+" is still being promoted"):
 		return errBusy
 	default:
-		return refusal("continue or undo that with: `etcdops proxy promote`", "%s is still being promoted", state.Plan.Name)
+		return refusal("if the promotion is still running, add --wait 5m; otherwise, continue or undo it with: `etcdops proxy promote`", "%s is still being promoted", state.Plan.Name)
 	}
 	switch {
 	case state == nil:

@@ -38,7 +38,7 @@ func (cmd *command) showPromotionPlan(preview *preflight.Preview) {
 		machine = append(machine, row("peer URL", strings.Join(plan.PeerURLs, ",")))
 	}
 	if !plan.AddOnly {
-		machine = append(machine, clientURLRow(preview), etcdRow(plan.Binary))
+		machine = append(machine, clientURLRow(preview, plan.MoreClientURLs), etcdRow(plan.Binary))
 		if preview.Unit == "" {
 			rows = append(rows, row("after boot", "no systemd service: make sure that something starts this proxy"))
 		} else if !cmd.isBrief() {
@@ -59,9 +59,9 @@ func (cmd *command) settingsRows(preview *preflight.Preview) (rows []console.Def
 	switch {
 	case len(preview.MustBeEqual) == 0:
 	case cmd.isBrief():
-		rows = append(rows, row("check", "limits and timeouts must equal the others'; --dry-run lists them"))
+		rows = append(rows, row("check", "all members need equal limits and timeouts; --dry-run lists them"))
 	default:
-		rows = append(rows, row("check", "these must be equal on all members, but can't be read there: "+strings.Join(preview.MustBeEqual, " ")))
+		rows = append(rows, row("check", "these must be equal on all members, so compare them by hand: "+strings.Join(preview.MustBeEqual, " ")))
 	}
 	return append(rows, noteRows(preview)...)
 }
@@ -92,7 +92,7 @@ func (cmd *command) showDemotionPlan(preview *preflight.Preview) {
 	if path := cmd.demotion(preview).KeptData; path != "" {
 		data = "kept in " + path
 	}
-	rows := []console.Definition{clientURLRow(preview), row("quorum", quorum(now-1)), row("data", data)}
+	rows := []console.Definition{clientURLRow(preview, nil), row("quorum", quorum(now-1)), row("data", data)}
 	if len(preview.Closed) > 0 {
 		rows = append(rows, row("closes", strings.Join(preview.Closed, ",")+", because the proxy doesn't listen there"))
 	}
@@ -110,11 +110,15 @@ func (cmd *command) showRows(rows []console.Definition) {
 	cmd.sayf("")
 }
 
-func clientURLRow(preview *preflight.Preview) console.Definition {
+// clientURLRow says what the change means for clients. added are the URLs at which nothing listens yet.
+func clientURLRow(preview *preflight.Preview, added []string) console.Definition {
 	urls := strings.Split(variableMap(preview.Variables)["ETCD_LISTEN_CLIENT_URLS"], ",")
 	urls = slices.DeleteFunc(urls, func(u string) bool { return slices.Contains(preview.Closed, u) })
 	if !preview.Plan.Binary.SharesPorts() {
 		return row("downtime", "local clients have no endpoint until "+preview.Plan.Name+" has caught up, so requests and watches fail: etcd 3.4 can't share a port")
+	}
+	if len(added) > 0 {
+		return row("client URL", "adds "+strings.Join(added, ",")+"; the proxy's URL stays open")
 	}
 	return row("client URL", strings.Join(urls, ",")+"  stays open")
 }

@@ -108,7 +108,8 @@ func TestScreensOfPromote(t *testing.T) {
 		},
 		DataDir: "/var/lib/etcdops", ClusterID: 0x6f0216a79109344e, Binary: etcd.Binary{Version: "3.7.3", Path: "/usr/bin/etcd"},
 	}
-	promoter := &promote.Promoter{ClientURLs: []string{"http://localhost:2379", "http://10.0.0.4:2379"}}
+	promoter := &promote.Promoter{ClientURLs: []string{"http://localhost:2379"}}
+	plan.MoreClientURLs = plan.AdvertiseClientURLs
 	var screens strings.Builder
 	for _, test := range []struct {
 		name, first  string // of the screen, and of the first member
@@ -127,7 +128,7 @@ func TestScreensOfPromote(t *testing.T) {
 		d := &command{env: env, opts: &Options{EnvFormat: promote.FormatShell, HasEnvFormat: test.hasEnvFormat}, through: "the proxy at localhost:2379 (etcdops.service)"}
 		d.showPromotionPlan(&preflight.Preview{Plan: plan, Members: 3, Unit: "etcdops.service", Variables: variables, MustBeEqual: []string{"--max-txn-ops=128"}})
 		state := &control.State{State: promote.State{Phase: promote.PhaseMember, Plan: plan, Variables: variables, Took: 3700 * time.Millisecond, AddedAt: 1, Lines: []string{
-			"added m4 as a learner (ae687868b10d0eb3)", "started etcd 3.7.3, process 260", "the other members can reach it",
+			"added m4 as a learner (ae687868b10d0eb3)", "started etcd 3.7.3, process 260", "the other members can reach the new member",
 			"m4 has all the data and is now a voter",
 			"clients now connect to etcd instead of the proxy", "stopped the proxy", "deleted /var/lib/etcdops/proxy",
 		}}}

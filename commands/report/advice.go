@@ -135,9 +135,9 @@ func confirmed(step console.Step) console.Step {
 
 func (a *adviser) split(s plan.Step) words {
 	if s.Action == health.AcceptCluster {
-		return say("If this proxy's half was stopped on purpose (see `etcdops help split`), follow the one that is left:", a.forProxy("accept-cluster", a.report.ClusterID.String()))
+		return say("If this proxy's half was stopped on purpose (see `etcdops help split`), make the proxy follow the other half:", a.forProxy("accept-cluster", a.report.ClusterID.String()))
 	}
-	return say("Don't connect or restart the halves: members would be removed, and their writes lost. Choose the half whose data stays: see `etcdops help split`")
+	return say("Don't connect or restart the halves: members would be removed, and their writes lost. First choose the half whose data you keep: see `etcdops help split`")
 }
 
 // ifLost returns what to do instead of a step.
@@ -151,38 +151,37 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 	}
 	if instead.Action == health.Rejoin {
 		return []console.Step{newStep(instead.Action, instead.Members,
-			"If only the data is gone or damaged, etcd can join again with member remove and member add: see `etcdops help lost-data`")}
+			"If only the data is gone or damaged, don't start etcd yet. It must join again with member remove and member add: see `etcdops help lost-data`")}
 	}
-	m, condition := instead.Members[0], "If it is lost"
+	m := instead.Members[0]
+	condition, whom := "If "+m.Name+" is lost", "it"
 	switch {
 	case instead.Cause == health.NotVoting:
-		condition = "If it still doesn't vote"
+		condition = "If " + m.Name + " still doesn't vote"
 	case m.Status == member.Unstarted && m.OtherClusterID != 0:
-		condition = "If that URL is wrong"
+		condition, whom = "If that URL is wrong", "the new member"
 	case a.platform.ManagesMembers() && instead.Cause == health.Stopped && len(step.Members) == 1:
-		condition = "If it or its data is lost"
+		condition = "If " + m.Name + " or its data is lost"
 	case m.IsOnlyAdded() && len(step.Members) == 1:
-		condition = "If that URL is wrong, or nobody is adding it"
+		condition, whom = "If that URL is wrong, or nobody is adding a member", "the entry"
 	case m.IsOnlyAdded():
-		condition = "If " + strings.Join(m.PeerURLs, ",") + " is wrong"
+		condition, whom = "If "+strings.Join(m.PeerURLs, ",")+" is wrong", "that member"
 	case a.verdict.With(health.SameName).Has(&m):
 		condition = "If " + machine(m) + " is lost"
-	case len(step.Members) > 1:
-		condition = "If " + m.Name + " is lost"
 	}
 	if instead.Action == health.Remove {
 		var retry prose.Text
 		if plan.MayCountAsConnected(&m) && !m.Answers() {
 			retry = ` (if etcd says "unhealthy cluster", try again later)`
 		}
-		text := prose.F("%s, remove it%s:", condition, retry)
+		text := prose.F("%s, remove %s%s:", condition, whom, retry)
 		if a.platform.ManagesMembers() && m.Status != member.Unstarted {
 			text = prose.F("%s, remove it%s, and then add a node %s:", condition, retry, a.platform.Join)
 		}
 		return []console.Step{newStep(instead.Action, instead.Members, text, a.removeLost(&m))}
 	}
 	return []console.Step{newStep(instead.Action, instead.Members,
-		prose.F("%s, promote a proxy in its place, with --replace %s.", condition, a.all.Argument(&m)))}
+		prose.F("%s, promote a proxy in its place, with --replace %s: see `etcdops help replace`", condition, a.all.Argument(&m)))}
 }
 
 // machines names members with their addresses: "m2 (10.0.0.2) and m3 (10.0.0.3)".

@@ -19,17 +19,17 @@ func (a *adviser) wrongData(s plan.Step) words {
 	}
 	switch {
 	case s.Action == health.Wait:
-		return say(prose.F("Don't stop %s before this agrees, or writes fail. Then see `etcdops help data-differs`", s.Members.Names("or")),
+		return say(prose.F("Don't stop %s before the command below agrees, or writes fail. Then see `etcdops help data-differs`", s.Members.Names("or")),
 			a.members("--may-stop", s.Members[0].ID.String(), "--wait", "30m"))
 	case s.Action == health.StopMember:
-		return say(prose.F("Stop etcd on %s, and keep a copy of its data.%s Then remove it, so that nobody starts it again (for a successor, see `etcdops help data-differs`):",
+		return say(prose.F("Stop etcd on %s, and keep a copy of its data.%s Then remove the member, so that nobody starts it again (for a successor, see `etcdops help data-differs`):",
 			machines(s.Members), how("stop it", a.platform.Stop)), removals...)
 	case s.Action == health.Disarm:
-		return say(prose.F("The alarm names %s, which is down. It must not return with its data. Make sure of that, and disarm the alarm (see `etcdops help data-differs`):", names),
+		return say(prose.F("The alarm names %s, which is down. Make sure that this member can't return with its data, and then disarm the alarm (see `etcdops help data-differs`):", names),
 			append(removals, a.ctl.Command(voters[:1], []string{"alarm", "disarm"}))...)
 	case s.Cause == health.Corrupt:
 		oldest := slices.MinFunc(voters, func(a, b health.Row) int { return cmp.Compare(a.Revision, b.Revision) }) // otherwise, each hashes up to its own
-		return say(prose.F("The alarm names %s, but etcd may name the wrong one, so compare the hashes. If they agree with it, stop etcd on %s, keep a copy of its data, and replace the member: see `etcdops help data-differs`",
+		return say(prose.F("The alarm names %s, but etcd may name the wrong member, so compare the hashes with the command below. If only the hash of %s differs, stop etcd there, keep a copy of its data, and replace the member: see `etcdops help data-differs`",
 			names, machines(s.Members)), a.ctl.Command(voters, []string{"endpoint", "hashkv", "--rev", strconv.FormatInt(oldest.Revision, 10)}))
 	case len(s.Members) > 0:
 		return say(prose.F("The revision of %s is the highest, so the others may have lost their data. Compare the keys before you stop or remove any member: see `etcdops help data-differs`", names))

@@ -29,13 +29,13 @@ func (a *adviser) full(s plan.Step) words {
 		w = say(prose.F("To make room before all voters are back, first check that %s %s of free disk space. Otherwise, etcd %s crashes, and the quorum is lost:",
 			s.Others.Names("and")+english.PluralWord(len(s.Others), " has", " each have"), s.Others.CopySize(), s.Others[0].Version), a.defrag(s))
 	case s.Action == health.Disarm:
-		w = say("There is room again, but the alarm stays until this disarms it:", a.defrag(s))
+		w = say("There is room again, but the alarm stays until you disarm it:", a.defrag(s))
 	case largest.DBInUse == 0: // the agent is an earlier release
 		w = say("Defragment the members, and disarm the alarm:", a.defrag(s))
 	case !s.Defrag.Compact:
 		w = say(prose.F("%s can be reclaimed. Defragment the members, and disarm the alarm:", free), a.defrag(s))
 	default:
-		w = say(prose.F("Only %s can be reclaimed. Delete the keys' history, defragment the members, and disarm the alarm (if that isn't enough, see `etcdops help database-full`):", free), a.defrag(s))
+		w = say(prose.F("Only %s can be reclaimed without deleting anything. Delete the keys' history, defragment the members, and disarm the alarm (if that isn't enough, see `etcdops help database-full`):", free), a.defrag(s))
 	}
 	if largest.DBQuota > 0 && s.Action == health.MakeRoom && s.Cause == health.Full {
 		w.text = prose.F("The quota is %s. %s", humanize.Bytes(uint64(largest.DBQuota)), w.text)
@@ -51,9 +51,9 @@ func (a *adviser) nearlyFull(s plan.Step) words {
 	if s.Defrag == nil {
 		return say("Make room before writes stop: see `etcdops help database-full`")
 	}
-	text := prose.F("Before writes stop, return the free space in the file of %s", s.Members.Voters().Serving().Names("and"))
+	text := prose.F("Before writes stop, reclaim the free space in the database file of %s", s.Members.Voters().Serving().Names("and"))
 	if s.Defrag.Compact {
-		text = "Make room before writes stop. This deletes the keys' history"
+		text = "Make room before writes stop. This command deletes the keys' history"
 	}
 	if s.Defrag.AllowDowntime {
 		text += " (clients may wait meanwhile, and leases may expire)"

@@ -33,13 +33,13 @@ func (a *adviser) absent(s plan.Step) words {
 	case s.Cause == health.Defragmenting:
 		return say(prose.F("Wait until %s %s defragmented:", names, is), a.wait("30m"))
 	case s.Action == health.Wait:
-		return say(prose.F("Other members hear from %s, so etcd runs, and is catching up, being defragmented or waiting for its disk. Wait for it; if that doesn't help, read its log.", on), a.wait("5m"))
+		return say(prose.F("Other members hear from %s, so etcd runs, and is catching up, being defragmented or waiting for its disk. Wait with the command below. If the wait times out, read etcd's log there.", on), a.wait("5m"))
 	case s.Action == health.Reach && s.Cause == health.Unusable && s.Members[0].LocalURL:
-		return say(prose.F("Unless that is intended, as with k0s, give %s the machine's own address in --advertise-client-urls and --listen-client-urls.", on))
+		return say(prose.F("Unless local client URLs are intended, as with k0s, give %s the machine's own address in --advertise-client-urls and --listen-client-urls.", on))
 	case s.Action == health.Reach && s.Cause == health.Unusable:
-		return say(signOfLife(s.Members) + " Let this machine reach the client URL: check the address, --listen-client-urls and the firewall.")
+		return say(signOfLife(s.Members) + " But this machine can't reach the client URL: check the address, etcd's --listen-client-urls and the firewall.")
 	case s.Cause == health.Stopped:
-		return say(prose.F("Start etcd on %s%s The log there says why it has stopped; if it hasn't, check the firewall:", on, a.howToStart()), a.platform.Log)
+		return say(prose.F("Start etcd on %s%s If etcd already runs there, check the firewall. To see why etcd has stopped, run there:", on, a.howToStart()), a.platform.Log)
 	case s.Cause == health.NoConnection:
 		return say(prose.F("Check that %s %s up, and that no firewall blocks port %s:", on, is, port), console.Quote("ping", "-c", "3", cmp.Or(host, "localhost")))
 	case s.Cause == health.NoAddress:
@@ -47,11 +47,11 @@ func (a *adviser) absent(s plan.Step) words {
 	case s.Cause == health.Hangs:
 		return a.hanging(s.Members)
 	case s.Cause == health.Slow:
-		return say(prose.F("Check the disk and the network of %s. This shows which of them is slow:", on), a.members("--measure", "10s"))
+		return say(prose.F("Check the disk and the network of %s. To see which of the two is slow:", on), a.members("--measure", "10s"))
 	case s.Members[0].OtherClusterID != 0:
 		return say(prose.F("Another cluster answers in place of %s. Stop that etcd, or give it another address.", on))
 	}
-	return say(prose.F("On %s, correct what is said above. etcd's log may say more:", on), a.platform.Log)
+	return say(prose.F("On %s, correct the problem that is named above. etcd's log may say more:", on), a.platform.Log)
 }
 
 // signOfLife says why members that can't be asked count as running.
@@ -69,14 +69,14 @@ func signOfLife(members health.Rows) prose.Text {
 // hanging says how to tell apart the reasons for which etcd accepts connections, but doesn't answer.
 func (a *adviser) hanging(members health.Rows) words {
 	threads := "ps -L -C " + a.platform.Program + " -o pid,stat,comm | uniq" // the one that waits for the disk isn't the first
-	otherwise := "Otherwise, its log says whether it is catching up or can't reach its peers:"
+	otherwise := "Otherwise, the log says whether etcd is catching up or can't reach its peers:"
 	switch {
 	case a.verdict.Has(health.NoQuorum): // it serves no clients before the cluster has stored its URLs
-		otherwise = "If it was just started, it is waiting for a quorum, and its log names the peers that it can't reach:"
+		otherwise = "If etcd was just started, it is waiting for a quorum, and its log names the peers that it can't reach:"
 	case a.report.Depth == health.DepthStatus && a.verdict.Writes():
-		return say(prose.F("%s may be catching up, have an expired certificate, or hang. To tell these apart:", machines(members)), a.members())
+		return say(prose.F("%s may be catching up, have an expired certificate, or hang. To find out which:", machines(members)), a.members())
 	}
-	return say(prose.F("On %s, see whether etcd waits for its disk (STAT is D) or is suspended (T; kill -CONT continues it). %s", machines(members), otherwise), threads, a.platform.Log)
+	return say(prose.F("On %s, run the commands below. If STAT is D, etcd waits for its disk. If STAT is T, etcd is suspended: continue it with kill -CONT. %s", machines(members), otherwise), threads, a.platform.Log)
 }
 
 // links is for members that run, but may not reach each other.
@@ -85,17 +85,17 @@ func (a *adviser) links(s plan.Step) words {
 	leader := a.all.Without(s.Members...).Where(func(m *health.Row) bool { return m.Leader })
 	switch {
 	case s.Cause == health.Unsettled:
-		return say("A member has just started or changed. To wait for its links:", a.wait("1m"))
+		return say("A member has just started or changed. To wait until it has connected to the others:", a.wait("1m"))
 	case s.Cause == health.Unlinked:
 		return say(prose.F("On %s, check that the peer port of %s can be reached:", machine(first), others.Names("and")), portChecks(others)...)
 	case s.Cause == health.CutOff && first.PeerNoTLS:
 		return say(prose.F("On %s, etcd listens for peers without TLS. It needs https in --listen-peer-urls.", machine(first)))
 	case s.Cause == health.CutOff:
 		_, port := member.HostPort(first.PeerURLs)
-		text := prose.F("If the peer URL is wrong, correct it: `etcdops etcdctl member update %s --peer-urls URL`. Otherwise, open port %s in the firewall of %s. There, ss shows whether etcd only listens on loopback.",
-			first.ID, port, machine(first))
+		text := prose.F("Open port %s in the firewall of %s, and check there with ss that etcd doesn't only listen on loopback. If the peer URL is wrong, correct it: `etcdops etcdctl member update %s --peer-urls URL`.",
+			port, machine(first), first.ID)
 		if s.Restart != nil {
-			text += " If all that is right, etcd has to connect again."
+			text += " If you find no mistake, a restart makes etcd connect again."
 		}
 		return say(text, console.Quote("ss", "-ltn", "sport = :"+port))
 	case len(leader) > 0 || s.Cause == health.CallsFail:
@@ -133,15 +133,15 @@ func (a *adviser) memberList(s plan.Step) words {
 	listed := strings.Join(m.PeerURLs, ",")
 	switch {
 	case s.Action == health.Wait && m.Promoting:
-		return say("This machine is joining or leaving the cluster. If that was interrupted, run that command with --continue. To wait for it:", a.wait("30m"))
+		return say("This machine is joining or leaving the cluster. If promote or demote was interrupted, run it again with --continue. Otherwise, wait:", a.wait("30m"))
 	case s.Action == health.Examine && s.Cause == health.LocalPeerURL:
-		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at its machine's address, and set that: `etcdops etcdctl member update %s --peer-urls URL`", m.Name, listed, m.ID))
+		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at its machine's address, and tell the cluster the new URL: `etcdops etcdctl member update %s --peer-urls URL`", m.Name, listed, m.ID))
 	case s.Action == health.Wait:
 		return say("A new member is joining. To wait for it:", a.wait("5m"))
 	case s.Action == health.Rejoin:
 		return say(prose.F("The etcd at %s belongs to another cluster, %s. If it was meant to join this one, and nobody needs its data, %s", listed, m.OtherClusterID, a.howToJoin()))
 	case s.Action == health.Examine && s.Cause == health.Unstarted:
-		return say(prose.F("etcd runs at %s, but hasn't joined yet. If that lasts, its log there names the peers that it can't reach:", listed), a.platform.Log)
+		return say(prose.F("etcd runs at %s, but hasn't joined yet. If it doesn't join soon, its log there names the peers that it can't reach:", listed), a.platform.Log)
 	case s.Action == health.Restart:
 		return say(prose.F("%s calls itself a learner, which etcd 3.4 and 3.5 also do by mistake after a snapshot.", m.Name))
 	case s.Cause == health.NotVoting:
@@ -153,20 +153,20 @@ func (a *adviser) memberList(s plan.Step) words {
 	case s.Cause == health.Unstarted && len(s.Members.Voters()) > 0:
 		return say(prose.F("Start etcd for %s, with --initial-cluster-state existing, and with no old data unless it was just restored. The quorum already counts it.", newMembers(s.Members)))
 	case s.Cause == health.Unstarted:
-		return say(prose.F("Start etcd for %s, unless a promotion is doing that.", newMembers(s.Members)))
+		return say(prose.F("Start etcd for %s, unless a promotion is running there.", newMembers(s.Members)))
 	case s.Cause == health.LocalPeerURL:
 		own := m.ReachablePeerURL()
 		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at %s (--listen-peer-urls), and tell the cluster with the command below.", m.Name, listed, own),
 			a.ctl.Member("update", &m, plan.Flag{Name: "peer-urls", Value: own}))
 	case s.Cause == health.SameName:
-		return say(prose.F("Several members have the name %s, so none can be added. Give %s another --name.", m.Name, machines(s.Members)))
+		return say(prose.F("Several members have the name %s, so no member can be added. Give %s another --name.", m.Name, machines(s.Members)))
 	case s.Cause == health.Learner:
-		return say(prose.F("%s is a learner, and doesn't vote. Unless that is intended, or its promotion is still running, make it a voter:", m.Name), a.ctl.Member("promote", &m))
+		return say(prose.F("%s is a learner, and doesn't vote. Unless you want a learner, or its promotion is still running, make it a voter:", m.Name), a.ctl.Member("promote", &m))
 	case s.Cause == health.LeftBehind:
 		return say("If the cluster was restored without this machine, " + promote.LeftBehindHint + ".")
 	}
 	own := a.report.Own
-	return say(prose.F("For %s, the cluster has the peer URL %s, but this machine uses %s. Correct the cluster with etcdctl's \"member update %s\", or else this machine with the command below.",
+	return say(prose.F("For %s, the cluster has the peer URL %s, but this machine uses %s. If this machine's URL is right, correct the cluster with etcdctl's \"member update %s\". If the cluster's URL is right, run the command below.",
 		m.Name, listed, strings.Join(own.PeerURLs, ","), m.ID),
 		console.Quote("etcdops", "proxy", "promote", "--update", "--peer-urls", listed, "--data-dir", own.DataDir))
 }
@@ -198,7 +198,7 @@ func (a *adviser) certificates(s plan.Step) words {
 	case s.Cause == health.Expires:
 		return say(prose.F("Before %s, renew %s", s.Members[0].Certificate.NotAfter.UTC().Format(until), a.toRenew("", on)))
 	case s.Cause == health.PeerRefused:
-		return say(prose.F("Renew %s Until then, a member that stops may not come back.", a.toRenew("peer-", on)))
+		return say(prose.F("Renew %s Until the renewal, a member that stops may not come back.", a.toRenew("peer-", on)))
 	case s.Cause == health.ItsCertificate:
 		var commands []string
 		for _, m := range s.Members {
@@ -211,7 +211,7 @@ func (a *adviser) certificates(s plan.Step) words {
 	case files == nil || files.Cert == "":
 		return say(prose.F("Set --cert and --key to a client certificate from the CA in --trusted-ca-file on %s.", on))
 	}
-	return say(prose.F("Check that --trusted-ca-file on %s has the issuer of this machine's certificate, and that its dates are valid there (etcd only loads a new CA when it restarts, and writes may stop until most members have done so):", on),
+	return say(prose.F("Check that --trusted-ca-file on %s has the issuer of this machine's certificate, and that the certificate is valid by the clock there. etcd only loads a new CA when it restarts, and writes may stop until most members have the new CA. To see the issuer and the dates:", on),
 		console.Quote("openssl", "x509", "-noout", "-issuer", "-dates", "-in", files.Cert))
 }
 

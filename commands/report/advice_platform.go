@@ -45,18 +45,18 @@ func (a *adviser) withRestart(w words, s plan.Step) words {
 	var text prose.Text
 	switch r.Consent {
 	case plan.Refused:
-		return say(w.text+prose.F(" That needs a restart, but %s must not stop before the other problems are solved.", name), w.commands...)
+		return say(w.text+prose.F(" This step needs a restart, but %s must not stop before the other problems are solved.", name), w.commands...)
 	case plan.Deferred:
-		return say(w.text+" That needs a restart, which has to wait for the one in another step.", w.commands...)
+		return say(w.text+" This step needs a restart too, so first finish the other step that has one.", w.commands...)
 	case plan.AtRisk:
-		text = prose.F(" Restart %s when writes may stop for a moment, because %s.", name, r.Reason)
+		text = prose.F(" Then restart %s. Choose a quiet time, because writes may stop during the restart: %s.", name, r.Reason)
 	case plan.Agreed:
-		text = prose.F(" Restart %s only if --may-stop agrees.", name)
+		text = prose.F(" Restart %s only if the --may-stop command below agrees.", name)
 		w.commands = append(w.commands, a.members("--may-stop", a.all.Argument(&r.Member), "--wait", "5m"))
 	}
 	w.text += text + how("restart it", way)
 	if r.HasMore {
-		w.text += " Then ask again for the next member."
+		w.text += " Then check the cluster again to see which member is next."
 	}
 	return w
 }

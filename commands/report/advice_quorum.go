@@ -15,7 +15,7 @@ import (
 // noQuorum says which members to start, or that more steps will follow.
 func (a *adviser) noQuorum(s plan.Step) words {
 	if s.Action == health.Ask {
-		return say("The cluster also has an alarm. When it has a leader again, this shows the steps for that:", a.members())
+		return say("The cluster also has an alarm. When the quorum is back, this command shows how to clear the alarm:", a.members())
 	}
 	if s.Action == health.Rejoin {
 		return a.otherCluster(s)
@@ -46,13 +46,13 @@ func (a *adviser) noQuorum(s plan.Step) words {
 	}
 	text := prose.F("Start etcd %s %s%s", place, whom, a.howToStart())
 	if a.verdict.Has(health.NoConnection) || a.verdict.Has(health.NoAddress) { // they may have a quorum of their own
-		text += " If it runs there, fix the network."
+		text += " If etcd already runs there, fix the network."
 	}
 	if len(added) > 0 {
 		text += " A new member needs --initial-cluster-state existing, and no old data unless it was just restored."
 	}
 	if len(s.Members)-len(added) >= a.verdict.Quorum() { // they could begin an empty cluster with the same ID
-		text += " Start none that has lost its data."
+		text += " Don't start a member that has lost its data."
 	}
 	return say(text)
 }
@@ -78,7 +78,7 @@ func (a *adviser) onlyRemoved(s plan.Step) words {
 	case health.Start:
 		return say(prose.F("After such a recovery, start etcd on %s%s", machines(s.Members), a.howToStart()))
 	default:
-		return say("If the recovered data is lost, let the removed members run instead, and follow them. They lack all later writes:", accept)
+		return say("If the recovered data is lost, let the removed members run instead, and make the proxy follow them. They lack all writes since the recovery:", accept)
 	}
 }
 
@@ -91,7 +91,7 @@ func (a *adviser) replaced(s plan.Step) words {
 	case health.Start:
 		return say(prose.F("Unless the cluster was restored, start etcd on %s%s", machines(s.Members), a.howToStart()))
 	default:
-		return say("Unless the cluster was restored, an address leads to the wrong etcd, or a member was started without its data. This shows where:",
+		return say("Unless the cluster was restored, an address leads to the wrong etcd, or a member was started without its data. To see which address or member:",
 			a.forCluster([]string{"etcdops", "proxy", "discover"}))
 	}
 }

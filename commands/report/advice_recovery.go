@@ -18,44 +18,44 @@ func (a *adviser) recovery(step, instead plan.Step) words {
 	case instead.Action == health.Recover:
 		return a.withoutSurvivors(step, instead)
 	case instead.Action == health.DiscardData && isManaged:
-		return say(prose.F("On %s, move etcd's data aside.", instead.Members.Names("and")))
+		return say(prose.F("After a recovery, move etcd's data aside on %s.", instead.Members.Names("and")))
 	case instead.Action == health.DiscardData:
-		return say(prose.F("On %s, move the data aside, and start a proxy.", instead.Members.Names("and")))
+		return say(prose.F("After a recovery, move the data aside on %s, and start a proxy there.", instead.Members.Names("and")))
 	case isManaged:
-		return say(prose.F("Then restart the control plane and the kubelets, and add each other node again, %s.", a.platform.Join))
+		return say(prose.F("After a recovery, restart the control plane and the kubelets, and add each other node again, %s.", a.platform.Join))
 	}
-	return say("Then restart the clients, and promote proxies: see `etcdops help no-quorum`")
+	return say("After a recovery, restart the clients, and promote proxies: see `etcdops help no-quorum`")
 }
 
 // withoutSurvivors says from which member to recover if those of a step are lost.
 func (a *adviser) withoutSurvivors(step, instead plan.Step) words {
-	opening := "If " + english.PluralWord(len(step.Members), "it is", "they are") + " lost"
+	opening := "If " + english.PluralWord(len(step.Members), "that member is", "these members are") + " lost for good"
 	switch {
 	case len(step.Members.Where((*health.Row).IsOnlyAdded)) == len(step.Members):
-		opening = "If that URL is wrong"
+		opening = "If the new member's URL is wrong"
 	case slices.Concat(instead.Members, instead.Others).Has(&step.Members[0]):
-		opening = "If the log names members that aren't listed here, start them. If they are lost"
+		opening = "If the log names members that aren't listed here, start them. If those members are lost"
 	case step.Action != health.Start:
 		opening = "If " + step.Members.Names("and") + " can't be brought back"
 	}
 	silent := instead.Others.Without(instead.Others.Answering()...)
 	switch {
 	case len(instead.Members) > 0:
-		return a.recoverFrom(opening+", "+newest(instead.Members[0], instead.Others), instead.Members[0])
+		return a.recoverFrom(opening+", recover the cluster from "+newest(instead.Members[0], instead.Others), instead.Members[0])
 	case instead.Cause == health.DataDiffers:
-		opening += ", the survivors' data differs. Choose the one that you trust, and"
+		opening += ", recover the cluster from the survivor that you trust, because their data differs:"
 	case len(silent) > 0:
-		opening += ", the newest data is unknown while " + silent.Names("and") + " can't be asked:"
+		opening += ", recover the cluster from the member with the newest data, which is unknown while " + silent.Names("and") + " can't be asked:"
 	default:
-		opening += ","
+		opening += ", recover the cluster:"
 	}
 	return say(prose.F("%s see `etcdops help no-quorum`", opening))
 }
 
-// newest says why a survivor is the one to recover from. The others are sorted, the newest first.
+// newest names the survivor to recover from, and says why. The others are sorted, the newest first.
 func newest(best health.Row, others health.Rows) string {
 	if len(others) == 0 {
-		return best.Name + " has the newest data that is left"
+		return best.Name + ", which has the newest data that is left"
 	}
 	survivors, unit := append(health.Rows{best}, others...), "revision"
 	if plan.ByEntries(survivors) {
@@ -63,22 +63,21 @@ func newest(best health.Row, others health.Rows) string {
 	}
 	equal := others.Where(func(m *health.Row) bool { return plan.Lead(survivors, &best, m) == 0 })
 	if len(equal) == len(others) {
-		return fmt.Sprintf("%s has the newest data (the same as %s)", best.Name, equal.Names("and"))
+		return fmt.Sprintf("%s, which has the newest data (the same as %s)", best.Name, equal.Names("and"))
 	}
 	next := others[len(equal)]
-	return fmt.Sprintf("%s has the newest data (%s more than %s)", best.Name, console.Counted(plan.Lead(survivors, &best, &next), unit), next.Name)
+	return fmt.Sprintf("%s, which has the newest data (%s more than %s)", best.Name, console.Counted(plan.Lead(survivors, &best, &next), unit), next.Name)
 }
 
-// recoverFrom says how to make a survivor a cluster of one. opening is the first sentence, such as "If they are
-// lost, m3 has the newest data that is left".
+// recoverFrom says how to make a survivor a cluster of one. opening is the first sentence, which has the condition.
 func (a *adviser) recoverFrom(opening string, from health.Row) words {
 	risk := prose.F("%s. Writes that %s lacks are lost.", opening, from.Name)
 	if a.platform.ManagesMembers() {
-		return say(prose.F("%s Keep all other members and their API servers off. On %s, %s.", risk, from.Name, a.platform.Recover))
+		return say(prose.F("%s To recover, keep all other members and their API servers off. On %s, %s.", risk, from.Name, a.platform.Recover))
 	}
-	const first = "Keep all other members and any kube-apiserver off"
+	const first = "To recover, keep all other members and any kube-apiserver off"
 	if own := a.report.Own; own == nil || own.ID != from.ID {
-		return say(prose.F("%s %s. On %s, stop etcd unless it was promoted, and run `etcdops member recover`", risk, first, from.Name))
+		return say(prose.F("%s %s. On %s, stop etcd unless etcdops runs it, and run `etcdops member recover`", risk, first, from.Name))
 	}
 	command := []string{"etcdops", "member", "recover"}
 	if a.DataDir != "" {

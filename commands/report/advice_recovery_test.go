@@ -14,12 +14,12 @@ import (
 
 // recoverOn returns the advice that follows the choice of a survivor on another machine. other may be "".
 func recoverOn(name, other string) string {
-	text := " Writes that " + name + " lacks are lost. Keep all other members and any kube-apiserver off. On " + name +
-		", stop etcd unless it was promoted, and run etcdops member recover\n"
+	text := " Writes that " + name + " lacks are lost. To recover, keep all other members and any kube-apiserver off. On " + name +
+		", stop etcd unless etcdops runs it, and run etcdops member recover\n"
 	if other != "" {
-		text += "On " + other + ", move the data aside, and start a proxy.\n"
+		text += "After a recovery, move the data aside on " + other + ", and start a proxy there.\n"
 	}
-	return text + "Then restart the clients, and promote proxies: see etcdops help no-quorum"
+	return text + "After a recovery, restart the clients, and promote proxies: see etcdops help no-quorum"
 }
 
 func TestRecoveryCommandIsOnlyForTheSurvivor(t *testing.T) {

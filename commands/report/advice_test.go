@@ -64,7 +64,7 @@ func full(more change) change {
 }
 
 func TestFor(t *testing.T) {
-	const orRejoin = "\nIf only the data is gone or damaged, etcd can join again with member remove and member add: see etcdops help lost-data"
+	const orRejoin = "\nIf only the data is gone or damaged, don't start etcd yet. It must join again with member remove and member add: see etcdops help lost-data"
 	ahead := func(m *health.Row) { m.ClockOffset = 300 }
 	for name, test := range map[string]struct {
 		members health.Rows
@@ -74,31 +74,31 @@ func TestFor(t *testing.T) {
 		"healthy": {members: cluster(fine, fine, fine)},
 		"one to start": {
 			members: cluster(stopped, stopped, stopped, survivor(100, 9), survivor(3212, 9)),
-			want:    "Start etcd on m1, m2 or m3. Start none that has lost its data.\nIf they are lost, m5 has the newest data (3,112 entries more than m4)." + recoverOn("m5", "m4"),
+			want:    "Start etcd on m1, m2 or m3. Don't start a member that has lost its data.\nIf these members are lost for good, recover the cluster from m5, which has the newest data (3,112 entries more than m4)." + recoverOn("m5", "m4"),
 		},
 		"two to start": {
 			members: cluster(stopped, stopped, stopped, stopped, survivor(1, 1)),
-			want:    "Start etcd on 2 of m1, m2, m3 and m4. Start none that has lost its data.\nIf they are lost, m5 has the newest data that is left." + recoverOn("m5", ""),
+			want:    "Start etcd on 2 of m1, m2, m3 and m4. Don't start a member that has lost its data.\nIf these members are lost for good, recover the cluster from m5, which has the newest data that is left." + recoverOn("m5", ""),
 		},
 		"with auth, only revisions are known": {
 			members: cluster(stopped, stopped, stopped, survivor(0, 8), survivor(0, 9)),
-			want:    "m5 has the newest data (1 revision more than m4)." + recoverOn("m5", "m4"),
+			want:    "m5, which has the newest data (1 revision more than m4)." + recoverOn("m5", "m4"),
 		},
 		"a survivor doesn't answer": {
 			members: cluster(stopped, stopped, unreachable(health.Hangs), survivor(5, 5), survivor(5, 5)),
-			want:    "Start etcd on m1 or m2.\nIf they are lost, the newest data is unknown while m3 can't be asked: see etcdops help no-quorum",
+			want:    "Start etcd on m1 or m2.\nIf these members are lost for good, recover the cluster from the member with the newest data, which is unknown while m3 can't be asked: see etcdops help no-quorum",
 		},
 		"this machine may be in the smaller part of the network": {
 			members: cluster(unreachable(health.NoConnection), unreachable(health.NoConnection), survivor(0, 0), survivor(0, 0), stopped),
-			want:    "Start etcd on m1, m2 or m5. If it runs there, fix the network. Start none that has lost its data.\nIf they are lost, see etcdops help no-quorum",
+			want:    "Start etcd on m1, m2 or m5. If etcd already runs there, fix the network. Don't start a member that has lost its data.\nIf these members are lost for good, recover the cluster: see etcdops help no-quorum",
 		},
 		"equal survivors": {
 			members: cluster(stopped, stopped, survivor(5, 5), survivor(5, 5)),
-			want:    "Start etcd on m1 or m2.\nIf they are lost, m3 has the newest data (the same as m4)." + recoverOn("m3", "m4"),
+			want:    "Start etcd on m1 or m2.\nIf these members are lost for good, recover the cluster from m3, which has the newest data (the same as m4)." + recoverOn("m3", "m4"),
 		},
 		"a learner is no survivor": {
 			members: cluster(stopped, func(m *health.Row) { survivor(5, 5)(m); learner(m) }),
-			want:    "Start etcd on m1. Start none that has lost its data.\nIf it is lost, see etcdops help no-quorum",
+			want:    "Start etcd on m1. Don't start a member that has lost its data.\nIf that member is lost for good, recover the cluster: see etcdops help no-quorum",
 		},
 		"this machine may be cut off": {
 			members: cluster(unreachable(health.NoConnection), unreachable(health.NoConnection)),
@@ -106,7 +106,7 @@ func TestFor(t *testing.T) {
 		},
 		"added, but never started": {
 			members: cluster(survivor(5, 5), func(m *health.Row) { unreachable("")(m); m.Status, m.Name = member.Unstarted, "unstarted" }),
-			want:    "Start etcd for the new member at https://10.0.0.2:2380. A new member needs --initial-cluster-state existing, and no old data unless it was just restored.\nIf that URL is wrong, m1 has the newest data that is left." + recoverOn("m1", ""),
+			want:    "Start etcd for the new member at https://10.0.0.2:2380. A new member needs --initial-cluster-state existing, and no old data unless it was just restored.\nIf the new member's URL is wrong, recover the cluster from m1, which has the newest data that is left." + recoverOn("m1", ""),
 		},
 		"two members that may be lost": {
 			members: cluster(stopped, full(fine), stopped),
@@ -114,7 +114,7 @@ func TestFor(t *testing.T) {
 		},
 		"etcd may not have noticed that a machine is off": {
 			members: cluster(fine, fine, unreachable(health.NoConnection), learner),
-			want:    "If it is lost, remove it (if etcd says \"unhealthy cluster\", try again later):\netcdctl member remove 0000000000000003 --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
+			want:    "If m3 is lost, remove it (if etcd says \"unhealthy cluster\", try again later):\netcdctl member remove 0000000000000003 --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
 		},
 		"a learner can't be defragmented": {
 			members: cluster(full(fine), full(learner)),
@@ -145,7 +145,7 @@ func TestFor(t *testing.T) {
 		"our clock": {members: cluster(ahead, ahead, ahead), want: "This machine's clock is 5m behind the members'. Check that it is synchronized:\ntimedatectl"},
 		"only the leader's file is too large": {
 			members: cluster(func(m *health.Row) { m.DBQuota = 1100 }, fine, fine),
-			want:    "the file of m1:\netcdops defrag --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
+			want:    "the database file of m1:\netcdops defrag --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
 		},
 		"the free space is beyond the quota": {
 			members: cluster(full(func(m *health.Row) { m.DBQuota, m.DBInUse = 800, 690 })),
@@ -157,7 +157,7 @@ func TestFor(t *testing.T) {
 		},
 		"only the alarm is left": {
 			members: cluster(full(func(m *health.Row) { m.DBQuota, m.DBInUse = 8000, 1000 })),
-			want:    "disarms it:\netcdops defrag --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
+			want:    "disarm it:\netcdops defrag --endpoints https://10.0.0.1:2379 --cacert '/my ca.crt'",
 		},
 		"variables, auth and another name": {
 			members: cluster(full(func(m *health.Row) {

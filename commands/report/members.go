@@ -160,7 +160,7 @@ func (r *Members) verdict(p console.Palette) console.Text {
 	case h.Writes() && !h.Has(health.Split):
 		return p.Warn.Sprint(text)
 	case r.WritesFailSince != nil && h.Voters > 0:
-		return p.Bad.Sprint(h) + console.Textf(" It began %s ago.", console.Duration(time.Since(*r.WritesFailSince)))
+		return p.Bad.Sprint(h) + console.Textf(" The problem began %s ago.", console.Duration(max(time.Second, time.Since(*r.WritesFailSince))))
 	}
 	return p.Bad.Sprint(r.Health)
 }
@@ -225,9 +225,9 @@ func (r *Members) describeUnconfirmed() prose.Text {
 	if !r.ListUnconfirmed || r.Limit != health.NoLimit {
 		return ""
 	}
-	text := prose.Text("The member list is unconfirmed, because it needs a login. It may lack members, or name removed ones, which must stay off.")
+	text := prose.Text("The member list is unconfirmed, because reading it needs a login. The list may lack new members, or name removed ones. Don't start a removed member.")
 	if r.ViaProxy {
-		text += " With peer URLs in --initial-cluster, the proxy would follow changes of the members."
+		text += " To let the proxy follow changes of the members, give it peer URLs in --initial-cluster."
 	}
 	return text
 }

@@ -20,7 +20,7 @@ func (r *Discover) terminalPage(c *console.Console, format string) console.Page 
 		through = "the saved member list"
 	}
 	page := r.newPage(c, through)
-	r.addPrecedence(c, &page, format)
+	r.addPrecedence(c, &page, format, discover.SourceUsed)
 	if p.FirstPeer != "" && p.ClusterID == r.ClusterID {
 		page.Note("First to answer", p.FirstPeer)
 	}
@@ -39,8 +39,12 @@ func (r *Discover) terminalPage(c *console.Console, format string) console.Page 
 
 // precedencePage returns what a pipe's tables of the search don't show.
 func (r *Discover) precedencePage(c *console.Console, format string) console.Page {
-	page := console.Page{Verdict: "\nThis is the precedence of the sources, apart from the saved member list."}
-	r.addPrecedence(c, &page, format)
+	page := console.Page{Verdict: "\nWithout a saved member list, the proxy tries the sources in this order."}
+	used := discover.SourceUsed
+	if r.UsedSource() == discover.SourceClusterFile { // the table of the search says "not used"
+		used = "would be used"
+	}
+	r.addPrecedence(c, &page, format, used)
 	for _, peer := range otherPeers(r.Precedence.Peers, r.Peers) {
 		page.Note(peer.URL, peer.Reason)
 	}
@@ -64,7 +68,8 @@ func (r *Discover) usedClientURLs() (urls []string) {
 }
 
 // addPrecedence adds the table of the sources, the line about the saved member list, and a warning if they disagree.
-func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format string) {
+// used is the result to show for the first source that finds the cluster.
+func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format, used string) {
 	p := r.Precedence
 	page.Note("Saved member list", r.savedList())
 	table := console.Table{Header: []string{"#", "SOURCE", "SET BY", "VALUE", "RESULT"}}
@@ -74,7 +79,7 @@ func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format 
 		switch {
 		case s.State == discover.SourceNotSet:
 		case s.State == discover.SourceUsed:
-			winner = s.Rank
+			winner, result = s.Rank, c.Out.Good.Sprint(used)
 			if p.ClusterID != r.ClusterID {
 				result = c.Out.Bad.Sprint("another cluster")
 			}
@@ -93,10 +98,10 @@ func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format 
 	case r.ClusterID:
 	case 0:
 		page.Verdict += "\n" + c.Out.Warn.Sprint("The settings alone don't find the cluster.")
-		page.Advise("A new machine with these settings would wait. Repair the source, or name a running member in the settings.")
+		page.Advise("A new machine with these settings would find no cluster. Repair the source, or name a running member in the settings.")
 	default:
 		page.Verdict += "\n" + c.Out.Bad.Sprintf("But %s leads to another cluster, %s.", p.Source, p.ClusterID)
-		page.Advise(prose.F("The proxy stays with cluster %s. If that is right, correct %s. To move to the other cluster, stop the proxy, delete proxy/cluster in its data directory, and start it again.",
+		page.Advise(prose.F("The proxy stays with cluster %s. If that is the right cluster, correct %s. To move to the other cluster, stop the proxy, delete proxy/cluster in its data directory, and start the proxy again.",
 			r.ClusterID, p.Source))
 	}
 }
@@ -122,7 +127,7 @@ func (r *Discover) savedList() string {
 	case needsNote(file):
 		return "not used: " + file.Reason
 	}
-	return "a restart tries it, but it doesn't lead to its cluster now"
+	return "a restart tries it first, but doesn't find the saved cluster there now"
 }
 
 func setBy(origin discover.Origin) string {

@@ -33,7 +33,7 @@ func describeRoute(r *member.Route) string {
 	for _, other := range r.Others {
 		switch other.Why {
 		case member.JustBack:
-			text += fmt.Sprintf("; %s has just come back, and gets them in %s", other.Name, console.Duration(seconds(other.ReturnIn)+time.Second))
+			text += fmt.Sprintf("; %s has just come back, and gets requests in %s", other.Name, console.Duration(seconds(other.ReturnIn)+time.Second))
 		case member.Near:
 			text += fmt.Sprintf("; %s is %d ms away", other.Name, seconds(other.RoundTrip).Milliseconds())
 		case member.Slow:
@@ -58,7 +58,7 @@ func noteRoute(page *console.Page, s *admin.Status) {
 		}
 	}
 	if len(staying) > 0 {
-		page.Note("", "Still elsewhere: "+strings.Join(staying, ", ")+".")
+		page.Note("", "Still using other members: "+strings.Join(staying, ", ")+".")
 	}
 	if len(r.Unknown) > 0 {
 		var known []string // without a login, these may be addresses
@@ -81,13 +81,14 @@ var noCheckReasons = []struct {
 	{member.Far, "the round trip takes more than 10 ms." + noCheckRisk},
 	{member.SlowReads, "linearizable reads are too slow." + noCheckRisk},
 	{member.LogsReads, "etcd 3.4 would log an error for each check." + noCheckRisk +
-		" If the proxy's certificate has a common name, create a user with that name, and restart the proxy."},
+		" To turn the check on, create an etcd user with the common name of the proxy's certificate, if it has one, and restart the proxy."},
 }
 
-const noCheckRisk = " If the leader dies, more writes fail."
+const noCheckRisk = " Without the check, more writes fail if the leader dies."
 
-// noteLeaderCheck names the members that get writes without the leader check.
-func noteLeaderCheck(page *console.Page, s *admin.Status) {
+// noteLeaderCheck names the members that get writes without the leader check. Reasons that need no action are only
+// for FormatWide.
+func noteLeaderCheck(page *console.Page, s *admin.Status, format string) {
 	for _, reason := range noCheckReasons {
 		var names []string
 		for _, e := range s.Endpoints {
@@ -96,7 +97,7 @@ func noteLeaderCheck(page *console.Page, s *admin.Status) {
 				names = append(names, e.MemberName)
 			}
 		}
-		if len(names) > 0 {
+		if len(names) > 0 && (reason.code == member.LogsReads || format == console.FormatWide) {
 			slices.Sort(names)
 			page.Note("", "The leader check is off at "+english.WordSeries(slices.Compact(names), "and")+": "+reason.text)
 		}
@@ -116,12 +117,12 @@ func noteMissingAPIs(page *console.Page, apis []string) {
 // describeFailing says how a kind of call fails at a member.
 func describeFailing(call member.FailingCall) string {
 	how := map[member.Failure]string{
-		member.NoAnswer: "it doesn't answer in time",
-		member.Errors:   "it answers with errors",
-		member.NoAPI:    "it has no " + map[string]string{"json": "JSON gateway (--enable-grpc-gateway)", "v2": "v2 API (--enable-v2)"}[call.API],
-		member.OnlyGRPC: "it serves only gRPC at its client URL",
+		member.NoAnswer: "the member doesn't answer in time",
+		member.Errors:   "the member answers with errors",
+		member.NoAPI:    "the member has no " + map[string]string{"json": "JSON gateway (--enable-grpc-gateway)", "v2": "v2 API (--enable-v2)"}[call.API],
+		member.OnlyGRPC: "the member serves only gRPC at its client URL",
 	}[call.Failure]
-	return fmt.Sprintf("%s has failed here for %s: %s. Its clients use other members", call, console.Duration(time.Since(call.Since)), how)
+	return fmt.Sprintf("%s has failed here for %s: %s. Clients that make this call use other members", call, console.Duration(time.Since(call.Since)), how)
 }
 
 func seconds(n float64) time.Duration { return time.Duration(n * float64(time.Second)) }

@@ -21,7 +21,7 @@ func TestDescribeRoute(t *testing.T) {
 		"Requests go to m1 and m2, the nearest members; m3 is 81 ms away.":       {Members: two, Why: member.Near, Others: far},
 		"Requests go to m1 and m2, as --prefer says.":                            {Members: two, Why: member.Named},
 		"Requests go to m1 and m2; m3 is slow: a read took 96 ms instead of 1.":  {Members: two, Why: member.Slow, Others: slow},
-		"Requests go to m1 and m2; m3 has just come back, and gets them in 42s.": {Members: two, Why: member.JustBack, Others: back},
+		"Requests go to m1 and m2; m3 has just come back, and gets requests in 42s.": {Members: two, Why: member.JustBack, Others: back},
 		"Requests go to m1, which has the newest data.":                          {Members: one, Why: member.Newest},
 	} {
 		if got := describeRoute(&route); got != want {
@@ -38,7 +38,12 @@ func TestNoteLeaderCheck(t *testing.T) {
 			status.Endpoints = append(status.Endpoints, member.Endpoint{MemberName: name, NoLeaderCheck: reason.code})
 		}
 		var got, want console.Page
-		noteLeaderCheck(&got, &status)
+		noteLeaderCheck(&got, &status, "")
+		if isShown := !reflect.DeepEqual(got, want); isShown != (reason.code == member.LogsReads) {
+			t.Errorf("%s, without -o wide: got %+v", reason.code, got)
+		}
+		got = console.Page{}
+		noteLeaderCheck(&got, &status, console.FormatWide)
 		want.Note("", "The leader check is off at m1 and m2: "+reason.text)
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v", got)

@@ -92,7 +92,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		return page // there are no counters
 	}
 	noteRoute(&page, &r.Status)
-	noteLeaderCheck(&page, &r.Status)
+	noteLeaderCheck(&page, &r.Status, format)
 	noteMissingAPIs(&page, r.Status.MissingAPIs)
 	page.Note("", failures(stats.Failures))
 	page.Note("", heldWrites(stats.Held, stats.Failures))
@@ -119,7 +119,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	noteFallbacks(&page, r.Status.UsedFallbacks())
 	r.cluster.note(c, &page, r.cluster.Rows(), format)
 	if limit := int64(stats.ConnectionLimit); limit > 0 && sum(stats.Connections, "") >= limit {
-		page.Note("", "All places for connections are taken: a new one replaces an idle one, or is refused. Raise --max-connections or the limit on open files.")
+		page.Note("", "The connection limit is reached: a new connection replaces an idle one, or is refused. Raise --max-connections or the limit on open files.")
 	}
 	for _, load := range stats.TLSLoads {
 		if load.Error != "" {
@@ -156,7 +156,7 @@ func (r *Status) openness() string {
 	if !r.LendsCertificate {
 		return ""
 	}
-	return fmt.Sprintf("The cluster requires a certificate, but at %s every local user, and anybody else who can connect, gets in without one. To restrict that, see docs/security.md.",
+	return fmt.Sprintf("The cluster requires a certificate, but at %s every local user, and anybody else who can connect, gets in without one. To restrict access, see docs/security.md.",
 		strings.Join(r.Status.OpenURLs, ", "))
 }
 
@@ -168,13 +168,16 @@ func (r *Status) isStarting() bool {
 
 // origin says which proxy was asked, and how it has found the cluster.
 func (r *Status) origin() string {
-	switch r.Source {
-	case "":
-		return fmt.Sprintf("This is %s (data in %s).", r.process, r.dataDir)
-	case discover.SourceClusterFile:
-		return fmt.Sprintf("This is %s, using the saved member list in %s.", r.process, r.dataDir)
+	text := "Proxy: " + r.process
+	if r.member != "" {
+		text = "Member: " + r.process
 	}
-	return fmt.Sprintf("This is %s, using %s (data in %s).", r.process, r.Source, r.dataDir)
+	if r.Source == discover.SourceClusterFile {
+		text += ". Cluster source: saved list"
+	} else if r.Source != "" {
+		text += ". Cluster source: " + r.Source
+	}
+	return text + ". Data: " + r.dataDir
 }
 
 // verdict returns one line each for the proxy, the cluster, the clients and their route. If writes fail, that comes first.

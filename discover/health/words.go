@@ -38,7 +38,7 @@ func (v *Verdict) sentences(works string) string {
 	case v.Has(OtherCluster):
 		return fmt.Sprintf("Writes fail: another cluster, %s, answers instead of ours.", v.OtherCluster)
 	case v.Split != "" && !v.Writes() && v.Alarm == "":
-		return v.Split + " Writes fail in the first, which the proxy serves."
+		return v.Split + " Writes fail in the first half, which the proxy serves."
 	case v.Split != "":
 		return join(v.Split, v.Alarm)
 	case v.Limit != "" && v.Writes():
@@ -48,7 +48,7 @@ func (v *Verdict) sentences(works string) string {
 	case v.Alarm != "" && !v.Has(NoQuorum):
 		return v.Alarm
 	case v.Answering == 0 && (v.Has(OurCertificate) || v.Has(ItsCertificate)):
-		return "New connections from here fail: a certificate is refused. Open ones may still work, and the cluster may serve others."
+		return "New connections from here fail: a certificate is refused. Open connections may still work, and the cluster may serve others."
 	case !v.Writes():
 		return v.Tally.String()
 	case v.Differs != "":
@@ -298,7 +298,11 @@ func (v *Verdict) Describe(p Problem) string {
 	default:
 	}
 	var texts []string
-	for _, m := range p.Members {
+	local := p.Members.Where(func(m *Row) bool { return m.LocalURL && m.Runs() && p.Code == Unusable })
+	if len(local) > 0 {
+		texts = append(texts, "the health of "+local.Names("and")+" can only be checked from the leader's machine")
+	}
+	for _, m := range p.Members.Without(local...) {
 		if p.Code == CallsFail {
 			texts = append(texts, fmt.Sprintf("%s fails at %s", m.Failing[0], m.Name))
 		} else {
@@ -320,8 +324,6 @@ func (v *Verdict) describeMember(code Code, m *Row) string {
 		return "is " + humanize.Comma(behind) + " " + english.PluralWord(int(behind), "entry", "") + " behind"
 	case code == PortShared:
 		return "shares a port with a proxy, which gets its clients there"
-	case m.LocalURL && m.Runs():
-		return "runs, but only the leader's machine can tell whether it follows"
 	case code == NotVoting:
 		return "is a voter only in the member list, and doesn't vote"
 	case code == Snapshot:

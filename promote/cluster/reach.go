@@ -74,7 +74,7 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 			c.Reporter.Sayf("other machines connect to the new member; not confirmed by the leader, whose metrics can't be read: %s", quote.OneLine(unread.Error()))
 			return true, nil
 		case left == 0:
-			c.Reporter.Sayf("the other members can reach it")
+			c.Reporter.Sayf("the other members can reach the new member")
 			return true, nil
 		case len(unreached.By) > 0 && took > timeout:
 			return true, unreached
