@@ -71,7 +71,8 @@ func (l *MemberList) Follow(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed, s := l.Refresh(ctx), l.server.Load()
 		pause *= 2
-		if changed || pause == 0 || !l.now.Load().hasList || (s != nil && !s.director.Snapshot().AnyUsable) {
+		isUnsettled := changed || pause == 0 || !l.now.Load().hasList
+		if isUnsettled || (s != nil && !s.director.Snapshot().AnyUsable) {
 			pause = retryInterval
 		}
 		pause = min(pause, l.interval)

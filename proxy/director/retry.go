@@ -141,7 +141,8 @@ func (h *retries) decide(class Class, r *Result, at circumstances) (verdict Verd
 	isIntact, isRenewal := r.IsReplayable && !r.HasResponded, class.Shape == policy.KeepAlive
 	switch r.End {
 	case NotConnected, Looped, Interrupted:
-		if !isIntact || (r.IsSent && !isRenewal && (!class.IsRead || h.isResent)) {
+		mustNotResend := r.IsSent && !isRenewal && (!class.IsRead || h.isResent)
+		if !isIntact || mustNotResend {
 			return Fail, false
 		}
 		h.addFailure(r)
@@ -151,7 +152,8 @@ func (h *retries) decide(class Class, r *Result, at circumstances) (verdict Verd
 		return Retry, false
 	case NoAPI, Misdirected:
 		h.redirects++ // limited, because a call comes back to this member if the others can't be reached
-		if isIntact && (!r.IsSent || class.IsRead) && (r.End == Misdirected || at.hasSubstitute) && h.redirects <= at.endpoints {
+		isRetryable := isIntact && (!r.IsSent || class.IsRead)
+		if isRetryable && (r.End == Misdirected || at.hasSubstitute) && h.redirects <= at.endpoints {
 			h.startAsNew(stats.Unprocessed)
 			return Retry, false
 		}

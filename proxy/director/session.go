@@ -85,7 +85,8 @@ func (s *Session) beginCall(now time.Time, idleFor time.Duration) (isIdle bool) 
 // tryPick returns the endpoint for a new call, or nil if there is none or the call has to wait for a move.
 func (s *Session) tryPick(v *view, kind state.Kind, isIdle bool) *Endpoint {
 	c := s.settled.Load()
-	if c == nil || isIdle || c.generation != v.Generation || (v.HasFailed(kind) && !slices.Contains(c.kinds, kind)) {
+	isStale := c == nil || isIdle || c.generation != v.Generation
+	if isStale || (v.HasFailed(kind) && !slices.Contains(c.kinds, kind)) {
 		c = s.settle(kind, isIdle)
 	}
 	if c == nil || len(v.Substitutes(c.ep.id, kind)) > 0 {

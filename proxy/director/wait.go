@@ -115,7 +115,10 @@ func (c *Call) awaitLeader(e *Endpoint, wasStalled bool) *Failure {
 	})
 	d.countWaiting(hold, -1)
 	h.heldFor += time.Since(began)
-	h.isUnusual = h.isUnusual || (hold.Endpoint == 0 && !h.hold.IsLeaderCheck() && h.hold.Cause != "") || h.heldFor >= usual
+	if !h.isUnusual {
+		hasUnusualCause := hold.Endpoint == 0 && !h.hold.IsLeaderCheck() && h.hold.Cause != ""
+		h.isUnusual = hasUnusualCause || h.heldFor >= usual
+	}
 	return nil
 }
 
@@ -150,9 +153,14 @@ func (w *waitingWrites) add(hold uint64, delta int) (isFirstOrLast bool) {
 
 // noteHold keeps the first hold that has a cause, in its latest version. Any other cause says more than a leader check.
 func (w *waits) noteHold(hold *state.Hold) {
-	if w.hold.Cause == "" || w.hold.ID == hold.ID || (w.hold.IsLeaderCheck() && !hold.IsLeaderCheck() && hold.Cause != "") {
+	if w.hold.Cause == "" || w.hold.ID == hold.ID || explainsMore(hold, &w.hold) {
 		w.hold = *hold
 	}
+}
+
+// explainsMore reports whether kept is only a leader check, while next has another cause.
+func explainsMore(next, kept *state.Hold) bool {
+	return kept.IsLeaderCheck() && !next.IsLeaderCheck() && next.Cause != ""
 }
 
 // countHeld counts a write that has waited for a leader.
@@ -163,5 +171,10 @@ func (c *Call) countHeld(isSent bool) {
 			d.Logger.Info("writes have waited for a leader", "cause", hold.Cause, "member", hold.Member)
 		})
 	}
-	w.hold, w.heldAt, w.heldFor, w.isUnusual, w.isForced, w.noMember = state.Hold{}, time.Time{}, 0, false, false, nil
+	w.hold = state.Hold{}
+	w.heldAt = time.Time{}
+	w.heldFor = 0
+	w.isUnusual = false
+	w.isForced = false
+	w.noMember = nil
 }

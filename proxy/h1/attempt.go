@@ -44,7 +44,8 @@ func (a *attempt) run() (open bool, err error) {
 	if err != nil {
 		err = a.cause(err)
 	}
-	reusable := !a.m.defrag.Load() && x.body.ended.Load() && a.response.ended.Load() && !a.head.last && r.Buffered() == 0 && w.Flush() == nil
+	isIdle := !a.m.defrag.Load() && x.body.ended.Load() && a.response.ended.Load()
+	reusable := isIdle && !a.head.last && r.Buffered() == 0 && w.Flush() == nil
 	a.sent = a.m.sent.Load()
 	x.release(a.m, reusable)
 	return open, err

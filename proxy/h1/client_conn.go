@@ -137,7 +137,8 @@ func (cc *clientConn) readRequest(h *requestHead) error {
 	if no := h.parse(raw); no != nil {
 		return no
 	}
-	if cc.inHead = false; h.length > 0 || h.chunked || h.has("Upgrade") {
+	cc.inHead = false
+	if h.length > 0 || h.chunked || h.has("Upgrade") {
 		return cc.c.SetReadDeadline(time.Time{}) // there is no time limit for a body
 	}
 	return nil

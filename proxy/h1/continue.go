@@ -61,7 +61,8 @@ func (c *continueCost) add(took, rtt time.Duration) {
 
 // usesExpect reports whether the relay adds the Expect field to the request.
 func (x *exchange) usesExpect(p *pool) bool {
-	if x.class.API != stats.JSON || !x.class.IsWrite || x.expect || (x.head.length <= 0 && !x.head.chunked) {
+	isJSONWrite := x.class.API == stats.JSON && x.class.IsWrite
+	if !isJSONWrite || x.expect || (x.head.length <= 0 && !x.head.chunked) {
 		return false
 	}
 	status := p.ep.Status()

@@ -111,7 +111,8 @@ func bad(text string) *refusal { return &refusal{stats.Malformed, http.StatusBad
 func (h *head) parse(raw string) *refusal {
 	*h = head{fields: h.fields[:0], length: -1}
 	line, rest, no := cutLine(raw)
-	if h.line = line; no != nil {
+	h.line = line
+	if no != nil {
 		return no
 	}
 	if h.fields, no = parseFields(h.fields, rest); no != nil {

@@ -79,7 +79,12 @@ func (x *exchange) record() {
 	if !x.r.Tap.Listening() {
 		return
 	}
-	r.Conn, r.Began, r.API, r.Call, r.Method, r.Path = socket.Of(x.cc.c), x.began, x.class.API, x.call, x.head.method, x.path
+	r.Conn = socket.Of(x.cc.c)
+	r.Began = x.began
+	r.API = x.class.API
+	r.Call = x.call
+	r.Method = x.head.method
+	r.Path = x.path
 	r.RequestBytes, r.ResponseBytes = x.body.read, x.try.response.read
 	r.Keys.ReadHTTP(x.call, x.head.method, x.head.target, body)
 	x.r.Tap.Add(r)

@@ -93,7 +93,8 @@ func validHost(host string) bool {
 
 // wantsWebSocket reports whether the client asks to switch to WebSocket (RFC 6455 section 4.1).
 func (h *requestHead) wantsWebSocket() bool {
-	return !h.chunked && h.length <= 0 && h.method == http.MethodGet && h.minor > 0 && slices.Contains(h.options, "Upgrade") &&
+	mayUpgrade := !h.chunked && h.length <= 0 && h.method == http.MethodGet && h.minor > 0
+	return mayUpgrade && slices.Contains(h.options, "Upgrade") &&
 		httpguts.HeaderValuesContainsToken([]string{h.joined("Upgrade", "")}, "websocket")
 }
 

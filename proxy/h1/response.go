@@ -112,7 +112,9 @@ func (h *responseHead) parse(raw string) error {
 	code, _, _ := strings.Cut(text, " ")
 	status, err := strconv.ParseUint(code, 10, 16)
 	old := version == "HTTP/1.0"
-	if (version != "HTTP/1.1" && !old) || err != nil || len(code) != 3 || status < 100 || (h.chunked && old) {
+	isKnownVersion := version == "HTTP/1.1" || old
+	isValidStatus := err == nil && len(code) == 3 && status >= 100
+	if !isKnownVersion || !isValidStatus || (h.chunked && old) {
 		return errBadResponse
 	}
 	h.status, h.text = int(status), text

@@ -49,7 +49,8 @@ func (a *attempt) answer() director.Result {
 // 404, in JSON. Older prefixes than /v3/ don't count: clients use them to find the version.
 func (a *attempt) isMissingAPI() bool {
 	x := a.x
-	isKnown := (x.call != 0 && strings.HasPrefix(x.path, "/v3/")) || strings.HasPrefix(x.path, stats.V2Keys+"/") ||
+	isV3Call := x.call != 0 && strings.HasPrefix(x.path, "/v3/")
+	isKnown := isV3Call || strings.HasPrefix(x.path, stats.V2Keys+"/") ||
 		x.path == "/v2/machines" || x.path == "/v2/members" // clients begin with these
 	return isKnown && !strings.Contains(a.head.first("Content-Type"), "json")
 }

@@ -194,11 +194,13 @@ func (b *Bridge) NotifyGone(f func()) (stop func()) {
 // End ends a complete response, with the field lines of its trailer. It resets the stream of any other.
 func (b *Bridge) End(trailer string, complete bool) {
 	b.hs.s.endWith(func(hs *halfStream) {
-		if fields := appendFields(nil, trailer); !complete {
+		fields := appendFields(nil, trailer)
+		switch {
+		case !complete:
 			hs.resetAfterData(http2.ErrCodeInternal)
-		} else if fields != nil {
+		case fields != nil:
 			hs.headers(fields, true)
-		} else {
+		default:
 			hs.send(nil, true)
 		}
 	})

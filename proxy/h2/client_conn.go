@@ -209,8 +209,14 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	}
 	cc.startedID = id
 	s := cc.blank()
-	s.path, s.call, s.toCome, s.began = h.path, h.call, h.length, cc.rd.now()
-	s.replayable, s.end, s.head, s.timeout = true, end, h.fields, timeout
+	s.path = h.path
+	s.call = h.call
+	s.toCome = h.length
+	s.began = cc.rd.now()
+	s.replayable = true
+	s.end = end
+	s.head = h.fields
+	s.timeout = timeout
 	class := director.ClassifyGRPC(h.call, cc.r.ReadOnly, h.check)
 	s.routing.Begin(&cc.r.RelayOptions, director.Request{
 		Class: class, Session: cc.session, Client: s, Token: h.token, Began: s.began, Timeout: timeout, DemandsLeader: h.demandsLeader,

@@ -92,7 +92,8 @@ func (cc *clientConn) refuse(s *stream, reason stats.Reason, status int, message
 		s.fail(status, message, &cc.rd.b)
 		return
 	}
-	if status = http.StatusServiceUnavailable; reason == stats.HeaderTooLong {
+	status = http.StatusServiceUnavailable
+	if reason == stats.HeaderTooLong {
 		status = http.StatusRequestHeaderFieldsTooLarge
 	}
 	cc.r.Answers.HTTP(stats.Other, 0, "", status)

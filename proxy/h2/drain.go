@@ -121,7 +121,8 @@ func (r *Relay) EndWaits(message string, withLocks bool) {
 			kind := hs.s.call.Kind()
 			// A clientv3 without leases keeps a stream open that never gets a response.
 			staysOpen := kind == policy.KeepAlive && !hs.gotEnd && time.Since(hs.s.began) >= timers.SlowRequest
-			return isResumable(hs) || staysOpen || kind == policy.Observe || (withLocks && kind == policy.Wait)
+			isEndless := isResumable(hs) || staysOpen || kind == policy.Observe
+			return isEndless || (withLocks && kind == policy.Wait)
 		}, &b)
 		b.flush()
 	}

@@ -52,7 +52,8 @@ func (f *frame) check() error {
 	case http2.FrameData, http2.FrameHeaders:
 		wrongStream = !onStream
 	case http2.FramePriority:
-		if wrongStream = !onStream; onStream && size != 5 {
+		wrongStream = !onStream
+		if onStream && size != 5 {
 			return http2.StreamError{StreamID: f.id, Code: http2.ErrCodeFrameSize}
 		} else if onStream && binary.BigEndian.Uint32(f.payload)&maxStreamID == f.id {
 			return http2.StreamError{StreamID: f.id, Code: http2.ErrCodeProtocol}

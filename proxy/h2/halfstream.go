@@ -60,7 +60,8 @@ func (hs *halfStream) start(s *stream, c *conn, id uint32) {
 // written, or dropped because the stream has ended. The caller must hold c.mu.
 func (hs *halfStream) send(p []byte, end bool) (done int) {
 	c := hs.c
-	if hs.detached || hs.sentEnd || hs.endQueued || hs.reset || c.closed {
+	hasEnded := hs.detached || hs.sentEnd || hs.endQueued || hs.reset
+	if hasEnded || c.closed {
 		return len(p)
 	}
 	hs.endQueued = end

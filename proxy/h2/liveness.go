@@ -60,7 +60,11 @@ type liveness struct {
 func (m *memberConn) onRead() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.heard, m.asked, m.pinged, m.isSuspect, m.isUntested = time.Now(), time.Time{}, time.Time{}, false, false
+	m.heard = time.Now()
+	m.asked = time.Time{}
+	m.pinged = time.Time{}
+	m.isSuspect = false
+	m.isUntested = false
 }
 
 // expect records that a request, or a part of one, was sent. The caller must hold mu.

@@ -15,7 +15,8 @@ import (
 func (m *memberConn) check(now time.Time, unused bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.abandoned = 0; unused {
+	m.abandoned = 0
+	if unused {
 		m.goaway = true
 		m.streamGone()
 	}

@@ -83,7 +83,8 @@ func (m *memberConn) addDebt(hs *halfStream, now time.Time) {
 }
 
 func (m *memberConn) removeDebt(hs *halfStream) {
-	if l := &m.debts; hs.debt != 0 {
+	if hs.debt != 0 {
+		l := &m.debts
 		l.slots[hs.debt-1].hs = nil
 		l.free, hs.debt = append(l.free, hs.debt), 0
 	}

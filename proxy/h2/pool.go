@@ -70,7 +70,8 @@ func (p *pool) pick() *memberConn {
 			best, minStreams = m, n
 		}
 	}
-	if best != nil && minStreams > 0 && usable < min(runtime.GOMAXPROCS(0), maxSpread) && p.clientConn == nil && p.dial == nil {
+	isBusy := best != nil && minStreams > 0
+	if isBusy && usable < min(runtime.GOMAXPROCS(0), maxSpread) && p.clientConn == nil && p.dial == nil {
 		p.connect()
 	}
 	return best

@@ -335,7 +335,10 @@ func (rd *reader) decode(block []byte) bool {
 		rd.fields, rd.listSize, rd.tooLarge = last.fields, last.size, false
 		return true
 	}
-	rd.fields, rd.listSize, rd.tooLarge, rd.typed = last.fields[:0], 0, false, false
+	rd.fields = last.fields[:0]
+	rd.listSize = 0
+	rd.tooLarge = false
+	rd.typed = false
 	if _, err := rd.dec.Write(block); err != nil || rd.dec.Close() != nil {
 		return false
 	}

@@ -96,8 +96,16 @@ func (s *stream) record(code codes.Code) {
 	}
 	s.recorded = true
 	r := s.request
-	r.Conn, r.Began, r.API, r.Call, r.Path, r.Stream = c.sock, s.began, stats.GRPC, s.call, s.path, s.lasting
-	r.Code, r.Member, r.RequestBytes, r.ResponseBytes = code, s.memberName(), s.received, s.sent.Load()
+	r.Conn = c.sock
+	r.Began = s.began
+	r.API = stats.GRPC
+	r.Call = s.call
+	r.Path = s.path
+	r.Stream = s.lasting
+	r.Code = code
+	r.Member = s.memberName()
+	r.RequestBytes = s.received
+	r.ResponseBytes = s.sent.Load()
 	c.r.Tap.Add(r)
 }
 

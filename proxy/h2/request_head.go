@@ -108,7 +108,8 @@ func parseRequest(fields []hpack.HeaderField, via string) (h *requestHead, ok bo
 				h.authority = f.Value
 			}
 		case rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger:
-			if h.ours = 1; f.Value != policy.NoUser {
+			h.ours = 1
+			if f.Value != policy.NoUser {
 				h.token = director.TokenOf(f.Value)
 			}
 		}
@@ -120,10 +121,20 @@ func parseRequest(fields []hpack.HeaderField, via string) (h *requestHead, ok bo
 	if h.call.IsLogin() {
 		h.fields = slices.DeleteFunc(h.fields, func(f hpack.HeaderField) bool { return policy.IsTokenField(f.Name, f.Value) })
 	}
-	ok = h.method != "" && h.method != "CONNECT" && validName(strings.ToLower(h.method)) &&
-		h.scheme != "" && plainText(h.authority) && plainText(h.path) &&
-		(strings.HasPrefix(h.path, "/") || (h.path == "*" && h.method == "OPTIONS"))
-	return h, ok
+	return h, h.hasValidMethod() && h.hasValidTarget()
+}
+
+// hasValidMethod reports whether the method is well-formed, and isn't CONNECT.
+func (h *requestHead) hasValidMethod() bool {
+	return h.method != "" && h.method != "CONNECT" && validName(strings.ToLower(h.method))
+}
+
+// hasValidTarget reports whether the scheme, the authority and the path are well-formed.
+func (h *requestHead) hasValidTarget() bool {
+	if h.scheme == "" || !plainText(h.authority) || !plainText(h.path) {
+		return false
+	}
+	return strings.HasPrefix(h.path, "/") || (h.path == "*" && h.method == "OPTIONS")
 }
 
 // invalid reports whether a field isn't allowed after the pseudo-headers, or in trailers.

@@ -23,7 +23,8 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 	m.mu.Lock()
 	hs := m.streams[id]
 	known, isKept := m.wasOpened(id), hs != nil && !hs.replied && !end && m.keepHeaders(hs, fields)
-	if m.pongs = 0; hs != nil {
+	m.pongs = 0
+	if hs != nil {
 		hs.replied, m.answered, m.progress = true, true, true
 		hs.gotEnd, hs.forwarded = hs.gotEnd || end, !isKept
 		hs.attempt.Close()

@@ -272,7 +272,10 @@ func (s *stream) buffer(p []byte) {
 func (s *stream) forgetRequest() {
 	s.keepKeys()
 	s.client.c.buffered.Add(-len(s.data) - s.large)
-	s.replayable, s.head, s.timeout, s.large = false, nil, "", 0
+	s.replayable = false
+	s.head = nil
+	s.timeout = ""
+	s.large = 0
 	if s.data = s.data[:0]; cap(s.data) > freeData {
 		socket.Release(s.data)
 		s.data = nil

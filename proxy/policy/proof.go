@@ -33,7 +33,8 @@ var Proofs = []Proof{
 // steps and pass on the errors of each. Watches and keep-alives are resumed just when a stopping leader hands over,
 // and clientv3 ends them for good after "no leader". They are only repeated before their first response.
 func (c Call) HasProofs() bool {
-	return (c.IsProposal() && !calls[c].relayed) || (calls[c].access == read && c.Kind() == Unary) || c.Kind() == Watch || c.Kind() == KeepAlive
+	isSingleStep := (c.IsProposal() && !calls[c].relayed) || (calls[c].access == read && c.Kind() == Unary)
+	return isSingleStep || c.Kind() == Watch || c.Kind() == KeepAlive
 }
 
 // GRPCProof returns the proof that a gRPC status is for the call, or nil.
@@ -58,10 +59,17 @@ func JSONProof(c Call, body []byte) *Proof {
 func findProof(c Call, code codes.Code, message string, isJSON bool) *Proof {
 	for i := range Proofs {
 		p := &Proofs[i]
-		matches := (!p.Gateway && message == p.Message) || (p.Gateway && isJSON && strings.HasPrefix(message, p.Message))
-		if matches && code == p.Code && c.HasProofs() {
+		if p.matchesMessage(message, isJSON) && code == p.Code && c.HasProofs() {
 			return p
 		}
 	}
 	return nil
+}
+
+// matchesMessage reports whether an error has the proof's message. The gateway's errors only have to begin with it.
+func (p *Proof) matchesMessage(message string, isJSON bool) bool {
+	if p.Gateway {
+		return isJSON && strings.HasPrefix(message, p.Message)
+	}
+	return message == p.Message
 }

@@ -89,7 +89,8 @@ func reaches(ips, bound []netip.Addr, interfaces []net.Addr) bool {
 	return slices.ContainsFunc(ips, func(ip netip.Addr) bool {
 		ip = plainIP(ip)
 		return slices.ContainsFunc(bound, func(at netip.Addr) bool {
-			return at == ip || (at.IsUnspecified() && (ip.IsUnspecified() || isOwn(ip))) || (ip.IsUnspecified() && isOwn(at))
+			listensOnIP := at == ip || (at.IsUnspecified() && (ip.IsUnspecified() || isOwn(ip)))
+			return listensOnIP || (ip.IsUnspecified() && isOwn(at))
 		})
 	})
 }

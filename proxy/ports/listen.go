@@ -141,7 +141,10 @@ func (g *Group) listen(ctx context.Context, u url.URL, kept *Kept) (err error) {
 // isBoundTo reports whether a listener has an address.
 func isBoundTo(l net.Listener, wanted *net.TCPAddr) bool {
 	bound, ok := l.Addr().(*net.TCPAddr)
-	isSame := (ok && bound.IP.Equal(wanted.IP)) || (ok && bound.IP.IsUnspecified() && (wanted.IP == nil || wanted.IP.IsUnspecified()))
+	if !ok {
+		return false
+	}
+	isSame := bound.IP.Equal(wanted.IP) || (bound.IP.IsUnspecified() && (wanted.IP == nil || wanted.IP.IsUnspecified()))
 	return isSame && bound.Port == wanted.Port
 }
 

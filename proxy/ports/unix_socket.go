@@ -67,7 +67,8 @@ func IsOpen(rawURL string) bool {
 
 // givePath replaces our path with a link to etcd's unix socket. Another link keeps our own socket for takePath.
 func (l *Listener) givePath(access datadir.Access) error {
-	if backup := l.path + datadir.ProxySuffix; l.isOurs(l.path) {
+	backup := l.path + datadir.ProxySuffix
+	if l.isOurs(l.path) {
 		if err := errors.Join(datadir.Delete(backup), datadir.Link(l.path, backup)); err != nil {
 			return err
 		}

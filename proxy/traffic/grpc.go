@@ -66,7 +66,8 @@ func nextField(wire []byte) (number protowire.Number, value, rest []byte, whole 
 	if n < 0 || kind == protowire.StartGroupType {
 		return 0, nil, nil, false
 	}
-	if wire = wire[n:]; kind != protowire.BytesType {
+	wire = wire[n:]
+	if kind != protowire.BytesType {
 		n = protowire.ConsumeFieldValue(number, kind, wire)
 		return number, nil, wire[max(n, 0):], n >= 0
 	}
@@ -86,5 +87,6 @@ func GRPCElse(call policy.Call, data []byte) bool {
 	}
 	first, _, rest, whole := nextField(data[messagePrefix:])
 	second, _, _, _ := nextField(rest)
-	return whole && first == header && second != succeeded && (len(rest) > 0 || int64(len(data)-messagePrefix) == messageLength(data))
+	lacksSucceeded := whole && first == header && second != succeeded
+	return lacksSucceeded && (len(rest) > 0 || int64(len(data)-messagePrefix) == messageLength(data))
 }

@@ -68,7 +68,8 @@ func (k *Keys) Reset() {
 }
 
 func (k *Keys) add(next key) {
-	if k.changes = k.changes || next.then|next.otherwise != 0; len(next.start) == 0 { // the member refuses it
+	k.changes = k.changes || next.then|next.otherwise != 0
+	if len(next.start) == 0 { // the member refuses it
 		return
 	}
 	next.start, next.end = next.start[:min(len(next.start), MaxKeyLen)], next.end[:min(len(next.end), MaxKeyLen)]
@@ -100,7 +101,10 @@ func (k *Keys) copyKeys() {
 func (k *Keys) Shrink() {
 	if len(k.list) > 1 && k.isLarge() {
 		first := k.list[0]
-		k.list, k.more, k.memory, k.size = []key{first}, k.more+len(k.list)-1, nil, len(first.start)+len(first.end)
+		k.more += len(k.list) - 1
+		k.list = []key{first}
+		k.memory = nil
+		k.size = len(first.start) + len(first.end)
 		k.copyKeys()
 	}
 }

@@ -43,7 +43,8 @@ func (r *Request) record() Record {
 		Result: r.Code.String(), Member: r.Member, RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes,
 	}
 	givenUp := r.Code == codes.Canceled || r.Code == codes.DeadlineExceeded // which is how a client ends a watch
-	if record.Failed = r.Code != codes.OK && (!record.Lasting || !givenUp); r.Status >= http.StatusBadRequest {
+	record.Failed = r.Code != codes.OK && (!record.Lasting || !givenUp)
+	if r.Status >= http.StatusBadRequest {
 		record.Result, record.Failed = strconv.Itoa(r.Status), true
 	}
 	if r.Stream != nil {
@@ -97,16 +98,26 @@ type Filter struct {
 // apply reports whether the filter selects a request, and sets the record's key. A request whose keys are
 // unknown is selected by any prefix, and marked as Unread.
 func (f *Filter) apply(r *Request, record *Record) bool {
-	if (f.Writes && !record.Write) || (f.Failed && !record.Failed) || (f.Slower > 0 && (record.Lasting || record.Duration < f.Slower)) {
+	if (f.Writes && !record.Write) || (f.Failed && !record.Failed) {
 		return false
 	}
-	record.Key, record.End, record.Change, record.Count, record.Unread = nil, nil, 0, 0, false
+	if f.Slower > 0 && (record.Lasting || record.Duration < f.Slower) {
+		return false
+	}
+	record.Key = nil
+	record.End = nil
+	record.Change = 0
+	record.Count = 0
+	record.Unread = false
 	key := f.choose(r)
 	if key == nil {
 		record.Unread = shapes[r.Call] != nil && (!r.Keys.complete || r.Keys.more > 0)
 		return len(f.Prefix) == 0 || record.Unread
 	}
-	record.Key, record.End, record.Change, record.Count = key.start, key.end, r.changeOf(key), int64(len(r.Keys.list)+r.Keys.more-1)
+	record.Key = key.start
+	record.End = key.end
+	record.Change = r.changeOf(key)
+	record.Count = int64(len(r.Keys.list) + r.Keys.more - 1)
 	return true
 }
 

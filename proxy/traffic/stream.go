@@ -182,7 +182,11 @@ func (s *Stream) tell(m message, asks string, keys *Keys, member string) {
 		s.copyKey(&r.Keys)
 	}
 	record := r.record()
-	record.Kind, record.Stream, record.Asks, record.Result, record.Duration = Message, s.id, asks, "sent", 0
+	record.Kind = Message
+	record.Stream = s.id
+	record.Asks = asks
+	record.Result = "sent"
+	record.Duration = 0
 	s.tap.pass(&r, &record)
 }
 
@@ -202,7 +206,10 @@ func (s *Stream) describe(keys *Keys, r *Record) {
 	if s.call.Kind() == policy.Watch || !keys.complete {
 		s.copyKey(keys)
 	}
-	r.Stream, r.Watches, r.HasMessages, r.Finite = s.id, s.watches, s.hasMessages, s.call.Kind() == policy.Stream
+	r.Stream = s.id
+	r.Watches = s.watches
+	r.HasMessages = s.hasMessages
+	r.Finite = s.call.Kind() == policy.Stream
 	r.RequestBytes, r.ResponseBytes = s.requestBytes, s.ResponseBytes.Load()
 }
 

@@ -198,7 +198,10 @@ func (m *Machine) startComparison(e *endpoint) {
 				other.check.isWanted = true
 			}
 			if !c.isAnswered {
-				c.isAnswered, c.answeredAt, c.took, c.stored = true, m.now, r.Took, m.usage[e.id].Stored
+				c.isAnswered = true
+				c.answeredAt = m.now
+				c.took = r.Took
+				c.stored = m.usage[e.id].Stored
 			}
 		})
 	}

@@ -58,7 +58,10 @@ func (p Pong) apply(m *Machine) {
 				m.ping(other)
 			}
 		}
-		f.AnsweredAt, f.Revision, f.IsLocal, f.RefusesNoUser = p.Began, p.Revision, p.IsLocal, p.RefusesNoUser
+		f.AnsweredAt = p.Began
+		f.Revision = p.Revision
+		f.IsLocal = p.IsLocal
+		f.RefusesNoUser = p.RefusesNoUser
 		e.rtt.add(m.now, p.Took)
 	}
 }

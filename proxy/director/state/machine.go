@@ -138,7 +138,10 @@ func (m *Machine) dueOrWakeIfSet(at time.Time) bool { return !at.IsZero() && m.d
 // result. A probe that it held before is cancelled.
 func (m *Machine) start(running *ProbeID, e *endpoint, p Probe, handle func(Result)) {
 	m.cancel(running)
-	p.ID, p.Endpoint, p.Link, p.RTT = ProbeID(m.newID()), e.id, e.linkID(), e.rtt.estimate()
+	p.ID = ProbeID(m.newID())
+	p.Endpoint = e.id
+	p.Link = e.linkID()
+	p.RTT = e.rtt.estimate()
 	*running = p.ID
 	m.probes[p.ID] = func(r Result) {
 		*running = 0

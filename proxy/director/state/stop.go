@@ -73,7 +73,7 @@ func (m *Machine) watchShutdown(e *endpoint) {
 	switch l := e.link; {
 	case !m.expectsCalls():
 		m.cancel(&l.idleConn)
-	case l.idleConn == 0 && !l.idleConnFails && !e.isTLS && l.member != 0 && m.stopOn(l.id) == nil:
+	case e.lacksIdleConn() && m.stopOn(l.id) == nil:
 		m.start(&l.idleConn, e, Probe{Question: AwaitClose, Timeout: m.checkTimeout(e)}, func(r Result) {
 			l.idleConnFails = r.Took < timers.Overdue
 			if r.Err == nil {
@@ -81,6 +81,12 @@ func (m *Machine) watchShutdown(e *endpoint) {
 			}
 		})
 	}
+}
+
+// lacksIdleConn reports whether the endpoint could have an idle connection, but has none. It must have a link.
+func (e *endpoint) lacksIdleConn() bool {
+	l := e.link
+	return l.idleConn == 0 && !l.idleConnFails && !e.isTLS && l.member != 0
 }
 
 // expectsCalls reports whether the proxy has clients, or has just had some.
@@ -120,7 +126,8 @@ func (m *Machine) onLinkEndDuringStop(s *stop, isBroken bool) {
 
 func (m *Machine) advanceStops() {
 	for _, s := range m.stops {
-		if s.phase != suspected && s.holdsWrites() && s.hold.waiting > 0 && s.hold.probe == 0 && m.dueOrWake(s.askAt) {
+		needsProbe := s.phase != suspected && s.holdsWrites() && s.hold.waiting > 0 && s.hold.probe == 0
+		if needsProbe && m.dueOrWake(s.askAt) {
 			m.askWhoLeads(s)
 		}
 	}
@@ -148,7 +155,10 @@ func (m *Machine) advanceStops() {
 func (m *Machine) mayRelease(s *stop) bool {
 	after := func(d timers.Scaled) bool { return m.dueOrWake(s.phaseBegan.Add(s.endpoint.scale(d))) }
 	isQuiet := m.dueOrWake(s.began.Add(timers.SendLag)) && m.total().OpenWrites == 0
-	return after(timers.OpenWritesWait) || (isQuiet && (s.hasAsked || !m.expectsCalls() || after(timers.FirstWriteWait)))
+	if after(timers.OpenWritesWait) {
+		return true
+	}
+	return isQuiet && (s.hasAsked || !m.expectsCalls() || after(timers.FirstWriteWait))
 }
 
 func (m *Machine) release(s *stop) {
