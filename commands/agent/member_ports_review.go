@@ -96,7 +96,8 @@ func (a *agent) withHolder(ctx context.Context, p control.MemberPort, inodes []u
 func (a *agent) withIDs(ctx context.Context, p control.MemberPort, socket ports.MemberSocket) control.MemberPort {
 	m, err := socket.Identify(ctx, a.follower.Sources().Members.TLS)
 	if err == nil || errors.Is(err, ports.ErrCertificateRefused) {
-		p.ClusterID, p.MemberID, p.PeerURLs, p.Inode = m.ClusterID, m.ID, m.PeerURLs, socket.Inode
+		p.ClusterID, p.MemberID, p.PeerURLs = m.ClusterID, m.ID, m.PeerURLs
+		p.Inode = socket.Inode
 	}
 	return p
 }

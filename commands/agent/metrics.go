@@ -53,7 +53,8 @@ func (a *agent) closeMetrics() {
 // Status implements admin.Reporter.
 func (a *agent) Status() admin.Status {
 	st, state := a.members.Status(), a.promoter.State()
-	st.Version, st.PID, st.DataDir, st.Started = a.Version, os.Getpid(), a.conf.DataDir, a.started
+	st.Version, st.DataDir = a.Version, a.conf.DataDir
+	st.PID, st.Started = os.Getpid(), a.started
 	st.Phase, st.Mode, st.ListenClientURLs = string(state.Phase), "on", a.promoter.ClientURLs
 	if state.Phase.IsMember() {
 		st.Mode = "member " + state.Plan.Name

@@ -77,7 +77,10 @@ func (c *Counts) add(o *Counts) {
 // Add counts a record.
 func (t *Tally) Add(r *traffic.Record) {
 	if t.rows == nil {
-		t.rows, t.dirs, t.before, t.unread = map[string]*row{}, map[string]int{}, map[uint64]Counts{}, map[string]*Unread{}
+		t.rows = map[string]*row{}
+		t.dirs = map[string]int{}
+		t.before = map[uint64]Counts{}
+		t.unread = map[string]*Unread{}
 	}
 	switch {
 	case r.Kind == traffic.Connected:

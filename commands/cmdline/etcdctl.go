@@ -83,8 +83,11 @@ func (l *Etcdctl) NamesCluster() bool { return l.Given["endpoints"]+l.Given["dis
 
 // NeedsCluster reports whether the command sends requests. The others must work on a day when no member answers.
 func (l *Etcdctl) NeedsCluster() bool {
-	return !l.help && len(l.words) > 0 && (l.Given["data-dir"] == "" || !slices.Contains(l.Flags, "data-dir")) &&
-		!slices.ContainsFunc([]string{"help", "version", "options", "completion"}, l.begins) && !l.ReadsSnapshot()
+	if l.help || len(l.words) == 0 {
+		return false
+	}
+	usesDataDir := l.Given["data-dir"] != "" && slices.Contains(l.Flags, "data-dir")
+	return !usesDataDir && !slices.ContainsFunc([]string{"help", "version", "options", "completion"}, l.begins) && !l.ReadsSnapshot()
 }
 
 // ReadsSnapshot reports whether the command is one that etcd 3.6 has moved to etcdutl.

@@ -82,7 +82,8 @@ func (l *Line) habitHint(typed ...string) prose.Text {
 	for _, h := range habits {
 		needed, _ := l.find(h.needs)
 		isTyped := slices.ContainsFunc(typed, func(word string) bool { return isIn(h.typed, word) })
-		if isTyped && (h.commands == "" || isIn(h.commands, l.Command().Name)) && (h.needs == "" || needed != nil) {
+		isMatch := isTyped && (h.commands == "" || isIn(h.commands, l.Command().Name))
+		if isMatch && (h.needs == "" || needed != nil) {
 			return h.hint
 		}
 	}

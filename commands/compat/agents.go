@@ -37,7 +37,10 @@ func CompleteEvidence(e *health.Evidence) {
 		m := &e.Members[n]
 		// With an alarm, they don't read. The log grows slowly then, so a member that follows it is close to the leader.
 		leader := e.Members.Leader()
-		m.Serves = m.Status == member.Healthy || (len(m.Alarms) > 0 && m.Problem != health.NoLeader && leader != nil && m.RaftAppliedIndex+100 >= leader.RaftIndex)
+		servesDespiteAlarm := func() bool {
+			return len(m.Alarms) > 0 && m.Problem != health.NoLeader && leader != nil && m.RaftAppliedIndex+100 >= leader.RaftIndex
+		}
+		m.Serves = m.Status == member.Healthy || servesDespiteAlarm()
 		if m.Reason == "connection refused" {
 			m.Problem = health.Stopped
 		}

@@ -162,7 +162,8 @@ func (r *fileReader) isUsed(name string) bool { return r.options[name].field != 
 // isKnown reports whether a config file may have a key.
 func (r *fileReader) isKnown(key string) bool {
 	_, isFlag := r.options[key]
-	return (isFlag && key != FileFlag) || flagName(key) != key || key == allowedCN || isFormerKey(key) || r.isBelowIgnored(key)
+	isSetting := (isFlag && key != FileFlag) || flagName(key) != key || key == allowedCN
+	return isSetting || isFormerKey(key) || r.isBelowIgnored(key)
 }
 
 func isFormerKey(key string) bool {

@@ -61,7 +61,10 @@ func (c *Config) checkValue(o *option, given Value) error {
 		return console.UsageError("save it in a file, and use that file's path", "%s isn't a path, but the content of a file", given.Where)
 	}
 	flaw := cmp.Or(given.flaw, c.values.placeholderOf(o))
-	if flaw == nil || (isPath(o.name) && datadir.Exists(given.Text)) || (o.name == "name" && hasState(c.values.DataDir())) {
+	if flaw == nil {
+		return nil
+	}
+	if (isPath(o.name) && datadir.Exists(given.Text)) || (o.name == "name" && hasState(c.values.DataDir())) {
 		return nil
 	}
 	return flaw

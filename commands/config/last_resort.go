@@ -93,7 +93,8 @@ func (c *Config) readLastResort() error {
 	case c.ClientCertFile == "" && c.ClientKeyFile != "":
 		c.ClientCertFile, l.cert = l.cert, ""
 	}
-	if reason := "it needs both ETCD_CERT and ETCD_KEY"; c.ClientCertFile != "" || l.cert == "" || l.key == "" {
+	if c.ClientCertFile != "" || l.cert == "" || l.key == "" {
+		reason := "it needs both ETCD_CERT and ETCD_KEY"
 		if c.ClientCertFile != "" {
 			reason = c.Where(&c.ClientCertFile) + " is set"
 		}

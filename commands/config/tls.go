@@ -64,7 +64,8 @@ func (t *TLS) loadAll(ctx context.Context, c *Config, logger *slog.Logger, uses 
 
 // Load loads the files for one use. If it fails, the old configuration stays in use.
 func (t *TLS) Load(ctx context.Context, use string, c *Config, logger *slog.Logger) error {
-	files, names, unverified, loaded := c.memberFiles(), &c.TLSServerNames, new(bool), &t.Members
+	files, names, loaded := c.memberFiles(), &c.TLSServerNames, &t.Members
+	unverified := new(bool)
 	switch use {
 	case Listener:
 		return t.loadListenerIfNeeded(ctx, c, logger)

@@ -26,7 +26,8 @@ func (c *Config) Explain(use string, conf *tls.Config) func(err error) error {
 	isShown := conf != nil && len(conf.Certificates) > 0
 	return func(err error) error {
 		text := remote.TLSCause(err)
-		if use == Peers && isShown && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) && nameIn(conf.Certificates[0].Leaf) != "" {
+		isShownToPeer := use == Peers && isShown
+		if isShownToPeer && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) && nameIn(conf.Certificates[0].Leaf) != "" {
 			// A member closes the connection without an alert if no name in our certificate
 			// resolves to the address from which we connect (client/pkg/transport/listener_tls.go,
 			// checkCertSAN).

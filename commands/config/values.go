@@ -209,7 +209,11 @@ func (c *Config) IgnoredVariables(environ []string) []string {
 		// For a service named "etcd", Kubernetes sets ETCD_SERVICE_HOST, ETCD_PORT and others.
 		isService := strings.Contains(name, "_SERVICE_") || strings.Contains(name+"_", "_PORT_")
 		_, isEtcdctls := etcdctlSettings[name]
-		if value != "" && (isProxy || isEtcdctls || (strings.HasPrefix(name, "ETCD_") && !isKnown[name] && !isService)) {
+		if value == "" {
+			continue
+		}
+		isForOtherProgram := isProxy || isEtcdctls
+		if isForOtherProgram || (strings.HasPrefix(name, "ETCD_") && !isKnown[name] && !isService) {
 			names = append(names, name)
 		}
 	}

@@ -187,5 +187,8 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 // Only root trusts that user.
 func (c *Client) isOwner(uid int) bool {
 	info, err := os.Stat(filepath.Dir(filepath.Dir(c.Path)))
-	return os.Geteuid() == 0 && (uid == c.serviceUser || (c.Named && err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == uid))
+	if os.Geteuid() != 0 {
+		return false
+	}
+	return uid == c.serviceUser || (c.Named && err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == uid)
 }

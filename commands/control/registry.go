@@ -125,7 +125,8 @@ func registered(ctx context.Context, dir *datadir.Dir, name string) *Registratio
 	defer file.Close()
 	var r Registration
 	text, err := datadir.ReadAll(file)
-	if err != nil || json.Unmarshal(text, &r) != nil || strings.TrimSpace(r.Control) == "" || (r.Network != "" && r.Network != networkNamespace()) {
+	isInvalid := err != nil || json.Unmarshal(text, &r) != nil || strings.TrimSpace(r.Control) == ""
+	if isInvalid || (r.Network != "" && r.Network != networkNamespace()) {
 		return nil
 	}
 	if !r.Ask(ctx) {
@@ -153,7 +154,8 @@ func (r *Registration) Ask(ctx context.Context) bool {
 
 // SetStatus sets the fields that the proxy reports.
 func (r *Registration) SetStatus(s *admin.Status) {
-	r.Mode, r.PID, r.ListenClientURLs, r.ClusterID = s.Mode, cmp.Or(r.PID, s.PID), s.ListenClientURLs, s.ClusterID
+	r.Mode, r.ListenClientURLs, r.ClusterID = s.Mode, s.ListenClientURLs, s.ClusterID
+	r.PID = cmp.Or(r.PID, s.PID)
 	r.IsMember = promote.Phase(s.Phase).IsMember() || (s.Phase == "" && compat.IsMember(s.Mode))
 }
 

@@ -112,7 +112,8 @@ func (c *cluster) usable() error {
 
 // call sends a request to a member.
 func (c *cluster) call(ctx context.Context, m *health.Row, request maintenance.Request) (maintenance.Answer, error) {
-	request.ClusterID, request.Member, request.URL, request.User = c.id, m.ID, m.ClientURL(), c.user
+	request.ClusterID, request.User = c.id, c.user
+	request.Member, request.URL = m.ID, m.ClientURL()
 	answer, err := c.caller.Call(ctx, request)
 	switch {
 	case errors.Is(err, maintenance.ErrNotRoot):

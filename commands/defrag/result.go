@@ -92,7 +92,8 @@ func newResult(id member.ClusterID, v *health.Verdict, compact bool) *Result {
 	if slices.ContainsFunc(pending, func(m health.Row) bool { return plan.Downtime(v, &m) != "" }) {
 		r.Risks = append(r.Risks, RiskDowntime)
 	}
-	if len(pending) > 0 && v.Voters > 1 && (r.Alarm || isOverQuota(v) || len(plan.Unseen(v)) > 0) {
+	needsLock := len(pending) > 0 && v.Voters > 1
+	if needsLock && (r.Alarm || isOverQuota(v) || len(plan.Unseen(v)) > 0) {
 		r.Risks = append(r.Risks, RiskNoLock)
 	}
 	return r

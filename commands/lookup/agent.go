@@ -75,7 +75,8 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 	answer, err := ask(ctx, q.login, q.Depth, metricsURLs(files)...)
 	// The service of a failed member may be restarted again and again, before it has found the cluster.
-	if control.IsNotRunning(err) || errors.Is(err, control.ErrExiting) || (err == nil && answer.ClusterID == 0 && answer.OwnFailure != nil) {
+	isGone := control.IsNotRunning(err) || errors.Is(err, control.ErrExiting)
+	if isGone || (err == nil && answer.ClusterID == 0 && answer.OwnFailure != nil) {
 		if members, err := a.askMembersDirectly(ctx, q); members != nil || err != nil {
 			return members, err
 		}

@@ -141,7 +141,8 @@ func (k *facts) configFile() choice {
 			return only(asEtcds)
 		}
 		asProxys := candidate{reason: bySettings}
-		if k.purpose != toDiscover && k.file.isMember && k.file.ListsItself() && !k.file.isOurs && !k.values.HasSourceFlag() {
+		mayExpectMember := k.purpose != toDiscover && k.file.isMember && k.file.ListsItself() && !k.file.isOurs
+		if mayExpectMember && !k.values.HasSourceFlag() {
 			asProxys.expected = k.file.Etcd
 		}
 		asEtcds.needsMember = true

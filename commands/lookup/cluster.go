@@ -186,7 +186,8 @@ func (s *search) isLoginRefused() bool { return errors.Is(s.Explained(), rpctype
 
 // isUnanswered reports whether servers were asked in vain, and none has refused a login or a TLS file.
 func (s *search) isUnanswered() bool {
-	return s.Resolution != nil && len(s.Errors()) > 0 && !s.isLoginRefused() && (!s.hasTLSFiles() || !s.hasTLSError())
+	wasAskedInVain := s.Resolution != nil && len(s.Errors()) > 0
+	return wasAskedInVain && !s.isLoginRefused() && (!s.hasTLSFiles() || !s.hasTLSError())
 }
 
 // resolve finds the cluster.
@@ -224,7 +225,9 @@ func (c *cluster) failure(s *search, err error) error {
 		}
 		return console.FailWithAction(console.ExitNoCluster, err, string(health.Recover), hint)
 	}
-	if files := c.memberFiles(); s.hasTLSError() && !s.hasTLSFiles() && c.file == nil && len(files) > 0 && !files[0].IsStock() {
+	files := c.memberFiles()
+	lacksTLSFiles := s.hasTLSError() && !s.hasTLSFiles()
+	if lacksTLSFiles && c.file == nil && len(files) > 0 && !files[0].IsStock() {
 		return console.Fail(console.ExitNoCluster, err, prose.F("to use the certificates of this machine's etcd, add: %s", files[0].Flag()))
 	}
 	if s.sources.NamesCluster() {

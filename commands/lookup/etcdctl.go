@@ -174,7 +174,10 @@ func withOtherVoters(first string, members health.Rows) []string {
 func membersHere(ctx context.Context, answer *Members) health.Rows {
 	all := answer.Evidence.Members
 	here := all.Where(func(m *health.Row) bool {
-		return m.ID != 0 && ((answer.isFileHere && m.ID == answer.fileID) || (answer.Own != nil && m.ID == answer.Own.ID))
+		if m.ID == 0 {
+			return false
+		}
+		return (answer.isFileHere && m.ID == answer.fileID) || (answer.Own != nil && m.ID == answer.Own.ID)
 	})
 	if len(here) > 0 {
 		return here

@@ -105,7 +105,10 @@ func (f Finder) DropEmpty(ctx context.Context, given config.Given) error {
 		return console.UsageError("write the settings into that file, or leave it out", "%s: %s is empty", path.Where, path.Text)
 	}
 	file := platform.Named(ctx, f.Root, given.Flags[config.FileFlag].Text)
-	if empty == "" || (file != nil && !file.IsEmpty() && (file.HasSource() || file.IsOurs())) {
+	if empty == "" {
+		return nil
+	}
+	if file != nil && !file.IsEmpty() && (file.HasSource() || file.IsOurs()) {
 		return nil
 	}
 	return console.UsageError("give it a value, or leave it out", "%s is empty", empty)

@@ -124,7 +124,10 @@ func (a *Agent) Failure(ctx context.Context, err error) error {
 func (a *Agent) noProxyFailure(ctx context.Context, hint prose.Text) error {
 	absolute, _ := filepath.Abs(a.NamedDir)
 	for _, r := range a.finder.search(ctx).others {
-		if r.skipReason == notStarted && (r.DataDir == absolute || (r.DataDir == "" && r.Unit == "etcdops.service" && absolute == a.finder.ServiceDataDir)) {
+		if r.skipReason != notStarted {
+			continue
+		}
+		if r.DataDir == absolute || (r.DataDir == "" && r.Unit == "etcdops.service" && absolute == a.finder.ServiceDataDir) {
 			return skippedFailure([]foundAgent{r})
 		}
 	}

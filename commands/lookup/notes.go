@@ -66,7 +66,8 @@ func (f Finder) noteOtherFiles(ctx context.Context, k *facts, used *attempt, tri
 
 // hasTakenPort reports whether the member of another file runs in another cluster, at the port of the one that is used.
 func (f Finder) hasTakenPort(ctx context.Context, k *facts, other *etcdFile, used *attempt) bool {
-	if used.file == nil || !used.file.isMember || !other.isMember || other.Names(used.members) || !collide(ctx, used.file.ListenURLs(), other.ListenURLs()) {
+	areBothMembers := used.file != nil && used.file.isMember && other.isMember
+	if !areBothMembers || other.Names(used.members) || !collide(ctx, used.file.ListenURLs(), other.ListenURLs()) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, remote.StepTimeout)

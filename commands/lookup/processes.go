@@ -103,7 +103,8 @@ func (t *processTable) unitOf(proc procfs.Proc, uid int) string {
 	for _, other := range t.all {
 		stat, err := other.Stat()
 		isOlder := err == nil && (stat.Starttime < own.Starttime || other.PID == own.PPID)
-		if isOlder && controlGroup(other) == group && (other.PID != own.PPID || userOf(other) != uid || !isShell(other)) {
+		isOlderInGroup := isOlder && controlGroup(other) == group
+		if isOlderInGroup && (other.PID != own.PPID || userOf(other) != uid || !isShell(other)) {
 			return ""
 		}
 	}

@@ -104,7 +104,10 @@ func (f Finder) filesCluster(ctx context.Context, given config.Given) *identity 
 
 // identifiesCluster reports whether the settings stand for one cluster, rather than for whatever runs on this machine.
 func (k *facts) identifiesCluster() bool {
-	return k.dataDir != "" || (k.refusal == nil && k.conf.Sources.NamesCluster()) || (k.file != nil && k.file.NamesCluster())
+	if k.dataDir != "" {
+		return true
+	}
+	return (k.refusal == nil && k.conf.Sources.NamesCluster()) || (k.file != nil && k.file.NamesCluster())
 }
 
 // etcdctlsCluster identifies the cluster in etcdctl's variables. tls has the files that those lack.

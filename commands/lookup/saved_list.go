@@ -54,7 +54,8 @@ func (s *savedList) open(ctx context.Context) (*cluster, error) {
 		return s.opened, nil
 	}
 	a := s.agent
-	if sources := &s.conf.Sources; s.conf.OnlyEndpointsVariable() { // it may be meant for another program
+	if s.conf.OnlyEndpointsVariable() { // it may be meant for another program
+		sources := &s.conf.Sources
 		sources.Endpoints, sources.LastEndpoints = nil, sources.Endpoints
 	}
 	_, err := os.Stat(filepath.Join(a.NamedDir, datadir.ProxyDir, datadir.ClusterFile))

@@ -47,7 +47,8 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 	if m.DataDir, err = filepath.Abs(dataDir); err == nil && m.WALDir != "" {
 		m.WALDir, err = filepath.Abs(m.WALDir)
 	}
-	if m.Shown = m.DataDir; err != nil {
+	m.Shown = m.DataDir
+	if err != nil {
 		return nil, err
 	}
 	owner, err := m.owner(file)

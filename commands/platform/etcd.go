@@ -49,7 +49,10 @@ func (e *Etcd) IsMember() bool {
 	isProxy := cmp.Or(e.values["proxy"].Text, "off") != "off" || (dataDir != "" && datadir.Exists(filepath.Join(dataDir, datadir.ProxyDir)))
 	hasOwnURLs := len(e.urls("advertise-client-urls", "initial-advertise-peer-urls", "listen-peer-urls")) > 0
 	hasData := dataDir != "" && datadir.Exists(filepath.Join(dataDir, datadir.MemberDir)) && !e.IsOurs()
-	return e.Err == nil && !e.isClient && !isProxy && (hasOwnURLs || hasData || (e.Platform != nil && !e.IsYAML))
+	if e.Err != nil || e.isClient || isProxy {
+		return false
+	}
+	return hasOwnURLs || hasData || (e.Platform != nil && !e.IsYAML)
 }
 
 // PeerURLs returns where this machine reaches the member's peer port. There are none unless IsMember.

@@ -53,7 +53,8 @@ func (e *Etcd) wasEditedFor(m member.Member) bool {
 		advertised = orDefault(advertised, DefaultClientURL)
 	}
 	isHere := e.Platform != nil || member.Member{PeerURLs: e.PeerURLs()}.RemoteHost() == ""
-	return e.IsMember() && isHere && member.IsStock(m) && cmp.Or(e.ownName(), m.Name) == m.Name && member.SamePeerURLs(advertised, m.ClientURLs)
+	isLocalMember := e.IsMember() && isHere
+	return isLocalMember && member.IsStock(m) && cmp.Or(e.ownName(), m.Name) == m.Name && member.SamePeerURLs(advertised, m.ClientURLs)
 }
 
 // Names reports whether these are the members of the file's cluster. Its own member may have left.

@@ -66,7 +66,8 @@ func (e *Etcd) Config(ctx context.Context, given config.Values) (*config.Config,
 // those of another etcd or program on this machine.
 func addVariables(file, given config.Values) {
 	for _, name := range []string{discover.SourceInitialCluster, discover.SourceEndpoints} {
-		if urls := file[name]; given[name].Text != "" {
+		if given[name].Text != "" {
+			urls := file[name]
 			urls.Text = strings.TrimPrefix(urls.Text+","+given[name].Text, ",")
 			file[name] = urls
 		}

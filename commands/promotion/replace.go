@@ -46,7 +46,10 @@ func (cmd *command) checkReplaced(ctx context.Context, state *control.State) err
 	}
 	isBoth := func(name string, id member.MemberID) bool {
 		a, b := cmd.opts.replaced[0], cmd.opts.replaced[1]
-		return id != 0 && ((a == name && idOf(b) == id) || (b == name && idOf(a) == id))
+		if id == 0 {
+			return false
+		}
+		return (a == name && idOf(b) == id) || (b == name && idOf(a) == id)
 	}
 	if plan := state.Plan; plan != nil && plan.Old != nil && isBoth(plan.Old.Name, plan.Old.ID) { // it may have been removed
 		cmd.opts.Request.Replace = plan.Replace

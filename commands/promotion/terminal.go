@@ -100,7 +100,8 @@ func (cmd *command) showSteps(heading string, steps []string) {
 }
 
 func (cmd *command) show(state *control.State) error {
-	if len(state.Variables.Set) > 0 && !cmd.printed && !cmd.opts.Abort && !cmd.opts.Request.Demote && !state.Phase.IsUndo() {
+	hasNewVariables := len(state.Variables.Set) > 0 && !cmd.printed
+	if hasNewVariables && !cmd.opts.Abort && !cmd.opts.Request.Demote && !state.Phase.IsUndo() {
 		cmd.printed = true
 		cmd.showLines(state.Lines[:cmp.Or(state.AddedAt, len(state.Lines))])
 		if err := cmd.showVariables(state.Variables); err != nil {

@@ -53,7 +53,8 @@ func (a *adviser) withEndpoints(words []string) string {
 // removeLost returns the command that removes a member. A platform's long paths would take three more rows.
 func (a *adviser) removeLost(m *health.Row) string {
 	file, hasAuth := a.File, slices.ContainsFunc(a.all, func(m health.Row) bool { return m.Auth })
-	isFoundAgain := file != nil && !file.IsOverridden && !file.IsNamed() && !file.IsAmbiguous && len(plan.VariableNames(a.Environ)) == 0
+	isDefaultFile := file != nil && !file.IsOverridden && !file.IsNamed() && !file.IsAmbiguous
+	isFoundAgain := isDefaultFile && len(plan.VariableNames(a.Environ)) == 0
 	if isFoundAgain && plan.UsesTLS(a.all) && !hasAuth && !m.Answers() {
 		return "etcdops etcdctl member remove " + m.ID.String()
 	}

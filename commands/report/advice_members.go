@@ -111,7 +111,8 @@ func (a *adviser) links(s plan.Step) words {
 // withPeerScheme replaces the search for a cause if a member of the step speaks TLS at a peer URL with http.
 func (a *adviser) withPeerScheme(w words, s plan.Step) words {
 	secured := a.all.Where(func(m *health.Row) bool { return m.PeerOnlyTLS })
-	if len(s.Members.Where(secured.Has)) == 0 || s.Warning || s.Defrag != nil || (s.Action != health.Examine && s.Action != health.OpenPeerPorts) {
+	seeksCause := s.Action == health.Examine || s.Action == health.OpenPeerPorts
+	if len(s.Members.Where(secured.Has)) == 0 || s.Warning || s.Defrag != nil || !seeksCause {
 		return w
 	}
 	return say(prose.F("On %s, etcd listens for peers with https, but the member list still has http. Go back to http. Then change one member at a time, and first run `etcdops etcdctl member update ID --peer-urls URL` for it.", machines(secured)))

@@ -163,7 +163,8 @@ func (r *Status) openness() string {
 // isStarting reports whether a proxy has no cluster although no search has failed.
 func (r *Status) isStarting() bool {
 	refreshes := r.Stats.Refreshes
-	return r.member == "" && r.Status.ClusterID == 0 && r.Status.Waiting == "" && len(refreshes) > 0 && sum(refreshes, "failed") == 0
+	isProxyWithoutCluster := r.member == "" && r.Status.ClusterID == 0
+	return isProxyWithoutCluster && r.Status.Waiting == "" && len(refreshes) > 0 && sum(refreshes, "failed") == 0
 }
 
 // origin says which proxy was asked, and how it has found the cluster.
