@@ -56,7 +56,8 @@ func decide(last member.List, next, serving []member.Member) (earlier [][]member
 func has(list []member.Member, m member.Member) bool {
 	return slices.ContainsFunc(list, func(now member.Member) bool {
 		hasMoved := slices.ContainsFunc(member.PeerURLSet(m.PeerURLs), func(url string) bool { return !now.IsAt(url) })
-		return (m.ID == 0 || m.ID == now.ID) && (m.IsLearner || !now.IsLearner) && !hasMoved
+		matchesID := m.ID == 0 || m.ID == now.ID
+		return matchesID && (m.IsLearner || !now.IsLearner) && !hasMoved
 	})
 }
 

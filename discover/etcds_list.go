@@ -20,7 +20,8 @@ func (s *search) tryEtcdsList(ctx context.Context) (over string) {
 		return ""
 	}
 	file.Reason = s.filePath + " is from etcd's own proxy, and " + why
-	if over = s.try(ctx, file); s.found != nil {
+	over = s.try(ctx, file)
+	if s.found != nil {
 		s.log.Warn("using the member list of etcd's own proxy", "reason", why, "hint", "name a running member in the settings")
 	}
 	return over

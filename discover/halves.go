@@ -149,8 +149,10 @@ func (s *search) withoutOthers(answers []PeerAnswer) []PeerAnswer {
 // isFrom reports whether an answer comes from another half. ours is our half's list, which may still contain the
 // members of that half. It is empty if it is unknown.
 func (a *PeerAnswer) isFrom(half member.Half, ours []member.Member) bool {
-	return !sameMembers(a.list, ours) && slices.ContainsFunc(a.list, half.Has) &&
-		(half.IsAt(a.URL) || (len(ours) > 0 && !slices.ContainsFunc(ours, half.Has)))
+	if sameMembers(a.list, ours) || !slices.ContainsFunc(a.list, half.Has) {
+		return false
+	}
+	return half.IsAt(a.URL) || (len(ours) > 0 && !slices.ContainsFunc(ours, half.Has))
 }
 
 // groupHalves puts witnesses that list each other into one group.

@@ -309,7 +309,8 @@ func (a *PeerAnswer) isBehind(known []member.Member) bool {
 
 func sameMembers(a, b []member.Member) bool {
 	return slices.EqualFunc(byID(a), byID(b), func(a, b member.Member) bool {
-		return a.ID == b.ID && a.Name == b.Name && a.IsLearner == b.IsLearner &&
+		sameIdentity := a.ID == b.ID && a.Name == b.Name
+		return sameIdentity && a.IsLearner == b.IsLearner &&
 			slices.Equal(a.PeerURLs, b.PeerURLs) && slices.Equal(a.ClientURLs, b.ClientURLs)
 	})
 }

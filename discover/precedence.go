@@ -44,7 +44,8 @@ const (
 // cluster there, it searches again without that file. Like Resolve, it changes nothing.
 func TryPrecedence(ctx context.Context, config Config, r *Resolution) *Precedence {
 	if r.UsedSource() == SourceClusterFile {
-		config.DataDir, config.ClusterFile, config.BootstrapWait, config.CompareLists = "", "", -1, false
+		config.DataDir, config.ClusterFile = "", ""
+		config.BootstrapWait, config.CompareLists = -1, false
 		if config.PinnedBy != "" { // only --cluster-id is a setting
 			config.ClusterID = 0
 		}

@@ -93,7 +93,8 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 			s.compareLists(ctx, s.allTargets(s.namedURLs()))
 		}
 		m := s.list()
-		r.ClusterID, r.Members, r.PeerURLs, r.Clients = m.ClusterID, m.Members, m.PeerURLs, clientURLs(m.Members)
+		r.ClusterID, r.Members, r.PeerURLs = m.ClusterID, m.Members, m.PeerURLs
+		r.Clients = clientURLs(m.Members)
 		r.Fallbacks, r.Others, r.removed = m.Fallbacks, m.Others, m.Removed
 		r.isHidden = m.IsHidden
 		for n, c := range r.Clients {

@@ -43,7 +43,8 @@ func AsOwner(dataDir string, read func(path string) error) (err error) {
 	groups, _ := os.Getgroups()
 	o, gid := ownerOf(info), os.Getegid()
 	defer func() {
-		if failed := errors.Join(syscall.Seteuid(0), syscall.Setegid(gid), syscall.Setgroups(groups)); err == nil {
+		failed := errors.Join(syscall.Seteuid(0), syscall.Setegid(gid), syscall.Setgroups(groups))
+		if err == nil {
 			err = failed
 		}
 	}()

@@ -113,8 +113,11 @@ func (c *Collector) read(ctx context.Context, i *Inspector, rows Rows, forHeartb
 
 // sameState reports whether a member has given the same answers, apart from its progress.
 func sameState(a, b Row) bool {
-	return a.is(b) && a.Status == b.Status && a.Serves == b.Serves && a.Problem == b.Problem && a.LeaderID == b.LeaderID &&
-		slices.Equal(a.PeerURLs, b.PeerURLs) && (len(a.Alarms) > 0) == (len(b.Alarms) > 0) && a.PeerAnswers == b.PeerAnswers
+	sameHealth := a.Status == b.Status && a.Serves == b.Serves && a.Problem == b.Problem
+	if !a.is(b) || !sameHealth || a.LeaderID != b.LeaderID {
+		return false
+	}
+	return slices.Equal(a.PeerURLs, b.PeerURLs) && (len(a.Alarms) > 0) == (len(b.Alarms) > 0) && a.PeerAnswers == b.PeerAnswers
 }
 
 // inspectList is like Inspect. But if no voter answers at a URL of its own, it does what the proxy does, and asks
@@ -146,7 +149,8 @@ func (i *Inspector) inspectList(ctx context.Context, list member.List) Rows {
 			rows = append(rows, answer)
 		case rows[n].Status == member.Unreachable:
 			own := rows[n]
-			answer.ID, answer.Name, answer.Role, answer.Used, answer.Why = own.ID, own.Name, own.Role, own.Used, prose.Of(own.Reason)
+			answer.ID, answer.Name, answer.Role = own.ID, own.Name, own.Role
+			answer.Used, answer.Why = own.Used, prose.Of(own.Reason)
 			answer.PeerURLs, answer.ClientURLs = own.PeerURLs, own.ClientURLs
 			rows[n] = answer
 		}
@@ -164,7 +168,8 @@ func limitOf(rows Rows) (limit Limit) {
 		case row.Fallback != "":
 			row.Fallback, row.Why = "", ""
 		case row.failedTLS:
-			row.Status, row.Problem, row.Reason, limit = member.Unknown, "", "", NeedsCertificates
+			row.Status, row.Problem, row.Reason = member.Unknown, "", ""
+			limit = NeedsCertificates
 		}
 	}
 	return limit

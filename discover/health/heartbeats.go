@@ -142,7 +142,8 @@ func (l *listener) beatsSlowly() bool {
 			wasUp, earlierLosses := first.Link(m.ID, to.ID)
 			isUp, losses := last.Link(m.ID, to.ID)
 			sent := last.Sent(to.ID) - first.Sent(to.ID)
-			if isKnown && wasUp && isUp && losses == earlierLosses && sent > 0 && sent < (beats-1)*2*beatSizes[MinorOf(m.Version)] {
+			hasStayedUp := isKnown && wasUp && isUp && losses == earlierLosses
+			if hasStayedUp && sent > 0 && sent < (beats-1)*2*beatSizes[MinorOf(m.Version)] {
 				return true
 			}
 		}

@@ -52,12 +52,14 @@ const noLeader = "it has no leader"
 // fill adds a member's status to the result of its read.
 func (r *Row) fill(status *clientv3.StatusResponse) {
 	r.Leader, r.LeaderID, r.Version = status.Leader == status.Header.GetMemberId(), member.MemberID(status.Leader), status.Version
-	r.DBSize, r.DBInUse, r.DBQuota, r.Revision = status.DbSize, status.DbSizeInUse, status.DbSizeQuota, status.Header.GetRevision()
+	r.DBSize, r.DBInUse, r.DBQuota = status.DbSize, status.DbSizeInUse, status.DbSizeQuota
+	r.Revision = status.Header.GetRevision()
 	r.RaftTerm, r.RaftIndex, r.RaftAppliedIndex = status.RaftTerm, status.RaftIndex, status.RaftAppliedIndex
 	r.Alarms, r.Downgrading = remote.ParseAlarms(status.Errors), status.DowngradeInfo.GetEnabled()
 	switch {
 	case status.Leader == 0:
-		r.Status, r.Serves, r.Problem, r.Reason = member.Unhealthy, false, NoLeader, noLeader
+		r.Status, r.Serves = member.Unhealthy, false
+		r.Problem, r.Reason = NoLeader, noLeader
 	case r.Serves && len(status.Errors) > 0:
 		r.Status, r.Serves = member.Unhealthy, len(status.Errors) == len(r.Alarms)
 		r.Problem, r.Reason = describeErrors(status.Errors)

@@ -57,7 +57,8 @@ func (d Dialer) Get(ctx context.Context, rawURL, path string) (answer Response, 
 		return answer, err
 	}
 	defer conn.Close()
-	if answer.connected = true; d.Interactive {
+	answer.connected = true
+	if d.Interactive {
 		_ = conn.SetDeadline(time.Now().Add(stepLimit(start)))
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()

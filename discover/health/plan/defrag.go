@@ -39,7 +39,8 @@ func Downtime(v *health.Verdict, m *health.Row) string {
 func CrashesWithoutSpace(m *health.Row) bool {
 	var minor, patch int
 	_, err := fmt.Sscanf(m.Version, "3.%d.%d", &minor, &patch)
-	return err == nil && (minor < 4 || (minor == 4 && patch < 35) || (minor == 5 && patch < 17))
+	lacksBackport := (minor == 4 && patch < 35) || (minor == 5 && patch < 17)
+	return err == nil && (minor < 4 || lacksBackport)
 }
 
 // MayCrash returns the members whose defragmentation could cost the quorum for good, so that not even NOSPACE

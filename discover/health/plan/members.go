@@ -85,7 +85,8 @@ func (p *planner) absent(members health.Rows) {
 		{health.Unusable, health.Examine},
 	} {
 		found := p.With(kind.cause).Where(members.Has).Where(func(m *health.Row) bool {
-			return !m.Heard && m.Status != member.Unknown && (kind.cause != health.Hangs || m.PeerCertificate == nil || !p.isLockedOut(m))
+			isAbsent := !m.Heard && m.Status != member.Unknown
+			return isAbsent && (kind.cause != health.Hangs || m.PeerCertificate == nil || !p.isLockedOut(m))
 		})
 		if len(found) > 0 {
 			p.steps = append(p.steps, Step{Action: kind.action, Cause: kind.cause, Members: found, IfLost: p.ifLost(kind.cause, found)})
@@ -133,8 +134,9 @@ func (p *planner) ifLost(cause health.Code, members health.Rows) (steps []Step) 
 // else Remove, which never costs a quorum. It returns "" if the member list can't be changed now.
 func IfLost(v *health.Verdict, m *health.Row) health.Action {
 	rest := v.Members.Without(*m)
+	isUnknown := m.ID == 0 || m.Status == member.Unknown
 	switch {
-	case m.ID == 0 || m.Status == member.Unknown || v.MayRun(m) || !v.HasQuorum() || v.Has(health.Split):
+	case isUnknown || v.MayRun(m) || !v.HasQuorum() || v.Has(health.Split):
 		return ""
 	case m.Role == health.RoleLearner, m.IsOnlyAdded(), v.Has(health.SameName), // it needs no successor, or has one
 		len(rest.Voters()) < len(rest), len(v.Refused().Without(*m)) > 0, len(v.AgainstChange(m.ID)) > 0, v.Evidence().Managed,

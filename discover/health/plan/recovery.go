@@ -27,7 +27,8 @@ func (p *planner) recovery(survivors health.Rows) []Step {
 func LearnersAhead(members, survivors health.Rows) health.Rows {
 	return members.Where(func(m *health.Row) bool {
 		newest := Newest(slices.Concat(survivors, health.Rows{*m}))
-		return m.Role == health.RoleLearner && m.Status != member.Unstarted && m.Runs() && len(survivors) > 0 && (newest == nil || newest.ID == m.ID)
+		isRunningLearner := m.Role == health.RoleLearner && m.Status != member.Unstarted && m.Runs()
+		return isRunningLearner && len(survivors) > 0 && (newest == nil || newest.ID == m.ID)
 	})
 }
 
