@@ -70,7 +70,8 @@ func (p *Promoter) takeClients(ctx context.Context) (err error) {
 // removeMember removes this machine's member from the cluster. If that fails, the member stays.
 func (p *Promoter) removeMember(ctx context.Context) error {
 	err := p.leave(ctx)
-	for tries := 1; err != nil && ctx.Err() == nil && (p.etcd == nil || !p.etcd.IsRunning()) && tries < leaveTries; tries++ {
+	isEtcdStopped := func() bool { return p.etcd == nil || !p.etcd.IsRunning() }
+	for tries := 1; err != nil && ctx.Err() == nil && isEtcdStopped() && tries < leaveTries; tries++ {
 		p.Sayf("trying again: %v", err)
 		err = p.leave(ctx)
 	}

@@ -173,6 +173,7 @@ func (j *journal) convert() error {
 		return err
 	}
 	_ = j.file.Close()
-	j.file, j.name, j.end, j.isFormat1 = file, journalName, int64(len(text))+1, false
+	j.file, j.name = file, journalName
+	j.end, j.isFormat1 = int64(len(text))+1, false
 	return nil
 }

@@ -93,7 +93,8 @@ func (p *Promoter) Plan(r Request, binary etcd.Binary, members []health.Row) *Pl
 	id := fmt.Sprintf("%016s", strings.ToLower(r.Replace))
 	isID := slices.ContainsFunc(members, func(m health.Row) bool { return m.ID.String() == id })
 	for _, m := range members {
-		if r.Replace != "" && m.ID != 0 && (id == m.ID.String() || (r.Replace == m.Name && !isID)) {
+		isCandidate := r.Replace != "" && m.ID != 0
+		if isCandidate && (id == m.ID.String() || (r.Replace == m.Name && !isID)) {
 			old = &Old{m.ID, m.Name, m.Status}
 		}
 	}
@@ -203,7 +204,8 @@ func (p *Promoter) MemberSettings(plan *Plan) map[string]string {
 	settings := map[string]string{}
 	maps.Copy(settings, plan.Inherited)
 	for name, value := range p.Settings {
-		if value != "" && !NotForMembers[name] && !isForProxies(name) && (value != "0" || settings[name] == "") { // 0 means etcd's default
+		isSetForMember := value != "" && !NotForMembers[name] && !isForProxies(name)
+		if isSetForMember && (value != "0" || settings[name] == "") { // 0 means etcd's default
 			settings[name] = value
 		}
 	}

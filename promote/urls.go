@@ -183,5 +183,10 @@ func listensAt(listen, advertised string) bool {
 	toHost, toIP, toPort := split(advertised)
 	from := scope(listen)
 	isLocalhost := func(host string) bool { return host == "localhost" || host == "127.0.0.1" || host == "::1" }
-	return port == toPort && ((isLocalhost(host) && isLocalhost(toHost) && ip.IsValid() != toIP.IsValid()) || from == nowhere || (from == everywhere && !toIP.IsValid()) || host == toHost || (ip.IsValid() && ip == toIP))
+	if port != toPort {
+		return false
+	}
+	isLocalhostAlias := isLocalhost(host) && isLocalhost(toHost) && ip.IsValid() != toIP.IsValid()
+	mayResolveToListener := isLocalhostAlias || from == nowhere || (from == everywhere && !toIP.IsValid())
+	return mayResolveToListener || host == toHost || (ip.IsValid() && ip == toIP)
 }

@@ -56,8 +56,9 @@ func (p *pace) add(s sample) {
 	if isApplied {
 		best.received.snapshot = 0 // so that the next snapshot counts as progress from its first byte
 	}
-	if len(p.window) == 0 || (s.known && !best.known) || (s.applied > best.applied && s.behind() > readyBehind) ||
-		got.snapshot > best.received.snapshot || got.log > best.received.log || isApplied {
+	isBaseline := len(p.window) == 0 || (s.known && !best.known)
+	hasReceivedMore := got.snapshot > best.received.snapshot || got.log > best.received.log || isApplied
+	if isBaseline || (s.applied > best.applied && s.behind() > readyBehind) || hasReceivedMore {
 		p.moved = s.at
 	}
 	p.best = sample{known: s.known || best.known, applied: max(s.applied, best.applied), index: s.index, received: received{

@@ -72,7 +72,8 @@ func (c ownConnections) has(fd int) bool {
 	}
 	from, to := addrPort(local), addrPort(remote)
 	c.seen[[2]netip.AddrPort{from, to}] = true
-	return from.IsValid() && c.seen[[2]netip.AddrPort{to, from}] && (c.address == "" || c.isAtAddress(from) || c.isAtAddress(to))
+	hasBothEnds := from.IsValid() && c.seen[[2]netip.AddrPort{to, from}]
+	return hasBothEnds && (c.address == "" || c.isAtAddress(from) || c.isAtAddress(to))
 }
 
 // isAtAddress reports whether a listener at c.address has this end of a connection.

@@ -46,7 +46,8 @@ func ReadIDs(dataDir, walDir string) (id member.MemberID, cluster member.Cluster
 	}
 	decoder, record := wal.NewDecoder(logHead{io.LimitReader(file, headLimit), headInfo{info}}), &walpb.Record{}
 	for err == nil && record.GetType() != wal.MetadataType {
-		if err = decoder.Decode(record); record.GetType() == wal.CrcType {
+		err = decoder.Decode(record)
+		if record.GetType() == wal.CrcType {
 			decoder.UpdateCRC(record.GetCrc())
 		}
 	}

@@ -19,7 +19,9 @@ import (
 // findCA returns the file with the CA that signed a member's certificate. given may be empty.
 func (c *check) findCA(theirs handshake, given string) string {
 	for _, path := range c.nearbyFiles() {
-		if chain := readChain(path); given == "" && theirs.chain != nil && len(chain) > 0 && chain[0].IsCA && verify(theirs.chain, userfile.CertPool(chain), x509.ExtKeyUsageAny) == nil {
+		chain := readChain(path)
+		shouldSearch := given == "" && theirs.chain != nil
+		if shouldSearch && len(chain) > 0 && chain[0].IsCA && verify(theirs.chain, userfile.CertPool(chain), x509.ExtKeyUsageAny) == nil {
 			return path
 		}
 	}
@@ -33,7 +35,8 @@ func (c *check) findCertificate(role, ca string, urls []string) (found string) {
 	for _, path := range c.nearbyFiles() {
 		chain := readChain(path)
 		_, noKey := os.Stat(keyOf(path))
-		if noKey != nil || len(chain) == 0 || chain[0].IsCA || verify(chain, roots, x509.ExtKeyUsageServerAuth) != nil || wrongName(chain[0], urls) != "" {
+		isLeafWithKey := noKey == nil && len(chain) > 0 && !chain[0].IsCA
+		if !isLeafWithKey || verify(chain, roots, x509.ExtKeyUsageServerAuth) != nil || wrongName(chain[0], urls) != "" {
 			continue
 		}
 		if found == "" || strings.Contains(filepath.Base(path), role) {

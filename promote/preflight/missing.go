@@ -139,9 +139,10 @@ func (c *check) missingForPeers(p *Proposal, plan *promote.Plan, theirs handshak
 	}
 	// If the members' peer URLs are only known after a login, assume that they are like ours.
 	isLikely := c.isHidden && c.promoter.CAFile != ""
-	if c.settings["peer-trusted-ca-file"] == "" && (isLikely || theirs.wantsCertificate || (theirs.chain != nil && verify(theirs.chain, nil, x509.ExtKeyUsageServerAuth) != nil)) {
+	needsClientAuth := isLikely || theirs.wantsCertificate
+	if c.settings["peer-trusted-ca-file"] == "" && (needsClientAuth || (theirs.chain != nil && verify(theirs.chain, nil, x509.ExtKeyUsageServerAuth) != nil)) {
 		p.needs, p.EtcdFlags = append(p.needs, "a CA for peers"), append(p.EtcdFlags, "--peer-trusted-ca-file="+ca)
-		if isLikely || theirs.wantsCertificate {
+		if needsClientAuth {
 			p.EtcdFlags = append(p.EtcdFlags, "--peer-client-cert-auth")
 		}
 	}

@@ -71,7 +71,8 @@ func (c *check) version() {
 	fits := from <= ours && ours <= to
 	hint := theirs.hint()
 	isWrongPath := c.noEtcd != nil && c.request.Etcd != ""
-	if p := c.proposal(); p != nil && !p.AddOnly && !isWrongPath && !fits && theirs.suitsEmbedded() {
+	needsOtherEtcd := !isWrongPath && !fits
+	if p := c.proposal(); p != nil && !p.AddOnly && needsOtherEtcd && theirs.suitsEmbedded() {
 		p.Etcd = etcd.Embedded
 		c.Refusals[0].Message += "; it also needs etcd " + etcd.Minor(version.Version) + ", such as the built-in one"
 		return

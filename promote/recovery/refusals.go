@@ -83,7 +83,10 @@ func checkVoters(own health.Row, others health.Rows) error {
 // without that, a silent process is another one, such as a proxy that waits for a member.
 func holdsClientPort(m, own *health.Row) bool {
 	isShared := slices.ContainsFunc(m.ClientURLs, func(url string) bool { return slices.Contains(own.ClientURLs, url) })
-	return !isShared && m.OtherClusterID == 0 && ((m.Problem == health.Hangs && !m.PeerClosed) || m.Problem == health.OurCertificate || m.Problem == health.ItsCertificate)
+	if isShared || m.OtherClusterID != 0 {
+		return false
+	}
+	return (m.Problem == health.Hangs && !m.PeerClosed) || m.Problem == health.OurCertificate || m.Problem == health.ItsCertificate
 }
 
 // oldestVersion is the first whose files this package knows. The last is that of the built-in etcd.
