@@ -181,7 +181,7 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 		return []console.Step{newStep(instead.Action, instead.Members, text, a.removeLost(&m))}
 	}
 	return []console.Step{newStep(instead.Action, instead.Members,
-		prose.F("%s, promote a proxy in its place, with --replace %s: see `etcdops help replace`", condition, a.all.Argument(&m)))}
+		prose.F("%s, promote a proxy with --replace %s: see `etcdops help replace`", condition, a.all.Argument(&m)))}
 }
 
 // machines names members with their addresses: "m2 (10.0.0.2) and m3 (10.0.0.3)".

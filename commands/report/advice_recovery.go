@@ -24,7 +24,7 @@ func (a *adviser) recovery(step, instead plan.Step) words {
 	case isManaged:
 		return say(prose.F("After a recovery, restart the control plane and the kubelets, and add each other node again, %s.", a.platform.Join))
 	}
-	return say("After a recovery, restart the clients, and promote proxies: see `etcdops help no-quorum`")
+	return say("After a recovery, restart clients, and add members: see `etcdops help no-quorum`")
 }
 
 // withoutSurvivors says from which member to recover if those of a step are lost.

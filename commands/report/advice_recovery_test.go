@@ -19,7 +19,7 @@ func recoverOn(name, other string) string {
 	if other != "" {
 		text += "After a recovery, move the data aside on " + other + ", and start a proxy there.\n"
 	}
-	return text + "After a recovery, restart the clients, and promote proxies: see etcdops help no-quorum"
+	return text + "After a recovery, restart clients, and add members: see etcdops help no-quorum"
 }
 
 func TestRecoveryCommandIsOnlyForTheSurvivor(t *testing.T) {

@@ -153,7 +153,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 
 // openness says who gets into the cluster without a certificate, or returns "".
 func (r *Status) openness() string {
-	if !r.LendsCertificate {
+	if !r.LendsCertificate || !r.Writes { // the steps for an outage need the whole screen
 		return ""
 	}
 	return fmt.Sprintf("The cluster requires a certificate, but at %s every local user, and anybody else who can connect, gets in without one. To restrict access, see docs/security.md.",
