@@ -78,11 +78,11 @@ func (p *Promoter) failed(ctx context.Context, step string, err error) error {
 	var outcome *cluster.UnknownOutcomeError
 	var learner *cluster.LearnerError
 	isUnknown := errors.As(err, &outcome)
-	neverStarted := (step == StepAdd && !isUnknown) || step == StepStart
+	failedToAddOrStart := (step == StepAdd && !isUnknown) || step == StepStart
 	cannotCatchUp := func() bool {
 		return step == StepCatchUp && (errors.As(err, &learner) || (p.etcd != nil && !p.etcd.IsRunning()))
 	}
-	isHopeless := neverStarted || (step != StepFinish && p.wasRemoved(ctx)) || cannotCatchUp()
+	isHopeless := failedToAddOrStart || (step != StepFinish && p.wasRemoved(ctx)) || cannotCatchUp()
 	switch {
 	case ctx.Err() != nil && !isUnknown:
 		return &HalfwayError{step, errInterrupted}

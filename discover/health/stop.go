@@ -24,8 +24,8 @@ func (v *Verdict) MayStop(m Row) Stop {
 	rest := v.Members.Voters().Without(m)
 	ready := rest.Where(func(other *Row) bool {
 		objection := v.objection(other)
-		isExcused := objection == PeerRefused && isRepair
-		return objection == "" || v.isOnlyKnownToLeader(other) || (isExcused && v.behind(other) <= maxBehind)
+		isExcusable := objection == PeerRefused && isRepair
+		return objection == "" || v.isOnlyKnownToLeader(other) || (isExcusable && v.behind(other) <= maxBehind)
 	})
 	flaws := slices.Concat(v.objections(rest.Without(ready...)), v.linkProblems(ready))
 	group := largestGroup(ready, v.IsLinked)

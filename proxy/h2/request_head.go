@@ -129,7 +129,7 @@ func (h *requestHead) hasValidMethod() bool {
 	return h.method != "" && h.method != "CONNECT" && validName(strings.ToLower(h.method))
 }
 
-// hasValidTarget reports whether the scheme, the authority and the path are well-formed.
+// hasValidTarget reports whether there is a scheme, and the authority and the path are well-formed.
 func (h *requestHead) hasValidTarget() bool {
 	if h.scheme == "" || !plainText(h.authority) || !plainText(h.path) {
 		return false

@@ -87,6 +87,6 @@ func GRPCElse(call policy.Call, data []byte) bool {
 	}
 	first, _, rest, whole := nextField(data[messagePrefix:])
 	second, _, _, _ := nextField(rest)
-	lacksSucceeded := whole && first == header && second != succeeded
-	return lacksSucceeded && (len(rest) > 0 || int64(len(data)-messagePrefix) == messageLength(data))
+	mayLackSucceeded := whole && first == header && second != succeeded
+	return mayLackSucceeded && (len(rest) > 0 || int64(len(data)-messagePrefix) == messageLength(data))
 }
