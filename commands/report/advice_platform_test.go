@@ -33,6 +33,14 @@ func TestAdviceFitsThePlatform(t *testing.T) {
 		if !strings.Contains(down, want.log) || !strings.Contains(down, want.start) || strings.Contains(down, "promot") != want.promotes {
 			t.Errorf("%s, a stopped member: got\n%s", p.Name, down)
 		}
+		two := &lookup.Members{Platform: p}
+		two.Evidence.Members = cluster(fine, fine)
+		c := &console.Console{Stdout: new(strings.Builder)}
+		c.SetColor(console.ColorNever)
+		hint := console.Hint(NewMembers(two, "", nil).PrintMayStop(c, "m2", "json")).String()
+		if strings.Contains(hint, "promot") != want.promotes || !strings.Contains(hint, p.Join.String()) {
+			t.Errorf("%s, one of two members shall stop: got %s", p.Name, hint)
+		}
 		if all := fmt.Sprint(*p); strings.Contains(all, "killall") {
 			t.Errorf("%s advises a script that can delete data: %s", p.Name, all)
 		}

@@ -102,6 +102,8 @@ func (r *Members) PrintMayStop(c *console.Console, name, format string) error {
 	switch err := c.Print(format, r, r.stopPage(c)); {
 	case err != nil || stop.MayStop:
 		return err
+	case stop.Code == health.TooFewVoters && r.join != "":
+		return console.Permanent(checkFailure(errors.New(stop.Reason), r.Advice, "first grow the cluster to 3 members: add each new node "+r.join))
 	case stop.Code == health.TooFewVoters:
 		return console.Permanent(checkFailure(errors.New(stop.Reason), r.Advice, "first grow the cluster to 3 members with: `etcdops proxy promote`; to shrink it from 2 to 1, remove or demote the member while it runs"))
 	case stop.Code == health.Unlinked:

@@ -35,6 +35,7 @@ type Members struct {
 	ConfigFile string `json:"config_file,omitempty"` // etcd's file in which the cluster was found
 
 	restart prose.Text // how to restart a member; "" if that is unknown
+	join    prose.Text // how the platform adds a member; "" if a promotion does that
 	through string     // see lookup.Members
 	user    string     // who has logged in, or ""
 
@@ -54,6 +55,7 @@ func NewMembers(answers *lookup.Members, user string, environ []string) *Members
 	verdict := health.Judge(answers.Evidence)
 	r := &Members{Members: answers.Members, Health: verdict, Writes: verdict.Writes(), Unchecked: verdict.Unchecked, missedList: missedList}
 	r.through, r.user, r.restart = answers.Through, user, cmp.Or(answers.Platform, anyPlatform).Restart
+	r.join = cmp.Or(answers.Platform, anyPlatform).Join
 	r.Members.Members = verdict.Members
 	if answers.File != nil {
 		r.ConfigFile = answers.File.Path
