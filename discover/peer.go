@@ -159,6 +159,8 @@ func (s *search) record(a PeerAnswer) (good bool) {
 	case a.err != nil:
 		a.explained = s.explain(&a)
 		a.State, a.Reason = PeerFailed, prose.OfError(a.explained)
+	case ignored != "" && a.listsItselfWithoutTLS():
+		a.State, a.Reason, a.explained = PeerFailed, prose.OfError(ErrPeerScheme), ErrPeerScheme
 	case ignored != "": // not PeerRefused, because it is no sign that the cluster was replaced
 		a.State, a.Reason = PeerFailed, ignored
 	case s.pin != 0 && a.ClusterID != s.pin:

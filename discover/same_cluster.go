@@ -1,8 +1,10 @@
 package discover
 
 import (
+	"errors"
 	"net/url"
 	"slices"
+	"strings"
 
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
@@ -40,6 +42,15 @@ func (s *search) whyIgnored(a *PeerAnswer) (why prose.Text) {
 		why = s.config.Expected.WhyNot(a.URL, listed)
 	}
 	return why
+}
+
+// ErrPeerScheme explains an ignored answer from a member that was switched to TLS without "member update".
+var ErrPeerScheme = errors.New("the member list there still has peer URLs with http, but etcd listens with https")
+
+// listsItselfWithoutTLS reports whether a peer has answered at an https URL that its own member list has with http.
+func (a *PeerAnswer) listsItselfWithoutTLS() bool {
+	address, isSecure := strings.CutPrefix(a.URL, "https://")
+	return isSecure && slices.ContainsFunc(a.list[:a.Members], func(m member.Member) bool { return slices.Contains(m.PeerURLs, "http://"+address) })
 }
 
 func (s *Source) hasFailedAt(host string) bool {

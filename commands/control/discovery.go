@@ -41,6 +41,12 @@ func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL
 	return d, nil
 }
 
+// PeerSchemeHint is for members that listen with https at peer URLs that are listed with http. They go back first,
+// because "member update" needs a quorum. A member needs the TLS files as soon as any other one has switched.
+const PeerSchemeHint prose.Text = "go back to http in --listen-peer-urls, but keep the TLS files. " +
+	"When all members are healthy and have peer TLS files, switch one at a time: " +
+	"run `etcdops etcdctl member update ID --peer-urls https://HOST:PORT`, and then let that member listen with https"
+
 // KnownCause returns the hint for a search that has seen why it has failed, or "". No general hint may replace it.
 func KnownCause(r *discover.Resolution, err error) prose.Text {
 	var wrong *member.WrongClusterError
@@ -52,6 +58,8 @@ func KnownCause(r *discover.Resolution, err error) prose.Text {
 		return removed.Hint("")
 	case errors.As(err, new(*discover.WaitingError)):
 		return "start the missing members; to wait for them without a time limit, run: `etcdops proxy start`"
+	case errors.Is(r.Explained(), discover.ErrPeerScheme):
+		return "on each of those members, " + PeerSchemeHint
 	case errors.As(r.Explained(), new(remote.SettingError)):
 		return "correct the TLS flags named in the error; if the members' CA was replaced, etcd only loads the new one when it restarts"
 	case errors.Is(r.Explained(), discover.ErrOtherPort):

@@ -218,7 +218,7 @@ func (c *cluster) failure(s *search, err error) error {
 	if s.isLoginRefused() {
 		return loginFailure(err)
 	}
-	if slices.ContainsFunc(s.Errors(), isSilence) { // etcd serves no clients before it has had a quorum
+	if slices.ContainsFunc(s.Errors(), isSilence) && !errors.Is(s.Explained(), discover.ErrPeerScheme) { // etcd serves no clients before it has had a quorum
 		hint := waitsForQuorum
 		if c.askedMember(s.Resolution) != nil || control.KnownCause(s.Resolution, err) != "" {
 			hint = c.noClusterHint(s.Resolution, err, "") + "; " + hint
