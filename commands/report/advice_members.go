@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
@@ -115,7 +116,7 @@ func (a *adviser) withPeerScheme(w words, s plan.Step) words {
 	if len(s.Members.Where(secured.Has)) == 0 || s.Warning || s.Defrag != nil || !seeksCause {
 		return w
 	}
-	return say(prose.F("On %s, etcd listens for peers with https, but the member list still has http. Go back to http. Then change one member at a time, and first run `etcdops etcdctl member update ID --peer-urls URL` for it.", machines(secured)))
+	return say(prose.F("On %s, etcd listens for peers with https, but the member list still has http. There, %s.", machines(secured), control.PeerSchemeHint))
 }
 
 // portChecks returns a command for each member that connects to its peer port.
@@ -140,7 +141,7 @@ func (a *adviser) memberList(s plan.Step) words {
 	case s.Action == health.Wait:
 		return say("A new member is joining. To wait for it:", a.wait("5m"))
 	case s.Action == health.Rejoin:
-		return say(prose.F("The etcd at %s belongs to another cluster, %s. If it was meant to join this one, and nobody needs its data, %s", listed, m.OtherClusterID, a.howToJoin()))
+		return say(prose.F("The etcd at %s belongs to another cluster, %s. If it was meant to join this one, and nobody needs its data, %s", listed, m.OtherClusterID, a.howToJoin(plan.ListToJoin(a.verdict))))
 	case s.Action == health.Examine && s.Cause == health.Unstarted:
 		return say(prose.F("etcd runs at %s, but hasn't joined yet. If it doesn't join soon, its log there names the peers that it can't reach:", listed), a.platform.Log)
 	case s.Action == health.Restart:
@@ -152,7 +153,7 @@ func (a *adviser) memberList(s plan.Step) words {
 	case s.Cause == health.Unstarted && len(s.Members.Where((*health.Row).IsOnlyAdded)) == 0:
 		return say(prose.F("Start etcd on %s, with the same --initial-cluster or discovery token as the others.", machines(s.Members)))
 	case s.Cause == health.Unstarted && len(s.Members.Voters()) > 0:
-		return say(prose.F("Start etcd for %s, with --initial-cluster-state existing, and with no old data unless it was just restored. The quorum already counts it.", newMembers(s.Members)))
+		return say(prose.F("Start etcd for %s. The quorum already counts it. %s", newMembers(s.Members), a.firstStart()))
 	case s.Cause == health.Unstarted:
 		return say(prose.F("Start etcd for %s, unless a promotion is running there.", newMembers(s.Members)))
 	case s.Cause == health.LocalPeerURL:
@@ -170,14 +171,6 @@ func (a *adviser) memberList(s plan.Step) words {
 	return say(prose.F("For %s, the cluster has the peer URL %s, but this machine uses %s. If this machine's URL is right, correct the cluster with etcdctl's \"member update %s\". If the cluster's URL is right, run the command below.",
 		m.Name, listed, strings.Join(own.PeerURLs, ","), m.ID),
 		console.Quote("etcdops", "proxy", "promote", "--update", "--peer-urls", listed, "--data-dir", own.DataDir))
-}
-
-// howToJoin ends a sentence about an etcd that was started as a new cluster by mistake.
-func (a *adviser) howToJoin() prose.Text {
-	if a.platform.ManagesMembers() {
-		return prose.F("add that node again %s.", a.platform.Join)
-	}
-	return "stop that etcd, move its data directory aside, and start it with --initial-cluster-state existing: see `etcdops help lost-data`"
 }
 
 // newMembers names members that have never started, and so have no names.

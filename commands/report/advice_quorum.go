@@ -48,11 +48,11 @@ func (a *adviser) noQuorum(s plan.Step) words {
 	if a.verdict.Has(health.NoConnection) || a.verdict.Has(health.NoAddress) { // they may have a quorum of their own
 		text += " If etcd already runs there, fix the network."
 	}
-	if len(added) > 0 {
-		text += " A new member needs --initial-cluster-state existing, and no old data unless it was just restored."
-	}
 	if len(s.Members)-len(added) >= a.verdict.Quorum() { // they could begin an empty cluster with the same ID
 		text += " Don't start a member that has lost its data."
+	}
+	if len(added) > 0 {
+		text += " " + a.firstStart()
 	}
 	return say(text)
 }
@@ -62,7 +62,7 @@ func (a *adviser) otherCluster(s plan.Step) words {
 	const ifRestored = "After a restore, keep the data, and restore all members alike: see docs/restore.md. Otherwise, "
 	if served := s.Others.Where(func(m *health.Row) bool { return m.OtherClusterServed }); len(served) > 0 {
 		return say(prose.F("etcd on %s was started as a new cluster, but cluster %s already exists on %s. "+ifRestored+"%s",
-			machines(s.Members), served[0].OtherClusterID, served.Names("and"), a.howToJoin()))
+			machines(s.Members), served[0].OtherClusterID, served.Names("and"), a.howToJoin(plan.OtherListToJoin(s.Members, served))))
 	}
 	return say("The members were started with different settings, so they have different cluster IDs. " + ifRestored +
 		"stop them, move their data directories aside, and start all with the same --initial-cluster and --initial-cluster-token.")

@@ -144,6 +144,7 @@ type Row struct {
 
 	OtherClusterID     member.ClusterID `json:"other_cluster_id,omitempty"`     // the other cluster that answers at one of its URLs, if any
 	OtherClusterServed bool             `json:"other_cluster_served,omitempty"` // its peer port shows that this one has had a quorum
+	OtherMembers       []member.Member  `json:"-"`                              // the member list at that peer port; nil if a proxy was asked
 
 	serverName    string // for the certificate at AnsweredAt
 	metricsURL    string // one of Inspector.MetricsURLs, if the member is read there

@@ -31,6 +31,7 @@ type peerAnswer struct {
 	Runs        bool             // etcd has answered, or a process has begun a TLS handshake that this machine can't complete
 	ClusterID   member.ClusterID // 0 if it is unknown
 	HasServed   bool             // that cluster has stored a client URL, so it has had a quorum
+	Members     []member.Member  // of that cluster
 	NoTLS       bool             // the URL is https, but the answer wasn't
 	OnlyTLS     bool             // the URL is http, but the port speaks TLS
 	Certificate *Certificate     // a server shows it before it asks for the client's
@@ -60,6 +61,9 @@ func (i *Inspector) askPeerPort(ctx context.Context, peerURLs []string) (a peerA
 		a.ClusterID, _ = member.ParseClusterID(answer.Header.Get("X-Etcd-Cluster-Id"))
 		var list []*pb.Member
 		_ = json.Unmarshal(answer.Body, &list)
+		for _, m := range list {
+			a.Members = append(a.Members, member.Member{Name: m.GetName(), PeerURLs: m.GetPeerURLs(), ClientURLs: m.GetClientURLs()})
+		}
 		a.HasServed = slices.ContainsFunc(list, func(m *pb.Member) bool { return len(m.GetClientURLs()) > 0 })
 		a.Runs = a.ClusterID != 0 || (a.Certificate != nil && answer.Status == 0)
 		if a.Runs {
@@ -95,7 +99,7 @@ func (r *Row) addPeerAnswer(a peerAnswer, cluster member.ClusterID) {
 		if r.OtherClusterID == 0 {
 			r.Problem, r.Reason = "", fmt.Sprintf("another cluster, %s, answers at its peer port", a.ClusterID)
 		}
-		r.OtherClusterID, r.OtherClusterServed = a.ClusterID, a.HasServed
+		r.OtherClusterID, r.OtherClusterServed, r.OtherMembers = a.ClusterID, a.HasServed, a.Members
 	case a.Runs:
 		r.PeerAnswers = a.ClusterID != 0 || r.OtherClusterID == 0
 	case r.LocalURL && (problem == Stopped || problem == NoConnection || problem == Hangs):

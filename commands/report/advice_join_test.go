@@ -1,0 +1,32 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"etcdops/commands/control"
+	"etcdops/discover/health"
+	"etcdops/discover/member"
+)
+
+func TestEmptyStartNeedsCurrentList(t *testing.T) {
+	added := func(m *health.Row) { unreachable("")(m); m.Status, m.Name = member.Unstarted, "unstarted" }
+	foreign := func(m *health.Row) { added(m); m.OtherClusterID = 9 }
+	for _, rows := range []health.Rows{cluster(fine, fine, added), cluster(fine, fine, foreign), cluster(survivor(5, 5), added)} {
+		for list, e := range map[string]health.Evidence{"current": {}, "old": {OldList: true}, "unconfirmed": {ListUnconfirmed: true}} {
+			e.Members = rows
+			got := fmt.Sprint(adviceFor(health.Judge(e), &control.Members{Evidence: e}, caller{}))
+			if strings.Contains(got, "existing") != (list == "current") {
+				t.Errorf("%s list: got %s", list, got)
+			}
+		}
+	}
+}
+
+func TestJoinFlagsKeepMembersApart(t *testing.T) {
+	got := joinFlags([]member.Member{{Name: "m", PeerURLs: []string{"a", "b"}}, {Name: "m", PeerURLs: []string{"c"}}, {PeerURLs: []string{"d"}}})
+	if !strings.HasSuffix(got.String(), " m=a,m=b,NAME2=c,NAME3=d") {
+		t.Errorf("got %s", got)
+	}
+}
