@@ -33,12 +33,13 @@ func (a *adviser) firstStart() prose.Text {
 // joinFlags ends a sentence with the flags for joining a cluster. etcd needs every member in --initial-cluster, each
 // under a different name, so a name that is missing or taken gets a placeholder.
 func joinFlags(list []member.Member) prose.Text {
-	var entries []string
+	var entries, placeholders []string
 	var note prose.Text
 	for n, m := range list {
 		if m.Name == "" || slices.ContainsFunc(list[:n], func(earlier member.Member) bool { return earlier.Name == m.Name }) {
 			m.Name = "NAME" + strconv.Itoa(n+1)
-			note = " (replace the NAME before the member's URL with its --name)"
+			placeholders = append(placeholders, m.Name)
+			note = prose.F(" (replace %s with the --name of the member at that URL)", strings.Join(placeholders, " or "))
 		}
 		for _, peerURL := range m.PeerURLs {
 			entries = append(entries, m.Name+"="+peerURL)
