@@ -1,6 +1,7 @@
 package discover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -188,6 +189,10 @@ func (q srvQuestion) lookUp(ctx context.Context) DNSName {
 	default:
 		answer.State, answer.Reason = DNSFailed, "no response from the name server in time"
 	}
+	// The resolver shuffles the records. In a fixed order, the same failure has the same text, and is logged only once.
+	slices.SortFunc(records, func(a, b *net.SRV) int {
+		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(a.Target, b.Target), cmp.Compare(a.Port, b.Port))
+	})
 	answer.Records = make([]SRVRecord, len(records))
 	var all sync.WaitGroup
 	for i, r := range records {

@@ -194,6 +194,16 @@ func TestSRV(t *testing.T) {
 	})
 }
 
+func TestSRVRecordsHaveAFixedOrder(t *testing.T) {
+	const srv = "_etcd-server._tcp.example.test. 1 IN SRV "
+	newDNS(t, "a.example.test. 1 IN A 127.0.0.1", "b.example.test. 1 IN A 127.0.0.2",
+		srv+"1 100 1 a.example.test.", srv+"0 100 2 b.example.test.", srv+"0 100 4 a.example.test.", srv+"0 1 3 a.example.test.").use(t)
+	want := []string{"http://a.example.test:3", "http://a.example.test:4", "http://b.example.test:2", "http://a.example.test:1"}
+	if _, got, err := findPeers(t.Context(), "example.test", ""); !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+}
+
 func TestSRVOfASilentNameServer(t *testing.T) {
 	newDNS(t).set(func(d *fakeDNS) { d.silent = true }).use(t)
 	limitSources(t, 2*time.Second)
