@@ -102,7 +102,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 		return report, nil
 	}
 	inspector := h.follower.Inspector(r.Credentials)
-	inspector.MetricsURLs = r.MetricsURLs
+	inspector.MetricsURLs, inspector.Endpoints = r.MetricsURLs, status.Endpoints
 	evidence, list := h.collect(ctx, inspector, r.Wanted())
 	report.ListAt, report.Evidence = *status.ListAt, evidence
 	status = h.Status()
@@ -163,6 +163,7 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 	<-refreshing.Done()
 	if hasChanged(last, h.follower.Last()) {
 		h.refresh(ctx) // otherwise the proxy would report on the old list
+		inspector.Endpoints = h.Status().Endpoints
 		list, _ = h.follower.LastFor(ctx, inspector.Login)
 		return h.collector.Collect(ctx, inspector, list, depth), list
 	}
@@ -189,7 +190,7 @@ func (h *handlers) measure(ctx context.Context, r control.MeasureRequest) (healt
 		return health.Measurement{}, remote.Explain(nil, err)
 	}
 	inspector := h.follower.Inspector(remote.Credentials{})
-	inspector.MetricsURLs = r.MetricsURLs
+	inspector.MetricsURLs, inspector.Endpoints = r.MetricsURLs, h.Status().Endpoints
 	measurement, err := inspector.Measure(ctx, list, r.Duration)
 	if err != nil { // if the command has ended instead, nobody gets this answer
 		return measurement, control.ErrExiting

@@ -35,6 +35,8 @@ func (a *adviser) absent(s plan.Step) words {
 		return say(prose.F("Wait until %s %s defragmented:", names, is), a.wait("30m"))
 	case s.Action == health.Wait:
 		return say(prose.F("Other members hear from %s, so etcd runs, and is catching up, being defragmented or waiting for its disk. Wait with the command below. If the wait times out, read etcd's log there.", on), a.wait("5m"))
+	case s.Action == health.Reach && s.Cause == health.Unusable && s.Members[0].AdvertisesProxy:
+		return say(prose.F("On %s, set --advertise-client-urls to the member's own address, instead of this proxy's. The member's --listen-client-urls must include the new address.", on))
 	case s.Action == health.Reach && s.Cause == health.Unusable && s.Members[0].LocalURL:
 		return say(prose.F("Unless local client URLs are intended, as with k0s, give %s the machine's own address in --advertise-client-urls and --listen-client-urls.", on))
 	case s.Action == health.Reach && s.Cause == health.Unusable:

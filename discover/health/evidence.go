@@ -138,6 +138,9 @@ type Row struct {
 	GRPCOnly   bool            `json:"grpc_only,omitempty"`        // it serves no HTTP at its client URL
 	LocalURL   bool            `json:"local_client_url,omitempty"` // it can't be asked, because its client URLs only work on its own machine
 
+	// AdvertisesProxy means that its client URLs lead back to the proxy that was asked. LocalURL is then set, too.
+	AdvertisesProxy bool `json:"advertises_proxy,omitempty"`
+
 	Observation
 
 	Promoting bool `json:"promoting,omitempty"` // the proxy that was asked is becoming this member, or leaving it

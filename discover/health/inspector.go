@@ -32,6 +32,9 @@ type Inspector struct {
 	// MetricsURLs are where a member on this machine may serve /metrics, if it doesn't at its client URL.
 	MetricsURLs []string
 
+	// Endpoints are those of the proxy that asks, if one does. No member is asked at a URL that leads back to the proxy.
+	Endpoints []member.Endpoint
+
 	// ThroughProxy means that the fallbacks are a proxy whose certificates the caller doesn't have. A
 	// failed TLS handshake then says nothing about a member.
 	ThroughProxy bool
@@ -78,6 +81,12 @@ func (i *Inspector) askAfterElection(ctx context.Context, members []member.Membe
 func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members []member.Member) Row {
 	row, clientURLs := newRow(m), m.OwnURLs(members)
 	if !m.Started() || len(clientURLs) == 0 {
+		return row
+	}
+	clientURLs = slices.DeleteFunc(slices.Clone(clientURLs), i.leadsToProxy)
+	if len(clientURLs) == 0 {
+		row.Status, row.Reason = member.Unreachable, "it can't be asked at its client URL"
+		row.LocalURL, row.AdvertisesProxy = true, true
 		return row
 	}
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
@@ -129,6 +138,14 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 	row.Problem, row.failedTLS = cmp.Or(problems...), failedTLS.Load()
 	row.LocalURL = !slices.ContainsFunc(clientURLs, func(u string) bool { return m.URLHint(u, nil) == "" })
 	return row
+}
+
+// leadsToProxy reports whether only the asking proxy would answer at a client URL. A member that joins or leaves
+// shares the proxy's ports, so that member may answer there.
+func (i *Inspector) leadsToProxy(clientURL string) bool {
+	return slices.ContainsFunc(i.Endpoints, func(e member.Endpoint) bool {
+		return e.URL == clientURL && !e.Changing && (e.Reason == member.UnusedOwnAddress || e.Reason == member.UnusedLoop)
+	})
 }
 
 // askMember fills the row with the member's answers at one client URL. An error means that the

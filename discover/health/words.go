@@ -137,6 +137,8 @@ func (v *Verdict) explain() {
 			m.Reason = "it is receiving a snapshot from the leader"
 		case m.Status == member.Unstarted && m.Runs():
 			m.Reason = "it has started, and is joining"
+		case m.AdvertisesProxy && m.Runs():
+			m.Reason = "it runs, but can't be asked at its client URL"
 		case m.LocalURL && m.Runs():
 			m.Reason = "it runs, but its --advertise-client-urls only work on its own machine"
 		case m.Problem == NoLeader && len(v.Members.Voters().Serving()) > 0:
