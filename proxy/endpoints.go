@@ -135,7 +135,7 @@ func (s *Server) unavailable(v *membership) error {
 	}
 	switch {
 	case foreign != nil:
-		return withAcceptHint(foreign)
+		return &unavailableError{withAcceptHint(foreign).Text, foreign}
 	case v.hasList && len(endpoints) > 0: // or at a fallback
 		return nil
 	}
@@ -153,8 +153,8 @@ func wrongCluster(err error) *member.WrongClusterError {
 }
 
 // withAcceptHint adds the command that makes the proxy follow the other cluster.
-func withAcceptHint(wrong *member.WrongClusterError) error {
-	return &unavailableError{prose.F("%v; if this is expected, for example after a restore, run: `etcdops proxy accept-cluster %s`", wrong, wrong.Seen), wrong}
+func withAcceptHint(wrong *member.WrongClusterError) *prose.Error {
+	return &prose.Error{Text: prose.F("%v; if this is expected, for example after a restore, run: `etcdops proxy accept-cluster %s`", wrong, wrong.Seen), Err: wrong}
 }
 
 // unavailableError says why no request can be forwarded. Clients get its text, which therefore names etcdops.

@@ -207,8 +207,7 @@ func (l *MemberList) notify(status string) {
 // problem returns why the list is of no use, or nil.
 func (v *membership) problem() error {
 	switch {
-	case wrongCluster(v.err) != nil:
-		return v.err
+	case wrongCluster(v.err) != nil: // this counts even with a list
 	case v.hasList:
 		return nil
 	case v.waiting != "":

@@ -198,6 +198,18 @@ func TestRefreshTimes(t *testing.T) {
 	})
 }
 
+// Only clients get the prefix "etcdops:". Commands put their own before the error of a refresh.
+func TestPrefixOfAWrongCluster(t *testing.T) {
+	v, l := &membership{err: withAcceptHint(&member.WrongClusterError{Pinned: 1, Seen: 2})}, new(MemberList)
+	l.now.Store(v)
+	if text := l.Status().RefreshError.String(); strings.Contains(text, "etcdops:") {
+		t.Errorf("commands get %q", text)
+	}
+	if text := v.problem().Error(); strings.Count(text, "etcdops:") != 1 {
+		t.Errorf("clients get %q", text)
+	}
+}
+
 // Learners, unstarted members and the proxy's own address aren't used as endpoints.
 func TestEndpoints(t *testing.T) {
 	url := httpMember(t, "ok")
