@@ -131,13 +131,13 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 	case errors.As(err, &exit):
 		code, hint = max(exit.Code, console.ExitFailed), exit.Log.Hint("in the service's log")
 		if exit.BadAddress() {
-			hint = prose.F("if this machine has a new address, run: `%s --peer-urls URL --advertise-client-urls URL`", update)
+			hint = prose.F("if this machine has a new address, run: `%s --peer-urls URL --advertise-client-urls URL`", update) + configFileHint(conf)
 		} else if exit.PortInUse() {
 			hint = etcd.PortInUseHint
 		} else if diskErr != nil {
 			hint = datadir.Hint(diskErr, etcdDir(conf, exit))
 		} else if exit.Code > 0 {
-			hint += prose.F("; to change the member's flags: `%s -- FLAGS`", update)
+			hint += configFileHint(conf) + prose.F("; to change the member's flags: `%s -- FLAGS`", update)
 		}
 		if exit.Signal != 0 {
 			code = 128 + int(exit.Signal)
@@ -147,6 +147,16 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 		}
 	}
 	return retryTimeout, console.Fail(code, err, hint)
+}
+
+// configFileHint continues a hint about a member's settings, some of which come from the config file. It returns ""
+// if there is no such file.
+func configFileHint(conf *config.Config) prose.Text {
+	if conf.File() == "" {
+		return ""
+	}
+	path, _ := filepath.Abs(conf.File()) // commands show the hint in other directories, too
+	return prose.F("; if a setting in %s is wrong, correct that file and restart etcdops", path)
 }
 
 // etcdDir returns the directory that an error of etcd's disk is about.

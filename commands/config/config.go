@@ -173,6 +173,9 @@ func (c *Config) Where(field any) string {
 	return c.WhereName(c.nameOf(field))
 }
 
+// File returns the path of the config file as it was given, or "" if there is none.
+func (c *Config) File() string { return c.values[FileFlag].Text }
+
 // WhereName is like Where, for the name of a flag.
 func (c *Config) WhereName(name string) string {
 	if given, isSet := c.values[name]; isSet {

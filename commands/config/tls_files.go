@@ -50,14 +50,14 @@ func (c *Config) unusable(file *string, err error) error {
 	}
 	path, _ := filepath.Abs(*file) // a service may have another working directory than the user's shell
 	hint := prose.F("check the path and the permissions with: `ls -l %s`", console.Quote(path))
-	beside := filepath.Join(filepath.Dir(c.values[FileFlag].Text), *file)
+	beside := filepath.Join(filepath.Dir(c.File()), *file)
 	switch {
 	case !errors.As(err, new(*fs.PathError)):
 		hint = prose.F("check with: `openssl storeutl -noout %s`", console.Quote(*file))
 	case errors.Is(err, fs.ErrPermission):
 		hint = prose.F("user %s must be able to read it, for example through its group; %s", datadir.UserName(os.Geteuid()), hint)
 	case errors.Is(err, fs.ErrNotExist) && !filepath.IsAbs(*file) && datadir.Exists(beside):
-		hint = prose.F("a proxy reads relative paths from the current directory: start it in %s, or use the path %s", filepath.Dir(c.values[FileFlag].Text), beside)
+		hint = prose.F("a proxy reads relative paths from the current directory: start it in %s, or use the path %s", filepath.Dir(c.File()), beside)
 	}
 	return c.BadFile(file, hint, "%w", err)
 }
