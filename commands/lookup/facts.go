@@ -104,7 +104,7 @@ func (f Finder) DropEmpty(ctx context.Context, given config.Given) error {
 	if content, err := userfile.Read(ctx, path.Text, userfile.TextLimit); err == nil && len(content) == 0 {
 		return console.UsageError("write the settings into that file, or leave it out", "%s: %s is empty", path.Where, path.Text)
 	}
-	file := platform.Named(ctx, f.Root, given.Flags[config.FileFlag].Text)
+	file, _ := platform.Named(ctx, f.Root, given.Flags[config.FileFlag].Text)
 	if empty == "" {
 		return nil
 	}
@@ -132,7 +132,7 @@ func (f Finder) readSettings(ctx context.Context, purpose Purpose, given config.
 		k.conf, refusal = all.Parse()
 	}
 	if path := given.File().Text; path != "" {
-		if file := platform.Named(ctx, f.Root, path); file != nil && (!file.IsYAML || file.IsMember()) {
+		if file, _ := platform.Named(ctx, f.Root, path); file != nil && (!file.IsYAML || file.IsMember()) {
 			k.file = newEtcdFile(ctx, file)
 		}
 	}

@@ -72,11 +72,12 @@ func (cmd *command) checkVariables(ctx context.Context, chosen string) error {
 		return nil
 	}
 	inFile := cmd.Variables[config.FileFlag]
-	file := platform.Named(ctx, cmd.Root, inFile.Text)
-	if inFile.Text != "" && (file == nil || file.Err != nil) {
-		cmd.Notef("%s ignored: %s can't be read", inFile.Where, inFile.Text)
+	file, err := platform.Named(ctx, cmd.Root, inFile.Text)
+	file = cmp.Or(file, &platform.Etcd{Err: err})
+	if inFile.Text != "" && file.Err != nil {
+		cmd.Notef("%s ignored: %v", inFile.Where, file.Err)
 	}
-	inFile.Text = cmp.Or(file, new(platform.Etcd)).DataDir()
+	inFile.Text = file.DataDir()
 	for _, other := range []config.Value{cmd.Variables["data-dir"], inFile} {
 		isProxys := datadir.Exists(filepath.Join(other.Text, datadir.ProxyDir))
 		if other.Text != "" && other.Text != chosen && !sameFile(other.Text, chosen) && !isProxys {
@@ -93,8 +94,8 @@ func (cmd *command) namedFile(ctx context.Context) (file *platform.Etcd, err err
 	if path == "" {
 		return file, nil
 	}
-	if file = platform.Named(ctx, cmd.Root, path); file == nil {
-		return nil, console.UsageError(prose.F("check it with: `ls -lL %s`", console.Quote(path)), "--%s: %s can't be read", config.FileFlag, path)
+	if file, err = platform.Named(ctx, cmd.Root, path); err != nil {
+		return nil, console.UsageError(prose.F("check it with: `ls -lL %s`", console.Quote(path)), "--%s: %w", config.FileFlag, err)
 	}
 	return file, file.Err
 }

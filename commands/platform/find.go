@@ -42,12 +42,12 @@ func Find(root string) (found []*Etcd) {
 	return found
 }
 
-// Named returns the settings in a file that the operator has named, and therefore trusts. It returns nil if the
-// file can't be read.
-func Named(ctx context.Context, root, path string) *Etcd {
+// Named returns the settings in a file that the operator has named, and therefore trusts. It returns nil and the cause
+// if the file can't be read. A mistake in the content is in Etcd.Err.
+func Named(ctx context.Context, root, path string) (*Etcd, error) {
 	content, err := userfile.Read(ctx, path, userfile.TextLimit)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	e := &Etcd{Path: path}
 	absolute, _ := filepath.Abs(path)
@@ -57,7 +57,7 @@ func Named(ctx context.Context, root, path string) *Etcd {
 		}
 	}
 	e.Err = e.parse(root, content)
-	return e.completed()
+	return e.completed(), nil
 }
 
 // completed adapts the platform to the file, which has been read.

@@ -30,7 +30,11 @@ func named(t *testing.T, text string) *Etcd {
 	t.Helper()
 	root := newRoot(t)
 	write(t, root, "file", text)
-	return Named(t.Context(), "", root+"/file")
+	file, err := Named(t.Context(), "", root+"/file")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return file
 }
 
 // readFiles all describe a member at http://a:1.
@@ -164,7 +168,8 @@ func TestRelativePaths(t *testing.T) {
 		write(t, root, "current/pki/ca", "")
 		write(t, root, c.dir+"/pki/ca", "")
 		t.Chdir(root + "/current")
-		got, _ := filepath.Abs(Named(t.Context(), root, root+"/etc/default/etcd").values["trusted-ca-file"].Text)
+		file, _ := Named(t.Context(), root, root+"/etc/default/etcd")
+		got, _ := filepath.Abs(file.values["trusted-ca-file"].Text)
 		if got != filepath.Join(root, c.dir, "pki/ca") {
 			t.Errorf("%s: got %s", c.dir, got)
 		}
