@@ -22,6 +22,12 @@ proxy members --discovery-password hunter2 --json
 proxy promote m4 --json -- --discovery-password=hunter2
 proxy members --insecure-skip-tls-verify
 proxy members --dial-timeout 2s --command-timeout=5s --cluster
+proxy start --listen-addr 127.0.0.1:23790
+proxy start --advertise-client-url 127.0.0.1:23790
+proxy start --retry-delay 1m
+proxy start --max-send-bytes 4000000
+proxy start --namespace app/
+member recover --config-file missing.yaml
 --cacert ca.crt demote
 --endpoints=http://10.0.0.1:2379 --user root:hunter2 member list --json
 --endpoints http://10.0.0.1:2379 --password hunter2 endpoint health

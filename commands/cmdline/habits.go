@@ -55,6 +55,18 @@ var habits = []habit{
 	{typed: "command-timeout keepalive-time keepalive-timeout", hint: "leave it out, because etcdops has its own timeouts"},
 	{typed: "insecure-transport insecure-discovery", hint: "leave it out, because https in a URL turns on TLS"},
 
+	// The flags of "etcd grpc-proxy start" and "etcd gateway start".
+	{typed: "listen-addr", needs: "listen-client-urls", hint: "use --listen-client-urls with a URL, such as http://127.0.0.1:23790"},
+	{typed: "metrics-addr", needs: "listen-metrics-urls", hint: "use --listen-metrics-urls"},
+	{typed: "listen-cipher-suites", needs: "cipher-suites", hint: "use --cipher-suites"},
+	{typed: "retry-delay", needs: "proxy-failure-wait", hint: "use --proxy-failure-wait"},
+	{typed: "endpoints-auto-sync-interval", needs: "proxy-refresh-interval", hint: "use --proxy-refresh-interval"},
+	{typed: "advertise-client-url resolver-prefix resolver-ttl", commands: "start", hint: "leave it out, because the proxy doesn't register its address in etcd; give clients a URL from --listen-client-urls"},
+	{typed: "dial-keepalive-time dial-keepalive-timeout permit-without-stream", commands: "start", hint: "leave it out, because the proxy checks its connections to the members itself"},
+	{typed: "max-send-bytes max-recv-bytes", commands: "start", hint: "leave it out, because the members' --max-request-bytes limits the size of a request"},
+	{typed: "experimental-enable-grpc-logging", commands: "start", hint: "leave it out; to see the requests while the proxy runs, use `etcdops proxy requests`"},
+	{typed: "namespace experimental-leasing-prefix experimental-serializable-ordering", commands: "start", hint: "this proxy doesn't change requests or responses; if you need this flag, keep using `etcd grpc-proxy`"},
+
 	{typed: "proxy", commands: "etcdops", hint: "put the command before etcd's flags: `etcdops proxy start`"},
 	{typed: "password", commands: "etcdops", hint: passwordHint},
 	{typed: "password", needs: "password-file", hint: passwordHint},
