@@ -10,6 +10,7 @@ import (
 	"etcdops/commands/control"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
+	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 	"etcdops/promote"
@@ -43,7 +44,7 @@ func (h *handlers) change(ctx context.Context, action control.Action, r control.
 	switch action {
 	case control.Propose:
 		r.Etcd = cmp.Or(r.Etcd, h.conf.MemberEtcd)
-		return preflight.Run(ctx, p, r.Request, preflight.Options{User: r.User, IsDryRun: r.DryRun, Depth: health.DepthStatus})
+		return preflight.Run(ctx, p, r.Request, preflight.Options{User: r.User, IsDryRun: r.DryRun, Depth: health.DepthStatus, Endpoints: h.Status().Endpoints})
 	case control.Continue:
 		return nil, p.Continue(r.Options)
 	case control.Abort:
@@ -52,15 +53,17 @@ func (h *handlers) change(ctx context.Context, action control.Action, r control.
 		deleted, err := promote.Discard(p.DataDir)
 		return &preflight.Preview{Unchanged: !deleted}, err
 	}
-	return checkAndBegin(ctx, p, action, r)
+	return checkAndBegin(ctx, p, action, r, h.Status().Endpoints)
 }
 
-func checkAndBegin(ctx context.Context, p *promote.Promoter, action control.Action, r control.ChangeRequest) (*preflight.Preview, error) {
+func checkAndBegin(ctx context.Context, p *promote.Promoter, action control.Action, r control.ChangeRequest, endpoints []member.Endpoint) (*preflight.Preview, error) {
 	depth := health.DepthHeartbeats
 	if action == control.Preview && !r.DryRun { // Start checks again
 		depth = health.DepthLinks
 	}
-	preview, err := preflight.Run(ctx, p, r.Request, preflight.Options{User: r.User, IsDryRun: r.DryRun, Waits: r.Waits, Depth: depth, Environ: r.Environ})
+	preview, err := preflight.Run(ctx, p, r.Request, preflight.Options{
+		User: r.User, IsDryRun: r.DryRun, Waits: r.Waits, Depth: depth, Environ: r.Environ, Endpoints: endpoints,
+	})
 	switch {
 	case err != nil || len(preview.Refusals) > 0 || action == control.Preview || r.DryRun:
 		return preview, err
@@ -85,7 +88,7 @@ func UpdateStopped(ctx context.Context, dataDir string, r control.ChangeRequest)
 	if err := p.Open(); err != nil {
 		return nil, err
 	}
-	preview, err := checkAndBegin(ctx, p, control.Update, r)
+	preview, err := checkAndBegin(ctx, p, control.Update, r, nil)
 	return new(changeAnswer(preview, err, r, p.Phase())), nil
 }
 

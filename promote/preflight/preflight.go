@@ -76,11 +76,16 @@ type Options struct {
 	Waits    bool         // the command will use Preview.Busy
 	Depth    health.Depth // of the evidence about the cluster
 	Environ  []string     // see plan.VariableNames
+
+	Endpoints []member.Endpoint // see health.Inspector
 }
 
 // Run plans the requested promotion, demotion or update, and checks it.
 func Run(ctx context.Context, p *promote.Promoter, r promote.Request, o Options) (*Preview, error) {
-	c := &check{promoter: p, request: r, user: o.User, isDryRun: o.IsDryRun, waits: o.Waits, depth: o.Depth, environ: o.Environ, Preview: Preview{Unit: serviceUnit(), Refusals: []Refusal{}}}
+	c := &check{
+		promoter: p, request: r, user: o.User, isDryRun: o.IsDryRun, waits: o.Waits, depth: o.Depth, environ: o.Environ,
+		endpoints: o.Endpoints, Preview: Preview{Unit: serviceUnit(), Refusals: []Refusal{}},
+	}
 	run := c.promotion
 	if r.Demote {
 		run = c.demotion
@@ -97,21 +102,22 @@ func Run(ctx context.Context, p *promote.Promoter, r promote.Request, o Options)
 // check collects a Preview.
 type check struct {
 	Preview
-	promoter *promote.Promoter
-	proxy    promote.Proxy
-	request  promote.Request
-	lacks    []string // see promote.Request.Lacks; request has proposals for them
-	user     remote.Credentials
-	isDryRun bool
-	waits    bool
-	environ  []string
-	settings map[string]string // of the new member: see promote.Promoter.MemberSettings
-	depth    health.Depth
-	verdict  *health.Verdict
-	members  health.Rows // those of the verdict
-	isHidden bool        // only the members' endpoints are known, because of loginErr
-	noEtcd   error       // why the plan has no etcd program
-	loginErr error       // why the cluster would refuse a change
+	promoter  *promote.Promoter
+	endpoints []member.Endpoint
+	proxy     promote.Proxy
+	request   promote.Request
+	lacks     []string // see promote.Request.Lacks; request has proposals for them
+	user      remote.Credentials
+	isDryRun  bool
+	waits     bool
+	environ   []string
+	settings  map[string]string // of the new member: see promote.Promoter.MemberSettings
+	depth     health.Depth
+	verdict   *health.Verdict
+	members   health.Rows // those of the verdict
+	isHidden  bool        // only the members' endpoints are known, because of loginErr
+	noEtcd    error       // why the plan has no etcd program
+	loginErr  error       // why the cluster would refuse a change
 
 	transient int // the number of refusals that will end by themselves: see refuseUntil
 }
@@ -235,7 +241,9 @@ func (c *check) compareList(ctx context.Context, checked []member.Member) {
 func (c *check) judge(ctx context.Context, members []member.Member, depth health.Depth) {
 	f := c.promoter.Follower
 	list := member.List{Members: members, Others: f.Last().Others}
-	c.verdict = health.Judge(new(health.Collector).Collect(ctx, f.Inspector(c.user), list, depth))
+	inspector := f.Inspector(c.user)
+	inspector.Endpoints = c.endpoints
+	c.verdict = health.Judge(new(health.Collector).Collect(ctx, inspector, list, depth))
 	c.members = c.verdict.Members
 }
 

@@ -60,7 +60,7 @@ func (c *check) lostHint(m *health.Row) prose.Text {
 	if instead := c.ifLost(m); instead != "" {
 		return "fix that first; or, if the member is lost, " + instead
 	}
-	return "fix that first"
+	return "fix that first; see: `etcdops proxy members`"
 }
 
 // ifLost returns how to get rid of a lost member, or "" if that isn't possible now. A command replaces only one.
