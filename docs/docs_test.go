@@ -116,6 +116,23 @@ func TestCommandsAreFound(t *testing.T) {
 	}
 }
 
+func TestReadmeHasTheFiguresOfTheBenchmarks(t *testing.T) {
+	const cell = `\| ([\d. ms]+) `
+	for _, rows := range []string{
+		`machine dies.* clientv3 ` + cell + `.*\n.*\n\| \| etcdops ` + cell,
+		`leader freezes.*` + cell + `\|\n.*\n\| \| etcdops .*` + cell + `\|\n`,
+		`\| direct ` + cell + `(?:.*\n){4}\| etcdops ` + cell,
+	} {
+		figures := regexp.MustCompile(rows).FindStringSubmatch(read(t, "docs/reference/benchmarks.md"))
+		if figures == nil {
+			t.Fatalf("docs/reference/benchmarks.md has no rows that match %s", rows)
+		}
+		if want := fmt.Sprintf("| %s | **%s** |", figures[1], figures[2]); !strings.Contains(read(t, "README.md"), want) {
+			t.Errorf("README.md doesn't say %q", want)
+		}
+	}
+}
+
 func TestReadmeHasTheRangeOfTheBenchmarks(t *testing.T) {
 	ratios := throughputRatios(read(t, "docs/reference/benchmarks.md"))
 	if len(ratios) == 0 {
