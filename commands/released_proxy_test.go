@@ -42,6 +42,7 @@ func (s surface) addProxy(t *testing.T, code source) {
 	s.addRoutes(t, "--listen-metrics-urls", metricsURL, code.in("proxy/admin"))
 	_, page := fetch(t, metricsURL+"/metrics")
 	s.addMetrics(string(page))
+	s.addMetrics(strings.Join(code.in("proxy/admin").literals(metricType), "\n")) // those of a promoted machine
 	s.addRequestLabels()
 }
 

@@ -96,6 +96,8 @@ var clusters = []screenCluster{
 	{"one member cut off", newMembers(cannotReach(3), healthy, cutOff)},
 	{"client ports closed", newMembers(hidden, hidden, hidden)},
 	{"all advertise localhost", newMembers(healthy, atLocalhost, atLocalhost)},
+	{"one advertises the proxy", newMembers(healthy, healthy, atProxy)},
+	{"added, but never started", newMembers(healthy, healthy, healthy, onlyAdded)},
 	{"followers apart", newMembers(healthy, cannotReach(3), cannotReach(2))},
 	{"peer certificates expired", newMembers(expired, expired, expired)},
 	{"calls fail at two members", newMembers(healthy, failing("json", "etcdserverpb.KV/Put", member.NoAPI), failing("grpc", "etcdserverpb.Lease/LeaseKeepAlive", member.NoAnswer))},
@@ -157,6 +159,17 @@ func hidden(m *health.Row) {
 func atLocalhost(m *health.Row) {
 	hidden(m)
 	m.Problem, m.LocalURL, m.Heard, m.ClientURLs = "", true, true, []string{"http://localhost:2379"}
+}
+
+func atProxy(m *health.Row) {
+	atLocalhost(m)
+	m.AdvertisesProxy, m.Why = true, member.WhyOwnAddress
+}
+
+func onlyAdded(m *health.Row) {
+	down(m)
+	m.Name, m.Status, m.ClientURLs = member.Unstarted, member.Unstarted, nil
+	m.Problem, m.Reason = "", ""
 }
 
 func silent(m *health.Row) {

@@ -151,7 +151,7 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 	go func() { // after an error, the last list stays
 		var err error
 		if depth == health.DepthStatus {
-			_, _ = h.follower.Refresh(refreshing)
+			_, err = h.follower.Refresh(refreshing)
 		} else {
 			_, err = h.follower.RefreshAll(refreshing, inspector.Login)
 		}
@@ -167,7 +167,9 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 		list, _ = h.follower.LastFor(ctx, inspector.Login)
 		return h.collector.Collect(ctx, inspector, list, depth), list
 	}
-	evidence.OldList = depth != health.DepthStatus && (len(refreshed) == 0 || <-refreshed != nil)
+	// At DepthStatus, only the advice for an unstarted member depends on the list's age.
+	hasUnstarted := len(evidence.Members.Where((*health.Row).IsOnlyAdded)) > 0
+	evidence.OldList = (depth != health.DepthStatus || hasUnstarted) && (len(refreshed) == 0 || <-refreshed != nil)
 	return evidence, list
 }
 

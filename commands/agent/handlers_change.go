@@ -113,7 +113,7 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 	needsUser := cluster.IsAuth(err)
 	switch {
 	case errors.Is(err, promote.ErrRunning), errors.As(err, &other) && other.Phase.IsChanging():
-		f.Code, f.Hint = console.ExitLocked, prose.F("if that change is still running, add --wait 5m; see its progress with: `%s`", change.Command)
+		f.Code, f.Hint = console.ExitLocked, prose.F("if that change is still running, wait for it with --wait 5m; see its progress with: `%s`", change.Command)
 	case other != nil && other.Phase == promote.PhaseProxy:
 		f.Message, f.Hint = "this machine is a proxy, not a member", "make it a member with: `etcdops proxy promote NAME`"
 	case errors.As(err, new(*promote.NoFlagError)):

@@ -43,9 +43,9 @@ func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL
 
 // PeerSchemeHint is for members that listen with https at peer URLs that are listed with http. They go back first,
 // because "member update" needs a quorum. A member needs the TLS files as soon as any other one has switched.
-const PeerSchemeHint prose.Text = "go back to http in --listen-peer-urls, but keep the TLS files. " +
+const PeerSchemeHint prose.Text = "go back to http in --listen-peer-urls, keep the TLS files, and restart etcd. " +
 	"When all members are healthy and have peer TLS files, switch one at a time: " +
-	"run `etcdops etcdctl member update ID --peer-urls https://HOST:PORT`, and then let that member listen with https"
+	"run `etcdops etcdctl member update ID --peer-urls https://HOST:PORT`, and then restart that member with https"
 
 // KnownCause returns the hint for a search that has seen why it has failed, or "". No general hint may replace it.
 func KnownCause(r *discover.Resolution, err error) prose.Text {

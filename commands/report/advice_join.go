@@ -27,7 +27,7 @@ func (a *adviser) firstStart() prose.Text {
 	if list := plan.ListToJoin(a.verdict); list != nil {
 		return "Unless it was just restored, a new member needs an empty data directory and " + joinFlags(list)
 	}
-	return "If a new member has already run, keep its data. If it has never run, use the settings that member add has printed."
+	return "If a new member has already run, or was restored, keep its data. Otherwise, use the settings that member add has printed."
 }
 
 // joinFlags ends a sentence with the flags for joining a cluster. etcd needs every member in --initial-cluster, each
@@ -45,5 +45,5 @@ func joinFlags(list []member.Member) prose.Text {
 			entries = append(entries, m.Name+"="+peerURL)
 		}
 	}
-	return prose.F("these flags%s: `%s`", note, console.Quote("--initial-cluster-state", "existing", "--initial-cluster", strings.Join(entries, ",")))
+	return prose.F("these flags, instead of any ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_STATE variables%s: `%s`", note, console.Quote("--initial-cluster-state", "existing", "--initial-cluster", strings.Join(entries, ",")))
 }

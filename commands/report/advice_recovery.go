@@ -32,7 +32,7 @@ func (a *adviser) withoutSurvivors(step, instead plan.Step) words {
 	opening := "If " + english.PluralWord(len(step.Members), "that member is", "these members are") + " lost for good"
 	switch {
 	case len(step.Members.Where((*health.Row).IsOnlyAdded)) == len(step.Members):
-		opening = "If the new member's URL is wrong"
+		opening = "If " + english.PluralWord(len(step.Members), "the new member's URL is", "all new members' URLs are") + " wrong"
 	case slices.Concat(instead.Members, instead.Others).Has(&step.Members[0]):
 		opening = "If the log names members that aren't listed here, start them. If those members are lost"
 	case step.Action != health.Start:

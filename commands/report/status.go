@@ -86,7 +86,9 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	page, stats := console.Page{Verdict: r.verdict(c), Lines: simpleStatus(&r.Report), Advice: r.Advice}, &r.Stats
 	page.Origin, page.Healthy = r.origin(), r.Ready && r.cluster.isHealthy()
 	page.Note("", r.Promotion)
-	page.Note("", r.openness())
+	if r.Health.HasQuorum() || format == console.FormatWide { // the steps for a lost quorum need the whole screen
+		page.Note("", r.openness())
+	}
 	if r.member != "" || r.Limited {
 		r.cluster.note(c, &page, r.cluster.Rows().Where(func(m *health.Row) bool { return !r.Limited || m.ID != 0 }), format)
 		return page // there are no counters
@@ -153,7 +155,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 
 // openness says who gets into the cluster without a certificate, or returns "".
 func (r *Status) openness() string {
-	if !r.LendsCertificate || !r.Writes { // the steps for an outage need the whole screen
+	if !r.LendsCertificate {
 		return ""
 	}
 	return fmt.Sprintf("The cluster requires a certificate, but at %s every local user, and anybody else who can connect, gets in without one. To restrict access, see docs/security.md.",
