@@ -31,6 +31,7 @@ func newProxyAcceptClusterCommand(env *Env) *cli.Command {
 changes the ID. Requests then fail with status 503, and the error contains the new ID.
 This command makes the proxy follow the new cluster without a restart. At least one member
 must be reachable. With the same ID, it forgets a split or removed members: see etcdops help split.
+Don't accept the ID of a member that was started without its data: see etcdops help lost-data.
 
 Examples:
   etcdops proxy accept-cluster cdf818194e3a8c32
@@ -74,7 +75,7 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 	}
 	verdict := console.Textf("The proxy now follows cluster %s, with %s.", answer.ClusterID, english.Plural(answer.Members, "member", ""))
 	page := console.Page{Verdict: verdict}
-	page.Note("", "It is "+proxy.Describe(ctx)+".")
+	page.Note("", "This change only applies to "+proxy.Describe(ctx)+".")
 	page.Lines.Add(answer.ClusterID, answer.Before, strconv.Itoa(answer.Members), strconv.Itoa(answer.Endpoints))
 	return env.Print(opts.Output, answer, page)
 }

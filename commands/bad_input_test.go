@@ -265,7 +265,7 @@ var badInputs = map[string]badInput{
 	},
 	"promote, no proxy": {
 		`proxy promote m4 --initial-advertise-peer-urls http://127.0.0.1:2380`, nil, console.ExitNoProxy,
-		"no proxy is running on this machine", "start one with: etcdops proxy start; if it is a service, see: systemctl status etcdops",
+		"no proxy is running on this machine", "start one with: etcdops proxy start (if one has run here before, with the same flags); if it is a service, see: systemctl status etcdops",
 	},
 	"promote, no proxy there": {
 		`proxy promote m4 --data-dir $DIR/p.etcd --initial-advertise-peer-urls http://127.0.0.1:2380`, nil, console.ExitNoProxy,

@@ -97,7 +97,7 @@ var clusters = []screenCluster{
 	{"client ports closed", newMembers(hidden, hidden, hidden)},
 	{"all advertise localhost", newMembers(healthy, atLocalhost, atLocalhost)},
 	{"one advertises the proxy", newMembers(healthy, healthy, atProxy)},
-	{"added, but never started", newMembers(healthy, healthy, healthy, onlyAdded)},
+	{"added, but never started", newMembers(healthy, healthy, onlyAdded)},
 	{"followers apart", newMembers(healthy, cannotReach(3), cannotReach(2))},
 	{"peer certificates expired", newMembers(expired, expired, expired)},
 	{"calls fail at two members", newMembers(healthy, failing("json", "etcdserverpb.KV/Put", member.NoAPI), failing("grpc", "etcdserverpb.Lease/LeaseKeepAlive", member.NoAnswer))},

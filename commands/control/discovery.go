@@ -78,7 +78,7 @@ func noClusterHint(sources *discover.Config, r *discover.Resolution) prose.Text 
 	case slices.ContainsFunc(r.Sources, func(s discover.Source) bool { return s.Registry != nil && len(s.URLs) > 0 }):
 		return "check whether a member is listening there; a token only names the first members, so name a present one with --initial-cluster, or use a new token for a new cluster"
 	case len(r.Peers) > 0:
-		return "check the URL, and whether a member is listening there"
+		return "check the URL, and whether a member is listening there; client URLs (usually port 2379) belong in --endpoints, and peer URLs (2380) in --initial-cluster"
 	case sources.DiscoveryURL != "":
 		u, _ := discover.ParseDiscoveryURL(sources.DiscoveryURL) // the URL has already been checked
 		return prose.F("check the token with: `%s`", console.Quote("curl", "-i", u.Redacted()+"/_config/size"))

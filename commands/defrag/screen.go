@@ -32,7 +32,7 @@ func (r *run) showPlan() {
 	}
 	r.sayf("\nWhile a member is defragmented, it serves no clients, and needs disk space for a copy of its data.")
 	if old := r.pending().Where(plan.CrashesWithoutSpace); len(old) > 0 {
-		r.sayf("%s", r.env.Err.Warn.Sprintf("With less than about %s free, etcd %s crashes.", old.CopySize(), old[0].Version))
+		r.sayf("%s", r.env.Err.Warn.Sprintf("With less than about %s of free disk space, etcd %s crashes.", old.CopySize(), old[0].Version))
 	}
 	for _, risk := range r.result.Risks {
 		r.sayf("%s", r.env.Err.Warn.Sprint(r.describeRisk(risk)))

@@ -37,7 +37,7 @@ const (
 
 // noAgentFailure ends a command that has found no sign of an agent.
 func (m *Machine) noAgentFailure(ctx context.Context) error {
-	hint := prose.Text("start one with: `etcdops proxy start`; if it is a service, see: `systemctl status etcdops`")
+	hint := prose.Text("start one with: `etcdops proxy start` (if one has run here before, with the same flags); if it is a service, see: `systemctl status etcdops`")
 	if m.hasService() {
 		hint = serviceHint
 	}

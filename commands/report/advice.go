@@ -151,7 +151,7 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 	}
 	if instead.Action == health.Rejoin {
 		return []console.Step{newStep(instead.Action, instead.Members,
-			"If only the data is gone or damaged, don't start etcd yet. It must join again with member remove and member add: see `etcdops help lost-data`")}
+			"If only the data is gone or damaged, a start isn't enough. etcd must join again with member remove and member add: see `etcdops help lost-data`")}
 	}
 	m := instead.Members[0]
 	condition, whom := "If "+m.Name+" is lost", "it"

@@ -25,7 +25,7 @@ func (a *adviser) howToJoin(list []member.Member) prose.Text {
 // firstStart says what a member needs that is listed as added, but not started.
 func (a *adviser) firstStart() prose.Text {
 	if list := plan.ListToJoin(a.verdict); list != nil {
-		return "Unless it was just restored, a new member needs an empty data directory and " + joinFlags(list)
+		return "A new member needs an empty data directory, unless you have just restored a snapshot there. Give it " + joinFlags(list)
 	}
 	return "If a new member has already run, or was restored, keep its data. Otherwise, use the settings that member add has printed."
 }

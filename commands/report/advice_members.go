@@ -50,7 +50,7 @@ func (a *adviser) absent(s plan.Step) words {
 	case s.Cause == health.Hangs:
 		return a.hanging(s.Members)
 	case s.Cause == health.Slow:
-		return say(prose.F("Check the disk and the network of %s. To see which of the two is slow:", on), a.members("--measure", "10s"))
+		return say(prose.F("Check the disk and the network of %s, and that no firewall blocks the peer port there. To measure the disk and the network:", on), a.members("--measure", "10s"))
 	case s.Members[0].OtherClusterID != 0:
 		return say(prose.F("Another cluster answers in place of %s. Stop that etcd, or give it another address.", on))
 	}

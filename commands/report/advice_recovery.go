@@ -20,7 +20,7 @@ func (a *adviser) recovery(step, instead plan.Step) words {
 	case instead.Action == health.DiscardData && isManaged:
 		return say(prose.F("After a recovery, move etcd's data aside on %s.", instead.Members.Names("and")))
 	case instead.Action == health.DiscardData:
-		return say(prose.F("After a recovery, move the data aside on %s, and start a proxy there.", instead.Members.Names("and")))
+		return say(prose.F("After a recovery, move etcd's data aside on %s, and start a proxy there.", instead.Members.Names("and")))
 	case isManaged:
 		return say(prose.F("After a recovery, restart the control plane and the kubelets, and add each other node again, %s.", a.platform.Join))
 	}
@@ -73,9 +73,9 @@ func newest(best health.Row, others health.Rows) string {
 func (a *adviser) recoverFrom(opening string, from health.Row) words {
 	risk := prose.F("%s. Writes that %s lacks are lost.", opening, from.Name)
 	if a.platform.ManagesMembers() {
-		return say(prose.F("%s To recover, keep all other members and their API servers off. On %s, %s.", risk, from.Name, a.platform.Recover))
+		return say(prose.F("%s To recover, stop all other members and their API servers, and keep them off. On %s, %s.", risk, from.Name, a.platform.Recover))
 	}
-	const first = "To recover, keep all other members and any kube-apiserver off"
+	const first = "To recover, stop all other members and any kube-apiserver, and keep them off"
 	if own := a.report.Own; own == nil || own.ID != from.ID {
 		return say(prose.F("%s %s. On %s, stop etcd unless etcdops runs it, and run `etcdops member recover`", risk, first, from.Name))
 	}
@@ -83,5 +83,5 @@ func (a *adviser) recoverFrom(opening string, from health.Row) words {
 	if a.DataDir != "" {
 		command = append(command, "--data-dir", a.DataDir)
 	}
-	return say(prose.F("%s %s, and run:", risk, first), console.Quote(command...))
+	return say(prose.F("%s %s. Then run:", risk, first), console.Quote(command...))
 }

@@ -14,10 +14,10 @@ import (
 
 // recoverOn returns the advice that follows the choice of a survivor on another machine. other may be "".
 func recoverOn(name, other string) string {
-	text := " Writes that " + name + " lacks are lost. To recover, keep all other members and any kube-apiserver off. On " + name +
+	text := " Writes that " + name + " lacks are lost. To recover, stop all other members and any kube-apiserver, and keep them off. On " + name +
 		", stop etcd unless etcdops runs it, and run etcdops member recover\n"
 	if other != "" {
-		text += "After a recovery, move the data aside on " + other + ", and start a proxy there.\n"
+		text += "After a recovery, move etcd's data aside on " + other + ", and start a proxy there.\n"
 	}
 	return text + "After a recovery, restart clients, and add members: see etcdops help no-quorum"
 }

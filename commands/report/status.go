@@ -86,7 +86,9 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	page, stats := console.Page{Verdict: r.verdict(c), Lines: simpleStatus(&r.Report), Advice: r.Advice}, &r.Stats
 	page.Origin, page.Healthy = r.origin(), r.Ready && r.cluster.isHealthy()
 	page.Note("", r.Promotion)
-	if r.Health.HasQuorum() || format == console.FormatWide { // the steps for a lost quorum need the whole screen
+	// With auth, clients need a login. The steps for a lost quorum need the whole screen.
+	hasAuth := slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.Auth })
+	if (r.Health.HasQuorum() && !hasAuth) || format == console.FormatWide {
 		page.Note("", r.openness())
 	}
 	if r.member != "" || r.Limited {

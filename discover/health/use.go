@@ -54,7 +54,7 @@ func (r *Row) addUse(endpoints []member.Endpoint) {
 		case e.Reason == member.UnusedUnreachable && r.Reason != "" && r.Fallback == "": // r.Reason says the same
 		case e.Foreign != 0 && e.Reason != member.UnusedUnreachable && !e.Fallback:
 			r.Reason = "" // the reason is about a member of another cluster
-			why = append(why, e.Why+"; see: `etcdops proxy accept-cluster --help`")
+			why = append(why, e.Why)
 		case e.Reason == member.UnusedOwnAddress && e.Changing && len(r.ClientURLs) == 1 && r.Role == RoleVoter:
 			r.Reason = e.Why.String() // instead of a guess why another member answers there
 		case r.Reason != "" && (e.Reason == "" || e.Reason == member.UnusedUnstarted): // r.Reason explains it in more detail

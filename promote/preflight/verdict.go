@@ -81,7 +81,7 @@ func (c *check) learnerHint(m *health.Row) prose.Text {
 	isReady := slices.ContainsFunc(plan.For(c.verdict), func(s plan.Step) bool { return s.Action == health.PromoteLearner && s.Members.Has(m) })
 	switch {
 	case isReady:
-		return prose.F("wait until it has joined; if nobody is promoting it, do that: `%s`", c.etcdctl().Member("promote", m))
+		return prose.F("wait until that member has joined; only if no promotion is running on its machine, make it a voter yourself: `%s`", c.etcdctl().Member("promote", m))
 	case !c.verdict.HasQuorum():
 		return "see what to do with: `etcdops proxy members`"
 	}
