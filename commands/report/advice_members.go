@@ -72,7 +72,7 @@ func signOfLife(members health.Rows) prose.Text {
 // hanging says how to tell apart the reasons for which etcd accepts connections, but doesn't answer.
 func (a *adviser) hanging(members health.Rows) words {
 	threads := "ps -L -C " + a.platform.Program + " -o pid,stat,comm | uniq" // the one that waits for the disk isn't the first
-	otherwise := "Otherwise, the log says whether etcd is catching up or can't reach its peers:"
+	otherwise := "Otherwise, the log shows whether etcd is catching up or can't reach its peers:"
 	switch {
 	case a.verdict.Has(health.NoQuorum): // it serves no clients before the cluster has stored its URLs
 		otherwise = "If etcd was just started, it is waiting for a quorum, and its log names the peers that it can't reach:"
