@@ -79,6 +79,9 @@ const onPromoted = "no quorum, on a promoted member"
 const (
 	hiddenList  = "auth hides the member list"
 	onlyRemoved = "only removed members answer"
+	pinnedStray = "the proxy follows a stray member"
+	retired     = "only a retired machine answers"
+	recovering  = "a recovery is running"
 )
 
 var clusters = []screenCluster{
@@ -108,6 +111,11 @@ var clusters = []screenCluster{
 	{"long names", newMembers(healthy, healthy, on("etcd-2.etcd-headless.production.svc.cluster.local", "https://etcd-2.etcd-headless.production.svc.cluster.local:2379", down))},
 	{hiddenList, newMembers(needsUser, needsUser, needsUser)},
 	{onlyRemoved, newMembers(down)},
+	{"a stray member", newMembers(healthy, healthy, stray)},
+	{pinnedStray, newMembers(healthy)},
+	{retired, newMembers(down, down, noLeader)},
+	{recovering, newMembers(down, down, down)},
+	{"a quorum that can't be seen", newMembers(healthy, down, down)},
 	{"nothing found", nil},
 }
 
@@ -143,6 +151,12 @@ func learner(m *health.Row) {
 func down(m *health.Row) {
 	m.Status, m.Reason, m.Version, m.DBSize = member.Unreachable, "connection refused", "", health.DBSizeUnknown
 	m.Leader, m.Used, m.Serves, m.Links, m.Problem = false, false, false, nil, health.Stopped
+}
+
+func stray(m *health.Row) {
+	down(m)
+	m.Problem, m.OtherClusterID, m.Stray = "", member.StockClusterID, true
+	m.Reason = (&member.WrongClusterError{Pinned: 0x6f0216a79109344e, Seen: m.OtherClusterID}).Error()
 }
 
 func failing(api, call string, failure member.Failure) func(*health.Row) {
@@ -267,11 +281,20 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 	if in.name == hiddenList {
 		source = discover.SourceEndpoints
 	}
-	return &lookup.Members{Through: through, HasProxy: true, Members: control.Members{
+	answer := &lookup.Members{Through: through, HasProxy: true, Members: control.Members{
 		Source: source, ClusterID: 0x6f0216a79109344e,
 		Evidence: health.Evidence{At: time.Now(), Depth: depth, Members: members, WritesFailSince: &since, Own: own, OnlyRemoved: removed, ListUnconfirmed: in.name == hiddenList},
 		TLSFiles: &remote.TLSFiles{CA: "/etc/etcdops/ca.crt", Cert: "/etc/etcdops/client.crt", Key: "/etc/etcdops/client.key"},
 	}}
+	switch in.name {
+	case pinnedStray:
+		answer.Foreign = []member.Foreign{{ClusterID: 0x24b2bf54af9ba8b0, URL: "http://10.0.0.2:2380", ListsMember: true}}
+	case retired:
+		answer.Earlier = []member.Member{{ID: firstID}, {ID: firstID + 1}, {ID: 4, Name: "m4", ClientURLs: []string{"http://10.0.0.4:2379"}}}
+	case recovering:
+		answer.Recovering = "m3"
+	}
+	return answer
 }
 
 func (in screenCluster) status() *lookup.Status {

@@ -102,9 +102,9 @@ func (a *PeerAnswer) unknownMember(clientURL string) member.Member {
 	return member.Member{ClusterID: a.ClusterID, Name: host, ClientURLs: []string{clientURL}, ServerName: a.clientName()}
 }
 
-// LastFor is like Last, but logs in if the members only return their list to a user. It doesn't store that list, which
-// is up to date because a login needs a quorum. If it fails, it returns the last list and the error, which is
-// remote.ErrNeedsUser if there is no user.
+// LastFor is like Last, but logs in if the members only return their list to a user. It then compares the lists of all
+// endpoints, to notice a split. It doesn't store the result, which is up to date because a login needs a quorum. If it
+// fails, it returns the last list and the error, which is remote.ErrNeedsUser if there is no user.
 func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (member.List, error) {
 	last := f.last.Load()
 	if !last.IsHidden {
@@ -112,11 +112,12 @@ func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (membe
 	} else if login.Name == "" || login.Password == "" {
 		return last.List, remote.ErrNeedsUser
 	}
-	s := newSearch(f.Sources(), last.ClusterID, "the running proxy")
-	s.config.Members.Login = login
+	s := newSearch(f.Sources(), last.ClusterID, pinnedByProxy)
+	s.config.Members.Login, s.config.CompareLists = login, true
 	s.last, s.others, s.given = last.List, last.Others, last.given
 	first, others := last.urls(0, f.UsesFallback())
-	s.ask(ctx, appendNew(first, slices.Concat(others, last.given)...), last.access)
+	urls := appendNew(first, slices.Concat(others, last.given)...)
+	s.ask(ctx, urls, last.access)
 	if s.found == nil || s.found.isHidden() {
 		err := errors.New("no member has returned it")
 		for _, a := range s.peers {
@@ -126,6 +127,7 @@ func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (membe
 		}
 		return last.List, err
 	}
+	s.compareLists(ctx, s.allTargets(targetsAt(urls, last.access)))
 	list := s.list()
 	s.identify(ctx, list.Fallbacks, nil, true)
 	return list, nil

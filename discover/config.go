@@ -90,7 +90,7 @@ type Config struct {
 	Logger *slog.Logger // for sources and peers, mostly at debug level; nil = no log
 
 	// ClusterID is the cluster that peers must belong to. 0 means the cluster in the cluster file
-	// or, without a file, the first one that answers.
+	// or, without a file, the first one that answers, unless that is a stray member: see stray.go.
 	ClusterID  member.ClusterID
 	PinnedBy   string // where ClusterID comes from, for messages; "" = --cluster-id
 	AnyCluster bool   // ignore the cluster ID in the cluster file

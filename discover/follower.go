@@ -38,7 +38,9 @@ type Follower struct {
 type goodList struct {
 	member.List
 	access access
-	given  []string // see search.given
+	given  []string            // see search.given
+	named  []target            // see search.namedURLs
+	took   member.Milliseconds // how long the member took to return the list
 }
 
 // ownMember is the member on this machine.
@@ -261,7 +263,7 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 		s.log.Warn("a quorum of voters has left at once, and gets no requests if it comes back", "removed", names(gone), "members", names(m.Members))
 	}
 	f.failed.Store(nil)
-	f.last.Store(&goodList{m, s.found.access, s.given})
+	f.last.Store(&goodList{m, s.found.access, s.given, f.named, s.found.Took})
 	file := clusterFile{PeerURLs: m.PeerURLs, Endpoints: s.given, ClusterID: m.ClusterID, Flags: s.config.canonicalFlags(), Written: m.At, ServerName: s.found.ServerName}
 	file.Members, file.Earlier, file.Removed = byID(m.Members), m.Earlier, m.Removed
 	for _, half := range m.Others {
@@ -324,7 +326,7 @@ func (f *Follower) Sources() Config {
 	config := *f.config.Load()
 	config.Logger, config.Waiting = nil, nil
 	if id := f.Last().ClusterID; id != 0 && id != config.ClusterID {
-		config.ClusterID, config.PinnedBy = id, "the running proxy"
+		config.ClusterID, config.PinnedBy = id, pinnedByProxy
 	}
 	if own := f.own.Load(); own != nil {
 		config.PeerTLS = cmp.Or(own.peerTLS, config.PeerTLS)

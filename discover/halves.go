@@ -103,23 +103,33 @@ func (s *search) askAll(ctx context.Context, targets []target) []PeerAnswer {
 	if s.isFirst() {
 		timeout = firstCompareTimeout
 	}
+	lists := where(s.askSoon(ctx, targets, timeout), func(a PeerAnswer) bool { return !a.isHidden() && a.ClusterID == s.pin })
+	return append([]PeerAnswer{*s.found}, lists...)
+}
+
+// askSoon returns the answers of any cluster that the targets give within the timeout, apart from s.found. A search
+// only waits once for each target.
+func (s *search) askSoon(ctx context.Context, targets []target, timeout time.Duration) []PeerAnswer {
 	ctx, cancel := context.WithTimeout(ctx, timeout+2*time.Duration(s.found.Took))
 	defer cancel()
 	answers, unbiased := make([]PeerAnswer, len(targets)), &search{config: s.config} // it checks each cluster ID, and doesn't wait for a stopped member
 	var all sync.WaitGroup
 	for n, t := range targets {
-		switch earlier := s.answer(t.url, t.access); {
+		earlier := where(slices.Concat(s.peers, s.compared), func(a PeerAnswer) bool {
+			return t == target{a.URL, a.access} && a.State != PeerNotAsked && !a.cancelled
+		})
+		switch {
 		case t.url == s.found.URL, slices.Contains(targets[:n], t):
-		case earlier != nil && earlier.State != PeerNotAsked && !earlier.cancelled:
-			answers[n] = *earlier
+		case len(earlier) > 0:
+			answers[n] = earlier[0]
 		default:
 			all.Go(func() { answers[n] = unbiased.askOne(ctx, t.url, t.access) })
 		}
 	}
 	all.Wait()
-	return append([]PeerAnswer{*s.found}, slices.DeleteFunc(answers, func(a PeerAnswer) bool {
-		return a.err != nil || a.isHidden() || a.ClusterID != s.pin
-	})...)
+
+	s.compared = append(s.compared, answers...)
+	return where(answers, func(a PeerAnswer) bool { return a.err == nil && a.ClusterID != 0 })
 }
 
 // withoutOthers returns the answers that aren't from a known other half, and records which of those answer. It

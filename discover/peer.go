@@ -163,6 +163,8 @@ func (s *search) record(a PeerAnswer) (good bool) {
 		a.State, a.Reason, a.explained = PeerFailed, prose.OfError(ErrPeerScheme), ErrPeerScheme
 	case ignored != "": // not PeerRefused, because it is no sign that the cluster was replaced
 		a.State, a.Reason = PeerFailed, ignored
+	case s.stray != nil && a.URL == s.stray.URL:
+		a.State, a.Reason = PeerRefused, s.whyStray()
 	case s.pin != 0 && a.ClusterID != s.pin:
 		a.State = PeerRefused
 		a.Reason = prose.F("it belongs to cluster %s, but cluster %s is pinned by %s", a.ClusterID, s.pin, s.pinnedBy)

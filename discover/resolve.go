@@ -26,15 +26,15 @@ type Resolution struct {
 	Others []member.Half `json:"other_halves,omitempty"` // see member.List
 
 	Fallbacks []member.Member `json:"-"` // see member.List
-	removed   member.Removed
-	isHidden  bool
+	// Stray is the cluster of one that has answered first, if the search has taken a larger cluster that lists it.
+	Stray *member.Member `json:"-"`
+
+	list      member.List
 	firstPeer string // see Precedence
 }
 
 // List returns the member list that was found.
-func (r *Resolution) List() member.List {
-	return member.List{ClusterID: r.ClusterID, Members: r.Members, PeerURLs: r.PeerURLs, Fallbacks: r.Fallbacks, Others: r.Others, Removed: r.removed, IsHidden: r.isHidden}
-}
+func (r *Resolution) List() member.List { return r.list }
 
 // UsedSource returns the name of the source that has found the cluster, or "".
 func (r *Resolution) UsedSource() string { return usedSource(r.Sources) }
@@ -89,14 +89,19 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	r := &Resolution{Sources: s.sources, Peers: s.peers}
 	if err == nil {
 		r.firstPeer = s.found.URL
+		var foreign []member.Foreign
 		if config.CompareLists {
 			s.compareLists(ctx, s.allTargets(s.namedURLs()))
+			foreign = clustersOf(s.askForeign(ctx, s.namedURLs()))
+		}
+		if s.stray != nil {
+			r.Stray = &s.stray.list[0]
 		}
 		m := s.list()
+		m.Foreign = foreign
 		r.ClusterID, r.Members, r.PeerURLs = m.ClusterID, m.Members, m.PeerURLs
 		r.Clients = clientURLs(m.Members)
-		r.Fallbacks, r.Others, r.removed = m.Fallbacks, m.Others, m.Removed
-		r.isHidden = m.IsHidden
+		r.Fallbacks, r.Others, r.list = m.Fallbacks, m.Others, m
 		for n, c := range r.Clients {
 			if m.IsInOtherHalf(c.URL) {
 				r.Clients[n].Used, r.Clients[n].Why = false, member.WhyOtherHalf
@@ -145,6 +150,7 @@ func clientURLs(members []member.Member) []ClientURL {
 const (
 	pinnedByConfig   = "--cluster-id"
 	pinnedByAnswer   = "the first answer"
+	pinnedByProxy    = "the running proxy"
 	pinnedByOperator = "etcdops proxy accept-cluster"
 )
 
@@ -168,6 +174,8 @@ type search struct {
 	trying   string // the name of the source whose URLs are being asked, or ""
 
 	peers    []PeerAnswer
+	compared []PeerAnswer  // the results of askSoon
+	stray    *PeerAnswer   // the first answer, if avoidStray has refused it
 	found    *PeerAnswer   // the peer whose list is used
 	differs  *PeerAnswer   // a peer whose list differs
 	heard    []witness     // all that were found so far

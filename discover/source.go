@@ -209,7 +209,11 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 		askCtx, cancel := context.WithTimeout(ctx, sourceTimeout)
 		defer cancel()
 		s.trying = source.Name
+		mayChoose := s.pin == 0 && source.Name != SourceDefault
 		s.ask(askCtx, appendNew(slices.Clone(source.URLs), unlisted...), source.access)
+		if mayChoose && s.found != nil && s.found.Members == 1 {
+			s.avoidStray(ctx, source)
+		}
 		s.trying = ""
 		if s.found == nil {
 			causes := make([]prose.Text, len(source.URLs))

@@ -69,17 +69,22 @@ func (s *search) unlistedTargets(ctx context.Context, named []target) []target {
 	if s.isFirst() || s.peers[0].State == PeerAnswered {
 		return nil
 	}
-	var srv Source
-	if s.config.SRVDomain != "" { // its records change with the members
-		ctx, cancel := context.WithTimeout(ctx, compareTimeout)
-		defer cancel()
-		_ = (&search{config: s.config}).readSRV(ctx, &srv) // after an error, it has no URLs
-	}
-	all := slices.Concat(named, s.givenTargets(), targetsAt(srv.URLs, srv.access), targetsAt(s.ownURLs, access{}),
+	all := slices.Concat(named, s.givenTargets(), s.srvTargets(ctx), targetsAt(s.ownURLs, access{}),
 		targetsAt(urlsOf(s.found.access, s.found.list), s.found.access))
 	return slices.DeleteFunc(all, func(t target) bool {
 		return slices.ContainsFunc(votersOf(s.found.list), func(m member.Member) bool { return m.IsAt(t.url) })
 	})
+}
+
+// srvTargets looks up the SRV records again, because they change with the members.
+func (s *search) srvTargets(ctx context.Context) []target {
+	var srv Source
+	if s.config.SRVDomain != "" {
+		ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+		defer cancel()
+		_ = (&search{config: s.config}).readSRV(ctx, &srv) // after an error, it has no URLs
+	}
+	return targetsAt(srv.URLs, srv.access)
 }
 
 // peerTargets returns the known peer URLs if auth hides the list, and the operator has also named peers. After an outage,

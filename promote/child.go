@@ -132,6 +132,19 @@ func (p *Promoter) AskHealth(ctx context.Context, query string) (remote.Response
 	return child.Get(ctx, "/health", query)
 }
 
+// EtcdAnswers reports whether the etcd that p has started answers. The member's advertised URLs can't show that, because
+// on a cloned machine they lead to the original. Any response counts, also one that refuses our certificate.
+func (p *Promoter) EtcdAnswers(ctx context.Context) bool {
+	child := p.child.Load()
+	if child == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, remote.StepTimeout)
+	defer cancel()
+	answer, _ := child.Get(ctx, "/", "") // needs neither a quorum nor the database
+	return (answer.Status != 0 || answer.Certificate != nil) && child.Process.IsRunning()
+}
+
 // metricsTimeout is half of Prometheus' default for a scrape, so that our own metrics arrive if etcd is frozen.
 const metricsTimeout = 5 * time.Second
 

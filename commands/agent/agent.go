@@ -172,7 +172,7 @@ func (a *agent) run(stop context.Context) error {
 	if exit, ok := errors.AsType[*etcd.ExitError](stopErr); ok && stop.Err() != nil && exit.Signal == syscall.SIGTERM {
 		stopErr = nil // the service manager also signals etcd, which may exit first
 	}
-	err = errors.Join(err, stopErr)
+	err = a.explainClone(errors.Join(err, stopErr))
 	a.noteResult(err)
 	return err
 }

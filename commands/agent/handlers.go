@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
+	"sync"
 	"time"
 
 	"etcdops/commands/control"
@@ -28,6 +29,7 @@ type handlers struct {
 	collector health.Collector
 	timeline  health.Timeline
 	recovery  lastRecovery
+	checking  sync.Mutex // held while a recovery is checked and begun
 }
 
 // serve answers requests until stop is called. The agent must hold the data directory's lock.
@@ -87,7 +89,7 @@ func (h *handlers) acceptCluster(ctx context.Context, r control.AcceptRequest) (
 const refreshWait = 5 * time.Second
 
 func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (control.Members, error) {
-	began := time.Now()
+	began, wasRecovering := time.Now(), h.recovery.state().Running
 	if s := h.server.Load(); s != nil {
 		s.CheckMembers() // runs at the same time as the collector, so that both results agree
 	}
@@ -101,6 +103,8 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 		h.addSearchFailure(&report.Evidence)
 		return report, nil
 	}
+	etcdAnswers := make(chan bool, 1)
+	go func() { etcdAnswers <- h.promoter.EtcdAnswers(ctx) }() // now, so that the time limits don't add up
 	inspector := h.follower.Inspector(r.Credentials)
 	inspector.MetricsURLs, inspector.Endpoints = r.MetricsURLs, status.Endpoints
 	evidence, list := h.collect(ctx, inspector, r.Wanted())
@@ -117,6 +121,12 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	}
 	report.Fallbacks = status.UsedFallbacks()
 	report.Own = h.own(report.Members)
+	if report.Own != nil {
+		report.Own.Silent = !<-etcdAnswers
+		if wasRecovering || h.recovery.state().Running {
+			report.Recovering = report.Own.Name
+		}
+	}
 	if report.OwnAnswers() {
 		h.failure.CompareAndSwap(report.OwnFailure, nil) // unless etcd has failed again
 	}
@@ -158,19 +168,27 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 		refreshed <- err
 		done()
 	}()
-	list, _ := h.follower.LastFor(ctx, inspector.Login)
-	evidence := h.collector.Collect(ctx, inspector, list, depth)
+	evidence, list := h.collectLast(ctx, inspector, depth)
 	<-refreshing.Done()
 	if hasChanged(last, h.follower.Last()) {
 		h.refresh(ctx) // otherwise the proxy would report on the old list
 		inspector.Endpoints = h.Status().Endpoints
-		list, _ = h.follower.LastFor(ctx, inspector.Login)
-		return h.collector.Collect(ctx, inspector, list, depth), list
+		return h.collectLast(ctx, inspector, depth)
 	}
 	// At DepthStatus, only the advice for an unstarted member depends on the list's age.
 	hasUnstarted := len(evidence.Members.Where((*health.Row).IsOnlyAdded)) > 0
 	evidence.OldList = (depth != health.DepthStatus || hasUnstarted) && (len(refreshed) == 0 || <-refreshed != nil)
 	return evidence, list
+}
+
+// collectLast asks the members of the last list. All machines may poll at health.DepthStatus, so at that depth it only
+// looks for other clusters if ours may be a stray member.
+func (h *handlers) collectLast(ctx context.Context, inspector *health.Inspector, depth health.Depth) (health.Evidence, member.List) {
+	list, _ := h.follower.LastFor(ctx, inspector.Login)
+	if depth != health.DepthStatus || len(list.Members) == 1 {
+		list.Foreign = h.follower.Foreign(ctx, list, inspector.Login)
+	}
+	return h.collector.Collect(ctx, inspector, list, depth), list
 }
 
 // hasChanged reports whether two lists differ in what the proxy or the judge would do.

@@ -23,6 +23,12 @@ type lastRecovery struct {
 	control.Recovery
 }
 
+func (l *lastRecovery) state() control.Recovery {
+	l.Lock()
+	defer l.Unlock()
+	return l.Recovery
+}
+
 // Sayf implements recovery.Progress.
 func (l *lastRecovery) Sayf(format string, args ...any) {
 	l.Lock()
@@ -32,11 +38,11 @@ func (l *lastRecovery) Sayf(format string, args ...any) {
 
 // recoverMember checks a recovery, and begins it in the background. etcd keeps running if it is refused.
 func (h *handlers) recoverMember(ctx context.Context, request control.RecoverRequest) (control.Recovery, error) {
-	h.recovery.Lock()
-	defer h.recovery.Unlock()
+	h.checking.Lock()
+	defer h.checking.Unlock()
 	state, dataDir := h.promoter.State(), h.promoter.DataDir
-	if h.recovery.Running {
-		return h.recovery.Recovery, nil
+	if last := h.recovery.state(); last.Running {
+		return last, nil
 	} else if state.Phase != promote.PhaseMember {
 		return *control.MustStop(dataDir, "the member's "+control.ChangeOf(state.Phase.IsDemotion()).Noun+" is in progress"), nil
 	}
@@ -53,6 +59,8 @@ func (h *handlers) recoverMember(ctx context.Context, request control.RecoverReq
 	if err != nil || request.DryRun || plan.IsAlone() {
 		return *control.RecoveryOf(plan, err), nil
 	}
+	h.recovery.Lock()
+	defer h.recovery.Unlock()
 	h.recovery.Recovery = control.Recovery{Plan: plan, Running: true}
 	go h.runRecovery(ctx, r)
 	return h.recovery.Recovery, nil
@@ -105,7 +113,5 @@ func (h *handlers) refresh(ctx context.Context) {
 }
 
 func (h *handlers) recoveryState(context.Context, struct{}) (control.Recovery, error) {
-	h.recovery.Lock()
-	defer h.recovery.Unlock()
-	return h.recovery.Recovery, nil
+	return h.recovery.state(), nil
 }

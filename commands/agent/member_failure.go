@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +13,8 @@ import (
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
+	"etcdops/discover/remote"
+	"etcdops/promote/etcd"
 )
 
 // If a member's etcd fails, people need to know why, and how the rest of the cluster is. So the agent keeps answering
@@ -29,6 +33,25 @@ func (a *agent) canTryAgain() bool {
 	own := a.promoter.State().MemberID
 	isListed := slices.ContainsFunc(a.follower.Last().Members, func(m member.Member) bool { return m.ID == own })
 	return a.ctx.Err() == nil && a.promoter.IsUnchanged() && (isListed || !a.conf.DiscardData)
+}
+
+// explainClone replaces the hint for an etcd that can't listen at its address, if the same member answers there. The
+// usual hint would make this machine take that member's place.
+func (a *agent) explainClone(err error) error {
+	state := a.promoter.State()
+	if exit, ok := errors.AsType[*etcd.ExitError](err); !ok || !exit.BadAddress() || !state.Phase.IsMember() {
+		return err
+	}
+	plan := state.Plan
+	own := member.Member{ClusterID: plan.ClusterID, ID: state.MemberID, Name: plan.Name, ClientURLs: plan.AdvertiseClientURLs}
+	original := a.follower.Inspector(remote.Credentials{}).Inspect(a.ctx, []member.Member{own})[0]
+	if !original.Answers() {
+		return err
+	}
+
+	return console.Fail(console.ExitFailed, fmt.Errorf("%w; %s already runs at %s, so this machine is a clone", err, plan.Name, original.AnsweredAt),
+		prose.F("stop etcdops, move everything in %s aside, and start etcdops again, as a proxy; don't remove or update %s",
+			strings.TrimSuffix(plan.DataDir+" and "+plan.WALDir, " and "), plan.Name))
 }
 
 // noteResult records how a member's etcd has ended.

@@ -29,7 +29,7 @@ func (f *MemberFailure) Describe() prose.Text {
 
 // OwnAnswers reports whether the member on this machine has answered, so its last failure is over.
 func (m *Members) OwnAnswers() bool {
-	if m.Own == nil {
+	if m.Own == nil || m.Own.Silent {
 		return false
 	}
 	row := m.Members.ByID(m.Own.ID)

@@ -75,7 +75,7 @@ func (c *cluster) Members(ctx context.Context, q Question) (*Members, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer := &Members{Members: collect(ctx, r, inspector, q), Through: c.describe(r.UsedSource())}
+	answer := &Members{Members: collect(ctx, r, inspector, q), Through: c.describe(r.UsedSource()), stray: r.Stray}
 	answer.TLS, answer.TLSFiles = inspector.Settings, new(inspector.Settings.Files())
 	answer.guard, answer.File = c.guard(), c.file
 	direct := maintenance.Direct{Access: inspector.Access, List: r.List()}

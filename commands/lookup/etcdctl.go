@@ -187,10 +187,15 @@ func membersHere(ctx context.Context, answer *Members) health.Rows {
 		if slices.Contains(m.ClientURLs, m.AnsweredAt) {
 			urls = append(urls, m.AnsweredAt)
 		}
-		return slices.ContainsFunc(urls, func(raw string) bool {
-			u, err := url.Parse(raw)
-			return err == nil && reachesListener(ctx, []string{"http://0.0.0.0:" + u.Port()}, []string{raw})
-		})
+		return IsHere(ctx, urls)
+	})
+}
+
+// IsHere reports whether one of the URLs has an address of this machine.
+func IsHere(ctx context.Context, urls []string) bool {
+	return slices.ContainsFunc(urls, func(raw string) bool {
+		u, err := url.Parse(raw)
+		return err == nil && reachesListener(ctx, []string{"http://0.0.0.0:" + u.Port()}, []string{raw})
 	})
 }
 

@@ -50,7 +50,7 @@ func (f Finder) ForMembers(ctx context.Context, c *cli.Context, purpose Purpose,
 func (f Finder) find(ctx context.Context, k *facts, login remote.Credentials) (*Target, error) {
 	f.addMachine(ctx, k)
 	used, err := f.try(ctx, k, choose(k), login)
-	t := &Target{attempt: cmp.Or(used, &attempt{err: err}), finder: f, login: login}
+	t := &Target{attempt: cmp.Or(used, &attempt{err: err}), finder: f, login: login, purpose: k.purpose}
 	if err != nil {
 		return t, err
 	}

@@ -1,6 +1,7 @@
 package lookup
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -70,6 +71,8 @@ func (t *Target) identify(ctx context.Context) identity {
 	}
 	var urls []string
 	switch {
+	case who.err == nil && answer.stray != nil: // the same settings may lead etcdctl there
+		who = strayOf(answer)
 	case who.err == nil:
 		urls = who.add(answer)
 	case t.cluster != nil:
@@ -100,6 +103,15 @@ func (who *identity) add(answer *Members) (urls []string) {
 		}
 	}
 	return urls
+}
+
+// strayOf returns the identity of the stray member that has answered first.
+func strayOf(answer *Members) identity {
+	m := *answer.stray
+	return identity{
+		id: m.ClusterID, members: []member.Member{m}, name: "the stray member " + m.Name,
+		flag: console.Quote("--endpoints", cmp.Or(m.OwnURLs(nil)...)), tls: config.AgentValues(answer.TLS, answer.guard),
+	}
 }
 
 // addressesOf returns the URLs, and the IP addresses and ports behind them. All addresses of this machine count as one.

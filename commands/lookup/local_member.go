@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net/netip"
 	"net/url"
+	"path/filepath"
 	"slices"
 	"strconv"
 
@@ -17,6 +19,7 @@ import (
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/promote"
+	"etcdops/promote/etcd"
 	"etcdops/proxy/policy"
 	"etcdops/proxy/ports"
 )
@@ -57,6 +60,12 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 			}
 			answer.fileID, answer.Platform = m.ID, cmp.Or(file.Platform, answer.Platform)
 			answer.isFileHere = file.Platform != nil
+			if len(answer.Evidence.Members) == 1 && m.Serves && HasMoved(ctx, m.PeerURLs, file.PeerURLs()) {
+				answer.NewPeerURLs = file.PeerURLs()
+			}
+			if !m.Runs() && isRecovering(file) {
+				answer.Recovering = m.Name
+			}
 			if (m.Status == member.Unreachable && !m.Runs()) || file.SharesPorts() {
 				answer.Blocker = f.blockerOf(ctx, file)
 			}
@@ -66,6 +75,20 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 			return
 		}
 	}
+}
+
+// HasMoved reports whether a member's peer URLs in the member list lead to none of the addresses of its own URLs. etcd
+// never updates the list by itself. The default URL says nothing, because the real one may be in the member's unit.
+func HasMoved(ctx context.Context, listed, own []string) bool {
+	if slices.ContainsFunc(own, member.IsDefaultURL) || member.SamePeerURLs(listed, own) {
+		return false
+	}
+	return !overlap(addressesOf(ctx, listed), addressesOf(ctx, own))
+}
+
+// isRecovering reports whether "member recover" holds its lock on the data of a file's member: see storage.Paths.Lock.
+func isRecovering(file *platform.Etcd) bool {
+	return file.DataDir() != "" && etcd.LockHolder(filepath.Join(file.DataDir(), filepath.Dir(etcd.Database))) != 0
 }
 
 func memberOf(row *health.Row) member.Member {
@@ -113,10 +136,13 @@ func reachesListener(ctx context.Context, listeners, urls []string) bool {
 	return slices.ContainsFunc(urls, policy.IsOwnURL(ctx, parsed))
 }
 
-// withBlocker adds to the error for a cluster that doesn't answer that a proxy has a member's port, if it does.
-// Without a member list, it is unknown whether that member is still needed.
+// withBlocker adds to the error for a cluster that doesn't answer that a recovery is running, or that a proxy has a
+// member's port. Without a member list, it is unknown whether that member is still needed.
 func (f Finder) withBlocker(ctx context.Context, err error, files []*platform.Etcd) error {
 	for _, file := range files {
+		if isRecovering(file) {
+			return console.Fail(console.ExitNoCluster, fmt.Errorf("a recovery is running in %s; %w", file.DataDir(), err), "keep all members off until it has ended")
+		}
 		if b := f.blockerOf(ctx, file); b != nil && b.Stop != "" {
 			text := prose.F("%s has the port of the etcd in %s, which can't start meanwhile; %s", b.Name, file.Path, prose.OfError(err))
 			return console.Fail(console.ExitNoCluster, &prose.Error{Text: text, Err: err},

@@ -147,6 +147,13 @@ func twoClusters(offersDataDir bool, a, b identity) error {
 	return console.UsageError(hint, "can't tell which is meant: %s or %s", a.describe(), b.describe())
 }
 
+// strayFailure is the refusal to choose between a stray member and the cluster that lists it.
+func strayFailure(answer *Members) error {
+	var larger identity
+	larger.add(answer)
+	return twoClusters(false, larger, strayOf(answer))
+}
+
 func (who identity) flagFor(offersDataDir bool) string {
 	if who.dataDir != "" && offersDataDir {
 		return console.Quote("--data-dir", who.dataDir)

@@ -28,10 +28,11 @@ import (
 // the members' cluster with --cluster-id.
 type Target struct {
 	*attempt
-	finder Finder
-	login  remote.Credentials
-	pin    member.ClusterID // 0 = any
-	rivals []candidate      // see rivalsOf
+	finder  Finder
+	login   remote.Credentials
+	pin     member.ClusterID // 0 = any
+	purpose Purpose
+	rivals  []candidate // see rivalsOf
 
 	hasTriedEtcdctl bool // see takeEtcdctlLogin
 }
@@ -42,6 +43,9 @@ func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
 	answer, err := t.asker.Members(ctx, q)
 	if err != nil {
 		return nil, err
+	}
+	if answer.stray != nil && t.purpose.changes() {
+		return nil, strayFailure(answer)
 	}
 	if err := t.checkPin(answer.ClusterID); err != nil {
 		return nil, err
@@ -56,7 +60,7 @@ func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 	answer.Login = t.login
 	switch {
-	case len(t.rivals) == 0:
+	case len(t.rivals) == 0 && answer.stray == nil:
 	case t.agent == nil:
 		answer.NeedsEndpoints = true
 	case !t.finder.agentOf(t.candidate).isEtcdctlEndpoint(ctx):
@@ -125,6 +129,7 @@ type Members struct {
 	Platform *platform.Platform // that of this machine's member, or else of File; may be nil
 	Blocker  *Blocker           // nil unless a proxy has the port of this machine's member
 
+	stray      *member.Member  // see discover.Resolution.Stray
 	fileID     member.MemberID // the member that a file describes, or 0
 	isFileHere bool            // that file is in a platform's place, so it is no copy from another machine
 	guard      *config.Guard   // for TLSFiles

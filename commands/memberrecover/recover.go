@@ -59,6 +59,8 @@ type command struct {
 	lookup.Finder
 	Options
 	start prose.Text // tells the operator to start the member; "" if its agent does that
+
+	peerURLs []string // the member's own, according to its file; nil without a file
 }
 
 // Run makes this machine's member a cluster of one.
@@ -79,7 +81,7 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 	case err != nil:
 		return err
 	case r.Failure != nil || r.Plan.IsAlone():
-		return d.finish(r)
+		return d.finish(ctx, r)
 	case r.Running:
 		d.Sayf("The recovery of %s is running.", r.Plan.Name())
 	default:
@@ -96,7 +98,7 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 	if r, err = member.recover(ctx); err != nil {
 		return err
 	}
-	return d.finish(r)
+	return d.finish(ctx, r)
 }
 
 func (o *Options) check() error {
@@ -109,7 +111,7 @@ func (o *Options) check() error {
 	return config.CheckEtcdPath(o.Etcd)
 }
 
-func (cmd *command) finish(r *control.Recovery) error {
+func (cmd *command) finish(ctx context.Context, r *control.Recovery) error {
 	switch {
 	case r.Refusal != nil:
 		return errors.Join(cmd.document(StateRefused, r), r.Failure)
@@ -122,7 +124,7 @@ func (cmd *command) finish(r *control.Recovery) error {
 		}
 		return cmd.document(StateUnchanged, r)
 	}
-	cmd.showResult(r.Plan)
+	cmd.showResult(ctx, r.Plan)
 	return cmd.document(StateRecovered, r)
 }
 

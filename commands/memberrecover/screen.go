@@ -2,12 +2,14 @@ package memberrecover
 
 import (
 	"cmp"
+	"context"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/commands/console"
+	"etcdops/commands/lookup"
 	"etcdops/discover/member"
 	"etcdops/promote/recovery"
 )
@@ -55,7 +57,7 @@ func describe(members []member.Member) string {
 	return english.WordSeries(names, "and")
 }
 
-func (cmd *command) showResult(plan *recovery.Plan) {
+func (cmd *command) showResult(ctx context.Context, plan *recovery.Plan) {
 	is := "is"
 	if cmd.start == "" && len(plan.Alarms) == 0 {
 		is = "serves as"
@@ -67,5 +69,19 @@ func (cmd *command) showResult(plan *recovery.Plan) {
 	for _, alarm := range plan.Alarms {
 		cmd.Sayf("%s See what to do with: `etcdops members`", cmd.Err.Bad.Sprintf("Writes fail while the alarm %s is active.", alarm))
 	}
+	cmd.noteOldPeerURL(ctx, plan.Member)
 	cmd.Sayf("Restart the clients, and add members: see `etcdops help no-quorum`")
+}
+
+// noteOldPeerURL is for a member that was recovered at another address. A new member couldn't reach it, so adding one
+// would end the quorum.
+func (cmd *command) noteOldPeerURL(ctx context.Context, m member.Member) {
+	listed := strings.Join(m.PeerURLs, ",")
+	switch {
+	case len(cmd.peerURLs) > 0 && lookup.HasMoved(ctx, m.PeerURLs, cmd.peerURLs):
+		cmd.Sayf("The cluster still has the peer URL %s. Before you add a member, run: `etcdops etcdctl member update %s --peer-urls %s`",
+			listed, m.ID, console.Quote(strings.Join(cmd.peerURLs, ",")))
+	case len(cmd.peerURLs) == 0 && !member.OnlyLocal(m.PeerURLs...) && !lookup.IsHere(ctx, m.PeerURLs):
+		cmd.Sayf("This machine doesn't have the address of the peer URL %s. Unless NAT leads here, run this before you add a member: `etcdops etcdctl member update %s --peer-urls URL`", listed, m.ID)
+	}
 }

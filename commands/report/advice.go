@@ -89,6 +89,12 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = say("To see each step of the search for the cluster:", a.forProxy("discover"))
 	case plan.OwnFailed:
 		w = say(prose.F("On this machine, %s", a.report.OwnFailure.Hint))
+	case plan.Recovering:
+		w = say("Keep all other members off, and wait until the recovery has ended. Then continue with step 5 of `etcdops help no-quorum`")
+	case plan.Unlisted:
+		w = say(prose.F("This member list may be outdated: the proxy's earlier list also has %s. Start etcd there, unless somebody has removed a member there, or has recovered the cluster.", machines(s.Members)))
+	case health.Stray:
+		w = a.stray(s)
 	case health.Split:
 		w = a.split(s)
 	case health.OnlyRemoved:

@@ -51,6 +51,9 @@ func (a *adviser) absent(s plan.Step) words {
 		return a.hanging(s.Members)
 	case s.Cause == health.Slow:
 		return say(prose.F("Check the disk and the network of %s, and that no firewall blocks the peer port there. To measure the disk and the network:", on), a.members("--measure", "10s"))
+	case s.Members[0].OtherClusterID != 0 && a.verdict.HasQuorum() && a.report.Own == nil:
+		return say(prose.F("Another cluster answers in place of %s. Stop that etcd, or give it another address. If you have restored it on purpose, choose it instead: give proxies and commands --cluster-id %s.",
+			on, s.Members[0].OtherClusterID))
 	case s.Members[0].OtherClusterID != 0:
 		return say(prose.F("Another cluster answers in place of %s. Stop that etcd, or give it another address.", on))
 	}
@@ -161,6 +164,10 @@ func (a *adviser) memberList(s plan.Step) words {
 	case s.Cause == health.LocalPeerURL:
 		own := m.ReachablePeerURL()
 		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at %s (--listen-peer-urls), and tell the cluster with the command below.", m.Name, listed, own),
+			a.ctl.Member("update", &m, plan.Flag{Name: "peer-urls", Value: own}))
+	case s.Action == health.SetPeerURL:
+		own := strings.Join(a.report.NewPeerURLs, ",")
+		return say(prose.F("For %s, the cluster has the peer URL %s, but its settings have %s. A new member couldn't reach it, and writes would stop. Before you add one, correct the cluster:", m.Name, listed, own),
 			a.ctl.Member("update", &m, plan.Flag{Name: "peer-urls", Value: own}))
 	case s.Cause == health.SameName:
 		return say(prose.F("Several members have the name %s, so no member can be added. Give %s another --name.", m.Name, machines(s.Members)))

@@ -95,3 +95,15 @@ func (a *adviser) replaced(s plan.Step) words {
 			a.forCluster([]string{"etcdops", "proxy", "discover"}))
 	}
 }
+
+// stray is for a command that has asked a stray member's own cluster. Only the operator knows whose data counts.
+func (a *adviser) stray(s plan.Step) words {
+	other := a.verdict.OtherCluster
+	follow := prose.F("ask again with --cluster-id %s", other)
+	if a.HasProxy {
+		follow = prose.F("run `%s`", a.forProxy("accept-cluster", other.String()))
+	}
+	return say(prose.F("If you have restored %s on purpose, stop the members of cluster %s, or take their URLs out of the settings. "+
+		"Otherwise, it has lost its data, and its repair deletes what was written there since. In that case, save these keys, %s, and see `etcdops help lost-data`",
+		machines(s.Members), other, follow))
+}

@@ -38,12 +38,17 @@ func (a *adviser) withoutSurvivors(step, instead plan.Step) words {
 	case step.Action != health.Start:
 		opening = "If " + step.Members.Names("and") + " can't be brought back"
 	}
+	if missing := plan.Missing(a.verdict); len(missing) > 0 {
+		opening += ", and " + missing.Names("and") + " too"
+	}
 	silent := instead.Others.Without(instead.Others.Answering()...)
 	switch {
 	case len(instead.Members) > 0:
 		return a.recoverFrom(opening+", recover the cluster from "+newest(instead.Members[0], instead.Others), instead.Members[0])
 	case instead.Cause == health.DataDiffers:
 		opening += ", recover the cluster from the survivor that you trust, because their data differs:"
+	case instead.Cause == plan.Unlisted:
+		opening += ", compare all disks and backups before you recover the cluster. The earlier list lacks " + plan.MayBeRetired(a.verdict).Names("and") + ", which may have been retired long ago:"
 	case len(silent) > 0:
 		opening += ", recover the cluster from the member with the newest data, which is unknown while " + silent.Names("and") + " can't be asked:"
 	default:

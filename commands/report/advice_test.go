@@ -10,6 +10,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/discover/health"
+	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -109,7 +110,7 @@ func TestFor(t *testing.T) {
 			want:    "Start etcd for the new member at https://10.0.0.2:2380. A new member needs an empty data directory, unless you have just restored a snapshot there. Give it these flags, instead of any ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_STATE variables (replace NAME2 with the --name of the member at that URL): --initial-cluster-state existing --initial-cluster m1=https://10.0.0.1:2380,NAME2=https://10.0.0.2:2380\nIf the new member's URL is wrong, recover the cluster from m1, which has the newest data that is left." + recoverOn("m1", ""),
 		},
 		"two members that may be lost": {
-			members: cluster(stopped, full(fine), stopped),
+			members: cluster(stopped, full(fine), stopped, full(fine), full(fine)),
 			want:    "If m3 is lost, remove it:\netcdctl member remove 0000000000000003 --endpoints https://10.0.0.2:2379 --cacert '/my ca.crt'" + orRejoin,
 		},
 		"etcd may not have noticed that a machine is off": {
@@ -186,5 +187,61 @@ func TestFor(t *testing.T) {
 		if got := strings.Join(lines, "\n"); !strings.HasSuffix(got, test.want) || (got == "") != (test.want == "") {
 			t.Errorf("%s: got\n%s\nwant\n%s", name, got, test.want)
 		}
+	}
+}
+
+func TestEarlierListDecidesAboutTheSurvivor(t *testing.T) {
+	for name, test := range map[string]struct {
+		earlier      []member.MemberID
+		starts, from string
+	}{
+		"none":                   {nil, "m2 m3", "m1"},
+		"m4 has replaced m1":     {[]member.MemberID{2, 3, 4}, "m2 m3 m4", ""},
+		"m4 has replaced m3":     {[]member.MemberID{1, 2, 4}, "m2 m3 m4", "m1"},
+		"m4 has only left":       {[]member.MemberID{1, 2, 3, 4}, "m2 m3", "m1"},
+		"an old file has no IDs": {[]member.MemberID{0, 0}, "m2 m3", "m1"},
+	} {
+		e := health.Evidence{Members: cluster(survivor(9, 9), stopped, stopped)}
+		for _, id := range test.earlier {
+			e.Earlier = append(e.Earlier, member.Member{ID: id, Name: fmt.Sprintf("m%d", id), ClientURLs: []string{"http://host:2379"}})
+		}
+		var starts []string
+		list := adviceFor(health.Judge(e), &control.Members{Evidence: e}, caller{})
+		for _, step := range list {
+			starts = append(starts, step.Members...)
+		}
+
+		recovery := list[0].IfLost[0]
+		namesMissing := strings.Contains(recovery.Text.String(), "m4")
+		if strings.Join(starts, " ") != test.starts || strings.Join(recovery.Members, "") != test.from || namesMissing != slices.Contains(test.earlier, 4) {
+			t.Errorf("%s: starts %v, and otherwise: %s", name, starts, recovery.Text)
+		}
+	}
+}
+
+func TestRemovalNeedsAnExplainedQuorum(t *testing.T) {
+	follower := func(m *health.Row) { m.Leader = false }
+	heard := func(m *health.Row) { stopped(m); m.Heard = true }
+	atPeerPort := func(m *health.Row) { stopped(m); m.PeerAnswers = true }
+	for name, test := range map[string]struct {
+		members health.Rows
+		want    bool
+	}{
+		"only the leader answers":      {cluster(fine, stopped, stopped), false},
+		"only a follower answers":      {cluster(follower, heard, stopped), false},
+		"the second has no leader":     {cluster(fine, survivor(1, 1), stopped), false},
+		"the leader hears the second":  {cluster(fine, heard, stopped), true},
+		"the second answers its peers": {cluster(fine, atPeerPort, stopped), true},
+	} {
+		if action := plan.IfLost(health.Judge(health.Evidence{Members: test.members}), &test.members[2]); (action != "") != test.want {
+			t.Errorf("%s: the step for m3 is %q", name, action)
+		}
+	}
+}
+
+func TestStrayMemberMayStopButHasDowntime(t *testing.T) {
+	v := health.Judge(health.Evidence{Members: cluster(fine), Foreign: []member.Foreign{{ClusterID: 2, ListsMember: true}}})
+	if stop, downtime := v.MayStop(v.Members[0]), plan.Downtime(v, &v.Members[0]); !stop.MayStop || downtime == "" {
+		t.Errorf("got %+v, and the downtime %q", stop, downtime)
 	}
 }

@@ -52,13 +52,16 @@ func (r *Members) Check() error {
 	return checkFailure(&prose.Error{Text: prose.F("%s %s", r.Health, prose.Join(reasons, "; "))}, r.Advice, troubleHint)
 }
 
-// Check returns an error unless the proxy is ready and writes work. Call it after printing the page.
+// Check returns an error unless the proxy is ready, writes work, and a member's own etcd answers.
+// Call it after printing the page.
 func (r *Status) Check() error {
 	switch {
 	case !r.Ready:
 		return checkFailure(&prose.Error{Text: "not ready: " + prose.Join(r.Status.NotReady, "; ")}, r.Advice, cmp.Or(r.Promotion, prose.F("see each step with: `etcdops proxy discover%s`", r.dataDirFlag)))
 	case !r.Writes:
 		return checkFailure(errors.New(r.Health.String()), r.Advice, troubleHint)
+	case r.OwnSilent:
+		return checkFailure(fmt.Errorf("the etcd of %s on this machine doesn't answer", r.member), r.Advice, "if it has just been started, ask again with --wait 1m")
 	}
 	return nil
 }

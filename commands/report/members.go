@@ -159,7 +159,7 @@ func (r *Members) verdict(p console.Palette) console.Text {
 	switch h := r.Health; {
 	case h.State == health.Good && h.Warning == "" && !h.Has(health.CallsFail):
 		return p.Good.Sprint(text)
-	case h.Writes() && !h.Has(health.Split):
+	case h.Writes() && !h.Has(health.Split) && !h.Has(health.Stray):
 		return p.Warn.Sprint(text)
 	case r.WritesFailSince != nil && h.Voters > 0:
 		return p.Bad.Sprint(h) + console.Textf(" The problem began %s ago.", console.Duration(max(time.Second, time.Since(*r.WritesFailSince))))
@@ -220,6 +220,18 @@ func (r *Members) note(c *console.Console, page *console.Page, members health.Ro
 		}
 	}
 	page.Note("", r.describeUnconfirmed())
+	for _, other := range r.Foreign {
+		page.Note("", r.describeForeign(other))
+	}
+}
+
+// describeForeign returns the note for another cluster to which the source leads.
+func (r *Members) describeForeign(other member.Foreign) prose.Text {
+	text := prose.F("The settings also lead to another cluster, %s, at %s.", other.ClusterID, other.URL)
+	if other.NeedsUser && len(r.Rows()) == 1 {
+		text += prose.F(" To check whether %s belongs there, and has lost its data, run `etcdops members` with --user.", r.Rows()[0].Name)
+	}
+	return text
 }
 
 // describeUnconfirmed returns the note for a member list that auth hides, or "". With a Limit, the verdict says that.

@@ -35,7 +35,8 @@ type Status struct {
 	Unit      string     `json:"unit,omitempty"`      // the systemd service
 	Limited   bool       `json:"limited,omitempty"`   // only the client URL was asked, so there are no counters
 
-	ListUnconfirmed bool `json:"list_unconfirmed,omitempty"` // auth hides the member list from the proxy
+	ListUnconfirmed bool `json:"list_unconfirmed,omitempty"`  // auth hides the member list from the proxy
+	OwnSilent       bool `json:"own_member_silent,omitempty"` // see health.Own.Silent
 
 	// LendsCertificate means that clients without a certificate get into a cluster that requires one.
 	LendsCertificate bool `json:"lends_certificate,omitempty"`
@@ -72,6 +73,7 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 	r.Health, r.Unchecked, r.Source = r.cluster.Health, r.cluster.Unchecked, r.cluster.Source
 	r.Writes, r.WritesFailSince = r.cluster.Writes, r.cluster.WritesFailSince
 	r.ListUnconfirmed = r.cluster.ListUnconfirmed && !r.Limited
+	r.OwnSilent = r.cluster.Own != nil && r.cluster.Own.Silent
 	r.LendsCertificate = len(r.Status.OpenURLs) > 0 && slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.WantsCertificate })
 	r.Advice = append([]console.Advice{}, r.cluster.Advice...)
 	if !r.Ready && !r.Limited && r.Promotion == "" {
@@ -84,7 +86,7 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 // Page returns the screen for a format.
 func (r *Status) Page(c *console.Console, format string) console.Page {
 	page, stats := console.Page{Verdict: r.verdict(c), Lines: simpleStatus(&r.Report), Advice: r.Advice}, &r.Stats
-	page.Origin, page.Healthy = r.origin(), r.Ready && r.cluster.isHealthy()
+	page.Origin, page.Healthy = r.origin(), r.Ready && !r.OwnSilent && r.cluster.isHealthy()
 	page.Note("", r.Promotion)
 	// With auth, clients need a login. The steps for a lost quorum need the whole screen.
 	hasAuth := slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.Auth })
@@ -192,9 +194,11 @@ func (r *Status) verdict(c *console.Console) console.Text {
 	if r.cluster.isReadOnly {
 		does = "serves reads of"
 	}
-	isSound := r.Writes && !r.Health.Has(health.DataDiffers) && !r.Health.Has(health.Split)
+	isSound := r.Writes && !r.Health.Has(health.DataDiffers) && !r.Health.Has(health.Split) && !r.Health.Has(health.Stray)
 	own := console.Textf("%s %s cluster %s.", urls, does, s.ClusterID)
 	switch {
+	case r.Ready && r.Writes && r.OwnSilent:
+		own = p.Bad.Sprintf("Clients of %s fail: the etcd of %s on this machine doesn't answer.", urls, r.member)
 	case r.member != "" && r.Ready:
 		own = console.Textf("%s belongs to member %s of cluster %s.", urls, r.member, s.ClusterID)
 	case !r.Ready:

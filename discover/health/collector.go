@@ -26,6 +26,10 @@ type Collector struct {
 // Collect asks the members of a list. It needs no quorum.
 func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List, depth Depth) Evidence {
 	e := Evidence{Depth: depth, Halves: list.Others, ListUnconfirmed: list.IsHidden, Members: i.inspectList(ctx, list)}
+	i.addForeign(ctx, &e, list)
+	if len(list.Earlier) > 0 {
+		e.Earlier = list.Earlier[0]
+	}
 	if i.ThroughProxy {
 		e.Limit = limitOf(e.Members)
 	}
@@ -48,6 +52,22 @@ func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List,
 	}
 	e.At = time.Now()
 	return e
+}
+
+// addForeign adds the other clusters. One with our ID only counts if it serves beside our member, as another half. That
+// finds a founding member that has lost its data, while auth hides the list of the others.
+func (i *Inspector) addForeign(ctx context.Context, e *Evidence, list member.List) {
+	for _, other := range list.Foreign {
+		switch {
+		case other.ClusterID != list.ClusterID:
+			e.Foreign = append(e.Foreign, other)
+		case len(e.Halves) == 0 && len(e.Members.Serving()) > 0:
+			half := []member.Member{{ClusterID: other.ClusterID, Name: other.URL, ClientURLs: []string{other.URL}}}
+			if row := i.Inspect(ctx, half)[0]; row.Serves && row.Role == RoleVoter && e.Members.ByID(row.AnsweredBy) == nil {
+				e.Halves = []member.Half{{Members: half, AskedAt: half[0].ClientURLs, Answers: true}}
+			}
+		}
+	}
 }
 
 // knowsHiddenLoss reports whether the links that etcd reports would contradict the last reading.
@@ -135,6 +155,7 @@ func (i *Inspector) inspectList(ctx context.Context, list member.List) Rows {
 	rows := i.Inspect(ctx, members)
 	i.askAfterElection(ctx, members, rows)
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.Used && member.Advertisers(members, r.AnsweredAt) == 1 }) {
+		rows.markHiddenLeader()
 		i.confirm(ctx, members, rows)
 		return rows
 	}
@@ -155,6 +176,7 @@ func (i *Inspector) inspectList(ctx context.Context, list member.List) Rows {
 			rows[n] = answer
 		}
 	}
+	rows.markHiddenLeader()
 	return rows
 }
 

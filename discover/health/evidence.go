@@ -27,6 +27,12 @@ type Evidence struct {
 
 	ListUnconfirmed bool `json:"list_unconfirmed,omitempty"` // see member.List.IsHidden
 
+	Foreign []member.Foreign `json:"other_clusters,omitempty"`  // see member.List.Foreign
+	Earlier []member.Member  `json:"earlier_members,omitempty"` // the oldest list in member.List.Earlier
+
+	// Recovering is the name of this machine's member while "member recover" works on it, or "".
+	Recovering string `json:"recovering,omitempty"`
+
 	// Wanted is the depth that "members" has asked for. The agent of an earlier release may answer with less.
 	Wanted Depth `json:"-"`
 
@@ -34,6 +40,7 @@ type Evidence struct {
 	Managed         bool            `json:"-"` // another program adds the members, such as kubeadm
 	RenewalRestarts bool            `json:"-"` // it restarts etcd to renew certificates
 	PortTaken       member.MemberID `json:"-"` // a proxy has this member's port; 0 = none
+	NewPeerURLs     []string        `json:"-"` // the only member's peer URLs in its file, if the list has another address
 	ViaProxy        bool            `json:"-"` // a proxy was asked
 	OwnFailed       bool            `json:"-"` // the agent knows why the member in Own isn't running
 
@@ -147,6 +154,7 @@ type Row struct {
 
 	OtherClusterID     member.ClusterID `json:"other_cluster_id,omitempty"`     // the other cluster that answers at one of its URLs, if any
 	OtherClusterServed bool             `json:"other_cluster_served,omitempty"` // its peer port shows that this one has had a quorum
+	Stray              bool             `json:"stray,omitempty"`                // its peer port shows that the other cluster has only one member
 	OtherMembers       []member.Member  `json:"-"`                              // the member list at that peer port; nil if a proxy was asked
 
 	serverName    string // for the certificate at AnsweredAt

@@ -59,7 +59,6 @@ func (i *Inspector) Inspect(ctx context.Context, members []member.Member) Rows {
 
 // askAfterElection asks those members again that follow none of the leaders in the rows. While others were waited
 // for, they may have elected one. Answers from both sides of an election would describe a cluster that never was.
-// If they still follow a member that doesn't answer us, that one is Heard.
 func (i *Inspector) askAfterElection(ctx context.Context, members []member.Member, rows Rows) {
 	leaders := rows.Where(func(m *Row) bool { return m.Leader })
 	var all sync.WaitGroup
@@ -70,8 +69,12 @@ func (i *Inspector) askAfterElection(ctx context.Context, members []member.Membe
 		}
 	}
 	all.Wait()
-	for _, m := range rows.Voters().Serving() { // a read needs the leader of its term
-		if leader := rows.ByID(m.LeaderID); leader != nil && !leader.Answers() && m.readTerm == m.RaftTerm {
+}
+
+// markHiddenLeader sets Heard for a leader that doesn't answer us, if a voter follows it.
+func (rs Rows) markHiddenLeader() {
+	for _, m := range rs.Voters().Serving() { // a read needs the leader of its term
+		if leader := rs.ByID(m.LeaderID); leader != nil && !leader.Answers() && m.readTerm == m.RaftTerm {
 			leader.Heard = true
 		}
 	}

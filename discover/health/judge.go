@@ -40,7 +40,7 @@ type Verdict struct {
 	Members   Rows        `json:"-"` // sorted by name
 	Halves    []Rows      `json:"-"` // if the cluster is split: the voters of each half, ours first
 
-	OtherCluster member.ClusterID `json:"-"` // with the problem of this name
+	OtherCluster member.ClusterID `json:"-"` // set with the problems OtherCluster and Stray
 
 	Sentences
 
@@ -51,6 +51,7 @@ type Verdict struct {
 func Judge(e Evidence) *Verdict {
 	v := &Verdict{evidence: e, Members: e.Members.sorted()}
 	v.findWhoAnswersInstead()
+	v.findStray()
 	v.findHalves()
 	v.count()
 	v.findAlarms()
@@ -172,6 +173,16 @@ func (v *Verdict) findWhoAnswersInstead() {
 	case isSilent && e.WrongCluster != nil:
 		v.OtherCluster = e.WrongCluster.Seen
 		v.add(OtherCluster)
+	}
+}
+
+// findStray is for a cluster of one whose member belongs to a larger cluster.
+func (v *Verdict) findStray() {
+	for _, other := range v.evidence.Foreign {
+		if other.ListsMember {
+			v.OtherCluster = other.ClusterID
+			v.add(Stray, v.Members...)
+		}
 	}
 }
 
@@ -349,6 +360,15 @@ func (v *Verdict) MayRun(m *Row) bool {
 	isLeaderHidden := v.Members.Leader() == nil && slices.ContainsFunc(v.Members, func(other Row) bool { return other.Heard })
 	isLinked := slices.ContainsFunc(v.Members.Serving(), func(other Row) bool { return other.link(m.ID) == LinkUp })
 	return m.Runs() || (isLeaderHidden && isLinked && !m.LocalURL)
+}
+
+// ExplainsQuorum reports whether enough voters for a quorum are known to run. If a cluster serves without that, some of
+// the voters that seem lost are not. Only the leader's own answer shows which voters it doesn't hear.
+func (v *Verdict) ExplainsQuorum() bool {
+	running := v.Members.Voters().Where(func(m *Row) bool {
+		return m.Problem != NoLeader && (m.Answers() || m.PeerAnswers || (m.Heard && v.Members.Leader() != nil))
+	})
+	return len(running) >= v.Quorum()
 }
 
 // Hidden returns the members that run, but whose client URLs this machine can't reach.

@@ -44,7 +44,7 @@ type listener struct {
 // forHeartbeats, until all links between serving members are confirmed or down. It returns the leader, or nil.
 func (i *Inspector) readLinks(ctx context.Context, rows Rows, forHeartbeats bool) (leader *Row) {
 	l := &listener{rows: rows, readings: map[member.MemberID][]reading{}}
-	forHeartbeats = forHeartbeats && len(rows.Serving()) > 1
+	forHeartbeats = forHeartbeats && len(rows.Serving()) > 1 && rows[0].ID != 0 // without IDs, the metrics only show who leads
 	for began, round := time.Now(), 0; ctx.Err() == nil; round++ {
 		asked := time.Now()
 		l.read(ctx, i, round == 0)
@@ -72,14 +72,14 @@ func (l *listener) read(ctx context.Context, i *Inspector, isFirst bool) {
 	results := make([]*reading, len(l.rows))
 	var all sync.WaitGroup
 	for n, row := range l.rows {
-		if (isFirst && row.Answers() && row.ID != 0) || len(l.readings[row.ID]) > 0 {
+		if (isFirst && row.Answers() && row.knownID() != 0) || len(l.readings[row.knownID()]) > 0 {
 			all.Go(func() { results[n] = new(i.readMetricsOf(ctx, &l.rows[n])) })
 		}
 	}
 	all.Wait()
 	for n, r := range results {
 		if r != nil && (!isFirst || (!errors.Is(r.err, remote.ErrNoMetrics) && !errors.Is(r.err, remote.ErrOtherMember))) {
-			l.readings[l.rows[n].ID] = append(l.readings[l.rows[n].ID], *r)
+			l.readings[l.rows[n].knownID()] = append(l.readings[l.rows[n].knownID()], *r)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func (l *listener) read(ctx context.Context, i *Inspector, isFirst bool) {
 func (i *Inspector) readMetricsOf(ctx context.Context, row *Row) reading {
 	r := reading{asked: time.Now(), err: remote.ErrNoMetrics}
 	if !row.GRPCOnly || row.metricsURL != "" {
-		r.Metrics, r.err = i.InteractiveDialer(row.serverName).Metrics(ctx, row.ID, cmp.Or(row.metricsURL, row.AnsweredAt))
+		r.Metrics, r.err = i.InteractiveDialer(row.serverName).Metrics(ctx, row.knownID(), cmp.Or(row.metricsURL, row.AnsweredAt))
 	}
 	if errors.Is(r.err, remote.ErrNoMetrics) {
 		if metrics, at := i.localMetrics(ctx, row.ID); metrics != nil {
@@ -183,7 +183,7 @@ func (l *listener) isSettled() bool {
 
 // finish adds the quotas and the leader's links to the rows, and returns the leader, or nil.
 func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
-	leads := func(m *Row) bool { return l.latest(m.ID).IsLeader() }
+	leads := func(m *Row) bool { return l.latest(m.knownID()).IsLeader() }
 	leaders := l.rows.Serving().Where(leads)
 	if len(leaders) > 1 { // the leader may just have changed
 		l.read(ctx, i, false)
@@ -196,7 +196,7 @@ func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
 		}
 		row.NotVoting = row.Role == RoleVoter && l.latest(row.ID).IsLearner() && !leads(row)
 		if row.NeedsUser && len(leaders) > 1 && leaders.Has(row) {
-			row.LeaderID = row.ID
+			row.LeaderID = row.knownID()
 		}
 	}
 	if leader = l.rows.Leader(); leader == nil && len(leaders) > 0 { // without a user, only the metrics name it

@@ -15,6 +15,7 @@ type Own struct {
 	Etcd       []string        `json:"etcd,omitempty"`    // the program, and its arguments before etcd's flags
 	Version    string          `json:"version,omitempty"` // of the etcd that runs; "" if unknown
 	Backup     string          `json:"backup,omitempty"`  // the directory in DataDir for the next recovery's copy
+	Silent     bool            `json:"silent,omitempty"`  // the agent's own etcd doesn't answer, whoever answers at the member's URLs
 	// Start is a command that starts the agent again, in the same directory and with the same variables. It is nil if
 	// it could contain a password.
 	Start []string `json:"start,omitempty"`

@@ -100,6 +100,7 @@ func (r *Row) addPeerAnswer(a peerAnswer, cluster member.ClusterID) {
 			r.Problem, r.Reason = "", fmt.Sprintf("another cluster, %s, answers at its peer port", a.ClusterID)
 		}
 		r.OtherClusterID, r.OtherClusterServed, r.OtherMembers = a.ClusterID, a.HasServed, a.Members
+		r.Stray = len(a.Members) == 1
 	case a.Runs:
 		r.PeerAnswers = a.ClusterID != 0 || r.OtherClusterID == 0
 	case r.LocalURL && (problem == Stopped || problem == NoConnection || problem == Hangs):

@@ -47,6 +47,7 @@ const (
 	OtherHalf    Code = "other_half"       // its data is that of another half of a split cluster
 	OnlyRemoved  Code = "only_removed"     // only these members answer, which aren't in the list: see member.Removed
 	OtherCluster Code = "other_cluster"    // Verdict.OtherCluster answers instead of ours
+	Stray        Code = "stray"            // it is our only member, but Verdict.OtherCluster serves and lists its address
 	NoQuorum     Code = "no_quorum"        // too few voters answer
 	Unstarted    Code = "unstarted"        // it is in the member list, but has never joined
 	Unusable     Code = "unusable"         // it doesn't serve for another reason, which is Row.Reason

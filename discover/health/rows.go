@@ -169,6 +169,9 @@ func (r *Row) is(other Row) bool {
 	return r.ID == other.ID && r.Name == other.Name && slices.Equal(r.ClientURLs, other.ClientURLs)
 }
 
+// knownID returns the member's ID, which is in its answers even if auth hides the member list.
+func (r *Row) knownID() member.MemberID { return cmp.Or(r.ID, r.AnsweredBy) }
+
 // link returns the state of the member's link to another one, or "" if it is unknown.
 func (r *Row) link(to member.MemberID) string {
 	if n := slices.IndexFunc(r.Links, func(l Link) bool { return l.To == to }); n >= 0 {

@@ -20,6 +20,9 @@ type Stop struct {
 // data and could elect a leader. A member that serves must also be able to come back. Peer certificates don't
 // count against stopping a member whose data is wrong: the others' connections stay open, and it won't come back.
 func (v *Verdict) MayStop(m Row) Stop {
+	if v.Has(Stray) {
+		return Stop{Name: m.Name, MayStop: true, Reason: v.describeStray() + ". Clients that use only " + m.Name + " lose their endpoint"}
+	}
 	isRepair := v.hasWrongData(&m)
 	rest := v.Members.Voters().Without(m)
 	ready := rest.Where(func(other *Row) bool {
@@ -34,6 +37,7 @@ func (v *Verdict) MayStop(m Row) Stop {
 	switch refused := v.preventsReturn(&m); {
 	case v.Has(Split):
 		against = v.Only(Split)
+	case m.Stray && v.HasQuorum(): // it has no part in that quorum
 	case m.Role == RoleVoter && len(rest) < v.Quorum():
 		against = []Problem{newProblem(TooFewVoters)}
 	case m.Role == RoleVoter && len(group) < v.Quorum():

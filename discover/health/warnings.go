@@ -43,6 +43,7 @@ func (v *Verdict) findWarnings() {
 	}
 	switch own := all.ByID(v.evidence.Own.ID); {
 	case own == nil:
+	case own.Answers() && v.evidence.Own.Silent: // this machine is a clone, so its URLs say nothing about the member
 	case !own.Serves && slices.ContainsFunc(all, func(m Row) bool { return m.OtherClusterID != 0 }):
 		v.warn(LeftBehind, Rows{*own})
 	case !member.SamePeerURLs(own.PeerURLs, v.evidence.Own.PeerURLs):
@@ -54,6 +55,9 @@ func (v *Verdict) findWarnings() {
 func (v *Verdict) findListMistakes() {
 	all := v.Members.Where(func(m *Row) bool { return m.ID != 0 })
 	v.warn(LocalPeerURL, all.Where(v.hasLocalPeerURL))
+	if len(v.evidence.NewPeerURLs) > 0 && !v.Has(LocalPeerURL) {
+		v.warn(OtherPeerURL, all)
+	}
 	started := all.Where(func(m *Row) bool { return !m.IsOnlyAdded() })
 	for _, name := range slices.Compact(started.names()) {
 		if same := started.Where(func(m *Row) bool { return m.Name == name }); len(same) > 1 && !v.Has(Split) {

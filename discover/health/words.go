@@ -33,6 +33,10 @@ func (v *Verdict) ForReadOnly() string {
 func (v *Verdict) sentences(works string) string {
 	var text string
 	switch {
+	case v.evidence.Recovering != "" && !v.HasQuorum():
+		return "Writes fail while the recovery of " + v.evidence.Recovering + " is running."
+	case v.Has(Stray):
+		return v.With(Stray).Names("and") + " is a stray member: " + v.describeStray() + "."
 	case v.Has(OnlyRemoved):
 		return "Writes fail: " + v.evidence.OnlyRemoved.Error() + "."
 	case v.Has(OtherCluster):
@@ -147,6 +151,10 @@ func (v *Verdict) explain() {
 	}
 }
 
+func (v *Verdict) describeStray() string {
+	return fmt.Sprintf("it runs alone, while cluster %s serves without it and still lists its address", v.OtherCluster)
+}
+
 // HalfNames names the members of each half, such as "m2 with m3, and m1". Members of one name get their hosts.
 func (v *Verdict) HalfNames() string {
 	all := slices.Concat(v.Halves...)
@@ -238,6 +246,8 @@ func (v *Verdict) describeEnd(kind, name string, c *Certificate) string {
 func (v *Verdict) describeConsent(m *Row, group Rows, flaws []Problem, gaps []Unchecked) string {
 	text := group.Names("and") + " are healthy and have all the data."
 	switch {
+	case m.Stray && v.HasQuorum():
+		text = fmt.Sprintf("it runs alone as cluster %s, and the others serve without it.", m.OtherClusterID)
 	case m.Role == RoleLearner:
 		text = "it is a learner, and the cluster doesn't need it for a quorum."
 	case len(group.Answering()) < len(group):

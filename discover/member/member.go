@@ -55,6 +55,20 @@ type List struct {
 	Others []Half
 	// Removed get no requests, at whichever URL they answer.
 	Removed Removed
+
+	// Foreign are the other clusters to which the source leads, at URLs that aren't in the list. Only commands ask for them.
+	Foreign []Foreign
+}
+
+// Foreign is a cluster with another ID than ours. If ours has only one member, it may also have our ID, and hide its
+// list or have another one. The health.Collector then finds out whether it is another half.
+type Foreign struct {
+	ClusterID ClusterID `json:"cluster_id"`
+	URL       string    `json:"url"`                  // where it has answered
+	NeedsUser bool      `json:"needs_user,omitempty"` // auth hides its member list
+	// ListsMember means that our cluster is only a stray member: the foreign cluster serves, has several voters, and
+	// lists the address of our only member.
+	ListsMember bool `json:"lists_member,omitempty"`
 }
 
 // IsInOtherHalf reports whether a client URL leads to another half of a split cluster.

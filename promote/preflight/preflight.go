@@ -114,10 +114,11 @@ type check struct {
 	settings  map[string]string // of the new member: see promote.Promoter.MemberSettings
 	depth     health.Depth
 	verdict   *health.Verdict
-	members   health.Rows // those of the verdict
-	isHidden  bool        // only the members' endpoints are known, because of loginErr
-	noEtcd    error       // why the plan has no etcd program
-	loginErr  error       // why the cluster would refuse a change
+	members   health.Rows   // those of the verdict
+	halves    []member.Half // see member.List.Others
+	isHidden  bool          // only the members' endpoints are known, because of loginErr
+	noEtcd    error         // why the plan has no etcd program
+	loginErr  error         // why the cluster would refuse a change
 
 	transient int // the number of refusals that will end by themselves: see refuseUntil
 }
@@ -220,7 +221,7 @@ func (c *check) list(ctx context.Context) ([]member.Member, error) {
 	case err != nil:
 		return nil, fmt.Errorf("get the member list: %w", err)
 	}
-	c.isHidden = c.loginErr != nil
+	c.isHidden, c.halves = c.loginErr != nil, last.Others
 	return slices.SortedFunc(slices.Values(last.Members), func(a, b member.Member) int { return cmp.Compare(a.Name, b.Name) }), nil
 }
 
@@ -240,7 +241,7 @@ func (c *check) compareList(ctx context.Context, checked []member.Member) {
 // judge takes a new reading of these members, and sets the verdict.
 func (c *check) judge(ctx context.Context, members []member.Member, depth health.Depth) {
 	f := c.promoter.Follower
-	list := member.List{Members: members, Others: f.Last().Others}
+	list := member.List{Members: members, Others: c.halves}
 	inspector := f.Inspector(c.user)
 	inspector.Endpoints = c.endpoints
 	c.verdict = health.Judge(new(health.Collector).Collect(ctx, inspector, list, depth))

@@ -58,6 +58,7 @@ func (c *check) update(ctx context.Context) error {
 		c.updateStopped()
 		return nil
 	}
+	c.halves = c.promoter.Follower.Last().Others
 	c.judge(ctx, c.promoter.Follower.Last().Members, health.DepthLinks)
 	c.nextVersion(ctx, before.Program())
 	isOwn := func(m health.Row) bool { return m.ID == id || m.ID == 0 }

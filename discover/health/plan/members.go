@@ -131,12 +131,15 @@ func (p *planner) ifLost(cause health.Code, members health.Rows) (steps []Step) 
 }
 
 // IfLost returns how to get rid of a member that won't come back: Replace if a promotion would be accepted now, or
-// else Remove, which never costs a quorum. It returns "" if the member list can't be changed now.
+// else Remove, which never costs a quorum. It returns "" if the member list can't be changed now, or if
+// the member may be a part of the quorum.
 func IfLost(v *health.Verdict, m *health.Row) health.Action {
 	rest := v.Members.Without(*m)
 	isUnknown := m.ID == 0 || m.Status == member.Unknown
 	switch {
 	case isUnknown || v.MayRun(m) || !v.HasQuorum() || v.Has(health.Split):
+		return ""
+	case !v.ExplainsQuorum() && !m.IsOnlyAdded():
 		return ""
 	case m.Role == health.RoleLearner, m.IsOnlyAdded(), v.Has(health.SameName), // it needs no successor, or has one
 		len(rest.Voters()) < len(rest), len(v.Refused().Without(*m)) > 0, len(v.AgainstChange(m.ID)) > 0, v.Evidence().Managed,

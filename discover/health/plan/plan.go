@@ -28,9 +28,11 @@ type Step struct {
 
 // The causes that aren't problems of the cluster.
 const (
-	OwnFailed health.Code = "own_failed" // see health.Evidence.OwnFailed
-	Limited   health.Code = "limited"    // see health.Limit
-	NotReady  health.Code = "not_ready"  // the proxy isn't
+	OwnFailed  health.Code = "own_failed" // see health.Evidence.OwnFailed
+	Recovering health.Code = "recovering" // see health.Evidence.Recovering
+	Unlisted   health.Code = "unlisted"   // only health.Evidence.Earlier has these members
+	Limited    health.Code = "limited"    // see health.Limit
+	NotReady   health.Code = "not_ready"  // the proxy isn't
 )
 
 // planner collects the steps for one verdict.
@@ -44,6 +46,10 @@ func For(v *health.Verdict) []Step {
 	switch e := v.Evidence(); {
 	case e.Limit != health.NoLimit && !v.Writes():
 		return []Step{{Action: health.Ask, Cause: Limited}}
+	case e.Recovering != "" && !v.HasQuorum():
+		return []Step{{Action: health.Wait, Cause: Recovering}}
+	case v.Has(health.Stray):
+		return []Step{{Action: health.ChooseData, Cause: health.Stray, Members: v.With(health.Stray)}}
 	case v.Has(health.OnlyRemoved):
 		accept := []Step{{Action: health.AcceptCluster, Cause: health.OnlyRemoved}}
 		return []Step{
@@ -134,7 +140,11 @@ func (p *planner) warnings() {
 		p.nearlyFull()
 	}
 	p.solve(health.LeftBehind, health.DiscardData)
-	p.solve(health.OtherPeerURL, health.Examine)
+	if len(p.Evidence().NewPeerURLs) > 0 {
+		p.solve(health.OtherPeerURL, health.SetPeerURL)
+	} else {
+		p.solve(health.OtherPeerURL, health.Examine)
+	}
 	if !p.Has(health.Unlinked) { // a follower passes keep-alives on to the leader's peer URL
 		p.add(health.Examine, health.CallsFail, p.With(health.CallsFail).Where(failsForNoReason))
 	}

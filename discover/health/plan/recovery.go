@@ -33,7 +33,7 @@ func LearnersAhead(members, survivors health.Rows) health.Rows {
 }
 
 // chooseSurvivor returns the step that makes the survivor with the newest data a cluster of one. Among several, it chooses
-// none if one can't be asked, or if the newest data may be wrong.
+// none if one can't be asked, or if the newest data may be wrong. It never chooses a member that may be retired.
 func (p *planner) chooseSurvivor(survivors health.Rows) Step {
 	slices.SortStableFunc(survivors, func(a, b health.Row) int { return cmp.Compare(Lead(survivors, &b, &a), 0) })
 	step := Step{Action: health.Recover, Cause: health.NoQuorum, Others: survivors}
@@ -41,10 +41,28 @@ func (p *planner) chooseSurvivor(survivors health.Rows) Step {
 	case len(survivors) == 0:
 	case len(survivors) > 1 && (p.Has(health.Corrupt) || survivors.MayDiffer()):
 		step.Cause = health.DataDiffers
+	case MayBeRetired(p.Verdict).Has(&survivors[0]):
+		step.Cause = Unlisted
 	case len(survivors) == 1 || !slices.ContainsFunc(survivors, hasUnknownData):
 		step.Members, step.Others = survivors[:1], survivors[1:]
 	}
 	return step
+}
+
+// Missing returns the members that only the earlier list has. They may have newer data than any survivor.
+func Missing(v *health.Verdict) health.Rows {
+	return earlierMembers(v).Where(func(m *health.Row) bool { return v.Members.ByID(m.ID) == nil && m.Status != member.Unstarted })
+}
+
+// MayBeRetired returns the members that the earlier list lacks. Without a quorum, nobody can confirm which list is newer.
+func MayBeRetired(v *health.Verdict) health.Rows {
+	earlier := earlierMembers(v)
+	return v.Members.Where(func(m *health.Row) bool { return len(earlier) > 0 && earlier.ByID(m.ID) == nil })
+}
+
+// earlierMembers leaves out the entries of cluster files from before 1.0.0, which have no IDs.
+func earlierMembers(v *health.Verdict) health.Rows {
+	return health.RowsOf(v.Evidence().Earlier).Where(func(m *health.Row) bool { return m.ID != 0 })
 }
 
 // Newest returns the first of the survivors with the newest data, or nil if one of them can't be asked or may be wrong.
