@@ -72,7 +72,8 @@ func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Dur
 			}
 		}
 		if idle := pace.idle(); idle >= stallTimeout {
-			return true, NewLearnerError(fmt.Sprintf("the new member got no data for %s: %s", idle.Round(time.Second), quote.OneLine(err.Error())), "")
+			message := fmt.Sprintf("the new member got no data for %s: %s", idle.Round(time.Second), quote.OneLine(err.Error()))
+			return true, l.explainStall(dbSize, NewLearnerError(message, ""))
 		}
 		return false, err
 	})

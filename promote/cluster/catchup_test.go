@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -256,5 +257,23 @@ func TestApplied(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// A stall is only blamed on the disk if the database doesn't fit.
+func TestCatchUpOnFullDisk(t *testing.T) {
+	for dbSize, want := range map[int64]string{1: "got no data", 1 << 60: "can't store the database"} {
+		voter, l := newFakeVoter(t), newFakeLearner(t)
+		voter.dbSize = dbSize
+		voter.members = append(voter.members, &pb.Member{ID: fakeLearner, PeerURLs: ourURLs, IsLearner: true})
+		if err := os.MkdirAll(filepath.Join(l.DataDir, "member/snap"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		c := newCluster(voter)
+		t.Cleanup(c.Close)
+
+		if err := c.CatchUp(t.Context(), l, 0); err == nil || !says(want)(err) {
+			t.Errorf("%d bytes: got %v, want %q", dbSize, err, want)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -35,6 +36,7 @@ type fakeVoter struct {
 	changes int
 	reads   error  // the response to linearizable reads; nil = success
 	index   uint64 // committed
+	dbSize  int64  // 0 = 1 MiB
 	written func() // called for each Status request, if not nil
 	alarms  int    // number of requests for alarms
 }
@@ -140,7 +142,7 @@ func (f *fakeVoter) Status(context.Context, *pb.StatusRequest) (*pb.StatusRespon
 	if f.written != nil {
 		f.written()
 	}
-	return &pb.StatusResponse{Header: f.header(), Leader: fakeMember, RaftIndex: f.index, RaftTerm: 2, DbSize: 1 << 20}, nil
+	return &pb.StatusResponse{Header: f.header(), Leader: fakeMember, RaftIndex: f.index, RaftTerm: 2, DbSize: cmp.Or(f.dbSize, 1<<20)}, nil
 }
 
 func (f *fakeVoter) Alarm(context.Context, *pb.AlarmRequest) (*pb.AlarmResponse, error) {

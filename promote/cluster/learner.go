@@ -12,8 +12,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sys/unix"
 
+	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
@@ -75,6 +78,32 @@ func (l *Learner) Get(ctx context.Context, path, query string) (remote.Response,
 	dialer.Query = query
 	response, err := dialer.Get(ctx, l.HTTPURL, path)
 	return response, remote.Explain(nil, err)
+}
+
+// explainStall returns a *LearnerError if the learner's disk has no room for a database of dbSize bytes, and
+// otherwise the symptom. On a full disk, etcd keeps running, and each failed transfer makes the leader report its
+// link as down (snapshotSender.send, server/etcdserver/api/rafthttp), which looks like a firewall.
+//
+// It measures the disk because etcd's log may hide warnings, and doesn't show whether space was freed since.
+func (l *Learner) explainStall(dbSize int64, symptom error) error {
+	snap := filepath.Join(l.DataDir, etcd.MemberDir, "snap")
+	var disk unix.Statfs_t
+	if err := unix.Statfs(snap, &disk); err != nil || disk.Blocks == 0 { // some file systems report no size
+		return symptom
+	}
+
+	// What has already arrived needs no more space.
+	room := disk.Bavail*uint64(disk.Bsize) + uint64(l.received().snapshot)
+	if db, err := os.Stat(filepath.Join(snap, "db")); err == nil {
+		room += uint64(db.Size())
+	}
+	if room >= uint64(dbSize) {
+		return symptom
+	}
+
+	message := fmt.Sprintf("the new member can't store the database of %s: the disk of %s only has space for %s",
+		humanize.IBytes(uint64(dbSize)), l.DataDir, humanize.IBytes(room))
+	return NewLearnerError(message, datadir.Hint(syscall.ENOSPC, l.DataDir)+"; then run this command again")
 }
 
 type received struct {

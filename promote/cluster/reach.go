@@ -43,7 +43,8 @@ const anyMember member.MemberID = 0
 
 // AwaitReached waits until the voters can connect to the learner, which listens for them on these URLs. A
 // voter's link also comes up when the learner connects, so it has to stay up until the voter's own attempt
-// would have timed out: see remote.Metrics.Link. If the timeout ends first, the error is an *UnreachedError.
+// would have timed out: see remote.Metrics.Link. If the timeout ends first, the error is an *UnreachedError,
+// or a *LearnerError if the learner's disk is full.
 func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []string, timeout time.Duration) error {
 	began, names := time.Now(), map[member.MemberID]string{anyMember: "the other members"}
 	members, _ := c.Members(ctx) // only for messages
@@ -52,7 +53,8 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 	}
 	dialTimeout, links, said := time.Second+c.electionTimeout(ctx), map[member.MemberID]link{}, began
 	return l.Process.Poll(ctx, func(ctx context.Context) (bool, error) {
-		if _, _, err := c.status(ctx); err != nil {
+		_, dbSize, err := c.status(ctx)
+		if err != nil {
 			return isPermanent(err) || time.Since(began) > timeout+dialTimeout, err
 		}
 		if len(c.alarms) > 0 { // writes fail while we wait
@@ -77,9 +79,9 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 			c.Reporter.Sayf("the other members can reach the new member")
 			return true, nil
 		case len(unreached.By) > 0 && took > timeout:
-			return true, unreached
+			return true, l.explainStall(dbSize, unreached)
 		case took > timeout+2*dialTimeout: // the links go down again and again
-			return true, &UnreachedError{[]string{names[anyMember]}}
+			return true, l.explainStall(dbSize, &UnreachedError{[]string{names[anyMember]}})
 		case len(unreached.By) > 0 && time.Since(said) >= sayInterval:
 			said = time.Now()
 			c.Reporter.Sayf("waiting for connections to %s, %v so far: %v", strings.Join(listenURLs, ","), took.Round(time.Second), unreached)
