@@ -76,6 +76,10 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 	verdict := console.Textf("The proxy now follows cluster %s, with %s.", answer.ClusterID, english.Plural(answer.Members, "member", ""))
 	page := console.Page{Verdict: verdict}
 	page.Note("", "This change only applies to "+proxy.Describe(ctx)+".")
+	if answer.Before != 0 && answer.Before != answer.ClusterID {
+		page.Advise("To return to the previous cluster, run this while one of its members answers:",
+			"etcdops proxy accept-cluster "+answer.Before.String()+proxy.Flag())
+	}
 	page.Lines.Add(answer.ClusterID, answer.Before, strconv.Itoa(answer.Members), strconv.Itoa(answer.Endpoints))
 	return env.Print(opts.Output, answer, page)
 }
