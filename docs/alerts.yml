@@ -12,7 +12,7 @@ groups:
           summary: No metrics from the etcd proxy at {{ $labels.instance }}
           description: >-
             The proxy doesn't respond to Prometheus. It is probably not running, so programs on its
-            machine can't use etcd. Check: systemctl status etcdops; journalctl -u etcdops -n 50. If
+            machine can't use etcd. Check: systemctl status etcdops; journalctl -u etcdops -n 200. If
             the proxy is running, compare its --listen-metrics-urls with the address that Prometheus
             scrapes.
 
@@ -100,7 +100,7 @@ groups:
           description: >-
             Its etcd is running, but doesn't answer requests for its metrics. Programs on its machine
             probably can't use etcd. On that machine, run: etcdops proxy members; journalctl -u
-            etcdops -n 50.
+            etcdops -n 200.
 
       - alert: EtcdopsEndpointDown
         expr: etcdops_proxy_endpoint_up == 0

@@ -257,7 +257,7 @@ func (c *cluster) askedMember(r *discover.Resolution) *platform.Etcd {
 // noClusterHint returns a better hint if the search has seen the cause, or if the command was probably meant for the
 // service, or for this machine's etcd.
 func (c *cluster) noClusterHint(r *discover.Resolution, err error, hint prose.Text) prose.Text {
-	const forService = "the service isn't running: see `journalctl -u etcdops -n 20`; to ask its cluster without it, add: --config /etc/etcdops/proxy.yaml"
+	const forService = "the service isn't running: see `journalctl -u etcdops -n 200`; to ask its cluster without it, add: --config /etc/etcdops/proxy.yaml"
 	file := c.askedMember(r)
 	switch known := control.KnownCause(r, err); {
 	case c.reason == byDefaultPort:

@@ -31,7 +31,7 @@ var (
 
 // These hints are for a packaged service that isn't running.
 const (
-	serviceLog  prose.Text = "see why the service has stopped with: `journalctl -u etcdops -n 20`"
+	serviceLog  prose.Text = "see why the service has stopped with: `journalctl -u etcdops -n 200`"
 	serviceHint            = serviceLog + "; start it with: `systemctl start etcdops`"
 )
 

@@ -20,7 +20,8 @@ type Platform struct {
 	Name    string
 	Program string // of etcd's process, for ps
 
-	// Log is the command that shows the end of etcd's log, or leads to it as LogNote says.
+	// Log is the command that shows the end of etcd's log, or leads to it as LogNote says. The reason for a panic
+	// is followed by up to 40 lines of stack trace, by systemd's messages, and by about 80 lines of the next start.
 	Log     string
 	LogNote prose.Text
 	// Start, Stop, Restart and Renew say how to do that on a member's machine. Start does nothing to a member that runs.
@@ -63,7 +64,7 @@ var places = []place{
 
 var service = &Platform{
 	Name: "etcd.service", Program: "etcd",
-	Log:     "journalctl -u etcd -n 20",
+	Log:     "journalctl -u etcd -n 200",
 	Start:   "`systemctl start etcd`",
 	Stop:    "`systemctl stop etcd`",
 	Restart: "`systemctl restart etcd`",
@@ -103,7 +104,7 @@ const joinAsServer = "with server set to a running node, without cluster-init, a
 
 var k3s = &Platform{
 	Name: "k3s", Program: "k3s,k3s-server", client: "client", inDataDir: true,
-	Log:     "journalctl -u k3s -n 20",
+	Log:     "journalctl -u k3s -n 200",
 	Start:   "`systemctl start k3s`",
 	Stop:    "`systemctl stop k3s`",
 	Restart: "`systemctl restart k3s`",
@@ -117,7 +118,7 @@ var k3s = &Platform{
 // stops all pods is no alternative: it sends SIGKILL, and some releases of it delete mounted data.
 var rke2 = &Platform{
 	Name: "RKE2", Program: "etcd", client: "client", inDataDir: true,
-	Log:     "journalctl -u rke2-server -n 20",
+	Log:     "journalctl -u rke2-server -n 200",
 	LogNote: "etcd's own log is in /var/log/pods",
 	Start:   "`systemctl start rke2-server`",
 	Stop:    "`systemctl stop rke2-server`, and then send etcd's process SIGTERM",

@@ -11,7 +11,7 @@ import (
 )
 
 // anyPlatform fits etcd's own service, and a promoted proxy.
-var anyPlatform = &platform.Platform{Program: "etcd,etcdops", Log: "journalctl -u 'etcd*' -n 20"}
+var anyPlatform = &platform.Platform{Program: "etcd,etcdops", Log: "journalctl -u 'etcd*' -n 200"}
 
 // how returns a sentence with the platform's way to do something, after a space, or "" if that is unknown.
 func how(verb string, way prose.Text) prose.Text {

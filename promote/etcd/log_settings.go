@@ -41,7 +41,7 @@ func (l Log) Hint(place prose.Text) prose.Text {
 	switch {
 	case !l.isElsewhere():
 	case l.has(toJournal):
-		hint = prose.F("see etcd's log with: `journalctl -t %s -n 20`", journalName)
+		hint = prose.F("see etcd's log with: `journalctl -t %s -n 200`", journalName)
 	case l.has(os.DevNull):
 		hint = "to see etcd's log, change --log-outputs"
 	default:
