@@ -67,6 +67,7 @@ func TestReleasedJournals(t *testing.T) {
 		"0f07a4c5-failed/etcdops/promotion.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 
 		"e041bca5-promoted.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
+		"740804b0-proposed.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 		"7c1f8e5-demoted.journal":   "planned planned planned learner learner maybe-voter voter voter finishing finishing member leaving left",
 		updated:                     "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
 	} {
@@ -133,6 +134,15 @@ func TestReleasedServiceEtcd(t *testing.T) {
 	dir, _ := cutJournal(t, "e041bca5-promoted.journal", 11)
 	if got := openDir(t, dir).State().Plan.ServiceEtcd; got != "embedded" {
 		t.Errorf("got %q, want embedded", got)
+	}
+}
+
+// The other member took the user from a client's certificate, and the new one didn't.
+func TestReleasedProposedFlags(t *testing.T) {
+	dir, _ := cutJournal(t, "740804b0-proposed.journal", 10)
+	want := []string{"--client-cert-auth", "--trusted-ca-file=/srv/tls/ca.crt"}
+	if got := openDir(t, dir).State().Plan.ProposedFlags; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
