@@ -107,6 +107,9 @@ linters:
       - path-except: ^proxy/h[12]/
         linters: [forbidigo]
         text: the relays work on raw connections
+      # procfs recommends netlink, but the tables in /proc need no other library and no netlink socket.
+      - linters: [staticcheck]
+        text: 'SA1019: .*NetTCP6? is deprecated'
       # Their only job.
       - path: ^discover/datadir/
         linters: [forbidigo]

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	describedMetric = regexp.MustCompile(`^Desc{fqName: "([^"]+)", help: "[^"]+", constLabels: {}, variableLabels: {([^}]*)}}$`)
+	describedMetric = regexp.MustCompile(`^Desc{fqName: "([^"]+)", help: "[^"]+", unit: "", constLabels: {}, variableLabels: {([^}]*)}}$`)
 	quotedWord      = regexp.MustCompile("`([a-z0-9_]+)`")
 	ownMetric       = regexp.MustCompile(`etcdops_proxy_[a-z0-9_]+`)
 )
