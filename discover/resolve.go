@@ -25,7 +25,8 @@ type Resolution struct {
 
 	Others []member.Half `json:"other_halves,omitempty"` // see member.List
 
-	Fallbacks []member.Member `json:"-"` // see member.List
+	Fallbacks []member.Member  `json:"-"` // see member.List
+	Foreign   []member.Foreign `json:"-"` // only with Config.CompareLists
 	// Stray is the cluster of one that has answered first, if the search has taken a larger cluster that lists it.
 	Stray *member.Member `json:"-"`
 
@@ -89,16 +90,14 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	r := &Resolution{Sources: s.sources, Peers: s.peers}
 	if err == nil {
 		r.firstPeer = s.found.URL
-		var foreign []member.Foreign
 		if config.CompareLists {
 			s.compareLists(ctx, s.allTargets(s.namedURLs()))
-			foreign = clustersOf(s.askForeign(ctx, s.namedURLs()))
+			r.Foreign = clustersOf(s.askForeign(ctx, s.namedURLs()))
 		}
 		if s.stray != nil {
 			r.Stray = &s.stray.list[0]
 		}
 		m := s.list()
-		m.Foreign = foreign
 		r.ClusterID, r.Members, r.PeerURLs = m.ClusterID, m.Members, m.PeerURLs
 		r.Clients = clientURLs(m.Members)
 		r.Fallbacks, r.Others, r.list = m.Fallbacks, m.Others, m
@@ -150,6 +149,7 @@ func clientURLs(members []member.Member) []ClientURL {
 const (
 	pinnedByConfig   = "--cluster-id"
 	pinnedByAnswer   = "the first answer"
+	pinnedBySize     = "the choice of the larger cluster"
 	pinnedByProxy    = "the running proxy"
 	pinnedByOperator = "etcdops proxy accept-cluster"
 )

@@ -13,8 +13,8 @@ import (
 // exception is a stray member: a cluster of one, at an address that a larger, serving cluster still lists. It has
 // usually lost its data, so whatever is written there vanishes with its repair.
 
-// listsStray reports whether another cluster's answer has several voters, and lists an address at which a cluster of
-// one has given the lone answers. It does no I/O, so the caller must find out whether the other cluster serves.
+// listsStray reports whether another cluster's answer has several voters, and lists the URL of one of the lone answers,
+// which are from a cluster of one. It does no I/O, so the caller must find out whether the other cluster serves.
 func listsStray(other PeerAnswer, lone []PeerAnswer) bool {
 	return len(votersOf(other.list[:other.Members])) > 1 && slices.ContainsFunc(lone, func(a PeerAnswer) bool {
 		return a.ClusterID != other.ClusterID && !member.IsDefaultURL(a.URL) && listsURL(other.list, a.URL)
@@ -60,7 +60,7 @@ func (s *search) avoidStray(ctx context.Context, source *Source) {
 	}
 
 	s.stray, s.found, s.differs = &first, nil, nil
-	s.pin = larger.ClusterID
+	s.pin, s.pinnedBy = larger.ClusterID, pinnedBySize
 	judged := where(s.peers, func(a PeerAnswer) bool { return a.State == PeerAnswered || a.State == PeerRefused })
 	for _, a := range append([]PeerAnswer{larger.PeerAnswer}, judged...) {
 		a.Reason = ""
@@ -87,7 +87,7 @@ func clustersOf(foreign []PeerAnswer, larger *witness) (clusters []member.Foreig
 	return clusters
 }
 
-// Foreign asks the source's URLs for member.List.Foreign, as this user if necessary. list is from LastFor. It sends no
+// Foreign asks the source's URLs for other clusters, as this user if necessary. list is from LastFor. It sends no
 // request if the list has all of these URLs.
 func (f *Follower) Foreign(ctx context.Context, list member.List, login remote.Credentials) []member.Foreign {
 	last, s := f.last.Load(), newSearch(f.Sources(), list.ClusterID, pinnedByProxy)

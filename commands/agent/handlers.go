@@ -185,10 +185,16 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 // looks for other clusters if ours may be a stray member.
 func (h *handlers) collectLast(ctx context.Context, inspector *health.Inspector, depth health.Depth) (health.Evidence, member.List) {
 	list, _ := h.follower.LastFor(ctx, inspector.Login)
+	var foreign []member.Foreign
+	var asking sync.WaitGroup
 	if depth != health.DepthStatus || len(list.Members) == 1 {
-		list.Foreign = h.follower.Foreign(ctx, list, inspector.Login)
+		asking.Go(func() { foreign = h.follower.Foreign(ctx, list, inspector.Login) })
 	}
-	return h.collector.Collect(ctx, inspector, list, depth), list
+	evidence := h.collector.Collect(ctx, inspector, list, depth)
+	asking.Wait()
+
+	inspector.AddForeign(ctx, &evidence, list.ClusterID, foreign)
+	return evidence, list
 }
 
 // hasChanged reports whether two lists differ in what the proxy or the judge would do.

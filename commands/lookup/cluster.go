@@ -314,10 +314,12 @@ func loadSources(ctx context.Context, conf *config.Config, login remote.Credenti
 
 // collect asks the members that a search has found.
 func collect(ctx context.Context, r *discover.Resolution, inspector *health.Inspector, q Question) control.Members {
-	return control.Members{
+	answer := control.Members{
 		Via: r.UsedSource(), ClusterID: r.ClusterID, ListAt: time.Now(),
 		Evidence: cmp.Or(q.Collector, new(health.Collector)).Collect(ctx, inspector, r.List(), q.Depth),
 	}
+	inspector.AddForeign(ctx, &answer.Evidence, r.ClusterID, r.Foreign)
+	return answer
 }
 
 func loginFailure(err error) error {

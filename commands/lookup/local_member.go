@@ -60,8 +60,8 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 			}
 			answer.fileID, answer.Platform = m.ID, cmp.Or(file.Platform, answer.Platform)
 			answer.isFileHere = file.Platform != nil
-			if len(answer.Evidence.Members) == 1 && m.Serves && HasMoved(ctx, m.PeerURLs, file.PeerURLs()) {
-				answer.NewPeerURLs = file.PeerURLs()
+			if len(answer.Evidence.Members) == 1 && m.Serves {
+				answer.NewPeerURLs = NewPeerURLs(ctx, file, m.PeerURLs)
 			}
 			if !m.Runs() && isRecovering(file) {
 				answer.Recovering = m.Name
@@ -77,13 +77,15 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 	}
 }
 
-// HasMoved reports whether a member's peer URLs in the member list lead to none of the addresses of its own URLs. etcd
-// never updates the list by itself. The default URL says nothing, because the real one may be in the member's unit.
-func HasMoved(ctx context.Context, listed, own []string) bool {
-	if slices.ContainsFunc(own, member.IsDefaultURL) || member.SamePeerURLs(listed, own) {
-		return false
+// NewPeerURLs returns the peer URLs in a member's file, if etcd listens there and not at those in the member list.
+// Otherwise, it returns nil: etcd only reads the file's URLs at its first start, so they may be the outdated ones.
+func NewPeerURLs(ctx context.Context, file *platform.Etcd, listed []string) []string {
+	own, listeners := member.PeerURLSet(file.AdvertisedPeerURLs()), file.ListenPeerURLs()
+	own = slices.DeleteFunc(own, func(u string) bool { return member.IsDefaultURL(u) || !reachesListener(ctx, listeners, []string{u}) })
+	if len(own) == 0 || reachesListener(ctx, listeners, listed) {
+		return nil
 	}
-	return !overlap(addressesOf(ctx, listed), addressesOf(ctx, own))
+	return own
 }
 
 // isRecovering reports whether "member recover" holds its lock on the data of a file's member: see storage.Paths.Lock.
@@ -141,7 +143,7 @@ func reachesListener(ctx context.Context, listeners, urls []string) bool {
 func (f Finder) withBlocker(ctx context.Context, err error, files []*platform.Etcd) error {
 	for _, file := range files {
 		if isRecovering(file) {
-			return console.Fail(console.ExitNoCluster, fmt.Errorf("a recovery is running in %s; %w", file.DataDir(), err), "keep all members off until it has ended")
+			return console.Fail(console.ExitNoCluster, fmt.Errorf("a recovery is running in %s; %w", file.DataDir(), err), "keep the members of that cluster off until the recovery has ended")
 		}
 		if b := f.blockerOf(ctx, file); b != nil && b.Stop != "" {
 			text := prose.F("%s has the port of the etcd in %s, which can't start meanwhile; %s", b.Name, file.Path, prose.OfError(err))

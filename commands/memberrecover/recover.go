@@ -14,6 +14,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/lookup"
+	"etcdops/commands/platform"
 	"etcdops/discover/prose"
 	"etcdops/promote/recovery"
 )
@@ -58,9 +59,8 @@ type localMember interface {
 type command struct {
 	lookup.Finder
 	Options
-	start prose.Text // tells the operator to start the member; "" if its agent does that
-
-	peerURLs []string // the member's own, according to its file; nil without a file
+	start prose.Text     // tells the operator to start the member; "" if its agent does that
+	file  *platform.Etcd // the settings of a stopped member; may be nil
 }
 
 // Run makes this machine's member a cluster of one.

@@ -10,6 +10,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
+	"etcdops/commands/platform"
 	"etcdops/discover/member"
 	"etcdops/promote/recovery"
 )
@@ -76,12 +77,12 @@ func (cmd *command) showResult(ctx context.Context, plan *recovery.Plan) {
 // noteOldPeerURL is for a member that was recovered at another address. A new member couldn't reach it, so adding one
 // would end the quorum.
 func (cmd *command) noteOldPeerURL(ctx context.Context, m member.Member) {
-	listed := strings.Join(m.PeerURLs, ",")
+	listed, own := strings.Join(m.PeerURLs, ","), lookup.NewPeerURLs(ctx, cmp.Or(cmd.file, new(platform.Etcd)), m.PeerURLs)
 	switch {
-	case len(cmd.peerURLs) > 0 && lookup.HasMoved(ctx, m.PeerURLs, cmd.peerURLs):
+	case len(own) > 0:
 		cmd.Sayf("The cluster still has the peer URL %s. Before you add a member, run: `etcdops etcdctl member update %s --peer-urls %s`",
-			listed, m.ID, console.Quote(strings.Join(cmd.peerURLs, ",")))
-	case len(cmd.peerURLs) == 0 && !member.OnlyLocal(m.PeerURLs...) && !lookup.IsHere(ctx, m.PeerURLs):
+			listed, m.ID, console.Quote(strings.Join(own, ",")))
+	case !member.OnlyLocal(m.PeerURLs...) && !lookup.IsHere(ctx, m.PeerURLs):
 		cmd.Sayf("This machine doesn't have the address of the peer URL %s. Unless NAT leads here, run this before you add a member: `etcdops etcdctl member update %s --peer-urls URL`", listed, m.ID)
 	}
 }

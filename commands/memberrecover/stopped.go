@@ -39,7 +39,7 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 	m := &stopped{recovery.Recovery{Etcd: cmd.Etcd, Environ: cmd.Environ, Progress: cmd.Console, Journaled: cmd.Journaled}}
 	m.WALDir, cmd.start = cmd.Flags["wal-dir"].Text, "Start etcd as usual."
 	if file != nil {
-		m.WALDir, cmd.peerURLs = cmp.Or(m.WALDir, file.WALDir()), file.PeerURLs()
+		m.WALDir, cmd.file = cmp.Or(m.WALDir, file.WALDir()), file
 		if file.Platform != nil {
 			cmd.start = prose.F("Start etcd: %s", file.Platform.Start)
 		}

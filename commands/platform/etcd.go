@@ -60,14 +60,15 @@ func (e *Etcd) PeerURLs() []string {
 	if !e.IsMember() {
 		return nil
 	}
-	urls := e.advertisedPeerURLs()
+	urls := e.AdvertisedPeerURLs()
 	if len(urls) == 0 { // k3s has neither after a restart
 		urls = e.urls("listen-peer-urls")
 	}
 	return dialable(orDefault(urls, DefaultPeerURL))
 }
 
-func (e *Etcd) advertisedPeerURLs() []string {
+// AdvertisedPeerURLs returns the peer URLs for the member's first start. There may be duplicates.
+func (e *Etcd) AdvertisedPeerURLs() []string {
 	urls := e.urls("initial-advertise-peer-urls")
 	for _, entry := range config.SplitURLs(e.values["initial-cluster"].Text) {
 		if name, u, found := strings.Cut(entry, "="); found && name == e.values["name"].Text {

@@ -51,11 +51,8 @@ func (a *adviser) absent(s plan.Step) words {
 		return a.hanging(s.Members)
 	case s.Cause == health.Slow:
 		return say(prose.F("Check the disk and the network of %s, and that no firewall blocks the peer port there. To measure the disk and the network:", on), a.members("--measure", "10s"))
-	case s.Members[0].OtherClusterID != 0 && a.verdict.HasQuorum() && a.report.Own == nil:
-		return say(prose.F("Another cluster answers in place of %s. Stop that etcd, or give it another address. If you have restored it on purpose, choose it instead: give proxies and commands --cluster-id %s.",
-			on, s.Members[0].OtherClusterID))
 	case s.Members[0].OtherClusterID != 0:
-		return say(prose.F("Another cluster answers in place of %s. Stop that etcd, or give it another address.", on))
+		return say(prose.F("Another cluster answers in place of %s. Stop that etcd, or give it another address.%s", on, a.howToChoose(s.Members[0].OtherClusterID)))
 	}
 	return say(prose.F("On %s, correct the problem that is named above. etcd's log may say more:", on), a.platform.Log)
 }

@@ -104,6 +104,17 @@ func (a *adviser) stray(s plan.Step) words {
 		follow = prose.F("run `%s`", a.forProxy("accept-cluster", other.String()))
 	}
 	return say(prose.F("If you have restored %s on purpose, stop the members of cluster %s, or take their URLs out of the settings. "+
-		"Otherwise, it has lost its data, and its repair deletes what was written there since. In that case, save these keys, %s, and see `etcdops help lost-data`",
+		"Otherwise, it has lost its data, and its repair deletes the keys that were written there since. In that case, save these keys, %s, and see `etcdops help lost-data`",
 		machines(s.Members), other, follow))
+}
+
+// howToChoose says how to choose the cluster that answers in a member's place while ours serves. A promoted member can't.
+func (a *adviser) howToChoose(other member.ClusterID) prose.Text {
+	switch {
+	case !a.verdict.HasQuorum() || a.report.Own != nil:
+		return ""
+	case a.HasProxy:
+		return prose.F(" If you have restored it on purpose, restart the proxy with --cluster-id %s instead.", other)
+	}
+	return prose.F(" If you have restored it on purpose, ask again with --cluster-id %s instead.", other)
 }

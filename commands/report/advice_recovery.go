@@ -39,7 +39,7 @@ func (a *adviser) withoutSurvivors(step, instead plan.Step) words {
 		opening = "If " + step.Members.Names("and") + " can't be brought back"
 	}
 	if missing := plan.Missing(a.verdict); len(missing) > 0 {
-		opening += ", and " + missing.Names("and") + " too"
+		opening += ", as well as " + missing.Names("and") + " from the proxy's earlier list"
 	}
 	silent := instead.Others.Without(instead.Others.Answering()...)
 	switch {

@@ -26,7 +26,6 @@ type Collector struct {
 // Collect asks the members of a list. It needs no quorum.
 func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List, depth Depth) Evidence {
 	e := Evidence{Depth: depth, Halves: list.Others, ListUnconfirmed: list.IsHidden, Members: i.inspectList(ctx, list)}
-	i.addForeign(ctx, &e, list)
 	if len(list.Earlier) > 0 {
 		e.Earlier = list.Earlier[0]
 	}
@@ -54,12 +53,12 @@ func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List,
 	return e
 }
 
-// addForeign adds the other clusters. One with our ID only counts if it serves beside our member, as another half. That
-// finds a founding member that has lost its data, while auth hides the list of the others.
-func (i *Inspector) addForeign(ctx context.Context, e *Evidence, list member.List) {
-	for _, other := range list.Foreign {
+// AddForeign adds other clusters to the evidence. One with our ID only counts if it serves beside our member, as another
+// half. That finds a founding member that has lost its data, while auth hides the list of the others.
+func (i *Inspector) AddForeign(ctx context.Context, e *Evidence, ours member.ClusterID, others []member.Foreign) {
+	for _, other := range others {
 		switch {
-		case other.ClusterID != list.ClusterID:
+		case other.ClusterID != ours:
 			e.Foreign = append(e.Foreign, other)
 		case len(e.Halves) == 0 && len(e.Members.Serving()) > 0:
 			half := []member.Member{{ClusterID: other.ClusterID, Name: other.URL, ClientURLs: []string{other.URL}}}

@@ -27,7 +27,7 @@ type Evidence struct {
 
 	ListUnconfirmed bool `json:"list_unconfirmed,omitempty"` // see member.List.IsHidden
 
-	Foreign []member.Foreign `json:"other_clusters,omitempty"`  // see member.List.Foreign
+	Foreign []member.Foreign `json:"other_clusters,omitempty"`  // see Inspector.AddForeign
 	Earlier []member.Member  `json:"earlier_members,omitempty"` // the oldest list in member.List.Earlier
 
 	// Recovering is the name of this machine's member while "member recover" works on it, or "".

@@ -19,6 +19,7 @@ type Stop struct {
 // MayStop judges the cluster that would be left without a member. That needs a quorum of voters that have all the
 // data and could elect a leader. A member that serves must also be able to come back. Peer certificates don't
 // count against stopping a member whose data is wrong: the others' connections stay open, and it won't come back.
+// A stray member may stop, whichever of the two clusters was asked.
 func (v *Verdict) MayStop(m Row) Stop {
 	if v.Has(Stray) {
 		return Stop{Name: m.Name, MayStop: true, Reason: v.describeStray() + ". Clients that use only " + m.Name + " lose their endpoint"}
@@ -37,7 +38,7 @@ func (v *Verdict) MayStop(m Row) Stop {
 	switch refused := v.preventsReturn(&m); {
 	case v.Has(Split):
 		against = v.Only(Split)
-	case m.Stray && v.HasQuorum(): // it has no part in that quorum
+	case v.servesWithoutStray(&m): // its stop changes nothing for this cluster
 	case m.Role == RoleVoter && len(rest) < v.Quorum():
 		against = []Problem{newProblem(TooFewVoters)}
 	case m.Role == RoleVoter && len(group) < v.Quorum():
@@ -58,6 +59,9 @@ func (v *Verdict) MayStop(m Row) Stop {
 	stop.Reason = v.describeConsent(&m, group, flaws, stop.Unchecked)
 	return stop
 }
+
+// servesWithoutStray reports whether a member runs as a cluster of one, and has no part in our quorum.
+func (v *Verdict) servesWithoutStray(m *Row) bool { return m.Stray && !v.MayRun(m) && v.HasQuorum() }
 
 // isOnlyKnownToLeader reports whether the leader's word has to do for a member, because no other machine can ever ask it.
 func (v *Verdict) isOnlyKnownToLeader(m *Row) bool {

@@ -127,6 +127,9 @@ func (v *Verdict) explain() {
 	v.Limit = map[Limit]string{NeedsLogin: "The member list needs a login.", NeedsCertificates: "Without certificates, only one member can be asked."}[v.evidence.Limit]
 	if v.Has(Split) {
 		v.Split = fmt.Sprintf("Split into %d clusters with the same ID: %s. Each has its own data.", len(v.Halves), v.HalfNames())
+		if open := v.Members.Voters().Serving().Without(slices.Concat(v.Halves...)...); len(open) > 0 && v.hasGap(NoUser) {
+			v.Split += " Without a login, the half of " + open.Names("and") + " is unknown."
+		}
 	}
 	if differing := v.With(DataDiffers); len(differing) > 0 {
 		v.Differs = "Reads may be wrong: the data of " + differing.Names("and") + " differs."
@@ -246,7 +249,7 @@ func (v *Verdict) describeEnd(kind, name string, c *Certificate) string {
 func (v *Verdict) describeConsent(m *Row, group Rows, flaws []Problem, gaps []Unchecked) string {
 	text := group.Names("and") + " are healthy and have all the data."
 	switch {
-	case m.Stray && v.HasQuorum():
+	case v.servesWithoutStray(m):
 		text = fmt.Sprintf("it runs alone as cluster %s, and the others serve without it.", m.OtherClusterID)
 	case m.Role == RoleLearner:
 		text = "it is a learner, and the cluster doesn't need it for a quorum."

@@ -55,13 +55,10 @@ type List struct {
 	Others []Half
 	// Removed get no requests, at whichever URL they answer.
 	Removed Removed
-
-	// Foreign are the other clusters to which the source leads, at URLs that aren't in the list. Only commands ask for them.
-	Foreign []Foreign
 }
 
-// Foreign is a cluster with another ID than ours. If ours has only one member, it may also have our ID, and hide its
-// list or have another one. The health.Collector then finds out whether it is another half.
+// Foreign is another cluster to which our source leads, at a URL that isn't in our member list. Beside a cluster of one,
+// an answer with our ID counts too if it hides its list or has another one, because it may be from another half.
 type Foreign struct {
 	ClusterID ClusterID `json:"cluster_id"`
 	URL       string    `json:"url"`                  // where it has answered
@@ -170,7 +167,7 @@ func (e *WrongClusterError) Error() string {
 
 // Hint says what to do. flags select the proxy, and are "" or begin with a space.
 func (e *WrongClusterError) Hint(flags string) prose.Text {
-	return prose.F("if that is the right cluster, for example after a restore, run this on the proxy's machine: `etcdops proxy accept-cluster %s%s`", e.Seen, flags)
+	return prose.F("if that is the right cluster, as after a restore, and not a member that has lost its data, run this on the proxy's machine: `etcdops proxy accept-cluster %s%s`", e.Seen, flags)
 }
 
 // ID identifies a member or a cluster. 0 means unknown. As text and in JSON, it is 16 hex digits, or ""

@@ -24,6 +24,10 @@ func (c *check) demotion(ctx context.Context) error {
 	}
 	c.MemberID, c.Closed, c.Variables = state.MemberID, c.promoter.MoreClientURLs(state.Plan), state.Variables
 	c.judge(ctx, members, c.depth)
+	if own := c.members.Serving().ByID(state.MemberID); own != nil && !c.promoter.EtcdAnswers(ctx) {
+		c.refuse("see what to do with: `etcdops proxy status`", "%s serves at %s, but this machine's etcd doesn't answer, as on a clone", own.Name, own.AnsweredAt)
+		return nil
+	}
 	if !c.Plan.Binary.SharesPorts() {
 		own := cmp.Or(c.members.ByID(state.MemberID), &health.Row{ID: state.MemberID})
 		c.refuse(prose.F("upgrade etcd first; or run: `%s`; then restart this service with --discard-data", c.etcdctl().Member("remove", own)),

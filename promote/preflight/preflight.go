@@ -144,6 +144,7 @@ func (c *check) promotion(ctx context.Context) error {
 	})
 	c.Unchanged = r.AddOnly && len(members) < len(listed)
 	c.judge(ctx, members, c.depth)
+	c.noteStray(ctx, members)
 	c.logIn(ctx)
 	c.lacks = r.Lacks()
 	if len(c.lacks) > 0 {

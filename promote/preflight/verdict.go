@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"context"
 	"fmt"
 	"os/exec"
 	"slices"
@@ -39,6 +40,20 @@ func (c *check) refuseProblems(leaving member.MemberID) {
 	}
 	if gaps := health.NotChecked(c.verdict.Unchecked, health.NotListened, health.NoUser); gaps != "" {
 		c.note("%s", gaps)
+	}
+}
+
+// noteStray warns before a stray member's cluster grows, because no check can recognize it afterwards. That is no
+// refusal, because it is also the next step after a restore.
+func (c *check) noteStray(ctx context.Context, members []member.Member) {
+	if len(members) != 1 {
+		return
+	}
+	list := member.List{ClusterID: members[0].ClusterID, Members: members, IsHidden: c.isHidden}
+	for _, other := range c.promoter.Follower.Foreign(ctx, list, c.user) {
+		if other.ListsMember {
+			c.note("%s is a stray member of cluster %s: only continue if you have restored it on purpose", members[0].Name, other.ClusterID)
+		}
 	}
 }
 

@@ -29,7 +29,9 @@ const (
 func toRestart(v *health.Verdict, s *Step) (members health.Rows) {
 	switch s.Cause {
 	case health.SameName, health.OtherPeerURL:
-		members = s.Members
+		if s.Action != health.SetPeerURL { // etcd already listens at the new URL
+			members = s.Members
+		}
 	case health.NotVoting, health.LocalPeerURL:
 		if s.Action != health.Remove {
 			members = s.Members
