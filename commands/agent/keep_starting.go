@@ -131,7 +131,7 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 	case errors.As(err, &exit):
 		code, hint = max(exit.Code, console.ExitFailed), exit.Log.Hint("in the service's log")
 		if exit.BadAddress() {
-			hint = prose.F("if this machine has a new address, and isn't a clone, run: `%s --peer-urls URL --advertise-client-urls URL`", update) + configFileHint(conf)
+			hint = prose.F("if this machine has a new address, run: `%s --peer-urls URL --advertise-client-urls URL`; but if it is a clone, and the original stays in use, move its data aside instead", update) + configFileHint(conf)
 		} else if exit.PortInUse() {
 			hint = etcd.PortInUseHint
 		} else if diskErr != nil {
