@@ -91,8 +91,6 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = say(prose.F("On this machine, %s", a.report.OwnFailure.Hint))
 	case plan.Recovering:
 		w = say("Keep all other members off, and wait until the recovery has ended. Then continue with step 5 of `etcdops help no-quorum`")
-	case plan.Unlisted:
-		w = say(prose.F("This member list may be outdated: the proxy's earlier list also has %s. Start etcd there, unless a removal or a recovery explains the difference.", machines(s.Members)))
 	case health.Stray:
 		w = a.stray(s)
 	case health.Split:

@@ -39,7 +39,7 @@ func (a *adviser) withoutSurvivors(step, instead plan.Step) words {
 		opening = "If " + step.Members.Names("and") + " can't be brought back"
 	}
 	if missing := plan.Missing(a.verdict); len(missing) > 0 {
-		opening += ", as well as " + missing.Names("and") + " from the proxy's earlier list"
+		opening += ", as well as " + machines(missing) + " from the proxy's earlier list"
 	}
 	silent := instead.Others.Without(instead.Others.Answering()...)
 	switch {
@@ -47,7 +47,7 @@ func (a *adviser) withoutSurvivors(step, instead plan.Step) words {
 		return a.recoverFrom(opening+", recover the cluster from "+newest(instead.Members[0], instead.Others), instead.Members[0])
 	case instead.Cause == health.DataDiffers:
 		opening += ", recover the cluster from the survivor that you trust, because their data differs:"
-	case instead.Cause == plan.Unlisted:
+	case instead.Cause == plan.Retired:
 		opening += ", compare all disks and backups before you recover the cluster. The earlier list lacks " + plan.MayBeRetired(a.verdict).Names("and") + ", which may have been retired long ago:"
 	case len(silent) > 0:
 		opening += ", recover the cluster from the member with the newest data, which is unknown while " + silent.Names("and") + " can't be asked:"

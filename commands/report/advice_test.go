@@ -192,14 +192,15 @@ func TestFor(t *testing.T) {
 
 func TestEarlierListDecidesAboutTheSurvivor(t *testing.T) {
 	for name, test := range map[string]struct {
-		earlier      []member.MemberID
-		starts, from string
+		earlier []member.MemberID
+		from    string
 	}{
-		"none":                   {nil, "m2 m3", "m1"},
-		"m4 has replaced m1":     {[]member.MemberID{2, 3, 4}, "m2 m3 m4", ""},
-		"m4 has replaced m3":     {[]member.MemberID{1, 2, 4}, "m2 m3 m4", "m1"},
-		"m4 has only left":       {[]member.MemberID{1, 2, 3, 4}, "m2 m3", "m1"},
-		"an old file has no IDs": {[]member.MemberID{0, 0}, "m2 m3", "m1"},
+		"none":                          {nil, "m1"},
+		"m4 has replaced m1":            {[]member.MemberID{2, 3, 4}, ""},
+		"m4 has replaced m3":            {[]member.MemberID{1, 2, 4}, "m1"},
+		"m4 has only left":              {[]member.MemberID{1, 2, 3, 4}, "m1"},
+		"a recovery has removed m4, m5": {[]member.MemberID{1, 4, 5}, "m1"},
+		"an old file has no IDs":        {[]member.MemberID{0, 0}, "m1"},
 	} {
 		e := health.Evidence{Members: cluster(survivor(9, 9), stopped, stopped)}
 		for _, id := range test.earlier {
@@ -213,7 +214,7 @@ func TestEarlierListDecidesAboutTheSurvivor(t *testing.T) {
 
 		recovery := list[0].IfLost[0]
 		namesMissing := strings.Contains(recovery.Text.String(), "m4")
-		if strings.Join(starts, " ") != test.starts || strings.Join(recovery.Members, "") != test.from || namesMissing != slices.Contains(test.earlier, 4) {
+		if strings.Join(starts, " ") != "m2 m3" || strings.Join(recovery.Members, "") != test.from || namesMissing != slices.Contains(test.earlier, 4) {
 			t.Errorf("%s: starts %v, and otherwise: %s", name, starts, recovery.Text)
 		}
 	}
@@ -243,5 +244,27 @@ func TestStrayMemberMayStopButHasDowntime(t *testing.T) {
 	v := health.Judge(health.Evidence{Members: cluster(fine), Foreign: []member.Foreign{{ClusterID: 2, ListsMember: true}}})
 	if stop, downtime := v.MayStop(v.Members[0]), plan.Downtime(v, &v.Members[0]); !stop.MayStop || downtime == "" {
 		t.Errorf("got %+v, and the downtime %q", stop, downtime)
+	}
+}
+
+func TestStrayMemberMayStopWhateverTheOthersLack(t *testing.T) {
+	behind := func(m *health.Row) { m.RaftIndex, m.RaftAppliedIndex = 1, 1 }
+	for _, isStray := range []bool{true, false} {
+		foreign := func(m *health.Row) { stopped(m); m.OtherClusterID, m.Stray = 2, isStray }
+		v := health.Judge(health.Evidence{Members: cluster(fine, behind, foreign)})
+		if stop := v.MayStop(v.Members[2]); stop.MayStop != isStray {
+			t.Errorf("stray: %v; got %+v", isStray, stop)
+		}
+	}
+}
+
+func TestStrayMemberHidesNoAlarm(t *testing.T) {
+	e := health.Evidence{Members: cluster(full(fine)), Foreign: []member.Foreign{{ClusterID: 2, ListsMember: true}}}
+	v := health.Judge(e)
+	if text := v.String(); v.Alarm == "" || !strings.Contains(text, v.Alarm) || !strings.Contains(text, "stray") {
+		t.Errorf("the verdict is: %s", text)
+	}
+	if steps := plan.For(v); !slices.ContainsFunc(steps, func(s plan.Step) bool { return s.Action == health.MakeRoom }) {
+		t.Errorf("the steps are %+v", steps)
 	}
 }

@@ -36,7 +36,7 @@ func (v *Verdict) sentences(works string) string {
 	case v.evidence.Recovering != "" && !v.HasQuorum():
 		return "Writes fail while the recovery of " + v.evidence.Recovering + " is running."
 	case v.Has(Stray):
-		return v.With(Stray).Names("and") + " is a stray member: " + v.describeStray() + "."
+		text = join(v.With(Stray).Names("and")+" is a stray member: "+v.describeStray()+".", v.Alarm)
 	case v.Has(OnlyRemoved):
 		return "Writes fail: " + v.evidence.OnlyRemoved.Error() + "."
 	case v.Has(OtherCluster):

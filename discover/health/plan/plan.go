@@ -30,7 +30,7 @@ type Step struct {
 const (
 	OwnFailed  health.Code = "own_failed" // see health.Evidence.OwnFailed
 	Recovering health.Code = "recovering" // see health.Evidence.Recovering
-	Unlisted   health.Code = "unlisted"   // only health.Evidence.Earlier has these members
+	Retired    health.Code = "retired"    // the best survivor may be retired: see MayBeRetired
 	Limited    health.Code = "limited"    // see health.Limit
 	NotReady   health.Code = "not_ready"  // the proxy isn't
 )
@@ -48,7 +48,7 @@ func For(v *health.Verdict) []Step {
 		return []Step{{Action: health.Ask, Cause: Limited}}
 	case e.Recovering != "" && !v.HasQuorum():
 		return []Step{{Action: health.Wait, Cause: Recovering}}
-	case v.Has(health.Stray):
+	case v.Has(health.Stray) && !v.HasAlarm():
 		return []Step{{Action: health.ChooseData, Cause: health.Stray, Members: v.With(health.Stray)}}
 	case v.Has(health.OnlyRemoved):
 		accept := []Step{{Action: health.AcceptCluster, Cause: health.OnlyRemoved}}

@@ -65,9 +65,6 @@ func (p *planner) missingVoters(voters health.Rows) {
 		p.add(health.Wait, health.Defragmenting, defragmenting)
 		return
 	}
-	if len(MayBeRetired(p.Verdict)) > 0 { // a list that has only shrunk may follow a recovery, whose removed members must stay off
-		p.add(health.Start, Unlisted, Missing(p.Verdict))
-	}
 	p.add(health.Examine, health.Unusable, p.With(health.Unusable).Voters().Without(running...))
 	gone = gone.Without(p.failedJoins(voters)...)
 	// A member that was started without a quorum only seems to hang, so it comes first if it would make one.

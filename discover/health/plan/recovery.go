@@ -42,14 +42,15 @@ func (p *planner) chooseSurvivor(survivors health.Rows) Step {
 	case len(survivors) > 1 && (p.Has(health.Corrupt) || survivors.MayDiffer()):
 		step.Cause = health.DataDiffers
 	case MayBeRetired(p.Verdict).Has(&survivors[0]):
-		step.Cause = Unlisted
+		step.Cause = Retired
 	case len(survivors) == 1 || !slices.ContainsFunc(survivors, hasUnknownData):
 		step.Members, step.Others = survivors[:1], survivors[1:]
 	}
 	return step
 }
 
-// Missing returns the members that only the earlier list has. They may have newer data than any survivor.
+// Missing returns the members that only the earlier list has. They may have newer data than any survivor. No step
+// starts them, because a recovery may have removed them, and they would then split the cluster.
 func Missing(v *health.Verdict) health.Rows {
 	return earlierMembers(v).Where(func(m *health.Row) bool { return v.Members.ByID(m.ID) == nil && m.Status != member.Unstarted })
 }
