@@ -52,6 +52,9 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 			answer.Platform = installed[n].Platform
 		}
 	}
+	if hasMoved(ctx, answer.Own, answer.Evidence.Members) {
+		answer.NewPeerURLs = answer.Own.PeerURLs
+	}
 	for _, file := range files {
 		for _, m := range answer.Evidence.Members {
 			isOurs := m.Promoting || (answer.Own != nil && answer.Own.ID == m.ID)
@@ -75,6 +78,13 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 			return
 		}
 	}
+}
+
+// hasMoved reports whether a promoted member serves alone, and this machine has the address of the member's own peer URL,
+// but not that in the member list. Its etcd couldn't start with the listed URL.
+func hasMoved(ctx context.Context, own *health.Own, members health.Rows) bool {
+	isAlone := own != nil && !own.Silent && len(members) == 1 && members[0].ID == own.ID && members[0].Serves
+	return isAlone && !member.SamePeerURLs(own.PeerURLs, members[0].PeerURLs) && IsHere(ctx, own.PeerURLs) && !IsHere(ctx, members[0].PeerURLs)
 }
 
 // NewPeerURLs returns the peer URLs in a member's file, if etcd listens there and not at those in the member list.

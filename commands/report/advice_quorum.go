@@ -85,11 +85,16 @@ func (a *adviser) onlyRemoved(s plan.Step) words {
 // replaced is for a cluster in whose place another one answers.
 func (a *adviser) replaced(s plan.Step) words {
 	ours, other := cmp.Or(a.report.WrongCluster, &member.WrongClusterError{Pinned: a.report.ClusterID}).Pinned, a.verdict.OtherCluster
+	var orStray string
+	if len(a.all) == 1 {
+		orStray = ", or " + a.all[0].Name + " was a stray member that had lost its data"
+	}
+
 	switch s.Action {
 	case health.AcceptCluster:
-		return say(prose.F("If somebody has restored cluster %s as %s, run this for each proxy:", ours, other), a.forProxy("accept-cluster", other.String()))
+		return say(prose.F("If somebody has restored cluster %s as %s%s, run this for each proxy:", ours, other, orStray), a.forProxy("accept-cluster", other.String()))
 	case health.Start:
-		return say(prose.F("Unless the cluster was restored, start etcd on %s%s", machines(s.Members), a.howToStart()))
+		return say(prose.F("Unless the cluster was restored%s, start etcd on %s%s", orStray, machines(s.Members), a.howToStart()))
 	default:
 		return say("Unless the cluster was restored, an address leads to the wrong etcd, or a member was started without its data. To see which address or member:",
 			a.forCluster([]string{"etcdops", "proxy", "discover"}))

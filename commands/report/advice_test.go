@@ -268,3 +268,15 @@ func TestStrayMemberHidesNoAlarm(t *testing.T) {
 		t.Errorf("the steps are %+v", steps)
 	}
 }
+
+func TestStoppedClusterOfOneMayHaveBeenStray(t *testing.T) {
+	for want, members := range map[bool]health.Rows{true: cluster(stopped), false: cluster(stopped, stopped, stopped)} {
+		e := health.Evidence{Members: members, WrongCluster: &member.WrongClusterError{Pinned: 1, Seen: 2}}
+		start := adviceFor(health.Judge(e), &control.Members{Evidence: e}, caller{})[0]
+		for _, step := range []console.Step{start.Step, start.IfLost[0]} {
+			if strings.Contains(step.Text.String(), "stray") != want {
+				t.Errorf("with %d members: %s", len(members), step.Text)
+			}
+		}
+	}
+}

@@ -40,7 +40,7 @@ type Evidence struct {
 	Managed         bool            `json:"-"` // another program adds the members, such as kubeadm
 	RenewalRestarts bool            `json:"-"` // it restarts etcd to renew certificates
 	PortTaken       member.MemberID `json:"-"` // a proxy has this member's port; 0 = none
-	NewPeerURLs     []string        `json:"-"` // the only member's peer URLs in its file, if the list has another address
+	NewPeerURLs     []string        `json:"-"` // the only member's peer URLs in its settings, if the list has another address
 	ViaProxy        bool            `json:"-"` // a proxy was asked
 	OwnFailed       bool            `json:"-"` // the agent knows why the member in Own isn't running
 

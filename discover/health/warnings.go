@@ -46,7 +46,7 @@ func (v *Verdict) findWarnings() {
 	case own.Answers() && v.evidence.Own.Silent: // this machine is a clone, so its URLs say nothing about the member
 	case !own.Serves && slices.ContainsFunc(all, func(m Row) bool { return m.OtherClusterID != 0 }):
 		v.warn(LeftBehind, Rows{*own})
-	case !member.SamePeerURLs(own.PeerURLs, v.evidence.Own.PeerURLs):
+	case !member.SamePeerURLs(own.PeerURLs, v.evidence.Own.PeerURLs) && !v.Has(OtherPeerURL):
 		v.warn(OtherPeerURL, Rows{*own})
 	}
 }
