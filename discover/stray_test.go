@@ -71,6 +71,24 @@ func TestPinnedProxyKeepsAStrayMember(t *testing.T) {
 	})
 }
 
+// A proxy that starts from its cluster file hasn't looked up the records.
+func TestCheckLooksUpSRVRecordsAfterARestart(t *testing.T) {
+	const record = "_etcd-server._tcp.example.test. 1 IN SRV 0 0 2380 "
+	newDNS(t, record+"etcd.m1.", record+"etcd.m2.", "etcd.m1. 1 IN A 127.0.0.1", "etcd.m2. 1 IN A 127.0.0.1").use(t)
+	runScenario(t, Config{SRVDomain: "example.test"}, func(s *scenario) {
+		s.runAlone()
+		s.expect("m1", "")
+		s.serve(1, 2, 3)
+		s.runAlone()
+		s.restart()
+
+		foreign := s.proxy.Foreign(s.t.Context(), s.expect("m1", ""), remote.Credentials{})
+		if len(foreign) != 1 || !foreign[0].ListsMember {
+			s.t.Errorf("a check finds %+v", foreign)
+		}
+	})
+}
+
 func TestOnlyAClusterOfOneWaitsForOtherURLs(t *testing.T) {
 	for want, machines := range map[time.Duration][]int{compareTimeout: {1}, firstCompareTimeout: {1, 2}} {
 		runScenario(t, allEndpoints, func(s *scenario) {
