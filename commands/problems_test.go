@@ -43,6 +43,7 @@ func TestEveryProblemHasWordsAndAdvice(t *testing.T) {
 			exceptions: []string{
 				"PortShared", "Silent", // their steps have the causes Stopped and Unlinked
 				"Behind",                       // the member catches up by itself
+				"Retired",                      // only the cause of a step in IfLost, which adviser.recovery describes
 				"TooFewVoters", "CannotReturn", // only prevent a member from stopping
 			},
 		},
