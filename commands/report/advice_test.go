@@ -264,7 +264,7 @@ func TestStrayMemberHidesNoAlarm(t *testing.T) {
 	if text := v.String(); v.Alarm == "" || !strings.Contains(text, v.Alarm) || !strings.Contains(text, "stray") {
 		t.Errorf("the verdict is: %s", text)
 	}
-	if steps := plan.For(v); !slices.ContainsFunc(steps, func(s plan.Step) bool { return s.Action == health.MakeRoom }) {
+	if steps := plan.For(v); len(steps) != 2 || steps[0].Action != health.ChooseData || steps[1].Action != health.MakeRoom {
 		t.Errorf("the steps are %+v", steps)
 	}
 }

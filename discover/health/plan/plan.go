@@ -43,13 +43,16 @@ type planner struct {
 
 // For returns the warnings, and then the steps. It returns none for a healthy cluster.
 func For(v *health.Verdict) []Step {
+	p := &planner{Verdict: v}
 	switch e := v.Evidence(); {
 	case e.Limit != health.NoLimit && !v.Writes():
 		return []Step{{Action: health.Ask, Cause: Limited}}
 	case e.Recovering != "" && !v.HasQuorum():
 		return []Step{{Action: health.Wait, Cause: Recovering}}
-	case v.Has(health.Stray) && !v.HasAlarm():
-		return []Step{{Action: health.ChooseData, Cause: health.Stray, Members: v.With(health.Stray)}}
+	case v.Has(health.Stray):
+		p.solve(health.Stray, health.ChooseData)
+		p.alarms() // for an operator who keeps this member's data
+		return p.steps
 	case v.Has(health.OnlyRemoved):
 		accept := []Step{{Action: health.AcceptCluster, Cause: health.OnlyRemoved}}
 		return []Step{
@@ -61,7 +64,6 @@ func For(v *health.Verdict) []Step {
 	case v.Has(health.Split): // any other step could join the halves
 		return []Step{{Action: health.ChooseHalf, Cause: health.Split}}
 	}
-	p := &planner{Verdict: v}
 	p.warnings()
 	warnings := p.steps
 	for n := range warnings {
