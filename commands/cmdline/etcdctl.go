@@ -3,6 +3,7 @@ package cmdline
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -100,13 +101,31 @@ func (l *Etcdctl) ReadsSnapshot() bool {
 // With several endpoints, etcdctl may show a new simple token to a member that hasn't applied the login yet, and then
 // gives up a watch. That risk is better than a lost lock, but worse than a watch that waits for its member.
 func (l *Etcdctl) NeedsAllVoters() bool {
-	commands := [][]string{{"lock"}, {"elect"}, {"lease", "keep-alive"}}
-	if l.Given["user"] == "" {
-		commands = append(commands, []string{"watch"}, []string{"make-mirror"})
+	onlyWatches := l.runs("watch") || l.runs("make-mirror")
+	return l.runs("lock") || l.runs("elect") || l.runs("lease", "keep-alive") || (onlyWatches && !l.HasPassword())
+}
+
+// safeTTL is the shortest TTL, in seconds, of a lease that outlives a silent member: etcdctl needs up to 16 s to notice
+// that member, and renews the lease after a third of its TTL.
+const safeTTL = 30
+
+// PrefersLocal reports whether the command is safer with a single endpoint on this machine than with all voters. With all
+// voters, any member may cost a short lock its lease, or refuse the token of a command that waits for its turn.
+func (l *Etcdctl) PrefersLocal() bool {
+	ttl := int64(10)                     // etcdctl's default
+	if slices.Contains(l.Flags, "ttl") { // etcdctl ignores ETCDCTL_TTL
+		ttl, _ = strconv.ParseInt(l.Given["ttl"], 0, 64)
 	}
-	return slices.ContainsFunc(commands, func(command []string) bool {
-		return len(l.words) >= len(command) && slices.EqualFunc(command, l.words[:len(command)], strings.HasPrefix) // etcdctl accepts abbreviations
-	})
+	isShort := ttl > 0 && ttl < safeTTL // 0 means 60 s
+	return (l.runs("lock") && isShort) || ((l.runs("lock") || l.runs("elect")) && l.HasPassword())
+}
+
+// HasPassword reports whether etcdctl logs in with a password. Otherwise, a member takes the user from the certificate.
+func (l *Etcdctl) HasPassword() bool { return l.Given["user"] != "" }
+
+// runs reports whether the line has that command, or an abbreviation of it, which etcdctl accepts.
+func (l *Etcdctl) runs(command ...string) bool {
+	return len(l.words) >= len(command) && slices.EqualFunc(command, l.words[:len(command)], strings.HasPrefix)
 }
 
 func (l *Etcdctl) begins(command string) bool {

@@ -34,3 +34,18 @@ func TestNeedsAllVoters(t *testing.T) {
 		}
 	}
 }
+
+func TestPrefersLocal(t *testing.T) {
+	for args, want := range map[string]bool{
+		"lock l -- job": true, "lo l": true, "lock --ttl 29 l": true, "lock l -- job --ttl 60": true, "ETCDCTL_TTL=60 lock l": true,
+		"--user u lock --ttl 60 l": true, "--user u elect e p": true, "ETCDCTL_USER=u:p elect e p": true,
+		"lock --ttl=30 l": false, "lock --ttl 0 l": false, "elect e p": false,
+		"--user u watch k": false, "--user u lease keep-alive 1": false, "--user u get lock": false,
+	} {
+		words := strings.Fields(args)
+		variables := strings.Count(args, "ETCDCTL_")
+		if got := ParseEtcdctl(words[variables:], words[:variables]).PrefersLocal(); got != want {
+			t.Errorf("%s: got %v, want %v", args, got, want)
+		}
+	}
+}

@@ -127,15 +127,22 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 	if answer.TLSFiles != nil {
 		conn.Files = *answer.TLSFiles
 	}
-	if !line.NamesCluster() {
-		conn.Endpoint, err = f.endpointOf(ctx, answer, line)
+	if line.NamesCluster() {
+		return conn, nil
 	}
+	if line.PrefersLocal() && !health.Judge(answer.Evidence).Has(health.Split) {
+		if through, found := f.throughProxy(ctx, used, answer, line, conn); found {
+			return through, nil
+		}
+	}
+	conn.Endpoint, err = f.endpointOf(ctx, answer, line)
 	return conn, err
 }
 
 // endpointOf returns the URL of one member. It prefers voters that serve, and among those the one in the config file, or
 // else this machine's. Commands such as defrag only act on the endpoint, so it names any member but this machine's.
-// A long-running command also gets the other voters that serve, unless they may have different data.
+// A long-running command also gets the other voters that serve, unless they may have different data, or it prefers this
+// machine's member.
 func (f Finder) endpointOf(ctx context.Context, answer *Members, line *cmdline.Etcdctl) (string, error) {
 	all, here := answer.Evidence.Members, membersHere(ctx, answer)
 	inFile := all.Where(func(m *health.Row) bool { return m.ID != 0 && m.ID == answer.fileID })
@@ -146,6 +153,7 @@ func (f Finder) endpointOf(ctx context.Context, answer *Members, line *cmdline.E
 	}
 	urls := withOtherVoters(all[0].AnsweredAt, all)
 	switch m := &all[0]; {
+	case line.PrefersLocal() && len(here) == 1 && here.Voters().Serving().Has(m):
 	case line.NeedsAllVoters() && len(urls) > 1 && !health.Judge(answer.Evidence).Has(health.Split):
 		return strings.Join(urls, ","), nil
 	case len(here) == 1 && here.Has(m):

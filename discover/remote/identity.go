@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -24,6 +25,10 @@ var (
 // ClusterIDField is a header field for WatchNothing. Members ignore it, but our proxy then answers the call itself,
 // with its cluster's ID in a trailer of this name.
 const ClusterIDField = "etcdops-cluster-id"
+
+// GatewayField is a header field that makes members ignore the user in a certificate, and log a warning
+// (server/auth/store.go, AuthInfoFromTLS). Unlike a token, it may be removed by a gateway in front of a member.
+const GatewayField = "grpcgateway-accept"
 
 // Header returns a response header, which names the member and its cluster, even without a user.
 func Header(ctx context.Context, c *clientv3.Client) (*pb.ResponseHeader, error) {
@@ -51,6 +56,12 @@ func WatchNothing(ctx context.Context, conn *grpc.ClientConn) (*pb.WatchResponse
 	_ = watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: empty}}) // if this fails, Recv returns the cause
 	answer, err := watch.Recv()
 	return answer, watch.Trailer(), err
+}
+
+// IsForbidden reports whether a member refused a watch because of the request's user. Only in this
+// case is the reason in the response a gRPC error (server/etcdserver/api/v3rpc/watch.go, recvLoop).
+func IsForbidden(answer *pb.WatchResponse) bool {
+	return strings.HasPrefix(answer.GetCancelReason(), "rpc error:")
 }
 
 // CheckMember returns an error unless the header is from this member. It also compares the
