@@ -148,10 +148,11 @@ func (p *Promoter) EtcdAnswers(ctx context.Context) bool {
 // metricsTimeout is half of Prometheus' default for a scrape, so that our own metrics arrive if etcd is frozen.
 const metricsTimeout = 5 * time.Second
 
-// AskMetrics returns etcd's /metrics, or nil if it doesn't answer. hasEtcd is false unless etcd is running.
+// AskMetrics returns etcd's /metrics, or nil if it doesn't answer. hasEtcd is false unless etcd is running and has
+// replaced the proxy: a learner that catches up doesn't answer, and no client depends on it.
 func (p *Promoter) AskMetrics(ctx context.Context) (page []byte, hasEtcd bool) {
 	child := p.child.Load()
-	if child == nil || !child.Process.IsRunning() {
+	if child == nil || !child.Process.IsRunning() || !p.Phase().IsMember() {
 		return nil, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, metricsTimeout)

@@ -9,7 +9,8 @@ import (
 
 // Etcd is the etcd that a promotion has started.
 type Etcd interface {
-	// AskMetrics returns its metrics in the text format, or nil if it doesn't answer. hasEtcd is false unless it is running.
+	// AskMetrics returns its metrics in the text format, or nil if it doesn't answer. hasEtcd is false unless etcd is
+	// running and has replaced the proxy.
 	AskMetrics(ctx context.Context) (page []byte, hasEtcd bool)
 }
 
