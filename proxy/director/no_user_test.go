@@ -24,6 +24,7 @@ import (
 type authMember struct {
 	etcdserverpb.UnimplementedWatchServer
 	isOld, hasAuth bool          // older than etcd 3.5.10; auth is on
+	withoutField   string        // if not "", a gateway removes remote.GatewayField, and the certificate's user gets this reason
 	asked          chan struct{} // if not nil, the second call sends a value to it, and gets no response
 }
 
@@ -40,6 +41,8 @@ func (m authMember) Watch(w etcdserverpb.Watch_WatchServer) error {
 	switch hasToken := len(sent.Get(rpctypes.TokenFieldNameGRPC)) > 0; {
 	case hasToken && (m.isOld || m.hasAuth):
 		answer.CancelReason = rpctypes.ErrGRPCInvalidAuthToken.Error()
+	case m.withoutField != "":
+		answer.CancelReason = m.withoutField
 	case m.hasAuth && len(sent.Get("grpcgateway-accept")) > 0:
 		answer.CancelReason = rpctypes.ErrGRPCUserEmpty.Error()
 	}
@@ -88,6 +91,45 @@ func TestNeedsNoUser(t *testing.T) {
 			}
 			if got := e.NeedsNoUser(socket.Of(c), false); got != (test.showsCert && !test.allows) {
 				t.Errorf("v2: got %v", got)
+			}
+		})
+	}
+}
+
+// The header field replaces the token only while the member shows that it takes effect.
+func TestIgnoresCertUser(t *testing.T) {
+	for _, test := range []struct {
+		member authMember
+		want   bool
+	}{
+		{authMember{hasAuth: true}, true},
+		{authMember{isOld: true, hasAuth: true}, true},
+		{authMember{}, false},
+		{authMember{isOld: true}, false},
+		{authMember{hasAuth: true, withoutField: rpctypes.ErrGRPCPermissionDenied.Error()}, false},
+		{authMember{hasAuth: true, withoutField: "mvcc: watcher range is empty"}, false},
+	} {
+		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
+			calls := grpc.NewServer()
+			etcdserverpb.RegisterWatchServer(calls, test.member)
+			s := httptest.NewUnstartedServer(calls)
+			s.EnableHTTP2 = true
+			s.StartTLS()
+			defer s.Close()
+			d := unchecked(0)
+			d.TLS = new(atomic.Pointer[tls.Config])
+			d.TLS.Store(&tls.Config{InsecureSkipVerify: true, Certificates: s.TLS.Certificates}) //nolint:gosec // a test server
+			d.Update(members(s.URL))
+			e := d.Endpoints()[0]
+			d.Report(state.Pong{Endpoint: e.id, IgnoresCertUser: !test.want}) // what was true before this connection
+
+			c, err := e.Dial(t.Context(), "h2")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			if got := e.Status().IgnoresCertUser; got != test.want {
+				t.Errorf("got %v", got)
 			}
 		})
 	}

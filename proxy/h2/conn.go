@@ -45,7 +45,7 @@ type conn struct {
 	clientConn *clientConn
 	member     *memberConn
 
-	widened atomic.Pointer[stream] // one of the client's streams, or nil; see widen
+	borrower atomic.Pointer[stream] // the one of the client's streams that may have a loan, or nil; see borrow
 
 	mu        sync.Mutex
 	out       []byte // frames that are not written yet
@@ -66,6 +66,7 @@ type conn struct {
 	counted   int          // this connection's part of Memory.Waiting, see flood.go
 	buffered  policy.Share // the client's share of Memory.Replay
 	granted   policy.Share // the client's share of Memory.Windows, see window.go
+	watches   policy.Share // the client's share of Memory.Watches
 
 	sendWin   int64     // how much we may send on the connection
 	initWin   int64     // how much we may send on a new stream
@@ -86,7 +87,7 @@ func newConn(r *Relay, nc net.Conn, window int64) *conn {
 	c := &conn{
 		r: r, nc: nc, sock: socket.Of(nc), streams: map[uint32]*halfStream{}, nextID: 1,
 		sendWin: initWindow, initWin: initWindow, frameSize: maxFrame, window: window, recvLeft: window,
-		buffered: r.Memory.ReplayShare(), granted: r.Memory.WindowsShare(),
+		buffered: r.Memory.ReplayShare(), granted: r.Memory.WindowsShare(), watches: r.Memory.WatchesShare(),
 	}
 	c.enc = newEncoder()
 	c.relieved.L = &c.mu

@@ -32,9 +32,10 @@
 //	has come back from all members         | FAILED_PRECONDITION
 //	was sent, and has lost its member      | UNAVAILABLE; for a write with "outcome unknown", and so that
 //	                                       |   clients with a retry policy don't retry it
+//	  a unary read, during its message     | RST_STREAM with REFUSED_STREAM, so that clientv3 retries it
 //	has got RST_STREAM, or no trailers     | the same end
 //	is incomplete when the response ends   | the response, and RST_STREAM with NO_ERROR
 //
-// If a request was sent, the proxy itself never answers with REFUSED_STREAM, CANCEL, or a GOAWAY
+// If any other request was sent, the proxy itself never answers with REFUSED_STREAM, CANCEL, or a GOAWAY
 // below the stream, because grpc-go would retry the request, and clientv3's watch would stop.
 package h2

@@ -35,6 +35,8 @@ type halfStream struct {
 	advance int64 // the part of that which the connection's window already has back; see advanceCredit
 	owed    int64 // consumed, but not yet returned to the peer's window
 	window  int64 // size of the peer's window
+	loan    int64 // the part of that size which only lasts for the current message; see borrow
+	message messageReader
 	use     creditUse
 	gotEnd  bool // END_STREAM or RST_STREAM was received
 	replied bool // a member's HEADERS were received
@@ -197,10 +199,13 @@ func (hs *halfStream) detach() {
 	hs.consumed(hs.held, false)
 	delete(hs.c.streams, hs.id)
 	hs.c.queued -= hs.q.Len()
-	hs.s.client.c.granted.Add(int(streamWindow - hs.window))
-	hs.window = streamWindow
+	if hs.s.isWatch() {
+		hs.s.client.c.watches.Add(int(streamWindow + hs.loan - hs.window))
+	}
+	hs.resize(streamWindow - hs.window)
+	hs.loan = 0
 	if hs.c.member == nil || hs.s.cancelled.Load() { // otherwise, the response may still wait for the client
-		hs.s.client.c.widened.CompareAndSwap(hs.s, nil)
+		hs.s.client.c.borrower.CompareAndSwap(hs.s, nil)
 	}
 	if b := hs.s.bridge; b != nil {
 		b.cancel()

@@ -22,9 +22,12 @@ func (p *peer) sendLong(id uint32, data []byte) {
 	}
 }
 
-// A client has one widened stream at a time, which is counted, and which isn't a watch.
-func TestOneStreamIsWidened(t *testing.T) {
-	long := make([]byte, 2*maxFrame)
+// beginning returns the first frames of a message that is longer than nearWindow.
+func beginning(frames int) []byte { return grpcMessage(1 << 20)[:frames*maxFrame] }
+
+// A near client has one loan at a time, which is counted, and which isn't for a watch.
+func TestOneStreamBorrows(t *testing.T) {
+	long := beginning(2)
 	for _, side := range []string{"request", "response"} {
 		t.Run(side, func(t *testing.T) {
 			testnet.Simulate(t, func(t *testing.T) {
@@ -72,12 +75,12 @@ func TestOneStreamIsWidened(t *testing.T) {
 }
 
 // A response keeps that place until its client has read it, even if the member has ended it.
-func TestUnreadResponseStaysTheWidenedOne(t *testing.T) {
+func TestUnreadResponseStaysTheBorrower(t *testing.T) {
 	testnet.Simulate(t, func(t *testing.T) {
 		var calls atomic.Int64
 		m := startMember(t, behave(func(p *peer, id uint32) {
 			p.begin(id)
-			p.sendLong(id, make([]byte, 2*maxFrame))
+			p.sendLong(id, beginning(2))
 			if calls.Add(1) == 1 {
 				p.sendLong(id, make([]byte, 4*maxFrame)) // more than the client's window
 				_ = p.fr.WriteData(id, true, nil)
@@ -88,19 +91,19 @@ func TestUnreadResponseStaysTheWidenedOne(t *testing.T) {
 		c := dialRig(t, r.addr)
 		c.window(0, 1<<20)
 		go func() { _, _ = io.Copy(io.Discard, c.nc) }()
-		isWidened := func() bool {
+		borrows := func() bool {
 			c.open(pathRange, false)
 			testnet.Advance(10 * time.Millisecond)
 			return r.relay.Memory.Windows.Load() > 0
 		}
 		unread := c.open(pathRange, false)
 		testnet.Advance(10 * time.Millisecond)
-		if isWidened() {
-			t.Error("a second response is widened")
+		if borrows() {
+			t.Error("a second response has a loan")
 		}
 		c.window(unread, 1<<20)
 		testnet.Advance(10 * time.Millisecond)
-		if !isWidened() {
+		if !borrows() {
 			t.Error("the place isn't free after the client has read the response")
 		}
 	})

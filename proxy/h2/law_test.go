@@ -72,7 +72,7 @@ func TestLawOne(t *testing.T) {
 		first  func(p *peer, id uint32)
 		path   string
 		status string // expected grpc-status; "" if the client gets RST_STREAM
-		text   string // expected part of grpc-message
+		text   string // expected part of grpc-message, or the code of RST_STREAM
 		second int    // how many requests the good member gets
 	}{
 		{"read, lost before the response", drop, pathRange, "0", "", 1},
@@ -81,12 +81,12 @@ func TestLawOne(t *testing.T) {
 		{"write refused", refuse, pathPut, "0", "", 1},
 		{"read above the final GOAWAY", goAway, pathRange, "0", "", 1},
 		{"write above the final GOAWAY", goAway, pathPut, "0", "", 1},
-		{"read, lost during the response", begun, pathRange, "14", "lost member", 0},
+		{"read, lost during the response", begun, pathRange, "", "REFUSED_STREAM", 0},
 		{"write, lost during the response", begun, pathPut, "14", "outcome unknown", 0},
 		{"read during a graceful GOAWAY", graceful, pathRange, "0", "", 0},
 		{"write during a graceful GOAWAY", graceful, pathPut, "0", "", 0},
-		{"read reset by the member", reset, pathRange, "", "", 0},
-		{"write reset by the member", reset, pathPut, "", "", 0},
+		{"read reset by the member", reset, pathRange, "", "ENHANCE_YOUR_CALM", 0},
+		{"write reset by the member", reset, pathPut, "", "ENHANCE_YOUR_CALM", 0},
 		{"the member's own UNAVAILABLE", trailersOnly, pathPut, "14", "etcdserver: request timed out", 0},
 	}
 	for _, tc := range cases {
@@ -101,8 +101,8 @@ func TestLawOne(t *testing.T) {
 			case o.gone:
 				t.Fatal("the connection was closed")
 			case tc.status == "":
-				if !o.wasRST || o.reset != http2.ErrCodeEnhanceYourCalm {
-					t.Fatalf("got %+v, want the member's RST_STREAM", o)
+				if !o.wasRST || o.reset.String() != tc.text {
+					t.Fatalf("got %+v, want RST_STREAM with %s", o, tc.text)
 				}
 			case o.wasRST, o.fields["grpc-status"] != tc.status, !strings.Contains(o.fields["grpc-message"], tc.text):
 				t.Fatalf("got %+v, want status %s with %q", o, tc.status, tc.text)

@@ -236,7 +236,7 @@ func (rd *reader) data(f *frame) error {
 	if err := f.unpad(); err != nil {
 		return err
 	}
-	hs, err := rd.receive(f.id, flow, flow-int64(len(f.payload)), end)
+	hs, err := rd.receive(f.id, flow, f.payload, end)
 	if hs == nil || err != nil {
 		return err
 	}
@@ -244,7 +244,7 @@ func (rd *reader) data(f *frame) error {
 }
 
 // receive counts a DATA frame against the windows. It returns nil if the stream was just reset.
-func (rd *reader) receive(id uint32, flow, padding int64, end bool) (hs *halfStream, err error) {
+func (rd *reader) receive(id uint32, flow int64, data []byte, end bool) (hs *halfStream, err error) {
 	c := rd.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -264,7 +264,8 @@ func (rd *reader) receive(id uint32, flow, padding int64, end bool) (hs *halfStr
 	}
 	hs.gotEnd = end
 	err = hs.received(flow)
-	hs.consumed(padding, false)
+	hs.message.read(data)
+	hs.consumed(flow-int64(len(data)), false) // the padding
 	return hs, err
 }
 

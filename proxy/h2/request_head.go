@@ -10,6 +10,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 	"golang.org/x/net/http2/hpack"
 
+	"etcdops/discover/remote"
 	"etcdops/proxy/director"
 	"etcdops/proxy/policy"
 )
@@ -60,8 +61,23 @@ func (h *requestHead) hasToken() bool { return h.token != 0 || h.call.IsLogin() 
 // asksCluster reports whether another proxy asks for the ID of our cluster.
 func (h *requestHead) asksCluster() bool { return h.check && h.path == director.ClusterIDCall }
 
-// noUser is the last field of a request without a token. stream.place removes it for some members.
+// noUser is the last field of a request without a token. stream.headFor removes or replaces it for some members.
 var noUser = hpack.HeaderField{Name: rpctypes.TokenFieldNameGRPC, Value: policy.NoUser}
+
+// headFor returns the header list that a member gets. The caller must hold s.mu.
+//
+// A watch is refused in a message, where explainNoUser can't correct the error. clientv3 3.4.22 to 3.4.24 and 3.5.6 take
+// the error for an expired token, and open new streams continuously. So a watch goes without the token where it can.
+func (s *stream) headFor(m *memberConn) []hpack.HeaderField {
+	switch last := len(s.head) - 1; {
+	case s.head[last] != noUser:
+	case !m.ep.NeedsNoUser(m.sock, true):
+		return s.head[:last]
+	case s.call.Kind() == policy.Watch && m.ep.Status().IgnoresCertUser:
+		return append(s.head[:last:last], hpack.HeaderField{Name: remote.GatewayField, Value: "*/*"})
+	}
+	return s.head
+}
 
 // parseRequest parses and checks a request's header list (RFC 9113 sections 8.2 and 8.3). It adds a
 // Via field and, unless the request has a token or is a login, noUser.

@@ -99,12 +99,8 @@ func (s *stream) place(m *memberConn, b *batch) bool {
 	up.onAsked(s.data, s.end, s.began.Add(s.asked))
 	m.expect()
 	s.mark = m.totalOut()
-	head, last := s.head, len(s.head)-1
-	if head[last] == noUser {
-		if s.noUser = m.ep.NeedsNoUser(m.sock, true); !s.noUser {
-			head = head[:last]
-		}
-	}
+	head := s.headFor(m)
+	s.noUser = head[len(head)-1] == noUser
 	m.appendHeaders(up.id, head, s.timeout, s.isBare)
 	credit := 0
 	if s.isBare {
@@ -239,7 +235,7 @@ func (s *stream) cancel(b *batch) {
 }
 
 // fail answers the client with a gRPC status and more fields. If the response has already begun,
-// the status and the fields are sent as trailers.
+// the status and the fields are sent as trailers, unless isCutRead.
 func (s *stream) fail(status int, message string, b *batch, more ...hpack.HeaderField) {
 	s.record(codes.Code(status))
 	s.finish(b)
@@ -247,6 +243,10 @@ func (s *stream) fail(status int, message string, b *batch, more ...hpack.Header
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	b.add(c)
+	if s.isCutRead() {
+		hs.rst(http2.ErrCodeRefusedStream)
+		return
+	}
 	fields := append(more,
 		hpack.HeaderField{Name: "grpc-status", Value: strconv.Itoa(status)},
 		hpack.HeaderField{Name: "grpc-message", Value: percentEncode(message)})
@@ -260,6 +260,13 @@ func (s *stream) fail(status int, message string, b *batch, more ...hpack.Header
 		}, fields...)
 	}
 	hs.headers(fields, true)
+}
+
+// isCutRead reports whether the call is a unary read whose message has begun to arrive, and whose end isn't known. grpc-go
+// ignores trailers that follow half a message, and reports "unexpected EOF", which clientv3 doesn't retry. It takes
+// REFUSED_STREAM for UNAVAILABLE, like a lost connection. The caller must hold the mu of the client's connection.
+func (s *stream) isCutRead() bool {
+	return s.sent.Load() > 0 && !s.client.endQueued && s.routing.IsRead && s.call.Kind() == policy.Unary
 }
 
 // buffer adds data to the replay buffer. The caller must hold s.mu.

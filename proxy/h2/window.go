@@ -19,7 +19,10 @@ const (
 	streamRate = 256 << 20
 )
 
-// Except in widen, a window grows only if it limits the sender, which then has to wait for each credit.
+// HTTP/2 can't take back a credit, so an idle stream keeps its window. A window therefore gets larger in two ways: borrow
+// enlarges it for one long message, which uses that part up, and grow enlarges it until the stream ends.
+//
+// A window grows only if it limits the sender, which then has to wait for each credit.
 // In this case, the first byte that needs a credit arrives one round trip after we have sent the credit.
 // The round-trip time is the shortest time measured from our SETTINGS to their acknowledgement, or
 // from a credit to its first use. PINGs would be more precise, but etcd closes connections that
@@ -44,6 +47,24 @@ type creditUse struct {
 	given   time.Time // zero if no credit is tracked
 	ahead   int64     // how many bytes the peer could still send without this credit
 	limited bool      // the peer has waited for the last credit
+}
+
+// messageReader follows the gRPC messages in a stream's data.
+type messageReader struct {
+	rest   int64  // bytes of the current message that are still to come; 0 during a prefix
+	length uint32 // the last four bytes of a prefix
+	seen   uint8  // bytes of the current prefix
+}
+
+func (r *messageReader) read(p []byte) {
+	for int64(len(p)) > r.rest {
+		r.length = r.length<<8 | uint32(p[r.rest])
+		p, r.rest = p[r.rest+1:], 0
+		if r.seen++; r.seen == messagePrefix {
+			r.rest, r.seen = int64(r.length), 0
+		}
+	}
+	r.rest -= int64(len(p))
 }
 
 // received counts the flow-controlled length of a DATA frame against the stream's window.
@@ -82,6 +103,7 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 		return wrote
 	}
 	hs.owed += n
+	hs.repay()
 	batch := hs.window / 2
 	if hs.window > nearWindow { // the round trip is long
 		batch = hs.window / 4
@@ -95,8 +117,8 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 	if dry && hs.use.limited {
 		hs.owed += hs.grow()
 	}
-	if dry && hs.window == streamWindow {
-		hs.owed += hs.widen()
+	if dry && hs.message.rest > hs.left+hs.owed {
+		hs.owed += hs.borrow()
 	}
 	hs.left += hs.owed
 	c.appendUint32(http2.FrameWindowUpdate, hs.id, uint32(hs.owed))
@@ -130,35 +152,71 @@ func (hs *halfStream) credit(n int, dry bool, b *batch) {
 	}
 }
 
-// grow enlarges the stream's window, and returns by how much. The caller must hold c.mu.
+// grow enlarges the stream's window, and returns by how much. Watches may be idle for days, so they have a budget of
+// their own, and their windows only double. The caller must hold c.mu.
 func (hs *halfStream) grow() (more int64) {
-	c, share := hs.c, &hs.s.client.c.granted
-	limit := min(maxStreamWindow, max(nearWindow, int64(c.trip.min.Seconds()*streamRate)))
-	if c.clientConn != nil {
-		limit = min(limit, clientWindow) // all streams of a client share its connection window
-	}
-	if hs.window >= limit || share.Full() {
+	client := hs.s.client.c
+	if client.granted.Full() {
 		return 0
 	}
-	more = min(max(hs.window, c.trip.window-hs.window), limit-hs.window)
-	share.Add(int(more))
-	hs.window += more
-	c.trip.window = max(c.trip.window, hs.window)
+	more = min(max(hs.window, hs.c.trip.window-hs.window), max(0, hs.c.windowLimit()-hs.window))
+	if hs.s.isWatch() {
+		more = min(more, hs.window-hs.loan, client.watches.Room())
+		client.watches.Add(int(more))
+	}
+	hs.resize(more)
 	return more
 }
 
-// widen gives a long message nearWindow at once, and returns by how much the window has grown. With the first window, the
-// sender and the proxy would wake each other for every 32 KiB. Only one stream of a client is widened at a time, so that
-// a stalled client holds little more memory. It must be a unary call, because a watch would keep that place.
-// The caller must hold c.mu.
-func (hs *halfStream) widen() (more int64) {
-	client, isUnary := hs.s.client.c, hs.s.call != 0 && hs.s.call.Kind() == policy.Unary
-	if !isUnary || client.granted.Full() || (client.widened.Load() != hs.s && !client.widened.CompareAndSwap(nil, hs.s)) {
+// borrow enlarges the window for the rest of the current message, and returns by how much. That saves a far sender the round
+// trips of grow. A near one would wake the proxy for every 32 KiB, which only matters in unary calls. Only one stream of a
+// client has a loan at a time, so that a stalled client holds little more memory. The caller must hold c.mu.
+func (hs *halfStream) borrow() (more int64) {
+	s, client, limit := hs.s, hs.s.client.c, hs.c.windowLimit()
+	more = min(hs.message.rest-hs.loan, limit-hs.window)
+	isWorthIt := more > 0 && s.call != 0 && (limit > nearWindow || s.call.Kind() == policy.Unary)
+	if !isWorthIt || client.granted.Full() || (client.borrower.Load() != s && !client.borrower.CompareAndSwap(nil, s)) {
 		return 0
 	}
-	hs.window = nearWindow
-	client.granted.Add(nearWindow - streamWindow)
-	return nearWindow - streamWindow
+	hs.loan += more
+	hs.resize(more)
+	return more
+}
+
+// repay keeps the credits that the current message no longer needs, until the loan is repaid. The caller must hold c.mu.
+func (hs *halfStream) repay() {
+	n := min(hs.loan-hs.message.rest, hs.owed)
+	if n <= 0 {
+		return
+	}
+	hs.owed -= n
+	hs.loan -= n
+	hs.resize(-n)
+	if hs.loan == 0 {
+		hs.s.client.c.borrower.CompareAndSwap(hs.s, nil)
+	}
+}
+
+// resize adds n to the size of the window, and to the client's share. The caller must hold c.mu.
+func (hs *halfStream) resize(n int64) {
+	hs.window += n
+	hs.s.client.c.granted.Add(int(n))
+	hs.c.trip.window = max(hs.c.trip.window, hs.window)
+}
+
+// windowLimit returns the largest window for a stream on this connection. The caller must hold c.mu.
+func (c *conn) windowLimit() int64 {
+	limit := min(maxStreamWindow, max(nearWindow, int64(c.trip.min.Seconds()*streamRate)))
+	if c.clientConn != nil {
+		return min(limit, clientWindow) // all streams of a client share its connection window
+	}
+	return limit
+}
+
+// isWatch reports whether the call is a stream that waits for events or renewals.
+func (s *stream) isWatch() bool {
+	kind := s.call.Kind()
+	return kind == policy.Watch || kind == policy.Observe || kind == policy.KeepAlive
 }
 
 // credit means that n bytes from a half-stream have left its peer's queue, which is now empty if dry is set.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -65,8 +64,11 @@ func (c *conn) ping(ctx context.Context) (state.Pong, member.MemberID, error) {
 	if t.Options.IsRemoved != nil && t.Options.IsRemoved(id) { // at a name that it doesn't advertise, or behind a load balancer
 		return pong, 0, fmt.Errorf("the removed member %s answers", id)
 	}
-	pong.RefusesNoUser = hidesUser && (answer == nil || (isForbidden(answer) && c.hasNoAuth(ctx)))
-	if ctx.Err() == nil { // otherwise, hasNoAuth may have failed
+	pong.RefusesNoUser = hidesUser && answer == nil
+	if hidesUser && remote.IsForbidden(answer) {
+		pong.RefusesNoUser, pong.IgnoresCertUser = c.tryGatewayField(ctx)
+	}
+	if ctx.Err() == nil { // otherwise, tryGatewayField may have failed
 		t.Events.Report(pong)
 	}
 	return pong, id, nil
@@ -87,21 +89,16 @@ func (c *conn) pingLink(ctx context.Context, p state.Probe) (member.MemberID, er
 	return id, err
 }
 
-// isForbidden reports whether a member refused a watch because of the request's user. Only in this
-// case is the reason in the response a gRPC error (server/etcdserver/api/v3rpc/watch.go, recvLoop).
-func isForbidden(answer *etcdserverpb.WatchResponse) bool {
-	return strings.HasPrefix(answer.GetCancelReason(), "rpc error:")
-}
-
-// hasNoAuth reports whether auth is off on a member that refused policy.NoUser. With grpcgateway-accept,
-// members ignore all certificates, but log a warning (server/auth/store.go, AuthInfoFromTLS).
-func (c *conn) hasNoAuth(ctx context.Context) bool {
+// tryGatewayField asks a member that has refused policy.NoUser again, with remote.GatewayField instead. If the member
+// accepts that watch, its auth is off. Only the error for a missing user shows that the field has taken effect: if a gateway
+// has removed the field, the certificate's user is accepted, or lacks a permission.
+func (c *conn) tryGatewayField(ctx context.Context) (isAccepted, hasNoUser bool) {
 	sent, _ := metadata.FromOutgoingContext(ctx)
 	sent = sent.Copy()
 	sent.Delete(rpctypes.TokenFieldNameGRPC)
-	sent.Set("grpcgateway-accept", "*/*")
+	sent.Set(remote.GatewayField, "*/*")
 	answer, _, err := remote.WatchNothing(metadata.NewOutgoingContext(ctx, sent), c.client)
-	return err == nil && !isForbidden(answer)
+	return err == nil && !remote.IsForbidden(answer), answer.GetCancelReason() == rpctypes.ErrGRPCUserEmpty.Error()
 }
 
 // loginCodes are those of etcd's errors for a missing user, an invalid token and a missing permission.

@@ -10,11 +10,12 @@ import (
 
 // Facts are what probes have seen at an endpoint. They outlast its link.
 type Facts struct {
-	IsLocal       bool  // the address belongs to this machine
-	IsMember      bool  // the last link has reached a member, not a proxy
-	RefusesNoUser bool  // the member refuses policy.NoUser although auth is off, as before etcd 3.4.28 and 3.5.10
-	Revision      int64 // at the last ping
-	Certificate   Certificate
+	IsLocal         bool  // the address belongs to this machine
+	IsMember        bool  // the last link has reached a member, not a proxy
+	RefusesNoUser   bool  // the member refuses policy.NoUser although auth is off, as before etcd 3.4.28 and 3.5.10
+	IgnoresCertUser bool  // auth is on, and a watch with remote.GatewayField has no user
+	Revision        int64 // at the last ping
+	Certificate     Certificate
 
 	CheckedFrom  time.Time     // when the last passed check began
 	CheckTook    time.Duration // its read
@@ -35,12 +36,13 @@ type Certificate struct {
 type (
 	// Pong reports that a member of the cluster has answered without asking others, in a probe or for a new connection.
 	Pong struct {
-		Endpoint      ID
-		Began         time.Time
-		Took          time.Duration
-		Revision      int64
-		IsLocal       bool
-		RefusesNoUser bool
+		Endpoint        ID
+		Began           time.Time
+		Took            time.Duration
+		Revision        int64
+		IsLocal         bool
+		RefusesNoUser   bool
+		IgnoresCertUser bool
 	}
 	// CertificateSeen reports a handshake.
 	CertificateSeen struct {
@@ -62,6 +64,7 @@ func (p Pong) apply(m *Machine) {
 		f.Revision = p.Revision
 		f.IsLocal = p.IsLocal
 		f.RefusesNoUser = p.RefusesNoUser
+		f.IgnoresCertUser = p.IgnoresCertUser
 		e.rtt.add(m.now, p.Took)
 	}
 }
