@@ -166,6 +166,16 @@ func loads() []*workload {
 			},
 		},
 		{
+			name: transfersLoad, summary: "Long responses from a member that is 40 ms away, beside 100 idle watches that have each received 400 kB",
+			run: farTransfers, rounds: 7, keepLimits: true,
+			limits: []limit{
+				{metric: listTime, atMost: 2, of: "direct"},
+				{metric: snapshotTime, atMost: 2, of: "direct"},
+				{metric: catchUpTime, atMost: 2, of: "direct"},
+				{metric: valueTime, atMost: 1, of: "direct", plus: 60}, // one more round trip, for the window
+			},
+		},
+		{
 			name: "lone-write", summary: "v3 put, 20 a second and at least 25 ms apart" + atFollower,
 			run: lone.run, quick: &rate{moderate: lone}, rounds: 30, time: 500 * time.Millisecond, keepLimits: true,
 			limits: []limit{{metric: proxyCPU, atMost: 2, of: unchecked}, {metric: checkLatency, atMost: 1.2}},

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// faultVariable is set in a copy of this program that measures one fault, or the far
+	// faultVariable is set in a copy of this program that measures one fault, or a far
 	// member. Its value is a key of namespaced. The copy runs in network and mount namespaces of its
 	// own, so its links, its firewall rules and its name server don't affect the machine.
 	faultVariable = "BENCH_FAULT"
@@ -25,7 +25,7 @@ const (
 
 // namespaced returns the measurements that a copy can make, by name.
 func namespaced() map[string]func(ctx context.Context, l *lab, r *result) error {
-	all := map[string]func(context.Context, *lab, *result) error{farLoad: measureFarMember}
+	all := map[string]func(context.Context, *lab, *result) error{farLoad: measureFarMember, transfersLoad: measureFarTransfers}
 	for _, f := range allNetworkFaults() {
 		all[f.name] = f.run
 	}
