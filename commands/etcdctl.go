@@ -25,8 +25,8 @@ func newEtcdctlCommand(env *Env) *cli.Command {
 		Usage:     "etcdctl, with a member's URL and TLS files",
 		ArgsUsage: "[etcdctl's arguments]",
 		Description: `Runs the etcdctl in PATH, or else the built-in one. It gets the TLS files that "proxy members" would use, and one member
-that answers: this machine's if it can serve, or else one that a note names. Commands such as watch and elect get all
-voters that serve; a short lock prefers this machine's proxy or member. Flags and ETCDCTL_ variables override them.
+that answers: this machine's if it can serve, or else one that a note names. Most commands that keep running get all
+voters that serve, but lock prefers this machine's proxy or member. Flags and ETCDCTL_ variables override them.
 To choose among several files with etcd's settings, begin with --config-file FILE.
 
 Examples:

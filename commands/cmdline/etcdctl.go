@@ -105,8 +105,8 @@ func (l *Etcdctl) NeedsAllVoters() bool {
 	return l.runs("lock") || l.runs("elect") || l.runs("lease", "keep-alive") || (onlyWatches && !l.HasPassword())
 }
 
-// safeTTL is the shortest TTL, in seconds, of a lease that outlives a silent member: etcdctl needs up to 16 s to notice
-// that member, and renews the lease after a third of its TTL.
+// safeTTL is a TTL, in seconds, with which a lease outlives a silent member with time to spare: etcdctl needs up to 16 s to
+// notice that member, and renews the lease after a third of its TTL.
 const safeTTL = 30
 
 // PrefersLocal reports whether the command is safer with a single endpoint on this machine than with all voters. With all
@@ -117,7 +117,7 @@ func (l *Etcdctl) PrefersLocal() bool {
 		ttl, _ = strconv.ParseInt(l.Given["ttl"], 0, 64)
 	}
 	isShort := ttl > 0 && ttl < safeTTL // 0 means 60 s
-	return (l.runs("lock") && isShort) || ((l.runs("lock") || l.runs("elect")) && l.HasPassword())
+	return (l.runs("lock") && (isShort || l.HasPassword())) || (l.runs("elect") && l.HasPassword())
 }
 
 // HasPassword reports whether etcdctl logs in with a password. Otherwise, a member takes the user from the certificate.

@@ -153,7 +153,7 @@ func (f Finder) endpointOf(ctx context.Context, answer *Members, line *cmdline.E
 	}
 	urls := withOtherVoters(all[0].AnsweredAt, all)
 	switch m := &all[0]; {
-	case line.PrefersLocal() && len(here) == 1 && here.Voters().Serving().Has(m):
+	case line.PrefersLocal() && len(here) == 1 && here.Voters().Serving().Has(m): // this machine's member needs no note
 	case line.NeedsAllVoters() && len(urls) > 1 && !health.Judge(answer.Evidence).Has(health.Split):
 		return strings.Join(urls, ","), nil
 	case len(here) == 1 && here.Has(m):

@@ -34,6 +34,9 @@ func (f Finder) throughProxy(ctx context.Context, used *Target, answer *Members,
 		}
 		for _, listener := range r.ListenClientURLs {
 			conn := Connection{Endpoint: dialURL(listener, r.PID, false)}
+			if strings.HasPrefix(listener, "unix") && conn.Endpoint != listener { // that path only lasts as long as the process
+				continue
+			}
 			if isSecure(listener) {
 				conn.Files, conn.Guard = direct.Files, direct.Guard
 			}

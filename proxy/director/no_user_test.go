@@ -97,7 +97,7 @@ func TestNeedsNoUser(t *testing.T) {
 }
 
 // The header field replaces the token only while the member shows that it takes effect.
-func TestIgnoresCertUser(t *testing.T) {
+func TestNoCertUserAt(t *testing.T) {
 	for _, test := range []struct {
 		member authMember
 		want   bool
@@ -121,15 +121,15 @@ func TestIgnoresCertUser(t *testing.T) {
 			d.TLS.Store(&tls.Config{InsecureSkipVerify: true, Certificates: s.TLS.Certificates}) //nolint:gosec // a test server
 			d.Update(members(s.URL))
 			e := d.Endpoints()[0]
-			d.Report(state.Pong{Endpoint: e.id, IgnoresCertUser: !test.want}) // what was true before this connection
+			d.Report(state.Pong{Endpoint: e.id, NoCertUserAt: "earlier"}) // what was true before this connection
 
 			c, err := e.Dial(t.Context(), "h2")
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			if got := e.Status().IgnoresCertUser; got != test.want {
-				t.Errorf("got %v", got)
+			if got := e.Status().NoCertUserAt; got != map[bool]string{true: c.RemoteAddr().String()}[test.want] {
+				t.Errorf("got %q", got)
 			}
 		})
 	}

@@ -45,7 +45,7 @@ type conn struct {
 	clientConn *clientConn
 	member     *memberConn
 
-	borrower atomic.Pointer[stream] // the one of the client's streams that may have a loan, or nil; see borrow
+	borrower atomic.Pointer[stream] // the stream that may hold this client's loan, or nil; see borrow
 
 	mu        sync.Mutex
 	out       []byte // frames that are not written yet

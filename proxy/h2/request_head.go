@@ -66,14 +66,14 @@ var noUser = hpack.HeaderField{Name: rpctypes.TokenFieldNameGRPC, Value: policy.
 
 // headFor returns the header list that a member gets. The caller must hold s.mu.
 //
-// A watch is refused in a message, where explainNoUser can't correct the error. clientv3 3.4.22 to 3.4.24 and 3.5.6 take
-// the error for an expired token, and open new streams continuously. So a watch goes without the token where it can.
+// A watch is refused in a message, where explainNoUser can't correct the error. clientv3 3.4.22 to 3.4.24 and 3.5.6 treat
+// the error as an expired token, and open new streams continuously. So a watch goes without the token where it can.
 func (s *stream) headFor(m *memberConn) []hpack.HeaderField {
 	switch last := len(s.head) - 1; {
 	case s.head[last] != noUser:
 	case !m.ep.NeedsNoUser(m.sock, true):
 		return s.head[:last]
-	case s.call.Kind() == policy.Watch && m.ep.Status().IgnoresCertUser:
+	case s.call.Kind() == policy.Watch && m.ep.Status().NoCertUserAt == m.sock.RemoteAddr().String():
 		return append(s.head[:last:last], hpack.HeaderField{Name: remote.GatewayField, Value: "*/*"})
 	}
 	return s.head

@@ -263,8 +263,8 @@ func (s *stream) fail(status int, message string, b *batch, more ...hpack.Header
 }
 
 // isCutRead reports whether the call is a unary read whose message has begun to arrive, and whose end isn't known. grpc-go
-// ignores trailers that follow half a message, and reports "unexpected EOF", which clientv3 doesn't retry. It takes
-// REFUSED_STREAM for UNAVAILABLE, like a lost connection. The caller must hold the mu of the client's connection.
+// ignores trailers that follow half a message, and reports "unexpected EOF", which clientv3 doesn't retry. It treats
+// REFUSED_STREAM as UNAVAILABLE, like a lost connection. The caller must hold the mu of the client's connection.
 func (s *stream) isCutRead() bool {
 	return s.sent.Load() > 0 && !s.client.endQueued && s.routing.IsRead && s.call.Kind() == policy.Unary
 }

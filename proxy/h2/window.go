@@ -152,8 +152,8 @@ func (hs *halfStream) credit(n int, dry bool, b *batch) {
 	}
 }
 
-// grow enlarges the stream's window, and returns by how much. Watches may be idle for days, so they have a budget of
-// their own, and their windows only double. The caller must hold c.mu.
+// grow enlarges the stream's window, and returns by how much. Watches may be idle for days, so together they only
+// get a part of the budget, and their windows only double. The caller must hold c.mu.
 func (hs *halfStream) grow() (more int64) {
 	client := hs.s.client.c
 	if client.granted.Full() {
@@ -169,7 +169,7 @@ func (hs *halfStream) grow() (more int64) {
 }
 
 // borrow enlarges the window for the rest of the current message, and returns by how much. That saves a far sender the round
-// trips of grow. A near one would wake the proxy for every 32 KiB, which only matters in unary calls. Only one stream of a
+// trips of grow. On a near link, a loan only saves a wake-up for every 32 KiB, so only unary calls get one. Only one stream of a
 // client has a loan at a time, so that a stalled client holds little more memory. The caller must hold c.mu.
 func (hs *halfStream) borrow() (more int64) {
 	s, client, limit := hs.s, hs.s.client.c, hs.c.windowLimit()
@@ -183,7 +183,7 @@ func (hs *halfStream) borrow() (more int64) {
 	return more
 }
 
-// repay keeps the credits that the current message no longer needs, until the loan is repaid. The caller must hold c.mu.
+// repay withholds the credits that the current message no longer needs, until the loan is repaid. The caller must hold c.mu.
 func (hs *halfStream) repay() {
 	n := min(hs.loan-hs.message.rest, hs.owed)
 	if n <= 0 {

@@ -17,7 +17,7 @@ type Memory struct {
 	Waiting atomic.Int64 // data in long queues for HTTP/2 connections; package h2 limits it
 }
 
-// Used returns the sum of all counts, without counting Watches twice. It is 0 once all connections are closed.
+// Used returns the sum of all counts. It is 0 once all connections are closed.
 func (m *Memory) Used() int64 { return m.Replay.Load() + m.Windows.Load() + m.Waiting.Load() }
 
 // ReplayShare returns a new client's share of m.Replay.

@@ -10,12 +10,15 @@ import (
 
 // Facts are what probes have seen at an endpoint. They outlast its link.
 type Facts struct {
-	IsLocal         bool  // the address belongs to this machine
-	IsMember        bool  // the last link has reached a member, not a proxy
-	RefusesNoUser   bool  // the member refuses policy.NoUser although auth is off, as before etcd 3.4.28 and 3.5.10
-	IgnoresCertUser bool  // auth is on, and a watch with remote.GatewayField has no user
-	Revision        int64 // at the last ping
-	Certificate     Certificate
+	IsLocal       bool  // the address belongs to this machine
+	IsMember      bool  // the last link has reached a member, not a proxy
+	RefusesNoUser bool  // the member refuses policy.NoUser although auth is off, as before etcd 3.4.28 and 3.5.10
+	Revision      int64 // at the last ping
+	Certificate   Certificate
+
+	// NoCertUserAt is the address at which the last ping has seen that auth is on, and that a watch with
+	// remote.GatewayField has no user; or "". The endpoint's name may lead to other addresses too.
+	NoCertUserAt string
 
 	CheckedFrom  time.Time     // when the last passed check began
 	CheckTook    time.Duration // its read
@@ -36,13 +39,13 @@ type Certificate struct {
 type (
 	// Pong reports that a member of the cluster has answered without asking others, in a probe or for a new connection.
 	Pong struct {
-		Endpoint        ID
-		Began           time.Time
-		Took            time.Duration
-		Revision        int64
-		IsLocal         bool
-		RefusesNoUser   bool
-		IgnoresCertUser bool
+		Endpoint      ID
+		Began         time.Time
+		Took          time.Duration
+		Revision      int64
+		IsLocal       bool
+		RefusesNoUser bool
+		NoCertUserAt  string
 	}
 	// CertificateSeen reports a handshake.
 	CertificateSeen struct {
@@ -64,7 +67,7 @@ func (p Pong) apply(m *Machine) {
 		f.Revision = p.Revision
 		f.IsLocal = p.IsLocal
 		f.RefusesNoUser = p.RefusesNoUser
-		f.IgnoresCertUser = p.IgnoresCertUser
+		f.NoCertUserAt = p.NoCertUserAt
 		e.rtt.add(m.now, p.Took)
 	}
 }
