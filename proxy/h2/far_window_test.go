@@ -29,7 +29,9 @@ type link struct {
 
 func newLink(t *testing.T, trip time.Duration) link {
 	r := &Relay{RelayOptions: director.RelayOptions{Memory: &policy.Memory{}}}
-	return link{t, trip, newConn(r, nil, memberWindow)}
+	c := newConn(r, nil, memberWindow)
+	c.trip.pinged = trip
+	return link{t, trip, c}
 }
 
 func (l link) newClient() *conn { return newConn(l.r, nil, clientWindow) }
@@ -132,12 +134,13 @@ func TestWatchWindowsGrow(t *testing.T) {
 		l.send(l.open(greedy, pathWatch), 3000, 10_000)
 	}
 	hs := l.open(l.newClient(), pathWatch)
-	if trips := l.send(hs, 3000, 10_000); hs.window != l.windowLimit() || trips > 10 {
+	if trips := l.send(hs, 3000, 10_000); hs.window != l.windowLimit(farTrip) || trips > 10 {
 		t.Errorf("30 MB took %d round trips, and the window is %d", trips, hs.window)
 	}
 }
 
-// A stream that ends in the middle of a long message returns its loan. On a near link, only a unary call gets one.
+// A stream that ends in the middle of a long message returns its loan. On a near link, only a unary call gets one,
+// and no more than nearWindow, even if a busy member has made the connection's own measurement long.
 func TestLoanOfUnfinishedMessage(t *testing.T) {
 	for _, tc := range []struct {
 		path string
@@ -149,7 +152,7 @@ func TestLoanOfUnfinishedMessage(t *testing.T) {
 		{pathWatch, time.Second, maxStreamWindow},
 	} {
 		l := newLink(t, tc.trip)
-		l.conn.trip.min = tc.trip
+		l.conn.trip.min = time.Second
 		hs := l.open(l.newClient(), tc.path)
 		_ = hs.received(streamWindow)
 		hs.message.read(grpcMessage(2 * maxStreamWindow)[:streamWindow])

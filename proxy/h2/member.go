@@ -57,6 +57,7 @@ func dialMember(ctx context.Context, p *pool, defrag *director.Defrag) (*memberC
 		return nil, err
 	}
 	c := newConn(p.r, nc, memberWindow)
+	c.trip.pinged = p.ep.Status().RTT
 	m := &memberConn{conn: c, ep: p.ep, pool: p, defrag: defrag, maxStreams: maxWindow, progress: true}
 	m.gotSettings, m.announce = context.WithCancel(context.WithoutCancel(ctx))
 	c.member, m.pingBackoff = m, &p.r.pool(poolKey{ep: p.ep}).pingBackoff

@@ -32,6 +32,9 @@ const (
 type roundTrip struct {
 	min    time.Duration // 0 if unknown
 	window int64         // the largest window that a stream has needed
+	// pinged is the round trip that the director's pings had shown when a member's connection was opened, and 0 for a client.
+	// On a new connection to a busy member, min may be a hundred times too long.
+	pinged time.Duration
 }
 
 // measured adds a measurement, and reports whether it is close to the shortest round trip.
@@ -159,7 +162,7 @@ func (hs *halfStream) grow() (more int64) {
 	if client.granted.Full() {
 		return 0
 	}
-	more = min(max(hs.window, hs.c.trip.window-hs.window), max(0, hs.c.windowLimit()-hs.window))
+	more = min(max(hs.window, hs.c.trip.window-hs.window), max(0, hs.c.windowLimit(hs.c.trip.min)-hs.window))
 	if hs.s.isWatch() {
 		more = min(more, hs.window-hs.loan, client.watches.Room())
 		client.watches.Add(int(more))
@@ -172,7 +175,8 @@ func (hs *halfStream) grow() (more int64) {
 // trips of grow. On a near link, a loan only saves a wake-up for every 32 KiB, so only unary calls get one. Only one stream of a
 // client has a loan at a time, so that a stalled client holds little more memory. The caller must hold c.mu.
 func (hs *halfStream) borrow() (more int64) {
-	s, client, limit := hs.s, hs.s.client.c, hs.c.windowLimit()
+	s, client := hs.s, hs.s.client.c
+	limit := hs.c.windowLimit(min(hs.c.trip.min, hs.c.trip.pinged))
 	more = min(hs.message.rest-hs.loan, limit-hs.window)
 	isWorthIt := more > 0 && s.call != 0 && (limit > nearWindow || s.call.Kind() == policy.Unary)
 	if !isWorthIt || client.granted.Full() || (client.borrower.Load() != s && !client.borrower.CompareAndSwap(nil, s)) {
@@ -204,9 +208,9 @@ func (hs *halfStream) resize(n int64) {
 	hs.c.trip.window = max(hs.c.trip.window, hs.window)
 }
 
-// windowLimit returns the largest window for a stream on this connection. The caller must hold c.mu.
-func (c *conn) windowLimit() int64 {
-	limit := min(maxStreamWindow, max(nearWindow, int64(c.trip.min.Seconds()*streamRate)))
+// windowLimit returns the largest window for a stream on this connection, given a round-trip time.
+func (c *conn) windowLimit(trip time.Duration) int64 {
+	limit := min(maxStreamWindow, max(nearWindow, int64(trip.Seconds()*streamRate)))
 	if c.clientConn != nil {
 		return min(limit, clientWindow) // all streams of a client share its connection window
 	}
