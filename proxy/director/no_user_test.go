@@ -96,6 +96,22 @@ func TestNeedsNoUser(t *testing.T) {
 	}
 }
 
+// startAuthMember serves m over TLS, for a director that has a client certificate and runs no checks.
+func startAuthMember(t *testing.T, m authMember) (*Director, *Endpoint) {
+	t.Helper()
+	calls := grpc.NewServer()
+	etcdserverpb.RegisterWatchServer(calls, m)
+	s := httptest.NewUnstartedServer(calls)
+	s.EnableHTTP2 = true
+	s.StartTLS()
+	t.Cleanup(s.Close)
+	d := unchecked(0)
+	d.TLS = new(atomic.Pointer[tls.Config])
+	d.TLS.Store(&tls.Config{InsecureSkipVerify: true, Certificates: s.TLS.Certificates}) //nolint:gosec // a test server
+	d.Update(members(s.URL))
+	return d, d.Endpoints()[0]
+}
+
 // The header field replaces the token only while the member shows that it takes effect.
 func TestNoCertUserAt(t *testing.T) {
 	for _, test := range []struct {
@@ -110,17 +126,7 @@ func TestNoCertUserAt(t *testing.T) {
 		{authMember{hasAuth: true, withoutField: "mvcc: watcher range is empty"}, false},
 	} {
 		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
-			calls := grpc.NewServer()
-			etcdserverpb.RegisterWatchServer(calls, test.member)
-			s := httptest.NewUnstartedServer(calls)
-			s.EnableHTTP2 = true
-			s.StartTLS()
-			defer s.Close()
-			d := unchecked(0)
-			d.TLS = new(atomic.Pointer[tls.Config])
-			d.TLS.Store(&tls.Config{InsecureSkipVerify: true, Certificates: s.TLS.Certificates}) //nolint:gosec // a test server
-			d.Update(members(s.URL))
-			e := d.Endpoints()[0]
+			d, e := startAuthMember(t, test.member)
 			d.Report(state.Pong{Endpoint: e.id, NoCertUserAt: "earlier"}) // what was true before this connection
 
 			c, err := e.Dial(t.Context(), "h2")
@@ -173,18 +179,8 @@ func TestFirstCertificateAfterReload(t *testing.T) {
 
 // A cancelled check doesn't affect the requests of other clients.
 func TestCancelledCheckChangesNothing(t *testing.T) {
-	calls := grpc.NewServer()
 	asked := make(chan struct{})
-	etcdserverpb.RegisterWatchServer(calls, authMember{isOld: true, asked: asked})
-	s := httptest.NewUnstartedServer(calls)
-	s.EnableHTTP2 = true
-	s.StartTLS()
-	defer s.Close()
-	d := unchecked(0)
-	d.TLS = new(atomic.Pointer[tls.Config])
-	d.TLS.Store(&tls.Config{InsecureSkipVerify: true, Certificates: s.TLS.Certificates}) //nolint:gosec // a test server
-	d.Update(members(s.URL))
-	e := d.Endpoints()[0]
+	d, e := startAuthMember(t, authMember{isOld: true, asked: asked})
 	d.Report(state.Pong{Endpoint: e.id, RefusesNoUser: true})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
