@@ -148,13 +148,15 @@ func (p *Promoter) EtcdAnswers(ctx context.Context) bool {
 // metricsTimeout is half of Prometheus' default for a scrape, so that our own metrics arrive if etcd is frozen.
 const metricsTimeout = 5 * time.Second
 
-// AskMetrics returns etcd's /metrics, or nil if it doesn't answer. hasEtcd is false unless etcd is running and has
-// replaced the proxy: a learner that catches up doesn't answer, and no client depends on it.
+// AskMetrics returns etcd's /metrics, or nil if it doesn't answer. hasEtcd is false if no etcd is running, or
+// if a new member has never answered: it is then still waiting for the cluster's data, and no client depends on it.
 func (p *Promoter) AskMetrics(ctx context.Context) (page []byte, hasEtcd bool) {
-	child := p.child.Load()
-	if child == nil || !child.Process.IsRunning() || !p.Phase().IsMember() {
+	child, phase := p.child.Load(), p.Phase()
+	isNew := !phase.IsMember() && !phase.IsDemotion()
+	if child == nil || !child.Process.IsRunning() || (isNew && !child.Process.HasAnswered.Load()) {
 		return nil, false
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, metricsTimeout)
 	defer cancel()
 	if answer, err := child.Get(ctx, "/metrics", ""); err == nil && answer.Status == http.StatusOK {

@@ -77,6 +77,9 @@ func (l *Learner) Get(ctx context.Context, path, query string) (remote.Response,
 	dialer := l.Dialer
 	dialer.Query = query
 	response, err := dialer.Get(ctx, l.HTTPURL, path)
+	if response.Status != 0 {
+		l.Process.HasAnswered.Store(true)
+	}
 	return response, remote.Explain(nil, err)
 }
 

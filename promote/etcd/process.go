@@ -29,6 +29,9 @@ const pollInterval = 100 * time.Millisecond
 
 // Process is an etcd process.
 type Process struct {
+	// HasAnswered is set by the first response to an HTTP request. A learner only responds once it has the cluster's data.
+	HasAnswered atomic.Bool
+
 	cmd      *exec.Cmd
 	lastLog  *lastLines
 	stopping atomic.Bool

@@ -9,8 +9,8 @@ import (
 
 // Etcd is the etcd that a promotion has started.
 type Etcd interface {
-	// AskMetrics returns its metrics in the text format, or nil if it doesn't answer. hasEtcd is false unless etcd is
-	// running and has replaced the proxy.
+	// AskMetrics returns its metrics in the text format, or nil if it doesn't answer. hasEtcd is false if no etcd is
+	// running, or if it is a learner that can't answer yet.
 	AskMetrics(ctx context.Context) (page []byte, hasEtcd bool)
 }
 
