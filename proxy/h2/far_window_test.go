@@ -25,13 +25,14 @@ type link struct {
 	t    *testing.T
 	trip time.Duration
 	*conn
+	isBusy bool // every credit is used much later than the shortest round trip
 }
 
 func newLink(t *testing.T, trip time.Duration) link {
 	r := &Relay{RelayOptions: director.RelayOptions{Memory: &policy.Memory{}}}
 	c := newConn(r, nil, memberWindow)
 	c.trip.pinged = trip
-	return link{t, trip, c}
+	return link{t: t, trip: trip, conn: c}
 }
 
 func (l link) newClient() *conn { return newConn(l.r, nil, clientWindow) }
@@ -62,6 +63,7 @@ func (l link) send(hs *halfStream, count, size int) (trips int) {
 			}
 			hs.message.read(unsent[:n])
 			l.conn.trip.min = l.trip // regardless of what was measured
+			hs.use.limited = hs.use.limited && !l.isBusy
 			hs.consumed(int64(n), true)
 			unsent, allowed = unsent[n:], allowed-n
 		}
@@ -136,6 +138,28 @@ func TestWatchWindowsGrow(t *testing.T) {
 	hs := l.open(l.newClient(), pathWatch)
 	if trips := l.send(hs, 3000, 10_000); hs.window != l.windowLimit(farTrip) || trips > 10 {
 		t.Errorf("30 MB took %d round trips, and the window is %d", trips, hs.window)
+	}
+}
+
+// A far snapshot is as fast on a busy machine, where no measurement shows that its window is too small. Other streams
+// may pause, so they keep their windows, and so does a near snapshot.
+func TestSnapshotWindowGrowsOnBusyMachine(t *testing.T) {
+	for _, tc := range []struct {
+		path  string
+		trip  time.Duration
+		grows bool
+	}{
+		{pathSnapshot, farTrip, true},
+		{pathSnapshot, time.Microsecond, false},
+		{pathWatch, farTrip, false},
+	} {
+		l := newLink(t, tc.trip)
+		l.isBusy = true
+		hs := l.open(l.newClient(), tc.path)
+		trips := l.send(hs, 1000, 20_000)
+		if grew := hs.window > streamWindow; grew != tc.grows || (grew && trips > 10) {
+			t.Errorf("%s at %v: 20 MB took %d round trips, and the window is %d", tc.path, tc.trip, trips, hs.window)
+		}
 	}
 }
 

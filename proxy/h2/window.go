@@ -117,7 +117,7 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 	if hs.use.given.IsZero() {
 		hs.use.given, hs.use.ahead = time.Now(), hs.left
 	}
-	if dry && hs.use.limited {
+	if dry && (hs.use.limited || hs.isFarTransfer()) {
 		hs.owed += hs.grow()
 	}
 	if dry && hs.message.rest > hs.left+hs.owed {
@@ -176,7 +176,7 @@ func (hs *halfStream) grow() (more int64) {
 // client has a loan at a time, so that a stalled client holds little more memory. The caller must hold c.mu.
 func (hs *halfStream) borrow() (more int64) {
 	s, client := hs.s, hs.s.client.c
-	limit := hs.c.windowLimit(min(hs.c.trip.min, hs.c.trip.pinged))
+	limit := hs.c.pingedLimit()
 	more = min(hs.message.rest-hs.loan, limit-hs.window)
 	isWorthIt := more > 0 && s.call != 0 && (limit > nearWindow || s.call.Kind() == policy.Unary)
 	if !isWorthIt || client.granted.Full() || (client.borrower.Load() != s && !client.borrower.CompareAndSwap(nil, s)) {
@@ -215,6 +215,15 @@ func (c *conn) windowLimit(trip time.Duration) int64 {
 		return min(limit, clientWindow) // all streams of a client share its connection window
 	}
 	return limit
+}
+
+// pingedLimit is like windowLimit, but only exceeds nearWindow if the director's pings have also shown a far member.
+func (c *conn) pingedLimit() int64 { return c.windowLimit(min(c.trip.min, c.trip.pinged)) }
+
+// isFarTransfer reports whether a far member sends a response of many messages, such as a snapshot. Such a sender never
+// pauses, so its window needs no measurement to grow. On a busy machine, no round trip may be close to the shortest one.
+func (hs *halfStream) isFarTransfer() bool {
+	return hs.s.call != 0 && hs.s.call.Kind() == policy.Stream && hs.c.pingedLimit() > nearWindow
 }
 
 // isWatch reports whether the call is a stream that waits for events or renewals.
