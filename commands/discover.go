@@ -101,6 +101,9 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 		return err
 	}
 	env.Notef("the settings are valid for %s as user %s; the ports and a unit's sandbox weren't tested", role, datadir.UserName(os.Geteuid()))
+	if member != nil {
+		env.Notef("of etcd's log settings, only the files in --log-outputs were checked")
+	}
 	if os.Geteuid() == 0 {
 		env.Notef("to test the packaged service's permissions, begin this command with: `runuser -u etcdops --`")
 	}

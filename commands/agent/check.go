@@ -3,7 +3,9 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"os"
@@ -20,7 +22,10 @@ import (
 	"etcdops/proxy/ports"
 )
 
-// unitDirs are the directories that systemd creates when it starts scripts/package/etcdops.service.
+// unitUser runs scripts/package/etcdops.service.
+const unitUser = "etcdops"
+
+// unitDirs are the directories that systemd creates for unitUser when it starts that service.
 var unitDirs = []string{"/var/lib/etcdops", "/run/etcdops-proxy"}
 
 // Check takes the steps of a start that only read, and returns a usage error if this user couldn't start with these
@@ -41,10 +46,10 @@ func Check(ctx context.Context, conf *config.Config, environ []string) (*promote
 
 func (a *agent) check() error {
 	hasForeignMember, err := a.readDataDir()
-	if err != nil {
+	if err != nil && !isLeftToUnit(cmp.Or(a.conf.WALDir, a.conf.DataDir), err) {
 		return err
 	}
-	if err := datadir.CheckLock(a.promoter.DataDir); err != nil && !isLeftToUnit(a.promoter.DataDir) {
+	if err := datadir.CheckLock(cmp.Or(a.promoter.DataDir, a.conf.DataDir)); err != nil && !isLeftToUnit(a.conf.DataDir, err) {
 		return fmt.Errorf("%s: %w", a.conf.Where(&a.conf.DataDir), err)
 	}
 	files, err := a.conf.CheckTLS(a.ctx, config.TLSUses...)
@@ -99,10 +104,10 @@ func checkAddress(ctx context.Context, raw string) error {
 		return err
 	}
 	if network, path := member.Address(u); network == "unix" {
-		if isLeftToUnit(path) {
-			return nil
+		if err := datadir.CheckWritable(filepath.Dir(path)); !isLeftToUnit(path, err) {
+			return err
 		}
-		return datadir.CheckWritable(filepath.Dir(path))
+		return nil
 	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(u.Hostname(), "0"))
 	if err != nil {
@@ -111,7 +116,12 @@ func checkAddress(ctx context.Context, raw string) error {
 	return l.Close()
 }
 
-// isLeftToUnit reports whether a path is in one of unitDirs that doesn't exist yet.
-func isLeftToUnit(path string) bool {
-	return slices.ContainsFunc(unitDirs, func(dir string) bool { return strings.HasPrefix(path+"/", dir+"/") && !datadir.Exists(dir) })
+// isLeftToUnit reports whether the unit's start removes the cause of an error about a path. systemd creates a missing directory in
+// unitDirs. If one has another owner, as a new disk has, it hands over that directory with its content (systemd.exec(5)).
+func isLeftToUnit(path string, err error) bool {
+	return slices.ContainsFunc(unitDirs, func(dir string) bool {
+		owner, _ := datadir.OwnerOf(dir)
+		isHandedOver := errors.Is(err, fs.ErrPermission) && owner.UID != os.Geteuid() && datadir.UserName(os.Geteuid()) == unitUser
+		return strings.HasPrefix(path+"/", dir+"/") && (!datadir.Exists(dir) || isHandedOver)
+	})
 }

@@ -339,7 +339,7 @@ func (c *Config) CheckDataDir() error {
 		_, err = os.ReadDir(dir)
 	}
 	if err != nil {
-		return c.BadFile(&c.DataDir, datadir.Hint(err, dir), "%v", err)
+		return c.BadFile(&c.DataDir, datadir.Hint(err, dir), "%w", err)
 	}
 	return nil
 }

@@ -6,16 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"go.etcd.io/etcd/server/v3/auth"
 	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
 
 	"etcdops/discover/datadir"
 )
@@ -51,8 +54,8 @@ func checkLateSettings(settings map[string]string) error {
 		}
 	}
 	for _, path := range LogOf(settings).Outputs {
-		if filepath.IsAbs(path) && !datadir.Exists(path) && !IsOn(settings["enable-log-rotation"]) { // a rotation creates its directory
-			if err := datadir.CheckWritable(filepath.Dir(path)); err != nil {
+		if filepath.IsAbs(path) && !IsOn(settings["enable-log-rotation"]) { // a rotation creates its directory, and replaces the file
+			if err := checkLogFile(path); err != nil {
 				return fmt.Errorf("--log-outputs: %w", err)
 			}
 		}
@@ -62,6 +65,30 @@ func checkLateSettings(settings map[string]string) error {
 	_, noNumber := strconv.ParseUint(retention, 10, 63)
 	if _, noTime := time.ParseDuration(retention); noNumber != nil && noTime != nil {
 		return fmt.Errorf("--auto-compaction-retention: %w", noTime)
+	}
+	return nil
+}
+
+// openFile matches the paths of a process's own open files.
+var openFile = regexp.MustCompile(`^/(dev/(std...$|fd/)|proc/)`)
+
+// checkLogFile returns an error if this user can neither append to a file, nor create it.
+func checkLogFile(path string) error {
+	info, err := os.Stat(path)
+	switch {
+	case openFile.MatchString(path): // the service has other ones
+		return nil
+	case errors.Is(err, fs.ErrNotExist):
+		return datadir.CheckWritable(filepath.Dir(path))
+	case err != nil:
+		return err
+	case info.IsDir():
+		err = syscall.EISDIR
+	default:
+		err = unix.Access(path, unix.W_OK)
+	}
+	if err != nil {
+		return &fs.PathError{Op: "write to", Path: path, Err: err}
 	}
 	return nil
 }
