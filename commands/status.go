@@ -32,7 +32,7 @@ Examples:
   etcdops proxy status --watch`,
 		Flags: slices.Concat([]cli.Flag{
 			lookup.DataDirFlag(),
-			&cli.BoolFlag{Name: "check", Usage: "exit with 0 if the proxy or member is ready and writes work, 8 if none is found, and otherwise 1"},
+			&cli.BoolFlag{Name: "check", Usage: "exit with 0 if the proxy or member is ready, its certificate hasn't expired, and writes work; 8 if none is found, and otherwise 1"},
 		}, cmdline.RepeatFlags("--check"), []cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple)}),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			if err := cmdline.CheckModes(c, "check"); err != nil {

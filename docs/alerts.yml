@@ -218,10 +218,16 @@ groups:
             --max-connections and the service's LimitNOFILE. For "streams", raise
             --max-concurrent-streams, or let the client use more connections.
 
+      # The last clause is for CAs, and for a promoted member's certificates that the proxy didn't have.
       - alert: EtcdopsCertificateEnds
         expr: >-
           etcdops_proxy_certificate_expiry_timestamp_seconds - time() < 14 * 86400
           or etcdops_proxy_certificate_expiry_timestamp_seconds{use="member_server"} - time() < 30 * 86400
+          or min without (use) (
+            (etcdops_proxy_certificate_file_expiry_timestamp_seconds - time())
+            and etcdops_proxy_certificate_file_warning_timestamp_seconds < time()
+            unless ignoring (file) etcdops_proxy_certificate_expiry_timestamp_seconds
+          )
         for: 10m
         labels:
           severity: warning
@@ -235,7 +241,9 @@ groups:
             $labels.subject }} to its clients. On the machine of {{ $labels.member }}, replace the
             files in etcd's --cert-file and --key-file, and check --peer-cert-file too. etcd needs no
             restart. The proxy at {{ $labels.instance }} sees the new certificate within about an
-            hour. To list the certificates, run: etcdops proxy status -o wide.{{ else
+            hour. To list the certificates, run: etcdops proxy status -o wide.{{ else if
+            $labels.file }}The certificate {{ $labels.subject }} is in {{ $labels.file }}. To renew
+            it, or to replace a CA, see: etcdops help certificates.{{ else
             }}The certificate {{ $labels.subject }} is used for connections with {{ if eq $labels.use
             "listener" }}clients{{ else }}{{ $labels.use }}{{ end }}. Replace the file in
             --cert-file, --client-cert-file or --peer-cert-file. The proxy loads the new file within

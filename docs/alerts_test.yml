@@ -332,6 +332,35 @@ tests:
           - labels: ALERTS{alertname="EtcdopsCertificateEnds", alertstate="firing", severity="warning", job="etcdops", instance="a:2381", use="peers", subject="CN=a"}
             value: 1
 
+  # The warning for a CA with two uses begins after an hour. The proxy's own certificate doesn't get a second alert.
+  - interval: 1m
+    input_series:
+      - series: etcdops_proxy_certificate_file_expiry_timestamp_seconds{job="etcdops", instance="a:2381", use="members", file="/ca.crt", subject="CN=ca"}
+        values: 2595600x120
+      - series: etcdops_proxy_certificate_file_warning_timestamp_seconds{job="etcdops", instance="a:2381", use="members", file="/ca.crt", subject="CN=ca"}
+        values: 3600x120
+      - series: etcdops_proxy_certificate_file_expiry_timestamp_seconds{job="etcdops", instance="a:2381", use="peers", file="/ca.crt", subject="CN=ca"}
+        values: 2595600x120
+      - series: etcdops_proxy_certificate_file_warning_timestamp_seconds{job="etcdops", instance="a:2381", use="peers", file="/ca.crt", subject="CN=ca"}
+        values: 3600x120
+      - series: etcdops_proxy_certificate_file_expiry_timestamp_seconds{job="etcdops", instance="a:2381", use="peers", file="/a.crt", subject="CN=a"}
+        values: 1213200x120
+      - series: etcdops_proxy_certificate_file_warning_timestamp_seconds{job="etcdops", instance="a:2381", use="peers", file="/a.crt", subject="CN=a"}
+        values: 3600x120
+      - series: etcdops_proxy_certificate_expiry_timestamp_seconds{job="etcdops", instance="a:2381", use="peers", subject="CN=a"}
+        values: 1213200x120
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1h9m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1h11m
+        exp_samples:
+          - labels: ALERTS{alertname="EtcdopsCertificateEnds", alertstate="firing", severity="warning", job="etcdops", instance="a:2381", file="/ca.crt", subject="CN=ca"}
+            value: 1
+          - labels: ALERTS{alertname="EtcdopsCertificateEnds", alertstate="firing", severity="warning", job="etcdops", instance="a:2381", use="peers", subject="CN=a"}
+            value: 1
+
   # Thirty days are left for a member's certificate, and for one of the proxy. Another member's has expired.
   - interval: 1m
     input_series:

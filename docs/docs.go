@@ -13,6 +13,8 @@ var (
 	Promote string
 	//go:embed restore.md
 	Restore string
+	//go:embed security.md
+	Security string
 	//go:embed kubernetes.md
 	Kubernetes string
 )

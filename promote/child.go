@@ -36,6 +36,12 @@ const (
 	startTimeout = 365 * 24 * time.Hour
 )
 
+// child is an etcd that was started.
+type child struct {
+	cluster.Learner
+	tls EtcdTLS // as it was at the start
+}
+
 // startEtcd starts etcd. During a promotion, etcd shares its client URLs with the proxy, and later with the
 // proxy of a demotion. So we connect to it on a private socket. etcd 3.4 has neither shared ports nor that socket.
 func (p *Promoter) startEtcd(ctx context.Context) error {
@@ -81,12 +87,13 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	for name, value := range p.log.Overrides() {
 		cmd.Env = append(cmd.Env, etcd.Variable(name)+"="+value)
 	}
+	loaded := p.readTLS(plan) // before etcd does, so that no change is missed
 	process, err := p.log.Start(cmd, p.Log)
 	if err != nil {
 		return err
 	}
 	p.locked(func() { p.etcd = process })
-	p.child.Store(p.learner(process))
+	p.child.Store(&child{*p.learner(process), loaded})
 	go func() {
 		<-process.Done()
 		p.endIfEtcdExited()
@@ -118,6 +125,13 @@ func preferPlain(urls []string) string {
 	return cmp.Or(urls...)
 }
 
+// get sends an HTTP request to the child with the current client certificate, which may have been renewed since its start.
+func (p *Promoter) get(ctx context.Context, c *child, path, query string) (remote.Response, error) {
+	l := c.Learner
+	l.Dialer.TLS = cluster.LocalTLS(p.Follower.Dialer().TLS)
+	return l.Get(ctx, path, query)
+}
+
 // healthTimeout is longer than etcd waits for a quorum by default, so that its own reason arrives.
 const healthTimeout = 15 * time.Second
 
@@ -129,7 +143,7 @@ func (p *Promoter) AskHealth(ctx context.Context, query string) (remote.Response
 	}
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	return child.Get(ctx, "/health", query)
+	return p.get(ctx, child, "/health", query)
 }
 
 // EtcdAnswers reports whether the etcd that p has started answers. The member's advertised URLs can't show that, because
@@ -141,7 +155,7 @@ func (p *Promoter) EtcdAnswers(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, remote.StepTimeout)
 	defer cancel()
-	answer, _ := child.Get(ctx, "/", "") // needs neither a quorum nor the database
+	answer, _ := p.get(ctx, child, "/", "") // needs neither a quorum nor the database
 	return (answer.Status != 0 || answer.Certificate != nil) && child.Process.IsRunning()
 }
 
@@ -159,7 +173,7 @@ func (p *Promoter) AskMetrics(ctx context.Context) (page []byte, hasEtcd bool) {
 
 	ctx, cancel := context.WithTimeout(ctx, metricsTimeout)
 	defer cancel()
-	if answer, err := child.Get(ctx, "/metrics", ""); err == nil && answer.Status == http.StatusOK {
+	if answer, err := p.get(ctx, child, "/metrics", ""); err == nil && answer.Status == http.StatusOK {
 		page = answer.Body
 	}
 	return page, true

@@ -9,6 +9,7 @@ import (
 
 	"etcdops/discover/clock"
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/promote/cluster"
 )
@@ -217,6 +218,8 @@ type State struct {
 	Left     []string        `json:"left,omitempty"`
 	Staged   *Staged         `json:"staged,omitempty"` // only in PhaseProxy
 
+	OpenAccess prose.Text `json:"open_access,omitempty"` // see Promoter.OpenAccess
+
 	// The following fields are about the last operation.
 	Running    bool              `json:"running"`
 	Err        error             `json:"-"`
@@ -243,7 +246,7 @@ func (p *Promoter) State() State {
 		s.Plan, s.MemberID = new(j.Plan), j.MemberID
 		s.Done, s.Left = j.steps()
 		if j.MemberID != 0 {
-			s.Variables = p.Variables(s.Plan, j.InitialCluster)
+			s.Variables, s.OpenAccess = p.Variables(s.Plan, j.InitialCluster), p.OpenAccess(s.Plan)
 		}
 	}
 	return s

@@ -60,6 +60,8 @@ type Plan struct {
 	// ProposedFlags would make the member take the user from a client's certificate, as other members were seen to do.
 	// They are never used unasked, because they change who is root.
 	ProposedFlags []string `json:"proposed_flags,omitempty"`
+	// OthersRequireCertificates is set if another member asked for a client certificate when the plan was made.
+	OthersRequireCertificates bool `json:"others_require_certificates,omitempty"`
 	// ServiceSettings are the service's own values of the settings that the plan overrides, as they were
 	// when the plan was made. If one of them changes, it overrides the plan.
 	ServiceSettings map[string]string `json:"service_settings,omitempty"`
@@ -103,6 +105,8 @@ func (p *Promoter) Plan(r Request, binary etcd.Binary, members []health.Row) *Pl
 		Request: r, DataDir: p.DataDir, WALDir: p.Settings["wal-dir"], Binary: binary, Stamp: etcd.Stamp(),
 		MoreClientURLs: moreClientURLs(p.ClientURLs, &r),
 		ClusterID:      p.Follower.Last().ClusterID,
+
+		OthersRequireCertificates: slices.ContainsFunc(members, func(m health.Row) bool { return m.WantsCertificate }),
 	}
 }
 
@@ -128,13 +132,9 @@ func (p *Promoter) GRPCURLs(plan *Plan) []string {
 	return plan.Hosts.resolve(without(slices.Concat(p.ClientURLs, p.MoreClientURLs(plan)), p.HTTPURLs(plan)))
 }
 
-// URLsWithoutCertificate returns the member's client URLs at which etcd asks for no certificate.
-func (p *Promoter) URLsWithoutCertificate(plan *Plan) []string {
-	settings := p.MemberSettings(plan)
-	checksClients := settings["trusted-ca-file"] != "" || etcd.IsOn(settings["client-cert-auth"])
-	return slices.DeleteFunc(slices.Concat(p.GRPCURLs(plan), p.HTTPURLs(plan)), func(raw string) bool {
-		return checksClients && strings.HasSuffix(Scheme(raw), "s")
-	})
+// ListenURLs returns all URLs at which the member listens for clients.
+func (p *Promoter) ListenURLs(plan *Plan) []string {
+	return slices.Concat(p.GRPCURLs(plan), p.HTTPURLs(plan))
 }
 
 const httpURLsFlag = "listen-client-http-urls"

@@ -76,8 +76,8 @@ type Promoter struct {
 	Agent     Agent
 	Follower  *discover.Follower // see SetFollower
 
-	running atomic.Pointer[operation]       // nil before Resume
-	child   atomic.Pointer[cluster.Learner] // the last etcd that was started, or nil
+	running atomic.Pointer[operation] // nil before Resume
+	child   atomic.Pointer[child]     // the last etcd that was started, or nil
 
 	mu        sync.Mutex      // protects the next fields; only the current operation changes journal and etcd
 	ctx       context.Context // from Resume

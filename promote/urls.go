@@ -149,6 +149,9 @@ func isElsewhere(raw string) bool {
 // IsPublic reports whether other machines can connect to a program that listens on a URL.
 func IsPublic(listen string) bool { return Port(listen) != "" && scope(listen) != thisMachine }
 
+// IsSecure reports whether a URL uses TLS.
+func IsSecure(raw string) bool { return strings.HasSuffix(Scheme(raw), "s") }
+
 // Scheme returns the scheme of a URL.
 func Scheme(raw string) string {
 	scheme, _, _ := strings.Cut(raw, "://")

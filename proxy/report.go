@@ -34,7 +34,7 @@ func (s *Server) Listen(filter traffic.Filter) (*traffic.Listener, error) {
 func (s *Server) Certificates() (list []admin.Certificate) {
 	for _, e := range s.director.Endpoints() {
 		if c := e.Status().Certificate; !c.NotAfter.IsZero() {
-			list = append(list, admin.Certificate{Use: admin.MemberServer, Member: cmp.Or(e.MemberName, e.MemberID.String()), Subject: c.Subject, NotAfter: c.NotAfter})
+			list = append(list, admin.Certificate{Use: admin.MemberServer, Member: cmp.Or(e.MemberName, e.MemberID.String()), Subject: c.Subject, NotAfter: c.NotAfter, Chain: e.Chain()})
 		}
 	}
 	slices.SortFunc(list, func(a, b admin.Certificate) int {

@@ -97,7 +97,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	report := control.Members{
 		Via:    fmt.Sprintf("proxy process %d (%s)", status.PID, status.DataDir),
 		Source: h.follower.Source(), ClusterID: status.ClusterID, RefreshError: cmp.Or(status.RefreshError, prose.Of(status.Waiting)),
-		TLS: h.promoter.TLS, TLSFiles: new(h.promoter.TLS.Files()), OwnFailure: h.failure.Load(),
+		TLS: h.promoter.TLS, TLSFiles: new(h.promoter.TLS.Files()), OwnFailure: h.failure.Load(), OwnTLSFault: h.ownTLSFault(),
 	}
 	if status.ListAt == nil {
 		h.addSearchFailure(&report.Evidence)

@@ -98,6 +98,7 @@ func (a *agent) Stats() admin.Stats {
 		}
 	}
 	st.Certificates = append(st.Certificates, presented...)
+	st.CertificateFiles, st.ChangedCAFiles = a.certificateFiles(presented), a.promoter.EtcdTLS().ChangedCAs
 	st.TLSLoads = slices.SortedFunc(maps.Values(files.loads), func(a, b admin.TLSLoad) int { return cmp.Compare(a.Use, b.Use) })
 	return st
 }

@@ -3,11 +3,14 @@ package agent
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"slices"
 	"strings"
 	"time"
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/discover/prose"
 	"etcdops/discover/userfile"
 	"etcdops/proxy/admin"
 )
@@ -17,7 +20,9 @@ const tlsCheckInterval = 5 * time.Second
 // tlsFiles are the loaded TLS files. A reload replaces the whole value.
 type tlsFiles struct {
 	config.TLS
-	loads map[string]admin.TLSLoad // by use
+	loads    map[string]admin.TLSLoad       // by use
+	inUse    map[string][]userfile.TLSFiles // by use
+	checksum [sha256.Size]byte              // from before the load, so that no change is missed
 }
 
 // loadTLS loads all files, which a proxy needs in order to start. But an expired peer certificate must not
@@ -36,11 +41,12 @@ func (a *agent) loadTLS() (err error) {
 	return err
 }
 
-// watchTLS reloads the files when they change, and on SIGHUP, until ctx is done.
+// watchTLS reloads the files when they change, and on SIGHUP, until ctx is done. It also logs when etcd has to restart for them.
 func (a *agent) watchTLS(ctx context.Context) {
 	ticker := time.NewTicker(tlsCheckInterval)
 	defer ticker.Stop()
-	for checksum := a.tls.Load().Checksum(a.conf); ; {
+	var logged []string // the changed CA files
+	for {
 		isAsked := false
 		select {
 		case <-ctx.Done():
@@ -49,17 +55,21 @@ func (a *agent) watchTLS(ctx context.Context) {
 			isAsked = true
 		case <-ticker.C:
 		}
-		now := a.tls.Load().Checksum(a.conf)
-		if !isAsked && now == checksum {
-			continue
+
+		if files := a.tls.Load(); isAsked || files.Checksum(a.conf) != files.checksum { // an incomplete file will change again
+			loaded := a.reloadTLS(func(use string, err error) {
+				a.logger.Error("TLS files not reloaded, keeping the old ones", "use", use, "error", err, "hint", console.Hint(err))
+			})
+			if len(loaded) > 0 {
+				a.logger.Info("TLS files reloaded", "use", strings.Join(loaded, ","))
+			}
 		}
-		checksum = now // if a file is incomplete, it will change again
-		loaded := a.reloadTLS(func(use string, err error) {
-			a.logger.Error("TLS files not reloaded, keeping the old ones", "use", use, "error", err, "hint", console.Hint(err))
-		})
-		if len(loaded) > 0 {
-			a.logger.Info("TLS files reloaded", "use", strings.Join(loaded, ","))
+
+		changed := a.promoter.EtcdTLS().ChangedCAs
+		if len(changed) > 0 && (isAsked || !slices.Equal(changed, logged)) {
+			a.logger.Warn("a restart is due: etcd only loads CAs when it starts", "files", strings.Join(changed, ","), "hint", prose.Text("see `etcdops help restart`"))
 		}
+		logged = changed
 	}
 }
 
@@ -69,13 +79,15 @@ func (a *agent) reloadTLS(failed func(use string, err error)) (loaded []string) 
 	a.loading.Lock()
 	defer a.loading.Unlock()
 	old := cmp.Or(a.tls.Load(), &tlsFiles{})
-	files := &tlsFiles{old.TLS, map[string]admin.TLSLoad{}}
+	files := &tlsFiles{old.TLS, map[string]admin.TLSLoad{}, map[string][]userfile.TLSFiles{}, old.Checksum(a.conf)}
 	for _, use := range config.TLSUses {
 		if err := files.Load(a.ctx, use, a.conf, a.logger); err != nil {
 			files.loads[use] = admin.TLSLoad{Use: use, At: old.loads[use].At, Error: err.Error()}
+			files.inUse[use] = old.inUse[use]
 			failed(use, err)
 		} else {
 			files.loads[use], loaded = admin.TLSLoad{Use: use, At: time.Now()}, append(loaded, use)
+			files.inUse[use] = files.InUse(use, a.conf)
 		}
 	}
 	a.tls.Store(files)

@@ -26,6 +26,7 @@ var topics = map[string]string{
 	"backup":        markdownSection(docs.Maintenance, "Backups"),
 	"replace":       markdownSection(docs.Promote, "Replacing a member"),
 	"restore":       markdownSection(docs.Restore, "Restoring a snapshot"),
+	"certificates":  markdownSection(docs.Security, "Renewing certificates"),
 	"platforms":     markdownSection(docs.Kubernetes, "On kubeadm, k3s and RKE2"),
 	"exit-codes":    exitCodesSection(),
 }

@@ -2,16 +2,13 @@ package config
 
 import (
 	"context"
-	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
-	"fmt"
 	"log/slog"
 	"net"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
 
@@ -62,7 +59,8 @@ func (t *TLS) loadAll(ctx context.Context, c *Config, logger *slog.Logger, uses 
 	return t, nil
 }
 
-// Load loads the files for one use. If it fails, the old configuration stays in use.
+// Load loads the files for one use. If it fails, the old configuration stays in use. If there is none, the
+// new one only lacks the certificate: without the CA, the servers' certificates would seem to be at fault.
 func (t *TLS) Load(ctx context.Context, use string, c *Config, logger *slog.Logger) error {
 	files, names, loaded := c.memberFiles(), &c.TLSServerNames, &t.Members
 	unverified := new(bool)
@@ -84,6 +82,10 @@ func (t *TLS) Load(ctx context.Context, use string, c *Config, logger *slog.Logg
 		}
 	}
 	conf, err := c.clientTLS(ctx, files, names, unverified, logger)
+	if err != nil && *loaded == nil {
+		files.cert = new(string)
+		*loaded, _ = c.clientTLS(ctx, files, names, unverified, slog.New(slog.DiscardHandler)) // err is the first error
+	}
 	if err != nil {
 		return err
 	}
@@ -263,21 +265,4 @@ func (c *Config) protocols() (*tls.Config, error) {
 		conf.CipherSuites = append(conf.CipherSuites, id)
 	}
 	return conf, nil
-}
-
-// Checksum changes when a TLS file changes, and when the certificate for --auto-tls expires.
-func (t *TLS) Checksum(c *Config) [sha256.Size]byte {
-	sum := sha256.New()
-	for _, path := range []string{
-		c.CertFile, c.KeyFile, c.TrustedCAFile, c.ClientCRLFile, c.ClientCertFile, c.ClientKeyFile, c.CACertFile,
-		c.PeerCertFile, c.PeerKeyFile, c.PeerClientCertFile, c.PeerClientKeyFile, c.PeerTrustedCAFile,
-		c.DiscoveryCertFile, c.DiscoveryKeyFile, c.DiscoveryCAFile, c.lastResort.cert, c.lastResort.key, c.lastResort.ca,
-	} {
-		if path != "" {
-			text, err := userfile.ReadStored(path, userfile.TLSLimit)
-			fmt.Fprintf(sum, "%d %v\n%s", len(text), err, text)
-		}
-	}
-	fmt.Fprint(sum, c.AutoTLS && t.Listener != nil && time.Now().After(t.Listener.Certificates[0].Leaf.NotAfter))
-	return [sha256.Size]byte(sum.Sum(nil))
 }

@@ -84,6 +84,7 @@ type Members struct {
 	TLS          remote.TLSSettings `json:"tls_settings,omitempty"`       // agents up to 0.5.0 only send TLSFiles
 	TLSFiles     *remote.TLSFiles   `json:"tls_files,omitempty"`          // TLS.Files; nil if they are unknown
 	OwnFailure   *MemberFailure     `json:"own_member_failure,omitempty"` // nil unless the etcd of Own has failed
+	OwnTLSFault  prose.Text         `json:"own_tls_fault,omitempty"`      // what to correct in the agent's files for members, or ""
 	health.Evidence
 }
 

@@ -107,13 +107,16 @@ func (cmd *command) document(name string, state *control.State) error {
 }
 
 // memberNotes returns what the operator may still have to do for a new member.
-func (cmd *command) memberNotes(state *control.State) []prose.Text {
+func (cmd *command) memberNotes(state *control.State) (notes []prose.Text) {
+	if state.OpenAccess != "" {
+		notes = append(notes, prose.F("%s; then restart %s (`etcdops help restart`)", state.OpenAccess, state.Plan.Name))
+	}
 	flags := state.Plan.ProposedFlags
 	if len(flags) == 0 || variableMap(state.Variables)["ETCD_CLIENT_CERT_AUTH"] != "" {
-		return nil
+		return notes
 	}
-	return []prose.Text{prose.F("%s refuses clients that log in by certificate; to accept them, run this and restart %s: `etcdops proxy promote%s --update -- %s`",
-		state.Plan.Name, state.Plan.Name, cmd.proxy.Flag(), console.Quote(flags...))}
+	return append(notes, prose.F("%s refuses clients that log in by certificate; to accept them, run this and restart %s: `etcdops proxy promote%s --update -- %s`",
+		state.Plan.Name, state.Plan.Name, cmd.proxy.Flag(), console.Quote(flags...)))
 }
 
 func variableMap(variables promote.Variables) map[string]string {

@@ -89,6 +89,8 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = say("To see each step of the search for the cluster:", a.forProxy("discover"))
 	case plan.OwnFailed:
 		w = say(prose.F("On this machine, %s", a.report.OwnFailure.Hint))
+	case plan.OwnTLSFails:
+		w = say(a.report.OwnTLSFault)
 	case plan.Recovering:
 		w = say("Keep all other members off, and wait until the recovery has ended. Then continue with step 5 of `etcdops help no-quorum`")
 	case health.Stray:

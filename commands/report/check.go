@@ -52,10 +52,12 @@ func (r *Members) Check() error {
 	return checkFailure(&prose.Error{Text: prose.F("%s %s", r.Health, prose.Join(reasons, "; "))}, r.Advice, troubleHint)
 }
 
-// Check returns an error unless the proxy is ready, writes work, and a member's own etcd answers.
+// Check returns an error unless the proxy is ready, clients can connect, writes work, and a member's own etcd answers.
 // Call it after printing the page.
 func (r *Status) Check() error {
 	switch {
+	case r.CertificateExpired:
+		return checkFailure(fmt.Errorf("clients can't connect: a certificate in %s has expired", r.expired.File), r.Advice, "")
 	case !r.Ready:
 		return checkFailure(&prose.Error{Text: "not ready: " + prose.Join(r.Status.NotReady, "; ")}, r.Advice, cmp.Or(r.Promotion, prose.F("see each step with: `etcdops proxy discover%s`", r.dataDirFlag)))
 	case !r.Writes:

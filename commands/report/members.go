@@ -47,7 +47,7 @@ type Members struct {
 // logged in, if any, and for a shell with these variables.
 func NewMembers(answers *lookup.Members, user string, environ []string) *Members {
 	answers.Managed, answers.RenewalRestarts = answers.Platform.ManagesMembers(), answers.Platform.RenewalRestarts()
-	answers.ViaProxy, answers.OwnFailed = answers.HasProxy, answers.OwnFailure != nil
+	answers.ViaProxy, answers.OwnFailed, answers.OwnTLSFails = answers.HasProxy, answers.OwnFailure != nil, answers.OwnTLSFault != ""
 	missedList := answers.ListUnconfirmed && answers.Login.Name != "" && !needsUser(answers.Evidence.Members)
 	if slices.ContainsFunc(answers.Evidence.Members, func(m health.Row) bool { return m.ID == 0 }) {
 		answers.ListUnconfirmed = true // agents up to 1.0.0 don't say so

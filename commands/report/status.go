@@ -41,11 +41,15 @@ type Status struct {
 	// LendsCertificate means that clients without a certificate get into a cluster that requires one.
 	LendsCertificate bool `json:"lends_certificate,omitempty"`
 
-	cluster     Members // empty if the proxy has found none
-	member      string  // the name of this machine's member, if it has replaced the proxy
-	process     string  // the unit or the process ID
-	dataDir     string  // unlike Status.DataDir, it is valid in this process's directory
-	dataDirFlag string  // selects the same proxy in other commands: see lookup.Agent.Flag
+	// CertificateExpired means that an expired certificate leaves clients no URL at which they can connect.
+	CertificateExpired bool `json:"certificate_expired,omitempty"`
+
+	expired     *admin.CertificateFile // that certificate, or nil
+	cluster     Members                // empty if the proxy has found none
+	member      string                 // the name of this machine's member, if it has replaced the proxy
+	process     string                 // the unit or the process ID
+	dataDir     string                 // unlike Status.DataDir, it is valid in this process's directory
+	dataDirFlag string                 // selects the same proxy in other commands: see lookup.Agent.Flag
 }
 
 // NewStatus adds the verdict and what to do to an agent's answers. environ is as for NewMembers.
@@ -55,9 +59,12 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 		Report: answers.Report, Ready: len(answers.Status.NotReady) == 0, Unit: agent.Unit, Limited: answers.Limited,
 		process: lookup.ProcessName(answers.Status.PID, agent.Unit), dataDir: agent.DataDir, dataDirFlag: agent.Flag(),
 	}
+	urls := r.Status.ListenClientURLs
 	if state.Phase.IsMember() {
-		r.member = state.Plan.Name
+		r.member, urls = state.Plan.Name, slices.Concat(urls, state.Plan.MoreClientURLs)
 	}
+	r.expired = expiredListener(r.Stats.CertificateFiles, urls)
+	r.CertificateExpired = r.expired != nil
 	if state.Plan != nil && state.Phase.IsChanging() {
 		change := control.ChangeOf(state.Phase.IsDemotion())
 		r.Promotion = prose.F("The %s of %s isn't finished: see `%s%s`", change.Noun, state.Plan.Name, change.Command, r.dataDirFlag)
@@ -76,23 +83,25 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 	r.OwnSilent = r.cluster.Own != nil && r.cluster.Own.Silent
 	r.LendsCertificate = len(r.Status.OpenURLs) > 0 && slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.WantsCertificate })
 	r.Advice = append([]console.Advice{}, r.cluster.Advice...)
+	a := &adviser{caller: caller{DataDir: agent.NamedDir, HasProxy: true}, platform: anyPlatform}
 	if !r.Ready && !r.Limited && r.Promotion == "" {
-		a := &adviser{caller: caller{DataDir: agent.NamedDir}, platform: anyPlatform}
 		r.Advice = append(r.Advice, a.adviceOn(plan.ForUnreadyProxy(r.Health))...)
 	}
+	r.adviseOnFiles(a)
 	return r
 }
 
 // Page returns the screen for a format.
 func (r *Status) Page(c *console.Console, format string) console.Page {
 	page, stats := console.Page{Verdict: r.verdict(c), Lines: simpleStatus(&r.Report), Advice: r.Advice}, &r.Stats
-	page.Origin, page.Healthy = r.origin(), r.Ready && !r.OwnSilent && r.cluster.isHealthy()
+	page.Origin, page.Healthy = r.origin(), r.Ready && !r.OwnSilent && !r.CertificateExpired && r.cluster.isHealthy()
 	page.Note("", r.Promotion)
 	// With auth, clients need a login. The steps for a lost quorum need the whole screen.
 	hasAuth := slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.Auth })
 	if (r.Health.HasQuorum() && !hasAuth) || format == console.FormatWide {
 		page.Note("", r.openness())
 	}
+	r.noteTLSLoads(&page)
 	if r.member != "" || r.Limited {
 		r.cluster.note(c, &page, r.cluster.Rows().Where(func(m *health.Row) bool { return !r.Limited || m.ID != 0 }), format)
 		return page // there are no counters
@@ -126,11 +135,6 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	r.cluster.note(c, &page, r.cluster.Rows(), format)
 	if limit := int64(stats.ConnectionLimit); limit > 0 && sum(stats.Connections, "") >= limit {
 		page.Note("", "The connection limit is reached: a new connection replaces an idle one, or is refused. Raise --max-connections or the limit on open files.")
-	}
-	for _, load := range stats.TLSLoads {
-		if load.Error != "" {
-			page.Note("TLS files for "+load.Use, "the old ones are still in use: "+load.Error)
-		}
 	}
 	counters := console.Table{Wide: []string{"COUNTER", "REASON", "COUNT"}}
 	for _, counter := range []struct {
@@ -197,6 +201,8 @@ func (r *Status) verdict(c *console.Console) console.Text {
 	isSound := r.Writes && !r.Health.Has(health.DataDiffers) && !r.Health.Has(health.Split) && !r.Health.Has(health.Stray)
 	own := console.Textf("%s %s cluster %s.", urls, does, s.ClusterID)
 	switch {
+	case r.CertificateExpired:
+		own = p.Bad.Sprintf("Clients can't connect to %s: a certificate has expired.", urls)
 	case r.Ready && r.Writes && r.OwnSilent:
 		own = p.Bad.Sprintf("Clients of %s fail: the etcd of %s on this machine doesn't answer.", urls, r.member)
 	case r.member != "" && r.Ready:
@@ -214,7 +220,7 @@ func (r *Status) verdict(c *console.Console) console.Text {
 		lines = []console.Text{"Starting: the proxy's first search for the cluster hasn't ended.", own}
 	case s.ClusterID == 0 && !r.cluster.isDisplaced():
 		lines = []console.Text{p.Bad.Sprint("Writes fail: the proxy has no cluster. Reads fail too."), own}
-	case !isSound:
+	case !isSound && !r.CertificateExpired:
 		lines[0], lines[1] = lines[1], lines[0]
 	}
 	if r.member == "" && !r.Limited {

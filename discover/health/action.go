@@ -13,6 +13,7 @@ const (
 	RenewPeerCertificate   Action = "renew_peer_certificate"   // replace the files in --peer-cert-file and --peer-key-file
 	RenewCertificate       Action = "renew_certificate"        // replace the files in --cert-file and --key-file
 	RenewClientCertificate Action = "renew_client_certificate" // give this machine a certificate that they accept
+	RenewFile              Action = "renew_file"               // replace a certificate or a CA in one of this machine's files
 	SetClock               Action = "set_clock"                // without members, this machine's
 	Rename                 Action = "rename"                   // restart it with another --name
 	Restart                Action = "restart"                  // restart it with the same settings

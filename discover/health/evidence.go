@@ -42,6 +42,7 @@ type Evidence struct {
 	PortTaken       member.MemberID `json:"-"` // a proxy has this member's port; 0 = none
 	NewPeerURLs     []string        `json:"-"` // the only member's peer URLs in its settings, if the list has another address
 	ViaProxy        bool            `json:"-"` // a proxy was asked
+	OwnTLSFails     bool            `json:"-"` // the agent knows of a fault in its own TLS files for members
 	OwnFailed       bool            `json:"-"` // the agent knows why the member in Own isn't running
 
 	// Only a running proxy knows the rest.

@@ -182,6 +182,9 @@ func (c *check) promotion(ctx context.Context) error {
 		c.limits()
 	}
 	c.serverCertificate()
+	if warning := p.OpenAccess(c.Plan); warning != "" && isComplete {
+		c.note("%s", warning)
+	}
 	if c.peerCertificate() && isComplete {
 		c.peers(ctx)
 	}

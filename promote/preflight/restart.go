@@ -2,7 +2,6 @@ package preflight
 
 import (
 	"context"
-	"slices"
 
 	"etcdops/discover/prose"
 	"etcdops/promote"
@@ -15,7 +14,7 @@ func Restart(ctx context.Context, p *promote.Promoter) []Refusal {
 	state := p.State()
 	c := &check{promoter: p}
 	c.setPlan(state.Plan)
-	c.listenerFiles("", slices.Concat(p.GRPCURLs(c.Plan), p.HTTPURLs(c.Plan)))
+	c.listenerFiles("", p.ListenURLs(c.Plan))
 	c.listenerFiles("peer-", c.Plan.ListenPeerURLs)
 	if hasHTTPS(c.Plan.ListenPeerURLs) {
 		c.peerCertificate()

@@ -162,7 +162,7 @@ func (c *check) auth(ctx context.Context, m health.Row) {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if plain := slices.IndexFunc(c.promoter.ClientURLs, func(raw string) bool { return !strings.HasSuffix(promote.Scheme(raw), "s") }); c.promoter.AllowClientCertCN && plain >= 0 {
+	if plain := slices.IndexFunc(c.promoter.ClientURLs, func(raw string) bool { return !promote.IsSecure(raw) }); c.promoter.AllowClientCertCN && plain >= 0 {
 		if status, err := client.AuthStatus(ctx); remote.IsDenied(err) || (err == nil && status.Enabled) {
 			c.refuseHere("give these clients a user or a certificate of their own, and restart the proxy without that flag",
 				"etcd would refuse clients at %s that don't log in: only the proxy has --allow-client-cert-cn", c.promoter.ClientURLs[plain])

@@ -128,13 +128,4 @@ func verify(chain []*x509.Certificate, roots *x509.CertPool, use x509.ExtKeyUsag
 }
 
 // readChain returns the certificates in a PEM file. It returns none if the file can't be read.
-func readChain(path string) (chain []*x509.Certificate) {
-	content, _ := userfile.ReadStored(path, userfile.TLSLimit)
-	blocks, _ := userfile.PEM(path, content, userfile.Certificate)
-	for _, der := range blocks.DER {
-		if one, err := x509.ParseCertificate(der); err == nil {
-			chain = append(chain, one)
-		}
-	}
-	return chain
-}
+func readChain(path string) []*x509.Certificate { return userfile.ReadBundle(path).Certificates }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"runtime"
+	"strings"
 	"sync"
 	"time"
 
@@ -108,6 +109,11 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 			labels = append(labels, "member", c.Member)
 		}
 		gauge.add("certificate_expiry_timestamp_seconds", "When a certificate of the proxy or of a member expires, as Unix time.", float64(c.NotAfter.Unix()), labels...)
+	}
+	for _, c := range stats.CertificateFiles {
+		labels := []string{"use", c.Use, "file", strings.ToValidUTF8(c.File, "?"), "subject", c.Subject}
+		gauge.add("certificate_file_expiry_timestamp_seconds", "When a certificate or a CA in use in this machine's files expires, as Unix time.", float64(c.NotAfter.Unix()), labels...)
+		gauge.add("certificate_file_warning_timestamp_seconds", "When warnings about its end begin, as Unix time.", float64(c.WarnAt.Unix()), labels...)
 	}
 	for _, l := range stats.TLSLoads {
 		gauge.add("tls_last_reload_successful", "1 if the last load of the TLS files succeeded, else 0.", oneIf(l.Error == ""), "use", l.Use)

@@ -72,6 +72,9 @@ type Stats struct {
 	Certificates []Certificate `json:"certificates"`
 	TLSLoads     []TLSLoad     `json:"tls_loads"`
 
+	CertificateFiles []CertificateFile `json:"certificate_files,omitempty"`
+	ChangedCAFiles   []string          `json:"changed_ca_files,omitempty"` // etcd has to restart to load them
+
 	ConnectionLimit int   `json:"client_connections_limit"`
 	Watches         int64 `json:"watches"` // now; unlike Open, it counts each watch on a gRPC stream, and those of all APIs
 	DroppedLogLines int   `json:"dropped_log_lines"`
@@ -158,22 +161,4 @@ type ByteCount struct {
 	Member   string `json:"member,omitempty"`
 	Received int64  `json:"received"`
 	Sent     int64  `json:"sent"`
-}
-
-// MemberServer is the use of a certificate that a member presents at its client URL.
-const MemberServer = "member_server"
-
-// Certificate is one of the proxy's own certificates, or a member's.
-type Certificate struct {
-	Use      string    `json:"use"`              // listener, members, peers or MemberServer
-	Member   string    `json:"member,omitempty"` // only for MemberServer
-	Subject  string    `json:"subject"`
-	NotAfter time.Time `json:"not_after"`
-}
-
-// TLSLoad is the last load of the TLS files for one use.
-type TLSLoad struct {
-	Use   string    `json:"use"`   // listener, members, peers or discovery
-	At    time.Time `json:"at"`    // when the files that are in use were loaded
-	Error string    `json:"error"` // why the last load failed; "" if it succeeded
 }

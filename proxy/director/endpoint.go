@@ -2,6 +2,7 @@ package director
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"net"
 	"strings"
@@ -140,3 +141,6 @@ func (e *Endpoint) ping() state.Probe {
 	s := e.Status()
 	return state.Probe{Question: state.Ping, Link: s.Link, RTT: s.RTT, Timeout: e.d.CheckTimeoutAt(s.RTT)}
 }
+
+// Chain returns the member's certificate from the latest handshake, followed by its issuers, or nil.
+func (e *Endpoint) Chain() []*x509.Certificate { return e.target.Chain() }

@@ -28,11 +28,12 @@ type Step struct {
 
 // The causes that aren't problems of the cluster.
 const (
-	OwnFailed  health.Code = "own_failed" // see health.Evidence.OwnFailed
-	Recovering health.Code = "recovering" // see health.Evidence.Recovering
-	Retired    health.Code = "retired"    // the best survivor may be retired: see MayBeRetired
-	Limited    health.Code = "limited"    // see health.Limit
-	NotReady   health.Code = "not_ready"  // the proxy isn't
+	OwnTLSFails health.Code = "own_tls_fails" // see health.Evidence.OwnTLSFails
+	OwnFailed   health.Code = "own_failed"    // see health.Evidence.OwnFailed
+	Recovering  health.Code = "recovering"    // see health.Evidence.Recovering
+	Retired     health.Code = "retired"       // the best survivor may be retired: see MayBeRetired
+	Limited     health.Code = "limited"       // see health.Limit
+	NotReady    health.Code = "not_ready"     // the proxy isn't
 )
 
 // planner collects the steps for one verdict.
@@ -168,6 +169,10 @@ func (p *planner) memberList() {
 
 // access is for members that this machine can't ask because of certificates. Nothing else is known about them.
 func (p *planner) access() {
+	if p.Evidence().OwnTLSFails { // the members' certificates can only be judged after that
+		p.add(health.RenewClientCertificate, OwnTLSFails, p.with(health.OurCertificate, health.ItsCertificate))
+		return
+	}
 	p.solve(health.OurCertificate, health.RenewClientCertificate)
 	p.solve(health.ItsCertificate, health.RenewCertificate)
 }

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -94,9 +96,10 @@ type Target struct {
 	Bytes      *socket.Bytes
 	Events     Reporter
 
-	links      sync.Map    // from state.ProbeID to *conn
-	hasServed  atomic.Bool // a link has been opened, so the URL has the right scheme
-	servesHTTP atomic.Bool // the process behind the link has answered in HTTP/1.1
+	links      sync.Map     // from state.ProbeID to *conn
+	chain      atomic.Value // see Chain
+	hasServed  atomic.Bool  // a link has been opened, so the URL has the right scheme
+	servesHTTP atomic.Bool  // the process behind the link has answered in HTTP/1.1
 }
 
 // link returns the connection of an open link, or nil.
@@ -232,9 +235,19 @@ func (t *Target) reportCertificate(c *tls.Conn, err error) {
 	chain := c.ConnectionState().PeerCertificates
 	if refused, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		chain = refused.UnverifiedCertificates
+	} else if verified := c.ConnectionState().VerifiedChains; len(verified) > 0 {
+		chain = verified[0] // with the root
 	}
 	if len(chain) > 0 {
 		subject := remote.Excerpt(chain[0].Subject.String())
-		t.Events.Report(state.CertificateSeen{Endpoint: t.ID, Subject: subject, NotAfter: chain[0].NotAfter})
+		first := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		t.chain.Store(chain)
+		t.Events.Report(state.CertificateSeen{Endpoint: t.ID, Subject: subject, NotAfter: chain[0].NotAfter, ChainEnds: first.NotAfter})
 	}
+}
+
+// Chain returns the member's certificate from the latest handshake, followed by its issuers, or nil.
+func (t *Target) Chain() []*x509.Certificate {
+	chain, _ := t.chain.Load().([]*x509.Certificate)
+	return chain
 }

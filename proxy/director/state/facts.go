@@ -31,9 +31,10 @@ type Facts struct {
 
 // Certificate is the one from the member's latest handshake, even if it was refused. The zero value is none.
 type Certificate struct {
-	Subject  string
-	NotAfter time.Time
-	seenAt   time.Time
+	Subject   string
+	NotAfter  time.Time
+	chainEnds time.Time // when the certificate or one of its issuers expires
+	seenAt    time.Time
 }
 
 type (
@@ -49,9 +50,10 @@ type (
 	}
 	// CertificateSeen reports a handshake.
 	CertificateSeen struct {
-		Endpoint ID
-		Subject  string
-		NotAfter time.Time
+		Endpoint  ID
+		Subject   string
+		NotAfter  time.Time
+		ChainEnds time.Time
 	}
 )
 
@@ -74,7 +76,7 @@ func (p Pong) apply(m *Machine) {
 
 func (c CertificateSeen) apply(m *Machine) {
 	if e := m.find(c.Endpoint); e != nil {
-		e.facts.Certificate = Certificate{c.Subject, c.NotAfter, m.now}
+		e.facts.Certificate = Certificate{c.Subject, c.NotAfter, c.ChainEnds, m.now}
 	}
 }
 

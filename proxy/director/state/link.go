@@ -163,11 +163,11 @@ func (m *Machine) ping(e *endpoint) {
 	})
 }
 
-// refreshCertificate makes a handshake if the certificate expires soon. A member loads a new one without closing its
-// connections, so the proxy might never see it.
+// refreshCertificate makes a handshake if the certificate or an issuer expires soon. A member loads a new one without
+// closing its connections, so the proxy might never see it.
 func (m *Machine) refreshCertificate(e *endpoint) {
 	c := &e.facts.Certificate
-	if !c.seenAt.IsZero() && c.NotAfter.Sub(m.now) <= timers.CertificateWarning && m.now.Sub(c.seenAt) >= timers.CertificateInterval {
+	if !c.seenAt.IsZero() && c.chainEnds.Sub(m.now) <= timers.CertificateWarning && m.now.Sub(c.seenAt) >= timers.CertificateInterval {
 		c.seenAt = m.now
 		m.start(&e.link.handshake, e, Probe{Question: Handshake, Timeout: m.checkTimeout(e)}, func(Result) {})
 	}

@@ -192,7 +192,7 @@ func (s *script) event(name string, id ID, args []string) Event {
 		"loop-detected": LoopDetected{id}, "exit-seen": ExitSeen{id}, "leader-check": LeaderCheckRequested{id},
 		"pause": Pause{args[0] == "on"}, "pong": Pong{Endpoint: id, Took: duration(args[0])},
 		"no-user-refused": NoUserRefused{id}, "pong-without-auth": Pong{Endpoint: id, RefusesNoUser: true},
-		"certificate":  CertificateSeen{Endpoint: id, NotAfter: s.now.Add(duration(args[0]))},
+		"certificate":  CertificateSeen{Endpoint: id, ChainEnds: s.now.Add(duration(args[0]))},
 		"call-failed":  CallFailed{id, kind, member.Errors, s.now},
 		"call-overdue": CallOverdue{id, s.now}, "call-stuck": CallFailed{id, kind, member.NoAnswer, s.now},
 		"slow-write":  SlowCall{id, stats.Write, duration(args[0])},

@@ -27,19 +27,23 @@ const year = 365 * 24 * time.Hour
 // the hosts and 127.0.0.1, and etcd's peers can also use it as a client certificate. The keys are
 // in NAME-key.pem. Unlike client.pem, server.pem has a common name, "server", which etcd uses as
 // the user if auth is enabled. With "later", client.pem and server.pem only become
-// valid after five seconds. With "ending", they expire in ten and a half days, and otherwise in a year.
+// valid after five seconds. With "ending", they expire in ten and a half days, with "brief" in five seconds, and
+// otherwise in a year.
 //
-//	certs [later|ending] DIR HOST...
+//	certs [later|ending|brief] DIR HOST...
 func Main(args []string) error {
 	begin, end := time.Now().Add(-time.Hour), time.Now().Add(year)
 	if len(args) > 0 && args[0] == "ending" {
 		end, args = time.Now().Add(252*time.Hour), args[1:]
 	}
+	if len(args) > 0 && args[0] == "brief" {
+		end, args = time.Now().Add(5*time.Second), args[1:]
+	}
 	if len(args) > 0 && args[0] == "later" {
 		begin, args = time.Now().Add(5*time.Second), args[1:]
 	}
 	if len(args) < 2 {
-		return errors.New("usage: certs [later|ending] DIR HOST [HOST...]")
+		return errors.New("usage: certs [later|ending|brief] DIR HOST [HOST...]")
 	}
 	return create(args[0], begin, end, args[1:])
 }
@@ -79,8 +83,17 @@ type Authority struct {
 }
 
 // NewAuthority creates a CA.
-func NewAuthority(name string) (*Authority, error) {
-	a := &Authority{cert: template(name)}
+func NewAuthority(name string) (*Authority, error) { return newAuthority(template(name)) }
+
+// NewOldAuthority creates a CA that was valid for a year when it expires at end.
+func NewOldAuthority(name string, end time.Time) (*Authority, error) {
+	cert := template(name)
+	cert.NotBefore, cert.NotAfter = end.Add(-year), end
+	return newAuthority(cert)
+}
+
+func newAuthority(cert *x509.Certificate) (*Authority, error) {
+	a := &Authority{cert: cert}
 	a.cert.IsCA, a.cert.BasicConstraintsValid, a.cert.KeyUsage = true, true, x509.KeyUsageCertSign
 	var err error
 	if a.pair, err = a.sign(a.cert); err != nil {

@@ -58,6 +58,7 @@
 //	address I IP...                         replaces the addresses at which the others reach machine I; $IPI doesn't change
 //	certificate PATH [server-only|client-only] [other-ca] [expired] [cn=NAME] [HOST...]
 //	                                        writes PATH.crt and PATH.key, by default from the CA of "cluster N kubeadm"
+//	new-ca FILE [LEFT]                      replaces that CA with a new one in FILE, which expires after the time LEFT
 //
 // The program "on" replaces itself with a program on a machine, so signals reach that program:
 //

@@ -48,6 +48,17 @@ func enableLogin(ts *testscript.TestScript, endpoint string) {
 	}
 }
 
+// newCA replaces the script's CA: new-ca FILE [LEFT]. LEFT is the time until it expires.
+func newCA(ts *testscript.TestScript, neg bool, args []string) {
+	check(ts, !neg && (len(args) == 1 || len(args) == 2), "new-ca FILE [LEFT]")
+	left, err := time.ParseDuration(append(args, "8000h")[1])
+	ts.Check(err)
+	ca, err := certs.NewOldAuthority(filepath.Base(args[0]), time.Now().Add(left))
+	ts.Check(err)
+	ts.Check(ca.WriteCertificate(ts.MkAbs(args[0])))
+	processesOf(ts).ca = ca
+}
+
 // authority returns the CA of the script's cluster.
 func authority(ts *testscript.TestScript) *certs.Authority {
 	all := processesOf(ts)

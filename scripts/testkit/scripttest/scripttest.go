@@ -48,7 +48,7 @@ var commands = map[string]func(ts *testscript.TestScript, neg bool, args []strin
 	"cluster": cluster, "join": join, "healthy": healthy, "advertise": advertise, "partition": partition, "heal": heal, "leader": leader, "auth": auth,
 	"snapshot": snapshot,
 	"unit":     unit,
-	"machines": machines, "firewall": firewall, "nat": nat, "address": address, "certificate": certificate,
+	"machines": machines, "firewall": firewall, "nat": nat, "address": address, "certificate": certificate, "new-ca": newCA,
 }
 
 // Main runs the tests of m. If the binary was started under the name of a program, Main runs that program

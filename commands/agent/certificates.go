@@ -1,0 +1,162 @@
+package agent
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/x509"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"etcdops/commands/config"
+	"etcdops/discover/prose"
+	"etcdops/discover/remote"
+	"etcdops/discover/userfile"
+	"etcdops/proxy/admin"
+)
+
+// A warning about a certificate begins this long before it expires, or in the last tenth of a short lifetime.
+const (
+	proxyWarning  = 14 * 24 * time.Hour // for the proxy's own certificates
+	memberWarning = 30 * 24 * time.Hour // for a member's, and for CAs: these take longer to replace
+	shortLifetime = 90 * 24 * time.Hour
+)
+
+// certificateFiles returns the certificates in this machine's files that it depends on. presented are those of the members.
+func (a *agent) certificateFiles(presented []admin.Certificate) []admin.CertificateFile {
+	facts := tlsFacts{files: maps.Clone(a.tls.Load().inUse), presented: presented, isMember: a.promoter.Phase().IsMember()}
+	if facts.isMember {
+		etcd := a.promoter.EtcdTLS()
+		facts.files[config.Listener], facts.files[config.Peers] = etcd.Clients, etcd.Peers
+	}
+	return facts.dependencies()
+}
+
+// ownTLSFault says what to correct if this machine's own files keep it from connecting to members, or returns "".
+func (a *agent) ownTLSFault() prose.Text {
+	if load := a.tls.Load().loads[config.Members]; load.Error != "" && load.At.IsZero() {
+		return prose.F("Correct this machine's TLS files, which etcdops then loads within seconds: %s.", load.Error)
+	}
+	_, presented := a.proxyStats()
+	for _, c := range a.certificateFiles(presented) {
+		if c.Use == config.Members && c.HasExpired() {
+			return c.Advice()
+		}
+	}
+	return ""
+}
+
+// tlsFacts are what decides which certificates a machine depends on.
+type tlsFacts struct {
+	files     map[string][]userfile.TLSFiles // by use
+	presented []admin.Certificate            // by the members, at their client URLs
+	isMember  bool
+}
+
+// stored is a certificate with its file. The path is "" if only a member has the certificate.
+type stored struct {
+	*x509.Certificate
+	path string
+}
+
+// dependencies returns, for each use, the machine's own certificate and the CAs of the chains in use. The certificate that
+// expires first comes first.
+func (f tlsFacts) dependencies() []admin.CertificateFile {
+	uses := []string{config.Listener, config.Members, config.Peers}
+	var trusted []stored // the issuer of one use's certificate may be in another use's file
+	for _, use := range uses {
+		for _, files := range f.files[use] {
+			trusted = append(trusted, storedIn(files.Trusted)...)
+		}
+	}
+
+	list := []admin.CertificateFile{}
+	for _, use := range uses {
+		for _, files := range f.files[use] {
+			if own := storedIn(files.Own); len(own) > 0 {
+				list = append(list, f.describe(use, own[0], false))
+			}
+			for _, ca := range f.casInUse(use, files, trusted) {
+				list = append(list, f.describe(use, ca, true))
+			}
+		}
+	}
+
+	// These three fields are the labels of a metric, so they must be unique.
+	slices.SortStableFunc(list, func(a, b admin.CertificateFile) int { return a.NotAfter.Compare(b.NotAfter) })
+	seen := map[[3]string]bool{}
+	return slices.DeleteFunc(list, func(c admin.CertificateFile) bool {
+		labels := [3]string{c.Use, c.File, c.Subject}
+		isRepeated := seen[labels]
+		seen[labels] = true
+		return isRepeated
+	})
+}
+
+// casInUse returns the CAs in this machine's files that have issued the certificate of one use, or those of the members. If no CA
+// in the use's own file is known to be in use, the one that expires last counts, because the file verifies nobody after that.
+func (f tlsFacts) casInUse(use string, files userfile.TLSFiles, trusted []stored) (found []stored) {
+	own, cas := storedIn(files.Own), storedIn(files.Trusted)
+	if len(own) > 0 {
+		// Another use may have loaded a newer version of the same file than etcd has.
+		others := slices.DeleteFunc(slices.Clone(trusted), func(ca stored) bool { return ca.path == files.Trusted.Path })
+		found = issuers(own[0], slices.Concat(cas, others, own[1:]))
+	}
+	for _, c := range f.presented {
+		if chain := storedIn(userfile.Bundle{Certificates: c.Chain}); use == config.Members && len(chain) > 0 {
+			found = append(found, issuers(chain[0], slices.Concat(cas, chain[1:]))...)
+		}
+	}
+
+	found = slices.DeleteFunc(found, func(ca stored) bool { return ca.path == "" })
+	if len(cas) > 0 && !slices.ContainsFunc(found, func(ca stored) bool { return ca.path == files.Trusted.Path }) {
+		found = append(found, lastToExpire(cas))
+	}
+	return found
+}
+
+// issuers returns the chain from a certificate's issuer to its root. Unlike x509's Verify, it also finds a chain that has expired.
+// If a CA has been renewed with the same key, the renewed certificate counts.
+func issuers(c stored, candidates []stored) (chain []stored) {
+	for {
+		signers := slices.DeleteFunc(slices.Clone(candidates), func(ca stored) bool {
+			return slices.Contains(chain, ca) || !bytes.Equal(c.RawIssuer, ca.RawSubject) || c.CheckSignatureFrom(ca.Certificate) != nil
+		})
+		if len(signers) == 0 {
+			return chain
+		}
+		c = lastToExpire(signers)
+		chain = append(chain, c)
+		if bytes.Equal(c.RawIssuer, c.RawSubject) {
+			return chain
+		}
+	}
+}
+
+// lastToExpire returns the first of the certificates that expire last.
+func lastToExpire(list []stored) stored {
+	return slices.MaxFunc(list, func(a, b stored) int { return a.NotAfter.Compare(b.NotAfter) })
+}
+
+func storedIn(file userfile.Bundle) (list []stored) {
+	for _, c := range file.Certificates {
+		list = append(list, stored{c, file.Path})
+	}
+	return list
+}
+
+func (f tlsFacts) describe(use string, c stored, isCA bool) admin.CertificateFile {
+	warning := proxyWarning
+	switch lifetime := c.NotAfter.Sub(c.NotBefore); {
+	case lifetime < shortLifetime-time.Second: // both dates belong to the lifetime (RFC 5280 section 4.1.2.5)
+		warning = lifetime / 10
+	case isCA || (f.isMember && use != config.Members):
+		warning = memberWarning
+	}
+	path, _ := filepath.Abs(c.path) // commands have another working directory
+	return admin.CertificateFile{
+		Use: use, File: cmp.Or(path, c.path), Subject: remote.Excerpt(c.Subject.String()), IsCA: isCA,
+		NotAfter: c.NotAfter, WarnAt: c.NotAfter.Add(-warning),
+	}
+}

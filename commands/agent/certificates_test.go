@@ -1,0 +1,121 @@
+package agent
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"etcdops/commands/config"
+	"etcdops/discover/userfile"
+	"etcdops/proxy/admin"
+)
+
+const day = 24 * time.Hour
+
+var today = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// keyOf derives a key from a name, so that a renewed certificate has the same key.
+func keyOf(name string) ed25519.PrivateKey {
+	seed := sha256.Sum256([]byte(name))
+	return ed25519.NewKeyFromSeed(seed[:])
+}
+
+// issue returns a certificate with this lifetime, of which some days are left. A name may end in "#" and a word, which
+// changes the key but not the subject.
+func issue(t *testing.T, name, issuer string, lifetime time.Duration, daysLeft int) *x509.Certificate {
+	t.Helper()
+	subject := func(name string) pkix.Name { return pkix.Name{CommonName: strings.Split(name, "#")[0]} }
+	end := today.Add(time.Duration(daysLeft) * day)
+	template := &x509.Certificate{Subject: subject(name), NotBefore: end.Add(-lifetime), NotAfter: end, IsCA: true, BasicConstraintsValid: true}
+	der, err := x509.CreateCertificate(rand.Reader, template, &x509.Certificate{Subject: subject(issuer)}, keyOf(name).Public(), keyOf(issuer))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return userfile.ParseBundle("", [][]byte{der}).Certificates[0]
+}
+
+func TestDependencies(t *testing.T) {
+	cert := func(name, issuer string, daysLeft int) *x509.Certificate {
+		return issue(t, name, issuer, 1000*day, daysLeft)
+	}
+	file := func(path string, list ...*x509.Certificate) userfile.Bundle {
+		return userfile.Bundle{Path: path, Certificates: list}
+	}
+	old, fresh, expired := cert("old", "old", 5), cert("new", "new", 900), cert("old", "old", -1)
+	fromOld, fromNew, middle := cert("leaf", "old", 300), cert("leaf", "new", 300), cert("middle", "new", 7)
+
+	type uses = map[string][]userfile.TLSFiles
+	members := func(own, trusted userfile.Bundle) uses { return uses{config.Members: {{Own: own, Trusted: trusted}}} }
+	for _, tc := range []struct {
+		name      string
+		files     uses
+		presented []*x509.Certificate
+		want      string // use, file, subject and the days left of each
+	}{
+		{"no TLS", members(file(""), file("")), nil, ""},
+		{"used CA in a bundle", members(file("/c", fromOld), file("/ca", fresh, old)), nil, "members /ca old 5, members /c leaf 300"},
+		{"unused CA in a bundle", members(file("/c", fromNew), file("/ca", old, fresh)), nil, "members /c leaf 300, members /ca new 900"},
+		{"expired CA", members(file("/c", fromOld), file("/ca", fresh, expired)), nil, "members /ca old -1, members /c leaf 300"},
+		{"CA renewed with its key", members(file("/c", fromOld), file("/ca", old, cert("old", "old", 800))), nil, "members /c leaf 300, members /ca old 800"},
+		{"CA with the same name and another key", members(file("/c", fromOld), file("/ca", cert("old#2", "old#2", 800), old)), nil, "members /ca old 5, members /c leaf 300"},
+		{"both CAs of one name in use", members(file("/c", cert("leaf", "old#2", 300)), file("/ca", cert("old#2", "old#2", 800), old)), []*x509.Certificate{fromOld}, "members /ca old 5, members /c leaf 300"},
+		{"intermediate in our file", members(file("/c", cert("leaf", "middle", 300), middle), file("/ca", old, fresh)), nil, "members /c middle 7, members /c leaf 300, members /ca new 900"},
+		{"CAs that sign each other", members(file("/c", fromOld), file("/ca", cert("old", "new", 5), cert("new", "old", 6))), nil, "members /ca old 5, members /ca new 6, members /c leaf 300"},
+		{"only a member uses the CA", members(file(""), file("/ca", old, fresh)), []*x509.Certificate{fromOld}, "members /ca old 5"},
+		{"a member's intermediate", members(file(""), file("/ca", fresh, cert("other", "other", 950))), []*x509.Certificate{cert("leaf", "middle", 300), middle}, "members /ca new 900"},
+		{"no chain is known", members(file(""), file("/ca", old, fresh)), nil, "members /ca new 900"},
+		{
+			"etcd hasn't loaded the renewed CA",
+			uses{config.Listener: {{Own: file("/s", fromOld), Trusted: file("/ca", old)}}, config.Members: {{Trusted: file("/ca", cert("old", "old", 800))}}},
+			nil,
+			"listener /ca old 5, listener /s leaf 300, members /ca old 800",
+		},
+		{
+			"issuer in another use's file, and a CA for clients",
+			uses{config.Listener: {{Own: file("/s", fromNew), Trusted: file("/clients", old)}}, config.Peers: {{Trusted: file("/ca", fresh)}}},
+			nil,
+			"listener /clients old 5, listener /s leaf 300, listener /ca new 900, peers /ca new 900",
+		},
+	} {
+		var got []string
+		for _, c := range (tlsFacts{files: tc.files, presented: []admin.Certificate{{Chain: tc.presented}}}).dependencies() {
+			got = append(got, fmt.Sprintf("%s %s %s %d", c.Use, c.File, strings.TrimPrefix(c.Subject, "CN="), c.NotAfter.Sub(today)/day))
+		}
+		if text := strings.Join(got, ", "); text != tc.want {
+			t.Errorf("%s: got %q, want %q", tc.name, text, tc.want)
+		}
+	}
+}
+
+func TestWarningPeriods(t *testing.T) {
+	for _, tc := range []struct {
+		lifetime time.Duration
+		isMember bool
+		want     []time.Duration // for the certificate, and for its CA
+	}{
+		{365 * day, false, []time.Duration{14 * day, 30 * day}},
+		{365 * day, true, []time.Duration{30 * day, 30 * day}},
+		{90*day - time.Second, false, []time.Duration{14 * day, 30 * day}},
+		{80 * day, false, []time.Duration{8 * day, 8 * day}},
+		{10 * time.Hour, true, []time.Duration{time.Hour, time.Hour}},
+	} {
+		files := userfile.TLSFiles{
+			Own:     userfile.Bundle{Path: "/s", Certificates: []*x509.Certificate{issue(t, "leaf", "ca", tc.lifetime, 0)}},
+			Trusted: userfile.Bundle{Path: "/ca", Certificates: []*x509.Certificate{issue(t, "ca", "ca", tc.lifetime, 0)}},
+		}
+		var got []time.Duration
+		for _, c := range (tlsFacts{files: map[string][]userfile.TLSFiles{config.Listener: {files}}, isMember: tc.isMember}).dependencies() {
+			got = append(got, c.NotAfter.Sub(c.WarnAt))
+		}
+		if !slices.Equal(got, tc.want) {
+			t.Errorf("lifetime %v, member %t: got %v, want %v", tc.lifetime, tc.isMember, got, tc.want)
+		}
+	}
+}

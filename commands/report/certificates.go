@@ -1,0 +1,75 @@
+package report
+
+import (
+	"slices"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/discover/health"
+	"etcdops/discover/prose"
+	"etcdops/promote"
+	"etcdops/proxy/admin"
+)
+
+// expiredListener returns the expired certificate because of which clients can connect at none of these URLs, or nil.
+func expiredListener(files []admin.CertificateFile, urls []string) *admin.CertificateFile {
+	i := slices.IndexFunc(files, func(c admin.CertificateFile) bool { return c.Use == config.Listener && c.HasExpired() })
+	if i < 0 || slices.ContainsFunc(urls, func(raw string) bool { return !promote.IsSecure(raw) }) {
+		return nil
+	}
+	return &files[i]
+}
+
+// adviseOnFiles adds the advice about this machine's TLS files. It is a warning unless clients can't connect.
+func (r *Status) adviseOnFiles(a *adviser) {
+	for _, c := range r.Stats.CertificateFiles {
+		switch step := newStep(health.RenewFile, nil, c.Advice()); {
+		case time.Now().Before(c.WarnAt), r.advises(step.Text): // a file may have several uses
+		case r.expired != nil && step.Text == r.expired.Advice():
+			r.addFirstStep(step)
+		default:
+			r.addWarning(step)
+		}
+	}
+
+	if files := r.Stats.ChangedCAFiles; len(files) > 0 && r.member != "" {
+		text := prose.F("A restart of %s is due: etcd only loads CAs when it starts, and those in %s have changed. See `etcdops help restart`, and first ask whether it may stop:",
+			r.member, english.WordSeries(files, "and"))
+		r.addWarning(newStep(health.Restart, r.cluster.ownRows(), text, a.members("--may-stop", r.member)))
+	}
+}
+
+func (r *Status) advises(text prose.Text) bool {
+	return slices.ContainsFunc(r.Advice, func(a console.Advice) bool { return a.Text == text })
+}
+
+// addWarning adds a warning before the others, because the list ends with what is most urgent.
+func (r *Status) addWarning(step console.Step) {
+	r.Advice = slices.Insert(r.Advice, 0, console.Advice{Step: step, Warning: true})
+}
+
+// addFirstStep adds a step that comes before the others.
+func (r *Status) addFirstStep(step console.Step) {
+	for i := range r.Advice {
+		if !r.Advice[i].Warning {
+			r.Advice[i].Number++
+		}
+	}
+	r.Advice = append(r.Advice, console.Advice{Step: step, Number: 1})
+}
+
+// noteTLSLoads says which TLS files the agent can't load. On a member, etcd reads those for clients and peers itself.
+func (r *Status) noteTLSLoads(page *console.Page) {
+	for _, load := range r.Stats.TLSLoads {
+		switch {
+		case load.Error == "" || (r.member != "" && load.Use != config.Members): // nothing to say
+		case !load.At.IsZero():
+			page.Note("TLS files for "+load.Use, "the old ones are still in use: "+load.Error)
+		case !r.advises(r.cluster.OwnTLSFault):
+			page.Note("TLS files for "+load.Use, "not loaded: "+load.Error)
+		}
+	}
+}

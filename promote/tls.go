@@ -1,0 +1,90 @@
+package promote
+
+import (
+	"cmp"
+	"crypto/x509"
+	"slices"
+	"strings"
+
+	"etcdops/discover/prose"
+	"etcdops/discover/userfile"
+	"etcdops/promote/etcd"
+)
+
+// EtcdTLS is the certificates that an etcd uses. etcd reads its own certificates for each connection, but its
+// CAs only when it starts (ServerConfig in client/pkg/transport/listener.go).
+type EtcdTLS struct {
+	Clients, Peers []userfile.TLSFiles // empty without an https URL of that kind
+	ChangedCAs     []string            // the files that now have other CAs than the running etcd has loaded
+}
+
+// EtcdTLS returns the certificates of the last etcd that was started. It reads their files.
+func (p *Promoter) EtcdTLS() (now EtcdTLS) {
+	child := p.child.Load()
+	if child == nil {
+		return now
+	}
+
+	reread := func(loaded []userfile.TLSFiles) (current []userfile.TLSFiles) {
+		for _, files := range loaded {
+			path := files.Trusted.Path
+			cas := userfile.ReadBundle(path).Certificates // without any, a restart would fail
+			hasChanged := len(cas) > 0 && !slices.EqualFunc(cas, files.Trusted.Certificates, (*x509.Certificate).Equal)
+			if hasChanged && child.Process.IsRunning() && !slices.Contains(now.ChangedCAs, path) {
+				now.ChangedCAs = append(now.ChangedCAs, path)
+			}
+			current = append(current, userfile.TLSFiles{Own: userfile.ReadBundle(files.Own.Path), Trusted: files.Trusted})
+		}
+		return current
+	}
+	now.Clients, now.Peers = reread(child.tls.Clients), reread(child.tls.Peers)
+	return now
+}
+
+// readTLS returns the certificates that an etcd would load if it started now.
+func (p *Promoter) readTLS(plan *Plan) (loaded EtcdTLS) {
+	settings := p.MemberSettings(plan)
+	read := func(certFile, caFlag string) userfile.TLSFiles {
+		return userfile.TLSFiles{Own: userfile.ReadBundle(certFile), Trusted: userfile.ReadBundle(settings[caFlag])}
+	}
+	if slices.ContainsFunc(p.ListenURLs(plan), IsSecure) {
+		autoTLS, _ := etcd.AutoTLSFiles(plan.DataDir)
+		loaded.Clients = append(loaded.Clients, read(cmp.Or(settings["cert-file"], autoTLS), "trusted-ca-file"))
+	}
+	for _, flag := range []string{"peer-cert-file", "peer-client-cert-file"} {
+		if slices.ContainsFunc(plan.ListenPeerURLs, IsSecure) {
+			loaded.Peers = append(loaded.Peers, read(settings[flag], "peer-trusted-ca-file"))
+		}
+	}
+	return loaded
+}
+
+// URLsWithoutCertificate returns the member's client URLs at which etcd asks for no certificate.
+func (p *Promoter) URLsWithoutCertificate(plan *Plan) []string {
+	settings := p.MemberSettings(plan)
+	checksClients := settings["trusted-ca-file"] != "" || etcd.IsOn(settings["client-cert-auth"])
+	return slices.DeleteFunc(p.ListenURLs(plan), func(raw string) bool { return checksClients && IsSecure(raw) })
+}
+
+// OpenAccess returns a warning if other machines need a certificate at the other members, but not at this one. Otherwise,
+// it returns "".
+func (p *Promoter) OpenAccess(plan *Plan) prose.Text {
+	open := slices.DeleteFunc(p.URLsWithoutCertificate(plan), func(raw string) bool { return !IsPublic(raw) })
+	if !plan.OthersRequireCertificates || len(open) == 0 {
+		return ""
+	}
+
+	var changes []string
+	if slices.ContainsFunc(open, func(raw string) bool { return !IsSecure(raw) }) {
+		changes = append(changes, "use https in --listen-client-urls and --advertise-client-urls")
+	}
+	settings := p.MemberSettings(plan)
+	if auth := settings["client-cert-auth"]; auth != "" && !etcd.IsOn(auth) {
+		changes = append(changes, "remove --client-cert-auth=false (ETCD_CLIENT_CERT_AUTH)")
+	}
+	if settings["trusted-ca-file"]+p.Settings["trusted-ca-file"] == "" {
+		changes = append(changes, "set --trusted-ca-file")
+	}
+	return prose.F("the other members require a client certificate, but other machines get in without one at %s; to close that, %s",
+		strings.Join(open, ", "), strings.Join(changes, ", and "))
+}

@@ -1,0 +1,54 @@
+package admin
+
+import (
+	"crypto/x509"
+	"time"
+
+	"etcdops/discover/prose"
+)
+
+// MemberServer is the use of a certificate that a member presents at its client URL.
+const MemberServer = "member_server"
+
+// Certificate is one of the proxy's own certificates, or a member's.
+type Certificate struct {
+	Use      string    `json:"use"`              // listener, members, peers or MemberServer
+	Member   string    `json:"member,omitempty"` // only for MemberServer
+	Subject  string    `json:"subject"`
+	NotAfter time.Time `json:"not_after"`
+
+	Chain []*x509.Certificate `json:"-"` // the certificate and its issuers; only for MemberServer
+}
+
+// CertificateFile is a certificate in one of this machine's files, on which the proxy or the promoted member depends.
+type CertificateFile struct {
+	Use      string    `json:"use"` // listener, members or peers
+	File     string    `json:"file"`
+	Subject  string    `json:"subject"`
+	IsCA     bool      `json:"ca"`
+	NotAfter time.Time `json:"not_after"`
+	WarnAt   time.Time `json:"warn_at"` // when warnings about its end begin
+}
+
+// HasExpired reports whether the certificate has expired.
+func (c CertificateFile) HasExpired() bool { return time.Now().After(c.NotAfter) }
+
+// Advice says when the certificate expires, and what to do about it.
+func (c CertificateFile) Advice() prose.Text {
+	when := "expires"
+	if c.HasExpired() {
+		when = "expired"
+	}
+	when += c.NotAfter.UTC().Format(" at 2006-01-02 15:04 UTC")
+	if c.IsCA {
+		return prose.F("The CA %s in %s %s. To replace it, see `etcdops help certificates`", c.Subject, c.File, when)
+	}
+	return prose.F("This machine's certificate in %s %s. Renew that file and its key; this needs no restart.", c.File, when)
+}
+
+// TLSLoad is the last load of the TLS files for one use.
+type TLSLoad struct {
+	Use   string    `json:"use"`   // listener, members, peers or discovery
+	At    time.Time `json:"at"`    // when the files that are in use were loaded; zero if none have been
+	Error string    `json:"error"` // why the last load failed; "" if it succeeded
+}
