@@ -218,7 +218,7 @@ groups:
             --max-connections and the service's LimitNOFILE. For "streams", raise
             --max-concurrent-streams, or let the client use more connections.
 
-      # The last clause is for CAs, and for a promoted member's certificates that the proxy didn't have.
+      # The last clause is for CAs, and for a promoted member's certificates until its first restart.
       - alert: EtcdopsCertificateEnds
         expr: >-
           etcdops_proxy_certificate_expiry_timestamp_seconds - time() < 14 * 86400

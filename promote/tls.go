@@ -1,7 +1,6 @@
 package promote
 
 import (
-	"cmp"
 	"crypto/x509"
 	"slices"
 	"strings"
@@ -14,8 +13,8 @@ import (
 // EtcdTLS is the certificates that an etcd uses. etcd reads its own certificates for each connection, but its
 // CAs only when it starts (ServerConfig in client/pkg/transport/listener.go).
 type EtcdTLS struct {
-	Clients, Peers []userfile.TLSFiles // empty without an https URL of that kind
-	ChangedCAs     []string            // the files that now have other CAs than the running etcd has loaded
+	Clients, Peers []userfile.TLSFiles
+	ChangedCAs     []string // the files that now have other CAs than the running etcd has loaded
 }
 
 // EtcdTLS returns the certificates of the last etcd that was started. It reads their files.
@@ -44,16 +43,15 @@ func (p *Promoter) EtcdTLS() (now EtcdTLS) {
 // readTLS returns the certificates that an etcd would load if it started now.
 func (p *Promoter) readTLS(plan *Plan) (loaded EtcdTLS) {
 	settings := p.MemberSettings(plan)
-	read := func(certFile, caFlag string) userfile.TLSFiles {
-		return userfile.TLSFiles{Own: userfile.ReadBundle(certFile), Trusted: userfile.ReadBundle(settings[caFlag])}
+	read := func(certFlag, caFlag string) userfile.TLSFiles {
+		return userfile.TLSFiles{Own: userfile.ReadBundle(settings[certFlag]), Trusted: userfile.ReadBundle(settings[caFlag])}
 	}
 	if slices.ContainsFunc(p.ListenURLs(plan), IsSecure) {
-		autoTLS, _ := etcd.AutoTLSFiles(plan.DataDir)
-		loaded.Clients = append(loaded.Clients, read(cmp.Or(settings["cert-file"], autoTLS), "trusted-ca-file"))
+		loaded.Clients = append(loaded.Clients, read("cert-file", "trusted-ca-file"))
 	}
 	for _, flag := range []string{"peer-cert-file", "peer-client-cert-file"} {
-		if slices.ContainsFunc(plan.ListenPeerURLs, IsSecure) {
-			loaded.Peers = append(loaded.Peers, read(settings[flag], "peer-trusted-ca-file"))
+		if settings[flag] != "" && slices.ContainsFunc(plan.ListenPeerURLs, IsSecure) {
+			loaded.Peers = append(loaded.Peers, read(flag, "peer-trusted-ca-file"))
 		}
 	}
 	return loaded

@@ -63,21 +63,13 @@ type stored struct {
 // dependencies returns, for each use, the machine's own certificate and the CAs of the chains in use. The certificate that
 // expires first comes first.
 func (f tlsFacts) dependencies() []admin.CertificateFile {
-	uses := []string{config.Listener, config.Members, config.Peers}
-	var trusted []stored // the issuer of one use's certificate may be in another use's file
-	for _, use := range uses {
-		for _, files := range f.files[use] {
-			trusted = append(trusted, storedIn(files.Trusted)...)
-		}
-	}
-
-	list := []admin.CertificateFile{}
-	for _, use := range uses {
+	var list []admin.CertificateFile
+	for _, use := range config.TLSUses {
 		for _, files := range f.files[use] {
 			if own := storedIn(files.Own); len(own) > 0 {
 				list = append(list, f.describe(use, own[0], false))
 			}
-			for _, ca := range f.casInUse(use, files, trusted) {
+			for _, ca := range f.casInUse(use, files) {
 				list = append(list, f.describe(use, ca, true))
 			}
 		}
@@ -94,14 +86,12 @@ func (f tlsFacts) dependencies() []admin.CertificateFile {
 	})
 }
 
-// casInUse returns the CAs in this machine's files that have issued the certificate of one use, or those of the members. If no CA
-// in the use's own file is known to be in use, the one that expires last counts, because the file verifies nobody after that.
-func (f tlsFacts) casInUse(use string, files userfile.TLSFiles, trusted []stored) (found []stored) {
+// casInUse returns the CAs in the files of one use that have issued its certificate, or those of the members. If no trusted
+// CA is known to be in use, the one that expires last counts, because the file verifies nobody after that.
+func (f tlsFacts) casInUse(use string, files userfile.TLSFiles) (found []stored) {
 	own, cas := storedIn(files.Own), storedIn(files.Trusted)
 	if len(own) > 0 {
-		// Another use may have loaded a newer version of the same file than etcd has.
-		others := slices.DeleteFunc(slices.Clone(trusted), func(ca stored) bool { return ca.path == files.Trusted.Path })
-		found = issuers(own[0], slices.Concat(cas, others, own[1:]))
+		found = issuers(own[0], slices.Concat(cas, own[1:]))
 	}
 	for _, c := range f.presented {
 		if chain := storedIn(userfile.Bundle{Certificates: c.Chain}); use == config.Members && len(chain) > 0 {

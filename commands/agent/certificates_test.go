@@ -71,17 +71,12 @@ func TestDependencies(t *testing.T) {
 		{"only a member uses the CA", members(file(""), file("/ca", old, fresh)), []*x509.Certificate{fromOld}, "members /ca old 5"},
 		{"a member's intermediate", members(file(""), file("/ca", fresh, cert("other", "other", 950))), []*x509.Certificate{cert("leaf", "middle", 300), middle}, "members /ca new 900"},
 		{"no chain is known", members(file(""), file("/ca", old, fresh)), nil, "members /ca new 900"},
+		{"a CA only for clients", uses{config.Listener: {{Own: file("/s", fromNew), Trusted: file("/clients", old)}}}, nil, "listener /clients old 5, listener /s leaf 300"},
 		{
-			"etcd hasn't loaded the renewed CA",
-			uses{config.Listener: {{Own: file("/s", fromOld), Trusted: file("/ca", old)}}, config.Members: {{Trusted: file("/ca", cert("old", "old", 800))}}},
+			"another use's old copy of the issuer",
+			uses{config.Listener: {{Own: file("/s", fromOld)}}, config.Peers: {{Trusted: file("/ca", expired)}}},
 			nil,
-			"listener /ca old 5, listener /s leaf 300, members /ca old 800",
-		},
-		{
-			"issuer in another use's file, and a CA for clients",
-			uses{config.Listener: {{Own: file("/s", fromNew), Trusted: file("/clients", old)}}, config.Peers: {{Trusted: file("/ca", fresh)}}},
-			nil,
-			"listener /clients old 5, listener /s leaf 300, listener /ca new 900, peers /ca new 900",
+			"peers /ca old -1, listener /s leaf 300",
 		},
 	} {
 		var got []string

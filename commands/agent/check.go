@@ -46,7 +46,7 @@ func Check(ctx context.Context, conf *config.Config, environ []string) (*promote
 
 func (a *agent) check() error {
 	hasForeignMember, err := a.readDataDir()
-	if err != nil && !isLeftToUnit(cmp.Or(a.conf.WALDir, a.conf.DataDir), err) {
+	if unread, ok := errors.AsType[*fs.PathError](err); err != nil && (!ok || !isLeftToUnit(unread.Path, err)) {
 		return err
 	}
 	if err := datadir.CheckLock(cmp.Or(a.promoter.DataDir, a.conf.DataDir)); err != nil && !isLeftToUnit(a.conf.DataDir, err) {

@@ -87,7 +87,7 @@ func (a *agent) reloadTLS(failed func(use string, err error)) (loaded []string) 
 			failed(use, err)
 		} else {
 			files.loads[use], loaded = admin.TLSLoad{Use: use, At: time.Now()}, append(loaded, use)
-			files.inUse[use] = files.InUse(use, a.conf)
+			files.inUse[use] = []userfile.TLSFiles{files.InUse(use, a.conf)}
 		}
 	}
 	a.tls.Store(files)

@@ -8,40 +8,30 @@ import (
 	"time"
 
 	"etcdops/discover/userfile"
-	"etcdops/promote/etcd"
 )
 
-// InUse returns the certificates that Load has just loaded for a use, with their files. It returns none for Discovery.
-func (t *TLS) InUse(use string, c *Config) (list []userfile.TLSFiles) {
+// InUse returns the certificates that Load has just loaded for a use, with their files. It leaves out those for
+// Discovery, and that for --auto-tls, which the proxy renews itself.
+func (t *TLS) InUse(use string, c *Config) (files userfile.TLSFiles) {
 	var conf *tls.Config
 	var certFile, caFile string
 	switch use {
 	case Listener:
-		autoTLS, _ := etcd.AutoTLSFiles(c.DataDir)
-		conf, certFile = t.Listener, cmp.Or(c.CertFile, autoTLS)
-		if c.requiresClientCert() {
+		conf, certFile = t.Listener, c.CertFile
+		if conf != nil && conf.ClientCAs != nil {
 			caFile = c.TrustedCAFile
 		}
 	case Members:
-		conf, certFile, caFile = t.Members, *c.memberFiles().cert, cmp.Or(*c.memberFiles().ca, c.lastResort.ca)
+		conf, certFile, caFile = t.Members, cmp.Or(*c.memberFiles().cert, c.lastResort.cert), cmp.Or(*c.memberFiles().ca, c.lastResort.ca)
 	case Peers:
 		conf, certFile, caFile = t.Peers, *c.peerFiles().cert, c.PeerTrustedCAFile
 	}
-	if conf == nil {
-		return nil
-	}
 
-	trusted := userfile.ReadBundle(caFile)
-	for _, pair := range conf.Certificates {
-		if last := t.lastResort.pair; last != nil && pair.Leaf == last.Leaf {
-			certFile = c.lastResort.cert
-		}
-		list = append(list, userfile.TLSFiles{Own: userfile.ParseBundle(certFile, pair.Certificate), Trusted: trusted})
+	if conf != nil && certFile != "" && len(conf.Certificates) > 0 {
+		files.Own = userfile.ParseBundle(certFile, conf.Certificates[0].Certificate)
 	}
-	if len(list) == 0 {
-		return []userfile.TLSFiles{{Trusted: trusted}}
-	}
-	return list
+	files.Trusted = userfile.ReadBundle(caFile)
+	return files
 }
 
 // Checksum changes when Load would have another result: when a TLS file changes, when a certificate becomes valid, and

@@ -109,7 +109,7 @@ func (cmd *command) document(name string, state *control.State) error {
 // memberNotes returns what the operator may still have to do for a new member.
 func (cmd *command) memberNotes(state *control.State) (notes []prose.Text) {
 	if state.OpenAccess != "" {
-		notes = append(notes, prose.F("%s; then restart %s (`etcdops help restart`)", state.OpenAccess, state.Plan.Name))
+		notes = append(notes, prose.F("%s; see \"Changing a member's settings\" in docs/promote.md", state.OpenAccess))
 	}
 	flags := state.Plan.ProposedFlags
 	if len(flags) == 0 || variableMap(state.Variables)["ETCD_CLIENT_CERT_AUTH"] != "" {

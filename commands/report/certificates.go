@@ -6,7 +6,6 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/discover/health"
 	"etcdops/discover/prose"
@@ -16,7 +15,7 @@ import (
 
 // expiredListener returns the expired certificate because of which clients can connect at none of these URLs, or nil.
 func expiredListener(files []admin.CertificateFile, urls []string) *admin.CertificateFile {
-	i := slices.IndexFunc(files, func(c admin.CertificateFile) bool { return c.Use == config.Listener && c.HasExpired() })
+	i := slices.IndexFunc(files, func(c admin.CertificateFile) bool { return c.Use == admin.Listener && c.HasExpired() })
 	if i < 0 || slices.ContainsFunc(urls, func(raw string) bool { return !promote.IsSecure(raw) }) {
 		return nil
 	}
@@ -65,7 +64,7 @@ func (r *Status) addFirstStep(step console.Step) {
 func (r *Status) noteTLSLoads(page *console.Page) {
 	for _, load := range r.Stats.TLSLoads {
 		switch {
-		case load.Error == "" || (r.member != "" && load.Use != config.Members): // nothing to say
+		case load.Error == "" || (r.member != "" && load.Use != admin.Members): // nothing to say
 		case !load.At.IsZero():
 			page.Note("TLS files for "+load.Use, "the old ones are still in use: "+load.Error)
 		case !r.advises(r.cluster.OwnTLSFault):

@@ -7,8 +7,12 @@ import (
 	"etcdops/discover/prose"
 )
 
-// MemberServer is the use of a certificate that a member presents at its client URL.
-const MemberServer = "member_server"
+// Some uses of certificates. Package config has those of all the proxy's files.
+const (
+	Listener     = "listener"      // for the proxy's clients
+	Members      = "members"       // for the members' client URLs
+	MemberServer = "member_server" // a member presents the certificate at its client URL
+)
 
 // Certificate is one of the proxy's own certificates, or a member's.
 type Certificate struct {

@@ -35,7 +35,7 @@ func (everything) Stats() Stats {
 	return Stats{
 		Requests: []RequestCount{{}}, Retries: count, Refusals: count, Open: count, Connections: count, Refreshes: count,
 		MemberConnections: []ConnectionCount{{}}, MemberBytes: []ByteCount{{}}, MemberLatency: []Latency{{}},
-		Certificates: []Certificate{{Member: "m"}}, TLSLoads: []TLSLoad{{}},
+		Certificates: []Certificate{{Member: "m"}}, CertificateFiles: []CertificateFile{{}}, TLSLoads: []TLSLoad{{}},
 	}
 }
 

@@ -169,7 +169,7 @@ func (p *planner) memberList() {
 
 // access is for members that this machine can't ask because of certificates. Nothing else is known about them.
 func (p *planner) access() {
-	if p.Evidence().OwnTLSFails { // the members' certificates can only be judged after that
+	if p.Evidence().OwnTLSFails && len(p.Members.Answering()) == 0 { // if one member answers, this machine's files work
 		p.add(health.RenewClientCertificate, OwnTLSFails, p.with(health.OurCertificate, health.ItsCertificate))
 		return
 	}
