@@ -30,7 +30,7 @@ var unitDirs = []string{"/var/lib/etcdops", "/run/etcdops-proxy"}
 
 // Check takes the steps of a start that only read, and returns a usage error if this user couldn't start with these
 // settings. Another agent may be running with the same data directory and ports. It returns the plan of the promoted
-// member, or nil for a proxy.
+// member, or nil for a proxy. If only the service will be able to read the data directory, Check removes that from conf.
 func Check(ctx context.Context, conf *config.Config, environ []string) (*promote.Plan, error) {
 	a := &agent{conf: conf, ctx: ctx, logger: slog.New(slog.DiscardHandler), promoter: &promote.Promoter{Environ: environ}}
 	defer a.promoter.CloseJournal()
@@ -46,12 +46,17 @@ func Check(ctx context.Context, conf *config.Config, environ []string) (*promote
 
 func (a *agent) check() error {
 	hasForeignMember, err := a.readDataDir()
-	if unread, ok := errors.AsType[*fs.PathError](err); err != nil && (!ok || !isLeftToUnit(unread.Path, err)) {
+	unread, isUnread := errors.AsType[*fs.PathError](err)
+	if err != nil && (!isUnread || !isLeftToUnit(unread.Path, err)) {
 		return err
 	}
 	if err := datadir.CheckLock(cmp.Or(a.promoter.DataDir, a.conf.DataDir)); err != nil && !isLeftToUnit(a.conf.DataDir, err) {
 		return fmt.Errorf("%s: %w", a.conf.Where(&a.conf.DataDir), err)
 	}
+	if isUnread {
+		a.conf.DataDir = "" // the search for the cluster can't read it either
+	}
+
 	files, err := a.conf.CheckTLS(a.ctx, config.TLSUses...)
 	if err != nil {
 		return err
