@@ -212,8 +212,12 @@ func (m *member) httpClient(ts *testscript.TestScript, tlsDir string) *http.Clie
 
 func advertise(ts *testscript.TestScript, neg bool, args []string) {
 	check(ts, !neg && len(args) == 2, "advertise NAME URL,...")
-	signal(ts, false, []string{args[0], "KILL"})
 	old := find(ts, args[0])
+	select {
+	case <-old.done: // it is only started
+	default:
+		signal(ts, false, []string{args[0], "KILL"})
+	}
 	run(ts, args[0], append(slices.Clone(old.line), "--advertise-client-urls", args[1]), old.member) // the last value of a flag is used
 }
 

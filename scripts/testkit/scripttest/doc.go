@@ -23,7 +23,7 @@
 //	join NAME IP ENDPOINT [plain|kubeadm] [etcd=PATH] [tls=DIR] [FLAG...]
 //	                                        adds a member and starts it, as described in etcd's documentation
 //	healthy NAME...                         waits until members are healthy
-//	advertise NAME URL,...                  restarts a member with other --advertise-client-urls
+//	advertise NAME URL,...                  starts or restarts a member with other --advertise-client-urls
 //	leader VAR FOLLOWER                     sets VAR to the name of the leader, and FOLLOWER to the name of another member
 //	auth ENDPOINT [tls=DIR]                 enables authentication; root's password is "secret"
 //	snapshot FILE [user=NAME:PASSWORD] [but=GLOB]... DIR...
