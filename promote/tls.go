@@ -83,6 +83,6 @@ func (p *Promoter) OpenAccess(plan *Plan) prose.Text {
 	if settings["trusted-ca-file"]+p.Settings["trusted-ca-file"] == "" {
 		changes = append(changes, "set --trusted-ca-file")
 	}
-	return prose.F("the other members require a client certificate, but other machines get in without one at %s; to close that, %s",
+	return prose.F("the other members require a client certificate, but other machines get in without one at %s; to require one, %s",
 		strings.Join(open, ", "), strings.Join(changes, ", and "))
 }

@@ -19,11 +19,11 @@ import (
 // A warning about a certificate begins this long before it expires, or in the last tenth of a short lifetime.
 const (
 	proxyWarning  = 14 * 24 * time.Hour // for the proxy's own certificates
-	memberWarning = 30 * 24 * time.Hour // for a member's, and for CAs: these take longer to replace
+	memberWarning = 30 * 24 * time.Hour // for a member's certificates, and for CAs, which take longer to replace
 	shortLifetime = 90 * 24 * time.Hour
 )
 
-// certificateFiles returns the certificates in this machine's files that it depends on. presented are those of the members.
+// certificateFiles returns the certificates that this machine depends on. presented has the members' certificates.
 func (a *agent) certificateFiles(presented []admin.Certificate) []admin.CertificateFile {
 	facts := tlsFacts{files: maps.Clone(a.tls.Load().inUse), presented: presented, isMember: a.promoter.Phase().IsMember()}
 	if facts.isMember {
@@ -47,7 +47,7 @@ func (a *agent) ownTLSFault() prose.Text {
 	return ""
 }
 
-// tlsFacts are what decides which certificates a machine depends on.
+// tlsFacts are the inputs for deciding which certificates a machine depends on.
 type tlsFacts struct {
 	files     map[string][]userfile.TLSFiles // by use
 	presented []admin.Certificate            // by the members, at their client URLs

@@ -30,7 +30,7 @@ var unitDirs = []string{"/var/lib/etcdops", "/run/etcdops-proxy"}
 
 // Check takes the steps of a start that only read, and returns a usage error if this user couldn't start with these
 // settings. Another agent may be running with the same data directory and ports. It returns the plan of the promoted
-// member, or nil for a proxy. If only the service will be able to read the data directory, Check removes that from conf.
+// member, or nil for a proxy. If only the service will be able to read the data directory, Check clears conf.DataDir.
 func Check(ctx context.Context, conf *config.Config, environ []string) (*promote.Plan, error) {
 	a := &agent{conf: conf, ctx: ctx, logger: slog.New(slog.DiscardHandler), promoter: &promote.Promoter{Environ: environ}}
 	defer a.promoter.CloseJournal()

@@ -59,8 +59,8 @@ func (t *TLS) loadAll(ctx context.Context, c *Config, logger *slog.Logger, uses 
 	return t, nil
 }
 
-// Load loads the files for one use. If it fails, the old configuration stays in use. If there is none, the
-// new one only lacks the certificate: without the CA, the servers' certificates would seem to be at fault.
+// Load loads the files for one use. If it fails, the old configuration stays in use. Without an old configuration,
+// Load still keeps the CA, because otherwise every server's certificate would seem to be at fault.
 func (t *TLS) Load(ctx context.Context, use string, c *Config, logger *slog.Logger) error {
 	files, names, loaded := c.memberFiles(), &c.TLSServerNames, &t.Members
 	unverified := new(bool)
@@ -84,7 +84,7 @@ func (t *TLS) Load(ctx context.Context, use string, c *Config, logger *slog.Logg
 	conf, err := c.clientTLS(ctx, files, names, unverified, logger)
 	if err != nil && *loaded == nil {
 		files.cert = new(string)
-		*loaded, _ = c.clientTLS(ctx, files, names, unverified, slog.New(slog.DiscardHandler)) // err is the first error
+		*loaded, _ = c.clientTLS(ctx, files, names, unverified, slog.New(slog.DiscardHandler)) // the caller gets the first error
 	}
 	if err != nil {
 		return err

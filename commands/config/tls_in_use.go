@@ -10,8 +10,8 @@ import (
 	"etcdops/discover/userfile"
 )
 
-// InUse returns the certificates that Load has just loaded for a use, with their files. It leaves out those for
-// Discovery, and that for --auto-tls, which the proxy renews itself.
+// InUse returns the certificates that Load has just loaded for a use, with their files. It leaves out the files for
+// Discovery, and the certificate of --auto-tls, which the proxy renews itself.
 func (t *TLS) InUse(use string, c *Config) (files userfile.TLSFiles) {
 	var conf *tls.Config
 	var certFile, caFile string

@@ -13,7 +13,7 @@ import (
 	"etcdops/proxy/admin"
 )
 
-// expiredListener returns the expired certificate because of which clients can connect at none of these URLs, or nil.
+// expiredListener returns the expired certificate that keeps clients from connecting at all of these URLs, or nil.
 func expiredListener(files []admin.CertificateFile, urls []string) *admin.CertificateFile {
 	i := slices.IndexFunc(files, func(c admin.CertificateFile) bool { return c.Use == admin.Listener && c.HasExpired() })
 	if i < 0 || slices.ContainsFunc(urls, func(raw string) bool { return !promote.IsSecure(raw) }) {
@@ -26,8 +26,8 @@ func expiredListener(files []admin.CertificateFile, urls []string) *admin.Certif
 func (r *Status) adviseOnFiles(a *adviser) {
 	for _, c := range r.Stats.CertificateFiles {
 		switch step := newStep(health.RenewFile, nil, c.Advice()); {
-		case time.Now().Before(c.WarnAt), r.advises(step.Text): // a file may have several uses
-		case r.expired != nil && step.Text == r.expired.Advice():
+		case time.Now().Before(c.WarnAt), r.advises(step.Text): // no warning is due, or another use of the same file has got it
+		case r.expired != nil && c == *r.expired:
 			r.addFirstStep(step)
 		default:
 			r.addWarning(step)
@@ -41,6 +41,7 @@ func (r *Status) adviseOnFiles(a *adviser) {
 	}
 }
 
+// advises reports whether the advice already has this sentence.
 func (r *Status) advises(text prose.Text) bool {
 	return slices.ContainsFunc(r.Advice, func(a console.Advice) bool { return a.Text == text })
 }
@@ -64,7 +65,7 @@ func (r *Status) addFirstStep(step console.Step) {
 func (r *Status) noteTLSLoads(page *console.Page) {
 	for _, load := range r.Stats.TLSLoads {
 		switch {
-		case load.Error == "" || (r.member != "" && load.Use != admin.Members): // nothing to say
+		case load.Error == "" || (r.member != "" && load.Use != admin.Members): // the files are loaded, or the agent doesn't use them
 		case !load.At.IsZero():
 			page.Note("TLS files for "+load.Use, "the old ones are still in use: "+load.Error)
 		case !r.advises(r.cluster.OwnTLSFault):

@@ -76,7 +76,7 @@ var openFile = regexp.MustCompile(`^/(dev/(std...$|fd/)|proc/)`)
 func checkLogFile(path string) error {
 	info, err := os.Stat(path)
 	switch {
-	case openFile.MatchString(path): // the service has other ones
+	case openFile.MatchString(path): // in the service, such a path leads to another file
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		return datadir.CheckWritable(filepath.Dir(path))
