@@ -169,11 +169,15 @@ func (p *planner) memberList() {
 
 // access is for members that this machine can't ask because of certificates. Nothing else is known about them.
 func (p *planner) access() {
-	if p.Evidence().OwnTLSFails && len(p.Members.Answering()) == 0 { // if one member answers, this machine's files work
+	switch {
+	case !p.Evidence().OwnTLSFails:
+		p.solve(health.OurCertificate, health.RenewClientCertificate)
+	case len(p.Members.Answering()) > 0: // this machine's CA works, but that member may not ask for a certificate
+		p.add(health.RenewClientCertificate, OwnTLSFails, p.with(health.OurCertificate))
+	default:
 		p.add(health.RenewClientCertificate, OwnTLSFails, p.with(health.OurCertificate, health.ItsCertificate))
 		return
 	}
-	p.solve(health.OurCertificate, health.RenewClientCertificate)
 	p.solve(health.ItsCertificate, health.RenewCertificate)
 }
 
