@@ -172,7 +172,7 @@ func (p *planner) access() {
 	switch {
 	case !p.Evidence().OwnTLSFails:
 		p.solve(health.OurCertificate, health.RenewClientCertificate)
-	case len(p.Members.Answering()) > 0: // this machine's CA works, but that member may not ask for a certificate
+	case len(p.Members.Answering()) > 0: // so the CA works; the members that answer may ask for no certificate
 		p.add(health.RenewClientCertificate, OwnTLSFails, p.with(health.OurCertificate))
 	default:
 		p.add(health.RenewClientCertificate, OwnTLSFails, p.with(health.OurCertificate, health.ItsCertificate))
