@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -162,8 +163,8 @@ func (d *Dir) Names() ([]string, error) {
 }
 
 // OpenFile opens a regular file. The file must have no other hard links, belong to root or the user
-// of this process, and not be writable by others. The flag must be os.O_RDONLY or os.O_RDWR. With
-// os.O_CREATE, a missing file is created, with access only for its owner.
+// of this process, and not be writable by others, except as isOnOwnVolume allows. The flag must be os.O_RDONLY or
+// os.O_RDWR. With os.O_CREATE, a missing file is created, with access only for its owner.
 func (d *Dir) OpenFile(name string, flag int) (*os.File, error) {
 	return d.openFile(name, flag, true)
 }
@@ -175,7 +176,7 @@ func (d *Dir) openFile(name string, flag int, mustOwn bool) (file *os.File, err 
 		return d.root.OpenFile(name, flag|os.O_EXCL, 0o600)
 	}
 	if err == nil {
-		err = checkFile(before, mustOwn)
+		err = d.checkFile(before, mustOwn)
 	}
 	if err != nil {
 		return nil, err
@@ -193,7 +194,7 @@ func (d *Dir) openFile(name string, flag int, mustOwn bool) (file *os.File, err 
 
 // checkFile returns an error if another user may have put a link to a different file here. With
 // mustOwn, it also returns an error if another user may have written the file.
-func checkFile(info fs.FileInfo, mustOwn bool) error {
+func (d *Dir) checkFile(info fs.FileInfo, mustOwn bool) error {
 	switch {
 	case info.Mode().Type() == fs.ModeSymlink:
 		return errLink
@@ -203,10 +204,20 @@ func checkFile(info fs.FileInfo, mustOwn bool) error {
 		return errHardLink
 	case mustOwn && !Trusted(info):
 		return fmt.Errorf("belongs to user %d", owner(info))
-	case mustOwn && info.Mode().Perm()&0o022 != 0:
+	case mustOwn && info.Mode().Perm()&0o022 != 0 && !d.isOnOwnVolume(info):
 		return errors.New("can be written by other users")
 	}
 	return nil
+}
+
+// isOnOwnVolume reports whether a file is as Kubernetes leaves it on a volume with fsGroup: only this user and one of
+// its groups can write it, and the directory has the setgid bit. For root, it reports false, also within AsOwner.
+func (d *Dir) isOnOwnVolume(file fs.FileInfo) bool {
+	dir, err := d.Lstat(".")
+	groups, _ := os.Getgroups()
+	o := ownerOf(file)
+	isOwn := o.UID != 0 && o.UID == os.Getuid() && slices.Contains(append(groups, os.Getegid()), o.gid)
+	return err == nil && isOwn && dir.Mode()&fs.ModeSetgid != 0 && file.Mode()&0o002 == 0
 }
 
 // WriteFile replaces a file atomically: after a crash, the file holds either all of the old content
