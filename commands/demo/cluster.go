@@ -34,6 +34,9 @@ func (d *demo) start(ctx context.Context) (err error) {
 		}
 	}
 	d.conf.DataDir = d.dir.Path("proxy.etcd")
+	if d.Keep == "" && len(control.Socket(d.conf.DataDir)) > datadir.MaxSocketPath {
+		d.conf.DataDir = d.dir.Path("p") // a Mac's TMPDIR has 56 bytes, which leaves one for this name
+	}
 	d.proxy, err = d.run("proxy", etcd.Binary{Path: d.self}, "proxy", "start", "--data-dir", d.conf.DataDir, "--listen-client-urls", d.ListenURLs,
 		"--initial-cluster", d.conf.Sources.InitialCluster, "--proxy-refresh-interval", "5s") // to notice changes to the members soon
 	if err != nil {

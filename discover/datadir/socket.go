@@ -42,14 +42,14 @@ type Access struct {
 	Owner []int // nil, or the user ID and the group ID; -1 leaves an ID unchanged
 }
 
+// ErrSocketPath is wrapped by the error of ListenSocket if this system can't create a socket with so long a path.
+var ErrSocketPath = errors.New("that path is too long for a socket")
+
 // ListenSocket listens on a unix socket. Like DialSocket, it accepts long paths. Close doesn't delete the socket.
 func ListenSocket(ctx context.Context, path string, access Access) (l net.Listener, err error) {
 	err = inDir(path, func(dir *os.Root, name string) error {
 		short := path
-		if len(path) > MaxSocketPath {
-			if runtime.GOOS != "linux" {
-				return fmt.Errorf("path of %d bytes is too long for a socket: %s", len(path), path)
-			}
+		if len(path) > MaxSocketPath && runtime.GOOS == "linux" {
 			dir, err := dir.Open(".")
 			if err != nil {
 				return err
@@ -57,6 +57,10 @@ func ListenSocket(ctx context.Context, path string, access Access) (l net.Listen
 			defer dir.Close()
 			short = fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), name)
 		}
+		if len(short) >= len(unix.RawSockaddrUnix{}.Path) {
+			return fmt.Errorf("%s has %d bytes: %w", path, len(path), ErrSocketPath)
+		}
+
 		lc := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 			if access.Mode == 0 {
 				return nil
