@@ -24,7 +24,7 @@ func TestEveryProblemHasWordsAndAdvice(t *testing.T) {
 			what:  "words in discover/health/words.go",
 			codes: problems, named: parseFiles(t, "words.go", "discover/health").unqualifiedNames(),
 			exceptions: []string{
-				"Stopped", "NoConnection", "NoAddress", "Hangs", "Defragmenting", // Row.Reason has the words
+				"Stopped", "NoConnection", "Hangs", "Defragmenting", // Row.Reason has the words
 				"LeftBehind", "OtherPeerURL", "LocalPeerURL", "SameName", "Learner", // the advice has them
 			},
 		},

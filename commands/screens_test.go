@@ -116,6 +116,11 @@ var clusters = []screenCluster{
 	{retired, newMembers(down, down, noLeader)},
 	{recovering, newMembers(down, down, down)},
 	{"a quorum that can't be seen", newMembers(healthy, down, down)},
+	{"a DNS outage", newMembers(stillConnected, stillConnected, stillConnected)},
+	{"no name resolves", newMembers(unresolved, unresolved, unresolved)},
+	{"one name doesn't resolve", newMembers(healthy, healthy, onlyHeard)},
+	{"one forwarded port", newMembers(forwarded(healthy), onlyHeard, onlyHeard)},
+	{"a stopped container, behind forwarded ports", newMembers(forwarded(cannotReach(3)), forwarded(cannotReach(3)), unresolved)},
 	{"nothing found", nil},
 }
 
@@ -151,6 +156,29 @@ func learner(m *health.Row) {
 func down(m *health.Row) {
 	m.Status, m.Reason, m.Version, m.DBSize = member.Unreachable, "connection refused", "", health.DBSizeUnknown
 	m.Leader, m.Used, m.Serves, m.Links, m.Problem = false, false, false, nil, health.Stopped
+}
+
+func unresolved(m *health.Row) {
+	down(m)
+	m.Problem, m.Reason = health.NoAddress, "no such host "+m.Name
+	m.ClientURLs, m.PeerURLs = []string{"http://" + m.Name + ":2379"}, []string{"http://" + m.Name + ":2380"}
+}
+
+func stillConnected(m *health.Row) {
+	unresolved(m)
+	m.Used = true
+}
+
+func onlyHeard(m *health.Row) {
+	unresolved(m)
+	m.Heard = true
+}
+
+func forwarded(change func(*health.Row)) func(*health.Row) {
+	return func(m *health.Row) {
+		change(m)
+		m.Fallback = "http://localhost:" + m.Name[1:] + "2379"
+	}
 }
 
 func stray(m *health.Row) {

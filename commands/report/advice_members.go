@@ -39,14 +39,14 @@ func (a *adviser) absent(s plan.Step) words {
 		return say(prose.F("On %s, set --advertise-client-urls to the member's own address, instead of this proxy's. The member's --listen-client-urls must include the new address.", on))
 	case s.Action == health.Reach && s.Cause == health.Unusable && s.Members[0].LocalURL:
 		return say(prose.F("Unless local client URLs are intended, as with k0s, give %s the machine's own address in --advertise-client-urls and --listen-client-urls.", on))
+	case s.Action == health.Reach && !slices.ContainsFunc(s.Members, func(m health.Row) bool { return m.Problem != health.NoAddress }):
+		return say(a.unresolved(s), console.Quote("getent", "hosts", cmp.Or(host, "localhost")))
 	case s.Action == health.Reach && s.Cause == health.Unusable:
 		return say(signOfLife(s.Members) + " But this machine can't reach the client URL: check the address, etcd's --listen-client-urls and the firewall.")
 	case s.Cause == health.Stopped:
 		return say(prose.F("Start etcd on %s%s If etcd already runs there, check the firewall. To see why etcd has stopped, run there:", on, a.howToStart()), a.platform.Log)
 	case s.Cause == health.NoConnection:
 		return say(prose.F("Check that %s %s up, and that no firewall blocks port %s:", on, is, port), console.Quote("ping", "-c", "3", cmp.Or(host, "localhost")))
-	case s.Cause == health.NoAddress:
-		return say(prose.F("Check that %s still %s, and that DNS has the name:", names, english.PluralWord(len(s.Members), "exists", "exist")), console.Quote("getent", "hosts", cmp.Or(host, "localhost")))
 	case s.Cause == health.Hangs:
 		return a.hanging(s.Members)
 	case s.Cause == health.Slow:
@@ -55,6 +55,24 @@ func (a *adviser) absent(s plan.Step) words {
 		return say(prose.F("Another cluster answers in place of %s. Stop that etcd, or give it another address.%s", on, a.howToChoose(s.Members[0].OtherClusterID)))
 	}
 	return say(prose.F("On %s, correct the problem that is named above. etcd's log may say more:", on), a.platform.Log)
+}
+
+// unresolved is for members whose names don't resolve. They may run, but a stopped container loses its name too.
+func (a *adviser) unresolved(s plan.Step) prose.Text {
+	const forward = "Behind published or forwarded ports, name the cluster only with --endpoints, and list a client port for each member."
+	names, n := s.Members.Names("and"), len(s.Members)
+	unknown := english.PluralWord(n, "name doesn't", "names don't") + " resolve from here"
+	exists := prose.F("%s still %s, and that DNS has the name:", names, english.PluralWord(n, "exists", "exist"))
+
+	switch runs, mayBeForwarded := s.Cause == health.Unusable, plan.MayBeForwarded(a.verdict, s.Members); {
+	case runs && mayBeForwarded:
+		return prose.F("%s But the %s. %s Otherwise, check DNS:", signOfLife(s.Members), unknown, forward)
+	case runs:
+		return prose.F("%s But the %s. Check DNS:", signOfLife(s.Members), unknown)
+	case mayBeForwarded:
+		return prose.F("%s may run, but the %s. %s Otherwise, check that %s", names, unknown, forward, exists)
+	}
+	return "Check that " + exists
 }
 
 // signOfLife says why members that can't be asked count as running.

@@ -53,6 +53,8 @@ func (v *Verdict) sentences(works string) string {
 		return v.Alarm
 	case v.Answering == 0 && (v.Has(OurCertificate) || v.Has(ItsCertificate)):
 		return "New connections from here fail: a certificate is refused. Open connections may still work, and the cluster may serve others."
+	case v.Answering == 0 && len(v.With(NoAddress).Voters()) >= v.Quorum():
+		return v.describeUnresolved()
 	case !v.Writes():
 		return v.Tally.String()
 	case v.Differs != "":
@@ -61,6 +63,14 @@ func (v *Verdict) sentences(works string) string {
 		text = v.describeMembers(works)
 	}
 	return join(text, v.Warning)
+}
+
+// describeUnresolved is for a cluster that can't be asked because of DNS. A proxy's connections outlast the names.
+func (v *Verdict) describeUnresolved() string {
+	if v.evidence.ViaProxy && !slices.ContainsFunc(v.Members, func(m Row) bool { return m.Used }) {
+		return "The proxy reaches no member, so its clients fail: the members' names don't resolve from here. The cluster may still serve others."
+	}
+	return "No member can be asked: their names don't resolve from here. Open connections may still work, and the cluster may serve others."
 }
 
 // describeMembers says how the members of a cluster that accepts writes are, and how many it can lose.

@@ -1,7 +1,6 @@
 package member
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -95,8 +94,19 @@ func (m Member) AdvertiseHint(clientURL string) string {
 	if err != nil || u.Port() == "" {
 		u = &url.URL{Scheme: "http", Host: ":2379"}
 	}
-	return fmt.Sprintf("%s needs its own address in --advertise-client-urls, such as %s://%s",
-		m.Name, u.Scheme, net.JoinHostPort(cmp.Or(m.RemoteHost(), "HOST"), u.Port()))
+	host := m.RemoteHost()
+	if host == "" || m.advertisesPeerHost() {
+		host = "HOST"
+	}
+	return fmt.Sprintf("%s needs its own address in --advertise-client-urls, such as %s://%s", m.Name, u.Scheme, net.JoinHostPort(host, u.Port()))
+}
+
+// advertisesPeerHost reports whether a client URL already has the host at which the other members reach the member.
+func (m Member) advertisesPeerHost() bool {
+	return slices.ContainsFunc(m.ClientURLs, func(raw string) bool {
+		host, _ := HostPort([]string{raw})
+		return host != "" && strings.EqualFold(host, m.RemoteHost())
+	})
 }
 
 // URLHint returns an AdvertiseHint if a client URL failed with err because only the member's own
@@ -107,7 +117,7 @@ func (m Member) URLHint(clientURL string, err error) string {
 	if parseErr != nil {
 		return ""
 	}
-	if unknown, ok := errors.AsType[*net.DNSError](err); ok && unknown.IsNotFound {
+	if unknown, ok := errors.AsType[*net.DNSError](err); ok && unknown.IsNotFound && !m.advertisesPeerHost() {
 		return "add that name to DNS; otherwise, " + m.AdvertiseHint(clientURL)
 	}
 	if leadsHere(u) && m.RemoteHost() != "" {

@@ -59,11 +59,12 @@ func TestURLHint(t *testing.T) {
 		{"unix:///run/etcd.sock", "http://192.0.2.1:2380", refused, here + "http://192.0.2.1:2379"},
 		{"http://m1.local:2379", "http://192.0.2.1:2380", unknown, "add that name to DNS; otherwise, " + restart + "http://192.0.2.1:2379"},
 		{"http://m1.local:2379", "http://localhost:2380", unknown, "add that name to DNS; otherwise, " + restart + "http://HOST:2379"},
+		{"http://m1.local:2379", "http://M1.local:2380", unknown, ""}, // the proposal would be the URL that has failed
 		{"http://m1.local:2379", "http://192.0.2.1:2380", refused, ""},
 		{"http://192.0.2.1:2379", "http://192.0.2.1:2380", refused, ""},
 		{"http://localhost:2379", "http://localhost:2380", refused, ""}, // the member runs on this machine
 	} {
-		m := Member{Name: "m1", PeerURLs: []string{test.peer}}
+		m := Member{Name: "m1", PeerURLs: []string{test.peer}, ClientURLs: []string{test.client}}
 		if got := m.URLHint(test.client, test.err); got != test.want {
 			t.Errorf("%s, %v:\n%q, want\n%q", test.client, test.err, got, test.want)
 		}

@@ -1,0 +1,19 @@
+package plan
+
+import (
+	"slices"
+
+	"etcdops/discover/health"
+)
+
+// MayBeForwarded reports whether forwarded ports in --endpoints could reach one of these members, whose names don't resolve.
+// Endpoints are only asked while no member is reached at its own URL, and can't help with one that the others have lost.
+func MayBeForwarded(v *health.Verdict, members health.Rows) bool {
+	isReachedDirectly := func(m health.Row) bool {
+		return m.Fallback == "" && (m.Answers() || (v.Evidence().ViaProxy && m.Used))
+	}
+	return !slices.ContainsFunc(v.Members, isReachedDirectly) && slices.ContainsFunc(members, func(m health.Row) bool {
+		lost := health.Link{To: m.ID, State: health.LinkDown}
+		return !slices.ContainsFunc(v.Members, func(other health.Row) bool { return slices.Contains(other.Links, lost) })
+	})
+}
