@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdmain"
 
 	"etcdops/commands/cmdline"
+	"etcdops/promote/etcd"
 )
 
 func newEtcdCommand(env *Env) *cli.Command {
@@ -29,6 +30,9 @@ func newEtcdCommand(env *Env) *cli.Command {
 // runBuiltInEtcd runs the built-in etcd. It sets os.Args, because etcd's gateway and grpc-proxy commands
 // read it.
 func runBuiltInEtcd(argv []string) {
+	if etcd.FlagValues(argv[1:])["data-dir"] != "" { // the container image sets the variable, and etcd refuses to have both
+		_ = os.Unsetenv(etcd.Variable("data-dir"))
+	}
 	os.Args = argv
 	etcdmain.Main(argv)
 }

@@ -53,7 +53,12 @@ func (h *handlers) change(ctx context.Context, action control.Action, r control.
 		deleted, err := promote.Discard(p.DataDir)
 		return &preflight.Preview{Unchanged: !deleted}, err
 	}
-	return checkAndBegin(ctx, p, action, r, h.Status().Endpoints)
+
+	preview, err := checkAndBegin(ctx, p, action, r, h.Status().Endpoints)
+	if hidden := h.conf.HiddenDataDir(); preview != nil && len(hidden) > 0 && !r.Demote {
+		preview.Notes = append(preview.Notes, prose.F("%s is ignored: %s", hidden[0].Where, hidden[0].Reason))
+	}
+	return preview, err
 }
 
 func checkAndBegin(ctx context.Context, p *promote.Promoter, action control.Action, r control.ChangeRequest, endpoints []member.Endpoint) (*preflight.Preview, error) {

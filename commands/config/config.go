@@ -78,6 +78,8 @@ type Value struct {
 	// These only matter if no flag or variable overrides the value.
 	flaw     error  // why a proxy can't use this value of a config file
 	replaces string // the key in the same file that has another value for this setting
+
+	hides *Value // for ETCD_DATA_DIR: the config file's data-dir, if that differs
 }
 
 func flagValue(name, text string) Value {
@@ -128,6 +130,7 @@ func (v Values) Parse() (*Config, error) {
 	}
 	c.noteFormer()
 	c.noteUnprotected()
+	c.Notes = append(c.Notes, c.HiddenDataDir()...)
 	c.ReadOnly = c.mode == "readonly"
 	c.DataDir = v.DataDir()
 	if login := &c.Sources.DiscoveryClient.Login; login.Password == "" {
@@ -324,6 +327,16 @@ func ParseClusterID(text string) (member.ClusterID, error) {
 		hint = prose.F("use hex: the decimal number %d is %s", n, member.ClusterID(n))
 	}
 	return 0, console.UsageError(hint, "%q is not a cluster ID", text)
+}
+
+// HiddenDataDir returns a note if ETCD_DATA_DIR overrides the config file. The container image sets that variable, so
+// the operator may not know of it.
+func (c *Config) HiddenDataDir() (notes compat.Notes) {
+	if dir := c.values["data-dir"]; dir.hides != nil {
+		notes.Add(dir.hides.Where, fmt.Sprintf("%s overrides it, so the data is in %s, not in %s", dir.Where, dir.Text, dir.hides.Text),
+			"remove that key; or change the variable, and move any data along")
+	}
+	return notes
 }
 
 // CheckDataDir checks whether we can use the data directory. It creates nothing.

@@ -84,6 +84,12 @@ func (g Given) override(fromFile Values) (Values, error) {
 		}
 		maps.Copy(values, level)
 	}
+
+	dir, inFile := values["data-dir"], fromFile["data-dir"]
+	if dir.Origin.SetBy == discover.SetByVariable && inFile.Text != "" && filepath.Clean(inFile.Text) != filepath.Clean(dir.Text) {
+		dir.hides = &inFile
+		values["data-dir"] = dir
+	}
 	return values, nil
 }
 

@@ -138,7 +138,7 @@ func (d *demo) findEtcd(ctx context.Context) (err error) {
 		return console.UsageError(hint, "--etcd is empty")
 	}
 	if d.binary, err = etcd.Find(ctx, d.Etcd); err != nil {
-		return console.UsageError(hint, "--etcd: %w", err)
+		return console.UsageError(etcd.FindHint(err, hint), "--etcd: %w", err)
 	}
 	if tooOld.MatchString(d.binary.Version) {
 		return console.UsageError(hint, "--etcd: %s is etcd %s", d.Etcd, d.binary.Version)

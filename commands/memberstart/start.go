@@ -73,6 +73,9 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 	m := &starter{Options: opts, env: env}
 	values, valuesErr := config.ReadEtcd(m.Args, m.env.Getenv)
 	m.values = values
+	if etcd.FlagValues(m.Args)["data-dir"] != "" { // the container image sets the variable
+		env.Environ = etcd.WithoutVariables(env.Environ, []string{"--data-dir"})
+	}
 	dataDir := values.DataDir()
 	isMember, err := etcd.HasLog(dataDir, values["wal-dir"].Text)
 	if err != nil {
@@ -169,7 +172,7 @@ func (m *starter) findEtcd(ctx context.Context) (err error) {
 		return err
 	}
 	if m.binary, err = etcd.Find(ctx, m.Etcd); err != nil {
-		return console.Fail(console.ExitRefused, err, "add --etcd PATH, or --etcd embedded for the etcd that is built into etcdops")
+		return console.Fail(console.ExitRefused, err, etcd.FindHint(err, "add --etcd PATH, or --etcd embedded for the etcd that is built into etcdops"))
 	}
 	return nil
 }

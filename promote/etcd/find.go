@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
 
@@ -51,6 +52,12 @@ func Find(ctx context.Context, path string) (Binary, error) {
 		return Binary{}, fmt.Errorf("no program %s: %w", path, Cause(err))
 	}
 	answer, err := b.version(ctx, nil)
+	if arch := unsupportedArch.FindSubmatch(answer); arch != nil && err != nil {
+		return Binary{}, &prose.Problem{
+			Message: fmt.Sprintf("etcd doesn't support the architecture %s", arch[1]),
+			Hint:    prose.F("to run it anyway, set ETCD_UNSUPPORTED_ARCH=%s for the etcdops that starts etcd; a running proxy needs a restart for that", string(arch[1])),
+		}
+	}
 	if err != nil {
 		return Binary{}, err
 	}
@@ -60,6 +67,17 @@ func Find(ctx context.Context, path string) (Binary, error) {
 	}
 	b.Version = string(found[1])
 	return b, nil
+}
+
+// unsupportedArch matches etcd's refusal to run, as text or JSON (checkSupportArch in server/etcdmain/etcd.go).
+var unsupportedArch = regexp.MustCompile(`ETCD_UNSUPPORTED_ARCH(?:=|.*"arch":")(\w+)`)
+
+// FindHint returns the hint for an error of Find. chooseOther is the hint for an error that another program may solve.
+func FindHint(err error, chooseOther prose.Text) prose.Text {
+	if problem, ok := errors.AsType[*prose.Problem](err); ok {
+		return problem.Hint
+	}
+	return chooseOther
 }
 
 // SharesPorts reports whether this etcd has --socket-reuse-port, so that it can listen beside a proxy.

@@ -38,7 +38,7 @@ func (c *check) update(ctx context.Context) error {
 	}
 	c.setPlan(plan)
 	if noEtcd != nil {
-		c.refuse(prose.F("check the path with: `ls -l %s`", quote.Shell(c.request.Etcd)), "%v", noEtcd)
+		c.refuse(etcd.FindHint(noEtcd, prose.F("check the path with: `ls -l %s`", quote.Shell(c.request.Etcd))), "%v", noEtcd)
 		return nil
 	}
 	c.flags(ctx)

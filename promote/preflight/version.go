@@ -84,7 +84,7 @@ func (c *check) version() {
 			c.note("start an etcd %s: no other version can join now", theirs.advised())
 		}
 	case c.noEtcd != nil:
-		c.refuse(hint, "%v", c.noEtcd)
+		c.refuse(etcd.FindHint(c.noEtcd, hint), "%v", c.noEtcd)
 	case isKnown && !fits && ours == theirs.cluster:
 		c.refuse(hint, "the members that stay run etcd %s, so the cluster's version will rise to %s, but %s is etcd %s", running, from, binary.Path, binary.Version)
 	case isKnown && !fits:

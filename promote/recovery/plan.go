@@ -152,7 +152,7 @@ func (r *Recovery) complete(ctx context.Context, plan *Plan, own health.Row, oth
 		return err
 	}
 	if plan.Etcd, err = etcd.Find(ctx, r.Etcd); err != nil {
-		return refuse(NoEtcd, etcdHint(plan.Version), "%v", err)
+		return refuse(NoEtcd, etcd.FindHint(err, etcdHint(plan.Version)), "%v", err)
 	}
 	if err := checkVersion(plan.Version, plan.Etcd, r.IsOwnEtcd); err != nil {
 		return err
