@@ -48,7 +48,7 @@ func TestOneVersion(t *testing.T) {
 		t.Errorf("docs/upgrading.md begins with %q, but the version is %q", newest, version)
 	}
 	named := regexp.MustCompile(`etcdops[-_: ](\d+\.\d+\.\d+)`)
-	for _, page := range append(pages(t), "docs/kubernetes.yaml") {
+	for _, page := range append(pages(t), "docs/kubernetes.yaml", "docs/compose.yaml", "docs/sidecar.yaml") {
 		for _, found := range named.FindAllStringSubmatch(read(t, page), -1) {
 			if found[1] != version {
 				t.Errorf("%s has %s, but the version is %q", page, found[0], version)

@@ -14,6 +14,7 @@ spec:
       labels: {app: etcdops}
     spec:
       hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet # to resolve the names of Services; remove it if the pod network depends on this proxy
       priorityClassName: system-node-critical
       automountServiceAccountToken: false
       tolerations: [{operator: Exists}]

@@ -74,13 +74,19 @@ func (c *check) survivesReboot(path string, hint prose.Text) {
 	}
 }
 
-// temporary returns why the system may delete a file or directory, or "".
-func temporary(path string) string {
+// realPath returns the part of an absolute path that exists, without links.
+func realPath(path string) string {
 	real, err := filepath.EvalSymlinks(path)
 	for errors.Is(err, fs.ErrNotExist) { // etcd creates --wal-dir
 		path = filepath.Dir(path)
 		real, err = filepath.EvalSymlinks(path)
 	}
+	return real
+}
+
+// temporary returns why the system may delete a file or directory, or "".
+func temporary(path string) string {
+	real := realPath(path)
 	// The system deletes old files in these directories, and all files of a service with PrivateTmp=
 	// when it stops (tmpfiles.d(5), systemd.exec(5)).
 	for _, temp := range []string{"/tmp", "/var/tmp"} {

@@ -158,6 +158,9 @@ func (c *check) promotion(ctx context.Context) error {
 	c.setPlan(p.Plan(c.request, binary, c.members))
 	isComplete := c.missingSettings(ctx)
 	if len(c.lacks) > 0 { // the other checks would judge values that the operator hasn't chosen
+		if address := readContainer().unstableAddress(c.Plan); address != "" {
+			c.Refusals[0].Hint = prose.F("%s %s; %s", address, addressWarning, c.Refusals[0].Hint)
+		}
 		c.version()
 		c.flags(ctx)
 		c.withoutSharing(ctx)
@@ -179,6 +182,7 @@ func (c *check) promotion(ctx context.Context) error {
 	c.handOver()
 	if !r.AddOnly {
 		c.dataDir()
+		c.noteContainer()
 		c.limits()
 	}
 	c.serverCertificate()

@@ -8,13 +8,15 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// TestManifest finds misspelt fields, which kubectl would only report to the user.
-func TestManifest(t *testing.T) {
-	text, err := os.ReadFile("../../docs/kubernetes.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := yaml.UnmarshalStrict(text, new(appsv1.DaemonSet)); err != nil {
-		t.Error(err)
+// TestManifests finds misspelt fields, which kubectl would only report to the user.
+func TestManifests(t *testing.T) {
+	for name, object := range map[string]any{"kubernetes.yaml": new(appsv1.DaemonSet), "sidecar.yaml": new(appsv1.StatefulSet)} {
+		text, err := os.ReadFile("../../docs/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := yaml.UnmarshalStrict(text, object); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
