@@ -75,6 +75,9 @@ type screenCluster struct {
 // onPromoted is the cluster whose m3 runs on this machine, in the package's service.
 const onPromoted = "no quorum, on a promoted member"
 
+// neverResolved is a cluster whose members the proxy hasn't seen fail.
+const neverResolved = "the names have never resolved"
+
 // These clusters have a special member list.
 const (
 	hiddenList  = "auth hides the member list"
@@ -117,7 +120,8 @@ var clusters = []screenCluster{
 	{recovering, newMembers(down, down, down)},
 	{"a quorum that can't be seen", newMembers(healthy, down, down)},
 	{"a DNS outage", newMembers(stillConnected, stillConnected, stillConnected)},
-	{"no name resolves", newMembers(unresolved, unresolved, unresolved)},
+	{neverResolved, newMembers(unresolved, unresolved, unresolved)},
+	{"all containers have stopped", newMembers(unresolved, unresolved, unresolved)},
 	{"one name doesn't resolve", newMembers(healthy, healthy, onlyHeard)},
 	{"one forwarded port", newMembers(forwarded(healthy), onlyHeard, onlyHeard)},
 	{"a stopped container, behind forwarded ports", newMembers(forwarded(cannotReach(3)), forwarded(cannotReach(3)), unresolved)},
@@ -286,7 +290,7 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 		if depth == health.DepthStatus {
 			members[i].Links, members[i].PeerCertificate = nil, nil
 		}
-		if members[i].Status != member.Healthy {
+		if members[i].Status != member.Healthy && in.name != neverResolved {
 			members[i].Since = &since
 		}
 		for n := range members[i].Failing {

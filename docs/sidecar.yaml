@@ -43,4 +43,4 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 1Gi}
+          requests: {storage: 1Gi} # enough for a proxy; a member needs at least twice its quota

@@ -55,7 +55,7 @@ func (h *handlers) change(ctx context.Context, action control.Action, r control.
 	}
 
 	preview, err := checkAndBegin(ctx, p, action, r, h.Status().Endpoints)
-	if hidden := h.conf.HiddenDataDir(); preview != nil && len(hidden) > 0 && !r.Demote {
+	if hidden := h.conf.DataDirNotes(); preview != nil && len(hidden) > 0 && !r.Demote {
 		preview.Notes = append(preview.Notes, prose.F("%s is ignored: %s", hidden[0].Where, hidden[0].Reason))
 	}
 	return preview, err

@@ -102,7 +102,7 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 		}
 		return retryTimeout, err
 	case errors.Is(err, datadir.ErrSocketPath):
-		retryTimeout, code, hint = 0, console.ExitUsage, prose.F("shorten it to %d bytes: it comes from --listen-client-urls, --data-dir, or the demo's TMPDIR or --keep", datadir.MaxSocketPath)
+		retryTimeout, code, hint = 0, console.ExitUsage, prose.F("a socket's path may have %d bytes: shorten its source, which is --listen-client-urls, --data-dir, or the demo's TMPDIR or --keep", datadir.MaxSocketPath)
 	case errors.As(err, &listen) && errors.As(err, &memberPort):
 		retryTimeout, hint = memberPort.explain(listen.Setting)
 	case errors.As(err, &listen) && errors.Is(err, syscall.EADDRINUSE):

@@ -130,7 +130,7 @@ func (v Values) Parse() (*Config, error) {
 	}
 	c.noteFormer()
 	c.noteUnprotected()
-	c.Notes = append(c.Notes, c.HiddenDataDir()...)
+	c.Notes = append(c.Notes, c.DataDirNotes()...)
 	c.ReadOnly = c.mode == "readonly"
 	c.DataDir = v.DataDir()
 	if login := &c.Sources.DiscoveryClient.Login; login.Password == "" {
@@ -329,12 +329,12 @@ func ParseClusterID(text string) (member.ClusterID, error) {
 	return 0, console.UsageError(hint, "%q is not a cluster ID", text)
 }
 
-// HiddenDataDir returns a note if ETCD_DATA_DIR overrides the config file. The container image sets that variable, so
+// DataDirNotes returns a note if ETCD_DATA_DIR overrides the config file. The container image sets that variable, so
 // the operator may not know of it.
-func (c *Config) HiddenDataDir() (notes compat.Notes) {
+func (c *Config) DataDirNotes() (notes compat.Notes) {
 	if dir := c.values["data-dir"]; dir.hides != nil {
 		notes.Add(dir.hides.Where, fmt.Sprintf("%s overrides it, so the data is in %s, not in %s", dir.Where, dir.Text, dir.hides.Text),
-			"remove that key; or change the variable, and move any data along")
+			"remove that key; or change the variable, and move any data to the new place")
 	}
 	return notes
 }

@@ -39,7 +39,7 @@ func (a *adviser) absent(s plan.Step) words {
 		return say(prose.F("On %s, set --advertise-client-urls to the member's own address, instead of this proxy's. The member's --listen-client-urls must include the new address.", on))
 	case s.Action == health.Reach && s.Cause == health.Unusable && s.Members[0].LocalURL:
 		return say(prose.F("Unless local client URLs are intended, as with k0s, give %s the machine's own address in --advertise-client-urls and --listen-client-urls.", on))
-	case s.Action == health.Reach && !slices.ContainsFunc(s.Members, func(m health.Row) bool { return m.Problem != health.NoAddress }):
+	case s.Action == health.Reach && len(s.Members.Without(a.verdict.With(health.NoAddress)...)) == 0:
 		return say(a.unresolved(s), console.Quote("getent", "hosts", cmp.Or(host, "localhost")))
 	case s.Action == health.Reach && s.Cause == health.Unusable:
 		return say(signOfLife(s.Members) + " But this machine can't reach the client URL: check the address, etcd's --listen-client-urls and the firewall.")
@@ -59,7 +59,7 @@ func (a *adviser) absent(s plan.Step) words {
 
 // unresolved is for members whose names don't resolve. They may run, but a stopped container loses its name too.
 func (a *adviser) unresolved(s plan.Step) prose.Text {
-	const forward = "Behind published or forwarded ports, name the cluster only with --endpoints, and list a client port for each member."
+	const forward = "Behind published or forwarded ports, give --endpoints a client port for each member, and use no peer URLs."
 	names, n := s.Members.Names("and"), len(s.Members)
 	unknown := english.PluralWord(n, "name doesn't", "names don't") + " resolve from here"
 	exists := prose.F("%s still %s, and that DNS has the name:", names, english.PluralWord(n, "exists", "exist"))
@@ -68,7 +68,7 @@ func (a *adviser) unresolved(s plan.Step) prose.Text {
 	case runs && mayBeForwarded:
 		return prose.F("%s But the %s. %s Otherwise, check DNS:", signOfLife(s.Members), unknown, forward)
 	case runs:
-		return prose.F("%s But the %s. Check DNS:", signOfLife(s.Members), unknown)
+		return prose.F("%s But the %s. Check DNS, and etcd's --advertise-client-urls:", signOfLife(s.Members), unknown)
 	case mayBeForwarded:
 		return prose.F("%s may run, but the %s. %s Otherwise, check that %s", names, unknown, forward, exists)
 	}

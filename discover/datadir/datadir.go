@@ -163,7 +163,7 @@ func (d *Dir) Names() ([]string, error) {
 }
 
 // OpenFile opens a regular file. The file must have no other hard links, belong to root or the user
-// of this process, and not be writable by others, except as isOnOwnVolume allows. The flag must be os.O_RDONLY or
+// of this process, and not be writable by others, except as isSharedByFSGroup allows. The flag must be os.O_RDONLY or
 // os.O_RDWR. With os.O_CREATE, a missing file is created, with access only for its owner.
 func (d *Dir) OpenFile(name string, flag int) (*os.File, error) {
 	return d.openFile(name, flag, true)
@@ -204,15 +204,15 @@ func (d *Dir) checkFile(info fs.FileInfo, mustOwn bool) error {
 		return errHardLink
 	case mustOwn && !Trusted(info):
 		return fmt.Errorf("belongs to user %d", owner(info))
-	case mustOwn && info.Mode().Perm()&0o022 != 0 && !d.isOnOwnVolume(info):
+	case mustOwn && info.Mode().Perm()&0o022 != 0 && !d.isSharedByFSGroup(info):
 		return errors.New("can be written by other users")
 	}
 	return nil
 }
 
-// isOnOwnVolume reports whether a file is as Kubernetes leaves it on a volume with fsGroup: only this user and one of
+// isSharedByFSGroup reports whether a file is as Kubernetes leaves it on a volume with fsGroup: only this user and one of
 // its groups can write it, and the directory has the setgid bit. For root, it reports false, also within AsOwner.
-func (d *Dir) isOnOwnVolume(file fs.FileInfo) bool {
+func (d *Dir) isSharedByFSGroup(file fs.FileInfo) bool {
 	dir, err := d.Lstat(".")
 	groups, _ := os.Getgroups()
 	o := ownerOf(file)

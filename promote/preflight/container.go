@@ -16,7 +16,7 @@ import (
 // proxies in containers that they throw away.
 
 // addressWarning follows an address of a container.
-const addressWarning = "may change when this container is re-created, so prefer a DNS name that follows it"
+const addressWarning = "may change when this container is re-created, so prefer its stable DNS name"
 
 // container has the mounts of the container in which this process runs. It is nil outside a container.
 type container []*procfs.MountInfo

@@ -65,6 +65,9 @@ func (c *check) propose(p *Proposal) {
 	if len(p.create) > 0 {
 		hint = prose.F("create %s for %s, signed by the members' CA, for serverAuth and clientAuth; then %s", english.WordSeries(p.create, "and"), promote.Host(cmp.Or(c.Plan.PeerURLs...)), hint)
 	}
+	if address := readContainer().unstableAddress(c.Plan); address != "" && !c.Plan.AddOnly {
+		hint = prose.F("%s %s; %s", address, addressWarning, hint)
+	}
 	problem := prose.Problem{Message: who + " needs " + english.OxfordWordSeries(p.needs, "and"), Hint: hint}
 	c.Refusals = slices.Insert(c.Refusals, 0, Refusal{Problem: problem, Proposal: p})
 }

@@ -158,9 +158,6 @@ func (c *check) promotion(ctx context.Context) error {
 	c.setPlan(p.Plan(c.request, binary, c.members))
 	isComplete := c.missingSettings(ctx)
 	if len(c.lacks) > 0 { // the other checks would judge values that the operator hasn't chosen
-		if address := readContainer().unstableAddress(c.Plan); address != "" {
-			c.Refusals[0].Hint = prose.F("%s %s; %s", address, addressWarning, c.Refusals[0].Hint)
-		}
 		c.version()
 		c.flags(ctx)
 		c.withoutSharing(ctx)

@@ -9,7 +9,7 @@
 
 BEGIN {
 	programs = "etcdops|etcdctl|etcdutl|etcd|systemctl|journalctl|systemd-[a-z]+|apt|apt-get|dpkg|dnf|rpm|tar|man|sudo|" \
-		"chgrp|chown|chmod|install|cp|mv|mkdir|rm|cat|echo|kill|curl|openssl|go|git|podman|docker|kubectl|ctr|crictl|" \
+		"chgrp|chown|chmod|install|cp|mv|mkdir|rm|cat|echo|kill|curl|openssl|go|git|podman|podman-compose|docker|kubectl|ctr|crictl|" \
 		"kubeadm|promtool|patronictl|ssh|jq|grep|runuser|useradd|usermod|groupadd|[.]|scripts/[a-z/-]+"
 }
 

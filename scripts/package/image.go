@@ -92,7 +92,7 @@ func rootFiles(program string, date time.Time) []byte {
 	return content.Bytes()
 }
 
-// caBundle returns the CAs that this machine trusts.
+// caBundle returns the system's CAs. The variable comes last, so that one shell's private CAs don't get into a release.
 func caBundle() []byte {
 	for _, file := range []string{
 		"/etc/ssl/certs/ca-certificates.crt",                // Debian, Ubuntu, Arch
