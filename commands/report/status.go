@@ -211,6 +211,8 @@ func (r *Status) verdict(c *console.Console) console.Text {
 		own = p.Bad.Sprint("Not ready: " + quote.OneLine(prose.Join(s.NotReady, "; ")))
 	case isSound:
 		own = p.Good.Sprint("Ready.") + " " + own
+	case r.Health.Answering == 0 && r.Health.Has(health.NoAddress):
+		own = console.Textf("%s can only serve on the connections to members that it already has.", urls)
 	default:
 		own = "The proxy works: " + own
 	}

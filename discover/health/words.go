@@ -70,7 +70,7 @@ func (v *Verdict) describeUnresolved() string {
 	if v.evidence.ViaProxy && !slices.ContainsFunc(v.Members, func(m Row) bool { return m.Used }) {
 		return "The proxy reaches no member, so its clients fail: the members' names don't resolve from here. The cluster may still serve others."
 	}
-	return "No member can be asked: their names don't resolve from here. Open connections may still work, and the cluster may serve others."
+	return "New connections fail: the members' names don't resolve from here. Open connections may still work, and the cluster may serve others."
 }
 
 // describeMembers says how the members of a cluster that accepts writes are, and how many it can lose.
