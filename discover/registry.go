@@ -45,7 +45,7 @@ func ReadRegistry(ctx context.Context, config Config) (*Registry, error) {
 type registryService interface {
 	// fetch reads the registry. A *RegistryError is permanent.
 	fetch(ctx context.Context) (*Registry, error)
-	// await blocks until the registry may have changed since the last call of look.
+	// await blocks until the registry may have changed since the last call of fetch.
 	await(ctx context.Context)
 	close()
 }

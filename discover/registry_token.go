@@ -26,7 +26,7 @@ type tokenRegistry struct {
 	config    Config
 	endpoints []string         // the first is asked first; after a failure, it moves to the end
 	client    *clientv3.Client // for the first endpoint; may be nil
-	revision  int64            // etcd's revision at the last call of look
+	revision  int64            // etcd's revision at the last call of fetch
 }
 
 func (r *tokenRegistry) close() {

@@ -35,7 +35,7 @@ const (
 type urlRegistry struct {
 	token  url.URL
 	client *http.Client
-	index  string // X-Etcd-Index at the last call of look; "" if the service didn't send one
+	index  string // X-Etcd-Index at the last call of fetch; "" if the service didn't send one
 }
 
 func newURLRegistry(config Config) (*urlRegistry, error) {
@@ -109,7 +109,7 @@ func (r *urlRegistry) await(ctx context.Context) {
 	if index, err := strconv.ParseUint(r.index, 10, 64); err == nil {
 		query.Set("waitIndex", strconv.FormatUint(index+1, 10))
 	}
-	_, _ = r.get(ctx, "", query) // the next call of look shows what has changed
+	_, _ = r.get(ctx, "", query) // the next call of fetch shows what has changed
 }
 
 func (r *urlRegistry) get(ctx context.Context, key string, query url.Values) (*keyNode, error) {

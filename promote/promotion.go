@@ -82,11 +82,11 @@ func (p *Promoter) failed(ctx context.Context, step string, err error) error {
 	cannotCatchUp := func() bool {
 		return step == StepCatchUp && (errors.As(err, &learner) || (p.etcd != nil && !p.etcd.IsRunning()))
 	}
-	isHopeless := failedToAddOrStart || (step != StepFinish && p.wasRemoved(ctx)) || cannotCatchUp()
+	isPermanent := failedToAddOrStart || (step != StepFinish && p.wasRemoved(ctx)) || cannotCatchUp()
 	switch {
 	case ctx.Err() != nil && !isUnknown:
 		return &HalfwayError{step, errInterrupted}
-	case ctx.Err() != nil || !isHopeless:
+	case ctx.Err() != nil || !isPermanent:
 		return &HalfwayError{step, err}
 	case step == StepAdd:
 		old := p.journal.Plan.Old

@@ -180,7 +180,7 @@ func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *pl
 		c.forget(p)
 		return p, stats.Connections, false
 	}
-	if oldest.Ended() {
+	if oldest.IsReadable() {
 		oldest.unread = now
 	}
 	if now.Sub(oldest.unread) < readGrace && !force {

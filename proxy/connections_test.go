@@ -38,7 +38,7 @@ func TestEviction(t *testing.T) {
 		if _, err := client.Write([]byte("P")); err != nil {
 			t.Fatal(err)
 		}
-		wait.Until(t, "the byte has arrived", s.Ended)
+		wait.Until(t, "the byte has arrived", s.IsReadable)
 	}
 	c := &connections{max: 2, private: new(atomic.Int64), pooled: new(atomic.Int64), files: 100}
 	try := func(s *socket.Conn, now time.Time, force bool) (evicted *socket.Conn, ok, retry bool) {

@@ -107,7 +107,7 @@ func (l *Log) addRequest(r *traffic.Record) {
 	why := client.whyNoName()
 	switch {
 	case !l.selects(r):
-		if why != "" && l.isFirst("unnamed "+client.Name) {
+		if why != "" && l.markNoted("unnamed "+client.Name) {
 			l.note(fmt.Sprintf("--client leaves out requests from %s. %s", client.Name, why))
 		}
 		return
@@ -137,7 +137,7 @@ func (l *Log) addRequest(r *traffic.Record) {
 		}
 		l.printCells(cells, r.Failed)
 		l.await(client)
-		if why != "" && l.isFirst(why) {
+		if why != "" && l.markNoted(why) {
 			l.note(why)
 		}
 	}

@@ -18,7 +18,7 @@ func (l *Log) noteUnread(r *traffic.Record, client *Client) {
 	if r.Certificate != "" {
 		name += " with the certificate " + escape(r.Certificate)
 	}
-	if l.isFirst("unread " + name) {
+	if l.markNoted("unread " + name) {
 		l.note(fmt.Sprintf("--key leaves out requests with %s, such as a %s from %s", unknownKeys, escape(r.Call), name))
 		l.await(client)
 	}
@@ -72,8 +72,8 @@ func (l *Log) noteDropped(pause time.Duration) {
 	l.dropped, l.notedAt = 0, time.Now()
 }
 
-// isFirst reports whether there has been no note on a subject.
-func (l *Log) isFirst(subject string) bool {
+// markNoted records that a subject has a note, and reports whether this is its first note.
+func (l *Log) markNoted(subject string) (isNew bool) {
 	if l.notes[subject] {
 		return false
 	}

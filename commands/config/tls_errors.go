@@ -23,11 +23,11 @@ func (c *Config) Explain(use string, conf *tls.Config) func(err error) error {
 			own = &c.PeerClientCertFile
 		}
 	}
-	isShown := conf != nil && len(conf.Certificates) > 0
+	sendsCert := conf != nil && len(conf.Certificates) > 0
 	return func(err error) error {
 		text := remote.TLSCause(err)
-		isShownToPeer := use == Peers && isShown
-		if isShownToPeer && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) && nameIn(conf.Certificates[0].Leaf) != "" {
+		sendsPeerCert := use == Peers && sendsCert
+		if sendsPeerCert && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) && nameIn(conf.Certificates[0].Leaf) != "" {
 			// A member closes the connection without an alert if no name in our certificate
 			// resolves to the address from which we connect (client/pkg/transport/listener_tls.go,
 			// checkCertSAN).
@@ -58,7 +58,7 @@ func (c *Config) Explain(use string, conf *tls.Config) func(err error) error {
 			field = &c.TLSMinVersion
 		case !isRejected:
 			return errors.New(text)
-		case !isShown:
+		case !sendsCert:
 			field = own
 		case alert == remote.AlertCertificateRequired, alert == remote.AlertUnknownCA:
 			// A client doesn't send its certificate if the server only accepts other CAs

@@ -184,10 +184,10 @@ func (s *search) hasTLSError() bool {
 
 func (s *search) isLoginRefused() bool { return errors.Is(s.Explained(), rpctypes.ErrAuthFailed) }
 
-// isUnanswered reports whether servers were asked in vain, and none has refused a login or a TLS file.
+// isUnanswered reports whether requests to servers have failed, and no server has refused a login or a TLS file.
 func (s *search) isUnanswered() bool {
-	wasAskedInVain := s.Resolution != nil && len(s.Errors()) > 0
-	return wasAskedInVain && !s.isLoginRefused() && (!s.hasTLSFiles() || !s.hasTLSError())
+	hasFailedRequests := s.Resolution != nil && len(s.Errors()) > 0
+	return hasFailedRequests && !s.isLoginRefused() && (!s.hasTLSFiles() || !s.hasTLSError())
 }
 
 // resolve finds the cluster.

@@ -44,12 +44,12 @@ func (m *starter) join(ctx context.Context, wasProxy bool) error {
 	}
 	dataDir := m.conf.DataDir
 	isLeftover := datadir.Exists(filepath.Join(dataDir, etcd.MemberDir))
-	isAsked, ended := m.runEtcd()
-	if isMember, err := etcd.HasLog(dataDir, m.conf.WALDir); ended == nil || isAsked || isMember || err != nil {
-		return ended
+	wasSignaled, exitErr := m.runEtcd()
+	if isMember, err := etcd.HasLog(dataDir, m.conf.WALDir); exitErr == nil || wasSignaled || isMember || err != nil {
+		return exitErr
 	}
 	if registry, err = discover.ReadRegistry(ctx, sources); err != nil || !registry.Taken(m.peerURLs()) {
-		return ended
+		return exitErr
 	}
 	if !isLeftover {
 		aside, err := etcd.SetAsideFailedStart(dataDir)
@@ -122,8 +122,8 @@ func (m *starter) fallBack(ctx context.Context, registry *discover.Registry) err
 
 // runEtcd runs etcd in the foreground until it exits. It forwards signals, except those that this
 // process ignores, as with nohup. The error is nil if etcd exited with code 0. If a signal killed etcd,
-// the same signal kills this process. isAsked reports whether etcd exited because of a forwarded signal.
-func (m *starter) runEtcd() (isAsked bool, err error) {
+// the same signal kills this process. wasSignaled reports whether etcd exited because of a forwarded signal.
+func (m *starter) runEtcd() (wasSignaled bool, err error) {
 	cmd, err := m.joiningEtcd()
 	if err != nil {
 		return false, console.Fail(console.ExitFailed, err, datadir.Hint(err, os.TempDir()))
@@ -145,12 +145,12 @@ func (m *starter) runEtcd() (isAsked bool, err error) {
 		select {
 		case <-process.Done():
 		case sig := <-signals:
-			isAsked = isAsked || (sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2)
+			wasSignaled = wasSignaled || (sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2)
 			_ = process.Signal(sig) // an error means that etcd has already exited
 		}
 	}
 	signal.Stop(signals)
-	isAsked = isAsked || len(signals) > 0
+	wasSignaled = wasSignaled || len(signals) > 0
 	code, sig := process.Exit()
 	logHint := etcd.LogOf(map[string]string{"log-outputs": m.values["log-outputs"].Text, "log-level": m.values["log-level"].Text}).Hint("above")
 	switch {
@@ -158,11 +158,11 @@ func (m *starter) runEtcd() (isAsked bool, err error) {
 		signal.Reset(sig)
 		_ = syscall.Kill(os.Getpid(), sig) // so that the parent process sees the same signal
 		time.Sleep(time.Second)            // this process usually ends here
-		return isAsked, console.Fail(128+int(sig), fmt.Errorf("etcd was killed by a signal: %v", sig), logHint)
+		return wasSignaled, console.Fail(128+int(sig), fmt.Errorf("etcd was killed by a signal: %v", sig), logHint)
 	case code != 0:
-		return isAsked, console.Fail(code, process.Err(), logHint)
+		return wasSignaled, console.Fail(code, process.Err(), logHint)
 	}
-	return isAsked, nil
+	return wasSignaled, nil
 }
 
 // joiningEtcd returns the command that runs etcd. If etcd finds the cluster full, it must exit and not

@@ -54,8 +54,8 @@ func (a *adviser) withEndpoints(words []string) string {
 func (a *adviser) removeLost(m *health.Row) string {
 	file, hasAuth := a.File, slices.ContainsFunc(a.all, func(m health.Row) bool { return m.Auth })
 	isDefaultFile := file != nil && !file.IsOverridden && !file.IsNamed() && !file.IsAmbiguous
-	isFoundAgain := isDefaultFile && len(plan.VariableNames(a.Environ)) == 0 && m.OtherClusterID == 0
-	if isFoundAgain && plan.UsesTLS(a.all) && !hasAuth && !m.Answers() {
+	etcdctlUsesSameFile := isDefaultFile && len(plan.VariableNames(a.Environ)) == 0 && m.OtherClusterID == 0
+	if etcdctlUsesSameFile && plan.UsesTLS(a.all) && !hasAuth && !m.Answers() {
 		return "etcdops etcdctl member remove " + m.ID.String()
 	}
 	return a.ctl.Member("remove", m)

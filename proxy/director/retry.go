@@ -221,6 +221,6 @@ func (h *retries) addFailure(r *Result) {
 // awaitMember. It doesn't if a member may have received it, unless it is a gRPC keep-alive; if waiting can't cure the
 // errors; or if it is another proxy's probe, which should learn the truth at once.
 func (h *retries) mayStartOver(class Class) bool {
-	isHopeless := errors.Is(h.lastErr, state.ErrLoop) || (len(h.tried) > 0 && len(h.onlyGRPC) == len(h.tried))
-	return (!h.wasSent || class.isMovable()) && !isHopeless && !class.IsProbe
+	isPermanent := errors.Is(h.lastErr, state.ErrLoop) || (len(h.tried) > 0 && len(h.onlyGRPC) == len(h.tried))
+	return (!h.wasSent || class.isMovable()) && !isPermanent && !class.IsProbe
 }

@@ -219,7 +219,7 @@ func (cc *clientConn) closeIfIdle() {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
 	// If a request has just arrived, it gets a response with Connection: close.
-	if cc.idle && !socket.Of(cc.c).Ended() {
+	if cc.idle && !socket.Of(cc.c).IsReadable() {
 		_ = cc.c.SetReadDeadline(time.Unix(1, 0)) // not Close, because a request may just have been read
 	}
 }
@@ -235,7 +235,7 @@ func (cc *clientConn) IdleSince() (time.Time, bool) {
 func (cc *clientConn) Evict() bool {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
-	if !cc.idle || socket.Of(cc.c).Ended() {
+	if !cc.idle || socket.Of(cc.c).IsReadable() {
 		return false
 	}
 	cc.closed.Store(true)

@@ -187,7 +187,7 @@ func TestClosedPooledConnectionIsNotUsed(t *testing.T) {
 			g.pool().mu.Lock()
 			defer g.pool().mu.Unlock()
 			if idle := g.pool().idle; len(idle) > 0 {
-				return len(idle) == 1 && socket.Of(idle[0].c).Ended()
+				return len(idle) == 1 && socket.Of(idle[0].c).IsReadable()
 			}
 			return false
 		})

@@ -114,7 +114,7 @@ func (r *Relay) pool(e *director.Endpoint) *pool {
 // take returns a free connection or a new one, on which the request may be sent now.
 func (p *pool) take(ctx context.Context, x *exchange) (*memberConn, error) {
 	g := p.await(x.cc)
-	for g.conn != nil && socket.Of(g.conn.c).Ended() {
+	for g.conn != nil && socket.Of(g.conn.c).IsReadable() {
 		g.conn.cancel(errUnused)
 		g = p.await(x.cc)
 	}

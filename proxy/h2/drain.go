@@ -83,7 +83,7 @@ func (cc *clientConn) Evict() bool {
 // closeIfIdle reports whether it has closed the connection. Its GOAWAY tells the client that it can repeat
 // a request that is on its way. The caller must hold mu.
 func (cc *clientConn) closeIfIdle(reason string) bool {
-	if !cc.isIdle() || cc.sock.Ended() {
+	if !cc.isIdle() || cc.sock.IsReadable() {
 		return false
 	}
 	cc.appendGoAway(cc.startedID, http2.ErrCodeNo, reason)

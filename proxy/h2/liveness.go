@@ -122,7 +122,7 @@ func (m *memberConn) step(now time.Time) (silentSince time.Time) {
 	switch {
 	case m.closed:
 	case pinged && waits(m.pinged, m.overdueAfter()):
-	case pinged && m.sock.Ended(): // the answer has arrived, but this machine is too busy to read it
+	case pinged && m.sock.IsReadable(): // the answer has arrived, but this machine is too busy to read it
 		m.watchBy(now.Add(m.overdueAfter()))
 	case pinged && !m.isSuspect:
 		m.isSuspect, m.silence = true, director.Silence{Since: m.pinged}

@@ -167,7 +167,7 @@ func TestResponseBeforeFailedWrite(t *testing.T) {
 		return m.answered
 	})
 	two.respond(two.id)
-	wait.Until(t, "the second response has arrived", m.sock.Ended)
+	wait.Until(t, "the second response has arrived", m.sock.IsReadable)
 	_ = m.sock.CloseWrite()
 	m.mu.Lock()
 	m.ping(time.Now())

@@ -217,28 +217,28 @@ func (c *Conn) named(op string, err error) error {
 	return &net.OpError{Op: op, Net: c.LocalAddr().Network(), Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: os.NewSyscallError(op, errno)}
 }
 
-// Ended reports, without blocking, whether the peer has closed its side, the connection is broken,
+// IsReadable reports, without blocking, whether the peer has closed its side, the connection is broken,
 // or there is unread data. Call it between two exchanges, when no data is expected. It works even
 // while another goroutine is in Read, and even after a deadline has passed.
-func (c *Conn) Ended() bool {
+func (c *Conn) IsReadable() bool {
 	c.peeker.Lock()
 	defer c.peeker.Unlock()
 	err := c.raw.Control(c.peeker.do)
-	return c.peeker.ended || err != nil
+	return c.peeker.isReadable || err != nil
 }
 
 // peeker checks for received data without consuming it.
 type peeker struct {
 	sync.Mutex
-	kernel kernel
-	do     func(fd uintptr) // created once, to avoid allocations
-	one    [1]byte
-	ended  bool
+	kernel     kernel
+	do         func(fd uintptr) // created once, to avoid allocations
+	one        [1]byte
+	isReadable bool
 }
 
 func (l *peeker) at(fd uintptr) {
 	_, err := l.kernel.recv(fd, l.one[:], unix.MSG_PEEK)
-	l.ended = !errors.Is(err, unix.EAGAIN)
+	l.isReadable = !errors.Is(err, unix.EAGAIN)
 }
 
 // atOnce is the maximum size of a read or write system call, in bytes. It is above BufferSize, so that a full

@@ -174,9 +174,9 @@ func TestEnded(t *testing.T) {
 			conn, far := pair(t, "tcp", nil)
 			c.do(conn, far)
 			if c.want { // the kernel may deliver late
-				wait.Until(t, "Ended reports true", conn.Ended)
-			} else if conn.Ended() {
-				t.Error("Ended reports true")
+				wait.Until(t, "IsReadable reports true", conn.IsReadable)
+			} else if conn.IsReadable() {
+				t.Error("IsReadable reports true")
 			}
 		})
 	}

@@ -21,7 +21,7 @@ func TestNothingIsAllocated(t *testing.T) {
 			return errors.Join(err, readAll(c, p))
 		},
 		"look": func() error {
-			if c.Ended() {
+			if c.IsReadable() {
 				return io.EOF
 			}
 			return nil
