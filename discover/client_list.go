@@ -18,10 +18,9 @@ import (
 	"etcdops/discover/remote"
 )
 
-// listMembers gets the member list from one client URL. It needs no quorum. If auth is enabled and no user
-// is set, it returns only the cluster ID. If isKnown is set, the caller already knows the cluster,
-// and the returned ID may be 0. This costs the member half as much, because it doesn't get
-// /version first.
+// listMembers gets the member list from one client URL. It needs no quorum. If auth is enabled and no user is set, it
+// returns only the cluster ID. If isKnown is set, the caller already knows the cluster, and the returned ID may be 0.
+// The call then costs the member half as much, because listMembers doesn't get /version first.
 func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName string, isKnown bool) (id member.ClusterID, members []member.Member, answer remote.Response, err error) {
 	var c *clientv3.Client
 	if isKnown {
@@ -33,9 +32,11 @@ func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName st
 		return 0, nil, answer, err
 	}
 	defer c.Close()
-	if answer.Status == http.StatusServiceUnavailable && strings.Contains(string(answer.Body), "etcdops: ") { // the proxies of all releases begin their own errors so
+	if answer.Status == http.StatusServiceUnavailable && strings.Contains(string(answer.Body), "etcdops: ") {
+		// The proxies of all releases begin their own errors with this prefix.
 		return 0, nil, answer, fmt.Errorf("it is a proxy that has found no cluster: use the members' own client URLs%.0w", ErrCannotForward)
 	}
+
 	listCtx, cancel := context.WithTimeout(ctx, answer.CallsLimit())
 	defer cancel()
 	list, err := c.MemberList(listCtx, clientv3.WithSerializable())
@@ -52,7 +53,7 @@ func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName st
 		header, err := remote.Header(listCtx, c)
 		return member.ClusterID(header.GetClusterId()), nil, answer, err
 	case err != nil && isKnown:
-		return listMembers(ctx, a, clientURL, serverName, false) // this call returns the cause
+		return listMembers(ctx, a, clientURL, serverName, false) // only the full check returns the cause
 	case err != nil:
 		if peer, peerErr := getPeer(ctx, a.Dialer(serverName), clientURL, "/members"); peerErr == nil && peer.Header.Get(clusterIDHeader) != "" {
 			err = fmt.Errorf("this is a peer URL: use --initial-cluster%.0w", ErrOtherPort)
@@ -61,6 +62,7 @@ func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName st
 		}
 		return 0, nil, answer, err
 	}
+
 	id = member.ClusterID(list.Header.GetClusterId())
 	members = member.FromEtcd(id, list.Members)
 	if mayBeElsewhere(members, clientURL) {
@@ -71,7 +73,7 @@ func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName st
 	return id, members, answer, nil
 }
 
-// mayBeElsewhere reports whether a stock etcd has answered at a URL, and advertises only local URLs other than that one.
+// mayBeElsewhere reports whether a stock etcd has answered at clientURL, although it advertises only other, local URLs.
 func mayBeElsewhere(members []member.Member, clientURL string) bool {
 	_, port := member.HostPort([]string{clientURL})
 	isSame := func(own string) bool {
@@ -103,8 +105,8 @@ func (a *PeerAnswer) unknownMember(clientURL string) member.Member {
 }
 
 // LastFor is like Last, but logs in if the members only return their list to a user. It then compares the lists of all
-// endpoints, to notice a split. It doesn't store the result, which is up to date because a login needs a quorum. If it
-// fails, it returns the last list and the error, which is remote.ErrNeedsUser if there is no user.
+// endpoints, to notice a split. The result is up to date, because a login needs a quorum, but isn't stored. On failure,
+// LastFor returns the last list and the error, which is remote.ErrNeedsUser if there is no user.
 func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (member.List, error) {
 	last := f.last.Load()
 	if !last.IsHidden {
@@ -112,11 +114,13 @@ func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (membe
 	} else if login.Name == "" || login.Password == "" {
 		return last.List, remote.ErrNeedsUser
 	}
+
 	s := newSearch(f.Sources(), last.ClusterID, pinnedByProxy)
 	s.config.Members.Login, s.config.CompareLists = login, true
 	s.last, s.others, s.given = last.List, last.Others, last.given
 	first, others := last.urls(0, f.UsesFallback())
 	urls := appendNew(first, slices.Concat(others, last.given)...)
+
 	s.ask(ctx, urls, last.access)
 	if s.found == nil || s.found.isHidden() {
 		err := errors.New("no member has returned it")
@@ -127,6 +131,7 @@ func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (membe
 		}
 		return last.List, err
 	}
+
 	s.compareLists(ctx, s.allTargets(targetsAt(urls, last.access)))
 	list := s.list()
 	s.identify(ctx, list.Fallbacks, nil, true)

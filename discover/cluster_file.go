@@ -26,7 +26,7 @@ type clusterFile struct {
 	Written    time.Time        `json:"written,omitzero"`
 	ServerName string           `json:"server_name,omitempty"`  // see access.ServerName
 	Others     []member.Half    `json:"other_halves,omitempty"` // see member.List.Others
-	Members    []member.Member  `json:"members,omitempty"`      // to see who has left while the proxy was down
+	Members    []member.Member  `json:"members,omitempty"`      // the last members, to see who has left while the proxy was down
 	Removed    member.Removed   `json:"removed,omitempty"`
 
 	Earlier [][]member.Member `json:"earlier,omitempty"` // see member.List.Earlier
@@ -45,11 +45,12 @@ func (f *clusterFile) members() (list []member.Member) {
 
 // FileReport describes a cluster file.
 type FileReport struct {
-	Path       string           `json:"path"`
-	Written    time.Time        `json:"written,omitzero"`
-	AgeSeconds *int64           `json:"age_seconds,omitempty"` // since Written
-	Flags      string           `json:"flags,omitempty"`       // the source flags that it was written for; "" if it is from etcd's own proxy or can't be read
-	ClusterID  member.ClusterID `json:"cluster_id"`            // 0 if the file has none
+	Path       string    `json:"path"`
+	Written    time.Time `json:"written,omitzero"`
+	AgeSeconds *int64    `json:"age_seconds,omitempty"` // the time since Written
+	// Flags are the source flags that the file was written for; "" if it is from etcd's own proxy or can't be read.
+	Flags     string           `json:"flags,omitempty"`
+	ClusterID member.ClusterID `json:"cluster_id"` // 0 if the file has none
 }
 
 func clusterFilePath(dataDir string) string {
@@ -77,6 +78,7 @@ func decodeClusterFile(content []byte) (clusterFile, error) {
 	if err := json.Unmarshal(content, &f); err != nil {
 		return clusterFile{}, fmt.Errorf("not a member list: %w", err)
 	}
+
 	var peerURLs, clientURLs []string
 	for _, raw := range f.PeerURLs {
 		peerURL, err := member.ParsePeerURL(raw)
@@ -98,6 +100,7 @@ func decodeClusterFile(content []byte) (clusterFile, error) {
 			return clusterFile{}, fmt.Errorf("bad endpoint %w", err)
 		}
 	}
+
 	if len(peerURLs)+len(clientURLs) == 0 {
 		return clusterFile{}, errors.New("it has no PeerURLs")
 	}
@@ -126,9 +129,11 @@ func (w *clusterFileWriter) write(next clusterFile) error {
 	if w.stopped || w.dataDir == "" {
 		return nil
 	}
+
 	next.PeerURLs, next.ClientURLs = slices.Sorted(slices.Values(next.PeerURLs)), slices.Sorted(slices.Values(next.ClientURLs))
 	next.Endpoints = slices.Sorted(slices.Values(next.Endpoints))
 	next.Written = next.Written.UTC().Truncate(time.Second)
+
 	path := clusterFilePath(w.dataDir)
 	last, err := readClusterFile(path)
 	last.Written = next.Written
@@ -136,6 +141,7 @@ func (w *clusterFileWriter) write(next clusterFile) error {
 	if was, _ := json.Marshal(last); err == nil && bytes.Equal(was, content) {
 		return nil
 	}
+
 	dir, err := datadir.Make(filepath.Dir(path), 0o700)
 	if err == nil {
 		defer dir.Close()

@@ -39,9 +39,11 @@ type Config struct {
 	DiscoveryToken          string        // etcd's --discovery-token, for v3 discovery
 	DiscoveryEndpoints      []string      // client URLs of the cluster that stores the token
 	DiscoveryClient         remote.Dialer // timeouts and user for the endpoints
-	DiscoveryRequestTimeout time.Duration // for each request to an endpoint
+	DiscoveryRequestTimeout time.Duration // the time limit of each request to an endpoint
 
-	DiscoveryTLS *tls.Config // for v2 and v3 discovery; nil = the system's CAs, and http for endpoints without a scheme
+	// DiscoveryTLS has the TLS settings for v2 and v3 discovery; nil = the system's CAs, and http for endpoints without
+	// a scheme.
+	DiscoveryTLS *tls.Config
 
 	SRVDomain, SRVName string // etcd's --discovery-srv and --discovery-srv-name
 	InitialCluster     string // etcd's --initial-cluster, "name=peerURL,…"; the names are optional
@@ -50,25 +52,26 @@ type Config struct {
 	// members are then also asked at their client URLs.
 	Endpoints []string
 	// LastEndpoints are like Endpoints, but may be meant for another program. They are only asked if all other sources
-	// have failed, only count for the same cluster, and aren't a flag of the cluster file.
+	// have failed, only count for the same cluster, and aren't among the flags that the cluster file stores.
 	LastEndpoints []string
-	// HasLastEndpoints is set even if none of them can be used. 0.2.0 saved them as a flag, so a cluster file that was
-	// written for the same flags and some endpoints is valid.
+	// HasLastEndpoints means that LastEndpoints were given, even if none of them can be used. 0.2.0 saved them as a
+	// flag, so a cluster file that was written for the same flags and some endpoints is valid.
 	HasLastEndpoints bool
 	// Expected describes the cluster at InitialCluster and Endpoints, if those include guesses such as localhost. It may be nil.
 	Expected Description
-	// UsesFallback reports whether requests go to member.List.Fallbacks now. A Follower then asks
-	// these first. It may be nil.
+	// UsesFallback reports whether requests currently go to member.List.Fallbacks. A Follower then asks the fallbacks
+	// first. UsesFallback may be nil.
 	UsesFallback func() bool
 
-	Origins map[string]Origin // of the sources, by their names; only for TryPrecedence
+	Origins map[string]Origin // the origin of each source's setting, by source name; only for TryPrecedence
 
-	Members     remote.Access         // for client URLs
-	PeerTLS     *tls.Config           // for https peer URLs; nil = the system's CAs, and no client certificate
-	ExplainPeer func(err error) error // like Members.Explain, for peer URLs
-	DialTimeout time.Duration         // for connecting to one address of a peer; 0 = no limit
+	Members remote.Access // the settings for asking at client URLs
+	// PeerTLS has the TLS settings for https peer URLs; nil = the system's CAs, and no client certificate.
+	PeerTLS     *tls.Config
+	ExplainPeer func(err error) error // the counterpart of Members.Explain for peer URLs
+	DialTimeout time.Duration         // the time limit for connecting to one address of a peer; 0 = no limit
 
-	DataDir string // contains the cluster file, proxy/cluster; "" = there is none
+	DataDir string // the directory that contains the cluster file, proxy/cluster; "" = there is none
 
 	// ClusterFile, if it exists, is read instead of the one in DataDir. A promotion renames the
 	// directory "proxy", but a proxy that starts during the promotion still needs the file. If
@@ -78,7 +81,7 @@ type Config struct {
 	PreferFile bool // use the cluster file even if it was written for other flags: only the data directory was given
 	Strict     bool // if a configured source fails, don't try the next one
 	AskAll     bool // also ask the other peers of the source that answered, to find out whether their lists differ
-	// CompareLists makes Resolve ask all members for their lists. It believes one that has a leader, and
+	// CompareLists makes Resolve ask all members for their lists. Resolve then trusts a member that has a leader, and
 	// notices a split cluster.
 	CompareLists bool
 
@@ -87,7 +90,7 @@ type Config struct {
 	BootstrapWait time.Duration
 	Waiting       func(*WaitingError) // called regularly with the progress of a bootstrap; may be nil
 
-	Logger *slog.Logger // for sources and peers, mostly at debug level; nil = no log
+	Logger *slog.Logger // the log of sources and peers, mostly at debug level; nil = no log
 
 	// ClusterID is the cluster that peers must belong to. 0 means the cluster in the cluster file
 	// or, without a file, the first one that answers, unless that is a stray member: see stray.go.

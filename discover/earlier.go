@@ -8,9 +8,10 @@ import (
 	"etcdops/discover/member"
 )
 
-// This file keeps an outdated answer from doing lasting harm. etcd 3.4 and 3.5 answer at the peer port while they replay
-// their log, and a retired machine that boots has the list of its last day. Nothing in such a list shows its age.
-// So a list that loses a member is used, but the one before it is kept in member.List.Earlier until a witness confirms it.
+// This file keeps an outdated answer from doing lasting harm. etcd 3.4 and 3.5 answer at the peer port while they
+// replay their log, and a retired machine that boots has the list of its last day. Nothing in such a list shows its
+// age. So a new list that lacks a member is used, but the previous list is kept in member.List.Earlier until a witness
+// confirms the new list.
 
 // maxEarlier limits member.List.Earlier, in case no list is confirmed for a long time.
 const maxEarlier = 8
@@ -31,17 +32,19 @@ func decide(last member.List, next, serving []member.Member) (earlier [][]member
 	if !hasAll(next, last.Members) && !isKept && !member.IsStock(last.Members...) {
 		lists = append(lists[:min(len(lists), maxEarlier-1)], byID(last.Members))
 	}
+
 	if len(lists) == 0 || len(serving) == 0 {
 		return lists, removed
 	}
+
 	stayed := where(lists[0], func(m member.Member) bool { return has(next, m) })
 	for _, list := range lists {
 		isListed := func(m member.Member) bool { return member.HasID(list, m.ID) }
 		voters := where(list, func(m member.Member) bool { return !m.IsLearner })
 		lost := where(voters, func(m member.Member) bool { return !member.HasID(next, m.ID) })
 		switch {
-		case !hasAll(list, stayed): // it was outdated, because no member leaves and returns
-		case len(lost) < member.Quorum(len(voters)):
+		case !hasAll(list, stayed): // the list was outdated, because no member leaves and returns
+		case len(lost) < member.Quorum(len(voters)): // the lost voters can't serve on their own, so the list is forgotten
 		case slices.ContainsFunc(serving, isListed):
 			removed = append(removed, where(lost, func(m member.Member) bool { return !removed.Has(m.ID) })...)
 		case slices.ContainsFunc(next, isListed):
@@ -51,8 +54,8 @@ func decide(last member.List, next, serving []member.Member) (earlier [][]member
 	return earlier, removed
 }
 
-// has reports whether a list has a member with its peer URLs and, unless it is a learner, with its vote. Of a member
-// without an ID, only the peer URLs count.
+// has reports whether a list contains m with all its peer URLs and, unless m is a learner, as a voter. If m has no ID,
+// only the peer URLs identify it.
 func has(list []member.Member, m member.Member) bool {
 	return slices.ContainsFunc(list, func(now member.Member) bool {
 		hasMoved := slices.ContainsFunc(member.PeerURLSet(m.PeerURLs), func(url string) bool { return !now.IsAt(url) })
@@ -70,6 +73,7 @@ func (s *search) decision() (earlier [][]member.Member, removed member.Removed) 
 	if s.last.ClusterID != 0 && s.last.ClusterID != s.found.ClusterID { // the file of etcd's own proxy has no ID
 		return nil, nil
 	}
+
 	var serving []member.Member
 	for _, w := range s.heard {
 		if s.agrees(w.PeerAnswer) {
@@ -77,8 +81,10 @@ func (s *search) decision() (earlier [][]member.Member, removed member.Removed) 
 		}
 	}
 	earlier, removed = decide(s.last, s.found.list, serving)
+
 	if len(s.known) == 0 && len(s.sources) > 0 && s.sources[0].State == SourceNotUsed {
-		// The cluster file is for other flags. These may mean a copy of its cluster, so its members must not be asked.
+		// The cluster file is for other flags. The new flags may mean a copy of the file's cluster, so the file's
+		// members must not be asked.
 		for n := range earlier {
 			earlier[n] = withoutURLs(earlier[n])
 		}

@@ -12,11 +12,12 @@ import (
 	"etcdops/discover/prose"
 )
 
-// fallbacks returns member.List.Fallbacks, without the members behind them.
+// fallbacks returns member.List.Fallbacks. It leaves it to identify to find the member behind each fallback.
 func (s *search) fallbacks(removed member.Removed) (list []member.Member) {
 	for _, clientURL := range appendNew(nil, slices.Concat(s.given, clientURLsOf(s.found.list))...) {
 		count := member.Advertisers(s.found.list, clientURL)
-		// If the list is hidden, a new member may have a banned one's address. The director tells them apart by their IDs.
+		// If the list is hidden, a new member may have a banned member's address. The director tells the two apart by
+		// their IDs.
 		isBanned := count == 0 && member.Advertisers(removed, clientURL) > 0 && !s.found.isHidden()
 		isExcluded := member.List{Others: s.others}.IsInOtherHalf(clientURL) || isBanned
 		if _, err := member.ParseURL(clientURL); err == nil && count != 1 && !isExcluded {
@@ -38,6 +39,7 @@ func clientURLsOf(members []member.Member) (urls []string) {
 func (s *search) identify(ctx context.Context, fallbacks, last []member.Member, mayAsk bool) {
 	ctx, cancel := context.WithTimeout(ctx, headStart+2*time.Duration(s.found.Took))
 	defer cancel()
+
 	members := s.found.list
 	var all sync.WaitGroup
 	for n := range fallbacks {
@@ -65,14 +67,15 @@ func (s *search) identify(ctx context.Context, fallbacks, last []member.Member, 
 	all.Wait()
 }
 
-// CheckFallbacks corrects r.Clients if the proxy would use its fallbacks. It sends no requests if
-// there are none. isOwn reports whether a URL is the proxy's own.
+// CheckFallbacks corrects r.Clients if the proxy would use its fallbacks. Without fallbacks, it sends no requests.
+// isOwn reports whether a URL is the proxy's own.
 func (r *Resolution) CheckFallbacks(ctx context.Context, inspector *health.Inspector, isOwn func(string) bool) {
 	asked := slices.DeleteFunc(slices.Clone(r.Fallbacks), func(m member.Member) bool { return isOwn(m.ClientURLs[0]) })
 	count := len(asked)
 	if count == 0 {
 		return
 	}
+
 	var used []*ClientURL
 	for n, c := range r.Clients {
 		if c.Used {
@@ -81,10 +84,12 @@ func (r *Resolution) CheckFallbacks(ctx context.Context, inspector *health.Inspe
 			asked, used = append(asked, m), append(used, &r.Clients[n])
 		}
 	}
+
 	rows := inspector.Inspect(ctx, asked)
 	if len(rows[count:].Answering()) > 0 || len(rows[:count].Answering()) == 0 {
 		return
 	}
+
 	for n, c := range used {
 		c.Used, c.Why = false, cmp.Or(c.Why, prose.Of(rows[count+n].Reason))
 	}

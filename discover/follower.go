@@ -80,13 +80,13 @@ func NewFollower(config Config) *Follower {
 // third refresh, the new list is used. So a disconnected voter with an old list can't prevent a
 // change, and a voter that is slightly behind only delays the change until the next refresh.
 //
-// A voter that hasn't caught up, or that belongs to another cluster, counts as not answering. So does one that
-// hides the list, while another one shows it. If no voter answers, Refresh asks the other members, those of earlier
-// lists and this machine's own, and then tries the sources.
+// A voter that hasn't caught up, or that belongs to another cluster, counts as not answering. So does a voter that
+// hides the list while another voter shows it. If no voter answers, Refresh asks the other members, the members of
+// earlier lists and this machine's own member, and then tries the sources.
 //
-// Members with different lists may be halves of a split cluster: see chooseList. Refresh asks all of them at
-// its first answer and if two voters disagree; otherwise, see suspectTargets. It never
-// moves to another half, until Accept is called. For outdated lists and recoveries, see earlier.go.
+// Members with different lists may be halves of a split cluster: see chooseList. Refresh asks all members after its
+// first answer, and if two voters disagree; otherwise, see suspectTargets. It never moves to another half until Accept
+// is called. For outdated lists and recoveries, see earlier.go.
 //
 // After a change, Refresh writes the cluster file; a failed write is only logged. On an error,
 // Refresh returns the last good list, which is empty if there was none. The errors are those of
@@ -123,6 +123,7 @@ func (f *Follower) RefreshAll(ctx context.Context, login remote.Credentials) (me
 	if err != nil {
 		return f.Last(), err
 	}
+
 	s.review(ctx, f.named, true)
 	return f.finish(ctx, s)
 }
@@ -154,6 +155,7 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 			}
 		}
 	}
+
 	if len(last.Members) > 0 && s.found == nil {
 		// Only the first search waits for a bootstrap: later, the known members may come back.
 		s.config.BootstrapWait = -1
@@ -170,6 +172,7 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 			s.ask(second, voters, last.access)
 		}
 	}
+
 	if s.found == nil {
 		s.ask(ctx, s.ownURLs, access{})
 	}
@@ -179,12 +182,14 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 		}
 		return nil
 	}
+
 	if err := s.resolve(ctx); err != nil {
 		if ctx.Err() == nil && !s.isAccepting {
 			f.failed.Store(&err)
 		}
 		return err
 	}
+
 	f.source.Store(usedSource(s.sources))
 	f.named = s.namedURLs()
 	if was := s.file.ClusterID; len(last.Members) == 0 && was != 0 && was != s.found.ClusterID {
@@ -193,8 +198,8 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 	return nil
 }
 
-// findSource records which source leads to the cluster that this machine's member has led to. If none does, it is the
-// member's own initial-cluster.
+// findSource is for a cluster that was found through this machine's member. It records which source leads to that
+// cluster too. If no source does, it records the member's own initial-cluster.
 func (f *Follower) findSource(ctx context.Context, found *search) {
 	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
 	defer cancel()
@@ -235,6 +240,7 @@ func (f *Follower) compare(s *search) error {
 		f.differed = 0
 		return nil
 	}
+
 	if f.differed++; f.differed <= disagreeLimit {
 		first, second := names(s.found.list), names(s.differs.list)
 		if first == second {
@@ -242,6 +248,7 @@ func (f *Follower) compare(s *search) error {
 		}
 		return fmt.Errorf("%w: %s lists %s; %s lists %s", ErrDisagree, s.found.URL, first, s.differs.URL, second)
 	}
+
 	f.differed = 0
 	if sameMembers(s.found.list, f.Last().Members) {
 		s.found = s.differs
@@ -254,6 +261,7 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 	m, last := s.list(), f.Last()
 	s.identify(ctx, m.Fallbacks, last.Fallbacks, last.ClusterID != m.ClusterID || f.UsesFallback())
 	f.pin, f.pinnedBy = s.pin, s.pinnedBy
+
 	if others := halfNames(m.Others); others != "" && others != halfNames(last.Others) {
 		s.log.Error("the cluster is split, serving only one half", "cluster_id", m.ClusterID, "serving", names(without(m.Members, m.Others)), "not_serving", others,
 			"reason", "each half has a leader and takes its own writes",
@@ -262,8 +270,10 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 	if gone := m.Removed[min(len(s.last.Removed), len(m.Removed)):]; len(gone) > 0 {
 		s.log.Warn("a quorum of voters has left at once, and gets no requests if it comes back", "removed", names(gone), "members", names(m.Members))
 	}
+
 	f.failed.Store(nil)
 	f.last.Store(&goodList{m, s.found.access, s.given, f.named, s.found.Took})
+
 	file := clusterFile{PeerURLs: m.PeerURLs, Endpoints: s.given, ClusterID: m.ClusterID, Flags: s.config.canonicalFlags(), Written: m.At, ServerName: s.found.ServerName}
 	file.Members, file.Earlier, file.Removed = byID(m.Members), m.Earlier, m.Removed
 	for _, half := range m.Others {
@@ -314,9 +324,9 @@ func (f *Follower) Source() string {
 	return name
 }
 
-// SetOwnMember tells f about the member on this machine. Its peer URLs are asked first while f has no
-// list, because they need neither sources nor a login; if it is down, those of the others are. Unless peerTLS
-// is nil, it is used for all peer URLs.
+// SetOwnMember tells f about the member on this machine. While f has no list, the member's peer URLs are asked first,
+// because they need neither sources nor a login. If the member is down, the peer URLs in others are asked. Unless
+// peerTLS is nil, it is used for all peer URLs.
 func (f *Follower) SetOwnMember(peerURLs, others []string, peerTLS *tls.Config) {
 	f.own.Store(&ownMember{peerURLs, others, peerTLS})
 }
@@ -334,7 +344,7 @@ func (f *Follower) Sources() Config {
 	return config
 }
 
-// Dialer returns what connects to one of the members. It doesn't log in.
+// Dialer returns a Dialer for the members. It doesn't log in.
 func (f *Follower) Dialer() remote.Dialer {
 	return remote.Dialer{TLS: f.Inspector(remote.Credentials{}).TLS, ClusterID: f.Last().ClusterID}
 }

@@ -20,12 +20,13 @@ const (
 // isFirst reports whether this is a proxy's first search.
 func (s *search) isFirst() bool { return len(s.known) == 0 && !s.config.CompareLists }
 
-// compareLists asks for more lists, and uses the best. It returns the answers, beginning with the one that was found before.
+// compareLists asks for more lists, and uses the best. It returns the answers, beginning with the answer that was found
+// before.
 func (s *search) compareLists(ctx context.Context, targets []target) []PeerAnswer {
 	answers := s.withoutOthers(s.askAll(ctx, targets))
 	lists := where(answers, func(a PeerAnswer) bool { return !a.isHidden() })
 	for _, a := range lists {
-		// A peer port may give an outdated list, so that needs a witness.
+		// A peer port may give an outdated list, so its answer needs a witness.
 		if s.found.isHidden() && len(s.removedIn(&a)) == 0 && (a.isClient || len(s.witnesses(ctx, []PeerAnswer{a})) > 0) {
 			s.found = &a
 		}
@@ -41,9 +42,9 @@ func (s *search) compareLists(ctx context.Context, targets []target) []PeerAnswe
 // agrees reports whether an answer has the list that was found.
 func (s *search) agrees(a PeerAnswer) bool { return sameMembers(a.list, s.found.list) }
 
-// chooseList finds out which of the differing lists are from members that have a leader, and uses such a list. If two of
-// these members don't both list each other, the cluster is split. It then stays with the half that it knows, or else
-// takes the largest, and adds the rest to s.others.
+// chooseList finds out which of the differing lists are from members that have a leader, and uses such a list. If two
+// of these members don't both list each other, the cluster is split. The search then stays with the half that it knows,
+// or else takes the largest half, and adds the other halves to s.others.
 func (s *search) chooseList(ctx context.Context, answers []PeerAnswer) {
 	last := s.known
 	if len(last) == 0 && usedSource(s.sources) == SourceClusterFile {
@@ -69,6 +70,7 @@ func (s *search) chooseList(ctx context.Context, answers []PeerAnswer) {
 		s.use(usual[0])
 		return
 	}
+
 	halves := groupHalves(append(ours, witnesses...))
 	slices.SortStableFunc(halves, func(a, b []witness) int {
 		return cmp.Or(len(s.removedIn(&a[0].PeerAnswer))-len(s.removedIn(&b[0].PeerAnswer)),
@@ -113,13 +115,14 @@ func (s *search) askSoon(ctx context.Context, targets []target, timeout time.Dur
 	ctx, cancel := context.WithTimeout(ctx, timeout+2*time.Duration(s.found.Took))
 	defer cancel()
 	answers, unbiased := make([]PeerAnswer, len(targets)), &search{config: s.config} // it checks each cluster ID, and doesn't wait for a stopped member
+
 	var all sync.WaitGroup
 	for n, t := range targets {
 		earlier := where(slices.Concat(s.peers, s.compared), func(a PeerAnswer) bool {
 			return t == target{a.URL, a.access} && a.State != PeerNotAsked && !a.cancelled
 		})
 		switch {
-		case t.url == s.found.URL, slices.Contains(targets[:n], t):
+		case t.url == s.found.URL, slices.Contains(targets[:n], t): // s.found or an earlier target already has this answer
 		case len(earlier) > 0:
 			answers[n] = earlier[0]
 		default:
@@ -132,7 +135,7 @@ func (s *search) askSoon(ctx context.Context, targets []target, timeout time.Dur
 	return where(answers, func(a PeerAnswer) bool { return a.err == nil && a.ClusterID != 0 })
 }
 
-// withoutOthers returns the answers that aren't from a known other half, and records which of those answer. It
+// withoutOthers returns the answers that aren't from a known other half, and records which of those halves answer. It
 // forgets the members that have joined our half again.
 func (s *search) withoutOthers(answers []PeerAnswer) []PeerAnswer {
 	var others []member.Half
@@ -157,7 +160,7 @@ func (s *search) withoutOthers(answers []PeerAnswer) []PeerAnswer {
 }
 
 // isFrom reports whether an answer comes from another half. ours is our half's list, which may still contain the
-// members of that half. It is empty if it is unknown.
+// members of the other half. ours is empty if it is unknown.
 func (a *PeerAnswer) isFrom(half member.Half, ours []member.Member) bool {
 	if sameMembers(a.list, ours) || !slices.ContainsFunc(a.list, half.Has) {
 		return false
@@ -188,8 +191,8 @@ func (s *search) countKnown(half []witness) int {
 	}))
 }
 
-// newHalf returns the half of these witnesses. If our list has a member of theirs too, only its own answer shows
-// where it belongs.
+// newHalf returns the half of these witnesses. A member that is in both their list and ours only counts if it is a
+// witness itself, because only its own answer shows where it belongs.
 func newHalf(witnesses []witness, ours []member.Member) member.Half {
 	half := member.Half{Answers: true}
 	for _, m := range witnesses[0].list {

@@ -21,8 +21,10 @@ import (
 )
 
 const (
-	membersTimeout = 10 * time.Second // for one peer's response, including the time to connect (etcd 3.5, etcdserver/cluster_util.go)
-	othersTimeout  = 3 * time.Second  // for the remaining peers after the first good list
+	// membersTimeout is the time limit of one peer's response, including the time to connect (etcd 3.5,
+	// etcdserver/cluster_util.go).
+	membersTimeout = 10 * time.Second
+	othersTimeout  = 3 * time.Second // the time limit for the remaining peers after the first good list
 
 	// headStart is how long to wait for a peer before the next one is asked as well, unless the
 	// dial timeout is shorter. So a peer that hangs delays the result by no more than this.
@@ -98,6 +100,7 @@ func (s *search) ask(ctx context.Context, urls []string, by access) {
 			fresh = append(fresh, url)
 		}
 	}
+
 	lead := min(headStart, cmp.Or(s.config.DialTimeout, headStart))
 	askCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -105,6 +108,7 @@ func (s *search) ask(ctx context.Context, urls []string, by access) {
 	defer turn.Stop()
 	answers := make(chan PeerAnswer, len(fresh))
 	asked, busy := 0, 0
+
 	for askCtx.Err() == nil && (asked < len(fresh) || busy > 0) {
 		select {
 		case <-askCtx.Done():
@@ -132,6 +136,7 @@ func (s *search) ask(ctx context.Context, urls []string, by access) {
 			turn.Reset(0)
 		}
 	}
+
 	cancel()
 	for ; busy > 0; busy-- {
 		a := <-answers
@@ -139,9 +144,10 @@ func (s *search) ask(ctx context.Context, urls []string, by access) {
 		a.err = remote.ErrNoResponse
 		s.record(a)
 	}
+
 	for i := range s.peers {
 		switch peer := &s.peers[i]; {
-		case peer.State != PeerNotAsked:
+		case peer.State != PeerNotAsked: // record has set the reason
 		case s.found != nil:
 			peer.Reason = prose.F("%s answered first", s.found.URL)
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
@@ -192,6 +198,7 @@ func (s *search) record(a PeerAnswer) (good bool) {
 		a.State, a.Reason = PeerAnswered, prose.F("its list differs from that of %s", s.found.URL)
 		s.differs = &a
 	}
+
 	s.log.Debug("peer asked", "peer_url", a.URL, "state", a.State, "reason", a.Reason)
 	*s.answer(a.URL, a.access) = a
 	return a.State == PeerAnswered && (!a.isHidden() || s.found == &a)
@@ -232,6 +239,7 @@ func (s *search) askOne(ctx context.Context, url string, by access) PeerAnswer {
 	defer cancel()
 	start := time.Now()
 	a := PeerAnswer{URL: url, access: by}
+
 	var answer remote.Response
 	if by.isClient {
 		isKnown := len(s.known) > 0 && !s.isLastResort(s.trying)
@@ -242,6 +250,7 @@ func (s *search) askOne(ctx context.Context, url string, by access) PeerAnswer {
 	} else if answer, a.err = getPeer(ctx, s.config.peerDialer(by), url, "/members"); a.err == nil {
 		a.ClusterID, a.list, a.err = decodeMembers(answer.Header, answer.Body)
 	}
+
 	if c := answer.Certificate; c != nil {
 		names := slices.Clone(c.DNSNames)
 		for _, ip := range c.IPAddresses {
@@ -254,7 +263,7 @@ func (s *search) askOne(ctx context.Context, url string, by access) PeerAnswer {
 }
 
 func (c Config) peerDialer(by access) remote.Dialer {
-	if by.isClient { // the name is that of the client URLs
+	if by.isClient { // the server name only applies to client URLs
 		by.ServerName = ""
 	}
 	return remote.Dialer{TLS: remote.ForName(c.PeerTLS, by.ServerName), DialTimeout: c.DialTimeout}
@@ -292,6 +301,7 @@ func decodeMembers(header http.Header, body []byte) (member.ClusterID, []member.
 	case id == 0:
 		return 0, nil, errors.New("the peer is not in a cluster yet (its X-Etcd-Cluster-Id is 0)")
 	}
+
 	var list []*etcdserverpb.Member
 	if json.Unmarshal(body, &list) != nil || len(list) == 0 {
 		return 0, nil, errors.New("response is not a list of members")

@@ -9,8 +9,8 @@ import (
 
 // Precedence says what the configured sources find now, without the cluster file.
 type Precedence struct {
-	Source    string           `json:"source"`     // the one that wins; "" if none finds a cluster
-	ClusterID member.ClusterID `json:"cluster_id"` // of the cluster that it finds
+	Source    string           `json:"source"`     // the source that wins; "" if none finds a cluster
+	ClusterID member.ClusterID `json:"cluster_id"` // the ID of the cluster that Source finds
 	Sources   []RankedSource   `json:"sources"`
 	Peers     []PeerAnswer     `json:"peers"`
 	FirstPeer string           `json:"first_peer"` // the URL that has returned the member list, or ""
@@ -18,13 +18,13 @@ type Precedence struct {
 
 // RankedSource is a source with its setting, and its place in the order of precedence.
 type RankedSource struct {
-	Rank int `json:"rank"` // from 1
+	Rank int `json:"rank"` // the place in the order, starting at 1
 	Source
-	Values []string `json:"values"` // without passwords
+	Values []string `json:"values"` // the values of the setting, without passwords
 	Origin
 }
 
-// Origin says where a setting is from. It is empty for one that isn't set.
+// Origin says where a setting is from. It is empty for a setting that isn't set.
 type Origin struct {
 	SetBy      SetBy  `json:"set_by,omitempty"`
 	ConfigFile string `json:"config_file,omitempty"` // only for SetByFile
@@ -40,8 +40,8 @@ const (
 	SetByFile     SetBy = "file"
 )
 
-// TryPrecedence returns the Precedence for a config and its result from Resolve. If the cluster file has found the
-// cluster there, it searches again without that file. Like Resolve, it changes nothing.
+// TryPrecedence returns the Precedence for a config and its result from Resolve. If Resolve has found the cluster
+// through the cluster file, TryPrecedence searches again without that file. Like Resolve, it changes nothing.
 func TryPrecedence(ctx context.Context, config Config, r *Resolution) *Precedence {
 	if r.UsedSource() == SourceClusterFile {
 		config.DataDir, config.ClusterFile = "", ""
@@ -49,8 +49,9 @@ func TryPrecedence(ctx context.Context, config Config, r *Resolution) *Precedenc
 		if config.PinnedBy != "" { // only --cluster-id is a setting
 			config.ClusterID = 0
 		}
-		r, _ = Resolve(ctx, config) // its sources have the causes of a failure
+		r, _ = Resolve(ctx, config) // r.Sources has the causes of a failure
 	}
+
 	p := &Precedence{Source: r.UsedSource(), ClusterID: r.ClusterID, Peers: r.Peers, FirstPeer: r.firstPeer}
 	for i, source := range r.Sources[1:] {
 		ranked := RankedSource{Rank: i + 1, Source: source}

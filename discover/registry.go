@@ -18,7 +18,7 @@ import (
 // members have registered. Members that were added after the bootstrap are not in it.
 type Registry struct {
 	Size    int            `json:"size"`
-	Members []Registration `json:"members"` // in the order of their creation
+	Members []Registration `json:"members"` // the entries, in the order of their creation
 }
 
 // Registration is one entry of a registry.
@@ -106,6 +106,7 @@ func (s *search) awaitBootstrap(ctx context.Context, source *Source, service reg
 		waitCtx, cancel = context.WithTimeout(ctx, limit)
 	}
 	defer cancel()
+
 	lastError, minPause := "", bootstrapPause
 	for !source.Registry.Bootstrapped() {
 		waiting := &WaitingError{source.Name, source.Registry.Progress() + lastError}
@@ -115,6 +116,7 @@ func (s *search) awaitBootstrap(ctx context.Context, source *Source, service reg
 		if s.config.Waiting != nil {
 			s.config.Waiting(waiting)
 		}
+
 		pause := time.After(minPause)
 		if lastError == "" {
 			eventCtx, cancel := context.WithTimeout(waitCtx, bootstrapPollInterval)
@@ -126,6 +128,7 @@ func (s *search) awaitBootstrap(ctx context.Context, source *Source, service reg
 		case <-waitCtx.Done():
 			return waiting
 		}
+
 		registry, err := fetchRegistry(ctx, service)
 		var final *RegistryError
 		switch {

@@ -25,7 +25,7 @@ const registryPrefix = "/_etcd/registry"
 type tokenRegistry struct {
 	config    Config
 	endpoints []string         // the first is asked first; after a failure, it moves to the end
-	client    *clientv3.Client // for the first endpoint; may be nil
+	client    *clientv3.Client // the client of the first endpoint; may be nil
 	revision  int64            // etcd's revision at the last call of fetch
 }
 
@@ -56,6 +56,7 @@ func (r *tokenRegistry) fetchFromFirst(ctx context.Context, untried int) (*Regis
 	deadline, _ := ctx.Deadline()
 	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/time.Duration(untried))
 	defer cancel()
+
 	if r.client == nil {
 		d := r.config.DiscoveryClient
 		d.TLS, d.WaitForReady = r.config.DiscoveryTLS, true
@@ -67,6 +68,7 @@ func (r *tokenRegistry) fetchFromFirst(ctx context.Context, untried int) (*Regis
 		}
 		r.client = c
 	}
+
 	ctx, cancel = context.WithTimeout(ctx, r.config.DiscoveryRequestTimeout)
 	defer cancel()
 	// Like etcd, read only the keys that every discovery user must be allowed to read.
@@ -85,6 +87,7 @@ func (r *tokenRegistry) fetchFromFirst(ctx context.Context, untried int) (*Regis
 	case len(size.Kvs)+len(entries.Kvs) == 0:
 		return nil, errTokenNotFound
 	}
+
 	r.revision = entries.Header.GetRevision()
 	var members []Registration
 	for _, kv := range entries.Kvs {

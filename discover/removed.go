@@ -23,8 +23,8 @@ func (s *search) isFromSurvivor(a *PeerAnswer) bool {
 	return slices.ContainsFunc(a.list, func(m member.Member) bool { return m.IsAt(a.URL) && member.HasID(votersOf(s.last.Members), m.ID) })
 }
 
-// readmit forgets the removed members that a survivor lists again, as after a restore. It must have a leader, because
-// a member also lists them while it replays its log.
+// readmit forgets the removed members that a survivor lists again, as after a restore. The survivor must have a leader,
+// because a member also lists removed members while it replays its log.
 func (s *search) readmit(ctx context.Context, a *PeerAnswer) {
 	back := s.removedIn(a)
 	if len(back) == 0 || !s.isFromSurvivor(a) || len(s.witnesses(ctx, []PeerAnswer{*a})) == 0 {
@@ -38,7 +38,7 @@ func (s *search) readmit(ctx context.Context, a *PeerAnswer) {
 func (s *search) onlyRemoved() (err error) {
 	for _, a := range s.peers {
 		switch removed := s.removedIn(&a); {
-		case len(removed) == 0:
+		case len(removed) == 0: // this answer says nothing about removed members
 		case s.isFromSurvivor(&a):
 			return nil
 		default:

@@ -16,18 +16,19 @@ import (
 
 // Resolution describes how the cluster was found, or why it wasn't.
 type Resolution struct {
-	Sources   []Source         `json:"sources"`    // in the order of precedence
-	Peers     []PeerAnswer     `json:"peers"`      // in the order in which they were asked
+	Sources   []Source         `json:"sources"`    // all sources, in the order of precedence
+	Peers     []PeerAnswer     `json:"peers"`      // the peers' answers, in the order in which the peers were asked
 	ClusterID member.ClusterID `json:"cluster_id"` // 0 if none was found
 	Members   []member.Member  `json:"members"`
-	PeerURLs  []string         `json:"peer_urls"` // of the members, without duplicates
+	PeerURLs  []string         `json:"peer_urls"` // the members' peer URLs, without duplicates
 	Clients   []ClientURL      `json:"clients"`
 
 	Others []member.Half `json:"other_halves,omitempty"` // see member.List
 
 	Fallbacks []member.Member  `json:"-"` // see member.List
-	Foreign   []member.Foreign `json:"-"` // only with Config.CompareLists
-	// Stray is the cluster of one that has answered first, if the search has taken a larger cluster that lists it.
+	Foreign   []member.Foreign `json:"-"` // other clusters at the source's URLs; only with Config.CompareLists
+	// Stray is the member that answered first as a cluster of one, if the search has chosen a larger cluster that lists
+	// this member.
 	Stray *member.Member `json:"-"`
 
 	list      member.List
@@ -50,7 +51,8 @@ func (r *Resolution) Errors() (errs []error) {
 	return errs
 }
 
-// Explained joins the peers' errors, which have the texts of their reasons here. It is for errors.Is and errors.As.
+// Explained joins the peers' errors, each with the text of its PeerAnswer.Reason. The result is for errors.Is and
+// errors.As.
 func (r *Resolution) Explained() error {
 	var errs []error
 	for _, peer := range r.Peers {
@@ -88,6 +90,7 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	s := newSearch(config, config.ClusterID, cmp.Or(config.PinnedBy, pinnedByConfig))
 	err := s.resolve(ctx)
 	r := &Resolution{Sources: s.sources, Peers: s.peers}
+
 	if err == nil {
 		r.firstPeer = s.found.URL
 		if config.CompareLists {
@@ -107,6 +110,7 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 			}
 		}
 	}
+
 	for _, peer := range s.peers { // members of another cluster get no client requests
 		for _, c := range clientURLs(peer.list) {
 			c.Used, c.Why = false, prose.F("it belongs to another cluster, %s", peer.ClusterID.String())
@@ -128,7 +132,7 @@ func clientURLs(members []member.Member) []ClientURL {
 		for _, rawURL := range m.ClientURLs {
 			row := ClientURL{URL: rawURL, Member: m.Name, MemberID: m.ID, Used: usable, Why: why}
 			switch _, err := member.ParseURL(rawURL); {
-			case !usable:
+			case !usable: // the member's reason applies to all its URLs
 			case err != nil:
 				row.Used, row.Why = false, prose.OfError(err)
 			case m.Endpoint != "":
@@ -160,12 +164,12 @@ type search struct {
 	log         *slog.Logger
 	pin         member.ClusterID // the cluster that peers must belong to; 0 = any
 	pinnedBy    string
-	isAccepting bool            // for Follower.Accept, which forgets what was excluded
+	isAccepting bool            // whether the search is for Follower.Accept, which forgets what was excluded
 	known       []member.Member // the last good list; see isBehind and addMembers
 	given       []string        // client URLs from --endpoints or from SRV records
 	assumed     []string        // client URLs that count as the members if etcd returns no list
 	others      []member.Half   // see member.List.Others
-	last        member.List     // the last good list or, unlike known, the saved one; see earlier.go
+	last        member.List     // the last good list; unlike known, it may come from the cluster file; see earlier.go
 	ownURLs     []string        // the peer URLs from Follower.SetOwnMember
 
 	file     clusterFile
@@ -178,7 +182,7 @@ type search struct {
 	stray    *PeerAnswer   // the first answer, if avoidStray has refused it
 	found    *PeerAnswer   // the peer whose list is used
 	differs  *PeerAnswer   // a peer whose list differs
-	heard    []witness     // all that were found so far
+	heard    []witness     // all witnesses that were found so far
 	waitsFor *WaitingError // set if a source is waiting for a bootstrap
 }
 
@@ -191,6 +195,7 @@ func (s *search) resolve(ctx context.Context) error {
 	if err := s.plan(); err != nil {
 		return err
 	}
+
 	over := "" // why the remaining sources are not tried
 	for i := range s.sources {
 		source := &s.sources[i]
@@ -201,7 +206,7 @@ func (s *search) resolve(ctx context.Context) error {
 			over = cmp.Or(s.tryEtcdsList(ctx), over)
 		}
 		switch {
-		case source.State != "":
+		case source.State != "": // plan or tryEtcdsList has already settled this source
 		case over == "":
 			over = s.try(ctx, source)
 		default:
@@ -221,6 +226,7 @@ func (s *search) outcome(ctx context.Context) error {
 	case s.waitsFor != nil:
 		return fmt.Errorf("%w: %w", ErrNoCluster, s.waitsFor)
 	}
+
 	for _, peer := range slices.Backward(s.peers) {
 		if peer.State == PeerRefused {
 			return fmt.Errorf("%w: %w", ErrNoCluster, &member.WrongClusterError{Pinned: s.pin, Seen: peer.ClusterID, PinnedBy: s.pinnedBy})
@@ -333,6 +339,7 @@ func askableURLs(members []member.Member, ofClients bool) (voters, others []stri
 			askable, err := member.ParsePeerURL(raw)
 			switch {
 			case err != nil || slices.Contains(voters, askable) || slices.Contains(others, askable):
+				// The URL can't be asked, or is a duplicate.
 			case m.Started() && !m.IsLearner:
 				voters = append(voters, askable)
 			default:

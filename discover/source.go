@@ -76,6 +76,7 @@ func (s *search) plan() error {
 		s.sources = []Source{{Name: SourceInitialCluster, State: SourceFailed, Reason: err.Error()}}
 		return err
 	}
+
 	flags := []Source{
 		{Name: SourceDiscovery},
 		{Name: SourceDiscoveryToken},
@@ -89,6 +90,7 @@ func (s *search) plan() error {
 			flags[i].settle(SourceNotSet, "--"+flags[i].Name+" is not set")
 		}
 	}
+
 	anySet := slices.Contains(isSet, true)
 	file := s.planFile(anySet)
 	fallback := Source{Name: SourceDefault, URLs: defaultPeerURLs, Reason: "no flag says where the cluster is"}
@@ -98,6 +100,7 @@ func (s *search) plan() error {
 	case (file.State == "" || (c.PreferFile && file.State == SourceFailed)) && s.file.Flags != c.canonicalFlags():
 		fallback.State, fallback.Reason = SourceNotUsed, "only used if no member list was saved"
 	}
+
 	s.sources = slices.Concat([]Source{file}, flags, []Source{fallback})
 	return nil
 }
@@ -116,6 +119,7 @@ func (s *search) planFile(anySet bool) Source {
 			}
 		}
 	}
+
 	f := &s.file
 	f.Flags = s.config.updateFlags(f.Flags)
 	switch {
@@ -126,9 +130,11 @@ func (s *search) planFile(anySet bool) Source {
 		source.settle(SourceNotSet, "there is no "+s.filePath)
 		return source
 	}
-	if !s.isAccepting && len(s.known) == 0 { // also with other flags, which are likely after a recovery
+
+	if !s.isAccepting && len(s.known) == 0 { // even if the flags differ, which is likely after a recovery
 		s.last = member.List{ClusterID: f.ClusterID, Members: f.Members, Earlier: f.Earlier, Removed: f.Removed}
 	}
+
 	source.URLs, source.access.ServerName = f.PeerURLs, f.ServerName
 	if len(f.ClientURLs) > 0 {
 		// The endpoints come first, because the advertised URLs may never have worked here.
@@ -137,10 +143,12 @@ func (s *search) planFile(anySet bool) Source {
 			source.URLs = given // releases up to 0.5.0 saved the URLs that member.Member.Endpoint replaces
 		}
 	}
+
 	source.File = &FileReport{Path: s.filePath, Written: f.Written, Flags: f.Flags, ClusterID: f.ClusterID}
 	if !f.Written.IsZero() {
 		source.File.AgeSeconds = new(int64(time.Since(f.Written) / time.Second))
 	}
+
 	switch {
 	case err != nil:
 		if inPath, ok := errors.AsType[*fs.PathError](err); ok {
@@ -158,6 +166,7 @@ func (s *search) planFile(anySet bool) Source {
 	default:
 		source.settle(SourceNotUsed, s.filePath+" was written for other flags")
 	}
+
 	if source.State == "" && s.config.BootstrapWait == 0 {
 		// Don't wait for a registry that has lost entries. The members of the known cluster may
 		// come back, and the next refresh asks them.
@@ -179,6 +188,7 @@ func (s *search) savedEndpoints() []string {
 func (s *search) try(ctx context.Context, source *Source) (over string) {
 	start := time.Now()
 	defer func() { source.Took = member.Milliseconds(time.Since(start)) }()
+
 	var err error
 	var unlisted []string
 	s.given, s.assumed = s.config.Endpoints, s.config.Endpoints
@@ -201,10 +211,12 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 	case SourceEndpoints:
 		s.given, s.assumed = source.URLs, source.URLs
 	}
+
 	if errors.As(err, &s.waitsFor) {
 		source.settle(SourceWaiting, "the cluster has not bootstrapped: "+s.waitsFor.Progress)
 		return "waiting for the cluster of --" + source.Name
 	}
+
 	if err == nil {
 		askCtx, cancel := context.WithTimeout(ctx, sourceTimeout)
 		defer cancel()
@@ -223,10 +235,12 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 			err = &prose.Error{Text: groupByCause(source.URLs, causes)}
 		}
 	}
+
 	if err == nil {
 		source.settle(SourceUsed, s.found.URL+" answered")
 		return source.Name + " answered first"
 	}
+
 	source.err = err
 	source.settle(SourceFailed, remote.Printable(err.Error()))
 	parts := prose.OfError(err).Parts()
@@ -234,6 +248,7 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 		parts[i] = remote.Printable(part)
 	}
 	source.cause = prose.FromParts(parts) // the same text, with its commands
+
 	if s.config.Strict && source.Name != SourceClusterFile && source.Name != SourceDefault {
 		return "--" + source.Name + " failed, and --strict-sources forbids trying other flags"
 	}

@@ -42,11 +42,11 @@ type DNSName struct {
 
 // SRVRecord is an SRV record that was found.
 type SRVRecord struct {
-	Target    string   `json:"target"` // without the final dot
+	Target    string   `json:"target"` // the host name, without the final dot
 	Port      uint16   `json:"port"`
 	Priority  uint16   `json:"priority"`
 	Weight    uint16   `json:"weight"`
-	Addresses []string `json:"addresses"` // of the target
+	Addresses []string `json:"addresses"` // the IP addresses of the target
 	PeerURL   string   `json:"peer_url"`  // a client URL in the record of a client port; "" if it is skipped
 	State     string   `json:"state"`     // RecordUsed or RecordSkipped
 	Reason    string   `json:"reason"`    // why it is skipped
@@ -60,6 +60,7 @@ func (s *search) readSRV(ctx context.Context, source *Source) (err error) {
 	if source.DNS, source.URLs, err = findPeers(ctx, s.config.SRVDomain, s.config.SRVName); err != nil {
 		return err
 	}
+
 	conf := s.config.PeerTLS
 	if slices.ContainsFunc(source.DNS, func(n DNSName) bool { return strings.HasPrefix(n.Name, clientService) }) {
 		conf, source.access.isClient = s.config.Members.TLS, true
@@ -82,6 +83,7 @@ func (s *search) readSRV(ctx context.Context, source *Source) (err error) {
 func findPeers(ctx context.Context, domain, suffix string) (names []DNSName, peerURLs []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
 	defer cancel()
+
 	end := "._tcp." + domain
 	if suffix != "" {
 		end = "-" + suffix + end
@@ -95,6 +97,7 @@ func findPeers(ctx context.Context, domain, suffix string) (names []DNSName, pee
 			}
 		}
 	}
+
 	peerURLs = recordURLs(names)
 	var failures []string
 	for _, name := range names {
@@ -111,6 +114,7 @@ func findPeers(ctx context.Context, domain, suffix string) (names []DNSName, pee
 	case len(failures) > 0:
 		return names, nil, errors.New(strings.Join(failures, "; "))
 	}
+
 	text := fmt.Sprintf("no SRV records: neither %s nor %s exists", names[0].Name, names[1].Name)
 	but := ", but "
 	for _, name := range lookUpAll(ctx, nearMisses(domain, suffix, end)) {
@@ -158,7 +162,7 @@ func nearMisses(domain, suffix, end string) []srvQuestion {
 
 type srvQuestion struct {
 	name   string
-	scheme string // of the peer URLs
+	scheme string // the scheme of the URLs that are made from the records
 	miss   string // what is wrong with the name, or ""
 }
 
@@ -189,10 +193,12 @@ func (q srvQuestion) lookUp(ctx context.Context) DNSName {
 	default:
 		answer.State, answer.Reason = DNSFailed, "no response from the name server in time"
 	}
+
 	// The resolver shuffles the records. In a fixed order, the same failure has the same text, and is logged only once.
 	slices.SortFunc(records, func(a, b *net.SRV) int {
 		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(a.Target, b.Target), cmp.Compare(a.Port, b.Port))
 	})
+
 	answer.Records = make([]SRVRecord, len(records))
 	var all sync.WaitGroup
 	for i, r := range records {

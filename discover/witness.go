@@ -11,7 +11,8 @@ import (
 	"etcdops/discover/remote"
 )
 
-// witness is a voter that has given the list of this answer before and after it has served a read. So that list is up to date.
+// witness is a voter that has returned the same member list before and after it served a read. That proves that the
+// list is up to date.
 type witness struct {
 	PeerAnswer
 	self member.Member
@@ -35,8 +36,8 @@ func (s *search) witnesses(ctx context.Context, answers []PeerAnswer) []witness 
 	return confirmed
 }
 
-// witnessURLs returns the client URLs of the voter that has given an answer. If the list doesn't show which one that is,
-// as at an alias, it returns those of all voters.
+// witnessURLs returns the client URLs of the voter that has given an answer. If the list doesn't show which voter that
+// is, as at an alias, witnessURLs returns the client URLs of all voters.
 func (a *PeerAnswer) witnessURLs() []string {
 	if a.isClient { // it may advertise a URL that only works on its own machine
 		return []string{a.URL}
@@ -47,17 +48,18 @@ func (a *PeerAnswer) witnessURLs() []string {
 	return clientURLsOf(votersOf(a.list))
 }
 
-// confirm returns the voter at a client URL, if it is a witness for an answer. Otherwise, it
-// returns the zero value. It uses one connection, because a load balancer would pass a second one to another member.
+// confirm returns the voter at a client URL, if that voter is a witness for an answer. Otherwise, it returns the zero
+// value. It uses one connection, because a load balancer would pass a second connection to another member.
 func (s *search) confirm(ctx context.Context, a PeerAnswer, clientURL string) (none member.Member) {
 	c, probed, err := s.config.Members.InteractiveDialer(a.list[0].ServerName).Probe(ctx, clientURL)
 	if err != nil {
 		return none
 	}
 	defer c.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, 2*probed.CallsLimit()) // with auth, each list needs another connection
 	defer cancel()
-	header, _ := remote.Header(ctx, c) // without one, no voter matches
+	header, _ := remote.Header(ctx, c) // without a header, no voter matches
 	self := where(votersOf(a.list), func(m member.Member) bool { return remote.CheckMember(header, m) == nil })
 	givesList := func() bool {
 		answer, err := c.MemberList(ctx, clientv3.WithSerializable())
@@ -69,6 +71,7 @@ func (s *search) confirm(ctx context.Context, a PeerAnswer, clientURL string) (n
 	if len(self) != 1 || !givesList() {
 		return none
 	}
+
 	// etcd checks the permission only after it has confirmed the quorum (Range in server/etcdserver/v3_server.go).
 	_, err = c.Get(clientv3.WithRequireLeader(ctx), "health", clientv3.WithCountOnly())
 	if (err != nil && !remote.IsDenied(err)) || !givesList() {
@@ -77,8 +80,8 @@ func (s *search) confirm(ctx context.Context, a PeerAnswer, clientURL string) (n
 	return self[0]
 }
 
-// urlOf returns where to ask the voter at a client URL in the same way as for this answer. An alias may lead to a member
-// that replays its log, so it only counts if it has the voter's host and peer port.
+// urlOf returns where to ask the voter at a client URL in the same way as for this answer. An alias may lead to a
+// member that replays its log, so the alias only counts if it has the voter's host and peer port.
 func (a *PeerAnswer) urlOf(voter member.Member, clientURL string) string {
 	_, port := member.HostPort([]string{a.URL})
 	_, peerPort := member.HostPort(voter.PeerURLs)

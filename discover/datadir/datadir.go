@@ -49,6 +49,7 @@ func Make(path string, mode fs.FileMode) (*Dir, error) {
 	if !errors.Is(err, syscall.EACCES) || os.Geteuid() == 0 {
 		return d, err
 	}
+
 	// An ordinary user may have access to a directory without being able to read its parent. In
 	// that case, the path can't be checked.
 	if mode != 0 {
@@ -69,6 +70,7 @@ func open(path string, mode fs.FileMode, links *int) (*Dir, error) {
 		root, err := os.OpenRoot(path)
 		return &Dir{root: root, path: path}, err
 	}
+
 	parent, err := open(filepath.Dir(path), mode, links)
 	if err != nil {
 		return nil, err
@@ -79,6 +81,7 @@ func open(path string, mode fs.FileMode, links *int) (*Dir, error) {
 	if err != nil || info.Mode().Type() != fs.ModeSymlink {
 		return parent.dir(name, mode)
 	}
+
 	target, err := parent.root.Readlink(name)
 	switch *links++; {
 	case !Trusted(info):
@@ -104,6 +107,7 @@ func (d *Dir) dir(name string, mode fs.FileMode) (dir *Dir, err error) {
 			return nil, err
 		}
 	}
+
 	before, err := d.Lstat(name)
 	other := d.Other
 	switch {
@@ -121,6 +125,7 @@ func (d *Dir) dir(name string, mode fs.FileMode) (dir *Dir, err error) {
 		}
 		other = owner(before)
 	}
+
 	root, err := d.root.OpenRoot(name)
 	if err != nil {
 		return nil, err
@@ -181,6 +186,7 @@ func (d *Dir) openFile(name string, flag int, mustOwn bool) (file *os.File, err 
 	if err != nil {
 		return nil, err
 	}
+
 	file, err = d.root.OpenFile(name, flag&^os.O_CREATE|syscall.O_NONBLOCK, 0) // doesn't block on a named pipe
 	if err != nil {
 		return nil, err
@@ -227,6 +233,7 @@ func (d *Dir) WriteFile(name string, body []byte, mode fs.FileMode) error {
 	if err := d.Remove(temp); err != nil {
 		return err
 	}
+
 	file, err := d.root.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if d.wrapOpenError(temp, &err); err != nil {
 		return err

@@ -25,6 +25,7 @@ func Hint(err error, path string) prose.Text {
 	}
 	path, _ = filepath.Abs(path) // a service may have another working directory than the user's shell
 	found := existing(path)
+
 	switch {
 	case errors.Is(err, syscall.ENOSPC) && lacksInodes(found):
 		return prose.F("the file system has no free inodes: delete some files; check with: `df -i %s`", quote.Shell(found))

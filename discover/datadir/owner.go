@@ -35,11 +35,13 @@ func AsOwner(dataDir string, read func(path string) error) (err error) {
 	if err != nil || os.Geteuid() != 0 || owner(info) == 0 {
 		return read(path)
 	}
+
 	dir, err := os.OpenFile(path, os.O_RDONLY|syscall.O_DIRECTORY, 0)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
+
 	groups, _ := os.Getgroups()
 	o, gid := ownerOf(info), os.Getegid()
 	defer func() {
@@ -51,6 +53,7 @@ func AsOwner(dataDir string, read func(path string) error) (err error) {
 	if err := errors.Join(syscall.Setgroups(nil), syscall.Setegid(o.gid), syscall.Seteuid(o.UID)); err != nil {
 		return fmt.Errorf("become user %s: %w", UserName(o.UID), err)
 	}
+
 	if _, hidden := os.Stat(path); hidden != nil { // see WorkingDir
 		path = fmt.Sprint("/proc/self/fd/", dir.Fd())
 	}
@@ -83,14 +86,14 @@ func OwnerOf(path string) (Owner, error) {
 				o.groups = append(o.groups, gid)
 			}
 		}
-	} else if o.gid == 0 { // chown has left it, but it isn't this user's
+	} else if o.gid == 0 { // chown has left the group as root's, but that isn't this user's group
 		o.gid = o.UID
 	}
 	return o, nil
 }
 
-// CheckPath returns an error if a part of an absolute path belongs to a third user, who could lead root to the
-// owner's other files. Missing parts pass.
+// CheckPath returns an error if a part of an absolute path belongs to a third user, who could lead root to the owner's
+// other files. Missing parts are accepted.
 func (o Owner) CheckPath(path string) error { return o.checkPath(path, new(int)) }
 
 func (o Owner) checkPath(path string, links *int) error {

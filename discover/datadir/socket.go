@@ -82,7 +82,8 @@ func ListenSocket(ctx context.Context, path string, access Access) (l net.Listen
 	return l, nil
 }
 
-// LinkEtcdSocket atomically replaces a path with a link to etcd's socket beside it, unless it is one already.
+// LinkEtcdSocket atomically replaces a path with a link to etcd's socket beside it, unless the path already is such a
+// link.
 func LinkEtcdSocket(path string, access Access) error {
 	theirs, err := os.Lstat(path + EtcdSuffix)
 	if at, _ := os.Lstat(path); err != nil || os.SameFile(at, theirs) {
@@ -107,10 +108,12 @@ func setAccess(path string, access Access) error {
 		if err != nil {
 			return err
 		}
+
 		now := info.Sys().(*syscall.Stat_t)
 		if now.Nlink != 1 {
 			return errHardLink
 		}
+
 		// Some sandboxes forbid chown, so chown is only called if something changes. The user is
 		// changed last, because after that only CAP_FOWNER allows chmod.
 		if group != -1 && group != int(now.Gid) {

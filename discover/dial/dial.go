@@ -33,6 +33,7 @@ func Dial(ctx context.Context, network, address string, timeout time.Duration) (
 	if network == "unix" {
 		return dialer.DialContext(ctx, network, address)
 	}
+
 	dialer.SetMultipathTCP(false)
 	connect := func(ctx context.Context, address string) (net.Conn, error) {
 		conn, err := dialer.DialContext(ctx, network, address)
@@ -41,6 +42,7 @@ func Dial(ctx context.Context, network, address string, timeout time.Duration) (
 		}
 		return conn, err
 	}
+
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" || net.ParseIP(host) != nil {
 		return connect(ctx, address)
@@ -71,17 +73,19 @@ func interleave(ips []net.IPAddr, port string) (addresses []string) {
 	return append(addresses, others...)
 }
 
-// race returns the first connection that is established. It starts the next attempt after
-// attemptDelay, or as soon as one fails.
+// race returns the first connection that is established. It starts the next attempt after attemptDelay, or as soon as
+// an attempt fails.
 func race(ctx context.Context, addresses []string, connect func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
 	attempts, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	type result struct {
 		conn net.Conn
 		err  error
 	}
 	results := make(chan result)
 	var first result
+
 	for busy := 0; busy > 0 || len(addresses) > 0; {
 		var next <-chan time.Time
 		if len(addresses) > 0 {
@@ -107,6 +111,7 @@ func race(ctx context.Context, addresses []string, connect func(context.Context,
 			}
 		}
 	}
+
 	if first.conn != nil {
 		return first.conn, nil
 	}

@@ -32,8 +32,9 @@ func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List,
 	if i.ThroughProxy {
 		e.Limit = limitOf(e.Members)
 	}
+
 	switch {
-	case e.Limit != NoLimit:
+	case e.Limit != NoLimit: // only the proxy can be asked, so there are no links to read
 	case depth == DepthHeartbeats, (depth == DepthLinks || depth == DepthFreshLinks) && c.knowsHiddenLoss():
 		e.Depth, e.Members = DepthHeartbeats, c.listen(ctx, i, list, e.Members)
 	case depth == DepthFreshLinks:
@@ -44,6 +45,7 @@ func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List,
 		e.Depth = DepthStatus
 		c.leaderLinks.mark(ctx, i, e.Members)
 	}
+
 	for n, m := range e.Members {
 		if list.IsInOtherHalf(m.AnsweredAt) {
 			e.Members[n].Used, e.Members[n].Why = false, member.WhyOtherHalf
@@ -53,8 +55,8 @@ func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List,
 	return e
 }
 
-// AddForeign adds other clusters to the evidence. One with our ID only counts if it serves beside our member, as another
-// half. That finds a founding member that has lost its data, while auth hides the list of the others.
+// AddForeign adds other clusters to the evidence. A cluster with our ID only counts if it serves beside our member, as
+// another half. This finds a founding member that has lost its data, while auth hides the other members' list.
 func (i *Inspector) AddForeign(ctx context.Context, e *Evidence, ours member.ClusterID, others []member.Foreign) {
 	for _, other := range others {
 		switch {
@@ -76,7 +78,8 @@ func (c *Collector) knowsHiddenLoss() bool {
 	return slices.ContainsFunc(c.last, func(m Row) bool { return m.hidesLoss })
 }
 
-// readCached adds the last reading to the rows, or a new one if that is old or a member has changed since.
+// readCached adds the last reading to the rows. It takes a new reading if the last is old, or a member has changed
+// since.
 func (c *Collector) readCached(ctx context.Context, i *Inspector, rows Rows) {
 	c.mu.Lock()
 	readAt, last := c.readAt, c.last
@@ -85,13 +88,14 @@ func (c *Collector) readCached(ctx context.Context, i *Inspector, rows Rows) {
 		c.read(ctx, i, rows, false)
 		return
 	}
+
 	for n, was := range last {
 		rows[n].Observation, rows[n].DBQuota = was.Observation, was.DBQuota
 	}
 }
 
-// listen returns the rows with links that were confirmed by heartbeats. That takes seconds, so it then asks the
-// members again, and starts over if one has changed.
+// listen returns the rows with links that were confirmed by heartbeats. That takes seconds, so listen then asks the
+// members again, and starts over if a member has changed.
 func (c *Collector) listen(ctx context.Context, i *Inspector, list member.List, rows Rows) Rows {
 	for range 2 {
 		c.read(ctx, i, rows, true)
@@ -104,6 +108,7 @@ func (c *Collector) listen(ctx context.Context, i *Inspector, list member.List, 
 		}
 		rows = now
 	}
+
 	c.read(ctx, i, rows, false)
 	for n := range rows {
 		if len(rows[n].Links) > 0 {
@@ -122,6 +127,7 @@ func (c *Collector) read(ctx context.Context, i *Inspector, rows Rows, forHeartb
 	if ctx.Err() != nil {
 		return
 	}
+
 	c.leaderLinks.remember(leader, rows)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -146,11 +152,12 @@ func (i *Inspector) inspectList(ctx context.Context, list member.List) Rows {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	members, fallbacks := list.Members, slices.Clone(list.Fallbacks)
-	for n := range fallbacks {
+	for n := range fallbacks { // the fallback may be a load balancer
 		fallbacks[n].ID = 0 // it may be a load balancer
 	}
 	answers := make(chan Rows, 1)
-	go func() { answers <- i.Inspect(ctx, fallbacks) }() // now, so that the time limits don't add up
+	go func() { answers <- i.Inspect(ctx, fallbacks) }() // concurrently, so that the time limits don't add up
+
 	rows := i.Inspect(ctx, members)
 	i.askAfterElection(ctx, members, rows)
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.Used && member.Advertisers(members, r.AnsweredAt) == 1 }) {
@@ -158,10 +165,12 @@ func (i *Inspector) inspectList(ctx context.Context, list member.List) Rows {
 		i.confirm(ctx, members, rows)
 		return rows
 	}
+
 	others := (<-answers).Where(func(r *Row) bool { return !list.Removed.Has(r.AnsweredBy) })
 	if len(others.Answering()) > 0 && !slices.ContainsFunc(members, func(m member.Member) bool { return m.ID != 0 }) {
 		return others
 	}
+
 	for _, answer := range others.Answering() {
 		answer.Fallback = answer.AnsweredAt
 		switch n := slices.IndexFunc(rows, func(r Row) bool { return r.ID == answer.AnsweredBy }); {

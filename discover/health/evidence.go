@@ -36,9 +36,9 @@ type Evidence struct {
 	// Wanted is the depth that "members" has asked for. The agent of an earlier release may answer with less.
 	Wanted Depth `json:"-"`
 
-	// The command adds these, which are about this machine.
+	// The command adds these fields, which are about this machine.
 	Managed         bool            `json:"-"` // another program adds the members, such as kubeadm
-	RenewalRestarts bool            `json:"-"` // it restarts etcd to renew certificates
+	RenewalRestarts bool            `json:"-"` // the managing program restarts etcd to renew certificates
 	PortTaken       member.MemberID `json:"-"` // a proxy has this member's port; 0 = none
 	NewPeerURLs     []string        `json:"-"` // the only member's peer URLs in its settings, if the list has another address
 	ViaProxy        bool            `json:"-"` // a proxy was asked
@@ -51,12 +51,12 @@ type Evidence struct {
 	// RefusedAsFull is when a member last refused a client's write because the database is full. It is
 	// nil if a write that needs space has succeeded since then, or a member has shown that there is no alarm.
 	RefusedAsFull *time.Time `json:"refused_as_full,omitempty"`
-	// These say who has answered instead of the members, if the last search for them has failed.
+	// These fields say who has answered instead of the members, if the last search for the members has failed.
 	WrongCluster *member.WrongClusterError `json:"wrong_cluster,omitempty"`
 	OnlyRemoved  *member.OnlyRemovedError  `json:"only_removed,omitempty"`
 }
 
-// Depth says how much is asked. Each includes the earlier ones.
+// Depth says how much is asked. Each depth includes the earlier depths.
 type Depth string
 
 // The depths.
@@ -67,7 +67,7 @@ const (
 	// DepthLinks also gets the links and peer certificates of all members, unless they were read within five seconds.
 	// While the Collector knows of a link that only DepthHeartbeats finds dead, it uses that depth instead.
 	DepthLinks Depth = "look"
-	// DepthFreshLinks is DepthLinks that always reads them, because scripts act on the result.
+	// DepthFreshLinks is like DepthLinks, but always reads the links, because scripts act on the result.
 	DepthFreshLinks Depth = "check"
 	// DepthHeartbeats also waits 3 to 15 s for the links' heartbeats, and for the links of a member
 	// that has just started. If a member changes meanwhile, it starts over once.
@@ -113,15 +113,17 @@ type Row struct {
 	DBInUse   int64  `json:"db_in_use"` // bytes that a defragmentation would leave; 0 = unknown
 	DBQuota   int64  `json:"db_quota"`  // bytes; 0 = unknown
 	RaftTerm  uint64 `json:"raft_term"`
-	RaftIndex uint64 `json:"raft_index"` // of the last committed entry
+	RaftIndex uint64 `json:"raft_index"` // the index of the last committed entry
 
-	RaftAppliedIndex uint64 `json:"raft_applied_index"` // of the last entry that the member has applied; 0 = unknown, as with etcd before 3.4
-	Revision         int64  `json:"revision"`           // of its data; 0 = unknown
+	// RaftAppliedIndex is the index of the last entry that the member has applied; 0 = unknown, as with etcd before
+	// 3.4.
+	RaftAppliedIndex uint64 `json:"raft_applied_index"`
+	Revision         int64  `json:"revision"` // the revision of the member's data; 0 = unknown
 
 	PeerURLs   []string `json:"peer_urls"`
 	ClientURLs []string `json:"client_urls"`
 
-	Alarms []remote.Alarm `json:"alarms"` // the cluster's, as reported by this member
+	Alarms []remote.Alarm `json:"alarms"` // the cluster's alarms, as reported by this member
 
 	Used      bool       `json:"used"`           // whether the proxy sends requests to it
 	Why       prose.Text `json:"why"`            // why the proxy doesn't
@@ -129,16 +131,16 @@ type Row struct {
 	Skew      string     `json:"skew,omitempty"` // names a member whose version differs by more than one minor version
 	NeedsUser bool       `json:"needs_user"`     // fields are unknown, because auth is enabled and there is no user, or a wrong one
 
-	Failing []member.FailingCall `json:"failing_calls,omitempty"` // for the clients of the running proxy
+	Failing []member.FailingCall `json:"failing_calls,omitempty"` // the calls that fail for the running proxy's clients
 
 	Problem Code       `json:"problem,omitempty"` // only DataDiffers leaves a member healthy
 	Since   *time.Time `json:"since,omitempty"`   // when it stopped being healthy, if the running proxy saw that
 
 	Auth        bool         `json:"auth,omitempty"`                 // it has refused a request without a user
 	ClockOffset int64        `json:"clock_offset_seconds,omitempty"` // how far its clock is ahead, if that is certainly more than a second
-	Certificate *Certificate `json:"certificate,omitempty"`          // at its client URL; nil without TLS
+	Certificate *Certificate `json:"certificate,omitempty"`          // the certificate at its client URL; nil without TLS
 
-	WantsCertificate bool `json:"wants_client_certificate,omitempty"` // it has asked for one in the TLS handshake
+	WantsCertificate bool `json:"wants_client_certificate,omitempty"` // it has asked for a client certificate in the TLS handshake
 
 	AnsweredAt string          `json:"answered_at,omitempty"`      // a client URL; "" if there was no answer
 	AnsweredBy member.MemberID `json:"-"`                          // the same as ID, unless that is unknown
@@ -154,13 +156,13 @@ type Row struct {
 	Promoting bool `json:"promoting,omitempty"` // the proxy that was asked is becoming this member, or leaving it
 
 	OtherClusterID     member.ClusterID `json:"other_cluster_id,omitempty"`     // the other cluster that answers at one of its URLs, if any
-	OtherClusterServed bool             `json:"other_cluster_served,omitempty"` // its peer port shows that this one has had a quorum
+	OtherClusterServed bool             `json:"other_cluster_served,omitempty"` // its peer port shows that the other cluster has had a quorum
 	Stray              bool             `json:"stray,omitempty"`                // its peer port shows that the other cluster has only one member
 	OtherMembers       []member.Member  `json:"-"`                              // the member list at that peer port; nil if a proxy was asked
 
-	serverName    string // for the certificate at AnsweredAt
+	serverName    string // the name that the certificate at AnsweredAt must have; "" = the host
 	metricsURL    string // one of Inspector.MetricsURLs, if the member is read there
-	laterRevision int64  // from a response after the status; 0 = unknown
-	readTerm      uint64 // in which it has served the read
-	failedTLS     bool   // that is why it is unreachable
+	laterRevision int64  // the revision in a response after the status; 0 = unknown
+	readTerm      uint64 // the raft term in which the member has served the read
+	failedTLS     bool   // whether the member is unreachable because of a TLS error
 }

@@ -8,13 +8,13 @@ import (
 	"etcdops/discover/member"
 )
 
-// If a link drops all packets, etcd 3.5 and later may report it as up until TCP gives up. But each link that a member
-// has opened brings it heartbeats at a fixed rate (server/etcdserver/api/rafthttp/stream.go). etcd counts those of
-// all links together, so the count proves that all are alive, or that one isn't.
+// If a link drops all packets, etcd 3.5 and later may report it as up until TCP gives up. But a member receives
+// heartbeats at a fixed rate on each link that it has opened (server/etcdserver/api/rafthttp/stream.go). etcd counts
+// the heartbeats of all links together, so the count proves that all links are alive, or that some link isn't.
 
 const (
-	beat      = 5 * time.Second / 3   // between two heartbeats, with the default --raft-read-timeout
-	beatSlack = 60 * time.Millisecond // for heartbeats that arrive late
+	beat      = 5 * time.Second / 3   // the time between two heartbeats, with the default --raft-read-timeout
+	beatSlack = 60 * time.Millisecond // the allowance for heartbeats that arrive late
 )
 
 // beatSizes has the bytes that each minor version counts for one heartbeat.
@@ -26,20 +26,22 @@ func readingInterval(took time.Duration) time.Duration {
 	return beat - min(took, beat/2)*3/4 - beatSlack
 }
 
-// heard returns a member's links as its heartbeats show them. While inGracePeriod is set, links without a
-// proof are unconfirmed. After that, they are the suspects.
+// heard returns a member's links as its heartbeats show them. If not all links are proven to be alive, the suspects'
+// links are unconfirmed while inGracePeriod is set. After that, they are down or silent.
 func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
 	links := l.reported(from)
 	if beatSizes[MinorOf(from.Version)] == 0 || (!inGracePeriod && l.beatsSlowly()) {
 		from.Uncounted = true
 		return links
 	}
+
 	senders := l.senders(from, inGracePeriod)
 	isProven := l.hearsAll(from, senders)
 	var suspects Rows
 	if !isProven {
 		suspects = l.suspects(from, senders)
 	}
+
 	from.hidesLoss = false
 	for n := range links {
 		link := &links[n]
@@ -49,7 +51,7 @@ func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
 			link.State = LinkDown
 		case isProven:
 			link.State = LinkUp // even if etcd has missed that it is up again
-		case suspects.ByID(link.To) == nil:
+		case suspects.ByID(link.To) == nil: // the sender isn't a suspect, so the state that etcd reports stands
 		case inGracePeriod:
 			link.State = LinkUnconfirmed
 		case len(suspects) == 1, l.latest(from.ID).IsLeader() && !l.getsMessages(from.ID, link.To):
@@ -62,8 +64,9 @@ func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
 	return links
 }
 
-// suspects returns the senders whose heartbeats a member may be missing. These are the ones from which it gets no
-// messages. If it gets them from all, one sends them on a connection of its own, and others probably miss that one too.
+// suspects returns the senders whose heartbeats a member may be missing: those from which the member gets no messages.
+// If it gets messages from all senders, one sender uses a connection of its own for them, and other members probably
+// miss that sender too.
 func (l *listener) suspects(to *Row, senders Rows) Rows {
 	if quiet := senders.Where(func(m *Row) bool { return !l.getsMessages(to.ID, m.ID) }); len(quiet) > 0 {
 		return quiet
@@ -79,8 +82,8 @@ func (l *listener) suspects(to *Row, senders Rows) Rows {
 	return senders
 }
 
-// senders returns the members whose heartbeats may arrive at a member. Without inGracePeriod, it leaves out those that
-// haven't sent it anything since the first reading.
+// senders returns the members whose heartbeats may arrive at a member. Without inGracePeriod, it leaves out the members
+// that have sent that member nothing since the first reading.
 func (l *listener) senders(to *Row, inGracePeriod bool) Rows {
 	return l.maySend(to).Where(func(m *Row) bool { return !l.isGone(m) && (inGracePeriod || !l.sendsNothing(m, to)) })
 }
@@ -119,6 +122,7 @@ func (l *listener) hearsAll(m *Row, senders Rows) bool {
 	useful := slices.DeleteFunc(slices.Clone(l.readings[m.ID]), func(r reading) bool {
 		return r.err != nil || slices.ContainsFunc(others, func(other Row) bool { isUp, _ := r.Link(m.ID, other.ID); return isUp })
 	})
+
 	sum, minSize := bytesPerBeat(m, senders)
 	for n, first := range useful {
 		for _, last := range useful[n+1:] {
@@ -132,8 +136,8 @@ func (l *listener) hearsAll(m *Row, senders Rows) bool {
 }
 
 // beatsSlowly reports whether a member has a --raft-read-timeout that isn't the default, so that the counts prove
-// nothing. It then sends too few heartbeats on a link that has stayed up, or, if that can't be seen, nobody
-// gets enough.
+// nothing. Such a member sends too few heartbeats on a link that has stayed up. If that can't be seen, the sign is that
+// no member gets enough heartbeats.
 func (l *listener) beatsSlowly() bool {
 	for _, m := range l.rows {
 		first, last, isKnown := l.span(m.ID)
@@ -182,8 +186,8 @@ func bytesPerBeat(m *Row, senders Rows) (sum, minSize float64) {
 	return sum, minSize
 }
 
-// getsMessages reports whether a member has just received raft messages from another. These are counted for each
-// sender, but only flow between the leader and the others.
+// getsMessages reports whether a member has just received raft messages from another. Unlike heartbeats, messages are
+// counted for each sender, but they only flow between the leader and the other members.
 func (l *listener) getsMessages(id, from member.MemberID) bool {
 	before, last := l.lastTwo(id)
 	return from != 0 && last.Received(from) > before.Received(from)

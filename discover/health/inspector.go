@@ -20,19 +20,20 @@ import (
 )
 
 const (
-	inspectTimeout = 20 * time.Second // for a member, however far away it is
-	balancerTries  = 10               // for each other member that advertises the same URL
+	inspectTimeout = 20 * time.Second // the time limit for a member, however far away it is
+	balancerTries  = 10               // the number of retries for each other member that advertises the same URL
 )
 
 // Inspector asks the members. The zero value doesn't log in.
 type Inspector struct {
 	remote.Access
-	PeerTLS *tls.Config // for https peer URLs; may be nil
+	PeerTLS *tls.Config // the TLS settings for https peer URLs; may be nil
 
 	// MetricsURLs are where a member on this machine may serve /metrics, if it doesn't at its client URL.
 	MetricsURLs []string
 
-	// Endpoints are those of the proxy that asks, if one does. No member is asked at a URL that leads back to the proxy.
+	// Endpoints are the endpoints of the asking proxy, if a proxy asks. No member is asked at a URL that leads back to
+	// the proxy.
 	Endpoints []member.Endpoint
 
 	// ThroughProxy means that the fallbacks are a proxy whose certificates the caller doesn't have. A
@@ -57,8 +58,9 @@ func (i *Inspector) Inspect(ctx context.Context, members []member.Member) Rows {
 	return rows
 }
 
-// askAfterElection asks those members again that follow none of the leaders in the rows. While others were waited
-// for, they may have elected one. Answers from both sides of an election would describe a cluster that never was.
+// askAfterElection asks those members again that follow none of the leaders in the rows. They may have elected a leader
+// while slower members were waited for. Answers from before and after an election would describe a state that the
+// cluster never had.
 func (i *Inspector) askAfterElection(ctx context.Context, members []member.Member, rows Rows) {
 	leaders := rows.Where(func(m *Row) bool { return m.Leader })
 	var all sync.WaitGroup
@@ -92,6 +94,7 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 		row.LocalURL, row.AdvertisesProxy = true, true
 		return row
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	answers, causes := make(chan Row, len(clientURLs)), make([]string, len(clientURLs))
@@ -99,6 +102,7 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 	var all sync.WaitGroup
 	var otherCluster atomic.Uint64
 	var failedTLS atomic.Bool
+
 	for n, clientURL := range clientURLs {
 		all.Go(func() {
 			asked := row
@@ -115,6 +119,7 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 				cancel()
 				return
 			}
+
 			if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok && m.URLHint(clientURL, nil) == "" { // any etcd may be at localhost
 				otherCluster.Store(uint64(wrong.Seen))
 			}
@@ -134,6 +139,7 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 		})
 	}
 	all.Wait()
+
 	if len(answers) > 0 {
 		return <-answers
 	}
@@ -160,6 +166,7 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 		return err
 	}
 	defer c.Close()
+
 	row.Version, row.GRPCOnly, row.ClockOffset = answer.Version, answer.Status == 0, clockOffset(answer.Header, asked, time.Now())
 	if MinorOf(answer.ClusterVersion) != 0 { // a new cluster has "not_decided"
 		row.ClusterVersion = answer.ClusterVersion
@@ -168,6 +175,7 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 		row.Certificate = &Certificate{NotAfter: answer.Certificate.NotAfter, OtherName: answer.Certificate.VerifyHostname(to.Hostname()) != nil}
 		row.WantsCertificate = answer.WantsCertificate
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, answer.CallsLimit())
 	defer cancel()
 	status, err := c.Status(ctx, clientURL)
@@ -185,6 +193,7 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 	if err != nil {
 		return err
 	}
+
 	row.AnsweredBy, row.AnsweredAt, row.serverName = member.MemberID(header.GetMemberId()), clientURL, m.ServerName
 	row.Revision, row.Auth, row.Fallback = header.GetRevision(), denied, m.Endpoint
 	if !denied {
@@ -194,6 +203,7 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 		row.fill(status)
 		return nil
 	}
+
 	row.read(ctx, c)
 	if row.Role == RoleLearner { // see askLearner
 		row.logInFailed(remote.ErrNeedsUser)

@@ -101,8 +101,9 @@ func (v *Verdict) objection(m *Row) Code {
 	return ""
 }
 
-// hasWrongData reports whether a member's data differs from the others'. If the revisions don't show that, it believes
-// the alarm CORRUPT, as long as that names a minority. A leader with wrong data names all others (etcd-io/etcd#14849).
+// hasWrongData reports whether a member's data differs from the others'. If the revisions don't show that, it trusts
+// the alarm CORRUPT, as long as the alarm names a minority. A leader with wrong data names all other members
+// (etcd-io/etcd#14849).
 func (v *Verdict) hasWrongData(m *Row) bool {
 	if slices.ContainsFunc(v.Members, func(other Row) bool { return other.Problem == DataDiffers }) {
 		return m.Problem == DataDiffers
@@ -133,7 +134,7 @@ const (
 )
 
 // certificateFlaw judges a peer certificate by its member's clock. With DNS discovery, the members don't expect their
-// hosts in certificates. So a name only counts as wrong if another member's is right.
+// hosts in certificates. So a name only counts as wrong if another member's certificate has the right name.
 func (v *Verdict) certificateFlaw(m *Row) flaw {
 	c, now := m.PeerCertificate, v.evidence.At.Add(time.Duration(m.ClockOffset)*time.Second)
 	switch {
@@ -164,7 +165,7 @@ func (v *Verdict) findWhoAnswersInstead() {
 	foreign := voters.Where(func(m *Row) bool { return m.OtherClusterID != 0 && m.Status != member.Unstarted })
 	isSilent := len(voters.Where((*Row).Runs)) == 0
 	switch {
-	case len(voters.Serving()) > 0:
+	case len(voters.Serving()) > 0: // our cluster serves, so nobody answers in its place
 	case isSilent && e.OnlyRemoved != nil:
 		v.add(OnlyRemoved, RowsOf(e.OnlyRemoved.Removed)...)
 	case len(foreign) >= member.Quorum(len(voters)), isSilent && len(foreign) > 0:
@@ -199,12 +200,14 @@ func (v *Verdict) findHalves() {
 			v.Halves = append(v.Halves, others)
 		}
 	}
+
 	if len(v.Halves) < 2 {
 		v.Halves = nil
 		return
 	}
+
 	v.add(Split, slices.Concat(v.Halves...)...)
-	for n := range v.Members { // these follow from the split, and fixing them would join the halves
+	for n := range v.Members { // these problems follow from the split, and fixing them would join the halves
 		m := &v.Members[n]
 		m.PeerLink, m.PeerLinkReason = "", ""
 		if m.Status == member.Healthy {
@@ -229,7 +232,7 @@ func (v *Verdict) count() {
 	for _, m := range voters {
 		v.Add(m.Status)
 		switch {
-		case m.Status != member.Healthy:
+		case m.Status != member.Healthy: // CutOff and Unconfirmed only count healthy voters
 		case m.PeerLink == LinkDown:
 			v.CutOff++
 		case m.PeerLink == LinkUnconfirmed:
@@ -299,7 +302,7 @@ func (v *Verdict) linkProblems(members Rows) (problems []Problem) {
 				problems = append(problems, newProblem(Unlinked, from, to))
 			case LinkSilent:
 				silent = append(silent, to)
-			case LinkUp, "":
+			case LinkUp, "": // the link works, or there is no evidence against it
 			default:
 				problems = append(problems, newProblem(Unsettled, from, to))
 			}
@@ -354,16 +357,17 @@ func concerned(problems []Problem) (members Rows) {
 	return members
 }
 
-// MayRun reports whether a member must not be treated as lost. A follower's link may stay up for minutes after a machine
-// has died, so it only counts if the leader, which knows better, can't be asked.
+// MayRun reports whether a member must not be treated as lost. A follower's link may stay up for minutes after a
+// machine has died, so such a link only counts if the leader, which knows better, can't be asked.
 func (v *Verdict) MayRun(m *Row) bool {
 	isLeaderHidden := v.Members.Leader() == nil && slices.ContainsFunc(v.Members, func(other Row) bool { return other.Heard })
 	isLinked := slices.ContainsFunc(v.Members.Serving(), func(other Row) bool { return other.link(m.ID) == LinkUp })
 	return m.Runs() || (isLeaderHidden && isLinked && !m.LocalURL)
 }
 
-// ExplainsQuorum reports whether enough voters for a quorum are known to run. If a cluster serves without that, some of
-// the voters that seem lost are not. Only the leader's own answer shows which voters it doesn't hear.
+// ExplainsQuorum reports whether enough voters for a quorum are known to run. If a cluster serves although too few are
+// known to run, some of the voters that seem lost are running. Only the leader's own answer shows which voters it
+// doesn't hear.
 func (v *Verdict) ExplainsQuorum() bool {
 	running := v.Members.Voters().Where(func(m *Row) bool {
 		return m.Problem != NoLeader && (m.Answers() || m.PeerAnswers || (m.Heard && v.Members.Leader() != nil))

@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	metricsInterval = time.Minute     // between two requests for metrics, which are expensive for the leader
-	linkSettles     = 5 * time.Second // after a member's start, its link may be in either state; see remote.Metrics.Link
+	metricsInterval = time.Minute // the time between two requests for metrics, which are expensive for the leader
+	// linkSettles is how long after a member's start its link may be in either state; see remote.Metrics.Link.
+	linkSettles = 5 * time.Second
 )
 
 // leaderLinks knows which members the leader can reach at their peer URLs. It gets the leader's metrics at most
@@ -32,7 +33,7 @@ type leaderLinks struct {
 // leaderReading is the result of one request for the leader's metrics.
 type leaderReading struct {
 	at      time.Time
-	leader  Row // with its links and its quota
+	leader  Row // the leader's row, with its links and its quota
 	members Rows
 	err     error
 }
@@ -57,6 +58,7 @@ func (l *leaderLinks) mark(ctx context.Context, inspector *Inspector, rows Rows)
 		}
 		l.apply(row, leader)
 	}
+
 	if was := rows.ByID(l.last.leader.ID); was != nil && was.Serves && l.lastUnhealthy[was.ID].IsZero() {
 		was.DBQuota = cmp.Or(was.DBQuota, l.last.leader.DBQuota)
 	}
@@ -83,7 +85,8 @@ func (l *leaderLinks) recordUnhealthy(rows Rows) {
 	}
 }
 
-// whyUnreadable returns why it is useless to request the leader's metrics, or otherwise.
+// whyUnreadable returns why it is useless to request the leader's metrics. If it knows no reason, it returns the
+// argument otherwise.
 func whyUnreadable(leader *Row, rows Rows, otherwise string) string {
 	switch {
 	case leader == nil && slices.ContainsFunc(rows, func(r Row) bool { return r.NeedsUser }):
@@ -102,6 +105,7 @@ func whyUnreadable(leader *Row, rows Rows, otherwise string) string {
 func (l *leaderLinks) read(ctx context.Context, inspector *Inspector, leader *Row, rows Rows) {
 	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
 	defer cancel()
+
 	maps.DeleteFunc(l.lastUnhealthy, func(_ member.MemberID, at time.Time) bool { return time.Since(at) > linkSettles })
 	r := inspector.readMetricsOf(ctx, leader)
 	l.last = leaderReading{at: r.asked, leader: *leader, members: slices.Clone(rows), err: r.err}
@@ -111,6 +115,7 @@ func (l *leaderLinks) read(ctx context.Context, inspector *Inspector, leader *Ro
 	if r.err != nil {
 		return
 	}
+
 	l.last.leader.Links, l.last.leader.DBQuota = reportedLinks(leader, rows, r.Metrics), r.Quota()
 
 	// A link is also down if the member has stopped since it was inspected.
@@ -130,6 +135,7 @@ func (l *leaderLinks) apply(row, leader *Row) {
 	if since := time.Since(last.at).Truncate(time.Second); since > 0 {
 		age = fmt.Sprintf(" (asked %v ago, and at most once a minute)", since)
 	}
+
 	var reason string
 	switch then := last.members.ByID(row.ID); {
 	case last.err != nil:

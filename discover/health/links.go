@@ -21,9 +21,9 @@ const (
 	silenceTime = 10 * time.Second
 	// answerTime is usually enough for a member to answer one of the leader's heartbeats.
 	answerTime = 600 * time.Millisecond
-	// answerRounds is how often to wait that long, which also covers --heartbeat-interval 1000.
+	// answerRounds is how often to wait for answerTime. The total also covers --heartbeat-interval 1000.
 	answerRounds = 2
-	// snapshotRounds is how often to wait that long if a snapshot fills the network.
+	// snapshotRounds is how often to wait for answerTime if a snapshot fills the network.
 	snapshotRounds = 5
 )
 
@@ -37,7 +37,7 @@ type reading struct {
 // listener finds out the states of the links from the members' metrics.
 type listener struct {
 	rows     Rows
-	readings map[member.MemberID][]reading // of the members that offer metrics, the latest last
+	readings map[member.MemberID][]reading // the readings of each member that offers metrics, oldest first
 }
 
 // readLinks sets the links of the rows, and what else only the metrics have. It reads them once or, with
@@ -77,6 +77,7 @@ func (l *listener) read(ctx context.Context, i *Inspector, isFirst bool) {
 		}
 	}
 	all.Wait()
+
 	for n, r := range results {
 		if r != nil && (!isFirst || (!errors.Is(r.err, remote.ErrNoMetrics) && !errors.Is(r.err, remote.ErrOtherMember))) {
 			l.readings[l.rows[n].knownID()] = append(l.readings[l.rows[n].knownID()], *r)
@@ -148,7 +149,7 @@ func (l *listener) isStarting(m *Row) bool {
 	return last.err != nil || (last.Metrics != nil && age < settleTime)
 }
 
-// reported returns a member's links as etcd reports them. One that drops all packets may stay up for minutes.
+// reported returns a member's links as etcd reports them. A link that drops all packets may stay up for minutes.
 func (l *listener) reported(from *Row) []Link {
 	return reportedLinks(from, l.rows, l.latest(from.ID).Metrics)
 }
@@ -189,6 +190,7 @@ func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
 		l.read(ctx, i, false)
 		leaders = leaders.Where(leads)
 	}
+
 	for n := range l.rows {
 		row := &l.rows[n]
 		if row.DBQuota == 0 { // the status only has it since etcd 3.6.6
@@ -199,26 +201,28 @@ func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
 			row.LeaderID = row.knownID()
 		}
 	}
-	if leader = l.rows.Leader(); leader == nil && len(leaders) > 0 { // without a user, only the metrics name it
+
+	if leader = l.rows.Leader(); leader == nil && len(leaders) > 0 { // without a user, only the metrics name the leader
 		leader = l.rows.ByID(leaders[0].ID)
 	}
 	for n := range l.rows {
 		switch row := &l.rows[n]; {
-		case len(l.rows) == 1 || row == leader || !row.Serves:
+		case len(l.rows) == 1 || row == leader || !row.Serves: // only serving members other than the leader have a PeerLink
 		case leader == nil || len(leader.Links) == 0:
 			row.setPeerLink(LinkUnconfirmed, whyUnreadable(leader, l.rows, "the leader's client URL serves no /metrics"))
 		default:
 			row.setPeerLink(leader.link(row.ID), "")
 		}
 	}
+
 	if leader != nil {
 		l.findRunning(ctx, i, leader)
 	}
 	return leader
 }
 
-// findRunning sets Heard and GetsSnapshot for the members that don't serve. A link and a transfer both stay open if
-// the member is frozen or its machine is off, so they only count if the leader also gets messages from it.
+// findRunning sets Heard and GetsSnapshot for the members that don't serve. A link and a transfer both stay open if the
+// member is frozen or its machine is off, so they only count if the leader also gets messages from the member.
 func (l *listener) findRunning(ctx context.Context, i *Inspector, leader *Row) {
 	first := l.latest(leader.ID)
 	isOpen := func(m *Row) bool {

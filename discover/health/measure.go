@@ -21,7 +21,7 @@ const readingTimeout = 8 * time.Second
 // Measurement says how fast the members' disks and their network were for some time.
 type Measurement struct {
 	ClusterID member.ClusterID `json:"cluster_id"`
-	Seconds   float64          `json:"seconds"`  // between the two readings
+	Seconds   float64          `json:"seconds"`  // the time between the two readings
 	Writes    int              `json:"writes"`   // entries that the cluster has committed in this time
 	Enough    bool             `json:"enough"`   // there were at least EnoughWrites
 	Findings  []Finding        `json:"findings"` // the most serious first
@@ -34,7 +34,7 @@ type Measurement struct {
 type MeasuredMember struct {
 	ID       member.MemberID `json:"id"`
 	Name     string          `json:"name"`
-	Host     string          `json:"host"` // of its machine; "" if it only has unix sockets
+	Host     string          `json:"host"` // the host of its machine; "" if it only has unix sockets
 	Role     string          `json:"role"` // RoleVoter or RoleLearner
 	Leader   bool            `json:"leader"`
 	Measured bool            `json:"measured"`
@@ -43,14 +43,14 @@ type MeasuredMember struct {
 	LogWrite       *Latency `json:"log_write"`       // nil if there was none
 	DBCommit       *Latency `json:"db_commit"`       // nil if there was none
 	SlowApplies    *int     `json:"slow_applies"`    // etcd also counts slow reads
-	LateHeartbeats *int     `json:"late_heartbeats"` // that it has sent, as the leader
+	LateHeartbeats *int     `json:"late_heartbeats"` // the number of heartbeats that it has sent late, as the leader
 	ToPeers        []Trip   `json:"to_peers"`
 
 	// NeedsCertificate means that it wasn't measured because the TLS handshake failed.
 	NeedsCertificate bool `json:"-"`
 }
 
-// readings are a member's metrics at the start and at the end. If err is set, there are none.
+// readings are a member's metrics at the start and at the end. If err is set, there are no metrics.
 type readings struct {
 	member.Member
 	first, second remote.Metrics
@@ -72,20 +72,22 @@ func (i *Inspector) Measure(ctx context.Context, list member.List, d time.Durati
 		})
 	}
 	reading.Wait()
+
 	slices.SortStableFunc(all, func(a, b readings) int { return cmp.Compare(a.Name, b.Name) })
 	for n, r := range all { // findings refer to members by name
 		if r.Started() && slices.ContainsFunc(list.Members, func(m member.Member) bool { return m.Name == r.Name && m.ID != r.ID && m.ID != 0 }) {
 			all[n].Name += "/" + r.ID.String()
 		}
 	}
+
 	measurement := compare(all, d)
 	measurement.ClusterID = list.ClusterID
 	measurement.PartialList = list.IsHidden
 	return measurement, ctx.Err()
 }
 
-// readTwice returns a member's metrics now and after d. Each member has its own timer, so one that
-// hangs doesn't change the time for the others.
+// readTwice returns a member's metrics now and after d. Each member has its own timer, so a member that hangs doesn't
+// change the time for the others.
 func (i *Inspector) readTwice(ctx context.Context, m member.Member, list member.List, d time.Duration) (first, second remote.Metrics, err error) {
 	places, err := placesOf(m, list)
 	if err != nil {
@@ -95,6 +97,7 @@ func (i *Inspector) readTwice(ctx context.Context, m member.Member, list member.
 	if err != nil {
 		return nil, nil, err
 	}
+
 	if clock.Sleep(ctx, d) != nil {
 		return nil, nil, ctx.Err()
 	}
@@ -122,6 +125,7 @@ func placesOf(m member.Member, list member.List) (places []member.Member, err er
 			places = append(places, fallback)
 		}
 	}
+
 	switch {
 	case !m.Started():
 		return nil, errors.New("it was added, but has never started")

@@ -31,7 +31,7 @@ const (
 type Finding struct {
 	Problem   string              `json:"problem"`                 // SlowDisk, …
 	Members   []string            `json:"members"`                 // names; only SlowLinks has more than one
-	RoundTrip member.Milliseconds `json:"round_trip_ms,omitempty"` // the shortest of the slow ones
+	RoundTrip member.Milliseconds `json:"round_trip_ms,omitempty"` // the shortest of the slow round trips
 }
 
 // How a Latency compares with its limit.
@@ -47,8 +47,8 @@ const (
 type Latency struct {
 	Over  member.Milliseconds `json:"over_ms"`
 	UpTo  member.Milliseconds `json:"up_to_ms,omitempty"` // 0 = etcd has no range for such a long time
-	Count int                 `json:"count"`              // of all operations
-	Slow  int                 `json:"count_over"`         // of those that took longer than Over
+	Count int                 `json:"count"`              // the number of all operations
+	Slow  int                 `json:"count_over"`         // the number of operations that took longer than Over
 	State string              `json:"state"`              // LatencyOK, …
 }
 
@@ -71,6 +71,7 @@ func compare(all []readings, d time.Duration) Measurement {
 		before, after = max(before, r.first[committed]), max(after, r.second[committed])
 	}
 	m := Measurement{Seconds: d.Seconds(), Writes: int(after - before), Enough: after-before >= EnoughWrites}
+
 	for _, r := range all {
 		row := r.row(all, d, m.Enough)
 		if row.Measured && m.Enough && row.LogWrite == nil && r.second[committed] == r.first[committed] {
@@ -79,8 +80,10 @@ func compare(all []readings, d time.Duration) Measurement {
 		}
 		m.Members = append(m.Members, row)
 	}
+
 	m.judgeDisks()
 	m.judgeNetwork()
+
 	if len(m.Findings) > 0 || !m.Enough { // one slow member delays the requests at the others too
 		return m
 	}
@@ -110,6 +113,7 @@ func (r readings) row(all []readings, d time.Duration, isEnough bool) MeasuredMe
 		row.Reason, row.NeedsCertificate = r.err.Error(), remote.TLSCause(r.err) != ""
 		return row
 	}
+
 	grown := r.second.Since(r.first)
 	row.Measured, row.Leader = true, r.second.IsLeader()
 	row.LogWrite = latency(grown, "etcd_disk_wal_fsync_duration_seconds", LogWriteLimit, d, isEnough)
@@ -122,6 +126,7 @@ func (r readings) row(all []readings, d time.Duration, isEnough bool) MeasuredMe
 			row.ToPeers = append(row.ToPeers, trip)
 		}
 	}
+
 	switch {
 	case r.second["etcd_server_has_leader"] == 0:
 		row.Reason = noLeader
@@ -162,6 +167,7 @@ func latency(grown remote.Metrics, histogram string, limit member.Milliseconds, 
 	if len(buckets) == 0 || buckets[len(buckets)-1].Count <= 0 {
 		return nil
 	}
+
 	count := buckets[len(buckets)-1].Count
 	l := &Latency{Count: count, Slow: count}
 	overLimit := 0 // operations that certainly took longer than the limit
@@ -176,6 +182,7 @@ func latency(grown remote.Metrics, histogram string, limit member.Milliseconds, 
 			overLimit = max(overLimit, l.Slow)
 		}
 	}
+
 	// A very slow disk is itself the reason why there are few operations.
 	isAlwaysSlow := overLimit*2 > count && grown[histogram+"_sum"] >= d.Seconds()/2
 	switch {
@@ -214,6 +221,7 @@ func (m *Measurement) judgeNetwork() {
 			seen[trip.To] = append(seen[trip.To], trip.Time)
 		}
 	}
+
 	var far []string
 	for _, row := range m.Members {
 		if times := seen[row.Name]; len(times) > 1 && slices.Min(times) > RoundTripLimit {
@@ -226,6 +234,7 @@ func (m *Measurement) judgeNetwork() {
 	for _, name := range far {
 		m.add(SlowNetwork, slices.Min(seen[name]), name)
 	}
+
 	var ends []string
 	var times []member.Milliseconds
 	for _, row := range m.Members {

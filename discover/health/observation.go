@@ -14,23 +14,25 @@ type Observation struct {
 	PeerAnswers     bool         `json:"peer_answers,omitempty"`
 	PeerCertificate *Certificate `json:"peer_certificate,omitempty"` // nil without TLS, or if it wasn't seen
 	PeerNoTLS       bool         `json:"peer_no_tls,omitempty"`      // its peer URL is https, but it answers there without TLS
-	PeerOnlyTLS     bool         `json:"peer_only_tls,omitempty"`    // the other way round; only looked for after a sign of trouble
+	PeerOnlyTLS     bool         `json:"peer_only_tls,omitempty"`    // the reverse of PeerNoTLS; only checked after a sign of trouble
 	PeerClosed      bool         `json:"-"`                          // it doesn't answer at a client URL, and its peer port refuses connections
 
 	// Links are its connections to the other members. There are none if it offers no metrics, or at DepthStatus.
-	Links     []Link `json:"links,omitempty"`
-	Uncounted bool   `json:"links_uncounted,omitempty"` // at DepthHeartbeats, its heartbeats couldn't be counted
+	Links []Link `json:"links,omitempty"`
+	// Uncounted means that the member's heartbeats couldn't be counted. It is only set at DepthHeartbeats.
+	Uncounted bool `json:"links_uncounted,omitempty"`
 	// PeerLink is the leader's link to this member: LinkUp, LinkDown or LinkUnconfirmed. It is "" for the leader,
 	// and for members that don't serve.
 	PeerLink       string     `json:"peer_link,omitempty"`
 	PeerLinkReason prose.Text `json:"peer_link_reason,omitempty"` // why it isn't LinkUp
 
-	// For a member that doesn't serve, the others may show more. The leader's metrics aren't read for that at DepthStatus.
+	// For a member that doesn't serve, the other members may show more. At DepthStatus, the leader's metrics aren't
+	// read for these two fields.
 	Heard        bool `json:"heard,omitempty"`         // it leads, or the leader has just received messages from it
 	GetsSnapshot bool `json:"gets_snapshot,omitempty"` // the leader is sending it a copy of the database
 
-	// NotVoting means that the member list has it as a voter, but its metrics as a learner. Some releases of etcd get
-	// there after a learner's peer URL was changed (etcd-io/etcd#21694).
+	// NotVoting means that the member is a voter in the member list, but a learner in its own metrics. Some releases of
+	// etcd get into this state after a learner's peer URL was changed (etcd-io/etcd#21694).
 	NotVoting bool `json:"not_voting,omitempty"`
 
 	hidesLoss bool // it reports a link as up that its heartbeats have shown to be dead
@@ -58,6 +60,8 @@ type Certificate struct {
 	NotBefore time.Time `json:"not_before,omitzero"`  // only for a peer certificate
 	OtherName bool      `json:"other_name,omitempty"` // it isn't valid for the URL's host
 	Issuer    string    `json:"issuer,omitempty"`     // only for a peer certificate
-	Doubtful  bool      `json:"doubtful,omitempty"`   // it isn't from our peer CA, or isn't for clients, as which members connect to each other
-	AutoTLS   bool      `json:"auto_tls,omitempty"`   // it is from --peer-auto-tls, so no member verifies it
+	// Doubtful means that the certificate isn't from our peer CA, or isn't valid for clients, although members connect
+	// to each other as clients.
+	Doubtful bool `json:"doubtful,omitempty"`
+	AutoTLS  bool `json:"auto_tls,omitempty"` // it is from --peer-auto-tls, so no member verifies it
 }

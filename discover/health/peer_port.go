@@ -30,12 +30,12 @@ const (
 type peerAnswer struct {
 	Runs        bool             // etcd has answered, or a process has begun a TLS handshake that this machine can't complete
 	ClusterID   member.ClusterID // 0 if it is unknown
-	HasServed   bool             // that cluster has stored a client URL, so it has had a quorum
-	Members     []member.Member  // of that cluster
+	HasServed   bool             // whether the answering cluster has stored a client URL, so it has had a quorum
+	Members     []member.Member  // the members of the answering cluster
 	NoTLS       bool             // the URL is https, but the answer wasn't
 	OnlyTLS     bool             // the URL is http, but the port speaks TLS
-	Certificate *Certificate     // a server shows it before it asks for the client's
-	Err         error            // of the last URL
+	Certificate *Certificate     // the port's certificate, which a server shows before it asks for the client's
+	Err         error            // the error from the last URL that was asked
 }
 
 // askPeerPort asks one peer URL after another, until etcd answers.
@@ -44,6 +44,7 @@ func (i *Inspector) askPeerPort(ctx context.Context, peerURLs []string) (a peerA
 	defer cancel()
 	d := remote.Dialer{TLS: remote.ForName(i.PeerTLS, ""), DialTimeout: peerDialTimeout, Interactive: true}
 	d.TLS.ClientSessionCache = nil // a resumed session has the certificate of its first connection
+
 	for _, peerURL := range peerURLs {
 		answer, err := d.Get(ctx, peerURL, "/members")
 		a = peerAnswer{NoTLS: errors.As(err, new(tls.RecordHeaderError)), Err: err}
@@ -54,10 +55,12 @@ func (i *Inspector) askPeerPort(ctx context.Context, peerURLs []string) (a peerA
 			answer, _ = d.Get(ctx, strings.Replace(peerURL, ":", "s:", 1), "/members")
 			a.OnlyTLS = answer.Certificate != nil
 		}
+
 		if answer.Certificate != nil {
 			a.Certificate = describePeer(answer.Certificate, peerURL)
 			a.Certificate.Doubtful = a.Certificate.Doubtful || (d.TLS.RootCAs != nil && errors.As(err, new(x509.UnknownAuthorityError)))
 		}
+
 		a.ClusterID, _ = member.ParseClusterID(answer.Header.Get("X-Etcd-Cluster-Id"))
 		var list []*pb.Member
 		_ = json.Unmarshal(answer.Body, &list)
@@ -79,6 +82,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 	if len(m.PeerURLs) == 0 || m.Endpoint != "" || (!isElsewhere(m) && slices.ContainsFunc(members, isElsewhere)) { // another member would answer
 		return i.askClientURLs(ctx, m, members)
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	askPeer := sync.OnceValue(func() peerAnswer { return i.askPeerPort(ctx, m.PeerURLs) })

@@ -13,7 +13,7 @@ import (
 // Problem is something that is wrong with the cluster, or will be.
 type Problem struct {
 	Code    Code     `json:"code"`
-	Names   []string `json:"members"`           // of the members that it concerns
+	Names   []string `json:"members"`           // the names of the members that the problem concerns
 	Warning bool     `json:"warning,omitempty"` // nothing fails because of it yet
 	Members Rows     `json:"-"`
 }
@@ -82,7 +82,7 @@ const (
 // connectionProblem returns the problem of a member that can't be asked because of err, or "".
 func connectionProblem(err error) Code {
 	switch {
-	case err == nil:
+	case err == nil: // without an error, there is no problem
 	case errors.As(err, new(*net.DNSError)):
 		return NoAddress
 	case remote.RefusesOurCertificate(err):

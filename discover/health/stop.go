@@ -12,14 +12,14 @@ type Stop struct {
 	MayStop     bool        `json:"may_stop"`
 	Reason      string      `json:"reason"`
 	PreventedBy []string    `json:"prevented_by"`   // names of members; empty if the cluster is too small
-	Code        Code        `json:"code,omitempty"` // of the first reason against it
+	Code        Code        `json:"code,omitempty"` // the code of the first problem that prevents the stop
 	Unchecked   []Unchecked `json:"unchecked"`
 }
 
-// MayStop judges the cluster that would be left without a member. That needs a quorum of voters that have all the
-// data and could elect a leader. A member that serves must also be able to come back. Peer certificates don't
-// count against stopping a member whose data is wrong: the others' connections stay open, and it won't come back.
-// A stray member may stop, whichever of the two clusters was asked.
+// MayStop judges the cluster that would be left without a member. That cluster needs a quorum of voters that have all
+// the data and could elect a leader. A member that serves must also be able to come back. Peer certificates don't count
+// against stopping a member whose data is wrong: the others' connections stay open, and the member won't come back. A
+// stray member may stop, whichever of the two clusters was asked.
 func (v *Verdict) MayStop(m Row) Stop {
 	if v.Has(Stray) {
 		return Stop{Name: m.Name, MayStop: true, Reason: v.describeStray() + ". Clients that use only " + m.Name + " lose their endpoint"}
@@ -68,8 +68,8 @@ func (v *Verdict) isOnlyKnownToLeader(m *Row) bool {
 	return m.LocalURL && m.Heard && v.objection(m) == Unusable && !v.isRefused(m)
 }
 
-// preventsReturn returns the members whose peer certificates would keep a member from the leader after a
-// restart. If that may be another one by then, each voter counts.
+// preventsReturn returns the members whose peer certificates would keep a member from reaching the leader after a
+// restart. If the leader is unknown, or is the member that stops, each voter counts.
 func (v *Verdict) preventsReturn(m *Row) Rows {
 	leader := v.Members.Leader()
 	return v.Members.Serving().Where(func(other *Row) bool {
@@ -79,8 +79,8 @@ func (v *Verdict) preventsReturn(m *Row) Rows {
 }
 
 // AgainstChange returns the reasons not to change the member list now: each problem of the cluster that stays. The
-// member with this ID, if there is one, is to be removed, so its own problems don't count. Nor do any peer
-// certificates then, because the change may be the repair.
+// member with this ID, if there is one, is to be removed, so its own problems don't count. In that case, peer
+// certificates don't count either, because the change may be the repair.
 func (v *Verdict) AgainstChange(leaving member.MemberID) []Problem {
 	if v.Has(Split) {
 		return v.Only(Split)
@@ -94,7 +94,7 @@ func (v *Verdict) AgainstChange(leaving member.MemberID) []Problem {
 			return old != nil
 		case Unsettled:
 			return v.evidence.Depth != DepthHeartbeats
-		case Silent: // if the old member doesn't hear the first one either, it is their link
+		case Silent: // if the old member doesn't hear p.Members[0] either, the silent link is between these two
 			return old != nil && p.Members[0].link(leaving) == LinkSilent && old.link(p.Members[0].ID) != LinkUp
 		default:
 			return p.Code == Behind
@@ -130,8 +130,9 @@ func (v *Verdict) IsLinked(a, b *Row) bool {
 	return isUp(v.link(a, b)) && isUp(v.link(b, a))
 }
 
-// largestGroup returns the most voters of which each is linked with each other. If such a group is a quorum, it can
-// elect a leader. It isn't enough that one voter is linked with the rest: they refuse it if its log is shorter.
+// largestGroup returns the largest group of voters that are all linked with each other. If such a group is a quorum, it
+// can elect a leader. It isn't enough that one voter is linked with the rest: they refuse that voter if its log is
+// shorter.
 func largestGroup(voters Rows, isLinked func(a, b *Row) bool) Rows {
 	if len(voters) == 0 {
 		return nil
@@ -147,7 +148,7 @@ func largestGroup(voters Rows, isLinked func(a, b *Row) bool) Rows {
 	return with
 }
 
-// blamed returns the members that cause problems. For a link, that is the one that isn't reached.
+// blamed returns the members that cause problems. For a link, that is the member that isn't reached.
 func blamed(problems []Problem) Rows {
 	problems = slices.Clone(problems)
 	for n, p := range problems {

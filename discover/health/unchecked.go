@@ -42,6 +42,7 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 			gaps = append(gaps, Unchecked{code, members.names(), v.describeGap(code, members)})
 		}
 	}
+
 	add(NoStatus, linked.Without(linked.Answering()...))
 	if len(linked) < 2 {
 		linked = nil
@@ -69,6 +70,7 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 		}))
 		add(PeerTrust, members.Where(v.hasUnverifiedPeerCert))
 	}
+
 	if v.evidence.OldList || (v.evidence.ListUnconfirmed && v.evidence.Limit == NoLimit) {
 		add(OldList, v.Members)
 	}
@@ -139,7 +141,7 @@ func (v *Verdict) describeGap(code Gap, members Rows) string {
 		return "whether the others accept the peer " + english.PluralWord(len(members), "certificate", "") + " of " + names + ", because the issuer or the key usage is unusual"
 	case NoUser:
 		return "alarms and differing data, because auth is enabled and there is no --user"
-	case NoMembers:
+	case NoMembers: // its text is the default, below
 	}
 	return "the other members, which only root can ask"
 }

@@ -39,6 +39,7 @@ func (r *Row) addUse(endpoints []member.Endpoint) {
 		if e.MemberID != r.ID || (r.ID == 0 && e.MemberName != r.Name) || e.Shared {
 			continue
 		}
+
 		r.Failing, r.Promoting = append(r.Failing, e.Failing...), r.Promoting || e.Changing
 		if e.Defragmenting && !r.Serves {
 			r.Problem, r.Reason = Defragmenting, e.Why.String()
@@ -46,6 +47,7 @@ func (r *Row) addUse(endpoints []member.Endpoint) {
 		if e.Why != "" && (len(r.ClientURLs) > 1 || e.Fallback) {
 			e.Why = prose.F("%s: %s", e.URL, e.Why)
 		}
+
 		switch {
 		case e.Used:
 			r.Used = true

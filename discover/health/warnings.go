@@ -12,7 +12,7 @@ import (
 
 const (
 	nearlyFull  = 80                  // per cent of the quota
-	expiresSoon = 30 * 24 * time.Hour // for a certificate
+	expiresSoon = 30 * 24 * time.Hour // how long before a certificate's expiry the warning begins
 )
 
 // findWarnings adds what the proxy works around, and what may stop writes later. The most urgent member comes first in each problem.
@@ -42,7 +42,7 @@ func (v *Verdict) findWarnings() {
 		return
 	}
 	switch own := all.ByID(v.evidence.Own.ID); {
-	case own == nil:
+	case own == nil: // this machine's member isn't in the list, so there is nothing to compare
 	case own.Answers() && v.evidence.Own.Silent: // this machine is a clone, so its URLs say nothing about the member
 	case !own.Serves && slices.ContainsFunc(all, func(m Row) bool { return m.OtherClusterID != 0 }):
 		v.warn(LeftBehind, Rows{*own})

@@ -78,6 +78,7 @@ func (v *Verdict) describeMembers(works string) string {
 	text, flaws := v.Tally.String(), only(v.Problems, Unlinked, Silent, Unsettled, PeerRefused, NotVoting)
 	learners := v.objections(v.Members.Without(v.Members.Voters()...))
 	learners = slices.DeleteFunc(learners, func(p Problem) bool { return p.Code == Behind || p.Code == PeerRefused })
+
 	var buts []string
 	if problems := slices.Concat(flaws, only(v.Problems, CallsFail, PortShared)); len(problems) > 0 {
 		buts = append(buts, v.describeAll(problems))
@@ -85,6 +86,7 @@ func (v *Verdict) describeMembers(works string) string {
 	if ailing := concerned(slices.Concat(learners, v.Only(CutOff))).Without(v.Members.Voters()...); len(ailing) > 0 && v.Healthy == v.Voters {
 		buts = append(buts, describeLearners(ailing))
 	}
+
 	switch {
 	case v.CutOff > 0:
 		text = fmt.Sprintf("%d of %d members healthy, %d cut off.", v.Healthy-v.CutOff, v.Voters, v.CutOff)
@@ -98,13 +100,14 @@ func (v *Verdict) describeMembers(works string) string {
 	if len(buts) > 0 {
 		text = strings.TrimSuffix(text, ".") + ", but " + strings.Join(buts, "; ") + "."
 	}
-	// Each command has these gaps on each cluster, so they are only said where they limit a claim.
+
+	// Every command has these gaps on every cluster, so they are only mentioned where they limit a claim.
 	routine := []Gap{NotListened, NoUser, NotAsked}
 	switch {
-	case v.Voters == 1:
+	case v.Voters == 1: // it is obvious that the only voter must not be lost
 	case v.Survives > 0:
 		text += fmt.Sprintf(" Writes survive the loss of %d.", v.Survives)
-		routine = []Gap{NoUser} // it has a warning of its own
+		routine = []Gap{NoUser} // NoUser has a warning of its own
 	case v.evidence.Depth == DepthStatus && v.survives() > 0:
 		text, routine = text+" "+works+".", routine[:2]
 	case v.Answering < v.Quorum():
@@ -116,6 +119,7 @@ func (v *Verdict) describeMembers(works string) string {
 	default:
 		text += " Losing one stops writes."
 	}
+
 	if v.evidence.Wanted == DepthFreshLinks && v.State == Good { // a check that passes is a claim, too
 		routine = []Gap{NoUser}
 	}
@@ -135,6 +139,7 @@ func describeLearners(ailing Rows) string {
 // explain sets the sentences, and the reasons in the rows that depend on other members.
 func (v *Verdict) explain() {
 	v.Limit = map[Limit]string{NeedsLogin: "The member list needs a login.", NeedsCertificates: "Without certificates, only one member can be asked."}[v.evidence.Limit]
+
 	if v.Has(Split) {
 		v.Split = fmt.Sprintf("Split into %d clusters with the same ID: %s. Each has its own data.", len(v.Halves), v.HalfNames())
 		if open := v.Members.Voters().Serving().Without(slices.Concat(v.Halves...)...); len(open) > 0 && v.hasGap(NoUser) {
@@ -147,6 +152,7 @@ func (v *Verdict) explain() {
 	if v.Alarm = v.describeAlarm(); v.Alarm == "" {
 		v.Warning = v.describeWarnings()
 	}
+
 	markSkew(v.Members)
 	for n := range v.Members {
 		switch m := &v.Members[n]; {
@@ -229,7 +235,7 @@ func (v *Verdict) describeWarnings() (text string) {
 			if m := &p.Members[0]; m.Certificate == nil || !m.Certificate.NotAfter.Equal(m.PeerCertificate.NotAfter) { // often, it is the same file
 				text = join(text, v.describeEnd("peer certificate", m.Name, m.PeerCertificate))
 			}
-		default:
+		default: // the other problems aren't part of this sentence
 		}
 	}
 	return text
@@ -320,8 +326,9 @@ func (v *Verdict) Describe(p Problem) string {
 		return "the link between " + p.Members.sorted().Names("and") + " isn't confirmed yet"
 	case Silent:
 		return p.Names[0] + " gets no heartbeats from " + p.Members[1:].Names("or")
-	default:
+	default: // the other problems are described for each member, below
 	}
+
 	var texts []string
 	local := p.Members.Where(func(m *Row) bool { return m.LocalURL && m.Runs() && p.Code == Unusable })
 	if len(local) > 0 {
@@ -377,7 +384,7 @@ func (v *Verdict) describeCertificates(members Rows) string {
 	var texts []string
 	for kind, verbs := range [][2]string{expired: {"has expired", "have expired"}, notYetValid: {"isn't valid yet", "aren't valid yet"}, wrongName: {"is for another host", "are for other hosts"}} {
 		switch same := members.Where(func(m *Row) bool { return v.certificateFlaw(m) == flaw(kind) }); len(same) {
-		case 0:
+		case 0: // no member has this flaw
 		case 1:
 			texts = append(texts, "the peer certificate of "+same[0].Name+" "+verbs[0])
 		default:

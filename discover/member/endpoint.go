@@ -20,8 +20,10 @@ type Endpoint struct {
 	Foreign      ClusterID `json:"foreign,omitempty"`  // the other cluster that answers at the URL, if any
 	Fallback     bool      `json:"fallback,omitempty"` // the URL replaces the advertised ones, which can't be reached
 	NoConnection bool      `json:"-"`                  // the proxy's last attempt to connect has failed
-	Shared       bool      `json:"-"`                  // with UnusedDuplicate: the member has other URLs, which only it advertises
-	Changing     bool      `json:"-"`                  // with UnusedOwnAddress: that is no mistake, because the member joins or leaves
+	// Shared is set with UnusedDuplicate if the member has other URLs, which only it advertises.
+	Shared bool `json:"-"`
+	// Changing is set with UnusedOwnAddress if that is no mistake, because the member is joining or leaving.
+	Changing bool `json:"-"`
 }
 
 // The reasons why a client URL never gets requests.

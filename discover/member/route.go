@@ -16,11 +16,12 @@ type Route struct {
 
 // Standby is a member that gets no new clients while a better one serves.
 type Standby struct {
-	Name      string  `json:"name"`
-	Why       Why     `json:"why"`                          // the others are better
-	Clients   int64   `json:"clients"`                      // that are still there; all JSON and v2 clients count as one
-	RoundTrip float64 `json:"round_trip_seconds,omitempty"` // for Near
-	ReturnIn  float64 `json:"return_in_seconds,omitempty"`  // for JustBack
+	Name string `json:"name"`
+	Why  Why    `json:"why"` // why other members are preferred
+	// Clients is the number of clients that are still at this member. All JSON and v2 clients count as one.
+	Clients   int64   `json:"clients"`
+	RoundTrip float64 `json:"round_trip_seconds,omitempty"` // the round-trip time to the member; only for Near
+	ReturnIn  float64 `json:"return_in_seconds,omitempty"`  // the time until the member gets new clients again; only for JustBack
 
 	// For Slow: the time for the same linearizable read at this member, and at the others.
 	Read          float64 `json:"read_seconds,omitempty"`
@@ -67,7 +68,7 @@ const (
 // FailingCall is a kind of call that has failed at one member for a proxy's clients, and works at another.
 type FailingCall struct {
 	API     string    `json:"api"`            // "grpc", "json", "v2" or "other"
-	Call    string    `json:"call,omitempty"` // for gRPC and JSON: the service and the method
+	Call    string    `json:"call,omitempty"` // the service and the method; only for gRPC and JSON
 	Failure Failure   `json:"failure"`
 	Since   time.Time `json:"since"`
 }

@@ -36,6 +36,7 @@ func ParseURL(raw string) (*url.URL, error) {
 	case u.Port() == "":
 		return nil, errors.New("the URL has no port")
 	}
+
 	if port, err := strconv.ParseUint(u.Port(), 10, 16); err != nil || port == 0 {
 		return nil, fmt.Errorf("port %s is not between 1 and 65535", u.Port())
 	}
@@ -61,8 +62,9 @@ const (
 	WhyLocal  = "the URL only works on the member's machine, so the given endpoint is used"
 )
 
-// OwnURLs returns the member's client URLs without those that it shares with other members of the
-// list, such as the URL of a load balancer. If no valid URL would be left, it returns all. An Endpoint replaces them.
+// OwnURLs returns the member's client URLs without those that it shares with other members of the list, such as the URL
+// of a load balancer. If no valid URL would be left, it returns all client URLs. If m.Endpoint is set, it returns only
+// that URL.
 func (m Member) OwnURLs(members []Member) []string {
 	if m.Endpoint != "" {
 		return []string{m.Endpoint}

@@ -6,16 +6,17 @@ import (
 	"time"
 )
 
-// callsTimeout is for all gRPC calls to a nearby member; see Response.CallsLimit.
+// callsTimeout is the time limit for all gRPC calls to a nearby member; see Response.CallsLimit.
 const callsTimeout = 3 * time.Second
 
 // Access has the settings for asking members at their client URLs. The zero value doesn't log in.
 type Access struct {
-	TLS         *tls.Config           // for https client URLs; nil = the system's CAs, and no client certificate
+	// TLS is the configuration for https client URLs; nil = the system's CAs, and no client certificate.
+	TLS         *tls.Config
 	Explain     func(err error) error // see Explain; may be nil
-	Settings    TLSSettings           // from which TLS was loaded
-	Login       Credentials           // for members that require authentication
-	DialTimeout time.Duration         // for connecting to one address
+	Settings    TLSSettings           // the settings from which TLS was loaded
+	Login       Credentials           // the user for members that require authentication
+	DialTimeout time.Duration         // the time limit for connecting to one address
 }
 
 // Dialer returns a Dialer that requires certificates for serverName; "" = the host. It doesn't log in.

@@ -45,6 +45,7 @@ func Cause(err error) string {
 	if text := TLSCause(err); text != "" {
 		return text
 	}
+
 	var dns *net.DNSError
 	var errno syscall.Errno
 	var etcd rpctypes.EtcdError
@@ -87,7 +88,7 @@ func Cause(err error) string {
 	return Excerpt(err.Error())
 }
 
-// explainTimeout returns late instead of an error that is a timeout.
+// explainTimeout returns the error late if err is a timeout.
 func explainTimeout(ctx context.Context, err, late error) error {
 	switch {
 	case err == nil, errors.As(err, new(*net.DNSError)):

@@ -35,19 +35,19 @@ import (
 
 // Dialer connects to members. It ignores HTTP_PROXY: members are reached directly.
 type Dialer struct {
-	TLS         *tls.Config   // for https and unixs URLs; nil = the system's CAs, and no client certificate
-	DialTimeout time.Duration // for connecting to one address in Get, and for a login; 0 = none
+	TLS         *tls.Config   // the settings for https and unixs URLs; nil = the system's CAs, and no client certificate
+	DialTimeout time.Duration // the time limit for connecting to one address in Get, and for a login; 0 = none
 
 	ClusterID            member.ClusterID // every gRPC response must contain this ID; 0 = any
 	Login                Credentials      // if it is set, a new client logs in
 	DialKeepAliveTime    time.Duration    // how long a call may be silent before a PING is sent; 0 = no PINGs
-	DialKeepAliveTimeout time.Duration    // for the answer to a PING
+	DialKeepAliveTimeout time.Duration    // the time limit for the answer to a PING
 	WaitForReady         bool             // if connecting fails, a call keeps trying until its deadline
-	ConnectsOnce         bool             // a client whose connection has ended or got GOAWAY makes no other
+	ConnectsOnce         bool             // a client doesn't reconnect after its connection has ended or got GOAWAY
 
 	Interactive bool   // an HTTP response must arrive within about StepTimeout
-	Host        string // for the Host header in Get; "" = the host of the URL
-	Query       string // for the URL in Get, without "?"
+	Host        string // the value of the Host header in Get; "" = the host of the URL
+	Query       string // the query of the URL in Get, without "?"
 
 	httpErr     error        // what was wrong with the response that Probe got
 	hasAnswered *atomic.Bool // gRPC works, so httpErr explains no later error
@@ -89,6 +89,7 @@ func (d Dialer) Probe(ctx context.Context, clientURL string) (*clientv3.Client, 
 	case err == nil && json.Unmarshal(answer.Body, &decoded) != nil:
 		err = fmt.Errorf("response to /version has status %d and is not from etcd", answer.Status)
 	}
+
 	d.httpErr, d.hasAnswered = err, new(atomic.Bool)
 	answer.Version, answer.ClusterVersion = Excerpt(decoded.EtcdServer), Excerpt(decoded.EtcdCluster)
 	c, err := d.Connect(context.WithoutCancel(ctx), clientURL)
@@ -102,12 +103,14 @@ func (d Dialer) Connect(ctx context.Context, clientURL string) (*clientv3.Client
 	if err != nil {
 		return nil, err
 	}
+
 	options := append(GRPCLimits(), grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(d.intercept))
 	if !member.IsSecure(to) {
 		d.TLS = nil // otherwise clientv3 uses TLS on a unix socket
 	} else if d.TLS != nil {
 		options = append(options, grpc.WithAuthority(d.TLS.ServerName)) // otherwise gRPC replaces it with the host
 	}
+
 	network, address := member.Address(to)
 	var dialed atomic.Bool
 	dial := func(ctx context.Context, _ string) (net.Conn, error) {
@@ -118,6 +121,7 @@ func (d Dialer) Connect(ctx context.Context, clientURL string) (*clientv3.Client
 		// On a *net.TCPConn, grpc-go would lower TCP_USER_TIMEOUT to the time limit for a PING.
 		return struct{ net.Conn }{conn}, Explain(nil, err)
 	}
+
 	c, err := clientv3.New(clientv3.Config{
 		Context: ctx, Endpoints: []string{clientURL}, TLS: d.TLS, Logger: zap.NewNop(),
 		Username: d.Login.Name, Password: d.Login.Password, DialTimeout: d.DialTimeout,
@@ -146,6 +150,7 @@ func (d Dialer) intercept(ctx context.Context, method string, request, reply any
 	case method == pb.Maintenance_MoveLeader_FullMethodName, method == pb.Maintenance_Defragment_FullMethodName:
 		return nil // these responses have an empty header
 	}
+
 	header := reply.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader() // all of etcd's responses have one
 	if method == pb.Maintenance_Alarm_FullMethodName && header.GetClusterId() == 0 {
 		return nil // etcd 3.4 leaves it empty

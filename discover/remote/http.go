@@ -19,7 +19,7 @@ import (
 	"etcdops/discover/member"
 )
 
-// StepTimeout is for a TLS handshake or a simple response of a nearby member.
+// StepTimeout is the time limit for a TLS handshake or a simple response of a nearby member.
 const StepTimeout = 2 * time.Second
 
 // Dial is a variable so that tests can replace the network with pipes. Timeouts then use the clock
@@ -33,8 +33,8 @@ type Response struct {
 	Header         http.Header
 	Body           []byte
 	Version        string        // etcd's version; only set by Probe
-	ClusterVersion string        // likewise
-	Took           time.Duration // for connecting and the response
+	ClusterVersion string        // the cluster's version; only set by Probe
+	Took           time.Duration // the time for connecting and getting the response
 
 	WantsCertificate bool // the member has asked for a client certificate, which etcd only does if it requires one
 	connected        bool
@@ -50,6 +50,7 @@ func (d Dialer) Get(ctx context.Context, rawURL, path string) (answer Response, 
 	if network, _ := member.Address(to); network == "unix" {
 		request.URL.Host = "localhost"
 	}
+
 	start := time.Now()
 	defer func() { answer.Took = time.Since(start) }()
 	conn, err := d.dial(ctx, to, request.URL.Hostname(), &answer)
@@ -58,10 +59,12 @@ func (d Dialer) Get(ctx context.Context, rawURL, path string) (answer Response, 
 	}
 	defer conn.Close()
 	answer.connected = true
+
 	if d.Interactive {
 		_ = conn.SetDeadline(time.Now().Add(stepLimit(start)))
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
+
 	_ = request.Write(conn) // if this fails, reading the response returns the cause, such as a TLS alert
 	in := &io.LimitedReader{R: conn, N: HeaderLimit}
 	response, err := http.ReadResponse(bufio.NewReader(in), &request) //nolint:bodyclose // that would read an endless body to its end
@@ -73,6 +76,7 @@ func (d Dialer) Get(ctx context.Context, rawURL, path string) (answer Response, 
 	case err != nil:
 		return answer, explainTimeout(ctx, err, ErrNoResponse)
 	}
+
 	in.N = math.MaxInt64 // net/http limits the chunks' framing and the trailer
 	answer.Status, answer.Header = response.StatusCode, response.Header
 	answer.Body, err = ReadAll(response.Body, "response", BodyLimit)
@@ -93,6 +97,7 @@ func (d Dialer) dial(ctx context.Context, to *url.URL, host string, answer *Resp
 	if err != nil || !member.IsSecure(to) {
 		return conn, explainTimeout(ctx, err, ErrNoConnection)
 	}
+
 	if d.DialTimeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, max(d.DialTimeout, stepLimit(start)))

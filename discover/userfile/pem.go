@@ -34,9 +34,9 @@ type Blocks struct {
 	Skipped int // parts that are damaged, or in a form that Go can't read
 }
 
-// PEM returns the parts of one kind in a file's content. Beyond what Text does, it accepts indented lines, files that were
-// joined without a line break, and revocation lists in DER. If there is no such part and it can tell why, the error
-// is a *prose.Problem. Otherwise the file may be incomplete.
+// PEM returns the parts of one kind in a file's content. Beyond what Text does, it accepts indented lines, files that
+// were joined without a line break, and revocation lists in DER. If there is no such part and PEM can tell why, the
+// error is a *prose.Problem. After any other error, the file may be incomplete.
 func PEM(path string, content []byte, kind Kind) (Blocks, error) {
 	text := plainPEM(content)
 	blocks := decode([]byte(text))
@@ -46,13 +46,15 @@ func PEM(path string, content []byte, kind Kind) (Blocks, error) {
 			found.DER = append(found.DER, block.Bytes)
 		}
 	}
+
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(line, pemBegin) && strings.Contains(line, string(kind)+"-----") {
 			found.Skipped++
 		}
 	}
 	found.Skipped -= len(found.DER)
-	isBinary := strings.ContainsAny(text, "\x00\x01\x02\x03") // DER has some of these, and so has UTF-16 after UTF-8
+
+	isBinary := strings.ContainsAny(text, "\x00\x01\x02\x03") // DER has some of these bytes, and so has UTF-16 after UTF-8
 	if kind == RevocationList && len(blocks) == 0 {
 		var rest []byte
 		found.DER, rest = splitDER(content)
@@ -61,6 +63,7 @@ func PEM(path string, content []byte, kind Kind) (Blocks, error) {
 	if isBinary {
 		found.Skipped++
 	}
+
 	if len(found.DER) > 0 {
 		return found, nil
 	}
@@ -127,6 +130,7 @@ func explain(path, text string, content []byte, blocks []*pem.Block, kind Kind) 
 	run := func(advice prose.Text, command string) prose.Text {
 		return prose.F("%s`%s`", advice, files.Replace(command))
 	}
+
 	switch first, _, _ := strings.Cut(strings.TrimSpace(text), "\n"); {
 	case kind == Key && slices.ContainsFunc(blocks, isEncrypted):
 		return "is encrypted with a passphrase", run("decrypt it, and use the new file: ", "openssl pkey -in FILE -out NEW")
@@ -145,6 +149,7 @@ func explain(path, text string, content []byte, blocks []*pem.Block, kind Kind) 
 	case strings.HasPrefix(first, pemBegin) && strings.Contains(first, "-----END "):
 		return "has lost its line breaks", run(convert, `sed -E 's/(-----[A-Z0-9 ]+-----) */\n\1\n/g' FILE > NEW`)
 	}
+
 	if parts, _ := splitDER(content); len(parts) > 0 {
 		problem, command := explainDER(parts[0], kind)
 		return problem, run(convert, command)

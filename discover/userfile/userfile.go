@@ -74,12 +74,13 @@ func read(path string, limit Limit) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
+
 	info, statErr := file.Stat()
 	content, err := ReadOpen(file, path, limit)
 	switch err = cmp.Or(err, statErr); {
 	case err != nil:
 		return nil, err
-	case info.Mode().Type() != fs.ModeNamedPipe:
+	case info.Mode().Type() != fs.ModeNamedPipe: // only a pipe's content has to be remembered
 	case wasPipe && len(content) == 0:
 		return last.([]byte), nil
 	default:

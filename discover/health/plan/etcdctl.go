@@ -15,13 +15,13 @@ import (
 type Etcdctl struct {
 	Verdict *health.Verdict
 	Files   *remote.TLSFiles // nil if they are unknown
-	User    string           // who has logged in; may be ""
-	Environ []string         // of that shell: NAME=value
+	User    string           // the name of the user who has logged in; may be ""
+	Environ []string         // the environment of the operator's shell: NAME=value
 
 	IsMissing bool // etcdctl isn't installed, so the commands use the built-in one
 }
 
-// Flag is a flag of etcdctl. One with the value "true" is written without it.
+// Flag is a flag of etcdctl. A flag with the value "true" is written without a value.
 type Flag struct{ Name, Value string }
 
 // Member returns "etcdctl member VERB ID".

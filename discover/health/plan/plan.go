@@ -33,7 +33,7 @@ const (
 	Recovering  health.Code = "recovering"    // see health.Evidence.Recovering
 	Retired     health.Code = "retired"       // the best survivor may be retired: see MayBeRetired
 	Limited     health.Code = "limited"       // see health.Limit
-	NotReady    health.Code = "not_ready"     // the proxy isn't
+	NotReady    health.Code = "not_ready"     // the proxy isn't ready
 )
 
 // planner collects the steps for one verdict.
@@ -65,11 +65,13 @@ func For(v *health.Verdict) []Step {
 	case v.Has(health.Split): // any other step could join the halves
 		return []Step{{Action: health.ChooseHalf, Cause: health.Split}}
 	}
+
 	p.warnings()
 	warnings := p.steps
 	for n := range warnings {
 		warnings[n].Warning = true
 	}
+
 	p.steps = nil
 	p.repairs()
 	p.ownFailure()
@@ -108,7 +110,8 @@ func (p *planner) repairs() {
 	}
 }
 
-// ownFailure gives the step that starts this machine's member the cause that its agent knows, or begins with such a step.
+// ownFailure is for this machine's member, if its agent knows why the member isn't running. It gives that cause to the
+// step that starts the member. If there is no such step, it puts one at the beginning of the plan.
 func (p *planner) ownFailure() {
 	e := p.Evidence()
 	own := p.Members.Where(func(m *health.Row) bool { return e.OwnFailed && e.Own != nil && m.ID == e.Own.ID })

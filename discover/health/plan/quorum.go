@@ -37,8 +37,8 @@ func (p *planner) firstQuorum() {
 	p.add(health.OpenPeerPorts, health.NoQuorum, p.Members)
 }
 
-// otherCluster is for a cluster in whose place another one answers. Only the operator knows whether that is its restored
-// copy. A promoted member can't follow it.
+// otherCluster is for a cluster in whose place another cluster answers. Only the operator knows whether that is a
+// restored copy. A promoted member can't follow the other cluster.
 func (p *planner) otherCluster() {
 	voters := p.Members.Voters()
 	step := Step{Action: health.Start, Cause: health.OtherCluster, Members: voters.Without(voters.Where((*health.Row).Runs)...)}
@@ -57,6 +57,7 @@ func (p *planner) missingVoters(voters health.Rows) {
 	foreign := voters.Where(func(m *health.Row) bool { return m.OtherClusterID != 0 })
 	hanging := p.With(health.Hangs).Voters()
 	gone := p.with(health.Stopped, health.NoConnection, health.NoAddress, health.Unstarted).Voters().Without(running...)
+
 	if len(running)+len(hanging)+len(foreign)+len(p.With(health.Stopped)) == 0 { // the fault may be this machine's
 		p.absent(voters)
 		return
@@ -65,13 +66,15 @@ func (p *planner) missingVoters(voters health.Rows) {
 		p.add(health.Wait, health.Defragmenting, defragmenting)
 		return
 	}
+
 	p.add(health.Examine, health.Unusable, p.With(health.Unusable).Voters().Without(running...))
 	gone = gone.Without(p.failedJoins(voters)...)
-	// A member that was started without a quorum only seems to hang, so it comes first if it would make one.
+	// A member that was started without a quorum only seems to hang, so it comes first if it would complete a quorum.
 	if len(gone) == 0 || len(running.Without(hanging...))+len(hanging) >= p.Quorum() {
 		p.add(health.Examine, health.Hangs, hanging)
 	}
 	p.add(health.Start, health.NoQuorum, gone)
+
 	hasKnownCause := slices.ContainsFunc(running, func(m health.Row) bool { return m.PeerOnlyTLS })
 	if (answering > 0 || hasKnownCause) && len(running) >= p.Quorum() { // enough voters run, so none has to be given up
 		return

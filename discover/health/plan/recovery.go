@@ -8,8 +8,8 @@ import (
 	"etcdops/discover/member"
 )
 
-// recovery returns the steps that lead from the survivors to a new cluster. If it is open which of them to recover,
-// there is only the first.
+// recovery returns the steps that lead from the survivors to a new cluster. If it is unclear which survivor to recover,
+// there is only the first step.
 func (p *planner) recovery(survivors health.Rows) []Step {
 	first := p.chooseSurvivor(slices.Concat(survivors, LearnersAhead(p.Members, survivors)))
 	steps := []Step{first}
@@ -32,13 +32,14 @@ func LearnersAhead(members, survivors health.Rows) health.Rows {
 	})
 }
 
-// chooseSurvivor returns the step that makes the survivor with the newest data a cluster of one. Among several, it chooses
-// none if one can't be asked, or if the newest data may be wrong. It never chooses a member that may be retired.
+// chooseSurvivor returns the step that makes the survivor with the newest data a cluster of one. Among several
+// survivors, it chooses none if any of them can't be asked, or if the newest data may be wrong. It never chooses a
+// member that may be retired.
 func (p *planner) chooseSurvivor(survivors health.Rows) Step {
 	slices.SortStableFunc(survivors, func(a, b health.Row) int { return cmp.Compare(Lead(survivors, &b, &a), 0) })
 	step := Step{Action: health.Recover, Cause: health.NoQuorum, Others: survivors}
 	switch {
-	case len(survivors) == 0:
+	case len(survivors) == 0: // there is no member to choose, so the step names none
 	case len(survivors) > 1 && (p.Has(health.Corrupt) || survivors.MayDiffer()):
 		step.Cause = health.DataDiffers
 	case MayBeRetired(p.Verdict).Has(&survivors[0]):
