@@ -22,13 +22,13 @@ type attempt struct {
 	m   *memberConn
 	buf *bufio.ReadWriter
 
-	host     string        // of the request
-	head     responseHead  // of the last response, which may be a 1xx
+	host     string        // the Host field that the member gets
+	head     responseHead  // the header of the last response, which may be a 1xx
 	response body          // the body of the final response
 	sending  chan struct{} // closed when sendBody has returned; nil if it wasn't started
 	begun    bool          // the client has received the header of the final response
 	asked    bool          // the proxy has asked for 100 Continue itself
-	sent     bool          // m.sent at the end of run; after that, m may belong to another request
+	sent     bool          // a copy of m.sent from the end of run; after run, m may belong to another request
 }
 
 // run sends the request and relays the response, and reports whether the client's connection stays
@@ -37,6 +37,7 @@ func (a *attempt) run() (open bool, err error) {
 	x, r, w := a.x, a.buf.Reader, a.buf.Writer
 	r.Reset(a)
 	w.Reset(a.m)
+
 	if err = a.send(); err == nil {
 		open, err = a.receive()
 	}
@@ -44,6 +45,7 @@ func (a *attempt) run() (open bool, err error) {
 	if err != nil {
 		err = a.cause(err)
 	}
+
 	isIdle := !a.m.defrag.Load() && x.body.ended.Load() && a.response.ended.Load()
 	reusable := isIdle && !a.head.last && r.Buffered() == 0 && w.Flush() == nil
 	a.sent = a.m.sent.Load()
@@ -63,6 +65,7 @@ func (a *attempt) send() error {
 			return err
 		}
 	}
+
 	a.m.setProgress(&x.class, x.body.ended.Load() && x.routing.MayResend(), false)
 	if x.body.ended.Load() {
 		_, _ = w.Write(x.replay)
@@ -142,6 +145,7 @@ func (a *attempt) cause(err error) error {
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("the connection was closed")
 	}
+
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Err
 	}
@@ -157,6 +161,7 @@ func (a *attempt) receive() (open bool, err error) {
 	a.m.due.Store(false)
 	a.m.setProgress(&x.class, false, true)
 	a.m.attempt.Close()
+
 	switch {
 	case h.status == http.StatusSwitchingProtocols && x.upgrade:
 		a.relayTunnel()
@@ -169,10 +174,12 @@ func (a *attempt) receive() (open bool, err error) {
 		a.response.open(a.buf.Reader, h.length, h.chunked)
 		h.last = h.last || (h.length < 0 && !h.chunked)
 	}
+
 	if x.r.Instance.Refused(h.joined("Proxy-Status", "")) {
 		_, _ = io.CopyN(io.Discard, &a.response, replayLimit) // so that the connection can be reused
 		return false, state.ErrLoop
 	}
+
 	result := a.answer()
 	if result.End == director.Misdirected {
 		a.m.pool.loadQuirks().refusesOwnHost.Store(true)
@@ -183,6 +190,7 @@ func (a *attempt) receive() (open bool, err error) {
 		}
 		return false, errRetry
 	}
+
 	now := time.Now()
 	x.routing.Respond(a.m.ep, a.latency(now))
 	if h.status < http.StatusBadRequest {
@@ -191,7 +199,7 @@ func (a *attempt) receive() (open bool, err error) {
 	return a.relay()
 }
 
-// readResponse reads the header of the final response. It relays any 1xx responses before that.
+// readResponse reads the header of the final response. It relays any 1xx responses that come first.
 func (a *attempt) readResponse() error {
 	for {
 		if err := a.readHead(); err != nil || a.head.status >= 200 || a.head.status == http.StatusSwitchingProtocols {
@@ -251,6 +259,7 @@ func (a *attempt) relay() (open bool, err error) {
 	x, w, h := a.x, a.x.buf.Writer, &a.head
 	chunked := a.response.left < 0 && x.head.minor > 0 && x.cc.stream == nil
 	open = x.staysOpen()
+
 	a.begun, x.answered = true, true
 	x.writeResponse(w, h)
 	h.writeFraming(w, chunked)
@@ -258,6 +267,7 @@ func (a *attempt) relay() (open bool, err error) {
 		put(w, "Connection: close\r\n")
 	}
 	put(w, "\r\n")
+
 	start, _ := a.buf.Peek(a.buf.Reader.Buffered()) // members send a short body together with the header
 	x.noted.Else = h.status == http.StatusOK && traffic.JSONElse(x.call, start)
 	if chunked && h.chunked {
@@ -268,6 +278,7 @@ func (a *attempt) relay() (open bool, err error) {
 	if w.Flush() != nil { // even if the response is truncated
 		return false, errClientLeft
 	}
+
 	if x.complete = err == nil; x.complete {
 		a.count(h.status)
 		x.noted.Status = h.status
@@ -288,6 +299,7 @@ func (a *attempt) relayTunnel() {
 	if x.class.Shape != policy.KeepAlive {
 		x.routing.Served(a.m.ep, time.Now(), director.NoLatency, false)
 	}
+
 	_ = a.m.c.SetReadDeadline(time.Time{})
 	a.begun = true
 	a.count(a.head.status)
@@ -295,6 +307,7 @@ func (a *attempt) relayTunnel() {
 	x.writeResponse(w, &a.head)
 	put(w, "Connection: Upgrade\r\nUpgrade: ", a.head.joined("Upgrade", ""), "\r\n\r\n")
 	_, _ = io.CopyN(w, a.buf.Reader, int64(a.buf.Reader.Buffered()))
+
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
@@ -302,6 +315,7 @@ func (a *attempt) relayTunnel() {
 			a.m.cancel(errClientLeft)
 		}
 	}()
+
 	err := w.Flush()
 	if err == nil {
 		_, err = io.Copy(cc.c, x.tunnelResponse(memberReader{a}))

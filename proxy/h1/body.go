@@ -19,12 +19,12 @@ import (
 type body struct {
 	br      *bufio.Reader
 	left    int64     // remaining bytes; -1 if unknown
-	read    int64     // bytes so far
+	read    int64     // bytes read so far
 	chunks  io.Reader // set if the body is chunked
-	trailer []field   // of a chunked body; set after the end
+	trailer []field   // the trailer fields of a chunked body; set after the end
 	err     error     // set after the end, or if the body is invalid
 	ended   atomic.Bool
-	notes   *exchange // if it isn't nil, its noteBody gets what is read
+	notes   *exchange // the exchange whose noteBody gets the data that is read, or nil
 }
 
 // open starts a body with the given length in bytes; -1 means until the end of the stream.
@@ -43,6 +43,7 @@ func (b *body) Read(p []byte) (n int, err error) {
 	if b.err != nil {
 		return 0, b.err
 	}
+
 	switch {
 	case b.chunks != nil:
 		if n, b.err = b.chunks.Read(p); errors.Is(b.err, io.EOF) {
@@ -58,6 +59,7 @@ func (b *body) Read(p []byte) (n int, err error) {
 			b.err = io.ErrUnexpectedEOF
 		}
 	}
+
 	if b.notes != nil {
 		b.notes.noteBody(p[:n])
 	}
@@ -92,6 +94,7 @@ var pieces = sync.Pool{New: func() any { return new([pieceSize]byte) }}
 func (b *body) copyTo(dst *bufio.Writer, chunked, flush bool) error {
 	p := pieces.Get().(*[pieceSize]byte)
 	defer pieces.Put(p)
+
 	for {
 		n, err := b.Read(p[:])
 		if n > 0 {
@@ -109,6 +112,7 @@ func (b *body) copyTo(dst *bufio.Writer, chunked, flush bool) error {
 				return nil
 			}
 		}
+
 		switch {
 		case err == nil:
 			continue
@@ -133,12 +137,14 @@ func (x *exchange) inspect(path string) error {
 	case x.head.has("Content-Encoding"):
 		return &refusal{stats.Readonly, http.StatusNotImplemented, "an encoded body is refused: this endpoint is read-only and can't inspect it"}
 	}
+
 	if err := x.fillReplay(policy.InspectLimit); err != nil {
 		return err
 	}
 	if len(x.replay) > policy.InspectLimit {
 		return &refusal{stats.Readonly, http.StatusRequestEntityTooLarge, fmt.Sprintf("a body with more than %d bytes is refused: this endpoint is read-only and can't inspect it", policy.InspectLimit)}
 	}
+
 	x.head.chunked, x.head.length = false, int64(len(x.replay))
 	if text := policy.InspectJSON(path, x.replay); text != "" {
 		return &refusal{stats.Readonly, http.StatusNotImplemented, text}

@@ -9,8 +9,8 @@ import (
 )
 
 // relayChunks is like copyTo for a chunked response of which nothing has been read, but keeps the size of each chunk.
-// etcd sends each message of a stream as one chunk, and clients such as etcd3gw rely on that. Data is passed on as it
-// arrives, so a chunk may have any size, and a truncated chunk stays incomplete.
+// etcd sends each message of a stream as one chunk, and clients such as etcd3gw rely on these boundaries. Data is passed
+// on as it arrives, so a chunk may have any size, and a truncated chunk stays incomplete.
 func (b *body) relayChunks(dst *bufio.Writer) error {
 	for {
 		size, err := readChunkSize(b.br)
@@ -20,6 +20,7 @@ func (b *body) relayChunks(dst *bufio.Writer) error {
 		if size == 0 {
 			break
 		}
+
 		writeChunkSize(dst, size)
 		chunk := body{br: b.br, left: size}
 		err = chunk.copyTo(dst, false, false)
@@ -27,6 +28,7 @@ func (b *body) relayChunks(dst *bufio.Writer) error {
 		if !chunk.ended.Load() {
 			return err
 		}
+
 		if rest, err := readChunkLine(b.br); err != nil {
 			return err
 		} else if len(rest) > 0 {
@@ -34,6 +36,7 @@ func (b *body) relayChunks(dst *bufio.Writer) error {
 		}
 		put(dst, "\r\n")
 	}
+
 	if b.err = b.readTrailer(); !errors.Is(b.err, io.EOF) {
 		return b.err
 	}

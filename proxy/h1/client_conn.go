@@ -23,7 +23,7 @@ import (
 type clientConn struct {
 	r            *Relay
 	c            net.Conn
-	stream       Stream // c, if it is one; or nil
+	stream       Stream // the same value as c if c is an HTTP/2 stream; otherwise nil
 	ip           string
 	received     socket.Buffer // data received while x is nil
 	x            *exchange     // nil while the connection is idle
@@ -31,7 +31,7 @@ type clientConn struct {
 	inHead       bool          // the next read is the first one for a header
 	replay       *policy.Share
 
-	closed atomic.Bool // by the client or by us; set while mu is held
+	closed atomic.Bool // the client or the proxy has closed the connection; set while mu is held
 
 	mu      sync.Mutex
 	idle    bool          // waiting for a request
@@ -70,11 +70,13 @@ func (cc *clientConn) await() bool {
 	if cc.x != nil && cc.x.buf.Reader.Buffered() > 0 {
 		return true
 	}
+
 	cc.endExchange()
 	cc.readWithin(cc.r.IdleTimeout)
 	if !cc.setIdle(true) {
 		return false
 	}
+
 	var err error
 	if cc.received.Len() == 0 {
 		err = cc.received.Receive(cc.c)
@@ -99,6 +101,7 @@ func (cc *clientConn) serveOne(ctx context.Context) (open bool) {
 	}
 	x, count := cc.x, &cc.r.Stats
 	x.reset(cc)
+
 	if err := cc.readRequest(&x.head); err != nil {
 		x.head = requestHead{minor: 1} // the header is invalid
 		no, ok := errors.AsType[*refusal](err)
@@ -108,6 +111,7 @@ func (cc *clientConn) serveOne(ctx context.Context) (open bool) {
 		cc.r.Owner.FirstRequest(cc.c, cc)
 	}
 	cc.hasRequested = true
+
 	x.begin()
 	count.Requests.Add(1)
 	count.Inflight.Add(1)
@@ -119,10 +123,11 @@ func (cc *clientConn) serveOne(ctx context.Context) (open bool) {
 	if x.class.Shape != policy.Unary {
 		defer cc.r.track(x)()
 	}
+
 	return x.run(ctx)
 }
 
-// If the client should get a response, the error of readRequest is a *refusal.
+// readRequest reads and parses a request's header. If the client should get a response, the error is a *refusal.
 func (cc *clientConn) readRequest(h *requestHead) error {
 	cc.inHead = true
 	raw, err := readHead(cc.x.buf.Reader, cc.r.MaxHeaderBytes)
@@ -137,6 +142,7 @@ func (cc *clientConn) readRequest(h *requestHead) error {
 	if no := h.parse(raw); no != nil {
 		return no
 	}
+
 	cc.inHead = false
 	if h.length > 0 || h.chunked || h.has("Upgrade") {
 		return cc.c.SetReadDeadline(time.Time{}) // there is no time limit for a body
@@ -243,7 +249,8 @@ func (cc *clientConn) Evict() bool {
 	return true
 }
 
-// ignoreGone keeps the member connection open if the client closes its side of a tunnel: it can still receive data.
+// ignoreGone keeps the member connection open if the client closes its side of a tunnel, because the client
+// can still receive data.
 func (cc *clientConn) ignoreGone() {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
@@ -265,6 +272,7 @@ func (cc *clientConn) setMember(m *memberConn) {
 	if m == nil {
 		return
 	}
+
 	m.checked = false
 	m.sent.Store(false)
 	m.due.Store(!cc.x.class.AwaitsEvent())
@@ -273,11 +281,13 @@ func (cc *clientConn) setMember(m *memberConn) {
 		m.asked.Store(nil)
 	}
 	m.watches.Store(cc.x.class.Shape == policy.Watch || (cc.x.upgrade && cc.x.call.Kind() == policy.KeepAlive))
+
 	if cc.closed.Load() {
 		m.cancel(errClientLeft)
 	}
+
 	cc.since = time.Now()
-	if !cc.armed { // a running timer is kept, because starting one for each request costs CPU
+	if !cc.armed { // a running timer is kept, because starting a timer for each request costs CPU
 		cc.armed = true
 		cc.slow.Reset(timers.SlowRequest)
 	}

@@ -14,7 +14,7 @@ import (
 
 // A member that is stopping may read a request and close the connection, which looks like a crash after the write. So
 // the relay adds "Expect: 100-continue" to JSON writes. Once the member has sent 100 Continue, it finishes the request;
-// until then, it has no body that it could apply.
+// until then, the member has no body to apply.
 
 // quirks are what the relay has learned about the process behind an endpoint's link.
 type quirks struct {
@@ -36,9 +36,10 @@ func (p *pool) loadQuirks() *quirks {
 const farAfter = 16
 
 // continueCost finds out whether waiting for 100 Continue is too expensive. Distance delays all answers alike, while a
-// busy machine delays each differently. So only an answer within a quarter of the fastest one counts as far.
+// busy machine delays each differently. So an answer only counts as far if its delay differs from the
+// shortest delay by at most a quarter.
 type continueCost struct {
-	fastest atomic.Int64 // as a time.Duration; 0 before the first answer
+	fastest atomic.Int64 // the shortest wait for 100 Continue, as a time.Duration; 0 before the first answer
 	far     atomic.Int32
 }
 
@@ -75,6 +76,7 @@ func (a *attempt) awaitContinue() (final bool, err error) {
 	m, q, began := a.m, a.m.pool.loadQuirks(), time.Now()
 	_ = a.buf.Writer.Flush() // after an error, there may still be a response to read
 	m.sent.Store(false)
+
 	if !q.answersExpect.Load() { // something in between may ignore Expect (RFC 9110 section 10.1.1)
 		_ = m.c.SetReadDeadline(time.Now().Add(timers.Overdue))
 		_, err = a.buf.Reader.Peek(1)
@@ -84,6 +86,7 @@ func (a *attempt) awaitContinue() (final bool, err error) {
 			return false, nil
 		}
 	}
+
 	if err = cmp.Or(err, a.readHead()); err != nil {
 		return false, err
 	}

@@ -21,7 +21,7 @@ import (
 type exchange struct {
 	cc   *clientConn
 	r    *Relay
-	buf  *bufio.ReadWriter // for the client's connection
+	buf  *bufio.ReadWriter // the buffers for the client's connection
 	head requestHead
 	body body
 	try  attempt // the current attempt
@@ -37,7 +37,7 @@ type exchange struct {
 	complete bool   // the whole response was written
 
 	routing director.Call
-	aborted atomic.Bool // by Relay.EndWaits, which says nothing about the member
+	aborted atomic.Bool // Relay.EndWaits has ended the request, which doesn't count against the member
 
 	// See record.go.
 	noted    traffic.Request
@@ -51,7 +51,7 @@ func newBuffer() *bufio.ReadWriter {
 	return bufio.NewReadWriter(bufio.NewReaderSize(nil, bufferSize), bufio.NewWriterSize(nil, bufferSize))
 }
 
-// An idle connection has no exchange.
+// exchanges contains the unused exchanges, so that an idle connection needs none.
 var exchanges = sync.Pool{New: func() any {
 	return &exchange{buf: newBuffer(), try: attempt{buf: newBuffer()}}
 }}
@@ -86,6 +86,7 @@ func (x *exchange) run(ctx context.Context) (open bool) {
 	if x.path == "*" && x.head.has(checkField) {
 		return x.reply(http.StatusOK, http.Header{}, nil)
 	}
+
 	defer x.record()
 	var err error
 	// Buffer a short body for a second member, unless a member has to send 100 Continue first.
@@ -98,6 +99,7 @@ func (x *exchange) run(ctx context.Context) (open bool) {
 	if no, ok := errors.AsType[*refusal](err); ok {
 		return x.refuse(no)
 	}
+
 	switch {
 	case err != nil:
 		x.countLeft()
@@ -107,6 +109,7 @@ func (x *exchange) run(ctx context.Context) (open bool) {
 	case x.r.CORS != nil && x.head.method == http.MethodOptions:
 		return x.reply(http.StatusOK, http.Header{}, nil)
 	}
+
 	x.beginNotes()
 	return x.forward(ctx)
 }
@@ -117,6 +120,7 @@ func (x *exchange) permit() error {
 	if r.Instance.Seen(h.joined("Via", "")) {
 		return loop("this request has already been through this proxy")
 	}
+
 	if r.ReadOnly {
 		text, inspect := policy.ReadonlyHTTP(h.method, x.path, h.joined("X-Http-Method-Override", ""), x.upgrade)
 		if text != "" {
@@ -128,6 +132,7 @@ func (x *exchange) permit() error {
 			}
 		}
 	}
+
 	if policy.CallOf(x.path) != 0 && x.cc.stream == nil {
 		return &refusal{stats.HTTPVersion, http.StatusHTTPVersionNotSupported, "gRPC needs HTTP/2: configure the client, or the load balancer in front of the proxy, to offer h2 in ALPN"}
 	}

@@ -26,12 +26,14 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 		if failure != nil {
 			return x.fail(failure)
 		}
+
 		defrag := x.routing.TakeDefrag()
 		m := x.connect(ctx, e)
 		if m == nil {
 			defrag.End(false)
 			continue
 		}
+
 		a := &x.try
 		x.noted.Member = e.Name()
 		*a = attempt{x: x, m: m, buf: a.buf, head: a.head}
@@ -41,6 +43,7 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 		} else {
 			open, err = a.run()
 		}
+
 		if err == nil {
 			return open
 		}
@@ -71,14 +74,14 @@ func (x *exchange) token() string {
 	return x.head.first("Authorization")
 }
 
-// connect returns a connection on which the request may be sent now, or nil if it has to pick again.
+// connect returns a connection on which the request may be sent now, or nil if a member must be picked again.
 func (x *exchange) connect(ctx context.Context, e *director.Endpoint) *memberConn {
 	m, err := x.r.pool(e).take(ctx, x)
 	if err == nil {
 		m.attempt = x.routing.Send(e)
 		return m
 	}
-	if !errors.Is(err, errNotAdmitted) { // also if the client has left, which the next Pick finds
+	if !errors.Is(err, errNotAdmitted) { // includes errClientLeft: the next Pick notices that the client has left
 		x.routing.Done(&director.Result{Endpoint: e, End: director.NotConnected, Err: err, IsReplayable: true})
 	}
 	return nil
@@ -87,7 +90,7 @@ func (x *exchange) connect(ctx context.Context, e *director.Endpoint) *memberCon
 // errRetry means that the director has read the member's response, and wants another attempt.
 var errRetry = errors.New("the request is sent again")
 
-// handleError handles an attempt without a complete response. Unless final is set, another one follows.
+// handleError handles an attempt without a complete response. Unless final is set, another attempt follows.
 func (a *attempt) handleError(err error) (open, final bool) {
 	x, e := a.x, a.m.ep
 	no, isRefused := errors.AsType[*refusal](err)
@@ -104,6 +107,7 @@ func (a *attempt) handleError(err error) (open, final bool) {
 		}
 		return false, true
 	}
+
 	result := a.interruption(err)
 	if result.End != director.Looped && !errors.Is(err, director.ErrOverdue) {
 		e.RequestCheck()
@@ -117,6 +121,7 @@ func (a *attempt) handleError(err error) (open, final bool) {
 		a.truncate(err)
 		return false, true
 	}
+
 	x.countLost()
 	x.r.Logger.Warn("no response to a request", "endpoint", e.String(), "method", x.head.method, "error", err)
 	text := fmt.Sprintf("the request was sent to %s, which did not answer: %v", e, err)
@@ -127,8 +132,8 @@ func (a *attempt) handleError(err error) (open, final bool) {
 	return x.replyJSON(http.StatusBadGateway, text, isRead || x.isRenewal()), true
 }
 
-// isRenewal reports whether the request only extends a TTL, which does no harm twice. In the v2 API, that is a refresh,
-// or a write of the value that the key must already have. Patroni renews its lock with such a write.
+// isRenewal reports whether the request only extends a TTL, which does no harm twice. In the v2 API, a renewal is a
+// refresh, or a write of the value that the key must already have. Patroni renews its lock with such a write.
 func (x *exchange) isRenewal() bool {
 	if x.class.API != stats.V2 || x.head.method != http.MethodPut || x.try.sending != nil {
 		return x.class.Shape == policy.KeepAlive
@@ -166,6 +171,7 @@ func (x *exchange) fail(f *director.Failure) (open bool) {
 	case director.Loop:
 		return x.refuse(loop(lastError(f).Error()))
 	}
+
 	x.countLost()
 	switch f.Code {
 	case director.Unavailable:

@@ -44,6 +44,7 @@ func readLines(br *bufio.Reader, limit int) (string, error) {
 		_, _ = br.Discard(n)
 		return lines, nil
 	}
+
 	var lines strings.Builder
 	for lineStart := true; ; {
 		line, err := br.ReadSlice('\n')
@@ -90,8 +91,8 @@ type head struct {
 
 // field is a field line (RFC 9112 section 5).
 type field struct {
-	line  string // with its CRLF
-	name  string // in canonical form
+	line  string // the whole line, with its CRLF
+	name  string // the name in canonical form
 	value string
 }
 
@@ -118,6 +119,7 @@ func (h *head) parse(raw string) *refusal {
 	if h.fields, no = parseFields(h.fields, rest); no != nil {
 		return no
 	}
+
 	for _, f := range h.fields {
 		switch f.name {
 		case "Content-Length":
@@ -137,6 +139,7 @@ func (h *head) parse(raw string) *refusal {
 			}
 		}
 	}
+
 	if len(h.options) > maxOptions {
 		return bad("the Connection field has more than " + strconv.Itoa(maxOptions) + " elements")
 	}
@@ -152,6 +155,7 @@ func parseFields(list []field, lines string) ([]field, *refusal) {
 		if no != nil || line == "" {
 			return list, no
 		}
+
 		name, value, ok := strings.Cut(line, ":")
 		isCommon := isCommonName(name)
 		switch {
@@ -164,6 +168,7 @@ func parseFields(list []field, lines string) ([]field, *refusal) {
 		case len(list) == maxFields:
 			return list, &refusal{stats.HeaderTooLong, http.StatusRequestHeaderFieldsTooLarge, "more than " + strconv.Itoa(maxFields) + " header fields"}
 		}
+
 		if !isCommon {
 			name = http.CanonicalHeaderKey(name)
 		}

@@ -31,8 +31,8 @@ var (
 type memberConn struct {
 	ep      *director.Endpoint
 	pool    *pool
-	address string           // to dial
-	attempt director.Attempt // of the current request
+	address string           // the address to dial
+	attempt director.Attempt // the current request's attempt
 	c       net.Conn         // nil while dialling
 	ctx     context.Context  // done when the connection is closed; its cause is the reason
 	cancel  context.CancelCauseFunc
@@ -44,17 +44,17 @@ type memberConn struct {
 	defrag  atomic.Bool               // the current request is a director.Defrag
 	watches atomic.Bool               // the current request is a watch or a long poll, which its client resumes
 	class   atomic.Int32              // the current request's state.DrainClass
-	resends atomic.Bool               // it may be sent a second time
+	resends atomic.Bool               // the current request may be sent a second time
 	renews  atomic.Bool               // the current request is a keep-alive, which may have many messages
-	asked   atomic.Pointer[time.Time] // when its first unanswered message was sent, or nil
+	asked   atomic.Pointer[time.Time] // when the keep-alive's first unanswered message was sent, or nil
 
 	// For clientConn.watch.
-	sock    atomic.Pointer[socket.Conn] // below c
-	dialled time.Time                   // set before sock
-	checked bool                        // the current request has had its member checked
-	pinged  time.Time                   // when it last had its member pinged
+	sock    atomic.Pointer[socket.Conn] // the socket underneath c; nil while dialling
+	dialled time.Time                   // when the dial succeeded; set before sock
+	checked bool                        // the current request has already caused a check of the member
+	pinged  time.Time                   // when watch last asked for a ping of the member
 	owed    director.Owed               // the latest answer that was missing
-	owes    director.Silence            // since an acknowledgement is missing
+	owes    director.Silence            // the time since which a TCP acknowledgement has been missing
 }
 
 // Write implements io.Writer. The request counts as sent even after an error. A timeout closes the
@@ -76,7 +76,7 @@ func (m *memberConn) Write(p []byte) (int, error) {
 
 func (m *memberConn) drainClass() state.DrainClass { return state.DrainClass(m.class.Load()) }
 
-// setProgress records how far a request has got that was sent.
+// setProgress records the progress of a request that is being sent, or has been sent.
 func (m *memberConn) setProgress(call *director.Class, mayResend, hasResponded bool) {
 	m.class.Store(int32(call.DrainClass(mayResend, hasResponded)))
 	m.resends.Store(mayResend)
@@ -97,9 +97,9 @@ type pool struct {
 
 	mu   sync.Mutex
 	all  map[*memberConn]struct{}
-	idle []*memberConn // the most recently used one is the last
-	// Watches keep their connections, and would delay the short requests. Locks and other long requests would delay the
-	// watches, because they keep dialling a member that has stalled.
+	idle []*memberConn // the idle connections, with the most recently used one last
+	// There are three queues. Watches keep their connections, and would delay the short requests. Locks and other long
+	// requests keep dialling a member that has stalled, and would delay the watches.
 	short, watches, long queue
 }
 
@@ -118,9 +118,10 @@ func (p *pool) take(ctx context.Context, x *exchange) (*memberConn, error) {
 		g.conn.cancel(errUnused)
 		g = p.await(x.cc)
 	}
+
 	m, err := g.conn, g.err
 	switch {
-	case err != nil:
+	case err != nil: // the wait has failed, so there is no connection to assign
 	case m != nil:
 		err = m.assign(x)
 	case x.routing.Admit(p.ep, time.Now()):
@@ -129,13 +130,14 @@ func (p *pool) take(ctx context.Context, x *exchange) (*memberConn, error) {
 	default:
 		err = errNotAdmitted
 	}
+
 	if g.turnIn != nil {
 		p.endTurn(g.turnIn, m, err)
 	}
 	return m, err
 }
 
-// assign gives the connection to a request, and dials it if it is new. After an error, it is released again.
+// assign gives the connection to a request, and dials it if it is new. After an error, the connection is released.
 func (m *memberConn) assign(x *exchange) (err error) {
 	x.cc.setMember(m)
 	now := x.cc.since
@@ -146,6 +148,7 @@ func (m *memberConn) assign(x *exchange) (err error) {
 	if m.ctx.Err() != nil {
 		err = context.Cause(m.ctx)
 	}
+
 	switch {
 	case err != nil:
 		x.release(m, false)
@@ -267,15 +270,16 @@ func (r *Relay) ReleaseMember(e *director.Endpoint) {
 	r.pool(e).closeConns(errStopping, func(m *memberConn) bool { return m.watches.Load() || m.isIdle() })
 }
 
-// ProbeConnections implements director.Relay. It closes idle connections: they can't be tested, and new ones are cheap.
+// ProbeConnections implements director.Relay. It closes idle connections, because they can't be tested and
+// new connections are cheap.
 func (r *Relay) ProbeConnections(since time.Time) {
 	for _, p := range r.pools.Range {
 		p.(*pool).closeIdle(since)
 	}
 }
 
-// closeIdle closes the connections that have been idle since before that time. Each overdue request calls it, so it
-// must not visit the busy ones: a backlog would then cost quadratic time under the lock.
+// closeIdle closes the connections that have been idle since before the given time. Each overdue request calls
+// closeIdle, so it must not visit the busy connections: a backlog would then cost quadratic time under the lock.
 func (p *pool) closeIdle(since time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

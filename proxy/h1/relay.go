@@ -32,8 +32,8 @@ type Relay struct {
 
 	setUp       sync.Once
 	session     *director.Session // shared by all clients, so that they read their own writes
-	pools       sync.Map          // from *director.Endpoint to *pool
-	clientConns sync.Map          // of *clientConn
+	pools       sync.Map          // the *pool of each *director.Endpoint
+	clientConns sync.Map          // the set of open client connections; the keys are *clientConn
 	draining    atomic.Bool
 
 	mu      sync.Mutex

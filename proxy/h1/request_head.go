@@ -19,9 +19,9 @@ import (
 type requestHead struct {
 	head
 	method string
-	target string // in origin form
-	host   string // from the target or the Host field; may be "" for HTTP/1.0
-	minor  int    // of the version, HTTP/1.minor
+	target string // the request target in origin form: the path and the query
+	host   string // the host from the target or the Host field; may be "" for HTTP/1.0
+	minor  int    // the minor version: 0 for HTTP/1.0, 1 for HTTP/1.1
 
 	lastHost string // the last valid Host field, which isn't checked again
 }
@@ -31,6 +31,7 @@ func (h *requestHead) parse(raw string) *refusal {
 	if no := h.head.parse(raw); no != nil {
 		return no
 	}
+
 	method, rest, _ := strings.Cut(h.line, " ")
 	target, version, _ := strings.Cut(rest, " ")
 	major, minor, ok := http.ParseHTTPVersion(version)
@@ -43,6 +44,7 @@ func (h *requestHead) parse(raw string) *refusal {
 		return &refusal{stats.Malformed, http.StatusMethodNotAllowed, "CONNECT is not supported"}
 	}
 	h.method, h.minor = method, minor
+
 	if h.target, h.host, ok = originForm(target); !ok || (h.target == "*" && method != http.MethodOptions) {
 		return bad("the request's target is invalid")
 	}
@@ -50,6 +52,7 @@ func (h *requestHead) parse(raw string) *refusal {
 	if _, err := url.PathUnescape(path); err != nil {
 		return bad("the request's target is invalid: " + err.Error())
 	}
+
 	if minor == 0 && h.chunked {
 		return bad("HTTP/1.0 has no Transfer-Encoding")
 	}
@@ -104,6 +107,7 @@ var ourFields = []string{"Host", "Via", "X-Forwarded-For", "Expect"}
 func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn, host string, asksFirst bool) {
 	h := &x.head
 	put(w, h.method, " ", h.target, " HTTP/1.1\r\nHost: ", host, "\r\n")
+
 	ours := ourFields
 	if x.expect {
 		ours = ours[:3]
@@ -122,6 +126,7 @@ func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn, host string, ask
 		// none there, from a cookie (grpc-websocket-proxy, wsproxy/websocket_proxy.go).
 		put(w, "Cookie: token=", policy.NoUser, "\r\n")
 	}
+
 	version := []string{"1.0", "1.1"}[h.minor]
 	if x.cc.stream != nil {
 		version = "2"
@@ -134,6 +139,7 @@ func (x *exchange) writeRequest(w *bufio.Writer, m *memberConn, host string, ask
 	if from := h.joined("X-Forwarded-For", x.cc.ip); from != "" {
 		put(w, "X-Forwarded-For: ", from, "\r\n")
 	}
+
 	if x.upgrade {
 		put(w, "Connection: Upgrade\r\nUpgrade: websocket\r\n")
 	}

@@ -2,18 +2,18 @@ package h1
 
 import "container/list"
 
-// waiters orders the requests of a queue. Client addresses are served round-robin, so that one's burst doesn't delay the
-// others. The requests of each address stay in order.
+// waiters orders the requests of a queue. Client addresses are served round-robin, so that one client's burst doesn't
+// delay the other clients. The requests of each address stay in order.
 type waiters struct {
-	clients list.List                // of *list.List of *waiter; none is empty, and the first is served next
-	byIP    map[string]*list.Element // of clients
+	clients list.List                // one non-empty *list.List of *waiter for each client; the first is served next
+	byIP    map[string]*list.Element // each client's element in clients
 }
 
 // waiter is a request that receives exactly one grant.
 type waiter struct {
 	ip      string
 	granted chan grant
-	place   *list.Element // among its client's requests; nil after the grant
+	place   *list.Element // the element in its client's list of requests; nil after the grant
 }
 
 func (ws *waiters) isEmpty() bool { return ws.clients.Len() == 0 }
@@ -30,7 +30,7 @@ func (ws *waiters) add(ip string) *waiter {
 	return w
 }
 
-// grantNext ends the wait of the request whose turn it is, and reports whether there was one.
+// grantNext ends the wait of the request whose turn it is, and reports whether a request was waiting.
 func (ws *waiters) grantNext(g grant) bool {
 	client := ws.clients.Front()
 	if client == nil {
