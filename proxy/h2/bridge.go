@@ -28,16 +28,16 @@ type BridgeServer interface {
 // Bridge presents a request that isn't gRPC as a connection to the HTTP/1.1 relay: see h1.Stream. It
 // buffers at most the stream's window of the request, and one Write of the response.
 type Bridge struct {
-	net.Conn // the client's, only for its addresses
+	net.Conn // the client's connection, used only for its addresses
 	hs       *halfStream
 	gone     context.Context // done when the stream has been removed from its connection
 	cancel   context.CancelFunc
 
 	// Guarded by the connection's mu.
 	changed  sync.Cond
-	request  bytes.Buffer // the unread part
+	request  bytes.Buffer // the unread part of the request
 	withheld int          // 1 if the request has its content-length, but no END_STREAM yet; or 0
-	ended    bool         // request contains all the rest
+	ended    bool         // END_STREAM has arrived, so request contains all remaining data
 	deadline time.Time
 	head     []byte // the incomplete header of a response
 	left     int    // rest of the response's content-length; negative if there is none
@@ -49,6 +49,7 @@ func newBridge(hs *halfStream, h *requestHead, fields []hpack.HeaderField, end b
 	b := &Bridge{Conn: hs.c.nc, hs: hs, left: -1}
 	b.changed.L = &hs.c.mu
 	b.gone, b.cancel = context.WithCancel(context.WithoutCancel(hs.c.clientConn.ctx))
+
 	fmt.Fprintf(&b.request, "%s %s HTTP/1.1\r\nHost: %s\r\n", h.method, h.path, h.authority)
 	var cookies []string
 	for _, f := range fields {
@@ -61,6 +62,7 @@ func newBridge(hs *halfStream, h *requestHead, fields []hpack.HeaderField, end b
 	if cookies != nil {
 		fmt.Fprintf(&b.request, "Cookie: %s\r\n", strings.Join(cookies, "; "))
 	}
+
 	if h.length >= 0 {
 		fmt.Fprintf(&b.request, "Content-Length: %d\r\n", h.length)
 	} else if !end {
@@ -80,12 +82,13 @@ func (b *Bridge) receive(p []byte, end bool) {
 	b.changed.Broadcast()
 }
 
-// Read returns the request, and lets the client send as much again.
+// Read returns the request, and gives the client flow-control credit for the bytes that were read.
 func (b *Bridge) Read(p []byte) (int, error) {
 	var credit batch
 	defer credit.flush()
 	b.changed.L.Lock()
 	defer b.changed.L.Unlock()
+
 	for !b.hs.detached {
 		switch n := min(len(p), b.request.Len()-b.withheld); {
 		case n > 0:
@@ -135,6 +138,7 @@ func (b *Bridge) Write(p []byte) (int, error) {
 	hs, body := b.hs, p
 	hs.c.mu.Lock()
 	defer hs.c.mu.Unlock()
+
 	for !hs.began && len(body) > 0 {
 		body = b.writeHead(body)
 	}
@@ -142,6 +146,7 @@ func (b *Bridge) Write(p []byte) (int, error) {
 		hs.send(body, false)
 		b.left -= len(body)
 	}
+
 	if b.left != 0 { // otherwise, End follows, and saves a system call
 		hs.c.mu.Unlock()
 		hs.c.onDrain()
@@ -150,6 +155,7 @@ func (b *Bridge) Write(p []byte) (int, error) {
 			b.changed.Wait()
 		}
 	}
+
 	if hs.detached {
 		return 0, net.ErrClosed
 	}
@@ -191,7 +197,7 @@ func (b *Bridge) NotifyGone(f func()) (stop func()) {
 	return func() { cancel() }
 }
 
-// End ends a complete response, with the field lines of its trailer. It resets the stream of any other.
+// End ends a complete response, with the field lines of its trailer. If the response is incomplete, End resets the stream.
 func (b *Bridge) End(trailer string, complete bool) {
 	b.hs.s.endWith(func(hs *halfStream) {
 		fields := appendFields(nil, trailer)
@@ -211,7 +217,7 @@ func (b *Bridge) Refuse() {
 	b.hs.s.endWith(func(hs *halfStream) { hs.rst(http2.ErrCodeRefusedStream) })
 }
 
-// endWith frees the request, and has last write the stream's last frame.
+// endWith frees the request, and calls last to write the stream's last frame.
 func (s *stream) endWith(last func(hs *halfStream)) {
 	var b batch
 	s.finish(&b)

@@ -32,8 +32,8 @@ type clientConn struct {
 	last         *requestHead
 	unplaced     []*stream // see dispatch
 	limitLogged  time.Time // see logStreamLimit
-	waste        allowance // for streams that end without a response, see flood.go
-	noise        allowance // for useless frames
+	waste        allowance // the allowance for streams that end without a response, see flood.go
+	noise        allowance // the allowance for useless frames
 	work         int       // what requestEarns and earnPiece had allowed at the last renewal of noise
 
 	// Guarded by conn.mu.
@@ -42,8 +42,8 @@ type clientConn struct {
 	startedID      uint32    // the last stream that may have been forwarded
 	hasBridged     bool      // the client has sent a request that isn't gRPC
 	sentGoAway     bool
-	goAwayAt       time.Time // when drain sent it
-	sentLastGoAway bool      // the second GOAWAY, which has the last stream's ID
+	goAwayAt       time.Time // when drain sent the first GOAWAY
+	sentLastGoAway bool      // the second GOAWAY, which has the last stream's ID, was sent
 	abuse          string    // why enhanceYourCalm closed the connection
 	free           []*stream
 	abandoned      int // calls that the client has reset without a response since the last check
@@ -95,6 +95,7 @@ func (cc *clientConn) serve() error {
 	var b batch
 	cc.onDrain()
 	err := cc.rd.run()
+
 	cc.mu.Lock()
 	if cc.abuse != "" {
 		err = connError{http2.ErrCodeEnhanceYourCalm, cc.abuse}
@@ -106,6 +107,7 @@ func (cc *clientConn) serve() error {
 	} else {
 		cc.close()
 	}
+
 	cc.abandon(&b)
 	b.flush()
 	cc.session.Close()
@@ -131,9 +133,10 @@ func (cc *clientConn) abandon(b *batch) {
 func (cc *clientConn) check(now time.Time) {
 	if cc.r.draining.Load() {
 		cc.drain()
-		cc.endWatches() // those that the client opened before it received the GOAWAY
+		cc.endWatches() // the watches that the client opened before it received the GOAWAY
 		cc.closeUnattended(now)
 	}
+
 	cc.mu.Lock()
 	cc.abandoned = 0
 	cc.free = nil
@@ -141,6 +144,7 @@ func (cc *clientConn) check(now time.Time) {
 		cc.busyID, cc.busyAt = cc.nextID, now
 	}
 	cc.mu.Unlock()
+
 	late := cc.rd.late.Load()
 	switch {
 	case cc.stalled(now):
@@ -181,6 +185,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 		}
 	}
 	cc.mu.Unlock()
+
 	switch {
 	case hs != nil:
 		return cc.onTrailers(hs, fields, end)
@@ -197,17 +202,20 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 		cc.countRefusal(stats.Streams, "")
 		return cc.resetStream(id, http2.ErrCodeRefusedStream)
 	}
+
 	h, timeout, ok := cc.request(fields)
 	if !tooLarge && (!ok || (end && h.length > 0)) {
 		return cc.resetStream(id, http2.ErrCodeProtocol)
 	}
 	bridged := !h.grpc() && h.path != TestPath
+
 	cc.mu.Lock()
 	if cc.closed { // evicted a moment ago
 		cc.mu.Unlock()
 		return nil
 	}
 	cc.startedID = id
+
 	s := cc.blank()
 	s.path = h.path
 	s.call = h.call
@@ -217,16 +225,19 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	s.end = end
 	s.head = h.fields
 	s.timeout = timeout
+
 	class := director.ClassifyGRPC(h.call, cc.r.ReadOnly, h.check)
 	s.routing.Begin(&cc.r.RelayOptions, director.Request{
 		Class: class, Session: cc.session, Client: s, Token: h.token, Began: s.began, Timeout: timeout, DemandsLeader: h.demandsLeader,
 	}, idleFor)
-	// Shorter headers aren't counted, because several requests may share one.
+
+	// Shorter headers aren't counted, because several requests may share one header.
 	if cc.rd.listSize > lastLimit && !tooLarge {
 		s.large = cc.rd.listSize
 		cc.buffered.Add(s.large)
 	}
 	s.private, s.connStreams = !h.shared(cc.rd.listSize), streams+cc.abandoned
+
 	s.client.start(s, cc.conn, id)
 	s.client.gotEnd, s.isBare = end, end
 	if bridged {
@@ -236,12 +247,14 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 		s.lasting = cc.r.Tap.BeginStream(cc.sock, stats.GRPC, s.call)
 	}
 	cc.mu.Unlock()
+
 	cc.logStreamLimit(streams + 1)
 	cc.r.Stats.Requests.Add(1)
 	if !cc.hasRequested {
 		cc.hasRequested = true
 		cc.r.Owner.FirstRequest(cc.nc, cc)
 	}
+
 	switch {
 	case tooLarge:
 		cc.refuse(s, stats.HeaderTooLong, grpcResourceExhausted, fmt.Sprintf("etcdops: the request's header is longer than %d bytes", cc.r.MaxHeaderBytes))
@@ -301,6 +314,7 @@ func (cc *clientConn) onData(hs *halfStream, p []byte, end bool) error {
 			return http2.StreamError{StreamID: hs.id, Code: http2.ErrCodeProtocol}
 		}
 	}
+
 	if s.inspected {
 		cc.inspect(s, p, end)
 		return nil
@@ -311,6 +325,7 @@ func (cc *clientConn) onData(hs *halfStream, p []byte, end bool) error {
 		cc.mu.Unlock()
 		return nil
 	}
+
 	if s.lasting != nil {
 		s.noteMessages(p)
 	}

@@ -80,7 +80,7 @@ type conn struct {
 
 	moved    uint64 // how much had been sent when stalled() last saw progress
 	movedAt  time.Time
-	caughtUp bool // since the last call of stalled(), all waiting data of some stream has been sent
+	caughtUp bool // some stream has sent all its waiting data since the last call of stalled()
 }
 
 func newConn(r *Relay, nc net.Conn, window int64) *conn {
@@ -151,12 +151,14 @@ func (c *conn) appendHeaders(id uint32, fields []hpack.HeaderField, timeout stri
 	if c.closed {
 		return
 	}
+
 	var block []byte
 	if m := c.member; m != nil { // members get no trailers
 		block = c.enc.request(m.ep.Scheme(), m.ep.Authority, fields, timeout)
 	} else {
 		block = c.enc.block(fields, timeout)
 	}
+
 	typ, flags := http2.FrameHeaders, http2.Flags(0)
 	if end {
 		flags = http2.FlagDataEndStream
@@ -199,12 +201,14 @@ func (c *conn) flush(b *batch) {
 		return
 	}
 	c.flushing = true
+
 	if c.member != nil && len(c.out) > 0 && len(c.out) < gatherBelow && len(c.streams) >= gatherStreams {
 		// Let other readers run first, so that their requests are sent in the same write.
 		c.mu.Unlock()
 		runtime.Gosched()
 		c.mu.Lock()
 	}
+
 	pending, failed := 0, false
 	for !c.closed {
 		if c.produce(); len(c.out) == 0 {
@@ -218,6 +222,7 @@ func (c *conn) flush(b *batch) {
 		}
 		c.writeOut(b)
 	}
+
 	c.flushing = false
 	c.count(pending)
 	if c.finishing && !c.closed && len(c.out) == 0 && c.sock.Pending() == 0 {

@@ -28,10 +28,12 @@ func (rd *reader) windowUpdate(f *frame) error {
 	c := rd.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	hs := c.streams[f.id]
 	if hs != nil && c.member != nil {
 		c.member.progress = true // the member is reading a long request
 	}
+
 	switch {
 	case f.id == 0 && n == 0:
 		return connError{http2.ErrCodeProtocol, "WINDOW_UPDATE with increment 0"}
@@ -47,6 +49,7 @@ func (rd *reader) windowUpdate(f *frame) error {
 	case n == 0:
 		return http2.StreamError{StreamID: f.id, Code: http2.ErrCodeProtocol}
 	}
+
 	if hs.win += n; hs.win > maxWindow {
 		return http2.StreamError{StreamID: f.id, Code: http2.ErrCodeFlowControl}
 	}
@@ -76,6 +79,7 @@ func (rd *reader) apply(p []byte) error {
 	c := rd.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	window := c.initWin
 	for ; len(p) > 0; p = p[6:] {
 		s := http2.Setting{ID: http2.SettingID(binary.BigEndian.Uint16(p)), Val: binary.BigEndian.Uint32(p[2:])}
@@ -96,6 +100,7 @@ func (rd *reader) apply(p []byte) error {
 		}
 	}
 	c.appendFrame(http2.FrameSettings, http2.FlagSettingsAck, 0, nil)
+
 	delta := window - c.initWin
 	if delta == 0 {
 		return nil

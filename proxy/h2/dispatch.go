@@ -24,12 +24,14 @@ func (cc *clientConn) route(s *stream, h *requestHead) {
 		}
 		return
 	}
+
 	if h.asksCluster() {
 		if id := cc.r.Owner.ClusterID(); id != 0 {
 			s.fail(0, "", &cc.rd.b, hpack.HeaderField{Name: director.ClusterIDField, Value: id.String()})
 			return
 		}
 	}
+
 	if cc.r.ReadOnly {
 		if refusal := policy.ReadonlyGRPC(s.path); refusal != "" {
 			cc.refuse(s, stats.Readonly, grpcUnimplemented, "etcdops: "+refusal)
@@ -41,6 +43,7 @@ func (cc *clientConn) route(s *stream, h *requestHead) {
 			return
 		}
 	}
+
 	cc.dispatch(s)
 }
 
@@ -64,14 +67,15 @@ func (cc *clientConn) dispatchUnplaced() {
 	cc.unplaced = nil
 }
 
-// tryPlace places a new request, unless that would block.
+// tryPlace places a new request, unless placing it would block.
 func (cc *clientConn) tryPlace(s *stream, b *batch) bool {
 	ep := s.routing.TryPick()
 	return ep != nil && cc.placeOnShared(s, ep, b)
 }
 
-// placeOnShared places the request on an open shared connection, if it may use one. A client keeps its connection, also
-// for a request that has waited. Otherwise, it may end up alone on another one, where no system call serves several requests.
+// placeOnShared places the request on an open shared connection, if it may use one. A client stays on the same member
+// connection, also for a request that has waited. Otherwise, the client may end up alone on another connection, where
+// no system call serves several requests.
 func (cc *clientConn) placeOnShared(s *stream, ep *director.Endpoint, b *batch) bool {
 	key := poolKey{ep: ep}
 	if s.poolKey(ep) != key {
@@ -92,6 +96,7 @@ func (cc *clientConn) refuse(s *stream, reason stats.Reason, status int, message
 		s.fail(status, message, &cc.rd.b)
 		return
 	}
+
 	status = http.StatusServiceUnavailable
 	if reason == stats.HeaderTooLong {
 		status = http.StatusRequestHeaderFieldsTooLarge
@@ -132,7 +137,7 @@ func (cc *clientConn) find(s *stream) {
 	})
 }
 
-// search tries the members that the director picks, until one has the request.
+// search tries the members that the director picks, until one of them has the request.
 func (cc *clientConn) search(s *stream, b *batch) {
 	for {
 		ep, failure := s.routing.Pick()
@@ -156,10 +161,12 @@ func (cc *clientConn) tryMember(s *stream, ep *director.Endpoint, b *batch) (isP
 		err = cc.defragment(s, ep, defrag, b)
 		return err == nil, err
 	}
+
 	s.startAttempt()
 	if cc.placeOnShared(s, ep, b) {
 		return true, nil
 	}
+
 	for { // other requests may take a free slot first
 		m, err := cc.r.pool(s.poolKey(ep)).get(&s.routing)
 		if err != nil || !s.routing.Admit(ep, time.Now()) {
@@ -178,7 +185,7 @@ func (cc *clientConn) tryMember(s *stream, ep *director.Endpoint, b *batch) (isP
 	}
 }
 
-// startAttempt leaves the time until now out of the member's latency.
+// startAttempt records the start of an attempt, so that the earlier waiting doesn't count as the member's latency.
 func (s *stream) startAttempt() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

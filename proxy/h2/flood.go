@@ -43,14 +43,14 @@ import (
 // response, and each response allows more PINGs.
 const (
 	resetBurst   = 2
-	minResets    = 1000 // is used if MaxStreams is less
+	minResets    = 1000 // the value that replaces a smaller MaxStreams in the limits on resets
 	uselessBurst = 10000
 	uselessRate  = 1000
-	settingsCost = 100       // because a SETTINGS frame may change all streams
-	requestEarns = 4         // more useless frames for each request
-	earnPiece    = 8         // each time that responses have this many bytes, they allow one more useless frame
-	minRead      = 1 << 10   // in bytes; a smaller window counts as closed
-	waitingCap   = 256 << 20 // in bytes, not counting the first outLimit bytes of each connection
+	settingsCost = 100       // the cost of a SETTINGS frame, in useless frames: it may change all streams
+	requestEarns = 4         // the additional useless frames that each request allows
+	earnPiece    = 8         // the bytes of responses that allow one more useless frame
+	minRead      = 1 << 10   // the least progress that counts, in bytes; a smaller window counts as closed
+	waitingCap   = 256 << 20 // the limit on waiting bytes, not counting the first outLimit of each connection
 )
 
 // allowance limits how often a client may do something useless. Renewing it only when it is used up saves CPU.
@@ -77,8 +77,8 @@ func (cc *clientConn) countWasted() error {
 	return connError{http2.ErrCodeEnhanceYourCalm, "too many streams were reset"}
 }
 
-// logStreamLimit names a client that has opened its last free stream. Nothing else would show why its
-// next calls wait, because it doesn't send them.
+// logStreamLimit logs a client that has opened its last free stream. Nothing else would show why its
+// next calls wait, because the client doesn't send them.
 func (cc *clientConn) logStreamLimit(open int) {
 	if open < cc.r.MaxStreams || time.Since(cc.limitLogged) < timers.LimitLogInterval {
 		return
@@ -132,6 +132,7 @@ func (f *frame) cost() int {
 func (c *conn) stalled(now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	pending := c.sock.Pending()
 	gone, minProgress := c.given-min(uint64(pending), c.given), uint64(1)
 	isFine := !c.finishing && c.queued+len(c.out)+pending <= outLimit
@@ -140,6 +141,7 @@ func (c *conn) stalled(now time.Time) bool {
 		isFine = isFine || c.caughtUp || (pending == 0 && c.hasOpenWindow())
 	}
 	c.caughtUp = false
+
 	if isFine || gone < c.moved || gone-c.moved >= minProgress {
 		c.moved, c.movedAt = gone, now
 		return false
@@ -196,6 +198,7 @@ func (r *Relay) relieve() {
 		for _, m := range r.memberList() {
 			consider(m.conn)
 		}
+
 		switch {
 		case largest == nil:
 			return
@@ -222,6 +225,7 @@ func (cc *clientConn) enhanceYourCalm(reason string) {
 		cc.close()
 		return
 	}
+
 	var b batch
 	cc.abandon(&b)
 	cc.finish()

@@ -69,6 +69,7 @@ func (f *frame) check() error {
 	case http2.FrameWindowUpdate:
 		wrongSize = size != 4
 	}
+
 	switch {
 	case wrongStream:
 		return connError{http2.ErrCodeProtocol, fmt.Sprintf("%v on stream %d", f.typ, f.id)}

@@ -16,12 +16,12 @@ type halfStream struct {
 	c    *conn
 	peer *halfStream // the half on the other connection, or nil
 	id   uint32
-	debt int32 // its slot in the member connection's debts, or 0
+	debt int32 // the stream's slot in the member connection's debts, or 0
 
 	// sending
 	q         socket.Queue        // data that waits for a window
 	win       int64               // the peer's window
-	listed    bool                // in c.ready
+	listed    bool                // the half-stream is in c.ready
 	began     bool                // HEADERS were sent
 	endQueued bool                // END_STREAM will be sent after the queue
 	trailers  []hpack.HeaderField // sent after the queue, with END_STREAM; or nil
@@ -32,20 +32,20 @@ type halfStream struct {
 	// receiving
 	left    int64 // how many bytes the peer may still send
 	held    int64 // received, but not yet consumed
-	advance int64 // the part of that which the connection's window already has back; see advanceCredit
+	advance int64 // the part of held that was already returned to the connection's window; see advanceCredit
 	owed    int64 // consumed, but not yet returned to the peer's window
 	window  int64 // size of the peer's window
-	loan    int64 // the part of that size which only lasts for the current message; see borrow
+	loan    int64 // the part of window that only lasts for the current message; see borrow
 	message messageReader
 	use     creditUse
 	gotEnd  bool // END_STREAM or RST_STREAM was received
 	replied bool // a member's HEADERS were received
 	asking  bool // data was sent to a member, and none has been received since
 
-	retryable bool             // the request may be sent again; for those who only hold the member connection's lock
+	retryable bool             // the request may be sent again; for code that only holds the member connection's mu
 	forwarded bool             // the member has sent more than a header that is kept
-	attempt   director.Attempt // of a member's half
-	latency   time.Duration    // of the member's latest answer
+	attempt   director.Attempt // the request's attempt; set only in a member's half
+	latency   time.Duration    // how long the member took for its latest answer
 	renewals  *renewals        // nil unless the call is a keep-alive
 
 	kept []hpack.HeaderField // a member's header that the client hasn't got yet; used only by the member's reader
@@ -66,6 +66,7 @@ func (hs *halfStream) send(p []byte, end bool) (done int) {
 	if hasEnded || c.closed {
 		return len(p)
 	}
+
 	hs.endQueued = end
 	if hs.q.Len() == 0 && len(c.ready) == 0 {
 		for len(p) > 0 && len(c.out) < outTarget {
@@ -82,6 +83,7 @@ func (hs *halfStream) send(p []byte, end bool) (done int) {
 			return done
 		}
 	}
+
 	hs.q.Add(p)
 	c.queued += len(p)
 	hs.markReady()
@@ -115,7 +117,7 @@ func (hs *halfStream) markReady() {
 	}
 }
 
-// Once the queue is empty, conclude sends the trailers, END_STREAM or RST_STREAM. Once both
+// conclude sends the trailers, END_STREAM or RST_STREAM once the queue is empty. Once both
 // directions have ended, it forgets the stream. If the response is complete before the request, it
 // resets both halves: the member gets CANCEL, and the client NO_ERROR (RFC 9113 section 8.1), as
 // grpc-go's and Go's servers do. This is necessary because grpc-go's client doesn't send END_STREAM
@@ -127,6 +129,7 @@ func (hs *halfStream) conclude() {
 	if hs.detached || hs.q.Len() > 0 {
 		return
 	}
+
 	hs.c.caughtUp = true
 	if hs.endQueued && !hs.sentEnd {
 		hs.sentEnd = true
@@ -140,8 +143,9 @@ func (hs *halfStream) conclude() {
 		hs.rst(hs.code)
 		return
 	}
+
 	switch {
-	case !hs.sentEnd:
+	case !hs.sentEnd: // our direction is still open, so the stream continues
 	case hs.gotEnd:
 		hs.forget()
 	case hs.c.clientConn != nil:
@@ -199,6 +203,7 @@ func (hs *halfStream) detach() {
 	hs.consumed(hs.held, false)
 	delete(hs.c.streams, hs.id)
 	hs.c.queued -= hs.q.Len()
+
 	if hs.s.isWatch() {
 		hs.s.client.c.watches.Add(int(streamWindow + hs.loan - hs.window))
 	}
@@ -207,6 +212,7 @@ func (hs *halfStream) detach() {
 	if hs.c.member == nil || hs.s.cancelled.Load() { // otherwise, the response may still wait for the client
 		hs.s.client.c.borrower.CompareAndSwap(hs.s, nil)
 	}
+
 	if b := hs.s.bridge; b != nil {
 		b.cancel()
 		b.changed.Broadcast()
@@ -245,6 +251,7 @@ func (c *conn) produce() {
 			hs.listed = false
 			continue
 		}
+
 		if hs.q.Len() > 0 {
 			n := hs.room(hs.q.Len())
 			if n == 0 && hs.win > 0 {
@@ -258,6 +265,7 @@ func (c *conn) produce() {
 				hs.owe(n, last)
 			}
 		}
+
 		hs.listed = false
 		if hs.q.Len() == 0 {
 			hs.conclude()
@@ -266,6 +274,7 @@ func (c *conn) produce() {
 			c.ready = append(c.ready, hs)
 		}
 	}
+
 	n := copy(c.ready, c.ready[i:])
 	clear(c.ready[n:]) // for the garbage collector
 	c.ready = c.ready[:n]

@@ -24,8 +24,8 @@ import (
 //	                             |         | and all other silent connections are tested
 //	to a PING                    | Timeout | its calls end, each after its state.DrainClass
 type Pings struct {
-	Overdue time.Duration // in addition to two round trips
-	Quiet   time.Duration // doubled each time the member says too_many_pings
+	Overdue time.Duration // the time that an answer may take, in addition to two round trips
+	Quiet   time.Duration // the silence before a PING; doubled each time the member says too_many_pings
 	Timeout time.Duration
 }
 
@@ -33,7 +33,7 @@ type Pings struct {
 var DefaultPings = Pings{Overdue: timers.PingOverdue, Quiet: timers.PinnedDrain - timers.ResumableDrain, Timeout: timers.KeepAliveTimeout}
 
 // freePings is how many PINGs a member accepts after each response, whatever its --grpc-keepalive-min-time.
-// At the next one, it may close the connection (grpc-go, internal/transport/http2_server.go, handlePing).
+// At the next PING, the member may close the connection (grpc-go, internal/transport/http2_server.go, handlePing).
 const freePings = 3
 
 var errNoPong = errors.New("no answer to a PING")
@@ -41,16 +41,16 @@ var errNoPong = errors.New("no answer to a PING")
 // liveness is what a member connection is waiting for. The connection's mu guards it.
 type liveness struct {
 	heard      time.Time        // when data was last received
-	asked      time.Time        // when the first request after that was sent, or zero
-	pinged     time.Time        // when a PING was sent after that, or zero
+	asked      time.Time        // when the first request after heard was sent, or zero
+	pinged     time.Time        // when a PING was sent after heard, or zero
 	isSuspect  bool             // the PING is overdue
-	isUntested bool             // it has been silent since another connection was lost, so it gets no new calls either
-	silence    director.Silence // since that PING
+	isUntested bool             // the connection has been silent since another was lost, so it gets no new calls
+	silence    director.Silence // the silence since the overdue PING
 	induced    bool             // the PING was sent because another connection is silent
 	pongs      int              // PINGs that the member has acknowledged since its last response
 	backoff    int32            // pingBackoff at the last PING
 
-	pingBackoff *atomic.Int32 // of the endpoint's shared pool
+	pingBackoff *atomic.Int32 // how often Pings.Quiet was doubled; the counter belongs to the endpoint's shared pool
 
 	timer *time.Timer // calls watch
 	due   time.Time   // when the timer fires; zero if it doesn't run
@@ -83,7 +83,7 @@ func (m *memberConn) overdueAfter() time.Duration {
 // each request costs CPU. The caller must hold mu.
 func (m *memberConn) watchBy(t time.Time) {
 	switch {
-	case m.r.Pings == Pings{} || (!m.due.IsZero() && !t.Before(m.due)):
+	case m.r.Pings == Pings{} || (!m.due.IsZero() && !t.Before(m.due)): // PINGs are off, or the timer fires early enough
 	case m.timer == nil:
 		m.due, m.timer = t, time.AfterFunc(time.Until(t), m.watch)
 	default:
@@ -109,19 +109,21 @@ func (m *memberConn) watch() {
 	}
 }
 
-// step returns when the connection was asked, if it has just begun to look dead. The caller must hold mu.
+// step takes the next step in the table of Pings. If the connection has just begun to look dead, step returns the
+// time of the unanswered request or PING. The caller must hold mu.
 func (m *memberConn) step(now time.Time) (silentSince time.Time) {
-	// waits reports whether a time is still to come, and then has step called again.
+	// waits reports whether the limit hasn't passed yet. If so, it schedules another step for the end of the limit.
 	waits := func(since time.Time, limit time.Duration) bool {
 		if now.Sub(since) < limit {
 			m.watchBy(since.Add(limit))
 		}
 		return now.Sub(since) < limit
 	}
+
 	pinged, asked := !m.pinged.IsZero(), !m.asked.IsZero()
 	switch {
-	case m.closed:
-	case pinged && waits(m.pinged, m.overdueAfter()):
+	case m.closed: // there is nothing left to test
+	case pinged && waits(m.pinged, m.overdueAfter()): // the answer to the PING isn't overdue yet
 	case pinged && m.sock.IsReadable(): // the answer has arrived, but this machine is too busy to read it
 		m.watchBy(now.Add(m.overdueAfter()))
 	case pinged && !m.isSuspect:
@@ -137,12 +139,12 @@ func (m *memberConn) step(now time.Time) (silentSince time.Time) {
 		if ends {
 			m.drainCalls(class, errNoPong)
 		}
-	case asked && waits(m.asked, m.overdueAfter()):
+	case asked && waits(m.asked, m.overdueAfter()): // the answer to the request isn't overdue yet
 	case asked && len(m.streams) == 0:
 		m.induced = false
 		m.closeLocked()
 		return m.asked
-	case asked && m.pingEarly(now):
+	case asked && m.pingEarly(now): // pingEarly has sent a PING, and scheduled the next step
 	case len(m.streams) > 0 && !waits(m.heard, m.r.Pings.Quiet<<m.pingBackoff.Load()):
 		m.ping(now)
 	}
@@ -159,7 +161,7 @@ func (m *memberConn) pingEarly(now time.Time) (sent bool) {
 	return true
 }
 
-// ping sends a PING. The last free one is followed by a cheap call, whose response allows more PINGs.
+// ping sends a PING. The last free PING is followed by a cheap call, whose response allows more PINGs.
 // The caller must hold mu.
 func (m *memberConn) ping(now time.Time) {
 	m.pinged, m.induced, m.backoff = now, false, m.pingBackoff.Load()
@@ -182,12 +184,13 @@ func (m *memberConn) pingLessOften() {
 	}
 }
 
-// ProbeConnections tests the connections that have received nothing since that time. It closes those without streams.
+// ProbeConnections tests the connections that have received nothing since the given time. If such a connection has no
+// streams, it is closed instead.
 func (r *Relay) ProbeConnections(since time.Time) {
 	for _, m := range r.memberList() {
 		m.mu.Lock()
 		switch {
-		case m.heard.After(since):
+		case m.heard.After(since): // data has arrived, so the connection works
 		case len(m.streams) == 0:
 			m.closeLocked()
 		case m.pingEarly(time.Now()):

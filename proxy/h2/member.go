@@ -35,7 +35,7 @@ type memberConn struct {
 	cause       error     // why we closed the connection, or nil
 	answered    bool      // the member has begun a response
 	progress    bool      // a stream has advanced since the last check
-	progressAt  time.Time // when a check last saw that, or no stream
+	progressAt  time.Time // when a check last saw progress, or found no stream
 	debts       debts
 	leaderCheck leaderCheck
 	liveness
@@ -56,6 +56,7 @@ func dialMember(ctx context.Context, p *pool, defrag *director.Defrag) (*memberC
 		defrag.End(false)
 		return nil, err
 	}
+
 	c := newConn(p.r, nc, memberWindow)
 	c.trip.pinged = p.ep.Status().RTT
 	m := &memberConn{conn: c, ep: p.ep, pool: p, defrag: defrag, maxStreams: maxWindow, progress: true}
@@ -73,6 +74,7 @@ func dialMember(ctx context.Context, p *pool, defrag *director.Defrag) (*memberC
 	wait := cmp.Or(p.r.DialTimeout, timers.Handshake)
 	ctx, cancel := context.WithTimeoutCause(ctx, wait, fmt.Errorf("no SETTINGS within %v", wait))
 	defer cancel()
+
 	select {
 	case <-m.gotSettings.Done():
 		m.mu.Lock()
@@ -101,15 +103,18 @@ func (m *memberConn) serve() {
 		m.r.Stats.Private.Add(1)
 		defer m.r.Stats.Private.Add(-1)
 	}
+
 	err := m.rd.run()
 	ce, violated := errors.AsType[connError](err)
 	sentGoAway := violated && m.sock.Pending() == 0
+
 	m.mu.Lock()
 	m.err = fmt.Errorf("connection lost: %w", err)
 	if errors.Is(err, io.EOF) {
 		m.err = errors.New("connection closed by the member")
 	}
 	m.err = cmp.Or(m.cause, m.err)
+
 	given, unanswered := m.given, m.wasOpened(1) && !m.answered
 	byMember := (!m.closed || m.lost) && ce.code != http2.ErrCodeEnhanceYourCalm
 	m.goaway = true
@@ -119,6 +124,7 @@ func (m *memberConn) serve() {
 	} else {
 		m.closeLocked()
 	}
+
 	var lost []*halfStream
 	for _, hs := range m.streams {
 		hs.detach()
@@ -126,21 +132,25 @@ func (m *memberConn) serve() {
 	}
 	m.announce()
 	m.mu.Unlock()
+
 	m.pool.remove(m)
 	m.defrag.End(unanswered)
 	if errors.Is(m.err, errNoPong) || errors.Is(m.err, director.ErrNoAck) {
 		m.r.Logger.Warn("connection to a member closed", "endpoint", m.ep.String(), "error", m.err, "open_requests", len(lost))
 	}
+
 	if len(lost) > 0 || !m.rd.settled {
 		m.ep.RequestCheck()
 	}
 	if byMember && len(lost) > 0 && !m.ep.ProbeExit(m.r.ctx) {
 		m.provoked.Store(true)
 	}
+
 	for _, hs := range lost {
 		hs.s.onLost(hs, hs.s.mark < given, m.err, &m.rd.b)
 	}
 	m.rd.flush()
+
 	if sentGoAway {
 		m.linger()
 		m.close()
@@ -184,7 +194,7 @@ func (m *memberConn) sendOwnCall(method, message string, more ...hpack.HeaderFie
 		{Name: "via", Value: m.r.via},
 	}, more...), "", false)
 	data := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...)
-	data = data[:max(0, min(int64(len(data)), m.sendWin, m.initWin))] // as far as the windows allow; the call then fails
+	data = data[:max(0, min(int64(len(data)), m.sendWin, m.initWin))] // cut to fit the windows; a cut call fails
 	m.sendWin -= int64(len(data))
 	m.appendFrame(http2.FrameData, http2.FlagDataEndStream, id, data)
 	return id
@@ -196,7 +206,7 @@ func (m *memberConn) admit() bool {
 	return m.usableLocked() && int64(open) < m.maxStreams && len(m.out) < outLimit
 }
 
-// streamGone closes the connection after its last stream if it accepts no new ones; the caller must hold mu.
+// streamGone closes the connection after its last stream if it accepts no new streams; the caller must hold mu.
 func (m *memberConn) streamGone() {
 	if (m.goaway || m.defrag != nil) && len(m.streams) == 0 {
 		m.closeLocked()
@@ -222,12 +232,14 @@ func (m *memberConn) onGoAway(last uint32, code http2.ErrCode, debug string) {
 	}
 	m.streamGone()
 	m.mu.Unlock()
+
 	if debug == "too_many_pings" {
 		m.pingLessOften()
 	} else if code != http2.ErrCodeNo {
 		m.provoked.Store(true)
 		m.r.Logger.Warn("member closes connection", "endpoint", m.ep.String(), "code", uint32(code), "reason", debug)
 	}
+
 	for _, hs := range above {
 		hs.s.onLost(hs, false, errAboveGoAway, &m.rd.b)
 	}

@@ -10,10 +10,10 @@ import (
 )
 
 // debts lists the streams on which a member owes an answer. A connection may have thousands of quiet watches, so looking
-// at all its streams that often would be too expensive. The connection's mu guards it.
+// at all its streams in each review would be too expensive. The connection's mu guards it.
 type debts struct {
-	slots []debt  // halfStream.debt counts them from 1
-	free  []int32 // the numbers of the empty ones
+	slots []debt  // the debts; halfStream.debt numbers the slots from 1
+	free  []int32 // the numbers of the empty slots
 	acks  director.Silence
 }
 
@@ -21,7 +21,7 @@ type debts struct {
 type debt struct {
 	director.Owed
 	hs      *halfStream // nil in an empty slot
-	isWrite bool        // so that a review only loads the streams that are overdue
+	isWrite bool        // a copy of the call's IsWrite, so that a review only loads the overdue streams
 }
 
 // renewals counts the messages of a keep-alive stream. It may carry many leases, so one answer doesn't cover them all.
@@ -96,6 +96,7 @@ func (m *memberConn) reviewDebts(now time.Time) {
 	if len(m.debts.free) == len(m.debts.slots) || m.defrag != nil { // a defragmentation is expected to take long
 		return
 	}
+
 	var ending []*halfStream
 	var oldest time.Duration
 	hasWrite := false
@@ -107,6 +108,7 @@ func (m *memberConn) reviewDebts(now time.Time) {
 		if d.hs == nil {
 			continue
 		}
+
 		waited, limit := now.Sub(d.Since), readLimit
 		if d.isWrite {
 			limit, hasWrite = writeLimit, hasWrite || waited >= timers.MinOverdue.Base
@@ -115,6 +117,7 @@ func (m *memberConn) reviewDebts(now time.Time) {
 			next = min(next, limit-waited)
 			continue
 		}
+
 		next = min(next, d.NextReview(now))
 		if d.hs.left <= 0 { // a slow client has closed the window
 			continue
@@ -124,13 +127,16 @@ func (m *memberConn) reviewDebts(now time.Time) {
 			ending = append(ending, d.hs)
 		}
 	}
+
 	m.watchBy(now.Add(max(next, timers.MinReviewInterval)))
 	m.endStreams(ending, director.ErrOverdue)
 	if m.ep.IsGivenUp(oldest) {
 		m.closeBecause(director.ErrFormerEndpoint)
-	} else if min(oldest, now.Sub(m.heard)) >= timers.Overdue && len(m.streams) > 0 { // it may have been lost since its last PING
+	} else if min(oldest, now.Sub(m.heard)) >= timers.Overdue && len(m.streams) > 0 {
+		// The connection may have been lost since its last PING.
 		m.pingEarly(now)
 	}
+
 	if !hasWrite {
 		return
 	}
@@ -143,7 +149,7 @@ func (m *memberConn) reviewDebts(now time.Time) {
 }
 
 // review reports whether a call must end. Some silences only cause a check: a long response may pause, a lock may wait for
-// hours, and some requests on a watch stream get no answer. For the last two, one check is enough.
+// hours, and some requests on a watch stream get no answer. For a lock or a watch, one check is enough.
 func (m *memberConn) review(d *debt, now time.Time) (mustEnd bool) {
 	switch hs, call := d.hs, &d.hs.s.routing; {
 	case hs.renewals != nil, !hs.replied && !call.MayStaySilent():

@@ -17,7 +17,8 @@ import (
 // maxContinuations is the maximum number of CONTINUATION frames in a header block.
 const maxContinuations = 64
 
-// handler is a clientConn or a memberConn. The reader calls it without holding a lock. It must not change fields.
+// handler is a clientConn or a memberConn. The reader calls it without holding a lock.
+// onHeaders must not change the slice fields.
 type handler interface {
 	onHeaders(id uint32, fields []hpack.HeaderField, end, tooLarge bool) error
 	onData(hs *halfStream, p []byte, end bool) error
@@ -34,11 +35,11 @@ type reader struct {
 	// the header list
 	limit    int // the maximum listSize
 	fields   []hpack.HeaderField
-	listSize int // in bytes, counted as for SETTINGS_MAX_HEADER_LIST_SIZE
+	listSize int // the list's size in bytes, counted as for SETTINGS_MAX_HEADER_LIST_SIZE
 	tooLarge bool
 	typed    bool // fields contains a content-type
 
-	lastHeaders, lastTrailers decoded // without and with END_STREAM
+	lastHeaders, lastTrailers decoded // the last header lists without and with END_STREAM
 
 	// the incomplete header block
 	blockID   uint32 // the block's stream, or 0 if there is no incomplete block
@@ -85,6 +86,7 @@ func (rd *reader) emit(f hpack.HeaderField) {
 func (rd *reader) run() error {
 	defer rd.in.Drop()
 	defer rd.dropPartial()
+
 	for {
 		whole := false
 		for {
@@ -104,6 +106,7 @@ func (rd *reader) run() error {
 				break
 			}
 		}
+
 		rd.flush()
 		if rd.c.clientConn != nil {
 			rd.c.awaitPeer()
@@ -112,6 +115,7 @@ func (rd *reader) run() error {
 			// Above outLimit, we send no new calls: the extra bytes are replies to the member's frames.
 			return connError{http2.ErrCodeEnhanceYourCalm, "the member doesn't read"}
 		}
+
 		before := rd.in.Len()
 		if err := rd.in.Receive(rd.c.nc); err != nil && rd.in.Len() == before { // TLS may return both bytes and an error
 			return err
@@ -123,7 +127,7 @@ func (rd *reader) run() error {
 	}
 }
 
-// now returns one time for all frames of a read, because asking the clock for each costs CPU time.
+// now returns one time for all frames of a read, because asking the clock for each frame costs CPU time.
 func (rd *reader) now() time.Time {
 	if rd.readAt.IsZero() {
 		rd.readAt = time.Now()
@@ -163,6 +167,7 @@ func (rd *reader) sendError(err error) error {
 			hs.rst(se.Code)
 		}
 		c.mu.Unlock()
+
 		err = nil
 		if hs != nil && c.member != nil {
 			hs.s.onLost(hs, true, errProtocol, &rd.b)
@@ -173,6 +178,7 @@ func (rd *reader) sendError(err error) error {
 			err = c.clientConn.countWasted()
 		}
 	}
+
 	if ce, ok := errors.AsType[connError](err); ok {
 		c.mu.Lock()
 		c.appendGoAway(c.lastID, ce.code, ce.reason)
@@ -191,6 +197,7 @@ func (rd *reader) handle(f *frame) error {
 	if rd.blockID != 0 && (f.typ != http2.FrameContinuation || f.id != rd.blockID) {
 		return connError{http2.ErrCodeProtocol, "a header block was interrupted"}
 	}
+
 	if cc, cost := rd.c.clientConn, f.cost(); cc != nil && cost > 0 {
 		if err := cc.countUseless(cost); err != nil {
 			return err
@@ -199,6 +206,7 @@ func (rd *reader) handle(f *frame) error {
 	if err := f.check(); err != nil {
 		return err
 	}
+
 	switch f.typ {
 	case http2.FrameData:
 		return rd.data(f)
@@ -248,10 +256,12 @@ func (rd *reader) receive(id uint32, flow int64, data []byte, end bool) (hs *hal
 	c := rd.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.recvLeft -= flow
 	if hs = c.streams[id]; hs == nil || hs.gotEnd || c.member != nil {
 		c.refill(flow)
 	}
+
 	switch {
 	case c.recvLeft < 0:
 		return nil, connError{http2.ErrCodeFlowControl, "connection window exceeded"}
@@ -262,6 +272,7 @@ func (rd *reader) receive(id uint32, flow int64, data []byte, end bool) (hs *hal
 	case hs == nil || hs.gotEnd:
 		return nil, http2.StreamError{StreamID: id, Code: http2.ErrCodeStreamClosed}
 	}
+
 	hs.gotEnd = end
 	err = hs.received(flow)
 	hs.message.read(data)
@@ -301,6 +312,7 @@ func (rd *reader) block(f *frame) error {
 	if !f.flags.Has(http2.FlagHeadersEndHeaders) {
 		return rd.gather(f.payload)
 	}
+
 	rd.blockID = 0
 	whole := f.payload
 	if len(rd.partial) > 0 {
@@ -313,6 +325,7 @@ func (rd *reader) block(f *frame) error {
 		return connError{http2.ErrCodeCompression, "header block can't be decoded"}
 	}
 	rd.dropPartial()
+
 	err := rd.h.onHeaders(f.id, rd.fields, rd.blockEnd, rd.tooLarge)
 	rd.fields = nil
 	return err
@@ -325,8 +338,8 @@ type decoded struct {
 	block  []byte // empty unless it would still be decoded to the same list
 }
 
-// decode sets the reader's header list, and reports whether the block is valid. Most blocks repeat an earlier one, and
-// only refer to HPACK's tables. Such blocks don't change the tables, so the earlier list is still right.
+// decode sets the reader's header list, and reports whether the block is valid. Most blocks repeat an earlier block,
+// and only refer to HPACK's tables. Such blocks don't change the tables, so the earlier list is still right.
 func (rd *reader) decode(block []byte) bool {
 	last := &rd.lastHeaders
 	if rd.blockEnd {
@@ -336,6 +349,7 @@ func (rd *reader) decode(block []byte) bool {
 		rd.fields, rd.listSize, rd.tooLarge = last.fields, last.size, false
 		return true
 	}
+
 	rd.fields = last.fields[:0]
 	rd.listSize = 0
 	rd.tooLarge = false
@@ -343,6 +357,7 @@ func (rd *reader) decode(block []byte) bool {
 	if _, err := rd.dec.Write(block); err != nil || rd.dec.Close() != nil {
 		return false
 	}
+
 	*last = decoded{block: last.block[:0]}
 	isKept := cap(rd.fields) <= reusedFields && rd.listSize <= lastLimit && !rd.tooLarge
 	if isKept {

@@ -105,11 +105,14 @@ func (r *Relay) Serve(ctx context.Context, nc net.Conn, buffered []byte) {
 	defer nc.Close()
 	cc := r.newClientConn(ctx, nc, buffered[len(Preface):])
 	defer context.AfterFunc(ctx, cc.close)()
+
 	r.mu.Lock()
 	r.clientConns[cc] = true
 	r.mu.Unlock()
 	r.Stats.Connections.Add(1)
+
 	err := cc.serve()
+
 	r.mu.Lock()
 	delete(r.clientConns, cc)
 	private := r.pools[poolKey{ep: cc.private, clientConn: cc}]
@@ -118,6 +121,7 @@ func (r *Relay) Serve(ctx context.Context, nc net.Conn, buffered []byte) {
 		r.checkPool(private, time.Now())
 	}
 	r.Stats.Connections.Add(-1)
+
 	if ce, ok := errors.AsType[connError](err); ok {
 		reason := stats.Malformed
 		if ce.code == http2.ErrCodeEnhanceYourCalm {
@@ -130,7 +134,8 @@ func (r *Relay) Serve(ctx context.Context, nc net.Conn, buffered []byte) {
 	}
 }
 
-// Drain tells clients to send no more requests: new clients within a second. Open requests continue.
+// Drain tells clients to send no more requests. Clients that connect later are told within a second. Open requests
+// continue.
 func (r *Relay) Drain() {
 	r.draining.Store(true)
 	for _, cc := range r.clientConnList() {
@@ -139,7 +144,7 @@ func (r *Relay) Drain() {
 }
 
 // EndWatches ends watches and lease keep-alives with UNAVAILABLE, because clients resume them on another
-// connection. It also ends those that clients open during the drain. Call it after Drain.
+// connection. It also ends such calls if clients open them during the drain. Call it after Drain.
 func (r *Relay) EndWatches(message string) {
 	r.watchesEnd.Store(&message)
 	for _, cc := range r.clientConnList() {
@@ -208,7 +213,7 @@ func (r *Relay) ReleaseMember(e *director.Endpoint) {
 		m.goaway = true
 		for _, hs := range m.streams {
 			kind := hs.s.call.Kind()
-			isLink := kind == policy.Observe && hs.s.routing.IsProbe // of another proxy
+			isLink := kind == policy.Observe && hs.s.routing.IsProbe // another proxy's link to this one
 			switch {
 			case kind == policy.KeepAlive && !hs.sentEnd:
 				moving = append(moving, hs)
@@ -217,9 +222,11 @@ func (r *Relay) ReleaseMember(e *director.Endpoint) {
 				hs.s.holders.Add(1)
 			}
 		}
+
 		m.endStreams(moving, errStopping)
 		m.streamGone()
 		m.mu.Unlock()
+
 		for _, s := range endless {
 			s.endUnavailable("etcdops: member "+e.Name()+" is stopping", &b)
 		}
@@ -227,8 +234,8 @@ func (r *Relay) ReleaseMember(e *director.Endpoint) {
 	b.flush()
 }
 
-// poolKey chooses the shared connections to an endpoint, or those that only this client uses. When a client moves
-// to another endpoint, its connections to the old one close after their last streams.
+// poolKey chooses the shared connections to an endpoint, or the connections that only this client uses. When a client
+// moves to another endpoint, its connections to the old endpoint close after their last streams.
 func (s *stream) poolKey(e *director.Endpoint) poolKey {
 	if s.private {
 		return poolKey{ep: e, clientConn: s.client.c.clientConn}

@@ -17,7 +17,8 @@ import (
 
 // requestHead contains what the relay needs to know about a request. It is never changed.
 type requestHead struct {
-	// fields are the client's, without the value of timeoutField and a login's token, and then the proxy's own.
+	// fields contains the client's fields, followed by the proxy's own. The value of timeoutField and a login's token
+	// are left out.
 	fields                          []hpack.HeaderField
 	ours                            int // how many of the fields are the proxy's own
 	call                            policy.Call
@@ -70,7 +71,7 @@ var noUser = hpack.HeaderField{Name: rpctypes.TokenFieldNameGRPC, Value: policy.
 // the error as an expired token, and open new streams continuously. So a watch goes without the token where it can.
 func (s *stream) headFor(m *memberConn) []hpack.HeaderField {
 	switch last := len(s.head) - 1; {
-	case s.head[last] != noUser:
+	case s.head[last] != noUser: // the request has its own token or is a login, so there is no noUser to remove
 	case !m.ep.NeedsNoUser(m.sock, true):
 		return s.head[:last]
 	case s.call.Kind() == policy.Watch && m.ep.Status().NoCertUserAt == m.sock.RemoteAddr().String():
@@ -85,6 +86,7 @@ func parseRequest(fields []hpack.HeaderField, via string) (h *requestHead, ok bo
 	// If content-type is repeated, members use the first one, too.
 	h = &requestHead{length: -1, ours: 2, contentType: valueOf(fields, "content-type")}
 	h.fields = append(append(make([]hpack.HeaderField, 0, len(fields)+2), fields...), hpack.HeaderField{Name: "via", Value: via}, noUser)
+
 	pseudo := map[string]*string{":method": &h.method, ":scheme": &h.scheme, ":path": &h.path, ":authority": &h.authority}
 	regular := false
 	for i, f := range fields {
@@ -96,6 +98,7 @@ func parseRequest(fields []hpack.HeaderField, via string) (h *requestHead, ok bo
 			*into = f.Value
 			continue
 		}
+
 		regular = true
 		if invalid(f) {
 			return h, false
@@ -130,6 +133,7 @@ func parseRequest(fields []hpack.HeaderField, via string) (h *requestHead, ok bo
 			}
 		}
 	}
+
 	if h.call = policy.CallOf(h.path); h.call.IsLogin() {
 		h.ours = 1
 	}

@@ -31,6 +31,7 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 		hs.onAnswered(nil)
 	}
 	m.mu.Unlock()
+
 	switch {
 	case hs == nil && !known:
 		return connError{http2.ErrCodeProtocol, "HEADERS on an idle stream"}
@@ -42,6 +43,7 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 	case tooLarge:
 		return http2.StreamError{StreamID: id, Code: http2.ErrCodeEnhanceYourCalm}
 	}
+
 	s := hs.s
 	if end && valueOf(fields, ":status") != "" && m.r.Instance.Refused(valueOf(fields, "proxy-status")) {
 		// The request came back to us, and we refused it: no member has processed it.
@@ -49,6 +51,7 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 		s.onLost(hs, false, state.ErrLoop, &m.rd.b)
 		return nil
 	}
+
 	if isKept || (end && m.reportAnswer(hs, fields)) {
 		return nil
 	}
@@ -62,11 +65,12 @@ func (m *memberConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLa
 func (m *memberConn) forwardHeaders(hs *halfStream, fields []hpack.HeaderField, end bool) error {
 	s := hs.s
 	if !s.beginResponse(hs) {
-		if m.defrag != nil { // its client has left
+		if m.defrag != nil { // the defragmentation's client has left
 			m.close()
 		}
 		return nil
 	}
+
 	c := s.client.c
 	if end && s.noUser && valueOf(fields, "grpc-message") == invalidToken {
 		fields = slices.Clone(fields)
@@ -78,10 +82,12 @@ func (m *memberConn) forwardHeaders(hs *halfStream, fields []hpack.HeaderField, 
 	if end && s.isKeepAlive() {
 		s.stopMoving(hs)
 	}
+
 	if !s.sendHeaders(fields, end) {
 		return http2.StreamError{StreamID: hs.id, Code: http2.ErrCodeProtocol}
 	}
 	m.rd.b.add(c)
+
 	if end {
 		m.ep.Answers.GRPC(s.call, valueOf(fields, "grpc-status"))
 		if m.closeHalf(hs) {
@@ -91,7 +97,8 @@ func (m *memberConn) forwardHeaders(hs *halfStream, fields []hpack.HeaderField, 
 	return nil
 }
 
-// sendHeaders reports whether the fields fit what the client has got so far.
+// sendHeaders sends a header or trailers to the client. It returns false if the fields aren't valid after what the
+// client has received so far.
 func (s *stream) sendHeaders(fields []hpack.HeaderField, end bool) bool {
 	hs, status := &s.client, valueOf(fields, ":status")
 	hs.c.mu.Lock()
@@ -113,7 +120,7 @@ func (s *stream) sendHeaders(fields []hpack.HeaderField, end bool) bool {
 // If auth is enabled, members respond with invalidToken to requests with the token policy.NoUser.
 var invalidToken = rpctypes.ErrorDesc(rpctypes.ErrGRPCInvalidAuthToken)
 
-// explainNoUser replaces the error for an invalid token with the error for a missing one, because the client
+// explainNoUser replaces the error for an invalid token with the error for a missing token, because the client
 // sent none. After the original error, clientv3 would retry the call a hundred times to renew the token.
 func explainNoUser(fields []hpack.HeaderField) {
 	for i := range fields {
@@ -143,6 +150,7 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) (err error) {
 		hs.s.onLost(hs, true, errNoStatus, &m.rd.b)
 		return nil
 	}
+
 	if hs.s.noteResponse(p); end {
 		hs.s.record(codes.Internal) // as grpc-go reports a response without trailers
 	}
@@ -156,6 +164,7 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) (err error) {
 		return http2.StreamError{StreamID: hs.id, Code: http2.ErrCodeProtocol}
 	}
 	m.rd.b.add(hs.s.client.c)
+
 	m.mu.Lock()
 	hs.onAnswered(p)
 	if hs.asking {
@@ -169,6 +178,7 @@ func (m *memberConn) onData(hs *halfStream, p []byte, end bool) (err error) {
 		hs.conclude()
 	}
 	m.mu.Unlock()
+
 	if isRefused {
 		hs.s.routing.TokenRefused(m.ep)
 	}
@@ -197,6 +207,7 @@ func (m *memberConn) onReset(hs *halfStream, code http2.ErrCode) error {
 		hs.s.onLost(hs, true, errNoStatus, &m.rd.b)
 		return nil
 	}
+
 	if err := m.sendKept(hs); err != nil {
 		return err
 	}
@@ -215,6 +226,7 @@ func (m *memberConn) onReset(hs *halfStream, code http2.ErrCode) error {
 		s.record(codes.Internal)
 		m.reportTruncation(hs)
 	}
+
 	c := s.client.c
 	c.mu.Lock()
 	s.client.resetAfterData(code)

@@ -16,9 +16,9 @@ import (
 	"etcdops/proxy/stats"
 )
 
-// This file reports the end of each attempt to the director, and words its verdict for the client.
+// This file reports the end of each attempt to the director, and turns the verdict into a response for the client.
 
-// keepHeaders keeps a response's header from the client, and reports whether it has. Over TLS, a member sends it
+// keepHeaders holds back a response's header, and reports whether it has done so. Over TLS, a member sends a header
 // even before an error (grpc-go, internal/transport/handler_server.go), and the call may have to be sent again.
 func (m *memberConn) keepHeaders(hs *halfStream, fields []hpack.HeaderField) bool {
 	mayStayAlone := hs.s.call.Kind() != policy.Unary && !m.ep.TLS // a stream's header needn't be followed by anything
@@ -74,10 +74,12 @@ func (s *stream) done(from *halfStream, r *director.Result) (verdict director.Ve
 	if s.member != from || s.cancelled.Load() {
 		return director.Deliver, false
 	}
+
 	r.IsReplayable, r.HasResponded = s.replayable, s.answered
 	if r.End == director.Interrupted {
 		r.Latency, r.IsClientFault = s.latency(time.Now()), s.private
 	}
+
 	verdict = s.routing.Done(r)
 	if verdict == director.Retry {
 		s.private = s.private || (from.c.member.provoked.Load() && !s.answered) // a header that was answered is harmless
@@ -98,6 +100,7 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 	if !sent && errors.Is(cause, state.ErrLoop) {
 		r.End = director.Looped
 	}
+
 	switch verdict, isCurrent := s.done(from, &r); {
 	case !isCurrent:
 		return
@@ -105,11 +108,13 @@ func (s *stream) onLost(from *halfStream, sent bool, cause error, b *batch) {
 		s.client.c.clientConn.find(s)
 		return
 	}
+
 	if _, first := s.finish(b); !first {
 		return
 	}
 	s.countLost()
 	ep.Answers.GRPC(s.call, "")
+
 	switch {
 	case r.HasResponded || sent:
 		unknown := ", outcome unknown"
@@ -137,10 +142,12 @@ func (s *stream) failUnplaced(f *director.Failure, b *batch) {
 	if _, first := s.finish(b); !first || f.Code == director.ClientGone {
 		return
 	}
+
 	cc := s.client.c.clientConn
 	if f.Code == director.Unavailable || f.Code == director.NoEndpoints {
 		cc.countRefusal(f.Refusal(), s.path)
 	}
+
 	status, message := grpcUnavailable, f.Err.Error()
 	switch {
 	case f.Code == director.Loop:
@@ -154,6 +161,7 @@ func (s *stream) failUnplaced(f *director.Failure, b *batch) {
 	case f.Code == director.NoAnswer:
 		message = fmt.Sprintf("etcdops: no member answered %s: %v", s.path, f.Err)
 	}
+
 	if f.Code != director.DefragBusy {
 		s.countLost()
 	}
@@ -163,13 +171,14 @@ func (s *stream) failUnplaced(f *director.Failure, b *batch) {
 	s.fail(status, message, b)
 }
 
-// abandon tells the director if the client has given up a call that has asked something, and has got no response.
+// abandon tells the director if the client has given up a call after sending a request, and before any response.
 func (s *stream) abandon() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	hasAsked := s.end || (s.received > 0 && s.routing.Shape != policy.Unary && s.routing.Shape != policy.Stream)
 	switch {
 	case !hasAsked || s.answered || s.hasMoved || s.bridge != nil:
+		// The client wasn't waiting for a first response, or the HTTP/1.1 relay tells the director itself.
 	case s.member == nil:
 		s.routing.Abandon(nil, director.NoLatency)
 	default:

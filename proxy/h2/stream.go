@@ -44,7 +44,7 @@ type stream struct {
 	toCome      int64 // rest of the content-length, or -1; used only by the client's reader
 	private     bool  // the request uses a member connection that only its client uses
 	connStreams int   // open and recently reset streams of the client connection when the request began
-	isBare      bool  // its HEADERS have END_STREAM; grpc-go treats that differently from an empty DATA frame
+	isBare      bool  // the HEADERS have END_STREAM, which grpc-go treats differently from an empty DATA frame
 	inspected   bool  // the proxy is read-only, and inspects the request before forwarding it
 	noUser      bool  // the request was sent with the token policy.NoUser
 	noted             // see record.go
@@ -52,18 +52,18 @@ type stream struct {
 	// mu guards these fields, and ensures that the member gets the buffered data before newer data.
 	mu         sync.Mutex
 	member     *halfStream         // nil if no member has the request
-	first      halfStream          // member points to this for the first member
+	first      halfStream          // the half on the first member's connection, which member then points to
 	mark       uint64              // the member connection's totalOut before the HEADERS
 	answered   bool                // the current member's HEADERS have been forwarded
-	hasMoved   bool                // those of an earlier member have; see keepalive.go
-	cancelled  atomic.Bool         // the client reset it or disconnected, or we answered it
+	hasMoved   bool                // an earlier member's HEADERS have been forwarded; see keepalive.go
+	cancelled  atomic.Bool         // the client reset the stream or disconnected, or we answered the request
 	replayable bool                // head and data contain the whole request so far; but see keepalive.go
-	head       []hpack.HeaderField // may be shared with other requests
+	head       []hpack.HeaderField // the request's header list, which other requests may share
 	timeout    string              // value of grpc-timeout
 	large      int                 // size of a long header, counted in Memory.Replay; or 0
 	data       []byte              // the replay buffer; other streams reuse its array, so keep no slice of it after unlocking mu
 	end        bool                // END_STREAM was received from the client
-	asked      time.Duration       // from began until the member had the whole request
+	asked      time.Duration       // the time from began until the member had the whole request
 	changed    chan struct{}       // see Subscribe; nil until the request has waited
 
 	// routing belongs to the goroutine that looks for a member. While a member has the request, mu guards it.
@@ -82,6 +82,7 @@ func (s *stream) place(m *memberConn, b *batch) bool {
 	if s.cancelled.Load() {
 		return false
 	}
+
 	up := &s.first
 	if s.wasPlaced() { // the old connection may still refer to s.first
 		up = &halfStream{}
@@ -92,12 +93,14 @@ func (s *stream) place(m *memberConn, b *batch) bool {
 		m.mu.Unlock()
 		return false
 	}
+
 	s.holders.Add(1)
 	up.start(s, m.conn, m.newStreamID())
 	up.peer, up.asking, up.retryable = &s.client, len(s.data) > 0, s.replayable && s.routing.MayResend()
 	up.attempt = s.routing.Send(m.ep)
 	up.onAsked(s.data, s.end, s.began.Add(s.asked))
 	m.expect()
+
 	s.mark = m.totalOut()
 	head := s.headFor(m)
 	s.noUser = head[len(head)-1] == noUser
@@ -109,6 +112,7 @@ func (s *stream) place(m *memberConn, b *batch) bool {
 		credit = up.send(s.data, s.end)
 	}
 	m.mu.Unlock()
+
 	s.member = up
 	b.add(m.conn)
 
@@ -128,6 +132,7 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 		s.client.credit(len(p), false, b)
 		return
 	}
+
 	if s.replayable {
 		if s.mayBuffer(len(s.data) + len(p)) {
 			s.buffer(p)
@@ -138,6 +143,7 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 	if end && policy.IsSerializableGRPC(s.call, s.data) {
 		s.routing.MarkSerializable()
 	}
+
 	done := 0
 	if m := s.member; m != nil {
 		m.c.mu.Lock()
@@ -159,13 +165,14 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 		s.notify()
 	}
 	s.mu.Unlock()
+
 	s.client.credit(done, done == len(p), b)
 }
 
 // mayBuffer reports whether the replay buffer may grow to this size. The caller must hold s.mu.
 func (s *stream) mayBuffer(size int) bool {
 	switch {
-	case s.member == nil: // the stream's window limits it
+	case s.member == nil: // the stream's window limits the buffer
 		return true
 	case s.isKeepAlive():
 		return size <= maxRenewalBytes || !s.client.c.buffered.Full()
@@ -215,6 +222,7 @@ func (s *stream) cancel(b *batch) {
 	if hs == nil {
 		return
 	}
+
 	m := hs.c.member
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -222,6 +230,7 @@ func (s *stream) cancel(b *batch) {
 	if first && !hs.gotEnd { // otherwise, the member's response has already been counted
 		m.ep.Answers.GRPC(s.call, grpcCancelled)
 	}
+
 	if !hs.replied {
 		if m.defrag != nil {
 			return
@@ -239,6 +248,7 @@ func (s *stream) cancel(b *batch) {
 func (s *stream) fail(status int, message string, b *batch, more ...hpack.HeaderField) {
 	s.record(codes.Code(status))
 	s.finish(b)
+
 	c, hs := s.client.c, &s.client
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -247,6 +257,7 @@ func (s *stream) fail(status int, message string, b *batch, more ...hpack.Header
 		hs.rst(http2.ErrCodeRefusedStream)
 		return
 	}
+
 	fields := append(more,
 		hpack.HeaderField{Name: "grpc-status", Value: strconv.Itoa(status)},
 		hpack.HeaderField{Name: "grpc-message", Value: percentEncode(message)})

@@ -96,6 +96,7 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 	repaid := min(n, hs.advance)
 	hs.advance -= repaid
 	c.granted.Add(int(-repaid))
+
 	if c.closed {
 		return false
 	}
@@ -105,6 +106,7 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 	if hs.detached || hs.gotEnd {
 		return wrote
 	}
+
 	hs.owed += n
 	hs.repay()
 	batch := hs.window / 2
@@ -114,6 +116,7 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 	if hs.owed < batch {
 		return wrote
 	}
+
 	if hs.use.given.IsZero() {
 		hs.use.given, hs.use.ahead = time.Now(), hs.left
 	}
@@ -123,6 +126,7 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 	if dry && hs.message.rest > hs.left+hs.owed {
 		hs.owed += hs.borrow()
 	}
+
 	hs.left += hs.owed
 	c.appendUint32(http2.FrameWindowUpdate, hs.id, uint32(hs.owed))
 	hs.owed = 0
@@ -171,9 +175,10 @@ func (hs *halfStream) grow() (more int64) {
 	return more
 }
 
-// borrow enlarges the window for the rest of the current message, and returns by how much. That saves a far sender the round
-// trips of grow. On a near link, a loan only saves a wake-up for every 32 KiB, so only unary calls get one. Only one stream of a
-// client has a loan at a time, so that a stalled client holds little more memory. The caller must hold c.mu.
+// borrow enlarges the window for the rest of the current message, and returns by how much. The loan saves a far sender
+// the round trips of grow. On a near link, it only saves a wake-up for every 32 KiB, so only unary calls get a loan.
+// Only one stream of a client has a loan at a time, so that a stalled client holds little more memory.
+// The caller must hold c.mu.
 func (hs *halfStream) borrow() (more int64) {
 	s, client := hs.s, hs.s.client.c
 	limit := hs.c.pingedLimit()
@@ -232,7 +237,7 @@ func (s *stream) isWatch() bool {
 	return kind == policy.Watch || kind == policy.Observe || kind == policy.KeepAlive
 }
 
-// credit means that n bytes from a half-stream have left its peer's queue, which is now empty if dry is set.
+// credit means that n bytes from a half-stream have left its peer's queue. dry is set if the queue is then empty.
 type credit struct {
 	from *halfStream
 	n    int
@@ -249,8 +254,8 @@ func (hs *halfStream) owe(n int, dry bool) {
 	}
 }
 
-// refill returns n bytes to the peer's connection window, in batches. These get smaller when stalled streams hold
-// much of the window, so that the rest of it stays usable for other calls.
+// refill returns n bytes to the peer's connection window, in batches. The batches get smaller when stalled streams
+// hold much of the window, so that the rest of the window stays usable for other calls.
 func (c *conn) refill(n int64) (wrote bool) {
 	c.recvOwed += n
 	if c.recvOwed == 0 || c.recvLeft < 0 || c.recvOwed < min(c.window/2, c.recvLeft) {
