@@ -10,14 +10,14 @@ import (
 
 // call is one of etcd's gRPC methods, with its paths in the JSON gateway.
 type call struct {
-	method  string   // full: /package.Service/Method
-	paths   []string // after the gateway's prefix; the HTTP method is always POST
+	method  string   // the full name: /package.Service/Method
+	paths   []string // the JSON paths, without the gateway's prefix; the HTTP method is always POST
 	access  access
 	kind    Kind
 	member  affinity
 	login   bool
 	single  bool          // the call makes at most one proposal
-	relayed bool          // the member makes it with a client of its own, whose errors prove nothing
+	relayed bool          // the member makes the call with a client of its own, whose errors prove nothing
 	request proto.Message // the type of the message, if the call is inspected
 }
 
@@ -134,7 +134,7 @@ func (c Call) String() string { return calls[c].method[1:] }
 
 var (
 	callOf = map[string]Call{}
-	callAt = map[string]Call{} // with all prefixes
+	callAt = map[string]Call{} // the calls by path, with each of the gateway's prefixes
 )
 
 func init() {
@@ -154,8 +154,8 @@ func (c Call) Kind() Kind { return calls[c].kind }
 // ChangesNothing reports whether the call may be sent to a second member.
 func (c Call) ChangesNothing() bool { return calls[c].access == read || calls[c].access == repeatable }
 
-// IsProposal reports whether the call consists of one proposal to the leader. A login does, and clientv3 logs in
-// whenever it resumes a watch: just when a stopping leader hands over.
+// IsProposal reports whether the call consists of one proposal to the leader. A login is such a call. clientv3
+// logs in whenever it resumes a watch, which happens just when a stopping leader hands over.
 func (c Call) IsProposal() bool { return calls[c].single }
 
 // Inspected reports whether a read-only proxy must inspect the message before it accepts the call.
@@ -174,7 +174,7 @@ const NoUser = "no-user"
 // IsLogin reports whether the call returns a token. It needs no user, and etcd 3.4 refuses it with NoUser.
 func (c Call) IsLogin() bool { return calls[c].login }
 
-// MeansOneMember reports whether the call is about the member that gets it, so that no other one can serve it instead.
+// MeansOneMember reports whether the call is about the member that gets it, so that no other member can serve it.
 func (c Call) MeansOneMember() bool { return calls[c].member > ownCopy }
 
 // Defragments reports whether the call blocks its member until it is complete, even if it is cancelled.

@@ -71,6 +71,7 @@ func inspectWire(message protoreflect.MessageDescriptor, wire []byte, depth int)
 	if depth == 0 {
 		return errTooDeep
 	}
+
 	for len(wire) > 0 {
 		number, kind, size := protowire.ConsumeTag(wire)
 		if size < 0 {
@@ -81,6 +82,7 @@ func inspectWire(message protoreflect.MessageDescriptor, wire []byte, depth int)
 		if field == nil {
 			return fmt.Errorf("it has an unknown field %d in a %s", number, message.Name())
 		}
+
 		want := protowire.VarintType // for all fields except these:
 		switch field.Kind() {
 		case protoreflect.MessageKind, protoreflect.BytesKind, protoreflect.StringKind:
@@ -91,6 +93,7 @@ func inspectWire(message protoreflect.MessageDescriptor, wire []byte, depth int)
 		}
 		value := wire[:size]
 		wire = wire[size:]
+
 		if field.Kind() == protoreflect.MessageKind {
 			inner, _ := protowire.ConsumeBytes(value)
 			err := inspectField(field)
@@ -133,6 +136,7 @@ func inspectJSON(message protoreflect.MessageDescriptor, isList bool, decoder *j
 	case err != nil || isList != (token == json.Delim('[')) || (!isList && token != json.Delim('{')):
 		return errNotReadable
 	}
+
 	seen := map[protoreflect.Descriptor]bool{}
 	for decoder.More() {
 		if isList {
@@ -144,6 +148,7 @@ func inspectJSON(message protoreflect.MessageDescriptor, isList bool, decoder *j
 			return err
 		}
 	}
+
 	if _, err = decoder.Token(); err != nil {
 		return errNotReadable
 	}
@@ -157,6 +162,7 @@ func inspectKey(message protoreflect.MessageDescriptor, seen map[protoreflect.De
 	if !isKey {
 		return errNotReadable
 	}
+
 	field := message.Fields().ByJSONName(key)
 	if field == nil {
 		field = message.Fields().ByTextName(key)
@@ -164,17 +170,20 @@ func inspectKey(message protoreflect.MessageDescriptor, seen map[protoreflect.De
 	if field == nil {
 		return fmt.Errorf("it has an unknown key %.40q in a %s", key, message.Name())
 	}
+
 	oneof := field.ContainingOneof()
 	if seen[field] || (oneof != nil && seen[oneof]) {
 		return fmt.Errorf("it repeats the key %.40q, or sets two fields of one oneof", key)
 	}
 	seen[field], seen[oneof] = true, true
+
 	if field.Kind() == protoreflect.MessageKind {
 		if err := inspectField(field); err != nil {
 			return err
 		}
 		return inspectJSON(field.Message(), field.IsList(), decoder, depth-1)
 	}
+
 	value, _ := decoder.Token()
 	if _, isDelim := value.(json.Delim); isDelim || value == nil {
 		return errNotReadable

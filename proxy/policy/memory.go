@@ -12,7 +12,7 @@ const (
 // Memory counts the bytes that all clients of one proxy use together. The zero value is ready to use.
 type Memory struct {
 	Replay  atomic.Int64 // requests that are buffered to inspect them, or to send them again
-	Windows atomic.Int64 // by how much the windows of HTTP/2 streams and connections have grown
+	Windows atomic.Int64 // the growth of the windows of HTTP/2 streams and connections
 	Watches atomic.Int64 // the part of Windows that watches keep while they are idle
 	Waiting atomic.Int64 // data in long queues for HTTP/2 connections; package h2 limits it
 }
@@ -32,7 +32,7 @@ func (m *Memory) WatchesShare() Share { return Share{total: &m.Watches, limit: w
 // Share is the part of a budget that one client connection uses.
 type Share struct {
 	total *atomic.Int64 // what all clients use
-	limit int64         // for total
+	limit int64         // the budget for total
 	used  atomic.Int64
 }
 

@@ -14,7 +14,7 @@ var buffers = sync.Pool{New: func() any { b := make([]byte, BufferSize); return 
 type Buffer struct {
 	mem  *[]byte
 	r, w int
-	one  [1]byte // for Receive
+	one  [1]byte // the byte that Receive reads from a TLS connection, so that it can wait without mem
 }
 
 // Bytes returns the data that isn't consumed yet. It is valid until the next read.

@@ -12,9 +12,9 @@ import (
 type Peer struct {
 	Address string // host and port; "" for a unix socket
 	UID     int    // -1 unless the peer is on this machine
-	PID     int    // of the process that has connected to a unix socket, or 0
-	Inode   uint32 // of the peer's TCP socket, as in /proc/PID/fd, or 0
-	To      string // the host and port that this socket is connected to; only with Inode
+	PID     int    // the ID of the process that has connected to a unix socket, or 0
+	Inode   uint32 // the inode of the peer's TCP socket, as in /proc/PID/fd, or 0
+	To      string // the host and port that the peer's socket is connected to; set only with Inode
 }
 
 // HasClosed reports whether the peer's TCP socket is no longer open in any process. Any process in the same network
@@ -29,11 +29,13 @@ func (p *Peer) HasClosed() bool {
 	return inode != p.Inode
 }
 
-// Peer asks the kernel at its first call, which must be before the peer closes the connection.
+// Peer returns the other end of the connection. The first call asks the kernel, and must come
+// before the peer closes the connection.
 func (c *Conn) Peer() *Peer {
 	if p := c.peer.Load(); p != nil {
 		return p
 	}
+
 	p := &Peer{UID: -1}
 	if remote, ok := c.RemoteAddr().(*net.TCPAddr); ok {
 		p.Address = remote.String()
@@ -49,6 +51,7 @@ func (c *Conn) Peer() *Peer {
 		}
 		p.PID, _ = creds.PID()
 	}
+
 	c.peer.CompareAndSwap(nil, p)
 	return c.peer.Load()
 }

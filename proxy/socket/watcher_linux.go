@@ -14,7 +14,7 @@ import (
 // a FIN even after unread data, and on connections that use TLS.
 type Watcher struct {
 	epoll *os.File
-	raw   syscall.RawConn // of epoll
+	raw   syscall.RawConn // the access to epoll's file descriptor
 
 	mu    sync.Mutex
 	next  int32 // the last token; tokens aren't reused soon, so that a late event doesn't trigger the wrong call
@@ -57,6 +57,7 @@ func (w *Watcher) watch(raw syscall.RawConn, f func()) (stop func()) {
 	token := w.next
 	w.calls[token] = f
 	w.mu.Unlock()
+
 	ev := unix.EpollEvent{Events: unix.EPOLLRDHUP | unix.EPOLLONESHOT, Fd: token}
 	w.control(unix.EPOLL_CTL_ADD, raw, &ev) // if the connection is closed, its reader notices
 	return func() {

@@ -19,7 +19,7 @@ func messageLength(prefix []byte) int64 { return int64(binary.BigEndian.Uint32(p
 func (k *Keys) ReadGRPC(call policy.Call, body []byte) {
 	k.Reset()
 	switch s := shapes[call]; {
-	case len(body) < messagePrefix || body[0] != 0:
+	case len(body) < messagePrefix || body[0] != 0: // the message is missing or compressed, so its keys stay unknown
 	case call == alarmCall:
 		k.complete, k.changes = true, policy.InspectGRPC(etcdserverpb.Maintenance_Alarm_FullMethodName, body) != ""
 	case s != nil:
@@ -40,8 +40,9 @@ func (k *Keys) readWire(s *shape, in branch, wire []byte, depth int) (whole bool
 			return false
 		}
 		number, value, wire, whole = nextField(wire)
+
 		switch {
-		case value == nil:
+		case value == nil: // a number or an invalid field can't be a key
 		case number == s.key && whole:
 			start = value
 		case number == s.end && whole:
@@ -53,6 +54,7 @@ func (k *Keys) readWire(s *shape, in branch, wire []byte, depth int) (whole bool
 			}
 		}
 	}
+
 	if s.key != 0 {
 		k.addFrom(s, in, start, end)
 	}

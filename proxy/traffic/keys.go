@@ -9,9 +9,9 @@ import (
 const MaxKeyLen = 1 << 10
 
 const (
-	keysLimit = 16 << 10     // for all keys of a request, in bytes; further keys are only counted
+	keysLimit = 16 << 10     // the limit for all keys of a request, in bytes; further keys are only counted
 	maxKeys   = 128          // etcd's default limit on the operations of a Txn
-	maxFields = 16 * maxKeys // of a request; limits the time for reading it
+	maxFields = 16 * maxKeys // the most fields that are read in a request, which limits the time for reading it
 )
 
 // Change is what a request does to a key.
@@ -26,7 +26,7 @@ const (
 // key is a key, or a range as in etcd's RangeRequest.
 type key struct {
 	start, end      []byte
-	then, otherwise Change // if the comparison of a Txn succeeds, and if it fails
+	then, otherwise Change // the change if the comparison of a Txn succeeds, and the change if it fails
 }
 
 // noEnd is the end of a range that contains all keys from its start on.
@@ -51,15 +51,15 @@ func PrefixEnd(prefix []byte) []byte {
 // Keys contains the different keys of a request. The zero value means that they are unknown.
 type Keys struct {
 	list     []key
-	more     int  // keys that aren't in list
-	size     int  // of the keys in list, in bytes
-	fields   int  // read so far
+	more     int  // the number of keys that aren't in list
+	size     int  // the total size of the keys in list, in bytes
+	fields   int  // the number of fields read so far
 	changes  bool // the request has an operation that changes something
 	complete bool // no key is unknown
 	memory   []byte
 }
 
-// Reset forgets the keys, and keeps the memory of a few short ones.
+// Reset forgets the keys, and keeps the memory if it only held a few short keys.
 func (k *Keys) Reset() {
 	if k.isLarge() {
 		*k = Keys{}

@@ -96,14 +96,14 @@ type WebSocket struct {
 	Stream *Stream
 	Member string
 
-	header []byte // of the current frame, or its start
-	left   uint64 // of the frame's payload
-	offset int    // in the payload, for the mask
+	header []byte // the current frame's header, or the part of it that has arrived
+	left   uint64 // the bytes of the frame's payload that are still to come
+	offset int    // the position in the payload modulo maskSize, for unmasking
 }
 
 const (
-	controlFrame = 0x08 // in a header's first byte
-	masked       = 0x80 // in its second byte
+	controlFrame = 0x08 // a bit in a header's first byte
+	masked       = 0x80 // a bit in a header's second byte
 	maskSize     = 4
 )
 
@@ -116,6 +116,7 @@ func (w *WebSocket) Write(p []byte) (int, error) {
 			rest = rest[1:]
 			continue
 		}
+
 		n := copy(data[:min(w.left, uint64(len(data)))], rest)
 		if w.header[1]&masked != 0 {
 			for i := range n {
@@ -125,6 +126,7 @@ func (w *WebSocket) Write(p []byte) (int, error) {
 		if w.header[0]&controlFrame == 0 {
 			w.Stream.Receive(data[:n], w.Member)
 		}
+
 		rest, w.left, w.offset = rest[n:], w.left-uint64(n), (w.offset+n)%maskSize
 		if w.left == 0 {
 			w.header = w.header[:0]
@@ -133,12 +135,13 @@ func (w *WebSocket) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// readHeader adds a byte to the header. After the last one, it sets w.left.
+// readHeader adds a byte to the header. After the header's last byte, it sets w.left.
 func (w *WebSocket) readHeader(c byte) {
 	w.header = append(w.header, c)
 	if len(w.header) < 2 {
 		return
 	}
+
 	length, size := uint64(w.header[1]&^masked), 2
 	switch length {
 	case 126:
@@ -149,6 +152,7 @@ func (w *WebSocket) readHeader(c byte) {
 	if len(w.header) < size || (w.header[1]&masked != 0 && len(w.header) < size+maskSize) {
 		return
 	}
+
 	if size > 2 {
 		var long [8]byte
 		copy(long[len(long)-(size-2):], w.header[2:size])

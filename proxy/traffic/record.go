@@ -33,15 +33,15 @@ type Record struct {
 	Peer        socket.Peer
 	Certificate string // the common name in the client's certificate
 
-	Time    int64 // of the request's end, in Unix microseconds
+	Time    int64 // the time of the request's end, in Unix microseconds
 	API     string
 	Call    string
 	Write   bool
 	Lasting bool // a watch, a lock or another call whose duration isn't the cluster's latency
 
-	Key, End []byte // as in etcd's RangeRequest; empty if there is no key
+	Key, End []byte // the key or range, as in etcd's RangeRequest; empty if there is no key
 	Change   Change // what the request has done to Key; 0 if it has failed
-	Count    int64  // of the other keys
+	Count    int64  // the number of other keys; for the kind Dropped, the number of dropped requests
 	Unread   bool   // Key is empty because the body is compressed, too long or invalid
 
 	Result   string // "OK", a gRPC code or an HTTP status; "sent" for a Message
@@ -51,11 +51,11 @@ type Record struct {
 
 	RequestBytes, ResponseBytes int64
 
-	Stream      uint64 // identifies a Stream, or is 0; then so are the fields below
+	Stream      uint64 // the ID of a Stream; if it is 0, the fields below are zero too
 	Watches     int64  // the number of watches in that Stream
-	HasMessages bool   // its requests are records of the kind Message
-	Finite      bool   // its messages are the parts of one response, such as a snapshot
-	Asks        string // of a Message: "create", "cancel", "progress", "renew", or "" if it can't be read
+	HasMessages bool   // the Stream's requests are records of the kind Message
+	Finite      bool   // the Stream's messages are the parts of one response, such as a snapshot
+	Asks        string // what a Message asks for: "create", "cancel", "progress", "renew", or "" if it can't be read
 }
 
 // code writes or reads the fields. A command may meet another release's agent, so new fields go to the end.
@@ -67,22 +67,26 @@ func (r *Record) code(c *coder) {
 	number(c, &r.Peer.Inode)
 	text(c, &r.Peer.To)
 	text(c, &r.Certificate)
+
 	number(c, &r.Time)
 	text(c, &r.API)
 	text(c, &r.Call)
 	c.flag(&r.Write)
 	c.flag(&r.Lasting)
+
 	text(c, &r.Key)
 	text(c, &r.End)
 	number(c, &r.Change)
 	number(c, &r.Count)
 	c.flag(&r.Unread)
+
 	text(c, &r.Result)
 	c.flag(&r.Failed)
 	number(c, &r.Duration)
 	text(c, &r.Member)
 	number(c, &r.RequestBytes)
 	number(c, &r.ResponseBytes)
+
 	if r.Stream == 0 && !c.reading {
 		return
 	}
@@ -156,7 +160,7 @@ type Reader struct {
 // NewReader returns a Reader with a buffer.
 func NewReader(in io.Reader) *Reader { return &Reader{in: bufio.NewReaderSize(in, 64<<10)} }
 
-// Next returns the next record, which is valid until the next call. After the last one, the error is io.EOF.
+// Next returns the next record, which is valid until the next call. After the last record, the error is io.EOF.
 func (r *Reader) Next() (*Record, error) {
 	if err := r.read(lengthSize); err != nil {
 		return nil, err

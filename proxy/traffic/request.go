@@ -21,17 +21,17 @@ type Request struct {
 	Began  time.Time
 	API    stats.API
 	Call   policy.Call
-	Method string // "" for gRPC
-	Path   string // without the query
+	Method string // the HTTP method; "" for gRPC
+	Path   string // the request's path, without the query
 	Keys   Keys
-	Stream *Stream // nil unless the request was registered as one
+	Stream *Stream // nil unless the request was registered as a Stream
 
-	Status int        // of a complete HTTP response; 0 if Code is the result
+	Status int        // the status of a complete HTTP response; 0 if Code is the result
 	Code   codes.Code // Canceled if the client has left
 	Else   bool       // see GRPCElse
 	Member string     // "" if no member had the request
 
-	RequestBytes, ResponseBytes int64 // without headers
+	RequestBytes, ResponseBytes int64 // the sizes of the bodies
 }
 
 // record returns all fields except those that Filter.apply sets.
@@ -90,7 +90,7 @@ func (r *Request) isWrite() bool {
 // Filter selects requests. The zero value selects all.
 type Filter struct {
 	Prefix []byte        `json:"prefix"` // the request has a key with this prefix, or a range that may contain one
-	Writes bool          `json:"writes"` // with Prefix: the request may change that key
+	Writes bool          `json:"writes"` // the request may change something; with Prefix, it may change a selected key
 	Failed bool          `json:"failed"`
 	Slower time.Duration `json:"slower"` // excludes lasting requests, unless it is 0
 }
@@ -104,16 +104,19 @@ func (f *Filter) apply(r *Request, record *Record) bool {
 	if f.Slower > 0 && (record.Lasting || record.Duration < f.Slower) {
 		return false
 	}
+
 	record.Key = nil
 	record.End = nil
 	record.Change = 0
 	record.Count = 0
 	record.Unread = false
+
 	key := f.choose(r)
 	if key == nil {
 		record.Unread = shapes[r.Call] != nil && (!r.Keys.complete || r.Keys.more > 0)
 		return len(f.Prefix) == 0 || record.Unread
 	}
+
 	record.Key = key.start
 	record.End = key.end
 	record.Change = r.changeOf(key)
@@ -133,7 +136,7 @@ func (f *Filter) choose(r *Request) (best *key) {
 		if r.changeOf(key) != 0 {
 			rank += 2
 		}
-		if bytes.Compare(key.start, f.Prefix) <= 0 { // it is the prefix, or contains it
+		if bytes.Compare(key.start, f.Prefix) <= 0 { // the key is the prefix, or a range that contains it
 			rank++
 		}
 		if rank > bestRank && key.overlaps(f.Prefix) && (!f.Writes || key.then|key.otherwise != 0) {

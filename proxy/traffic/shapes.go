@@ -21,7 +21,7 @@ func (s *shape) hasOneKey() bool { return s != txnShape && s != watchShape && s.
 // inner is a field that contains another message, or a list of them.
 type inner struct {
 	number protowire.Number
-	name   string // in JSON, in lower case and without underscores
+	name   string // the field's name in JSON, in lower case and without underscores
 	shape  *shape
 	branch branch
 }

@@ -27,7 +27,7 @@ type Stream struct {
 	mu           sync.Mutex
 	splitter     splitter
 	requestBytes int64
-	hasMessages  bool // that are requests of their own
+	hasMessages  bool // the client has sent messages that count as requests of their own
 	// A client creates and cancels any number of watches. So that the memory is constant, only their
 	// number and a range that contains their keys are kept.
 	watches int64
@@ -81,7 +81,7 @@ func (t *Tap) Watches() (n int64) {
 	return n
 }
 
-// Receive reads the next part of the request's body. member has the stream, or is "".
+// Receive reads the next part of the request's body. member names the member that has the stream, or is "".
 func (s *Stream) Receive(p []byte, member string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,7 +107,8 @@ const (
 	asksRenew    = "renew"
 )
 
-// read handles a whole message. Each one on a watch or a keep-alive stream is a request. Other calls have only one.
+// read handles a whole message. On a watch or a keep-alive stream, each message is a request. Other calls have only
+// one request.
 func (s *Stream) read(m message, member string) {
 	switch kind := s.call.Kind(); {
 	case kind == policy.KeepAlive:
@@ -148,7 +149,7 @@ func (s *Stream) watchRequest(m message) string {
 		return ""
 	}
 	switch number, _, _, _ := nextField(m.start[messagePrefix:]); {
-	case m.start[0] != 0:
+	case m.start[0] != 0: // the message is compressed, so number means nothing
 	case number == watchCreate:
 		return asksCreate
 	case number == watchCancel:
@@ -169,7 +170,7 @@ func (s *Stream) keysOf(m message) *Keys {
 	return keys
 }
 
-// tell passes a message to the listeners. If keys is nil, the message has those of the whole stream.
+// tell passes a message to the listeners. If keys is nil, the message gets the keys of the whole stream.
 func (s *Stream) tell(m message, asks string, keys *Keys, member string) {
 	s.hasMessages = true
 	if !s.tap.Listening() {
