@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	restartPause = time.Second // before etcd is restarted
+	restartPause = time.Second // the pause before etcd is restarted, or another step is retried
 	lockInterval = 200 * time.Millisecond
 	// clusterReady is how long a cluster may take until it accepts the new member. A new cluster usually
 	// decides on its version within 5 seconds (monitorVersionInterval in server/etcdserver/server.go).
@@ -39,7 +39,7 @@ const (
 // child is an etcd that was started.
 type child struct {
 	cluster.Learner
-	tls EtcdTLS // as it was at the start
+	tls EtcdTLS // the certificates as they were when this etcd started
 }
 
 // startEtcd starts etcd. During a promotion, etcd shares its client URLs with the proxy, and later with the
@@ -53,6 +53,7 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	if err := p.adopt(); err != nil {
 		return err
 	}
+
 	if p.socket == "" {
 		p.socket = p.privateSocket()
 		if len(p.socket) > datadir.MaxSocketPath || strings.ContainsAny(p.socket, ",#?%") { // etcd reads it from a list of URLs
@@ -63,6 +64,7 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 			p.socket = filepath.Join(dir, "member.sock")
 		}
 	}
+
 	// The operator's flags remain flags, because etcd only warns about a misspelled variable.
 	flags := etcd.WithoutFlag(plan.EtcdFlags, httpURLsFlag)
 	p.log = etcd.LogOf(p.MemberSettings(plan))
@@ -76,6 +78,7 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	} else { // the proxy still uses these ports
 		cmd.Env = slices.DeleteFunc(cmd.Env, func(one string) bool { return strings.HasPrefix(one, "ETCD_LISTEN_METRICS_URLS=") })
 	}
+
 	// If a variable is repeated, the last value is used.
 	cmd.Env = append(cmd.Env, "ETCD_LISTEN_CLIENT_URLS="+strings.Join(p.etcdURLs(), ","))
 	if plan.Binary.SharesPorts() {
@@ -87,7 +90,8 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	for name, value := range p.log.Overrides() {
 		cmd.Env = append(cmd.Env, etcd.Variable(name)+"="+value)
 	}
-	loaded := p.readTLS(plan) // before etcd does, so that no change is missed
+
+	loaded := p.readTLS(plan) // before etcd reads the files, so that no change is missed
 	process, err := p.log.Start(cmd, p.Log)
 	if err != nil {
 		return err
@@ -101,7 +105,7 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	return nil
 }
 
-// learner returns how to reach an etcd of this member.
+// learner returns the URLs and the dialer with which to reach an etcd process of this member.
 func (p *Promoter) learner(process *etcd.Process) *cluster.Learner {
 	plan := &p.journal.Plan
 	socketURL := func(path string) string { return (&url.URL{Scheme: "unix", Path: path}).String() }
@@ -132,7 +136,7 @@ func (p *Promoter) get(ctx context.Context, c *child, path, query string) (remot
 	return l.Get(ctx, path, query)
 }
 
-// healthTimeout is longer than etcd waits for a quorum by default, so that its own reason arrives.
+// healthTimeout is longer than etcd waits for a quorum by default, so that etcd's own error arrives.
 const healthTimeout = 15 * time.Second
 
 // AskHealth passes a user's request for /health on to etcd. Our own checks use cluster.Learner.Read.
@@ -147,7 +151,7 @@ func (p *Promoter) AskHealth(ctx context.Context, query string) (remote.Response
 }
 
 // EtcdAnswers reports whether the etcd that p has started answers. The member's advertised URLs can't show that, because
-// on a cloned machine they lead to the original. Any response counts, also one that refuses our certificate.
+// on a cloned machine they lead to the original. Any response counts, even one that refuses our certificate.
 func (p *Promoter) EtcdAnswers(ctx context.Context) bool {
 	child := p.child.Load()
 	if child == nil {
@@ -211,9 +215,9 @@ func (p *Promoter) etcdURLs() []string {
 }
 
 // listenAt returns the URLs of a private socket and of the client URLs. etcd can't share a unix socket with
-// the proxy, so it gets another path.
+// the proxy, so etcd gets another path.
 func (p *Promoter) listenAt(private string, clientURLs []string) []string {
-	if !p.journal.Plan.Binary.SharesPorts() { // it needs no private socket, and can't listen on a path
+	if !p.journal.Plan.Binary.SharesPorts() { // etcd 3.4 needs no private socket, and can't listen on a path
 		return clientURLs
 	}
 	urls := []string{"unix://" + private}

@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// leaveTries is how often to stop etcd. Only the first time does it have clients, and one that waits for an
-	// HTTP/1.1 response and can't be ended (see cluster.ResetGateway) may use up all the time that etcd takes to stop.
+	// leaveTries is the number of attempts to leave, each of which stops etcd. A client that waits for an HTTP/1.1
+	// response and can't be disconnected (see cluster.ResetGateway) may use up all the time that etcd takes to stop.
+	// After the first attempt, etcd has no clients.
 	leaveTries = 3
 	// drainGrace is how long the clients of a stopping etcd may take to complete their requests and move
 	// to the proxy, before the member is removed.
@@ -83,7 +84,8 @@ func (p *Promoter) removeMember(ctx context.Context) error {
 		if keepErr == nil {
 			return &UndoneError{Err: err}
 		}
-		if next, listErr := p.successor(ctx, p.journal.MemberID); next != 0 || listErr != nil { // it wasn't removed after all
+		// Unless the list shows that the member was removed after all, both attempts have failed.
+		if next, listErr := p.successor(ctx, p.journal.MemberID); next != 0 || listErr != nil {
 			return fmt.Errorf("%w; the member can't continue either: %w", err, keepErr)
 		}
 	}
@@ -101,6 +103,7 @@ func (p *Promoter) leave(ctx context.Context) (err error) {
 	if next == 0 || err != nil {
 		return err
 	}
+
 	if p.drain == nil { // etcd was started again, so it has no clients
 		if p.drain, err = p.cluster.OpenDrain(ctx, []string{"unix://" + p.socket}); err != nil {
 			return err
@@ -113,7 +116,8 @@ func (p *Promoter) leave(ctx context.Context) (err error) {
 			err = errors.Join(err, etcd.Stop(context.WithoutCancel(ctx), stopGrace))
 		}
 	}()
-	ctx, cancel := p.whileEtcdRuns(ctx) // the cluster may need its vote
+
+	ctx, cancel := p.whileEtcdRuns(ctx) // the cluster may need this member's vote
 	defer cancel(nil)
 	drain.ForwardSockets(ctx, p.ClientURLs[0])
 	drain.DetectWatches(ctx)
@@ -125,12 +129,14 @@ func (p *Promoter) leave(ctx context.Context) (err error) {
 	if err := drain.Wait(ctx, p.resetGateway()); err != nil {
 		return err
 	}
+
 	if err := clock.Sleep(ctx, moveGrace); err != nil {
 		return err
 	}
 	if err := p.pause(ctx, func(ctx context.Context) error { return drain.MoveLeader(ctx, next) }); err != nil {
 		return fmt.Errorf("make member %s the leader: %w", next, err)
 	}
+
 	if err := clock.Sleep(ctx, drainGrace-moveGrace); err != nil {
 		return err
 	}

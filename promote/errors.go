@@ -20,7 +20,7 @@ var ErrLostData = errors.New("its data is missing")
 // LeftBehindHint says how a member whose cluster was restored without it becomes a proxy.
 const LeftBehindHint prose.Text = "stop this service, and start it with --discard-data and with the new cluster's --cluster-id"
 
-// Hints for a cluster that has lost its quorum, and for those who try etcd's flag for that on a promoted member.
+// Hints for a cluster that has lost its quorum, and for operators who try --force-new-cluster on a promoted member.
 const (
 	NoQuorumHint        prose.Text = "start the other members; if they are lost, see: `etcdops help no-quorum`"
 	ForceNewClusterHint prose.Text = "remove this flag; to bring back a cluster without a quorum, see: `etcdops help no-quorum`"
@@ -61,7 +61,7 @@ func halfway(step string, err error) error {
 type UndoneError struct {
 	Err     error
 	Refused bool     // the cluster refused the change, so there was nothing to undo
-	Log     etcd.Log // of the etcd that was started, if any
+	Log     etcd.Log // the log settings of the etcd that was started, if any
 }
 
 func (e *UndoneError) Error() string { return e.Err.Error() }

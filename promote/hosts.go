@@ -20,13 +20,13 @@ type Hosts map[string]Addresses
 // Addresses are where connections to one of this machine's names arrive. They differ on Debian and Ubuntu, whose
 // /etc/hosts has 127.0.1.1 for the machine's own name.
 type Addresses struct {
-	Local    string `json:"local"`              // from this machine
-	External string `json:"external,omitempty"` // from other machines; "" if unknown
+	Local    string `json:"local"`              // the address for connections from this machine
+	External string `json:"external,omitempty"` // the address for connections from other machines; "" if unknown
 }
 
 // LookUpHosts resolves the names in a request and in the proxy's URLs, and returns those that lead to this machine.
-// If a name leads to loopback, other machines are expected at the address from which this one reaches the members,
-// unless this machine still has the one in r.Hosts.
+// If a name only leads to loopback, its external address is the one in r.Hosts, as long as this machine still has that
+// address. Otherwise it is the source address from which this machine reaches the members.
 func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []string) Hosts {
 	var names []string
 	for _, raw := range slices.Concat(r.PeerURLs, r.AdvertiseClientURLs, p.ClientURLs) {
@@ -34,6 +34,7 @@ func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []stri
 			names = append(names, host)
 		}
 	}
+
 	var hosts Hosts
 	for _, name := range names {
 		ips := ownAddresses(ctx, name)
@@ -75,7 +76,7 @@ func ownAddresses(ctx context.Context, name string) []net.IP {
 	return slices.DeleteFunc(ips, func(ip net.IP) bool { return !ip.IsLoopback() && !member.IsOwnAddress(ip) })
 }
 
-// SourceAddress returns this machine's address on the route to the first URL that has one outside loopback, or "".
+// SourceAddress returns this machine's source address for the first URL whose route doesn't use loopback, or "".
 func SourceAddress(ctx context.Context, urls []string) string {
 	dialer := net.Dialer{Timeout: lookupTimeout}
 	for _, raw := range urls {
@@ -105,7 +106,7 @@ func (h Hosts) IsLoopbackAlias(raw string) bool {
 	return false
 }
 
-// with returns the names of both. For a name that both have, the newer addresses count.
+// with merges h and newer. For a name that both have, the newer addresses count.
 func (h Hosts) with(newer Hosts) Hosts {
 	if len(newer) == 0 {
 		return h

@@ -33,7 +33,7 @@ const (
 	StepCatchUp  = "catch-up"  // the learner catches up and becomes a voter
 	StepHandOver = "hand-over" // clients connect to etcd instead of the proxy
 	StepFinish   = "finish"    // the proxy's last requests finish, and its directory is deleted
-	stepUndo     = "undo"      // of a promotion; after StepHandOver, its events record a demotion
+	stepUndo     = "undo"      // the undo of a promotion; after StepHandOver, its events record a demotion
 	stepUpdate   = "update"    // its entry contains a plan that replaces the earlier one
 )
 
@@ -59,24 +59,24 @@ const (
 )
 
 // journal records a promotion in the data directory, so that it can be continued or undone after a
-// crash. It determines the phase. It contains the plan,
-// and an entry before and after each step, but no passwords. Each entry is synced to disk.
+// crash. It determines the phase. It contains the plan, and an entry before and after each step, but no
+// passwords. Each entry is synced to disk.
 type journal struct {
-	Plan           Plan            // as this process uses it: see Promoter.effectivePlan
-	stored         Plan            // as the next process will read it
+	Plan           Plan            // the plan as this process uses it: see Promoter.effectivePlan
+	stored         Plan            // the plan as the next process will read it
 	MemberID       member.MemberID // 0 until the member has been added
 	InitialCluster string          // the value for etcd's --initial-cluster; empty until the member has been added
 
 	data    *datadir.Dir // the data directory
 	dir     *datadir.Dir // the directory StateDir in data
-	name    string       // of the file in dir
+	name    string       // the file's name in dir
 	file    *os.File
 	end     int64 // offset after the last complete line
 	writing bool
 	entries []entry
 
 	isFormat1 bool    // the file has yet to be converted
-	staged    *Staged // set if a journal of format 1 only records this
+	staged    *Staged // set if a journal of format 1 records nothing but a staged member
 }
 
 type entry struct {
@@ -139,12 +139,13 @@ func createJournal(plan *Plan) (*journal, error) {
 }
 
 // read reads all entries. It ignores an incomplete last line, because the process crashed before it
-// acted on that entry. It doesn't change the file, because another process may be writing to it.
+// acted on that entry. read doesn't change the file, to which another process may be writing.
 func (j *journal) read() error {
 	text, err := datadir.ReadAll(j.file)
 	if err != nil {
 		return err
 	}
+
 	j.end = int64(bytes.LastIndexByte(text, '\n') + 1)
 	plan, entries, found := bytes.Cut(text[:j.end], []byte("\n"))
 	if !found {
@@ -153,6 +154,7 @@ func (j *journal) read() error {
 	if err := json.Unmarshal(plan, &j.Plan); err != nil {
 		return fmt.Errorf("plan: %w", err)
 	}
+
 	for line := range bytes.Lines(entries) {
 		var e entry
 		if err := json.Unmarshal(line, &e); err != nil {
@@ -166,6 +168,7 @@ func (j *journal) read() error {
 			j.Plan = *e.Plan
 		}
 	}
+
 	err = j.translate(plan, entries)
 	j.stored = j.Plan
 	return err
@@ -203,6 +206,7 @@ func (j *journal) append(e entry) error {
 		j.writing = false // the line may be incomplete
 		return fmt.Errorf("write the journal: %w", err)
 	}
+
 	j.end += int64(len(line)) + 1
 	j.entries = append(j.entries, e)
 	return nil

@@ -48,12 +48,13 @@ type entry1 struct {
 	Facts entry
 }
 
-// translate corrects what read has made of a journal, if that has format 1.
+// translate corrects the plan and the entries that read has parsed, if the journal has format 1.
 func (j *journal) translate(plan, entries []byte) error {
 	var old plan1
 	if err := json.Unmarshal(plan, &old); err != nil || len(old.Steps) == 0 {
 		return err
 	}
+
 	for i, line := range slices.Collect(bytes.Lines(entries)) {
 		var e entry1
 		if err := json.Unmarshal(line, &e); err != nil {
@@ -66,10 +67,12 @@ func (j *journal) translate(plan, entries []byte) error {
 			j.MemberID, j.InitialCluster = e.Facts.MemberID, e.Facts.InitialCluster
 		}
 	}
+
 	j.isFormat1 = true
 	hasLog, _ := etcd.HasLog(j.data.Path(""), j.Plan.WALDir)
 	j.translatePlan(&old, hasLog)
-	// --stage env stopped before "aside". A log that is there before "start" is that of the operator's own etcd.
+
+	// --stage env stopped before "aside". A log that exists before "start" belongs to the operator's own etcd.
 	isWaiting := !j.has("aside", eventBegin) && !j.has(stepUndo, eventBegin) && !old.Voter
 	if j.MemberID != 0 && !j.has(StepStart, eventBegin) && (isWaiting || hasLog) {
 		var endpoints []string
@@ -79,6 +82,7 @@ func (j *journal) translate(plan, entries []byte) error {
 		j.staged = newStaged(&j.Plan, j.MemberID, endpoints, old.Proxy.Settings)
 		j.staged.file = j.name
 	}
+
 	j.translateEntries(old.HandOver)
 	return nil
 }
@@ -90,6 +94,7 @@ func (j *journal) translatePlan(old *plan1, hasLog bool) {
 		plan.Etcd = etcd.Embedded
 	}
 	plan.Outside = &Outside{Unit: service.Unit, DropIn: service.DropIn, ProxyUnit: old.Proxy.Unit, SharesPorts: old.HandOver}
+
 	plan.Inherited = map[string]string{}
 	for _, v := range service.Variables {
 		switch name := strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(v.Name, "ETCD_")), "_", "-"); {
@@ -103,6 +108,7 @@ func (j *journal) translatePlan(old *plan1, hasLog bool) {
 			plan.Inherited[name] = v.Value
 		}
 	}
+
 	// Format 1 doesn't say whether a failed join had left a directory behind.
 	_, notRenamed := j.data.Lstat(plan.renamed(etcd.MemberDir))
 	_, missing := j.data.Lstat(etcd.MemberDir)
@@ -111,7 +117,7 @@ func (j *journal) translatePlan(old *plan1, hasLog bool) {
 }
 
 // translateEntries keeps the entries that begin a phase. An unfinished hand-over is repeated, because the
-// etcd that it was made to isn't our child.
+// etcd that was to get the clients isn't our child.
 func (j *journal) translateEntries(sharesPorts bool) {
 	isFinished := j.has(StepFinish, eventDone)
 	var entries []entry
@@ -122,7 +128,7 @@ func (j *journal) translateEntries(sharesPorts bool) {
 			}
 		}
 		switch {
-		case e.Step == "aside" && e.Event == eventBegin: // it renamed the directories
+		case e.Step == "aside" && e.Event == eventBegin: // this step renamed the directories
 			add(StepStart, eventBegin)
 		case e.Step == stepUndo && (e.Event == "cleared" || e.Event == eventDone):
 			add(stepUndo, eventRemoved)
@@ -155,7 +161,7 @@ func openDone(dataDir string) (*journal, error) {
 	return nil, fs.ErrNotExist
 }
 
-// convert replaces a journal of format 1 with its translation. That of a finished promotion stays beside it.
+// convert replaces a journal of format 1 with its translation. The old file of a finished promotion is kept.
 func (j *journal) convert() error {
 	text, err := json.Marshal(j.stored)
 	if err != nil {
@@ -168,6 +174,7 @@ func (j *journal) convert() error {
 	if err := j.dir.WriteFile(journalName, append(text, '\n'), 0o600); err != nil {
 		return err
 	}
+
 	file, err := j.dir.OpenFile(journalName, os.O_RDWR)
 	if err != nil {
 		return err

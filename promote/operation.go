@@ -20,7 +20,7 @@ const DefaultStallTimeout = 10 * time.Minute
 // Options are for one operation: a Start, Demote, Continue or Abort. Each of these runs in the background,
 // and State returns its progress and result.
 type Options struct {
-	User         remote.Credentials `json:"user"` // with the root role
+	User         remote.Credentials `json:"user"` // an etcd user with the root role
 	StallTimeout time.Duration      `json:"stall_timeout_ns"`
 
 	isAbort bool
@@ -88,7 +88,7 @@ func (p *Promoter) Abort(o Options) error {
 	})
 }
 
-// begin begins an operation. choose returns its work in a phase, or nil if it is refused there.
+// begin begins an operation. choose returns its work in a phase, or nil if that phase refuses it.
 func (p *Promoter) begin(o Options, choose func(Phase) work) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -110,11 +110,13 @@ func (p *Promoter) begin(o Options, choose func(Phase) work) error {
 
 // run runs an operation in the background. The caller must hold p.mu.
 //
-// While mustRetry says so, it makes further attempts. State shows the error between them, so a command still ends.
+// While mustRetry says so, run makes further attempts. State shows the error between attempts, so that a command that
+// waits for the result still ends.
 func (p *Promoter) run(o Options, w work) {
 	phase, began := p.journal.phase(), time.Now()
 	o.User = cmp.Or(o.User, p.last.retryUser)
 	p.last = State{Running: true, OfDemotion: phase == PhaseMember || phase.IsDemotion()}
+
 	p.operate(func(ctx context.Context) {
 		for {
 			p.cluster, p.stall = p.connect(ctx, o.User), cmp.Or(o.StallTimeout, DefaultStallTimeout)
@@ -123,6 +125,7 @@ func (p *Promoter) run(o Options, w work) {
 			if undone, ok := errors.AsType[*UndoneError](err); ok {
 				undone.Log = p.log
 			}
+
 			willRetry := p.mustRetry(ctx, err) && !o.isAbort // the phase may not show the abort yet
 			p.locked(func() {
 				p.last.Running, p.last.WillRetry = false, willRetry
@@ -131,11 +134,13 @@ func (p *Promoter) run(o Options, w work) {
 					p.last.retryUser = o.User
 				}
 			})
+
 			if !willRetry || clock.Sleep(ctx, restartPause) != nil || !p.beginRetry() {
 				break
 			}
 			w = workOf[phases[p.Phase()].onContinue]
 		}
+
 		p.guardEtcd(ctx)
 	})
 }
@@ -188,6 +193,7 @@ func (p *Promoter) connect(ctx context.Context, user remote.Credentials) *cluste
 		}
 	}
 	last, _ = p.Follower.LastFor(ctx, user) // the first request reports the same error
+
 	id, own := last.ClusterID, member.MemberID(0)
 	if p.journal != nil { // the proxy may follow another cluster now
 		id, own = p.journal.Plan.ClusterID, p.journal.MemberID
@@ -223,17 +229,18 @@ type State struct {
 	// The following fields are about the last operation.
 	Running    bool              `json:"running"`
 	Err        error             `json:"-"`
-	WillRetry  bool              `json:"-"` // after Err, without the operator
+	WillRetry  bool              `json:"-"` // the operation will be retried after Err, without the operator
 	OfDemotion bool              `json:"-"`
 	Lines      []string          `json:"lines,omitempty"`    // the events so far
-	AddedAt    int               `json:"added_at,omitempty"` // how many Lines there were when it had added the member
+	AddedAt    int               `json:"added_at,omitempty"` // the number of Lines right after the member was added
 	Progress   *cluster.Progress `json:"progress,omitempty"`
 	Variables  Variables         `json:"variables"`                 // settings of the new member; empty until it has been added
 	Failed     int               `json:"failed_requests,omitempty"` // requests that were aborted when the proxy stopped
 	Downtime   time.Duration     `json:"downtime_ns,omitempty"`     // how long neither the proxy nor etcd served the clients
 	Took       time.Duration     `json:"took_ns,omitempty"`
 
-	retryUser remote.Credentials // with WillRetry, so that a --continue without a user doesn't end the attempts
+	// retryUser is the user for the retries. It is kept so that a --continue without a user doesn't end them.
+	retryUser remote.Credentials
 }
 
 // State returns the current state.

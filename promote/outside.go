@@ -23,7 +23,7 @@ import (
 type Outside struct {
 	Unit        string `json:"unit,omitempty"`
 	DropIn      bool   `json:"drop_in,omitempty"`    // Unit is the proxy's, and a drop-in makes it run etcd
-	ProxyUnit   string `json:"proxy_unit,omitempty"` // was disabled in favor of Unit
+	ProxyUnit   string `json:"proxy_unit,omitempty"` // the proxy's unit, which was disabled in favor of Unit
 	SharesPorts bool   `json:"shares_ports"`         // a proxy can listen beside that etcd
 }
 
@@ -42,7 +42,7 @@ func (o *Outside) file() string {
 type OutsideError struct {
 	Name    string
 	RunBy   string // such as "etcd-m4.service" or "process 812"
-	command string // makes it stop for good; "" if unknown
+	command string // the shell command that stops that etcd for good; "" if unknown
 
 	running, hasUnit, startsProxy bool
 	pid                           int
@@ -64,16 +64,19 @@ func (j *journal) outside() *OutsideError {
 	if j == nil || j.Plan.Outside == nil || !j.has(StepStart, eventBegin) {
 		return nil
 	}
+
 	o, e := j.Plan.Outside, &OutsideError{Name: j.Plan.Name, RunBy: "another process"}
 	if err := j.tryLock(); err != nil { // root doesn't open the file of another user
 		e.pid = etcd.LockHolder(j.data.Path(etcd.Database))
 		e.running = e.pid != 0 || errors.Is(err, datadir.ErrLocked)
 	}
-	// Root is told to run the command, but the service's user can write the journal.
+
+	// The unit names are validated, because root is told to run the command, and the service's user can write the journal.
 	_, missing := os.Lstat(o.file())
 	e.hasUnit = missing == nil && unitName.MatchString(o.Unit) && (o.DropIn || strings.HasPrefix(o.Unit, "etcd-"))
 	hasProxyUnit := unitName.MatchString(o.ProxyUnit)
 	e.startsProxy = e.hasUnit && hasProxyUnit
+
 	switch {
 	case e.hasUnit && o.DropIn:
 		e.RunBy, e.command = o.Unit, "rm "+o.file()+" && systemctl daemon-reload && systemctl restart "+o.Unit
@@ -103,7 +106,7 @@ func (e *OutsideError) StopHint() prose.Text {
 	return prose.F("run: `%s`", e.command)
 }
 
-// TakeOverHint says how to make an agent run the member, if there is none.
+// TakeOverHint says how to make an agent run the member, if no agent is running.
 func (e *OutsideError) TakeOverHint() prose.Text {
 	if e.startsProxy {
 		return "to let etcdops run it, " + e.StopHint()
@@ -133,9 +136,10 @@ func (p *Promoter) stopOutside(ctx context.Context) error {
 		return nil
 	case e.hasUnit || !isAsked:
 		return e
-	case e.pid == 0: // it is exiting
+	case e.pid == 0: // that etcd is exiting
 		return nil
 	}
+
 	plan := &p.journal.Plan
 	if !p.Phase().IsUndo() {
 		if err := plan.Program().CheckFlags(ctx, plan.EtcdFlags); err != nil {
@@ -145,6 +149,7 @@ func (p *Promoter) stopOutside(ctx context.Context) error {
 			return fmt.Errorf("%w; writes will fail while it restarts", e)
 		}
 	}
+
 	p.Sayf("stopping the etcd that an earlier version of etcdops started, process %d", e.pid)
 	_ = syscall.Kill(e.pid, syscall.SIGTERM) // the caller waits for its lock
 	return nil

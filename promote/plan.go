@@ -30,7 +30,7 @@ type Request struct {
 	Hosts Hosts `json:"hosts,omitempty"` // set by the preflight: see Promoter.LookUpHosts
 }
 
-// Lacks names the values without which no promotion can be planned, as far as they are missing.
+// Lacks names the values that are required to plan a promotion, but are missing from the request.
 func (r *Request) Lacks() (values []string) {
 	if r.Name == "" {
 		values = append(values, "a name")
@@ -49,7 +49,7 @@ type Plan struct {
 	// MoreClientURLs are the URLs that the member listens on in addition to the proxy's client
 	// URLs.
 	MoreClientURLs []string    `json:"more_client_urls,omitempty"`
-	WALDir         string      `json:"wal_dir,omitempty"` // of the member's log, if it is outside of DataDir
+	WALDir         string      `json:"wal_dir,omitempty"` // the directory of the member's log, if it is outside of DataDir
 	Binary         etcd.Binary `json:"binary"`
 	Old            *Old        `json:"old,omitempty"`      // the member to remove; nil if there is none
 	Leftover       bool        `json:"leftover,omitempty"` // an earlier, failed join left a directory "member" behind
@@ -63,10 +63,10 @@ type Plan struct {
 	// OthersRequireCertificates is set if another member asked for a client certificate when the plan was made.
 	OthersRequireCertificates bool `json:"others_require_certificates,omitempty"`
 	// ServiceSettings are the service's own values of the settings that the plan overrides, as they were
-	// when the plan was made. If one of them changes, it overrides the plan.
+	// when the plan was made. A service setting that has changed since then overrides the plan.
 	ServiceSettings map[string]string `json:"service_settings,omitempty"`
 	ServiceEtcd     string            `json:"service_etcd,omitempty"` // the last value of Promoter.Etcd; a new one replaces Etcd
-	Outside         *Outside          `json:"outside,omitempty"`      // if 0.1.0 began the promotion, until the agent starts etcd
+	Outside         *Outside          `json:"outside,omitempty"`      // set if 0.1.0 began the promotion, until the agent starts etcd
 }
 
 // Old is a member that the new member replaces.
@@ -89,6 +89,7 @@ func (p *Promoter) Plan(r Request, binary etcd.Binary, members []health.Row) *Pl
 			return !IsReachable(raw, members) || slices.Contains(p.HTTPURLs(&Plan{Request: r}), raw)
 		})
 	}
+
 	_, noLeftover := os.Lstat(filepath.Join(p.DataDir, etcd.MemberDir))
 	var old *Old
 	// etcdctl prints IDs without leading zeros. A name can imitate an ID.
@@ -100,6 +101,7 @@ func (p *Promoter) Plan(r Request, binary etcd.Binary, members []health.Row) *Pl
 			old = &Old{m.ID, m.Name, m.Status}
 		}
 	}
+
 	return &Plan{
 		Leftover: noLeftover == nil, Old: old,
 		Request: r, DataDir: p.DataDir, WALDir: p.Settings["wal-dir"], Binary: binary, Stamp: etcd.Stamp(),
@@ -177,6 +179,7 @@ func (p *Promoter) Variables(plan *Plan, initialCluster string) Variables {
 		},
 		Unset: []string{"ETCD_PROXY", "ETCD_DISCOVERY", "ETCD_DISCOVERY_SRV", "ETCD_DISCOVERY_TOKEN", "ETCD_DISCOVERY_ENDPOINTS"},
 	}
+
 	if plan.WALDir != "" {
 		v.Set = append(v.Set, "ETCD_WAL_DIR="+plan.WALDir)
 	}
@@ -184,6 +187,7 @@ func (p *Promoter) Variables(plan *Plan, initialCluster string) Variables {
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		v.Set = append(v.Set, etcd.Variable(name)+"="+settings[name])
 	}
+
 	for name := range p.Settings {
 		if isForProxies(name) || name == "initial-cluster-token" || name == "config-file" {
 			v.Unset = append(v.Unset, etcd.Variable(name))
@@ -199,7 +203,7 @@ func isForProxies(name string) bool {
 }
 
 // MemberSettings returns the settings that the member really gets, apart from those in NotForMembers. The
-// flags after -- override the service's settings, and these override the inherited ones.
+// flags after -- override the service's settings, which in turn override the inherited settings.
 func (p *Promoter) MemberSettings(plan *Plan) map[string]string {
 	settings := map[string]string{}
 	maps.Copy(settings, plan.Inherited)

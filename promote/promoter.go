@@ -53,22 +53,22 @@ type Proxy interface {
 
 // Promoter promotes the proxy in this process, and demotes the member.
 type Promoter struct {
-	DataDir      string         // absolute
+	DataDir      string         // an absolute path
 	ClientURLs   []string       // the URLs that the proxy listens on; the member will use them, too
-	SocketAccess datadir.Access // for those of unix sockets
+	SocketAccess datadir.Access // the mode and owner of the unix sockets among ClientURLs
 	// Settings maps the names of etcd's flags, such as "data-dir", to the values that the proxy was
 	// started with. Paths are absolute.
 	Settings map[string]string
-	Etcd     string // the service's choice of a program, as in Request; only "member start" has one
+	Etcd     string // the etcd program that the service has chosen, as in Request; only "member start" sets it
 
-	// DataVersion returns the version of etcd that the data needs, or "". If it is set and Etcd isn't, the etcd in PATH
-	// replaces one that is too old.
+	// DataVersion returns the version of etcd that the data needs, or "". If DataVersion is set and Etcd isn't,
+	// the etcd in PATH replaces a stored program that is too old.
 	DataVersion func() string
 
-	Environ           []string           // of this process; etcd gets most of it: see etcd.Environment
-	CAFile            string             // that the proxy trusts for the members; absolute, or ""
-	TLS               remote.TLSSettings // of the proxy
-	AllowClientCertCN bool               // of the proxy
+	Environ           []string           // the environment of this process; etcd gets most of it: see etcd.Environment
+	CAFile            string             // the absolute path of the CAs that the proxy trusts for the members, or ""
+	TLS               remote.TLSSettings // the proxy's settings for its connections to the members
+	AllowClientCertCN bool               // the proxy's --allow-client-cert-cn
 	Logger            *slog.Logger
 	Log               io.Writer // receives etcd's log
 	// Journaled receives a line "STEP EVENT" after each new entry in the journal.
@@ -80,12 +80,12 @@ type Promoter struct {
 	child   atomic.Pointer[child]     // the last etcd that was started, or nil
 
 	mu        sync.Mutex      // protects the next fields; only the current operation changes journal and etcd
-	ctx       context.Context // from Resume
+	ctx       context.Context // the context that Resume was given
 	journal   *journal        // nil in PhaseProxy
-	staged    *Staged         // nil in the other phases
-	etcd      *etcd.Process   // nil until it is started
+	staged    *Staged         // the member that --stage env has added; nil outside PhaseProxy
+	etcd      *etcd.Process   // nil until etcd is started
 	hosts     Hosts           // see refreshHosts
-	isStopped bool            // from Stop until Resume or Close
+	isStopped bool            // true from Stop until Resume or Close
 	last      State           // only the fields about the last operation
 
 	// Only Resume and the current operation use the following fields.
@@ -93,11 +93,11 @@ type Promoter struct {
 	cluster      *cluster.Cluster
 	stall        time.Duration
 	socket       string         // etcd's private socket; "" if it has none
-	log          etcd.Log       // of the last etcd
+	log          etcd.Log       // the log settings of the last etcd that was started
 	etcdMetrics  bool           // see EtcdServesMetrics
-	agentMetrics bool           // etcd is restarted while the agent has those ports
-	startErr     error          // of that restart
-	drain        *cluster.Drain // for a demotion; nil if etcd has no clients
+	agentMetrics bool           // true while etcd is restarted and the agent has the metrics ports
+	startErr     error          // the error of etcd's last restart: see startAgain
+	drain        *cluster.Drain // the drain of a demotion; nil if etcd has no clients
 }
 
 // Open reads the journal, if there is one. After an error, the phase is PhaseProxy.
@@ -125,7 +125,7 @@ func ReadState(dataDir string) (State, *OutsideError, error) {
 	return p.State(), p.Outside(), err
 }
 
-// ReadMember takes the steps of a member's start that only read. State then has the plan that etcd would get.
+// ReadMember takes the read-only steps of a member's start. State then has the plan that etcd would get.
 func (p *Promoter) ReadMember(ctx context.Context) error {
 	p.refreshHosts(ctx)
 	return cmp.Or(p.refreshBinary(ctx), p.findData())
@@ -177,7 +177,7 @@ func (p *Promoter) followAsMember() {
 
 // Resume starts etcd if the phase requires it, and does what the table says for a restart. If
 // NeedsProxy says so, the proxy must be running. The Promoter calls end, which must cancel ctx, if the
-// process has to exit because etcd has.
+// process has to exit because etcd has exited.
 func (p *Promoter) Resume(ctx context.Context, end context.CancelFunc) (err error) {
 	p.locked(func() { p.end, p.isStopped, p.startErr = end, false, nil })
 	if p.journal != nil {
@@ -188,12 +188,13 @@ func (p *Promoter) Resume(ctx context.Context, end context.CancelFunc) (err erro
 		p.storeChanges()
 		p.logOverrides()
 	}
+
 	rules := p.journal.rules()
 	if outside := p.Outside(); outside != nil {
 		p.Logger.Warn("the promotion waits: see etcdops proxy promote", "reason", outside)
 	}
 	switch {
-	case rules.runs == proxyPart:
+	case rules.runs == proxyPart: // this phase runs no etcd
 	case p.Phase().IsMember():
 		if err := p.startMember(ctx); err != nil {
 			return err
@@ -201,6 +202,7 @@ func (p *Promoter) Resume(ctx context.Context, end context.CancelFunc) (err erro
 	default:
 		err = halfway(StepStart, p.start(ctx))
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ctx, p.last = ctx, State{Err: err, OfDemotion: p.journal.phase().IsDemotion()}
@@ -215,7 +217,7 @@ func (p *Promoter) Resume(ctx context.Context, end context.CancelFunc) (err erro
 	return nil
 }
 
-// Close calls Stop unless that was done, and closes the journal.
+// Close calls Stop unless it was already called, and closes the journal.
 func (p *Promoter) Close(ctx context.Context) (err error) {
 	if !p.isStopped {
 		err = p.Stop(ctx)
@@ -255,6 +257,7 @@ func (p *Promoter) Stop(ctx context.Context) error {
 	if p.etcd == nil {
 		return p.startErr
 	}
+
 	p.endDrain()
 	if err := p.stopMember(ctx); err != nil {
 		return err

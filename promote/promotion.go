@@ -34,7 +34,7 @@ func (p *Promoter) promoteNew(ctx context.Context, plan *Plan) error {
 	p.locked(func() { p.journal = journal })
 	fmt.Fprintln(p.Journaled, "plan")
 	p.logOverrides()
-	if p.staged != nil { // from now on, an undo looks for its learner
+	if p.staged != nil { // from now on, an undo looks for the staged learner
 		if err := errors.Join(p.record(StepAdd, eventBegin), p.setStaged(nil)); err != nil {
 			return &HalfwayError{StepAdd, err}
 		}
@@ -83,6 +83,7 @@ func (p *Promoter) failed(ctx context.Context, step string, err error) error {
 		return step == StepCatchUp && (errors.As(err, &learner) || (p.etcd != nil && !p.etcd.IsRunning()))
 	}
 	isPermanent := failedToAddOrStart || (step != StepFinish && p.wasRemoved(ctx)) || cannotCatchUp()
+
 	switch {
 	case ctx.Err() != nil && !isUnknown:
 		return &HalfwayError{step, errInterrupted}
@@ -95,6 +96,7 @@ func (p *Promoter) failed(ctx context.Context, step string, err error) error {
 		}
 		return &UndoneError{Err: err, Refused: !old.IsLost()} // the old member may have been removed
 	}
+
 	if p.etcd != nil && p.etcd.Err() != nil {
 		err = p.etcd.Err()
 	}
@@ -131,6 +133,7 @@ func (p *Promoter) start(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if p.etcd != nil && p.etcd.IsRunning() {
 		return nil
 	} else if p.etcd != nil && p.etcd.Err() != nil {
@@ -193,7 +196,7 @@ func (p *Promoter) waitServing(ctx context.Context) error {
 	return p.keepRunning(ctx, func(l *cluster.Learner) error { return p.cluster.WaitServing(ctx, l, p.stall) })
 }
 
-// handOver hands the client URLs over to the new member, unless it already has them to itself.
+// handOver hands the client URLs over to the new member, unless the proxy has already stopped (etcd 3.4).
 func (p *Promoter) handOver(ctx context.Context) error {
 	if err := p.waitServing(ctx); err != nil || !p.journal.Plan.Binary.SharesPorts() {
 		return err
@@ -224,6 +227,7 @@ func (p *Promoter) finish(ctx context.Context) error {
 	if j := p.journal; !j.Plan.Binary.SharesPorts() {
 		p.locked(func() { p.last.Downtime = j.timeOf(StepHandOver, eventDone).Sub(j.timeOf(StepStart, eventBegin)) })
 	}
+
 	if err := p.etcd.Err(); err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 const (
 	// reachTimeout is how long it may take until the new member can be reached. It usually takes under a second.
 	reachTimeout = time.Minute
-	// connectTimeout is for a connection to one of this machine's own URLs.
+	// connectTimeout is the time limit for a connection to one of this machine's own URLs.
 	connectTimeout = 5 * time.Second
 )
 
@@ -35,12 +35,14 @@ func (p *Promoter) awaitReached(ctx context.Context, l *cluster.Learner) error {
 	if err := p.cluster.CheckUser(ctx); err != nil { // after a restart, the password is missing
 		return err
 	}
+
 	err := p.cluster.AwaitReached(ctx, l, plan.ListenPeerURLs, timeout)
 	if unreached, ok := errors.AsType[*cluster.UnreachedError](err); ok {
 		return p.explainUnreached(ctx, l, unreached)
 	} else if err != nil {
 		return err
 	}
+
 	for _, raw := range p.unconfirmedURLs(ctx) {
 		if ip := LoopbackName(ctx, raw); ip != "" { // a connection would prove nothing
 			if len(plan.PeerURLs) > 1 || Host(raw) != Host(plan.PeerURLs[0]) { // otherwise the members have used the name
@@ -48,6 +50,7 @@ func (p *Promoter) awaitReached(ctx context.Context, l *cluster.Learner) error {
 			}
 			continue
 		}
+
 		var last error
 		err := p.cluster.Wait(ctx, l, timeout, "a connection to "+raw, "the new member can't be reached at "+raw, func(ctx context.Context) error {
 			last = Connect(ctx, raw)
@@ -80,11 +83,13 @@ func (p *Promoter) unconfirmedURLs(ctx context.Context) []string {
 	})
 }
 
-// explainUnreached only blames the firewall if nothing speaks against the member's addresses.
+// explainUnreached returns an error with the likely cause. It only blames the firewall if it finds nothing wrong with
+// the member's addresses.
 func (p *Promoter) explainUnreached(ctx context.Context, l *cluster.Learner, unreached *cluster.UnreachedError) error {
 	plan := &p.journal.Plan
 	raw := plan.PeerURLs[0]
 	host, ip, port := split(raw)
+
 	cause, hint := unreached.Error(), prose.F("let all members connect to port %s of this machine", port)
 	lookUp := prose.F("on the other members, `getent hosts %s` must print an address of this machine", quote.Shell(host))
 	rejection, loopback, err := l.Process.Rejection(), LoopbackName(ctx, raw), Connect(ctx, raw)
@@ -107,6 +112,7 @@ func (p *Promoter) explainUnreached(ctx context.Context, l *cluster.Learner, unr
 	if rejection == "" && err == nil && p.log.HidesWarnings() && Scheme(raw) == "https" {
 		hint += "; if it is open, the TLS handshake may fail: " + etcd.MoreLogHint
 	}
+
 	return cluster.NewLearnerError("the new member can't be reached at its peer URL "+strings.Join(plan.PeerURLs, ",")+": "+cause, hint+againHint)
 }
 
@@ -136,7 +142,7 @@ func Connect(ctx context.Context, raw string) error {
 
 // isOutOfReach reports whether Connect got no answer from an address that this machine doesn't have, as behind
 // a NAT. Other machines may still get through. Only a refusal is an answer: the kernel has many errors for
-// a missing or forbidden route, and none of them says more than silence does.
+// a missing or forbidden route, and none of them says more than a timeout does.
 func isOutOfReach(err error) bool {
 	failed, ok := errors.AsType[*net.OpError](err)
 	if !ok || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, context.Canceled) {

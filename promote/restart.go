@@ -20,9 +20,9 @@ import (
 // prepareTimeout is how long each step that prepares the change of the leader may delay the stop.
 const prepareTimeout = 2 * time.Second
 
-// stopMember stops etcd because the process ends. A leader would hand over when its last client has left, which other
-// machines' proxies can't foresee. So it is made to hand over just after it has begun to stop, while they hold their
-// writes. With auth, that needs a password, and etcd is simply stopped.
+// stopMember stops etcd because the process ends. On its own, a leader transfers its leadership when its last client
+// has left, a moment that other machines' proxies can't foresee. So stopMember requests the transfer just after etcd has
+// begun to stop, while those proxies hold their writes. With auth, the request needs a password, so etcd is simply stopped.
 func (p *Promoter) stopMember(ctx context.Context) error {
 	drain, next := p.prepareLeaderTransfer(ctx)
 	if drain == nil {
@@ -49,17 +49,20 @@ func (p *Promoter) prepareLeaderTransfer(ctx context.Context) (*cluster.Drain, m
 	if len(cluster.ClientURLs(members, p.journal.MemberID)) == 0 { // etcd is still starting, or is the only member
 		return nil, 0
 	}
+
 	step := func() (context.Context, context.CancelFunc) { return context.WithTimeout(ctx, prepareTimeout) }
 	ask := func(own bool) *health.Verdict {
 		ctx, cancel := step()
 		defer cancel()
 		return p.judge(ctx, slices.DeleteFunc(slices.Clone(members), func(m member.Member) bool { return own && m.ID != p.journal.MemberID }))
 	}
+
 	p.cluster = p.connect(ctx, remote.Credentials{})
 	defer p.cluster.Close()
 	if row := ask(true).Members.ByID(p.journal.MemberID); row == nil || !row.Leader { // a follower waits for no other member
 		return nil, 0
 	}
+
 	for _, next := range ask(false).Reliable() {
 		if next.ID != p.journal.MemberID {
 			opening, cancel := step()
@@ -74,8 +77,8 @@ func (p *Promoter) prepareLeaderTransfer(ctx context.Context) (*cluster.Drain, m
 	return nil, 0
 }
 
-// watchedURLs returns the private socket, and the URLs at which other machines' proxies see etcd stop. If these can't be
-// told from the others, it returns all.
+// watchedURLs returns the private socket, and the URLs at which other machines' proxies see etcd stop. If these URLs
+// can't be identified, it returns all of etcd's URLs.
 func (p *Promoter) watchedURLs() []string {
 	all := p.etcdURLs()
 	advertised := slices.DeleteFunc(slices.Clone(all[1:]), func(url string) bool { return !slices.Contains(p.journal.Plan.AdvertiseClientURLs, url) })

@@ -41,9 +41,9 @@ func (r *Request) overrides() map[string]string {
 }
 
 // recordService returns the plan with the service's current values in ServiceSettings, so that later changes
-// can be noticed. Values that are already there stay. A plan of an earlier release has none.
+// can be noticed. Values that are already recorded stay. A plan from an earlier release has no recorded values.
 func (p *Promoter) recordService(plan Plan) Plan {
-	if len(p.ClientURLs) == 0 { // the service isn't running, so its next start adds them
+	if len(p.ClientURLs) == 0 { // the service isn't running, so its next start records the values
 		return plan
 	}
 	service := map[string]string{listenClientURLsFlag: strings.Join(p.ClientURLs, ",")}
@@ -60,6 +60,7 @@ func (p *Promoter) recordService(plan Plan) Plan {
 func (p Plan) apply(r Request) Plan {
 	before := p.Request
 	p.Name = cmp.Or(r.Name, p.Name)
+
 	if len(r.PeerURLs) > 0 {
 		p.PeerURLs = r.PeerURLs
 		if slices.Equal(p.ListenPeerURLs, listenURLs(before.PeerURLs)) {
@@ -72,10 +73,12 @@ func (p Plan) apply(r Request) Plan {
 	if len(r.AdvertiseClientURLs) > 0 {
 		p.AdvertiseClientURLs = r.AdvertiseClientURLs
 	}
+
 	p.Hosts = p.Hosts.with(r.Hosts)
 	if !reflect.DeepEqual(p.Request, before) {
 		p.MoreClientURLs = moreClientURLs(splitList(p.ServiceSettings[listenClientURLsFlag]), &p.Request)
 	}
+
 	p.Inherited = maps.Clone(p.Inherited)
 	for _, flag := range etcd.SplitFlags(r.EtcdFlags) {
 		delete(p.Inherited, flag.Name)
@@ -87,17 +90,20 @@ func (p Plan) apply(r Request) Plan {
 	return p
 }
 
-// effectivePlan returns the plan that the member is started with, given the stored one and its names' current addresses.
+// effectivePlan returns the plan that the member is started with, given the stored plan and the current addresses of
+// its host names.
 func (p *Promoter) effectivePlan(plan Plan, hosts Hosts) Plan {
 	plan.DataDir = p.DataDir // it may have been moved
 	if walDir := p.Settings["wal-dir"]; walDir != plan.WALDir && etcd.FindLog(p.DataDir, walDir) == nil {
 		plan.WALDir = walDir
 	}
-	plan.Hosts = hosts.with(plan.Hosts) // earlier releases stored none, which is no reason to derive other URLs
+
+	plan.Hosts = hosts.with(plan.Hosts) // earlier releases stored no hosts, which is no reason to derive other URLs
 	changed := Request{Hosts: hosts}
 	for name := range plan.overrides() {
 		switch value := p.Settings[name]; {
 		case value == "" || value == plan.ServiceSettings[name]:
+			// The service's setting is unset or unchanged, so the plan's value counts.
 		case name == "name":
 			changed.Name = value
 		case name == peerURLsFlag:
@@ -115,6 +121,8 @@ func (p *Promoter) effectivePlan(plan Plan, hosts Hosts) Plan {
 	if len(listened) == 0 || slices.Equal(listened, p.ClientURLs) {
 		return plan
 	}
+
+	// The service's client URLs have changed, so the URLs that were derived from them must follow.
 	old := plan.AdvertiseClientURLs
 	if wereTheProxys, areGone := len(without(old, listened)) == 0, len(without(old, p.ClientURLs)) > 0; wereTheProxys && areGone {
 		now := slices.DeleteFunc(without(p.ClientURLs, p.HTTPURLs(&plan)), func(raw string) bool { return scope(raw) < scope(old[0]) })
@@ -141,7 +149,7 @@ func (p *Promoter) readChanges() {
 }
 
 // refreshBinary finds out which etcd a member runs now: a package may have replaced the file, or the service may
-// name another one. If the stored program doesn't work, its start reports that.
+// name another one. If the stored program doesn't work, the error comes later, when etcd is started.
 func (p *Promoter) refreshBinary(ctx context.Context) error {
 	if !p.Phase().IsMember() {
 		return nil
@@ -163,8 +171,8 @@ func (p *Promoter) refreshBinary(ctx context.Context) error {
 	return nil
 }
 
-// replaceOldBinary takes the etcd in PATH if only that one is new enough for the data. Up to 0.5.0, "member start"
-// always ran it, so it may have upgraded the data without a trace in the journal.
+// replaceOldBinary switches to the etcd in PATH if it is new enough for the data and the stored program isn't. Up to
+// 0.5.0, "member start" always ran the etcd in PATH, which may have upgraded the data without a trace in the journal.
 func (p *Promoter) replaceOldBinary(ctx context.Context, plan *Plan) {
 	needed := health.MinorOf(p.DataVersion())
 	if health.MinorOf(plan.Binary.Version) >= needed {
@@ -185,7 +193,7 @@ func (p *Promoter) storeChanges() {
 		p.Logger.Info("the member's data was restored", "cluster_id", j.Plan.ClusterID, "member_id", j.MemberID)
 		plan.ClusterID = j.Plan.ClusterID
 	}
-	if reflect.DeepEqual(plan, j.stored) || j.isFormat1 { // until the promotion goes on, 0.1.0 can still read it
+	if reflect.DeepEqual(plan, j.stored) || j.isFormat1 { // until the promotion continues, 0.1.0 can still read the journal
 		return
 	}
 	var err error
@@ -203,10 +211,10 @@ func (p *Promoter) logOverrides() {
 	for _, name := range slices.Sorted(maps.Keys(p.Settings)) {
 		value, hint := p.Settings[name], prose.Text("")
 		switch other, isOverridden := used[name]; {
-		case value == "":
+		case value == "": // the service doesn't have this setting
 		case name == "wal-dir" && other != value:
 			hint = "stop the service, and move the member's log there"
-		case isOverridden && other != value && name != "name": // it also names the data directory
+		case isOverridden && other != value && name != "name": // --name also names the data directory
 			hint = prose.F("the member has %s; to change that: `etcdops proxy promote --update`", other)
 		case name == "proxy" && value == "readonly":
 			hint = "a member accepts writes; to run a proxy again: `etcdops proxy demote`"
@@ -254,12 +262,14 @@ func (p *Promoter) updated(r Request, binary etcd.Binary) (Plan, error) {
 	} else if p.Agent != nil && !p.isStopped && (p.ctx == nil || p.ctx.Err() != nil) {
 		return Plan{}, ErrNotOpen
 	}
+
 	stored := etcd.FlagValues(p.journal.stored.EtcdFlags)
 	for name, value := range etcd.FlagValues(r.EtcdFlags) {
 		if value+stored[name]+p.journal.stored.Inherited[name] == "" {
 			return Plan{}, &NoFlagError{name}
 		}
 	}
+
 	r.Name = ""
 	plan := p.recordService(p.journal.stored).apply(r)
 	if r.Etcd != "" {

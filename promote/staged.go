@@ -16,15 +16,15 @@ import (
 const stagedName = "staged.json"
 
 // Staged is the member that the last --stage env has added. The operator starts its etcd, so the phase
-// remains PhaseProxy. It is only remembered for --abort and --continue.
+// remains PhaseProxy. The member is only remembered for --abort and --continue.
 type Staged struct {
 	Request
 	MemberID  member.MemberID `json:"member_id"`
-	Endpoints []string        `json:"endpoints"` // of the other members
+	Endpoints []string        `json:"endpoints"` // the client URLs of the other members
 	// TLS contains the proxy's settings for the Endpoints, so that a command can ask them without the proxy.
 	TLS remote.TLSSettings `json:"tls"`
 
-	file string // in the directory StateDir
+	file string // the name of the file in StateDir that records this member
 }
 
 func newStaged(plan *Plan, id member.MemberID, endpoints []string, settings map[string]string) *Staged {
@@ -33,8 +33,8 @@ func newStaged(plan *Plan, id member.MemberID, endpoints []string, settings map[
 	return s
 }
 
-// readStaged returns nil if no member was staged in a data directory. A damaged file counts as none, but one
-// that is too large is an error.
+// readStaged returns nil if no member was staged in a data directory. A damaged file counts as none, but a
+// file that is too large is an error.
 func readStaged(dataDir string) (*Staged, error) {
 	text, err := readStagedFile(dataDir)
 	if errors.Is(err, datadir.ErrTooLarge) {
@@ -100,6 +100,7 @@ func (p *Promoter) setStaged(s *Staged) error {
 		return err
 	}
 	defer dir.Close()
+
 	if s != nil {
 		text, _ := json.Marshal(s) // can't fail for this type
 		err = dir.WriteFile(stagedName, append(text, '\n'), 0o600)
@@ -109,6 +110,7 @@ func (p *Promoter) setStaged(s *Staged) error {
 			err = dir.Remove(old.file)
 		}
 	}
+
 	if err == nil {
 		p.locked(func() { p.staged = s })
 	}

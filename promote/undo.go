@@ -49,6 +49,7 @@ func (p *Promoter) removeLearner(ctx context.Context) error {
 			return err
 		}
 	}
+
 	// Remove the learner before its process is stopped. If another operator makes the learner a voter in
 	// the meantime, the quorum may need the process.
 	if id != 0 {
@@ -59,12 +60,14 @@ func (p *Promoter) removeLearner(ctx context.Context) error {
 	} else if p.journal.MemberID != 0 {
 		p.Sayf("member %s was already removed from the cluster", p.journal.MemberID)
 	}
-	// This comes before the entry, because the rest of the undo needs neither the cluster nor a password.
+
+	// Disarm before the journal records the removal, because the rest of the undo needs neither the cluster nor a password.
 	if p.journal.MemberID != 0 {
 		if err := p.cluster.Disarm(ctx, p.journal.MemberID); err != nil {
 			return err
 		}
 	}
+
 	if old := p.journal.Plan.Old; old.IsLost() {
 		p.Sayf("if %s was removed, it isn't added again", old.Name)
 	}
@@ -105,6 +108,7 @@ func (p *Promoter) findLearner(ctx context.Context) (member.MemberID, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	plan, id := &p.journal.Plan, p.journal.MemberID
 	for _, m := range members {
 		// If the response to the add request was lost, the member's ID is unknown, so compare its

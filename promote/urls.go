@@ -99,6 +99,7 @@ func moreClientURLs(proxyURLs []string, r *Request) []string {
 		if scope(raw) == nowhere || anyCovers(proxyURLs, raw) {
 			continue
 		}
+
 		// If a name or a NAT leads to the peer port, it leads to the same address for clients. That
 		// address is also the best guess if etcd can't listen on all addresses.
 		isPeerHost := len(r.PeerURLs) == 1 && Host(r.PeerURLs[0]) == Host(raw)
@@ -110,10 +111,12 @@ func moreClientURLs(proxyURLs []string, r *Request) []string {
 		case isElsewhere(raw):
 			continue
 		}
+
 		if !anyCovers(proxyURLs, raw) {
 			urls = append(urls, raw)
 		}
 	}
+
 	for _, raw := range r.Hosts.resolve(r.AdvertiseClientURLs) { // for the clients on this machine
 		if r.Hosts.IsLoopbackAlias(raw) && !anyCovers(proxyURLs, raw) {
 			urls = append(urls, raw)

@@ -48,7 +48,8 @@ func (v Variables) OfMemberAdd() (lines []string) {
 }
 
 // Format writes the variables in one of the formats, with their exact values. It returns an error if the format
-// can't hold a value: only a shell's can hold invalid UTF-8, and only that and JSON can hold control characters.
+// can't hold a value: only FormatShell can hold invalid UTF-8, and only FormatShell and FormatJSON can hold control
+// characters.
 func (v Variables) Format(w io.Writer, format string) error {
 	unset, set, encode := "", "", quote.Word
 	switch format {
@@ -66,11 +67,12 @@ func (v Variables) Format(w io.Writer, format string) error {
 	default:
 		return fmt.Errorf("unknown format %q", format)
 	}
+
 	var lines []string
 	for _, one := range v.Set {
 		name, value, _ := strings.Cut(one, "=")
 		switch {
-		case format == FormatShell:
+		case format == FormatShell: // a shell's quotes can hold any value
 		case !utf8.ValidString(value):
 			return fmt.Errorf("the value of %s is not UTF-8: %q", name, value)
 		case format != FormatJSON && strings.ContainsFunc(value, unicode.IsControl):
@@ -78,6 +80,7 @@ func (v Variables) Format(w io.Writer, format string) error {
 		}
 		lines = append(lines, fmt.Sprintf(set, name, encode(value)))
 	}
+
 	if format == FormatJSON {
 		names, err := json.Marshal(append([]string{}, v.Unset...))
 		if err != nil {
