@@ -15,10 +15,11 @@ import (
 
 // Disarm disarms the alarms of a learner that has been removed, and no others. It can be repeated.
 func (c *Cluster) Disarm(ctx context.Context, learner member.MemberID) error {
-	// The leader accepts an alarm from the learner until it has applied the removal. It has done so when it answers.
+	// The leader accepts alarms from the learner until it has applied the removal. An answer to the no-op shows that it has.
 	if _, _, err := c.status(ctx); err == nil {
 		c.addNoOp(ctx)
 	}
+
 	var alarms []remote.Alarm
 	isListed, isDone := false, false
 	err := c.change(ctx, func([]member.Member) (bool, error) { return isDone, nil }, func(ctx context.Context, client *clientv3.Client) (err error) {
@@ -40,6 +41,7 @@ func (c *Cluster) Disarm(ctx context.Context, learner member.MemberID) error {
 	if err != nil {
 		return fmt.Errorf("disarm the alarms of learner %s: %w", learner, err)
 	}
+
 	for _, alarm := range alarms {
 		if slices.Contains(disarmable(alarms, learner), alarm) {
 			c.Reporter.Sayf("disarmed the learner's alarm %s", alarm.Kind)
@@ -73,7 +75,7 @@ func disarmable(alarms []remote.Alarm, learner member.MemberID) []remote.Alarm {
 	})
 }
 
-// failForAlarms returns the error with which the alarms of the last status end a promotion. There must be one.
+// failForAlarms returns the error with which the alarms of the last status end a promotion. There must be an alarm.
 func (c *Cluster) failForAlarms(learner member.MemberID) error {
 	err := explainAlarms(c.alarms, learner)
 	c.explained = *err

@@ -31,6 +31,7 @@ func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Dur
 	if voter, err := c.IsVoter(ctx, l.ID); voter || isPermanent(err) {
 		return err
 	}
+
 	defer c.Reporter.Progress(nil)
 	var pace pace
 	var oldLog uint64 // the first index that the voters have reported
@@ -40,11 +41,13 @@ func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Dur
 		if isPermanent(err) {
 			return true, err
 		}
+
 		oldLog = cmp.Or(oldLog, index)
 		applied, learnerErr := l.applied(ctx)
 		pace.add(sample{at: time.Now(), known: learnerErr == nil, applied: applied, index: index, received: l.received()})
 		progress := pace.progress(dbSize)
 		c.Reporter.Progress(&progress)
+
 		switch err = errors.Join(err, learnerErr); {
 		case len(c.alarms) > 0 && !isUnknown: // writes fail, and only a learner can be undone
 			return true, c.failForAlarms(l.ID)
@@ -71,6 +74,7 @@ func (c *Cluster) CatchUp(ctx context.Context, l *Learner, stallTimeout time.Dur
 				c.Reporter.Sayf("can't become a voter yet: %s", text)
 			}
 		}
+
 		if idle := pace.idle(); idle >= stallTimeout {
 			message := fmt.Sprintf("the new member got no data for %s: %s", idle.Round(time.Second), quote.OneLine(err.Error()))
 			return true, l.explainStall(dbSize, NewLearnerError(message, ""))

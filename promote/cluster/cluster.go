@@ -31,9 +31,9 @@ const (
 	// got no response. An election takes less time.
 	unknownOutcomeTimeout = time.Minute
 
-	firstPause  = 250 * time.Millisecond // before the second request; the pause doubles after each request
+	firstPause  = 250 * time.Millisecond // the pause before the second request; the pause doubles after each request
 	maxPause    = 2 * time.Second
-	sayInterval = 5 * time.Second // between two reports while waiting
+	sayInterval = 5 * time.Second // the time between two reports while waiting
 )
 
 // Reporter receives the progress of a change.
@@ -100,23 +100,23 @@ type Cluster struct {
 	ID member.ClusterID // every response must contain this ID
 	// TLS is for https endpoints. If nil, the system's CAs are trusted and no client certificate is sent.
 	TLS *tls.Config
-	// Login is that of a user that has the root role, if the cluster has auth enabled.
+	// Login is the name and password of a user with the root role, if the cluster has auth enabled.
 	Login     remote.Credentials
 	Endpoints []string // client URLs of started voters
 	Reporter  Reporter
 
 	next     int                         // index in Endpoints of the voter to ask next
-	clients  map[string]*clientv3.Client // by endpoint
+	clients  map[string]*clientv3.Client // the open connections, by endpoint
 	leader   string                      // endpoint of the leader, when status was last called
 	leaderID member.MemberID
-	inQuorum map[member.MemberID]string // the endpoints of the voters that had a leader then
-	alarms   []remote.Alarm             // that were active then
+	inQuorum map[member.MemberID]string // the endpoints of the voters that had a leader at the last status
+	alarms   []remote.Alarm             // the alarms that were active at the last status
 	index    uint64                     // the last known index of the log
 	silent   error                      // why some endpoints didn't answer the last status request; nil = all answered
 	moved    time.Time                  // when index last grew
 	setUp    time.Duration              // how long Members took on a new connection; long if the voters are far away
 
-	explained LearnerError // see failForAlarms; Disarm doesn't repeat it
+	explained LearnerError // the error that failForAlarms has returned, so that Disarm doesn't repeat it
 }
 
 // Add adds the member as a learner. If an earlier attempt has already added it, and it has never
@@ -203,11 +203,11 @@ func (c *Cluster) Remove(ctx context.Context, id member.MemberID, onlyLearner bo
 	return nil
 }
 
-// MoveLeader makes a voter the leader if the leader is another member, from.
+// MoveLeader transfers the leadership to the voter "to". It does nothing unless "from" is the leader.
 func (c *Cluster) MoveLeader(ctx context.Context, from, to member.MemberID) error {
 	_, _, err := c.status(ctx)
 	for began := time.Now(); errors.Is(err, remote.ErrNoResponse) && ctx.Err() == nil && time.Since(began) < readTimeout; {
-		_, _, err = c.status(ctx) // its time limit is too short for a busy machine
+		_, _, err = c.status(ctx) // the time limit of status is too short for a busy machine
 	}
 	if err != nil || c.leaderID != from {
 		return err
@@ -230,6 +230,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 			failed = &UnknownOutcomeError{failed}
 		}
 	}()
+
 	for {
 		members, err := c.Members(ctx)
 		if err == nil {
@@ -239,6 +240,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 			if isUnknown && time.Since(began) >= retryTimeout {
 				return errors.New("the member list doesn't show the change, and there was no response")
 			}
+
 			err = c.call(ctx, c.voter(), changeTimeout, change)
 			outcome := classify(err)
 			if outcome == refused && !isPermanent(err) {
@@ -252,6 +254,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 				continue
 			}
 		}
+
 		switch {
 		case isPermanent(err):
 			return err
@@ -261,6 +264,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 			said = time.Now()
 			c.Reporter.Sayf("%s: %s", what, quote.OneLine(err.Error()))
 		}
+
 		if clock.Sleep(ctx, pause) != nil {
 			return fmt.Errorf("%w: last error: %s", context.Cause(ctx), quote.OneLine(err.Error()))
 		}
@@ -269,7 +273,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 	}
 }
 
-// ClientURLs returns the own client URLs of all usable members, except for one; 0 means none.
+// ClientURLs returns the own client URLs of all usable members but the one with the ID except, which may be 0.
 func ClientURLs(members []member.Member, except member.MemberID) (urls []string) {
 	for _, m := range members {
 		if usable, _ := m.Usable(); usable && (except == 0 || m.ID != except) {

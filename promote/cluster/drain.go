@@ -28,7 +28,7 @@ type Drain struct {
 	open       []*openRequests // the first one is at the private socket, which has no other clients
 	last       *openRequests   // keeps etcd running; set by Wait
 	hasWatches bool            // see DetectWatches
-	tls        *tls.Config     // for this machine's URLs
+	tls        *tls.Config     // the TLS configuration for this machine's URLs
 
 	ctx        context.Context // done after End
 	end        context.CancelFunc
@@ -47,6 +47,7 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 	dialer.TLS = LocalTLS(c.TLS)
 	dialer.DialKeepAliveTime = 0 // a local connection can't get lost, and a late answer would end the drain early
 	dialer.ConnectsOnce = true   // a new connection would reach the proxy, and hide the GOAWAY
+
 	d := &Drain{tls: dialer.TLS}
 	d.ctx, d.end = context.WithCancel(context.WithoutCancel(ctx))
 	for i, url := range urls {
@@ -65,12 +66,13 @@ func (c *Cluster) OpenDrain(ctx context.Context, urls []string) (*Drain, error) 
 			d.closeAtEnd(d.open[i].idle)
 		}
 	}
+
 	d.DetectWatches(ctx)
 	return d, nil
 }
 
 // LocalTLS returns the configuration for a URL at which our own etcd listens. Its certificate may not contain that
-// address. conf is the one for other members, and may be nil.
+// address. conf is the configuration for other members, and may be nil.
 func LocalTLS(conf *tls.Config) *tls.Config {
 	conf = cmp.Or(conf, &tls.Config{}).Clone()
 	conf.InsecureSkipVerify = true
@@ -96,6 +98,7 @@ func (r *openRequests) begin(ctx context.Context) (err error) {
 func (d *Drain) Wait(ctx context.Context, reset ResetGateway) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	closing := make(chan *openRequests, len(d.open))
 	for _, r := range d.open {
 		go func() {
@@ -107,6 +110,7 @@ func (d *Drain) Wait(ctx context.Context, reset ResetGateway) error {
 			go d.endWatchesAt(ctx, r, reset)
 		}
 	}
+
 	private := d.open[0]
 	d.last = private
 	for left := len(d.open) - 1; left > 0; {

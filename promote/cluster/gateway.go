@@ -17,13 +17,14 @@ import (
 )
 
 // etcd's JSON gateway is a gRPC client of one of its URLs, chosen at random. After GOAWAY it connects again, and at a TCP
-// port it reaches the proxy. But a unix socket is gone by then, so the JSON calls at all URLs that are still open would fail.
+// port it reaches the proxy. But a unix socket is gone by then, so the JSON calls at all URLs that are still open would
+// fail.
 
 // secondDeletion is how long etcd gets to finish closing a socket: see awaitProgress.
 const secondDeletion = 5 * time.Millisecond
 
-// ForwardSockets makes each of etcd's unix sockets lead to the proxy, from when etcd closes it until End. Call it before
-// etcd gets SIGTERM. It leaves out sockets with TLS or without HTTP, where GOAWAY can't be delayed.
+// ForwardSockets makes each of etcd's unix sockets lead to the proxy, from when etcd closes the socket until End.
+// Call it before etcd gets SIGTERM. It leaves out sockets with TLS or without HTTP, where GOAWAY can't be delayed.
 func (d *Drain) ForwardSockets(ctx context.Context, proxyURL string) {
 	for _, r := range d.open {
 		url := r.client.Endpoints()[0]
@@ -31,12 +32,14 @@ func (d *Drain) ForwardSockets(ctx context.Context, proxyURL string) {
 		if !isSocket {
 			continue
 		}
+
 		// etcd deletes the socket, closes the idle connection, and sends GOAWAY when the busy one has ended.
 		idle, busy := dialIdle(ctx, url), dialOptions(ctx, url, "Content-Length: 1\r\nExpect: 100-continue\r\n")
 		d.closeAtEnd(idle, busy)
 		if idle == nil || busy == nil {
 			continue
 		}
+
 		d.forwarders.Go(func() {
 			_, _ = idle.Read(make([]byte, 1))
 			r.awaitProgress(d.ctx)
@@ -54,7 +57,8 @@ func (d *Drain) ForwardSockets(ctx context.Context, proxyURL string) {
 }
 
 // awaitProgress gives etcd the time to delete the socket once more, as its gRPC server does after its HTTP server.
-// There is no sign of that. But an answer shows that the process has run, however busy the machine is.
+// The second deletion can't be observed. But an answer from etcd shows that it has had CPU time, however busy the
+// machine is.
 func (r *openRequests) awaitProgress(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -88,7 +92,7 @@ func (d *Drain) forward(c net.Conn, proxyURL string) {
 	_, _ = io.Copy(c, proxy)
 }
 
-// closeAtEnd has End close those of the arguments that aren't nil.
+// closeAtEnd makes End close each argument that isn't nil.
 func (d *Drain) closeAtEnd(list ...io.Closer) {
 	for _, c := range list {
 		if c != nil {

@@ -22,7 +22,7 @@ import (
 	"etcdops/promote/etcd"
 )
 
-const learnerTimeout = 2 * time.Second // for a request to the learner
+const learnerTimeout = 2 * time.Second // the time limit for a request to the learner
 
 // Learner is the new member. Requests to it need no login.
 type Learner struct {
@@ -30,7 +30,7 @@ type Learner struct {
 	Process *etcd.Process
 	GRPCURL string
 	HTTPURL string
-	Dialer  remote.Dialer // for both URLs
+	Dialer  remote.Dialer // the dialer for both URLs
 	DataDir string
 	WALDir  string // "" = inside DataDir
 }
@@ -112,7 +112,7 @@ func (l *Learner) explainStall(dbSize int64, symptom error) error {
 type received struct {
 	snapshot int64  // bytes of snapshots that are still being received or haven't been applied yet
 	log      int64  // bytes of log files and database
-	database uint64 // its inode, which changes when a snapshot is applied; 0 = unknown
+	database uint64 // the database's inode, which changes when a snapshot is applied; 0 = unknown
 }
 
 // received measures the size of the learner's files. etcd receives a database as snap/tmp*, renames

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	linkInterval = 400 * time.Millisecond // between two readings of the voters' metrics
+	linkInterval = 400 * time.Millisecond // the time between two readings of the voters' metrics
 	// longElection is assumed as the members' election timeout if they don't reveal it.
 	longElection = 5 * time.Second
 	established  = 1 // the state of a socket in proc_net(5)
@@ -34,7 +34,7 @@ func (e *UnreachedError) Error() string { return strings.Join(e.By, ", ") + " ca
 
 // link is a voter's connection to the learner.
 type link struct {
-	serial uint64    // 0 if it is down; changes if it was down in between
+	serial uint64    // 0 if the link is down; changes if the link was down between two readings
 	since  time.Time // when this serial was first seen
 }
 
@@ -42,7 +42,7 @@ type link struct {
 const anyMember member.MemberID = 0
 
 // AwaitReached waits until the voters can connect to the learner, which listens for them on these URLs. A
-// voter's link also comes up when the learner connects, so it has to stay up until the voter's own attempt
+// voter's link also comes up when the learner connects, so the link has to stay up until the voter's own attempt
 // would have timed out: see remote.Metrics.Link. If the timeout ends first, the error is an *UnreachedError,
 // or a *LearnerError if the learner's disk is full.
 func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []string, timeout time.Duration) error {
@@ -51,6 +51,7 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 	for _, m := range members {
 		names[m.ID] = m.Name
 	}
+
 	dialTimeout, links, said := time.Second+c.electionTimeout(ctx), map[member.MemberID]link{}, began
 	return l.Process.Poll(ctx, func(ctx context.Context) (bool, error) {
 		_, dbSize, err := c.status(ctx)
@@ -60,6 +61,7 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 		if len(c.alarms) > 0 { // writes fail while we wait
 			return true, c.failForAlarms(l.ID)
 		}
+
 		asked, unreached, left := time.Now(), &UnreachedError{}, time.Duration(0)
 		serials, unread := c.links(ctx, l.ID, listenURLs)
 		for _, id := range slices.Sorted(maps.Keys(serials)) {
@@ -71,6 +73,7 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 				unreached.By = append(unreached.By, cmp.Or(names[id], id.String()))
 			}
 		}
+
 		switch took := time.Since(began); {
 		case left == 0 && unread != nil:
 			c.Reporter.Sayf("other machines connect to the new member; not confirmed by the leader, whose metrics can't be read: %s", quote.OneLine(unread.Error()))
@@ -86,6 +89,7 @@ func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []str
 			said = time.Now()
 			c.Reporter.Sayf("waiting for connections to %s, %v so far: %v", strings.Join(listenURLs, ","), took.Round(time.Second), unreached)
 		}
+
 		if len(unreached.By) == 0 || time.Since(began) > sayInterval {
 			_ = clock.Sleep(ctx, min(left, linkInterval))
 		}

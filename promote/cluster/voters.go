@@ -39,6 +39,7 @@ func (c *Cluster) Members(ctx context.Context) (members []member.Member, err err
 	if len(c.Endpoints) == 0 {
 		return nil, errors.New("no voter's client URL is known")
 	}
+
 	var causes []error
 	for range c.Endpoints {
 		began, isNew := time.Now(), c.clients[c.voter()] == nil
@@ -56,6 +57,7 @@ func (c *Cluster) Members(ctx context.Context) (members []member.Member, err err
 			}
 			return err
 		})
+
 		if err == nil && isNew {
 			c.setUp = time.Since(began)
 		}
@@ -100,6 +102,7 @@ func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err e
 			causes = append(causes, fmt.Errorf("%s: %s%.0w", endpoint, quote.OneLine(err.Error()), err))
 			continue
 		}
+
 		index = max(index, now.RaftIndex)
 		if now.Leader != 0 {
 			c.inQuorum[member.MemberID(now.Header.MemberId)] = endpoint
@@ -109,10 +112,12 @@ func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err e
 			best, c.leader, c.leaderID = now, endpoint, member.MemberID(now.Leader)
 		}
 	}
+
 	c.silent = errors.Join(causes...)
 	if best == nil {
 		return 0, 0, fmt.Errorf("no voter answers: %w", c.silent)
 	}
+
 	c.alarms = remote.ParseAlarms(best.Errors)
 	switch {
 	case index != c.index:
@@ -147,6 +152,7 @@ func (c *Cluster) call(ctx context.Context, endpoint string, timeout time.Durati
 		}
 		c.clients[endpoint] = client
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := send(ctx, client)
