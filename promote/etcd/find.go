@@ -19,15 +19,15 @@ import (
 	"etcdops/discover/remote"
 )
 
-const binaryTimeout = 20 * time.Second // for etcd --version, which can be slow on a slow disk
+const binaryTimeout = 20 * time.Second // the time limit for etcd --version, which can be slow on a slow disk
 
 // Embedded is the path that selects the etcd built into this program.
 const Embedded = "embedded"
 
 // Binary is an etcd program.
 type Binary struct {
-	Path    string   `json:"path"`           // absolute
-	Args    []string `json:"args,omitempty"` // before etcd's flags
+	Path    string   `json:"path"`           // an absolute path
+	Args    []string `json:"args,omitempty"` // the arguments that come before etcd's flags
 	Version string   `json:"version"`        // such as 3.7.3
 }
 
@@ -51,6 +51,7 @@ func Find(ctx context.Context, path string) (Binary, error) {
 	case err != nil:
 		return Binary{}, fmt.Errorf("no program %s: %w", path, Cause(err))
 	}
+
 	answer, err := b.version(ctx, nil)
 	if arch := unsupportedArch.FindSubmatch(answer); arch != nil && err != nil {
 		return Binary{}, &prose.Problem{
@@ -61,6 +62,7 @@ func Find(ctx context.Context, path string) (Binary, error) {
 	if err != nil {
 		return Binary{}, err
 	}
+
 	found := versionLine.FindSubmatch(answer)
 	if found == nil {
 		return Binary{}, fmt.Errorf("%s isn't etcd", b.Path)
@@ -110,7 +112,7 @@ func (b Binary) run(ctx context.Context, flags, environ []string) ([]byte, error
 	cmd := exec.CommandContext(ctx, b.Path, slices.Concat(b.Args, flags)...)
 	cmd.Env = environ
 	cmd.WaitDelay = binaryTimeout                        // a child process may keep the pipe open
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // the path may be from another user, and the terminal root's
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // another user may have chosen the path, and the terminal may be root's
 	answer, err := combinedOutput(cmd)
 	return answer, cmp.Or(context.Cause(ctx), err)
 }

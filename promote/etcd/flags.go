@@ -18,7 +18,7 @@ import (
 type Flag struct {
 	Name  string
 	Value string   // "true" for a switch
-	Words []string // as they were written
+	Words []string // the flag's arguments as they were written
 }
 
 // flagWord matches an argument that is a flag, and not a value such as -1.
@@ -30,7 +30,7 @@ func SplitFlags(args []string) (flags []Flag) {
 	for len(args) > 0 {
 		f := Flag{Words: args[:1]}
 		switch parts := flagWord.FindStringSubmatch(args[0]); {
-		case parts == nil:
+		case parts == nil: // not a flag, so the word gets no name
 		case parts[2] == "=":
 			f.Name, f.Value = parts[1], parts[3]
 		case len(args) > 1 && !flagWord.MatchString(args[1]):

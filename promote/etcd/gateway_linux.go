@@ -21,6 +21,7 @@ func (p *Process) ResetGateway(address string) error {
 	if mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0); (mode != 0 || err != nil) && os.Getenv(filterVariable) == "" {
 		return errors.New("this process has a system call filter, and " + filterVariable + " isn't set")
 	}
+
 	process, err := procfs.NewProc(p.Pid())
 	if err != nil {
 		return err
@@ -29,19 +30,20 @@ func (p *Process) ResetGateway(address string) error {
 	if err != nil {
 		return err
 	}
+
 	own := ownConnections{pid: p.Pid(), address: address, seen: map[[2]netip.AddrPort]bool{}}
 	var failed error
 	err = p.cmd.Process.WithHandle(func(pidfd uintptr) {
 		for _, number := range numbers {
 			fd, err := unix.PidfdGetfd(int(pidfd), int(number), 0)
-			if errors.Is(err, unix.EBADF) { // etcd has just closed it
+			if errors.Is(err, unix.EBADF) { // etcd has just closed the descriptor
 				continue
 			} else if err != nil {
 				failed = fmt.Errorf("pidfd_getfd: %w", err)
 				return
 			}
 			if own.has(fd) {
-				_ = unix.Shutdown(fd, unix.SHUT_RDWR) // it fails if the other end was first
+				_ = unix.Shutdown(fd, unix.SHUT_RDWR) // this fails if the other end was shut down first
 			}
 			_ = unix.Close(fd)
 		}
@@ -56,13 +58,15 @@ type ownConnections struct {
 	seen    map[[2]netip.AddrPort]bool // local and remote address
 }
 
-// has reports whether fd is such a connection. For TCP, that is only known at the second end.
+// has reports whether fd is a connection with both ends in the process. For TCP, it only reports true for the end that
+// it sees second.
 func (c ownConnections) has(fd int) bool {
 	local, localErr := unix.Getsockname(fd)
 	remote, remoteErr := unix.Getpeername(fd)
 	if localErr != nil || remoteErr != nil {
 		return false
 	}
+
 	if path, ok := remote.(*unix.SockaddrUnix); ok {
 		peer, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
 		if err == nil && int(peer.Pid) == os.Getpid() { // we may have taken a socket's place: see cluster.Drain.ForwardSockets
@@ -70,6 +74,7 @@ func (c ownConnections) has(fd int) bool {
 		}
 		return err == nil && int(peer.Pid) == c.pid && (c.address == "" || c.address == path.Name)
 	}
+
 	from, to := addrPort(local), addrPort(remote)
 	c.seen[[2]netip.AddrPort{from, to}] = true
 	hasBothEnds := from.IsValid() && c.seen[[2]netip.AddrPort{to, from}]

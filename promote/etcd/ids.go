@@ -19,7 +19,7 @@ import (
 	"etcdops/discover/member"
 )
 
-// headLimit is how much of a log file is searched for the IDs, in bytes. They are in the first 100.
+// headLimit is how much of a log file is searched for the IDs, in bytes. The IDs are in the first 100 bytes.
 const headLimit = 64 << 10
 
 // ReadIDs returns the IDs of the member and the cluster from a member's log. Each of the log's files begins
@@ -35,6 +35,7 @@ func ReadIDs(dataDir, walDir string) (id member.MemberID, cluster member.Cluster
 	if i < 0 {
 		return 0, 0, cmp.Or(err, os.ErrNotExist)
 	}
+
 	file, err := dir.OpenFile(names[i], os.O_RDONLY)
 	if err != nil {
 		return 0, 0, err
@@ -44,6 +45,7 @@ func ReadIDs(dataDir, walDir string) (id member.MemberID, cluster member.Cluster
 	if err != nil {
 		return 0, 0, err
 	}
+
 	decoder, record := wal.NewDecoder(logHead{io.LimitReader(file, headLimit), headInfo{info}}), &walpb.Record{}
 	for err == nil && record.GetType() != wal.MetadataType {
 		err = decoder.Decode(record)
@@ -54,6 +56,7 @@ func ReadIDs(dataDir, walDir string) (id member.MemberID, cluster member.Cluster
 	if errors.Is(err, io.ErrUnexpectedEOF) && info.Size() > headLimit {
 		err = fmt.Errorf("a record at its beginning is damaged, or larger than the limit of %d KiB", headLimit>>10)
 	}
+
 	var ids pb.Metadata
 	if err == nil {
 		err = proto.Unmarshal(record.Data, &ids)

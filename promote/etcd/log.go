@@ -42,7 +42,7 @@ type lastLines struct {
 
 	mu     sync.Mutex
 	lines  []string
-	output lineSplitter // of Write
+	output lineSplitter // the splitter that turns the bytes given to Write into lines
 	stacks bool         // set while a crash prints stack traces, which aren't kept
 }
 
@@ -107,7 +107,7 @@ func (l *lastLines) rejection() (cause string) {
 	return cause
 }
 
-// plainRejection matches the same in etcd 3.4's log.
+// plainRejection matches a refused TLS handshake in etcd 3.4's log.
 var plainRejection = regexp.MustCompile(`embed: rejected connection from \S+ \(error "(.*)", ServerName`)
 
 // RemovedText is what etcd logs after its member has been removed from the cluster (api/rafthttp/util.go
@@ -130,7 +130,7 @@ func explain(line string) (rank int, cause string) {
 		return 4, line
 	case begins("panic: "), begins("fatal error: "):
 		return 2, line
-	case slices.Contains([]string{"panic", "fatal"}, parseEntry(line).Level): // it has more details than Go's line
+	case slices.Contains([]string{"panic", "fatal"}, parseEntry(line).Level): // etcd's entry has more details than Go's line
 		return 3, loggedError(line)
 	}
 	return 1, loggedError(line)
@@ -177,7 +177,7 @@ var consoleEntry = regexp.MustCompile(`^\d{4}-\S+\t(\w+)\t(?:\S+\t)*?\S+:\d+\t([
 func parseEntry(line string) (entry logEntry) {
 	found := consoleEntry.FindStringSubmatch(line)
 	if found == nil {
-		if fields, _, hasStack := strings.Cut(line, `,"stacktrace":"`); hasStack { // it may exceed keptLineSize
+		if fields, _, hasStack := strings.Cut(line, `,"stacktrace":"`); hasStack { // the stack trace may exceed keptLineSize
 			line = fields + "}"
 		}
 		_ = json.Unmarshal([]byte(line), &entry)

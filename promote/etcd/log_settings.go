@@ -23,8 +23,8 @@ const journalName = "etcd"
 
 // Log says where an etcd writes its log, and how much. The zero value is etcd's default: standard error.
 //
-// The log has the cause if etcd exits. So if it goes elsewhere, the child also writes it to its standard output,
-// which has no other use, and which is the only second output that etcd accepts beside a rotated file.
+// If etcd exits, the cause is in its log. So if the log goes elsewhere, the child also writes it to standard output.
+// That output has no other use, and is the only second output that etcd accepts beside a rotated file.
 type Log struct {
 	Outputs []string
 	Level   string
@@ -39,7 +39,7 @@ func LogOf(settings map[string]string) Log {
 func (l Log) Hint(place prose.Text) prose.Text {
 	hint := "see etcd's messages " + place
 	switch {
-	case !l.isElsewhere():
+	case !l.isElsewhere(): // the log goes to this process, so the first hint is right
 	case l.has(toJournal):
 		hint = prose.F("see etcd's log with: `journalctl -t %s -n 200`", journalName)
 	case l.has(os.DevNull):
@@ -80,8 +80,9 @@ func (l Log) isElsewhere() bool {
 	return len(l.Outputs) > 0 && !l.has(toDefault) && !l.has(toStderr) && !l.has(toStdout)
 }
 
-// copyTo returns what receives the standard output of a child that has got Overrides. It keeps the last lines. If
-// they were meant for the journal, it sends them there, or else treats them as standard error, as etcd would.
+// copyTo returns the writer for the standard output of a child that was started with Overrides. The writer keeps the
+// last lines, and forwards lines that were meant for the journal. If forwarding fails, it treats the line as standard
+// error, as etcd would.
 func (l Log) copyTo(last *lastLines) io.Writer {
 	return &lineSplitter{limit: journalLineSize, each: func(line string) {
 		if l.has(toJournal) && journal.Send(line, journalPriority(line), map[string]string{"SYSLOG_IDENTIFIER": journalName}) != nil {

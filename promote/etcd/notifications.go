@@ -22,6 +22,7 @@ func relayNotifications(cmd *exec.Cmd) (end func(), err error) {
 	if manager := os.Getenv("NOTIFY_SOCKET"); manager == "" || !slices.Contains(cmd.Env, "NOTIFY_SOCKET="+manager) {
 		return func() {}, nil
 	}
+
 	dir, err := datadir.Temp("etcdops-notify-")
 	if err != nil {
 		return nil, fmt.Errorf("relay notifications: %w", err)
@@ -33,6 +34,7 @@ func relayNotifications(cmd *exec.Cmd) (end func(), err error) {
 		return nil, fmt.Errorf("relay notifications: %w", err)
 	}
 	cmd.Env = append(slices.Clip(cmd.Env), "NOTIFY_SOCKET="+path) // if a name is repeated, the last value is used
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -45,6 +47,7 @@ func relayNotifications(cmd *exec.Cmd) (end func(), err error) {
 			_, _ = daemon.SdNotify(false, string(message[:size]))
 		}
 	}()
+
 	return func() {
 		_ = conn.Close()
 		<-done

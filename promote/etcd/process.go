@@ -49,13 +49,14 @@ func Start(cmd *exec.Cmd, log io.Writer) (*Process, error) {
 	return Log{}.Start(cmd, log)
 }
 
-// Start is like the function Start, for an etcd with this log. cmd must have got l.Overrides.
+// Start is like the function Start, for an etcd with this log. cmd must include l.Overrides.
 func (l Log) Start(cmd *exec.Cmd, log io.Writer) (*Process, error) {
 	p := &Process{cmd: cmd, lastLog: newLastLines(log), done: make(chan struct{})}
 	endRelay, err := relayNotifications(cmd)
 	if err != nil {
 		return nil, fmt.Errorf("start etcd: %w", err)
 	}
+
 	if l.isElsewhere() {
 		cmd.Stdout = l.copyTo(p.lastLog)
 	} else if cmd.Stdout == nil {
@@ -65,9 +66,10 @@ func (l Log) Start(cmd *exec.Cmd, log io.Writer) (*Process, error) {
 	cmd.WaitDelay = DefaultGrace // a child process of etcd may keep its output open
 	cmd.SysProcAttr = cmp.Or(cmd.SysProcAttr, &syscall.SysProcAttr{Setpgid: true})
 	setDeathSignal(cmd.SysProcAttr)
+
 	started := make(chan error)
 	go func() {
-		// Linux sends the signal when the thread that started the process ends (PR_SET_PDEATHSIG).
+		// Linux sends the death signal when the thread that started the process ends (PR_SET_PDEATHSIG).
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		defer close(p.done)
@@ -77,6 +79,7 @@ func (l Log) Start(cmd *exec.Cmd, log io.Writer) (*Process, error) {
 		if err != nil {
 			return
 		}
+
 		_ = cmd.Wait() // the result is in ProcessState
 		if !p.stopping.Load() {
 			text := fmt.Sprintf("etcd exited (%s)", cmd.ProcessState)
@@ -149,7 +152,7 @@ func (e *ExitError) BadAddress() bool { return strings.Contains(e.Text, syscall.
 // PortInUse reports whether another program listens at one of etcd's addresses.
 func (e *ExitError) PortInUse() bool { return strings.Contains(e.Text, syscall.EADDRINUSE.Error()) }
 
-// PortInUseHint says what to do about that. Debian's package starts its etcd when it is installed.
+// PortInUseHint says what to do if a port is in use. Debian's package starts its etcd when it is installed.
 const PortInUseHint prose.Text = "stop the other program, which `ss -ltnp` shows; if it is the etcd package's own service, and you don't use it, run: `systemctl disable --now etcd.service`"
 
 // ClusterNotReady reports whether etcd refused to join because the cluster hasn't decided on its version
