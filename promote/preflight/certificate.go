@@ -15,20 +15,22 @@ import (
 	"etcdops/promote/etcd"
 )
 
-// serverCertificate checks that clients will accept the member's certificate, and that it will accept theirs.
+// serverCertificate checks that clients will accept the member's certificate, and that the member will accept theirs.
 func (c *check) serverCertificate() {
 	if !hasHTTPS(slices.Concat(c.promoter.ClientURLs, c.promoter.MoreClientURLs(c.Plan))) {
 		return
 	}
+
 	client := c.promoter.Follower.Dialer().TLS // other proxies probably have the same settings
 	roots := client.RootCAs
 	if etcd.IsOn(c.settings["auto-tls"]) && c.settings["cert-file"] == "" {
 		cert, key := etcd.AutoTLSFiles(c.Plan.DataDir)
 		if _, err := os.Stat(cert); err != nil {
-			return // etcd creates it
+			return // etcd creates the certificate
 		}
 		c.settings["cert-file"], c.settings["key-file"], roots = cert, key, nil
 	}
+
 	chain := c.loadPair("cert-file", "key-file")
 	if chain == nil || !c.usable("cert-file", chain, x509.ExtKeyUsageServerAuth) {
 		return
@@ -39,6 +41,7 @@ func (c *check) serverCertificate() {
 	} else if err := verify(chain, roots, x509.ExtKeyUsageServerAuth); err != nil && roots != nil && hasHTTPS(c.Plan.AdvertiseClientURLs) {
 		c.refuseHere("get a certificate from the members' CA", "clients would refuse %s: it isn't signed by the CA in %s", c.file("cert-file"), c.promoter.CAFile)
 	}
+
 	if clients := c.loadCA("trusted-ca-file"); clients != nil {
 		c.clientCertificates(chain, clients)
 	}
@@ -63,6 +66,7 @@ func (c *check) clientCertificates(chain []*x509.Certificate, roots *x509.CertPo
 			return
 		}
 	}
+
 	// To serve JSON requests, etcd connects to its own port over gRPC. It uses its client certificate
 	// or, if there is none, the port's server certificate (grpcGatewayDial in server/embed/etcd.go;
 	// baseConfig in client/pkg/transport/listener.go).
@@ -76,11 +80,12 @@ func (c *check) clientCertificates(chain []*x509.Certificate, roots *x509.CertPo
 	if slices.ContainsFunc(revoked.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return e.SerialNumber.Cmp(chain[0].SerialNumber) == 0 }) {
 		err = errors.New("it was revoked")
 	}
+
 	const without = "if no client uses JSON, add: -- --enable-grpc-gateway=false"
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)) && etcd.HasFlag(c.Plan.EtcdFlags, "trusted-ca-file") && c.settings["client-cert-file"] != "":
 		c.refuseHere("use the same CA as the other members", "etcd would refuse clients such as this proxy: %s isn't signed by the CA in %s", certFile, c.file("trusted-ca-file"))
-	case !etcd.IsOn(cmp.Or(c.settings["enable-grpc-gateway"], "true")):
+	case !etcd.IsOn(cmp.Or(c.settings["enable-grpc-gateway"], "true")): // without the gateway, etcd doesn't connect to itself
 	case c.settings["client-cert-allowed-hostname"] != "":
 		// This setting also applies to etcd's connection to its own port. It makes etcd refuse
 		// every certificate that wasn't verified, and on this connection, etcd verifies none.

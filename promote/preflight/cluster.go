@@ -28,7 +28,7 @@ func (c *check) cluster() {
 		}
 		c.refuseUntil(members.Voters(), hint, "no member can be added or replaced now: %s", c.verdict)
 		return
-	case c.Plan.Replace == "":
+	case c.Plan.Replace == "": // without --replace, no member leaves
 	case old == nil:
 		c.refuse("see the members with: `etcdops proxy members`", "no member has the name or ID %s", c.Plan.Replace)
 	case len(namesakes) > 1 && old.Name == c.Plan.Replace && old.Name != old.ID.String():
@@ -52,25 +52,29 @@ func (c *check) cluster() {
 			c.refuse(prose.F("stop etcd on %s, and run this command again; see `etcdops help data-differs`", old.Name),
 				"%s is the leader, so %s would copy its data, which differs from the others'", old.Name, c.Plan.Name)
 		}
-		if old.IsLost() { // otherwise it is removed last
+		if old.IsLost() { // a healthy member is removed last, so it can still collide
 			members = members.Where(func(m *health.Row) bool { return m.ID != old.ID })
 		}
 	}
 	c.refuseProblems(leaving)
+
 	for i, m := range members {
 		switch {
-		case m.Role == health.RoleVoter || m.Status == member.Unstarted:
+		case m.Role == health.RoleVoter || m.Status == member.Unstarted: // refuseProblems has covered these members
 		case m.Runs():
 			c.refuseUntil(health.Rows{m}, c.learnerHint(&m), "%s is still joining, as a learner", describe(&m))
 		default:
 			c.refuse(c.lostHint(&m), "%s is a learner, and is %s: %s", describe(&m), m.Status, m.Reason)
 		}
+
 		if c.hasLocalPeerURL(&m) {
 			own := m.ReachablePeerURL()
 			c.refuse(prose.F("let %s listen at %s (--listen-peer-urls), and run: `%s`", m.Name, own, c.etcdctl().Member("update", &m, plan.Flag{Name: "peer-urls", Value: own})),
 				"this machine can't use the peer URL of %s, %s", m.Name, strings.Join(m.PeerURLs, ","))
 		}
-		if i > 0 && m.Name == members[i-1].Name && m.Answers() && members[i-1].Answers() { // otherwise, one may be lost
+
+		// Both must answer, because otherwise one of the two may be lost.
+		if i > 0 && m.Name == members[i-1].Name && m.Answers() && members[i-1].Answers() {
 			c.refuse("one of them needs another --name; see: `etcdops proxy members`", "two members have the name %s, so etcd's --initial-cluster can't list them", m.Name)
 		}
 		if m.Name == c.Plan.Name {

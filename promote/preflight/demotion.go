@@ -16,6 +16,7 @@ func (c *check) demotion(ctx context.Context) error {
 	if state.Phase != promote.PhaseMember {
 		return &promote.PhaseError{Phase: state.Phase}
 	}
+
 	c.Plan = state.Plan // a copy, which describes the member that leaves
 	c.Plan.Demote = true
 	members, err := c.list(ctx)
@@ -24,6 +25,7 @@ func (c *check) demotion(ctx context.Context) error {
 	}
 	c.MemberID, c.Closed, c.Variables = state.MemberID, c.promoter.MoreClientURLs(state.Plan), state.Variables
 	c.judge(ctx, members, c.depth)
+
 	if own := c.members.Serving().ByID(state.MemberID); own != nil && !c.promoter.EtcdAnswers(ctx) {
 		c.refuse("see what to do with: `etcdops proxy status`", "%s serves at %s, but this machine's etcd doesn't answer, as on a clone", own.Name, own.AnsweredAt)
 		return nil
@@ -34,17 +36,20 @@ func (c *check) demotion(ctx context.Context) error {
 			"a proxy can't listen on the ports of etcd 3.4")
 		return nil
 	}
+
 	if len(c.Closed) > 0 { // see cluster.Drain.EndWatchesThrough
 		c.note("JSON calls may get 503 for a moment, or for about 7 s if a watch is open at %s", strings.Join(c.Closed, " or "))
 	}
 	if own := c.members.ByID(state.MemberID); own != nil && hasHTTPS(c.promoter.ClientURLs) && c.takesUserFromCertificate(ctx, own.AnsweredAt) {
 		c.note("clients that log in by certificate will need a password, because a proxy can't pass their certificate on")
 	}
+
 	c.logIn(ctx)
 	c.refuseLogin()
 	if c.isHidden {
 		return nil
 	}
+
 	if len(c.members.Voters().Serving()) == 0 {
 		c.refuseUntil(c.members.Voters(), promote.NoQuorumHint+"; if the cluster was restored without this machine, "+promote.LeftBehindHint,
 			"%s can't leave the cluster now: %s", c.Plan.Name, c.verdict)

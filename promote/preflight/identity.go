@@ -20,12 +20,12 @@ import (
 
 // identity is what is known about this machine.
 type identity struct {
-	settings map[string]string // of the proxy, which may have been started with a member's flags
+	settings map[string]string // the settings of the proxy, which may have been started with a member's flags
 	hostname string
-	address  string // at which the members reach it
+	address  string // the address at which the members reach this machine
 }
 
-// readIdentity sends no requests, except to DNS.
+// readIdentity finds this machine's host name and address. It sends no requests, except to DNS.
 func (c *check) readIdentity(ctx context.Context) identity {
 	var memberURLs []string
 	for _, m := range slices.Concat(c.healthy(), c.members) {
@@ -46,7 +46,7 @@ func (c *check) readIdentity(ctx context.Context) identity {
 
 // complete returns the request with a name and a peer URL that none of the members has.
 func (id identity) complete(r promote.Request, members health.Rows) promote.Request {
-	// A lost member leaves its name and URLs to its replacement, and one that hasn't started may stand for this machine.
+	// A lost member leaves its name and URLs to its replacement. An unstarted member may have been added for this machine.
 	others := members.Where(func(m *health.Row) bool {
 		return m.Status == member.Healthy || (m.Status != member.Unstarted && m.Name != r.Replace && m.ID.String() != r.Replace)
 	})
@@ -54,6 +54,7 @@ func (id identity) complete(r promote.Request, members health.Rows) promote.Requ
 	if len(r.PeerURLs) > 0 {
 		return r
 	}
+
 	r.PeerURLs = reachable(id.settings["initial-advertise-peer-urls"], members)
 	if len(r.PeerURLs) == 0 {
 		r.PeerURLs = []string{id.peerURL(others)}
@@ -85,8 +86,8 @@ func (id identity) name(others health.Rows) string {
 	return name
 }
 
-// peerURL returns a URL with the scheme and the port of another member's. If members on this machine use that port,
-// it has the next one that they don't.
+// peerURL returns a URL with the scheme and the port of another member's peer URL. If members on this machine use
+// that port, the URL has the next port that none of them uses.
 func (id identity) peerURL(others health.Rows) string {
 	var peerURLs, clientURLs []string
 	for _, m := range others {

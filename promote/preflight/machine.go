@@ -43,6 +43,7 @@ func (c *check) dataDir() {
 	if entries, err := os.ReadDir(wal); wal != "" && err == nil && len(entries) > 0 {
 		c.refuse("empty that directory, or start the proxy with another --wal-dir", "etcd would delete the files in --wal-dir %s", wal)
 	}
+
 	if opened, err := datadir.Open(dir); err == nil {
 		defer opened.Close()
 		if other := opened.Other; other != 0 && os.Geteuid() == 0 {
@@ -50,6 +51,7 @@ func (c *check) dataDir() {
 				"etcd would run as root in %s, and user %d could make it overwrite any file", dir, other)
 		}
 	}
+
 	var disk unix.Statfs_t
 	if err := unix.Statfs(dir, &disk); err != nil {
 		c.refuse(prose.F("check it with: df %s", dir), "%s: %v", dir, err)
@@ -59,6 +61,7 @@ func (c *check) dataDir() {
 	if free < need {
 		c.refuse("free some space", "%s has %s of free space, but the member needs %s", dir, humanize.IBytes(free), humanize.IBytes(need))
 	}
+
 	c.survivesReboot(dir, "start the proxy with a --data-dir on a disk")
 	c.survivesReboot(wal, "start the proxy with a --wal-dir on a disk")
 	c.survivesReboot(c.Plan.Binary.Path, "copy it to /usr/local/bin, for example")

@@ -17,16 +17,18 @@ import (
 	"etcdops/promote/etcd"
 )
 
-// missingSettings finds all that a member needs and the proxy doesn't have, and proposes a complete request.
+// missingSettings finds everything that a member needs and the proxy doesn't have, and proposes a complete request.
 func (c *check) missingSettings(ctx context.Context) (isComplete bool) {
 	var clientURL, peerURL string // of another member
 	if members := c.healthy(); len(members) > 0 {
 		clientURL, peerURL = members[0].AnsweredAt, cmp.Or(members[0].PeerURLs...)
 	}
+
 	p, plan := &Proposal{Request: c.request, needs: c.lacks}, c.Plan
 	if len(plan.AdvertiseClientURLs) == 0 {
 		p.needs, p.AdvertiseClientURLs = append(p.needs, "a client URL that other machines can reach"), []string{c.proposeClientURL(clientURL)}
 	}
+
 	onlyNotes := plan.AddOnly && len(p.needs) == 0 // the operator's own tools may add the certificates
 	clients, peers := probe(ctx, clientURL), probe(ctx, peerURL)
 	if !onlyNotes {
@@ -37,6 +39,7 @@ func (c *check) missingSettings(ctx context.Context) (isComplete bool) {
 	}
 	c.missingForClients(p, plan, clients)
 	c.missingForPeers(p, plan, peers)
+
 	if onlyNotes && len(p.needs) > 0 {
 		c.note("the variables lack %s; give them to etcd yourself, or repeat this command with flags like these after --: `%s`",
 			english.OxfordWordSeries(p.needs, "and"), quote.Shell(p.EtcdFlags[len(c.request.EtcdFlags):]...))
@@ -47,6 +50,7 @@ func (c *check) missingSettings(ctx context.Context) (isComplete bool) {
 	} else {
 		c.refuseLogin()
 	}
+
 	if len(p.needs) == 0 {
 		return true
 	}
@@ -72,7 +76,7 @@ func (c *check) propose(p *Proposal) {
 	c.Refusals = slices.Insert(c.Refusals, 0, Refusal{Problem: problem, Proposal: p})
 }
 
-// proposal returns the one that propose has added, or nil.
+// proposal returns the proposal that propose has added, or nil.
 func (c *check) proposal() *Proposal {
 	if len(c.Refusals) == 0 {
 		return nil
@@ -80,7 +84,8 @@ func (c *check) proposal() *Proposal {
 	return c.Refusals[0].Proposal
 }
 
-// proposeClientURL returns a client URL with the host of the peer URL, like another member's.
+// proposeClientURL returns a client URL with the host of the peer URL. The scheme and the port are those of the
+// proxy's listener on all addresses, if it has one, or else of like, which is another member's client URL.
 func (c *check) proposeClientURL(like string) string {
 	for _, raw := range c.promoter.ClientURLs {
 		if ip := net.ParseIP(promote.Host(raw)); ip.IsUnspecified() { // etcd will listen there
@@ -91,7 +96,7 @@ func (c *check) proposeClientURL(like string) string {
 }
 
 // missingHTTPS changes new URLs to https if the other members require certificates there. Otherwise,
-// anybody could use them.
+// anybody could use the new URLs.
 func (c *check) missingHTTPS(p *Proposal, clients, peers handshake) {
 	secure := func(urls []string) (changed []string) {
 		for _, raw := range urls {
@@ -136,10 +141,12 @@ func (c *check) missingForPeers(p *Proposal, plan *promote.Plan, theirs handshak
 		p.needs, p.EtcdFlags = append(p.needs, "a self-signed peer certificate"), append(p.EtcdFlags, "--peer-auto-tls")
 		return
 	}
+
 	ca := c.findCA(theirs, c.settings["peer-trusted-ca-file"])
 	if hasHTTPS(plan.ListenPeerURLs) || theirs.wantsCertificate {
 		c.proposePair(p, "peer", "peer-", ca, plan.PeerURLs)
 	}
+
 	// If the members' peer URLs are only known after a login, assume that they are like ours.
 	isLikely := c.isHidden && c.promoter.CAFile != ""
 	needsClientAuth := isLikely || theirs.wantsCertificate

@@ -50,12 +50,13 @@ func (c *check) peers(ctx context.Context) {
 	if err != nil || c.Plan.AddOnly {
 		return // etcd reports the error when it starts
 	}
-	members := c.healthy().Where(func(m *health.Row) bool { return !c.hasLocalPeerURL(m) }) // see cluster
+
+	members := c.healthy().Where(func(m *health.Row) bool { return !c.hasLocalPeerURL(m) }) // check.cluster refuses the others
 	failures := make([]error, len(members))
 	var asking sync.WaitGroup
 	for i, m := range members {
 		asking.Go(func() {
-			for _, raw := range m.PeerURLs { // one is enough
+			for _, raw := range m.PeerURLs { // one working URL is enough
 				asked, cancel := context.WithTimeout(ctx, peerTimeout)
 				_, failures[i] = remote.Dialer{TLS: conf}.Get(asked, raw, "/version")
 				cancel()
@@ -66,6 +67,7 @@ func (c *check) peers(ctx context.Context) {
 		})
 	}
 	asking.Wait()
+
 	i := slices.IndexFunc(failures, func(err error) bool { return err != nil })
 	if i < 0 {
 		return

@@ -31,8 +31,10 @@ func (c *check) urls() {
 			}
 		}
 	}
+
 	for _, raw := range c.Plan.AdvertiseClientURLs {
-		if len(c.promoter.ClientURLs) > 0 && promote.IsReachable(raw, c.members) { // an update of a stopped member doesn't know them
+		// An update of a stopped member doesn't know the proxy's URLs.
+		if len(c.promoter.ClientURLs) > 0 && promote.IsReachable(raw, c.members) {
 			c.clientURL(raw)
 		}
 	}
@@ -42,6 +44,7 @@ func (c *check) urls() {
 			break
 		}
 	}
+
 	if swapped := c.swappedPorts(); swapped != "" {
 		c.note("%s", swapped)
 	}
@@ -66,6 +69,7 @@ func (c *check) clientURL(raw string) {
 	for _, m := range c.members {
 		switch isTheirs := slices.ContainsFunc(m.PeerURLs, func(peer string) bool { return promote.Host(peer) == promote.Host(raw) }); {
 		case !slices.Contains(m.ClientURLs, raw) || (c.Plan.Old.IsLost() && m.ID == c.Plan.Old.ID):
+			// No conflict: the member doesn't advertise this URL, or is removed before the new member is added.
 		case isTheirs:
 			c.refuse("use this machine's own address", "member %s (%s) already has the client URL %s", m.Name, m.ID, raw)
 			return
@@ -73,6 +77,7 @@ func (c *check) clientURL(raw string) {
 			return // a load balancer
 		}
 	}
+
 	scheme, port := promote.Scheme(raw), promote.Port(raw)
 	listeners := promote.Listeners(c.promoter.GRPCURLs(c.Plan), raw)
 	switch {
@@ -107,7 +112,7 @@ func (c *check) ports(ctx context.Context) {
 		}
 	}
 	try(c.Plan.ListenPeerURLs, "use an address of this machine and a free port")
-	if c.proposal() != nil { // it may change these URLs
+	if c.proposal() != nil { // the proposal may change the client URLs
 		return
 	}
 	try(c.promoter.MoreClientURLs(c.Plan), "advertise this machine's IP address, or start the proxy with --listen-client-urls http://0.0.0.0:2379")

@@ -33,9 +33,9 @@ import (
 // Preview describes a planned promotion.
 type Preview struct {
 	Plan      *promote.Plan     `json:"plan"`
-	MemberID  member.MemberID   `json:"member_id"` // of the member that a demotion removes
+	MemberID  member.MemberID   `json:"member_id"` // the member that a demotion removes, or an update changes
 	Closed    []string          `json:"closed"`    // client URLs of that member that the proxy doesn't have
-	Members   int               `json:"members"`   // voters now
+	Members   int               `json:"members"`   // the current number of voters
 	Endpoint  string            `json:"endpoint"`  // client URLs of one voter
 	Unit      string            `json:"unit"`      // the systemd service of this process, or ""
 	Variables promote.Variables `json:"variables"` // expected settings of the new member
@@ -48,7 +48,7 @@ type Preview struct {
 	Busy      bool   `json:"busy,omitempty"`      // only another change or a member's start is in the way
 	Unchanged bool   `json:"unchanged,omitempty"` // what the request asks for is already the case
 	Etcdctl   string `json:"etcdctl,omitempty"`   // the beginning of a command that changes the members
-	Owner     string `json:"owner,omitempty"`     // of the data directory
+	Owner     string `json:"owner,omitempty"`     // the name of the user who owns the data directory
 }
 
 // Refusal is a reason not to start a promotion.
@@ -56,16 +56,16 @@ type Preview struct {
 //nolint:errname // it is never returned as an error
 type Refusal struct {
 	prose.Problem
-	// Proposal solves the problem. The command adds its command line to Hint, and then removes it.
+	// Proposal solves the problem. The command adds the proposal's command line to Hint, and then removes the proposal.
 	Proposal *Proposal `json:"proposal,omitempty"`
 }
 
 // Proposal is a request with the settings that it lacked.
 type Proposal struct {
 	promote.Request
-	NeedsUser bool `json:"needs_user"` // in addition to the request
+	NeedsUser bool `json:"needs_user"` // the command also needs an etcd user with the root role
 
-	needs  []string // for people
+	needs  []string // the missing settings, described for people
 	create []string // certificates that weren't found
 }
 
@@ -74,7 +74,7 @@ type Options struct {
 	User     remote.Credentials
 	IsDryRun bool
 	Waits    bool         // the command will use Preview.Busy
-	Depth    health.Depth // of the evidence about the cluster
+	Depth    health.Depth // how much evidence to collect about the cluster
 	Environ  []string     // see plan.VariableNames
 
 	Endpoints []member.Endpoint // see health.Inspector
@@ -106,15 +106,15 @@ type check struct {
 	endpoints []member.Endpoint
 	proxy     promote.Proxy
 	request   promote.Request
-	lacks     []string // see promote.Request.Lacks; request has proposals for them
+	lacks     []string // see promote.Request.Lacks; request has proposals for these values
 	user      remote.Credentials
 	isDryRun  bool
 	waits     bool
 	environ   []string
-	settings  map[string]string // of the new member: see promote.Promoter.MemberSettings
+	settings  map[string]string // the new member's settings: see promote.Promoter.MemberSettings
 	depth     health.Depth
 	verdict   *health.Verdict
-	members   health.Rows   // those of the verdict
+	members   health.Rows   // the verdict's rows
 	halves    []member.Half // see member.List.Others
 	isHidden  bool          // only the members' endpoints are known, because of loginErr
 	noEtcd    error         // why the plan has no etcd program
@@ -131,6 +131,7 @@ func (c *check) promotion(ctx context.Context) error {
 	} else if c.proxy == nil {
 		return promote.ErrNotOpen
 	}
+
 	var binary etcd.Binary
 	binary, c.noEtcd = etcd.Find(ctx, r.Etcd)
 	members, err := c.list(ctx)
@@ -143,9 +144,11 @@ func (c *check) promotion(ctx context.Context) error {
 		return !m.Started() && m.IsLearner && member.SamePeerURLs(m.PeerURLs, r.PeerURLs)
 	})
 	c.Unchanged = r.AddOnly && len(members) < len(listed)
+
 	c.judge(ctx, members, c.depth)
 	c.noteStray(ctx, members)
 	c.logIn(ctx)
+
 	c.lacks = r.Lacks()
 	if len(c.lacks) > 0 {
 		c.request = c.readIdentity(ctx).complete(r, c.members)
@@ -156,6 +159,7 @@ func (c *check) promotion(ctx context.Context) error {
 	}
 	c.request.Hosts = p.LookUpHosts(ctx, c.request, clientURLs)
 	c.setPlan(p.Plan(c.request, binary, c.members))
+
 	isComplete := c.missingSettings(ctx)
 	if len(c.lacks) > 0 { // the other checks would judge values that the operator hasn't chosen
 		c.version()
@@ -164,6 +168,7 @@ func (c *check) promotion(ctx context.Context) error {
 		c.handOver()
 		return nil
 	}
+
 	if p.Follower.UsesFallback() { // a member that advertises the proxy's address looks healthy
 		c.refuse("correct the members' --advertise-client-urls; see: `etcdops proxy members`", "no member can be reached at its own client URL")
 	}
@@ -265,7 +270,7 @@ func (c *check) logIn(ctx context.Context) {
 // refuseLogin reports loginErr, if there is one.
 func (c *check) refuseLogin() {
 	switch {
-	case c.loginErr == nil:
+	case c.loginErr == nil: // the login worked, or none is needed
 	case c.user.Name != "":
 		c.refuse("check --user and --password-file: the user needs the root role", "user %s: %v", c.user.Name, c.loginErr)
 	case c.isDryRun && !c.isHidden:

@@ -30,7 +30,7 @@ const (
 	quotaSlack = 0.9
 	// smallQuota is enough if nobody has chosen the others' quota, and so nobody expects that much data.
 	smallQuota = 1e9
-	askTimeout = 3 * time.Second // for one question to a member
+	askTimeout = 3 * time.Second // the time limit for one request to a member
 )
 
 // unreported are the settings that members must share but don't reveal, with etcd's defaults.
@@ -43,7 +43,8 @@ var unreported = [][2]string{
 	{"auth-token", "simple"},
 }
 
-// sharedSettings compares the settings that all members must share, and lets the new member inherit those it has no value for.
+// sharedSettings compares the settings that all members must share, and lets the new member inherit each setting
+// for which it has no value.
 func (c *check) sharedSettings(ctx context.Context) {
 	members := c.healthy()
 	if len(members) == 0 {
@@ -70,7 +71,7 @@ func (c *check) inherit(name, value string) {
 }
 
 // quota checks the space quota, and reports whether a member has revealed its own. The first member that
-// reaches its quota stops all writes, so the new one must not have the smallest.
+// reaches its quota stops all writes, so the new member must not have the smallest quota.
 func (c *check) quota(members health.Rows) bool {
 	var quotas []int64
 	for _, m := range members {
@@ -82,6 +83,7 @@ func (c *check) quota(members health.Rows) bool {
 		c.fitsDatabase()
 		return false
 	}
+
 	minQuota, maxQuota := slices.Min(quotas), strconv.FormatInt(slices.Max(quotas), 10)
 	if slices.Max(quotas) == math.MaxInt64 {
 		maxQuota = "-1"
@@ -89,6 +91,7 @@ func (c *check) quota(members health.Rows) bool {
 	if own := c.settings[quotaFlag]; (own == "" || own == "0") && !c.request.Update && maxQuota != strconv.FormatInt(defaultQuota, 10) {
 		c.inherit(quotaFlag, maxQuota)
 	}
+
 	enough := int64(quotaSlack * float64(minQuota))
 	if minQuota == defaultQuota {
 		enough = smallQuota
@@ -142,7 +145,7 @@ func (c *check) inheritV2(ctx context.Context, m health.Row) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	switch answer, _ := c.promoter.Follower.Dialer().Get(ctx, m.AnsweredAt, "/v2/stats/self"); {
-	case answer.Status != http.StatusOK:
+	case answer.Status != http.StatusOK: // the member doesn't serve the v2 API, or didn't answer
 	case c.Plan.AddOnly || hasV2(c.Plan.Binary.Version):
 		c.inherit("enable-v2", "true")
 	default:
@@ -152,8 +155,8 @@ func (c *check) inheritV2(ctx context.Context, m health.Row) {
 
 func hasV2(version string) bool { return slices.Contains([]string{"3.4", "3.5"}, etcd.Minor(version)) }
 
-// auth checks that clients will still be able to log in. One may log in at one member and use the token at
-// another, so the new member must issue the same kind of token.
+// auth checks that clients will still be able to log in. A client may log in at one member and use the token
+// at another, so the new member must issue the same kind of token.
 func (c *check) auth(ctx context.Context, m health.Row) {
 	client, err := c.promoter.Follower.Dialer().Connect(ctx, m.AnsweredAt)
 	if err != nil {
@@ -162,12 +165,14 @@ func (c *check) auth(ctx context.Context, m health.Row) {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
+
 	if plain := slices.IndexFunc(c.promoter.ClientURLs, func(raw string) bool { return !promote.IsSecure(raw) }); c.promoter.AllowClientCertCN && plain >= 0 {
 		if status, err := client.AuthStatus(ctx); remote.IsDenied(err) || (err == nil && status.Enabled) {
 			c.refuseHere("give these clients a user or a certificate of their own, and restart the proxy without that flag",
 				"etcd would refuse clients at %s that don't log in: only the proxy has --allow-client-cert-cn", c.promoter.ClientURLs[plain])
 		}
 	}
+
 	if c.user.Name == "" {
 		return
 	}
@@ -175,6 +180,7 @@ func (c *check) auth(ctx context.Context, m health.Row) {
 	if err != nil {
 		return // auth is disabled, or the request to add the member reports the same error
 	}
+
 	theirs, hint := "simple", prose.Text("add: -- --auth-token=simple")
 	if strings.Count(login.Token, ".") == 2 { // RFC 7519
 		theirs, hint = "jwt", "copy the members' keys, and add their value: -- --auth-token=jwt,pub-key=FILE,priv-key=FILE,sign-method=METHOD"
@@ -201,8 +207,9 @@ func (c *check) certificateUsers(ctx context.Context, members health.Rows) {
 		c.Plan.Name, members[i].Name, quote.Shell(c.Plan.ProposedFlags...))
 }
 
-// takesUserFromCertificate reads a key with the proxy's certificate, and without a login. With auth, a member that ignores
-// certificates answers "user name is empty". Any other one checks the permissions, even of an empty common name.
+// takesUserFromCertificate reports whether a member takes the user from a client's certificate. It reads a key with the
+// proxy's certificate, and without a login. With auth, a member that ignores certificates answers "user name is empty".
+// Any other member checks the permissions, even of an empty common name.
 func (c *check) takesUserFromCertificate(ctx context.Context, clientURL string) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

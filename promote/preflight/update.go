@@ -17,7 +17,7 @@ import (
 	"etcdops/promote/etcd"
 )
 
-// update checks other settings for this machine's member. They may be for an address that the machine
+// update checks new settings for this machine's member. They may be for an address that the machine
 // doesn't have yet, and the cluster may be down, so it only checks what would keep etcd from working.
 func (c *check) update(ctx context.Context) error {
 	var binary etcd.Binary
@@ -28,6 +28,7 @@ func (c *check) update(ctx context.Context) error {
 	if len(c.request.AdvertiseClientURLs) > 0 {
 		c.request.Hosts = c.promoter.LookUpHosts(ctx, c.request, c.promoter.MemberURLs())
 	}
+
 	plan, id, err := c.promoter.Updated(c.request, binary)
 	if err != nil {
 		return err
@@ -41,23 +42,27 @@ func (c *check) update(ctx context.Context) error {
 		c.refuse(etcd.FindHint(noEtcd, prose.F("check the path with: `ls -l %s`", quote.Shell(c.request.Etcd))), "%v", noEtcd)
 		return nil
 	}
+
 	c.flags(ctx)
 	c.withoutSharing(ctx)
 	if stored, _, err := c.promoter.Updated(promote.Request{}, binary); err == nil {
 		c.Unchanged = stored.EtcdPath() == plan.EtcdPath() && slices.Equal(c.promoter.Variables(stored, "").Set, c.promoter.Variables(plan, "").Set)
 	}
 	c.survivesReboot(binary.Path, "copy it to /usr/local/bin, for example")
+
 	before := c.promoter.State().Plan
 	for _, raw := range plan.AdvertiseClientURLs {
 		if old := promote.Host(cmp.Or(before.PeerURLs...)); promote.Host(raw) == old && promote.Host(cmp.Or(plan.PeerURLs...)) != old {
 			c.note("the client URL still has the old address: see --advertise-client-urls")
 		}
 	}
+
 	if c.promoter.Follower == nil {
 		c.nextVersion(ctx, before.Program())
 		c.updateStopped()
 		return nil
 	}
+
 	c.halves = c.promoter.Follower.Last().Others
 	c.judge(ctx, c.promoter.Follower.Last().Members, health.DepthLinks)
 	c.nextVersion(ctx, before.Program())
@@ -65,6 +70,7 @@ func (c *check) update(ctx context.Context) error {
 	if etcd.HasFlag(c.request.EtcdFlags, quotaFlag) {
 		c.quota(slices.DeleteFunc(c.healthy(), isOwn))
 	}
+
 	c.members = slices.DeleteFunc(c.members, isOwn)
 	if len(c.request.PeerURLs)+len(c.request.AdvertiseClientURLs) > 0 {
 		c.urls()
@@ -72,6 +78,7 @@ func (c *check) update(ctx context.Context) error {
 	if len(c.request.PeerURLs)+len(c.request.ListenPeerURLs) > 0 {
 		c.loopback(ctx)
 	}
+
 	p := &Proposal{Request: c.request}
 	c.missingForClients(p, plan, handshake{})
 	c.missingForPeers(p, plan, handshake{})

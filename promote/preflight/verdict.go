@@ -13,7 +13,7 @@ import (
 	"etcdops/discover/prose"
 )
 
-// refuseProblems turns what the verdict has against a change into refusals, and notes what it couldn't check.
+// refuseProblems turns the verdict's objections to a change into refusals, and notes what couldn't be checked.
 // leaving is the member that is to be removed, or 0.
 func (c *check) refuseProblems(leaving member.MemberID) {
 	for _, p := range c.verdict.AgainstChange(leaving) {
@@ -38,13 +38,14 @@ func (c *check) refuseProblems(leaving member.MemberID) {
 			}
 		}
 	}
+
 	if gaps := health.NotChecked(c.verdict.Unchecked, health.NotListened, health.NoUser); gaps != "" {
 		c.note("%s", gaps)
 	}
 }
 
-// noteStray warns before a stray member's cluster grows, because no check can recognize it afterwards. That is no
-// refusal, because it is also the next step after a restore.
+// noteStray warns before a stray member's cluster grows, because no check can recognize the stray member
+// afterwards. It doesn't refuse, because adding a member is also the next step after a restore.
 func (c *check) noteStray(ctx context.Context, members []member.Member) {
 	if len(members) != 1 {
 		return
@@ -70,7 +71,7 @@ func (c *check) refuseMember(m *health.Row) {
 	}
 }
 
-// lostHint is for a member that doesn't serve.
+// lostHint returns the hint for a member that doesn't serve.
 func (c *check) lostHint(m *health.Row) prose.Text {
 	if instead := c.ifLost(m); instead != "" {
 		return "fix that first; or, if the member is lost, " + instead
@@ -78,7 +79,8 @@ func (c *check) lostHint(m *health.Row) prose.Text {
 	return "fix that first; see: `etcdops proxy members`"
 }
 
-// ifLost returns how to get rid of a lost member, or "" if that isn't possible now. A command replaces only one.
+// ifLost returns how to get rid of a lost member, or "" if that isn't possible now. A command can replace
+// only one member.
 func (c *check) ifLost(m *health.Row) prose.Text {
 	switch action := plan.IfLost(c.verdict, m); {
 	case action == "":
@@ -91,7 +93,7 @@ func (c *check) ifLost(m *health.Row) prose.Text {
 	return prose.F("remove it: `%s`", c.etcdctl().Member("remove", m))
 }
 
-// learnerHint is for a member that another operator may be promoting right now.
+// learnerHint returns the hint for a member that another operator may be promoting right now.
 func (c *check) learnerHint(m *health.Row) prose.Text {
 	isReady := slices.ContainsFunc(plan.For(c.verdict), func(s plan.Step) bool { return s.Action == health.PromoteLearner && s.Members.Has(m) })
 	switch {

@@ -42,7 +42,7 @@ func versionsOf(members health.Rows) (v versions) {
 			v.all, v.newest, v.cluster = append(v.all, m.Version), max(v.newest, one), max(v.cluster, minorOf(m.ClusterVersion))
 		}
 	}
-	if v.cluster == 0 { // only HTTP reveals it
+	if v.cluster == 0 { // only HTTP reveals the cluster's version
 		v.cluster = v.oldest
 	}
 	slices.Sort(v.all)
@@ -69,6 +69,7 @@ func (c *check) version() {
 	ours, isKnown := minorOf(binary.Version), theirs.cluster != 0
 	from, to := theirs.joinable()
 	fits := from <= ours && ours <= to
+
 	hint := theirs.hint()
 	isWrongPath := c.noEtcd != nil && c.request.Etcd != ""
 	needsOtherEtcd := !isWrongPath && !fits
@@ -77,6 +78,7 @@ func (c *check) version() {
 		c.Refusals[0].Message += "; it also needs etcd " + etcd.Minor(version.Version) + ", such as the built-in one"
 		return
 	}
+
 	running := strings.Join(theirs.all, " and ")
 	switch {
 	case c.Plan.AddOnly:
@@ -92,6 +94,7 @@ func (c *check) version() {
 	case isKnown && ours > theirs.newest:
 		c.note("this begins an upgrade from etcd %s to %s; to stay at %s, use --etcd PATH", from, ours, from)
 	}
+
 	if !c.Plan.AddOnly {
 		theirs.all = append(theirs.all, binary.Version)
 	}
@@ -131,7 +134,7 @@ func (v versions) hint() prose.Text {
 }
 
 // downgrade refuses while a downgrade is enabled. Then etcd lets no version join, not even the downgrade's target
-// (allowedVersionRange in server/etcdserver/cluster_util.go). To cancel it changes no member, and the
+// (allowedVersionRange in server/etcdserver/cluster_util.go). Cancelling the downgrade changes no member, and the
 // cluster's version stays low while one member runs the older etcd.
 func (c *check) downgrade(ctx context.Context) {
 	members := c.healthy()
