@@ -54,19 +54,22 @@ func (r *Recovery) Check(ctx context.Context) (*Plan, error) {
 	return plan, err
 }
 
-// CheckRunning is like Check for a member whose etcd runs, so that its files can't be read. It must be in the list.
+// CheckRunning is like Check for a member whose etcd runs, so that its files can't be read. The member must be in
+// the list.
 func (r *Recovery) CheckRunning(ctx context.Context, id member.MemberID, list member.List) (*Plan, error) {
 	plan := r.newPlan(list.ClusterID, id, list.Members)
 	rows := r.inspect(ctx, append([]member.Member{plan.Member}, plan.Removed...))
 	switch {
-	case !plan.IsAlone():
+	case !plan.IsAlone(): // the usual case: there are members to remove, so the checks below apply
 	case rows[0].Problem == health.Hangs, rows[0].Problem == health.NoLeader: // only its log shows if it waits for a removed member
 		return plan, refuse(EtcdRuns, prose.F("unless it is still starting, stop its service, and run: `etcdops member recover --data-dir %s`", quote.Shell(r.Shown)),
 			"%s lists no other member, but doesn't serve", plan.Name())
 	default:
 		return plan, nil
 	}
-	if version := etcd.Minor(rows[0].ClusterVersion); version != "3.0" { // until all members have been seen
+
+	// A cluster reports 3.0 until all its members have been seen.
+	if version := etcd.Minor(rows[0].ClusterVersion); version != "3.0" {
 		plan.Version = version
 	}
 	plan.BackupSize = r.Size()
@@ -130,8 +133,8 @@ func (r *Recovery) askOthers(ctx context.Context, data *storage.Data) (own healt
 	return own, r.inspect(ctx, plan.Removed)
 }
 
-// inspect asks each member for a read that needs a quorum. Our list may be old, so a learner that serves it has been
-// promoted since.
+// inspect asks each member for a read that needs a quorum. Our list may be old, so a learner that serves the read has
+// been promoted since.
 func (r *Recovery) inspect(ctx context.Context, members []member.Member) health.Rows {
 	asVoters := slices.Clone(members)
 	for n := range asVoters {
@@ -146,7 +149,7 @@ func (r *Recovery) inspect(ctx context.Context, members []member.Member) health.
 	return rows
 }
 
-// complete adds the program and the backup to a plan, unless there is a reason against it.
+// complete adds the program and the backup to a plan, unless there is a reason to refuse the recovery.
 func (r *Recovery) complete(ctx context.Context, plan *Plan, own health.Row, others health.Rows) (err error) {
 	if err := cmp.Or(ctx.Err(), checkVoters(own, others)); err != nil {
 		return err

@@ -25,7 +25,7 @@ import (
 
 // Recovery is the recovery of one member. The process must run as the owner of its data.
 type Recovery struct {
-	storage.Paths        // absolute
+	storage.Paths        // absolute paths
 	Shown         string // DataDir for people: see datadir.BecomeOwner
 	Etcd          string // see etcd.Find
 	IsOwnEtcd     bool   // the member is known to run with that program
@@ -106,18 +106,18 @@ func (r *Recovery) commit(ctx context.Context, plan *Plan, data *storage.Data, d
 
 func (r *Recovery) reached(step string) { fmt.Fprintln(r.Journaled, "recover", step) }
 
-// clean deletes temporary files. If one stays and is in the way, the step that needs its name reports that.
+// clean deletes temporary files. If a file can't be deleted, the step that needs its name reports the error.
 func (r *Recovery) clean() { _, _ = r.Clean(), os.RemoveAll(filepath.Join(r.DataDir, tempBackup)) }
 
 // etcdTimeout is how long etcd may take to load the database, and to apply the log.
 const etcdTimeout = 30 * time.Minute
 
-// runEtcd lets etcd apply the draft's log. It only listens on unix sockets in the draft's directory, so it needs no
-// certificates, and no client reaches it. It is killed as soon as its snapshot is on disk, before leases expire.
+// runEtcd lets etcd apply the draft's log. That etcd only listens on unix sockets in the draft's directory, so it needs
+// no certificates, and no client reaches it. It is killed as soon as its snapshot is on disk, before leases expire.
 func (r *Recovery) runEtcd(ctx context.Context, plan *Plan, draft *storage.Draft, learners int) error {
 	dataDir := draft.DataDir
 	if r.DataDir == datadir.WorkingDir {
-		dataDir = datadir.WorkingDir // which is the draft for etcd
+		dataDir = datadir.WorkingDir // etcd's working directory is the draft: see cmd.Dir
 	}
 	cmd := plan.Etcd.Command(
 		"--data-dir="+dataDir, "--name="+cmp.Or(plan.Member.Name, "default"), fmt.Sprint("--snapshot-count=", draft.SnapshotCount), "--quota-backend-bytes=-1",
@@ -126,11 +126,13 @@ func (r *Recovery) runEtcd(ctx context.Context, plan *Plan, draft *storage.Draft
 	cmd.Dir = draft.DataDir
 	cmd.Env = append(etcd.Environment(r.Environ), fmt.Sprint("ETCD_MAX_LEARNERS=", max(learners, 1))) // 3.4 and 3.5 would refuse a flag
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}                                              // the terminal may be root's
+
 	process, err := etcd.Start(cmd, io.Discard)
 	if err != nil {
 		return err
 	}
 	r.reached("started")
+
 	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
 	err = process.Poll(ctx, func(context.Context) (bool, error) {

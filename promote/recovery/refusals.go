@@ -34,26 +34,28 @@ const (
 type RefusedError struct {
 	Code Code `json:"code"`
 	prose.Problem
-	Newest string `json:"newest,omitempty"` // for VoterRuns, the member with the newest data, if that is known
+	Newest string `json:"newest,omitempty"` // the member with the newest data, if it is known; only for VoterRuns
 }
 
 func refuse(code Code, hint prose.Text, format string, args ...any) *RefusedError {
 	return &RefusedError{Code: code, Problem: prose.Problem{Message: fmt.Sprintf(format, args...), Hint: hint}}
 }
 
-// checkVoters refuses while the cluster has a quorum, another voter runs, or a learner that may have newer data. A learner
-// never forgets its last leader, so it proves no quorum.
+// checkVoters refuses while the cluster has a quorum, or while another voter or a learner that may have newer data is
+// running. A learner never forgets its last leader, so it proves no quorum.
 func checkVoters(own health.Row, others health.Rows) error {
 	if v := health.Judge(health.Evidence{Members: append(health.Rows{own}, others...)}); v.HasQuorum() {
 		serving := v.Members.Voters().Serving()
 		return refuse(HasQuorum, "see what to do with: `etcdops members`", "the cluster has a quorum: %s %s requests",
 			serving.Names("and"), english.PluralWord(len(serving), "serves", "serve"))
 	}
+
 	voters := others.Voters().Where(func(m *health.Row) bool { return m.Runs() || holdsClientPort(m, &own) })
 	running := slices.Concat(voters, plan.LearnersAhead(others, append(health.Rows{own}, voters...)))
 	if len(running) == 0 {
 		return nil
 	}
+
 	names := running.Names("and")
 	e := refuse(VoterRuns, "", "etcd still runs on %s, and ", names)
 	switch newest := plan.Newest(append(health.Rows{own}, running...)); {
@@ -68,6 +70,7 @@ func checkVoters(own health.Row, others health.Rows) error {
 	if e.Newest != "" {
 		e.Message += fmt.Sprintf("%s has the newest data", e.Newest)
 	}
+
 	if own.Role == health.RoleVoter && len(voters) > 0 && 2*(len(voters)+1) > len(others.Voters())+1 {
 		e.Hint = prose.F("if %s runs and reaches %s, they have a quorum without a recovery; otherwise, %s", own.Name, voters.Names("and"), e.Hint)
 	}
@@ -80,7 +83,7 @@ func checkVoters(own health.Row, others health.Rows) error {
 
 // holdsClientPort reports whether a process accepts connections at a member's client URL, but can't be asked. At a URL
 // that members share, such as localhost, that says nothing about this member. etcd opens its peer port first, so
-// without that, a silent process is another one, such as a proxy that waits for a member.
+// if that port is closed, a silent process is another program, such as a proxy that waits for a member.
 func holdsClientPort(m, own *health.Row) bool {
 	isShared := slices.ContainsFunc(m.ClientURLs, func(url string) bool { return slices.Contains(own.ClientURLs, url) })
 	if isShared || m.OtherClusterID != 0 {
@@ -89,11 +92,12 @@ func holdsClientPort(m, own *health.Row) bool {
 	return (m.Problem == health.Hangs && !m.PeerClosed) || m.Problem == health.OurCertificate || m.Problem == health.ItsCertificate
 }
 
-// oldestVersion is the first whose files this package knows. The last is that of the built-in etcd.
+// oldestVersion is the oldest etcd whose files this package knows. The newest is the built-in etcd.
 const oldestVersion = "3.4"
 
-// checkVersion refuses another minor version than the data's, which may be "": an older etcd misreads the data, and a
-// newer one upgrades it. But during an upgrade, the member's own etcd may be one ahead of its cluster.
+// checkVersion refuses an etcd whose minor version differs from the data's, which may be "": an older etcd misreads
+// the data, and a newer one upgrades it. But during an upgrade, the member's own etcd may be one version ahead of its
+// cluster.
 func checkVersion(data string, binary etcd.Binary, isOwn bool) error {
 	minor := func(version string) int { return health.MinorOf(etcd.Minor(version) + ".0") }
 	has, wants := minor(binary.Version), minor(data)

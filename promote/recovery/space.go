@@ -19,11 +19,13 @@ func (r *Recovery) checkSpace(size int64) error {
 		dir   string
 		bytes int64
 	}{{r.DataDir, size}, {r.Snap(), size + storage.SegmentSize()}, {r.WAL(), 2 * storage.SegmentSize()}}
+
 	for _, part := range parts {
 		var disk unix.Statfs_t
 		if err := unix.Statfs(part.dir, &disk); err != nil {
 			return &fs.PathError{Op: "statfs", Path: part.dir, Err: err}
 		}
+
 		free, needed := disk.Bavail*uint64(disk.Bsize), uint64(0)
 		for _, other := range parts {
 			if onSameDisk(part.dir, other.dir) {
@@ -35,6 +37,7 @@ func (r *Recovery) checkSpace(size int64) error {
 				free += sizeOf(temp)
 			}
 		}
+
 		if free < needed && disk.Blocks > 0 { // some file systems report no size
 			return refuse(NoSpace, "free some space there, and run this command again", "%s has %s of free space, but the recovery needs %s",
 				strings.Replace(part.dir, r.DataDir, r.Shown, 1), humanize.Bytes(free), humanize.Bytes(needed))

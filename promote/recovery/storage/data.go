@@ -100,30 +100,31 @@ type Data struct {
 	ClusterID member.ClusterID
 	// Members is the member list at the end of the log. It lacks ID if the member was removed.
 	Members     []member.Member
-	MaxLearners int // that the cluster has had at once since the last snapshot
+	MaxLearners int // the largest number of learners that the cluster has had at once since the last snapshot
 
-	Version  string   // of the cluster, such as "3.5"; "" if it is unknown, but at least 3.5
-	Revision int64    // of the newest key in the database
-	Alarms   []string // such as NOSPACE
+	Version  string   // the cluster's version, such as "3.5"; "" if it is only known to be at least 3.5
+	Revision int64    // the revision of the newest key in the database
+	Alarms   []string // the kinds of the active alarms, such as NOSPACE
 
 	log *raftLog
 	db  *database
 }
 
-// Read changes no file.
+// Read returns what a member's files contain. It changes no file.
 func Read(p Paths) (d *Data, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() { // that is how etcd's libraries report most damage
+	defer func() { // etcd's libraries report most damage with a panic
 		if cause := recover(); cause != nil {
 			d, err = nil, fmt.Errorf("a file is damaged: %v", cause)
 		}
 	}()
+
 	d = &Data{Paths: p}
 	if d.log, err = readLog(p); err != nil {
 		return nil, fmt.Errorf("read the log: %w", err)
 	}
 	d.db, err = readDatabase(p.Database())
-	if err == nil && d.db.applied < d.log.start.GetIndex() { // etcd's next start replaces it
+	if err == nil && d.db.applied < d.log.start.GetIndex() { // etcd's next start replaces the database with the snapshot's
 		d.db, err = readDatabase(snapshotDatabase(p, d.log.start))
 	}
 	if err != nil {
@@ -132,6 +133,7 @@ func Read(p Paths) (d *Data, err error) {
 	if d.db.applied > d.log.lastIndex()+maxUnlogged {
 		return nil, errors.New("the database doesn't belong to the log")
 	}
+
 	d.ID, d.ClusterID = member.MemberID(d.log.ids.GetNodeID()), member.ClusterID(d.log.ids.GetClusterID())
 	d.Version, d.Revision, d.Alarms = d.db.version, d.db.revision, d.db.alarms
 	return d, d.readMembers()

@@ -23,7 +23,7 @@ import (
 // database is what etcd's database has apart from the keys. etcd's own reader would write to the file.
 type database struct {
 	path     string
-	applied  uint64 // the index of the last entry whose result it has
+	applied  uint64 // the index of the last entry that was applied to the database
 	revision int64
 	version  string
 	format   string // the storage version; "" before 3.6
@@ -60,12 +60,14 @@ func (db *database) read(tx *bolt.Tx) error {
 	if last, _ := keys.Cursor().Last(); last != nil {
 		db.revision = mvcc.BytesToRev(last).Main
 	}
+
 	meta := readBucket(tx, schema.Meta)
 	if index := meta[string(schema.MetaConsistentIndexKeyName)]; index != nil {
 		db.applied = binary.BigEndian.Uint64(index)
 	}
 	db.version = versionOf(readBucket(tx, schema.Cluster), meta)
 	db.format = etcd.Minor(string(meta[string(schema.MetaStorageVersionName)]))
+
 	for _, text := range readBucket(tx, schema.Members) {
 		var m membership.Member
 		if err := json.Unmarshal(text, &m); err != nil {
@@ -76,6 +78,7 @@ func (db *database) read(tx *bolt.Tx) error {
 	for id := range readBucket(tx, schema.MembersRemoved) {
 		db.removed = append(db.removed, id)
 	}
+
 	for key := range readBucket(tx, schema.Alarm) {
 		var alarm pb.AlarmMember
 		if err := proto.Unmarshal([]byte(key), &alarm); err != nil {

@@ -28,13 +28,14 @@ const (
 // Stage and Commit. Until Commit, the member would start as before.
 type Draft struct {
 	Paths
-	// SnapshotCount makes etcd take its first snapshot after the last entry. Each one costs a copy of the v2 store.
+	// SnapshotCount makes etcd take its first snapshot after the last entry. Each snapshot costs a copy of the v2 store.
 	SnapshotCount uint64
-	Alarms        []string // after Stage; unlike Data.Alarms, with the changes that were only in the log
+	// Alarms are the active alarms, set by Stage. Unlike Data.Alarms, they include the changes that were only in the log.
+	Alarms []string
 
 	original    *Data
-	term, index uint64   // of the last entry that the snapshot must include
-	staged      []string // files among the member's that only count after Commit
+	term, index uint64   // the position of the last entry that the snapshot must include
+	staged      []string // the files that Stage has put among the member's; they only count after Commit
 }
 
 // NewDraft copies the data, and appends entries to the copy's log that remove all other members.
@@ -54,6 +55,7 @@ func (d *Data) NewDraft(ctx context.Context) (*Draft, error) {
 	if err := d.CopyTo(ctx, dir); err != nil {
 		return nil, err
 	}
+
 	lastTerm, _ := d.Last()
 	draft := &Draft{Paths: Paths{DataDir: dir}, original: d, term: max(lastTerm, d.log.state.GetTerm()) + 1, index: d.log.lastIndex()}
 	// The uncommitted entries are written again, because Read has emptied those that remove a member.
@@ -69,17 +71,20 @@ func (d *Data) NewDraft(ctx context.Context) (*Draft, error) {
 		entry.Data, _ = proto.Marshal(change) // can't fail for this type
 		entries = append(entries, entry)
 	}
+
 	draft.SnapshotCount = draft.index - d.log.start.GetIndex()
 	if d.log.start.GetIndex() > 0 && d.log.v2 == nil { // without that snapshot's file, etcd may count from an earlier one
 		draft.SnapshotCount = 1
 	}
+
 	d.log.entries = nil
 	defer debug.FreeOSMemory() // etcd is about to read the same log
 	// etcd takes a snapshot when it has applied more entries than its count.
 	return draft, appendTo(draft.WAL(), nil, append(entries, emptyEntry(draft.term, draft.index+1)))
 }
 
-// changes returns what leaves this member as the only one. A learner is promoted first, because raft needs a voter.
+// changes returns the configuration changes that leave this member as the only one. If it is a learner, it is promoted
+// first, because raft needs a voter.
 func (d *Data) changes() (changes []*raftpb.ConfChange) {
 	for _, m := range d.Members {
 		change := &raftpb.ConfChange{Type: raftpb.ConfChangeRemoveNode.Enum(), NodeId: new(uint64(m.ID))}
@@ -121,6 +126,7 @@ func (d *Draft) Stage(ctx context.Context) error {
 	if start.GetIndex() < d.index || len(result.Members) != 1 || !slices.Equal(start.GetConfState().GetVoters(), []uint64{uint64(result.ID)}) {
 		return errors.New("etcd hasn't made the member a cluster of one")
 	}
+
 	d.Alarms, d.staged = result.Alarms, []string{snapshotDatabase(to, start), snapshotFile(to, start)}
 	if err := errors.Join(Move(d.Database(), d.staged[0]), Move(snapshotFile(d.Paths, start), d.staged[1])); err != nil {
 		return err
@@ -128,6 +134,7 @@ func (d *Draft) Stage(ctx context.Context) error {
 	if err := to.Clean(); err != nil {
 		return err
 	}
+
 	// One more entry overrules any old ones that the member's log has after the snapshot.
 	entries := result.log.entries
 	term, last := result.Last()
@@ -159,7 +166,7 @@ func (d *Draft) Commit() error {
 	if err != nil {
 		return err
 	}
-	d.staged = nil // even after an error, the log may refer to them
+	d.staged = nil // even after an error, the log may refer to the staged files
 	return Move(filepath.Join(d.original.WAL(), tempSegment), last)
 }
 

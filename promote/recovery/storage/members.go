@@ -19,14 +19,15 @@ import (
 type memberList map[uint64]membership.Member
 
 // readMembers applies the log's changes to the members of the snapshot. The database's list isn't enough: it lacks
-// the last changes, and after a restore with etcd 3.4, it is that of the old cluster.
+// the last changes, and after a restore with etcd 3.4, it is the old cluster's list.
 func (d *Data) readMembers() error {
 	list, err := d.snapshotMembers()
 	if err != nil {
 		return err
 	}
+
 	d.MaxLearners = list.learners()
-	awaited := memberList{} // only the database records that their removal is committed
+	awaited := memberList{} // the members whose removal only the database records as committed
 	for n, entry := range d.log.entries {
 		if entry.GetType() != raftpb.EntryConfChange {
 			continue
@@ -35,6 +36,7 @@ func (d *Data) readMembers() error {
 		if err := proto.Unmarshal(entry.GetData(), change); err != nil {
 			return err
 		}
+
 		if change.GetType() == raftpb.ConfChangeRemoveNode && entry.GetIndex() > d.Committed() { // that member still votes
 			d.log.entries[n] = emptyEntry(entry.GetTerm(), entry.GetIndex())
 			continue
@@ -47,9 +49,11 @@ func (d *Data) readMembers() error {
 		}
 		d.MaxLearners = max(d.MaxLearners, list.learners())
 	}
+
 	if _, isMember := list[uint64(d.ID)]; isMember && len(list) == 1 { // etcd 3.4 to 3.6 would still wait for their votes
 		maps.Copy(list, awaited)
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(list)) {
 		m := list[id]
 		d.Members = append(d.Members, member.Member{
@@ -82,17 +86,19 @@ func (d *Data) snapshotMembers() (memberList, error) {
 	return list, nil
 }
 
-// apply makes a change, unless etcd has rejected it or will. The log also has the rejected ones.
+// apply makes a change, unless etcd has rejected it or will. The log also has the rejected changes.
 func (l memberList) apply(change *raftpb.ConfChange, db *database, isApplied bool) error {
 	id := change.GetNodeId()
 	if change.GetType() == raftpb.ConfChangeRemoveNode {
 		delete(l, id)
 		return nil
 	}
+
 	var wanted membership.ConfigChangeContext
 	if err := json.Unmarshal(change.GetContext(), &wanted); err != nil {
 		return err
 	}
+
 	m, isListed := l[id]
 	stored, isStored := db.members[id]
 	isAddition := !isListed && !wanted.IsPromote && change.GetType() != raftpb.ConfChangeUpdateNode
