@@ -32,6 +32,7 @@ func (s *Server) accept(ctx context.Context, l *ports.Listener) {
 			_ = clock.Sleep(ctx, acceptPause)
 			continue
 		}
+
 		c := socket.New(nc, s.watcher)
 		c.Count = &s.clientBytes
 		if !s.conns.add(c, l.URL) {
@@ -39,6 +40,7 @@ func (s *Server) accept(ctx context.Context, l *ports.Listener) {
 			_ = nc.Close()
 			continue
 		}
+
 		go func() {
 			defer s.conns.remove(c)
 			defer nc.Close()
@@ -54,6 +56,7 @@ func (s *Server) serve(ctx context.Context, l *ports.Listener, c *socket.Conn) e
 	var conn net.Conn = c
 	s.tap.Connected(c)
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
+
 	if l.Secure {
 		secure, err := s.handshake(ctx, c)
 		if err != nil {
@@ -66,9 +69,11 @@ func (s *Server) serve(ctx context.Context, l *ports.Listener, c *socket.Conn) e
 		}
 		s.conns.makeNewest(c)
 	}
+
 	first, isHTTP2, err := s.receiveFirst(conn)
 	stop()
 	s.conns.makeNewest(c)
+
 	switch {
 	case errors.Is(err, io.EOF):
 		return nil

@@ -17,7 +17,7 @@ import (
 
 const (
 	evictionWait  = 500 * time.Millisecond // how long to wait if the connection to evict has unread data
-	evictionPause = time.Millisecond       // between two checks
+	evictionPause = time.Millisecond       // the time between two attempts to evict a connection
 	// After reading data, the proxy has readGrace to process it before the connection can be evicted.
 	readGrace = 10 * time.Millisecond
 
@@ -52,27 +52,27 @@ type connections struct {
 	refusals *stats.Refusals
 
 	mu      sync.Mutex
-	open    int           // including evicted connections that are being closed
+	open    int           // the number of open connections, including evicted ones that are being closed
 	emptied chan struct{} // closed when open becomes 0; nil unless somebody waits for that
 	http1   int
-	bridges int // places of HTTP/2 requests; their only file is the member connection
+	bridges int // the number of places of HTTP/2 requests; their only file is the member connection
 	places  map[net.Conn]*place
 	hosts   map[string]int // places by host
-	fresh   list.List      // of *place, for connections without a request; the first is the oldest
+	fresh   list.List      // the *place of each connection without a request, oldest first
 }
 
 // place is the entry of one client connection, or of one request on it.
 type place struct {
 	*socket.Conn
-	key     net.Conn // in places: Conn, or the request's bridge
-	url     string   // of the listener
+	key     net.Conn // the key in connections.places: Conn, or the request's bridge
+	url     string   // the listener's URL
 	host    string   // the client's IP address; "" for unix sockets
 	http1   bool
 	relayed director.ClientConn // nil until the first request
 
 	fresh  *list.Element
-	since  time.Time // when it reached its last stage
-	unread time.Time // when it last had unread data
+	since  time.Time // when the connection reached its latest stage
+	unread time.Time // when the connection last had unread data
 }
 
 // add adds a connection, and reports whether there is a place for it. Either way, the caller must call remove.
@@ -83,6 +83,7 @@ func (c *connections) enter(s *socket.Conn, url string) *place {
 	if address, ok := s.RemoteAddr().(*net.TCPAddr); ok {
 		p.host = address.IP.String()
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.places == nil {
@@ -159,6 +160,7 @@ func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *pl
 	if c.places[p.key] == nil || len(c.places)+int(c.private.Load()) <= c.limitLocked() {
 		return nil, 0, false
 	}
+
 	oldest := p
 	if front := c.fresh.Front(); front != nil {
 		oldest = front.Value.(*place) // p, if there is no older one
@@ -166,9 +168,10 @@ func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *pl
 	if p.isBridge() && now.Sub(oldest.since) < firstRequestTime {
 		oldest = p
 	}
+
 	if oldest == p || (now.Sub(oldest.since) < firstRequestTime && c.fresh.Len() <= len(c.places)/4) {
 		switch idle := c.idleToReplace(p); {
-		case idle == nil:
+		case idle == nil: // no idle connection may be replaced, so rule 3 applies
 		case idle.relayed.Evict():
 			c.forget(idle)
 			return idle, stats.Idle, false
@@ -176,16 +179,19 @@ func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *pl
 			return nil, 0, true
 		}
 	}
+
 	if oldest == p {
 		c.forget(p)
 		return p, stats.Connections, false
 	}
+
 	if oldest.IsReadable() {
 		oldest.unread = now
 	}
 	if now.Sub(oldest.unread) < readGrace && !force {
 		return nil, 0, true
 	}
+
 	c.forget(oldest)
 	_ = oldest.Close()
 	return oldest, stats.Silent, false
@@ -224,7 +230,7 @@ func (c *connections) makeNewest(s *socket.Conn) {
 	}
 }
 
-// noteRequest records the first request on a connection. After that, it is only evicted while it is idle.
+// noteRequest records the first request on a connection. From then on, the connection is only evicted while it is idle.
 func (c *connections) noteRequest(nc net.Conn, relayed director.ClientConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

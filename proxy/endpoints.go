@@ -14,10 +14,11 @@ import (
 	"etcdops/proxy/ports"
 )
 
-// endpoints returns the client URLs of a list, with the reasons why some are never used. It passes the
-// others to the server, if there is one. The caller must hold l.mu.
+// endpoints returns the client URLs of a list, with the reasons why some are never used. It passes the usable URLs to
+// the server, if there is one. The caller must hold l.mu.
 func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 	s := l.server.Load()
+
 	var voters []member.Member
 	for _, m := range list.Members {
 		dm := member.Member{ClusterID: list.ClusterID, ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ServerName: m.ServerName}
@@ -44,6 +45,7 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 			}
 			endpoints = append(endpoints, e)
 		}
+
 		if len(m.ClientURLs) == 0 {
 			endpoints = append(endpoints, member.Endpoint{MemberID: m.ID, MemberName: m.Name, Reason: member.UnusedUnstarted, Why: member.Unstarted})
 		}
@@ -51,6 +53,7 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 			voters = append(voters, dm)
 		}
 	}
+
 	if s != nil {
 		s.removed.Store(&list.Removed)
 		s.director.Update(voters, slices.DeleteFunc(slices.Clone(list.Fallbacks), func(m member.Member) bool { return s.isOwnURL(m.ClientURLs[0]) })...)
@@ -63,18 +66,20 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 	return endpoints
 }
 
-// dropOwnAddress marks one of this proxy's addresses as unused, and logs that unless the last list had it,
-// too. Only a member that shares the ports may advertise such an address. For any other, this is a mistake.
+// dropOwnAddress marks one of this proxy's addresses as unused, and logs it unless the last list had the same entry.
+// Only a member that shares the ports may advertise such an address. For any other member, it is a mistake.
 func (s *Server) dropOwnAddress(e *member.Endpoint, m member.Member) {
 	e.Reason, e.Why = member.UnusedOwnAddress, member.WhyOwnAddress
 	e.Changing = s.Ports.Shared()
 	if e.Changing {
 		e.Why = prose.F("this proxy serves the URL while %s joins or leaves the cluster", m.Name)
 	}
+
 	switch {
 	case slices.ContainsFunc(s.Members.now.Load().endpoints, func(last member.Endpoint) bool {
 		return last.URL == e.URL && last.MemberID == e.MemberID && last.Why == e.Why
 	}):
+		// This was already logged for the last list.
 	case e.Changing:
 		s.Logger.Info("a member that joins or leaves shares this port", "member", m.Name, "url", e.URL)
 	default:
@@ -98,6 +103,7 @@ func (s *Server) warnOpen() {
 	if len(open) == 0 {
 		return
 	}
+
 	why := "unless auth is enabled, members accept every request that has the proxy's certificate"
 	if s.AllowClientCertCN {
 		why = "clients can do everything that the user in the proxy's certificate may do"
@@ -119,11 +125,12 @@ func (s *Server) openURLs() (open []string) {
 }
 
 // unavailable returns the reason why no request can be served now, or nil. v has no list until the director has
-// decided whether it needs fallbacks. The caller loads it, so that all it reports is about the same list.
+// decided whether it needs fallbacks. The caller loads v, so that everything the caller reports is about the same list.
 func (s *Server) unavailable(v *membership) error {
 	if v.hasList && s.director.Snapshot().AnyUsable {
 		return nil
 	}
+
 	var foreign *member.WrongClusterError
 	endpoints := s.director.Endpoints()
 	for _, e := range endpoints {
@@ -136,9 +143,10 @@ func (s *Server) unavailable(v *membership) error {
 	switch {
 	case foreign != nil:
 		return &unavailableError{withAcceptHint(foreign).Text, foreign}
-	case v.hasList && len(endpoints) > 0: // or at a fallback
+	case v.hasList && len(endpoints) > 0: // a request may still succeed at a fallback
 		return nil
 	}
+
 	cause := director.ErrWrongURLs
 	if slices.ContainsFunc(v.endpoints, func(e member.Endpoint) bool { return e.Reason == member.UnusedUnstarted || e.Changing }) {
 		cause = nil

@@ -97,10 +97,12 @@ func (l *MemberList) RefreshSoon() {
 func (l *MemberList) Refresh(ctx context.Context) (changed bool) {
 	l.refreshing.Lock()
 	defer l.refreshing.Unlock()
+
 	list, err := l.Source.Refresh(ctx)
 	if ctx.Err() != nil {
 		return false
 	}
+
 	old, wrong := l.now.Load(), wrongCluster(err)
 	if wrong != nil {
 		err = withAcceptHint(wrong)
@@ -130,6 +132,7 @@ func (l *MemberList) Refresh(ctx context.Context) (changed bool) {
 		}
 		l.notify("no cluster found yet: " + err.Error())
 	}
+
 	l.change(func(v *membership) { v.err, v.waiting = err, "" })
 	l.refreshFailed.Add(1)
 	return false
@@ -144,18 +147,20 @@ func (l *MemberList) Waiting(progress string) {
 	}
 }
 
-// Accept switches to another cluster, if one of its peers answers. It returns the cluster before, or 0.
+// Accept switches to another cluster, if one of its peers answers. It returns the previous cluster's ID, or 0.
 func (l *MemberList) Accept(ctx context.Context, id member.ClusterID) (before member.ClusterID, err error) {
 	v := l.now.Load()
 	before = v.list.ClusterID
 	if !v.hasList && wrongCluster(v.err) != nil {
 		before = wrongCluster(v.err).Pinned
 	}
+
 	if err := l.Source.Accept(ctx, id); err != nil {
 		return before, err
 	}
 	l.Refresh(ctx)
 	l.RefreshSoon() // after a restore, members may join one by one
+
 	if v = l.now.Load(); v.list.ClusterID != id {
 		return before, fmt.Errorf("cluster %s was accepted, but then didn't answer: %w", id, v.err)
 	}
@@ -207,7 +212,7 @@ func (l *MemberList) notify(status string) {
 // problem returns why the list is of no use, or nil.
 func (v *membership) problem() error {
 	switch {
-	case wrongCluster(v.err) != nil: // this counts even with a list
+	case wrongCluster(v.err) != nil: // another cluster is a problem even if there is a list
 	case v.hasList:
 		return nil
 	case v.waiting != "":

@@ -29,8 +29,8 @@ func (s *Server) Listen(filter traffic.Filter) (*traffic.Listener, error) {
 	return s.tap.Listen(filter, &s.conns)
 }
 
-// Certificates returns the certificates that the members have presented to the server. Of those with the
-// same member name and subject, it returns the one that expires first.
+// Certificates returns the certificates that the members have presented to the server. If several have the same member
+// name and subject, it returns the one that expires first.
 func (s *Server) Certificates() (list []admin.Certificate) {
 	for _, e := range s.director.Endpoints() {
 		if c := e.Status().Certificate; !c.NotAfter.IsZero() {
@@ -56,9 +56,11 @@ func (s *Server) Stats() admin.Stats {
 		ConnectionLimit: s.conns.limit(),
 		Watches:         s.tap.Watches(),
 	}
+
 	outcomes := &s.counters.Outcomes
 	st.Failures = &admin.Failures{Errors: outcomes.Errors.Load(), Timeouts: outcomes.Timeouts.Load(), Lost: st.Failed, Last: outcomes.Last.Load()}
 	st.Held = heldWrites(&s.director.HeldWrites)
+
 	open := s.h2.Open()
 	for _, kind := range h2.Kinds {
 		st.Open = append(st.Open, admin.Count{Reason: kind, Count: open[kind]})
@@ -91,6 +93,7 @@ func (s *Server) addMembers(st *admin.Stats) {
 			requests[admin.RequestCount{API: api.String(), Method: method, Result: result, Member: member}] += n
 		})
 	}
+
 	add(&s.counters.Answers, "none")
 	http1, http2 := s.h1.MemberConnections(), s.h2.MemberConnections()
 	for _, e := range s.director.Endpoints() {
@@ -105,6 +108,7 @@ func (s *Server) addMembers(st *admin.Stats) {
 		sum := bytes[member] // members may have the same name
 		bytes[member] = admin.ByteCount{Member: member, Received: sum.Received + e.Bytes.Read.Load(), Sent: sum.Sent + e.Bytes.Written.Load()}
 	}
+
 	for r, n := range requests {
 		r.Count = n
 		st.Requests = append(st.Requests, r)
@@ -122,6 +126,7 @@ func (s *Server) addMembers(st *admin.Stats) {
 			}
 		}
 	}
+
 	slices.SortFunc(st.Requests, func(a, b admin.RequestCount) int {
 		return cmp.Or(cmp.Compare(a.API, b.API), cmp.Compare(a.Method, b.Method), cmp.Compare(a.Result, b.Result), cmp.Compare(a.Member, b.Member))
 	})
@@ -130,7 +135,7 @@ func (s *Server) addMembers(st *admin.Stats) {
 // sumLatency returns the sum of the histograms of all members that have one name.
 func sumLatency(member string, kind stats.Timed, from []*stats.Latency) admin.Latency {
 	l := admin.Latency{Member: member, Kind: kind.String()}
-	for i := range stats.NumBuckets + 1 { // each bucket is read once, so Count agrees with them while requests end
+	for i := range stats.NumBuckets + 1 { // each bucket is read only once, so Count matches the buckets even under load
 		for _, one := range from {
 			l.Count += one[kind].Buckets[i].Load()
 		}

@@ -39,10 +39,10 @@ type Options struct {
 	Prefer            state.Preference
 	SkipLeaderCheck   bool // see director.Director
 
-	FailureWait  time.Duration // before a failed endpoint is checked again
-	DrainTimeout time.Duration // for open requests, when the server stops
+	FailureWait  time.Duration // the time until a failed endpoint is checked again
+	DrainTimeout time.Duration // the time limit for open requests when the server stops
 
-	MaxConnections int // from clients; 0 means as many as the limit on open files allows
+	MaxConnections int // the limit on client connections; 0 means as many as the limit on open files allows
 	director.Limits
 }
 
@@ -75,7 +75,7 @@ type Server struct {
 	conns       connections
 	counters    stats.Counters
 	tap         traffic.Tap
-	clientBytes socket.Bytes // on the clients' connections
+	clientBytes socket.Bytes // the traffic on the clients' connections
 
 	kill          context.Context // when it is done, a drain ends immediately
 	draining      context.Context // done when the drain starts
@@ -93,14 +93,17 @@ func (s *Server) Start(kill context.Context) (err error) {
 			return fmt.Errorf("watch connections: %w", err)
 		}
 	}
+
 	ctx := context.WithoutCancel(kill)
 	s.kill = kill
 	s.draining, s.startDraining = context.WithCancel(ctx)
 	ctx, s.stopTasks = context.WithCancel(ctx)
+
 	s.isOwnURL = policy.IsOwnURL(ctx, s.ListenClientURLs)
 	s.setLimits()
 	s.startRelays(ctx)
 	s.Members.serve(s)
+
 	ctx, s.closeConns = context.WithCancel(ctx)
 	for _, l := range s.Ports.Listeners {
 		s.Logger.Info("listening", "url", l.URL, "address", l.Addr().String())
@@ -152,6 +155,7 @@ func (s *Server) startRelays(ctx context.Context) {
 		Config: state.Config{FailureWait: s.FailureWait, Prefer: s.Prefer}, SkipLeaderCheck: s.SkipLeaderCheck,
 		Changed: s.Members.soon, Logger: s.Logger,
 	}
+
 	options := director.RelayOptions{
 		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits,
 		Counters: &s.counters, Memory: &s.Memory, Tap: &s.tap, Logger: s.Logger,
@@ -160,6 +164,7 @@ func (s *Server) startRelays(ctx context.Context) {
 	s.h2 = &h2.Relay{RelayOptions: options, Bridges: relayOwner{s}, Pings: h2.DefaultPings}
 	s.conns.private, s.conns.pooled = &s.h2.Stats.Private, &s.h1.Stats.ToMembers
 	s.director.Relays = []director.Relay{s.h1, s.h2}
+
 	if s.watcher != nil {
 		s.tasks.Go(func() { s.watcher.Run(ctx) })
 	}

@@ -29,6 +29,7 @@ func (l *MemberList) Status() admin.Status {
 	if v.waiting == "" && v.err != nil {
 		st.RefreshError = prose.OfError(v.err)
 	}
+
 	problem := v.problem()
 	if s == nil {
 		for _, e := range v.endpoints {
@@ -41,6 +42,7 @@ func (l *MemberList) Status() admin.Status {
 		st.Route, st.OpenURLs = s.director.Route(), s.openURLs()
 		st.MissingAPIs = s.director.Snapshot().MissingAPIs()
 	}
+
 	switch wrong := wrongCluster(problem); {
 	case wrong != nil:
 		st.WrongCluster, st.NotReady = wrong.Seen, []prose.Text{"wrong cluster: " + reasonOf(problem)}
@@ -61,7 +63,7 @@ func (s *Server) addEndpoints(st *admin.Status, v *membership) {
 	for _, e := range v.endpoints {
 		i := slices.IndexFunc(endpoints, func(now *director.Endpoint) bool { return now.URL == e.URL })
 		switch {
-		case e.Reason != "" || i < 0:
+		case e.Reason != "" || i < 0: // the director doesn't have this endpoint, so there is no health to add
 		case endpoints[i].MemberID != e.MemberID:
 			e.Reason, e.Why = member.UnusedDuplicate, prose.F("member %s has this URL", endpoints[i].MemberName)
 		default:
@@ -72,6 +74,7 @@ func (s *Server) addEndpoints(st *admin.Status, v *membership) {
 		}
 		st.Endpoints = append(st.Endpoints, e)
 	}
+
 	for _, from := range endpoints {
 		if from.Fallback && usesFallback {
 			e := member.Endpoint{URL: from.URL, MemberID: from.MemberID, MemberName: from.MemberName, Fallback: true}

@@ -8,7 +8,7 @@ type Latency struct {
 	Kind    string   `json:"kind"` // "read" or "write"
 	Count   int64    `json:"count"`
 	Sum     float64  `json:"sum_seconds"`
-	Buckets []Bucket `json:"buckets"` // in ascending order; slower requests are only in Count
+	Buckets []Bucket `json:"buckets"` // the buckets in ascending order; slower requests are only in Count
 }
 
 // Bucket counts all requests that took a given time or less, as in Prometheus.

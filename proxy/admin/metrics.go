@@ -79,7 +79,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		name := cmp.Or(e.MemberName, e.MemberID.String())
 		key := [2]string{name, e.URL}
 		switch {
-		case e.URL == "" || seen[key]:
+		case e.URL == "" || seen[key]: // the member has no URL yet, or this one is already counted
 		case e.Reason == "":
 			used++
 			if !status.NoProxy {

@@ -24,7 +24,7 @@ type Status struct {
 	Mode             string            `json:"mode"`  // "on", "readonly" or, after a promotion, "member NAME"
 	DataDir          string            `json:"data_dir"`
 	ListenClientURLs []string          `json:"listen_client_urls"`
-	OpenURLs         []string          `json:"open_urls,omitempty"` // those at which every local user can connect without a certificate
+	OpenURLs         []string          `json:"open_urls,omitempty"` // the URLs at which every local user can connect without a certificate
 	Started          time.Time         `json:"started"`
 	ClusterID        member.ClusterID  `json:"cluster_id"`              // 0 if unknown
 	ListAt           *time.Time        `json:"list_at,omitempty"`       // when the member list was received
@@ -66,21 +66,21 @@ type Stats struct {
 	Bytes       ByteCount   `json:"client_bytes"`
 	MemberBytes []ByteCount `json:"member_bytes"`
 
-	MemberLatency []Latency `json:"member_latency"` // only those with requests; none if the agent is older than this field
+	MemberLatency []Latency `json:"member_latency"` // the histograms that have requests; none if the agent is older than this field
 
-	Refreshes    []Count       `json:"refreshes"` // of the member list, by result
+	Refreshes    []Count       `json:"refreshes"` // the refreshes of the member list, by result
 	Certificates []Certificate `json:"certificates"`
 	TLSLoads     []TLSLoad     `json:"tls_loads"`
 
 	CertificateFiles []CertificateFile `json:"certificate_files,omitempty"`
-	ChangedCAFiles   []string          `json:"changed_ca_files,omitempty"` // etcd has to restart to load them
+	ChangedCAFiles   []string          `json:"changed_ca_files,omitempty"` // the files that etcd only loads after a restart
 
 	ConnectionLimit int   `json:"client_connections_limit"`
 	Watches         int64 `json:"watches"` // now; unlike Open, it counts each watch on a gRPC stream, and those of all APIs
 	DroppedLogLines int   `json:"dropped_log_lines"`
 }
 
-// MarshalJSON adds a field with the name of a count's label in /metrics, if that isn't "reason".
+// MarshalJSON repeats a count's reason under the name that its label has in /metrics, if that name isn't "reason".
 func (s Stats) MarshalJSON() ([]byte, error) {
 	type fields Stats // without this method
 	open, connections, refreshes := []labeledCount{}, []labeledCount{}, []labeledCount{}
@@ -120,16 +120,16 @@ type RequestCount struct {
 
 // Failures counts the requests that have failed for their clients. No request is counted twice.
 type Failures struct {
-	Errors   int64      `json:"errors"`   // a member responded that it can't serve the request
-	Timeouts int64      `json:"timeouts"` // the member or the client stopped waiting
-	Lost     int64      `json:"lost"`     // the proxy has no complete response from a member; the same as Stats.Failed
+	Errors   int64      `json:"errors"`   // the requests that a member said it can't serve
+	Timeouts int64      `json:"timeouts"` // the requests for which the member or the client stopped waiting
+	Lost     int64      `json:"lost"`     // the requests without a complete response from a member; the same as Stats.Failed
 	Last     *time.Time `json:"last,omitempty"`
 }
 
 // HeldWrites counts the writes that have waited in the proxy for a leader.
 type HeldWrites struct {
-	Sent    int64      `json:"sent"`     // to a member, after their wait
-	NotSent int64      `json:"not_sent"` // their time ran out, or their client left
+	Sent    int64      `json:"sent"`     // the writes that were sent to a member after their wait
+	NotSent int64      `json:"not_sent"` // the writes whose time ran out, or whose client left
 	Seconds float64    `json:"seconds"`  // the sum of their waits
 	Last    *HoldEvent `json:"last,omitempty"`
 }

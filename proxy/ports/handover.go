@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	guardInterval = 100 * time.Millisecond // between two checks of the ports while they are held
+	guardInterval = 100 * time.Millisecond // the time between two checks of the ports while they are held
 	guardWait     = 125 * time.Millisecond // time limit for one probe
-	// guardTries failed probes mean that a port is lost. One may fail because this process is slow.
+	// guardTries failed probes mean that a port is lost. A single probe may fail because this process is slow.
 	guardTries = 2
 )
 
@@ -56,13 +56,13 @@ func (g *Group) CanHandOver() error {
 }
 
 // Hold makes all new connections reach the proxy, even if other processes listen on its ports,
-// until Release or HandOver. If they were shared before, the guard keeps trying after an error.
+// until Release or HandOver. If the ports were shared before, the guard keeps trying after an error.
 func (g *Group) Hold(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	err := g.hold(ctx)
 	switch {
-	case g.Shared():
+	case g.Shared(): // the ports were already shared, so the guard stays even after an error
 	case err != nil:
 		g.stopGuard()
 	default:
@@ -86,6 +86,7 @@ func (g *Group) hold(ctx context.Context) error {
 			failed = append(failed, fmt.Errorf("take over %s: %w", l.URL, err))
 		}
 	}
+
 	if g.handed = (time.Time{}); g.stopGuard == nil {
 		guarding, stop := context.WithCancel(g.open)
 		g.stopGuard = func() { stop(); g.stopGuard = nil }
@@ -136,9 +137,10 @@ func (g *Group) checkPort(ctx context.Context, l *Listener) {
 			return
 		}
 	}
+
 	lost := time.Now()
 	switch err := l.takePort(ctx); {
-	case ctx.Err() != nil:
+	case ctx.Err() != nil: // the guard was stopped, so the result no longer matters
 	case err != nil:
 		g.logger.Warn("new connections do not reach this proxy", "url", l.URL, "error", err)
 	default:
@@ -151,12 +153,14 @@ func (g *Group) checkPort(ctx context.Context, l *Listener) {
 func (g *Group) HandOver(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	if !g.Shared() {
 		return errors.New("the ports are not held")
 	}
 	if err := g.etcdServes(ctx); err != nil {
 		return err
 	}
+
 	for _, l := range g.Listeners {
 		var err error
 		if l.path == "" {
@@ -167,6 +171,7 @@ func (g *Group) HandOver(ctx context.Context) error {
 		if err == nil {
 			continue
 		}
+
 		err = fmt.Errorf("hand %s over: %w", l.URL, err)
 		if back := g.hold(ctx); back != nil {
 			g.logger.Error("ports not taken back", "error", back)
@@ -174,6 +179,7 @@ func (g *Group) HandOver(ctx context.Context) error {
 		}
 		return err
 	}
+
 	if g.handed = time.Now(); g.stopGuard != nil {
 		g.stopGuard()
 	}

@@ -21,14 +21,14 @@ import (
 type tcpListener struct {
 	address    netip.AddrPort
 	uid, inode uint32
-	cgroup     uint64 // its ID in cgroup v2; 0 if that is unknown, or the root group
+	cgroup     uint64 // the ID of its control group in cgroup v2; 0 if unknown, or for the root group
 }
 
 // holder is the program that has a listening socket.
 type holder struct {
-	address netip.AddrPort   // of that socket
-	others  []netip.AddrPort // of its sockets at other ports
-	isVague bool             // others has the sockets of all programs of its user
+	address netip.AddrPort   // the address of the listening socket
+	others  []netip.AddrPort // the addresses of the program's sockets at other ports
+	isVague bool             // others has the sockets of all programs of the same user
 }
 
 // Resolve returns the address that ListenTCP binds for "host:port".
@@ -57,7 +57,8 @@ func Overlap(a, b netip.AddrPort) bool {
 	return a.Port() == b.Port() && (a.Addr() == b.Addr() || a.Addr().IsUnspecified() || b.Addr().IsUnspecified())
 }
 
-// Inodes returns those of the listening sockets that overlap an address. It connects to none, and only works on Linux.
+// Inodes returns the inodes of the listening sockets that overlap an address. It connects to none of them, and only
+// works on Linux.
 func Inodes(address netip.AddrPort) (inodes []uint32) {
 	for _, l := range tcpListeners() {
 		if Overlap(l.address, address) {
@@ -89,8 +90,9 @@ func HeldByMember(ctx context.Context, wanted netip.AddrPort, peerPorts []uint16
 	return held
 }
 
-// holderOf finds the other sockets of a socket's program. inodes are the sockets of its process, or nil if that is
-// hidden from us. Then the user and the control group stand for it: each service and each container has its own group.
+// holderOf finds the other sockets of a socket's program. inodes are the sockets of its process, or nil if the process
+// is hidden from us. In that case, the user and the control group identify the program: each service and each container
+// has its own group.
 func holderOf(l tcpListener, all []tcpListener, inodes map[uint32]bool) holder {
 	h := holder{address: l.address, isVague: inodes == nil && l.cgroup == 0}
 	for _, other := range all {
@@ -108,11 +110,13 @@ func (h holder) isMember(ctx context.Context, peerPorts []uint16) bool {
 	if len(h.others) == 0 {
 		return false
 	}
+
 	// etcd has this path at its client and metrics ports. Unlike /health, it never writes to the log.
 	metrics, isListening := ask(ctx, h.address, "/metrics")
 	if !isListening || metrics.Status == http.StatusNotFound {
 		return false
 	}
+
 	for _, other := range h.others {
 		isKnown := isUsualPeerPort(other.Port()) || slices.Contains(peerPorts, other.Port())
 		if !isKnown && (h.isVague || metrics.Status == 0) {
@@ -141,7 +145,7 @@ func ask(ctx context.Context, at netip.AddrPort, path string) (answer remote.Res
 
 // localDialer connects to sockets of this machine, with the client certificate in conf, which may be nil.
 func localDialer(conf *tls.Config) remote.Dialer {
-	unverified := &tls.Config{InsecureSkipVerify: true} // we may lack its CA and its name, and send no secret
+	unverified := &tls.Config{InsecureSkipVerify: true} // we may lack the socket's CA and name, and we send no secret
 	if conf != nil {
 		unverified.Certificates, unverified.GetClientCertificate = conf.Certificates, conf.GetClientCertificate
 	}

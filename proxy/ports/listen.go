@@ -35,8 +35,8 @@ type Listener struct {
 	URL    string
 	Secure bool // the URL is for TLS
 
-	path   string      // of a unix socket
-	socket os.FileInfo // of a unix socket, to check whether the path is still ours
+	path   string      // the path of a unix socket; "" for TCP
+	socket os.FileInfo // the unix socket's file, to check whether the path is still ours
 	unlink sync.Once   // see Close
 
 	wasKept bool            // the socket is from Options.Kept
@@ -98,6 +98,7 @@ func NewGroup(ctx context.Context, logger *slog.Logger, listeners ...*Listener) 
 func (g *Group) listen(ctx context.Context, u url.URL, kept *Kept) (err error) {
 	network, address := member.Address(&u)
 	l := &Listener{URL: u.String(), Secure: member.IsSecure(&u)}
+
 	if network == "unix" {
 		if slices.ContainsFunc(g.Listeners, func(other *Listener) bool { return other.path == address }) {
 			return nil
@@ -110,6 +111,7 @@ func (g *Group) listen(ctx context.Context, u url.URL, kept *Kept) (err error) {
 		l.socket, err = os.Lstat(address)
 		return err
 	}
+
 	l.Listener, err = ListenTCP(ctx, address, false)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		failed, _ := errors.AsType[*net.OpError](err)
@@ -132,6 +134,7 @@ func (g *Group) listen(ctx context.Context, u url.URL, kept *Kept) (err error) {
 	if err != nil {
 		return err
 	}
+
 	// Do this even without a promotion: processes that share the port later must not get our clients.
 	l.notShareable = attach(l.Listener, 0)
 	g.Listeners = append(g.Listeners, l)

@@ -94,11 +94,13 @@ func isOnlyListener(l net.Listener) bool {
 		address += fmt.Sprintf("%08X", binary.NativeEndian.Uint32(ip))
 	}
 	address += fmt.Sprintf(":%04X", at.Port())
+
 	table, err := os.Open(path)
 	if err != nil {
 		return false
 	}
 	defer table.Close()
+
 	n := 0
 	lines := bufio.NewScanner(table)
 	lines.Scan() // the heading

@@ -56,7 +56,7 @@ const (
 // Histogram counts durations.
 type Histogram struct {
 	Buckets [NumBuckets + 1]atomic.Int64 // not cumulative; the last one has no upper bound
-	Sum     atomic.Int64                 // in nanoseconds
+	Sum     atomic.Int64                 // the total of all durations, in nanoseconds
 }
 
 // Latency contains how long one member has taken to begin its responses, for Read and Write.

@@ -34,11 +34,11 @@ const (
 // Outcomes counts the requests that have failed for their clients. The relays count the lost ones themselves.
 type Outcomes struct {
 	Errors, Timeouts atomic.Int64
-	Last             atomic.Pointer[time.Time] // of the latest failure, including lost requests
+	Last             atomic.Pointer[time.Time] // the time of the latest failure, including lost requests
 	Space            History                   // whether the database has space
 }
 
-// Add records the outcome of a request that began at that time.
+// Add records the outcome of a request that began at the given time.
 func (o *Outcomes) Add(outcome Outcome, began time.Time) {
 	switch outcome {
 	case Normal:
@@ -53,7 +53,7 @@ func (o *Outcomes) Add(outcome Outcome, began time.Time) {
 		o.Errors.Add(1)
 	case TimedOut:
 		o.Timeouts.Add(1)
-	case Lost:
+	case Lost: // the relays count lost requests themselves
 	}
 	o.Last.Store(new(time.Now()))
 }
@@ -88,7 +88,7 @@ var (
 	cannotServe = regexp.MustCompile(`^(etcdserver: (no leader|leader changed|too many requests|corrupt cluster)|raft proposal dropped)$`)
 )
 
-// errorOutcome only trusts the message for codes at which it doesn't quote the request.
+// errorOutcome only trusts the message for those codes whose messages never quote the request.
 func errorOutcome(call policy.Call, code codes.Code, message string) Outcome {
 	isUnary := call.Kind() == policy.Unary
 	switch {

@@ -44,13 +44,14 @@ const maxRequestLen = 200
 // Refusals counts refusals and logs them.
 type Refusals struct {
 	Logger *slog.Logger
-	Counts [numReasons]atomic.Int64 // by Reason
+	Counts [numReasons]atomic.Int64 // the number of refusals for each Reason
 }
 
 // Refuse counts a refusal and logs it with a description of the request or, for TLSHandshake, of the failure. It
 // removes the query, and the key of a v2 request. The description must contain no other secrets: no body and no header values.
 func (r *Refusals) Refuse(reason Reason, description, client string) {
 	r.Counts[reason].Add(1)
+
 	if query := strings.IndexAny(description, "?#;&%"); query >= 0 {
 		description = description[:query]
 	}
@@ -58,6 +59,7 @@ func (r *Refusals) Refuse(reason Reason, description, client string) {
 		description = before + "/keys"
 	}
 	description = description[:min(len(description), maxRequestLen)]
+
 	switch reason {
 	case TLSHandshake:
 		r.Logger.Warn("refused", "reason", description, "client", client)
