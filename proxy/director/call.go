@@ -20,14 +20,15 @@ import (
 //	Send       begins an attempt
 //	Done       takes the attempt's Result, and returns Deliver, Retry or Fail
 //
-// Only one goroutine at a time may do that. Respond, Served, Review, TokenRefused, MarkSerializable and Abandon are safe in any.
+// Only one goroutine at a time may run these steps. Respond, Served, Review, TokenRefused, MarkSerializable and Abandon
+// may be called from any goroutine.
 type Call struct {
 	Request
 	options *RelayOptions
 
-	isIdle    bool        // the client was, before this call
-	wasUsable bool        // the picked endpoint was, at that time
-	check     leaderCheck // for the next attempt
+	isIdle    bool        // the client was idle before this call
+	wasUsable bool        // the endpoint was usable when it was picked
+	check     leaderCheck // the leader check for the next attempt
 	history   *history    // nil until the call waits or fails
 
 	isSerializable atomic.Bool
@@ -53,7 +54,8 @@ type history struct {
 	waits
 }
 
-// maxTimeoutLength keeps a long field from outlasting its header, in bytes. A valid grpc-timeout has at most 9.
+// maxTimeoutLength is the longest grpc-timeout that a call keeps, in bytes, so that a long value doesn't stay in memory
+// after its header. A valid one has at most 9 bytes.
 const maxTimeoutLength = 32
 
 // Begin prepares the call. idleFor is how long a client with a session of its own has had no call.
@@ -75,7 +77,7 @@ func (c *Call) past() *history {
 	return c.history
 }
 
-// timeLeft returns how much longer the call may wait, from that time on.
+// timeLeft returns how much longer the call may wait.
 func (c *Call) timeLeft(now time.Time) time.Duration {
 	return policy.WaitLimit(c.Timeout) - now.Sub(c.Began)
 }
@@ -86,6 +88,7 @@ func (c *Call) Send(e *Endpoint) Attempt {
 	if slow := (state.SlowCall{Endpoint: e.id, Kind: c.timed, Latency: e.pace[c.timed].mean.get()}); e.d.current().AwaitsSlowCall(slow) {
 		e.d.Report(slow)
 	}
+
 	if h := c.history; h != nil {
 		c.countHeld(true)
 		h.sentAt = time.Now()
@@ -94,7 +97,8 @@ func (c *Call) Send(e *Endpoint) Attempt {
 			c.options.Retries[h.cause].Add(1)
 		}
 	}
-	if c.Shape == policy.Watch && !e.Status().IsUsable { // so that it leaves soon, if another member serves
+
+	if c.Shape == policy.Watch && !e.Status().IsUsable { // so that the watch leaves soon, if another member serves
 		e.d.request(e.d.current(), state.CheckNow{Endpoint: e.id})
 	}
 	if (c.AwaitsEvent() && !c.IsWrite) || (c.API == stats.GRPC && c.Shape != policy.Unary) { // a stream may have asked nothing yet
@@ -118,15 +122,19 @@ func (c *Call) Served(e *Endpoint, now time.Time, latency time.Duration, hasStor
 	if e.d.current().AwaitsSuccess(e.id, c.Kind) {
 		e.d.Report(state.CallServed{Endpoint: e.id, Kind: c.Kind})
 	}
+
 	switch pace := &e.pace[c.timed]; {
 	case c.timed == stats.Untimed, latency < 0, c.isSerializable.Load():
-	case c.timed == stats.Read && max(latency, 2*pace.mean.get()) < timers.SlowCall: // no rule tells such times apart
+		// The call has no latency that says anything about the member's pace.
+	case c.timed == stats.Read && max(latency, 2*pace.mean.get()) < timers.SlowCall:
+		// No rule distinguishes between reads that are this fast.
 	default:
 		pace.add(now, latency)
 	}
 	if c.Call.IsLogin() {
 		e.d.logins.add(now, latency)
 	}
+
 	if c.needsLeader() {
 		e.countWrite(now, latency)
 		if e.Status().State == state.Degraded { // it has a quorum again, perhaps after a recovery: see state.RefreshList
@@ -135,6 +143,7 @@ func (c *Call) Served(e *Endpoint, now time.Time, latency time.Duration, hasStor
 	} else if c.Shape == policy.KeepAlive && latency < timers.Overdue {
 		c.stuckRenewals.Store(0)
 	}
+
 	if hasStored {
 		c.options.Outcomes.Add(stats.Stored, c.Began)
 		e.d.record(e, state.SawServing, c.Began)
@@ -212,12 +221,13 @@ func (c *Call) reportAnswer(r *Result) {
 	if c.Call.IsLogin() { // the client's other calls may have been refused meanwhile
 		c.Session.noteLogin()
 	}
+
 	switch {
 	case r.Outcome == stats.Stored:
 		e.d.record(e, state.SawServing, c.Began)
 	case r.Outcome == stats.Stopped:
 		e.d.Report(state.ExitSeen{Endpoint: e.id})
-	case r.IsClientFault:
+	case r.IsClientFault: // the request may have caused the error, so it doesn't count against the member
 	case r.IsTokenRefused:
 		c.TokenRefused(e)
 	case r.Outcome == stats.Failed, r.IsUnimplemented:

@@ -9,12 +9,12 @@ import (
 	"etcdops/proxy/stats"
 )
 
-// counters are all that calls change at an endpoint. The state machine sees them as state.Usage.
+// counters are the only part of an endpoint that calls change. The state machine sees them as state.Usage.
 type counters struct {
 	sessions    atomic.Int64
 	lastSession atomicTime
-	openReads   atomic.Int64 // and other calls that need no leader to take them
-	openWrites  atomic.Int64 // without logins
+	openReads   atomic.Int64 // the open reads, and other calls that need no leader
+	openWrites  atomic.Int64 // the open writes, not counting logins
 	openLogins  atomic.Int64
 	sent        atomic.Uint64
 	stored      atomic.Uint64
@@ -36,7 +36,7 @@ func (c *counters) usage() state.Usage {
 	}
 }
 
-// recentLatency rises at once, while the mean needs several calls for that.
+// recentLatency returns a latency that rises with the first slow call, whereas the mean needs several calls to rise.
 func (c *counters) recentLatency(isWrite bool, now time.Time) time.Duration {
 	p := &c.pace[stats.Read]
 	if isWrite {
@@ -60,7 +60,7 @@ func (e *Endpoint) removeSession() {
 	e.sessions.Add(-1)
 }
 
-// Attempt is a call that a member has, and should answer soon. The zero value is for any other call.
+// Attempt is a call that was sent to a member, which should answer it soon. The zero value is for any other call.
 type Attempt struct {
 	e    *Endpoint
 	open *atomic.Int64
@@ -90,7 +90,8 @@ func (a *Attempt) Close() {
 	a.e = nil
 }
 
-// pace is how long a member has recently needed for one kind of call. Of two simultaneous answers, one may be missing.
+// pace is how long a member has recently needed for one kind of call. If two answers arrive at the same time, one may
+// not be counted.
 type pace struct {
 	mean, peak, last   atomicDuration
 	peakAt, answeredAt atomicTime
@@ -145,7 +146,7 @@ func (a *atomicTime) get() time.Time {
 	return time.Time{}
 }
 
-// age returns the time since then; for the zero time, that is forever.
+// age returns how long ago the stored time was, or forever for the zero time.
 func (a *atomicTime) age(now time.Time) time.Duration {
 	if since := a.Load(); since != 0 {
 		return time.Duration(sinceEpoch(now) - since)

@@ -44,7 +44,7 @@ type Director struct {
 	state.Config
 	// SkipLeaderCheck limits the read before a write to the times when writes are overdue.
 	SkipLeaderCheck bool
-	NoMemberWait    time.Duration // for tests; 0 means timers.NoMemberWait
+	NoMemberWait    time.Duration // a replacement for timers.NoMemberWait in tests; 0 means none
 	Relays          []Relay
 	// Changed receives a value when a member fails or comes back, unless that would block. It may be nil.
 	Changed chan<- struct{}
@@ -63,7 +63,7 @@ type Director struct {
 }
 
 // Update replaces the member list: see state.ListUpdated. If there are fallbacks, it may block for a second to find out
-// whether they are needed.
+// whether the fallbacks are needed.
 func (d *Director) Update(members []member.Member, fallbacks ...member.Member) {
 	d.Report(state.ListUpdated{Members: members, Fallbacks: fallbacks})
 	d.await(nil, forever, func(v *view) bool { return !v.IsFallbackUndecided })
@@ -75,8 +75,8 @@ func (d *Director) AwaitChecks() {
 	d.await(nil, timers.FirstChecks, func(v *view) bool { return d.Prefer.None || len(v.Endpoints) <= 1 || v.AllChecked() })
 }
 
-// Pause makes new calls wait until resume is called. It returns when the members have answered the open ones, except
-// those that wait for an event, or when these are overdue.
+// Pause makes new calls wait until resume is called. It returns when the members have answered the open calls, or when
+// those calls are overdue. Calls that wait for an event don't count.
 func (d *Director) Pause(ctx context.Context) (resume func()) {
 	d.Report(state.Pause{IsOn: true})
 	d.await(ctx.Done(), timers.Overdue, func(v *view) bool { return v.IsQuiet || ctx.Err() != nil })

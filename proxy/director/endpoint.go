@@ -24,15 +24,15 @@ type Endpoint struct {
 	MemberName string
 	Fallback   bool // only in the list while no other endpoint can be reached; MemberID may be 0
 
-	// All endpoints of a member share these, so that no counter decreases while it is in the cluster.
-	Answers *stats.Answers // of the member's responses
-	Latency *stats.Latency // of the member's responses
-	Bytes   *socket.Bytes  // on the connections to the member
+	// All endpoints of a member share these counters, so that none decreases while the member is in the cluster.
+	Answers *stats.Answers // the counts of the member's responses
+	Latency *stats.Latency // the histograms of the member's response times
+	Bytes   *socket.Bytes  // the traffic on the connections to the member
 
 	d        *Director
 	id       state.ID
 	target   *probe.Target
-	lastDial atomic.Pointer[failedDial] // nil unless it has failed
+	lastDial atomic.Pointer[failedDial] // nil unless the last attempt to connect has failed
 	counters
 }
 
@@ -105,9 +105,11 @@ func (e *Endpoint) DialAt(ctx context.Context, address, proto string) (net.Conn,
 	if failed := e.lastDial.Load(); failed != nil && !e.Status().IsUsable && !e.takeDialTurn(failed) {
 		return nil, failed.err
 	}
+
 	c, err := e.target.Connect(ctx, address, proto, e.ping())
 	switch {
 	case ctx.Err() != nil, errors.Is(err, probe.ErrOnlyGRPC):
+		// Neither a cancelled call nor a member that only serves gRPC is a sign of bad health.
 	case err != nil:
 		e.lastDial.Store(&failedDial{err, began})
 		e.RequestCheck()
@@ -122,7 +124,7 @@ func (e *Endpoint) DialAt(ctx context.Context, address, proto string) (net.Conn,
 // failedDial is the result that calls share while a member is down.
 type failedDial struct {
 	err   error
-	began time.Time // of the latest attempt, which may still be running
+	began time.Time // the start of the latest attempt, which may still be running
 }
 
 // takeDialTurn reports true for one call per timers.RedialBackoff.

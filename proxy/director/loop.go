@@ -11,15 +11,15 @@ import (
 )
 
 // loop feeds the state machine one event at a time, and performs its actions. The goroutine that reports an event also
-// runs the step. So it sees the effect in the next snapshot that it reads, and no queue of events can grow.
+// runs the step. So that goroutine sees the effect in the next snapshot that it reads, and no queue of events can grow.
 type loop struct {
 	// mu is the last lock in any order: its holder never blocks, logs, or calls a relay.
 	mu        sync.Mutex
 	machine   *state.Machine
-	timer     *time.Timer // for state.Output.WakeAt
+	timer     *time.Timer // the timer that fires at state.Output.WakeAt
 	endpoints map[state.ID]*Endpoint
 	probes    map[state.ProbeID]context.CancelCauseFunc
-	ctx       context.Context // Run's; no probe starts before Run
+	ctx       context.Context // the context of Run; no probe starts before Run
 	isStopped bool
 
 	tasks sync.WaitGroup
@@ -34,6 +34,7 @@ func (d *Director) Run(ctx context.Context, ready chan<- struct{}) {
 	l.ctx = ctx
 	l.mu.Unlock()
 	close(ready)
+
 	for ctx.Err() == nil {
 		select {
 		case <-l.timer.C:
@@ -41,6 +42,7 @@ func (d *Director) Run(ctx context.Context, ready chan<- struct{}) {
 		case <-ctx.Done():
 		}
 	}
+
 	l.mu.Lock()
 	l.isStopped = true
 	d.publish(d.view.Load().Snapshot)
@@ -65,6 +67,7 @@ func (d *Director) step(event state.Event) (effects []func()) {
 		l.timer = time.NewTimer(forever)
 		l.endpoints, l.probes = map[state.ID]*Endpoint{}, map[state.ProbeID]context.CancelCauseFunc{}
 	}
+
 	for l.ctx == nil || l.ctx.Err() == nil {
 		usage := make(map[state.ID]state.Usage, len(l.endpoints))
 		for id, e := range l.endpoints {
@@ -76,6 +79,7 @@ func (d *Director) step(event state.Event) (effects []func()) {
 				effects = append(effects, effect)
 			}
 		}
+
 		if v := d.view.Load(); v != nil && v.Snapshot == out.Snapshot {
 			if !out.WakeAt.IsZero() {
 				l.timer.Reset(time.Until(out.WakeAt))

@@ -6,12 +6,13 @@ import (
 	"etcdops/proxy/director/state"
 )
 
-// move takes a session to another member by choice. Its calls wait until that member has all that other members have
-// told the client: see state.CatchUpRequested. Session.mu guards it, but "to" may be read without.
+// move takes a session to another member by choice. The session's calls wait until the new member has applied
+// everything that other members have told the client: see state.CatchUpRequested. Session.mu guards a move, but the
+// field "to" may be read without the lock.
 type move struct {
 	to   atomic.Pointer[Endpoint] // where the session moves, or has moved; or nil
 	seen uint64                   // Snapshot.CatchUps when another member last answered
-	by   *Endpoint                // that member
+	by   *Endpoint                // the member that gave that answer
 }
 
 // considerMove begins a move if the session's member can serve, but another one suits it better.
@@ -24,6 +25,7 @@ func (s *Session) considerMove(v *view, isIdle bool) {
 	if isIdle {
 		s.listVersion = v.ListVersion
 	}
+
 	targets, isForced := v.MoveTargets(state.Client{At: v.status(s.ep), Kinds: s.routedKinds(v), HasToken: s.auth.isSticky, IsIdle: isIdle})
 	if isForced {
 		s.rememberHome()
@@ -60,11 +62,11 @@ func (s *Session) finishMove() {
 		to := m.to.Load()
 		hasAll := s.awaitCatchUp(to, m.seen)
 		switch {
-		case m.to.Load() != to:
+		case m.to.Load() != to: // the move has changed during the wait, so the result is outdated
 		case hasAll: // later answers only concern later calls
 			s.use(to)
 			return
-		case s.ep == to && m.by != nil && m.by != to && m.by.Status().AcceptsMoves(): // it lacks a late answer
+		case s.ep == to && m.by != nil && m.by != to && m.by.Status().AcceptsMoves(): // the new member lacks a late answer of m.by
 			s.beginMove(m.by)
 		default:
 			m.to.Store(nil)
@@ -72,21 +74,22 @@ func (s *Session) finishMove() {
 	}
 }
 
-// substitute returns another endpoint if the session's is ejected for the kind. The session itself stays: the call may
-// fail everywhere, or the client's other calls at that member. It unlocks s.mu meanwhile.
+// substitute returns another endpoint if the session's is ejected for the kind. The session itself stays, because the
+// call may fail everywhere, or the client's other calls may fail at the substitute. It unlocks s.mu meanwhile.
 func (s *Session) substitute(v *view, kind state.Kind) *Endpoint {
 	e := s.leastLoaded(v, v.Substitutes(s.ep.id, kind))
 	if e == nil {
 		return s.ep
 	}
 	if v.HasQuorum {
-		s.move.to.CompareAndSwap(nil, s.ep) // so that the next call waits for what this one sees
-		s.awaitCatchUp(e, v.CatchUps)       // even if that fails, the call is more likely to work there
+		s.move.to.CompareAndSwap(nil, s.ep) // so that the next call waits for what this call sees
+		s.awaitCatchUp(e, v.CatchUps)       // even if the catch-up fails, the call is more likely to work there
 	}
 	return e
 }
 
-// awaitCatchUp reports whether the member answers a catch-up read with a higher number. It unlocks s.mu meanwhile.
+// awaitCatchUp reports whether the member answers a catch-up read whose number is higher than after. It unlocks s.mu
+// meanwhile.
 func (s *Session) awaitCatchUp(e *Endpoint, after uint64) bool {
 	s.mu.Unlock()
 	defer s.mu.Lock()

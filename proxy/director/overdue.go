@@ -49,8 +49,8 @@ func (o *Owed) NextReview(now time.Time) time.Duration {
 	return min(max(waited/8, timers.MinReviewInterval), timers.MaxReviewInterval)
 }
 
-// hasOutlastedCheck reports whether the member has reached a leader since, and has had enough time after that. A busy
-// member gets more, because it is slow in the check, too.
+// hasOutlastedCheck reports whether the member has reached a leader since o.Since, and has then had enough time to
+// answer. A busy member gets more time, because it is slow in the check, too.
 func (o *Owed) hasOutlastedCheck(s *state.Status, waited time.Duration) bool {
 	return o.leaderAfter > 0 && waited-o.leaderAfter >= max(timers.MinOverdue.At(s.RTT), 4*s.CheckTook)
 }
@@ -59,16 +59,18 @@ func (o *Owed) hasOutlastedCheck(s *state.Status, waited time.Duration) bool {
 // sent, or may be sent again.
 func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mustEnd bool) {
 	s, waited := e.Status(), now.Sub(o.Since)
-	if waited >= timers.Overdue && !c.Call.Defragments() && c.API != stats.Other { // those may take minutes, as a profile does
+	if waited >= timers.Overdue && !c.Call.Defragments() && c.API != stats.Other { // a defrag or a profile may take minutes
 		e.RequestCheck()
 	}
+
 	limit := e.OverdueAfter(c.IsWrite, now)
-	if c.Shape == policy.KeepAlive { // it waits for no disk
+	if c.Shape == policy.KeepAlive { // a renewal doesn't wait for the disk
 		limit = min(limit, timers.PromptOnLink.At(s.RTT))
 	}
 	if waited < limit || c.MayStaySilent() || c.Call == 0 || c.Call.MeansOneMember() {
 		return false
 	}
+
 	if c.needsLeader() && e.leader.seenAt.age(now) >= limit {
 		e.leader.overdueAt.set(now)
 	}
@@ -78,6 +80,7 @@ func (c *Call) Review(e *Endpoint, o *Owed, isRetryable bool, now time.Time) (mu
 	if o.leaderAfter == 0 && s.CheckedFrom.After(o.Since) {
 		o.leaderAfter = waited
 	}
+
 	if c.Shape == policy.KeepAlive {
 		return c.reviewRenewal(e, o, waited)
 	}
@@ -103,6 +106,7 @@ func (e *Endpoint) OverdueAfter(isWrite bool, now time.Time) time.Duration {
 			minDelay = max(minDelay, v.CheckDelay(other.recentLatency(isWrite, now)))
 		}
 	}
+
 	switch {
 	case !isWrite:
 		maxDelay := timers.MaxReadOverdue.At(rtt)

@@ -11,11 +11,11 @@ import (
 	"etcdops/proxy/stats"
 )
 
-// Failure is why a call gets no further attempt. No member has applied it, unless it is a read or a renewal.
+// Failure is why a call gets no further attempt. No member has applied the call, unless it is a read or a renewal.
 type Failure struct {
 	Code     FailureCode
 	Err      error
-	Endpoint *Endpoint // for NoAnswer, OnlyGRPC and Loop
+	Endpoint *Endpoint // the endpoint that has failed; only set for NoAnswer, OnlyGRPC and Loop
 }
 
 // FailureCode is the kind of a Failure.
@@ -29,9 +29,9 @@ const (
 	NoAnswer                       // all endpoints have failed; Err is from the last one
 	OnlyGRPC                       // the same, but at least one has answered that it serves no HTTP
 	Loop                           // the call has come back from all endpoints
-	Paused                         // its deadline is near, and the proxy is paused
-	NoLeader                       // it is a write, and has been held for too long
-	DefragBusy                     // its deadline is near, and another defragmentation is running
+	Paused                         // the call's deadline is near, and the proxy is paused
+	NoLeader                       // the call is a write, and has been held for too long
+	DefragBusy                     // the call's deadline is near, and another defragmentation is running
 )
 
 var (
@@ -115,10 +115,12 @@ func (c *Call) pickOrWait() (*Endpoint, *Failure) {
 	if c.isOutOfTime(time.Now()) {
 		return nil, c.history.noMember
 	}
+
 	e, f := c.choose()
 	if f != nil {
 		return nil, c.awaitMember(v, f)
 	}
+
 	c.wasUsable = v.status(e).IsUsable || e.Status().IsUsable
 	switch {
 	case !c.Admit(e, time.Now()):
@@ -133,7 +135,7 @@ func (c *Call) choose() (e *Endpoint, f *Failure) {
 	h := c.past()
 	unavailable := c.options.Owner.Unavailable()
 	switch {
-	case unavailable != nil:
+	case unavailable != nil: // no member may get the call; the next switch returns the failure
 	case len(h.tried) == 0:
 		e = c.Session.pick(c.routedKind(c.options.Director.current()))
 	case c.maxPause.get() > 0 && len(h.tried) == 1 && h.last.Status().IsUsable: // its session may have moved, and logged in again
@@ -141,6 +143,7 @@ func (c *Call) choose() (e *Endpoint, f *Failure) {
 	default:
 		e = cmp.Or(c.Session.pickOther(h.tried), h.lastResort)
 	}
+
 	switch {
 	case e != nil:
 		return e, nil

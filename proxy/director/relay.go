@@ -22,7 +22,8 @@ const (
 
 // Relay performs the state machine's actions of the same names. Its methods must not block.
 type Relay interface {
-	// DrainCalls ends the calls of this class and of lower ones, because the endpoint can't serve, and another one can.
+	// DrainCalls ends the calls of this class and of lower ones, because the endpoint can't serve, and another endpoint
+	// can.
 	DrainCalls(e *Endpoint, class state.DrainClass, cause error)
 	// RemoveEndpoint is called when the endpoint has left the member list.
 	RemoveEndpoint(*Endpoint)
@@ -52,15 +53,15 @@ type Limits struct {
 
 	// A member connection is closed if a write makes no progress for WriteTimeout, or if nothing is
 	// received for ReadTimeout while a request is open.
-	DialTimeout  time.Duration // for connecting to a member, and for its HTTP/2 SETTINGS; 0 means no limit
-	WriteTimeout time.Duration // for one write to a member; 0 means no limit
-	ReadTimeout  time.Duration // for one read from a member; 0 means no limit
+	DialTimeout  time.Duration // the time limit to connect to a member and get its HTTP/2 SETTINGS; 0 means none
+	WriteTimeout time.Duration // the time limit for one write to a member; 0 means none
+	ReadTimeout  time.Duration // the time limit for one read from a member; 0 means none
 
 	// A body may have any length and take any amount of time. HeaderTimeout also limits HTTP/2 frames other than DATA.
-	MaxStreams     int           // on a client's HTTP/2 connection
-	MaxHeaderBytes int           // in a request's header
-	HeaderTimeout  time.Duration // for receiving a request's header, after its first byte, and for a TLS handshake
-	IdleTimeout    time.Duration // after which a client connection without a request is closed
+	MaxStreams     int           // the limit on open streams on a client's HTTP/2 connection
+	MaxHeaderBytes int           // the size limit for a request's header
+	HeaderTimeout  time.Duration // the time limit for a request's header, from its first byte, and for a TLS handshake
+	IdleTimeout    time.Duration // the time after which a client connection without a request is closed
 }
 
 // ErrWrongURLs is a cause for Owner.Unavailable that only an operator can fix.

@@ -44,19 +44,19 @@ type End uint8
 // The ends.
 const (
 	Answered     End = iota // the member has sent its status
-	Truncated               // it has ended its response without one
+	Truncated               // the member has ended its response without a status
 	NotConnected            // the relay has got no connection, or no slot on one
 	Interrupted             // the connection has failed, the member has refused the stream, or the call was drained
 	Looped                  // the call has come back to this proxy, so no member has processed it
 	NoAPI                   // the member has no JSON gateway, or no v2 API
-	Misdirected             // it has refused the Host that the relay had set; the next attempt has the client's
+	Misdirected             // the member has refused the Host that the relay had set; the next attempt has the client's Host
 )
 
 // Result is what a relay knows about an attempt.
 type Result struct {
 	Endpoint *Endpoint
 	End      End
-	Err      error // for NotConnected, Interrupted and Looped
+	Err      error // the cause, if End is NotConnected, Interrupted or Looped
 
 	// IsSent means that any byte was passed to write(), and that the protocol doesn't prove it unprocessed.
 	IsSent        bool
@@ -64,13 +64,13 @@ type Result struct {
 	HasResponded  bool          // the client has got a part of a response
 	IsConnOnly    bool          // another connection to the same member may work
 	IsClientFault bool          // the request itself may have caused the end
-	Latency       time.Duration // for Interrupted; or NoLatency
+	Latency       time.Duration // how long the member had the request, or NoLatency; only set for Interrupted
 
 	// For Answered.
 	Outcome         stats.Outcome
 	Proof           *policy.Proof // nil unless the error proves that the call wasn't applied
 	IsTokenRefused  bool
-	IsUnimplemented bool // as at an older member
+	IsUnimplemented bool // the member doesn't know the call, for example because it is older
 }
 
 // Verdict is what a relay does after an attempt.
@@ -87,32 +87,32 @@ const (
 type retries struct {
 	round
 	isRetry   bool        // an attempt has failed since the call was last sent
-	cause     stats.Cause // of the first such attempt
+	cause     stats.Cause // the cause under which the next retry is counted
 	isResent  bool        // the call was sent again, although a member may have processed it
 	redirects int         // retries after NoAPI and Misdirected
 
 	last    *Endpoint // where the call has last failed
-	lastErr error     // and why; a loop doesn't replace another error of the same round
+	lastErr error     // the error there; a loop doesn't replace another error of the same round
 
-	sentAt       time.Time // of the latest attempt
+	sentAt       time.Time // when the latest attempt was sent
 	firstProofAt time.Time
-	backoff      time.Duration // the latest one
-	notBefore    time.Time     // for the next attempt
+	backoff      time.Duration // the latest backoff; the next one is twice as long
+	notBefore    time.Time     // the earliest time for the next attempt
 }
 
 // round is one pass through the endpoints.
 type round struct {
 	tried      []*Endpoint
-	onlyGRPC   []*Endpoint // those of them that serve no HTTP
-	lastResort *Endpoint   // one of them at which only the connection has failed, or nil
+	onlyGRPC   []*Endpoint // the tried endpoints that serve no HTTP
+	lastResort *Endpoint   // a tried endpoint at which only the connection has failed, or nil
 	wasSent    bool
-	mayRecover bool // one of them only hasn't responded
+	mayRecover bool // a tried endpoint has only failed to respond
 }
 
 // circumstances are the other facts that a verdict depends on.
 type circumstances struct {
 	now           time.Time
-	timeLeft      time.Duration // for the client
+	timeLeft      time.Duration // how much longer the call may wait before the client's deadline
 	rtt           time.Duration
 	isCoolingDown bool // see timers.RetryCooldown
 	hasSubstitute bool
@@ -139,6 +139,7 @@ func (c *Call) MayResend() bool { return c.IsRead && (c.history == nil || !c.his
 // decide applies the table above. isExhausted means that the member's error outlasts the retries.
 func (h *retries) decide(class Class, r *Result, at circumstances) (verdict Verdict, isExhausted bool) {
 	isIntact, isRenewal := r.IsReplayable && !r.HasResponded, class.Shape == policy.KeepAlive
+
 	switch r.End {
 	case NotConnected, Looped, Interrupted:
 		mustNotResend := r.IsSent && !isRenewal && (!class.IsRead || h.isResent)
@@ -197,6 +198,7 @@ func (h *retries) addFailure(r *Result) {
 	case (r.IsConnOnly || errors.Is(r.Err, ErrOverdue)) && !slices.Contains(h.tried, e):
 		h.lastResort = e
 	}
+
 	h.tried = append(h.tried, e)
 	h.mayRecover = h.mayRecover || state.MayRecover(r.Err)
 	if errors.Is(r.Err, probe.ErrOnlyGRPC) {
@@ -205,10 +207,11 @@ func (h *retries) addFailure(r *Result) {
 	if len(h.tried) == 1 || r.End != Looped {
 		h.last, h.lastErr = e, r.Err
 	}
+
 	switch {
 	case r.IsSent:
 		h.cause, h.isResent, h.wasSent = stats.Unanswered, true, true
-	case h.isRetry:
+	case h.isRetry: // an earlier attempt has failed, too, and its cause is kept
 	case r.End == NotConnected:
 		h.cause = stats.NotConnected
 	default:
@@ -218,8 +221,8 @@ func (h *retries) addFailure(r *Result) {
 }
 
 // mayStartOver reports whether a call for which no member is left waits, and then tries all again: see
-// awaitMember. It doesn't if a member may have received it, unless it is a gRPC keep-alive; if waiting can't cure the
-// errors; or if it is another proxy's probe, which should learn the truth at once.
+// awaitMember. A call doesn't start over if a member may have received it (unless it is a gRPC keep-alive), if waiting
+// can't cure the errors, or if it is another proxy's probe, which should learn the truth at once.
 func (h *retries) mayStartOver(class Class) bool {
 	isPermanent := errors.Is(h.lastErr, state.ErrLoop) || (len(h.tried) > 0 && len(h.onlyGRPC) == len(h.tried))
 	return (!h.wasSent || class.isMovable()) && !isPermanent && !class.IsProbe

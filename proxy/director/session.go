@@ -22,15 +22,15 @@ import (
 type Session struct {
 	d        *Director
 	isShared bool
-	lastCall atomic.Int64            // of a shared session, in Unix seconds
+	lastCall atomic.Int64            // the time of a shared session's last call, in Unix seconds
 	settled  atomic.Pointer[settled] // nil if the next call needs the lock
 
 	mu          sync.Mutex
 	ep          *Endpoint
-	users       int          // client connections; the session counts at ep while there are any
-	kinds       []state.Kind // of the client's calls, as far as they have failed at any member
-	generation  uint64       // of the snapshot in which ep was last compared with the others
-	listVersion uint64       // when ep was chosen
+	users       int          // the number of client connections; the session counts at ep while there are any
+	kinds       []state.Kind // the kinds of the client's calls that have failed at any member
+	generation  uint64       // the Snapshot.Generation in which ep was last compared with the others
+	listVersion uint64       // the Snapshot.ListVersion when ep was chosen
 	move        move
 	auth        auth
 }
@@ -59,7 +59,7 @@ func (s *Session) Open() {
 }
 
 // Close removes a client connection. After the last one, the session no longer counts as a client of its member, but
-// it keeps that member for the next one.
+// it keeps that member for the next connection.
 func (s *Session) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,7 +70,7 @@ func (s *Session) Close() {
 }
 
 // beginCall reports whether the client has been idle for so long that it may move to an equal member. A shared session
-// measures that itself.
+// measures the idle time itself.
 func (s *Session) beginCall(now time.Time, idleFor time.Duration) (isIdle bool) {
 	if !s.isShared {
 		return idleFor > timers.TokenTTL || (idleFor > timers.ClientIdle && s.auth.lastUse.Load() == 0)
@@ -141,8 +141,9 @@ func (s *Session) mayUse(v *view, e *Endpoint) bool {
 	return status.IsUsable || (s.auth.isSticky && status.IsRechecking)
 }
 
-// pickOther returns an endpoint for a call that has failed at those in tried, or nil. The session keeps its own as long
-// as that is usable. With a token, that one gets a second attempt, because perhaps only a connection has failed.
+// pickOther returns an endpoint for a call that has failed at the endpoints in tried, or nil. The session keeps its own
+// endpoint as long as that is usable. If the client has a token, the session's endpoint gets a second attempt, because
+// perhaps only a connection has failed.
 func (s *Session) pickOther(tried []*Endpoint) *Endpoint {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,6 +151,7 @@ func (s *Session) pickOther(tried []*Endpoint) *Endpoint {
 	if s.ep == nil {
 		return s.failOver(v, tried)
 	}
+
 	own := v.status(s.ep)
 	awaitsRecovery := s.auth.isSticky && !v.AnyUsable && own.State != state.Removed
 	switch {
@@ -158,6 +160,7 @@ func (s *Session) pickOther(tried []*Endpoint) *Endpoint {
 	case !slices.Contains(tried, s.ep), s.auth.isSticky && len(tried) == 1 && own.IsUsable:
 		return s.ep
 	}
+
 	// Calls that fail at the same time take turns, because they would all find the same endpoint the least loaded.
 	if list := s.candidates(v, tried); len(list) > 0 {
 		return v.endpoint(list[s.d.nextTurn(len(list))])

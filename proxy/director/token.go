@@ -12,12 +12,12 @@ import (
 	"etcdops/proxy/policy"
 )
 
-// Only the member that receives a simple token renews it. At the others, it expires timers.TokenTTL after the login.
-// So a client with one stays at its member, and returns there if it had to leave and another member refuses the token.
-// The client gets that refusal at once, so that it can log in. If it sends the same token again instead, only its own
-// member can serve it: see awaitHome.
+// Only the member that receives a simple token renews it. At the others, the token expires timers.TokenTTL after the
+// login. So a client with such a token stays at its member, and returns there if it had to leave and another member
+// refuses the token. The client gets that refusal at once, so that it can log in. If it sends the same token again
+// instead, only its own member can serve it: see awaitHome.
 
-// Token identifies an auth token without containing it. 0 is an unknown one, as in a login.
+// Token identifies an auth token without containing it. 0 is an unknown token, as in a login.
 type Token uint64
 
 // anyMember is the Token of a client that no member has to keep: it has a JWT, or no token any more.
@@ -35,11 +35,12 @@ func TokenOf(value string) Token {
 	return Token(maphash.String(tokenSeed, value))
 }
 
-// auth is what a session knows about its client's token. Session.mu guards it, but the atomic fields may be read without.
+// auth is what a session knows about its client's token. Session.mu guards it, but the atomic fields may be read
+// without the lock.
 type auth struct {
-	lastUse  atomic.Int64 // of UseToken, in Unix seconds; or 0
+	lastUse  atomic.Int64 // the time of the last UseToken, in Unix seconds; or 0
 	token    Token
-	isSticky bool // it is a simple one
+	isSticky bool // the token is a simple one, which keeps the session at its member
 
 	home     *Endpoint // where the token was valid when the session had to leave, or nil
 	leftHome time.Time
@@ -58,7 +59,7 @@ type refusedCall struct {
 	call  policy.Call
 }
 
-// maxRefusedCalls limits that list, for a shared session. Further calls don't wait.
+// maxRefusedCalls limits refusal.calls, which can grow in a shared session. Further calls don't wait.
 const maxRefusedCalls = 64
 
 // UseToken records that the client has an auth token. A new session begins at the member that last received it. A shared
@@ -122,7 +123,8 @@ func (s *Session) rememberHome() {
 // hasHome reports whether the token can still be valid at a member that the session has left.
 func (a *auth) hasHome() bool { return a.home != nil && time.Since(a.leftHome) < timers.TokenTTL }
 
-// TokenRefused records that the member has refused the call's token. If the client sent none, that may be policy.NoUser.
+// TokenRefused records that the member has refused the call's token. If the client sent no token, the member may have
+// refused policy.NoUser.
 func (c *Call) TokenRefused(e *Endpoint) {
 	if use := e.d.tokens.see(c.Token); use != nil {
 		use.isRefused.Store(true)
@@ -137,7 +139,7 @@ func (s *Session) noteRefusedToken(c refusedCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch a, r := &s.auth, s.auth.refusal.Load(); {
-	case !a.hasHome():
+	case !a.hasHome(): // there is no member to return to
 	case r == nil:
 		a.refusal.Store(&refusal{a.home, []refusedCall{c}})
 		s.settled.Store(nil)
@@ -147,8 +149,8 @@ func (s *Session) noteRefusedToken(c refusedCall) {
 	}
 }
 
-// noteLogin cancels a return: the client whose token was refused gets a new one. If that was another client of a
-// shared session, its next refusal asks for the return again.
+// noteLogin cancels a return: the client whose token was refused gets a new one. If the login was from another client
+// of a shared session, the next refusal asks for the return again.
 func (s *Session) noteLogin() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,7 +164,8 @@ func (s *Session) endRefusal() {
 	}
 }
 
-// hangingHome returns the only member that may still accept the call's token, if that hangs. Otherwise, it returns nil.
+// hangingHome returns the only member that may still accept the call's token, if that member hangs. Otherwise, it
+// returns nil.
 func (c *Call) hangingHome(v *view) *Endpoint {
 	r := c.Session.auth.refusal.Load()
 	if r != nil && v.status(r.home).IsHanging() && slices.Contains(r.calls, refusedCall{c.Token, c.Call}) {
@@ -171,7 +174,8 @@ func (c *Call) hangingHome(v *view) *Endpoint {
 	return nil
 }
 
-// awaitHome waits for one check of such a member, as a direct client would wait at the member itself.
+// awaitHome waits for one check of the member that hangingHome returns, as a direct client would wait at the member
+// itself.
 func (c *Call) awaitHome() {
 	before := c.options.Director.current()
 	home := c.hangingHome(before)
@@ -194,8 +198,9 @@ func (s *Session) returnHome(v *view) {
 	if a.refusal.Load() == nil {
 		return
 	}
+
 	switch e := s.sameMember(v, a.home, nil); {
-	case e == nil, e == s.ep:
+	case e == nil, e == s.ep: // the home member isn't usable yet, or the session is already there
 	case v.status(s.ep).State != state.Serving:
 		s.use(e)
 	case v.status(e).State == state.Serving:

@@ -11,21 +11,21 @@ import (
 )
 
 // A member may be ejected for a kind of call because of one program's requests. Other members would refuse the simple
-// tokens of its neighbours. So a call with such a token only leaves if the token is new, if its own calls have failed,
-// too, or if the member lacks the API. Once a member has refused the token, only a missing API sends its calls away: they
-// would fail elsewhere, and the token would meanwhile expire at the only member that knows it.
+// tokens of the other programs at that member. So a call with such a token only leaves if the token is new, if its own
+// calls have failed, too, or if the member lacks the API. Once a member has refused the token, only a missing API sends
+// its calls away: they would fail elsewhere, and the token would meanwhile expire at the only member that knows it.
 
 // tokenUses remembers simple tokens across their clients' connections. A new entry may replace any other in
-// its bucket, so tokens that stay in use soon have one each.
+// its bucket, so each token that stays in use soon has an entry of its own.
 type tokenUses [1 << 12][4]atomic.Pointer[tokenUse]
 
 type tokenUse struct {
 	token     Token
 	firstAt   time.Time
-	failedAt  atomicTime               // when one of its calls last counted against a member
-	isRefused atomic.Bool              // by any member
-	maxPause  atomicDuration           // of its latest keep-alive stream
-	at        atomic.Pointer[Endpoint] // of its latest gRPC session
+	failedAt  atomicTime               // when a call with the token last counted against a member
+	isRefused atomic.Bool              // a member has refused the token
+	maxPause  atomicDuration           // the Call.maxPause of the token's latest keep-alive stream
+	at        atomic.Pointer[Endpoint] // the endpoint of the token's latest gRPC session
 }
 
 // see returns the token's entry, which it adds if necessary. It returns nil unless the token is a simple one.
@@ -77,8 +77,8 @@ func (c *Call) routedKind(v *view) state.Kind {
 	return c.Kind
 }
 
-// routedKinds returns the kinds whose ejections move the whole session. A shared one has the tokens of many programs,
-// which are only useless at a member without a JSON gateway.
+// routedKinds returns the kinds whose ejections move the whole session. A shared session has the tokens of many
+// programs, which are only useless at a member without a JSON gateway.
 func (s *Session) routedKinds(v *view) []state.Kind {
 	return state.Filter(s.kinds, func(kind state.Kind) bool {
 		if s.isShared && s.auth.isSticky {

@@ -12,11 +12,11 @@ import (
 // view is a snapshot with the Endpoint for each status.
 type view struct {
 	*state.Snapshot
-	endpoints []*Endpoint // in the order of Snapshot.Endpoints
+	endpoints []*Endpoint // the endpoints, in the order of Snapshot.Endpoints
 	isLast    bool        // Run has ended
 	// replaced is closed when there is a newer view. Its receivers are the director's only wait queue.
 	replaced chan struct{}
-	requests sync.Map // from state.Event to *sync.Once; see Director.request
+	requests sync.Map // the requested events, as a map from state.Event to *sync.Once; see Director.request
 }
 
 func (v *view) endpoint(s *state.Status) *Endpoint { return v.endpoints[slices.Index(v.Endpoints, s)] }
@@ -49,8 +49,8 @@ func (d *Director) request(v *view, event state.Event) {
 	once.(*sync.Once).Do(func() { d.Report(event) })
 }
 
-// WakeCalls makes the waiting calls notice a change that isn't part of a snapshot, as of Owner.Unavailable. Call it only
-// after Run is ready.
+// WakeCalls makes the waiting calls notice a change that isn't part of a snapshot, such as a new result of
+// Owner.Unavailable. Call it only after Run is ready.
 func (d *Director) WakeCalls() {
 	d.loop.mu.Lock()
 	defer d.loop.mu.Unlock()

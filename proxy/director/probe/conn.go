@@ -28,27 +28,30 @@ import (
 
 // conn is one gRPC connection for probes. It never reconnects.
 type conn struct {
-	t          *Target
-	socket     *observedConn
-	client     *grpc.ClientConn
-	firstPong  state.Pong
-	verifying  sharedPing
-	lostLeader atomic.Bool // the member has ended the link for that reason, which also explains the calls that its closing ends
+	t         *Target
+	socket    *observedConn
+	client    *grpc.ClientConn
+	firstPong state.Pong
+	verifying sharedPing
+	// lostLeader means that the member has ended the link because it has no leader. That is also the cause for the
+	// calls that fail when the link is closed.
+	lostLeader atomic.Bool
 	needsLogin atomic.Bool // the member has refused Status
 
 	listsMembers atomic.Bool   // see quietRead
-	logsReads    atomic.Bool   // the same
-	userExists   atomic.Bool   // the same
-	term         atomic.Uint64 // the latest one that the member has named
+	logsReads    atomic.Bool   // see quietRead
+	userExists   atomic.Bool   // see quietRead
+	term         atomic.Uint64 // the latest Raft term that the member has reported
 }
 
-// open returns a new connection on which a member of the cluster has just answered a ping, and who that is.
+// open returns a new connection on which a member of the cluster has just answered a ping, and that member's ID.
 func (t *Target) open(ctx context.Context, address string) (*conn, member.MemberID, error) {
 	nc, err := t.dial(ctx, address, "h2")
 	if err != nil {
 		return nil, 0, err
 	}
 	c := &conn{t: t, socket: &observedConn{Conn: nc, reading: make(chan struct{}, 1)}}
+
 	var isUsed atomic.Bool
 	dial := func(context.Context, string) (net.Conn, error) {
 		if isUsed.Swap(true) {
@@ -66,6 +69,7 @@ func (t *Target) open(ctx context.Context, address string) (*conn, member.Member
 		_ = nc.Close()
 		return nil, 0, err
 	}
+
 	var id member.MemberID
 	if c.firstPong, id, err = c.ping(ctx); err != nil {
 		c.close()

@@ -17,6 +17,7 @@ type Reporter interface{ Report(state.Event) }
 // that link, and returns when ctx is done.
 func (t *Target) Run(ctx context.Context, p state.Probe) {
 	r := state.Result{Probe: p.ID}
+
 	asking, cancel := withTimeout(ctx, p.Timeout)
 	var opened *link
 	switch p.Question {
@@ -30,6 +31,7 @@ func (t *Target) Run(ctx context.Context, p state.Probe) {
 		r.Err = t.ask(asking, p, &r)
 	}
 	cancel()
+
 	if p.IsComparison {
 		yield()
 	}
@@ -38,6 +40,7 @@ func (t *Target) Run(ctx context.Context, p state.Probe) {
 	}
 	r.OpenedLink = opened != nil
 	t.Events.Report(r)
+
 	if opened != nil {
 		opened.monitor(ctx)
 	}
@@ -57,6 +60,7 @@ func (t *Target) ask(ctx context.Context, p state.Probe, r *state.Result) (err e
 	case c == nil:
 		return errLinkClosed
 	}
+
 	switch p.Question {
 	case state.Ping:
 		if !isNew {
@@ -75,7 +79,7 @@ func (t *Target) ask(ctx context.Context, p state.Probe, r *state.Result) (err e
 	return err
 }
 
-// check returns the new link, if it has opened one. That lasts until ctx is done.
+// check returns the new link, if it has opened one. The link lasts until ctx is done.
 func (t *Target) check(ctx, asking context.Context, p state.Probe, r *state.Result) (opened *link, err error) {
 	c, isNew, err := t.reach(asking, p, r)
 	if err != nil {
@@ -95,7 +99,7 @@ func (t *Target) check(ctx, asking context.Context, p state.Probe, r *state.Resu
 }
 
 // reach returns a connection on which a member of the cluster has just answered a ping: the link or, if that fails, a
-// new one. The caller must close a new one.
+// new connection, which the caller must close.
 func (t *Target) reach(ctx context.Context, p state.Probe, r *state.Result) (c *conn, isNew bool, err error) {
 	if c = t.link(p.Link); c != nil {
 		r.Member, err = c.pingLink(ctx, p)

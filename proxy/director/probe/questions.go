@@ -45,6 +45,7 @@ func (c *conn) ping(ctx context.Context) (state.Pong, member.MemberID, error) {
 	if hidesUser {
 		ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, policy.NoUser)
 	}
+
 	pong := state.Pong{Endpoint: t.ID, Began: time.Now(), IsLocal: isLocal(c.socket)}
 	answer, trailer, err := remote.WatchNothing(ctx, c.client)
 	pong.Took, pong.Revision = time.Since(pong.Began), answer.GetHeader().GetRevision()
@@ -57,6 +58,7 @@ func (c *conn) ping(ctx context.Context) (state.Pong, member.MemberID, error) {
 		}
 		cluster, _ = member.ParseClusterID(field[0])
 	}
+
 	if err := remote.CheckCluster(t.ClusterID, cluster); err != nil {
 		return pong, 0, err
 	}
@@ -64,6 +66,7 @@ func (c *conn) ping(ctx context.Context) (state.Pong, member.MemberID, error) {
 	if t.Options.IsRemoved != nil && t.Options.IsRemoved(id) { // at a name that it doesn't advertise, or behind a load balancer
 		return pong, 0, fmt.Errorf("the removed member %s answers", id)
 	}
+
 	pong.RefusesNoUser = hidesUser && answer == nil
 	if hidesUser && remote.IsForbidden(answer) {
 		pong.RefusesNoUser, pong.NoCertUserAt = c.tryGatewayField(ctx)

@@ -10,12 +10,12 @@ import (
 type sharedPing struct {
 	mu      sync.Mutex
 	begun   uint64        // counts the pings
-	ended   uint64        // the number of the last one that its sender hasn't given up
-	result  error         // of that one
-	running chan struct{} // closed at the end of the current one; nil without one
+	ended   uint64        // the number of the last ping that ended without being cancelled
+	result  error         // the result of that ping
+	running chan struct{} // closed when the current ping ends; nil if none is running
 }
 
-// await returns the result of a ping that has begun after this call. It sends one itself if none is running.
+// await returns the result of a ping that has begun after this call. It sends a ping itself if none is running.
 func (s *sharedPing) await(ctx context.Context, ping func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

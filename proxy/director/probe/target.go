@@ -51,11 +51,11 @@ func (o *Options) hidesUser(conf *tls.Config) bool {
 
 // Location is a parsed client URL.
 type Location struct {
-	URL     string // as the member advertises it
+	URL     string // the URL as the member advertises it
 	Network string // "tcp" or "unix"
 	Address string // host:port or path
 	Host    string // the name that a TLS certificate must be valid for
-	// Authority is the endpoint's own name for Host and :authority, even if certificates are checked for another one.
+	// Authority is the endpoint's own name for Host and :authority, even if certificates are checked for another name.
 	Authority string
 	TLS       bool
 }
@@ -92,11 +92,11 @@ type Target struct {
 	Options    *Options
 	ID         state.ID
 	ClusterID  member.ClusterID // the cluster that must answer; 0 means any
-	Advertiser member.Member    // for hints; the zero value if no member advertises the URL
+	Advertiser member.Member    // the member that advertises the URL, for hints; the zero value if none does
 	Bytes      *socket.Bytes
 	Events     Reporter
 
-	links      sync.Map     // from state.ProbeID to *conn
+	links      sync.Map     // the open links, as a map from state.ProbeID to *conn
 	chain      atomic.Value // see Chain
 	hasServed  atomic.Bool  // a link has been opened, so the URL has the right scheme
 	servesHTTP atomic.Bool  // the process behind the link has answered in HTTP/1.1
@@ -111,7 +111,7 @@ func (t *Target) link(id state.ProbeID) *conn {
 
 // Connect opens a connection for an application protocol, "h2" or "http/1.1", and verifies with the ping that a member of
 // the cluster answers there. The error is a *state.DialError, which may wrap a *member.WrongClusterError or ErrOnlyGRPC.
-// address is t.Address, or one that its name has just led to, which is then tried first.
+// address is t.Address, or an address that its host name has just resolved to, which is then tried first.
 func (t *Target) Connect(ctx context.Context, address, proto string, ping state.Probe) (net.Conn, error) {
 	c, err := t.dial(ctx, address, proto)
 	if err != nil && address != t.Address && ctx.Err() == nil {
@@ -120,6 +120,7 @@ func (t *Target) Connect(ctx context.Context, address, proto string, ping state.
 	if err != nil {
 		return nil, t.addURLHint(err)
 	}
+
 	// While the link is open, the same process is listening, unless the name has another address now.
 	if l := t.link(ping.Link); l != nil && l.socket.RemoteAddr().String() != c.RemoteAddr().String() {
 		ping.Link = 0
@@ -134,6 +135,7 @@ func (t *Target) Connect(ctx context.Context, address, proto string, ping state.
 	if err == nil {
 		return c, nil
 	}
+
 	_ = c.Close()
 	err = t.addURLHint(err)
 	if failed, ok := errors.AsType[*state.DialError](err); ok {
@@ -198,11 +200,13 @@ func (t *Target) dial(ctx context.Context, address, proto string) (net.Conn, err
 		}
 		return nil, t.dialError("dial", cmp.Or(context.Cause(ctx), err))
 	}
+
 	c := socket.New(nc, nil)
 	c.Count = t.Bytes
 	if !t.TLS {
 		return c, nil
 	}
+
 	conf := t.Options.TLS.Load()
 	c.CertUser = t.Options.hidesUser(conf)
 	ctx, cancel := withTimeout(ctx, timers.Handshake)
@@ -230,7 +234,7 @@ func (t *Target) handshake(ctx context.Context) error {
 	return c.Close()
 }
 
-// reportCertificate reports the member's certificate, if the handshake has got that far. err is its result.
+// reportCertificate reports the member's certificate, if the handshake has got that far. err is the handshake's result.
 func (t *Target) reportCertificate(c *tls.Conn, err error) {
 	chain := c.ConnectionState().PeerCertificates
 	if refused, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {

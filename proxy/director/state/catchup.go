@@ -3,13 +3,13 @@ package state
 import "etcdops/proxy/director/timers"
 
 // A client that moves by choice must not go back in time: the new member may not have applied its last write yet. The
-// member has all of them once it has answered a linearizable read that began after the client's last response. These
-// reads are numbered across all endpoints, so Snapshot.CatchUps tells which ones begin later.
+// member has all of the client's writes once it has answered a linearizable read that began after the client's last
+// response. These reads are numbered across all endpoints, so Snapshot.CatchUps tells which reads begin later.
 
 // Progress has the results of an endpoint's catch-up reads.
 type Progress struct {
-	CaughtUp uint64 // the number of the last one that has succeeded
-	Failures uint64 // in total
+	CaughtUp uint64 // the number of the last read that has succeeded
+	Failures uint64 // how many reads have failed in total
 }
 
 type catchUp struct {
@@ -18,7 +18,7 @@ type catchUp struct {
 	probe  ProbeID
 }
 
-// CatchUpRequested asks for a read with a higher number than After. Calls that wait at the same time share one.
+// CatchUpRequested asks for a read with a higher number than After. Calls that wait at the same time share one read.
 type CatchUpRequested struct {
 	Endpoint ID
 	After    uint64
@@ -32,7 +32,7 @@ func (r CatchUpRequested) apply(m *Machine) {
 
 func (m *Machine) advanceCatchUp(e *endpoint) {
 	switch c := &e.catchUp; {
-	case c.probe != 0 || c.CaughtUp >= c.wanted:
+	case c.probe != 0 || c.CaughtUp >= c.wanted: // a read is already running, or no call waits for one
 	case e.link == nil:
 		m.failCatchUp(e)
 	default:

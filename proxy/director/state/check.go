@@ -11,8 +11,8 @@ import (
 	"etcdops/proxy/director/timers"
 )
 
-// check is the schedule of an endpoint's checks. One runs at a time, and none runs periodically at a serving member:
-// a check is a quorum read.
+// check is the schedule of an endpoint's checks. Only one check runs at a time, and none runs periodically at a serving
+// member: a check is a quorum read.
 type check struct {
 	probe      ProbeID
 	passed     ProbeID // the latest check that has passed
@@ -20,15 +20,15 @@ type check struct {
 	comparison *comparison // nil unless the running check is slow
 
 	isWanted     bool      // the next check begins as soon as possible
-	isRecheck    bool      // it follows an outage of all members; see Status.IsRechecking
-	isRequested  bool      // it begins at requestedAt
-	requestedAt  time.Time // of the latest check that calls have requested
+	isRecheck    bool      // the next check follows an outage of all members; see Status.IsRechecking
+	isRequested  bool      // a check begins at requestedAt
+	requestedAt  time.Time // the due time of the latest check that calls have requested
 	backoffUntil time.Time // zero while the endpoint serves
 	failingSince time.Time
 }
 
 // comparison asks the other members for a linearizable read. If none answers, there is no quorum, and clients may as
-// well stay. If one does, the member soon counts as stalled, and the check has only a little longer.
+// well stay. If one answers, the checked member soon counts as stalled, and its check gets only a little more time.
 type comparison struct {
 	reads      []ProbeID
 	isAnswered bool
@@ -101,8 +101,9 @@ func (x ExitSeen) apply(m *Machine) {
 	}
 }
 
-// requestCheck does nothing for an endpoint that isn't in use, because that has its backoff. Nor does it if the budget is
-// used up and a second's wait is usual. An open call then causes the check when it is overdue.
+// requestCheck does nothing for an endpoint that isn't in use, because such an endpoint is checked after its backoff.
+// It also does nothing if the budget is used up and calls usually wait for a second. An open call then causes the check
+// when the call is overdue.
 func (m *Machine) requestCheck(e *endpoint) {
 	c, u := &e.check, m.total()
 	if e.state == Serving && m.usage[e.id].OpenCalls > 0 && m.snapshot.CheckDelay(max(u.RecentRead, u.RecentWrite)) > timers.Overdue {
@@ -207,7 +208,8 @@ func (m *Machine) startComparison(e *endpoint) {
 	}
 }
 
-// isStalled reports whether the endpoint still owes a check's read, well after another one has answered a later read.
+// isStalled reports whether the endpoint still owes a check's read, well after another endpoint has answered a later
+// read.
 func (e *endpoint) isStalled() bool { return e.check.comparison != nil && e.check.comparison.isStalled }
 
 // cancelCheck ends the running check and its comparison.
@@ -227,12 +229,14 @@ func (m *Machine) onCheck(e *endpoint, r Result) {
 		m.noteDraw()
 	}
 	m.cancelCheck(e)
+
 	// Frozen members may still count as serving, but the comparison has just got no answer from them.
 	nobodyReads := r.Reached && errors.Is(r.Err, ErrTimeout) && !compared.isAnswered && e.drain == nil
 	isUnchecked := func(other *endpoint) bool { return other != e && other.state == Serving && other.check.probe == 0 }
 	switch {
 	case nobodyReads && e.state == Serving && slices.ContainsFunc(m.endpoints, isUnchecked):
-		// In a long election, this member is no worse than those. If it failed alone, its clients would go to them.
+		// In a long election, this member is no worse than the unchecked ones. If it failed alone, its clients would go
+		// to them.
 		m.do(Record{e.id, SawOutage, e.check.began})
 		CheckNow{}.apply(m)
 		return
@@ -243,10 +247,13 @@ func (m *Machine) onCheck(e *endpoint, r Result) {
 	case e.link != nil:
 		e.link.probedAt = m.now
 	}
-	// A member that still stores writes has a backlog. Draining it would give the writes in that an unknown outcome.
+
+	// A member that still stores writes has a backlog. A drain would give the writes in that backlog an unknown
+	// outcome.
 	if isSilence(r.Err) && compared.isAnswered && compared.stored == m.usage[e.id].Stored {
 		m.startDrain(e, r.Err)
 	}
+
 	switch {
 	case errors.Is(r.Err, ErrLoop):
 		m.setHealth(e, loopDetected, r.Err)
@@ -264,6 +271,7 @@ func (m *Machine) onCheck(e *endpoint, r Result) {
 	default:
 		m.setHealth(e, pingFailed, r.Err)
 	}
+
 	m.drainAfterFailedCheck(e)
 	e.facts.FailedChecks++
 	m.do(Record{e.id, SawFailure, e.check.began})
@@ -281,6 +289,7 @@ func (m *Machine) setHealth(e *endpoint, t trigger, reason error) {
 	if !m.transition(e, t) {
 		return
 	}
+
 	e.reason = nil
 	if reason != nil {
 		e.reason = &reasonError{reason}
@@ -292,6 +301,7 @@ func (m *Machine) setHealth(e *endpoint, t trigger, reason error) {
 			}
 		}
 	}
+
 	m.advanceFallback()
 	m.updateDrains(e)
 	m.scheduleBackoff(e)
@@ -328,7 +338,9 @@ func (m *Machine) logHealth(e *endpoint, reasonBefore error) {
 		}
 		e.loggedDown, m.loggedOutage = false, false
 	case m.isUsable(e), e.state == Removed:
+		// The endpoint still gets calls because none is better, or its removal has been logged.
 	case e.loggedDown && (isNoResponse(e.reason) || reasonBefore.Error() == e.reason.Error()):
+		// The failure has been logged, and the new reason adds nothing.
 	case e.state == Looping:
 		e.loggedDown = true
 		m.warn("loop detected, endpoint not used", "member", e.member.Name, "url", e.url, "hint", e.advertiser().AdvertiseHint(e.url))
@@ -336,6 +348,7 @@ func (m *Machine) logHealth(e *endpoint, reasonBefore error) {
 		e.loggedDown = true
 		m.warn("endpoint down", "endpoint", e.String(), "error", e.reason)
 	}
+
 	if outage := m.outage(); outage != nil && !m.loggedOutage {
 		m.loggedOutage = true
 		m.warn("no member can serve writes", "health", m.tally(), "error", outage,

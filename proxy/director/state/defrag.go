@@ -24,7 +24,8 @@ type defrag struct {
 }
 
 type (
-	// DefragRequested asks for the turn. The call has it if Snapshot.Defrag then has its ticket, which must be unique.
+	// DefragRequested asks for the turn. The call has the turn if Snapshot.Defrag then has the call's ticket, which
+	// must be unique.
 	DefragRequested struct {
 		Endpoint ID
 		Ticket   uint64
@@ -51,7 +52,7 @@ func (d DefragEnded) apply(m *Machine) {
 // advanceDefrag ends a defragmentation without a response once its member answers reads, has exited, or has left.
 func (m *Machine) advanceDefrag() {
 	switch d := &m.defrag; {
-	case d.probeAt.IsZero():
+	case d.probeAt.IsZero(): // no defragmentation is running, or its response is still expected
 	case d.endpoint.state == Removed:
 		m.endDefrag()
 	case d.probe == 0 && m.dueOrWake(d.probeAt):
@@ -65,6 +66,6 @@ func (m *Machine) endDefrag() {
 	d := &m.defrag
 	m.info("defragmentation ended", "endpoint", d.endpoint.String(), "took", m.now.Sub(d.Began).Round(time.Millisecond))
 	m.cancel(&d.probe)
-	d.endpoint.check.isWanted = true // so that it gets requests again
+	d.endpoint.check.isWanted = true // so that the member gets requests again
 	*d = defrag{}
 }

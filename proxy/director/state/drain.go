@@ -9,8 +9,8 @@ import (
 	"etcdops/proxy/director/timers"
 )
 
-// DrainClass says how long an open call stays at a silent member. The member may only pause, so a call stays the
-// longer, the more its client would lose.
+// DrainClass says how long an open call stays at a silent member. The member may only pause, so the more a call's
+// client would lose, the longer the call stays.
 type DrainClass int32
 
 // The classes, in the order in which their calls end.
@@ -34,7 +34,7 @@ type drain struct {
 	cause    error
 	next     DrainClass
 	probe    ProbeID
-	deadline time.Time // of that probe, and for the next class; zero before the probe
+	deadline time.Time // when the probe times out and the next class ends; zero before the probe
 }
 
 func (d *drain) isComplete() bool { return d.next > Pinned }
@@ -57,8 +57,9 @@ func (m *Machine) updateDrains(changed *endpoint) {
 	}
 }
 
-// isUnconfirmed reports whether the endpoint counts as serving only by a check from before another one's failure. It may
-// have frozen, or lost its quorum, at the same time. That doesn't matter if the failed member is exiting or was removed.
+// isUnconfirmed reports whether the endpoint counts as serving only because of a check from before another endpoint's
+// failure. It may have frozen, or lost its quorum, at the same time. That doesn't matter if the failed member is
+// exiting or was removed.
 func (e *endpoint) isUnconfirmed(failed *endpoint) bool {
 	isGone := failed.state == Removed || isClosed(failed.reason)
 	return !isGone && e.state == Serving && e.check.passed <= failed.failedAfter
@@ -71,8 +72,9 @@ func (m *Machine) othersServe(e *endpoint) bool {
 		!slices.ContainsFunc(m.endpoints, func(other *endpoint) bool { return other.isUnconfirmed(e) })
 }
 
-// advanceFailover checks the other members once after an endpoint's failure, unless nothing depends on the result. If they
-// serve, its keep-alive streams move without waiting for a renewal: a member that is cut off would end them with "no leader".
+// advanceFailover checks the other members once after an endpoint's failure, unless nothing depends on the result. If
+// they serve, the failed endpoint's keep-alive streams move without waiting for a renewal: a member that is cut off
+// would end them with "no leader".
 func (m *Machine) advanceFailover(e *endpoint) {
 	if e.state == Serving || e.state.isNew() || e.isRechecking() {
 		e.hasFailedOver = false
@@ -94,7 +96,7 @@ func (m *Machine) advanceFailover(e *endpoint) {
 // watches at a member that fails without being silent. If another check is due, the member may just have recovered.
 func (m *Machine) drainAfterFailedCheck(e *endpoint) {
 	switch {
-	case !m.othersServe(e) || e.check.isRecheck:
+	case !m.othersServe(e) || e.check.isRecheck: // the calls have no better member, or this one may have recovered
 	case e.drain != nil && e.drain.isComplete():
 		m.do(DrainCalls{e.id, Pinned, e.reason})
 	case e.drain == nil && m.now.Sub(cmp.Or(e.servedUntil, e.addedAt)) >= Resumable.Timeout():
@@ -120,15 +122,16 @@ func (m *Machine) endDrain(e *endpoint) {
 // probe fails early, the calls still get their time: a stopping member refuses connections, but completes its calls.
 func (m *Machine) advanceDrain(e *endpoint) {
 	switch d := e.drain; {
-	case d == nil || d.isComplete():
+	case d == nil || d.isComplete(): // no calls are left to end
 	case m.dueOrWakeIfSet(d.deadline):
 		m.cancel(&d.probe)
 		m.do(DrainCalls{e.id, d.next, d.cause})
 		d.next, d.deadline = d.next+1, time.Time{}
-	case m.hasQuorum() && !m.othersServe(e): // the checks of advanceFailover decide which question it gets
+	case m.hasQuorum() && !m.othersServe(e):
+		// Wait for the checks of advanceFailover, which decide which question the member gets.
 	case d.deadline.IsZero() && m.dueOrWake(d.since.Add(d.next.Timeout()-timers.Overdue)):
 		p := Probe{Question: Ping, NewConn: true, Timeout: m.viaLeader(timers.PromptOnNewConn)}
-		if m.hasQuorum() { // it has to do as well as the others
+		if m.hasQuorum() { // the member has to do as well as the others
 			p.Question = Read
 		}
 		d.deadline = m.now.Add(p.Timeout)

@@ -21,9 +21,9 @@ import (
 //	the member doesn't have the API                                | its link ends
 //	its JSON gateway can't reach it                                | timers.ShortEjection has passed
 //
-// The read shows that the failures aren't due to an election. New calls of that kind go to other members. If one works
-// there, the ejection is confirmed: its clients move with all their calls, and the log and the status name the member.
-// If the calls fail at all members, all are equal again.
+// The read shows that the failures aren't due to an election. New calls of that kind go to other members. If such a
+// call works there, the ejection is confirmed: its clients move with all their calls, and the log and the status name
+// the member. If the calls fail at all members, all are equal again.
 
 const laterFailures = 2
 
@@ -41,7 +41,7 @@ func (k Kind) name() string {
 	return k.Call.String()
 }
 
-// failure is a kind of call whose last one at an endpoint has failed.
+// failure records that the last call of one kind at an endpoint has failed.
 type failure struct {
 	endpoint    ID
 	kind        Kind
@@ -61,8 +61,8 @@ func (f *failure) counts(c CallFailed) bool {
 // ejection is a failure with its schedule. A zero time never comes.
 type ejection struct {
 	failure
-	missing int           // later failures until the ejection
-	length  time.Duration // of the latest ejection
+	missing int           // how many more failures cause the ejection
+	length  time.Duration // the duration of the latest ejection
 
 	renewAt, readmitAt, forgetAt time.Time
 }
@@ -100,16 +100,18 @@ func (f CallFailed) apply(m *Machine) {
 	if !m.snapshot.AwaitsFailure(f) {
 		return
 	}
+
 	j := m.recordFailure(e, f.Kind, f.Why)
 	if !j.counts(f) {
 		return
 	}
+
 	j.forgetAt = m.now.Add(timers.MaxEjection)
 	switch {
 	case j.countsAfter.IsZero():
 		m.start(&j.probe, e, m.promptProbe(Read), func(r Result) {
 			switch {
-			case r.Err != nil:
+			case r.Err != nil: // the calls may have failed because of an election, so they don't count
 			case j.missing == 0:
 				m.eject(e, j)
 			default:
@@ -126,7 +128,8 @@ func (f CallFailed) apply(m *Machine) {
 	}
 }
 
-// retryRenewal sends the proxy's own renewal after a client's, whose stream may continue at another member.
+// retryRenewal sends the proxy's own renewal after a client's renewal has failed, because the client's stream may
+// continue at another member.
 func (m *Machine) retryRenewal(e *endpoint, j *ejection) {
 	if j.kind.Call.Kind() == policy.KeepAlive {
 		m.start(&j.probe, e, m.promptProbe(Renew), func(r Result) {
@@ -139,8 +142,8 @@ func (m *Machine) retryRenewal(e *endpoint, j *ejection) {
 
 func (u CallUnsupported) apply(m *Machine) {
 	switch e := m.find(u.Endpoint); {
-	case e == nil:
-	case e.link != nil: // only a restart can change that
+	case e == nil: // the endpoint has left the member list
+	case e.link != nil: // only a restart, which ends the link, can add the API
 		m.ejectUntil(m.recordFailure(e, u.Kind, u.Why), time.Time{})
 	default:
 		m.ejectUntil(m.recordFailure(e, u.Kind, u.Why), m.now.Add(timers.MinEjection))

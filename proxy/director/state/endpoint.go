@@ -10,9 +10,9 @@ import (
 )
 
 // State is what a member can do at one of its client URLs. The endpoints with the highest rank get the new calls.
-// Three things refine that. One that is Serving again gets its clients back only after timers.WarmUp. A slow or stalled
-// one loses them: see slow.go. And a client with a token waits for a check of its own member when an outage of all
-// members ends, or if another one refuses that token.
+// Three things refine that rule. An endpoint that is Serving again gets its clients back only after timers.WarmUp. A
+// slow or stalled endpoint loses its clients: see slow.go. And a client with a token waits for a check of its own
+// member when an outage of all members ends, or if another member refuses that token.
 type State uint8
 
 // The states. A new endpoint is Unchecked.
@@ -55,10 +55,10 @@ type trigger uint8
 
 const (
 	checkPassed      trigger = iota // a check's ping and its linearizable read were answered
-	readFailed                      // only its ping was
-	pingFailed                      // not even that
-	defragAnnounced                 // the member has said so on its link
-	exitSeen                        // it has answered a call with "server stopped"
+	readFailed                      // only the check's ping was answered
+	pingFailed                      // not even the ping was answered
+	defragAnnounced                 // the member has announced a defragmentation on its link
+	exitSeen                        // the member has answered a call with "server stopped"
 	loopDetected                    // a check or a call has come back to this proxy
 	loopExpired                     // timers.LoopBackoff has passed
 	fallbacksStarted                // no advertised URL has answered in time
@@ -99,12 +99,13 @@ func (m *Machine) transition(e *endpoint, t trigger) bool {
 	e.state = to
 	switch {
 	case from == to, from.isNew(), to == Removed:
+		// The member has neither failed nor come back, so it needs no warm-up and no new member list.
 	case from == Serving:
 		e.servedUntil, e.failedAfter = m.now, ProbeID(m.lastID)
-		m.do(RefreshList{}) // it may have been removed
+		m.do(RefreshList{}) // the member may have been removed
 	case to == Serving:
 		e.warmAt = m.now.Add(timers.WarmUp)
-		m.do(RefreshList{}) // it may have come back as a cluster of its own
+		m.do(RefreshList{}) // the member may have come back as a cluster of its own
 	}
 	return true
 }

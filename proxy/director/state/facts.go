@@ -13,7 +13,7 @@ type Facts struct {
 	IsLocal       bool  // the address belongs to this machine
 	IsMember      bool  // the last link has reached a member, not a proxy
 	RefusesNoUser bool  // the member refuses policy.NoUser although auth is off, as before etcd 3.4.28 and 3.5.10
-	Revision      int64 // at the last ping
+	Revision      int64 // the member's revision at the last ping
 	Certificate   Certificate
 
 	// NoCertUserAt is the address at which the last ping has seen that auth is on, and that a watch with
@@ -21,15 +21,16 @@ type Facts struct {
 	NoCertUserAt string
 
 	CheckedFrom  time.Time     // when the last passed check began
-	CheckTook    time.Duration // its read
+	CheckTook    time.Duration // how long that check's read took
 	FailedChecks uint64
 
 	AnsweredAt time.Time // when the last answered ping began
 	LinkLostAt time.Time // when the network last lost the link, while new connections worked
-	LinksEnded uint64    // if this has changed, another process may answer
+	LinksEnded uint64    // the number of links that have ended; if it has changed, another process may answer
 }
 
-// Certificate is the one from the member's latest handshake, even if it was refused. The zero value is none.
+// Certificate describes the certificate from the member's latest handshake, even if it was refused. The zero value is
+// none.
 type Certificate struct {
 	Subject   string
 	NotAfter  time.Time
@@ -84,7 +85,7 @@ func (c CertificateSeen) apply(m *Machine) {
 type rtt struct {
 	samples     []time.Duration // one for each of the last rttPeriods periods that had a ping
 	periodBegan time.Time
-	min         time.Duration // of all pings, so a congested network doesn't raise it
+	min         time.Duration // the shortest of all pings, so a congested network doesn't raise it
 }
 
 const rttPeriods = 5

@@ -9,8 +9,8 @@ import (
 	"etcdops/proxy/director/timers"
 )
 
-// fallback has the URLs that serve while no advertised one can be reached. At other times, they have no endpoints, so
-// they cost the members nothing.
+// fallback has the URLs that serve while no advertised one can be reached. At other times, these URLs have no
+// endpoints, so they cost the members nothing.
 type fallback struct {
 	members  []member.Member
 	isLogged bool
@@ -27,12 +27,14 @@ func (m *Machine) advanceFallback() {
 	if m.isFallbackUndecided() {
 		return
 	}
+
 	needed := m.neededFallbacks()
 	// An endpoint that has clients stays, even if the member behind it has become known.
 	matches := func(e *endpoint, v member.Member) bool {
 		isSameURL := e.isFallback && e.url == v.ClientURLs[0] && e.member.ClusterID == v.ClusterID
 		return isSameURL && (e.belongsTo(v) || m.usage[e.id].Sessions > 0)
 	}
+
 	for _, e := range m.fallbackEndpoints() {
 		if !slices.ContainsFunc(needed, func(v member.Member) bool { return matches(e, v) }) {
 			m.remove(e)
@@ -43,6 +45,7 @@ func (m *Machine) advanceFallback() {
 			m.add(v, v.ClientURLs[0], true)
 		}
 	}
+
 	if inUse := m.fallbackEndpoints(); len(inUse) > 0 {
 		m.useFallbacks(inUse)
 	} else if m.fallback.isLogged {
@@ -64,6 +67,7 @@ func (m *Machine) useFallbacks(inUse []*endpoint) {
 	if m.fallback.isLogged || !m.usesFallback() || slices.ContainsFunc(advertised, func(e *endpoint) bool { return e.state.isNew() }) {
 		return
 	}
+
 	m.fallback.isLogged = true
 	var urls []string
 	for _, e := range inUse {
@@ -83,7 +87,7 @@ func (m *Machine) isFallbackUndecided() bool {
 }
 
 // neededFallbacks returns the fallbacks that aren't endpoints anyway, or none if a member answers at an advertised URL.
-// One without a leader doesn't replace a fallback that serves.
+// A member without a leader doesn't replace a fallback that serves.
 func (m *Machine) neededFallbacks() []member.Member {
 	return Filter(m.fallback.members, func(v member.Member) bool {
 		return !slices.ContainsFunc(m.endpoints, func(e *endpoint) bool {

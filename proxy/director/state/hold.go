@@ -12,8 +12,8 @@ import (
 // When does a write wait?
 //
 // A write is a call that makes one proposal, such as Put, Unlock or a login, but not Lock. A follower forwards it to the
-// member that it takes for the leader. If that one is gone or is handing over, the write is lost, and nobody is told.
-// So it waits in the proxy while a hold applies to its member:
+// member that it takes for the leader. If that member is gone or is handing over, the write is lost, and nobody is
+// told. So it waits in the proxy while a hold applies to its member:
 //
 //	a hold begins when              | for         | and ends when
 //	--------------------------------+-------------+-------------------------------------------------------------
@@ -27,7 +27,7 @@ import (
 //	  before timers.LateHandOver    |             |
 //
 // A write needs a leader check unless its member has just answered a write or a linearizable read. Where the check is
-// expensive, it is only made after an overdue write. A prompt one may need no hold: see director/leader.go.
+// expensive, it is only made after an overdue write. A prompt check may need no hold: see director/leader.go.
 //
 // Members are only asked because of a write, and once for all that wait. A write fails unsent just before its deadline
 // or, without one, after timers.MaxHold. It is sent despite a stop after half of that time, despite a second leader check
@@ -43,10 +43,10 @@ type Hold struct {
 	Endpoint ID // whose writes wait; 0 means all, because a member stops
 	// Cause is "" while a connection's end may mean nothing. Such a wait isn't reported.
 	Cause  stats.HoldCause
-	Member string // the one that has caused it
+	Member string // the member that has caused the hold
 	Began  time.Time
 
-	isLeaderless bool // the member has said so; see mayReleaseLeaderless
+	isLeaderless bool // the member has said that it has no leader; see mayReleaseLeaderless
 }
 
 // IsLeaderCheck reports whether nothing but a missing answer has caused the hold. A stored write then ends it, because
@@ -70,12 +70,12 @@ func (s *Snapshot) firstHold(e *Status, matches func(*Hold) bool) *Hold {
 
 // Write is what Gate has to know about a write.
 type Write struct {
-	Timeout time.Duration // how long it may wait, from when it was first held
-	Waited  time.Duration // since then
+	Timeout time.Duration // how long the write may wait, from when it was first held
+	Waited  time.Duration // the time since the write was first held
 	IsFull  bool          // its client has no memory left for waiting
 
-	LeaderCheck   uint64 // the ID of the only such hold for which it waits, or 0
-	DemandsLeader bool   // a member without a leader refuses it
+	LeaderCheck   uint64 // the ID of the only leader check's hold for which the write waits, or 0
+	DemandsLeader bool   // a member without a leader refuses the write
 }
 
 // Gate returns the hold for which a write waits, and how much longer it does so at most. Without a hold, the write is
@@ -106,14 +106,14 @@ type hold struct {
 	waiting int    // the sum of WritesWaiting
 	stored  uint64 // Usage.Stored at its start
 	probe   ProbeID
-	slowAt  time.Time // when that probe causes a check, because the member itself may be frozen
+	slowAt  time.Time // when the probe causes a check, because the member itself may be frozen
 }
 
 type (
 	// LeaderCheckRequested reports a write whose member has to show first that it has a leader.
 	LeaderCheckRequested struct{ Endpoint ID }
-	// WritesWaiting reports that the first write waits for a hold (Delta 1), or that the last one has left (-1). These
-	// add up, because one may overtake another.
+	// WritesWaiting reports that the first write waits for a hold (Delta 1), or that the last one has left (-1). The
+	// deltas add up, because one event may overtake another.
 	WritesWaiting struct {
 		Hold  uint64
 		Delta int
@@ -156,7 +156,7 @@ func (m *Machine) newHold(at ID, because *endpoint, cause stats.HoldCause) *hold
 
 func (m *Machine) advanceHold(e *endpoint) {
 	switch h := e.hold; {
-	case h == nil:
+	case h == nil: // the endpoint's writes aren't held
 	case h.IsLeaderCheck() && h.stored != m.usage[e.id].Stored, h.isLeaderless && m.mayReleaseLeaderless(e),
 		m.dueOrWake(h.Began.Add(timers.MaxHold)):
 		m.endHold(e)
@@ -199,9 +199,9 @@ func (m *Machine) awaitLeader(e *endpoint, onNewConn bool) {
 	})
 }
 
-// mayReleaseLeaderless reports whether a member that has no leader gets the writes. It keeps them until there is one,
-// instead of forwarding them (raft/node.go, run). But if it is cut off from the others, that never happens. So another
-// member that may have a leader first gets timers.Overdue to show that.
+// mayReleaseLeaderless reports whether a member that has no leader gets the writes. Such a member keeps the writes
+// until there is a leader, instead of forwarding them (raft/node.go, run). But if it is cut off from the others, it
+// never gets a leader. So another member that may have a leader first gets timers.Overdue to show that.
 func (m *Machine) mayReleaseLeaderless(e *endpoint) bool {
 	mayHaveLeader := func(other *endpoint) bool { return other != e && other.state == Serving }
 	if e.state != Serving || !slices.ContainsFunc(m.endpoints, mayHaveLeader) {

@@ -7,7 +7,7 @@ import (
 	"etcdops/discover/member"
 )
 
-// ListUpdated replaces the member list and shuffles the endpoints. Those that stay keep their state and their
+// ListUpdated replaces the member list and shuffles the endpoints. Endpoints that stay keep their state and their
 // connections. If two members advertise the same URL, the first to do so keeps it.
 type ListUpdated struct {
 	Members   []member.Member // the voters; those without client URLs only count in Snapshot.Health
@@ -17,6 +17,7 @@ type ListUpdated struct {
 func (u ListUpdated) apply(m *Machine) {
 	m.members, m.fallback.members = u.Members, u.Fallbacks
 	m.listVersion++
+
 	for _, e := range Filter(m.endpoints, (*endpoint).isAdvertised) {
 		advertises := func(v member.Member) bool { return e.belongsTo(v) && slices.Contains(v.ClientURLs, e.url) }
 		if !slices.ContainsFunc(u.Members, advertises) {
@@ -28,6 +29,7 @@ func (u ListUpdated) apply(m *Machine) {
 			m.do(DrainCalls{e.id, Movable, ErrGone})
 		}
 	}
+
 	duplicates := map[string]bool{}
 	for _, v := range u.Members {
 		for _, url := range v.ClientURLs {
@@ -45,6 +47,7 @@ func (u ListUpdated) apply(m *Machine) {
 		}
 	}
 	m.loggedDuplicates = duplicates
+
 	m.random.Shuffle(len(m.endpoints), func(i, j int) { m.endpoints[i], m.endpoints[j] = m.endpoints[j], m.endpoints[i] })
 }
 
@@ -98,7 +101,7 @@ func (m *Machine) tally() (t member.Tally) {
 		health := member.Unreachable
 		for _, e := range m.endpoints {
 			switch {
-			case !e.belongsTo(v):
+			case !e.belongsTo(v): // another member's endpoint says nothing about v
 			case e.reason == nil:
 				health = member.Healthy
 			case e.state.hasAnswered() && health == member.Unreachable:
@@ -107,6 +110,7 @@ func (m *Machine) tally() (t member.Tally) {
 		}
 		t.Add(health)
 	}
+
 	if t.Answering == 0 && m.usesFallback() { // it is unknown which member answers
 		t.Answering = 1
 		if m.hasQuorum() {

@@ -58,7 +58,7 @@ type Machine struct {
 	pausedAt  time.Time // zero unless the proxy is paused
 	probes    map[ProbeID]func(Result)
 
-	lastID      uint64 // of endpoints, probes and holds
+	lastID      uint64 // the latest ID that an endpoint, a probe or a hold has got
 	lastStop    *hold  // see Snapshot.LastStop
 	listVersion uint64
 	catchUps    uint64
@@ -101,7 +101,7 @@ func (m *Machine) advance() {
 	m.advanceDefrag()
 	m.advanceRace()
 	for _, e := range m.endpoints {
-		if e.state == Removed { // a fallback, by a rule for an earlier endpoint
+		if e.state == Removed { // a rule for an earlier endpoint has just removed this fallback
 			continue
 		}
 		m.advanceLink(e)
@@ -135,7 +135,7 @@ func (m *Machine) wakeBy(at time.Time) {
 func (m *Machine) dueOrWakeIfSet(at time.Time) bool { return !at.IsZero() && m.dueOrWake(at) }
 
 // start starts a probe at the endpoint, on its link if it has one. running holds the probe's ID until handle gets the
-// result. A probe that it held before is cancelled.
+// result. If running already holds a probe, that probe is cancelled.
 func (m *Machine) start(running *ProbeID, e *endpoint, p Probe, handle func(Result)) {
 	m.cancel(running)
 	p.ID = ProbeID(m.newID())

@@ -10,7 +10,7 @@ import (
 
 // Preference says which members clients use while all are healthy. The zero value prefers the near ones.
 type Preference struct {
-	Names []string // of members that come before all others; IDs work, too
+	Names []string // the names or IDs of the members that come before all others
 	None  bool     // all members are equal
 }
 
@@ -23,7 +23,7 @@ func (s *Snapshot) Candidates(list []*Status, kinds []Kind) []*Status {
 	}
 	list = quick(s.suited(list, kinds))
 	warm := Filter(list, func(e *Status) bool { return e.isWarm })
-	list = narrow(list, func(e *Status) bool { // one that has just come back may join the others, but not replace them
+	list = narrow(list, func(e *Status) bool { // a member that has just come back may join the others, but not replace them
 		return e.isWarm || slices.ContainsFunc(warm, func(other *Status) bool { return !s.isBetter(e, other) })
 	})
 	return unbeaten(list, s.isBetter)
@@ -32,13 +32,14 @@ func (s *Snapshot) Candidates(list []*Status, kinds []Kind) []*Status {
 // Client is what MoveTargets has to know about a session.
 type Client struct {
 	At       *Status
-	Kinds    []Kind // of its calls, as far as they have failed at any member
-	HasToken bool   // a simple one
-	IsIdle   bool   // and the list has been updated since it chose its member
+	Kinds    []Kind // the kinds of the client's calls that have failed at any member
+	HasToken bool   // the client has a simple token
+	IsIdle   bool   // the client is idle, and the list has been updated since it chose its member
 }
 
-// MoveTargets returns the endpoints to which a client may move although its own is usable. isForced means that the
-// client's calls fail there. Without a quorum nobody moves, because no member can show that it has the client's writes.
+// MoveTargets returns the endpoints to which a client may move although its own endpoint is usable. isForced means that
+// the client's calls fail there. Without a quorum nobody moves, because no member can show that it has the client's
+// writes.
 func (s *Snapshot) MoveTargets(c Client) (list []*Status, isForced bool) {
 	if !s.HasQuorum || !c.At.IsUsable {
 		return nil, false
@@ -81,10 +82,10 @@ func (s *Snapshot) isBetter(e, other *Status) bool { return s.advantage(e, other
 // a port on this machine may be a tunnel.
 func (s *Snapshot) advantage(e, other *Status) member.Why {
 	switch {
-	case s.prefer.None, other.isPreferred && !e.isPreferred:
+	case s.prefer.None, other.isPreferred && !e.isPreferred: // the operator wants no preference, or prefers the other endpoint
 	case e.isPreferred && !other.isPreferred:
 		return member.Named
-	case isMuchLonger(e.RTT, other.RTT):
+	case isMuchLonger(e.RTT, other.RTT): // e is much farther away, so a local address doesn't count
 	case e.IsLocal && !other.IsLocal:
 		return member.Local
 	case isMuchLonger(other.RTT, e.RTT):
@@ -135,12 +136,14 @@ func (s *Snapshot) Route(now time.Time, sessions func(*Status) int64) *member.Ro
 	if len(usable) == 0 {
 		return nil
 	}
+
 	slices.SortFunc(usable, func(a, b *Status) int { return cmp.Compare(a.label, b.label) })
 	chosen, r := s.Candidates(usable, nil), &member.Route{Why: member.Equal, Unknown: s.UnknownNames()}
 	for _, e := range chosen {
 		r.Members = append(r.Members, e.label)
 	}
 	r.Members = slices.Compact(r.Members)
+
 	for _, e := range Filter(usable, func(e *Status) bool { return !slices.Contains(r.Members, e.label) }) {
 		other := member.Standby{Name: e.label, Clients: sessions(e), Why: member.Newest}
 		if s.HasQuorum {

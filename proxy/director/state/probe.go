@@ -46,11 +46,12 @@ type Probe struct {
 	Question Question
 	Timeout  time.Duration
 	Link     ProbeID // the endpoint's link; without one, the probe uses a new connection
-	NewConn  bool    // it does so in any case
+	NewConn  bool    // the probe uses a new connection even if there is a link
 	RTT      time.Duration
 
 	UntilPause bool // AwaitLeader also succeeds after a short pause of the member itself
-	// IsComparison means that its answer counts against an earlier probe, which it must not overtake within the proxy.
+	// IsComparison means that this probe's answer counts against an earlier probe, so it must not overtake the earlier
+	// one's answer within the proxy.
 	IsComparison bool
 }
 
@@ -59,26 +60,29 @@ type Result struct {
 	Probe   ProbeID
 	Err     error
 	Reached bool            // a member of the cluster has answered, even if Err isn't nil
-	Member  member.MemberID // the one that has answered; 0 if a proxy has
-	Took    time.Duration   // for a read or a check's read, not counting an election; for AwaitClose, how long the connection was idle
+	Member  member.MemberID // the member that has answered; 0 if a proxy has
+	// Took is the duration of a Read or of a Check's read, not counting an election. For AwaitClose, it is how long the
+	// connection was idle.
+	Took time.Duration
 
-	IsLeaderless bool       // for AwaitLeader: the member says so
-	IsLogged     bool       // for AwaitLeader: the member logs an error for each such read
-	Read         LeaderRead // for AwaitLeader: what the member has answered, if a relay may repeat it
+	// For AwaitLeader.
+	IsLeaderless bool       // the member says that it has no leader
+	IsLogged     bool       // the member logs an error for each such read
+	Read         LeaderRead // the read that the member has answered, if a relay may repeat it
 
 	OpenedLink bool      // see Check
 	LinkHeard  time.Time // when Probe.Link last received anything
 
-	Leader member.MemberID // for WhoLeads; 0 if it is unknown
-	Term   uint64          // the same
+	Leader member.MemberID // the leader's ID, for WhoLeads; 0 if it is unknown
+	Term   uint64          // the Raft term, for WhoLeads; 0 if it is unknown
 }
 
-// LeaderRead is a gRPC call that shows that a member has a leader. Which one that is depends on its auth. The zero value
-// is none.
+// LeaderRead is a gRPC call that shows that a member has a leader. Which call that is depends on the member's auth
+// settings. The zero value is none.
 type LeaderRead struct {
 	Method  string
-	Message string     // encoded
-	Code    codes.Code // of the answer, which may be a refusal
+	Message string     // the encoded request
+	Code    codes.Code // the status code of the answer, which may be a refusal
 }
 
 func (r Result) apply(m *Machine) {

@@ -16,8 +16,9 @@ import (
 //
 // The clients' calls can't show that: they differ in size, and may all be at one member. So while they take long, the
 // proxy runs races. Just after such a call, all members get the same linearizable read, which waits for the same disk,
-// backlog and network. A member loses if it needs slowFactor times as long as two others, plus timers.SlowCall. One
-// other isn't enough, unless it is the only one: it may be the leader, to which all proxies would then move.
+// backlog and network. A member loses if it needs slowFactor times as long as two others, plus timers.SlowCall. A
+// single faster member isn't enough, unless it is the only other member: it may be the leader, to which all proxies
+// would then move.
 //
 //	a member                                     | is avoided until it has lost no race for
 //	---------------------------------------------+------------------------------------------------------
@@ -25,12 +26,12 @@ import (
 //	has lost most races for timers.SlowPeriod,   | timers.MinEjection, and twice as long each further time
 //	  or stalls just after its clients' return   |
 //
-// That applies to half of the members at most, so clients whose own load makes a member slow don't circle. Races that
-// nobody loses become rare, until calls take slowFactor times as long again.
+// At most half of the members are avoided, so clients whose own load makes a member slow don't move in circles. Races
+// that nobody loses become rare, until calls take slowFactor times as long again.
 
 const (
 	slowFactor = 3
-	minLosses  = 5 // in timers.SlowPeriod or longer
+	minLosses  = 5 // the lost races that confirm a slow member, over timers.SlowPeriod or longer
 	maxScore   = 3 // this many races in a row clear a member that isn't avoided yet
 	retrials   = 6 // races in the time for which a slow member is avoided
 )
@@ -38,8 +39,8 @@ const (
 // race is the schedule of the races. One runs at a time.
 type race struct {
 	cause   SlowCall             // its Endpoint is 0 between races
-	startAt time.Time            // of the latest one
-	took    map[ID]time.Duration // nil until its reads have begun
+	startAt time.Time            // when the latest race begins, or has begun
+	took    map[ID]time.Duration // the duration of each endpoint's read; nil until the reads have begun
 	draws   [stats.Write + 1]draw
 }
 
@@ -56,8 +57,8 @@ type lag struct {
 	last  loss
 	trial
 	slowUntil  time.Time     // zero unless the endpoint is avoided
-	returnedAt time.Time     // when that last ended
-	length     time.Duration // of the latest confirmed ejection
+	returnedAt time.Time     // when the endpoint last stopped being avoided
+	length     time.Duration // the duration of the latest confirmed ejection
 }
 
 // trial is a series of races that an endpoint has mostly lost. The zero value is none.
@@ -108,7 +109,7 @@ func (m *Machine) raceThresholds() [stats.Write + 1]time.Duration {
 		switch {
 		case slices.ContainsFunc(suspects, isDue):
 			above[kind] = 0
-		case len(suspects) > 0:
+		case len(suspects) > 0: // a trial is running, and needs no race of this kind now
 		case m.dueOrWake(r.draws[kind].until):
 			above[kind] = timers.SlowCall
 		default:
@@ -155,11 +156,13 @@ func (m *Machine) startRace() {
 func (m *Machine) judgeRace() {
 	r, isDraw := &m.race, true
 	chosen := m.snapshot.Candidates(m.snapshot.Endpoints, nil)
+
 	for _, e := range m.runners() {
 		l := &e.lag
 		result, isLost := m.raceResult(e)
 		switch {
 		case l.losses == 0 && !slices.Contains(chosen, m.snapshot.Find(e.id)):
+			// The member has no trial and gets no new clients, so its result doesn't matter.
 		case isLost:
 			isDraw = false
 			m.addLoss(e, result, r.cause.Kind)
@@ -169,6 +172,7 @@ func (m *Machine) judgeRace() {
 			l.trial = trial{}
 		}
 	}
+
 	d := &r.draws[r.cause.Kind]
 	if !isDraw || m.now.Sub(d.until) > timers.MinEjection {
 		*d = draw{}
@@ -182,8 +186,8 @@ func (m *Machine) judgeRace() {
 	}
 }
 
-// raceResult compares the endpoint with the second quickest of the other members. Its distance doesn't count, because
-// an operator may prefer a far member on purpose.
+// raceResult compares the endpoint with the second quickest of the other members. The endpoint's distance doesn't
+// count, because an operator may prefer a far member on purpose.
 func (m *Machine) raceResult(e *endpoint) (result loss, isLost bool) {
 	others := map[string]time.Duration{}
 	for _, other := range m.endpoints {
@@ -203,7 +207,7 @@ func (m *Machine) onStall(e *endpoint, waited, elsewhere time.Duration) {
 	m.info("member stalls, while another one answers", "endpoint", e.String())
 	l, result := &e.lag, loss{m.now, waited, elsewhere}
 	switch {
-	case l.isSlow(), !m.mayAvoid(e):
+	case l.isSlow(), !m.mayAvoid(e): // the member is already avoided, or too few others would be left
 	case m.now.Sub(l.returnedAt) < timers.WarmUp:
 		m.confirmSlow(e, result)
 	default:
@@ -218,11 +222,13 @@ func (m *Machine) addLoss(e *endpoint, result loss, kind stats.Timed) {
 	l.losses, l.score = l.losses+1, min(l.score+1, maxScore)
 	switch {
 	case l.isConfirmed, l.losses < minLosses, m.now.Sub(l.since) < timers.SlowPeriod:
+		// The member is already confirmed as slow, or it is too early to judge.
 	case m.mayAvoid(e):
 		m.confirmSlow(e, result)
 	case !l.isSlow():
 		l.trial = trial{}
 	}
+
 	if l.isConfirmed {
 		jitter := time.Duration(m.random.Int64N(int64(l.length / retrials))) // so that proxies don't all return at once
 		l.slowUntil = m.now.Add(l.length + jitter)
@@ -253,7 +259,7 @@ func (m *Machine) mayAvoid(e *endpoint) bool {
 	return 2*len(avoided) <= len(all)
 }
 
-// advanceLag ends a trial that has had no recent loss. One that isn't confirmed also ends when the member fails,
+// advanceLag ends a trial that has had no recent loss. A trial that isn't confirmed also ends when the member fails,
 // because timers.WarmUp then applies.
 func (m *Machine) advanceLag(e *endpoint) {
 	l := &e.lag

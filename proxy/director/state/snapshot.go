@@ -15,9 +15,9 @@ type Snapshot struct {
 	Summary
 	// Generation changes when clients may be better off at another member, so that each session chooses again.
 	Generation uint64
-	Endpoints  []*Status // in shuffled order
+	Endpoints  []*Status // the listed endpoints, in shuffled order
 
-	holds    []Hold // the oldest first
+	holds    []Hold // the holds that apply, oldest first
 	failures []failure
 	members  []member.Member
 	prefer   Preference
@@ -25,11 +25,13 @@ type Snapshot struct {
 
 // Summary is the part of a snapshot that isn't about one endpoint.
 type Summary struct {
-	ListVersion  uint64 // counts the updates; after each one, idle sessions choose again
-	Health       member.Tally
-	AnyUsable    bool
-	HasQuorum    bool // an endpoint is Serving
-	HasOneVoter  bool // by the cluster's own list; one that was made from the given endpoints has no peer URLs
+	ListVersion uint64 // counts the updates; after each one, idle sessions choose again
+	Health      member.Tally
+	AnyUsable   bool
+	HasQuorum   bool // an endpoint is Serving
+	// HasOneVoter means that the cluster's own member list has one voter. A list that was made from the given endpoints
+	// doesn't count; it has no peer URLs.
+	HasOneVoter  bool
 	IsOverBudget bool // see budget.go; each call is then worth a Tick
 	UsesFallback bool // a member answers at a fallback, and none at an advertised URL
 	// IsFallbackUndecided means that the first calls would wait at one silent URL after another.
@@ -62,7 +64,7 @@ type Status struct {
 	othersServe     bool
 	pingRequestedAt time.Time
 	lastLoss        loss
-	label           string // for the status
+	label           string // the name in Route: the member's name, or a fallback's URL
 	warmAt          time.Time
 	servedUntil     time.Time
 }
@@ -73,10 +75,10 @@ type Routing struct {
 	MemberID member.MemberID
 	State    State
 	IsUsable bool // it may get new calls: no other endpoint has a higher rank
-	// IsRechecking means that an outage of all members has ended, and this endpoint's check hasn't. It is probably
-	// about to serve, so clients with a token wait for it.
+	// IsRechecking means that an outage of all members has ended, and this endpoint's check hasn't. The endpoint is
+	// probably about to serve, so clients with a token wait for it.
 	IsRechecking bool
-	// IsStalled means that the member owes a check's read, well after another one has answered.
+	// IsStalled means that the member owes a check's read, well after another member has answered.
 	IsStalled bool
 	RTT       time.Duration // 0 if it is unknown
 
