@@ -44,9 +44,9 @@ import (
 type Env struct {
 	*console.Console
 	RunDir    string    // where the agent registers itself
-	Version   string    // of etcdops
+	Version   string    // the version of etcdops
 	Journaled io.Writer // see promote.Promoter
-	Kept      KeptPorts // from TakePorts
+	Kept      KeptPorts // the sockets of the previous proxy: see TakePorts
 }
 
 type agent struct {
@@ -56,16 +56,16 @@ type agent struct {
 	out     logs.Output  // writes to log
 	logger  *slog.Logger // writes to out
 	started time.Time
-	removal removal                               // for --discard-data
+	removal removal                               // what is known about the member's removal, for --discard-data
 	failure atomic.Pointer[control.MemberFailure] // nil unless the member's etcd has just failed
 
-	ctx, kill context.Context    // done when the process should stop; and when it should do so at once
+	ctx, kill context.Context    // ctx is done when the process should stop, kill when it should stop at once
 	end       context.CancelFunc // cancels ctx
 	starting  context.Context    // done when the Promoter has resumed, or with ctx
 	resumed   context.CancelFunc // cancels starting
 	hangups   <-chan os.Signal
 	tasks     sync.WaitGroup // goroutines that end with ctx
-	undo      []func()       // of the steps of open
+	undo      []func()       // the cleanup for each step of open, which close runs in reverse
 
 	promoter *promote.Promoter
 	follower *discover.Follower // asks the cluster for its members
@@ -73,10 +73,10 @@ type agent struct {
 	tls      atomic.Pointer[tlsFiles]
 	loading  sync.Mutex                   // held while tls is replaced
 	metrics  []func()                     // close the listeners of --listen-metrics-urls
-	alarms   alarmCache                   // for /health
-	ports    *ports.Group                 // from listen until serve passes them to a proxy
+	alarms   alarmCache                   // the members' last answers about alarms, for /health
+	ports    *ports.Group                 // the client listeners, which listen opens and serve passes to a proxy
 	server   atomic.Pointer[proxy.Server] // nil if no proxy is running
-	counted  atomic.Pointer[admin.Stats]  // by the last proxy; nil if none has stopped yet
+	counted  atomic.Pointer[admin.Stats]  // the final counters of the last proxy; nil if none has stopped yet
 }
 
 // Run runs the agent until a signal stops it, or until a member's etcd exits. If it can't start, it
@@ -84,15 +84,18 @@ type agent struct {
 func Run(ctx context.Context, env Env, conf *config.Config) error {
 	drainCtx, killCtx, hangups, stop := watchSignals(ctx, env)
 	defer stop()
-	if out := conf.Log(env.Console); !out.IsForPerson() { // on a terminal, they follow the greeting
+
+	if out := conf.Log(env.Console); !out.IsForPerson() { // on a terminal, the notes follow the greeting
 		logNotes(conf, out.Logger())
 	}
-	var a *agent // between two attempts, it is only open if it runs a member
+
+	var a *agent // between two attempts, the agent only stays open if it runs a member
 	err := Retry(drainCtx, hangups, conf, env.Console, func() error {
 		if a == nil || !a.canTryAgain() {
 			a.close()
 			a = newAgent(killCtx, env, conf, hangups)
 		}
+
 		err := a.run(drainCtx)
 		if exit, ok := errors.AsType[*etcd.ExitError](err); ok && exit.Removed() && a.removal == unconfirmed {
 			a.close()
@@ -100,6 +103,7 @@ func Run(ctx context.Context, env Env, conf *config.Config) error {
 			a.removal = confirmed
 			err = a.run(drainCtx)
 		}
+
 		if a.ctx.Err() != nil {
 			a.close()
 			a = nil
@@ -107,6 +111,7 @@ func Run(ctx context.Context, env Env, conf *config.Config) error {
 		return err
 	})
 	a.close()
+
 	if err == nil && killCtx.Err() != nil && ctx.Err() == nil {
 		return console.Fail(console.ExitInterrupted, errors.New("stopped by a second signal, open requests were interrupted"), "to let requests finish, send only one signal")
 	}
@@ -135,8 +140,8 @@ func logNotes(conf *config.Config, logger *slog.Logger) {
 	}
 }
 
-// run is one attempt to start, and the life of the process if it succeeds. Call close afterwards, or run it again
-// if canTryAgain allows that.
+// run makes one attempt to start and, if that succeeds, blocks until the process has to stop. Afterwards, call close,
+// or call run again if canTryAgain allows it.
 func (a *agent) run(stop context.Context) error {
 	if a.ctx != nil {
 		a.reloadTLS(func(string, error) {}) // the first attempt has logged the errors
@@ -144,9 +149,11 @@ func (a *agent) run(stop context.Context) error {
 		a.end()
 		return err
 	}
-	ctx, end := context.WithCancel(a.ctx) // it also ends if a member's etcd exits
+
+	ctx, end := context.WithCancel(a.ctx) // this context also ends if a member's etcd exits
 	var tasks sync.WaitGroup
 	tasks.Go(func() { a.watchTLS(ctx) })
+
 	isMember := a.promoter.Phase().IsMember() // then etcd tells the service manager that it is ready
 	err := a.promoter.Resume(ctx, end)
 	a.resumed()
@@ -163,6 +170,7 @@ func (a *agent) run(stop context.Context) error {
 		a.notify("STOPPING=1\nSTATUS=draining")
 		defer a.extendStop()()
 	}
+
 	end()
 	if !a.isOnlyMember() {
 		a.end()
@@ -172,12 +180,13 @@ func (a *agent) run(stop context.Context) error {
 	if exit, ok := errors.AsType[*etcd.ExitError](stopErr); ok && stop.Err() != nil && exit.Signal == syscall.SIGTERM {
 		stopErr = nil // the service manager also signals etcd, which may exit first
 	}
+
 	err = a.explainClone(errors.Join(err, stopErr))
 	a.noteResult(err)
 	return err
 }
 
-// open starts what lives as long as the agent, and the proxy if the phase requires it.
+// open starts the parts that live as long as the agent, and the proxy if the phase requires it.
 func (a *agent) open(stop context.Context) error {
 	a.ctx, a.end = context.WithCancel(stop)
 	a.starting, a.resumed = context.WithCancel(a.ctx)
@@ -196,7 +205,7 @@ func (a *agent) close() {
 	}
 	a.end()
 	a.leaveFailure()
-	_ = a.promoter.Close(a.kill) // run has returned the error of its etcd
+	_ = a.promoter.Close(a.kill) // run has already returned etcd's error
 	a.tasks.Wait()
 	a.closeMetrics()
 	for _, undo := range slices.Backward(a.undo) {
@@ -231,13 +240,14 @@ func (a *agent) start() error {
 	case !a.promoter.NeedsProxy():
 		a.logger.Warn("clients have no endpoint until the promotion has ended", "hint", prose.Text("see its progress with: `etcdops proxy promote`"))
 		return inOrder(a.openControl, func() error { return a.serveMetrics(false) })
-	case phase == promote.PhaseProxy: // if it can't listen, it only creates a data directory to record a member's ports
+	// Listen first: a proxy that can't listen creates no data directory, except to record a member's ports.
+	case phase == promote.PhaseProxy:
 		return inOrder(a.listen, a.openControl, a.serve)
 	}
 	return inOrder(a.openControl, a.listen, a.serve) // only the holder of the lock may take the ports from another process
 }
 
-// inOrder takes steps until one fails.
+// inOrder runs the steps until one fails.
 func inOrder(steps ...func() error) error {
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -247,18 +257,20 @@ func inOrder(steps ...func() error) error {
 	return nil
 }
 
-// openControl locks the data directory, starts answering commands, and registers the agent so that they find it.
+// openControl locks the data directory, starts answering commands, and registers the agent so that commands find it.
 func (a *agent) openControl() error {
 	lock, err := datadir.Lock(a.conf.DataDir)
 	if err != nil {
 		return err
 	}
 	a.undo = append(a.undo, func() { _ = lock.Close() })
+
 	stop, err := (&handlers{agent: a}).serve(context.WithoutCancel(a.ctx))
 	if err != nil {
 		return err
 	}
 	a.undo = append(a.undo, stop)
+
 	if unregister, err := control.Register(a.RunDir, a.Status(), func() member.ClusterID { return a.follower.Sources().ClusterID }); err != nil {
 		a.logger.Warn("not registered: other commands need --data-dir", "error", err, "hint", datadir.Hint(err, a.RunDir))
 	} else {
@@ -279,11 +291,13 @@ func watchSignals(ctx context.Context, env Env) (drainCtx, killCtx context.Conte
 	signals, hangups := make(chan os.Signal, 4), make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	signal.Notify(signals, syscall.SIGHUP, os.Interrupt, syscall.SIGTERM)
+
 	go func() {
 		var first time.Time
 		for sig := range signals {
 			switch {
 			case sig == syscall.SIGHUP && (!first.IsZero() || !env.TerminalClosed()):
+				// This SIGHUP only reaches hangups: it asks for a reload, or the agent is already stopping.
 			case first.IsZero():
 				first = time.Now()
 				drain()

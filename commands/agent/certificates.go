@@ -49,8 +49,8 @@ func (a *agent) ownTLSFault() prose.Text {
 
 // tlsFacts are the inputs for deciding which certificates a machine depends on.
 type tlsFacts struct {
-	files     map[string][]userfile.TLSFiles // by use
-	presented []admin.Certificate            // by the members, at their client URLs
+	files     map[string][]userfile.TLSFiles // the loaded files for each use of TLS
+	presented []admin.Certificate            // the certificates that the members have presented at their client URLs
 	isMember  bool
 }
 
@@ -86,8 +86,8 @@ func (f tlsFacts) dependencies() []admin.CertificateFile {
 	})
 }
 
-// casInUse returns the CAs in the files of one use that have issued its certificate, or those of the members. If no trusted
-// CA is known to be in use, the one that expires last counts, because the file verifies nobody after that.
+// casInUse returns the CAs in the files of one use that have issued this machine's certificate or a member's. If no
+// trusted CA is known to be in use, it adds the CA that expires last, because the file verifies nobody after that.
 func (f tlsFacts) casInUse(use string, files userfile.TLSFiles) (found []stored) {
 	own, cas := storedIn(files.Own), storedIn(files.Trusted)
 	if len(own) > 0 {

@@ -22,12 +22,14 @@ func (a *agent) openDataDir() error {
 	if err != nil {
 		return err
 	}
+
 	p := a.promoter
 	if err := a.loadTLS(); err != nil && !p.Phase().IsMember() {
 		return err
 	} else if err != nil { // etcd must run even if a file that only the proxy needs is missing
 		a.logger.Warn("TLS files not loaded, etcdops might be unable to reach the other members", "error", err)
 	}
+
 	if hasLog || (p.Phase().IsMember() && a.conf.DiscardData) {
 		return a.discardMember(hasLog)
 	}
@@ -40,6 +42,7 @@ func (a *agent) readDataDir() (hasLog bool, err error) {
 	if err := a.conf.CheckDataDir(); err != nil {
 		return false, err
 	}
+
 	p := a.promoter
 	if p.DataDir, err = filepath.Abs(a.conf.DataDir); err != nil {
 		return false, err
@@ -48,12 +51,13 @@ func (a *agent) readDataDir() (hasLog bool, err error) {
 		return false, err
 	}
 	if ca := cmp.Or(a.conf.CACertFile, a.conf.TrustedCAFile, a.conf.PeerTrustedCAFile); ca != "" {
-		p.CAFile, _ = filepath.Abs(ca) // this has just worked for the data directory
+		p.CAFile, _ = filepath.Abs(ca) // Abs has just worked for the data directory
 	}
 	p.TLS = a.conf.TLSSettings()
 	for _, u := range a.conf.ClientURLs() {
 		p.ClientURLs = append(p.ClientURLs, u.String())
 	}
+
 	journalErr := p.Open()
 	if p.Phase() == promote.PhaseProxy {
 		hasLog, err = etcd.HasLog(a.conf.DataDir, a.conf.WALDir)
@@ -66,29 +70,33 @@ func (a *agent) readDataDir() (hasLog bool, err error) {
 	case journalErr != nil:
 		a.logger.Error("the journal of a promotion can't be read: starting as a proxy", "error", journalErr)
 	}
+
 	if outside := p.InTheWay(); outside != nil {
 		return false, console.Fail(console.ExitRefused, outside, outside.TakeOverHint())
 	}
 	return hasLog, nil
 }
 
-// discardMember deletes the data of a member that was removed from the cluster, if --discard-data is set.
-// If --cluster-id also names another cluster, which answers, it only sets the data aside.
-// isForeign means that etcdops didn't promote this member, so the agent can't start while the data exists.
+// discardMember deletes the data of a member that was removed from the cluster, if --discard-data is set. If
+// --cluster-id also names another cluster, and that cluster answers, the data is only set aside. isForeign means that
+// etcdops didn't promote this member, so the agent can't start while the data exists.
 func (a *agent) discardMember(isForeign bool) error {
 	dir, walDir, discards := a.conf.DataDir, a.promoter.WALDir(), a.conf.DiscardData
 	sources := a.conf.Discovery(&a.tls.Load().TLS, a.logger)
 	sources.DataDir, sources.BootstrapWait = "", -1
 	id, err := promote.RemovedMember(a.ctx, dir, walDir, discover.NewFollower(sources))
+
 	other, isRestored := errors.AsType[*member.WrongClusterError](err)
 	hint := prose.F("check that --initial-cluster contains current members; if auth is enabled and you are sure, run: `%s`", console.Quote("mv", dir, dir+".old"))
 	if isRestored = isRestored && !isForeign; isRestored {
 		hint = prose.F("if the cluster was restored without this machine, also add --cluster-id %s", other.Seen.String())
 	}
+
 	switch {
 	case discards && isRestored && other.Seen == sources.ClusterID:
 		return a.keepOldData()
 	case discards && (id != 0 || a.removal == confirmed):
+		// The cluster or etcd has confirmed the removal, so the data is deleted below.
 	case !isForeign && err != nil:
 		a.removal = unconfirmed
 		a.logger.Warn("--discard-data has no effect: it is unknown whether the member was removed", "error", err, "hint", hint)
@@ -104,6 +112,7 @@ func (a *agent) discardMember(isForeign bool) error {
 	default:
 		return console.Fail(console.ExitRefused, fmt.Errorf("member %s was removed from the cluster, but its data is still in %s", id, dir), discardHint)
 	}
+
 	if id, err = a.promoter.SetMemberAside(); err == nil {
 		_, err = promote.Discard(dir)
 	}
@@ -122,6 +131,7 @@ func (a *agent) keepOldData() error {
 		return err
 	}
 	defer lock.Close()
+
 	id, err := a.promoter.SetMemberAside()
 	if err == nil {
 		a.logger.Info("kept the data of a member of another cluster", "member_id", id, "hint", prose.Text("to delete it: `etcdops proxy demote --discard-data`"))
@@ -129,14 +139,14 @@ func (a *agent) keepOldData() error {
 	return err
 }
 
-// removal is what is known about a member's removal if the cluster can't be asked, for example because
-// auth is enabled. Its etcd finds out when it starts.
+// removal is what is known about a member's removal if the cluster can't be asked, for example because auth is enabled.
+// The member's etcd finds out when it starts.
 type removal int
 
 const (
 	notAsked removal = iota
 	unconfirmed
-	confirmed // by etcd
+	confirmed // etcd has exited because the member was removed
 )
 
 const discardHint prose.Text = "to delete this data and run a proxy here, add --discard-data"

@@ -53,11 +53,13 @@ func (h *handlers) serve(ctx context.Context) (stop func(), err error) {
 			return changeAnswer(preview, err, r, h.promoter.Phase()), nil
 		})
 	}
+
 	l, err := control.Listen(ctx, h.conf.DataDir, h.logger)
 	if err != nil {
 		return nil, err
 	}
 	closeSocket := admin.Serve(ctx, l, mux, 0, h.logger)
+
 	return func() {
 		closeSocket()
 		_ = datadir.Delete(control.Socket(h.conf.DataDir))
@@ -78,6 +80,7 @@ func (h *handlers) acceptCluster(ctx context.Context, r control.AcceptRequest) (
 	case phase.IsMember() && r.ClusterID != state.Plan.ClusterID:
 		return control.AcceptAnswer{}, fmt.Errorf("the data of member %s belongs to cluster %s; restore it too, or %s", state.Plan.Name, state.Plan.ClusterID, promote.LeftBehindHint)
 	}
+
 	before, err := h.members.Accept(ctx, r.ClusterID)
 	return control.AcceptAnswer{
 		Before: before, ClusterID: r.ClusterID, Pinned: h.conf.Sources.ClusterID,
@@ -85,7 +88,7 @@ func (h *handlers) acceptCluster(ctx context.Context, r control.AcceptRequest) (
 	}, err
 }
 
-// refreshWait is how long to wait for a new member list. After that, the answer has the last one.
+// refreshWait is how long to wait for a new member list. After that, the answer has the last known list.
 const refreshWait = 5 * time.Second
 
 func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (control.Members, error) {
@@ -93,6 +96,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	if s := h.server.Load(); s != nil {
 		s.CheckMembers() // runs at the same time as the collector, so that both results agree
 	}
+
 	status := h.Status()
 	report := control.Members{
 		Via:    fmt.Sprintf("proxy process %d (%s)", status.PID, status.DataDir),
@@ -103,12 +107,14 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 		h.addSearchFailure(&report.Evidence)
 		return report, nil
 	}
+
 	etcdAnswers := make(chan bool, 1)
-	go func() { etcdAnswers <- h.promoter.EtcdAnswers(ctx) }() // now, so that the time limits don't add up
+	go func() { etcdAnswers <- h.promoter.EtcdAnswers(ctx) }() // ask at once, so that the time limits don't add up
 	inspector := h.follower.Inspector(r.Credentials)
 	inspector.MetricsURLs, inspector.Endpoints = r.MetricsURLs, status.Endpoints
 	evidence, list := h.collect(ctx, inspector, r.Wanted())
 	report.ListAt, report.Evidence = *status.ListAt, evidence
+
 	status = h.Status()
 	h.addSearchFailure(&report.Evidence)
 	if h.follower.Last().IsHidden && !list.IsHidden {
@@ -120,6 +126,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 		own.Promoting = true // a running proxy reports this itself
 	}
 	report.Fallbacks = status.UsedFallbacks()
+
 	report.Own = h.own(report.Members)
 	if report.Own != nil {
 		report.Own.Silent = !<-etcdAnswers
@@ -131,6 +138,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 		h.failure.CompareAndSwap(report.OwnFailure, nil) // unless etcd has failed again
 	}
 	report.OwnFailure = h.failure.Load()
+
 	if ctx.Err() == nil { // otherwise, the members only seem to be unreachable
 		var seen member.ClusterHistory
 		if s := h.server.Load(); s != nil {
@@ -141,20 +149,21 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	return report, nil
 }
 
-// addSearchFailure adds who answers instead of the members.
+// addSearchFailure records whether another cluster, or only removed members, answer instead of the members.
 func (h *handlers) addSearchFailure(e *health.Evidence) {
 	e.WrongCluster, _ = errors.AsType[*member.WrongClusterError](h.follower.Failure())
 	e.OnlyRemoved, _ = errors.AsType[*member.OnlyRemovedError](h.follower.Failure())
 }
 
-// collect refreshes the member list and asks the members at the same time, because both are
-// slow if members hang or are far away. If the list has changed, it asks again. It also returns the list, for which
-// it logs in if necessary. If that fails, the list is unconfirmed, and the rows show why.
+// collect refreshes the member list and asks the members at the same time, because both are slow if members hang or are
+// far away. If the list has changed, it asks the members again. It also returns the list, and logs in to get it if
+// necessary. If the login fails, the list is unconfirmed, and the rows show why.
 func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, depth health.Depth) (health.Evidence, member.List) {
 	last, wait := h.follower.Last(), refreshWait
 	if depth == health.DepthHeartbeats {
 		wait *= 3
 	}
+
 	refreshed := make(chan error, 1)
 	refreshing, done := context.WithTimeout(ctx, wait)
 	defer done()
@@ -168,6 +177,7 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 		refreshed <- err
 		done()
 	}()
+
 	evidence, list := h.collectLast(ctx, inspector, depth)
 	<-refreshing.Done()
 	if hasChanged(last, h.follower.Last()) {
@@ -175,6 +185,7 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 		inspector.Endpoints = h.Status().Endpoints
 		return h.collectLast(ctx, inspector, depth)
 	}
+
 	// At DepthStatus, only the advice for an unstarted member depends on the list's age.
 	hasUnstarted := len(evidence.Members.Where((*health.Row).IsOnlyAdded)) > 0
 	evidence.OldList = (depth != health.DepthStatus || hasUnstarted) && (len(refreshed) == 0 || <-refreshed != nil)
@@ -208,6 +219,7 @@ func (h *handlers) measure(ctx context.Context, r control.MeasureRequest) (healt
 	if h.Status().ListAt == nil {
 		return health.Measurement{}, nil
 	}
+
 	refreshing, done := context.WithTimeout(ctx, refreshWait)
 	defer done()
 	_, _ = h.follower.Refresh(refreshing) // after an error, the last list stays
@@ -215,6 +227,7 @@ func (h *handlers) measure(ctx context.Context, r control.MeasureRequest) (healt
 	if err != nil && !errors.Is(err, remote.ErrNeedsUser) {
 		return health.Measurement{}, remote.Explain(nil, err)
 	}
+
 	inspector := h.follower.Inspector(remote.Credentials{})
 	inspector.MetricsURLs, inspector.Endpoints = r.MetricsURLs, h.Status().Endpoints
 	measurement, err := inspector.Measure(ctx, list, r.Duration)
@@ -242,8 +255,8 @@ func (h *handlers) discovery(ctx context.Context, _ struct{}) (control.Discovery
 	return control.Discover(ctx, h.follower.Sources(), listenURLs)
 }
 
-// maintain makes a call with the proxy's TLS files. A read-only proxy does that too: only root and the agent's own
-// user can ask, and they can read those files.
+// maintain makes a call with the proxy's TLS files. Even a read-only proxy makes such calls: only root and the agent's
+// own user can ask for them, and both can read those files.
 func (h *handlers) maintain(ctx context.Context, r maintenance.Request) (maintenance.Answer, error) {
 	return maintenance.Direct{Access: h.follower.Inspector(r.User).Access, List: h.follower.Last()}.Call(ctx, r)
 }

@@ -33,13 +33,14 @@ func (h *handlers) state(context.Context, struct{}) (control.State, error) {
 	}, nil
 }
 
-// change begins an action. It returns a preview if that was requested, or if Start is refused.
+// change begins an action. It returns a preview if the command has asked for one, or if Start is refused.
 func (h *handlers) change(ctx context.Context, action control.Action, r control.ChangeRequest) (*preflight.Preview, error) {
 	select {
 	case <-h.starting.Done(): // clients are served a moment before the Promoter accepts work
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+
 	p := h.promoter
 	switch action {
 	case control.Propose:
@@ -90,6 +91,7 @@ func UpdateStopped(ctx context.Context, dataDir string, r control.ChangeRequest)
 		return nil, err
 	}
 	defer lock.Close()
+
 	if err := p.Open(); err != nil {
 		return nil, err
 	}
@@ -106,6 +108,7 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 	if err == nil {
 		return nil
 	}
+
 	var (
 		other    *promote.PhaseError
 		half     *promote.HalfwayError
@@ -116,6 +119,7 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 	)
 	f := &console.Failure{Code: console.ExitRefused, Message: quote.OneLine(prose.OfError(err))}
 	needsUser := cluster.IsAuth(err)
+
 	switch {
 	case errors.Is(err, promote.ErrRunning), errors.As(err, &other) && other.Phase.IsChanging():
 		f.Code, f.Hint = console.ExitLocked, prose.F("if that change is still running, wait for it with --wait 5m; see its progress with: `%s`", change.Command)

@@ -36,10 +36,11 @@ func (l *lastRecovery) Sayf(format string, args ...any) {
 	l.Lines = append(l.Lines, fmt.Sprintf(format, args...))
 }
 
-// recoverMember checks a recovery, and begins it in the background. etcd keeps running if it is refused.
+// recoverMember checks a recovery, and begins it in the background. If the recovery is refused, etcd keeps running.
 func (h *handlers) recoverMember(ctx context.Context, request control.RecoverRequest) (control.Recovery, error) {
 	h.checking.Lock()
 	defer h.checking.Unlock()
+
 	state, dataDir := h.promoter.State(), h.promoter.DataDir
 	if last := h.recovery.state(); last.Running {
 		return last, nil
@@ -50,6 +51,7 @@ func (h *handlers) recoverMember(ctx context.Context, request control.RecoverReq
 	if !isListed {
 		return *control.MustStop(dataDir, "etcdops runs the member, but has no member list that contains it"), nil
 	}
+
 	r := &recovery.Recovery{
 		Shown: dataDir, Etcd: cmp.Or(request.Etcd, state.Plan.EtcdPath()), IsOwnEtcd: request.Etcd == "",
 		Inspector: h.follower.Inspector(remote.Credentials{}), Environ: h.Environ, Progress: &h.recovery, Journaled: h.Journaled,
@@ -59,6 +61,7 @@ func (h *handlers) recoverMember(ctx context.Context, request control.RecoverReq
 	if err != nil || request.DryRun || plan.IsAlone() {
 		return *control.RecoveryOf(plan, err), nil
 	}
+
 	h.recovery.Lock()
 	defer h.recovery.Unlock()
 	h.recovery.Recovery = control.Recovery{Plan: plan, Running: true}
@@ -66,7 +69,8 @@ func (h *handlers) recoverMember(ctx context.Context, request control.RecoverReq
 	return h.recovery.Recovery, nil
 }
 
-// listWith waits a short time for a member list that has this member. After a restart, only its own etcd can answer.
+// listWith waits a short time for a member list that has this member. After a restart, only the member's own etcd can
+// answer.
 func (h *handlers) listWith(ctx context.Context, id member.MemberID) (list member.List, isListed bool) {
 	ctx, cancel := context.WithTimeout(ctx, 2*refreshWait)
 	defer cancel()
@@ -89,6 +93,7 @@ func (h *handlers) runRecovery(ctx context.Context, r *recovery.Recovery) {
 		h.recovery.Sayf("starting etcd")
 		return err
 	})
+
 	result := control.RecoveryOf(plan, err)
 	if errors.Is(err, promote.ErrNotOpen) {
 		result = control.MustStop(r.DataDir, "etcdops runs the member, but can't start its etcd")
@@ -99,13 +104,14 @@ func (h *handlers) runRecovery(ctx context.Context, r *recovery.Recovery) {
 		h.logger.Info("the member is a cluster of one", "backup", plan.Backup)
 		h.refresh(ctx)
 	}
+
 	h.recovery.Lock()
 	defer h.recovery.Unlock()
 	result.Lines = h.recovery.Lines
 	h.recovery.Recovery = *result
 }
 
-// refresh waits a short time for a new member list. After an error, the last one stays.
+// refresh waits a short time for a new member list. After an error, the last list stays.
 func (h *handlers) refresh(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, refreshWait)
 	defer cancel()

@@ -35,6 +35,7 @@ func (a *agent) Health(ctx context.Context, q admin.HealthQuery) admin.Health {
 		}
 		return health
 	}
+
 	status := a.members.Status()
 	if health := status.ProxyHealth(q); health != admin.Healthy || (q.ExcludeNoSpace && q.ExcludeCorrupt) {
 		return health
@@ -43,18 +44,20 @@ func (a *agent) Health(ctx context.Context, q admin.HealthQuery) admin.Health {
 	return a.alarms.get(q, a.conf.RefreshInterval, func() (admin.Health, error) { return a.askAlarms(status.Endpoints, q) })
 }
 
-// askAlarms asks one of the members in use.
+// askAlarms asks one of the members in use for the cluster's alarms.
 func (a *agent) askAlarms(endpoints []member.Endpoint, q admin.HealthQuery) (admin.Health, error) {
 	used := slices.DeleteFunc(endpoints, func(e member.Endpoint) bool { return !e.Used })
 	if len(used) == 0 {
 		return admin.Healthy, nil
 	}
+
 	chosen, serverName := used[rand.N(len(used))], ""
 	for _, m := range a.follower.Last().Members {
 		if m.ID == chosen.MemberID {
 			serverName = m.ServerName
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(a.ctx, alarmTimeout) // not the probe's context: other probes get this answer too
 	defer cancel()
 	dialer := a.follower.Inspector(remote.Credentials{}).Dialer(serverName)
@@ -63,6 +66,7 @@ func (a *agent) askAlarms(endpoints []member.Endpoint, q admin.HealthQuery) (adm
 		return admin.Healthy, err
 	}
 	defer client.Close()
+
 	if health.MinorOf(probed.Version) < firstWithoutV2 {
 		status, err := client.Status(ctx, chosen.URL)
 		if err == nil {
@@ -71,6 +75,7 @@ func (a *agent) askAlarms(endpoints []member.Endpoint, q admin.HealthQuery) (adm
 			return admin.Healthy, err
 		}
 	}
+
 	dialer.Query = q.String() // /health needs neither a quorum nor a user
 	health, err := readHealth(dialer.Get(ctx, chosen.URL, "/health"))
 	if !strings.HasPrefix(health.Reason, "ALARM") { // other reasons only concern that member

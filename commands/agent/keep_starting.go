@@ -55,6 +55,7 @@ func keepStarting(ctx context.Context, hangups <-chan os.Signal, logger *slog.Lo
 		if err == nil || time.Since(attempt) > startTime {
 			return err
 		}
+
 		text := quote.OneLine(err.Error())
 		isNew := text != last
 		if isNew {
@@ -68,6 +69,7 @@ func keepStarting(ctx context.Context, hangups <-chan os.Signal, logger *slog.Lo
 		case isNew:
 			logger.Warn("can't start yet, trying again", "error", text, "hint", console.Hint(err))
 		}
+
 		_, _ = daemon.SdNotify(false, fmt.Sprintf("STATUS=can't start yet: %s\nEXTEND_TIMEOUT_USEC=%d", text, (10*time.Minute).Microseconds()))
 		select {
 		case <-ctx.Done():
@@ -84,17 +86,20 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 	if err == nil {
 		return 0, nil
 	}
+
 	var failure *console.Failure
 	var listen *ports.ListenError
 	var memberPort *memberPortError
 	var lookup *net.DNSError
 	var exit *etcd.ExitError
 	var path *fs.PathError
+
 	dir := conf.DataDir
 	absolute, _ := filepath.Abs(dir)
 	update := "etcdops proxy promote --update --data-dir " + console.Quote(absolute)
 	retryTimeout, code, hint := forever, console.ExitFailed, cmp.Or(datadir.Hint(err, dir), "fix the cause, then start again")
 	diskErr := datadir.DiskError(err.Error())
+
 	switch {
 	case errors.As(err, &failure):
 		if failure.Code != console.ExitFailed && !failure.Retryable {

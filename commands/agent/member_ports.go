@@ -27,7 +27,7 @@ import (
 // memberPortError is the cause of a *ports.ListenError for an address that belongs to a member.
 type memberPortError struct {
 	control.MemberPort
-	path    string // of the record
+	path    string // the path of the record
 	unsaved error  // why the address isn't in the record; nil if it is
 }
 
@@ -43,7 +43,7 @@ func (e *memberPortError) Error() string {
 	return text
 }
 
-// explain returns how long to keep trying, and the ways out. setting is the one with the address.
+// explain returns how long to keep trying, and what the operator can do. setting names the flag with the address.
 func (e *memberPortError) explain(setting string) (retryTimeout time.Duration, hint prose.Text) {
 	hint = prose.F("choose another port in %s; or run no proxy here, and disable its service (`sudo etcdops members` works without it)", setting)
 	if e.unsaved != nil {
@@ -78,6 +78,7 @@ func (a *agent) bind(options ports.Options, besideEtcd bool) error {
 		hint := prose.F("it has the ports of this machine's etcd; while that etcd runs, or if it is gone for good, run: `%s`", console.Quote("rm", control.MemberPortsPath(dir)))
 		return console.Fail(console.ExitFailed, err, cmp.Or(datadir.Hint(err, dir), hint))
 	}
+
 	err = a.refuseMemberPorts(urls, record, nil)
 	if !besideEtcd && errors.As(err, new(*memberPortError)) {
 		record = a.reviewMemberPorts(record)
@@ -86,13 +87,15 @@ func (a *agent) bind(options ports.Options, besideEtcd bool) error {
 	if err != nil {
 		return err
 	}
+
 	if a.ports, err = ports.Listen(a.ctx, options, besideEtcd, a.logger); err == nil {
 		err = a.serveMetrics(besideEtcd)
 	}
 	if besideEtcd || !errors.Is(err, syscall.EADDRINUSE) {
 		return err
 	}
-	if a.ports != nil { // nobody accepts there, so clients and our own questions would wait
+
+	if a.ports != nil { // nobody accepts on these ports, so clients and our own requests would wait
 		a.ports.Close()
 	}
 	found := a.findMemberPorts(a.listenURLs(options.ListenClientURLs))
@@ -120,7 +123,8 @@ func (a *agent) refuseMemberPorts(urls []listenURL, record control.MemberPorts, 
 	return nil
 }
 
-// findMemberPorts looks at all URLs, because the member may be down by the time that the first one is corrected.
+// findMemberPorts returns the addresses of these URLs that members hold. It checks all URLs, because the member may be
+// down by the time that the operator has corrected the first URL.
 func (a *agent) findMemberPorts(urls []listenURL) (found control.MemberPorts) {
 	identifying, cancel := context.WithTimeout(a.ctx, reviewTimeout)
 	defer cancel()

@@ -17,21 +17,22 @@ import (
 	"etcdops/proxy/ports"
 )
 
-// reviewTimeout limits the questions about the record in one attempt to start. It is well below startTime.
+// reviewTimeout limits the requests that review the record in one attempt to start. It is well below startTime.
 const reviewTimeout = 30 * time.Second
 
 // membership is what was just seen of the proxy's cluster. The zero value means that none was found.
 type membership struct {
 	member.List
 	isCurrent bool              // the list is from a voter that had just served a quorum read
-	answering []member.MemberID // these run, so they have all the ports that they need
-	local     []member.MemberID // these may have a URL on this machine
+	answering []member.MemberID // the members that answer; they run, so they have all the ports that they need
+	local     []member.MemberID // the members that may have a URL on this machine
 }
 
 // reviewMemberPorts updates the entries whose ports are in use, and removes those whose members have left.
 func (a *agent) reviewMemberPorts(record control.MemberPorts) control.MemberPorts {
 	ctx, cancel := context.WithTimeout(a.ctx, reviewTimeout)
 	defer cancel()
+
 	reviewed := slices.Clone(record)
 	var free control.MemberPorts
 	for n, p := range record {
@@ -41,6 +42,7 @@ func (a *agent) reviewMemberPorts(record control.MemberPorts) control.MemberPort
 			free = append(free, p)
 		}
 	}
+
 	if len(free) > 0 {
 		now := a.askMembership(ctx, free)
 		reviewed = slices.DeleteFunc(reviewed, func(p control.MemberPort) bool {
@@ -51,6 +53,7 @@ func (a *agent) reviewMemberPorts(record control.MemberPorts) control.MemberPort
 			return hasEnded
 		})
 	}
+
 	if !reflect.DeepEqual(reviewed, record) {
 		if err := saveMemberPorts(a.promoter.DataDir, reviewed); err != nil {
 			a.logger.Warn("record of members' ports not updated", "error", err, "hint", datadir.Hint(err, a.promoter.DataDir))
@@ -59,9 +62,9 @@ func (a *agent) reviewMemberPorts(record control.MemberPorts) control.MemberPort
 	return reviewed
 }
 
-// ends reports whether the entry for a free port ends: its cluster lists neither that member, nor one that may have
-// been added in its place. The list of a cluster that is split or has no quorum may be outdated, so it ends no entry.
-// The method does no I/O.
+// ends reports whether the entry for a free port can be removed: its cluster lists neither the entry's member, nor a
+// member that may have been added in its place. The list of a cluster that is split or has no quorum may be outdated,
+// so it ends no entry. The method does no I/O.
 func (now membership) ends(p control.MemberPort) bool {
 	if !now.lacks(p) || !now.isCurrent || len(now.Others) > 0 {
 		return false
@@ -91,8 +94,8 @@ func (a *agent) withHolder(ctx context.Context, p control.MemberPort, inodes []u
 	return p
 }
 
-// withIDs returns the entry with the IDs of the member at a socket. One that is starting or stopping changes nothing.
-// One that refuses the proxy's certificate may be any member, so the entry loses its IDs.
+// withIDs returns the entry with the IDs of the member at a socket. A member that is starting or stopping leaves the
+// entry unchanged. A member that refuses the proxy's certificate can't be identified, so the entry loses its IDs.
 func (a *agent) withIDs(ctx context.Context, p control.MemberPort, socket ports.MemberSocket) control.MemberPort {
 	m, err := socket.Identify(ctx, a.follower.Sources().Members.TLS)
 	if err == nil || errors.Is(err, ports.ErrCertificateRefused) {
@@ -102,8 +105,8 @@ func (a *agent) withIDs(ctx context.Context, p control.MemberPort, socket ports.
 	return p
 }
 
-// askMembership asks the proxy's sources, without pinning or saving their cluster. It only collects more than the
-// list if that lacks the member of an entry.
+// askMembership asks the proxy's sources for the member list, without pinning or saving their cluster. It only asks the
+// members themselves if the list lacks the member of an entry.
 func (a *agent) askMembership(ctx context.Context, entries control.MemberPorts) (now membership) {
 	sources := a.follower.Sources()
 	sources.BootstrapWait, sources.CompareLists = -1, true
@@ -115,6 +118,7 @@ func (a *agent) askMembership(ctx context.Context, entries control.MemberPorts) 
 	if !slices.ContainsFunc(entries, now.lacks) {
 		return now
 	}
+
 	rows := new(health.Collector).Collect(ctx, sources.Inspector(), now.List, health.DepthStatus).Members
 	for _, m := range rows.Answering() {
 		now.answering = append(now.answering, m.ID)
@@ -125,6 +129,7 @@ func (a *agent) askMembership(ctx context.Context, entries control.MemberPorts) 
 			break
 		}
 	}
+
 	for _, m := range now.Members {
 		if slices.ContainsFunc(slices.Concat(m.PeerURLs, m.ClientURLs), func(u string) bool { return mayBeLocal(ctx, u, entries) }) {
 			now.local = append(now.local, m.ID)
@@ -144,6 +149,7 @@ func listOf(ctx context.Context, voter *health.Row, found *discover.Resolution, 
 		atPeer.InitialCluster = peerURL
 		ways = append(ways, atPeer)
 	}
+
 	for _, way := range ways {
 		if r, err := discover.Resolve(ctx, way); err == nil && slices.ContainsFunc(r.Members, func(m member.Member) bool { return m.ID == voter.ID }) {
 			return r.Members
@@ -160,6 +166,7 @@ func mayBeLocal(ctx context.Context, rawURL string, entries control.MemberPorts)
 	if lookupErr != nil || err != nil {
 		return true
 	}
+
 	var own []netip.Addr
 	for _, address := range interfaces {
 		if prefix, err := netip.ParsePrefix(address.String()); err == nil {
@@ -169,6 +176,7 @@ func mayBeLocal(ctx context.Context, rawURL string, entries control.MemberPorts)
 	for _, p := range entries {
 		own = append(own, p.Address.Addr())
 	}
+
 	isName := net.ParseIP(host) == nil // Debian gives a machine's own name the address 127.0.1.1
 	return slices.ContainsFunc(ips, func(ip netip.Addr) bool {
 		return slices.Contains(own, ip.Unmap().WithZone("")) || (isName && ip.IsLoopback())

@@ -20,13 +20,13 @@ const tlsCheckInterval = 5 * time.Second
 // tlsFiles are the loaded TLS files. A reload replaces the whole value.
 type tlsFiles struct {
 	config.TLS
-	loads    map[string]admin.TLSLoad       // by use
-	inUse    map[string][]userfile.TLSFiles // by use
-	checksum [sha256.Size]byte              // from before the load, so that no change is missed
+	loads    map[string]admin.TLSLoad       // the result of the last load, for each use of TLS
+	inUse    map[string][]userfile.TLSFiles // the files in effect, for each use of TLS
+	checksum [sha256.Size]byte              // the files' checksum from before the load, so that no change is missed
 }
 
-// loadTLS loads all files, which a proxy needs in order to start. But an expired peer certificate must not
-// keep a member from leaving: its proxy then serves with the member list that it has.
+// loadTLS loads all TLS files, which a proxy needs in order to start. But an expired peer certificate must not keep a
+// member from leaving: its proxy then serves with the member list that it has.
 func (a *agent) loadTLS() (err error) {
 	a.reloadTLS(func(use string, failure error) {
 		if use == config.Peers && userfile.IsOutOfDate(failure) && a.promoter.Phase().IsMember() {
@@ -41,7 +41,8 @@ func (a *agent) loadTLS() (err error) {
 	return err
 }
 
-// watchTLS reloads the files when they change, and on SIGHUP, until ctx is done. It also logs when etcd has to restart for them.
+// watchTLS reloads the files when they change, and on SIGHUP, until ctx is done. It also logs when etcd has to restart
+// to load changed CAs.
 func (a *agent) watchTLS(ctx context.Context) {
 	ticker := time.NewTicker(tlsCheckInterval)
 	defer ticker.Stop()
@@ -78,6 +79,7 @@ func (a *agent) watchTLS(ctx context.Context) {
 func (a *agent) reloadTLS(failed func(use string, err error)) (loaded []string) {
 	a.loading.Lock()
 	defer a.loading.Unlock()
+
 	old := cmp.Or(a.tls.Load(), &tlsFiles{})
 	files := &tlsFiles{old.TLS, map[string]admin.TLSLoad{}, map[string][]userfile.TLSFiles{}, old.Checksum(a.conf)}
 	for _, use := range config.TLSUses {
@@ -90,6 +92,7 @@ func (a *agent) reloadTLS(failed func(use string, err error)) (loaded []string) 
 			files.inUse[use] = []userfile.TLSFiles{files.InUse(use, a.conf)}
 		}
 	}
+
 	a.tls.Store(files)
 	if s := a.server.Load(); s != nil {
 		s.SetTLS(files.Listener, files.Members)

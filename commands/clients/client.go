@@ -11,19 +11,19 @@ import (
 	"etcdops/proxy/socket"
 )
 
-// Client is a program on this machine, the programs of a user that can't be found, or another machine.
+// Client is a program on this machine, all programs of one user that can't be identified, or another machine.
 type Client struct {
-	Name    string `json:"client,omitempty"` // as the screen shows it
+	Name    string `json:"client,omitempty"` // the name on the screen
 	Program string `json:"program,omitempty"`
 	PID     int    `json:"pid,omitempty"` // 0 if the program has ended
 	UID     *int   `json:"uid,omitempty"`
 	User    string `json:"user,omitempty"`
-	Address string `json:"address,omitempty"` // without the port; only if the user is unknown
+	Address string `json:"address,omitempty"` // the host, without the port; only set if the user is unknown
 
-	// These were seen while the program was running.
+	// These fields were read while the program was running.
 	Parent    string `json:"parent,omitempty"`
 	ParentPID int    `json:"parent_pid,omitempty"` // 0 if the parent has ended, too
-	Unit      string `json:"unit,omitempty"`       // of systemd
+	Unit      string `json:"unit,omitempty"`       // the systemd unit
 }
 
 // remoteClient returns the client for a peer whose user is unknown.
@@ -35,7 +35,7 @@ func remoteClient(peer *socket.Peer) *Client {
 	return &Client{Name: escape(host), Address: escape(host)}
 }
 
-// named returns a copy of a local client with the Name for its other fields.
+// named returns a copy of a local client whose Name is built from its other fields.
 func (c Client) named() *Client {
 	switch {
 	case c.PID != 0:
@@ -66,7 +66,7 @@ func (c *Client) inSentence() string {
 	return c.Program + " (" + c.Name[len(c.Program)+len(", "):] + ")"
 }
 
-// is reports whether a text of the flag --client stands for this client.
+// is reports whether a value of the flag --client selects this client.
 func (c *Client) is(text string) bool {
 	if text == c.Name || text == c.Program || text == c.User || text == c.Unit {
 		return true

@@ -40,7 +40,7 @@ func parseKey(text string) (key []byte, err error) {
 
 const (
 	allKeys = "(all keys)"
-	zero    = "\x00" // as a range's start, the first key; as its end, there is none
+	zero    = "\x00" // the first key if it starts a range; no upper limit if it ends one
 )
 
 func isAllKeys(r *traffic.Record) bool { return string(r.Key) == zero && string(r.End) == zero }
@@ -51,10 +51,11 @@ func describeKeys(r *traffic.Record) string {
 	if len(r.Key) >= traffic.MaxKeyLen {
 		text += "…"
 	}
+
 	switch {
 	case len(r.Key) == 0:
 		return "-"
-	case len(r.End) == 0:
+	case len(r.End) == 0: // a single key needs no suffix
 	case isAllKeys(r):
 		text = allKeys
 	case bytes.Equal(r.End, traffic.PrefixEnd(r.Key)):
@@ -64,6 +65,7 @@ func describeKeys(r *traffic.Record) string {
 	default:
 		text += " up to " + escape(string(r.End))
 	}
+
 	if r.Call == "DeleteRange" && r.Change == 0 && !r.Failed {
 		text += " (not found)"
 	}
@@ -74,7 +76,7 @@ func describeKeys(r *traffic.Record) string {
 }
 
 const (
-	separators   = "/:" // end the name of a directory
+	separators   = "/:" // the characters that end the name of a directory
 	maxPrefixLen = 100  // in bytes
 )
 
@@ -94,7 +96,7 @@ func prefixOf(r *traffic.Record, below int) []byte {
 	return key
 }
 
-// parentOf returns the first of a prefix's two directories, or else the prefix.
+// parentOf returns the first directory of a prefix, or the prefix itself if it has none.
 func parentOf(prefix string) string {
 	if first := dirEnd([]byte(prefix), 1); first > 0 {
 		return prefix[:first]
@@ -102,7 +104,7 @@ func parentOf(prefix string) string {
 	return prefix
 }
 
-// dirEnd returns the position after the first separator from a position on, or 0.
+// dirEnd returns the position after the first separator at or after from, or 0 if there is none.
 func dirEnd(key []byte, from int) int {
 	if i := bytes.IndexAny(key[min(from, len(key)):], separators); i >= 0 {
 		return from + i + 1

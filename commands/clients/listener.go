@@ -30,7 +30,7 @@ type Listener struct {
 	records *control.Traffic
 	console *console.Console
 	agent   *lookup.Agent
-	proxy   string // as the screen names it
+	proxy   string // the proxy's name on the screen
 	filter  traffic.Filter
 	began   time.Time
 }
@@ -48,16 +48,19 @@ func Listen(ctx context.Context, finder lookup.Finder, c *cli.Context, filter tr
 	case c.IsSet("for") && c.Duration("for") <= 0:
 		return nil, console.UsageError("for example: --for 1m", "--for must be greater than zero")
 	}
+
 	agent, err := finder.Agent(ctx, finder.NamedDir(c))
 	if err != nil {
 		return nil, err
 	}
+
 	l := &Listener{console: finder.Console, agent: agent, filter: filter}
 	l.records, err = l.agent.Client().Listen(ctx, filter)
 	l.began = time.Now()
 	if err != nil && !errors.As(err, new(*control.RefusedError)) {
 		return nil, agent.Failure(ctx, err)
 	}
+
 	l.proxy = agent.Describe(ctx)
 	switch {
 	case err == nil:
@@ -85,8 +88,8 @@ func (l *Listener) Announce(length time.Duration) {
 	l.console.Sayf("%s", l.console.Err.Faint.Sprint("Listening to "+l.proxy+until))
 }
 
-// Count adds the records to a tally until the time is over or ctx is done, and returns the report. After an
-// error, that has the records up to the error.
+// Count adds the records to a tally until the time is over or ctx is done, and returns the report. After an error, the
+// report has the records up to the error.
 func (l *Listener) Count(ctx context.Context, tally *Tally, length time.Duration) (*Report, error) {
 	tally.Prefix = l.filter.Prefix
 	length, err := l.receive(ctx, length, func(r *traffic.Record) error { tally.Add(r); return nil })
@@ -114,6 +117,7 @@ func (l *Listener) printRequests(ctx context.Context, log *Log, length time.Dura
 	done := make(chan struct{})
 	defer notes.Wait()
 	defer close(done)
+
 	notes.Go(func() {
 		for {
 			select {
@@ -126,6 +130,7 @@ func (l *Listener) printRequests(ctx context.Context, log *Log, length time.Dura
 			}
 		}
 	})
+
 	_, err := l.receive(ctx, length, func(r *traffic.Record) error {
 		mu.Lock()
 		defer mu.Unlock()
@@ -149,11 +154,13 @@ func (l *Listener) receive(ctx context.Context, length time.Duration, handle fun
 		ctx, cancel = context.WithDeadline(ctx, l.began.Add(length))
 		defer cancel()
 	}
+
 	listened := make(chan time.Duration, 1)
 	defer context.AfterFunc(ctx, func() {
 		listened <- time.Since(l.began)
 		l.records.End()
 	})()
+
 	for {
 		r, err := l.records.Next()
 		switch {

@@ -22,22 +22,22 @@ type Log struct {
 	HasKey   bool   // the proxy's filter has a prefix
 
 	out     *bufio.Writer
-	widths  []int // of the columns; they grow, so that most lines are aligned
-	dropped int64 // since the last note
+	widths  []int // the widths of the columns; they grow, so that most lines are aligned
+	dropped int64 // the number of requests dropped since the last note
 	notedAt time.Time
-	notes   map[string]bool // the subjects of those that are printed only once
-	printed bool            // a request
-	running map[int]*Client // by process ID: see await
+	notes   map[string]bool // the subjects of the notes that are printed only once
+	printed bool            // a request has been printed
+	running map[int]*Client // the printed programs that may still run, by process ID: see await
 }
 
 // Line is a request in JSON. Keys are escaped as on the screen.
 type Line struct {
-	Time time.Time `json:"time"` // of the end
+	Time time.Time `json:"time"` // when the request ended
 	Client
 	Certificate   string  `json:"certificate,omitempty"`
 	API           string  `json:"api"`
 	Call          string  `json:"call"`
-	Message       string  `json:"message,omitempty"` // on a stream: "create", "cancel", "progress" or "renew"
+	Message       string  `json:"message,omitempty"` // the kind of stream message: "create", "cancel", "progress" or "renew"
 	Write         bool    `json:"write"`
 	Key           string  `json:"key,omitempty"`
 	RangeEnd      string  `json:"range_end,omitempty"`
@@ -79,13 +79,13 @@ func (l *Log) Add(r *traffic.Record) {
 	case traffic.Connected:
 		l.Programs.Connected(&r.Peer)
 	case traffic.WasOpen:
-		l.Programs.Client(&r.Peer) // before the program ends
+		l.Programs.Client(&r.Peer) // identify the program before it ends
 	case traffic.Dropped:
 		l.dropped += r.Count
 		l.noteDropped(time.Second)
 	case traffic.Ended, traffic.Message:
 		l.addRequest(r)
-	case traffic.IsOpen:
+	case traffic.IsOpen: // a connection or stream that is still open isn't a finished request
 	}
 }
 
@@ -105,6 +105,7 @@ func (l *Log) selects(r *traffic.Record) bool {
 func (l *Log) addRequest(r *traffic.Record) {
 	client, at := l.Programs.Client(&r.Peer), time.UnixMicro(r.Time)
 	why := client.whyNoName()
+
 	switch {
 	case !l.selects(r):
 		if why != "" && l.markNoted("unnamed "+client.Name) {
@@ -131,11 +132,13 @@ func (l *Log) addRequest(r *traffic.Record) {
 		if r.Kind == traffic.Message {
 			took = "-"
 		}
+
 		cells := []string{at.Format("15:04:05.000"), client.Name, call, describeKeys(r), escape(r.Result), took, cmp.Or(escape(r.Member), "-")}
 		if l.Format == console.FormatWide {
 			cells = append(cells, escape(r.API), humanize.Bytes(uint64(r.RequestBytes)), humanize.Bytes(uint64(r.ResponseBytes)), cmp.Or(escape(r.Certificate), "-"))
 		}
 		l.printCells(cells, r.Failed)
+
 		l.await(client)
 		if why != "" && l.markNoted(why) {
 			l.note(why)
@@ -154,12 +157,14 @@ func (l *Log) printCells(cells []string, failed bool) {
 	if l.StdoutWidth > 0 && l.StdoutWidth < 100 {
 		cells[clientColumn] = cut(cells[clientColumn], maxClientLen)
 	}
+
 	rest, more := l.StdoutWidth, ""
 	for i, cell := range cells {
 		if width := console.Width(cell); width <= maxPaddedLen && i != keyColumn && i != resultColumn {
 			l.widths[i] = max(l.widths[i], width)
 		}
 	}
+
 	if l.StdoutWidth > 0 && l.StdoutWidth < wideTerminal && len(cells) > firstWide {
 		cells, more = cells[:firstWide], indent(l.join(cells, firstWide, false), l.StdoutWidth)
 	}
@@ -172,6 +177,7 @@ func (l *Log) printCells(cells []string, failed bool) {
 			cells[keyColumn], more = "", indent(key, l.StdoutWidth)+more
 		}
 	}
+
 	line := l.join(cells, 0, failed)
 	if l.StdoutWidth > 0 && console.Width(line) > l.StdoutWidth {
 		line = console.Wrap(cutWords(strings.Join(strings.Fields(line), " "), l.StdoutWidth), l.StdoutWidth)
@@ -230,7 +236,7 @@ func (l *Log) End() error {
 	return l.Flush()
 }
 
-// Flush writes the lines so far, and how many are missing.
+// Flush writes the buffered lines, and a note about the dropped requests.
 func (l *Log) Flush() error {
 	l.noteDropped(0)
 	if err := l.out.Flush(); err != nil {

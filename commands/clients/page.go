@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	screenRows       = 14        // on a terminal, at most
-	screenLines      = 23        // so that the verdict stays on the screen, with the prompt
-	maxLenInSentence = 50        // of a prefix
+	screenRows       = 14        // the maximum number of rows on a terminal
+	screenLines      = 23        // the maximum number of lines, so that the verdict stays on the screen with the prompt
+	maxLenInSentence = 50        // the maximum length of a prefix in the verdict
 	notableData      = 100_000   // bytes per second
 	notableResponse  = 1_000_000 // bytes
 )
@@ -49,6 +49,7 @@ func (r *Report) page(c *console.Console, limit int) console.Page {
 		verdict = append(verdict, console.Escape(cutWords(line, c.StdoutWidth)))
 	}
 	page, rows := console.Page{Verdict: console.JoinLines(verdict...), Origin: Scope, Healthy: true}, slices.Concat(r.Clients, r.Keys)
+
 	isShort := limit > 0
 	if rest := len(rows) - limit; isShort && rest > 0 {
 		hidden := r.Requests
@@ -58,6 +59,7 @@ func (r *Report) page(c *console.Console, limit int) console.Page {
 		rows = rows[:limit]
 		page.Note("", fmt.Sprintf("%s more, with %s of the requests: add -o wide to see all.", humanize.Comma(int64(rest)), share(hidden, r.Requests)))
 	}
+
 	table := console.Table{
 		Header: []string{"CLIENT", "REQ/S", "WRITES/S", "WATCHES", "P99", "MOSTLY"},
 		Wide:   []string{"FAILED", "SENT/S", "RECEIVED/S", "API", "CONNECTIONS", "USER", "CERTIFICATE"},
@@ -68,6 +70,7 @@ func (r *Report) page(c *console.Console, limit int) console.Page {
 		table.Wide = table.Wide[:6]
 	}
 	calls := console.Table{Wide: []string{table.Header[0] + " AND CALL", "REQ/S", "WATCHES", "RECEIVED/S"}}
+
 	for _, row := range rows {
 		p99 := ""
 		if row.P99Seconds > 0 {
@@ -88,6 +91,7 @@ func (r *Report) page(c *console.Console, limit int) console.Page {
 			}
 		}
 	}
+
 	table.AlignRight(1, 2, 3, 4)
 	if isShort {
 		shorten(&table, c.StdoutWidth)
@@ -97,6 +101,7 @@ func (r *Report) page(c *console.Console, limit int) console.Page {
 		cutColumn(&table, len(table.Header)-1, c.StdoutWidth/2-len(console.Gap))
 		cutColumn(&calls, 0, c.StdoutWidth-len("  10,000  WATCHES  RECEIVED/S")-len(console.Gap))
 	}
+
 	if r.Dropped > 0 {
 		page.Note("", fmt.Sprintf("The figures are too low: this command was too slow for %s.", console.Counted(r.Dropped, "more request")))
 	}
@@ -114,6 +119,7 @@ func (r *Report) unreadNote(limit int) string {
 	if len(names) == 0 {
 		return ""
 	}
+
 	list := strings.Join(names, ", ")
 	if limit > 0 && len(names) > limit {
 		list = fmt.Sprintf("%s and %d more: add -o wide to see all", strings.Join(names[:limit], ", "), len(names)-limit)
@@ -143,6 +149,7 @@ func (c *Client) whyNoName() string {
 func (r *Report) verdict() []string {
 	length := strings.Replace(fmt.Sprintf("%.1f s", r.Seconds), ".0 ", " ", 1)
 	rows := slices.Concat(r.Clients, r.Keys)
+
 	var text string
 	rate := perSecond(r.RequestsPerSecond)
 	switch {
@@ -163,6 +170,7 @@ func (r *Report) verdict() []string {
 			rate, console.Counted(int64(len(rows)), "client"), length, rows[0].inSentence(), share(rows[0].Requests, r.Requests))
 	}
 	lines := []string{text}
+
 	// Large responses take a member's memory, however few the requests are.
 	if top := slices.MaxFunc(rows, func(a, b Row) int { return cmp.Compare(a.ResponseBytes, b.ResponseBytes) }); r.rate(top.ResponseBytes) >= notableData {
 		lines = append(lines, fmt.Sprintf("%s/s of responses, %s of it for %s.", r.data(r.ResponseBytes), share(top.ResponseBytes, r.ResponseBytes), cmp.Or(cut(top.Prefix, maxLenInSentence), top.inSentence())))
@@ -178,7 +186,7 @@ func share(part, all int64) string {
 	return fmt.Sprintf("%.0f %%", 100*float64(part)/float64(max(all, 1)))
 }
 
-// perSecond returns a rate with two digits or more, but never 0 for one that isn't.
+// perSecond formats a rate with two digits or more. Only a rate of exactly 0 is shown as 0.
 func perSecond(rate float64) string {
 	if rate == 0 || rate >= 9.95 {
 		return humanize.Comma(int64(math.Round(rate)))

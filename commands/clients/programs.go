@@ -18,7 +18,8 @@ import (
 const (
 	likelyLimit = 32      // processes
 	cacheLimit  = 100_000 // connections, and sockets
-	// Searches may take searchBurst at once, and half of the time in the long run. So the records keep flowing.
+	// Searches may take searchBurst at once, and half of the time in the long run, so that they don't hold up the
+	// records.
 	searchBurst = 500 * time.Millisecond
 )
 
@@ -26,12 +27,12 @@ const (
 // of other users' processes.
 type Programs struct {
 	dir       string
-	processes map[int]bool   // at the last listing
+	processes map[int]bool   // the process IDs in the last listing
 	likely    []int          // the processes that have started or connected lately, the latest first
 	owners    map[uint32]int // process IDs by the inodes of their sockets
 	clients   map[socket.Peer]*Client
 	users     map[int]string
-	busyUntil time.Time // each search moves it by twice its duration; see searchBurst
+	busyUntil time.Time // the rate limit of searches: each one adds twice its duration; see searchBurst
 }
 
 // NewPrograms reads the sockets of all processes in a directory such as /proc.
@@ -43,7 +44,7 @@ func NewPrograms(dir string) *Programs {
 	return p
 }
 
-// Connected finds the program of a new connection now, because it may be about to close it.
+// Connected finds the program of a new connection at once, because the program may be about to close the connection.
 func (p *Programs) Connected(peer *socket.Peer) {
 	delete(p.clients, *peer) // another program may have had its process ID
 	p.Client(peer)
@@ -57,10 +58,12 @@ func (p *Programs) Client(peer *socket.Peer) *Client {
 	if len(p.clients) >= cacheLimit {
 		clear(p.clients)
 	}
+
 	c, pid, isFinal := remoteClient(peer), peer.PID, true
 	if peer.Inode != 0 {
 		pid, isFinal = p.owner(peer)
 	}
+
 	if peer.UID >= 0 {
 		if p.users[peer.UID] == "" {
 			p.users[peer.UID] = escape(datadir.UserName(peer.UID))
@@ -72,13 +75,14 @@ func (p *Programs) Client(peer *socket.Peer) *Client {
 		}
 		c = local.named()
 	}
+
 	if isFinal {
 		p.clients[*peer] = c
 	}
 	return c
 }
 
-// owner returns the process that has a socket, or 0. isFinal is false if a later search may still find one.
+// owner returns the process that has a socket, or 0. isFinal is false if a later search may still find the process.
 func (p *Programs) owner(peer *socket.Peer) (pid int, isFinal bool) {
 	began, self := time.Now(), os.Geteuid()
 	switch pid = p.owners[peer.Inode]; {
@@ -89,13 +93,14 @@ func (p *Programs) owner(peer *socket.Peer) (pid int, isFinal bool) {
 	case p.busyUntil.Before(began):
 		p.busyUntil = began
 	}
+
 	pid = p.search(peer)
 	p.busyUntil = p.busyUntil.Add(2 * time.Since(began))
 	return pid, true
 }
 
 // search reads one process after another, the likely ones first. It gives up as soon as the socket is closed, so that
-// it isn't too late for the next one, too.
+// the search for the next socket doesn't come too late as well.
 func (p *Programs) search(peer *socket.Peer) int {
 	const checkEvery = 8 // processes
 	if peer.HasClosed() {
@@ -104,6 +109,7 @@ func (p *Programs) search(peer *socket.Peer) int {
 	if len(p.owners) >= cacheLimit {
 		clear(p.owners)
 	}
+
 	all := p.list()
 	slices.Reverse(all) // the kernel's threads last
 	for i, pid := range slices.Concat(p.likely, all) {
@@ -118,13 +124,14 @@ func (p *Programs) search(peer *socket.Peer) int {
 	return 0
 }
 
-// list returns all processes, and makes the new ones likely.
+// list returns all processes, and adds the new ones to p.likely.
 func (p *Programs) list() (pids []int) {
 	now := make(map[int]bool, len(p.processes))
 	var all procfs.Procs
 	if table, err := procfs.NewFS(p.dir); err == nil {
 		all, _ = table.AllProcs()
 	}
+
 	for _, process := range all {
 		pid := process.PID
 		pids, now[pid] = append(pids, pid), true
@@ -132,6 +139,7 @@ func (p *Programs) list() (pids []int) {
 			p.prefer(pid)
 		}
 	}
+
 	p.processes = now
 	p.likely = slices.DeleteFunc(p.likely, func(pid int) bool { return !now[pid] })
 	return pids

@@ -14,15 +14,16 @@ type Report struct {
 	Began   time.Time `json:"began"`
 	Seconds float64   `json:"seconds"`
 	Counts
-	RequestsPerSecond float64  `json:"requests_per_second"`
-	Dropped           int64    `json:"dropped"`                  // requests that aren't counted, because the command was too slow
-	Unread            int64    `json:"unread"`                   // requests that --key couldn't select, because their keys are unknown
-	UnreadClients     []Unread `json:"unread_clients,omitempty"` // with --key or --by key, the busiest first
-	Largest           Largest  `json:"largest_response,omitzero"`
-	Clients           []Row    `json:"clients,omitzero"`
-	Keys              []Row    `json:"keys,omitzero"`
+	RequestsPerSecond float64 `json:"requests_per_second"`
+	Dropped           int64   `json:"dropped"` // requests that aren't counted, because the command was too slow
+	Unread            int64   `json:"unread"`  // requests that --key couldn't select, because their keys are unknown
+	// UnreadClients are the clients with unknown keys, the busiest first. It is only set with --key or --by key.
+	UnreadClients []Unread `json:"unread_clients,omitempty"`
+	Largest       Largest  `json:"largest_response,omitzero"`
+	Clients       []Row    `json:"clients,omitzero"`
+	Keys          []Row    `json:"keys,omitzero"`
 
-	isFiltered bool // by --key
+	isFiltered bool // --key was given
 }
 
 // Unread is a client with requests or open streams whose keys are unknown.
@@ -35,7 +36,7 @@ type Unread struct {
 type Largest struct {
 	Client
 	Call  string `json:"call"`
-	Keys  string `json:"keys"` // as "proxy requests" shows them
+	Keys  string `json:"keys"` // the key or range, as "proxy requests" shows it
 	Bytes int64  `json:"bytes"`
 }
 
@@ -46,11 +47,11 @@ type Row struct {
 	Counts
 	RequestsPerSecond float64  `json:"requests_per_second"`
 	WritesPerSecond   float64  `json:"writes_per_second"`
-	P99Seconds        float64  `json:"p99_seconds,omitempty"` // without watches, locks and other lasting calls
+	P99Seconds        float64  `json:"p99_seconds,omitempty"` // the latency, without watches, locks and other lasting calls
 	Mostly            string   `json:"mostly"`
 	APIs              []string `json:"apis"`
-	Certificates      []string `json:"certificates"` // their common names
-	Calls             []Call   `json:"calls"`        // the most frequent ones
+	Certificates      []string `json:"certificates"` // the common names of the client certificates
+	Calls             []Call   `json:"calls"`        // the most frequent calls
 }
 
 // Call is one call of a client with one prefix. In the row of a prefix, it has the client instead.
@@ -71,12 +72,13 @@ func (c Call) String() string {
 	return strings.TrimSuffix(c.Call+" "+c.Prefix, " ")
 }
 
-const maxCalls = 10 // of a Row
+const maxCalls = 10 // the maximum length of Row.Calls
 
-// Report returns the rows, the busiest one first. Add must not be called after it.
+// Report returns the rows, the busiest first. Add must not be called afterwards.
 func (t *Tally) Report(began time.Time, length time.Duration) *Report {
 	t.fold()
 	r := &Report{Began: began, Seconds: length.Seconds(), Dropped: t.dropped, Largest: t.largest, isFiltered: len(t.Prefix) > 0}
+
 	for _, u := range t.unread {
 		r.UnreadClients = append(r.UnreadClients, *u)
 		if r.isFiltered {
@@ -84,6 +86,7 @@ func (t *Tally) Report(began time.Time, length time.Duration) *Report {
 		}
 	}
 	slices.SortFunc(r.UnreadClients, func(a, b Unread) int { return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.Name, b.Name)) })
+
 	rows := []Row{}
 	for name, from := range t.rows {
 		row := Row{
@@ -100,6 +103,7 @@ func (t *Tally) Report(began time.Time, length time.Duration) *Report {
 		r.Counts.add(&from.Counts)
 	}
 	slices.SortFunc(rows, func(a, b Row) int { return cmp.Or(busier(&a.Counts, &b.Counts), cmp.Compare(a.title(), b.title())) })
+
 	r.RequestsPerSecond = r.rate(r.Requests)
 	if t.ByKey {
 		r.Keys = rows
@@ -149,8 +153,9 @@ func (t *Tally) call(u use, counts *Counts) Call {
 	return c
 }
 
-// mostly returns the most frequent call, with the longest prefix, or the client, that has a third of these calls.
-// Keys say more about a client than its keep-alives, so calls without one need to come once a second to count.
+// mostly returns the most frequent call of a row. It adds the longest prefix, or the client, that accounts for a third
+// of these calls. Keys say more about a client than its keep-alives, so calls without a key only count if they come
+// once a second.
 func (t *Tally) mostly(uses map[use]*Counts, seconds float64) Call {
 	calls := sumBy(uses, func(u use) (use, bool) {
 		return use{call: u.call}, u.with != "" || float64(uses[u].Requests) >= seconds
@@ -161,6 +166,7 @@ func (t *Tally) mostly(uses map[use]*Counts, seconds float64) Call {
 	if len(calls) == 0 {
 		return Call{}
 	}
+
 	top := busiestFirst(calls)[0]
 	all := calls[top]
 	for _, shorter := range []bool{false, true} {
@@ -178,7 +184,7 @@ func (t *Tally) mostly(uses map[use]*Counts, seconds float64) Call {
 	return t.call(top, all)
 }
 
-// sumBy adds up the uses that belong to the same group, and leaves out those without one.
+// sumBy adds up the uses that belong to the same group, and leaves out the uses without a group.
 func sumBy(uses map[use]*Counts, group func(use) (use, bool)) map[use]*Counts {
 	sums := map[use]*Counts{}
 	for u, counts := range uses {

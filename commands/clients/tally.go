@@ -13,47 +13,52 @@ import (
 const (
 	// These limit the memory. What doesn't fit is still counted: in the row "(others)", or under a shorter prefix.
 	maxRows     = 20_000
-	maxUses     = 100_000 // of all rows together
-	maxChildren = 5_000   // rows below one directory
-	// If a directory has more rows below it than maxRowsPerDir, their names are probably IDs. The report only
-	// keeps those with 1 % of the directory's requests.
+	maxUses     = 100_000 // the limit for the uses of all rows together
+	maxChildren = 5_000   // the limit for the rows below one directory
+	// If a directory has more rows below it than maxRowsPerDir, their names are probably IDs. The report only keeps the
+	// rows with more than 1 % of the directory's requests, and merges the others into the directory's row.
 	maxRowsPerDir = 200
-	maxNames      = 4 // of APIs and of certificates, in a row
+	maxNames      = 4 // the limit for the APIs of a row, and for its certificates
 
+	// The names of the special rows.
 	others = "(others)"
 	noKey  = "(no key)"
 	noDir  = "(keys without folder)"
 )
 
-// Tally adds up records by client or by key prefix. Set the exported fields, call Add, and then Report.
+// Tally adds up records by client or by key prefix. Set the exported fields, call Add for each record, and then Report.
+//
+// Each client or prefix has a row, which becomes a line on the screen. A row also breaks its totals down into uses,
+// which say what the client does, or who uses the prefix.
 type Tally struct {
 	Programs *Programs
-	ByKey    bool
-	Prefix   []byte // of the proxy's filter
+	ByKey    bool   // a row is a key prefix instead of a client
+	Prefix   []byte // the prefix of the proxy's filter (--key); empty if there is none
 
-	rows    map[string]*row   // by the client's name, or by prefix
-	dirs    map[string]int    // how many rows there are below a directory
-	before  map[uint64]Counts // the bytes of each stream that was open at the beginning
-	uses    int
-	dropped int64
+	rows    map[string]*row   // the rows, by the client's name or by prefix
+	dirs    map[string]int    // the number of rows below each directory; only with ByKey
+	before  map[uint64]Counts // the bytes that each open stream had transferred when the tally began
+	uses    int               // the number of uses in all rows: see maxUses
+	dropped int64             // the number of requests that were missed because this command was too slow
 	largest Largest
-	unread  map[string]*Unread // by Client.id
+	unread  map[string]*Unread // the clients whose keys are unknown, by Client.id
 }
 
 // row contains the sums for one client or prefix.
 type row struct {
 	Counts
-	client       *Client
+	client       *Client // nil in the row of a prefix
 	apis         []string
 	certificates []string
 	uses         map[use]*Counts
 	times        latencies
 }
 
-// use is a call with a prefix or, in the row of a prefix, with a client.
+// use is one kind of request in a row: a call such as "Range", together with a key prefix (in the row of a client) or
+// with a client's program or name (in the row of a prefix).
 type use struct{ call, with string }
 
-// Counts are totals for the time of a report, except Watches and Connections, which are those at its end.
+// Counts are the totals for the period of a report. Watches and Connections are the numbers open at its end.
 type Counts struct {
 	Requests      int64 `json:"requests"`
 	Writes        int64 `json:"writes"`
@@ -82,15 +87,17 @@ func (t *Tally) Add(r *traffic.Record) {
 		t.before = map[uint64]Counts{}
 		t.unread = map[string]*Unread{}
 	}
+
 	switch {
 	case r.Kind == traffic.Connected:
 		t.Programs.Connected(&r.Peer)
 	case r.Kind == traffic.Dropped:
 		t.dropped += r.Count
 	case r.Kind == traffic.WasOpen:
-		t.Programs.Client(&r.Peer) // before the program ends
+		t.Programs.Client(&r.Peer) // identify the program before it ends
 		t.before[r.Stream] = Counts{RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes}
 	case r.Kind == traffic.IsOpen && r.Stream == 0:
+		// An open connection has no key, so it only counts in a report on all requests by client.
 		if !t.ByKey && len(t.Prefix) == 0 {
 			t.count(r, Counts{Connections: 1})
 		}
@@ -99,6 +106,8 @@ func (t *Tally) Add(r *traffic.Record) {
 		if r.Unread && (t.ByKey || len(t.Prefix) > 0) {
 			t.addUnread(t.Programs.Client(&r.Peer), counts.Requests)
 		}
+
+		// A request with an unknown key may not match --key, so with that flag it is left out of the rows.
 		isIdle := counts == Counts{} && len(r.Key) == 0 // such as a keep-alive stream between two renewals
 		if !isIdle && (!r.Unread || len(t.Prefix) == 0) {
 			t.count(r, counts)
@@ -106,16 +115,21 @@ func (t *Tally) Add(r *traffic.Record) {
 	}
 }
 
-// countsOf returns what a request or an open stream adds. The requests of a stream are its messages, or else
-// the stream itself if it has begun since the beginning. Its bytes are counted at its end, or at ours.
+// countsOf returns what a record adds to its row.
+//
+// If a stream reports its messages, as a watch does, each message is a request. Any other stream is one request, unless
+// it was already open when the tally began. A stream's bytes are counted when the stream or the tally ends, without the
+// bytes from before the tally.
 func (t *Tally) countsOf(r *traffic.Record) Counts {
 	if r.Kind == traffic.Message {
 		return Counts{Requests: 1}
 	}
+
 	c := Counts{Requests: 1, Writes: oneIf(r.Write), Failed: oneIf(r.Failed), RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes}
 	if r.Stream == 0 {
 		return c
 	}
+
 	before, wasOpen := t.before[r.Stream]
 	if wasOpen || r.HasMessages {
 		c.Requests = 0
@@ -146,6 +160,7 @@ func oneIf(yes bool) int64 {
 	return 0
 }
 
+// count adds counts to the row for a record's client or prefix, and to the record's use in that row.
 func (t *Tally) count(r *traffic.Record, counts Counts) {
 	client, prefix := t.Programs.Client(&r.Peer), string(prefixOf(r, len(t.Prefix)))
 	var into *row
@@ -155,6 +170,7 @@ func (t *Tally) count(r *traffic.Record, counts Counts) {
 	} else {
 		into = t.row(client.Name, client)
 	}
+
 	into.Counts.add(&counts)
 	into.apis, into.certificates = addNames(into.apis, r.API), addNames(into.certificates, r.Certificate)
 	if r.Kind == traffic.Ended && !r.Lasting {
@@ -163,11 +179,13 @@ func (t *Tally) count(r *traffic.Record, counts Counts) {
 	if (r.Stream == 0 || r.Finite) && r.ResponseBytes > t.largest.Bytes {
 		t.largest = Largest{*client, escape(r.Call), describeKeys(r), r.ResponseBytes}
 	}
+
 	if r.Call != "" {
 		t.use(into, use{r.Call, with}).add(&counts)
 	}
 }
 
+// addNames appends the names that are new and not empty, until the list has maxNames.
 func addNames(list []string, names ...string) []string {
 	for _, name := range names {
 		if name != "" && len(list) < maxNames && !slices.Contains(list, name) {
@@ -177,6 +195,8 @@ func addNames(list []string, names ...string) []string {
 	return list
 }
 
+// row returns the row with this name, and creates it if necessary. If there are too many rows for that, it returns the
+// row "(others)".
 func (t *Tally) row(name string, client *Client) *row {
 	if t.rows[name] == nil && len(t.rows) >= maxRows {
 		name, client = others, &Client{Name: others}
@@ -187,6 +207,8 @@ func (t *Tally) row(name string, client *Client) *row {
 	return t.rows[name]
 }
 
+// rowOfPrefix returns the row for a prefix. Once a directory has maxChildren rows, further prefixes in it share the
+// directory's row.
 func (t *Tally) rowOfPrefix(prefix string) *row {
 	prefix = cmp.Or(prefix, noKey)
 	if dir := t.dirOf(prefix); t.rows[prefix] == nil && dir != prefix && len(t.rows) < maxRows {
@@ -197,7 +219,8 @@ func (t *Tally) rowOfPrefix(prefix string) *row {
 	return t.row(prefix, nil)
 }
 
-// dirOf returns the row into which the row of a prefix may be merged, or else the prefix.
+// dirOf returns the name of the row into which the row of a prefix may be merged. It returns the prefix itself if there
+// is no such row.
 func (t *Tally) dirOf(prefix string) string {
 	switch {
 	case prefix == noKey || prefix == allKeys || prefix == others:
@@ -210,8 +233,9 @@ func (t *Tally) dirOf(prefix string) string {
 	return parentOf(prefix)
 }
 
-// use returns the counts for a use. Once there are many, it is a less exact one. A few are left for
-// each row, so that a client with many prefixes doesn't hide what the others do.
+// use returns the counts for a use in a row, and creates them if there is room. Otherwise it tries less exact uses: the
+// call with the parent prefix, and then the call alone. Each row may have a few uses even beyond maxUses, so that a
+// client with many prefixes doesn't hide what the other clients do.
 func (t *Tally) use(r *row, u use) *Counts {
 	const minUses = 4
 	for i, u := range []use{u, {u.call, t.parentOf(u.with)}, {u.call, ""}} {
@@ -224,10 +248,10 @@ func (t *Tally) use(r *row, u use) *Counts {
 			return r.uses[u]
 		}
 	}
-	return &Counts{}
+	return &Counts{} // no room: the request only counts in the row's totals
 }
 
-// parentOf returns a less exact use.with. A client has none.
+// parentOf returns a less exact value for use.with: the parent of a prefix. A client has no parent, and stays as it is.
 func (t *Tally) parentOf(with string) string {
 	if t.ByKey {
 		return with
@@ -235,12 +259,14 @@ func (t *Tally) parentOf(with string) string {
 	return parentOf(with)
 }
 
-// fold merges the rows of a program's ended processes, and those below a directory that has too many.
+// fold shortens the report by merging rows. The ended processes of a program get one row, and the small rows below a
+// directory with more than maxRowsPerDir go into the directory's row.
 func (t *Tally) fold() {
-	requests := map[string]int64{} // by directory
+	requests := map[string]int64{} // the total of each directory
 	for name, r := range t.rows {
 		requests[t.dirOf(name)] += r.Requests
 	}
+
 	for _, name := range slices.Collect(maps.Keys(t.rows)) {
 		from, into := t.rows[name], name
 		var client *Client
@@ -255,6 +281,8 @@ func (t *Tally) fold() {
 			t.merge(t.row(into, client), from)
 		}
 	}
+
+	// The clients with unknown keys are merged in the same way.
 	for _, u := range slices.Collect(maps.Values(t.unread)) {
 		if client := t.Programs.ended(&u.Client); client != nil {
 			delete(t.unread, u.id())
@@ -263,23 +291,26 @@ func (t *Tally) fold() {
 	}
 }
 
+// merge adds the sums of one row to another. The caller has already taken the first row out of t.rows.
 func (t *Tally) merge(into, from *row) {
 	into.Counts.add(&from.Counts)
 	into.apis, into.certificates = addNames(into.apis, from.apis...), addNames(into.certificates, from.certificates...)
 	for i, n := range from.times {
 		into.times[i] += n
 	}
+
 	t.uses -= len(from.uses)
 	for u, counts := range from.uses {
 		t.use(into, u).add(counts)
 	}
 }
 
-// latencies is a histogram whose buckets grow by 9 %, from minLatency to about 100 s.
+// latencies is a histogram. The upper bound of each bucket is 9 % above the previous one, from minLatency to about 100
+// s.
 type latencies [20 * perDoubling]uint32
 
 const (
-	minLatency  = 100 * time.Microsecond
+	minLatency  = 100 * time.Microsecond // the number of buckets in which the bound doubles
 	perDoubling = 8
 )
 
@@ -293,6 +324,7 @@ func (l *latencies) p99() time.Duration {
 	for _, n := range l {
 		total += int64(n)
 	}
+
 	for i, n := range l {
 		seen += int64(n)
 		if n > 0 && 100*seen >= 99*total {
