@@ -22,11 +22,13 @@ func Complete(program *cli.Command, words []string) []string {
 	if len(words) == 0 {
 		return nil
 	}
+
 	words, isSplit := joinValues(words)
 	last := words[len(words)-1]
 	l, _ := Parse(program, words[:len(words)-1])
 	command := l.Command()
 	written, value, hasValue := strings.Cut(last, "=")
+
 	switch {
 	case command.SkipFlagParsing:
 		return nil

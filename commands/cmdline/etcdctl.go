@@ -9,17 +9,17 @@ import (
 
 // Etcdctl is a command line of etcdctl, with its variables.
 type Etcdctl struct {
-	Args    []string          // without --config-file, which is ours, and without empty endpoints
-	Environ []string          // without the variables that a flag overrides, because etcdctl refuses to have both
-	Given   map[string]string // the values of etcdctlFlags in either of them
+	Args    []string          // the arguments, without our own --config-file and without empty endpoints
+	Environ []string          // the variables, except those that a flag overrides: etcdctl refuses to have both
+	Given   map[string]string // the values of etcdctlFlags, from the arguments or the variables
 	Flags   []string          // the names in Given that are on the command line
 
 	words []string // the command and its arguments
 	help  bool
 }
 
-// etcdctlFlags are the flags of all etcdctl's commands that take a value, those of lock and watch, two that name a
-// cluster, and ours.
+// etcdctlFlags are the flags whose values ParseEtcdctl reads: etcdctl's global flags that take a value, those of lock
+// and watch, two that name a cluster, and our own --config-file.
 const etcdctlFlags = "endpoints discovery-srv discovery-srv-name cacert cert key user password write-out dial-timeout command-timeout " +
 	"keepalive-time keepalive-timeout max-request-bytes max-recv-bytes auth-jwt-token ttl rev data-dir initial-cluster " + ConfigFile
 
@@ -34,17 +34,19 @@ func ParseEtcdctl(args, environ []string) *Etcdctl {
 			l.words = append(l.words, args[0])
 		case name == "help":
 			l.help = true
-		case !isIn(etcdctlFlags, name):
+		case !isIn(etcdctlFlags, name): // any other flag is only passed on
 		case hasValue:
 			l.Given[name] = value
 		case len(args) > 1:
 			l.Given[name], count = args[1], 2
 		}
+
 		if value, isSet := l.Given[name]; !isSet || (name != ConfigFile && (name != "endpoints" || value != "")) {
 			l.Args = append(l.Args, args[:count]...)
 		}
 		args = args[count:]
 	}
+
 	l.Args = append(l.Args, args...)
 	l.addVariables(environ)
 	return l
@@ -82,7 +84,7 @@ func (l *Etcdctl) addVariables(environ []string) {
 // NamesCluster reports whether the operator has told etcdctl where to connect.
 func (l *Etcdctl) NamesCluster() bool { return l.Given["endpoints"]+l.Given["discovery-srv"] != "" }
 
-// NeedsCluster reports whether the command sends requests. The others must work on a day when no member answers.
+// NeedsCluster reports whether the command sends requests. The other commands must work even if no member answers.
 func (l *Etcdctl) NeedsCluster() bool {
 	if l.help || len(l.words) == 0 {
 		return false

@@ -12,13 +12,14 @@ import (
 	"etcdops/commands/console"
 )
 
-// PrintHelp prints a line's topic, or the help of its command. Without --help-all, that fits on one screen.
+// PrintHelp prints a line's topic, or the help of its command. Without --help-all, the help fits on one screen.
 func PrintHelp(c *console.Console, l *Line) {
 	h := help{c, cmp.Or(c.StdoutWidth, 80)}
 	if l.topic != "" {
 		h.printTopic(l.topic)
 		return
 	}
+
 	d := describe(l)
 	if len(l.Command().Subcommands) == 0 {
 		h.paragraph("Usage: " + d.synopsis)
@@ -30,11 +31,13 @@ func PrintHelp(c *console.Console, l *Line) {
 		h.title("Examples")
 		fmt.Fprintln(c.Stdout, d.examples) // not wrapped, so that they can be pasted
 	}
+
 	if len(l.Command().Subcommands) > 0 {
 		h.printCommands(d.sections)
 	} else {
 		h.printFlags(d.sections)
 	}
+
 	if l.HelpAll && d.details != "" {
 		h.paragraph("\n" + d.details)
 	}
@@ -47,15 +50,15 @@ func PrintHelp(c *console.Console, l *Line) {
 type description struct {
 	synopsis, examples string
 	summary, details   string    // the first paragraph, and the rest
-	sections           []section // of commands or flags
-	note               string    // after the sections
+	sections           []section // the lists of commands or flags
+	note               string    // the text after the sections
 }
 
 func (d description) text() string { return strings.TrimSpace(d.summary + " " + d.details) }
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// describe reads a command's Description. That has a summary, and may continue with a paragraph of details, with
+// describe reads a command's Description, which has a summary, and may continue with a paragraph of details, with
 // "Usual flags:" and their names, and with "Examples:".
 func describe(l *Line) description {
 	command := l.Command()
@@ -63,6 +66,7 @@ func describe(l *Line) description {
 	text, usual, _ := strings.Cut(text, "Usual flags:")
 	summary, details, _ := strings.Cut(text, "\n\n")
 	d := description{synopsis: l.Name(), summary: oneLine(summary), details: oneLine(details), examples: strings.Trim(examples, "\n")}
+
 	switch {
 	case len(command.Subcommands) > 0:
 		d.synopsis += " COMMAND"
@@ -129,6 +133,7 @@ func (h help) printCommands(sections []section) {
 			nameWidth = max(nameWidth, len(row[0]))
 		}
 	}
+
 	for _, s := range sections {
 		for _, line := range columns(s.rows, nameWidth, h.width-titleWidth) {
 			fmt.Fprintf(h.Stdout, "%s%*s%s\n", h.Out.Strong.Sprint(s.title), titleWidth-len(s.title), "", line)
@@ -166,18 +171,20 @@ func leaves(command *cli.Command, prefix string) (found []leaf) {
 	return found
 }
 
-// addFlags adds the flags of a line's command, and those of the program. The usual ones come first. Without --help-all,
-// the others are only named, unless they have a category.
+// addFlags adds the flags of a line's command, and those of the program. The usual flags come first. Without
+// --help-all, the other flags are only named, and those with a category are left out.
 func (d *description) addFlags(l *Line, usual []string) {
 	for _, name := range usual {
 		flag, _ := l.find(name)
 		d.addFlag("Usual flags", flag)
 	}
+
 	var more []string
 	for _, flag := range slices.Concat(l.Command().Flags, l.Path[0].Flags) {
 		name, category := flag.Names()[0], flag.(cli.CategorizableFlag).GetCategory()
 		switch {
 		case slices.Contains(usual, name) || category == formerCategory:
+			// The usual flags are already listed, and former flags are never shown.
 		case !isVisible(flag):
 			d.note = "The other flags of an etcd member are accepted, but ignored by the proxy."
 		case l.HelpAll || len(usual) == 0:
@@ -186,6 +193,7 @@ func (d *description) addFlags(l *Line, usual []string) {
 			more = append(more, Dashed(name))
 		}
 	}
+
 	if len(usual) > 0 && !l.HelpAll {
 		d.note = "--help-all explains " + english.WordSeries(append(more, "more"), "and") + "."
 	}

@@ -23,9 +23,9 @@ type Line struct {
 	HelpAll bool           // --help-all was given
 	Color   string         // value of --color
 	Output  string         // value of --output
-	Notes   compat.Notes   // about former flags that have no effect
+	Notes   compat.Notes   // the notes about former flags that have no effect
 
-	flags [][]string // for each command in Path
+	flags [][]string // the flags of each command in Path
 	args  []string
 	topic string // a key of topics, or ""
 }
@@ -70,6 +70,7 @@ func (l *Line) parse(words []string) error {
 		if len(l.Path) == 1 && strings.TrimLeft(word, "-") == "version" {
 			word = "version" // --version is the command
 		}
+
 		command := l.Command()
 		if command.SkipFlagParsing {
 			l.args = words
@@ -79,6 +80,7 @@ func (l *Line) parse(words []string) error {
 			early, words = append(early, words[:n]...), words[n:]
 			continue
 		}
+
 		words = words[1:]
 		switch {
 		case word == "--":
@@ -106,6 +108,7 @@ func (l *Line) parse(words []string) error {
 			l.args = append(l.args, word)
 		}
 	}
+
 	if len(early) > 0 && !l.Help {
 		written, _, _ := strings.Cut(early[0], "=")
 		return l.unknownFlag(written, flagName(written))
@@ -203,6 +206,7 @@ func (l *Line) addFlag(word string, next []string) ([]string, error) {
 		l.Help, l.HelpAll = true, l.HelpAll || name == "help-all"
 		return next, nil
 	}
+
 	if name == "config" && l.meansConfigFile(value, hasValue, next) {
 		name = ConfigFile
 	}
@@ -210,7 +214,7 @@ func (l *Line) addFlag(word string, next []string) ([]string, error) {
 	switch {
 	case flag == nil:
 		return nil, l.unknownFlag(written, name)
-	case hasValue:
+	case hasValue: // the value follows the "="
 	case !takesValue(flag):
 		value = "true"
 	case len(next) > 0:
@@ -221,6 +225,7 @@ func (l *Line) addFlag(word string, next []string) ([]string, error) {
 	if err := checkValue(flag, Dashed(name), value); err != nil {
 		return nil, err
 	}
+
 	name = flag.Names()[0] // urfave/cli refuses a line with two names of one flag
 	if err := l.applyFormer(name, value); err != nil {
 		return nil, err
@@ -234,11 +239,13 @@ func (l *Line) addFlag(word string, next []string) ([]string, error) {
 		}
 		l.Output = value
 	}
+
 	prefix := "--" + name + "="
 	isReplaced := func(earlier string) bool { return strings.HasPrefix(earlier, prefix) && earlier != prefix+value }
 	_, isList := flag.(*cli.StringSliceFlag)
 	switch confirms, _ := l.find("yes"); {
 	case isList || !slices.ContainsFunc(l.flags[level], isReplaced):
+		// No earlier value is lost, so there is nothing to note.
 	case IsURLList(name):
 		l.Notes.Add("an earlier "+Dashed(name), "the last one counts, as in etcd", "for several URLs, put commas between them")
 	case confirms != nil: // the command changes the cluster

@@ -61,11 +61,12 @@ func (h help) printTopic(name string) {
 		if table != nil {
 			lines, table = append(lines, columns(table[2:], 0, h.width)...), nil // without the header
 		}
+
 		switch {
 		case strings.HasPrefix(line, "```"):
 			inScreen = !inScreen
 			continue
-		case inScreen || strings.HasPrefix(line, "    "): // printed as they are
+		case inScreen || strings.HasPrefix(line, "    "): // screens and code blocks are printed as they are
 		case strings.HasPrefix(line, "#"):
 			line = string(h.Out.Strong.Sprint(strings.TrimLeft(line, "# ")))
 		default:
@@ -73,6 +74,7 @@ func (h help) printTopic(name string) {
 		}
 		lines = append(lines, line)
 	}
+
 	fmt.Fprint(h.Stdout, strings.Join(lines, "\n"))
 	if h.StdoutWidth > 0 && len(lines) > 24 { // its beginning may have left the screen
 		fmt.Fprintln(h.Stdout, "\n"+h.Out.Faint.Sprint("To read this from the top: etcdops help "+name+" | less"))

@@ -17,6 +17,7 @@ func (l *Line) unknownCommand(word string, next []string) error {
 	for _, leaf := range slices.Backward(slices.Concat(leaves(l.Command(), strings.TrimPrefix(l.Name()+" ", program.Name+" ")), leaves(program, ""))) {
 		names[leaf.Name] = leaf.name
 	}
+
 	near, hint := etcdCommands[word], prose.F("run `%s` to list all commands", l.Name())
 	if near == "" {
 		near = names[Nearest(word, slices.Sorted(maps.Keys(names)))]
@@ -24,6 +25,7 @@ func (l *Line) unknownCommand(word string, next []string) error {
 	if topic := nearTopic(word); topics[word] != "" || (near == "" && topic != "" && l.takesTopic()) {
 		near = "help " + topic
 	}
+
 	switch forOne := oneMemberHint(word, next); {
 	case forOne != "":
 		hint = forOne
@@ -36,6 +38,7 @@ func (l *Line) unknownCommand(word string, next []string) error {
 	case l.takesTopic():
 		hint = prose.F("the topics are %s; %s", english.WordSeries(topicNames(), "and"), hint)
 	}
+
 	if l.takesTopic() {
 		return console.UsageError(hint, "unknown command or topic %q", word)
 	}
@@ -55,7 +58,7 @@ func (l *Line) unknownFlag(written, name string) error {
 		hint = usual
 	case slices.Contains(visible(l.Command()), name):
 		hint = prose.F("did you mean `%s %s`?", l.Name(), name)
-	case len(owners) > 0 && (!takesEtcds || !slices.Contains(owners, "`etcdops proxy start`")): // it shares most flags with etcd
+	case len(owners) > 0 && (!takesEtcds || !slices.Contains(owners, "`etcdops proxy start`")): // "proxy start" shares most flags with etcd
 		hint = prose.F("%s is a flag of %s", Dashed(name), prose.Text(english.WordSeries(owners, "and")))
 	case near != "" && len(owners) == 0:
 		hint = prose.F("did you mean %s?", Dashed(near))

@@ -33,9 +33,9 @@ type Config struct {
 	Sources discover.Config // where to find the cluster
 
 	Name, DataDir, WALDir string
-	ListenClientHTTPURLs  []url.URL // for clients, like ListenClientURLs; a member serves only HTTP there
+	ListenClientHTTPURLs  []url.URL // more URLs for clients; a member serves only HTTP there
 	ListenMetricsURLs     []url.URL
-	RefreshInterval       time.Duration // of the member list
+	RefreshInterval       time.Duration // the time between two refreshes of the member list
 	LogLevel              slog.Level
 	LogFormat             string // text or json
 
@@ -60,7 +60,7 @@ type Config struct {
 
 	DataVersion func() string // only from "member start": see promote.Promoter
 
-	Notes compat.Notes // about the settings that are ignored
+	Notes compat.Notes // the notes about the settings that are ignored
 
 	mode, clusterID         string
 	socketMode, socketOwner string
@@ -72,14 +72,14 @@ type Config struct {
 type Value struct {
 	Text   string
 	Origin discover.Origin
-	Where  string // for messages: the flag, the variable, or the key and the config file
-	Guard  *Guard // for the path of a TLS file; nil if the operator has named it
+	Where  string // the setting's name in messages: the flag, the variable, or the key and the config file
+	Guard  *Guard // the check for the path of a TLS file; nil if the operator has named the file
 
-	// These only matter if no flag or variable overrides the value.
+	// These two fields only matter if no flag or variable overrides the value.
 	flaw     error  // why a proxy can't use this value of a config file
 	replaces string // the key in the same file that has another value for this setting
 
-	hides *Value // for ETCD_DATA_DIR: the config file's data-dir, if that differs
+	hides *Value // the config file's data-dir, if ETCD_DATA_DIR overrides it with another path
 }
 
 func flagValue(name, text string) Value {
@@ -128,14 +128,17 @@ func (v Values) Parse() (*Config, error) {
 			return nil, c.invalid(&o, text, err)
 		}
 	}
+
 	c.noteFormer()
 	c.noteUnprotected()
 	c.Notes = append(c.Notes, c.DataDirNotes()...)
+
 	c.ReadOnly = c.mode == "readonly"
 	c.DataDir = v.DataDir()
 	if login := &c.Sources.DiscoveryClient.Login; login.Password == "" {
 		login.Name, login.Password, _ = strings.Cut(login.Name, ":")
 	}
+
 	for _, check := range []func() error{c.readLastResort, c.checkSources, c.checkMetricsURLs, c.checkPairs, c.readPrefer, c.readSocketAccess} {
 		if err := check(); err != nil {
 			return nil, err
@@ -229,7 +232,8 @@ func (c *Config) Requires(field, other any) error {
 	return console.UsageError(prose.F("add %s", c.Where(other)), "%s requires %s", c.Where(field), c.Where(other))
 }
 
-// ClientURLs returns the URLs at which the proxy serves all protocols, including those that a member only uses for HTTP.
+// ClientURLs returns the URLs at which the proxy serves all protocols, including the URLs that a member only uses for
+// HTTP.
 func (c *Config) ClientURLs() []url.URL {
 	urls := slices.Clone(c.ListenClientURLs)
 	for _, u := range c.ListenClientHTTPURLs {
@@ -289,6 +293,7 @@ func (c *Config) readSocketAccess() error {
 			return c.Bad(field, "add one to --listen-client-urls, such as unix:///run/etcdops/etcd.sock", "there is no unix socket")
 		}
 	}
+
 	if c.socketMode != "" {
 		mode, err := strconv.ParseUint(c.socketMode, 8, 32)
 		if err != nil || mode == 0 || mode > 0o777 {
@@ -296,6 +301,7 @@ func (c *Config) readSocketAccess() error {
 		}
 		c.SocketAccess.Mode = fs.FileMode(mode)
 	}
+
 	if c.socketOwner == "" {
 		return nil
 	}
@@ -306,6 +312,7 @@ func (c *Config) readSocketAccess() error {
 	if found, err := user.LookupGroup(group); err == nil {
 		group = found.Gid
 	}
+
 	for _, id := range []string{name, group} {
 		number, err := strconv.Atoi(cmp.Or(id, "-1"))
 		if err != nil {

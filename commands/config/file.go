@@ -31,6 +31,7 @@ func parseFile(file Value, content []byte, readErr error, isMember bool) (Values
 	} else if readErr != nil {
 		return Values{}, console.MarkRetryable(console.UsageError("use a YAML file that this user can read, with etcd's flag names as keys", "%s: %w", file.Where, readErr))
 	}
+
 	r := newFileReader(yamlfile.Parse(file.Text, content))
 	if isMember {
 		return r.memberValues()
@@ -83,6 +84,7 @@ func (r *fileReader) proxyDocument(entries []entry) (Values, error) {
 		if !r.isKnown(e.key) {
 			return nil, r.unknown(e.key, e.line)
 		}
+
 		name, given := r.setting(e)
 		if name == "" {
 			continue
@@ -123,6 +125,7 @@ func (r *fileReader) memberDocument(entries []entry) (values Values, err error) 
 		}
 		switch {
 		case err != nil, e.mistake == repeatedKey:
+			// Only the first error is returned, and etcd accepts a repeated key.
 		case isMisplaced:
 			err = console.UsageError("write discovery-config: {token: TOKEN, client: {endpoints: [http://host:2379]}}",
 				"%s in %s: etcd reads this key only in the section discovery-config", e.key, r.Path)
@@ -147,6 +150,7 @@ func (r *fileReader) checkForm(e entry) error {
 	case repeatedKey:
 		return console.UsageError("remove one of them", "%s in %s is set twice, the second time on line %d", e.key, r.Path, e.line)
 	}
+
 	section, below, _ := strings.Cut(e.key, ".")
 	if flagName(e.key) == e.key && r.isUsed(flagName(below)) && (isFormerKey(e.key) || r.isIgnored(section)) {
 		return console.UsageError(prose.F("remove the spaces before %s", below), "%s in %s is indented, so it is a part of %s", below, r.Path, section)
@@ -180,6 +184,7 @@ func (r *fileReader) setting(e entry) (name string, _ Value) {
 	text, name := strings.Join(texts, ","), flagName(e.key)
 	switch o, isFlag := r.options[name]; {
 	case e.mistake != noMistake, name == "", name == FileFlag:
+		// A malformed entry and a key without effect set nothing, and a config file can't name another one.
 	case name == allowedCN:
 		if text != "" || slices.ContainsFunc(e.items, func(item *yaml.Node) bool { return item.Kind != yaml.ScalarNode }) {
 			return name, FileValue(r.Path, name, text)
@@ -222,9 +227,11 @@ func SetFileKey(path, key, value string) ([]byte, error) {
 	if err = errors.Join(err, yaml.Unmarshal([]byte(yamlfile.Text(content)), &document)); err != nil {
 		return nil, err
 	}
+
 	if len(document.Content) == 0 || yamlfile.IsNull(document.Content[0]) {
 		return fmt.Appendf(nil, "%s: %s\n", key, value), nil
 	}
+
 	keys := document.Content[0]
 	for i := 0; i < len(keys.Content); i += 2 {
 		if keys.Content[i].Value == key {

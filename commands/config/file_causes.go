@@ -16,12 +16,14 @@ import (
 	"etcdops/discover/prose"
 )
 
-// flawOf returns why a proxy can't use the value of a key, or nil. items are the value itself, or those of its list.
+// flawOf returns why a proxy can't use the value of a key, or nil. items has the value itself, or the items of its
+// list.
 func (r *fileReader) flawOf(o option, where string, items []*yaml.Node) error {
 	isList := o.kind == kindList
 	if len(items) > 1 && !isList {
 		return console.UsageError("keep one of them", "%s is a list, but takes only one value", where)
 	}
+
 	for _, item := range items {
 		text := item.Value
 		switch {
@@ -52,7 +54,7 @@ var memberName = regexp.MustCompile(`[^,=/]*[^,=/%]=`)
 func isLogin(name string) bool { return name == "discovery-password" || name == "discovery-user" }
 
 // checkValue returns the flaw of a value. But a path that exists is meant as it is written, and so is the name of a
-// proxy that has already run: it has its data there.
+// proxy that has already run, because the name may determine its data directory.
 func (c *Config) checkValue(o *option, given Value) error {
 	if given.replaces != "" {
 		c.Notes.Add(given.replaces, "a later key has another value for "+o.name, "remove one of them")
@@ -60,6 +62,7 @@ func (c *Config) checkValue(o *option, given Value) error {
 	if isPath(o.name) && isFileContent(given.Text) {
 		return console.UsageError("save it in a file, and use that file's path", "%s isn't a path, but the content of a file", given.Where)
 	}
+
 	flaw := cmp.Or(given.flaw, c.values.placeholderOf(o))
 	if flaw == nil {
 		return nil
@@ -76,6 +79,7 @@ func (r *fileReader) unknown(key string, line int) error {
 		return console.UsageError(prose.F("leave it as it is; for a proxy's settings, run: `etcdops proxy discover --config-file %s`", console.Quote(r.Path)),
 			"%s is a manifest for Kubernetes, not a proxy's config file", r.Path)
 	}
+
 	var names []string
 	for name, o := range r.options {
 		if o.field != nil && name != FileFlag {
@@ -83,6 +87,7 @@ func (r *fileReader) unknown(key string, line int) error {
 		}
 	}
 	slices.Sort(names)
+
 	hint := prose.Text("remove this key; valid keys are flag names without the leading dashes: see `etcdops proxy start --help-all`")
 	plain := fmt.Sprintf("%.80s", strings.ReplaceAll(strings.ToLower(key[strings.LastIndex(key, ".")+1:]), "_", "-"))
 	if _, isFlag := r.options[plain]; isFlag && plain != key && plain != FileFlag {

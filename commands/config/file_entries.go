@@ -11,9 +11,9 @@ import (
 
 // entry is a key of a config file with its value, or with the mistake that keeps it from having one.
 type entry struct {
-	key     string // with the sections above it: peer-transport-security.cert-file
+	key     string // the full key, with the sections above it: peer-transport-security.cert-file
 	line    int
-	items   []*yaml.Node // the value, or those of its list
+	items   []*yaml.Node // the value, or the items of its list
 	mistake mistake
 
 	// priority sorts the entries so that a section's own keys follow those that "<<" merges into it.
@@ -50,6 +50,7 @@ func (r *fileReader) appendValue(entries []entry, e entry, value *yaml.Node) []e
 	case value.Kind == yaml.MappingNode && !isSetting:
 		return r.appendSection(entries, e, value)
 	}
+
 	e.items = yamlfile.Items(value)
 	for _, item := range e.items {
 		if item.Kind == yaml.MappingNode && isFlag && !isSetting { // it may have a key that was indented by mistake

@@ -27,6 +27,7 @@ func placeholderIn(o *option, where, text string) error {
 	if yamlfile.Template.MatchString(text) {
 		return yamlfile.Unrendered(where)
 	}
+
 	text = urlLogin.ReplaceAllString(text, "$1")
 	if o.name == "discovery" { // the path is the token
 		text = urlPath.ReplaceAllString(text, "$1")
@@ -37,16 +38,17 @@ func placeholderIn(o *option, where, text string) error {
 	return nil
 }
 
-// placeholderOf is like placeholderIn, for the paths and URLs from a file in any format. A pod may have a host such
-// as $(POD_IP) beside others, which still lead to its cluster.
+// placeholderOf is like placeholderIn, for the paths and URLs from a file in any format. A pod may have a host such as
+// $(POD_IP) beside other hosts, which still lead to its cluster.
 func (v Values) placeholderOf(o *option) error {
 	given := v[o.name]
 	isLiteral := func(u string) bool { return !variableURL.MatchString(u) && !defaultURL.MatchString(u) }
 	switch {
-	case given.Origin.SetBy != discover.SetByFile:
+	case given.Origin.SetBy != discover.SetByFile: // a flag or a variable is taken as it is written
 	case isPath(o.name):
 		return placeholderIn(o, given.Where, given.Text)
 	case o.name != "endpoints" && o.name != "initial-cluster":
+		// Apart from paths, only the URLs that lead to the cluster are checked.
 	case strings.ContainsAny(given.Text, "{<"): // no URL has these
 		return placeholderIn(o, given.Where, given.Text)
 	case slices.ContainsFunc(SplitURLs(given.Text), variableURL.MatchString):

@@ -30,9 +30,9 @@ func (l *lastResort) variables() map[string]any {
 
 func (l *lastResort) files() tlsFiles { return tlsFiles{cert: &l.cert, key: &l.key, ca: &l.ca} }
 
-// SetLastResortAside stores the values of a lastResort under the names of their variables, so that they set no
-// option. It doesn't if no other source is set, or if a flag or a key sets the endpoints. levels are all settings,
-// with the lowest precedence first.
+// SetLastResortAside stores the values of a lastResort under the names of their variables, so that they set no option.
+// It does nothing if no other source is set, or if a flag or a key sets the endpoints. levels are all settings, with
+// the lowest precedence first.
 func (v Values) SetLastResortAside(levels ...Values) {
 	merged, hasEndpoints := Values{}, false
 	for _, level := range levels {
@@ -43,6 +43,7 @@ func (v Values) SetLastResortAside(levels ...Values) {
 	if hasEndpoints || !merged.hasPeerSource() {
 		return
 	}
+
 	for _, name := range []string{"endpoints", "cacert", "cert", "key"} {
 		if given := v[name]; given.Origin.SetBy == discover.SetByVariable {
 			delete(v, name)
@@ -73,6 +74,7 @@ func (v Values) OnlyEndpointsVariable() bool {
 func (c *Config) readLastResort() error {
 	l := &c.lastResort
 	l.ca, l.cert, l.key = c.values["ETCD_CACERT"].Text, c.values["ETCD_CERT"].Text, c.values["ETCD_KEY"].Text
+
 	ignore := func(field *string, reason string) {
 		if *field != "" {
 			c.Notes.Add(c.Where(field), reason, "")
@@ -84,9 +86,11 @@ func (c *Config) readLastResort() error {
 			ignore(field, "it isn't a path, but the content of a file")
 		}
 	}
+
 	if c.CACertFile != "" {
 		ignore(&l.ca, c.Where(&c.CACertFile)+" is set")
 	}
+
 	switch {
 	case c.ClientCertFile != "" && c.ClientKeyFile == "":
 		c.ClientKeyFile, l.key = l.key, ""
@@ -101,6 +105,7 @@ func (c *Config) readLastResort() error {
 		ignore(&l.cert, reason)
 		ignore(&l.key, reason)
 	}
+
 	given, isSet := c.values["ETCD_ENDPOINTS"]
 	for _, raw := range SplitURLs(given.Text) {
 		endpoint, err := discover.ParseEndpoint(raw, c.likelyMemberFiles().isSet())
@@ -124,8 +129,8 @@ type lastResortTLS struct {
 	pair *tls.Certificate
 }
 
-// addTo loads the files, and adds them to the configuration for members. A member's certificate may then also be from
-// that CA, and a member gets that certificate if it accepts no other.
+// addTo loads the files, and adds them to the configuration for members. A member's certificate may then also be signed
+// by ETCD_CACERT, and a member is sent ETCD_CERT if it accepts no other certificate.
 func (l *lastResortTLS) addTo(ctx context.Context, conf *tls.Config, c *Config, logger *slog.Logger) {
 	f := c.lastResort.files()
 	caErr, pairErr := c.checkStored(f.ca), cmp.Or(c.checkStored(f.cert), c.checkStored(f.key))
@@ -140,11 +145,13 @@ func (l *lastResortTLS) addTo(ctx context.Context, conf *tls.Config, c *Config, 
 		pair, pairErr = c.loadPair(ctx, f, x509.ExtKeyUsageClientAuth, logger)
 		l.pair = cmp.Or(pair, l.pair)
 	}
+
 	for _, err := range []error{caErr, pairErr} {
 		if err != nil {
 			logger.Warn("a file isn't loaded; it may be meant for another program", "error", err, "hint", console.Hint(err))
 		}
 	}
+
 	if len(l.cas) > 0 && conf.RootCAs == nil {
 		system, _ := x509.SystemCertPool()
 		conf.RootCAs = cmp.Or(system, x509.NewCertPool())

@@ -70,7 +70,7 @@ func Flags(only func(name string) bool) []cli.Flag {
 		}
 		text := cli.StringFlag{Name: o.name, Category: o.group, Value: o.value, Usage: o.usage, Hidden: o.field == nil}
 		switch {
-		case only != nil && !only(o.name):
+		case only != nil && !only(o.name): // the caller doesn't want this flag
 		case o.kind == kindSwitch:
 			list = append(list, &boolFlag{cli.BoolFlag{Name: o.name, Category: o.group, Usage: o.usage, Hidden: o.field == nil}})
 		case len(o.values) > 0:
@@ -118,6 +118,7 @@ func (o *option) set(text string) error {
 	if o.kind == kindList && len(splitNames(text)) > maxValues {
 		return fmt.Errorf("the list is too large: the limit is %s items", humanize.Comma(maxValues))
 	}
+
 	var err error
 	switch field := o.field.(type) {
 	case *string:
@@ -175,7 +176,7 @@ func (o *option) etcdText(given string) string {
 	case *int:
 		return strconv.Itoa(*field)
 	case *time.Duration:
-		if !strings.HasPrefix(o.name, "proxy-") { // those are milliseconds
+		if !strings.HasPrefix(o.name, "proxy-") { // etcd takes the proxy- flags in milliseconds
 			return field.String()
 		}
 	case *[]url.URL:
@@ -198,6 +199,7 @@ func parseListenURLs(text string) ([]url.URL, error) {
 		if err != nil || u.Scheme == "" || !strings.Contains(raw, "://") {
 			return nil, fmt.Errorf("%q has no scheme", raw)
 		}
+
 		_, portErr := strconv.ParseUint(u.Port(), 10, 16)
 		switch {
 		case hasSeveralURLs(raw):
@@ -217,6 +219,7 @@ func parseListenURLs(text string) ([]url.URL, error) {
 		}
 		urls = append(urls, *u)
 	}
+
 	if len(urls) == 0 && text != "" {
 		return nil, errors.New("there is no URL to listen on")
 	}

@@ -29,8 +29,8 @@ func (c *Config) Discovery(t *TLS, logger *slog.Logger) discover.Config {
 	return sources
 }
 
-// KeepSourceFlags removes the sources in variables and in the config file. Their endpoints stay, but only as another
-// way to the same cluster.
+// KeepSourceFlags removes the sources that come from variables and from the config file. Their endpoints stay, but only
+// as another way to the same cluster.
 func (c *Config) KeepSourceFlags() {
 	d := &c.Sources
 	isFlag := func(field any) bool { return c.values[c.nameOf(field)].Origin.SetBy == discover.SetByFlag }
@@ -72,9 +72,11 @@ func (c *Config) checkSources() error {
 			}
 		}
 	}
+
 	for i, endpoint := range d.Endpoints {
 		d.Endpoints[i], _ = discover.ParseEndpoint(endpoint, c.memberFiles().isSet())
 	}
+
 	switch {
 	case strings.HasPrefix(d.DiscoveryToken, "/"):
 		return c.Bad(&d.DiscoveryToken, "use only the TOKEN of the key /_etcd/registry/TOKEN", "%q is a key, not a token", d.DiscoveryToken)
@@ -87,8 +89,9 @@ func (c *Config) checkSources() error {
 	case d.SRVName != "" && (strings.Contains(d.SRVName, ".") || discover.ParseSRVDomain(d.SRVName) != nil):
 		return c.Bad(&d.SRVName, "use only the NAME of records such as _etcd-server-NAME._tcp", "%q can't be part of a DNS name", d.SRVName)
 	}
+
 	switch c.clusterID {
-	case "":
+	case "": // the ID isn't set
 	case "any":
 		d.AnyCluster = true
 	default:

@@ -81,6 +81,7 @@ func (t *TLS) Load(ctx context.Context, use string, c *Config, logger *slog.Logg
 			return nil
 		}
 	}
+
 	conf, err := c.clientTLS(ctx, files, names, unverified, logger)
 	if err != nil && *loaded == nil {
 		files.cert = new(string)
@@ -89,6 +90,7 @@ func (t *TLS) Load(ctx context.Context, use string, c *Config, logger *slog.Logg
 	if err != nil {
 		return err
 	}
+
 	if use == Members {
 		t.lastResort.addTo(ctx, conf, c, logger)
 	}
@@ -197,22 +199,25 @@ func (c *Config) clientTLS(ctx context.Context, f tlsFiles, names *[]string, unv
 	if err != nil {
 		return nil, err
 	}
+
 	pair, err := c.loadPair(ctx, f, x509.ExtKeyUsageClientAuth, logger)
 	if err != nil {
 		return nil, err
 	}
 	switch {
-	case pair == nil:
+	case pair == nil: // no certificate is configured, so none is sent
 	case userfile.IsUsableFor(pair.Leaf, x509.ExtKeyUsageClientAuth):
 		conf.Certificates = []tls.Certificate{*pair}
 	default:
 		logger.Info("client certificate isn't sent: it is only valid for servers", "setting", c.Where(f.cert))
 	}
+
 	for _, name := range *names {
 		if strings.ContainsAny(name, ":/ ") && net.ParseIP(name) == nil {
 			return nil, c.Bad(names, "use the names in the certificates, such as m1.example.org,m2.example.org", "%q is neither a name nor an address", name)
 		}
 	}
+
 	conf.RootCAs, err = c.loadCA(ctx, f.ca, logger)
 	switch {
 	case *unverified && *f.ca == "":
@@ -251,6 +256,7 @@ func (c *Config) protocols() (*tls.Config, error) {
 	if conf.MinVersion == tls.VersionTLS13 && len(c.CipherSuites) > 0 {
 		return nil, c.Bad(&c.CipherSuites, "remove it, or set --tls-min-version to TLS1.2", "the suites of TLS 1.3 can't be configured, and no other version is enabled")
 	}
+
 	var suites []string
 	for _, suite := range tls.CipherSuites() {
 		if slices.Contains(suite.SupportedVersions, tls.VersionTLS12) {

@@ -24,6 +24,7 @@ func (c *Config) Explain(use string, conf *tls.Config) func(err error) error {
 		}
 	}
 	sendsCert := conf != nil && len(conf.Certificates) > 0
+
 	return func(err error) error {
 		text := remote.TLSCause(err)
 		sendsPeerCert := use == Peers && sendsCert
@@ -33,6 +34,7 @@ func (c *Config) Explain(use string, conf *tls.Config) func(err error) error {
 			// checkCertSAN).
 			return remote.SettingError("the server closed the connection, perhaps because " + nameIn(conf.Certificates[0].Leaf) + " in our certificate doesn't resolve to this machine's address on that server: see " + c.Where(f.cert))
 		}
+
 		var hostname x509.HostnameError
 		var invalid x509.CertificateInvalidError
 		field := any(f.cert)
@@ -45,7 +47,7 @@ func (c *Config) Explain(use string, conf *tls.Config) func(err error) error {
 		case errors.As(err, new(x509.UnknownAuthorityError)):
 			field = f.ca
 		case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.IsCA && isSelfSigned(invalid.Cert):
-			text, field = "the CA's "+text, f.ca // a root is from our file
+			text, field = "the CA's "+text, f.ca // a root certificate can only come from our CA file
 		case errors.As(err, &hostname):
 			field = names
 			if use == Peers && c.PeerAutoTLS && isSelfSigned(hostname.Certificate) {

@@ -31,6 +31,7 @@ func (t *TLS) loadListener(ctx context.Context, c *Config, logger *slog.Logger) 
 	if needsCert && c.TrustedCAFile == "" {
 		return c.Requires(&c.ClientCertAuth, &c.TrustedCAFile)
 	}
+
 	isSecure := func(u url.URL) bool { return member.IsSecure(&u) }
 	secure := slices.DeleteFunc(slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs), func(u url.URL) bool { return !isSecure(u) })
 	if len(secure) == 0 {
@@ -41,10 +42,12 @@ func (t *TLS) loadListener(ctx context.Context, c *Config, logger *slog.Logger) 
 		}
 		return nil
 	}
+
 	conf, err := c.protocols()
 	if err != nil {
 		return err
 	}
+
 	pair, err := c.loadPair(ctx, tlsFiles{cert: &c.CertFile, key: &c.KeyFile}, x509.ExtKeyUsageServerAuth, logger)
 	switch {
 	case err != nil:
@@ -65,6 +68,7 @@ func (t *TLS) loadListener(ctx context.Context, c *Config, logger *slog.Logger) 
 		}
 	}
 	conf.Certificates = []tls.Certificate{*pair}
+
 	if needsCert {
 		conf.ClientAuth = tls.RequireAndVerifyClientCert
 		if conf.ClientCAs, err = c.loadCA(ctx, &c.TrustedCAFile, logger); err != nil {
@@ -74,6 +78,7 @@ func (t *TLS) loadListener(ctx context.Context, c *Config, logger *slog.Logger) 
 	if conf.VerifyConnection, err = c.clientCheck(ctx, needsCert, logger); err != nil {
 		return err
 	}
+
 	t.Listener = conf
 	return nil
 }
@@ -97,6 +102,7 @@ func (c *Config) clientCheck(ctx context.Context, needsCert bool, logger *slog.L
 	case !needsCert && len(c.ClientCertAllowedHostnames) > 0:
 		return nil, c.Requires(&c.ClientCertAllowedHostnames, &c.ClientCertAuth)
 	}
+
 	revoked, err := c.loadRevoked(ctx, logger)
 	if err != nil {
 		return nil, err
@@ -105,6 +111,7 @@ func (c *Config) clientCheck(ctx context.Context, needsCert bool, logger *slog.L
 	if len(revoked)+len(names) == 0 {
 		return nil, nil
 	}
+
 	return func(state tls.ConnectionState) error {
 		if len(state.PeerCertificates) == 0 {
 			return errors.New("a client certificate is required")
@@ -132,10 +139,11 @@ func (c *Config) selfSigned(secure []url.URL, logger *slog.Logger) (*tls.Certifi
 			host = "localhost"
 		}
 		hosts = append(hosts, host)
-		if slices.Contains(c.ListenClientURLs, u) || slices.Contains(c.ListenMetricsURLs, u) { // the releases ignored other URLs
+		if slices.Contains(c.ListenClientURLs, u) || slices.Contains(c.ListenMetricsURLs, u) { // earlier releases ignored other URLs
 			required = append(required, host)
 		}
 	}
+
 	fail := func(err error) (*tls.Certificate, error) {
 		return nil, console.Fail(console.ExitFailed, fmt.Errorf("create the certificate for --auto-tls: %w", err), datadir.Hint(err, c.DataDir))
 	}
@@ -144,6 +152,7 @@ func (c *Config) selfSigned(secure []url.URL, logger *slog.Logger) (*tls.Certifi
 		return fail(err)
 	}
 	defer dir.Close()
+
 	if err := c.copyFormerCert(dir); err != nil {
 		return fail(err)
 	}
@@ -151,6 +160,7 @@ func (c *Config) selfSigned(secure []url.URL, logger *slog.Logger) (*tls.Certifi
 	if reason == nil {
 		return pair, nil
 	}
+
 	if errors.Is(reason, fs.ErrNotExist) {
 		reason = errors.New("there was no certificate")
 	}
@@ -167,12 +177,13 @@ func (c *Config) selfSigned(secure []url.URL, logger *slog.Logger) (*tls.Certifi
 	if err != nil {
 		return fail(err)
 	}
+
 	logger.Info("created a certificate for --auto-tls: clients need this file to trust it", "reason", reason, "file", cert, "not_after", pair.Leaf.NotAfter.UTC())
 	return pair, nil
 }
 
-// copyFormerCert copies the certificate of 0.1.0 from where that release had it, once, because clients trust
-// it. It doesn't replace one that they have seen since: that of 0.2.0, or of a member that 0.1.0 has made.
+// copyFormerCert copies the certificate of 0.1.0 from where that release had it, once, because clients trust it. It
+// doesn't replace a certificate that clients have seen since: that of 0.2.0, or of a member that 0.1.0 has made.
 func (c *Config) copyFormerCert(to *datadir.Dir) error {
 	const marker = "moved"
 	from, err := datadir.Open(filepath.Join(c.DataDir, datadir.StateDir, "auto-tls"))
@@ -180,10 +191,12 @@ func (c *Config) copyFormerCert(to *datadir.Dir) error {
 		return nil //nolint:nilerr // there is none
 	}
 	defer from.Close()
+
 	_, unusable := loadSelfSigned(from, nil)
 	if _, err := from.Lstat(marker); err == nil || unusable != nil {
 		return nil
 	}
+
 	names := []string{"key.pem", "cert.pem"}
 	if now, err := loadSelfSigned(to, nil); err == nil {
 		key, _ := now.Leaf.PublicKey.(*ecdsa.PublicKey)
@@ -193,6 +206,7 @@ func (c *Config) copyFormerCert(to *datadir.Dir) error {
 			names = nil
 		}
 	}
+
 	for _, name := range names {
 		text, err := from.ReadFile(name)
 		if err == nil {
@@ -215,6 +229,7 @@ func newSelfSigned(hosts []string, years int) (cert, key []byte, err error) {
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		BasicConstraintsValid: true, IsCA: true,
 	}
+
 	for _, host := range hosts {
 		if ip := net.ParseIP(host); ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)
@@ -222,6 +237,7 @@ func newSelfSigned(hosts []string, years int) (cert, key []byte, err error) {
 			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
 	if err != nil {
 		return nil, nil, err
@@ -240,6 +256,7 @@ func loadSelfSigned(dir *datadir.Dir, hosts []string) (*tls.Certificate, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	if time.Now().After(pair.Leaf.NotAfter) {
 		return nil, errors.New("it has expired")
 	}
@@ -255,7 +272,7 @@ func loadSelfSigned(dir *datadir.Dir, hosts []string) (*tls.Certificate, error) 
 // settings uses them differently.
 func (c *Config) LogClientCerts(t *TLS, logger *slog.Logger) {
 	switch {
-	case t.Listener == nil:
+	case t.Listener == nil: // without an https URL, client certificates play no part
 	case t.Listener.ClientAuth == tls.RequireAndVerifyClientCert:
 		setting := c.Where(&c.TrustedCAFile)
 		if c.IsSet(&c.ClientCertAuth) {

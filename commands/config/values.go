@@ -122,11 +122,13 @@ func (v Values) replaceOtherNames() error {
 func ReadEtcd(args []string, getenv func(string) string) (Values, error) {
 	values := variables(getenv)
 	argsErr := values.readArgs(args)
+
 	file := values[FileFlag]
 	if file.Text == "" {
 		values.SetLastResortAside(values)
 		return values, argsErr
 	}
+
 	content, err := userfile.ReadStored(file.Text, userfile.TextLimit)
 	values, err = parseFile(file, content, err, true)
 	values[FileFlag] = file
@@ -143,6 +145,7 @@ func (v Values) readArgs(args []string) error {
 	for _, o := range new(Config).options() {
 		isSwitch[o.name] = o.kind == kindSwitch
 	}
+
 	for len(args) > 0 {
 		word := args[0]
 		args = args[1:]
@@ -153,7 +156,7 @@ func (v Values) readArgs(args []string) error {
 			return console.UsageError("etcd's flags begin with --, for example: `etcdops member start -- --name m1`", "%q isn't a flag of etcd", word)
 		case name == "etcd":
 			return console.UsageError("put --etcd before the --, for example: `etcdops member start --etcd PATH -- --name m1`", "--etcd isn't a flag of etcd")
-		case hasValue:
+		case hasValue: // the value follows the "="
 		case name == "config" && len(args) > 0 && !strings.HasPrefix(args[0], "-"):
 			return console.UsageError("did you mean --config-file?", "etcd's --config takes no file")
 		case isBool, !isKnown && (len(args) == 0 || strings.HasPrefix(args[0], "-")):
@@ -208,6 +211,7 @@ func (c *Config) IgnoredVariables(environ []string) []string {
 	for _, name := range settingNames() {
 		isKnown[etcd.Variable(name)] = true
 	}
+
 	var names []string
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
