@@ -23,11 +23,11 @@ type Advice struct {
 // Step is one thing to do, for people and for programs.
 type Step struct {
 	Code      string     `json:"code,omitempty"`       // a health.Action
-	Members   []string   `json:"members,omitempty"`    // the names of those that it concerns
-	MemberIDs []string   `json:"member_ids,omitempty"` // in the same order
+	Members   []string   `json:"members,omitempty"`    // the names of the members that the step concerns
+	MemberIDs []string   `json:"member_ids,omitempty"` // their IDs, in the same order
 	Text      prose.Text `json:"text"`
-	Commands  []string   `json:"commands"` // for a shell: see Quote
-	Typed     []string   `json:"-"`        // replaces Commands for a person, whom they may ask first; usually nil
+	Commands  []string   `json:"commands"` // the command lines for a shell: see Quote
+	Typed     []string   `json:"-"`        // what a person sees instead of Commands: the same without --yes; usually nil
 }
 
 // Shown returns the commands for a screen.

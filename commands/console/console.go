@@ -22,7 +22,7 @@ type Console struct {
 	Command string   // the full name of the command that is running
 
 	StdinTTY                 bool
-	StdoutWidth, StderrWidth int     // in columns; 0 if the stream isn't a terminal
+	StdoutWidth, StderrWidth int     // the widths in columns; 0 if the stream isn't a terminal
 	Out, Err                 Palette // the colours of Stdout and Stderr
 
 	held *heldNotes // nil before HoldNotes
@@ -48,7 +48,8 @@ func width(stream any) int {
 	return 80 // a serial console doesn't know its size
 }
 
-// File returns the file of a stream, even if that is behind a writer with an Unwrap method, such as the log's queue.
+// File returns the file of a stream, even if the file is behind a writer with an Unwrap method, such as the log's
+// queue.
 func File(stream any) (file *os.File, ok bool) {
 	if wrapper, ok := stream.(interface{ Unwrap() io.Writer }); ok {
 		stream = wrapper.Unwrap()

@@ -54,7 +54,7 @@ type Failure struct {
 
 	Retryable bool `json:"-"` // the same command may work later, without a configuration change
 	shown     bool // the printed page already shows the error
-	advised   bool // and what to do
+	advised   bool // the printed page also says what to do
 	err       error
 }
 
@@ -144,6 +144,7 @@ func (c *Console) Report(command string, err error, asJSON bool) int {
 	if f.Hint = quote.OneLine(f.Hint); f.Hint == "" {
 		f.Hint = prose.F("run `%s --help` for its flags and examples", command)
 	}
+
 	if asJSON {
 		f.Reason = cmp.Or(f.Reason, defaultReason(f.Code, err))
 		type withNotes struct {
@@ -153,6 +154,7 @@ func (c *Console) Report(command string, err error, asJSON bool) int {
 		_ = WriteJSON(c.Stderr, map[string]withNotes{"error": {&f, c.held.takeLines()}}, jsonIndent)
 		return f.Code
 	}
+
 	if !f.shown || c.StdoutWidth == 0 {
 		c.Sayf("%s %s", c.Err.Bad.Sprint("etcdops:"), f.Message)
 	}

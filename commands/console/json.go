@@ -48,7 +48,8 @@ func ForOutput(value any) any {
 	return value
 }
 
-// prepare does the work of ForOutput in v. It copies all that v refers to, because others may be reading it.
+// prepare does the work of ForOutput in v. It copies all that v refers to, because other goroutines may be reading the
+// original.
 func prepare(v reflect.Value) {
 	copyOf := func(original reflect.Value) reflect.Value {
 		copied := reflect.New(original.Type()).Elem()
@@ -56,6 +57,7 @@ func prepare(v reflect.Value) {
 		prepare(copied)
 		return copied
 	}
+
 	switch kind := v.Kind(); {
 	case kind == reflect.Struct:
 		for field, value := range v.Fields() {
@@ -64,7 +66,7 @@ func prepare(v reflect.Value) {
 				prepare(value)
 			}
 		}
-	case !v.CanSet(): // an unexported field
+	case !v.CanSet(): // an unexported field isn't printed
 	case v.Type() == reflect.TypeFor[prose.Text]():
 		v.SetString(prose.Text(v.String()).String())
 	case kind == reflect.Pointer && !v.IsNil():

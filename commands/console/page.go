@@ -22,8 +22,8 @@ type Page struct {
 	Verdict Text   // the most important fact, in a sentence or two
 	Origin  string // whom the command has asked; below the verdict, but on standard error in a pipe
 	Tables  []Table
-	Lines   Lines    // for FormatSimple
-	Advice  []Advice // at the end
+	Lines   Lines    // the output for FormatSimple
+	Advice  []Advice // what to do, shown at the end
 
 	// Healthy says that nothing fails. In a pipe, the notes and the advice then go to standard error, so that
 	// scripts find only rows below a table's heading.
@@ -66,6 +66,7 @@ func (c *Console) Print(format string, value any, page Page) error {
 		}
 		return nil
 	}
+
 	width := c.StdoutWidth
 	if page.Verdict != "" {
 		fmt.Fprintln(c.Stdout, Wrap(page.Verdict, width))
@@ -73,6 +74,7 @@ func (c *Console) Print(format string, value any, page Page) error {
 	if page.Origin != "" && width > 0 {
 		fmt.Fprintln(c.Stdout, Wrap(Escape(page.Origin), width))
 	}
+
 	for _, table := range page.Tables {
 		header := table.Header
 		if format == FormatWide {
@@ -81,6 +83,7 @@ func (c *Console) Print(format string, value any, page Page) error {
 		if len(table.Rows) == 0 || len(header) == 0 {
 			continue
 		}
+
 		cells := [][]string{header}
 		for _, row := range table.Rows {
 			cells = append(cells, row[:len(header)])
@@ -92,6 +95,7 @@ func (c *Console) Print(format string, value any, page Page) error {
 			}
 		}
 	}
+
 	if page.Origin != "" && width == 0 {
 		c.Sayf("%s", page.Origin)
 	}
@@ -115,6 +119,7 @@ func (p *Page) writeEnd(w io.Writer, width int) {
 		}
 		fmt.Fprintln(w, Wrap(text, width))
 	}
+
 	if len(p.Advice) > 0 {
 		fmt.Fprintln(w)
 	}

@@ -17,12 +17,14 @@ func (p *Progress) Show(text string, estimate time.Duration) {
 	if text == p.text {
 		return
 	}
+
 	p.End()
 	p.text = text
 	if p.Console.StderrWidth == 0 {
 		p.Console.Sayf("%s", text)
 		return
 	}
+
 	stop, began := make(chan struct{}), time.Now()
 	p.stop = stop
 	go func() {

@@ -60,6 +60,7 @@ var numbers = regexp.MustCompile(`\b[\d,.]+[hms]?(?:\d+[ms])*\b`)
 func (c *Console) Wait(ctx context.Context, limit time.Duration, attempt Attempt) error {
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+
 	last := c.record(ctx, attempt)
 	said, saidAt := "", time.Time{}
 	for last.err != nil && !isPermanent(last.err) && limited.Err() == nil {
@@ -68,6 +69,7 @@ func (c *Console) Wait(ctx context.Context, limit time.Duration, attempt Attempt
 			c.Sayf("waiting: %s", quote.OneLine(prose.OfError(last.err)))
 			said, saidAt = reason, time.Now()
 		}
+
 		if clock.Sleep(limited, waitInterval) != nil {
 			break
 		}
@@ -76,12 +78,14 @@ func (c *Console) Wait(ctx context.Context, limit time.Duration, attempt Attempt
 			last = next
 		}
 	}
+
 	switch {
 	case last.err != nil && ctx.Err() != nil:
 		return ctx.Err()
 	case last.err != nil && !isPermanent(last.err):
 		c.Sayf("stopped waiting after %v", limit)
 	}
+
 	_, _ = last.stderr.WriteTo(c.Stderr)
 	if _, err := last.stdout.WriteTo(c.Stdout); err != nil {
 		return fmt.Errorf("print the result: %w", err)
@@ -89,8 +93,8 @@ func (c *Console) Wait(ctx context.Context, limit time.Duration, attempt Attempt
 	return last.err
 }
 
-// Watch repeats an attempt until ctx is done. On a terminal, each result replaces the last one. Errors are
-// shown like results, unless the first attempt has one that waiting can't resolve.
+// Watch repeats an attempt until ctx is done. On a terminal, each result replaces the previous one. Errors are shown
+// like results, unless the first attempt fails with an error that waiting can't resolve.
 func (c *Console) Watch(ctx context.Context, asJSON bool, attempt Attempt) error {
 	for isFirst := true; ; isFirst = false {
 		began := time.Now()
@@ -102,12 +106,14 @@ func (c *Console) Watch(ctx context.Context, asJSON bool, attempt Attempt) error
 		case isFirst && isPermanent(r.err):
 			return r.err
 		}
+
 		c.ReleaseNotes()
 		if r.err != nil {
 			quiet := *c
 			quiet.Stderr = &r.stderr
 			quiet.Report(c.Command, r.err, asJSON)
 		}
+
 		text := r.stdout.String() + "\n"
 		if c.StdoutWidth > 0 && c.Getenv("TERM") != "dumb" {
 			text = c.screen(r.stdout.String() + r.stderr.String())
@@ -117,6 +123,7 @@ func (c *Console) Watch(ctx context.Context, asJSON bool, attempt Attempt) error
 		if _, err := io.WriteString(c.Stdout, text); err != nil {
 			return fmt.Errorf("print the result: %w", err)
 		}
+
 		if clock.Sleep(ctx, WatchInterval-time.Since(began)) != nil {
 			return Exit(ExitInterrupted)
 		}

@@ -47,7 +47,7 @@ func MeasureRoute(d time.Duration) Route[MeasureRequest, health.Measurement] {
 	return Route[MeasureRequest, health.Measurement]{"GET", "/v1/measurement", d + 2*slow}
 }
 
-// MaintenanceRoute is a GET, so that the agent begins nothing after the command, and so its lock, has ended.
+// MaintenanceRoute is a GET, so that the agent begins nothing once the command has ended, and its lock with it.
 func MaintenanceRoute(o maintenance.Operation) Route[maintenance.Request, maintenance.Answer] {
 	return Route[maintenance.Request, maintenance.Answer]{"GET", "/v1/maintenance/call", o.Timeout() + quick}
 }
@@ -60,9 +60,10 @@ func ChangeRoute(action Action) Route[ChangeRequest, ChangeAnswer] {
 // MembersRequest has no Depth if it is from an earlier release.
 type MembersRequest struct {
 	remote.Credentials
-	Depth       health.Depth `json:"depth"`
-	Fresh       bool         `json:"fresh,omitempty"`        // with health.DepthLinks, it stands for health.DepthFreshLinks, which 0.4.0 would take for DepthStatus
-	MetricsURLs []string     `json:"metrics_urls,omitempty"` // see health.Inspector
+	Depth health.Depth `json:"depth"`
+	// Fresh turns health.DepthLinks into health.DepthFreshLinks, a value that 0.4.0 would take for DepthStatus.
+	Fresh       bool     `json:"fresh,omitempty"`
+	MetricsURLs []string `json:"metrics_urls,omitempty"` // see health.Inspector
 }
 
 // Wanted returns the depth that the command asks for.
@@ -75,8 +76,9 @@ func (r MembersRequest) Wanted() health.Depth {
 
 // Members is the evidence about a cluster, and how the cluster was found.
 type Members struct {
-	Via          string             `json:"via"`              // which proxy or source was asked
-	Source       string             `json:"source,omitempty"` // through which the proxy has found the cluster, such as discover.SourceEndpoints
+	Via string `json:"via"` // which proxy or source was asked
+	// Source is the source through which the proxy has found the cluster, such as discover.SourceEndpoints.
+	Source       string             `json:"source,omitempty"`
 	ClusterID    member.ClusterID   `json:"cluster_id"`
 	ListAt       time.Time          `json:"list_at"` // when the member list was received
 	RefreshError prose.Text         `json:"refresh_error,omitempty"`
@@ -95,7 +97,7 @@ const BootstrapWait = 10 * time.Second
 type Discovery struct {
 	Resolution *discover.Resolution `json:"resolution"`
 	Precedence *discover.Precedence `json:"precedence,omitempty"` // nil if the settings are unknown, as with agents up to 0.4.0
-	Failure    *console.Failure     `json:"failure,omitempty"`    // if no cluster was found
+	Failure    *console.Failure     `json:"failure,omitempty"`    // the error if no cluster was found
 }
 
 // MeasureRequest asks for a health.Measurement.
@@ -122,8 +124,8 @@ type AcceptAnswer struct {
 // State is the agent's phase, and the progress of its promotion or demotion.
 type State struct {
 	promote.State
-	Failure *console.Failure `json:"failure,omitempty"` // of the last operation
-	Busy    bool             `json:"busy,omitempty"`    // it has changed nothing, because another change was in the way
+	Failure *console.Failure `json:"failure,omitempty"` // the error of the last operation
+	Busy    bool             `json:"busy,omitempty"`    // the operation changed nothing, because another change was in the way
 	PID     int              `json:"pid"`
 
 	// Earlier releases have these fields instead of the phase.
@@ -153,16 +155,16 @@ const (
 type ChangeRequest struct {
 	promote.Request
 	promote.Options
-	DryRun  bool     `json:"dry_run,omitempty"` // for Preview and Update
+	DryRun  bool     `json:"dry_run,omitempty"` // only check the request; applies to Preview and Update
 	Waits   bool     `json:"waits,omitempty"`   // see preflight.Options
-	Environ []string `json:"environ,omitempty"` // for the commands in hints: see plan.VariableNames
+	Environ []string `json:"environ,omitempty"` // etcdctl's variables, for the commands in hints: see plan.VariableNames
 }
 
 // ChangeAnswer is empty if the action has begun.
 type ChangeAnswer struct {
-	Preview *preflight.Preview `json:"preview,omitempty"` // for Preview, Update and Discard, and for Start if it is refused
+	Preview *preflight.Preview `json:"preview,omitempty"` // the result of Preview, Update and Discard, and of a refused Start
 	Failure *console.Failure   `json:"failure,omitempty"`
-	Cause   ErrorCode          `json:"cause,omitempty"` // of Failure
+	Cause   ErrorCode          `json:"cause,omitempty"` // the error code of Failure
 }
 
 // Change has the words for messages about a promotion or a demotion.

@@ -43,7 +43,7 @@ func IsNotRunning(err error) bool {
 // to another user, os.ErrNotExist or ECONNREFUSED if no proxy is running, and ErrNoAnswer after a
 // timeout. They are an *OldAgentError if the proxy must be restarted first.
 type Client struct {
-	Path string // of the control socket
+	Path string // the path of the control socket
 	// Named means that the operator named the data directory. In this case, root also sends requests
 	// to a proxy of the directory's owner. Otherwise, requests are only sent to proxies of the same
 	// user, because they may contain a password.
@@ -80,6 +80,7 @@ func (c *Client) Members(ctx context.Context, user remote.Credentials, depth hea
 	if depth == health.DepthFreshLinks {
 		request.Depth, request.Fresh = health.DepthLinks, true
 	}
+
 	answer, err := route.call(ctx, c, request)
 	if err == nil && answer.Depth == "" {
 		compat.CompleteEvidence(&answer.Evidence)
@@ -87,7 +88,7 @@ func (c *Client) Members(ctx context.Context, user remote.Credentials, depth hea
 	return answer, err
 }
 
-// AllMembers is like Members, but agents up to 1.0.0 only get the member list with the login at this route.
+// AllMembers is like Members, but uses the only route at which agents up to 1.0.0 log in to get the member list.
 func (c *Client) AllMembers(ctx context.Context, user remote.Credentials, depth health.Depth, metricsURLs ...string) (*Members, error) {
 	answer, err := AllMembersRoute.call(ctx, c, MembersRequest{Credentials: user, Depth: depth, MetricsURLs: metricsURLs})
 	return answer, c.oldAgent(ctx, err)
@@ -125,12 +126,14 @@ func (c *Client) Change(ctx context.Context, action Action, r ChangeRequest) (*C
 	return answer, c.oldAgent(ctx, err)
 }
 
-// State returns the agent's phase. If an earlier release reports none, it is one that commands treat alike.
+// State returns the agent's phase. If an earlier release reports no phase, State derives one that commands treat in the
+// same way.
 func (c *Client) State(ctx context.Context) (*State, error) {
 	s, err := StateRoute.call(ctx, c, struct{}{})
 	if err != nil || s.Phase != "" {
 		return s, c.oldAgent(ctx, err)
 	}
+
 	s.ReopeningPID = s.PID
 	switch {
 	case s.Plan == nil:
@@ -172,6 +175,7 @@ func (c *Client) dial(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	uid, err := peerUID(conn)
 	if err == nil && uid != os.Geteuid() && !c.isOwner(uid) {
 		err = fmt.Errorf("the socket belongs to user %d: %w", uid, os.ErrPermission)

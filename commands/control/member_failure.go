@@ -15,7 +15,7 @@ import (
 type MemberFailure struct {
 	Reason  prose.Text `json:"reason"`
 	Hint    prose.Text `json:"hint"`
-	At      time.Time  `json:"at"`      // of the last attempt
+	At      time.Time  `json:"at"`      // the time of the last attempt
 	Retries bool       `json:"retries"` // the agent is running, and tries again
 }
 
@@ -66,8 +66,8 @@ func (f *FailedMember) Write(dataDir string) error {
 	return dir.WriteFile(failedMemberName, append(text, '\n'), 0o600)
 }
 
-// ReadFailedMember returns nil if there is no such file, or if it is damaged. It names other files, so that
-// of another user isn't read: see datadir.AsOwner.
+// ReadFailedMember returns nil if there is no such file, or if it is damaged. The file names other files, so it isn't
+// read if it belongs to another user: see datadir.AsOwner.
 func ReadFailedMember(dataDir string) *FailedMember {
 	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateDir))
 	if err != nil {
@@ -77,6 +77,7 @@ func ReadFailedMember(dataDir string) *FailedMember {
 	if info, err := dir.Lstat("."); err != nil || !datadir.Trusted(info) {
 		return nil
 	}
+
 	f := new(FailedMember)
 	if text, err := dir.ReadFile(failedMemberName); err != nil || json.Unmarshal(text, f) != nil {
 		return nil

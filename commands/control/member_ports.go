@@ -15,14 +15,15 @@ import (
 
 // MemberPort is an address at which a proxy has found an etcd member that etcdops doesn't run.
 type MemberPort struct {
-	Address netip.AddrPort `json:"address"` // of the member's socket, so it may be a wildcard
+	Address netip.AddrPort `json:"address"` // the address of the member's socket, so it may be a wildcard
 	At      time.Time      `json:"at"`      // when the member was found
 
-	// The rest is about the member that was last seen there. 0.4.0 wrote none of it, and a member may not tell.
+	// The other fields describe the member that was last seen there. They are empty if 0.4.0 wrote the entry, or if the
+	// member didn't identify itself.
 	ClusterID member.ClusterID `json:"cluster_id,omitzero"`
 	MemberID  member.MemberID  `json:"member_id,omitzero"`
 	PeerURLs  []string         `json:"peer_urls,omitempty"` // only for comparing them with a member list
-	Inode     uint32           `json:"inode,omitzero"`      // of the socket that was asked
+	Inode     uint32           `json:"inode,omitzero"`      // the inode of the socket that was asked
 }
 
 // HasIDs reports whether the member and its cluster are known. Otherwise, no member list can end the entry.
@@ -40,11 +41,12 @@ func MemberPortsPath(dataDir string) string {
 }
 
 // ReadMemberPorts returns the record of a data directory, or nil if this user can't see one. An error means that the
-// file exists, but can't be read. Apart from PeerURLs, root may use that of any user: it has no paths and no names.
+// file exists, but can't be read. Apart from PeerURLs, root may use any user's record: it has no paths and no names.
 func ReadMemberPorts(dataDir string) (MemberPorts, error) {
 	if !datadir.Exists(MemberPortsPath(dataDir)) {
 		return nil, nil
 	}
+
 	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateDir))
 	if err != nil {
 		return nil, err
@@ -56,6 +58,7 @@ func ReadMemberPorts(dataDir string) (MemberPorts, error) {
 	} else if err != nil {
 		return nil, err
 	}
+
 	var record MemberPorts
 	if err := json.Unmarshal(text, &record); err != nil {
 		return nil, fmt.Errorf("%s is damaged: %w", MemberPortsPath(dataDir), err)

@@ -29,10 +29,11 @@ type Registration struct {
 	Control          string    `json:"control"` // path of the control socket
 	ListenClientURLs []string  `json:"listen_client_urls"`
 	Started          time.Time `json:"started"`
-	Network          string    `json:"network,omitempty"`   // the network namespace where its addresses are valid; "" if unknown, as with 0.1.0
-	ReadOnly         bool      `json:"read_only,omitempty"` // for users who can't ask; releases up to 0.4.0 don't set it
+	Network          string    `json:"network,omitempty"` // the network namespace where its addresses are valid; "" if unknown, as with 0.1.0
+	// ReadOnly tells the proxy's mode to users who can't ask the proxy. Releases up to 0.4.0 don't set it.
+	ReadOnly bool `json:"read_only,omitempty"`
 
-	ClusterID member.ClusterID `json:"cluster_id,omitempty"` // it can change, so it is announced, but not in the file
+	ClusterID member.ClusterID `json:"cluster_id,omitempty"` // the ID can change, so it is announced, but isn't in the file
 
 	Mode      string `json:"-"` // Status.Mode, or "unknown" if the proxy doesn't answer
 	IsMember  bool   `json:"-"` // etcd has replaced the proxy
@@ -60,6 +61,7 @@ func Register(runDir string, status admin.Status, clusterID func() member.Cluste
 		PID: os.Getpid(), DataDir: dataDir, Control: Socket(dataDir), ListenClientURLs: status.ListenClientURLs,
 		Started: status.Started, Network: networkNamespace(), ReadOnly: status.Mode == "readonly",
 	}
+
 	text, _ := json.Marshal(r)
 	name := fmt.Sprintf("%.8x.json", sha256.Sum256([]byte(dataDir)))
 	dir, err := datadir.Make(runDir, 0o755)
@@ -67,6 +69,7 @@ func Register(runDir string, status admin.Status, clusterID func() member.Cluste
 		defer dir.Close()
 		err = dir.WriteFile(name, append(text, '\n'), 0o644)
 	}
+
 	remove := func() { _ = datadir.Delete(filepath.Join(runDir, name)) }
 	stop, announceErr := announce(r, clusterID)
 	if announceErr != nil {
@@ -102,6 +105,7 @@ func Registered(ctx context.Context, dirs []string) []*Registration {
 		if err != nil || !datadir.Trusted(info) {
 			continue
 		}
+
 		names, _ := dir.Names()
 		found := make([]*Registration, len(names))
 		var asking sync.WaitGroup
@@ -123,12 +127,14 @@ func registered(ctx context.Context, dir *datadir.Dir, name string) *Registratio
 		return nil
 	}
 	defer file.Close()
+
 	var r Registration
 	text, err := datadir.ReadAll(file)
 	isInvalid := err != nil || json.Unmarshal(text, &r) != nil || strings.TrimSpace(r.Control) == ""
 	if isInvalid || (r.Network != "" && r.Network != networkNamespace()) {
 		return nil
 	}
+
 	if !r.Ask(ctx) {
 		return nil
 	}

@@ -13,8 +13,8 @@ import (
 	"etcdops/discover/remote"
 )
 
-// marksField is in the header of requests and answers whose sender knows error codes, and the marks of prose.Text. Releases up to
-// 0.3.0 don't.
+// marksField is in the header of requests and answers whose sender knows error codes and the marks of prose.Text.
+// Releases up to 0.3.0 know neither.
 const marksField = "Etcdops-Marks"
 
 // Route is one request, with the types of its body and of its answer.
@@ -35,6 +35,7 @@ func (r Route[Request, Answer]) call(ctx context.Context, c *Client, request Req
 	if err != nil {
 		return nil, c.failure(ctx, err)
 	}
+
 	answer := new(Answer)
 	if err := json.Unmarshal(body, answer); err != nil {
 		return nil, fmt.Errorf("read the response of the proxy at %s: %w", c.Path, err)
@@ -51,11 +52,13 @@ func (r Route[Request, Answer]) send(ctx context.Context, c *Client, request Req
 	if len(asked) > requestLimit {    // the agent would close the connection while this is being sent
 		return nil, c.failure(ctx, &remote.TooLargeError{What: "request", Limit: requestLimit})
 	}
+
 	req, _ := http.NewRequestWithContext(ctx, r.method, "http://proxy"+r.path, bytes.NewReader(asked)) // can't fail for these paths
 	req.Header.Set(marksField, "1")
 	if r, ok := any(request).(MembersRequest); ok && r.Name != "" {
 		req.SetBasicAuth(r.Name, r.Password)
 	}
+
 	client := http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true, MaxResponseHeaderBytes: remote.HeaderLimit,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx) },
@@ -67,6 +70,7 @@ func (r Route[Request, Answer]) send(ctx context.Context, c *Client, request Req
 		return res, nil
 	}
 	defer res.Body.Close()
+
 	var refusal RefusedError
 	body, err := remote.ReadAll(res.Body, "response", answerLimit)
 	switch {
@@ -94,6 +98,7 @@ func (r Route[Request, Answer]) Handle(mux *http.ServeMux, f func(context.Contex
 		if r, ok := any(&asked).(*MembersRequest); ok { // earlier releases send the user only in the header
 			r.Name, r.Password, _ = req.BasicAuth()
 		}
+
 		ctx := req.Context()
 		if r.method == http.MethodPost {
 			ctx = context.WithoutCancel(ctx)
@@ -103,6 +108,7 @@ func (r Route[Request, Answer]) Handle(mux *http.ServeMux, f func(context.Contex
 			refuse(w, err)
 			return
 		}
+
 		if req.Header.Get(marksField) == "" {
 			_ = json.NewEncoder(w).Encode(console.ForOutput(answer))
 			return
