@@ -58,6 +58,7 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 	if err != nil {
 		return err
 	}
+
 	proxy, err := env.finder().Agent(ctx, opts.DataDir)
 	if err != nil {
 		return err
@@ -70,9 +71,11 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 	case err != nil:
 		return proxy.Failure(ctx, err)
 	}
+
 	if answer.Pinned != 0 && answer.Pinned != answer.ClusterID {
 		env.Notef("that proxy was started with --cluster-id %s: change this flag, or the proxy will refuse the new cluster at its next start", answer.Pinned)
 	}
+
 	verdict := console.Textf("The proxy now follows cluster %s, with %s.", answer.ClusterID, english.Plural(answer.Members, "member", ""))
 	page := console.Page{Verdict: verdict}
 	page.Note("", "This change only applies to "+proxy.Describe(ctx)+".")

@@ -69,11 +69,13 @@ func runApp(ctx context.Context, env *Env, app *cli.App, argv []string) int {
 		cmdline.PrintHelp(&env.Console, line)
 		return console.ExitDone
 	}
+
 	errorOutput := logs.Errors(&env.Console)
 	if line.Output == console.FormatJSON {
 		env.HoldNotes()
 		defer env.ReleaseNotes()
 	}
+
 	if err == nil {
 		argv, err = line.Argv()
 	}
@@ -82,6 +84,7 @@ func runApp(ctx context.Context, env *Env, app *cli.App, argv []string) int {
 		env.SayNotes(line.Notes)
 		err = app.RunContext(ctx, argv)
 	}
+
 	if queue, ok := env.Stderr.(*logs.Queue); ok { // an agent's error follows its log
 		defer queue.Flush()
 		errorOutput = logs.Errors(&env.Console)
@@ -93,7 +96,7 @@ func runApp(ctx context.Context, env *Env, app *cli.App, argv []string) int {
 	return console.ExitDone
 }
 
-// finder returns what chooses the target of a command.
+// finder returns the lookup.Finder that chooses the target of a command.
 func (env *Env) finder() lookup.Finder {
 	return lookup.Finder{Console: &env.Console, Machine: env.Machine}
 }

@@ -59,7 +59,7 @@ func runProxyDiscover(ctx context.Context, env *Env, c *cli.Context) error {
 	return showSearch(ctx, env, c, t)
 }
 
-// checkSettings is --check. It never asks a running agent, because that still has its old settings.
+// checkSettings implements --check. It never asks a running agent, because the agent still has its old settings.
 func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 	given := config.NewGiven(c, env.Getenv)
 	values, err := given.Read(ctx)
@@ -74,10 +74,12 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if given.File().Text == "" && !conf.Sources.NamesCluster() {
 		return console.UsageError("add --config-file /etc/etcdops/proxy.yaml, or the flags of `etcdops proxy start`", "--check needs the settings of the next start")
 	}
 	env.SayNotes(conf.Notes)
+
 	if err := becomeServiceUser(conf); err != nil {
 		return conf.Bad(&conf.DataDir, "run this command as the service's user", "%w", err)
 	}
@@ -85,6 +87,7 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 	if file := given.File(); strings.HasPrefix(file.Text, "/etc/") && unix.Access(file.Text, unix.R_OK) != nil {
 		return console.UsageError(datadir.Hint(os.ErrPermission, file.Text), "%s: the service's user can't read %s", file.Where, file.Text)
 	}
+
 	member, err := agent.Check(ctx, conf, env.Environ)
 	if err != nil {
 		return err
@@ -94,12 +97,14 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 		role = "member " + member.Name
 		conf.Sources.ClusterID, conf.Sources.PinnedBy = member.ClusterID, "the data of "+member.Name
 	}
+
 	err = showSearch(ctx, env, c, env.finder().Settings(conf))
 	if failure, ok := errors.AsType[*console.Failure](err); ok && failure.Code == console.ExitNoCluster && member != nil && ctx.Err() == nil {
 		env.Notef("a member starts without these sources; they only matter after a demotion")
 	} else if err != nil {
 		return err
 	}
+
 	env.Notef("the settings are valid for %s as user %s; the ports and a unit's sandbox weren't tested", role, datadir.UserName(os.Geteuid()))
 	if member != nil {
 		env.Notef("of etcd's log settings, only the files in --log-outputs were checked")
@@ -110,8 +115,8 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 	return nil
 }
 
-// becomeServiceUser makes root run as the user whose agent has used the data directory, if there is one. Root couldn't
-// take that user's lock, and must not run the etcd that is named there.
+// becomeServiceUser makes root run as the user whose agent has used the data directory, if there is such a user. Root
+// couldn't take that user's lock, and must not run the etcd that the directory names.
 func becomeServiceUser(conf *config.Config) (err error) {
 	state, _ := filepath.Abs(filepath.Join(conf.DataDir, datadir.StateDir))
 	if owner, unused := datadir.OwnerOf(state); unused == nil && os.Geteuid() == 0 && owner.UID != 0 {
@@ -127,6 +132,7 @@ func showSearch(ctx context.Context, env *Env, c *cli.Context, t *lookup.Target)
 	if err != nil {
 		return err
 	}
+
 	if err := report.NewDiscover(d).Print(&env.Console, c.String(cmdline.Output)); err != nil {
 		return err
 	}

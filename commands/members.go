@@ -19,7 +19,7 @@ import (
 
 type membersOptions struct {
 	lookup.Question
-	Login   remote.Credentials // from the flags
+	Login   remote.Credentials // the user and password from the flags
 	Check   bool
 	MayStop string        // a member's name or ID; "" if not set
 	Measure time.Duration // 0 if not set
@@ -78,6 +78,7 @@ func readMembersOptions(ctx context.Context, env *Env, c *cli.Context) (_ *membe
 	if err := cmdline.CheckModes(c, "check", "may-stop"); err != nil {
 		return nil, err
 	}
+
 	opts := &membersOptions{
 		Question: lookup.Question{Depth: health.DepthLinks, Collector: new(health.Collector)},
 		Check:    c.Bool("check"), Measure: c.Duration("measure"), Output: c.String(cmdline.Output),
@@ -92,12 +93,14 @@ func readMembersOptions(ctx context.Context, env *Env, c *cli.Context) (_ *membe
 	if c.IsSet("measure") && (opts.Measure < time.Second || opts.Measure > 10*time.Minute) {
 		return nil, console.UsageError("use a time such as 10s", "--measure must be between 1s and 10m")
 	}
+
 	switch {
-	case opts.MayStop != "", c.IsSet("wait"): // these have the time to count heartbeats
+	case opts.MayStop != "", c.IsSet("wait"): // these modes have the time to count heartbeats
 		opts.Depth = health.DepthHeartbeats
-	case opts.Check: // probes run it with short timeouts
+	case opts.Check: // probes run --check with short timeouts
 		opts.Depth = health.DepthFreshLinks
 	}
+
 	opts.Login, err = lookup.Login(ctx, &env.Console, c.String("user"), c.String("password-file"))
 	return opts, err
 }
@@ -107,11 +110,13 @@ func runProxyMembers(ctx context.Context, env *Env, t *lookup.Target, opts *memb
 	if err != nil {
 		return err
 	}
+
 	answers.Wanted = opts.Depth
 	r := report.NewMembers(answers, opts.Login.Name, env.Environ)
 	if opts.MayStop != "" {
 		return r.PrintMayStop(&env.Console, opts.MayStop, opts.Output)
 	}
+
 	if answers.Note != "" {
 		env.Notef("%s", answers.Note)
 	}

@@ -74,6 +74,7 @@ func readPromoteOptions(env *Env, c *cli.Context) (*promotion.Options, error) {
 	if err := opts.SetReplace(c.StringSlice("replace")); err != nil {
 		return nil, err
 	}
+
 	words := c.Args().Slice()
 	if len(words) > 0 && !strings.HasPrefix(words[0], "-") {
 		opts.Request.Name, words = words[0], words[1:]
@@ -90,6 +91,7 @@ func readPromoteOptions(env *Env, c *cli.Context) (*promotion.Options, error) {
 		}
 	}
 	opts.Request.EtcdFlags = words
+
 	opts.Expected = promotion.Expected{
 		ListenURLs: config.SplitURLs(c.String("listen-client-urls")),
 		Service:    c.String("supervisor") == "systemd" && !c.IsSet("unit") && !c.IsSet("stage"),

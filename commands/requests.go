@@ -49,6 +49,7 @@ func runProxyRequests(ctx context.Context, env *Env, c *cli.Context) error {
 	} else if c.IsSet("client") && c.String("client") == "" {
 		return console.UsageError("see the clients with: `etcdops proxy clients`", "--client must not be empty")
 	}
+
 	log := &clients.Log{
 		Console: &env.Console, Programs: clients.NewPrograms("/proc"),
 		Format: c.String(cmdline.Output), Client: c.String("client"), HasKey: c.IsSet("key"),
@@ -58,11 +59,13 @@ func runProxyRequests(ctx context.Context, env *Env, c *cli.Context) error {
 		return err
 	}
 	defer l.Close()
+
 	l.Announce(c.Duration("for"))
 	env.Sayf("%s", env.Err.Faint.Sprint(clients.Scope))
 	if err := log.Start(); err != nil {
 		return err
 	}
+
 	err = l.Print(ctx, log, c.Duration("for"))
 	if ctx.Err() != nil && env.StderrWidth > 0 {
 		env.Sayf("") // the terminal has shown ^C

@@ -39,7 +39,7 @@ var release = "1.1.0"
 type versions struct {
 	Etcdops string `json:"etcdops"`
 	Commit  string `json:"commit,omitempty"` // "" if the build has no data from Git
-	Date    string `json:"date,omitempty"`   // of the commit, in RFC 3339 format
+	Date    string `json:"date,omitempty"`   // the time of the commit, in RFC 3339 format
 	Etcd    string `json:"etcd"`
 	Go      string `json:"go"`
 }
