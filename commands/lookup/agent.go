@@ -21,7 +21,7 @@ import (
 // Agent is an agent on this machine that a command has chosen.
 type Agent struct {
 	*control.Registration
-	NamedDir string // its data directory, as the operator has named it; "" if it was found without that
+	NamedDir string // its data directory, as the operator has named it; "" if a search has found the agent
 	finder   Finder
 }
 
@@ -64,7 +64,7 @@ func address(r *control.Registration) string {
 // only it has the TLS files.
 type socket struct {
 	agent *Agent
-	conf  *config.Config // for a search that the agent can't make
+	conf  *config.Config // the command's own settings, for a search that the agent can't make
 }
 
 func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
@@ -73,6 +73,7 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	if q.ToMaintain {
 		ask = a.Client().AllMembers
 	}
+
 	answer, err := ask(ctx, q.login, q.Depth, metricsURLs(files)...)
 	// The service of a failed member may be restarted again and again, before it has found the cluster.
 	isGone := control.IsNotRunning(err) || errors.Is(err, control.ErrExiting)
@@ -81,6 +82,7 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 			return members, err
 		}
 	}
+
 	switch {
 	case errors.Is(err, os.ErrPermission):
 		return nil, console.Fail(console.ExitFailed, err, AsRoot+", or add --endpoints URL")
@@ -99,10 +101,12 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 		}
 		return nil, a.finder.withBlocker(ctx, err, files)
 	}
+
 	through := a.Describe(ctx)
 	if answer.Depth == health.DepthStatus && (q.Depth == health.DepthHeartbeats || q.Depth == health.DepthFreshLinks) {
 		a.finder.Notef("%s runs an earlier version, which checks less; to check everything, add --endpoints", through)
 	}
+
 	members := &Members{Members: *answer, Through: through, HasProxy: true, NamedDir: a.NamedDir, Caller: a.Client(), guard: a.guard()}
 	members.NeedsEndpoints = !q.ToMaintain && !a.Client().CanMaintain(ctx)
 	a.finder.addLocal(ctx, members, files)
@@ -126,7 +130,7 @@ func (s *socket) Measure(ctx context.Context, login remote.Credentials, d time.D
 	return &Measurement{Measurement: *m}, nil
 }
 
-// Discover lets the agent search. If that isn't possible, this command searches in the agent's data directory.
+// Discover lets the agent search. If the agent can't, this command searches in the agent's data directory.
 func (s *socket) Discover(ctx context.Context) (*Discovery, error) {
 	a := s.agent
 	d, err := a.Client().Discover(ctx)
@@ -156,6 +160,7 @@ func (s *socket) Status(ctx context.Context) (*Status, error) {
 	} else if err == nil {
 		status.Cluster = s.whoAnswersInstead(ctx)
 	}
+
 	var state *control.State
 	if err == nil {
 		state, err = client.State(ctx)
@@ -167,11 +172,13 @@ func (s *socket) Status(ctx context.Context) (*Status, error) {
 	if err != nil {
 		return nil, s.agent.Failure(ctx, err)
 	}
+
 	status.Report, status.State = *report, *state
 	return status, nil
 }
 
-// whoAnswersInstead returns evidence without members if that shows why the agent has found no cluster, or else nil.
+// whoAnswersInstead returns the agent's evidence, which has no members, if it shows that another cluster or only
+// removed members answer. Otherwise, it returns nil.
 func (s *socket) whoAnswersInstead(ctx context.Context) *Members {
 	answer, err := s.agent.Client().Members(ctx, remote.Credentials{}, health.DepthStatus)
 	if err != nil || (answer.WrongCluster == nil && answer.OnlyRemoved == nil) {

@@ -21,7 +21,7 @@ type reason int
 const (
 	bySettings     reason = iota // flags, variables or the config file name its cluster, as they would for a proxy
 	byConfigFile                 // the config file, read as etcd's
-	byEtcdctlFiles               // the candidate before it, with the TLS files in etcdctl's variables
+	byEtcdctlFiles               // the previous candidate again, with the TLS files in etcdctl's variables
 	byLocalProxy                 // this machine's proxy, if nothing answers at ETCD_ENDPOINTS
 	byDataDir                    // its data directory is named, or is the demo's
 	byOnlyAgent                  // it is the only agent on this machine
@@ -39,11 +39,11 @@ type candidate struct {
 	agent   *control.Registration
 	dataDir string // see Agent.NamedDir
 
-	file        *etcdFile
-	needsMember bool                 // it only counts if its cluster answers, and lists the file's member
-	expected    discover.Description // for bySettings: other clusters at those URLs don't count
+	file        *etcdFile            // etcd's settings file that describes the cluster, or nil
+	needsMember bool                 // the candidate is skipped unless its cluster answers, and lists the file's member
+	expected    discover.Description // the only cluster that counts at the URLs of bySettings; nil = any
 
-	note prose.Text // for the operator, if it is used
+	note prose.Text // a note that the operator sees if this candidate is used
 }
 
 // namesCluster reports whether the candidate stands for one cluster, rather than for whatever runs on this machine.
@@ -53,8 +53,8 @@ func (c candidate) namesCluster() bool {
 
 // choice is the result of choose.
 type choice struct {
-	candidates []candidate // in the order in which they are tried
-	otherwise  error       // ends the command if none of them counts
+	candidates []candidate // the candidates, in the order in which they are tried
+	otherwise  error       // the error that ends the command if no candidate counts
 }
 
 func only(c candidate) choice { return choice{candidates: []candidate{c}} }
@@ -80,7 +80,7 @@ func choose(k *facts) choice {
 	return k.withoutAgent().withNote(noteOf(k.others))
 }
 
-// namesCluster reports whether the settings name a cluster. --data-dir and the demo come before variables that do.
+// namesCluster reports whether the settings name a cluster. --data-dir and the demo override the variables.
 func (k *facts) namesCluster() bool {
 	isByFlag := k.given.HasFlag(discover.SourceFlags...) || (k.given.HasFlag(config.FileFlag) && (!k.purpose.changes() || !k.isDecided()))
 	switch {
@@ -97,7 +97,8 @@ func (k *facts) isDecided() bool {
 	return k.given.HasFlag(discover.SourceFlags...) || (k.given.HasFlag("data-dir") && (k.hasState || !k.given.HasFlag(config.FileFlag)))
 }
 
-// narrowed returns a copy of conf. If a flag decides about a change, no other source can come before it, or replace it.
+// narrowed returns a copy of conf. If a flag says which cluster a command changes, the copy keeps only the sources in
+// flags, so that no other source can come before them, or replace them.
 func (k *facts) narrowed(conf *config.Config) *config.Config {
 	conf = new(*conf)
 	if k.purpose.changes() && k.isDecided() {
@@ -110,7 +111,8 @@ func (k *facts) hasTLSFiles() bool {
 	return k.etcdctlHasFiles || k.conf.MemberFiles() != remote.TLSFiles{}
 }
 
-// hasEtcdFile reports whether the config file may be etcd's. It isn't if it works for the proxy in a named directory.
+// hasEtcdFile reports whether the config file may be etcd's. It is a proxy's if a proxy would accept it, and a data
+// directory is named.
 func (k *facts) hasEtcdFile() bool { return k.file != nil && (k.refusal != nil || k.dataDir == "") }
 
 // namedCluster returns the ways to the cluster in the settings.
@@ -120,22 +122,23 @@ func (k *facts) namedCluster() choice {
 		c = k.configFile()
 	}
 	switch {
-	case k.purpose != ToShow && !k.purpose.acts():
+	case k.purpose != ToShow && !k.purpose.acts(): // "discover" shows what exactly these settings find
 	case k.given.HasFlag("endpoints") && k.etcdctlHasFiles:
 		c.candidates = append(c.candidates, candidate{reason: byEtcdctlFiles})
-	case !k.hasEtcdFile() && k.conf.OnlyEndpointsVariable(): // it may be meant for another program
+	case !k.hasEtcdFile() && k.conf.OnlyEndpointsVariable(): // ETCD_ENDPOINTS may be meant for another program
 		c.candidates = append(c.candidates, candidate{reason: byLocalProxy})
 	}
 	return c
 }
 
 // configFile returns the ways to read a config file that may be etcd's. A proxy may have the same keys as a member, so
-// only the member list shows whose it is.
+// only the member list shows whose file it is.
 func (k *facts) configFile() choice {
 	asEtcds := candidate{reason: byConfigFile, file: k.file}
 	if k.file.Platform != nil || (!k.file.IsYAML && k.refusal != nil) {
 		return only(asEtcds)
 	}
+
 	if k.refusal == nil {
 		if !k.conf.Sources.NamesCluster() || (k.conf.OnlyEndpointsVariable() && k.purpose != toDiscover) {
 			return only(asEtcds)
@@ -148,6 +151,7 @@ func (k *facts) configFile() choice {
 		asEtcds.needsMember = true
 		return choice{candidates: []candidate{asProxys, asEtcds}}
 	}
+
 	asEtcds.note = prose.F("the file is read as etcd's, but a proxy would refuse it: %s", prose.OfError(k.refusal))
 	switch {
 	case k.purpose != toDiscover:
@@ -189,7 +193,7 @@ func (k *facts) stoppedService() choice {
 	return only(candidate{reason: byService, agent: control.Named(k.service.dataDir), dataDir: k.service.dataDir})
 }
 
-// besideBlockedAgent is for an agent that would be asked, but can't answer. That ends the command, unless the reason
+// besideBlockedAgent is for an agent that would be asked, but can't answer. The command fails, unless the cause
 // may be that this machine's etcd has the agent's port.
 func (k *facts) besideBlockedAgent() choice {
 	s := k.service
@@ -200,6 +204,7 @@ func (k *facts) besideBlockedAgent() choice {
 	case s.hasMetMember: // its settings may have changed since
 		return k.localEtcd().withNote(noteOf(k.others) + "; if a member has its port, get other settings from `etcdops proxy discover`")
 	}
+
 	c := refuse(k.others)
 	for _, file := range k.files {
 		c.candidates = append(c.candidates, candidate{reason: byPlatform, file: file, needsMember: true, note: noteOf(k.others)})
@@ -220,7 +225,8 @@ func (k *facts) withoutAgent() choice {
 }
 
 // localEtcd returns the ways to an etcd on this machine. Scripts rely on the defaults of "proxy start", so those come
-// before the files. But if the preferred member has a default port, any other etcd there has only taken its place.
+// before the files. But if the preferred member listens at a default port, its file comes first: any other etcd at
+// that port has only taken the member's place.
 func (k *facts) localEtcd() (c choice) {
 	files := slices.SortedStableFunc(slices.Values(k.files), func(a, b *etcdFile) int { return cmp.Compare(a.order(), b.order()) })
 	before := 0
@@ -231,13 +237,14 @@ func (k *facts) localEtcd() (c choice) {
 		}
 	}
 	c.candidates = slices.Insert(c.candidates, before, candidate{reason: byDefaults})
+
 	if !slices.ContainsFunc(files, func(file *etcdFile) bool { return (!file.isMember && !k.hasTLSFiles()) || file.NamesCluster() }) {
 		c.candidates = append(c.candidates, candidate{reason: byDefaultPort})
 	}
 	return c
 }
 
-// order puts members' files before those of clients, and these before files that can't be read.
+// order puts members' files before clients' files, and clients' files before files that can't be read.
 func (file *etcdFile) order() int {
 	switch {
 	case file.isMember:

@@ -27,11 +27,11 @@ type Client struct {
 	URLs   []string
 	Access remote.Access
 	Agent  string // see Agent.Describe; "" if the operator has named the URLs
-	Flags  string // with which "proxy members" asks the same cluster; "", or begins with a space
+	Flags  string // the flags with which "proxy members" asks the same cluster; "", or begins with a space
 
 	Expected member.Member // see Agent.expected
 
-	target *Target // the same cluster
+	target *Target // the cluster behind URLs, for TakeEtcdctlLogin
 }
 
 var clientTLSFlags = []string{
@@ -47,8 +47,8 @@ func ClientFlags() []cli.Flag {
 	}, config.Flags(func(name string) bool { return slices.Contains(clientTLSFlags, name) })...)
 }
 
-// ForClient returns the named URLs, or one of the agent's. The choice never depends on what answers, so a verdict can't
-// be about another cluster.
+// ForClient returns the named URLs, or one of the agent's client URLs. The choice never depends on what answers, so a
+// verdict can't be about another cluster.
 func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Credentials) (*Client, error) {
 	given := config.NewGiven(c, f.Getenv)
 	if err := f.DropEmpty(ctx, config.Given{Flags: given.Flags}); err != nil {
@@ -58,6 +58,7 @@ func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Cred
 	if err != nil {
 		return nil, err
 	}
+
 	client, values := &Client{URLs: k.conf.Sources.Endpoints}, k.values
 	if k.namesCluster() {
 		with, _ := k.conf.WithEtcdctlFiles(f.Getenv)
@@ -73,16 +74,19 @@ func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Cred
 		if err != nil {
 			return nil, err
 		}
+
 		cert, _ := etcd.AutoTLSFiles(a.DataDir)
 		isAutoTLS := datadir.Exists(cert)
 		if isAutoTLS && !c.IsSet("cacert") && !c.IsSet("trusted-ca-file") {
 			values["cacert"] = config.Value{Text: cert, Where: "--cacert", Guard: a.guard()}
 		}
+
 		listener := preferredURL(a.ListenClientURLs, slices.ContainsFunc(clientTLSFlags, c.IsSet))
 		client = &Client{URLs: []string{dialURL(listener, a.PID, isAutoTLS)}, Agent: a.Describe(ctx), Flags: a.Flag()}
 		client.target = a.target(a.asker(ctx, k.conf)) // for a guest, this sets a.ClusterID
 		client.Expected = a.expected(ctx)
 	}
+
 	if slices.ContainsFunc(client.URLs, isSecure) || slices.ContainsFunc(clientTLSFlags, c.IsSet) {
 		client.Access, err = f.clientTLS(ctx, values)
 	}
@@ -90,7 +94,8 @@ func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Cred
 	return client, err
 }
 
-// TakeEtcdctlLogin is for a cluster that has asked for a login. It reports whether it has added etcdctl's to Access.
+// TakeEtcdctlLogin adds the login in etcdctl's variables to Access, and reports whether it has done so. Call it when
+// the cluster has asked for a login.
 func (c *Client) TakeEtcdctlLogin(ctx context.Context) bool {
 	if c.Access.Login.Name != "" || !c.target.takeEtcdctlLogin(ctx) {
 		return false
@@ -117,6 +122,7 @@ func (f Finder) listening(ctx context.Context, k *facts) (*Agent, error) {
 	if f.Getenv("ETCDCTL_ENDPOINTS") != "" && (err != nil || !a.isEtcdctlEndpoint(ctx)) {
 		f.Notef("ETCDCTL_ENDPOINTS ignored: to use those URLs, add --endpoints")
 	}
+
 	switch {
 	case errors.Is(err, ErrNoProxy):
 		return nil, console.Fail(console.ExitNoProxy, err, console.Hint(err)+"; without a proxy, add --endpoints URL")
@@ -148,6 +154,7 @@ func (f Finder) clientTLS(ctx context.Context, values config.Values) (remote.Acc
 		}
 		conf = cmp.Or(with, conf)
 	}
+
 	files, err := conf.LoadTLS(ctx, slog.New(slog.DiscardHandler), config.Members)
 	if err != nil {
 		return remote.Access{}, err
@@ -183,7 +190,7 @@ func dialURL(listener string, pid int, isAutoTLS bool) string {
 	switch {
 	case network == "unix" && !filepath.IsAbs(address):
 		return fmt.Sprintf("%s:///proc/%d/cwd/%s", u.Scheme, pid, address)
-	case net.ParseIP(u.Hostname()).IsUnspecified() && !isAutoTLS: // only that certificate names 0.0.0.0
+	case net.ParseIP(u.Hostname()).IsUnspecified() && !isAutoTLS: // only the auto-TLS certificate names 0.0.0.0
 		return u.Scheme + "://127.0.0.1:" + u.Port()
 	}
 	return listener

@@ -34,9 +34,9 @@ type cluster struct {
 	conf   *config.Config
 	reason reason
 
-	file        *platform.Etcd // from which conf is, or nil
+	file        *platform.Etcd // etcd's settings file from which conf was made, or nil
 	alsoMembers *platform.Etcd // the config file of conf, if it describes a member too
-	searched    *search        // made while choosing, or nil
+	searched    *search        // the search that was made while choosing the target, or nil
 }
 
 // memberFiles is like Machine.memberFiles, but prefers the command's own file.
@@ -75,6 +75,7 @@ func (c *cluster) Members(ctx context.Context, q Question) (*Members, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	answer := &Members{Members: collect(ctx, r, inspector, q), Through: c.describe(r.UsedSource()), stray: r.Stray}
 	answer.TLS, answer.TLSFiles = inspector.Settings, new(inspector.Settings.Files())
 	answer.guard, answer.File = c.guard(), c.file
@@ -83,6 +84,7 @@ func (c *cluster) Members(ctx context.Context, q Question) (*Members, error) {
 	if answering := answer.Evidence.Members.Answering(); len(answering) > 0 {
 		answer.ServerName = cmp.Or(answer.TLS["tls-server-name"], direct.ServerName(answering[0].ClientURL()))
 	}
+
 	if c.file != nil { // also if its member has been removed
 		answer.Platform = c.file.Platform
 	}
@@ -114,6 +116,7 @@ func (c *cluster) Discover(ctx context.Context) (*Discovery, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	said := ""
 	sources.Waiting = func(w *discover.WaitingError) {
 		if text := w.Error(); text != said {
@@ -121,6 +124,7 @@ func (c *cluster) Discover(ctx context.Context) (*Discovery, error) {
 			c.finder.Notef("%s", quote.OneLine(text))
 		}
 	}
+
 	d, listenURLs := new(Discovery), c.conf.ListenClientURLs
 	if c.file != nil {
 		listenURLs = nil // a proxy would get other ones
@@ -131,12 +135,14 @@ func (c *cluster) Discover(ctx context.Context) (*Discovery, error) {
 	} else if _, err := c.conf.CheckTLS(ctx, config.Listener); err != nil { // only a note, because the search needs no listener
 		c.finder.Notef("as this user, the proxy would not start: %s", quote.OneLine(err.Error()))
 	}
+
 	if d.Discovery, err = control.Discover(ctx, sources, listenURLs); err != nil {
 		return nil, err
 	}
 	if d.Failure != nil {
 		d.Failure.Hint = c.noClusterHint(d.Resolution, d.Failure, d.Failure.Hint)
 	}
+
 	if c.file != nil {
 		d.Origin = "The settings are from " + c.file.Path + "."
 	} else if source := d.Resolution.UsedSource(); source != "" && c.describe(source) != cmdline.Dashed(source) { // the verdict names the flag
@@ -197,6 +203,7 @@ func (c *cluster) resolve(ctx context.Context, login remote.Credentials) (*disco
 	if s == nil {
 		s = c.search(ctx, login)
 	}
+
 	switch {
 	case s.Resolution == nil:
 		return nil, nil, s.err
@@ -208,6 +215,7 @@ func (c *cluster) resolve(ctx context.Context, login remote.Credentials) (*disco
 	if len(s.sources.LastEndpoints) > 0 && s.UsedSource() == discover.SourceEndpoints {
 		c.finder.Notef("the cluster only answers at ETCD_ENDPOINTS; --strict-sources shows why")
 	}
+
 	inspector := s.sources.Inspector()
 	inspector.MetricsURLs = metricsURLs(c.memberFiles())
 	return s.Resolution, inspector, nil
@@ -218,6 +226,7 @@ func (c *cluster) failure(s *search, err error) error {
 	if s.isLoginRefused() {
 		return loginFailure(err)
 	}
+
 	if slices.ContainsFunc(s.Errors(), isSilence) && !errors.Is(s.Explained(), discover.ErrPeerScheme) { // etcd serves no clients before it has had a quorum
 		hint := waitsForQuorum
 		if c.askedMember(s.Resolution) != nil || control.KnownCause(s.Resolution, err) != "" {
@@ -225,11 +234,13 @@ func (c *cluster) failure(s *search, err error) error {
 		}
 		return console.FailWithAction(console.ExitNoCluster, err, string(health.Recover), hint)
 	}
+
 	files := c.memberFiles()
 	lacksTLSFiles := s.hasTLSError() && !s.hasTLSFiles()
 	if lacksTLSFiles && c.file == nil && len(files) > 0 && !files[0].IsStock() {
 		return console.Fail(console.ExitNoCluster, err, prose.F("to use the certificates of this machine's etcd, add: %s", files[0].Flag()))
 	}
+
 	if s.sources.NamesCluster() {
 		return console.Fail(console.ExitNoCluster, err, c.noClusterHint(s.Resolution, err, "to see each step, run `etcdops proxy discover` with the same settings"))
 	}
@@ -243,7 +254,8 @@ func isSilence(err error) bool {
 	return errors.Is(err, remote.ErrNoResponse) || errors.Is(err, remote.ErrNoHandshake)
 }
 
-// askedMember returns the file of this machine's member if a search was for it, or has asked at its address. Otherwise, it returns nil.
+// askedMember returns the file of this machine's member if the search was for that member, or has asked at its
+// address. Otherwise, it returns nil.
 func (c *cluster) askedMember(r *discover.Resolution) *platform.Etcd {
 	for _, file := range c.memberFiles() {
 		isAsked := func(a discover.PeerAnswer) bool { return file.IsAt([]string{a.URL}) }
@@ -271,6 +283,7 @@ func (c *cluster) noClusterHint(r *discover.Resolution, err error, hint prose.Te
 	case file == nil:
 		return hint
 	}
+
 	hint = "read etcd's log"
 	if p := file.Platform; p != nil {
 		hint += prose.F(": `%s`", p.Log)

@@ -24,16 +24,16 @@ import (
 
 // Connection is how another program reaches the cluster that "proxy members" would ask.
 type Connection struct {
-	Endpoint string // or several with the same scheme, separated by commas
+	Endpoint string // a client URL, or several with the same scheme, separated by commas
 	Files    remote.TLSFiles
-	Guard    *config.Guard // for Files; nil if the operator has named them
+	Guard    *config.Guard // the protection for Files; nil if the operator has named them
 }
 
 // etcdctlsDefault is the endpoint of an etcdctl without settings.
 const etcdctlsDefault = "127.0.0.1:2379"
 
 // ForEtcdctl returns the TLS files of "proxy members" and, unless the line has endpoints, a member that answers. The
-// line's own files replace those that would be found.
+// TLS files on the line itself replace those that would be found.
 func (f Finder) ForEtcdctl(ctx context.Context, c *cli.Context, line *cmdline.Etcdctl) (Connection, error) {
 	given := config.NewGiven(c, f.Getenv)
 	for name, text := range line.Given {
@@ -45,18 +45,22 @@ func (f Finder) ForEtcdctl(ctx context.Context, c *cli.Context, line *cmdline.Et
 	if err := f.DropEmpty(ctx, given); err != nil {
 		return Connection{}, err
 	}
+
 	if !line.NamesCluster() {
 		return f.chooseForEtcdctl(ctx, toRunEtcdctl, given, line)
 	}
+
 	if !given.HasFlag(discover.SourceFlags...) && given.HasFlag(config.FileFlag) {
 		if err := f.Quiet().checkEtcdctlsVariables(ctx, given); err != nil {
 			return Connection{}, err
 		}
 	}
+
 	hasFiles := line.Given["cacert"] != "" && line.Given["cert"] != "" && line.Given["key"] != ""
 	if hasFiles || strings.HasPrefix(line.Given["endpoints"], "unix:") { // with files, etcdctl would speak TLS there
 		return Connection{}, nil
 	}
+
 	// The choice only decides about the TLS files.
 	maps.DeleteFunc(given.Flags, func(name string, _ config.Value) bool { return slices.Contains(discover.SourceFlags, name) })
 	conn, err := f.chooseForEtcdctl(ctx, ToShow, given, line)
@@ -72,6 +76,7 @@ func (f Finder) chooseForEtcdctl(ctx context.Context, purpose Purpose, given con
 	if err != nil {
 		return conn, err
 	}
+
 	t, err := f.find(ctx, k, remote.Credentials{})
 	t.hasTriedEtcdctl = true // etcdctl logs in by itself
 	if err := t.checkRivals(ctx, k); err != nil {
@@ -80,6 +85,7 @@ func (f Finder) chooseForEtcdctl(ctx context.Context, purpose Purpose, given con
 	if err == nil {
 		conn, err = f.connectionTo(ctx, t, line)
 	}
+
 	// etcdctl may get through with flags that we lack, such as --insecure-skip-tls-verify.
 	meansAnyEtcd := t.reason >= byPlatform && t.pin == 0 && !slices.ContainsFunc(choose(k).candidates, candidate.namesCluster)
 	if err != nil && meansAnyEtcd && purpose.changes() && given.HasFlag("cacert") {
@@ -96,7 +102,7 @@ func (f Finder) checkEtcdctlsVariables(ctx context.Context, given config.Given) 
 		return nil
 	}
 	switch named := f.etcdctlsCluster(ctx, inFile.tls); {
-	case compare(named, *inFile) == same:
+	case compare(named, *inFile) == same: // it doesn't matter which of the two etcdctl follows
 	case named.err == nil:
 		return twoClusters(false, named, *inFile)
 	case named.isSilent: // etcdctl would wait for whatever starts there
@@ -119,6 +125,7 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 			return Connection{Files: *answer.TLSFiles, Guard: s.agent.guard()}, nil
 		}
 	}
+
 	answer, err := used.Members(ctx, Question{Depth: health.DepthStatus})
 	if err != nil {
 		return Connection{}, err
@@ -130,6 +137,7 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 	if line.NamesCluster() {
 		return conn, nil
 	}
+
 	if line.PrefersLocal() && !health.Judge(answer.Evidence).Has(health.Split) {
 		if through, found := f.throughProxy(ctx, used, answer, line, conn); found {
 			return through, nil
@@ -139,10 +147,10 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 	return conn, err
 }
 
-// endpointOf returns the URL of one member. It prefers voters that serve, and among those the one in the config file, or
-// else this machine's. Commands such as defrag only act on the endpoint, so it names any member but this machine's.
-// A long-running command also gets the other voters that serve, unless they may have different data, or it prefers this
-// machine's member.
+// endpointOf returns the URL of one member. It prefers voters that serve, and among them the member in the config file,
+// or else this machine's. Commands such as defrag only act on the endpoint, so a note names the member unless it is
+// this machine's. A long-running command also gets the other voters that serve, unless they may have different data,
+// or the command prefers this machine's member.
 func (f Finder) endpointOf(ctx context.Context, answer *Members, line *cmdline.Etcdctl) (string, error) {
 	all, here := answer.Evidence.Members, membersHere(ctx, answer)
 	inFile := all.Where(func(m *health.Row) bool { return m.ID != 0 && m.ID == answer.fileID })
@@ -151,12 +159,13 @@ func (f Finder) endpointOf(ctx context.Context, answer *Members, line *cmdline.E
 	if len(all) == 0 {
 		return "", console.Fail(console.ExitNoCluster, errors.New("no member answers at its client URL"), "see why with: `etcdops members`")
 	}
+
 	urls := withOtherVoters(all[0].AnsweredAt, all)
 	switch m := &all[0]; {
 	case line.PrefersLocal() && len(here) == 1 && here.Voters().Serving().Has(m): // this machine's member needs no note
 	case line.NeedsAllVoters() && len(urls) > 1 && !health.Judge(answer.Evidence).Has(health.Split):
 		return strings.Join(urls, ","), nil
-	case len(here) == 1 && here.Has(m):
+	case len(here) == 1 && here.Has(m): // as above: the operator expects this member
 	case len(here) == 1 && !inFile.Has(m):
 		f.Notef("the member on this machine can't serve, so the endpoint is %s (%s)", m.Name, m.AnsweredAt)
 	default:
@@ -178,7 +187,7 @@ func withOtherVoters(first string, members health.Rows) []string {
 	return urls
 }
 
-// membersHere returns the member that the agent or a platform runs, or else those with an address of this machine.
+// membersHere returns the member that the agent or a platform runs, or else all with an address of this machine.
 func membersHere(ctx context.Context, answer *Members) health.Rows {
 	all := answer.Evidence.Members
 	here := all.Where(func(m *health.Row) bool {
@@ -190,6 +199,7 @@ func membersHere(ctx context.Context, answer *Members) health.Rows {
 	if len(here) > 0 {
 		return here
 	}
+
 	return all.Where(func(m *health.Row) bool {
 		urls := slices.DeleteFunc(slices.Clone(m.PeerURLs), member.IsDefaultURL)
 		if slices.Contains(m.ClientURLs, m.AnsweredAt) {
@@ -216,8 +226,8 @@ func (a *Agent) isEtcdctlEndpoint(ctx context.Context) bool {
 	return slices.Contains(asked.ListenClientURLs, a.finder.Getenv("ETCDCTL_ENDPOINTS"))
 }
 
-// isPlainAt reports whether an endpoint without a scheme is one at which the agent speaks no TLS. If etcdctl has TLS
-// files, it takes such an endpoint for https.
+// isPlainAt reports whether an endpoint without a scheme leads to a listener of the agent without TLS. If etcdctl has
+// TLS files, it takes such an endpoint for https.
 func (a *Agent) isPlainAt(ctx context.Context, endpoint string) bool {
 	plain := slices.DeleteFunc(slices.Clone(a.ListenClientURLs), func(u string) bool { return !strings.HasPrefix(u, "http://") })
 	return endpoint != "" && !strings.Contains(endpoint, "://") && reachesListener(ctx, plain, []string{"http://" + endpoint})

@@ -15,7 +15,7 @@ import (
 )
 
 // throughProxy returns a connection through this machine's writable proxy for the cluster in answer, if etcdctl can use
-// one with the same credentials as in direct, and as the same user.
+// such a proxy with the same credentials as in direct, and as the same user.
 func (f Finder) throughProxy(ctx context.Context, used *Target, answer *Members, line *cmdline.Etcdctl, direct Connection) (_ Connection, found bool) {
 	agents := []foundAgent{{Registration: used.agent}}
 	if used.agent == nil {
@@ -24,6 +24,7 @@ func (f Finder) throughProxy(ctx context.Context, used *Target, answer *Members,
 	hasProxysCertificate := used.agent != nil && direct.Files.Cert != "" && line.Given["cert"] == ""
 	var chosen identity
 	chosen.add(answer)
+
 	for _, a := range agents {
 		r := *a.Registration // Ask also sets Forbidden, which would change the target
 		r.Ask(ctx)
@@ -32,6 +33,7 @@ func (f Finder) throughProxy(ctx context.Context, used *Target, answer *Members,
 		if !isWritable || !isSame || r.ClusterID == 0 { // a release that announces no cluster may not announce ReadOnly either
 			continue
 		}
+
 		for _, listener := range r.ListenClientURLs {
 			conn := Connection{Endpoint: dialURL(listener, r.PID, false)}
 			if strings.HasPrefix(listener, "unix") && conn.Endpoint != listener { // that path only lasts as long as the process
@@ -40,6 +42,7 @@ func (f Finder) throughProxy(ctx context.Context, used *Target, answer *Members,
 			if isSecure(listener) {
 				conn.Files, conn.Guard = direct.Files, direct.Guard
 			}
+
 			reply := f.askProxy(ctx, conn, line, line.HasPassword() || hasProxysCertificate)
 			if member.ClusterID(reply.GetHeader().GetClusterId()) == r.ClusterID && (line.HasPassword() || !remote.IsForbidden(reply)) {
 				return conn, true
@@ -49,8 +52,9 @@ func (f Finder) throughProxy(ctx context.Context, used *Target, answer *Members,
 	return Connection{}, false
 }
 
-// askProxy connects as etcdctl would, and returns a member's answer to remote.WatchNothing, or nil unless a proxy forwards
-// that call. Without mayLendUser, the call doesn't get the user in the proxy's certificate, so it is forbidden if auth is on.
+// askProxy connects as etcdctl would, and returns a member's answer to remote.WatchNothing, or nil unless a proxy
+// forwards that call. Without mayLendUser, the call doesn't get the user in the proxy's certificate, so the member
+// forbids it if auth is on.
 func (f Finder) askProxy(ctx context.Context, conn Connection, line *cmdline.Etcdctl, mayLendUser bool) *pb.WatchResponse {
 	found := map[string]string{"cacert": conn.Files.CA, "client-cert-file": conn.Files.Cert, "client-key-file": conn.Files.Key}
 	own := map[string]string{"cacert": line.Given["cacert"], "client-cert-file": line.Given["cert"], "client-key-file": line.Given["key"]}

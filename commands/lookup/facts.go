@@ -44,8 +44,8 @@ type facts struct {
 	purpose Purpose
 
 	given   config.Given
-	values  config.Values  // given, without the config file
-	conf    *config.Config // as a proxy reads the settings; after a refusal, without the config file, or nil
+	values  config.Values  // the settings in given, without the config file
+	conf    *config.Config // the settings as a proxy reads them; after a refusal, only values, or nil
 	refusal error          // why a proxy would refuse the config file, or nil
 	file    *etcdFile      // the config file, unless it is only a proxy's
 
@@ -55,13 +55,13 @@ type facts struct {
 	inDir    *control.Registration // the agent in dataDir, which may not be running
 
 	etcdctlVariables                   []string // see config.EtcdctlVariables
-	etcdctlHasCluster, etcdctlHasFiles bool     // in those
+	etcdctlHasCluster, etcdctlHasFiles bool     // whether those variables name a cluster, and TLS files
 
 	// These are only gathered if the settings name nothing, because a frozen agent makes that slow.
 	agents  searchResult
-	others  error // describes agents.others; nil if there are none
+	others  error // the error that lists agents.others; nil if there are none
 	service service
-	files   []*etcdFile // in the order of the platforms
+	files   []*etcdFile // etcd's settings files on this machine, in the order of the platforms
 }
 
 // service is what the packaged service has left in its data directory.
@@ -97,6 +97,7 @@ func (f Finder) DropEmpty(ctx context.Context, given config.Given) error {
 			delete(given.Variables, name) // the flag overrides it
 		}
 	}
+
 	if given.HasFlag("data-dir") || given.HasFlag(discover.SourceFlags...) {
 		return nil
 	}
@@ -104,6 +105,7 @@ func (f Finder) DropEmpty(ctx context.Context, given config.Given) error {
 	if content, err := userfile.Read(ctx, path.Text, userfile.TextLimit); err == nil && len(content) == 0 {
 		return console.UsageError("write the settings into that file, or leave it out", "%s: %s is empty", path.Where, path.Text)
 	}
+
 	file, _ := platform.Named(ctx, f.Root, given.Flags[config.FileFlag].Text)
 	if empty == "" {
 		return nil
@@ -120,6 +122,7 @@ func (f Finder) readSettings(ctx context.Context, purpose Purpose, given config.
 	if k.values, err = given.WithoutFile(); err != nil {
 		return nil, err
 	}
+
 	all, refusal := given.Read(ctx)
 	k.dataDir = f.namedDir(given, all)
 	k.hasState = datadir.Exists(filepath.Join(k.dataDir, datadir.StateDir))
@@ -128,6 +131,7 @@ func (f Finder) readSettings(ctx context.Context, purpose Purpose, given config.
 		k.conf, err = k.values.Parse()
 		return k, err
 	}
+
 	if refusal == nil {
 		k.conf, refusal = all.Parse()
 	}
@@ -136,6 +140,7 @@ func (f Finder) readSettings(ctx context.Context, purpose Purpose, given config.
 			k.file = newEtcdFile(ctx, file)
 		}
 	}
+
 	k.refusal = refusal
 	switch {
 	case refusal == nil:
@@ -143,10 +148,11 @@ func (f Finder) readSettings(ctx context.Context, purpose Purpose, given config.
 	case k.file == nil:
 		return nil, refusal
 	default:
-		if k.conf, err = k.values.Parse(); err != nil && !k.namesCluster() { // otherwise, the file may complete them
+		if k.conf, err = k.values.Parse(); err != nil && !k.namesCluster() { // otherwise, the file may complete the settings
 			return nil, err
 		}
 	}
+
 	if k.inDemo {
 		k.conf.DataDir = k.dataDir
 	}
@@ -189,6 +195,7 @@ func (f Finder) addMachine(ctx context.Context, k *facts) {
 		k.inDir = f.agentIn(ctx, k.dataDir)
 		return
 	}
+
 	k.agents = f.search(ctx)
 	if len(k.agents.others) > 0 {
 		k.others = skippedFailure(k.agents.others)
@@ -200,9 +207,11 @@ func (f Finder) addMachine(ctx context.Context, k *facts) {
 	if k.purpose.needsAgent() {
 		return
 	}
+
 	if info, err := os.Stat(k.conf.DataDir); err == nil && !datadir.Trusted(info) {
 		k.conf.DataDir = "" // another user owns the directory, and may have put other servers into its cluster file
 	}
+
 	if len(k.agents.proxies) > 0 {
 		return
 	}
@@ -213,8 +222,8 @@ func (f Finder) addMachine(ctx context.Context, k *facts) {
 	}
 }
 
-// agentIn returns the agent in a data directory. If this user can't enter that, a search may still find
-// the agent's client URLs.
+// agentIn returns the agent in a data directory. If this user can't enter the directory, a search may still
+// find the agent's client URLs.
 func (f Finder) agentIn(ctx context.Context, namedDir string) *control.Registration {
 	if _, err := os.Lstat(control.Socket(namedDir)); errors.Is(err, os.ErrPermission) {
 		absolute, _ := filepath.Abs(namedDir)

@@ -63,6 +63,7 @@ const maxOthers = 5
 // skippedFailure sorts and lists the proxies that a command doesn't use. The hint is for the first one.
 func skippedFailure(others []foundAgent) error {
 	slices.SortStableFunc(others, func(a, b foundAgent) int { return cmp.Compare(a.skipReason, b.skipReason) })
+
 	var texts []string
 	var hints []prose.Text
 	for _, r := range others[:min(len(others), maxOthers)] {
@@ -83,13 +84,14 @@ func skippedFailure(others []foundAgent) error {
 			text, hint = fmt.Sprintf("user %s runs a proxy (%s), which is only asked with %s", datadir.UserName(r.UID), name, flag), "as root or as that user, add that flag"
 		case inContainer:
 			text, hint = name+" runs a proxy in a container, or in a private directory", "run this command there, for example with kubectl exec"
-		case notSkipped:
+		case notSkipped: // the text and the hint above are for this case
 		}
 		texts, hints = append(texts, text), append(hints, hint)
 	}
 	if more := len(others) - len(texts); more > 0 {
 		texts = append(texts, fmt.Sprintf("and %d more", more))
 	}
+
 	code, err := console.ExitNoProxy, errors.New(strings.Join(texts, "; "))
 	if slices.ContainsFunc(others, func(r foundAgent) bool { return r.skipReason == silent }) {
 		code = console.ExitFailed // a script must not restart it
@@ -113,7 +115,7 @@ func (a *Agent) Failure(ctx context.Context, err error) error {
 		return console.Fail(console.ExitRefused, err, "if it is a service: `systemctl restart NAME` (for a member, see `etcdops help restart`); then run this command again")
 	case control.IsNotRunning(err) && a.NamedDir != "":
 		return a.noProxyFailure(ctx, "")
-	case control.IsNotRunning(err), errors.Is(err, control.ErrExiting): // a moment ago, it was there
+	case control.IsNotRunning(err), errors.Is(err, control.ErrExiting): // the agent was there a moment ago
 		return console.Fail(console.ExitFailed, control.ErrExiting, "if it is being restarted, run this command again")
 	}
 	return console.Fail(console.ExitFailed, err, "check the proxy's log, and whether its process is running")
@@ -131,11 +133,13 @@ func (a *Agent) noProxyFailure(ctx context.Context, hint prose.Text) error {
 			return skippedFailure([]foundAgent{r})
 		}
 	}
+
 	var failed *control.FailedMember
 	err := datadir.AsOwner(a.NamedDir, func(path string) error {
 		failed = control.ReadFailedMember(path)
 		return noProxyIn(a.NamedDir, path)
 	})
+
 	if outside, ok := errors.AsType[*promote.OutsideError](err); ok {
 		hint = outside.TakeOverHint()
 	} else if failed != nil {
@@ -144,18 +148,18 @@ func (a *Agent) noProxyFailure(ctx context.Context, hint prose.Text) error {
 		hint = "see the members with: `etcdops proxy members --endpoints URL`"
 	} else if absolute == a.finder.ServiceDataDir && a.finder.hasService() {
 		hint = serviceHint
-		if errors.Is(err, ErrNoProxy) { // a member of its own must be started
+		if errors.Is(err, ErrNoProxy) { // otherwise, the service has a member, which must be started
 			hint = a.finder.startHint(ctx, hint)
 		}
 	} else if errors.Is(err, ErrNoProxy) {
 		hint = cmp.Or(hint, "add the --data-dir of a running proxy, or "+StartAgain)
-	} else { // it is the right directory
+	} else { // the directory is the right one
 		hint = cmp.Or(hint, StartAgain)
 	}
 	return console.Fail(console.ExitNoProxy, err, hint)
 }
 
-// noProxyIn says what a data directory without an agent contains. This process reaches it at path.
+// noProxyIn says what a data directory without an agent contains. This process reaches the directory at path.
 func noProxyIn(dataDir, path string) error {
 	switch state, outside, err := promote.ReadState(path); {
 	case errors.Is(err, datadir.ErrTooLarge):

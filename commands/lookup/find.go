@@ -17,7 +17,7 @@ import (
 
 // Finder chooses the target of a command.
 type Finder struct {
-	*console.Console // for the variables, and for notes about the choice
+	*console.Console // the source of the variables, and the output for notes about the choice
 	Machine
 }
 
@@ -34,11 +34,13 @@ func (f Finder) ForMembers(ctx context.Context, c *cli.Context, purpose Purpose,
 			return nil, err
 		}
 	}
+
 	k, err := f.readSettings(ctx, purpose, given)
 	if err != nil {
 		return nil, err
 	}
 	f.addEtcdctl(k)
+
 	t, err := f.find(ctx, k, login)
 	if err == nil {
 		err = t.checkRivals(ctx, k)
@@ -46,7 +48,7 @@ func (f Finder) ForMembers(ctx context.Context, c *cli.Context, purpose Purpose,
 	return t, err
 }
 
-// find chooses the target for settings that have been read. After an error, the target can only be identified.
+// find chooses the target for settings that have been read. After an error, the target is only good for identify.
 func (f Finder) find(ctx context.Context, k *facts, login remote.Credentials) (*Target, error) {
 	f.addMachine(ctx, k)
 	used, err := f.try(ctx, k, choose(k), login)
@@ -54,6 +56,7 @@ func (f Finder) find(ctx context.Context, k *facts, login remote.Credentials) (*
 	if err != nil {
 		return t, err
 	}
+
 	if own := config.EtcdctlLogin(f.Getenv); used.reason == byEtcdctl && own.Password != "" {
 		t.login = cmp.Or(login, own)
 	}
@@ -79,6 +82,7 @@ func (f Finder) ForStatus(ctx context.Context, c *cli.Context) (*Target, error) 
 	if !a.Forbidden {
 		return a.target(a.asker(ctx, nil)), nil
 	}
+
 	values, err := config.NewGiven(c, f.Getenv).Read(ctx) // for the TLS files in the variables
 	if err != nil {
 		return nil, err
@@ -100,8 +104,9 @@ func (f Finder) Agent(ctx context.Context, namedDir string) (*Agent, error) {
 	return a, err
 }
 
-// NamedDir returns --data-dir, or else demoDir, or the data directory in the variables and the config file, or "". Those
-// may be meant for an etcd on this machine, so they only count if etcdops has used that directory.
+// NamedDir returns --data-dir, or else demoDir, or the data directory in the variables and the config file, or "".
+// The variables and the file may be meant for an etcd on this machine, so they only count if etcdops has used that
+// directory.
 func (f Finder) NamedDir(c *cli.Context) string {
 	given := config.NewGiven(c, f.Getenv)
 	if dir := f.namedDir(given, nil); dir != "" {

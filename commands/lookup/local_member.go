@@ -45,6 +45,7 @@ func metricsURLs(files []*platform.Etcd) (urls []string) {
 // addLocal adds what is known about this machine. It sets answer.fileID if one of the files describes one of the members.
 func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform.Etcd) {
 	answer.LacksEtcdctl = f.LacksEtcdctl
+
 	installed := f.memberFiles()
 	for _, m := range answer.Evidence.Members { // also if auth hides the list, or the operator has named a copy of the file
 		isIt := func(file *platform.Etcd) bool { return file.Is(memberOf(&m)) || (m.ID == 0 && file.IsAt(m.ClientURLs)) }
@@ -52,15 +53,18 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 			answer.Platform = installed[n].Platform
 		}
 	}
+
 	if hasMoved(ctx, answer.Own, answer.Evidence.Members) {
 		answer.NewPeerURLs = answer.Own.PeerURLs
 	}
+
 	for _, file := range files {
 		for _, m := range answer.Evidence.Members {
 			isOurs := m.Promoting || (answer.Own != nil && answer.Own.ID == m.ID)
 			if isOurs || !file.Is(memberOf(&m)) {
 				continue
 			}
+
 			answer.fileID, answer.Platform = m.ID, cmp.Or(file.Platform, answer.Platform)
 			answer.isFileHere = file.Platform != nil
 			if len(answer.Evidence.Members) == 1 && m.Serves {
@@ -69,6 +73,7 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 			if !m.Runs() && isRecovering(file) {
 				answer.Recovering = m.Name
 			}
+
 			if (m.Status == member.Unreachable && !m.Runs()) || file.SharesPorts() {
 				answer.Blocker = f.blockerOf(ctx, file)
 			}
@@ -80,14 +85,14 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 	}
 }
 
-// hasMoved reports whether a promoted member serves alone, and this machine has the address of the member's own peer URL,
-// but not that in the member list. Its etcd couldn't start with the listed URL.
+// hasMoved reports whether a promoted member serves alone, and this machine has the address of the member's own peer
+// URL, but not that of the peer URL in the member list. Its etcd couldn't start with the listed URL.
 func hasMoved(ctx context.Context, own *health.Own, members health.Rows) bool {
 	isAlone := own != nil && !own.Silent && len(members) == 1 && members[0].ID == own.ID && members[0].Serves
 	return isAlone && !member.SamePeerURLs(own.PeerURLs, members[0].PeerURLs) && IsHere(ctx, own.PeerURLs) && !IsHere(ctx, members[0].PeerURLs)
 }
 
-// NewPeerURLs returns the peer URLs in a member's file, if etcd listens there and not at those in the member list.
+// NewPeerURLs returns the peer URLs in a member's file, if etcd listens there and not at the URLs in the member list.
 // Otherwise, it returns nil: etcd only reads the file's URLs at its first start, so they may be the outdated ones.
 func NewPeerURLs(ctx context.Context, file *platform.Etcd, listed []string) []string {
 	own, listeners := member.PeerURLSet(file.AdvertisedPeerURLs()), file.ListenPeerURLs()
@@ -116,12 +121,13 @@ func (f Finder) blockerOf(ctx context.Context, file *platform.Etcd) *Blocker {
 		if !collide(ctx, r.ListenClientURLs, file.ListenURLs()) {
 			continue
 		}
+
 		b := &Blocker{Name: (&Agent{Registration: r.Registration}).Describe(ctx)}
 		if r.Forbidden {
 			return b
 		}
 		if state, err := r.Client().State(ctx); err != nil || state.Phase != promote.PhaseProxy {
-			continue // it may run that member itself
+			continue // the agent may run that member itself
 		}
 		b.Stop = "kill " + strconv.Itoa(r.PID)
 		if r.Unit != "" {
@@ -148,7 +154,7 @@ func reachesListener(ctx context.Context, listeners, urls []string) bool {
 	return slices.ContainsFunc(urls, policy.IsOwnURL(ctx, parsed))
 }
 
-// withBlocker adds to the error for a cluster that doesn't answer that a recovery is running, or that a proxy has a
+// withBlocker adds a cause to the error for a cluster that doesn't answer: a recovery is running, or a proxy has a
 // member's port. Without a member list, it is unknown whether that member is still needed.
 func (f Finder) withBlocker(ctx context.Context, err error, files []*platform.Etcd) error {
 	for _, file := range files {

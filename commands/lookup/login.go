@@ -43,14 +43,16 @@ func Login(ctx context.Context, c *console.Console, nameFlag, file string) (user
 	return remote.Credentials{Name: name, Password: password}, err
 }
 
-// takeEtcdctlLogin is for a cluster that has asked for a login. It sets the one in etcdctl's variables, unless the
-// target has one, or the password may be meant for another cluster. It reports whether it has done so.
+// takeEtcdctlLogin is for a cluster that has asked for a login. It gives the target the login in etcdctl's variables,
+// unless the target already has a login, or the password may be meant for another cluster. It reports whether it has
+// done so.
 func (t *Target) takeEtcdctlLogin(ctx context.Context) bool {
 	f, login := t.finder, config.EtcdctlLogin(t.finder.Getenv)
 	if t.login.Name != "" || login.Name == "" || t.hasTriedEtcdctl {
 		return false
 	}
 	t.hasTriedEtcdctl = true
+
 	if login.Password == "" {
 		f.Notef("ETCDCTL_USER ignored: it has no password, and ETCDCTL_PASSWORD isn't set")
 		return false
@@ -61,6 +63,7 @@ func (t *Target) takeEtcdctlLogin(ctx context.Context) bool {
 			return false
 		}
 	}
+
 	t.login = login
 	return true
 }
@@ -104,12 +107,14 @@ func askPassword(ctx context.Context, c *console.Console, name string) (string, 
 	if err != nil {
 		return "", fmt.Errorf("ask for the password: %w", err)
 	}
+
 	c.ReleaseNotes()
 	fmt.Fprint(c.Stderr, console.Textf("password for %s: ", name))
 	defer fmt.Fprintln(c.Stderr)
+
 	var typed []byte
 	done := make(chan error, 1)
-	go func() { // it may outlive ctx, because reading a terminal can't be cancelled
+	go func() { // this goroutine may outlive ctx, because reading a terminal can't be cancelled
 		var err error
 		typed, err = term.ReadPassword(fd)
 		done <- err

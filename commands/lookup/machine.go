@@ -17,10 +17,10 @@ const serviceDataDir = "/var/lib/etcdops"
 // Machine says where commands look for agents and for etcd. An empty field means nowhere.
 type Machine struct {
 	RunDirs        []string // where agents register; the first one is preferred
-	ServiceDataDir string   // counts as named by the operator
+	ServiceDataDir string   // the packaged service's data directory; it counts as named by the operator
 	ProcDir        string   // the process table: proc(5)
-	Root           string   // below which platforms keep etcd's settings
-	LacksEtcdctl   bool     // there is none in PATH
+	Root           string   // the directory below which platforms keep etcd's settings
+	LacksEtcdctl   bool     // there is no etcdctl in PATH
 }
 
 // ThisMachine returns the places where agents are usually found.
@@ -38,7 +38,7 @@ type foundAgent struct {
 // skipReason is why commands don't use an agent that they have found.
 type skipReason int
 
-// The obstacles. Up to silent, the agent belongs to this user, to root or to a service.
+// The reasons. Up to silent, the agent belongs to this user, to root or to a service.
 const (
 	notSkipped  skipReason = iota // another agent is preferred
 	notStarted                    // it can't start yet, or is stopping
@@ -62,12 +62,14 @@ func (m *Machine) search(ctx context.Context) searchResult {
 		all = append(all, foundAgent{Registration: r})
 	}
 	registered := len(all)
+
 	if m.ServiceDataDir != "" {
 		service := foundAgent{Registration: control.Named(m.ServiceDataDir)}
 		if !slices.ContainsFunc(all, service.sameDataDir) && service.Ask(ctx) && !service.Forbidden {
 			all = append(all, service)
 		}
 	}
+
 	table := readProcessTable(m.ProcDir)
 	for _, p := range table.agents() {
 		r := foundAgent{Registration: p.registration()}
@@ -77,6 +79,7 @@ func (m *Machine) search(ctx context.Context) searchResult {
 			all = append(all, r)
 		}
 	}
+
 	found := searchResult{hidden: table.isHidden}
 	for _, isPreferred := range []func(foundAgent) bool{
 		func(r foundAgent) bool { return slices.Contains(all[:registered], r) },

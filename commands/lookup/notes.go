@@ -22,7 +22,7 @@ func (f Finder) explain(ctx context.Context, k *facts, used *attempt, tried []*a
 	case last.reason == byLocalProxy && last.agent != nil:
 		proxy := f.agentOf(last.candidate)
 		f.Notef("%s may serve another cluster than ETCD_ENDPOINTS; to use it, unset that variable", proxy.Describe(ctx))
-	case k.purpose.changes() && len(rivalsOf(k, used)) > 0: // checkRivals names them
+	case k.purpose.changes() && len(rivalsOf(k, used)) > 0: // checkRivals names the other clusters
 	case used.reason == byPlatform, used.reason == byDefaults && len(used.members) > 0:
 		f.noteOtherFiles(ctx, k, used, tried)
 	}
@@ -45,6 +45,7 @@ func (f Finder) noteOtherFiles(ctx context.Context, k *facts, used *attempt, tri
 		isOnlyClient := file.Platform == nil && (!file.NamesCluster() || file.Names(used.members))
 		switch {
 		case file == used.file, isOnlyClient, errors.Is(err, fs.ErrPermission) && used.err != nil:
+			// The file is no other cluster to choose, or this user can't read it and the command fails anyway.
 		case err != nil:
 			f.Notef("%s", noteOf(err))
 		case f.hasTakenPort(ctx, k, file, used):
@@ -53,6 +54,7 @@ func (f Finder) noteOtherFiles(ctx context.Context, k *facts, used *attempt, tri
 			others = append(others, file.Path)
 		}
 	}
+
 	name := "the cluster at the default URLs"
 	if used.file != nil {
 		name = used.file.Path
@@ -64,12 +66,14 @@ func (f Finder) noteOtherFiles(ctx context.Context, k *facts, used *attempt, tri
 	}
 }
 
-// hasTakenPort reports whether the member of another file runs in another cluster, at the port of the one that is used.
+// hasTakenPort reports whether the member of another file runs in another cluster, at the port of the member
+// whose file is used.
 func (f Finder) hasTakenPort(ctx context.Context, k *facts, other *etcdFile, used *attempt) bool {
 	areBothMembers := used.file != nil && used.file.isMember && other.isMember
 	if !areBothMembers || other.Names(used.members) || !collide(ctx, used.file.ListenURLs(), other.ListenURLs()) {
 		return false
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, remote.StepTimeout)
 	defer cancel()
 	a := f.open(ctx, k, candidate{reason: byPlatform, file: other}, nil)
@@ -86,6 +90,7 @@ func (f Finder) noteEtcdctl(ctx context.Context, k *facts, c choice, used *attem
 	if len(variables) == 0 || (k.purpose.changes() && k.etcdctlHasCluster && !k.isDecided()) { // see checkRivals
 		return
 	}
+
 	why := "ETCDCTL_ENDPOINTS isn't set"
 	switch first := c.candidates[0]; {
 	case first.reason == byEtcdctl, first.agent != nil && len(variables) == 1 && f.agentOf(first).isEtcdctlEndpoint(ctx):

@@ -37,7 +37,8 @@ type Target struct {
 	hasTriedEtcdctl bool // see takeEtcdctlLogin
 }
 
-// Members collects evidence about the members. If they ask for a login, and the command has none, it tries etcdctl's.
+// Members collects evidence about the members. If they ask for a login, and the command has none, it tries the login in
+// etcdctl's variables.
 func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
 	q.login = t.login
 	answer, err := t.asker.Members(ctx, q)
@@ -50,17 +51,19 @@ func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
 	if err := t.checkPin(answer.ClusterID); err != nil {
 		return nil, err
 	}
+
 	if slices.ContainsFunc(answer.Evidence.Members, func(m health.Row) bool { return m.Auth }) && t.takeEtcdctlLogin(ctx) {
 		asUser, err := t.Members(ctx, q)
 		if err == nil || q.ToMaintain || ctx.Err() != nil {
 			return asUser, err
 		}
 		t.login = q.login
-		t.finder.Notef("ETCDCTL_USER ignored: %v", err) // a check doesn't need it
+		t.finder.Notef("ETCDCTL_USER ignored: %v", err) // a check doesn't need the login
 	}
+
 	answer.Login = t.login
 	switch {
-	case len(t.rivals) == 0 && answer.stray == nil:
+	case len(t.rivals) == 0 && answer.stray == nil: // the commands in the advice find this cluster without more flags
 	case t.agent == nil:
 		answer.NeedsEndpoints = true
 	case !t.finder.agentOf(t.candidate).isEtcdctlEndpoint(ctx):
@@ -118,21 +121,21 @@ type Members struct {
 	NamedDir string     // see Agent
 	Note     prose.Text // what this user can't see, or ""
 
-	Caller     maintenance.Caller // reaches the members in the same way
-	Login      remote.Credentials // with which they were asked; may be empty
-	ServerName string             // that this command expects in their certificates; "" = the host
+	Caller     maintenance.Caller // the way to call the members, by the same route as the question
+	Login      remote.Credentials // the login with which the members were asked; may be empty
+	ServerName string             // the name that this command expects in their certificates; "" = the host
 	// NeedsEndpoints means that "defrag" might refuse this way to the cluster, so advice must name a member.
 	NeedsEndpoints bool
 	LacksEtcdctl   bool // see Machine
 
-	File     *platform.Etcd     // in which the cluster was found, or nil
-	Platform *platform.Platform // that of this machine's member, or else of File; may be nil
+	File     *platform.Etcd     // etcd's settings file in which the cluster was found, or nil
+	Platform *platform.Platform // the platform of this machine's member, or else of File; may be nil
 	Blocker  *Blocker           // nil unless a proxy has the port of this machine's member
 
 	stray      *member.Member  // see discover.Resolution.Stray
 	fileID     member.MemberID // the member that a file describes, or 0
-	isFileHere bool            // that file is in a platform's place, so it is no copy from another machine
-	guard      *config.Guard   // for TLSFiles
+	isFileHere bool            // the member's file is in a platform's place, so it isn't a copy from another machine
+	guard      *config.Guard   // the protection for TLSFiles
 }
 
 // Measurement is the result of Target.Measure.

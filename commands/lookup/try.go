@@ -28,8 +28,8 @@ type outcome int
 
 const (
 	found         outcome = iota // no other candidate is needed
-	withoutMember                // its cluster answers, but the file is a client's, or its member has left
-	retryFailed                  // it had more TLS files than the attempt before it
+	withoutMember                // the cluster answers, but the file is a client's, or the file's member has left
+	retryFailed                  // the previous attempt was repeated with etcdctl's TLS files, and has failed again
 	unusable                     // its settings can't be read, so it may be the right one
 	namedFailed                  // the cluster that it names doesn't answer
 	memberFailed                 // a member listens there, but doesn't answer this command
@@ -38,8 +38,8 @@ const (
 	skipped // it doesn't count
 )
 
-// try asks the candidates in their order, and returns the best attempt. A single candidate that counts anyway isn't
-// asked here. The error is c.otherwise, or that of the attempt.
+// try asks the candidates in their order, and returns the best attempt. A single candidate isn't asked here, unless
+// it needs a member. The error is c.otherwise, or that of the attempt.
 func (f Finder) try(ctx context.Context, k *facts, c choice, login remote.Credentials) (*attempt, error) {
 	var tried []*attempt
 	var best *attempt
@@ -58,6 +58,7 @@ func (f Finder) try(ctx context.Context, k *facts, c choice, login remote.Creden
 	if best == nil {
 		return nil, c.otherwise
 	}
+
 	if best.file != nil {
 		best.file.IsAmbiguous = best.mayBeAnother(tried)
 	}
@@ -67,7 +68,7 @@ func (f Finder) try(ctx context.Context, k *facts, c choice, login remote.Creden
 }
 
 // bestOf returns the attempt that a command uses, or nil. It does no I/O. This is law 7: after a named cluster has
-// failed, a command that acts only takes another way to that cluster.
+// failed, a command that acts may fall back to another way to the same cluster, but never to another cluster.
 func bestOf(tried []*attempt, purpose Purpose) *attempt {
 	usable := slices.DeleteFunc(slices.Clone(tried), func(a *attempt) bool {
 		return a.outcome == skipped || (purpose.acts() && a.mayBeAnother(tried))
@@ -78,8 +79,8 @@ func bestOf(tried []*attempt, purpose Purpose) *attempt {
 	return slices.MinFunc(usable, func(a, b *attempt) int { return cmp.Compare(a.outcome, b.outcome) })
 }
 
-// mayBeAnother reports whether a has found a cluster, while another candidate names one that hasn't answered, and
-// nothing shows that they are the same.
+// mayBeAnother reports whether a has found a cluster, while another candidate names a cluster that hasn't answered,
+// and nothing shows that the two are the same.
 func (a *attempt) mayBeAnother(tried []*attempt) bool {
 	return a.outcome <= withoutMember && slices.ContainsFunc(tried, func(failed *attempt) bool {
 		switch {
@@ -103,7 +104,7 @@ func (a *attempt) judge() outcome {
 	switch {
 	case a.asker != nil && a.cluster == nil, hasAnswered && (a.file == nil || slices.ContainsFunc(a.members, a.file.Is)):
 		return found
-	case a.needsMember, a.asker == nil && (a.err == nil || a.reason == byEtcdctlFiles): // those may be meant for another user
+	case a.needsMember, a.asker == nil && (a.err == nil || a.reason == byEtcdctlFiles): // etcdctl's files may be another user's
 		return skipped
 	case hasAnswered:
 		return withoutMember
@@ -133,6 +134,7 @@ func (f Finder) open(ctx context.Context, k *facts, c candidate, before *attempt
 		a.asker = f.agentOf(a.candidate).asker(ctx, k.narrowed(k.conf))
 		return a
 	}
+
 	conf, err := f.configOf(ctx, k, c, before)
 	if err != nil || conf == nil {
 		a.err = err
@@ -141,6 +143,7 @@ func (f Finder) open(ctx context.Context, k *facts, c candidate, before *attempt
 	if k.given.HasFlag("endpoints") && k.purpose != toDiscover && len(conf.Sources.Endpoints) > 0 {
 		askOnly(conf, conf.Sources.Endpoints)
 	}
+
 	a.cluster = &cluster{finder: f, conf: k.narrowed(conf), reason: c.reason}
 	if c.file != nil {
 		a.cluster.file = c.file.Etcd
@@ -177,8 +180,8 @@ func (f Finder) configOf(ctx context.Context, k *facts, c candidate, before *att
 	return nil, nil
 }
 
-// atDefaultPort returns the settings for the member at etcd's default client port. As etcdctl does, it uses TLS if it
-// has files for that, but not if the member doesn't.
+// atDefaultPort returns the settings for the member at etcd's default client port. As etcdctl does, it uses TLS if there
+// are TLS files, unless the member speaks no TLS.
 func (f Finder) atDefaultPort(ctx context.Context, k *facts) (*config.Config, error) {
 	conf, endpoint := new(*k.conf), platform.DefaultClientURL
 	if secure := "https://" + etcdctlsDefault; k.hasTLSFiles() && hasCertificate(ctx, secure) {
