@@ -20,11 +20,11 @@ import (
 // This file and its neighbours put the steps of a plan into words, with commands that work when pasted. They decide
 // nothing, and send no requests. A new kind of step is a case in adviser.describe.
 
-// caller is how the operator has reached the cluster. The printed commands do it in the same way.
+// caller is how the operator has reached the cluster. The printed commands reach it in the same way.
 type caller struct {
 	HasProxy bool     // the command has asked a proxy on this machine
-	DataDir  string   // "" unless it selects that proxy
-	User     string   // from --user; may be ""
+	DataDir  string   // the data directory that selects that proxy, or ""
+	User     string   // the name from --user; may be ""
 	Environ  []string // NAME=value
 
 	File     *platform.Etcd // see lookup.Members
@@ -122,6 +122,7 @@ func (a *adviser) describe(s plan.Step) console.Step {
 	default: // only the codes are known
 		w = say(prose.F("%s %s (%s).", string(s.Action), s.Members.Names("and"), string(s.Cause)))
 	}
+
 	w = a.withRestart(a.withLogNote(a.withPeerScheme(w, s)), s)
 	step := newStep(s.Action, s.Members, w.text, w.commands...)
 	if s.Defrag != nil && s.Action != health.Examine {
@@ -130,7 +131,7 @@ func (a *adviser) describe(s plan.Step) console.Step {
 	return step
 }
 
-// confirmed gives programs the step's commands with --yes, because they run them without a terminal.
+// confirmed gives programs the step's commands with --yes, because programs have no terminal to confirm on.
 func confirmed(step console.Step) console.Step {
 	step.Typed, step.Commands = step.Commands, nil
 	for _, command := range step.Typed {
@@ -159,6 +160,7 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 		return []console.Step{newStep(instead.Action, instead.Members,
 			"If only the data is gone or damaged, a start isn't enough. etcd must join again with member remove and member add: see `etcdops help lost-data`")}
 	}
+
 	m := instead.Members[0]
 	condition, whom := "If "+m.Name+" is lost", "it"
 	switch {
@@ -175,6 +177,7 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 	case a.verdict.With(health.SameName).Has(&m):
 		condition = "If " + machine(m) + " is lost"
 	}
+
 	if instead.Action == health.Remove {
 		var retry prose.Text
 		if plan.MayCountAsConnected(&m) && !m.Answers() {

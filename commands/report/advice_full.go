@@ -22,6 +22,7 @@ func (a *adviser) full(s plan.Step) words {
 	case s.Action == health.Remove:
 		return say(prose.F("etcd doesn't defragment learners, so %s would raise the alarm again. Remove it, and add it again later:", s.Members[0].Name), a.ctl.Member("remove", &s.Members[0]))
 	}
+
 	var w words
 	largest := slices.MaxFunc(s.Members, func(a, b health.Row) int { return cmp.Compare(a.DBSize, b.DBSize) })
 	switch free := humanize.Bytes(uint64(max(largest.DBSize-largest.DBInUse, 0))); {
@@ -37,6 +38,7 @@ func (a *adviser) full(s plan.Step) words {
 	default:
 		w = say(prose.F("Only %s can be reclaimed without deleting anything. Delete the keys' history, defragment the members, and disarm the alarm (if that isn't enough, see `etcdops help database-full`):", free), a.defrag(s))
 	}
+
 	if largest.DBQuota > 0 && s.Action == health.MakeRoom && s.Cause == health.Full {
 		w.text = prose.F("The quota is %s. %s", humanize.Bytes(uint64(largest.DBQuota)), w.text)
 	}

@@ -26,6 +26,7 @@ func (a *adviser) absent(s plan.Step) words {
 	if s.Members[0].LocalURL {
 		host, port = member.HostPort(s.Members[0].PeerURLs)
 	}
+
 	switch {
 	case s.Action == health.FreePort:
 		return a.freePort(s)
@@ -89,10 +90,11 @@ func signOfLife(members health.Rows) prose.Text {
 
 // hanging says how to tell apart the reasons for which etcd accepts connections, but doesn't answer.
 func (a *adviser) hanging(members health.Rows) words {
-	threads := "ps -L -C " + a.platform.Program + " -o pid,stat,comm | uniq" // the one that waits for the disk isn't the first
+	// List all threads, because the thread that waits for the disk isn't the first.
+	threads := "ps -L -C " + a.platform.Program + " -o pid,stat,comm | uniq"
 	otherwise := "Otherwise, the log shows whether etcd is catching up or can't reach its peers:"
 	switch {
-	case a.verdict.Has(health.NoQuorum): // it serves no clients before the cluster has stored its URLs
+	case a.verdict.Has(health.NoQuorum): // etcd serves no clients before the cluster has stored its URLs
 		otherwise = "If etcd was just started, it is waiting for a quorum, and its log names the peers that it can't reach:"
 	case a.report.Depth == health.DepthStatus && a.verdict.Writes():
 		return say(prose.F("%s may be catching up, have an expired certificate, or hang. To find out which:", machines(members)), a.members())
@@ -122,6 +124,7 @@ func (a *adviser) links(s plan.Step) words {
 	case len(leader) > 0 || s.Cause == health.CallsFail:
 		return say(prose.F("On %s, check that the peer port of the leader can be reached, and read etcd's log:", machines(s.Members)), append(portChecks(leader), a.platform.Log)...)
 	}
+
 	voters := a.all.Voters().Answering()
 	if len(s.Members) == 1 {
 		voters = voters.Without(first)
@@ -149,7 +152,7 @@ func portChecks(members health.Rows) (commands []string) {
 	return commands
 }
 
-// memberList is for a member list that may be the mistake.
+// memberList is for problems whose cause may be an entry in the member list.
 func (a *adviser) memberList(s plan.Step) words {
 	m := s.Members[0]
 	listed := strings.Join(m.PeerURLs, ",")
@@ -191,6 +194,7 @@ func (a *adviser) memberList(s plan.Step) words {
 	case s.Cause == health.LeftBehind:
 		return say("If the cluster was restored without this machine, " + promote.LeftBehindHint + ".")
 	}
+
 	own := a.report.Own
 	return say(prose.F("For %s, the cluster has the peer URL %s, but this machine uses %s. If this machine's URL is right, correct the cluster with etcdctl's \"member update %s\". If the cluster's URL is right, run the command below.",
 		m.Name, listed, strings.Join(own.PeerURLs, ","), m.ID),

@@ -29,12 +29,13 @@ func (a *adviser) withLogNote(w words) words {
 	return w
 }
 
-// withRestart adds the restart that a step needs. No other words advise one.
+// withRestart adds the restart that a step needs. No other function advises a restart.
 func (a *adviser) withRestart(w words, s plan.Step) words {
 	r := s.Restart
 	if r == nil {
 		return w
 	}
+
 	way, name := a.platform.Restart, r.Member.Name
 	if s.Action == health.RenewCertificate || s.Action == health.RenewPeerCertificate {
 		way = a.platform.RenewBy
@@ -42,6 +43,7 @@ func (a *adviser) withRestart(w words, s plan.Step) words {
 	if a.verdict.With(health.SameName).Has(&r.Member) {
 		name = machine(r.Member)
 	}
+
 	var text prose.Text
 	switch r.Consent {
 	case plan.Refused:
@@ -54,6 +56,7 @@ func (a *adviser) withRestart(w words, s plan.Step) words {
 		text = prose.F(" Restart %s only if the --may-stop command below agrees.", name)
 		w.commands = append(w.commands, a.members("--may-stop", a.all.Argument(&r.Member), "--wait", "5m"))
 	}
+
 	w.text += text + how("restart it", way)
 	if r.HasMore {
 		w.text += " Then check the cluster again to see which member is next."

@@ -24,6 +24,7 @@ func (a *adviser) noQuorum(s plan.Step) words {
 		return say("The member that was asked has never seen a quorum. Start all members, check on each that the others' peer ports can be reached, and read etcd's log:",
 			append(portChecks(s.Members), a.platform.Log)...)
 	}
+
 	added := s.Members.Where((*health.Row).IsOnlyAdded)
 	var names []string
 	for _, m := range s.Members.Without(added...) {
@@ -32,23 +33,25 @@ func (a *adviser) noQuorum(s plan.Step) words {
 	if len(added) > 0 {
 		names = append(names, newMembers(added))
 	}
+
 	place := "on"
 	if len(added) == len(s.Members) {
 		place = "for"
 	}
 	whom := english.WordSeries(names, "and")
 	switch needed := a.verdict.Quorum() - len(a.all.Voters().Where((*health.Row).Runs)); {
-	case needed >= len(s.Members) || needed < 1:
+	case needed >= len(s.Members) || needed < 1: // there is no choice to offer, so name all the members
 	case needed == 1:
 		whom = english.WordSeries(names, "or")
 	default:
 		whom = fmt.Sprintf("%d of %s", needed, whom)
 	}
+
 	text := prose.F("Start etcd %s %s%s", place, whom, a.howToStart())
-	if a.verdict.Has(health.NoConnection) || a.verdict.Has(health.NoAddress) { // they may have a quorum of their own
+	if a.verdict.Has(health.NoConnection) || a.verdict.Has(health.NoAddress) { // those members may have their own quorum
 		text += " If etcd already runs there, fix the network."
 	}
-	if len(s.Members)-len(added) >= a.verdict.Quorum() { // they could begin an empty cluster with the same ID
+	if len(s.Members)-len(added) >= a.verdict.Quorum() { // these members could begin an empty cluster with the same ID
 		text += " Don't start a member that has lost its data."
 	}
 	if len(added) > 0 {
@@ -82,7 +85,7 @@ func (a *adviser) onlyRemoved(s plan.Step) words {
 	}
 }
 
-// replaced is for a cluster in whose place another one answers.
+// replaced is for a cluster in whose place another cluster answers.
 func (a *adviser) replaced(s plan.Step) words {
 	ours, other := cmp.Or(a.report.WrongCluster, &member.WrongClusterError{Pinned: a.report.ClusterID}).Pinned, a.verdict.OtherCluster
 	var orStray string
@@ -113,7 +116,8 @@ func (a *adviser) stray(s plan.Step) words {
 		machines(s.Members), other, follow))
 }
 
-// howToChoose says how to choose the cluster that answers in a member's place while ours serves. A promoted member can't.
+// howToChoose says how to choose the cluster that answers in a member's place while our cluster serves. It returns ""
+// on a promoted member, which can't change its cluster.
 func (a *adviser) howToChoose(other member.ClusterID) prose.Text {
 	switch {
 	case !a.verdict.HasQuorum() || a.report.Own != nil:

@@ -12,7 +12,7 @@ import (
 	"etcdops/discover/prose"
 )
 
-// recovery describes one of the steps that are taken instead of another, if a quorum is lost for good.
+// recovery describes one of the steps that replace another step, if a quorum is lost for good.
 func (a *adviser) recovery(step, instead plan.Step) words {
 	switch isManaged := a.platform.ManagesMembers(); {
 	case instead.Action == health.Recover:
@@ -27,7 +27,7 @@ func (a *adviser) recovery(step, instead plan.Step) words {
 	return say("After a recovery, restart clients, and add members: see `etcdops help no-quorum`")
 }
 
-// withoutSurvivors says from which member to recover if those of a step are lost.
+// withoutSurvivors says from which member to recover if the members of a step are lost.
 func (a *adviser) withoutSurvivors(step, instead plan.Step) words {
 	opening := "If " + english.PluralWord(len(step.Members), "that member is", "these members are") + " lost for good"
 	switch {
@@ -41,6 +41,7 @@ func (a *adviser) withoutSurvivors(step, instead plan.Step) words {
 	if missing := plan.Missing(a.verdict); len(missing) > 0 {
 		opening += ", as well as " + machines(missing) + " from the proxy's earlier list"
 	}
+
 	silent := instead.Others.Without(instead.Others.Answering()...)
 	switch {
 	case len(instead.Members) > 0:
@@ -62,10 +63,12 @@ func newest(best health.Row, others health.Rows) string {
 	if len(others) == 0 {
 		return best.Name + ", which has the newest data that is left"
 	}
+
 	survivors, unit := append(health.Rows{best}, others...), "revision"
 	if plan.ByEntries(survivors) {
 		unit = "entry"
 	}
+
 	equal := others.Where(func(m *health.Row) bool { return plan.Lead(survivors, &best, m) == 0 })
 	if len(equal) == len(others) {
 		return fmt.Sprintf("%s, which has the newest data (the same as %s)", best.Name, equal.Names("and"))

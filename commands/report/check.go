@@ -15,7 +15,7 @@ import (
 	"etcdops/discover/prose"
 )
 
-// This file has the errors of --check, --may-stop and --measure. Those from console.Permanent end a --wait.
+// This file has the errors of --check, --may-stop and --measure. Errors wrapped by console.Permanent end a --wait.
 
 const troubleHint prose.Text = "see `etcdops help trouble`"
 
@@ -76,7 +76,7 @@ func checkFailure(err error, list []console.Advice, otherHint prose.Text) error 
 	}
 	hint := inOneLine(first.Step)
 	switch {
-	case len(first.Commands) > 0 || len(first.IfLost) == 0:
+	case len(first.Commands) > 0 || len(first.IfLost) == 0: // the step's commands suffice, or it has no alternative
 	case len(first.IfLost) > 1 && first.IfLost[0].Code == string(health.Recover):
 		hint += " If that isn't possible, see `etcdops help no-quorum`"
 	case len(first.IfLost) == 1: // more would be too long for a line

@@ -19,7 +19,7 @@ import (
 type Discover struct {
 	discover.Resolution                      // what a start of the proxy would use
 	Precedence          *discover.Precedence `json:"precedence,omitempty"`
-	ConfigFile          string               `json:"config_file,omitempty"` // etcd's file from which the settings are
+	ConfigFile          string               `json:"config_file,omitempty"` // etcd's file that has the settings
 	Advice              []console.Advice     `json:"advice,omitempty"`      // how to run a proxy beside that etcd
 
 	origin string // who has searched
@@ -46,7 +46,8 @@ func (r *Discover) Print(c *console.Console, format string) error {
 	return stderr.Print(format, r, r.precedencePage(stderr, format))
 }
 
-// newPage returns a page with the verdict that this source has found the cluster, or none if it is "".
+// newPage returns a page with the verdict that this source has found the cluster, or, if source is "", that no
+// cluster was found.
 func (r *Discover) newPage(c *console.Console, source string) console.Page {
 	page := console.Page{Verdict: c.Out.Bad.Sprint("No cluster found."), Origin: r.origin, Lines: simpleResolution(&r.Resolution), Advice: r.Advice}
 	if source != "" {
@@ -108,6 +109,7 @@ func (r *Discover) details(c *console.Console, page *console.Page, sources []dis
 			}
 		}
 	}
+
 	peers := console.Table{Header: []string{"URL", "ANSWER"}, Wide: []string{"TIME", "CLUSTER ID", "MEMBERS", "CERTIFICATE", "EXPIRES"}}
 	for _, p := range answers {
 		subject, expires := "", ""
@@ -117,11 +119,13 @@ func (r *Discover) details(c *console.Console, page *console.Page, sources []dis
 		peers.Add(p.URL, paint(c.Out, p.State), rounded(p.Took), p.ClusterID, p.Members, subject, expires)
 		page.Note(p.URL, p.Reason)
 	}
+
 	clients := console.Table{Header: []string{"CLIENT URL", "MEMBER", "USED"}, Wide: []string{"MEMBER ID"}}
 	for _, u := range r.Clients {
 		clients.Add(u.URL, cmp.Or(u.Member, u.MemberID.String()), u.Used, u.MemberID)
 		page.Note(cmp.Or(u.URL, u.Member, u.MemberID.String()), u.Why)
 	}
+
 	return []console.Table{dns, registered, peers, clients}
 }
 

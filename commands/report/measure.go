@@ -39,8 +39,10 @@ func MeasurePage(p console.Palette, m *health.Measurement) console.Page {
 			noteBorderline(&page, row.Name, "database commits", row.DBCommit, health.DBCommitLimit)
 		}
 	}
+
 	page.Tables, page.Verdict = []console.Table{table}, measureVerdict(p, m)
 	page.Healthy = len(m.Findings) == 0 && !slices.ContainsFunc(m.Members, func(row health.MeasuredMember) bool { return !row.Measured })
+
 	if m.PartialList {
 		page.Note("", "The member list is unconfirmed, because it needs a login. To measure all members, add --user NAME.")
 	}
@@ -55,17 +57,19 @@ func MeasurePage(p console.Palette, m *health.Measurement) console.Page {
 	if !m.Enough && len(m.Findings) > 0 {
 		page.Note("", fmt.Sprintf("Can't judge disks that aren't very slow: %s, but %d are needed.", writesIn(m), health.EnoughWrites))
 	}
+
 	adviseOnFindings(&page, m)
 	return page
 }
 
-// measureVerdict returns a line for each finding, or one that says why there is none.
+// measureVerdict returns a line for each finding, or a line that says why there are no findings.
 func measureVerdict(p console.Palette, m *health.Measurement) console.Text {
 	var lines []console.Text
 	var missing []string
 	for _, f := range m.Findings {
 		lines = append(lines, p.Bad.Sprint(findingText(m, f)))
 	}
+
 	isSure := true
 	for _, row := range m.Members {
 		if !row.Measured {
@@ -75,8 +79,9 @@ func measureVerdict(p console.Palette, m *health.Measurement) console.Text {
 			isSure = isSure && (l == nil || l.State == health.LatencyOK)
 		}
 	}
+
 	switch {
-	case len(lines) > 0:
+	case len(lines) > 0: // the findings are the verdict
 	case !m.Enough:
 		lines = append(lines, p.Warn.Sprintf("Can't judge the disks: %s, but %d are needed.", writesIn(m), health.EnoughWrites))
 	case !isSure:
@@ -124,7 +129,7 @@ func measuredRow(m *health.Measurement, name string) health.MeasuredMember {
 // noteBorderline explains a time that is neither fine nor called slow.
 func noteBorderline(page *console.Page, name, operations string, l *health.Latency, limit member.Milliseconds) {
 	switch {
-	case l == nil:
+	case l == nil: // nothing was measured, so there is no time to explain
 	case l.State == health.LatencyNear:
 		page.Note(name, fmt.Sprintf("%s may be just below or above the limit of %s", operations, timeRange(limit, limit)))
 	case l.State == health.LatencyUnknown:

@@ -50,8 +50,9 @@ func NewMembers(answers *lookup.Members, user string, environ []string) *Members
 	answers.ViaProxy, answers.OwnFailed, answers.OwnTLSFails = answers.HasProxy, answers.OwnFailure != nil, answers.OwnTLSFault != ""
 	missedList := answers.ListUnconfirmed && answers.Login.Name != "" && !needsUser(answers.Evidence.Members)
 	if slices.ContainsFunc(answers.Evidence.Members, func(m health.Row) bool { return m.ID == 0 }) {
-		answers.ListUnconfirmed = true // agents up to 1.0.0 don't say so
+		answers.ListUnconfirmed = true // agents up to 1.0.0 don't set this field
 	}
+
 	verdict := health.Judge(answers.Evidence)
 	r := &Members{Members: answers.Members, Health: verdict, Writes: verdict.Writes(), Unchecked: verdict.Unchecked, missedList: missedList}
 	r.through, r.user, r.restart = answers.Through, user, cmp.Or(answers.Platform, anyPlatform).Restart
@@ -63,6 +64,7 @@ func NewMembers(answers *lookup.Members, user string, environ []string) *Members
 	if r.Writes {
 		r.WritesFailSince = nil
 	}
+
 	r.Advice = adviceFor(verdict, &r.Members, caller{
 		HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform,
 		Blocker: answers.Blocker, ServerName: answers.ServerName, NeedsEndpoints: answers.NeedsEndpoints, LacksEtcdctl: answers.LacksEtcdctl,
@@ -81,6 +83,7 @@ func (r *Members) Rows() health.Rows { return r.Members.Members }
 func (r *Members) Page(c *console.Console, format string) console.Page {
 	page := console.Page{Verdict: r.verdict(c.Out), Lines: simpleMembers(r.Rows()), Advice: r.Advice, Healthy: r.isHealthy()}
 	page.Origin = cmp.Or(FoundIn(r.ClusterID, r.ConfigFile), fmt.Sprintf("Cluster %s, through %s.", r.ClusterID, r.through))
+
 	t := console.Table{
 		Header: []string{"NAME", "STATUS", "ROLE", "VERSION", "DB SIZE", "CLIENT URL"},
 		Wide:   []string{"ID", "PEER URL", "USED", "RAFT TERM", "RAFT INDEX", "DB IN USE"},
@@ -99,6 +102,7 @@ func (r *Members) Page(c *console.Console, format string) console.Page {
 		t.Add(m.Name, r.statusCell(c, &m), role, m.Version, size, m.ClientURLs,
 			m.ID, m.PeerURLs, m.Used, m.RaftTerm, m.RaftIndex, inUse)
 	}
+
 	noteFallbacks(&page, r.Fallbacks)
 	r.note(c, &page, r.Rows(), format)
 	r.noteOwnFailure(&page)
@@ -203,6 +207,7 @@ func (r *Members) note(c *console.Console, page *console.Page, members health.Ro
 		for _, text := range []prose.Text{reason, m.Why, prose.Of(m.Skew), m.PeerLinkReason} {
 			page.Note(m.Name, text)
 		}
+
 		for _, call := range m.Failing {
 			page.Note(m.Name, describeFailing(call))
 		}
@@ -219,6 +224,7 @@ func (r *Members) note(c *console.Console, page *console.Page, members health.Ro
 			page.Note(m.Name, "the client URL serves only gRPC, no HTTP (--listen-client-http-urls)")
 		}
 	}
+
 	page.Note("", r.describeUnconfirmed())
 	for _, other := range r.Foreign {
 		page.Note("", r.describeForeign(other))
@@ -234,7 +240,8 @@ func (r *Members) describeForeign(other member.Foreign) prose.Text {
 	return text
 }
 
-// describeUnconfirmed returns the note for a member list that auth hides, or "". With a Limit, the verdict says that.
+// describeUnconfirmed returns the note for a member list that auth hides, or "". With a Limit, the verdict has the
+// same information.
 func (r *Members) describeUnconfirmed() prose.Text {
 	if !r.ListUnconfirmed || r.Limit != health.NoLimit {
 		return ""

@@ -77,7 +77,7 @@ func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format,
 	for _, s := range p.Sources {
 		result := paint(c.Out, s.State)
 		switch {
-		case s.State == discover.SourceNotSet:
+		case s.State == discover.SourceNotSet: // the result stays "not set", whichever source wins
 		case s.State == discover.SourceUsed:
 			winner, result = s.Rank, c.Out.Good.Sprint(used)
 			if p.ClusterID != r.ClusterID {
@@ -113,7 +113,7 @@ func (r *Discover) hasSettings() bool {
 	})
 }
 
-// savedList says which part the saved member list has in a restart.
+// savedList says how a restart would use the saved member list.
 func (r *Discover) savedList() string {
 	switch file := &r.Sources[0]; {
 	case file.State == discover.SourceNotSet:
@@ -146,7 +146,7 @@ func shownValues(values []string, format string) []string {
 	return []string{fmt.Sprintf("%s +%d", values[0], len(values)-1)}
 }
 
-// moveLongValues makes notes of the values that don't fit into a table of this width. If that is 0, all fit.
+// moveLongValues makes notes of the values that don't fit into a table of this width. If width is 0, all fit.
 func (r *Discover) moveLongValues(page *console.Page, table *console.Table, width int) {
 	const valueColumn = 3
 	room := cmp.Or(width, math.MaxInt)

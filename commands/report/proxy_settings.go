@@ -13,7 +13,7 @@ import (
 type setting struct{ name, value string }
 
 // proxyBeside returns how to run a proxy on a machine whose platform has a file with the cluster's settings. That proxy
-// leaves etcd's ports alone, and lets nobody use a certificate who couldn't before. It returns nothing for other searches.
+// leaves etcd's ports alone, and gives nobody new access to a certificate. The result is nil for other searches.
 func proxyBeside(d *lookup.Discovery) []console.Advice {
 	var endpoints []string
 	for _, c := range d.Resolution.Clients {
@@ -21,6 +21,7 @@ func proxyBeside(d *lookup.Discovery) []console.Advice {
 			endpoints = append(endpoints, endpoint)
 		}
 	}
+
 	if d.ConfigFile == "" || d.HasAgent || len(endpoints) == 0 || len(d.Resolution.Others) > 0 {
 		return nil
 	}
@@ -30,6 +31,7 @@ func proxyBeside(d *lookup.Discovery) []console.Advice {
 			Commands: []string{console.Quote("etcdops", "proxy", "discover", "--config-file", d.ConfigFile)},
 		}}}
 	}
+
 	settings := []setting{{"data-dir", "/var/lib/etcdops"}, {"endpoints", strings.Join(endpoints, ",")}}
 	where := prose.Text("at a unix socket that other users can't use")
 	switch {
@@ -40,12 +42,14 @@ func proxyBeside(d *lookup.Discovery) []console.Advice {
 	default:
 		settings = append(settings, setting{"listen-client-urls", "unix:///run/etcdops.sock"}, setting{"unix-socket-mode", "0600"})
 	}
+
 	var files []setting
 	for _, file := range []setting{{"cacert", d.TLSFiles.CA}, {"cert", d.TLSFiles.Cert}, {"key", d.TLSFiles.Key}} {
 		if file.value != "" {
 			files = append(files, file)
 		}
 	}
+
 	step := asCommand(where, append(settings, files...))
 	if d.HasPackage {
 		step = asService(where, settings, files)
@@ -67,12 +71,14 @@ func asService(where prose.Text, settings, files []setting) console.Step {
 	if len(files) > 0 {
 		text += ". Copy the certificates again when they are renewed"
 	}
+
 	parts := []string{"cd /etc/etcdops"}
 	for _, file := range files {
 		copied := "etcd-" + file.name + ".pem"
 		parts = append(parts, console.Quote("install", "-m", "640", "-g", "etcdops", file.value, copied))
 		settings = append(settings, setting{file.name, copied})
 	}
+
 	write := []string{"printf", `%s: %s\n`}
 	for _, s := range settings {
 		write = append(write, s.name, s.value)

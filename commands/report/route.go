@@ -28,8 +28,9 @@ func describeRoute(r *member.Route) string {
 		text += ", the nearest " + english.PluralWord(n, "member", "")
 	case member.Equal:
 		text += english.PluralWord(n, " only", " alike")
-	case member.JustBack, member.Slow:
+	case member.JustBack, member.Slow: // these reasons are about the other members, which the loop below describes
 	}
+
 	for _, other := range r.Others {
 		switch other.Why {
 		case member.JustBack:
@@ -39,7 +40,7 @@ func describeRoute(r *member.Route) string {
 		case member.Slow:
 			text += fmt.Sprintf("; %s is slow: a read took %d ms instead of %d", other.Name,
 				seconds(other.Read).Milliseconds(), max(1, seconds(other.ReadElsewhere).Milliseconds()))
-		default:
+		default: // the first part of the sentence has given the reason
 		}
 	}
 	return text + "."
@@ -51,6 +52,7 @@ func noteRoute(page *console.Page, s *admin.Status) {
 	if r == nil {
 		return
 	}
+
 	var staying []string
 	for _, other := range r.Others {
 		if other.Clients > 0 {
@@ -60,6 +62,7 @@ func noteRoute(page *console.Page, s *admin.Status) {
 	if len(staying) > 0 {
 		page.Note("", "Still using other members: "+strings.Join(staying, ", ")+".")
 	}
+
 	if len(r.Unknown) > 0 {
 		var known []string // without a login, these may be addresses
 		for _, e := range s.Endpoints {

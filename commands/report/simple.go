@@ -19,7 +19,7 @@ import (
 	"etcdops/proxy/admin"
 )
 
-// Members returns the lines of "proxy members".
+// simpleMembers returns the lines of "proxy members".
 func simpleMembers(members []health.Row) (lines console.Lines) {
 	for _, m := range members {
 		unknown := "?"
@@ -43,7 +43,7 @@ func simpleMembers(members []health.Row) (lines console.Lines) {
 	return lines
 }
 
-// Status returns the lines of "proxy status". The first column is the kind of the line.
+// simpleStatus returns the lines of "proxy status". The first column is the kind of the line.
 func simpleStatus(r *admin.Report) (lines console.Lines) {
 	s, stats, listAge := &r.Status, &r.Stats, ""
 	if s.ListAt != nil {
@@ -53,6 +53,7 @@ func simpleStatus(r *admin.Report) (lines console.Lines) {
 	for _, e := range s.Endpoints {
 		lines.Add("endpoint", e.URL, e.MemberName, e.Used, e.Used, quote.OneLine(e.Why)) // used, and healthy
 	}
+
 	addConnections(&lines, stats)
 	addCounts(&lines, "open", stats.Open)
 	for _, q := range stats.Requests {
@@ -62,6 +63,7 @@ func simpleStatus(r *admin.Report) (lines console.Lines) {
 	addCounts(&lines, "retried", stats.Retries)
 	addCounts(&lines, "refused", stats.Refusals)
 	addCounts(&lines, "refreshed", stats.Refreshes)
+
 	for _, c := range stats.Certificates {
 		kind, owner := "certificate", c.Use
 		if c.Use == admin.MemberServer { // scripts take each "certificate" for one of the proxy's own
@@ -77,7 +79,8 @@ func simpleStatus(r *admin.Report) (lines console.Lines) {
 	return lines
 }
 
-// addConnections adds a line for each protocol of the clients and of each member. Only the first one has the traffic.
+// addConnections adds a line for each protocol of the clients and of each member. The traffic is only on the first
+// line of each.
 func addConnections(lines *console.Lines, stats *admin.Stats) {
 	add := func(who, protocol string, open int64, bytes *admin.ByteCount, isFirst bool) {
 		received, sent := "", ""
@@ -108,13 +111,14 @@ func addCounts(lines *console.Lines, kind string, counts []admin.Count) {
 	}
 }
 
-// Resolution returns the lines of "proxy discover". The first column is the kind of the line.
+// simpleResolution returns the lines of "proxy discover". The first column is the kind of the line.
 func simpleResolution(r *discover.Resolution) console.Lines {
 	var sources, files, dns, registered, rest console.Lines
 	all := r.Sources
 	if len(all) > 0 && all[0].Name == discover.SourceClusterFile && (all[0].State == discover.SourceNotSet || all[0].State == discover.SourceNotUsed) {
 		all = slices.Concat(all[1:], all[:1]) // as in 0.1.0, a file that isn't tried first comes last
 	}
+
 	for _, s := range all {
 		if s.Name != discover.SourceEndpoints || s.State != discover.SourceNotSet { // 0.1.0 didn't have this source
 			sources.Add("source", s.Name, s.State, s.URLs, took(s.Took), quote.OneLine(s.Reason))
@@ -137,6 +141,7 @@ func simpleResolution(r *discover.Resolution) console.Lines {
 			registered.Add("registered", m.ID, m.Name, m.PeerURLs, fmt.Sprint(m.Created), m.InCluster, why)
 		}
 	}
+
 	for _, p := range r.Peers {
 		var certificate []string
 		if c := p.Certificate; c != nil {
@@ -147,6 +152,7 @@ func simpleResolution(r *discover.Resolution) console.Lines {
 	for _, c := range r.Clients {
 		rest.Add("client", c.URL, cmp.Or(c.Member, "unstarted"), c.MemberID, c.Used, c.Why)
 	}
+
 	return slices.Concat(sources, files, dns, registered, rest)
 }
 

@@ -22,7 +22,7 @@ import (
 
 // Status is the result of "proxy status".
 type Status struct {
-	Ready  bool `json:"ready"`  // as at /readyz
+	Ready  bool `json:"ready"`  // the proxy is ready, as /readyz reports it
 	Writes bool `json:"writes"` // the cluster accepts writes; a read-only proxy still refuses them
 	admin.Report
 	Health          *health.Verdict    `json:"health"`
@@ -31,7 +31,7 @@ type Status struct {
 	Advice          []console.Advice   `json:"advice"`
 	Source          string             `json:"source,omitempty"` // see control.Members
 
-	Promotion prose.Text `json:"promotion,omitempty"` // if one is in progress or was interrupted
+	Promotion prose.Text `json:"promotion,omitempty"` // a note about an unfinished promotion or demotion
 	Unit      string     `json:"unit,omitempty"`      // the systemd service
 	Limited   bool       `json:"limited,omitempty"`   // only the client URL was asked, so there are no counters
 
@@ -44,12 +44,12 @@ type Status struct {
 	// CertificateExpired means that an expired certificate leaves clients no URL at which they can connect.
 	CertificateExpired bool `json:"certificate_expired,omitempty"`
 
-	expired     *admin.CertificateFile // that certificate, or nil
-	cluster     Members                // empty if the proxy has found none
+	expired     *admin.CertificateFile // the certificate that CertificateExpired is about, or nil
+	cluster     Members                // the proxy's cluster; empty if it has found none
 	member      string                 // the name of this machine's member, if it has replaced the proxy
 	process     string                 // the unit or the process ID
-	dataDir     string                 // unlike Status.DataDir, it is valid in this process's directory
-	dataDirFlag string                 // selects the same proxy in other commands: see lookup.Agent.Flag
+	dataDir     string                 // the data directory; unlike Status.DataDir, valid in this working directory
+	dataDirFlag string                 // the flag that selects this proxy in other commands: see lookup.Agent.Flag
 }
 
 // NewStatus adds the verdict and what to do to an agent's answers. environ is as for NewMembers.
@@ -59,12 +59,14 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 		Report: answers.Report, Ready: len(answers.Status.NotReady) == 0, Unit: agent.Unit, Limited: answers.Limited,
 		process: lookup.ProcessName(answers.Status.PID, agent.Unit), dataDir: agent.DataDir, dataDirFlag: agent.Flag(),
 	}
+
 	urls := r.Status.ListenClientURLs
 	if state.Phase.IsMember() {
 		r.member, urls = state.Plan.Name, slices.Concat(urls, state.Plan.MoreClientURLs)
 	}
 	r.expired = expiredListener(r.Stats.CertificateFiles, urls)
 	r.CertificateExpired = r.expired != nil
+
 	if state.Plan != nil && state.Phase.IsChanging() {
 		change := control.ChangeOf(state.Phase.IsDemotion())
 		r.Promotion = prose.F("The %s of %s isn't finished: see `%s%s`", change.Noun, state.Plan.Name, change.Command, r.dataDirFlag)
@@ -72,6 +74,7 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 			r.Promotion += prose.F(" (%s)", state.Failure.Message)
 		}
 	}
+
 	r.cluster.Health = health.Judge(health.Evidence{})
 	if answers.Cluster != nil {
 		r.cluster = *NewMembers(answers.Cluster, "", environ)
@@ -82,6 +85,7 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 	r.ListUnconfirmed = r.cluster.ListUnconfirmed && !r.Limited
 	r.OwnSilent = r.cluster.Own != nil && r.cluster.Own.Silent
 	r.LendsCertificate = len(r.Status.OpenURLs) > 0 && slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.WantsCertificate })
+
 	r.Advice = append([]console.Advice{}, r.cluster.Advice...)
 	a := &adviser{caller: caller{DataDir: agent.NamedDir, HasProxy: true}, platform: anyPlatform}
 	if !r.Ready && !r.Limited && r.Promotion == "" {
@@ -95,6 +99,7 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 func (r *Status) Page(c *console.Console, format string) console.Page {
 	page, stats := console.Page{Verdict: r.verdict(c), Lines: simpleStatus(&r.Report), Advice: r.Advice}, &r.Stats
 	page.Origin, page.Healthy = r.origin(), r.Ready && !r.OwnSilent && !r.CertificateExpired && r.cluster.isHealthy()
+
 	page.Note("", r.Promotion)
 	// With auth, clients need a login. The steps for a lost quorum need the whole screen.
 	hasAuth := slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.Auth })
@@ -106,11 +111,13 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		r.cluster.note(c, &page, r.cluster.Rows().Where(func(m *health.Row) bool { return !r.Limited || m.ID != 0 }), format)
 		return page // there are no counters
 	}
+
 	noteRoute(&page, &r.Status)
 	noteLeaderCheck(&page, &r.Status, format)
 	noteMissingAPIs(&page, r.Status.MissingAPIs)
 	page.Note("", failures(stats.Failures))
 	page.Note("", heldWrites(stats.Held, stats.Failures))
+
 	requests, connections, bytes := map[string]int64{}, map[string]int64{}, map[string]admin.ByteCount{}
 	results := console.Table{Wide: []string{"API", "METHOD", "RESULT", "MEMBER", "REQUESTS"}}
 	for _, q := range stats.Requests {
@@ -123,6 +130,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	for _, b := range stats.MemberBytes {
 		bytes[b.Member] = b
 	}
+
 	members := console.Table{
 		Header: []string{"NAME", "STATUS", "REQUESTS", "CONNECTIONS", "CLIENT URL"},
 		Wide:   []string{"RECEIVED", "SENT"},
@@ -131,11 +139,13 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		members.Add(m.Name, r.cluster.statusCell(c, &m), humanize.Comma(requests[m.Name]), humanize.Comma(connections[m.Name]), m.ClientURLs,
 			humanize.Bytes(uint64(bytes[m.Name].Received)), humanize.Bytes(uint64(bytes[m.Name].Sent)))
 	}
+
 	noteFallbacks(&page, r.Status.UsedFallbacks())
 	r.cluster.note(c, &page, r.cluster.Rows(), format)
 	if limit := int64(stats.ConnectionLimit); limit > 0 && sum(stats.Connections, "") >= limit {
 		page.Note("", "The connection limit is reached: a new connection replaces an idle one, or is refused. Raise --max-connections or the limit on open files.")
 	}
+
 	counters := console.Table{Wide: []string{"COUNTER", "REASON", "COUNT"}}
 	for _, counter := range []struct {
 		name   string
@@ -153,10 +163,12 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 			}
 		}
 	}
+
 	certificates := console.Table{Wide: []string{"CERTIFICATE", "SUBJECT", "EXPIRES"}}
 	for _, cert := range stats.Certificates {
 		certificates.Add(cmp.Or(cert.Member, cert.Use), cert.Subject, cert.NotAfter.UTC().Format(time.DateOnly))
 	}
+
 	page.Tables = []console.Table{members, results, counters, certificates, latencyTable(stats.MemberLatency)}
 	return page
 }
@@ -191,7 +203,8 @@ func (r *Status) origin() string {
 	return text + ". Data: " + r.dataDir
 }
 
-// verdict returns one line each for the proxy, the cluster, the clients and their route. If writes fail, that comes first.
+// verdict returns one line each for the proxy, the cluster, the clients and their route. If writes fail, the
+// cluster's line comes first.
 func (r *Status) verdict(c *console.Console) console.Text {
 	s, p := &r.Status, c.Out
 	urls, does := strings.Join(s.ListenClientURLs, ", "), "serves"
@@ -199,6 +212,7 @@ func (r *Status) verdict(c *console.Console) console.Text {
 		does = "serves reads of"
 	}
 	isSound := r.Writes && !r.Health.Has(health.DataDiffers) && !r.Health.Has(health.Split) && !r.Health.Has(health.Stray)
+
 	own := console.Textf("%s %s cluster %s.", urls, does, s.ClusterID)
 	switch {
 	case r.CertificateExpired:
@@ -216,6 +230,7 @@ func (r *Status) verdict(c *console.Console) console.Text {
 	default:
 		own = "The proxy works: " + own
 	}
+
 	lines := []console.Text{own, r.cluster.verdict(p)}
 	switch {
 	case r.isStarting():
@@ -225,11 +240,12 @@ func (r *Status) verdict(c *console.Console) console.Text {
 	case !isSound && !r.CertificateExpired:
 		lines[0], lines[1] = lines[1], lines[0]
 	}
+
 	if r.member == "" && !r.Limited {
 		lines = append(lines, console.Escape(r.traffic()))
 	}
 	switch {
-	case r.member != "" || s.Route == nil:
+	case r.member != "" || s.Route == nil: // there is no route to describe
 	case c.StdoutWidth > 0:
 		lines = append(lines, console.Escape(describeRoute(s.Route)))
 	default: // in a pipe, the rows are in the same lines as in earlier releases
