@@ -44,7 +44,7 @@ type cluster struct {
 // after an error for which Failure.Retryable isn't set.
 func (r *run) await(ctx context.Context, depth health.Depth, limit time.Duration, objection func() error) error {
 	defer r.progress.End()
-	for deadline := time.Now().Add(limit); ; depth = health.DepthHeartbeats { // only that settles doubts about a link
+	for deadline := time.Now().Add(limit); ; depth = health.DepthHeartbeats { // only this depth settles doubts about a link
 		err := r.read(ctx, depth)
 		if err == nil && objection != nil {
 			err = objection()
@@ -67,7 +67,7 @@ func (r *run) read(ctx context.Context, depth health.Depth) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case err != nil && r.cluster != nil: // it has answered before
+	case err != nil && r.cluster != nil: // the cluster has answered before
 		return console.MarkRetryable(err)
 	case err != nil:
 		return err
@@ -76,6 +76,7 @@ func (r *run) read(ctx context.Context, depth health.Depth) error {
 	case answer.Limit == health.NeedsCertificates:
 		return console.WithReason(console.ReasonPermission, refusal(lookup.AsRoot, "this user has no certificates for the members"))
 	}
+
 	answer.Wanted = depth
 	r.cluster = &cluster{health.Judge(answer.Evidence), answer.ClusterID, answer.Through, answer.Caller, answer.Login}
 	return r.cluster.usable()
@@ -102,8 +103,9 @@ func (c *cluster) usable() error {
 	case !c.HasQuorum():
 		return console.MarkRetryable(refusal(seeMembers, "no voter serves"))
 	}
+
 	for _, m := range c.voters() {
-		if m.DBSize == health.DBSizeUnknown { // with auth, it is asked for that after the read
+		if m.DBSize == health.DBSizeUnknown { // with auth, the status is only requested after the read
 			return console.MarkRetryable(refusal(seeMembers, "%s hasn't reported its status: %s", m.Name, m.Reason))
 		}
 	}
@@ -143,7 +145,7 @@ func (c *cluster) check(ctx context.Context) error {
 	return nil
 }
 
-// write grants and revokes a lease at a member. That needs space like any write, but changes no key and no revision.
+// write grants and revokes a lease at a member. A lease needs space like any write, but changes no key and no revision.
 func (c *cluster) write(ctx context.Context, m *health.Row) error {
 	request := maintenance.Request{Lease: 1 + rand.Int64N(1<<62), TTL: time.Minute}
 	for _, request.Operation = range []maintenance.Operation{maintenance.GrantLease, maintenance.RevokeLease} {
@@ -158,7 +160,7 @@ func (c *cluster) write(ctx context.Context, m *health.Row) error {
 }
 
 // countFreeSpace makes the members report what the last compaction has freed. bbolt only counts a page as free two
-// commits later, which never come in an idle cluster.
+// commits later, and an idle cluster makes no commits.
 func (c *cluster) countFreeSpace(ctx context.Context) error {
 	if c.Has(health.Full) || isOverQuota(c.Verdict) {
 		return nil

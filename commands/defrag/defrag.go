@@ -1,8 +1,9 @@
 // Package defrag is the work and the dialogue of "defrag". Call [Run].
 //
 // cluster.go gathers the facts, plan.go decides without I/O, and steps.go acts. A run keeps no state on disk: the
-// next one sees from the members what is left to do. Two things keep it from blocking a second member: the lock
-// excludes a run that is alive, and a new reading before each member finds the one that a dead run has left blocked.
+// next one sees from the members what is left to do. Two things keep a run from blocking a second member: the lock
+// excludes another run that is alive, and a new reading before each member finds any member that a dead run has left
+// blocked.
 package defrag
 
 import (
@@ -22,8 +23,8 @@ import (
 )
 
 const (
-	startWait   = 30 * time.Second // before any change, as for a member that an earlier run has left blocked
-	catchUpWait = 2 * time.Minute  // for the judge's consent, once the work has begun
+	startWait   = 30 * time.Second // the wait before any change, such as for a member that an earlier run left blocked
+	catchUpWait = 2 * time.Minute  // the wait until the next step is safe, once the work has begun
 )
 
 // Options are the command's flags.
@@ -45,7 +46,7 @@ type run struct {
 
 	cluster    *cluster // the last reading
 	result     *Result
-	lock       *lock // nil while the database is too full for one
+	lock       *lock // nil while the database is too full for a lock
 	hasChanged bool  // a request that changes the cluster has been sent
 }
 
@@ -53,10 +54,12 @@ type run struct {
 func Run(ctx context.Context, env *console.Console, target *lookup.Target, opts Options) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	r := &run{Options: opts, env: env, progress: console.Progress{Console: env}, target: target}
 	if err := r.plan(ctx); err != nil {
 		return errors.Join(r.documentRefusal(err), r.failure(ctx, err))
 	}
+
 	r.showPlan()
 	switch {
 	case r.DryRun:
@@ -68,6 +71,7 @@ func Run(ctx context.Context, env *console.Console, target *lookup.Target, opts 
 			return err
 		}
 	}
+
 	err := r.work(ctx)
 	if len(r.result.names(Started)) == 0 { // otherwise, the request may be under way, and not yet show at the member
 		r.lock.release(ctx)
@@ -78,6 +82,7 @@ func Run(ctx context.Context, env *console.Console, target *lookup.Target, opts 
 		}
 		return errors.Join(r.document(StateFailed), r.failure(ctx, err))
 	}
+
 	r.showEnd()
 	return r.document(StateDone)
 }
@@ -94,17 +99,20 @@ func (r *run) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if err := awaitUnlocked(ctx, r.cluster, &r.progress); err != nil {
 		return err
 	}
 	if err := r.cluster.check(ctx); err != nil {
 		return err
 	}
+
 	if len(newResult(r.cluster.id, r.cluster.Verdict, r.Compact).names(LittleGain)) > 0 {
 		if err := r.cluster.countFreeSpace(ctx); err != nil {
 			return err
 		}
 	}
+
 	depth := health.DepthFreshLinks
 	if r.DryRun || r.Compact { // otherwise, the reading for the first member comes before any change
 		depth = health.DepthHeartbeats
@@ -140,6 +148,7 @@ func (r *run) mayBlock(members health.Rows) error {
 			prose.F("first bring the other voters back: %s; or, if each member has %s of free disk space, add --allow-downtime", seeMembers, members.CopySize()),
 			"etcd %s crashes if its disk has no room for a copy of the data, and the quorum needs %s: %s", risky[0].Version, risky[0].Name, plan.Downtime(c.Verdict, &risky[0])))
 	}
+
 	if r.AllowDowntime || c.Has(health.Full) {
 		return nil
 	}
@@ -163,7 +172,7 @@ func (r *run) document(state State) error {
 	return r.env.PrintJSON(r.result)
 }
 
-// documentRefusal prints the JSON if the plan is refused, with as much of it as is known.
+// documentRefusal prints the JSON if the plan is refused, with as much of the plan as is known.
 func (r *run) documentRefusal(err error) error {
 	refusals := console.RefusalsOf(err)
 	if !r.JSON || len(refusals) == 0 {
@@ -184,7 +193,7 @@ func (r *run) failure(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(err, errNoRoom):
 		return err
-	case r.hasChanged:
+	case r.hasChanged: // the error must list what was done: see below
 	case !isKnown:
 		return console.Fail(console.ExitFailed, err, "nothing was changed; "+seeMembers)
 	case known.Code == console.ExitRefused:
@@ -192,6 +201,7 @@ func (r *run) failure(ctx context.Context, err error) error {
 	default:
 		return err
 	}
+
 	code, text, hint := console.ExitHalfway, prose.OfError(err), cmp.Or(console.Hint(err), seeMembers+"; then "+again)
 	if ctx.Err() != nil {
 		code, text, hint = console.ExitInterrupted, "interrupted", again
@@ -199,6 +209,7 @@ func (r *run) failure(ctx context.Context, err error) error {
 			text += prose.F(", but %s goes on until it is defragmented", started[0])
 		}
 	}
+
 	var steps []string
 	if r.result.Compacted {
 		steps = append(steps, "; the history is deleted")

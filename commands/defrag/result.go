@@ -13,10 +13,10 @@ import (
 type Result struct {
 	State     State            `json:"state"`
 	ClusterID member.ClusterID `json:"cluster_id"`
-	Members   []Member         `json:"members"` // in the planned order
+	Members   []Member         `json:"members"` // all members, in the planned order
 	Risks     []Risk           `json:"risks"`
 
-	Revision  int64 `json:"compact_revision,omitempty"` // with --compact, the history before it is deleted
+	Revision  int64 `json:"compact_revision,omitempty"` // the revision before which --compact deletes the history
 	Compacted bool  `json:"compacted"`
 	Alarm     bool  `json:"alarm"` // NOSPACE was active when the members were last asked
 	Disarmed  bool  `json:"disarmed"`
@@ -40,7 +40,7 @@ type Member struct {
 	ID      member.MemberID `json:"id"`
 	Name    string          `json:"name"`
 	Outcome Outcome         `json:"outcome"`
-	Size    int64           `json:"db_size"` // before; see health.Row
+	Size    int64           `json:"db_size"` // the size before the defragmentation; see health.Row
 	InUse   int64           `json:"db_in_use"`
 
 	SizeAfter int64   `json:"db_size_after,omitempty"`
@@ -54,7 +54,7 @@ type Outcome string
 // The outcomes. With the last three, the member is skipped.
 const (
 	Pending      Outcome = "pending"
-	Started      Outcome = "started" // it was asked, and hasn't reported success
+	Started      Outcome = "started" // the member was asked, and hasn't reported success
 	Defragmented Outcome = "defragmented"
 	LittleGain   Outcome = "little_gain"
 	Learner      Outcome = "learner" // etcd refuses the call
@@ -82,9 +82,11 @@ func newResult(id member.ClusterID, v *health.Verdict, compact bool) *Result {
 		}
 		r.Members = append(r.Members, Member{ID: m.ID, Name: m.Name, Outcome: outcome, Size: m.DBSize, InUse: m.DBInUse})
 	}
+
 	if compact {
 		r.Revision, r.Risks = revision(v), []Risk{RiskHistory}
 	}
+
 	pending := r.with(Pending, v)
 	if pending.Leader() != nil && plan.Successor(v) != nil {
 		r.Risks = append(r.Risks, RiskHandOver)
@@ -99,8 +101,8 @@ func newResult(id member.ClusterID, v *health.Verdict, compact bool) *Result {
 	return r
 }
 
-// with returns the evidence about the members with an outcome, the leader last. All runs have this order, so two that
-// have no lock want the same member.
+// with returns the evidence about the members with an outcome, the leader last. All runs have this order, so two runs
+// without a lock choose the same member.
 func (r *Result) with(outcome Outcome, v *health.Verdict) health.Rows {
 	return v.Members.Where(func(m *health.Row) bool {
 		return slices.ContainsFunc(r.Members, func(own Member) bool { return own.ID == m.ID && own.Outcome == outcome })

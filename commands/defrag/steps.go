@@ -33,7 +33,8 @@ func (r *run) work(ctx context.Context) error {
 		if err := r.defragmentPending(ctx); err != nil || !r.cluster.Has(health.Full) {
 			return err
 		}
-		// These would raise the alarm again. The hand-over brings back a member that only the old leader couldn't reach.
+		// A skipped member that serves again would raise the alarm again. That happens after the hand-over, if only the
+		// old leader couldn't reach the member.
 		returned := r.result.with(Unavailable, r.cluster.Verdict).Serving()
 		if len(returned) == 0 {
 			return r.disarm(ctx)
@@ -57,7 +58,8 @@ func (r *run) defragmentPending(ctx context.Context) error {
 	return r.await(ctx, health.DepthFreshLinks, catchUpWait, r.caughtUp)
 }
 
-// takeLock gets the lock, unless this run has it. If the plan has said so, it does without.
+// takeLock gets the lock, unless this run has it. If the database is too full for the lock, the run continues without
+// it, provided that the plan has warned of that, or that there is only one voter.
 func (r *run) takeLock(ctx context.Context) (err error) {
 	if r.lock.isHeld() {
 		return nil
@@ -65,6 +67,7 @@ func (r *run) takeLock(ctx context.Context) (err error) {
 	if err := awaitUnlocked(ctx, r.cluster, &r.progress); err != nil {
 		return err
 	}
+
 	r.lock, err = acquire(ctx, r.cluster)
 	switch {
 	case !errors.Is(err, rpctypes.ErrNoSpace):
@@ -75,11 +78,12 @@ func (r *run) takeLock(ctx context.Context) (err error) {
 	return nil
 }
 
-// compact deletes the history. The first call does that for the whole cluster, and each one waits for its member.
+// compact deletes the history. The first call compacts the whole cluster, and each call waits for its member.
 func (r *run) compact(ctx context.Context) error {
 	if err := r.takeLock(ctx); err != nil {
 		return err
 	}
+
 	r.progress.Show("deleting the history", 0)
 	defer r.progress.End()
 	r.hasChanged = true
@@ -89,6 +93,7 @@ func (r *run) compact(ctx context.Context) error {
 		}
 		r.result.Compacted = true
 	}
+
 	r.sayf("deleted the history before revision %d", r.result.Revision)
 	return r.cluster.countFreeSpace(ctx)
 }
@@ -98,6 +103,7 @@ func (r *run) step(ctx context.Context) error {
 	if err := r.takeLock(ctx); err != nil {
 		return err
 	}
+
 	limit := catchUpWait
 	if !r.hasChanged {
 		limit = startWait
@@ -113,12 +119,14 @@ func (r *run) step(ctx context.Context) error {
 	if err != nil || len(r.pending()) == 0 {
 		return err
 	}
+
 	switch {
 	case r.lock.isHeld():
 		r.lock.cluster.Store(r.cluster)
 	case r.lock != nil, !r.cluster.Has(health.Full): // the reading only counts with the lock, so start over
 		return nil
 	}
+
 	next := &r.pending()[0]
 	if successor := plan.Successor(r.cluster.Verdict); next.Leader && successor != nil {
 		return r.handOver(ctx, next, successor)
@@ -126,8 +134,8 @@ func (r *run) step(ctx context.Context) error {
 	return r.defragment(ctx, next)
 }
 
-// caughtUp returns an error unless all members of the plan serve, and those that are done have all the data. So a
-// defragmentation that harms members only harms one, even if the quorum could spare more.
+// caughtUp returns an error unless all members of the plan serve, and the defragmented ones have all the data. So if
+// defragmentation harms members, it only harms one, even if the quorum could spare more.
 func (r *run) caughtUp() error {
 	c := r.cluster
 	done := r.result.with(Defragmented, c.Verdict)
@@ -138,7 +146,7 @@ func (r *run) caughtUp() error {
 	return nil
 }
 
-// skipDone takes those members out of the plan that turn out to have little to gain.
+// skipDone takes members out of the plan if they turn out to have little to gain.
 func (r *run) skipDone() {
 	for _, m := range r.pending() {
 		entry := r.result.member(m.ID)
@@ -167,6 +175,7 @@ func (r *run) defragment(ctx context.Context, m *health.Row) error {
 	entry.Outcome, r.hasChanged = Started, true
 	r.showDefragmenting(m)
 	defer r.progress.End()
+
 	switch answer, err := r.cluster.call(ctx, m, maintenance.Request{Operation: maintenance.Defragment, MayLead: m.Leader}); {
 	case errors.Is(err, maintenance.ErrLeads):
 		entry.Outcome = Pending
@@ -186,21 +195,24 @@ func (r *run) defragment(ctx context.Context, m *health.Row) error {
 	return nil
 }
 
-// isDiskFull reports whether etcd couldn't write a file for lack of space. It only passes on the system's text.
+// isDiskFull reports whether etcd couldn't write a file for lack of space. etcd only passes on the system's text.
 func isDiskFull(err error) bool {
 	return err != nil && (strings.Contains(err.Error(), syscall.ENOSPC.Error()) || strings.Contains(err.Error(), syscall.EDQUOT.Error()))
 }
 
-// disarm ends the alarm if there is room. A member may hide its quota, so only a write at each one proves that.
+// disarm ends the alarm if there is room. A member may hide its quota, so only a write at each member proves
+// that there is room.
 func (r *run) disarm(ctx context.Context) error {
 	c := r.cluster
 	if full := withoutRoom(c.Verdict); len(full) > 0 {
 		return r.noRoom(full)
 	}
+
 	r.hasChanged = true
 	if _, err := c.call(ctx, &c.voters()[0], maintenance.Request{Operation: maintenance.Disarm}); err != nil {
 		return fmt.Errorf("disarm the alarm: %w", err)
 	}
+
 	for _, m := range c.voters() {
 		if err := c.write(ctx, &m); errors.Is(err, rpctypes.ErrNoSpace) {
 			break
@@ -208,6 +220,7 @@ func (r *run) disarm(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if err := r.await(ctx, health.DepthFreshLinks, catchUpWait, nil); err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ const balancerTries = 20
 // token expires during a long run.
 type Direct struct {
 	Access remote.Access
-	List   member.List // for the names in certificates
+	List   member.List // the member list, which has the names to expect in certificates
 }
 
 // Call implements Caller.
@@ -59,11 +59,12 @@ type session struct {
 	client *clientv3.Client
 }
 
-// open connects to the request's member. The client never reconnects, because it might reach another one.
+// open connects to the request's member. The client never reconnects, because it might reach another member.
 func (d Direct) open(ctx context.Context, r Request) (*session, error) {
 	dialer := d.Access.Dialer(d.ServerName(r.URL))
 	dialer.ClusterID, dialer.ConnectsOnce, dialer.WaitForReady = r.ClusterID, true, false
 	dialer.DialKeepAliveTime, dialer.DialKeepAliveTimeout = callTimeout, callTimeout
+
 	for range balancerTries {
 		client, err := dialer.Connect(ctx, r.URL)
 		if err != nil {
@@ -113,13 +114,14 @@ func (s *session) do(ctx context.Context) (answer Answer, _ error) {
 	if err != nil {
 		return answer, err
 	}
+
 	c, lease := s.client, clientv3.LeaseID(s.Lease)
 	switch s.Operation {
 	case Check:
 		err = s.check(asUser)
 	case Compact:
 		_, err = c.Compact(asUser, s.Revision, clientv3.WithCompactPhysical())
-		if errors.Is(err, rpctypes.ErrCompacted) { // it has waited all the same (compactBarrier in server/storage/mvcc/kvstore.go)
+		if errors.Is(err, rpctypes.ErrCompacted) { // etcd has waited all the same (compactBarrier in server/storage/mvcc/kvstore.go)
 			err = nil
 		}
 	case Defragment:
@@ -155,7 +157,7 @@ func (s *session) check(ctx context.Context) error {
 			return err
 		}
 	}
-	_, err := s.client.RoleList(ctx) // it needs the same role, and changes nothing
+	_, err := s.client.RoleList(ctx) // this call needs the same role as Defragment, and changes nothing
 	return err
 }
 

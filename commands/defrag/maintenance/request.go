@@ -34,7 +34,7 @@ const (
 	ReadLease   Operation = "read_lease"   // Lease
 )
 
-// Request is an operation for one member. It fails if another one answers at the URL.
+// Request is an operation for one member. It fails if another member answers at the URL.
 type Request struct {
 	Operation Operation          `json:"operation"`
 	ClusterID member.ClusterID   `json:"cluster_id"`
@@ -43,7 +43,7 @@ type Request struct {
 	User      remote.Credentials `json:"user"`
 
 	Revision  int64           `json:"revision,omitempty"`
-	MayLead   bool            `json:"may_lead,omitempty"` // otherwise, the error for a leader is ErrLeads
+	MayLead   bool            `json:"may_lead,omitempty"` // a leader is defragmented too, instead of ErrLeads
 	Successor member.MemberID `json:"successor,omitempty"`
 	Lease     int64           `json:"lease,omitempty"`
 	TTL       time.Duration   `json:"ttl,omitempty"`
@@ -51,11 +51,11 @@ type Request struct {
 
 // Answer is the result of a request.
 type Answer struct {
-	Size int64         `json:"size,omitempty"` // after Defragment, in bytes; 0 = unknown
-	Took time.Duration `json:"took,omitempty"` // by Defragment
+	Size int64         `json:"size,omitempty"` // the file's size after Defragment, in bytes; 0 = unknown
+	Took time.Duration `json:"took,omitempty"` // the duration of Defragment
 
 	Exists bool          `json:"exists,omitempty"` // ReadLease has found the lease
-	TTL    time.Duration `json:"ttl,omitempty"`    // what is left of it
+	TTL    time.Duration `json:"ttl,omitempty"`    // the time that the lease has left
 }
 
 // The errors that callers tell apart, in addition to those of etcd.
@@ -66,7 +66,7 @@ var (
 )
 
 // Timeout returns the time limit of an operation. etcd would go on compacting or defragmenting after a timeout,
-// so these take as long as the member answers PINGs.
+// so these two may take as long as the member answers PINGs.
 func (o Operation) Timeout() time.Duration {
 	if o == Compact || o == Defragment {
 		return 24 * time.Hour
