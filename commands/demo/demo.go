@@ -30,7 +30,7 @@ const DefaultMembers = 3
 const (
 	maxMembers   = 9
 	startTimeout = time.Minute     // how long the cluster may take to become healthy
-	dirPrefix    = "etcdops-demo-" // of the names of all demo directories
+	dirPrefix    = "etcdops-demo-" // the start of the names of all demo directories
 	lockFile     = "lock"
 )
 
@@ -58,10 +58,10 @@ type demo struct {
 	proxy   *etcd.Process // this binary, as a second process
 
 	self        string      // the path of this program
-	binary      etcd.Binary // of the members
+	binary      etcd.Binary // the etcd that the members run
 	spareClient string      // a client URL for a promotion of the proxy
 	sparePeer   string      // the peer URL for a promotion of the proxy
-	hasKilled   bool        // killLeaders has killed at least one
+	hasKilled   bool        // killLeaders has killed at least one leader
 }
 
 type demoMember struct {
@@ -81,15 +81,18 @@ func Run(ctx context.Context, env *console.Console, opts Options) (err error) {
 		}
 	}
 	defer func() { err = errors.Join(err, d.close(context.WithoutCancel(ctx))) }()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go endWithGoRun(ctx, cancel)
 	if err := d.start(ctx); err != nil {
 		return err
 	}
+
 	if d.Once {
 		return d.smokeTest(ctx)
 	}
+
 	if d.KillEvery > 0 {
 		var killing sync.WaitGroup
 		killing.Go(func() { d.killLeaders(ctx) })
@@ -97,6 +100,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) (err error) {
 		defer killing.Wait()
 		defer cancel()
 	}
+
 	if len(d.Command) > 0 {
 		return d.runCommand(ctx)
 	}
@@ -137,6 +141,7 @@ func (d *demo) findEtcd(ctx context.Context) (err error) {
 	case "":
 		return console.UsageError(hint, "--etcd is empty")
 	}
+
 	if d.binary, err = etcd.Find(ctx, d.Etcd); err != nil {
 		return console.UsageError(etcd.FindHint(err, hint), "--etcd: %w", err)
 	}
@@ -151,6 +156,7 @@ func (d *demo) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var cluster []string
 	for i := range d.Size {
 		m := &demoMember{name: fmt.Sprintf("m%d", i+1), client: "http://" + ports[2*i], peer: "http://" + ports[2*i+1]}
@@ -160,6 +166,7 @@ func (d *demo) plan(ctx context.Context) error {
 	d.spareClient = "http://" + ports[2*d.Size]
 	d.ListenURLs = cmp.Or(d.ListenURLs, d.spareClient)
 	d.sparePeer = "http://" + ports[2*d.Size+1]
+
 	values := config.Values{
 		"initial-cluster":    {Text: strings.Join(cluster, ",")},
 		"listen-client-urls": {Text: d.ListenURLs, Where: "--listen-client-urls"},
@@ -167,6 +174,7 @@ func (d *demo) plan(ctx context.Context) error {
 	if d.conf, err = values.Parse(); err != nil {
 		return err
 	}
+
 	for _, u := range d.conf.ListenClientURLs {
 		if u.Scheme != "http" && u.Scheme != "unix" {
 			return console.UsageError("use http:// or unix://; for a proxy with TLS, see: `etcdops proxy start --help-all`", "--listen-client-urls: the demo has no certificate for %s", u.String())
@@ -190,6 +198,7 @@ func (d *demo) makeDir(context.Context) error {
 		}
 		return err
 	}
+
 	entries, err := os.ReadDir(d.Keep)
 	if len(entries) > 0 {
 		return console.UsageError("choose an empty directory, or one that doesn't exist yet", "--keep: %s is not empty", d.Keep)

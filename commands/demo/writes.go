@@ -17,18 +17,19 @@ import (
 const (
 	noKey      = "etcdops-demo/none"
 	writePause = 10 * time.Millisecond
-	maxWrites  = 300              // at most, on each route: enough for an election, and a slow machine can catch up
-	writeLimit = 20 * time.Second // longer than etcd's own, and than the proxy's
+	maxWrites  = 300              // the limit on each route: enough for an election, and a slow machine can catch up
+	writeLimit = 20 * time.Second // longer than the timeouts of etcd and of the proxy
 )
 
 // crash kills the leader, and starts it again when another member has been elected. Meanwhile, it compares writes.
-// Lost ones take seconds to fail, so a task in comparing reports the result.
+// Lost writes take seconds to fail, so a goroutine in comparing reports the result later.
 func (d *demo) crash(ctx context.Context, leader *demoMember, comparing *sync.WaitGroup) error {
 	follower := d.members[slices.IndexFunc(d.members, func(m *demoMember) bool { return m != leader })]
 	c, err := newComparison(ctx, d.conf.ListenClientURLs[0].String(), follower.client)
 	if err != nil {
 		return err
 	}
+
 	// The first writes open the connections. They fail if the user has enabled auth, for example.
 	canWrite := c.proxied.write(ctx) == nil && c.direct.write(ctx) == nil
 	over := make(chan struct{})
@@ -45,12 +46,14 @@ func (d *demo) crash(ctx context.Context, leader *demoMember, comparing *sync.Wa
 				leader.name, c.proxied.failed.Load(), c.sent, c.direct.failed.Load())
 		}
 	})
+
 	if err := leader.etcd.Kill(); err != nil {
 		return err
 	}
 	d.hasKilled = true
 	killed := time.Now()
 	d.say("killed %s, the leader", leader.name)
+
 	err = d.poll(ctx, c.direct.reachLeader)
 	if ctx.Err() != nil {
 		return nil
@@ -64,7 +67,7 @@ func (d *demo) crash(ctx context.Context, leader *demoMember, comparing *sync.Wa
 // comparison sends the same writes through the proxy and directly to a follower.
 type comparison struct {
 	proxied, direct route
-	sent            int // on each route
+	sent            int // the number of writes sent on each route
 	open            sync.WaitGroup
 }
 

@@ -11,7 +11,7 @@ import (
 const (
 	// queueSize is how many bytes may wait for the log's reader.
 	queueSize = 1 << 20
-	// tailSize is how many of them a reader gets that is too slow for all of them at exit.
+	// tailSize is how many bytes a reader still gets at exit, if it is too slow for the whole queue.
 	tailSize = 8 << 10
 	// flushTimeout is how long Flush waits for the whole queue, and then again for its tail.
 	flushTimeout = time.Second
@@ -21,13 +21,13 @@ const (
 // the number of their lines in their place. Write whole lines, and call Flush before the process exits.
 type Queue struct {
 	to     io.Writer
-	logger *slog.Logger // bypasses the queue
+	logger *slog.Logger // a logger that bypasses the queue
 
 	mu       sync.Mutex
 	entries  []string
-	size     int           // of entries, in bytes
-	dropped  int           // lines since the start
-	reported int           // those of them that the log has mentioned
+	size     int           // the total size of entries, in bytes
+	dropped  int           // the number of lines dropped since the start
+	reported int           // how many of the dropped lines the log has mentioned
 	emptied  chan struct{} // closed when run returns; nil while it isn't running
 }
 
@@ -39,6 +39,7 @@ func (q *Queue) Write(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.entries, q.size = append(q.entries, string(p)), q.size+len(p)
@@ -68,7 +69,7 @@ func (q *Queue) run() {
 	q.emptied = nil
 }
 
-// trim drops the oldest entries until the others fit into size, but keeps the last one. The caller must hold mu.
+// trim drops the oldest entries until the others fit into size, but keeps the newest. The caller must hold mu.
 func (q *Queue) trim(size int) {
 	for q.size > size && len(q.entries) > 1 {
 		q.dropped += strings.Count(q.pop(), "\n")

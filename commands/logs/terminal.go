@@ -59,6 +59,7 @@ func etcdForTerminal(c *console.Console, line string) string {
 	if decoder.Decode(&fields) != nil || fields["msg"] == nil {
 		return quote.JSON(line)
 	}
+
 	level := slog.LevelError // also for etcd's levels "panic" and "fatal", which slog doesn't know
 	_ = level.UnmarshalText(fmt.Append(nil, fields["level"]))
 	r := slog.NewRecord(time.Now(), level, fmt.Sprint("etcd: ", fields["msg"]), 0)
@@ -84,10 +85,12 @@ func format(c *console.Console, r slog.Record) string {
 		}
 		return true
 	})
+
 	lines := fill(parts, width)
 	if hint != "" {
 		lines = append(lines, strings.Split(string(console.Wrap("hint: "+hint, width)), "\n")...)
 	}
+
 	color := c.Err.Faint
 	if r.Level >= slog.LevelError {
 		color = c.Err.Bad
@@ -134,6 +137,7 @@ func fill(parts []string, width int) []string {
 			}
 		}
 	}
+
 	for _, part := range parts {
 		add(part, " ")
 	}

@@ -24,9 +24,9 @@ const timeout = 10 * time.Second
 // Test says what to prove.
 type Test struct {
 	Access   remote.Access // the TLS settings and the login
-	Prefix   string        // of the random key
+	Prefix   string        // the start of the random key
 	ReadOnly bool          // writes must be refused
-	Expected member.Member // its IDs must answer; 0 = any
+	Expected member.Member // the cluster ID and the member ID that must answer; 0 = any
 }
 
 // Report is the result of a Test.
@@ -45,7 +45,7 @@ type Endpoint struct {
 	FailedStep StepName         `json:"failed_step,omitempty"`
 	Error      string           `json:"error,omitempty"`
 
-	cause error // of Error
+	cause error // the error whose text is in Error
 }
 
 // Step is one request, and what became of it.
@@ -66,8 +66,8 @@ const (
 	Skipped Outcome = "skipped" // an earlier step has failed
 )
 
-// Run tests all endpoints at the same time. Each must pass: one that works says nothing about the others, which may
-// even belong to another cluster.
+// Run tests all endpoints at the same time. Each must pass: an endpoint that works says nothing about the others,
+// which may even belong to another cluster.
 func (t Test) Run(ctx context.Context, urls ...string) *Report {
 	r := &Report{ReadOnly: t.ReadOnly, Endpoints: make([]Endpoint, len(urls))}
 	var running sync.WaitGroup
@@ -84,6 +84,7 @@ func (t Test) runAt(ctx context.Context, url string) Endpoint {
 	defer cancel()
 	s := &session{Test: t, url: url, key: t.Prefix + rand.Text(), value: rand.Text()}
 	defer s.close(ctx)
+
 	e := Endpoint{URL: url, Key: s.key}
 	for _, next := range s.plan() {
 		if e.cause != nil {
