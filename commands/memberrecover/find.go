@@ -21,7 +21,8 @@ import (
 
 const nameDataHint prose.Text = "name the member's data directory with --data-dir"
 
-// find returns the member that the flags name, or else a promoted one, or else the one in this machine's etcd settings.
+// find returns the member that the flags name, or else a promoted member, or else the member in this machine's etcd
+// settings.
 func (cmd *command) find(ctx context.Context) (localMember, error) {
 	file, err := cmd.namedFile(ctx)
 	if err != nil {
@@ -33,6 +34,7 @@ func (cmd *command) find(ctx context.Context) (localMember, error) {
 			return nil, console.UsageError(nameDataHint, "%s names no data directory", file.Path)
 		}
 	}
+
 	if dataDir == "" || datadir.Exists(filepath.Join(dataDir, datadir.StateDir)) {
 		agent, err := cmd.Agent(ctx, dataDir)
 		if err == nil {
@@ -48,6 +50,7 @@ func (cmd *command) find(ctx context.Context) (localMember, error) {
 			return nil, console.Fail(console.ExitRefused, err, nameDataHint+", as its user or as root")
 		}
 	}
+
 	if file == nil {
 		if file, err = cmd.localFile(dataDir); err != nil {
 			return nil, err
@@ -57,6 +60,7 @@ func (cmd *command) find(ctx context.Context) (localMember, error) {
 		return nil, console.Fail(console.ExitRefused, fmt.Errorf("%s manages this member, and has its own way to recover it", file.Platform.Name),
 			prose.F("keep all other members off, and %s", file.Platform.Recover))
 	}
+
 	if dataDir == "" {
 		dataDir = file.DataDir()
 	}
@@ -71,6 +75,7 @@ func (cmd *command) checkVariables(ctx context.Context, chosen string) error {
 	if cmd.HasFlag("data-dir") {
 		return nil
 	}
+
 	inFile := cmd.Variables[config.FileFlag]
 	file, err := platform.Named(ctx, cmd.Root, inFile.Text)
 	file = cmp.Or(file, &platform.Etcd{Err: err})
@@ -78,6 +83,7 @@ func (cmd *command) checkVariables(ctx context.Context, chosen string) error {
 		cmd.Notef("%s ignored: %v", inFile.Where, file.Err)
 	}
 	inFile.Text = file.DataDir()
+
 	for _, other := range []config.Value{cmd.Variables["data-dir"], inFile} {
 		isProxys := datadir.Exists(filepath.Join(other.Text, datadir.ProxyDir))
 		if other.Text != "" && other.Text != chosen && !sameFile(other.Text, chosen) && !isProxys {
@@ -101,7 +107,7 @@ func (cmd *command) namedFile(ctx context.Context) (file *platform.Etcd, err err
 }
 
 // localFile returns this machine's settings for the member in a data directory, or nil if there are none. If dataDir
-// is "", it returns those of the only member, or an error.
+// is "", it returns the settings of the only member, or an error.
 func (cmd *command) localFile(dataDir string) (*platform.Etcd, error) {
 	var unread error
 	var found []*platform.Etcd
@@ -110,6 +116,7 @@ func (cmd *command) localFile(dataDir string) (*platform.Etcd, error) {
 		isIn := func(dir string) bool { return sameFile(dir, file.DataDir()) }
 		switch {
 		case !file.IsMember(), slices.ContainsFunc(found, func(other *platform.Etcd) bool { return isIn(other.DataDir()) }):
+			// The file describes no member, or a member that an earlier file has described.
 		case isIn(dataDir), dataDir == "" && (file.Platform.ManagesMembers() || mayHaveData(file.DataDir())):
 			found = append(found, file)
 		}
@@ -117,7 +124,7 @@ func (cmd *command) localFile(dataDir string) (*platform.Etcd, error) {
 	switch {
 	case dataDir != "":
 		return cmp.Or(found...), nil
-	case unread != nil: // it may describe the member that is meant
+	case unread != nil: // the unreadable file may describe the member that is meant
 		return nil, unread
 	case len(found) == 0:
 		return nil, console.UsageError(nameDataHint, "found no member's data on this machine")

@@ -1,5 +1,5 @@
 // Package memberrecover is the dialogue of "etcdops member recover": it finds this machine's member, shows the plan,
-// and asks for confirmation. Call [Run]. Package recovery takes the steps, in the member's agent if that is running,
+// and asks for confirmation. Call [Run]. Package recovery takes the steps, in the member's agent if the agent is running,
 // and otherwise in this process.
 package memberrecover
 
@@ -36,7 +36,7 @@ const (
 	StatePlanned   = "planned"   // --dry-run
 	StateRefused   = "refused"   // see Refusals
 	StateRecovered = "recovered" // the member has become a cluster of one
-	StateUnchanged = "unchanged" // it was one already
+	StateUnchanged = "unchanged" // the member was a cluster of one already
 )
 
 // Result is what the command prints as JSON.
@@ -44,7 +44,7 @@ type Result struct {
 	State    string                 `json:"state"`
 	Plan     *recovery.Plan         `json:"plan,omitempty"`
 	Refusal  *recovery.RefusedError `json:"refusal,omitempty"`
-	Refusals []prose.Problem        `json:"refusals,omitempty"` // also those that have no code
+	Refusals []prose.Problem        `json:"refusals,omitempty"` // all refusals, also those without a code
 	Stopped  bool                   `json:"stopped"`            // no agent runs the member, so the operator must start it
 }
 
@@ -59,7 +59,7 @@ type localMember interface {
 type command struct {
 	lookup.Finder
 	Options
-	start prose.Text     // tells the operator to start the member; "" if its agent does that
+	start prose.Text     // the sentence that tells the operator to start the member; "" if its agent starts it
 	file  *platform.Etcd // the settings of a stopped member; may be nil
 }
 
@@ -68,6 +68,7 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 	if err := opts.check(); err != nil {
 		return err
 	}
+
 	d := &command{Finder: finder, Options: opts}
 	member, err := d.find(ctx)
 	if refusals := console.RefusalsOf(err); len(refusals) > 0 && d.AsJSON {
@@ -76,6 +77,7 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 	if err != nil {
 		return err
 	}
+
 	r, err := member.check(ctx)
 	switch {
 	case err != nil:
@@ -87,6 +89,7 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 	default:
 		d.showPlan(r.Plan)
 	}
+
 	if d.DryRun {
 		return d.document(StatePlanned, r)
 	}
@@ -95,6 +98,7 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 			return err
 		}
 	}
+
 	if r, err = member.recover(ctx); err != nil {
 		return err
 	}
@@ -105,7 +109,7 @@ func (o *Options) check() error {
 	if value, isSet := o.Flags["wal-dir"]; isSet && value.Text == "" { // probably a script's variable that isn't set
 		return console.UsageError("give it a value, or leave it out", "--wal-dir is empty")
 	}
-	if strings.Contains(o.Etcd, "/") { // it runs in another working directory
+	if strings.Contains(o.Etcd, "/") { // etcd runs in another working directory
 		o.Etcd, _ = filepath.Abs(o.Etcd)
 	}
 	return config.CheckEtcdPath(o.Etcd)

@@ -34,7 +34,7 @@ func (m *stopped) recover(ctx context.Context) (*control.Recovery, error) {
 	return control.RecoveryOf(m.Run(ctx)), nil
 }
 
-// openStopped makes this process the owner of the data, before it reads any of it or runs a program. file may be nil.
+// openStopped makes this process the owner of the data, before it reads any data or runs a program. file may be nil.
 func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platform.Etcd) (_ localMember, err error) {
 	m := &stopped{recovery.Recovery{Etcd: cmd.Etcd, Environ: cmd.Environ, Progress: cmd.Console, Journaled: cmd.Journaled}}
 	m.WALDir, cmd.start = cmd.Flags["wal-dir"].Text, "Start etcd as usual."
@@ -44,6 +44,7 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 			cmd.start = prose.F("Start etcd: %s", file.Platform.Start)
 		}
 	}
+
 	if m.DataDir, err = filepath.Abs(dataDir); err == nil && m.WALDir != "" {
 		m.WALDir, err = filepath.Abs(m.WALDir)
 	}
@@ -51,6 +52,7 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 	if err != nil {
 		return nil, err
 	}
+
 	owner, err := m.owner(file)
 	if err != nil {
 		return nil, err
@@ -82,6 +84,7 @@ func (m *stopped) owner(file *platform.Etcd) (datadir.Owner, error) {
 		return owner, console.Fail(console.ExitRefused, fmt.Errorf("the data belongs to user %s, but another user can change %s", name, file.Path),
 			prose.F("if you trust its content, add: %s", file.Flag()))
 	}
+
 	if err := cmp.Or(owner.CheckPath(m.Database()), owner.CheckPath(m.WAL())); err != nil {
 		return owner, console.Fail(console.ExitRefused, err, "give all of the data to etcd's user, and run this command as that user")
 	}
@@ -100,6 +103,7 @@ func (cmd *command) inspector(ctx context.Context, file *platform.Etcd) (*health
 	if err != nil {
 		return nil, err
 	}
+
 	if file != nil {
 		if own, err := file.Config(ctx, values); err != nil {
 			cmd.Notef("the other members are asked without the TLS files of %s: %v", file.Path, err)
@@ -107,6 +111,7 @@ func (cmd *command) inspector(ctx context.Context, file *platform.Etcd) (*health
 			conf = own
 		}
 	}
+
 	files, err := conf.LoadTLS(ctx, slog.New(slog.DiscardHandler), config.Peers, config.Members)
 	if err != nil {
 		return nil, err

@@ -42,15 +42,18 @@ func (m *starter) join(ctx context.Context, wasProxy bool) error {
 	if wasProxy {
 		return m.refuseProxyDir()
 	}
+
 	dataDir := m.conf.DataDir
 	isLeftover := datadir.Exists(filepath.Join(dataDir, etcd.MemberDir))
 	wasSignaled, exitErr := m.runEtcd()
 	if isMember, err := etcd.HasLog(dataDir, m.conf.WALDir); exitErr == nil || wasSignaled || isMember || err != nil {
 		return exitErr
 	}
+
 	if registry, err = discover.ReadRegistry(ctx, sources); err != nil || !registry.Taken(m.peerURLs()) {
 		return exitErr
 	}
+
 	if !isLeftover {
 		aside, err := etcd.SetAsideFailedStart(dataDir)
 		if err != nil {
@@ -85,12 +88,14 @@ func (m *starter) checkLost(ctx context.Context, registry *discover.Registry) er
 	if err := m.tls.Load(ctx, config.Peers, m.conf, m.logger); err != nil {
 		return nil // etcd reads the same files and reports the error
 	}
+
 	sources := m.conf.Discovery(m.tls, m.logger)
 	sources.PeerTLS, sources.DataDir, sources.BootstrapWait = m.tls.Peers, "", -1
 	resolution, err := discover.Resolve(ctx, sources)
 	if err != nil {
 		return nil // the cluster isn't running yet
 	}
+
 	for _, known := range resolution.Members {
 		// The list contains a member's client URLs only after the member has served (publishV3,
 		// server/etcdserver/server.go).
@@ -131,12 +136,14 @@ func (m *starter) runEtcd() (wasSignaled bool, err error) {
 	for _, file := range cmd.ExtraFiles {
 		defer file.Close()
 	}
+
 	signals := make(chan os.Signal, 8)
 	for _, sig := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2} {
 		if !signal.Ignored(sig) {
 			signal.Notify(signals, sig)
 		}
 	}
+
 	process, err := etcd.Start(cmd, m.env.Stderr)
 	if err != nil {
 		return false, console.Fail(console.ExitFailed, err, prose.F("check that etcd can be run: %s --version", m.binary.Path))
@@ -151,6 +158,7 @@ func (m *starter) runEtcd() (wasSignaled bool, err error) {
 	}
 	signal.Stop(signals)
 	wasSignaled = wasSignaled || len(signals) > 0
+
 	code, sig := process.Exit()
 	logHint := etcd.LogOf(map[string]string{"log-outputs": m.values["log-outputs"].Text, "log-level": m.values["log-level"].Text}).Hint("above")
 	switch {
@@ -182,6 +190,7 @@ func (m *starter) joiningEtcd() (*exec.Cmd, error) {
 		files = []*os.File{changed}
 		flag, value = config.FileFlag, "/dev/fd/3" // the first of ExtraFiles
 	}
+
 	cmd := m.binary.Command(append(slices.Clip(m.Args), "--"+flag+"="+value)...) // if a flag is repeated, etcd uses the last value
 	// etcd doesn't start if a flag and its variable are both set.
 	cmd.Env = slices.DeleteFunc(slices.Clone(m.env.Environ), func(entry string) bool { return strings.HasPrefix(entry, etcd.Variable(flag)+"=") })

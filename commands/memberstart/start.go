@@ -46,7 +46,7 @@ type starter struct {
 	values   config.Values  // etcd's settings, from flags, variables or config file
 	conf     *config.Config // the same settings for a proxy; nil until they are needed
 	proxyErr error          // why a proxy can't use these settings
-	tls      *config.TLS    // for the discovery service
+	tls      *config.TLS    // the TLS files for the discovery service and, after checkLost, for the peers
 	binary   etcd.Binary
 	logger   *slog.Logger
 }
@@ -76,6 +76,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 	if etcd.FlagValues(m.Args)["data-dir"] != "" { // the container image sets the variable
 		env.Environ = etcd.WithoutVariables(env.Environ, []string{"--data-dir"})
 	}
+
 	dataDir := values.DataDir()
 	isMember, err := etcd.HasLog(dataDir, values["wal-dir"].Text)
 	if err != nil {
@@ -84,6 +85,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 	state, outside, err := promote.ReadState(dataDir)
 	isPromoting := err != nil || (state.Phase.IsChanging() && !state.Phase.IsMember())
 	wasProxy := datadir.Exists(filepath.Join(dataDir, datadir.ProxyDir))
+
 	if errors.Is(valuesErr, config.ErrFurtherDocuments) && (isMember || wasProxy || isPromoting) { // this machine has run with that file
 		m.env.Notef("%v; %s", valuesErr, console.Hint(valuesErr))
 		valuesErr = nil
@@ -91,12 +93,14 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 	for _, name := range config.QuotedVariables(m.env.Getenv) {
 		m.env.Notef("%s has quotes or spaces around its value, which etcd takes as a part of it", name)
 	}
+
 	if state.Phase.IsMember() && outside == nil {
 		return m.startPromoted(ctx, valuesErr)
 	}
 	if isMember && !isPromoting {
 		return m.becomeEtcd(ctx)
 	}
+
 	if valuesErr != nil {
 		return valuesErr
 	}
@@ -104,6 +108,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 		return console.UsageError("remove this setting, or run `etcdops proxy start` with these flags", "%s: this command starts a member, not a proxy", mode.Where)
 	}
 	delete(values, "proxy")
+
 	discovers := values["discovery"].Text+values["discovery-token"].Text != ""
 	switch {
 	case !isPromoting && !discovers && wasProxy:
@@ -114,6 +119,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 		}
 		return m.becomeEtcd(ctx)
 	}
+
 	m.Fallback = cmp.Or(m.Fallback, values[FallbackFlag].Text, FallbackProxy)
 	if m.Fallback != FallbackProxy && m.Fallback != FallbackExit {
 		return console.UsageError("use one of: proxy, exit", "%s: %q is neither proxy nor exit", values[FallbackFlag].Where, m.Fallback)
@@ -122,6 +128,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 		return m.proxyErr
 	}
 	m.logger = m.conf.Log(m.env).Logger()
+
 	switch {
 	case isPromoting:
 		return m.becomeProxy(ctx)
@@ -131,6 +138,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 		m.logger.Info("this machine ran a proxy before; starting it again", "folder", filepath.Join(dataDir, datadir.ProxyDir))
 		return m.becomeProxy(ctx)
 	}
+
 	if err := m.findEtcd(ctx); err != nil {
 		return err
 	}
@@ -141,7 +149,7 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 }
 
 // startPromoted runs the agent, which gives etcd the settings of its promotion. Up to 0.5.0, this command ran etcd
-// alone, so it still does with settings that only etcd accepts.
+// alone, so it still runs etcd alone if the settings are such that only etcd accepts them.
 func (m *starter) startPromoted(ctx context.Context, valuesErr error) error {
 	delete(m.values, "proxy")
 	m.conf, m.proxyErr = m.values.Parse()
@@ -194,6 +202,7 @@ func (m *starter) checkDiscovery(ctx context.Context) (err error) {
 			return m.conf.Bad(other, "remove this setting or the discovery flags", "etcd doesn't accept this setting together with discovery")
 		}
 	}
+
 	return agent.Retry(ctx, nil, m.conf, m.env, func() error {
 		m.tls, err = m.conf.LoadTLS(ctx, m.logger, config.Discovery)
 		return err
@@ -211,7 +220,7 @@ func (m *starter) becomeProxy(ctx context.Context) error {
 	}
 	m.conf.DataVersion = func() string { return storage.ReadVersion(storage.Paths{DataDir: m.conf.DataDir}) }
 	m.conf.MemberEtcd = m.Etcd
-	if strings.Contains(m.Etcd, "/") { // "proxy promote" offers it in another directory
+	if strings.Contains(m.Etcd, "/") { // "proxy promote" offers this path, and may run in another directory
 		m.conf.MemberEtcd, _ = filepath.Abs(m.Etcd)
 	}
 	return m.StartProxy(ctx, m.conf)
