@@ -12,12 +12,12 @@ import (
 
 // hostPaths finds the files that etcd's settings name on this machine.
 type hostPaths struct {
-	container *container // nil unless etcd runs in one
-	dirs      []string   // in which a relative path may start
+	container *container // nil unless etcd runs in a container
+	dirs      []string   // the directories in which a relative path may start
 }
 
 // dirs returns where a relative path may start. It starts in etcd's working directory, but only a manifest
-// names that. The current directory only counts for a file that the operator has named.
+// names that directory. The current directory only counts for a file that the operator has named.
 func (e *Etcd) dirs(root string) []string {
 	dirs := []string{filepath.Dir(e.Path)}
 	if e.Platform != nil {
@@ -43,6 +43,7 @@ func (h hostPaths) find(path config.Value) config.Value {
 			paths = append(paths, filepath.Join(dir, path.Text))
 		}
 	}
+
 	if len(paths) > 0 {
 		path.Text = config.FirstExisting(paths...)
 	}
@@ -60,6 +61,7 @@ func (c *container) mounted(path string) (volume, onHost string) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join("/", textAt(c.node, "workingDir"), path)
 	}
+
 	var longest, inVolume string
 	for _, mount := range yamlfile.Items(yamlfile.Get(c.node, "volumeMounts")) {
 		at := filepath.Clean(textAt(mount, "mountPath"))
@@ -67,6 +69,7 @@ func (c *container) mounted(path string) (volume, onHost string) {
 			longest, volume, inVolume = at, textAt(mount, "name"), filepath.Join(textAt(mount, "subPath"), rest)
 		}
 	}
+
 	for _, v := range yamlfile.Items(yamlfile.Get(c.pod, "volumes")) {
 		if dir := textAt(v, "hostPath", "path"); dir != "" && volume != "" && textAt(v, "name") == volume {
 			return volume, filepath.Join(dir, inVolume)

@@ -18,14 +18,15 @@ import (
 // manual gives for that purpose. "etcdops help platforms" has the longer procedures, and names the manuals' pages.
 type Platform struct {
 	Name    string
-	Program string // of etcd's process, for ps
+	Program string // the names that etcd's process may have, for ps -C
 
 	// Log is the command that shows the end of etcd's log, or leads to it as LogNote says. The reason for a panic
 	// is followed by up to 40 lines of stack trace, by systemd's messages, and by about 80 lines of the next start.
 	Log     string
 	LogNote prose.Text
-	// Start, Stop, Restart and Renew say how to do that on a member's machine. Start does nothing to a member that runs.
-	// Renew is "" if the operator makes the certificates. If that restarts etcd, RenewBy says how.
+	// Start, Stop, Restart and Renew say how to start, stop or restart a member, and how to renew its certificates, on
+	// its machine. Start does nothing to a member that runs. Renew is "" if the operator makes the certificates. If
+	// the renewal restarts etcd, RenewBy says how.
 	Start, Stop, Restart, Renew, RenewBy prose.Text
 	// Join and Recover say how to add a member, and how to make a survivor a cluster of one. Both are "" unless
 	// the platform manages the members.
@@ -99,7 +100,8 @@ func kubeadmFor(e *Etcd) *Platform {
 	return &p
 }
 
-// joinAsServer has to name the key server: without it and without data, k3s and RKE2 begin a new, empty cluster.
+// joinAsServer has to name the setting "server": without it and without data, k3s and RKE2 begin a new,
+// empty cluster.
 const joinAsServer = "with server set to a running node, without cluster-init, and with server/db moved aside" + seeHelp
 
 var k3s = &Platform{
@@ -115,7 +117,7 @@ var k3s = &Platform{
 }
 
 // RKE2's etcd keeps running when the service stops or restarts, so the advice stops etcd itself. RKE2's script that
-// stops all pods is no alternative: it sends SIGKILL, and some releases of it delete mounted data.
+// stops all pods is no alternative: it sends SIGKILL, and some releases of the script delete mounted data.
 var rke2 = &Platform{
 	Name: "RKE2", Program: "etcd", client: "client", inDataDir: true,
 	Log:     "journalctl -u rke2-server -n 200",

@@ -21,7 +21,7 @@ import (
 	"etcdops/discover/userfile"
 )
 
-// Config returns the settings with which a command asks this cluster. Those in given override the file's,
+// Config returns the settings with which a command asks this cluster. The settings in given override the file's,
 // but a source in a variable is only another way to the file's cluster.
 func (e *Etcd) Config(ctx context.Context, given config.Values) (*config.Config, error) {
 	_, lacksOnlyURLs := errors.AsType[unlocatedError](e.Err)
@@ -29,6 +29,7 @@ func (e *Etcd) Config(ctx context.Context, given config.Values) (*config.Config,
 		return nil, e.Err
 	}
 	e.IsOverridden = slices.ContainsFunc(slices.Collect(maps.Keys(given)), func(name string) bool { return name != config.FileFlag })
+
 	values, given, isExpected := e.sources(), maps.Clone(given), e.IsMember()
 	given.SetLastResortAside(values, given)
 	switch {
@@ -38,14 +39,17 @@ func (e *Etcd) Config(ctx context.Context, given config.Values) (*config.Config,
 		addVariables(values, given)
 		isExpected = true
 	}
+
 	for _, name := range []string{"cluster-id", "tls-min-version", "tls-max-version", "cipher-suites", "peer-auto-tls", "tls-server-name", "peer-tls-server-name"} {
 		values[name] = e.values[name]
 	}
+
 	v := e.values
 	peer := pair{v["peer-cert-file"], v["peer-key-file"]}
 	// Without the peer files, the client URLs still tell everything.
 	peerFiles, _ := e.tlsFiles(ctx, config.Peers, v["peer-trusted-ca-file"], given, pair{v["peer-client-cert-file"], v["peer-client-key-file"]}, peer)
 	maps.Copy(values, peerFiles)
+
 	if e.usesTLS() {
 		ca := cmp.Or(v["cacert"], v["trusted-ca-file"], v["peer-trusted-ca-file"])
 		files, err := e.tlsFiles(ctx, config.Members, e.serverCA(ctx, ca), given,
@@ -55,6 +59,7 @@ func (e *Etcd) Config(ctx context.Context, given config.Values) (*config.Config,
 		}
 		maps.Copy(values, files)
 	}
+
 	conf, err := parse(values, given)
 	if err == nil && isExpected {
 		conf.Sources.Expected = e
@@ -91,6 +96,7 @@ func (e *Etcd) sources() config.Values {
 	for _, name := range names {
 		values[name] = e.values[name]
 	}
+
 	values["initial-cluster"] = config.FileValue(e.Path, "the peer URLs", strings.Join(slices.Concat(e.PeerURLs(), e.urls("initial-cluster")), ","))
 	if !e.IsEmpty() { // if another member has that client port, a call without TLS would take seconds to fail
 		values["endpoints"] = config.FileValue(e.Path, "the client URLs", strings.Join(dialable(slices.Concat(e.clientURLs(), e.urls("endpoints"))), ","))
@@ -106,8 +112,8 @@ func (e *Etcd) usesTLS() bool {
 	})
 }
 
-// serverCA returns the CA for the members' client URLs. That is usually the one in the file, but etcd itself only uses
-// it to check clients.
+// serverCA returns the CA for the members' client URLs. That is usually the trusted CA in the file, but not always:
+// etcd itself only uses that CA to check clients.
 func (e *Etcd) serverCA(ctx context.Context, usual config.Value) config.Value {
 	cert, peers := e.values["cert-file"], e.values["peer-trusted-ca-file"]
 	usual.Guard, cert.Guard, peers.Guard = e.Guard, e.Guard, e.Guard
@@ -130,13 +136,14 @@ func (e *Etcd) platformPair(ca config.Value) pair {
 }
 
 // tlsFiles returns the settings for one use of TLS, with the first of the pairs that can be loaded and is valid for
-// a client. If none is, the error is that of the first, unless the member asks for no certificate.
+// a client. If there is no such pair, it returns the first pair's error, unless the member asks for no certificate.
 func (e *Etcd) tlsFiles(ctx context.Context, use string, ca config.Value, given config.Values, pairs ...pair) (_ config.Values, first error) {
 	prefix, caName := "", "cacert"
 	if use == config.Peers {
 		prefix, caName = "peer-", "peer-trusted-ca-file"
 	}
-	// The operator's settings with these names only count while those that we set are empty.
+
+	// The operator's settings with these names only count while the settings that are set below are empty.
 	if given[prefix+"trusted-ca-file"].Text != "" {
 		ca = config.Value{}
 	}
@@ -144,6 +151,7 @@ func (e *Etcd) tlsFiles(ctx context.Context, use string, ca config.Value, given 
 	if len(pairs) == 0 || (e.IsMember() && e.values[prefix+"trusted-ca-file"].Text == "") {
 		pairs = append(pairs, pair{})
 	}
+
 	for _, p := range pairs {
 		ca.Guard, p.cert.Guard, p.key.Guard = e.Guard, e.Guard, e.Guard
 		files := config.Values{caName: ca, prefix + "client-cert-file": p.cert, prefix + "client-key-file": p.key}
@@ -176,7 +184,7 @@ func (e *Etcd) explain(err error) error {
 	return err
 }
 
-// parse returns a configuration without a data directory, because that is etcd's.
+// parse returns a configuration without a data directory, because the directory in the settings is etcd's.
 func parse(values, given config.Values) (*config.Config, error) {
 	values = maps.Clone(values)
 	maps.DeleteFunc(values, func(_ string, v config.Value) bool { return v.Text == "" })

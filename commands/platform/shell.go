@@ -12,7 +12,7 @@ import (
 // environment has the variables of a container.
 type environment struct {
 	values   map[string]string
-	expanded int // bytes; each variable can double the one before it
+	expanded int // the bytes expanded so far; limited, because each variable can double the previous one
 }
 
 // These match a reference to a variable. In a pod, $$ stands for $.
@@ -45,13 +45,15 @@ var (
 
 // shellScript returns the script in a command such as sh -ec SCRIPT.
 func shellScript(words []string) (script string, found bool) {
-	// Options before the shell belong to a wrapper, such as taskset -c. Without a shell, it is the image's entry point.
+	// Options before the shell belong to a wrapper, such as taskset -c. If words has no shell, the shell is the
+	// image's entry point.
 	shell := slices.IndexFunc(words, func(word string) bool { return slices.Contains(shells, filepath.Base(word)) })
 	words = words[shell+1:]
 	option := slices.IndexFunc(words, scriptOption.MatchString)
 	if option < 0 || (shell < 0 && words[0] != "-c") {
 		return "", false
 	}
+
 	for _, word := range words[option:] {
 		if !strings.HasPrefix(word, "-") && word != "pipefail" {
 			return word, true
@@ -68,7 +70,7 @@ var (
 	plainWord  = regexp.MustCompile(`(?s)(?:` + quoted + `|\S)+`)
 	// scriptToken matches a comment, a continued line, a redirection, the end of a command (group 1) or a word (group 2).
 	scriptToken = regexp.MustCompile(`(?s)#[^\n]*|\\\n|[\d&]?[<>]+&? *[^\s;&|]*|([\n;&|()])|((?:` + quoted + `|\$\([^()]*\)|[^\s;&|()<>])+)`)
-	// inDoubleQuotes matches what a backslash escapes there, for systemd as for a shell.
+	// inDoubleQuotes matches what a backslash escapes in double quotes, for systemd as for a shell.
 	inDoubleQuotes = regexp.MustCompile("\\\\\n|\\\\([\"\\\\`$])")
 )
 
@@ -107,18 +109,19 @@ func splitScript(script string) (commands [][]string) {
 	return commands
 }
 
-// maxTokens is far more than a script has that starts etcd.
+// maxTokens is far more than a script needs to start etcd.
 const maxTokens = 10_000
 
-// scriptFlags returns the flags of the only command in a script that starts etcd or kube-apiserver. It returns none
-// if the script may change the settings, and reports whether it has found them all. A script may change them
-// if it sets one of etcd's or the pod's variables, or uses cd, source or eval.
+// scriptFlags returns the flags of the only command in a script that starts etcd or kube-apiserver. It also reports
+// whether it has found all the flags. It returns none if the script may change the settings, that is, if the script
+// sets one of etcd's or the pod's variables, or uses cd, source or eval.
 func scriptFlags(script string, env *environment) (flags []string, isComplete bool) {
 	changesSettings := func(word string) bool {
 		name, _, isAssignment := strings.Cut(word, "=")
 		_, isGiven := env.values[name]
 		return isAssignment && (isGiven || strings.HasPrefix(name, "ETCD_"))
 	}
+
 	var starts [][]string
 	for _, words := range splitScript(env.expand(shellReference, script)) {
 		if slices.Contains([]string{".", "source", "eval", "cd"}, words[0]) || slices.ContainsFunc(words, changesSettings) {
@@ -131,12 +134,14 @@ func scriptFlags(script string, env *environment) (flags []string, isComplete bo
 	if len(starts) != 1 {
 		return nil, false
 	}
+
 	for i, word := range starts[0] {
 		isValue := i > 0 && isFlag(starts[0][i-1]) && !strings.Contains(starts[0][i-1], "=")
 		if (strings.HasPrefix(word, "$") && !isValue) || strings.Contains(word, "`") {
 			return nil, false
 		}
 	}
+
 	_, flags = program(starts[0])
 	return flags, true
 }

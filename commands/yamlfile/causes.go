@@ -18,12 +18,12 @@ const renderHint = "put the real value there: etcdops expands no templates and n
 var (
 	// Template matches the placeholders of Jinja, Go and ERB.
 	Template = regexp.MustCompile(`\{\{.*\}\}|\{%.*%\}|<%.*%>`)
-	// Variable matches those of Terraform, Kubernetes and the shell. A random password may match too.
+	// Variable matches the placeholders of Terraform, Kubernetes and the shell. A random password may match too.
 	Variable = regexp.MustCompile(`[$%][{(]|\$[A-Z_]{2}`)
 )
 
-// cause is a mistake that people make in a config file. If there is a filter, it is a command that corrects the text.
-// Otherwise, there is a hint.
+// cause is a mistake that people make in a config file. It has either a filter, which is a command that corrects the
+// text, or a hint.
 type cause struct {
 	pattern         *regexp.Regexp
 	problem, filter string
@@ -40,7 +40,7 @@ var (
 	notUTF8      = cause{regexp.MustCompile(`^[^#]*\x{fffd}`), "isn't in UTF-8", "iconv -f WINDOWS-1252 -t UTF-8", ""}
 )
 
-// manifestCauses are the reasons why a line of a manifest isn't YAML. Flags and variables are at home there.
+// manifestCauses are the reasons why a line of a manifest isn't YAML. Flags and variables are no mistake there.
 var manifestCauses = []cause{tab, fence, noBreakSpace, invisible, noSpace, unrendered}
 
 // configCauses are the reasons why a line of a config file isn't YAML, or has no known key.
@@ -87,6 +87,7 @@ func (f *File) causeBetween(first, last int) error {
 		causes = manifestCauses
 	}
 	isJSON := strings.HasPrefix(f.Text, "{\n")
+
 	for line := range strings.SplitSeq(f.Text, "\n") {
 		number++
 		if number < first || number > last {
@@ -134,7 +135,7 @@ func (f *File) Line(number int) string { return fmt.Sprintf("line %d of %s", num
 // failure returns the error for a cause at a place in the file.
 func (f *File) failure(c cause, place string) error {
 	switch {
-	case c.filter == "":
+	case c.filter == "": // the cause has its own hint
 	case f.IsManifest: // the kubelet would start a converted copy in the same directory
 		c.hint = "type that line again, with plain spaces"
 	default:

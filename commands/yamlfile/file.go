@@ -24,7 +24,7 @@ import (
 // File is a parsed file.
 type File struct {
 	Path string
-	Text string // in UTF-8, with line feeds
+	Text string // the content in UTF-8, with line feeds
 
 	// Documents has the root of each document before Err. They contain no aliases, and are within the limits.
 	Documents []*yaml.Node
@@ -34,13 +34,13 @@ type File struct {
 	IsManifest bool
 
 	content []byte
-	size    int // of the values so far
+	size    int // the size of the values read so far, which maxSize limits
 }
 
 // Aliases can repeat a part of a file without end, so the values have a limit of their own.
 const (
 	MaxValues = 10_000
-	valueSize = 200 // in addition to the length of its text and of the keys above it
+	valueSize = 200 // what a value counts, in addition to the length of its text and of the keys above it
 	maxSize   = MaxValues*valueSize + int(userfile.TextLimit)
 )
 
@@ -78,6 +78,7 @@ func (f *File) readDocuments() error {
 	if countMarks(f.Text) > MaxValues {
 		return errTooLarge
 	}
+
 	decoder := yaml.NewDecoder(strings.NewReader(withYAMLEscapes(f.Text)))
 	for {
 		var document yaml.Node
@@ -103,12 +104,12 @@ func withYAMLEscapes(text string) string {
 	}
 	return jsonString.ReplaceAllStringFunc(text, func(quoted string) string {
 		var plain string
-		_ = json.Unmarshal([]byte(quoted), &plain) // it is valid
+		_ = json.Unmarshal([]byte(quoted), &plain) // json.Valid has checked the string
 		return strconv.Quote(plain)
 	})
 }
 
-// countMarks estimates the number of values without parsing a text, which takes 200 bytes of memory for each.
+// countMarks estimates the number of values in a text without parsing it. Parsing takes 200 bytes for each value.
 func countMarks(text string) (count int) {
 	for line := range strings.Lines(text) {
 		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
