@@ -32,15 +32,15 @@ type command struct {
 	client *control.Client
 	login  remote.Credentials
 
-	through string             // describes the proxy, for the plan
+	through string             // the description of the proxy, for the plan
 	preview *preflight.Preview // nil unless this command has made the plan
-	plan    *promote.Plan      // the last known one
-	phase   promote.Phase      // the last known one
+	plan    *promote.Plan      // the last plan that the agent has reported
+	phase   promote.Phase      // the last phase that the agent has reported
 	changed bool               // see Result
 
 	reopeningPID int // see control.State
 
-	deadline time.Time // of --wait
+	deadline time.Time // when --wait runs out
 	awaited  string    // the last problem that was waited for
 
 	hasLogin bool      // logIn has succeeded
@@ -54,7 +54,7 @@ type command struct {
 // followInterval is the time between two requests for the agent's progress.
 const followInterval = 100 * time.Millisecond
 
-// run connects to the agent, and calls change with its state. It adds --data-dir and --user to hints if they are set.
+// run connects to the agent, and calls change with its state. It adds --data-dir and --user, if set, to the hints.
 func run(ctx context.Context, finder lookup.Finder, opts *Options, change attempt) (err error) {
 	if opts.Wait < 0 {
 		return console.UsageError("for example: --wait 5m", "--wait must not be negative")
@@ -62,11 +62,13 @@ func run(ctx context.Context, finder lookup.Finder, opts *Options, change attemp
 	if opts.Continue && opts.Abort {
 		return console.UsageError("use one of them", "--continue and --abort contradict each other")
 	}
+
 	d := &command{Change: control.ChangeOf(opts.Request.Demote), env: finder.Console, finder: finder, opts: opts}
 	if d.proxy, err = finder.Agent(ctx, opts.DataDir); err != nil {
 		return err
 	}
 	d.client, opts.DataDir = d.proxy.Client(), d.proxy.NamedDir
+
 	if opts.Request.Update { // it also works without an agent
 		err = d.update(ctx)
 	} else if state, stateErr := d.state(ctx); stateErr == nil {
@@ -76,6 +78,7 @@ func run(ctx context.Context, finder lookup.Finder, opts *Options, change attemp
 	} else if err = d.withoutAgent(ctx); errors.Is(err, lookup.ErrNoProxy) {
 		return d.proxy.Failure(ctx, stateErr)
 	}
+
 	if failure, ok := errors.AsType[*console.Failure](err); ok && !d.proposed {
 		failure.Hint = withFlags(failure.Hint, d.proxy.Flag()+opts.forUser())
 	}
@@ -96,7 +99,7 @@ func withFlags(hint prose.Text, flags string) prose.Text {
 }
 
 // start shows the plan of a new change, asks for confirmation, and follows the change. Like resume and
-// follow, it returns the state at the end. That is nil after an error or a dry run.
+// follow, it returns the state at the end. The state is nil after an error or a dry run.
 func (cmd *command) start(ctx context.Context, show func(*preflight.Preview)) (_ *control.State, err error) {
 	if err := cmd.logIn(ctx); err != nil {
 		return nil, err
@@ -108,6 +111,7 @@ func (cmd *command) start(ctx context.Context, show func(*preflight.Preview)) (_
 	cmd.plan, cmd.preview = preview.Plan, preview
 	cmd.through = cmd.proxy.Describe(ctx)
 	show(preview)
+
 	switch {
 	case !cmd.opts.DryRun:
 		return cmd.begin(ctx, control.Start)
@@ -195,8 +199,9 @@ func (cmd *command) follow(ctx context.Context) (*control.State, error) {
 		switch {
 		case ctx.Err() != nil:
 			return nil, cmd.interrupted(ctx)
-		case errors.Is(err, control.ErrNoAnswer):
+		case errors.Is(err, control.ErrNoAnswer): // the agent may only be slow, so ask again
 		case err != nil && cmd.reopeningPID != 0 && !errors.Is(syscall.Kill(cmd.reopeningPID, 0), syscall.ESRCH):
+			// The agent of 0.2.0 closes its socket for a moment during a demotion. Its process is alive, so ask again.
 		case err != nil:
 			return nil, proxyEnded()
 		case state.Busy && cmd.waitsFor("another member is joining or leaving"):
@@ -213,6 +218,7 @@ func (cmd *command) follow(ctx context.Context) (*control.State, error) {
 				return state, nil
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-time.After(followInterval):

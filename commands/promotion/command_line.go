@@ -26,6 +26,7 @@ func withAbsolutePaths(args []string) (words []string) {
 		}
 		return path
 	}
+
 	for _, flag := range etcd.SplitFlags(args) {
 		value := flag.Value
 		if strings.HasSuffix(flag.Name, "-file") {
@@ -50,10 +51,12 @@ func (o *Options) commandLine(r *preflight.Proposal) string {
 	if r.NeedsUser {
 		user = "root"
 	}
+
 	words := []string{"etcdops", "proxy", "promote"}
 	if r.Name != "" {
 		words = append(words, r.Name)
 	}
+
 	for _, flag := range [][2]string{
 		{"data-dir", o.DataDir},
 		{"peer-urls", strings.Join(r.PeerURLs, ",")},
@@ -69,6 +72,7 @@ func (o *Options) commandLine(r *preflight.Proposal) string {
 			words = append(words, "--"+flag[0], flag[1])
 		}
 	}
+
 	for _, flag := range []struct {
 		isSet bool
 		word  string

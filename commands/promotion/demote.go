@@ -11,7 +11,7 @@ import (
 	"etcdops/promote"
 )
 
-// Demote starts a demotion. If one is already in progress, it continues it, undoes it or shows its progress.
+// Demote starts a demotion. If a demotion is already in progress, Demote continues, undoes or follows it.
 func Demote(ctx context.Context, finder lookup.Finder, opts *Options) error {
 	opts.Request = promote.Request{Demote: true}
 	err := run(ctx, finder, opts, (*command).demote)
@@ -45,6 +45,7 @@ func (cmd *command) demote(ctx context.Context, state *control.State) (err error
 	default:
 		return refusal("if the promotion is still running, add --wait 5m; otherwise, continue or undo it with: `etcdops proxy promote`", "%s is still being promoted", state.Plan.Name)
 	}
+
 	switch {
 	case state == nil:
 		return err
@@ -54,6 +55,7 @@ func (cmd *command) demote(ctx context.Context, state *control.State) (err error
 	case state.Phase != promote.PhaseProxy:
 		return cmd.restarted()
 	}
+
 	cmd.sayf("%s this machine is a proxy again, and %s has left the cluster (%v)", cmd.env.Err.Good.Sprint("✓"), cmd.plan.Name, state.Took.Round(10*time.Millisecond))
 	if err := cmd.document(StateProxy, state); err != nil || cmd.opts.Abort || !cmd.opts.Discard {
 		return err

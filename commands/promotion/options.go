@@ -23,14 +23,14 @@ type Options struct {
 	DataDir      string // "" = the only proxy on this machine
 	Request      promote.Request
 	StallTimeout time.Duration
-	Wait         time.Duration // for other changes, and for members that are starting
+	Wait         time.Duration // how long to wait for other changes, and for members that are starting
 	DryRun       bool
 	Yes          bool
 	Continue     bool
 	Abort        bool
-	Discard      bool // after a demotion
+	Discard      bool // delete the data of members that have left, after a demotion
 	EnvFormat    string
-	HasEnvFormat bool // the operator has chosen it, and so has asked for all variables
+	HasEnvFormat bool // the operator has chosen EnvFormat, and so has asked for all variables
 	Output       string
 	User         string
 	PasswordFile string
@@ -84,18 +84,21 @@ func (o *Options) check() error {
 			return console.UsageError("use one of them", "%s and %s contradict each other", pair.first, pair.last)
 		}
 	}
+
 	if o.StallTimeout <= 0 {
 		return console.UsageError("for example: --stall-timeout=10m", "--stall-timeout must be greater than zero")
 	}
 	if strings.ContainsAny(r.Name, " \t\n\"'=,/%$\\") {
 		return console.UsageError("use letters, digits, dots and dashes", "%q isn't a valid member name", r.Name)
 	}
+
 	if err := config.CheckEtcdPath(r.Etcd); err != nil {
 		return err
 	}
 	if strings.Contains(r.Etcd, "/") { // the proxy may have another working directory
 		r.Etcd, _ = filepath.Abs(r.Etcd)
 	}
+
 	for _, list := range []struct {
 		flag string
 		urls []string
@@ -134,6 +137,7 @@ func (o *Options) checkPromotion(state *control.State) error {
 	case state.Phase.IsMember() && o.Abort:
 		return refusal("to run a proxy here again: `etcdops proxy demote`", "%s is already a member", plan.Name)
 	}
+
 	if flag := otherFlag(r, &plan.Request); flag != "" && !state.Phase.IsMember() {
 		hint := prose.Text("continue it with: `etcdops proxy promote --continue`")
 		if state.Phase.CanAbort() {

@@ -29,14 +29,14 @@ import (
 // showManualSteps says how to go on after --stage env. Agents up to 0.5.0 report neither the owner nor etcdctl's flags.
 func (cmd *command) showManualSteps(id member.MemberID, variables promote.Variables) {
 	dir, etcdctl := cmd.plan.DataDir, cmp.Or(cmd.preview.Etcdctl, console.Quote("etcdctl", "--endpoints", cmd.preview.Endpoint))
-	if len(cmd.preview.Notes) > 0 { // the variables may have pushed them off the screen
+	if len(cmd.preview.Notes) > 0 { // the variables may have pushed the notes off the screen
 		cmd.sayf("%s", cmd.env.Err.Warn.Sprint("First read the notes in the plan above: etcd may need more settings."))
 	}
 	cmd.sayf("1. Stop this proxy, disable its service, and delete %s.", filepath.Join(dir, datadir.ProxyDir))
 	cmd.sayf("2. Start etcd with these variables, as %s, who owns the data directory. For another user, first run: `chown -R USER: %s`",
 		cmp.Or(cmd.preview.Owner, "the proxy's user"), console.Quote(dir))
 	for _, one := range variables.Set {
-		if path, found := strings.CutPrefix(one, "ETCD_CLIENT_KEY_FILE="); found { // the operator hasn't typed this one
+		if path, found := strings.CutPrefix(one, "ETCD_CLIENT_KEY_FILE="); found { // the operator hasn't typed this path
 			cmd.sayf("That user must be able to read the TLS files, including the proxy's %s.", path)
 		}
 	}
@@ -47,7 +47,7 @@ func (cmd *command) showManualSteps(id member.MemberID, variables promote.Variab
 }
 
 // withoutAgent answers "proxy promote" from a data directory in which no agent is running. It returns
-// lookup.ErrNoProxy unless there is such a member.
+// lookup.ErrNoProxy unless the directory has a member whose etcd the agent doesn't run.
 func (cmd *command) withoutAgent(ctx context.Context) error {
 	o := cmd.opts
 	if o.DataDir == "" || o.Abort || o.Request.Demote || o.Request.AddOnly {
@@ -90,6 +90,7 @@ func (cmd *command) resumeStaged(ctx context.Context, staged *promote.Staged) (e
 	if err := cmd.logIn(ctx); err != nil {
 		return err
 	}
+
 	var state *control.State
 	if cmd.opts.Abort {
 		state, err = cmd.begin(ctx, control.Abort)
@@ -120,6 +121,7 @@ func (cmd *command) finishStaged(ctx context.Context, staged *promote.Staged) (e
 	if err != nil {
 		return err
 	}
+
 	members := report.Evidence.Members
 	switch i := slices.IndexFunc(members, func(m health.Row) bool { return m.ID == staged.MemberID }); {
 	case i < 0:
@@ -132,6 +134,7 @@ func (cmd *command) finishStaged(ctx context.Context, staged *promote.Staged) (e
 		return console.Fail(console.ExitHalfway, fmt.Errorf("%s has started, but is still a learner", staged.Name),
 			prose.F("when it has caught up, run: `%s member promote %s`", etcdctl.ForMembers(), staged.MemberID))
 	}
+
 	cmd.sayf("%s is a member of cluster %s (member ID %s)", staged.Name, report.ClusterID, staged.MemberID)
 	return cmd.document(StateMember, &control.State{State: promote.State{Plan: &promote.Plan{Request: staged.Request, ClusterID: report.ClusterID}, MemberID: staged.MemberID}})
 }

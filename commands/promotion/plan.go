@@ -18,6 +18,7 @@ import (
 func (cmd *command) showPromotionPlan(preview *preflight.Preview) {
 	plan, now := preview.Plan, preview.Members
 	members := func(n int) string { return english.Plural(n, "member", "") + "; " + survives(n) }
+
 	var rows []console.Definition
 	switch old := plan.Old; old {
 	case nil:
@@ -33,8 +34,9 @@ func (cmd *command) showPromotionPlan(preview *preflight.Preview) {
 			rows = []console.Definition{row("first", plan.Name+" joins: "+members(now+1)), row("then", old.Name+" is removed, and its etcd stops: "+members(now))}
 		}
 	}
+
 	var machine []console.Definition
-	if !cmd.isBrief() { // the operator has just typed it
+	if !cmd.isBrief() { // a brief plan omits the URL, which the operator has just typed
 		machine = append(machine, row("peer URL", strings.Join(plan.PeerURLs, ",")))
 	}
 	if !plan.AddOnly {
@@ -46,6 +48,7 @@ func (cmd *command) showPromotionPlan(preview *preflight.Preview) {
 		}
 	}
 	rows = append(rows, row("afterwards", "local clients use only "+plan.Name+", without failover"))
+
 	cmd.showRows(slices.Concat(machine, rows, cmd.settingsRows(preview)))
 }
 
@@ -57,7 +60,7 @@ func (cmd *command) settingsRows(preview *preflight.Preview) (rows []console.Def
 		rows = append(rows, row("takes over", strings.Join(asFlags(plan.Inherited), " ")+" from the other members"))
 	}
 	switch {
-	case len(preview.MustBeEqual) == 0:
+	case len(preview.MustBeEqual) == 0: // the operator has nothing to compare
 	case cmd.isBrief():
 		rows = append(rows, row("check", "all members need equal limits and timeouts; --dry-run lists them"))
 	default:

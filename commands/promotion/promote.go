@@ -17,7 +17,7 @@ import (
 	"etcdops/promote"
 )
 
-// Promote starts a promotion. If one is already in progress, it continues it, undoes it or shows its progress.
+// Promote starts a promotion. If a promotion is already in progress, Promote continues, undoes or follows it.
 func Promote(ctx context.Context, finder lookup.Finder, opts *Options) error {
 	opts.Request.EtcdFlags = withAbsolutePaths(opts.Request.EtcdFlags)
 	if err := opts.check(); err != nil {
@@ -33,6 +33,7 @@ func (cmd *command) promote(ctx context.Context, state *control.State) (err erro
 	if state.Running && (state.Phase == promote.PhaseProxy || state.Phase.IsDemotion()) && cmd.waitsFor(promote.ErrRunning.Error()) {
 		return errBusy
 	}
+
 	if r := &cmd.opts.Request; state.Phase == promote.PhaseProxy && len(r.PeerURLs) == 0 {
 		r.PeerURLs = r.ListenPeerURLs
 	}
@@ -42,6 +43,7 @@ func (cmd *command) promote(ctx context.Context, state *control.State) (err erro
 	if err := cmd.opts.checkPromotion(state); err != nil {
 		return err
 	}
+
 	switch {
 	case state.Phase == promote.PhaseProxy && len(cmd.opts.Request.Lacks()) > 0:
 		return cmd.missingValues(ctx)
@@ -65,6 +67,7 @@ func (cmd *command) promote(ctx context.Context, state *control.State) (err erro
 		cmd.opts.Abort = cmd.opts.Abort || state.Phase.IsUndo()
 		state, err = cmd.resume(ctx, state)
 	}
+
 	if state == nil {
 		return err
 	}
@@ -72,7 +75,7 @@ func (cmd *command) promote(ctx context.Context, state *control.State) (err erro
 }
 
 // missingValues returns the error for a request without a name or a peer URL. It names all that is missing, and has
-// the agent's proposal. An agent has none if it knows no cluster, or is from an earlier release.
+// the agent's proposal. An agent has no proposal if it knows no cluster, or is from an earlier release.
 func (cmd *command) missingValues(ctx context.Context) error {
 	if err := cmd.logIn(ctx); err != nil {
 		return err
@@ -111,7 +114,7 @@ func (cmd *command) finishPromotion(state *control.State) error {
 	case cmd.opts.Request.AddOnly:
 		cmd.sayf("%s %s was added as a learner (%s). Now:", done, cmd.opts.Request.Name, state.MemberID)
 		cmd.showManualSteps(state.MemberID, state.Variables)
-		state.Plan = cmd.plan // the agent keeps none for --stage env
+		state.Plan = cmd.plan // the agent keeps no plan for --stage env
 		return cmd.document(StateAdded, state)
 	}
 	cmd.sayf("%s promotion undone: this machine is still a proxy", done)
@@ -129,12 +132,14 @@ func (cmd *command) checkExpected(ctx context.Context, want Expected) error {
 	if len(want.ListenURLs) == 0 && !want.Service {
 		return nil
 	}
+
 	answer, err := cmd.client.Change(ctx, control.Preview, control.ChangeRequest{Request: cmd.opts.Request, DryRun: true})
 	if err != nil {
 		return cmd.proxy.Failure(ctx, err)
 	} else if answer.Failure != nil {
 		return answer.Failure
 	}
+
 	if want.Service && answer.Preview.Unit == "" {
 		return console.UsageError("run the proxy as a systemd service first, or remove --supervisor",
 			"--supervisor systemd: no unit is written for etcd, and this proxy has none, so nothing would start the member after a boot")

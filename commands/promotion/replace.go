@@ -25,7 +25,7 @@ func (o *Options) SetReplace(values []string) error {
 
 func mayBeID(text string) bool { return idOf(text) != 0 }
 
-// idOf parses a member's ID, with or without leading zeros. It returns 0 if the text is none.
+// idOf parses a member's ID, with or without leading zeros. It returns 0 if the text isn't an ID.
 func idOf(text string) member.MemberID {
 	id, err := strconv.ParseUint(text, 16, 64)
 	if err != nil {
@@ -44,6 +44,7 @@ func (cmd *command) checkReplaced(ctx context.Context, state *control.State) err
 	if len(cmd.opts.replaced) < 2 {
 		return nil
 	}
+
 	isBoth := func(name string, id member.MemberID) bool {
 		a, b := cmd.opts.replaced[0], cmd.opts.replaced[1]
 		if id == 0 {
@@ -51,10 +52,12 @@ func (cmd *command) checkReplaced(ctx context.Context, state *control.State) err
 		}
 		return (a == name && idOf(b) == id) || (b == name && idOf(a) == id)
 	}
-	if plan := state.Plan; plan != nil && plan.Old != nil && isBoth(plan.Old.Name, plan.Old.ID) { // it may have been removed
+	// The plan comes first, because the old member may have been removed from the member list.
+	if plan := state.Plan; plan != nil && plan.Old != nil && isBoth(plan.Old.Name, plan.Old.ID) {
 		cmd.opts.Request.Replace = plan.Replace
 		return nil
 	}
+
 	if err := cmd.logIn(ctx); err != nil {
 		return err
 	}
