@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdmain"
 
 	"etcdops/commands/cmdline"
+	"etcdops/commands/console"
 	"etcdops/promote/etcd"
 )
 
@@ -21,6 +22,10 @@ func newEtcdCommand(env *Env) *cli.Command {
   etcdops etcd --help`,
 		SkipFlagParsing: true,
 		Action: func(c *cli.Context) error { // etcd handles signals itself
+			if etcd.HasFlag(c.Args().Slice(), "proxy") {
+				return console.UsageError("for a proxy, run `etcdops proxy start` with the same flags; for a member, leave --proxy out",
+					"--proxy: etcd has had no proxy since 3.6")
+			}
 			env.Etcd(append([]string{"etcd"}, c.Args().Slice()...))
 			return nil
 		},

@@ -10,7 +10,7 @@ import (
 // A habit is something that people type because it works with etcdctl, or with another command.
 type habit struct {
 	typed    string // names of flags, or kinds of arguments, separated by spaces
-	commands string // for which the hint is meant, separated by spaces; "" = all
+	commands string // the commands that the hint is meant for, separated by spaces; "" = all
 	needs    string // a flag that the command must have for the hint to be true
 	hint     prose.Text
 }
@@ -75,6 +75,7 @@ var habits = []habit{
 	{typed: sourceFlags + " " + aURL, commands: localCommands, hint: "this command uses the proxy on its own machine, and that proxy's connections: run it there, with --data-dir DIR if there are several"},
 	{typed: loginFlags, commands: "start discover clients requests accept-cluster", hint: "this command doesn't log in to etcd: leave out the user and the password"},
 
+	{typed: "proxy", commands: "start", hint: "swap the two words: `etcdops proxy start`"},
 	{typed: aPeerURL, needs: "initial-cluster", hint: "put --initial-cluster before peer URLs, and commas between them"},
 	{typed: aURL, needs: "endpoints", hint: "put --endpoints before client URLs, and commas between them"},
 	{typed: aWord, commands: "requests clients", hint: "use --key PREFIX"},
@@ -115,6 +116,8 @@ func kindsOf(argument string) []string {
 		return []string{aURL, aWord}
 	case strings.Contains(argument, "/") || strings.HasSuffix(argument, ".etcd"):
 		return []string{aPath, aWord}
+	case argument == "proxy": // as in "etcdops start proxy"
+		return []string{argument, aWord}
 	}
 	return []string{aWord}
 }
@@ -123,6 +126,7 @@ func kindsOf(argument string) []string {
 var etcdCommands = map[string]string{
 	"list": "proxy members", "add": "proxy promote", "endpoint": "proxy members", "health": "proxy members",
 	"gateway": "proxy start", "grpc-proxy": "proxy start", "compact": "defrag --compact",
+	"on": "proxy start", "readonly": "proxy start --proxy readonly", // the values of etcd's --proxy
 }
 
 // etcdctlCommands are commands of etcdctl that have no counterpart here, and that any member can serve.

@@ -73,7 +73,7 @@ func (d *description) omitRepeatedFlags(command string, explained map[[2]string]
 		if len(names) > maxNamedFlags {
 			names = append(names[:maxNamedFlags], "and others that `--help-all` lists")
 		}
-		lines = append(lines, "As in "+commandLink(first)+": "+strings.Join(names, ", ")+".")
+		lines = append(lines, "More flags, which are explained under "+commandLink(first)+": "+strings.Join(names, ", ")+".")
 	}
 	d.sections, d.note = own, paragraphs(strings.Join(lines, "\n"), d.note)
 }
