@@ -28,6 +28,7 @@
 //	auth ENDPOINT [tls=DIR]                 enables authentication; root's password is "secret"
 //	snapshot FILE [user=NAME:PASSWORD] [but=GLOB]... DIR...
 //	                                        records the members, the files in DIR, and the script's processes and sockets
+//	picture FILE CMD [ARG...]               compares an SVG with CMD's output on a terminal; -update draws it again
 //	publicdir VAR                           makes a directory that every user can read
 //	needs root|full-root|ipv6|hostip|PROGRAM
 //	                                        skips the rest of the script if this machine lacks that: see package needs

@@ -46,7 +46,7 @@ var commands = map[string]func(ts *testscript.TestScript, neg bool, args []strin
 	"start": start, "startmany": startMany, "again": again, "restart": restart, "signal": signal, "exited": exited, "pid": pid,
 	"until": until, "untillog": untilLog, "publicdir": publicDir, "needs": need,
 	"cluster": cluster, "join": join, "healthy": healthy, "advertise": advertise, "partition": partition, "heal": heal, "leader": leader, "auth": auth,
-	"snapshot": snapshot,
+	"snapshot": snapshot, "picture": picture,
 	"unit":     unit,
 	"machines": machines, "firewall": firewall, "nat": nat, "address": address, "certificate": certificate, "new-ca": newCA,
 }
@@ -93,6 +93,7 @@ func params(file string, update bool, environ ...string) testscript.Params {
 		Files: []string{file}, Cmds: commands, UpdateScripts: update, RequireExplicitExec: true, RequireUniqueNames: true,
 		Setup: func(env *testscript.Env) error {
 			env.Vars = append(env.Vars, environ...)
+			env.Values[updateKey{}] = update
 			return setUp(env)
 		},
 		// The condition [VAR=VALUE] is true if "#each" has set VAR to VALUE.

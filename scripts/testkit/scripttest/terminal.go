@@ -14,6 +14,11 @@ import (
 	"github.com/creack/pty"
 )
 
+const (
+	columns         = 80
+	keepColoursFlag = "-colours" // makes "terminal" print the colours, too
+)
+
 // erased matches progress that the rest of its line has replaced.
 var erased = regexp.MustCompile(`.*\r\x1b\[K`)
 
@@ -23,12 +28,15 @@ var escapeCode = regexp.MustCompile(`\x1b\[[\d;]*[A-Za-z]|\r`)
 // It prints the output without colours, and copies it to the file "screen". A redraw is the line "(redraw)".
 // SIGINT becomes Ctrl-C. It exits like the program, or with 99 if a line of several words was too wide.
 //
-//	terminal PROGRAM [ARG...]
+//	terminal [-colours] PROGRAM [ARG...]
 func terminal(args []string) error {
-	if len(args) == 0 {
-		return errors.New("usage: terminal PROGRAM [ARG...]")
+	keepsColours := len(args) > 0 && args[0] == keepColoursFlag
+	if keepsColours {
+		args = args[1:]
 	}
-	const columns = 80
+	if len(args) == 0 {
+		return errors.New("usage: terminal [-colours] PROGRAM [ARG...]")
+	}
 	interrupts := make(chan os.Signal, 1)
 	ossignal.Notify(interrupts, os.Interrupt)
 	cmd := exec.Command(args[0], args[1:]...)
@@ -47,10 +55,14 @@ func terminal(args []string) error {
 		if strings.Contains(lines.Text(), "\x1b[H") {
 			fmt.Println("(redraw)")
 		}
-		line := escapeCode.ReplaceAllString(erased.ReplaceAllString(lines.Text(), ""), "")
+		coloured := erased.ReplaceAllString(lines.Text(), "")
+		line := escapeCode.ReplaceAllString(coloured, "")
 		isTooWide = isTooWide || utf8.RuneCountInString(line) > columns && strings.Contains(strings.Trim(line, ` \`), " ")
-		fmt.Println(line)
 		fmt.Fprintln(&screen, line)
+		if keepsColours {
+			line = coloured
+		}
+		fmt.Println(line)
 	}
 	_ = cmd.Wait()
 	if err := os.WriteFile("screen", []byte(screen.String()), 0o600); err != nil {
