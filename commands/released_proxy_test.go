@@ -32,7 +32,7 @@ var (
 )
 
 // freeLabels are the labels whose values depend on the installation.
-var freeLabels = []string{"cluster_id", "go_version", "member", "subject", "url", "version"}
+var freeLabels = []string{"cluster_id", "file", "go_version", "member", "subject", "url", "version"}
 
 // addProxy adds the routes that a running proxy answers itself, and its metrics.
 func (s surface) addProxy(t *testing.T, code source) {

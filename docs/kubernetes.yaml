@@ -25,7 +25,7 @@ spec:
               - matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: DoesNotExist}]
       containers:
         - name: proxy
-          image: etcdops:1.1.0
+          image: etcdops:1.2.0
           args: [proxy, start, --initial-cluster, "m1=http://10.0.0.1:2380", --listen-metrics-urls, "http://127.0.0.1:2381"]
           livenessProbe:
             httpGet: {host: 127.0.0.1, port: 2381, path: /livez}
