@@ -46,7 +46,6 @@ etcd --proxy on --initial-cluster m1=http://10.0.0.1:2380
 etcd --name p1 -proxy=readonly
 proxy on
 proxy readonly --initial-cluster m1=http://10.0.0.1:2380
-start proxy
 start proxy --initial-cluster m1=http://10.0.0.1:2380
 proxy status --endpoints http://10.0.0.1:2379 --cacert ca.crt
 proxy status --password hunter2

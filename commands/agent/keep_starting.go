@@ -106,8 +106,10 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 			retryTimeout = 0
 		}
 		return retryTimeout, err
-	case errors.Is(err, datadir.ErrSocketPath):
-		retryTimeout, code, hint = 0, console.ExitUsage, prose.F("a socket's path may have %d bytes: shorten its source, which is --listen-client-urls, --data-dir, or the demo's TMPDIR or --keep", datadir.MaxSocketPath)
+	case errors.Is(err, datadir.ErrSocketPath) && errors.As(err, &listen):
+		retryTimeout, code, hint = 0, console.ExitUsage, prose.F("choose a path of at most %d bytes in %s", datadir.MaxSocketPath, listen.Setting)
+	case errors.Is(err, datadir.ErrSocketPath): // the control socket, except on Linux
+		retryTimeout, code, hint = 0, console.ExitUsage, "choose a shorter --data-dir; for the demo, a shorter TMPDIR or --keep"
 	case errors.As(err, &listen) && errors.As(err, &memberPort):
 		retryTimeout, hint = memberPort.explain(listen.Setting)
 	case errors.As(err, &listen) && errors.Is(err, syscall.EADDRINUSE):

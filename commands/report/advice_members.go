@@ -63,7 +63,7 @@ func (a *adviser) unresolved(s plan.Step) prose.Text {
 	const forward = "Behind published or forwarded ports, give --endpoints a client port for each member, and use no peer URLs."
 	names, n := s.Members.Names("and"), len(s.Members)
 	unknown := english.PluralWord(n, "name doesn't", "names don't") + " resolve from here"
-	exists := prose.F("%s still %s, and that DNS has the name:", names, english.PluralWord(n, "exists", "exist"))
+	exists := prose.F("%s still %s, and that DNS has the %s:", names, english.PluralWord(n, "exists", "exist"), english.PluralWord(n, "name", ""))
 
 	switch runs, mayBeForwarded := s.Cause == health.Unusable, plan.MayBeForwarded(a.verdict, s.Members); {
 	case runs && mayBeForwarded:

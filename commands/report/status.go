@@ -226,7 +226,7 @@ func (r *Status) verdict(c *console.Console) console.Text {
 	case isSound:
 		own = p.Good.Sprint("Ready.") + " " + own
 	case r.Health.Answering == 0 && r.Health.Has(health.NoAddress):
-		own = console.Textf("%s can only serve on the connections to members that it already has.", urls)
+		own = console.Textf("The proxy at %s can't open new connections to members.", urls)
 	default:
 		own = "The proxy works: " + own
 	}

@@ -157,7 +157,7 @@ func TestWriteWithoutProgressFails(t *testing.T) {
 	}
 }
 
-func TestEnded(t *testing.T) {
+func TestIsReadable(t *testing.T) {
 	for name, c := range map[string]struct {
 		do   func(c *Conn, far net.Conn)
 		want bool
