@@ -40,7 +40,7 @@ func parseKey(text string) (key []byte, err error) {
 
 const (
 	allKeys = "(all keys)"
-	zero    = "\x00" // the first key if it starts a range; no upper limit if it ends one
+	zero    = "\x00" // as a range's start, the first key; as its end, "no upper limit"
 )
 
 func isAllKeys(r *traffic.Record) bool { return string(r.Key) == zero && string(r.End) == zero }

@@ -53,8 +53,8 @@ func (v Values) MapPaths(replace func(path Value) Value) {
 	}
 }
 
-// CAOf returns the first of the CAs that has signed a server's certificate. An empty one stands for the system's. If
-// none has, it returns the certificate's own file if that contains its CA, and otherwise the first one.
+// CAOf returns the first of the CAs that has signed a server's certificate. An empty value stands for the system's CAs.
+// Without such a CA, the result is the certificate's own file if that file contains the CA, and otherwise cas[0].
 func CAOf(ctx context.Context, cert Value, cas ...Value) Value {
 	quiet := slog.New(slog.DiscardHandler)
 	c := &Config{values: Values{"cert-file": cert}, CertFile: cert.Text}

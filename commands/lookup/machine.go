@@ -38,7 +38,7 @@ type foundAgent struct {
 // skipReason is why commands don't use an agent that they have found.
 type skipReason int
 
-// The reasons. Up to silent, the agent belongs to this user, to root or to a service.
+// The reasons. With the first three, the agent belongs to this user, to root or to a service.
 const (
 	notSkipped  skipReason = iota // another agent is preferred
 	notStarted                    // it can't start yet, or is stopping

@@ -30,7 +30,7 @@ const (
 	found         outcome = iota // no other candidate is needed
 	withoutMember                // the cluster answers, but the file is a client's, or the file's member has left
 	retryFailed                  // the previous attempt was repeated with etcdctl's TLS files, and has failed again
-	unusable                     // its settings can't be read, so it may be the right one
+	unusable                     // the candidate's settings can't be read, so they may name the intended cluster
 	namedFailed                  // the cluster that it names doesn't answer
 	memberFailed                 // a member listens there, but doesn't answer this command
 	fileFailed                   // the file names no cluster, and may never have been used

@@ -6,7 +6,7 @@ type Action string
 // The actions that are done by hand. Their commands only help to find out how.
 const (
 	Start                  Action = "start"                    // start etcd on these members, with their data
-	FreePort               Action = "free_port"                // stop the proxy that has its port, and start it
+	FreePort               Action = "free_port"                // stop the proxy that has the member's port, and start etcd
 	Reach                  Action = "reach"                    // switch their machines on, or let this machine reach their client URLs
 	Examine                Action = "examine"                  // find out on their machines why they don't serve: process, disk, peer ports, log
 	OpenPeerPorts          Action = "open_peer_ports"          // let the first member and the others connect to each other's peer URLs

@@ -65,8 +65,8 @@ func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
 }
 
 // suspects returns the senders whose heartbeats a member may be missing: those from which the member gets no messages.
-// If it gets messages from all senders, one sender uses a connection of its own for them, and other members probably
-// miss that sender too.
+// If messages arrive from all senders, then some sender's messages use a separate connection, and other members probably
+// miss that sender's heartbeats too.
 func (l *listener) suspects(to *Row, senders Rows) Rows {
 	if quiet := senders.Where(func(m *Row) bool { return !l.getsMessages(to.ID, m.ID) }); len(quiet) > 0 {
 		return quiet
@@ -112,8 +112,8 @@ func (l *listener) isGone(m *Row) bool {
 	})
 }
 
-// hearsAll reports whether, between any two readings, a member has received more heartbeats than all senders but
-// one can have sent. It demands one beat more than that, in case one was very late.
+// hearsAll reports whether, between any two readings, a member has received more heartbeats than would arrive if one
+// sender were silent. It demands one extra heartbeat, in case a heartbeat was very late.
 func (l *listener) hearsAll(m *Row, senders Rows) bool {
 	// A reading is of no use if another link may have brought heartbeats at that time.
 	others := l.rows.Without(senders...).Where(func(other *Row) bool {

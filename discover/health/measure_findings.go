@@ -75,7 +75,7 @@ func compare(all []readings, d time.Duration) Measurement {
 	for _, r := range all {
 		row := r.row(all, d, m.Enough)
 		if row.Measured && m.Enough && row.LogWrite == nil && r.second[committed] == r.first[committed] {
-			row.Leader = false // if it says so, it hasn't noticed the election
+			row.Leader = false // a stalled member that claims to lead has missed the election
 			m.add(Stalled, 0, row.Name)
 		}
 		m.Members = append(m.Members, row)

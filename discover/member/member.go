@@ -57,8 +57,8 @@ type List struct {
 	Removed Removed
 }
 
-// Foreign is another cluster to which our source leads, at a URL that isn't in our member list. Beside a cluster of one,
-// an answer with our ID counts too if it hides its list or has another one, because it may be from another half.
+// Foreign is another cluster to which our source leads, at a URL that isn't in our member list. If our cluster has a single
+// member, an answer with our cluster ID also counts if its list is hidden or differs: it may be from the other half of a split.
 type Foreign struct {
 	ClusterID ClusterID `json:"cluster_id"`
 	URL       string    `json:"url"`                  // where it has answered
@@ -81,7 +81,7 @@ const WhyOtherHalf prose.Text = "it belongs to another half of the cluster: see 
 type Half struct {
 	Members []Member `json:"members"`
 	AskedAt []string `json:"asked_at"`          // URLs at which they have answered, which they may not advertise
-	Answers bool     `json:"answers,omitempty"` // one of them did so at the last refresh
+	Answers bool     `json:"answers,omitempty"` // one of these members has answered at the last refresh
 }
 
 // Has reports whether a member belongs to the half.

@@ -54,7 +54,7 @@ func PEM(path string, content []byte, kind Kind) (Blocks, error) {
 	}
 	found.Skipped -= len(found.DER)
 
-	isBinary := strings.ContainsAny(text, "\x00\x01\x02\x03") // DER has some of these bytes, and so has UTF-16 after UTF-8
+	isBinary := strings.ContainsAny(text, "\x00\x01\x02\x03") // DER has such bytes, and so has UTF-16 text that was appended to UTF-8
 	if kind == RevocationList && len(blocks) == 0 {
 		var rest []byte
 		found.DER, rest = splitDER(content)

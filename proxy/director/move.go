@@ -66,7 +66,7 @@ func (s *Session) finishMove() {
 		case hasAll: // later answers only concern later calls
 			s.use(to)
 			return
-		case s.ep == to && m.by != nil && m.by != to && m.by.Status().AcceptsMoves(): // the new member lacks a late answer of m.by
+		case s.ep == to && m.by != nil && m.by != to && m.by.Status().AcceptsMoves(): // m.by has answered during the move, so the new member may lack that revision
 			s.beginMove(m.by)
 		default:
 			m.to.Store(nil)

@@ -106,7 +106,7 @@ type round struct {
 	onlyGRPC   []*Endpoint // the tried endpoints that serve no HTTP
 	lastResort *Endpoint   // a tried endpoint at which only the connection has failed, or nil
 	wasSent    bool
-	mayRecover bool // a tried endpoint has only failed to respond
+	mayRecover bool // a tried endpoint has failed in a way that may end by itself
 }
 
 // circumstances are the other facts that a verdict depends on.

@@ -37,7 +37,7 @@ type waits struct {
 	defrag        *Defrag  // the turn that it has got
 
 	// For a write, since it was last sent.
-	hold      state.Hold // the one under which its wait is reported
+	hold      state.Hold // the hold under which the write's wait is reported
 	heldAt    time.Time
 	heldFor   time.Duration
 	isUnusual bool // it has waited for more than a prompt read

@@ -24,7 +24,7 @@ func (x *exchange) refuse(no *refusal) (open bool) {
 }
 
 // replyJSON responds with a JSON message, as etcd's proxy does. If the client may repeat the request, the response
-// also has its API's code for that. Without it, Patroni gives up and demotes its PostgreSQL primary.
+// also has the API's code for "try again". Without that code, Patroni gives up and demotes its PostgreSQL primary.
 func (x *exchange) replyJSON(status int, text string, mayRepeat bool) (open bool) {
 	answer := struct {
 		Message string `json:"message"`

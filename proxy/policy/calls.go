@@ -162,7 +162,7 @@ func (c Call) IsProposal() bool { return calls[c].single }
 func (c Call) Inspected() bool { return calls[c].access == inspected }
 
 // NoUser is the token that the proxy adds to requests without a token. If auth is enabled, members
-// refuse it. Otherwise they ignore it, or the proxy doesn't send it (director, NeedsNoUser).
+// refuse this token. Without auth, members ignore the token, or the proxy leaves it out (director, NeedsNoUser).
 // Without any token, members with --client-cert-auth take the user from a common name (etcd 3.4 to
 // 3.7):
 //

@@ -141,7 +141,7 @@ func IfLost(v *health.Verdict, m *health.Row) health.Action {
 		return ""
 	case !v.ExplainsQuorum() && !m.IsOnlyAdded():
 		return ""
-	case m.Role == health.RoleLearner, m.IsOnlyAdded(), v.Has(health.SameName), // it needs no successor, or has one
+	case m.Role == health.RoleLearner, m.IsOnlyAdded(), v.Has(health.SameName), // the member needs no replacement, or is already being replaced
 		len(rest.Voters()) < len(rest), len(v.Refused().Without(*m)) > 0, len(v.AgainstChange(m.ID)) > 0, v.Evidence().Managed,
 		slices.ContainsFunc(rest, func(other health.Row) bool { return other.Downgrading }): // then etcd lets nobody join
 		return health.Remove

@@ -22,7 +22,7 @@ type Step struct {
 	Restart *Restart // nil unless the step needs one
 
 	// Others are further members that play a part. For Recover, they are the other survivors. For a full
-	// database, they are those of MayCrash.
+	// database, they are the members that MayCrash returns.
 	Others health.Rows
 }
 

@@ -74,7 +74,7 @@ type Write struct {
 	Waited  time.Duration // the time since the write was first held
 	IsFull  bool          // its client has no memory left for waiting
 
-	LeaderCheck   uint64 // the ID of the only leader check's hold for which the write waits, or 0
+	LeaderCheck   uint64 // the ID of the leader check that the write has joined, or 0; other checks don't hold the write
 	DemandsLeader bool   // a member without a leader refuses the write
 }
 

@@ -22,7 +22,7 @@ const (
 	suspected stopPhase = iota // a connection has ended, and a new one shows whether the member stops; writes wait
 	confirmed                  // the link delays the member until the open writes are answered; writes wait
 	released                   // the link and the clients' streams are closed, so the member may hand over; writes wait
-	delayed                    // it hasn't: a client without a proxy delays it; writes pass
+	delayed                    // the member hasn't handed over, because a client without a proxy delays it; writes pass
 	forced                     // etcd is about to give up on that client; writes wait
 )
 
@@ -42,7 +42,7 @@ type stop struct {
 	// What the other members have said about the leader.
 	hasAsked bool
 	leads    bool
-	term     uint64 // the first one that they have reported
+	term     uint64 // the first Raft term that the other members have reported
 	turn     int    // which of them is asked
 	backoff  time.Duration
 	askAt    time.Time
