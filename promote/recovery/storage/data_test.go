@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/schema"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/raft/v3/raftpb"
@@ -103,4 +105,64 @@ func TestTornRecord(t *testing.T) {
 	check(t, err, os.Truncate(last, 1<<10), os.Truncate(last, SegmentSize()))
 	d, _ := read(t, p)
 	checkDraftIsAlone(t, d)
+}
+
+// The data is only locked while neither etcd nor another recovery uses it.
+func TestLock(t *testing.T) {
+	p := write(t, 3, new(raftpb.Entry))
+	checkRefusal := func(want error) {
+		t.Helper()
+		if _, err := p.Lock(); !errors.Is(err, want) {
+			t.Fatalf("got %v, want %v", err, want)
+		}
+	}
+
+	db, err := bolt.Open(p.Database(), 0o600, nil)
+	check(t, err)
+	checkRefusal(ErrEtcdRuns)
+	check(t, db.Close())
+
+	// During a defragmentation, etcd may only have its log open.
+	last, err := lastSegment(p.WAL())
+	check(t, err)
+	segment, err := fileutil.LockFile(last, os.O_RDWR, 0)
+	check(t, err)
+	checkRefusal(ErrEtcdRuns)
+	check(t, segment.Close())
+
+	unlock, err := p.Lock()
+	check(t, err)
+	defer unlock()
+	checkRefusal(ErrLocked)
+}
+
+// A database that is far ahead of the log belongs to another one, as with a wrong --wal-dir.
+func TestDatabaseOfAnotherLog(t *testing.T) {
+	p := write(t, 3, new(raftpb.Entry))
+	db, err := bolt.Open(p.Database(), 0o600, nil)
+	check(t, err)
+	check(t, db.Update(func(tx *bolt.Tx) error {
+		meta, err := tx.CreateBucket(schema.Meta.Name())
+		check(t, err)
+		return meta.Put(schema.MetaConsistentIndexKeyName, binary.BigEndian.AppendUint64(nil, 2*maxUnlogged))
+	}), db.Close())
+
+	if _, err := Read(p); err == nil {
+		t.Error("the data was accepted")
+	}
+}
+
+// A copy has the log too, and replaces no earlier one.
+func TestCopy(t *testing.T) {
+	d, _ := read(t, write(t, 3, new(raftpb.Entry)))
+	backup := Paths{DataDir: t.TempDir()}
+
+	check(t, d.CopyTo(t.Context(), backup.DataDir))
+	if _, urls := read(t, backup); urls != "ab" {
+		t.Errorf("the copy has the members %q", urls)
+	}
+
+	if err := d.CopyTo(t.Context(), backup.DataDir); !errors.Is(err, os.ErrExist) {
+		t.Errorf("a second copy: got %v", err)
+	}
 }
