@@ -3,6 +3,7 @@ package promote_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -40,6 +41,9 @@ type fakeCluster struct {
 	failure  string      // if set, etcd fails at its start with this cause
 	starts   int         // how often etcd has joined
 	exit     chan string // ends etcd; nil if it isn't running
+	lists    []error     // the errors of the next gRPC requests for the member list; nil = success
+	addErr   error       // if set, the answer to each request that adds a member
+	alarms   []*pb.AlarmMember
 }
 
 // fakeMember is a member as a peer URL lists it.
@@ -115,6 +119,12 @@ func (c *fakeCluster) makeVoter() {
 	c.members[m3] = m
 }
 
+// denyLists makes the next requests for the member list fail, with an error that isn't retried. The caller must
+// hold c.mu.
+func (c *fakeCluster) denyLists(count int) {
+	c.lists = append(c.lists, slices.Repeat([]error{rpctypes.ErrGRPCPermissionDenied}, count)...)
+}
+
 func (c *fakeCluster) serveMembers(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("X-Etcd-Cluster-ID", strconv.FormatUint(clusterID, 16))
 	json.NewEncoder(w).Encode(c.list())
@@ -157,8 +167,10 @@ func (c *fakeCluster) serveJoin(w http.ResponseWriter, r *http.Request) {
 // serveLeader handles a MoveLeader request that the fake etcd has received.
 func (c *fakeCluster) serveLeader(w http.ResponseWriter, r *http.Request) {
 	to, _ := strconv.ParseUint(r.PathValue("id"), 10, 64)
-	if c.moveLeader(m3, to) != nil {
+	if err := c.moveLeader(m3, to); errors.Is(err, rpctypes.ErrGRPCNotLeader) {
 		w.WriteHeader(http.StatusConflict)
+	} else if err != nil {
+		w.WriteHeader(http.StatusForbidden)
 	}
 }
 
@@ -205,8 +217,13 @@ func (v *fakeVoter) Status(context.Context, *pb.StatusRequest) (*pb.StatusRespon
 	return &pb.StatusResponse{Header: header(v.id), Leader: v.leader, RaftIndex: raftIndex}, nil
 }
 
-func (v *fakeVoter) Alarm(context.Context, *pb.AlarmRequest) (*pb.AlarmResponse, error) {
-	return &pb.AlarmResponse{Header: header(v.id)}, nil
+func (v *fakeVoter) Alarm(_ context.Context, r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if r.Action == pb.AlarmRequest_DEACTIVATE {
+		v.events.add(fmt.Sprint("disarm ", r.Alarm, " of ", name(r.MemberID)))
+	}
+	return &pb.AlarmResponse{Header: header(v.id), Alarms: v.alarms}, nil
 }
 
 func (v *fakeVoter) MoveLeader(_ context.Context, r *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {
@@ -214,6 +231,16 @@ func (v *fakeVoter) MoveLeader(_ context.Context, r *pb.MoveLeaderRequest) (*pb.
 }
 
 func (v *fakeVoter) MemberList(context.Context, *pb.MemberListRequest) (*pb.MemberListResponse, error) {
+	var err error
+	v.locked(func() {
+		if len(v.lists) > 0 {
+			err, v.lists = v.lists[0], v.lists[1:]
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+
 	response := &pb.MemberListResponse{Header: header(v.id)}
 	for _, m := range v.list() {
 		response.Members = append(response.Members, &pb.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: m.IsLearner})
@@ -224,6 +251,9 @@ func (v *fakeVoter) MemberList(context.Context, *pb.MemberListRequest) (*pb.Memb
 func (v *fakeVoter) MemberAdd(_ context.Context, r *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if v.addErr != nil {
+		return nil, v.addErr
+	}
 	for _, m := range v.members {
 		if slices.Contains(r.PeerURLs, m.PeerURLs[0]) {
 			return nil, rpctypes.ErrGRPCPeerURLExist

@@ -154,10 +154,13 @@ func (e fakeEtcd) MoveLeader(_ context.Context, r *pb.MoveLeaderRequest) (*pb.Mo
 		return nil, err
 	}
 	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
+	switch response.StatusCode {
+	case http.StatusOK:
+		return &pb.MoveLeaderResponse{}, nil
+	case http.StatusConflict:
 		return nil, rpctypes.ErrGRPCNotLeader
 	}
-	return &pb.MoveLeaderResponse{}, nil
+	return nil, rpctypes.ErrGRPCBadLeaderTransferee
 }
 
 // newServer returns a server for gRPC, for the given pages, and for the pages of a healthy member.

@@ -230,6 +230,26 @@ func TestFormat1StartedByHand(t *testing.T) {
 	}
 }
 
+// A promotion replaces the journal in which 0.1.0 has staged its member, so the new one mustn't be deleted in its place.
+func TestFormat1StagedIsReplaced(t *testing.T) {
+	dir, _ := cutJournal(t, handedOver, 4) // print done
+	p := openDir(t, dir)
+	j, err := createJournal(&Plan{DataDir: dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer j.close()
+	p.journal = j
+
+	if err := p.setStaged(nil); err != nil {
+		t.Fatal(err)
+	}
+
+	if phase := openDir(t, dir).Phase(); phase != PhasePlanned {
+		t.Errorf("got phase %s, want %s", phase, PhasePlanned)
+	}
+}
+
 func TestFormat1Variants(t *testing.T) {
 	walDir := t.TempDir()
 	put(t, filepath.Join(walDir, "0.wal"), "")

@@ -3,6 +3,7 @@ package promote_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -39,6 +40,7 @@ type machine struct {
 	phases  []promote.Phase   // on disk, after each entry that changes it
 	crashAt string            // the entry after which the process crashes
 	disk    map[string][]byte // the files at the time of the crash
+	hooks   map[string]func() // called after the entry, before the operation continues
 }
 
 // newMachine returns a running proxy. It marks the test as parallel.
@@ -50,7 +52,7 @@ func newMachine(t *testing.T) *machine {
 func anotherMachine(t *testing.T) *machine {
 	self, err := os.Executable()
 	must(t, err)
-	m, peerURLs := &machine{t: t, events: &events{}}, []string{reserveURL(t)}
+	m, peerURLs := &machine{t: t, events: &events{}, hooks: map[string]func(){}}, []string{reserveURL(t)}
 	m.cluster = newFakeCluster(t, m.events)
 	m.plan = &promote.Plan{
 		Request: promote.Request{Name: "m3", PeerURLs: peerURLs, ListenPeerURLs: peerURLs, AdvertiseClientURLs: []string{reserveURL(t)}},
@@ -106,6 +108,9 @@ func (m *machine) Write(line []byte) (int, error) {
 	if err == nil {
 		m.phases = slices.Compact(append(m.phases, phase))
 	}
+	if hook := m.hooks[entry]; hook != nil {
+		hook()
+	}
 	if entry == m.crashAt {
 		m.disk = map[string][]byte{}
 		err = errors.Join(err, filepath.WalkDir(m.plan.DataDir, func(path string, file fs.DirEntry, err error) error {
@@ -120,6 +125,11 @@ func (m *machine) Write(line []byte) (int, error) {
 		m.t.Errorf("after %q: %v", entry, err)
 	}
 	return len(line), nil
+}
+
+// changeClusterAfter changes the cluster between an entry in the journal and the operation's next request.
+func (m *machine) changeClusterAfter(entry string, change func(*fakeCluster)) {
+	m.hooks[entry] = func() { m.cluster.locked(func() { change(m.cluster) }) }
 }
 
 // crash runs an operation until it has written an entry, and stops the process. A cancelled operation
@@ -145,6 +155,12 @@ func start(m *machine) error  { return m.Start(m.plan, promote.Options{}) }
 func demote(m *machine) error { return m.Demote(promote.Options{}) }
 func resume(m *machine) error { return m.Continue(promote.Options{}) }
 func abort(m *machine) error  { return m.Abort(promote.Options{}) }
+
+func update(m *machine) error { return m.Update(promote.Request{}, etcd.Binary{}) }
+
+func withoutEtcd(m *machine) error {
+	return m.WithoutEtcd(func(context.Context) error { return nil })
+}
 
 // run begins an operation and returns its result.
 func (m *machine) run(o operation) error {
@@ -181,6 +197,14 @@ func (m *machine) awaitEtcd(runs bool) {
 		m.cluster.locked(func() { ok = (m.cluster.exit != nil) == runs })
 		return ok
 	})
+}
+
+// etcdPID returns the ID of the process that the last operation has started.
+func (m *machine) etcdPID() (pid int) {
+	for _, line := range m.State().Lines {
+		fmt.Sscanf(line, "started etcd 3.7.3, process %d", &pid)
+	}
+	return pid
 }
 
 // endEtcd makes etcd exit. It returns a function that reports whether etcd has started again.

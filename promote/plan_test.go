@@ -128,4 +128,12 @@ func TestPlanFindsTheOldMember(t *testing.T) {
 			t.Errorf("--replace %s: got %+v", word, old)
 		}
 	}
+
+	// Neither a missing name nor an unknown ID selects a member.
+	members = []health.Row{{ID: 1}, {Name: "m2"}}
+	for _, word := range []string{"", "m2", "0"} {
+		if old := p.Plan(Request{Replace: word}, etcd.Binary{}, members).Old; old != nil {
+			t.Errorf("--replace %q: got %+v", word, old)
+		}
+	}
 }

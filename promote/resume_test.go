@@ -213,6 +213,10 @@ func TestContinue(t *testing.T) {
 			}
 			if name != "member" {
 				m.expect(m.run(demote), refused)
+				m.expect(withoutEtcd(m), refused)
+			}
+			if !m.Phase().IsMember() {
+				m.expect(update(m), refused)
 			}
 			m.expect(m.run(resume), c.onContinue)
 		})

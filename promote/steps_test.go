@@ -1,6 +1,7 @@
 package promote_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -70,6 +71,16 @@ func TestPromotion(t *testing.T) {
 			refuse: "add m3",
 			want:   outcome{"refused", "plan, add begin, add m3 refused, Release", isProxy},
 		},
+		"outcome of add is unknown": {
+			prepare: func(m *machine) {
+				m.changeClusterAfter("add begin", func(c *fakeCluster) { c.lists = []error{nil}; c.denyLists(1) })
+			},
+			want: outcome{"halfway in add", "plan, add begin, add m3", state{"planned", "proxy", "proxy", "m1 m2 m3(learner)"}},
+		},
+		"journal can't be written": {
+			prepare: func(m *machine) { m.hooks["plan"] = m.CloseJournal },
+			want:    outcome{"halfway in add", "plan, Release", state{"planned", "proxy", "proxy", "m1 m2"}},
+		},
 		"ports can't be held": {
 			refuse: "Hold",
 			want:   outcome{"undone", adding + "start begin, Hold refused, " + undoing, isProxy},
@@ -111,6 +122,33 @@ func TestPromotion(t *testing.T) {
 		"lost member has recovered": {
 			prepare: func(m *machine) { m.replace(member.Unreachable) },
 			want:    outcome{"undone", "plan, add begin, Release", isProxy},
+		},
+		"lost member can't be checked": {
+			prepare: func(m *machine) {
+				m.replace(member.Unreachable)
+				m.changeClusterAfter("add begin", func(c *fakeCluster) { c.denyLists(1) })
+			},
+			want: outcome{"undone", "plan, add begin, Release", isProxy},
+		},
+		"healthy member stays the leader": {
+			prepare: func(m *machine) { m.plan.Old = &promote.Old{ID: m1, Name: "m1", Status: member.Healthy} },
+			refuse:  "leader m2",
+			want: outcome{
+				"halfway in hand-over", adding + starting + catchingUp + "hand-over begin, Pause, leader m2 refused, Unpause",
+				state{"voter", "proxy etcd", "member proxy.old", "m1 m2 m3"},
+			},
+		},
+		"healthy member becomes the leader late, and stays it": {
+			prepare: func(m *machine) {
+				m.replaceHealthy()
+				m.changeClusterAfter("finish begin", func(c *fakeCluster) { c.leader = m2 })
+			},
+			refuse: "leader m1",
+			want: outcome{
+				"halfway in finish", adding + starting + catchingUp +
+					"hand-over begin, Pause, Unpause, HandOver, hand-over done, finish begin, StopProxy, leader m1 refused",
+				state{"finishing", "etcd", "member", "m1 m2 m3"},
+			},
 		},
 		"healthy member is removed last": {
 			prepare: (*machine).replaceHealthy,
@@ -199,6 +237,55 @@ func TestDemotion(t *testing.T) {
 	}
 }
 
+// The proxy keeps its clients until etcd serves.
+func TestNoHandOverWithoutEtcd(t *testing.T) {
+	m := newMachine(t)
+	m.crash(start, "catch-up done")
+
+	m.events.refuse("Hold")
+	err := m.run((*machine).boot)
+
+	m.expect(err, outcome{"halfway in hand-over", "Hold refused, hand-over begin, Hold refused", state{"voter", "proxy", "member proxy.old", "m1 m2 m3"}})
+}
+
+// If etcd exits just after the hand-over, the promotion deletes and removes nothing.
+func TestEtcdExitsBeforeFinish(t *testing.T) {
+	m := newMachine(t)
+	m.replaceHealthy()
+	m.hooks["finish begin"] = func() {
+		m.cluster.locked(func() { m.cluster.exit <- diskFull })
+		<-m.ctx.Done()
+	}
+
+	err := m.run(start)
+
+	_, missing := os.Stat(filepath.Join(m.DataDir, "proxy.old"))
+	if describe(err) != "halfway in finish" || missing != nil || len(m.cluster.list()) != 3 {
+		t.Errorf("got %v; the proxy's directory: %v; members: %v", err, missing, m.cluster.list())
+	}
+}
+
+// WithoutEtcd does its work while etcd is down, and nothing else may change the member meanwhile.
+func TestWithoutEtcd(t *testing.T) {
+	m := newMachine(t)
+	m.becomeMember()
+	pid := m.etcdPID()
+
+	err := m.WithoutEtcd(func(context.Context) error {
+		if syscall.Kill(pid, 0) == nil {
+			t.Error("etcd is still running")
+		}
+		for i, o := range []operation{demote, update, withoutEtcd} {
+			if err := o(m); !errors.Is(err, promote.ErrRunning) {
+				t.Errorf("command %d: got %v, want ErrRunning", i, err)
+			}
+		}
+		return nil
+	})
+
+	m.expect(err, outcome{"", "", isMember})
+}
+
 // TestDuringCatchUp disturbs a promotion that is waiting for its learner.
 func TestDuringCatchUp(t *testing.T) {
 	t.Parallel()
@@ -263,10 +350,7 @@ func TestCommaInDataDir(t *testing.T) {
 func TestCloseKillsEtcdFirst(t *testing.T) {
 	m := newMachine(t)
 	m.becomeMember()
-	var pid int
-	for _, line := range m.State().Lines {
-		fmt.Sscanf(line, "started etcd 3.7.3, process %d", &pid)
-	}
+	pid := m.etcdPID()
 	paused, resume, closed := make(chan bool), make(chan bool), make(chan error, 1)
 	m.agent.paused = func() { close(paused); <-resume }
 	must(t, demote(m))

@@ -1,0 +1,57 @@
+package promote
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"testing"
+
+	"etcdops/discover"
+	"etcdops/discover/datadir"
+	"etcdops/promote/etcd"
+)
+
+// While another etcd has the database's lock, its files are neither deleted nor renamed, and no etcd is started on them.
+func TestStepsWaitForTheLock(t *testing.T) {
+	for name, step := range map[string]work{"undo": (*Promoter).undo, "demotion": (*Promoter).keepData, "start": (*Promoter).startEtcd} {
+		t.Run(name, func(t *testing.T) {
+			j := newJournal(t)
+			j.entries = []entry{{Step: StepStart, Event: eventBegin}, {Step: stepUndo, Event: eventRemoved}}
+			p := &Promoter{DataDir: j.Plan.DataDir, journal: j, Agent: stuckAgent{}, Follower: discover.NewFollower(discover.Config{})}
+			database := filepath.Join(p.DataDir, etcd.Database)
+			put(t, database, "")
+			lock, err := j.data.Lock(etcd.Database)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer lock.Close()
+
+			ctx, cancel := context.WithCancel(t.Context())
+			cancel() // ends the wait
+			err = step(p, ctx)
+
+			if !errors.Is(err, context.Canceled) || !datadir.Exists(database) {
+				t.Errorf("got %v; the database exists: %t", err, datadir.Exists(database))
+			}
+		})
+	}
+}
+
+// stuckAgent has a proxy that doesn't release its ports, which ends an undo or a demotion before its last step.
+type stuckAgent struct{ Agent }
+
+func (stuckAgent) Proxy() Proxy { return stuckProxy{} }
+
+type stuckProxy struct{ Proxy }
+
+func (stuckProxy) Release(context.Context) error { return errors.New("stuck") }
+
+// An empty --wal-dir doesn't stand for the working directory.
+func TestDeleteLogWithoutWALDir(t *testing.T) {
+	t.Chdir(t.TempDir())
+	put(t, "0.wal", "")
+
+	if err := deleteLog(""); err != nil || !datadir.Exists("0.wal") {
+		t.Errorf("got %v; the file exists: %t", err, datadir.Exists("0.wal"))
+	}
+}

@@ -1,0 +1,85 @@
+package promote
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+
+	"etcdops/promote/etcd"
+	"etcdops/scripts/testkit/fake"
+)
+
+// TestStopOutside checks when the agent stops the etcd that 0.1.0 started. Unless a test changes it, that etcd is a
+// learner, and the operator has asked to continue.
+func TestStopOutside(t *testing.T) {
+	was := unitDir
+	t.Cleanup(func() { unitDir = was })
+	unitDir = t.TempDir()
+	put(t, filepath.Join(unitDir, "multi-user.target.wants/etcd-m2.service"), "")
+
+	for name, test := range map[string]struct {
+		change    func(*Promoter)
+		isStopped bool
+	}{
+		"nothing":                 {func(*Promoter) {}, true},
+		"nobody has asked":        {func(p *Promoter) { p.last.Running = false }, false},
+		"a unit runs it":          {func(p *Promoter) { p.journal.Plan.Outside.Unit = "etcd-m2.service" }, false},
+		"it couldn't start again": {func(p *Promoter) { p.journal.Plan.Binary.Path = "/bin/false" }, false},
+		"the quorum needs it": {func(p *Promoter) {
+			p.journal.entries = append(p.journal.entries, entry{Step: StepCatchUp, Event: eventBegin})
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := outsideLearner(t)
+			test.change(p)
+			wasSignalled := holdDatabase(t, p.journal)
+
+			var err error
+			synctest.Test(t, func(t *testing.T) {
+				p.Follower = serveVoter(t, fake.Leader(0xc1))
+				err = p.stopOutside(t.Context())
+			})
+
+			if got := wasSignalled(); got != test.isStopped || (err == nil) != test.isStopped {
+				t.Errorf("stopped: %t, want %t; the error is %v", got, test.isStopped, err)
+			}
+		})
+	}
+}
+
+// outsideLearner returns the Promoter of a promotion that 0.1.0 began, during an operation.
+func outsideLearner(t *testing.T) *Promoter {
+	t.Helper()
+	j := newJournal(t)
+	j.MemberID, j.entries = 1, []entry{{Step: StepStart, Event: eventBegin}}
+	j.Plan.Outside, j.Plan.Binary.Path = &Outside{}, "/bin/true"
+	return &Promoter{DataDir: j.Plan.DataDir, journal: j, last: State{Running: true}}
+}
+
+// holdDatabase starts a process that has the database's lock, as etcd does. The function that it returns ends
+// the process, and reports whether it has got a signal before that.
+func holdDatabase(t *testing.T, j *journal) (wasSignalled func() bool) {
+	t.Helper()
+	put(t, j.data.Path(etcd.Database), "")
+	lock, err := j.data.Lock(etcd.Database)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+
+	cmd := exec.CommandContext(t.Context(), "cat")
+	cmd.ExtraFiles = []*os.File{lock}
+	stdin, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func() bool {
+		stdin.Close()
+		return cmd.Wait() != nil
+	}
+}
