@@ -2,11 +2,35 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"testing"
+	"testing/synctest"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
+
+// TestAwaitRemovable checks which answers to the trial request allow a member to stop.
+func TestAwaitRemovable(t *testing.T) {
+	for answer, isRemovable := range map[error]bool{
+		rpctypes.ErrGRPCPeerURLExist:           true,
+		rpctypes.ErrGRPCMemberNotEnoughStarted: false,
+		rpctypes.ErrGRPCUnhealthy:              false, // the voter has no metrics that would show why
+	} {
+		f := newFakeVoter(t)
+		f.answers = slices.Repeat([]step{{err: answer}}, 99)
+
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(f)
+			defer c.Close()
+			if err := c.AwaitRemovable(t.Context(), fakeLearner); (err == nil) != isRemovable {
+				t.Errorf("%v: got %v", answer, err)
+			}
+		})
+	}
+}
 
 func TestMissesOnly(t *testing.T) {
 	const leaving = 3

@@ -85,6 +85,24 @@ func TestEtcdServesAndStops(t *testing.T) {
 	}
 }
 
+// Stop doesn't kill an etcd that exits within the grace period.
+func TestStopWaitsForEtcd(t *testing.T) {
+	p := inShell(t, "trap 'sleep 0.1; exit 3' TERM; echo ready >&2; while :; do sleep 0.05; done", io.Discard)
+	wait.Until(t, "the shell handles SIGTERM", func() bool {
+		p.lastLog.mu.Lock()
+		defer p.lastLog.mu.Unlock()
+		return len(p.lastLog.lines) > 0
+	})
+
+	if err := p.Stop(t.Context(), time.Minute); err != nil {
+		t.Fatal(err)
+	}
+
+	if code, signal := p.Exit(); code != 3 {
+		t.Errorf("got code %d and signal %d, want code 3", code, signal)
+	}
+}
+
 func TestEtcdExitHasACause(t *testing.T) {
 	p := inShell(t, `echo '{"level":"fatal","msg":"failed","error":"bind: address already in use"}' >&2; exit 1`, io.Discard)
 	err := poll(t, p, -1)
