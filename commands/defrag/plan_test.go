@@ -37,12 +37,18 @@ var traits = map[string]func(*health.Row){
 	"hangs":     func(m *health.Row) { m.Problem = health.Hangs },
 	"localhost": func(m *health.Row) { m.LocalURL, m.Problem = true, "" },
 	"auth":      func(m *health.Row) { m.Auth = true },
+	"leads":     func(m *health.Row) { m.Leader = true },
+	"follows":   func(m *health.Row) { m.Leader = false },
+	"slow":      func(m *health.Row) { m.Problem = health.Slow },
+	"blocked":   func(m *health.Row) { m.Problem = health.Defragmenting },
+	"nostatus":  func(m *health.Row) { m.DBSize = health.DBSizeUnknown },
+	"corrupt":   func(m *health.Row) { m.Alarms = []remote.Alarm{{Kind: remote.AlarmCorrupt, Member: 9}} },
 	"heard":     func(m *health.Row) { m.Heard = true },
 }
 
-// planned returns a run for members such as "fine dense+learner". m1 leads.
-func planned(members string, opts Options) *run {
-	e, all := health.Evidence{Depth: health.DepthHeartbeats}, strings.Fields(members)
+// rowsOf returns the evidence about members such as "fine dense+learner". m1 leads.
+func rowsOf(members string) (rows health.Rows) {
+	all := strings.Fields(members)
 	for n, names := range all {
 		m := health.Row{
 			ID: member.MemberID(n + 1), Name: fmt.Sprint("m", n+1), Status: member.Healthy, Serves: true, Role: health.RoleVoter, Leader: n == 0,
@@ -54,8 +60,14 @@ func planned(members string, opts Options) *run {
 		for name := range strings.SplitSeq(names, "+") {
 			traits[name](&m)
 		}
-		e.Members = append(e.Members, m)
+		rows = append(rows, m)
 	}
+	return rows
+}
+
+// planned returns a run for these members: see rowsOf.
+func planned(members string, opts Options) *run {
+	e := health.Evidence{Depth: health.DepthHeartbeats, Members: rowsOf(members)}
 	c := &cluster{Verdict: health.Judge(e), id: 0x6f0216a79109344e, through: "the proxy at localhost:2379"}
 	return &run{Options: opts, cluster: c, result: newResult(c.id, c.Verdict, opts.Compact)}
 }
@@ -80,20 +92,25 @@ func TestPlan(t *testing.T) {
 		"dense fine dense dense down":       "[m2] []",
 		"dense fine dense dense down+heard": "refused",
 		"fine down+heard+localhost down+heard+localhost": "[m1] [downtime no_lock] with the flag",
-		"dense large dense":                     "[m2] [no_lock]",
-		"alarm":                                 "[m1] [downtime]",
-		"alarm alarm down":                      "[m2 m1] [hand_over downtime no_lock]",
-		"alarm+dense alarm+large+dense dense":   "[m2] [no_lock]",
-		"alarm+dense alarm+noquota+dense dense": "[m2] [no_lock]",
-		"fine fine fine fine down+hangs":        "refused",
-		"alarm alarm down+hangs":                "refused",
-		"fine fine differs":                     "refused",
-		"alarm+3.4.34 alarm+3.4.35 down":        "[m2 m1] [hand_over downtime no_lock] with the flag",
-		"alarm+3.5.17 alarm+3.5.16 down":        "[m2 m1] [hand_over downtime no_lock] with the flag",
-		"alarm+3.5.17 alarm+3.4.35 down":        "[m2 m1] [hand_over downtime no_lock]",
-		"alarm+3.4.34 down+learner":             "[m1] [downtime]",
-		"alarm+auth":                            "refused",
-		"down down down":                        "refused",
+		"dense large dense":                           "[m2] [no_lock]",
+		"alarm":                                       "[m1] [downtime]",
+		"alarm alarm down":                            "[m2 m1] [hand_over downtime no_lock]",
+		"alarm+dense alarm+large+dense dense":         "[m2] [no_lock]",
+		"alarm+dense alarm+noquota+dense dense":       "[m2] [no_lock]",
+		"fine fine fine fine down+hangs":              "refused",
+		"alarm alarm down+hangs":                      "refused",
+		"fine fine differs":                           "refused",
+		"alarm+3.4.34 alarm+3.4.35 down":              "[m2 m1] [hand_over downtime no_lock] with the flag",
+		"alarm+3.5.17 alarm+3.5.16 down":              "[m2 m1] [hand_over downtime no_lock] with the flag",
+		"alarm+3.5.17 alarm+3.4.35 down":              "[m2 m1] [hand_over downtime no_lock]",
+		"alarm+3.4.34 down+learner":                   "[m1] [downtime]",
+		"alarm+auth":                                  "refused",
+		"fine fine fine fine down+slow":               "refused",
+		"fine fine fine fine down+blocked":            "refused",
+		"fine fine corrupt":                           "refused",
+		"fine fine nostatus":                          "refused",
+		"fine dense dense dense down+heard+localhost": "[m1] [hand_over downtime no_lock] with the flag",
+		"down down down":                              "refused",
 	} {
 		r := planned(members, Options{})
 		got := fmt.Sprint(r.result.names(Pending), r.result.Risks)
@@ -104,6 +121,24 @@ func TestPlan(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%s: got %s, want %s", members, got, want)
+		}
+	}
+}
+
+// Some objections aren't about one member's state. No flag overrides them either.
+func TestUnusableReadings(t *testing.T) {
+	otherHalf := member.Half{Members: []member.Member{{ID: 9, Name: "m9"}}, Answers: true}
+	for name, change := range map[string]func(*health.Evidence){
+		"the cluster is split":           func(e *health.Evidence) { e.Halves = []member.Half{otherHalf} },
+		"the member list is unconfirmed": func(e *health.Evidence) { e.ListUnconfirmed = true },
+		"a member refuses the user":      func(e *health.Evidence) { e.Members[1].NeedsUser = true },
+	} {
+		e := health.Evidence{Depth: health.DepthHeartbeats, Members: rowsOf("fine fine fine")}
+		change(&e)
+
+		c := &cluster{Verdict: health.Judge(e), user: remote.Credentials{Name: "root"}}
+		if c.usable() == nil {
+			t.Errorf("%s: a member may be defragmented", name)
 		}
 	}
 }
