@@ -20,21 +20,22 @@ func TestCheckVoters(t *testing.T) {
 		change func(*health.Row)
 		want   string // the code, and who has the newest data
 	}{
-		"stopped":                   {func(m *health.Row) { m.Problem = health.Stopped }, ""},
-		"switched off":              {func(m *health.Row) { m.Problem = health.NoConnection }, ""},
-		"another cluster":           {func(m *health.Row) { m.OtherClusterID = 7 }, ""},
-		"a learner that is ahead":   {func(m *health.Row) { at(11, 5)(m); m.Role = health.RoleLearner }, "voter_runs m2"},
-		"a learner that serves":     {func(m *health.Row) { at(10, 5)(m); m.Role, m.Serves = health.RoleLearner, true }, ""},
-		"a learner with auth":       {func(m *health.Row) { at(0, 0)(m); m.Role = health.RoleLearner }, "voter_runs"},
-		"a proxy at its address":    {func(m *health.Row) { m.Problem, m.PeerClosed = health.Hangs, true }, ""},
-		"our own port hangs":        {func(m *health.Row) { m.Problem, m.ClientURLs = health.Hangs, own.ClientURLs }, ""},
-		"serves":                    {func(m *health.Row) { m.Status, m.Serves = member.Healthy, true }, "has_quorum"},
-		"ahead":                     {at(11, 5), "voter_runs m2"},
-		"equal":                     {at(10, 5), "voter_runs m1"},
-		"ahead, with auth":          {at(0, 6), "voter_runs m2"},
-		"only at its peer port":     {func(m *health.Row) { m.PeerAnswers = true }, "voter_runs"},
-		"frozen":                    {func(m *health.Row) { m.Problem = health.Hangs }, "voter_runs"},
-		"wants another certificate": {func(m *health.Row) { m.Problem = health.OurCertificate }, "voter_runs"},
+		"stopped":                    {func(m *health.Row) { m.Problem = health.Stopped }, ""},
+		"switched off":               {func(m *health.Row) { m.Problem = health.NoConnection }, ""},
+		"another cluster":            {func(m *health.Row) { m.OtherClusterID = 7 }, ""},
+		"a learner that is ahead":    {func(m *health.Row) { at(11, 5)(m); m.Role = health.RoleLearner }, "voter_runs m2"},
+		"a learner that serves":      {func(m *health.Row) { at(10, 5)(m); m.Role, m.Serves = health.RoleLearner, true }, ""},
+		"a learner with auth":        {func(m *health.Row) { at(0, 0)(m); m.Role = health.RoleLearner }, "voter_runs"},
+		"a proxy at its address":     {func(m *health.Row) { m.Problem, m.PeerClosed = health.Hangs, true }, ""},
+		"our own port hangs":         {func(m *health.Row) { m.Problem, m.ClientURLs = health.Hangs, own.ClientURLs }, ""},
+		"serves":                     {func(m *health.Row) { m.Status, m.Serves = member.Healthy, true }, "has_quorum"},
+		"ahead":                      {at(11, 5), "voter_runs m2"},
+		"equal":                      {at(10, 5), "voter_runs m1"},
+		"ahead, with auth":           {at(0, 6), "voter_runs m2"},
+		"only at its peer port":      {func(m *health.Row) { m.PeerAnswers = true }, "voter_runs"},
+		"frozen":                     {func(m *health.Row) { m.Problem = health.Hangs }, "voter_runs"},
+		"has an unknown certificate": {func(m *health.Row) { m.Problem = health.ItsCertificate }, "voter_runs"},
+		"wants another certificate":  {func(m *health.Row) { m.Problem = health.OurCertificate }, "voter_runs"},
 	} {
 		var other health.Row
 		other.ID, other.Name, other.Role, other.Status = 2, "m2", health.RoleVoter, member.Unreachable

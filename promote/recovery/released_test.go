@@ -11,15 +11,7 @@ import (
 
 // TestReleasedRecovery opens the data of one of two members after 0.5.0 has recovered it, and its backup.
 func TestReleasedRecovery(t *testing.T) {
-	archive, err := zip.OpenReader("../../testdata/data-dirs/0f07a4c5-recovered.zip")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = archive.Close() })
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, archive); err != nil {
-		t.Fatal(err)
-	}
+	dir := unpackReleased(t)
 	for subdir, members := range map[string]int{".": 1, "backup": 2} {
 		data, err := storage.Read(storage.Paths{DataDir: filepath.Join(dir, subdir)})
 		if err != nil || len(data.Members) != members || data.ClusterID != 0x1c45a069f3a1d796 {
@@ -29,4 +21,16 @@ func TestReleasedRecovery(t *testing.T) {
 	if got := BackupName(dir); got != "backup2" {
 		t.Errorf("the next backup is %s", got)
 	}
+}
+
+// unpackReleased returns the data directory of a recovered member, with its backup.
+func unpackReleased(t *testing.T) string {
+	t.Helper()
+	archive, err := zip.OpenReader("../../testdata/data-dirs/0f07a4c5-recovered.zip")
+	must(t, err)
+	defer archive.Close()
+
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir, archive))
+	return dir
 }
