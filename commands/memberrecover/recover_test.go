@@ -1,0 +1,191 @@
+package memberrecover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/commands/control"
+	"etcdops/commands/lookup"
+	"etcdops/commands/platform"
+	"etcdops/discover/datadir"
+	"etcdops/discover/member"
+	"etcdops/promote"
+	"etcdops/promote/recovery"
+	"etcdops/promote/recovery/storage"
+	"etcdops/scripts/testkit/needs"
+)
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func writeFile(t *testing.T, path, text string) {
+	t.Helper()
+	must(t, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o600))
+}
+
+// newCommand returns a command without a terminal, for which a directory stands for "/".
+func newCommand(root string) *command {
+	env := &console.Console{Stdout: io.Discard, Stderr: io.Discard}
+	env.SetColor(console.ColorNever)
+	return &command{Finder: lookup.Finder{Console: env, Machine: lookup.Machine{Root: root}}}
+}
+
+func codeOf(err error) int {
+	if err == nil {
+		return console.ExitDone
+	}
+	return newCommand("").Report("etcdops", err, false)
+}
+
+// serveAgent plays the agent of a member of a cluster of two. The result is set when a recovery begins.
+func serveAgent(t *testing.T, dataDir string) *atomic.Bool {
+	t.Helper()
+	hasBegun, mux := new(atomic.Bool), http.NewServeMux()
+	control.StateRoute.Handle(mux, func(context.Context, struct{}) (control.State, error) {
+		return control.State{State: promote.State{Phase: promote.PhaseMember}}, nil
+	})
+	control.RecoverRoute.Handle(mux, func(_ context.Context, r control.RecoverRequest) (control.Recovery, error) {
+		plan := &recovery.Plan{Member: member.Member{ID: 1}, Removed: []member.Member{{ID: 2}}}
+		if !r.DryRun {
+			hasBegun.Store(true)
+			plan.Removed = nil
+		}
+		return control.Recovery{Plan: plan}, nil
+	})
+
+	must(t, os.Mkdir(filepath.Join(dataDir, datadir.StateDir), 0o700))
+	listener, err := datadir.ListenSocket(t.Context(), control.Socket(dataDir), datadir.Access{})
+	must(t, err)
+	server := &http.Server{Handler: mux}
+	go server.Serve(listener)
+	t.Cleanup(func() { _ = server.Close() })
+	return hasBegun
+}
+
+// A recovery only begins if the operator has confirmed it, and if it is clear which member is meant.
+func TestRecoveryNeedsConsent(t *testing.T) {
+	otherDir := config.Given{Variables: config.Values{"data-dir": {Text: "another member's"}}}
+	for name, test := range map[string]struct {
+		opts   Options
+		begins bool
+		code   int
+	}{
+		"--yes":                           {Options{Yes: true}, true, console.ExitDone},
+		"not confirmed":                   {Options{}, false, console.ExitRefused},
+		"--dry-run":                       {Options{Yes: true, DryRun: true}, false, console.ExitDone},
+		"a variable names another member": {Options{Yes: true, Given: otherDir}, false, console.ExitUsage},
+	} {
+		test.opts.DataDir = t.TempDir()
+		hasBegun := serveAgent(t, test.opts.DataDir)
+
+		err := Run(t.Context(), newCommand("").Finder, test.opts)
+		if hasBegun.Load() != test.begins || codeOf(err) != test.code {
+			t.Errorf("%s: begun is %v, with exit code %d: %v", name, hasBegun.Load(), codeOf(err), err)
+		}
+	}
+}
+
+// The member in this machine's settings is only taken if it is the only one, and nothing else manages its data.
+func TestFindRefuses(t *testing.T) {
+	const (
+		ofA     = "name: a\ndata-dir: ROOT/a\nlisten-peer-urls: http://192.0.2.1:2380\n"
+		ofB     = "name: b\ndata-dir: ROOT/b\n"
+		yml     = "etc/etcd/etcd.conf.yml"
+		yaml    = "etc/etcd/etcd.conf.yaml"
+		k3s     = "var/lib/rancher/k3s/server/db/etcd/config"
+		journal = "a/etcdops/promotion.journal"
+	)
+	for name, test := range map[string]struct {
+		files map[string]string
+		code  int
+	}{
+		"one member":                  {map[string]string{yml: ofA}, console.ExitDone},
+		"two members":                 {map[string]string{yml: ofA, yaml: ofB}, console.ExitUsage},
+		"another file is unreadable":  {map[string]string{yml: ofA, yaml + "/a directory": ""}, console.ExitNoCluster},
+		"a platform manages it":       {map[string]string{k3s: ofA}, console.ExitRefused},
+		"its promotion is unfinished": {map[string]string{yml: ofA, journal: `{"name":"a","data_dir":"ROOT/a"}` + "\n"}, console.ExitRefused},
+		"its journal is unreadable":   {map[string]string{yml: ofA, journal + "/a directory": ""}, console.ExitRefused},
+	} {
+		root := t.TempDir()
+		writeFile(t, filepath.Join(root, "a/member/snap/db"), "")
+		writeFile(t, filepath.Join(root, "b/member/snap/db"), "")
+		for path, text := range test.files {
+			writeFile(t, filepath.Join(root, path), strings.ReplaceAll(text, "ROOT", root))
+		}
+
+		if _, err := newCommand(root).find(t.Context()); codeOf(err) != test.code {
+			t.Errorf("%s: got exit code %d, want %d: %v", name, codeOf(err), test.code, err)
+		}
+	}
+}
+
+// If two agents run, either may have the member that is meant. The one in this machine's settings isn't taken instead.
+func TestFindRefusesBesideTwoAgents(t *testing.T) {
+	root := t.TempDir()
+	writeFile(t, filepath.Join(root, "a/member/snap/db"), "")
+	writeFile(t, filepath.Join(root, "etc/etcd.env"), "ETCD_DATA_DIR="+root+"/a")
+
+	cmd := newCommand(root)
+	cmd.RunDirs = []string{filepath.Join(root, "run")}
+	for _, name := range []string{"first.json", "second.json"} {
+		dataDir := t.TempDir()
+		serveAgent(t, dataDir)
+		registration, err := json.Marshal(control.Named(dataDir))
+		must(t, err)
+		writeFile(t, filepath.Join(root, "run", name), string(registration))
+	}
+
+	if _, err := cmd.find(t.Context()); err == nil {
+		t.Error("a member was chosen")
+	}
+}
+
+// Only root and the data's owner may recover it, and root doesn't let a third user choose the data.
+func TestOwnerRefuses(t *testing.T) {
+	needs.Root(t)
+	const etcd, third = 12345, 12346
+	dir := t.TempDir()
+	m := &stopped{recovery.Recovery{Paths: storage.Paths{DataDir: dir}}}
+	writeFile(t, m.Database(), "")
+	must(t, os.Chown(m.Database(), etcd, etcd))
+
+	if owner, err := m.owner(nil); err != nil || owner.UID != etcd {
+		t.Fatalf("got %+v, %v", owner, err)
+	}
+
+	if _, err := m.owner(&platform.Etcd{Guard: &config.Guard{Author: third}}); codeOf(err) != console.ExitRefused {
+		t.Errorf("with a third user's settings: got %v", err)
+	}
+
+	// The relative path needs no access to the directories above.
+	t.Chdir(dir)
+	relative := &stopped{recovery.Recovery{Paths: storage.Paths{DataDir: "."}}}
+	must(t, os.Chmod(dir, 0o755), os.Chmod("member", 0o755), os.Chmod("member/snap", 0o755), syscall.Seteuid(third))
+	_, err := relative.owner(nil)
+	must(t, syscall.Seteuid(0))
+	if codeOf(err) != console.ExitRefused {
+		t.Errorf("as a third user: got %v", err)
+	}
+
+	// The log is behind a link, in a third user's directory.
+	theirs := t.TempDir()
+	must(t, os.Chown(theirs, third, third), os.Symlink(filepath.Join(theirs, "wal"), m.WAL()))
+	if _, err := m.owner(nil); codeOf(err) != console.ExitRefused {
+		t.Errorf("with a third user's directory: got %v", err)
+	}
+}
