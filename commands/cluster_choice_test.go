@@ -173,6 +173,7 @@ func TestNeverAnotherCluster(t *testing.T) {
 	// The first file of this machine is down, and the second one works.
 	stop(syscall.SIGTERM)
 	refuses("", "this machine also has .*etcd.conf; to choose")
+	s.check([]typed{{line: "etcdops etcdctl --cacert pki/ca.pem put order 1", code: 3}}) // not even at etcdctl's default endpoint
 	s.await([]typed{
 		{line: "etcdops members", stderr: []string{"this machine also has .*etcd.env; to choose"}},
 		{line: "etcdops members --check --config-file root/etc/etcd/etcd.conf"},
