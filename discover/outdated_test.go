@@ -153,6 +153,27 @@ func TestRestartBesideTheOldHalf(t *testing.T) {
 	})
 }
 
+// Accept doesn't leave a half that has a leader, even for a larger one.
+func TestAcceptOnlyLeavesAStoppedHalf(t *testing.T) {
+	runScenario(t, Config{InitialCluster: "http://m1:2380,http://m2:2380"}, func(s *scenario) {
+		accept := func(members, others string) {
+			s.t.Helper()
+			err := s.proxy.Accept(s.t.Context(), clusterB)
+			if list := s.proxy.Last(); err != nil || names(list.Members) != members || halfNames(list.Others) != others {
+				s.t.Fatalf("got %q beside %q, want %q beside %q: %v", names(list.Members), halfNames(list.Others), members, others, err)
+			}
+		}
+		s.serve(1)
+		s.expect("m1", "")
+
+		s.serve(2, 3)
+		accept("m1", "m2, m3")
+
+		s.change(turnOff, 1)
+		accept("m2, m3", "")
+	})
+}
+
 // m4 has a copy of the cluster, with the same ID.
 func TestOtherFlagsLeaveTheSavedMembers(t *testing.T) {
 	runScenario(t, Config{InitialCluster: peerURLOf(1)}, func(s *scenario) {
