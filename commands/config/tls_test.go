@@ -51,7 +51,7 @@ func (f *tlsDir) path(name string) string { return filepath.Join(f.dir, name) }
 
 func (f *tlsDir) write(name string, text []byte) {
 	f.t.Helper()
-	if err := os.WriteFile(f.path(name), text, 0o600); err != nil {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(f.path(name)), 0o700), os.WriteFile(f.path(name), text, 0o600)); err != nil {
 		f.t.Fatal(err)
 	}
 }
@@ -60,7 +60,13 @@ func (f *tlsDir) write(name string, text []byte) {
 // change the certificate before it is signed.
 func (f *tlsDir) certificate(name string, change func(*x509.Certificate)) {
 	f.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	f.certificateOn(elliptic.P256(), name, change)
+}
+
+// certificateOn is like certificate with another curve, and returns the certificate.
+func (f *tlsDir) certificateOn(curve elliptic.Curve, name string, change func(*x509.Certificate)) []byte {
+	f.t.Helper()
+	key, err := ecdsa.GenerateKey(curve, rand.Reader)
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -81,6 +87,7 @@ func (f *tlsDir) certificate(name string, change func(*x509.Certificate)) {
 	}
 	f.write(name+".pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	f.write(name+"-key.pem", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}))
+	return der
 }
 
 // configOf returns the configuration for some flags. "@" stands for the directory.
@@ -415,6 +422,62 @@ func TestAutoTLS(t *testing.T) {
 	if info, err := os.Stat(victim); err != nil || info.Size() > 0 {
 		t.Errorf("a link was followed: %v, %v", info, err)
 	}
+}
+
+// Clients trust the certificate that they have last seen, so that of 0.1.0 never replaces a later one.
+func TestFormerAutoTLSCertificate(t *testing.T) {
+	const https = "https://127.0.0.1:2379"
+	for name, test := range map[string]struct {
+		current  elliptic.Curve // of the certificate in today's place; nil = there is none
+		files    []string       // others in the data directory
+		isBroken bool           // the former certificate has no key
+		isCopied bool
+	}{
+		"there is no other":            {isCopied: true},
+		"only a learner has had one":   {current: elliptic.P521(), isCopied: true},
+		"it was copied before":         {files: []string{"etcdops/auto-tls/moved"}},
+		"it can't be used":             {current: elliptic.P521(), isBroken: true},
+		"a later release has made one": {current: elliptic.P256()},
+		"a member has used its own": {
+			current: elliptic.P521(),
+			files:   []string{"member/wal/0000000000000000-0000000000000000.wal", "etcdops/promotion-done-1.journal"},
+		},
+	} {
+		f := &tlsDir{t, t.TempDir()}
+		former := f.selfSigned("etcdops/auto-tls", elliptic.P256())
+		var current []byte
+		if test.current != nil {
+			current = f.selfSigned("fixtures/client", test.current)
+		}
+		if test.isBroken {
+			f.write("etcdops/auto-tls/key.pem", nil)
+		}
+		for _, file := range test.files {
+			f.write(file, nil)
+		}
+
+		// A release has ignored the last URL, so it is no reason for a new certificate.
+		conf := f.configOf("--auto-tls --data-dir @ --listen-client-urls " + https + " --listen-client-http-urls https://127.0.0.2:2379")
+		loaded, err := conf.LoadTLS(t.Context(), quiet, Listener)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		used := loaded.Listener.Certificates[0].Certificate[0]
+		if slices.Equal(used, former) != test.isCopied || (current != nil && slices.Equal(used, current) == test.isCopied) {
+			t.Errorf("%s: the former one is used: %v; the current one: %v", name, slices.Equal(used, former), slices.Equal(used, current))
+		}
+	}
+}
+
+// selfSigned creates cert.pem and key.pem in a subdirectory, and returns the certificate.
+func (f *tlsDir) selfSigned(dir string, curve elliptic.Curve) []byte {
+	f.t.Helper()
+	der := f.certificateOn(curve, dir+"/cert", nil)
+	if err := os.Rename(f.path(dir+"/cert-key.pem"), f.path(dir+"/key.pem")); err != nil {
+		f.t.Fatal(err)
+	}
+	return der
 }
 
 // If the files for one use become invalid, that use keeps its old configuration, and the others are
