@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"etcdops/scripts/testkit/needs"
@@ -51,6 +52,35 @@ func TestFiles(t *testing.T) {
 	must(t, Delete(filepath.Join(path, "none", "next")))
 	if _, err := d.ReadFile("next"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// Delete is for sockets and single files. If a directory is at such a path, its content stays.
+func TestDeleteKeepsAFullDirectory(t *testing.T) {
+	path := t.TempDir()
+	file := filepath.Join(path, "file")
+	must(t, os.WriteFile(file, nil, 0o600))
+
+	if err := Delete(path); err == nil || !Exists(file) {
+		t.Errorf("the directory was deleted: %v", err)
+	}
+}
+
+// If the new content can't be written whole, as on a full disk, the file keeps the old content.
+func TestFailedWriteKeepsTheFile(t *testing.T) {
+	d := mustOpen(t, t.TempDir())
+	must(t, d.WriteFile("file", []byte("old"), 0o600))
+
+	// The limit holds for the whole process, so it is large enough for the files of "go test" itself.
+	const size = 1 << 20
+	var limit syscall.Rlimit
+	must(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit))
+	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: size, Max: limit.Max}))
+	writeErr := d.WriteFile("file", make([]byte, size+1), 0o600)
+	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
+
+	if body, err := d.ReadFile("file"); writeErr == nil || string(body) != "old" {
+		t.Errorf("the write returned %v, and the file has %d bytes: %v", writeErr, len(body), err)
 	}
 }
 
@@ -126,6 +156,12 @@ func TestPlantedDir(t *testing.T) {
 		must(t, os.Lchown(filepath.Join(path, "directory"), 12345, 12345))
 		if _, err := Open(filepath.Join(path, "directory")); err == nil || !strings.Contains(err.Error(), "symbolic link of user 12345") {
 			t.Errorf("another user's link was followed: %v", err)
+		}
+
+		kept := filepath.Join(path, "victim", "file")
+		must(t, os.WriteFile(kept, nil, 0o600))
+		if err := DeleteDir(filepath.Join(path, "directory", "file")); err == nil || !Exists(kept) {
+			t.Errorf("a file was deleted through another user's link: %v", err)
 		}
 	})
 	must(t, os.Symlink("loop", filepath.Join(path, "loop")))
