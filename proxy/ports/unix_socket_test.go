@@ -122,3 +122,40 @@ func TestSecondCloseDeletesNothing(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A start only deletes a socket on which nobody listens.
+func TestListenKeepsWhatIsInUse(t *testing.T) {
+	dir := t.TempDir()
+	socket, file := filepath.Join(dir, "socket"), filepath.Join(dir, "file")
+	unixEtcd(t, socket)
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, path := range []string{socket, file} {
+		if l, err := new(Group).listenUnix(t.Context(), path); err == nil {
+			_ = l.Close()
+			t.Errorf("%s was replaced", path)
+		}
+	}
+}
+
+// Once another process has put its socket at the path, the proxy neither replaces nor deletes that.
+func TestAnotherSocketAtOurPathStays(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "s")
+	p := start(t, false, "unix://"+path)
+	unixEtcd(t, path+datadir.EtcdSuffix)
+	unixEtcd(t, path+".other")
+	if err := os.Rename(path+".other", path); err != nil {
+		t.Fatal(err)
+	}
+
+	if p.Listeners[0].givePath(datadir.Access{}) == nil {
+		t.Error("the path was given to etcd")
+	}
+
+	p.Close()
+	if !datadir.Exists(path) {
+		t.Error("the socket was deleted")
+	}
+}
