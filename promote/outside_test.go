@@ -1,12 +1,13 @@
 package promote
 
 import (
+	"errors"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 	"testing/synctest"
 
+	"etcdops/discover"
 	"etcdops/promote/etcd"
 	"etcdops/scripts/testkit/fake"
 )
@@ -14,18 +15,13 @@ import (
 // TestStopOutside checks when the agent stops the etcd that 0.1.0 started. Unless a test changes it, that etcd is a
 // learner, and the operator has asked to continue.
 func TestStopOutside(t *testing.T) {
-	was := unitDir
-	t.Cleanup(func() { unitDir = was })
-	unitDir = t.TempDir()
-	put(t, filepath.Join(unitDir, "multi-user.target.wants/etcd-m2.service"), "")
-
 	for name, test := range map[string]struct {
 		change    func(*Promoter)
 		isStopped bool
 	}{
 		"nothing":                 {func(*Promoter) {}, true},
 		"nobody has asked":        {func(p *Promoter) { p.last.Running = false }, false},
-		"a unit runs it":          {func(p *Promoter) { p.journal.Plan.Outside.Unit = "etcd-m2.service" }, false},
+		"a unit runs it":          {func(p *Promoter) { enableUnit(t, p) }, false},
 		"it couldn't start again": {func(p *Promoter) { p.journal.Plan.Binary.Path = "/bin/false" }, false},
 		"the quorum needs it": {func(p *Promoter) {
 			p.journal.entries = append(p.journal.entries, entry{Step: StepCatchUp, Event: eventBegin})
@@ -47,6 +43,28 @@ func TestStopOutside(t *testing.T) {
 			}
 		})
 	}
+}
+
+// While a unit runs the member's etcd, no command begins to change the member.
+func TestCommandsWaitForTheUnit(t *testing.T) {
+	p := outsideLearner(t)
+	p.ctx, p.last, p.Follower = t.Context(), State{}, discover.NewFollower(discover.Config{InitialCluster: "m1=" + fake.RefusingURL(t)})
+	enableUnit(t, p)
+
+	if err := p.Abort(Options{}); !errors.As(err, new(*OutsideError)) {
+		t.Errorf("got %v, want an OutsideError", err)
+	}
+}
+
+// enableUnit makes a systemd unit start the member's etcd.
+func enableUnit(t *testing.T, p *Promoter) {
+	t.Helper()
+	was := unitDir
+	t.Cleanup(func() { unitDir = was })
+	unitDir = t.TempDir()
+
+	p.journal.Plan.Outside.Unit = "etcd-m2.service"
+	put(t, p.journal.Plan.Outside.file(), "")
 }
 
 // outsideLearner returns the Promoter of a promotion that 0.1.0 began, during an operation.

@@ -292,6 +292,31 @@ func TestAddRefusedAfterRestart(t *testing.T) {
 	}
 }
 
+// A restart never takes the learner's own directory for the one that an earlier join has left.
+func TestRestartKeepsTheLearnersDir(t *testing.T) {
+	t.Parallel()
+	for name, crash := range map[string]func(*machine){
+		"there was none": promoteUntil("start begin"),
+		"the operator has deleted it": func(m *machine) {
+			leaveDir(m)
+			m.crash(start, "start done")
+			must(m.t, os.RemoveAll(filepath.Join(m.plan.DataDir, "member.old")))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMachine(t)
+			crash(m)
+			must(t, writeFile(filepath.Join(m.plan.DataDir, "member/wal/0.wal"), nil))
+
+			must(t, m.boot())
+
+			if _, err := os.Stat(filepath.Join(m.DataDir, "member.old")); err == nil {
+				t.Error("the learner's directory was renamed")
+			}
+		})
+	}
+}
+
 func TestMemberWithoutDataDoesNotStart(t *testing.T) {
 	m := newMachine(t)
 	m.crash(start, "finish done")

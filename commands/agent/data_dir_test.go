@@ -75,6 +75,7 @@ func TestDiscardData(t *testing.T) {
 		"damaged log":                        {changes{damaged(logFile), etcdSays(confirmed)}, kept, true},
 		"damaged journal":                    {changes{damaged(journalFile)}, kept, true},
 		"can't be renamed":                   {changes{withOlderCopy}, kept + " " + setAside, true},
+		"the etcd of 0.1.0 still runs":       {changes{runOutside}, kept, true},
 		"during a demotion":                  {changes{leaving}, kept, false},
 		"another cluster at the client URL":  {changes{otherClusterForClients}, kept, false},
 
@@ -137,6 +138,19 @@ func withUnreadableLog(c *startCase) {
 
 func withOlderCopy(c *startCase) {
 	writeFile(c.t, filepath.Join(c.dir, "member.0000000000000002/snap/db"), "")
+}
+
+// runOutside takes the database's lock, like an etcd that release 0.1.0 has started.
+func runOutside(c *startCase) {
+	writeJournal(c.t, c.dir, `{"outside":{}}`, "start begin", "finish done")
+	writeFile(c.t, filepath.Join(c.dir, etcd.Database), "")
+
+	dir, err := datadir.Open(c.dir)
+	must(c.t, err)
+	defer dir.Close()
+	lock, err := dir.Lock(etcd.Database)
+	must(c.t, err)
+	c.t.Cleanup(func() { lock.Close() })
 }
 
 func locked(c *startCase) {
