@@ -13,14 +13,15 @@ import (
 	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/defrag/maintenance"
 	"etcdops/commands/lookup"
+	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/proxy/admin"
 )
 
 const fakeID member.ClusterID = 7
@@ -30,6 +31,9 @@ const fakeID member.ClusterID = 7
 type fakeCluster struct {
 	t  *testing.T
 	mu sync.Mutex
+
+	source   string // the URL in the agent's settings
+	listener string // its client URL
 
 	members  health.Rows
 	on       events
@@ -80,10 +84,21 @@ func (f *fakeCluster) serve() string {
 	mux := http.NewServeMux()
 	control.AllMembersRoute.Handle(mux, f.read)
 	control.MaintenanceRoute("").Handle(mux, f.call)
+	control.DiscoveryRoute.Handle(mux, f.discover)
+	control.ReportRoute.Handle(mux, f.report)
 	server := &http.Server{Handler: mux}
 	go server.Serve(listener)
 	f.t.Cleanup(func() { _ = server.Close() })
 	return dataDir
+}
+
+func (f *fakeCluster) discover(context.Context, struct{}) (control.Discovery, error) {
+	source := discover.Source{Name: discover.SourceEndpoints, URLs: []string{f.source}}
+	return control.Discovery{Resolution: &discover.Resolution{Sources: []discover.Source{source}}}, nil
+}
+
+func (f *fakeCluster) report(context.Context, struct{}) (admin.Report, error) {
+	return admin.Report{Status: admin.Status{ListenClientURLs: []string{f.listener}}}, nil
 }
 
 func (f *fakeCluster) read(_ context.Context, r control.MembersRequest) (control.Members, error) {
@@ -188,7 +203,7 @@ func (f *fakeCluster) change(r maintenance.Request) error {
 }
 
 // targetIn returns the target of a command with --data-dir.
-func targetIn(t *testing.T, env *console.Console, dataDir string) *lookup.Target {
+func targetIn(t *testing.T, finder lookup.Finder, dataDir string) *lookup.Target {
 	t.Helper()
 	flags := flag.NewFlagSet("defrag", flag.ContinueOnError)
 	must(t, lookup.DataDirFlag().Apply(flags))
@@ -196,7 +211,7 @@ func targetIn(t *testing.T, env *console.Console, dataDir string) *lookup.Target
 	c := cli.NewContext(cli.NewApp(), flags, nil)
 	c.Command.Flags = []cli.Flag{lookup.DataDirFlag()}
 
-	target, err := lookup.Finder{Console: env}.ForMembers(t.Context(), c, lookup.ToChange, remote.Credentials{})
+	target, err := finder.ForMembers(t.Context(), c, lookup.ToChange, remote.Credentials{})
 	must(t, err)
 	return target
 }

@@ -10,6 +10,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/defrag/maintenance"
+	"etcdops/commands/lookup"
 )
 
 // scenario is a run with --yes in a fake cluster.
@@ -185,7 +186,7 @@ func runScenarios(t *testing.T, scenarios map[string]scenario) {
 			synctest.Test(t, func(t *testing.T) {
 				env := console.Console{Stdout: &screen, Stderr: &screen}
 				env.SetColor(console.ColorNever)
-				if err := Run(t.Context(), &env, targetIn(t, &env, dataDir), test.opts); err != nil {
+				if err := Run(t.Context(), &env, targetIn(t, lookup.Finder{Console: &env}, dataDir), test.opts); err != nil {
 					code = env.Report("etcdops", err, false)
 				}
 			})
