@@ -1,4 +1,4 @@
-package memberstart
+package commands
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/memberstart"
 	"etcdops/discover/datadir"
 )
 
@@ -62,7 +63,7 @@ func TestOnlyAFailedStartIsSetAside(t *testing.T) {
 
 			isProxy := false
 			env := &console.Console{Stdout: io.Discard, Stderr: io.Discard, Environ: []string{"PATH=" + os.Getenv("PATH")}}
-			err := Run(t.Context(), env, Options{
+			err := memberstart.Run(t.Context(), env, memberstart.Options{
 				Etcd: "./etcd", Args: []string{"--data-dir", "data", "--discovery", serveRegistry(t)},
 				StartProxy: func(context.Context, *config.Config) error {
 					isProxy = true

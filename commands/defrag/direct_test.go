@@ -1,4 +1,4 @@
-package maintenance
+package defrag
 
 import (
 	"context"
@@ -13,16 +13,18 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/test/bufconn"
 
+	"etcdops/commands/defrag/maintenance"
 	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/fake"
 )
 
 const (
-	clusterID = 7
-	address   = "m1:2379"
+	address       = "m1:2379"
+	connectionAge = time.Second // after which the endpoint sends GOAWAY
 )
 
 // endpoint is what answers at the URL of member 1. With its zero values, it is that member, and a follower.
@@ -36,18 +38,18 @@ type endpoint struct {
 	otherStatus int  // member 2 gets this call of Status, counted from 1
 	leads       bool
 	deniesRoot  bool
+	isSlow      bool // the connection gets too old during a call of Status
 
 	mu       sync.Mutex
 	statuses int
-	conn     net.Conn // the latest
 	changes  []string
 }
 
 func header(isOther bool) *pb.ResponseHeader {
 	if isOther {
-		return &pb.ResponseHeader{ClusterId: clusterID, MemberId: 2}
+		return &pb.ResponseHeader{ClusterId: uint64(fakeID), MemberId: 2}
 	}
-	return &pb.ResponseHeader{ClusterId: clusterID, MemberId: 1}
+	return &pb.ResponseHeader{ClusterId: uint64(fakeID), MemberId: 1}
 }
 
 func (e *endpoint) Watch(watch pb.Watch_WatchServer) error {
@@ -59,6 +61,10 @@ func (e *endpoint) Watch(watch pb.Watch_WatchServer) error {
 }
 
 func (e *endpoint) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	if e.isSlow {
+		time.Sleep(2 * connectionAge)
+	}
+
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.statuses++
@@ -99,47 +105,39 @@ func (e *endpoint) record(change string) {
 
 func (e *endpoint) serve(t *testing.T) {
 	t.Helper()
-	server, listener := grpc.NewServer(), bufconn.Listen(64<<10)
+	server := grpc.NewServer(grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionAge: connectionAge}))
+	listener := bufconn.Listen(64 << 10)
 	pb.RegisterAuthServer(server, e)
 	pb.RegisterMaintenanceServer(server, e)
 	pb.RegisterWatchServer(server, e)
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
 
-	fake.DialPipes(t, map[string]func(context.Context) (net.Conn, error){address: func(ctx context.Context) (_ net.Conn, err error) {
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		e.conn, err = listener.DialContext(ctx)
-		return e.conn, err
-	}})
-}
-
-func requestFor(operation Operation) Request {
-	return Request{Operation: operation, ClusterID: clusterID, Member: 1, URL: "http://" + address}
+	fake.DialPipes(t, map[string]func(context.Context) (net.Conn, error){address: listener.DialContext})
 }
 
 // A call changes only the member that it is meant for, and only what it names.
-func TestCall(t *testing.T) {
+func TestDirectCall(t *testing.T) {
 	for name, test := range map[string]struct {
-		operation Operation
+		operation maintenance.Operation
 		at        *endpoint
 		changes   string
 		err       error
 	}{
-		"a follower":                       {Defragment, &endpoint{}, "defragment", nil},
-		"it has become the leader":         {Defragment, &endpoint{leads: true}, "", ErrLeads},
-		"a proxy":                          {Defragment, &endpoint{isProxy: true}, "", ErrBalanced},
-		"another member gets the call":     {Defragment, &endpoint{otherStatus: 1}, "", ErrBalanced},
-		"another member gets connections":  {Disarm, &endpoint{isOther: true}, "", ErrBalanced},
-		"the alarm CORRUPT stays":          {Disarm, &endpoint{}, "disarm NOSPACE", nil},
-		"a check passes":                   {Check, &endpoint{}, "", nil},
-		"another member gets a later call": {Check, &endpoint{otherStatus: balancerTries}, "", ErrBalanced},
-		"the user isn't root":              {Check, &endpoint{deniesRoot: true}, "", ErrNotRoot},
+		"a follower":                       {maintenance.Defragment, &endpoint{}, "defragment", nil},
+		"it has become the leader":         {maintenance.Defragment, &endpoint{leads: true}, "", maintenance.ErrLeads},
+		"a proxy":                          {maintenance.Defragment, &endpoint{isProxy: true}, "", maintenance.ErrBalanced},
+		"another member gets the call":     {maintenance.Defragment, &endpoint{otherStatus: 1}, "", maintenance.ErrBalanced},
+		"another member gets connections":  {maintenance.Disarm, &endpoint{isOther: true}, "", maintenance.ErrBalanced},
+		"the alarm CORRUPT stays":          {maintenance.Disarm, &endpoint{}, "disarm NOSPACE", nil},
+		"a check passes":                   {maintenance.Check, &endpoint{}, "", nil},
+		"another member gets a later call": {maintenance.Check, &endpoint{otherStatus: 2}, "", maintenance.ErrBalanced},
+		"the user isn't root":              {maintenance.Check, &endpoint{deniesRoot: true}, "", maintenance.ErrNotRoot},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			test.at.serve(t)
 
-			_, err := Direct{}.Call(t.Context(), requestFor(test.operation))
+			_, err := maintenance.Direct{}.Call(t.Context(), requestFor(test.operation))
 			if changes := strings.Join(test.at.changes, ", "); changes != test.changes || !errors.Is(err, test.err) {
 				t.Errorf("%s: got %q and %v, want %q and %v", name, changes, err, test.changes, test.err)
 			}
@@ -148,21 +146,18 @@ func TestCall(t *testing.T) {
 }
 
 // Behind a load balancer, a new connection may lead to another member than the one that was identified.
-func TestSessionNeverReconnects(t *testing.T) {
+func TestDirectCallNeverReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := new(endpoint)
+		e := &endpoint{isSlow: true}
 		e.serve(t)
-		s, err := Direct{}.open(t.Context(), requestFor(Defragment))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer s.client.Close()
 
-		_ = e.conn.Close()
-		time.Sleep(time.Second)
-
-		if _, err := s.do(t.Context()); err == nil || len(e.changes) > 0 {
-			t.Errorf("got %q and %v", e.changes, err)
+		_, err := maintenance.Direct{}.Call(t.Context(), requestFor(maintenance.Defragment))
+		if err == nil || e.statuses != 1 || len(e.changes) > 0 {
+			t.Errorf("got %q after %d calls of Status: %v", e.changes, e.statuses, err)
 		}
 	})
+}
+
+func requestFor(operation maintenance.Operation) maintenance.Request {
+	return maintenance.Request{Operation: operation, ClusterID: fakeID, Member: 1, URL: "http://" + address}
 }
