@@ -41,6 +41,7 @@ func TestDemotion(t *testing.T) {
 	}{
 		"nothing":                      {func(*demotionCase) {}, false},
 		"another voter is down":        {func(c *demotionCase) { delete(c.voters, 2) }, true},
+		"an alarm":                     {func(c *demotionCase) { c.voters[1].Answer.Errors = []string{"memberID:1 alarm:NOSPACE "} }, true},
 		"all voters are down":          {func(c *demotionCase) { clear(c.voters) }, true},
 		"m5 serves on another machine": {func(c *demotionCase) { c.voters[5] = follower(5) }, true},
 		"etcd 3.4":                     {func(c *demotionCase) { c.version = "3.4.40" }, true},
