@@ -46,6 +46,18 @@ type stuckProxy struct{ Proxy }
 
 func (stuckProxy) Release(context.Context) error { return errors.New("stuck") }
 
+// If the member's directory can't be renamed, its log stays too.
+func TestFailedSetAsideKeepsTheLog(t *testing.T) {
+	j, walDir := newJournal(t), t.TempDir()
+	put(t, j.data.Path("member/file"), "")
+	put(t, j.data.Path("member.0000000000000003/file"), "")
+	put(t, walDir+"/0.wal", "")
+
+	if _, err := setAside(j.data, walDir, 3); err == nil || !datadir.Exists(walDir+"/0.wal") {
+		t.Errorf("got %v; the log exists: %t", err, datadir.Exists(walDir+"/0.wal"))
+	}
+}
+
 // An empty --wal-dir doesn't stand for the working directory.
 func TestDeleteLogWithoutWALDir(t *testing.T) {
 	t.Chdir(t.TempDir())

@@ -46,7 +46,10 @@ var keptDir = regexp.MustCompile(`^member\.[0-9a-f]{16}$`)
 // snapshot.
 func setAside(dir *datadir.Dir, walDir string, id member.MemberID) (string, error) {
 	name := etcd.MemberDir + "." + id.String()
-	return dir.Path(name), errors.Join(dir.Rename(etcd.MemberDir, name), deleteLog(walDir))
+	if err := dir.Rename(etcd.MemberDir, name); err != nil {
+		return "", err
+	}
+	return dir.Path(name), deleteLog(walDir)
 }
 
 // SetMemberAside renames the data of a member that has no place in the cluster, and deletes the journal if
