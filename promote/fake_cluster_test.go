@@ -72,6 +72,7 @@ func newFakeCluster(t *testing.T, e *events) *fakeCluster {
 		pb.RegisterLeaseServer(calls, v)
 		pages.HandleFunc("GET /metrics", v.serveMetrics)
 		pages.HandleFunc("/join", c.serveJoin)
+		pages.HandleFunc("/leader", func(w http.ResponseWriter, _ *http.Request) { c.locked(func() { fmt.Fprint(w, c.leader) }) })
 		pages.HandleFunc("/leader/{id}", c.serveLeader)
 		server := newServer(calls, pages)
 		go server.Serve(listener)

@@ -144,8 +144,14 @@ func (fakeEtcd) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, err
 	return &pb.RangeResponse{Header: header(m3)}, nil
 }
 
-func (fakeEtcd) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
-	return &pb.StatusResponse{Header: header(m3)}, nil
+// Status names no leader if the fake etcd's peer is down.
+func (e fakeEtcd) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	status := &pb.StatusResponse{Header: header(m3)}
+	if response, err := http.Get(e.peer + "/leader"); err == nil {
+		defer response.Body.Close()
+		fmt.Fscan(response.Body, &status.Leader)
+	}
+	return status, nil
 }
 
 func (e fakeEtcd) MoveLeader(_ context.Context, r *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {
