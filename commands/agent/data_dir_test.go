@@ -114,8 +114,14 @@ func stillListed(c *startCase)            { writeLog(c.t, filepath.Join(c.dir, l
 func outdatedList(c *startCase)           { c.peerMember = 9 }
 func otherClusterForClients(c *startCase) { c.voter = fake.Leader(otherCluster) }
 func restored(c *startCase)               { c.voter, c.peerCluster = fake.Leader(otherCluster), otherCluster }
-func notPromoted(c *startCase)            { must(c.t, os.Remove(filepath.Join(c.dir, journalFile))) }
-func leaving(c *startCase)                { writeJournal(c.t, c.dir, "{}", "finish done", "undo begin") }
+
+func notPromoted(c *startCase) {
+	must(c.t, os.Remove(filepath.Join(c.dir, journalFile)))
+}
+
+func leaving(c *startCase) {
+	writeJournal(c.t, c.dir, "{}", "finish done", "undo begin")
+}
 
 func withoutQuorum(c *startCase) {
 	c.voter.Read = func(context.Context) error { return rpctypes.ErrGRPCNoLeader }

@@ -2,9 +2,7 @@ package promotion
 
 import (
 	"context"
-	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -13,6 +11,7 @@ import (
 
 	"etcdops/commands/control"
 	"etcdops/commands/lookup"
+	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/promote"
 	"etcdops/promote/preflight"
@@ -133,13 +132,8 @@ func (a *fakeAgent) connect(t *testing.T, opts *Options) *command {
 		})
 	}
 
-	dir, err := os.MkdirTemp("", "") // t.TempDir may be too long for a socket
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	registration := &control.Registration{Control: filepath.Join(dir, "control.sock"), ListenClientURLs: []string{}}
-	listener, err := net.Listen("unix", registration.Control)
+	registration := &control.Registration{Control: filepath.Join(t.TempDir(), "control.sock"), ListenClientURLs: []string{}}
+	listener, err := datadir.ListenSocket(t.Context(), registration.Control, datadir.Access{})
 	if err != nil {
 		t.Fatal(err)
 	}
