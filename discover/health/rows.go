@@ -188,3 +188,18 @@ func MinorOf(version string) int {
 	}
 	return major*1000 + minor
 }
+
+// markSkew sets Skew for members whose versions are more than one minor version apart, because etcd
+// must be upgraded one minor version at a time (https://etcd.io/docs/v3.6/upgrades/).
+func markSkew(rows Rows) {
+	for i := range rows {
+		worst, own := 1, MinorOf(rows[i].Version)
+		for _, other := range rows {
+			theirs := MinorOf(other.Version)
+			if distance := max(own-theirs, theirs-own); own > 0 && theirs > 0 && distance > worst {
+				worst = distance
+				rows[i].Skew = fmt.Sprintf("version %s, but %s has %s: members may only be one minor version apart", rows[i].Version, other.Name, other.Version)
+			}
+		}
+	}
+}
