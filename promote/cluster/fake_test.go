@@ -3,7 +3,10 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"sync"
 	"testing"
@@ -23,6 +26,7 @@ type fakeVoter struct {
 	pb.UnimplementedMaintenanceServer
 
 	url   string
+	calls *grpc.Server
 	conns connections
 
 	mu        sync.Mutex
@@ -60,6 +64,7 @@ func newFakeVoter(t *testing.T) *fakeVoter {
 	}
 	f.conns.Listener = listener
 	server := grpc.NewServer()
+	f.calls = server
 	pb.RegisterKVServer(server, f)
 	pb.RegisterClusterServer(server, f)
 	pb.RegisterMaintenanceServer(server, f)
@@ -73,6 +78,21 @@ func newFakeVoter(t *testing.T) *fakeVoter {
 		<-served
 	})
 	return f
+}
+
+// serveMetrics moves the voter to a URL that also has /metrics.
+func (f *fakeVoter) serveMetrics(t *testing.T, page string) {
+	pages := http.NewServeMux()
+	pages.Handle("/", f.calls)
+	pages.HandleFunc("/metrics", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, page) })
+
+	server := httptest.NewUnstartedServer(pages)
+	server.Config.Protocols = new(http.Protocols)
+	server.Config.Protocols.SetHTTP1(true)
+	server.Config.Protocols.SetUnencryptedHTTP2(true)
+	server.Start()
+	t.Cleanup(server.Close)
+	f.url = server.URL
 }
 
 func (f *fakeVoter) header() *pb.ResponseHeader {
