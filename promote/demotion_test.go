@@ -2,6 +2,7 @@ package promote_test
 
 import (
 	"strings"
+	"sync"
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -64,4 +65,15 @@ func TestDemotionStops(t *testing.T) {
 			m.expect(m.run(demote), test.want)
 		})
 	}
+}
+
+// The removal may need the member's vote. So if etcd dies just before it, the demotion starts etcd again first.
+func TestRemovalNeedsARunningEtcd(t *testing.T) {
+	m := newMachine(t)
+	m.becomeMember()
+	pid := m.etcdPID()
+	m.agent.paused = sync.OnceFunc(func() { m.cluster.locked(func() { m.cluster.killsAtList = pid }) })
+
+	const attempt = "Pause, Unpause, "
+	m.expect(m.run(demote), outcome{"", "StartProxy, undo begin, Hold, " + attempt + attempt + "remove m3, undo removed, Release", isDemoted})
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -44,6 +45,8 @@ type fakeCluster struct {
 	lists    []error     // the errors of the next gRPC requests for the member list; nil = success
 	addErr   error       // if set, the answer to each request that adds a member
 	alarms   []*pb.AlarmMember
+
+	killsAtList int // if set, the next gRPC request for the member list kills this process, and gets no answer
 }
 
 // fakeMember is a member as a peer URL lists it.
@@ -231,13 +234,21 @@ func (v *fakeVoter) MoveLeader(_ context.Context, r *pb.MoveLeaderRequest) (*pb.
 	return &pb.MoveLeaderResponse{}, v.moveLeader(v.id, r.TargetID)
 }
 
-func (v *fakeVoter) MemberList(context.Context, *pb.MemberListRequest) (*pb.MemberListResponse, error) {
+func (v *fakeVoter) MemberList(ctx context.Context, _ *pb.MemberListRequest) (*pb.MemberListResponse, error) {
 	var err error
+	var pid int
 	v.locked(func() {
-		if len(v.lists) > 0 {
+		if v.killsAtList != 0 {
+			pid, v.killsAtList = v.killsAtList, 0
+		} else if len(v.lists) > 0 {
 			err, v.lists = v.lists[0], v.lists[1:]
 		}
 	})
+	if pid != 0 {
+		syscall.Kill(pid, syscall.SIGKILL)
+		<-ctx.Done()
+		err = ctx.Err()
+	}
 	if err != nil {
 		return nil, err
 	}

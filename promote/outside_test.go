@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -42,6 +43,31 @@ func TestStopOutside(t *testing.T) {
 				t.Errorf("stopped: %t, want %t; the error is %v", got, test.isStopped, err)
 			}
 		})
+	}
+}
+
+// An etcd that is exiting may hold the lock without an open file. Its process ID is then 0, which kill(2) takes for
+// the caller's own process group.
+func TestStopOutsideNeedsAProcess(t *testing.T) {
+	p := outsideLearner(t)
+	p.journal.Plan.Binary.Path = "/bin/false" // without the guard, the test gets an error instead of the signal
+
+	put(t, p.journal.data.Path(etcd.Database), "data")
+	lock, err := p.journal.data.Lock(etcd.Database)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mapped, err := syscall.Mmap(int(lock.Fd()), 0, 1, syscall.PROT_READ, syscall.MAP_SHARED) // keeps the lock
+	if err := errors.Join(err, lock.Close()); err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Munmap(mapped)
+
+	if p.Outside() == nil {
+		t.Fatal("the database isn't locked")
+	}
+	if err := p.stopOutside(t.Context()); err != nil {
+		t.Errorf("tried to stop an unknown process: %v", err)
 	}
 }
 
