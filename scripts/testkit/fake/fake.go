@@ -39,6 +39,7 @@ type Member struct {
 	Denied     error                       // if not nil, the answer to all requests
 	Read       func(context.Context) error // returns the answer to reads; nil = success
 	TLS        *tls.Config                 // nil = http
+	List       []*pb.Member                // nil = only m1, at the Advertised URLs
 	Advertised []string
 	Metrics    http.HandlerFunc
 	Requests   atomic.Int64
@@ -62,7 +63,11 @@ func (f *Member) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRes
 
 // MemberList implements pb.ClusterServer.
 func (f *Member) MemberList(context.Context, *pb.MemberListRequest) (*pb.MemberListResponse, error) {
-	return &pb.MemberListResponse{Header: f.Answer.Header, Members: []*pb.Member{{ID: 1, Name: "m1", ClientURLs: f.Advertised}}}, f.Denied
+	list := f.List
+	if list == nil {
+		list = []*pb.Member{{ID: 1, Name: "m1", ClientURLs: f.Advertised}}
+	}
+	return &pb.MemberListResponse{Header: f.Answer.Header, Members: list}, f.Denied
 }
 
 // Range implements pb.KVServer.
