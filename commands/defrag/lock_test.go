@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -63,5 +64,22 @@ func TestLockIsHeldWhileItIsRenewed(t *testing.T) {
 				t.Errorf("%s: held is %v and revoked is %v, want both %v", name, isHeld, isRevoked, test.isHeld)
 			}
 		})
+	}
+}
+
+// The lease expires while this machine is suspended, but the monotonic clock doesn't count that time.
+func TestLockEndsDuringASuspend(t *testing.T) {
+	// Package time can't move one clock alone. The wall clock's seconds begin at bit 30 of a Time's first word.
+	now := time.Now()
+	renewed := now
+	*(*uint64)(unsafe.Pointer(&renewed)) -= uint64(lockTTL/time.Second) << 30
+	if now.Sub(renewed) != 0 || now.Round(0).Sub(renewed) != lockTTL {
+		t.Fatal("the layout of time.Time has changed")
+	}
+
+	l := new(lock)
+	l.renewed.Store(&renewed)
+	if l.isHeld() {
+		t.Error("the lock is still held")
 	}
 }
