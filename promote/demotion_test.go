@@ -1,8 +1,8 @@
 package promote_test
 
 import (
+	"os"
 	"strings"
-	"sync"
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -71,8 +71,9 @@ func TestDemotionStops(t *testing.T) {
 func TestRemovalNeedsARunningEtcd(t *testing.T) {
 	m := newMachine(t)
 	m.becomeMember()
-	pid := m.etcdPID()
-	m.agent.paused = sync.OnceFunc(func() { m.cluster.locked(func() { m.cluster.killsAtList = pid }) })
+	process, err := os.FindProcess(m.etcdPID())
+	must(t, err)
+	m.agent.paused = func() { m.cluster.locked(func() { m.cluster.killAtList = process }) }
 
 	const attempt = "Pause, Unpause, "
 	m.expect(m.run(demote), outcome{"", "StartProxy, undo begin, Hold, " + attempt + attempt + "remove m3, undo removed, Release", isDemoted})

@@ -8,11 +8,11 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -46,7 +46,7 @@ type fakeCluster struct {
 	addErr   error       // if set, the answer to each request that adds a member
 	alarms   []*pb.AlarmMember
 
-	killsAtList int // if set, the next gRPC request for the member list kills this process, and gets no answer
+	killAtList *os.Process // until it is gone, a gRPC request for the member list kills it, and gets no answer
 }
 
 // fakeMember is a member as a peer URL lists it.
@@ -236,16 +236,14 @@ func (v *fakeVoter) MoveLeader(_ context.Context, r *pb.MoveLeaderRequest) (*pb.
 
 func (v *fakeVoter) MemberList(ctx context.Context, _ *pb.MemberListRequest) (*pb.MemberListResponse, error) {
 	var err error
-	var pid int
+	var isKilled bool
 	v.locked(func() {
-		if v.killsAtList != 0 {
-			pid, v.killsAtList = v.killsAtList, 0
-		} else if len(v.lists) > 0 {
+		isKilled = v.killAtList != nil && v.killAtList.Kill() == nil
+		if len(v.lists) > 0 {
 			err, v.lists = v.lists[0], v.lists[1:]
 		}
 	})
-	if pid != 0 {
-		syscall.Kill(pid, syscall.SIGKILL)
+	if isKilled {
 		<-ctx.Done()
 		err = ctx.Err()
 	}

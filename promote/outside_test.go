@@ -46,8 +46,8 @@ func TestStopOutside(t *testing.T) {
 	}
 }
 
-// An etcd that is exiting may hold the lock without an open file. Its process ID is then 0, which kill(2) takes for
-// the caller's own process group.
+// An etcd that is exiting may hold the lock without an open file. LockHolder then returns 0, which kill(2) takes
+// for the caller's own process group.
 func TestStopOutsideNeedsAProcess(t *testing.T) {
 	p := outsideLearner(t)
 	p.journal.Plan.Binary.Path = "/bin/false" // without the guard, the test gets an error instead of the signal

@@ -34,17 +34,19 @@ func TestAwaitRemovable(t *testing.T) {
 	}
 }
 
-// A voter that only misses the leaving member may have lost that link just now. So its refusal stands for a while.
+// If a voter is disconnected only from the leaving member, the link may have just failed. So the voter's refusal
+// counts for healthInterval.
 func TestAwaitRemovableWaitsBeforeItOverrides(t *testing.T) {
+	const leaving = 0xa2
 	f := newFakeVoter(t)
-	f.members = append(f.members, &pb.Member{ID: fakeLearner, Name: "m2", PeerURLs: []string{"http://192.0.2.2:2380"}})
+	f.members = append(f.members, &pb.Member{ID: leaving, Name: "m2", PeerURLs: []string{"http://192.0.2.2:2380"}})
 	f.answers = slices.Repeat([]step{{err: rpctypes.ErrGRPCUnhealthy}}, 99)
 	f.serveMetrics(t, fmt.Sprintf(`etcd_server_id{server_id="%x"} 1`, fakeMember))
 
 	synctest.Test(t, func(t *testing.T) {
 		c, began := newCluster(f), time.Now()
 		defer c.Close()
-		if err := c.AwaitRemovable(t.Context(), fakeLearner); err != nil || time.Since(began) < healthInterval {
+		if err := c.AwaitRemovable(t.Context(), leaving); err != nil || time.Since(began) < healthInterval {
 			t.Errorf("got %v after %s, want success after at least %s", err, time.Since(began), healthInterval)
 		}
 	})

@@ -1,4 +1,4 @@
-// Package fake has members and addresses for the tests of package discover and its directories. Start with [Member.Serve].
+// Package fake has members and addresses for tests. Start with [Member.Serve].
 package fake
 
 import (
