@@ -168,8 +168,11 @@ func (c *check) flags(ctx context.Context) {
 	for _, flag := range slices.Sorted(maps.Keys(promote.NotForMembers)) {
 		if etcd.HasFlag(c.Plan.EtcdFlags, flag) {
 			hint := prose.Text("remove this flag")
-			if flag == "force-new-cluster" {
+			switch flag {
+			case "force-new-cluster":
 				hint = promote.ForceNewClusterHint
+			case "wal-dir":
+				hint = "remove this flag; the member gets the --wal-dir of `etcdops proxy start`"
 			}
 			c.refuse(hint, "--%s can't be set for the new member", flag)
 		}
