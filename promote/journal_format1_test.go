@@ -66,6 +66,8 @@ func TestReleasedJournals(t *testing.T) {
 		"056e7863-failed/etcdops/promotion.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 		"0f07a4c5-failed/etcdops/promotion.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 
+		"da7055b9-certificates.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
+
 		"e041bca5-promoted.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
 		"740804b0-proposed.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 		"7c1f8e5-demoted.journal":   "planned planned planned learner learner maybe-voter voter voter finishing finishing member leaving left",
@@ -143,6 +145,14 @@ func TestReleasedProposedFlags(t *testing.T) {
 	want := []string{"--client-cert-auth", "--trusted-ca-file=/srv/tls/ca.crt"}
 	if got := openDir(t, dir).State().Plan.ProposedFlags; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// The other member required a client certificate, and the new one didn't.
+func TestReleasedOthersRequireCertificates(t *testing.T) {
+	dir, _ := cutJournal(t, "da7055b9-certificates.journal", 10)
+	if plan := openDir(t, dir).State().Plan; !plan.OthersRequireCertificates {
+		t.Errorf("got %+v", plan)
 	}
 }
 
