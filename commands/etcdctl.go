@@ -26,8 +26,9 @@ func newEtcdctlCommand(env *Env) *cli.Command {
 		ArgsUsage: "[etcdctl's arguments]",
 		Description: `Runs the etcdctl in PATH, or else the built-in one. It gets the TLS files that "proxy members" would use, and one member
 that answers: this machine's if it can serve, or else one that a note names. Most commands that keep running get all
-voters that serve, but lock prefers this machine's proxy or member. Flags and ETCDCTL_ variables override them.
-To choose among several files with etcd's settings, begin with --config-file FILE.
+voters that serve. Flags and ETCDCTL_ variables override them. To choose among several files with etcd's settings, begin
+with --config-file FILE. lock uses this machine's proxy, or else all voters and --ttl=30, so its job may stop this
+machine's member. With --user or a --ttl under 30, it may get only that member, so the job must not stop it.
 
 Examples:
   etcdops etcdctl member list
@@ -74,6 +75,9 @@ func connectionFlags(ctx context.Context, env *Env, c *cli.Context, line *cmdlin
 	}
 	if found.Endpoint != "" {
 		flags = append(flags, "--endpoints="+found.Endpoint)
+	}
+	if found.HasSeveralEndpoints() && line.TakesSafeTTL() {
+		flags = append(flags, fmt.Sprintf("--ttl=%d", cmdline.SafeTTL))
 	}
 	for _, file := range []struct {
 		flag, path string

@@ -107,19 +107,29 @@ func (l *Etcdctl) NeedsAllVoters() bool {
 	return l.runs("lock") || l.runs("elect") || l.runs("lease", "keep-alive") || (onlyWatches && !l.HasPassword())
 }
 
-// safeTTL is a TTL, in seconds, with which a lease outlives a silent member with time to spare: etcdctl needs up to 16 s to
+// SafeTTL is a TTL, in seconds, with which a lease outlives a silent member with time to spare: etcdctl needs up to 16 s to
 // notice that member, and renews the lease after a third of its TTL.
-const safeTTL = 30
+const SafeTTL = 30
 
-// PrefersLocal reports whether the command is safer with a single endpoint on this machine than with all voters. With all
+// PrefersProxy reports whether the command is safer with this machine's proxy than with all voters. With all
 // voters, any member may cost a short lock its lease, or refuse the token of a command that waits for its turn.
-func (l *Etcdctl) PrefersLocal() bool {
+func (l *Etcdctl) PrefersProxy() bool {
 	ttl := int64(10)                     // etcdctl's default
 	if slices.Contains(l.Flags, "ttl") { // etcdctl ignores ETCDCTL_TTL
 		ttl, _ = strconv.ParseInt(l.Given["ttl"], 0, 64)
 	}
-	isShort := ttl > 0 && ttl < safeTTL // 0 means 60 s
+	isShort := ttl > 0 && ttl < SafeTTL // 0 means 60 s
 	return (l.runs("lock") && (isShort || l.HasPassword())) || (l.runs("elect") && l.HasPassword())
+}
+
+// PrefersOwnMember reports whether a command that finds no proxy is safer with this machine's member alone than with
+// all voters. A lock that gets SafeTTL isn't, because its job may stop that member.
+func (l *Etcdctl) PrefersOwnMember() bool { return l.PrefersProxy() && !l.TakesSafeTTL() }
+
+// TakesSafeTTL reports whether the command is a lock that gets SafeTTL if we choose several endpoints for it. The
+// operator's own TTL stays, and no TTL helps against a refused token.
+func (l *Etcdctl) TakesSafeTTL() bool {
+	return l.runs("lock") && !slices.Contains(l.Flags, "ttl") && !l.HasPassword()
 }
 
 // HasPassword reports whether etcdctl logs in with a password. Otherwise, a member takes the user from the certificate.

@@ -35,17 +35,21 @@ func TestNeedsAllVoters(t *testing.T) {
 	}
 }
 
-func TestPrefersLocal(t *testing.T) {
-	for args, want := range map[string]bool{
-		"lock l -- job": true, "lo l": true, "lock --ttl 29 l": true, "lock l -- job --ttl 60": true, "ETCDCTL_TTL=60 lock l": true,
-		"--user u lock --ttl 60 l": true, "--user u elect e p": true, "ETCDCTL_USER=u:p elect e p": true,
-		"lock --ttl=30 l": false, "lock --ttl 0 l": false, "elect e p": false,
-		"--user u watch k": false, "--user u lease keep-alive 1": false, "--user u get lock": false,
+func TestEndpointsOfLocks(t *testing.T) {
+	type wish struct{ proxy, ownMember, safeTTL bool }
+	plain, local, allVoters := wish{proxy: true, safeTTL: true}, wish{proxy: true, ownMember: true}, wish{}
+	for args, want := range map[string]wish{
+		"lock l -- job": plain, "lo l": plain, "lock l -- job --ttl 60": plain, "ETCDCTL_TTL=60 lock l": plain,
+		"lock --ttl 29 l": local, "lock --ttl=10 l": local, "--user u lock l": local, "ETCDCTL_USER=u:p lock l": local,
+		"--user u lock --ttl 60 l": local, "--user u elect e p": local, "ETCDCTL_USER=u:p elect e p": local,
+		"lock --ttl=30 l": allVoters, "lock --ttl 0 l": allVoters, "elect e p": allVoters,
+		"--user u watch k": {}, "--user u lease keep-alive 1": {}, "--user u get lock": {}, "get lock": {},
 	} {
 		words := strings.Fields(args)
 		variables := strings.Count(args, "ETCDCTL_")
-		if got := ParseEtcdctl(words[variables:], words[:variables]).PrefersLocal(); got != want {
-			t.Errorf("%s: got %v, want %v", args, got, want)
+		l := ParseEtcdctl(words[variables:], words[:variables])
+		if got := (wish{l.PrefersProxy(), l.PrefersOwnMember(), l.TakesSafeTTL()}); got != want {
+			t.Errorf("%s: got %+v, want %+v", args, got, want)
 		}
 	}
 }

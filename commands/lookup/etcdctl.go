@@ -29,6 +29,9 @@ type Connection struct {
 	Guard    *config.Guard // the protection for Files; nil if the operator has named them
 }
 
+// HasSeveralEndpoints reports whether Endpoint is a list.
+func (c Connection) HasSeveralEndpoints() bool { return strings.Contains(c.Endpoint, ",") }
+
 // etcdctlsDefault is the endpoint of an etcdctl without settings.
 const etcdctlsDefault = "127.0.0.1:2379"
 
@@ -138,7 +141,7 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 		return conn, nil
 	}
 
-	if line.PrefersLocal() && !health.Judge(answer.Evidence).Has(health.Split) {
+	if line.PrefersProxy() && !health.Judge(answer.Evidence).Has(health.Split) {
 		if through, found := f.throughProxy(ctx, used, answer, line, conn); found {
 			return through, nil
 		}
@@ -162,7 +165,7 @@ func (f Finder) endpointOf(ctx context.Context, answer *Members, line *cmdline.E
 
 	urls := withOtherVoters(all[0].AnsweredAt, all)
 	switch m := &all[0]; {
-	case line.PrefersLocal() && len(here) == 1 && here.Voters().Serving().Has(m): // this machine's member needs no note
+	case line.PrefersOwnMember() && len(here) == 1 && here.Voters().Serving().Has(m): // this machine's member needs no note
 	case line.NeedsAllVoters() && len(urls) > 1 && !health.Judge(answer.Evidence).Has(health.Split):
 		return strings.Join(urls, ","), nil
 	case len(here) == 1 && here.Has(m): // as above: the operator expects this member
