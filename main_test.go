@@ -56,6 +56,7 @@ func TestMain(m *testing.M) {
 		"compare":  requests.CompareMain,
 		"readonly": requests.ReadonlyMain,
 		"forward":  peers.Forward,
+		"gateway":  peers.Gateway,
 		"hold":     peers.Hold,
 		"dns":      peers.DNS,
 		"notified": peers.Notified,

@@ -7,13 +7,16 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	grpchealth "google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"etcdops/proxy/director/state"
 	"etcdops/proxy/socket"
@@ -23,16 +26,35 @@ import (
 // authMember refuses watches like a member with --client-cert-auth.
 type authMember struct {
 	etcdserverpb.UnimplementedWatchServer
+	etcdserverpb.UnimplementedMaintenanceServer
 	isOld, hasAuth bool          // older than etcd 3.5.10; auth is on
 	withoutField   string        // if not "", a gateway removes remote.GatewayField, and the certificate's user gets this reason
 	asked          chan struct{} // if not nil, the second call sends a value to it, and gets no response
+	status         func() error  // if not nil, it is called for each Status, which fails with its error
+}
+
+// accepted is the reason with which a member cancels the probe's watch if the user may watch.
+const accepted = "mvcc: watcher range is empty"
+
+func (m authMember) register(calls *grpc.Server) {
+	etcdserverpb.RegisterWatchServer(calls, m)
+	etcdserverpb.RegisterMaintenanceServer(calls, m)
+	etcdserverpb.RegisterKVServer(calls, needsUser{})
+	healthpb.RegisterHealthServer(calls, grpchealth.NewServer())
+}
+
+func (m authMember) Status(context.Context, *etcdserverpb.StatusRequest) (_ *etcdserverpb.StatusResponse, err error) {
+	if m.status != nil {
+		err = m.status()
+	}
+	return &etcdserverpb.StatusResponse{Version: map[bool]string{true: "3.5.9", false: "3.5.10"}[m.isOld]}, err
 }
 
 func (m authMember) Watch(w etcdserverpb.Watch_WatchServer) error {
 	if _, err := w.Recv(); err != nil {
 		return err
 	}
-	answer := &etcdserverpb.WatchResponse{Header: &etcdserverpb.ResponseHeader{ClusterId: 7}, Canceled: true, CancelReason: "mvcc: watcher range is empty"}
+	answer := &etcdserverpb.WatchResponse{Header: &etcdserverpb.ResponseHeader{ClusterId: 7}, Canceled: true, CancelReason: accepted}
 	sent, _ := metadata.FromIncomingContext(w.Context())
 	if m.asked != nil && len(sent.Get("grpcgateway-accept")) > 0 {
 		m.asked <- struct{}{}
@@ -49,7 +71,7 @@ func (m authMember) Watch(w etcdserverpb.Watch_WatchServer) error {
 	return w.Send(answer)
 }
 
-// The proxy adds the token policy.NoUser to requests, except in three cases: the member rejects
+// The proxy adds the token policy.NoUser to requests, except in three cases: the member is known to reject
 // that token even with auth off, the proxy has no client certificate, or AllowClientCertCN is set.
 func TestNeedsNoUser(t *testing.T) {
 	for _, test := range []struct {
@@ -61,16 +83,19 @@ func TestNeedsNoUser(t *testing.T) {
 		{authMember{hasAuth: true}, true, false, true},
 		{authMember{isOld: true}, true, false, false},
 		{authMember{isOld: true, hasAuth: true}, true, false, true},
+		{authMember{hasAuth: true, withoutField: accepted}, true, false, true},
+		{authMember{hasAuth: true, withoutField: accepted, status: func() error { return rpctypes.ErrGRPCPermissionDenied }}, true, false, true},
+		{authMember{isOld: true, status: func() error { return status.Error(codes.Unimplemented, "") }}, true, false, true},
 		{authMember{hasAuth: true}, false, false, false},
 		{authMember{hasAuth: true}, true, true, false},
 	} {
 		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
 			calls := grpc.NewServer()
-			etcdserverpb.RegisterWatchServer(calls, test.member)
+			test.member.register(calls)
 			s := httptest.NewUnstartedServer(calls)
 			s.EnableHTTP2 = true
 			s.StartTLS()
-			defer s.Close()
+			t.Cleanup(s.Close)                            // after the director has closed its link
 			conf := &tls.Config{InsecureSkipVerify: true} //nolint:gosec // a test server
 			if test.showsCert {
 				conf.Certificates = s.TLS.Certificates
@@ -100,7 +125,7 @@ func TestNeedsNoUser(t *testing.T) {
 func startAuthMember(t *testing.T, m authMember) (*Director, *Endpoint) {
 	t.Helper()
 	calls := grpc.NewServer()
-	etcdserverpb.RegisterWatchServer(calls, m)
+	m.register(calls)
 	s := httptest.NewUnstartedServer(calls)
 	s.EnableHTTP2 = true
 	s.StartTLS()
@@ -123,7 +148,7 @@ func TestNoCertUserAt(t *testing.T) {
 		{authMember{}, false},
 		{authMember{isOld: true}, false},
 		{authMember{hasAuth: true, withoutField: rpctypes.ErrGRPCPermissionDenied.Error()}, false},
-		{authMember{hasAuth: true, withoutField: "mvcc: watcher range is empty"}, false},
+		{authMember{hasAuth: true, withoutField: accepted}, false},
 	} {
 		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
 			d, e := startAuthMember(t, test.member)
@@ -152,9 +177,7 @@ func (needsUser) Range(context.Context, *etcdserverpb.RangeRequest) (*etcdserver
 // The first certificate may arrive with a reload, while the link for checks stays open.
 func TestFirstCertificateAfterReload(t *testing.T) {
 	calls := grpc.NewServer()
-	etcdserverpb.RegisterWatchServer(calls, authMember{isOld: true})
-	etcdserverpb.RegisterKVServer(calls, needsUser{})
-	healthpb.RegisterHealthServer(calls, grpchealth.NewServer())
+	authMember{isOld: true}.register(calls)
 	s := httptest.NewUnstartedServer(calls)
 	s.EnableHTTP2 = true
 	s.StartTLS()
@@ -174,6 +197,54 @@ func TestFirstCertificateAfterReload(t *testing.T) {
 	defer c.Close()
 	if e.NeedsNoUser(socket.Of(c), true) {
 		t.Error("requests without a token would be refused")
+	}
+}
+
+// The pings on one connection ask for the version once, and only if the token depends on it. A gateway that briefly has no
+// member doesn't count as an answer.
+func TestVersionIsAskedOnce(t *testing.T) {
+	for _, test := range []struct {
+		name   string
+		member authMember
+		first  error // the result of the first Status
+		want   int64
+	}{
+		{"new member without auth", authMember{}, nil, 0},
+		{"new member with auth", authMember{hasAuth: true}, nil, 0},
+		{"old member with auth", authMember{isOld: true, hasAuth: true}, nil, 0},
+		{"old member without auth", authMember{isOld: true}, nil, 1},
+		{"gateway", authMember{hasAuth: true, withoutField: accepted}, nil, 1},
+		{"refusal", authMember{hasAuth: true, withoutField: accepted}, rpctypes.ErrGRPCPermissionDenied, 1},
+		{"unavailable", authMember{isOld: true}, status.Error(codes.Unavailable, ""), 2},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			var asked atomic.Int64
+			test.member.status = func() error { return map[int64]error{1: test.first}[asked.Add(1)] }
+			_, e := startAuthMember(t, test.member)
+			ping := state.Probe{ID: 1, Question: state.Ping, Link: 1, Timeout: time.Minute}
+			opened := make(openedLinks, 1)
+			e.target.Events = opened
+			go e.target.Run(t.Context(), state.Probe{ID: ping.Link, Question: state.Check, Timeout: time.Minute})
+			wait.Receive(t, "the link is open", opened)
+
+			for range 5 {
+				if err := e.target.Verify(t.Context(), e.target.Address, ping); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if asked.Load() != test.want {
+				t.Errorf("the member was asked %d times, want %d", asked.Load(), test.want)
+			}
+		})
+	}
+}
+
+// openedLinks receives a value for each link that a probe opens.
+type openedLinks chan struct{}
+
+func (c openedLinks) Report(e state.Event) {
+	if r, ok := e.(state.Result); ok && r.OpenedLink {
+		c <- struct{}{}
 	}
 }
 

@@ -38,6 +38,8 @@ type conn struct {
 	lostLeader atomic.Bool
 	needsLogin atomic.Bool // the member has refused Status
 
+	version atomic.Pointer[string] // see askVersion
+
 	listsMembers atomic.Bool   // see quietRead
 	logsReads    atomic.Bool   // see quietRead
 	userExists   atomic.Bool   // see quietRead

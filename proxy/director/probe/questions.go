@@ -92,21 +92,6 @@ func (c *conn) pingLink(ctx context.Context, p state.Probe) (member.MemberID, er
 	return id, err
 }
 
-// tryGatewayField asks a member that has refused policy.NoUser again, with remote.GatewayField instead. If the member
-// accepts that watch, its auth is off. Only the error for a missing user shows that the field takes effect at this address: if a
-// gateway has removed the field, the certificate's user is accepted, or lacks a permission.
-func (c *conn) tryGatewayField(ctx context.Context) (isAccepted bool, noUserAt string) {
-	sent, _ := metadata.FromOutgoingContext(ctx)
-	sent = sent.Copy()
-	sent.Delete(rpctypes.TokenFieldNameGRPC)
-	sent.Set(remote.GatewayField, "*/*")
-	answer, _, err := remote.WatchNothing(metadata.NewOutgoingContext(ctx, sent), c.client)
-	if answer.GetCancelReason() == rpctypes.ErrGRPCUserEmpty.Error() {
-		return false, c.socket.RemoteAddr().String()
-	}
-	return err == nil && !remote.IsForbidden(answer), ""
-}
-
 // loginCodes are those of etcd's errors for a missing user, an invalid token and a missing permission.
 var loginCodes = []codes.Code{codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied}
 

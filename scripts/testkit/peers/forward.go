@@ -1,5 +1,5 @@
 // Package peers contains servers for tests: a fake member (NewMember, Hold), a port forwarder (Forward),
-// a name server (DNS) and a service manager (Notified). A Network partitions etcd members.
+// a gateway (Gateway), a name server (DNS) and a service manager (Notified). A Network partitions etcd members.
 package peers
 
 import (
