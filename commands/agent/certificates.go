@@ -70,7 +70,9 @@ func (f tlsFacts) dependencies() []admin.CertificateFile {
 				list = append(list, f.describe(use, own[0], false))
 			}
 			for _, ca := range f.casInUse(use, files) {
-				list = append(list, f.describe(use, ca, true))
+				c := f.describe(use, ca, true)
+				c.MaybeUnused = ca.path != files.Trusted.Path && !f.isNeeded(ca, storedIn(files.Own))
+				list = append(list, c)
 			}
 		}
 	}
@@ -104,6 +106,24 @@ func (f tlsFacts) casInUse(use string, files userfile.TLSFiles) (found []stored)
 		found = append(found, lastToExpire(cas))
 	}
 	return found
+}
+
+// isNeeded reports whether the roots in this machine's settings show that a CA in its own chain is needed: the chain
+// leads to one of them, but no longer does once that CA has expired. own begins with the machine's certificate.
+func (f tlsFacts) isNeeded(ca stored, own []stored) bool {
+	var roots []stored
+	for _, use := range config.TLSUses {
+		for _, files := range f.files[use] {
+			roots = append(roots, storedIn(files.Trusted)...)
+		}
+	}
+	leadsToRoot := func(candidates []stored) bool {
+		return slices.ContainsFunc(issuers(own[0], candidates), func(c stored) bool { return slices.Contains(roots, c) })
+	}
+
+	all := slices.Concat(roots, own[1:])
+	outlasting := slices.DeleteFunc(slices.Clone(all), func(c stored) bool { return !c.NotAfter.After(ca.NotAfter) })
+	return leadsToRoot(all) && !leadsToRoot(outlasting)
 }
 
 // issuers returns the chain from a certificate's issuer to its root. Unlike x509's Verify, it also finds a chain that has expired.
@@ -147,6 +167,6 @@ func (f tlsFacts) describe(use string, c stored, isCA bool) admin.CertificateFil
 	path, _ := filepath.Abs(c.path) // commands have another working directory
 	return admin.CertificateFile{
 		Use: use, File: cmp.Or(path, c.path), Subject: remote.Excerpt(c.Subject.String()), IsCA: isCA,
-		NotAfter: c.NotAfter, WarnAt: c.NotAfter.Add(-warning),
+		NotBefore: c.NotBefore, NotAfter: c.NotAfter, WarnAt: c.NotAfter.Add(-warning),
 	}
 }

@@ -89,6 +89,57 @@ func TestDependencies(t *testing.T) {
 	}
 }
 
+// An expired CA in the chain that clients get only counts if this machine's roots show that it is needed.
+func TestExpiredCAInOwnChain(t *testing.T) {
+	cert := func(name, issuer string, daysLeft int) *x509.Certificate {
+		return issue(t, name, issuer, 1000*day, daysLeft)
+	}
+	type list = []*x509.Certificate
+	root, oldRoot, retired := cert("root", "root", 900), cert("root", "root", -1), cert("retired", "retired", 100)
+	middle, oldMiddle, crossed := cert("middle", "root", 500), cert("middle", "root", -1), cert("root", "retired", -1)
+
+	const locksOut, warns, silent = "locks out", "warns", "silent"
+	for _, tc := range []struct {
+		name                    string
+		sent                    list // after the leaf, which "middle" has issued
+		clients, members, peers list // the trusted CAs of each use
+		want                    string
+	}{
+		{name: "intermediate below the clients' root", sent: list{oldMiddle}, clients: list{root}, want: locksOut},
+		{name: "intermediate below the members' root", sent: list{oldMiddle}, members: list{root}, want: locksOut},
+		{name: "intermediate below the peers' root", sent: list{oldMiddle, root}, peers: list{root}, want: locksOut},
+		{name: "intermediate without a known root", sent: list{oldMiddle, root}, want: warns},
+		{name: "intermediate beside another root", sent: list{oldMiddle}, members: list{retired}, want: warns},
+		{name: "intermediate beside its renewal", sent: list{oldMiddle, middle}, members: list{root}, want: silent},
+		{name: "intermediate whose renewal is trusted", sent: list{oldMiddle}, members: list{middle, root}, want: warns},
+		{name: "cross-signature without a known root", sent: list{middle, crossed}, want: warns},
+		{name: "cross-signature beside the root", sent: list{middle, crossed}, members: list{root}, want: warns},
+		{name: "cross-signature beside both roots", sent: list{middle, crossed}, members: list{retired}, peers: list{root}, want: warns},
+		{name: "cross-signature by the only root", sent: list{middle, crossed}, members: list{retired}, want: locksOut},
+		{name: "old copy of the root", sent: list{middle, oldRoot}, members: list{root}, want: warns},
+		{name: "old copy of the clients' root", sent: list{middle, oldRoot}, clients: list{root}, want: silent},
+		{name: "root that was never renewed", sent: list{middle, oldRoot}, peers: list{oldRoot}, want: locksOut},
+		{name: "CA for clients", sent: list{middle}, clients: list{oldRoot}, members: list{root}, want: locksOut},
+	} {
+		own := userfile.Bundle{Path: "/server", Certificates: append(list{cert("leaf", "middle", 300)}, tc.sent...)}
+		facts := tlsFacts{files: map[string][]userfile.TLSFiles{
+			config.Listener: {{Own: own, Trusted: userfile.Bundle{Path: "/clients", Certificates: tc.clients}}},
+			config.Members:  {{Trusted: userfile.Bundle{Path: "/members", Certificates: tc.members}}},
+			config.Peers:    {{Trusted: userfile.Bundle{Path: "/peers", Certificates: tc.peers}}},
+		}}
+
+		got := silent
+		for _, c := range facts.dependencies() {
+			if c.Use == config.Listener && c.NotAfter.Before(today) && got != locksOut {
+				got = map[bool]string{true: warns, false: locksOut}[c.MaybeUnused]
+			}
+		}
+		if got != tc.want {
+			t.Errorf("%s: got %q, want %q", tc.name, got, tc.want)
+		}
+	}
+}
+
 func TestWarningPeriods(t *testing.T) {
 	for _, tc := range []struct {
 		lifetime time.Duration

@@ -58,9 +58,7 @@ func (a *agent) watchTLS(ctx context.Context) {
 		}
 
 		if files := a.tls.Load(); isAsked || files.Checksum(a.conf) != files.checksum { // an incomplete file will change again
-			loaded := a.reloadTLS(func(use string, err error) {
-				a.logger.Error("TLS files not reloaded, keeping the old ones", "use", use, "error", err, "hint", console.Hint(err))
-			})
+			loaded := a.reloadTLS(a.logFailedReload)
 			if len(loaded) > 0 {
 				a.logger.Info("TLS files reloaded", "use", strings.Join(loaded, ","))
 			}
@@ -71,6 +69,16 @@ func (a *agent) watchTLS(ctx context.Context) {
 			a.logger.Warn("a restart is due: etcd only loads CAs when it starts", "files", strings.Join(changed, ","), "hint", prose.Text("see `etcdops help restart`"))
 		}
 		logged = changed
+	}
+}
+
+// logFailedReload logs why the files for one use can't be loaded. Unlike the proxy, a member's etcd keeps no old certificate.
+func (a *agent) logFailedReload(use string, err error) {
+	attrs := []any{"use", use, "error", err, "hint", console.Hint(err)}
+	if a.promoter.Phase().IsMember() && (use == config.Listener || use == config.Peers) {
+		a.logger.Error("TLS files not reloaded, but etcd reads its certificate for each connection", attrs...)
+	} else {
+		a.logger.Error("TLS files not reloaded, keeping the old ones", attrs...)
 	}
 }
 

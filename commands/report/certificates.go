@@ -13,21 +13,30 @@ import (
 	"etcdops/proxy/admin"
 )
 
-// expiredListener returns the expired certificate that keeps clients from connecting at all of these URLs, or nil.
-func expiredListener(files []admin.CertificateFile, urls []string) *admin.CertificateFile {
-	i := slices.IndexFunc(files, func(c admin.CertificateFile) bool { return c.Use == admin.Listener && c.HasExpired() })
+// lockout returns the certificate whose dates keep clients from connecting at all of these URLs, or nil.
+func lockout(files []admin.CertificateFile, urls []string) *admin.CertificateFile {
+	i := slices.IndexFunc(files, func(c admin.CertificateFile) bool { return c.Use == admin.Listener && c.IsFatal() })
 	if i < 0 || slices.ContainsFunc(urls, func(raw string) bool { return !promote.IsSecure(raw) }) {
 		return nil
 	}
 	return &files[i]
 }
 
+// lockoutCause says what is wrong with the certificate that locks clients out.
+func (r *Status) lockoutCause() string {
+	if r.CertificateNotYetValid {
+		return "isn't valid yet"
+	}
+	return "has expired"
+}
+
 // adviseOnFiles adds the advice about this machine's TLS files. It is a warning unless clients can't connect.
 func (r *Status) adviseOnFiles(a *adviser) {
 	for _, c := range r.Stats.CertificateFiles {
+		isDue := c.IsPremature() || !time.Now().Before(c.WarnAt)
 		switch step := newStep(health.RenewFile, nil, c.Advice()); {
-		case time.Now().Before(c.WarnAt), r.advises(step.Text): // no warning is due, or another use of the same file has got it
-		case r.expired != nil && c == *r.expired:
+		case !isDue, r.advises(step.Text): // another use of the same file may have got the advice
+		case r.lockout != nil && c == *r.lockout:
 			r.addFirstStep(step)
 		default:
 			r.addWarning(step)

@@ -56,8 +56,8 @@ func (r *Members) Check() error {
 // Call it after printing the page.
 func (r *Status) Check() error {
 	switch {
-	case r.CertificateExpired:
-		return checkFailure(fmt.Errorf("clients can't connect: a certificate in %s has expired", r.expired.File), r.Advice, "")
+	case r.lockout != nil:
+		return checkFailure(fmt.Errorf("clients can't connect: a certificate in %s %s", r.lockout.File, r.lockoutCause()), r.Advice, "")
 	case !r.Ready:
 		return checkFailure(&prose.Error{Text: "not ready: " + prose.Join(r.Status.NotReady, "; ")}, r.Advice, cmp.Or(r.Promotion, prose.F("see each step with: `etcdops proxy discover%s`", r.dataDirFlag)))
 	case !r.Writes:

@@ -43,8 +43,10 @@ type Status struct {
 
 	// CertificateExpired means that an expired certificate leaves clients no URL at which they can connect.
 	CertificateExpired bool `json:"certificate_expired,omitempty"`
+	// CertificateNotYetValid means the same for a certificate that isn't valid yet.
+	CertificateNotYetValid bool `json:"certificate_not_yet_valid,omitempty"`
 
-	expired     *admin.CertificateFile // the certificate that CertificateExpired is about, or nil
+	lockout     *admin.CertificateFile // the certificate that those two are about, or nil
 	cluster     Members                // the proxy's cluster; empty if it has found none
 	member      string                 // the name of this machine's member, if it has replaced the proxy
 	process     string                 // the unit or the process ID
@@ -64,8 +66,9 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 	if state.Phase.IsMember() {
 		r.member, urls = state.Plan.Name, slices.Concat(urls, state.Plan.MoreClientURLs)
 	}
-	r.expired = expiredListener(r.Stats.CertificateFiles, urls)
-	r.CertificateExpired = r.expired != nil
+	r.lockout = lockout(r.Stats.CertificateFiles, urls)
+	r.CertificateExpired = r.lockout != nil && r.lockout.HasExpired()
+	r.CertificateNotYetValid = r.lockout != nil && !r.CertificateExpired
 
 	if state.Plan != nil && state.Phase.IsChanging() {
 		change := control.ChangeOf(state.Phase.IsDemotion())
@@ -98,7 +101,7 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 // Page returns the screen for a format.
 func (r *Status) Page(c *console.Console, format string) console.Page {
 	page, stats := console.Page{Verdict: r.verdict(c), Lines: simpleStatus(&r.Report), Advice: r.Advice}, &r.Stats
-	page.Origin, page.Healthy = r.origin(), r.Ready && !r.OwnSilent && !r.CertificateExpired && r.cluster.isHealthy()
+	page.Origin, page.Healthy = r.origin(), r.Ready && !r.OwnSilent && r.lockout == nil && r.cluster.isHealthy()
 
 	page.Note("", r.Promotion)
 	// With auth, clients need a login. The steps for a lost quorum need the whole screen.
@@ -215,8 +218,8 @@ func (r *Status) verdict(c *console.Console) console.Text {
 
 	own := console.Textf("%s %s cluster %s.", urls, does, s.ClusterID)
 	switch {
-	case r.CertificateExpired:
-		own = p.Bad.Sprintf("Clients can't connect to %s: a certificate has expired.", urls)
+	case r.lockout != nil:
+		own = p.Bad.Sprintf("Clients can't connect to %s: a certificate %s.", urls, r.lockoutCause())
 	case r.Ready && r.Writes && r.OwnSilent:
 		own = p.Bad.Sprintf("Clients of %s fail: the etcd of %s on this machine doesn't answer.", urls, r.member)
 	case r.member != "" && r.Ready:
@@ -237,7 +240,7 @@ func (r *Status) verdict(c *console.Console) console.Text {
 		lines = []console.Text{"Starting: the proxy's first search for the cluster hasn't ended.", own}
 	case s.ClusterID == 0 && !r.cluster.isDisplaced():
 		lines = []console.Text{p.Bad.Sprint("Writes fail: the proxy has no cluster. Reads fail too."), own}
-	case !isSound && !r.CertificateExpired:
+	case !isSound && r.lockout == nil:
 		lines[0], lines[1] = lines[1], lines[0]
 	}
 

@@ -26,24 +26,44 @@ type Certificate struct {
 
 // CertificateFile is a certificate in one of this machine's files, on which the proxy or the promoted member depends.
 type CertificateFile struct {
-	Use      string    `json:"use"` // listener, members or peers
-	File     string    `json:"file"`
-	Subject  string    `json:"subject"`
-	IsCA     bool      `json:"ca"`
-	NotAfter time.Time `json:"not_after"`
-	WarnAt   time.Time `json:"warn_at"` // when warnings about its end begin
+	Use       string    `json:"use"` // listener, members or peers
+	File      string    `json:"file"`
+	Subject   string    `json:"subject"`
+	IsCA      bool      `json:"ca"`
+	NotBefore time.Time `json:"not_before,omitzero"` // agents up to 1.2.0 don't report it
+	NotAfter  time.Time `json:"not_after"`
+	WarnAt    time.Time `json:"warn_at"` // when warnings about its end begin
+
+	// MaybeUnused marks a CA in the chain that this machine sends, unless a root in its settings shows that it is needed.
+	MaybeUnused bool `json:"maybe_unused,omitempty"`
 }
 
 // HasExpired reports whether the certificate has expired.
 func (c CertificateFile) HasExpired() bool { return time.Now().After(c.NotAfter) }
 
-// Advice says when the certificate expires, and what to do about it.
+// IsPremature reports whether this machine's own certificate isn't valid yet. A CA never counts, because its file may
+// also have the one that it will replace.
+func (c CertificateFile) IsPremature() bool { return !c.IsCA && time.Now().Before(c.NotBefore) }
+
+// IsFatal reports whether the certificate's dates are known to make the connections of its use fail.
+func (c CertificateFile) IsFatal() bool { return c.IsPremature() || (c.HasExpired() && !c.MaybeUnused) }
+
+// Advice says when the certificate expires or becomes valid, and what to do about it.
 func (c CertificateFile) Advice() prose.Text {
+	const layout = " at 2006-01-02 15:04 UTC"
+	if c.IsPremature() {
+		return prose.F("This machine's certificate in %s only becomes valid%s. Until then, use a valid one and its key; this needs no restart. Also check the clock: `date -u`",
+			c.File, c.NotBefore.UTC().Format(layout))
+	}
+
 	when := "expires"
 	if c.HasExpired() {
 		when = "expired"
 	}
-	when += c.NotAfter.UTC().Format(" at 2006-01-02 15:04 UTC")
+	when += c.NotAfter.UTC().Format(layout)
+	if c.MaybeUnused {
+		return prose.F("The CA %s in %s %s. That only matters to those who need it to reach their root. Put its renewal into that file, or remove it if nobody does.", c.Subject, c.File, when)
+	}
 	if c.IsCA {
 		return prose.F("The CA %s in %s %s. To replace it, see `etcdops help certificates`", c.Subject, c.File, when)
 	}

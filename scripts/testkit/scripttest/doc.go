@@ -57,7 +57,7 @@
 //	nat I                                   puts machine I behind NAT: the others reach it at $IPI, but its interface has $PRIVATE,
 //	                                        and it can't reach $IPI itself
 //	address I IP...                         replaces the addresses at which the others reach machine I; $IPI doesn't change
-//	certificate PATH [server-only|client-only] [other-ca] [expired] [cn=NAME] [HOST...]
+//	certificate PATH [server-only|client-only] [other-ca] [expired|future] [cn=NAME] [HOST...]
 //	                                        writes PATH.crt and PATH.key, by default from the CA of "cluster N kubeadm"
 //	new-ca FILE [LEFT]                      replaces that CA with a new one in FILE, which expires after the time LEFT
 //

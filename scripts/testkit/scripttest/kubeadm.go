@@ -71,7 +71,7 @@ func authority(ts *testscript.TestScript) *certs.Authority {
 }
 
 func certificate(ts *testscript.TestScript, neg bool, args []string) {
-	check(ts, !neg && len(args) >= 1, "certificate PATH [server-only|client-only] [other-ca] [expired] [cn=NAME] [HOST...]")
+	check(ts, !neg && len(args) >= 1, "certificate PATH [server-only|client-only] [other-ca] [expired|future] [cn=NAME] [HOST...]")
 	ca := authority(ts)
 	var request certs.Request
 	for _, arg := range args[1:] {
@@ -86,6 +86,8 @@ func certificate(ts *testscript.TestScript, neg bool, args []string) {
 			ts.Check(err)
 		case "expired":
 			request.End = time.Now().Add(-time.Hour)
+		case "future":
+			request.End = time.Now().Add(25 * time.Hour) // a day after its beginning
 		case "cn":
 			request.CommonName = value
 		default:
