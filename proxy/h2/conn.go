@@ -46,6 +46,7 @@ type conn struct {
 	member     *memberConn
 
 	borrower atomic.Pointer[stream] // the stream that may hold this client's loan, or nil; see borrow
+	backlog  atomic.Int64           // the client's part of Memory.Backlog
 
 	mu        sync.Mutex
 	out       []byte // frames that are not written yet

@@ -18,6 +18,8 @@ type halfStream struct {
 	id   uint32
 	debt int32 // the stream's slot in the member connection's debts, or 0
 
+	backlog int32 // this half's part of Memory.Backlog; see countBacklog
+
 	// sending
 	q         socket.Queue        // data that waits for a window
 	win       int64               // the peer's window
@@ -38,6 +40,7 @@ type halfStream struct {
 	loan    int64 // the part of window that only lasts for the current message; see borrow
 	message messageReader
 	use     creditUse
+	pace    pace
 	gotEnd  bool // END_STREAM or RST_STREAM was received
 	replied bool // a member's HEADERS were received
 	asking  bool // data was sent to a member, and none has been received since
@@ -86,6 +89,7 @@ func (hs *halfStream) send(p []byte, end bool) (done int) {
 
 	hs.q.Add(p)
 	c.queued += len(p)
+	hs.countBacklog()
 	hs.markReady()
 	return done
 }
@@ -203,6 +207,7 @@ func (hs *halfStream) detach() {
 	hs.consumed(hs.held, false)
 	delete(hs.c.streams, hs.id)
 	hs.c.queued -= hs.q.Len()
+	hs.countBacklog()
 
 	if hs.s.isWatch() {
 		hs.s.client.c.watches.Add(int(streamWindow + hs.loan - hs.window))
@@ -262,6 +267,7 @@ func (c *conn) produce() {
 				hs.write(hs.q.Bytes()[:n], last && hs.endQueued && hs.trailers == nil)
 				hs.q.Consume(n)
 				c.queued -= n
+				hs.countBacklog()
 				hs.owe(n, last)
 			}
 		}

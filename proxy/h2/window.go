@@ -21,6 +21,7 @@ const (
 
 // HTTP/2 can't take back a credit, so an idle stream keeps its window. A window therefore gets larger in two ways: borrow
 // enlarges it for one long message, which uses that part up, and grow enlarges it until the stream ends.
+// Both stay below a ceiling, which depends on how much data waits for clients: see backlog.go.
 //
 // A window grows only if it limits the sender, which then has to wait for each credit.
 // In this case, the first byte that needs a credit arrives one round trip after we have sent the credit.
@@ -77,6 +78,7 @@ func (hs *halfStream) received(n int64) error {
 	if hs.left < 0 {
 		return http2.StreamError{StreamID: hs.id, Code: http2.ErrCodeFlowControl}
 	}
+	hs.countBacklog()
 	if use := &hs.use; !use.given.IsZero() {
 		if use.ahead -= n; use.ahead < 0 {
 			use.limited = hs.c.trip.measured(time.Since(use.given))
@@ -107,6 +109,7 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 		return wrote
 	}
 
+	hs.pace.add(n, dry)
 	hs.owed += n
 	hs.repay()
 	batch := hs.window / 2
@@ -123,11 +126,12 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 	if dry && (hs.use.limited || hs.isFarTransfer()) {
 		hs.owed += hs.grow()
 	}
-	if dry && hs.message.rest > hs.left+hs.owed {
+	if hs.message.rest > hs.left+hs.owed && (dry || hs.outpacesWindow()) {
 		hs.owed += hs.borrow()
 	}
 
 	hs.left += hs.owed
+	hs.countBacklog()
 	c.appendUint32(http2.FrameWindowUpdate, hs.id, uint32(hs.owed))
 	hs.owed = 0
 	return true
@@ -166,7 +170,8 @@ func (hs *halfStream) grow() (more int64) {
 	if client.granted.Full() {
 		return 0
 	}
-	more = min(max(hs.window, hs.c.trip.window-hs.window), max(0, hs.c.windowLimit(hs.c.trip.min)-hs.window))
+	limit := min(hs.c.windowLimit(hs.c.trip.min), hs.ceiling())
+	more = min(max(hs.window, hs.c.trip.window-hs.window), max(0, limit-hs.window))
 	if hs.s.isWatch() {
 		more = min(more, hs.window-hs.loan, client.watches.Room())
 		client.watches.Add(int(more))
@@ -181,9 +186,9 @@ func (hs *halfStream) grow() (more int64) {
 // The caller must hold c.mu.
 func (hs *halfStream) borrow() (more int64) {
 	s, client := hs.s, hs.s.client.c
-	limit := hs.c.pingedLimit()
-	more = min(hs.message.rest-hs.loan, limit-hs.window)
-	isWorthIt := more > 0 && s.call != 0 && (limit > nearWindow || s.call.Kind() == policy.Unary)
+	limit := min(hs.c.pingedLimit(), hs.ceiling())
+	more = min(hs.held+hs.message.rest-hs.loan, limit-hs.window) // the data that waits also takes up the window
+	isWorthIt := more > 0 && s.call != 0 && (hs.c.isFar() || s.call.Kind() == policy.Unary)
 	if !isWorthIt || client.granted.Full() || (client.borrower.Load() != s && !client.borrower.CompareAndSwap(nil, s)) {
 		return 0
 	}
@@ -225,10 +230,13 @@ func (c *conn) windowLimit(trip time.Duration) int64 {
 // pingedLimit is like windowLimit, but only exceeds nearWindow if the director's pings have also shown a far member.
 func (c *conn) pingedLimit() int64 { return c.windowLimit(min(c.trip.min, c.trip.pinged)) }
 
+// isFar reports whether the connection leads to a member for which nearWindow is too small.
+func (c *conn) isFar() bool { return c.pingedLimit() > nearWindow }
+
 // isFarTransfer reports whether a far member sends a response of many messages, such as a snapshot. Such a sender never
 // pauses, so its window needs no measurement to grow. On a busy machine, no round trip may be close to the shortest one.
 func (hs *halfStream) isFarTransfer() bool {
-	return hs.s.call != 0 && hs.s.call.Kind() == policy.Stream && hs.c.pingedLimit() > nearWindow
+	return hs.s.call != 0 && hs.s.call.Kind() == policy.Stream && hs.c.isFar()
 }
 
 // isWatch reports whether the call is a stream that waits for events or renewals.

@@ -1,0 +1,211 @@
+package h2
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// transfer is one long message on a link.
+type transfer struct {
+	link
+	from, to *halfStream
+	unsent   []byte
+}
+
+// startTransfer opens a call of a new client, which takes this many bytes without delay.
+func (l link) startTransfer(path string, message []byte, takes int) *transfer {
+	return l.startTransferTo(l.newClient(), path, message, takes)
+}
+
+func (l link) startTransferTo(client *conn, path string, message []byte, takes int) *transfer {
+	client.clientConn = &clientConn{conn: client}
+	from := l.open(client, path)
+	to := &from.s.client
+	to.start(from.s, client, from.id)
+	to.peer, to.win, client.sendWin = from, int64(takes), 1<<30
+	return &transfer{l, from, to, message}
+}
+
+// roundTrip lets the member send what its window allows. After the last byte, the member's half ends.
+func (x *transfer) roundTrip() {
+	for allowed := min(int(x.from.left), len(x.unsent)); allowed > 0; {
+		frame := x.unsent[:min(allowed, maxFrame)]
+		x.unsent, allowed = x.unsent[len(frame):], allowed-len(frame)
+		if err := x.from.received(int64(len(frame))); err != nil {
+			x.t.Fatal(err)
+		}
+		x.from.message.read(frame)
+		x.conn.trip.min = x.trip  // regardless of what was measured
+		x.from.use.limited = true // as on an idle machine
+		if done := x.to.send(frame, false); done > 0 {
+			x.from.consumed(int64(done), done == len(frame))
+		}
+		x.out, x.to.c.out = x.out[:0], x.to.c.out[:0]
+	}
+	if len(x.unsent) == 0 && !x.from.detached {
+		x.from.detach()
+	}
+}
+
+// read lets the client take up to n more bytes.
+func (x *transfer) read(n int) {
+	c := x.to.c
+	x.to.win += int64(n)
+	x.to.markReady()
+	for len(c.ready) > 0 {
+		c.produce()
+		for _, cr := range c.credits {
+			cr.from.consumed(int64(cr.n), cr.dry)
+		}
+		c.out, c.credits = c.out[:0], nil
+	}
+}
+
+func (x *transfer) end() {
+	if !x.from.detached {
+		x.from.detach()
+	}
+	x.to.detach()
+}
+
+// tripsOfQuickReader returns how many round trips a client needs that takes 64 KiB every 100 µs.
+func (l link) tripsOfQuickReader(path string, message []byte) (trips int) {
+	x := l.startTransfer(path, message, streamWindow)
+	defer x.end()
+	for ; len(x.unsent) > 0; trips++ {
+		x.roundTrip()
+		for x.to.q.Len() > 0 {
+			time.Sleep(100 * time.Microsecond)
+			x.read(streamWindow)
+		}
+		x.to.win = streamWindow
+		time.Sleep(l.trip)
+	}
+	return trips
+}
+
+func waitingFor(crowd []*transfer) (n int) {
+	for _, x := range crowd {
+		n += x.to.q.Len()
+	}
+	return n
+}
+
+// What waits for frozen clients stays within the limits, whenever they start and however long their responses are. Beside
+// those that have read little, a quick reader needs one more round trip.
+func TestFrozenClients(t *testing.T) {
+	const clients = 100
+	for _, test := range []struct {
+		path        string
+		size, takes int
+		atOnce      bool
+		limit       int
+	}{
+		{pathRange, 8_000_000, streamWindow, false, freeBacklog},
+		{pathRange, 8_000_000, streamWindow, true, freeBacklog},
+		{pathRange, 1_000_000, streamWindow, false, freeBacklog},
+		{pathWatch, 8_000_000, streamWindow, true, freeBacklog},
+		{pathSnapshot, 20_000_000, streamWindow, true, freeBacklog},
+		{pathRange, 8_000_000, 1_000_000, false, maxBacklog},
+		{pathRange, 8_000_000, 1_000_000, true, maxBacklog},
+	} {
+		for _, trip := range []time.Duration{5 * time.Millisecond, 200 * time.Millisecond} {
+			t.Run(fmt.Sprintf("%+v at %v", test, trip), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					l, message, list := newLink(t, trip), grpcMessage(test.size), grpcMessage(8_000_000)
+					alone := l.tripsOfQuickReader(pathRange, list)
+
+					var crowd []*transfer
+					for round := range clients + 10 {
+						for len(crowd) < clients && (test.atOnce || len(crowd) == round) {
+							crowd = append(crowd, l.startTransfer(test.path, message, test.takes))
+						}
+						for _, x := range crowd {
+							x.roundTrip()
+						}
+					}
+					// Credits are given for a quarter of a window at a time, and only count from then on.
+					if n := waitingFor(crowd); n > test.limit*5/4+clients*nearWindow {
+						t.Errorf("%d MiB wait for the clients", n>>20)
+					}
+					if beside := l.tripsOfQuickReader(pathRange, list); test.takes == streamWindow && beside > alone+1 {
+						t.Errorf("a quick reader needs %d round trips instead of %d", beside, alone)
+					}
+
+					for _, x := range crowd {
+						x.end()
+					}
+					if used := l.r.Memory.Used(); used != 0 {
+						t.Errorf("%d bytes are still counted", used)
+					}
+				})
+			})
+		}
+	}
+}
+
+// Slow readers all get their responses, and only use the reserve for quick readers if the round trip is so long
+// that they need larger windows.
+func TestSlowReadersOfFarMember(t *testing.T) {
+	// The limits leave room for the spare capacity of the queues.
+	for trip, limit := range map[time.Duration]int64{farTrip: freeBacklog * 3 / 2, 400 * time.Millisecond: maxBacklog * 3 / 2} {
+		synctest.Test(t, func(t *testing.T) {
+			const clients, step = 70, 20 * time.Millisecond
+			l, message := newLink(t, trip), grpcMessage(4_000_000)
+			var crowd []*transfer
+			for range clients {
+				crowd = append(crowd, l.startTransfer(pathRange, message, streamWindow))
+			}
+
+			for elapsed := time.Duration(0); elapsed < 20*time.Second; elapsed += step {
+				for _, x := range crowd {
+					if elapsed%trip == 0 {
+						x.roundTrip()
+					}
+					x.read(int(min(maxFrame, streamWindow-x.to.win))) // 800 KiB a second
+				}
+				time.Sleep(step)
+				if backlog := l.r.Memory.Backlog.Load(); backlog > limit {
+					t.Fatalf("at %v, the backlog is %d MiB after %v", trip, backlog>>20, elapsed)
+				}
+			}
+			for _, x := range crowd {
+				if rest := len(x.unsent) + x.to.q.Len(); rest > 0 {
+					t.Fatalf("at %v, a client still lacks %d bytes", trip, rest)
+				}
+			}
+		})
+	}
+}
+
+// Law 11: a client that reads the beginning of many responses quickly, and then pauses them, leaves room for others.
+func TestPausedStreamsOfOneClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, snapshot, list := newLink(t, farTrip), grpcMessage(20_000_000), grpcMessage(8_000_000)
+		alone := l.tripsOfQuickReader(pathRange, list)
+		greedy := l.newClient()
+		for range 10 {
+			x := l.startTransferTo(greedy, pathSnapshot, snapshot, 1_000_000)
+			for range 10 {
+				x.roundTrip()
+			}
+		}
+		if beside := l.tripsOfQuickReader(pathRange, list); beside > alone+1 {
+			t.Errorf("another client needs %d round trips instead of %d", beside, alone)
+		}
+	})
+}
+
+// A long message of a watch gets its loan beside frozen clients, although the window of a watch would only double.
+func TestWatchCatchesUpBesideFrozenClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, events := newLink(t, farTrip), grpcMessage(8_000_000)
+		alone := l.tripsOfQuickReader(pathWatch, events)
+		l.r.Memory.Backlog.Add(freeBacklog)
+		if beside := l.tripsOfQuickReader(pathWatch, events); beside > alone+1 {
+			t.Errorf("the watch needs %d round trips instead of %d", beside, alone)
+		}
+	})
+}
