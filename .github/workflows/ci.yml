@@ -11,21 +11,21 @@ on:
 permissions:
   contents: read
 
-env:
-  # The newest patch release. go.mod names the first one, whose standard library lacks the security fixes.
-  GO_VERSION: 1.26.x
-
 jobs:
   checks:
     runs-on: ubuntu-latest
     timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        go: [1.26.x, 1.27.x] # the newest patch releases of the Go in go.mod, and of the one that builds releases
     steps:
       - uses: actions/checkout@v5 # one commit is enough: only scripts/verify builds earlier releases
         with:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: ${{ env.GO_VERSION }}
+          go-version: ${{ matrix.go }}
           check-latest: true
           cache: false # root doesn't use the caches of the runner's user
       # sudo would replace PATH with one that doesn't have this Go.
@@ -40,6 +40,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: ${{ env.GO_VERSION }}
+          go-version: 1.27.x # builds the releases
           check-latest: true
       - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...

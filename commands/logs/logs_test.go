@@ -77,7 +77,11 @@ func TestNamesStayText(t *testing.T) {
 			w.Write([]byte{b})
 		}
 	}
-	if found := regexp.MustCompile(`.*(?:[\x1b\r\x7f\x{9b}\x{202e}\x{fffd}]|\n *forged|null).*`).FindString(out.String()); found != "" || strings.Count(out.String(), "東京") != 5 {
+
+	// JSON has no escape for an invalid byte. It gets U+FFFD, which Go 1.26 writes as an escape, and Go 1.27 as it is.
+	// The expression would also take an invalid byte for U+FFFD.
+	text := strings.ReplaceAll(out.String(), `\u202e`+"\ufffd"+`"`, `\u202e\ufffd"`)
+	if found := regexp.MustCompile(`.*(?:[\x1b\r\x7f\x{9b}\x{202e}\x{fffd}]|\n *forged|null).*`).FindString(text); found != "" || strings.Count(out.String(), "東京") != 5 {
 		t.Errorf("%q is in the log:\n%s", found, out.String())
 	}
 }
