@@ -3,9 +3,8 @@ package h2
 import "time"
 
 // A large window lets a far member send more than a slow client takes, and the proxy has to hold the rest. The backlog is
-// the memory that responses take in this way, or may take once their members have used their credits, beyond what they
-// would on a near link. These are its limits, in bytes. Because of the garbage collector, it costs up to three times as
-// much resident memory.
+// the data that waits for clients, and the credits that members haven't used yet, without the first nearWindow of each
+// response. These are its limits, in bytes.
 const (
 	// Up to freeBacklog, any client gets a large window at once. It is also the most that one client can take.
 	freeBacklog = 16 << 20
@@ -71,8 +70,8 @@ func (hs *halfStream) countBacklog() {
 	var n int64
 	switch {
 	case hs.detached: // nothing more arrives or waits
-	case hs.c.clientConn != nil: // a queue keeps its memory until it is empty; on a near link, that is up to twice its window
-		n = int64(max(hs.q.Len()-nearWindow, hs.q.Cap()-2*nearWindow))
+	case hs.c.clientConn != nil:
+		n = int64(hs.q.Len()) - nearWindow
 	case hs.s.isWatch(): // the rest of its window may stay unused for days, and has a budget of its own
 		n = min(hs.loan, hs.left-nearWindow)
 	default:

@@ -149,8 +149,7 @@ func TestFrozenClients(t *testing.T) {
 // Slow readers all get their responses, and only use the reserve for quick readers if the round trip is so long
 // that they need larger windows.
 func TestSlowReadersOfFarMember(t *testing.T) {
-	// The limits leave room for the spare capacity of the queues.
-	for trip, limit := range map[time.Duration]int64{farTrip: freeBacklog * 3 / 2, 400 * time.Millisecond: maxBacklog * 3 / 2} {
+	for trip, limit := range map[time.Duration]int64{farTrip: freeBacklog, 400 * time.Millisecond: maxBacklog} {
 		synctest.Test(t, func(t *testing.T) {
 			const clients, step = 70, 20 * time.Millisecond
 			l, message := newLink(t, trip), grpcMessage(4_000_000)
@@ -167,7 +166,7 @@ func TestSlowReadersOfFarMember(t *testing.T) {
 					x.read(int(min(maxFrame, streamWindow-x.to.win))) // 800 KiB a second
 				}
 				time.Sleep(step)
-				if backlog := l.r.Memory.Backlog.Load(); backlog > limit {
+				if backlog := l.r.Memory.Backlog.Load(); backlog > limit*5/4 {
 					t.Fatalf("at %v, the backlog is %d MiB after %v", trip, backlog>>20, elapsed)
 				}
 			}

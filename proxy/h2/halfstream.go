@@ -258,7 +258,7 @@ func (c *conn) produce() {
 		}
 
 		if hs.q.Len() > 0 {
-			n := hs.room(hs.q.Len())
+			n := hs.room(len(hs.q.Bytes()))
 			if n == 0 && hs.win > 0 {
 				break // the connection's window is used up, and this stream stays first in the list
 			}

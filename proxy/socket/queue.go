@@ -2,6 +2,7 @@ package socket
 
 import (
 	"math/bits"
+	"slices"
 	"sync"
 )
 
@@ -33,33 +34,69 @@ func Release(b []byte) {
 	}
 }
 
-// Queue contains data that waits to be sent. The zero value is empty, and an empty Queue holds no large array.
+// partSize is the length at which a Queue begins a new part, in bytes.
+const partSize = maxPooled / 2
+
+// Queue contains data that waits to be sent. The zero value is empty, and an empty Queue holds no large array. A long
+// queue has several parts, so that it is never copied as a whole, and releases its memory while it is consumed.
 type Queue struct {
-	mem []byte
-	r   int // how much of mem is consumed
+	mem     []byte   // the first part
+	r       int      // how much of mem is consumed
+	rest    [][]byte // the other parts
+	restLen int      // their total length
 }
 
-// Bytes returns the data. It is valid until the queue changes.
+// Bytes returns the first part of the data, which is only empty if the queue is. It is valid until the queue changes.
 func (q *Queue) Bytes() []byte { return q.mem[q.r:] }
 
-// Len returns the length of Bytes.
-func (q *Queue) Len() int { return len(q.mem) - q.r }
+// Len returns the length of all data.
+func (q *Queue) Len() int { return len(q.mem) - q.r + q.restLen }
 
 // Cap returns how many bytes of memory the queue holds.
-func (q *Queue) Cap() int { return cap(q.mem) }
+func (q *Queue) Cap() int {
+	n := cap(q.mem)
+	for _, part := range q.rest {
+		n += cap(part)
+	}
+	return n
+}
 
 // Add appends a copy of p.
 func (q *Queue) Add(p []byte) {
-	if len(q.mem)+len(p) > q.Cap() && q.r >= q.Len() { // moving more than was consumed could take quadratic time
+	if len(q.rest) > 0 || (q.Len() > 0 && q.Len()+len(p) > partSize) {
+		q.addToRest(p)
+		return
+	}
+	if len(q.mem)+len(p) > cap(q.mem) && q.r >= q.Len() { // moving more than was consumed could take quadratic time
 		*q = Queue{mem: append(q.mem[:0], q.Bytes()...)}
 	}
 	q.mem = Append(q.mem, p)
 }
 
-// Consume removes the first n bytes.
+// addToRest appends p to the last part, or to a new one.
+func (q *Queue) addToRest(p []byte) {
+	if len(p) == 0 { // no part may be empty
+		return
+	}
+	if len(q.rest) == 0 || len(q.rest[len(q.rest)-1])+len(p) > partSize {
+		q.rest = append(q.rest, nil)
+	}
+	last := &q.rest[len(q.rest)-1]
+	*last = Append(*last, p)
+	q.restLen += len(p)
+}
+
+// Consume removes the first n bytes of Bytes.
 func (q *Queue) Consume(n int) {
 	q.r += n
-	if q.Len() == 0 && q.Cap() >= minPooled {
+	switch {
+	case q.r < len(q.mem): // the first part still has data
+	case q.restLen > 0:
+		Release(q.mem)
+		q.mem, q.r = q.rest[0], 0
+		q.rest = slices.Delete(q.rest, 0, 1)
+		q.restLen -= len(q.mem)
+	case cap(q.mem) >= minPooled:
 		q.Drop()
 	}
 }

@@ -27,11 +27,12 @@ func TestQueuesKeepTheirData(t *testing.T) {
 			q.Add(p)
 			q.want = append(q.want, p...)
 		default:
-			n = min(n, len(q.want))
+			n = min(n, len(q.Bytes()))
 			q.Consume(n)
 			q.want = q.want[n:]
 		}
-		if q.Len() != len(q.want) || !bytes.Equal(q.Bytes(), q.want) {
+		all := bytes.Join(append([][]byte{q.Bytes()}, q.rest...), nil)
+		if q.Len() != len(q.want) || !bytes.Equal(all, q.want) || (len(q.Bytes()) == 0 && q.Len() > 0) {
 			t.Fatalf("step %d: the queue has wrong data", step)
 		}
 		q.peak = max(q.peak, q.Len())
@@ -41,5 +42,20 @@ func TestQueuesKeepTheirData(t *testing.T) {
 		if q.Cap() >= minPooled && q.Cap() > 4*q.peak {
 			t.Fatalf("step %d: %d bytes of memory for at most %d bytes of data", step, q.Cap(), q.peak)
 		}
+	}
+}
+
+// A long queue needs hardly more memory than its data, also while it is consumed.
+func TestLongQueueReleasesMemory(t *testing.T) {
+	var q Queue
+	frame := make([]byte, 16<<10)
+	for range 500 {
+		q.Add(frame)
+	}
+	for q.Len() > 0 {
+		if q.Cap() > q.Len()+2*partSize {
+			t.Fatalf("%d bytes of memory for %d bytes of data", q.Cap(), q.Len())
+		}
+		q.Consume(len(frame))
 	}
 }
