@@ -61,12 +61,13 @@ func (v *variant) connect(ctx context.Context, conns, streams int) (clients []cl
 }
 
 // dial connects like clientv3, but without retries. The connection is closed when ctx is cancelled.
-func (v *variant) dial(ctx context.Context) (*grpc.ClientConn, error) {
+func (v *variant) dial(ctx context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	secure := insecure.NewCredentials()
 	if v.tls != nil {
 		secure = credentials.NewTLS(v.tls)
 	}
-	conn, err := grpc.NewClient("passthrough:///"+v.address, grpc.WithTransportCredentials(secure), grpc.WithNoProxy(), grpc.WithDisableRetry(), grpc.WithDisableServiceConfig())
+	options = append(options, grpc.WithTransportCredentials(secure), grpc.WithNoProxy(), grpc.WithDisableRetry(), grpc.WithDisableServiceConfig())
+	conn, err := grpc.NewClient("passthrough:///"+v.address, options...)
 	if err == nil {
 		context.AfterFunc(ctx, func() { _ = conn.Close() })
 	}

@@ -176,6 +176,10 @@ func loads() []*workload {
 			},
 		},
 		{
+			name: "slow-readers", summary: "Programs start at once, and each lists 8 MB from a far member. They freeze, or read 400 kB a second. The memory is resident memory",
+			run: slowReaders, rounds: 1, keepLimits: true, limits: slowReaderLimits(),
+		},
+		{
 			name: "lone-write", summary: "v3 put, 20 a second and at least 25 ms apart" + atFollower,
 			run: lone.run, quick: &rate{moderate: lone}, rounds: 30, time: 500 * time.Millisecond, keepLimits: true,
 			limits: []limit{{metric: proxyCPU, atMost: 2, of: unchecked}, {metric: checkLatency, atMost: 1.2}},

@@ -9,15 +9,15 @@
 //
 // A run of all loads takes about 90 minutes. Don't use the machine for anything else during this time.
 // The faults load requires strace, unshare, ip and nft, and either root or user namespaces.
-// The loads far-member and far-transfers require the same, with nsenter and /dev/net/tun instead of strace.
+// The loads far-member, far-transfers and slow-readers require the same, with nsenter and /dev/net/tun instead of strace.
 // The failover load requires the same without strace.
 // The cloud-disk load requires strace.
 //
 // With -against, the only other proxy is an older etcdops, and the limit is 5 % more CPU time than it
 // uses. The loads range-10, put-10, range-100 and watch then also have the variant "listened": the
 // current proxy while "etcdops proxy requests >/dev/null" listens to it. Its limit is 15 % more CPU
-// time. The command's own CPU time is reported, but has no limit. The loads failover, far-transfers, lone-write and
-// write-150 keep their variants and limits, and only add the older etcdops. The loads put-large, list, json-range, json-put and
+// time. The command's own CPU time is reported, but has no limit. The loads failover, far-transfers, slow-readers,
+// lone-write and write-150 keep their variants and limits, and only add the older etcdops. The loads put-large, list, json-range, json-put and
 // v2-get keep the gateway and HAProxy.
 //
 // With -quick, it only compares the CPU time and the speed of the two versions, and shows the noise. That takes

@@ -26,6 +26,9 @@ const (
 // namespaced returns the measurements that a copy can make, by name.
 func namespaced() map[string]func(ctx context.Context, l *lab, r *result) error {
 	all := map[string]func(context.Context, *lab, *result) error{farLoad: measureFarMember, transfersLoad: measureFarTransfers}
+	for _, distance := range slowDistances {
+		all[slowReadersAt(distance)] = func(ctx context.Context, l *lab, r *result) error { return measureSlowReaders(ctx, l, r, distance) }
+	}
 	for _, f := range allNetworkFaults() {
 		all[f.name] = f.run
 	}
