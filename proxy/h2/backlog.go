@@ -4,12 +4,14 @@ import "time"
 
 // A large window lets a far member send more than a slow client takes, and the proxy has to hold the rest. The backlog is
 // the data that waits for clients, and the credits that members haven't used yet, without the first nearWindow of each
-// response. These are its limits, in bytes.
+// response.
 const (
-	// Up to freeBacklog, any client gets a large window at once. It is also the most that one client can take.
+	// Up to freeBacklog bytes, any client gets a large window at once.
 	freeBacklog = 16 << 20
-	// The rest, up to maxBacklog, is for clients that have just shown that they read quickly.
-	maxBacklog = 32 << 20
+	// The rest, up to maxBacklog bytes, is for clients that have just shown that they read quickly.
+	maxBacklog = 80 << 20
+	// Such a client may slow down, so it only gets one in backlogShares of what the other clients have left.
+	backlogShares = 6
 )
 
 // ceiling returns the size up to which the window may be enlarged now. The caller must hold c.mu.
@@ -18,14 +20,14 @@ func (hs *halfStream) ceiling() int64 {
 		return clientWindow
 	}
 	all, own := hs.c.r.Memory.Backlog.Load(), hs.s.client.c.backlog.Load()
-	forAnyClient := hs.window + freeBacklog - all
+	free := freeBacklog - all
 
-	// A quick client gets twice what it reads in a round trip, so that its member needn't wait.
-	needed := 2 * hs.pace.bytesIn(hs.c.trip.min)
-	room := min(maxBacklog-all, freeBacklog-own)
-	forThisClient := min(needed, hs.window+room)
+	// A quick client needs twice what it reads in a round trip, so that its member doesn't have to wait.
+	needed := 2*hs.pace.bytesIn(hs.c.trip.min) - hs.window
+	share := (maxBacklog - (all - own)) / backlogShares
+	earned := min(needed, share-own)
 
-	return max(nearWindow, forAnyClient, forThisClient)
+	return max(nearWindow, hs.window+max(free, earned))
 }
 
 // outpacesWindow reports whether the client reads a far member's window in less than a round trip. The window arrives in one burst,

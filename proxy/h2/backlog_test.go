@@ -179,22 +179,26 @@ func TestSlowReadersOfFarMember(t *testing.T) {
 	}
 }
 
-// Law 11: a client that reads the beginning of many responses quickly, and then pauses them, leaves room for others.
-func TestPausedStreamsOfOneClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l, snapshot, list := newLink(t, farTrip), grpcMessage(20_000_000), grpcMessage(8_000_000)
-		alone := l.tripsOfQuickReader(pathRange, list)
-		greedy := l.newClient()
-		for range 10 {
-			x := l.startTransferTo(greedy, pathSnapshot, snapshot, 1_000_000)
-			for range 10 {
-				x.roundTrip()
+// Law 11: a few clients that read the beginning of their responses quickly, and then pause them, leave room for others.
+func TestPausedStreams(t *testing.T) {
+	for _, test := range []struct{ clients, streams int }{{1, 30}, {6, 1}, {6, 5}} {
+		synctest.Test(t, func(t *testing.T) {
+			l, snapshot, list := newLink(t, 2*farTrip), grpcMessage(20_000_000), grpcMessage(8_000_000)
+			alone := l.tripsOfQuickReader(pathRange, list)
+			for range test.clients {
+				greedy := l.newClient()
+				for range test.streams {
+					x := l.startTransferTo(greedy, pathSnapshot, snapshot, 1_000_000)
+					for range 10 {
+						x.roundTrip()
+					}
+				}
 			}
-		}
-		if beside := l.tripsOfQuickReader(pathRange, list); beside > alone+1 {
-			t.Errorf("another client needs %d round trips instead of %d", beside, alone)
-		}
-	})
+			if beside := l.tripsOfQuickReader(pathRange, list); beside > alone+3 { // with nearWindow, it would need 30
+				t.Errorf("%+v: another client needs %d round trips instead of %d", test, beside, alone)
+			}
+		})
+	}
 }
 
 // A long message of a watch gets its loan beside frozen clients, although the window of a watch would only double.
