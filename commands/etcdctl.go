@@ -26,9 +26,10 @@ func newEtcdctlCommand(env *Env) *cli.Command {
 		ArgsUsage: "[etcdctl's arguments]",
 		Description: `Runs the etcdctl in PATH, or else the built-in one. It gets the TLS files that "proxy members" would use, and one member
 that answers: this machine's if it can serve, or else one that a note names. Most commands that keep running get all
-voters that serve. Flags and ETCDCTL_ variables override them. To choose among several files with etcd's settings, begin
-with --config-file FILE. lock uses this machine's proxy, or else all voters and --ttl=30, so its job may stop this
-machine's member. With --user or a --ttl under 30, it may get only that member, so the job must not stop it.
+voters that serve. Flags and ETCDCTL_ variables override these choices. To choose among several files with etcd's settings,
+begin with --config-file FILE. A job under lock may stop this machine's member, because by default, lock uses this machine's
+proxy, or else all voters and --ttl=30. The job must not stop it if you use --user or a --ttl under 30, or name only that
+member in --endpoints or ETCDCTL_ENDPOINTS.
 
 Examples:
   etcdops etcdctl member list

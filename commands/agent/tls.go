@@ -76,7 +76,7 @@ func (a *agent) watchTLS(ctx context.Context) {
 func (a *agent) logFailedReload(use string, err error) {
 	attrs := []any{"use", use, "error", err, "hint", console.Hint(err)}
 	if a.promoter.Phase().IsMember() && (use == config.Listener || use == config.Peers) {
-		a.logger.Error("TLS files not reloaded, but etcd reads its certificate for each connection", attrs...)
+		a.logger.Error("TLS files not reloaded; etcd keeps its old CAs, but not its old certificate", attrs...)
 	} else {
 		a.logger.Error("TLS files not reloaded, keeping the old ones", attrs...)
 	}

@@ -50,19 +50,18 @@ func (c CertificateFile) IsFatal() bool { return c.IsPremature() || (c.HasExpire
 
 // Advice says when the certificate expires or becomes valid, and what to do about it.
 func (c CertificateFile) Advice() prose.Text {
-	const layout = " at 2006-01-02 15:04 UTC"
 	if c.IsPremature() {
-		return prose.F("This machine's certificate in %s only becomes valid%s. Until then, use a valid one and its key; this needs no restart. Also check the clock: `date -u`",
-			c.File, c.NotBefore.UTC().Format(layout))
+		return prose.F("This machine's certificate in %s only becomes valid at %s UTC. Until then, use a valid one and its key; this needs no restart. Also check the clock: `date -u`",
+			c.File, c.NotBefore.UTC().Format(time.DateTime))
 	}
 
 	when := "expires"
 	if c.HasExpired() {
 		when = "expired"
 	}
-	when += c.NotAfter.UTC().Format(layout)
-	if c.MaybeUnused {
-		return prose.F("The CA %s in %s %s. That only matters to those who need it to reach their root. Put its renewal into that file, or remove it if nobody does.", c.Subject, c.File, when)
+	when += c.NotAfter.UTC().Format(" at 2006-01-02 15:04 UTC")
+	if c.MaybeUnused && c.HasExpired() {
+		return prose.F("The CA %s in %s %s. If new connections fail, put its renewal into that file. If they all work, nobody needs it, so remove it.", c.Subject, c.File, when)
 	}
 	if c.IsCA {
 		return prose.F("The CA %s in %s %s. To replace it, see `etcdops help certificates`", c.Subject, c.File, when)
