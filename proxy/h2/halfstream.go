@@ -18,18 +18,18 @@ type halfStream struct {
 	id   uint32
 	debt int32 // the stream's slot in the member connection's debts, or 0
 
-	backlog int32 // this half's part of Memory.Backlog; see countBacklog
-
 	// sending
 	q         socket.Queue        // data that waits for a window
 	win       int64               // the peer's window
+	trailers  []hpack.HeaderField // sent after the queue, with END_STREAM; or nil
 	listed    bool                // the half-stream is in c.ready
 	began     bool                // HEADERS were sent
 	endQueued bool                // END_STREAM will be sent after the queue
-	trailers  []hpack.HeaderField // sent after the queue, with END_STREAM; or nil
 	reset     bool                // RST_STREAM will be sent after the queue
 	code      http2.ErrCode       // error code of that RST_STREAM
 	sentEnd   bool                // END_STREAM or RST_STREAM was sent
+
+	backlog int32 // this half's part of Memory.Backlog; see countBacklog
 
 	// receiving
 	left    int64 // how many bytes the peer may still send
@@ -40,10 +40,10 @@ type halfStream struct {
 	loan    int64 // the part of window that only lasts for the current message; see borrow
 	message messageReader
 	use     creditUse
-	pace    pace
-	gotEnd  bool // END_STREAM or RST_STREAM was received
-	replied bool // a member's HEADERS were received
-	asking  bool // data was sent to a member, and none has been received since
+	pace    *pace // nil until the first credit, which most streams never need
+	gotEnd  bool  // END_STREAM or RST_STREAM was received
+	replied bool  // a member's HEADERS were received
+	asking  bool  // data was sent to a member, and none has been received since
 
 	retryable bool             // the request may be sent again; for code that only holds the member connection's mu
 	forwarded bool             // the member has sent more than a header that is kept

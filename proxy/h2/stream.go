@@ -39,15 +39,15 @@ type stream struct {
 	client      halfStream
 	bridge      *Bridge // set if the request isn't gRPC; it then never has a member half
 	path        string
-	call        policy.Call
 	began       time.Time
 	toCome      int64 // rest of the content-length, or -1; used only by the client's reader
-	private     bool  // the request uses a member connection that only its client uses
 	connStreams int   // open and recently reset streams of the client connection when the request began
-	isBare      bool  // the HEADERS have END_STREAM, which grpc-go treats differently from an empty DATA frame
-	inspected   bool  // the proxy is read-only, and inspects the request before forwarding it
-	noUser      bool  // the request was sent with the token policy.NoUser
-	noted             // see record.go
+	call        policy.Call
+	private     bool // the request uses a member connection that only its client uses
+	isBare      bool // the HEADERS have END_STREAM, which grpc-go treats differently from an empty DATA frame
+	inspected   bool // the proxy is read-only, and inspects the request before forwarding it
+	noUser      bool // the request was sent with the token policy.NoUser
+	noted            // see record.go
 
 	// mu guards these fields, and ensures that the member gets the buffered data before newer data.
 	mu         sync.Mutex

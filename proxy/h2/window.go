@@ -109,7 +109,9 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 		return wrote
 	}
 
-	hs.pace.add(n, dry)
+	if hs.pace != nil {
+		hs.pace.add(n, dry)
+	}
 	hs.owed += n
 	hs.repay()
 	batch := hs.window / 2
@@ -120,6 +122,9 @@ func (hs *halfStream) consumed(n int64, dry bool) (wrote bool) {
 		return wrote
 	}
 
+	if hs.pace == nil {
+		hs.pace = &pace{read: hs.owed}
+	}
 	if hs.use.given.IsZero() {
 		hs.use.given, hs.use.ahead = time.Now(), hs.left
 	}

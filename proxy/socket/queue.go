@@ -40,50 +40,58 @@ const partSize = maxPooled / 2
 // Queue contains data that waits to be sent. The zero value is empty, and an empty Queue holds no large array. A long
 // queue has several parts, so that it is never copied as a whole, and releases its memory while it is consumed.
 type Queue struct {
-	mem     []byte   // the first part
-	r       int      // how much of mem is consumed
-	rest    [][]byte // the other parts
-	restLen int      // their total length
+	mem  []byte // the first part
+	r    int    // how much of mem is consumed
+	rest *parts // nil unless there are others
+}
+
+// parts is the data of a long Queue after its first part. No part is empty.
+type parts struct {
+	list   [][]byte
+	length int // of all parts
 }
 
 // Bytes returns the first part of the data, which is only empty if the queue is. It is valid until the queue changes.
 func (q *Queue) Bytes() []byte { return q.mem[q.r:] }
 
 // Len returns the length of all data.
-func (q *Queue) Len() int { return len(q.mem) - q.r + q.restLen }
-
-// Cap returns how many bytes of memory the queue holds.
-func (q *Queue) Cap() int {
-	n := cap(q.mem)
-	for _, part := range q.rest {
-		n += cap(part)
+func (q *Queue) Len() int {
+	if q.rest != nil {
+		return len(q.Bytes()) + q.rest.length
 	}
-	return n
+	return len(q.Bytes())
 }
+
+// Cap returns how many bytes of memory the first part holds.
+func (q *Queue) Cap() int { return cap(q.mem) }
 
 // Add appends a copy of p.
 func (q *Queue) Add(p []byte) {
-	if len(q.rest) > 0 || (q.Len() > 0 && q.Len()+len(p) > partSize) {
-		q.addToRest(p)
+	if len(p) == 0 {
 		return
 	}
-	if len(q.mem)+len(p) > cap(q.mem) && q.r >= q.Len() { // moving more than was consumed could take quadratic time
+	if q.rest == nil && q.Len() > 0 && q.Len()+len(p) > partSize {
+		q.rest = &parts{}
+	}
+	if q.rest != nil {
+		q.rest.add(p)
+		return
+	}
+
+	if len(q.mem)+len(p) > q.Cap() && q.r >= q.Len() { // moving more than was consumed could take quadratic time
 		*q = Queue{mem: append(q.mem[:0], q.Bytes()...)}
 	}
 	q.mem = Append(q.mem, p)
 }
 
-// addToRest appends p to the last part, or to a new one.
-func (q *Queue) addToRest(p []byte) {
-	if len(p) == 0 { // no part may be empty
-		return
+// add appends p to the last part, or to a new one.
+func (ps *parts) add(p []byte) {
+	if len(ps.list) == 0 || len(ps.list[len(ps.list)-1])+len(p) > partSize {
+		ps.list = append(ps.list, nil)
 	}
-	if len(q.rest) == 0 || len(q.rest[len(q.rest)-1])+len(p) > partSize {
-		q.rest = append(q.rest, nil)
-	}
-	last := &q.rest[len(q.rest)-1]
+	last := &ps.list[len(ps.list)-1]
 	*last = Append(*last, p)
-	q.restLen += len(p)
+	ps.length += len(p)
 }
 
 // Consume removes the first n bytes of Bytes.
@@ -91,13 +99,21 @@ func (q *Queue) Consume(n int) {
 	q.r += n
 	switch {
 	case q.r < len(q.mem): // the first part still has data
-	case q.restLen > 0:
-		Release(q.mem)
-		q.mem, q.r = q.rest[0], 0
-		q.rest = slices.Delete(q.rest, 0, 1)
-		q.restLen -= len(q.mem)
-	case cap(q.mem) >= minPooled:
+	case q.rest != nil:
+		q.advance()
+	case q.Cap() >= minPooled:
 		q.Drop()
+	}
+}
+
+// advance replaces the first part, which is consumed, with the second.
+func (q *Queue) advance() {
+	Release(q.mem)
+	q.mem, q.r = q.rest.list[0], 0
+	q.rest.list = slices.Delete(q.rest.list, 0, 1)
+	q.rest.length -= len(q.mem)
+	if q.rest.length == 0 {
+		q.rest = nil
 	}
 }
 

@@ -6,6 +6,13 @@ import (
 	"testing"
 )
 
+func (q *Queue) allParts() [][]byte {
+	if q.rest == nil {
+		return [][]byte{q.Bytes()}
+	}
+	return append([][]byte{q.Bytes()}, q.rest.list...)
+}
+
 // Queues that reuse each other's arrays keep their own data, and hold memory in proportion to it.
 func TestQueuesKeepTheirData(t *testing.T) {
 	source := rand.NewChaCha8([32]byte{})
@@ -31,7 +38,7 @@ func TestQueuesKeepTheirData(t *testing.T) {
 			q.Consume(n)
 			q.want = q.want[n:]
 		}
-		all := bytes.Join(append([][]byte{q.Bytes()}, q.rest...), nil)
+		all := bytes.Join(q.allParts(), nil)
 		if q.Len() != len(q.want) || !bytes.Equal(all, q.want) || (len(q.Bytes()) == 0 && q.Len() > 0) {
 			t.Fatalf("step %d: the queue has wrong data", step)
 		}
@@ -53,8 +60,12 @@ func TestLongQueueReleasesMemory(t *testing.T) {
 		q.Add(frame)
 	}
 	for q.Len() > 0 {
-		if q.Cap() > q.Len()+2*partSize {
-			t.Fatalf("%d bytes of memory for %d bytes of data", q.Cap(), q.Len())
+		held := 0
+		for _, part := range q.allParts() {
+			held += cap(part)
+		}
+		if held > q.Len()+partSize || q.Cap() > partSize {
+			t.Fatalf("%d bytes of memory for %d bytes of data", held, q.Len())
 		}
 		q.Consume(len(frame))
 	}
