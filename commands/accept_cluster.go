@@ -31,7 +31,8 @@ func newProxyAcceptClusterCommand(env *Env) *cli.Command {
 changes the ID. Requests then fail with status 503, and the error contains the new ID.
 This command makes the proxy follow the new cluster without a restart. At least one member
 must be reachable. With the same ID, it forgets a split or removed members: see etcdops help split.
-Don't accept the ID of a member that was started without its data: see etcdops help lost-data.
+Clients lose the writes that the new cluster lacks, so don't accept the ID of a member that was
+started without its data, or was restored alone: see etcdops help lost-data.
 
 Examples:
   etcdops proxy accept-cluster cdf818194e3a8c32
@@ -80,7 +81,7 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 	page := console.Page{Verdict: verdict}
 	page.Note("", "This change only applies to "+proxy.Describe(ctx)+".")
 	if answer.Before != 0 && answer.Before != answer.ClusterID {
-		page.Advise("To return to the previous cluster, run this while one of its members answers:",
+		page.Advise("To return to the previous cluster, which lacks the writes to this one, run this while one of its members answers:",
 			"etcdops proxy accept-cluster "+answer.Before.String()+proxy.Flag())
 	}
 	page.Lines.Add(answer.ClusterID, answer.Before, strconv.Itoa(answer.Members), strconv.Itoa(answer.Endpoints))

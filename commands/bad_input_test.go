@@ -386,10 +386,10 @@ var badInputs = map[string]badInput{
 	},
 	"data directory of a member": {
 		`proxy start --data-dir member --listen-client-urls http://127.0.0.1:0`, nil, console.ExitRefused,
-		"an etcd member that etcdops didn't promote has its data in member", "start etcd with that data directory, or use another --data-dir for the proxy; if the member was removed from the cluster, add --discard-data; after a restore, see docs/restore.md",
+		"an etcd member that etcdops didn't promote has its data in member", "start etcd with that data directory, or use another --data-dir for the proxy; if the member was removed from the cluster, add --discard-data to delete its data; after a restore, see docs/restore.md",
 	},
 	"wal of a member elsewhere": {
 		`proxy start --data-dir p.etcd --wal-dir member/member/wal --listen-client-urls http://127.0.0.1:0`, nil, console.ExitRefused,
-		"an etcd member that etcdops didn't promote has its data in member/member/wal", "start etcd with that data directory, or use another --data-dir for the proxy; if the member was removed from the cluster, add --discard-data; after a restore, see docs/restore.md",
+		"an etcd member that etcdops didn't promote has its data in member/member/wal", "start etcd with that data directory, or use another --data-dir for the proxy; if the member was removed from the cluster, add --discard-data to delete its data; after a restore, see docs/restore.md",
 	},
 }

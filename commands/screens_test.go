@@ -81,6 +81,8 @@ const neverResolved = "the names have never resolved"
 // These clusters have a special member list.
 const (
 	hiddenList  = "auth hides the member list"
+	hiddenDown  = "auth hides the member list, and the only endpoint is down"
+	hiddenLost  = "auth hides the member list, and there is no quorum"
 	onlyRemoved = "only removed members answer"
 	pinnedStray = "the proxy follows a stray member"
 	retired     = "only a retired machine answers"
@@ -113,6 +115,8 @@ var clusters = []screenCluster{
 	{"IPv6", newMembers(healthy, on("m2", "https://[2001:db8:85a3:1234:5678:8a2e:370:7334]:2379", healthy), on("m3", "https://[2001:db8:85a3:1234:5678:8a2e:370:7335]:2379", down))},
 	{"long names", newMembers(healthy, healthy, on("etcd-2.etcd-headless.production.svc.cluster.local", "https://etcd-2.etcd-headless.production.svc.cluster.local:2379", down))},
 	{hiddenList, newMembers(needsUser, needsUser, needsUser)},
+	{hiddenDown, newMembers(down)},
+	{hiddenLost, newMembers(down, down, noLeader)},
 	{onlyRemoved, newMembers(down)},
 	{"a stray member", newMembers(healthy, healthy, stray)},
 	{pinnedStray, newMembers(healthy)},
@@ -310,12 +314,13 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 		removed = &member.OnlyRemovedError{ClusterID: 0x6f0216a79109344e, Survivors: []member.Member{{Name: "m1"}}, Removed: []member.Member{{Name: "m2"}, {Name: "m3"}}}
 	}
 	source := discover.SourceInitialCluster
-	if in.name == hiddenList {
+	isHidden := strings.HasPrefix(in.name, hiddenList)
+	if isHidden {
 		source = discover.SourceEndpoints
 	}
 	answer := &lookup.Members{Through: through, HasProxy: true, Members: control.Members{
 		Source: source, ClusterID: 0x6f0216a79109344e,
-		Evidence: health.Evidence{At: time.Now(), Depth: depth, Members: members, WritesFailSince: &since, Own: own, OnlyRemoved: removed, ListUnconfirmed: in.name == hiddenList},
+		Evidence: health.Evidence{At: time.Now(), Depth: depth, Members: members, WritesFailSince: &since, Own: own, OnlyRemoved: removed, ListUnconfirmed: isHidden},
 		TLSFiles: &remote.TLSFiles{CA: "/etc/etcdops/ca.crt", Cert: "/etc/etcdops/client.crt", Key: "/etc/etcdops/client.key"},
 	}}
 	switch in.name {

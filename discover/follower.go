@@ -265,7 +265,7 @@ func (f *Follower) keep(ctx context.Context, s *search) member.List {
 	if others := halfNames(m.Others); others != "" && others != halfNames(last.Others) {
 		s.log.Error("the cluster is split, serving only one half", "cluster_id", m.ClusterID, "serving", names(without(m.Members, m.Others)), "not_serving", others,
 			"reason", "each half has a leader and takes its own writes",
-			"hint", prose.F("see `etcdops help split`; to change the half, stop etcd in this one, and run: `etcdops proxy accept-cluster %s`", m.ClusterID))
+			"hint", prose.F("to choose a half, see `etcdops help split`; only if you can lose the writes of this half, stop etcd in it, and run: `etcdops proxy accept-cluster %s`", m.ClusterID))
 	}
 	if gone := m.Removed[min(len(s.last.Removed), len(m.Removed)):]; len(gone) > 0 {
 		s.log.Warn("a quorum of voters has left at once, and gets no requests if it comes back", "removed", names(gone), "members", names(m.Members))

@@ -178,7 +178,7 @@ func (s *search) record(a PeerAnswer) (good bool) {
 		a.State, a.Reason = PeerFailed, prose.F("it still lists the removed members %s", names(s.removedIn(&a)))
 	case slices.ContainsFunc(s.others, func(h member.Half) bool { return a.isFrom(h, s.known) }):
 		a.State = PeerFailed
-		a.Reason = prose.F("it belongs to another half of the cluster; to follow that half, run: `etcdops proxy accept-cluster %s`", a.ClusterID.String())
+		a.Reason = "it belongs to another half of the cluster; to choose a half, see `etcdops help split`"
 	case len(s.known) > 0 && a.isBehind(s.known):
 		a.State, a.Reason = PeerFailed, "it has not caught up with the cluster yet, so its list is outdated"
 	case s.found != nil && a.isHidden():

@@ -54,7 +54,7 @@ func (s *search) avoidStray(ctx context.Context, source *Source) {
 	if larger == nil {
 		for _, other := range clustersOf(where(foreign, func(a PeerAnswer) bool { return a.ClusterID != first.ClusterID }), nil) {
 			s.log.Warn("the source also leads to another cluster", "cluster_id", first.ClusterID, "other_cluster_id", other.ClusterID, "url", other.URL,
-				"hint", prose.F("to follow the other cluster, restart with --cluster-id %s", other.ClusterID))
+				"hint", prose.F("to follow the other cluster, which lacks the writes to this one, restart with --cluster-id %s", other.ClusterID))
 		}
 		return
 	}
@@ -71,7 +71,8 @@ func (s *search) avoidStray(ctx context.Context, source *Source) {
 
 // whyStray says why the search has refused s.stray.
 func (s *search) whyStray() prose.Text {
-	return prose.F("it runs alone as cluster %s, but cluster %s serves and still lists it; if you have restored it on purpose, add --cluster-id %s",
+	return prose.F("it runs alone as cluster %s, and lacks the newer writes of cluster %s, which serves and still lists it; "+
+		"to keep them, see `etcdops help lost-data`; only if you want to lose them, add --cluster-id %s",
 		s.stray.ClusterID, s.pin, s.stray.ClusterID)
 }
 

@@ -139,7 +139,7 @@ groups:
           description: >-
             A member advertises an address that leads to this proxy, and no other member could take
             the requests. The log and this command show which member it is: etcdops proxy members.
-            Correct the member's --advertise-client-urls and restart the member.
+            Correct the member's --advertise-client-urls and restart the member (etcdops help restart).
 
       - alert: EtcdopsMemberAdvertisesProxy
         expr: sum by (job, instance) (etcdops_proxy_unused_endpoints{reason=~"loop|own_address"}) > 0
@@ -151,8 +151,8 @@ groups:
           description: >-
             The proxy doesn't use this client URL, so the member gets fewer requests or none. To see
             which member it is, run: etcdops proxy members. Correct the member's
-            --advertise-client-urls and restart the member. During a promotion, this alert is
-            normal. If the promotion was interrupted, docs/promote.md describes how to continue or
+            --advertise-client-urls and restart the member (etcdops help restart). During a promotion,
+            this alert is normal. If the promotion was interrupted, docs/promote.md describes how to continue or
             undo it.
 
       - alert: EtcdopsRequestsFail

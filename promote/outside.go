@@ -100,10 +100,11 @@ var unitName = regexp.MustCompile(`^\w[\w@:.-]*\.service$`)
 
 // StopHint says how to stop that etcd for good.
 func (e *OutsideError) StopHint() prose.Text {
+	const ask = "first ask `etcdops members --may-stop NAME`, because the stop may cost the quorum; then "
 	if e.command == "" {
-		return "stop that process"
+		return ask + "stop that process"
 	}
-	return prose.F("run: `%s`", e.command)
+	return prose.F(ask+"run: `%s`", e.command)
 }
 
 // TakeOverHint says how to make an agent run the member, if no agent is running.

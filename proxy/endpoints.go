@@ -162,7 +162,7 @@ func wrongCluster(err error) *member.WrongClusterError {
 
 // withAcceptHint adds the command that makes the proxy follow the other cluster.
 func withAcceptHint(wrong *member.WrongClusterError) *prose.Error {
-	return &prose.Error{Text: prose.F("%v; if this is expected, for example after a restore, run: `etcdops proxy accept-cluster %s`", wrong, wrong.Seen), Err: wrong}
+	return &prose.Error{Text: prose.F("%v; %s", wrong, wrong.Hint("")), Err: wrong}
 }
 
 // unavailableError says why no request can be forwarded. Clients get its text, which therefore names etcdops.

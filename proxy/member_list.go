@@ -114,6 +114,9 @@ func (l *MemberList) Refresh(ctx context.Context) (changed bool) {
 		if !old.hasList || old.err != nil {
 			l.logger.Info("following the cluster", "cluster_id", list.ClusterID, "members", len(list.Members))
 		}
+		if !old.hasList {
+			l.warnOfOneEndpoint(list)
+		}
 		l.notify(fmt.Sprintf("following cluster %s, %s", list.ClusterID, english.Plural(l.Endpoints(), "endpoint", "")))
 		return !reflect.DeepEqual(old.list.Members, list.Members)
 	case old.hasList:
@@ -136,6 +139,14 @@ func (l *MemberList) Refresh(ctx context.Context) (changed bool) {
 	l.change(func(v *membership) { v.err, v.waiting = err, "" })
 	l.refreshFailed.Add(1)
 	return false
+}
+
+// warnOfOneEndpoint warns if a proxy can't find the other members, and so has no failover.
+func (l *MemberList) warnOfOneEndpoint(list member.List) {
+	if l.server.Load() != nil && list.IsHidden && len(list.Members) == 1 {
+		l.logger.Warn("no failover: auth hides the member list, and only one endpoint is known",
+			"hint", prose.Text("unless it is the only member or a load balancer, name all members in --endpoints, or give peer URLs in --initial-cluster"))
+	}
 }
 
 // Waiting records what the Source is waiting for, for example the remaining members of a new cluster.

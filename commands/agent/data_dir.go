@@ -89,7 +89,7 @@ func (a *agent) discardMember(isForeign bool) error {
 	other, isRestored := errors.AsType[*member.WrongClusterError](err)
 	hint := prose.F("check that --initial-cluster contains current members; if auth is enabled and you are sure, run: `%s`", console.Quote("mv", dir, dir+".old"))
 	if isRestored = isRestored && !isForeign; isRestored {
-		hint = prose.F("if the cluster was restored without this machine, also add --cluster-id %s", other.Seen.String())
+		hint = prose.F("if the cluster was restored without this machine, also add --cluster-id %s, "+promote.LeftBehindCost, other.Seen.String())
 	}
 
 	switch {
@@ -108,7 +108,7 @@ func (a *agent) discardMember(isForeign bool) error {
 		return console.Fail(console.ExitRefused, fmt.Errorf("can't find out whether the member in %s was removed from the cluster: %w", dir, err), hint)
 	case id == 0:
 		return console.Fail(console.ExitRefused, errors.New("an etcd member that etcdops didn't promote has its data in "+cmp.Or(a.conf.WALDir, dir)),
-			"start etcd with that data directory, or use another --data-dir for the proxy; if the member was removed from the cluster, add --discard-data; after a restore, see docs/restore.md")
+			"start etcd with that data directory, or use another --data-dir for the proxy; if the member was removed from the cluster, add --discard-data to delete its data; after a restore, see docs/restore.md")
 	default:
 		return console.Fail(console.ExitRefused, fmt.Errorf("member %s was removed from the cluster, but its data is still in %s", id, dir), discardHint)
 	}
@@ -149,4 +149,4 @@ const (
 	confirmed // etcd has exited because the member was removed
 )
 
-const discardHint prose.Text = "to delete this data and run a proxy here, add --discard-data"
+const discardHint prose.Text = "to run a proxy here, move the data directory aside; or, to delete the data of all members that have left, add --discard-data"

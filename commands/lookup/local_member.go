@@ -70,6 +70,9 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 			if len(answer.Evidence.Members) == 1 && m.Serves {
 				answer.NewPeerURLs = NewPeerURLs(ctx, file, m.PeerURLs)
 			}
+			if m.IsOnlyAdded() && isNameOf(answer.Evidence.Members, file.Name()) {
+				answer.TakenName = file.Name()
+			}
 			if !m.Runs() && isRecovering(file) {
 				answer.Recovering = m.Name
 			}
@@ -83,6 +86,11 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 			return
 		}
 	}
+}
+
+// isNameOf reports whether one of the members that have started has this name.
+func isNameOf(members health.Rows, name string) bool {
+	return slices.ContainsFunc(members, func(m health.Row) bool { return m.Name == name && !m.IsOnlyAdded() })
 }
 
 // hasMoved reports whether a promoted member serves alone, and this machine has the address of the member's own peer

@@ -58,7 +58,7 @@ func (cmd *command) find(ctx context.Context) (localMember, error) {
 	}
 	if cmd.Flags["data-dir"].Text == "" && file != nil && file.Platform.ManagesMembers() {
 		return nil, console.Fail(console.ExitRefused, fmt.Errorf("%s manages this member, and has its own way to recover it", file.Platform.Name),
-			prose.F("keep all other members off, and %s", file.Platform.Recover))
+			prose.F("a recovery loses the writes that this member lacks; only if `etcdops members` advises one here, keep all other members off, and %s", file.Platform.Recover))
 	}
 
 	if dataDir == "" {

@@ -103,7 +103,7 @@ func (m *starter) checkLost(ctx context.Context, registry *discover.Registry) er
 			id := known.ID
 			return console.Fail(console.ExitRefused,
 				fmt.Errorf("member %s (%s) has served this cluster before, but its log is not in %s", known.Name, id, m.conf.DataDir),
-				prose.F("restore the data directory; or remove the member with: `etcdops etcdctl --endpoints URL member remove %s`; then start a proxy here, and make it a member with: `etcdops proxy promote`", id))
+				prose.F("bring back its latest data, never an older copy; or remove the member with: `etcdops etcdctl --endpoints URL member remove %s`; then start a proxy here, and make it a member with: `etcdops proxy promote`", id))
 		}
 	}
 	return nil

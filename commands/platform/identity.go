@@ -14,7 +14,7 @@ import (
 
 // NamesCluster reports whether the file has a URL, a domain or a name that tells its cluster from others.
 func (e *Etcd) NamesCluster() bool {
-	return e.Err == nil && (e.hasAddress() || e.ownName() != "")
+	return e.Err == nil && (e.hasAddress() || e.Name() != "")
 }
 
 // hasAddress reports whether the file has a URL or a domain that tells its cluster from others.
@@ -24,7 +24,7 @@ func (e *Etcd) hasAddress() bool {
 
 // ListsItself reports whether the file's name is in its initial-cluster, which a proxy's isn't.
 func (e *Etcd) ListsItself() bool {
-	return e.ownName() != "" && slices.ContainsFunc(e.urls("initial-cluster"), func(entry string) bool { return strings.HasPrefix(entry, e.ownName()+"=") })
+	return e.Name() != "" && slices.ContainsFunc(e.urls("initial-cluster"), func(entry string) bool { return strings.HasPrefix(entry, e.Name()+"=") })
 }
 
 // Is reports whether the file describes this member.
@@ -49,19 +49,19 @@ func (e *Etcd) IsAt(urls []string) bool {
 // installation of a package. etcd keeps its first peer URL, and takes its name and client URLs from each start.
 func (e *Etcd) wasEditedFor(m member.Member) bool {
 	advertised := e.urls("advertise-client-urls")
-	if e.ownName() != "" {
+	if e.Name() != "" {
 		advertised = orDefault(advertised, DefaultClientURL)
 	}
 	isHere := e.Platform != nil || member.Member{PeerURLs: e.PeerURLs()}.RemoteHost() == ""
 	isLocalMember := e.IsMember() && isHere
-	return isLocalMember && member.IsStock(m) && cmp.Or(e.ownName(), m.Name) == m.Name && member.SamePeerURLs(advertised, m.ClientURLs)
+	return isLocalMember && member.IsStock(m) && cmp.Or(e.Name(), m.Name) == m.Name && member.SamePeerURLs(advertised, m.ClientURLs)
 }
 
 // Names reports whether these are the members of the file's cluster. Its own member may have left.
 func (e *Etcd) Names(members []member.Member) bool {
 	named := e.namedURLs()
 	return slices.ContainsFunc(members, func(m member.Member) bool {
-		isByName := len(named) == 0 && m.Name != "" && m.Name == e.ownName() // its URLs may be in its unit
+		isByName := len(named) == 0 && m.Name != "" && m.Name == e.Name() // its URLs may be in its unit
 		return e.Is(m) || isByName || shareURL(named, slices.Concat(m.PeerURLs, m.ClientURLs))
 	})
 }
@@ -87,8 +87,8 @@ func (e *Etcd) WhyNot(url string, members []member.Member) prose.Text {
 	return "the cluster there has none of the file's members"
 }
 
-// ownName returns the member's name, or "" if that is etcd's default or has a variable.
-func (e *Etcd) ownName() string {
+// Name returns the member's name, or "" if that is etcd's default or has a variable.
+func (e *Etcd) Name() string {
 	if name := e.values["name"].Text; name != "default" && !strings.Contains(name, "$") {
 		return name
 	}

@@ -142,7 +142,7 @@ func confirmed(step console.Step) console.Step {
 
 func (a *adviser) split(s plan.Step) words {
 	if s.Action == health.AcceptCluster {
-		return say("If this proxy's half was stopped on purpose (see `etcdops help split`), make the proxy follow the other half:", a.forProxy("accept-cluster", a.report.ClusterID.String()))
+		return say("First choose the half whose data you keep: see `etcdops help split`. Only if you can lose the writes of this proxy's half, make the proxy follow the other half:", a.forProxy("accept-cluster", a.report.ClusterID.String()))
 	}
 	return say("Don't connect or restart the halves: members would be removed, and their writes lost. First choose the half whose data you keep: see `etcdops help split`")
 }
@@ -152,13 +152,20 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 	if instead.Action == health.AcceptCluster {
 		return []console.Step{a.describe(instead)}
 	}
+	if instead.Action == health.ChooseData {
+		return []console.Step{newStep(instead.Action, instead.Members, a.takeOtherData(&instead.Members[0]))}
+	}
 	if step.IfLost[0].Action == health.Recover {
 		w := a.recovery(step, instead)
 		return []console.Step{confirmed(newStep(instead.Action, instead.Members, w.text, w.commands...))}
 	}
 	if instead.Action == health.Rejoin {
+		opening := "If only the data is gone or damaged, a start isn't enough. etcd"
+		if instead.Members[0].OtherClusterID != 0 {
+			opening = "If " + instead.Members.Names("or") + " was restored, or has lost its data, it"
+		}
 		return []console.Step{newStep(instead.Action, instead.Members,
-			"If only the data is gone or damaged, a start isn't enough. etcd must join again with member remove and member add: see `etcdops help lost-data`")}
+			prose.F("%s must join again with member remove and member add: see `etcdops help lost-data`", opening))}
 	}
 
 	m := instead.Members[0]
@@ -168,6 +175,8 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 		condition = "If " + m.Name + " still doesn't vote"
 	case m.Status == member.Unstarted && m.OtherClusterID != 0:
 		condition, whom = "If that URL is wrong", "the new member"
+	case a.platform.ManagesMembers() && m.OtherClusterID != 0:
+		condition = "If " + m.Name + " was restored, or has lost its data"
 	case a.platform.ManagesMembers() && instead.Cause == health.Stopped && len(step.Members) == 1:
 		condition = "If " + m.Name + " or its data is lost"
 	case m.IsOnlyAdded() && len(step.Members) == 1:

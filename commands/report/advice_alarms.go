@@ -25,7 +25,7 @@ func (a *adviser) wrongData(s plan.Step) words {
 		return say(prose.F("Stop etcd on %s, and keep a copy of its data.%s Then remove the member, so that nobody starts it again (for a successor, see `etcdops help data-differs`):",
 			machines(s.Members), how("stop it", a.platform.Stop)), removals...)
 	case s.Action == health.Disarm:
-		return say(prose.F("The alarm names %s, which is down. Make sure that this member can't return with its data, and then disarm the alarm (see `etcdops help data-differs`):", names),
+		return say(prose.F("The alarm names %s, which is down. Move its data directory aside, so that it can't return, and keep it: it may have writes that the others lack. Then disarm the alarm (see `etcdops help data-differs`):", names),
 			append(removals, a.ctl.Command(voters[:1], []string{"alarm", "disarm"}))...)
 	case s.Cause == health.Corrupt:
 		oldest := slices.MinFunc(voters, func(a, b health.Row) int { return cmp.Compare(a.Revision, b.Revision) }) // otherwise, each hashes up to its own

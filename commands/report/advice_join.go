@@ -6,10 +6,33 @@ import (
 	"strings"
 
 	"etcdops/commands/console"
+	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 )
+
+// unstarted is for members that are in the member list, but have never joined. Their etcd may exit at each start.
+func (a *adviser) unstarted(members health.Rows) words {
+	const ifItExits = "If etcd exits there, its log says why:"
+	switch {
+	case len(members.Where((*health.Row).IsOnlyAdded)) == 0:
+		return say(prose.F("Start etcd on %s, with the same --initial-cluster or discovery token as the others. "+ifItExits, machines(members)), a.platform.Log)
+	case len(members.Voters()) == 0:
+		return say(prose.F("%sStart etcd for %s, unless a promotion is running there. "+ifItExits, a.takenName(), newMembers(members)), a.platform.Log)
+	}
+	return say(prose.F("%sStart etcd for %s. The quorum already counts it. %s", a.takenName(), newMembers(members), a.firstStart()))
+}
+
+// takenName returns the sentence about a new member on this machine whose name another member has, with a space after
+// it. Otherwise, it returns "".
+func (a *adviser) takenName() prose.Text {
+	taken := a.verdict.Evidence().TakenName
+	if taken == "" {
+		return ""
+	}
+	return prose.F("This machine's etcd has the name %s, which is taken: give it another --name (ETCD_NAME). ", taken)
+}
 
 // howToJoin ends a sentence about an etcd that was started as a new cluster by mistake. For list, see plan.ListToJoin.
 func (a *adviser) howToJoin(list []member.Member) prose.Text {
@@ -24,10 +47,11 @@ func (a *adviser) howToJoin(list []member.Member) prose.Text {
 
 // firstStart says what a member needs that is listed as added, but not started.
 func (a *adviser) firstStart() prose.Text {
+	readLog := prose.F("If etcd exits there, read its log (`%s`). ", a.platform.Log) // below the flags, a command would look like one of them
 	if list := plan.ListToJoin(a.verdict); list != nil {
-		return "A new member needs an empty data directory, unless you have just restored a snapshot there. Give it " + joinFlags(list)
+		return readLog + "A new member needs an empty data directory, unless you have just restored a snapshot there. Give it " + joinFlags(list)
 	}
-	return "If a new member has already run, or was restored, keep its data. Otherwise, use the settings that member add has printed."
+	return readLog + "If a new member has already run, or was restored, keep its data. Otherwise, use the settings that member add has printed."
 }
 
 // joinFlags ends a sentence with the flags for joining a cluster. etcd needs every member in --initial-cluster, each
@@ -39,7 +63,7 @@ func joinFlags(list []member.Member) prose.Text {
 		if m.Name == "" || slices.ContainsFunc(list[:n], func(earlier member.Member) bool { return earlier.Name == m.Name }) {
 			m.Name = "NAME" + strconv.Itoa(n+1)
 			placeholders = append(placeholders, m.Name)
-			note = prose.F(" (replace %s with the --name of the member at that URL)", strings.Join(placeholders, " or "))
+			note = prose.F(" (replace %s with the --name of the member at that URL, which must be unique)", strings.Join(placeholders, " or "))
 		}
 		for _, peerURL := range m.PeerURLs {
 			entries = append(entries, m.Name+"="+peerURL)

@@ -53,7 +53,7 @@ func (a *adviser) absent(s plan.Step) words {
 	case s.Cause == health.Slow:
 		return say(prose.F("Check the disk and the network of %s, and that no firewall blocks the peer port there. To measure the disk and the network:", on), a.members("--measure", "10s"))
 	case s.Members[0].OtherClusterID != 0:
-		return say(prose.F("Another cluster answers in place of %s. Stop that etcd, or give it another address.%s", on, a.howToChoose(s.Members[0].OtherClusterID)))
+		return a.inPlaceOf(s.Members)
 	}
 	return say(prose.F("On %s, correct the problem that is named above. etcd's log may say more:", on), a.platform.Log)
 }
@@ -173,12 +173,8 @@ func (a *adviser) memberList(s plan.Step) words {
 		return say(prose.F("etcd can't make %s a voter any more. Remove it, and add it again with an empty data directory:", m.Name), a.ctl.Member("remove", &m))
 	case s.Action == health.Remove:
 		return say(prose.F("A member was added with the peer URL %s, which no other machine can use. Remove it, and add it with its own address:", listed), a.ctl.Member("remove", &m))
-	case s.Cause == health.Unstarted && len(s.Members.Where((*health.Row).IsOnlyAdded)) == 0:
-		return say(prose.F("Start etcd on %s, with the same --initial-cluster or discovery token as the others.", machines(s.Members)))
-	case s.Cause == health.Unstarted && len(s.Members.Voters()) > 0:
-		return say(prose.F("Start etcd for %s. The quorum already counts it. %s", newMembers(s.Members), a.firstStart()))
 	case s.Cause == health.Unstarted:
-		return say(prose.F("Start etcd for %s, unless a promotion is running there.", newMembers(s.Members)))
+		return a.unstarted(s.Members)
 	case s.Cause == health.LocalPeerURL:
 		own := m.ReachablePeerURL()
 		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at %s (--listen-peer-urls), and tell the cluster with the command below.", m.Name, listed, own),

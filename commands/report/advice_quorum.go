@@ -47,7 +47,7 @@ func (a *adviser) noQuorum(s plan.Step) words {
 		whom = fmt.Sprintf("%d of %s", needed, whom)
 	}
 
-	text := prose.F("Start etcd %s %s%s", place, whom, a.howToStart())
+	text := prose.F("%sStart etcd %s %s%s", a.takenName(), place, whom, a.howToStart())
 	if a.verdict.Has(health.NoConnection) || a.verdict.Has(health.NoAddress) { // those members may have their own quorum
 		text += " If etcd already runs there, fix the network."
 	}
@@ -76,7 +76,7 @@ func (a *adviser) onlyRemoved(s plan.Step) words {
 	accept := a.forProxy("accept-cluster", a.report.OnlyRemoved.ClusterID.String())
 	switch s.Action {
 	case health.StopMember:
-		return say(prose.F("If %s, stop etcd on %s, and keep it from starting again.%s If nobody did, stop nothing, and only run: `%s`",
+		return say(prose.F("If %s, stop etcd on %s, and keep it from starting again.%s Keep their files: clients lose any writes that only they have. If nobody did, stop nothing, and only run: `%s`",
 			member.RecoveryCondition, machines(s.Members), how("stop it", a.platform.Stop), accept))
 	case health.Start:
 		return say(prose.F("After such a recovery, start etcd on %s%s", machines(s.Members), a.howToStart()))
@@ -95,7 +95,7 @@ func (a *adviser) replaced(s plan.Step) words {
 
 	switch s.Action {
 	case health.AcceptCluster:
-		return say(prose.F("If somebody has restored cluster %s as %s%s, run this for each proxy:", ours, other, orStray), a.forProxy("accept-cluster", other.String()))
+		return say(prose.F("Only if somebody has restored cluster %s as %s%s, and you can lose the writes that %[2]s lacks, run this for each proxy:", ours, other, orStray), a.forProxy("accept-cluster", other.String()))
 	case health.Start:
 		return say(prose.F("Unless the cluster was restored%s, start etcd on %s%s", orStray, machines(s.Members), a.howToStart()))
 	default:
@@ -111,19 +111,28 @@ func (a *adviser) stray(s plan.Step) words {
 	if a.HasProxy {
 		follow = prose.F("run `%s`", a.forProxy("accept-cluster", other.String()))
 	}
-	return say(prose.F("If you have restored %s on purpose, stop the members of cluster %s, or take their URLs out of the settings. "+
-		"Otherwise, it has lost its data, and its repair deletes the keys that were written there since. In that case, save these keys, %s, and see `etcdops help lost-data`",
-		machines(s.Members), other, follow))
+	name := s.Members.Names("and")
+	return say(prose.F("%s lacks the newer writes of cluster %s. To keep them, save any keys that clients have written to %s, %s, and let %s join again, which deletes its data: see `etcdops help lost-data`. "+
+		"Only if you want to lose all writes that %s lacks, stop the members of cluster %s, or take their URLs out of the settings.",
+		machines(s.Members), other, name, follow, name, name, other))
 }
 
-// howToChoose says how to choose the cluster that answers in a member's place while our cluster serves. It returns ""
-// on a promoted member, which can't change its cluster.
-func (a *adviser) howToChoose(other member.ClusterID) prose.Text {
-	switch {
-	case !a.verdict.HasQuorum() || a.report.Own != nil:
-		return ""
-	case a.HasProxy:
-		return prose.F(" If you have restored it on purpose, restart the proxy with --cluster-id %s instead.", other)
+// inPlaceOf is for members at whose addresses another cluster answers, as after a restore on one member.
+func (a *adviser) inPlaceOf(members health.Rows) words {
+	const stop = "save any keys that clients have written there, and stop that etcd or give it another address."
+	if !a.verdict.HasQuorum() {
+		return say(prose.F("Another cluster answers in place of %s. To free the place, "+stop, machines(members)))
 	}
-	return prose.F(" If you have restored it on purpose, ask again with --cluster-id %s instead.", other)
+	return say(prose.F("Another cluster answers in place of %s, and lacks the newer writes of %s. To keep them, "+stop,
+		machines(members), a.all.Voters().Serving().Names("and")))
+}
+
+// takeOtherData says how to give up our cluster for the one that answers in a member's place.
+func (a *adviser) takeOtherData(m *health.Row) prose.Text {
+	follow := "ask again"
+	if a.HasProxy {
+		follow = "restart each proxy"
+	}
+	return prose.F("Only if you want to lose all writes that %s lacks, stop %s, and %s with --cluster-id %s.",
+		m.Name, a.all.Voters().Serving().Names("and"), follow, m.OtherClusterID)
 }

@@ -16,7 +16,8 @@ import (
 func (a *adviser) recovery(step, instead plan.Step) words {
 	switch isManaged := a.platform.ManagesMembers(); {
 	case instead.Action == health.Recover:
-		return a.withoutSurvivors(step, instead)
+		w := a.withoutSurvivors(step, instead)
+		return say(a.askOthersFirst()+w.text, w.commands...)
 	case instead.Action == health.DiscardData && isManaged:
 		return say(prose.F("After a recovery, move etcd's data aside on %s.", instead.Members.Names("and")))
 	case instead.Action == health.DiscardData:
@@ -25,6 +26,15 @@ func (a *adviser) recovery(step, instead plan.Step) words {
 		return say(prose.F("After a recovery, restart the control plane and the kubelets, and add each other node again, %s.", a.platform.Join))
 	}
 	return say("After a recovery, restart clients, and add members: see `etcdops help no-quorum`")
+}
+
+// askOthersFirst returns what precedes a recovery if the member list is unconfirmed, with a space after it. Otherwise, it
+// returns "".
+func (a *adviser) askOthersFirst() prose.Text {
+	if !a.verdict.Evidence().ListUnconfirmed {
+		return ""
+	}
+	return "If the cluster has other members, ask them first (`etcdops members --endpoints URL`): if they serve, a recovery loses their writes. "
 }
 
 // withoutSurvivors says from which member to recover if the members of a step are lost.

@@ -101,7 +101,7 @@ func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format,
 		page.Advise("A new machine with these settings would find no cluster. Repair the source, or name a running member in the settings.")
 	default:
 		page.Verdict += "\n" + c.Out.Bad.Sprintf("But %s leads to another cluster, %s.", p.Source, p.ClusterID)
-		page.Advise(prose.F("The proxy stays with cluster %s. If that is the right cluster, correct %s. To move to the other cluster, stop the proxy, delete proxy/cluster in its data directory, and start the proxy again.",
+		page.Advise(prose.F("The proxy stays with cluster %s. If that is the right cluster, correct %s. To move to the other cluster, which lacks this one's writes, stop the proxy, delete proxy/cluster in its data directory, and start the proxy again.",
 			r.ClusterID, p.Source))
 	}
 }

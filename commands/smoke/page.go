@@ -116,7 +116,7 @@ func (e Endpoint) hint(flags string) prose.Text {
 	case errors.Is(err, errAcceptsWrites), errors.Is(err, errOtherCause) && remote.IsDenied(err):
 		return "start the proxy with --proxy readonly, or remove --read-only"
 	case errors.Is(err, errOtherEtcd):
-		return prose.F("stop the etcd that has taken this port; then see: `etcdops proxy status%s`", flags)
+		return prose.F("another etcd has taken this port: save any keys that clients have written there, and stop it; then see: `etcdops proxy status%s`", flags)
 	case isRefusal(err) && e.FailedStep == Lease:
 		return "if this proxy is meant to be read-only, add --read-only"
 	case errors.Is(err, rpctypes.ErrAuthFailed):

@@ -41,6 +41,7 @@ type Evidence struct {
 	RenewalRestarts bool            `json:"-"` // the managing program restarts etcd to renew certificates
 	PortTaken       member.MemberID `json:"-"` // a proxy has this member's port; 0 = none
 	NewPeerURLs     []string        `json:"-"` // the only member's peer URLs in its settings, if the list has another address
+	TakenName       string          `json:"-"` // the name in the settings of a member that was only added, if another member has it
 	ViaProxy        bool            `json:"-"` // a proxy was asked
 	OwnTLSFails     bool            `json:"-"` // the agent knows of a fault in its own TLS files for members
 	OwnFailed       bool            `json:"-"` // the agent knows why the member in Own isn't running

@@ -167,7 +167,8 @@ func (e *WrongClusterError) Error() string {
 
 // Hint says what to do. flags select the proxy, and are "" or begin with a space.
 func (e *WrongClusterError) Hint(flags string) prose.Text {
-	return prose.F("if that is the right cluster, as after a restore, and not a member that has lost its data, run this on the proxy's machine: `etcdops proxy accept-cluster %s%s`", e.Seen, flags)
+	return prose.F("if that member has lost its data, see `etcdops help lost-data`; "+
+		"only if you can lose the writes that it lacks, as after a restore, run this on the proxy's machine: `etcdops proxy accept-cluster %s%s`", e.Seen, flags)
 }
 
 // ID identifies a member or a cluster. 0 means unknown. As text and in JSON, it is 16 hex digits, or ""

@@ -42,7 +42,8 @@ const RecoveryCondition prose.Text = "somebody ran member recover, --force-new-c
 
 // Hint says what to do. flags select the proxy, and are "" or begin with a space.
 func (e *OnlyRemovedError) Hint(flags string) prose.Text {
-	return prose.F("if %s, stop etcd on %s, and start it on %s; if nobody did, or if the recovered data is lost, follow the members that answer: `etcdops proxy accept-cluster %s%s`",
+	return prose.F("if %s, stop etcd on %s, which gives up any writes that only they have, and start it on %s; "+
+		"if nobody did, or if the recovered data is lost, follow the members that answer, which lack all writes since a recovery: `etcdops proxy accept-cluster %s%s`",
 		RecoveryCondition, series(e.Removed), series(e.Survivors), e.ClusterID, flags)
 }
 

@@ -41,7 +41,7 @@ func (c *check) dataDir() {
 		c.refuse("use an etcdops proxy with another --data-dir", "%s contains the data of a member", dir)
 	}
 	if entries, err := os.ReadDir(wal); wal != "" && err == nil && len(entries) > 0 {
-		c.refuse("empty that directory, or start the proxy with another --wal-dir", "etcd would delete the files in --wal-dir %s", wal)
+		c.refuse("move those files aside, or start the proxy with another --wal-dir", "etcd would delete the files in --wal-dir %s", wal)
 	}
 
 	if opened, err := datadir.Open(dir); err == nil {

@@ -89,9 +89,20 @@ func (p *planner) absent(members health.Rows) {
 			return isAbsent && (kind.cause != health.Hangs || m.PeerCertificate == nil || !p.isLockedOut(m))
 		})
 		if len(found) > 0 {
-			p.steps = append(p.steps, Step{Action: kind.action, Cause: kind.cause, Members: found, IfLost: p.ifLost(kind.cause, found)})
+			instead := append(p.ifLost(kind.cause, found), p.takeOtherData(kind.cause, found[0])...)
+			p.steps = append(p.steps, Step{Action: kind.action, Cause: kind.cause, Members: found, IfLost: instead})
 		}
 	}
+}
+
+// takeOtherData returns the step that gives up our cluster for another, which answers in a member's place. It must
+// follow the steps that keep our cluster. There is none on a promoted member, which can't change its cluster.
+func (p *planner) takeOtherData(cause health.Code, m health.Row) []Step {
+	isReplaced := cause == health.Unusable && m.OtherClusterID != 0
+	if !isReplaced || !p.HasQuorum() || p.Evidence().Own != nil {
+		return nil
+	}
+	return []Step{{Action: health.ChooseData, Cause: health.OtherCluster, Members: health.Rows{m}}}
 }
 
 // failedJoins adds the steps for those of the members that were added and started, but haven't joined. It returns them.
