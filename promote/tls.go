@@ -2,6 +2,7 @@ package promote
 
 import (
 	"crypto/x509"
+	"errors"
 	"slices"
 	"strings"
 
@@ -14,7 +15,8 @@ import (
 // CAs only when it starts (ServerConfig in client/pkg/transport/listener.go).
 type EtcdTLS struct {
 	Clients, Peers []userfile.TLSFiles
-	ChangedCAs     []string // the files that now have other CAs than the running etcd has loaded
+	ChangedCAs     []string        // the files that now have other CAs than the running etcd has loaded; none if there are UnusableCAs
+	UnusableCAs    []prose.Problem // why etcd couldn't load a CA file if it started now
 }
 
 // EtcdTLS returns the certificates of the last etcd that was started. It reads their files.
@@ -26,18 +28,44 @@ func (p *Promoter) EtcdTLS() (now EtcdTLS) {
 
 	reread := func(loaded []userfile.TLSFiles) (current []userfile.TLSFiles) {
 		for _, files := range loaded {
-			path := files.Trusted.Path
-			cas := userfile.ReadBundle(path).Certificates // without any, a restart would fail
-			hasChanged := len(cas) > 0 && !slices.EqualFunc(cas, files.Trusted.Certificates, (*x509.Certificate).Equal)
-			if hasChanged && child.Process.IsRunning() && !slices.Contains(now.ChangedCAs, path) {
-				now.ChangedCAs = append(now.ChangedCAs, path)
-			}
 			current = append(current, userfile.TLSFiles{Own: userfile.ReadBundle(files.Own.Path), Trusted: files.Trusted})
 		}
 		return current
 	}
 	now.Clients, now.Peers = reread(child.tls.Clients), reread(child.tls.Peers)
+	if child.Process.IsRunning() {
+		now.compareCAs()
+	}
 	return now
+}
+
+// compareCAs reads the files of the loaded CAs again, and sets ChangedCAs or UnusableCAs.
+func (t *EtcdTLS) compareCAs() {
+	isCompared := map[string]bool{"": true}
+	for _, files := range slices.Concat(t.Clients, t.Peers) {
+		path := files.Trusted.Path
+		if isCompared[path] {
+			continue
+		}
+		isCompared[path] = true
+
+		if err := userfile.CheckCAsForEtcd(path); err != nil {
+			t.UnusableCAs = append(t.UnusableCAs, caProblem(err))
+		} else if !slices.EqualFunc(userfile.ReadBundle(path).Certificates, files.Trusted.Certificates, (*x509.Certificate).Equal) {
+			t.ChangedCAs = append(t.ChangedCAs, path)
+		}
+	}
+	if len(t.UnusableCAs) > 0 { // ChangedCAs asks for a restart, after which the member may not work
+		t.ChangedCAs = nil
+	}
+}
+
+// caProblem adds a hint to the error about a CA file, unless it has one.
+func caProblem(err error) prose.Problem {
+	if known, ok := errors.AsType[*prose.Problem](err); ok {
+		return *known
+	}
+	return prose.Problem{Message: err.Error(), Hint: "put the CAs into that file, and let etcd's user read it"}
 }
 
 // readTLS returns the certificates that an etcd would load if it started now.

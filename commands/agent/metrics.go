@@ -98,7 +98,9 @@ func (a *agent) Stats() admin.Stats {
 		}
 	}
 	st.Certificates = append(st.Certificates, presented...)
-	st.CertificateFiles, st.ChangedCAFiles = a.certificateFiles(presented), a.promoter.EtcdTLS().ChangedCAs
+	etcdTLS := a.promoter.EtcdTLS()
+	st.CertificateFiles = a.certificateFiles(presented)
+	st.ChangedCAFiles, st.UnusableCAFiles = etcdTLS.ChangedCAs, etcdTLS.UnusableCAs
 	st.TLSLoads = slices.SortedFunc(maps.Values(files.loads), func(a, b admin.TLSLoad) int { return cmp.Compare(a.Use, b.Use) })
 	return st
 }

@@ -12,6 +12,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/discover/prose"
 	"etcdops/discover/userfile"
+	"etcdops/promote"
 	"etcdops/proxy/admin"
 )
 
@@ -46,7 +47,7 @@ func (a *agent) loadTLS() (err error) {
 func (a *agent) watchTLS(ctx context.Context) {
 	ticker := time.NewTicker(tlsCheckInterval)
 	defer ticker.Stop()
-	var logged []string // the changed CA files
+	var logged promote.EtcdTLS
 	for {
 		isAsked := false
 		select {
@@ -64,11 +65,21 @@ func (a *agent) watchTLS(ctx context.Context) {
 			}
 		}
 
-		changed := a.promoter.EtcdTLS().ChangedCAs
-		if len(changed) > 0 && (isAsked || !slices.Equal(changed, logged)) {
-			a.logger.Warn("a restart is due: etcd only loads CAs when it starts", "files", strings.Join(changed, ","), "hint", prose.Text("see `etcdops help restart`"))
+		now := a.promoter.EtcdTLS()
+		if isAsked || !slices.Equal(now.ChangedCAs, logged.ChangedCAs) || !slices.Equal(now.UnusableCAs, logged.UnusableCAs) {
+			a.logCAs(now)
 		}
-		logged = changed
+		logged = now
+	}
+}
+
+// logCAs logs what a restart of the member would do with its CA files, unless they are unchanged.
+func (a *agent) logCAs(now promote.EtcdTLS) {
+	for _, problem := range now.UnusableCAs {
+		a.logger.Warn("don't restart yet: etcd can't load a CA file", "error", problem.Message, "hint", problem.Hint)
+	}
+	if len(now.ChangedCAs) > 0 {
+		a.logger.Warn("a restart is due: etcd only loads CAs when it starts", "files", strings.Join(now.ChangedCAs, ","), "hint", prose.Text("see `etcdops help restart`"))
 	}
 }
 

@@ -43,6 +43,10 @@ func (r *Status) adviseOnFiles(a *adviser) {
 		}
 	}
 
+	for _, problem := range r.Stats.UnusableCAFiles {
+		text := prose.F("Don't restart %s yet, because it may not come back: etcd can't load its CAs. %s; %s", r.member, problem.Message, problem.Hint)
+		r.addWarning(newStep(health.RenewFile, r.cluster.ownRows(), text))
+	}
 	if files := r.Stats.ChangedCAFiles; len(files) > 0 && r.member != "" {
 		text := prose.F("A restart of %s is due: etcd only loads CAs when it starts, and those in %s have changed. See `etcdops help restart`, and first ask whether it may stop:",
 			r.member, english.WordSeries(files, "and"))

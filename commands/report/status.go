@@ -172,6 +172,12 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		certificates.Add(cmp.Or(cert.Member, cert.Use), cert.Subject, cert.NotAfter.UTC().Format(time.DateOnly))
 	}
 
+	for _, c := range stats.CertificateFiles {
+		if c.IsCA {
+			certificates.Add("CA/"+c.Use, c.Subject, c.NotAfter.UTC().Format(time.DateOnly))
+		}
+	}
+
 	page.Tables = []console.Table{members, results, counters, certificates, latencyTable(stats.MemberLatency)}
 	return page
 }

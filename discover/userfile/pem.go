@@ -175,18 +175,3 @@ func explainDER(der []byte, kind Kind) (problem, command string) {
 	}
 	return "is in the format DER, not PEM", "openssl x509 -inform DER -in FILE -out NEW"
 }
-
-// CheckForEtcd returns a *prose.Problem if etcd wouldn't find all the blocks in a file that PEM finds.
-func CheckForEtcd(path string, content []byte) error {
-	if len(decode(content)) >= len(decode([]byte(plainPEM(content)))) {
-		return nil
-	}
-	const tidy = `sed 's/\xef\xbb\xbf//g; s/^\s*//; s/\r\s*/\n/g; s/-\{10\}B/-----\n-----B/g'`
-	problem := "has indented lines, or lacks a line feed"
-	if name, _ := encodingOf(content); name != "" {
-		problem = "is in " + name
-	} else if bytes.Contains(content, []byte(byteOrderMark)) {
-		problem = "has a byte order mark"
-	}
-	return badContent(path, problem, ConvertHint(path, content, tidy, ".pem"))
-}

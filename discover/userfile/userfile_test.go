@@ -105,7 +105,7 @@ func TestPEM(t *testing.T) {
 		for _, b := range decode(form) {
 			etcdReads += strings.Count(b.Type, "CERTIFICATE")
 		}
-		if err := CheckForEtcd("f", form); (err == nil) != (etcdReads == 2) {
+		if err := checkForEtcd("f", form); (err == nil) != (etcdReads == 2) {
 			t.Errorf("%q: etcd reads %d certificates, and got %v", form, etcdReads, err)
 		}
 	}

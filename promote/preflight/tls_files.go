@@ -50,22 +50,16 @@ func (c *check) loadCA(flag string) *x509.CertPool {
 	if c.settings[flag] == "" {
 		return nil
 	}
-	if _, isRead := c.readPEM(flag, userfile.Certificate); !isRead {
+	if err := userfile.CheckCAsForEtcd(c.settings[flag]); err != nil {
+		c.unreadable(flag, err)
 		return nil
 	}
 	return userfile.CertPool(readChain(c.settings[flag]))
 }
 
-// readPEM returns the content of a setting's file, or refuses it. etcd reads fewer forms than the proxy does.
+// readPEM returns the content of a setting's file, or refuses it.
 func (c *check) readPEM(flag string, kind userfile.Kind) (content []byte, isRead bool) {
-	path := c.settings[flag]
-	content, err := userfile.ReadStored(path, userfile.TLSLimit)
-	if err == nil {
-		_, err = userfile.PEM(path, content, kind)
-	}
-	if err == nil {
-		err = userfile.CheckForEtcd(path, content)
-	}
+	content, err := userfile.ReadForEtcd(c.settings[flag], kind)
 	if err != nil {
 		c.unreadable(flag, err)
 	}

@@ -73,7 +73,8 @@ type Stats struct {
 	TLSLoads     []TLSLoad     `json:"tls_loads"`
 
 	CertificateFiles []CertificateFile `json:"certificate_files,omitempty"`
-	ChangedCAFiles   []string          `json:"changed_ca_files,omitempty"` // the files that etcd only loads after a restart
+	ChangedCAFiles   []string          `json:"changed_ca_files,omitempty"`  // the files that etcd only loads after a restart
+	UnusableCAFiles  []prose.Problem   `json:"unusable_ca_files,omitempty"` // why etcd couldn't load these at a restart
 
 	ConnectionLimit int   `json:"client_connections_limit"`
 	Watches         int64 `json:"watches"` // now; unlike Open, it counts each watch on a gRPC stream, and those of all APIs

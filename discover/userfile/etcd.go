@@ -1,0 +1,57 @@
+package userfile
+
+import (
+	"bytes"
+	"crypto/x509"
+	"fmt"
+)
+
+// This file checks the TLS files of a member. etcd reads fewer forms than the proxy does.
+
+// ReadForEtcd returns the content of a file, or an error if etcd couldn't read it, or wouldn't find all its blocks.
+func ReadForEtcd(path string, kind Kind) ([]byte, error) {
+	content, err := ReadStored(path, TLSLimit)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := PEM(path, content, kind); err != nil {
+		return nil, err
+	}
+	return content, checkForEtcd(path, content)
+}
+
+// CheckCAsForEtcd returns an error if etcd couldn't load all the CAs in a file. etcd takes each block there for a
+// certificate, and doesn't start if one isn't (NewCertPool in client/pkg/tlsutil/tlsutil.go).
+func CheckCAsForEtcd(path string) error {
+	content, err := ReadForEtcd(path, Certificate)
+	if err != nil {
+		return err
+	}
+	for _, block := range decode(content) {
+		_, err := x509.ParseCertificate(block.Bytes)
+		parts, rest := splitDER(block.Bytes)
+		switch isWhole := len(parts) == 1 && len(rest) == 0; {
+		case err == nil:
+		case !Certificate.matches(block):
+			return badContent(path, fmt.Sprintf("also contains %q", pemBegin[5:]+block.Type), "remove everything but the certificates from that file")
+		case !isWhole: // an etcd that was built with an older Go may accept a whole certificate that we can't parse
+			return badContent(path, "contains a damaged certificate", "copy the certificates into that file again")
+		}
+	}
+	return nil
+}
+
+// checkForEtcd returns a *prose.Problem if etcd wouldn't find all the blocks in a file that PEM finds.
+func checkForEtcd(path string, content []byte) error {
+	if len(decode(content)) >= len(decode([]byte(plainPEM(content)))) {
+		return nil
+	}
+	const tidy = `sed 's/\xef\xbb\xbf//g; s/^\s*//; s/\r\s*/\n/g; s/-\{10\}B/-----\n-----B/g'`
+	problem := "has indented lines, or lacks a line feed"
+	if name, _ := encodingOf(content); name != "" {
+		problem = "is in " + name
+	} else if bytes.Contains(content, []byte(byteOrderMark)) {
+		problem = "has a byte order mark"
+	}
+	return badContent(path, problem, ConvertHint(path, content, tidy, ".pem"))
+}
