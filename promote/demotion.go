@@ -163,7 +163,11 @@ func (p *Promoter) keepData(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.Sayf("kept the member's data in %s", path)
+	if walDir := p.journal.Plan.WALDir; walDir != "" {
+		p.Sayf("kept the member's database in %s, and deleted its log in %s", path, walDir)
+	} else {
+		p.Sayf("kept the member's data in %s", path)
+	}
 	return p.stayProxy(ctx)
 }
 

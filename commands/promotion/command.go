@@ -33,6 +33,7 @@ type command struct {
 	login  remote.Credentials
 
 	through string             // the description of the proxy, for the plan
+	service service            // the agent's service, for the plan
 	preview *preflight.Preview // nil unless this command has made the plan
 	plan    *promote.Plan      // the last plan that the agent has reported
 	phase   promote.Phase      // the last phase that the agent has reported
@@ -110,6 +111,9 @@ func (cmd *command) start(ctx context.Context, show func(*preflight.Preview)) (_
 	}
 	cmd.plan, cmd.preview = preview.Plan, preview
 	cmd.through = cmd.proxy.Describe(ctx)
+	if !cmd.opts.Request.Demote {
+		cmd.service = askService(ctx, preview.Unit, cmd.proxy.PID)
+	}
 	show(preview)
 
 	switch {

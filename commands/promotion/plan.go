@@ -41,10 +41,8 @@ func (cmd *command) showPromotionPlan(preview *preflight.Preview) {
 	}
 	if !plan.AddOnly {
 		machine = append(machine, clientURLRow(preview, plan.MoreClientURLs), etcdRow(plan.Binary))
-		if preview.Unit == "" {
-			rows = append(rows, row("after boot", "no systemd service: make sure that something starts this proxy"))
-		} else if !cmd.isBrief() {
-			rows = append(rows, row("after boot", "started by "+preview.Unit+", like the proxy"))
+		if !cmd.service.startsAtBoot() || !cmd.isBrief() {
+			rows = append(rows, row("after boot", cmd.service.afterBoot()))
 		}
 	}
 	rows = append(rows, row("afterwards", "local clients use only "+plan.Name+", without failover"))
@@ -91,15 +89,22 @@ func asFlags(settings map[string]string) (flags []string) {
 func (cmd *command) showDemotionPlan(preview *preflight.Preview) {
 	plan, now := preview.Plan, preview.Members
 	cmd.sayf("%s leaves cluster %s, which shrinks from %d to %d members.\n", plan.Name, plan.ClusterID, now, now-1)
-	data := "deleted"
-	if path := cmd.demotion(preview).KeptData; path != "" {
-		data = "kept in " + path
-	}
-	rows := []console.Definition{clientURLRow(preview, nil), row("quorum", quorum(now-1)), row("data", data)}
+	rows := []console.Definition{clientURLRow(preview, nil), row("quorum", quorum(now-1)), row("data", cmd.demotion(preview).describeData())}
 	if len(preview.Closed) > 0 {
 		rows = append(rows, row("closes", strings.Join(preview.Closed, ",")+", because the proxy doesn't listen there"))
 	}
 	cmd.showRows(append(rows, noteRows(preview)...))
+}
+
+// describeData says what happens to the member's files.
+func (d *Demotion) describeData() string {
+	switch {
+	case d.KeptData == "":
+		return "deleted, with any data that earlier members have left here"
+	case d.DeletedLog != "":
+		return "the database is kept in " + d.KeptData + ", but the log in " + d.DeletedLog + " is deleted"
+	}
+	return "kept in " + d.KeptData
 }
 
 // showRows shows the table of a plan.

@@ -47,7 +47,8 @@ type Result struct {
 type Demotion struct {
 	VotersLeft       int      `json:"voters_left"`
 	ClosedClientURLs []string `json:"closed_client_urls"`
-	KeptData         string   `json:"kept_data,omitempty"` // "" with --discard-data
+	KeptData         string   `json:"kept_data,omitempty"`   // "" with --discard-data
+	DeletedLog       string   `json:"deleted_log,omitempty"` // the member's --wal-dir, which the next member needs empty
 }
 
 // planned returns the Result of a dry run.
@@ -63,7 +64,7 @@ func (cmd *command) planned(preview *preflight.Preview) Result {
 }
 
 func (cmd *command) demotion(preview *preflight.Preview) *Demotion {
-	demotion := &Demotion{VotersLeft: preview.Members - 1, ClosedClientURLs: preview.Closed}
+	demotion := &Demotion{VotersLeft: preview.Members - 1, ClosedClientURLs: preview.Closed, DeletedLog: preview.Plan.WALDir}
 	if !cmd.opts.Discard {
 		demotion.KeptData = preview.Plan.DataDir + "/member." + preview.MemberID.String()
 	}
@@ -92,7 +93,7 @@ func (cmd *command) document(name string, state *control.State) error {
 		Changed: cmd.changed, Downtime: state.Downtime.Seconds(),
 	}
 	switch name {
-	case StateAdded:
+	case StateAdded, StateUpdated, StatePlanned:
 		r.Notes = cmd.preview.Notes
 	case StateMember:
 		r.Notes = cmd.memberNotes(state)

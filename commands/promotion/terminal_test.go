@@ -126,6 +126,7 @@ func TestScreensOfPromote(t *testing.T) {
 		env.Stdout, env.Stderr, env.StdoutWidth, env.StderrWidth = &screens, &screens, test.width, test.width
 		variables := promoter.Variables(plan, test.first+"=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380,m4=http://10.0.0.4:2380")
 		d := &command{env: env, opts: &Options{EnvFormat: promote.FormatShell, HasEnvFormat: test.hasEnvFormat}, through: "the proxy at localhost:2379 (etcdops.service)"}
+		d.service = service{"etcdops.service", mainProcess, "enabled"}
 		d.showPromotionPlan(&preflight.Preview{Plan: plan, Members: 3, Unit: "etcdops.service", Variables: variables, MustBeEqual: []string{"--max-txn-ops=128"}})
 		state := &control.State{State: promote.State{Phase: promote.PhaseMember, Plan: plan, Variables: variables, Took: 3700 * time.Millisecond, AddedAt: 1, Lines: []string{
 			"added m4 as a learner (ae687868b10d0eb3)", "started etcd 3.7.3, process 260", "the other members can reach the new member",

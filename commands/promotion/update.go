@@ -10,7 +10,6 @@ import (
 	"etcdops/commands/agent"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/commands/lookup"
 	"etcdops/discover/datadir"
 	"etcdops/promote"
 	"etcdops/promote/preflight"
@@ -38,12 +37,17 @@ func (cmd *command) update(ctx context.Context) error {
 	case len(answer.Preview.Refusals) > 0:
 		return cmd.refuse(answer.Preview)
 	}
+	if answer.Preview.Unit != "" {
+		cmd.proxy.Ask(ctx) // for its process ID
+	}
+	cmd.service = askService(ctx, answer.Preview.Unit, cmd.proxy.PID)
 	cmd.showUpdate(answer.Preview)
 	cmd.changed = !cmd.opts.DryRun && !answer.Preview.Unchanged
 	name := StateUpdated
 	if cmd.opts.DryRun {
 		name = StatePlanned
 	}
+	cmd.preview = answer.Preview
 	return cmd.document(name, &control.State{State: promote.State{Plan: answer.Preview.Plan, MemberID: answer.Preview.MemberID}})
 }
 
@@ -87,9 +91,5 @@ func (cmd *command) showUpdate(preview *preflight.Preview) {
 		cmd.sayf("If the cluster doesn't know this peer URL yet, add your flags for endpoints, TLS and auth, and run: `etcdops etcdctl member update %s --peer-urls %s`", preview.MemberID, console.Quote(strings.Join(plan.PeerURLs, ",")))
 	}
 	cmd.sayf("If the member runs, first ask whether it may stop: `etcdops proxy members --may-stop %s`", preview.MemberID)
-	if preview.Unit != "" {
-		cmd.sayf("To apply them, run: `systemctl restart %s`", console.Quote(preview.Unit))
-	} else {
-		cmd.sayf("To apply them, %s.", lookup.StartAgain)
-	}
+	cmd.sayf("To apply them, %s", cmd.service.howToRestart())
 }

@@ -14,6 +14,7 @@ import (
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 	"etcdops/promote"
+	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
 )
 
@@ -49,6 +50,7 @@ func (c *check) update(ctx context.Context) error {
 		c.Unchanged = stored.EtcdPath() == plan.EtcdPath() && slices.Equal(c.promoter.Variables(stored, "").Set, c.promoter.Variables(plan, "").Set)
 	}
 	c.survivesReboot(binary.Path, "copy it to /usr/local/bin, for example")
+	c.noteNextStart(ctx)
 
 	before := c.promoter.State().Plan
 	for _, raw := range plan.AdvertiseClientURLs {
@@ -88,6 +90,15 @@ func (c *check) update(ctx context.Context) error {
 	c.serverCertificate()
 	c.peerCertificate()
 	return nil
+}
+
+// noteNextStart warns if etcd wouldn't start with the new settings. It doesn't refuse, because a script may create a
+// missing file before that start.
+func (c *check) noteNextStart(ctx context.Context) {
+	variables := c.promoter.Variables(c.Plan, cluster.InitialCluster(nil, c.Plan.Name, c.Plan.PeerURLs))
+	if err := c.Plan.Program().CheckSettings(ctx, c.promoter.Environ, variables.Set, c.settings); err != nil {
+		c.note("fix this before the restart, or etcd won't start: %v", err)
+	}
 }
 
 // updateStopped checks what is possible while the service isn't running, and its own settings are unknown.

@@ -97,6 +97,7 @@ func (c *check) version() {
 
 	if !c.Plan.AddOnly {
 		theirs.all = append(theirs.all, binary.Version)
+		c.noteTooNew()
 	}
 	c.noteUpgrade(theirs.all)
 }
@@ -185,6 +186,7 @@ func (c *check) nextVersion(ctx context.Context, old etcd.Binary) {
 		}
 		theirs = versionsOf(health.Rows{{Version: old.Version}})
 	}
+	c.noteTooNew()
 	binary := c.Plan.Binary
 	switch ours := minorOf(binary.Version); {
 	case ours > theirs.cluster+1 || ours < theirs.newest-1:
@@ -194,6 +196,14 @@ func (c *check) nextVersion(ctx context.Context, old etcd.Binary) {
 		c.note("an older etcd only starts after: `etcdops etcdctl downgrade enable %s`", ours)
 	case ours > theirs.cluster:
 		c.noteUpgrade(theirs.all)
+	}
+}
+
+// noteTooNew adds a note if the member's etcd is newer than the built-in one. It doesn't refuse, because such an etcd
+// probably works.
+func (c *check) noteTooNew() {
+	if ours, newest := minorOf(c.Plan.Binary.Version), minorOf(version.Version); ours > newest {
+		c.note("etcd %s is newer than this etcdops supports (up to %s); it isn't tested, and `etcdops member recover` needs a later etcdops", ours, newest)
 	}
 }
 

@@ -48,6 +48,7 @@ func TestVersions(t *testing.T) {
 		{"3.5.16", "3.5.0", nil, "3.5.35", "", "", "etcd 3.5.16 can't be upgraded directly to 3.6 after a promotion: upgrade all members to 3.5.26 or later first"},
 		{"3.5.35", "3.5.0", nil, "3.5.25", "", "", "etcd 3.5.25 can't"},
 		{"3.5.26", "3.5.0", nil, "3.5.26", "", "", ""},
+		{"3.8.0", "3.8.0", nil, "3.8.0", "", "", "etcd 3.8 is newer than this etcdops supports (up to 3.7)"},
 	} {
 		c := &check{members: running(test.members, test.cluster), Preview: Preview{Plan: &promote.Plan{Old: test.old, Binary: etcd.Binary{Path: "/etcd", Version: test.ours}}}}
 		if test.ours == "" {

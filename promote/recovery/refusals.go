@@ -107,11 +107,18 @@ func checkVersion(data string, binary etcd.Binary, isOwn bool) error {
 	case data != "" && has != wants && (!isOwn || has != wants+1):
 		return refuse(WrongVersion, etcdHint(data), "%s is etcd %s, but the data is from %s", binary.Path, binary.Version, data)
 	case has < minor(oldestVersion) || has > minor(version.Version):
-		return refuse(WrongVersion, "see \"Disaster recovery\" in etcd's manual", "this etcdops only knows the files of etcd %s to %s, not %s",
-			oldestVersion, etcd.Minor(version.Version), binary.Version)
+		hint := byHandHint
+		if has > minor(version.Version) {
+			hint = "use a later etcdops; or " + hint
+		}
+		return refuse(WrongVersion, hint, "this etcdops only knows the files of etcd %s to %s, not %s", oldestVersion, etcd.Minor(version.Version), binary.Version)
 	}
 	return nil
 }
+
+// byHandHint says how to recover a member without etcdops.
+const byHandHint prose.Text = "recover by hand, which loses the writes that this member lacks: stop its service, copy its data directory, " +
+	"and as its user, run its etcd with --data-dir, any --wal-dir and --force-new-cluster until it serves; then stop that etcd, and start the service"
 
 func etcdHint(dataVersion string) prose.Text {
 	switch dataVersion {
