@@ -3,10 +3,13 @@ package commands
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
 
@@ -17,6 +20,7 @@ import (
 	"etcdops/commands/lookup"
 	"etcdops/commands/report"
 	"etcdops/discover/datadir"
+	"etcdops/discover/prose"
 )
 
 func newProxyDiscoverCommand(env *Env) *cli.Command {
@@ -66,6 +70,7 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	pathNotes := workingDirNotes(values, given.File().Text)
 	values.MapPaths(func(path config.Value) config.Value { // Owner.Become leaves the working directory
 		path.Text, _ = filepath.Abs(path.Text)
 		return path
@@ -106,6 +111,9 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 	}
 
 	env.Notef("the settings are valid for %s as user %s; the ports and a unit's sandbox weren't tested", role, datadir.UserName(os.Geteuid()))
+	for _, note := range pathNotes {
+		env.Notef("%s", note)
+	}
 	if member != nil {
 		env.Notef("of etcd's log settings, only the files in --log-outputs were checked")
 	}
@@ -113,6 +121,21 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 		env.Notef("to test the packaged service's permissions, begin this command with: `runuser -u etcdops --`")
 	}
 	return nil
+}
+
+// workingDirNotes says on which working directory the result of a check depends. There is no such note in the config
+// file's own directory, where a start and the check read the same files.
+func workingDirNotes(values config.Values, file string) (notes []prose.Text) {
+	here, _ := filepath.Abs(".")
+	if fileDir, _ := filepath.Abs(filepath.Dir(file)); fileDir == here {
+		return nil
+	}
+	relative := values.RelativePaths()
+	for _, dir := range slices.Sorted(maps.Keys(relative)) {
+		notes = append(notes, prose.F("that only holds if the proxy starts in the directory %s, where this check has read the relative %s; otherwise, use absolute paths",
+			dir, english.WordSeries(relative[dir], "and")))
+	}
+	return notes
 }
 
 // becomeServiceUser makes root run as the user whose agent has used the data directory, if there is such a user. Root

@@ -79,7 +79,8 @@ type Value struct {
 	flaw     error  // why a proxy can't use this value of a config file
 	replaces string // the key in the same file that has another value for this setting
 
-	hides *Value // the config file's data-dir, if ETCD_DATA_DIR overrides it with another path
+	readFrom string // the directory in which a config file's relative path was resolved; "" for other values
+	hides    *Value // the config file's data-dir, if ETCD_DATA_DIR overrides it with another path
 }
 
 func flagValue(name, text string) Value {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,11 +30,27 @@ func (v Values) resolvePaths(file string) {
 		return // a pipe has no directory
 	}
 	v.MapPaths(func(path Value) Value {
-		if !filepath.IsAbs(path.Text) {
-			path.Text = FirstExisting(filepath.Join(filepath.Dir(file), path.Text), path.Text)
+		if filepath.IsAbs(path.Text) {
+			return path
+		}
+		path.readFrom = "."
+		if beside := filepath.Join(filepath.Dir(file), path.Text); FirstExisting(beside, path.Text) == beside {
+			path.Text, path.readFrom = beside, filepath.Dir(file)
 		}
 		return path
 	})
+}
+
+// RelativePaths returns the names of the config file's settings that are relative paths, by the absolute directory in
+// which Given.Read has resolved them. A start only finds the same files if that is its working directory.
+func (v Values) RelativePaths() map[string][]string {
+	names := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(v)) {
+		if dir, _ := filepath.Abs(v[name].readFrom); v[name].readFrom != "" {
+			names[dir] = append(names[dir], name)
+		}
+	}
+	return names
 }
 
 // FirstExisting returns the first of the paths that exists, or else the first one. A broken link doesn't count.

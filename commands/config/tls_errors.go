@@ -29,10 +29,10 @@ func (c *Config) Explain(use string, conf *tls.Config) func(err error) error {
 		text := remote.TLSCause(err)
 		sendsPeerCert := use == Peers && sendsCert
 		if sendsPeerCert && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) && nameIn(conf.Certificates[0].Leaf) != "" {
-			// A member closes the connection without an alert if no name in our certificate
-			// resolves to the address from which we connect (client/pkg/transport/listener_tls.go,
+			// A member closes the connection without an alert if our certificate has neither the address
+			// from which we connect, nor a name that resolves to it (client/pkg/transport/listener_tls.go,
 			// checkCertSAN).
-			return remote.SettingError("the server closed the connection, perhaps because " + nameIn(conf.Certificates[0].Leaf) + " in our certificate doesn't resolve to this machine's address on that server: see " + c.Where(f.cert))
+			return remote.SettingError("the server closed the connection, perhaps because " + describeNames(conf.Certificates[0].Leaf) + ": see " + c.Where(f.cert))
 		}
 
 		var hostname x509.HostnameError
@@ -44,6 +44,8 @@ func (c *Config) Explain(use string, conf *tls.Config) func(err error) error {
 			return nil
 		case use == Peers && c.PeerAutoTLS && errors.As(err, new(x509.UnknownAuthorityError)):
 			return remote.SettingError(text + ": " + c.explainPeerAutoTLS())
+		case use == Peers && c.CACertFile != "" && c.CACertFile != *f.ca && errors.As(err, new(x509.UnknownAuthorityError)):
+			return remote.SettingError(text + ": see " + c.Where(f.ca) + "; " + c.Where(&c.CACertFile) + " is only for client URLs")
 		case errors.As(err, new(x509.UnknownAuthorityError)):
 			field = f.ca
 		case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.IsCA && isSelfSigned(invalid.Cert):
@@ -84,6 +86,25 @@ func (c *Config) explainPeerAutoTLS() string {
 }
 
 func isSelfSigned(cert *x509.Certificate) bool { return slices.Equal(cert.RawIssuer, cert.RawSubject) }
+
+// describeNames says what our certificate would lack, if a member refuses it for our address. Members may share a certificate, so
+// none of its names has to be this machine's.
+func describeNames(leaf *x509.Certificate) string {
+	var addresses []string
+	for _, ip := range leaf.IPAddresses {
+		addresses = append(addresses, ip.String())
+	}
+	lacks := "lacks this machine's address"
+	if len(addresses) > 0 {
+		lacks += " (it has " + remote.Excerpt(strings.Join(addresses, ", ")) + ")"
+	}
+
+	names := slices.DeleteFunc(slices.Clone(leaf.DNSNames), func(name string) bool { return name == "localhost" })
+	if len(names) == 0 {
+		return "our certificate " + lacks
+	}
+	return "no name in our certificate (" + remote.Excerpt(strings.Join(names, ", ")) + ") resolves to this machine on that server, and the certificate " + lacks
+}
 
 // nameIn returns the name or address in a certificate that identifies its server, or "".
 func nameIn(leaf *x509.Certificate) string {

@@ -313,7 +313,7 @@ func TestExplainClosedConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := textOf(c.Explain(Peers, loaded.Peers)(io.ErrUnexpectedEOF)); !strings.Contains(got, "other.test in our certificate") {
+	if got := textOf(c.Explain(Peers, loaded.Peers)(io.ErrUnexpectedEOF)); !strings.Contains(got, "no name in our certificate (other.test) resolves") {
 		t.Errorf("got %q", got)
 	}
 }
