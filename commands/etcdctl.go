@@ -56,7 +56,17 @@ func runEtcdctl(ctx context.Context, env *Env, c *cli.Context) (err error) {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	if line.SavesSnapshotOfSeveral() && !isWrapped { // etcdctl still runs, so that the exit code is its own
+		env.Notef("a snapshot needs one member, but ETCDCTL_ENDPOINTS has several; to let etcdops choose a healthy one of them, run: `%s`", snapshotCommand(line, args))
+	}
 	return execTool(env, builtin.Etcdctl, isWrapped, slices.Concat(flags, line.Args), line.Environ)
+}
+
+// snapshotCommand returns a command line that gives etcdctl's endpoints to etcdops instead. Without any variable, it might save
+// another cluster, and with just one of the URLs, a member that was restored from an old snapshot.
+func snapshotCommand(line *cmdline.Etcdctl, args []string) string {
+	variables := "ETCDCTL_ENDPOINTS= ETCD_ENDPOINTS=" + console.Quote(line.Given["endpoints"])
+	return variables + " " + console.Quote(append([]string{"etcdops", "etcdctl"}, cmdline.HidePassword(args)...)...)
 }
 
 // execTool replaces this process with etcdctl or etcdutl.

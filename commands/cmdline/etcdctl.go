@@ -98,6 +98,13 @@ func (l *Etcdctl) ReadsSnapshot() bool {
 	return l.begins("snapshot status") || l.begins("snapshot restore")
 }
 
+// SavesSnapshotOfSeveral reports whether the command saves a snapshot, and ETCDCTL_ENDPOINTS has several URLs. etcdctl
+// refuses that, but doesn't say where the URLs come from.
+func (l *Etcdctl) SavesSnapshotOfSeveral() bool {
+	isFromVariable := !slices.Contains(l.Flags, "endpoints")
+	return !l.help && l.runs("snapshot", "save") && isFromVariable && strings.Contains(l.Given["endpoints"], ",")
+}
+
 // NeedsAllVoters reports whether the command keeps a lease or a watch, and so must outlive a member.
 //
 // With several endpoints, etcdctl may show a new simple token to a member that hasn't applied the login yet, and then
@@ -142,4 +149,21 @@ func (l *Etcdctl) runs(command ...string) bool {
 
 func (l *Etcdctl) begins(command string) bool {
 	return strings.HasPrefix(strings.Join(l.words, " ")+" ", command+" ")
+}
+
+// HidePassword returns the arguments of etcdctl, with a placeholder for the password in --user or --password.
+func HidePassword(args []string) []string {
+	shown := slices.Clone(args)
+	for n, arg := range args {
+		flag, value, isJoined := strings.Cut(arg, "=")
+		if !isJoined && n+1 < len(args) {
+			n, value = n+1, args[n+1]
+		}
+		if _, password, hasOne := strings.Cut(value, ":"); flag == "--user" && hasOne {
+			shown[n] = strings.TrimSuffix(shown[n], password) + "PASSWORD"
+		} else if flag == "--password" {
+			shown[n] = strings.TrimSuffix(shown[n], value) + "PASSWORD"
+		}
+	}
+	return shown
 }

@@ -53,3 +53,36 @@ func TestEndpointsOfLocks(t *testing.T) {
 		}
 	}
 }
+
+func TestSavesSnapshotOfSeveral(t *testing.T) {
+	for _, c := range []struct {
+		args, endpoints string
+		want            bool
+	}{
+		{"snapshot save f", "a,b", true},
+		{"--user root snap save f", "a,b", true},
+		{"snapshot save f", "a", false},
+		{"snapshot save f --endpoints a", "a,b", false},
+		{"snapshot save f --endpoints a,b", "", false},
+		{"snapshot save --help", "a,b", false},
+		{"get snapshot", "a,b", false},
+	} {
+		if got := ParseEtcdctl(strings.Fields(c.args), []string{"ETCDCTL_ENDPOINTS=" + c.endpoints}).SavesSnapshotOfSeveral(); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
+
+func TestHidePassword(t *testing.T) {
+	for args, want := range map[string]string{
+		"--user root:root snapshot save f":            "--user root:PASSWORD snapshot save f",
+		"--user=root:db snapshot save f.db":           "--user=root:PASSWORD snapshot save f.db",
+		"snapshot save f --user root --password=a:b":  "snapshot save f --user root --password=PASSWORD",
+		"--password root --user root snapshot save f": "--password PASSWORD --user root snapshot save f",
+		"--user root snapshot save f":                 "--user root snapshot save f",
+	} {
+		if got := strings.Join(HidePassword(strings.Fields(args)), " "); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
