@@ -23,13 +23,21 @@ func newEtcdCommand(env *Env) *cli.Command {
 		SkipFlagParsing: true,
 		Action: func(c *cli.Context) error { // etcd handles signals itself
 			if etcd.HasFlag(c.Args().Slice(), "proxy") {
-				return console.UsageError("for a proxy, run `etcdops proxy start` with the same flags; for a member, leave --proxy out",
-					"--proxy: etcd has had no proxy since 3.6")
+				return proxyFlagError(etcd.FlagValues(c.Args().Slice())["proxy"])
 			}
 			env.Etcd(append([]string{"etcd"}, c.Args().Slice()...))
 			return nil
 		},
 	}
+}
+
+// proxyFlagError returns the error for etcd's former flag --proxy with this value.
+func proxyFlagError(mode string) error {
+	const problem = "--proxy: etcd has had no proxy since 3.6"
+	if mode == "off" {
+		return console.UsageError("leave this flag out: off means a member, which is the default", problem)
+	}
+	return console.UsageError("for a proxy, run `etcdops proxy start` with the same flags; for a member, leave --proxy out", problem)
 }
 
 // runBuiltInEtcd runs the built-in etcd. It sets os.Args, because etcd's gateway and grpc-proxy commands

@@ -44,6 +44,7 @@ help topics
 --proxy on --initial-cluster m1=http://10.0.0.1:2380
 etcd --proxy on --initial-cluster m1=http://10.0.0.1:2380
 etcd --name p1 -proxy=readonly
+etcd --name m1 --proxy off
 proxy on
 proxy readonly --initial-cluster m1=http://10.0.0.1:2380
 start proxy --initial-cluster m1=http://10.0.0.1:2380

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"math"
 	"net"
 	"os"
@@ -19,6 +18,7 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/logs"
 	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
@@ -42,12 +42,12 @@ const (
 // Retry repeats an attempt to start the agent or etcd, or a step before that, for as long as its error may
 // resolve. It returns nil if ctx is done first. hangups may be nil.
 func Retry(ctx context.Context, hangups <-chan os.Signal, conf *config.Config, c *console.Console, attempt func() error) error {
-	return keepStarting(ctx, hangups, conf.Log(c).Logger(), func() (time.Duration, error) { return explainStart(conf, attempt()) })
+	return keepStarting(ctx, hangups, conf.Log(c), func() (time.Duration, error) { return explainStart(conf, attempt()) })
 }
 
 // keepStarting repeats f until f succeeds, until ctx is done, or until the same error has lasted for the
 // returned timeout. SIGHUP ends the pause between two attempts.
-func keepStarting(ctx context.Context, hangups <-chan os.Signal, logger *slog.Logger, f func() (retryTimeout time.Duration, err error)) error {
+func keepStarting(ctx context.Context, hangups <-chan os.Signal, log logs.Output, f func() (retryTimeout time.Duration, err error)) error {
 	last, since := "", time.Time{}
 	for {
 		attempt := time.Now()
@@ -66,8 +66,10 @@ func keepStarting(ctx context.Context, hangups <-chan os.Signal, logger *slog.Lo
 			return err
 		case ctx.Err() != nil:
 			return nil
+		case isNew && retryTimeout == forever && log.IsForPerson():
+			log.Logger().Warn("can't start yet, trying again until you press Ctrl-C", "error", text, "hint", console.Hint(err))
 		case isNew:
-			logger.Warn("can't start yet, trying again", "error", text, "hint", console.Hint(err))
+			log.Logger().Warn("can't start yet, trying again", "error", text, "hint", console.Hint(err))
 		}
 
 		_, _ = daemon.SdNotify(false, fmt.Sprintf("STATUS=can't start yet: %s\nEXTEND_TIMEOUT_USEC=%d", text, (10*time.Minute).Microseconds()))
@@ -132,7 +134,7 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 	case errors.As(err, new(*datadir.LockedError)):
 		retryTimeout, code, hint = shortRetryTimeout, console.ExitLocked, "stop that process, or use another --data-dir for this proxy"
 	case errors.Is(err, promote.ErrLostData): // the data may be on a disk that isn't mounted yet
-		retryTimeout, code, hint = shortRetryTimeout, console.ExitRefused, prose.F("restore the data; to run a proxy here instead, run: `etcdops etcdctl member remove ID`; then: `%s`", console.Quote("mv", dir, dir+".old"))
+		retryTimeout, code, hint = shortRetryTimeout, console.ExitRefused, prose.F("bring back its latest data, never an older copy; to run a proxy here instead, run: `etcdops etcdctl member remove ID`; then: `%s`", console.Quote("mv", dir, dir+".old"))
 	case errors.As(err, &exit) && exit.Removed():
 		retryTimeout, code, hint = 0, console.ExitRefused, discardHint
 	case errors.As(err, &path) && path.Op == "fork/exec":

@@ -1,9 +1,12 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -12,9 +15,33 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/logs"
 	"etcdops/promote/etcd"
 	"etcdops/proxy/ports"
 )
+
+// A person learns how to stop a start that waits without a limit. A program's log keeps its message.
+func TestEndlessRetryNamesCtrlC(t *testing.T) {
+	for width, want := range map[int]bool{80: true, 0: false} {
+		var log strings.Builder
+		ctx, stop := context.WithCancel(t.Context())
+		hangups := make(chan os.Signal, 1)
+		hangups <- syscall.SIGHUP
+		attempts := 0
+		screen := &console.Console{Stderr: &log, StderrWidth: width}
+		screen.SetColor(console.ColorNever)
+		_ = keepStarting(ctx, hangups, logs.New(screen, slog.LevelInfo, false), func() (time.Duration, error) {
+			if attempts++; attempts == 2 {
+				stop()
+			}
+			return forever, os.ErrNotExist
+		})
+		stop()
+		if !strings.Contains(log.String(), "can't start yet") || strings.Contains(log.String(), "Ctrl-C") != want {
+			t.Errorf("%d columns: %s", width, &log)
+		}
+	}
+}
 
 // Each new error restarts the retry timeout. A proxy that has waited for a file still retries when a
 // port is in use, but not forever.
@@ -28,7 +55,7 @@ func TestRetryTimeoutBeginsWithItsError(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
-				err := keepStarting(t.Context(), nil, slog.New(slog.DiscardHandler), func() (time.Duration, error) {
+				err := keepStarting(t.Context(), nil, logs.Output{To: io.Discard}, func() (time.Duration, error) {
 					switch since := time.Since(began); {
 					case since < time.Minute:
 						return forever, absent

@@ -54,3 +54,14 @@ func TestAdvise(t *testing.T) {
 		}
 	}
 }
+
+func TestWideLeavesOutAPartWithoutValues(t *testing.T) {
+	table := Table{Header: []string{"URL", "ANSWER"}, Wide: []string{"CERTIFICATE", "EXPIRES"}}
+	table.Add("http://10.0.0.1:2380", "answered by a peer", "", "")
+	var got strings.Builder
+	c := Console{Stdout: &got, StdoutWidth: 42}
+	err := c.Print(FormatWide, nil, Page{Tables: []Table{table}})
+	if want := "\nURL                   ANSWER\nhttp://10.0.0.1:2380  answered by a peer\n"; err != nil || got.String() != want {
+		t.Errorf("%v\n%s", err, &got)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/olekukonko/tablewriter"
@@ -107,7 +108,7 @@ func Definitions(list []Definition, termWidth, width int) (lines []Text) {
 
 // fit splits a table into parts that fit into the given width. Each begins with the first column. A
 // column that doesn't fit next to the first one is moved into it, as indented lines below its text. If
-// width is 0, everything fits.
+// width is 0, everything fits. Further parts that have no values are left out.
 func fit(rows [][]string, width int) (parts [][][]string) {
 	first := columnWidth(rows, 0)
 	used := 0
@@ -129,7 +130,17 @@ func fit(rows [][]string, width int) (parts [][][]string) {
 		}
 		used += needed
 	}
-	return parts
+	if len(parts) == 0 {
+		return nil
+	}
+	return append(parts[:1], slices.DeleteFunc(parts[1:], isBlank)...)
+}
+
+// isBlank reports whether a part of a table has only dashes beside its first column, and nothing was moved there.
+func isBlank(part [][]string) bool {
+	return !slices.ContainsFunc(part[1:], func(row []string) bool {
+		return len(row) == 1 || slices.ContainsFunc(row[1:], func(cell string) bool { return cell != "-" })
+	})
 }
 
 func columnWidth(rows [][]string, column int) (widest int) {
