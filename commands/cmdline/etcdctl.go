@@ -98,11 +98,14 @@ func (l *Etcdctl) ReadsSnapshot() bool {
 	return l.begins("snapshot status") || l.begins("snapshot restore")
 }
 
+// SavesSnapshot reports whether the command is a backup.
+func (l *Etcdctl) SavesSnapshot() bool { return !l.help && l.runs("snapshot", "save") }
+
 // SavesSnapshotOfSeveral reports whether the command saves a snapshot, and ETCDCTL_ENDPOINTS has several URLs. etcdctl
 // refuses that, but doesn't say where the URLs come from.
 func (l *Etcdctl) SavesSnapshotOfSeveral() bool {
 	isFromVariable := !slices.Contains(l.Flags, "endpoints")
-	return !l.help && l.runs("snapshot", "save") && isFromVariable && strings.Contains(l.Given["endpoints"], ",")
+	return l.SavesSnapshot() && isFromVariable && strings.Contains(l.Given["endpoints"], ",")
 }
 
 // NeedsAllVoters reports whether the command keeps a lease or a watch, and so must outlive a member.

@@ -141,6 +141,10 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 		return conn, nil
 	}
 
+	if line.SavesSnapshot() && !answer.HasProxy && mayBeStray(&answer.Evidence) { // nobody would notice that the backup is wrong
+		return conn, console.UsageError("compare them with `etcdops members --user NAME` on a member's machine; then name a member with --endpoints",
+			"can't tell which is meant: the endpoints lead to several clusters, and auth hides whether %s is a stray member", answer.Evidence.Members.Answering().Names("or"))
+	}
 	if line.PrefersProxy() && !health.Judge(answer.Evidence).Has(health.Split) {
 		if through, found := f.throughProxy(ctx, used, answer, line, conn); found {
 			return through, nil
@@ -148,6 +152,18 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 	}
 	conn.Endpoint, err = f.endpointOf(ctx, answer, line)
 	return conn, err
+}
+
+// mayBeStray reports whether only one member answers, while another cluster answers at other endpoints, and the
+// member list that would show a stray member needs a login.
+func mayBeStray(e *health.Evidence) bool {
+	if len(e.Members.Answering()) != 1 {
+		return false
+	}
+	if e.ListUnconfirmed {
+		return slices.ContainsFunc(e.Members, func(m health.Row) bool { return m.OtherClusterID != 0 })
+	}
+	return len(e.Members) == 1 && slices.ContainsFunc(e.Foreign, func(other member.Foreign) bool { return other.NeedsUser })
 }
 
 // endpointOf returns the URL of one member. It prefers voters that serve, and among them the member in the config file,
