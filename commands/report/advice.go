@@ -153,7 +153,7 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 		return []console.Step{a.describe(instead)}
 	}
 	if instead.Action == health.ChooseData {
-		return []console.Step{newStep(instead.Action, instead.Members, a.takeOtherData(&instead.Members[0]))}
+		return []console.Step{newStep(instead.Action, instead.Members, a.takeOtherData(instead))}
 	}
 	if step.IfLost[0].Action == health.Recover {
 		w := a.recovery(step, instead)
@@ -212,10 +212,14 @@ func machines(members health.Rows) string {
 }
 
 func machine(m health.Row) string {
-	if host, _ := member.HostPort(m.PeerURLs, m.ClientURLs); host != "" && !strings.HasPrefix(m.Name, host) {
+	switch host, _ := member.HostPort(m.PeerURLs, m.ClientURLs); {
+	case host == "", strings.HasPrefix(m.Name, host):
+		return m.Name
+	case m.IsOnlyAdded(): // it has no name yet
+		return host
+	default:
 		return m.Name + " (" + host + ")"
 	}
-	return m.Name
 }
 
 // newStep returns an action on some members, with its words.

@@ -62,12 +62,12 @@ func (a *adviser) noQuorum(s plan.Step) words {
 
 // otherCluster is for members that have never had a quorum, because the others have another cluster ID.
 func (a *adviser) otherCluster(s plan.Step) words {
-	const ifRestored = "After a restore, keep the data, and restore all members alike: see docs/restore.md. Otherwise, "
 	if served := s.Others.Where(func(m *health.Row) bool { return m.OtherClusterServed }); len(served) > 0 {
-		return say(prose.F("etcd on %s was started as a new cluster, but cluster %s already exists on %s. "+ifRestored+"%s",
-			machines(s.Members), served[0].OtherClusterID, served.Names("and"), a.howToJoin(plan.OtherListToJoin(s.Members, served))))
+		return say(prose.F("etcd on %s was restored or started as a new cluster, and lacks the writes of cluster %s, which runs on %s. To keep those writes, %s",
+			machines(s.Members), served[0].OtherClusterID, machines(served), a.howToJoin(plan.OtherListToJoin(s.Members, served))))
 	}
-	return say("The members were started with different settings, so they have different cluster IDs. " + ifRestored +
+	return say("The members were started with different settings, so they have different cluster IDs. " +
+		"After a restore, keep the data, and restore all members alike: see docs/restore.md. Otherwise, " +
 		"stop them, move their data directories aside, and start all with the same --initial-cluster and --initial-cluster-token.")
 }
 
@@ -119,20 +119,25 @@ func (a *adviser) stray(s plan.Step) words {
 
 // inPlaceOf is for members at whose addresses another cluster answers, as after a restore on one member.
 func (a *adviser) inPlaceOf(members health.Rows) words {
-	const stop = "save any keys that clients have written there, and stop that etcd or give it another address."
+	const stop = "that etcd, or give it another address. If clients have used it, first save their keys."
 	if !a.verdict.HasQuorum() {
-		return say(prose.F("Another cluster answers in place of %s. To free the place, "+stop, machines(members)))
+		return say(prose.F("Another cluster answers in place of %s. Stop "+stop, machines(members)))
 	}
-	return say(prose.F("Another cluster answers in place of %s, and lacks the newer writes of %s. To keep them, "+stop,
+	return say(prose.F("Another cluster answers in place of %s, and lacks the newer writes of %s. To keep those writes, stop "+stop,
 		machines(members), a.all.Voters().Serving().Names("and")))
 }
 
-// takeOtherData says how to give up our cluster for the one that answers in a member's place.
-func (a *adviser) takeOtherData(m *health.Row) prose.Text {
+// takeOtherData says how to give up a cluster's data for that of some members, which have left it.
+func (a *adviser) takeOtherData(s plan.Step) prose.Text {
+	m := s.Members[0]
+	opening := prose.F("Only if you want to lose all writes that %s lacks", machine(m))
+	if !m.Stray && !m.OtherClusterServed { // it may have no quorum before the others are restored, too
+		return opening + ", restore all members: see `etcdops help restore`"
+	}
+
 	follow := "ask again"
 	if a.HasProxy {
 		follow = "restart each proxy"
 	}
-	return prose.F("Only if you want to lose all writes that %s lacks, stop %s, and %s with --cluster-id %s.",
-		m.Name, a.all.Voters().Serving().Names("and"), follow, m.OtherClusterID)
+	return prose.F("%s, stop %s, and %s with --cluster-id %s.", opening, a.all.Voters().Serving().Names("and"), follow, m.OtherClusterID)
 }

@@ -34,7 +34,7 @@ func (a *adviser) askOthersFirst() prose.Text {
 	if !a.verdict.Evidence().ListUnconfirmed {
 		return ""
 	}
-	return "If the cluster has other members, ask them first (`etcdops members --endpoints URL`): if they serve, a recovery loses their writes. "
+	return "If the cluster has other members, first run `etcdops members` on their machines. If they serve, don't recover: that would lose their writes. "
 }
 
 // withoutSurvivors says from which member to recover if the members of a step are lost.

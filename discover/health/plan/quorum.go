@@ -31,7 +31,11 @@ func (p *planner) firstQuorum() {
 	foreign := p.Members.Where(func(m *health.Row) bool { return m.OtherClusterID != 0 })
 	ours := p.Members.Where((*health.Row).Runs)
 	if len(foreign) > 0 && len(ours) > 0 {
-		p.steps = append(p.steps, Step{Action: health.Rejoin, Cause: health.NoQuorum, Members: ours, Others: foreign})
+		step := Step{Action: health.Rejoin, Cause: health.NoQuorum, Members: ours, Others: foreign}
+		if slices.ContainsFunc(foreign, func(m health.Row) bool { return m.OtherClusterServed }) { // that cluster has data to lose
+			step.IfLost = []Step{{Action: health.ChooseData, Cause: health.NoQuorum, Members: ours}}
+		}
+		p.steps = append(p.steps, step)
 		return
 	}
 	p.add(health.OpenPeerPorts, health.NoQuorum, p.Members)
