@@ -41,20 +41,18 @@ func askService(ctx context.Context, name string, pid int) service {
 	}
 	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
-	output, _ := exec.CommandContext(ctx, "systemctl", "show", "--property=MainPID,UnitFileState", "--", name).Output()
-	return parseService(name, pid, string(output))
+	ask := func(args ...string) string { // it returns "" if systemctl fails
+		output, _ := exec.CommandContext(ctx, "systemctl", append(args, "--", name)...).Output()
+		return strings.TrimSpace(string(output))
+	}
+	// Unlike the property UnitFileState, is-enabled reads the links again.
+	return newService(name, pid, ask("show", "--property=MainPID"), ask("is-enabled"))
 }
 
-// parseService reads the output of "systemctl show", which is empty if that command has failed.
-func parseService(name string, pid int, output string) service {
-	properties := map[string]string{}
-	for _, line := range strings.Fields(output) {
-		key, value, _ := strings.Cut(line, "=")
-		properties[key] = value
-	}
-
-	s := service{name: name, state: properties["UnitFileState"]}
-	switch mainPID, _ := strconv.Atoi(properties["MainPID"]); mainPID {
+// newService returns a service from systemctl's answers, which may be "".
+func newService(name string, pid int, mainPID, state string) service {
+	s := service{name: name, state: state}
+	switch main, _ := strconv.Atoi(strings.TrimPrefix(mainPID, "MainPID=")); main {
 	case 0:
 		s.role = unknownRole
 	case pid:

@@ -13,19 +13,19 @@ import (
 func TestScreensOfServices(t *testing.T) {
 	const pid = 260
 	var screens strings.Builder
-	for _, test := range []struct{ title, unit, properties string }{
-		{"enabled", "etcdops.service", "MainPID=260\nUnitFileState=enabled\n"},
-		{"disabled", "etcdops.service", "MainPID=260\nUnitFileState=disabled\n"},
-		{"enabled until the next boot", "etcdops.service", "MainPID=260\nUnitFileState=enabled-runtime\n"},
-		{"made with systemd-run", "run-u7.service", "MainPID=260\nUnitFileState=transient\n"},
-		{"a job or a wrapper script", "runner.service", "MainPID=99\nUnitFileState=enabled\n"},
-		{"a user's service", "proxy.service", "MainPID=0\nUnitFileState=\n"},
-		{"systemctl fails", "etcdops.service", ""},
-		{"no service", "", ""},
+	for _, test := range []struct{ title, unit, mainPID, state string }{
+		{"enabled", "etcdops.service", "MainPID=260", "enabled"},
+		{"disabled", "etcdops.service", "MainPID=260", "disabled"},
+		{"enabled until the next boot", "etcdops.service", "MainPID=260", "enabled-runtime"},
+		{"made with systemd-run", "run-u7.service", "MainPID=260", "transient"},
+		{"a job or a wrapper script", "runner.service", "MainPID=99", "enabled"},
+		{"a user's service", "proxy.service", "MainPID=0", ""},
+		{"systemctl fails", "etcdops.service", "", ""},
+		{"no service", "", "", ""},
 	} {
 		env, _, stderr := testEnv()
 		env.StderrWidth = 80
-		cmd := &command{env: env, opts: &Options{}, service: parseService(test.unit, pid, test.properties)}
+		cmd := &command{env: env, opts: &Options{}, service: newService(test.unit, pid, test.mainPID, test.state)}
 		cmd.showPromotionPlan(&preflight.Preview{Plan: &promote.Plan{Request: promote.Request{Name: "m4"}}, Members: 3})
 		cmd.sayf("To apply them, %s", cmd.service.howToRestart())
 
