@@ -21,7 +21,7 @@ var ErrLostData = errors.New("its data is missing")
 const LeftBehindHint prose.Text = "stop this service, and start it with --discard-data and with the new cluster's --cluster-id, " + LeftBehindCost
 
 // LeftBehindCost ends a hint about that step: see setAside.
-const LeftBehindCost = "which keeps the old database, but deletes the log in a --wal-dir"
+const LeftBehindCost = "and the service then keeps the old database, but deletes the log in any --wal-dir"
 
 // Hints for a cluster that has lost its quorum, and for operators who try --force-new-cluster on a promoted member.
 const (

@@ -110,7 +110,7 @@ func (a *agent) discardMember(isForeign bool) error {
 		return console.Fail(console.ExitRefused, errors.New("an etcd member that etcdops didn't promote has its data in "+cmp.Or(a.conf.WALDir, dir)),
 			"start etcd with that data directory, or use another --data-dir for the proxy; if the member was removed from the cluster, add --discard-data to delete its data; after a restore, see docs/restore.md")
 	default:
-		return console.Fail(console.ExitRefused, fmt.Errorf("member %s was removed from the cluster, but its data is still in %s", id, dir), discardHint)
+		return console.Fail(console.ExitRefused, fmt.Errorf("member %s was removed from the cluster, but its data is still in %s", id, cmp.Or(walDir, dir)), discardHint)
 	}
 
 	if id, err = a.promoter.SetMemberAside(); err == nil {
@@ -149,4 +149,4 @@ const (
 	confirmed // etcd has exited because the member was removed
 )
 
-const discardHint prose.Text = "to run a proxy here, move the data directory aside; or, to delete the data of all members that have left, add --discard-data"
+const discardHint prose.Text = "to run a proxy here, move the data directory and any --wal-dir aside; or, to delete the data of all members that have left, add --discard-data"

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -175,5 +176,11 @@ func etcdDir(conf *config.Config, exit *etcd.ExitError) string {
 	if conf.WALDir != "" && strings.Contains(exit.Text, conf.WALDir) {
 		return conf.WALDir
 	}
+	if file := logFileError.FindStringSubmatch(exit.Text); file != nil {
+		return filepath.Dir(file[1])
+	}
 	return conf.DataDir
 }
+
+// logFileError matches the error of etcd's logger for a file in --log-outputs.
+var logFileError = regexp.MustCompile(`open sink "([^"]+)"`)

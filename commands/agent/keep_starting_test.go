@@ -88,6 +88,7 @@ func TestExplainStart(t *testing.T) {
 		{"a failing disk", fmt.Errorf("lock: %w", syscall.EIO), forever, "journalctl -k"},
 		{"too many open files", fmt.Errorf("lock: %w", syscall.EMFILE), forever, "LimitNOFILE="},
 		{"etcd's disk is full", &etcd.ExitError{Code: 1, Text: "etcd exited: open wal: no space left on device"}, forever, "the disk is full"},
+		{"a read-only log file", &etcd.ExitError{Code: 1, Text: `etcd exited: open sink "/proc/etcd.log": read-only file system`}, forever, "/proc is on a read-only"},
 		{"no file", errors.New("unknown"), forever, "fix the cause"},
 		{"a mistake", console.UsageError("write a", "b"), 0, "write a"},
 	} {

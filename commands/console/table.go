@@ -136,11 +136,15 @@ func fit(rows [][]string, width int) (parts [][][]string) {
 	return append(parts[:1], slices.DeleteFunc(parts[1:], isBlank)...)
 }
 
-// isBlank reports whether a part of a table has only dashes beside its first column, and nothing was moved there.
+// isBlank reports whether a part of a table has only dashes beside its first column.
 func isBlank(part [][]string) bool {
-	return !slices.ContainsFunc(part[1:], func(row []string) bool {
-		return len(row) == 1 || slices.ContainsFunc(row[1:], func(cell string) bool { return cell != "-" })
-	})
+	for _, row := range part[1:] {
+		hasMovedColumn := strings.Contains(row[0], "\n  ")
+		if hasMovedColumn || strings.Trim(strings.Join(row[1:], ""), "-") != "" {
+			return false
+		}
+	}
+	return true
 }
 
 func columnWidth(rows [][]string, column int) (widest int) {

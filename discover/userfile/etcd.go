@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"crypto/x509"
 	"fmt"
+
+	"etcdops/discover/prose"
+	"etcdops/discover/quote"
 )
 
 // This file checks the TLS files of a member. etcd reads fewer forms than the proxy does.
@@ -28,13 +31,14 @@ func CheckCAsForEtcd(path string) error {
 		return err
 	}
 	for _, block := range decode(content) {
-		_, err := x509.ParseCertificate(block.Bytes)
-		parts, rest := splitDER(block.Bytes)
-		switch isWhole := len(parts) == 1 && len(rest) == 0; {
-		case err == nil:
-		case !Certificate.matches(block):
+		if _, err := x509.ParseCertificate(block.Bytes); err == nil {
+			continue
+		}
+		if !Certificate.matches(block) {
 			return badContent(path, fmt.Sprintf("also contains %q", pemBegin[5:]+block.Type), "remove everything but the certificates from that file")
-		case !isWhole: // an etcd that was built with an older Go may accept a whole certificate that we can't parse
+		}
+		// A complete certificate passes, because an etcd that was built with an older Go may accept it.
+		if parts, rest := splitDER(block.Bytes); len(parts) != 1 || len(rest) > 0 {
 			return badContent(path, "contains a damaged certificate", "copy the certificates into that file again")
 		}
 	}
@@ -47,11 +51,14 @@ func checkForEtcd(path string, content []byte) error {
 		return nil
 	}
 	const tidy = `sed 's/\xef\xbb\xbf//g; s/^\s*//; s/\r\s*/\n/g; s/-\{10\}B/-----\n-----B/g'`
-	problem := "has indented lines, or lacks a line feed"
 	if name, _ := encodingOf(content); name != "" {
-		problem = "is in " + name
-	} else if bytes.Contains(content, []byte(byteOrderMark)) {
+		return badContent(path, "is in "+name, ConvertHint(path, content, tidy, ".pem"))
+	}
+
+	problem := "has indented lines, or lacks a line feed"
+	if bytes.Contains(content, []byte(byteOrderMark)) {
 		problem = "has a byte order mark"
 	}
-	return badContent(path, problem, ConvertHint(path, content, tidy, ".pem"))
+	// The file keeps its path, which a running member's settings have.
+	return badContent(path, problem, prose.F("repair it with: `%s -i --follow-symlinks %s`", tidy, quote.Shell(path)))
 }

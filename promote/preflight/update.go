@@ -96,7 +96,12 @@ func (c *check) update(ctx context.Context) error {
 // missing file before that start.
 func (c *check) noteNextStart(ctx context.Context) {
 	variables := c.promoter.Variables(c.Plan, cluster.InitialCluster(nil, c.Plan.Name, c.Plan.PeerURLs))
-	if err := c.Plan.Program().CheckSettings(ctx, c.promoter.Environ, variables.Set, c.settings); err != nil {
+	err := c.Plan.Program().CheckSettings(ctx, c.promoter.Environ, variables.Set, c.settings)
+	switch isStopped := c.promoter.Follower == nil; {
+	case err == nil:
+	case isStopped:
+		c.note("unless the service's own settings change this, etcd won't start: %v", err)
+	default:
 		c.note("fix this before the restart, or etcd won't start: %v", err)
 	}
 }

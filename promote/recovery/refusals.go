@@ -118,7 +118,7 @@ func checkVersion(data string, binary etcd.Binary, isOwn bool) error {
 
 // byHandHint says how to recover a member without etcdops.
 const byHandHint prose.Text = "recover by hand, which loses the writes that this member lacks: stop its service, copy its data directory, " +
-	"and as its user, run its etcd with --data-dir, any --wal-dir and --force-new-cluster until it serves; then stop that etcd, and start the service"
+	"and as its user, run its etcd with --force-new-cluster, --data-dir, and any --wal-dir and --quota-backend-bytes until it serves; then stop that etcd, and start the service"
 
 func etcdHint(dataVersion string) prose.Text {
 	switch dataVersion {
