@@ -108,7 +108,7 @@ func (c *Config) options() []option {
 			},
 			option{name: "log-format", proxyOnly: true, field: &c.LogFormat, value: "text", values: []string{"text", "json"}, also: []string{"console"}, usage: "log as `FORMAT`"},
 			option{name: "name", field: &c.Name, value: "default", usage: "`NAME` of this proxy; sets the default --data-dir"},
-			option{name: "discard-data", proxyOnly: true, field: &c.DiscardData, usage: "if this machine's member was removed from the cluster, delete its data and start a proxy; after a restore without it, also set --cluster-id"},
+			option{name: "discard-data", proxyOnly: true, field: &c.DiscardData, usage: "if this machine's member was removed from the cluster, delete its data, and that of earlier members, and start a proxy; after a restore without it, also set --cluster-id"},
 			option{name: "wal-dir", field: &c.WALDir, usage: "`DIR` of a member's write-ahead log; if it contains one, the proxy doesn't start"}),
 
 		memberOptions(),

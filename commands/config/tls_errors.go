@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"strings"
 
@@ -55,7 +56,9 @@ func (c *Config) Explain(use string, conf *tls.Config) func(err error) error {
 			if use == Peers && c.PeerAutoTLS && isSelfSigned(hostname.Certificate) {
 				return remote.SettingError(text + ": " + c.explainPeerAutoTLS())
 			}
-			if name := nameIn(hostname.Certificate); name != "" {
+			if name := nameIn(hostname.Certificate); net.ParseIP(name) != nil { // members may share a certificate, so this may be another's address
+				return errors.New(text + ": give that server a certificate with its address, or add " + name + " to " + c.Where(field))
+			} else if name != "" {
 				return errors.New(text + ": add " + name + " to " + c.Where(field))
 			}
 		case alert == remote.AlertProtocolVersion:
