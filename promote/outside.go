@@ -100,11 +100,11 @@ var unitName = regexp.MustCompile(`^\w[\w@:.-]*\.service$`)
 
 // StopHint says how to stop that etcd for good.
 func (e *OutsideError) StopHint() prose.Text {
-	const ask = "first ask `etcdops members --may-stop NAME`, because the stop may cost the quorum; then "
+	const cost = "; writes fail until the member is back, unless `etcdops members --may-stop NAME` agrees beforehand"
 	if e.command == "" {
-		return ask + "stop that process"
+		return "stop that process" + cost
 	}
-	return prose.F(ask+"run: `%s`", e.command)
+	return prose.F("run: `%s`"+cost, e.command)
 }
 
 // TakeOverHint says how to make an agent run the member, if no agent is running.
