@@ -98,21 +98,26 @@ func (j *journal) outside() *OutsideError {
 
 var unitName = regexp.MustCompile(`^\w[\w@:.-]*\.service$`)
 
+// stopCost begins the hints that stop that etcd.
+const stopCost = "unless `etcdops members --may-stop NAME` agrees, writes fail while the member is stopped; "
+
 // StopHint says how to stop that etcd for good.
-func (e *OutsideError) StopHint() prose.Text {
-	const cost = "; writes fail until the member is back, unless `etcdops members --may-stop NAME` agrees beforehand"
-	if e.command == "" {
-		return "stop that process" + cost
-	}
-	return prose.F("run: `%s`"+cost, e.command)
-}
+func (e *OutsideError) StopHint() prose.Text { return stopCost + e.howToStop() }
 
 // TakeOverHint says how to make an agent run the member, if no agent is running.
 func (e *OutsideError) TakeOverHint() prose.Text {
+	hint := stopCost + "to let etcdops run it, " + e.howToStop()
 	if e.startsProxy {
-		return "to let etcdops run it, " + e.StopHint()
+		return hint
 	}
-	return "to let etcdops run it, " + e.StopHint() + "; then start the proxy with the same flags as before"
+	return hint + "; then start the proxy with the same flags as before"
+}
+
+func (e *OutsideError) howToStop() prose.Text {
+	if e.command == "" {
+		return "stop that process"
+	}
+	return prose.F("run: `%s`", e.command)
 }
 
 // canStop reports whether a signal is enough to stop the etcd for good.
