@@ -57,6 +57,7 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 	if hasMoved(ctx, answer.Own, answer.Evidence.Members) {
 		answer.NewPeerURLs = answer.Own.PeerURLs
 	}
+	answer.TakenName = takenName(ctx, files, answer.Evidence.Members)
 
 	for _, file := range files {
 		for _, m := range answer.Evidence.Members {
@@ -69,9 +70,6 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 			answer.isFileHere = file.Platform != nil
 			if len(answer.Evidence.Members) == 1 && m.Serves {
 				answer.NewPeerURLs = NewPeerURLs(ctx, file, m.PeerURLs)
-			}
-			if m.IsOnlyAdded() && isNameOf(answer.Evidence.Members, file.Name()) {
-				answer.TakenName = file.Name()
 			}
 			if !m.Runs() && isRecovering(file) {
 				answer.Recovering = m.Name
@@ -88,9 +86,18 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 	}
 }
 
-// isNameOf reports whether one of the members that have started has this name.
-func isNameOf(members health.Rows, name string) bool {
-	return slices.ContainsFunc(members, func(m health.Row) bool { return m.Name == name && !m.IsOnlyAdded() })
+// takenName returns the name in the file of a member that was only added at this machine's address, if another member
+// has that name. Such a file describes both members, because its initial-cluster has the name twice.
+func takenName(ctx context.Context, files []*platform.Etcd, members health.Rows) string {
+	added := members.Where((*health.Row).IsOnlyAdded)
+	for _, file := range files {
+		isAddedHere := func(m health.Row) bool { return file.Is(memberOf(&m)) && IsHere(ctx, m.PeerURLs) }
+		hasItsName := func(m health.Row) bool { return m.Name == file.Name() }
+		if slices.ContainsFunc(added, isAddedHere) && slices.ContainsFunc(members.Without(added...), hasItsName) {
+			return file.Name()
+		}
+	}
+	return ""
 }
 
 // hasMoved reports whether a promoted member serves alone, and this machine has the address of the member's own peer
