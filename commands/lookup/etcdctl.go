@@ -1,6 +1,7 @@
 package lookup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -141,9 +142,10 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 		return conn, nil
 	}
 
-	if line.SavesSnapshot() && !answer.HasProxy && mayBeStray(&answer.Evidence) { // nobody would notice that the backup is wrong
-		return conn, console.UsageError("compare them with `etcdops members --user NAME` on a member's machine; then name a member with --endpoints",
-			"can't tell which is meant: the endpoints lead to several clusters, and auth hides whether %s is a stray member", answer.Evidence.Members.Answering().Names("or"))
+	if line.SavesSnapshot() && !answer.HasProxy {
+		if answer, err = f.confirmForBackup(ctx, used, answer, line); err != nil {
+			return conn, err
+		}
 	}
 	if line.PrefersProxy() && !health.Judge(answer.Evidence).Has(health.Split) {
 		if through, found := f.throughProxy(ctx, used, answer, line, conn); found {
@@ -154,16 +156,25 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 	return conn, err
 }
 
-// mayBeStray reports whether only one member answers, while another cluster answers at other endpoints, and the
-// member list that would show a stray member needs a login.
-func mayBeStray(e *health.Evidence) bool {
-	if len(e.Members.Answering()) != 1 {
-		return false
+// confirmForBackup asks again with etcdctl's login if auth has hidden a member list. Only the lists show a stray member
+// or a split, and nobody would notice that a backup has their old data.
+func (f Finder) confirmForBackup(ctx context.Context, used *Target, answer *Members, line *cmdline.Etcdctl) (*Members, error) {
+	isHidden := answer.ListUnconfirmed || slices.ContainsFunc(answer.Foreign, func(other member.Foreign) bool { return other.NeedsUser })
+	if !isHidden {
+		return answer, nil
 	}
-	if e.ListUnconfirmed {
-		return slices.ContainsFunc(e.Members, func(m health.Row) bool { return m.OtherClusterID != 0 })
+
+	name, password, _ := strings.Cut(line.Given["user"], ":")
+	login := remote.Credentials{Name: name, Password: cmp.Or(line.Given["password"], password)}
+	asUser, err := used.asker.Members(ctx, Question{Depth: health.DepthStatus, login: login})
+	switch {
+	case err != nil || asUser.ListUnconfirmed || login.Password == "": // etcdctl asks for the password, or reports a wrong one
+		f.Notef("not checked without a login: whether the member runs alone, with old data; a login needs a quorum, and NAME:PASSWORD in ETCDCTL_USER")
+		return answer, nil
+	case asUser.stray != nil:
+		return nil, strayFailure(asUser)
 	}
-	return len(e.Members) == 1 && slices.ContainsFunc(e.Foreign, func(other member.Foreign) bool { return other.NeedsUser })
+	return asUser, nil
 }
 
 // endpointOf returns the URL of one member. It prefers voters that serve, and among them the member in the config file,
