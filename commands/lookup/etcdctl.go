@@ -156,25 +156,41 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 	return conn, err
 }
 
-// confirmForBackup asks again with etcdctl's login if auth has hidden a member list. Only the lists show a stray member
-// or a split, and nobody would notice that a backup has their old data.
+// confirmForBackup asks again with etcdctl's login if auth has hidden a member list, and there are several endpoints.
+// Only the lists show a stray member or a split, and nobody would notice that a backup has their old data.
+// It returns the answer from which to choose the endpoint.
 func (f Finder) confirmForBackup(ctx context.Context, used *Target, answer *Members, line *cmdline.Etcdctl) (*Members, error) {
-	isHidden := answer.ListUnconfirmed || slices.ContainsFunc(answer.Foreign, func(other member.Foreign) bool { return other.NeedsUser })
-	if !isHidden {
+	isOursHidden := answer.ListUnconfirmed && len(answer.Evidence.Members) > 1
+	isOtherHidden := slices.ContainsFunc(answer.Foreign, func(other member.Foreign) bool { return other.NeedsUser })
+	if !isOursHidden && !isOtherHidden {
 		return answer, nil
 	}
 
 	name, password, _ := strings.Cut(line.Given["user"], ":")
 	login := remote.Credentials{Name: name, Password: cmp.Or(line.Given["password"], password)}
-	asUser, err := used.asker.Members(ctx, Question{Depth: health.DepthStatus, login: login})
-	switch {
-	case err != nil || asUser.ListUnconfirmed || login.Password == "": // etcdctl asks for the password, or reports a wrong one
-		f.Notef("not checked without a login: whether the member runs alone, with old data; a login needs a quorum, and NAME:PASSWORD in ETCDCTL_USER")
+	if login.Password == "" { // etcdctl will ask for it
+		f.Notef("not checked without a login: whether the member runs alone, with old data; to check that, set ETCDCTL_PASSWORD")
 		return answer, nil
-	case asUser.stray != nil:
-		return nil, strayFailure(asUser)
 	}
-	return asUser, nil
+
+	asUser, err := used.asker.Members(ctx, Question{Depth: health.DepthStatus, login: login})
+	if err != nil { // etcdctl reports why the login fails
+		return answer, nil
+	}
+
+	// Logins take time, so the members may answer in another order now. Only the first choice counts.
+	isFirstChoice := func(m health.Row) bool { return m.OtherClusterID == answer.ClusterID }
+	switch {
+	case slices.ContainsFunc(asUser.Evidence.Members, isFirstChoice): // it answers in the place of another cluster's member
+		var larger, stray identity
+		larger.add(asUser)
+		stray.add(answer)
+		stray.name = "the stray member " + answer.Evidence.Members.Answering().Names("and")
+		return nil, twoClusters(false, larger, stray)
+	case asUser.ClusterID == answer.ClusterID && len(asUser.Halves) > 0: // this list is the larger half's
+		return asUser, nil
+	}
+	return answer, nil // the full list may have members that the operator hasn't named
 }
 
 // endpointOf returns the URL of one member. It prefers voters that serve, and among them the member in the config file,
