@@ -82,6 +82,10 @@ func rootFiles(program string, date time.Time) []byte {
 
 	content := new(bytes.Buffer)
 	a := archive{tar.NewWriter(content), date}
+	// Parents come first, and have entries of their own: Docker 29.7.0 can't unpack a layer that only implies them.
+	for _, parent := range []string{"etc/", "etc/ssl/", "etc/ssl/certs/", "run/", "usr/", "usr/bin/", "var/", "var/lib/"} {
+		a.add(parent, 0o755, 0, nil)
+	}
 	a.add("tmp/", 0o1777, 0, nil)
 	a.add("run/etcdops/", 0o755, user, nil)
 	a.add("var/lib/etcdops/", 0o700, user, nil)
