@@ -21,8 +21,8 @@ func TestEveryProblemHasWordsAndAdvice(t *testing.T) {
 		exceptions   []string
 	}{
 		{
-			what:  "words in discover/health/words.go",
-			codes: problems, named: parseFiles(t, "words.go", "discover/health").unqualifiedNames(),
+			what:  "words in discover/health/words*.go",
+			codes: problems, named: parseFiles(t, "words*.go", "discover/health").unqualifiedNames(),
 			exceptions: []string{
 				"Stopped", "NoConnection", "Hangs", "Defragmenting", // Row.Reason has the words
 				"LeftBehind", "OtherPeerURL", "LocalPeerURL", "SameName", "Learner", // the advice has them
@@ -34,6 +34,7 @@ func TestEveryProblemHasWordsAndAdvice(t *testing.T) {
 			exceptions: []string{
 				"PortShared",   // the plan finds its members with Verdict.PortTaken
 				"TooFewVoters", // only prevents a member from stopping
+				"Miscounted",   // only prevents a promotion or demotion, whose refusal has the hint
 			},
 		},
 		{
@@ -45,6 +46,7 @@ func TestEveryProblemHasWordsAndAdvice(t *testing.T) {
 				"Behind",                       // the member catches up by itself
 				"Retired",                      // only the cause of a step in IfLost, which adviser.recovery describes
 				"TooFewVoters", "CannotReturn", // only prevent a member from stopping
+				"Miscounted", // only prevents a promotion or demotion
 			},
 		},
 	} {

@@ -101,6 +101,7 @@ var clusters = []screenCluster{
 	{"database full", newMembers(full(2e8), full(2e8), full(2e8))},
 	{"database full, nothing free", newMembers(full(2e9), full(2e9), full(2e9))},
 	{"a learner", newMembers(healthy, learner)},
+	{"a link that etcd counts as lost", newMembers(healthy, misses(3), healthy)},
 	{"one member cut off", newMembers(cannotReach(3), healthy, cutOff)},
 	{"client ports closed", newMembers(hidden, hidden, hidden)},
 	{"all advertise localhost", newMembers(healthy, atLocalhost, atLocalhost)},
@@ -239,7 +240,14 @@ func defragmenting(m *health.Row) {
 
 func cutOff(m *health.Row) {
 	m.Status, m.PeerLink = member.Healthy, health.LinkDown
-	m.PeerLinkReason = "the leader can't reach it at http://10.0.0.3:2380 (asked 12s ago, and at most once a minute)"
+	m.PeerLinkReason = "the leader can't reach it at http://10.0.0.3:2380"
+}
+
+func misses(number member.MemberID) func(*health.Row) {
+	return func(m *health.Row) {
+		healthy(m)
+		m.ReportedDown = []member.MemberID{firstID + number - 1}
+	}
 }
 
 func cannotReach(number member.MemberID) func(*health.Row) {
@@ -292,7 +300,10 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 	members := slices.Clone(in.members)
 	for i := range members {
 		if depth == health.DepthStatus {
-			members[i].Links, members[i].PeerCertificate = nil, nil
+			members[i].Links, members[i].ReportedDown, members[i].PeerCertificate = nil, nil, nil
+			if members[i].PeerLink == health.LinkDown {
+				members[i].PeerLinkReason = "etcd reports that the leader has lost its link to http://10.0.0.3:2380 (asked 12s ago, and at most once a minute)"
+			}
 		}
 		if members[i].Status != member.Healthy && in.name != neverResolved {
 			members[i].Since = &since

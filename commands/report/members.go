@@ -180,6 +180,8 @@ func (r *Members) statusCell(c *console.Console, m *health.Row) console.Text {
 		cell = c.Out.Bad.Sprint("split")
 	case m.Status == member.Healthy && r.Health.With(health.DataDiffers).Has(m):
 		cell = c.Out.Bad.Sprint("differs")
+	case m.Status == member.Healthy && r.Health.With(health.CutOff).Has(m) && r.Health.MayOverstateLoss():
+		cell = c.Out.Warn.Sprint("link down?")
 	case m.Status == member.Healthy && r.Health.With(health.CutOff).Has(m):
 		cell = c.Out.Bad.Sprint("cut off")
 	case m.Problem == health.Defragmenting:
@@ -208,6 +210,9 @@ func (r *Members) note(c *console.Console, page *console.Page, members health.Ro
 			page.Note(m.Name, text)
 		}
 
+		if missed := r.Health.Miscounted(&m); len(missed) > 0 {
+			page.Note(m.Name, fmt.Sprintf("etcd there counts %s as disconnected, but the link works; until %s is restarted, it may refuse to add or remove a member", missed.Names("and"), m.Name))
+		}
 		for _, call := range m.Failing {
 			page.Note(m.Name, describeFailing(call))
 		}

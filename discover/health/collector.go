@@ -33,17 +33,23 @@ func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List,
 		e.Limit = limitOf(e.Members)
 	}
 
+	mustListen := false
 	switch {
 	case e.Limit != NoLimit: // only the proxy can be asked, so there are no links to read
 	case depth == DepthHeartbeats, (depth == DepthLinks || depth == DepthFreshLinks) && c.knowsHiddenLoss():
-		e.Depth, e.Members = DepthHeartbeats, c.listen(ctx, i, list, e.Members)
+		mustListen = true
 	case depth == DepthFreshLinks:
 		c.read(ctx, i, e.Members, false)
+		mustListen = e.Members.hasReportedLoss()
 	case depth == DepthLinks:
 		c.readCached(ctx, i, e.Members)
+		mustListen = e.Members.hasReportedLoss()
 	default:
 		e.Depth = DepthStatus
 		c.leaderLinks.mark(ctx, i, e.Members)
+	}
+	if mustListen {
+		e.Depth, e.Members = DepthHeartbeats, c.listen(ctx, i, list, e.Members)
 	}
 
 	for n, m := range e.Members {
@@ -76,6 +82,20 @@ func (c *Collector) knowsHiddenLoss() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.ContainsFunc(c.last, func(m Row) bool { return m.hidesLoss })
+}
+
+// hasReportedLoss reports whether a serving voter counts a serving member as disconnected, and heartbeats haven't
+// disproved that.
+func (rs Rows) hasReportedLoss() bool {
+	serving := rs.Serving()
+	for _, from := range serving.Voters() {
+		for _, id := range from.ReportedDown {
+			if serving.ByID(id) != nil && from.link(id) != LinkUp {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // readCached adds the last reading to the rows. It takes a new reading if the last is old, or a member has changed

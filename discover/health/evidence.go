@@ -5,7 +5,7 @@
 // All commands and the checks before a promotion or demotion use it, and decide nothing themselves.
 //
 // judge.go says what is wrong with a member and with the cluster, and stop.go whether the cluster could go on
-// without a member. words.go has the sentences. [Inspector.Measure] finds slow disks and networks.
+// without a member. words*.go have the sentences. [Inspector.Measure] finds slow disks and networks.
 package health
 
 import (
@@ -63,10 +63,11 @@ type Depth string
 // The depths.
 const (
 	// DepthStatus gets each member's status and one read, and the leader's links at most once a minute. All
-	// machines may poll at this depth.
+	// machines may poll at this depth. A link that is down at this depth may work.
 	DepthStatus Depth = "glance"
 	// DepthLinks also gets the links and peer certificates of all members, unless they were read within five seconds.
-	// While the Collector knows of a link that only DepthHeartbeats finds dead, it uses that depth instead.
+	// The Collector uses DepthHeartbeats instead if etcd reports a link between serving members as down, and while it
+	// knows of a link that only that depth finds dead.
 	DepthLinks Depth = "look"
 	// DepthFreshLinks is like DepthLinks, but always reads the links, because scripts act on the result.
 	DepthFreshLinks Depth = "check"

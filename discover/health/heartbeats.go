@@ -11,6 +11,10 @@ import (
 // If a link drops all packets, etcd 3.5 and later may report it as up until TCP gives up. But a member receives
 // heartbeats at a fixed rate on each link that it has opened (server/etcdserver/api/rafthttp/stream.go). etcd counts
 // the heartbeats of all links together, so the count proves that all links are alive, or that some link isn't.
+//
+// etcd may also report a live link as down for good: a message to a member's old process can fail after the new one
+// has connected (etcd-io/etcd#14523). Raft messages don't show that. They also arrive behind a one-way firewall, on
+// connections that the sender opens.
 
 const (
 	beat      = 5 * time.Second / 3   // the time between two heartbeats, with the default --raft-read-timeout
@@ -37,6 +41,10 @@ func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
 
 	senders := l.senders(from, inGracePeriod)
 	isProven := l.hearsAll(from, senders)
+	if !isProven && !inGracePeriod { // some link is dead, so those that etcd reports as down probably are
+		senders = senders.Where(func(m *Row) bool { return !l.seemsLost(from, m) })
+		isProven = l.hearsAll(from, senders)
+	}
 	var suspects Rows
 	if !isProven {
 		suspects = l.suspects(from, senders)
@@ -50,7 +58,9 @@ func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
 		case senders.ByID(link.To) == nil:
 			link.State = LinkDown
 		case isProven:
-			link.State = LinkUp // even if etcd has missed that it is up again
+			link.State = LinkUp // even if etcd reports it as down
+		case inGracePeriod && !wasUp:
+			link.State = LinkUnconfirmed
 		case suspects.ByID(link.To) == nil: // the sender isn't a suspect, so the state that etcd reports stands
 		case inGracePeriod:
 			link.State = LinkUnconfirmed
@@ -94,14 +104,22 @@ func (l *listener) sendsNothing(from, to *Row) bool {
 	return isKnown && last.Sent(to.ID) == first.Sent(to.ID)
 }
 
-// maySend returns the members to which a member reports a link, and those that still send heartbeats on a link
+// maySend returns the members to which a member reports a link, and those that may still send heartbeats on a link
 // that it reports as lost.
 func (l *listener) maySend(to *Row) Rows {
 	return l.rows.Where(func(m *Row) bool {
 		isUp, losses := l.latest(to.ID).Link(to.ID, m.ID)
-		before, last := l.lastTwo(m.ID)
-		return isUp || (losses > 0 && last.Sent(to.ID) > before.Sent(to.ID) && !l.getsMessages(to.ID, m.ID))
+		return isUp || (losses > 0 && m.Answers() && !l.sendsNothing(m, to))
 	})
+}
+
+// seemsLost reports whether a member reports its link to a sender as down, and nothing suggests that the sender still
+// uses that link. A sender does so if its counter grows although no raft messages arrive from it.
+func (l *listener) seemsLost(to, sender *Row) bool {
+	isUp, _ := l.latest(to.ID).Link(to.ID, sender.ID)
+	before, last := l.lastTwo(sender.ID)
+	sendsHeartbeats := last.Sent(to.ID) > before.Sent(to.ID) && !l.getsMessages(to.ID, sender.ID)
+	return !isUp && !sendsHeartbeats
 }
 
 // isGone reports whether a member is frozen, or its machine is off: it answers at neither port, and nobody hears it.

@@ -21,6 +21,8 @@ type beatingCluster struct {
 	versions []string
 	silent   []string      // such as "23": m2 gets nothing on its link to m3, but reports it as up
 	down     []string      // these links are reported as down
+	stuck    []string      // these links work, but are reported as lost
+	oneWay   []string      // these links are reported as lost, and only raft messages arrive
 	upAfter  time.Duration // if not 0, m2 has just started, and the links that are down come up after this time
 	reborn   int           // the number of a member that has restarted behind a firewall: the links to it are stale, and it sends on its own
 	frozen   int           // the number of a member
@@ -81,11 +83,15 @@ func (c *beatingCluster) page(n int) string {
 		if to == n || slices.Contains(c.down, link) && (c.upAfter == 0 || age < c.upAfter) {
 			continue
 		}
-		page += fmt.Sprintf("etcd_network_active_peers{Local=\"%d\",Remote=\"%d\"} 1\n", n, to)
+		gauge := "etcd_network_active_peers"
+		if slices.Contains(c.stuck, link) || slices.Contains(c.oneWay, link) {
+			gauge = "etcd_network_disconnected_peers_total"
+		}
+		page += fmt.Sprintf("%s{Local=\"%d\",Remote=\"%d\"} 1\n", gauge, n, to)
 		if slices.Contains(c.silent, link) || to == c.frozen {
 			continue
 		}
-		if to != c.reborn {
+		if to != c.reborn && !slices.Contains(c.oneWay, link) {
 			beats += int((age+phase)/interval-(since+phase)/interval) * sizes[c.versions[n-1]+" "+c.versions[to-1]]
 		}
 		if n == 1 || to == 1 {
@@ -123,8 +129,23 @@ func TestHeartbeats(t *testing.T) {
 		"restarted with a wrong address": {func() *beatingCluster {
 			return &beatingCluster{versions: all(3, "3.7"), down: []string{"12", "32"}, upAfter: time.Hour}
 		}, "12 down, 32 down"},
-		"slow heartbeats": {func() *beatingCluster { return &beatingCluster{versions: all(3, "3.7"), interval: 3 * beat} }, "m1 uncounted, m2 uncounted, m3 uncounted"},
-		"unknown version": {func() *beatingCluster { return &beatingCluster{versions: all(2, "4.0")} }, "m1 uncounted, m2 uncounted"},
+		"stuck at the leader": {func() *beatingCluster { return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"13"}} }, ""},
+		"stuck everywhere": {func() *beatingCluster {
+			return &beatingCluster{versions: all(5, "3.5"), stuck: []string{"13", "15", "23", "31", "45", "54"}}
+		}, ""},
+		"stuck beside a frozen member": {func() *beatingCluster {
+			return &beatingCluster{versions: all(3, "3.6"), stuck: []string{"12"}, frozen: 3}
+		}, "13 down, 23 down"},
+		"stuck beside a firewall": {func() *beatingCluster {
+			return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"21"}, oneWay: []string{"13"}}
+		}, "13 down"},
+		"stuck with slow heartbeats": {func() *beatingCluster {
+			return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"13"}, interval: 3 * beat}
+		}, "m1 uncounted, 13 down, m2 uncounted, m3 uncounted"},
+		"one way at the leader": {func() *beatingCluster { return &beatingCluster{versions: all(5, "3.7"), oneWay: []string{"13"}} }, "13 down"},
+		"one way at a follower": {func() *beatingCluster { return &beatingCluster{versions: all(5, "3.4"), oneWay: []string{"31"}} }, "31 down"},
+		"slow heartbeats":       {func() *beatingCluster { return &beatingCluster{versions: all(3, "3.7"), interval: 3 * beat} }, "m1 uncounted, m2 uncounted, m3 uncounted"},
+		"unknown version":       {func() *beatingCluster { return &beatingCluster{versions: all(2, "4.0")} }, "m1 uncounted, m2 uncounted"},
 	} {
 		for seed := range uint64(10) {
 			t.Run(fmt.Sprint(name, seed), func(t *testing.T) {

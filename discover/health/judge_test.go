@@ -65,6 +65,8 @@ func change(t *testing.T, e *Evidence, m *Row, what string, others []string) {
 				e.Members.ByID(id(other)).setPeerLink(what, "")
 			}
 		}
+	case "misses":
+		m.ReportedDown = append(m.ReportedDown, id(others[0]))
 	case remote.AlarmNoSpace, remote.AlarmCorrupt:
 		m.Status, m.Alarms = member.Unhealthy, []remote.Alarm{{Kind: what}}
 		for _, other := range others {
@@ -136,6 +138,8 @@ func TestJudge(t *testing.T) {
 		"3; all check; m2 down m3":      "degraded: 3 members serve, but m2 can't reach m3. Writes work; losing one may stop them.",
 		"2; all check; all glance":      "good: 2 members, all healthy. Losing one stops writes. Not checked: the links between them; packet loss.",
 		"2; all check; all look":        "good: 2 members, all healthy. Losing one stops writes. Not checked: packet loss; whether links or peer certificates changed in the last five seconds, because the proxy runs an earlier version.",
+		"3; m1 misses m3":               "good: 3 members, all healthy. Writes survive the loss of 1.",
+		"3; m1 down m3; all glance":     "degraded: 3 members serve, but m3 may have lost its link to the leader. Writes work; losing one may stop them.",
 		"3; all glance":                 "good: 3 members, all healthy. Writes work. Not checked: the links between them.",
 		"3; m2 unconfirmed m3":          "degraded: 3 members serve, but the link between m2 and m3 isn't confirmed yet. Writes work; losing one may stop them.",
 		"3; m2 other-name":              "degraded: 3 members serve, but the peer certificate of m2 is for another host. Writes work; losing one may stop them.",
@@ -181,7 +185,8 @@ func TestMayStop(t *testing.T) {
 		"3; m3 behind":              "behind [m3] m3 is 48,121 entries behind",
 		"3; m3 differs":             "data_differs [m3] m3 has other data than the rest",
 		"3; m1 down m3":             "link_down [m3] m3 is cut off: the leader can't reach it",
-		"3; m1 down m3; all glance": "link_down [m3] m3 is cut off: the leader can't reach it",
+		"3; m1 down m3; all glance": "link_down [m3] m3 may have lost its link to the leader",
+		"3; m1 misses m3":           fine,
 		"3; m3 unconfirmed m1":      "link_unconfirmed [m1] the link between m1 and m3 isn't confirmed yet",
 		"3; m3 learner":             "too_few_voters [] a cluster of 2 voters has no quorum without it",
 		"2; m2 learner":             "[] it is a learner, and the cluster doesn't need it for a quorum",
@@ -225,6 +230,9 @@ func TestAgainstChange(t *testing.T) {
 		"3; m2 unconfirmed m1":                "link_unconfirmed",
 		"3; all NOSPACE m3":                   "full",
 		"3; m3 follows m3":                    "split",
+		"3; m1 misses m2":                     "",
+		"3; m1 misses m3; m2 misses m3":       "",
+		"3; m1 misses m2; m2 misses m1":       "miscounted",
 	} {
 		var codes []string
 		for _, p := range Judge(evidenceOf(t, description)).AgainstChange(3) {

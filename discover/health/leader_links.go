@@ -117,6 +117,7 @@ func (l *leaderLinks) read(ctx context.Context, inspector *Inspector, leader *Ro
 	}
 
 	l.last.leader.Links, l.last.leader.DBQuota = reportedLinks(leader, rows, r.Metrics), r.Quota()
+	l.last.leader.ReportedDown = downIn(l.last.leader.Links)
 
 	// A link is also down if the member has stopped since it was inspected.
 	var suspects []member.Member
@@ -150,6 +151,10 @@ func (l *leaderLinks) apply(row, leader *Row) {
 		reason = "it was down or starting"
 	case !slices.Equal(row.PeerURLs, then.PeerURLs):
 		reason = "its peer URL has changed"
+	case last.leader.link(row.ID) == LinkDown && slices.Contains(last.leader.ReportedDown, row.ID):
+		row.PeerLink = LinkDown
+		row.PeerLinkReason = prose.F("etcd reports that the leader has lost its link to %s%s", strings.Join(row.PeerURLs, ", "), age)
+		return
 	default:
 		row.setPeerLink(last.leader.link(row.ID), age)
 		return

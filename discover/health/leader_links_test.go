@@ -77,7 +77,7 @@ func TestLinks(t *testing.T) {
 		change        rowsChange
 		links, reason string // reason is a part of the last member's
 	}
-	accused := step{0, nil, ",up,down", "at http://m3:2380"}
+	accused := step{0, nil, ",up,down", "has lost its link to http://m3:2380"}
 	for _, test := range []struct {
 		name     string
 		requests int32

@@ -129,7 +129,7 @@ func (l *listener) setLinks(linksOf func(from *Row) []Link) {
 		case last.err != nil:
 			from.Links = unconfirmedLinks(from, l.rows)
 		case last.Metrics != nil:
-			from.Links = linksOf(from)
+			from.Links, from.ReportedDown = linksOf(from), downIn(l.reported(from))
 		}
 		for k, link := range from.Links {
 			switch to := l.rows.ByID(link.To); {
@@ -163,6 +163,16 @@ func reportedLinks(from *Row, all Rows, metrics remote.Metrics) []Link {
 		}
 	}
 	return links
+}
+
+// downIn returns the members to which the links are down.
+func downIn(links []Link) (ids []member.MemberID) {
+	for _, link := range links {
+		if link.State == LinkDown {
+			ids = append(ids, link.To)
+		}
+	}
+	return ids
 }
 
 func unconfirmedLinks(from *Row, all Rows) (links []Link) {

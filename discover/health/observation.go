@@ -19,6 +19,8 @@ type Observation struct {
 
 	// Links are its connections to the other members. There are none if it offers no metrics, or at DepthStatus.
 	Links []Link `json:"links,omitempty"`
+	// ReportedDown are the members that its etcd counts as disconnected. Heartbeats may show that such a link is up.
+	ReportedDown []member.MemberID `json:"reported_down,omitempty"`
 	// Uncounted means that the member's heartbeats couldn't be counted. It is only set at DepthHeartbeats.
 	Uncounted bool `json:"links_uncounted,omitempty"`
 	// PeerLink is the leader's link to this member: LinkUp, LinkDown or LinkUnconfirmed. It is "" for the leader,

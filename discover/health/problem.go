@@ -74,6 +74,10 @@ const (
 	SameName     Code = "same_name"      // these members have one name
 	Learner      Code = "learner"        // it serves, and could be a voter
 
+	// Miscounted only prevents a change of the member list. Each voter that would be asked counts another one as
+	// disconnected, although their link is up.
+	Miscounted Code = "miscounted"
+
 	// These only prevent a member from stopping.
 	TooFewVoters Code = "too_few_voters"
 	CannotReturn Code = "cannot_return" // these members' peer certificates aren't valid

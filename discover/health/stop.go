@@ -88,6 +88,15 @@ func (v *Verdict) AgainstChange(leaving member.MemberID) []Problem {
 	old := v.Members.ByID(leaving)
 	rest := v.Members.Where(func(m *Row) bool { return old == nil || m.ID != leaving })
 	problems := slices.Concat(only(v.Problems, Corrupt, Full), v.objections(rest), v.linkProblems(rest.Voters().Serving()))
+
+	// A voter may refuse a change while it misses another voter (mayAddMember in server/etcdserver/server.go). One
+	// that misses nobody is enough, because a change is offered to each in turn.
+	voters := rest.Voters()
+	refusing := voters.Where(func(m *Row) bool { return len(v.Miscounted(m).Where(voters.Has)) > 0 })
+	if len(refusing) > 0 && len(refusing) == len(voters) {
+		problems = append(problems, newProblem(Miscounted, refusing.LeaderLast()...))
+	}
+
 	return slices.DeleteFunc(problems, func(p Problem) bool {
 		switch p.Code {
 		case PeerRefused:
@@ -100,6 +109,18 @@ func (v *Verdict) AgainstChange(leaving member.MemberID) []Problem {
 			return p.Code == Behind
 		}
 	})
+}
+
+// Miscounted returns the members that a member's etcd counts as disconnected, although they are linked. etcd only
+// corrects that at the next connection between the two. Until then, the member may refuse to change the member list.
+func (v *Verdict) Miscounted(by *Row) Rows {
+	return v.Members.Serving().Where(func(m *Row) bool { return slices.Contains(by.ReportedDown, m.ID) && v.IsLinked(by, m) })
+}
+
+// MayOverstateLoss reports whether the members that are CutOff may have working links, and a command that counts
+// heartbeats could tell.
+func (v *Verdict) MayOverstateLoss() bool {
+	return v.evidence.Depth == DepthStatus && v.evidence.Wanted == ""
 }
 
 // Reliable returns the voters that have all the data, and a leader.

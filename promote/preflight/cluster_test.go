@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"etcdops/discover"
@@ -62,5 +63,22 @@ func TestReplace(t *testing.T) {
 				t.Errorf("got the refusals %+v; want some: %t", c.Refusals, test.isRefused)
 			}
 		})
+	}
+}
+
+// If each voter counts another one as disconnected, the refusal names a follower to restart.
+func TestAllVotersMiscount(t *testing.T) {
+	var rows health.Rows
+	for id := member.MemberID(1); id <= 2; id++ {
+		other := 3 - id
+		rows = append(rows, health.Row{
+			ID: id, Name: fmt.Sprint("m", int(id)), Role: health.RoleVoter, Status: member.Healthy, Serves: true, Leader: id == 1, LeaderID: 1,
+			Observation: health.Observation{Links: []health.Link{{To: other, State: health.LinkUp}}, ReportedDown: []member.MemberID{other}},
+		})
+	}
+	c := &check{verdict: health.Judge(health.Evidence{Depth: health.DepthHeartbeats, Members: rows}), members: rows}
+	c.refuseProblems(0)
+	if len(c.Refusals) != 1 || !strings.Contains(c.Refusals[0].Hint.String(), "--may-stop m2") || c.transient != 0 {
+		t.Errorf("got %+v", c.Refusals)
 	}
 }

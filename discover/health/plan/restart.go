@@ -42,8 +42,10 @@ func toRestart(v *health.Verdict, s *Step) (members health.Rows) {
 		if v.Evidence().RenewalRestarts {
 			members = s.Members
 		}
-	case health.CutOff: // after a late error, etcd may take a link that works for lost; that guess is worth no risk
-		members = s.Members[:1].Where(func(m *health.Row) bool { return m.PeerNoTLS || v.MayStop(*m).MayStop })
+	case health.CutOff: // etcd may keep a dead connection for minutes; that guess is worth no risk
+		if !v.MayOverstateLoss() {
+			members = s.Members[:1].Where(func(m *health.Row) bool { return m.PeerNoTLS || v.MayStop(*m).MayStop })
+		}
 	default:
 	}
 	return members.LeaderLast()
