@@ -141,7 +141,7 @@ func (s *search) ask(ctx context.Context, urls []string, by access) {
 	for ; busy > 0; busy-- {
 		a := <-answers
 		a.cancelled = s.found != nil
-		a.err = remote.ErrNoResponse
+		a.err = remote.GaveUp(a.err)
 		s.record(a)
 	}
 

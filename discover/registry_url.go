@@ -33,9 +33,10 @@ const (
 //	              5xx, 429                   a temporary problem: try again
 //	              any other                  not a discovery service
 type urlRegistry struct {
-	token  url.URL
-	client *http.Client
-	index  string // X-Etcd-Index at the last call of fetch; "" if the service didn't send one
+	token   url.URL
+	client  *http.Client
+	lookups *remote.LookupTrace
+	index   string // X-Etcd-Index at the last call of fetch; "" if the service didn't send one
 }
 
 func newURLRegistry(config Config) (*urlRegistry, error) {
@@ -47,14 +48,12 @@ func newURLRegistry(config Config) (*urlRegistry, error) {
 	if err != nil {
 		return nil, err
 	}
+	lookups := new(remote.LookupTrace)
 	transport := &http.Transport{
-		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			return remote.Dial(ctx, network, address, 0)
-		},
-		TLSClientConfig: config.DiscoveryTLS, Proxy: http.ProxyURL(proxy),
+		DialContext: lookups.Dial, TLSClientConfig: config.DiscoveryTLS, Proxy: http.ProxyURL(proxy),
 		DisableCompression: true, DisableKeepAlives: true, MaxResponseHeaderBytes: remote.HeaderLimit,
 	}
-	return &urlRegistry{token: *token, client: &http.Client{Transport: transport, CheckRedirect: checkRedirect}}, nil
+	return &urlRegistry{token: *token, client: &http.Client{Transport: transport, CheckRedirect: checkRedirect}, lookups: lookups}, nil
 }
 
 func checkRedirect(next *http.Request, before []*http.Request) error {
@@ -121,7 +120,7 @@ func (r *urlRegistry) get(ctx context.Context, key string, query url.Values) (*k
 		return nil, fmt.Errorf("through the discovery proxy: %s", remote.Cause(operation.Err))
 	}
 	if err != nil {
-		return nil, err
+		return nil, r.lookups.Explain(err)
 	}
 	defer response.Body.Close()
 	body, err := remote.ReadAll(response.Body, "its response", remote.BodyLimit)

@@ -3,12 +3,18 @@ package promote
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
+	"etcdops/discover/remote"
+	"etcdops/promote/etcd"
 )
 
 // lookupTimeout is the time limit for resolving one name.
@@ -24,10 +30,29 @@ type Addresses struct {
 	External string `json:"external,omitempty"` // the address for connections from other machines; "" if unknown
 }
 
-// LookUpHosts resolves the names in a request and in the proxy's URLs, and returns those that lead to this machine.
-// If a name only leads to loopback, its external address is the one in r.Hosts, as long as this machine still has that
-// address. Otherwise it is the source address from which this machine reaches the members.
-func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []string) Hosts {
+// NameError says why a name in the member's URLs doesn't lead to this machine.
+type NameError struct {
+	Name      string
+	Lookup    error  // why the name doesn't resolve; nil if it does
+	Elsewhere net.IP // an address of the name, if it resolves
+}
+
+func (e *NameError) Error() string {
+	if e.Lookup == nil {
+		return fmt.Sprintf("%s leads to %s, which isn't an address of this machine", e.Name, e.Elsewhere)
+	}
+	return "the member's host name doesn't resolve: " + remote.Cause(e.Lookup)
+}
+
+// Hint says how to make the name lead to this machine.
+func (e *NameError) Hint() prose.Text {
+	return prose.F("make %s lead to this machine, in DNS or /etc/hosts; a pod's name needs a headless Service with publishNotReadyAddresses", e.Name)
+}
+
+// LookUpHosts resolves the names in a request and in the proxy's URLs. It returns those that lead to this machine, and
+// why the others don't. If a name only leads to loopback, its external address is the one in r.Hosts, as long as this
+// machine still has that address. Otherwise it is the source address from which this machine reaches the members.
+func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []string) (hosts Hosts, failed []*NameError) {
 	var names []string
 	for _, raw := range slices.Concat(r.PeerURLs, r.AdvertiseClientURLs, p.ClientURLs) {
 		if host, ip, _ := split(raw); !ip.IsValid() && scope(raw) == everywhere && !slices.Contains(names, host) {
@@ -35,10 +60,10 @@ func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []stri
 		}
 	}
 
-	var hosts Hosts
 	for _, name := range names {
-		ips := ownAddresses(ctx, name)
-		if len(ips) == 0 {
+		ips, err := ownAddresses(ctx, name)
+		if err != nil {
+			failed = append(failed, err)
 			continue
 		}
 		at := Addresses{Local: ips[0].String(), External: r.Hosts[name].External}
@@ -52,7 +77,7 @@ func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []stri
 		}
 		hosts[name] = at
 	}
-	return hosts
+	return hosts, failed
 }
 
 // refreshHosts looks up the member's names, because a machine may get another address at each boot. A name that
@@ -60,20 +85,43 @@ func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []stri
 func (p *Promoter) refreshHosts(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	hosts := p.LookUpHosts(ctx, p.journal.Plan.Request, p.MemberURLs())
+	hosts, failed := p.LookUpHosts(ctx, p.journal.Plan.Request, p.MemberURLs())
 	p.locked(func() {
-		p.hosts = hosts
+		p.hosts, p.badNames = hosts, failed
 		p.readChanges()
 	})
 }
 
+// withBadName adds the cause to etcd's error if etcd couldn't listen at the address that a name had in the journal.
+func (p *Promoter) withBadName(err error) error {
+	exit, ok := errors.AsType[*etcd.ExitError](err)
+	if !ok || !exit.BadAddress() {
+		return err
+	}
+	for _, bad := range p.badNames {
+		was := p.journal.Plan.Hosts[bad.Name].External
+		if was != "" && strings.Contains(exit.Text, net.JoinHostPort(was, "")) {
+			return fmt.Errorf("%w; with the name's earlier address, %w", bad, err)
+		}
+	}
+	return err
+}
+
 // ownAddresses returns the addresses of a name that belong to this machine. IPv4 comes first, as in net.Listen.
-func ownAddresses(ctx context.Context, name string) []net.IP {
+func ownAddresses(ctx context.Context, name string) ([]net.IP, *NameError) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", name)
+	ips, err := net.DefaultResolver.LookupIP(ctx, "ip", name)
+	if err != nil {
+		return nil, &NameError{Name: name, Lookup: err}
+	}
+
 	slices.SortStableFunc(ips, func(a, b net.IP) int { return len(b.To4()) - len(a.To4()) })
-	return slices.DeleteFunc(ips, func(ip net.IP) bool { return !ip.IsLoopback() && !member.IsOwnAddress(ip) })
+	own := slices.DeleteFunc(slices.Clone(ips), func(ip net.IP) bool { return !ip.IsLoopback() && !member.IsOwnAddress(ip) })
+	if len(own) == 0 {
+		return nil, &NameError{Name: name, Elsewhere: ips[0]}
+	}
+	return own, nil
 }
 
 // SourceAddress returns this machine's source address for the first URL whose route doesn't use loopback, or "".

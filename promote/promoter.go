@@ -85,6 +85,7 @@ type Promoter struct {
 	staged    *Staged         // the member that --stage env has added; nil outside PhaseProxy
 	etcd      *etcd.Process   // nil until etcd is started
 	hosts     Hosts           // see refreshHosts
+	badNames  []*NameError    // the names that hosts lacks
 	isStopped bool            // true from Stop until Resume or Close
 	last      State           // only the fields about the last operation
 
@@ -266,7 +267,7 @@ func (p *Promoter) Stop(ctx context.Context) error {
 	if phases[p.Phase()].onExit != endsProcess {
 		return nil
 	}
-	return p.exitError(ctx)
+	return p.withBadName(p.exitError(ctx))
 }
 
 // locked calls a function that changes the fields that mu protects.

@@ -143,7 +143,7 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 	case errors.As(err, &exit):
 		code, hint = max(exit.Code, console.ExitFailed), exit.Log.Hint("in the service's log")
 		if exit.BadAddress() {
-			hint = prose.F("if this machine has a new address, run: `%s --peer-urls URL --advertise-client-urls URL`; but if it is a clone, and the original stays in use, move its data aside instead", update) + configFileHint(conf)
+			hint = badAddressHint(err, update) + configFileHint(conf)
 		} else if exit.PortInUse() {
 			hint = etcd.PortInUseHint
 		} else if diskErr != nil {
@@ -159,6 +159,16 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 		}
 	}
 	return retryTimeout, console.Fail(code, err, hint)
+}
+
+// badAddressHint says what to do if etcd can't listen at one of the member's addresses. update is the command that
+// changes them.
+func badAddressHint(err error, update string) prose.Text {
+	condition := prose.Text("if this machine has a new address")
+	if badName, ok := errors.AsType[*promote.NameError](err); ok {
+		condition = badName.Hint() + "; only if this machine has a new name"
+	}
+	return prose.F("%s, run: `%s --peer-urls URL --advertise-client-urls URL`; but if it is a clone, and the original stays in use, move its data aside instead", condition, update)
 }
 
 // configFileHint continues a hint about a member's settings, some of which come from the config file. It returns ""

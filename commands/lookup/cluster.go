@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"path/filepath"
 	"slices"
 	"time"
@@ -251,7 +252,8 @@ const waitsForQuorum = "if etcd was just started there, it waits for a quorum: "
 
 // isSilence reports whether a server has accepted a connection, and then not answered.
 func isSilence(err error) bool {
-	return errors.Is(err, remote.ErrNoResponse) || errors.Is(err, remote.ErrNoHandshake)
+	isLate := errors.Is(err, remote.ErrNoResponse) || errors.Is(err, remote.ErrNoHandshake)
+	return isLate && !errors.As(err, new(*net.DNSError))
 }
 
 // askedMember returns the file of this machine's member if the search was for that member, or has asked at its

@@ -51,6 +51,7 @@ type Dialer struct {
 
 	httpErr     error        // what was wrong with the response that Probe got
 	hasAnswered *atomic.Bool // gRPC works, so httpErr explains no later error
+	lookups     *LookupTrace // of one client's connections
 }
 
 // Open is like Connect, but fails unless m answers at the URL. It also returns the ID of the
@@ -104,7 +105,8 @@ func (d Dialer) Connect(ctx context.Context, clientURL string) (*clientv3.Client
 		return nil, err
 	}
 
-	options := append(GRPCLimits(), grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(d.intercept))
+	d.lookups = new(LookupTrace)
+	options := append(GRPCLimits(), grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(d.intercept), grpc.WithChainStreamInterceptor(d.interceptStream))
 	if !member.IsSecure(to) {
 		d.TLS = nil // otherwise clientv3 uses TLS on a unix socket
 	} else if d.TLS != nil {
@@ -117,7 +119,7 @@ func (d Dialer) Connect(ctx context.Context, clientURL string) (*clientv3.Client
 		if d.ConnectsOnce && dialed.Swap(true) {
 			return nil, net.ErrClosed
 		}
-		conn, err := Dial(ctx, network, address, 0)
+		conn, err := d.lookups.Dial(ctx, network, address)
 		// On a *net.TCPConn, grpc-go would lower TCP_USER_TIMEOUT to the time limit for a PING.
 		return struct{ net.Conn }{conn}, Explain(nil, err)
 	}
@@ -138,7 +140,8 @@ func (d Dialer) Connect(ctx context.Context, clientURL string) (*clientv3.Client
 
 // intercept checks the cluster ID of a response, or explains why there is none.
 func (d Dialer) intercept(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
-	err := ExplainCall(ctx, invoke(ctx, method, request, reply, conn, append(options, grpc.WaitForReady(d.WaitForReady))...))
+	err := invoke(ctx, method, request, reply, conn, append(options, grpc.WaitForReady(d.WaitForReady))...)
+	err = ExplainCall(ctx, d.lookups.Explain(err))
 	if d.httpErr != nil && (err == nil || IsDenied(err)) {
 		d.hasAnswered.Store(true)
 	}
@@ -156,6 +159,12 @@ func (d Dialer) intercept(ctx context.Context, method string, request, reply any
 		return nil // etcd 3.4 leaves it empty
 	}
 	return CheckCluster(d.ClusterID, member.ClusterID(header.GetClusterId()))
+}
+
+// interceptStream explains why a stream couldn't be opened in time.
+func (d Dialer) interceptStream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
+	stream, err := open(ctx, desc, conn, method, options...)
+	return stream, d.lookups.Explain(err)
 }
 
 // ExplainCall is Explain for the error of a gRPC call. A client from Connect applies it to all calls but streams.

@@ -45,6 +45,11 @@ func (c *check) urls() {
 		}
 	}
 
+	for _, bad := range c.badNames {
+		if bad.Lookup != nil { // a name that leads elsewhere may be a NAT's or a load balancer's
+			c.note("%v; the other members and the clients must be able to resolve it", bad)
+		}
+	}
 	if swapped := c.swappedPorts(); swapped != "" {
 		c.note("%s", swapped)
 	}
@@ -100,6 +105,10 @@ func (c *check) ports(ctx context.Context) {
 				continue // etcd reports this error when it starts
 			}
 			listener, err := new(net.ListenConfig).Listen(ctx, "tcp", u.Host)
+			if bad := c.badNameAt(u); err != nil && bad != nil {
+				c.refuseHere(bad.Hint(), "%v, so etcd has no address at which to listen for clients", bad)
+				continue
+			}
 			if err != nil {
 				hint := hint
 				if errors.Is(err, syscall.EADDRINUSE) && !slices.ContainsFunc(c.promoter.ClientURLs, func(own string) bool { return promote.Port(own) == u.Port() }) {
@@ -116,6 +125,21 @@ func (c *check) ports(ctx context.Context) {
 		return
 	}
 	try(c.promoter.MoreClientURLs(c.Plan), "advertise this machine's IP address, or start the proxy with --listen-client-urls http://0.0.0.0:2379")
+}
+
+// badNameAt returns the name for which etcd would listen on all addresses of a port that the proxy has, because the
+// name doesn't lead to this machine. Otherwise, it returns nil.
+func (c *check) badNameAt(listen *url.URL) *promote.NameError {
+	hasPort := func(raw string) bool { return promote.Port(raw) == listen.Port() }
+	if !net.ParseIP(listen.Hostname()).IsUnspecified() || !slices.ContainsFunc(c.promoter.ClientURLs, hasPort) {
+		return nil
+	}
+	for _, bad := range c.badNames {
+		if slices.ContainsFunc(c.Plan.AdvertiseClientURLs, func(raw string) bool { return hasPort(raw) && promote.Host(raw) == bad.Name }) {
+			return bad
+		}
+	}
+	return nil
 }
 
 // handOver checks that etcd can take the proxy's place.

@@ -114,11 +114,12 @@ type check struct {
 	settings  map[string]string // the new member's settings: see promote.Promoter.MemberSettings
 	depth     health.Depth
 	verdict   *health.Verdict
-	members   health.Rows   // the verdict's rows
-	halves    []member.Half // see member.List.Others
-	isHidden  bool          // only the members' endpoints are known, because of loginErr
-	noEtcd    error         // why the plan has no etcd program
-	loginErr  error         // why the cluster would refuse a change
+	members   health.Rows          // the verdict's rows
+	halves    []member.Half        // see member.List.Others
+	isHidden  bool                 // only the members' endpoints are known, because of loginErr
+	badNames  []*promote.NameError // the names in the member's URLs that don't lead to this machine
+	noEtcd    error                // why the plan has no etcd program
+	loginErr  error                // why the cluster would refuse a change
 
 	transient int // the number of refusals that will end by themselves: see refuseUntil
 }
@@ -157,7 +158,7 @@ func (c *check) promotion(ctx context.Context) error {
 	for _, m := range c.healthy() {
 		clientURLs = append(clientURLs, m.AnsweredAt)
 	}
-	c.request.Hosts = p.LookUpHosts(ctx, c.request, clientURLs)
+	c.request.Hosts, c.badNames = p.LookUpHosts(ctx, c.request, clientURLs)
 	c.setPlan(p.Plan(c.request, binary, c.members))
 
 	isComplete := c.missingSettings(ctx)

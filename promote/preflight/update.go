@@ -27,7 +27,7 @@ func (c *check) update(ctx context.Context) error {
 		binary, noEtcd = etcd.Find(ctx, c.request.Etcd)
 	}
 	if len(c.request.AdvertiseClientURLs) > 0 {
-		c.request.Hosts = c.promoter.LookUpHosts(ctx, c.request, c.promoter.MemberURLs())
+		c.request.Hosts, c.badNames = c.promoter.LookUpHosts(ctx, c.request, c.promoter.MemberURLs())
 	}
 
 	plan, id, err := c.promoter.Updated(c.request, binary)

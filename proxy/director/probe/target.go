@@ -198,7 +198,11 @@ func (t *Target) dial(ctx context.Context, address, proto string) (net.Conn, err
 		if op, ok := errors.AsType[*net.OpError](err); ok {
 			err = op.Err // DialError already has the address
 		}
-		return nil, t.dialError("dial", cmp.Or(context.Cause(ctx), err))
+		cause := context.Cause(ctx)
+		if errors.Is(cause, state.ErrTimeout) && errors.As(err, new(*net.DNSError)) {
+			cause = fmt.Errorf("%w from DNS", cause)
+		}
+		return nil, t.dialError("dial", cmp.Or(cause, err))
 	}
 
 	c := socket.New(nc, nil)
