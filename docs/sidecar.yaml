@@ -1,11 +1,24 @@
 # An application with a proxy as a native sidecar, at http://localhost:2379. docs/containers.md explains the choices.
 # Before you apply it, set the two images and the members' peer URLs.
+apiVersion: v1
+kind: Service # gives each pod the DNS name that it needs as a member
+metadata:
+  name: app-etcdops
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true # a member can't get ready until the others resolve its name
+  selector: {app: app}
+  ports:
+    - {name: etcd-client, port: 2379}
+    - {name: etcd-peer, port: 2380}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: app
 spec:
-  serviceName: app
+  serviceName: app-etcdops
+  podManagementPolicy: Parallel # otherwise, a promoted first pod waits for a quorum, and the others wait for that pod
   selector:
     matchLabels: {app: app}
   template:
@@ -24,7 +37,7 @@ spec:
               command: [etcdops, proxy, status, --check]
             periodSeconds: 2
             timeoutSeconds: 30
-            failureThreshold: 150
+            failureThreshold: 1000000 # a restart doesn't bring a quorum back, and would interrupt a recovery
           resources:
             requests: {cpu: 50m, memory: 64Mi}
           securityContext:
@@ -32,11 +45,13 @@ spec:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
+            seccompProfile: {type: RuntimeDefault}
           volumeMounts:
             - {name: etcdops, mountPath: /var/lib/etcdops}
       containers:
         - name: app
           image: registry.example.org/app
+          # With the Pod Security level "restricted", this container needs a securityContext, too.
   volumeClaimTemplates:
     - metadata:
         name: etcdops
