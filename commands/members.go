@@ -97,7 +97,7 @@ func readMembersOptions(ctx context.Context, env *Env, c *cli.Context) (_ *membe
 	switch {
 	case opts.MayStop != "", c.IsSet("wait"): // these modes have the time to count heartbeats
 		opts.Depth = health.DepthHeartbeats
-	case opts.Check: // probes run --check with short timeouts
+	case opts.Check: // probes run --check with short timeouts, so it only waits if etcd reports a lost link
 		opts.Depth = health.DepthFreshLinks
 	}
 

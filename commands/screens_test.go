@@ -302,6 +302,7 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 		if depth == health.DepthStatus {
 			members[i].Links, members[i].ReportedDown, members[i].PeerCertificate = nil, nil, nil
 			if members[i].PeerLink == health.LinkDown {
+				members[i].PeerLinkUntested = true
 				members[i].PeerLinkReason = "etcd reports that the leader has lost its link to http://10.0.0.3:2380 (asked 12s ago, and at most once a minute)"
 			}
 		}

@@ -180,7 +180,7 @@ func (r *Members) statusCell(c *console.Console, m *health.Row) console.Text {
 		cell = c.Out.Bad.Sprint("split")
 	case m.Status == member.Healthy && r.Health.With(health.DataDiffers).Has(m):
 		cell = c.Out.Bad.Sprint("differs")
-	case m.Status == member.Healthy && r.Health.With(health.CutOff).Has(m) && r.Health.MayOverstateLoss():
+	case m.Status == member.Healthy && r.Health.With(health.CutOff).Has(m) && m.PeerLinkUntested:
 		cell = c.Out.Warn.Sprint("link down?")
 	case m.Status == member.Healthy && r.Health.With(health.CutOff).Has(m):
 		cell = c.Out.Bad.Sprint("cut off")

@@ -84,13 +84,15 @@ func (c *Collector) knowsHiddenLoss() bool {
 	return slices.ContainsFunc(c.last, func(m Row) bool { return m.hidesLoss })
 }
 
-// hasReportedLoss reports whether a serving voter counts a serving member as disconnected, and heartbeats haven't
-// disproved that.
+// hasReportedLoss reports whether etcd reports a link as down that the verdict depends on, and heartbeats haven't
+// disproved that. These are the links between serving voters, and the leader's link to a serving learner.
 func (rs Rows) hasReportedLoss() bool {
 	serving := rs.Serving()
 	for _, from := range serving.Voters() {
 		for _, id := range from.ReportedDown {
-			if serving.ByID(id) != nil && from.link(id) != LinkUp {
+			to := serving.ByID(id)
+			matters := to != nil && (to.Role == RoleVoter || to.PeerLink != LinkUp)
+			if matters && from.link(id) != LinkUp {
 				return true
 			}
 		}
@@ -148,7 +150,7 @@ func (c *Collector) read(ctx context.Context, i *Inspector, rows Rows, forHeartb
 		return
 	}
 
-	c.leaderLinks.remember(leader, rows)
+	c.leaderLinks.remember(leader, rows, forHeartbeats)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if slices.EqualFunc(rows, asked, sameState) { // otherwise, only the metrics have shown the leaders

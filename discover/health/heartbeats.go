@@ -93,7 +93,7 @@ func (l *listener) suspects(to *Row, senders Rows) Rows {
 }
 
 // senders returns the members whose heartbeats may arrive at a member. Without inGracePeriod, it leaves out the members
-// that have sent that member nothing since the first reading.
+// that have sent that member nothing since the first reading, even if their links are reported as up.
 func (l *listener) senders(to *Row, inGracePeriod bool) Rows {
 	return l.maySend(to).Where(func(m *Row) bool { return !l.isGone(m) && (inGracePeriod || !l.sendsNothing(m, to)) })
 }
@@ -109,8 +109,13 @@ func (l *listener) sendsNothing(from, to *Row) bool {
 func (l *listener) maySend(to *Row) Rows {
 	return l.rows.Where(func(m *Row) bool {
 		isUp, losses := l.latest(to.ID).Link(to.ID, m.ID)
-		return isUp || (losses > 0 && m.Answers() && !l.sendsNothing(m, to))
+		return isUp || (losses > 0 && l.runs(m) && !l.sendsNothing(m, to))
 	})
+}
+
+// runs reports whether a member answers this machine at some port, or sends messages to another member.
+func (l *listener) runs(m *Row) bool {
+	return m.Runs() || slices.ContainsFunc(l.rows, func(other Row) bool { return l.getsMessages(other.ID, m.ID) })
 }
 
 // seemsLost reports whether a member reports its link to a sender as down, and nothing suggests that the sender still

@@ -25,6 +25,7 @@ type beatingCluster struct {
 	oneWay   []string      // these links are reported as lost, and only raft messages arrive
 	upAfter  time.Duration // if not 0, m2 has just started, and the links that are down come up after this time
 	reborn   int           // the number of a member that has restarted behind a firewall: the links to it are stale, and it sends on its own
+	hidden   int           // the number of a member that runs, but that this machine can't reach
 	frozen   int           // the number of a member
 	interval time.Duration // between heartbeats; 0 = etcd's default
 	pages    atomic.Int64
@@ -43,6 +44,9 @@ func (c *beatingCluster) start(t *testing.T, r *rand.Rand) (rows Rows) {
 		row := Row{ID: member.MemberID(n + 1), Name: address[:2], Role: RoleVoter, Status: member.Healthy, Serves: true, Leader: n == 0, Version: version, AnsweredAt: "http://" + address}
 		if n+1 == c.frozen {
 			row.Status, row.Serves, row.Problem = member.Unreachable, false, Hangs
+		}
+		if n+1 == c.hidden {
+			row.Status, row.Serves, row.Problem = member.Unreachable, false, NoAddress
 		}
 		rows, c.phases = append(rows, row), append(c.phases, time.Duration(r.Int64N(int64(beat))))
 		(&fake.Member{Metrics: func(w http.ResponseWriter, _ *http.Request) {
@@ -139,6 +143,9 @@ func TestHeartbeats(t *testing.T) {
 		"stuck beside a firewall": {func() *beatingCluster {
 			return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"21"}, oneWay: []string{"13"}}
 		}, "13 down"},
+		"a hidden member's heartbeats don't count for another": {func() *beatingCluster {
+			return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"13"}, oneWay: []string{"12"}, hidden: 3}
+		}, "12 down, 13 down"},
 		"stuck with slow heartbeats": {func() *beatingCluster {
 			return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"13"}, interval: 3 * beat}
 		}, "m1 uncounted, 13 down, m2 uncounted, m3 uncounted"},
@@ -197,4 +204,26 @@ func TestLookIsReused(t *testing.T) {
 		inspected[1].LeaderID = 3
 		collect(t.Context(), 0, 9)
 	})
+}
+
+// The quick depths only wait for heartbeats where they would otherwise report a problem.
+func TestReportedLoss(t *testing.T) {
+	for description, want := range map[string]bool{
+		"3":                           false,
+		"3; m2 misses m3; m2 down m3": true,
+		"3; m2 misses m3":             false, // heartbeats have disproved it
+		"3; m1 misses m3; m1 down m3; m3 stopped": false,
+		"4; m4 learner; m1 misses m4; m1 down m4": true,
+		"4; m4 learner; m2 misses m4; m2 down m4": false,
+	} {
+		rows := evidenceOf(t, description).Members
+		for n := range rows[1:] {
+			if m := &rows[n+1]; m.Serves {
+				m.setPeerLink(rows[0].link(m.ID), "")
+			}
+		}
+		if got := rows.hasReportedLoss(); got != want {
+			t.Errorf("%s: got %v", description, got)
+		}
+	}
 }

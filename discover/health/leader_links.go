@@ -32,10 +32,11 @@ type leaderLinks struct {
 
 // leaderReading is the result of one request for the leader's metrics.
 type leaderReading struct {
-	at      time.Time
-	leader  Row // the leader's row, with its links and its quota
-	members Rows
-	err     error
+	at       time.Time
+	leader   Row // the leader's row, with its links and its quota
+	members  Rows
+	err      error
+	isTested bool // heartbeats were counted
 }
 
 // mark sets PeerLink and PeerLinkReason for the serving members other than the leader.
@@ -65,11 +66,11 @@ func (l *leaderLinks) mark(ctx context.Context, inspector *Inspector, rows Rows)
 }
 
 // remember replaces the last reading with a deeper one. leader may be nil.
-func (l *leaderLinks) remember(leader *Row, rows Rows) {
+func (l *leaderLinks) remember(leader *Row, rows Rows, isTested bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if leader != nil && len(leader.Links) > 0 {
-		l.last, l.lastUnhealthy = leaderReading{at: time.Now(), leader: *leader, members: slices.Clone(rows)}, nil
+		l.last, l.lastUnhealthy = leaderReading{at: time.Now(), leader: *leader, members: slices.Clone(rows), isTested: isTested}, nil
 	}
 	l.recordUnhealthy(rows)
 }
@@ -117,7 +118,6 @@ func (l *leaderLinks) read(ctx context.Context, inspector *Inspector, leader *Ro
 	}
 
 	l.last.leader.Links, l.last.leader.DBQuota = reportedLinks(leader, rows, r.Metrics), r.Quota()
-	l.last.leader.ReportedDown = downIn(l.last.leader.Links)
 
 	// A link is also down if the member has stopped since it was inspected.
 	var suspects []member.Member
@@ -151,8 +151,8 @@ func (l *leaderLinks) apply(row, leader *Row) {
 		reason = "it was down or starting"
 	case !slices.Equal(row.PeerURLs, then.PeerURLs):
 		reason = "its peer URL has changed"
-	case last.leader.link(row.ID) == LinkDown && slices.Contains(last.leader.ReportedDown, row.ID):
-		row.PeerLink = LinkDown
+	case last.leader.link(row.ID) == LinkDown && !last.isTested && !then.PeerNoTLS:
+		row.PeerLink, row.PeerLinkUntested = LinkDown, true
 		row.PeerLinkReason = prose.F("etcd reports that the leader has lost its link to %s%s", strings.Join(row.PeerURLs, ", "), age)
 		return
 	default:

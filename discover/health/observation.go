@@ -27,6 +27,8 @@ type Observation struct {
 	// and for members that don't serve.
 	PeerLink       string     `json:"peer_link,omitempty"`
 	PeerLinkReason prose.Text `json:"peer_link_reason,omitempty"` // why it isn't LinkUp
+	// PeerLinkUntested means that only etcd's report makes PeerLink LinkDown, so the link may work. It is only set at DepthStatus.
+	PeerLinkUntested bool `json:"peer_link_untested,omitempty"`
 
 	// For a member that doesn't serve, the other members may show more. At DepthStatus, the leader's metrics aren't
 	// read for these two fields.

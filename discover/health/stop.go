@@ -117,12 +117,6 @@ func (v *Verdict) Miscounted(by *Row) Rows {
 	return v.Members.Serving().Where(func(m *Row) bool { return slices.Contains(by.ReportedDown, m.ID) && v.IsLinked(by, m) })
 }
 
-// MayOverstateLoss reports whether the members that are CutOff may have working links, and a command that counts
-// heartbeats could tell.
-func (v *Verdict) MayOverstateLoss() bool {
-	return v.evidence.Depth == DepthStatus && v.evidence.Wanted == ""
-}
-
 // Reliable returns the voters that have all the data, and a leader.
 func (v *Verdict) Reliable() Rows {
 	return v.Members.Voters().Where(func(m *Row) bool { return v.objection(m) == "" })

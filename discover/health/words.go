@@ -79,7 +79,7 @@ func (v *Verdict) describeMembers(works string) string {
 	learners = slices.DeleteFunc(learners, func(p Problem) bool { return p.Code == Behind || p.Code == PeerRefused })
 
 	cutOff := v.Only(CutOff)
-	if v.MayOverstateLoss() {
+	if len(cutOff) > 0 && cutOff[0].Members[0].PeerLinkUntested { // these members may be healthy, so they aren't counted out
 		flaws, cutOff = append(cutOff, flaws...), nil
 	}
 

@@ -64,7 +64,7 @@ func (v *Verdict) describeMember(code Code, m *Row) string {
 		return "has the data of another half of the cluster"
 	case code == DataDiffers:
 		return "has other data than the rest"
-	case code == CutOff && v.MayOverstateLoss():
+	case code == CutOff && m.PeerLinkUntested:
 		return "may have lost its link to the leader"
 	case code == CutOff:
 		return "is cut off: the leader can't reach it"

@@ -43,9 +43,7 @@ func toRestart(v *health.Verdict, s *Step) (members health.Rows) {
 			members = s.Members
 		}
 	case health.CutOff: // etcd may keep a dead connection for minutes; that guess is worth no risk
-		if !v.MayOverstateLoss() {
-			members = s.Members[:1].Where(func(m *health.Row) bool { return m.PeerNoTLS || v.MayStop(*m).MayStop })
-		}
+		members = s.Members[:1].Where(func(m *health.Row) bool { return m.PeerNoTLS || (!m.PeerLinkUntested && v.MayStop(*m).MayStop) })
 	default:
 	}
 	return members.LeaderLast()
