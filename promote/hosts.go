@@ -46,7 +46,7 @@ func (e *NameError) Error() string {
 
 // Hint says how to make the name lead to this machine.
 func (e *NameError) Hint() prose.Text {
-	return prose.F("make %s lead to this machine, in DNS or /etc/hosts; a pod's name needs a headless Service with publishNotReadyAddresses", e.Name)
+	return prose.F("wait until %s leads to this machine, or correct DNS or /etc/hosts; a pod's name needs a headless Service with publishNotReadyAddresses", e.Name)
 }
 
 // LookUpHosts resolves the names in a request and in the proxy's URLs. It returns those that lead to this machine, and

@@ -106,7 +106,8 @@ func (c *check) ports(ctx context.Context) {
 			}
 			listener, err := new(net.ListenConfig).Listen(ctx, "tcp", u.Host)
 			if bad := c.badNameAt(u); err != nil && bad != nil {
-				c.refuseHere(bad.Hint(), "%v, so etcd has no address at which to listen for clients", bad)
+				behindNAT := prose.F("behind a NAT or a load balancer, start the proxy with --listen-client-urls %s", raw)
+				c.refuseHere(bad.Hint()+"; but "+behindNAT, "%v, so etcd has no address at which to listen for clients", bad)
 				continue
 			}
 			if err != nil {
