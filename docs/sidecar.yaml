@@ -19,6 +19,8 @@ metadata:
 spec:
   serviceName: app-etcdops
   podManagementPolicy: Parallel # otherwise, a promoted first pod waits for a quorum, and the others wait for that pod
+  # Before you promote a pod, keep rollouts from restarting members:
+  # updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app: app}
   template:
