@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -68,24 +67,7 @@ func KnownCause(r *discover.Resolution, err error) prose.Text {
 	case slices.ContainsFunc(r.Errors(), remote.HasBadCertificate):
 		return "check the dates and the names of the members' certificates"
 	}
-	return lookupHint(r.Errors())
-}
-
-// lookupHint returns the hint for a search in which no peer's name has resolved, or "".
-func lookupHint(errs []error) prose.Text {
-	var hint prose.Text
-	for _, err := range errs {
-		failure, isLookup := errors.AsType[*net.DNSError](err)
-		switch {
-		case !isLookup:
-			return ""
-		case failure.IsNotFound:
-			hint = prose.F("check the name, and that DNS has it: `%s`", console.Quote("getent", "hosts", failure.Name))
-		default:
-			hint = "check that this machine can reach the name servers in /etc/resolv.conf, also through firewalls and network policies"
-		}
-	}
-	return hint
+	return ""
 }
 
 // noClusterHint says what to check if the cause is unknown.

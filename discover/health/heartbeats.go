@@ -39,12 +39,14 @@ func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
 		return links
 	}
 
+	// Links that etcd reports as lost are up if their heartbeats arrive in addition to all others.
 	senders := l.senders(from, inGracePeriod)
-	isProven := l.hearsAll(from, senders)
-	if !isProven && !inGracePeriod { // some link is dead, so those that etcd reports as down probably are
-		senders = senders.Where(func(m *Row) bool { return !l.seemsLost(from, m) })
-		isProven = l.hearsAll(from, senders)
+	doubtful := l.reportedLost(from).Without(senders...)
+	if all := slices.Concat(senders, doubtful); l.hearsAll(from, all) {
+		senders, doubtful = all, nil
 	}
+
+	isProven := l.hearsAll(from, senders)
 	var suspects Rows
 	if !isProven {
 		suspects = l.suspects(from, senders)
@@ -55,12 +57,12 @@ func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
 		link := &links[n]
 		wasUp := link.State == LinkUp
 		switch {
+		case inGracePeriod && doubtful.Serving().ByID(link.To) != nil:
+			link.State = LinkUnconfirmed
 		case senders.ByID(link.To) == nil:
 			link.State = LinkDown
 		case isProven:
 			link.State = LinkUp // even if etcd reports it as down
-		case inGracePeriod && !wasUp:
-			link.State = LinkUnconfirmed
 		case suspects.ByID(link.To) == nil: // the sender isn't a suspect, so the state that etcd reports stands
 		case inGracePeriod:
 			link.State = LinkUnconfirmed
@@ -93,7 +95,7 @@ func (l *listener) suspects(to *Row, senders Rows) Rows {
 }
 
 // senders returns the members whose heartbeats may arrive at a member. Without inGracePeriod, it leaves out the members
-// that have sent that member nothing since the first reading, even if their links are reported as up.
+// that have sent that member nothing since the first reading.
 func (l *listener) senders(to *Row, inGracePeriod bool) Rows {
 	return l.maySend(to).Where(func(m *Row) bool { return !l.isGone(m) && (inGracePeriod || !l.sendsNothing(m, to)) })
 }
@@ -104,33 +106,30 @@ func (l *listener) sendsNothing(from, to *Row) bool {
 	return isKnown && last.Sent(to.ID) == first.Sent(to.ID)
 }
 
-// maySend returns the members to which a member reports a link, and those that may still send heartbeats on a link
+// maySend returns the members to which a member reports a link, and those that still send heartbeats on a link
 // that it reports as lost.
 func (l *listener) maySend(to *Row) Rows {
 	return l.rows.Where(func(m *Row) bool {
 		isUp, losses := l.latest(to.ID).Link(to.ID, m.ID)
-		return isUp || (losses > 0 && l.runs(m) && !l.sendsNothing(m, to))
+		before, last := l.lastTwo(m.ID)
+		return isUp || (losses > 0 && last.Sent(to.ID) > before.Sent(to.ID) && !l.getsMessages(to.ID, m.ID))
 	})
 }
 
-// runs reports whether a member answers this machine at some port, or sends messages to another member.
-func (l *listener) runs(m *Row) bool {
-	return m.Runs() || slices.ContainsFunc(l.rows, func(other Row) bool { return l.getsMessages(other.ID, m.ID) })
-}
-
-// seemsLost reports whether a member reports its link to a sender as down, and nothing suggests that the sender still
-// uses that link. A sender does so if its counter grows although no raft messages arrive from it.
-func (l *listener) seemsLost(to, sender *Row) bool {
-	isUp, _ := l.latest(to.ID).Link(to.ID, sender.ID)
-	before, last := l.lastTwo(sender.ID)
-	sendsHeartbeats := last.Sent(to.ID) > before.Sent(to.ID) && !l.getsMessages(to.ID, sender.ID)
-	return !isUp && !sendsHeartbeats
+// reportedLost returns the members whose links a member reports as lost, although they run and may send heartbeats.
+func (l *listener) reportedLost(to *Row) Rows {
+	return l.rows.Where(func(m *Row) bool {
+		isUp, losses := l.latest(to.ID).Link(to.ID, m.ID)
+		isHeard := slices.ContainsFunc(l.rows, func(other Row) bool { return l.getsMessages(other.ID, m.ID) })
+		return !isUp && losses > 0 && (m.Runs() || isHeard) && !l.sendsNothing(m, to)
+	})
 }
 
 // isGone reports whether a member is frozen, or its machine is off: it answers at neither port, and nobody hears it.
 func (l *listener) isGone(m *Row) bool {
 	return (m.Problem == Hangs || m.Problem == NoConnection) && m.PeerCertificate == nil && !slices.ContainsFunc(l.rows, func(other Row) bool {
 		possible := l.maySend(&other)
+		possible = append(possible, l.reportedLost(&other).Without(possible...)...)
 		return l.getsMessages(other.ID, m.ID) || (possible.Has(m) && l.hearsAll(&other, possible))
 	})
 }

@@ -25,6 +25,7 @@ type beatingCluster struct {
 	oneWay   []string      // these links are reported as lost, and only raft messages arrive
 	upAfter  time.Duration // if not 0, m2 has just started, and the links that are down come up after this time
 	reborn   int           // the number of a member that has restarted behind a firewall: the links to it are stale, and it sends on its own
+	locked   int           // the number of a member that only answers at its peer port, and has lost all links
 	hidden   int           // the number of a member that runs, but that this machine can't reach
 	frozen   int           // the number of a member
 	interval time.Duration // between heartbeats; 0 = etcd's default
@@ -44,6 +45,9 @@ func (c *beatingCluster) start(t *testing.T, r *rand.Rand) (rows Rows) {
 		row := Row{ID: member.MemberID(n + 1), Name: address[:2], Role: RoleVoter, Status: member.Healthy, Serves: true, Leader: n == 0, Version: version, AnsweredAt: "http://" + address}
 		if n+1 == c.frozen {
 			row.Status, row.Serves, row.Problem = member.Unreachable, false, Hangs
+		}
+		if n+1 == c.locked {
+			row.Status, row.Serves, row.Problem, row.PeerAnswers, row.PeerCertificate = member.Unreachable, false, Hangs, true, &Certificate{}
 		}
 		if n+1 == c.hidden {
 			row.Status, row.Serves, row.Problem = member.Unreachable, false, NoAddress
@@ -88,11 +92,11 @@ func (c *beatingCluster) page(n int) string {
 			continue
 		}
 		gauge := "etcd_network_active_peers"
-		if slices.Contains(c.stuck, link) || slices.Contains(c.oneWay, link) {
+		if slices.Contains(c.stuck, link) || slices.Contains(c.oneWay, link) || to == c.locked {
 			gauge = "etcd_network_disconnected_peers_total"
 		}
 		page += fmt.Sprintf("%s{Local=\"%d\",Remote=\"%d\"} 1\n", gauge, n, to)
-		if slices.Contains(c.silent, link) || to == c.frozen {
+		if slices.Contains(c.silent, link) || to == c.frozen || to == c.locked {
 			continue
 		}
 		if to != c.reborn && !slices.Contains(c.oneWay, link) {
@@ -146,6 +150,10 @@ func TestHeartbeats(t *testing.T) {
 		"a hidden member's heartbeats don't count for another": {func() *beatingCluster {
 			return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"13"}, oneWay: []string{"12"}, hidden: 3}
 		}, "12 down, 13 down"},
+		"locked out": {func() *beatingCluster { return &beatingCluster{versions: all(3, "3.7"), locked: 3} }, "13 down, 23 down"},
+		"locked out, and another behind a firewall": {func() *beatingCluster {
+			return &beatingCluster{versions: all(3, "3.7"), locked: 3, reborn: 2}
+		}, "12 down, 13 down, 23 down"},
 		"stuck with slow heartbeats": {func() *beatingCluster {
 			return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"13"}, interval: 3 * beat}
 		}, "m1 uncounted, 13 down, m2 uncounted, m3 uncounted"},
