@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -77,6 +78,8 @@ func noClusterHint(sources *discover.Config, r *discover.Resolution) prose.Text 
 		return "name the cluster with --initial-cluster, --endpoints, --discovery, --discovery-token or --discovery-srv"
 	case slices.ContainsFunc(r.Sources, func(s discover.Source) bool { return s.Registry != nil && len(s.URLs) > 0 }):
 		return "check whether a member is listening there; a token only names the first members, so name a present one with --initial-cluster, or use a new token for a new cluster"
+	case slices.ContainsFunc(r.Errors(), isLookupTimeout):
+		return "check that this machine can reach the name servers in /etc/resolv.conf, also through firewalls and network policies"
 	case len(r.Peers) > 0:
 		return "check the URL, and whether a member is listening there; client URLs (usually port 2379) belong in --endpoints, and peer URLs (2380) in --initial-cluster"
 	case sources.DiscoveryURL != "":
@@ -93,4 +96,9 @@ func noClusterHint(sources *discover.Config, r *discover.Resolution) prose.Text 
 		}
 	}
 	return prose.F("check the records with: `%s`", console.Quote(dig...))
+}
+
+func isLookupTimeout(err error) bool {
+	failure, isLookup := errors.AsType[*net.DNSError](err)
+	return isLookup && failure.IsTimeout
 }
