@@ -20,7 +20,7 @@ spec:
   serviceName: app-etcdops
   podManagementPolicy: Parallel # otherwise, a promoted first pod waits for a quorum, and the others wait for that pod
   # Before you promote a pod, keep rollouts from restarting members:
-  # updateStrategy: {type: OnDelete}
+  # updateStrategy: {type: OnDelete, rollingUpdate: null}
   selector:
     matchLabels: {app: app}
   template:
