@@ -112,7 +112,7 @@ func (a *adviser) links(s plan.Step) words {
 	case s.Cause == health.Unlinked:
 		return say(prose.F("On %s, check that the peer port of %s can be reached:", machine(first), others.Names("and")), portChecks(others)...)
 	case s.Cause == health.CutOff && first.PeerLinkUntested:
-		return say(prose.F("etcd may report a link that works as lost. To test the link to %s, and to see what to do:", first.Name), a.members())
+		return say(prose.F("etcd sometimes reports a working link as lost. To test the link to %s, and to see what to do:", first.Name), a.members())
 	case s.Cause == health.CutOff && first.PeerNoTLS:
 		return say(prose.F("On %s, etcd listens for peers without TLS. It needs https in --listen-peer-urls.", machine(first)))
 	case s.Cause == health.CutOff:

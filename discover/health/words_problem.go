@@ -99,9 +99,9 @@ func (v *Verdict) describeLink(from, to *Row) string {
 func (v *Verdict) describeMiscounted(members Rows) string {
 	var texts []string
 	for _, m := range members {
-		texts = append(texts, m.Name+" misses "+v.Miscounted(&m).Names("and"))
+		texts = append(texts, m.Name+" counts "+v.Miscounted(&m).Names("and"))
 	}
-	return "the links work, but each voter's etcd counts another voter as disconnected, and may refuse the change: " + strings.Join(texts, ", ")
+	return "the links work, but etcd may refuse the change, because each voter counts another as disconnected: " + strings.Join(texts, ", ")
 }
 
 func (v *Verdict) describeCertificates(members Rows) string {

@@ -30,7 +30,7 @@ func (c *check) refuseProblems(leaving member.MemberID) {
 			c.refuseOnce("fix that first; see: `etcdops proxy members --check --wait 1s`", c.verdict.Describe(p))
 		case health.Miscounted:
 			first := &p.Members[0]
-			c.refuse(prose.F("a restart of %s clears that there; restart it only if this command agrees: `etcdops proxy members --may-stop %s --wait 5m`",
+			c.refuse(prose.F("restart %s to clear that, but only if this command agrees: `etcdops proxy members --may-stop %s --wait 5m`",
 				first.Name, c.members.Argument(first)), "%s", c.verdict.Describe(p))
 		case health.Unsettled, health.Snapshot:
 			if problem := c.verdict.Describe(p); !c.isRefused(problem) {
