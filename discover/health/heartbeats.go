@@ -61,6 +61,8 @@ func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
 			link.State = LinkUnconfirmed
 		case senders.ByID(link.To) == nil:
 			link.State = LinkDown
+		case isProven && !wasUp && len(doubtful) > 0: // the heartbeats may be from a doubtful link instead
+			link.State = LinkDown
 		case isProven:
 			link.State = LinkUp // even if etcd reports it as down
 		case suspects.ByID(link.To) == nil: // the sender isn't a suspect, so the state that etcd reports stands
@@ -129,7 +131,6 @@ func (l *listener) reportedLost(to *Row) Rows {
 func (l *listener) isGone(m *Row) bool {
 	return (m.Problem == Hangs || m.Problem == NoConnection) && m.PeerCertificate == nil && !slices.ContainsFunc(l.rows, func(other Row) bool {
 		possible := l.maySend(&other)
-		possible = append(possible, l.reportedLost(&other).Without(possible...)...)
 		return l.getsMessages(other.ID, m.ID) || (possible.Has(m) && l.hearsAll(&other, possible))
 	})
 }

@@ -141,9 +141,9 @@ func TestHeartbeats(t *testing.T) {
 		"stuck everywhere": {func() *beatingCluster {
 			return &beatingCluster{versions: all(5, "3.5"), stuck: []string{"13", "15", "23", "31", "45", "54"}}
 		}, ""},
-		"stuck beside a frozen member": {func() *beatingCluster {
-			return &beatingCluster{versions: all(3, "3.6"), stuck: []string{"12"}, frozen: 3}
-		}, "13 down, 23 down"},
+		"a stuck link's heartbeats don't count for another": {func() *beatingCluster {
+			return &beatingCluster{versions: all(3, "3.6"), stuck: []string{"21"}, oneWay: []string{"23"}}
+		}, "21 down, 23 down"},
 		"stuck beside a firewall": {func() *beatingCluster {
 			return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"21"}, oneWay: []string{"13"}}
 		}, "13 down"},
