@@ -131,6 +131,9 @@ func (l *listener) reportedLost(to *Row) Rows {
 func (l *listener) isGone(m *Row) bool {
 	return (m.Problem == Hangs || m.Problem == NoConnection) && m.PeerCertificate == nil && !slices.ContainsFunc(l.rows, func(other Row) bool {
 		possible := l.maySend(&other)
+		if l.latest(other.ID).IsLeader() { // it would get messages from a live m, so its heartbeats may be from a link that it reports as lost
+			possible = append(possible, l.reportedLost(&other).Without(possible...)...)
+		}
 		return l.getsMessages(other.ID, m.ID) || (possible.Has(m) && l.hearsAll(&other, possible))
 	})
 }

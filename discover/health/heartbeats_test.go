@@ -141,6 +141,9 @@ func TestHeartbeats(t *testing.T) {
 		"stuck everywhere": {func() *beatingCluster {
 			return &beatingCluster{versions: all(5, "3.5"), stuck: []string{"13", "15", "23", "31", "45", "54"}}
 		}, ""},
+		"stuck at the leader, beside a frozen member": {func() *beatingCluster {
+			return &beatingCluster{versions: all(3, "3.6"), stuck: []string{"12"}, frozen: 3}
+		}, "13 down, 23 down"},
 		"a stuck link's heartbeats don't count for another": {func() *beatingCluster {
 			return &beatingCluster{versions: all(3, "3.6"), stuck: []string{"21"}, oneWay: []string{"23"}}
 		}, "21 down, 23 down"},
