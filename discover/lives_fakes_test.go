@@ -3,6 +3,10 @@ package discover
 import (
 	"bufio"
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"net"
@@ -20,6 +24,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/test/bufconn"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/life"
@@ -30,10 +35,15 @@ import (
 type fakeSite struct {
 	mu       sync.Mutex
 	etcds    [life.Machines + 1]fakeEtcd
-	closed   []string // addresses that refuse connections
-	reads    int      // that need a quorum
-	requests int      // connections, each of which has one question
+	closed   []string                 // addresses that refuse connections
+	delays   map[string]time.Duration // how long it takes to connect to an address
+	registry *fakeRegistry            // it answers at registryAddress
+	reads    int                      // that need a quorum
+	requests int                      // connections, each of which has one question
+	trace    *trace
 }
+
+const registryAddress = "registry0:2381"
 
 // fakeEtcd is the state of one machine. The zero value is off.
 type fakeEtcd struct {
@@ -50,7 +60,12 @@ func peerURLOf(machine int) string   { return fmt.Sprintf("http://m%d:2380", mac
 func clientURLOf(machine int) string { return fmt.Sprintf("http://m%d:2379", machine) }
 
 // machineAt returns the machine at a URL or an address.
-func machineAt(address string) int { return int(address[strings.LastIndex(address, ":")-1] - '0') }
+func machineAt(address string) int {
+	if strings.Contains(address, "localhost") {
+		return 1
+	}
+	return int(address[strings.LastIndex(address, ":")-1] - '0')
+}
 
 func entryOf(m life.Member) member.Member {
 	return member.Member{
@@ -62,19 +77,30 @@ func entryOf(m life.Member) member.Member {
 // newFakeSite replaces the network until the test ends.
 func newFakeSite(t *testing.T) *fakeSite {
 	t.Helper()
-	site, network := new(fakeSite), remote.Dial
+	site, network := &fakeSite{trace: newTrace(t)}, remote.Dial
 	t.Cleanup(func() { remote.Dial = network })
 	ports := map[string]*fakePort{}
 	remote.Dial = func(ctx context.Context, _, address string, _ time.Duration) (net.Conn, error) {
+		site.trace.connects(address)
 		site.mu.Lock()
 		site.requests++
+		delay := site.delays[address]
+		site.mu.Unlock()
+		if delay > 0 && clock.Sleep(ctx, delay) != nil {
+			return nil, ctx.Err()
+		}
+
+		site.mu.Lock()
 		isOpen := site.etcds[machineAt(address)].isOn && !slices.Contains(site.closed, address)
 		if isOpen && ports[address] == nil {
 			ports[address] = newFakePort(t, site, address)
 		}
-		port := ports[address]
+		port, registry := ports[address], site.registry
 		site.mu.Unlock()
-		if !isOpen {
+		switch {
+		case address == registryAddress && registry != nil:
+			return registry.pipe(), nil
+		case !isOpen:
 			return nil, syscall.ECONNREFUSED
 		}
 		return port.DialContext(ctx)
@@ -128,6 +154,17 @@ type peekedConn struct {
 
 func (c peekedConn) Read(p []byte) (int, error) { return c.in.Read(p) }
 
+// tlsHandshake is the first byte from a TLS client.
+const tlsHandshake = 0x16
+
+// fakeCertificates returns the certificate of a peer port that is asked with https. No client can verify it.
+var fakeCertificates = sync.OnceValue(func() []tls.Certificate {
+	_, key, _ := ed25519.GenerateKey(nil)
+	template := &x509.Certificate{DNSNames: []string{"example.test"}}
+	der, _ := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	return []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}
+})
+
 // Accept returns the next connection that speaks gRPC.
 func (p *fakePort) Accept() (net.Conn, error) {
 	for {
@@ -140,7 +177,11 @@ func (p *fakePort) Accept() (net.Conn, error) {
 		if !isPeerPort && !e.isReady {
 			continue // the client waits in vain
 		}
-		if start, _ := in.Peek(3); string(start) != http.MethodGet {
+		switch start, _ := in.Peek(3); {
+		case isPeerPort && len(start) > 0 && start[0] == tlsHandshake:
+			conn = tls.Server(peekedConn{conn, in}, &tls.Config{Certificates: fakeCertificates(), SessionTicketsDisabled: true})
+			_, _ = http.ReadRequest(bufio.NewReader(conn))
+		case string(start) != http.MethodGet:
 			return peekedConn{conn, in}, nil
 		}
 		if isPeerPort {
@@ -188,6 +229,7 @@ func (p *fakePort) Range(ctx context.Context, _ *pb.RangeRequest) (*pb.RangeResp
 	p.site.mu.Lock()
 	p.site.reads++
 	p.site.mu.Unlock()
+	p.site.trace.reads(p.address)
 	if e, header := p.state(); e.hasQuorum {
 		return &pb.RangeResponse{Header: header}, e.refusal(ctx)
 	}

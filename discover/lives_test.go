@@ -11,38 +11,48 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/life"
 )
 
-var seeds = flag.Int("seeds", 200, "TestLives plays `N` seeds")
+var seeds = flag.Int("seeds", 200, "TestLives and TestSituations play `N` seeds")
+
+var rootUser = remote.Credentials{Name: "root", Password: "secret"}
 
 // maxRefreshes is how many refreshes a proxy may need after a step: one for each voter, and those that end with ErrDisagree.
-const maxRefreshes = life.Machines + disagreeLimit
+const maxRefreshes = life.Machines + 2
 
 // TestLives plays random lives of a cluster whose members replay their whole log at each start, as etcd 3.5 does before
 // its first snapshot. To repeat one: go test ./discover -run 'TestLives/^17$'.
 func TestLives(t *testing.T) {
+	playSeeds(t, func(t *testing.T, seed int) {
+		plan := life.New(seed, 1, 20)
+		l := &fakeLife{t: t, fakeSite: newFakeSite(t), random: rand.New(rand.NewPCG(uint64(seed), 1))}
+		l.configure(plan.Proxies[0])
+		for _, step := range plan.Steps {
+			t.Log(step)
+			l.trace.note(step)
+			l.play(step)
+			l.await(step, step.Duties[0])
+		}
+	})
+}
+
+// playSeeds runs a subtest for each seed, in a testing/synctest bubble.
+func playSeeds(t *testing.T, play func(t *testing.T, seed int)) {
 	// Syncing the cluster file and collecting garbage would take most of the time.
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	if dir, err := os.MkdirTemp("/dev/shm", "etcdops-test-"); err == nil { //nolint:usetesting // t.TempDir may be on a disk
 		defer os.RemoveAll(dir)
 		t.Setenv("GOTMPDIR", dir)
 	}
+	limitSources(t, 9*time.Second) // if a source's limit and its first peer's ended together, the error would vary
 	for seed := 1; seed <= *seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				plan := life.New(seed, 1, 20)
-				l := &fakeLife{t: t, fakeSite: newFakeSite(t), random: rand.New(rand.NewPCG(uint64(seed), 1))}
-				l.configure(plan.Proxies[0])
-				for _, step := range plan.Steps {
-					t.Log(step)
-					l.play(step)
-					l.await(step, step.Duties[0])
-				}
-			})
+			synctest.Test(t, func(t *testing.T) { play(t, seed) })
 		})
 	}
 }
@@ -71,7 +81,8 @@ func (l *fakeLife) configure(p life.Proxy) {
 			peerURLs = append(peerURLs, fmt.Sprintf("http://%s%d:2380", host, machine))
 		}
 	}
-	l.config.InitialCluster, l.config.DataDir = strings.Join(peerURLs, ","), l.t.TempDir()
+	l.config.InitialCluster, l.config.DataDir = strings.Join(peerURLs, ","), l.trace.dataDir
+	l.config.Logger = l.trace.logger()
 	l.t.Log(l.config.canonicalFlags())
 }
 
@@ -172,7 +183,7 @@ func (l *fakeLife) replicate(c life.Cluster) {
 func (l *fakeLife) oneIn(n int) bool { return l.random.IntN(n) == 0 }
 
 func (l *fakeLife) refresh() error {
-	list, err := l.proxy.Refresh(l.t.Context())
+	list, err := l.trace.refresh(l.t.Context(), l.proxy)
 	l.t.Logf("    has [%s], bans [%s], error: %.100v", names(list.Members), names(list.Removed), err)
 	return err
 }
@@ -193,7 +204,7 @@ func (l *fakeLife) await(step life.Step, duty life.Duty) {
 		}
 		saved, _ := readClusterFile(clusterFilePath(l.config.DataDir))
 		if duty.MayNeedAccept && (saved.ClusterID != clusterIDOf(step.Cluster) || len(saved.Removed.In(entriesOf(step.Cluster))) > 0) {
-			err = l.proxy.Accept(l.t.Context(), clusterIDOf(step.Cluster))
+			err = l.trace.accept(l.t.Context(), l.proxy, clusterIDOf(step.Cluster))
 			l.t.Log("  accept-cluster:", err)
 		}
 		if err = errors.Join(err, l.check(step, duty)); err == nil {
@@ -208,7 +219,7 @@ func (l *fakeLife) check(step life.Step, duty life.Duty) error {
 	truth := entriesOf(step.Cluster)
 	list, err := l.proxy.LastFor(l.t.Context(), remote.Credentials{})
 	if duty.MayBeHidden && errors.Is(err, remote.ErrNeedsUser) {
-		list, err = l.proxy.LastFor(l.t.Context(), remote.Credentials{Name: "root", Password: "secret"})
+		list, err = l.trace.lastFor(l.t.Context(), l.proxy, rootUser)
 	}
 	switch {
 	case !l.sendsTo(step.Serving()):

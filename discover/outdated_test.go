@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 
 	"etcdops/discover/member"
-	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/life"
 )
 
@@ -23,8 +22,9 @@ type scenario struct {
 func runScenario(t *testing.T, config Config, play func(*scenario)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		config.DataDir = t.TempDir()
-		play(&scenario{newFakeSite(t), t, config, NewFollower(config)})
+		site := newFakeSite(t)
+		config.DataDir, config.Logger = site.trace.dataDir, site.trace.logger()
+		play(&scenario{site, t, config, NewFollower(config)})
 	})
 }
 
@@ -51,7 +51,7 @@ func (s *scenario) restart() { s.proxy = NewFollower(s.config) }
 // expect refreshes once, and compares the names of the members, and of those that are banned.
 func (s *scenario) expect(members, banned string) member.List {
 	s.t.Helper()
-	list, err := s.proxy.Refresh(s.t.Context())
+	list, err := s.trace.refresh(s.t.Context(), s.proxy)
 	if err != nil || names(list.Members) != members || names(list.Removed) != banned {
 		s.t.Fatalf("has %q and bans %q, want %q and %q; error: %v", names(list.Members), names(list.Removed), members, banned, err)
 	}
@@ -158,7 +158,7 @@ func TestAcceptOnlyLeavesAStoppedHalf(t *testing.T) {
 	runScenario(t, Config{InitialCluster: "http://m1:2380,http://m2:2380"}, func(s *scenario) {
 		accept := func(members, others string) {
 			s.t.Helper()
-			err := s.proxy.Accept(s.t.Context(), clusterB)
+			err := s.trace.accept(s.t.Context(), s.proxy, clusterB)
 			if list := s.proxy.Last(); err != nil || names(list.Members) != members || halfNames(list.Others) != others {
 				s.t.Fatalf("got %q beside %q, want %q beside %q: %v", names(list.Members), halfNames(list.Others), members, others, err)
 			}
@@ -339,7 +339,7 @@ func TestListForAUserIsNotStored(t *testing.T) {
 		s.serve(1, 2)
 		s.change(enableAuth, 1, 2)
 		s.expect("m1", "")
-		list, err := s.proxy.LastFor(s.t.Context(), remote.Credentials{Name: "root", Password: "secret"})
+		list, err := s.trace.lastFor(s.t.Context(), s.proxy, rootUser)
 		if err != nil || names(list.Members) != "m1, m2" || list.IsHidden || !s.expect("m1", "").IsHidden {
 			s.t.Errorf("got %+v, %v", list, err)
 		}

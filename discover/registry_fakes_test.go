@@ -1,8 +1,10 @@
 package discover
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"path"
@@ -91,6 +93,22 @@ func (r *fakeRegistry) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 		return
 	}
 	_ = json.NewEncoder(w).Encode(map[string]any{"action": "get", "node": node})
+}
+
+// pipe returns a connection for one request, without a network. A request that waits gets no response.
+func (r *fakeRegistry) pipe() net.Conn {
+	conn, ours := net.Pipe()
+	go func() {
+		request, err := http.ReadRequest(bufio.NewReader(ours))
+		if err != nil || request.URL.Query().Has("wait") {
+			return
+		}
+		response := httptest.NewRecorder()
+		r.ServeHTTP(response, request)
+		_ = response.Result().Write(ours)
+		ours.Close()
+	}()
+	return conn
 }
 
 func entries(peerURLs ...string) []string {

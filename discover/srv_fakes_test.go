@@ -24,15 +24,7 @@ type fakeDNS struct {
 // newDNS serves records in the format of zone files: "a.example.test. 1 IN A 10.0.0.1".
 func newDNS(t *testing.T, records ...string) *fakeDNS {
 	t.Helper()
-	d := &fakeDNS{zone: map[string][]dns.RR{}, fails: map[string]bool{}}
-	for _, record := range records {
-		rr, err := dns.NewRR(record)
-		if err != nil {
-			t.Fatal(err)
-		}
-		key := zoneKey(rr.Header().Name, rr.Header().Rrtype)
-		d.zone[key] = append(d.zone[key], rr)
-	}
+	d := &fakeDNS{zone: zoneOf(t, records), fails: map[string]bool{}}
 	d.resolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 		conn, theirs := net.Pipe()
 		go d.serve(&dns.Conn{Conn: theirs})
@@ -42,6 +34,20 @@ func newDNS(t *testing.T, records ...string) *fakeDNS {
 	// synctest bubble.
 	_, _ = d.resolver.LookupHost(t.Context(), "first.test")
 	return d
+}
+
+func zoneOf(t *testing.T, records []string) map[string][]dns.RR {
+	t.Helper()
+	zone := map[string][]dns.RR{}
+	for _, record := range records {
+		rr, err := dns.NewRR(record)
+		if err != nil {
+			t.Fatal(err)
+		}
+		key := zoneKey(rr.Header().Name, rr.Header().Rrtype)
+		zone[key] = append(zone[key], rr)
+	}
+	return zone
 }
 
 // use makes d the name server of this process until the test ends.

@@ -64,7 +64,7 @@ func TestPinnedProxyKeepsAStrayMember(t *testing.T) {
 			s.t.Errorf("the refreshes have made %d reads", s.reads)
 		}
 
-		foreign := s.proxy.Foreign(s.t.Context(), list, remote.Credentials{})
+		foreign := s.trace.foreign(s.t.Context(), s.proxy, list, remote.Credentials{})
 		if len(foreign) != 1 || !foreign[0].ListsMember || foreign[0].ClusterID != clusterB {
 			s.t.Errorf("a check finds %+v", foreign)
 		}
@@ -82,7 +82,7 @@ func TestCheckLooksUpSRVRecordsAfterARestart(t *testing.T) {
 		s.runAlone()
 		s.restart()
 
-		foreign := s.proxy.Foreign(s.t.Context(), s.expect("m1", ""), remote.Credentials{})
+		foreign := s.trace.foreign(s.t.Context(), s.proxy, s.expect("m1", ""), remote.Credentials{})
 		if len(foreign) != 1 || !foreign[0].ListsMember {
 			s.t.Errorf("a check finds %+v", foreign)
 		}
@@ -90,15 +90,14 @@ func TestCheckLooksUpSRVRecordsAfterARestart(t *testing.T) {
 }
 
 func TestOnlyAClusterOfOneWaitsForOtherURLs(t *testing.T) {
-	for want, machines := range map[time.Duration][]int{compareTimeout: {1}, firstCompareTimeout: {1, 2}} {
+	for want, machines := range map[time.Duration][]int{time.Second: {1}, 100 * time.Millisecond: {1, 2}} {
 		runScenario(t, allEndpoints, func(s *scenario) {
 			s.serve(machines...)
 			s.show(3, 3) // its client port hangs
 			began := time.Now()
-			search := s.proxy.newSearch()
-			err := s.proxy.search(s.t.Context(), search)
-			search.review(s.t.Context(), s.proxy.named, true)
-			if took := time.Since(began); err != nil || took != want {
+			_, err := s.proxy.Refresh(s.t.Context())
+			took := time.Since(began) - headStart // the time for finding out which member is at the third endpoint
+			if err != nil || took != want {
 				s.t.Errorf("with the members %v, the search took %v of simulated time, want %v; error: %v", machines, took, want, err)
 			}
 		})
