@@ -48,6 +48,7 @@ var mayImport = map[string]string{
 	"discover/prose":        "",
 	"discover/quote":        "",
 	"discover/remote":       "discover/dial discover/member",
+	"discover/source":       "discover/member discover/prose discover/remote",
 	"discover/userfile":     "discover/prose discover/quote",
 	"proxy/admin":           "",
 	"proxy/director/timers": "",
@@ -69,7 +70,7 @@ var mayImport = map[string]string{
 }
 
 // leaves contains the packages that import none of our packages except other leaves. Any package may import them.
-var leaves = []string{"discover/clock", "discover/datadir", "discover/dial", "discover/member", "discover/prose", "discover/quote", "discover/remote", "discover/userfile"}
+var leaves = []string{"discover/clock", "discover/datadir", "discover/dial", "discover/member", "discover/prose", "discover/quote", "discover/remote", "discover/source", "discover/userfile"}
 
 // onlyCommands are command-line libraries, which only the packages in commands may import.
 var onlyCommands = []string{"github.com/urfave/cli/", "github.com/olekukonko/tablewriter", "github.com/fatih/color"}

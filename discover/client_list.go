@@ -119,7 +119,7 @@ func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (membe
 	s.config.Members.Login, s.config.CompareLists = login, true
 	s.last, s.others, s.given = last.List, last.Others, last.given
 	first, others := last.urls(0, f.UsesFallback())
-	urls := appendNew(first, slices.Concat(others, last.given)...)
+	urls := member.AppendNew(first, slices.Concat(others, last.given)...)
 
 	s.ask(ctx, urls, last.access)
 	if s.found == nil || s.found.isHidden() {

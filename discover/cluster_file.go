@@ -12,6 +12,7 @@ import (
 
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
+	"etcdops/discover/source"
 )
 
 // clusterFile is the content of <data-dir>/proxy/cluster, the last known member list. It is etcd's
@@ -85,18 +86,18 @@ func decodeClusterFile(content []byte) (clusterFile, error) {
 		if err != nil {
 			return clusterFile{}, fmt.Errorf("bad peer URL %.60q: %w", raw, err)
 		}
-		peerURLs = appendNew(peerURLs, peerURL)
+		peerURLs = member.AppendNew(peerURLs, peerURL)
 	}
 	for _, raw := range f.ClientURLs {
-		clientURL, err := ParseEndpoint(raw, false)
+		clientURL, err := source.ParseEndpoint(raw, false)
 		if err != nil {
 			return clusterFile{}, fmt.Errorf("bad client URL %w", err)
 		}
-		clientURLs = appendNew(clientURLs, clientURL)
+		clientURLs = member.AppendNew(clientURLs, clientURL)
 	}
 	for i, raw := range f.Endpoints {
 		var err error
-		if f.Endpoints[i], err = ParseEndpoint(raw, false); err != nil {
+		if f.Endpoints[i], err = source.ParseEndpoint(raw, false); err != nil {
 			return clusterFile{}, fmt.Errorf("bad endpoint %w", err)
 		}
 	}

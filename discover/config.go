@@ -18,15 +18,12 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/discover/source"
 )
 
 // defaultPeerURLs are only used if no source is set. They are etcd 2's defaults (release-2.3,
 // Documentation/configuration.md).
 var defaultPeerURLs = []string{"http://localhost:2380", "http://localhost:7001"}
-
-// sourceTimeout is the time limit for contacting a source. Asking its peers has a separate limit of
-// the same length.
-var sourceTimeout = 10 * time.Second
 
 // ErrNoCluster is wrapped by the errors of Resolve and Refresh if no source found a cluster.
 var ErrNoCluster = errors.New("no cluster found")
@@ -88,7 +85,7 @@ type Config struct {
 	// BootstrapWait is how long to wait for a cluster that hasn't bootstrapped yet. A negative value
 	// means not to wait. 0 means the same if a cluster file is used, and otherwise no limit.
 	BootstrapWait time.Duration
-	Waiting       func(*WaitingError) // called regularly with the progress of a bootstrap; may be nil
+	Waiting       func(*source.WaitingError) // called regularly with the progress of a bootstrap; may be nil
 
 	Logger *slog.Logger // the log of sources and peers, mostly at debug level; nil = no log
 
@@ -102,6 +99,14 @@ type Config struct {
 // NamesCluster reports whether any source is set.
 func (c Config) NamesCluster() bool {
 	return c.DiscoveryURL+c.DiscoveryToken+c.SRVDomain+c.InitialCluster != "" || len(c.Endpoints) > 0
+}
+
+// Service returns the discovery service. If both kinds are set, it is the one at DiscoveryURL.
+func (c Config) Service() source.Service {
+	return source.Service{
+		URL: c.DiscoveryURL, Proxy: c.DiscoveryProxy, TLS: c.DiscoveryTLS,
+		Token: c.DiscoveryToken, Endpoints: c.DiscoveryEndpoints, Client: c.DiscoveryClient, RequestTimeout: c.DiscoveryRequestTimeout,
+	}
 }
 
 // Inspector returns an Inspector with these settings.
@@ -120,7 +125,7 @@ func (c Config) canonicalFlags() string {
 			flags = append(flags, name+"="+value)
 		}
 	}
-	if u, err := ParseDiscoveryURL(c.DiscoveryURL); err == nil {
+	if u, err := source.ParseDiscoveryURL(c.DiscoveryURL); err == nil {
 		u.User, u.Host = nil, strings.ToLower(u.Host)
 		add("discovery", u.String())
 	}
@@ -128,7 +133,7 @@ func (c Config) canonicalFlags() string {
 	add("discovery-endpoints", sortedList(c.DiscoveryEndpoints))
 	add("discovery-srv", strings.ToLower(strings.TrimSuffix(c.SRVDomain, ".")))
 	add("discovery-srv-name", strings.ToLower(c.SRVName))
-	peerURLs, _ := ParseInitialCluster(c.InitialCluster) // search.plan returns the error
+	peerURLs, _ := source.ParseInitialCluster(c.InitialCluster) // search.plan returns the error
 	add("initial-cluster", sortedList(peerURLs))
 	add("endpoints", sortedList(c.Endpoints))
 	return cmp.Or(strings.Join(flags, " "), "default")

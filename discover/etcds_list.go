@@ -3,6 +3,8 @@ package discover
 import (
 	"context"
 	"errors"
+
+	"etcdops/discover/source"
 )
 
 // This file is about a cluster file that etcd's own proxy has left. It has neither flags nor a cluster ID, so only a
@@ -31,15 +33,15 @@ func (s *search) tryEtcdsList(ctx context.Context) (over string) {
 func (c Config) whySameCluster(sources []Source, peerURLs []string) string {
 	others := c
 	others.DiscoveryURL = ""
-	for _, source := range sources {
-		if source.State != SourceFailed {
+	for _, src := range sources {
+		if src.State != SourceFailed {
 			continue
 		}
-		if errors.Is(source.err, errTokenNotFound) && !others.NamesCluster() { // no cluster can form under that token
+		if errors.Is(src.err, source.ErrTokenNotFound) && !others.NamesCluster() { // no cluster can form under that token
 			return "the token of --discovery doesn't exist"
 		}
-		if peerURL := source.sharedPeer(peerURLs); peerURL != "" {
-			return "--" + source.Name + " also names " + peerURL
+		if peerURL := src.sharedPeer(peerURLs); peerURL != "" {
+			return "--" + src.Name + " also names " + peerURL
 		}
 	}
 	return ""

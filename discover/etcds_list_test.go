@@ -12,8 +12,8 @@ import (
 func TestEtcdsList(t *testing.T) {
 	old, other := newPeer(t, clusterA), newPeer(t, clusterB)
 	shared, unlisted := fake.RefusingURL(t), fake.RefusingURL(t)
-	gone, broken := newRegistryServer(t, "").token(), newRegistryServer(t, "")
-	broken.change(func() { broken.status = http.StatusNotFound })
+	gone, broken := fake.NewRegistry(t, "").TokenURL(), fake.NewRegistry(t, "")
+	broken.Change(func() { broken.Status = http.StatusNotFound })
 	for name, test := range map[string]struct {
 		config Config
 		flags  string // of the file
@@ -21,9 +21,9 @@ func TestEtcdsList(t *testing.T) {
 	}{
 		"a shared peer":                  {config: Config{InitialCluster: cluster(unlisted, shared)}, want: clusterA},
 		"a shared peer, strict":          {config: Config{InitialCluster: shared, Strict: true}, want: clusterA},
-		"a shared peer in a registry":    {config: Config{DiscoveryURL: newRegistryServer(t, "1", "m="+shared).token()}, want: clusterA},
+		"a shared peer in a registry":    {config: Config{DiscoveryURL: fake.NewRegistry(t, "1", "m="+shared).TokenURL()}, want: clusterA},
 		"the source finds a cluster":     {config: Config{InitialCluster: cluster(shared, other.URL)}, want: clusterB},
-		"a later source finds a cluster": {config: Config{DiscoveryURL: newRegistryServer(t, "1", "m="+shared).token(), InitialCluster: other.URL}, want: clusterB},
+		"a later source finds a cluster": {config: Config{DiscoveryURL: fake.NewRegistry(t, "1", "m="+shared).TokenURL(), InitialCluster: other.URL}, want: clusterB},
 		"another cluster is pinned":      {config: Config{InitialCluster: shared, ClusterID: clusterB}},
 		"no shared peer":                 {config: Config{InitialCluster: unlisted}},
 		"our file for other flags":       {config: Config{InitialCluster: shared}, flags: "other"},
@@ -32,8 +32,8 @@ func TestEtcdsList(t *testing.T) {
 		"no token, and another source":   {config: Config{DiscoveryURL: gone, InitialCluster: unlisted}},
 		"no token, and our file":         {config: Config{DiscoveryURL: gone}, flags: "other"},
 		"no discovery service":           {config: Config{DiscoveryURL: unlisted + "/token"}},
-		"another server's 404":           {config: Config{DiscoveryURL: broken.token()}},
-		"a new cluster is forming":       {config: Config{DiscoveryURL: newRegistryServer(t, "3", "m="+shared).token(), BootstrapWait: -1}},
+		"another server's 404":           {config: Config{DiscoveryURL: broken.TokenURL()}},
+		"a new cluster is forming":       {config: Config{DiscoveryURL: fake.NewRegistry(t, "3", "m="+shared).TokenURL(), BootstrapWait: -1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			test.config.DataDir = t.TempDir()

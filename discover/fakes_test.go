@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"etcdops/discover/member"
+	"etcdops/discover/source"
 	"etcdops/scripts/testkit/fake"
 )
 
@@ -111,9 +112,9 @@ func resolve(t *testing.T, config Config) (*Resolution, error) {
 
 func limitSources(t *testing.T, limit time.Duration) {
 	t.Helper()
-	old := sourceTimeout
-	sourceTimeout = limit
-	t.Cleanup(func() { sourceTimeout = old })
+	old := source.Timeout
+	source.Timeout = limit
+	t.Cleanup(func() { source.Timeout = old })
 }
 
 func cluster(peerURLs ...string) string {

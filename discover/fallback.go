@@ -14,7 +14,7 @@ import (
 
 // fallbacks returns member.List.Fallbacks. It leaves it to identify to find the member behind each fallback.
 func (s *search) fallbacks(removed member.Removed) (list []member.Member) {
-	for _, clientURL := range appendNew(nil, slices.Concat(s.given, clientURLsOf(s.found.list))...) {
+	for _, clientURL := range member.AppendNew(nil, slices.Concat(s.given, clientURLsOf(s.found.list))...) {
 		count := member.Advertisers(s.found.list, clientURL)
 		// If the list is hidden, a new member may have a banned member's address. The director tells the two apart by
 		// their IDs.
@@ -29,7 +29,7 @@ func (s *search) fallbacks(removed member.Removed) (list []member.Member) {
 
 func clientURLsOf(members []member.Member) (urls []string) {
 	for _, m := range members {
-		urls = appendNew(urls, slices.Concat(m.ClientURLs, m.OwnURLs(members))...)
+		urls = member.AppendNew(urls, slices.Concat(m.ClientURLs, m.OwnURLs(members))...)
 	}
 	return urls
 }

@@ -147,7 +147,7 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 	last := f.last.Load()
 	if own := f.own.Load(); own != nil {
 		s.config.BootstrapWait, s.config.PeerTLS, s.given = -1, cmp.Or(own.peerTLS, s.config.PeerTLS), last.given
-		s.ownURLs = appendNew(slices.Clone(own.peerURLs), own.others...)
+		s.ownURLs = member.AppendNew(slices.Clone(own.peerURLs), own.others...)
 		if len(last.Members) == 0 || last.IsHidden {
 			s.ask(ctx, own.peerURLs, access{})
 			if s.found == nil {
@@ -165,7 +165,7 @@ func (f *Follower) search(ctx context.Context, s *search) error {
 		s.ask(ctx, voters, last.access)
 		switch {
 		case s.found == nil:
-			s.ask(ctx, appendNew(others, urlsOf(last.access, last.Earlier...)...), last.access)
+			s.ask(ctx, member.AppendNew(others, urlsOf(last.access, last.Earlier...)...), last.access)
 		case f.differed > 0, !sameMembers(s.found.list, last.Members), s.found.isHidden() && !last.IsHidden:
 			second, cancel := context.WithTimeout(ctx, othersTimeout)
 			defer cancel()
@@ -220,7 +220,7 @@ func (l *goodList) urls(round int, usesFallback bool) (first, others []string) {
 	case l.access.isClient && usesFallback:
 		return rotate(clientURLsOf(l.Fallbacks)), append(voters, others...)
 	case l.access.isClient:
-		return appendNew(rotate(voters), clientURLsOf(l.Fallbacks)...), others
+		return member.AppendNew(rotate(voters), clientURLsOf(l.Fallbacks)...), others
 	case len(voters)+len(others) == 0:
 		return rotate(l.PeerURLs), nil
 	}

@@ -293,10 +293,10 @@ func TestFollowerResumesTLSSessions(t *testing.T) {
 	}))
 	defer secure.Close()
 	peer.set(func(p *fakePeer) { p.members = []member.Member{voter(1, secure.URL)} })
-	f := NewFollower(Config{InitialCluster: cluster(secure.URL), PeerTLS: trusting(secure)})
+	f := NewFollower(Config{InitialCluster: cluster(secure.URL), PeerTLS: fake.Trusting(secure)})
 	refresh(t, f)
 	refresh(t, f)
-	f.SetTLS(trusting(secure), nil, nil)
+	f.SetTLS(fake.Trusting(secure), nil, nil)
 	refresh(t, f)
 	if want := []bool{false, true, false}; !slices.Equal(resumed, want) {
 		t.Errorf("resumed %v, want %v", resumed, want)

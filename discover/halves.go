@@ -201,7 +201,7 @@ func newHalf(witnesses []witness, ours []member.Member) member.Half {
 		}
 	}
 	for _, w := range witnesses {
-		half.AskedAt = appendNew(half.AskedAt, w.URL)
+		half.AskedAt = member.AppendNew(half.AskedAt, w.URL)
 	}
 	return half
 }

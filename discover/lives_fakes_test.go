@@ -27,6 +27,7 @@ import (
 	"etcdops/discover/clock"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/fake"
 	"etcdops/scripts/testkit/life"
 )
 
@@ -37,7 +38,7 @@ type fakeSite struct {
 	etcds    [life.Machines + 1]fakeEtcd
 	closed   []string                 // addresses that refuse connections
 	delays   map[string]time.Duration // how long it takes to connect to an address
-	registry *fakeRegistry            // it answers at registryAddress
+	registry *fake.Registry           // it answers at registryAddress
 	reads    int                      // that need a quorum
 	requests int                      // connections, each of which has one question
 	trace    *trace
@@ -99,7 +100,7 @@ func newFakeSite(t *testing.T) *fakeSite {
 		site.mu.Unlock()
 		switch {
 		case address == registryAddress && registry != nil:
-			return registry.pipe(), nil
+			return registry.Pipe(), nil
 		case !isOpen:
 			return nil, syscall.ECONNREFUSED
 		}

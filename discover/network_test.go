@@ -49,7 +49,7 @@ func TestFarMemberWithTLSAndAuth(t *testing.T) {
 			f.Denied, f.TLS = rpctypes.ErrGRPCUserEmpty, &tls.Config{Certificates: issuer.TLS.Certificates}
 			f.Serve(t, "m1:2379")
 			inspector := &health.Inspector{}
-			inspector.TLS, inspector.DialTimeout = trusting(issuer), time.Second
+			inspector.TLS, inspector.DialTimeout = fake.Trusting(issuer), time.Second
 			fake.DialPipes(t, map[string]func(context.Context) (net.Conn, error){"example.com:2379": func(ctx context.Context) (net.Conn, error) {
 				time.Sleep(connecting)
 				conn, err := remote.Dial(ctx, "tcp", "m1:2379", 0)
@@ -94,7 +94,7 @@ func TestServerNameWithGRPC(t *testing.T) {
 		f.TLS = &tls.Config{Certificates: issuer.TLS.Certificates}
 		f.Serve(t, "m1:2379")
 		inspector := &health.Inspector{}
-		inspector.TLS = trusting(issuer)
+		inspector.TLS = fake.Trusting(issuer)
 		if _, _, _, err := listMembers(t.Context(), &inspector.Access, "https://m1:2379", "example.com", true); err != nil {
 			t.Error(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"etcdops/discover/member"
+	"etcdops/scripts/testkit/fake"
 	"etcdops/scripts/testkit/life"
 )
 
@@ -232,12 +233,12 @@ func TestRetiredMachineWithoutAQuorum(t *testing.T) {
 // All members were replaced while the proxy was off, and a retired machine still gives the saved list.
 func TestRetiredMachineAndSRVRecords(t *testing.T) {
 	const record = "_etcd-server._tcp.example.test. 1 IN SRV 0 0 2380 "
-	newDNS(t, record+"etcd.m1.", "etcd.m1. 1 IN A 127.0.0.1").use(t)
-	later := newDNS(t, record+"etcd.m3.", "etcd.m3. 1 IN A 127.0.0.1")
+	fake.NewDNS(t, record+"etcd.m1.", "etcd.m1. 1 IN A 127.0.0.1").Use(t)
+	later := fake.NewDNS(t, record+"etcd.m3.", "etcd.m3. 1 IN A 127.0.0.1")
 	runScenario(t, Config{SRVDomain: "example.test"}, func(s *scenario) {
 		s.serve(1, 2)
 		s.expect("m1, m2", "")
-		later.use(s.t)
+		later.Use(s.t)
 		s.change(turnOff, 2)
 		s.show(1, 1, 2)
 		s.serve(3)

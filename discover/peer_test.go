@@ -111,7 +111,7 @@ func securePeer(t *testing.T) (server *httptest.Server, clientTLS func(serverNam
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	return server, func(serverName string) *tls.Config {
-		conf := trusting(server)
+		conf := fake.Trusting(server)
 		conf.ServerName = serverName
 		return conf
 	}

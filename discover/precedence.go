@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"etcdops/discover/member"
+	"etcdops/discover/source"
 )
 
 // Precedence says what the configured sources find now, without the cluster file.
@@ -53,10 +54,10 @@ func TryPrecedence(ctx context.Context, config Config, r *Resolution) *Precedenc
 	}
 
 	p := &Precedence{Source: r.UsedSource(), ClusterID: r.ClusterID, Peers: r.Peers, FirstPeer: r.firstPeer}
-	for i, source := range r.Sources[1:] {
-		ranked := RankedSource{Rank: i + 1, Source: source}
-		if source.State != SourceNotSet {
-			ranked.Values, ranked.Origin = config.valuesOf(&source), config.Origins[source.Name]
+	for i, src := range r.Sources[1:] {
+		ranked := RankedSource{Rank: i + 1, Source: src}
+		if src.State != SourceNotSet {
+			ranked.Values, ranked.Origin = config.valuesOf(&src), config.Origins[src.Name]
 		}
 		p.Sources = append(p.Sources, ranked)
 	}
@@ -64,15 +65,15 @@ func TryPrecedence(ctx context.Context, config Config, r *Resolution) *Precedenc
 }
 
 // valuesOf returns the setting of a source that is set.
-func (c Config) valuesOf(source *Source) []string {
-	switch source.Name {
+func (c Config) valuesOf(src *Source) []string {
+	switch src.Name {
 	case SourceDiscovery:
-		u, _ := ParseDiscoveryURL(c.DiscoveryURL)
+		u, _ := source.ParseDiscoveryURL(c.DiscoveryURL)
 		return []string{u.Redacted()}
 	case SourceDiscoveryToken:
 		return []string{c.DiscoveryToken}
 	case SourceDiscoverySRV:
 		return []string{c.SRVDomain}
 	}
-	return slices.Clone(source.URLs)
+	return slices.Clone(src.URLs)
 }

@@ -26,7 +26,7 @@ var behaviourNames = [behaviours]string{"unset", "works", "fails"}
 
 type sourceRig struct {
 	urls, statics [behaviours]string
-	servers       [behaviours]*fakeDNS
+	servers       [behaviours]*fake.DNS
 	filePeer      *fakePeer
 }
 
@@ -40,12 +40,12 @@ func newSourceRig(t *testing.T) *sourceRig {
 		t.Fatal(err)
 	}
 	return &sourceRig{
-		urls:    [behaviours]string{"", newRegistryServer(t, "1", "m="+byURL.URL).token(), fake.RefusingURL(t) + "/token"},
+		urls:    [behaviours]string{"", fake.NewRegistry(t, "1", "m="+byURL.URL).TokenURL(), fake.RefusingURL(t) + "/token"},
 		statics: [behaviours]string{"", cluster(static.URL), cluster(fake.RefusingURL(t))},
-		servers: [behaviours]*fakeDNS{
+		servers: [behaviours]*fake.DNS{
 			nil,
-			newDNS(t, "here.example.test. 1 IN A 127.0.0.1", fmt.Sprintf("_etcd-server._tcp.example.test. 1 IN SRV 0 0 %s here.example.test.", port)),
-			newDNS(t),
+			fake.NewDNS(t, "here.example.test. 1 IN A 127.0.0.1", fmt.Sprintf("_etcd-server._tcp.example.test. 1 IN SRV 0 0 %s here.example.test.", port)),
+			fake.NewDNS(t),
 		},
 		filePeer: newPeer(t, clusterA),
 	}
@@ -56,7 +56,7 @@ func (r *sourceRig) config(t *testing.T, url, srv, static int) Config {
 	c := Config{DiscoveryURL: r.urls[url], InitialCluster: r.statics[static]}
 	if srv != isUnset {
 		c.SRVDomain = "example.test"
-		r.servers[srv].use(t)
+		r.servers[srv].Use(t)
 	}
 	return c
 }
@@ -103,7 +103,7 @@ func TestSourcesThatHang(t *testing.T) {
 	}
 	limitSources(t, limit)
 	fake.DialSilence(t)
-	newDNS(t).set(func(d *fakeDNS) { d.silent = true }).use(t)
+	fake.NewDNS(t).Set(func(d *fake.DNS) { d.Silent = true }).Use(t)
 	writeFile(t, config.DataDir, fmt.Sprintf(`{"PeerURLs":[%q],"flags":"others"}`, newPeer(t, clusterA).URL))
 	resolution, err := ask(t, func(ctx context.Context) (*Resolution, error) {
 		defer time.Sleep(time.Minute) // wait until the resolver's goroutines have ended

@@ -12,6 +12,7 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/source"
 )
 
 // Resolution describes how the cluster was found, or why it wasn't.
@@ -84,7 +85,7 @@ type ClientURL struct {
 // Resolve finds the cluster once, without changing anything. It tries the sources in the order of
 // precedence and asks their peers. Even after an error, the Resolution shows what was tried. If no
 // cluster was found, the error wraps ErrNoCluster. It also wraps a *member.WrongClusterError if all
-// peers that answered belong to another cluster, a *member.OnlyRemovedError, or a *WaitingError if the
+// peers that answered belong to another cluster, a *member.OnlyRemovedError, or a *source.WaitingError if the
 // cluster hasn't bootstrapped in time. If --initial-cluster is invalid, the error is a *prose.Problem.
 func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	s := newSearch(config, config.ClusterID, cmp.Or(config.PinnedBy, pinnedByConfig))
@@ -178,12 +179,12 @@ type search struct {
 	trying   string // the name of the source whose URLs are being asked, or ""
 
 	peers    []PeerAnswer
-	compared []PeerAnswer  // the results of askSoon
-	stray    *PeerAnswer   // the first answer, if avoidStray has refused it
-	found    *PeerAnswer   // the peer whose list is used
-	differs  *PeerAnswer   // a peer whose list differs
-	heard    []witness     // all witnesses that were found so far
-	waitsFor *WaitingError // set if a source is waiting for a bootstrap
+	compared []PeerAnswer         // the results of askSoon
+	stray    *PeerAnswer          // the first answer, if avoidStray has refused it
+	found    *PeerAnswer          // the peer whose list is used
+	differs  *PeerAnswer          // a peer whose list differs
+	heard    []witness            // all witnesses that were found so far
+	waitsFor *source.WaitingError // set if a source is waiting for a bootstrap
 }
 
 func newSearch(config Config, pin member.ClusterID, pinnedBy string) *search {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"etcdops/discover/member"
+	"etcdops/scripts/testkit/fake"
 )
 
 // testdata/script/proxy-start-last-resort.txtar has these cases with real members.
@@ -50,7 +51,7 @@ func TestEndpointsVariableNeedsTheSameCluster(t *testing.T) {
 func TestSourceOfOwnMember(t *testing.T) {
 	own, other := newPeer(t, clusterA), newPeer(t, clusterB)
 	for want, registered := range map[string]string{SourceDiscovery: own.URL, SourceInitialCluster: other.URL} {
-		f := NewFollower(Config{DiscoveryURL: newRegistryServer(t, "1", "m="+registered).token()})
+		f := NewFollower(Config{DiscoveryURL: fake.NewRegistry(t, "1", "m="+registered).TokenURL()})
 		f.SetOwnMember([]string{own.URL}, nil, nil)
 		if list, err := ask(t, f.Refresh); list.ClusterID != clusterA || f.Source() != want {
 			t.Errorf("got cluster %s through %q, %v, want %s", list.ClusterID, f.Source(), err, want)

@@ -15,6 +15,7 @@ import (
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/fake"
 	"etcdops/scripts/testkit/life"
 )
 
@@ -22,7 +23,7 @@ import (
 // changed flags, slow machines and deadlines. Its machines change in ways that no real cluster would, so it can't say which
 // list is right. It checks the laws that always hold, and its traces show whether a change has altered any decision.
 func TestSituations(t *testing.T) {
-	dns := newDNS(t).use(t)
+	dns := fake.NewDNS(t).Use(t)
 	playSeeds(t, func(t *testing.T, seed int) {
 		s := &situation{scenario: scenario{fakeSite: newFakeSite(t), t: t}, random: rand.New(rand.NewPCG(uint64(seed), 2)), dns: dns}
 		s.members = s.someMachines(1 + s.random.IntN(4))
@@ -41,7 +42,7 @@ func TestSituations(t *testing.T) {
 type situation struct {
 	scenario
 	random  *rand.Rand
-	dns     *fakeDNS
+	dns     *fake.DNS
 	members []int // the machines of the main cluster
 }
 
@@ -102,7 +103,7 @@ func (s *situation) changeFlags() {
 		c.SRVDomain = "example.test"
 	}
 	if s.oneIn(6) {
-		c.DiscoveryURL, c.BootstrapWait = "http://"+registryAddress+fakeToken, oneOf(s, -1, 0, 3*time.Second)
+		c.DiscoveryURL, c.BootstrapWait = "http://"+registryAddress+fake.TokenPath, oneOf(s, -1, 0, 3*time.Second)
 	}
 	if s.oneIn(8) {
 		c.ClusterID = oneOf[member.ClusterID](s, clusterB, clusterB, strayID, member.StockClusterID)
@@ -133,14 +134,14 @@ func (s *situation) changeSources() {
 	for _, machine := range s.someMachines(s.random.IntN(4)) {
 		records = append(records, fmt.Sprintf("_etcd-%s._tcp.example.test. 1 IN SRV 0 0 %d m%d.", service, port, machine), fmt.Sprintf("m%d. 1 IN A 127.0.0.1", machine))
 	}
-	s.dns.set(func(d *fakeDNS) { d.zone = zoneOf(s.t, records) })
+	s.dns.Set(func(d *fake.DNS) { d.Zone = fake.Zone(s.t, records) })
 
-	registry := new(fakeRegistry) // it has no token
+	registry := new(fake.Registry) // it has no token
 	if !s.oneIn(3) {
-		values := entries(s.someURLs("http://%s:2380")...)
-		registry.size = fmt.Sprint(len(values) + oneOf(s, 0, 0, 0, 1))
+		values := fake.Entries(s.someURLs("http://%s:2380")...)
+		registry.Size = fmt.Sprint(len(values) + oneOf(s, 0, 0, 0, 1))
 		for _, value := range values {
-			registry.change(func() { registry.register(value) })
+			registry.Change(func() { registry.Register(value) })
 		}
 	}
 	s.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
+	"etcdops/discover/source"
 )
 
 // The names of the sources. The first four are flags of etcd, and the fifth is a flag of etcdctl.
@@ -46,9 +47,9 @@ type Source struct {
 	URLs   []string `json:"urls"`   // the URLs that are asked for the member list
 	Reason string   `json:"reason"`
 
-	Registry *Registry   `json:"registry,omitempty"` // the discovery service's response
-	DNS      []DNSName   `json:"dns"`                // the names whose SRV records were looked up
-	File     *FileReport `json:"file,omitempty"`     // the cluster file
+	Registry *source.Registry `json:"registry,omitempty"` // the discovery service's response
+	DNS      []source.DNSName `json:"dns"`                // the names whose SRV records were looked up
+	File     *FileReport      `json:"file,omitempty"`     // the cluster file
 
 	Took member.Milliseconds `json:"took_ms"`
 
@@ -71,7 +72,7 @@ func (s *Source) settle(state, reason string) {
 func (s *search) plan() error {
 	c := &s.config
 	isStatic := strings.TrimSpace(c.InitialCluster) != ""
-	peerURLs, err := ParseInitialCluster(c.InitialCluster)
+	peerURLs, err := source.ParseInitialCluster(c.InitialCluster)
 	if isStatic && err != nil {
 		s.sources = []Source{{Name: SourceInitialCluster, State: SourceFailed, Reason: err.Error()}}
 		return err
@@ -109,7 +110,7 @@ func (s *search) plan() error {
 // flags isn't used: a proxy that was reconfigured for a new cluster must not follow the old one. etcd's
 // own proxy doesn't store the flags, so its file only comes first if no source is set: see tryEtcdsList.
 func (s *search) planFile(anySet bool) Source {
-	source := Source{Name: SourceClusterFile}
+	src := Source{Name: SourceClusterFile}
 	var err error
 	for _, path := range []string{s.config.ClusterFile, clusterFilePath(s.config.DataDir)} {
 		s.filePath = path
@@ -124,29 +125,29 @@ func (s *search) planFile(anySet bool) Source {
 	f.Flags = s.config.updateFlags(f.Flags)
 	switch {
 	case s.filePath == "":
-		source.settle(SourceNotSet, "no data directory is set")
-		return source
+		src.settle(SourceNotSet, "no data directory is set")
+		return src
 	case errors.Is(err, fs.ErrNotExist):
-		source.settle(SourceNotSet, "there is no "+s.filePath)
-		return source
+		src.settle(SourceNotSet, "there is no "+s.filePath)
+		return src
 	}
 
 	if !s.isAccepting && len(s.known) == 0 { // even if the flags differ, which is likely after a recovery
 		s.last = member.List{ClusterID: f.ClusterID, Members: f.Members, Earlier: f.Earlier, Removed: f.Removed}
 	}
 
-	source.URLs, source.access.ServerName = f.PeerURLs, f.ServerName
+	src.URLs, src.access.ServerName = f.PeerURLs, f.ServerName
 	if len(f.ClientURLs) > 0 {
 		// The endpoints come first, because the advertised URLs may never have worked here.
-		source.URLs, source.access.isClient = appendNew(slices.Clone(s.savedEndpoints()), f.ClientURLs...), true
+		src.URLs, src.access.isClient = member.AppendNew(slices.Clone(s.savedEndpoints()), f.ClientURLs...), true
 		if given := s.savedEndpoints(); len(given) > 0 && mayBeElsewhere([]member.Member{{PeerURLs: f.PeerURLs, ClientURLs: f.ClientURLs}}, given[0]) {
-			source.URLs = given // releases up to 0.5.0 saved the URLs that member.Member.Endpoint replaces
+			src.URLs = given // releases up to 0.5.0 saved the URLs that member.Member.Endpoint replaces
 		}
 	}
 
-	source.File = &FileReport{Path: s.filePath, Written: f.Written, Flags: f.Flags, ClusterID: f.ClusterID}
+	src.File = &FileReport{Path: s.filePath, Written: f.Written, Flags: f.Flags, ClusterID: f.ClusterID}
 	if !f.Written.IsZero() {
-		source.File.AgeSeconds = new(int64(time.Since(f.Written) / time.Second))
+		src.File.AgeSeconds = new(int64(time.Since(f.Written) / time.Second))
 	}
 
 	switch {
@@ -154,25 +155,25 @@ func (s *search) planFile(anySet bool) Source {
 		if inPath, ok := errors.AsType[*fs.PathError](err); ok {
 			err = inPath.Err // the message already contains the path
 		}
-		source.settle(SourceFailed, fmt.Sprintf("%s: %s; delete or repair this saved member list; the flags are used instead", s.filePath, err))
+		src.settle(SourceFailed, fmt.Sprintf("%s: %s; delete or repair this saved member list; the flags are used instead", s.filePath, err))
 	case f.Flags == s.config.canonicalFlags():
-		source.Reason = s.filePath + " was written for the same flags"
+		src.Reason = s.filePath + " was written for the same flags"
 	case s.config.PreferFile:
-		source.Reason = "only the data directory was given"
+		src.Reason = "only the data directory was given"
 	case f.Flags == "" && !anySet:
-		source.Reason = s.filePath + " is from etcd's own proxy, and no flag says where the cluster is"
+		src.Reason = s.filePath + " is from etcd's own proxy, and no flag says where the cluster is"
 	case f.Flags == "":
-		source.settle(SourceNotUsed, s.filePath+" is from etcd's own proxy, and a flag now says where the cluster is")
+		src.settle(SourceNotUsed, s.filePath+" is from etcd's own proxy, and a flag now says where the cluster is")
 	default:
-		source.settle(SourceNotUsed, s.filePath+" was written for other flags")
+		src.settle(SourceNotUsed, s.filePath+" was written for other flags")
 	}
 
-	if source.State == "" && s.config.BootstrapWait == 0 {
+	if src.State == "" && s.config.BootstrapWait == 0 {
 		// Don't wait for a registry that has lost entries. The members of the known cluster may
 		// come back, and the next refresh asks them.
 		s.config.BootstrapWait = -1
 	}
-	return source
+	return src
 }
 
 // savedEndpoints returns the endpoints that belong to the cluster file. Older files don't list them.
@@ -185,18 +186,18 @@ func (s *search) savedEndpoints() []string {
 
 // try gets the source's peer URLs, asks the peers, and sets the state of the source. It returns the
 // reason why no other source may be tried, or "".
-func (s *search) try(ctx context.Context, source *Source) (over string) {
+func (s *search) try(ctx context.Context, src *Source) (over string) {
 	start := time.Now()
-	defer func() { source.Took = member.Milliseconds(time.Since(start)) }()
+	defer func() { src.Took = member.Milliseconds(time.Since(start)) }()
 
 	var err error
 	var unlisted []string
 	s.given, s.assumed = s.config.Endpoints, s.config.Endpoints
-	switch source.Name {
+	switch src.Name {
 	case SourceClusterFile:
 		s.given, s.assumed = s.savedEndpoints(), s.file.ClientURLs
 		// The removed members are asked so that a search that fails can tell whether they answer.
-		unlisted = append(urlsOf(source.access, s.file.Earlier...), urlsOf(source.access, s.file.Removed)...)
+		unlisted = append(urlsOf(src.access, s.file.Earlier...), urlsOf(src.access, s.file.Removed)...)
 		if !s.isAccepting && len(s.known) == 0 {
 			s.others, s.last.Members = s.file.Others, s.file.members()
 		}
@@ -205,52 +206,86 @@ func (s *search) try(ctx context.Context, source *Source) (over string) {
 			s.pin, s.pinnedBy = s.file.ClusterID, "the saved member list "+s.filePath
 		}
 	case SourceDiscovery, SourceDiscoveryToken:
-		err = s.readRegistry(ctx, source)
+		err = s.readRegistry(ctx, src)
 	case SourceDiscoverySRV:
-		err = s.readSRV(ctx, source)
+		err = s.readSRV(ctx, src)
 	case SourceEndpoints:
-		s.given, s.assumed = source.URLs, source.URLs
+		s.given, s.assumed = src.URLs, src.URLs
 	}
 
 	if errors.As(err, &s.waitsFor) {
-		source.settle(SourceWaiting, "the cluster has not bootstrapped: "+s.waitsFor.Progress)
-		return "waiting for the cluster of --" + source.Name
+		src.settle(SourceWaiting, "the cluster has not bootstrapped: "+s.waitsFor.Progress)
+		return "waiting for the cluster of --" + src.Name
 	}
 
 	if err == nil {
-		askCtx, cancel := context.WithTimeout(ctx, sourceTimeout)
+		askCtx, cancel := context.WithTimeout(ctx, source.Timeout)
 		defer cancel()
-		s.trying = source.Name
-		mayChoose := s.pin == 0 && source.Name != SourceDefault
-		s.ask(askCtx, appendNew(slices.Clone(source.URLs), unlisted...), source.access)
+		s.trying = src.Name
+		mayChoose := s.pin == 0 && src.Name != SourceDefault
+		s.ask(askCtx, member.AppendNew(slices.Clone(src.URLs), unlisted...), src.access)
 		if mayChoose && s.found != nil && s.found.Members == 1 {
-			s.avoidStray(ctx, source)
+			s.avoidStray(ctx, src)
 		}
 		s.trying = ""
 		if s.found == nil {
-			causes := make([]prose.Text, len(source.URLs))
-			for i, peerURL := range source.URLs {
-				causes[i] = s.answer(peerURL, source.access).Reason
+			causes := make([]prose.Text, len(src.URLs))
+			for i, peerURL := range src.URLs {
+				causes[i] = s.answer(peerURL, src.access).Reason
 			}
-			err = &prose.Error{Text: groupByCause(source.URLs, causes)}
+			err = &prose.Error{Text: groupByCause(src.URLs, causes)}
 		}
 	}
 
 	if err == nil {
-		source.settle(SourceUsed, s.found.URL+" answered")
-		return source.Name + " answered first"
+		src.settle(SourceUsed, s.found.URL+" answered")
+		return src.Name + " answered first"
 	}
 
-	source.err = err
-	source.settle(SourceFailed, remote.Printable(err.Error()))
+	src.err = err
+	src.settle(SourceFailed, remote.Printable(err.Error()))
 	parts := prose.OfError(err).Parts()
 	for i, part := range parts {
 		parts[i] = remote.Printable(part)
 	}
-	source.cause = prose.FromParts(parts) // the same text, with its commands
+	src.cause = prose.FromParts(parts) // the same text, with its commands
 
-	if s.config.Strict && source.Name != SourceClusterFile && source.Name != SourceDefault {
-		return "--" + source.Name + " failed, and --strict-sources forbids trying other flags"
+	if s.config.Strict && src.Name != SourceClusterFile && src.Name != SourceDefault {
+		return "--" + src.Name + " failed, and --strict-sources forbids trying other flags"
 	}
 	return ""
+}
+
+// readSRV sets the URLs of the source, and how to ask them. Client ports are used like --endpoints.
+func (s *search) readSRV(ctx context.Context, src *Source) (err error) {
+	if src.DNS, src.URLs, err = source.LookUpSRV(ctx, s.config.SRVDomain, s.config.SRVName); err != nil {
+		return err
+	}
+
+	conf := s.config.PeerTLS
+	if source.HasClientPorts(src.DNS) {
+		conf, src.access.isClient = s.config.Members.TLS, true
+		s.given, s.assumed = src.URLs, src.URLs
+	}
+	if conf == nil || conf.RootCAs == nil {
+		// An attacker who can forge SRV records could point them to a host with a valid certificate
+		// of its own. So unless the operator has set a CA, the certificate must be for the domain
+		// (server/embed/config.go, PeerURLsMapAndToken).
+		src.access.ServerName = strings.TrimSuffix(s.config.SRVDomain, ".")
+	}
+	return nil
+}
+
+// readRegistry waits until the cluster has bootstrapped, and gets the source's peers from the registry.
+func (s *search) readRegistry(ctx context.Context, src *Source) (err error) {
+	service := s.config.Service()
+	if src.Name == SourceDiscoveryToken {
+		service.URL = ""
+	}
+	if src.Registry, err = service.Await(ctx, s.config.BootstrapWait, s.config.Waiting); err != nil {
+		return err
+	}
+	src.URLs, err = src.Registry.PeerURLs()
+	src.Reason = src.Registry.Progress()
+	return err
 }

@@ -6,6 +6,7 @@ import (
 
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/fake"
 )
 
 const strayID = 0x2222222222222222
@@ -74,7 +75,7 @@ func TestPinnedProxyKeepsAStrayMember(t *testing.T) {
 // A proxy that starts from its cluster file hasn't looked up the records.
 func TestCheckLooksUpSRVRecordsAfterARestart(t *testing.T) {
 	const record = "_etcd-server._tcp.example.test. 1 IN SRV 0 0 2380 "
-	newDNS(t, record+"etcd.m1.", record+"etcd.m2.", "etcd.m1. 1 IN A 127.0.0.1", "etcd.m2. 1 IN A 127.0.0.1").use(t)
+	fake.NewDNS(t, record+"etcd.m1.", record+"etcd.m2.", "etcd.m1. 1 IN A 127.0.0.1", "etcd.m2. 1 IN A 127.0.0.1").Use(t)
 	runScenario(t, Config{SRVDomain: "example.test"}, func(s *scenario) {
 		s.runAlone()
 		s.expect("m1", "")

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"etcdops/discover/member"
+	"etcdops/discover/source"
 )
 
 // This file chooses whom a search asks for more lists, once it has found one.
@@ -90,7 +91,7 @@ func (s *search) srvTargets(ctx context.Context) []target {
 // peerTargets returns the known peer URLs if auth hides the list, and the operator has also named peers. After an outage,
 // an endpoint may have answered before them.
 func (s *search) peerTargets() []target {
-	named, _ := ParseInitialCluster(s.config.InitialCluster)
+	named, _ := source.ParseInitialCluster(s.config.InitialCluster)
 	if len(named) == 0 || !s.found.isHidden() {
 		return nil
 	}
@@ -126,7 +127,7 @@ func targetsAt(urls []string, by access) (targets []target) {
 func urlsOf(by access, lists ...[]member.Member) (urls []string) {
 	for _, list := range lists {
 		voters, others := askableURLs(list, by.isClient)
-		urls = appendNew(urls, append(voters, others...)...)
+		urls = member.AppendNew(urls, append(voters, others...)...)
 	}
 	return urls
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"etcdops/discover"
 	"etcdops/discover/remote"
+	"etcdops/discover/source"
 	"etcdops/promote/cluster"
 )
 
@@ -38,6 +38,6 @@ func (p *Promoter) MemberURLs() (urls []string) {
 	if p.Follower != nil {
 		urls = cluster.ClientURLs(p.Follower.Last().Members, p.journal.MemberID)
 	}
-	peers, _ := discover.ParseInitialCluster(p.journal.InitialCluster) // the promotion has written it
+	peers, _ := source.ParseInitialCluster(p.journal.InitialCluster) // the promotion has written it
 	return append(urls, peers...)
 }

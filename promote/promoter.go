@@ -26,6 +26,7 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/remote"
+	"etcdops/discover/source"
 	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
 )
@@ -172,7 +173,7 @@ func (p *Promoter) followAsMember() {
 	if slices.ContainsFunc(etcd.SplitFlags(plan.EtcdFlags), func(f etcd.Flag) bool { return strings.HasPrefix(f.Name, "peer-") }) {
 		conf, _ = etcd.PeerTLS(p.MemberSettings(plan)) // etcd reports the error
 	}
-	peers, _ := discover.ParseInitialCluster(p.journal.InitialCluster) // the promotion has written it
+	peers, _ := source.ParseInitialCluster(p.journal.InitialCluster) // the promotion has written it
 	p.Follower.SetOwnMember(plan.PeerURLs, peers, conf)
 }
 

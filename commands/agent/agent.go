@@ -32,6 +32,7 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/source"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 	"etcdops/proxy"
@@ -223,7 +224,7 @@ func (a *agent) prepareMembers() error {
 	if len(sources.LastEndpoints) > 0 { // other programs often reach the cluster through this proxy
 		sources.LastEndpoints = slices.DeleteFunc(slices.Clone(sources.LastEndpoints), policy.IsOwnURL(a.ctx, a.conf.ClientURLs()))
 	}
-	sources.Waiting = func(w *discover.WaitingError) { a.members.Waiting(w.Error()) }
+	sources.Waiting = func(w *source.WaitingError) { a.members.Waiting(w.Error()) }
 	sources.UsesFallback = a.members.UsesFallback
 	a.follower = discover.NewFollower(a.promoter.Sources(sources))
 	a.members.Source = a.follower

@@ -13,10 +13,10 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/source"
 	"etcdops/proxy/ports"
 )
 
@@ -146,7 +146,7 @@ func (a *agent) findMemberPorts(urls []listenURL) (found control.MemberPorts) {
 
 // peerPorts returns the ports in --initial-cluster.
 func (a *agent) peerPorts() (numbers []uint16) {
-	peerURLs, _ := discover.ParseInitialCluster(a.conf.Sources.InitialCluster) // Values.Parse has checked it
+	peerURLs, _ := source.ParseInitialCluster(a.conf.Sources.InitialCluster) // Values.Parse has checked it
 	for _, u := range peerURLs {
 		_, port := member.HostPort([]string{u})
 		if n, err := strconv.ParseUint(port, 10, 16); err == nil {

@@ -12,6 +12,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover"
+	"etcdops/discover/source"
 	"etcdops/promote/etcd"
 )
 
@@ -108,7 +109,7 @@ func (c *Config) readLastResort() error {
 
 	given, isSet := c.values["ETCD_ENDPOINTS"]
 	for _, raw := range SplitURLs(given.Text) {
-		endpoint, err := discover.ParseEndpoint(raw, c.likelyMemberFiles().isSet())
+		endpoint, err := source.ParseEndpoint(raw, c.likelyMemberFiles().isSet())
 		if err != nil {
 			c.Notes.Add(given.Where, err.Error(), "")
 			l.endpoints = nil

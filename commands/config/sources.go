@@ -11,6 +11,7 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
+	"etcdops/discover/source"
 	"etcdops/promote/etcd"
 )
 
@@ -50,16 +51,16 @@ func hasSeveralURLs(text string) bool { return strings.Count(text, "://") > 1 }
 // because the next one could belong to another cluster.
 func (c *Config) checkSources() error {
 	d := &c.Sources
-	parseEndpoint := func(raw string) error { _, err := discover.ParseEndpoint(raw, false); return err }
+	parseEndpoint := func(raw string) error { _, err := source.ParseEndpoint(raw, false); return err }
 	for _, check := range []struct {
 		field  any
 		values []string
 		parse  func(string) error
 	}{
-		{&d.DiscoveryURL, []string{d.DiscoveryURL}, func(raw string) error { _, err := discover.ParseDiscoveryURL(raw); return err }},
-		{&d.DiscoveryProxy, []string{d.DiscoveryProxy}, func(raw string) error { _, err := discover.ParseDiscoveryProxy(raw); return err }},
-		{&d.SRVDomain, []string{d.SRVDomain}, discover.ParseSRVDomain},
-		{&d.InitialCluster, []string{d.InitialCluster}, func(raw string) error { _, err := discover.ParseInitialCluster(raw); return err }},
+		{&d.DiscoveryURL, []string{d.DiscoveryURL}, func(raw string) error { _, err := source.ParseDiscoveryURL(raw); return err }},
+		{&d.DiscoveryProxy, []string{d.DiscoveryProxy}, func(raw string) error { _, err := source.ParseDiscoveryProxy(raw); return err }},
+		{&d.SRVDomain, []string{d.SRVDomain}, source.ParseSRVDomain},
+		{&d.InitialCluster, []string{d.InitialCluster}, func(raw string) error { _, err := source.ParseInitialCluster(raw); return err }},
 		{&d.DiscoveryEndpoints, d.DiscoveryEndpoints, parseEndpoint},
 		{&d.Endpoints, d.Endpoints, parseEndpoint},
 	} {
@@ -74,7 +75,7 @@ func (c *Config) checkSources() error {
 	}
 
 	for i, endpoint := range d.Endpoints {
-		d.Endpoints[i], _ = discover.ParseEndpoint(endpoint, c.memberFiles().isSet())
+		d.Endpoints[i], _ = source.ParseEndpoint(endpoint, c.memberFiles().isSet())
 	}
 
 	switch {
@@ -86,7 +87,7 @@ func (c *Config) checkSources() error {
 		return c.Requires(&d.DiscoveryEndpoints, &d.DiscoveryToken)
 	case d.SRVName != "" && d.SRVDomain == "":
 		return c.Requires(&d.SRVName, &d.SRVDomain)
-	case d.SRVName != "" && (strings.Contains(d.SRVName, ".") || discover.ParseSRVDomain(d.SRVName) != nil):
+	case d.SRVName != "" && (strings.Contains(d.SRVName, ".") || source.ParseSRVDomain(d.SRVName) != nil):
 		return c.Bad(&d.SRVName, "use only the NAME of records such as _etcd-server-NAME._tcp", "%q can't be part of a DNS name", d.SRVName)
 	}
 

@@ -14,6 +14,7 @@ import (
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
+	"etcdops/discover/source"
 	"etcdops/proxy/policy"
 )
 
@@ -57,7 +58,7 @@ func KnownCause(r *discover.Resolution, err error) prose.Text {
 		return wrong.Hint("")
 	case errors.As(err, &removed):
 		return removed.Hint("")
-	case errors.As(err, new(*discover.WaitingError)):
+	case errors.As(err, new(*source.WaitingError)):
 		return "start the missing members; to wait for them without a time limit, run: `etcdops proxy start`"
 	case errors.Is(r.Explained(), discover.ErrPeerScheme):
 		return "on each of those members, " + PeerSchemeHint
@@ -83,7 +84,7 @@ func noClusterHint(sources *discover.Config, r *discover.Resolution) prose.Text 
 	case len(r.Peers) > 0:
 		return "check the URL, and whether a member is listening there; client URLs (usually port 2379) belong in --endpoints, and peer URLs (2380) in --initial-cluster"
 	case sources.DiscoveryURL != "":
-		u, _ := discover.ParseDiscoveryURL(sources.DiscoveryURL) // the URL has already been checked
+		u, _ := source.ParseDiscoveryURL(sources.DiscoveryURL) // the URL has already been checked
 		return prose.F("check the token with: `%s`", console.Quote("curl", "-i", u.Redacted()+"/_config/size"))
 	case sources.DiscoveryToken != "":
 		return prose.F("check the token with: `%s`", console.Quote("etcdctl", "--endpoints", strings.Join(sources.DiscoveryEndpoints, ","),

@@ -25,6 +25,7 @@ import (
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 	"etcdops/discover/remote"
+	"etcdops/discover/source"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
@@ -119,7 +120,7 @@ func (c *cluster) Discover(ctx context.Context) (*Discovery, error) {
 	}
 
 	said := ""
-	sources.Waiting = func(w *discover.WaitingError) {
+	sources.Waiting = func(w *source.WaitingError) {
 		if text := w.Error(); text != said {
 			said = text
 			c.finder.Notef("%s", quote.OneLine(text))

@@ -8,10 +8,10 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
-	"etcdops/discover"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/discover/source"
 )
 
 // This file answers one question: do two sets of settings lead to the same cluster? Commands ask it before a change,
@@ -88,7 +88,7 @@ func (t *Target) identify(ctx context.Context) identity {
 		urls = who.add(answer)
 	case t.cluster != nil: // without an answer, only the settings have URLs; the default ones fit any cluster
 		conf := t.cluster.conf
-		urls, _ = discover.ParseInitialCluster(conf.Sources.InitialCluster)
+		urls, _ = source.ParseInitialCluster(conf.Sources.InitialCluster)
 		urls = slices.DeleteFunc(append(urls, conf.Sources.Endpoints...), member.IsDefaultURL)
 		who.tls = config.AgentValues(conf.TLSSettings(), t.cluster.guard())
 	}

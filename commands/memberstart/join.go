@@ -20,15 +20,16 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/source"
 	"etcdops/promote/etcd"
 )
 
 func (m *starter) join(ctx context.Context, wasProxy bool) error {
 	m.logger.Info("reading the discovery registry", "discovery", m.discovery())
 	sources := m.conf.Discovery(m.tls, m.logger)
-	registry, err := discover.ReadRegistry(ctx, sources)
+	registry, err := sources.Service().Read(ctx)
 	switch {
-	case errors.As(err, new(*discover.RegistryError)):
+	case errors.As(err, new(*source.RegistryError)):
 		return console.Fail(console.ExitNoCluster, fmt.Errorf("%s: %w", m.discovery(), err), "check the token, or create a new one; to see each step, run: `etcdops proxy discover`")
 	case err != nil:
 		m.logger.Warn("can't read the registry; etcd will try on its own", "error", err)
@@ -50,7 +51,7 @@ func (m *starter) join(ctx context.Context, wasProxy bool) error {
 		return exitErr
 	}
 
-	if registry, err = discover.ReadRegistry(ctx, sources); err != nil || !registry.Taken(m.peerURLs()) {
+	if registry, err = sources.Service().Read(ctx); err != nil || !registry.Taken(m.peerURLs()) {
 		return exitErr
 	}
 
@@ -66,7 +67,7 @@ func (m *starter) join(ctx context.Context, wasProxy bool) error {
 
 func (m *starter) discovery() string {
 	sources := &m.conf.Sources
-	if u, err := discover.ParseDiscoveryURL(sources.DiscoveryURL); err == nil {
+	if u, err := source.ParseDiscoveryURL(sources.DiscoveryURL); err == nil {
 		return "discovery " + u.Redacted()
 	}
 	return fmt.Sprintf("discovery token %s at %s", sources.DiscoveryToken, strings.Join(sources.DiscoveryEndpoints, ","))
@@ -81,7 +82,7 @@ const defaultPeerURL = "http://localhost:2380"
 
 // checkLost refuses to start a member that served the cluster before and has lost its log. The member
 // would have forgotten its votes, and etcd would panic ("tocommit is out of range").
-func (m *starter) checkLost(ctx context.Context, registry *discover.Registry) error {
+func (m *starter) checkLost(ctx context.Context, registry *source.Registry) error {
 	if !registry.Bootstrapped() {
 		return nil
 	}
@@ -110,7 +111,7 @@ func (m *starter) checkLost(ctx context.Context, registry *discover.Registry) er
 }
 
 // fallBack handles a full cluster. It starts a proxy or returns an error, depending on --discovery-fallback.
-func (m *starter) fallBack(ctx context.Context, registry *discover.Registry) error {
+func (m *starter) fallBack(ctx context.Context, registry *source.Registry) error {
 	var names []string
 	for _, member := range registry.Members[:registry.Size] {
 		names = append(names, member.Name)

@@ -14,9 +14,9 @@ import (
 	"etcdops/commands/agent"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
-	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
+	"etcdops/discover/source"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 	"etcdops/promote/recovery/storage"
@@ -168,7 +168,7 @@ func (m *starter) startPromoted(ctx context.Context, valuesErr error) error {
 // etcd would only report an empty URL.
 func checkNames(initialCluster config.Value) error {
 	for _, entry := range config.SplitURLs(initialCluster.Text) {
-		if urls, err := discover.ParseInitialCluster(entry); err == nil && !strings.Contains(entry, "=") {
+		if urls, err := source.ParseInitialCluster(entry); err == nil && !strings.Contains(entry, "=") {
 			return console.UsageError(prose.F("put each member's --name before its URL: NAME=%s", urls[0]), "%s: %s has no name, and a member needs the names", initialCluster.Where, urls[0])
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/source"
 )
 
 // Members is the result of "proxy members". docs/reference/json.md lists all its keys: these fields, and those of
@@ -267,11 +268,11 @@ func noteFallbacks(page *console.Page, urls []string) {
 // paint returns the state of a member, source, peer or DNS name in its colour.
 func paint(p console.Palette, state string) console.Text {
 	switch state {
-	case member.Healthy, discover.SourceUsed, discover.PeerAnswered, discover.DNSFound:
+	case member.Healthy, discover.SourceUsed, discover.PeerAnswered, source.DNSFound:
 		return p.Good.Sprint(state)
 	case member.Unstarted, member.Unknown:
 		return p.Warn.Sprint(state)
-	case member.Unhealthy, member.Unreachable, discover.SourceFailed, discover.PeerRefused, discover.DNSNearMiss:
+	case member.Unhealthy, member.Unreachable, discover.SourceFailed, discover.PeerRefused, source.DNSNearMiss:
 		return p.Bad.Sprint(state)
 	}
 	return p.Faint.Sprint(state)

@@ -5,8 +5,8 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
-	"etcdops/discover"
 	"etcdops/discover/prose"
+	"etcdops/discover/source"
 )
 
 // setting is a flag of "proxy start", or a key in its config file.
@@ -17,7 +17,7 @@ type setting struct{ name, value string }
 func proxyBeside(d *lookup.Discovery) []console.Advice {
 	var endpoints []string
 	for _, c := range d.Resolution.Clients {
-		if endpoint, err := discover.ParseEndpoint(c.URL, false); c.Used && err == nil && strings.HasPrefix(endpoint, "http") {
+		if endpoint, err := source.ParseEndpoint(c.URL, false); c.Used && err == nil && strings.HasPrefix(endpoint, "http") {
 			endpoints = append(endpoints, endpoint)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
+	"etcdops/discover/source"
 	"etcdops/proxy/admin"
 )
 
@@ -133,7 +134,7 @@ func simpleResolution(r *discover.Resolution) console.Lines {
 		for _, name := range s.DNS {
 			addRecords(&dns, &name)
 		}
-		for _, m := range cmp.Or(s.Registry, &discover.Registry{}).Members {
+		for _, m := range cmp.Or(s.Registry, &source.Registry{}).Members {
 			why := m.Problem
 			if why == "" && !m.InCluster {
 				why = fmt.Sprintf("the first %d by creation are the cluster", s.Registry.Size)
@@ -156,13 +157,13 @@ func simpleResolution(r *discover.Resolution) console.Lines {
 	return slices.Concat(sources, files, dns, registered, rest)
 }
 
-func addRecords(lines *console.Lines, name *discover.DNSName) {
+func addRecords(lines *console.Lines, name *source.DNSName) {
 	if len(name.Records) == 0 {
 		lines.Add("dns", name.Name, name.State, "", "", "", "", took(name.Took), name.Reason)
 	}
 	for _, r := range name.Records {
 		why := r.Reason
-		if name.State == discover.DNSNearMiss {
+		if name.State == source.DNSNearMiss {
 			why = cmp.Or(why, name.Reason)
 		}
 		lines.Add("dns", name.Name, name.State, fmt.Sprintf("%s:%d", r.Target, r.Port), number(int64(r.Priority)), r.Addresses, r.PeerURL, took(name.Took), why)

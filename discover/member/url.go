@@ -178,3 +178,13 @@ func HostPort(urls ...[]string) (host, port string) {
 	}
 	return "", ""
 }
+
+// AppendNew appends the URLs or addresses that a list doesn't contain yet.
+func AppendNew(list []string, more ...string) []string {
+	for _, text := range more {
+		if !slices.Contains(list, text) {
+			list = append(list, text)
+		}
+	}
+	return list
+}

@@ -1,4 +1,4 @@
-package discover
+package fake
 
 import (
 	"context"
@@ -13,18 +13,19 @@ import (
 	"github.com/miekg/dns"
 )
 
-type fakeDNS struct {
+// DNS is a name server without a network.
+type DNS struct {
 	resolver *net.Resolver
 	mu       sync.Mutex
-	zone     map[string][]dns.RR // by lower-case name and type
-	fails    map[string]bool     // names answered with SERVFAIL
-	silent   bool                // it never responds
+	Zone     map[string][]dns.RR // by lower-case name and type
+	Fails    map[string]bool     // names answered with SERVFAIL
+	Silent   bool                // it never responds
 }
 
-// newDNS serves records in the format of zone files: "a.example.test. 1 IN A 10.0.0.1".
-func newDNS(t *testing.T, records ...string) *fakeDNS {
+// NewDNS serves records in the format of zone files: "a.example.test. 1 IN A 10.0.0.1".
+func NewDNS(t *testing.T, records ...string) *DNS {
 	t.Helper()
-	d := &fakeDNS{zone: zoneOf(t, records), fails: map[string]bool{}}
+	d := &DNS{Zone: Zone(t, records), Fails: map[string]bool{}}
 	d.resolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 		conn, theirs := net.Pipe()
 		go d.serve(&dns.Conn{Conn: theirs})
@@ -36,7 +37,8 @@ func newDNS(t *testing.T, records ...string) *fakeDNS {
 	return d
 }
 
-func zoneOf(t *testing.T, records []string) map[string][]dns.RR {
+// Zone parses records for DNS.Zone.
+func Zone(t *testing.T, records []string) map[string][]dns.RR {
 	t.Helper()
 	zone := map[string][]dns.RR{}
 	for _, record := range records {
@@ -50,8 +52,8 @@ func zoneOf(t *testing.T, records []string) map[string][]dns.RR {
 	return zone
 }
 
-// use makes d the name server of this process until the test ends.
-func (d *fakeDNS) use(t *testing.T) *fakeDNS {
+// Use makes d the name server of this process until the test ends.
+func (d *DNS) Use(t *testing.T) *DNS {
 	t.Helper()
 	system := net.DefaultResolver
 	net.DefaultResolver = d.resolver
@@ -59,7 +61,8 @@ func (d *fakeDNS) use(t *testing.T) *fakeDNS {
 	return d
 }
 
-func (d *fakeDNS) set(change func(*fakeDNS)) *fakeDNS {
+// Set calls a function that changes the fields.
+func (d *DNS) Set(change func(*DNS)) *DNS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	change(d)
@@ -70,7 +73,7 @@ func zoneKey(name string, kind uint16) string {
 	return strings.ToLower(name) + " " + dns.TypeToString[kind]
 }
 
-func (d *fakeDNS) serve(conn *dns.Conn) {
+func (d *DNS) serve(conn *dns.Conn) {
 	for {
 		query, err := conn.ReadMsg()
 		if err != nil {
@@ -82,17 +85,17 @@ func (d *fakeDNS) serve(conn *dns.Conn) {
 	}
 }
 
-func (d *fakeDNS) answer(query *dns.Msg) *dns.Msg {
+func (d *DNS) answer(query *dns.Msg) *dns.Msg {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	question := query.Question[0]
-	if d.silent {
+	if d.Silent {
 		return nil
 	}
 	answer := new(dns.Msg).SetReply(query)
-	answer.Answer = d.zone[zoneKey(question.Name, question.Qtype)]
+	answer.Answer = d.Zone[zoneKey(question.Name, question.Qtype)]
 	switch {
-	case d.fails[question.Name]:
+	case d.Fails[question.Name]:
 		answer.Rcode = dns.RcodeServerFailure
 	case len(answer.Answer) == 0 && !d.has(question.Name):
 		answer.Rcode = dns.RcodeNameError
@@ -100,8 +103,8 @@ func (d *fakeDNS) answer(query *dns.Msg) *dns.Msg {
 	return answer
 }
 
-func (d *fakeDNS) has(name string) bool {
-	for key := range d.zone {
+func (d *DNS) has(name string) bool {
+	for key := range d.Zone {
 		if strings.HasPrefix(key, strings.ToLower(name)+" ") {
 			return true
 		}
@@ -109,7 +112,8 @@ func (d *fakeDNS) has(name string) bool {
 	return false
 }
 
-func trusting(server *httptest.Server) *tls.Config {
+// Trusting returns the settings for a client of a server with TLS.
+func Trusting(server *httptest.Server) *tls.Config {
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())
 	return &tls.Config{RootCAs: roots}

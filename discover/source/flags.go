@@ -1,4 +1,4 @@
-package discover
+package source
 
 import (
 	"errors"
@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 
 	"etcdops/discover/member"
@@ -131,7 +130,7 @@ func ParseInitialCluster(value string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		peerURLs = appendNew(peerURLs, peerURL)
+		peerURLs = member.AppendNew(peerURLs, peerURL)
 	}
 	if len(peerURLs) == 0 {
 		return nil, badSource(strings.TrimSpace(value), "it lists no members", "use --initial-cluster http://host:2380,… or leave it out")
@@ -160,13 +159,4 @@ func badEntry(entry, reason string) *prose.Problem {
 	bad := badSource(entry, reason, "use the form http://host:2380 or name=http://host:2380")
 	bad.Message = "bad entry " + bad.Message
 	return bad
-}
-
-func appendNew(list []string, more ...string) []string {
-	for _, text := range more {
-		if !slices.Contains(list, text) {
-			list = append(list, text)
-		}
-	}
-	return list
 }

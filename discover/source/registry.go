@@ -1,8 +1,13 @@
-package discover
+// Package source turns settings into the URLs of a cluster's members: it parses the source flags, reads the registry of a
+// discovery service, and looks up SRV records. It asks no member, and doesn't decide which source counts.
+//
+// Start with [ParseInitialCluster], [Service.Await] or [LookUpSRV].
+package source
 
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,6 +18,22 @@ import (
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
+
+// Timeout is the time limit for a discovery service or a name server. It is a variable so that tests can shorten it.
+var Timeout = 10 * time.Second
+
+// Service is a discovery service. If URL is set, it is that of v2 discovery, and otherwise that of v3 discovery.
+type Service struct {
+	URL   string // a v2 discovery URL
+	Proxy string // the HTTP proxy for requests to URL; "" = none
+
+	Token          string
+	Endpoints      []string      // client URLs of the cluster that stores the token
+	Client         remote.Dialer // timeouts and user for the endpoints
+	RequestTimeout time.Duration // the time limit of each request to an endpoint
+
+	TLS *tls.Config // nil = the system's CAs, and http for endpoints without a scheme
+}
 
 // Registry is what a discovery service knows about a token: the size of the new cluster, and which
 // members have registered. Members that were added after the bootstrap are not in it.
@@ -31,10 +52,10 @@ type Registration struct {
 	Problem   string   `json:"problem"`    // why the entry can't be used, or ""
 }
 
-// ReadRegistry reads the registry once, without registering. The config must name a discovery
-// service. A *RegistryError is permanent; after other errors, the caller may try again.
-func ReadRegistry(ctx context.Context, config Config) (*Registry, error) {
-	service, err := newRegistryService(config, config.DiscoveryURL != "")
+// Read reads the registry once, without registering. A *RegistryError is permanent; after other errors, the caller
+// may try again.
+func (s Service) Read(ctx context.Context) (*Registry, error) {
+	service, err := s.open()
 	if err != nil {
 		return nil, err
 	}
@@ -50,17 +71,25 @@ type registryService interface {
 	close()
 }
 
-func newRegistryService(config Config, byURL bool) (registryService, error) {
-	if byURL {
-		return newURLRegistry(config)
+func (s Service) open() (registryService, error) {
+	if s.URL != "" {
+		return newURLRegistry(s)
 	}
-	return &tokenRegistry{config: config, endpoints: config.DiscoveryEndpoints}, nil
+	return &tokenRegistry{service: s, endpoints: s.Endpoints}, nil
 }
 
-// fetchRegistry reads a registry within sourceTimeout. The error is a *RegistryError, or describes only the
+// flag returns the name of the flag that sets the service.
+func (s Service) flag() string {
+	if s.URL != "" {
+		return "discovery"
+	}
+	return "discovery-token"
+}
+
+// fetchRegistry reads a registry within Timeout. The error is a *RegistryError, or describes only the
 // cause, in one line.
 func fetchRegistry(ctx context.Context, service registryService) (*Registry, error) {
-	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	registry, err := service.fetch(ctx)
 	if err != nil && !errors.As(err, new(*RegistryError)) {
@@ -69,38 +98,29 @@ func fetchRegistry(ctx context.Context, service registryService) (*Registry, err
 	return registry, err
 }
 
-// readRegistry waits until the cluster has bootstrapped, and gets the source's peers from the
-// registry.
-func (s *search) readRegistry(ctx context.Context, source *Source) error {
-	service, err := newRegistryService(s.config, source.Name == SourceDiscovery)
-	if err != nil {
-		return err
-	}
-	defer service.close()
-	if source.Registry, err = fetchRegistry(ctx, service); err != nil {
-		return err
-	}
-	if err := s.awaitBootstrap(ctx, source, service); err != nil {
-		return err
-	}
-	source.URLs, err = source.Registry.peerURLs()
-	source.Reason = source.Registry.Progress()
-	return err
-}
-
 const (
 	bootstrapPause        = 200 * time.Millisecond // minimum time between two reads of a registry that isn't full yet; doubles after each failed read
 	maxBootstrapPause     = 5 * time.Second        // longest pause after failed reads
 	bootstrapPollInterval = 10 * time.Second       // how long to wait for an event from the service before the registry is read again
 )
 
-// awaitBootstrap reads the registry again after each change, until the cluster has bootstrapped.
-// Events from the service only trigger a new read, because an event isn't always a new member. If a
-// load balancer briefly answers instead of the service, awaitBootstrap keeps waiting. The error is
-// a *WaitingError if the time limit is reached or ctx is cancelled, or a *RegistryError if the
-// token is wrong.
-func (s *search) awaitBootstrap(ctx context.Context, source *Source, service registryService) error {
-	limit := s.config.BootstrapWait
+// Await is like Read, but reads the registry again after each change, until the cluster has bootstrapped. It waits for
+// at most limit; 0 means no limit, and a negative value means not to wait. Meanwhile, it calls progress, which may be nil.
+//
+// Events from the service only trigger a new read, because an event isn't always a new member. If a load balancer
+// briefly answers instead of the service, Await keeps waiting. The error is a *WaitingError if the time limit is reached
+// or ctx is cancelled. Even with an error, Await returns the last registry that it has read.
+func (s Service) Await(ctx context.Context, limit time.Duration, progress func(*WaitingError)) (*Registry, error) {
+	service, err := s.open()
+	if err != nil {
+		return nil, err
+	}
+	defer service.close()
+	registry, err := fetchRegistry(ctx, service)
+	if err != nil {
+		return nil, err
+	}
+
 	waitCtx, cancel := context.WithCancel(ctx)
 	if limit > 0 {
 		waitCtx, cancel = context.WithTimeout(ctx, limit)
@@ -108,13 +128,13 @@ func (s *search) awaitBootstrap(ctx context.Context, source *Source, service reg
 	defer cancel()
 
 	lastError, minPause := "", bootstrapPause
-	for !source.Registry.Bootstrapped() {
-		waiting := &WaitingError{source.Name, source.Registry.Progress() + lastError}
+	for !registry.Bootstrapped() {
+		waiting := &WaitingError{s.flag(), registry.Progress() + lastError}
 		if limit < 0 {
-			return waiting
+			return registry, waiting
 		}
-		if s.config.Waiting != nil {
-			s.config.Waiting(waiting)
+		if progress != nil {
+			progress(waiting)
 		}
 
 		pause := time.After(minPause)
@@ -126,21 +146,21 @@ func (s *search) awaitBootstrap(ctx context.Context, source *Source, service reg
 		select {
 		case <-pause:
 		case <-waitCtx.Done():
-			return waiting
+			return registry, waiting
 		}
 
-		registry, err := fetchRegistry(ctx, service)
+		next, err := fetchRegistry(ctx, service)
 		var final *RegistryError
 		switch {
 		case errors.As(err, &final) && final.ofToken:
-			return err
+			return registry, err
 		case err != nil:
 			lastError, minPause = ", "+err.Error(), min(2*minPause, maxBootstrapPause)
 		default:
-			lastError, minPause, source.Registry = "", bootstrapPause, registry
+			lastError, minPause, registry = "", bootstrapPause, next
 		}
 	}
-	return nil
+	return registry, nil
 }
 
 // WaitingError reports that a cluster hasn't bootstrapped yet. The source hasn't failed.
@@ -161,7 +181,8 @@ type RegistryError struct {
 
 func (e *RegistryError) Error() string { return e.Reason }
 
-var errTokenNotFound = &RegistryError{Reason: "token not found", ofToken: true}
+// ErrTokenNotFound means that the discovery service doesn't know the token.
+var ErrTokenNotFound = &RegistryError{Reason: "token not found", ofToken: true}
 
 func notDiscovery(why string) error {
 	return &RegistryError{Reason: "not a discovery service: " + why}
@@ -197,7 +218,7 @@ func newRegistration(id, value string, created uint64) Registration {
 		if err != nil {
 			return Registration{ID: r.ID, Created: created, Problem: remote.Excerpt(err.Error())}
 		}
-		r.Name, r.PeerURLs = name, appendNew(r.PeerURLs, peerURL)
+		r.Name, r.PeerURLs = name, member.AppendNew(r.PeerURLs, peerURL)
 	}
 	return r
 }
@@ -217,12 +238,13 @@ func (r *Registry) Progress() string {
 	return fmt.Sprintf("%d of %d members registered", len(r.Members), r.Size)
 }
 
-func (r *Registry) peerURLs() ([]string, error) {
+// PeerURLs returns the peer URLs of the cluster's members, or an error if there are none.
+func (r *Registry) PeerURLs() ([]string, error) {
 	var all []string
 	var problem string
 	for _, m := range r.Members[:min(r.Size, len(r.Members))] {
 		problem = cmp.Or(m.Problem, problem)
-		all = appendNew(all, m.PeerURLs...)
+		all = member.AppendNew(all, m.PeerURLs...)
 	}
 	if len(all) == 0 {
 		return nil, fmt.Errorf("no registered member has a peer URL: %s", problem)

@@ -1,4 +1,4 @@
-package discover
+package source
 
 import (
 	"context"
@@ -39,18 +39,18 @@ type urlRegistry struct {
 	index   string // X-Etcd-Index at the last call of fetch; "" if the service didn't send one
 }
 
-func newURLRegistry(config Config) (*urlRegistry, error) {
-	token, err := ParseDiscoveryURL(config.DiscoveryURL)
+func newURLRegistry(service Service) (*urlRegistry, error) {
+	token, err := ParseDiscoveryURL(service.URL)
 	var proxy *url.URL
-	if err == nil && config.DiscoveryProxy != "" {
-		proxy, err = ParseDiscoveryProxy(config.DiscoveryProxy)
+	if err == nil && service.Proxy != "" {
+		proxy, err = ParseDiscoveryProxy(service.Proxy)
 	}
 	if err != nil {
 		return nil, err
 	}
 	lookups := new(remote.LookupTrace)
 	transport := &http.Transport{
-		DialContext: lookups.Dial, TLSClientConfig: config.DiscoveryTLS, Proxy: http.ProxyURL(proxy),
+		DialContext: lookups.Dial, TLSClientConfig: service.TLS, Proxy: http.ProxyURL(proxy),
 		DisableCompression: true, DisableKeepAlives: true, MaxResponseHeaderBytes: remote.HeaderLimit,
 	}
 	return &urlRegistry{token: *token, client: &http.Client{Transport: transport, CheckRedirect: checkRedirect}, lookups: lookups}, nil
@@ -84,7 +84,7 @@ func (r *urlRegistry) fetch(ctx context.Context) (*Registry, error) {
 	}
 	size, err := r.get(ctx, "/_config/size", nil)
 	switch {
-	case errors.Is(err, errTokenNotFound):
+	case errors.Is(err, ErrTokenNotFound):
 		size = &keyNode{}
 	case err != nil:
 		return nil, err
@@ -147,7 +147,7 @@ func readAnswer(status int, body []byte) (*keyNode, error) {
 	case status == http.StatusOK && isJSON && answer.Node != nil:
 		return answer.Node, nil
 	case status == http.StatusNotFound && isJSON && answer.ErrorCode == keyNotFound:
-		return nil, errTokenNotFound
+		return nil, ErrTokenNotFound
 	case status == http.StatusUnauthorized && isJSON:
 		return nil, &RegistryError{Reason: "it requires authentication: add the user to the URL, as in http://user:password@host"}
 	case status >= http.StatusInternalServerError || status == http.StatusTooManyRequests:

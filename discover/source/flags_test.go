@@ -1,4 +1,4 @@
-package discover
+package source
 
 import (
 	"errors"
@@ -87,28 +87,6 @@ func TestParseInitialClusterNamesTheBadEntry(t *testing.T) {
 	}
 }
 
-// The cluster file is used even if the order, the case or the names in the flags have changed.
-func TestCanonicalFlags(t *testing.T) {
-	was := Config{InitialCluster: "a=http://a:1,b=http://b:1", SRVDomain: "example.org"}
-	for _, test := range []struct {
-		name string
-		now  Config
-		same bool
-	}{
-		{"order, names and spaces", Config{InitialCluster: " x=http://b:1, y=http://a:1", SRVDomain: "example.org"}, true},
-		{"case and final dot", Config{InitialCluster: "a=HTTP://A:1,b=http://B:1", SRVDomain: "Example.org."}, true},
-		{"one member added", Config{InitialCluster: "a=http://a:1,b=http://b:1,c=http://c:1", SRVDomain: "example.org"}, false},
-		{"one source removed", Config{InitialCluster: "a=http://a:1,b=http://b:1"}, false},
-		{"none", Config{}, false},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			if a, b := was.canonicalFlags(), test.now.canonicalFlags(); (a == b) != test.same {
-				t.Errorf("%q and %q: want equal %v", a, b, test.same)
-			}
-		})
-	}
-}
-
 func FuzzParseInitialCluster(f *testing.F) {
 	f.Add("infra0=http://10.0.0.1:2380,infra1=https://[::1]:2380")
 	f.Add(" a = http://a:2380 ,, a=http://a:7001,")
@@ -134,13 +112,6 @@ func FuzzParseInitialCluster(f *testing.F) {
 			t.Fatal("no error and no peer URL")
 		}
 	})
-}
-
-func TestNamesDoNotMatterToTheClusterFile(t *testing.T) {
-	named := Config{InitialCluster: "a=http://a:2380,b=http://b:2380"}.canonicalFlags()
-	if got := (Config{InitialCluster: "http://b:2380,x=http://a:2380"}).canonicalFlags(); got != named {
-		t.Errorf("got %q, want %q", got, named)
-	}
 }
 
 func TestRegistrationsNeedNames(t *testing.T) {

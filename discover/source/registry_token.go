@@ -1,4 +1,4 @@
-package discover
+package source
 
 import (
 	"context"
@@ -23,7 +23,7 @@ const registryPrefix = "/_etcd/registry"
 // tokenRegistry reads a registry over the v3 API, with Range and Watch only. It tries one endpoint
 // after another until one answers.
 type tokenRegistry struct {
-	config    Config
+	service   Service
 	endpoints []string         // the first is asked first; after a failure, it moves to the end
 	client    *clientv3.Client // the client of the first endpoint; may be nil
 	revision  int64            // etcd's revision at the last call of fetch
@@ -58,9 +58,9 @@ func (r *tokenRegistry) fetchFromFirst(ctx context.Context, untried int) (*Regis
 	defer cancel()
 
 	if r.client == nil {
-		d := r.config.DiscoveryClient
-		d.TLS, d.WaitForReady = r.config.DiscoveryTLS, true
-		connectCtx, cancel := context.WithTimeout(ctx, d.DialTimeout+r.config.DiscoveryRequestTimeout)
+		d := r.service.Client
+		d.TLS, d.WaitForReady = r.service.TLS, true
+		connectCtx, cancel := context.WithTimeout(ctx, d.DialTimeout+r.service.RequestTimeout)
 		defer cancel()
 		c, _, err := d.Probe(connectCtx, endpointURL(r.endpoints[0], d.TLS != nil))
 		if err != nil {
@@ -69,7 +69,7 @@ func (r *tokenRegistry) fetchFromFirst(ctx context.Context, untried int) (*Regis
 		r.client = c
 	}
 
-	ctx, cancel = context.WithTimeout(ctx, r.config.DiscoveryRequestTimeout)
+	ctx, cancel = context.WithTimeout(ctx, r.service.RequestTimeout)
 	defer cancel()
 	// Like etcd, read only the keys that every discovery user must be allowed to read.
 	size, err := r.client.Get(ctx, r.prefix()+"_config/size")
@@ -85,7 +85,7 @@ func (r *tokenRegistry) fetchFromFirst(ctx context.Context, untried int) (*Regis
 	case err != nil:
 		return nil, err
 	case len(size.Kvs)+len(entries.Kvs) == 0:
-		return nil, errTokenNotFound
+		return nil, ErrTokenNotFound
 	}
 
 	r.revision = entries.Header.GetRevision()
@@ -103,7 +103,7 @@ func (r *tokenRegistry) fetchFromFirst(ctx context.Context, untried int) (*Regis
 }
 
 func (r *tokenRegistry) prefix() string {
-	return path.Join(registryPrefix, r.config.DiscoveryToken) + "/"
+	return path.Join(registryPrefix, r.service.Token) + "/"
 }
 
 func (r *tokenRegistry) await(ctx context.Context) {

@@ -1,4 +1,4 @@
-package discover
+package source
 
 import (
 	"cmp"
@@ -55,33 +55,13 @@ type SRVRecord struct {
 // clientService is how the names of the records of client ports begin.
 const clientService = "_etcd-client"
 
-// readSRV sets the URLs of the source, and how to ask them. Client ports are used like --endpoints.
-func (s *search) readSRV(ctx context.Context, source *Source) (err error) {
-	if source.DNS, source.URLs, err = findPeers(ctx, s.config.SRVDomain, s.config.SRVName); err != nil {
-		return err
-	}
-
-	conf := s.config.PeerTLS
-	if slices.ContainsFunc(source.DNS, func(n DNSName) bool { return strings.HasPrefix(n.Name, clientService) }) {
-		conf, source.access.isClient = s.config.Members.TLS, true
-		s.given, s.assumed = source.URLs, source.URLs
-	}
-	if conf == nil || conf.RootCAs == nil {
-		// An attacker who can forge SRV records could point them to a host with a valid certificate
-		// of its own. So unless the operator has set a CA, the certificate must be for the domain
-		// (server/embed/config.go, PeerURLsMapAndToken).
-		source.access.ServerName = strings.TrimSuffix(s.config.SRVDomain, ".")
-	}
-	return nil
-}
-
-// findPeers looks up the https and http services of a domain at the same time, and returns the
+// LookUpSRV looks up the https and http services of a domain at the same time, and returns the
 // https URLs first, as etcd does for a bootstrap (client/pkg/srv/srv.go; server/embed/config.go,
 // GetDNSClusterNames). We don't use etcd's function because it doesn't report which records are
-// missing, or why. Without usable records of peers, findPeers returns the URLs of client ports.
+// missing, or why. Without usable records of peers, LookUpSRV returns the URLs of client ports.
 // If these are missing too, it looks up similar names, to report a misspelt record.
-func findPeers(ctx context.Context, domain, suffix string) (names []DNSName, peerURLs []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
+func LookUpSRV(ctx context.Context, domain, suffix string) (names []DNSName, peerURLs []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 
 	end := "._tcp." + domain
@@ -127,11 +107,16 @@ func findPeers(ctx context.Context, domain, suffix string) (names []DNSName, pee
 	return names, nil, errors.New(text)
 }
 
+// HasClientPorts reports whether the URLs from LookUpSRV are client URLs.
+func HasClientPorts(names []DNSName) bool {
+	return slices.ContainsFunc(names, func(n DNSName) bool { return strings.HasPrefix(n.Name, clientService) })
+}
+
 func recordURLs(names []DNSName) (urls []string) {
 	for _, name := range names {
 		for _, record := range name.Records {
 			if record.State == RecordUsed {
-				urls = appendNew(urls, record.PeerURL)
+				urls = member.AppendNew(urls, record.PeerURL)
 			}
 		}
 	}
@@ -228,7 +213,7 @@ func (r *SRVRecord) resolve(ctx context.Context, scheme string) {
 	}
 	r.State, r.PeerURL = RecordUsed, peerURL
 	for _, address := range addresses {
-		r.Addresses = appendNew(r.Addresses, address.Unmap().String())
+		r.Addresses = member.AppendNew(r.Addresses, address.Unmap().String())
 	}
 	slices.Sort(r.Addresses)
 }

@@ -1,17 +1,15 @@
-package discover
+package source
 
 import (
 	"cmp"
-	"context"
-	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
+	"etcdops/scripts/testkit/fake"
 )
 
 func srvStates(names []DNSName) string {
@@ -156,15 +154,16 @@ func TestSRV(t *testing.T) {
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			server := newDNS(t, append(slices.Clone(hosts), test.records...)...)
+			server := fake.NewDNS(t, append(slices.Clone(hosts), test.records...)...)
 			for _, name := range test.fails {
-				server.set(func(d *fakeDNS) { d.fails[name] = true })
+				server.Set(func(d *fake.DNS) { d.Fails[name] = true })
 			}
-			server.use(t)
+			server.Use(t)
 			var urls []string
-			names, err := ask(t, func(ctx context.Context) (names []DNSName, err error) {
-				names, urls, err = findPeers(ctx, cmp.Or(test.domain, "example.test"), test.suffix)
-				return names, err
+			var names []DNSName
+			var err error
+			synctest.Test(t, func(t *testing.T) {
+				names, urls, err = LookUpSRV(t.Context(), cmp.Or(test.domain, "example.test"), test.suffix)
 			})
 			if got := srvStates(names); got != test.want {
 				t.Errorf("got\n%s\nwant\n%s", got, test.want)
@@ -183,8 +182,8 @@ func TestSRV(t *testing.T) {
 		})
 	}
 	t.Run("addresses", func(t *testing.T) {
-		newDNS(t, append(slices.Clone(hosts), plain+"a.example.test.")...).use(t)
-		names, _, err := findPeers(t.Context(), "example.test", "")
+		fake.NewDNS(t, append(slices.Clone(hosts), plain+"a.example.test.")...).Use(t)
+		names, _, err := LookUpSRV(t.Context(), "example.test", "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -196,39 +195,11 @@ func TestSRV(t *testing.T) {
 
 func TestSRVRecordsHaveAFixedOrder(t *testing.T) {
 	const srv = "_etcd-server._tcp.example.test. 1 IN SRV "
-	newDNS(t, "a.example.test. 1 IN A 127.0.0.1", "b.example.test. 1 IN A 127.0.0.2",
-		srv+"1 100 1 a.example.test.", srv+"0 100 2 b.example.test.", srv+"0 100 4 a.example.test.", srv+"0 1 3 a.example.test.").use(t)
+	fake.NewDNS(t, "a.example.test. 1 IN A 127.0.0.1", "b.example.test. 1 IN A 127.0.0.2",
+		srv+"1 100 1 a.example.test.", srv+"0 100 2 b.example.test.", srv+"0 100 4 a.example.test.", srv+"0 1 3 a.example.test.").Use(t)
 	want := []string{"http://a.example.test:3", "http://a.example.test:4", "http://b.example.test:2", "http://a.example.test:1"}
-	if _, got, err := findPeers(t.Context(), "example.test", ""); !slices.Equal(got, want) {
+	if _, got, err := LookUpSRV(t.Context(), "example.test", ""); !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
-	}
-}
-
-func TestSRVOfASilentNameServer(t *testing.T) {
-	newDNS(t).set(func(d *fakeDNS) { d.silent = true }).use(t)
-	limitSources(t, 2*time.Second)
-	resolution, err := resolve(t, Config{SRVDomain: "example.test"})
-	if err == nil || !strings.Contains(err.Error(), "no response from the name server in time") {
-		t.Errorf("got %v", err)
-	}
-	checkComplete(t, resolution)
-}
-
-func TestFollowerAsksTheDNSAgain(t *testing.T) {
-	old, next := newPeer(t, clusterA), newPeer(t, clusterA)
-	record := func(p *fakePeer) string {
-		_, port, _ := net.SplitHostPort(hostOf(t, p.URL))
-		return fmt.Sprintf("_etcd-server._tcp.example.test. 1 IN SRV 0 0 %s here.example.test.", port)
-	}
-	server := newDNS(t, "here.example.test. 1 IN A 127.0.0.1", record(old)).use(t)
-	f := NewFollower(Config{SRVDomain: "example.test"})
-	refresh(t, f)
-	moved := newDNS(t, record(next))
-	const key = "_etcd-server._tcp.example.test. SRV"
-	server.set(func(d *fakeDNS) { d.zone[key] = moved.zone[key] })
-	old.set(func(p *fakePeer) { p.down = true })
-	if m := refresh(t, f); !slices.Equal(m.PeerURLs, []string{next.URL}) {
-		t.Errorf("got %+v", m)
 	}
 }
 

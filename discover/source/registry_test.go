@@ -1,19 +1,19 @@
-package discover
+package source
 
 import (
 	"bytes"
 	"compress/gzip"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
+	"path"
 	"slices"
+	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"etcdops/discover/member"
@@ -22,9 +22,32 @@ import (
 	"etcdops/scripts/testkit/fake"
 )
 
-func readRegistry(t *testing.T, config Config) (*Registry, error) {
+func TestMain(m *testing.M) {
+	fake.OnlyLoopback()
+	m.Run()
+}
+
+// readRegistry reads in a testing/synctest bubble, so a slow machine doesn't cause timeouts.
+func readRegistry(t *testing.T, service Service) (registry *Registry, err error) {
 	t.Helper()
-	return ask(t, func(ctx context.Context) (*Registry, error) { return ReadRegistry(ctx, config) })
+	synctest.Test(t, func(t *testing.T) { registry, err = service.Read(t.Context()) })
+	return registry, err
+}
+
+func someRegistry(size int, members ...Registration) *Registry {
+	r, err := newRegistry(strconv.Itoa(size), members)
+	if err != nil {
+		panic(err)
+	}
+	return r
+}
+
+func ids(members []Registration) []string {
+	var all []string
+	for _, m := range members {
+		all = append(all, path.Base(m.ID))
+	}
+	return all
 }
 
 func TestURLRegistryCauses(t *testing.T) {
@@ -40,15 +63,15 @@ func TestURLRegistryCauses(t *testing.T) {
 	}
 	for _, test := range []struct {
 		name   string
-		handle http.HandlerFunc // nil: a fakeRegistry with this size and these values
+		handle http.HandlerFunc // nil: a fake.Registry with this size and these values
 		size   string
 		values []string
 		want   string // a part of the error; "" = none
 		final  bool
 	}{
-		{"full", nil, "1", entries("http://a:2380"), "", false},
+		{"full", nil, "1", fake.Entries("http://a:2380"), "", false},
 		{"token not found", nil, "", nil, "token not found", true},
-		{"size missing", nil, "", entries("http://a:2380"), "size missing", true},
+		{"size missing", nil, "", fake.Entries("http://a:2380"), "size missing", true},
 		{"size is a word", nil, "three", nil, `bad size "three"`, true},
 		{"size is 0", nil, "0", nil, `bad size "0"`, true},
 		{"size is negative", nil, "-3", nil, `bad size "-3"`, true},
@@ -81,13 +104,13 @@ func TestURLRegistryCauses(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			var token string
 			if test.handle == nil {
-				token = newRegistryServer(t, test.size, test.values...).token()
+				token = fake.NewRegistry(t, test.size, test.values...).TokenURL()
 			} else {
 				server := httptest.NewServer(test.handle)
 				t.Cleanup(server.Close)
-				token = server.URL + fakeToken
+				token = server.URL + fake.TokenPath
 			}
-			registry, err := readRegistry(t, Config{DiscoveryURL: token})
+			registry, err := readRegistry(t, Service{URL: token})
 			if test.want == "" {
 				if err != nil || registry.Size != 1 || len(registry.Members) != 1 {
 					t.Errorf("got %+v, %v", registry, err)
@@ -103,25 +126,25 @@ func TestURLRegistryCauses(t *testing.T) {
 }
 
 func TestUnreachableURLRegistry(t *testing.T) {
-	newDNS(t).use(t)
+	fake.NewDNS(t).Use(t)
 	secure := httptest.NewTLSServer(http.NotFoundHandler())
 	defer secure.Close()
-	plain := newRegistryServer(t, "1", entries("http://a:2380")...)
+	plain := fake.NewRegistry(t, "1", fake.Entries("http://a:2380")...)
 	for name, test := range map[string]struct {
-		config Config
-		want   string
+		service Service
+		want    string
 	}{
-		"refused":               {Config{DiscoveryURL: fake.RefusingURL(t) + "/token"}, "connection refused"},
-		"no such host":          {Config{DiscoveryURL: "http://nobody.invalid/token"}, "no such host nobody.invalid"},
-		"unknown authority":     {Config{DiscoveryURL: secure.URL + "/token"}, "certificate signed by unknown authority"},
-		"https on a plain port": {Config{DiscoveryURL: strings.Replace(plain.token(), "http:", "https:", 1)}, "does not speak TLS"},
+		"refused":               {Service{URL: fake.RefusingURL(t) + "/token"}, "connection refused"},
+		"no such host":          {Service{URL: "http://nobody.invalid/token"}, "no such host nobody.invalid"},
+		"unknown authority":     {Service{URL: secure.URL + "/token"}, "certificate signed by unknown authority"},
+		"https on a plain port": {Service{URL: strings.Replace(plain.TokenURL(), "http:", "https:", 1)}, "does not speak TLS"},
 		"proxy down": {
-			Config{DiscoveryURL: plain.token(), DiscoveryProxy: strings.TrimPrefix(fake.RefusingURL(t), "http://")},
+			Service{URL: plain.TokenURL(), Proxy: strings.TrimPrefix(fake.RefusingURL(t), "http://")},
 			"through the discovery proxy: connection refused",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := readRegistry(t, test.config)
+			_, err := readRegistry(t, test.service)
 			var final *RegistryError
 			if err == nil || !strings.Contains(err.Error(), test.want) || errors.As(err, &final) {
 				t.Errorf("got %v, want %q", err, test.want)
@@ -133,34 +156,35 @@ func TestUnreachableURLRegistry(t *testing.T) {
 func TestURLRegistryThatHangs(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	defer server.Close()
-	limitSources(t, 50*time.Millisecond)
-	_, err := ReadRegistry(t.Context(), Config{DiscoveryURL: server.URL + "/token"})
+	defer func(before time.Duration) { Timeout = before }(Timeout)
+	Timeout = 50 * time.Millisecond
+	_, err := Service{URL: server.URL + "/token"}.Read(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "no response in time") {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestURLRegistryFollowsRedirects(t *testing.T) {
-	registry := newRegistryServer(t, "2", entries("http://a:2380", "http://b:2380")...)
+	registry := fake.NewRegistry(t, "2", fake.Entries("http://a:2380", "http://b:2380")...)
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, registry.URL+"/v2/keys/_etcd/registry"+r.URL.RequestURI(), http.StatusTemporaryRedirect)
 	}))
 	defer front.Close()
-	got, err := readRegistry(t, Config{DiscoveryURL: front.URL + "/token"})
+	got, err := readRegistry(t, Service{URL: front.URL + "/token"})
 	if err != nil || len(got.Members) != 2 {
 		t.Errorf("got %+v, %v", got, err)
 	}
 
-	secure := httptest.NewTLSServer(http.RedirectHandler(registry.token(), http.StatusTemporaryRedirect))
+	secure := httptest.NewTLSServer(http.RedirectHandler(registry.TokenURL(), http.StatusTemporaryRedirect))
 	defer secure.Close()
-	_, err = readRegistry(t, Config{DiscoveryURL: secure.URL + "/token", DiscoveryTLS: trusting(secure)})
+	_, err = readRegistry(t, Service{URL: secure.URL + "/token", TLS: fake.Trusting(secure)})
 	if err == nil || !strings.Contains(err.Error(), "redirects from https to http") {
 		t.Errorf("redirect to http: got %v", err)
 	}
 }
 
 func TestURLRegistryUsesDiscoveryProxy(t *testing.T) {
-	registry := newRegistryServer(t, "1", entries("http://a:2380")...)
+	registry := fake.NewRegistry(t, "1", fake.Entries("http://a:2380")...)
 	var asked []string
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked = append(asked, r.URL.String())
@@ -168,8 +192,8 @@ func TestURLRegistryUsesDiscoveryProxy(t *testing.T) {
 	}))
 	defer proxy.Close()
 	t.Setenv("HTTP_PROXY", fake.RefusingURL(t)) // must be ignored
-	_, err := readRegistry(t, Config{
-		DiscoveryURL: "http://registry.example" + fakeToken, DiscoveryProxy: strings.TrimPrefix(proxy.URL, "http://"),
+	_, err := readRegistry(t, Service{
+		URL: "http://registry.example" + fake.TokenPath, Proxy: strings.TrimPrefix(proxy.URL, "http://"),
 	})
 	if err != nil || len(asked) != 2 || !strings.HasPrefix(asked[0], "http://registry.example/v2/keys/") {
 		t.Errorf("got %v, asked %q", err, asked)
@@ -209,7 +233,7 @@ func TestRegistryOrder(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			r := someRegistry(test.size, test.members...)
 			inside := slices.DeleteFunc(slices.Clone(r.Members), func(m Registration) bool { return !m.InCluster })
-			peerURLs, err := r.peerURLs()
+			peerURLs, err := r.PeerURLs()
 			if r.Bootstrapped() != test.full || !slices.Equal(ids(inside), test.inside) || !slices.Equal(peerURLs, test.peerURLs) {
 				t.Errorf("bootstrapped %v, in the cluster %v, peers %v, %v", r.Bootstrapped(), ids(inside), peerURLs, err)
 			}
@@ -242,174 +266,6 @@ func TestRegistryTaken(t *testing.T) {
 	if someRegistry(3, full.Members[:1]...).Taken([]string{"http://d:1"}) {
 		t.Error("a registry that isn't full is taken")
 	}
-}
-
-// Not every event in the registry is a new member: there are also updates, deletions and a new
-// size.
-func TestBootstrapWait(t *testing.T) {
-	peer := newPeer(t, clusterA)
-	registry := newRegistryServer(t, "3", entries("http://a:2380")...)
-	changes := []func(){
-		func() { registry.nodes[0].Value = "a=http://a:2381" },
-		func() { registry.register("b=http://b:2380") },
-		func() { registry.nodes = registry.nodes[:1] },
-		func() { registry.size = "4" },
-		func() { registry.status = http.StatusServiceUnavailable },
-		func() {
-			registry.status, registry.size = 0, "2"
-			registry.register("m=" + peer.URL)
-		},
-	}
-	var seen []string
-	m := refresh(t, NewFollower(Config{DiscoveryURL: registry.token(), Waiting: func(w *WaitingError) {
-		if len(seen) < len(changes) {
-			registry.change(changes[len(seen)])
-		}
-		seen = append(seen, w.Progress)
-	}}))
-	want := []string{
-		"1 of 3 members registered", "1 of 3 members registered", "2 of 3 members registered",
-		"1 of 3 members registered", "1 of 4 members registered", "1 of 4 members registered, responded with status 503",
-	}
-	if m.ClusterID != clusterA || !slices.Equal(seen, want) {
-		t.Errorf("got %+v after %q", m, seen)
-	}
-	if registry.writes > 0 {
-		t.Errorf("%d requests tried to change the registry", registry.writes)
-	}
-}
-
-// This test uses real time, because the clock of testing/synctest would stop while the service delays
-// its response.
-func TestBootstrapTimeLimit(t *testing.T) {
-	limitSources(t, time.Minute)
-	peer := newPeer(t, clusterA)
-	registry := newRegistryServer(t, "2", entries(peer.URL)...)
-	dataDir := t.TempDir()
-	writeFile(t, dataDir, fmt.Sprintf(`{"PeerURLs":[%q],"cluster_id":"cdf818194e3a8c32","flags":"old"}`, peer.URL))
-	resolution, err := Resolve(t.Context(), Config{
-		DiscoveryURL: registry.token(), InitialCluster: cluster(peer.URL), DataDir: dataDir,
-		BootstrapWait: 100 * time.Millisecond,
-	})
-	var waiting *WaitingError
-	if !errors.As(err, &waiting) || !errors.Is(err, ErrNoCluster) || waiting.Progress != "1 of 2 members registered" {
-		t.Errorf("got %v", err)
-	}
-	// Neither another source nor the cluster file is tried.
-	want := "cluster file=not used discovery=waiting initial-cluster=not used default=not used"
-	if got := sourceStates(resolution.Sources); got != want || peer.timesAsked() > 0 {
-		t.Errorf("got %s, and the peer was asked %d times", got, peer.timesAsked())
-	}
-	if took := resolution.Sources[1].Took; took < member.Milliseconds(100*time.Millisecond) {
-		t.Errorf("took %v", took)
-	}
-	checkComplete(t, resolution)
-}
-
-func TestTokenDeletedDuringBootstrap(t *testing.T) {
-	registry := newRegistryServer(t, "2", entries("http://a:2380")...)
-	friend := newPeer(t, clusterA)
-	resolution, err := resolve(t, Config{
-		DiscoveryURL: registry.token(), InitialCluster: cluster(friend.URL),
-		Waiting: func(*WaitingError) { registry.change(func() { registry.size, registry.nodes = "", nil }) },
-	})
-	if got := sourceStates(resolution.Sources); err != nil || got != "cluster file=not set discovery=failed initial-cluster=used default=not used" {
-		t.Errorf("got %s, %v", got, err)
-	}
-	if reason := resolution.Sources[1].Reason; reason != "token not found" {
-		t.Errorf("got %q", reason)
-	}
-}
-
-func TestBootstrapWaitIsCancelled(t *testing.T) {
-	registry := newRegistryServer(t, "2", entries("http://a:2380")...)
-	_, err := ask(t, func(ctx context.Context) (*Resolution, error) {
-		ctx, cancel := context.WithCancel(ctx)
-		return Resolve(ctx, Config{DiscoveryURL: registry.token(), Waiting: func(*WaitingError) { cancel() }})
-	})
-	if !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
-	}
-}
-
-// If a load balancer briefly answers instead of the service, no other source is tried, because that
-// source could name another cluster.
-func TestBootstrapWaitSurvivesALoadBalancer(t *testing.T) {
-	peer, stranger := newPeer(t, clusterA), newPeer(t, clusterB)
-	registry := newRegistryServer(t, "2", entries(peer.URL)...)
-	m := refresh(t, NewFollower(Config{
-		DiscoveryURL: registry.token(), InitialCluster: cluster(stranger.URL),
-		Waiting: func(w *WaitingError) {
-			registry.change(func() {
-				registry.status = http.StatusNotFound
-				if strings.Contains(w.Progress, "not a discovery service") {
-					registry.status, registry.size = 0, "1"
-				}
-			})
-		},
-	}))
-	if m.ClusterID != clusterA || stranger.timesAsked() > 0 {
-		t.Errorf("got %+v, the other cluster was asked %d times", m, stranger.timesAsked())
-	}
-}
-
-// If a registry has lost entries, a proxy doesn't wait for them: it uses the cluster in its cluster
-// file.
-func TestNoBootstrapWaitWithAClusterFile(t *testing.T) {
-	peer := newPeer(t, clusterA)
-	peer.set(func(p *fakePeer) { p.down = true })
-	registry := newRegistryServer(t, "3", entries(peer.URL)...)
-	config := Config{DiscoveryURL: registry.token(), DataDir: t.TempDir()}
-	writeFile(t, config.DataDir, fmt.Sprintf(`{"PeerURLs":[%q],"cluster_id":"cdf818194e3a8c32","flags":%q}`, peer.URL, config.canonicalFlags()))
-	f := NewFollower(config)
-	var waiting *WaitingError
-	if _, err := ask(t, f.Refresh); !errors.As(err, &waiting) {
-		t.Fatalf("got %v", err)
-	}
-	peer.set(func(p *fakePeer) { p.down = false })
-	refresh(t, f)
-}
-
-// If a service sends no index, the proxy waits only for future events. If it also asked for past
-// events, the service would respond at once every time.
-func TestBootstrapWaitWithoutIndex(t *testing.T) {
-	limitSources(t, time.Minute)
-	registry := newRegistryServer(t, "2", entries("http://a:2380")...)
-	var waits atomic.Int32
-	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Get("wait") == "true" {
-			waits.Add(1)
-			if r.URL.Query().Get("waitIndex") == "" {
-				<-r.Context().Done()
-			}
-		}
-		recorder := httptest.NewRecorder()
-		registry.ServeHTTP(recorder, r)
-		w.WriteHeader(recorder.Code)
-		_, _ = w.Write(recorder.Body.Bytes())
-	}))
-	defer front.Close()
-	_, err := Resolve(t.Context(), Config{DiscoveryURL: front.URL + fakeToken, BootstrapWait: 500 * time.Millisecond})
-	var waiting *WaitingError
-	if !errors.As(err, &waiting) || waits.Load() > 1 {
-		t.Errorf("got %v after %d waits", err, waits.Load())
-	}
-}
-
-// Later refreshes don't wait for a bootstrap, because known members may come back.
-func TestFollowerDoesNotWaitForABootstrapLater(t *testing.T) {
-	peer := newPeer(t, clusterA)
-	registry := newRegistryServer(t, "1", entries(peer.URL)...)
-	f := NewFollower(Config{DiscoveryURL: registry.token(), BootstrapWait: 0})
-	refresh(t, f)
-	registry.change(func() { registry.size = "5" })
-	peer.set(func(p *fakePeer) { p.down = true })
-	var waiting *WaitingError
-	if _, err := ask(t, f.Refresh); !errors.As(err, &waiting) {
-		t.Errorf("got %v", err)
-	}
-	peer.set(func(p *fakePeer) { p.down = false })
-	refresh(t, f)
 }
 
 func TestParseDiscoveryURL(t *testing.T) {
@@ -457,7 +313,7 @@ func FuzzRegistryAnswer(f *testing.F) {
 			members = append(members, newRegistration(node.Key, node.Value+string(value), node.CreatedIndex))
 		}
 		r := someRegistry(1+len(members)/2, members...)
-		peerURLs, _ := r.peerURLs()
+		peerURLs, _ := r.PeerURLs()
 		for _, peerURL := range peerURLs {
 			if again, err := member.ParsePeerURL(peerURL); err != nil || again != peerURL {
 				t.Fatalf("%q: %q, %v", peerURL, again, err)
@@ -467,24 +323,5 @@ func FuzzRegistryAnswer(f *testing.F) {
 			t.Fatal(err)
 		}
 		r.Taken(peerURLs)
-	})
-}
-
-func FuzzParseDiscoveryURL(f *testing.F) {
-	f.Add("http://user:secret@a:2379/v2/keys/T")
-	f.Add("http://%zz/T")
-	f.Fuzz(func(t *testing.T, raw string) {
-		u, err := ParseDiscoveryURL(raw)
-		if err != nil {
-			return
-		}
-		again, err := ParseDiscoveryURL(u.String())
-		if err != nil || again.String() != u.String() {
-			t.Fatalf("%q does not parse to itself: %v, %v", u, again, err)
-		}
-		flags := Config{DiscoveryURL: raw}.canonicalFlags()
-		if password, found := u.User.Password(); found && len(password) > 8 && strings.Contains(flags, url.QueryEscape(password)) && !strings.Contains(u.Path+u.Host, password) {
-			t.Fatalf("%q contains the password", flags)
-		}
 	})
 }
