@@ -1,7 +1,6 @@
 package discover
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -80,60 +78,4 @@ func mayBeElsewhere(members []member.Member, clientURL string) bool {
 		return own == clientURL || (member.IsDefaultURL(own) && member.IsDefaultURL(clientURL) && strings.HasSuffix(own, ":"+port))
 	}
 	return member.IsStock(members...) && member.OnlyLocal(members[0].ClientURLs...) && !slices.ContainsFunc(members[0].ClientURLs, isSame)
-}
-
-// isHidden reports whether a good answer has no member list: see member.List.IsHidden.
-func (a *PeerAnswer) isHidden() bool { return a.Members == 0 }
-
-// addMembers adds members to an answer without a member list. If auth is enabled, etcd returns the
-// list only to a logged-in user. In that case, the last known members are used or, if there are
-// none, one member for each client URL that was given.
-func (s *search) addMembers(a *PeerAnswer) {
-	if len(s.known) > 0 {
-		a.ClusterID, a.list = cmp.Or(a.ClusterID, s.known[0].ClusterID), s.known
-		return
-	}
-	for _, clientURL := range s.assumed {
-		a.list = append(a.list, a.unknownMember(clientURL))
-	}
-}
-
-// unknownMember returns a member of the peer's cluster of which only a client URL is known.
-func (a *PeerAnswer) unknownMember(clientURL string) member.Member {
-	_, host, _ := strings.Cut(clientURL, "://")
-	return member.Member{ClusterID: a.ClusterID, Name: host, ClientURLs: []string{clientURL}, ServerName: a.clientName()}
-}
-
-// LastFor is like Last, but logs in if the members only return their list to a user. It then compares the lists of all
-// endpoints, to notice a split. The result is up to date, because a login needs a quorum, but isn't stored. On failure,
-// LastFor returns the last list and the error, which is remote.ErrNeedsUser if there is no user.
-func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (member.List, error) {
-	last := f.last.Load()
-	if !last.IsHidden {
-		return last.List, nil
-	} else if login.Name == "" || login.Password == "" {
-		return last.List, remote.ErrNeedsUser
-	}
-
-	s := newSearch(f.Sources(), last.ClusterID, pinnedByProxy)
-	s.config.Members.Login, s.config.CompareLists = login, true
-	s.last, s.others, s.given = last.List, last.Others, last.given
-	first, others := last.urls(0, f.UsesFallback())
-	urls := member.AppendNew(first, slices.Concat(others, last.given)...)
-
-	s.ask(ctx, urls, last.access)
-	if s.found == nil || s.found.isHidden() {
-		err := errors.New("no member has returned it")
-		for _, a := range s.peers {
-			if a.err != nil && !errors.Is(err, rpctypes.ErrAuthFailed) {
-				err = a.err
-			}
-		}
-		return last.List, err
-	}
-
-	s.compareLists(ctx, s.allTargets(targetsAt(urls, last.access)))
-	list := s.list()
-	s.identify(ctx, list.Fallbacks, nil, true)
-	return list, nil
 }

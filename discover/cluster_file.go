@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"etcdops/discover/choice"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/source"
@@ -21,11 +22,11 @@ import (
 type clusterFile struct {
 	PeerURLs   []string         `json:"PeerURLs"`
 	ClientURLs []string         `json:"client_urls,omitempty"` // if not empty, these are asked instead of PeerURLs
-	Endpoints  []string         `json:"endpoints,omitempty"`   // see search.given
+	Endpoints  []string         `json:"endpoints,omitempty"`   // see choice.Source.Given
 	ClusterID  member.ClusterID `json:"cluster_id,omitempty"`
 	Flags      string           `json:"flags,omitempty"` // "" if etcd's own proxy wrote the file
 	Written    time.Time        `json:"written,omitzero"`
-	ServerName string           `json:"server_name,omitempty"`  // see access.ServerName
+	ServerName string           `json:"server_name,omitempty"`  // see choice.Access
 	Others     []member.Half    `json:"other_halves,omitempty"` // see member.List.Others
 	Members    []member.Member  `json:"members,omitempty"`      // the last members, to see who has left while the proxy was down
 	Removed    member.Removed   `json:"removed,omitempty"`
@@ -33,15 +34,45 @@ type clusterFile struct {
 	Earlier [][]member.Member `json:"earlier,omitempty"` // see member.List.Earlier
 }
 
-// members returns the saved members. Files from before 1.0.0 only have their URLs.
-func (f *clusterFile) members() (list []member.Member) {
-	if len(f.Members)+len(f.ClientURLs) > 0 {
-		return f.Members
+// newClusterFile returns the content for a list that has won. flags are from Config.canonicalFlags.
+func newClusterFile(next choice.Memory, flags string) clusterFile {
+	list := next.List
+	f := clusterFile{
+		PeerURLs: list.PeerURLs, Endpoints: next.Given, ClusterID: list.ClusterID, Flags: flags, Written: list.At, ServerName: next.Access.ServerName,
+		Members: member.SortedByID(list.Members), Earlier: list.Earlier, Removed: list.Removed,
 	}
-	for _, peerURL := range f.PeerURLs {
-		list = append(list, member.Member{PeerURLs: []string{peerURL}})
+	for _, half := range list.Others {
+		f.Others = append(f.Others, member.Half{Members: half.Members, AskedAt: half.AskedAt})
 	}
-	return list
+	return f
+}
+
+func (f *clusterFile) list() member.List {
+	return member.List{ClusterID: f.ClusterID, Members: f.Members, PeerURLs: f.PeerURLs, Earlier: f.Earlier, Others: f.Others, Removed: f.Removed}
+}
+
+// source returns how to ask the saved members.
+func (f *clusterFile) source() choice.Source {
+	saved := choice.Source{
+		Name: SourceClusterFile, Kind: choice.Saved, URLs: f.PeerURLs, Given: f.Endpoints, Assumed: f.ClientURLs,
+		Access: choice.Access{IsClient: len(f.ClientURLs) > 0, ServerName: f.ServerName},
+	}
+	switch {
+	case !saved.IsClient:
+	case len(f.Endpoints) > 0 && mayBeElsewhere([]member.Member{{PeerURLs: f.PeerURLs, ClientURLs: f.ClientURLs}}, f.Endpoints[0]):
+		saved.URLs = f.Endpoints // releases up to 0.5.0 saved the URLs that member.Member.Endpoint replaces
+	default: // the endpoints come first, because the advertised URLs may never have worked here
+		saved.URLs = member.AppendNew(slices.Clone(f.Endpoints), f.ClientURLs...)
+	}
+	return saved
+}
+
+func (f *clusterFile) report(path string) *FileReport {
+	report := &FileReport{Path: path, Written: f.Written, Flags: f.Flags, ClusterID: f.ClusterID}
+	if !f.Written.IsZero() {
+		report.AgeSeconds = new(int64(time.Since(f.Written) / time.Second))
+	}
+	return report
 }
 
 // FileReport describes a cluster file.

@@ -2,8 +2,9 @@
 // and asks these peers for the member list.
 //
 // Start with [Resolve], which does this once and reports each step, or with [NewFollower], which
-// keeps the list up to date. source.go lists the sources. Package health diagnoses the members. The package returns
-// structs with JSON tags and prints nothing. Package member defines the types that all packages share.
+// keeps the list up to date. Both run the loop in search.go: package choice decides who is asked and which list wins,
+// this package asks, and words*.go turn the codes into sentences. sources.go lists the sources, and package source reads
+// them. Package health diagnoses the members, and package member defines the types that all packages share.
 package discover
 
 import (
@@ -17,6 +18,7 @@ import (
 
 	"etcdops/discover/health"
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/discover/source"
 )
@@ -48,8 +50,8 @@ type Config struct {
 	// Endpoints are client URLs of members, for machines that can't reach the peer URLs. The other
 	// members are then also asked at their client URLs.
 	Endpoints []string
-	// LastEndpoints are like Endpoints, but may be meant for another program. They are only asked if all other sources
-	// have failed, only count for the same cluster, and aren't among the flags that the cluster file stores.
+	// LastEndpoints take the place of Endpoints if these may be meant for another program. They are only asked if all other
+	// sources have failed, only count for the same cluster, and aren't among the flags that the cluster file stores.
 	LastEndpoints []string
 	// HasLastEndpoints means that LastEndpoints were given, even if none of them can be used. 0.2.0 saved them as a
 	// flag, so a cluster file that was written for the same flags and some endpoints is valid.
@@ -90,10 +92,16 @@ type Config struct {
 	Logger *slog.Logger // the log of sources and peers, mostly at debug level; nil = no log
 
 	// ClusterID is the cluster that peers must belong to. 0 means the cluster in the cluster file
-	// or, without a file, the first one that answers, unless that is a stray member: see stray.go.
+	// or, without a file, the first one that answers, unless that is a stray member: see choice.Pin.
 	ClusterID  member.ClusterID
 	PinnedBy   string // where ClusterID comes from, for messages; "" = --cluster-id
 	AnyCluster bool   // ignore the cluster ID in the cluster file
+}
+
+// Description tells one cluster from others without knowing its ID, as a member's settings do.
+type Description interface {
+	// WhyNot returns why the cluster at a URL may be another one, or "". members is empty if the list needs a login.
+	WhyNot(url string, members []member.Member) prose.Text
 }
 
 // NamesCluster reports whether any source is set.
@@ -133,7 +141,7 @@ func (c Config) canonicalFlags() string {
 	add("discovery-endpoints", sortedList(c.DiscoveryEndpoints))
 	add("discovery-srv", strings.ToLower(strings.TrimSuffix(c.SRVDomain, ".")))
 	add("discovery-srv-name", strings.ToLower(c.SRVName))
-	peerURLs, _ := source.ParseInitialCluster(c.InitialCluster) // search.plan returns the error
+	peerURLs, _ := source.ParseInitialCluster(c.InitialCluster) // Config.sources returns the error
 	add("initial-cluster", sortedList(peerURLs))
 	add("endpoints", sortedList(c.Endpoints))
 	return cmp.Or(strings.Join(flags, " "), "default")

@@ -7,43 +7,22 @@ import (
 	"sync"
 	"time"
 
+	"etcdops/discover/choice"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 )
 
-// fallbacks returns member.List.Fallbacks. It leaves it to identify to find the member behind each fallback.
-func (s *search) fallbacks(removed member.Removed) (list []member.Member) {
-	for _, clientURL := range member.AppendNew(nil, slices.Concat(s.given, clientURLsOf(s.found.list))...) {
-		count := member.Advertisers(s.found.list, clientURL)
-		// If the list is hidden, a new member may have a banned member's address. The director tells the two apart by
-		// their IDs.
-		isBanned := count == 0 && member.Advertisers(removed, clientURL) > 0 && !s.found.isHidden()
-		isExcluded := member.List{Others: s.others}.IsInOtherHalf(clientURL) || isBanned
-		if _, err := member.ParseURL(clientURL); err == nil && count != 1 && !isExcluded {
-			list = append(list, s.found.unknownMember(clientURL))
-		}
-	}
-	return list
-}
-
-func clientURLsOf(members []member.Member) (urls []string) {
-	for _, m := range members {
-		urls = member.AppendNew(urls, slices.Concat(m.ClientURLs, m.OwnURLs(members))...)
-	}
-	return urls
-}
-
-// identify sets the ID and name of the member behind each fallback. It takes them from the last
+// identify sets the ID and name of the member behind each fallback of the list that has won. It takes them from the last
 // fallbacks or, if mayAsk is set, asks for them. A fallback that doesn't answer soon stays unknown.
-func (s *search) identify(ctx context.Context, fallbacks, last []member.Member, mayAsk bool) {
-	ctx, cancel := context.WithTimeout(ctx, headStart+2*time.Duration(s.found.Took))
+func (s *search) identify(ctx context.Context, next choice.Memory, last []member.Member, mayAsk bool) {
+	ctx, cancel := context.WithTimeout(ctx, headStart+2*time.Duration(next.Took))
 	defer cancel()
 
-	members := s.found.list
+	members := next.List.Members
 	var all sync.WaitGroup
-	for n := range fallbacks {
-		f := &fallbacks[n]
+	for n := range next.List.Fallbacks {
+		f := &next.List.Fallbacks[n]
 		set := func(id member.MemberID) {
 			if i := slices.IndexFunc(members, func(m member.Member) bool { return m.ID == id && id != 0 }); i >= 0 {
 				f.ID, f.Name = id, members[i].Name

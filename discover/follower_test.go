@@ -146,7 +146,7 @@ func TestFollowerIsPinnedByTheFirstAnswer(t *testing.T) {
 	peer.set(func(p *fakePeer) { p.clusterID = clusterB })
 	_, err := ask(t, f.Refresh)
 	var wrong *member.WrongClusterError
-	if !errors.As(err, &wrong) || wrong.Pinned != clusterA || wrong.Seen != clusterB || wrong.PinnedBy != pinnedByAnswer {
+	if !errors.As(err, &wrong) || wrong.Pinned != clusterA || wrong.Seen != clusterB || wrong.PinnedBy != "the first answer" {
 		t.Errorf("got %v", err)
 	}
 	peer.set(func(p *fakePeer) { p.clusterID = clusterA })
@@ -332,7 +332,7 @@ func TestFollowerAcceptsAnotherCluster(t *testing.T) {
 		t.Errorf("cluster ID from the file: %v", err)
 	}
 	config.ClusterID = clusterB
-	if _, err := ask(t, NewFollower(config).Refresh); !errors.As(err, &wrong) || wrong.PinnedBy != pinnedByConfig {
+	if _, err := ask(t, NewFollower(config).Refresh); !errors.As(err, &wrong) || wrong.PinnedBy != "--cluster-id" {
 		t.Errorf("cluster ID from the config: %v", err)
 	}
 	config.ClusterID = clusterA
@@ -454,5 +454,17 @@ func TestClusterFileIsNotEmptiedByUnusablePeerURLs(t *testing.T) {
 	}
 	if want := fmt.Sprintf(`{"PeerURLs":[%q]`, peer.URL); !strings.HasPrefix(readFile(t, dataDir), want) {
 		t.Errorf("file has %s", readFile(t, dataDir))
+	}
+}
+
+// A member that restarts finds its cluster without the sources, but still reports one.
+func TestSourceOfOwnMember(t *testing.T) {
+	own, other := newPeer(t, clusterA), newPeer(t, clusterB)
+	for want, registered := range map[string]string{SourceDiscovery: own.URL, SourceInitialCluster: other.URL} {
+		f := NewFollower(Config{DiscoveryURL: fake.NewRegistry(t, "1", "m="+registered).TokenURL()})
+		f.SetOwnMember([]string{own.URL}, nil, nil)
+		if list, err := ask(t, f.Refresh); list.ClusterID != clusterA || f.Source() != want {
+			t.Errorf("got cluster %s through %q, %v, want %s", list.ClusterID, f.Source(), err, want)
+		}
 	}
 }

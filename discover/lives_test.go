@@ -228,7 +228,7 @@ func (l *fakeLife) check(step life.Step, duty life.Duty) error {
 		return errors.New("the proxy bans a living member")
 	case err != nil:
 		return err
-	case !sameMembers(list.Members, truth):
+	case !member.SameLists(list.Members, truth):
 		return fmt.Errorf("the members are %s, not %s", names(truth), names(list.Members))
 	case slices.ContainsFunc(duty.Bans, func(machine int) bool { return !list.Removed.Has(l.etcd(machine).id) }):
 		return fmt.Errorf("the proxy doesn't ban all of %v", duty.Bans)
@@ -239,7 +239,7 @@ func (l *fakeLife) check(step life.Step, duty life.Duty) error {
 // sendsTo reports whether the director would use one of the machines, if no other one served.
 func (l *fakeLife) sendsTo(machines []int) bool {
 	list := l.proxy.Last()
-	return slices.ContainsFunc(clientURLsOf(slices.Concat(votersOf(list.Members), list.Fallbacks)), func(url string) bool {
+	return slices.ContainsFunc(member.ClientURLsOf(slices.Concat(member.Voters(list.Members), list.Fallbacks)), func(url string) bool {
 		e := l.etcd(machineAt(url))
 		return slices.Contains(machines, machineAt(url)) && e.clusterID == list.ClusterID && !list.Removed.Has(e.id) && !list.IsInOtherHalf(url)
 	})

@@ -191,6 +191,19 @@ func TestOtherFlagsLeaveTheSavedMembers(t *testing.T) {
 	})
 }
 
+// The URLs of a stock etcd may lead to another one with the same IDs, so they aren't asked again.
+func TestListOfAStockEtcdIsNotKept(t *testing.T) {
+	runScenario(t, Config{InitialCluster: peerURLOf(1)}, func(s *scenario) {
+		s.serve(1)
+		s.change(func(e *fakeEtcd) { e.list[0].PeerURLs = []string{"http://localhost:2380"} }, 1)
+		s.expect("m1", "")
+		s.show(1, 1)
+		if list := s.expect("m1", ""); len(list.Earlier) > 0 {
+			s.t.Errorf("keeps %v", list.Earlier)
+		}
+	})
+}
+
 func TestOwnMemberReplays(t *testing.T) {
 	runScenario(t, Config{InitialCluster: peerURLOf(1)}, func(s *scenario) {
 		s.proxy.SetOwnMember([]string{peerURLOf(2)}, nil, nil)

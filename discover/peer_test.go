@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"etcdops/discover/choice"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -168,12 +169,12 @@ func TestPeerServerName(t *testing.T) {
 		{"configured name wins", "srv.test", "example.com", ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := search{config: Config{PeerTLS: trust(test.operators), DialTimeout: time.Minute}}
-			list, _ := ask(t, func(ctx context.Context) (PeerAnswer, error) {
-				return s.askOne(ctx, secure.URL, access{ServerName: test.srv}), nil
+			a := asker{config: Config{PeerTLS: trust(test.operators), DialTimeout: time.Minute}}
+			list, _ := ask(t, func(ctx context.Context) (choice.Answer, error) {
+				return a.askOne(ctx, choice.Target{URL: secure.URL, Access: choice.Access{ServerName: test.srv}}), nil
 			})
-			if (list.err == nil) != (test.reason == "") || list.err != nil && !strings.HasPrefix(remote.Cause(list.err), test.reason) {
-				t.Errorf("got %v, want %q", list.err, test.reason)
+			if (list.Err == nil) != (test.reason == "") || list.Err != nil && !strings.HasPrefix(remote.Cause(list.Err), test.reason) {
+				t.Errorf("got %v, want %q", list.Err, test.reason)
 			}
 		})
 	}
@@ -244,7 +245,7 @@ func FuzzDecodeMembers(f *testing.F) {
 				t.Fatalf("unusable %q is used: %v", c.URL, err)
 			}
 		}
-		voters, others := askableURLs(members, false)
+		voters, others := member.AskableURLs(members, false)
 		for _, peerURL := range append(voters, others...) {
 			if _, err := member.ParsePeerURL(peerURL); err != nil {
 				t.Fatalf("unusable %q would be asked: %v", peerURL, err)

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/fake"
 )
@@ -102,14 +101,5 @@ func TestOnlyAClusterOfOneWaitsForOtherURLs(t *testing.T) {
 				s.t.Errorf("with the members %v, the search took %v of simulated time, want %v; error: %v", machines, took, want, err)
 			}
 		})
-	}
-}
-
-func TestDefaultURLsShowNoStrayMember(t *testing.T) {
-	for url, want := range map[string]bool{"http://localhost:2380": false, "http://127.0.0.1:2380": false, "http://10.0.0.1:2380": true} {
-		other := PeerAnswer{ClusterID: clusterB, Members: 2, list: []member.Member{voter(1, url), voter(2, "http://10.0.0.2:2380")}}
-		if got := listsStray(other, []PeerAnswer{{URL: url}}); got != want {
-			t.Errorf("%s: got %v", url, got)
-		}
 	}
 }

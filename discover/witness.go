@@ -7,51 +7,47 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"etcdops/discover/choice"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
 
-// witness is a voter that has returned the same member list before and after it served a read. That proves that the
-// list is up to date.
-type witness struct {
-	PeerAnswer
-	self member.Member
-}
-
-// witnesses returns the voters that confirm one of the answers, and adds them to s.heard. Each costs a read that
-// needs a quorum.
-func (s *search) witnesses(ctx context.Context, answers []PeerAnswer) []witness {
-	found := make([][]witness, len(answers))
-	var all sync.WaitGroup
-	for n, a := range answers {
-		urls := a.witnessURLs()
-		found[n] = make([]witness, len(urls))
-		for i, clientURL := range urls {
-			all.Go(func() { found[n][i] = witness{a, s.confirm(ctx, a, clientURL)} })
+// witnesses returns the voters that confirm one of the answers: see choice.Witness.
+func (a asker) witnesses(ctx context.Context, answers []choice.Answer) []choice.Witness {
+	var found []choice.Witness
+	var urls []string
+	for _, answer := range answers {
+		for _, clientURL := range witnessURLs(answer) {
+			found = append(found, choice.Witness{Answer: answer})
+			urls = append(urls, clientURL)
 		}
 	}
+
+	var all sync.WaitGroup
+	for n := range found {
+		all.Go(func() { found[n].Self = a.confirm(ctx, found[n].Answer, urls[n]) })
+	}
 	all.Wait()
-	confirmed := where(slices.Concat(found...), func(w witness) bool { return w.self.ID != 0 })
-	s.heard = append(s.heard, confirmed...)
-	return confirmed
+	return slices.DeleteFunc(found, func(w choice.Witness) bool { return w.Self.ID == 0 })
 }
 
 // witnessURLs returns the client URLs of the voter that has given an answer. If the list doesn't show which voter that
 // is, as at an alias, witnessURLs returns the client URLs of all voters.
-func (a *PeerAnswer) witnessURLs() []string {
-	if a.isClient { // it may advertise a URL that only works on its own machine
+func witnessURLs(a choice.Answer) []string {
+	if a.IsClient { // it may advertise a URL that only works on its own machine
 		return []string{a.URL}
 	}
-	if advertisers := where(votersOf(a.list), func(m member.Member) bool { return m.IsAt(a.URL) }); len(advertisers) > 0 {
-		return clientURLsOf(advertisers)
+	advertisers := slices.DeleteFunc(member.Voters(a.Members), func(m member.Member) bool { return !m.IsAt(a.URL) })
+	if len(advertisers) > 0 {
+		return member.ClientURLsOf(advertisers)
 	}
-	return clientURLsOf(votersOf(a.list))
+	return member.ClientURLsOf(member.Voters(a.Members))
 }
 
 // confirm returns the voter at a client URL, if that voter is a witness for an answer. Otherwise, it returns the zero
 // value. It uses one connection, because a load balancer would pass a second connection to another member.
-func (s *search) confirm(ctx context.Context, a PeerAnswer, clientURL string) (none member.Member) {
-	c, probed, err := s.config.Members.InteractiveDialer(a.list[0].ServerName).Probe(ctx, clientURL)
+func (a asker) confirm(ctx context.Context, answer choice.Answer, clientURL string) (none member.Member) {
+	c, probed, err := a.config.Members.InteractiveDialer(answer.Members[0].ServerName).Probe(ctx, clientURL)
 	if err != nil {
 		return none
 	}
@@ -60,13 +56,14 @@ func (s *search) confirm(ctx context.Context, a PeerAnswer, clientURL string) (n
 	ctx, cancel := context.WithTimeout(ctx, 2*probed.CallsLimit()) // with auth, each list needs another connection
 	defer cancel()
 	header, _ := remote.Header(ctx, c) // without a header, no voter matches
-	self := where(votersOf(a.list), func(m member.Member) bool { return remote.CheckMember(header, m) == nil })
+	self := slices.DeleteFunc(member.Voters(answer.Members), func(m member.Member) bool { return remote.CheckMember(header, m) != nil })
 	givesList := func() bool {
-		answer, err := c.MemberList(ctx, clientv3.WithSerializable())
+		list, err := c.MemberList(ctx, clientv3.WithSerializable())
 		if remote.IsDenied(err) {
-			return sameMembers(s.askOne(ctx, a.urlOf(self[0], clientURL), a.access).list, a.list)
+			again := a.askOne(ctx, choice.Target{URL: urlOf(answer, self[0], clientURL), Access: answer.Access})
+			return member.SameLists(again.Members, answer.Members)
 		}
-		return err == nil && sameMembers(member.FromEtcd(a.ClusterID, answer.Members), a.list)
+		return err == nil && member.SameLists(member.FromEtcd(answer.ClusterID, list.Members), answer.Members)
 	}
 	if len(self) != 1 || !givesList() {
 		return none
@@ -80,13 +77,13 @@ func (s *search) confirm(ctx context.Context, a PeerAnswer, clientURL string) (n
 	return self[0]
 }
 
-// urlOf returns where to ask the voter at a client URL in the same way as for this answer. An alias may lead to a
+// urlOf returns where to ask the voter at a client URL in the same way as for an answer. An alias may lead to a
 // member that replays its log, so the alias only counts if it has the voter's host and peer port.
-func (a *PeerAnswer) urlOf(voter member.Member, clientURL string) string {
+func urlOf(a choice.Answer, voter member.Member, clientURL string) string {
 	_, port := member.HostPort([]string{a.URL})
 	_, peerPort := member.HostPort(voter.PeerURLs)
-	isSameAddress := machineOf(a.URL) == machineOf(clientURL) && port == peerPort
-	if a.isClient || voter.IsAt(a.URL) || isSameAddress || len(voter.PeerURLs) == 0 {
+	isSameAddress := member.MachineOf(a.URL) == member.MachineOf(clientURL) && port == peerPort
+	if a.IsClient || voter.IsAt(a.URL) || isSameAddress || len(voter.PeerURLs) == 0 {
 		return a.URL
 	}
 	return voter.PeerURLs[0]

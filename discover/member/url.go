@@ -188,3 +188,15 @@ func AppendNew(list []string, more ...string) []string {
 	}
 	return list
 }
+
+// MachineOf returns a URL's host, with one name for this machine.
+func MachineOf(raw string) string {
+	u, err := url.Parse(raw)
+	switch {
+	case err != nil:
+		return raw
+	case u.Hostname() == "127.0.0.1", u.Hostname() == "::1":
+		return "localhost"
+	}
+	return u.Hostname()
+}

@@ -1,0 +1,194 @@
+package choice
+
+import (
+	"slices"
+	"time"
+
+	"etcdops/discover/member"
+)
+
+// Question asks the caller of Choose for a Fact.
+type Question struct {
+	Kind    Kind
+	Timeout time.Duration // 0 = only the caller's own limits
+
+	Source  string   // the name of the source that is read, or whose URLs are asked in turn; otherwise ""
+	Targets []Target // for AskInTurn and AskAtOnce
+	Answers []Answer // for FindWitnesses and FindSource
+
+	HasList      bool // AskInTurn: one of the targets has given a good list, so the others aren't needed
+	HasSavedList bool // ReadSource: the cluster has existed before, so waiting for its bootstrap would be wrong
+	IsKnown      bool // the cluster's ID is known, which makes a request at a client URL cheaper
+	AsUser       bool // log in as the operator, if a client URL requires it
+}
+
+// Kind says what a Question asks for.
+type Kind string
+
+// The kinds, and the fields of Fact that reply to them.
+const (
+	// AskInTurn asks one target after another until one returns a list: Answers. Choose repeats the question while
+	// Fact.HasMore is set, and the caller continues where it has stopped.
+	AskInTurn     Kind = "ask in turn"
+	AskAtOnce     Kind = "ask at once"    // Answers, one for each target
+	FindWitnesses Kind = "find witnesses" // Witnesses for the lists in these answers; each costs a read that needs a quorum
+	ReadFile      Kind = "read file"      // File
+	ReadSource    Kind = "read source"    // Source with its URLs, or SourceCode
+	ReadSRV       Kind = "read SRV"       // Source, with today's SRV records if a domain is set
+	FindSource    Kind = "find source"    // Source.Name: the source that also leads to the cluster of this answer
+)
+
+// Fact is the reply to one Question. Choose always asks in the same order, so the first fact replies to its first question.
+type Fact struct {
+	Answers    []Answer
+	Witnesses  []Witness
+	File       File
+	Source     Source
+	SourceCode SourceCode // Waiting, Unreadable or TokenGone; "" if the source has URLs
+
+	HasMore  bool // AskInTurn hasn't ended yet
+	TimedOut bool // AskInTurn has ended at its time limit
+
+	Elapsed     member.Milliseconds // since the search began
+	IsCancelled bool                // the caller has no time for more questions
+}
+
+// Target is a URL that can be asked for the member list.
+type Target struct {
+	URL string
+	Access
+}
+
+// Access says how to ask a URL.
+type Access struct {
+	IsClient   bool   // it is a client URL, not a peer URL
+	ServerName string // the name that its certificate must have; "" = the host of the URL
+}
+
+// ClientName returns the name that certificates at client URLs must have; "" = the host.
+func (a Access) ClientName() string {
+	if a.IsClient {
+		return a.ServerName
+	}
+	return ""
+}
+
+// Answer is the result of asking a target for the member list.
+type Answer struct {
+	Target
+	ClusterID member.ClusterID
+	Members   []member.Member
+	Err       error // why there is no list; the rules only check whether it is nil
+
+	IsHidden     bool // auth hides the list; hidden.go then fills in Members
+	IsAbandoned  bool // the caller has stopped waiting for it, and has set Err
+	IsUnexpected bool // the settings describe a cluster without its ID, as a member's own do, and this one doesn't match
+
+	Took        member.Milliseconds
+	Certificate *member.Certificate // nil without TLS
+}
+
+// Listed returns the members that the target itself has listed.
+func (a Answer) Listed() []member.Member {
+	if a.IsHidden {
+		return nil
+	}
+	return a.Members
+}
+
+// agrees reports whether both answers have the same list.
+func (a Answer) agrees(other Answer) bool { return member.SameLists(a.Members, other.Members) }
+
+// Witness is a voter that has returned a list before and after it served a read that needs a quorum. That proves that
+// the list is up to date, and that the voter has a leader. A member without a quorum, or with a closed client port, can
+// answer, but is no witness.
+type Witness struct {
+	Answer               // the answer whose list it confirms
+	Self   member.Member // the voter
+}
+
+// factReader hands out the facts in their order. If they run out, it notes the question, and replies as if nobody had
+// answered. So the rules needn't know whether a fact has arrived yet.
+type factReader struct {
+	unread  []Fact
+	missing *Question // the first question without a fact
+
+	// The sum of the facts that have been read.
+	latest    Fact
+	compared  []Answer // from AskAtOnce
+	witnesses []Witness
+}
+
+func (r *factReader) reply(q Question) Fact {
+	if len(r.unread) == 0 {
+		if r.missing == nil {
+			r.missing = &q
+		}
+		return Fact{}
+	}
+
+	r.latest, r.unread = r.unread[0], r.unread[1:]
+	r.witnesses = append(r.witnesses, r.latest.Witnesses...)
+	if q.Kind == AskAtOnce {
+		r.compared = append(r.compared, r.latest.Answers...)
+	}
+	return r.latest
+}
+
+// ask returns the fact that replies to a question.
+func (s *search) ask(q Question) Fact {
+	q.AsUser = s.asUser
+	return s.facts.reply(q)
+}
+
+// witnesses returns the witnesses for the lists in these answers. The timeout may be 0.
+func (s *search) witnesses(timeout time.Duration, answers ...Answer) []Witness {
+	if len(answers) == 0 {
+		return nil
+	}
+	return s.ask(Question{Kind: FindWitnesses, Answers: answers, Timeout: timeout, IsKnown: len(s.members) > 0}).Witnesses
+}
+
+// witnessesOf returns the voters that have confirmed the list of an answer so far.
+func (s *search) witnessesOf(a Answer) (voters []member.Member) {
+	for _, w := range s.facts.witnesses {
+		if w.agrees(a) {
+			voters = append(voters, w.Self)
+		}
+	}
+	return voters
+}
+
+// answersAt returns what the targets answer, from any cluster, and leaves out failures. It doesn't ask the URL of the
+// answer that we have, and only waits once for each target. The others get more time if that answer has taken long.
+func (s *search) answersAt(targets []Target, have Answer, timeout time.Duration) (answers []Answer) {
+	var others []Target
+	for _, t := range targets {
+		if t.URL != have.URL && !slices.Contains(others, t) {
+			others = append(others, t)
+		}
+	}
+
+	unasked := where(others, func(t Target) bool { return s.answerOf(t) == nil })
+	if len(unasked) > 0 {
+		s.ask(Question{Kind: AskAtOnce, Targets: unasked, Timeout: timeout + 2*time.Duration(have.Took)})
+	}
+
+	for _, t := range others {
+		if a := s.answerOf(t); a != nil && a.Err == nil && a.ClusterID != 0 {
+			answers = append(answers, *a)
+		}
+	}
+	return answers
+}
+
+// answerOf returns a target's answer, or nil if it is worth asking.
+func (s *search) answerOf(t Target) *Answer {
+	if p := s.peers.Of(t); p != nil && !p.mayAsk {
+		return &p.Answer
+	}
+	if n := slices.IndexFunc(s.facts.compared, func(a Answer) bool { return a.Target == t }); n >= 0 {
+		return &s.facts.compared[n]
+	}
+	return nil
+}

@@ -1,0 +1,160 @@
+package choice
+
+import (
+	"cmp"
+	"slices"
+
+	"etcdops/discover/member"
+)
+
+// This file is about lists that differ, although they have the same cluster ID. Usually, only one of them has a
+// witness. If several have, the cluster is split into halves: see member.Half.
+
+// preferWitnessedList settles a difference between the lists. asked are the targets of step 2. The known list is the
+// running proxy's, or else the one in the cluster file if that was used, or else the first good list.
+//
+//	another list    the known list                      result
+//	has no witness  has a witness                       the known list wins, unless two voters have disagreed in step 1
+//	has no witness  has none                            nothing changes
+//	has a witness   has none, but a quorum gives it     the known list wins, because its voters may be electing a leader
+//	has a witness   has none, and no quorum gives it    the other list wins; of several, the preferred half
+//	has a witness   has a witness                       the preferred half wins
+func (s *search) preferWitnessedList(best candidate, answers []Answer, asked []Target) candidate {
+	lists := where(answers, func(a Answer) bool { return !a.IsHidden })
+	if len(where(lists, best.agrees)) == len(lists) {
+		return best
+	}
+
+	// The rule counts the voters that agree, so each of them must have been asked.
+	unasked := where(targetsOf(best.Members, best.Access), func(t Target) bool { return !slices.Contains(asked, t) })
+	lists = append(lists, where(s.listsAt(unasked, best.Answer), best.agrees)...)
+
+	remembered := s.rememberedMembers()
+	known := Answer{Members: remembered}
+	if len(remembered) == 0 {
+		known = best.Answer
+	}
+	withKnown := where(lists, known.agrees)
+	withOther := where(lists, func(a Answer) bool { return !known.agrees(a) })
+
+	// A witness costs a read that needs a quorum, so at first only the members that differ are asked for one.
+	otherWitnesses := s.witnesses(0, withOther...)
+	if len(otherWitnesses) == 0 {
+		if best.rival == nil && !best.agrees(known) && len(s.witnesses(0, withKnown...)) > 0 {
+			return s.prefer(best, withKnown[0], KnownList)
+		}
+		return best
+	}
+
+	knownWitnesses := s.witnesses(0, withKnown...)
+	if len(knownWitnesses) == 0 && isQuorum(withKnown, remembered) {
+		return s.prefer(best, withKnown[0], KnownMajority)
+	}
+
+	halves := groupHalves(slices.Concat(knownWitnesses, otherWitnesses))
+	slices.SortStableFunc(halves, s.compareHalves)
+	best = s.prefer(best, halves[0][0].Answer, WitnessedList)
+	for _, witnesses := range halves[1:] {
+		best.halves = append(best.halves, newHalf(witnesses, best.Members))
+	}
+	return best
+}
+
+// rememberedMembers returns the running proxy's members, or those in the cluster file if that was used.
+func (s *search) rememberedMembers() []member.Member {
+	if len(s.members) > 0 || !s.isFromFile() {
+		return s.members
+	}
+	return where(s.file.List.Members, func(m member.Member) bool { return m.ID != 0 })
+}
+
+// groupHalves puts witnesses that list each other into one group.
+func groupHalves(witnesses []Witness) (halves [][]Witness) {
+	for _, w := range witnesses {
+		n := slices.IndexFunc(halves, func(half []Witness) bool {
+			return slices.ContainsFunc(half[0].Members, w.Self.Is) && slices.ContainsFunc(w.Members, half[0].Self.Is)
+		})
+		if n < 0 {
+			n = len(halves)
+			halves = append(halves, nil)
+		}
+		halves[n] = append(halves[n], w)
+	}
+	return halves
+}
+
+// compareHalves sorts the preferred half first. If two are equal, the one with the known list wins, and otherwise the
+// one that was asked first.
+func (s *search) compareHalves(a, b []Witness) int {
+	return cmp.Or(
+		len(s.bannedIn(a[0].Answer))-len(s.bannedIn(b[0].Answer)),         // fewer banned members
+		s.countKnown(b)-s.countKnown(a),                                   // more witnesses that we knew: our clients have written there
+		len(member.Voters(b[0].Members))-len(member.Voters(a[0].Members)), // more voters
+	)
+}
+
+// countKnown returns how many of the witnesses were in the last list, or in the cluster file.
+func (s *search) countKnown(half []Witness) int {
+	return len(where(half[0].Members, func(m member.Member) bool {
+		isSaved := s.isFromFile() && slices.ContainsFunc(s.file.List.PeerURLs, m.IsAt)
+		return (isSaved || slices.ContainsFunc(s.members, m.Is)) && isWitness(m, half)
+	}))
+}
+
+func isWitness(m member.Member, witnesses []Witness) bool {
+	return slices.ContainsFunc(witnesses, func(w Witness) bool { return w.Self.Is(m) })
+}
+
+// newHalf returns the half of these witnesses. A member that is in both their list and ours only counts if it is a
+// witness itself, because only its own answer shows where it belongs.
+func newHalf(witnesses []Witness, ours []member.Member) member.Half {
+	half := member.Half{Answers: true}
+	for _, m := range witnesses[0].Members {
+		if !slices.ContainsFunc(ours, m.Is) || isWitness(m, witnesses) {
+			half.Members = append(half.Members, m)
+		}
+	}
+	for _, w := range witnesses {
+		half.AskedAt = member.AppendNew(half.AskedAt, w.URL)
+	}
+	return half
+}
+
+// isFromOtherHalf reports whether an answer comes from a half that an earlier search has passed over.
+func (s *search) isFromOtherHalf(a Answer) bool {
+	return slices.ContainsFunc(s.last.Others, func(h member.Half) bool { return isFromHalf(a, h, s.members) })
+}
+
+// isFromHalf reports whether an answer comes from another half. ours is our half's list, which may still contain the
+// members of the other half. ours is empty if it is unknown.
+func isFromHalf(a Answer, half member.Half, ours []member.Member) bool {
+	if member.SameLists(a.Members, ours) || !slices.ContainsFunc(a.Members, half.Has) {
+		return false
+	}
+	return half.IsAt(a.URL) || (len(ours) > 0 && !slices.ContainsFunc(ours, half.Has))
+}
+
+// withoutKnownHalves returns the answers that aren't from one of these halves, and the halves as they are now. A half
+// is remembered even while it is silent. It only loses the members that have joined our half again, or were replaced.
+func withoutKnownHalves(first Answer, answers []Answer, halves []member.Half) (rest []Answer, remaining []member.Half) {
+	rest = answers
+	for _, half := range halves {
+		notFromHalf := where(rest, func(a Answer) bool { return !isFromHalf(a, half, first.Members) })
+		half.Answers = len(notFromHalf) < len(rest)
+		rest = notFromHalf
+
+		apart := where(half.Members, func(m member.Member) bool {
+			replaces := func(now member.Member) bool { return now.ID != m.ID && slices.ContainsFunc(now.ClientURLs, m.IsAt) }
+			isBack := func(a Answer) bool { return m.IsAt(a.URL) && slices.ContainsFunc(a.Members, m.Is) }
+			return !slices.ContainsFunc(first.Members, replaces) && !isBack(first) && !slices.ContainsFunc(rest, isBack)
+		})
+		if len(apart) < len(half.Members) {
+			half.Members = apart
+			half.AskedAt = nil // these URLs may lead to our half now
+		}
+		if len(apart) > 0 {
+			remaining = append(remaining, half)
+		}
+	}
+	return rest, remaining
+}

@@ -1,0 +1,312 @@
+package choice
+
+import "testing"
+
+// TestRules has situations for each rule, in the order of rules.go. site_test.go has the lines that they can use. The
+// line "refresh gives a b c (first answer)" searches with the Purpose "refresh", and expects that list and that Rule.
+func TestRules(t *testing.T) {
+	for _, test := range []struct{ name, situation string }{
+		// The usual case.
+		{"a refresh asks one voter, a different one each time", `
+			--initial-cluster a
+			a b c serve
+			refresh gives a b c (first answer)
+			that has asked a:2380, b:2380, c:2380
+			refresh gives a b c (first answer)
+			that has asked a:2380
+			refresh gives a b c (first answer)
+			that has asked b:2380`},
+		{"a new member costs a second voter", `
+			--initial-cluster a
+			a b serve
+			refresh gives a b (first answer)
+			a b c serve
+			refresh gives a b c (first answer)
+			that has asked a:2380, b:2380`},
+		{"a member that has left also costs a read", `
+			--initial-cluster a
+			a b c serve
+			refresh gives a b c (first answer)
+			a b serve
+			refresh gives a b (first answer)
+			that has asked a:2380, b:2380, a read at a`},
+
+		// Who is asked.
+		{"the first source that gives a list wins", `
+			--discovery names a
+			--initial-cluster b
+			--endpoints c
+			b serves as cluster 2
+			c serves as cluster 3
+			resolve gives b (first answer); cluster 2`},
+		{"with --strict-sources, a source that fails ends the search", `
+			--initial-cluster a
+			--endpoints b
+			--strict-sources
+			b serves
+			resolve gives an error: no member`},
+		{"while a cluster bootstraps, no other source is tried", `
+			--discovery is waiting
+			--initial-cluster a
+			a serves
+			resolve gives an error: no bootstrap`},
+		{"the cluster file comes before the flags", `
+			--initial-cluster a
+			a b serve
+			refresh gives a b (first answer)
+			a is off
+			b c serve
+			the proxy restarts
+			refresh gives b c (first answer)`},
+		{"a cluster file for other flags isn't tried, and pins nothing", `
+			--initial-cluster a
+			a serves
+			refresh gives a (first answer)
+			the proxy restarts with other flags:
+			--initial-cluster b
+			refresh gives an error: no member
+			b serves as cluster 2
+			refresh gives b (first answer); cluster 2`},
+		{"without flags, etcd's own file takes the place of localhost", `
+			no flags, and localhost is a
+			etcd's own proxy has saved b
+			a serves
+			resolve gives an error: no member
+			b serves as cluster 2
+			resolve gives b (first answer); cluster 2`},
+		{"a flag that names a peer in etcd's own file vouches for it", `
+			--initial-cluster a
+			etcd's own proxy has saved a b
+			a b serve
+			a is off
+			resolve gives a b (first answer)
+			etcd's own proxy has saved b
+			resolve gives an error: no member`},
+		{"so does a token that is gone", `
+			--discovery is token gone
+			etcd's own proxy has saved a
+			a serves
+			resolve gives a (first answer)
+			--initial-cluster b
+			resolve gives an error: no member`},
+		{"this machine's member comes before the sources", `
+			--initial-cluster a
+			this machine's member is b
+			a serves
+			b serves as cluster 2
+			refresh gives b (first answer); cluster 2`},
+		{"an operator gets the list even if the peer ports are closed", `
+			--initial-cluster a
+			a b serve
+			refresh gives a b (first answer)
+			a b c serve
+			a b c have auth
+			the peer port of a b c is closed
+			refresh gives an error: no member
+			refresh all gives a b c (first answer)`},
+
+		// The pin.
+		{"the first list pins its cluster, until the operator accepts another", `
+			--initial-cluster a
+			a serves
+			refresh gives a (first answer)
+			a serves as cluster 2
+			refresh gives an error: wrong cluster
+			the proxy restarts
+			refresh gives an error: wrong cluster
+			accept cluster 3 gives an error: wrong cluster
+			accept cluster 2 gives a (first answer); cluster 2
+			refresh gives a (first answer); cluster 2`},
+		{"another cluster's answer is passed over", `
+			--initial-cluster a b
+			--cluster-id 2
+			a serves
+			b serves as cluster 2
+			compare gives b (first answer); cluster 2; also finds cluster 1`},
+		{"ETCD_ENDPOINTS only counts if it lists a configured peer", `
+			--initial-cluster a
+			ETCD_ENDPOINTS b
+			b serves
+			resolve gives an error: no member
+			a b serve
+			a is off
+			resolve gives a b (first answer)
+			b has auth
+			resolve gives an error: no member
+			--cluster-id 1
+			resolve gives b:2379 (first answer); hidden`},
+
+		// A stray member.
+		{"a new proxy passes over a stray member", `
+			--initial-cluster a b c
+			a b c serve
+			a serves as cluster 2
+			refresh gives a b c (first answer); passes over a stray member`},
+		{"a member isn't stray if the larger cluster has no quorum", `
+			--initial-cluster a b c
+			a b c serve
+			a serves as cluster 2
+			b c have no quorum
+			refresh gives a (first answer); cluster 2`},
+		{"or if the larger cluster doesn't list it", `
+			--initial-cluster a b c
+			a serves as cluster 2
+			b c serve
+			refresh gives a (first answer); cluster 2`},
+		{"a proxy that follows a stray member keeps it", `
+			--initial-cluster a b c
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2
+			a b c serve
+			a serves as cluster 2
+			refresh all gives a (first answer); cluster 2
+			foreign gives nothing; is a stray member of cluster 1`},
+
+		// Bans.
+		{"a recovery bans the others, even after a restart with other flags", `
+			--initial-cluster a b c
+			a b c serve
+			refresh gives a b c (first answer)
+			b c are off
+			a serves
+			refresh gives a (first answer); bans b c
+			a b c serve
+			a is off
+			refresh gives an error: only removed
+			the proxy restarts with other flags:
+			--initial-cluster b
+			refresh gives an error: only removed
+			accept cluster 1 gives a b c (first answer)`},
+		{"only a witness lifts a ban", `
+			--initial-cluster a
+			a b c serve
+			refresh gives a b c (first answer)
+			b c are off
+			a serves
+			refresh gives a (first answer); bans b c
+			a lists a b c, without a quorum
+			refresh gives an error: no member
+			a b c serve
+			refresh gives a b c (first answer)`},
+		{"nobody is banned without a survivor", `
+			--initial-cluster a d
+			a b c serve
+			refresh gives a b c (first answer)
+			a b c are off
+			d serves
+			refresh gives d (first answer)`},
+
+		// Halves.
+		{"a new proxy takes the larger half", `
+			--initial-cluster a b
+			a serves
+			b c serve
+			refresh gives b c (witnessed list); other half a`},
+		{"a running proxy stays with the half that it knows, even after a restart", `
+			--initial-cluster a b
+			a serves
+			refresh gives a (first answer)
+			b c serve
+			refresh gives a (witnessed list); other half b c
+			a is off
+			refresh gives an error: no member
+			the proxy restarts
+			refresh gives an error: no member
+			accept cluster 1 gives b c (first answer)`},
+		{"the operator can't leave a half that has a leader", `
+			--initial-cluster a b
+			a serves
+			refresh gives a (first answer)
+			b c serve
+			accept cluster 1 gives a (witnessed list); other half b c`},
+		{"a half is only forgotten when its members are back in ours", `
+			--initial-cluster a
+			a b c serve
+			c serves
+			refresh gives a b c (witnessed list); other half c
+			c is off
+			refresh gives a b c (first answer); other half c
+			a b c serve
+			refresh gives a b c (first answer)`},
+		{"the known voters win while they elect a leader", `
+			--initial-cluster a
+			a b c serve
+			refresh gives a b c (first answer)
+			a serves
+			b c have no quorum
+			refresh gives a b c (known majority)`},
+		{"a list with a witness wins over a list without one", `
+			--initial-cluster a b
+			a lists a b c d, without a quorum
+			b c serve
+			compare gives b c (witnessed list)`},
+		{"the known list wins if only it has a witness", `
+			--initial-cluster a
+			a b c serve
+			refresh gives a b c (first answer)
+			a lists a, without a quorum
+			the proxy restarts
+			refresh gives a b c (known list)`},
+
+		// Outdated lists.
+		{"a member that replays its log is passed over", `
+			--initial-cluster a
+			a b serve
+			refresh gives a b (first answer)
+			a replays its log
+			refresh gives a b (first answer)
+			b is off
+			refresh gives an error: no member`},
+		{"a retired machine doesn't displace the members that are left", `
+			--initial-cluster a d
+			d e f serve
+			refresh gives d e f (first answer)
+			d e f are off
+			a lists a b c, without a quorum
+			refresh gives a b c (first answer); keeps d e f
+			e lists d e f, without a quorum
+			refresh gives d e f (earlier list); keeps d e f; keeps a b c`},
+		{"two voters may disagree for two refreshes", `
+			--initial-cluster a
+			a b serve
+			refresh gives a b (first answer)
+			a lists a b c, without a quorum
+			b has no quorum
+			refresh gives an error: voters disagree
+			refresh gives an error: voters disagree
+			refresh gives a b c (newer list)`},
+
+		// Hidden lists.
+		{"the endpoints stand in for a hidden list", `
+			--endpoints a b
+			a b c serve
+			a b c have auth
+			refresh gives a:2379 b:2379 (first answer); hidden
+			log in gives a b c (first answer)`},
+		{"so do the known members", `
+			--endpoints a
+			a b serve
+			refresh gives a b (first answer)
+			a b c serve
+			a b c have auth
+			refresh gives a b (first answer); hidden`},
+		{"a member that shows its list outranks one that hides it", `
+			--endpoints a b
+			a b c serve
+			a has auth
+			refresh gives a b c (shown list)`},
+		{"a peer port only does so with a witness", `
+			--initial-cluster a
+			--endpoints b
+			b serves
+			b has auth
+			refresh gives b:2379 (first answer); hidden
+			a lists a c, without a quorum
+			refresh gives b:2379 (first answer); hidden
+			a b serve
+			a b have auth
+			refresh gives a b (shown list)`},
+	} {
+		t.Run(test.name, func(t *testing.T) { (&site{t: t, machines: map[string]machine{}}).play(test.situation) })
+	}
+}
