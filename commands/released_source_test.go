@@ -17,8 +17,8 @@ import (
 // identified by its package and one of its constants. A new set belongs in pageValues.
 var fixedValues = []struct{ field, pkg, constant string }{
 	{"proxy discover .peers[].state", "discover", "PeerAnswered"},
-	{"proxy discover .sources[].dns[].records[].state", "discover", "RecordUsed"},
-	{"proxy discover .sources[].dns[].state", "discover", "DNSFound"},
+	{"proxy discover .sources[].dns[].records[].state", "discover/source", "RecordUsed"},
+	{"proxy discover .sources[].dns[].state", "discover/source", "DNSFound"},
 	{"proxy discover .sources[].source", "discover", "SourceDiscovery"},
 	{"proxy discover .sources[].state", "discover", "SourceUsed"},
 	{"proxy members --measure .findings[].problem", "discover/health", "SlowDisk"},
