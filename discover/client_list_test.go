@@ -3,6 +3,7 @@ package discover
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -37,4 +38,26 @@ func TestEndpoints(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A variable and a config file may both name an endpoint.
+func TestEndpointThatIsNamedTwice(t *testing.T) {
+	runScenario(t, Config{Endpoints: []string{clientURLOf(1), clientURLOf(1)}}, func(s *scenario) {
+		s.serve(1, 2)
+		s.config.AskAll = true
+		if _, err := Resolve(s.t.Context(), s.config); err != nil {
+			s.t.Error(err)
+		}
+		s.delays = map[string]time.Duration{"m1:2379": 2 * headStart}
+		s.expect("m1, m2", "")
+	})
+}
+
+// etcd's config file adds the member's client URL, even if ETCD_ENDPOINTS was set aside.
+func TestEndpointsBesideTheLastResort(t *testing.T) {
+	runScenario(t, Config{InitialCluster: peerURLOf(1), Endpoints: []string{clientURLOf(1)}, LastEndpoints: []string{clientURLOf(2)}}, func(s *scenario) {
+		s.serve(1)
+		s.closed = []string{"m1:2380"}
+		s.expect("m1", "")
+	})
 }

@@ -50,8 +50,8 @@ type Config struct {
 	// Endpoints are client URLs of members, for machines that can't reach the peer URLs. The other
 	// members are then also asked at their client URLs.
 	Endpoints []string
-	// LastEndpoints take the place of Endpoints if these may be meant for another program. They are only asked if all other
-	// sources have failed, only count for the same cluster, and aren't among the flags that the cluster file stores.
+	// LastEndpoints are like Endpoints, but may be meant for another program. They are only asked if all other sources
+	// have failed, only count for the same cluster, and aren't among the flags that the cluster file stores.
 	LastEndpoints []string
 	// HasLastEndpoints means that LastEndpoints were given, even if none of them can be used. 0.2.0 saved them as a
 	// flag, so a cluster file that was written for the same flags and some endpoints is valid.

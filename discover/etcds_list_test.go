@@ -29,6 +29,7 @@ func TestEtcdsList(t *testing.T) {
 		"our file for other flags":       {config: Config{InitialCluster: shared}, flags: "other"},
 		"no token":                       {config: Config{DiscoveryURL: gone}, want: clusterA},
 		"no token, and ETCD_ENDPOINTS":   {config: Config{DiscoveryURL: gone, LastEndpoints: []string{unlisted}}, want: clusterA},
+		"no token, and both endpoints":   {config: Config{DiscoveryURL: gone, Endpoints: []string{unlisted}, LastEndpoints: []string{unlisted}}},
 		"no token, and another source":   {config: Config{DiscoveryURL: gone, InitialCluster: unlisted}},
 		"no token, and our file":         {config: Config{DiscoveryURL: gone}, flags: "other"},
 		"no discovery service":           {config: Config{DiscoveryURL: unlisted + "/token"}},

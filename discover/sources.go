@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"etcdops/discover/choice"
@@ -47,7 +48,7 @@ func (c Config) sources() (sources []choice.Source, _ error) {
 
 	switch {
 	case len(c.LastEndpoints) > 0:
-		sources = append(sources, clientSource(SourceEndpoints, choice.LastResort, c.LastEndpoints))
+		sources = append(sources, clientSource(SourceEndpoints, choice.LastResort, slices.Concat(c.Endpoints, c.LastEndpoints)))
 	case len(c.Endpoints) > 0:
 		sources = append(sources, clientSource(SourceEndpoints, choice.Static, c.Endpoints))
 	case len(sources) == 0:

@@ -152,7 +152,7 @@ func (s *search) logChange(last member.List, chosen choice.Choice) {
 	if saved := s.file.List.ClusterID; len(last.Members) == 0 && saved != 0 && saved != next.ClusterID {
 		s.log.Warn("following a different cluster from the one in the cluster file", "before", saved, "now", next.ClusterID)
 	}
-	if chosen.Rule == choice.NewerList {
+	if chosen.Rule == choice.ChangedList {
 		s.log.Warn("peers still disagree about the members, using the new list", "peer_url", chosen.Winner.URL, "members", names(next.Members))
 	}
 	if others := halfNames(next.Others); others != "" && others != halfNames(last.Others) {

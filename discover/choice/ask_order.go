@@ -21,7 +21,7 @@ func (s *search) findFirst() (Answer, Failure) {
 		s.askInTurn(s.loginURLs(), Source{Access: s.known.Access}, 0)
 	default:
 		s.askKnownURLs()
-		s.findSource()
+		s.trySourcesIfNeeded()
 	}
 
 	// Expired certificates or a firewall may close the peer URLs, and an operator needs the list just then. A proxy at
@@ -38,7 +38,7 @@ func (s *search) findFirst() (Answer, Failure) {
 
 	// If the operator accepts the cluster that the proxy already follows, the proxy stays in its half while that has a leader.
 	if s.known.Purpose == Accept && s.known.Accepted == s.known.List.ClusterID {
-		s.members = s.known.List.Members
+		s.followed = s.known.List.Members
 	}
 	return first.Answer, Failure{}
 }
@@ -109,9 +109,9 @@ func (s *search) loginURLs() []string {
 	return member.AppendNew(first, slices.Concat(others, s.known.Given)...)
 }
 
-// findSource tries the sources if no known URL has given a list. Otherwise, the proxy only needs a source to report
+// trySourcesIfNeeded tries the sources if no known URL has given a list. Otherwise, the proxy only needs a source to report
 // it, and only if it has found its cluster through its own member.
-func (s *search) findSource() {
+func (s *search) trySourcesIfNeeded() {
 	switch first := s.peers.First(); {
 	case first == nil:
 		s.trySources()
@@ -144,14 +144,14 @@ func (s *search) askIfNoList(urls []string, via Source) {
 }
 
 // askInTurn asks one URL after another until one gives a good list, and judges each answer as it arrives. A URL that
-// has already answered or failed in this search isn't asked again.
+// is named twice, or has already answered or failed in this search, isn't asked again. So no answer replaces a good one.
 func (s *search) askInTurn(urls []string, via Source, timeout time.Duration) {
-	q := Question{Kind: AskInTurn, Source: via.Name, Timeout: timeout, IsKnown: len(s.members) > 0 && via.Kind != LastResort}
+	q := Question{Kind: AskInTurn, Source: via.Name, Timeout: timeout, IsKnown: s.isFollowing() && via.Kind != LastResort}
 	for _, t := range targetsAt(urls, via.Access) {
 		if s.peers.Of(t) == nil {
 			s.peers = append(s.peers, Peer{Answer: Answer{Target: t}, Code: NoTurn, mayAsk: true})
 		}
-		if s.peers.Of(t).mayAsk {
+		if s.peers.Of(t).mayAsk && !slices.Contains(q.Targets, t) {
 			q.Targets = append(q.Targets, t)
 		}
 	}

@@ -28,7 +28,7 @@ func (s *search) isFromSurvivor(a Answer) bool {
 // a witness, because a member also lists removed members while it replays its log.
 func (s *search) liftBansIfRestored(a Answer) {
 	back := s.bannedIn(a)
-	if len(back) == 0 || !s.isFromSurvivor(a) || len(s.witnesses(0, a)) == 0 {
+	if len(back) == 0 || !s.isFromSurvivor(a) || len(s.askForWitnesses(0, a)) == 0 {
 		return
 	}
 	s.last.Removed = where(s.last.Removed, func(m member.Member) bool { return !back.Has(m.ID) })

@@ -7,8 +7,9 @@
 //  2. Ask others for their lists if there is a reason to, which usually there isn't: see targets.go.
 //  3. Choose among the lists, and decide what to remember for the next search.
 //
-// rules.go has all rules in their order: judge says whether an answer counts in step 1, and choose which list wins in
-// step 3. The details of each rule are in a file of its name:
+// rules.go has the rules in their order: judge says whether an answer counts in step 1, and choose which list wins in
+// step 3. The winner's witnesses then decide who is banned: see decide in outdated.go. The details of each rule are in a
+// file of its name:
 //
 //	pin.go       only one cluster counts
 //	stray.go     a member that runs alone doesn't hide the cluster that still lists it
@@ -112,10 +113,10 @@ type search struct {
 	known Known
 	facts factReader
 
-	pin     Pin
-	members []member.Member // the members that the running proxy knows; empty at its start, and for a command
-	last    member.List     // the list that the new one follows: the running proxy's, or else the one in the cluster file
-	file    File            // zero unless the sources were needed
+	pin      Pin
+	followed []member.Member // the members that the running proxy follows; empty at its start, and for a command
+	last     member.List     // the list that the new one follows: the running proxy's, or else the one in the cluster file
+	file     File            // zero unless the sources were needed
 
 	peers    Peers
 	attempts []Attempt
@@ -128,7 +129,7 @@ func newSearch(known Known, facts []Fact) *search {
 	s := &search{known: known, facts: factReader{unread: facts}, pin: known.Pin, next: known.Memory}
 	switch known.Purpose {
 	case Refresh, RefreshAll:
-		s.members = known.List.Members
+		s.followed = known.List.Members
 		s.last = known.List
 	case LogIn: // the proxy's members may only be a guess, so they aren't compared with the user's list
 		s.last = known.List
@@ -160,7 +161,10 @@ func (s *search) run() Choice {
 // isRefresh reports whether a proxy looks for its next list by itself.
 func (s *search) isRefresh() bool { return s.known.Purpose == Refresh || s.known.Purpose == RefreshAll }
 
+// isFollowing reports whether the search is for a running proxy that already has a list.
+func (s *search) isFollowing() bool { return len(s.followed) > 0 }
+
 // isStart reports whether a proxy has no list of this cluster yet, so that its clients are waiting.
 func (s *search) isStart() bool {
-	return len(s.members) == 0 && s.known.Purpose != Compare && s.known.Purpose != LogIn
+	return !s.isFollowing() && s.known.Purpose != Compare && s.known.Purpose != LogIn
 }

@@ -11,13 +11,13 @@ type Rule string
 
 // The rules.
 const (
-	FirstAnswer   Rule = "first answer"   // it is the first good list, and nothing speaks against it
+	FirstAnswer   Rule = "first answer"   // it is the first good list, apart from a stray member's, and no rule prefers another
 	ShownList     Rule = "shown list"     // auth has hidden the first list, but another member shows one
 	KnownList     Rule = "known list"     // the first list is new, but only the known list has a witness
 	KnownMajority Rule = "known majority" // another list has a witness, but a quorum of the known voters still gives the known list
 	WitnessedList Rule = "witnessed list" // the lists differ, and this one has a witness; of several halves, it is the preferred one
 	EarlierList   Rule = "earlier list"   // nobody confirms the new list, and a member still gives the earlier one
-	NewerList     Rule = "newer list"     // two voters have disagreed for too long, so the list that has changed wins
+	ChangedList   Rule = "changed list"   // two voters have disagreed for too long, so the list that has changed wins
 )
 
 // Peer is a URL from step 1, and what has become of it.
@@ -136,12 +136,12 @@ type Failure struct {
 // FailureCode is the kind of a Failure.
 type FailureCode string
 
-// The codes of a failure. If several apply, the first one counts.
+// The codes of a failure. All but the last mean that no answer was good. If several apply, the first one counts.
 const (
 	Cancelled      FailureCode = "cancelled"
 	NoBootstrap    FailureCode = "no bootstrap"    // a source is Waiting
-	WrongCluster   FailureCode = "wrong cluster"   // only another cluster than the pinned one answers
-	OnlyRemoved    FailureCode = "only removed"    // only banned members answer
-	NoMember       FailureCode = "no member"       // nobody has given a good list
+	WrongCluster   FailureCode = "wrong cluster"   // at least one answer is from another cluster than the pinned one
+	OnlyRemoved    FailureCode = "only removed"    // an answer lists banned members, and no survivor does so too
+	NoMember       FailureCode = "no member"       // any other cause
 	VotersDisagree FailureCode = "voters disagree" // see waitForAgreement
 )

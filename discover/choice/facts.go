@@ -141,12 +141,13 @@ func (s *search) ask(q Question) Fact {
 	return s.facts.reply(q)
 }
 
-// witnesses returns the witnesses for the lists in these answers. The timeout may be 0.
-func (s *search) witnesses(timeout time.Duration, answers ...Answer) []Witness {
+// askForWitnesses returns the witnesses for the lists in these answers. From then on, witnessesOf knows them too. The
+// timeout may be 0.
+func (s *search) askForWitnesses(timeout time.Duration, answers ...Answer) []Witness {
 	if len(answers) == 0 {
 		return nil
 	}
-	return s.ask(Question{Kind: FindWitnesses, Answers: answers, Timeout: timeout, IsKnown: len(s.members) > 0}).Witnesses
+	return s.ask(Question{Kind: FindWitnesses, Answers: answers, Timeout: timeout, IsKnown: s.isFollowing()}).Witnesses
 }
 
 // witnessesOf returns the voters that have confirmed the list of an answer so far.

@@ -10,8 +10,8 @@ import (
 // This file is about lists that differ, although they have the same cluster ID. Usually, only one of them has a
 // witness. If several have, the cluster is split into halves: see member.Half.
 
-// preferWitnessedList settles a difference between the lists. asked are the targets of step 2. The known list is the
-// running proxy's, or else the one in the cluster file if that was used, or else the first good list.
+// preferWitnessedList settles a difference between the lists. asked are the targets of step 2. The known list is that of
+// previousMembers. If there is none, the first good list takes its place, except that a quorum doesn't help it.
 //
 //	another list    the known list                      result
 //	has no witness  has a witness                       the known list wins, unless two voters have disagreed in step 1
@@ -29,25 +29,25 @@ func (s *search) preferWitnessedList(best candidate, answers []Answer, asked []T
 	unasked := where(targetsOf(best.Members, best.Access), func(t Target) bool { return !slices.Contains(asked, t) })
 	lists = append(lists, where(s.listsAt(unasked, best.Answer), best.agrees)...)
 
-	remembered := s.rememberedMembers()
-	known := Answer{Members: remembered}
-	if len(remembered) == 0 {
+	previous := s.previousMembers()
+	known := Answer{Members: previous}
+	if len(previous) == 0 {
 		known = best.Answer
 	}
 	withKnown := where(lists, known.agrees)
 	withOther := where(lists, func(a Answer) bool { return !known.agrees(a) })
 
 	// A witness costs a read that needs a quorum, so at first only the members that differ are asked for one.
-	otherWitnesses := s.witnesses(0, withOther...)
+	otherWitnesses := s.askForWitnesses(0, withOther...)
 	if len(otherWitnesses) == 0 {
-		if best.rival == nil && !best.agrees(known) && len(s.witnesses(0, withKnown...)) > 0 {
+		if best.rival == nil && !best.agrees(known) && len(s.askForWitnesses(0, withKnown...)) > 0 {
 			return s.prefer(best, withKnown[0], KnownList)
 		}
 		return best
 	}
 
-	knownWitnesses := s.witnesses(0, withKnown...)
-	if len(knownWitnesses) == 0 && isQuorum(withKnown, remembered) {
+	knownWitnesses := s.askForWitnesses(0, withKnown...)
+	if len(knownWitnesses) == 0 && isQuorum(withKnown, previous) {
 		return s.prefer(best, withKnown[0], KnownMajority)
 	}
 
@@ -60,10 +60,10 @@ func (s *search) preferWitnessedList(best candidate, answers []Answer, asked []T
 	return best
 }
 
-// rememberedMembers returns the running proxy's members, or those in the cluster file if that was used.
-func (s *search) rememberedMembers() []member.Member {
-	if len(s.members) > 0 || !s.isFromFile() {
-		return s.members
+// previousMembers returns the running proxy's members, or else those in the cluster file if that was used.
+func (s *search) previousMembers() []member.Member {
+	if s.isFollowing() || !s.isFromFile() {
+		return s.followed
 	}
 	return where(s.file.List.Members, func(m member.Member) bool { return m.ID != 0 })
 }
@@ -97,7 +97,7 @@ func (s *search) compareHalves(a, b []Witness) int {
 func (s *search) countKnown(half []Witness) int {
 	return len(where(half[0].Members, func(m member.Member) bool {
 		isSaved := s.isFromFile() && slices.ContainsFunc(s.file.List.PeerURLs, m.IsAt)
-		return (isSaved || slices.ContainsFunc(s.members, m.Is)) && isWitness(m, half)
+		return (isSaved || slices.ContainsFunc(s.followed, m.Is)) && isWitness(m, half)
 	}))
 }
 
@@ -122,7 +122,7 @@ func newHalf(witnesses []Witness, ours []member.Member) member.Half {
 
 // isFromOtherHalf reports whether an answer comes from a half that an earlier search has passed over.
 func (s *search) isFromOtherHalf(a Answer) bool {
-	return slices.ContainsFunc(s.last.Others, func(h member.Half) bool { return isFromHalf(a, h, s.members) })
+	return slices.ContainsFunc(s.last.Others, func(h member.Half) bool { return isFromHalf(a, h, s.followed) })
 }
 
 // isFromHalf reports whether an answer comes from another half. ours is our half's list, which may still contain the

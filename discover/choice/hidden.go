@@ -15,9 +15,9 @@ import (
 func (s *search) fillInIfHidden(a Answer, via Source) Answer {
 	switch {
 	case !a.IsHidden || a.Err != nil:
-	case len(s.members) > 0:
-		a.Members = s.members
-		a.ClusterID = cmp.Or(a.ClusterID, s.members[0].ClusterID) // see Question.IsKnown
+	case s.isFollowing():
+		a.Members = s.followed
+		a.ClusterID = cmp.Or(a.ClusterID, s.followed[0].ClusterID) // see Question.IsKnown
 	default:
 		for _, clientURL := range via.Assumed {
 			a.Members = append(a.Members, unknownMember(a, clientURL))
@@ -40,7 +40,7 @@ func (s *search) preferShownList(best candidate, others []Answer) candidate {
 	}
 	for _, a := range others {
 		// A peer port also answers while its member replays the log, so its list needs a witness.
-		if len(s.bannedIn(a)) == 0 && (a.IsClient || len(s.witnesses(0, a)) > 0) {
+		if len(s.bannedIn(a)) == 0 && (a.IsClient || len(s.askForWitnesses(0, a)) > 0) {
 			return candidate{Answer: a, rule: ShownList, halves: best.halves}
 		}
 	}

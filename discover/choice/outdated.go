@@ -22,8 +22,8 @@ const (
 // server/etcdserver/server.go). So if the list lacks the member's own client URLs, or those of a member that we know,
 // the member hasn't reached that log entry yet.
 func (s *search) isBehind(a Answer) bool {
-	return len(s.members) > 0 && slices.ContainsFunc(a.Members, func(m member.Member) bool {
-		hasPublished := slices.ContainsFunc(s.members, func(known member.Member) bool { return known.ID == m.ID && len(known.ClientURLs) > 0 })
+	return s.isFollowing() && slices.ContainsFunc(a.Members, func(m member.Member) bool {
+		hasPublished := slices.ContainsFunc(s.followed, func(known member.Member) bool { return known.ID == m.ID && len(known.ClientURLs) > 0 })
 		return len(m.ClientURLs) == 0 && (hasPublished || slices.Contains(member.PeerURLSet(m.PeerURLs), a.URL))
 	})
 }
@@ -31,7 +31,7 @@ func (s *search) isBehind(a Answer) bool {
 // preferEarlierList returns to the oldest list that is still kept, if one of the answers has it. It doesn't if the new
 // list has a witness, if a quorum of its voters gives it, or if two voters have disagreed in step 1.
 func (s *search) preferEarlierList(best candidate, answers []Answer) candidate {
-	earlier, _ := s.remember(best.Answer)
+	earlier, _ := s.earlierAndBanned(best.Answer)
 	isBelieved := len(s.witnessesOf(best.Answer)) > 0 || isQuorum(where(answers, best.agrees), best.Members)
 	if len(earlier) == 0 || isBelieved || best.rival != nil {
 		return best
@@ -44,41 +44,42 @@ func (s *search) preferEarlierList(best candidate, answers []Answer) candidate {
 
 // waitForAgreement leaves a difference between two voters unsettled for two refreshes, which then end with
 // VotersDisagree, and keep the last list. At the third, the list that has changed wins. So a voter that is slightly
-// behind only delays a change, and a disconnected voter with an old list can't prevent it.
+// behind only delays a change, and a disconnected voter with an old list can't prevent it. If the changed list is the old
+// one, preferEarlierList can undo this at a later refresh.
 func (s *search) waitForAgreement(best candidate) candidate {
 	if best.rival == nil || s.known.Disagreements < maxDisagreements {
 		return best
 	}
-	newer := best.Answer
+	changed := best.Answer
 	if member.SameLists(best.Members, s.known.List.Members) {
-		newer = *best.rival
+		changed = *best.rival
 	}
-	return candidate{Answer: newer, rule: NewerList, halves: best.halves}
+	return candidate{Answer: changed, rule: ChangedList, halves: best.halves}
 }
 
-// confirmIfUndecided lets a refresh look for witnesses among the answers, if the next list needs one. It waits only
-// briefly, because clients may need the new list, and the next refresh asks again.
+// confirmIfUndecided lets a refresh look for witnesses among the answers, if the next list needs one. Later rules get them
+// from witnessesOf. It waits only briefly, because clients may need the new list, and the next refresh asks again.
 func (s *search) confirmIfUndecided(next Answer, answers ...Answer) {
 	if s.isRefresh() && s.isUndecided(next) {
-		s.witnesses(compareTimeout+8*time.Duration(next.Took), answers...)
+		s.askForWitnesses(compareTimeout+8*time.Duration(next.Took), answers...)
 	}
 }
 
-// isUndecided reports whether another witness could change what is remembered with the next list.
+// isUndecided reports whether another witness could change the earlier lists or the bans.
 func (s *search) isUndecided(next Answer) bool {
-	earlier, _ := s.remember(next)
+	earlier, _ := s.earlierAndBanned(next)
 	return len(earlier) > 0 && !next.IsHidden
 }
 
-// remember returns the result of decide for the next list, with its witnesses so far.
-func (s *search) remember(next Answer) (earlier [][]member.Member, banned member.Removed) {
+// earlierAndBanned returns the result of decide for the next list, with its witnesses so far.
+func (s *search) earlierAndBanned(next Answer) (earlier [][]member.Member, banned member.Removed) {
 	if s.last.ClusterID != 0 && s.last.ClusterID != next.ClusterID { // the file of etcd's own proxy has no ID
 		return nil, nil
 	}
 	earlier, banned = decide(s.last, next.Members, s.witnessesOf(next))
 
 	// If the cluster file is for other flags, the new flags may mean a copy of its cluster. So its members must not be asked.
-	if len(s.members) == 0 && s.file.State != NoFile && !s.hasTriedFile() {
+	if !s.isFollowing() && s.file.State != NoFile && !s.hasTriedFile() {
 		for n := range earlier {
 			earlier[n] = withoutURLs(earlier[n])
 		}
@@ -95,6 +96,8 @@ func (s *search) remember(next Answer) (earlier [][]member.Member, banned member
 //	has a witness    were a quorum      doesn't exist             forget it
 //	has a witness    were a quorum      is a witness              forget it, and ban these voters
 //	has a witness    were a quorum      is no witness             keep it
+//
+// A list that turns out to have been outdated itself is forgotten, and bans nobody.
 func decide(last member.List, next, witnesses []member.Member) (earlier [][]member.Member, banned member.Removed) {
 	lists, banned := slices.Clone(last.Earlier), slices.Clone(last.Removed)
 	isKept := slices.ContainsFunc(lists, func(list []member.Member) bool { return hasAll(list, last.Members) })
@@ -107,18 +110,20 @@ func decide(last member.List, next, witnesses []member.Member) (earlier [][]memb
 		return lists, banned
 	}
 
+	// No member leaves and returns. So whoever is in both the oldest and the next list is in each true list between them.
 	stayed := where(lists[0], func(m member.Member) bool { return has(next, m) })
 	for _, list := range lists {
 		isListed := func(m member.Member) bool { return member.HasID(list, m.ID) }
 		voters := where(list, func(m member.Member) bool { return !m.IsLearner })
 		lost := where(voters, func(m member.Member) bool { return !member.HasID(next, m.ID) })
 		switch {
-		case !hasAll(list, stayed): // the list was outdated, because no member leaves and returns
+		case !hasAll(list, stayed): // the list was outdated itself, so it is forgotten
 		case len(lost) < member.Quorum(len(voters)): // the lost voters can't serve on their own, so the list is forgotten
 		case slices.ContainsFunc(witnesses, isListed):
 			banned = append(banned, where(lost, func(m member.Member) bool { return !banned.Has(m.ID) })...)
 		case slices.ContainsFunc(next, isListed):
 			earlier = append(earlier, list)
+		default: // without a survivor, all members may have been replaced in the ordinary way, so the list is forgotten
 		}
 	}
 	return earlier, banned

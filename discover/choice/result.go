@@ -13,7 +13,7 @@ func (s *search) result(winner candidate) Choice {
 		choice.Foreign = clustersOf(s.foreignAnswers(winner.Answer, s.named()))
 	}
 
-	earlier, banned := s.remember(winner.Answer)
+	earlier, banned := s.earlierAndBanned(winner.Answer)
 	choice.NewBans = banned[min(len(s.last.Removed), len(banned)):]
 	list := member.List{
 		ClusterID: winner.ClusterID, Members: winner.Members, PeerURLs: urlsToSave(winner.Answer, false), IsHidden: winner.IsHidden,

@@ -39,6 +39,11 @@ func TestRules(t *testing.T) {
 			b serves as cluster 2
 			c serves as cluster 3
 			resolve gives b (first answer); cluster 2`},
+		{"a URL that is named twice is asked once", `
+			--endpoints a a b
+			b serves
+			resolve gives b (first answer)
+			that has asked a:2379, b:2379`},
 		{"with --strict-sources, a source that fails ends the search", `
 			--initial-cluster a
 			--endpoints b
@@ -67,6 +72,13 @@ func TestRules(t *testing.T) {
 			refresh gives an error: no member
 			b serves as cluster 2
 			refresh gives b (first answer); cluster 2`},
+		{"with only the data directory, the file counts whatever its flags were", `
+			--initial-cluster a
+			a serves
+			refresh gives a (first answer)
+			the proxy restarts with other flags:
+			only --data-dir
+			resolve gives a (first answer)`},
 		{"without flags, etcd's own file takes the place of localhost", `
 			no flags, and localhost is a
 			etcd's own proxy has saved b
@@ -117,6 +129,21 @@ func TestRules(t *testing.T) {
 			accept cluster 3 gives an error: wrong cluster
 			accept cluster 2 gives a (first answer); cluster 2
 			refresh gives a (first answer); cluster 2`},
+		{"the cluster file pins nothing if any cluster is allowed", `
+			--initial-cluster a
+			--cluster-id any
+			a serves
+			refresh gives a (first answer)
+			a serves as cluster 2
+			the proxy restarts
+			refresh gives a (first answer); cluster 2`},
+		{"a cluster that doesn't match a member's settings only counts if it is pinned", `
+			--endpoints a
+			a serves
+			a doesn't match the settings
+			resolve gives an error: no member
+			--cluster-id 1
+			resolve gives a (first answer)`},
 		{"another cluster's answer is passed over", `
 			--initial-cluster a b
 			--cluster-id 2
@@ -142,6 +169,15 @@ func TestRules(t *testing.T) {
 			a b c serve
 			a serves as cluster 2
 			refresh gives a b c (first answer); passes over a stray member`},
+		{"so does a proxy whose cluster file is for other flags", `
+			--initial-cluster a
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2
+			a b c serve
+			a serves as cluster 2
+			the proxy restarts with other flags:
+			--initial-cluster a b c
+			refresh gives a b c (first answer); passes over a stray member`},
 		{"a member isn't stray if the larger cluster has no quorum", `
 			--initial-cluster a b c
 			a b c serve
@@ -153,6 +189,12 @@ func TestRules(t *testing.T) {
 			a serves as cluster 2
 			b c serve
 			refresh gives a (first answer); cluster 2`},
+		{"--cluster-id may choose a stray member", `
+			--initial-cluster a b c
+			--cluster-id 2
+			a b c serve
+			a serves as cluster 2
+			compare gives a (first answer); cluster 2; is a stray member of cluster 1`},
 		{"a proxy that follows a stray member keeps it", `
 			--initial-cluster a b c
 			a serves as cluster 2
@@ -177,6 +219,31 @@ func TestRules(t *testing.T) {
 			--initial-cluster b
 			refresh gives an error: only removed
 			accept cluster 1 gives a b c (first answer)`},
+		{"any survivor's witness decides", `
+			--initial-cluster a
+			a b c d e serve
+			refresh gives a b c d e (first answer)
+			c d e are off
+			a b serve
+			a has no quorum
+			refresh gives a b (first answer); bans c d e`},
+		{"banned members don't win, even as the only witnesses or the larger half", `
+			--initial-cluster a
+			a b c serve
+			refresh gives a b c (first answer)
+			b c are off
+			a serves
+			refresh gives a (first answer); bans b c
+			a d serve
+			refresh gives a d (first answer); bans b c
+			b c serve
+			a has no quorum
+			d is off
+			refresh all gives a d (first answer); bans b c
+			a serves
+			the proxy restarts with other flags:
+			--initial-cluster a b
+			refresh gives a (witnessed list); bans b c; other half b c`},
 		{"only a witness lifts a ban", `
 			--initial-cluster a
 			a b c serve
@@ -228,6 +295,20 @@ func TestRules(t *testing.T) {
 			refresh gives a b c (first answer); other half c
 			a b c serve
 			refresh gives a b c (first answer)`},
+		{"or when they are replaced", `
+			--initial-cluster a c
+			a b serve
+			c serves
+			refresh gives a b (witnessed list); other half c
+			a b C serve
+			refresh gives a b C (first answer)`},
+		{"a voter whose peer port fails is asked at its client port", `
+			--initial-cluster b
+			a b c serve
+			refresh gives a b c (first answer)
+			a serves
+			the peer port of a is closed
+			refresh gives a b c (witnessed list); other half a`},
 		{"the known voters win while they elect a leader", `
 			--initial-cluster a
 			a b c serve
@@ -235,6 +316,17 @@ func TestRules(t *testing.T) {
 			a serves
 			b c have no quorum
 			refresh gives a b c (known majority)`},
+		{"but not at a proxy's first start", `
+			--initial-cluster a b c
+			a b list a b c, without a quorum
+			c serves
+			refresh gives c (witnessed list)`},
+		{"the known half wins over a recovered member that has grown", `
+			--initial-cluster a b c
+			a b c serve
+			refresh gives a b c (first answer)
+			a d e serve
+			refresh gives a b c (witnessed list); other half a d e`},
 		{"a list with a witness wins over a list without one", `
 			--initial-cluster a b
 			a lists a b c d, without a quorum
@@ -266,6 +358,33 @@ func TestRules(t *testing.T) {
 			refresh gives a b c (first answer); keeps d e f
 			e lists d e f, without a quorum
 			refresh gives d e f (earlier list); keeps d e f; keeps a b c`},
+		{"but a quorum of the new list does", `
+			--initial-cluster a d
+			d e f serve
+			refresh gives d e f (first answer)
+			d e f are off
+			a b list a b c, without a quorum
+			refresh gives a b c (first answer); keeps d e f
+			e lists d e f, without a quorum
+			refresh gives a b c (first answer); keeps d e f`},
+		{"a retired machine is noticed when it is the turn of a voter that is gone", `
+			--initial-cluster a
+			--endpoints c
+			a lists a b, without a quorum
+			c serves
+			refresh gives a b (first answer)
+			refresh gives a b (first answer)
+			refresh gives c (witnessed list)`},
+		{"after a change of flags, the saved members aren't asked, because the cluster may be a copy", `
+			--initial-cluster a
+			a b c serve
+			refresh gives a b c (first answer)
+			the proxy restarts with other flags:
+			--initial-cluster d
+			d lists d, without a quorum
+			refresh gives d (first answer); keeps a b c
+			d is off
+			refresh gives an error: no member`},
 		{"two voters may disagree for two refreshes", `
 			--initial-cluster a
 			a b serve
@@ -274,7 +393,29 @@ func TestRules(t *testing.T) {
 			b has no quorum
 			refresh gives an error: voters disagree
 			refresh gives an error: voters disagree
-			refresh gives a b c (newer list)`},
+			refresh gives a b c (changed list)`},
+		{"if that list was an old one, the proxy returns to the earlier list", `
+			--initial-cluster a b c
+			a b c serve
+			refresh gives a b c (first answer)
+			b is off
+			c has no quorum
+			a lists a d e, without a quorum
+			refresh gives an error: voters disagree
+			refresh gives an error: voters disagree
+			refresh gives a d e (changed list); keeps a b c
+			refresh gives a b c (earlier list); keeps a b c; keeps a d e`},
+		{"the list that has changed wins, even if it comes second", `
+			--initial-cluster a
+			a b serve
+			refresh gives a b (first answer)
+			a lists a b c, without a quorum
+			b lists a b, without a quorum
+			refresh gives an error: voters disagree
+			refresh gives an error: voters disagree
+			a lists a b, without a quorum
+			b lists a b c, without a quorum
+			refresh gives a b c (changed list)`},
 
 		// Hidden lists.
 		{"the endpoints stand in for a hidden list", `
@@ -295,7 +436,24 @@ func TestRules(t *testing.T) {
 			a b c serve
 			a has auth
 			refresh gives a b c (shown list)`},
-		{"a peer port only does so with a witness", `
+		{"if a list was shown before, a second voter is asked for it", `
+			--endpoints a
+			a b serve
+			refresh gives a b (first answer)
+			a has auth
+			refresh gives a b (first answer)
+			that has asked a:2379, b:2379`},
+		{"a recovery behind auth shows at the peer port", `
+			--initial-cluster a b c
+			--endpoints a b c
+			a b c serve
+			the peer port of a b c is closed
+			refresh gives a b c (first answer)
+			b c are off
+			a serves
+			a has auth
+			refresh gives a (shown list); bans b c`},
+		{"a peer port only outranks a hidden list with a witness", `
 			--initial-cluster a
 			--endpoints b
 			b serves

@@ -13,8 +13,9 @@ import (
 	"etcdops/discover/member"
 )
 
-// site plays the lines of a situation, and replies to the questions of Choose. Each letter is a machine. Nothing is
-// slow here, so targets answer in the order in which they are asked.
+// site plays the lines of a situation, and replies to the questions of Choose. Each letter is a machine with its
+// member, and a capital is a new member on that machine. Nothing is slow here, so targets answer in the order in which
+// they are asked.
 type site struct {
 	t        *testing.T
 	machines map[string]machine
@@ -31,6 +32,7 @@ type machine struct {
 	cluster                           member.ClusterID
 	list                              []member.Member
 	hasQuorum, hasAuth, hasNoPeerPort bool
+	isUnexpected                      bool
 }
 
 // lines has all that a situation can say. Each function gets the groups of its pattern.
@@ -44,6 +46,8 @@ var lines = map[string]func(s *site, args ...string){
 	`no flags, and localhost is (\w)`: func(s *site, a ...string) { s.add(Source{Name: "default", Kind: Default, URLs: peerURLs(a[0])}) },
 	`--cluster-id (\d)`:               func(s *site, a ...string) { s.known.Pin.ID = clusterID(a[0]) },
 	`--strict-sources`:                func(s *site, _ ...string) { s.known.Strict = true },
+	`only --data-dir`:                 func(s *site, _ ...string) { s.known.PreferFile = true; s.add(Source{Name: "default", Kind: Default}) },
+	`--cluster-id any`:                func(s *site, _ ...string) { s.known.AnyCluster = true },
 	`this machine's member is (\w)`:   func(s *site, a ...string) { s.known.OwnURLs = peerURLs(a[0]) },
 
 	// The proxy.
@@ -53,7 +57,8 @@ var lines = map[string]func(s *site, args ...string){
 		s.file = File{State: FromEtcd, List: member.List{PeerURLs: peerURLs(a[0])}, Source: Source{Name: "file", Kind: Saved, URLs: peerURLs(a[0])}}
 	},
 
-	// The machines. They belong to cluster 1, unless the line names another one.
+	// The machines. They belong to cluster 1, unless the line names another one. The first two lines replace all
+	// that was said about their machines, so "a b c serve" and then "a serves" leaves b and c with the list of three.
 	`([\w ]+) serves?(?: as cluster (\d))?`: func(s *site, a ...string) {
 		s.change(a[0], func(m *machine) { *m = machine{cluster: clusterID(a[1]), list: listOf(a[0]), hasQuorum: true} })
 	},
@@ -67,6 +72,7 @@ var lines = map[string]func(s *site, args ...string){
 	`([\w ]+) ha(?:s|ve) no quorum`:           func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasQuorum = false }) },
 	`([\w ]+) ha(?:s|ve) auth`:                func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasAuth = true }) },
 	`the peer port of ([\w ]+) is closed`:     func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasNoPeerPort = true }) },
+	`(\w) doesn't match the settings`:         func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.isUnexpected = true }) },
 	`that has asked (.*)`:                     func(s *site, a ...string) { s.expect(strings.Join(s.asked, ", "), a[0]) },
 	`([a-z ]+?)(?: cluster (\d))? gives (.*)`: (*site).search,
 }
@@ -94,7 +100,14 @@ func (s *site) expect(got, want string) {
 	}
 }
 
-func (s *site) add(source Source) { s.known.Sources = append(s.known.Sources, source) }
+func (s *site) add(source Source) {
+	s.known.Sources = append(s.known.Sources, source)
+	if source.Kind == Static && source.IsClient { // --endpoints are given, whichever source is used
+		for n := range s.known.Sources {
+			s.known.Sources[n].Given = source.URLs
+		}
+	}
+}
 
 func (s *site) setRegistry(code SourceCode, urls []string) {
 	s.add(Source{Name: "discovery", Kind: LookedUp})
@@ -102,7 +115,7 @@ func (s *site) setRegistry(code SourceCode, urls []string) {
 }
 
 func (s *site) change(machines string, edit func(*machine)) {
-	for _, name := range strings.Fields(machines) {
+	for _, name := range strings.Fields(strings.ToLower(machines)) {
 		m := s.machines[name]
 		edit(&m)
 		s.machines[name] = m
@@ -120,7 +133,7 @@ func clusterID(digit string) member.ClusterID {
 
 func urlsAt(port, machines string) (urls []string) {
 	for _, name := range strings.Fields(machines) {
-		urls = append(urls, "http://"+name+":"+port)
+		urls = append(urls, "http://"+strings.ToLower(name)+":"+port)
 	}
 	return urls
 }
@@ -221,14 +234,14 @@ func (s *site) answer(t Target, asUser bool) Answer {
 	for n := range list {
 		list[n].ClusterID = m.cluster
 	}
-	return Answer{Target: t, ClusterID: m.cluster, Members: list}
+	return Answer{Target: t, ClusterID: m.cluster, Members: list, IsUnexpected: m.isUnexpected}
 }
 
 func (s *site) witnesses(answers []Answer) (witnesses []Witness) {
 	for _, a := range answers {
 		name := member.MachineOf(a.URL)
 		s.asked = append(s.asked, "a read at "+name)
-		if n := slices.IndexFunc(a.Members, func(m member.Member) bool { return m.Name == name }); n >= 0 && s.machines[name].hasQuorum {
+		if n := slices.IndexFunc(a.Members, func(m member.Member) bool { return m.IsAt(a.URL) }); n >= 0 && s.machines[name].hasQuorum {
 			witnesses = append(witnesses, Witness{a, a.Members[n]})
 		}
 	}

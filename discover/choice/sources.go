@@ -87,7 +87,7 @@ func (s *search) trySources() {
 }
 
 // needsSavedList reports whether the list in the cluster file takes the place of the running proxy's.
-func (s *search) needsSavedList() bool { return len(s.members) == 0 && s.known.Purpose != Accept }
+func (s *search) needsSavedList() bool { return !s.isFollowing() && s.known.Purpose != Accept }
 
 // fileFitsFlags reports whether the cluster file is about the cluster that the flags mean. A proxy that was
 // reconfigured for a new cluster must not follow the old one.
@@ -222,7 +222,8 @@ func (s *search) tryEtcdsFile() {
 func (s *search) voucher() *Voucher {
 	flags := where(s.known.Sources, func(source Source) bool { return source.Kind != LastResort })
 	for _, attempt := range s.attempts {
-		if attempt.Code == TokenGone && len(flags) == 1 { // no cluster can form under that token
+		isOnlyFlag := len(flags) == 1 && len(attempt.Given) == 0 // a LastResort may include --endpoints
+		if attempt.Code == TokenGone && isOnlyFlag {             // no cluster can form under that token
 			return &Voucher{Source: attempt.Name}
 		}
 		if peerURL := attempt.sharedPeer(s.file.List.PeerURLs); peerURL != "" {

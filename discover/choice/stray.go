@@ -70,7 +70,7 @@ func (s *search) foreignAnswers(ours Answer, named []Target) (foreign []Answer, 
 		isLarger := a.ClusterID != ours.ClusterID && len(member.Voters(a.Listed())) > 1
 		return isLarger && slices.ContainsFunc(ownURLs, func(url string) bool { return listsURL(a.Members, url) })
 	})
-	if witnesses := s.witnesses(0, listUs...); len(witnesses) > 0 {
+	if witnesses := s.askForWitnesses(0, listUs...); len(witnesses) > 0 {
 		larger = &witnesses[0]
 	}
 	return foreign, larger

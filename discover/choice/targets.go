@@ -41,7 +41,7 @@ func (s *search) listsAt(targets []Target, have Answer) []Answer {
 // allTargets returns the source's URLs, and those of all voters, also of other halves and of banned and earlier members.
 func (s *search) allTargets(first Answer) []Target {
 	var members []member.Member
-	for _, m := range slices.Concat(first.Members, s.members) {
+	for _, m := range slices.Concat(first.Members, s.followed) {
 		if !slices.ContainsFunc(members, m.Is) {
 			members = append(members, m)
 		}
@@ -53,7 +53,7 @@ func (s *search) allTargets(first Answer) []Target {
 
 	// A survivor may only be reachable at a given endpoint.
 	if s.isUndecided(first) {
-		earlier, _ := s.remember(first)
+		earlier, _ := s.earlierAndBanned(first)
 		targets = slices.Concat(targets, targetsAt(urlsOf(first.Access, earlier...), first.Access), s.givenTargets(first))
 	}
 
@@ -98,7 +98,7 @@ func (s *search) peerTargets(first Answer) []Target {
 	if n < 0 || !first.IsHidden {
 		return nil
 	}
-	earlier, _ := s.remember(first)
+	earlier, _ := s.earlierAndBanned(first)
 	return targetsAt(slices.Concat(s.known.Sources[n].URLs, urlsOf(Access{}, append(earlier, first.Members)...)), Access{})
 }
 
