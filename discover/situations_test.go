@@ -22,10 +22,16 @@ import (
 // TestSituations has what the lives lack: all sources and all calls, stray members, halves, this machine's own member,
 // changed flags, slow machines and deadlines. Its machines change in ways that no real cluster would, so it can't say which
 // list is right. It checks the laws that always hold, and its traces show whether a change has altered any decision.
-func TestSituations(t *testing.T) {
+func TestSituations(t *testing.T) { playSituations(t, false) }
+
+// Here, a source may name a URL twice, --endpoints may stand beside ETCD_ENDPOINTS, and head starts may be short.
+func TestSituationsWithOddFlags(t *testing.T) { playSituations(t, true) }
+
+func playSituations(t *testing.T, hasOddFlags bool) {
 	dns := fake.NewDNS(t).Use(t)
 	playSeeds(t, func(t *testing.T, seed int) {
 		s := &situation{scenario: scenario{fakeSite: newFakeSite(t), t: t}, random: rand.New(rand.NewPCG(uint64(seed), 2)), dns: dns}
+		s.hasOddFlags = hasOddFlags
 		s.members = s.someMachines(1 + s.random.IntN(4))
 		s.changeFlags()
 		for range 8 {
@@ -44,6 +50,8 @@ type situation struct {
 	random  *rand.Rand
 	dns     *fake.DNS
 	members []int // the machines of the main cluster
+
+	hasOddFlags bool
 }
 
 const situationMachines = 5
@@ -74,6 +82,9 @@ func (s *situation) someURLs(format string) (urls []string) {
 	if len(urls) == 0 || s.oneIn(20) {
 		urls = append(urls, fmt.Sprintf(format, "localhost"))
 	}
+	if s.hasOddFlags && s.oneIn(10) {
+		urls = append(urls, oneOf(s, urls...))
+	}
 	return urls
 }
 
@@ -98,6 +109,9 @@ func (s *situation) changeFlags() {
 		c.Endpoints = s.someURLs("http://%s:2379")
 	case 3:
 		c.LastEndpoints = s.someURLs("http://%s:2379")
+		if s.hasOddFlags {
+			c.Endpoints = oneOf(s, nil, nil, s.someURLs("http://%s:2379"))
+		}
 	}
 	if s.oneIn(5) {
 		c.SRVDomain = "example.test"
@@ -116,6 +130,9 @@ func (s *situation) changeFlags() {
 	}
 	if s.oneIn(60) {
 		c.InitialCluster = "oops"
+	}
+	if s.hasOddFlags {
+		c.DialTimeout = oneOf(s, 0, 0, 0, 50*time.Millisecond)
 	}
 	c.Strict, c.PreferFile, c.AnyCluster = s.oneIn(6), s.oneIn(10), s.oneIn(10)
 	s.trace.note("flags:", c.DiscoveryURL, c.SRVDomain, c.InitialCluster, c.Endpoints, c.LastEndpoints, c.ClusterID, c.Strict, c.PreferFile, c.AnyCluster)
