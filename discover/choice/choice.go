@@ -85,7 +85,7 @@ type Memory struct {
 	Given  []string // see Source.Given
 
 	Round         int // how often the known voters have been asked; it decides whose turn it is
-	Disagreements int // the number of consecutive refreshes that have ended with VotersDisagree
+	Disagreements int // how many refreshes have ended with VotersDisagree since a list has last won
 }
 
 // Choice is the result of a search.
@@ -109,6 +109,14 @@ type Choice struct {
 }
 
 // search is one evaluation of the rules. Step 1 derives the fields below facts. Steps 2 and 3 only read them.
+//
+//	the search is for                     followed      last
+//	a running proxy                       its members   its list
+//	a start or a command, same flags      none          the file's list
+//	a start or a command, other flags     none          the file's list without its halves, so it can still cause bans
+//	Accept                                none (*)      none
+//
+// (*) After step 1, they are the proxy's members if the cluster is the same.
 type search struct {
 	known Known
 	facts factReader

@@ -6,7 +6,7 @@ import (
 	"etcdops/discover/member"
 )
 
-// Rule is why a list has won. See choose.
+// Rule is why a list has won: the last call in choose that has replaced the winner.
 type Rule string
 
 // The rules.

@@ -13,12 +13,14 @@ import (
 // preferWitnessedList settles a difference between the lists. asked are the targets of step 2. The known list is that of
 // previousMembers. If there is none, the first good list takes its place, except that a quorum doesn't help it.
 //
-//	another list    the known list                      result
-//	has no witness  has a witness                       the known list wins, unless two voters have disagreed in step 1
-//	has no witness  has none                            nothing changes
-//	has a witness   has none, but a quorum gives it     the known list wins, because its voters may be electing a leader
-//	has a witness   has none, and no quorum gives it    the other list wins; of several, the preferred half
-//	has a witness   has a witness                       the preferred half wins
+//	another list    the known list                    the winner
+//	has no witness  has no witness                    stays
+//	has no witness  has a witness                     is the known list: KnownList, unless it was the winner anyway
+//	has a witness   has none, but a quorum gives it   is the known list, whose voters may be electing a leader: KnownMajority
+//	has a witness   has none, and no quorum gives it  is the other list or, of several, the preferred half: WitnessedList
+//	has a witness   has a witness                     is the preferred half: WitnessedList
+//
+// The second row doesn't apply if two voters have disagreed in step 1. That is left to waitForAgreement.
 func (s *search) preferWitnessedList(best candidate, answers []Answer, asked []Target) candidate {
 	lists := where(answers, func(a Answer) bool { return !a.IsHidden })
 	if len(where(lists, best.agrees)) == len(lists) {
@@ -131,7 +133,9 @@ func isFromHalf(a Answer, half member.Half, ours []member.Member) bool {
 	if member.SameLists(a.Members, ours) || !slices.ContainsFunc(a.Members, half.Has) {
 		return false
 	}
-	return half.IsAt(a.URL) || (len(ours) > 0 && !slices.ContainsFunc(ours, half.Has))
+	// It lists members of that half. If our list has none of them, that is proof enough. Otherwise, only the URL tells.
+	listsStrangers := len(ours) > 0 && !slices.ContainsFunc(ours, half.Has)
+	return listsStrangers || half.IsAt(a.URL)
 }
 
 // withoutKnownHalves returns the answers that aren't from one of these halves, and the halves as they are now. A half
@@ -143,11 +147,7 @@ func withoutKnownHalves(first Answer, answers []Answer, halves []member.Half) (r
 		half.Answers = len(notFromHalf) < len(rest)
 		rest = notFromHalf
 
-		apart := where(half.Members, func(m member.Member) bool {
-			replaces := func(now member.Member) bool { return now.ID != m.ID && slices.ContainsFunc(now.ClientURLs, m.IsAt) }
-			isBack := func(a Answer) bool { return m.IsAt(a.URL) && slices.ContainsFunc(a.Members, m.Is) }
-			return !slices.ContainsFunc(first.Members, replaces) && !isBack(first) && !slices.ContainsFunc(rest, isBack)
-		})
+		apart := where(half.Members, func(m member.Member) bool { return !hasLeftItsHalf(m, first, rest) })
 		if len(apart) < len(half.Members) {
 			half.Members = apart
 			half.AskedAt = nil // these URLs may lead to our half now
@@ -157,4 +157,12 @@ func withoutKnownHalves(first Answer, answers []Answer, halves []member.Half) (r
 		}
 	}
 	return rest, remaining
+}
+
+// hasLeftItsHalf reports whether a member of another half is back in ours, or was replaced there. first and others are
+// answers from our half.
+func hasLeftItsHalf(m member.Member, first Answer, others []Answer) bool {
+	isFromIt := func(a Answer) bool { return m.IsAt(a.URL) && slices.ContainsFunc(a.Members, m.Is) }
+	replacesIt := func(now member.Member) bool { return now.ID != m.ID && slices.ContainsFunc(now.ClientURLs, m.IsAt) }
+	return isFromIt(first) || slices.ContainsFunc(others, isFromIt) || slices.ContainsFunc(first.Members, replacesIt)
 }

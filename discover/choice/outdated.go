@@ -10,11 +10,11 @@ import (
 // This file keeps an outdated answer from doing lasting harm. etcd 3.4 and 3.5 answer at the peer port while they
 // replay their log, and a retired machine that boots has the list of its last day. Usually, nothing in such a list shows
 // its age. So a new list that lacks a member is used, but the previous list is kept in member.List.Earlier until a witness
-// confirms the new list.
+// settles the matter: see decide.
 
 const (
 	maxEarlier       = 8 // limits member.List.Earlier, in case no list is confirmed for a long time
-	maxDisagreements = 2 // consecutive refreshes
+	maxDisagreements = 2 // limits Memory.Disagreements
 )
 
 // isBehind reports whether a running proxy can see that a member is still replaying the cluster's log from the
