@@ -109,6 +109,8 @@ func (c Config) NamesCluster() bool {
 	return c.DiscoveryURL+c.DiscoveryToken+c.SRVDomain+c.InitialCluster != "" || len(c.Endpoints) > 0
 }
 
+func (c Config) usesFallback() bool { return c.UsesFallback != nil && c.UsesFallback() }
+
 // Service returns the discovery service. If both kinds are set, it is the one at DiscoveryURL.
 func (c Config) Service() source.Service {
 	return source.Service{

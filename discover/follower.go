@@ -167,10 +167,7 @@ func (f *Follower) searchAs(login remote.Credentials) *search {
 }
 
 // UsesFallback returns the result of Config.UsesFallback.
-func (f *Follower) UsesFallback() bool {
-	uses := f.config.Load().UsesFallback
-	return uses != nil && uses()
-}
+func (f *Follower) UsesFallback() bool { return f.config.Load().usesFallback() }
 
 // Last returns the last good list, which is empty if there was none. It doesn't wait for a Refresh
 // in progress.

@@ -37,7 +37,7 @@ func (s *search) run(ctx context.Context, known choice.Known) choice.Choice {
 	known.PreferFile = s.config.PreferFile
 	known.AnyCluster = s.config.AnyCluster
 	known.Strict = s.config.Strict
-	known.UsesFallback = s.config.UsesFallback != nil && s.config.UsesFallback()
+	known.UsesFallback = s.config.usesFallback()
 
 	var facts []choice.Fact
 	for began := time.Now(); ; {

@@ -9,8 +9,11 @@ import (
 
 // This file is step 1: who is asked for the first list, and in which order.
 
-// secondVoterTimeout is how long a refresh waits for a second voter.
-const secondVoterTimeout = 3 * time.Second
+// How long a refresh that already has a list waits.
+const (
+	secondVoterTimeout = 3 * time.Second
+	findSourceTimeout  = 3 * time.Second
+)
 
 // findFirst returns the first good list, or why there is none.
 func (s *search) findFirst() (Answer, Failure) {
@@ -43,19 +46,19 @@ func (s *search) findFirst() (Answer, Failure) {
 	return first.Answer, Failure{}
 }
 
-// askKnownURLs asks those whom a proxy knows without a source, until one gives a good list.
+// askKnownURLs asks the URLs that a proxy knows without a source, until one gives a good list.
 func (s *search) askKnownURLs() {
 	// This machine's own member needs neither a source nor a login.
 	if len(s.known.List.Members) == 0 || s.known.List.IsHidden {
-		s.askIfNoList(s.known.OwnURLs, Source{})
-		s.askIfNoList(s.known.JoinedURLs, Source{})
+		s.askPeersIfNoList(s.known.OwnURLs)
+		s.askPeersIfNoList(s.known.JoinedURLs)
 	}
 	if len(s.known.List.Members) > 0 && s.peers.First() == nil {
 		s.askMembers()
 	}
 
 	// The last list may have been an old one, with none of today's members.
-	s.askIfNoList(s.allOwnURLs(), Source{})
+	s.askPeersIfNoList(s.allOwnURLs())
 }
 
 func (s *search) allOwnURLs() []string {
@@ -116,7 +119,7 @@ func (s *search) trySourcesIfNeeded() {
 	case first == nil:
 		s.trySources()
 	case s.next.Source == "":
-		s.next.Source = s.ask(Question{Kind: FindSource, Answers: []Answer{first.Answer}, Timeout: secondVoterTimeout}).Source.Name
+		s.next.Source = s.ask(Question{Kind: FindSource, Answers: []Answer{first.Answer}, Timeout: findSourceTimeout}).Source.Name
 	}
 }
 
@@ -137,9 +140,9 @@ func (s *search) askAtClientURLs() *Answer {
 	return &shown
 }
 
-func (s *search) askIfNoList(urls []string, via Source) {
+func (s *search) askPeersIfNoList(peerURLs []string) {
 	if s.peers.First() == nil {
-		s.askInTurn(urls, via, 0)
+		s.askInTurn(peerURLs, Source{}, 0)
 	}
 }
 

@@ -7,7 +7,7 @@
 //  2. Ask others for their lists if there is a reason to, which usually there isn't: see targets.go.
 //  3. Choose among the lists, and decide what to remember for the next search.
 //
-// rules.go has the rules in their order: judge says whether an answer counts in step 1, and choose which list wins in
+// rules.go has the rules in their order: judge decides which answers count in step 1, and choose which list wins in
 // step 3. The winner's witnesses then decide who is banned: see decide in outdated.go. The details of each rule are in a
 // file of its name:
 //

@@ -30,7 +30,7 @@ type Peer struct {
 	mayAsk bool // it wasn't asked, or was abandoned because another one was faster
 }
 
-// PeerCode says whether an answer counts, and if not, why. See judge.
+// PeerCode is the verdict on an answer: that it counts, or why it doesn't. See judge.
 type PeerCode string
 
 // The codes of a good answer.

@@ -6,8 +6,8 @@ import (
 	"etcdops/discover/member"
 )
 
-// judge says whether an answer counts in step 1. via is the source that has named its URL; it has no name if we knew the
-// URL before. The first rule that applies decides.
+// judge returns the verdict on an answer in step 1. via is the source that has named its URL; it has no name if we knew
+// the URL before. The first rule that applies decides.
 func (s *search) judge(a Answer, via Source) PeerCode {
 	if a.Err != nil {
 		return Failed
@@ -42,7 +42,7 @@ func (s *search) judge(a Answer, via Source) PeerCode {
 		return Behind
 	}
 
-	// The first good list is the one to beat in step 3. A hidden list is better than none, but a shown list replaces it.
+	// Step 3 starts with the first good list. A hidden list is better than none, but a shown list replaces it.
 	switch first := s.peers.First(); {
 	case first == nil, first.IsHidden && !a.IsHidden:
 		return FirstList
@@ -63,7 +63,7 @@ func (s *search) choose(first Answer) candidate {
 		return best
 	}
 
-	// Step 2. If a member has left the list, one witness usually settles that, and nobody else need be asked.
+	// Step 2. If a member has left the list, one witness usually settles that, so we don't have to ask the others.
 	s.confirmIfUndecided(first, first)
 	targets := s.targets(best)
 	others := s.listsAt(targets, first)

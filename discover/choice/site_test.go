@@ -77,8 +77,17 @@ var lines = map[string]func(s *site, args ...string){
 	`([a-z ]+?)(?: cluster (\d))? gives (.*)`: (*site).search,
 }
 
-func (s *site) play(situation string) {
-	for line := range strings.Lines(strings.TrimSpace(situation)) {
+// situation is a test with a line for each step.
+type situation struct{ name, steps string }
+
+func playAll(t *testing.T, situations []situation) {
+	for _, test := range situations {
+		t.Run(test.name, func(t *testing.T) { (&site{t: t, machines: map[string]machine{}}).play(test.steps) })
+	}
+}
+
+func (s *site) play(steps string) {
+	for line := range strings.Lines(strings.TrimSpace(steps)) {
 		line = strings.TrimSpace(line)
 		s.t.Log(line)
 		isKnown := false

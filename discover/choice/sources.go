@@ -39,7 +39,7 @@ type File struct {
 	List   member.List // without a cluster ID if the file is FromEtcd
 }
 
-// FileState says whether there is a cluster file, and for which source flags it was written.
+// FileState describes the cluster file: missing, unreadable, or written for which source flags.
 type FileState string
 
 // The states.

@@ -27,15 +27,13 @@ func (s *search) avoidStray(source Source) []member.Foreign {
 	s.pin = Pin{ID: larger.ClusterID, By: BySize}
 	answers := []Answer{larger.Answer}
 	for n, p := range s.peers {
-		if p.IsGood() || p.IsRefused() {
+		if (p.IsGood() || p.IsRefused()) && p.Target != larger.Target {
 			s.peers[n].Code = NoTurn // until it is judged again
 			answers = append(answers, p.Answer)
 		}
 	}
-	for n, a := range answers {
-		if n == 0 || a.Target != larger.Target {
-			s.record(a, source)
-		}
+	for _, a := range answers {
+		s.record(a, source)
 	}
 	return nil
 }
