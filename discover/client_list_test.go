@@ -61,3 +61,13 @@ func TestEndpointsBesideTheLastResort(t *testing.T) {
 		s.expect("m1", "")
 	})
 }
+
+// A load balancer passes the first connection to a member that hangs.
+func TestSecondTurnOfAnEndpoint(t *testing.T) {
+	runScenario(t, Config{Endpoints: []string{clientURLOf(1), clientURLOf(1)}}, func(s *scenario) {
+		s.serve(1, 2)
+		s.change(stopServing, 1)
+		time.AfterFunc(headStart/2, func() { s.serve(1, 2) })
+		s.expect("m1, m2", "")
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -32,6 +33,9 @@ func playSituations(t *testing.T, hasOddFlags bool) {
 	playSeeds(t, func(t *testing.T, seed int) {
 		s := &situation{scenario: scenario{fakeSite: newFakeSite(t), t: t}, random: rand.New(rand.NewPCG(uint64(seed), 2)), dns: dns}
 		s.hasOddFlags = hasOddFlags
+		if hasOddFlags { // if two requests to one URL are abandoned together, the report has the time of either
+			s.trace.varying = regexp.MustCompile(`,"took_ms":[\d.]+`)
+		}
 		s.members = s.someMachines(1 + s.random.IntN(4))
 		s.changeFlags()
 		for range 8 {

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -28,6 +29,7 @@ var traceDir = flag.String("traces", "", "each test at a fakeSite writes its tra
 // whom they ask when, and the simulated time. It only uses the exported API, so two commits can be compared.
 type trace struct {
 	dataDir string
+	varying *regexp.Regexp // more text that chance decides, and that is left out; may be nil
 
 	mu          sync.Mutex
 	text        strings.Builder
@@ -51,7 +53,11 @@ func newTrace(t *testing.T) *trace {
 		defer file.Close()
 		// When the wait for a bootstrap ends, chance decides whether the registry is read once more.
 		steady := strings.NewReplacer(tr.dataDir, "DIR", "registered, no response in time", "registered")
-		fmt.Fprintf(file, "%sconnections %d\n", steady.Replace(tr.text.String()), tr.connections)
+		text := steady.Replace(tr.text.String())
+		if tr.varying != nil {
+			text = tr.varying.ReplaceAllString(text, "")
+		}
+		fmt.Fprintf(file, "%sconnections %d\n", text, tr.connections)
 	})
 	return tr
 }

@@ -147,14 +147,15 @@ func (s *search) askPeersIfNoList(peerURLs []string) {
 }
 
 // askInTurn asks one URL after another until one gives a good list, and judges each answer as it arrives. A URL that
-// is named twice, or has already answered or failed in this search, isn't asked again. So no answer replaces a good one.
+// has already answered or failed in this search isn't asked again. One that is named twice gets two turns, because a load
+// balancer may pass the second connection to another member.
 func (s *search) askInTurn(urls []string, via Source, timeout time.Duration) {
 	q := Question{Kind: AskInTurn, Source: via.Name, Timeout: timeout, IsKnown: s.isFollowing() && via.Kind != LastResort}
 	for _, t := range targetsAt(urls, via.Access) {
 		if s.peers.Of(t) == nil {
 			s.peers = append(s.peers, Peer{Answer: Answer{Target: t}, Code: NoTurn, mayAsk: true})
 		}
-		if s.peers.Of(t).mayAsk && !slices.Contains(q.Targets, t) {
+		if s.peers.Of(t).mayAsk {
 			q.Targets = append(q.Targets, t)
 		}
 	}
@@ -180,7 +181,10 @@ func (s *search) record(a Answer, via Source) Peer {
 		p.First = first.URL
 		p.mayAsk = a.IsAbandoned
 	}
-	*s.peers.Of(a.Target) = p
+	// If a URL gets two turns, only a better list replaces the first good one.
+	if entry := s.peers.Of(a.Target); entry.Code != FirstList || p.Code == FirstList {
+		*entry = p
+	}
 
 	if p.Code == FirstList && s.pin.ID == 0 {
 		s.pin = Pin{ID: a.ClusterID, By: ByAnswer}

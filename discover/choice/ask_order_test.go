@@ -38,11 +38,11 @@ func TestWhoIsAsked(t *testing.T) {
 			b serves as cluster 2
 			c serves as cluster 3
 			resolve gives b (first answer); cluster 2`},
-		{"a URL that is named twice is asked once", `
+		{"a URL that is named twice gets two turns", `
 			--endpoints a a b
 			b serves
 			resolve gives b (first answer)
-			that has asked a:2379, b:2379`},
+			that has asked a:2379, a:2379, b:2379`},
 		{"with --strict-sources, a source that fails ends the search", `
 			--initial-cluster a
 			--endpoints b

@@ -222,7 +222,7 @@ func (s *search) tryEtcdsFile() {
 func (s *search) voucher() *Voucher {
 	flags := where(s.known.Sources, func(source Source) bool { return source.Kind != LastResort })
 	for _, attempt := range s.attempts {
-		isOnlyFlag := len(flags) == 1 && len(attempt.Given) == 0 // a LastResort may include --endpoints
+		isOnlyFlag := len(flags) == 1 && len(attempt.Given) == 0 // Given has --endpoints, even if they count as the LastResort
 		if attempt.Code == TokenGone && isOnlyFlag {             // no cluster can form under that token
 			return &Voucher{Source: attempt.Name}
 		}
