@@ -48,7 +48,7 @@ var mayImport = map[string]string{
 	"discover/member":       "discover/prose",
 	"discover/prose":        "",
 	"discover/quote":        "",
-	"discover/remote":       "discover/dial discover/member",
+	"discover/remote":       "discover/dial discover/member discover/prose",
 	"discover/source":       "discover/member discover/prose discover/remote",
 	"discover/userfile":     "discover/prose discover/quote",
 	"proxy/admin":           "",

@@ -3,7 +3,6 @@ package discover
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
 
@@ -32,7 +32,7 @@ func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName st
 	defer c.Close()
 	if answer.Status == http.StatusServiceUnavailable && strings.Contains(string(answer.Body), "etcdops: ") {
 		// The proxies of all releases begin their own errors with this prefix.
-		return 0, nil, answer, fmt.Errorf("it is a proxy that has found no cluster: use the members' own client URLs%.0w", ErrCannotForward)
+		return 0, nil, answer, prose.AlsoWrap(errors.New("it is a proxy that has found no cluster: use the members' own client URLs"), ErrCannotForward)
 	}
 
 	listCtx, cancel := context.WithTimeout(ctx, answer.CallsLimit())
@@ -54,9 +54,9 @@ func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName st
 		return listMembers(ctx, a, clientURL, serverName, false) // only the full check returns the cause
 	case err != nil:
 		if peer, peerErr := getPeer(ctx, a.Dialer(serverName), clientURL, "/members"); peerErr == nil && peer.Header.Get(clusterIDHeader) != "" {
-			err = fmt.Errorf("this is a peer URL: use --initial-cluster%.0w", ErrOtherPort)
+			err = prose.AlsoWrap(errors.New("this is a peer URL: use --initial-cluster"), ErrOtherPort)
 		} else if answer.Status != 0 && status.Code(err) == codes.Unavailable { // the connection works, so the status is the server's
-			err = fmt.Errorf("%w%.0w", err, ErrCannotForward)
+			err = prose.AlsoWrap(err, ErrCannotForward)
 		}
 		return 0, nil, answer, err
 	}

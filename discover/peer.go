@@ -16,6 +16,7 @@ import (
 
 	"etcdops/discover/choice"
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
 
@@ -89,7 +90,7 @@ func getPeer(ctx context.Context, d remote.Dialer, peerURL, path string) (remote
 	case answer.Status >= 300 && answer.Status < 400:
 		err = fmt.Errorf("%w: redirects from peers are not followed", err)
 	case answer.Status == http.StatusNotFound:
-		err = fmt.Errorf("%w: is this a client port? If so, use --endpoints%.0w", err, ErrOtherPort)
+		err = prose.AlsoWrap(fmt.Errorf("%w: is this a client port? If so, use --endpoints", err), ErrOtherPort)
 	}
 	return answer, err
 }

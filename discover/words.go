@@ -34,7 +34,7 @@ func (s *search) errorOf(ctx context.Context, chosen choice.Choice) error {
 	case failure.Code == choice.WrongCluster:
 		return fmt.Errorf("%w: %w", ErrNoCluster, &member.WrongClusterError{Pinned: chosen.Pin.ID, Seen: failure.Seen, PinnedBy: s.pinnedBy(chosen.Pin)})
 	case failure.Code == choice.OnlyRemoved:
-		return fmt.Errorf("%w%.0w", failure.Removed, ErrNoCluster)
+		return prose.AlsoWrap(failure.Removed, ErrNoCluster)
 	}
 	return noMember(s.describeSources(chosen))
 }

@@ -140,9 +140,9 @@ func (s *search) explain(a choice.Answer) error {
 	err := remote.Explain(tlsCause, a.Err)
 	switch isTLS := remote.TLSCause(a.Err) != ""; { // the client port and the peer port may have different certificates
 	case isTLS && a.IsClient && strings.HasSuffix(a.URL, ":2380"):
-		err = fmt.Errorf("%w; if this is a peer URL, use --initial-cluster%.0w", err, ErrOtherPort)
+		err = prose.AlsoWrap(fmt.Errorf("%w; if this is a peer URL, use --initial-cluster", err), ErrOtherPort)
 	case isTLS && !a.IsClient && strings.HasSuffix(a.URL, ":2379"):
-		err = fmt.Errorf("%w; if this is a client URL, use --endpoints%.0w", err, ErrOtherPort)
+		err = prose.AlsoWrap(fmt.Errorf("%w; if this is a client URL, use --endpoints", err), ErrOtherPort)
 	}
 	if a.ServerName != "" && errors.As(a.Err, new(x509.HostnameError)) {
 		err = fmt.Errorf("%w; with --discovery-srv, the certificate must be valid for the domain unless %s is set", err, caFlag)

@@ -111,7 +111,7 @@ func TestCodesAndMarks(t *testing.T) {
 	const hint prose.Text = "`true` helps"
 	mux := http.NewServeMux()
 	AcceptRoute.Handle(mux, func(context.Context, AcceptRequest) (AcceptAnswer, error) {
-		return AcceptAnswer{}, fmt.Errorf("other words%.0w", ErrExiting)
+		return AcceptAnswer{}, prose.AlsoWrap(errors.New("other words"), ErrExiting)
 	})
 	DiscoveryRoute.Handle(mux, func(context.Context, struct{}) (Discovery, error) {
 		return Discovery{Failure: &console.Failure{Hint: hint}}, nil

@@ -96,7 +96,7 @@ func skippedFailure(others []foundAgent) error {
 	if slices.ContainsFunc(others, func(r foundAgent) bool { return r.skipReason == silent }) {
 		code = console.ExitFailed // a script must not restart it
 	} else if others[0].skipReason == notStarted {
-		err = fmt.Errorf("%w%.0w", err, errNotStarted)
+		err = prose.AlsoWrap(err, errNotStarted)
 	}
 	return console.Fail(code, err, hints[0])
 }

@@ -107,3 +107,12 @@ func OfError(err error) Text {
 	}
 	return Of(err.Error())
 }
+
+// AlsoWrap returns an error that has the text of err, and that wraps both err and hidden. Use it if errors.Is or
+// errors.As must find an error whose text people shouldn't see.
+func AlsoWrap(err, hidden error) error { return &alsoWrapError{err, hidden} }
+
+type alsoWrapError struct{ shown, hidden error }
+
+func (e *alsoWrapError) Error() string   { return e.shown.Error() }
+func (e *alsoWrapError) Unwrap() []error { return []error{e.shown, e.hidden} }

@@ -2,6 +2,7 @@ package prose
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -32,5 +33,13 @@ func TestOnlyJSONHasMarks(t *testing.T) {
 	}
 	if sent, _ := json.Marshal(text); string(sent) != "\"run `ls`\"" {
 		t.Errorf("JSON has %s", sent)
+	}
+}
+
+func TestAlsoWrap(t *testing.T) {
+	shown, hidden := errors.New("shown"), errors.New("hidden")
+	err := AlsoWrap(shown, hidden)
+	if err.Error() != "shown" || !errors.Is(err, shown) || !errors.Is(err, hidden) {
+		t.Errorf("got %#v", err)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 
+	"etcdops/discover/prose"
+
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -36,7 +38,7 @@ func Explain(describe func(error) error, err error) error {
 	if describe != nil {
 		cause = cmp.Or(describe(err), cause)
 	}
-	return fmt.Errorf("%w%.0w", cause, err) // %.0w wraps err without printing it
+	return prose.AlsoWrap(cause, err)
 }
 
 // Cause returns the part of an error that an operator needs: the message from the kernel, the

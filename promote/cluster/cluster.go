@@ -18,6 +18,7 @@ import (
 
 	"etcdops/discover/clock"
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 	"etcdops/discover/remote"
 )
@@ -244,7 +245,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 			err = c.call(ctx, c.voter(), changeTimeout, change)
 			outcome := classify(err)
 			if outcome == refused && !isPermanent(err) {
-				return fmt.Errorf("the cluster refused: %s%.0w", quote.OneLine(err.Error()), err)
+				return prose.AlsoWrap(fmt.Errorf("the cluster refused: %s", quote.OneLine(err.Error())), err)
 			}
 			if outcome == unknown && !isUnknown {
 				isUnknown = true
@@ -259,7 +260,7 @@ func (c *Cluster) change(ctx context.Context, isDone func([]member.Member) (bool
 		case isPermanent(err):
 			return err
 		case time.Since(began) >= limit:
-			return fmt.Errorf("gave up after %s: %s%.0w", time.Since(began).Round(time.Second), quote.OneLine(err.Error()), err)
+			return prose.AlsoWrap(fmt.Errorf("gave up after %s: %s", time.Since(began).Round(time.Second), quote.OneLine(err.Error())), err)
 		case ctx.Err() == nil && time.Since(said) >= sayInterval:
 			said = time.Now()
 			c.Reporter.Sayf("%s: %s", what, quote.OneLine(err.Error()))

@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 	"etcdops/discover/remote"
 )
@@ -99,7 +100,7 @@ func (c *Cluster) status(ctx context.Context) (index uint64, dbSize int64, err e
 		case isPermanent(err):
 			return 0, 0, err
 		case err != nil:
-			causes = append(causes, fmt.Errorf("%s: %s%.0w", endpoint, quote.OneLine(err.Error()), err))
+			causes = append(causes, prose.AlsoWrap(fmt.Errorf("%s: %s", endpoint, quote.OneLine(err.Error())), err))
 			continue
 		}
 
