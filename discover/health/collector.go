@@ -91,7 +91,7 @@ func (rs Rows) hasReportedLoss() bool {
 	for _, from := range serving.Voters() {
 		for _, id := range from.ReportedDown {
 			to := serving.ByID(id)
-			matters := to != nil && (to.Role == RoleVoter || to.PeerLink != LinkUp)
+			matters := to != nil && (to.Role == RoleVoter || to.PeerLink != LinkUp) // a learner only needs the leader's link
 			if matters && from.link(id) != LinkUp {
 				return true
 			}
@@ -153,7 +153,9 @@ func (c *Collector) read(ctx context.Context, i *Inspector, rows Rows, forHeartb
 	c.leaderLinks.remember(leader, rows, forHeartbeats)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if slices.EqualFunc(rows, asked, sameState) { // otherwise, only the metrics have shown the leaders
+	// With auth, readLinks may have found a split, and has then changed LeaderID. An Observation doesn't have that field,
+	// so such a reading can't be reused.
+	if slices.EqualFunc(rows, asked, sameState) {
 		c.readAt, c.last = began, slices.Clone(rows)
 	}
 }
@@ -167,47 +169,55 @@ func sameState(a, b Row) bool {
 	return slices.Equal(a.PeerURLs, b.PeerURLs) && (len(a.Alarms) > 0) == (len(b.Alarms) > 0) && a.PeerAnswers == b.PeerAnswers
 }
 
-// inspectList is like Inspect. But if no voter answers at a URL of its own, it does what the proxy does, and asks
-// at the fallbacks. If the IDs of the members are unknown, because auth is enabled, the rows are then those of the
-// fallbacks. Otherwise, it also compares the members' answers.
+// inspectList is like Inspect, but also compares the members' answers. If no voter answers at a URL of its own, it does
+// what the proxy does, and asks at the fallbacks.
 func (i *Inspector) inspectList(ctx context.Context, list member.List) Rows {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	members, fallbacks := list.Members, slices.Clone(list.Fallbacks)
-	for n := range fallbacks { // the fallback may be a load balancer
-		fallbacks[n].ID = 0 // it may be a load balancer
+	for n := range fallbacks {
+		fallbacks[n].ID = 0 // it may be a load balancer, so accept any member
 	}
 	answers := make(chan Rows, 1)
 	go func() { answers <- i.Inspect(ctx, fallbacks) }() // concurrently, so that the time limits don't add up
 
 	rows := i.Inspect(ctx, members)
 	i.askAfterElection(ctx, members, rows)
-	if slices.ContainsFunc(rows, func(r Row) bool { return r.Used && member.Advertisers(members, r.AnsweredAt) == 1 }) {
+	isVoterAtOwnURL := func(r Row) bool { return r.Used && member.Advertisers(members, r.AnsweredAt) == 1 }
+	if slices.ContainsFunc(rows, isVoterAtOwnURL) {
 		rows.markHiddenLeader()
 		i.confirm(ctx, members, rows)
 		return rows
 	}
 
-	others := (<-answers).Where(func(r *Row) bool { return !list.Removed.Has(r.AnsweredBy) })
-	if len(others.Answering()) > 0 && !slices.ContainsFunc(members, func(m member.Member) bool { return m.ID != 0 }) {
-		return others
+	atFallbacks := (<-answers).Where(func(r *Row) bool { return !list.Removed.Has(r.AnsweredBy) })
+	hasIDs := slices.ContainsFunc(members, func(m member.Member) bool { return m.ID != 0 })
+	if !hasIDs && len(atFallbacks.Answering()) > 0 { // auth hides the list, so the answers can't be matched with its members
+		return atFallbacks
 	}
-
-	for _, answer := range others.Answering() {
-		answer.Fallback = answer.AnsweredAt
-		switch n := slices.IndexFunc(rows, func(r Row) bool { return r.ID == answer.AnsweredBy }); {
-		case n < 0: // the list is outdated
-			rows = append(rows, answer)
-		case rows[n].Status == member.Unreachable:
-			own := rows[n]
-			answer.ID, answer.Name, answer.Role = own.ID, own.Name, own.Role
-			answer.Used, answer.Why = own.Used, prose.Of(own.Reason)
-			answer.PeerURLs, answer.ClientURLs = own.PeerURLs, own.ClientURLs
-			rows[n] = answer
-		}
+	for _, answer := range atFallbacks.Answering() {
+		rows = rows.withFallback(answer)
 	}
 	rows.markHiddenLeader()
 	return rows
+}
+
+// withFallback returns the rows with an answer at a fallback, which replaces the row of its unreachable member.
+func (rs Rows) withFallback(answer Row) Rows {
+	answer.Fallback = answer.AnsweredAt
+	n := slices.IndexFunc(rs, func(r Row) bool { return r.ID == answer.AnsweredBy })
+	if n < 0 { // the list is outdated
+		return append(rs, answer)
+	}
+
+	if listed := rs[n]; listed.Status == member.Unreachable {
+		// Keep what the member list says. The failure at the member's own URLs becomes the reason why those aren't used.
+		answer.ID, answer.Name, answer.Role = listed.ID, listed.Name, listed.Role
+		answer.PeerURLs, answer.ClientURLs = listed.PeerURLs, listed.ClientURLs
+		answer.Used, answer.Why = listed.Used, prose.Of(listed.Reason)
+		rs[n] = answer
+	}
+	return rs
 }
 
 // limitOf returns what a caller with Inspector.ThroughProxy doesn't know, and removes from the rows what only

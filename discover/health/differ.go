@@ -27,8 +27,11 @@ func (i *Inspector) confirm(ctx context.Context, members []member.Member, rows R
 		if was[n] && is[n] {
 			rows[n].Problem = DataDiffers
 		}
+
+		// Another leader in the second answer means an election, not a split.
 		if again.LeaderID != rows[n].LeaderID || !again.Serves {
-			rows[n].LeaderID, rows[n].Leader = 0, again.Leader
+			rows[n].LeaderID = 0          // so the member belongs to no half
+			rows[n].Leader = again.Leader // the later answer is right
 		}
 	}
 }
@@ -70,7 +73,8 @@ func isAhead(a, b *Row) bool {
 	}
 	entries := max(int64(max(a.RaftIndex, a.RaftAppliedIndex))-int64(b.RaftAppliedIndex), 0)
 	highest := max(b.Revision, b.laterRevision)
-	if b.laterRevision == 0 && a.RaftAppliedIndex != b.RaftAppliedIndex {
+	isBusy := a.RaftAppliedIndex != b.RaftAppliedIndex
+	if isBusy && b.laterRevision == 0 { // b's revision may be outdated, and there is no later one
 		highest += loadMargin
 	}
 	return a.Revision-highest > entries

@@ -19,6 +19,10 @@ import (
 const (
 	beat      = 5 * time.Second / 3   // the time between two heartbeats, with the default --raft-read-timeout
 	beatSlack = 60 * time.Millisecond // the allowance for heartbeats that arrive late
+
+	streamsPerLink = 2 // each stream has its own heartbeats
+
+	heartbeatSender member.MemberID = 0 // etcd counts the heartbeats of all links as bytes from this ID
 )
 
 // beatSizes has the bytes that each minor version counts for one heartbeat.
@@ -30,76 +34,115 @@ func readingInterval(took time.Duration) time.Duration {
 	return beat - min(took, beat/2)*3/4 - beatSlack
 }
 
-// heard returns a member's links as its heartbeats show them. If not all links are proven to be alive, the suspects'
-// links are unconfirmed while inGracePeriod is set. After that, they are down or silent.
-func (l *listener) heard(from *Row, inGracePeriod bool) []Link {
-	links := l.reported(from)
-	if beatSizes[MinorOf(from.Version)] == 0 || (!inGracePeriod && l.beatsSlowly()) {
-		from.Uncounted = true
+// heard returns a member's links, as the heartbeats that it receives show them. During the grace period, a link without
+// proof stays unconfirmed, because more readings may prove it. After that, it is down or silent.
+func (l *listener) heard(m *Row, inGracePeriod bool) []Link {
+	links := l.reported(m)
+	if beatSizes[MinorOf(m.Version)] == 0 || (!inGracePeriod && l.beatsSlowly()) {
+		m.Uncounted = true
 		return links
 	}
 
-	// Links that etcd reports as lost are up if their heartbeats arrive in addition to all others.
-	senders := l.senders(from, inGracePeriod)
-	doubtful := l.reportedLost(from).Without(senders...)
-	if all := slices.Concat(senders, doubtful); l.hearsAll(from, all) {
-		senders, doubtful = all, nil
-	}
-
-	isProven := l.hearsAll(from, senders)
-	var suspects Rows
-	if !isProven {
-		suspects = l.suspects(from, senders)
-	}
-
-	from.hidesLoss = false
-	for n := range links {
-		link := &links[n]
-		wasUp := link.State == LinkUp
-		switch {
-		case inGracePeriod && doubtful.Serving().ByID(link.To) != nil:
-			link.State = LinkUnconfirmed
-		case senders.ByID(link.To) == nil:
-			link.State = LinkDown
-		case isProven && !wasUp && len(doubtful) > 0: // the heartbeats may be from a doubtful link instead
-			link.State = LinkDown
-		case isProven:
-			link.State = LinkUp // even if etcd reports it as down
-		case suspects.ByID(link.To) == nil: // the sender isn't a suspect, so the state that etcd reports stands
-		case inGracePeriod:
-			link.State = LinkUnconfirmed
-		case len(suspects) == 1, l.latest(from.ID).IsLeader() && !l.getsMessages(from.ID, link.To):
-			link.State = LinkDown
-		case link.State == LinkUp:
-			link.State = LinkSilent
+	count := l.countHeartbeats(m, inGracePeriod)
+	m.hidesLoss = false
+	for n, reported := range links {
+		links[n].State = l.stateOf(m, reported, count)
+		if reported.State == LinkUp && links[n].State != LinkUp && l.rows.ByID(reported.To).Serves {
+			m.hidesLoss = true
 		}
-		from.hidesLoss = from.hidesLoss || (wasUp && link.State != LinkUp && l.rows.ByID(link.To).Serves)
 	}
 	return links
 }
 
-// suspects returns the senders whose heartbeats a member may be missing: those from which the member gets no messages.
-// If messages arrive from all senders, then some sender's messages use a separate connection, and other members probably
-// miss that sender's heartbeats too.
-func (l *listener) suspects(to *Row, senders Rows) Rows {
-	if quiet := senders.Where(func(m *Row) bool { return !l.getsMessages(to.ID, m.ID) }); len(quiet) > 0 {
+// heartbeatCount is what the number of heartbeats at one member shows about the other members.
+type heartbeatCount struct {
+	senders  Rows // the heartbeats of these members may arrive
+	isProven bool // enough heartbeats have arrived for all senders
+	suspects Rows // unless isProven: the senders whose heartbeats may be the missing ones
+	doubtful Rows // these aren't senders: etcd reports their links as lost, and the count hasn't disproved that
+
+	inGracePeriod bool
+}
+
+func (l *listener) countHeartbeats(m *Row, inGracePeriod bool) heartbeatCount {
+	c := heartbeatCount{senders: l.senders(m, inGracePeriod), inGracePeriod: inGracePeriod}
+
+	// Links that etcd reports as lost are up if their heartbeats arrive in addition to all others.
+	c.doubtful = l.reportedLost(m).Without(c.senders...)
+	if all := slices.Concat(c.senders, c.doubtful); l.hearsAll(m, all) {
+		c.senders = all
+		c.doubtful = nil
+	}
+
+	c.isProven = l.hearsAll(m, c.senders)
+	if !c.isProven {
+		c.suspects = l.suspects(m, c.senders)
+	}
+	return c
+}
+
+// stateOf returns the state of one of a member's links, from what etcd reports and from the count.
+func (l *listener) stateOf(m *Row, reported Link, c heartbeatCount) string {
+	other := reported.To
+	switch {
+	// The other member isn't a sender.
+	case c.inGracePeriod && c.doubtful.Serving().ByID(other) != nil:
+		return LinkUnconfirmed
+	case c.senders.ByID(other) == nil:
+		return LinkDown
+
+	// There are enough heartbeats. But if etcd reports two links as lost, and there are only heartbeats for one of
+	// them, it is unknown which one works. Then etcd's report stands for both.
+	case c.isProven && reported.State != LinkUp && len(c.doubtful) > 0:
+		return LinkDown
+	case c.isProven:
+		return LinkUp
+
+	// Some heartbeats are missing. This only concerns the suspects.
+	case c.suspects.ByID(other) == nil:
+		return reported.State
+	case c.inGracePeriod:
+		return LinkUnconfirmed
+	case len(c.suspects) == 1:
+		return LinkDown
+	case l.latest(m.ID).IsLeader() && !l.getsMessages(m.ID, other): // the leader gets messages over each link that works
+		return LinkDown
+	case reported.State == LinkUp: // any of the suspects may be the silent one
+		return LinkSilent
+	}
+	return reported.State
+}
+
+// suspects returns the senders whose heartbeats a member may be missing.
+func (l *listener) suspects(m *Row, senders Rows) Rows {
+	// Usually, a dead link brings no messages either.
+	quiet := senders.Where(func(sender *Row) bool { return !l.getsMessages(m.ID, sender.ID) })
+	if len(quiet) > 0 {
 		return quiet
 	}
-	missed := senders.Where(func(m *Row) bool {
-		return slices.ContainsFunc(senders.Without(*m), func(other Row) bool {
-			return l.latest(other.ID).Metrics != nil && !l.senders(&other, false).Has(m)
-		})
-	})
+
+	// Messages arrive from all senders, so one of them sends over connections of its own, as behind a one-way firewall.
+	// Other members then probably miss its heartbeats too.
+	missed := senders.Where(func(sender *Row) bool { return l.isMissedBy(senders.Without(*sender), sender) })
 	if len(missed) > 0 {
 		return missed
 	}
 	return senders
 }
 
-// senders returns the members whose heartbeats may arrive at a member. Without inGracePeriod, it leaves out the members
+// isMissedBy reports whether the metrics of one of the members show that it gets no heartbeats from the sender.
+func (l *listener) isMissedBy(members Rows, sender *Row) bool {
+	return slices.ContainsFunc(members, func(m Row) bool {
+		return l.latest(m.ID).Metrics != nil && !l.senders(&m, false).Has(sender)
+	})
+}
+
+// senders returns the members whose heartbeats may arrive at a member. After the grace period, it leaves out those
 // that have sent that member nothing since the first reading.
-func (l *listener) senders(to *Row, inGracePeriod bool) Rows {
-	return l.maySend(to).Where(func(m *Row) bool { return !l.isGone(m) && (inGracePeriod || !l.sendsNothing(m, to)) })
+func (l *listener) senders(m *Row, inGracePeriod bool) Rows {
+	return l.maySend(m).Where(func(sender *Row) bool {
+		return !l.isGone(sender) && (inGracePeriod || !l.sendsNothing(sender, m))
+	})
 }
 
 // sendsNothing reports whether a member is known to have sent another nothing since the first reading.
@@ -110,50 +153,71 @@ func (l *listener) sendsNothing(from, to *Row) bool {
 
 // maySend returns the members to which a member reports a link, and those that still send heartbeats on a link
 // that it reports as lost.
-func (l *listener) maySend(to *Row) Rows {
-	return l.rows.Where(func(m *Row) bool {
-		isUp, losses := l.latest(to.ID).Link(to.ID, m.ID)
-		before, last := l.lastTwo(m.ID)
-		return isUp || (losses > 0 && last.Sent(to.ID) > before.Sent(to.ID) && !l.getsMessages(to.ID, m.ID))
+func (l *listener) maySend(m *Row) Rows {
+	return l.rows.Where(func(sender *Row) bool {
+		isUp, losses := l.latest(m.ID).Link(m.ID, sender.ID)
+		before, last := l.lastTwo(sender.ID)
+		sendsOnlyHeartbeats := last.Sent(m.ID) > before.Sent(m.ID) && !l.getsMessages(m.ID, sender.ID)
+		return isUp || (losses > 0 && sendsOnlyHeartbeats)
 	})
 }
 
 // reportedLost returns the members whose links a member reports as lost, although they run and may send heartbeats.
-func (l *listener) reportedLost(to *Row) Rows {
-	return l.rows.Where(func(m *Row) bool {
-		isUp, losses := l.latest(to.ID).Link(to.ID, m.ID)
-		isHeard := slices.ContainsFunc(l.rows, func(other Row) bool { return l.getsMessages(other.ID, m.ID) })
-		return !isUp && losses > 0 && (m.Runs() || isHeard) && !l.sendsNothing(m, to)
+func (l *listener) reportedLost(m *Row) Rows {
+	return l.rows.Where(func(sender *Row) bool {
+		isUp, losses := l.latest(m.ID).Link(m.ID, sender.ID)
+		isHeard := slices.ContainsFunc(l.rows, func(other Row) bool { return l.getsMessages(other.ID, sender.ID) })
+		return !isUp && losses > 0 && (sender.Runs() || isHeard) && !l.sendsNothing(sender, m)
 	})
 }
 
 // isGone reports whether a member is frozen, or its machine is off: it answers at neither port, and nobody hears it.
 func (l *listener) isGone(m *Row) bool {
-	return (m.Problem == Hangs || m.Problem == NoConnection) && m.PeerCertificate == nil && !slices.ContainsFunc(l.rows, func(other Row) bool {
-		possible := l.maySend(&other)
-		if l.latest(other.ID).IsLeader() { // it would get messages from a live m, so its heartbeats may be from a link that it reports as lost
-			possible = append(possible, l.reportedLost(&other).Without(possible...)...)
-		}
-		return l.getsMessages(other.ID, m.ID) || (possible.Has(m) && l.hearsAll(&other, possible))
-	})
+	if !m.isSilent() || m.PeerCertificate != nil { // a process that shows its peer certificate isn't frozen
+		return false
+	}
+	return !slices.ContainsFunc(l.rows, func(other Row) bool { return l.hears(&other, m) })
 }
 
-// hearsAll reports whether, between any two readings, a member has received more heartbeats than would arrive if one
-// sender were silent. It demands one extra heartbeat, in case a heartbeat was very late.
+// isSilent reports whether requests to the member's client URLs get no reaction, not even a refusal.
+func (r *Row) isSilent() bool { return r.Problem == Hangs || r.Problem == NoConnection }
+
+// hears reports whether a member gets messages or heartbeats from a sender.
+func (l *listener) hears(m, sender *Row) bool {
+	if l.getsMessages(m.ID, sender.ID) {
+		return true
+	}
+
+	// Heartbeats don't name their sender, so they only count if there are enough for all possible senders. The leader
+	// would also get messages from a live sender. So its heartbeats are more likely from a link that it wrongly reports
+	// as lost, and there must be enough for such links too.
+	possible := l.maySend(m)
+	if l.latest(m.ID).IsLeader() {
+		possible = append(possible, l.reportedLost(m).Without(possible...)...)
+	}
+	return possible.Has(sender) && l.hearsAll(m, possible)
+}
+
+// hearsAll reports whether, between any two readings, a member has received more heartbeats than could arrive if one
+// sender were silent.
 func (l *listener) hearsAll(m *Row, senders Rows) bool {
+	if len(senders) == 0 {
+		return false
+	}
+
 	// A reading is of no use if another link may have brought heartbeats at that time.
-	others := l.rows.Without(senders...).Where(func(other *Row) bool {
-		return other.Problem != Hangs && other.Problem != NoConnection && !l.sendsNothing(other, m)
-	})
+	others := l.rows.Without(senders...).Where(func(other *Row) bool { return !other.isSilent() && !l.sendsNothing(other, m) })
 	useful := slices.DeleteFunc(slices.Clone(l.readings[m.ID]), func(r reading) bool {
 		return r.err != nil || slices.ContainsFunc(others, func(other Row) bool { isUp, _ := r.Link(m.ID, other.ID); return isUp })
 	})
 
-	sum, minSize := bytesPerBeat(m, senders)
+	fromAll, fromSmallest := bytesPerBeat(m, senders)
 	for n, first := range useful {
 		for _, last := range useful[n+1:] {
+			received := last.Received(heartbeatSender) - first.Received(heartbeatSender)
 			beats := math.Ceil(float64(last.answered.Sub(first.asked)+beatSlack) / float64(beat))
-			if len(senders) > 0 && last.Received(0)-first.Received(0) > beats*(sum-minSize)+minSize {
+			maxIfOneIsSilent := beats * (fromAll - fromSmallest)
+			if received > maxIfOneIsSilent+fromSmallest { // one extra heartbeat, in case one was very late
 				return true
 			}
 		}
@@ -162,29 +226,38 @@ func (l *listener) hearsAll(m *Row, senders Rows) bool {
 }
 
 // beatsSlowly reports whether a member has a --raft-read-timeout that isn't the default, so that the counts prove
-// nothing. Such a member sends too few heartbeats on a link that has stayed up. If that can't be seen, the sign is that
-// no member gets enough heartbeats.
+// nothing.
 func (l *listener) beatsSlowly() bool {
-	for _, m := range l.rows {
-		first, last, isKnown := l.span(m.ID)
-		beats := math.Floor(float64(last.asked.Sub(first.answered)) / float64(beat))
-		for _, to := range l.rows {
-			wasUp, earlierLosses := first.Link(m.ID, to.ID)
-			isUp, losses := last.Link(m.ID, to.ID)
-			sent := last.Sent(to.ID) - first.Sent(to.ID)
-			hasStayedUp := isKnown && wasUp && isUp && losses == earlierLosses
-			if hasStayedUp && sent > 0 && sent < (beats-1)*2*beatSizes[MinorOf(m.Version)] {
-				return true
-			}
-		}
+	if slices.ContainsFunc(l.rows, l.sendsTooFew) {
+		return true
 	}
-	return !slices.ContainsFunc(l.rows, func(m Row) bool {
-		return l.hearsAll(&m, l.senders(&m, true)) || (len(l.rows) > 2 && l.sendsHeartbeats(&m))
+
+	// Two followers send each other nothing but heartbeats, so sendsTooFew would have noticed a low rate there.
+	if len(l.rows) > 2 && slices.ContainsFunc(l.rows, l.sendsToFellowFollower) {
+		return false
+	}
+
+	// On the leader's links, messages hide the rate. The only sign is then that no member gets enough heartbeats.
+	return !slices.ContainsFunc(l.rows, func(m Row) bool { return l.hearsAll(&m, l.senders(&m, true)) })
+}
+
+// sendsTooFew reports whether, on a link that has stayed up, a member has sent less than its heartbeats alone should be.
+func (l *listener) sendsTooFew(m Row) bool {
+	first, last, isKnown := l.span(m.ID)
+	beats := math.Floor(float64(last.asked.Sub(first.answered)) / float64(beat))
+	expected := (beats - 1) * streamsPerLink * beatSizes[MinorOf(m.Version)] // one heartbeat may be late
+
+	return isKnown && slices.ContainsFunc(l.rows, func(to Row) bool {
+		wasUp, earlierLosses := first.Link(m.ID, to.ID)
+		isUp, losses := last.Link(m.ID, to.ID)
+		hasStayedUp := wasUp && isUp && losses == earlierLosses
+		sent := last.Sent(to.ID) - first.Sent(to.ID)
+		return hasStayedUp && sent > 0 && sent < expected
 	})
 }
 
-// sendsHeartbeats reports whether a member that doesn't lead has sent anything to another such member.
-func (l *listener) sendsHeartbeats(m *Row) bool {
+// sendsToFellowFollower reports whether a member that doesn't lead has sent anything to another such member.
+func (l *listener) sendsToFellowFollower(m Row) bool {
 	first, last, isKnown := l.span(m.ID)
 	return isKnown && !last.IsLeader() && slices.ContainsFunc(l.rows, func(to Row) bool {
 		return !l.latest(to.ID).IsLeader() && last.Sent(to.ID) > first.Sent(to.ID)
@@ -201,22 +274,24 @@ func (l *listener) span(id member.MemberID) (first, last reading, isKnown bool) 
 	return first, last, first.err == nil && last.err == nil && !last.RestartedSince(first.Metrics)
 }
 
-// bytesPerBeat returns what a member counts for one heartbeat from all senders, and from the smallest. A link has
-// two streams. On one of them, a heartbeat from an earlier version counts with that version's size.
-func bytesPerBeat(m *Row, senders Rows) (sum, minSize float64) {
-	own, minSize := beatSizes[MinorOf(m.Version)], math.Inf(1)
+// bytesPerBeat returns what a member counts for one heartbeat from all senders, and from the smallest. On one of a
+// link's two streams, a heartbeat from an earlier version counts with that version's size.
+func bytesPerBeat(m *Row, senders Rows) (fromAll, fromSmallest float64) {
+	own := beatSizes[MinorOf(m.Version)]
+	fromSmallest = math.Inf(1)
 	for _, sender := range senders {
 		size := own + max(own, beatSizes[MinorOf(sender.Version)])
-		sum, minSize = sum+size, min(minSize, size)
+		fromAll += size
+		fromSmallest = min(fromSmallest, size)
 	}
-	return sum, minSize
+	return fromAll, fromSmallest
 }
 
 // getsMessages reports whether a member has just received raft messages from another. Unlike heartbeats, messages are
 // counted for each sender, but they only flow between the leader and the other members.
 func (l *listener) getsMessages(id, from member.MemberID) bool {
 	before, last := l.lastTwo(id)
-	return from != 0 && last.Received(from) > before.Received(from)
+	return from != heartbeatSender && last.Received(from) > before.Received(from)
 }
 
 // lastTwo returns a member's last two readings, or empty ones unless both have succeeded.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -65,8 +64,11 @@ func (i *Inspector) askAfterElection(ctx context.Context, members []member.Membe
 	leaders := rows.Where(func(m *Row) bool { return m.Leader })
 	var all sync.WaitGroup
 	for n, row := range rows {
-		isVisible := row.ID != 0 && !row.NeedsUser && (!row.Auth || row.Role == RoleVoter) // see askLearner
-		if row.Answers() && isVisible && leaders.ByID(row.LeaderID) == nil {
+		// Without a status, the member's leader is unknown. With auth, only askLearner gets the status of a learner, so
+		// asking it again here would lose that.
+		isLearnerWithAuth := row.Auth && row.Role == RoleLearner
+		canAskAgain := row.ID != 0 && !row.NeedsUser && !isLearnerWithAuth
+		if row.Answers() && canAskAgain && leaders.ByID(row.LeaderID) == nil {
 			all.Go(func() { rows[n] = i.inspect(ctx, members[n], members) })
 		}
 	}
@@ -97,44 +99,16 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	answers, causes := make(chan Row, len(clientURLs)), make([]string, len(clientURLs))
-	problems := make([]Code, len(clientURLs))
+	answers := make(chan Row, len(clientURLs))
+	errs := make([]error, len(clientURLs))
 	var all sync.WaitGroup
-	var otherCluster atomic.Uint64
-	var failedTLS atomic.Bool
-
 	for n, clientURL := range clientURLs {
 		all.Go(func() {
 			asked := row
-			var err error
-			// At a URL of several members, a load balancer decides which one answers.
-			for tries, began := balancerTries*(member.Advertisers(members, clientURL)-1), time.Now(); ; tries-- {
-				err = i.askMember(ctx, clientURL, m, &asked)
-				if !errors.Is(err, remote.ErrOtherMember) || tries <= 0 || time.Since(began) > inspectTimeout/4 {
-					break
-				}
-			}
-			if err == nil {
+			errs[n] = i.askThroughBalancer(ctx, clientURL, m, members, &asked)
+			if errs[n] == nil {
 				answers <- asked
 				cancel()
-				return
-			}
-
-			if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok && m.URLHint(clientURL, nil) == "" { // any etcd may be at localhost
-				otherCluster.Store(uint64(wrong.Seen))
-			}
-			if remote.TLSCause(err) != "" {
-				failedTLS.Store(true)
-			}
-			causes[n], problems[n] = remote.Explain(i.Explain, err).Error(), connectionProblem(err)
-			if len(m.ClientURLs) > 1 {
-				causes[n] = clientURL + ": " + causes[n]
-			}
-			if hint := m.URLHint(clientURL, err); hint != "" && m.ID != 0 { // without an ID, the URL isn't from a member list
-				causes[n] += ": " + hint
-				if problems[n] != NoAddress {
-					problems[n] = ""
-				}
 			}
 		})
 	}
@@ -143,10 +117,51 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 	if len(answers) > 0 {
 		return <-answers
 	}
-	row.Status, row.Reason, row.OtherClusterID = member.Unreachable, strings.Join(causes, "; "), member.ClusterID(otherCluster.Load())
-	row.Problem, row.failedTLS = cmp.Or(problems...), failedTLS.Load()
-	row.LocalURL = !slices.ContainsFunc(clientURLs, func(u string) bool { return m.URLHint(u, nil) == "" })
+	i.markUnreachable(&row, m, clientURLs, errs)
 	return row
+}
+
+// askThroughBalancer is like askMember. But at a URL of several members, a load balancer decides which one answers, so it
+// tries again until that is m.
+func (i *Inspector) askThroughBalancer(ctx context.Context, clientURL string, m member.Member, members []member.Member, row *Row) error {
+	began := time.Now()
+	for retries := balancerTries * (member.Advertisers(members, clientURL) - 1); ; retries-- {
+		err := i.askMember(ctx, clientURL, m, row)
+		if !errors.Is(err, remote.ErrOtherMember) || retries <= 0 || time.Since(began) > inspectTimeout/4 {
+			return err
+		}
+	}
+}
+
+// markUnreachable records why a member has answered at none of its client URLs. errs has the error for each URL.
+func (i *Inspector) markUnreachable(row *Row, m member.Member, clientURLs []string, errs []error) {
+	isLocal := func(clientURL string) bool { return m.URLHint(clientURL, nil) != "" } // as localhost is, for another machine's member
+	row.Status, row.LocalURL = member.Unreachable, true
+
+	var causes []string
+	for n, clientURL := range clientURLs {
+		err := errs[n]
+		row.LocalURL = row.LocalURL && isLocal(clientURL)
+		row.failedTLS = row.failedTLS || remote.TLSCause(err) != ""
+		if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok && !isLocal(clientURL) { // any etcd may be at localhost
+			row.OtherClusterID = wrong.Seen
+		}
+
+		cause, problem := remote.Explain(i.Explain, err).Error(), connectionProblem(err)
+		if len(m.ClientURLs) > 1 {
+			cause = clientURL + ": " + cause
+		}
+		if hint := m.URLHint(clientURL, err); hint != "" && m.ID != 0 { // without an ID, the URL isn't from a member list
+			cause += ": " + hint
+			// The advertised URL is at fault, so the error says nothing about the member. NoAddress is about the URL.
+			if problem != NoAddress {
+				problem = ""
+			}
+		}
+		causes = append(causes, cause)
+		row.Problem = cmp.Or(row.Problem, problem)
+	}
+	row.Reason = strings.Join(causes, "; ")
 }
 
 // leadsToProxy reports whether only the asking proxy would answer at a client URL. A member that joins or leaves
@@ -179,37 +194,49 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 	ctx, cancel := context.WithTimeout(ctx, answer.CallsLimit())
 	defer cancel()
 	status, err := c.Status(ctx, clientURL)
-	denied := remote.IsDenied(err)
-	header := (*pb.StatusResponse)(status).GetHeader()
-	if denied {
-		header, err = remote.Header(ctx, c)
-	}
-	switch {
-	case denied && remote.IsLearner(err): // without a token, none of a learner's answers has a header
-		header, err, row.Role = &pb.ResponseHeader{MemberId: uint64(m.ID)}, nil, RoleLearner
-	case err == nil:
-		err = remote.CheckMember(header, m)
+	if remote.IsDenied(err) {
+		return i.askWithAuth(ctx, c, clientURL, m, row)
 	}
 	if err != nil {
 		return err
 	}
-
-	row.AnsweredBy, row.AnsweredAt, row.serverName = member.MemberID(header.GetMemberId()), clientURL, m.ServerName
-	row.Revision, row.Auth, row.Fallback = header.GetRevision(), denied, m.Endpoint
-	if !denied {
-		if status.Leader != 0 {
-			row.read(ctx, c)
-		}
-		row.fill(status)
-		return nil
+	if err := remote.CheckMember(status.Header, m); err != nil {
+		return err
 	}
 
+	row.setAnswered(clientURL, m, status.Header)
+	if status.Leader != 0 { // without a leader, the read would only wait
+		row.read(ctx, c)
+	}
+	row.fill(status)
+	return nil
+}
+
+// askWithAuth continues askMember at a member that only shows its status to a user.
+func (i *Inspector) askWithAuth(ctx context.Context, c *clientv3.Client, clientURL string, m member.Member, row *Row) error {
+	header, err := remote.Header(ctx, c)
+	switch {
+	case remote.IsLearner(err): // without a token, none of a learner's answers has a header
+		row.Role = RoleLearner
+		header = &pb.ResponseHeader{MemberId: uint64(m.ID)}
+	case err != nil:
+		return err
+	default:
+		if err := remote.CheckMember(header, m); err != nil {
+			return err
+		}
+	}
+
+	row.setAnswered(clientURL, m, header)
+	row.Auth = true
 	row.read(ctx, c)
-	if row.Role == RoleLearner { // see askLearner
+	if row.Role == RoleLearner { // it refuses logins, so askLearner gets its status later
 		row.logInFailed(remote.ErrNeedsUser)
 		return nil
 	}
+
 	// Log in after the read, because without a quorum a login blocks until the time limit.
+	var status *clientv3.StatusResponse
 	asUser, err := remote.LogIn(ctx, c, i.Login)
 	if err == nil {
 		status, err = c.Status(asUser, clientURL)
@@ -221,6 +248,12 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 	row.fill(status)
 	row.laterRevision = 0 // the read was earlier
 	return nil
+}
+
+// setAnswered records where and how the member has answered.
+func (r *Row) setAnswered(clientURL string, m member.Member, header *pb.ResponseHeader) {
+	r.AnsweredBy, r.Revision = member.MemberID(header.GetMemberId()), header.GetRevision()
+	r.AnsweredAt, r.Fallback, r.serverName = clientURL, m.Endpoint, m.ServerName
 }
 
 // askLearner gets the status of a learner that requires a user. A learner refuses logins, but accepts the token

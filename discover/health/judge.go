@@ -195,9 +195,8 @@ func (v *Verdict) findHalves() {
 		v.Halves = []Rows{ours}
 	}
 	for _, half := range v.evidence.Halves {
-		others := RowsOf(half.Members)
-		if (half.Answers && !v.Has(OnlyRemoved)) || slices.ContainsFunc(v.Members.Serving(), func(m Row) bool { return others.Has(&m) }) {
-			v.Halves = append(v.Halves, others)
+		if v.isAlive(half) {
+			v.Halves = append(v.Halves, RowsOf(half.Members))
 		}
 	}
 
@@ -217,6 +216,16 @@ func (v *Verdict) findHalves() {
 			m.Problem = ""
 		}
 	}
+}
+
+// isAlive reports whether a half that the search for the members knows of still runs beside ours.
+func (v *Verdict) isAlive(half member.Half) bool {
+	// If only removed members answer, they run instead of our cluster, which isn't a split.
+	if half.Answers && !v.Has(OnlyRemoved) {
+		return true
+	}
+	// Our list may still have one of its members, which has then just served our read.
+	return len(v.Members.Serving().Where(RowsOf(half.Members).Has)) > 0
 }
 
 // isInOtherHalf reports whether a member has been seen in another half than ours, even if that is down now.

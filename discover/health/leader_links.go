@@ -60,6 +60,7 @@ func (l *leaderLinks) mark(ctx context.Context, inspector *Inspector, rows Rows)
 		l.apply(row, leader)
 	}
 
+	// Only the metrics have the quota of an older etcd. It is valid until that member restarts.
 	if was := rows.ByID(l.last.leader.ID); was != nil && was.Serves && l.lastUnhealthy[was.ID].IsZero() {
 		was.DBQuota = cmp.Or(was.DBQuota, l.last.leader.DBQuota)
 	}
@@ -137,8 +138,9 @@ func (l *leaderLinks) apply(row, leader *Row) {
 		age = fmt.Sprintf(" (asked %v ago, and at most once a minute)", since)
 	}
 
-	var reason string
-	switch then := last.members.ByID(row.ID); {
+	var reason string // why the reading doesn't hold for this member
+	then, state := last.members.ByID(row.ID), last.leader.link(row.ID)
+	switch {
 	case last.err != nil:
 		reason = fmt.Sprintf("can't read the metrics of %s: %v", last.leader.Name, last.err)
 	case leader != nil && leader.ID != last.leader.ID:
@@ -147,16 +149,18 @@ func (l *leaderLinks) apply(row, leader *Row) {
 		return
 	case then == nil:
 		reason = "it is new"
-	case !l.lastUnhealthy[row.ID].IsZero(), last.leader.link(row.ID) != LinkUp && last.leader.link(row.ID) != LinkDown:
+	case !l.lastUnhealthy[row.ID].IsZero(), state == LinkUnconfirmed, state == LinkSilent, state == "":
 		reason = "it was down or starting"
 	case !slices.Equal(row.PeerURLs, then.PeerURLs):
 		reason = "its peer URL has changed"
-	case last.leader.link(row.ID) == LinkDown && !last.isTested && !then.PeerNoTLS:
+
+	// The reading holds. But etcd may be wrong about a lost link, unless heartbeats or a wrong scheme have confirmed that.
+	case state == LinkDown && !last.isTested && !then.PeerNoTLS:
 		row.PeerLink, row.PeerLinkUntested = LinkDown, true
 		row.PeerLinkReason = prose.F("etcd reports that the leader has lost its link to %s%s", strings.Join(row.PeerURLs, ", "), age)
 		return
 	default:
-		row.setPeerLink(last.leader.link(row.ID), age)
+		row.setPeerLink(state, age)
 		return
 	}
 	row.setPeerLink(LinkUnconfirmed, reason+age)

@@ -79,10 +79,17 @@ func (l *listener) read(ctx context.Context, i *Inspector, isFirst bool) {
 	all.Wait()
 
 	for n, r := range results {
-		if r != nil && (!isFirst || (!errors.Is(r.err, remote.ErrNoMetrics) && !errors.Is(r.err, remote.ErrOtherMember))) {
-			l.readings[l.rows[n].knownID()] = append(l.readings[l.rows[n].knownID()], *r)
+		if r == nil || (isFirst && r.offersNoMetrics()) { // a member without readings isn't asked again
+			continue
 		}
+		id := l.rows[n].knownID()
+		l.readings[id] = append(l.readings[id], *r)
 	}
+}
+
+// offersNoMetrics reports whether the member's client URL has no metrics, or those of another server.
+func (r *reading) offersNoMetrics() bool {
+	return errors.Is(r.err, remote.ErrNoMetrics) || errors.Is(r.err, remote.ErrOtherMember)
 }
 
 // readMetricsOf reads a member's metrics. If they aren't at its client URL, the row remembers where they are.
@@ -207,6 +214,8 @@ func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
 			row.DBQuota = l.latest(row.ID).Quota()
 		}
 		row.NotVoting = row.Role == RoleVoter && l.latest(row.ID).IsLearner() && !leads(row)
+
+		// Auth hides the status that names a member's leader. Several leaders are a split, which the judge finds by LeaderID.
 		if row.NeedsUser && len(leaders) > 1 && leaders.Has(row) {
 			row.LeaderID = row.knownID()
 		}

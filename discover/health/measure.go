@@ -172,23 +172,25 @@ func (i *Inspector) readMetrics(ctx context.Context, m member.Member) (remote.Me
 		return nil, remote.Explain(i.Explain, err)
 	}
 
-	// gRPC tells who answers there.
+	// The URL has no metrics, or those of a server that isn't this member. gRPC shows whether the member answers there.
+	isOtherServer := err == nil || errors.Is(err, remote.ErrOtherMember)
 	d.WaitForReady = false
-	c, id, openErr := d.Open(ctx, m, clientURL)
-	if openErr == nil {
+	c, id, grpcErr := d.Open(ctx, m, clientURL)
+	if grpcErr == nil {
 		_ = c.Close()
 		if local, _ := i.localMetrics(ctx, id); local != nil {
 			return local, nil
 		}
+		if isOtherServer {
+			return nil, errors.New("the metrics at its client URL aren't its own: is that a proxy or a load balancer?")
+		}
+		if !errors.Is(err, syscall.ECONNREFUSED) { // after a refusal, the member has started between the two requests
+			return nil, errors.New("its client URL serves only gRPC, no /metrics (--listen-client-http-urls)")
+		}
+	} else if isOtherServer { // gRPC's error says who answers instead
+		err = grpcErr
 	}
-	switch {
-	case openErr == nil && (err == nil || errors.Is(err, remote.ErrOtherMember)):
-		return nil, errors.New("the metrics at its client URL aren't its own: is that a proxy or a load balancer?")
-	case openErr == nil && !errors.Is(err, syscall.ECONNREFUSED): // if it was refused, the member has just started
-		return nil, errors.New("its client URL serves only gRPC, no /metrics (--listen-client-http-urls)")
-	case err == nil || errors.Is(err, remote.ErrOtherMember):
-		err = openErr
-	}
+
 	if hint := m.URLHint(clientURL, err); hint != "" && m.ID != 0 {
 		return nil, fmt.Errorf("%w: %s", err, hint)
 	}

@@ -172,13 +172,17 @@ func latency(grown remote.Metrics, histogram string, limit member.Milliseconds, 
 	l := &Latency{Count: count, Slow: count}
 	overLimit := 0 // operations that certainly took longer than the limit
 	for _, b := range buckets {
-		if b.Count*100 >= count*99 {
+		if b.Count*100 >= count*99 { // the 99th percentile is in this bucket
 			if !math.IsInf(b.UpTo, 1) {
 				l.UpTo = fromSeconds(b.UpTo)
 			}
 			break
 		}
-		if l.Over, l.Slow = fromSeconds(b.UpTo), count-b.Count; l.Over >= limit {
+
+		// The percentile is above this bucket, which is therefore its lower bound so far.
+		l.Over = fromSeconds(b.UpTo)
+		l.Slow = count - b.Count
+		if l.Over >= limit {
 			overLimit = max(overLimit, l.Slow)
 		}
 	}

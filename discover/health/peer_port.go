@@ -47,12 +47,17 @@ func (i *Inspector) askPeerPort(ctx context.Context, peerURLs []string) (a peerA
 
 	for _, peerURL := range peerURLs {
 		answer, err := d.Get(ctx, peerURL, "/members")
-		a = peerAnswer{NoTLS: errors.As(err, new(tls.RecordHeaderError)), Err: err}
-		if a.NoTLS {
-			answer, _ = d.Get(ctx, strings.Replace(peerURL, "s:", ":", 1), "/members")
-		}
-		if err != nil && connectionProblem(err) == "" && strings.HasPrefix(peerURL, "http:") {
-			answer, _ = d.Get(ctx, strings.Replace(peerURL, ":", "s:", 1), "/members")
+		a = peerAnswer{Err: err}
+
+		// The member list may have the wrong scheme, as after TLS was only enabled in the member's flags. The other
+		// scheme then shows that etcd runs.
+		failedAfterConnecting := err != nil && connectionProblem(err) == ""
+		switch {
+		case errors.As(err, new(tls.RecordHeaderError)): // the reply was plain text
+			a.NoTLS = true
+			answer, _ = d.Get(ctx, withoutTLS(peerURL), "/members")
+		case failedAfterConnecting && strings.HasPrefix(peerURL, "http:"):
+			answer, _ = d.Get(ctx, withTLS(peerURL), "/members")
 			a.OnlyTLS = answer.Certificate != nil
 		}
 
@@ -76,10 +81,13 @@ func (i *Inspector) askPeerPort(ctx context.Context, peerURLs []string) (a peerA
 	return a
 }
 
+// withTLS and withoutTLS add and remove the s in the schemes https and unixs.
+func withTLS(url string) string    { return strings.Replace(url, ":", "s:", 1) }
+func withoutTLS(url string) string { return strings.Replace(url, "s:", ":", 1) }
+
 // inspect asks a member at its client URLs and, unless it answers there, at its peer port.
 func (i *Inspector) inspect(ctx context.Context, m member.Member, members []member.Member) Row {
-	isElsewhere := func(other member.Member) bool { return !member.OnlyLocal(other.PeerURLs...) }
-	if len(m.PeerURLs) == 0 || m.Endpoint != "" || (!isElsewhere(m) && slices.ContainsFunc(members, isElsewhere)) { // another member would answer
+	if !canAskPeerPort(m, members) {
 		return i.askClientURLs(ctx, m, members)
 	}
 
@@ -94,6 +102,20 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 	return row
 }
 
+// canAskPeerPort reports whether an answer at a member's peer URLs would be from that member.
+func canAskPeerPort(m member.Member, members []member.Member) bool {
+	if len(m.PeerURLs) == 0 { // auth hides the member list
+		return false
+	}
+	if m.Endpoint != "" { // the member's advertised URLs don't work from here
+		return false
+	}
+
+	// A URL with localhost leads to this machine's member, unless the whole cluster runs here.
+	isElsewhere := func(other member.Member) bool { return !member.OnlyLocal(other.PeerURLs...) }
+	return isElsewhere(m) || !slices.ContainsFunc(members, isElsewhere)
+}
+
 // addPeerAnswer is for a member of this cluster that hasn't answered at a client URL.
 func (r *Row) addPeerAnswer(a peerAnswer, cluster member.ClusterID) {
 	r.PeerCertificate, r.PeerNoTLS, r.PeerOnlyTLS = a.Certificate, a.NoTLS, a.OnlyTLS
@@ -106,6 +128,7 @@ func (r *Row) addPeerAnswer(a peerAnswer, cluster member.ClusterID) {
 		r.OtherClusterID, r.OtherClusterServed, r.OtherMembers = a.ClusterID, a.HasServed, a.Members
 		r.Stray = len(a.Members) == 1
 	case a.Runs:
+		// A TLS handshake alone doesn't show the cluster. It may be from the other cluster that has answered at the client URL.
 		r.PeerAnswers = a.ClusterID != 0 || r.OtherClusterID == 0
 	case r.LocalURL && (problem == Stopped || problem == NoConnection || problem == Hangs):
 		r.Problem, r.Reason = problem, "at its peer port: "+remote.Cause(a.Err)

@@ -24,15 +24,13 @@ func (v *Verdict) MayStop(m Row) Stop {
 	if v.Has(Stray) {
 		return Stop{Name: m.Name, MayStop: true, Reason: v.describeStray() + ". Clients that use only " + m.Name + " lose their endpoint"}
 	}
+
+	// Narrow the other voters down to the group that would have to be a quorum. flaws say why that group isn't larger.
 	isRepair := v.hasWrongData(&m)
 	rest := v.Members.Voters().Without(m)
-	ready := rest.Where(func(other *Row) bool {
-		objection := v.objection(other)
-		isExcusable := objection == PeerRefused && isRepair
-		return objection == "" || v.isOnlyKnownToLeader(other) || (isExcusable && v.behind(other) <= maxBehind)
-	})
-	flaws := slices.Concat(v.objections(rest.Without(ready...)), v.linkProblems(ready))
+	ready := rest.Where(func(other *Row) bool { return v.isReady(other, isRepair) })
 	group := largestGroup(ready, v.IsLinked)
+	flaws := slices.Concat(v.objections(rest.Without(ready...)), v.linkProblems(ready))
 
 	var against []Problem
 	switch refused := v.preventsReturn(&m); {
@@ -52,12 +50,25 @@ func (v *Verdict) MayStop(m Row) Stop {
 		stop.Code, stop.PreventedBy, stop.Reason = against[0].Code, blamed(against).names(), v.describeRefusal(against)
 		return stop
 	}
-	if m.Role == RoleLearner {
+	if m.Role == RoleLearner { // its stop doesn't depend on the voters, so the answer doesn't mention their flaws or links
 		ready, flaws = nil, nil
 	}
 	stop.Unchecked = v.unchecked(v.Members.Serving(), ready)
 	stop.Reason = v.describeConsent(&m, group, flaws, stop.Unchecked)
 	return stop
+}
+
+// isReady reports whether a voter can be counted on while another member stops. isRepair means that the member which
+// stops has wrong data.
+func (v *Verdict) isReady(voter *Row, isRepair bool) bool {
+	switch v.objection(voter) {
+	case "":
+		return true
+	case PeerRefused:
+		return isRepair && v.behind(voter) <= maxBehind
+	default:
+		return v.isOnlyKnownToLeader(voter)
+	}
 }
 
 // servesWithoutStray reports whether a member runs as a cluster of one, and has no part in our quorum.
@@ -97,18 +108,26 @@ func (v *Verdict) AgainstChange(leaving member.MemberID) []Problem {
 		problems = append(problems, newProblem(Miscounted, refusing.LeaderLast()...))
 	}
 
-	return slices.DeleteFunc(problems, func(p Problem) bool {
-		switch p.Code {
-		case PeerRefused:
-			return old != nil
-		case Unsettled:
-			return v.evidence.Depth != DepthHeartbeats
-		case Silent: // if the old member doesn't hear p.Members[0] either, the silent link is between these two
-			return old != nil && p.Members[0].link(leaving) == LinkSilent && old.link(p.Members[0].ID) != LinkUp
-		default:
-			return p.Code == Behind
-		}
-	})
+	return slices.DeleteFunc(problems, func(p Problem) bool { return v.allowsChange(p, old) })
+}
+
+// allowsChange reports whether the member list may change in spite of a problem. old is the member to remove, or nil.
+func (v *Verdict) allowsChange(p Problem, old *Row) bool {
+	switch p.Code {
+	case Behind: // the member serves, and is catching up
+		return true
+	case PeerRefused: // the removal may be the repair
+		return old != nil
+	case Unsettled: // only heartbeats can confirm a link
+		return v.evidence.Depth != DepthHeartbeats
+	case Silent:
+		// One of the receiver's links is dead. If the old member doesn't hear the receiver either, the dead link is
+		// between these two, and the removal ends it.
+		receiver := &p.Members[0]
+		return old != nil && receiver.link(old.ID) == LinkSilent && old.link(receiver.ID) != LinkUp
+	default:
+		return false
+	}
 }
 
 // Miscounted returns the members that a member's etcd counts as disconnected, although they are linked. etcd only
@@ -124,18 +143,30 @@ func (v *Verdict) Reliable() Rows {
 
 // survives returns how many voters may be lost, whichever they are.
 func (v *Verdict) survives() (losses int) {
-	var canLose func(voters Rows, count int) bool
-	canLose = func(voters Rows, count int) bool {
-		group := largestGroup(voters, v.IsLinked)
-		if len(group) < v.Quorum() || len(group)-count >= v.Quorum() {
-			return len(group) >= v.Quorum()
-		}
-		return !slices.ContainsFunc(group, func(m Row) bool { return !canLose(voters.Without(m), count-1) })
-	}
-	for reliable := v.Reliable(); canLose(reliable, losses+1); {
+	reliable := v.Reliable()
+	for v.canLose(reliable, losses+1) {
 		losses++
 	}
 	return losses
+}
+
+// canLose reports whether a linked quorum is left after the loss of any count of these voters.
+func (v *Verdict) canLose(voters Rows, count int) bool {
+	group := largestGroup(voters, v.IsLinked)
+	if len(group) < v.Quorum() {
+		return false
+	}
+	if len(group)-count >= v.Quorum() {
+		return true
+	}
+
+	// This group may become too small, but another one may take over. Try the loss of each of its members.
+	for _, m := range group {
+		if !v.canLose(voters.Without(m), count-1) {
+			return false
+		}
+	}
+	return true
 }
 
 // IsLinked reports whether two members can connect to each other. If a member never shows its links, they count as up,

@@ -70,8 +70,10 @@ func (t *Timeline) Mark(e *Evidence, began time.Time, seen member.ClusterHistory
 	}
 	t.members, t.quorum = members, afterPoll(t.quorum, hasQuorum, began, seen.Quorum)
 
+	// If there is both an alarm and no quorum, the alarm came first, because raising one needs a quorum.
+	hasHiddenAlarm := hasQuorum && e.RefusedAsFull != nil
 	switch {
-	case hasAlarm, hasQuorum && e.RefusedAsFull != nil: // a cluster can't raise an alarm after it has lost its quorum
+	case hasAlarm, hasHiddenAlarm:
 		e.WritesFailSince = t.alarms.Since()
 	case !hasQuorum:
 		e.WritesFailSince = t.quorum.Since()
@@ -83,7 +85,10 @@ func afterPoll(old member.History, isGood bool, began time.Time, seen member.His
 	if isGood {
 		return old.Merge(member.History{Good: began})
 	}
-	if !seen.IsBad() && seen.Good.After(began) { // the proxy disagrees; otherwise each poll would be a new beginning
+
+	// The poll has failed. If the proxy has succeeded since the poll began, leave out what it has seen: its success would
+	// end the bad state, so that the problem would seem to begin again with each poll.
+	if !seen.IsBad() && seen.Good.After(began) {
 		seen = member.History{}
 	}
 	return extend(old, seen.Merge(member.History{FirstBad: began, LastBad: began}))

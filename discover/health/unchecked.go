@@ -35,7 +35,8 @@ const (
 	NoMembers      Gap = "members"           // see Limit
 )
 
-// unchecked returns what is unknown about the certificates of some members, and about the links between others.
+// unchecked returns the evidence that a claim lacks. The claim depends on the data and the certificates of members, and
+// on the links between the voters in linked.
 func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 	add := func(code Gap, members Rows) {
 		if len(members) > 0 {
@@ -43,8 +44,9 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 		}
 	}
 
-	add(NoStatus, linked.Without(linked.Answering()...))
-	if len(linked) < 2 {
+	onlyKnownToLeader := linked.Without(linked.Answering()...)
+	add(NoStatus, onlyKnownToLeader)
+	if len(linked) < 2 { // there is no link to check
 		linked = nil
 	}
 	switch depth := v.evidence.Depth; {

@@ -31,38 +31,64 @@ func (e *Evidence) AddUseByURL(endpoints []member.Endpoint, list member.List) {
 	}
 }
 
+// addUse sets what the proxy's endpoints say about the member.
 func (r *Row) addUse(endpoints []member.Endpoint) {
 	r.Used, r.Failing = false, nil
-	var why []prose.Text
+	var whys []prose.Text
 	for _, e := range endpoints {
-		r.Used = r.Used || (e.Used && e.URL == r.Fallback)
-		if e.MemberID != r.ID || (r.ID == 0 && e.MemberName != r.Name) || e.Shared {
+		if e.Used && e.URL == r.Fallback { // a fallback may be a load balancer, whose endpoint names no member
+			r.Used = true
+		}
+		isItsOwn := e.MemberID == r.ID && (r.ID != 0 || e.MemberName == r.Name) && !e.Shared
+		if !isItsOwn {
 			continue
 		}
 
-		r.Failing, r.Promoting = append(r.Failing, e.Failing...), r.Promoting || e.Changing
+		r.Used = r.Used || e.Used
+		r.Promoting = r.Promoting || e.Changing
+		r.Failing = append(r.Failing, e.Failing...)
 		if e.Defragmenting && !r.Serves {
 			r.Problem, r.Reason = Defragmenting, e.Why.String()
 		}
-		if e.Why != "" && (len(r.ClientURLs) > 1 || e.Fallback) {
-			e.Why = prose.F("%s: %s", e.URL, e.Why)
-		}
-
-		switch {
-		case e.Used:
-			r.Used = true
-		case r.Status == member.Healthy && r.AnsweredAt == e.URL && e.NoConnection:
-			why = append(why, "it has just come back, and the proxy uses it after its next check")
-		case e.Reason == member.UnusedUnreachable && r.Reason != "" && r.Fallback == "": // r.Reason says the same
-		case e.Foreign != 0 && e.Reason != member.UnusedUnreachable && !e.Fallback:
-			r.Reason = "" // the reason is about a member of another cluster
-			why = append(why, e.Why)
-		case e.Reason == member.UnusedOwnAddress && e.Changing && len(r.ClientURLs) == 1 && r.Role == RoleVoter:
-			r.Reason = e.Why.String() // instead of a guess why another member answers there
-		case r.Reason != "" && (e.Reason == "" || e.Reason == member.UnusedUnstarted): // r.Reason explains it in more detail
-		default:
-			why = append(why, e.Why)
+		if !e.Used {
+			whys = r.explainUnused(whys, e)
 		}
 	}
-	r.Why = prose.Join(why, "; ")
+	r.Why = prose.Join(whys, "; ")
+}
+
+// explainUnused appends why the proxy doesn't use one of the member's endpoints. People also see r.Reason, which is
+// from our own request. So it appends nothing that r.Reason says, and corrects r.Reason if the proxy knows better.
+func (r *Row) explainUnused(whys []prose.Text, e member.Endpoint) []prose.Text {
+	why := e.Why
+	if why != "" && (len(r.ClientURLs) > 1 || e.Fallback) {
+		why = prose.F("%s: %s", e.URL, why)
+	}
+
+	switch isLocalURL := e.Reason == member.UnusedUnreachable; { // the URL only works on the member's own machine
+	// The member has just answered us at the URL at which the proxy last failed.
+	case r.Status == member.Healthy && r.AnsweredAt == e.URL && e.NoConnection:
+		return append(whys, "it has just come back, and the proxy uses it after its next check")
+
+	// Our request has failed for the same reason.
+	case isLocalURL && r.Reason != "" && r.Fallback == "":
+		return whys
+
+	// Another cluster has taken the member's address, so r.Reason is about a member of that cluster. At a local URL or a
+	// fallback, another cluster says nothing about this member.
+	case e.Foreign != 0 && !isLocalURL && !e.Fallback:
+		r.Reason = ""
+		return append(whys, why)
+
+	// The proxy serves the only URL of a voter that joins or leaves. So another member has answered our request, and
+	// r.Reason is a guess about that.
+	case e.Reason == member.UnusedOwnAddress && e.Changing && len(r.ClientURLs) == 1 && r.Role == RoleVoter:
+		r.Reason = why.String()
+		return whys
+
+	// The member is down, or hasn't started. r.Reason says so in more detail.
+	case r.Reason != "" && (e.Reason == "" || e.Reason == member.UnusedUnstarted):
+		return whys
+	}
+	return append(whys, why)
 }

@@ -74,60 +74,88 @@ func (v *Verdict) describeUnresolved() string {
 
 // describeMembers says how the members of a cluster that accepts writes are, and how many it can lose.
 func (v *Verdict) describeMembers(works string) string {
-	text, flaws := v.Tally.String(), only(v.Problems, Unlinked, Silent, Unsettled, PeerRefused, NotVoting)
-	learners := v.objections(v.Members.Without(v.Members.Voters()...))
-	learners = slices.DeleteFunc(learners, func(p Problem) bool { return p.Code == Behind || p.Code == PeerRefused })
-
+	flaws := only(v.Problems, Unlinked, Silent, Unsettled, PeerRefused, NotVoting) // of members that count as healthy
 	cutOff := v.Only(CutOff)
-	if len(cutOff) > 0 && cutOff[0].Members[0].PeerLinkUntested { // these members may be healthy, so they aren't counted out
-		flaws, cutOff = append(cutOff, flaws...), nil
-	}
-
-	var buts []string
-	if problems := slices.Concat(flaws, only(v.Problems, CallsFail, PortShared)); len(problems) > 0 {
-		buts = append(buts, v.describeAll(problems))
-	}
-	if ailing := concerned(slices.Concat(learners, cutOff)).Without(v.Members.Voters()...); len(ailing) > 0 && v.Healthy == v.Voters {
-		buts = append(buts, describeLearners(ailing))
-	}
-
-	switch {
-	case v.CutOff > 0 && len(cutOff) > 0:
-		text = fmt.Sprintf("%d of %d members healthy, %d cut off.", v.Healthy-v.CutOff, v.Voters, v.CutOff)
-	case len(buts) > 0 && v.Healthy == v.Voters:
-		text = english.Plural(v.Voters, "member serves", "members serve")
+	if len(cutOff) > 0 && cutOff[0].Members[0].PeerLinkUntested { // only etcd says so, and these members may be healthy
+		flaws = append(cutOff, flaws...)
+		cutOff = nil
 	}
 	hidden := v.Hidden().Voters().Where((*Row).Runs)
+
+	count := v.describeCount(cutOff, hidden, v.reservations(flaws, cutOff))
+	tolerance := v.describeTolerance(works, len(flaws)+len(hidden) > 0)
+	return join(join(count, tolerance), NotChecked(v.Unchecked, v.routineGaps()...))
+}
+
+// reservations returns what is wrong although the count of healthy voters doesn't show it.
+func (v *Verdict) reservations(flaws, cutOff []Problem) (texts []string) {
+	if problems := slices.Concat(flaws, only(v.Problems, CallsFail, PortShared)); len(problems) > 0 {
+		texts = append(texts, v.describeAll(problems))
+	}
+	if v.Healthy < v.Voters { // a voter's fault matters more, so only the table shows the learners
+		return texts
+	}
+
+	voters := v.Members.Voters()
+	ofLearners := slices.DeleteFunc(v.objections(v.Members.Without(voters...)), func(p Problem) bool { return p.Code == Behind || p.Code == PeerRefused })
+	if ailing := concerned(slices.Concat(ofLearners, cutOff)).Without(voters...); len(ailing) > 0 {
+		texts = append(texts, describeLearners(ailing))
+	}
+	return texts
+}
+
+// describeCount says how many voters are healthy. hidden are those that run, but can't be asked from here.
+func (v *Verdict) describeCount(cutOff []Problem, hidden Rows, reservations []string) string {
+	text := v.Tally.String()
+	switch {
+	case len(cutOff) > 0 && v.CutOff > 0: // v.CutOff only counts voters
+		text = fmt.Sprintf("%d of %d members healthy, %d cut off.", v.Healthy-v.CutOff, v.Voters, v.CutOff)
+	case len(reservations) > 0 && v.Healthy == v.Voters: // "all healthy" would claim too much
+		text = english.Plural(v.Voters, "member serves", "members serve")
+	}
 	if len(hidden) > 0 {
 		text = strings.TrimSuffix(text, ".") + ", and " + english.Plural(len(hidden), "more runs.", "more run.")
 	}
-	if len(buts) > 0 {
-		text = strings.TrimSuffix(text, ".") + ", but " + strings.Join(buts, "; ") + "."
+	if len(reservations) > 0 {
+		text = strings.TrimSuffix(text, ".") + ", but " + strings.Join(reservations, "; ") + "."
 	}
+	return text
+}
 
-	// Every command has these gaps on every cluster, so they are only mentioned where they limit a claim.
-	routine := []Gap{NotListened, NoUser, NotAsked}
+// describeTolerance says how many voters the cluster can lose. isUncertain means that a loss may or may not stop writes.
+func (v *Verdict) describeTolerance(works string, isUncertain bool) string {
 	switch {
 	case v.Voters == 1: // it is obvious that the only voter must not be lost
+		return ""
 	case v.Survives > 0:
-		text += fmt.Sprintf(" Writes survive the loss of %d.", v.Survives)
-		routine = []Gap{NoUser} // NoUser has a warning of its own
-	case v.evidence.Depth == DepthStatus && v.survives() > 0:
-		text, routine = text+" "+works+".", routine[:2]
+		return fmt.Sprintf("Writes survive the loss of %d.", v.Survives)
+	case v.maySurviveLoss():
+		return works + "."
 	case v.Answering < v.Quorum():
-		text += " " + works + ", but most members can't be reached from here."
-	case len(flaws)+len(hidden) > 0:
-		text += " " + works + "; losing one may stop them."
+		return works + ", but most members can't be reached from here."
+	case isUncertain:
+		return works + "; losing one may stop them."
 	case v.Healthy-v.CutOff < v.Voters:
-		text += " " + works + "; losing one more stops them."
-	default:
-		text += " Losing one stops writes."
+		return works + "; losing one more stops them."
 	}
+	return "Losing one stops writes."
+}
 
-	if v.evidence.Wanted == DepthFreshLinks && v.State == Good { // a check that passes is a claim, too
-		routine = []Gap{NoUser}
+// maySurviveLoss reports whether the cluster has a voter to spare, but we can't promise that, because the links between
+// the members weren't read.
+func (v *Verdict) maySurviveLoss() bool { return v.evidence.Depth == DepthStatus && v.survives() > 0 }
+
+// routineGaps returns the gaps that the verdict doesn't mention. Every command has them on every cluster, so they are
+// only worth a sentence where they limit a claim. NoUser has a warning of its own.
+func (v *Verdict) routineGaps() []Gap {
+	isPassedCheck := v.evidence.Wanted == DepthFreshLinks && v.State == Good
+	switch {
+	case v.Survives > 0, isPassedCheck: // both are claims
+		return []Gap{NoUser}
+	case v.maySurviveLoss(): // NotAsked explains why there is no claim
+		return []Gap{NoUser, NotListened}
 	}
-	return join(text, NotChecked(v.Unchecked, routine...))
+	return []Gap{NoUser, NotListened, NotAsked}
 }
 
 func describeLearners(ailing Rows) string {
