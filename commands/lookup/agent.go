@@ -146,35 +146,56 @@ func (s *socket) Discover(ctx context.Context) (*Discovery, error) {
 		s.conf.DataDir, s.conf.Sources.PreferFile = a.DataDir, true
 	case a.NamedDir == "" || errors.Is(err, control.ErrNoAnswer):
 		return nil, a.Failure(ctx, err)
+	default: // the agent in the named directory has just stopped, so search as it would at its next start
 	}
 	return (&cluster{finder: a.finder, conf: s.conf}).Discover(ctx)
 }
 
 func (s *socket) Status(ctx context.Context) (*Status, error) {
-	status, client := &Status{Agent: s.agent}, s.agent.Client()
-	report, err := client.Report(ctx)
-	if err == nil && report.Status.ClusterID != 0 {
-		if status.Cluster, err = s.Members(ctx, Question{Depth: health.DepthStatus}); err == nil {
-			report, err = client.Report(ctx) // the proxy has just checked the members too, so its state may have changed
-		}
-	} else if err == nil {
-		status.Cluster = s.whoAnswersInstead(ctx)
-	}
-
-	var state *control.State
+	status := &Status{Agent: s.agent}
+	err := s.addReport(ctx, status)
 	if err == nil {
-		state, err = client.State(ctx)
-	}
-	if errors.As(err, new(*control.OldAgentError)) { // the agent of 0.1.0 doesn't know the journal
-		onDisk, _, _ := promote.ReadState(s.agent.DataDir)
-		state, err = &control.State{State: onDisk}, nil
+		status.State, err = s.state(ctx)
 	}
 	if err != nil {
 		return nil, s.agent.Failure(ctx, err)
 	}
-
-	status.Report, status.State = *report, *state
 	return status, nil
+}
+
+// addReport adds what the agent reports about itself, and the evidence about its cluster.
+func (s *socket) addReport(ctx context.Context, status *Status) error {
+	report, err := s.agent.Client().Report(ctx)
+	if err != nil {
+		return err
+	}
+	if report.Status.ClusterID == 0 {
+		status.Report, status.Cluster = *report, s.whoAnswersInstead(ctx)
+		return nil
+	}
+
+	if status.Cluster, err = s.Members(ctx, Question{Depth: health.DepthStatus}); err != nil {
+		return err
+	}
+	// The proxy has just checked the members too, so its state may have changed.
+	if report, err = s.agent.Client().Report(ctx); err != nil {
+		return err
+	}
+	status.Report = *report
+	return nil
+}
+
+// state returns the state of the agent's promotion.
+func (s *socket) state(ctx context.Context) (control.State, error) {
+	state, err := s.agent.Client().State(ctx)
+	if errors.As(err, new(*control.OldAgentError)) { // the agent of 0.1.0 doesn't know the journal
+		onDisk, _, _ := promote.ReadState(s.agent.DataDir)
+		return control.State{State: onDisk}, nil
+	}
+	if err != nil {
+		return control.State{}, err
+	}
+	return *state, nil
 }
 
 // whoAnswersInstead returns the agent's evidence, which has no members, if it shows that another cluster or only

@@ -46,8 +46,8 @@ type candidate struct {
 	note prose.Text // a note that the operator sees if this candidate is used
 }
 
-// namesCluster reports whether the candidate stands for one cluster, rather than for whatever runs on this machine.
-func (c candidate) namesCluster() bool {
+// meansOneCluster reports whether the candidate stands for one cluster, rather than for whatever runs on this machine.
+func (c candidate) meansOneCluster() bool {
 	return c.reason < byPlatform || (c.reason == byPlatform && c.file.NamesCluster())
 }
 
@@ -64,7 +64,7 @@ func refuse(err error) choice { return choice{otherwise: err} }
 // choose returns whom a command may ask.
 func choose(k *facts) choice {
 	switch {
-	case k.namesCluster():
+	case k.usesNamedCluster():
 		return k.namedCluster()
 	case k.dataDir != "":
 		return k.agent(candidate{reason: byDataDir, agent: k.inDir, dataDir: k.dataDir})
@@ -80,16 +80,27 @@ func choose(k *facts) choice {
 	return k.withoutAgent().withNote(noteOf(k.others))
 }
 
-// namesCluster reports whether the settings name a cluster. --data-dir and the demo override the variables.
-func (k *facts) namesCluster() bool {
-	isByFlag := k.given.HasFlag(discover.SourceFlags...) || (k.given.HasFlag(config.FileFlag) && (!k.purpose.changes() || !k.isDecided()))
+// usesNamedCluster reports whether the command asks a cluster that its settings name, rather than an agent or whatever
+// runs on this machine.
+func (k *facts) usesNamedCluster() bool {
 	switch {
-	case k.purpose == toControl, k.inDemo, k.given.HasFlag("data-dir") && !isByFlag:
+	case k.purpose == toControl, k.inDemo, k.isDataDirFirst():
 		return false
 	case k.purpose == toConnect:
 		return len(k.conf.Sources.Endpoints) > 0
 	}
 	return k.hasEtcdFile() || k.conf.Sources.NamesCluster()
+}
+
+// isDataDirFirst reports whether the flag --data-dir overrides the settings that name a cluster.
+func (k *facts) isDataDirFirst() bool {
+	switch {
+	case !k.given.HasFlag("data-dir"), k.given.HasFlag(discover.SourceFlags...):
+		return false
+	case k.given.HasFlag(config.FileFlag): // the file wins, except before a change in a directory that etcdops has used
+		return k.purpose.changes() && k.hasState
+	}
+	return true // it overrides the variables
 }
 
 // isDecided reports whether a flag alone says which cluster a command changes. Beside a file, --data-dir may be etcd's.
@@ -122,8 +133,8 @@ func (k *facts) namedCluster() choice {
 		c = k.configFile()
 	}
 	switch {
-	case k.purpose != ToShow && !k.purpose.acts(): // "discover" shows what exactly these settings find
-	case k.given.HasFlag("endpoints") && k.etcdctlHasFiles:
+	case k.purpose == toDiscover, k.purpose.needsAgent(): // these commands use exactly the settings, without a fallback
+	case k.given.HasFlag("endpoints") && k.etcdctlHasFiles: // the TLS files may only be in etcdctl's variables
 		c.candidates = append(c.candidates, candidate{reason: byEtcdctlFiles})
 	case !k.hasEtcdFile() && k.conf.OnlyEndpointsVariable(): // ETCD_ENDPOINTS may be meant for another program
 		c.candidates = append(c.candidates, candidate{reason: byLocalProxy})
@@ -131,45 +142,67 @@ func (k *facts) namedCluster() choice {
 	return c
 }
 
-// configFile returns the ways to read a config file that may be etcd's. A proxy may have the same keys as a member, so
-// only the member list shows whose file it is.
+// configFile returns the ways to read a config file that may be etcd's, or a proxy's.
 func (k *facts) configFile() choice {
 	asEtcds := candidate{reason: byConfigFile, file: k.file}
-	if k.file.Platform != nil || (!k.file.IsYAML && k.refusal != nil) {
-		return only(asEtcds)
-	}
-
-	if k.refusal == nil {
-		if !k.conf.Sources.NamesCluster() || (k.conf.OnlyEndpointsVariable() && k.purpose != toDiscover) {
-			return only(asEtcds)
-		}
-		asProxys := candidate{reason: bySettings}
-		mayExpectMember := k.purpose != toDiscover && k.file.isMember && k.file.ListsItself() && !k.file.isOurs
-		if mayExpectMember && !k.values.HasSourceFlag() {
-			asProxys.expected = k.file.Etcd
-		}
-		asEtcds.needsMember = true
-		return choice{candidates: []candidate{asProxys, asEtcds}}
-	}
-
-	asEtcds.note = prose.F("the file is read as etcd's, but a proxy would refuse it: %s", prose.OfError(k.refusal))
 	switch {
-	case k.purpose != toDiscover:
+	case k.file.Platform != nil: // such as kubeadm's manifest, in its usual place
 		return only(asEtcds)
-	case k.file.isOurs || k.dataDir != "": // people check a proxy's file with "discover"
+	case k.refusal == nil:
+		return k.acceptedFile(asEtcds)
+	case !k.file.IsYAML: // a manifest or a file of variables, which no proxy reads
+		return only(asEtcds)
+	}
+	return k.refusedFile(asEtcds)
+}
+
+// acceptedFile is for a file that a proxy would accept. A member may have the same keys, so only the member list shows
+// whose file it is.
+func (k *facts) acceptedFile(asEtcds candidate) choice {
+	// "discover" shows what a proxy would do with these settings. The other commands look for the cluster that the
+	// operator means, and ETCD_ENDPOINTS may be meant for another program.
+	findsMeantCluster := k.purpose != toDiscover
+	if !k.conf.Sources.NamesCluster() || (findsMeantCluster && k.conf.OnlyEndpointsVariable()) {
+		return only(asEtcds) // as a proxy's file, it would name no cluster
+	}
+
+	// A file whose own name is in its initial-cluster is a member's. Another cluster may have those URLs by now, so
+	// only the member's cluster counts there, unless a flag has replaced the URLs.
+	asProxys := candidate{reason: bySettings}
+	isMembersFile := k.file.isMember && k.file.ListsItself() && !k.file.isOurs
+	if findsMeantCluster && isMembersFile && !k.values.HasSourceFlag() {
+		asProxys.expected = k.file.Etcd
+	}
+	asEtcds.needsMember = true
+	return choice{candidates: []candidate{asProxys, asEtcds}}
+}
+
+// refusedFile is for a YAML file that a proxy would refuse: either it is etcd's, or it is a proxy's with a mistake.
+func (k *facts) refusedFile(asEtcds candidate) choice {
+	asEtcds.note = prose.F("the file is read as etcd's, but a proxy would refuse it: %s", prose.OfError(k.refusal))
+	if k.purpose != toDiscover {
+		return only(asEtcds)
+	}
+
+	// People check a proxy's file with "discover", so that reports the mistake, unless the file's member is found.
+	if k.file.isOurs || k.dataDir != "" {
 		return refuse(k.refusal)
 	}
 	asEtcds.needsMember = true
 	return choice{candidates: []candidate{asEtcds}, otherwise: k.refusal}
 }
 
-// agent returns c, unless "discover" has flags that a running agent can't try.
+// agent returns c. But a running agent only searches with its own settings, so "discover" with other flags searches by
+// itself.
 func (k *facts) agent(c candidate) choice {
-	settings := len(k.given.Flags)
+	otherFlags := len(k.given.Flags)
 	if k.given.HasFlag("data-dir") {
-		settings--
+		otherFlags--
 	}
-	if k.purpose == toDiscover && settings > 0 && !k.given.HasFlag(config.FileFlag) && !c.agent.Forbidden {
+
+	// A config file that has led here is the agent's own. And for another user's agent, the flags are for its client URL.
+	areFlagsForAgent := k.given.HasFlag(config.FileFlag) || c.agent.Forbidden
+	if k.purpose == toDiscover && otherFlags > 0 && !areFlagsForAgent {
 		return only(candidate{reason: bySettings})
 	}
 	return only(c)
@@ -196,15 +229,18 @@ func (k *facts) stoppedService() choice {
 // besideBlockedAgent is for an agent that would be asked, but can't answer. The command fails, unless the cause
 // may be that this machine's etcd has the agent's port.
 func (k *facts) besideBlockedAgent() choice {
-	s := k.service
-	hasOwnCluster := s.hasFailedMember || (!s.hasMetMember && (s.hasList || s.hasMember))
-	switch {
-	case !errors.Is(k.others, errNotStarted), k.etcdctlHasCluster, hasOwnCluster, len(k.files) == 0:
+	switch s := k.service; {
+	case !errors.Is(k.others, errNotStarted), len(k.files) == 0: // the agent has started, or there is no etcd here
 		return refuse(k.others)
-	case s.hasMetMember: // its settings may have changed since
+	case k.etcdctlHasCluster, s.hasFailedMember: // the operator may mean that cluster, or the service's own member
+		return refuse(k.others)
+	case s.foundPortTaken: // the service has seen that member itself; the note says "if", because its settings may have changed since
 		return k.localEtcd().withNote(noteOf(k.others) + "; if a member has its port, get other settings from `etcdops proxy discover`")
+	case s.hasList, s.hasMember: // the service has had a cluster, which the operator may mean
+		return refuse(k.others)
 	}
 
+	// The service has never started. Only a file whose member runs may explain that.
 	c := refuse(k.others)
 	for _, file := range k.files {
 		c.candidates = append(c.candidates, candidate{reason: byPlatform, file: file, needsMember: true, note: noteOf(k.others)})
@@ -229,7 +265,7 @@ func (k *facts) withoutAgent() choice {
 // that port has only taken the member's place.
 func (k *facts) localEtcd() (c choice) {
 	files := slices.SortedStableFunc(slices.Values(k.files), func(a, b *etcdFile) int { return cmp.Compare(a.order(), b.order()) })
-	before := 0
+	before := 0 // the number of files that come before the defaults
 	for i, file := range files {
 		c.candidates = append(c.candidates, candidate{reason: byPlatform, file: file, needsMember: file.IsEmpty()})
 		if file.hasDefaultPort && before == i {
@@ -238,10 +274,20 @@ func (k *facts) localEtcd() (c choice) {
 	}
 	c.candidates = slices.Insert(c.candidates, before, candidate{reason: byDefaults})
 
-	if !slices.ContainsFunc(files, func(file *etcdFile) bool { return (!file.isMember && !k.hasTLSFiles()) || file.NamesCluster() }) {
+	if !slices.ContainsFunc(files, k.rulesOutDefaultPort) {
 		c.candidates = append(c.candidates, candidate{reason: byDefaultPort})
 	}
 	return c
+}
+
+// rulesOutDefaultPort reports whether a file is a reason not to fall back to whatever listens at etcd's default client port.
+func (k *facts) rulesOutDefaultPort(file *etcdFile) bool {
+	if file.NamesCluster() { // the port may lead to another cluster than the file
+		return true
+	}
+	// A client's file, or one that this user can't read, may have the TLS files for that port. So the port is only tried
+	// if the operator has brought some.
+	return !file.isMember && !k.hasTLSFiles()
 }
 
 // order puts members' files before clients' files, and clients' files before files that can't be read.

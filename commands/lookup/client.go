@@ -60,7 +60,7 @@ func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Cred
 	}
 
 	client, values := &Client{URLs: k.conf.Sources.Endpoints}, k.values
-	if k.namesCluster() {
+	if k.usesNamedCluster() {
 		with, _ := k.conf.WithEtcdctlFiles(f.Getenv)
 		client.target = f.Endpoints(cmp.Or(with, k.conf), client.URLs, login)
 		client.Flags = " " + console.Quote("--endpoints", strings.Join(client.URLs, ","))

@@ -91,7 +91,8 @@ func (c *cluster) Members(ctx context.Context, q Question) (*Members, error) {
 		answer.Platform = c.file.Platform
 	}
 	c.finder.addLocal(ctx, answer, c.memberFiles())
-	if c.file != nil && c.file.ListsItself() && answer.fileID == 0 && r.Members[0].ID != 0 {
+	hasMemberList := r.Members[0].ID != 0 // auth may hide it
+	if c.file != nil && c.file.ListsItself() && hasMemberList && answer.fileID == 0 {
 		answer.Note = prose.F("the member in %s isn't in this cluster; to add it, see: `etcdops help lost-data`", c.file.Path)
 	}
 	return answer, nil
@@ -145,9 +146,10 @@ func (c *cluster) Discover(ctx context.Context) (*Discovery, error) {
 		d.Failure.Hint = c.noClusterHint(d.Resolution, d.Failure, d.Failure.Hint)
 	}
 
+	// The verdict names the source by its flag. Origin says if the setting really came from elsewhere.
 	if c.file != nil {
 		d.Origin = "The settings are from " + c.file.Path + "."
-	} else if source := d.Resolution.UsedSource(); source != "" && c.describe(source) != cmdline.Dashed(source) { // the verdict names the flag
+	} else if source := d.Resolution.UsedSource(); source != "" && c.describe(source) != cmdline.Dashed(source) {
 		d.Origin = "The search used " + c.describe(source) + "."
 	}
 	return d, nil
@@ -229,9 +231,11 @@ func (c *cluster) failure(s *search, err error) error {
 		return loginFailure(err)
 	}
 
-	if slices.ContainsFunc(s.Errors(), isSilence) && !errors.Is(s.Explained(), discover.ErrPeerScheme) { // etcd serves no clients before it has had a quorum
+	// etcd accepts connections, but serves no clients before it has had a quorum. A wrong scheme can look the same.
+	if slices.ContainsFunc(s.Errors(), isSilence) && !errors.Is(s.Explained(), discover.ErrPeerScheme) {
 		hint := waitsForQuorum
-		if c.askedMember(s.Resolution) != nil || control.KnownCause(s.Resolution, err) != "" {
+		hasSpecificHint := c.askedMember(s.Resolution) != nil || control.KnownCause(s.Resolution, err) != ""
+		if hasSpecificHint {
 			hint = c.noClusterHint(s.Resolution, err, "") + "; " + hint
 		}
 		return console.FailWithAction(console.ExitNoCluster, err, string(health.Recover), hint)
@@ -298,7 +302,7 @@ func (c *cluster) noClusterHint(r *discover.Resolution, err error, hint prose.Te
 	if file == c.file && !file.NamesOthers() {
 		hint += prose.F("; the file names no other member: to ask one, add --endpoints URL %s", c.file.Flag())
 	}
-	if file == c.file && !file.IsNamed() && c.finder.hasService() && !c.finder.serviceHasMetMember() {
+	if file == c.file && !file.IsNamed() && c.finder.hasService() && !c.finder.serviceFoundPortTaken() {
 		hint += "; also, " + forService
 	}
 	return hint

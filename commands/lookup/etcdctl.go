@@ -3,10 +3,8 @@ package lookup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -19,7 +17,6 @@ import (
 	"etcdops/commands/console"
 	"etcdops/discover"
 	"etcdops/discover/health"
-	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
 
@@ -40,9 +37,10 @@ const etcdctlsDefault = "127.0.0.1:2379"
 // TLS files on the line itself replace those that would be found.
 func (f Finder) ForEtcdctl(ctx context.Context, c *cli.Context, line *cmdline.Etcdctl) (Connection, error) {
 	given := config.NewGiven(c, f.Getenv)
-	for name, text := range line.Given {
-		isFile := text != "" && slices.Contains([]string{"cacert", "cert", "key"}, name)
-		if isFile || (slices.Contains(choosingFlags, name) && slices.Contains(line.Flags, name)) {
+	for name, text := range line.Given { // these are from etcdctl's flags, or from its variables
+		isTLSFile := text != "" && slices.Contains([]string{"cacert", "cert", "key"}, name)
+		isChoosingFlag := slices.Contains(choosingFlags, name) && slices.Contains(line.Flags, name)
+		if isTLSFile || isChoosingFlag {
 			given.AddFlag(name, text)
 		}
 	}
@@ -50,11 +48,16 @@ func (f Finder) ForEtcdctl(ctx context.Context, c *cli.Context, line *cmdline.Et
 		return Connection{}, err
 	}
 
-	if !line.NamesCluster() {
-		return f.chooseForEtcdctl(ctx, toRunEtcdctl, given, line)
+	if line.NamesCluster() {
+		return f.filesForEtcdctl(ctx, given, line)
 	}
+	return f.chooseForEtcdctl(ctx, toRunEtcdctl, given, line)
+}
 
-	if !given.HasFlag(discover.SourceFlags...) && given.HasFlag(config.FileFlag) {
+// filesForEtcdctl is for a line that has its endpoints, and may only lack TLS files.
+func (f Finder) filesForEtcdctl(ctx context.Context, given config.Given, line *cmdline.Etcdctl) (Connection, error) {
+	areEndpointsFromVariable := !given.HasFlag(discover.SourceFlags...)
+	if areEndpointsFromVariable && given.HasFlag(config.FileFlag) {
 		if err := f.Quiet().checkEtcdctlsVariables(ctx, given); err != nil {
 			return Connection{}, err
 		}
@@ -75,28 +78,39 @@ func (f Finder) ForEtcdctl(ctx context.Context, c *cli.Context, line *cmdline.Et
 	return conn, err
 }
 
+// chooseForEtcdctl chooses a target as "proxy members" does, and returns what the line lacks to reach it.
 func (f Finder) chooseForEtcdctl(ctx context.Context, purpose Purpose, given config.Given, line *cmdline.Etcdctl) (conn Connection, _ error) {
 	k, err := f.readSettings(ctx, purpose, given)
 	if err != nil {
 		return conn, err
 	}
 
-	t, err := f.find(ctx, k, remote.Credentials{})
-	t.hasTriedEtcdctl = true // etcdctl logs in by itself
-	if err := t.checkRivals(ctx, k); err != nil {
-		return conn, err
+	t, err := f.find(ctx, k, remote.Credentials{}) // there is a target even after an error
+	t.hasTriedEtcdctl = true                       // etcdctl logs in by itself
+	if refusal := t.checkRivals(ctx, k); refusal != nil {
+		return conn, refusal
 	}
-	if err == nil {
+	switch {
+	case err != nil: // there is nothing to ask
+	case line.NamesCluster():
+		conn, err = t.tlsFilesFor(ctx, line)
+	default:
 		conn, err = f.connectionTo(ctx, t, line)
 	}
 
-	// etcdctl may get through with flags that we lack, such as --insecure-skip-tls-verify.
-	meansAnyEtcd := t.reason >= byPlatform && t.pin == 0 && !slices.ContainsFunc(choose(k).candidates, candidate.namesCluster)
-	if err != nil && meansAnyEtcd && purpose.changes() && given.HasFlag("cacert") {
+	// An operator who brings a CA may also have flags that we lack, such as --insecure-skip-tls-verify. So etcdctl gets
+	// its own chance, unless its default endpoint could be another cluster than the intended one.
+	if err != nil && purpose.changes() && given.HasFlag("cacert") && t.meansAnyEtcd(k) {
 		f.Notef("etcdctl uses its default endpoint, %s: %v", etcdctlsDefault, err)
 		return Connection{Endpoint: etcdctlsDefault}, nil
 	}
 	return conn, err
+}
+
+// meansAnyEtcd reports whether the target is whatever etcd runs on this machine, and nothing names a cluster.
+func (t *Target) meansAnyEtcd(k *facts) bool {
+	isLocalEtcd := t.reason == byPlatform || t.reason == byDefaults || t.reason == byDefaultPort
+	return isLocalEtcd && t.pin == 0 && !slices.ContainsFunc(choose(k).candidates, candidate.meansOneCluster)
 }
 
 // checkEtcdctlsVariables returns an error if etcdctl's variables may lead to another cluster than the config file.
@@ -116,151 +130,31 @@ func (f Finder) checkEtcdctlsVariables(ctx context.Context, given config.Given) 
 	return nil // etcdctl reports other errors, or has been told not to verify
 }
 
-// connectionTo returns what a line of etcdctl lacks to reach a target.
-func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Etcdctl) (Connection, error) {
-	if used.cluster != nil && line.NamesCluster() {
-		return Connection{Files: used.cluster.conf.MemberFiles(), Guard: used.cluster.guard()}, nil
+// tlsFilesFor returns the target's TLS files, for a line that has its own endpoints.
+func (t *Target) tlsFilesFor(ctx context.Context, line *cmdline.Etcdctl) (Connection, error) {
+	if t.cluster != nil {
+		return Connection{Files: t.cluster.conf.MemberFiles(), Guard: t.cluster.guard()}, nil
 	}
-	if s, ok := used.asker.(*socket); ok && line.NamesCluster() { // the agent may have found no cluster
+	if s, ok := t.asker.(*socket); ok {
 		if first, _, _ := strings.Cut(line.Given["endpoints"], ","); s.agent.isPlainAt(ctx, first) {
 			return Connection{}, nil
 		}
+		// Unlike t.Members, this also works if the agent has found no cluster.
 		if answer, err := s.agent.Client().Members(ctx, remote.Credentials{}, health.DepthStatus); err == nil && answer.TLSFiles != nil {
 			return Connection{Files: *answer.TLSFiles, Guard: s.agent.guard()}, nil
 		}
 	}
 
-	answer, err := used.Members(ctx, Question{Depth: health.DepthStatus})
+	answer, err := t.Members(ctx, Question{Depth: health.DepthStatus})
 	if err != nil {
 		return Connection{}, err
 	}
-	conn := Connection{Guard: answer.guard}
-	if answer.TLSFiles != nil {
-		conn.Files = *answer.TLSFiles
-	}
-	if line.NamesCluster() {
-		return conn, nil
-	}
-
-	if line.SavesSnapshot() && !answer.HasProxy {
-		if answer, err = f.confirmForBackup(ctx, used, answer, line); err != nil {
-			return conn, err
-		}
-	}
-	if line.PrefersProxy() && !health.Judge(answer.Evidence).Has(health.Split) {
-		if through, found := f.throughProxy(ctx, used, answer, line, conn); found {
-			return through, nil
-		}
-	}
-	conn.Endpoint, err = f.endpointOf(ctx, answer, line)
-	return conn, err
+	return filesOf(answer), nil
 }
 
-// confirmForBackup asks again with etcdctl's login if auth has hidden a member list, and there are several endpoints.
-// Only the lists show a stray member or a split, and nobody would notice that a backup has their old data.
-// It returns the answer from which to choose the endpoint.
-func (f Finder) confirmForBackup(ctx context.Context, used *Target, answer *Members, line *cmdline.Etcdctl) (*Members, error) {
-	isOursHidden := answer.ListUnconfirmed && len(answer.Evidence.Members) > 1
-	isOtherHidden := slices.ContainsFunc(answer.Foreign, func(other member.Foreign) bool { return other.NeedsUser })
-	if !isOursHidden && !isOtherHidden {
-		return answer, nil
-	}
-
-	name, password, _ := strings.Cut(line.Given["user"], ":")
-	login := remote.Credentials{Name: name, Password: cmp.Or(line.Given["password"], password)}
-	if login.Password == "" { // etcdctl will ask for it
-		f.Notef("not checked without a login: whether the member runs alone, with old data; to check that, set ETCDCTL_PASSWORD")
-		return answer, nil
-	}
-
-	asUser, err := used.asker.Members(ctx, Question{Depth: health.DepthStatus, login: login})
-	if err != nil { // etcdctl reports why the login fails
-		return answer, nil
-	}
-
-	// Logins take time, so the members may answer in another order now. Only the first choice counts.
-	isFirstChoice := func(m health.Row) bool { return m.OtherClusterID == answer.ClusterID }
-	switch {
-	case slices.ContainsFunc(asUser.Evidence.Members, isFirstChoice): // it answers in the place of another cluster's member
-		var larger, stray identity
-		larger.add(asUser)
-		stray.add(answer)
-		stray.name = "the stray member " + answer.Evidence.Members.Answering().Names("and")
-		return nil, twoClusters(false, larger, stray)
-	case asUser.ClusterID == answer.ClusterID && len(asUser.Halves) > 0: // this list is the larger half's
-		return asUser, nil
-	}
-	return answer, nil // the full list may have members that the operator hasn't named
-}
-
-// endpointOf returns the URL of one member. It prefers voters that serve, and among them the member in the config file,
-// or else this machine's. Commands such as defrag only act on the endpoint, so a note names the member unless it is
-// this machine's. A long-running command also gets the other voters that serve, unless they may have different data,
-// or the command prefers this machine's member.
-func (f Finder) endpointOf(ctx context.Context, answer *Members, line *cmdline.Etcdctl) (string, error) {
-	all, here := answer.Evidence.Members, membersHere(ctx, answer)
-	inFile := all.Where(func(m *health.Row) bool { return m.ID != 0 && m.ID == answer.fileID })
-	all = slices.Concat(inFile, here, all).Answering()
-	all = slices.Concat(all.Voters().Serving().Where(func(m *health.Row) bool { return m.Used }), all.Voters(), all)
-	if len(all) == 0 {
-		return "", console.Fail(console.ExitNoCluster, errors.New("no member answers at its client URL"), "see why with: `etcdops members`")
-	}
-
-	urls := withOtherVoters(all[0].AnsweredAt, all)
-	switch m := &all[0]; {
-	case line.PrefersOwnMember() && len(here) == 1 && here.Voters().Serving().Has(m): // this machine's member needs no note
-	case line.NeedsAllVoters() && len(urls) > 1 && !health.Judge(answer.Evidence).Has(health.Split):
-		return strings.Join(urls, ","), nil
-	case len(here) == 1 && here.Has(m): // as above: the operator expects this member
-	case len(here) == 1 && !inFile.Has(m):
-		f.Notef("the member on this machine can't serve, so the endpoint is %s (%s)", m.Name, m.AnsweredAt)
-	default:
-		f.Notef("the endpoint is %s (%s); to use another member, add --endpoints", m.Name, m.AnsweredAt)
-	}
-	return all[0].AnsweredAt, nil
-}
-
-// withOtherVoters returns first, and the URLs of the voters that serve with the same scheme: etcdctl decides by its
-// first endpoint whether all of them use TLS.
-func withOtherVoters(first string, members health.Rows) []string {
-	urls := []string{first}
-	scheme, _, _ := strings.Cut(first, ":")
-	for _, m := range members.Voters().Serving() {
-		if strings.HasPrefix(m.AnsweredAt, scheme+":") && !slices.Contains(urls, m.AnsweredAt) {
-			urls = append(urls, m.AnsweredAt)
-		}
-	}
-	return urls
-}
-
-// membersHere returns the member that the agent or a platform runs, or else all with an address of this machine.
-func membersHere(ctx context.Context, answer *Members) health.Rows {
-	all := answer.Evidence.Members
-	here := all.Where(func(m *health.Row) bool {
-		if m.ID == 0 {
-			return false
-		}
-		return (answer.isFileHere && m.ID == answer.fileID) || (answer.Own != nil && m.ID == answer.Own.ID)
-	})
-	if len(here) > 0 {
-		return here
-	}
-
-	return all.Where(func(m *health.Row) bool {
-		urls := slices.DeleteFunc(slices.Clone(m.PeerURLs), member.IsDefaultURL)
-		if slices.Contains(m.ClientURLs, m.AnsweredAt) {
-			urls = append(urls, m.AnsweredAt)
-		}
-		return IsHere(ctx, urls)
-	})
-}
-
-// IsHere reports whether one of the URLs has an address of this machine.
-func IsHere(ctx context.Context, urls []string) bool {
-	return slices.ContainsFunc(urls, func(raw string) bool {
-		u, err := url.Parse(raw)
-		return err == nil && reachesListener(ctx, []string{"http://0.0.0.0:" + u.Port()}, []string{raw})
-	})
+// filesOf returns a connection with the TLS files that an answer was collected with, and no endpoint.
+func filesOf(answer *Members) Connection {
+	return Connection{Files: *cmp.Or(answer.TLSFiles, new(remote.TLSFiles)), Guard: answer.guard}
 }
 
 // isEtcdctlEndpoint reports whether ETCDCTL_ENDPOINTS is one of the agent's client URLs.
@@ -281,11 +175,12 @@ func (a *Agent) isPlainAt(ctx context.Context, endpoint string) bool {
 
 // guard returns the protection for the TLS files that an agent names.
 func (a *Agent) guard() *config.Guard {
+	// UID is also 0 if the agent wasn't found in the process table. Its socket then shows its user.
 	uid := uint32(a.UID)
 	if info, err := os.Lstat(a.Control); err == nil && uid == 0 {
 		uid = info.Sys().(*syscall.Stat_t).Uid
 	}
-	if uid == 0 || int(uid) == os.Geteuid() {
+	if uid == 0 || int(uid) == os.Geteuid() { // we trust root, and ourselves
 		return nil
 	}
 	return &config.Guard{Author: uid}

@@ -10,6 +10,7 @@ import (
 
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
+	"etcdops/commands/control"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -17,11 +18,38 @@ import (
 // throughProxy returns a connection through this machine's writable proxy for the cluster in answer, if etcdctl can use
 // such a proxy with the same credentials as in direct, and as the same user.
 func (f Finder) throughProxy(ctx context.Context, used *Target, answer *Members, line *cmdline.Etcdctl, direct Connection) (_ Connection, found bool) {
+	// Without a password, a member takes etcdctl's user from the certificate that it sees, which is then the proxy's.
+	// That is only the same user if etcdctl would have used the proxy's certificate anyway.
+	hasProxysCertificate := used.agent != nil && direct.Files.Cert != "" && line.Given["cert"] == ""
+	keepsItsUser := line.HasPassword() || hasProxysCertificate
+
+	for _, proxy := range f.writableProxies(ctx, used, answer) {
+		for _, listener := range proxy.ListenClientURLs {
+			conn := Connection{Endpoint: dialURL(listener, proxy.PID, false)}
+			if strings.HasPrefix(listener, "unix") && conn.Endpoint != listener { // that path only lasts as long as the process
+				continue
+			}
+			if isSecure(listener) {
+				conn.Files, conn.Guard = direct.Files, direct.Guard
+			}
+
+			// If etcdctl wouldn't keep its user, this call has none, so it is only allowed if auth is off.
+			reply := f.askProxy(ctx, conn, line, keepsItsUser)
+			isAllowed := line.HasPassword() || !remote.IsForbidden(reply) // unlike etcdctl, the call sends no password
+			if isAllowed && member.ClusterID(reply.GetHeader().GetClusterId()) == proxy.ClusterID {
+				return conn, true
+			}
+		}
+	}
+	return Connection{}, false
+}
+
+// writableProxies returns the proxies on this machine that accept writes for the cluster in answer.
+func (f Finder) writableProxies(ctx context.Context, used *Target, answer *Members) (proxies []control.Registration) {
 	agents := []foundAgent{{Registration: used.agent}}
 	if used.agent == nil {
 		agents = f.search(ctx).proxies
 	}
-	hasProxysCertificate := used.agent != nil && direct.Files.Cert != "" && line.Given["cert"] == ""
 	var chosen identity
 	chosen.add(answer)
 
@@ -30,26 +58,11 @@ func (f Finder) throughProxy(ctx context.Context, used *Target, answer *Members,
 		r.Ask(ctx)
 		isWritable := r.Mode == "on" || (r.Forbidden && r.ReadAnnouncement(ctx) && !r.ReadOnly)
 		isSame := used.agent != nil || compare(chosen, identity{id: r.ClusterID}) == same
-		if !isWritable || !isSame || r.ClusterID == 0 { // a release that announces no cluster may not announce ReadOnly either
-			continue
-		}
-
-		for _, listener := range r.ListenClientURLs {
-			conn := Connection{Endpoint: dialURL(listener, r.PID, false)}
-			if strings.HasPrefix(listener, "unix") && conn.Endpoint != listener { // that path only lasts as long as the process
-				continue
-			}
-			if isSecure(listener) {
-				conn.Files, conn.Guard = direct.Files, direct.Guard
-			}
-
-			reply := f.askProxy(ctx, conn, line, line.HasPassword() || hasProxysCertificate)
-			if member.ClusterID(reply.GetHeader().GetClusterId()) == r.ClusterID && (line.HasPassword() || !remote.IsForbidden(reply)) {
-				return conn, true
-			}
+		if isWritable && isSame && r.ClusterID != 0 { // a release that announces no cluster may not announce ReadOnly either
+			proxies = append(proxies, r)
 		}
 	}
-	return Connection{}, false
+	return proxies
 }
 
 // askProxy connects as etcdctl would, and returns a member's answer to remote.WatchNothing, or nil unless a proxy
@@ -75,7 +88,7 @@ func (f Finder) askProxy(ctx context.Context, conn Connection, line *cmdline.Etc
 	if _, isProxy, _ := remote.Identify(ctx, c); !isProxy { // other users aren't told that etcd has replaced the proxy
 		return nil
 	}
-	if !mayLendUser {
+	if !mayLendUser { // this field makes the member ignore the certificate's user
 		ctx = metadata.AppendToOutgoingContext(ctx, remote.GatewayField, "*/*")
 	}
 	reply, _, _ := remote.WatchNothing(ctx, c.ActiveConnection())

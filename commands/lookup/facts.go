@@ -68,7 +68,7 @@ type facts struct {
 type service struct {
 	dataDir                             string
 	hasList, hasMember, hasFailedMember bool
-	hasMetMember                        bool // it has found another program's member at its port
+	foundPortTaken                      bool // it has found another program's member at its port, and has recorded that
 }
 
 // etcdFile is a file with etcd's settings, and what only the disk or DNS can tell about it.
@@ -148,7 +148,10 @@ func (f Finder) readSettings(ctx context.Context, purpose Purpose, given config.
 	case k.file == nil:
 		return nil, refusal
 	default:
-		if k.conf, err = k.values.Parse(); err != nil && !k.namesCluster() { // otherwise, the file may complete the settings
+		// The file may be etcd's, so parse the other settings without it. They may be incomplete, such as --cert without
+		// --key. If the command uses the file, that may complete them, and k.conf stays nil.
+		k.conf, err = k.values.Parse()
+		if err != nil && !k.usesNamedCluster() {
 			return nil, err
 		}
 	}
@@ -188,7 +191,7 @@ func (f Finder) addEtcdctl(k *facts) {
 
 // addMachine adds the facts about this machine, as far as the settings leave the choice open.
 func (f Finder) addMachine(ctx context.Context, k *facts) {
-	if k.namesCluster() {
+	if k.usesNamedCluster() {
 		return
 	}
 	if k.dataDir != "" {
@@ -202,7 +205,7 @@ func (f Finder) addMachine(ctx context.Context, k *facts) {
 	}
 	k.service = service{
 		dataDir: f.ServiceDataDir, hasList: f.serviceHas(datadir.ProxyDir), hasMember: f.serviceHas(etcd.MemberDir),
-		hasFailedMember: f.serviceHasFailedMember(), hasMetMember: f.serviceHasMetMember(),
+		hasFailedMember: f.serviceHasFailedMember(), foundPortTaken: f.serviceFoundPortTaken(),
 	}
 	if k.purpose.needsAgent() {
 		return

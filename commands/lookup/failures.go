@@ -168,6 +168,8 @@ func noProxyIn(dataDir, path string) error {
 		return fmt.Errorf("%w in %s: %w", ErrNoProxy, dataDir, errStartedByHand)
 	case state.Phase == promote.PhaseProxy:
 		return fmt.Errorf("%w in %s", ErrNoProxy, dataDir)
+	// 0.1.0 has started the member's etcd in a unit or a process of its own. Starting the agent doesn't help while that etcd
+	// is the member, or has the proxy's ports to itself.
 	case outside != nil && (state.Phase.IsMember() || !state.Plan.Outside.SharesPorts):
 		return outside
 	case state.Phase.IsMember():

@@ -110,22 +110,28 @@ func (g *guest) Status(ctx context.Context) (*Status, error) {
 		return nil, console.Fail(console.ExitFailed, err, console.Hint(err))
 	default:
 		status.Status.ClusterID, status.Cluster = cluster.ClusterID, cluster
-		g.noteOpenness(ctx, status)
+		status.Status.OpenURLs = g.openURLs()
+		askIfCertificateWanted(ctx, cluster.Evidence.Members)
 	}
 	return status, nil
 }
 
-// noteOpenness adds whether this user got in without a certificate, and whether the members want one. Without
-// their CA, the handshakes have ended before that point. So it repeats one unverified, and sends no secret.
-func (g *guest) noteOpenness(ctx context.Context, status *Status) {
-	if urls := g.conf.Sources.Endpoints; g.conf.MemberFiles().Cert == "" || strings.HasPrefix(urls[0], "http://") {
-		status.Status.OpenURLs = slices.DeleteFunc(slices.Clone(urls), func(u string) bool { return strings.HasPrefix(u, "unix") })
+// openURLs returns the TCP URLs at which this user has got in without a certificate.
+func (g *guest) openURLs() []string {
+	urls := g.conf.Sources.Endpoints
+	if g.conf.MemberFiles().Cert != "" && !strings.HasPrefix(urls[0], "http://") {
+		return nil
 	}
-	rows := status.Cluster.Evidence.Members
-	isHidden := func(m health.Row) bool {
+	return slices.DeleteFunc(slices.Clone(urls), func(u string) bool { return strings.HasPrefix(u, "unix") })
+}
+
+// askIfCertificateWanted sets WantsCertificate for one member. Without the members' CA, a guest's handshakes end before a
+// member asks for a certificate. So this repeats one handshake unverified, and sends no secret.
+func askIfCertificateWanted(ctx context.Context, rows health.Rows) {
+	lacksHandshake := func(m health.Row) bool { // it may run, but hasn't answered at a URL of its own
 		return len(m.ClientURLs) > 0 && m.Status != member.Unreachable && !slices.Contains(m.ClientURLs, m.AnsweredAt)
 	}
-	if i := slices.IndexFunc(rows, isHidden); i >= 0 {
+	if i := slices.IndexFunc(rows, lacksHandshake); i >= 0 {
 		access := remote.Access{TLS: &tls.Config{InsecureSkipVerify: true}}
 		answer, _ := access.InteractiveDialer("").Get(ctx, rows[i].ClientURLs[0], "/version")
 		rows[i].WantsCertificate = answer.WantsCertificate

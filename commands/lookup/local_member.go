@@ -42,47 +42,57 @@ func metricsURLs(files []*platform.Etcd) (urls []string) {
 	return urls
 }
 
-// addLocal adds what is known about this machine. It sets answer.fileID if one of the files describes one of the members.
+// addLocal adds what is known about this machine. files may describe its member.
 func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform.Etcd) {
+	members := answer.Evidence.Members
 	answer.LacksEtcdctl = f.LacksEtcdctl
+	answer.TakenName = takenName(ctx, files, members)
+	if hasMoved(ctx, answer.Own, members) {
+		answer.NewPeerURLs = answer.Own.PeerURLs
+	}
+	f.addPlatform(answer)
 
+	for _, file := range files {
+		for _, m := range members {
+			isRunByAgent := m.Promoting || (answer.Own != nil && answer.Own.ID == m.ID)
+			if !isRunByAgent && file.Is(memberOf(&m)) {
+				f.addFileMember(ctx, answer, file, &m)
+				return
+			}
+		}
+	}
+}
+
+// addPlatform sets the platform that has installed one of the members on this machine. That also works if auth hides the
+// member list, or if the operator has named a copy of the platform's file.
+func (f Finder) addPlatform(answer *Members) {
 	installed := f.memberFiles()
-	for _, m := range answer.Evidence.Members { // also if auth hides the list, or the operator has named a copy of the file
+	for _, m := range answer.Evidence.Members {
 		isIt := func(file *platform.Etcd) bool { return file.Is(memberOf(&m)) || (m.ID == 0 && file.IsAt(m.ClientURLs)) }
 		if n := slices.IndexFunc(installed, isIt); n >= 0 && answer.Own == nil && !m.Promoting {
 			answer.Platform = installed[n].Platform
 		}
 	}
+}
 
-	if hasMoved(ctx, answer.Own, answer.Evidence.Members) {
-		answer.NewPeerURLs = answer.Own.PeerURLs
+// addFileMember adds what a file, and this machine, show about the member that the file describes.
+func (f Finder) addFileMember(ctx context.Context, answer *Members, file *platform.Etcd, m *health.Row) {
+	answer.fileID = m.ID
+	answer.Platform = cmp.Or(file.Platform, answer.Platform)
+	answer.isFileHere = file.Platform != nil
+	if len(answer.Evidence.Members) == 1 && m.Serves {
+		answer.NewPeerURLs = NewPeerURLs(ctx, file, m.PeerURLs)
 	}
-	answer.TakenName = takenName(ctx, files, answer.Evidence.Members)
+	if !m.Runs() && isRecovering(file) {
+		answer.Recovering = m.Name
+	}
 
-	for _, file := range files {
-		for _, m := range answer.Evidence.Members {
-			isOurs := m.Promoting || (answer.Own != nil && answer.Own.ID == m.ID)
-			if isOurs || !file.Is(memberOf(&m)) {
-				continue
-			}
-
-			answer.fileID, answer.Platform = m.ID, cmp.Or(file.Platform, answer.Platform)
-			answer.isFileHere = file.Platform != nil
-			if len(answer.Evidence.Members) == 1 && m.Serves {
-				answer.NewPeerURLs = NewPeerURLs(ctx, file, m.PeerURLs)
-			}
-			if !m.Runs() && isRecovering(file) {
-				answer.Recovering = m.Name
-			}
-
-			if (m.Status == member.Unreachable && !m.Runs()) || file.SharesPorts() {
-				answer.Blocker = f.blockerOf(ctx, file)
-			}
-			if answer.Blocker != nil {
-				answer.PortTaken = m.ID
-			}
-			return
-		}
+	// A proxy at the member's port keeps it from starting or, if the member shares its ports, takes its clients.
+	if (m.Status == member.Unreachable && !m.Runs()) || file.SharesPorts() {
+		answer.Blocker = f.blockerOf(ctx, file)
+	}
+	if answer.Blocker != nil {
+		answer.PortTaken = m.ID
 	}
 }
 
@@ -195,7 +205,7 @@ func (m *Machine) startHint(ctx context.Context, usual prose.Text) prose.Text {
 	switch {
 	case slices.ContainsFunc(platform.Find(m.Root), mayBeMember):
 		hint = "etcd may run on this machine: see its cluster with `sudo etcdops members`, and settings for a proxy beside it with `sudo etcdops proxy discover`"
-	case m.serviceHasMetMember(), m.memberHasDefaultPort(ctx):
+	case m.serviceFoundPortTaken(), m.memberHasDefaultPort(ctx):
 		hint = "if a member has the proxy's port, see its cluster with `etcdops members --endpoints URL`; a proxy needs other --listen-client-urls"
 	default:
 		return usual
@@ -211,8 +221,8 @@ func (m *Machine) memberHasDefaultPort(ctx context.Context) bool {
 	return m.Root != "" && len(ports.HeldByMember(ctx, netip.MustParseAddrPort("127.0.0.1:2379"), nil)) > 0
 }
 
-// serviceHasMetMember reports whether the packaged service has found a member at its port.
-func (m *Machine) serviceHasMetMember() bool {
+// serviceFoundPortTaken reports whether the packaged service has found a member at its port.
+func (m *Machine) serviceFoundPortTaken() bool {
 	record, _ := control.ReadMemberPorts(m.ServiceDataDir)
 	return m.ServiceDataDir != "" && len(record) > 0
 }

@@ -19,7 +19,7 @@ func (f Finder) explain(ctx context.Context, k *facts, used *attempt, tried []*a
 		f.Notef("etcdctl's TLS files ignored: %v", last.err)
 	case used.reason == byLocalProxy:
 		f.Notef("nothing answers at ETCD_ENDPOINTS (%v); asking %s instead", tried[0].cluster.searched.err, f.agentOf(used.candidate).Describe(ctx))
-	case last.reason == byLocalProxy && last.agent != nil:
+	case last.reason == byLocalProxy && last.agent != nil: // there is a proxy, but bestOf has rejected it
 		proxy := f.agentOf(last.candidate)
 		f.Notef("%s may serve another cluster than ETCD_ENDPOINTS; to use it, unset that variable", proxy.Describe(ctx))
 	case k.purpose.changes() && len(rivalsOf(k, used)) > 0: // checkRivals names the other clusters
@@ -42,10 +42,11 @@ func (f Finder) noteOtherFiles(ctx context.Context, k *facts, used *attempt, tri
 		if i := slices.IndexFunc(tried, func(a *attempt) bool { return a.file == file }); i >= 0 {
 			err = tried[i].err
 		}
-		isOnlyClient := file.Platform == nil && (!file.NamesCluster() || file.Names(used.members))
+		isClientsFile := file.Platform == nil // such as kube-apiserver's manifest
+		namesNoOtherCluster := !file.NamesCluster() || file.Names(used.members)
 		switch {
-		case file == used.file, isOnlyClient, errors.Is(err, fs.ErrPermission) && used.err != nil:
-			// The file is no other cluster to choose, or this user can't read it and the command fails anyway.
+		case file == used.file, isClientsFile && namesNoOtherCluster: // there is nothing else to choose
+		case errors.Is(err, fs.ErrPermission) && used.err != nil: // the command fails anyway
 		case err != nil:
 			f.Notef("%s", noteOf(err))
 		case f.hasTakenPort(ctx, k, file, used):
@@ -84,20 +85,24 @@ func (f Finder) hasTakenPort(ctx context.Context, k *facts, other *etcdFile, use
 // noteEtcdctl says why etcdctl's variables are ignored, if any are.
 func (f Finder) noteEtcdctl(ctx context.Context, k *facts, c choice, used *attempt) {
 	variables := slices.Clone(k.etcdctlVariables)
-	if used.reason == byDefaultPort || slices.ContainsFunc(c.candidates, func(c candidate) bool { return c.reason == byEtcdctlFiles }) {
+	mayUseFiles := used.reason == byDefaultPort || slices.ContainsFunc(c.candidates, func(c candidate) bool { return c.reason == byEtcdctlFiles })
+	if mayUseFiles {
 		variables = slices.DeleteFunc(variables, func(name string) bool { return slices.Contains(config.EtcdctlFileVariables, name) })
 	}
-	if len(variables) == 0 || (k.purpose.changes() && k.etcdctlHasCluster && !k.isDecided()) { // see checkRivals
+	isRival := k.purpose.changes() && k.etcdctlHasCluster && !k.isDecided() // then checkRivals compares the clusters
+	if len(variables) == 0 || isRival {
 		return
 	}
 
 	why := "ETCDCTL_ENDPOINTS isn't set"
 	switch first := c.candidates[0]; {
-	case first.reason == byEtcdctl, first.agent != nil && len(variables) == 1 && f.agentOf(first).isEtcdctlEndpoint(ctx):
+	case first.reason == byEtcdctl: // they are used
+		return
+	case first.agent != nil && len(variables) == 1 && f.agentOf(first).isEtcdctlEndpoint(ctx): // the only one names this agent
 		return
 	case first.reason == byOnlyAgent:
 		why = "a proxy is running here"
-	case first.reason <= byDataDir:
+	case first.reason < byOnlyAgent: // a flag, an ETCD_ variable or a config file
 		why = "other settings name the cluster"
 	}
 	f.Notef("%s ignored: %s", strings.Join(variables, ", "), why)

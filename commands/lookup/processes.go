@@ -40,7 +40,7 @@ func readProcessTable(dir string) *processTable {
 type process struct {
 	pid, uid   int
 	args       []string
-	isAgent    bool   // otherwise it may be another program, such as sudo
+	isAgent    bool   // its lock or its command line shows that; otherwise it may be another program, such as sudo
 	unit       string // the service that root has set up for it, or ""
 	dataDir    string // the one that it has locked; "" if there is none, or if this user can't see it
 	hasDataDir bool   // dataDir is the same directory for this process
@@ -100,11 +100,16 @@ func (t *processTable) unitOf(proc procfs.Proc, uid int) string {
 	if _, err := os.Lstat("/run/systemd/units/invocation:" + unit); err != nil { // systemd deletes it when the unit stops
 		return ""
 	}
+
+	// The main process is the oldest one in the service's group.
 	for _, other := range t.all {
 		stat, err := other.Stat()
 		isOlder := err == nil && (stat.Starttime < own.Starttime || other.PID == own.PPID)
-		isOlderInGroup := isOlder && controlGroup(other) == group
-		if isOlderInGroup && (other.PID != own.PPID || userOf(other) != uid || !isShell(other)) {
+		if !isOlder || controlGroup(other) != group {
+			continue
+		}
+		isParentShell := other.PID == own.PPID && userOf(other) == uid && isShell(other)
+		if !isParentShell {
 			return ""
 		}
 	}
@@ -159,23 +164,26 @@ func (p *process) registration() *control.Registration {
 func (p *process) contact(ctx context.Context, r *foundAgent) bool {
 	self := os.Geteuid()
 	switch {
-	case p.dataDir != "" && !p.hasDataDir:
+	case p.dataDir != "" && !p.hasDataDir: // it holds an agent's lock, at a path that leads elsewhere from here
 		r.skipReason = inContainer
 		return true
-	case p.uid != 0 && p.uid != self && p.unit == "":
+	case p.uid != 0 && p.uid != self && p.unit == "": // it isn't trusted, so it isn't asked
 		r.skipReason = otherUser
 		return p.isAgent
 	}
-	isFound := p.dataDir != "" || r.ReadAnnouncement(ctx)
+
+	// The process is this user's, root's or a service's. An agent that has started holds its lock, which only its own user
+	// and root can see, and announces itself to everybody.
+	hasStarted := p.dataDir != "" || r.ReadAnnouncement(ctx)
 	r.Forbidden = p.uid != self && self != 0
 	switch {
-	case r.Forbidden && !isFound:
+	case r.Forbidden && !hasStarted:
 		r.skipReason = silent
 	case !r.Forbidden:
 		r.Control = control.Socket(r.DataDir)
-		if !isFound || !r.Ask(ctx) {
+		if !hasStarted || !r.Ask(ctx) {
 			r.skipReason = notStarted
 		}
 	}
-	return p.isAgent || isFound
+	return hasStarted || p.isAgent
 }

@@ -14,27 +14,33 @@ import (
 	"etcdops/discover/remote"
 )
 
-// This file has law 7 for commands that change something. The order in choose.go passes over settings with which the
-// operator may mean another cluster. Those are the rivals of the choice.
+// A command that changes something doesn't guess between two clusters (law 7 in docs/design.md). The order in choose.go
+// passes over settings with which the operator may mean another cluster. Those are the rivals of the choice.
 
 // rivalsOf returns what must lead to the same cluster as the attempt that is used. It does no I/O.
 func rivalsOf(k *facts, used *attempt) (rivals []candidate) {
+	// The first rival is the file in --config-file, if --data-dir or a variable may have overridden its cluster.
 	mayOverrideFile := k.given.HasFlag("data-dir") || slices.ContainsFunc(slices.Collect(maps.Keys(k.given.Variables)), choosesCluster)
 	if k.given.HasFlag(config.FileFlag) && mayOverrideFile && !k.given.HasFlag(discover.SourceFlags...) {
 		rivals = append(rivals, candidate{reason: byConfigFile})
 	}
-	if k.isDecided() {
+	if k.isDecided() { // a flag overrides the other two rivals
 		return rivals
 	}
+
+	// The second is the cluster in etcdctl's variables.
 	if k.etcdctlHasCluster && used.reason != byEtcdctl {
 		rivals = append(rivals, candidate{reason: byEtcdctl})
 	}
-	isItsFile := func(file *etcdFile) bool { return file.isMember && file.NamesCluster() && file.Names(used.members) }
-	if used.namesCluster() || k.purpose == toRunEtcdctl || slices.ContainsFunc(k.files, isItsFile) {
+
+	// The third is a member in this machine's files, if the command has only found whatever answers at the default URLs.
+	describesUsed := func(file *etcdFile) bool { return file.isMember && file.NamesCluster() && file.Names(used.members) }
+	if used.meansOneCluster() || k.purpose == toRunEtcdctl || slices.ContainsFunc(k.files, describesUsed) {
 		return rivals
 	}
 	for _, file := range k.files {
-		if (file.isMember && file.NamesCluster()) || (file.Err != nil && file.Platform != nil) {
+		isUnreadable := file.Err != nil && file.Platform != nil
+		if (file.isMember && file.NamesCluster()) || isUnreadable {
 			rivals = append(rivals, candidate{reason: byPlatform, file: file})
 		}
 	}
@@ -122,7 +128,8 @@ func (f Finder) etcdctlsCluster(ctx context.Context, tls config.Values) identity
 	conf, err := values.Parse()
 	who := identity{err: err}
 	if err == nil {
-		if plain, err := variables.Parse(); err == nil { // without files, an endpoint without a scheme is http
+		// An endpoint without a scheme is https with the files in tls, and http without them. Try both.
+		if plain, err := variables.Parse(); err == nil {
 			conf.Sources.Endpoints = slices.Compact(slices.Sorted(slices.Values(append(conf.Sources.Endpoints, plain.Sources.Endpoints...))))
 		}
 		conf.DataDir = ""

@@ -62,14 +62,21 @@ func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 
 	answer.Login = t.login
-	switch {
-	case len(t.rivals) == 0 && answer.stray == nil: // the commands in the advice find this cluster without more flags
-	case t.agent == nil:
-		answer.NeedsEndpoints = true
-	case !t.finder.agentOf(t.candidate).isEtcdctlEndpoint(ctx):
-		answer.NamedDir = t.agent.DataDir
+	if len(t.rivals) > 0 || answer.stray != nil {
+		t.nameInAdvice(ctx, answer)
 	}
 	return answer, nil
+}
+
+// nameInAdvice makes the commands in the advice name this target with a flag. Without one, a command that changes
+// something might refuse to choose between two clusters.
+func (t *Target) nameInAdvice(ctx context.Context, answer *Members) {
+	switch {
+	case t.agent == nil:
+		answer.NeedsEndpoints = true
+	case !t.finder.agentOf(t.candidate).isEtcdctlEndpoint(ctx): // etcdctl's variables are no rival if they name this agent
+		answer.NamedDir = t.agent.DataDir
+	}
 }
 
 // Measure reads the members' metrics twice, d apart.

@@ -82,16 +82,23 @@ func bestOf(tried []*attempt, purpose Purpose) *attempt {
 // mayBeAnother reports whether a has found a cluster, while another candidate names a cluster that hasn't answered,
 // and nothing shows that the two are the same.
 func (a *attempt) mayBeAnother(tried []*attempt) bool {
-	return a.outcome <= withoutMember && slices.ContainsFunc(tried, func(failed *attempt) bool {
+	if !a.outcome.isSuccess() {
+		return false
+	}
+	return slices.ContainsFunc(tried, func(other *attempt) bool {
 		switch {
-		case failed.outcome <= withoutMember || len(failed.members) > 0:
+		case other.outcome.isSuccess(), other.hasAnswered(): // a skipped candidate may have answered too
 			return false
-		case a.reason == byLocalProxy:
-			return !advertises(a.members, failed.cluster.conf.Sources.Endpoints)
+		case a.reason == byLocalProxy: // the other candidate is ETCD_ENDPOINTS
+			return !advertises(a.members, other.cluster.conf.Sources.Endpoints)
 		}
-		return failed.reason == byPlatform && failed.file.NamesCluster() && !failed.file.Names(a.members)
+		return other.reason == byPlatform && other.file.NamesCluster() && !other.file.Names(a.members)
 	})
 }
+
+func (o outcome) isSuccess() bool { return o == found || o == withoutMember }
+
+func (a *attempt) hasAnswered() bool { return len(a.members) > 0 }
 
 // advertises reports whether a member has one of the client URLs, other than the default ones.
 func advertises(members []member.Member, urls []string) bool {
@@ -100,13 +107,18 @@ func advertises(members []member.Member, urls []string) bool {
 
 // judge returns the outcome of an attempt.
 func (a *attempt) judge() outcome {
-	hasAnswered := len(a.members) > 0
+	isAgent := a.asker != nil && a.cluster == nil
+	isAbsent := a.asker == nil && a.err == nil
 	switch {
-	case a.asker != nil && a.cluster == nil, hasAnswered && (a.file == nil || slices.ContainsFunc(a.members, a.file.Is)):
+	case isAgent: // it counts even if it has found no cluster
 		return found
-	case a.needsMember, a.asker == nil && (a.err == nil || a.reason == byEtcdctlFiles): // etcdctl's files may be another user's
+	case a.hasAnswered() && (a.file == nil || slices.ContainsFunc(a.members, a.file.Is)):
+		return found
+	case isAbsent, a.needsMember:
 		return skipped
-	case hasAnswered:
+	case a.err != nil && a.reason == byEtcdctlFiles: // those files may be another user's
+		return skipped
+	case a.hasAnswered():
 		return withoutMember
 	case a.err != nil:
 		return unusable
@@ -116,13 +128,14 @@ func (a *attempt) judge() outcome {
 		return memberFailed
 	case a.reason == byDefaults:
 		return defaultsFailed
-	case !a.namesCluster():
+	case !a.meansOneCluster():
 		return fileFailed
 	}
 	return namedFailed
 }
 
-// open returns an attempt with the candidate's asker. before is the best attempt so far.
+// open returns an attempt with the candidate's asker. before is the best attempt so far. For byLocalProxy and
+// byEtcdctlFiles, that is the failed attempt with the settings, which always comes first.
 func (f Finder) open(ctx context.Context, k *facts, c candidate, before *attempt) *attempt {
 	a := &attempt{candidate: c}
 	if c.reason == byLocalProxy && before.cluster.searched.isUnanswered() {
