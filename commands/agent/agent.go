@@ -98,14 +98,14 @@ func Run(ctx context.Context, env Env, conf *config.Config) error {
 		}
 
 		err := a.run(drainCtx)
-		if exit, ok := errors.AsType[*etcd.ExitError](err); ok && exit.Removed() && a.removal == unconfirmed {
+		if a.hasLearnedOfRemoval(err) { // start over, so that --discard-data deletes the data, and a proxy runs
 			a.close()
 			a = newAgent(killCtx, env, conf, hangups)
 			a.removal = confirmed
 			err = a.run(drainCtx)
 		}
 
-		if a.ctx.Err() != nil {
+		if a.hasEnded() {
 			a.close()
 			a = nil
 		}
@@ -118,6 +118,16 @@ func Run(ctx context.Context, env Env, conf *config.Config) error {
 	}
 	return err
 }
+
+// hasLearnedOfRemoval reports whether etcd has exited because its member was removed, after --discard-data had to keep
+// the data because nobody could confirm that.
+func (a *agent) hasLearnedOfRemoval(err error) bool {
+	exit, ok := errors.AsType[*etcd.ExitError](err)
+	return ok && exit.Removed() && a.removal == unconfirmed
+}
+
+// hasEnded reports whether the agent is stopping or has stopped, so that it can't make another attempt.
+func (a *agent) hasEnded() bool { return a.ctx.Err() != nil }
 
 func newAgent(kill context.Context, env Env, conf *config.Config, hangups <-chan os.Signal) *agent {
 	a := &agent{Env: env, conf: conf, log: &startLog{to: new(bytes.Buffer)}, started: time.Now(), kill: kill, hangups: hangups}
@@ -144,19 +154,20 @@ func logNotes(conf *config.Config, logger *slog.Logger) {
 // run makes one attempt to start and, if that succeeds, blocks until the process has to stop. Afterwards, call close,
 // or call run again if canTryAgain allows it.
 func (a *agent) run(stop context.Context) error {
-	if a.ctx != nil {
+	isOpen := a.ctx != nil // an earlier attempt has left it open
+	if isOpen {
 		a.reloadTLS(func(string, error) {}) // the first attempt has logged the errors
 	} else if err := a.open(stop); err != nil {
 		a.end()
 		return err
 	}
 
-	ctx, end := context.WithCancel(a.ctx) // this context also ends if a member's etcd exits
+	ctx, endAttempt := context.WithCancel(a.ctx) // the attempt also ends if a member's etcd exits
 	var tasks sync.WaitGroup
 	tasks.Go(func() { a.watchTLS(ctx) })
 
 	isMember := a.promoter.Phase().IsMember() // then etcd tells the service manager that it is ready
-	err := a.promoter.Resume(ctx, end)
+	err := a.promoter.Resume(ctx, endAttempt)
 	a.resumed()
 	if err == nil {
 		a.greetAsMember()
@@ -172,7 +183,9 @@ func (a *agent) run(stop context.Context) error {
 		defer a.extendStop()()
 	}
 
-	end()
+	// The agent of a member stays open for the next attempt, so that commands can ask why etcd has failed. Any other agent
+	// ends with its attempt.
+	endAttempt()
 	if !a.isOnlyMember() {
 		a.end()
 	}

@@ -70,8 +70,10 @@ func (f tlsFacts) dependencies() []admin.CertificateFile {
 				list = append(list, f.describe(use, own[0], false))
 			}
 			for _, ca := range f.casInUse(use, files) {
+				// The chain that we send may have a CA that no client needs, such as an old cross-signed root.
 				c := f.describe(use, ca, true)
-				c.MaybeUnused = ca.path != files.Trusted.Path && !f.isNeeded(ca, storedIn(files.Own))
+				isOnlyInOwnChain := ca.path != files.Trusted.Path
+				c.MaybeUnused = isOnlyInOwnChain && !f.isNeeded(ca, storedIn(files.Own))
 				list = append(list, c)
 			}
 		}
@@ -122,8 +124,13 @@ func (f tlsFacts) isNeeded(ca stored, own []stored) bool {
 	}
 
 	all := slices.Concat(roots, own[1:])
-	outlasting := slices.DeleteFunc(slices.Clone(all), func(c stored) bool { return !c.NotAfter.After(ca.NotAfter) })
-	return leadsToRoot(all) && !leadsToRoot(outlasting)
+	var validAfterCAExpires []stored
+	for _, c := range all {
+		if c.NotAfter.After(ca.NotAfter) {
+			validAfterCAExpires = append(validAfterCAExpires, c)
+		}
+	}
+	return leadsToRoot(all) && !leadsToRoot(validAfterCAExpires)
 }
 
 // issuers returns the chain from a certificate's issuer to its root. Unlike x509's Verify, it also finds a chain that has expired.

@@ -45,15 +45,17 @@ func Check(ctx context.Context, conf *config.Config, environ []string) (*promote
 }
 
 func (a *agent) check() error {
+	// The data directory may only become readable when systemd starts the unit. That is no reason to fail.
 	hasForeignMember, err := a.readDataDir()
-	unread, isUnread := errors.AsType[*fs.PathError](err)
-	if err != nil && (!isUnread || !isLeftToUnit(unread.Path, err)) {
+	pathErr, isPathErr := errors.AsType[*fs.PathError](err)
+	isUnreadableForNow := isPathErr && isLeftToUnit(pathErr.Path, err)
+	if err != nil && !isUnreadableForNow {
 		return err
 	}
 	if err := datadir.CheckLock(cmp.Or(a.promoter.DataDir, a.conf.DataDir)); err != nil && !isLeftToUnit(a.conf.DataDir, err) {
 		return fmt.Errorf("%s: %w", a.conf.Where(&a.conf.DataDir), err)
 	}
-	if isUnread {
+	if isUnreadableForNow {
 		a.conf.DataDir = "" // the search for the cluster can't read it either
 	}
 
@@ -65,8 +67,8 @@ func (a *agent) check() error {
 	switch {
 	case a.promoter.Phase().IsMember():
 		return a.checkMember()
-	case hasForeignMember && !a.conf.DiscardData: // without that flag, it only explains the refusal
-		return a.discardMember(true)
+	case hasForeignMember && !a.conf.DiscardData:
+		return a.refuseForeignMember()
 	}
 	return cmp.Or(
 		a.refuseOwnEndpoints(),

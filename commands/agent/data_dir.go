@@ -18,7 +18,7 @@ import (
 // openDataDir finds out whether this machine is a proxy or a member, or in between, and loads the TLS
 // files. It creates no files, except those of --auto-tls.
 func (a *agent) openDataDir() error {
-	hasLog, err := a.readDataDir()
+	hasForeignMember, err := a.readDataDir()
 	if err != nil {
 		return err
 	}
@@ -30,14 +30,19 @@ func (a *agent) openDataDir() error {
 		a.logger.Warn("TLS files not loaded, etcdops might be unable to reach the other members", "error", err)
 	}
 
-	if hasLog || (p.Phase().IsMember() && a.conf.DiscardData) {
-		return a.discardMember(hasLog)
+	switch {
+	case hasForeignMember && a.conf.DiscardData:
+		return a.discardForeignMember()
+	case hasForeignMember:
+		return a.refuseForeignMember()
+	case p.Phase().IsMember() && a.conf.DiscardData:
+		return a.discardOwnMember()
 	}
 	return nil
 }
 
 // readDataDir passes the settings to the Promoter, and lets it read its journal. hasLog reports whether the directory
-// has the data of a member that etcdops didn't promote.
+// has the data of a foreign member: one that etcdops didn't promote. The agent can't start while that data exists.
 func (a *agent) readDataDir() (hasLog bool, err error) {
 	if err := a.conf.CheckDataDir(); err != nil {
 		return false, err
@@ -77,44 +82,72 @@ func (a *agent) readDataDir() (hasLog bool, err error) {
 	return hasLog, nil
 }
 
-// discardMember deletes the data of a member that was removed from the cluster, if --discard-data is set. If
-// --cluster-id also names another cluster, and that cluster answers, the data is only set aside. isForeign means that
-// etcdops didn't promote this member, so the agent can't start while the data exists.
-func (a *agent) discardMember(isForeign bool) error {
-	dir, walDir, discards := a.conf.DataDir, a.promoter.WALDir(), a.conf.DiscardData
+// askIfRemoved asks the cluster about the member whose data is in the directory. It returns that member's ID if it was
+// removed, and otherwise 0.
+func (a *agent) askIfRemoved() (removed member.MemberID, _ error) {
 	sources := a.conf.Discovery(&a.tls.Load().TLS, a.logger)
 	sources.DataDir, sources.BootstrapWait = "", -1
-	id, err := promote.RemovedMember(a.ctx, dir, walDir, discover.NewFollower(sources))
+	return promote.RemovedMember(a.ctx, a.conf.DataDir, a.promoter.WALDir(), discover.NewFollower(sources))
+}
 
-	other, isRestored := errors.AsType[*member.WrongClusterError](err)
-	hint := prose.F("check that --initial-cluster contains current members; if auth is enabled and you are sure, run: `%s`", console.Quote("mv", dir, dir+".old"))
-	if isRestored = isRestored && !isForeign; isRestored {
-		hint = prose.F("if the cluster was restored without this machine, also add --cluster-id %s, "+promote.LeftBehindCost, other.Seen.String())
+// refuseForeignMember returns the error for the data of a foreign member, without --discard-data. It changes nothing.
+func (a *agent) refuseForeignMember() error {
+	if removed, _ := a.askIfRemoved(); removed != 0 {
+		return console.Fail(console.ExitRefused, fmt.Errorf("member %s was removed from the cluster, but its data is still in %s", removed, cmp.Or(a.promoter.WALDir(), a.conf.DataDir)), discardHint)
 	}
+	return a.foreignMemberFailure()
+}
 
+func (a *agent) foreignMemberFailure() error {
+	return console.Fail(console.ExitRefused, errors.New("an etcd member that etcdops didn't promote has its data in "+cmp.Or(a.conf.WALDir, a.conf.DataDir)),
+		"start etcd with that data directory, or use another --data-dir for the proxy; if the member was removed from the cluster, add --discard-data to delete its data; after a restore, see docs/restore.md")
+}
+
+// discardForeignMember deletes the data of a foreign member that was removed. Otherwise, it returns an error.
+func (a *agent) discardForeignMember() error {
+	switch removed, err := a.askIfRemoved(); {
+	case removed != 0, a.removal == confirmed:
+		return a.deleteMemberData()
+	case err != nil:
+		return console.Fail(console.ExitRefused, fmt.Errorf("can't find out whether the member in %s was removed from the cluster: %w", a.conf.DataDir, err), a.unconfirmedHint())
+	}
+	return a.foreignMemberFailure()
+}
+
+// discardOwnMember deletes the data of the promoted member if that was removed. Otherwise, the member starts as usual.
+func (a *agent) discardOwnMember() error {
+	removed, err := a.askIfRemoved()
+	other, isOtherCluster := errors.AsType[*member.WrongClusterError](err) // as after a restore without this machine
 	switch {
-	case discards && isRestored && other.Seen == sources.ClusterID:
+	case isOtherCluster && other.Seen == a.conf.Sources.ClusterID: // the operator has chosen that cluster with --cluster-id
 		return a.keepOldData()
-	case discards && (id != 0 || a.removal == confirmed):
-		// The cluster or etcd has confirmed the removal, so the data is deleted below.
-	case !isForeign && err != nil:
-		a.removal = unconfirmed
-		a.logger.Warn("--discard-data has no effect: it is unknown whether the member was removed", "error", err, "hint", hint)
-		return nil
-	case !isForeign:
+	case removed != 0, a.removal == confirmed:
+		return a.deleteMemberData()
+	case err == nil:
 		a.logger.Info("--discard-data has no effect: the member hasn't been removed")
 		return nil
-	case err != nil && discards:
-		return console.Fail(console.ExitRefused, fmt.Errorf("can't find out whether the member in %s was removed from the cluster: %w", dir, err), hint)
-	case id == 0:
-		return console.Fail(console.ExitRefused, errors.New("an etcd member that etcdops didn't promote has its data in "+cmp.Or(a.conf.WALDir, dir)),
-			"start etcd with that data directory, or use another --data-dir for the proxy; if the member was removed from the cluster, add --discard-data to delete its data; after a restore, see docs/restore.md")
-	default:
-		return console.Fail(console.ExitRefused, fmt.Errorf("member %s was removed from the cluster, but its data is still in %s", id, cmp.Or(walDir, dir)), discardHint)
 	}
 
-	if id, err = a.promoter.SetMemberAside(); err == nil {
-		_, err = promote.Discard(dir)
+	hint := a.unconfirmedHint()
+	if isOtherCluster {
+		hint = prose.F("if the cluster was restored without this machine, also add --cluster-id %s, "+promote.LeftBehindCost, other.Seen.String())
+	}
+	a.removal = unconfirmed
+	a.logger.Warn("--discard-data has no effect: it is unknown whether the member was removed", "error", err, "hint", hint)
+	return nil
+}
+
+// unconfirmedHint is for a removal that the cluster can't confirm.
+func (a *agent) unconfirmedHint() prose.Text {
+	dir := a.conf.DataDir
+	return prose.F("check that --initial-cluster contains current members; if auth is enabled and you are sure, run: `%s`", console.Quote("mv", dir, dir+".old"))
+}
+
+// deleteMemberData deletes the data of a member whose removal is confirmed.
+func (a *agent) deleteMemberData() error {
+	id, err := a.promoter.SetMemberAside()
+	if err == nil {
+		_, err = promote.Discard(a.conf.DataDir)
 	}
 	if err != nil {
 		return fmt.Errorf("discard the data of the removed member: %w", err)

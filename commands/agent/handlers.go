@@ -117,6 +117,8 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 
 	status = h.Status()
 	h.addSearchFailure(&report.Evidence)
+	// Auth may hide the member list from the proxy, while the command's login has shown it. The proxy's endpoints then lack
+	// the members' IDs.
 	if h.follower.Last().IsHidden && !list.IsHidden {
 		report.AddUseByURL(status.Endpoints, list)
 	} else {
@@ -187,8 +189,13 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 	}
 
 	// At DepthStatus, only the advice for an unstarted member depends on the list's age.
-	hasUnstarted := len(evidence.Members.Where((*health.Row).IsOnlyAdded)) > 0
-	evidence.OldList = (depth != health.DepthStatus || hasUnstarted) && (len(refreshed) == 0 || <-refreshed != nil)
+	ageMatters := depth != health.DepthStatus || len(evidence.Members.Where((*health.Row).IsOnlyAdded)) > 0
+	select {
+	case err := <-refreshed:
+		evidence.OldList = ageMatters && err != nil
+	default: // the refresh hasn't ended in time
+		evidence.OldList = ageMatters
+	}
 	return evidence, list
 }
 

@@ -148,7 +148,8 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 		}
 	case errors.As(err, &half) && needsUser:
 		f.Code, f.Hint = console.ExitHalfway, "run this command again with --user NAME --password-file FILE for an etcd user that has the root role"
-	case errors.As(err, &half) && phase == promote.PhaseProxy: // after --stage env, --continue would promote
+	// The undoing of --stage env has failed. The phase is still that of a proxy, so --continue would begin a promotion.
+	case errors.As(err, &half) && phase == promote.PhaseProxy:
 		f.Code, f.Hint = console.ExitHalfway, "try again with: `etcdops proxy promote --abort`"
 	case errors.As(err, &half):
 		f.Code, f.Hint = console.ExitHalfway, change.ContinueHint(phase)

@@ -19,7 +19,8 @@ import (
 // alarmTimeout is how long a probe waits for a member to report its alarms.
 const alarmTimeout = 2 * time.Second
 
-// firstWithoutV2 is the first version whose /health never writes to the log: see cluster.Learner.Read.
+// firstWithoutV2 is etcd 3.6, as health.MinorOf writes it. In earlier versions, /health may add an entry to the raft log:
+// see cluster.Learner.Read.
 const firstWithoutV2 = 3006
 
 // Health implements admin.Reporter. A member's etcd answers for itself. A proxy answers from what it knows, so that
@@ -67,6 +68,7 @@ func (a *agent) askAlarms(endpoints []member.Endpoint, q admin.HealthQuery) (adm
 	}
 	defer client.Close()
 
+	// Before etcd 3.6, prefer the status, which causes no write. With auth, it needs a user, and /health has to do.
 	if health.MinorOf(probed.Version) < firstWithoutV2 {
 		status, err := client.Status(ctx, chosen.URL)
 		if err == nil {

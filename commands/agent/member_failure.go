@@ -32,7 +32,7 @@ func (a *agent) isOnlyMember() bool {
 func (a *agent) canTryAgain() bool {
 	own := a.promoter.State().MemberID
 	isListed := slices.ContainsFunc(a.follower.Last().Members, func(m member.Member) bool { return m.ID == own })
-	return a.ctx.Err() == nil && a.promoter.IsUnchanged() && (isListed || !a.conf.DiscardData)
+	return !a.hasEnded() && a.promoter.IsUnchanged() && (isListed || !a.conf.DiscardData)
 }
 
 // explainClone replaces the hint for an etcd that can't listen at its address, if the same member answers there. The

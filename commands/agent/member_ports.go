@@ -58,13 +58,14 @@ type listenURL struct {
 	setting string
 }
 
+// listenURLs returns the TCP URLs that the proxy has yet to open.
 func (a *agent) listenURLs(clientURLs []url.URL) (urls []listenURL) {
 	for _, u := range clientURLs {
 		if network, _ := member.Address(&u); network != "unix" {
 			urls = append(urls, listenURL{u, "--listen-client-urls"})
 		}
 	}
-	for _, u := range a.conf.ListenMetricsURLs[len(a.metrics):] {
+	for _, u := range a.unopenedMetricsURLs() {
 		urls = append(urls, listenURL{u, "--listen-metrics-urls"})
 	}
 	return urls
@@ -79,6 +80,7 @@ func (a *agent) bind(options ports.Options, besideEtcd bool) error {
 		return console.Fail(console.ExitFailed, err, cmp.Or(datadir.Hint(err, dir), hint))
 	}
 
+	// Don't try a recorded address, unless its member has left the cluster by now.
 	err = a.refuseMemberPorts(urls, record, nil)
 	if !besideEtcd && errors.As(err, new(*memberPortError)) {
 		record = a.reviewMemberPorts(record)
@@ -95,17 +97,21 @@ func (a *agent) bind(options ports.Options, besideEtcd bool) error {
 		return err
 	}
 
+	// An address is in use. If a member has it, record that.
 	if a.ports != nil { // nobody accepts on these ports, so clients and our own requests would wait
 		a.ports.Close()
 	}
-	found := a.findMemberPorts(a.listenURLs(options.ListenClientURLs))
+	unopened := a.listenURLs(options.ListenClientURLs) // unlike urls, without the metrics URLs that we have just opened
+	found := a.findMemberPorts(unopened)
 	if len(found) == 0 {
 		return err
 	}
-	return cmp.Or(a.refuseMemberPorts(urls, found, saveMemberPorts(dir, append(record, found...))), err)
+	saveErr := saveMemberPorts(dir, append(record, found...))
+	return cmp.Or(a.refuseMemberPorts(urls, found, saveErr), err)
 }
 
-// refuseMemberPorts returns a *ports.ListenError for the first URL whose address is in the record.
+// refuseMemberPorts returns a *ports.ListenError for the first URL whose address is in the record. unsaved is why the
+// record couldn't be written, or nil.
 func (a *agent) refuseMemberPorts(urls []listenURL, record control.MemberPorts, unsaved error) error {
 	if len(record) == 0 {
 		return nil

@@ -69,10 +69,13 @@ func (now membership) ends(p control.MemberPort) bool {
 	if !now.lacks(p) || !now.isCurrent || len(now.Others) > 0 {
 		return false
 	}
-	return !slices.ContainsFunc(now.Members, func(m member.Member) bool {
+
+	// A member on this machine that doesn't run may be the replacement, which needs the port when it starts.
+	mayNeedPort := func(m member.Member) bool {
 		isHere := slices.Contains(now.local, m.ID) || slices.ContainsFunc(p.PeerURLs, m.IsAt)
 		return isHere && !slices.Contains(now.answering, m.ID)
-	})
+	}
+	return !slices.ContainsFunc(now.Members, mayNeedPort)
 }
 
 // lacks reports whether this is a list of the entry's cluster without its member. If auth hides the list, the
@@ -82,10 +85,13 @@ func (now membership) lacks(p control.MemberPort) bool {
 	return p.HasIDs() && now.ClusterID == p.ClusterID && len(now.Members) > 0 && !slices.ContainsFunc(now.Members, mayBeIt)
 }
 
-// withHolder returns the entry for the member that has the port now. A service tries to start every second, so each
-// socket is only asked until it answers, or wants a certificate that the proxy doesn't have.
+// withHolder returns the entry for the member that has the port now, at one of the sockets with these inodes.
 func (a *agent) withHolder(ctx context.Context, p control.MemberPort, inodes []uint32) control.MemberPort {
-	if slices.Contains(inodes, p.Inode) && (p.HasIDs() || a.conf.MemberFiles().Cert == "") {
+	// A service tries to start every second, so don't ask a socket again that has answered. If the entry has no IDs, the
+	// socket has demanded a certificate. Asking again only helps if the proxy has one.
+	hasAnswered := slices.Contains(inodes, p.Inode)
+	mayTellMore := !p.HasIDs() && a.conf.MemberFiles().Cert != ""
+	if hasAnswered && !mayTellMore {
 		return p
 	}
 	if held := ports.HeldByMember(ctx, p.Address, a.peerPorts()); len(held) > 0 {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"maps"
+	"net/url"
 	"os"
 	"slices"
 
@@ -26,7 +27,7 @@ const metricsConnections = 32
 // serveMetrics serves --listen-metrics-urls from the first start of a proxy on. In a process that starts
 // as a member, etcd has these URLs until then.
 func (a *agent) serveMetrics(besideEtcd bool) error {
-	for _, u := range a.conf.ListenMetricsURLs[len(a.metrics):] {
+	for _, u := range a.unopenedMetricsURLs() {
 		l, err := ports.ListenTCP(a.ctx, u.Host, besideEtcd)
 		if err != nil {
 			return &ports.ListenError{URL: u.String(), Setting: "--listen-metrics-urls", Err: err}
@@ -42,6 +43,9 @@ func (a *agent) serveMetrics(besideEtcd bool) error {
 	}
 	return nil
 }
+
+// unopenedMetricsURLs returns the metrics URLs that aren't served yet. serveMetrics opens them in their order.
+func (a *agent) unopenedMetricsURLs() []url.URL { return a.conf.ListenMetricsURLs[len(a.metrics):] }
 
 func (a *agent) closeMetrics() {
 	for _, stop := range a.metrics {
