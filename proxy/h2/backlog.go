@@ -1,10 +1,15 @@
 package h2
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+
+	"etcdops/proxy/policy"
+)
 
 // A large window lets a far member send more than a slow client takes, and the proxy has to hold the rest. The backlog is
 // the data that waits for clients, and the credits that members haven't used yet, without the first nearWindow of each
-// response.
+// response. Watches have a backlog of their own: a watcher may lag for days, and must not slow down lists meanwhile.
 const (
 	// Up to freeBacklog bytes, any client gets a large window at once.
 	freeBacklog = 16 << 20
@@ -12,6 +17,9 @@ const (
 	maxBacklog = 80 << 20
 	// Such a client may slow down, so it only gets one in backlogShares of what the other clients have left.
 	backlogShares = 6
+	// A client that has the backlog to itself gets a larger share for parallel unary calls. gRPC libraries read those
+	// responses to their end, while a program can pause a stream for as long as it likes.
+	sharesIfAlone = 2
 )
 
 // ceiling returns the size up to which the window may be enlarged now. The caller must hold c.mu.
@@ -19,15 +27,28 @@ func (hs *halfStream) ceiling() int64 {
 	if hs.c.clientConn != nil { // requests are limited by the client's connection window
 		return clientWindow
 	}
-	all, own := hs.c.r.Memory.Backlog.Load(), hs.s.client.c.backlog.Load()
+	ofAll, ofClient := hs.backlogs()
+	all, own := ofAll.Load(), ofClient.Load()
 	free := freeBacklog - all
 
 	// A quick client needs twice what it reads in a round trip, so that its member doesn't have to wait.
 	needed := 2*hs.pace.bytesIn(hs.c.trip.min) - hs.window
 	share := (maxBacklog - (all - own)) / backlogShares
+	if all == own && hs.s.call.Kind() == policy.Unary {
+		share = maxBacklog / sharesIfAlone
+	}
 	earned := min(needed, share-own)
 
 	return max(nearWindow, hs.window+max(free, earned))
+}
+
+// backlogs returns the backlog in which the stream counts, and its client's part of that.
+func (hs *halfStream) backlogs() (ofAll, ofClient *atomic.Int64) {
+	memory, client := hs.c.r.Memory, hs.s.client.c
+	if hs.s.isWatch() {
+		return &memory.WatchBacklog, &client.watchBacklog
+	}
+	return &memory.Backlog, &client.backlog
 }
 
 // outpacesWindow reports whether the client reads a far member's window in less than a round trip. The window arrives in one burst,
@@ -67,7 +88,7 @@ func (p *pace) bytesIn(d time.Duration) int64 {
 	return int64(min(maxStreamWindow, float64(p.read)*float64(d)/float64(waited+1)))
 }
 
-// countBacklog updates this half's part of Memory.Backlog. The caller must hold c.mu.
+// countBacklog updates this half's part of the backlog. The caller must hold c.mu.
 func (hs *halfStream) countBacklog() {
 	var n int64
 	switch {
@@ -83,7 +104,8 @@ func (hs *halfStream) countBacklog() {
 	n = max(0, n)
 	if more := n - int64(hs.backlog); more != 0 {
 		hs.backlog = int32(n)
-		hs.s.client.c.backlog.Add(more)
-		hs.c.r.Memory.Backlog.Add(more)
+		ofAll, ofClient := hs.backlogs()
+		ofAll.Add(more)
+		ofClient.Add(more)
 	}
 }

@@ -2,6 +2,7 @@ package h2
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -206,9 +207,48 @@ func TestWatchCatchesUpBesideFrozenClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, events := newLink(t, farTrip), grpcMessage(8_000_000)
 		alone := l.tripsOfQuickReader(pathWatch, events)
-		l.r.Memory.Backlog.Add(freeBacklog)
+		l.r.Memory.WatchBacklog.Add(freeBacklog)
 		if beside := l.tripsOfQuickReader(pathWatch, events); beside > alone+1 {
 			t.Errorf("the watch needs %d round trips instead of %d", beside, alone)
+		}
+	})
+}
+
+// Watchers that have read quickly, and then lag, don't slow down a list.
+func TestListBesideLaggingWatchers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, message := newLink(t, 2*farTrip), grpcMessage(8_000_000)
+		alone := l.tripsOfQuickReader(pathRange, message)
+		for range 30 {
+			x := l.startTransfer(pathWatch, message, 1_000_000)
+			for range 10 {
+				x.roundTrip()
+			}
+		}
+		if beside := l.tripsOfQuickReader(pathRange, message); beside > alone {
+			t.Errorf("a list needs %d round trips instead of %d", beside, alone)
+		}
+	})
+}
+
+// A quick client that is alone gets several lists at once, nearly as quickly as one.
+func TestParallelListsOfOneClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, message := newLink(t, 4*farTrip), grpcMessage(8_000_000)
+		client, alone := l.newClient(), l.tripsOfQuickReader(pathRange, message)
+		var lists []*transfer
+		for range 8 {
+			lists = append(lists, l.startTransferTo(client, pathRange, message, 1<<30))
+		}
+
+		trips := 0
+		for ; slices.ContainsFunc(lists, func(x *transfer) bool { return len(x.unsent) > 0 }); trips++ {
+			for _, x := range lists {
+				x.roundTrip()
+			}
+		}
+		if trips > alone+2 {
+			t.Errorf("eight lists need %d round trips, and one needs %d", trips, alone)
 		}
 	})
 }

@@ -46,7 +46,8 @@ type conn struct {
 	member     *memberConn
 
 	borrower atomic.Pointer[stream] // the stream that may hold this client's loan, or nil; see borrow
-	backlog  atomic.Int64           // the client's part of Memory.Backlog
+
+	backlog, watchBacklog atomic.Int64 // the client's parts of Memory.Backlog and Memory.WatchBacklog
 
 	mu        sync.Mutex
 	out       []byte // frames that are not written yet

@@ -29,7 +29,7 @@ type halfStream struct {
 	code      http2.ErrCode       // error code of that RST_STREAM
 	sentEnd   bool                // END_STREAM or RST_STREAM was sent
 
-	backlog int32 // this half's part of Memory.Backlog; see countBacklog
+	backlog int32 // this half's part of the backlog; see countBacklog
 
 	// receiving
 	left    int64 // how many bytes the peer may still send

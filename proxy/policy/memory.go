@@ -16,11 +16,13 @@ type Memory struct {
 	Watches atomic.Int64 // the part of Windows that watches keep while they are idle
 	Waiting atomic.Int64 // data in long queues for HTTP/2 connections; package h2 limits it
 	Backlog atomic.Int64 // data of far members that waits for clients, or may still arrive; package h2 limits it
+
+	WatchBacklog atomic.Int64 // like Backlog, for watches, which Backlog doesn't count
 }
 
 // Used returns the sum of all counts. It is 0 once all connections are closed.
 func (m *Memory) Used() int64 {
-	return m.Replay.Load() + m.Windows.Load() + m.Waiting.Load() + m.Backlog.Load()
+	return m.Replay.Load() + m.Windows.Load() + m.Waiting.Load() + m.Backlog.Load() + m.WatchBacklog.Load()
 }
 
 // ReplayShare returns a new client's share of m.Replay.
