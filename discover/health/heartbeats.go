@@ -69,7 +69,7 @@ func (l *listener) countHeartbeats(m *Row, inGracePeriod bool) heartbeatCount {
 
 	// Links that etcd reports as lost are up if their heartbeats arrive in addition to all others.
 	c.doubtful = l.reportedLost(m).Without(c.senders...)
-	if all := slices.Concat(c.senders, c.doubtful); l.hearsAll(m, all) {
+	if all := slices.Concat(c.senders, c.doubtful); l.hearsAll(m, all) && !l.mayOvercount(m, all) {
 		c.senders = all
 		c.doubtful = nil
 	}
@@ -79,6 +79,25 @@ func (l *listener) countHeartbeats(m *Row, inGracePeriod bool) heartbeatCount {
 		c.suspects = l.suspects(m, c.senders)
 	}
 	return c
+}
+
+// mayOvercount reports whether a member may receive more bytes of heartbeats than we expect from these senders. The
+// surplus would look like the heartbeats of a dead link.
+func (l *listener) mayOvercount(m *Row, senders Rows) bool {
+	// During a rolling upgrade, a member that can't be asked may have the earlier version, whose heartbeats are larger.
+	isUpgrading := MinorOf(m.ClusterVersion) != MinorOf(m.Version)
+	if isUpgrading && slices.ContainsFunc(senders, func(sender Row) bool { return sender.Version == "" }) {
+		return true
+	}
+
+	// If auth hides the member list, ours may lack a member. That shows in bytes that were sent to none of those we know.
+	first, last, _ := l.span(m.ID)
+	grown := last.Since(first.Metrics)
+	toUnlisted := grown.SentToAll()
+	for _, listed := range l.rows {
+		toUnlisted -= grown.Sent(listed.ID)
+	}
+	return toUnlisted > 0
 }
 
 // stateOf returns the state of one of a member's links, from what etcd reports and from the count.

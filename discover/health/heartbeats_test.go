@@ -27,6 +27,7 @@ type beatingCluster struct {
 	reborn   int           // the number of a member that has restarted behind a firewall: the links to it are stale, and it sends on its own
 	locked   int           // the number of a member that only answers at its peer port, and has lost all links
 	hidden   int           // the number of a member that runs, but that this machine can't reach
+	unlisted int           // the number of a member that the member list lacks; it must be the last
 	frozen   int           // the number of a member
 	interval time.Duration // between heartbeats; 0 = etcd's default
 	pages    atomic.Int64
@@ -50,14 +51,18 @@ func (c *beatingCluster) start(t *testing.T, r *rand.Rand) (rows Rows) {
 			row.Status, row.Serves, row.Problem, row.PeerAnswers, row.PeerCertificate = member.Unreachable, false, Hangs, true, &Certificate{}
 		}
 		if n+1 == c.hidden {
-			row.Status, row.Serves, row.Problem = member.Unreachable, false, NoAddress
+			row.Status, row.Serves, row.Problem, row.Version = member.Unreachable, false, NoAddress, ""
 		}
+		row.ClusterVersion = slices.Min(c.versions)
 		rows, c.phases = append(rows, row), append(c.phases, time.Duration(r.Int64N(int64(beat))))
 		(&fake.Member{Metrics: func(w http.ResponseWriter, _ *http.Request) {
 			time.Sleep(delay)
 			fmt.Fprint(w, c.page(n+1))
 			time.Sleep(delay)
 		}}).Serve(t, address)
+	}
+	if c.unlisted > 0 {
+		return rows[:c.unlisted-1]
 	}
 	return rows
 }
@@ -153,6 +158,15 @@ func TestHeartbeats(t *testing.T) {
 		"a hidden member's heartbeats don't count for another": {func() *beatingCluster {
 			return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"13"}, oneWay: []string{"12"}, hidden: 3}
 		}, "12 down, 13 down"},
+		"an older hidden member's larger heartbeats don't count for another": {func() *beatingCluster {
+			return &beatingCluster{versions: []string{"3.7", "3.6", "3.7"}, oneWay: []string{"13"}, hidden: 2}
+		}, "13 down"},
+		"an unlisted member's heartbeats don't count for another": {func() *beatingCluster {
+			return &beatingCluster{versions: all(4, "3.7"), oneWay: []string{"13"}, unlisted: 4}
+		}, "13 down"},
+		"stuck beside a hidden member": {func() *beatingCluster {
+			return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"13"}, hidden: 2}
+		}, ""},
 		"locked out": {func() *beatingCluster { return &beatingCluster{versions: all(3, "3.7"), locked: 3} }, "13 down, 23 down"},
 		"locked out, and another behind a firewall": {func() *beatingCluster {
 			return &beatingCluster{versions: all(3, "3.7"), locked: 3, reborn: 2}
@@ -187,7 +201,8 @@ func notUp(rows Rows) string {
 			texts = append(texts, m.Name+" uncounted")
 		}
 		for _, link := range m.Links {
-			if link.State != LinkUp {
+			isLeftOpen := link.State == LinkUnconfirmed && !rows.ByID(link.To).Serves // nobody waits for such a link
+			if link.State != LinkUp && !isLeftOpen {
 				texts = append(texts, fmt.Sprintf("%d%d %s", m.ID, link.To, link.State))
 			}
 		}

@@ -65,6 +65,9 @@ func (m Metrics) Sent(to member.MemberID) float64 {
 	return m[fmt.Sprintf(`etcd_network_peer_sent_bytes_total{To="%x"}`, uint64(to))]
 }
 
+// SentToAll is like Sent, for all other members together.
+func (m Metrics) SentToAll() float64 { return float64(m.Total("etcd_network_peer_sent_bytes_total")) }
+
 // SendsSnapshot reports whether the member is sending its database to another member.
 func (m Metrics) SendsSnapshot(to member.MemberID) bool {
 	return m[fmt.Sprintf(`etcd_network_snapshot_send_inflights_total{To="%x"}`, uint64(to))] > 0
