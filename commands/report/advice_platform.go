@@ -29,7 +29,7 @@ func (a *adviser) withLogNote(w words) words {
 	return w
 }
 
-// withRestart adds the restart that a step needs. No other function advises a restart.
+// withRestart adds the restart that a step needs. No other function of the adviser adds one.
 func (a *adviser) withRestart(w words, s plan.Step) words {
 	r := s.Restart
 	if r == nil {

@@ -2,25 +2,14 @@ package report
 
 import (
 	"slices"
-	"time"
 
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/commands/console"
 	"etcdops/discover/health"
 	"etcdops/discover/prose"
-	"etcdops/promote"
 	"etcdops/proxy/admin"
 )
-
-// lockout returns the certificate whose dates keep clients from connecting at all of these URLs, or nil.
-func lockout(files []admin.CertificateFile, urls []string) *admin.CertificateFile {
-	i := slices.IndexFunc(files, func(c admin.CertificateFile) bool { return c.Use == admin.Listener && c.IsFatal() })
-	if i < 0 || slices.ContainsFunc(urls, func(raw string) bool { return !promote.IsSecure(raw) }) {
-		return nil
-	}
-	return &files[i]
-}
 
 // lockoutCause says what is wrong with the certificate that locks clients out.
 func (r *Status) lockoutCause() string {
@@ -32,11 +21,11 @@ func (r *Status) lockoutCause() string {
 
 // adviseOnFiles adds the advice about this machine's TLS files. It is a warning unless clients can't connect.
 func (r *Status) adviseOnFiles(a *adviser) {
-	for _, c := range r.Stats.CertificateFiles {
-		isDue := c.IsPremature() || !time.Now().Before(c.WarnAt)
+	d := r.diagnosis
+	for _, c := range d.ToRenew {
 		switch step := newStep(health.RenewFile, nil, c.Advice()); {
-		case !isDue, r.advises(step.Text): // another use of the same file may have got the advice
-		case r.lockout != nil && c == *r.lockout:
+		case r.advises(step.Text): // another use of the same file may have got the advice
+		case d.Lockout != nil && c == *d.Lockout:
 			r.addFirstStep(step)
 		default:
 			r.addWarning(step)
@@ -47,9 +36,9 @@ func (r *Status) adviseOnFiles(a *adviser) {
 		text := prose.F("Don't restart %s yet, because it may not come back: etcd can't load its CAs. %s; %s", r.member, problem.Message, problem.Hint)
 		r.addWarning(newStep(health.RenewFile, r.cluster.ownRows(), text))
 	}
-	if files := r.Stats.ChangedCAFiles; len(files) > 0 && r.member != "" {
+	if d.NeedsRestart {
 		text := prose.F("A restart of %s is due: etcd only loads CAs when it starts, and those in %s have changed. See `etcdops help restart`, and first ask whether it may stop:",
-			r.member, english.WordSeries(files, "and"))
+			r.member, english.WordSeries(r.Stats.ChangedCAFiles, "and"))
 		r.addWarning(newStep(health.Restart, r.cluster.ownRows(), text, a.members("--may-stop", r.member)))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/commands/console"
+	"etcdops/commands/diagnosis"
 	"etcdops/commands/lookup"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
@@ -32,15 +33,16 @@ func (r *Members) LoginFailure() error {
 
 // Check returns an error unless the verdict is good. Call it after printing the page.
 func (r *Members) Check() error {
-	if r.Limit != health.NoLimit {
-		return console.Permanent(console.FailHintOnly(console.ExitFailed, errors.New(r.Health.String()), lookup.AsRoot))
-	}
-	if r.Health.State == health.Good && r.missedList {
-		return console.WithReason(console.ReasonCheckFailed, r.unconfirmedFailure("all members are healthy"))
-	}
-	if r.Health.State == health.Good {
+	switch r.diagnosis.Check() {
+	case diagnosis.Passed:
 		return nil
+	case diagnosis.Limited:
+		return console.Permanent(console.FailHintOnly(console.ExitFailed, errors.New(r.Health.String()), lookup.AsRoot))
+	case diagnosis.Unconfirmed:
+		return console.WithReason(console.ReasonCheckFailed, r.unconfirmedFailure("all members are healthy"))
+	default: // the members' reasons follow
 	}
+
 	var reasons []prose.Text
 	for _, m := range r.Rows() {
 		if m.Status != member.Healthy {
@@ -55,17 +57,18 @@ func (r *Members) Check() error {
 // Check returns an error unless the proxy is ready, clients can connect, writes work, and a member's own etcd answers.
 // Call it after printing the page.
 func (r *Status) Check() error {
-	switch {
-	case r.lockout != nil:
-		return checkFailure(fmt.Errorf("clients can't connect: a certificate in %s %s", r.lockout.File, r.lockoutCause()), r.Advice, "")
-	case !r.Ready:
+	switch r.diagnosis.Check() {
+	case diagnosis.LockedOut:
+		return checkFailure(fmt.Errorf("clients can't connect: a certificate in %s %s", r.diagnosis.Lockout.File, r.lockoutCause()), r.Advice, "")
+	case diagnosis.NotReady:
 		return checkFailure(&prose.Error{Text: "not ready: " + prose.Join(r.Status.NotReady, "; ")}, r.Advice, cmp.Or(r.Promotion, prose.F("see each step with: `etcdops proxy discover%s`", r.dataDirFlag)))
-	case !r.Writes:
+	case diagnosis.WritesFail:
 		return checkFailure(errors.New(r.Health.String()), r.Advice, troubleHint)
-	case r.OwnSilent:
+	case diagnosis.OwnSilent:
 		return checkFailure(fmt.Errorf("the etcd of %s on this machine doesn't answer", r.member), r.Advice, "if it has just been started, ask again with --wait 1m")
+	default:
+		return nil
 	}
-	return nil
 }
 
 // checkFailure is the error of a check. Its hint is the first step, for logs that only have errors.
@@ -122,14 +125,13 @@ func (r *Members) toStop(name string) (none health.Row, _ error) {
 	named := r.Rows().Where(func(m *health.Row) bool {
 		return m.Name == name || fmt.Sprintf("%016s", name) == m.ID.String()
 	})
-	isKnownVoter := len(named) == 1 && named[0].ID != 0 && named[0].Role == health.RoleVoter
+	evidence := r.diagnosis.CheckEvidence(named)
 	switch err := r.LoginFailure(); {
 	case err != nil:
 		return none, err
-	case r.Limit != health.NoLimit:
+	case evidence == diagnosis.Limited:
 		return none, console.Permanent(console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop. "+r.Health.Limit), lookup.AsRoot))
-	case r.missedList && !r.Health.HasQuorum() && isKnownVoter: // the answer is no, whatever the list is
-	case r.ListUnconfirmed, r.OldList && needsUser(r.Rows()):
+	case evidence == diagnosis.Unconfirmed:
 		return none, r.unconfirmedFailure("a member may stop")
 	case len(named) == 0:
 		var words []string
@@ -146,7 +148,7 @@ func (r *Members) toStop(name string) (none health.Row, _ error) {
 // unconfirmedFailure is the error for a claim that needs the member list, if no member has returned it.
 func (r *Members) unconfirmedFailure(claim string) error {
 	err := fmt.Errorf("can't tell whether %s: the member list needs a login", claim)
-	if r.user != "" || r.missedList { // the list returns with the quorum
+	if r.user != "" || r.diagnosis.MissedList { // the list returns with the quorum
 		return console.Fail(console.ExitFailed, err, "a login needs a quorum: ask again with --wait 5m, or ask a member with --endpoints")
 	}
 	err = console.Fail(console.ExitFailed, err, "add --user NAME")

@@ -1,13 +1,12 @@
-// Package report makes the screens, the advice and the JSON of "proxy members", "proxy status" and "proxy
+// Package report makes the text, the advice and the JSON of "proxy members", "proxy status" and "proxy
 // discover". Start with [NewMembers]. [Members] and [Status] are what the commands print as JSON, and their
-// method Page is the same for people. The package asks nobody, and has no rules of its own: see health.Judge and
-// plan.For.
+// method Page is the same for people. The package asks nobody, and decides nothing: the verdicts and the results
+// of checks are from package diagnosis, and the steps from plan.For.
 package report
 
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/control"
+	"etcdops/commands/diagnosis"
 	"etcdops/commands/lookup"
 	"etcdops/discover"
 	"etcdops/discover/health"
@@ -40,30 +40,24 @@ type Members struct {
 	through string     // see lookup.Members
 	user    string     // who has logged in, or ""
 
-	missedList bool // the login wasn't refused, but hasn't brought the member list, as without a quorum
+	diagnosis  *diagnosis.Cluster
 	isReadOnly bool // the verdict is for the users of a read-only proxy
 }
 
 // NewMembers adds the verdict and what to do to the evidence. The printed commands are for the etcd user who has
 // logged in, if any, and for a shell with these variables.
 func NewMembers(answers *lookup.Members, user string, environ []string) *Members {
-	answers.Managed, answers.RenewalRestarts = answers.Platform.ManagesMembers(), answers.Platform.RenewalRestarts()
-	answers.ViaProxy, answers.OwnFailed, answers.OwnTLSFails = answers.HasProxy, answers.OwnFailure != nil, answers.OwnTLSFault != ""
-	missedList := answers.ListUnconfirmed && answers.Login.Name != "" && !needsUser(answers.Evidence.Members)
-	if slices.ContainsFunc(answers.Evidence.Members, func(m health.Row) bool { return m.ID == 0 }) {
-		answers.ListUnconfirmed = true // agents up to 1.0.0 don't set this field
-	}
+	return membersReport(answers, diagnosis.OfCluster(answers), user, environ)
+}
 
-	verdict := health.Judge(answers.Evidence)
-	r := &Members{Members: answers.Members, Health: verdict, Writes: verdict.Writes(), Unchecked: verdict.Unchecked, missedList: missedList}
+func membersReport(answers *lookup.Members, d *diagnosis.Cluster, user string, environ []string) *Members {
+	verdict := d.Verdict
+	r := &Members{Members: answers.Members, Health: verdict, Writes: verdict.Writes(), Unchecked: verdict.Unchecked, diagnosis: d}
 	r.through, r.user, r.restart = answers.Through, user, cmp.Or(answers.Platform, anyPlatform).Restart
 	r.join = cmp.Or(answers.Platform, anyPlatform).Join
 	r.Members.Members = verdict.Members
 	if answers.File != nil {
 		r.ConfigFile = answers.File.Path
-	}
-	if r.Writes {
-		r.WritesFailSince = nil
 	}
 
 	r.Advice = adviceFor(verdict, &r.Members, caller{
@@ -73,16 +67,12 @@ func NewMembers(answers *lookup.Members, user string, environ []string) *Members
 	return r
 }
 
-func needsUser(rows health.Rows) bool {
-	return slices.ContainsFunc(rows, func(m health.Row) bool { return m.NeedsUser })
-}
-
 // Rows returns the members, sorted by name.
 func (r *Members) Rows() health.Rows { return r.Members.Members }
 
 // Page returns the screen for a format.
 func (r *Members) Page(c *console.Console, format string) console.Page {
-	page := console.Page{Verdict: r.verdict(c.Out), Lines: simpleMembers(r.Rows()), Advice: r.Advice, Healthy: r.isHealthy()}
+	page := console.Page{Verdict: r.verdict(c.Out), Lines: simpleMembers(r.Rows()), Advice: r.Advice, Healthy: r.diagnosis.IsHealthy()}
 	page.Origin = cmp.Or(FoundIn(r.ClusterID, r.ConfigFile), fmt.Sprintf("Cluster %s, through %s.", r.ClusterID, r.through))
 
 	t := console.Table{
@@ -125,11 +115,6 @@ func FoundIn(id member.ClusterID, file string) string {
 // isDisplaced reports whether the verdict says who answers instead of the members.
 func (r *Members) isDisplaced() bool {
 	return r.Health.Has(health.OnlyRemoved) || r.Health.Has(health.OtherCluster)
-}
-
-// isHealthy reports whether nothing is known to fail. There may be warnings, and things that couldn't be checked.
-func (r *Members) isHealthy() bool {
-	return r.Writes && !slices.ContainsFunc(r.Health.Problems, func(p health.Problem) bool { return !p.Warning })
 }
 
 // stopPage returns the screen of --may-stop.

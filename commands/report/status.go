@@ -11,6 +11,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/control"
+	"etcdops/commands/diagnosis"
 	"etcdops/commands/lookup"
 	"etcdops/discover"
 	"etcdops/discover/health"
@@ -46,29 +47,28 @@ type Status struct {
 	// CertificateNotYetValid means the same for a certificate that isn't valid yet.
 	CertificateNotYetValid bool `json:"certificate_not_yet_valid,omitempty"`
 
-	lockout     *admin.CertificateFile // the certificate that those two are about, or nil
-	cluster     Members                // the proxy's cluster; empty if it has found none
-	member      string                 // the name of this machine's member, if it has replaced the proxy
-	process     string                 // the unit or the process ID
-	dataDir     string                 // the data directory; unlike Status.DataDir, valid in this working directory
-	dataDirFlag string                 // the flag that selects this proxy in other commands: see lookup.Agent.Flag
+	diagnosis   *diagnosis.Agent
+	cluster     Members // the proxy's cluster; empty if it has found none
+	member      string  // the name of this machine's member, if it has replaced the proxy
+	process     string  // the unit or the process ID
+	dataDir     string  // the data directory; unlike Status.DataDir, valid in this working directory
+	dataDirFlag string  // the flag that selects this proxy in other commands: see lookup.Agent.Flag
 }
 
 // NewStatus adds the verdict and what to do to an agent's answers. environ is as for NewMembers.
 func NewStatus(answers *lookup.Status, environ []string) *Status {
-	agent, state := answers.Agent, &answers.State
+	agent, state, d := answers.Agent, &answers.State, diagnosis.OfAgent(answers)
 	r := &Status{
-		Report: answers.Report, Ready: len(answers.Status.NotReady) == 0, Unit: agent.Unit, Limited: answers.Limited,
+		Report: answers.Report, Unit: agent.Unit, Limited: answers.Limited,
+		diagnosis: d, Ready: d.Ready, OwnSilent: d.OwnSilent, LendsCertificate: d.LendsCertificate,
 		process: lookup.ProcessName(answers.Status.PID, agent.Unit), dataDir: agent.DataDir, dataDirFlag: agent.Flag(),
 	}
 
-	urls := r.Status.ListenClientURLs
 	if state.Phase.IsMember() {
-		r.member, urls = state.Plan.Name, slices.Concat(urls, state.Plan.MoreClientURLs)
+		r.member = state.Plan.Name
 	}
-	r.lockout = lockout(r.Stats.CertificateFiles, urls)
-	r.CertificateExpired = r.lockout != nil && r.lockout.HasExpired()
-	r.CertificateNotYetValid = r.lockout != nil && !r.CertificateExpired
+	r.CertificateExpired = d.Lockout != nil && d.Lockout.HasExpired()
+	r.CertificateNotYetValid = d.Lockout != nil && !r.CertificateExpired
 
 	if state.Plan != nil && state.Phase.IsChanging() {
 		change := control.ChangeOf(state.Phase.IsDemotion())
@@ -78,16 +78,14 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 		}
 	}
 
-	r.cluster.Health = health.Judge(health.Evidence{})
+	r.cluster.Health = d.Cluster.Verdict
 	if answers.Cluster != nil {
-		r.cluster = *NewMembers(answers.Cluster, "", environ)
+		r.cluster = *membersReport(answers.Cluster, d.Cluster, "", environ)
 	}
 	r.cluster.isReadOnly = r.Status.Mode == "readonly" || agent.ReadOnly
 	r.Health, r.Unchecked, r.Source = r.cluster.Health, r.cluster.Unchecked, r.cluster.Source
 	r.Writes, r.WritesFailSince = r.cluster.Writes, r.cluster.WritesFailSince
 	r.ListUnconfirmed = r.cluster.ListUnconfirmed && !r.Limited
-	r.OwnSilent = r.cluster.Own != nil && r.cluster.Own.Silent
-	r.LendsCertificate = len(r.Status.OpenURLs) > 0 && slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.WantsCertificate })
 
 	r.Advice = append([]console.Advice{}, r.cluster.Advice...)
 	a := &adviser{caller: caller{DataDir: agent.NamedDir, HasProxy: true}, platform: anyPlatform}
@@ -101,7 +99,7 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 // Page returns the screen for a format.
 func (r *Status) Page(c *console.Console, format string) console.Page {
 	page, stats := console.Page{Verdict: r.verdict(c), Lines: simpleStatus(&r.Report), Advice: r.Advice}, &r.Stats
-	page.Origin, page.Healthy = r.origin(), r.Ready && !r.OwnSilent && r.lockout == nil && r.cluster.isHealthy()
+	page.Origin, page.Healthy = r.origin(), r.diagnosis.IsHealthy()
 
 	page.Note("", r.Promotion)
 	// With auth, clients need a login. The steps for a lost quorum need the whole screen.
@@ -220,11 +218,11 @@ func (r *Status) verdict(c *console.Console) console.Text {
 	if r.cluster.isReadOnly {
 		does = "serves reads of"
 	}
-	isSound := r.Writes && !r.Health.Has(health.DataDiffers) && !r.Health.Has(health.Split) && !r.Health.Has(health.Stray)
+	isSound, isLockedOut := r.diagnosis.Cluster.IsSound(), r.diagnosis.Lockout != nil
 
 	own := console.Textf("%s %s cluster %s.", urls, does, s.ClusterID)
 	switch {
-	case r.lockout != nil:
+	case isLockedOut:
 		own = p.Bad.Sprintf("Clients can't connect to %s: a certificate %s.", urls, r.lockoutCause())
 	case r.Ready && r.Writes && r.OwnSilent:
 		own = p.Bad.Sprintf("Clients of %s fail: the etcd of %s on this machine doesn't answer.", urls, r.member)
@@ -246,7 +244,7 @@ func (r *Status) verdict(c *console.Console) console.Text {
 		lines = []console.Text{"Starting: the proxy's first search for the cluster hasn't ended.", own}
 	case s.ClusterID == 0 && !r.cluster.isDisplaced():
 		lines = []console.Text{p.Bad.Sprint("Writes fail: the proxy has no cluster. Reads fail too."), own}
-	case !isSound && r.lockout == nil:
+	case !isSound && !isLockedOut:
 		lines[0], lines[1] = lines[1], lines[0]
 	}
 

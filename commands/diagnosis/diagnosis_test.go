@@ -1,0 +1,55 @@
+package diagnosis
+
+import (
+	"testing"
+	"time"
+
+	"etcdops/commands/lookup"
+	"etcdops/discover/health"
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+	"etcdops/proxy/admin"
+)
+
+// healthyAnswers returns the answers of an agent with an https URL, whose cluster has one healthy member.
+func healthyAnswers() *lookup.Status {
+	s := &lookup.Status{Cluster: new(lookup.Members)}
+	s.Status.ListenClientURLs = []string{"https://127.0.0.1:2379"}
+	s.Cluster.Evidence.Members = health.Rows{{ID: 1, Name: "m1", Role: health.RoleVoter, Status: member.Healthy, Serves: true}}
+	return s
+}
+
+func TestChecks(t *testing.T) {
+	expired := []admin.CertificateFile{{Use: admin.Listener, NotAfter: time.Now().Add(-time.Hour)}}
+	for name, test := range map[string]struct {
+		change                   func(*lookup.Status)
+		status, members, mayStop Result
+	}{
+		"healthy":   {func(*lookup.Status) {}, Passed, Passed, Passed},
+		"not ready": {func(s *lookup.Status) { s.Status.NotReady = []prose.Text{"draining"} }, NotReady, Passed, Passed},
+		"expired":   {func(s *lookup.Status) { s.Stats.CertificateFiles = expired }, LockedOut, Passed, Passed},
+		"expired, beside a plain URL": {func(s *lookup.Status) {
+			s.Stats.CertificateFiles = expired
+			s.Status.ListenClientURLs = append(s.Status.ListenClientURLs, "http://127.0.0.1:2378")
+		}, Passed, Passed, Passed},
+		"own member silent": {func(s *lookup.Status) { s.Cluster.Own = &health.Own{ID: 1, Silent: true} }, OwnSilent, Passed, Passed},
+		"member down": {func(s *lookup.Status) {
+			m := &s.Cluster.Evidence.Members[0]
+			m.Status, m.Serves = member.Unreachable, false
+		}, WritesFail, Unhealthy, Passed},
+		"another user":          {func(s *lookup.Status) { s.Cluster.Limit = health.NeedsLogin }, Passed, Limited, Limited},
+		"old agent without IDs": {func(s *lookup.Status) { s.Cluster.Evidence.Members[0].ID = 0 }, Passed, Passed, Unconfirmed},
+		"no list after a login": {func(s *lookup.Status) {
+			s.Cluster.ListUnconfirmed = true
+			s.Cluster.Login.Name = "root"
+		}, Passed, Unconfirmed, Unconfirmed},
+	} {
+		answers := healthyAnswers()
+		test.change(answers)
+		a := OfAgent(answers)
+		got := [3]Result{a.Check(), a.Cluster.Check(), a.Cluster.CheckEvidence(a.Cluster.Members)}
+		if want := [3]Result{test.status, test.members, test.mayStop}; got != want {
+			t.Errorf("%s: got %v, want %v", name, got, want)
+		}
+	}
+}
