@@ -12,6 +12,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
 
@@ -24,7 +25,7 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 	conn := filesOf(answer)
 
 	if line.SavesSnapshot() && !answer.HasProxy {
-		if answer, err = f.confirmForBackup(ctx, used, answer, line); err != nil {
+		if err := f.confirmForBackup(ctx, used, answer, line); err != nil {
 			return conn, err
 		}
 	}
@@ -39,39 +40,57 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 
 // confirmForBackup asks again with etcdctl's login if auth has hidden a member list, and there are several endpoints.
 // Only the lists show a stray member or a split, and nobody would notice that a backup has their old data.
-// It returns the answer from which to choose the endpoint.
-func (f Finder) confirmForBackup(ctx context.Context, used *Target, answer *Members, line *cmdline.Etcdctl) (*Members, error) {
+// It never changes the choice of the endpoint, but returns an error if that choice is in doubt.
+func (f Finder) confirmForBackup(ctx context.Context, used *Target, answer *Members, line *cmdline.Etcdctl) error {
 	isOursHidden := answer.ListUnconfirmed && len(answer.Evidence.Members) > 1
 	isOtherHidden := slices.ContainsFunc(answer.Foreign, func(other member.Foreign) bool { return other.NeedsUser })
 	if !isOursHidden && !isOtherHidden {
-		return answer, nil
+		return nil
 	}
 
 	name, password, _ := strings.Cut(line.Given["user"], ":")
 	login := remote.Credentials{Name: name, Password: cmp.Or(line.Given["password"], password)}
 	if login.Password == "" { // etcdctl will ask for it
 		f.Notef("not checked without a login: whether the member runs alone, with old data; to check that, set ETCDCTL_PASSWORD")
-		return answer, nil
+		return nil
 	}
 
 	asUser, err := used.asker.Members(ctx, Question{Depth: health.DepthStatus, login: login})
 	if err != nil { // etcdctl reports why the login fails
-		return answer, nil
+		return nil
 	}
 
-	// Logins take time, so the members may answer in another order now. Only the first choice counts.
-	isFirstChoice := func(m health.Row) bool { return m.OtherClusterID == answer.ClusterID }
-	switch {
-	case slices.ContainsFunc(asUser.Evidence.Members, isFirstChoice): // it answers in the place of another cluster's member
+	// Logins take time, so another cluster may have answered first this time. That is only a reason to refuse if the
+	// cluster in the first answer has taken the place of one of its members.
+	isReplacedByFirstAnswer := func(m health.Row) bool { return m.OtherClusterID == answer.ClusterID }
+	if slices.ContainsFunc(asUser.Evidence.Members, isReplacedByFirstAnswer) {
 		var larger, stray identity
 		larger.add(asUser)
 		stray.add(answer)
 		stray.name = "the stray member " + answer.Evidence.Members.Answering().Names("and")
-		return nil, twoClusters(false, larger, stray)
-	case asUser.ClusterID == answer.ClusterID && len(asUser.Halves) > 0: // this list is the larger half's
-		return asUser, nil
+		return twoClusters(false, larger, stray)
 	}
-	return answer, nil // the full list may have members that the operator hasn't named
+
+	verdict, choices := health.Judge(asUser.Evidence), byPreference(answer, membersHere(ctx, answer))
+	if asUser.ClusterID == answer.ClusterID && verdict.Has(health.Split) && len(choices) > 0 {
+		return f.confirmHalf(&choices[0], verdict)
+	}
+	return nil
+}
+
+// confirmHalf returns an error if a backup of the chosen member of a split cluster may lack the writes that count. The
+// smaller half is the right one after a recovery. So that half may be saved too, but only if it has had more writes.
+func (f Finder) confirmHalf(chosen *health.Row, verdict *health.Verdict) error {
+	larger := verdict.Halves[0].Serving()
+	isInLarger := larger.ByID(chosen.AnsweredBy) != nil
+	notBehind := larger.Where(func(m *health.Row) bool { return m.Revision >= chosen.Revision })
+	if isInLarger || len(notBehind) == 0 {
+		f.Notef("%s", prose.Text("the cluster is split, and the backup only has one half's data: see `etcdops help split`"))
+		return nil
+	}
+	return console.UsageError(
+		prose.F("for the larger half, add `%s`; for the other, add `%s`", console.Quote("--endpoints", notBehind[0].AnsweredAt), console.Quote("--endpoints", chosen.AnsweredAt)),
+		"can't tell which half of the split cluster to save: %s", verdict.HalfNames())
 }
 
 // endpointOf returns the URL of the preferred member or, for a command that must outlive that member, those of all
