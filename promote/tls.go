@@ -15,7 +15,7 @@ import (
 // CAs only when it starts (ServerConfig in client/pkg/transport/listener.go).
 type EtcdTLS struct {
 	Clients, Peers []userfile.TLSFiles
-	ChangedCAs     []string        // the files that now have other CAs than the running etcd has loaded; none if there are UnusableCAs
+	ChangedCAs     []string        // the files that now have other CAs than the running etcd has loaded, and that etcd could load
 	UnusableCAs    []prose.Problem // why etcd couldn't load a CA file if it started now
 }
 
@@ -39,7 +39,7 @@ func (p *Promoter) EtcdTLS() (now EtcdTLS) {
 	return now
 }
 
-// compareCAs reads the files of the loaded CAs again, and sets ChangedCAs or UnusableCAs.
+// compareCAs reads the files of the loaded CAs again, and sets ChangedCAs and UnusableCAs.
 func (t *EtcdTLS) compareCAs() {
 	isCompared := map[string]bool{"": true}
 	for _, files := range slices.Concat(t.Clients, t.Peers) {
@@ -54,9 +54,6 @@ func (t *EtcdTLS) compareCAs() {
 		} else if !slices.EqualFunc(userfile.ReadBundle(path).Certificates, files.Trusted.Certificates, (*x509.Certificate).Equal) {
 			t.ChangedCAs = append(t.ChangedCAs, path)
 		}
-	}
-	if len(t.UnusableCAs) > 0 { // ChangedCAs asks for a restart, after which the member may not work
-		t.ChangedCAs = nil
 	}
 }
 

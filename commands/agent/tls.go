@@ -78,7 +78,7 @@ func (a *agent) logCAs(now promote.EtcdTLS) {
 	for _, problem := range now.UnusableCAs {
 		a.logger.Warn("don't restart yet: etcd can't load a CA file", "error", problem.Message, "hint", problem.Hint)
 	}
-	if len(now.ChangedCAs) > 0 {
+	if len(now.ChangedCAs) > 0 && len(now.UnusableCAs) == 0 {
 		a.logger.Warn("a restart is due: etcd only loads CAs when it starts", "files", strings.Join(now.ChangedCAs, ","), "hint", prose.Text("see `etcdops help restart`"))
 	}
 }

@@ -44,7 +44,7 @@ func (a *Agent) judgeFiles(answers *lookup.Status) {
 	stats, urls := &answers.Stats, answers.Status.ListenClientURLs
 	if answers.State.Phase.IsMember() {
 		urls = slices.Concat(urls, answers.State.Plan.MoreClientURLs)
-		a.NeedsRestart = len(stats.ChangedCAFiles) > 0
+		a.NeedsRestart = len(stats.ChangedCAFiles) > 0 && len(stats.UnusableCAFiles) == 0
 	}
 
 	hasPlainURL := slices.ContainsFunc(urls, func(raw string) bool { return !promote.IsSecure(raw) })

@@ -8,6 +8,7 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/promote"
 	"etcdops/proxy/admin"
 )
 
@@ -17,6 +18,20 @@ func healthyAnswers() *lookup.Status {
 	s.Status.ListenClientURLs = []string{"https://127.0.0.1:2379"}
 	s.Cluster.Evidence.Members = health.Rows{{ID: 1, Name: "m1", Role: health.RoleVoter, Status: member.Healthy, Serves: true}}
 	return s
+}
+
+// A changed CA file only calls for a restart if etcd could load all its CA files.
+func TestNeedsRestart(t *testing.T) {
+	s := healthyAnswers()
+	s.State.Phase, s.State.Plan = promote.PhaseMember, new(promote.Plan)
+	s.Stats.ChangedCAFiles = []string{"peer-ca.crt"}
+	if !OfAgent(s).NeedsRestart {
+		t.Error("a changed file needs no restart")
+	}
+	s.Stats.UnusableCAFiles = []prose.Problem{{Message: "ca.crt has a key"}}
+	if OfAgent(s).NeedsRestart {
+		t.Error("a restart is due, although etcd wouldn't start")
+	}
 }
 
 func TestChecks(t *testing.T) {
