@@ -112,8 +112,8 @@ func (a *adviser) stray(s plan.Step) words {
 		follow = prose.F("run `%s`", a.forProxy("accept-cluster", other.String()))
 	}
 	name := s.Members.Names("and")
-	return say(prose.F("%s lacks the newer writes of cluster %s. To keep them, save any keys that clients have written to %s, %s, and let %s join again, which deletes its data: see `etcdops help lost-data`. "+
-		"Only if you want to lose all writes that %s lacks, stop the members of cluster %s, or take their URLs out of the settings.",
+	return say(prose.F("%s and cluster %s each lack the other's newer writes. To keep the cluster's, save any keys that clients have written to %s, %s, and let %s join again, which deletes its data: see `etcdops help lost-data`. "+
+		"Only if you want to keep %s instead, as when it has replaced a lost cluster, and lose all writes that it lacks, stop the members of cluster %s, or take their URLs out of the settings.",
 		machines(s.Members), other, name, follow, name, name, other))
 }
 
@@ -123,14 +123,14 @@ func (a *adviser) inPlaceOf(members health.Rows) words {
 	if !a.verdict.HasQuorum() {
 		return say(prose.F("Another cluster answers in place of %s. Stop "+stop, machines(members)))
 	}
-	return say(prose.F("Another cluster answers in place of %s, and lacks the newer writes of %s. To keep those writes, stop "+stop,
+	return say(prose.F("Another cluster answers in place of %s, and each lacks the other's newer writes. To keep those of %s, stop "+stop,
 		machines(members), a.all.Voters().Serving().Names("and")))
 }
 
 // takeOtherData says how to give up a cluster's data for that of some members, which have left it.
 func (a *adviser) takeOtherData(s plan.Step) prose.Text {
 	m := s.Members[0]
-	opening := prose.F("Only if you want to lose all writes that %s lacks", machine(m))
+	opening := prose.F("Only if you want to keep the data of %s instead, and lose all writes that it lacks", machine(m))
 	if !m.Stray && !m.OtherClusterServed { // it may have no quorum before the others are restored, too
 		return opening + ", restore all members: see `etcdops help restore`"
 	}
