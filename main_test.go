@@ -72,6 +72,9 @@ func saveCPU() {
 
 // TestScripts runs the scripts; see scripts/testkit/scripttest for their commands.
 func TestScripts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the scripts run etcd")
+	}
 	scripttest.Run(t, *scripts, *update)
 }
 

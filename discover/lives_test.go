@@ -50,7 +50,11 @@ func playSeeds(t *testing.T, play func(t *testing.T, seed int)) {
 		t.Setenv("GOTMPDIR", dir)
 	}
 	limitSources(t, 9*time.Second) // if a source's limit and its first peer's ended together, the error would vary
-	for seed := 1; seed <= *seeds; seed++ {
+	count := *seeds
+	if testing.Short() {
+		count = min(count, 10)
+	}
+	for seed := 1; seed <= count; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { play(t, seed) })
 		})

@@ -176,7 +176,11 @@ func (w world) asChecked(gaps []Unchecked) world {
 // stricter than the model.
 func TestJudgeAgreesWithModel(t *testing.T) {
 	answers := map[bool]int{}
-	for seed := range uint64(4000) {
+	seeds := 4000
+	if testing.Short() {
+		seeds = 200
+	}
+	for seed := range uint64(seeds) {
 		w := randomWorld(rand.New(rand.NewPCG(seed, 0)))
 		v := Judge(w.evidence())
 		fail := func(claim any) { t.Fatalf("seed %d: %+v\nclaim: %+v", seed, w, claim) }
@@ -207,7 +211,7 @@ func TestJudgeAgreesWithModel(t *testing.T) {
 			}
 		}
 	}
-	if min(answers[true], answers[false]) < 2000 {
+	if min(answers[true], answers[false]) < seeds/2 {
 		t.Errorf("the clusters are too alike: %v", answers)
 	}
 }

@@ -33,6 +33,8 @@ func TestSeeds(t *testing.T) {
 	case *seedTime > 0, count > 0:
 	case *firstSeed > 0:
 		count = 1
+	case testing.Short():
+		first, count = 1, 2
 	default:
 		first, count = 1, uint64(len(faultKinds)) // each begins with another kind
 	}
