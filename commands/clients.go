@@ -35,7 +35,7 @@ Examples:
 			&cmdline.Choice{StringFlag: cli.StringFlag{Name: "by", Value: "client", Usage: "group the requests by"}, Values: []string{"client", "key"}},
 			clients.KeyFlag(),
 			&cli.DurationFlag{Name: "for", Value: 5 * time.Second, Usage: "listen for this `TIME`, or until Ctrl-C"},
-			&cli.BoolFlag{Name: "watch", Usage: "redraw the screen every two seconds, until Ctrl-C"},
+			&cli.BoolFlag{Name: "watch", Usage: "redraw the output every two seconds, until Ctrl-C"},
 			cmdline.OutputFlag(console.FormatWide, console.FormatJSON),
 		},
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {

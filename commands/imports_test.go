@@ -3,6 +3,7 @@ package commands
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -145,15 +146,15 @@ func goList(t *testing.T, args ...string) []string {
 }
 
 func TestContributingNamesFiles(t *testing.T) {
-	text, err := os.ReadFile("../CONTRIBUTING.md")
-	if err != nil {
-		t.Fatal(err)
+	pages, _ := filepath.Glob("../docs/contributing/*.md")
+	var text []byte
+	for _, page := range append(pages, "../CONTRIBUTING.md", "../docs/design.md") {
+		content, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text = append(text, content...)
 	}
-	design, err := os.ReadFile("../docs/design.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	text = append(text, design...)
 	for _, found := range regexp.MustCompile("`([a-z0-9_/]+\\.(?:go|md|txtar))`").FindAllStringSubmatch(string(text), -1) {
 		paths := []string{"../" + found[1], found[1], "config/" + found[1]} // some paths are shortened
 		if !slices.ContainsFunc(paths, func(path string) bool { _, err := os.Stat(path); return err == nil }) {

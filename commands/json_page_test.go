@@ -98,9 +98,9 @@ func TestJSONPageSamplesHaveRealKeys(t *testing.T) {
 	}
 }
 
-// docs/upgrading.md has exactly the former keys that are still printed as copies.
+// docs/reference/early-releases.md has exactly the former keys that are still printed as copies.
 func TestReleasesPageHasAllCopies(t *testing.T) {
-	const file = "docs/upgrading.md"
+	const file = "docs/reference/early-releases.md"
 	printed, documented := surface{}, surface{}
 	for _, name := range compat.Names {
 		if name.Kind == compat.Field {

@@ -25,7 +25,7 @@ const (
 	earlierFile  = "../testdata/released-ba54547.txt" // the lines of 0.1.0 that aren't in releasedFile
 )
 
-// staysDifferent lists the lines in earlierFile that no longer hold: see 0.2.0 in docs/upgrading.md. It maps the
+// staysDifferent lists the lines in earlierFile that no longer hold: see 0.2.0 in docs/reference/early-releases.md. It maps the
 // beginning of a line to the words that may follow.
 var staysDifferent = map[string][]string{
 	"variable ": {"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"},
@@ -64,7 +64,7 @@ func TestReleased(t *testing.T) {
 	}
 	s.checkEarlier(t, root)
 	if t.Failed() {
-		t.Fatal(`keep the old names working: see "What was released" in CONTRIBUTING.md`)
+		t.Fatal(`keep the old names working: see "What was released" in docs/contributing/release.md`)
 	}
 	if *releasing { // nothing is missing, so this removes no line
 		lines := slices.Sorted(maps.Keys(s))

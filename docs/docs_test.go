@@ -164,7 +164,7 @@ func throughputRatios(page string) []string {
 
 // isPackaged reports whether scripts/release puts a file into the packages' documentation.
 func isPackaged(file string) bool {
-	return strings.HasPrefix(file, "docs/") && path.Ext(file) != ".go"
+	return strings.HasPrefix(file, "docs/") && !strings.HasPrefix(file, "docs/contributing/") && path.Ext(file) != ".go"
 }
 
 func pages(t *testing.T) []string {

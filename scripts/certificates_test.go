@@ -27,7 +27,7 @@ func TestStoredCertificatesLast(t *testing.T) {
 		for _, cert := range certificatesIn(read(t, path)) {
 			found++
 			if cert.NotAfter.Year() < minYear {
-				t.Errorf("%s has a certificate that expires on %s, before %d: see \"What was released\" in CONTRIBUTING.md",
+				t.Errorf("%s has a certificate that expires on %s, before %d: see \"What was released\" in docs/contributing/release.md",
 					path, cert.NotAfter.Format(time.DateOnly), minYear)
 			}
 		}

@@ -13,7 +13,7 @@ import (
 func RepeatFlags(conditions string) []cli.Flag {
 	return []cli.Flag{
 		&cli.DurationFlag{Name: "wait", Usage: "ask again until " + conditions + " passes, for at most this `TIME`, such as 5m"},
-		&cli.BoolFlag{Name: "watch", Usage: "redraw the screen every two seconds, until Ctrl-C"},
+		&cli.BoolFlag{Name: "watch", Usage: "redraw the output every two seconds, until Ctrl-C"},
 	}
 }
 

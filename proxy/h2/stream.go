@@ -275,7 +275,8 @@ func (s *stream) fail(status int, message string, b *batch, more ...hpack.Header
 
 // isCutRead reports whether the call is a unary read whose message has begun to arrive, and whose end isn't known. grpc-go
 // ignores trailers that follow half a message, and reports "unexpected EOF", which clientv3 doesn't retry. It treats
-// REFUSED_STREAM as UNAVAILABLE, like a lost connection. The caller must hold the mu of the client's connection.
+// REFUSED_STREAM as UNAVAILABLE, like a lost connection. RFC 9113, section 8.7, reserves that code for unprocessed requests,
+// so only calls that change nothing may get it here. The caller must hold the mu of the client's connection.
 func (s *stream) isCutRead() bool {
 	return s.sent.Load() > 0 && !s.client.endQueued && s.routing.IsRead && s.call.Kind() == policy.Unary
 }

@@ -21,7 +21,7 @@
 // v2-get keep the gateway and HAProxy.
 //
 // With -quick, it only compares the CPU time and the speed of the two versions, and shows the noise. That takes
-// five minutes, builds included: see quick.go and CONTRIBUTING.md.
+// five minutes, builds included: see quick.go and docs/contributing/longer-tests.md.
 //
 // To add a load, add an entry to loads.go. Its run function starts processes in a lab and adds figures
 // to the result. The entry's limits apply to these figures. To test that clients are served while the

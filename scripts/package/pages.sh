@@ -12,7 +12,7 @@
 # The tutorial is left out, because it runs as a whole.
 read_pages() {
 	local pages
-	mapfile -t pages < <(find docs -name '*.md' ! -name tutorial.md | LC_ALL=C sort)
+	mapfile -t pages < <(find docs -name '*.md' ! -name tutorial.md ! -path 'docs/contributing/*' | LC_ALL=C sort)
 	awk -f scripts/package/commands.awk README.md "${pages[@]}" | awk '!seen[$0]++' >"$work/all"
 	sed -n 's/^\t//p' scripts/package/not-run.txt >"$work/marked"
 	grep -vxFf "$work/marked" "$work/all" >"$work/commands"
