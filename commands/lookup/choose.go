@@ -71,13 +71,13 @@ func choose(k *facts) choice {
 	case len(k.agents.proxies) > 1:
 		return refuse(severalFailure(k.agents.proxies))
 	case len(k.agents.proxies) == 1:
-		return k.agent(candidate{reason: byOnlyAgent, agent: k.agents.proxies[0].Registration, note: noteOf(k.others)})
+		return k.agent(candidate{reason: byOnlyAgent, agent: k.agents.proxies[0].Registration, note: noteOf(k.othersErr)})
 	case k.purpose.needsAgent():
 		return k.stoppedAgent()
 	case slices.ContainsFunc(k.agents.others, func(r foundAgent) bool { return r.skipReason <= silent }):
 		return k.besideBlockedAgent()
 	}
-	return k.withoutAgent().withNote(noteOf(k.others))
+	return k.withoutAgent().withNote(noteOf(k.othersErr))
 }
 
 // usesNamedCluster reports whether the command asks a cluster that its settings name, rather than an agent or whatever
@@ -161,8 +161,8 @@ func (k *facts) configFile() choice {
 func (k *facts) acceptedFile(asEtcds candidate) choice {
 	// "discover" shows what a proxy would do with these settings. The other commands look for the cluster that the
 	// operator means, and ETCD_ENDPOINTS may be meant for another program.
-	findsMeantCluster := k.purpose != toDiscover
-	if !k.conf.Sources.NamesCluster() || (findsMeantCluster && k.conf.OnlyEndpointsVariable()) {
+	isDiscover := k.purpose == toDiscover
+	if !k.conf.Sources.NamesCluster() || (!isDiscover && k.conf.OnlyEndpointsVariable()) {
 		return only(asEtcds) // as a proxy's file, it would name no cluster
 	}
 
@@ -170,7 +170,7 @@ func (k *facts) acceptedFile(asEtcds candidate) choice {
 	// only the member's cluster counts there, unless a flag has replaced the URLs.
 	asProxys := candidate{reason: bySettings}
 	isMembersFile := k.file.isMember && k.file.ListsItself() && !k.file.isOurs
-	if findsMeantCluster && isMembersFile && !k.values.HasSourceFlag() {
+	if !isDiscover && isMembersFile && !k.values.HasSourceFlag() {
 		asProxys.expected = k.file.Etcd
 	}
 	asEtcds.needsMember = true
@@ -213,8 +213,8 @@ func (k *facts) stoppedAgent() choice {
 	switch {
 	case k.service.hasMember:
 		return k.stoppedService()
-	case k.others != nil:
-		return refuse(k.others)
+	case k.othersErr != nil:
+		return refuse(k.othersErr)
 	case k.agents.hidden:
 		return refuse(console.Fail(console.ExitNoProxy, errors.New("found no proxy, but can't see all processes"),
 			"if one is running, add its --data-dir, or run this command as root"))
@@ -230,20 +230,20 @@ func (k *facts) stoppedService() choice {
 // may be that this machine's etcd has the agent's port.
 func (k *facts) besideBlockedAgent() choice {
 	switch s := k.service; {
-	case !errors.Is(k.others, errNotStarted), len(k.files) == 0: // the agent has started, or there is no etcd here
-		return refuse(k.others)
+	case !errors.Is(k.othersErr, errNotStarted), len(k.files) == 0: // only etcd can have the port, and only of an agent that hasn't started
+		return refuse(k.othersErr)
 	case k.etcdctlHasCluster, s.hasFailedMember: // the operator may mean that cluster, or the service's own member
-		return refuse(k.others)
+		return refuse(k.othersErr)
 	case s.foundPortTaken: // the service has seen that member itself; the note says "if", because its settings may have changed since
-		return k.localEtcd().withNote(noteOf(k.others) + "; if a member has its port, get other settings from `etcdops proxy discover`")
+		return k.localEtcd().withNote(noteOf(k.othersErr) + "; if a member has its port, get other settings from `etcdops proxy discover`")
 	case s.hasList, s.hasMember: // the service has had a cluster, which the operator may mean
-		return refuse(k.others)
+		return refuse(k.othersErr)
 	}
 
 	// The service has never started. Only a file whose member runs may explain that.
-	c := refuse(k.others)
+	c := refuse(k.othersErr)
 	for _, file := range k.files {
-		c.candidates = append(c.candidates, candidate{reason: byPlatform, file: file, needsMember: true, note: noteOf(k.others)})
+		c.candidates = append(c.candidates, candidate{reason: byPlatform, file: file, needsMember: true, note: noteOf(k.othersErr)})
 	}
 	return c
 }

@@ -126,7 +126,7 @@ func chosen(t *testing.T, f Finder, c *cli.Context, command string) string {
 	f.addMachine(t.Context(), k)
 	if datadir.Exists("blocked") {
 		k.agents.others = []foundAgent{{control.Named("service"), notStarted}}
-		k.others = skippedFailure(k.agents.others)
+		k.othersErr = skippedFailure(k.agents.others)
 	}
 	var all []string
 	result := choose(k)

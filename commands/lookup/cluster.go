@@ -265,8 +265,10 @@ func isSilence(err error) bool {
 // address. Otherwise, it returns nil.
 func (c *cluster) askedMember(r *discover.Resolution) *platform.Etcd {
 	for _, file := range c.memberFiles() {
+		// The default URLs fit any etcd, so they don't show that this member was meant. An empty file has only those.
+		mayMatchByChance := c.reason == byDefaults || file.IsEmpty()
 		isAsked := func(a discover.PeerAnswer) bool { return file.IsAt([]string{a.URL}) }
-		if file == c.file || (c.reason != byDefaults && !file.IsEmpty() && slices.ContainsFunc(r.Peers, isAsked)) {
+		if file == c.file || (!mayMatchByChance && slices.ContainsFunc(r.Peers, isAsked)) {
 			return file
 		}
 	}
@@ -302,7 +304,11 @@ func (c *cluster) noClusterHint(r *discover.Resolution, err error, hint prose.Te
 	if file == c.file && !file.NamesOthers() {
 		hint += prose.F("; the file names no other member: to ask one, add --endpoints URL %s", c.file.Flag())
 	}
-	if file == c.file && !file.IsNamed() && c.finder.hasService() && !c.finder.serviceFoundPortTaken() {
+
+	// The command has found this file by itself, so the operator may have meant the stopped service instead. A service
+	// that has found its port taken has never had a cluster to ask.
+	mayMeanService := file == c.file && !file.IsNamed() && c.finder.hasService()
+	if mayMeanService && !c.finder.serviceFoundPortTaken() {
 		hint += "; also, " + forService
 	}
 	return hint

@@ -100,7 +100,7 @@ func (f Finder) chooseForEtcdctl(ctx context.Context, purpose Purpose, given con
 
 	// An operator who brings a CA may also have flags that we lack, such as --insecure-skip-tls-verify. So etcdctl gets
 	// its own chance, unless its default endpoint could be another cluster than the intended one.
-	if err != nil && purpose.changes() && given.HasFlag("cacert") && t.meansAnyEtcd(k) {
+	if err != nil && !line.NamesCluster() && given.HasFlag("cacert") && t.meansAnyEtcd(k) {
 		f.Notef("etcdctl uses its default endpoint, %s: %v", etcdctlsDefault, err)
 		return Connection{Endpoint: etcdctlsDefault}, nil
 	}

@@ -60,10 +60,9 @@ func (f Finder) confirmForBackup(ctx context.Context, used *Target, answer *Memb
 		return nil
 	}
 
-	// Logins take time, so another cluster may have answered first this time. That is only a reason to refuse if the
-	// cluster in the first answer has taken the place of one of its members.
-	isReplacedByFirstAnswer := func(m health.Row) bool { return m.OtherClusterID == answer.ClusterID }
-	if slices.ContainsFunc(asUser.Evidence.Members, isReplacedByFirstAnswer) {
+	// The first answer was a stray member's if its cluster answers at the address of a member in the full list.
+	firstAnswerWasStray := slices.ContainsFunc(asUser.Evidence.Members, func(m health.Row) bool { return m.OtherClusterID == answer.ClusterID })
+	if firstAnswerWasStray {
 		var larger, stray identity
 		larger.add(asUser)
 		stray.add(answer)
@@ -114,7 +113,7 @@ func (f Finder) endpointOf(ctx context.Context, answer *Members, line *cmdline.E
 	// Commands such as defrag only act on their endpoint, so name the member unless the operator expects it.
 	switch {
 	case len(here) == 1 && here.Has(m): // it is this machine's
-	case len(here) == 1 && !answer.isInFile(m):
+	case len(here) == 1 && !answer.isInFile(m): // no file has chosen m, so only its health can have
 		f.Notef("the member on this machine can't serve, so the endpoint is %s (%s)", m.Name, m.AnsweredAt)
 	default:
 		f.Notef("the endpoint is %s (%s); to use another member, add --endpoints", m.Name, m.AnsweredAt)

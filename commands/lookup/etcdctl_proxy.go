@@ -18,10 +18,12 @@ import (
 // throughProxy returns a connection through this machine's writable proxy for the cluster in answer, if etcdctl can use
 // such a proxy with the same credentials as in direct, and as the same user.
 func (f Finder) throughProxy(ctx context.Context, used *Target, answer *Members, line *cmdline.Etcdctl, direct Connection) (_ Connection, found bool) {
-	// Without a password, a member takes etcdctl's user from the certificate that it sees, which is then the proxy's.
-	// That is only the same user if etcdctl would have used the proxy's certificate anyway.
+	// Behind the proxy, members see the proxy's certificate. etcdctl may only go there if that doesn't change its user:
+	//  1. it logs in with a password, or
+	//  2. it would have used the proxy's certificate anyway, and the proxy passes that user on, or
+	//  3. auth is off.
 	hasProxysCertificate := used.agent != nil && direct.Files.Cert != "" && line.Given["cert"] == ""
-	keepsItsUser := line.HasPassword() || hasProxysCertificate
+	mayLendUser := line.HasPassword() || hasProxysCertificate
 
 	for _, proxy := range f.writableProxies(ctx, used, answer) {
 		for _, listener := range proxy.ListenClientURLs {
@@ -33,9 +35,9 @@ func (f Finder) throughProxy(ctx context.Context, used *Target, answer *Members,
 				conn.Files, conn.Guard = direct.Files, direct.Guard
 			}
 
-			// If etcdctl wouldn't keep its user, this call has none, so it is only allowed if auth is off.
-			reply := f.askProxy(ctx, conn, line, keepsItsUser)
-			isAllowed := line.HasPassword() || !remote.IsForbidden(reply) // unlike etcdctl, the call sends no password
+			// The call tests cases 2 and 3. In case 1, it may be forbidden, because it sends no password.
+			reply := f.askProxy(ctx, conn, line, mayLendUser)
+			isAllowed := line.HasPassword() || !remote.IsForbidden(reply)
 			if isAllowed && member.ClusterID(reply.GetHeader().GetClusterId()) == proxy.ClusterID {
 				return conn, true
 			}

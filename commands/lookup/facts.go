@@ -58,10 +58,10 @@ type facts struct {
 	etcdctlHasCluster, etcdctlHasFiles bool     // whether those variables name a cluster, and TLS files
 
 	// These are only gathered if the settings name nothing, because a frozen agent makes that slow.
-	agents  searchResult
-	others  error // the error that lists agents.others; nil if there are none
-	service service
-	files   []*etcdFile // etcd's settings files on this machine, in the order of the platforms
+	agents    searchResult
+	othersErr error // the error that lists agents.others; nil if there are none
+	service   service
+	files     []*etcdFile // etcd's settings files on this machine, in the order of the platforms
 }
 
 // service is what the packaged service has left in its data directory.
@@ -74,8 +74,9 @@ type service struct {
 // etcdFile is a file with etcd's settings, and what only the disk or DNS can tell about it.
 type etcdFile struct {
 	*platform.Etcd
-	isMember, isOurs bool
-	hasDefaultPort   bool // its member listens where an etcd without settings would
+	isMember       bool // it has a member's settings, rather than a client's
+	isOurs         bool // it is in etcdops's directory, or names a data directory that etcdops has used
+	hasDefaultPort bool // its member listens where an etcd without settings would
 }
 
 func newEtcdFile(ctx context.Context, file *platform.Etcd) *etcdFile {
@@ -106,10 +107,12 @@ func (f Finder) DropEmpty(ctx context.Context, given config.Given) error {
 		return console.UsageError("write the settings into that file, or leave it out", "%s: %s is empty", path.Where, path.Text)
 	}
 
-	file, _ := platform.Named(ctx, f.Root, given.Flags[config.FileFlag].Text)
 	if empty == "" {
 		return nil
 	}
+
+	// --config-file may still name the cluster: with a source, or as the file of a proxy, which has a data directory.
+	file, _ := platform.Named(ctx, f.Root, given.Flags[config.FileFlag].Text)
 	if file != nil && !file.IsEmpty() && (file.HasSource() || file.IsOurs()) {
 		return nil
 	}
@@ -149,7 +152,8 @@ func (f Finder) readSettings(ctx context.Context, purpose Purpose, given config.
 		return nil, refusal
 	default:
 		// The file may be etcd's, so parse the other settings without it. They may be incomplete, such as --cert without
-		// --key. If the command uses the file, that may complete them, and k.conf stays nil.
+		// --key. If the command uses the file, that may complete them. k.conf then stays nil, and the
+		// file's candidate makes its settings from k.values.
 		k.conf, err = k.values.Parse()
 		if err != nil && !k.usesNamedCluster() {
 			return nil, err
@@ -201,7 +205,7 @@ func (f Finder) addMachine(ctx context.Context, k *facts) {
 
 	k.agents = f.search(ctx)
 	if len(k.agents.others) > 0 {
-		k.others = skippedFailure(k.agents.others)
+		k.othersErr = skippedFailure(k.agents.others)
 	}
 	k.service = service{
 		dataDir: f.ServiceDataDir, hasList: f.serviceHas(datadir.ProxyDir), hasMember: f.serviceHas(etcd.MemberDir),

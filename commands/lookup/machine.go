@@ -81,11 +81,12 @@ func (m *Machine) search(ctx context.Context) searchResult {
 	}
 
 	found := searchResult{hidden: table.isHidden}
-	for _, isPreferred := range []func(foundAgent) bool{
-		func(r foundAgent) bool { return slices.Contains(all[:registered], r) },
-		func(r foundAgent) bool { return r.skipReason == notSkipped && !r.Forbidden },
-		func(r foundAgent) bool { return r.skipReason == notSkipped },
-	} {
+	isRegistered := func(r foundAgent) bool { return slices.Contains(all[:registered], r) }
+	isControllable := func(r foundAgent) bool { return r.skipReason == notSkipped && !r.Forbidden }
+	isAskable := func(r foundAgent) bool { return r.skipReason == notSkipped }
+
+	// The first of these groups that has an agent wins.
+	for _, isPreferred := range []func(foundAgent) bool{isRegistered, isControllable, isAskable} {
 		if slices.ContainsFunc(all, isPreferred) {
 			found.proxies = slices.DeleteFunc(slices.Clone(all), func(r foundAgent) bool { return !isPreferred(r) })
 			all = slices.DeleteFunc(slices.Clone(all), isPreferred)

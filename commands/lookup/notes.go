@@ -42,7 +42,7 @@ func (f Finder) noteOtherFiles(ctx context.Context, k *facts, used *attempt, tri
 		if i := slices.IndexFunc(tried, func(a *attempt) bool { return a.file == file }); i >= 0 {
 			err = tried[i].err
 		}
-		isClientsFile := file.Platform == nil // such as kube-apiserver's manifest
+		isClientsFile := file.Platform == nil // each member's file here has one; unlike isMember, this also works for an unreadable file
 		namesNoOtherCluster := !file.NamesCluster() || file.Names(used.members)
 		switch {
 		case file == used.file, isClientsFile && namesNoOtherCluster: // there is nothing else to choose
@@ -94,7 +94,7 @@ func (f Finder) noteEtcdctl(ctx context.Context, k *facts, c choice, used *attem
 		return
 	}
 
-	why := "ETCDCTL_ENDPOINTS isn't set"
+	why := "ETCDCTL_ENDPOINTS isn't set" // otherwise, byEtcdctl would have come before the remaining reasons
 	switch first := c.candidates[0]; {
 	case first.reason == byEtcdctl: // they are used
 		return

@@ -79,8 +79,12 @@ func (f Finder) identifyRival(ctx context.Context, k *facts, rival candidate, ch
 	switch rival.reason {
 	case byEtcdctl:
 		who := f.etcdctlsCluster(ctx, chosen.tls)
-		for _, name := range []string{"cacert", "cert", "key"} { // otherwise, those of the config file would count
-			if path := f.Getenv("ETCDCTL_" + strings.ToUpper(name)); path != "" && who.flag != "" && k.given.File().Text != "" {
+		if who.flag == "" || k.given.File().Text == "" {
+			return who
+		}
+		// The flags in the hint must also name etcdctl's TLS files. Otherwise, those of the config file would count.
+		for _, name := range []string{"cacert", "cert", "key"} {
+			if path := f.Getenv("ETCDCTL_" + strings.ToUpper(name)); path != "" {
 				who.flag += " " + console.Quote("--"+name, path)
 			}
 		}
@@ -135,6 +139,7 @@ func (f Finder) etcdctlsCluster(ctx context.Context, tls config.Values) identity
 		conf.DataDir = ""
 		c := &cluster{finder: f, conf: conf}
 		c.searched = c.search(ctx, remote.Credentials{})
+		// Unlike in isUnanswered, no TLS error counts as silence, because etcdctl may have been told not to verify.
 		isSilent := c.searched.err != nil && c.searched.Resolution != nil && !c.searched.hasTLSError()
 		who = (&Target{attempt: &attempt{asker: c}}).identify(ctx)
 		who.isSilent, who.addresses = isSilent, append(who.addresses, addressesOf(ctx, conf.Sources.Endpoints)...)

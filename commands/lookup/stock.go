@@ -55,8 +55,9 @@ func (t *Target) namedOtherThan(ctx context.Context, addresses []string) (urls [
 		return nil, err
 	}
 	for _, source := range found.Resolution.Sources {
-		// The flags count even if the saved list was used, because that only has the advertised URLs.
-		if source.Name != discover.SourceDefault && (source.Name != discover.SourceClusterFile || source.State == discover.SourceUsed) {
+		// The other sources count even if they weren't used, because the saved list only has the advertised URLs.
+		isUnusedSavedList := source.Name == discover.SourceClusterFile && source.State != discover.SourceUsed
+		if source.Name != discover.SourceDefault && !isUnusedSavedList {
 			urls = append(urls, source.URLs...)
 		}
 	}

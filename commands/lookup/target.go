@@ -52,9 +52,10 @@ func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
 		return nil, err
 	}
 
+	// With auth, ask once more with etcdctl's login. takeEtcdctlLogin only succeeds the first time.
 	if slices.ContainsFunc(answer.Evidence.Members, func(m health.Row) bool { return m.Auth }) && t.takeEtcdctlLogin(ctx) {
 		asUser, err := t.Members(ctx, q)
-		if err == nil || q.ToMaintain || ctx.Err() != nil {
+		if err == nil || q.ToMaintain || ctx.Err() != nil { // maintenance can't do without the login
 			return asUser, err
 		}
 		t.login = q.login

@@ -105,7 +105,8 @@ func advertises(members []member.Member, urls []string) bool {
 	return slices.ContainsFunc(urls, func(u string) bool { return !member.IsDefaultURL(u) && member.Advertisers(members, u) > 0 })
 }
 
-// judge returns the outcome of an attempt.
+// judge returns the outcome of an attempt. One that wasn't asked counts as failed, which doesn't matter, because it is
+// the only candidate.
 func (a *attempt) judge() outcome {
 	isAgent := a.asker != nil && a.cluster == nil
 	isAbsent := a.asker == nil && a.err == nil
@@ -114,7 +115,7 @@ func (a *attempt) judge() outcome {
 		return found
 	case a.hasAnswered() && (a.file == nil || slices.ContainsFunc(a.members, a.file.Is)):
 		return found
-	case isAbsent, a.needsMember:
+	case isAbsent, a.needsMember: // the case above would have found its member
 		return skipped
 	case a.err != nil && a.reason == byEtcdctlFiles: // those files may be another user's
 		return skipped
@@ -138,6 +139,8 @@ func (a *attempt) judge() outcome {
 // byEtcdctlFiles, that is the failed attempt with the settings, which always comes first.
 func (f Finder) open(ctx context.Context, k *facts, c candidate, before *attempt) *attempt {
 	a := &attempt{candidate: c}
+
+	// A search for proxies can be slow, so it only happens here, once ETCD_ENDPOINTS has failed.
 	if c.reason == byLocalProxy && before.cluster.searched.isUnanswered() {
 		if proxies := f.search(ctx).proxies; len(proxies) == 1 {
 			a.agent, a.dataDir = proxies[0].Registration, proxies[0].DataDir // for the commands in the advice
@@ -153,6 +156,8 @@ func (f Finder) open(ctx context.Context, k *facts, c candidate, before *attempt
 		a.err = err
 		return a
 	}
+
+	// For a proxy, other sources come before --endpoints. A command with that flag means exactly those URLs.
 	if k.given.HasFlag("endpoints") && k.purpose != toDiscover && len(conf.Sources.Endpoints) > 0 {
 		askOnly(conf, conf.Sources.Endpoints)
 	}
