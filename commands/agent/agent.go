@@ -60,13 +60,13 @@ type agent struct {
 	removal removal                               // what is known about the member's removal, for --discard-data
 	failure atomic.Pointer[control.MemberFailure] // nil unless the member's etcd has just failed
 
-	ctx, kill context.Context    // ctx is done when the process should stop, kill when it should stop at once
-	end       context.CancelFunc // cancels ctx
-	starting  context.Context    // done when the Promoter has resumed, or with ctx
-	resumed   context.CancelFunc // cancels starting
-	hangups   <-chan os.Signal
-	tasks     sync.WaitGroup // goroutines that end with ctx
-	undo      []func()       // the cleanup for each step of open, which close runs in reverse
+	ctx, kill   context.Context    // ctx is done when the process should stop, kill when it should stop at once
+	end         context.CancelFunc // cancels ctx
+	starting    context.Context    // done when the Promoter has resumed, or with ctx
+	markResumed context.CancelFunc // cancels starting
+	hangups     <-chan os.Signal
+	tasks       sync.WaitGroup // goroutines that end with ctx
+	undo        []func()       // the cleanup for each step of open, which close runs in reverse
 
 	promoter *promote.Promoter
 	follower *discover.Follower // asks the cluster for its members
@@ -105,7 +105,7 @@ func Run(ctx context.Context, env Env, conf *config.Config) error {
 			err = a.run(drainCtx)
 		}
 
-		if a.hasEnded() {
+		if a.hasEnded() { // release the lock and the ports until the next attempt
 			a.close()
 			a = nil
 		}
@@ -163,34 +163,25 @@ func (a *agent) run(stop context.Context) error {
 	}
 
 	ctx, endAttempt := context.WithCancel(a.ctx) // the attempt also ends if a member's etcd exits
-	var tasks sync.WaitGroup
-	tasks.Go(func() { a.watchTLS(ctx) })
+	var watching sync.WaitGroup
+	watching.Go(func() { a.watchTLS(ctx) })
 
-	isMember := a.promoter.Phase().IsMember() // then etcd tells the service manager that it is ready
+	startsAsMember := a.promoter.Phase().IsMember()
 	err := a.promoter.Resume(ctx, endAttempt)
-	a.resumed()
+	a.markResumed()
 	if err == nil {
-		a.greetAsMember()
-		a.notify("STATUS=looking for the cluster")
-		if !isMember {
-			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady)
-		}
-		if clock.Sleep(ctx, settleTime) == nil {
-			a.forgetFailure()
-		}
-		<-ctx.Done()
-		a.notify("STOPPING=1\nSTATUS=draining")
+		a.announceAndWait(ctx, startsAsMember)
 		defer a.extendStop()()
 	}
 
 	// The agent of a member stays open for the next attempt, so that commands can ask why etcd has failed. Any other agent
 	// ends with its attempt.
 	endAttempt()
-	if !a.isOnlyMember() {
+	if !a.canStayOpen() {
 		a.end()
 	}
 	stopErr := a.promoter.Stop(a.kill)
-	tasks.Wait()
+	watching.Wait()
 	if exit, ok := errors.AsType[*etcd.ExitError](stopErr); ok && stop.Err() != nil && exit.Signal == syscall.SIGTERM {
 		stopErr = nil // the service manager also signals etcd, which may exit first
 	}
@@ -200,10 +191,24 @@ func (a *agent) run(stop context.Context) error {
 	return err
 }
 
+// announceAndWait tells people and the service manager that the start has succeeded, and blocks until ctx is done.
+func (a *agent) announceAndWait(ctx context.Context, startsAsMember bool) {
+	a.greetAsMember()
+	a.notify("STATUS=looking for the cluster")
+	if !startsAsMember { // otherwise, etcd says when it is ready
+		_, _ = daemon.SdNotify(false, daemon.SdNotifyReady)
+	}
+	if clock.Sleep(ctx, settleTime) == nil { // etcd has kept running, so its last failure is over
+		a.forgetFailure()
+	}
+	<-ctx.Done()
+	a.notify("STOPPING=1\nSTATUS=draining")
+}
+
 // open starts the parts that live as long as the agent, and the proxy if the phase requires it.
 func (a *agent) open(stop context.Context) error {
 	a.ctx, a.end = context.WithCancel(stop)
-	a.starting, a.resumed = context.WithCancel(a.ctx)
+	a.starting, a.markResumed = context.WithCancel(a.ctx)
 	if err := inOrder(a.openDataDir, a.prepareMembers, a.start); err != nil {
 		return err
 	}
@@ -251,14 +256,16 @@ func (a *agent) start() error {
 	case phase.IsMember():
 		a.Kept.Close()
 		return inOrder(a.openControl, a.recallFailure)
-	case !a.promoter.NeedsProxy():
+	case !a.promoter.NeedsProxy(): // a promotion has stopped the proxy for an etcd that can't share ports
 		a.logger.Warn("clients have no endpoint until the promotion has ended", "hint", prose.Text("see its progress with: `etcdops proxy promote`"))
 		return inOrder(a.openControl, func() error { return a.serveMetrics(false) })
 	// Listen first: a proxy that can't listen creates no data directory, except to record a member's ports.
 	case phase == promote.PhaseProxy:
 		return inOrder(a.listen, a.openControl, a.serve)
 	}
-	return inOrder(a.openControl, a.listen, a.serve) // only the holder of the lock may take the ports from another process
+	// A promotion or demotion is in progress, so the proxy runs beside etcd. Lock first, because only the holder of the lock
+	// may take the ports from another process.
+	return inOrder(a.openControl, a.listen, a.serve)
 }
 
 // inOrder runs the steps until one fails.

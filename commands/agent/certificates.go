@@ -103,8 +103,10 @@ func (f tlsFacts) casInUse(use string, files userfile.TLSFiles) (found []stored)
 		}
 	}
 
-	found = slices.DeleteFunc(found, func(ca stored) bool { return ca.path == "" })
-	if len(cas) > 0 && !slices.ContainsFunc(found, func(ca stored) bool { return ca.path == files.Trusted.Path }) {
+	isOnlyAtMember := func(ca stored) bool { return ca.path == "" }
+	isTrusted := func(ca stored) bool { return ca.path == files.Trusted.Path }
+	found = slices.DeleteFunc(found, isOnlyAtMember)
+	if len(cas) > 0 && !slices.ContainsFunc(found, isTrusted) {
 		found = append(found, lastToExpire(cas))
 	}
 	return found

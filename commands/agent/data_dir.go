@@ -41,9 +41,9 @@ func (a *agent) openDataDir() error {
 	return nil
 }
 
-// readDataDir passes the settings to the Promoter, and lets it read its journal. hasLog reports whether the directory
+// readDataDir passes the settings to the Promoter, and lets it read its journal. hasForeignMember reports whether the directory
 // has the data of a foreign member: one that etcdops didn't promote. The agent can't start while that data exists.
-func (a *agent) readDataDir() (hasLog bool, err error) {
+func (a *agent) readDataDir() (hasForeignMember bool, err error) {
 	if err := a.conf.CheckDataDir(); err != nil {
 		return false, err
 	}
@@ -63,23 +63,24 @@ func (a *agent) readDataDir() (hasLog bool, err error) {
 		p.ClientURLs = append(p.ClientURLs, u.String())
 	}
 
+	// If the journal can't be read, the phase is that of a proxy. Starting as one is only safe without a member's data.
 	journalErr := p.Open()
 	if p.Phase() == promote.PhaseProxy {
-		hasLog, err = etcd.HasLog(a.conf.DataDir, a.conf.WALDir)
+		hasForeignMember, err = etcd.HasLog(a.conf.DataDir, a.conf.WALDir)
 	}
 	switch {
 	case err != nil:
 		return false, console.Fail(console.ExitRefused, fmt.Errorf("look for a member's data: %w", err), datadir.Hint(err, a.conf.DataDir))
-	case journalErr != nil && hasLog:
+	case journalErr != nil && hasForeignMember:
 		return false, console.Fail(console.ExitRefused, journalErr, cmp.Or(datadir.Hint(journalErr, a.conf.DataDir), "restore that file, which shows whether this machine is a member"))
 	case journalErr != nil:
 		a.logger.Error("the journal of a promotion can't be read: starting as a proxy", "error", journalErr)
 	}
 
-	if outside := p.InTheWay(); outside != nil {
+	if outside := p.InTheWay(); outside != nil { // 0.1.0 has started this member's etcd outside the agent
 		return false, console.Fail(console.ExitRefused, outside, outside.TakeOverHint())
 	}
-	return hasLog, nil
+	return hasForeignMember, nil
 }
 
 // askIfRemoved asks the cluster about the member whose data is in the directory. It returns that member's ID if it was

@@ -115,7 +115,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	evidence, list := h.collect(ctx, inspector, r.Wanted())
 	report.ListAt, report.Evidence = *status.ListAt, evidence
 
-	status = h.Status()
+	status = h.Status() // the proxy has checked the members meanwhile, and may have a new list
 	h.addSearchFailure(&report.Evidence)
 	// Auth may hide the member list from the proxy, while the command's login has shown it. The proxy's endpoints then lack
 	// the members' IDs.
@@ -136,8 +136,11 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 			report.Recovering = report.Own.Name
 		}
 	}
+
+	// If etcd answers, the failure that we knew of before asking is over. A failure since then stays.
+	failureBefore := report.OwnFailure
 	if report.OwnAnswers() {
-		h.failure.CompareAndSwap(report.OwnFailure, nil) // unless etcd has failed again
+		h.failure.CompareAndSwap(failureBefore, nil)
 	}
 	report.OwnFailure = h.failure.Load()
 
@@ -162,7 +165,7 @@ func (h *handlers) addSearchFailure(e *health.Evidence) {
 // necessary. If the login fails, the list is unconfirmed, and the rows show why.
 func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, depth health.Depth) (health.Evidence, member.List) {
 	last, wait := h.follower.Last(), refreshWait
-	if depth == health.DepthHeartbeats {
+	if depth == health.DepthHeartbeats { // counting heartbeats may take that long anyway
 		wait *= 3
 	}
 
@@ -181,7 +184,7 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 	}()
 
 	evidence, list := h.collectLast(ctx, inspector, depth)
-	<-refreshing.Done()
+	<-refreshing.Done() // the refresh has ended, or has run out of time
 	if hasChanged(last, h.follower.Last()) {
 		h.refresh(ctx) // otherwise the proxy would report on the old list
 		inspector.Endpoints = h.Status().Endpoints
@@ -205,7 +208,8 @@ func (h *handlers) collectLast(ctx context.Context, inspector *health.Inspector,
 	list, _ := h.follower.LastFor(ctx, inspector.Login)
 	var foreign []member.Foreign
 	var asking sync.WaitGroup
-	if depth != health.DepthStatus || len(list.Members) == 1 {
+	mayBeStray := len(list.Members) == 1 // a member that has lost its data runs as a cluster of one
+	if depth != health.DepthStatus || mayBeStray {
 		asking.Go(func() { foreign = h.follower.Foreign(ctx, list, inspector.Login) })
 	}
 	evidence := h.collector.Collect(ctx, inspector, list, depth)
@@ -238,7 +242,7 @@ func (h *handlers) measure(ctx context.Context, r control.MeasureRequest) (healt
 	inspector := h.follower.Inspector(remote.Credentials{})
 	inspector.MetricsURLs, inspector.Endpoints = r.MetricsURLs, h.Status().Endpoints
 	measurement, err := inspector.Measure(ctx, list, r.Duration)
-	if err != nil { // if the command has ended instead, nobody gets this answer
+	if err != nil { // ctx is done: either the agent is exiting, or the command has ended and gets no answer
 		return measurement, control.ErrExiting
 	}
 	return measurement, nil

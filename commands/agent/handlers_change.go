@@ -55,9 +55,12 @@ func (h *handlers) change(ctx context.Context, action control.Action, r control.
 		return &preflight.Preview{Unchanged: !deleted}, err
 	}
 
+	// The action is Preview, Start or Update.
 	preview, err := checkAndBegin(ctx, p, action, r, h.Status().Endpoints)
-	if hidden := h.conf.DataDirNotes(); preview != nil && len(hidden) > 0 && !r.Demote {
-		preview.Notes = append(preview.Notes, prose.F("%s is ignored: %s", hidden[0].Where, hidden[0].Reason))
+
+	// If a setting names another data directory than the one in use, the member's data won't be where the operator expects it.
+	if ignored := h.conf.DataDirNotes(); preview != nil && len(ignored) > 0 && !r.Demote {
+		preview.Notes = append(preview.Notes, prose.F("%s is ignored: %s", ignored[0].Where, ignored[0].Reason))
 	}
 	return preview, err
 }

@@ -23,8 +23,9 @@ import (
 // settleTime is how long etcd must run until its last failure is over, unless it answers before.
 const settleTime = 3 * time.Second
 
-// isOnlyMember reports whether this agent runs a member, and has never run a proxy, whose ports it might still have.
-func (a *agent) isOnlyMember() bool {
+// canStayOpen reports whether this agent can outlast an attempt: it runs a member, and has never run a proxy, whose ports
+// it might still have.
+func (a *agent) canStayOpen() bool {
 	return a.promoter.Phase().IsMember() && a.server.Load() == nil && a.counted.Load() == nil && len(a.metrics) == 0
 }
 

@@ -71,7 +71,8 @@ func (a *agent) listenURLs(clientURLs []url.URL) (urls []listenURL) {
 	return urls
 }
 
-// bind opens the client URLs and the metrics URLs, unless one of them belongs to a member.
+// bind opens the client URLs and the metrics URLs, unless one of them belongs to a member. Beside etcd, the member at
+// these ports is our own, so the record is only read, and never changed.
 func (a *agent) bind(options ports.Options, besideEtcd bool) error {
 	dir, urls := a.promoter.DataDir, a.listenURLs(options.ListenClientURLs)
 	record, err := control.ReadMemberPorts(dir)
@@ -94,7 +95,7 @@ func (a *agent) bind(options ports.Options, besideEtcd bool) error {
 		err = a.serveMetrics(besideEtcd)
 	}
 	if besideEtcd || !errors.Is(err, syscall.EADDRINUSE) {
-		return err
+		return err // nil if all URLs are open
 	}
 
 	// An address is in use. If a member has it, record that.

@@ -73,7 +73,11 @@ func (a *agent) listen() error {
 	for {
 		err := a.bind(options, besideEtcd)
 		failed, ok := errors.AsType[*ports.ListenError](err)
-		if !ok || !skip(func(u url.URL) bool { return isCause(u, failed) }) {
+		if !ok {
+			return err // nil if all URLs are open
+		}
+		wasOptional := skip(func(u url.URL) bool { return isCause(u, failed) })
+		if !wasOptional {
 			return err
 		}
 

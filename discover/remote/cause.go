@@ -11,11 +11,11 @@ import (
 	"strings"
 	"syscall"
 
-	"etcdops/discover/prose"
-
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"etcdops/discover/prose"
 )
 
 // These texts contain no durations, because the log only leaves out repeated errors if their text is the same.
