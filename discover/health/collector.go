@@ -85,14 +85,18 @@ func (c *Collector) knowsHiddenLoss() bool {
 }
 
 // hasReportedLoss reports whether etcd reports a link as down that the verdict depends on, and heartbeats haven't
-// disproved that. These are the links between serving voters, and the leader's link to a serving learner.
+// disproved that. These are the links between serving voters, and those to a serving learner that the leader
+// isn't known to reach.
 func (rs Rows) hasReportedLoss() bool {
 	serving := rs.Serving()
 	for _, from := range serving.Voters() {
 		for _, id := range from.ReportedDown {
 			to := serving.ByID(id)
-			matters := to != nil && (to.Role == RoleVoter || to.PeerLink != LinkUp) // a learner only needs the leader's link
-			if matters && from.link(id) != LinkUp {
+			if to == nil || from.link(id) == LinkUp {
+				continue
+			}
+			isLearnerWithLeader := to.Role != RoleVoter && to.PeerLink == LinkUp // it needs no other link
+			if !isLearnerWithLeader {
 				return true
 			}
 		}
@@ -131,6 +135,7 @@ func (c *Collector) listen(ctx context.Context, i *Inspector, list member.List, 
 		rows = now
 	}
 
+	// The members keep changing. Give up, and report their links as unconfirmed.
 	c.read(ctx, i, rows, false)
 	for n := range rows {
 		if len(rows[n].Links) > 0 {
@@ -183,23 +188,27 @@ func (i *Inspector) inspectList(ctx context.Context, list member.List) Rows {
 
 	rows := i.Inspect(ctx, members)
 	i.askAfterElection(ctx, members, rows)
-	isVoterAtOwnURL := func(r Row) bool { return r.Used && member.Advertisers(members, r.AnsweredAt) == 1 }
-	if slices.ContainsFunc(rows, isVoterAtOwnURL) {
-		rows.markHiddenLeader()
-		i.confirm(ctx, members, rows)
-		return rows
-	}
-
-	atFallbacks := (<-answers).Where(func(r *Row) bool { return !list.Removed.Has(r.AnsweredBy) })
-	hasIDs := slices.ContainsFunc(members, func(m member.Member) bool { return m.ID != 0 })
-	if !hasIDs && len(atFallbacks.Answering()) > 0 { // auth hides the list, so the answers can't be matched with its members
-		return atFallbacks
-	}
-	for _, answer := range atFallbacks.Answering() {
-		rows = rows.withFallback(answer)
+	isVoterAtOwnURL := func(r Row) bool { return r.Used && member.Advertisers(members, r.AnsweredAt) == 1 } // learners aren't Used
+	if !slices.ContainsFunc(rows, isVoterAtOwnURL) {
+		return rows.withFallbacks(<-answers, list)
 	}
 	rows.markHiddenLeader()
+	i.confirm(ctx, members, rows)
 	return rows
+}
+
+// withFallbacks returns the rows of a list's members, completed with the answers at its fallbacks.
+func (rs Rows) withFallbacks(answers Rows, list member.List) Rows {
+	answers = answers.Where(func(r *Row) bool { return !list.Removed.Has(r.AnsweredBy) })
+	hasIDs := slices.ContainsFunc(list.Members, func(m member.Member) bool { return m.ID != 0 })
+	if !hasIDs && len(answers.Answering()) > 0 { // auth hides the list, so the answers can't be matched with its members
+		return answers
+	}
+	for _, answer := range answers.Answering() {
+		rs = rs.withFallback(answer)
+	}
+	rs.markHiddenLeader()
+	return rs
 }
 
 // withFallback returns the rows with an answer at a fallback, which replaces the row of its unreachable member.

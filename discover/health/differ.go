@@ -36,8 +36,7 @@ func (i *Inspector) confirm(ctx context.Context, members []member.Member, rows R
 	}
 }
 
-// differing reports for each member whether its data differs from that of most others. If there is no such
-// majority, that is true for all that have a conflict.
+// differing reports for each member whether it is blamed for differing data. If only two members are compared, both are.
 func differing(rows Rows) []bool {
 	conflicts, maxConflicts := make([]int, len(rows)), 0
 	for a := range rows {
@@ -48,15 +47,19 @@ func differing(rows Rows) []bool {
 		}
 		maxConflicts = max(maxConflicts, conflicts[a])
 	}
-	known := 0
+
+	known := 0 // the members that have shown their status
 	for _, row := range rows {
 		if row.RaftAppliedIndex != 0 {
 			known++
 		}
 	}
+
 	differs := make([]bool, len(rows))
 	for n, count := range conflicts {
-		differs[n] = count > 0 && (count == maxConflicts || 2*count >= known)
+		hasMostConflicts := count == maxConflicts
+		contradictsHalf := 2*count >= known
+		differs[n] = count > 0 && (hasMostConflicts || contradictsHalf)
 	}
 	return differs
 }
@@ -71,11 +74,14 @@ func isAhead(a, b *Row) bool {
 	if a.RaftAppliedIndex == 0 || b.RaftAppliedIndex == 0 {
 		return false
 	}
-	entries := max(int64(max(a.RaftIndex, a.RaftAppliedIndex))-int64(b.RaftAppliedIndex), 0)
-	highest := max(b.Revision, b.laterRevision)
-	isBusy := a.RaftAppliedIndex != b.RaftAppliedIndex
-	if isBusy && b.laterRevision == 0 { // b's revision may be outdated, and there is no later one
-		highest += loadMargin
+	committed := max(a.RaftIndex, a.RaftAppliedIndex)
+	leadInLog := max(int64(committed)-int64(b.RaftAppliedIndex), 0)
+
+	revisionOfB := max(b.Revision, b.laterRevision)
+	hasLoad := a.RaftAppliedIndex != b.RaftAppliedIndex // in an idle cluster, all members have applied the same entries
+	if hasLoad && b.laterRevision == 0 {                // b's revision may be outdated, and there is no later one
+		revisionOfB += loadMargin
 	}
-	return a.Revision-highest > entries
+	leadInRevisions := a.Revision - revisionOfB
+	return leadInRevisions > leadInLog
 }

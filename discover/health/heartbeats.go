@@ -28,8 +28,10 @@ const (
 // beatSizes has the bytes that each minor version counts for one heartbeat.
 var beatSizes = map[int]float64{3004: 30, 3005: 30, 3006: 20, 3007: 2, 3008: 2}
 
-// readingInterval returns the time between two readings that take this long. Three readings then fit into two
-// beats, which is the shortest proof.
+// readingInterval returns the time between the starts of two readings that take this long. The shortest proof needs
+// three readings within two beats: 2*interval + took + beatSlack <= 2*beat. That allows a beat minus half of took.
+// Subtracting three quarters leaves room for a slower reading, and the limit keeps slow members from being asked
+// without a pause.
 func readingInterval(took time.Duration) time.Duration {
 	return beat - min(took, beat/2)*3/4 - beatSlack
 }
@@ -103,28 +105,37 @@ func (l *listener) mayOvercount(m *Row, senders Rows) bool {
 // stateOf returns the state of one of a member's links, from what etcd reports and from the count.
 func (l *listener) stateOf(m *Row, reported Link, c heartbeatCount) string {
 	other := reported.To
-	switch {
-	// The other member isn't a sender.
-	case c.inGracePeriod && c.doubtful.Serving().ByID(other) != nil:
+	if c.inGracePeriod && c.doubtful.Serving().ByID(other) != nil { // more readings may disprove the reported loss
 		return LinkUnconfirmed
-	case c.senders.ByID(other) == nil:
+	}
+	if c.senders.ByID(other) == nil {
 		return LinkDown
+	}
 
-	// There are enough heartbeats. But if etcd reports two links as lost, and there are only heartbeats for one of
-	// them, it is unknown which one works. Then etcd's report stands for both.
-	case c.isProven && reported.State != LinkUp && len(c.doubtful) > 0:
-		return LinkDown
-	case c.isProven:
+	if c.isProven {
+		// If etcd reports two links as lost, and there are only heartbeats for one of them, it is unknown which one
+		// works. Then etcd's report stands for both.
+		if reported.State != LinkUp && len(c.doubtful) > 0 {
+			return LinkDown
+		}
 		return LinkUp
+	}
 
 	// Some heartbeats are missing. This only concerns the suspects.
-	case c.suspects.ByID(other) == nil:
+	if c.suspects.ByID(other) == nil {
 		return reported.State
+	}
+	return l.stateOfSuspect(m, reported, c)
+}
+
+// stateOfSuspect is stateOf for a link whose heartbeats may be the missing ones.
+func (l *listener) stateOfSuspect(m *Row, reported Link, c heartbeatCount) string {
+	switch {
 	case c.inGracePeriod:
 		return LinkUnconfirmed
 	case len(c.suspects) == 1:
 		return LinkDown
-	case l.latest(m.ID).IsLeader() && !l.getsMessages(m.ID, other): // the leader gets messages over each link that works
+	case l.latest(m.ID).IsLeader() && !l.getsMessages(m.ID, reported.To): // the leader gets messages over each link that works
 		return LinkDown
 	case reported.State == LinkUp: // any of the suspects may be the silent one
 		return LinkSilent
@@ -159,7 +170,7 @@ func (l *listener) isMissedBy(members Rows, sender *Row) bool {
 // senders returns the members whose heartbeats may arrive at a member. After the grace period, it leaves out those
 // that have sent that member nothing since the first reading.
 func (l *listener) senders(m *Row, inGracePeriod bool) Rows {
-	return l.maySend(m).Where(func(sender *Row) bool {
+	return l.candidateSenders(m).Where(func(sender *Row) bool {
 		return !l.isGone(sender) && (inGracePeriod || !l.sendsNothing(sender, m))
 	})
 }
@@ -170,14 +181,15 @@ func (l *listener) sendsNothing(from, to *Row) bool {
 	return isKnown && last.Sent(to.ID) == first.Sent(to.ID)
 }
 
-// maySend returns the members to which a member reports a link, and those that still send heartbeats on a link
-// that it reports as lost.
-func (l *listener) maySend(m *Row) Rows {
+// candidateSenders returns the members to which a member reports a link, and those that still send heartbeats on a
+// link that it reports as lost. Some of them may be gone.
+func (l *listener) candidateSenders(m *Row) Rows {
 	return l.rows.Where(func(sender *Row) bool {
 		isUp, losses := l.latest(m.ID).Link(m.ID, sender.ID)
+		wasEverLinked := losses > 0
 		before, last := l.lastTwo(sender.ID)
 		sendsOnlyHeartbeats := last.Sent(m.ID) > before.Sent(m.ID) && !l.getsMessages(m.ID, sender.ID)
-		return isUp || (losses > 0 && sendsOnlyHeartbeats)
+		return isUp || (wasEverLinked && sendsOnlyHeartbeats)
 	})
 }
 
@@ -207,29 +219,24 @@ func (l *listener) hears(m, sender *Row) bool {
 		return true
 	}
 
-	// Heartbeats don't name their sender, so they only count if there are enough for all possible senders. The leader
-	// would also get messages from a live sender. So its heartbeats are more likely from a link that it wrongly reports
-	// as lost, and there must be enough for such links too.
-	possible := l.maySend(m)
+	// Heartbeats don't name their sender, so they only count if there are enough for all possible senders.
+	possible := l.candidateSenders(m)
 	if l.latest(m.ID).IsLeader() {
+		// Suppose that the sender is frozen, and the leader wrongly reports its link to a third member as lost. The
+		// heartbeats of that link would pass for the sender's, so there must be enough for both.
 		possible = append(possible, l.reportedLost(m).Without(possible...)...)
 	}
 	return possible.Has(sender) && l.hearsAll(m, possible)
 }
 
-// hearsAll reports whether, between any two readings, a member has received more heartbeats than could arrive if one
-// sender were silent.
+// hearsAll reports whether, between some pair of readings, a member has received more heartbeats than could arrive if
+// one sender were silent.
 func (l *listener) hearsAll(m *Row, senders Rows) bool {
 	if len(senders) == 0 {
 		return false
 	}
 
-	// A reading is of no use if another link may have brought heartbeats at that time.
-	others := l.rows.Without(senders...).Where(func(other *Row) bool { return !other.isSilent() && !l.sendsNothing(other, m) })
-	useful := slices.DeleteFunc(slices.Clone(l.readings[m.ID]), func(r reading) bool {
-		return r.err != nil || slices.ContainsFunc(others, func(other Row) bool { isUp, _ := r.Link(m.ID, other.ID); return isUp })
-	})
-
+	useful := l.readingsOnlyOf(m, senders)
 	fromAll, fromSmallest := bytesPerBeat(m, senders)
 	for n, first := range useful {
 		for _, last := range useful[n+1:] {
@@ -242,6 +249,21 @@ func (l *listener) hearsAll(m *Row, senders Rows) bool {
 		}
 	}
 	return false
+}
+
+// readingsOnlyOf returns those of a member's readings at which no link but the senders' may have brought heartbeats.
+func (l *listener) readingsOnlyOf(m *Row, senders Rows) (useful []reading) {
+	others := l.rows.Without(senders...).Where(func(other *Row) bool { return !other.isSilent() && !l.sendsNothing(other, m) })
+	for _, r := range l.readings[m.ID] {
+		isLinked := func(other Row) bool {
+			isUp, _ := r.Link(m.ID, other.ID)
+			return isUp
+		}
+		if r.err == nil && !slices.ContainsFunc(others, isLinked) {
+			useful = append(useful, r)
+		}
+	}
+	return useful
 }
 
 // beatsSlowly reports whether a member has a --raft-read-timeout that isn't the default, so that the counts prove

@@ -135,33 +135,41 @@ func (i *Inspector) askThroughBalancer(ctx context.Context, clientURL string, m 
 
 // markUnreachable records why a member has answered at none of its client URLs. errs has the error for each URL.
 func (i *Inspector) markUnreachable(row *Row, m member.Member, clientURLs []string, errs []error) {
-	isLocal := func(clientURL string) bool { return m.URLHint(clientURL, nil) != "" } // as localhost is, for another machine's member
 	row.Status, row.LocalURL = member.Unreachable, true
 
 	var causes []string
 	for n, clientURL := range clientURLs {
 		err := errs[n]
-		row.LocalURL = row.LocalURL && isLocal(clientURL)
+		isLocal := m.URLHint(clientURL, nil) != "" // without an error, only a URL like localhost of another machine's member has a hint
+		row.LocalURL = row.LocalURL && isLocal
 		row.failedTLS = row.failedTLS || remote.TLSCause(err) != ""
-		if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok && !isLocal(clientURL) { // any etcd may be at localhost
+		if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok && !isLocal { // any etcd may be at localhost
 			row.OtherClusterID = wrong.Seen
 		}
 
-		cause, problem := remote.Explain(i.Explain, err).Error(), connectionProblem(err)
-		if len(m.ClientURLs) > 1 {
-			cause = clientURL + ": " + cause
-		}
-		if hint := m.URLHint(clientURL, err); hint != "" && m.ID != 0 { // without an ID, the URL isn't from a member list
-			cause += ": " + hint
-			// The advertised URL is at fault, so the error says nothing about the member. NoAddress is about the URL.
-			if problem != NoAddress {
-				problem = ""
-			}
-		}
+		cause, problem := i.causeAt(m, clientURL, err)
 		causes = append(causes, cause)
 		row.Problem = cmp.Or(row.Problem, problem)
 	}
 	row.Reason = strings.Join(causes, "; ")
+}
+
+// causeAt explains the error at one of a member's client URLs. problem is "" if the error says nothing about the member.
+func (i *Inspector) causeAt(m member.Member, clientURL string, err error) (cause string, problem Code) {
+	cause, problem = remote.Explain(i.Explain, err).Error(), connectionProblem(err)
+	if len(m.ClientURLs) > 1 {
+		cause = clientURL + ": " + cause
+	}
+	hint := m.URLHint(clientURL, err)
+	if hint == "" || m.ID == 0 { // without an ID, the URL isn't from a member list
+		return cause, problem
+	}
+
+	// The advertised URL is at fault. Only the problem NoAddress is about the URL.
+	if problem != NoAddress {
+		problem = ""
+	}
+	return cause + ": " + hint, problem
 }
 
 // leadsToProxy reports whether only the asking proxy would answer at a client URL. A member that joins or leaves

@@ -17,36 +17,6 @@ const (
 	refusalCounts = time.Minute
 )
 
-// State is the state of a cluster.
-type State string
-
-// The states.
-const (
-	Good     State = "good"     // there are at most warnings
-	Degraded State = "degraded" // writes work, but there are problems, or most members couldn't be asked
-	Failing  State = "failing"  // writes fail
-)
-
-// Verdict is what follows from the evidence. Learners don't count in its numbers.
-type Verdict struct {
-	State State `json:"state"`
-	member.Tally
-	CutOff      int `json:"cut_off,omitempty"`     // healthy voters that the leader can't reach at their peer URLs
-	Unconfirmed int `json:"unconfirmed,omitempty"` // healthy voters for which that is unknown
-	Survives    int `json:"survives"`              // writes are known to survive the loss of any this many voters
-
-	Problems  []Problem   `json:"problems"`
-	Unchecked []Unchecked `json:"-"`
-	Members   Rows        `json:"-"` // sorted by name
-	Halves    []Rows      `json:"-"` // if the cluster is split: the voters of each half, ours first
-
-	OtherCluster member.ClusterID `json:"-"` // set with the problems OtherCluster and Stray
-
-	Sentences
-
-	evidence Evidence
-}
-
 // Judge returns the verdict about a cluster. It does no I/O, and doesn't read the clock.
 func Judge(e Evidence) *Verdict {
 	v := &Verdict{evidence: e, Members: e.Members.sorted()}
@@ -325,76 +295,4 @@ func (v *Verdict) linkProblems(members Rows) (problems []Problem) {
 
 func (v *Verdict) add(code Code, members ...Row) {
 	v.Problems = append(v.Problems, newProblem(code, members...))
-}
-
-// Writes reports whether the cluster accepts writes.
-func (v *Verdict) Writes() bool { return v.State == Good || v.State == Degraded }
-
-// HasQuorum reports whether the cluster can agree on a change. One voter's read proves that.
-func (v *Verdict) HasQuorum() bool {
-	return len(v.Members.Voters().Serving().Without(v.With(OtherHalf)...)) > 0
-}
-
-// IsMinority reports whether there are some members, and the voters that are left without them are a quorum.
-func (v *Verdict) IsMinority(members Rows) bool {
-	return len(members) > 0 && v.Voters-len(members.Voters()) >= v.Quorum()
-}
-
-// Refused returns the members whose peer certificates aren't valid, also if that is why they don't serve.
-func (v *Verdict) Refused() Rows { return v.Members.Where(v.isRefused) }
-
-// HasAlarm reports whether the cluster has an alarm.
-func (v *Verdict) HasAlarm() bool { return v.Has(Full) || v.Has(Corrupt) }
-
-// Has reports whether there is a problem with this code.
-func (v *Verdict) Has(code Code) bool { return len(v.Only(code)) > 0 }
-
-// Only returns the problems with this code.
-func (v *Verdict) Only(code Code) []Problem { return only(v.Problems, code) }
-
-func only(problems []Problem, codes ...Code) []Problem {
-	return slices.DeleteFunc(slices.Clone(problems), func(p Problem) bool { return !slices.Contains(codes, p.Code) })
-}
-
-// With returns the members that the problems with this code concern.
-func (v *Verdict) With(code Code) Rows { return concerned(v.Only(code)) }
-
-func concerned(problems []Problem) (members Rows) {
-	for _, p := range problems {
-		members = append(members, p.Members.Without(members...)...)
-	}
-	return members
-}
-
-// MayRun reports whether a member must not be treated as lost. A follower's link may stay up for minutes after a
-// machine has died, so such a link only counts if the leader, which knows better, can't be asked.
-func (v *Verdict) MayRun(m *Row) bool {
-	isLeaderHidden := v.Members.Leader() == nil && slices.ContainsFunc(v.Members, func(other Row) bool { return other.Heard })
-	isLinked := slices.ContainsFunc(v.Members.Serving(), func(other Row) bool { return other.link(m.ID) == LinkUp })
-	return m.Runs() || (isLeaderHidden && isLinked && !m.LocalURL)
-}
-
-// ExplainsQuorum reports whether enough voters for a quorum are known to run. If a cluster serves although too few are
-// known to run, some of the voters that seem lost are running. Only the leader's own answer shows which voters it
-// doesn't hear.
-func (v *Verdict) ExplainsQuorum() bool {
-	running := v.Members.Voters().Where(func(m *Row) bool {
-		return m.Problem != NoLeader && (m.Answers() || m.PeerAnswers || (m.Heard && v.Members.Leader() != nil))
-	})
-	return len(running) >= v.Quorum()
-}
-
-// Hidden returns the members that run, but whose client URLs this machine can't reach.
-func (v *Verdict) Hidden() Rows {
-	return v.Members.Where(func(m *Row) bool {
-		return m.Status == member.Unreachable && v.MayRun(m) && slices.Contains([]Code{Stopped, NoConnection, NoAddress, Unusable}, v.objection(m))
-	})
-}
-
-// Evidence returns what was judged.
-func (v *Verdict) Evidence() *Evidence { return &v.evidence }
-
-// PortTaken returns the member at whose port a proxy listens, if there is one.
-func (v *Verdict) PortTaken() Rows {
-	return v.Members.Where(func(m *Row) bool { return m.ID != 0 && m.ID == v.evidence.PortTaken })
 }

@@ -138,32 +138,42 @@ func (l *leaderLinks) apply(row, leader *Row) {
 		age = fmt.Sprintf(" (asked %v ago, and at most once a minute)", since)
 	}
 
-	var reason string // why the reading doesn't hold for this member
-	then, state := last.members.ByID(row.ID), last.leader.link(row.ID)
-	switch {
-	case last.err != nil:
-		reason = fmt.Sprintf("can't read the metrics of %s: %v", last.leader.Name, last.err)
-	case leader != nil && leader.ID != last.leader.ID:
-		reason = "the leader has changed"
-	case row.ID == last.leader.ID:
+	isSameLeader := leader == nil || leader.ID == last.leader.ID
+	if row.ID == last.leader.ID && isSameLeader && last.err == nil { // it probably still leads, and has no link to itself
 		return
-	case then == nil:
-		reason = "it is new"
-	case !l.lastUnhealthy[row.ID].IsZero(), state == LinkUnconfirmed, state == LinkSilent, state == "":
-		reason = "it was down or starting"
-	case !slices.Equal(row.PeerURLs, then.PeerURLs):
-		reason = "its peer URL has changed"
+	}
+	if reason := l.whyStale(row, isSameLeader); reason != "" {
+		row.setPeerLink(LinkUnconfirmed, reason+age)
+		return
+	}
 
-	// The reading holds. But etcd may be wrong about a lost link, unless heartbeats or a wrong scheme have confirmed that.
-	case state == LinkDown && !last.isTested && !then.PeerNoTLS:
+	// etcd may be wrong about a lost link, unless heartbeats or a wrong scheme have confirmed that.
+	state := last.leader.link(row.ID)
+	if state == LinkDown && !last.isTested && !last.members.ByID(row.ID).PeerNoTLS {
 		row.PeerLink, row.PeerLinkUntested = LinkDown, true
 		row.PeerLinkReason = prose.F("etcd reports that the leader has lost its link to %s%s", strings.Join(row.PeerURLs, ", "), age)
 		return
-	default:
-		row.setPeerLink(state, age)
-		return
 	}
-	row.setPeerLink(LinkUnconfirmed, reason+age)
+	row.setPeerLink(state, age)
+}
+
+// whyStale returns why the last reading doesn't hold for a member, or "".
+func (l *leaderLinks) whyStale(row *Row, isSameLeader bool) string {
+	last := &l.last
+	then, state := last.members.ByID(row.ID), last.leader.link(row.ID)
+	switch {
+	case last.err != nil:
+		return fmt.Sprintf("can't read the metrics of %s: %v", last.leader.Name, last.err)
+	case !isSameLeader:
+		return "the leader has changed"
+	case then == nil:
+		return "it is new"
+	case !l.lastUnhealthy[row.ID].IsZero(), state == LinkUnconfirmed, state == LinkSilent, state == "":
+		return "it was down or starting"
+	case !slices.Equal(row.PeerURLs, then.PeerURLs):
+		return "its peer URL has changed"
+	}
+	return ""
 }
 
 // setPeerLink sets the state of the leader's link to the member. detail is the age of the reading, or why the link

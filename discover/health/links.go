@@ -19,6 +19,8 @@ const (
 	// silenceTime is how long to wait for the heartbeats of a link that etcd reports as up. The proof takes longer
 	// in a large cluster.
 	silenceTime = 10 * time.Second
+	// minReadings is how often the metrics are read before the links may count as settled.
+	minReadings = 3
 	// answerTime is usually enough for a member to answer one of the leader's heartbeats.
 	answerTime = 600 * time.Millisecond
 	// answerRounds is how often to wait for answerTime. The total also covers --heartbeat-interval 1000.
@@ -45,16 +47,24 @@ type listener struct {
 func (i *Inspector) readLinks(ctx context.Context, rows Rows, forHeartbeats bool) (leader *Row) {
 	l := &listener{rows: rows, readings: map[member.MemberID][]reading{}}
 	forHeartbeats = forHeartbeats && len(rows.Serving()) > 1 && rows[0].ID != 0 // without IDs, the metrics only show who leads
-	for began, round := time.Now(), 0; ctx.Err() == nil; round++ {
+	gracePeriod := max(silenceTime, time.Duration(len(rows)+2)*beat)            // each member makes the proof one beat longer
+	gracePeriod = min(gracePeriod, settleTime)
+
+	began := time.Now()
+	for count := 1; ctx.Err() == nil; count++ {
 		asked := time.Now()
-		l.read(ctx, i, round == 0)
+		l.read(ctx, i, count == 1)
 		if !forHeartbeats {
 			l.setLinks(l.reported)
 			break
 		}
-		inGracePeriod := time.Since(began) < min(max(silenceTime, time.Duration(len(rows)+2)*beat), settleTime)
+
+		inGracePeriod := time.Since(began) < gracePeriod
 		l.setLinks(func(from *Row) []Link { return l.heard(from, inGracePeriod) })
-		if len(l.readings) == 0 || (round >= 2 && (l.isSettled() || time.Since(began) >= settleTime)) {
+		if len(l.readings) == 0 { // no member offers metrics
+			break
+		}
+		if count >= minReadings && (l.isSettled() || time.Since(began) >= settleTime) {
 			break
 		}
 		select {
@@ -250,12 +260,14 @@ func (l *listener) findRunning(ctx context.Context, i *Inspector, leader *Row) {
 	}
 	for round := range snapshotRounds {
 		open := l.rows.Where(isOpen)
-		if !slices.ContainsFunc(open, func(m Row) bool { return round < answerRounds || first.SendsSnapshot(m.ID) }) {
+		mayBeDelayed := slices.ContainsFunc(open, func(m Row) bool { return first.SendsSnapshot(m.ID) })
+		if len(open) == 0 || (round >= answerRounds && !mayBeDelayed) {
 			return
 		}
 		if clock.Sleep(ctx, answerTime) != nil {
 			return
 		}
+
 		asking, cancel := context.WithTimeout(ctx, readingTimeout)
 		last := i.readMetricsOf(asking, leader)
 		cancel()

@@ -163,17 +163,22 @@ func (i *Inspector) readAny(ctx context.Context, places []member.Member) (place 
 func (i *Inspector) readMetrics(ctx context.Context, m member.Member) (remote.Metrics, error) {
 	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
 	defer cancel()
-	d, clientURL := i.Dialer(m.ServerName), m.ClientURLs[0]
-	metrics, err := d.Metrics(ctx, m.ID, clientURL)
+	metrics, err := i.Dialer(m.ServerName).Metrics(ctx, m.ID, m.ClientURLs[0])
 	if err == nil && metrics.Member() != 0 {
 		return metrics, nil
 	}
 	if err != nil && (ctx.Err() != nil || remote.TLSCause(err) != "") {
 		return nil, remote.Explain(i.Explain, err)
 	}
+	return i.readMetricsElsewhere(ctx, m, err)
+}
 
-	// The URL has no metrics, or those of a server that isn't this member. gRPC shows whether the member answers there.
+// readMetricsElsewhere is for a client URL without the member's metrics. If the member answers gRPC there, it looks for
+// the metrics on this machine. Otherwise it explains the failure. err is the result of the request for the metrics, and
+// is nil if they named no member.
+func (i *Inspector) readMetricsElsewhere(ctx context.Context, m member.Member, err error) (remote.Metrics, error) {
 	isOtherServer := err == nil || errors.Is(err, remote.ErrOtherMember)
+	d, clientURL := i.Dialer(m.ServerName), m.ClientURLs[0]
 	d.WaitForReady = false
 	c, id, grpcErr := d.Open(ctx, m, clientURL)
 	if grpcErr == nil {

@@ -40,7 +40,7 @@ func (v *Verdict) MayStop(m Row) Stop {
 	case m.Role == RoleVoter && len(rest) < v.Quorum():
 		against = []Problem{newProblem(TooFewVoters)}
 	case m.Role == RoleVoter && len(group) < v.Quorum():
-		against = flaws
+		against = flaws // never empty: rest is a quorum, and each voter that group lacks has a flaw
 	case m.Serves && !isRepair && len(refused) > 0:
 		against = []Problem{newProblem(CannotReturn, refused...)}
 	}
@@ -194,7 +194,8 @@ func largestGroup(voters Rows, isLinked func(a, b *Row) bool) Rows {
 	return with
 }
 
-// blamed returns the members that cause problems. For a link, that is the member that isn't reached.
+// blamed returns the members that cause problems. For a link that is down or unconfirmed, that is the member that
+// isn't reached.
 func blamed(problems []Problem) Rows {
 	problems = slices.Clone(problems)
 	for n, p := range problems {

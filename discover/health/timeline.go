@@ -35,23 +35,46 @@ func (t *Timeline) Mark(e *Evidence, began time.Time, seen member.ClusterHistory
 	defer t.mu.Unlock()
 	rows := e.Members
 	hasAlarm := Judge(Evidence{Members: rows}).HasAlarm()
-	showsAlarms := slices.ContainsFunc(rows, func(m Row) bool {
-		return m.Status == member.Healthy && m.DBSize != DBSizeUnknown
-	})
-	if hasAlarm || showsAlarms {
-		t.alarms = afterPoll(t.alarms, !hasAlarm, began, seen.Space)
-	} else {
-		t.alarms = extend(t.alarms, seen.Space)
-	}
+	hasQuorum := len(rows.Voters().Serving()) > 0
+
+	t.recordAlarms(rows, hasAlarm, began, seen.Space)
+	t.markMembers(rows, began, seen.Members)
+	t.quorum = afterPoll(t.quorum, hasQuorum, began, seen.Quorum)
+
+	// A write that was refused as "full" shows an alarm, even if auth hides it.
 	if seen.Space.LastBad.After(t.alarms.Good) {
 		e.RefusedAsFull = &seen.Space.LastBad
 	}
+	hasHiddenAlarm := hasQuorum && e.RefusedAsFull != nil
 
-	hasQuorum, members := len(rows.Voters().Serving()) > 0, map[memberKey]memberHistory{}
+	// If there is both an alarm and no quorum, the alarm came first, because raising one needs a quorum.
+	switch {
+	case hasAlarm, hasHiddenAlarm:
+		e.WritesFailSince = t.alarms.Since()
+	case !hasQuorum:
+		e.WritesFailSince = t.quorum.Since()
+	}
+}
+
+// recordAlarms updates the history of the alarms.
+func (t *Timeline) recordAlarms(rows Rows, hasAlarm bool, began time.Time, seen member.History) {
+	hasStatus := func(m Row) bool { return m.Status == member.Healthy && m.DBSize != DBSizeUnknown }
+	if !hasAlarm && !slices.ContainsFunc(rows, hasStatus) { // the poll says nothing about alarms, as with auth
+		t.alarms = extend(t.alarms, seen)
+		return
+	}
+	t.alarms = afterPoll(t.alarms, !hasAlarm, began, seen)
+}
+
+// markMembers updates the histories of the members, forgets those that have left, and sets Since in the rows.
+func (t *Timeline) markMembers(rows Rows, began time.Time, seen map[member.MemberID]member.History) {
+	members := map[memberKey]memberHistory{}
 	for i := range rows {
-		row, key := &rows[i], memberKey{rows[i].ID, rows[i].Name}
+		row := &rows[i]
+		key := memberKey{row.ID, row.Name}
+
 		m := t.members[key]
-		m.serves = afterPoll(m.serves, row.Serves, began, seen.Members[row.ID])
+		m.serves = afterPoll(m.serves, row.Serves, began, seen[row.ID])
 		switch {
 		case row.Status != member.Healthy:
 			m.link = member.History{}
@@ -59,6 +82,7 @@ func (t *Timeline) Mark(e *Evidence, began time.Time, seen member.ClusterHistory
 			m.link = afterPoll(m.link, row.PeerLink != LinkDown, began, member.History{})
 		}
 		members[key] = m
+
 		switch {
 		case !row.Serves:
 			row.Since = m.serves.Since()
@@ -68,16 +92,7 @@ func (t *Timeline) Mark(e *Evidence, began time.Time, seen member.ClusterHistory
 			row.Since = m.link.Since()
 		}
 	}
-	t.members, t.quorum = members, afterPoll(t.quorum, hasQuorum, began, seen.Quorum)
-
-	// If there is both an alarm and no quorum, the alarm came first, because raising one needs a quorum.
-	hasHiddenAlarm := hasQuorum && e.RefusedAsFull != nil
-	switch {
-	case hasAlarm, hasHiddenAlarm:
-		e.WritesFailSince = t.alarms.Since()
-	case !hasQuorum:
-		e.WritesFailSince = t.quorum.Since()
-	}
+	t.members = members
 }
 
 // afterPoll adds the result of a poll, and what the proxy has seen, to the evidence for a state.
@@ -94,10 +109,12 @@ func afterPoll(old member.History, isGood bool, began time.Time, seen member.His
 	return extend(old, seen.Merge(member.History{FirstBad: began, LastBad: began}))
 }
 
-// extend merges the evidence, but keeps the beginning of a bad state that hasn't ended, so that it never changes.
+// extend merges the evidence. While a bad state lasts, the time that was shown as its beginning never changes.
 func extend(old, more member.History) member.History {
 	merged := old.Merge(more)
-	if old.IsBad() && merged.Good.Before(old.FirstBad) {
+	isSameBadState := old.IsBad() && merged.Good.Before(old.FirstBad) // nothing good has been seen since it began
+	if isSameBadState {
+		// Older evidence may arrive late. History.Since depends on both times, so both are kept.
 		merged.Good, merged.FirstBad = old.Good, old.FirstBad
 	}
 	return merged

@@ -83,14 +83,17 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 	return gaps
 }
 
-// hasUnverifiedPeerCert reports whether a member's peer certificate only works with another CA or a second certificate.
+// hasUnverifiedPeerCert reports whether a member's peer certificate is unusual, so that it may only work with another CA
+// or a second certificate.
 func (v *Verdict) hasUnverifiedPeerCert(m *Row) bool {
 	c := m.PeerCertificate
 	if c == nil || c.AutoTLS || len(v.Members) == 1 {
 		return false
 	}
 	seen := v.Members.Where(func(other *Row) bool { return other.PeerCertificate != nil })
-	return c.Doubtful || 2*len(seen.Where(func(other *Row) bool { return other.PeerCertificate.Issuer == c.Issuer })) <= len(seen)
+	sameIssuer := seen.Where(func(other *Row) bool { return other.PeerCertificate.Issuer == c.Issuer })
+	hasUsualIssuer := 2*len(sameIssuer) > len(seen)
+	return c.Doubtful || !hasUsualIssuer
 }
 
 // hasGap reports whether this kind of evidence is missing.

@@ -96,12 +96,20 @@ func (v *Verdict) reservations(flaws, cutOff []Problem) (texts []string) {
 		return texts
 	}
 
-	voters := v.Members.Voters()
-	ofLearners := slices.DeleteFunc(v.objections(v.Members.Without(voters...)), func(p Problem) bool { return p.Code == Behind || p.Code == PeerRefused })
-	if ailing := concerned(slices.Concat(ofLearners, cutOff)).Without(voters...); len(ailing) > 0 {
+	if ailing := v.ailingLearners(cutOff); len(ailing) > 0 {
 		texts = append(texts, describeLearners(ailing))
 	}
 	return texts
+}
+
+// ailingLearners returns the learners that have a problem, or are cut off.
+func (v *Verdict) ailingLearners(cutOff []Problem) Rows {
+	voters := v.Members.Voters()
+	problems := slices.DeleteFunc(v.objections(v.Members.Without(voters...)), func(p Problem) bool {
+		// A learner that is behind is catching up, and a refused certificate is already among the flaws.
+		return p.Code == Behind || p.Code == PeerRefused
+	})
+	return concerned(slices.Concat(problems, cutOff)).Without(voters...)
 }
 
 // describeCount says how many voters are healthy. hidden are those that run, but can't be asked from here.
@@ -206,7 +214,8 @@ func (v *Verdict) describeStray() string {
 	return fmt.Sprintf("it runs alone, while cluster %s serves without it and still lists its address", v.OtherCluster)
 }
 
-// HalfNames names the members of each half, such as "m2 with m3, and m1". Members of one name get their hosts.
+// HalfNames names the members of each half, such as "m2 with m3, and m1". Members of one name get their hosts. The
+// cluster must be split.
 func (v *Verdict) HalfNames() string {
 	all := slices.Concat(v.Halves...)
 	var halves []string

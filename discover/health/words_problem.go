@@ -78,6 +78,8 @@ func (v *Verdict) describeMember(code Code, m *Row) string {
 		return "is receiving a snapshot"
 	case code == Unstarted && !m.IsOnlyAdded():
 		return "hasn't joined the cluster yet"
+
+	// A member that was only added has the name "unstarted", so these continue "unstarted member ID …".
 	case code == Unstarted && m.Runs():
 		return "member " + m.ID.String() + " is still joining"
 	case code == Unstarted:
