@@ -71,7 +71,7 @@ func (l *listener) countHeartbeats(m *Row, inGracePeriod bool) heartbeatCount {
 
 	// Links that etcd reports as lost are up if their heartbeats arrive in addition to all others.
 	c.doubtful = l.reportedLost(m).Without(c.senders...)
-	if all := slices.Concat(c.senders, c.doubtful); l.hearsAll(m, all) && !l.mayOvercount(m, all) {
+	if all := slices.Concat(c.senders, c.doubtful); l.hearsAll(m, all) {
 		c.senders = all
 		c.doubtful = nil
 	}
@@ -113,9 +113,10 @@ func (l *listener) stateOf(m *Row, reported Link, c heartbeatCount) string {
 	}
 
 	if c.isProven {
-		// If etcd reports two links as lost, and there are only heartbeats for one of them, it is unknown which one
-		// works. Then etcd's report stands for both.
-		if reported.State != LinkUp && len(c.doubtful) > 0 {
+		// The count only overrules a reported loss if the heartbeats can't be another link's. They can if etcd reports a
+		// second link as lost, and there are only enough for one of the two.
+		mayBeOthers := len(c.doubtful) > 0 || l.mayOvercount(m, c.senders)
+		if reported.State != LinkUp && mayBeOthers {
 			return LinkDown
 		}
 		return LinkUp

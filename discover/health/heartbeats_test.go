@@ -164,6 +164,12 @@ func TestHeartbeats(t *testing.T) {
 		"an unlisted member's heartbeats don't count for another": {func() *beatingCluster {
 			return &beatingCluster{versions: all(4, "3.7"), oneWay: []string{"13"}, unlisted: 4}
 		}, "13 down"},
+		"an unlisted member's heartbeats don't count for a follower": {func() *beatingCluster {
+			return &beatingCluster{versions: all(4, "3.6"), oneWay: []string{"23", "32"}, unlisted: 4}
+		}, "23 down, 32 down"},
+		"an older hidden member's larger heartbeats don't count for a follower": {func() *beatingCluster {
+			return &beatingCluster{versions: []string{"3.7", "3.7", "3.7", "3.6"}, oneWay: []string{"23", "32"}, hidden: 4}
+		}, "23 down, 32 down"},
 		"stuck beside a hidden member": {func() *beatingCluster {
 			return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"13"}, hidden: 2}
 		}, ""},
