@@ -264,8 +264,14 @@ func (v *Verdict) findLinkProblems() {
 	if len(cutOff) > 0 {
 		v.add(CutOff, cutOff...)
 	}
-	for _, p := range v.linkProblems(serving.Voters()) {
-		if p.Code != Unlinked || !cutOff.Has(&p.Members[1]) {
+
+	problems := v.linkProblems(serving.Voters())
+	for _, p := range problems {
+		hasSameReceiver := func(other Problem) bool { return other.Members[0].is(p.Members[0]) }
+		switch {
+		case p.Code == Unlinked && cutOff.Has(&p.Members[1]): // CutOff says that already
+		case p.Code == Silent && slices.ContainsFunc(only(problems, Unlinked), hasSameReceiver): // the dead link explains the missing heartbeats
+		default:
 			v.Problems = append(v.Problems, p)
 		}
 	}

@@ -129,6 +129,8 @@ func TestJudge(t *testing.T) {
 		"3; m2 down m3; m3 down m2":              "degraded: 3 members serve, but m2 and m3 can't reach each other. Writes work; losing one may stop them.",
 		"5; m2 down m3":                          "degraded: 5 members serve, but m2 can't reach m3. Writes survive the loss of 1.",
 		"5; m2 silent m3 m4 m5":                  "degraded: 5 members serve, but m2 gets no heartbeats from m3, m4 or m5. Writes survive the loss of 1.",
+		"5; m2 down m3; m2 silent m4 m5":         "degraded: 5 members serve, but m2 can't reach m3. Writes survive the loss of 1.",
+		"5; m2 down m3; m4 silent m3 m5":         "degraded: 5 members serve, but m2 can't reach m3; m4 gets no heartbeats from m3 or m5. Writes work; losing one may stop them.",
 		"3; m2 expired":                          "degraded: 3 members serve, but the peer certificate of m2 has expired. Writes work; losing one may stop them.",
 		"3; all auto-tls":                        "good: 3 members, all healthy. Writes survive the loss of 1.",
 		"3; m2 expiring":                         "good: 3 members, all healthy. Writes survive the loss of 1. The peer certificate of m2 expires in 29 days.",
