@@ -230,7 +230,7 @@ func (k *facts) stoppedService() choice {
 // may be that this machine's etcd has the agent's port.
 func (k *facts) besideBlockedAgent() choice {
 	switch s := k.service; {
-	case !errors.Is(k.othersErr, errNotStarted), len(k.files) == 0: // only etcd can have the port, and only of an agent that hasn't started
+	case !errors.Is(k.othersErr, errNotStarted), len(k.files) == 0: // the agent has started, or no etcd here can have its port
 		return refuse(k.othersErr)
 	case k.etcdctlHasCluster, s.hasFailedMember: // the operator may mean that cluster, or the service's own member
 		return refuse(k.othersErr)

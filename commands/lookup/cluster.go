@@ -305,8 +305,8 @@ func (c *cluster) noClusterHint(r *discover.Resolution, err error, hint prose.Te
 		hint += prose.F("; the file names no other member: to ask one, add --endpoints URL %s", c.file.Flag())
 	}
 
-	// The command has found this file by itself, so the operator may have meant the stopped service instead. A service
-	// that has found its port taken has never had a cluster to ask.
+	// The command has found this file by itself, so the operator may have meant the stopped service instead. That doesn't
+	// help if the service has found its port taken, because it can't start then.
 	mayMeanService := file == c.file && !file.IsNamed() && c.finder.hasService()
 	if mayMeanService && !c.finder.serviceFoundPortTaken() {
 		hint += "; also, " + forService

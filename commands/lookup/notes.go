@@ -102,7 +102,7 @@ func (f Finder) noteEtcdctl(ctx context.Context, k *facts, c choice, used *attem
 		return
 	case first.reason == byOnlyAgent:
 		why = "a proxy is running here"
-	case first.reason < byOnlyAgent: // a flag, an ETCD_ variable or a config file
+	case first.reason < byOnlyAgent: // a flag, an ETCD_ variable, a config file or the demo
 		why = "other settings name the cluster"
 	}
 	f.Notef("%s ignored: %s", strings.Join(variables, ", "), why)

@@ -139,7 +139,7 @@ func (f Finder) etcdctlsCluster(ctx context.Context, tls config.Values) identity
 		conf.DataDir = ""
 		c := &cluster{finder: f, conf: conf}
 		c.searched = c.search(ctx, remote.Credentials{})
-		// Unlike in isUnanswered, no TLS error counts as silence, because etcdctl may have been told not to verify.
+		// Unlike in isUnanswered, a TLS error never counts as silence, because etcdctl may have been told not to verify.
 		isSilent := c.searched.err != nil && c.searched.Resolution != nil && !c.searched.hasTLSError()
 		who = (&Target{attempt: &attempt{asker: c}}).identify(ctx)
 		who.isSilent, who.addresses = isSilent, append(who.addresses, addressesOf(ctx, conf.Sources.Endpoints)...)
