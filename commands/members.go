@@ -47,7 +47,7 @@ Examples:
   etcdops proxy members --may-stop m2 --wait 5m`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "check", Usage: "exit with 1 unless every member has started and is healthy, writes work, and all voters can reach each other"},
-			&cli.StringSliceFlag{Name: "may-stop", Usage: "exit with 0 if the cluster survives without the member `NAME`, and otherwise with 1"},
+			&cli.StringSliceFlag{Name: "may-stop", Usage: "exit with 0 if the cluster survives without the member `NAME`, and with 1 if it might not"},
 			&cli.DurationFlag{Name: "measure", Usage: "name the members whose disk or network is slow during this `TIME`, such as 10s"},
 		}, cmdline.RepeatFlags("--check (the default) or --may-stop"), []cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple)}, lookup.LoginFlags(), []cli.Flag{lookup.DataDirFlag()}, config.SourceFlags()),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {

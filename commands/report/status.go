@@ -185,7 +185,7 @@ func (r *Status) openness() string {
 	if !r.LendsCertificate {
 		return ""
 	}
-	return fmt.Sprintf("The cluster requires a certificate, but at %s every local user, and anybody else who can connect, gets in without one. To restrict access, see docs/security.md.",
+	return fmt.Sprintf("The cluster requires a certificate, but at %s every local user, and anybody else who can connect, gets in without one, unless auth stops them. To restrict access, see docs/security.md.",
 		strings.Join(r.Status.OpenURLs, ", "))
 }
 
