@@ -144,6 +144,10 @@ func TestRegisteredWithFrozenProxies(t *testing.T) {
 	if err = errors.Join(err, os.WriteFile(theirs, text, 0o600), os.Chmod(theirs, 0o666)); err != nil {
 		t.Fatal(err)
 	}
+	// A proxy that restarts has written this file, and is about to rename it.
+	if err := os.WriteFile(filepath.Join(run, "0.json.new"), text, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	found := Registered(t.Context(), []string{run})
 	if !together.Load() {
 		t.Error("the proxies were asked one after the other")

@@ -107,6 +107,7 @@ func Registered(ctx context.Context, dirs []string) []*Registration {
 		}
 
 		names, _ := dir.Names()
+		names = slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, datadir.TempSuffix) })
 		found := make([]*Registration, len(names))
 		var asking sync.WaitGroup
 		for i, name := range names {

@@ -226,10 +226,13 @@ func (d *Dir) isSharedByFSGroup(file fs.FileInfo) bool {
 	return err == nil && isOwn && dir.Mode()&fs.ModeSetgid != 0 && file.Mode()&0o002 == 0
 }
 
+// TempSuffix ends the name of a file that WriteFile is still writing, or has left in a crash.
+const TempSuffix = ".new"
+
 // WriteFile replaces a file atomically: after a crash, the file holds either all of the old content
 // or all of the new content.
 func (d *Dir) WriteFile(name string, body []byte, mode fs.FileMode) error {
-	temp := name + ".new"
+	temp := name + TempSuffix
 	if err := d.Remove(temp); err != nil {
 		return err
 	}
