@@ -86,9 +86,9 @@ func (l *listener) countHeartbeats(m *Row, inGracePeriod bool) heartbeatCount {
 // mayOvercount reports whether a member may receive more bytes of heartbeats than we expect from these senders. The
 // surplus would look like the heartbeats of a dead link.
 func (l *listener) mayOvercount(m *Row, senders Rows) bool {
-	// During a rolling upgrade, a member that can't be asked may have the earlier version, whose heartbeats are larger.
-	isUpgrading := MinorOf(m.ClusterVersion) != MinorOf(m.Version)
-	if isUpgrading && slices.ContainsFunc(senders, func(sender Row) bool { return sender.Version == "" }) {
+	// During a rolling upgrade, a member that can't be asked may have the earlier version, whose heartbeats may be larger.
+	maySizesDiffer := beatSizes[MinorOf(m.ClusterVersion)] != beatSizes[MinorOf(m.Version)]
+	if maySizesDiffer && slices.ContainsFunc(senders, func(sender Row) bool { return sender.Version == "" }) {
 		return true
 	}
 
@@ -114,7 +114,7 @@ func (l *listener) stateOf(m *Row, reported Link, c heartbeatCount) string {
 
 	if c.isProven {
 		// The count only overrules a reported loss if the heartbeats can't be another link's. They can if etcd reports a
-		// second link as lost, and there are only enough for one of the two.
+		// second link as lost and there are only enough for one of the two, or if more arrive than we expect.
 		mayBeOthers := len(c.doubtful) > 0 || l.mayOvercount(m, c.senders)
 		if reported.State != LinkUp && mayBeOthers {
 			return LinkDown

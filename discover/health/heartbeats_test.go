@@ -68,7 +68,7 @@ func (c *beatingCluster) start(t *testing.T, r *rand.Rand) (rows Rows) {
 }
 
 // sizes has the bytes that were measured for one heartbeat on both streams, by receiver and sender.
-var sizes = map[string]int{"3.4 3.4": 60, "3.5 3.5": 60, "3.6 3.6": 40, "3.7 3.7": 4, "3.5 3.6": 60, "3.6 3.5": 52, "3.6 3.7": 40, "3.7 3.6": 22}
+var sizes = map[string]int{"3.4 3.4": 60, "3.5 3.5": 60, "3.4 3.5": 60, "3.5 3.4": 60, "3.6 3.6": 40, "3.7 3.7": 4, "3.5 3.6": 60, "3.6 3.5": 52, "3.6 3.7": 40, "3.7 3.6": 22}
 
 func (c *beatingCluster) page(n int) string {
 	c.pages.Add(1)
@@ -170,6 +170,9 @@ func TestHeartbeats(t *testing.T) {
 		"an older hidden member's larger heartbeats don't count for a follower": {func() *beatingCluster {
 			return &beatingCluster{versions: []string{"3.7", "3.7", "3.7", "3.6"}, oneWay: []string{"23", "32"}, hidden: 4}
 		}, "23 down, 32 down"},
+		"stuck beside a hidden member whose version has the same heartbeats": {func() *beatingCluster {
+			return &beatingCluster{versions: []string{"3.5", "3.5", "3.5", "3.4"}, stuck: []string{"23"}, hidden: 4}
+		}, ""},
 		"stuck beside a hidden member": {func() *beatingCluster {
 			return &beatingCluster{versions: all(3, "3.7"), stuck: []string{"13"}, hidden: 2}
 		}, ""},

@@ -270,7 +270,7 @@ func (v *Verdict) findLinkProblems() {
 		hasSameReceiver := func(other Problem) bool { return other.Members[0].is(p.Members[0]) }
 		switch {
 		case p.Code == Unlinked && cutOff.Has(&p.Members[1]): // CutOff says that already
-		case p.Code == Silent && slices.ContainsFunc(only(problems, Unlinked), hasSameReceiver): // the dead link explains the missing heartbeats
+		case p.Code == Silent && slices.ContainsFunc(only(problems, Unlinked), hasSameReceiver): // the missing heartbeats are probably those of the dead link
 		default:
 			v.Problems = append(v.Problems, p)
 		}
