@@ -82,7 +82,7 @@ func noClusterHint(sources *discover.Config, r *discover.Resolution) prose.Text 
 	case slices.ContainsFunc(r.Errors(), isLookupTimeout):
 		return "check that this machine can reach the name servers in /etc/resolv.conf, also through firewalls and network policies"
 	case slices.ContainsFunc(r.Sources, isSilentSavedList): // these URLs have worked before, as before a power failure
-		return "start the members, or correct the settings if the cluster has moved; a member that has restarted may not answer until a quorum runs"
+		return "start the members, which may not answer until a quorum runs; if they run, check the network, and whether their URLs have changed"
 	case len(r.Peers) > 0:
 		return "check the URL, and whether a member is listening there; client URLs (usually port 2379) belong in --endpoints, and peer URLs (2380) in --initial-cluster"
 	case sources.DiscoveryURL != "":
