@@ -94,7 +94,7 @@ func memberFaults(ctx context.Context, l *lab, r *result) error {
 	for r.round = range r.rounds {
 		for _, f := range allFaults() {
 			if err := l.awaitAll(ctx, members); err != nil { // including the member that had the fault
-				return err
+				return fmt.Errorf("round %d, before %q: %w", r.round+1, f.metric, err)
 			}
 			if err := l.until(ctx, proxy.usesAllMembers); err != nil {
 				return err

@@ -213,8 +213,13 @@ func (p *process) failure() error {
 	if p.ProcessState.Success() {
 		return nil
 	}
+	return fmt.Errorf("%s failed: %v\n%s", p.name, p.ProcessState, p.endOfLog())
+}
+
+// endOfLog returns what the process has printed last. The file is deleted with the lab.
+func (p *process) endOfLog() []byte {
 	log, _ := os.ReadFile(p.log)
-	return fmt.Errorf("%s failed: %v\n%s", p.name, p.ProcessState, log[max(0, len(log)-2000):])
+	return log[max(0, len(log)-2000):]
 }
 
 // until repeats f until f returns nil. After startTimeout, or if one of the lab's processes fails, it

@@ -110,7 +110,7 @@ func (l *lab) startMembers(ctx context.Context, count int, program, flags string
 func (l *lab) awaitAll(ctx context.Context, members []*variant) error {
 	for _, m := range members {
 		if err := l.until(ctx, m.ready); err != nil {
-			return err
+			return fmt.Errorf("%s doesn't serve: %w\n%s", m.etcd.name, err, m.etcd.endOfLog())
 		}
 	}
 	return nil
