@@ -201,3 +201,15 @@ func FuzzDecodeClusterFile(f *testing.F) {
 		}
 	})
 }
+
+// The cluster file of 1.3.0 opens whole: it is written again as it was.
+func TestReleasedClusterFile(t *testing.T) {
+	const dataDir = "../testdata/data-dirs/598bb7ab"
+	file, err := readClusterFile(clusterFilePath(dataDir))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if again, _ := json.Marshal(file); string(again) != readFile(t, dataDir) {
+		t.Errorf("got %s", again)
+	}
+}

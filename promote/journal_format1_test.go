@@ -2,6 +2,7 @@ package promote
 
 import (
 	"bytes"
+	"cmp"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -18,6 +19,9 @@ const (
 	stopped    = "ba54547/etcdops/promotion-done-20261225T233429Z.journal" // with other client URLs, so without a hand-over
 	undone     = "ba54547/etcdops/promotion-undone-20261225T233446Z.journal"
 	updated    = "96824d5e-updated.journal"
+
+	// promotedOpen has a name in its peer URL, and kept the proxy's http://localhost:2379 in a cluster that requires certificates.
+	promotedOpen = "598bb7ab-open.journal"
 )
 
 // cutJournal returns a data directory with the plan and the first n entries of a journal that a release wrote.
@@ -66,6 +70,7 @@ func TestReleasedJournals(t *testing.T) {
 		"056e7863-failed/etcdops/promotion.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 		"0f07a4c5-failed/etcdops/promotion.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 
+		promotedOpen:                    "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 		"da7055b9-certificates.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 
 		"e041bca5-promoted.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
@@ -73,10 +78,7 @@ func TestReleasedJournals(t *testing.T) {
 		"7c1f8e5-demoted.journal":   "planned planned planned learner learner maybe-voter voter voter finishing finishing member leaving left",
 		updated:                     "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
 	} {
-		flags := 2
-		if name == updated {
-			flags = 3
-		}
+		flags := cmp.Or(map[string]int{updated: 3, promotedOpen: 7}[name], 2)
 		var got []string
 		for n, isWhole := 0, false; !isWhole; n++ {
 			var dir string
