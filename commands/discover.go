@@ -35,7 +35,7 @@ start".
 Without a proxy, it reads the files of this machine's etcd, and prints safe settings for a proxy
 beside it. -o wide adds all answers. It changes nothing. It exits with 3 if a restart would find no
 cluster, or if that doesn't bootstrap within 10 s. With --check, it exits with 2 if the proxy or
-its member couldn't start with the given settings.
+its member couldn't start with the given settings, or would refuse the clients of a URL.
 
 Usual flags: check config-file initial-cluster endpoints output
 
@@ -60,7 +60,7 @@ func runProxyDiscover(ctx context.Context, env *Env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return showSearch(ctx, env, c, t)
+	return showSearch(ctx, env, c, t, false)
 }
 
 // checkSettings implements --check. It never asks a running agent, because the agent still has its old settings.
@@ -93,21 +93,24 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 		return console.UsageError(datadir.Hint(os.ErrPermission, file.Text), "%s: the service's user can't read %s", file.Where, file.Text)
 	}
 
-	member, err := agent.Check(ctx, conf, env.Environ)
+	checked, err := agent.Check(ctx, conf, env.Environ)
 	if err != nil {
 		return err
 	}
-	role := "the proxy"
+	role, member := "the proxy", checked.Member
 	if member != nil {
 		role = "member " + member.Name
 		conf.Sources.ClusterID, conf.Sources.PinnedBy = member.ClusterID, "the data of "+member.Name
 	}
 
-	err = showSearch(ctx, env, c, env.finder().Settings(conf))
+	err = showSearch(ctx, env, c, env.finder().Settings(conf), checked.IsAccessKnown)
 	if failure, ok := errors.AsType[*console.Failure](err); ok && failure.Code == console.ExitNoCluster && member != nil && ctx.Err() == nil {
 		env.Notef("a member starts without these sources; they only matter after a demotion")
 	} else if err != nil {
 		return err
+	}
+	if !checked.IsAccessKnown {
+		return console.Fail(console.ExitNoCluster, errors.New("can't tell whether clients would be refused: no member answers at its client URL"), "see why with: `etcdops proxy members`")
 	}
 
 	env.Notef("the settings are valid for %s as user %s; the ports and a unit's sandbox weren't tested", role, datadir.UserName(os.Geteuid()))
@@ -150,13 +153,15 @@ func becomeServiceUser(conf *config.Config) (err error) {
 	return err
 }
 
-func showSearch(ctx context.Context, env *Env, c *cli.Context, t *lookup.Target) error {
+func showSearch(ctx context.Context, env *Env, c *cli.Context, t *lookup.Target, isAccessChecked bool) error {
 	d, err := t.Discover(ctx)
 	if err != nil {
 		return err
 	}
 
-	if err := report.NewDiscover(d).Print(&env.Console, c.String(cmdline.Output)); err != nil {
+	r := report.NewDiscover(d)
+	r.AccessChecked = isAccessChecked
+	if err := r.Print(&env.Console, c.String(cmdline.Output)); err != nil {
 		return err
 	}
 	if d.Note != "" {

@@ -44,6 +44,7 @@ var mayImport = map[string]string{
 	"promote/etcd":          "",
 	"promote/preflight":     "discover/health discover/health/plan promote promote/cluster promote/etcd",
 	"proxy":                 "proxy/admin proxy/director proxy/director/probe proxy/director/state proxy/h1 proxy/h2 proxy/policy proxy/ports proxy/socket proxy/stats proxy/traffic",
+	"discover/access":       "discover/member discover/prose",
 	"discover/clock":        "",
 	"discover/datadir":      "discover/prose discover/quote",
 	"discover/dial":         "",
@@ -73,7 +74,7 @@ var mayImport = map[string]string{
 }
 
 // leaves contains the packages that import none of our packages except other leaves. Any package may import them.
-var leaves = []string{"discover/clock", "discover/datadir", "discover/dial", "discover/member", "discover/prose", "discover/quote", "discover/remote", "discover/source", "discover/userfile"}
+var leaves = []string{"discover/access", "discover/clock", "discover/datadir", "discover/dial", "discover/member", "discover/prose", "discover/quote", "discover/remote", "discover/source", "discover/userfile"}
 
 // onlyCommands are command-line libraries, which only the packages in commands may import.
 var onlyCommands = []string{"github.com/urfave/cli/", "github.com/olekukonko/tablewriter", "github.com/fatih/color"}

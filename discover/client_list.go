@@ -20,6 +20,10 @@ import (
 // returns only the cluster ID. If isKnown is set, the caller already knows the cluster, and the returned ID may be 0.
 // The call then costs the member half as much, because listMembers doesn't get /version first.
 func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName string, isKnown bool) (id member.ClusterID, members []member.Member, answer remote.Response, err error) {
+	if a.OnlyTLS && !member.UsesTLS(clientURL) {
+		return 0, nil, answer, remote.ErrNoTLS
+	}
+
 	var c *clientv3.Client
 	if isKnown {
 		c, err = a.Dialer(serverName).Connect(ctx, clientURL)

@@ -107,7 +107,7 @@ func (f *Follower) follow(ctx context.Context, known choice.Known, login remote.
 // keep makes the list that has won the last good list, and saves it.
 func (f *Follower) keep(ctx context.Context, s *search, chosen choice.Choice) member.List {
 	last, next := f.Last(), chosen.Next
-	next.List.At = time.Now()
+	next.List.At, next.List.OnlyTLS = time.Now(), s.config.Members.OnlyTLS
 	s.identify(ctx, next, last.Fallbacks, last.ClusterID != next.List.ClusterID || f.UsesFallback())
 	s.logChange(last, chosen)
 	f.failed.Store(nil)

@@ -92,7 +92,7 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	r := &Resolution{Sources: s.describeSources(chosen)}
 	err := s.errorOf(ctx, chosen)
 	if err == nil {
-		r.setList(chosen)
+		r.setList(chosen, config.Members.OnlyTLS)
 	}
 	for _, peer := range chosen.Peers {
 		r.Peers = append(r.Peers, s.describePeer(peer, chosen))
@@ -103,8 +103,8 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	return r, err
 }
 
-// setList adds the list that has won.
-func (r *Resolution) setList(chosen choice.Choice) {
+// setList adds the list that has won. onlyTLS is as in member.List.
+func (r *Resolution) setList(chosen choice.Choice, onlyTLS bool) {
 	list := chosen.Next.List
 	list.At = time.Now()
 	r.list, r.firstPeer, r.Foreign = list, chosen.Peers.First().URL, chosen.Foreign
@@ -118,6 +118,8 @@ func (r *Resolution) setList(chosen choice.Choice) {
 	for n, c := range r.Clients {
 		if list.IsInOtherHalf(c.URL) {
 			r.Clients[n].Used, r.Clients[n].Why = false, member.WhyOtherHalf
+		} else if c.Used && onlyTLS && !member.UsesTLS(c.URL) {
+			r.Clients[n].Used, r.Clients[n].Why = false, member.WhyNoTLS
 		}
 	}
 }

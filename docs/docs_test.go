@@ -44,7 +44,7 @@ func TestOneVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	version := strings.TrimSpace(string(output))
-	if newest := regexp.MustCompile(`## \d.*`).FindString(read(t, "docs/upgrading.md")); newest != "## "+version {
+	if newest := regexp.MustCompile(`(?m)^## [\d.]+$`).FindString(read(t, "docs/upgrading.md")); newest != "## "+version {
 		t.Errorf("docs/upgrading.md begins with %q, but the version is %q", newest, version)
 	}
 	named := regexp.MustCompile(`etcdops[-_: ](\d+\.\d+\.\d+)`)

@@ -1,6 +1,7 @@
 # An etcdops proxy on each node: pods with hostNetwork, and programs on the node, reach the cluster at
 # http://127.0.0.1:2379. Before you apply it, load the image (docs/kubernetes.md) and set the members'
-# peer URLs. Name several, because a new pod knows no others.
+# peer URLs. Name several, because a new pod knows no others. If the members require a certificate, the
+# proxy's clients need one, too (docs/security.md).
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

@@ -34,6 +34,8 @@ spec:
           image: etcdops:1.3.0
           restartPolicy: Always # makes it a sidecar
           args: [proxy, start, --initial-cluster, "http://etcd-0.etcd:2380,http://etcd-1.etcd:2380,http://etcd-2.etcd:2380"]
+          # If the members require a certificate, mount it, and add: --open-to, local
+          # That lets in this pod's containers, and whoever may forward a port to it. Don't combine it with hostNetwork.
           startupProbe:
             exec:
               command: [etcdops, proxy, status, --check]

@@ -80,7 +80,11 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	}
 
 	// If a variable is repeated, the last value is used.
-	cmd.Env = append(cmd.Env, "ETCD_LISTEN_CLIENT_URLS="+strings.Join(p.etcdURLs(), ","))
+	urls := p.etcdURLs()
+	if urls[0] == p.socketFor34() { // etcd 3.4 can only listen on a socket in its working directory
+		cmd.Dir, urls = filepath.Dir(p.socket), []string{"unix://" + filepath.Base(urls[0])}
+	}
+	cmd.Env = append(cmd.Env, "ETCD_LISTEN_CLIENT_URLS="+strings.Join(urls, ","))
 	if plan.Binary.SharesPorts() {
 		cmd.Env = append(cmd.Env, "ETCD_SOCKET_REUSE_PORT=true")
 	}
@@ -115,8 +119,8 @@ func (p *Promoter) learner(process *etcd.Process) *cluster.Learner {
 		Dialer: remote.Dialer{Host: p.allowedHost(), TLS: cluster.LocalTLS(p.Follower.Dialer().TLS)},
 	}
 	if !plan.Binary.SharesPorts() {
-		l.GRPCURL = preferPlain(p.GRPCURLs(plan))
-		l.HTTPURL = cmp.Or(preferPlain(p.HTTPURLs(plan)), l.GRPCURL)
+		l.GRPCURL = preferPlain(p.etcdURLs())
+		l.HTTPURL = cmp.Or(preferPlain(p.listenAt("", p.HTTPURLs(plan))), l.GRPCURL)
 	}
 	return l
 }
@@ -209,14 +213,22 @@ func (p *Promoter) killEtcd() {
 	}
 }
 
-// etcdURLs returns the URLs at which etcd listens for gRPC clients.
+// etcdURLs returns the URLs at which etcd listens for gRPC clients. There is at least one.
 func (p *Promoter) etcdURLs() []string {
-	return p.listenAt(p.socket, p.GRPCURLs(&p.journal.Plan))
+	if urls := p.listenAt(p.socket, p.GRPCURLs(&p.journal.Plan)); len(urls) > 0 {
+		return urls
+	}
+	return []string{p.socketFor34()}
 }
 
-// listenAt returns the URLs of a private socket and of the client URLs. etcd can't share a unix socket with
-// the proxy, so etcd gets another path.
+// socketFor34 returns the private socket of an etcd 3.4 whose client URLs are all closed. Without any URL, it would open
+// http://localhost:2379. It only takes a name in the form HOST:PORT.
+func (p *Promoter) socketFor34() string { return "unix://" + p.socket + ":0" }
+
+// listenAt returns the URLs of a private socket and of the client URLs that aren't closed. etcd can't share a unix socket
+// with the proxy, so etcd gets another path.
 func (p *Promoter) listenAt(private string, clientURLs []string) []string {
+	clientURLs = without(clientURLs, p.closedURLs(&p.journal.Plan))
 	if !p.journal.Plan.Binary.SharesPorts() { // etcd 3.4 needs no private socket, and can't listen on a path
 		return clientURLs
 	}
@@ -272,9 +284,9 @@ func (p *Promoter) privateSocket() string {
 	return filepath.Join(p.DataDir, datadir.StateDir, "member.sock")
 }
 
-// socketPaths returns the paths of the unix:// client URLs.
+// socketPaths returns the paths of the unix:// client URLs that aren't closed.
 func (p *Promoter) socketPaths() (paths []string) {
-	for _, raw := range p.ClientURLs {
+	for _, raw := range without(p.ClientURLs, p.closedURLs(&p.journal.Plan)) {
 		if scheme, path, _ := strings.Cut(raw, "://"); strings.HasPrefix(scheme, "unix") {
 			paths = append(paths, path)
 		}

@@ -95,7 +95,7 @@ func (a *fakeAgent) Release(context.Context) error {
 	return a.events.try("Release", func() { a.holds.Store(false) })
 }
 
-func (a *fakeAgent) HandOver(context.Context) error {
+func (a *fakeAgent) HandOver(context.Context, ...string) error {
 	return a.events.try("HandOver", func() { a.holds.Store(false) })
 }
 

@@ -14,6 +14,7 @@ import (
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
+	"etcdops/discover/source"
 	"etcdops/promote/etcd"
 )
 
@@ -55,8 +56,8 @@ func (e *NameError) Hint() prose.Text {
 func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []string) (hosts Hosts, failed []*NameError) {
 	var names []string
 	for _, raw := range slices.Concat(r.PeerURLs, r.AdvertiseClientURLs, p.ClientURLs) {
-		if host, ip, _ := split(raw); !ip.IsValid() && scope(raw) == everywhere && !slices.Contains(names, host) {
-			names = append(names, host)
+		if hasName(raw) {
+			names = member.AppendNew(names, Host(raw))
 		}
 	}
 
@@ -85,9 +86,14 @@ func (p *Promoter) LookUpHosts(ctx context.Context, r Request, memberURLs []stri
 func (p *Promoter) refreshHosts(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	hosts, failed := p.LookUpHosts(ctx, p.journal.Plan.Request, p.MemberURLs())
+	r := p.journal.Plan.Request
+	hosts, failed := p.LookUpHosts(ctx, r, p.MemberURLs())
+
+	joined, _ := source.ParseInitialCluster(p.journal.InitialCluster) // the promotion has written it
+	r.ListenPeerURLs = p.journal.stored.ListenPeerURLs
+	peerAddresses := FindPeerAddresses(ctx, r, without(joined, r.PeerURLs))
 	p.locked(func() {
-		p.hosts, p.badNames = hosts, failed
+		p.hosts, p.badNames, p.peerAddresses = hosts, failed, peerAddresses
 		p.readChanges()
 	})
 }
@@ -130,6 +136,10 @@ func SourceAddress(ctx context.Context, urls []string) string {
 	for _, raw := range urls {
 		if scope(raw) != everywhere {
 			continue
+		}
+		ctx := ctx
+		if !hasName(raw) { // this takes no time, so it may follow lookups that have used up all of it
+			ctx = context.WithoutCancel(ctx)
 		}
 		conn, err := dialer.DialContext(ctx, "udp", net.JoinHostPort(Host(raw), Port(raw))) // this sends nothing
 		if err != nil {

@@ -153,7 +153,7 @@ func TestReleasedProposedFlags(t *testing.T) {
 // The other member required a client certificate, and the new one didn't.
 func TestReleasedOthersRequireCertificates(t *testing.T) {
 	dir, _ := cutJournal(t, "da7055b9-certificates.journal", 10)
-	if plan := openDir(t, dir).State().Plan; !plan.OthersRequireCertificates {
+	if plan := openDir(t, dir).State().Plan; plan.OthersRequireCertificates == nil || !*plan.OthersRequireCertificates {
 		t.Errorf("got %+v", plan)
 	}
 }
@@ -193,7 +193,7 @@ func TestFormat1Variables(t *testing.T) {
 		"ETCD_INITIAL_ADVERTISE_PEER_URLS=http://127.0.0.2:2380", "ETCD_INITIAL_CLUSTER_STATE=existing",
 		"ETCD_LISTEN_PEER_URLS=http://127.0.0.2:2380", "ETCD_LISTEN_CLIENT_URLS=http://127.0.0.2:2379,https://localhost:12379",
 		"ETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.2:2379", "ETCD_DATA_DIR=" + dir,
-		"ETCD_AUTO_TLS=true", "ETCD_LOG_LEVEL=warn", "ETCD_SELF_SIGNED_CERT_VALIDITY=100", "ETCD_UNSAFE_NO_FSYNC=true",
+		"ETCD_AUTO_TLS=true", "ETCD_CORS=http://127.0.0.2:2380", "ETCD_LOG_LEVEL=warn", "ETCD_SELF_SIGNED_CERT_VALIDITY=100", "ETCD_UNSAFE_NO_FSYNC=true",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)

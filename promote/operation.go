@@ -9,7 +9,6 @@ import (
 
 	"etcdops/discover/clock"
 	"etcdops/discover/member"
-	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/promote/cluster"
 )
@@ -198,7 +197,7 @@ func (p *Promoter) connect(ctx context.Context, user remote.Credentials) *cluste
 	if p.journal != nil { // the proxy may follow another cluster now
 		id, own = p.journal.Plan.ClusterID, p.journal.MemberID
 	}
-	c := &cluster.Cluster{ID: id, TLS: p.Follower.Dialer().TLS, Login: user, Reporter: p}
+	c := &cluster.Cluster{ID: id, TLS: p.Follower.Dialer().TLS, Login: user, OnlyTLS: p.Follower.Last().OnlyTLS, Reporter: p}
 	c.Endpoints = cluster.ClientURLs(last.Members, own)
 	return c
 }
@@ -223,8 +222,6 @@ type State struct {
 	Done     []string        `json:"done,omitempty"` // steps of the promotion
 	Left     []string        `json:"left,omitempty"`
 	Staged   *Staged         `json:"staged,omitempty"` // only in PhaseProxy
-
-	OpenAccess prose.Text `json:"open_access,omitempty"` // see Promoter.OpenAccess
 
 	// The following fields are about the last operation.
 	Running    bool              `json:"running"`
@@ -253,7 +250,7 @@ func (p *Promoter) State() State {
 		s.Plan, s.MemberID = new(j.Plan), j.MemberID
 		s.Done, s.Left = j.steps()
 		if j.MemberID != 0 {
-			s.Variables, s.OpenAccess = p.Variables(s.Plan, j.InitialCluster), p.OpenAccess(s.Plan)
+			s.Variables = p.Variables(s.Plan, j.InitialCluster)
 		}
 	}
 	return s

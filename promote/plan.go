@@ -1,6 +1,7 @@
 package promote
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -28,6 +29,8 @@ type Request struct {
 	Update              bool     `json:"update,omitempty"`      // change the settings of the member; empty fields stay as they are
 
 	Hosts Hosts `json:"hosts,omitempty"` // set by the preflight: see Promoter.LookUpHosts
+	// PeerAddresses are where the other members arrive if a peer URL has a name: see FindPeerAddresses.
+	PeerAddresses []string `json:"-"`
 }
 
 // Lacks names the values that are required to plan a promotion, but are missing from the request.
@@ -60,8 +63,11 @@ type Plan struct {
 	// ProposedFlags would make the member take the user from a client's certificate, as other members were seen to do.
 	// They are never used unasked, because they change who is root.
 	ProposedFlags []string `json:"proposed_flags,omitempty"`
-	// OthersRequireCertificates is set if another member asked for a client certificate when the plan was made.
-	OthersRequireCertificates bool `json:"others_require_certificates,omitempty"`
+	// OthersRequireCertificates says whether another member asked for a client certificate when that was last seen. It is
+	// nil in a journal up to 1.3.0, unless it is true.
+	OthersRequireCertificates *bool `json:"others_require_certificates,omitempty"`
+	// ListenPeerURLsFrom is fromName or fromOperator, or "" if neither is known to apply: see peer_urls.go.
+	ListenPeerURLsFrom string `json:"listen_peer_urls_from,omitempty"`
 	// ServiceSettings are the service's own values of the settings that the plan overrides, as they were
 	// when the plan was made. A service setting that has changed since then overrides the plan.
 	ServiceSettings map[string]string `json:"service_settings,omitempty"`
@@ -81,6 +87,7 @@ func (o *Old) IsLost() bool { return o != nil && o.Status != member.Healthy }
 
 // Plan returns what a promotion will do. Package preflight checks it.
 func (p *Promoter) Plan(r Request, binary etcd.Binary, members []health.Row) *Plan {
+	from := originOf(r.ListenPeerURLs)
 	if len(r.ListenPeerURLs) == 0 {
 		r.ListenPeerURLs = listenURLs(r.PeerURLs)
 	}
@@ -102,14 +109,15 @@ func (p *Promoter) Plan(r Request, binary etcd.Binary, members []health.Row) *Pl
 		}
 	}
 
-	return &Plan{
+	return new(p.narrowPeerURLs(Plan{
 		Leftover: noLeftover == nil, Old: old,
 		Request: r, DataDir: p.DataDir, WALDir: p.Settings["wal-dir"], Binary: binary, Stamp: etcd.Stamp(),
 		MoreClientURLs: moreClientURLs(p.ClientURLs, &r),
 		ClusterID:      p.Follower.Last().ClusterID,
 
-		OthersRequireCertificates: slices.ContainsFunc(members, func(m health.Row) bool { return m.WantsCertificate }),
-	}
+		ListenPeerURLsFrom:        from,
+		OthersRequireCertificates: new(slices.ContainsFunc(members, func(m health.Row) bool { return m.WantsCertificate })),
+	}))
 }
 
 // MoreClientURLs returns the URLs at which the member listens for clients, but the proxy doesn't.
@@ -121,7 +129,7 @@ func (p *Promoter) MoreClientURLs(plan *Plan) []string {
 
 // HTTPURLs returns the member's --listen-client-http-urls. If there are any, only these serve HTTP.
 func (p *Promoter) HTTPURLs(plan *Plan) []string {
-	return splitList(p.MemberSettings(plan)[httpURLsFlag])
+	return splitList(p.givenSettings(plan)[httpURLsFlag])
 }
 
 // MetricsURLs returns the member's --listen-metrics-urls.
@@ -129,7 +137,7 @@ func (p *Promoter) MetricsURLs(plan *Plan) []string {
 	return splitList(p.MemberSettings(plan)["listen-metrics-urls"])
 }
 
-// GRPCURLs returns the member's --listen-client-urls.
+// GRPCURLs returns the member's --listen-client-urls. Like HTTPURLs and ListenURLs, it includes those that stay closed.
 func (p *Promoter) GRPCURLs(plan *Plan) []string {
 	return plan.Hosts.resolve(without(slices.Concat(p.ClientURLs, p.MoreClientURLs(plan)), p.HTTPURLs(plan)))
 }
@@ -173,7 +181,7 @@ func (p *Promoter) Variables(plan *Plan, initialCluster string) Variables {
 			"ETCD_INITIAL_ADVERTISE_PEER_URLS=" + list(plan.PeerURLs),
 			"ETCD_INITIAL_CLUSTER_STATE=existing",
 			"ETCD_LISTEN_PEER_URLS=" + list(plan.ListenPeerURLs),
-			"ETCD_LISTEN_CLIENT_URLS=" + list(p.GRPCURLs(plan)),
+			"ETCD_LISTEN_CLIENT_URLS=" + list(without(p.GRPCURLs(plan), p.closedURLs(plan))),
 			"ETCD_ADVERTISE_CLIENT_URLS=" + list(plan.AdvertiseClientURLs),
 			"ETCD_DATA_DIR=" + plan.DataDir,
 		},
@@ -202,9 +210,27 @@ func isForProxies(name string) bool {
 	return strings.HasPrefix(name, "proxy") || strings.HasPrefix(name, "discovery")
 }
 
-// MemberSettings returns the settings that the member really gets, apart from those in NotForMembers. The
-// flags after -- override the service's settings, which in turn override the inherited settings.
+// MemberSettings returns the settings that the member really gets, apart from those in NotForMembers.
 func (p *Promoter) MemberSettings(plan *Plan) map[string]string {
+	settings := p.givenSettings(plan)
+
+	// With the CA, a forbidden https URL needn't be closed, and still serves the clients that have a certificate.
+	ca := cmp.Or(settings["trusted-ca-file"], p.Settings["trusted-ca-file"])
+	if ca != "" && slices.ContainsFunc(p.ForbiddenURLs(plan), IsSecure) {
+		settings["trusted-ca-file"] = ca
+	}
+
+	// By default, etcd lets every web page read its answers. It has no value for "none", but serves no pages itself.
+	own := slices.DeleteFunc(slices.Clone(plan.PeerURLs), func(raw string) bool { return Port(raw) == "" })
+	if settings["cors"] == "" && len(own) > 0 {
+		settings["cors"] = own[0]
+	}
+	return settings
+}
+
+// givenSettings returns the member's settings as the operator has given them. The flags after -- override the service's
+// settings, which in turn override the inherited settings.
+func (p *Promoter) givenSettings(plan *Plan) map[string]string {
 	settings := map[string]string{}
 	maps.Copy(settings, plan.Inherited)
 	for name, value := range p.Settings {

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"etcdops/discover"
+	"etcdops/discover/access"
 	"etcdops/discover/datadir"
 	"etcdops/discover/remote"
 	"etcdops/discover/source"
@@ -47,7 +48,7 @@ type Proxy interface {
 	CanHandOver() error
 	Hold(ctx context.Context) error
 	Release(ctx context.Context) error
-	HandOver(ctx context.Context) error
+	HandOver(ctx context.Context, except ...string) error
 	Pause(ctx context.Context) (resume func())
 	Connections() int
 }
@@ -57,6 +58,7 @@ type Promoter struct {
 	DataDir      string         // an absolute path
 	ClientURLs   []string       // the URLs that the proxy listens on; the member will use them, too
 	SocketAccess datadir.Access // the mode and owner of the unix sockets among ClientURLs
+	Access       access.Policy  // how the proxy checks its clients
 	// Settings maps the names of etcd's flags, such as "data-dir", to the values that the proxy was
 	// started with. Paths are absolute.
 	Settings map[string]string
@@ -80,15 +82,17 @@ type Promoter struct {
 	running atomic.Pointer[operation] // nil before Resume
 	child   atomic.Pointer[child]     // the last etcd that was started, or nil
 
-	mu        sync.Mutex      // protects the next fields; only the current operation changes journal and etcd
-	ctx       context.Context // the context that Resume was given
-	journal   *journal        // nil in PhaseProxy
-	staged    *Staged         // the member that --stage env has added; nil outside PhaseProxy
-	etcd      *etcd.Process   // nil until etcd is started
-	hosts     Hosts           // see refreshHosts
-	badNames  []*NameError    // the names that hosts lacks
-	isStopped bool            // true from Stop until Resume or Close
-	last      State           // only the fields about the last operation
+	mu            sync.Mutex       // protects the next fields; only the current operation changes journal and etcd
+	ctx           context.Context  // the context that Resume was given
+	journal       *journal         // nil in PhaseProxy
+	staged        *Staged          // the member that --stage env has added; nil outside PhaseProxy
+	etcd          *etcd.Process    // nil until etcd is started
+	hosts         Hosts            // see refreshHosts
+	badNames      []*NameError     // the names that hosts lacks
+	survey        *discover.Survey // see surveyOthers; nil if none was needed
+	peerAddresses []string         // see refreshHosts
+	isStopped     bool             // true from Stop until Resume or Close
+	last          State            // only the fields about the last operation
 
 	// Only Resume and the current operation use the following fields.
 	end          context.CancelFunc // cancels ctx
@@ -130,6 +134,7 @@ func ReadState(dataDir string) (State, *OutsideError, error) {
 // ReadMember takes the read-only steps of a member's start. State then has the plan that etcd would get.
 func (p *Promoter) ReadMember(ctx context.Context) error {
 	p.refreshHosts(ctx)
+	p.surveyOthers(ctx)
 	return cmp.Or(p.refreshBinary(ctx), p.findData())
 }
 
@@ -184,11 +189,13 @@ func (p *Promoter) Resume(ctx context.Context, end context.CancelFunc) (err erro
 	p.locked(func() { p.end, p.isStopped, p.startErr = end, false, nil })
 	if p.journal != nil {
 		p.refreshHosts(ctx)
+		p.surveyOthers(ctx)
 		if err := p.refreshBinary(ctx); err != nil {
 			return err
 		}
 		p.storeChanges()
 		p.logOverrides()
+		p.logForbidden()
 	}
 
 	rules := p.journal.rules()

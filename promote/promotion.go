@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"etcdops/discover/datadir"
 	"etcdops/promote/cluster"
@@ -210,7 +211,11 @@ func (p *Promoter) handOver(ctx context.Context) error {
 }
 
 func (p *Promoter) givePorts(ctx context.Context) error {
-	if err := p.Agent.Proxy().HandOver(ctx); err != nil {
+	plan := &p.journal.Plan
+	isListenedAt := func(raw string) bool {
+		return !slices.Contains(p.closedURLs(plan), plan.Hosts.resolve([]string{raw})[0])
+	}
+	if err := p.Agent.Proxy().HandOver(ctx, slices.DeleteFunc(slices.Clone(p.ClientURLs), isListenedAt)...); err != nil {
 		return err
 	}
 	p.Sayf("clients now connect to etcd instead of the proxy")

@@ -120,7 +120,7 @@ const againHint prose.Text = "; then run this command again"
 
 // ListenHint says what to use instead of a loopback address in --listen-peer-urls.
 func ListenHint(listen string) prose.Text {
-	return prose.F("use --listen-peer-urls %s://0.0.0.0:%s, or this machine's address", Scheme(listen), Port(listen))
+	return prose.F("use --listen-peer-urls %s://ADDRESS:%s, with the address at which the other members reach this machine", Scheme(listen), Port(listen))
 }
 
 // addressHint says what to do if this machine gets err when it connects to its own URL.

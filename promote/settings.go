@@ -58,6 +58,9 @@ func (p *Promoter) recordService(plan Plan) Plan {
 // apply returns the plan with the values of a request. A flag with an empty value is removed. URLs that were
 // derived from other URLs change with them.
 func (p Plan) apply(r Request) Plan {
+	if p.ListenPeerURLsFrom == fromName {
+		p.ListenPeerURLs, p.ListenPeerURLsFrom = listenURLs(p.PeerURLs), ""
+	}
 	before := p.Request
 	p.Name = cmp.Or(r.Name, p.Name)
 
@@ -68,7 +71,7 @@ func (p Plan) apply(r Request) Plan {
 		}
 	}
 	if len(r.ListenPeerURLs) > 0 {
-		p.ListenPeerURLs = r.ListenPeerURLs
+		p.ListenPeerURLs, p.ListenPeerURLsFrom = r.ListenPeerURLs, originOf(r.ListenPeerURLs)
 	}
 	if len(r.AdvertiseClientURLs) > 0 {
 		p.AdvertiseClientURLs = r.AdvertiseClientURLs
@@ -134,13 +137,20 @@ func (p *Promoter) effectivePlan(plan Plan, hosts Hosts) Plan {
 	return plan
 }
 
+// restrict returns the plan with what this start has found out about who may connect to the member.
+func (p *Promoter) restrict(plan Plan, peerAddresses []string) Plan {
+	plan.PeerAddresses = peerAddresses
+	return p.narrowPeerURLs(p.withAccess(plan))
+}
+
 // readChanges applies to the journal what has changed since it was written. Resume stores the result.
 func (p *Promoter) readChanges() {
 	j := p.journal
 	if j.MemberID == 0 {
+		j.Plan = p.restrict(j.stored, p.peerAddresses)
 		return
 	}
-	j.Plan = p.effectivePlan(p.recordService(j.stored), p.hosts)
+	j.Plan = p.restrict(p.effectivePlan(p.recordService(j.stored), p.hosts), p.peerAddresses)
 	if phase := j.phase(); phase.IsMember() || phase == PhaseLeaving {
 		if id, cluster, err := etcd.ReadIDs(p.DataDir, j.Plan.WALDir); err == nil {
 			j.MemberID, j.Plan.ClusterID = id, cluster
@@ -189,6 +199,7 @@ func (p *Promoter) storeChanges() {
 	j := p.journal
 	plan := p.recordService(j.stored)
 	plan.Etcd, plan.ServiceEtcd, plan.Binary = j.Plan.Etcd, j.Plan.ServiceEtcd, j.Plan.Binary
+	plan.OthersRequireCertificates = othersRequire(plan.OthersRequireCertificates, p.survey)
 	if plan.ClusterID != j.Plan.ClusterID {
 		p.Logger.Info("the member's data was restored", "cluster_id", j.Plan.ClusterID, "member_id", j.MemberID)
 		plan.ClusterID = j.Plan.ClusterID
@@ -239,7 +250,10 @@ func (p *Promoter) Updated(r Request, binary etcd.Binary) (*Plan, member.MemberI
 	if err != nil {
 		return nil, 0, err
 	}
-	return new(p.effectivePlan(plan, p.hosts.with(r.Hosts))), p.journal.MemberID, nil
+	if r.PeerAddresses == nil {
+		r.PeerAddresses = p.peerAddresses
+	}
+	return new(p.restrict(p.effectivePlan(plan, p.hosts.with(r.Hosts)), r.PeerAddresses)), p.journal.MemberID, nil
 }
 
 // Update stores other settings for the member's next start. binary is only used if the request names an

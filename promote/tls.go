@@ -4,11 +4,9 @@ import (
 	"crypto/x509"
 	"errors"
 	"slices"
-	"strings"
 
 	"etcdops/discover/prose"
 	"etcdops/discover/userfile"
-	"etcdops/promote/etcd"
 )
 
 // EtcdTLS is the certificates that an etcd uses. etcd reads its own certificates for each connection, but its
@@ -80,34 +78,4 @@ func (p *Promoter) readTLS(plan *Plan) (loaded EtcdTLS) {
 		}
 	}
 	return loaded
-}
-
-// URLsWithoutCertificate returns the member's client URLs at which etcd asks for no certificate.
-func (p *Promoter) URLsWithoutCertificate(plan *Plan) []string {
-	settings := p.MemberSettings(plan)
-	checksClients := settings["trusted-ca-file"] != "" || etcd.IsOn(settings["client-cert-auth"])
-	return slices.DeleteFunc(p.ListenURLs(plan), func(raw string) bool { return checksClients && IsSecure(raw) })
-}
-
-// OpenAccess returns a warning if other machines need a certificate at the other members, but not at this one. Otherwise,
-// it returns "".
-func (p *Promoter) OpenAccess(plan *Plan) prose.Text {
-	open := slices.DeleteFunc(p.URLsWithoutCertificate(plan), func(raw string) bool { return !IsPublic(raw) })
-	if !plan.OthersRequireCertificates || len(open) == 0 {
-		return ""
-	}
-
-	var changes []string
-	if slices.ContainsFunc(open, func(raw string) bool { return !IsSecure(raw) }) {
-		changes = append(changes, "use https in --listen-client-urls and --advertise-client-urls")
-	}
-	settings := p.MemberSettings(plan)
-	if auth := settings["client-cert-auth"]; auth != "" && !etcd.IsOn(auth) {
-		changes = append(changes, "remove --client-cert-auth=false (ETCD_CLIENT_CERT_AUTH)")
-	}
-	if settings["trusted-ca-file"]+p.Settings["trusted-ca-file"] == "" {
-		changes = append(changes, "set --trusted-ca-file")
-	}
-	return prose.F("the other members require a client certificate, but other machines get in without one at %s; to require one, %s",
-		strings.Join(open, ", "), strings.Join(changes, ", and "))
 }

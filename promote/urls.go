@@ -35,15 +35,20 @@ func AreLocal(members []health.Row) bool {
 // LoopbackName returns the address of the host name in a URL if it only leads to loopback here, and otherwise "".
 // Debian's /etc/hosts has 127.0.1.1 for the machine's own name. Other machines may get another answer, or none.
 func LoopbackName(ctx context.Context, raw string) string {
-	host, ip, _ := split(raw)
-	if ip.IsValid() || scope(raw) != everywhere {
+	if !hasName(raw) {
 		return ""
 	}
-	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", host)
+	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", Host(raw))
 	if len(ips) == 0 || slices.ContainsFunc(ips, func(ip net.IP) bool { return !ip.IsLoopback() }) {
 		return ""
 	}
 	return ips[0].String()
+}
+
+// hasName reports whether the host of a URL is a name other than localhost.
+func hasName(raw string) bool {
+	_, ip, _ := split(raw)
+	return !ip.IsValid() && scope(raw) == everywhere
 }
 
 func scope(raw string) int {
@@ -128,9 +133,8 @@ func moreClientURLs(proxyURLs []string, r *Request) []string {
 // needsAddress reports whether an advertised URL has a name, and a port that the proxy only has open on
 // localhost. etcd can listen neither on a name nor, beside the proxy, on all addresses.
 func needsAddress(proxyURLs []string, advertised string) bool {
-	_, ip, port := split(advertised)
-	return !ip.IsValid() && scope(advertised) == everywhere && !anyCovers(proxyURLs, advertised) &&
-		slices.ContainsFunc(proxyURLs, func(raw string) bool { return Port(raw) == port })
+	return hasName(advertised) && !anyCovers(proxyURLs, advertised) &&
+		slices.ContainsFunc(proxyURLs, func(raw string) bool { return Port(raw) == Port(advertised) })
 }
 
 // Listeners returns the URLs in listen at which connections to an advertised URL may arrive.

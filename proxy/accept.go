@@ -8,9 +8,11 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
+	"etcdops/discover/access"
 	"etcdops/discover/clock"
 	"etcdops/proxy/h2"
 	"etcdops/proxy/ports"
@@ -22,6 +24,11 @@ import (
 const acceptPause = 50 * time.Millisecond
 
 func (s *Server) accept(ctx context.Context, l *ports.Listener) {
+	var forbidden error
+	if slices.Contains(s.forbidden, l.URL) {
+		forbidden = fmt.Errorf("etcdops: %s; %s", access.Problem(l.URL), access.Hint(l.URL))
+	}
+
 	for {
 		nc, err := l.Accept()
 		if err != nil {
@@ -34,7 +41,7 @@ func (s *Server) accept(ctx context.Context, l *ports.Listener) {
 		}
 
 		c := socket.New(nc, s.watcher)
-		c.Count = &s.clientBytes
+		c.Count, c.IsTLS, c.Forbidden = &s.clientBytes, l.Secure, forbidden
 		if !s.conns.add(c, l.URL) {
 			s.conns.remove(c)
 			_ = nc.Close()

@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"cmp"
-	"crypto/tls"
 	"errors"
 	"net"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/proxy/director"
-	"etcdops/proxy/ports"
 )
 
 // endpoints returns the client URLs of a list, with the reasons why some are never used. It passes the usable URLs to
@@ -38,6 +36,8 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 				s.dropOwnAddress(&e, m)
 			case m.Endpoint != "":
 				e.Reason, e.Why = member.UnusedUnreachable, member.WhyLocal
+			case list.OnlyTLS && !member.UsesTLS(raw):
+				e.Reason, e.Why = member.UnusedNoTLS, member.WhyNoTLS
 			case s != nil && s.Leaving == m.ID && m.ID != 0:
 				e.Reason, e.Changing, e.Why = member.UnusedOwnAddress, true, prose.F("%s is this machine's member, which leaves the cluster", m.Name)
 			default:
@@ -56,9 +56,10 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 
 	if s != nil {
 		s.removed.Store(&list.Removed)
-		s.director.Update(voters, slices.DeleteFunc(slices.Clone(list.Fallbacks), func(m member.Member) bool { return s.isOwnURL(m.ClientURLs[0]) })...)
+		s.director.Update(voters, slices.DeleteFunc(slices.Clone(list.Fallbacks), func(m member.Member) bool {
+			return s.isOwnURL(m.ClientURLs[0]) || (list.OnlyTLS && !member.UsesTLS(m.ClientURLs[0]))
+		})...)
 		s.firstList.Do(func() {
-			s.warnOpen()
 			s.warnUnknownNames()
 			s.director.AwaitChecks()
 		})
@@ -91,37 +92,6 @@ func (s *Server) warnUnknownNames() {
 	if unknown := s.director.Snapshot().UnknownNames(); len(unknown) > 0 {
 		s.Logger.Warn("--prefer names no known voter", "names", strings.Join(unknown, ","), "hint", prose.Text("to see the names, run: `etcdops proxy members`"))
 	}
-}
-
-// warnOpen logs a warning if clients without a certificate can use the proxy's certificate.
-func (s *Server) warnOpen() {
-	conf := s.memberTLS.Load()
-	if conf == nil || len(conf.Certificates) == 0 || !slices.ContainsFunc(s.director.Endpoints(), func(e *director.Endpoint) bool { return e.TLS }) {
-		return
-	}
-	open := s.openURLs()
-	if len(open) == 0 {
-		return
-	}
-
-	why := "unless auth is enabled, members accept every request that has the proxy's certificate"
-	if s.AllowClientCertCN {
-		why = "clients can do everything that the user in the proxy's certificate may do"
-	}
-	s.Logger.Warn("anybody who can connect here may use the cluster", "urls", strings.Join(open, ","),
-		"certificate", conf.Certificates[0].Leaf.Subject.String(), "reason", why,
-		"hint", "to let only some users connect, use a unix socket with --unix-socket-mode and --unix-socket-owner; see docs/security.md")
-}
-
-// openURLs returns the URLs at which every user of this machine can connect without a certificate.
-func (s *Server) openURLs() (open []string) {
-	for _, l := range s.Ports.Listeners {
-		checksClients := l.Secure && s.listenTLS.Load().ClientAuth == tls.RequireAndVerifyClientCert
-		if !checksClients && ports.IsOpen(l.URL) && !slices.Contains(open, l.URL) {
-			open = append(open, l.URL)
-		}
-	}
-	return open
 }
 
 // unavailable returns the reason why no request can be served now, or nil. v has no list until the director has

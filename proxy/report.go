@@ -15,7 +15,14 @@ import (
 )
 
 // CheckMembers makes the server check which members can serve. It doesn't wait for the results.
-func (s *Server) CheckMembers() { s.director.Report(state.CheckNow{}) }
+func (s *Server) CheckMembers() {
+	s.director.Report(state.CheckNow{})
+	for _, e := range s.director.Endpoints() {
+		if e.Status().CertUser.Lookup == state.UserHasRole { // the operator may have taken the role away
+			e.RequestUserLookup(time.Now())
+		}
+	}
+}
 
 // Evidence returns what the server has seen of the cluster.
 func (s *Server) Evidence() member.ClusterHistory {
@@ -58,7 +65,7 @@ func (s *Server) Stats() admin.Stats {
 	}
 
 	outcomes := &s.counters.Outcomes
-	st.Failures = &admin.Failures{Errors: outcomes.Errors.Load(), Timeouts: outcomes.Timeouts.Load(), Lost: st.Failed, Last: outcomes.Last.Load()}
+	st.Failures = &admin.Failures{Errors: outcomes.Errors.Load(), Timeouts: outcomes.Timeouts.Load(), Lost: st.Failed, Last: outcomes.Last.Load(), CommonName: outcomes.CommonName.Load()}
 	st.Held = heldWrites(&s.director.HeldWrites)
 
 	open := s.h2.Open()

@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"etcdops/discover/access"
 	"etcdops/discover/member"
 	"etcdops/proxy/director"
 	"etcdops/proxy/director/probe"
@@ -32,8 +33,10 @@ import (
 // Options configure a Server.
 type Options struct {
 	ports.Options
-	// CORS lists the origins of --cors; nil leaves CORS to the members.
-	CORS []string
+	// Access says at which URLs clients are refused while the members ask for our certificate.
+	Access access.Policy
+	// CORS and HostNames: see h1.Relay.
+	CORS, HostNames []string
 	// AllowClientCertCN: see probe.Options.
 	AllowClientCertCN bool
 	Prefer            state.Preference
@@ -71,6 +74,7 @@ type Server struct {
 	h2          *h2.Relay
 	watcher     *socket.Watcher
 	isOwnURL    func(string) bool // reports whether one of the listeners gets requests to a URL
+	forbidden   []string          // the listeners' URLs that Access forbids
 	firstList   sync.Once
 	conns       connections
 	counters    stats.Counters
@@ -100,8 +104,10 @@ func (s *Server) Start(kill context.Context) (err error) {
 	ctx, s.stopTasks = context.WithCancel(ctx)
 
 	s.isOwnURL = policy.IsOwnURL(ctx, s.ListenClientURLs)
+	s.forbidden = s.Access.Forbidden(s.Ports.URLs()...)
 	s.setLimits()
 	s.startRelays(ctx)
+	s.tasks.Go(func() { s.warnOfRefusal(ctx) })
 	s.Members.serve(s)
 
 	ctx, s.closeConns = context.WithCancel(ctx)
@@ -113,6 +119,13 @@ func (s *Server) Start(kill context.Context) (err error) {
 		s.Logger.Info("not on Linux: the proxy notices late, or not at all, that a client has disconnected", "os", runtime.GOOS)
 	}
 	return nil
+}
+
+// warnOfRefusal logs why clients are refused, as soon as they are.
+func (s *Server) warnOfRefusal(ctx context.Context) {
+	if len(s.forbidden) > 0 && s.director.AwaitLending(ctx) {
+		s.Logger.Warn("clients without a certificate are refused", "reason", access.Problem(s.forbidden...), "hint", access.Hint(s.forbidden...))
+	}
 }
 
 // Stop drains the connections and closes the ports. It returns how many requests failed because they
@@ -160,7 +173,7 @@ func (s *Server) startRelays(ctx context.Context) {
 		Director: s.director, Owner: relayOwner{s}, Instance: instance, Limits: s.Limits,
 		Counters: &s.counters, Memory: &s.Memory, Tap: &s.tap, Logger: s.Logger,
 	}
-	s.h1 = &h1.Relay{RelayOptions: options, CORS: s.CORS}
+	s.h1 = &h1.Relay{RelayOptions: options, CORS: s.CORS, HostNames: s.HostNames}
 	s.h2 = &h2.Relay{RelayOptions: options, Bridges: relayOwner{s}, Pings: h2.DefaultPings}
 	s.conns.private, s.conns.pooled = &s.h2.Stats.Private, &s.h1.Stats.ToMembers
 	s.director.Relays = []director.Relay{s.h1, s.h2}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"etcdops/discover/access"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/proxy/admin"
@@ -39,7 +40,7 @@ func (l *MemberList) Status() admin.Status {
 	} else {
 		problem, st.Health = s.unavailable(v), s.director.Snapshot().Health
 		s.addEndpoints(&st, v)
-		st.Route, st.OpenURLs = s.director.Route(), s.openURLs()
+		st.Route, st.OpenURLs = s.director.Route(), s.Access.Open(s.Ports.URLs()...)
 		st.MissingAPIs = s.director.Snapshot().MissingAPIs()
 	}
 
@@ -50,6 +51,9 @@ func (l *MemberList) Status() admin.Status {
 		st.NotReady = []prose.Text{reasonOf(problem)}
 	case s != nil && !s.director.Snapshot().AnyUsable:
 		st.NotReady = []prose.Text{"no member answers"}
+	}
+	if s != nil && s.director.Snapshot().LendsCertificate {
+		st.Refuse(s.forbidden, access.Hint(s.forbidden...))
 	}
 	if age := time.Since(v.list.At); v.hasList && v.err != nil && age > staleIntervals*l.interval {
 		st.NotReady = append(st.NotReady, prose.F("stale list: the member list is %v old, and the last refresh failed: %v", age.Round(time.Second), prose.OfError(v.err)))
@@ -88,6 +92,9 @@ func (s *Server) addHealth(e *member.Endpoint, from *director.Endpoint) {
 	status := from.Status()
 	reason := status.Reason
 	e.Used, e.Failing, e.Defragmenting = status.IsUsable, s.director.Snapshot().FailingCalls(status.ID), errors.Is(reason, state.ErrDefragmenting)
+	if status.CertUser.Lookup == state.UserHasRole {
+		e.CertUser = status.CertUser.Name
+	}
 	if reason != nil {
 		e.Why = prose.OfError(reason)
 	} else if !s.ReadOnly {

@@ -261,7 +261,7 @@ func (a *agent) start() error {
 		return inOrder(a.openControl, func() error { return a.serveMetrics(false) })
 	// Listen first: a proxy that can't listen creates no data directory, except to record a member's ports.
 	case phase == promote.PhaseProxy:
-		return inOrder(a.listen, a.openControl, a.serve)
+		return inOrder(a.refuseServingNobody, a.listen, a.openControl, a.serve)
 	}
 	// A promotion or demotion is in progress, so the proxy runs beside etcd. Lock first, because only the holder of the lock
 	// may take the ports from another process.

@@ -28,20 +28,31 @@ const unitUser = "etcdops"
 // unitDirs are the directories that systemd creates for unitUser when it starts that service.
 var unitDirs = []string{"/var/lib/etcdops", "/run/etcdops-proxy"}
 
+// Checked is the result of Check.
+type Checked struct {
+	Member *promote.Plan // the plan of the promoted member; nil for a proxy
+	// IsAccessKnown means that no client URL would refuse its clients. Otherwise, the members that decide that don't answer.
+	IsAccessKnown bool
+}
+
 // Check takes the steps of a start that only read, and returns a usage error if this user couldn't start with these
-// settings. Another agent may be running with the same data directory and ports. It returns the plan of the promoted
-// member, or nil for a proxy. If only the service will be able to read the data directory, Check clears conf.DataDir.
-func Check(ctx context.Context, conf *config.Config, environ []string) (*promote.Plan, error) {
-	a := &agent{conf: conf, ctx: ctx, logger: slog.New(slog.DiscardHandler), promoter: &promote.Promoter{Environ: environ}}
+// settings, or if clients would be refused. Another agent may be running with the same data directory and ports. If only
+// the service will be able to read the data directory, Check clears conf.DataDir.
+func Check(ctx context.Context, conf *config.Config, environ []string) (checked Checked, err error) {
+	a := &agent{
+		Env: Env{Console: &console.Console{Environ: environ}}, conf: conf, ctx: ctx, logger: slog.New(slog.DiscardHandler),
+		promoter: &promote.Promoter{Environ: environ},
+	}
 	defer a.promoter.CloseJournal()
 	if err := a.check(); err != nil {
 		_, err = explainStart(conf, err)
-		return nil, console.UsageError(console.Hint(err), "check failed for user %s: %w", datadir.UserName(os.Geteuid()), err)
+		return checked, console.UsageError(console.Hint(err), "check failed for user %s: %w", datadir.UserName(os.Geteuid()), err)
 	}
 	if state := a.promoter.State(); state.Phase.IsMember() {
-		return state.Plan, nil
+		checked.Member = state.Plan
 	}
-	return nil, nil
+	checked.IsAccessKnown, err = a.checkAccess()
+	return checked, err
 }
 
 func (a *agent) check() error {
@@ -64,7 +75,9 @@ func (a *agent) check() error {
 		return err
 	}
 	a.tls.Store(&tlsFiles{TLS: *files})
-	switch {
+	switch err := a.prepareMembers(); {
+	case err != nil:
+		return err
 	case a.promoter.Phase().IsMember():
 		return a.checkMember()
 	case hasForeignMember && !a.conf.DiscardData:

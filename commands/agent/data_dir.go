@@ -58,7 +58,7 @@ func (a *agent) readDataDir() (hasForeignMember bool, err error) {
 	if ca := cmp.Or(a.conf.CACertFile, a.conf.TrustedCAFile, a.conf.PeerTrustedCAFile); ca != "" {
 		p.CAFile, _ = filepath.Abs(ca) // Abs has just worked for the data directory
 	}
-	p.TLS = a.conf.TLSSettings()
+	p.TLS, p.Access = a.conf.TLSSettings(), a.conf.Access
 	for _, u := range a.conf.ClientURLs() {
 		p.ClientURLs = append(p.ClientURLs, u.String())
 	}

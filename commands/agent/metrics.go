@@ -62,7 +62,8 @@ func (a *agent) Status() admin.Status {
 	st.Phase, st.Mode, st.ListenClientURLs = string(state.Phase), "on", a.promoter.ClientURLs
 	if state.Phase.IsMember() {
 		st.Mode = "member " + state.Plan.Name
-		st.OpenURLs = slices.DeleteFunc(a.promoter.URLsWithoutCertificate(state.Plan), func(raw string) bool { return !ports.IsOpen(raw) })
+		st.OpenURLs = a.promoter.OpenURLs(state.Plan)
+		st.Refuse(a.promoter.ForbiddenURLs(state.Plan), a.promoter.ForbiddenHint(state.Plan)+"; then restart the member")
 	} else if a.conf.ReadOnly {
 		st.Mode = "readonly"
 	}

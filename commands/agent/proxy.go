@@ -127,7 +127,7 @@ func (a *agent) serve() error {
 	s := &proxy.Server{Options: a.listenOptions(), Ports: a.ports, Members: a.members, Logger: a.logger}
 	// Leave out the optional URLs that listen has skipped, because a member may be listening there.
 	s.ListenClientURLs = a.withoutHTTPURLs(s.ListenClientURLs, func(u url.URL) bool {
-		return !slices.ContainsFunc(a.ports.Listeners, func(l *ports.Listener) bool { return l.URL == u.String() })
+		return !slices.Contains(a.ports.URLs(), u.String())
 	})
 
 	state := a.promoter.State()

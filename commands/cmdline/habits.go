@@ -44,6 +44,7 @@ var habits = []habit{
 	{typed: "client-urls", needs: "advertise-client-urls", commands: "promote", hint: "use --advertise-client-urls"},
 	{typed: "name", commands: "promote", hint: "write the name without --name"},
 	{typed: "learner", commands: "promote", hint: "leave it out, because the member always joins as a learner"},
+	{typed: "open-to", commands: "promote demote", hint: "it is a setting of the proxy: restart that with --open-to, or with open-to in its config file"},
 	{typed: "prefix", commands: "requests clients", hint: "use only --key PREFIX"},
 	{typed: "follow f watch", commands: "requests", hint: "leave it out, because the command runs until Ctrl-C"},
 	{typed: "follow f", needs: "watch", hint: "use --watch"},

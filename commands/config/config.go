@@ -145,6 +145,9 @@ func (v Values) Parse() (*Config, error) {
 			return nil, err
 		}
 	}
+	c.Access.ChecksCertificates, c.Access.SocketMode = c.requiresClientCert(), c.SocketAccess.Mode
+	c.HostNames = v.hostNames()
+
 	if cn, isSet := v[allowedCN]; isSet {
 		return c, console.UsageError("remove this key, or list the clients' hosts in allowed-hostname instead", "%s: the proxy doesn't check common names and would accept every certificate signed by the CA", cn.Where)
 	}
@@ -245,6 +248,19 @@ func (c *Config) ClientURLs() []url.URL {
 	return urls
 }
 
+// hostNames returns the names under which the settings expect clients to reach this machine.
+func (v Values) hostNames() []string {
+	names := splitNames(v["host-whitelist"].Text)
+	for _, flag := range []string{"listen-client-urls", "listen-client-http-urls", "advertise-client-urls"} {
+		for _, raw := range SplitURLs(v[flag].Text) {
+			if u, err := url.Parse(raw); err == nil {
+				names = append(names, u.Hostname())
+			}
+		}
+	}
+	return names
+}
+
 // bypassesCertificates reports whether a URL needs no certificate, although all --listen-client-urls do.
 func (c *Config) bypassesCertificates(u url.URL) bool {
 	isPlain := func(u url.URL) bool { return !member.IsSecure(&u) }
@@ -255,7 +271,7 @@ func (c *Config) noteUnprotected() {
 	for _, u := range c.ListenClientHTTPURLs {
 		if c.bypassesCertificates(u) {
 			c.Notes.Add(u.String()+" in "+c.Where(&c.ListenClientHTTPURLs), "it would take writes without a client certificate, which all other client URLs require",
-				prose.F("use https there; or, to open it to everybody, add it to %s", c.Where(&c.ListenClientURLs)))
+				prose.F("use https there; or, to open it to everybody, add it to %s, and see --open-to", c.Where(&c.ListenClientURLs)))
 		}
 	}
 }

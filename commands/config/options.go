@@ -6,10 +6,14 @@ import (
 	"strings"
 
 	"etcdops/commands/cmdline"
+	"etcdops/discover/access"
 )
 
 // FileFlag is the flag for the config file.
 const FileFlag = cmdline.ConfigFile
+
+// OpenToFlag is the flag that lets in clients whom the members would refuse.
+const OpenToFlag = "open-to"
 
 // tlsVersions are etcd's names (client/pkg/tlsutil/versions.go).
 var tlsVersions = []string{"TLS1.2", "TLS1.3"}
@@ -31,7 +35,11 @@ func (c *Config) options() []option {
 			option{name: "proxy", field: &c.mode, value: "on", values: []string{"on", "readwrite", "readonly"}, also: []string{"off"}, usage: "`MODE`: readwrite is the same as on; readonly refuses everything that isn't known to be a read"},
 			option{name: "cacert", proxyOnly: true, field: &c.CACertFile, usage: "`FILE` with the CA that signed the members' certificates"},
 			option{name: "cert", proxyOnly: true, field: new(string), usage: "client certificate `FILE` for the members"},
-			option{name: "key", proxyOnly: true, field: new(string), usage: "private key `FILE` for --cert"}),
+			option{name: "key", proxyOnly: true, field: new(string), usage: "private key `FILE` for --cert"},
+			option{
+				name: OpenToFlag, proxyOnly: true, field: &c.Access.OpenTo, value: access.Nobody, values: access.Values,
+				usage: "`WHO` may do without the certificate that the members require",
+			}),
 
 		// The discovery flags of etcd 3.5 (for a URL) and 3.7 (for a token; server/embed/config.go).
 		group("Finding the cluster",
@@ -86,7 +94,7 @@ func (c *Config) options() []option {
 			option{name: "self-signed-cert-validity", field: &c.SelfSignedCertYears, value: "1", min: 1, usage: "`YEARS` until the certificate for --auto-tls expires"},
 			option{name: "unix-socket-mode", proxyOnly: true, field: &c.socketMode, usage: "`MODE` of unix sockets, as for chmod: 0660"},
 			option{name: "unix-socket-owner", proxyOnly: true, field: &c.socketOwner, usage: "`USER:GROUP` of unix sockets, as for chown; :GROUP changes only the group"},
-			option{name: "cors", field: &c.CORS, usage: "`ORIGINS` from which browsers may send requests, * for all; if not set, the members decide"},
+			option{name: "cors", field: &c.CORS, usage: "`ORIGINS` of the web pages that may send requests, * for all"},
 			option{name: "max-connections", proxyOnly: true, field: &c.MaxConnections, value: "0", usage: "maximum `NUMBER` of connections; 0: as many as the limit on open files allows"},
 			option{name: "max-concurrent-streams", field: &c.MaxStreams, value: "10000", min: 1, usage: "maximum `NUMBER` of open requests on one HTTP/2 connection"},
 			option{name: "max-header-bytes", proxyOnly: true, field: &c.MaxHeaderBytes, value: "65536", min: 1 << 10, max: 1 << 20, usage: "maximum number of `BYTES` in a request's header"},

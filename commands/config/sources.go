@@ -9,6 +9,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover"
+	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/discover/source"
@@ -22,6 +23,7 @@ func (c *Config) Discovery(t *TLS, logger *slog.Logger) discover.Config {
 	sources.PeerTLS, sources.DiscoveryTLS, sources.ExplainPeer = t.Peers, t.Discovery, c.Explain(Peers, t.Peers)
 	sources.Members = remote.Access{
 		TLS: t.Members, Settings: c.TLSSettings(), Explain: c.Explain(Members, t.Members), DialTimeout: c.DialTimeout,
+		OnlyTLS: len(sources.Endpoints) > 0 && !slices.ContainsFunc(sources.Endpoints, func(raw string) bool { return !member.UsesTLS(raw) }),
 	}
 	sources.Origins = map[string]discover.Origin{}
 	for _, name := range discover.SourceFlags {

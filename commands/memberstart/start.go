@@ -35,6 +35,9 @@ type Options struct {
 	Fallback string   // FallbackProxy, FallbackExit, or "" for the value in etcd's settings
 	Args     []string // etcd's flags
 
+	// Given has --open-to. etcd doesn't know that setting, so its variable also counts beside etcd's config file.
+	Given config.Given
+
 	// StartProxy runs an agent until it stops.
 	StartProxy func(context.Context, *config.Config) error
 }
@@ -73,6 +76,9 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 	m := &starter{Options: opts, env: env}
 	values, valuesErr := config.ReadEtcd(m.Args, m.env.Getenv)
 	m.values = values
+	if err := m.addOpenTo(); err != nil {
+		return err
+	}
 	if etcd.FlagValues(m.Args)["data-dir"] != "" { // the container image sets the variable
 		env.Environ = etcd.WithoutVariables(env.Environ, []string{"--data-dir"})
 	}
@@ -146,6 +152,20 @@ func Run(ctx context.Context, env *console.Console, opts Options) error {
 		return err
 	}
 	return m.join(ctx, wasProxy)
+}
+
+// addOpenTo adds --open-to to etcd's settings. Its errors must not count as theirs, after which etcd may start alone.
+func (m *starter) addOpenTo() error {
+	if etcd.HasFlag(m.Args, config.OpenToFlag) {
+		return console.UsageError("put it before the --, for example: `etcdops member start --open-to local -- --name m1`", "--open-to isn't a flag of etcd")
+	}
+	given := cmp.Or(m.Given.Flags[config.OpenToFlag], m.Given.Variables[config.OpenToFlag], m.values[config.OpenToFlag])
+	if given.Text == "" {
+		return nil
+	}
+	m.values[config.OpenToFlag] = given
+	_, err := config.Values{config.OpenToFlag: given}.Parse()
+	return err
 }
 
 // startPromoted runs the agent, which gives etcd the settings of its promotion. Up to 0.5.0, this command ran etcd

@@ -108,16 +108,13 @@ func (cmd *command) document(name string, state *control.State) error {
 }
 
 // memberNotes returns what the operator may still have to do for a new member.
-func (cmd *command) memberNotes(state *control.State) (notes []prose.Text) {
-	if state.OpenAccess != "" {
-		notes = append(notes, prose.F("%s; see \"Changing a member's settings\" in docs/promote.md", state.OpenAccess))
-	}
+func (cmd *command) memberNotes(state *control.State) []prose.Text {
 	flags := state.Plan.ProposedFlags
 	if len(flags) == 0 || variableMap(state.Variables)["ETCD_CLIENT_CERT_AUTH"] != "" {
-		return notes
+		return nil
 	}
-	return append(notes, prose.F("%s refuses clients that log in by certificate; to accept them, run this and restart %s: `etcdops proxy promote%s --update -- %s`",
-		state.Plan.Name, state.Plan.Name, cmd.proxy.Flag(), console.Quote(flags...)))
+	return []prose.Text{prose.F("%s refuses clients that log in by certificate; to accept them, run this and restart %s: `etcdops proxy promote%s --update -- %s`",
+		state.Plan.Name, state.Plan.Name, cmd.proxy.Flag(), console.Quote(flags...))}
 }
 
 func variableMap(variables promote.Variables) map[string]string {

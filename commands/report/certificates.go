@@ -7,6 +7,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover/health"
+	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/proxy/admin"
 )
@@ -40,6 +41,22 @@ func (r *Status) adviseOnFiles(a *adviser) {
 		text := prose.F("A restart of %s is due: etcd only loads CAs when it starts, and those in %s have changed. See `etcdops help restart`, and first ask whether it may stop:",
 			r.member, english.WordSeries(r.Stats.ChangedCAFiles, "and"))
 		r.addWarning(newStep(health.Restart, r.cluster.ownRows(), text, a.members("--may-stop", r.member)))
+	}
+}
+
+// adviseOnCertUser adds the warnings about the common name in the proxy's certificate.
+func (r *Status) adviseOnCertUser() {
+	if f := r.Stats.Failures; f != nil && f.CommonName > 0 {
+		r.addWarning(newStep(health.ChangeCertificateName, nil, prose.F(
+			"The members have refused %s: with auth, they take no JSON from a certificate that has a common name, as the proxy's has. Set --cert and --key to one without, and restart the proxy.",
+			console.Counted(f.CommonName, "request"))))
+	}
+	if i := slices.IndexFunc(r.Status.Endpoints, func(e member.Endpoint) bool { return e.CertUser != "" }); i >= 0 {
+		user := r.Status.Endpoints[i].CertUser
+		r.addWarning(newStep(health.ChangeCertificateName, nil, prose.F(
+			"The proxy's certificate names the user %s, who has a role. To keep clients from acting as that user, the proxy marks each call, and members before 3.4.28 and 3.5.10 log that until auth is enabled. "+
+				"Take the role away, unless others log in as that user; then give the proxy a certificate with another name. This shows the roles:", user),
+			console.Quote("etcdops", "etcdctl", "user", "get", user)))
 	}
 }
 

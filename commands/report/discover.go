@@ -21,6 +21,8 @@ type Discover struct {
 	Precedence          *discover.Precedence `json:"precedence,omitempty"`
 	ConfigFile          string               `json:"config_file,omitempty"` // etcd's file that has the settings
 	Advice              []console.Advice     `json:"advice,omitempty"`      // how to run a proxy beside that etcd
+	// AccessChecked means that --check has found no URL whose clients would be refused, even if it has found no cluster.
+	AccessChecked bool `json:"access_checked,omitempty"`
 
 	origin string // who has searched
 }

@@ -3,7 +3,6 @@ package report
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -89,10 +88,13 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 
 	r.Advice = append([]console.Advice{}, r.cluster.Advice...)
 	a := &adviser{caller: caller{DataDir: agent.NamedDir, HasProxy: true}, platform: anyPlatform}
-	if !r.Ready && !r.Limited && r.Promotion == "" {
+	if hint := r.Status.RefusedHint; hint != "" {
+		r.addFirstStep(newStep(health.ChooseAccess, nil, "To serve those clients, "+hint+"."))
+	} else if !r.Ready && !r.Limited && r.Promotion == "" {
 		r.Advice = append(r.Advice, a.adviceOn(plan.ForUnreadyProxy(r.Health))...)
 	}
 	r.adviseOnFiles(a)
+	r.adviseOnCertUser()
 	return r
 }
 
@@ -102,11 +104,6 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	page.Origin, page.Healthy = r.origin(), r.diagnosis.IsHealthy()
 
 	page.Note("", r.Promotion)
-	// With auth, clients need a login. The steps for a lost quorum need the whole screen.
-	hasAuth := slices.ContainsFunc(r.cluster.Rows(), func(m health.Row) bool { return m.Auth })
-	if (r.Health.HasQuorum() && !hasAuth) || format == console.FormatWide {
-		page.Note("", r.openness())
-	}
 	r.noteTLSLoads(&page)
 	if r.member != "" || r.Limited {
 		r.cluster.note(c, &page, r.cluster.Rows().Where(func(m *health.Row) bool { return !r.Limited || m.ID != 0 }), format)
@@ -178,15 +175,6 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 
 	page.Tables = []console.Table{members, results, counters, certificates, latencyTable(stats.MemberLatency)}
 	return page
-}
-
-// openness says who gets into the cluster without a certificate, or returns "".
-func (r *Status) openness() string {
-	if !r.LendsCertificate {
-		return ""
-	}
-	return fmt.Sprintf("The cluster requires a certificate, but at %s every local user, and anybody else who can connect, gets in without one, unless auth stops them. To restrict access, see docs/security.md.",
-		strings.Join(r.Status.OpenURLs, ", "))
 }
 
 // isStarting reports whether a proxy has no cluster although no search has failed.

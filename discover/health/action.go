@@ -14,6 +14,8 @@ const (
 	RenewCertificate       Action = "renew_certificate"        // replace the files in --cert-file and --key-file
 	RenewClientCertificate Action = "renew_client_certificate" // give this machine a certificate that they accept
 	RenewFile              Action = "renew_file"               // replace a certificate or a CA in one of this machine's files
+	ChooseAccess           Action = "choose_access"            // check the clients of this machine's open URLs, or set --open-to
+	ChangeCertificateName  Action = "change_certificate_name"  // give the proxy a certificate with another common name, or none
 	SetClock               Action = "set_clock"                // without members, this machine's
 	Rename                 Action = "rename"                   // restart it with another --name
 	Restart                Action = "restart"                  // restart it with the same settings

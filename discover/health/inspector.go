@@ -91,6 +91,9 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 		return row
 	}
 	clientURLs = slices.DeleteFunc(slices.Clone(clientURLs), i.leadsToProxy)
+	if i.OnlyTLS && slices.ContainsFunc(clientURLs, member.UsesTLS) { // commands go on to use the URL that has answered
+		clientURLs = slices.DeleteFunc(clientURLs, func(raw string) bool { return !member.UsesTLS(raw) })
+	}
 	if len(clientURLs) == 0 {
 		row.Status, row.Reason = member.Unreachable, "it can't be asked at its client URL"
 		row.LocalURL, row.AdvertisesProxy = true, true

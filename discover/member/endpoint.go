@@ -16,6 +16,8 @@ type Endpoint struct {
 	Failing       []FailingCall `json:"failing_calls,omitempty"`
 	Defragmenting bool          `json:"defragmenting,omitempty"` // the member has announced it
 	NoLeaderCheck NoCheck       `json:"no_leader_check,omitempty"`
+	// CertUser is the user in the proxy's certificate, if the member may log each call because that user has a role.
+	CertUser string `json:"certificate_user,omitempty"`
 
 	Foreign      ClusterID `json:"foreign,omitempty"`  // the other cluster that answers at the URL, if any
 	Fallback     bool      `json:"fallback,omitempty"` // the URL replaces the advertised ones, which can't be reached
@@ -35,8 +37,12 @@ const (
 	UnusedUnreadable  = "unreadable"
 	UnusedUnreachable = "unreachable" // only while fallbacks serve instead
 	UnusedOtherHalf   = "other_half"  // see Half
+	UnusedNoTLS       = "no_tls"      // see List.OnlyTLS
 	UnusedUnstarted   = "unstarted"   // the member has no client URL yet
 )
 
 // WhyOwnAddress is Endpoint.Why for UnusedOwnAddress.
 const WhyOwnAddress = "the URL is this proxy's own address: correct that member's --advertise-client-urls"
+
+// WhyNoTLS is Endpoint.Why for UnusedNoTLS.
+const WhyNoTLS = "the URL has no TLS, unlike all --endpoints: let that member advertise https, or add this URL to --endpoints"

@@ -47,6 +47,9 @@ type List struct {
 	// or only their endpoints are known. They get requests, but nobody has confirmed that they are the members.
 	IsHidden bool
 
+	// OnlyTLS means that client URLs without TLS get no requests, because all endpoints that the operator gave have TLS.
+	OnlyTLS bool
+
 	// Earlier are lists before this one, oldest first, while it is undecided whether this one is outdated or follows a
 	// recovery. Their members are still asked for the list.
 	Earlier [][]Member

@@ -56,6 +56,12 @@ func Address(u *url.URL) (network, address string) {
 // IsSecure reports whether a URL uses TLS.
 func IsSecure(u *url.URL) bool { return u.Scheme == "https" || u.Scheme == "unixs" }
 
+// UsesTLS is like IsSecure, for the text of a URL.
+func UsesTLS(raw string) bool {
+	scheme, _, _ := strings.Cut(raw, "://")
+	return strings.EqualFold(scheme, "https") || strings.EqualFold(scheme, "unixs")
+}
+
 // These explain why OwnURLs leaves out a URL.
 const (
 	WhyShared = "several members advertise this URL, so their own URLs are used"

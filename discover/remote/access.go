@@ -17,11 +17,14 @@ type Access struct {
 	Settings    TLSSettings           // the settings from which TLS was loaded
 	Login       Credentials           // the user for members that require authentication
 	DialTimeout time.Duration         // the time limit for connecting to one address
+	// OnlyTLS means that the operator has only named URLs with TLS. A member that has no such URL is still asked about its
+	// health, but never with a login.
+	OnlyTLS bool
 }
 
 // Dialer returns a Dialer that requires certificates for serverName; "" = the host. It doesn't log in.
 func (a *Access) Dialer(serverName string) Dialer {
-	return Dialer{TLS: ForName(a.TLS, serverName), DialTimeout: a.DialTimeout, WaitForReady: true}
+	return Dialer{TLS: ForName(a.TLS, serverName), DialTimeout: a.DialTimeout, WaitForReady: true, OnlyTLS: a.OnlyTLS && a.Login.Name != ""}
 }
 
 // InteractiveDialer is like Dialer, with the short time limits for an operator who is waiting.

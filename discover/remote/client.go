@@ -33,6 +33,9 @@ import (
 	"etcdops/discover/member"
 )
 
+// ErrNoTLS means that a URL wasn't asked, because of Access.OnlyTLS.
+var ErrNoTLS = errors.New(member.WhyNoTLS)
+
 // Dialer connects to members. It ignores HTTP_PROXY: members are reached directly.
 type Dialer struct {
 	TLS         *tls.Config   // the settings for https and unixs URLs; nil = the system's CAs, and no client certificate
@@ -44,6 +47,7 @@ type Dialer struct {
 	DialKeepAliveTimeout time.Duration    // the time limit for the answer to a PING
 	WaitForReady         bool             // if connecting fails, a call keeps trying until its deadline
 	ConnectsOnce         bool             // a client doesn't reconnect after its connection has ended or got GOAWAY
+	OnlyTLS              bool             // Connect fails with ErrNoTLS for a URL without TLS
 
 	Interactive bool   // an HTTP response must arrive within about StepTimeout
 	Host        string // the value of the Host header in Get; "" = the host of the URL
@@ -85,7 +89,7 @@ func (d Dialer) Probe(ctx context.Context, clientURL string) (*clientv3.Client, 
 	switch {
 	case errors.Is(err, ErrNoResponse):
 		return nil, answer, fmt.Errorf("it accepts connections, but gave %w", err)
-	case err != nil && (!answer.connected || TLSCause(err) != ""): // a TLS alert may arrive after the handshake
+	case err != nil && (!answer.IsConnected || TLSCause(err) != ""): // a TLS alert may arrive after the handshake
 		return nil, answer, err
 	case err == nil && json.Unmarshal(answer.Body, &decoded) != nil:
 		err = fmt.Errorf("response to /version has status %d and is not from etcd", answer.Status)
@@ -103,6 +107,9 @@ func (d Dialer) Connect(ctx context.Context, clientURL string) (*clientv3.Client
 	to, err := member.ParseURL(clientURL)
 	if err != nil {
 		return nil, err
+	}
+	if d.OnlyTLS && !member.IsSecure(to) {
+		return nil, ErrNoTLS
 	}
 
 	d.lookups = new(LookupTrace)

@@ -37,7 +37,7 @@ type Response struct {
 	Took           time.Duration // the time for connecting and getting the response
 
 	WantsCertificate bool // the member has asked for a client certificate, which etcd only does if it requires one
-	connected        bool
+	IsConnected      bool // the connection was opened, with its TLS handshake if it has one
 }
 
 // Get sends one HTTP/1.1 request to a client or peer URL, on a new connection. It doesn't follow redirects.
@@ -58,7 +58,7 @@ func (d Dialer) Get(ctx context.Context, rawURL, path string) (answer Response, 
 		return answer, err
 	}
 	defer conn.Close()
-	answer.connected = true
+	answer.IsConnected = true
 
 	if d.Interactive {
 		_ = conn.SetDeadline(time.Now().Add(stepLimit(start)))
@@ -103,7 +103,7 @@ func (d Dialer) dial(ctx context.Context, to *url.URL, host string, answer *Resp
 		ctx, cancel = context.WithTimeout(ctx, max(d.DialTimeout, stepLimit(start)))
 		defer cancel()
 	}
-	secured, err := Handshake(ctx, conn, noteRequest(ForName(d.TLS, host), &answer.WantsCertificate), host)
+	secured, err := Handshake(ctx, conn, NoteRequest(ForName(d.TLS, host), &answer.WantsCertificate), host)
 	chain := secured.ConnectionState().PeerCertificates
 	if unverified, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		chain = unverified.UnverifiedCertificates
@@ -117,8 +117,8 @@ func (d Dialer) dial(ctx context.Context, to *url.URL, host string, answer *Resp
 	return secured, explainTimeout(ctx, err, ErrNoHandshake)
 }
 
-// noteRequest makes a configuration set isAsked if the server asks for a certificate. It chooses one as crypto/tls does.
-func noteRequest(config *tls.Config, isAsked *bool) *tls.Config {
+// NoteRequest makes a configuration set isAsked if the server asks for a certificate. It chooses one as crypto/tls does.
+func NoteRequest(config *tls.Config, isAsked *bool) *tls.Config {
 	choose := config.GetClientCertificate // etcd's library sets it
 	config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		*isAsked = true

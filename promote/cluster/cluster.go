@@ -103,6 +103,7 @@ type Cluster struct {
 	TLS *tls.Config
 	// Login is the name and password of a user with the root role, if the cluster has auth enabled.
 	Login     remote.Credentials
+	OnlyTLS   bool     // with a Login, endpoints without TLS aren't asked
 	Endpoints []string // client URLs of started voters
 	Reporter  Reporter
 

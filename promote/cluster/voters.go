@@ -166,7 +166,7 @@ func (c *Cluster) call(ctx context.Context, endpoint string, timeout time.Durati
 
 func (c *Cluster) dialer() remote.Dialer {
 	return remote.Dialer{
-		TLS: c.TLS, ClusterID: c.ID, Login: c.Login,
+		TLS: c.TLS, ClusterID: c.ID, Login: c.Login, OnlyTLS: c.OnlyTLS && c.Login.Name != "",
 		DialTimeout: loginTimeout, DialKeepAliveTime: pingInterval, DialKeepAliveTimeout: pingTimeout,
 	}
 }

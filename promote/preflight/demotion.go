@@ -44,6 +44,7 @@ func (c *check) demotion(ctx context.Context) error {
 		c.note("clients that log in by certificate will need a password, because a proxy can't pass their certificate on")
 	}
 
+	c.proxyAccess()
 	c.logIn(ctx)
 	c.refuseLogin()
 	if c.isHidden {

@@ -32,7 +32,7 @@ func (c *check) missingSettings(ctx context.Context) (isComplete bool) {
 	onlyNotes := plan.AddOnly && len(p.needs) == 0 // the operator's own tools may add the certificates
 	clients, peers := probe(ctx, clientURL), probe(ctx, peerURL)
 	if !onlyNotes {
-		c.missingHTTPS(p, clients, peers)
+		c.missingHTTPS(p, peers)
 	}
 	if len(p.needs) > 0 {
 		plan = c.promoter.Plan(p.Request, plan.Binary, c.members)
@@ -95,20 +95,21 @@ func (c *check) proposeClientURL(like string) string {
 	return cmp.Or(promote.Scheme(like), "http") + "://" + net.JoinHostPort(promote.Host(cmp.Or(c.Plan.PeerURLs...)), cmp.Or(promote.Port(like), clientPort))
 }
 
-// missingHTTPS changes new URLs to https if the other members require certificates there. Otherwise,
-// anybody could use the new URLs.
-func (c *check) missingHTTPS(p *Proposal, clients, peers handshake) {
+// missingHTTPS changes the URLs that the member adds to https, if openness would refuse them otherwise.
+func (c *check) missingHTTPS(p *Proposal, peers handshake) {
 	secure := func(urls []string) (changed []string) {
 		for _, raw := range urls {
 			changed = append(changed, strings.Replace(raw, "http://", "https://", 1))
 		}
 		return changed
 	}
-	isOpen := func(raw string) bool { return promote.Scheme(raw) == "http" && promote.IsPublic(raw) }
-	if clients.wantsCertificate && slices.ContainsFunc(c.Plan.MoreClientURLs, isOpen) && !c.isCertAuthOff() {
+	isRefused := func(raw string) bool {
+		return isClear(raw) && slices.Contains(slices.Concat(c.promoter.ForbiddenURLs(c.Plan), c.clearClientURLs(c.Plan)), raw)
+	}
+	if slices.ContainsFunc(c.Plan.MoreClientURLs, isRefused) {
 		p.needs, p.AdvertiseClientURLs = append(p.needs, "https for clients like the other members"), secure(c.Plan.AdvertiseClientURLs)
 	}
-	if peers.wantsCertificate && !hasHTTPS(p.PeerURLs) {
+	if !hasHTTPS(p.PeerURLs) && (peers.wantsCertificate || len(c.clearPeerURLs(c.Plan)) > 0) {
 		p.needs, p.PeerURLs, p.ListenPeerURLs = append(p.needs, "https for peers like the other members"), secure(p.PeerURLs), secure(p.ListenPeerURLs)
 	}
 }

@@ -55,7 +55,9 @@ func (c *check) urls() {
 	}
 	if urls := c.promoter.HTTPURLs(c.Plan); len(urls) > 0 {
 		c.note("clients that use HTTP or JSON must change to %s: with --listen-client-http-urls, the other URLs serve only gRPC", strings.Join(urls, ","))
-		if open := c.promoter.MoreClientURLs(c.Plan); c.settings["trusted-ca-file"] != "" && slices.ContainsFunc(open, isPlain) && !slices.ContainsFunc(c.promoter.ClientURLs, isPlain) {
+		open := c.promoter.MoreClientURLs(c.Plan)
+		isNew := slices.ContainsFunc(open, isPlain) && !slices.ContainsFunc(c.promoter.ClientURLs, isPlain)
+		if isNew && c.settings["trusted-ca-file"] != "" && len(c.promoter.ForbiddenURLs(c.Plan)) == 0 {
 			c.note("unlike the proxy, etcd will take writes without a client certificate at the http URLs in --listen-client-http-urls")
 		}
 	}
@@ -125,7 +127,7 @@ func (c *check) ports(ctx context.Context) {
 	if c.proposal() != nil { // the proposal may change the client URLs
 		return
 	}
-	try(c.promoter.MoreClientURLs(c.Plan), "advertise this machine's IP address, or start the proxy with --listen-client-urls http://0.0.0.0:2379")
+	try(c.promoter.MoreClientURLs(c.Plan), "advertise this machine's IP address, or add the URL to the proxy's --listen-client-urls")
 }
 
 // badNameAt returns the name for which etcd would listen on all addresses of a port that the proxy has, because the
@@ -176,7 +178,7 @@ func (c *check) withoutSharing(ctx context.Context) {
 	if urls := c.promoter.HTTPURLs(c.Plan); len(urls) > 0 && c.Plan.Binary.CheckFlags(ctx, []string{"--listen-client-http-urls=" + urls[0]}) != nil {
 		c.refuseHere("remove that setting, or use a newer etcd", "etcd %s has no --listen-client-http-urls", c.Plan.Binary.Version)
 	}
-	if ca := readChain(c.settings["trusted-ca-file"]); len(ca) > 0 && !c.request.Update && !c.Plan.AddOnly && len(c.promoter.URLsWithoutCertificate(c.Plan)) == 0 {
+	if ca := readChain(c.settings["trusted-ca-file"]); len(ca) > 0 && !c.request.Update && !c.Plan.AddOnly && len(c.promoter.OpenURLs(c.Plan)) == 0 {
 		if own := readChain(c.promoter.TLS.Files().Cert); len(own) == 0 || verify(own, userfile.CertPool(ca), x509.ExtKeyUsageClientAuth) != nil {
 			c.refuse("restart the proxy with --cert and --key from that CA", "etcd 3.4 is asked at its client URL, which needs a certificate from the CA in %s", c.file("trusted-ca-file"))
 		}

@@ -154,11 +154,12 @@ func (c *check) promotion(ctx context.Context) error {
 	if len(c.lacks) > 0 {
 		c.request = c.readIdentity(ctx).complete(r, c.members)
 	}
-	var clientURLs []string
+	var clientURLs, peerURLs []string
 	for _, m := range c.healthy() {
-		clientURLs = append(clientURLs, m.AnsweredAt)
+		clientURLs, peerURLs = append(clientURLs, m.AnsweredAt), append(peerURLs, m.PeerURLs...)
 	}
 	c.request.Hosts, c.badNames = p.LookUpHosts(ctx, c.request, clientURLs)
+	c.request.PeerAddresses = promote.FindPeerAddresses(ctx, c.request, peerURLs)
 	c.setPlan(p.Plan(c.request, binary, c.members))
 
 	isComplete := c.missingSettings(ctx)
@@ -189,8 +190,8 @@ func (c *check) promotion(ctx context.Context) error {
 		c.limits()
 	}
 	c.serverCertificate()
-	if warning := p.OpenAccess(c.Plan); warning != "" && isComplete {
-		c.note("%s", warning)
+	if isComplete {
+		c.openness(nil)
 	}
 	if c.peerCertificate() && isComplete {
 		c.peers(ctx)

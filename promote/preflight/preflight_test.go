@@ -25,12 +25,12 @@ type idleProxy struct {
 	err         error
 }
 
-func (p idleProxy) CanHandOver() error             { return p.err }
-func (p idleProxy) Hold(context.Context) error     { return nil }
-func (p idleProxy) Release(context.Context) error  { return nil }
-func (p idleProxy) HandOver(context.Context) error { return nil }
-func (p idleProxy) Connections() int               { return p.connections }
-func (p idleProxy) Pause(context.Context) func()   { return func() {} }
+func (p idleProxy) CanHandOver() error                        { return p.err }
+func (p idleProxy) Hold(context.Context) error                { return nil }
+func (p idleProxy) Release(context.Context) error             { return nil }
+func (p idleProxy) HandOver(context.Context, ...string) error { return nil }
+func (p idleProxy) Connections() int                          { return p.connections }
+func (p idleProxy) Pause(context.Context) func()              { return func() {} }
 
 // TestChecks starts with a promotion without problems, and changes one thing at a time.
 func TestChecks(t *testing.T) {

@@ -29,6 +29,7 @@ func (c *check) update(ctx context.Context) error {
 	if len(c.request.AdvertiseClientURLs) > 0 {
 		c.request.Hosts, c.badNames = c.promoter.LookUpHosts(ctx, c.request, c.promoter.MemberURLs())
 	}
+	c.request.PeerAddresses = promote.FindPeerAddresses(ctx, c.request, c.promoter.MemberURLs())
 
 	plan, id, err := c.promoter.Updated(c.request, binary)
 	if err != nil {
@@ -86,6 +87,8 @@ func (c *check) update(ctx context.Context) error {
 	c.missingForPeers(p, plan, handshake{})
 	if len(p.needs) > 0 {
 		c.propose(p)
+	} else {
+		c.openness(before)
 	}
 	c.serverCertificate()
 	c.peerCertificate()

@@ -189,6 +189,9 @@ func NewHandler(p Reporter, etcd Etcd, logger *slog.Logger) http.Handler {
 			ok = "no quorum: writes fail"
 		}
 		answerProbe(w, ok, status.NotReady)
+		if status.RefusedHint != "" {
+			_, _ = fmt.Fprintln(w, "hint: "+quote.Text(status.RefusedHint.String()))
+		}
 	})
 	mux.Handle("GET /health", serveHealth(p))
 	return mux

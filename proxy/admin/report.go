@@ -4,8 +4,10 @@ package admin
 
 import (
 	"encoding/json"
+	"slices"
 	"time"
 
+	"etcdops/discover/access"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 )
@@ -38,6 +40,19 @@ type Status struct {
 	NoProxy          bool              `json:"-"`                       // no proxy is running, so nothing checks the members
 	NotReady         []prose.Text      `json:"not_ready"`               // why /readyz fails; empty if it succeeds
 	WrongCluster     member.ClusterID  `json:"wrong_cluster,omitempty"` // the other cluster that answers, if no request can be served
+
+	RefusedURLs []string   `json:"refused_urls,omitempty"` // the URLs that would be open, but refuse clients without a certificate
+	RefusedHint prose.Text `json:"refused_hint,omitempty"` // how to serve those clients
+}
+
+// Refuse records that the clients of these URLs, which may be none, are refused for lack of a certificate.
+func (s *Status) Refuse(urls []string, hint prose.Text) {
+	s.OpenURLs = slices.DeleteFunc(s.OpenURLs, func(raw string) bool { return slices.Contains(urls, raw) })
+	if len(urls) == 0 || s.RefusedURLs != nil { // the proxy and the member that replaces it both report them
+		return
+	}
+	s.RefusedURLs, s.RefusedHint = urls, hint
+	s.NotReady = append(s.NotReady, prose.F("%s, so clients without one are refused", access.Problem(urls...)))
 }
 
 // UsedFallbacks returns the URLs that get requests instead of the advertised ones.
@@ -125,6 +140,9 @@ type Failures struct {
 	Timeouts int64      `json:"timeouts"` // the requests for which the member or the client stopped waiting
 	Lost     int64      `json:"lost"`     // the requests without a complete response from a member; the same as Stats.Failed
 	Last     *time.Time `json:"last,omitempty"`
+
+	// CommonName counts those Errors in which a member refused JSON because the proxy's certificate has a common name.
+	CommonName int64 `json:"common_name,omitempty"`
 }
 
 // HeldWrites counts the writes that have waited in the proxy for a leader.

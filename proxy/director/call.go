@@ -46,6 +46,7 @@ type Request struct {
 	Timeout string // the value of grpc-timeout, or ""
 	// DemandsLeader means that the client has asked for an error while there is no leader.
 	DemandsLeader bool
+	Forbidden     error // see socket.Conn.Forbidden
 }
 
 // history is what has happened to a call that wasn't simply sent and answered.

@@ -21,6 +21,7 @@
 //	How many reads does a slow cluster get?                  state/budget.go
 //	How long do open calls stay at a member that fails?      state/drain.go
 //	What happens when a member stops?                        state/stop.go
+//	Who is a client without a token at an old member?        state/cert_user.go
 //	Which timers are there?                                  timers/timers.go
 package director
 
@@ -73,6 +74,12 @@ func (d *Director) Update(members []member.Member, fallbacks ...member.Member) {
 // member that answers first, and their watches and tokens would stay there.
 func (d *Director) AwaitChecks() {
 	d.await(nil, timers.FirstChecks, func(v *view) bool { return d.Prefer.None || len(v.Endpoints) <= 1 || v.AllChecked() })
+}
+
+// AwaitLending blocks until a member has asked for our certificate. It reports false if ctx is done first.
+func (d *Director) AwaitLending(ctx context.Context) bool {
+	d.await(ctx.Done(), forever, func(v *view) bool { return v.LendsCertificate || ctx.Err() != nil })
+	return d.Snapshot().LendsCertificate
 }
 
 // Pause makes new calls wait until resume is called. It returns when the members have answered the open calls, or when

@@ -83,6 +83,13 @@ func (e *Endpoint) NeedsNoUser(c *socket.Conn, isV3 bool) bool {
 	return c.CertUser && (!isV3 || !e.Status().RefusesNoUser)
 }
 
+// RequestUserLookup is called for a gRPC request without a token: see state/cert_user.go.
+func (e *Endpoint) RequestUserLookup(now time.Time) {
+	if e.Status().AwaitsUserLookup(now) {
+		e.d.Report(state.UserLookupRequested{Endpoint: e.id})
+	}
+}
+
 // RequestCheck asks for a check, because a connection or a call contradicts the endpoint's state.
 func (e *Endpoint) RequestCheck() { e.d.request(e.d.current(), state.CheckRequested{Endpoint: e.id}) }
 

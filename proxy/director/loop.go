@@ -110,6 +110,8 @@ func (d *Director) perform(action state.Action) (effect func()) {
 		return d.tellRelays(a.Endpoint, Relay.RemoveEndpoint)
 	case state.ReleaseMember:
 		return d.tellRelays(a.Endpoint, Relay.ReleaseMember)
+	case state.EndExposedWatches:
+		return d.tellRelays(a.Endpoint, Relay.EndExposedWatches)
 	case state.DrainCalls:
 		return d.tellRelays(a.Endpoint, func(r Relay, e *Endpoint) { r.DrainCalls(e, a.Class, a.Cause) })
 	case state.ProbeConnections:

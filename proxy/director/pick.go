@@ -8,6 +8,7 @@ import (
 	"etcdops/discover/member"
 	"etcdops/proxy/director/probe"
 	"etcdops/proxy/director/state"
+	"etcdops/proxy/director/timers"
 	"etcdops/proxy/stats"
 )
 
@@ -32,6 +33,7 @@ const (
 	Paused                         // the call's deadline is near, and the proxy is paused
 	NoLeader                       // the call is a write, and has been held for too long
 	DefragBusy                     // the call's deadline is near, and another defragmentation is running
+	OpenURL                        // see Call.IsForbidden; Err is Request.Forbidden
 )
 
 var (
@@ -55,7 +57,7 @@ func (c *Call) TryPick() *Endpoint {
 	}
 	v := c.options.Director.current()
 	e := c.Session.tryPick(v, c.routedKind(v), c.isIdle)
-	if e == nil || c.Call.Defragments() || c.hangingHome(v) != nil || c.needsLeaderCheck(v, e, c.Began) {
+	if e == nil || c.awaitsUserLookup(e, c.Began) || c.Call.Defragments() || c.hangingHome(v) != nil || c.needsLeaderCheck(v, e, c.Began) {
 		return nil
 	}
 	c.wasUsable = v.status(e).IsUsable
@@ -74,7 +76,7 @@ func (c *Call) Admit(e *Endpoint, now time.Time) bool {
 }
 
 func (c *Call) passes(v *view, e *Endpoint, now time.Time) bool {
-	if v.IsPaused || (c.wasUsable && !v.status(e).IsUsable) {
+	if v.IsPaused || c.IsForbidden() || (c.wasUsable && !v.status(e).IsUsable) {
 		return false
 	}
 	if !c.needsLeader() {
@@ -83,6 +85,22 @@ func (c *Call) passes(v *view, e *Endpoint, now time.Time) bool {
 	c.joinLeaderCheck(v, e)
 	hold, _ := c.gate(v, e, now)
 	return hold == nil
+}
+
+// IsForbidden reports whether the call would get in with our certificate, although its client may not use that. It can
+// change with each new connection to a member, so a relay must ask once it has the connection; Admit does.
+func (c *Call) IsForbidden() bool {
+	return c.Forbidden != nil && c.options.Director.current().LendsCertificate
+}
+
+// awaitsUserLookup reports whether the call should wait for a lookup, because an old member would otherwise log it. It
+// starts one that is due.
+func (c *Call) awaitsUserLookup(e *Endpoint, now time.Time) bool {
+	if !e.TLS || c.API != stats.GRPC || c.Token != 0 || e.Status().CertUser.Name == "" {
+		return false
+	}
+	e.RequestUserLookup(now)
+	return e.Status().MayClearUser(now)
 }
 
 // Pick blocks until the call may be sent, and returns where. For a defragmentation, the caller must call TakeDefrag.
@@ -109,6 +127,8 @@ func (c *Call) pickOrWait() (*Endpoint, *Failure) {
 	switch {
 	case c.Client.Status().IsGone || v.isLast:
 		return nil, &Failure{Code: ClientGone}
+	case c.IsForbidden():
+		return nil, &Failure{Code: OpenURL, Err: c.Forbidden}
 	case v.IsPaused:
 		return nil, c.awaitResume()
 	}
@@ -119,6 +139,11 @@ func (c *Call) pickOrWait() (*Endpoint, *Failure) {
 	e, f := c.choose()
 	if f != nil {
 		return nil, c.awaitMember(v, f)
+	}
+
+	if now := time.Now(); c.awaitsUserLookup(e, now) { // after the limit, the call is sent, and logged
+		limit := min(c.timeLeft(now)/2, timers.MaxReadOverdue.At(e.Status().RTT))
+		c.wait(limit, func(v *view, _ ClientStatus) bool { return !v.status(e).MayClearUser(now) })
 	}
 
 	c.wasUsable = v.status(e).IsUsable || e.Status().IsUsable

@@ -30,6 +30,8 @@ type Relay interface {
 	// ReleaseMember is called when the member has begun to stop, and waits for its clients. The relay must end the
 	// streams there that clients resume, and send no more requests on its connections.
 	ReleaseMember(*Endpoint)
+	// EndExposedWatches is called when the user in our certificate may have got permissions: see state/cert_user.go.
+	EndExposedWatches(*Endpoint)
 	// ProbeConnections is called when connections that have been silent since that time may be lost.
 	ProbeConnections(since time.Time)
 }

@@ -13,6 +13,7 @@ import (
 	"etcdops/proxy/director"
 	"etcdops/proxy/director/state"
 	"etcdops/proxy/policy"
+	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
 	"etcdops/proxy/traffic"
 )
@@ -104,7 +105,7 @@ func (x *exchange) run(ctx context.Context) (open bool) {
 	case err != nil:
 		x.countLeft()
 		return false
-	case x.path == endpointsPath:
+	case x.path == endpointsPath && (socket.Of(x.cc.c).Forbidden == nil || !x.r.Director.Snapshot().LendsCertificate):
 		return x.listEndpoints()
 	case x.r.CORS != nil && x.head.method == http.MethodOptions:
 		return x.reply(http.StatusOK, http.Header{}, nil)
@@ -119,6 +120,10 @@ func (x *exchange) permit() error {
 	r, h := x.r, &x.head
 	if r.Instance.Seen(h.joined("Via", "")) {
 		return loop("this request has already been through this proxy")
+	}
+
+	if origin := h.joined("Origin", ""); origin != "" && !r.allowsOrigin(origin, h.host, socket.Of(x.cc.c).IsTLS) {
+		return &refusal{stats.Origin, http.StatusForbidden, "etcdops: the request has the Origin of another site; to let that site's pages in, name it in the proxy's --cors"}
 	}
 
 	if r.ReadOnly {

@@ -14,6 +14,7 @@ import (
 	"etcdops/proxy/director"
 	"etcdops/proxy/director/state"
 	"etcdops/proxy/policy"
+	"etcdops/proxy/socket"
 	"etcdops/proxy/stats"
 )
 
@@ -55,6 +56,7 @@ func (x *exchange) forward(ctx context.Context) (open bool) {
 
 func (x *exchange) beginRouting() {
 	request := director.Request{Class: x.class, Session: x.r.session, Client: x.cc, Began: x.began, Timeout: x.head.first("Grpc-Timeout")}
+	request.Forbidden = socket.Of(x.cc.c).Forbidden
 	if token := x.token(); token != "" {
 		request.Token = director.TokenOf(token)
 		request.Session.UseToken(request.Token, x.began)
@@ -170,6 +172,8 @@ func (x *exchange) fail(f *director.Failure) (open bool) {
 		return false
 	case director.Loop:
 		return x.refuse(loop(lastError(f).Error()))
+	case director.OpenURL:
+		return x.refuse(&refusal{stats.OpenURL, http.StatusForbidden, f.Err.Error()})
 	}
 
 	x.countLost()

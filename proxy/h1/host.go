@@ -2,6 +2,8 @@ package h1
 
 import (
 	"net/netip"
+	"net/url"
+	"slices"
 	"strings"
 
 	"etcdops/proxy/director"
@@ -28,6 +30,21 @@ func hostFor(e *director.Endpoint, q *quirks, host string) string {
 		return e.Authority
 	}
 	return host
+}
+
+// allowsOrigin reports whether a request with this Origin and this Host may pass. WebSocket libraries send the URL to
+// which they connect as their origin. So does a web page that has pointed its own name at the proxy, but such a name has
+// a dot, and isn't in our certificate.
+func (r *Relay) allowsOrigin(origin, host string, isTLS bool) bool {
+	if slices.Contains(r.CORS, "*") || slices.Contains(r.CORS, origin) {
+		return true
+	}
+	u, err := url.Parse(origin)
+	if err != nil || host == "" || !strings.EqualFold(u.Host, host) {
+		return false
+	}
+	isName := func(own string) bool { return strings.EqualFold(own, u.Hostname()) }
+	return isTLS || needsNoDNS(host) || !strings.Contains(host, ".") || slices.ContainsFunc(r.HostNames, isName)
 }
 
 // needsNoDNS reports whether a Host header is localhost or an IP address, with or without a port.

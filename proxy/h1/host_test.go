@@ -32,3 +32,30 @@ func TestHostFor(t *testing.T) {
 		}
 	}
 }
+
+func TestAllowsOrigin(t *testing.T) {
+	r := &Relay{CORS: []string{"https://dashboard.example"}, HostNames: []string{"etcd.example"}}
+	for _, test := range []struct {
+		origin, host string
+		isTLS, want  bool
+	}{
+		{"https://dashboard.example", "localhost:2379", false, true},
+		{"http://127.0.0.1:2379", "127.0.0.1:2379", false, true},
+		{"http://[::1]:2379", "[::1]:2379", false, true},
+		{"ws://LOCALHOST:2379/v3/watch", "localhost:2379", false, true},
+		{"http://proxy:2379", "proxy:2379", false, true},
+		{"http://etcd.example:2379", "etcd.example:2379", false, true},
+		{"https://other.example:2379", "other.example:2379", true, true},
+
+		{"http://other.example:2379", "other.example:2379", false, false}, // its name leads here
+		{"https://other.example", "localhost:2379", true, false},
+		{"http://localhost:8080", "localhost:2379", false, false},
+		{"https://dashboard.example.org", "localhost:2379", false, false},
+		{"null", "localhost:2379", false, false},
+		{"null", "", false, false},
+	} {
+		if r.allowsOrigin(test.origin, test.host, test.isTLS) != test.want {
+			t.Errorf("%+v", test)
+		}
+	}
+}

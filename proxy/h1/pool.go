@@ -270,6 +270,9 @@ func (r *Relay) ReleaseMember(e *director.Endpoint) {
 	r.pool(e).closeConns(errStopping, func(m *memberConn) bool { return m.watches.Load() || m.isIdle() })
 }
 
+// EndExposedWatches implements director.Relay. JSON calls never get the user in our certificate.
+func (r *Relay) EndExposedWatches(*director.Endpoint) {}
+
 // ProbeConnections implements director.Relay. It closes idle connections, because they can't be tested and
 // new connections are cheap.
 func (r *Relay) ProbeConnections(since time.Time) {

@@ -24,9 +24,11 @@ import (
 // Relay serves client connections. Set its exported fields before Serve.
 type Relay struct {
 	director.RelayOptions
-	// CORS lists the origins of --cors, or "*" for all. If it is set, the proxy sets the
+	// CORS lists the foreign origins that may send requests, or "*" for all. If it is set, the proxy sets the
 	// Access-Control-Allow headers and answers OPTIONS requests. If it is nil, the members do both.
 	CORS []string
+	// HostNames are the proxy's own names, apart from those that no other site can have: see allowsOrigin.
+	HostNames []string
 	// Stats may be read at any time.
 	Stats Stats
 

@@ -55,7 +55,7 @@ func TestResponseHeader(t *testing.T) {
 	p := newPeer(t, respond("HTTP/1.1 418 I am odd\r\nConnection: X-Hop\r\nX-Hop: 1\r\nKeep-Alive: 1\r\nX-Etcd-Index: 7\r\n"+
 		"Access-Control-Allow-Origin: them\r\nContent-Length: 2\r\n\r\nno"))
 	g := newRig(t, nil, p.url)
-	res := g.dial(t).expect("GET / HTTP/1.1\r\nHost: a\r\nOrigin: o\r\n\r\n", 418, "no")
+	res := g.dial(t).expect("GET / HTTP/1.1\r\nHost: a\r\nOrigin: http://a\r\n\r\n", 418, "no")
 	want := http.Header{"X-Etcd-Index": {"7"}, "Access-Control-Allow-Origin": {"them"}, "Content-Length": {"2"}}
 	if res.Status != "418 I am odd" || fmt.Sprint(res.Header) != fmt.Sprint(want) {
 		t.Errorf("%s %v", res.Status, res.Header)
@@ -238,7 +238,9 @@ func TestOwnResponses(t *testing.T) {
 		"endpoints, changed": {
 			request: "PUT /v2/config/local/proxy HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", status: 405, header: map[string]string{"Allow": "GET"},
 		},
-		"cors by the members":    {request: get + "Origin: http://o\r\n\r\n", status: 200, header: map[string]string{"Access-Control-Allow-Origin": "them"}, hits: 1},
+		"cors by the members":    {request: get + "Origin: http://a\r\n\r\n", status: 200, header: map[string]string{"Access-Control-Allow-Origin": "them"}, hits: 1},
+		"foreign origin":         {request: get + "Origin: http://o\r\n\r\n", status: 403},
+		"foreign preflight":      {request: "OPTIONS / HTTP/1.1\r\nHost: a\r\nOrigin: http://o\r\n\r\n", status: 403},
 		"options by the members": {request: "OPTIONS / HTTP/1.1\r\nHost: a\r\n\r\n", status: 200, body: "up", hits: 1},
 		"cors for all": {
 			set: func(r *Relay) { r.CORS = []string{"*"} }, request: get + "\r\n", status: 200, hits: 1,
@@ -249,7 +251,7 @@ func TestOwnResponses(t *testing.T) {
 			header: map[string]string{"Access-Control-Allow-Origin": "http://o"},
 		},
 		"cors for another": {
-			set: func(r *Relay) { r.CORS = []string{"http://o"} }, request: get + "Origin: http://p\r\n\r\n", status: 200, hits: 1,
+			set: func(r *Relay) { r.CORS = []string{"http://o"} }, request: get + "Origin: http://p\r\n\r\n", status: 403,
 			header: map[string]string{"Access-Control-Allow-Origin": "", "Access-Control-Allow-Methods": ""},
 		},
 		"cors preflight": {

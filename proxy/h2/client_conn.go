@@ -161,17 +161,6 @@ func (cc *clientConn) check(now time.Time) {
 // busy reports whether a stream is open, or has been since the last check. The caller must hold mu.
 func (cc *clientConn) busy() bool { return len(cc.streams) > 0 || cc.nextID != cc.busyID }
 
-// collect returns the open streams that match. The caller must hold mu.
-func (cc *clientConn) collect(matches func(*halfStream) bool) (open []*stream) {
-	for _, hs := range cc.streams {
-		if matches(hs) {
-			hs.s.holders.Add(1)
-			open = append(open, hs.s)
-		}
-	}
-	return open
-}
-
 func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooLarge bool) error {
 	cc.mu.Lock()
 	hs, streams := cc.streams[id], len(cc.streams)
@@ -229,6 +218,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	class := director.ClassifyGRPC(h.call, cc.r.ReadOnly, h.check)
 	s.routing.Begin(&cc.r.RelayOptions, director.Request{
 		Class: class, Session: cc.session, Client: s, Token: h.token, Began: s.began, Timeout: timeout, DemandsLeader: h.demandsLeader,
+		Forbidden: cc.sock.Forbidden,
 	}, idleFor)
 
 	// Shorter headers aren't counted, because several requests may share one header.

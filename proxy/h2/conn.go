@@ -336,3 +336,14 @@ func (c *conn) awaitPeer() {
 }
 
 func (c *conn) isBackedUp(limit int) bool { return len(c.out) > limit && !c.closed && !c.finishing }
+
+// collect returns the open streams that match. The caller must hold mu.
+func (c *conn) collect(matches func(*halfStream) bool) (open []*stream) {
+	for _, hs := range c.streams {
+		if matches(hs) {
+			hs.s.holders.Add(1)
+			open = append(open, hs.s)
+		}
+	}
+	return open
+}

@@ -47,6 +47,7 @@ type halfStream struct {
 
 	retryable bool             // the request may be sent again; for code that only holds the member connection's mu
 	forwarded bool             // the member has sent more than a header that is kept
+	isExposed bool             // the request was sent with nothing that hides the user in our certificate
 	attempt   director.Attempt // the request's attempt; set only in a member's half
 	latency   time.Duration    // how long the member took for its latest answer
 	renewals  *renewals        // nil unless the call is a keep-alive

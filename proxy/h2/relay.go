@@ -234,6 +234,20 @@ func (r *Relay) ReleaseMember(e *director.Endpoint) {
 	b.flush()
 }
 
+// EndExposedWatches implements director.Relay.
+func (r *Relay) EndExposedWatches(e *director.Endpoint) {
+	var b batch
+	for _, m := range slices.DeleteFunc(r.memberList(), func(m *memberConn) bool { return m.ep != e }) {
+		m.mu.Lock()
+		exposed := m.collect(func(hs *halfStream) bool { return hs.isExposed && hs.s.call.Kind() == policy.Watch })
+		m.mu.Unlock()
+		for _, s := range exposed {
+			s.endUnavailable("etcdops: the cluster's auth settings have changed", &b)
+		}
+	}
+	b.flush()
+}
+
 // poolKey chooses the shared connections to an endpoint, or the connections that only this client uses. When a client
 // moves to another endpoint, its connections to the old endpoint close after their last streams.
 func (s *stream) poolKey(e *director.Endpoint) poolKey {

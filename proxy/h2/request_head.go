@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/net/http/httpguts"
@@ -65,6 +66,9 @@ func (h *requestHead) asksCluster() bool { return h.check && h.path == director.
 // noUser is the last field of a request without a token. stream.headFor removes or replaces it for some members.
 var noUser = hpack.HeaderField{Name: rpctypes.TokenFieldNameGRPC, Value: policy.NoUser}
 
+// gateway hides the user in our certificate where noUser can't be used.
+var gateway = hpack.HeaderField{Name: remote.GatewayField, Value: "*/*"}
+
 // headFor returns the header list that a member gets. The caller must hold s.mu.
 //
 // A watch is refused in a message, where explainNoUser can't correct the error. clientv3 3.4.22 to 3.4.24 and 3.5.6 treat
@@ -72,10 +76,12 @@ var noUser = hpack.HeaderField{Name: rpctypes.TokenFieldNameGRPC, Value: policy.
 func (s *stream) headFor(m *memberConn) []hpack.HeaderField {
 	switch last := len(s.head) - 1; {
 	case s.head[last] != noUser: // the request has its own token or is a login, so there is no noUser to remove
+	case m.sock.CertUser && m.ep.Status().ExposesUser(time.Now()): // an old member, which refuses noUser
+		return append(s.head[:last:last], gateway)
 	case !m.ep.NeedsNoUser(m.sock, true):
 		return s.head[:last]
 	case s.call.Kind() == policy.Watch && m.ep.Status().NoCertUserAt == m.sock.RemoteAddr().String():
-		return append(s.head[:last:last], hpack.HeaderField{Name: remote.GatewayField, Value: "*/*"})
+		return append(s.head[:last:last], gateway)
 	}
 	return s.head
 }

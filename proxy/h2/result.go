@@ -144,6 +144,12 @@ func (s *stream) failUnplaced(f *director.Failure, b *batch) {
 	}
 
 	cc := s.client.c.clientConn
+	if f.Code == director.OpenURL { // after UNAVAILABLE, clients would retry, and never show the message
+		cc.countRefusal(stats.OpenURL, s.path)
+		s.count(grpcPermissionDenied)
+		s.fail(grpcPermissionDenied, f.Err.Error(), b)
+		return
+	}
 	if f.Code == director.Unavailable || f.Code == director.NoEndpoints {
 		cc.countRefusal(f.Refusal(), s.path)
 	}

@@ -22,6 +22,7 @@ const replayLimit = policy.MinShare
 // gRPC status codes of the proxy's own responses (grpc.io, doc/statuscodes.md).
 const (
 	grpcFailedPrecondition = 9
+	grpcPermissionDenied   = 7
 	grpcResourceExhausted  = 8
 	grpcUnimplemented      = 12
 	grpcUnavailable        = 14
@@ -89,7 +90,7 @@ func (s *stream) place(m *memberConn, b *batch) bool {
 	}
 	cc := s.client.c
 	m.mu.Lock()
-	if !m.admit() || m.overShare(s) {
+	if !m.admit() || m.overShare(s) || s.routing.IsForbidden() {
 		m.mu.Unlock()
 		return false
 	}
@@ -103,7 +104,7 @@ func (s *stream) place(m *memberConn, b *batch) bool {
 
 	s.mark = m.totalOut()
 	head := s.headFor(m)
-	s.noUser = head[len(head)-1] == noUser
+	s.noUser, up.isExposed = head[len(head)-1] == noUser, len(head) < len(s.head) && m.sock.CertUser
 	m.appendHeaders(up.id, head, s.timeout, s.isBare)
 	credit := 0
 	if s.isBare {
@@ -146,6 +147,9 @@ func (s *stream) receive(p []byte, end bool, b *batch) {
 
 	done := 0
 	if m := s.member; m != nil {
+		if m.isExposed && s.call.Kind() == policy.Watch { // this message may come long after the stream's own lookup
+			m.c.member.ep.RequestUserLookup(s.client.c.clientConn.rd.now())
+		}
 		m.c.mu.Lock()
 		m.retryable = m.retryable && s.replayable
 		if len(p) > 0 && !m.detached {

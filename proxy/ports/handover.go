@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,14 @@ type Group struct {
 	mu        sync.Mutex // held during each change and each check of the guard
 	stopGuard func()     // nil unless the ports are held
 	handed    time.Time  // see HandedOver
+}
+
+// URLs returns the listeners' URLs.
+func (g *Group) URLs() (urls []string) {
+	for _, l := range g.Listeners {
+		urls = append(urls, l.URL)
+	}
+	return urls
 }
 
 // Shared reports whether etcd may listen on the same ports: from Hold, or from Listen beside etcd, until Release.
@@ -148,20 +157,21 @@ func (g *Group) checkPort(ctx context.Context, l *Listener) {
 	}
 }
 
-// HandOver makes new connections to all client URLs reach etcd. If it can't hand over one of them,
-// it takes the others back. For our unix URLs, etcd must listen at the path with datadir.EtcdSuffix.
-func (g *Group) HandOver(ctx context.Context) error {
+// HandOver makes new connections to the client URLs reach etcd, except to those at which etcd doesn't listen. If it can't
+// hand over one of them, it takes the others back. For our unix URLs, etcd must listen at the path with datadir.EtcdSuffix.
+func (g *Group) HandOver(ctx context.Context, except ...string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
 	if !g.Shared() {
 		return errors.New("the ports are not held")
 	}
-	if err := g.etcdServes(ctx); err != nil {
+	listeners := slices.DeleteFunc(slices.Clone(g.Listeners), func(l *Listener) bool { return slices.Contains(except, l.URL) })
+	if err := g.etcdServes(ctx, listeners); err != nil {
 		return err
 	}
 
-	for _, l := range g.Listeners {
+	for _, l := range listeners {
 		var err error
 		if l.path == "" {
 			err = l.givePort(ctx)
@@ -188,8 +198,8 @@ func (g *Group) HandOver(ctx context.Context) error {
 }
 
 // etcdServes checks that etcd answers at its unix sockets. TCP ports are checked during the hand-over.
-func (g *Group) etcdServes(ctx context.Context) error {
-	for _, l := range g.Listeners {
+func (g *Group) etcdServes(ctx context.Context, listeners []*Listener) error {
+	for _, l := range listeners {
 		if l.path == "" {
 			continue
 		}

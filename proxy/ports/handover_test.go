@@ -122,12 +122,12 @@ func TestHandOver(t *testing.T) {
 	for name, secure := range map[string]*tls.Config{"http": nil, "https": {Certificates: ts.TLS.Certificates, ClientAuth: tls.RequireAnyClientCert}} {
 		t.Run(name, func(t *testing.T) {
 			p := start(t, false, name+"://"+reserve(t))
-			p.checkRefusal(t, p.HandOver, "not held")
+			p.checkRefusal(t, p.handOverAll, "not held")
 			if err := p.CanHandOver(); err != nil {
 				t.Fatal(err)
 			}
 			p.hold(t)
-			p.checkRefusal(t, p.HandOver, "no other process listens")
+			p.checkRefusal(t, p.handOverAll, "no other process listens")
 			startShared(t, p.addr, secure)
 			for range 2 {
 				p.handOver(t)
@@ -162,7 +162,7 @@ func TestHandOverToASilentPeer(t *testing.T) {
 	p := start(t, false, "http://"+reserve(t))
 	loopback.ListenShared(t, p.addr)
 	p.hold(t)
-	p.checkRefusal(t, p.HandOver, "hand "+p.Listeners[0].URL+" over: the other process is not serving")
+	p.checkRefusal(t, p.handOverAll, "hand "+p.Listeners[0].URL+" over: the other process is not serving")
 	if !p.Shared() || !p.HandedOver().IsZero() {
 		t.Fatal("the ports aren't held")
 	}
@@ -190,7 +190,7 @@ func TestHandOverIsAllOrNothing(t *testing.T) {
 	p := start(t, false, "http://"+reserve(t), "http://"+second)
 	p.hold(t)
 	startShared(t, p.addr, nil)
-	p.checkRefusal(t, p.HandOver, second)
+	p.checkRefusal(t, p.handOverAll, second)
 	p.reach(t, "proxied")
 	p.reachAt(t, second, "proxied")
 }
@@ -241,7 +241,7 @@ func TestUnixHandOver(t *testing.T) {
 	}
 	is("proxied")
 	p.hold(t)
-	p.checkRefusal(t, p.HandOver, "etcd doesn't answer at")
+	p.checkRefusal(t, p.handOverAll, "etcd doesn't answer at")
 	is("proxied")
 	unixEtcd(t, side)
 	for range 2 { // a hand-over must also work after it has been undone

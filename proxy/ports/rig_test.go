@@ -84,7 +84,7 @@ func get(t *testing.T, url string) string {
 // hold, release and handOver retry, because the proxy's probes may time out on a busy machine.
 func (p *running) hold(t *testing.T)     { t.Helper(); p.must(t, p.Hold) }
 func (p *running) release(t *testing.T)  { t.Helper(); p.must(t, p.Release) }
-func (p *running) handOver(t *testing.T) { t.Helper(); p.must(t, p.HandOver) }
+func (p *running) handOver(t *testing.T) { t.Helper(); p.must(t, p.handOverAll) }
 
 func (p *running) must(t *testing.T, do func(context.Context) error) {
 	t.Helper()
@@ -138,3 +138,5 @@ func serveEtcd(t *testing.T, l net.Listener) (stop func()) {
 	t.Cleanup(stop)
 	return stop
 }
+
+func (p *running) handOverAll(ctx context.Context) error { return p.HandOver(ctx) }

@@ -4,17 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
-	"path/filepath"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	"etcdops/discover/datadir"
-	"etcdops/discover/member"
 )
 
 // Beside etcd, listenUnix replaces the socket of another process, which keeps its
@@ -41,28 +37,6 @@ func (g *Group) listenUnix(ctx context.Context, path string) (net.Listener, erro
 		return nil, errors.Join(err, l.Close(), datadir.Delete(bindPath))
 	}
 	return l, nil
-}
-
-// IsOpen reports whether every user of this machine can connect to a URL that is being listened on. For a unix socket,
-// see unix(7).
-func IsOpen(rawURL string) bool {
-	u, err := member.ParseURL(rawURL)
-	if err != nil || !strings.HasPrefix(u.Scheme, "unix") {
-		return true
-	}
-	_, path := member.Address(u)
-	path, err = filepath.Abs(path)
-	for needed := fs.FileMode(0o002); err == nil; needed = 0o001 {
-		var info fs.FileInfo
-		if info, err = os.Stat(path); err != nil || info.Mode()&needed == 0 {
-			return false
-		}
-		if path == "/" {
-			return true
-		}
-		path = filepath.Dir(path)
-	}
-	return false
 }
 
 // givePath replaces our path with a link to etcd's unix socket. Another link keeps our own socket for takePath.

@@ -78,33 +78,6 @@ func TestSocketIsNeverOpen(t *testing.T) {
 	}
 }
 
-// A socket is open to all users if they may write to it and search all of its directories.
-func TestIsOpen(t *testing.T) {
-	dir, err := os.MkdirTemp("/tmp", "") //nolint:usetesting // all users must be able to search its parents
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer os.RemoveAll(dir)
-	path := filepath.Join(dir, "s")
-	if err := os.WriteFile(path, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, test := range []struct {
-		dir, socket fs.FileMode
-		want        bool
-	}{{0o755, 0o666, true}, {0o755, 0o660, false}, {0o750, 0o666, false}} {
-		if err := os.Chmod(dir, test.dir); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Chmod(path, test.socket); err != nil {
-			t.Fatal(err)
-		}
-		if IsOpen("unix://"+path) != test.want {
-			t.Errorf("%o in %o: %v", test.socket, test.dir, !test.want)
-		}
-	}
-}
-
 // A later socket at the same path may get the same inode number. The hard link has that effect on any file system.
 func TestSecondCloseDeletesNothing(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")

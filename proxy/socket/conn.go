@@ -30,6 +30,10 @@ type Conn struct {
 	CertUser bool
 	// CertName is the common name in a client's certificate. It is set before the first request.
 	CertName string
+	// IsTLS is set for a client that has connected to a URL with TLS.
+	IsTLS bool
+	// Forbidden is a client's error while the members ask for our certificate. It is nil if the client may use that.
+	Forbidden error
 
 	peer atomic.Pointer[Peer]
 

@@ -22,18 +22,20 @@ type Outcome uint8
 
 // The outcomes.
 const (
-	Normal   Outcome = iota // any other response of a working cluster, such as "permission denied"
-	Stored                  // a write that needs space has succeeded
-	Full                    // the member refused a write because the database is full
-	Failed                  // the member can't serve the request for another reason
-	Stopped                 // the member is exiting, for example because it was removed
-	TimedOut                // the member or the client stopped waiting
-	Lost                    // there is no complete response from a member
+	Normal     Outcome = iota // any other response of a working cluster, such as "permission denied"
+	Stored                    // a write that needs space has succeeded
+	Full                      // the member refused a write because the database is full
+	Failed                    // the member can't serve the request for another reason
+	CommonName                // the member has auth, and refuses JSON because our certificate has a common name
+	Stopped                   // the member is exiting, for example because it was removed
+	TimedOut                  // the member or the client stopped waiting
+	Lost                      // there is no complete response from a member
 )
 
 // Outcomes counts the requests that have failed for their clients. The relays count the lost ones themselves.
 type Outcomes struct {
 	Errors, Timeouts atomic.Int64
+	CommonName       atomic.Int64              // the Errors with that outcome
 	Last             atomic.Pointer[time.Time] // the time of the latest failure, including lost requests
 	Space            History                   // whether the database has space
 }
@@ -48,6 +50,9 @@ func (o *Outcomes) Add(outcome Outcome, began time.Time) {
 		return
 	case Full:
 		o.Space.Bad(time.Now())
+		o.Errors.Add(1)
+	case CommonName:
+		o.CommonName.Add(1)
 		o.Errors.Add(1)
 	case Failed, Stopped:
 		o.Errors.Add(1)
@@ -144,6 +149,9 @@ var (
 	jsonMessage = regexp.MustCompile(`"message": *"([^"]*)"`)
 )
 
+// commonNameRefused begins a plain-text response, which has no code (server/embed/serve.go, ServeHTTP).
+var commonNameRefused = []byte("CommonName of client sending a request against gateway")
+
 // HTTPOutcome returns the outcome of a request with this response. body may be incomplete, and in chunks.
 func HTTPOutcome(api API, call policy.Call, status int, body []byte) Outcome {
 	switch {
@@ -152,6 +160,8 @@ func HTTPOutcome(api API, call policy.Call, status int, body []byte) Outcome {
 			return Stored
 		}
 		return succeeded(call)
+	case api == JSON && status == http.StatusBadRequest && bytes.Contains(body, commonNameRefused):
+		return CommonName
 	case api == Other, status < http.StatusInternalServerError && status != http.StatusTooManyRequests, status == http.StatusNotImplemented:
 		return Normal
 	case api == V2 && (bytes.Contains(body, []byte("request timed out")) || bytes.Contains(body, []byte("deadline exceeded"))):

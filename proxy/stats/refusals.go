@@ -27,6 +27,8 @@ const (
 	WrongCluster                // another cluster answers
 	Draining                    // the proxy is stopping
 	HTTPVersion                 // a gRPC request over HTTP/1.1
+	OpenURL                     // the members require a certificate, and the client's URL checks none
+	Origin                      // the request is from a web page that --cors doesn't name
 	numReasons
 )
 
@@ -34,7 +36,7 @@ const (
 func (r Reason) String() string {
 	return [numReasons]string{
 		"readonly", "loop", "malformed", "abuse", "header_too_long", "header_timeout", "tls_handshake", "connections", "silent", "idle", "streams",
-		"memory", "no_cluster", "wrong_cluster", "draining", "http_version",
+		"memory", "no_cluster", "wrong_cluster", "draining", "http_version", "open_url", "origin",
 	}[r]
 }
 

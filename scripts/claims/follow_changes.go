@@ -76,7 +76,7 @@ func (c *cluster) promoteSpare(ctx context.Context, etcd lab.Etcd, replaced stri
 	}
 	own := c.toolOn(m)
 	m.etcd = etcd
-	m.proxy = slices.Concat([]string{own.path, "proxy", "start", "--endpoints=" + strings.Join(endpoints, ",")}, own.target, clientFiles)
+	m.proxy = slices.Concat([]string{own.path, "proxy", "start", "--open-to=local", "--endpoints=" + strings.Join(endpoints, ",")}, own.target, clientFiles)
 	if err := m.start(ctx); err != nil {
 		return nil, err
 	}

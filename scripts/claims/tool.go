@@ -69,7 +69,7 @@ func (t *tool) connect(ctx context.Context, r route) (err error) {
 		}
 	}
 	t.target = []string{"--data-dir=proxy"}
-	line := slices.Concat([]string{t.path, "proxy", "start"}, t.target, source, clientFiles)
+	line := slices.Concat([]string{t.path, "proxy", "start", "--open-to=local"}, t.target, source, clientFiles)
 	if t.proxy, err = lab.Start(ctx, t.machine, t.cluster.dir, "proxy", line); err != nil {
 		return err
 	}

@@ -2,7 +2,9 @@ package probe
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -54,4 +56,24 @@ func checksTokensWithoutAuth(version string) bool {
 		return false
 	}
 	return minor < 4 || (minor == 4 && patch < 28) || (minor == 5 && patch < 10)
+}
+
+// certName returns the common name in our certificate, or "".
+func (t *Target) certName() string {
+	if !t.HidesUser() {
+		return ""
+	}
+	return t.Options.TLS.Load().Certificates[0].Leaf.Subject.CommonName
+}
+
+// hasRole reports whether a user exists, and has a role. It reads the list first, because members log the error for an
+// unknown user. If auth has been enabled meanwhile, the calls run as that user, and only root may make them.
+func (c *conn) hasRole(ctx context.Context, name string) (bool, error) {
+	auth, ctx := etcdserverpb.NewAuthClient(c.client), c.mark(ctx)
+	list, err := auth.UserList(ctx, &etcdserverpb.AuthUserListRequest{})
+	if !slices.Contains(list.GetUsers(), name) {
+		return errors.Is(rpctypes.Error(err), rpctypes.ErrPermissionDenied), err
+	}
+	user, err := auth.UserGet(ctx, &etcdserverpb.AuthUserGetRequest{Name: name})
+	return len(user.GetRoles()) > 0, err
 }

@@ -75,6 +75,8 @@ func (t *Target) ask(ctx context.Context, p state.Probe, r *state.Result) (err e
 		r.Leader, r.Term = c.whoLeads(ctx)
 	case state.Renew:
 		err = c.renew(ctx)
+	case state.LookUpUser:
+		r.HasRole, err = c.hasRole(ctx, t.certName())
 	}
 	return err
 }

@@ -67,7 +67,7 @@ func (c *conn) ping(ctx context.Context) (state.Pong, member.MemberID, error) {
 		return pong, 0, fmt.Errorf("the removed member %s answers", id)
 	}
 
-	pong.RefusesNoUser = hidesUser && answer == nil
+	pong.RefusesNoUser, pong.CertName = hidesUser && answer == nil, t.certName()
 	if hidesUser && remote.IsForbidden(answer) {
 		pong.RefusesNoUser, pong.NoCertUserAt = c.tryGatewayField(ctx)
 	}

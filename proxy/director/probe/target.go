@@ -215,8 +215,12 @@ func (t *Target) dial(ctx context.Context, address, proto string) (net.Conn, err
 	c.CertUser = t.Options.hidesUser(conf)
 	ctx, cancel := withTimeout(ctx, timers.Handshake)
 	defer cancel()
-	secure, err := remote.Handshake(ctx, c, conf, t.Host, proto)
+	var isAsked bool
+	secure, err := remote.Handshake(ctx, c, remote.NoteRequest(remote.ForName(conf, ""), &isAsked), t.Host, proto)
 	t.reportCertificate(secure, err)
+	if err == nil { // before any request can use the connection
+		t.Events.Report(state.Handshaken{Endpoint: t.ID, ShowsCertificate: isAsked && conf != nil && len(conf.Certificates) > 0})
+	}
 	switch {
 	case err != nil && ctx.Err() != nil:
 		err = context.Cause(ctx)

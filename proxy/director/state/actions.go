@@ -71,6 +71,8 @@ type (
 	}
 	// ReleaseMember makes the relays end the streams for which a stopping member waits.
 	ReleaseMember struct{ Endpoint ID }
+	// EndExposedWatches makes the relays end the watch streams on which new watches would get the user in our certificate.
+	EndExposedWatches struct{ Endpoint ID }
 	// ProbeConnections makes the relays test or close the connections that have been silent since that time.
 	ProbeConnections struct{ Since time.Time }
 	// RefreshList asks for a new member list.
@@ -94,18 +96,19 @@ type (
 	}
 )
 
-func (Probe) isAction()            {}
-func (CancelProbe) isAction()      {}
-func (AddEndpoint) isAction()      {}
-func (RemoveEndpoint) isAction()   {}
-func (ForgetEndpoint) isAction()   {}
-func (DrainCalls) isAction()       {}
-func (ReleaseMember) isAction()    {}
-func (ProbeConnections) isAction() {}
-func (RefreshList) isAction()      {}
-func (Record) isAction()           {}
-func (RecordRead) isAction()       {}
-func (Log) isAction()              {}
+func (Probe) isAction()             {}
+func (CancelProbe) isAction()       {}
+func (AddEndpoint) isAction()       {}
+func (RemoveEndpoint) isAction()    {}
+func (ForgetEndpoint) isAction()    {}
+func (DrainCalls) isAction()        {}
+func (ReleaseMember) isAction()     {}
+func (EndExposedWatches) isAction() {}
+func (ProbeConnections) isAction()  {}
+func (RefreshList) isAction()       {}
+func (Record) isAction()            {}
+func (RecordRead) isAction()        {}
+func (Log) isAction()               {}
 
 // Observation is what a Record says.
 type Observation string

@@ -16,6 +16,9 @@ type Facts struct {
 	Revision      int64 // the member's revision at the last ping
 	Certificate   Certificate
 
+	ShowsCertificate bool // the member has asked for our certificate in the latest complete handshake
+	CertUser         CertUser
+
 	// NoCertUserAt is the address at which the last ping has seen that auth is on, and that a watch with
 	// remote.GatewayField has no user; or "". The endpoint's name may lead to other addresses too.
 	NoCertUserAt string
@@ -48,6 +51,12 @@ type (
 		IsLocal       bool
 		RefusesNoUser bool
 		NoCertUserAt  string
+		CertName      string // the common name in our certificate
+	}
+	// Handshaken reports a complete handshake.
+	Handshaken struct {
+		Endpoint         ID
+		ShowsCertificate bool
 	}
 	// CertificateSeen reports a handshake.
 	CertificateSeen struct {
@@ -66,12 +75,19 @@ func (p Pong) apply(m *Machine) {
 				m.ping(other)
 			}
 		}
+		m.updateCertUser(e, p)
 		f.AnsweredAt = p.Began
 		f.Revision = p.Revision
 		f.IsLocal = p.IsLocal
 		f.RefusesNoUser = p.RefusesNoUser
 		f.NoCertUserAt = p.NoCertUserAt
 		e.rtt.add(m.now, p.Took)
+	}
+}
+
+func (h Handshaken) apply(m *Machine) {
+	if e := m.find(h.Endpoint); e != nil {
+		e.facts.ShowsCertificate = h.ShowsCertificate
 	}
 }
 

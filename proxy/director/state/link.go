@@ -23,6 +23,7 @@ type link struct {
 	requestedAt  time.Time // when waiting calls last caused a ping
 	redial       ProbeID   // a ping on a new connection, because the link is silent
 	handshake    ProbeID
+	userLookup   ProbeID // see cert_user.go
 
 	idleConn      ProbeID // see watchShutdown
 	idleConnFails bool
@@ -130,6 +131,9 @@ func (m *Machine) advanceLink(e *endpoint) {
 		return
 	}
 	m.watchShutdown(e)
+	if e.facts.CertUser.Lookup == NotLookedUp {
+		m.lookUpUser(e)
+	}
 	interval := timers.PingInterval
 	if l.isPingWanted { // a client without a user may be refused thousands of times a second
 		interval = timers.SlowProbe.Base
@@ -198,7 +202,7 @@ func (m *Machine) dropLink(e *endpoint) {
 	}
 	e.link = nil
 	e.facts.LinksEnded++
-	for _, running := range []*ProbeID{&l.ping, &l.redial, &l.handshake, &l.idleConn, &e.lag.probe} {
+	for _, running := range []*ProbeID{&l.ping, &l.redial, &l.handshake, &l.userLookup, &l.idleConn, &e.lag.probe} {
 		m.cancel(running)
 	}
 	m.clearEjections(e, func(*ejection) bool { return true })

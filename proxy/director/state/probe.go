@@ -35,6 +35,8 @@ const (
 	Renew Question = "renew"
 	// Handshake only fetches the member's certificate.
 	Handshake Question = "handshake"
+	// LookUpUser asks whether our certificate names a user with a role. It adds an entry to the cluster's log.
+	LookUpUser Question = "look-up-user"
 	// AwaitClose opens an idle HTTP/1.1 connection within the timeout, and succeeds when the member closes it.
 	AwaitClose Question = "await-close"
 )
@@ -69,6 +71,8 @@ type Result struct {
 	IsLeaderless bool       // the member says that it has no leader
 	IsLogged     bool       // the member logs an error for each such read
 	Read         LeaderRead // the read that the member has answered, if a relay may repeat it
+
+	HasRole bool // for LookUpUser
 
 	OpenedLink bool      // see Check
 	LinkHeard  time.Time // when Probe.Link last received anything

@@ -36,6 +36,8 @@ type Summary struct {
 	UsesFallback bool // a member answers at a fallback, and none at an advertised URL
 	// IsFallbackUndecided means that the first calls would wait at one silent URL after another.
 	IsFallbackUndecided bool
+	// LendsCertificate means that a member asks for our certificate, so that clients get in with that instead of their own.
+	LendsCertificate bool
 
 	IsPaused        bool
 	IsQuiet         bool // the proxy is paused, and members have no open calls
@@ -61,6 +63,7 @@ type Status struct {
 
 	isChecking      bool
 	isPingWanted    bool
+	isLookingUp     bool
 	othersServe     bool
 	pingRequestedAt time.Time
 	lastLoss        loss
@@ -143,10 +146,11 @@ func (m *Machine) summary() Summary {
 		ListVersion: m.listVersion, Health: m.tally(), AnyUsable: m.anyUsable(), HasQuorum: m.hasQuorum(),
 		UsesFallback: m.usesFallback(), IsFallbackUndecided: m.isFallbackUndecided(),
 		HasOneVoter: len(m.members) == 1 && len(m.members[0].PeerURLs) > 0, IsOverBudget: m.isOverBudget(),
-		IsPaused:        isPaused,
-		IsQuiet:         isPaused && m.dueOrWake(m.pausedAt.Add(timers.SendLag)) && m.total().OpenCalls == 0,
-		AwaitsOpenCalls: isPaused || m.delaysMember(),
-		ExpectsCalls:    m.expectsCalls(), CatchUps: m.catchUps, Defrag: m.defrag.Defrag, raceAbove: m.raceThresholds(),
+		LendsCertificate: slices.ContainsFunc(m.endpoints, func(e *endpoint) bool { return e.facts.ShowsCertificate }),
+		IsPaused:         isPaused,
+		IsQuiet:          isPaused && m.dueOrWake(m.pausedAt.Add(timers.SendLag)) && m.total().OpenCalls == 0,
+		AwaitsOpenCalls:  isPaused || m.delaysMember(),
+		ExpectsCalls:     m.expectsCalls(), CatchUps: m.catchUps, Defrag: m.defrag.Defrag, raceAbove: m.raceThresholds(),
 	}
 	if m.lastStop != nil {
 		s.LastStop = m.lastStop.Hold
@@ -165,7 +169,7 @@ func (m *Machine) status(e *endpoint) *Status {
 		Reason: e.reason, label: e.name(), warmAt: e.warmAt, servedUntil: e.servedUntil, othersServe: m.othersServe(e),
 	}
 	if e.link != nil {
-		s.isPingWanted = e.link.isPingWanted
+		s.isPingWanted, s.isLookingUp = e.link.isPingWanted, e.link.userLookup != 0
 		s.pingRequestedAt, s.LogsReads, s.LeaderRead = e.link.requestedAt, e.link.logsReads, e.link.leaderRead
 	}
 	if e.isFallback { // any member may answer there

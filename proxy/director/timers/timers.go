@@ -71,6 +71,11 @@ var (
 const (
 	// PingInterval applies to serving members while the proxy has clients: watchers don't notice a frozen process.
 	PingInterval = 45 * time.Second
+	// UserLookupInterval limits the log entries that calls without a token cause at an old member: see state/cert_user.go.
+	UserLookupInterval = 2 * time.Second
+	// UserLookupLasts is for how long a user who has just got a role can go unnoticed. It exceeds the interval, so that the
+	// calls of a busy proxy don't wait for the next lookup.
+	UserLookupLasts = UserLookupInterval + Overdue
 	// RequestedCheckInterval limits the linearizable reads that failing calls cause, unless FailureWait is shorter.
 	RequestedCheckInterval = 5 * time.Second
 	// MinCheckBackoff keeps a FailureWait of 0 from checking a failed member continuously.

@@ -24,7 +24,7 @@ import (
 // response as it arrives. It fails if the response is missing or incomplete.
 //
 //	http [-unix PATH] [-cacert FILE] [-cert FILE -key FILE] [-tls 1.2] [-h2] [-chunked]
-//	     [-authorization TOKEN] [-limit TIME] [-after FILE] METHOD URL [BODY]
+//	     [-authorization TOKEN] [-origin ORIGIN] [-limit TIME] [-after FILE] METHOD URL [BODY]
 func HTTP(args []string) error {
 	flags := flag.NewFlagSet("http", flag.ContinueOnError)
 	unix := flags.String("unix", "", "connect to this socket")
@@ -33,6 +33,7 @@ func HTTP(args []string) error {
 	h2 := flags.Bool("h2", false, "offer HTTP/2; without TLS, use it")
 	chunked := flags.Bool("chunked", false, "send the body without its length")
 	authorization := flags.String("authorization", "", "value of the Authorization field")
+	origin := flags.String("origin", "", "value of the Origin field")
 	after := flags.String("after", "", `print "waiting" after 100 Continue, and send the body once this file exists`)
 	limit := flags.Duration("limit", 10*time.Minute, "time limit for the request")
 	if err := flags.Parse(args); err != nil || flags.NArg() < 2 || flags.NArg() > 3 {
@@ -71,6 +72,9 @@ func HTTP(args []string) error {
 	}
 	if *authorization != "" {
 		req.Header.Set("Authorization", *authorization)
+	}
+	if *origin != "" {
+		req.Header.Set("Origin", *origin)
 	}
 	res, err := transport.RoundTrip(req)
 	if err != nil {

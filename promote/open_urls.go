@@ -1,0 +1,99 @@
+package promote
+
+import (
+	"context"
+	"slices"
+
+	"etcdops/discover"
+	"etcdops/discover/access"
+	"etcdops/discover/prose"
+	"etcdops/promote/etcd"
+)
+
+// A member is no more open than the other members. The preflight refuses a plan with forbidden URLs, but a member can
+// have them from an earlier release, or because settings have changed since. It then starts without them.
+
+// policy returns how an etcd with these settings checks its clients. With --auto-tls and no certificate, etcd drops its
+// other TLS settings (ClientSelfCert in server/embed/config.go).
+func (p *Promoter) policy(settings map[string]string) access.Policy {
+	policy := p.Access
+	isSelfSigned := settings["cert-file"] == "" && etcd.IsOn(settings["auto-tls"])
+	policy.ChecksCertificates = !isSelfSigned && (settings["trusted-ca-file"] != "" || etcd.IsOn(settings["client-cert-auth"]))
+	return policy
+}
+
+// OpenURLs returns the member's client URLs at which the operator's settings check no client.
+func (p *Promoter) OpenURLs(plan *Plan) []string {
+	return p.policy(p.givenSettings(plan)).Open(p.ListenURLs(plan)...)
+}
+
+// ForbiddenURLs returns the OpenURLs that would let in whom the other members refuse, although --open-to doesn't allow it.
+func (p *Promoter) ForbiddenURLs(plan *Plan) []string {
+	if required := plan.OthersRequireCertificates; required == nil || !*required {
+		return nil
+	}
+	return p.policy(p.givenSettings(plan)).Forbidden(p.ListenURLs(plan)...)
+}
+
+// closedURLs returns the ForbiddenURLs at which etcd doesn't listen. It requires a certificate at the others.
+func (p *Promoter) closedURLs(plan *Plan) []string {
+	return p.policy(p.MemberSettings(plan)).Forbidden(p.ForbiddenURLs(plan)...)
+}
+
+// ForbiddenHint says how to serve the clients of the ForbiddenURLs.
+func (p *Promoter) ForbiddenHint(plan *Plan) prose.Text {
+	forbidden, settings := p.ForbiddenURLs(plan), p.givenSettings(plan)
+	hint := access.Hint(forbidden...)
+	if auth := settings["client-cert-auth"]; auth != "" && !etcd.IsOn(auth) && slices.ContainsFunc(forbidden, IsSecure) {
+		hint = "remove client-cert-auth=false; or, " + hint
+	}
+	if slices.ContainsFunc(forbidden, func(raw string) bool { return !IsSecure(raw) && slices.Contains(plan.MoreClientURLs, raw) }) {
+		hint = "give `etcdops proxy promote` an https URL in --advertise-client-urls, with --update on a member; or, " + hint
+	}
+	return hint
+}
+
+// surveyOthers asks the other members whether they require a certificate, if that decides about one of this member's URLs.
+// Without a certificate, this machine couldn't ask a member that does.
+func (p *Promoter) surveyOthers(ctx context.Context) {
+	j := p.journal
+	if len(p.policy(p.givenSettings(&j.Plan)).Forbidden(p.ListenURLs(&j.Plan)...)) == 0 || p.TLS.Files().Cert == "" {
+		return
+	}
+	survey := p.Follower.SurveyCertificates(ctx, j.MemberID)
+	p.locked(func() {
+		p.survey = &survey
+		p.readChanges()
+	})
+}
+
+// othersRequire returns Plan.OthersRequireCertificates after a survey, which may be nil. Members that are down may be
+// the ones that require a certificate, so only a complete survey shows that none does.
+func othersRequire(stored *bool, survey *discover.Survey) *bool {
+	switch {
+	case survey == nil:
+		return stored
+	case survey.IsAsked:
+		return new(true)
+	case survey.NotAsked > 0 && survey.Silent == 0:
+		return new(false)
+	}
+	return stored
+}
+
+// withAccess returns the plan with what this start has found out about the other members. If neither they nor the journal
+// can tell, a CA and a certificate for them are taken as the sign that they require one.
+func (p *Promoter) withAccess(plan Plan) Plan {
+	plan.OthersRequireCertificates = othersRequire(plan.OthersRequireCertificates, p.survey)
+	if plan.OthersRequireCertificates == nil && p.survey != nil && p.TLS.Files().CA != "" {
+		plan.OthersRequireCertificates = new(true)
+	}
+	return plan
+}
+
+// logForbidden logs why clients of the member are refused, if some are.
+func (p *Promoter) logForbidden() {
+	if plan := &p.journal.Plan; len(p.ForbiddenURLs(plan)) > 0 {
+		p.Logger.Warn("clients without a certificate are refused", "reason", access.Problem(p.ForbiddenURLs(plan)...), "hint", p.ForbiddenHint(plan))
+	}
+}

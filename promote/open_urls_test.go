@@ -1,0 +1,74 @@
+package promote
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"etcdops/discover"
+	"etcdops/discover/access"
+	"etcdops/discover/remote"
+)
+
+// variable returns the value of one of the member's variables.
+func variable(v Variables, name string) string {
+	for _, one := range v.Set {
+		if value, ok := strings.CutPrefix(one, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
+
+func TestClosedURLs(t *testing.T) {
+	const local, public = "http://localhost:2379", "https://10.0.0.4:2379"
+	for _, test := range []struct {
+		flags, openTo     string
+		forbidden, listen []string
+		hasCA             bool
+	}{
+		{"--cert-file=c", access.Nobody, []string{local}, []string{public}, true},
+		{"--cert-file=c", access.Local, nil, []string{local, public}, true},
+		{"--cert-file=c --client-cert-auth=false", access.Local, []string{public}, []string{local, public}, true},
+		{"--cert-file=c --client-cert-auth=false", access.Anyone, nil, []string{local, public}, false},
+		{"--auto-tls --client-cert-auth", access.Local, []string{public}, []string{local}, true},
+	} {
+		p := &Promoter{ClientURLs: []string{local}, Access: access.Policy{OpenTo: test.openTo}, Settings: map[string]string{"trusted-ca-file": "ca"}}
+		plan := &Plan{Request: Request{EtcdFlags: strings.Fields(test.flags)}, MoreClientURLs: []string{public}, OthersRequireCertificates: new(true)}
+		v := p.Variables(plan, "")
+		listen, hasCA := splitList(variable(v, "ETCD_LISTEN_CLIENT_URLS")), variable(v, "ETCD_TRUSTED_CA_FILE") != ""
+		if forbidden := p.ForbiddenURLs(plan); !slices.Equal(forbidden, test.forbidden) || !slices.Equal(listen, test.listen) || hasCA != test.hasCA {
+			t.Errorf("%+v: forbidden %q, listening at %q, CA %v", test, forbidden, listen, hasCA)
+		}
+	}
+}
+
+// The member of 1.3.0 has an open URL. Its journal says that the others require certificates, or, like an older one, nothing.
+func TestReleasedOpenMember(t *testing.T) {
+	const key = `"others_require_certificates":true,`
+	files := remote.TLSSettings{"cacert": "ca", "client-cert-file": "c"}
+	for _, test := range []struct {
+		stored   string
+		survey   discover.Survey
+		tls      remote.TLSSettings
+		isClosed bool
+	}{
+		{key, discover.Survey{}, files, true},
+		{key, discover.Survey{NotAsked: 1, Silent: 1}, files, true},
+		{key, discover.Survey{NotAsked: 2}, files, false},
+		{"", discover.Survey{IsAsked: true}, nil, true},
+		{"", discover.Survey{NotAsked: 2}, files, false},
+		{"", discover.Survey{Silent: 2}, files, true},
+		{"", discover.Survey{Silent: 2}, remote.TLSSettings{"cert-file": "c"}, false},
+		{`"others_require_certificates":false,`, discover.Survey{Silent: 2}, files, false},
+	} {
+		dir, _ := cutJournal(t, promotedOpen, 10, key, test.stored)
+		p := openDir(t, dir)
+		p.ClientURLs, p.TLS, p.survey = []string{"http://localhost:2379"}, test.tls, &test.survey
+		p.readChanges()
+		listen := variable(p.State().Variables, "ETCD_LISTEN_CLIENT_URLS")
+		if strings.Contains(listen, "localhost") == test.isClosed || !strings.Contains(listen, "https://10.55.0.2:2379") {
+			t.Errorf("%+v: listening at %s", test, listen)
+		}
+	}
+}
