@@ -8,11 +8,20 @@
   serial: [1, 25%]
   any_errors_fatal: true
   vars:
-    # Checks the config file that follows it, as the service's user and in its directory. That user
-    # can't open Ansible's temporary files, so it gets the text through a pipe of its own.
-    etcdops_check: >-
-      sh -c 'cd /etc/etcdops && runuser -u etcdops --
-      sh -c "cat | etcdops proxy discover --check --config-file /dev/stdin" <"$0"'
+    # Checks the config file that follows it, with the service's user, directory, umask and variables. That
+    # user can't open Ansible's temporary files, so it gets the text through a pipe of its own.
+    etcdops_check: bash -c {{ etcdops_check_script | quote }}
+    etcdops_check_script: |
+      cd /etc/etcdops || exit
+      while read line; do # without -r, it joins continued lines, as systemd does
+        case $line in ETCD_*=*) export "$line" ;; esac
+      done < <(systemctl show etcdops --value --property Environment | xargs -n 1; cat /etc/default/etcdops 2>/dev/null; echo)
+      runuser -u etcdops -- sh -c 'umask 077; cat | etcdops proxy discover --check --config-file /dev/stdin' <"$0" && exit
+      echo >&2 "The check failed, so the playbook doesn't restart the service." \
+        "If the cluster requires certificates and a client URL here checks none, the next restart or boot needs one of these:" \
+        "client certificates, a unix socket, or open-to in the config (ETCD_OPEN_TO in /etc/default/etcdops)." \
+        "See /usr/share/doc/etcdops/docs/upgrading.md."
+      exit 1
     etcdops_restart_due: >-
       {{ "outdated" in etcdops_state.stdout or
          ("running" in etcdops_state.stdout and etcdops_file is changed) }}
@@ -49,8 +58,9 @@
         validate: "{{ etcdops_check }} %s"
       register: etcdops_file
 
-    - name: Check an unchanged config, whose certificates may be new
-      ansible.builtin.command: "{{ etcdops_check }} /etc/etcdops/proxy.yaml"
+    - name: Check an unchanged config, whose certificates or program may be new
+      ansible.builtin.command:
+        cmd: "{{ etcdops_check }} /etc/etcdops/proxy.yaml"
       changed_when: false
       when: etcdops_file is not changed and not ansible_check_mode
 

@@ -48,16 +48,76 @@ esac
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
 
+show() { systemctl show --property "$1" --value etcdops; }
+
+pid=$(show MainPID) && [ "${pid:-0}" != 0 ] || exit 0
+
 # runs_member also succeeds for a unit of the same name with another data directory. Then etcd is the child
 # of the main process or, after a promotion by 0.1.0, the main process itself.
 runs_member() {
 	[ -e /var/lib/etcdops/member ] || [ -e /var/lib/etcdops/etcdops/promotion.journal ] && return
-	pid=$(systemctl show --property MainPID --value etcdops) && [ "${pid:-0}" != 0 ] || return
 	grep -qsx "PPid:.$pid" /proc/[0-9]*/status || ! grep -qszx start "/proc/$pid/cmdline"
 }
 
-if ! runs_member; then
-	systemctl --no-block try-restart etcdops || true # a proxy first completes its open requests
-elif systemctl --quiet is-active etcdops; then
+# proxy_flags prints the flags of the unit's "etcdops proxy start", and fails if the unit runs another command.
+# It doesn't read the running process's arguments, because the service's user can change those.
+proxy_flags() {
+	command=$(show ExecStart | sed -En 's/^\{ path=[^ ]*etcdops ; argv\[\]=[^ ]+ (proxy )?(start( .*)?) ; ignore_errors=.*/\2/p')
+	[ -n "$command" ] && printf '%s\n' "${command#start}"
+}
+
+# unit_properties prints the unit's user, directory and variables, one in each line, in the syntax of systemd-run.
+unit_properties() {
+	systemctl show etcdops --property User,Group,SupplementaryGroups,UMask,WorkingDirectory,NetworkNamespacePath \
+		--property Environment,EnvironmentFiles,PassEnvironment,UnsetEnvironment |
+		sed -E '/^[A-Za-z]+=$/d
+			s/^WorkingDirectory=!/WorkingDirectory=-/
+			s/^EnvironmentFiles=(.*) \(ignore_errors=yes\)$/EnvironmentFile=-\1/
+			s/^EnvironmentFiles=(.*) \(ignore_errors=no\)$/EnvironmentFile=\1/
+			/^Environment=/s/\\([$`])/\1/g'
+}
+
+# keeps_access succeeds if the new version has shown that it would refuse no client after a restart. The check runs
+# in a unit of its own, so that systemd reads the variables, and expands them in the flags, as it does for the service.
+# Flags may contain secrets, so only root can read the output, and the unit's description leaves them out.
+report=/run/etcdops-check.log
+keeps_access() (
+	set -f
+	umask 077
+	rm -f "$report"
+	exec >>"$report" 2>&1
+	flags=$(proxy_flags) || { echo "only a unit that runs 'etcdops proxy start' directly can be checked"; exit 1; }
+	properties=$(unit_properties) && [ -n "$properties" ] || exit 1
+	while IFS= read -r property; do
+		set -- "$@" --property "$property"
+	done <<-PROPERTIES
+		$properties
+	PROPERTIES
+
+	# Exit code 3 only says that no cluster was found, which doesn't matter without TLS. So the output decides.
+	timeout 90 systemd-run --quiet --collect --unit etcdops-check --description "Check of etcdops's settings" "$@" \
+		--property Type=oneshot --property TimeoutStartSec=60 --property 'SuccessExitStatus=2 3' \
+		--property DefaultDependencies=no --property NoNewPrivileges=yes --property "StandardOutput=file:$report" \
+		-- /usr/bin/etcdops proxy discover --check --output json $flags </dev/null
+	grep -q '"access_checked": *true' "$report" && rm "$report"
+)
+
+say_step() {
+	cat <<-MESSAGE
+		etcdops: the new version may refuse this machine's clients. For the reason, run: sudo cat $report
+		  If the cluster requires certificates and a client URL here checks none, the next restart or boot needs
+		  one of these: client certificates, a unix socket, or ETCD_OPEN_TO=local in /etc/default/etcdops, which
+		  lets all local users in (for other machines too: anyone). See /usr/share/doc/etcdops/docs/upgrading.md.
+	MESSAGE
+}
+
+if runs_member; then
 	echo "etcdops: the member on this machine uses the new version after: systemctl restart etcdops"
+	# Only a member that was promoted from a proxy can lose a URL.
+	if proxy_flags >/dev/null && ! keeps_access; then say_step; fi
+elif keeps_access; then
+	systemctl --no-block try-restart etcdops || true # a proxy first completes its open requests
+else
+	echo "etcdops: the proxy was not restarted, so the old version keeps running until: systemctl restart etcdops"
+	say_step
 fi

@@ -10,14 +10,16 @@ data-dir: /var/lib/etcdops
 #initial-cluster: http://10.0.0.1:2380
 
 # If the members use TLS, put the files into this directory. The group etcdops
-# must be able to read them.
+# must be able to read them. With this socket, only root and the service's user
+# can use the proxy and its certificate.
 #peer-trusted-ca-file: ca.crt
 #peer-client-cert-file: client.crt
 #peer-client-key-file: client.key
-
-# With these files, every local user gets into the cluster through the proxy,
-# without a certificate, even if the cluster requires one. To let in only root
-# and the service's user, listen on a unix socket instead. For a group of users,
-# or client certificates, see /usr/share/doc/etcdops/docs/security.md.
 #listen-client-urls: unix:///run/etcdops-proxy/etcd.sock
 #unix-socket-mode: "0600"
+
+# If the members require a certificate, the proxy needs one of three settings:
+#  - a unix socket, as above
+#  - client certificates: an https URL, cert-file, key-file and trusted-ca-file
+#  - "open-to: local", which lets all local users in at http://localhost:2379
+# /usr/share/doc/etcdops/docs/security.md has examples.
