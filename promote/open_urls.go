@@ -44,6 +44,9 @@ func (p *Promoter) closedURLs(plan *Plan) []string {
 func (p *Promoter) ForbiddenHint(plan *Plan) prose.Text {
 	forbidden, settings := p.ForbiddenURLs(plan), p.givenSettings(plan)
 	hint := access.Hint(forbidden...)
+	if !plan.Binary.SharesPorts() { // etcd 3.4 wouldn't start with a socket's path
+		hint = access.HintWithoutSocket(forbidden...)
+	}
 	if auth := settings["client-cert-auth"]; auth != "" && !etcd.IsOn(auth) && slices.ContainsFunc(forbidden, IsSecure) {
 		hint = "remove client-cert-auth=false; or, " + hint
 	}
@@ -81,11 +84,12 @@ func othersRequire(stored *bool, survey *discover.Survey) *bool {
 	return stored
 }
 
-// withAccess returns the plan with what this start has found out about the other members. If neither they nor the journal
-// can tell, a CA and a certificate for them are taken as the sign that they require one.
+// withAccess returns the plan with what this start has found out about the other members. If none answers and the journal
+// can't tell, they are taken to be like this member: they require a certificate if its https URLs do.
 func (p *Promoter) withAccess(plan Plan) Plan {
 	plan.OthersRequireCertificates = othersRequire(plan.OthersRequireCertificates, p.survey)
-	if plan.OthersRequireCertificates == nil && p.survey != nil && p.TLS.Files().CA != "" {
+	isUnknown := plan.OthersRequireCertificates == nil && p.survey != nil && p.survey.NotAsked == 0
+	if isUnknown && p.policy(p.givenSettings(&plan)).ChecksCertificates {
 		plan.OthersRequireCertificates = new(true)
 	}
 	return plan

@@ -7,7 +7,6 @@ import (
 
 	"etcdops/discover"
 	"etcdops/discover/access"
-	"etcdops/discover/remote"
 )
 
 // variable returns the value of one of the member's variables.
@@ -46,25 +45,27 @@ func TestClosedURLs(t *testing.T) {
 // The member of 1.3.0 has an open URL. Its journal says that the others require certificates, or, like an older one, nothing.
 func TestReleasedOpenMember(t *testing.T) {
 	const key = `"others_require_certificates":true,`
-	files := remote.TLSSettings{"cacert": "ca", "client-cert-file": "c"}
+	const checks, checksNot = "--trusted-ca-file=ca", "--client-cert-auth=false"
 	for _, test := range []struct {
 		stored   string
 		survey   discover.Survey
-		tls      remote.TLSSettings
+		flag     string
 		isClosed bool
 	}{
-		{key, discover.Survey{}, files, true},
-		{key, discover.Survey{NotAsked: 1, Silent: 1}, files, true},
-		{key, discover.Survey{NotAsked: 2}, files, false},
-		{"", discover.Survey{IsAsked: true}, nil, true},
-		{"", discover.Survey{NotAsked: 2}, files, false},
-		{"", discover.Survey{Silent: 2}, files, true},
-		{"", discover.Survey{Silent: 2}, remote.TLSSettings{"cert-file": "c"}, false},
-		{`"others_require_certificates":false,`, discover.Survey{Silent: 2}, files, false},
+		{key, discover.Survey{}, checks, true},
+		{key, discover.Survey{NotAsked: 1, Silent: 1}, checks, true},
+		{key, discover.Survey{NotAsked: 2}, checks, false},
+		{"", discover.Survey{IsAsked: true}, checks, true},
+		{"", discover.Survey{NotAsked: 2}, checks, false},
+		{"", discover.Survey{NotAsked: 1, Silent: 1}, checks, false},
+		{"", discover.Survey{Silent: 2}, checks, true},
+		{"", discover.Survey{Silent: 2}, checksNot, false},
+		{"", discover.Survey{}, checksNot, false},
+		{`"others_require_certificates":false,`, discover.Survey{Silent: 2}, checks, false},
 	} {
 		dir, _ := cutJournal(t, promotedOpen, 10, key, test.stored)
 		p := openDir(t, dir)
-		p.ClientURLs, p.TLS, p.survey = []string{"http://localhost:2379"}, test.tls, &test.survey
+		p.ClientURLs, p.survey, p.journal.stored.EtcdFlags = []string{"http://localhost:2379"}, &test.survey, []string{test.flag}
 		p.readChanges()
 		listen := variable(p.State().Variables, "ETCD_LISTEN_CLIENT_URLS")
 		if strings.Contains(listen, "localhost") == test.isClosed || !strings.Contains(listen, "https://10.55.0.2:2379") {

@@ -75,9 +75,11 @@ func FindPeerAddresses(ctx context.Context, r Request, others []string) (address
 	if source := SourceAddress(ctx, slices.Concat(others, earlier)); source != "" {
 		return member.AppendNew(addresses, source)
 	}
-	// There is no route yet. As with an address in its URL, etcd fails until the network is up, and the agent tries again.
-	if i := slices.IndexFunc(earlier, func(raw string) bool { return scope(raw) == everywhere }); i >= 0 && len(addresses) == 0 {
-		return []string{Host(earlier[i])}
+	// There is no route yet, and no member arrives on loopback. As with an address in its URL, etcd fails at the earlier
+	// address until the network is up, and the agent tries again.
+	i := slices.IndexFunc(earlier, func(raw string) bool { return scope(raw) == everywhere })
+	if i >= 0 && !slices.ContainsFunc(addresses, func(ip string) bool { return net.ParseIP(ip).IsGlobalUnicast() }) {
+		return append(addresses, Host(earlier[i]))
 	}
 	if len(addresses) == 0 {
 		return []string{"127.0.0.1"}

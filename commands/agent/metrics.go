@@ -57,7 +57,7 @@ func (a *agent) closeMetrics() {
 // Status implements admin.Reporter.
 func (a *agent) Status() admin.Status {
 	st, state := a.members.Status(), a.promoter.State()
-	st.Version, st.DataDir = a.Version, a.conf.DataDir
+	st.Version, st.DataDir, st.OpenTo = a.Version, a.conf.DataDir, a.conf.Access.OpenTo
 	st.PID, st.Started = os.Getpid(), a.started
 	st.Phase, st.Mode, st.ListenClientURLs = string(state.Phase), "on", a.promoter.ClientURLs
 	if state.Phase.IsMember() {

@@ -38,7 +38,7 @@ func (c *Config) options() []option {
 			option{name: "key", proxyOnly: true, field: new(string), usage: "private key `FILE` for --cert"},
 			option{
 				name: OpenToFlag, proxyOnly: true, field: &c.Access.OpenTo, value: access.Nobody, values: access.Values,
-				usage: "`WHO` may do without the certificate that the members require",
+				usage: "if the members require a certificate, `WHO` gets in without one",
 			}),
 
 		// The discovery flags of etcd 3.5 (for a URL) and 3.7 (for a token; server/embed/config.go).

@@ -1,11 +1,14 @@
 package diagnosis
 
 import (
+	"io/fs"
 	"slices"
 	"time"
 
 	"etcdops/commands/lookup"
+	"etcdops/discover/access"
 	"etcdops/discover/health"
+	"etcdops/discover/prose"
 	"etcdops/promote"
 	"etcdops/proxy/admin"
 )
@@ -35,8 +38,22 @@ func OfAgent(answers *lookup.Status) *Agent {
 	a.OwnSilent = own != nil && own.Silent
 	wantsCertificate := slices.ContainsFunc(a.Cluster.Members, func(m health.Row) bool { return m.WantsCertificate })
 	a.LendsCertificate = wantsCertificate && len(answers.Status.OpenURLs) > 0
+	if own != nil && slices.ContainsFunc(a.Cluster.Members, func(m health.Row) bool { return m.WantsCertificate && m.ID != own.ID }) {
+		a.judgeOpenURLs(&answers.Status)
+	}
 	a.judgeFiles(answers)
 	return a
+}
+
+// judgeOpenURLs judges a member whose cluster requires certificates. If that began after the member's start, its etcd
+// still serves the URLs that the next start closes.
+func (a *Agent) judgeOpenURLs(st *admin.Status) {
+	open := access.Policy{OpenTo: st.OpenTo, SocketMode: fs.ModePerm}.Forbidden(st.OpenURLs...)
+	if st.OpenTo == "" || len(open) == 0 {
+		return
+	}
+	a.Ready, st.RefusedHint = false, "restart the member to close that URL; to serve its clients, first see docs/security.md"
+	st.NotReady = append(st.NotReady, prose.F("%s, so anybody who can connect there gets in", access.Problem(open...)))
 }
 
 // judgeFiles judges this machine's TLS files.

@@ -97,6 +97,14 @@ func (f Finder) confirmHalf(chosen *health.Row, verdict *health.Verdict) error {
 func (f Finder) endpointOf(ctx context.Context, answer *Members, line *cmdline.Etcdctl) (string, error) {
 	here := membersHere(ctx, answer)
 	members := byPreference(answer, here)
+	if plain := answer.Evidence.Members.Answering(); len(members) == 0 && len(plain) > 0 {
+		if len(answer.Fallbacks) > 0 {
+			f.Notef("the endpoint is %s, because no member advertises a URL with TLS", answer.Fallbacks[0])
+			return answer.Fallbacks[0], nil
+		}
+		return "", console.Fail(console.ExitNoCluster, errors.New("no member answers with TLS, which all of the proxy's endpoints use"),
+			prose.F("to do without TLS, add `%s`", console.Quote("--endpoints", plain[0].AnsweredAt)))
+	}
 	if len(members) == 0 {
 		return "", console.Fail(console.ExitNoCluster, errors.New("no member answers at its client URL"), "see why with: `etcdops members`")
 	}
@@ -125,7 +133,9 @@ func (f Finder) endpointOf(ctx context.Context, answer *Members, line *cmdline.E
 func byPreference(answer *Members, here health.Rows) health.Rows {
 	// Among equally healthy members, the one in the config file comes first, and then this machine's.
 	all := answer.Evidence.Members
-	answering := slices.Concat(all.Where(answer.isInFile), here, all).Answering()
+	answering := slices.Concat(all.Where(answer.isInFile), here, all).Answering().Where(func(m *health.Row) bool {
+		return !answer.OnlyTLS || member.UsesTLS(m.AnsweredAt)
+	})
 
 	usable := answering.Voters().Serving().Where(func(m *health.Row) bool { return m.Used })
 	return slices.Concat(usable, answering.Voters(), answering)

@@ -16,6 +16,7 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/defrag/maintenance"
 	"etcdops/discover"
+	"etcdops/discover/access"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
@@ -132,8 +133,8 @@ func askIfCertificateWanted(ctx context.Context, rows health.Rows) {
 		return len(m.ClientURLs) > 0 && m.Status != member.Unreachable && !slices.Contains(m.ClientURLs, m.AnsweredAt)
 	}
 	if i := slices.IndexFunc(rows, lacksHandshake); i >= 0 {
-		access := remote.Access{TLS: &tls.Config{InsecureSkipVerify: true}}
-		answer, _ := access.InteractiveDialer("").Get(ctx, rows[i].ClientURLs[0], "/version")
+		unverified := remote.Access{TLS: &tls.Config{InsecureSkipVerify: true}}
+		answer, _ := unverified.InteractiveDialer("").Get(ctx, rows[i].ClientURLs[0], "/version")
 		rows[i].WantsCertificate = answer.WantsCertificate
 	}
 }
@@ -159,6 +160,9 @@ func (g *guest) resolve(ctx context.Context, login remote.Credentials) (*discove
 func (g *guest) failure(ctx context.Context, r *discover.Resolution, err error) error {
 	if errors.Is(r.Explained(), discover.ErrCannotForward) {
 		return console.Fail(console.ExitNoCluster, fmt.Errorf("%s is running, but %w", g.agent.Describe(ctx), discover.ErrCannotForward), AsRoot)
+	}
+	if urls := g.conf.Sources.Endpoints; access.IsRefusal(r.Explained()) {
+		return console.Fail(console.ExitNoCluster, fmt.Errorf("%s refuses its clients: %s", g.agent.Describe(ctx), access.Problem(urls...)), access.Hint(urls...))
 	}
 	if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok {
 		return console.Fail(console.ExitNoCluster, fmt.Errorf("at %s, %w", address(g.agent.Registration), wrong), "to see why, "+AsRoot)

@@ -89,7 +89,7 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 	r.Advice = append([]console.Advice{}, r.cluster.Advice...)
 	a := &adviser{caller: caller{DataDir: agent.NamedDir, HasProxy: true}, platform: anyPlatform}
 	if hint := r.Status.RefusedHint; hint != "" {
-		r.addFirstStep(newStep(health.ChooseAccess, nil, "To serve those clients, "+hint+"."))
+		r.addFirstStep(newStep(health.ChooseAccess, nil, "Choose who gets in: "+hint+"."))
 	} else if !r.Ready && !r.Limited && r.Promotion == "" {
 		r.Advice = append(r.Advice, a.adviceOn(plan.ForUnreadyProxy(r.Health))...)
 	}

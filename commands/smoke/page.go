@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/commands/console"
+	"etcdops/discover/access"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
@@ -113,6 +114,8 @@ func (r *Report) Failure(flags string) error {
 
 func (e Endpoint) hint(flags string) prose.Text {
 	switch err := e.cause; {
+	case access.IsRefusal(err):
+		return access.Hint(e.URL)
 	case errors.Is(err, errAcceptsWrites), errors.Is(err, errOtherCause) && remote.IsDenied(err):
 		return "start the proxy with --proxy readonly, or remove --read-only"
 	case errors.Is(err, errOtherEtcd):

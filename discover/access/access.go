@@ -91,17 +91,30 @@ func isLocal(raw string) bool {
 	return strings.HasPrefix(u.Scheme, "unix") || strings.EqualFold(u.Hostname(), "localhost") || ip.IsLoopback()
 }
 
+// refusalPrefix begins a Problem.
+const refusalPrefix = "the cluster requires a client certificate, but "
+
 // Problem says what is wrong with forbidden URLs.
 func Problem(forbidden ...string) string {
-	return "the cluster requires a client certificate, but the settings ask for none at " + strings.Join(forbidden, " and ")
+	return refusalPrefix + "the settings ask for none at " + strings.Join(forbidden, " and ")
 }
+
+// IsRefusal reports whether a client's error is a proxy's answer at a forbidden URL.
+func IsRefusal(err error) bool { return err != nil && strings.Contains(err.Error(), refusalPrefix) }
 
 // Hint names the three ways to serve the clients of forbidden URLs.
 func Hint(forbidden ...string) prose.Text {
+	return hint(", use a unix socket (unix:///PATH there, with --unix-socket-mode 0600),", forbidden)
+}
+
+// HintWithoutSocket is the Hint for a member that can't listen on a unix socket.
+func HintWithoutSocket(forbidden ...string) prose.Text { return hint(",", forbidden) }
+
+func hint(socket string, forbidden []string) prose.Text {
 	whom := "all local users in with --open-to local"
 	if slices.ContainsFunc(forbidden, func(raw string) bool { return !isLocal(raw) }) {
 		whom = "in anybody who can connect with --open-to anyone"
 	}
-	return prose.F("in the proxy's settings, require client certificates (https, --trusted-ca-file and --client-cert-auth), "+
-		"listen on a unix socket that only some users may use, or let %s; see docs/security.md", whom)
+	return prose.F("in the proxy's settings, require client certificates (https in --listen-client-urls, with --cert-file, --key-file "+
+		"and --trusted-ca-file)%s or let %s; see docs/security.md", socket, whom)
 }

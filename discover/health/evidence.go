@@ -26,6 +26,7 @@ type Evidence struct {
 	OldList bool          `json:"old_list,omitempty"` // the member list couldn't be refreshed for this reading
 
 	ListUnconfirmed bool `json:"list_unconfirmed,omitempty"` // see member.List.IsHidden
+	OnlyTLS         bool `json:"only_tls,omitempty"`         // see member.List.OnlyTLS
 
 	Foreign []member.Foreign `json:"other_clusters,omitempty"`  // see Inspector.AddForeign
 	Earlier []member.Member  `json:"earlier_members,omitempty"` // the oldest list in member.List.Earlier

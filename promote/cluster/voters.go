@@ -144,8 +144,10 @@ type request func(context.Context, *clientv3.Client) error
 func (c *Cluster) call(ctx context.Context, endpoint string, timeout time.Duration, send request) error {
 	client := c.clients[endpoint]
 	if client == nil {
+		dialer := c.dialer()
+		dialer.OnlyTLS = c.OnlyTLS && c.Login.Name != ""
 		var err error
-		if client, err = c.dialer().Connect(ctx, endpoint); err != nil {
+		if client, err = dialer.Connect(ctx, endpoint); err != nil {
 			return authProblem(err)
 		}
 		if c.clients == nil {
@@ -166,7 +168,7 @@ func (c *Cluster) call(ctx context.Context, endpoint string, timeout time.Durati
 
 func (c *Cluster) dialer() remote.Dialer {
 	return remote.Dialer{
-		TLS: c.TLS, ClusterID: c.ID, Login: c.Login, OnlyTLS: c.OnlyTLS && c.Login.Name != "",
+		TLS: c.TLS, ClusterID: c.ID, Login: c.Login,
 		DialTimeout: loginTimeout, DialKeepAliveTime: pingInterval, DialKeepAliveTimeout: pingTimeout,
 	}
 }

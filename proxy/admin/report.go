@@ -41,6 +41,7 @@ type Status struct {
 	NotReady         []prose.Text      `json:"not_ready"`               // why /readyz fails; empty if it succeeds
 	WrongCluster     member.ClusterID  `json:"wrong_cluster,omitempty"` // the other cluster that answers, if no request can be served
 
+	OpenTo      string     `json:"open_to,omitempty"`      // the setting --open-to; "" if the agent is older than it
 	RefusedURLs []string   `json:"refused_urls,omitempty"` // the URLs that would be open, but refuse clients without a certificate
 	RefusedHint prose.Text `json:"refused_hint,omitempty"` // how to serve those clients
 }
