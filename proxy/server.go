@@ -110,10 +110,11 @@ func (s *Server) Start(kill context.Context) (err error) {
 	s.tasks.Go(func() { s.warnOfRefusal(ctx) })
 	s.Members.serve(s)
 
-	ctx, s.closeConns = context.WithCancel(ctx)
+	conns, closeConns := context.WithCancel(ctx)
+	s.closeConns = closeConns
 	for _, l := range s.Ports.Listeners {
 		s.Logger.Info("listening", "url", l.URL, "address", l.Addr().String())
-		s.accepting.Go(func() { s.accept(ctx, l) })
+		s.accepting.Go(func() { s.accept(conns, l) })
 	}
 	if runtime.GOOS != "linux" {
 		s.Logger.Info("not on Linux: the proxy notices late, or not at all, that a client has disconnected", "os", runtime.GOOS)
