@@ -323,7 +323,7 @@ func (p *Promoter) startMember(ctx context.Context) error {
 	if err := p.startEtcd(ctx); err != nil {
 		return err
 	}
-	go p.linkSockets(ctx, p.etcd)
+	go p.linkSockets(ctx, p.etcd, p.socketPaths())
 	return nil
 }
 
@@ -338,8 +338,8 @@ func (p *Promoter) findData() error {
 }
 
 // linkSockets makes etcd's unix sockets available at the proxy's paths, as soon as etcd has created them.
-func (p *Promoter) linkSockets(ctx context.Context, process *etcd.Process) {
-	for _, path := range p.socketPaths() {
+func (p *Promoter) linkSockets(ctx context.Context, process *etcd.Process, paths []string) {
+	for _, path := range paths {
 		_ = process.Poll(ctx, func(context.Context) (done bool, err error) {
 			err = datadir.LinkEtcdSocket(path, p.SocketAccess)
 			return err == nil, err
