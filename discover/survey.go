@@ -11,7 +11,7 @@ import (
 // surveyTimeout limits SurveyCertificates, which delays a start while members are silent.
 const surveyTimeout = 5 * time.Second
 
-// Survey says whether the members ask for a certificate at their client URLs.
+// Survey reports whether the members ask for a certificate at their client URLs.
 type Survey struct {
 	IsAsked  bool // at least one URL asks for one; the other fields are then incomplete
 	NotAsked int  // the number of URLs that ask for none

@@ -63,7 +63,7 @@ type Plan struct {
 	// ProposedFlags would make the member take the user from a client's certificate, as other members were seen to do.
 	// They are never used unasked, because they change who is root.
 	ProposedFlags []string `json:"proposed_flags,omitempty"`
-	// OthersRequireCertificates says whether another member asked for a client certificate when that was last seen. It is
+	// OthersRequireCertificates reports whether another member asked for a client certificate when that was last seen. It is
 	// nil in a journal up to 1.3.0, unless it is true.
 	OthersRequireCertificates *bool `json:"others_require_certificates,omitempty"`
 	// ListenPeerURLsFrom is fromName or fromOperator, or "" if neither is known to apply: see peer_urls.go.
