@@ -108,13 +108,14 @@ func (l *Etcdctl) SavesSnapshotOfSeveral() bool {
 	return l.SavesSnapshot() && isFromVariable && strings.Contains(l.Given["endpoints"], ",")
 }
 
-// NeedsAllVoters reports whether the command keeps a lease or a watch, and so must outlive a member.
+// NeedsAllVoters reports whether the command keeps a lease or a watch, and so must outlive a member, or is
+// move-leader, which looks for the leader among its endpoints.
 //
 // With several endpoints, etcdctl may show a new simple token to a member that hasn't applied the login yet, and then
 // gives up a watch. That risk is better than a lost lock, but worse than a watch that waits for its member.
 func (l *Etcdctl) NeedsAllVoters() bool {
 	onlyWatches := l.runs("watch") || l.runs("make-mirror")
-	return l.runs("lock") || l.runs("elect") || l.runs("lease", "keep-alive") || (onlyWatches && !l.HasPassword())
+	return l.runs("lock") || l.runs("elect") || l.runs("lease", "keep-alive") || l.runs("move-leader") || (onlyWatches && !l.HasPassword())
 }
 
 // SafeTTL is a TTL, in seconds, with which a lease outlives a silent member with time to spare: etcdctl needs up to 16 s to

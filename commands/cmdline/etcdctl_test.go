@@ -26,7 +26,7 @@ func TestParseEtcdctl(t *testing.T) {
 func TestNeedsAllVoters(t *testing.T) {
 	for args, want := range map[string]bool{
 		"lock l -- job": true, "-w json --debug watch k": true, "--ttl 5 lock l": true, "lease --max-recv-bytes 9 keep 1": true, "make-mirror b": true,
-		"--user u lock l": true, "--user u watch k": false,
+		"--user u lock l": true, "--user u watch k": false, "--user u move-leader 4f285d21": true,
 		"get lock": false, "--user watch defrag": false, "lease grant 5": false, "lease": false, "endpoint status": false,
 	} {
 		if got := ParseEtcdctl(strings.Fields(args), nil).NeedsAllVoters(); got != want {
