@@ -32,9 +32,9 @@ func TestEveryProblemHasWordsAndAdvice(t *testing.T) {
 			what:  "a step in discover/health/plan",
 			codes: problems, named: plan.namesFrom("health"),
 			exceptions: []string{
-				"PortShared",   // the plan finds its members with Verdict.PortTaken
-				"TooFewVoters", // only prevents a member from stopping
-				"Miscounted",   // only prevents a promotion or demotion, whose refusal has the hint
+				"PortShared",                             // the plan finds its members with Verdict.PortTaken
+				"TooFewVoters", "LinksUnknown", "Forced", // only prevent a member from stopping
+				"Miscounted", // only prevents a promotion or demotion, whose refusal has the hint
 			},
 		},
 		{
@@ -43,9 +43,9 @@ func TestEveryProblemHasWordsAndAdvice(t *testing.T) {
 			named: parseFiles(t, "advice.go", "commands/report").function("describe").namesFrom("health", "plan"),
 			exceptions: []string{
 				"PortShared", "Silent", // their steps have the causes Stopped and Unlinked
-				"Behind",                       // the member catches up by itself
-				"Retired",                      // only the cause of a step in IfLost, which adviser.recovery describes
-				"TooFewVoters", "CannotReturn", // only prevent a member from stopping
+				"Behind",                                                 // the member catches up by itself
+				"Retired",                                                // only the cause of a step in IfLost, which adviser.recovery describes
+				"TooFewVoters", "CannotReturn", "LinksUnknown", "Forced", // only prevent a member from stopping
 				"Miscounted", // only prevents a promotion or demotion
 			},
 		},

@@ -67,6 +67,32 @@ func TestScreens(t *testing.T) {
 	}
 }
 
+// TestStopScreens compares the refusals of --may-stop that have a step of their own with testdata/screens.
+func TestStopScreens(t *testing.T) {
+	noMetrics := func(m *health.Row) { healthy(m); m.Links, m.LeaderID = nil, firstID }
+	withAuth := func(m *health.Row) { needsUser(m); m.Links = nil }
+	forced := func(m *health.Row) {
+		healthy(m)
+		m.ForcedBy = "--force-new-cluster in /etc/kubernetes/manifests/etcd.yaml"
+	}
+	var screens strings.Builder
+	for _, in := range []screenCluster{
+		{"no metrics", newMembers(noMetrics, noMetrics, noMetrics)},
+		{"no metrics, and no login", newMembers(withAuth, withAuth, withAuth)},
+		{"no metrics, and a leader that can't be asked", newMembers(onlyHeard, noMetrics, noMetrics)},
+		{"force-new-cluster", newMembers(forced, healthy, healthy)},
+		{"force-new-cluster, and a member down", newMembers(forced, healthy, down)},
+	} {
+		env, stdout, _ := testEnv()
+		env.StdoutWidth = 80
+		if report.NewMembers(in.cluster(health.DepthHeartbeats), "", nil).PrintMayStop(&env.Console, "m1", "") == nil {
+			t.Errorf("%s: m1 may stop", in.name)
+		}
+		fmt.Fprintf(&screens, "==== %s\n%s\n", in.name, stdout)
+	}
+	screentest.Compare(t, "../testdata/screens/may-stop.txt", screens.String())
+}
+
 type screenCluster struct {
 	name    string
 	members []health.Row

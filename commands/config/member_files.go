@@ -8,6 +8,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"strconv"
 
 	"etcdops/commands/console"
 	"etcdops/commands/yamlfile"
@@ -42,6 +43,14 @@ func ParseEtcdLine(path string, args []string, environ map[string]string) (Value
 func (v Values) tidy() error {
 	maps.DeleteFunc(v, func(_ string, given Value) bool { return given.Text == "" })
 	return v.replaceOtherNames()
+}
+
+// ForcedBy says where an etcd's settings turn force-new-cluster on, or is "".
+func (v Values) ForcedBy() string {
+	if isOn, _ := strconv.ParseBool(v["force-new-cluster"].Text); !isOn {
+		return ""
+	}
+	return v["force-new-cluster"].Where
 }
 
 // MapPaths replaces the paths of all files and directories.

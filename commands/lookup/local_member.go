@@ -50,7 +50,9 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 	if hasMoved(ctx, answer.Own, members) {
 		answer.NewPeerURLs = answer.Own.PeerURLs
 	}
-	f.addPlatform(answer)
+	installed := f.memberFiles()
+	addPlatform(answer, installed)
+	markForced(members, slices.Concat(files, installed))
 
 	for _, file := range files {
 		for _, m := range members {
@@ -65,12 +67,22 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 
 // addPlatform sets the platform that has installed one of the members on this machine. That also works if auth hides the
 // member list, or if the operator has named a copy of the platform's file.
-func (f Finder) addPlatform(answer *Members) {
-	installed := f.memberFiles()
+func addPlatform(answer *Members, installed []*platform.Etcd) {
 	for _, m := range answer.Evidence.Members {
 		isIt := func(file *platform.Etcd) bool { return file.Is(memberOf(&m)) || (m.ID == 0 && file.IsAt(m.ClientURLs)) }
 		if n := slices.IndexFunc(installed, isIt); n >= 0 && answer.Own == nil && !m.Promoting {
 			answer.Platform = installed[n].Platform
+		}
+	}
+}
+
+// markForced sets ForcedBy from each file that describes a member, because any of them may be the one that it starts with.
+func markForced(members health.Rows, files []*platform.Etcd) {
+	for n := range members {
+		for _, file := range files {
+			if m := &members[n]; m.ForcedBy == "" && file.Is(memberOf(m)) {
+				m.ForcedBy = file.ForcedBy()
+			}
 		}
 	}
 }

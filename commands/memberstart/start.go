@@ -174,8 +174,8 @@ func (m *starter) startPromoted(ctx context.Context, valuesErr error) error {
 	delete(m.values, "proxy")
 	m.conf, m.proxyErr = m.values.Parse()
 	err := cmp.Or(valuesErr, m.proxyErr)
-	if force := m.values["force-new-cluster"]; etcd.IsOn(force.Text) {
-		err = fmt.Errorf("%s is set", force.Where)
+	if where := m.values.ForcedBy(); where != "" {
+		err = fmt.Errorf("%s is set", where)
 	}
 	if err == nil {
 		return m.becomeProxy(ctx)
@@ -239,6 +239,10 @@ func (m *starter) becomeProxy(ctx context.Context) error {
 		return m.proxyErr
 	}
 	m.conf.DataVersion = func() string { return storage.ReadVersion(storage.Paths{DataDir: m.conf.DataDir}) }
+	m.conf.ForcedBy = func() string {
+		values, _ := config.ReadEtcd(m.Args, m.env.Getenv) // the config file may have been edited
+		return values.ForcedBy()
+	}
 	m.conf.MemberEtcd = m.Etcd
 	if strings.Contains(m.Etcd, "/") { // "proxy promote" offers this path, and may run in another directory
 		m.conf.MemberEtcd, _ = filepath.Abs(m.Etcd)

@@ -114,6 +114,9 @@ func (e *Etcd) SharesPorts() bool {
 	return isOn
 }
 
+// ForcedBy says where the file turns force-new-cluster on, or is "".
+func (e *Etcd) ForcedBy() string { return e.values.ForcedBy() }
+
 // ListenPeerURLs returns the member's --listen-peer-urls or, if the file has none, its peer URLs.
 func (e *Etcd) ListenPeerURLs() []string {
 	if urls := e.urls("listen-peer-urls"); len(urls) > 0 {

@@ -91,7 +91,7 @@ var kubeadm = &Platform{
 // lacks the CA's key.
 func kubeadmFor(e *Etcd) *Platform {
 	p := *kubeadm
-	p.Recover = prose.F("copy %s, add --force-new-cluster to etcd.yaml in /etc/kubernetes/manifests, and remove it as soon as etcd serves",
+	p.Recover = prose.F("copy %s, add --force-new-cluster to etcd.yaml in /etc/kubernetes/manifests, and remove that flag as soon as etcd serves",
 		cmp.Or(e.values["data-dir"].Text, "etcd's data directory"))
 	if !datadir.Exists(filepath.Join(filepath.Dir(e.Path), "kube-apiserver.yaml")) {
 		p.Renew = "make new ones where the CA's key is, and copy them to all members before any etcd restarts" + seeHelp

@@ -46,14 +46,13 @@ type adviser struct {
 	platform *platform.Platform
 }
 
-// adviceFor returns the warnings, and then what to do, the first step last. It is empty for a healthy cluster.
-func adviceFor(verdict *health.Verdict, report *control.Members, c caller) []console.Advice {
+func newAdviser(verdict *health.Verdict, report *control.Members, c caller) *adviser {
 	a := &adviser{caller: c, verdict: verdict, report: report, all: verdict.Members, platform: cmp.Or(c.Platform, anyPlatform)}
 	a.ctl = plan.Etcdctl{Verdict: verdict, Files: report.TLSFiles, User: c.User, Environ: c.Environ, IsMissing: c.LacksEtcdctl}
-	return a.adviceOn(plan.For(verdict))
+	return a
 }
 
-// adviceOn puts the steps of a plan into words.
+// adviceOn puts a plan into words: the warnings, and then what to do, the first step last.
 func (a *adviser) adviceOn(planned []plan.Step) []console.Advice {
 	warnings, steps := []console.Advice{}, []console.Advice{}
 	for _, step := range planned {

@@ -280,3 +280,7 @@ func TestStoppedClusterOfOneMayHaveBeenStray(t *testing.T) {
 		}
 	}
 }
+
+func adviceFor(verdict *health.Verdict, report *control.Members, c caller) []console.Advice {
+	return newAdviser(verdict, report, c).adviceOn(plan.For(verdict))
+}

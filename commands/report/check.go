@@ -105,11 +105,17 @@ func (r *Members) PrintMayStop(c *console.Console, name, format string) error {
 	if err != nil {
 		return err
 	}
-	stop := r.Health.MayStop(m)
+	stop := r.Health.MayRestart(m)
 	r.Stop = &stop
+	step, needsOperator := r.adviser.beforeStop(m, stop)
+	if needsOperator {
+		r.Advice = []console.Advice{{Step: step, Number: 1}}
+	}
 	switch err := c.Print(format, r, r.stopPage(c)); {
 	case err != nil || stop.MayStop:
 		return err
+	case needsOperator: // waiting would change nothing
+		return console.Permanent(checkFailure(errors.New(stop.Reason), r.Advice, ""))
 	case stop.Code == health.TooFewVoters && r.join != "":
 		return console.Permanent(checkFailure(errors.New(stop.Reason), r.Advice, "first grow the cluster to 3 members: add each new node "+r.join))
 	case stop.Code == health.TooFewVoters:

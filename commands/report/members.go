@@ -18,6 +18,7 @@ import (
 	"etcdops/commands/lookup"
 	"etcdops/discover"
 	"etcdops/discover/health"
+	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/source"
@@ -41,6 +42,7 @@ type Members struct {
 	user    string     // who has logged in, or ""
 
 	diagnosis  *diagnosis.Cluster
+	adviser    *adviser
 	isReadOnly bool // the verdict is for the users of a read-only proxy
 }
 
@@ -60,10 +62,11 @@ func membersReport(answers *lookup.Members, d *diagnosis.Cluster, user string, e
 		r.ConfigFile = answers.File.Path
 	}
 
-	r.Advice = adviceFor(verdict, &r.Members, caller{
+	r.adviser = newAdviser(verdict, &r.Members, caller{
 		HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform,
 		Blocker: answers.Blocker, ServerName: answers.ServerName, NeedsEndpoints: answers.NeedsEndpoints, LacksEtcdctl: answers.LacksEtcdctl,
 	})
+	r.Advice = r.adviser.adviceOn(plan.For(verdict))
 	return r
 }
 

@@ -19,6 +19,7 @@ const (
 	SetClock               Action = "set_clock"                // without members, this machine's
 	Rename                 Action = "rename"                   // restart it with another --name
 	Restart                Action = "restart"                  // restart it with the same settings
+	RemoveSetting          Action = "remove_setting"           // take force-new-cluster out of its settings
 	Rejoin                 Action = "rejoin"                   // let it join with an empty data directory, under its own service
 	Replace                Action = "replace"                  // promote a proxy with --replace
 	StopMember             Action = "stop"                     // stop etcd there, and keep it from starting with its data
@@ -32,7 +33,8 @@ const (
 // The actions that their commands do.
 const (
 	Wait           Action = "wait"
-	Ask            Action = "ask" // in another way, which shows more
+	Ask            Action = "ask"         // in another way, which shows more
+	MoveLeader     Action = "move_leader" // from the first member to the second
 	Remove         Action = "remove"
 	PromoteLearner Action = "promote_learner"
 	SetPeerURL     Action = "set_peer_url"

@@ -5,7 +5,8 @@
 // All commands and the checks before a promotion or demotion use it, and decide nothing themselves.
 //
 // judge.go says what is wrong with a member and with the cluster, and stop.go whether the cluster could go on
-// without a member. words*.go have the sentences. [Inspector.Measure] finds slow disks and networks.
+// without a member. restart.go adds the rules of --may-stop, and words*.go have the sentences. [Inspector.Measure]
+// finds slow disks and networks.
 package health
 
 import (
@@ -176,6 +177,9 @@ type Row struct {
 	Observation
 
 	Promoting bool `json:"promoting,omitempty"` // the proxy that was asked is becoming this member, or leaving it
+
+	// ForcedBy says where this machine's member has force-new-cluster in the settings for its next start, or is "".
+	ForcedBy string `json:"force_new_cluster,omitempty"`
 
 	OtherClusterID     member.ClusterID `json:"other_cluster_id,omitempty"`     // the other cluster that answers at one of its URLs, if any
 	OtherClusterServed bool             `json:"other_cluster_served,omitempty"` // its peer port shows that the other cluster has had a quorum

@@ -47,6 +47,9 @@ func (l *listener) heard(m *Row, inGracePeriod bool) []Link {
 
 	count := l.countHeartbeats(m, inGracePeriod)
 	m.hidesLoss = false
+	// The heartbeats may be another link's if etcd reports a link as lost and there aren't enough for it too, or if more
+	// arrive than we expect.
+	m.Ambiguous = len(count.doubtful) > 0 || l.mayOvercount(m, count.senders)
 	for n, reported := range links {
 		links[n].State = l.stateOf(m, reported, count)
 		if reported.State == LinkUp && links[n].State != LinkUp && l.rows.ByID(reported.To).Serves {
@@ -113,10 +116,8 @@ func (l *listener) stateOf(m *Row, reported Link, c heartbeatCount) string {
 	}
 
 	if c.isProven {
-		// The count only overrules a reported loss if the heartbeats can't be another link's. They can if etcd reports a
-		// second link as lost and there are only enough for one of the two, or if more arrive than we expect.
-		mayBeOthers := len(c.doubtful) > 0 || l.mayOvercount(m, c.senders)
-		if reported.State != LinkUp && mayBeOthers {
+		// The count only overrules a reported loss if the heartbeats can't be another link's.
+		if reported.State != LinkUp && m.Ambiguous {
 			return LinkDown
 		}
 		return LinkUp

@@ -96,6 +96,21 @@ func change(t *testing.T, e *Evidence, m *Row, what string, others []string) {
 		m.PeerCertificate = nil
 	case "no-metrics":
 		m.Links = nil
+	case "uncounted":
+		m.Uncounted = true
+	case "ambiguous":
+		m.Ambiguous = true
+	case "forced":
+		m.ForcedBy = "the setting"
+	case "no-status": // as with auth; the metrics still name the leader m1
+		m.NeedsUser, m.Leader, m.LeaderID = true, false, 0
+		if m.ID != 1 {
+			m.PeerLink = LinkUp
+		}
+	case "no-peer-link":
+		m.PeerLink = LinkUnconfirmed
+	case "local":
+		*m = Row{ID: m.ID, Name: m.Name, Role: m.Role, Status: member.Unreachable, LocalURL: true, Observation: Observation{Heard: true}}
 	case "glance":
 		e.Depth, m.Links, m.PeerCertificate = DepthStatus, nil, nil
 	case "look":

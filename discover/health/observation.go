@@ -23,6 +23,8 @@ type Observation struct {
 	ReportedDown []member.MemberID `json:"reported_down,omitempty"`
 	// Uncounted means that the member's heartbeats couldn't be counted. It is only set at DepthHeartbeats.
 	Uncounted bool `json:"links_uncounted,omitempty"`
+	// Ambiguous means that the heartbeats that seem to prove one of its links may be those of another link.
+	Ambiguous bool `json:"links_ambiguous,omitempty"`
 	// PeerLink is the leader's link to this member: LinkUp, LinkDown or LinkUnconfirmed. It is "" for the leader,
 	// and for members that don't serve.
 	PeerLink       string     `json:"peer_link,omitempty"`

@@ -80,7 +80,9 @@ const (
 
 	// These only prevent a member from stopping.
 	TooFewVoters Code = "too_few_voters"
-	CannotReturn Code = "cannot_return" // these members' peer certificates aren't valid
+	CannotReturn Code = "cannot_return"     // these members' peer certificates aren't valid
+	LinksUnknown Code = "links_unknown"     // it may lead, and nothing shows that these voters reach each other
+	Forced       Code = "force_new_cluster" // see Row.ForcedBy
 )
 
 // connectionProblem returns the problem of a member that can't be asked because of err, or "".

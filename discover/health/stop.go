@@ -14,6 +14,7 @@ type Stop struct {
 	PreventedBy []string    `json:"prevented_by"`   // names of members; empty if the cluster is too small
 	Code        Code        `json:"code,omitempty"` // the code of the first problem that prevents the stop
 	Unchecked   []Unchecked `json:"unchecked"`
+	Successor   *Row        `json:"-"` // with LinksUnknown: a voter that can take over the leadership
 }
 
 // MayStop judges the cluster that would be left without a member. That cluster needs a quorum of voters that have all
@@ -28,7 +29,7 @@ func (v *Verdict) MayStop(m Row) Stop {
 	// Narrow the other voters down to the group that would have to be a quorum. flaws say why that group isn't larger.
 	isRepair := v.hasWrongData(&m)
 	rest := v.Members.Voters().Without(m)
-	ready := rest.Where(func(other *Row) bool { return v.isReady(other, isRepair) })
+	ready := v.readyWithout(&m)
 	group := largestGroup(ready, v.IsLinked)
 	flaws := slices.Concat(v.objections(rest.Without(ready...)), v.linkProblems(ready))
 
@@ -56,6 +57,11 @@ func (v *Verdict) MayStop(m Row) Stop {
 	stop.Unchecked = v.unchecked(v.Members.Serving(), ready)
 	stop.Reason = v.describeConsent(&m, group, flaws, stop.Unchecked)
 	return stop
+}
+
+// readyWithout returns the other voters that can be counted on while a member stops.
+func (v *Verdict) readyWithout(m *Row) Rows {
+	return v.Members.Voters().Without(*m).Where(func(other *Row) bool { return v.isReady(other, v.hasWrongData(m)) })
 }
 
 // isReady reports whether a voter can be counted on while another member stops. isRepair means that the member which

@@ -32,6 +32,10 @@ func (v *Verdict) Describe(p Problem) string {
 		return v.describeCertificates(p.Members)
 	case CannotReturn:
 		return "it couldn't come back, because " + v.describeCertificates(p.Members)
+	case LinksUnknown:
+		return "nothing shows that " + p.Members.Names("and") + " reach each other, and could elect a new leader"
+	case Forced:
+		return "its next start would remove all other members, because of " + p.Members[0].ForcedBy
 	case Unlinked:
 		return v.describeLink(&p.Members[0], &p.Members[1])
 	case Unsettled:

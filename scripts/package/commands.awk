@@ -62,7 +62,7 @@ function continues(command) {
 function inQuotes(command) { return gsub(/'/, "", command) % 2 }
 
 function join(command, line) {
-	if (sub(/ *\\$/, "", command) || command ~ /(&|\|| do)$/ || inQuotes(command)) return command " " line
+	if (sub(/ *\\$/, "", command) || command ~ /(&|\|| do| then)$/ || inQuotes(command)) return command " " line
 	return command "; " line
 }
 
