@@ -25,7 +25,7 @@ const (
 
 // certificateFiles returns the certificates that this machine depends on. presented has the members' certificates.
 func (a *agent) certificateFiles(presented []admin.Certificate) []admin.CertificateFile {
-	facts := tlsFacts{files: maps.Clone(a.tls.Load().inUse), presented: presented, isMember: a.promoter.Phase().IsMember()}
+	facts := tlsFacts{files: maps.Clone(a.tls.Load().inUse), presented: presented, isMember: a.promoter.Phase().IsMember(), now: time.Now()}
 	if facts.isMember {
 		etcd := a.promoter.EtcdTLS()
 		facts.files[config.Listener], facts.files[config.Peers] = etcd.Clients, etcd.Peers
@@ -52,6 +52,7 @@ type tlsFacts struct {
 	files     map[string][]userfile.TLSFiles // the loaded files for each use of TLS
 	presented []admin.Certificate            // the certificates that the members have presented at their client URLs
 	isMember  bool
+	now       time.Time
 }
 
 // stored is a certificate with its file. The path is "" if only a member has the certificate.
@@ -74,6 +75,7 @@ func (f tlsFacts) dependencies() []admin.CertificateFile {
 				c := f.describe(use, ca, true)
 				isOnlyInOwnChain := ca.path != files.Trusted.Path
 				c.MaybeUnused = isOnlyInOwnChain && !f.isNeeded(ca, storedIn(files.Own))
+				c.IsAwaited = f.now.Before(ca.NotBefore) && !hasCopy(validAt(f.now, slices.Concat(storedIn(files.Own), storedIn(files.Trusted))), ca)
 				list = append(list, c)
 			}
 		}
@@ -91,7 +93,8 @@ func (f tlsFacts) dependencies() []admin.CertificateFile {
 }
 
 // casInUse returns the CAs in the files of one use that have issued this machine's certificate or a member's. If no
-// trusted CA is known to be in use, it adds the CA that expires last, because the file verifies nobody after that.
+// trusted CA is known to be in use, it adds the CA that expires last, because the file verifies nobody after that. CAs that
+// are valid now come first in that choice.
 func (f tlsFacts) casInUse(use string, files userfile.TLSFiles) (found []stored) {
 	own, cas := storedIn(files.Own), storedIn(files.Trusted)
 	if len(own) > 0 {
@@ -107,13 +110,17 @@ func (f tlsFacts) casInUse(use string, files userfile.TLSFiles) (found []stored)
 	isTrusted := func(ca stored) bool { return ca.path == files.Trusted.Path }
 	found = slices.DeleteFunc(found, isOnlyAtMember)
 	if len(cas) > 0 && !slices.ContainsFunc(found, isTrusted) {
+		if valid := validAt(f.now, cas); len(valid) > 0 {
+			cas = valid
+		}
 		found = append(found, lastToExpire(cas))
 	}
 	return found
 }
 
-// isNeeded reports whether the roots in this machine's settings show that a CA in its own chain is needed: the chain
-// leads to one of them, but no longer does once that CA has expired. own begins with the machine's certificate.
+// isNeeded reports whether clients are known to need a CA in this machine's own chain. They need the certificate's own
+// issuer, unless a valid copy of it is known. They need a CA above that if the chain leads to a root in this machine's
+// settings, but not while that CA is invalid. own begins with the machine's certificate.
 func (f tlsFacts) isNeeded(ca stored, own []stored) bool {
 	var roots []stored
 	for _, use := range config.TLSUses {
@@ -125,14 +132,28 @@ func (f tlsFacts) isNeeded(ca stored, own []stored) bool {
 		return slices.ContainsFunc(issuers(own[0], candidates), func(c stored) bool { return slices.Contains(roots, c) })
 	}
 
-	all := slices.Concat(roots, own[1:])
-	var validAfterCAExpires []stored
-	for _, c := range all {
-		if c.NotAfter.After(ca.NotAfter) {
-			validAfterCAExpires = append(validAfterCAExpires, c)
-		}
+	whileInvalid := f.now
+	if isValidAt(f.now, ca) {
+		whileInvalid = ca.NotAfter.Add(time.Second)
 	}
-	return leadsToRoot(all) && !leadsToRoot(validAfterCAExpires)
+	all := slices.Concat(roots, own[1:])
+	others := validAt(whileInvalid, all)
+	isOwnIssuer := len(issuers(own[0], []stored{ca})) > 0
+	return (isOwnIssuer && !hasCopy(others, ca)) || (leadsToRoot(all) && !leadsToRoot(others))
+}
+
+func isValidAt(t time.Time, c stored) bool { return !t.Before(c.NotBefore) && !t.After(c.NotAfter) }
+
+// validAt returns the certificates that are valid at a time.
+func validAt(t time.Time, list []stored) []stored {
+	return slices.DeleteFunc(slices.Clone(list), func(c stored) bool { return !isValidAt(t, c) })
+}
+
+// hasCopy reports whether a list has a certificate with a CA's name and key.
+func hasCopy(list []stored, ca stored) bool {
+	return slices.ContainsFunc(list, func(c stored) bool {
+		return bytes.Equal(c.RawSubject, ca.RawSubject) && bytes.Equal(c.RawSubjectPublicKeyInfo, ca.RawSubjectPublicKeyInfo)
+	})
 }
 
 // issuers returns the chain from a certificate's issuer to its root. Unlike x509's Verify, it also finds a chain that has expired.

@@ -80,7 +80,7 @@ func TestDependencies(t *testing.T) {
 		},
 	} {
 		var got []string
-		for _, c := range (tlsFacts{files: tc.files, presented: []admin.Certificate{{Chain: tc.presented}}}).dependencies() {
+		for _, c := range (tlsFacts{files: tc.files, presented: []admin.Certificate{{Chain: tc.presented}}, now: today}).dependencies() {
 			got = append(got, fmt.Sprintf("%s %s %s %d", c.Use, c.File, strings.TrimPrefix(c.Subject, "CN="), c.NotAfter.Sub(today)/day))
 		}
 		if text := strings.Join(got, ", "); text != tc.want {
@@ -89,14 +89,15 @@ func TestDependencies(t *testing.T) {
 	}
 }
 
-// An expired CA in the chain that clients get only counts if this machine's roots show that it is needed.
-func TestExpiredCAInOwnChain(t *testing.T) {
+// A CA that isn't valid only locks clients out if they are known to need it.
+func TestInvalidCAInOwnChain(t *testing.T) {
 	cert := func(name, issuer string, daysLeft int) *x509.Certificate {
 		return issue(t, name, issuer, 1000*day, daysLeft)
 	}
 	type list = []*x509.Certificate
 	root, oldRoot, retired := cert("root", "root", 900), cert("root", "root", -1), cert("retired", "retired", 100)
 	middle, oldMiddle, crossed := cert("middle", "root", 500), cert("middle", "root", -1), cert("root", "retired", -1)
+	nextMiddle, nextRoot, nextOther := cert("middle", "root", 1001), cert("root", "root", 1001), cert("other", "other", 1001) // valid from tomorrow
 
 	const locksOut, warns, silent = "locks out", "warns", "silent"
 	for _, tc := range []struct {
@@ -108,8 +109,8 @@ func TestExpiredCAInOwnChain(t *testing.T) {
 		{name: "intermediate below the clients' root", sent: list{oldMiddle}, clients: list{root}, want: locksOut},
 		{name: "intermediate below the members' root", sent: list{oldMiddle}, members: list{root}, want: locksOut},
 		{name: "intermediate below the peers' root", sent: list{oldMiddle, root}, peers: list{root}, want: locksOut},
-		{name: "intermediate without a known root", sent: list{oldMiddle, root}, want: warns},
-		{name: "intermediate beside another root", sent: list{oldMiddle}, members: list{retired}, want: warns},
+		{name: "intermediate without a known root", sent: list{oldMiddle, root}, want: locksOut},
+		{name: "intermediate beside another root", sent: list{oldMiddle}, members: list{retired}, want: locksOut},
 		{name: "intermediate beside its renewal", sent: list{oldMiddle, middle}, members: list{root}, want: silent},
 		{name: "intermediate whose renewal is trusted", sent: list{oldMiddle}, members: list{middle, root}, want: warns},
 		{name: "cross-signature without a known root", sent: list{middle, crossed}, want: warns},
@@ -120,9 +121,18 @@ func TestExpiredCAInOwnChain(t *testing.T) {
 		{name: "old copy of the clients' root", sent: list{middle, oldRoot}, clients: list{root}, want: silent},
 		{name: "root that was never renewed", sent: list{middle, oldRoot}, peers: list{oldRoot}, want: locksOut},
 		{name: "CA for clients", sent: list{middle}, clients: list{oldRoot}, members: list{root}, want: locksOut},
+		{name: "intermediate whose renewal isn't valid yet", sent: list{oldMiddle}, members: list{nextMiddle}, want: locksOut},
+		{name: "early intermediate", sent: list{nextMiddle}, want: locksOut},
+		{name: "early intermediate beside the expired one", sent: list{oldMiddle, nextMiddle}, want: locksOut},
+		{name: "early intermediate beside the valid one", sent: list{middle, nextMiddle}, members: list{root}, want: silent},
+		{name: "early intermediate whose valid copy is trusted", sent: list{nextMiddle}, members: list{middle}, want: warns},
+		{name: "early copy of the root", sent: list{middle, nextRoot}, members: list{root}, want: warns},
+		{name: "early CA for clients", sent: list{middle}, clients: list{nextOther}, want: locksOut},
+		{name: "early CA for clients beside a valid one", sent: list{middle}, clients: list{retired, nextOther}, want: silent},
+		{name: "early renewal of the clients' root", sent: list{middle}, clients: list{root, nextRoot}, want: silent},
 	} {
 		own := userfile.Bundle{Path: "/server", Certificates: append(list{cert("leaf", "middle", 300)}, tc.sent...)}
-		facts := tlsFacts{files: map[string][]userfile.TLSFiles{
+		facts := tlsFacts{now: today, files: map[string][]userfile.TLSFiles{
 			config.Listener: {{Own: own, Trusted: userfile.Bundle{Path: "/clients", Certificates: tc.clients}}},
 			config.Members:  {{Trusted: userfile.Bundle{Path: "/members", Certificates: tc.members}}},
 			config.Peers:    {{Trusted: userfile.Bundle{Path: "/peers", Certificates: tc.peers}}},
@@ -130,7 +140,7 @@ func TestExpiredCAInOwnChain(t *testing.T) {
 
 		got := silent
 		for _, c := range facts.dependencies() {
-			if c.Use == config.Listener && c.NotAfter.Before(today) && got != locksOut {
+			if c.Use == config.Listener && (c.NotAfter.Before(today) || c.IsAwaited) && got != locksOut {
 				got = map[bool]string{true: warns, false: locksOut}[c.MaybeUnused]
 			}
 		}

@@ -34,22 +34,29 @@ type CertificateFile struct {
 	NotAfter  time.Time `json:"not_after"`
 	WarnAt    time.Time `json:"warn_at"` // when warnings about its end begin
 
-	// MaybeUnused marks a CA in the chain that this machine sends, unless a root in its settings shows that it is needed.
+	// MaybeUnused marks a CA in the chain that this machine sends, unless it is known to be needed.
 	MaybeUnused bool `json:"maybe_unused,omitempty"`
+	// IsAwaited marks a CA that isn't valid yet, and of which the files of its use have no valid copy.
+	IsAwaited bool `json:"awaited,omitempty"`
 }
 
 // HasExpired reports whether the certificate has expired.
 func (c CertificateFile) HasExpired() bool { return time.Now().After(c.NotAfter) }
 
-// IsPremature reports whether this machine's own certificate isn't valid yet. A CA never counts, because its file may
-// also have the one that it will replace.
-func (c CertificateFile) IsPremature() bool { return !c.IsCA && time.Now().Before(c.NotBefore) }
+// IsPremature reports whether the certificate isn't valid yet. A CA doesn't count beside the valid one that it will replace.
+func (c CertificateFile) IsPremature() bool {
+	return (!c.IsCA || c.IsAwaited) && time.Now().Before(c.NotBefore)
+}
 
 // IsFatal reports whether the certificate's dates are known to make the connections of its use fail.
-func (c CertificateFile) IsFatal() bool { return c.IsPremature() || (c.HasExpired() && !c.MaybeUnused) }
+func (c CertificateFile) IsFatal() bool { return (c.IsPremature() || c.HasExpired()) && !c.MaybeUnused }
 
 // Advice says when the certificate expires or becomes valid, and what to do about it.
 func (c CertificateFile) Advice() prose.Text {
+	if c.IsPremature() && c.IsCA {
+		return prose.F("The CA %s in %s only becomes valid at %s UTC. Until then, use one that is valid, and its certificates. Also check the clock: `date -u`",
+			c.Subject, c.File, c.NotBefore.UTC().Format(time.DateTime))
+	}
 	if c.IsPremature() {
 		return prose.F("This machine's certificate in %s only becomes valid at %s UTC. Until then, use a valid one and its key; this needs no restart. Also check the clock: `date -u`",
 			c.File, c.NotBefore.UTC().Format(time.DateTime))
