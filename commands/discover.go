@@ -117,6 +117,12 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 	for _, note := range pathNotes {
 		env.Notef("%s", note)
 	}
+	for _, problem := range checked.TLS.Warnings {
+		env.Notef("%s; %s", problem.Message, problem.Hint)
+	}
+	for _, path := range checked.TLS.ChangedCAs {
+		env.Notef("if the member is running, a restart is due: the CAs in %s have changed since its start", path)
+	}
 	if member != nil {
 		env.Notef("of etcd's log settings, only the files in --log-outputs were checked")
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -39,7 +40,7 @@ const (
 // child is an etcd that was started.
 type child struct {
 	cluster.Learner
-	tls EtcdTLS // the certificates as they were when this etcd started
+	tls tlsSetup
 }
 
 // startEtcd starts etcd. During a promotion, etcd shares its client URLs with the proxy, and later with the
@@ -68,7 +69,9 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	// The operator's flags remain flags, because etcd only warns about a misspelled variable.
 	flags := etcd.WithoutFlag(plan.EtcdFlags, httpURLsFlag)
 	p.log = etcd.LogOf(p.MemberSettings(plan))
-	for name := range p.log.Overrides() {
+	overrides := p.copyCAs(p.MemberSettings(plan))
+	maps.Copy(overrides, p.log.Overrides())
+	for name := range overrides {
 		flags = etcd.WithoutFlag(flags, name)
 	}
 	cmd := plan.Program().Command(flags...)
@@ -91,11 +94,11 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	if urls := p.HTTPURLs(plan); len(urls) > 0 {
 		cmd.Env = append(cmd.Env, etcd.Variable(httpURLsFlag)+"="+strings.Join(p.listenAt(p.httpSocket(), urls), ","))
 	}
-	for name, value := range p.log.Overrides() {
+	for name, value := range overrides {
 		cmd.Env = append(cmd.Env, etcd.Variable(name)+"="+value)
 	}
 
-	loaded := p.readTLS(plan) // before etcd reads the files, so that no change is missed
+	loaded := p.tlsSetup() // before etcd reads the files, so that no change is missed
 	process, err := p.log.Start(cmd, p.Log)
 	if err != nil {
 		return err

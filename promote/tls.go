@@ -1,81 +1,106 @@
 package promote
 
 import (
-	"crypto/x509"
-	"errors"
+	"cmp"
+	"maps"
 	"slices"
 
 	"etcdops/discover/prose"
 	"etcdops/discover/userfile"
+	"etcdops/promote/etcd"
 )
 
-// EtcdTLS is the certificates that an etcd uses. etcd reads its own certificates for each connection, but its
-// CAs only when it starts (ServerConfig in client/pkg/transport/listener.go).
+// EtcdTLS is the state of an etcd's TLS files. etcd reads its own certificates and its revocation lists for each
+// connection, but its CAs only when it starts (ServerConfig in client/pkg/transport/listener.go).
 type EtcdTLS struct {
 	Clients, Peers []userfile.TLSFiles
-	ChangedCAs     []string        // the files that now have other CAs than the running etcd has loaded, and that etcd could load
-	UnusableCAs    []prose.Problem // why etcd couldn't load a CA file if it started now
+	ChangedCAs     []string        // the files from which a restart would give etcd other CAs than it has
+	RefusesClients *prose.Problem  // the file because of which etcd fails each new TLS connection of a client, or nil
+	Warnings       []prose.Problem // the same for peers, and what can't be read in the CA files
 }
 
-// EtcdTLS returns the certificates of the last etcd that was started. It reads their files.
-func (p *Promoter) EtcdTLS() (now EtcdTLS) {
+// tlsSetup is what an etcd got when it was started.
+type tlsSetup struct {
+	binary   etcd.Binary
+	settings map[string]string          // with the paths of the original files
+	cas      map[string]userfile.Bundle // by the name of their flag
+
+	forClients, forPeers bool // whether it listens at such URLs with TLS
+}
+
+// EtcdTLS returns the state of the last etcd that was started. It reads its files.
+func (p *Promoter) EtcdTLS() EtcdTLS {
 	child := p.child.Load()
 	if child == nil {
-		return now
+		return EtcdTLS{}
 	}
-
-	reread := func(loaded []userfile.TLSFiles) (current []userfile.TLSFiles) {
-		for _, files := range loaded {
-			current = append(current, userfile.TLSFiles{Own: userfile.ReadBundle(files.Own.Path), Trusted: files.Trusted})
-		}
-		return current
-	}
-	now.Clients, now.Peers = reread(child.tls.Clients), reread(child.tls.Peers)
-	if child.Process.IsRunning() {
-		now.compareCAs()
+	now := child.tls.read()
+	if !child.Process.IsRunning() { // it refuses nobody, and needs no restart
+		now.RefusesClients, now.ChangedCAs = nil, nil
 	}
 	return now
 }
 
-// compareCAs reads the files of the loaded CAs again, and sets ChangedCAs and UnusableCAs.
-func (t *EtcdTLS) compareCAs() {
-	isCompared := map[string]bool{"": true}
-	for _, files := range slices.Concat(t.Clients, t.Peers) {
-		path := files.Trusted.Path
-		if isCompared[path] {
-			continue
-		}
-		isCompared[path] = true
+// StoredTLS is like EtcdTLS, for a member whose etcd another process has started. It knows that etcd's CAs from their copies.
+func (p *Promoter) StoredTLS() EtcdTLS { return p.tlsSetup().read() }
 
-		if err := userfile.CheckCAsForEtcd(path); err != nil {
-			t.UnusableCAs = append(t.UnusableCAs, caProblem(err))
-		} else if !slices.EqualFunc(userfile.ReadBundle(path).Certificates, files.Trusted.Certificates, (*x509.Certificate).Equal) {
-			t.ChangedCAs = append(t.ChangedCAs, path)
+// tlsSetup returns what an etcd gets with the current plan and copies of the CAs.
+func (p *Promoter) tlsSetup() tlsSetup {
+	plan := &p.journal.Plan
+	s := tlsSetup{
+		binary: plan.Binary, settings: p.MemberSettings(plan), cas: map[string]userfile.Bundle{},
+		forClients: slices.ContainsFunc(p.ListenURLs(plan), IsSecure), forPeers: slices.ContainsFunc(plan.ListenPeerURLs, IsSecure),
+	}
+	for _, flag := range caFlags {
+		s.cas[flag] = readCopy(p.journal.dir, flag, s.settings[flag])
+		if s.cas[flag].IsEmpty() { // etcd reads the original
+			s.cas[flag], _ = userfile.ReadCAs(s.settings[flag])
 		}
 	}
+	return s
 }
 
-// caProblem adds a hint to the error about a CA file, unless it has one.
-func caProblem(err error) prose.Problem {
-	if known, ok := errors.AsType[*prose.Problem](err); ok {
-		return *known
-	}
-	return prose.Problem{Message: err.Error(), Hint: "put the CAs into that file, and let etcd's user read it"}
-}
-
-// readTLS returns the certificates that an etcd would load if it started now.
-func (p *Promoter) readTLS(plan *Plan) (loaded EtcdTLS) {
-	settings := p.MemberSettings(plan)
+// read reads the files as they are now.
+func (s tlsSetup) read() (now EtcdTLS) {
+	loaded := map[string]userfile.Bundle{} // by their path, because clients and peers often have the same CA file
 	read := func(certFlag, caFlag string) userfile.TLSFiles {
-		return userfile.TLSFiles{Own: userfile.ReadBundle(settings[certFlag]), Trusted: userfile.ReadBundle(settings[caFlag])}
+		loaded[s.settings[caFlag]] = s.cas[caFlag]
+		return userfile.TLSFiles{Own: userfile.ReadBundle(s.settings[certFlag]), Trusted: s.cas[caFlag]}
 	}
-	if slices.ContainsFunc(p.ListenURLs(plan), IsSecure) {
-		loaded.Clients = append(loaded.Clients, read("cert-file", "trusted-ca-file"))
+	if s.forClients {
+		now.Clients = append(now.Clients, read("cert-file", "trusted-ca-file"))
+		now.RefusesClients = s.refuses(etcd.ForClients)
 	}
 	for _, flag := range []string{"peer-cert-file", "peer-client-cert-file"} {
-		if settings[flag] != "" && slices.ContainsFunc(plan.ListenPeerURLs, IsSecure) {
-			loaded.Peers = append(loaded.Peers, read(flag, "peer-trusted-ca-file"))
+		if s.forPeers && s.settings[flag] != "" {
+			now.Peers = append(now.Peers, read(flag, "peer-trusted-ca-file"))
 		}
 	}
-	return loaded
+	if problem := s.refuses(etcd.ForPeers); problem != nil && s.forPeers { // clients keep working while the links stay open
+		now.Warnings = append(now.Warnings, *problem)
+	}
+
+	delete(loaded, "")
+	for _, path := range slices.Sorted(maps.Keys(loaded)) {
+		now.compareCAs(loaded[path])
+	}
+	return now
+}
+
+// refuses returns why etcd fails each new connection at a listener, or nil.
+func (s tlsSetup) refuses(l etcd.Listener) *prose.Problem {
+	return cmp.Or(l.CheckPair(s.settings), l.CheckRevocationList(s.settings, s.binary))
+}
+
+// compareCAs reads the file of some loaded CAs again, and records what a restart would make of it.
+func (t *EtcdTLS) compareCAs(loaded userfile.Bundle) {
+	cas, problem := userfile.ReadCAs(loaded.Path)
+	if cas.IsEmpty() {
+		problem.Message += ", so etcd keeps the CAs of its last start"
+	} else if !cas.Equal(loaded) {
+		t.ChangedCAs = append(t.ChangedCAs, loaded.Path)
+	}
+	if problem != nil {
+		t.Warnings = append(t.Warnings, *problem)
+	}
 }

@@ -30,7 +30,8 @@ var unitDirs = []string{"/var/lib/etcdops", "/run/etcdops-proxy"}
 
 // Checked is the result of Check.
 type Checked struct {
-	Member *promote.Plan // the plan of the promoted member; nil for a proxy
+	Member *promote.Plan   // the plan of the promoted member; nil for a proxy
+	TLS    promote.EtcdTLS // the state of that member's TLS files
 	// IsAccessKnown means that no client URL would refuse its clients. Otherwise, the members that decide that don't answer.
 	IsAccessKnown bool
 }
@@ -50,6 +51,7 @@ func Check(ctx context.Context, conf *config.Config, environ []string) (checked 
 	}
 	if state := a.promoter.State(); state.Phase.IsMember() {
 		checked.Member = state.Plan
+		checked.TLS = a.promoter.StoredTLS()
 	}
 	checked.IsAccessKnown, err = a.checkAccess()
 	return checked, err

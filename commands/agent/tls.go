@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"slices"
+	"reflect"
 	"strings"
 	"time"
 
@@ -42,8 +42,8 @@ func (a *agent) loadTLS() (err error) {
 	return err
 }
 
-// watchTLS reloads the files when they change, and on SIGHUP, until ctx is done. It also logs when etcd has to restart
-// to load changed CAs.
+// watchTLS reloads the files when they change, and on SIGHUP, until ctx is done. It also logs what a
+// member's etcd makes of its files.
 func (a *agent) watchTLS(ctx context.Context) {
 	ticker := time.NewTicker(tlsCheckInterval)
 	defer ticker.Stop()
@@ -66,19 +66,23 @@ func (a *agent) watchTLS(ctx context.Context) {
 		}
 
 		now := a.promoter.EtcdTLS()
-		if isAsked || !slices.Equal(now.ChangedCAs, logged.ChangedCAs) || !slices.Equal(now.UnusableCAs, logged.UnusableCAs) {
-			a.logCAs(now)
+		now.Clients, now.Peers = nil, nil // a renewal needs no line
+		if isAsked || !reflect.DeepEqual(now, logged) {
+			a.logEtcdTLS(now)
 		}
 		logged = now
 	}
 }
 
-// logCAs logs what a restart of the member would do with its CA files, unless they are unchanged.
-func (a *agent) logCAs(now promote.EtcdTLS) {
-	for _, problem := range now.UnusableCAs {
-		a.logger.Warn("don't restart yet: etcd can't load a CA file", "error", problem.Message, "hint", problem.Hint)
+// logEtcdTLS logs the faults in a member's TLS files, and whether a restart is due.
+func (a *agent) logEtcdTLS(now promote.EtcdTLS) {
+	if problem := now.RefusesClients; problem != nil {
+		a.logger.Error("clients can't connect with TLS", "error", problem.Message, "hint", problem.Hint)
 	}
-	if len(now.ChangedCAs) > 0 && len(now.UnusableCAs) == 0 {
+	for _, problem := range now.Warnings {
+		a.logger.Warn("a TLS file of the member has a fault", "error", problem.Message, "hint", problem.Hint)
+	}
+	if len(now.ChangedCAs) > 0 {
 		a.logger.Warn("a restart is due: etcd only loads CAs when it starts", "files", strings.Join(now.ChangedCAs, ","), "hint", prose.Text("see `etcdops help restart`"))
 	}
 }

@@ -23,6 +23,7 @@ type Agent struct {
 	LendsCertificate bool
 
 	Lockout      *admin.CertificateFile  // the certificate whose dates leave clients no URL at which they can connect, or nil
+	LockoutFile  *prose.Problem          // likewise, for a file that a member's etcd can't use
 	ToRenew      []admin.CertificateFile // the certificates that expire soon, or aren't valid now
 	NeedsRestart bool                    // the member's etcd has outdated CAs, and could load the new ones
 }
@@ -65,6 +66,9 @@ func (a *Agent) judgeFiles(answers *lookup.Status) {
 	}
 
 	hasPlainURL := slices.ContainsFunc(urls, func(raw string) bool { return !promote.IsSecure(raw) })
+	if !hasPlainURL {
+		a.LockoutFile = stats.RefusesClients
+	}
 	for _, c := range stats.CertificateFiles {
 		if a.Lockout == nil && c.Use == admin.Listener && c.IsFatal() && !hasPlainURL {
 			a.Lockout = &c
@@ -81,7 +85,7 @@ func (a *Agent) IsHealthy() bool { return a.Check() == Passed && a.Cluster.IsHea
 // Check returns the result of "status --check": Passed, LockedOut, NotReady, WritesFail or OwnSilent.
 func (a *Agent) Check() Result {
 	switch {
-	case a.Lockout != nil:
+	case a.Lockout != nil, a.LockoutFile != nil:
 		return LockedOut
 	case !a.Ready:
 		return NotReady

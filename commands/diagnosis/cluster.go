@@ -22,7 +22,7 @@ const (
 	Unconfirmed // auth hides the member list, so members may be missing
 	Unhealthy   // the verdict has a problem that isn't a warning
 
-	LockedOut  // see Agent.Lockout
+	LockedOut  // see Agent.Lockout and Agent.LockoutFile
 	NotReady   // the proxy or member isn't ready
 	WritesFail // the cluster accepts no writes
 	OwnSilent  // see Agent.OwnSilent

@@ -20,7 +20,7 @@ func healthyAnswers() *lookup.Status {
 	return s
 }
 
-// A changed CA file only calls for a restart if etcd could load all its CA files.
+// With an agent of 1.3.0, a changed CA file only calls for a restart if etcd could load all its CA files.
 func TestNeedsRestart(t *testing.T) {
 	s := healthyAnswers()
 	s.State.Phase, s.State.Plan = promote.PhaseMember, new(promote.Plan)
@@ -36,6 +36,7 @@ func TestNeedsRestart(t *testing.T) {
 
 func TestChecks(t *testing.T) {
 	expired := []admin.CertificateFile{{Use: admin.Listener, NotAfter: time.Now().Add(-time.Hour)}}
+	early := admin.CertificateFile{Use: admin.Listener, IsCA: true, NotBefore: time.Now().Add(time.Hour), NotAfter: time.Now().Add(2 * time.Hour)}
 	for name, test := range map[string]struct {
 		change                   func(*lookup.Status)
 		status, members, mayStop Result
@@ -47,7 +48,14 @@ func TestChecks(t *testing.T) {
 			s.Stats.CertificateFiles = expired
 			s.Status.ListenClientURLs = append(s.Status.ListenClientURLs, "http://127.0.0.1:2378")
 		}, Passed, Passed, Passed},
-		"own member silent": {func(s *lookup.Status) { s.Cluster.Own = &health.Own{ID: 1, Silent: true} }, OwnSilent, Passed, Passed},
+		"issuer not valid yet": {func(s *lookup.Status) {
+			s.Stats.CertificateFiles = []admin.CertificateFile{early}
+			s.Stats.CertificateFiles[0].IsAwaited = true
+		}, LockedOut, Passed, Passed},
+		"early renewal of a CA":   {func(s *lookup.Status) { s.Stats.CertificateFiles = []admin.CertificateFile{early} }, Passed, Passed, Passed},
+		"etcd refuses clients":    {func(s *lookup.Status) { s.Stats.RefusesClients = new(prose.Problem) }, LockedOut, Passed, Passed},
+		"another fault in a file": {func(s *lookup.Status) { s.Stats.TLSWarnings = []prose.Problem{{}} }, Passed, Passed, Passed},
+		"own member silent":       {func(s *lookup.Status) { s.Cluster.Own = &health.Own{ID: 1, Silent: true} }, OwnSilent, Passed, Passed},
 		"member down": {func(s *lookup.Status) {
 			m := &s.Cluster.Evidence.Members[0]
 			m.Status, m.Serves = member.Unreachable, false

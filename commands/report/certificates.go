@@ -12,12 +12,15 @@ import (
 	"etcdops/proxy/admin"
 )
 
-// lockoutCause says what is wrong with the certificate that locks clients out.
+// lockoutCause says what locks clients out. The first step of the advice names the file.
 func (r *Status) lockoutCause() string {
-	if r.CertificateNotYetValid {
-		return "isn't valid yet"
+	switch {
+	case r.CertificateNotYetValid:
+		return "a certificate isn't valid yet"
+	case r.CertificateExpired:
+		return "a certificate has expired"
 	}
-	return "has expired"
+	return "etcd can't use a TLS file"
 }
 
 // adviseOnFiles adds the advice about this machine's TLS files. It is a warning unless clients can't connect.
@@ -31,6 +34,18 @@ func (r *Status) adviseOnFiles(a *adviser) {
 		default:
 			r.addWarning(step)
 		}
+	}
+
+	correct := func(problem *prose.Problem) console.Step {
+		return newStep(health.RenewFile, r.cluster.ownRows(), prose.F("On %s, %s; %s", r.member, problem.Message, problem.Hint))
+	}
+	if d.LockoutFile != nil {
+		r.addFirstStep(correct(d.LockoutFile))
+	} else if r.Stats.RefusesClients != nil { // clients still have a URL without TLS
+		r.addWarning(correct(r.Stats.RefusesClients))
+	}
+	for _, problem := range r.Stats.TLSWarnings {
+		r.addWarning(correct(&problem))
 	}
 
 	for _, problem := range r.Stats.UnusableCAFiles {

@@ -59,7 +59,7 @@ func (r *Members) Check() error {
 func (r *Status) Check() error {
 	switch r.diagnosis.Check() {
 	case diagnosis.LockedOut:
-		return checkFailure(fmt.Errorf("clients can't connect: a certificate in %s %s", r.diagnosis.Lockout.File, r.lockoutCause()), r.Advice, "")
+		return checkFailure(fmt.Errorf("clients can't connect: %s", r.lockoutCause()), r.Advice, "")
 	case diagnosis.NotReady:
 		return checkFailure(&prose.Error{Text: "not ready: " + prose.Join(r.Status.NotReady, "; ")}, r.Advice, cmp.Or(r.Promotion, prose.F("see each step with: `etcdops proxy discover%s`", r.dataDirFlag)))
 	case diagnosis.WritesFail:

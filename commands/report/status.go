@@ -206,12 +206,12 @@ func (r *Status) verdict(c *console.Console) console.Text {
 	if r.cluster.isReadOnly {
 		does = "serves reads of"
 	}
-	isSound, isLockedOut := r.diagnosis.Cluster.IsSound(), r.diagnosis.Lockout != nil
+	isSound, isLockedOut := r.diagnosis.Cluster.IsSound(), r.diagnosis.Check() == diagnosis.LockedOut
 
 	own := console.Textf("%s %s cluster %s.", urls, does, s.ClusterID)
 	switch {
 	case isLockedOut:
-		own = p.Bad.Sprintf("Clients can't connect to %s: a certificate %s.", urls, r.lockoutCause())
+		own = p.Bad.Sprintf("Clients can't connect to %s: %s.", urls, r.lockoutCause())
 	case r.Ready && r.Writes && r.OwnSilent:
 		own = p.Bad.Sprintf("Clients of %s fail: the etcd of %s on this machine doesn't answer.", urls, r.member)
 	case r.member != "" && r.Ready:

@@ -1,11 +1,22 @@
 package userfile
 
-import "crypto/x509"
+import (
+	"crypto/x509"
+	"slices"
+)
 
 // Bundle is the certificates in one file.
 type Bundle struct {
 	Path         string
 	Certificates []*x509.Certificate
+}
+
+// IsEmpty reports whether there is no certificate.
+func (b Bundle) IsEmpty() bool { return len(b.Certificates) == 0 }
+
+// Equal reports whether two files have the same certificates in the same order.
+func (b Bundle) Equal(other Bundle) bool {
+	return slices.EqualFunc(b.Certificates, other.Certificates, (*x509.Certificate).Equal)
 }
 
 // TLSFiles are the certificates with which one side of a connection identifies itself, and verifies the other side.

@@ -23,23 +23,16 @@ func ReadForEtcd(path string, kind Kind) ([]byte, error) {
 	return content, checkForEtcd(path, content)
 }
 
-// CheckCAsForEtcd returns an error if etcd couldn't load all the CAs in a file. etcd takes each block there for a
-// certificate, and doesn't start if one isn't (NewCertPool in client/pkg/tlsutil/tlsutil.go).
+// CheckCAsForEtcd returns an error if etcd couldn't load all the CAs in a file of which it gets no copy. etcd takes each
+// block there for a certificate, and doesn't start if one isn't (NewCertPool in client/pkg/tlsutil/tlsutil.go).
 func CheckCAsForEtcd(path string) error {
 	content, err := ReadForEtcd(path, Certificate)
 	if err != nil {
 		return err
 	}
 	for _, block := range decode(content) {
-		if _, err := x509.ParseCertificate(block.Bytes); err == nil {
-			continue
-		}
-		if !Certificate.matches(block) {
-			return badContent(path, fmt.Sprintf("also contains %q", pemBegin[5:]+block.Type), "remove everything but the certificates from that file")
-		}
-		// A complete certificate passes, because an etcd that was built with an older Go may accept it.
-		if parts, rest := splitDER(block.Bytes); len(parts) != 1 || len(rest) > 0 {
-			return badContent(path, "contains a damaged certificate", "copy the certificates into that file again")
+		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
+			return badContent(path, fmt.Sprintf("contains a %q that etcd may refuse", pemBegin[5:]+block.Type), "remove everything but readable certificates from that file")
 		}
 	}
 	return nil

@@ -54,7 +54,7 @@ func PEM(path string, content []byte, kind Kind) (Blocks, error) {
 	}
 	found.Skipped -= len(found.DER)
 
-	isBinary := strings.ContainsAny(text, "\x00\x01\x02\x03") // DER has such bytes, and so has UTF-16 text that was appended to UTF-8
+	isBinary := strings.ContainsAny(text, binaryBytes)
 	if kind == RevocationList && len(blocks) == 0 {
 		var rest []byte
 		found.DER, rest = splitDER(content)
@@ -73,7 +73,10 @@ func PEM(path string, content []byte, kind Kind) (Blocks, error) {
 	return found, fmt.Errorf("there is no PEM %s in %s", nouns[kind], path)
 }
 
-const pemBegin = "-----BEGIN "
+const (
+	pemBegin    = "-----BEGIN "
+	binaryBytes = "\x00\x01\x02\x03" // DER has such bytes, and so has UTF-16 text that was appended to UTF-8
+)
 
 var nouns = map[Kind]string{Certificate: "certificate", Key: "private key", RevocationList: "revocation list"}
 

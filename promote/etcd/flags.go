@@ -1,17 +1,10 @@
 package etcd
 
 import (
-	"crypto/tls"
-	"errors"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-
-	"go.etcd.io/etcd/client/pkg/v3/transport"
-
-	"etcdops/discover/prose"
-	"etcdops/discover/userfile"
 )
 
 // Flag is a flag in etcd's command line.
@@ -86,19 +79,4 @@ func Variable(flag string) string {
 func IsOn(value string) bool {
 	on, _ := strconv.ParseBool(value)
 	return on
-}
-
-// PeerTLS returns the configuration with which an etcd that has these settings connects to its peers.
-func PeerTLS(settings map[string]string) (*tls.Config, error) {
-	for _, flag := range []string{"peer-cert-file", "peer-key-file", "peer-trusted-ca-file", "peer-client-cert-file", "peer-client-key-file"} {
-		// etcd's library would wait for a pipe, and read a file of any size.
-		if _, err := userfile.ReadStored(settings[flag], userfile.TLSLimit); errors.As(err, new(*prose.Problem)) {
-			return nil, err
-		}
-	}
-	return transport.TLSInfo{
-		CertFile: settings["peer-cert-file"], KeyFile: settings["peer-key-file"], TrustedCAFile: settings["peer-trusted-ca-file"],
-		ClientCertFile: settings["peer-client-cert-file"], ClientKeyFile: settings["peer-client-key-file"],
-		InsecureSkipVerify: IsOn(settings["peer-auto-tls"]) && settings["peer-cert-file"] == "",
-	}.ClientConfig()
 }

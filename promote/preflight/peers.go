@@ -22,6 +22,7 @@ import (
 func (c *check) peerCertificate() bool {
 	before := len(c.Refusals)
 	roots, client := c.loadCA("peer-trusted-ca-file"), c.peerClientFlag()
+	c.revocationList(etcd.ForPeers, c.Plan.ListenPeerURLs)
 	check := func(flag string, use x509.ExtKeyUsage, urls []string) bool {
 		chain := c.loadPair(flag, strings.Replace(flag, "cert", "key", 1))
 		switch {

@@ -15,6 +15,7 @@ func Restart(ctx context.Context, p *promote.Promoter) []Refusal {
 	c := &check{promoter: p}
 	c.setPlan(state.Plan)
 	c.listenerFiles("", p.ListenURLs(c.Plan))
+	c.revocationList(etcd.ForClients, p.ListenURLs(c.Plan))
 	c.listenerFiles("peer-", c.Plan.ListenPeerURLs)
 	if hasHTTPS(c.Plan.ListenPeerURLs) {
 		c.peerCertificate()

@@ -50,11 +50,26 @@ func (c *check) loadCA(flag string) *x509.CertPool {
 	if c.settings[flag] == "" {
 		return nil
 	}
-	if err := userfile.CheckCAsForEtcd(c.settings[flag]); err != nil {
-		c.unreadable(flag, err)
-		return nil
+	cas, problem := userfile.ReadCAs(c.settings[flag])
+
+	// etcd reads the file itself if the operator starts it, or if there is nothing to copy.
+	if c.Plan.AddOnly || cas.IsEmpty() {
+		if err := userfile.CheckCAsForEtcd(c.settings[flag]); err != nil {
+			c.unreadable(flag, err)
+			return nil
+		}
 	}
-	return userfile.CertPool(readChain(c.settings[flag]))
+	if problem != nil {
+		c.note("%s; %s", problem.Message, problem.Hint)
+	}
+	return userfile.CertPool(cas.Certificates)
+}
+
+// revocationList refuses a list because of which etcd would fail all connections at these URLs.
+func (c *check) revocationList(l etcd.Listener, urls []string) {
+	if problem := l.CheckRevocationList(c.settings, c.Plan.Binary); problem != nil && hasHTTPS(urls) {
+		c.refuseHere(problem.Hint, "%s", problem.Message)
+	}
 }
 
 // readPEM returns the content of a setting's file, or refuses it.

@@ -90,7 +90,9 @@ type Stats struct {
 
 	CertificateFiles []CertificateFile `json:"certificate_files,omitempty"`
 	ChangedCAFiles   []string          `json:"changed_ca_files,omitempty"`  // the files that etcd only loads after a restart
-	UnusableCAFiles  []prose.Problem   `json:"unusable_ca_files,omitempty"` // why etcd couldn't load these at a restart
+	UnusableCAFiles  []prose.Problem   `json:"unusable_ca_files,omitempty"` // only from 1.3.0, whose etcd reads the CA files itself
+	RefusesClients   *prose.Problem    `json:"refuses_clients,omitempty"`   // the file because of which etcd fails clients' TLS connections
+	TLSWarnings      []prose.Problem   `json:"tls_warnings,omitempty"`      // the other faults in etcd's files
 
 	ConnectionLimit int   `json:"client_connections_limit"`
 	Watches         int64 `json:"watches"` // now; unlike Open, it counts each watch on a gRPC stream, and those of all APIs

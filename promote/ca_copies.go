@@ -1,0 +1,79 @@
+package promote
+
+import (
+	"bytes"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+
+	"etcdops/discover/datadir"
+	"etcdops/discover/userfile"
+)
+
+// etcd doesn't start if its CA file has anything but certificates that it can parse, and it misses those in an unusual
+// form. So a member's etcd gets a copy of each CA file, with only the certificates that we have parsed. The copies
+// are in StateDir, and are written when etcd starts.
+
+// caFlags are the settings that name etcd's CA files.
+var caFlags = []string{"trusted-ca-file", "peer-trusted-ca-file"}
+
+// copyCAs writes the copies, and returns their paths by the names of their flags. A flag without a copy is left out, so
+// that etcd reads the original.
+func (p *Promoter) copyCAs(settings map[string]string) map[string]string {
+	paths := map[string]string{}
+	for _, flag := range caFlags {
+		if err := copyCA(p.journal.dir, flag, settings[flag]); err == nil {
+			paths[flag] = p.journal.dir.Path(copyName(flag))
+		} else if settings[flag] != "" {
+			p.Logger.Warn("etcd gets no clean copy of a CA file", "file", settings[flag], "error", err)
+		}
+	}
+	return paths
+}
+
+// copyCA writes the copy of one file. If that file has no CA, its last copy stays in use. After an error, there is no copy,
+// because the old one may have a CA that the operator has removed.
+func copyCA(dir *datadir.Dir, flag, original string) error {
+	cas, problem := userfile.ReadCAs(original)
+	fail := func(err error) error { return errors.Join(err, dir.Remove(copyName(flag))) }
+	switch last := readCopy(dir, flag, original); {
+	case dir.Other != 0 && os.Geteuid() == 0: // etcd opens the copy by its path
+		return fail(fmt.Errorf("user %d could replace the data directory", dir.Other))
+	case !last.IsEmpty() && (cas.IsEmpty() || cas.Equal(last)): // without a write, a full disk does no harm
+		return nil
+	case cas.IsEmpty():
+		return fail(problem)
+	}
+
+	text := []byte(copyHeading(original))
+	for _, ca := range cas.Certificates {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: string(userfile.Certificate), Bytes: ca.Raw})...)
+	}
+	if err := dir.WriteFile(copyName(flag), text, 0o600); err != nil {
+		return fail(err)
+	}
+	return nil
+}
+
+// readCopy returns the CAs in a flag's copy, under the original's path. A copy of another file doesn't count, nor does one
+// that another user may have written.
+func readCopy(dir *datadir.Dir, flag, original string) userfile.Bundle {
+	var text []byte
+	if file, err := dir.OpenFile(copyName(flag), os.O_RDONLY); err == nil {
+		defer file.Close()
+		text, _ = datadir.ReadAll(file) // after an error, there is no text
+	}
+	if !bytes.HasPrefix(text, []byte(copyHeading(original))) {
+		return userfile.Bundle{}
+	}
+	blocks, _ := userfile.PEM(original, text, userfile.Certificate)
+	return userfile.ParseBundle(original, blocks.DER)
+}
+
+func copyName(flag string) string { return flag + ".pem" }
+
+// copyHeading returns the first line of a copy, which PEM parsers ignore.
+func copyHeading(original string) string {
+	return fmt.Sprintf("# etcdops has copied these CAs from %q. Edit that file instead.\n", original)
+}
