@@ -112,6 +112,11 @@ func runProxyMembers(ctx context.Context, env *Env, t *lookup.Target, opts *memb
 	}
 
 	answers.Wanted = opts.Depth
+	if opts.Check {
+		if err := answers.ProbeWrites(ctx); err != nil {
+			return err
+		}
+	}
 	r := report.NewMembers(answers, opts.Login.Name, env.Environ)
 	if opts.MayStop != "" {
 		return r.PrintMayStop(&env.Console, opts.MayStop, opts.Output)

@@ -113,6 +113,7 @@ const (
 	pinnedStray = "the proxy follows a stray member"
 	retired     = "only a retired machine answers"
 	recovering  = "a recovery is running"
+	withoutLog  = "a database but no log, which only members --check notices"
 )
 
 var clusters = []screenCluster{
@@ -156,6 +157,7 @@ var clusters = []screenCluster{
 	{"one name doesn't resolve", newMembers(healthy, healthy, onlyHeard)},
 	{"one forwarded port", newMembers(forwarded(healthy), onlyHeard, onlyHeard)},
 	{"a stopped container, behind forwarded ports", newMembers(forwarded(cannotReach(3)), forwarded(cannotReach(3)), unresolved)},
+	{withoutLog, newMembers(ledBy(1), ledBy(1), ledBy(1))},
 	{"nothing found", nil},
 }
 
@@ -362,6 +364,10 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 		TLSFiles: &remote.TLSFiles{CA: "/etc/etcdops/ca.crt", Cert: "/etc/etcdops/client.crt", Key: "/etc/etcdops/client.key"},
 	}}
 	switch in.name {
+	case withoutLog:
+		if depth != health.DepthStatus {
+			answer.Probe = &health.WriteProbe{Done: true, Failure: "request timed out"}
+		}
 	case pinnedStray:
 		answer.Foreign = []member.Foreign{{ClusterID: 0x24b2bf54af9ba8b0, URL: "http://10.0.0.2:2380", ListsMember: true}}
 	case retired:

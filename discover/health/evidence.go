@@ -38,6 +38,9 @@ type Evidence struct {
 	// Wanted is the depth that "members" has asked for. The agent of an earlier release may answer with less.
 	Wanted Depth `json:"-"`
 
+	// Probe is nil unless the command is "members --check".
+	Probe *WriteProbe `json:"-"`
+
 	// The command adds these fields, which are about this machine.
 	Managed         bool            `json:"-"` // another program adds the members, such as kubeadm
 	RenewalRestarts bool            `json:"-"` // the managing program restarts etcd to renew certificates

@@ -25,6 +25,9 @@ func Judge(e Evidence) *Verdict {
 	v.findHalves()
 	v.count()
 	v.findAlarms()
+	if e.Probe != nil && e.Probe.Failure != "" {
+		v.add(WritesFail, v.PossibleLeaders()...)
+	}
 	v.findMemberProblems()
 	v.findLinkProblems()
 	if shared := v.PortTaken().Where((*Row).Runs); len(shared) > 0 {
@@ -34,7 +37,7 @@ func Judge(e Evidence) *Verdict {
 	v.Unchecked = v.unchecked(v.Members.Answering(), v.Members.Voters().Serving())
 
 	switch {
-	case !v.HasQuorum() || v.HasAlarm():
+	case !v.HasQuorum() || v.HasAlarm() || v.Has(WritesFail):
 		v.State = Failing
 	case e.Limit != NoLimit || slices.ContainsFunc(v.Problems, func(p Problem) bool { return !p.Warning }):
 		v.State = Degraded

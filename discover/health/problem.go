@@ -49,6 +49,7 @@ const (
 	OtherCluster Code = "other_cluster"    // Verdict.OtherCluster answers instead of ours
 	Stray        Code = "stray"            // it is our only member, but Verdict.OtherCluster serves and lists its address
 	NoQuorum     Code = "no_quorum"        // too few voters answer
+	WritesFail   Code = "writes_fail"      // it leads and serves reads, but has failed the WriteProbe
 	Unstarted    Code = "unstarted"        // it is in the member list, but has never joined
 	Unusable     Code = "unusable"         // it doesn't serve for another reason, which is Row.Reason
 	Snapshot     Code = "gets_snapshot"    // it doesn't serve, because it is receiving a copy of the database

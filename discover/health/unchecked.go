@@ -32,6 +32,7 @@ const (
 	PeerPortClosed Gap = "peer_certificates" // this machine can't reach these members' peer URLs
 	PeerTrust      Gap = "peer_trust"        // the members may have settings with which they accept these members' unusual certificates
 	NoUser         Gap = "alarms"            // with auth, a member only shows its alarms and its log to a user
+	NotProbed      Gap = "writes"            // a WriteProbe was wanted for these members' versions, but wasn't possible
 	NoMembers      Gap = "members"           // see Limit
 )
 
@@ -78,6 +79,9 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 	}
 	if v.Has(Corrupt) && !slices.ContainsFunc(v.Members, func(m Row) bool { return v.hasWrongData(&m) }) {
 		add(WhoseData, members)
+	}
+	if probe := v.evidence.Probe; probe != nil && !probe.Done {
+		add(NotProbed, members.Where((*Row).mayHideFailingWrites))
 	}
 	add(NoUser, members.Where(func(m *Row) bool { return m.NeedsUser }))
 	return gaps
@@ -146,6 +150,8 @@ func (v *Verdict) describeGap(code Gap, members Rows) string {
 		return "whether the others accept the peer " + english.PluralWord(len(members), "certificate", "") + " of " + names + ", because the issuer or the key usage is unusual"
 	case NoUser:
 		return "alarms and differing data, because auth is enabled and there is no --user"
+	case NotProbed:
+		return "a write"
 	case NoMembers: // its text is the default, below
 	}
 	return "the other members, which only root can ask"

@@ -245,6 +245,8 @@ func (v *Verdict) describeAlarm() string {
 		return "Writes fail: members have different data (alarm CORRUPT, which names " + named.Names("and") + "). Reads may be wrong."
 	case v.Has(Corrupt):
 		return "Writes fail: members have different data (alarm CORRUPT). Reads may be wrong."
+	case v.Has(WritesFail):
+		return "Writes fail: reads work, but a request that goes through the log has failed at the leader (" + v.evidence.Probe.Failure + ")."
 	case !v.Has(Full):
 		return ""
 	}

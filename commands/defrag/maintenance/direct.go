@@ -110,6 +110,9 @@ func (s *session) logIn(ctx context.Context) (context.Context, error) {
 }
 
 func (s *session) do(ctx context.Context) (answer Answer, _ error) {
+	if s.Operation == ProbeWrites {
+		return s.probeWrites(ctx)
+	}
 	asUser, err := s.logIn(ctx)
 	if err != nil {
 		return answer, err
@@ -148,6 +151,24 @@ func (s *session) do(ctx context.Context) (answer Answer, _ error) {
 		err = fmt.Errorf("unknown operation %q", s.Operation)
 	}
 	return answer, err
+}
+
+// probeWrites lists the alarms. It only logs in if the member requires that, because a login goes through the log too.
+// An error means that the member has refused the user, which says nothing about writes.
+func (s *session) probeWrites(ctx context.Context) (Answer, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	_, err := s.client.AlarmList(ctx)
+	if remote.IsDenied(err) {
+		var asUser context.Context
+		if asUser, err = remote.LogIn(ctx, s.client, s.User); err == nil {
+			_, err = s.client.AlarmList(asUser)
+		}
+	}
+	if err == nil || remote.IsDenied(err) || errors.Is(err, rpctypes.ErrAuthFailed) {
+		return Answer{}, err
+	}
+	return Answer{Failure: remote.Cause(err)}, nil
 }
 
 // check finds a load balancer that chooses a member for each call, and a user without the root role.

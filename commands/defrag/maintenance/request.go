@@ -1,4 +1,5 @@
-// Package maintenance makes the calls of a defragmentation, each at one certain member. Start with [Direct].
+// Package maintenance makes the calls of a defragmentation and the write probe of a check, each at one certain member.
+// Start with [Direct].
 //
 // Requests and answers are plain data, so that an agent can make the calls for a command that lacks its TLS files.
 // The package decides nothing: see commands/defrag.
@@ -28,6 +29,7 @@ const (
 	Defragment  Operation = "defragment"   // MayLead
 	MoveLeader  Operation = "move_leader"  // Successor
 	Disarm      Operation = "disarm"       // all alarms NOSPACE, and no others
+	ProbeWrites Operation = "probe_writes" // see health.WriteProbe; agents up to 1.3.0 return an error
 	GrantLease  Operation = "grant_lease"  // Lease and TTL
 	RenewLease  Operation = "renew_lease"  // Lease
 	RevokeLease Operation = "revoke_lease" // Lease
@@ -54,6 +56,8 @@ type Answer struct {
 	Size int64         `json:"size,omitempty"` // the file's size after Defragment, in bytes; 0 = unknown
 	Took time.Duration `json:"took,omitempty"` // the duration of Defragment
 
+	Failure string `json:"failure,omitempty"` // why ProbeWrites has failed, or ""
+
 	Exists bool          `json:"exists,omitempty"` // ReadLease has found the lease
 	TTL    time.Duration `json:"ttl,omitempty"`    // the time that the lease has left
 }
@@ -74,4 +78,7 @@ func (o Operation) Timeout() time.Duration {
 	return callTimeout
 }
 
-const callTimeout = 30 * time.Second
+const (
+	callTimeout  = 30 * time.Second
+	probeTimeout = 5 * time.Second // after this time, etcdctl gives up a write
+)

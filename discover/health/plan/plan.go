@@ -103,6 +103,7 @@ func (p *planner) repairs() {
 	default:
 		p.access()
 		p.alarms()
+		p.solve(health.WritesFail, health.Examine)
 		p.members()
 		if p.needsRoom() && len(MayCrash(p.Verdict)) > 0 { // the voters that are down come first
 			p.full()

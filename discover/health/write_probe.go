@@ -1,0 +1,36 @@
+package health
+
+import (
+	"regexp"
+	"slices"
+)
+
+// A read usually proves that writes work. But etcd 3.4 and 3.5 also start with a database and no log. They then skip each
+// new entry as already applied, so they serve reads and answer no write. Listing the alarms shows that, because it goes
+// through the log. It changes no data, but it adds an entry, so only "members --check" does it.
+
+// WriteProbe is the result of listing the alarms at the leader. The zero value means that this wasn't done.
+type WriteProbe struct {
+	Done    bool   // the leader was asked, and hasn't refused the user
+	Failure string // why the leader hasn't listed them, or ""
+}
+
+// panicsAfterProbe matches the versions that may panic at their next start if the alarms were listed.
+var panicsAfterProbe = regexp.MustCompile(`^3\.5\.[34]\b`)
+
+// mayHideFailingWrites reports whether a member has a version whose reads don't prove that writes work.
+func (r *Row) mayHideFailingWrites() bool {
+	return MinorOf(r.Version) == 3004 || MinorOf(r.Version) == 3005
+}
+
+// ToProbe returns the leader if a write probe is needed and safe, or else nil. All members apply the probe's entry, so
+// the versions of all must be known.
+func (v *Verdict) ToProbe() *Row {
+	isUnfit := func(m Row) bool { return !m.mayHideFailingWrites() || panicsAfterProbe.MatchString(m.Version) }
+	knowsAll := v.evidence.Limit == NoLimit && !v.evidence.ListUnconfirmed
+	leaders := v.PossibleLeaders().Serving()
+	if !v.Writes() || v.Has(Split) || !knowsAll || len(leaders) != 1 || slices.ContainsFunc(v.Members, isUnfit) {
+		return nil
+	}
+	return &leaders[0]
+}
