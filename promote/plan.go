@@ -249,9 +249,10 @@ func (p *Promoter) givenSettings(plan *Plan) map[string]string {
 }
 
 // NotForMembers lists the settings that can't be copied from the proxy or set in EtcdFlags, because
-// the promotion sets them.
+// the promotion sets them, or because etcd wouldn't run as this member with them.
 var NotForMembers = map[string]bool{
 	"name": true, "data-dir": true, "wal-dir": true, "config-file": true, "initial-cluster": true, "initial-cluster-state": true,
 	"initial-cluster-token": true, "initial-advertise-peer-urls": true, "listen-client-urls": true, "listen-peer-urls": true,
 	"advertise-client-urls": true, "socket-reuse-port": true, "socket-reuse-address": true, "force-new-cluster": true,
+	"version": true,
 }

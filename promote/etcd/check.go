@@ -27,11 +27,15 @@ import (
 // it, before they open a port or write a file (identifyDataDirOrDie in server/etcdmain/etcd.go).
 const noDataDir = os.DevNull + "/etcdops"
 
+// cannotStart are the flags that keep an etcd from starting. With a config file, etcd would ignore noDataDir.
+var cannotStart = []string{"--data-dir=" + noDataDir, "--config-file="}
+
 // CheckSettings returns an error if this etcd would refuse a member's settings. It gets them twice: as NAME=value
-// pairs, and by the names of their flags. environ is that of the service. The member may be running.
+// pairs, and by the names of their flags. environ is that of the service. The member may be running,
+// because this etcd can't start, whatever the settings are.
 func (b Binary) CheckSettings(ctx context.Context, environ, variables []string, settings map[string]string) error {
 	variables = WithoutVariables(variables, []string{"--log-outputs", "--log-output", "--enable-log-rotation", "--log-level"}) // so it only logs to us
-	output, err := b.run(ctx, nil, slices.Concat(Environment(environ), variables, []string{Variable("data-dir") + "=" + noDataDir}))
+	output, err := b.run(ctx, cannotStart, slices.Concat(Environment(environ), WithoutVariables(variables, cannotStart)))
 	log := newLastLines(io.Discard)
 	_, _ = log.Write(output)
 	switch cause := log.cause(); {

@@ -96,8 +96,9 @@ func (b Binary) CheckFlags(ctx context.Context, flags []string) error {
 	return err
 }
 
-// version returns the output of etcd --version. etcd parses the other flags first.
+// version returns the output of etcd --version. etcd parses the other flags, and exits before it uses any of them.
 func (b Binary) version(ctx context.Context, flags []string) ([]byte, error) {
+	flags = WithoutFlag(flags, "version") // with --version=false, etcd would start
 	answer, err := b.run(ctx, append([]string{"--version"}, flags...), Environment(os.Environ())) // ETCD_ variables would change its settings
 	if err != nil {
 		return answer, fmt.Errorf("run %s --version: %w", b.Path, Cause(err))
@@ -105,7 +106,8 @@ func (b Binary) version(ctx context.Context, flags []string) ([]byte, error) {
 	return answer, nil
 }
 
-// run returns the output of an etcd that is expected to exit at once.
+// run returns the output of an etcd that only checks something. The flags must keep it from starting: see version and
+// cannotStart.
 func (b Binary) run(ctx context.Context, flags, environ []string) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, binaryTimeout, errors.New("no response in time"))
 	defer cancel()
