@@ -24,6 +24,9 @@ func (cmd *command) showPlan(plan *recovery.Plan) {
 	if plan.LastIndex > 0 {
 		add("log", "ends at term %d, index %d", plan.LastTerm, plan.LastIndex)
 	}
+	if plan.RaisesRevision {
+		add("revision", "raised and compacted, which ends all watches and the history")
+	}
 	add("copy", "%s (%s)", plan.Backup, humanize.Bytes(uint64(plan.BackupSize)))
 	add("etcd", "%s (%s)", plan.Etcd.Version, plan.Etcd.Path)
 	if plan.Version == "" && cmd.start != "" {
@@ -41,7 +44,7 @@ func (cmd *command) showPlan(plan *recovery.Plan) {
 	for _, line := range console.Definitions(rows, len("keep off"), cmd.StderrWidth) {
 		cmd.Sayf("%s", line)
 	}
-	cmd.Sayf("\nWrites that %s lacks are lost, and all watchers and caches must restart.", plan.Name())
+	cmd.Sayf("\nWrites that %s lacks are lost, and all watchers must read their keys again.", plan.Name())
 	cmd.Sayf("Make sure that the other members are off, and stay off. If only the network has failed, they could go on as a second cluster with the same ID.\n")
 }
 

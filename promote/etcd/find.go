@@ -98,7 +98,7 @@ func (b Binary) CheckFlags(ctx context.Context, flags []string) error {
 
 // version returns the output of etcd --version. etcd parses the other flags, and exits before it uses any of them.
 func (b Binary) version(ctx context.Context, flags []string) ([]byte, error) {
-	flags = WithoutFlag(flags, "version") // with --version=false, etcd would start
+	flags = WithoutFlag(flags, "version")                                                         // with --version=false, etcd would start
 	answer, err := b.run(ctx, append([]string{"--version"}, flags...), Environment(os.Environ())) // ETCD_ variables would change its settings
 	if err != nil {
 		return answer, fmt.Errorf("run %s --version: %w", b.Path, Cause(err))

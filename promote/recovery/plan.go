@@ -35,6 +35,8 @@ type Plan struct {
 	Etcd       etcd.Binary `json:"etcd,omitzero"`
 	Backup     string      `json:"backup,omitempty"`
 	BackupSize int64       `json:"backup_size,omitempty"`
+	// RaisesRevision means that the history is compacted, which ends all watches. It is false from an agent up to 1.3.0.
+	RaisesRevision bool `json:"raises_revision,omitempty"`
 }
 
 // IsAlone reports whether the member is a cluster of one already.
@@ -161,6 +163,7 @@ func (r *Recovery) complete(ctx context.Context, plan *Plan, own health.Row, oth
 		return err
 	}
 	plan.Backup = filepath.Join(r.Shown, BackupName(r.DataDir))
+	plan.RaisesRevision = true
 	return r.checkSpace(plan.BackupSize)
 }
 

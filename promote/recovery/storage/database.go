@@ -91,6 +91,22 @@ func (db *database) read(tx *bolt.Tx) error {
 	return nil
 }
 
+// raiseRevision makes etcd continue after a higher revision, and compact the history up to it at its next start. A watch
+// that resumes at an earlier revision then fails. The keys keep their own revisions. "etcdutl snapshot restore" writes the
+// same for --bump-revision and --mark-compacted (modifyLatestRevision in etcdutl/snapshot/v3_snapshot.go).
+func raiseRevision(path string, revision int64) error {
+	file, err := bolt.Open(path, 0, &bolt.Options{NoFreelistSync: true, Timeout: time.Second})
+	if err != nil {
+		return err
+	}
+	key := mvcc.RevToBytes(mvcc.Revision{Main: revision}, mvcc.NewRevBytes())
+	err = file.Update(func(tx *bolt.Tx) error {
+		keys, meta := tx.Bucket(schema.Key.Name()), tx.Bucket(schema.Meta.Name())
+		return errors.Join(keys.Put(key, []byte{}), meta.Put(schema.ScheduledCompactKeyName, key))
+	})
+	return errors.Join(err, file.Close())
+}
+
 // versionOf returns Data.Version. A cluster has the version 3.0 until all its members have been seen.
 func versionOf(cluster, meta map[string][]byte) string {
 	version := etcd.Minor(string(cluster[string(schema.ClusterClusterVersionKeyName)]))

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"slices"
+	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
@@ -115,8 +116,8 @@ func (d *Draft) HasSnapshot() bool {
 	})
 }
 
-// Stage moves the draft's snapshot to where a follower stores one from its leader, and prepares the log's record of it.
-// Because the log begins there, members that join get this database, instead of replaying entries.
+// Stage raises the draft's revision, moves its snapshot to where a follower stores one from its leader, and prepares the
+// log's record of it. Because the log begins there, members that join get this database, instead of replaying entries.
 func (d *Draft) Stage(ctx context.Context) error {
 	result, err := Read(d.Paths)
 	if err != nil {
@@ -125,6 +126,9 @@ func (d *Draft) Stage(ctx context.Context) error {
 	to, start := d.original.Paths, result.log.start
 	if start.GetIndex() < d.index || len(result.Members) != 1 || !slices.Equal(start.GetConfState().GetVoters(), []uint64{uint64(result.ID)}) {
 		return errors.New("etcd hasn't made the member a cluster of one")
+	}
+	if err := raiseRevision(d.Database(), unseenRevision(result.Revision, time.Now())); err != nil {
+		return err
 	}
 
 	d.Alarms, d.staged = result.Alarms, []string{snapshotDatabase(to, start), snapshotFile(to, start)}
@@ -142,6 +146,15 @@ func (d *Draft) Stage(ctx context.Context) error {
 		entries = append(entries, emptyEntry(term, index+1))
 	}
 	return stageSegment(ctx, to.WAL(), start, entries)
+}
+
+// maxLostWrites is far more writes than a member lacks.
+const maxLostWrites = 1_000_000_000
+
+// unseenRevision returns a revision above those that clients have seen, for data that ends at last. The data may be from
+// before an earlier recovery, as when that one's member is lost too. Only the time shows then which recovery is the later one.
+func unseenRevision(last int64, now time.Time) int64 {
+	return max(last+maxLostWrites, now.UnixMilli())
 }
 
 // stageSegment writes tempSegment: the log's last file, with more records.
