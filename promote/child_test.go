@@ -3,6 +3,7 @@ package promote
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -55,6 +56,43 @@ func TestFailedSetAsideKeepsTheLog(t *testing.T) {
 
 	if _, err := setAside(j.data, walDir, 3); err == nil || !datadir.Exists(walDir+"/0.wal") {
 		t.Errorf("got %v; the log exists: %t", err, datadir.Exists(walDir+"/0.wal"))
+	}
+}
+
+// Wherever a crash has left the log, the next attempt keeps all of it.
+func TestKeepLogAfterCrash(t *testing.T) {
+	const kept = "member.0000000000000003"
+	for name, test := range map[string]struct {
+		walDir string
+		files  []string // each contains its own name, without the directory
+	}{
+		"before the copy":    {"log", []string{"member/snap/db", "log/0.wal", "log/1.wal", "log/0.tmp"}},
+		"during the copy":    {"log", []string{"member/snap/db", "member/wal/0.wal", "member/wal/1.wal.new", "log/0.wal", "log/1.wal"}},
+		"during the removal": {"log", []string{kept + "/snap/db", kept + "/wal/0.wal", kept + "/wal/1.wal", "log/1.wal"}},
+		"in its usual place": {"member/wal", []string{"member/snap/db", "member/wal/0.wal", "member/wal/1.wal"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := newJournal(t).data
+			for _, file := range test.files {
+				put(t, dir.Path(file), filepath.Base(file))
+			}
+
+			if err := keepLog(dir, dir.Path(test.walDir), 3); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := setAside(dir, dir.Path(test.walDir), 3); err != nil {
+				t.Fatal(err)
+			}
+
+			for _, file := range []string{"snap/db", "wal/0.wal", "wal/1.wal"} {
+				if text, err := os.ReadFile(dir.Path(kept + "/" + file)); string(text) != filepath.Base(file) {
+					t.Errorf("%s: got %q, %v", file, text, err)
+				}
+			}
+			if left, _ := os.ReadDir(dir.Path(test.walDir)); len(left) > 0 || datadir.Exists(dir.Path("member")) {
+				t.Errorf("the member's directory is left, or %v in --wal-dir", left)
+			}
+		})
 	}
 }
 

@@ -159,13 +159,16 @@ func (p *Promoter) keepData(ctx context.Context) error {
 	if err := p.stopEtcd(ctx, removedGrace); err != nil {
 		return err
 	}
+	if !p.willDiscard {
+		if err := keepLog(p.journal.data, p.journal.Plan.WALDir, p.journal.MemberID); err != nil {
+			return err
+		}
+	}
 	path, err := setAside(p.journal.data, p.journal.Plan.WALDir, p.journal.MemberID)
 	if err != nil {
 		return err
 	}
-	if walDir := p.journal.Plan.WALDir; walDir != "" {
-		p.Sayf("kept the member's database in %s, and deleted its log in %s", path, walDir)
-	} else {
+	if !p.willDiscard {
 		p.Sayf("kept the member's data in %s", path)
 	}
 	return p.stayProxy(ctx)

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 
@@ -41,11 +44,32 @@ func RemovedMember(ctx context.Context, dataDir, walDir string, f *discover.Foll
 // keptDir matches the names of the directories that setAside creates.
 var keptDir = regexp.MustCompile(`^member\.[0-9a-f]{16}$`)
 
-// setAside renames the directory with a removed member's data, and returns its new path. The log in an external
-// --wal-dir is deleted, because the next member needs an empty directory. It isn't needed to restore a
-// snapshot.
+func keptName(id member.MemberID) string { return etcd.MemberDir + "." + id.String() }
+
+// keepLog copies the log in a --wal-dir, which may be "", to where etcd keeps it without that flag. Call it before setAside.
+// After a crash, call both again: the directory only gets its new name when the copy is complete.
+func keepLog(dir *datadir.Dir, walDir string, id member.MemberID) error {
+	if walDir == "" || datadir.Exists(dir.Path(keptName(id))) {
+		return nil
+	}
+	target, err := datadir.Make(dir.Path(filepath.Join(etcd.MemberDir, "wal")), 0o700)
+	if err != nil {
+		return err
+	}
+	defer target.Close()
+	err = etcd.EachLogFile(walDir, func(file *os.File) error {
+		return target.WriteFrom(filepath.Base(file.Name()), file, 0o600)
+	})
+	if err != nil {
+		return fmt.Errorf("keep the log in %s: %w", walDir, err)
+	}
+	return nil
+}
+
+// setAside renames the directory with a removed member's data, and returns its new path. It empties a --wal-dir, as the
+// next member needs it: see keepLog.
 func setAside(dir *datadir.Dir, walDir string, id member.MemberID) (string, error) {
-	name := etcd.MemberDir + "." + id.String()
+	name := keptName(id)
 	if err := dir.Rename(etcd.MemberDir, name); err != nil {
 		return "", err
 	}
@@ -53,8 +77,8 @@ func setAside(dir *datadir.Dir, walDir string, id member.MemberID) (string, erro
 }
 
 // SetMemberAside renames the data of a member that has no place in the cluster, and deletes the journal if
-// there is one. After that, a proxy can use the directory. Call it before Resume.
-func (p *Promoter) SetMemberAside() (member.MemberID, error) {
+// there is one. After that, a proxy can use the directory. Call it before Resume. willDiscard is as in Options.
+func (p *Promoter) SetMemberAside(willDiscard bool) (member.MemberID, error) {
 	walDir := p.WALDir()
 	id, _, err := etcd.ReadIDs(p.DataDir, walDir)
 	if err != nil {
@@ -65,6 +89,11 @@ func (p *Promoter) SetMemberAside() (member.MemberID, error) {
 		return 0, err
 	}
 	defer dir.Close()
+	if !willDiscard {
+		if err := keepLog(dir, walDir, id); err != nil {
+			return 0, err
+		}
+	}
 	if p.journal != nil {
 		if err := p.journal.delete(); err != nil {
 			return 0, err

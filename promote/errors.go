@@ -18,10 +18,7 @@ var (
 var ErrLostData = errors.New("its data is missing")
 
 // LeftBehindHint says how a member whose cluster was restored without it becomes a proxy.
-const LeftBehindHint prose.Text = "stop this service, and start it with --discard-data and with the new cluster's --cluster-id, " + LeftBehindCost
-
-// LeftBehindCost ends a hint about that step: see setAside.
-const LeftBehindCost = "and the service then keeps the old database, but deletes the log in any --wal-dir"
+const LeftBehindHint prose.Text = "stop this service, and start it with --discard-data and with the new cluster's --cluster-id, and the service then keeps the old data"
 
 // Hints for a cluster that has lost its quorum, and for operators who try --force-new-cluster on a promoted member.
 const (

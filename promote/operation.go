@@ -21,6 +21,8 @@ const DefaultStallTimeout = 10 * time.Minute
 type Options struct {
 	User         remote.Credentials `json:"user"` // an etcd user with the root role
 	StallTimeout time.Duration      `json:"stall_timeout_ns"`
+	// WillDiscard means that the operator wants the data of a demoted member deleted, so its log needn't be copied.
+	WillDiscard bool `json:"will_discard,omitempty"`
 
 	isAbort bool
 }
@@ -119,6 +121,7 @@ func (p *Promoter) run(o Options, w work) {
 	p.operate(func(ctx context.Context) {
 		for {
 			p.cluster, p.stall = p.connect(ctx, o.User), cmp.Or(o.StallTimeout, DefaultStallTimeout)
+			p.willDiscard = o.WillDiscard
 			err := w(p, ctx)
 			p.cluster.Close()
 			if undone, ok := errors.AsType[*UndoneError](err); ok {

@@ -98,6 +98,7 @@ type Promoter struct {
 	end          context.CancelFunc // cancels ctx
 	cluster      *cluster.Cluster
 	stall        time.Duration
+	willDiscard  bool           // see Options
 	socket       string         // etcd's private socket; "" if it has none
 	log          etcd.Log       // the log settings of the last etcd that was started
 	etcdMetrics  bool           // see EtcdServesMetrics

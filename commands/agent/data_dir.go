@@ -131,7 +131,7 @@ func (a *agent) discardOwnMember() error {
 
 	hint := a.unconfirmedHint()
 	if isOtherCluster {
-		hint = prose.F("if the cluster was restored without this machine, also add --cluster-id %s, "+promote.LeftBehindCost, other.Seen.String())
+		hint = prose.F("if the cluster was restored without this machine, also add --cluster-id %s, and the service then keeps the old data", other.Seen.String())
 	}
 	a.removal = unconfirmed
 	a.logger.Warn("--discard-data has no effect: it is unknown whether the member was removed", "error", err, "hint", hint)
@@ -146,7 +146,7 @@ func (a *agent) unconfirmedHint() prose.Text {
 
 // deleteMemberData deletes the data of a member whose removal is confirmed.
 func (a *agent) deleteMemberData() error {
-	id, err := a.promoter.SetMemberAside()
+	id, err := a.promoter.SetMemberAside(true)
 	if err == nil {
 		_, err = promote.Discard(a.conf.DataDir)
 	}
@@ -166,7 +166,7 @@ func (a *agent) keepOldData() error {
 	}
 	defer lock.Close()
 
-	id, err := a.promoter.SetMemberAside()
+	id, err := a.promoter.SetMemberAside(false)
 	if err == nil {
 		a.logger.Info("kept the data of a member of another cluster", "member_id", id, "hint", prose.Text("to delete it: `etcdops proxy demote --discard-data`"))
 	}

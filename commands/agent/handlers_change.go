@@ -71,7 +71,7 @@ func checkAndBegin(ctx context.Context, p *promote.Promoter, action control.Acti
 		depth = health.DepthLinks
 	}
 	preview, err := preflight.Run(ctx, p, r.Request, preflight.Options{
-		User: r.User, IsDryRun: r.DryRun, Waits: r.Waits, Depth: depth, Environ: r.Environ, Endpoints: endpoints,
+		User: r.User, IsDryRun: r.DryRun, Waits: r.Waits, Depth: depth, Environ: r.Environ, Endpoints: endpoints, WillDiscard: r.WillDiscard,
 	})
 	switch {
 	case err != nil || len(preview.Refusals) > 0 || action == control.Preview || r.DryRun:

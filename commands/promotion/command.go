@@ -174,8 +174,9 @@ func (cmd *command) begin(ctx context.Context, action control.Action) (*control.
 // ask sends an action to the agent. Only control.Preview and control.Discard have a result.
 func (cmd *command) ask(ctx context.Context, action control.Action) (*preflight.Preview, error) {
 	answer, err := cmd.client.Change(ctx, action, control.ChangeRequest{
-		Request: cmd.opts.Request, Options: promote.Options{User: cmd.login, StallTimeout: cmd.opts.StallTimeout},
-		DryRun: cmd.opts.DryRun, Waits: cmd.opts.Wait > 0, Environ: plan.VariableNames(cmd.opts.Environ),
+		Request: cmd.opts.Request,
+		Options: promote.Options{User: cmd.login, StallTimeout: cmd.opts.StallTimeout, WillDiscard: cmd.opts.Discard && !cmd.opts.Abort},
+		DryRun:  cmd.opts.DryRun, Waits: cmd.opts.Wait > 0, Environ: plan.VariableNames(cmd.opts.Environ),
 	})
 	switch {
 	case ctx.Err() != nil && action != control.Preview:

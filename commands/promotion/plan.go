@@ -101,7 +101,7 @@ func (d *Demotion) describeData() string {
 	switch {
 	case d.KeptData == "":
 		return "deleted, with any data that earlier members have left here"
-	case d.DeletedLog != "":
+	case d.DeletedLog != "": // see preflight.Preview.KeepsLog
 		return "the database is kept in " + d.KeptData + ", but the log in " + d.DeletedLog + " is deleted"
 	}
 	return "kept in " + d.KeptData

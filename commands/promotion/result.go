@@ -48,7 +48,7 @@ type Demotion struct {
 	VotersLeft       int      `json:"voters_left"`
 	ClosedClientURLs []string `json:"closed_client_urls"`
 	KeptData         string   `json:"kept_data,omitempty"`   // "" with --discard-data
-	DeletedLog       string   `json:"deleted_log,omitempty"` // the member's --wal-dir, which the next member needs empty
+	DeletedLog       string   `json:"deleted_log,omitempty"` // the member's --wal-dir, unless its log is kept
 }
 
 // planned returns the Result of a dry run.
@@ -64,7 +64,10 @@ func (cmd *command) planned(preview *preflight.Preview) Result {
 }
 
 func (cmd *command) demotion(preview *preflight.Preview) *Demotion {
-	demotion := &Demotion{VotersLeft: preview.Members - 1, ClosedClientURLs: preview.Closed, DeletedLog: preview.Plan.WALDir}
+	demotion := &Demotion{VotersLeft: preview.Members - 1, ClosedClientURLs: preview.Closed}
+	if !preview.KeepsLog {
+		demotion.DeletedLog = preview.Plan.WALDir
+	}
 	if !cmd.opts.Discard {
 		demotion.KeptData = preview.Plan.DataDir + "/member." + preview.MemberID.String()
 	}

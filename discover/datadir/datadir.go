@@ -5,8 +5,10 @@
 package datadir
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -232,6 +234,11 @@ const TempSuffix = ".new"
 // WriteFile replaces a file atomically: after a crash, the file holds either all of the old content
 // or all of the new content.
 func (d *Dir) WriteFile(name string, body []byte, mode fs.FileMode) error {
+	return d.WriteFrom(name, bytes.NewReader(body), mode)
+}
+
+// WriteFrom is like WriteFile, for content that may be too large for memory.
+func (d *Dir) WriteFrom(name string, content io.Reader, mode fs.FileMode) error {
 	temp := name + TempSuffix
 	if err := d.Remove(temp); err != nil {
 		return err
@@ -241,7 +248,7 @@ func (d *Dir) WriteFile(name string, body []byte, mode fs.FileMode) error {
 	if d.wrapOpenError(temp, &err); err != nil {
 		return err
 	}
-	_, err = file.Write(body)
+	_, err = io.Copy(file, content)
 	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
 		err = d.root.Rename(temp, name)
 	}

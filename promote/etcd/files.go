@@ -76,6 +76,29 @@ func FindLog(dataDir, walDir string) error {
 // server/storage/wal/util.go).
 func IsLog(name string) bool { return strings.HasSuffix(name, ".wal") }
 
+// EachLogFile opens each file of the log in a directory, and calls use with it, until there is an error.
+func EachLogFile(walDir string, use func(*os.File) error) error {
+	dir, err := datadir.Open(walDir)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	names, err := dir.Names()
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !IsLog(name) }) {
+		file, err := dir.OpenFile(name, os.O_RDONLY)
+		if errors.Is(err, fs.ErrNotExist) { // a running etcd deletes old files
+			continue
+		}
+		if err == nil {
+			err = errors.Join(use(file), file.Close())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return err
+}
+
 // SetAsideFailedStart renames the directory that etcd left behind in a data directory after it failed to
 // join a cluster. It returns the new path, or "" if there was no such directory.
 func SetAsideFailedStart(dataDir string) (string, error) {

@@ -12,8 +12,7 @@ import (
 	"etcdops/promote"
 )
 
-// This file warns of what a member loses when its container is re-created. It refuses nothing, because CI jobs promote
-// proxies in containers that they throw away.
+// This file finds what a member loses when its container is re-created.
 
 // addressWarning follows an address of a container.
 const addressWarning = "may change when this container is re-created, so prefer its stable DNS name"
@@ -21,27 +20,51 @@ const addressWarning = "may change when this container is re-created, so prefer 
 // container has the mounts of the container in which this process runs. It is nil outside a container.
 type container []*procfs.MountInfo
 
-func readContainer() container {
-	mounts, _ := procfs.GetMounts()
-	return containerOf(mounts, os.Getpid(), datadir.Exists("/run/systemd/system"))
+// hostPIDs names the kernel's first PID namespace (PROC_PID_INIT_INO in include/linux/proc_ns.h).
+const hostPIDs = "pid:[4026531836]"
+
+// environment is what shows whether a process runs in a container.
+type environment struct {
+	mounts     []*procfs.MountInfo
+	pid        int
+	hasOwnPIDs bool // it is in another PID namespace than the host
+	hasSystemd bool
 }
 
-// containerOf recognizes a container by its main process or its layered root. Hosts such as Fedora CoreOS have such a root
-// too, but run systemd. /.dockerenv proves nothing, because it stays in the machines that are made from an image.
-func containerOf(mounts []*procfs.MountInfo, pid int, hasSystemd bool) container {
-	isLayered := slices.ContainsFunc(mounts, func(m *procfs.MountInfo) bool { return m.MountPoint == "/" && strings.Contains(m.FSType, "overlay") })
-	if pid == 1 || (isLayered && !hasSystemd) {
-		return mounts
+func readContainer() container {
+	mounts, _ := procfs.GetMounts()
+	pids, err := os.Readlink("/proc/self/ns/pid")
+	return containerOf(environment{mounts, os.Getpid(), err == nil && pids != hostPIDs, datadir.Exists("/run/systemd/system")})
+}
+
+// containerOf recognizes a container. A layered root alone proves nothing, because hosts such as OpenWrt and Fedora CoreOS
+// have one too. Neither does /.dockerenv, which stays in the machines that are made from an image.
+func containerOf(e environment) container {
+	isLayered := slices.ContainsFunc(e.mounts, func(m *procfs.MountInfo) bool { return m.MountPoint == "/" && strings.Contains(m.FSType, "overlay") })
+	hasGivenHosts := slices.ContainsFunc(e.mounts, func(m *procfs.MountInfo) bool { return m.MountPoint == "/etc/hosts" })
+	switch {
+	case e.pid == 1 && isLayered: // the usual case
+	case e.hasSystemd: // a machine, even if its service is process 1, as with PrivatePIDs=
+		return nil
+	case e.pid == 1: // with another storage driver
+	case isLayered && e.hasOwnPIDs: // below an init program or a shell
+	case hasGivenHosts && (isLayered || e.hasOwnPIDs): // Docker, Podman and Kubernetes mount that file
+	default:
+		return nil
 	}
-	return nil
+	return e.mounts
 }
 
 // losesDir reports whether a directory is deleted with the container or its pod. The path must have no links.
 func (mounts container) losesDir(path string) bool {
 	path = strings.ReplaceAll(path, " ", `\040`) // as in proc_pid_mountinfo(5)
-	return mounts != nil && !slices.ContainsFunc(mounts, func(m *procfs.MountInfo) bool {
-		return m.MountPoint != "/" && strings.HasPrefix(path+"/", m.MountPoint+"/") && !strings.Contains(m.Root, "kubernetes.io~empty-dir")
-	})
+	innermost := &procfs.MountInfo{MountPoint: "/"}
+	for _, m := range mounts {
+		if strings.HasPrefix(path+"/", m.MountPoint+"/") && len(m.MountPoint) >= len(innermost.MountPoint) {
+			innermost = m
+		}
+	}
+	return mounts != nil && (innermost.MountPoint == "/" || strings.Contains(innermost.Root, "kubernetes.io~empty-dir"))
 }
 
 // unstableAddress returns the first IP address in a member's URLs that the next container may not have, or "".
@@ -54,15 +77,9 @@ func (mounts container) unstableAddress(plan *promote.Plan) string {
 	return ""
 }
 
-// noteContainer adds the warnings. survivesReboot covers temporary directories.
+// noteContainer warns of an address that may change. It doesn't refuse, because the operator may have assigned it.
 func (c *check) noteContainer() {
-	mounts := readContainer()
-	for _, dir := range []string{c.Plan.DataDir, c.Plan.WALDir} {
-		if dir != "" && temporary(dir) == "" && mounts.losesDir(realPath(dir)) {
-			c.note("%s isn't on a persistent volume: re-creating this container loses the member, which may cost the quorum; see docs/containers.md", dir)
-		}
-	}
-	if address := mounts.unstableAddress(c.Plan); address != "" {
+	if address := readContainer().unstableAddress(c.Plan); address != "" {
 		c.note("%s %s", address, addressWarning)
 	}
 }

@@ -44,6 +44,10 @@ func (c *check) demotion(ctx context.Context) error {
 		c.note("clients that log in by certificate will need a password, because a proxy can't pass their certificate on")
 	}
 
+	if c.Plan.WALDir != "" && !c.willDiscard {
+		c.KeepsLog = true
+		c.spaceForLog()
+	}
 	c.proxyAccess()
 	c.logIn(ctx)
 	c.refuseLogin()

@@ -1,7 +1,9 @@
 package preflight
 
 import (
+	"cmp"
 	"errors"
+	"io"
 	"io/fs"
 	"math"
 	"os"
@@ -33,7 +35,7 @@ const (
 	tmpfsMagic, ramfsMagic = 0x01021994, 0x858458f6
 )
 
-// dataDir checks that there is enough space for the member's data, that the data survives a reboot,
+// dataDir checks that there is enough space for the member's data, that the data will last,
 // and that no other data is overwritten.
 func (c *check) dataDir() {
 	dir, wal := c.Plan.DataDir, c.Plan.WALDir
@@ -52,27 +54,57 @@ func (c *check) dataDir() {
 		}
 	}
 
+	c.space("the member", spaceFactor*c.database()+logSpace, "free some space")
+	c.dirLasts("--data-dir", dir)
+	c.dirLasts("--wal-dir", wal)
+	c.survivesReboot(c.Plan.Binary.Path, "copy it to /usr/local/bin, for example")
+}
+
+// spaceForLog checks that a demotion can copy the log from --wal-dir to the data directory.
+func (c *check) spaceForLog() {
+	const otherwise = "; or, to delete the member's data, add --discard-data"
+	var size int64
+	err := etcd.EachLogFile(c.Plan.WALDir, func(file *os.File) error {
+		length, err := file.Seek(0, io.SeekEnd)
+		size += length
+		return err
+	})
+	if err != nil {
+		c.refuse(cmp.Or(datadir.Hint(err, c.Plan.WALDir), "check that file")+otherwise, "the member's log can't be kept: %v", err)
+	}
+	c.space("keeping the log from --wal-dir", size, "free some space"+otherwise)
+}
+
+// space checks that the data directory's disk has need bytes free. purpose says for what.
+func (c *check) space(purpose string, need int64, hint prose.Text) {
+	dir := c.Plan.DataDir
 	var disk unix.Statfs_t
 	if err := unix.Statfs(dir, &disk); err != nil {
 		c.refuse(prose.F("check it with: df %s", dir), "%s: %v", dir, err)
-		return
+	} else if free := disk.Bavail * uint64(disk.Bsize); free < uint64(need) {
+		c.refuse(hint, "%s has %s of free space, but %s needs %s", dir, humanize.IBytes(free), purpose, humanize.IBytes(uint64(need)))
 	}
-	need, free := uint64(spaceFactor*c.database()+logSpace), disk.Bavail*uint64(disk.Bsize)
-	if free < need {
-		c.refuse("free some space", "%s has %s of free space, but the member needs %s", dir, humanize.IBytes(free), humanize.IBytes(need))
-	}
+}
 
-	c.survivesReboot(dir, "start the proxy with a --data-dir on a disk")
-	c.survivesReboot(wal, "start the proxy with a --wal-dir on a disk")
-	c.survivesReboot(c.Plan.Binary.Path, "copy it to /usr/local/bin, for example")
+// dirLasts checks that the directory of a flag, which may be empty, survives a reboot, and outlasts a container.
+func (c *check) dirLasts(flag, dir string) {
+	if dir != "" && temporary(dir) == "" && readContainer().losesDir(realPath(dir)) {
+		c.refuseLoss(prose.F("start the proxy with its %s on a named volume or a volume claim: see docs/containers.md", flag),
+			dir, "not on a persistent volume, so re-creating this container would lose the member")
+	}
+	c.survivesReboot(dir, prose.F("start the proxy with a %s on a disk", flag))
 }
 
 // survivesReboot checks that a path, which may be empty, survives a reboot.
 func (c *check) survivesReboot(path string, hint prose.Text) {
-	if path == "" || etcd.IsOn(c.settings["unsafe-no-fsync"]) {
-		return // with this flag, the data doesn't survive a crash anyway
+	if problem := temporary(path); path != "" && problem != "" {
+		c.refuseLoss(hint, path, problem)
 	}
-	if problem := temporary(path); problem != "" {
+}
+
+// refuseLoss refuses a path that will be lost, except in a test.
+func (c *check) refuseLoss(hint prose.Text, path, problem string) {
+	if !etcd.IsOn(c.settings["unsafe-no-fsync"]) { // with this flag, the data doesn't survive a crash anyway
 		c.refuse(hint+"; for a test, add: -- --unsafe-no-fsync", "%s is %s", path, problem)
 	}
 }

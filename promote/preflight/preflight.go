@@ -49,6 +49,7 @@ type Preview struct {
 	Unchanged bool   `json:"unchanged,omitempty"` // what the request asks for is already the case
 	Etcdctl   string `json:"etcdctl,omitempty"`   // the beginning of a command that changes the members
 	Owner     string `json:"owner,omitempty"`     // the name of the user who owns the data directory
+	KeepsLog  bool   `json:"keeps_log,omitempty"` // a demotion keeps the log in --wal-dir; an agent up to 1.3.0 deletes it
 }
 
 // Refusal is a reason not to start a promotion.
@@ -77,14 +78,15 @@ type Options struct {
 	Depth    health.Depth // how much evidence to collect about the cluster
 	Environ  []string     // see plan.VariableNames
 
-	Endpoints []member.Endpoint // see health.Inspector
+	Endpoints   []member.Endpoint // see health.Inspector
+	WillDiscard bool              // see promote.Options
 }
 
 // Run plans the requested promotion, demotion or update, and checks it.
 func Run(ctx context.Context, p *promote.Promoter, r promote.Request, o Options) (*Preview, error) {
 	c := &check{
 		promoter: p, request: r, user: o.User, isDryRun: o.IsDryRun, waits: o.Waits, depth: o.Depth, environ: o.Environ,
-		endpoints: o.Endpoints, Preview: Preview{Unit: serviceUnit(), Refusals: []Refusal{}},
+		endpoints: o.Endpoints, willDiscard: o.WillDiscard, Preview: Preview{Unit: serviceUnit(), Refusals: []Refusal{}},
 	}
 	run := c.promotion
 	if r.Demote {
@@ -121,7 +123,8 @@ type check struct {
 	noEtcd    error                // why the plan has no etcd program
 	loginErr  error                // why the cluster would refuse a change
 
-	transient int // the number of refusals that will end by themselves: see refuseUntil
+	willDiscard bool // see promote.Options
+	transient   int  // the number of refusals that will end by themselves: see refuseUntil
 }
 
 func (c *check) promotion(ctx context.Context) error {
