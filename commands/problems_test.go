@@ -42,7 +42,7 @@ func TestEveryProblemHasWordsAndAdvice(t *testing.T) {
 			codes: slices.Concat(problems, plan.constantsOfType("Code")),
 			named: parseFiles(t, "advice.go", "commands/report").function("describe").namesFrom("health", "plan"),
 			exceptions: []string{
-				"PortShared", "Silent", // their steps have the causes Stopped and Unlinked
+				"PortShared", "Silent", "NotChosen", // their steps have the causes Stopped, Unlinked and Stray
 				"Behind",                                                 // the member catches up by itself
 				"Retired",                                                // only the cause of a step in IfLost, which adviser.recovery describes
 				"TooFewVoters", "CannotReturn", "LinksUnknown", "Forced", // only prevent a member from stopping

@@ -111,6 +111,8 @@ const (
 	hiddenLost  = "auth hides the member list, and there is no quorum"
 	onlyRemoved = "only removed members answer"
 	pinnedStray = "the proxy follows a stray member"
+	notChosen   = "the proxy waits for the choice of a cluster"
+	besideEmpty = "an empty cluster lists the only member"
 	retired     = "only a retired machine answers"
 	recovering  = "a recovery is running"
 	withoutLog  = "a database but no log, which only members --check notices"
@@ -148,6 +150,9 @@ var clusters = []screenCluster{
 	{onlyRemoved, newMembers(down)},
 	{"a stray member", newMembers(healthy, healthy, stray)},
 	{pinnedStray, newMembers(healthy)},
+	{notChosen, newMembers(func(m *health.Row) { healthy(m); m.Used, m.Why = false, member.WhyNotChosen })},
+	{besideEmpty, newMembers(func(m *health.Row) { healthy(m); m.Revision = 20 })},
+	{"an empty cluster beside a member with keys", newMembers(healthy, healthy, func(m *health.Row) { stray(m); m.OtherClusterRevision = 20 })},
 	{retired, newMembers(down, down, noLeader)},
 	{recovering, newMembers(down, down, down)},
 	{"a quorum that can't be seen", newMembers(healthy, down, down)},
@@ -370,6 +375,10 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 		}
 	case pinnedStray:
 		answer.Foreign = []member.Foreign{{ClusterID: 0x24b2bf54af9ba8b0, URL: "http://10.0.0.2:2380", ListsMember: true}}
+	case notChosen:
+		answer.Foreign, answer.StrayOf = []member.Foreign{{ClusterID: 0x24b2bf54af9ba8b0, URL: "http://10.0.0.2:2380", ListsMember: true}}, 0x24b2bf54af9ba8b0
+	case besideEmpty:
+		answer.Foreign = []member.Foreign{{ClusterID: 0x24b2bf54af9ba8b0, URL: "http://10.0.0.2:2380", ListsMember: true, Revision: member.EmptyRevision}}
 	case retired:
 		answer.Earlier = []member.Member{{ID: firstID}, {ID: firstID + 1}, {ID: 4, Name: "m4", ClientURLs: []string{"http://10.0.0.4:2379"}}}
 	case recovering:
@@ -386,6 +395,9 @@ func (in screenCluster) status() *lookup.Status {
 		return r
 	}
 	r.Status.ClusterID, r.Cluster = 0x6f0216a79109344e, in.cluster(health.DepthStatus)
+	if in.name == notChosen {
+		r.Status.NotReady = []prose.Text{"wrong cluster: " + member.List{ClusterID: r.Status.ClusterID, StrayOf: r.Cluster.StrayOf}.WhyStray()}
+	}
 	for _, m := range in.members {
 		r.Stats.Requests = append(r.Stats.Requests, admin.RequestCount{API: "grpc", Method: "etcdserverpb.KV/Range", Result: "OK", Member: m.Name, Count: 128422})
 		r.Stats.MemberConnections = append(r.Stats.MemberConnections, admin.ConnectionCount{Member: m.Name, Protocol: "http2", Count: 2})

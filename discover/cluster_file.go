@@ -32,6 +32,9 @@ type clusterFile struct {
 	Removed    member.Removed   `json:"removed,omitempty"`
 
 	Earlier [][]member.Member `json:"earlier,omitempty"` // see member.List.Earlier
+
+	Basis   choice.Basis     `json:"basis,omitempty"`    // whether the operator has chosen ClusterID
+	StrayOf member.ClusterID `json:"stray_of,omitempty"` // see member.List.StrayOf
 }
 
 // newClusterFile returns the content for a list that has won. flags are from Config.canonicalFlags.
@@ -39,7 +42,7 @@ func newClusterFile(next choice.Memory, flags string) clusterFile {
 	list := next.List
 	f := clusterFile{
 		PeerURLs: list.PeerURLs, Endpoints: next.Given, ClusterID: list.ClusterID, Flags: flags, Written: list.At, ServerName: next.Access.ServerName,
-		Members: member.SortedByID(list.Members), Earlier: list.Earlier, Removed: list.Removed,
+		Members: member.SortedByID(list.Members), Earlier: list.Earlier, Removed: list.Removed, Basis: next.Pin.Basis, StrayOf: next.Pin.StrayOf,
 	}
 	for _, half := range list.Others {
 		f.Others = append(f.Others, member.Half{Members: half.Members, AskedAt: half.AskedAt})

@@ -41,7 +41,7 @@ type ownMember struct {
 func NewFollower(config Config) *Follower {
 	f := new(Follower)
 	f.file.dataDir, f.file.stopped = config.DataDir, config.ClusterFile != ""
-	f.last.Store(&choice.Memory{Pin: choice.Pin{ID: config.ClusterID}, Given: config.Endpoints})
+	f.last.Store(&choice.Memory{Pin: choice.Pin{ID: config.ClusterID, Basis: choice.Chosen}, Given: config.Endpoints})
 	f.config.Store(&config)
 	f.SetTLS(config.PeerTLS, config.Members.TLS, config.DiscoveryTLS)
 	return f
@@ -190,8 +190,9 @@ func (f *Follower) SetOwnMember(peerURLs, others []string, peerTLS *tls.Config) 
 func (f *Follower) Sources() Config {
 	config := *f.config.Load()
 	config.Logger, config.Waiting = nil, nil
-	if id := f.Last().ClusterID; id != 0 && id != config.ClusterID {
-		config.ClusterID, config.PinnedBy = id, pinnedByProxy
+	// While the proxy refuses requests, the cluster file's pin has the reason.
+	if last := f.Last(); last.ClusterID != 0 && last.ClusterID != config.ClusterID && last.StrayOf == 0 {
+		config.ClusterID, config.PinnedBy = last.ClusterID, pinnedByProxy
 	}
 	if own := f.own.Load(); own != nil {
 		config.PeerTLS = cmp.Or(own.peerTLS, config.PeerTLS)

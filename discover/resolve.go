@@ -116,7 +116,9 @@ func (r *Resolution) setList(chosen choice.Choice, onlyTLS bool) {
 
 	r.Clients = clientURLs(list.Members)
 	for n, c := range r.Clients {
-		if list.IsInOtherHalf(c.URL) {
+		if list.StrayOf != 0 {
+			r.Clients[n].Used, r.Clients[n].Why = false, list.WhyStray()
+		} else if list.IsInOtherHalf(c.URL) {
 			r.Clients[n].Used, r.Clients[n].Why = false, member.WhyOtherHalf
 		} else if c.Used && onlyTLS && !member.UsesTLS(c.URL) {
 			r.Clients[n].Used, r.Clients[n].Why = false, member.WhyNoTLS

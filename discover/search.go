@@ -73,6 +73,8 @@ func (s *search) ask(ctx context.Context, q choice.Question) (fact choice.Fact) 
 		fact.Answers = a.askAtOnce(ctx, q.Targets)
 	case choice.FindWitnesses:
 		fact.Witnesses = a.witnesses(ctx, q.Answers)
+	case choice.ReadRevision:
+		fact.Revision = a.revision(ctx, q.Answers[0])
 	case choice.ReadFile:
 		s.file = s.readFile()
 		fact.File = s.file

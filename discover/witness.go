@@ -77,6 +77,22 @@ func (a asker) confirm(ctx context.Context, answer choice.Answer, clientURL stri
 	return self[0]
 }
 
+// revision replies to choice.ReadRevision.
+func (a asker) revision(ctx context.Context, answer choice.Answer) choice.Revision {
+	for _, clientURL := range witnessURLs(answer) {
+		c, err := a.config.Members.InteractiveDialer(answer.ClientName()).Connect(ctx, clientURL)
+		if err != nil {
+			continue
+		}
+		header, _ := remote.Header(ctx, c) // without a header, no cluster matches
+		c.Close()
+		if member.ClusterID(header.GetClusterId()) == answer.ClusterID {
+			return choice.Revision{Number: header.GetRevision(), ClientURL: clientURL}
+		}
+	}
+	return choice.Revision{}
+}
+
 // urlOf returns where to ask the voter at a client URL in the same way as for an answer. An alias may lead to a
 // member that replays its log, so the alias only counts if it has the voter's host and peer port.
 func urlOf(a choice.Answer, voter member.Member, clientURL string) string {

@@ -160,6 +160,11 @@ func (s *search) logChange(last member.List, chosen choice.Choice) {
 			"reason", "each half has a leader and takes its own writes",
 			"hint", prose.F("to choose a half, see `etcdops help split`; only if you can lose the writes of this half, stop etcd in it, and run: `etcdops proxy accept-cluster %s`", next.ClusterID))
 	}
+	if next.StrayOf != 0 && last.StrayOf == 0 {
+		s.log.Error("refusing all requests until a cluster is chosen", "cluster_id", next.ClusterID, "other_cluster_id", next.StrayOf,
+			"reason", "the proxy has found a cluster of one, but its source also leads to a cluster with a higher revision",
+			"hint", prose.F("to follow that cluster, which lacks the writes to this one, run `etcdops proxy accept-cluster %s`; for the steps, see `etcdops proxy status`", next.StrayOf))
+	}
 	if len(chosen.NewBans) > 0 {
 		s.log.Warn("a quorum of voters has left at once, and gets no requests if it comes back", "removed", names(chosen.NewBans), "members", names(next.Members))
 	}

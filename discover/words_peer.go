@@ -112,7 +112,7 @@ var fixedReasons = map[choice.PeerCode]prose.Text{
 }
 
 func whyStray(chosen choice.Choice) prose.Text {
-	return prose.F("it runs alone as cluster %s, and lacks any newer writes of cluster %s, which serves and still lists it; "+
+	return prose.F("it runs alone as cluster %s, and lacks any newer writes of cluster %s, to which the source also leads; "+
 		"to keep them, see `etcdops help lost-data`; only if you want to lose them, add --cluster-id %s",
 		chosen.Stray.ClusterID, chosen.Pin.ID, chosen.Stray.ClusterID)
 }

@@ -37,8 +37,8 @@ groups:
         annotations:
           summary: Another etcd cluster answers the proxy at {{ $labels.instance }}
           description: >-
-            The cluster at the members' addresses has a different ID from the cluster that the proxy
-            follows, so the proxy sends no requests there. To see both IDs, run: etcdops proxy
+            Another cluster answers at the members' addresses, or beside a stray member that the
+            proxy has found, so the proxy refuses requests. To see both IDs, run: etcdops proxy
             status. If you have restored the cluster from a snapshot, run this command on the
             proxy's machine: etcdops proxy accept-cluster ID. If not, first find out what is
             listening at these addresses. See docs/restore.md.

@@ -24,6 +24,8 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 			e := member.Endpoint{URL: raw, MemberID: m.ID, MemberName: m.Name}
 			_, err := member.ParseURL(raw)
 			switch {
+			case list.StrayOf != 0:
+				e.Reason, e.Why = member.UnusedStray, member.WhyNotChosen
 			case m.IsLearner:
 				e.Reason, e.Why = member.UnusedLearner, "learner"
 			case list.IsInOtherHalf(raw):
@@ -49,7 +51,7 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 		if len(m.ClientURLs) == 0 {
 			endpoints = append(endpoints, member.Endpoint{MemberID: m.ID, MemberName: m.Name, Reason: member.UnusedUnstarted, Why: member.Unstarted})
 		}
-		if !m.IsLearner {
+		if !m.IsLearner && list.StrayOf == 0 {
 			voters = append(voters, dm)
 		}
 	}
@@ -57,7 +59,7 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 	if s != nil {
 		s.removed.Store(&list.Removed)
 		s.director.Update(voters, slices.DeleteFunc(slices.Clone(list.Fallbacks), func(m member.Member) bool {
-			return s.isOwnURL(m.ClientURLs[0]) || (list.OnlyTLS && !member.UsesTLS(m.ClientURLs[0]))
+			return list.StrayOf != 0 || s.isOwnURL(m.ClientURLs[0]) || (list.OnlyTLS && !member.UsesTLS(m.ClientURLs[0]))
 		})...)
 		s.firstList.Do(func() {
 			s.warnUnknownNames()

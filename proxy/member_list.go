@@ -224,6 +224,8 @@ func (l *MemberList) notify(status string) {
 func (v *membership) problem() error {
 	switch {
 	case wrongCluster(v.err) != nil: // another cluster is a problem even if there is a list
+	case v.list.StrayOf != 0:
+		return &unavailableError{v.list.WhyStray(), &member.WrongClusterError{Pinned: v.list.ClusterID, Seen: v.list.StrayOf}}
 	case v.hasList:
 		return nil
 	case v.waiting != "":

@@ -226,7 +226,7 @@ func (h *handlers) collectLast(ctx context.Context, inspector *health.Inspector,
 // hasChanged reports whether two lists differ in what the proxy or the judge would do.
 func hasChanged(last, now member.List) bool {
 	return !reflect.DeepEqual(now.Members, last.Members) || !reflect.DeepEqual(now.Others, last.Others) ||
-		len(now.Removed) != len(last.Removed) || now.IsHidden != last.IsHidden
+		len(now.Removed) != len(last.Removed) || now.IsHidden != last.IsHidden || now.StrayOf != last.StrayOf
 }
 
 // measure returns a measurement without members if the agent has found no cluster yet.

@@ -37,6 +37,9 @@ func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL
 	if !sources.PreferFile { // otherwise, these aren't the proxy's settings
 		d.Precedence = discover.TryPrecedence(ctx, sources, r)
 	}
+	if list := r.List(); list.StrayOf != 0 {
+		err = &prose.Error{Text: "the proxy refuses requests: " + list.WhyStray()}
+	}
 	if err != nil {
 		d.Failure, _ = errors.AsType[*console.Failure](console.Fail(console.ExitNoCluster, err, cmp.Or(KnownCause(r, err), noClusterHint(&sources, r))))
 	}
@@ -56,6 +59,8 @@ func KnownCause(r *discover.Resolution, err error) prose.Text {
 	switch {
 	case errors.As(err, &wrong):
 		return wrong.Hint("")
+	case r.List().StrayOf != 0:
+		return "a start with --cluster-id also chooses a cluster, and gives up the other one's writes"
 	case errors.As(err, &removed):
 		return removed.Hint("")
 	case errors.As(err, new(*source.WaitingError)):

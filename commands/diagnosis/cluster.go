@@ -67,7 +67,7 @@ func (c *Cluster) IsHealthy() bool {
 
 // IsSound reports whether writes work, and all clients see the same data.
 func (c *Cluster) IsSound() bool {
-	return c.Writes() && !c.Has(health.DataDiffers) && !c.Has(health.Split) && !c.Has(health.Stray)
+	return c.Writes() && !c.Has(health.DataDiffers) && !c.Has(health.Split) && !c.Has(health.Stray) && !c.Has(health.BesideEmpty)
 }
 
 // Check returns the result of "members --check": Passed, Limited, Unhealthy or Unconfirmed.

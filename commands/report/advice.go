@@ -94,6 +94,8 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = say("Keep all other members off, and wait until the recovery has ended. Then continue with step 5 of `etcdops help no-quorum`")
 	case health.Stray:
 		w = a.stray(s)
+	case health.BesideEmpty:
+		w = a.besideEmpty(s)
 	case health.Split:
 		w = a.split(s)
 	case health.OnlyRemoved:

@@ -111,10 +111,26 @@ func (a *adviser) stray(s plan.Step) words {
 	if a.HasProxy {
 		follow = prose.F("run `%s`", a.forProxy("accept-cluster", other.String()))
 	}
+	keep := prose.F("stop the members of cluster %s, or take their URLs out of the settings", other)
+	if a.verdict.Has(health.NotChosen) {
+		keep = prose.F("stop the members of cluster %s, and run `%s`", other, a.forProxy("accept-cluster", a.report.ClusterID.String()))
+	}
 	name := s.Members.Names("and")
 	return say(prose.F("%s and cluster %s each lack the other's newer writes. To keep the cluster's, save any keys that clients have written to %s, %s, and let %s join again, which deletes its data: see `etcdops help lost-data`. "+
-		"Only if you want to keep %s instead, as when it has replaced a lost cluster, and lose all writes that it lacks, stop the members of cluster %s, or take their URLs out of the settings.",
-		machines(s.Members), other, name, follow, name, name, other))
+		"Only if you want to keep %s instead, as when it has replaced a lost cluster, and lose all writes that it lacks, %s.",
+		machines(s.Members), other, name, follow, name, name, keep))
+}
+
+// besideEmpty is for a member that has stored keys, beside a larger cluster that never has. The command may have asked either.
+func (a *adviser) besideEmpty(s plan.Step) words {
+	m := s.Members[0]
+	empty := cmp.Or(a.verdict.OtherCluster, a.report.ClusterID)
+	var follow prose.Text
+	if m.OtherClusterID != 0 && a.HasProxy {
+		follow = prose.F("run `%s`, ", a.forProxy("accept-cluster", m.OtherClusterID.String()))
+	}
+	return say(prose.F("Keep the data of %s. The members of cluster %s were probably started without `member add`. "+
+		"To join them to %s, %sstop them, move their data directories away, and add one at a time: see `etcdops help lost-data`", machine(m), empty, m.Name, follow))
 }
 
 // inPlaceOf is for members at whose addresses another cluster answers, as after a restore on one member.

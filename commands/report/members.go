@@ -152,7 +152,7 @@ func (r *Members) verdict(p console.Palette) console.Text {
 	switch h := r.Health; {
 	case h.State == health.Good && h.Warning == "" && !h.Has(health.CallsFail):
 		return p.Good.Sprint(text)
-	case h.Writes() && !h.Has(health.Split) && !h.Has(health.Stray):
+	case h.Writes() && !h.Has(health.Split) && !h.Has(health.Stray) && !h.Has(health.BesideEmpty):
 		return p.Warn.Sprint(text)
 	case r.WritesFailSince != nil && h.Voters > 0:
 		return p.Bad.Sprint(h) + console.Textf(" The problem began %s ago.", console.Duration(max(time.Second, time.Since(*r.WritesFailSince))))

@@ -232,6 +232,8 @@ func (r *Status) verdict(c *console.Console) console.Text {
 		lines = []console.Text{"Starting: the proxy's first search for the cluster hasn't ended.", own}
 	case s.ClusterID == 0 && !r.cluster.isDisplaced():
 		lines = []console.Text{p.Bad.Sprint("Writes fail: the proxy has no cluster. Reads fail too."), own}
+	case r.Health.Has(health.NotChosen): // the verdict says why the proxy isn't ready
+		lines = lines[1:]
 	case !isSound && !isLockedOut:
 		lines[0], lines[1] = lines[1], lines[0]
 	}

@@ -187,7 +187,7 @@ func (s *search) record(a Answer, via Source) Peer {
 	}
 
 	if p.Code == FirstList && s.pin.ID == 0 {
-		s.pin = Pin{ID: a.ClusterID, By: ByAnswer}
+		s.pin = Pin{ID: a.ClusterID, By: ByAnswer, Basis: Found}
 	}
 	return p
 }

@@ -12,7 +12,7 @@
 // file of its name:
 //
 //	pin.go       only one cluster counts
-//	stray.go     a member that runs alone doesn't hide the cluster that still lists it
+//	stray.go     a member that runs alone doesn't get the requests for the cluster that still lists it
 //	bans.go      the voters that a recovery has removed don't come back
 //	halves.go    of two halves with a leader each, the proxy stays with one
 //	outdated.go  an old list does no lasting harm
@@ -108,7 +108,8 @@ type Choice struct {
 	Foreign  []member.Foreign // other clusters at the source's URLs; only for Compare and Foreign
 }
 
-// search is one evaluation of the rules. Step 1 derives the fields below facts. Steps 2 and 3 only read them.
+// search is one evaluation of the rules. Step 1 derives the fields below facts. Steps 2 and 3 only read them,
+// apart from Pin.StrayOf.
 //
 //	the search is for                     followed      last
 //	a running proxy                       its members   its list
@@ -142,7 +143,7 @@ func newSearch(known Known, facts []Fact) *search {
 	case LogIn: // the proxy's members may only be a guess, so they aren't compared with the user's list
 		s.last = known.List
 	case Accept:
-		s.pin = Pin{ID: known.Accepted, By: ByOperator}
+		s.pin = Pin{ID: known.Accepted, By: ByOperator, Basis: Chosen}
 	}
 	return s
 }

@@ -16,6 +16,7 @@ const (
 	KnownList     Rule = "known list"     // the first list is new, but only the known list has a witness
 	KnownMajority Rule = "known majority" // another list has a witness, but a quorum of the known voters still gives the known list
 	WitnessedList Rule = "witnessed list" // the lists differ, and this one has a witness; of several halves, it is the preferred one
+	OtherIsEmpty  Rule = "other is empty" // the first list is from a half of one member that has never stored a key
 	EarlierList   Rule = "earlier list"   // nobody confirms the new list, and a member still gives the earlier one
 	ChangedList   Rule = "changed list"   // two voters have disagreed for too long, so the list that has changed wins
 )

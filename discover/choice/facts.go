@@ -14,7 +14,7 @@ type Question struct {
 
 	Source  string   // the name of the source that is read, or whose URLs are asked in turn; otherwise ""
 	Targets []Target // for AskInTurn and AskAtOnce
-	Answers []Answer // for FindWitnesses and FindSource
+	Answers []Answer // for FindWitnesses, ReadRevision and FindSource
 
 	HasList      bool // AskInTurn: one of the targets has given a good list, so the others aren't needed
 	HasSavedList bool // ReadSource: the cluster has existed before, so waiting for its bootstrap would be wrong
@@ -32,6 +32,7 @@ const (
 	AskInTurn     Kind = "ask in turn"
 	AskAtOnce     Kind = "ask at once"    // Answers, one for each target
 	FindWitnesses Kind = "find witnesses" // Witnesses for the lists in these answers; each costs a read that needs a quorum
+	ReadRevision  Kind = "read revision"  // Revision of the cluster of this answer; it needs neither a quorum nor a login
 	ReadFile      Kind = "read file"      // File
 	ReadSource    Kind = "read source"    // Source with its URLs, or SourceCode
 	ReadSRV       Kind = "read SRV"       // Source, with today's SRV records if a domain is set
@@ -42,6 +43,7 @@ const (
 type Fact struct {
 	Answers    []Answer
 	Witnesses  []Witness
+	Revision   Revision
 	File       File
 	Source     Source
 	SourceCode SourceCode // Waiting, Unreadable or TokenGone; "" if the source has URLs
@@ -107,6 +109,12 @@ type Witness struct {
 	Self   member.Member // the voter
 }
 
+// Revision is a cluster's revision. It is zero if no client URL has answered.
+type Revision struct {
+	Number    int64
+	ClientURL string // where it was read
+}
+
 // factReader hands out the facts in their order. If they run out, it notes the question, and replies as if nobody had
 // answered. So the rules needn't know whether a fact has arrived yet.
 type factReader struct {
@@ -148,6 +156,11 @@ func (s *search) askForWitnesses(timeout time.Duration, answers ...Answer) []Wit
 		return nil
 	}
 	return s.ask(Question{Kind: FindWitnesses, Answers: answers, Timeout: timeout, IsKnown: s.isFollowing()}).Witnesses
+}
+
+// askForRevision returns the revision of an answer's cluster.
+func (s *search) askForRevision(a Answer) Revision {
+	return s.ask(Question{Kind: ReadRevision, Answers: []Answer{a}, Timeout: compareTimeout + 8*time.Duration(a.Took)}).Revision
 }
 
 // witnessesOf returns the voters that have confirmed the list of an answer so far.

@@ -62,6 +62,23 @@ func (s *search) preferWitnessedList(best candidate, answers []Answer, asked []T
 	return best
 }
 
+// avoidEmptyHalf is like avoidStray, for the member that has founded the cluster. Its flags still name only itself, so
+// without its data, it starts as a cluster of one with the same IDs. The rule is only for a cluster that is new to us.
+func (s *search) avoidEmptyHalf(best candidate) candidate {
+	used := s.attemptWith(Used)
+	if !isAlone(best.Answer) || used == nil || s.last.ClusterID == best.ClusterID || s.known.Purpose == Accept {
+		return best
+	}
+	claimants := where(s.answersAt(s.named(), best.Answer, compareTimeout), func(a Answer) bool {
+		return a.ClusterID == best.ClusterID && !member.IsDefaultURL(best.URL) && (a.IsHidden || isLargerWith(a, []string{best.URL}))
+	})
+	if len(claimants) == 0 || s.askForRevision(best.Answer).Number != member.EmptyRevision {
+		return best
+	}
+	best.halves = []member.Half{{Members: best.Members, AskedAt: []string{best.URL}, Answers: true}}
+	return s.prefer(best, s.fillInIfHidden(claimants[0], used.Source), OtherIsEmpty)
+}
+
 // previousMembers returns the running proxy's members, or else those in the cluster file if that was used.
 func (s *search) previousMembers() []member.Member {
 	if s.isFollowing() || !s.isFromFile() {
@@ -143,6 +160,9 @@ func isFromHalf(a Answer, half member.Half, ours []member.Member) bool {
 func withoutKnownHalves(first Answer, answers []Answer, halves []member.Half) (rest []Answer, remaining []member.Half) {
 	rest = answers
 	for _, half := range halves {
+		if first.IsHidden && slices.Contains(half.AskedAt, first.URL) { // the half had no auth, so its member has joined ours
+			continue
+		}
 		notFromHalf := where(rest, func(a Answer) bool { return !isFromHalf(a, half, first.Members) })
 		half.Answers = len(notFromHalf) < len(rest)
 		rest = notFromHalf
@@ -163,6 +183,8 @@ func withoutKnownHalves(first Answer, answers []Answer, halves []member.Half) (r
 // answers from our half.
 func hasLeftItsHalf(m member.Member, first Answer, others []Answer) bool {
 	isFromIt := func(a Answer) bool { return m.IsAt(a.URL) && slices.ContainsFunc(a.Members, m.Is) }
-	replacesIt := func(now member.Member) bool { return now.ID != m.ID && slices.ContainsFunc(now.ClientURLs, m.IsAt) }
+	replacesIt := func(now member.Member) bool {
+		return now.ID != m.ID && now.ID != 0 && slices.ContainsFunc(now.ClientURLs, m.IsAt) // without an ID, it only stands for an endpoint
+	}
 	return isFromIt(first) || slices.ContainsFunc(others, isFromIt) || slices.ContainsFunc(first.Members, replacesIt)
 }

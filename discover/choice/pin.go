@@ -8,13 +8,27 @@ import (
 )
 
 // Pin is the cluster to which all answers must belong. It is the first of these: the one that the operator accepts,
-// the running proxy's, the one in --cluster-id, the one in the cluster file if that is tried, and that of the first good
-// list. Only the last can still change, once: see stray.go.
+// the running proxy's, the one in --cluster-id, the one in the cluster file if that is tried or the new source leads to
+// it, and that of the first good list. Only the last two can still change, once: see stray.go.
 type Pin struct {
 	ID   member.ClusterID // 0 = any cluster counts
 	By   PinnedBy
 	Path string // of the cluster file, for ByFile
+
+	// The cluster file keeps these with the ID.
+	Basis   Basis
+	StrayOf member.ClusterID // see member.List.StrayOf
 }
+
+// Basis says whether anybody has decided for the pinned cluster.
+type Basis string
+
+// The bases.
+const (
+	Found      Basis = "found"  // it has only answered at the source
+	Chosen     Basis = "chosen" // the operator has named it, with accept-cluster or --cluster-id
+	Unrecorded Basis = ""       // a release before 2.0.0 has saved it; that counts as Chosen while the source is unchanged
+)
 
 // PinnedBy says where a Pin is from.
 type PinnedBy string
@@ -24,11 +38,74 @@ const (
 	BySetting  PinnedBy = ""
 	ByFile     PinnedBy = "file"
 	ByAnswer   PinnedBy = "answer"
-	BySize     PinnedBy = "size" // the first answer was from a stray member
+	BySize     PinnedBy = "size" // the cluster that would have been pinned is a stray member
 	ByOperator PinnedBy = "operator"
 )
 
 func (s *search) isOtherCluster(a Answer) bool { return s.pin.ID != 0 && a.ClusterID != s.pin.ID }
+
+// keepSavedCluster is for a search without a pin, after it has asked a source. If the cluster file is for other flags,
+// its cluster still wins if the source leads there. So a mistyped URL beside correct ones moves no proxy, while a
+// source that only names another cluster does.
+func (s *search) keepSavedCluster(source Source) {
+	if s.file.State != ForOtherFlags || s.known.AnyCluster || !s.leadsToSavedCluster(source) {
+		return
+	}
+	pin := Pin{ID: s.file.Pin.ID, By: ByFile, Path: s.file.Path, Basis: Found}
+	if s.file.Pin.Basis == Chosen {
+		pin.Basis = Chosen
+	}
+	s.judgeAgain(pin, source)
+	if s.peers.First() == nil { // its members may only have been slow
+		s.askInTurn(source.URLs, source, 0)
+	}
+}
+
+// leadsToSavedCluster reports whether the cluster in the file answers at one of a source's URLs, or had a member at one
+// that is silent.
+func (s *search) leadsToSavedCluster(source Source) bool {
+	saved := s.file.List
+	var first Answer
+	if p := s.peers.First(); p != nil {
+		first = p.Answer
+	}
+	if first.ClusterID == saved.ClusterID {
+		return true
+	}
+	answers := append(s.answersAt(targetsAt(source.URLs, source.Access), first, compareTimeout), first)
+	if slices.ContainsFunc(answers, func(a Answer) bool { return a.ClusterID == saved.ClusterID }) {
+		return true
+	}
+
+	// Endpoints that have only stood in for a hidden list don't count, and neither do URLs that any cluster may have.
+	members := where(saved.Members, func(m member.Member) bool { return m.ID != 0 })
+	silent := where(source.URLs, func(url string) bool {
+		hasAnswered := slices.ContainsFunc(answers, func(a Answer) bool { return a.URL == url })
+		return !hasAnswered && !member.IsDefaultURL(url) && (listsURL(members, url) || slices.Contains(saved.PeerURLs, url))
+	})
+
+	// The operator may have stopped a stray member before correcting the source.
+	if len(silent) > 0 && len(s.file.members()) == 1 && s.file.Pin.Basis != Chosen && isLargerWith(first, silent) {
+		return !s.outranks(first, Revision{})
+	}
+	return len(silent) > 0
+}
+
+// judgeAgain replaces the pin, and judges the answers of step 1 as if it had been there from the start, and as if the
+// answers in first had come before them.
+func (s *search) judgeAgain(pin Pin, source Source, first ...Answer) {
+	s.pin = pin
+	answers := first
+	for n, p := range s.peers {
+		if p.IsGood() || p.IsRefused() {
+			s.peers[n].Code = NoTurn // until it is judged again
+			answers = append(answers, p.Answer)
+		}
+	}
+	for _, a := range answers {
+		s.record(a, source)
+	}
+}
 
 // doubtAbout is for URLs at which any cluster may answer. They may be another way to the cluster that the operator
 // means, but must never lead to another one. It returns why an answer from there doesn't count, or "". Unlike

@@ -50,9 +50,9 @@ func TestDefaultURLsShowNoStrayMember(t *testing.T) {
 		self := member.Member{ID: 1, Name: "a", PeerURLs: []string{url}}
 		ours := Answer{Target: Target{URL: url}, ClusterID: 1, Members: []member.Member{self}}
 		other := Answer{Target: Target{URL: "http://b:2380"}, ClusterID: 2, Members: append(listOf("b"), self)}
-		s := newSearch(Known{}, []Fact{{Answers: []Answer{other}}, {Witnesses: []Witness{{Answer: other}}}})
-		if _, larger := s.foreignAnswers(ours, []Target{other.Target}); (larger != nil) != want {
-			t.Errorf("%s: got %v", url, larger)
+		s := newSearch(Known{}, []Fact{{Answers: []Answer{other}}})
+		if _, claimants := s.foreignAnswers(ours, []Target{other.Target}); (len(claimants) > 0) != want {
+			t.Errorf("%s: got %v", url, claimants)
 		}
 	}
 }

@@ -10,14 +10,15 @@ import (
 func (s *search) result(winner candidate) Choice {
 	choice := Choice{Rule: winner.rule, Winner: winner.Answer, ClientURLs: urlsToSave(winner.Answer, true)}
 	if s.known.Purpose == Compare {
-		choice.Foreign = clustersOf(s.foreignAnswers(winner.Answer, s.named()))
+		choice.Foreign = s.clustersOf(s.foreignAnswers(winner.Answer, s.named()))
 	}
 
+	s.pin.StrayOf = s.strayOf(winner.Answer)
 	earlier, banned := s.earlierAndBanned(winner.Answer)
 	choice.NewBans = banned[min(len(s.last.Removed), len(banned)):]
 	list := member.List{
 		ClusterID: winner.ClusterID, Members: winner.Members, PeerURLs: urlsToSave(winner.Answer, false), IsHidden: winner.IsHidden,
-		Earlier: earlier, Others: winner.halves, Removed: banned,
+		Earlier: earlier, Others: winner.halves, Removed: banned, IsChosen: s.pin.Basis != Found, StrayOf: s.pin.StrayOf,
 	}
 	list.Fallbacks = s.fallbacks(list, winner.Answer)
 

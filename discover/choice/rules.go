@@ -79,6 +79,9 @@ func (s *search) choose(first Answer) candidate {
 	// witnesses, the cluster is split.
 	best = s.preferWitnessedList(best, all, targets)
 
+	// Halves. A founder that has lost its data is a half with a witness, even if the other half can't have one yet.
+	best = s.avoidEmptyHalf(best)
+
 	if !s.isRefresh() {
 		return best
 	}

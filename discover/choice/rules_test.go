@@ -51,6 +51,63 @@ func TestRules(t *testing.T) {
 			resolve gives an error: no member
 			--cluster-id 1
 			resolve gives b:2379 (first answer); hidden`},
+		{"a mistyped URL beside correct ones moves no proxy", `
+			--endpoints a b c
+			a b c serve
+			d serves as cluster 2
+			refresh gives a b c (first answer)
+			the proxy restarts with other flags:
+			--endpoints d b c
+			compare gives a b c (first answer); also finds cluster 2
+			refresh gives a b c (first answer)`},
+		{"not even while the saved members are silent", `
+			--initial-cluster a b c
+			a b c serve
+			d serves as cluster 2
+			refresh gives a b c (first answer)
+			a b c are off
+			the proxy restarts with other flags:
+			--endpoints d b c
+			refresh gives an error: wrong cluster
+			a b c serve
+			refresh gives a b c (first answer)`},
+		{"or if a later source leads to the other cluster", `
+			--initial-cluster a b c
+			a b c serve
+			d serves as cluster 2
+			refresh gives a b c (first answer)
+			a b c are off
+			the proxy restarts with other flags:
+			--initial-cluster b c
+			--endpoints d
+			refresh gives an error: wrong cluster`},
+		{"a restart with the correct URLs is enough, even if some are silent", `
+			--endpoints d b c
+			d serves as cluster 2
+			d has auth
+			refresh gives d:2379 b:2379 c:2379 (first answer); cluster 2; hidden
+			a b c serve
+			c is off
+			the proxy restarts with other flags:
+			--endpoints a b c
+			refresh gives a b c (first answer)`},
+		{"or if a new cluster answers at all the saved members' URLs", `
+			--initial-cluster a b c
+			a b c serve
+			refresh gives a b c (first answer)
+			a b c serve as cluster 2
+			the proxy restarts with other flags:
+			--initial-cluster a b
+			refresh gives a b c (first answer); cluster 2`},
+		{"or if any cluster is allowed", `
+			--initial-cluster a
+			a serves
+			d serves as cluster 2
+			refresh gives a (first answer)
+			the proxy restarts with other flags:
+			--initial-cluster d a
+			--cluster-id any
+			refresh gives d (first answer); cluster 2`},
 
 		// A stray member.
 		{"a new proxy passes over a stray member", `
@@ -67,16 +124,66 @@ func TestRules(t *testing.T) {
 			the proxy restarts with other flags:
 			--initial-cluster a b c
 			refresh gives a b c (first answer); passes over a stray member`},
-		{"a member isn't stray if the larger cluster has no quorum", `
+		{"even if the stray member was stopped first", `
+			--initial-cluster a
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2
+			a b c serve
+			a is off
+			the proxy restarts with other flags:
+			--initial-cluster a b c
+			refresh gives a b c (first answer)`},
+		{"a higher revision doesn't help a stray member, because a restore raises it", `
+			--initial-cluster a b c
+			a b c serve
+			a serves as cluster 2
+			a has a higher revision
+			refresh gives a b c (first answer); passes over a stray member`},
+		{"a member that has never stored a key loses to a cluster without a quorum", `
+			--initial-cluster a b c
+			b lists a b c, without a quorum
+			a serves as cluster 2
+			a has never stored a key
+			refresh gives a b c (first answer); passes over a stray member`},
+		{"and to a cluster that hides its list", `
+			--endpoints a b c
+			a b c serve
+			b c have auth
+			a serves as cluster 2
+			a has never stored a key
+			resolve gives a:2379 b:2379 c:2379 (first answer); hidden; passes over a stray member
+			refresh gives a:2379 b:2379 c:2379 (first answer); hidden; passes over a stray member`},
+		{"but not to an unrelated cluster", `
+			--initial-cluster a b
+			a serves as cluster 2
+			a has never stored a key
+			b c serve
+			refresh gives a (first answer); cluster 2`},
+		{"a member with keys doesn't lose to a cluster that has never stored one", `
+			--initial-cluster a b c
+			a b c serve
+			b c have never stored a key
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2
+			refresh gives a (first answer); cluster 2`},
+		{"or to one that hides its list", `
+			--endpoints a b c
+			a b c serve
+			b c have auth
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2`},
+		{"or to one without a quorum", `
 			--initial-cluster a b c
 			a b c serve
 			a serves as cluster 2
 			b c have no quorum
+			b c have a higher revision
 			refresh gives a (first answer); cluster 2`},
-		{"or if the larger cluster doesn't list it", `
+		{"or to one that doesn't list it", `
 			--initial-cluster a b c
 			a serves as cluster 2
 			b c serve
+			b c have a higher revision
 			refresh gives a (first answer); cluster 2`},
 		{"--cluster-id may choose a stray member", `
 			--initial-cluster a b c
@@ -84,14 +191,66 @@ func TestRules(t *testing.T) {
 			a b c serve
 			a serves as cluster 2
 			compare gives a (first answer); cluster 2; is a stray member of cluster 1`},
-		{"a proxy that follows a stray member keeps it", `
+		{"a proxy that follows a stray member keeps it, unless the other cluster has a higher revision", `
 			--initial-cluster a b c
 			a serves as cluster 2
 			refresh gives a (first answer); cluster 2
 			a b c serve
 			a serves as cluster 2
 			refresh all gives a (first answer); cluster 2
-			foreign gives nothing; is a stray member of cluster 1`},
+			foreign gives nothing; is a stray member of cluster 1
+			refresh gives a (first answer); cluster 2
+			that has asked a:2380, b:2380, c:2380, the revision at b, the revision at a, the revision at c, the revision at a
+			b c have a higher revision
+			refresh gives a (first answer); cluster 2; refuses requests because of cluster 1
+			accept cluster 1 gives a b c (first answer)`},
+		{"that refusal outlasts the other cluster and a restart, and so does the choice that ends it", `
+			--initial-cluster a b c
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2
+			a b c serve
+			b c have a higher revision
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2; refuses requests because of cluster 1
+			b c are off
+			the proxy restarts
+			refresh gives a (first answer); cluster 2; refuses requests because of cluster 1
+			accept cluster 2 gives a (first answer); cluster 2
+			a b c serve
+			b c have a higher revision
+			a serves as cluster 2
+			the proxy restarts
+			refresh gives a (first answer); cluster 2
+			the proxy restarts with other flags:
+			--initial-cluster b a
+			refresh gives a (first answer); cluster 2`},
+		{"a hidden list with a higher revision has the same effect, and --cluster-id is a choice too", `
+			--endpoints a b c
+			a b c serve
+			b c have auth
+			b c have a higher revision
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2; refuses requests because of cluster 1
+			the proxy restarts
+			--cluster-id 2
+			refresh gives a (first answer); cluster 2
+			the proxy restarts
+			refresh gives a (first answer); cluster 2`},
+		{"an earlier release's file is a choice until the source changes", `
+			--initial-cluster a b c
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2
+			an earlier release has saved that list
+			a b c serve
+			b c have a higher revision
+			a serves as cluster 2
+			the proxy restarts
+			refresh gives a (first answer); cluster 2
+			the proxy restarts
+			refresh gives a (first answer); cluster 2
+			the proxy restarts with other flags:
+			--initial-cluster a b
+			refresh gives a b c (first answer); passes over a stray member`},
 
 		// Bans.
 		{"a recovery bans the others, even after a restart with other flags", `
@@ -158,6 +317,26 @@ func TestRules(t *testing.T) {
 			a serves
 			b c serve
 			refresh gives b c (witnessed list); other half a`},
+		{"even without a quorum there, if the founder has never stored a key", `
+			--initial-cluster a b c
+			b lists a b c, without a quorum
+			a serves
+			a has never stored a key
+			refresh gives a b c (other is empty); other half a
+			refresh gives a b c (first answer); other half a`},
+		{"or if auth hides the larger half's list", `
+			--endpoints a b c
+			a b c serve
+			b c have auth
+			a serves
+			a has never stored a key
+			refresh gives a:2379 b:2379 c:2379 (other is empty); hidden; other half a
+			refresh gives a:2379 b:2379 c:2379 (first answer); hidden; other half a
+			the proxy restarts
+			refresh gives a:2379 b:2379 c:2379 (first answer); hidden; other half a
+			A b c serve
+			a b c have auth
+			refresh gives a:2379 b:2379 c:2379 (first answer); hidden`},
 		{"a running proxy stays with the half that it knows, even after a restart", `
 			--initial-cluster a b
 			a serves

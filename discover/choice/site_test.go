@@ -33,7 +33,11 @@ type machine struct {
 	list                              []member.Member
 	hasQuorum, hasAuth, hasNoPeerPort bool
 	isUnexpected                      bool
+	revision                          int64 // 0 = someKeys
 }
+
+// someKeys is the revision of a machine about which a situation says nothing.
+const someKeys = 10
 
 // lines has all that a situation can say. Each function gets the groups of its pattern.
 var lines = map[string]func(s *site, args ...string){
@@ -44,15 +48,16 @@ var lines = map[string]func(s *site, args ...string){
 	`--endpoints (.*)`:                func(s *site, a ...string) { s.add(endpoints(Static, clientURLs(a[0]))) },
 	`ETCD_ENDPOINTS (.*)`:             func(s *site, a ...string) { s.add(endpoints(LastResort, clientURLs(a[0]))) },
 	`no flags, and localhost is (\w)`: func(s *site, a ...string) { s.add(Source{Name: "default", Kind: Default, URLs: peerURLs(a[0])}) },
-	`--cluster-id (\d)`:               func(s *site, a ...string) { s.known.Pin.ID = clusterID(a[0]) },
+	`--cluster-id (\d)`:               func(s *site, a ...string) { s.known.Pin = Pin{ID: clusterID(a[0]), Basis: Chosen} },
 	`--strict-sources`:                func(s *site, _ ...string) { s.known.Strict = true },
 	`only --data-dir`:                 func(s *site, _ ...string) { s.known.PreferFile = true; s.add(Source{Name: "default", Kind: Default}) },
 	`--cluster-id any`:                func(s *site, _ ...string) { s.known.AnyCluster = true },
 	`this machine's member is (\w)`:   func(s *site, a ...string) { s.known.OwnURLs = peerURLs(a[0]) },
 
 	// The proxy.
-	`the proxy restarts`:                   func(s *site, _ ...string) { s.known.Memory = Memory{} },
-	`the proxy restarts with other flags:`: func(s *site, _ ...string) { s.known = Known{} },
+	`the proxy restarts`:                     func(s *site, _ ...string) { s.known.Memory = Memory{} },
+	`the proxy restarts with other flags:`:   func(s *site, _ ...string) { s.known = Known{} },
+	`an earlier release has saved that list`: func(s *site, _ ...string) { s.file.Pin.Basis = Unrecorded },
 	`etcd's own proxy has saved (.*)`: func(s *site, a ...string) {
 		s.file = File{State: FromEtcd, List: member.List{PeerURLs: peerURLs(a[0])}, Source: Source{Name: "file", Kind: Saved, URLs: peerURLs(a[0])}}
 	},
@@ -71,6 +76,8 @@ var lines = map[string]func(s *site, args ...string){
 	`([\w ]+) (?:is|are) off`:                 func(s *site, a ...string) { s.change(a[0], func(m *machine) { *m = machine{} }) },
 	`([\w ]+) ha(?:s|ve) no quorum`:           func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasQuorum = false }) },
 	`([\w ]+) ha(?:s|ve) auth`:                func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasAuth = true }) },
+	`([\w ]+) ha(?:s|ve) never stored a key`:  func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.revision = member.EmptyRevision }) },
+	`([\w ]+) ha(?:s|ve) a higher revision`:   func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.revision = 2 * someKeys }) },
 	`the peer port of ([\w ]+) is closed`:     func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasNoPeerPort = true }) },
 	`(\w) doesn't match the settings`:         func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.isUnexpected = true }) },
 	`that has asked (.*)`:                     func(s *site, a ...string) { s.expect(strings.Join(s.asked, ", "), a[0]) },
@@ -199,6 +206,7 @@ func (s *site) keep(choice Choice) {
 		saved.URLs = member.AppendNew(slices.Clone(saved.Given), choice.ClientURLs...)
 	}
 	s.file, s.flags = File{State: ForSameFlags, List: choice.Next.List, Source: saved}, fmt.Sprint(s.known.Sources)
+	s.file.Pin = choice.Next.Pin
 }
 
 func (s *site) reply(q Question, asUser bool) (fact Fact) {
@@ -216,6 +224,13 @@ func (s *site) reply(q Question, asUser bool) (fact Fact) {
 		}
 	case FindWitnesses:
 		fact.Witnesses = s.witnesses(q.Answers)
+	case ReadRevision:
+		name := member.MachineOf(q.Answers[0].URL)
+		if name == "" { // the proxy's own list
+			name = q.Answers[0].Members[0].Name
+		}
+		s.asked = append(s.asked, "the revision at "+name)
+		fact.Revision.Number = cmp.Or(s.machines[name].revision, someKeys)
 	case ReadFile:
 		fact.File = s.file
 		if s.file.State == ForSameFlags && s.flags != fmt.Sprint(s.known.Sources) {
@@ -282,6 +297,7 @@ func describe(choice Choice) string {
 	add(list.ClusterID > 1, fmt.Sprintf("cluster %d", uint64(list.ClusterID)))
 	add(list.IsHidden, "hidden")
 	add(choice.Stray != nil, "passes over a stray member")
+	add(list.StrayOf != 0, fmt.Sprintf("refuses requests because of cluster %d", uint64(list.StrayOf)))
 	for _, earlier := range list.Earlier {
 		add(true, "keeps"+names(earlier))
 	}

@@ -37,6 +37,7 @@ type File struct {
 	Path   string
 	Source Source      // how to ask its members
 	List   member.List // without a cluster ID if the file is FromEtcd
+	Pin    Pin         // the pin that the file stands for
 }
 
 // FileState describes the cluster file: missing, unreadable, or written for which source flags.
@@ -152,6 +153,7 @@ func (s *search) askSource(source Source) []member.Foreign {
 	if wasPinned || source.Kind == Default {
 		return nil
 	}
+	s.keepSavedCluster(source)
 	return s.avoidStray(source)
 }
 
@@ -164,7 +166,7 @@ func (s *search) adoptFile() {
 
 	// Another cluster may use these addresses by now.
 	if s.pin.ID == 0 && s.file.List.ClusterID != 0 && !s.known.AnyCluster {
-		s.pin = Pin{ID: s.file.List.ClusterID, By: ByFile, Path: s.file.Path}
+		s.pin = s.file.Pin
 	}
 }
 

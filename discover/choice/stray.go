@@ -7,45 +7,73 @@ import (
 )
 
 // This file is about a source that leads to several clusters. That is usually harmless, as during a migration. The
-// exception is a stray member: a cluster of one, at an address that a larger cluster with a witness still lists.
+// exception is a stray member: a cluster of one, at an address that a larger cluster still lists. It has usually lost its
+// data. But it may also have been restored, or be the only one with data, so neither size nor revision decides alone.
 
-// avoidStray is for a search without a pin, after it has asked a source. If the first list is from a stray member, all
-// answers are judged again, as if the larger cluster had been pinned and had answered first. If it is from another
-// cluster of one, that cluster stays, and avoidStray returns the other clusters at the source's URLs.
-func (s *search) avoidStray(source Source) []member.Foreign {
+// avoidStray is for a search that had no pin, after it has asked a source. If the first list is from a cluster of one that
+// another cluster outranks, all answers are judged again, as if the other cluster had been pinned and had answered first.
+// Otherwise, the cluster of one stays, and avoidStray returns the other clusters at the source's URLs.
+func (s *search) avoidStray(source Source) (beside []member.Foreign) {
 	first := s.peers.First()
-	if first == nil || !isAlone(first.Answer) {
+	if first == nil || !isAlone(first.Answer) || s.pin.Basis == Chosen {
 		return nil
 	}
 	lone := first.Answer
-	foreign, larger := s.foreignAnswers(lone, targetsAt(source.URLs, source.Access))
-	if larger == nil {
-		return clustersOf(where(foreign, func(a Answer) bool { return a.ClusterID != lone.ClusterID }), nil)
-	}
-
-	s.stray = &lone
-	s.pin = Pin{ID: larger.ClusterID, By: BySize}
-	answers := []Answer{larger.Answer}
-	for n, p := range s.peers {
-		if (p.IsGood() || p.IsRefused()) && p.Target != larger.Target {
-			s.peers[n].Code = NoTurn // until it is judged again
-			answers = append(answers, p.Answer)
+	foreign, claimants := s.foreignAnswers(lone, targetsAt(source.URLs, source.Access))
+	for _, other := range claimants {
+		if s.outranks(other, s.askForRevision(lone)) {
+			s.stray = &lone
+			s.judgeAgain(Pin{ID: other.ClusterID, By: BySize, Basis: Found}, source, s.fillInIfHidden(other, source))
+			return nil
 		}
 	}
-	for _, a := range answers {
-		s.record(a, source)
-	}
-	return nil
+	return s.clustersOf(where(foreign, func(a Answer) bool { return a.ClusterID != lone.ClusterID }), nil)
 }
+
+// outranks reports whether a search without a pin prefers a claimant to a cluster of one with this revision.
+func (s *search) outranks(claimant Answer, lone Revision) bool {
+	// A member that has never stored a key has nothing to lose, so the claimant needn't prove anything.
+	if lone.Number == member.EmptyRevision {
+		return true
+	}
+	// Members that were started with the lone member's name, but never added, form an empty cluster that lists it.
+	return s.isConfirmed(claimant) && s.askForRevision(claimant).Number != member.EmptyRevision
+}
+
+// strayOf returns Pin.StrayOf for the list that has won. A proxy that has found a stray member can't just leave it,
+// because clients may have written there. But it must not add to these writes, once another cluster is known to have more.
+func (s *search) strayOf(ours Answer) member.ClusterID {
+	isDecided := s.pin.Basis != Found || len(s.known.OwnURLs) > 0 // a promotion is a choice, too
+	if s.pin.StrayOf != 0 || isDecided || !s.isRefresh() || !isAlone(ours) {
+		return s.pin.StrayOf
+	}
+	_, claimants := s.foreignAnswers(ours, s.namedOrSRV(ours))
+	for _, other := range claimants {
+		theirs := s.askForRevision(other).Number
+		own := s.askForRevision(ours).Number
+		if own != 0 && theirs > own && (other.IsHidden || s.isConfirmed(other)) { // a hidden list can't have a witness
+			return other.ClusterID
+		}
+	}
+	return 0
+}
+
+// isConfirmed reports whether an answer shows a list, and that has a witness.
+func (s *search) isConfirmed(a Answer) bool { return !a.IsHidden && len(s.askForWitnesses(0, a)) > 0 }
 
 func (s *search) isStray(a Answer) bool { return s.stray != nil && a.URL == s.stray.URL }
 
 // isAlone reports whether an answer is from a cluster of one. A hidden list doesn't show that.
 func isAlone(a Answer) bool { return len(a.Listed()) == 1 }
 
-// foreignAnswers returns the answers of other clusters at those named URLs that aren't in our list. If our cluster is
-// a stray member, it also returns a witness of the larger cluster.
-func (s *search) foreignAnswers(ours Answer, named []Target) (foreign []Answer, larger *Witness) {
+// isLargerWith reports whether an answer's list has several voters, and one of these URLs.
+func isLargerWith(a Answer, urls []string) bool {
+	return len(member.Voters(a.Listed())) > 1 && slices.ContainsFunc(urls, func(url string) bool { return listsURL(a.Members, url) })
+}
+
+// foreignAnswers returns the answers of other clusters at those named URLs that aren't in our list. If our cluster has one
+// member, the claimants are those of them to which it may belong: they are larger and list it, or auth hides their list.
+func (s *search) foreignAnswers(ours Answer, named []Target) (foreign, claimants []Answer) {
 	targets := where(named, func(t Target) bool { return t.URL != ours.URL && !listsURL(ours.Members, t.URL) })
 	if isAlone(ours) && len(targets) > 0 { // the source may only have an alias of the member
 		targets = append(targets, targetsOf(ours.Members, ours.Access)...)
@@ -64,34 +92,39 @@ func (s *search) foreignAnswers(ours Answer, named []Target) (foreign []Answer, 
 		}
 	}
 
-	listUs := where(foreign, func(a Answer) bool {
-		isLarger := a.ClusterID != ours.ClusterID && len(member.Voters(a.Listed())) > 1
-		return isLarger && slices.ContainsFunc(ownURLs, func(url string) bool { return listsURL(a.Members, url) })
+	return foreign, where(foreign, func(a Answer) bool {
+		return a.ClusterID != ours.ClusterID && len(ownURLs) > 0 && (a.IsHidden || isLargerWith(a, ownURLs))
 	})
-	if witnesses := s.askForWitnesses(0, listUs...); len(witnesses) > 0 {
-		larger = &witnesses[0]
-	}
-	return foreign, larger
 }
 
 // clustersOf returns each cluster in the results of foreignAnswers once.
-func clustersOf(foreign []Answer, larger *Witness) (clusters []member.Foreign) {
+func (s *search) clustersOf(foreign, claimants []Answer) (clusters []member.Foreign) {
+	witnesses := s.askForWitnesses(0, where(claimants, func(a Answer) bool { return !a.IsHidden })...)
 	for _, a := range foreign {
-		if !slices.ContainsFunc(clusters, func(c member.Foreign) bool { return c.ClusterID == a.ClusterID }) {
-			listsMember := larger != nil && larger.ClusterID == a.ClusterID
-			clusters = append(clusters, member.Foreign{ClusterID: a.ClusterID, URL: a.URL, NeedsUser: a.IsHidden, ListsMember: listsMember})
+		if slices.ContainsFunc(clusters, func(c member.Foreign) bool { return c.ClusterID == a.ClusterID }) {
+			continue
 		}
+		other := member.Foreign{ClusterID: a.ClusterID, URL: a.URL, NeedsUser: a.IsHidden}
+		other.ListsMember = slices.ContainsFunc(witnesses, func(w Witness) bool { return w.ClusterID == a.ClusterID })
+		if slices.ContainsFunc(claimants, func(c Answer) bool { return c.Target == a.Target }) {
+			revision := s.askForRevision(a)
+			other.Revision, other.ClientURL = revision.Number, revision.ClientURL
+		}
+		clusters = append(clusters, other)
 	}
 	return clusters
 }
 
-// foreignForProxy returns the other clusters at the source of a running proxy. The proxy keeps its cluster even if
-// that is a stray member, because its clients have written there.
+// foreignForProxy returns the other clusters at the source of a running proxy.
 func (s *search) foreignForProxy() []member.Foreign {
 	ours := Answer{Target: Target{Access: s.known.Access}, ClusterID: s.known.List.ClusterID, Members: s.known.List.Members, IsHidden: s.known.List.IsHidden, Took: s.known.Took}
-	named := s.known.Named
-	if len(named) == 0 && isAlone(ours) { // the cluster file has spared the proxy the lookup
-		named = s.srvTargets()
+	return s.clustersOf(s.foreignAnswers(ours, s.namedOrSRV(ours)))
+}
+
+// namedOrSRV is like named, but reads the SRV records for a cluster of one if the cluster file has spared the proxy the lookup.
+func (s *search) namedOrSRV(ours Answer) []Target {
+	if named := s.named(); len(named) > 0 || !isAlone(ours) {
+		return named
 	}
-	return clustersOf(s.foreignAnswers(ours, named))
+	return s.srvTargets()
 }

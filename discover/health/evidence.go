@@ -29,6 +29,9 @@ type Evidence struct {
 	ListUnconfirmed bool `json:"list_unconfirmed,omitempty"` // see member.List.IsHidden
 	OnlyTLS         bool `json:"only_tls,omitempty"`         // see member.List.OnlyTLS
 
+	IsChosen bool             `json:"cluster_chosen,omitempty"` // see member.List
+	StrayOf  member.ClusterID `json:"stray_of,omitempty"`       // see member.List
+
 	Foreign []member.Foreign `json:"other_clusters,omitempty"`  // see Inspector.AddForeign
 	Earlier []member.Member  `json:"earlier_members,omitempty"` // the oldest list in member.List.Earlier
 
@@ -184,10 +187,11 @@ type Row struct {
 	// ForcedBy says where this machine's member has force-new-cluster in the settings for its next start, or is "".
 	ForcedBy string `json:"force_new_cluster,omitempty"`
 
-	OtherClusterID     member.ClusterID `json:"other_cluster_id,omitempty"`     // the other cluster that answers at one of its URLs, if any
-	OtherClusterServed bool             `json:"other_cluster_served,omitempty"` // its peer port shows that the other cluster has had a quorum
-	Stray              bool             `json:"stray,omitempty"`                // its peer port shows that the other cluster has only one member
-	OtherMembers       []member.Member  `json:"-"`                              // the member list at that peer port; nil if a proxy was asked
+	OtherClusterID       member.ClusterID `json:"other_cluster_id,omitempty"`       // the other cluster that answers at one of its URLs, if any
+	OtherClusterRevision int64            `json:"other_cluster_revision,omitempty"` // 0 unless the other cluster has answered at a client URL
+	OtherClusterServed   bool             `json:"other_cluster_served,omitempty"`   // its peer port shows that the other cluster has had a quorum
+	Stray                bool             `json:"stray,omitempty"`                  // its peer port shows that the other cluster has only one member
+	OtherMembers         []member.Member  `json:"-"`                                // the member list at that peer port; nil if a proxy was asked
 
 	serverName    string // the name that the certificate at AnsweredAt must have; "" = the host
 	metricsURL    string // one of Inspector.MetricsURLs, if the member is read there

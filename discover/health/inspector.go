@@ -147,7 +147,7 @@ func (i *Inspector) markUnreachable(row *Row, m member.Member, clientURLs []stri
 		row.LocalURL = row.LocalURL && isLocal
 		row.failedTLS = row.failedTLS || remote.TLSCause(err) != ""
 		if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok && !isLocal { // any etcd may be at localhost
-			row.OtherClusterID = wrong.Seen
+			row.OtherClusterID, row.OtherClusterRevision = wrong.Seen, wrong.Revision
 		}
 
 		cause, problem := i.causeAt(m, clientURL, err)

@@ -37,7 +37,7 @@ func Judge(e Evidence) *Verdict {
 	v.Unchecked = v.unchecked(v.Members.Answering(), v.Members.Voters().Serving())
 
 	switch {
-	case !v.HasQuorum() || v.HasAlarm() || v.Has(WritesFail):
+	case !v.HasQuorum() || v.HasAlarm() || v.Has(WritesFail) || v.Has(NotChosen):
 		v.State = Failing
 	case e.Limit != NoLimit || slices.ContainsFunc(v.Problems, func(p Problem) bool { return !p.Warning }):
 		v.State = Degraded
@@ -147,16 +147,6 @@ func (v *Verdict) findWhoAnswersInstead() {
 	case isSilent && e.WrongCluster != nil:
 		v.OtherCluster = e.WrongCluster.Seen
 		v.add(OtherCluster)
-	}
-}
-
-// findStray is for a cluster of one whose member belongs to a larger cluster.
-func (v *Verdict) findStray() {
-	for _, other := range v.evidence.Foreign {
-		if other.ListsMember {
-			v.OtherCluster = other.ClusterID
-			v.add(Stray, v.Members...)
-		}
 	}
 }
 

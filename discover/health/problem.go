@@ -48,6 +48,8 @@ const (
 	OnlyRemoved  Code = "only_removed"     // only these members answer, which aren't in the list: see member.Removed
 	OtherCluster Code = "other_cluster"    // Verdict.OtherCluster answers instead of ours
 	Stray        Code = "stray"            // it is our only member, but Verdict.OtherCluster serves and lists its address
+	BesideEmpty  Code = "beside_empty"     // it runs alone and has stored keys, unlike the larger cluster that lists its address
+	NotChosen    Code = "not_chosen"       // the proxy refuses requests because of Verdict.OtherCluster: see member.List.StrayOf
 	NoQuorum     Code = "no_quorum"        // too few voters answer
 	WritesFail   Code = "writes_fail"      // it leads and serves reads, but has failed the WriteProbe
 	Unstarted    Code = "unstarted"        // it is in the member list, but has never joined

@@ -29,7 +29,7 @@ type Verdict struct {
 	Members   Rows        `json:"-"` // sorted by name
 	Halves    []Rows      `json:"-"` // if the cluster is split: the voters of each half, ours first
 
-	OtherCluster member.ClusterID `json:"-"` // set with the problems OtherCluster and Stray
+	OtherCluster member.ClusterID `json:"-"` // set with the problems OtherCluster, Stray and NotChosen, and BesideEmpty if the member is ours
 
 	Sentences
 

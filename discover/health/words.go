@@ -34,8 +34,8 @@ func (v *Verdict) sentences(works string) string {
 	switch {
 	case v.evidence.Recovering != "" && !v.HasQuorum():
 		return "Writes fail while the recovery of " + v.evidence.Recovering + " is running."
-	case v.Has(Stray):
-		text = join(v.With(Stray).Names("and")+" is a stray member: "+v.describeStray()+".", v.Alarm)
+	case v.Has(Stray), v.Has(NotChosen), v.Has(BesideEmpty):
+		text = join(v.describeTwoClusters(), v.Alarm)
 	case v.Has(OnlyRemoved):
 		return "Writes fail: " + v.evidence.OnlyRemoved.Error() + "."
 	case v.Has(OtherCluster):
@@ -208,10 +208,6 @@ func (v *Verdict) explain() {
 			m.Reason = noLeader + ", but others have one: it has just started, or can't reach their peer URLs"
 		}
 	}
-}
-
-func (v *Verdict) describeStray() string {
-	return fmt.Sprintf("it runs alone, while cluster %s serves without it and still lists its address", v.OtherCluster)
 }
 
 // HalfNames names the members of each half, such as "m2 with m3, and m1". Members of one name get their hosts. The

@@ -37,12 +37,16 @@ const (
 	UnusedUnreadable  = "unreadable"
 	UnusedUnreachable = "unreachable" // only while fallbacks serve instead
 	UnusedOtherHalf   = "other_half"  // see Half
+	UnusedStray       = "stray"       // see List.StrayOf
 	UnusedNoTLS       = "no_tls"      // see List.OnlyTLS
 	UnusedUnstarted   = "unstarted"   // the member has no client URL yet
 )
 
 // WhyOwnAddress is Endpoint.Why for UnusedOwnAddress.
 const WhyOwnAddress = "the URL is this proxy's own address: correct that member's --advertise-client-urls"
+
+// WhyNotChosen is Endpoint.Why for UnusedStray.
+const WhyNotChosen = "it gets no requests until you choose a cluster"
 
 // WhyNoTLS is Endpoint.Why for UnusedNoTLS.
 const WhyNoTLS = "the URL has no TLS, unlike all --endpoints: let that member advertise https, or add this URL to --endpoints"

@@ -58,7 +58,16 @@ type List struct {
 	Others []Half
 	// Removed get no requests, at whichever URL they answer.
 	Removed Removed
+
+	// IsChosen means that the operator has decided for this cluster, and it hasn't just answered at the source.
+	IsChosen bool
+	// StrayOf is a cluster with a higher revision to which our only member belongs, or may belong, or 0. Nobody has
+	// chosen between the two, so no member gets requests.
+	StrayOf ClusterID
 }
+
+// EmptyRevision is the revision of a cluster that has never stored a key.
+const EmptyRevision = 1
 
 // Foreign is another cluster to which our source leads, at a URL that isn't in our member list. If our cluster has a single
 // member, an answer with our cluster ID also counts if its list is hidden or differs: it may be from the other half of a split.
@@ -69,11 +78,21 @@ type Foreign struct {
 	// ListsMember means that our cluster is only a stray member: the foreign cluster serves, has several voters, and
 	// lists the address of our only member.
 	ListsMember bool `json:"lists_member,omitempty"`
+
+	// These are only read if our only member may belong to the foreign cluster.
+	Revision  int64  `json:"revision,omitempty"`
+	ClientURL string `json:"client_url,omitempty"` // where the revision was read
 }
 
 // IsInOtherHalf reports whether a client URL leads to another half of a split cluster.
 func (l List) IsInOtherHalf(clientURL string) bool {
 	return slices.ContainsFunc(l.Others, func(h Half) bool { return h.IsAt(clientURL) })
+}
+
+// WhyStray returns why no member gets requests while StrayOf is set.
+func (l List) WhyStray() prose.Text {
+	return prose.F("cluster %s has only one member, and cluster %s at the same source has had a higher revision; "+
+		"to choose one with accept-cluster, see `etcdops proxy status` on the proxy's machine", l.ClusterID, l.StrayOf)
 }
 
 // WhyOtherHalf is why a client URL in another half isn't used.
@@ -157,6 +176,7 @@ func (m Member) MarshalJSON() ([]byte, error) {
 type WrongClusterError struct {
 	Pinned   ClusterID `json:"pinned"`
 	Seen     ClusterID `json:"seen"`
+	Revision int64     `json:"-"` // of Seen; 0 = unknown
 	PinnedBy string    `json:"-"` // the setting or file that contains Pinned, such as --cluster-id; may be empty
 }
 

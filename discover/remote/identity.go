@@ -68,6 +68,9 @@ func IsForbidden(answer *pb.WatchResponse) bool {
 // cluster IDs, because members of different clusters can have the same ID.
 func CheckMember(header *pb.ResponseHeader, m member.Member) error {
 	err := CheckCluster(m.ClusterID, member.ClusterID(header.GetClusterId()))
+	if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok {
+		wrong.Revision = header.GetRevision()
+	}
 	switch seen := member.MemberID(header.GetMemberId()); {
 	case err != nil, m.ID == 0, seen == m.ID:
 		return err

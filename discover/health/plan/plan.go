@@ -50,9 +50,12 @@ func For(v *health.Verdict) []Step {
 		return []Step{{Action: health.Ask, Cause: Limited}}
 	case e.Recovering != "" && !v.HasQuorum():
 		return []Step{{Action: health.Wait, Cause: Recovering}}
-	case v.Has(health.Stray):
-		p.solve(health.Stray, health.ChooseData)
+	case v.Has(health.Stray), v.Has(health.NotChosen):
+		p.add(health.ChooseData, health.Stray, v.Members)
 		p.alarms() // for an operator who keeps this member's data
+		return p.steps
+	case v.Has(health.BesideEmpty): // any other step would delete the only keys
+		p.solve(health.BesideEmpty, health.ChooseData)
 		return p.steps
 	case v.Has(health.OnlyRemoved):
 		accept := []Step{{Action: health.AcceptCluster, Cause: health.OnlyRemoved}}

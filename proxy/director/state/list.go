@@ -23,8 +23,13 @@ func (u ListUpdated) apply(m *Machine) {
 		if !slices.ContainsFunc(u.Members, advertises) {
 			m.remove(e)
 		}
+		switch {
+		case slices.ContainsFunc(u.Members, e.belongsTo) || !m.expectsCalls():
+		// The proxy has left this cluster. The member may serve well, but its watches and locks are about other data.
+		case !slices.ContainsFunc(u.Members, func(v member.Member) bool { return v.ClusterID == e.member.ClusterID }):
+			m.do(DrainCalls{e.id, Pinned, ErrGone})
 		// A member that is cut off never learns of its removal, and no check would find that out.
-		if !slices.ContainsFunc(u.Members, e.belongsTo) && m.expectsCalls() && (e.drain == nil || e.drain.isComplete()) {
+		case e.drain == nil || e.drain.isComplete():
 			e.drain = &drain{since: m.now, cause: ErrGone, next: Resumable}
 			m.do(DrainCalls{e.id, Movable, ErrGone})
 		}
