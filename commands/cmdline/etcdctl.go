@@ -71,7 +71,8 @@ func (l *Etcdctl) addVariables(environ []string) {
 	for _, entry := range environ {
 		variable, value, _ := strings.Cut(entry, "=")
 		name, isEtcdctls := strings.CutPrefix(strings.ToLower(strings.ReplaceAll(variable, "_", "-")), "etcdctl-")
-		if isEtcdctls && isIn(etcdctlFlags, name) {
+		isSpelledRight := variable == strings.ToUpper(strings.ReplaceAll(variable, "-", "_")) // etcdctl ignores other spellings
+		if isEtcdctls && isSpelledRight && isIn(etcdctlFlags, name) {
 			if _, hasFlag := l.Given[name]; hasFlag || value == "" || (hasClusterFlag && isIn("endpoints discovery-srv", name)) {
 				continue
 			}

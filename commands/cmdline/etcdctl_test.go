@@ -14,6 +14,7 @@ func TestParseEtcdctl(t *testing.T) {
 		{"--config-file f get version", "", "[get version] [] map[config-file:f] true"},
 		{"-w table snapshot status f", "", "[-w table snapshot status f] [] map[write-out:table] false"},
 		{"member list --help", "", "[member list --help] [] map[] false"},
+		{"get a", "etcdctl_endpoints=x ETCDCTL-USER=u", "[get a] [etcdctl_endpoints=x ETCDCTL-USER=u] map[] true"},
 		{"--endpoints", "", "[--endpoints] [] map[] false"},
 	} {
 		l := ParseEtcdctl(strings.Fields(c.args), strings.Fields(c.environ))

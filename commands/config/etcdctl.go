@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -55,8 +54,16 @@ func (c *Config) WithEtcdctl(getenv func(string) string) (*Config, error) {
 
 // EtcdctlLogin returns the login in etcdctl's variables.
 func EtcdctlLogin(getenv func(string) string) remote.Credentials {
-	name, password, _ := strings.Cut(getenv("ETCDCTL_USER"), ":")
-	return remote.Credentials{Name: name, Password: cmp.Or(getenv("ETCDCTL_PASSWORD"), password)}
+	return LoginOfEtcdctl(getenv("ETCDCTL_USER"), getenv("ETCDCTL_PASSWORD"))
+}
+
+// LoginOfEtcdctl returns the login for the values of etcdctl's --user and --password. As in etcdctl, a colon only
+// separates a password from the name if there is no other password.
+func LoginOfEtcdctl(user, password string) remote.Credentials {
+	if password == "" {
+		user, password, _ = strings.Cut(user, ":")
+	}
+	return remote.Credentials{Name: user, Password: password}
 }
 
 // EtcdctlFileVariables are etcdctl's variables for TLS files.

@@ -1,7 +1,6 @@
 package lookup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/url"
@@ -13,7 +12,6 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
-	"etcdops/discover/remote"
 )
 
 // connectionTo returns an endpoint and TLS files for a line of etcdctl that names no cluster.
@@ -24,8 +22,8 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 	}
 	conn := filesOf(answer)
 
-	if line.SavesSnapshot() && !answer.HasProxy {
-		if err := f.confirmForBackup(ctx, used, answer, line); err != nil {
+	if line.SavesSnapshot() {
+		if err := f.checkBackup(ctx, used, answer, line); err != nil {
 			return conn, err
 		}
 	}
@@ -36,60 +34,6 @@ func (f Finder) connectionTo(ctx context.Context, used *Target, line *cmdline.Et
 	}
 	conn.Endpoint, err = f.endpointOf(ctx, answer, line)
 	return conn, err
-}
-
-// confirmForBackup asks again with etcdctl's login if auth has hidden a member list, and there are several endpoints.
-// Only the lists show a stray member or a split, and nobody would notice that a backup has their old data.
-// It never changes the choice of the endpoint, but returns an error if that choice is in doubt.
-func (f Finder) confirmForBackup(ctx context.Context, used *Target, answer *Members, line *cmdline.Etcdctl) error {
-	isOursHidden := answer.ListUnconfirmed && len(answer.Evidence.Members) > 1
-	isOtherHidden := slices.ContainsFunc(answer.Foreign, func(other member.Foreign) bool { return other.NeedsUser })
-	if !isOursHidden && !isOtherHidden {
-		return nil
-	}
-
-	name, password, _ := strings.Cut(line.Given["user"], ":")
-	login := remote.Credentials{Name: name, Password: cmp.Or(line.Given["password"], password)}
-	if login.Password == "" { // etcdctl will ask for it
-		f.Notef("not checked without a login: whether the member runs alone, with old data; to check that, set ETCDCTL_PASSWORD")
-		return nil
-	}
-
-	asUser, err := used.asker.Members(ctx, Question{Depth: health.DepthStatus, login: login})
-	if err != nil { // etcdctl reports why the login fails
-		return nil
-	}
-
-	// The first answer was a stray member's if its cluster answers at the address of a member in the full list.
-	firstAnswerWasStray := slices.ContainsFunc(asUser.Evidence.Members, func(m health.Row) bool { return m.OtherClusterID == answer.ClusterID })
-	if firstAnswerWasStray {
-		var larger, stray identity
-		larger.add(asUser)
-		stray.add(answer)
-		stray.name = "the stray member " + answer.Evidence.Members.Answering().Names("and")
-		return twoClusters(false, larger, stray)
-	}
-
-	verdict, choices := health.Judge(asUser.Evidence), byPreference(answer, membersHere(ctx, answer))
-	if asUser.ClusterID == answer.ClusterID && verdict.Has(health.Split) && len(choices) > 0 {
-		return f.confirmHalf(&choices[0], verdict)
-	}
-	return nil
-}
-
-// confirmHalf returns an error if a backup of the chosen member of a split cluster may lack the writes that count. The
-// smaller half is the right one after a recovery. So that half may be saved too, but only if it has had more writes.
-func (f Finder) confirmHalf(chosen *health.Row, verdict *health.Verdict) error {
-	larger := verdict.Halves[0].Serving()
-	isInLarger := larger.ByID(chosen.AnsweredBy) != nil
-	notBehind := larger.Where(func(m *health.Row) bool { return m.Revision >= chosen.Revision })
-	if isInLarger || len(notBehind) == 0 {
-		f.Notef("%s", prose.Text("the cluster is split, and the backup only has one half's data: see `etcdops help split`"))
-		return nil
-	}
-	return console.UsageError(
-		prose.F("for the larger half, add `%s`; for the other, add `%s`", console.Quote("--endpoints", notBehind[0].AnsweredAt), console.Quote("--endpoints", chosen.AnsweredAt)),
-		"can't tell which half of the split cluster to save: %s", verdict.HalfNames())
 }
 
 // endpointOf returns the URL of the preferred member or, for a command that must outlive that member, those of all

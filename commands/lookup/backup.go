@@ -1,0 +1,109 @@
+package lookup
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"etcdops/commands/cmdline"
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/discover/health"
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+	"etcdops/discover/remote"
+)
+
+// A backup replaces an older file, and nobody looks at it until it is needed. So it doesn't guess whose data counts.
+
+// checkBackup returns an error if the member that would be saved may lack the cluster's data.
+func (f Finder) checkBackup(ctx context.Context, used *Target, answer *Members, line *cmdline.Etcdctl) error {
+	choices := byPreference(answer, membersHere(ctx, answer))
+	if len(choices) == 0 { // endpointOf says why
+		return nil
+	}
+	if !answer.HasProxy {
+		if err := f.confirmForBackup(ctx, used, answer, &choices[0], config.LoginOfEtcdctl(line.Given["user"], line.Given["password"])); err != nil {
+			return err
+		}
+	}
+	return refuseBackup(&choices[0], answer.Evidence)
+}
+
+// refuseBackup returns an error if a member is a stray member that nobody has chosen, or is empty beside something else.
+// It does no I/O.
+func refuseBackup(m *health.Row, e health.Evidence) error {
+	verdict := health.Judge(e)
+	hint := prose.F("to see which data counts, run `etcdops members`; to save %s anyway, add `%s`", m.Name, console.Quote("--endpoints", m.AnsweredAt))
+	for _, other := range e.Foreign {
+		isStray := other.ListsMember && verdict.Has(health.Stray)
+		mayBeStray := other.NeedsUser && other.Revision > m.Revision
+		if (isStray || mayBeStray) && !e.IsChosen {
+			hint = prose.F("to save that cluster, add `%s`; to save %s, add `%s`",
+				console.Quote("--endpoints", cmp.Or(other.ClientURL, "URL")), m.Name, console.Quote("--endpoints", m.AnsweredAt))
+			return console.UsageError(hint, "%s runs alone, and may be a stray member of cluster %s", m.Name, other.ClusterID)
+		}
+	}
+	if e.StrayOf != 0 {
+		return console.UsageError(hint, "%s runs alone, and cluster %s has had a higher revision", m.Name, e.StrayOf)
+	}
+
+	isInPlaceOf := func(other health.Row) bool { return other.OtherClusterID != 0 }
+	hasRival := len(e.Foreign) > 0 || verdict.Has(health.Split) || slices.ContainsFunc(e.Members, isInPlaceOf)
+	if m.Revision == member.EmptyRevision && hasRival {
+		return console.UsageError(hint, "%s has never stored a key, and other members run apart from it", m.Name)
+	}
+	return nil
+}
+
+// confirmForBackup asks again with etcdctl's login if auth has hidden a member list, and there are several endpoints.
+// Only the lists show a stray member or a split, and nobody would notice that a backup has their old data.
+// It never changes the choice of the endpoint, but returns an error if that choice is in doubt.
+func (f Finder) confirmForBackup(ctx context.Context, used *Target, answer *Members, chosen *health.Row, login remote.Credentials) error {
+	isOursHidden := answer.ListUnconfirmed && len(answer.Evidence.Members) > 1
+	isOtherHidden := slices.ContainsFunc(answer.Foreign, func(other member.Foreign) bool { return other.NeedsUser })
+	if !isOursHidden && !isOtherHidden {
+		return nil
+	}
+
+	if login.Password == "" { // etcdctl will ask for it
+		f.Notef("not checked without a login: whether the member runs alone, with old data; to check that, set ETCDCTL_PASSWORD")
+		return nil
+	}
+
+	asUser, err := used.asker.Members(ctx, Question{Depth: health.DepthStatus, login: login})
+	if err != nil { // etcdctl reports why the login fails
+		return nil
+	}
+
+	// The first answer was a stray member's if its cluster answers at the address of a member in the full list.
+	firstAnswerWasStray := slices.ContainsFunc(asUser.Evidence.Members, func(m health.Row) bool { return m.OtherClusterID == answer.ClusterID })
+	if firstAnswerWasStray {
+		var larger, stray identity
+		larger.add(asUser)
+		stray.add(answer)
+		stray.name = "the stray member " + answer.Evidence.Members.Answering().Names("and")
+		return twoClusters(false, larger, stray)
+	}
+
+	verdict := health.Judge(asUser.Evidence)
+	if asUser.ClusterID == answer.ClusterID && verdict.Has(health.Split) {
+		return f.confirmHalf(chosen, verdict)
+	}
+	return nil
+}
+
+// confirmHalf returns an error if a backup of the chosen member of a split cluster may lack the writes that count. The
+// smaller half is the right one after a recovery. So that half may be saved too, but only if it has had more writes.
+func (f Finder) confirmHalf(chosen *health.Row, verdict *health.Verdict) error {
+	larger := verdict.Halves[0].Serving()
+	isInLarger := larger.ByID(chosen.AnsweredBy) != nil
+	notBehind := larger.Where(func(m *health.Row) bool { return m.Revision >= chosen.Revision })
+	if isInLarger || len(notBehind) == 0 {
+		f.Notef("%s", prose.Text("the cluster is split, and the backup only has one half's data: see `etcdops help split`"))
+		return nil
+	}
+	return console.UsageError(
+		prose.F("for the larger half, add `%s`; for the other, add `%s`", console.Quote("--endpoints", notBehind[0].AnsweredAt), console.Quote("--endpoints", chosen.AnsweredAt)),
+		"can't tell which half of the split cluster to save: %s", verdict.HalfNames())
+}
