@@ -47,9 +47,11 @@ Examples:
 				return console.UsageError("add the cluster's ID: `etcdops proxy accept-cluster CLUSTER_ID`; requests that fail with status 503 show the ID",
 					"expected one cluster ID, got %d", c.Args().Len())
 			}
-			return runProxyAcceptCluster(ctx, env, acceptOptions{
-				ClusterID: c.Args().First(), DataDir: env.finder().NamedDir(c), Output: c.String(cmdline.Output),
-			})
+			dataDir, err := env.finder().NamedDir(c)
+			if err != nil {
+				return err
+			}
+			return runProxyAcceptCluster(ctx, env, acceptOptions{ClusterID: c.Args().First(), DataDir: dataDir, Output: c.String(cmdline.Output)})
 		}),
 	}
 }

@@ -28,7 +28,10 @@ Examples:
 		Flags: append(promotion.Flags("keep the member; only possible until it has left the cluster"),
 			&cli.BoolFlag{Name: "discard-data", Usage: "delete the member's data when it has left the cluster"}),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
-			opts := promotion.ReadOptions(env.finder(), c, env.Environ)
+			opts, err := promotion.ReadOptions(env.finder(), c, env.Environ)
+			if err != nil {
+				return err
+			}
 			opts.Discard = c.Bool("discard-data")
 			return promotion.Demote(ctx, env.finder(), opts)
 		}),

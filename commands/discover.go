@@ -65,7 +65,10 @@ func runProxyDiscover(ctx context.Context, env *Env, c *cli.Context) error {
 
 // checkSettings implements --check. It never asks a running agent, because the agent still has its old settings.
 func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
-	given := config.NewGiven(c, env.Getenv)
+	if err := env.finder().DropEmpty(ctx, lookup.ToCheck, config.NewGiven(c, env.Getenv)); err != nil {
+		return err
+	}
+	given := config.NewGiven(c, env.Getenv) // with any empty flags, which override the config file in a start too
 	values, err := given.Read(ctx)
 	if err != nil {
 		return err

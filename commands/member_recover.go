@@ -9,6 +9,7 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/lookup"
 	"etcdops/commands/memberrecover"
 )
 
@@ -42,11 +43,15 @@ Examples:
 		}, config.Flags(func(name string) bool { return slices.Contains([]string{"cacert", "cert", "key"}, name) })...),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			given := config.NewGiven(c, env.Getenv)
-			if err := env.finder().DropEmpty(ctx, given); err != nil {
+			if err := env.finder().DropEmpty(ctx, lookup.ToChange, given); err != nil {
+				return err
+			}
+			dataDir, err := env.finder().Quiet().NamedDir(c)
+			if err != nil {
 				return err
 			}
 			return memberrecover.Run(ctx, env.finder(), memberrecover.Options{
-				Given: given, DataDir: env.finder().Quiet().NamedDir(c), Etcd: c.String("etcd"),
+				Given: given, DataDir: dataDir, Etcd: c.String("etcd"),
 				DryRun: c.Bool("dry-run"), Yes: c.Bool("yes"), AsJSON: c.String(cmdline.Output) == console.FormatJSON, Journaled: env.Journaled,
 			})
 		}),

@@ -64,7 +64,10 @@ func promoteFlags() []cli.Flag {
 }
 
 func readPromoteOptions(env *Env, c *cli.Context) (*promotion.Options, error) {
-	opts := promotion.ReadOptions(env.finder(), c, env.Environ)
+	opts, err := promotion.ReadOptions(env.finder(), c, env.Environ)
+	if err != nil {
+		return nil, err
+	}
 	opts.StallTimeout, opts.EnvFormat, opts.HasEnvFormat = c.Duration("stall-timeout"), c.String("env-format"), c.IsSet("env-format")
 	opts.Request = promote.Request{
 		PeerURLs: config.SplitURLs(c.String("peer-urls")), ListenPeerURLs: config.SplitURLs(c.String("listen-peer-urls")),

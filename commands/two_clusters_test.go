@@ -191,7 +191,22 @@ func TestEmptyValueChoosesNothing(t *testing.T) {
 			}
 		}
 	}
-	s.check([]typed{{line: beside + " etcdops members --endpoints=", stdout: []string{"memberA"}}})
+
+	for command, flags := range map[string]string{
+		"members": "--endpoints= --initial-cluster= --config-file= --cluster-id=", "members --check --wait 1h": "--endpoints=",
+		"members --may-stop memberA": "--endpoints=", "members --measure 1s": "--endpoints=", "discover": "--endpoints= --config-file=",
+		"discover --check": "--endpoints= --config-file=", "smoke-test": "--endpoints=", defrag: "--cluster-id=",
+		"status": "", "status --check": "", "clients": "", "requests": "", "accept-cluster 1": "",
+		"promote --yes": "", "demote --yes --discard-data": "",
+	} {
+		for flag := range strings.FieldsSeq(flags + " --data-dir=") {
+			s.check([]typed{{line: beside + " etcdops " + command + " " + flag, code: 2, stderr: []string{" is empty"}}})
+		}
+	}
+	s.check([]typed{
+		{line: beside + " etcdops members --data-dir= --endpoints=$CLIENTB", stdout: []string{"memberB"}},
+		{line: beside + " ETCD_DATA_DIR= ETCD_ENDPOINTS= ETCD_CONFIG_FILE=empty.yaml etcdops members", stdout: []string{"memberA"}},
+	})
 }
 
 func TestClusterIDHoldsForEachWay(t *testing.T) {

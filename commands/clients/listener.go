@@ -49,7 +49,11 @@ func Listen(ctx context.Context, finder lookup.Finder, c *cli.Context, filter tr
 		return nil, console.UsageError("for example: --for 1m", "--for must be greater than zero")
 	}
 
-	agent, err := finder.Agent(ctx, finder.NamedDir(c))
+	dataDir, err := finder.NamedDir(c)
+	if err != nil {
+		return nil, err
+	}
+	agent, err := finder.Agent(ctx, dataDir)
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ func ClientFlags() []cli.Flag {
 // verdict can't be about another cluster.
 func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Credentials) (*Client, error) {
 	given := config.NewGiven(c, f.Getenv)
-	if err := f.DropEmpty(ctx, config.Given{Flags: given.Flags}); err != nil {
+	if err := f.DropEmpty(ctx, toConnect, given); err != nil {
 		return nil, err
 	}
 	k, err := f.readSettings(ctx, toConnect, given)

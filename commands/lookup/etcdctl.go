@@ -44,7 +44,7 @@ func (f Finder) ForEtcdctl(ctx context.Context, c *cli.Context, line *cmdline.Et
 			given.AddFlag(name, text)
 		}
 	}
-	if err := f.DropEmpty(ctx, given); err != nil {
+	if err := f.DropEmpty(ctx, toRunEtcdctl, given); err != nil {
 		return Connection{}, err
 	}
 

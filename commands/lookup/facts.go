@@ -87,11 +87,11 @@ func newEtcdFile(ctx context.Context, file *platform.Etcd) *etcdFile {
 	}
 }
 
-// DropEmpty removes the flags that could name a cluster, but are empty. A script's variable is then probably unset, so
-// it returns an error unless another flag names the cluster. The same holds for a config file of zero bytes.
-func (f Finder) DropEmpty(ctx context.Context, given config.Given) error {
+// DropEmpty removes the flags that could choose a cluster, but are empty. A script's variable is then probably unset, so
+// it returns an error unless another flag names the cluster. Before a change, the same holds for a config file of zero bytes.
+func (f Finder) DropEmpty(ctx context.Context, purpose Purpose, given config.Given) error {
 	empty := ""
-	for _, name := range choosingFlags {
+	for _, name := range append([]string{"cluster-id"}, choosingFlags...) {
 		if flag, isSet := given.Flags[name]; isSet && strings.Trim(flag.Text, ", \t\r\n") == "" {
 			empty = flag.Where
 			delete(given.Flags, name)
@@ -102,8 +102,7 @@ func (f Finder) DropEmpty(ctx context.Context, given config.Given) error {
 	if given.HasFlag("data-dir") || given.HasFlag(discover.SourceFlags...) {
 		return nil
 	}
-	path := given.File()
-	if content, err := userfile.Read(ctx, path.Text, userfile.TextLimit); err == nil && len(content) == 0 {
+	if path := given.File(); purpose.changes() && isEmptyFile(ctx, path.Text) {
 		return console.UsageError("write the settings into that file, or leave it out", "%s: %s is empty", path.Where, path.Text)
 	}
 
@@ -117,6 +116,11 @@ func (f Finder) DropEmpty(ctx context.Context, given config.Given) error {
 		return nil
 	}
 	return console.UsageError("give it a value, or leave it out", "%s is empty", empty)
+}
+
+func isEmptyFile(ctx context.Context, path string) bool {
+	content, err := userfile.Read(ctx, path, userfile.TextLimit)
+	return err == nil && len(content) == 0
 }
 
 // readSettings returns the facts in a command's flags, variables and config file.

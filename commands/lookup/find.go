@@ -29,10 +29,8 @@ func DataDirFlag() cli.Flag {
 // ForMembers returns the target of "proxy members" and "defrag". login is from the flags, and may be empty.
 func (f Finder) ForMembers(ctx context.Context, c *cli.Context, purpose Purpose, login remote.Credentials) (*Target, error) {
 	given := config.NewGiven(c, f.Getenv)
-	if purpose.changes() {
-		if err := f.DropEmpty(ctx, given); err != nil {
-			return nil, err
-		}
+	if err := f.DropEmpty(ctx, purpose, given); err != nil {
+		return nil, err
 	}
 
 	k, err := f.readSettings(ctx, purpose, given)
@@ -75,7 +73,11 @@ func (f Finder) ForDiscover(ctx context.Context, c *cli.Context) (*Target, error
 
 // ForStatus returns the target of "proxy status", which is always an agent.
 func (f Finder) ForStatus(ctx context.Context, c *cli.Context) (*Target, error) {
-	a, err := f.chooseAgent(ctx, &facts{purpose: toControl, dataDir: f.NamedDir(c)})
+	namedDir, err := f.NamedDir(c)
+	if err != nil {
+		return nil, err
+	}
+	a, err := f.chooseAgent(ctx, &facts{purpose: toControl, dataDir: namedDir})
 	if err != nil {
 		return nil, err
 	}
@@ -106,15 +108,18 @@ func (f Finder) Agent(ctx context.Context, namedDir string) (*Agent, error) {
 
 // NamedDir returns --data-dir, or else demoDir, or the data directory in the variables and the config file, or "".
 // The variables and the file may be meant for an etcd on this machine, so they only count if etcdops has used that
-// directory.
-func (f Finder) NamedDir(c *cli.Context) string {
+// directory. The error is that of DropEmpty.
+func (f Finder) NamedDir(c *cli.Context) (string, error) {
 	given := config.NewGiven(c, f.Getenv)
+	if err := f.DropEmpty(c.Context, toControl, given); err != nil {
+		return "", err
+	}
 	if dir := f.namedDir(given, nil); dir != "" {
-		return dir
+		return dir, nil
 	}
 	all, err := given.Read(c.Context)
 	f.noteUnread(c.Context, given, err)
-	return f.namedDir(given, all)
+	return f.namedDir(given, all), nil
 }
 
 // Quiet returns a Finder that prints no notes.

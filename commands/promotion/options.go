@@ -56,12 +56,13 @@ func Flags(abortUsage string) []cli.Flag {
 }
 
 // ReadOptions returns the values of Flags.
-func ReadOptions(finder lookup.Finder, c *cli.Context, environ []string) *Options {
+func ReadOptions(finder lookup.Finder, c *cli.Context, environ []string) (*Options, error) {
+	dataDir, err := finder.NamedDir(c)
 	return &Options{
-		DataDir: finder.NamedDir(c), DryRun: c.Bool("dry-run"), Yes: c.Bool("yes"), Continue: c.Bool("continue"), Abort: c.Bool("abort"),
+		DataDir: dataDir, DryRun: c.Bool("dry-run"), Yes: c.Bool("yes"), Continue: c.Bool("continue"), Abort: c.Bool("abort"),
 		Output: c.String(cmdline.Output), User: c.String("user"), PasswordFile: c.String("password-file"), Environ: environ,
 		Wait: c.Duration("wait"),
-	}
+	}, err
 }
 
 // check returns an error if the options of a promotion are invalid.
