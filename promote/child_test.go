@@ -67,7 +67,7 @@ func TestKeepLogAfterCrash(t *testing.T) {
 		files  []string // each contains its own name, without the directory
 	}{
 		"before the copy":    {"log", []string{"member/snap/db", "log/0.wal", "log/1.wal", "log/0.tmp"}},
-		"during the copy":    {"log", []string{"member/snap/db", "member/wal/0.wal", "member/wal/1.wal.new", "log/0.wal", "log/1.wal"}},
+		"during the copy":    {"log", []string{kept + "/snap/db", kept + "/wal/0.wal", kept + "/wal/1.wal.new", "log/0.wal", "log/1.wal"}},
 		"during the removal": {"log", []string{kept + "/snap/db", kept + "/wal/0.wal", kept + "/wal/1.wal", "log/1.wal"}},
 		"in its usual place": {"member/wal", []string{"member/snap/db", "member/wal/0.wal", "member/wal/1.wal"}},
 	} {

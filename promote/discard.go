@@ -46,13 +46,16 @@ var keptDir = regexp.MustCompile(`^member\.[0-9a-f]{16}$`)
 
 func keptName(id member.MemberID) string { return etcd.MemberDir + "." + id.String() }
 
-// keepLog copies the log in a --wal-dir, which may be "", to where etcd keeps it without that flag. Call it before setAside.
-// After a crash, call both again: the directory only gets its new name when the copy is complete.
+// keepLog copies the log in a --wal-dir, which may be "", to the kept directory. Call it before setAside, and after a crash,
+// call both again. It renames the member's directory first, because a part of a log in there could be taken for the member's.
 func keepLog(dir *datadir.Dir, walDir string, id member.MemberID) error {
-	if walDir == "" || datadir.Exists(dir.Path(keptName(id))) {
+	if walDir == "" {
 		return nil
 	}
-	target, err := datadir.Make(dir.Path(filepath.Join(etcd.MemberDir, "wal")), 0o700)
+	if err := dir.Rename(etcd.MemberDir, keptName(id)); err != nil {
+		return err
+	}
+	target, err := datadir.Make(dir.Path(filepath.Join(keptName(id), "wal")), 0o700)
 	if err != nil {
 		return err
 	}
@@ -60,7 +63,7 @@ func keepLog(dir *datadir.Dir, walDir string, id member.MemberID) error {
 	err = etcd.EachLogFile(walDir, func(file *os.File) error {
 		return target.WriteFrom(filepath.Base(file.Name()), file, 0o600)
 	})
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a --wal-dir in the member's directory has moved with it
 		return fmt.Errorf("keep the log in %s: %w", walDir, err)
 	}
 	return nil

@@ -185,6 +185,24 @@ func TestDiscardDataDeletesTheMembersOwnLog(t *testing.T) {
 	})
 }
 
+// A member that was left out of a restore keeps its log with its database.
+func TestLeftBehindMemberKeepsItsLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, walDir := newStartCase(t), t.TempDir()
+		writeJournal(t, c.dir, fmt.Sprintf(`{"wal_dir":%q}`, walDir), "finish done")
+		writeLog(t, filepath.Join(walDir, "7.wal"), removedMember)
+		must(t, os.Remove(filepath.Join(c.dir, logFile)))
+		restored(c)
+		withOtherClusterID(c)
+
+		must(t, c.open())
+
+		if !datadir.Exists(c.dir+"/member.0000000000000002/wal/7.wal") || datadir.Exists(walDir+"/7.wal") {
+			t.Error("the log hasn't moved to the kept data")
+		}
+	})
+}
+
 // The journal of a promotion that 0.1.0 has finished says nothing about the data of another member.
 func TestFinishedJournalOfAnotherMember(t *testing.T) {
 	journal, err := os.ReadFile("../../testdata/data-dirs/ba54547/etcdops/promotion-done-20261225T233416Z.journal")
