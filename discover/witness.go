@@ -85,7 +85,7 @@ func (a asker) revision(ctx context.Context, answer choice.Answer) choice.Revisi
 			continue
 		}
 		header, _ := remote.Header(ctx, c) // without a header, no cluster matches
-		c.Close()
+		_ = c.Close()
 		if member.ClusterID(header.GetClusterId()) == answer.ClusterID {
 			return choice.Revision{Number: header.GetRevision(), ClientURL: clientURL}
 		}
