@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	cluster "etcdops/discover/member"
 	"etcdops/proxy/director"
 	"etcdops/proxy/director/state"
 	"etcdops/proxy/socket"
@@ -272,7 +273,7 @@ func TestMemberThatLeft(t *testing.T) {
 		busy.send("GET /wait HTTP/1.1\r\nHost: a\r\n\r\n")
 		wait.Until(t, "the request arrives", func() bool { return p.hits.Load() == 1 })
 		idle.expect("GET / HTTP/1.1\r\nHost: a\r\n\r\n", 200, "x")
-		g.relay.Director.Update(nil)
+		g.relay.Director.Update([]cluster.Member{{ID: 99, Name: "other"}})
 		idle.expect("GET / HTTP/1.1\r\nHost: a\r\n\r\n", 503, "no member")
 		close(release)
 		if _, body := busy.whole("GET"); body != "x" {
