@@ -34,7 +34,7 @@ func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL
 	}
 	r.CheckFallbacks(ctx, sources.Inspector(), isOwn)
 	d := Discovery{Resolution: r}
-	if !sources.PreferFile { // otherwise, these aren't the proxy's settings
+	if !sources.PreferFile && r.List().StrayOf == 0 { // otherwise, these aren't the proxy's settings, or the operator decides
 		d.Precedence = discover.TryPrecedence(ctx, sources, r)
 	}
 	if list := r.List(); list.StrayOf != 0 {

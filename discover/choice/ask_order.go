@@ -67,7 +67,8 @@ func (s *search) allOwnURLs() []string {
 
 // askMembers asks the members of the last list. Usually, one voter gives the same list again, and that is all.
 func (s *search) askMembers() {
-	via := Source{Access: s.known.Access, Assumed: member.ClientURLsOf(s.known.List.Members)}
+	// Assumed is for Accept. The accepted cluster may have more members than the last list.
+	via := Source{Access: s.known.Access, Assumed: member.AppendNew(member.ClientURLsOf(s.known.List.Members), s.known.Given...)}
 	voters, others := s.memberURLs(s.next.Round)
 	s.next.Round++
 

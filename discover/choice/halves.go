@@ -63,20 +63,25 @@ func (s *search) preferWitnessedList(best candidate, answers []Answer, asked []T
 }
 
 // avoidEmptyHalf is like avoidStray, for the member that has founded the cluster. Its flags still name only itself, so
-// without its data, it starts as a cluster of one with the same IDs. The rule is only for a cluster that is new to us.
+// without its data, it starts as a cluster of one with the same IDs. A proxy that already follows that half stays there.
 func (s *search) avoidEmptyHalf(best candidate) candidate {
-	used := s.attemptWith(Used)
-	if !isAlone(best.Answer) || used == nil || s.last.ClusterID == best.ClusterID || s.known.Purpose == Accept {
+	isFollowed := s.last.ClusterID == best.ClusterID && member.SameLists(s.last.Members, best.Members)
+	if !isAlone(best.Answer) || isFollowed || s.known.Purpose == Accept || member.IsDefaultURL(best.URL) {
 		return best
 	}
-	claimants := where(s.answersAt(s.named(), best.Answer, compareTimeout), func(a Answer) bool {
-		return a.ClusterID == best.ClusterID && !member.IsDefaultURL(best.URL) && (a.IsHidden || isLargerWith(a, []string{best.URL}))
+
+	// A list of two doesn't count, because a member that has just been removed still gives it.
+	answers := s.answersAt(slices.Concat(s.named(), targetsOf(s.previousMembers(), best.Access)), best.Answer, compareTimeout)
+	claimants := where(answers, func(a Answer) bool {
+		listsIt := len(member.Voters(a.Listed())) > 2 && listsURL(a.Members, best.URL)
+		return a.ClusterID == best.ClusterID && a.Access == best.Access && (a.IsHidden || listsIt) && len(s.bannedIn(a)) == 0
 	})
 	if len(claimants) == 0 || s.askForRevision(best.Answer).Number != member.EmptyRevision {
 		return best
 	}
 	best.halves = []member.Half{{Members: best.Members, AskedAt: []string{best.URL}, Answers: true}}
-	return s.prefer(best, s.fillInIfHidden(claimants[0], used.Source), OtherIsEmpty)
+	via := cmp.Or(s.attemptWith(Used), new(Attempt)).Source // a running proxy knows the members without a source
+	return s.prefer(best, s.fillInIfHidden(claimants[0], via), OtherIsEmpty)
 }
 
 // previousMembers returns the running proxy's members, or else those in the cluster file if that was used.
@@ -84,7 +89,7 @@ func (s *search) previousMembers() []member.Member {
 	if s.isFollowing() || !s.isFromFile() {
 		return s.followed
 	}
-	return where(s.file.List.Members, func(m member.Member) bool { return m.ID != 0 })
+	return where(s.file.List.Members, isIdentified)
 }
 
 // groupHalves puts witnesses that list each other into one group.
@@ -184,7 +189,7 @@ func withoutKnownHalves(first Answer, answers []Answer, halves []member.Half) (r
 func hasLeftItsHalf(m member.Member, first Answer, others []Answer) bool {
 	isFromIt := func(a Answer) bool { return m.IsAt(a.URL) && slices.ContainsFunc(a.Members, m.Is) }
 	replacesIt := func(now member.Member) bool {
-		return now.ID != m.ID && now.ID != 0 && slices.ContainsFunc(now.ClientURLs, m.IsAt) // without an ID, it only stands for an endpoint
+		return isIdentified(now) && now.ID != m.ID && slices.ContainsFunc(now.ClientURLs, m.IsAt)
 	}
 	return isFromIt(first) || slices.ContainsFunc(others, isFromIt) || slices.ContainsFunc(first.Members, replacesIt)
 }

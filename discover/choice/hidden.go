@@ -32,6 +32,9 @@ func unknownMember(a Answer, clientURL string) member.Member {
 	return member.Member{ClusterID: a.ClusterID, Name: host, ClientURLs: []string{clientURL}, ServerName: a.ClientName()}
 }
 
+// isIdentified reports whether a member is from a member list, and not from unknownMember.
+func isIdentified(m member.Member) bool { return m.ID != 0 }
+
 // preferShownList replaces a hidden list with the first of the others that has no banned member. From then on, the
 // members are asked in the way that has shown the list.
 func (s *search) preferShownList(best candidate, others []Answer) candidate {

@@ -1,6 +1,7 @@
 package choice
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -51,10 +52,8 @@ func (s *search) keepSavedCluster(source Source) {
 	if s.file.State != ForOtherFlags || s.known.AnyCluster || !s.leadsToSavedCluster(source) {
 		return
 	}
-	pin := Pin{ID: s.file.Pin.ID, By: ByFile, Path: s.file.Path, Basis: Found}
-	if s.file.Pin.Basis == Chosen {
-		pin.Basis = Chosen
-	}
+	pin := s.file.Pin
+	pin.Basis = cmp.Or(pin.Basis, Found)
 	s.judgeAgain(pin, source)
 	if s.peers.First() == nil { // its members may only have been slow
 		s.askInTurn(source.URLs, source, 0)
@@ -72,20 +71,27 @@ func (s *search) leadsToSavedCluster(source Source) bool {
 	if first.ClusterID == saved.ClusterID {
 		return true
 	}
+
+	// The usual reason to correct a source is that it has led to a stray member. A hidden list can't show that.
+	mayBeStray := len(s.file.members()) == 1 && s.file.Pin.Basis != Chosen
+	if mayBeStray && first.IsHidden && len(where(saved.Members, isIdentified)) > 0 {
+		return false
+	}
+
 	answers := append(s.answersAt(targetsAt(source.URLs, source.Access), first, compareTimeout), first)
 	if slices.ContainsFunc(answers, func(a Answer) bool { return a.ClusterID == saved.ClusterID }) {
 		return true
 	}
 
 	// Endpoints that have only stood in for a hidden list don't count, and neither do URLs that any cluster may have.
-	members := where(saved.Members, func(m member.Member) bool { return m.ID != 0 })
+	members := where(saved.Members, isIdentified)
 	silent := where(source.URLs, func(url string) bool {
 		hasAnswered := slices.ContainsFunc(answers, func(a Answer) bool { return a.URL == url })
 		return !hasAnswered && !member.IsDefaultURL(url) && (listsURL(members, url) || slices.Contains(saved.PeerURLs, url))
 	})
 
 	// The operator may have stopped a stray member before correcting the source.
-	if len(silent) > 0 && len(s.file.members()) == 1 && s.file.Pin.Basis != Chosen && isLargerWith(first, silent) {
+	if mayBeStray && isLargerWith(first, silent) {
 		return !s.outranks(first, Revision{})
 	}
 	return len(silent) > 0

@@ -20,6 +20,7 @@ func (s *search) result(winner candidate) Choice {
 		ClusterID: winner.ClusterID, Members: winner.Members, PeerURLs: urlsToSave(winner.Answer, false), IsHidden: winner.IsHidden,
 		Earlier: earlier, Others: winner.halves, Removed: banned, IsChosen: s.pin.Basis != Found, StrayOf: s.pin.StrayOf,
 	}
+	list.Silent = s.silentBeside(winner.Answer)
 	list.Fallbacks = s.fallbacks(list, winner.Answer)
 
 	choice.Next = Memory{

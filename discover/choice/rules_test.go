@@ -133,6 +133,16 @@ func TestRules(t *testing.T) {
 			the proxy restarts with other flags:
 			--initial-cluster a b c
 			refresh gives a b c (first answer)`},
+		{"or if auth hides the others' list", `
+			--endpoints a
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2
+			a b c serve
+			b c have auth
+			a serves as cluster 2
+			the proxy restarts with other flags:
+			--endpoints b c a
+			refresh gives b:2379 c:2379 a:2379 (first answer); hidden`},
 		{"a higher revision doesn't help a stray member, because a restore raises it", `
 			--initial-cluster a b c
 			a b c serve
@@ -215,6 +225,9 @@ func TestRules(t *testing.T) {
 			b c are off
 			the proxy restarts
 			refresh gives a (first answer); cluster 2; refuses requests because of cluster 1
+			the proxy restarts with other flags:
+			--initial-cluster a b c d
+			refresh gives a (first answer); cluster 2; refuses requests because of cluster 1
 			accept cluster 2 gives a (first answer); cluster 2
 			a b c serve
 			b c have a higher revision
@@ -236,6 +249,14 @@ func TestRules(t *testing.T) {
 			refresh gives a (first answer); cluster 2
 			the proxy restarts
 			refresh gives a (first answer); cluster 2`},
+		{"the endpoints stand in for the hidden list of an accepted cluster", `
+			--endpoints a b c
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2
+			a b c serve
+			b c have auth
+			a serves as cluster 2
+			accept cluster 1 gives a:2379 b:2379 c:2379 (first answer); hidden`},
 		{"an earlier release's file is a choice until the source changes", `
 			--initial-cluster a b c
 			a serves as cluster 2
@@ -337,6 +358,33 @@ func TestRules(t *testing.T) {
 			A b c serve
 			a b c have auth
 			refresh gives a:2379 b:2379 c:2379 (first answer); hidden`},
+		{"a proxy that knows the cluster doesn't take an empty founder for a recovery", `
+			--initial-cluster a
+			a b c serve
+			refresh gives a b c (first answer)
+			c is off
+			b has no quorum
+			a serves
+			a has never stored a key
+			refresh gives a b c (other is empty); other half a
+			the proxy restarts
+			refresh gives a b c (first answer); other half a`},
+		{"not even if only the founder shows a list", `
+			--endpoints a b c
+			a b c serve
+			a b c have auth
+			refresh gives a:2379 b:2379 c:2379 (first answer); hidden
+			a serves
+			a has never stored a key
+			refresh gives a:2379 b:2379 c:2379 (other is empty); hidden; other half a`},
+		{"but an empty cluster of two may shrink", `
+			--initial-cluster a b
+			a b serve
+			refresh gives a b (first answer)
+			b has no quorum
+			a serves
+			a has never stored a key
+			refresh gives a (witnessed list)`},
 		{"a running proxy stays with the half that it knows, even after a restart", `
 			--initial-cluster a b
 			a serves

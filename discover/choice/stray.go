@@ -58,6 +58,16 @@ func (s *search) strayOf(ours Answer) member.ClusterID {
 	return 0
 }
 
+// silentBeside returns List.Silent. It asks nobody: step 2 has asked the named URLs of a cluster of one.
+func (s *search) silentBeside(ours Answer) (urls []string) {
+	for _, t := range s.named() {
+		if a := s.answerOf(t); isAlone(ours) && a != nil && a.Err != nil && !listsURL(ours.Members, t.URL) {
+			urls = append(urls, t.URL)
+		}
+	}
+	return urls
+}
+
 // isConfirmed reports whether an answer shows a list, and that has a witness.
 func (s *search) isConfirmed(a Answer) bool { return !a.IsHidden && len(s.askForWitnesses(0, a)) > 0 }
 

@@ -25,7 +25,7 @@ type Collector struct {
 
 // Collect asks the members of a list. It needs no quorum.
 func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List, depth Depth) Evidence {
-	e := Evidence{Depth: depth, Halves: list.Others, ListUnconfirmed: list.IsHidden, IsChosen: list.IsChosen, StrayOf: list.StrayOf, OnlyTLS: i.OnlyTLS, Members: i.inspectList(ctx, list)}
+	e := Evidence{Depth: depth, Halves: list.Others, ListUnconfirmed: list.IsHidden, Silent: list.Silent, IsChosen: list.IsChosen, StrayOf: list.StrayOf, OnlyTLS: i.OnlyTLS, Members: i.inspectList(ctx, list)}
 	if len(list.Earlier) > 0 {
 		e.Earlier = list.Earlier[0]
 	}

@@ -59,6 +59,9 @@ type List struct {
 	// Removed get no requests, at whichever URL they answer.
 	Removed Removed
 
+	// Silent are the source's other URLs that haven't answered, if there is only one member. They may be those of a
+	// cluster to which it belongs.
+	Silent []string
 	// IsChosen means that the operator has decided for this cluster, and it hasn't just answered at the source.
 	IsChosen bool
 	// StrayOf is a cluster with a higher revision to which our only member belongs, or may belong, or 0. Nobody has
