@@ -193,7 +193,7 @@ func TestEmptyValueChoosesNothing(t *testing.T) {
 	}
 
 	for command, flags := range map[string]string{
-		"members": "--endpoints= --initial-cluster= --config-file= --cluster-id=", "members --check --wait 1h": "--endpoints=",
+		"members": "--endpoints= --initial-cluster= --config-file= --cluster-id= --discovery-endpoints=", "members --check --wait 1h": "--endpoints=",
 		"members --may-stop memberA": "--endpoints=", "members --measure 1s": "--endpoints=", "discover": "--endpoints= --config-file=",
 		"discover --check": "--endpoints= --config-file=", "smoke-test": "--endpoints=", defrag: "--cluster-id=",
 		"status": "", "status --check": "", "clients": "", "requests": "", "accept-cluster 1": "",

@@ -22,16 +22,14 @@ func (f Finder) checkBackup(ctx context.Context, used *Target, answer *Members, 
 	if len(choices) == 0 { // endpointOf says why
 		return nil
 	}
-	if !answer.HasProxy {
-		if err := f.confirmForBackup(ctx, used, answer, &choices[0], config.LoginOfEtcdctl(line.Given["user"], line.Given["password"])); err != nil {
-			return err
-		}
+	if err := f.confirmForBackup(ctx, used, answer, &choices[0], config.LoginOfEtcdctl(line.Given["user"], line.Given["password"])); err != nil {
+		return err
 	}
 	return refuseBackup(&choices[0], answer.Evidence)
 }
 
-// refuseBackup returns an error if a member is a stray member that nobody has chosen, or is empty beside something else.
-// It does no I/O.
+// refuseBackup returns an error if a member is a stray member that nobody has chosen, or is empty while the
+// settings also lead elsewhere. It does no I/O.
 func refuseBackup(m *health.Row, e health.Evidence) error {
 	verdict := health.Judge(e)
 	hint := prose.F("to see which data counts, run `etcdops members`; to save %s anyway, add `%s`", m.Name, console.Quote("--endpoints", m.AnsweredAt))
@@ -49,9 +47,9 @@ func refuseBackup(m *health.Row, e health.Evidence) error {
 	}
 
 	isInPlaceOf := func(other health.Row) bool { return other.OtherClusterID != 0 }
-	hasRival := len(e.Foreign) > 0 || verdict.Has(health.Split) || slices.ContainsFunc(e.Members, isInPlaceOf)
+	hasRival := len(e.Foreign) > 0 || len(e.Silent) > 0 || verdict.Has(health.Split) || slices.ContainsFunc(e.Members, isInPlaceOf)
 	if m.Revision == member.EmptyRevision && hasRival {
-		return console.UsageError(hint, "%s has never stored a key, and other members run apart from it", m.Name)
+		return console.UsageError(hint, "%s has never stored a key, and isn't the only etcd that the settings lead to", m.Name)
 	}
 	return nil
 }
@@ -60,7 +58,7 @@ func refuseBackup(m *health.Row, e health.Evidence) error {
 // Only the lists show a stray member or a split, and nobody would notice that a backup has their old data.
 // It never changes the choice of the endpoint, but returns an error if that choice is in doubt.
 func (f Finder) confirmForBackup(ctx context.Context, used *Target, answer *Members, chosen *health.Row, login remote.Credentials) error {
-	isOursHidden := answer.ListUnconfirmed && len(answer.Evidence.Members) > 1
+	isOursHidden := answer.ListUnconfirmed && len(answer.Evidence.Members) > 1 && !answer.HasProxy // a proxy has pinned its cluster
 	isOtherHidden := slices.ContainsFunc(answer.Foreign, func(other member.Foreign) bool { return other.NeedsUser })
 	if !isOursHidden && !isOtherHidden {
 		return nil
@@ -86,24 +84,24 @@ func (f Finder) confirmForBackup(ctx context.Context, used *Target, answer *Memb
 		return twoClusters(false, larger, stray)
 	}
 
-	verdict := health.Judge(asUser.Evidence)
-	if asUser.ClusterID == answer.ClusterID && verdict.Has(health.Split) {
+	if asUser.ClusterID != answer.ClusterID {
+		return nil
+	}
+	if verdict := health.Judge(asUser.Evidence); verdict.Has(health.Split) {
 		return f.confirmHalf(chosen, verdict)
 	}
-	return nil
+	return refuseBackup(chosen, asUser.Evidence)
 }
 
-// confirmHalf returns an error if a backup of the chosen member of a split cluster may lack the writes that count. The
-// smaller half is the right one after a recovery. So that half may be saved too, but only if it has had more writes.
+// confirmHalf returns an error if the chosen member is in the smaller half of a split cluster, and the larger one serves.
+// The revisions can't show whose writes count, because a recovery raises them.
 func (f Finder) confirmHalf(chosen *health.Row, verdict *health.Verdict) error {
 	larger := verdict.Halves[0].Serving()
-	isInLarger := larger.ByID(chosen.AnsweredBy) != nil
-	notBehind := larger.Where(func(m *health.Row) bool { return m.Revision >= chosen.Revision })
-	if isInLarger || len(notBehind) == 0 {
+	if len(larger) == 0 || larger.ByID(chosen.AnsweredBy) != nil {
 		f.Notef("%s", prose.Text("the cluster is split, and the backup only has one half's data: see `etcdops help split`"))
 		return nil
 	}
 	return console.UsageError(
-		prose.F("for the larger half, add `%s`; for the other, add `%s`", console.Quote("--endpoints", notBehind[0].AnsweredAt), console.Quote("--endpoints", chosen.AnsweredAt)),
+		prose.F("for the larger half, add `%s`; for the other, add `%s`", console.Quote("--endpoints", larger[0].AnsweredAt), console.Quote("--endpoints", chosen.AnsweredAt)),
 		"can't tell which half of the split cluster to save: %s", verdict.HalfNames())
 }

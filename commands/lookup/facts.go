@@ -91,7 +91,7 @@ func newEtcdFile(ctx context.Context, file *platform.Etcd) *etcdFile {
 // it returns an error unless another flag names the cluster. Before a change, the same holds for a config file of zero bytes.
 func (f Finder) DropEmpty(ctx context.Context, purpose Purpose, given config.Given) error {
 	empty := ""
-	for _, name := range append([]string{"cluster-id"}, choosingFlags...) {
+	for _, name := range append([]string{"cluster-id", "discovery-endpoints", "discovery-srv-name"}, choosingFlags...) {
 		if flag, isSet := given.Flags[name]; isSet && strings.Trim(flag.Text, ", \t\r\n") == "" {
 			empty = flag.Where
 			delete(given.Flags, name)
