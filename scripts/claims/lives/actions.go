@@ -135,7 +135,7 @@ func (p *player) restore(ctx context.Context, before life.Cluster, step life.Ste
 	}
 	founders := p.configureFounders(step)
 	for _, n := range founders {
-		restore := []string{"etcdutl", "snapshot", "restore", snapshot, "--bump-revision=1000000000", "--mark-compacted"}
+		restore := []string{"etcdutl", "snapshot", "restore", snapshot, "--bump-revision=10000000000000", "--mark-compacted"}
 		if _, err := n.run(ctx, append(restore, n.identity()...)...); err != nil {
 			return err
 		}
