@@ -16,7 +16,7 @@ func (a *adviser) beforeStop(m health.Row, stop health.Stop) (console.Step, bool
 	case stop.Code != health.LinksUnknown:
 		return console.Step{}, false
 	case slices.ContainsFunc(a.all, func(m health.Row) bool { return m.NeedsUser }):
-		text := prose.F("That only matters if %s is the leader. To find out, log in:", m.Name)
+		text := prose.F("That only matters if %s is the leader. To find out, log in. For a script, export ETCDCTL_USER=root:PASSWORD. Otherwise, run:", m.Name)
 		return newStep(health.Ask, health.Rows{m}, text, a.members("--may-stop", a.all.Argument(&m), "--user", "root")), true
 	case !m.Answers():
 		return newStep(health.Reach, health.Rows{m}, prose.F("%s is the leader, but doesn't answer here. Ask again on its machine.", m.Name)), true

@@ -157,7 +157,7 @@ func (r *Members) unconfirmedFailure(claim string) error {
 	if r.user != "" || r.diagnosis.MissedList { // the list returns with the quorum
 		return console.Fail(console.ExitFailed, err, "a login needs a quorum: ask again with --wait 5m, or ask a member with --endpoints")
 	}
-	err = console.Fail(console.ExitFailed, err, "add --user NAME")
+	err = console.Fail(console.ExitFailed, err, "add --user NAME, or for a script export ETCDCTL_USER=NAME:PASSWORD")
 	if r.ListUnconfirmed { // otherwise, a peer URL may answer again
 		return console.Permanent(err)
 	}
