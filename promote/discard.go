@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"syscall"
 
 	"etcdops/discover"
 	"etcdops/discover/datadir"
@@ -46,8 +47,8 @@ var keptDir = regexp.MustCompile(`^member\.[0-9a-f]{16}$`)
 
 func keptName(id member.MemberID) string { return etcd.MemberDir + "." + id.String() }
 
-// keepLog copies the log in a --wal-dir, which may be "", to the kept directory. Call it before setAside, and after a crash,
-// call both again. It renames the member's directory first, because a part of a log in there could be taken for the member's.
+// keepLog moves or copies the log in a --wal-dir, which may be "", to the kept directory. Call it before setAside, and after a
+// crash, call both again. It renames the member's directory first, because a part of a log in there could be taken for the member's.
 func keepLog(dir *datadir.Dir, walDir string, id member.MemberID) error {
 	if walDir == "" {
 		return nil
@@ -60,8 +61,12 @@ func keepLog(dir *datadir.Dir, walDir string, id member.MemberID) error {
 		return err
 	}
 	defer target.Close()
-	err = etcd.EachLogFile(walDir, func(file *os.File) error {
-		return target.WriteFrom(filepath.Base(file.Name()), file, 0o600)
+	err = etcd.EachLogFile(walDir, func(source *datadir.Dir, file *os.File) error {
+		name := filepath.Base(file.Name())
+		if err := source.MoveTo(target, name); !errors.Is(err, syscall.EXDEV) {
+			return err
+		}
+		return target.WriteFrom(name, file, 0o600)
 	})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a --wal-dir in the member's directory has moved with it
 		return fmt.Errorf("keep the log in %s: %w", walDir, err)
@@ -79,9 +84,13 @@ func setAside(dir *datadir.Dir, walDir string, id member.MemberID) (string, erro
 	return dir.Path(name), deleteLog(walDir)
 }
 
-// SetMemberAside renames the data of a member that has no place in the cluster, and deletes the journal if
-// there is one. After that, a proxy can use the directory. Call it before Resume. willDiscard is as in Options.
-func (p *Promoter) SetMemberAside(willDiscard bool) (member.MemberID, error) {
+// LeaveBehind records that the promoted member has left, because its cluster was restored without it. Call it before Resume,
+// which then keeps the member's data as the last step of a demotion, while the proxy serves.
+func (p *Promoter) LeaveBehind() error { return p.journal.write(stepUndo, eventRemoved) }
+
+// SetMemberAside renames the data of a removed member for Discard, and deletes its log in a --wal-dir, and the journal if
+// there is one. After that, a proxy can use the directory. Call it before Resume.
+func (p *Promoter) SetMemberAside() (member.MemberID, error) {
 	walDir := p.WALDir()
 	id, _, err := etcd.ReadIDs(p.DataDir, walDir)
 	if err != nil {
@@ -92,11 +101,6 @@ func (p *Promoter) SetMemberAside(willDiscard bool) (member.MemberID, error) {
 		return 0, err
 	}
 	defer dir.Close()
-	if !willDiscard {
-		if err := keepLog(dir, walDir, id); err != nil {
-			return 0, err
-		}
-	}
 	if p.journal != nil {
 		if err := p.journal.delete(); err != nil {
 			return 0, err

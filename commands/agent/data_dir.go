@@ -146,7 +146,7 @@ func (a *agent) unconfirmedHint() prose.Text {
 
 // deleteMemberData deletes the data of a member whose removal is confirmed.
 func (a *agent) deleteMemberData() error {
-	id, err := a.promoter.SetMemberAside(true)
+	id, err := a.promoter.SetMemberAside()
 	if err == nil {
 		_, err = promote.Discard(a.conf.DataDir)
 	}
@@ -157,7 +157,7 @@ func (a *agent) deleteMemberData() error {
 	return nil
 }
 
-// keepOldData sets aside the data of a member whose cluster was restored without it. Nobody has confirmed
+// keepOldData demotes a member whose cluster was restored without it, and keeps its data. Nobody has confirmed
 // that the data is no longer needed, or that the member has stopped.
 func (a *agent) keepOldData() error {
 	lock, err := datadir.Lock(a.conf.DataDir)
@@ -166,11 +166,9 @@ func (a *agent) keepOldData() error {
 	}
 	defer lock.Close()
 
-	id, err := a.promoter.SetMemberAside(false)
-	if err == nil {
-		a.logger.Info("kept the data of a member of another cluster", "member_id", id, "hint", prose.Text("to delete it: `etcdops proxy demote --discard-data`"))
-	}
-	return err
+	a.logger.Info("keeping the data of a member of another cluster", "member_id", a.promoter.State().MemberID,
+		"hint", prose.Text("to delete it: `etcdops proxy demote --discard-data`"))
+	return a.promoter.LeaveBehind()
 }
 
 // removal is what is known about a member's removal if the cluster can't be asked, for example because auth is enabled.

@@ -80,7 +80,6 @@ func TestDiscardData(t *testing.T) {
 		"another cluster at the client URL":  {changes{otherClusterForClients}, kept, false},
 
 		"restored":                          {changes{restored}, kept, false},
-		"restored, with its --cluster-id":   {changes{restored, withOtherClusterID}, setAside, false},
 		"restored, without the flag":        {changes{restored, withOtherClusterID, withoutFlag}, kept, false},
 		"restored, but an agent still runs": {changes{restored, withOtherClusterID, locked}, kept, true},
 
@@ -102,6 +101,9 @@ func TestDiscardData(t *testing.T) {
 
 				if dirs := c.memberDirs(); dirs != test.wantDirs || (err != nil) != test.isRefused {
 					t.Errorf("got the directories %q and the error %v; want %q, refused: %t", dirs, err, test.wantDirs, test.isRefused)
+				}
+				if c.phase() == promote.PhaseLeft {
+					t.Error("the member was demoted")
 				}
 			})
 		})
@@ -185,20 +187,17 @@ func TestDiscardDataDeletesTheMembersOwnLog(t *testing.T) {
 	})
 }
 
-// A member that was left out of a restore keeps its log with its database.
-func TestLeftBehindMemberKeepsItsLog(t *testing.T) {
+// The journal alone says that a member was left out of a restore, so after a crash, the next start continues its demotion.
+func TestLeftBehindMemberIsDemoted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, walDir := newStartCase(t), t.TempDir()
-		writeJournal(t, c.dir, fmt.Sprintf(`{"wal_dir":%q}`, walDir), "finish done")
-		writeLog(t, filepath.Join(walDir, "7.wal"), removedMember)
-		must(t, os.Remove(filepath.Join(c.dir, logFile)))
+		c := newStartCase(t)
 		restored(c)
 		withOtherClusterID(c)
 
 		must(t, c.open())
 
-		if !datadir.Exists(c.dir+"/member.0000000000000002/wal/7.wal") || datadir.Exists(walDir+"/7.wal") {
-			t.Error("the log hasn't moved to the kept data")
+		if phase, dirs := c.phase(), c.memberDirs(); phase != promote.PhaseLeft || dirs != "member" {
+			t.Errorf("got the phase %s and the directories %q", phase, dirs)
 		}
 	})
 }
@@ -271,6 +270,12 @@ func (c *startCase) servePeer() {
 	go server.Serve(listener)
 	c.t.Cleanup(func() { server.Close() })
 	fake.DialPipes(c.t, map[string]func(context.Context) (net.Conn, error){peerAddress: listener.DialContext})
+}
+
+// phase returns the phase in which the next process would start, or "" if the journal can't be read.
+func (c *startCase) phase() promote.Phase {
+	state, _, _ := promote.ReadState(c.dir)
+	return state.Phase
 }
 
 // memberDirs returns the names of the directories with a member's data.

@@ -279,6 +279,22 @@ func (d *Dir) Rename(name, next string) error {
 	return d.Sync()
 }
 
+// MoveTo moves an entry to another directory, where it replaces a file with its name. If the directories are on different
+// mounts, the error is syscall.EXDEV.
+func (d *Dir) MoveTo(target *Dir, name string) error {
+	from, fromErr := d.root.Open(".")
+	to, toErr := target.root.Open(".")
+	defer from.Close() // nil is allowed
+	defer to.Close()
+	if err := errors.Join(fromErr, toErr); err != nil {
+		return err
+	}
+	if err := unix.Renameat(int(from.Fd()), name, int(to.Fd()), name); err != nil {
+		return &fs.PathError{Op: "rename", Path: d.Path(name), Err: err}
+	}
+	return errors.Join(to.Sync(), from.Sync())
+}
+
 // Remove deletes an entry and everything in it. A missing entry is not an error.
 func (d *Dir) Remove(name string) error { return d.root.RemoveAll(name) }
 

@@ -76,8 +76,8 @@ func FindLog(dataDir, walDir string) error {
 // server/storage/wal/util.go).
 func IsLog(name string) bool { return strings.HasSuffix(name, ".wal") }
 
-// EachLogFile opens each file of the log in a directory, and calls use with it, until there is an error.
-func EachLogFile(walDir string, use func(*os.File) error) error {
+// EachLogFile opens each file of the log in a directory, and calls use with the directory and the file, until there is an error.
+func EachLogFile(walDir string, use func(*datadir.Dir, *os.File) error) error {
 	dir, err := datadir.Open(walDir)
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func EachLogFile(walDir string, use func(*os.File) error) error {
 			continue
 		}
 		if err == nil {
-			err = errors.Join(use(file), file.Close())
+			err = errors.Join(use(dir, file), file.Close())
 		}
 		if err != nil {
 			return err

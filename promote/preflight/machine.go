@@ -60,11 +60,11 @@ func (c *check) dataDir() {
 	c.survivesReboot(c.Plan.Binary.Path, "copy it to /usr/local/bin, for example")
 }
 
-// spaceForLog checks that a demotion can copy the log from --wal-dir to the data directory.
+// spaceForLog checks that a demotion can move the log from --wal-dir to the data directory.
 func (c *check) spaceForLog() {
 	const otherwise = "; or, to delete the member's data, add --discard-data"
 	var size int64
-	err := etcd.EachLogFile(c.Plan.WALDir, func(file *os.File) error {
+	err := etcd.EachLogFile(c.Plan.WALDir, func(_ *datadir.Dir, file *os.File) error {
 		length, err := file.Seek(0, io.SeekEnd)
 		size += length
 		return err
@@ -72,7 +72,16 @@ func (c *check) spaceForLog() {
 	if err != nil {
 		c.refuse(cmp.Or(datadir.Hint(err, c.Plan.WALDir), "check that file")+otherwise, "the member's log can't be kept: %v", err)
 	}
-	c.space("keeping the log from --wal-dir", size, "free some space"+otherwise)
+	if areOnDifferentMounts(c.Plan.WALDir, c.Plan.DataDir) { // otherwise, the files are renamed
+		c.space("keeping the log from --wal-dir", size, "free some space"+otherwise)
+	}
+}
+
+// areOnDifferentMounts reports whether files can't be renamed from one directory to the other. Device numbers don't show
+// that, because a unit's sandbox mounts each writable directory separately. Linux never renames ".", but it
+// compares the mounts first (do_renameat2 in fs/namei.c).
+func areOnDifferentMounts(a, b string) bool {
+	return errors.Is(unix.Rename(a+"/.", b+"/."), unix.EXDEV)
 }
 
 // space checks that the data directory's disk has need bytes free. purpose says for what.
