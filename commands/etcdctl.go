@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -15,6 +16,7 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/discover/datadir"
 	"etcdops/discover/userfile"
 )
 
@@ -93,17 +95,37 @@ func connectionFlags(ctx context.Context, env *Env, c *cli.Context, line *cmdlin
 	for _, file := range []struct {
 		flag, path string
 		kind       userfile.Kind
-	}{{"cacert", found.Files.CA, userfile.Certificate}, {"cert", found.Files.Cert, userfile.Certificate}, {"key", found.Files.Key, userfile.Key}} {
+		pass       func(*config.Guard, string, userfile.Kind) (string, error)
+	}{
+		{"cacert", found.Files.CA, userfile.Certificate, cleanCAPath},
+		{"cert", found.Files.Cert, userfile.Certificate, lastingPath},
+		{"key", found.Files.Key, userfile.Key, lastingPath},
+	} {
 		if _, isGiven := line.Given[file.flag]; isGiven || file.path == "" || strings.HasPrefix(found.Endpoint, "http://") {
 			continue
 		}
-		path, err := lastingPath(found.Guard, file.path, file.kind)
+		path, err := file.pass(found.Guard, file.path, file.kind)
 		if err != nil {
 			return nil, console.Fail(console.ExitFailed, err, "name the files with --cacert, --cert and --key")
 		}
 		flags = append(flags, "--"+file.flag+"="+path)
 	}
 	return flags, nil
+}
+
+// cleanCAPath is like lastingPath, for a CA file. etcdctl reads fewer forms than we do, so it may inherit a clean copy instead.
+func cleanCAPath(guard *config.Guard, path string, kind userfile.Kind) (string, error) {
+	content, _ := guard.Read(path, kind) // lastingPath or etcdctl reports the error
+	clean := userfile.CleanCAs(path, content)
+	if clean == nil {
+		return lastingPath(guard, path, kind)
+	}
+	file, err := datadir.Unnamed(clean)
+	if err != nil {
+		return "", fmt.Errorf("etcdctl can't read %s, and a clean copy can't be written: %w", path, err)
+	}
+	defer file.Close()
+	return inheritedPath(file)
 }
 
 // lastingPath returns a path at which etcdctl finds the file that the guard has checked. If another user could
@@ -120,9 +142,14 @@ func lastingPath(guard *config.Guard, path string, kind userfile.Kind) (string, 
 	if !file.IsSwappable() {
 		return path, nil
 	}
+	return inheritedPath(file.File)
+}
+
+// inheritedPath keeps a file open for the program that replaces this process, and returns its path there.
+func inheritedPath(file *os.File) (string, error) {
 	inherited, err := syscall.Dup(int(file.Fd()))
 	if err != nil {
-		return "", &fs.PathError{Op: "dup", Path: path, Err: err}
+		return "", &fs.PathError{Op: "dup", Path: file.Name(), Err: err}
 	}
 	return fmt.Sprintf("/dev/fd/%d", inherited), nil
 }

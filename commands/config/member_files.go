@@ -104,6 +104,19 @@ func (g *Guard) Open(path string, kind userfile.Kind) (*datadir.Found, error) {
 	return datadir.OpenNamedBy(path, g.Author)
 }
 
+// Read returns the content of a file that isn't a pipe. A nil Guard follows all links.
+func (g *Guard) Read(path string, kind userfile.Kind) ([]byte, error) {
+	if g == nil {
+		return userfile.ReadStored(path, userfile.TLSLimit)
+	}
+	file, err := g.Open(path, kind)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return userfile.ReadOpen(file, path, userfile.TLSLimit)
+}
+
 // readTLSFile returns the content of the file in a setting.
 func (c *Config) readTLSFile(ctx context.Context, path *string, kind userfile.Kind) ([]byte, error) {
 	guard := c.values[c.nameOf(path)].Guard
@@ -115,10 +128,5 @@ func (c *Config) readTLSFile(ctx context.Context, path *string, kind userfile.Ki
 	if guard == nil {
 		return userfile.Read(ctx, *path, userfile.TLSLimit)
 	}
-	file, err := guard.Open(*path, kind)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	return userfile.ReadOpen(file, *path, userfile.TLSLimit)
+	return guard.Read(*path, kind)
 }

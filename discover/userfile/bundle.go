@@ -2,6 +2,7 @@ package userfile
 
 import (
 	"crypto/x509"
+	"encoding/pem"
 	"slices"
 )
 
@@ -17,6 +18,14 @@ func (b Bundle) IsEmpty() bool { return len(b.Certificates) == 0 }
 // Equal reports whether two files have the same certificates in the same order.
 func (b Bundle) Equal(other Bundle) bool {
 	return slices.EqualFunc(b.Certificates, other.Certificates, (*x509.Certificate).Equal)
+}
+
+// PEM returns the certificates as plain PEM, or nil if there are none.
+func (b Bundle) PEM() (text []byte) {
+	for _, c := range b.Certificates {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: string(Certificate), Bytes: c.Raw})...)
+	}
+	return text
 }
 
 // TLSFiles are the certificates with which one side of a connection identifies itself, and verifies the other side.

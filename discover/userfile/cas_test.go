@@ -35,7 +35,7 @@ func TestReadCAs(t *testing.T) {
 		"no line feed between": {strings.TrimSpace(good) + good, 2, ""},
 		"a byte order mark":    {good + byteOrderMark + good, 2, ""},
 		"another label":        {good + block("X509 CERTIFICATE", der), 2, ""},
-		"with a key":           {good + block("EC PRIVATE KEY", []byte("key")) + good, 2, ""},
+		"with a key":           {good + block("EC PRIVATE KEY", []byte("key")) + good, 2, "private key"},
 		"commented out":        {good + "# " + good, 1, ""},
 		"with trust settings":  {good + block("TRUSTED CERTIFICATE", append(der[:len(der):len(der)], 0x30, 0)), 1, "certificate 2"},
 		"a line is missing":    {good + block("CERTIFICATE", der[:len(der)-48]) + good, 2, "certificate 2"},

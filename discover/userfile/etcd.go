@@ -30,12 +30,17 @@ func CheckCAsForEtcd(path string) error {
 	if err != nil {
 		return err
 	}
+	return checkCAsForEtcd(path, content)
+}
+
+// checkCAsForEtcd is like CheckCAsForEtcd, for a file that has been read.
+func checkCAsForEtcd(path string, content []byte) error {
 	for _, block := range decode(content) {
 		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
 			return badContent(path, fmt.Sprintf("contains a %q that etcd may refuse", pemBegin[5:]+block.Type), "remove everything but readable certificates from that file")
 		}
 	}
-	return nil
+	return checkForEtcd(path, content)
 }
 
 // checkForEtcd returns a *prose.Problem if etcd wouldn't find all the blocks in a file that PEM finds.
