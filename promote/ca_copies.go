@@ -2,10 +2,10 @@ package promote
 
 import (
 	"bytes"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"etcdops/discover/datadir"
 	"etcdops/discover/userfile"
@@ -38,7 +38,7 @@ func copyCA(dir *datadir.Dir, flag, original string) error {
 	cas, problem := userfile.ReadCAs(original)
 	fail := func(err error) error { return errors.Join(err, dir.Remove(copyName(flag))) }
 	switch last := readCopy(dir, flag, original); {
-	case dir.Other != 0 && os.Geteuid() == 0: // etcd opens the copy by its path
+	case !isSafeForCopies(dir):
 		return fail(fmt.Errorf("user %d could replace the data directory", dir.Other))
 	case !last.IsEmpty() && (cas.IsEmpty() || cas.Equal(last)): // without a write, a full disk does no harm
 		return nil
@@ -46,15 +46,26 @@ func copyCA(dir *datadir.Dir, flag, original string) error {
 		return fail(problem)
 	}
 
-	text := []byte(copyHeading(original))
-	for _, ca := range cas.Certificates {
-		text = append(text, pem.EncodeToMemory(&pem.Block{Type: string(userfile.Certificate), Bytes: ca.Raw})...)
-	}
+	text := append([]byte(copyHeading(original)), cas.PEM()...)
 	if err := dir.WriteFile(copyName(flag), text, 0o600); err != nil {
 		return fail(err)
 	}
 	return nil
 }
+
+// CopiesCAs reports whether the next start of the member in a data directory gives etcd copies. If not, etcd must be able to
+// read the originals.
+func CopiesCAs(dataDir string) bool {
+	dir, err := datadir.Open(filepath.Join(dataDir, datadir.StateDir)) // its owner may have changed since the last start
+	if err != nil {
+		return true // a start creates the directory, or fails for that reason
+	}
+	defer dir.Close()
+	return isSafeForCopies(dir)
+}
+
+// isSafeForCopies reports whether etcd may open a copy by its path, which root must not do if another user controls it.
+func isSafeForCopies(dir *datadir.Dir) bool { return dir.Other == 0 || os.Geteuid() != 0 }
 
 // readCopy returns the CAs in a flag's copy, under the original's path. A copy of another file doesn't count, nor does one
 // that another user may have written.

@@ -1,7 +1,6 @@
 package promote
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -15,13 +14,15 @@ import (
 type EtcdTLS struct {
 	Clients, Peers []userfile.TLSFiles
 	ChangedCAs     []string        // the files from which a restart would give etcd other CAs than it has
+	UnusableCAs    []prose.Problem // why etcd couldn't load a CA file of which it gets no copy
 	RefusesClients *prose.Problem  // the file because of which etcd fails each new TLS connection of a client, or nil
-	Warnings       []prose.Problem // the same for peers, and what can't be read in the CA files
+	Warnings       []prose.Problem // the same for peers, and the other faults in the CA files
 }
 
 // tlsSetup is what an etcd got when it was started.
 type tlsSetup struct {
 	binary   etcd.Binary
+	dataDir  string
 	settings map[string]string          // with the paths of the original files
 	cas      map[string]userfile.Bundle // by the name of their flag
 
@@ -48,7 +49,7 @@ func (p *Promoter) StoredTLS() EtcdTLS { return p.tlsSetup().read() }
 func (p *Promoter) tlsSetup() tlsSetup {
 	plan := &p.journal.Plan
 	s := tlsSetup{
-		binary: plan.Binary, settings: p.MemberSettings(plan), cas: map[string]userfile.Bundle{},
+		binary: plan.Binary, dataDir: p.DataDir, settings: p.MemberSettings(plan), cas: map[string]userfile.Bundle{},
 		forClients: slices.ContainsFunc(p.ListenURLs(plan), IsSecure), forPeers: slices.ContainsFunc(plan.ListenPeerURLs, IsSecure),
 	}
 	for _, flag := range caFlags {
@@ -60,6 +61,9 @@ func (p *Promoter) tlsSetup() tlsSetup {
 	return s
 }
 
+// originalCAsHint says what etcd needs in a CA file that it reads itself.
+const originalCAsHint = "put only certificates into that file, as plain PEM and each on a new line, and let etcd's user read it"
+
 // read reads the files as they are now.
 func (s tlsSetup) read() (now EtcdTLS) {
 	loaded := map[string]userfile.Bundle{} // by their path, because clients and peers often have the same CA file
@@ -69,27 +73,30 @@ func (s tlsSetup) read() (now EtcdTLS) {
 	}
 	if s.forClients {
 		now.Clients = append(now.Clients, read("cert-file", "trusted-ca-file"))
-		now.RefusesClients = s.refuses(etcd.ForClients)
+		now.RefusesClients = etcd.ForClients.Check(s.settings, s.binary)
 	}
 	for _, flag := range []string{"peer-cert-file", "peer-client-cert-file"} {
 		if s.forPeers && s.settings[flag] != "" {
 			now.Peers = append(now.Peers, read(flag, "peer-trusted-ca-file"))
 		}
 	}
-	if problem := s.refuses(etcd.ForPeers); problem != nil && s.forPeers { // clients keep working while the links stay open
-		now.Warnings = append(now.Warnings, *problem)
+	if problem := etcd.ForPeers.Check(s.settings, s.binary); problem != nil && s.forPeers {
+		if both := etcd.CheckBoth(s.settings, s.binary); both != nil && s.forClients {
+			now.RefusesClients = both
+		} else { // clients keep working while the links stay open
+			now.Warnings = append(now.Warnings, *problem)
+		}
 	}
 
 	delete(loaded, "")
 	for _, path := range slices.Sorted(maps.Keys(loaded)) {
-		now.compareCAs(loaded[path])
+		if err := userfile.CheckCAsForEtcd(path); err != nil && !CopiesCAs(s.dataDir) {
+			now.UnusableCAs = append(now.UnusableCAs, prose.Problem{Message: err.Error(), Hint: originalCAsHint})
+		} else {
+			now.compareCAs(loaded[path])
+		}
 	}
 	return now
-}
-
-// refuses returns why etcd fails each new connection at a listener, or nil.
-func (s tlsSetup) refuses(l etcd.Listener) *prose.Problem {
-	return cmp.Or(l.CheckPair(s.settings), l.CheckRevocationList(s.settings, s.binary))
 }
 
 // compareCAs reads the file of some loaded CAs again, and records what a restart would make of it.

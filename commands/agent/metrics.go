@@ -105,7 +105,8 @@ func (a *agent) Stats() admin.Stats {
 	st.Certificates = append(st.Certificates, presented...)
 	etcdTLS := a.promoter.EtcdTLS()
 	st.CertificateFiles = a.certificateFiles(presented)
-	st.ChangedCAFiles, st.RefusesClients, st.TLSWarnings = etcdTLS.ChangedCAs, etcdTLS.RefusesClients, etcdTLS.Warnings
+	st.ChangedCAFiles, st.UnusableCAFiles = etcdTLS.ChangedCAs, etcdTLS.UnusableCAs
+	st.RefusesClients, st.TLSWarnings = etcdTLS.RefusesClients, etcdTLS.Warnings
 	st.TLSLoads = slices.SortedFunc(maps.Values(files.loads), func(a, b admin.TLSLoad) int { return cmp.Compare(a.Use, b.Use) })
 	return st
 }

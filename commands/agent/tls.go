@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -79,7 +80,7 @@ func (a *agent) logEtcdTLS(now promote.EtcdTLS) {
 	if problem := now.RefusesClients; problem != nil {
 		a.logger.Error("clients can't connect with TLS", "error", problem.Message, "hint", problem.Hint)
 	}
-	for _, problem := range now.Warnings {
+	for _, problem := range slices.Concat(now.UnusableCAs, now.Warnings) {
 		a.logger.Warn("a TLS file of the member has a fault", "error", problem.Message, "hint", problem.Hint)
 	}
 	if len(now.ChangedCAs) > 0 {

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 
@@ -26,6 +27,22 @@ var (
 	ForClients = Listener{"clients", "", "client-crl-file"}
 	ForPeers   = Listener{"other members", "peer-", "peer-crl-file"}
 )
+
+// Check returns why etcd fails each new connection here, or nil.
+func (l Listener) Check(settings map[string]string, b Binary) *prose.Problem {
+	return cmp.Or(l.CheckPair(settings), l.CheckRevocationList(settings, b))
+}
+
+// CheckBoth returns one problem for clients and other members if etcd fails both for the same reason. Otherwise, it returns nil.
+func CheckBoth(settings map[string]string, b Binary) *prose.Problem {
+	clients, peers := ForClients, ForPeers
+	clients.who += " and " + peers.who
+	peers.who = clients.who
+	if problem := clients.Check(settings, b); reflect.DeepEqual(problem, peers.Check(settings, b)) {
+		return problem
+	}
+	return nil
+}
 
 // refuses returns the problem that etcd fails each new connection.
 func (l Listener) refuses(hint prose.Text, cause string, args ...any) *prose.Problem {

@@ -52,8 +52,8 @@ func (c *check) loadCA(flag string) *x509.CertPool {
 	}
 	cas, problem := userfile.ReadCAs(c.settings[flag])
 
-	// etcd reads the file itself if the operator starts it, or if there is nothing to copy.
-	if c.Plan.AddOnly || cas.IsEmpty() {
+	// etcd reads the file itself if the operator starts it, or if there can't be a copy.
+	if c.Plan.AddOnly || cas.IsEmpty() || !promote.CopiesCAs(c.Plan.DataDir) {
 		if err := userfile.CheckCAsForEtcd(c.settings[flag]); err != nil {
 			c.unreadable(flag, err)
 			return nil

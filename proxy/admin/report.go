@@ -90,7 +90,7 @@ type Stats struct {
 
 	CertificateFiles []CertificateFile `json:"certificate_files,omitempty"`
 	ChangedCAFiles   []string          `json:"changed_ca_files,omitempty"`  // the files that etcd only loads after a restart
-	UnusableCAFiles  []prose.Problem   `json:"unusable_ca_files,omitempty"` // only from 1.3.0, whose etcd reads the CA files itself
+	UnusableCAFiles  []prose.Problem   `json:"unusable_ca_files,omitempty"` // why etcd couldn't load the files of which it gets no copy
 	RefusesClients   *prose.Problem    `json:"refuses_clients,omitempty"`   // the file because of which etcd fails clients' TLS connections
 	TLSWarnings      []prose.Problem   `json:"tls_warnings,omitempty"`      // the other faults in etcd's files
 
