@@ -295,6 +295,13 @@ func (d *Dir) MoveTo(target *Dir, name string) error {
 	return errors.Join(to.Sync(), from.Sync())
 }
 
+// AreOnDifferentMounts reports whether files can't be renamed from one directory to the other. Device numbers don't show
+// that, because a unit's sandbox mounts each writable directory separately. Linux never renames ".", but it
+// compares the mounts first (do_renameat2 in fs/namei.c).
+func AreOnDifferentMounts(a, b string) bool {
+	return errors.Is(unix.Rename(a+"/.", b+"/."), unix.EXDEV)
+}
+
 // Remove deletes an entry and everything in it. A missing entry is not an error.
 func (d *Dir) Remove(name string) error { return d.root.RemoveAll(name) }
 

@@ -72,16 +72,9 @@ func (c *check) spaceForLog() {
 	if err != nil {
 		c.refuse(cmp.Or(datadir.Hint(err, c.Plan.WALDir), "check that file")+otherwise, "the member's log can't be kept: %v", err)
 	}
-	if areOnDifferentMounts(c.Plan.WALDir, c.Plan.DataDir) { // otherwise, the files are renamed
+	if datadir.AreOnDifferentMounts(c.Plan.WALDir, c.Plan.DataDir) { // otherwise, the files are renamed
 		c.space("keeping the log from --wal-dir", size, "free some space"+otherwise)
 	}
-}
-
-// areOnDifferentMounts reports whether files can't be renamed from one directory to the other. Device numbers don't show
-// that, because a unit's sandbox mounts each writable directory separately. Linux never renames ".", but it
-// compares the mounts first (do_renameat2 in fs/namei.c).
-func areOnDifferentMounts(a, b string) bool {
-	return errors.Is(unix.Rename(a+"/.", b+"/."), unix.EXDEV)
 }
 
 // space checks that the data directory's disk has need bytes free. purpose says for what.
