@@ -157,7 +157,7 @@ func (s *search) logChange(last member.List, chosen choice.Choice) {
 	}
 	if others := halfNames(next.Others); others != "" && others != halfNames(last.Others) {
 		s.log.Error("the cluster is split, serving only one half", "cluster_id", next.ClusterID, "serving", names(without(next.Members, next.Others)), "not_serving", others,
-			"reason", "each half has a leader and takes its own writes",
+			"reason", "each half takes its own writes whenever it has a leader",
 			"hint", prose.F("to choose a half, see `etcdops help split`; only if you can lose the writes of this half, stop etcd in it, and run: `etcdops proxy accept-cluster %s`", next.ClusterID))
 	}
 	if next.StrayOf != 0 && last.StrayOf == 0 {

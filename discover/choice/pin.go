@@ -54,6 +54,9 @@ func (s *search) keepSavedCluster(source Source) {
 	}
 	pin := s.file.Pin
 	pin.Basis = cmp.Or(pin.Basis, Found)
+	if len(where(source.URLs, func(url string) bool { return !listsURL(s.file.List.Members, url) })) == 0 {
+		pin.StrayOf = 0 // the operator has removed the other cluster's URLs
+	}
 	s.judgeAgain(pin, source)
 	if s.peers.First() == nil { // its members may only have been slow
 		s.askInTurn(source.URLs, source, 0)

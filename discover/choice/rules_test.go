@@ -249,6 +249,16 @@ func TestRules(t *testing.T) {
 			refresh gives a (first answer); cluster 2
 			the proxy restarts
 			refresh gives a (first answer); cluster 2`},
+		{"so is a source that only names the member", `
+			--endpoints a d
+			a serves as cluster 2
+			d serves
+			d has auth
+			d has a higher revision
+			refresh gives a (first answer); cluster 2; refuses requests because of cluster 1
+			the proxy restarts with other flags:
+			--endpoints a
+			refresh gives a (first answer); cluster 2`},
 		{"the endpoints stand in for the hidden list of an accepted cluster", `
 			--endpoints a b c
 			a serves as cluster 2
