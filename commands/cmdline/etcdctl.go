@@ -102,6 +102,9 @@ func (l *Etcdctl) ReadsSnapshot() bool {
 // SavesSnapshot reports whether the command is a backup.
 func (l *Etcdctl) SavesSnapshot() bool { return !l.help && l.runs("snapshot", "save") }
 
+// SnapshotFile returns the last argument, which is the file of a backup.
+func (l *Etcdctl) SnapshotFile() string { return l.words[len(l.words)-1] }
+
 // SavesSnapshotOfSeveral reports whether the command saves a snapshot, and ETCDCTL_ENDPOINTS has several URLs. etcdctl
 // refuses that, but doesn't say where the URLs come from.
 func (l *Etcdctl) SavesSnapshotOfSeveral() bool {

@@ -8,6 +8,7 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
@@ -25,11 +26,20 @@ func (f Finder) checkBackup(ctx context.Context, used *Target, answer *Members, 
 	if err := f.confirmForBackup(ctx, used, answer, &choices[0], config.LoginOfEtcdctl(line.Given["user"], line.Given["password"])); err != nil {
 		return err
 	}
-	return refuseBackup(&choices[0], answer.Evidence)
+	if err := refuseBackup(&choices[0], answer.Evidence); err != nil {
+		return err
+	}
+
+	// The silent URLs may be those of the real cluster, or of members that haven't been added yet.
+	if m, file := &choices[0], line.SnapshotFile(); m.Revision == member.EmptyRevision && len(answer.Silent) > 0 && datadir.Exists(file) {
+		return console.UsageError(prose.F("if %s has lost its data, start the other members; to replace the file anyway, add `%s`", m.Name, console.Quote("--endpoints", m.AnsweredAt)),
+			"%s isn't replaced: %s has never stored a key, and %s doesn't answer", file, m.Name, answer.Silent[0])
+	}
+	return nil
 }
 
-// refuseBackup returns an error if a member is a stray member that nobody has chosen, or is empty while the
-// settings also lead elsewhere. It does no I/O.
+// refuseBackup returns an error if a member is a stray member that nobody has chosen, or is empty beside another
+// cluster or half. It does no I/O.
 func refuseBackup(m *health.Row, e health.Evidence) error {
 	verdict := health.Judge(e)
 	hint := prose.F("to see which data counts, run `etcdops members`; to save %s anyway, add `%s`", m.Name, console.Quote("--endpoints", m.AnsweredAt))
@@ -47,7 +57,7 @@ func refuseBackup(m *health.Row, e health.Evidence) error {
 	}
 
 	isInPlaceOf := func(other health.Row) bool { return other.OtherClusterID != 0 }
-	hasRival := len(e.Foreign) > 0 || len(e.Silent) > 0 || verdict.Has(health.Split) || slices.ContainsFunc(e.Members, isInPlaceOf)
+	hasRival := len(e.Foreign) > 0 || verdict.Has(health.Split) || slices.ContainsFunc(e.Members, isInPlaceOf)
 	if m.Revision == member.EmptyRevision && hasRival {
 		return console.UsageError(hint, "%s has never stored a key, and isn't the only etcd that the settings lead to", m.Name)
 	}
