@@ -21,7 +21,7 @@ type Pin struct {
 	StrayOf member.ClusterID // see member.List.StrayOf
 }
 
-// Basis says whether anybody has decided for the pinned cluster.
+// Basis records whether anybody has decided for the pinned cluster.
 type Basis string
 
 // The bases.
