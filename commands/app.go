@@ -141,7 +141,6 @@ func newApp(env *Env) *cli.App {
 	}
 	app.Commands = append(app.Commands, newCompleteCommand(env, app), newManCommand(app))
 	prepare(app.Commands)
-	cmdline.AddFormer(program(app), programName)
 	return app
 }
 

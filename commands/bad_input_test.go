@@ -165,7 +165,11 @@ var badInputs = map[string]badInput{
 		console.ExitUsage,
 		`ETCD_PROXY_READ_TIMEOUT: "5 s" isn't a duration`, durationHint,
 	},
-	"no refresh": {
+	"short interval": {
+		`proxy start --proxy-refresh-interval 50`, nil, console.ExitUsage,
+		"--proxy-refresh-interval: 50ms is shorter than 100ms", durationHint,
+	},
+	"zero interval": {
 		`proxy start --proxy-refresh-interval 0`, nil, console.ExitUsage,
 		"--proxy-refresh-interval: must be greater than zero", durationHint,
 	},
@@ -227,17 +231,18 @@ var badInputs = map[string]badInput{
 	},
 	"config file that is no yaml": {
 		`proxy start --config-file garbage`, nil, console.ExitUsage,
-		"garbage: yaml: mapping values are not allowed in this context", `write one "flag-name: value" on each line`,
+		`garbage isn't valid YAML: mapping values are not allowed in this context (line 1: "no: ***")`,
+		`check the indentation, quotes and brackets there, and the space after ":"`,
 	},
 	"config file with an unknown key": {
 		`proxy start --config-file unknown.yml`, nil, console.ExitUsage,
-		"data-dri in unknown.yml: unknown key", "did you mean data-dir?",
+		`data-dri in unknown.yml: unknown key (line 1: "data-dri: ***")`, "did you mean data-dir?",
 	},
 	"config file with a wrong value": {
 		`proxy start`,
 		[]string{"ETCD_CONFIG_FILE=wrong.yml"},
 		console.ExitUsage,
-		`proxy-failure-wait in wrong.yml: "soon" isn't a duration`, durationHint,
+		`proxy-failure-wait in wrong.yml: "soon" isn't a duration (line 1: "proxy-failure-wait: soon")`, durationHint,
 	},
 	"output format": {
 		`proxy members -o yaml`, nil, console.ExitUsage,

@@ -12,6 +12,7 @@ import (
 	"etcdops/commands/clients"
 	"etcdops/commands/cmdline"
 	"etcdops/commands/console"
+	"etcdops/commands/flagspec"
 	"etcdops/commands/lookup"
 	"etcdops/proxy/traffic"
 )
@@ -32,7 +33,7 @@ Examples:
   etcdops proxy clients --watch`,
 		Flags: []cli.Flag{
 			lookup.DataDirFlag(),
-			&cmdline.Choice{StringFlag: cli.StringFlag{Name: "by", Value: "client", Usage: "group the requests by"}, Values: []string{"client", "key"}},
+			&flagspec.Choice{StringFlag: cli.StringFlag{Name: "by", Value: "client", Usage: "group the requests by"}, Values: []string{"client", "key"}},
 			clients.KeyFlag(),
 			&cli.DurationFlag{Name: "for", Value: 5 * time.Second, Usage: "listen for this `TIME`, or until Ctrl-C"},
 			&cli.BoolFlag{Name: "watch", Usage: "redraw the output every two seconds, until Ctrl-C"},

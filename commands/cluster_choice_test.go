@@ -2,11 +2,14 @@ package commands
 
 import (
 	"os"
+	"regexp"
 	"syscall"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"etcdops/commands/console"
 	"etcdops/scripts/testkit/certs"
 )
 
@@ -33,6 +36,10 @@ func TestVariablesChooseTheCluster(t *testing.T) {
 	s.await([]typed{
 		{line: "etcdops proxy status"},
 		{line: "ETCD_INITIAL_CLUSTER=m1=http://$PEER etcdops proxy members --check", stderr: []string{`^Cluster [0-9a-f]+, through ETCD_INITIAL_CLUSTER\.$`}},
+		{
+			line:   "ETCD_INITIAL_CLUSTER=http://$DOWN etcdops proxy members --config-file c.yaml",
+			stderr: []string{`through initial-cluster in c.yaml\.$`, `^note: the cluster in ETCD_ variables is ignored`},
+		},
 		{line: "ETCD_CONFIG_FILE=c.yaml etcdops proxy members --check", stderr: []string{`through initial-cluster in c.yaml\.$`}},
 	})
 	s.check([]typed{
@@ -58,16 +65,12 @@ func TestVariablesChooseTheCluster(t *testing.T) {
 	})
 	stopP(syscall.SIGTERM)
 
-	// ETCD_ENDPOINTS may be meant for another program. If nothing answers there, plain members asks the proxy.
-	s.await([]typed{
-		{
-			line:   "ETCD_ENDPOINTS=$DOWN etcdops proxy members",
-			stdout: []string{`^m1 +healthy `}, stderr: []string{`^note: nothing answers at ETCD_ENDPOINTS .*; asking the proxy at $Q instead$`},
-		},
-		{line: "ETCD_ENDPOINTS=$CLIENT etcdops proxy members", stderr: []string{`!note:`}},
-	})
+	// If nothing answers at ETCD_ENDPOINTS, the hint has a command that asks the proxy.
+	s.await([]typed{{line: "ETCD_ENDPOINTS=$CLIENT etcdops proxy members", stderr: []string{`!note:`}}})
+	s.followsAlternative("ETCD_ENDPOINTS=$DOWN", "members", "--data-dir .*q.etcd")
 	s.check([]typed{
-		{line: "etcdops proxy members --endpoints $DOWN", code: 3},
+		{line: "etcdops proxy members --endpoints $DOWN", code: 3, stderr: []string{"!unset"}},
+		{line: "ETCD_ENDPOINTS=$DOWN etcdops proxy members", code: 3, stderr: []string{"^hint: correct ETCD_ENDPOINTS, or unset it"}},
 		{line: "ETCD_ENDPOINTS=$DOWN ETCD_CACERT=missing.crt etcdops proxy members", code: 2},
 		{line: "ETCD_ENDPOINTS=$DOWN ETCD_INITIAL_CLUSTER=http://$DOWN etcdops proxy members", code: 3, stderr: []string{`!note:`}},
 	})
@@ -115,6 +118,21 @@ func TestFlagsChooseTheCluster(t *testing.T) {
 	})
 }
 
+// followsAlternative runs a command whose cluster is silent, and then the command in its hint, which must show m1.
+func (s *shell) followsAlternative(variables, command, wantFlags string) {
+	s.t.Helper()
+	offer := regexp.MustCompile(`to ask it, run (etcdops members ` + s.expand(wantFlags) + `)`)
+	var found []string
+	for limit := time.Now().Add(time.Minute); found == nil; { // on a slow machine, the other cluster may answer too late
+		got := s.run(variables + " etcdops " + command)
+		found = offer.FindStringSubmatch(got.stderr)
+		if got.code != console.ExitNoCluster || (found == nil && time.Now().After(limit)) {
+			s.t.Fatalf("%s etcdops %s: exit %d\n%s%s", variables, command, got.code, got.stdout, got.stderr)
+		}
+	}
+	s.await([]typed{{line: variables + " " + found[1], stdout: []string{`^m1 +healthy `}}})
+}
+
 // enableAuth enables authentication at $CLIENT. Root's password is "secret".
 func (s *shell) enableAuth() {
 	c, err := clientv3.NewFromURL(s.expand("$CLIENT"))
@@ -126,7 +144,7 @@ func (s *shell) enableAuth() {
 	must(c.AuthEnable(s.t.Context()))
 }
 
-// Law 7: the named cluster is down, and another one is healthy. No verdict is about that one, and no write goes there.
+// Law 7: the named cluster is down, and another one is healthy. No command shows that one, and no write goes there.
 func TestNeverAnotherCluster(t *testing.T) {
 	s := newShell(t)
 	s.writeTwoClusters()
@@ -138,12 +156,13 @@ func TestNeverAnotherCluster(t *testing.T) {
 	refuses := func(variables string, stderr ...string) {
 		t.Helper()
 		s.check([]typed{
+			{line: variables + " etcdops members", code: 3, stderr: stderr},
 			{line: variables + " etcdops members --check", code: 3, stderr: stderr},
 			{line: variables + " etcdops members --may-stop m1", code: 3, stderr: stderr},
 			{line: variables + " etcdops etcdctl put order 1", code: 3, stderr: stderr},
 		})
 	}
-	refuses("ETCD_ENDPOINTS=$DOWN", "may serve another cluster")
+	refuses("ETCD_ENDPOINTS=$DOWN")
 	refuses("ETCD_ENDPOINTS=http://$CLIENT ETCD_INITIAL_CLUSTER=http://$DOWN_PEER")
 	for _, file := range []string{"root/etc/etcd.env", "member.yaml", "proxy.env", "apiserver.yaml", "short.yaml"} {
 		refuses("ETCD_ENDPOINTS=http://$CLIENT ETCD_CONFIG_FILE=" + file)
@@ -166,29 +185,38 @@ func TestNeverAnotherCluster(t *testing.T) {
 	})
 	s.await([]typed{
 		{line: "ETCD_INITIAL_CLUSTER=m1=http://$DOWN_PEER etcdops members --check --config-file root/etc/etcd/etcd.conf"},
+		{line: "etcdops members --config-file root/etc/etcd.env --endpoints $CLIENT", stderr: []string{"through --endpoints", "!found in"}},
 		// Variables still complete a file whose URLs only a shell can expand.
 		{line: "ETCD_INITIAL_CLUSTER=m1=http://$PEER etcdops members --check --config-file shell.env"},
 	})
 
-	// The first file of this machine is down, and the second one works.
+	// The member of this machine's first file is down, and that of the second one works.
 	stop(syscall.SIGTERM)
 	refuses("", "this machine also has .*etcd.conf; to choose")
 	s.check([]typed{{line: "etcdops etcdctl --cacert pki/ca.pem put order 1", code: 3}}) // not even at etcdctl's default endpoint
+	for _, command := range []string{"members", "members --check", "members --measure 1s", "defrag --dry-run", "etcdctl put order 1"} {
+		s.followsAlternative("", command, "--config-file .*etcd.conf")
+	}
+	s.followsAlternative("", "members --endpoints $DOWN", "--config-file .*etcd.conf")
+
+	// Without its data, the first file is left over.
+	s.must(os.RemoveAll("data"))
 	s.await([]typed{
 		{line: "etcdops members", stderr: []string{"this machine also has .*etcd.env; to choose"}},
-		{line: "etcdops members --check --config-file root/etc/etcd/etcd.conf"},
+		{line: "etcdops members --check"},
 	})
 
-	// A file that is left over from the same cluster is no obstacle.
-	s.write("root/etc/etcd.env", "ETCD_INITIAL_CLUSTER=m1=http://$PEER", "ETCD_CERT_FILE=gone", "ETCD_KEY_FILE=gone", "ETCD_TRUSTED_CA_FILE=gone")
-	s.await([]typed{{line: "etcdops members --check"}})
+	// A client's file names its cluster without any data, so it comes before the files that are left over.
+	s.write("root/etc/etcd/etcd.conf", "ETCD_DATA_DIR=$PWD/gone", "ETCD_LISTEN_CLIENT_URLS=http://$CLIENT", "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://$PEER")
+	s.write("root/etc/kubernetes/manifests/kube-apiserver.yaml", "{kind: Pod, spec: {containers: [{command: [kube-apiserver, '--etcd-servers=http://$DOWN']}]}}")
+	s.followsAlternative("", "members", "--config-file .*etcd.conf")
 }
 
 // writeTwoClusters writes etcd.conf for the member at $CLIENT, and files of each kind for the one at $DOWN.
 func (s *shell) writeTwoClusters() {
 	s.write("root/etc/etcd/etcd.conf", "ETCD_NAME=m1", "ETCD_LISTEN_CLIENT_URLS=http://$CLIENT", "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://$PEER")
 	s.write("shell.env", "ETCD_NAME=m1", "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://${IP}:2380")
-	s.write("root/etc/etcd.env", "ETCD_NAME=m1", "ETCD_LISTEN_CLIENT_URLS=http://$DOWN", "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://$DOWN_PEER")
+	s.write("root/etc/etcd.env", "ETCD_NAME=m1", "ETCD_DATA_DIR=$PWD/data", "ETCD_LISTEN_CLIENT_URLS=http://$DOWN", "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://$DOWN_PEER")
 	s.write("member.yaml", "listen-client-urls: http://$DOWN", "initial-advertise-peer-urls: http://$DOWN_PEER")
 	s.write("proxy.env", "ETCD_PROXY=on", "ETCD_INITIAL_CLUSTER=http://$DOWN_PEER")
 	s.write("apiserver.yaml", "{kind: Pod, spec: {containers: [{command: [kube-apiserver, '--etcd-servers=http://$DOWN']}]}}")

@@ -11,6 +11,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/defrag"
 	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/choose"
 )
 
 func newDefragCommand(env *Env) *cli.Command {
@@ -46,12 +47,11 @@ func runDefrag(ctx context.Context, env *Env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	purpose := lookup.ToChange
-	if c.Bool("compact") {
-		purpose = lookup.ToDelete
-	}
-	target, err := env.finder().ForMembers(ctx, c, purpose, login)
+	target, err := env.finder().ForCluster(ctx, choose.Defrag, config.NewGiven(c, env.Getenv), login)
 	if err != nil {
+		return err
+	}
+	if err := target.CheckRivals(ctx, c.Bool("compact")); err != nil {
 		return err
 	}
 	return defrag.Run(ctx, &env.Console, target, defrag.Options{

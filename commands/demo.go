@@ -33,7 +33,7 @@ Examples:
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			return demo.Run(ctx, &env.Console, demo.Options{
 				Size: c.Int("members"), Keep: c.String("keep"), ListenURLs: c.String("listen-client-urls"),
-				KillEvery: c.Duration("kill-leader-every"), Command: c.Args().Slice(), Once: c.Bool("once"),
+				KillEvery: c.Duration("kill-leader-every"), Command: c.Args().Slice(),
 				Etcd: c.String("etcd"),
 			})
 		}),

@@ -16,6 +16,7 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/lookup/etcdctl"
 	"etcdops/discover/datadir"
 	"etcdops/discover/userfile"
 )
@@ -82,7 +83,7 @@ func execTool(env *Env, tool string, isWrapped bool, args, environ []string) err
 
 // connectionFlags returns the flags that the operator has left out.
 func connectionFlags(ctx context.Context, env *Env, c *cli.Context, line *cmdline.Etcdctl) (flags []string, _ error) {
-	found, err := env.finder().ForEtcdctl(ctx, c, line)
+	found, err := etcdctl.Connect(ctx, env.finder(), config.NewGiven(c, env.Getenv), line)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/cmdline"
-	"etcdops/commands/compat"
 	"etcdops/commands/console"
 	"etcdops/discover"
 	"etcdops/scripts/testkit/screentest"
@@ -157,7 +156,7 @@ func TestExamplesWork(t *testing.T) {
 	check(root, root.Name)
 }
 
-func TestFormerNamesAreHidden(t *testing.T) {
+func TestHelpMentionsIgnoredFlags(t *testing.T) {
 	env, _, _ := testEnv()
 	root := program(newApp(env))
 	pages := cmdline.ManPages(root, "1", "2026-01-02")
@@ -165,11 +164,6 @@ func TestFormerNamesAreHidden(t *testing.T) {
 		words := strings.Fields(command)
 		shown := strings.ReplaceAll(pages["etcdops-"+strings.Join(words, "-")+".1"], `\-`, "-") + run(t, append(words, "--help-all")...).stdout +
 			strings.Join(slices.Concat(cmdline.Complete(root, append(words, "--")), cmdline.Complete(root, append(words, "--output="))), " ") + " "
-		for _, row := range compat.Of(command, compat.Switch, compat.Flag, compat.Setting) {
-			if strings.Contains(shown, "--"+row.Name+" ") {
-				t.Errorf("%s shows %s", command, row.Name)
-			}
-		}
 		if got, want := strings.Contains(shown, "The other flags of an etcd member"), command == "proxy start" || command == "proxy discover"; got != want {
 			t.Errorf("%s mentions ignored flags: %v", command, got)
 		}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"etcdops/commands/compat"
 	"etcdops/commands/console"
 	"etcdops/discover"
 	"etcdops/discover/health"
@@ -98,29 +97,12 @@ func TestJSONPageSamplesHaveRealKeys(t *testing.T) {
 	}
 }
 
-// docs/reference/early-releases.md has exactly the former keys that are still printed as copies.
-func TestReleasesPageHasAllCopies(t *testing.T) {
-	const file = "docs/reference/early-releases.md"
-	printed, documented := surface{}, surface{}
-	for _, name := range compat.Names {
-		if name.Kind == compat.Field {
-			printed.add("copy `%s` %s %s", name.Commands, name.Name, name.Now)
-		}
-	}
-	for _, row := range parseTables(readManualPage(t, file))["0.2.0"] {
-		for i, key := range inBackticks(row[1]) {
-			documented.add("copy %s %s %s", row[0], key, inBackticks(row[2])[i])
-		}
-	}
-	compareWithPage(t, file, printed, documented)
-}
-
 // printedKeys returns the keys and types of all documents, and of errors.
 func printedKeys(t *testing.T) surface {
 	t.Helper()
 	printed := surface{}
 	for command, document := range documents {
-		env, stdout, _ := testEnv() // without a Command, there are no former keys
+		env, stdout, _ := testEnv()
 		if err := env.PrintJSON(filled(document).Addr().Interface()); err != nil {
 			t.Fatal(err)
 		}

@@ -9,7 +9,7 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/choose"
 	"etcdops/commands/memberrecover"
 )
 
@@ -43,7 +43,7 @@ Examples:
 		}, config.Flags(func(name string) bool { return slices.Contains([]string{"cacert", "cert", "key"}, name) })...),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			given := config.NewGiven(c, env.Getenv)
-			if err := env.finder().DropEmpty(ctx, lookup.ToChange, given); err != nil {
+			if err := env.finder().DropEmpty(ctx, choose.Defrag, given); err != nil {
 				return err
 			}
 			dataDir, err := env.finder().Quiet().NamedDir(c)

@@ -7,6 +7,7 @@ import (
 
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
+	"etcdops/commands/flagspec"
 	"etcdops/commands/memberstart"
 )
 
@@ -28,7 +29,7 @@ Examples:
   etcdops member start --discovery-fallback=exit -- --config-file /etc/etcd.yml`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "etcd", Usage: "`FILE` to run as etcd, or \"embedded\" for the built-in etcd (default: the etcd on PATH)"},
-			&cmdline.Choice{
+			&flagspec.Choice{
 				StringFlag: cli.StringFlag{Name: memberstart.FallbackFlag, Usage: "what to do if the cluster is full (default: the value in etcd's own flags, otherwise proxy)"},
 				Values:     []string{memberstart.FallbackProxy, memberstart.FallbackExit},
 			},

@@ -12,6 +12,7 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/choose"
 	"etcdops/commands/report"
 	"etcdops/discover/health"
 	"etcdops/discover/remote"
@@ -55,13 +56,9 @@ Examples:
 			if err != nil {
 				return err
 			}
-			purpose := lookup.ToShow
-			if opts.Check || opts.MayStop != "" {
-				purpose = lookup.ToCheck
-			}
 			return cmdline.Repeat(ctx, c, &env.Console, func(ctx context.Context, out console.Console) error {
 				env := env.with(out)
-				t, err := env.finder().ForMembers(ctx, c, purpose, opts.Login)
+				t, err := env.finder().ForCluster(ctx, choose.Members, config.NewGiven(c, env.Getenv), opts.Login)
 				if err != nil {
 					return err
 				}
@@ -111,7 +108,6 @@ func runProxyMembers(ctx context.Context, env *Env, t *lookup.Target, opts *memb
 		return err
 	}
 
-	answers.Wanted = opts.Depth
 	if opts.Check {
 		if err := answers.ProbeWrites(ctx); err != nil {
 			return err

@@ -94,7 +94,7 @@ func TestFailureIsOneJSONObject(t *testing.T) {
 	}{
 		{"members --wrong -o json", console.ReasonUsage, ""},
 		{"membrs -w=json", console.ReasonUsage, ""},
-		{"promote m4 --voter -o json", console.ReasonNoProxy, "--voter ignored"},
+		{"promote m4 --etcd a --etcd embedded -o json", console.ReasonNoProxy, "--etcd ignored"},
 		{"members --check --wait 1ms -o json --initial-cluster " + dead, console.ReasonNoCluster, "stopped waiting"},
 		{"members --measure 1s -o json --initial-cluster " + dead, console.ReasonNoCluster, "measuring"},
 	} {

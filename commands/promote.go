@@ -9,6 +9,7 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/flagspec"
 	"etcdops/commands/promotion"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
@@ -47,7 +48,7 @@ Examples:
 
 func promoteFlags() []cli.Flag {
 	choice := func(name, value, usage string, values ...string) cli.Flag {
-		return &cmdline.Choice{StringFlag: cli.StringFlag{Name: name, Value: value, Usage: usage}, Values: values}
+		return &flagspec.Choice{StringFlag: cli.StringFlag{Name: name, Value: value, Usage: usage}, Values: values}
 	}
 	return append([]cli.Flag{
 		&cli.StringFlag{Name: "peer-urls", Aliases: []string{"initial-advertise-peer-urls"}, Usage: "`URLS` at which the other members reach this one"},
@@ -69,13 +70,22 @@ func readPromoteOptions(env *Env, c *cli.Context) (*promotion.Options, error) {
 		return nil, err
 	}
 	opts.StallTimeout, opts.EnvFormat, opts.HasEnvFormat = c.Duration("stall-timeout"), c.String("env-format"), c.IsSet("env-format")
+	for _, flag := range []string{"peer-urls", "listen-peer-urls", "advertise-client-urls"} {
+		if err := config.CheckList("--"+flag, c.String(flag)); err != nil {
+			return nil, err
+		}
+	}
 	opts.Request = promote.Request{
-		PeerURLs: config.SplitURLs(c.String("peer-urls")), ListenPeerURLs: config.SplitURLs(c.String("listen-peer-urls")),
-		AdvertiseClientURLs: config.SplitURLs(c.String("advertise-client-urls")), Etcd: c.String("etcd"), AddOnly: c.String("stage") != "",
+		PeerURLs: config.SplitList(c.String("peer-urls")), ListenPeerURLs: config.SplitList(c.String("listen-peer-urls")),
+		AdvertiseClientURLs: config.SplitList(c.String("advertise-client-urls")), Etcd: c.String("etcd"), AddOnly: c.String("stage") != "",
 		Update: c.Bool("update"),
 	}
-	if err := opts.SetReplace(c.StringSlice("replace")); err != nil {
-		return nil, err
+	switch replaced := c.StringSlice("replace"); {
+	case len(replaced) > 1:
+		return nil, console.UsageError("one promotion replaces one member; `etcdops proxy members` prints the commands that remove the others",
+			"--replace takes only one name or ID")
+	case len(replaced) == 1:
+		opts.Request.Replace = replaced[0]
 	}
 
 	words := c.Args().Slice()
@@ -83,7 +93,7 @@ func readPromoteOptions(env *Env, c *cli.Context) (*promotion.Options, error) {
 		opts.Request.Name, words = words[0], words[1:]
 	}
 	if len(words) > 0 && strings.HasPrefix(words[0], "http") && len(opts.Request.PeerURLs) == 0 { // as in etcdctl 2's "member add"
-		opts.Request.PeerURLs, words = config.SplitURLs(words[0]), words[1:]
+		opts.Request.PeerURLs, words = config.SplitList(words[0]), words[1:]
 	}
 	if len(words) > 0 && !strings.HasPrefix(words[0], "-") {
 		return nil, console.UsageError("use one name for the member, and put etcd's own flags after --", "unexpected argument %q", words[0])
@@ -94,21 +104,5 @@ func readPromoteOptions(env *Env, c *cli.Context) (*promotion.Options, error) {
 		}
 	}
 	opts.Request.EtcdFlags = words
-
-	opts.Expected = promotion.Expected{
-		ListenURLs: config.SplitURLs(c.String("listen-client-urls")),
-		Service:    c.String("supervisor") == "systemd" && !c.IsSet("unit") && !c.IsSet("stage"),
-	}
-	return opts, checkFormerFlags(c)
-}
-
-// checkFormerFlags returns an error if ignoring a flag in compat.Names would give another result.
-func checkFormerFlags(c *cli.Context) error {
-	switch {
-	case c.Bool("voter") && c.IsSet("stage"):
-		return console.UsageError("remove --voter; when etcd has caught up, run: `etcdops etcdctl member promote ID`", "--voter was removed: --stage env adds a learner")
-	case c.IsSet("listen-client-urls") && c.Bool("update"):
-		return console.UsageError("change --listen-client-urls of `etcdops proxy start`; to apply that, see `etcdops help restart`", "--update can't change --listen-client-urls")
-	}
-	return nil
+	return opts, nil
 }

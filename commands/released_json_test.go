@@ -46,12 +46,7 @@ func (s surface) addDocuments(t *testing.T) {
 	}
 	for command, document := range documents {
 		env, stdout, _ := testEnv()
-		env.Command = command
-		value := filled(document).Addr().Interface()
-		if report, ok := value.(*promotion.Result); ok {
-			report.State = "member" // only a success has all fields
-		}
-		if err := env.PrintJSON(value); err != nil {
+		if err := env.PrintJSON(filled(document).Addr().Interface()); err != nil {
 			t.Fatal(err)
 		}
 		s.addJSON(command, stdout.Bytes())

@@ -13,35 +13,10 @@ import (
 	"testing"
 )
 
-// fixedValues lists the JSON fields whose values the releases before 1.0.0 recorded. Each set is a const block,
-// identified by its package and one of its constants. A new set belongs in pageValues.
-var fixedValues = []struct{ field, pkg, constant string }{
-	{"proxy discover .peers[].state", "discover", "PeerAnswered"},
-	{"proxy discover .sources[].dns[].records[].state", "discover/source", "RecordUsed"},
-	{"proxy discover .sources[].dns[].state", "discover/source", "DNSFound"},
-	{"proxy discover .sources[].source", "discover", "SourceDiscovery"},
-	{"proxy discover .sources[].state", "discover", "SourceUsed"},
-	{"proxy members --measure .findings[].problem", "discover/health", "SlowDisk"},
-	{"proxy members --measure .members[].log_write.state", "discover/health", "LatencyOK"},
-	{"proxy members .members[].peer_link", "discover/health", "LinkUp"},
-	{"proxy members .members[].problem", "discover/health", "Stopped"},
-	{"proxy members .members[].role", "discover/health", "RoleVoter"},
-	{"proxy members .members[].status", "discover/member", "Healthy"},
-	{"proxy promote .done[]", "promote", "StepAdd"},
-	{"proxy promote .state", "commands/promotion", "StatePlanned"},
-	{"proxy status .status.endpoints[].reason", "discover/member", "UnusedLearner"},
-}
-
-// addFixedValues adds what a running program can't list: exit codes, the values of JSON fields, and
-// the variables that aren't settings.
+// addFixedValues adds what a running program can't list: exit codes, and the variables that aren't settings.
 func (s surface) addFixedValues(code source) {
 	for name, value := range code.in("commands/console").constBlock("ExitDone") {
 		s.add("exit %s %s", value, strings.TrimPrefix(name, "Exit"))
-	}
-	for _, set := range fixedValues {
-		for _, value := range code.in(set.pkg).constBlock(set.constant) {
-			s.add("value %s = %s", set.field, value)
-		}
 	}
 	for _, name := range code.firstArguments("Getenv", "getenv") {
 		s.add("variable %s", name)

@@ -14,33 +14,26 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/cmdline"
-	"etcdops/commands/compat"
 	"etcdops/commands/config"
+	"etcdops/commands/flagspec"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
 
-const (
-	releasedFile = "../testdata/released.txt"
-	earlierFile  = "../testdata/released-ba54547.txt" // the lines of 0.1.0 that aren't in releasedFile
-)
+const releasedFile = "../testdata/released.txt"
 
-// staysDifferent lists the lines in earlierFile that no longer hold: see 0.2.0 in docs/reference/early-releases.md. It maps the
-// beginning of a line to the words that may follow.
-var staysDifferent = map[string][]string{
-	"variable ": {"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"},
-	"value proxy discover .sources[].state = ": {"not reached"},
-	"value proxy promote .state = ":            {"promoted", "half-way"},
-	"json proxy status .status.":               {"uid", "gid", "listeners", "promotion"},
-	"json proxy promote .":                     {"etcd_log", "members", "quorum", "risk", "refusals[].check"},
-	"json proxy promote .result.":              {"dark_ms", "took_ms", "hand_over", "drained.refused", "log", "unit", "stopped_after"},
-	"json proxy promote .plan.":                {"dropped", "hand_over", "why_no_hand_over", "keep_proxy_dir", "members", "proxy", "socket", "steps", "supervisor", "voter", "wal_dir_there"},
-	"json proxy promote .plan.service.":        {"binary.embedded", "binary.file", "dir", "drop_in", "gid", "uid", "unit", "log_path", "unset", "variables"},
-}
+// unshown matches the lines for what the manual and the help don't show. That may change, so it is never recorded.
+var unshown = regexp.MustCompile(strings.Join([]string{
+	`^command etcdops __`,
+	`^flag etcdops --version$`,
+	`^flag .* (-w|--write-out)[ =]`,
+	`^json .*\.refusals\[\]\.proposal\.`,
+	`^variable (FDSTORE|JOURNAL_STREAM|LISTEN_FDNAMES|NOTIFY_SOCKET|NO_COLOR)$`,
+}, "|"))
 
 var releasing = flag.Bool("release", false, "add the current surface to testdata/released.txt")
 
-// TestReleased checks that etcdops still has everything that was released, because scripts, units,
+// TestReleased checks that etcdops still has everything that the last release's manual shows, because scripts, units,
 // config files and dashboards rely on it.
 func TestReleased(t *testing.T) {
 	text, err := os.ReadFile(releasedFile)
@@ -56,46 +49,20 @@ func TestReleased(t *testing.T) {
 	s.addFixedValues(code)
 	s.addPageValues(code)
 	s.addProxy(t, code)
+	maps.DeleteFunc(s, func(line string, _ bool) bool { return unshown.MatchString(line) })
 
 	for line := range strings.Lines(string(text)) {
 		if line = strings.TrimSpace(line); line != "" && !s[line] {
 			t.Errorf("released, but missing now: %s", line)
 		}
 	}
-	s.checkEarlier(t, root)
 	if t.Failed() {
-		t.Fatal(`keep the old names working: see "What was released" in docs/contributing/release.md`)
+		t.Fatal(`programs that follow the manual would break: see "What was released" in docs/contributing/release.md`)
 	}
 	if *releasing { // nothing is missing, so this removes no line
 		lines := slices.Sorted(maps.Keys(s))
 		if err := os.WriteFile(releasedFile, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
-		}
-	}
-}
-
-// checkEarlier checks that exactly the lines in staysDifferent are missing.
-func (s surface) checkEarlier(t *testing.T, root *cli.Command) {
-	t.Helper()
-	text, err := os.ReadFile(earlierFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimSpace(line)
-		holds := s[line]
-		if words, isFlag := strings.CutPrefix(line, "flag etcdops "); isFlag && strings.Contains(words, "=") {
-			_, err := cmdline.Parse(root, strings.Fields(words)) // a former flag doesn't list its values
-			holds = err == nil
-		}
-		differs := false
-		for start, rests := range staysDifferent {
-			differs = differs || slices.ContainsFunc(rests, func(rest string) bool { return strings.HasPrefix(line, start+rest) })
-		}
-		if !holds && !differs {
-			t.Errorf("released in 0.1.0, but missing now: %s", line)
-		} else if holds && differs {
-			t.Errorf("works again, so remove it from staysDifferent: %s", line)
 		}
 	}
 }
@@ -117,10 +84,14 @@ func (s surface) addCommand(name string, command *cli.Command) {
 			value = " VALUE"
 		}
 		for _, alias := range f.Names() {
-			s.add("flag %s %s%s", name, cmdline.Dashed(alias), value)
-			if choice, ok := f.(*cmdline.Choice); ok {
-				for _, allowed := range slices.Concat(choice.Values, choice.Also) {
-					s.add("flag %s %s=%s", name, cmdline.Dashed(alias), allowed)
+			s.add("flag %s %s%s", name, flagspec.Dashed(alias), value)
+			if choice, ok := f.(*flagspec.Choice); ok {
+				values := choice.Values
+				if choice.Name != cmdline.Output { // the others also take etcd's values, which the manual promises
+					values = slices.Concat(values, choice.Also)
+				}
+				for _, allowed := range values {
+					s.add("flag %s %s=%s", name, flagspec.Dashed(alias), allowed)
 				}
 			}
 		}
@@ -158,9 +129,6 @@ func (s surface) addSettings(t *testing.T, root *cli.Command, code source) {
 
 	keys := code.in("commands/config").literals(regexp.MustCompile(`^[a-z][a-z0-9.-]*$`))
 	flagsOf := map[string][]string{} // a setting may have several names
-	for _, row := range compat.Of("proxy start", compat.Key) {
-		keys = append(keys, strings.ReplaceAll(row.Name, "*", "NAME"))
-	}
 	start, _ := cmdline.Parse(root, []string{"proxy", "start"})
 	for _, f := range start.Command().Flags {
 		for _, name := range f.Names() {

@@ -407,6 +407,7 @@ func (in screenCluster) status() *lookup.Status {
 	}
 	r.Stats.Connections = []admin.Count{{Reason: "http2", Count: 214}}
 	r.Stats.Open = []admin.Count{{Reason: "watch", Count: 1932}, {Reason: "unary", Count: 3}}
+	r.Stats.Watches = 1932
 	return r
 }
 

@@ -26,8 +26,8 @@ var (
 	clusterWays = []way{
 		{"--endpoints", "--endpoints=http://$CLIENT#"},
 		{"--initial-cluster", "--initial-cluster=http://$PEER#"},
-		{"--data-dir", "--data-dir=proxy#"},
 		{"--config-file", "--config-file=proxy#.yaml"},
+		{"--data-dir", "--data-dir=proxy#"},
 		{"ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER=http://$PEER#"},
 		{"ETCD_ENDPOINTS", "ETCD_ENDPOINTS=http://$CLIENT#"},
 		{"ETCD_CONFIG_FILE", "ETCD_CONFIG_FILE=proxy#.yaml"},

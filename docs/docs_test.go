@@ -30,7 +30,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 
 // Released alerts, messages, help and man pages name these files.
 func TestReleasedPathsStay(t *testing.T) {
-	for name := range strings.FieldsSeq(`alerts.yml dashboard.json kubernetes.yaml kubernetes.md leader.md metrics.md
+	for name := range strings.FieldsSeq(`alerts.yml dashboard.json kubernetes.yaml kubernetes.md metrics.md
 		promote.md proxy.md restore.md security.md service.md trouble.md upgrading.md`) {
 		read(t, "docs/"+name)
 	}

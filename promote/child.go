@@ -258,8 +258,8 @@ func (p *Promoter) httpSocket() string {
 // waitForLock waits until no etcd process uses the data directory. After a crash of etcdops, the old
 // etcd needs some seconds to stop. When it stops, it would delete the unix sockets of a new etcd.
 func (p *Promoter) waitForLock(ctx context.Context) error {
-	if err := p.stopOutside(ctx); err != nil {
-		return err
+	if outside := p.Outside(); outside != nil { // that etcd isn't stopping
+		return outside
 	}
 	for began := time.Now(); ; {
 		switch err := p.journal.tryLock(); {

@@ -102,7 +102,7 @@ func (p *Promoter) begin(o Options, choose func(Phase) work) error {
 		return ErrRunning
 	case w == nil:
 		return &PhaseError{phase}
-	case outside != nil && !outside.canStop():
+	case outside != nil:
 		return outside
 	}
 	p.run(o, w)

@@ -1,25 +1,20 @@
 package promote
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 
 	"etcdops/discover/datadir"
-	"etcdops/discover/health"
 	"etcdops/discover/prose"
-	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
 )
 
 // Outside says how 0.1.0 started a member's etcd: in a systemd unit, or else in a session of its own. The
-// agent takes the member over as soon as nothing else runs it. It never stops that etcd of its own accord,
-// because an upgrade must not restart a member.
+// agent takes the member over as soon as nothing else runs it. It never stops that etcd: the operator does.
 type Outside struct {
 	Unit        string `json:"unit,omitempty"`
 	DropIn      bool   `json:"drop_in,omitempty"`    // Unit is the proxy's, and a drop-in makes it run etcd
@@ -44,8 +39,7 @@ type OutsideError struct {
 	RunBy   string // such as "etcd-m4.service" or "process 812"
 	command string // the shell command that stops that etcd for good; "" if unknown
 
-	running, hasUnit, startsProxy bool
-	pid                           int
+	running, startsProxy bool
 }
 
 func (e *OutsideError) Error() string {
@@ -66,29 +60,30 @@ func (j *journal) outside() *OutsideError {
 	}
 
 	o, e := j.Plan.Outside, &OutsideError{Name: j.Plan.Name, RunBy: "another process"}
+	var pid int
 	if err := j.tryLock(); err != nil { // root doesn't open the file of another user
-		e.pid = etcd.LockHolder(j.data.Path(etcd.Database))
-		e.running = e.pid != 0 || errors.Is(err, datadir.ErrLocked)
+		pid = etcd.LockHolder(j.data.Path(etcd.Database))
+		e.running = pid != 0 || errors.Is(err, datadir.ErrLocked)
 	}
 
 	// The unit names are validated, because root is told to run the command, and the service's user can write the journal.
 	_, missing := os.Lstat(o.file())
-	e.hasUnit = missing == nil && unitName.MatchString(o.Unit) && (o.DropIn || strings.HasPrefix(o.Unit, "etcd-"))
+	hasUnit := missing == nil && unitName.MatchString(o.Unit) && (o.DropIn || strings.HasPrefix(o.Unit, "etcd-"))
 	hasProxyUnit := unitName.MatchString(o.ProxyUnit)
-	e.startsProxy = e.hasUnit && hasProxyUnit
+	e.startsProxy = hasUnit && hasProxyUnit
 
 	switch {
-	case e.hasUnit && o.DropIn:
+	case hasUnit && o.DropIn:
 		e.RunBy, e.command = o.Unit, "rm "+o.file()+" && systemctl daemon-reload && systemctl restart "+o.Unit
-	case e.hasUnit:
+	case hasUnit:
 		e.RunBy, e.command = o.Unit, "systemctl disable --now "+o.Unit
 		if hasProxyUnit {
 			e.command += " && systemctl enable --now " + o.ProxyUnit
 		}
 	case !e.running:
 		return nil
-	case e.pid != 0:
-		e.RunBy, e.command = fmt.Sprint("process ", e.pid), fmt.Sprint("kill ", e.pid)
+	case pid != 0:
+		e.RunBy, e.command = fmt.Sprint("process ", pid), fmt.Sprint("kill ", pid)
 		if hasProxyUnit {
 			e.command += " && systemctl enable " + o.ProxyUnit
 		}
@@ -120,53 +115,12 @@ func (e *OutsideError) howToStop() prose.Text {
 	return prose.F("run: `%s`", e.command)
 }
 
-// canStop reports whether a signal is enough to stop the etcd for good.
-func (e *OutsideError) canStop() bool { return !e.hasUnit && e.pid != 0 }
-
 // InTheWay is like Outside, but returns nil if a proxy can run beside that etcd. Call it before Resume.
 func (p *Promoter) InTheWay() *OutsideError {
 	if e := p.Outside(); e != nil && (p.Phase().IsMember() || (e.running && !p.journal.Plan.Outside.SharesPorts)) {
 		return e
 	}
 	return nil
-}
-
-// stopOutside tells an etcd that 0.1.0 started to stop, but only for --continue and --abort, and only if
-// the agent can start it again and the cluster can do without it in the meantime.
-func (p *Promoter) stopOutside(ctx context.Context) error {
-	var isAsked bool
-	p.locked(func() { isAsked = p.last.Running })
-	e := p.Outside()
-	switch {
-	case e == nil:
-		return nil
-	case e.hasUnit || !isAsked:
-		return e
-	case e.pid == 0: // that etcd is exiting
-		return nil
-	}
-
-	plan := &p.journal.Plan
-	if !p.Phase().IsUndo() {
-		if err := plan.Program().CheckFlags(ctx, plan.EtcdFlags); err != nil {
-			return err
-		}
-		if p.Phase() != PhaseLearner && !p.hasQuorumWithout(ctx) {
-			return fmt.Errorf("%w; writes will fail while it restarts", e)
-		}
-	}
-
-	p.Sayf("stopping the etcd that an earlier version of etcdops started, process %d", e.pid)
-	_ = syscall.Kill(e.pid, syscall.SIGTERM) // the caller waits for its lock
-	return nil
-}
-
-// hasQuorumWithout reports whether this machine's member is known to be free to stop.
-func (p *Promoter) hasQuorumWithout(ctx context.Context) bool {
-	list, err := p.Follower.RefreshAll(ctx, remote.Credentials{})
-	verdict := health.Judge(new(health.Collector).Collect(ctx, p.Follower.Inspector(remote.Credentials{}), list, health.DepthHeartbeats))
-	own := verdict.Members.ByID(p.journal.MemberID)
-	return err == nil && !list.IsHidden && own != nil && verdict.MayStop(*own).MayStop
 }
 
 // adopt records that the member's etcd is the agent's child from now on. Any other etcd in its data directory

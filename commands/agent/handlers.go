@@ -37,7 +37,6 @@ func (h *handlers) serve(ctx context.Context) (stop func(), err error) {
 	mux := http.NewServeMux()
 	control.ReportRoute.Handle(mux, h.report)
 	control.MembersRoute.Handle(mux, h.evidence)
-	control.AllMembersRoute.Handle(mux, h.evidence)
 	control.MaintenanceRoute("").Handle(mux, h.maintain)
 	control.MeasureRoute(0).Handle(mux, h.measure)
 	control.DiscoveryRoute.Handle(mux, h.discovery)
@@ -46,7 +45,6 @@ func (h *handlers) serve(ctx context.Context) (stop func(), err error) {
 	control.RecoverRoute.Handle(mux, h.recoverMember)
 	control.RecoveryRoute.Handle(mux, h.recoveryState)
 	control.HandleTraffic(mux, h.traffic)
-	control.HandleOldCommands(mux, h.agent)
 	for _, action := range []control.Action{control.Preview, control.Propose, control.Start, control.Continue, control.Abort, control.Discard, control.Update} {
 		control.ChangeRoute(action).Handle(mux, func(ctx context.Context, r control.ChangeRequest) (control.ChangeAnswer, error) {
 			preview, err := h.change(ctx, action, r)
@@ -112,7 +110,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	go func() { etcdAnswers <- h.promoter.EtcdAnswers(ctx) }() // ask at once, so that the time limits don't add up
 	inspector := h.follower.Inspector(r.Credentials)
 	inspector.MetricsURLs, inspector.Endpoints = r.MetricsURLs, status.Endpoints
-	evidence, list := h.collect(ctx, inspector, r.Wanted())
+	evidence, list := h.collect(ctx, inspector, r.Depth)
 	report.ListAt, report.Evidence = *status.ListAt, evidence
 
 	status = h.Status() // the proxy has checked the members meanwhile, and may have a new list

@@ -29,7 +29,6 @@ func (h *handlers) state(context.Context, struct{}) (control.State, error) {
 	return control.State{
 		Busy:  isUndone && undone.Refused && cluster.IsBusy(undone),
 		State: s, Failure: failure, PID: os.Getpid(),
-		Member: s.Phase.IsMember(), Undoing: s.Phase.IsUndo() || s.Phase.IsDemotion(), Demoting: s.Phase.IsDemotion(),
 	}, nil
 }
 

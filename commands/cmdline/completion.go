@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"etcdops/commands/flagspec"
 )
 
 //go:embed completion.bash completion.zsh completion.fish
@@ -86,7 +88,7 @@ func (l *Line) values(written string) []string {
 	if flag != nil && flag.Names()[0] == "etcd" {
 		return []string{"embedded"} // for the beginning of a path, the shell offers files
 	}
-	if choice, ok := flag.(*Choice); ok {
+	if choice, ok := flag.(*flagspec.Choice); ok {
 		return choice.Values
 	}
 	return nil

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"etcdops/commands/flagspec"
 )
 
 // Etcdctl is a command line of etcdctl, with its variables.
@@ -21,7 +23,7 @@ type Etcdctl struct {
 // etcdctlFlags are the flags whose values ParseEtcdctl reads: etcdctl's global flags that take a value, those of lock
 // and watch, two that name a cluster, and our own --config-file.
 const etcdctlFlags = "endpoints discovery-srv discovery-srv-name cacert cert key user password write-out dial-timeout command-timeout " +
-	"keepalive-time keepalive-timeout max-request-bytes max-recv-bytes auth-jwt-token ttl rev data-dir initial-cluster " + ConfigFile
+	"keepalive-time keepalive-timeout max-request-bytes max-recv-bytes auth-jwt-token ttl rev data-dir initial-cluster " + flagspec.ConfigFile
 
 // ParseEtcdctl finds out what the operator has already told etcdctl. It refuses nothing.
 func ParseEtcdctl(args, environ []string) *Etcdctl {
@@ -41,7 +43,7 @@ func ParseEtcdctl(args, environ []string) *Etcdctl {
 			l.Given[name], count = args[1], 2
 		}
 
-		if value, isSet := l.Given[name]; !isSet || (name != ConfigFile && (name != "endpoints" || value != "")) {
+		if value, isSet := l.Given[name]; !isSet || (name != flagspec.ConfigFile && (name != "endpoints" || value != "")) {
 			l.Args = append(l.Args, args[:count]...)
 		}
 		args = args[count:]
@@ -97,6 +99,11 @@ func (l *Etcdctl) NeedsCluster() bool {
 // ReadsSnapshot reports whether the command is one that etcd 3.6 has moved to etcdutl.
 func (l *Etcdctl) ReadsSnapshot() bool {
 	return l.begins("snapshot status") || l.begins("snapshot restore")
+}
+
+// OnlyReads reports whether the command changes neither the cluster nor a file.
+func (l *Etcdctl) OnlyReads() bool {
+	return len(l.words) > 0 && (isIn("get watch endpoint", l.words[0]) || slices.Equal(l.words, []string{"member", "list"}))
 }
 
 // SavesSnapshot reports whether the command is a backup.

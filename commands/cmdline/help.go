@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/console"
+	"etcdops/commands/flagspec"
 )
 
 // PrintHelp prints a line's topic, or the help of its command. Without --help-all, the help fits on one screen.
@@ -183,14 +184,13 @@ func (d *description) addFlags(l *Line, usual []string) {
 	for _, flag := range slices.Concat(l.Command().Flags, l.Path[0].Flags) {
 		name, category := flag.Names()[0], flag.(cli.CategorizableFlag).GetCategory()
 		switch {
-		case slices.Contains(usual, name) || category == formerCategory:
-			// The usual flags are already listed, and former flags are never shown.
+		case slices.Contains(usual, name): // it is already listed
 		case !isVisible(flag):
 			d.note = "The other flags of an etcd member are accepted, but ignored by the proxy."
 		case l.HelpAll || len(usual) == 0:
 			d.addFlag(cmp.Or(category, "Flags"), flag)
 		case category == "" && name != colorFlag:
-			more = append(more, Dashed(name))
+			more = append(more, flagspec.Dashed(name))
 		}
 	}
 
@@ -207,9 +207,9 @@ func (d *description) addFlag(title string, flag cli.Flag) {
 // flagSyntax returns the syntax of a flag, such as "-o, --output FORMAT".
 func flagSyntax(flag cli.DocGenerationFlag) string {
 	names := flag.Names()
-	syntax := Dashed(names[0])
+	syntax := flagspec.Dashed(names[0])
 	if len(names) > 1 && len(names[1]) == 1 { // more names would make the column too wide
-		syntax = Dashed(names[1]) + ", " + syntax
+		syntax = flagspec.Dashed(names[1]) + ", " + syntax
 	}
 	if flag.TakesValue() {
 		placeholder := "VALUE"
@@ -224,7 +224,7 @@ func flagSyntax(flag cli.DocGenerationFlag) string {
 func flagUsage(flag cli.DocGenerationFlag) string {
 	usage := strings.ReplaceAll(flag.GetUsage(), "`", "")
 	var notes []string
-	if choice, ok := flag.(*Choice); ok {
+	if choice, ok := flag.(*flagspec.Choice); ok {
 		notes = append(notes, strings.Join(choice.Values, "|"))
 	}
 	if value := flag.GetValue(); flag.TakesValue() && value != "" && value != "0s" {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"etcdops/commands/compat"
 	"etcdops/commands/console"
+	"etcdops/commands/flagspec"
 	"etcdops/discover/prose"
 )
 
@@ -23,7 +23,7 @@ type Line struct {
 	HelpAll bool           // --help-all was given
 	Color   string         // value of --color
 	Output  string         // value of --output
-	Notes   compat.Notes   // the notes about former flags that have no effect
+	Notes   console.Notes  // the notes about flags that have no effect
 
 	flags [][]string // the flags of each command in Path
 	args  []string
@@ -147,7 +147,7 @@ func (l *Line) earlyFlagLength(word string) int {
 	written, _, hasValue := strings.Cut(word, "=")
 	name := flagName(written)
 	if name == "config" {
-		name = ConfigFile
+		name = flagspec.ConfigFile
 	}
 	switch flag := l.findAnywhere(name); {
 	case flag == nil:
@@ -208,7 +208,7 @@ func (l *Line) addFlag(word string, next []string) ([]string, error) {
 	}
 
 	if name == "config" && l.meansConfigFile(value, hasValue, next) {
-		name = ConfigFile
+		name = flagspec.ConfigFile
 	}
 	flag, level := l.find(name)
 	switch {
@@ -220,21 +220,18 @@ func (l *Line) addFlag(word string, next []string) ([]string, error) {
 	case len(next) > 0:
 		value, next = next[0], next[1:]
 	default:
-		return nil, console.UsageError(prose.F("use %s VALUE", Dashed(name)), "%s needs a value", Dashed(name))
+		return nil, console.UsageError(prose.F("use %s VALUE", flagspec.Dashed(name)), "%s needs a value", flagspec.Dashed(name))
 	}
-	if err := checkValue(flag, Dashed(name), value); err != nil {
+	if err := checkValue(flag, flagspec.Dashed(name), value); err != nil {
 		return nil, err
 	}
 
 	name = flag.Names()[0] // urfave/cli refuses a line with two names of one flag
-	if err := l.applyFormer(name, value); err != nil {
-		return nil, err
-	}
 	switch name {
 	case colorFlag:
 		l.Color = value
 	case Output:
-		if !slices.Contains(flag.(*Choice).Values, value) {
+		if !slices.Contains(flag.(*flagspec.Choice).Values, value) {
 			value = "" // see OutputFlag
 		}
 		l.Output = value
@@ -246,24 +243,24 @@ func (l *Line) addFlag(word string, next []string) ([]string, error) {
 	switch confirms, _ := l.find("yes"); {
 	case isList || !slices.ContainsFunc(l.flags[level], isReplaced):
 		// No earlier value is lost, so there is nothing to note.
-	case IsURLList(name):
-		l.Notes.Add("an earlier "+Dashed(name), "the last one counts, as in etcd", "for several URLs, put commas between them")
+	case isURLList(name):
+		l.Notes.Add("an earlier "+flagspec.Dashed(name), "the last one counts, as in etcd", "for several URLs, put commas between them")
 	case confirms != nil: // the command changes the cluster
-		l.Notes.Add("an earlier "+Dashed(name), "the last one counts", "")
+		l.Notes.Add("an earlier "+flagspec.Dashed(name), "the last one counts", "")
 	}
 	l.flags[level] = append(l.flags[level], prefix+value)
 	return next, nil
 }
 
-// IsURLList reports whether the flag with this name takes a list of URLs.
-func IsURLList(name string) bool {
+// isURLList reports whether the flag with this name takes a list of URLs.
+func isURLList(name string) bool {
 	return strings.HasSuffix(name, "-urls") || strings.HasSuffix(name, "endpoints") || name == "initial-cluster"
 }
 
 // meansConfigFile reports whether --config stands for --config-file. Some commands also have etcd's
 // old switch --config, which is ignored. It has no value, or true or false after "=".
 func (l *Line) meansConfigFile(value string, hasValue bool, next []string) bool {
-	file, _ := l.find(ConfigFile)
+	file, _ := l.find(flagspec.ConfigFile)
 	oldSwitch, _ := l.find("config")
 	switch {
 	case file == nil || oldSwitch == nil:
@@ -278,7 +275,7 @@ func (l *Line) meansConfigFile(value string, hasValue bool, next []string) bool 
 func checkValue(flag cli.Flag, name, value string) (err error) {
 	kind, example := "", ""
 	switch flag := flag.(type) {
-	case *Choice:
+	case *flagspec.Choice:
 		return flag.Check(name, value)
 	case *cli.IntFlag:
 		kind, example = "a whole number", "3"

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/console"
+	"etcdops/commands/flagspec"
 )
 
 // Reference returns the manual's page of all commands, flags and exit codes, in Markdown.
@@ -62,7 +63,7 @@ func (d *description) omitRepeatedFlags(command string, explained map[[2]string]
 			switch first, name := explained[row], strings.TrimSuffix(strings.Fields(row[0])[0], ","); {
 			case first == "":
 				own, explained[row] = addRow(own, s.title, row[0], row[1]), command
-			case name != Dashed(colorFlag):
+			case name != flagspec.Dashed(colorFlag):
 				repeated[first] = append(repeated[first], "`"+name+"`")
 			}
 		}

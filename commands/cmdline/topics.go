@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcdops/commands/flagspec"
 	"etcdops/docs"
 )
 
@@ -44,7 +45,7 @@ func nearTopic(word string) string {
 			return name
 		}
 	}
-	return Nearest(word, topicNames())
+	return flagspec.Nearest(word, topicNames())
 }
 
 // printTopic prints a topic. Outside its tables, the lines are already short enough for a terminal.

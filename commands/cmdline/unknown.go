@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/console"
+	"etcdops/commands/flagspec"
 	"etcdops/discover/prose"
 )
 
@@ -20,7 +21,7 @@ func (l *Line) unknownCommand(word string, next []string) error {
 
 	near, hint := etcdCommands[word], prose.F("run `%s` to list all commands", l.Name())
 	if near == "" {
-		near = names[Nearest(word, slices.Sorted(maps.Keys(names)))]
+		near = names[flagspec.Nearest(word, slices.Sorted(maps.Keys(names)))]
 	}
 	if topic := nearTopic(word); topics[word] != "" || (near == "" && topic != "" && l.takesTopic()) {
 		near = "help " + topic
@@ -51,7 +52,7 @@ const EtcdArgs = "etcd's flags"
 func (l *Line) unknownFlag(written, name string) error {
 	var hint prose.Text
 	owners, takesEtcds := l.owners(name), strings.Contains(l.Command().ArgsUsage, EtcdArgs)
-	switch near, usual := Nearest(name, l.flagNames()), l.habitHint(name); {
+	switch near, usual := flagspec.Nearest(name, l.flagNames()), l.habitHint(name); {
 	case strings.HasPrefix(l.Command().ArgsUsage, "-- "):
 		hint = prose.F("put etcd's own flags after --, for example: `%s -- --name m1`", l.Name())
 	case usual != "":
@@ -59,9 +60,9 @@ func (l *Line) unknownFlag(written, name string) error {
 	case slices.Contains(visible(l.Command()), name):
 		hint = prose.F("did you mean `%s %s`?", l.Name(), name)
 	case len(owners) > 0 && (!takesEtcds || !slices.Contains(owners, "`etcdops proxy start`")): // "proxy start" shares most flags with etcd
-		hint = prose.F("%s is a flag of %s", Dashed(name), prose.Text(english.WordSeries(owners, "and")))
+		hint = prose.F("%s is a flag of %s", flagspec.Dashed(name), prose.Text(english.WordSeries(owners, "and")))
 	case near != "" && len(owners) == 0:
-		hint = prose.F("did you mean %s?", Dashed(near))
+		hint = prose.F("did you mean %s?", flagspec.Dashed(near))
 	case takesEtcds:
 		hint = prose.F("put etcd's own flags after --; see the others with: `%s --help`", l.Name())
 	}

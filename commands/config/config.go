@@ -17,13 +17,13 @@ import (
 	"strings"
 	"time"
 
-	"etcdops/commands/cmdline"
-	"etcdops/commands/compat"
 	"etcdops/commands/console"
+	"etcdops/commands/flagspec"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/userfile"
 	"etcdops/proxy"
 )
 
@@ -61,7 +61,7 @@ type Config struct {
 	DataVersion func() string // only from "member start": see promote.Promoter
 	ForcedBy    func() string // only from "member start": Values.ForcedBy of the settings that its next start would read
 
-	Notes compat.Notes // the notes about the settings that are ignored
+	Notes console.Notes // the notes about the settings that are ignored
 
 	mode, clusterID         string
 	socketMode, socketOwner string
@@ -82,10 +82,15 @@ type Value struct {
 
 	readFrom string // the directory in which a config file's relative path was resolved; "" for other values
 	hides    *Value // the config file's data-dir, if ETCD_DATA_DIR overrides it with another path
+
+	// These fields say where the value is in a file.
+	file userfile.File
+	line int    // in a config file
+	name string // of the flag or the variable in another file, whose line is only searched for an error
 }
 
 func flagValue(name, text string) Value {
-	return Value{Text: text, Origin: discover.Origin{SetBy: discover.SetByFlag}, Where: cmdline.Dashed(name)}
+	return Value{Text: text, Origin: discover.Origin{SetBy: discover.SetByFlag}, Where: flagspec.Dashed(name)}
 }
 
 func variableValue(variable, text string) Value {
@@ -117,6 +122,10 @@ func (v Values) Parse() (*Config, error) {
 	c := &Config{values: v}
 	for _, o := range c.options() {
 		if o.field == nil {
+			// A member's list still names this machine, and a promotion passes it on.
+			if err := o.checkList(v[o.name]); err != nil {
+				return nil, v[o.name].withLine(err)
+			}
 			continue
 		}
 		text := o.value
@@ -126,12 +135,14 @@ func (v Values) Parse() (*Config, error) {
 				return nil, err
 			}
 		}
-		if err := o.set(text); err != nil && !c.tolerate(&o, err) {
+		switch err := o.set(text); {
+		case err != nil && o.field == &c.ListenClientHTTPURLs: // a proxy can do without these URLs
+			c.Notes.Add(c.Where(o.field), err.Error(), prose.F("use URLs such as %s", o.example))
+		case err != nil:
 			return nil, c.invalid(&o, text, err)
 		}
 	}
 
-	c.noteFormer()
 	c.noteUnprotected()
 	c.Notes = append(c.Notes, c.DataDirNotes()...)
 
@@ -157,8 +168,8 @@ func (v Values) Parse() (*Config, error) {
 
 func (c *Config) invalid(o *option, text string, err error) error {
 	if len(o.values) > 0 {
-		choice := cmdline.Choice{Values: o.values, Also: o.also}
-		return choice.Check(c.Where(o.field), text)
+		choice := flagspec.Choice{Values: o.values, Also: o.also}
+		return c.values[o.name].withLine(choice.Check(c.Where(o.field), text))
 	}
 	hint := prose.F("use a number such as %s", o.value)
 	switch o.field.(type) {
@@ -202,7 +213,7 @@ func (c *Config) WhereName(name string) string {
 	case "client-key-file":
 		name = "key"
 	}
-	return cmdline.Dashed(name)
+	return flagspec.Dashed(name)
 }
 
 // IsSet reports whether a field was set, even if only to its default.
@@ -223,7 +234,11 @@ func (c *Config) nameOf(field any) string {
 
 // Bad returns the usage error for an invalid value of a field. The hint explains how to correct it.
 func (c *Config) Bad(field any, hint prose.Text, problem string, args ...any) error {
-	return console.UsageError(hint, "%s: %w", c.Where(field), fmt.Errorf(problem, args...))
+	err := console.UsageError(hint, "%s: %w", c.Where(field), fmt.Errorf(problem, args...))
+	if name := c.nameOf(field); !isPath(name) { // otherwise, the error is about the file at that path
+		return c.values[name].withLine(err)
+	}
+	return err
 }
 
 // BadFile is like Bad, but for a file or directory that may become usable later. For example, a missing
@@ -251,9 +266,9 @@ func (c *Config) ClientURLs() []url.URL {
 
 // hostNames returns the names under which the settings expect clients to reach this machine.
 func (v Values) hostNames() []string {
-	names := splitNames(v["host-whitelist"].Text)
+	names := SplitList(v["host-whitelist"].Text)
 	for _, flag := range []string{"listen-client-urls", "listen-client-http-urls", "advertise-client-urls"} {
-		for _, raw := range SplitURLs(v[flag].Text) {
+		for _, raw := range SplitList(v[flag].Text) {
 			if u, err := url.Parse(raw); err == nil {
 				names = append(names, u.Hostname())
 			}
@@ -356,7 +371,7 @@ func ParseClusterID(text string) (member.ClusterID, error) {
 
 // DataDirNotes returns a note if ETCD_DATA_DIR overrides the config file. The container image sets that variable, so
 // the operator may not know of it.
-func (c *Config) DataDirNotes() (notes compat.Notes) {
+func (c *Config) DataDirNotes() (notes console.Notes) {
 	if dir := c.values["data-dir"]; dir.hides != nil {
 		notes.Add(dir.hides.Where, fmt.Sprintf("%s overrides it, so the data is in %s, not in %s", dir.Where, dir.Text, dir.hides.Text),
 			"remove that key; or change the variable, and move any data to the new place")

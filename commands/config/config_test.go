@@ -139,7 +139,7 @@ func TestBadSettings(t *testing.T) {
 		message, hint string // FILE stands for the config file
 	}{
 		{"choice", settings{environ: map[string]string{"ETCD_LOG_FORMAT": "xml"}}, `ETCD_LOG_FORMAT: "xml" is not one of text, json`, "use one of: text, json"},
-		{"choice in the file", settings{file: "log-level: loud"}, `log-level in FILE: "loud" is not one of debug, info, warn, error`, "use one of: debug, info, warn, error"},
+		{"choice in the file", settings{file: "log-level: loud"}, `log-level in FILE: "loud" is not one of debug, info, warn, error (line 1: "log-level: loud")`, "use one of: debug, info, warn, error"},
 		{"duration", settings{args: "--proxy-failure-wait soon"}, `--proxy-failure-wait: "soon" isn't a duration`, "use a time such as 5s"},
 		{"two certificates for members", settings{args: "--cert a --client-cert-file b --key k"}, "--client-cert-file and --cert have different values", "remove one of them: they are two names for the same setting"},
 		{"an endpoint without a port", settings{args: "--endpoints http://a"}, `--endpoints: "http://a": the URL has no port`, "use client URLs such as http://10.0.0.1:2379, separated by commas"},
@@ -158,14 +158,14 @@ func TestBadSettings(t *testing.T) {
 		{"socket owner", settings{args: "--listen-client-urls unix://s --unix-socket-owner root:no-such-group"}, `--unix-socket-owner: there is no "no-such-group"`, "use USER:GROUP or :GROUP, with IDs, or with names from /etc/passwd and /etc/group"},
 		{"cluster ID in decimal", settings{args: "--cluster-id 14841639068965178418"}, `--cluster-id: "14841639068965178418" is not a cluster ID`, "use hex: the decimal number 14841639068965178418 is cdf818194e3a8c32"},
 		{"file: clients that etcd would refuse", settings{file: "client-transport-security: {allowed-cn: ops}"}, "client-transport-security.allowed-cn in FILE: the proxy doesn't check common names and would accept every certificate signed by the CA", "remove this key, or list the clients' hosts in allowed-hostname instead"},
-		{"file: unknown key", settings{file: "listen-client-url: http://a:1"}, "listen-client-url in FILE: unknown key", "did you mean listen-client-urls?"},
-		{"file: unknown key without a similar one", settings{file: "zzzzzzzzz: 1"}, "zzzzzzzzz in FILE: unknown key", "remove this key; valid keys are flag names without the leading dashes: see etcdops proxy start --help-all"},
-		{"file: unknown key in a section", settings{file: "client-transport-security: {certfile: a}"}, "client-transport-security.certfile in FILE: unknown key", "did you mean cert-file?"},
-		{"file: config-file isn't a key", settings{file: "config-file: a"}, "config-file in FILE: unknown key", "remove this key; valid keys are flag names without the leading dashes: see etcdops proxy start --help-all"},
+		{"file: unknown key", settings{file: "listen-client-url: http://a:1"}, `listen-client-url in FILE: unknown key (line 1: "listen-client-url: http://a:1")`, "did you mean listen-client-urls?"},
+		{"file: unknown key without a similar one", settings{file: "zzzzzzzzz: 1"}, `zzzzzzzzz in FILE: unknown key (line 1: "zzzzzzzzz: ***")`, "remove this key; valid keys are flag names without the leading dashes: see etcdops proxy start --help-all"},
+		{"file: unknown key in a section", settings{file: "client-transport-security: {certfile: a}"}, `client-transport-security.certfile in FILE: unknown key (line 1: "client-transport-security: ***")`, "did you mean cert-file?"},
+		{"file: config-file isn't a key", settings{file: "config-file: a"}, `config-file in FILE: unknown key (line 1: "config-file: a")`, "remove this key; valid keys are flag names without the leading dashes: see etcdops proxy start --help-all"},
 		{"file: missing", settings{args: "--config-file /nowhere/etcd.yml"}, "--config-file: open /nowhere/etcd.yml: no such file or directory", "use a YAML file that this user can read, with etcd's flag names as keys"},
-		{"file: not YAML", settings{file: "name: [a"}, "FILE: yaml: line 1: did not find expected ',' or ']'", `write one "flag-name: value" on each line`},
-		{"file: a key twice", settings{file: "name: a\nname: b"}, `name in FILE is set twice, the second time on line 2`, "remove one of them"},
-		{"file: a list", settings{file: "- name"}, `FILE has no keys on line 1`, `write one "flag-name: value" on each line`},
+		{"file: not YAML", settings{file: "name: [a"}, `FILE isn't valid YAML: did not find expected ',' or ']' (line 1: "name: [a")`, `check the indentation, quotes and brackets there, and the space after ":"`},
+		{"file: a key twice", settings{file: "name: a\nname: b"}, `name in FILE is set twice (line 2: "name: b")`, "remove one of them"},
+		{"file: a list", settings{file: "- name"}, `FILE has no keys (line 1: "***")`, `write one "flag-name: value" on each line`},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			_, path, err := test.settings.read(t)

@@ -11,7 +11,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"etcdops/commands/compat"
 	"etcdops/commands/console"
 	"etcdops/commands/yamlfile"
 	"etcdops/discover/prose"
@@ -66,8 +65,8 @@ func (r *fileReader) proxyValues() (Values, error) {
 			case earlier.Text == "" && earlier.flaw == nil:
 				all[name] = given
 			case !r.isIgnored(name):
-				return nil, cmp.Or(earlier.flaw, given.flaw,
-					console.UsageError("remove one of them", "%s is set again, with another value, in the document on line %d", given.Where, document.Line))
+				return nil, cmp.Or(earlier.withLine(earlier.flaw), given.withLine(given.flaw),
+					r.ErrorAt(given.line, "remove one of them", "%s is set again, with another value", given.Where))
 			}
 		}
 	}
@@ -110,7 +109,7 @@ func (r *fileReader) memberValues() (Values, error) {
 			return first, err
 		}
 		if lost := r.changes(first, values); i > 0 && len(lost) > 0 {
-			return first, console.UsageError("remove the --- above it", "%s is in the document on line %d: %w", values[lost[0]].Where, document.Line, ErrFurtherDocuments)
+			return first, r.ErrorAt(values[lost[0]].line, "remove the --- above it", "%s: %w", values[lost[0]].Where, ErrFurtherDocuments)
 		}
 	}
 	return first, r.syntaxError()
@@ -127,7 +126,7 @@ func (r *fileReader) memberDocument(entries []entry) (values Values, err error) 
 		case err != nil, e.mistake == repeatedKey:
 			// Only the first error is returned, and etcd accepts a repeated key.
 		case isMisplaced:
-			err = console.UsageError("write discovery-config: {token: TOKEN, client: {endpoints: [http://host:2379]}}",
+			err = r.ErrorAt(e.line, "write discovery-config: {token: TOKEN, client: {endpoints: [http://host:2379]}}",
 				"%s in %s: etcd reads this key only in the section discovery-config", e.key, r.Path)
 		case e.mistake == noMistake && strings.HasPrefix(e.key, "discovery-config.") && !r.isKnown(e.key):
 			err = r.unknown(e.key, e.line)
@@ -142,18 +141,18 @@ func (r *fileReader) memberDocument(entries []entry) (values Values, err error) 
 func (r *fileReader) checkForm(e entry) error {
 	switch e.mistake {
 	case noKeys:
-		return cmp.Or(r.CauseFrom(e.line), console.UsageError(yamlfile.KeyForm, "%s has no keys on line %d", r.Path, e.line))
+		return r.ErrorAt(e.line, yamlfile.KeyForm, "%s has no keys", r.Path)
 	case nestedKey:
-		return cmp.Or(r.CauseOn(e.line), console.UsageError(yamlfile.KeyForm, "%s has a nested key", r.Line(e.line)))
+		return r.ErrorAt(e.line, yamlfile.KeyForm, "%s has a nested key", r.Path)
 	case joinedKey:
-		return console.UsageError(`write "flag-name: value", with a space after the colon`, "%.80s in %s: unknown key", e.key, r.Path)
+		return r.ErrorAt(e.line, yamlfile.KeyForm, `%s has a key without ": "`, r.Path)
 	case repeatedKey:
-		return console.UsageError("remove one of them", "%s in %s is set twice, the second time on line %d", e.key, r.Path, e.line)
+		return r.ErrorAt(e.line, "remove one of them", "%s in %s is set twice", e.key, r.Path)
 	}
 
 	section, below, _ := strings.Cut(e.key, ".")
-	if flagName(e.key) == e.key && r.isUsed(flagName(below)) && (isFormerKey(e.key) || r.isIgnored(section)) {
-		return console.UsageError(prose.F("remove the spaces before %s", below), "%s in %s is indented, so it is a part of %s", below, r.Path, section)
+	if flagName(e.key) == e.key && r.isUsed(flagName(below)) && r.isIgnored(section) {
+		return r.ErrorAt(e.line, prose.F("remove the spaces before %s", below), "%s in %s is indented, so it is a part of %s", below, r.Path, section)
 	}
 	return nil
 }
@@ -167,12 +166,7 @@ func (r *fileReader) isUsed(name string) bool { return r.options[name].field != 
 func (r *fileReader) isKnown(key string) bool {
 	_, isFlag := r.options[key]
 	isSetting := (isFlag && key != FileFlag) || flagName(key) != key || key == allowedCN
-	return isSetting || isFormerKey(key) || r.isBelowIgnored(key)
-}
-
-func isFormerKey(key string) bool {
-	_, isFormer := compat.Find(formerCommand, key, compat.Setting, compat.Key)
-	return isFormer
+	return isSetting || r.isBelowIgnored(key)
 }
 
 // setting returns what an entry sets. The name is "" if it has no effect.
@@ -191,10 +185,16 @@ func (r *fileReader) setting(e entry) (name string, _ Value) {
 		}
 	case isFlag:
 		given := FileValue(r.Path, name, o.flagText(text, name != e.key))
-		given.flaw = r.flawOf(o, given.Where, e.items)
+		given.file, given.line = r.File.File, e.line
+		if len(e.items) > 1 && o.kind != kindList {
+			given.flaw = console.UsageError("keep one of them", "%s is a list, but takes only one value", given.Where)
+		}
+		for _, item := range e.items {
+			if flaw := flawOf(o, given.Where, item); flaw != nil && given.flaw == nil {
+				given.flaw, given.line = flaw, r.LineOf(item)
+			}
+		}
 		return name, given
-	case isFormerKey(e.key):
-		return e.key, FileValue(r.Path, e.key, cmp.Or(yamlBools[strings.ToLower(text)], text))
 	}
 	return "", Value{}
 }
@@ -224,7 +224,7 @@ func (r *fileReader) isSame(name, a, b string) bool {
 func SetFileKey(path, key, value string) ([]byte, error) {
 	content, err := userfile.ReadStored(path, userfile.TextLimit)
 	var document yaml.Node // preserves the format of the other values
-	if err = errors.Join(err, yaml.Unmarshal([]byte(yamlfile.Text(content)), &document)); err != nil {
+	if err = errors.Join(err, yaml.Unmarshal([]byte(yamlfile.ForParser(userfile.Decode(path, content))), &document)); err != nil {
 		return nil, err
 	}
 

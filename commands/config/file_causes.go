@@ -9,42 +9,31 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"etcdops/commands/cmdline"
 	"etcdops/commands/console"
+	"etcdops/commands/flagspec"
 	"etcdops/commands/yamlfile"
 	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
 )
 
-// flawOf returns why a proxy can't use the value of a key, or nil. items has the value itself, or the items of its
-// list.
-func (r *fileReader) flawOf(o option, where string, items []*yaml.Node) error {
-	isList := o.kind == kindList
-	if len(items) > 1 && !isList {
-		return console.UsageError("keep one of them", "%s is a list, but takes only one value", where)
+// flawOf returns why a proxy can't use a value, or an item of a list, or nil.
+func flawOf(o option, where string, item *yaml.Node) error {
+	isList, text := o.kind == kindList, item.Value
+	switch {
+	case yamlfile.IsTemplate(item):
+		return unrendered(where)
+	case item.Kind != yaml.ScalarNode && isList:
+		return console.UsageError(prose.F("write a plain list, such as %s: [a, b]; a member is NAME=URL, not NAME: URL", o.name), "%s has a nested value", where)
+	case item.Kind != yaml.ScalarNode:
+		return console.UsageError(prose.F("write %s: VALUE, and don't indent the next key", o.name), "%s has a nested value", where)
+	case !strings.HasPrefix(item.Tag, "!!"):
+		return console.UsageError(`put the real value there, in quotes if it begins with "!"`, "%s has a tag, which only another program can resolve", where)
+	case isLogin(o.name):
+		return nil
+	case isList:
+		text = strings.TrimSpace(memberName.ReplaceAllString(text, ""))
 	}
-
-	for _, item := range items {
-		text := item.Value
-		switch {
-		case yamlfile.IsTemplate(item):
-			return yamlfile.Unrendered(where)
-		case item.Kind != yaml.ScalarNode && isList:
-			return console.UsageError(prose.F("write a plain list, such as %s: [a, b]; a member is NAME=URL, not NAME: URL", o.name), "%s has a nested value on line %d", where, item.Line)
-		case item.Kind != yaml.ScalarNode:
-			return console.UsageError(prose.F("write %s: VALUE, and don't indent the next key", o.name), "%s has a nested value on line %d", where, item.Line)
-		case !strings.HasPrefix(item.Tag, "!!"):
-			return console.UsageError("put the real value there", "%s has the tag %s, which only another program can resolve", where, item.Tag)
-		case !isLogin(o.name):
-			if isList {
-				text = strings.TrimFunc(memberName.ReplaceAllString(text, ""), isSeparator)
-			}
-			if err := cmp.Or(placeholderIn(&o, where, item.Value), r.CheckValue(where, text)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return cmp.Or(placeholderIn(&o, where, item.Value), yamlfile.CheckValue(where, text), o.checkList(Value{Text: item.Value, Where: where}))
 }
 
 // memberName matches the names in --initial-cluster. They may contain anything, and a proxy doesn't use them.
@@ -60,17 +49,17 @@ func (c *Config) checkValue(o *option, given Value) error {
 		c.Notes.Add(given.replaces, "a later key has another value for "+o.name, "remove one of them")
 	}
 	if isPath(o.name) && isFileContent(given.Text) {
-		return console.UsageError("save it in a file, and use that file's path", "%s isn't a path, but the content of a file", given.Where)
+		return given.withLine(console.UsageError("save it in a file, and use that file's path", "%s isn't a path, but the content of a file", given.Where))
 	}
 
-	flaw := cmp.Or(given.flaw, c.values.placeholderOf(o))
+	flaw := cmp.Or(given.flaw, c.values.placeholderOf(o), o.checkList(given))
 	if flaw == nil {
 		return nil
 	}
 	if (isPath(o.name) && datadir.Exists(given.Text)) || (o.name == "name" && hasState(c.values.DataDir())) {
 		return nil
 	}
-	return flaw
+	return given.withLine(flaw)
 }
 
 // unknown returns the error for a key on a line.
@@ -90,10 +79,22 @@ func (r *fileReader) unknown(key string, line int) error {
 
 	hint := prose.Text("remove this key; valid keys are flag names without the leading dashes: see `etcdops proxy start --help-all`")
 	plain := fmt.Sprintf("%.80s", strings.ReplaceAll(strings.ToLower(key[strings.LastIndex(key, ".")+1:]), "_", "-"))
+	plain = strings.TrimPrefix(plain, "etcd-") // the name of a variable
 	if _, isFlag := r.options[plain]; isFlag && plain != key && plain != FileFlag {
 		hint = prose.F("did you mean %s?", plain)
-	} else if near := cmdline.Nearest(plain, names); near != "" {
+	} else if near := flagspec.Nearest(plain, names); near != "" {
 		hint = prose.F("did you mean %s?", near)
 	}
-	return cmp.Or(r.CauseOn(line), console.UsageError(hint, "%.80s in %s: unknown key", key, r.Path))
+	return r.ErrorAt(line, hint, "%.80s in %s: unknown key", key, r.Path)
+}
+
+// withLine adds the value's line in its file to a usage error, which may be nil.
+func (v Value) withLine(err error) error {
+	if err == nil {
+		return nil
+	}
+	if v.name != "" {
+		v.line = v.file.FindSetting(v.name, v.Text)
+	}
+	return console.UsageError(console.Hint(err), "%w%s", err, v.file.Cite(v.line))
 }

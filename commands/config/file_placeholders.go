@@ -6,12 +6,16 @@ import (
 	"strings"
 
 	"etcdops/commands/console"
-	"etcdops/commands/yamlfile"
 	"etcdops/discover"
 	"etcdops/discover/prose"
 )
 
 var (
+	// templateSyntax matches the placeholders of Jinja, Go and ERB.
+	templateSyntax = regexp.MustCompile(`\{\{.*\}\}|\{%.*%\}|<%.*%>`)
+	// variableSyntax matches the placeholders of Terraform, Kubernetes and the shell. A random password may match too.
+	variableSyntax = regexp.MustCompile(`[$%][{(]|\$[A-Z_]{2}`)
+
 	urlLogin    = regexp.MustCompile(`(^|://)[^/\s]*@`)
 	urlPath     = regexp.MustCompile(`([^:/])/.*`)
 	variableURL = regexp.MustCompile(`^([^=]*=)?(https?://)?[^/=]*\$[^=]*$`)
@@ -24,15 +28,15 @@ func placeholderIn(o *option, where, text string) error {
 	if o.kind == kindList {
 		text = memberName.ReplaceAllString(text, "")
 	}
-	if yamlfile.Template.MatchString(text) {
-		return yamlfile.Unrendered(where)
+	if templateSyntax.MatchString(text) {
+		return unrendered(where)
 	}
 
 	text = urlLogin.ReplaceAllString(text, "$1")
 	if o.name == "discovery" { // the path is the token
 		text = urlPath.ReplaceAllString(text, "$1")
 	}
-	if o.name != "discovery-token" && yamlfile.Variable.MatchString(text) {
+	if o.name != "discovery-token" && variableSyntax.MatchString(text) {
 		return unexpanded(o, where)
 	}
 	return nil
@@ -51,13 +55,17 @@ func (v Values) placeholderOf(o *option) error {
 		// Apart from paths, only the URLs that lead to the cluster are checked.
 	case strings.ContainsAny(given.Text, "{<"): // no URL has these
 		return placeholderIn(o, given.Where, given.Text)
-	case slices.ContainsFunc(SplitURLs(given.Text), variableURL.MatchString):
+	case slices.ContainsFunc(SplitList(given.Text), variableURL.MatchString):
 		hasDiscovery := v["discovery"].Text+v["discovery-token"].Text+v["discovery-srv"].Text != ""
-		if !hasDiscovery && !slices.ContainsFunc(SplitURLs(v["endpoints"].Text+","+v["initial-cluster"].Text), isLiteral) {
+		if !hasDiscovery && !slices.ContainsFunc(SplitList(v["endpoints"].Text+","+v["initial-cluster"].Text), isLiteral) {
 			return unexpanded(o, given.Where)
 		}
 	}
 	return nil
+}
+
+func unrendered(where string) error {
+	return console.UsageError("put the real value there: etcdops expands no templates and no variables", "%s has a template that wasn't rendered", where)
 }
 
 func unexpanded(o *option, where string) error {

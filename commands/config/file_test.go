@@ -39,7 +39,6 @@ var readOnlyFiles = map[string]string{
 	"UTF-16":                      utf16LE("cors: http://a\n---\nproxy: readonly\n"),
 	"joined files with marks":     "\ufeffcors: http://a\r\n\ufeffproxy: readonly\r\n",
 	"a comment in Latin-1":        "# K\xf6ln\ncors: http://a\nproxy: readonly # \xfc\n",
-	"tabs without a key":          "cors: http://a\n\t\n\t# comment\n\u00a0\nproxy: readonly\n",
 	"JSON with tabs":              "{\n\t\"cors\": [\"http://a\"],\n\t\"proxy\": \"readonly\"\n}\n",
 }
 
@@ -58,52 +57,59 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 
 // refusedFiles maps config files to the beginning of their error.
 var refusedFiles = map[string]string{
-	"proxy: on\n---\nproxy: readonly":                                     "proxy in FILE is set again, with another value, in the document on line 3",
+	"proxy: on\n---\nproxy: readonly":                                     `proxy in FILE is set again, with another value (line 3: "proxy: readonly")`,
 	"cert-file: a\n---\nclient-transport-security: {cert-file: b}":        "cert-file in FILE is set again",
+	"honor-proxy-env: true":                                               "honor-proxy-env in FILE: unknown key",
 	"name: a\n---\nproxi: readonly":                                       "proxi in FILE: unknown key",
-	"[Unit]\nDescription=etcd\n[Service]\nExecStart=/usr/bin/etcd":        "line 1 of FILE begins a systemd unit",
-	"name: a\n---\nreadonly":                                              "FILE has no keys on line 3",
-	"initial-cluster:\n  - m1: http://a:1":                                "initial-cluster in FILE has a nested value on line 2",
+	"[Unit]\nDescription=etcd\n[Service]\nExecStart=/usr/bin/etcd":        `FILE has no keys (line 1: "[Unit]")`,
+	"name: a\n---\nreadonly":                                              `FILE has no keys (line 3: "readonly")`,
+	"initial-cluster:\n  - m1: http://a:1":                                `initial-cluster in FILE has a nested value (line 2: `,
 	"initial-cluster: [[http://a:1]]":                                     "initial-cluster in FILE has a nested value",
 	"initial-cluster: {m1=http://a:1}":                                    "initial-cluster in FILE has a nested value",
 	"endpoints: [http://a:1, [http://b:1]]":                               "endpoints in FILE has a nested value",
 	"ca-file: {a: b}":                                                     "ca-file in FILE has a nested value",
 	"client-transport-security: {trusted-ca-file: [[a]]}":                 "trusted-ca-file in FILE has a nested value",
 	"client-transport-security: {allowed-cn: {{ cn }}}":                   "client-transport-security.allowed-cn in FILE: the proxy doesn't check",
-	"name:\n  proxy: readonly":                                            "name in FILE has a nested value on line 2",
+	"name:\n  proxy: readonly":                                            `name in FILE has a nested value (line 2: `,
 	"listen-peer-urls:\n  proxy: readonly":                                "proxy in FILE is indented, so it is a part of listen-peer-urls",
-	"socket-options:\n  reuse-port: true\n  proxy: readonly":              "proxy in FILE is indented",
-	"name: a\n  proxy:readonly":                                           "line 2 of FILE has no space after the colon",
+	"socket-options:\n  reuse-port: true\n  proxy: readonly":              "socket-options.proxy in FILE: unknown key",
+	"name: a\n  proxy:readonly":                                           `FILE has no space after the colon (line 2: "  proxy:readonly")`,
 	"log-outputs:\n  - stderr\n  - proxy: readonly":                       "proxy in FILE is indented",
 	"logger:\n  client-transport-security: {client-cert-auth: true}":      "client-transport-security.client-cert-auth in FILE is indented",
 	"initial-cluster: http://a:2380m2=http://b:2380":                      "initial-cluster in FILE: one URL contains another",
 	"key: |\n  -----BEGIN PRIVATE KEY-----":                               "key in FILE isn't a path, but the content of a file",
 	"data-dir: [a, b]":                                                    "data-dir in FILE is a list",
-	"{proxy:readonly}":                                                    "proxy:readonly in FILE: unknown key",
+	"{proxy:readonly}":                                                    `FILE has a key without ": " (line 1: `,
 	"initial-cluster: {{ peers }}":                                        "initial-cluster in FILE has a template",
 	"endpoints: [{{ a }}]":                                                "endpoints in FILE has a template",
-	"client-transport-security: {{ tls }}":                                "line 1 of FILE has a template",
-	"name: a\n{% if x %}\nproxy: readonly\n{% endif %}":                   "line 2 of FILE has a template",
-	"endpoints: {{ host }}:2379":                                          "line 1 of FILE has a template",
+	"client-transport-security: {{ tls }}":                                `FILE has a nested key (line 1: `,
+	"name: a\n{% if x %}\nproxy: readonly\n{% endif %}":                   `FILE isn't valid YAML: found character that cannot start any token (line 2: "{% if x %}")`,
+	"endpoints: {{ host }}:2379":                                          `FILE isn't valid YAML: did not find expected key (line 1: "endpoints: {{ host }}:2379")`,
 	`data-dir: "/var/lib/{{ name }}"`:                                     "data-dir in FILE has a template",
 	"name: ${HOSTNAME}":                                                   "name in FILE: a variable",
 	"cors: <%= @origin %>":                                                "cors in FILE has a template",
 	"initial-cluster: m1=http://$(POD_IP):2380":                           "initial-cluster in FILE: a variable",
-	"discovery-password: !vault |\n  0123":                                "discovery-password in FILE has the tag !vault",
-	"name: a\npeer-transport-security:\n\tauto-tls: true":                 "line 3 of FILE is indented with a tab",
-	utf16LE("peer-transport-security:\n\tauto-tls: true"):                 "line 2 of FILE is indented with a tab",
-	"# a\nproxy:\u00a0readonly":                                           "line 2 of FILE has a no-break space",
-	"name: a\nproxy:\u00a0readonly\ncors: b":                              "line 2 of FILE has a no-break space",
-	"client-transport-security:\n\u00a0\u00a0client-cert-auth: true":      "line 2 of FILE has a no-break space",
-	"data-dir: /a\u00a0# comment":                                         "data-dir in FILE has a no-break space",
-	"\u200bproxy: readonly":                                               "line 1 of FILE has an invisible character",
-	"data-dir: “/a”":                                                      "data-dir in FILE has typographic quotes",
-	"data-dir: /k\xf6ln":                                                  "data-dir in FILE isn't in UTF-8",
-	"ETCD_NAME: a":                                                        "line 1 of FILE sets an environment variable",
-	"# [member]\nETCD_NAME=\"a\"\nexport ETCD_PROXY=readonly # comment\n": "line 2 of FILE sets an environment variable",
-	"name = \"a\"":                                                        `line 1 of FILE has "=" instead of ": "`,
-	"name: a\nproxy:readonly":                                             "line 2 of FILE has no space after the colon",
-	"--name=a":                                                            "line 1 of FILE has a flag",
+	"discovery-password: !vault |\n  0123":                                `discovery-password in FILE has a tag, which only another program can resolve (line 1: "discovery-password: ***")`,
+	"name: a\npeer-transport-security:\n\tauto-tls: true":                 `FILE is indented with a tab, which YAML doesn't allow (line 3: "\tauto-tls: true")`,
+	utf16LE("peer-transport-security:\n\tauto-tls: true"):                 `FILE is indented with a tab, which YAML doesn't allow (line 2: "\tauto-tls: true")`,
+	"# a\nproxy:\u00a0readonly":                                           `FILE has no keys (line 2: "proxy:\u00a0readonly")`,
+	"name: a\nproxy:\u00a0readonly\ncors: b":                              `FILE isn't valid YAML: could not find expected ':' (line 2: "proxy:\u00a0readonly")`,
+	"client-transport-security:\n\u00a0\u00a0client-cert-auth: true":      "\u00a0\u00a0client-cert-auth in FILE: unknown key (line 2: \"\\u00a0\\u00a0",
+	"data-dir: /a\u00a0# comment":                                         `data-dir in FILE has an invisible character (line 1: "data-dir: /a\u00a0# comment")`,
+	"\u200bproxy: readonly":                                               "\u200bproxy in FILE: unknown key (line 1: \"\\u200bproxy",
+	"data-dir: “/a”":                                                      `data-dir in FILE has typographic quotes (line 1: "data-dir: “/a”")`,
+	"data-dir: /a\n \u00a0\nproxy: readonly":                              `data-dir in FILE has an invisible character (line 2: " \u00a0")`,
+	"data-dir: /k\xf6ln":                                                  `FILE has a byte that isn't text in UTF-8 (line 1: "data-dir: /k\xf6ln")`,
+	"ETCD_NAME: a":                                                        `ETCD_NAME in FILE: unknown key (line 1: "ETCD_NAME: a")`,
+	"# [member]\nETCD_NAME=\"a\"\nexport ETCD_PROXY=readonly # comment\n": `FILE has no keys (line 2: "ETCD_NAME=`,
+	"name = \"a\"":                                                        `FILE has no keys (line 1: "name = `,
+	"name: a\nproxy:readonly":                                             `FILE isn't valid YAML: could not find expected ':' (line 2: "proxy:readonly")`,
+	"--name=a":                                                            `FILE has no keys (line 1: "--name=a")`,
+	"name: a\ndrain-timeout: soon":                                        `drain-timeout in FILE: "soon" isn't a duration (line 2: "drain-timeout: soon")`,
+	"endpoints: a:1 b:1":                                                  `endpoints in FILE: " " doesn't separate the items of a list (line 1: `,
+	"discovery-password: p\xe4ss":                                         `FILE has a byte that isn't text in UTF-8 (line 1: "discovery-password: ***")`,
+	"cors:\n- a\n- b;c":                                                   `cors in FILE: ";" doesn't separate the items of a list (line 3: "- b;c")`,
+	"\xff\xfe\x00\x00a\x00\x00\x00":                                       "FILE has a byte that isn't text in UTF-8 (line 1: ",
 	"name: &a {b: *a}":                                                    "FILE is too large",
 	"&a {*a : b}":                                                         "FILE is too large",
 	"discovery: http://u:p@$HOST/token":                                   "discovery in FILE: a variable",
@@ -117,7 +123,7 @@ func TestRefusedFiles(t *testing.T) {
 	files := maps.Clone(refusedFiles)
 	files["name: &a "+strings.Repeat("x", 100_000)+"\ncors: ["+strings.Repeat("*a,", 5_000)+"]"] = "FILE is too large: the limit is 10,000 values"
 	files["{"+strings.Repeat("a,", 500_000)+"}"] = "FILE is too large: the limit is 10,000 values"
-	files["cors: "+strings.Repeat("a ", maxValues+1)] = "cors in FILE: the list is too large"
+	files["cors: "+strings.Repeat("a,", maxValues+1)] = "cors in FILE: the list is too large"
 	files["#"+strings.Repeat("x", int(userfile.TextLimit))] = "--config-file: FILE is too large: the size limit is 1 MiB"
 	for text, want := range files {
 		_, path, err := settings{file: text}.read(t)
@@ -182,7 +188,7 @@ func FuzzFile(f *testing.F) {
 				t.Fatalf("got %v, want a usage error with a hint", err)
 			}
 		}
-		more := "\ufeff" + userfile.Text([]byte(text)) + "\n---\nproxy: readonly\n"
+		more := "\ufeff" + userfile.Decode("", []byte(text)).Text + "\n---\nproxy: readonly\n"
 		if values, err := parseFile(file, []byte(more), nil, false); err == nil && values["proxy"].Text != "readonly" {
 			t.Fatalf("the last document is lost: %v", values)
 		}

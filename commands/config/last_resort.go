@@ -61,9 +61,14 @@ func (v Values) hasPeerSource() bool {
 // HasSource reports whether a setting says where the cluster is.
 func (v Values) HasSource() bool { return v.hasPeerSource() || v["endpoints"].Text != "" }
 
-// HasSourceFlag is like HasSource, but ignores variables.
-func (v Values) HasSourceFlag() bool {
-	return slices.ContainsFunc(discover.SourceFlags, func(name string) bool { return v[name].Text != "" && v[name].Origin.SetBy != discover.SetByVariable })
+// HasSourceFrom is like HasSource, for the settings that were set in one way.
+func (v Values) HasSourceFrom(by discover.SetBy) bool {
+	return slices.ContainsFunc(discover.SourceFlags, func(name string) bool { return v[name].Text != "" && v[name].Origin.SetBy == by })
+}
+
+// IsSource reports whether a setting is a source, or a part of one.
+func IsSource(name string) bool {
+	return slices.Contains(discover.SourceFlags, name) || name == "discovery-srv-name" || name == "discovery-endpoints"
 }
 
 // OnlyEndpointsVariable reports whether nothing but a variable with endpoints says where the cluster is.
@@ -108,9 +113,9 @@ func (c *Config) readLastResort() error {
 	}
 
 	given, isSet := c.values["ETCD_ENDPOINTS"]
-	for _, raw := range SplitURLs(given.Text) {
+	for _, raw := range SplitList(given.Text) {
 		endpoint, err := source.ParseEndpoint(raw, c.likelyMemberFiles().isSet())
-		if err != nil {
+		if err = cmp.Or(CheckList("its value", raw), err); err != nil {
 			c.Notes.Add(given.Where, err.Error(), "")
 			l.endpoints = nil
 			break
@@ -120,9 +125,6 @@ func (c *Config) readLastResort() error {
 	c.Sources.LastEndpoints, c.Sources.HasLastEndpoints = l.endpoints, isSet
 	return nil
 }
-
-// OnlyEndpointsVariable reports whether nothing but ETCD_ENDPOINTS says where the cluster is.
-func (c *Config) OnlyEndpointsVariable() bool { return c.values.OnlyEndpointsVariable() }
 
 // lastResortTLS is what the files of a lastResort contained when they could last be loaded.
 type lastResortTLS struct {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestSplitURLs(t *testing.T) {
+func TestSplitList(t *testing.T) {
 	for _, want := range [][]string{
 		{"http://a:1", "https://b:2/", "http://[::1]:3"},
 		{"a:1", "[::1]:2", "10.0.0.1:3"},
@@ -15,32 +15,41 @@ func TestSplitURLs(t *testing.T) {
 		{"my name=http://a:1", "m2;$(x) | y = http://b:1"},
 		{"unix:///run/my dir/a;b", "unixs://b:1", "http://c:1", "unix://d"},
 	} {
-		forms := []string{`["` + strings.Join(want, `", "`) + `"]`, "['" + strings.Join(want, "' '") + "']", "[" + strings.Join(want, ",") + "]"}
-		for _, separator := range []string{",", " ", ";", "\n", "\r\n", "\t", " , ", ";\n  ", "|", "\u00a0", "，"} {
+		forms := []string{`["` + strings.Join(want, `", "`) + `"]`, "[" + strings.Join(want, ",") + "]"}
+		for _, separator := range []string{",", ", ", " , ", ",\n  "} {
 			forms = append(forms, strings.Join(want, separator), separator+strings.Join(want, separator)+separator)
 		}
 		for _, text := range forms {
-			if got := SplitURLs(text); !slices.Equal(got, want) {
-				t.Errorf("%q: got %q", text, got)
+			if got, err := SplitList(text), CheckList("list", text); !slices.Equal(got, want) || err != nil {
+				t.Errorf("%q: got %q, %v", text, got, err)
 			}
 		}
 	}
 }
 
-func TestCommentsAndQuotesInLists(t *testing.T) {
-	for _, text := range []string{"# old=http://b:1, m=http://a:1", "m=http://a:1 # old=http://b:1", `m="http://a:1"`, "#old=http://b:1\nm='http://a:1' # the new one"} {
-		if got := SplitURLs(text); !slices.Equal(got, []string{"m=http://a:1"}) {
-			t.Errorf("%q: got %q", text, got)
+func TestOtherSeparatorsAreNamed(t *testing.T) {
+	for variable, items := range map[string][]string{
+		"ETCD_ENDPOINTS": {"http://a:1/", "http://b:1/"}, "ETCD_INITIAL_CLUSTER": {"a:1", "m2=http://b:1"}, "ETCD_CORS": {"http://a", "http://b"},
+		"ETCD_LISTEN_CLIENT_URLS": {"unix:///a", "unix:///b"}, "ETCD_PREFER": {"a", "b"}, "ETCD_HOST_WHITELIST": {"a", "b"},
+	} {
+		for _, separator := range []string{" ", ";", "\n", "\t", "|", "\u00a0", "，"} {
+			_, _, err := settings{environ: map[string]string{variable: strings.Join(items, separator)}}.read(t)
+			if err == nil || !strings.HasPrefix(err.Error(), fmt.Sprintf("%s: %q ", variable, separator)) {
+				t.Errorf("%s with %q: got %v", variable, separator, err)
+			}
 		}
+	}
+	if CheckList("list", "#old=http://b:1, m=http://a:1") == nil {
+		t.Error("a comment passes as a member")
 	}
 }
 
 func TestEachListIsSplit(t *testing.T) {
-	const urls = "http://a:1/ http://b:1/"
+	const urls = "http://a:1/, http://b:1/"
 	conf, _, err := settings{environ: map[string]string{
-		"ETCD_INITIAL_CLUSTER": "http://a:1 m2=http://b:1", "ETCD_DISCOVERY_ENDPOINTS": "a:1;b:1", "ETCD_DISCOVERY_TOKEN": "t", "ETCD_LISTEN_CLIENT_URLS": "unix:///a unix:///b",
-		"ETCD_CORS": "http://a http://b", "ETCD_TLS_SERVER_NAME": "a;b", "ETCD_ADVERTISE_CLIENT_URLS": urls, "ETCD_PEER_CERT_ALLOWED_CN": "a b, c",
-	}, file: "endpoints: |\n  a:1\n  b:1\n"}.read(t)
+		"ETCD_INITIAL_CLUSTER": "http://a:1, m2=http://b:1", "ETCD_DISCOVERY_ENDPOINTS": `["a:1", "b:1"]`, "ETCD_DISCOVERY_TOKEN": "t", "ETCD_LISTEN_CLIENT_URLS": "unix:///a, unix:///b",
+		"ETCD_CORS": "http://a, http://b", "ETCD_TLS_SERVER_NAME": "a,b,", "ETCD_ADVERTISE_CLIENT_URLS": urls, "ETCD_PEER_CERT_ALLOWED_CN": "a b, c",
+	}, file: "endpoints: |\n  a:1,\n  b:1\n"}.read(t)
 	if err != nil {
 		t.Fatal(err)
 	}

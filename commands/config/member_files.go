@@ -27,14 +27,16 @@ func ParseEtcdFile(file *yamlfile.File) (Values, error) {
 	return values, cmp.Or(values.tidy(), err)
 }
 
-// ParseEtcdLine returns the settings in the flags and variables of an etcd, which are from the file at path.
-func ParseEtcdLine(path string, args []string, environ map[string]string) (Values, error) {
+// ParseEtcdLine returns the settings in the flags and variables of an etcd, which are from a file.
+func ParseEtcdLine(file userfile.File, args []string, environ map[string]string) (Values, error) {
 	values := variables(func(name string) string { return environ[name] })
-	if err := values.readArgs(args); err != nil {
-		return nil, console.UsageError("write each flag as --name=value", "%s: %w", path, err)
+	if word, err := values.readArgs(args); err != nil {
+		return nil, console.UsageError("write each flag as --name=value", "%s: %w%s", file.Path, err, file.Cite(file.FindSetting(word, "")))
 	}
 	for name, v := range values {
-		values[name] = FileValue(path, v.Where, v.Text)
+		given := FileValue(file.Path, v.Where, v.Text)
+		given.file, given.name = file, v.Where
+		values[name] = given
 	}
 	return values, values.tidy()
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
-	"etcdops/commands/cmdline"
+	"etcdops/commands/flagspec"
 	"etcdops/discover"
 )
 
@@ -74,7 +74,7 @@ func Flags(only func(name string) bool) []cli.Flag {
 		case o.kind == kindSwitch:
 			list = append(list, &boolFlag{cli.BoolFlag{Name: o.name, Category: o.group, Usage: o.usage, Hidden: o.field == nil}})
 		case len(o.values) > 0:
-			list = append(list, &cmdline.Choice{StringFlag: text, Values: o.values, Also: o.also})
+			list = append(list, &flagspec.Choice{StringFlag: text, Values: o.values, Also: o.also})
 		default:
 			list = append(list, &textFlag{text})
 		}
@@ -106,16 +106,11 @@ type boolFlag struct{ cli.BoolFlag }
 
 func (f *boolFlag) Names() []string { return []string{f.Name} }
 
-// tooSmallError reports a value below an option's minimum.
-type tooSmallError string
-
-func (e tooSmallError) Error() string { return string(e) }
-
 func (o *option) set(text string) error {
 	if len(o.values) > 0 && !slices.Contains(o.values, text) && !slices.Contains(o.also, text) {
 		return errors.New("not an allowed value")
 	}
-	if o.kind == kindList && len(splitNames(text)) > maxValues {
+	if o.kind == kindList && len(SplitList(text)) > maxValues {
 		return fmt.Errorf("the list is too large: the limit is %s items", humanize.Comma(maxValues))
 	}
 
@@ -124,10 +119,10 @@ func (o *option) set(text string) error {
 	case *string:
 		*field = text
 		if o.kind == kindList {
-			*field = cmp.Or(strings.Join(o.split(text), ","), text)
+			*field = cmp.Or(strings.Join(SplitList(text), ","), text)
 		}
 	case *[]string:
-		*field = o.split(text)
+		*field = SplitList(text)
 	case *[]url.URL:
 		*field, err = parseListenURLs(text)
 	case *bool:
@@ -145,7 +140,7 @@ func (o *option) set(text string) error {
 		case err != nil || *field < 0:
 			return fmt.Errorf("%q isn't a whole number", text)
 		case *field < o.min:
-			return tooSmallError(fmt.Sprintf("must be at least %d", o.min))
+			return fmt.Errorf("must be at least %d", o.min)
 		case o.max > 0 && *field > o.max:
 			return fmt.Errorf("must be at most %d", o.max)
 		}
@@ -161,7 +156,7 @@ func (o *option) set(text string) error {
 		case o.min > 0 && *field == 0:
 			return errors.New("must be greater than zero")
 		case *field < time.Duration(o.min)*time.Millisecond:
-			return tooSmallError(fmt.Sprintf("%v is shorter than %v", *field, time.Duration(o.min)*time.Millisecond))
+			return fmt.Errorf("%v is shorter than %v", *field, time.Duration(o.min)*time.Millisecond)
 		}
 	}
 	return err
@@ -187,14 +182,14 @@ func (o *option) etcdText(given string) string {
 		return strings.Join(urls, ",")
 	}
 	if o.kind == kindList {
-		return strings.Join(o.split(given), ",")
+		return strings.Join(SplitList(given), ",")
 	}
 	return given
 }
 
 func parseListenURLs(text string) ([]url.URL, error) {
 	var urls []url.URL
-	for _, raw := range SplitURLs(text) {
+	for _, raw := range SplitList(text) {
 		u, err := url.Parse(raw)
 		if err != nil || u.Scheme == "" || !strings.Contains(raw, "://") {
 			return nil, fmt.Errorf("%q has no scheme", raw)

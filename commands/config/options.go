@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strings"
 
-	"etcdops/commands/cmdline"
+	"etcdops/commands/flagspec"
 	"etcdops/discover/access"
 )
 
 // FileFlag is the flag for the config file.
-const FileFlag = cmdline.ConfigFile
+const FileFlag = flagspec.ConfigFile
 
 // OpenToFlag is the flag that lets in clients whom the members would refuse.
 const OpenToFlag = "open-to"

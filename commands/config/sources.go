@@ -32,17 +32,17 @@ func (c *Config) Discovery(t *TLS, logger *slog.Logger) discover.Config {
 	return sources
 }
 
-// KeepSourceFlags removes the sources that come from variables and from the config file. Their endpoints stay, but only
-// as another way to the same cluster.
-func (c *Config) KeepSourceFlags() {
+// KeepSources removes the sources that were set in another way. Their endpoints stay, but only as another way to the same
+// cluster.
+func (c *Config) KeepSources(by discover.SetBy) {
 	d := &c.Sources
-	isFlag := func(field any) bool { return c.values[c.nameOf(field)].Origin.SetBy == discover.SetByFlag }
+	isKept := func(field any) bool { return c.values[c.nameOf(field)].Origin.SetBy == by }
 	for _, field := range []*string{&d.DiscoveryURL, &d.DiscoveryToken, &d.SRVDomain, &d.InitialCluster} {
-		if !isFlag(field) {
+		if !isKept(field) {
 			*field = ""
 		}
 	}
-	if !isFlag(&d.Endpoints) {
+	if !isKept(&d.Endpoints) {
 		d.Endpoints, d.LastEndpoints = nil, slices.Concat(d.Endpoints, d.LastEndpoints)
 	}
 }
@@ -70,7 +70,7 @@ func (c *Config) checkSources() error {
 			if bad, ok := errors.AsType[*prose.Problem](check.parse(value)); ok && value != "" {
 				return c.Bad(check.field, bad.Hint, "%s", bad.Message)
 			}
-			if slices.ContainsFunc(splitAtCommas(value), hasSeveralURLs) || (check.field != &d.InitialCluster && hasSeveralURLs(value)) {
+			if slices.ContainsFunc(SplitList(value), hasSeveralURLs) || (check.field != &d.InitialCluster && hasSeveralURLs(value)) {
 				return c.Bad(check.field, "put commas between the URLs of a list; --discovery and --discovery-proxy take only one", "one URL contains another")
 			}
 		}

@@ -30,17 +30,17 @@ func (c *Config) readPEM(ctx context.Context, file *string, kind userfile.Kind, 
 	case err != nil:
 		return nil, c.unusable(file, err)
 	case blocks.Skipped > 0 && kind == userfile.RevocationList: // revoked clients would be accepted
-		return nil, c.unusable(file, fmt.Errorf("a part of %s is damaged, or in another format than the rest", *file))
+		return nil, c.unusable(file, fmt.Errorf("a part of %s is damaged, or in another format than the rest%s", *file, blocks.Line))
 	case blocks.Skipped > 0:
-		c.warnSkipped(file, blocks.Skipped, logger)
+		c.warnSkipped(file, blocks.Skipped, blocks.Line, logger)
 	}
 	return blocks.DER, nil
 }
 
 // warnSkipped logs parts of a file that can't be read. They aren't an error, because bundles of CAs often have some.
-func (c *Config) warnSkipped(file *string, count int, logger *slog.Logger) {
+func (c *Config) warnSkipped(file *string, count int, line string, logger *slog.Logger) {
 	logger.Warn("parts of a file can't be read, and are skipped", "setting", c.Where(file), "file", *file, "parts", count,
-		"hint", prose.F("check with: `openssl storeutl -noout %s`", console.Quote(*file)))
+		"hint", prose.F("check the file%s with: `openssl storeutl -noout %s`", line, console.Quote(*file)))
 }
 
 // unusable returns the error for a file that can't be read, or that doesn't contain what its setting needs.
@@ -122,7 +122,7 @@ func (c *Config) readCAs(ctx context.Context, file *string, logger *slog.Logger)
 	case len(certs) == 0:
 		return nil, c.unusable(file, fmt.Errorf("%s: %s", *file, userfile.PlainError(err)))
 	case len(certs) < len(parts):
-		c.warnSkipped(file, len(parts)-len(certs), logger)
+		c.warnSkipped(file, len(parts)-len(certs), "", logger)
 	}
 	return certs, nil
 }

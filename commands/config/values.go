@@ -64,6 +64,14 @@ func (g Given) read(ctx context.Context, resolvesPaths bool) (Values, error) {
 	return g.override(fromFile)
 }
 
+// settingNames returns the names of all flags, which are also those of the variables and keys.
+func settingNames() (names []string) {
+	for _, o := range new(Config).options() {
+		names = append(names, o.name)
+	}
+	return names
+}
+
 func flags(c *cli.Context) Values {
 	values := Values{}
 	for _, name := range settingNames() {
@@ -107,7 +115,7 @@ func (v Values) replaceOtherNames() error {
 		case given.Text == "" && given.flaw == nil:
 			continue
 		case same.Text != "" && same.Text != given.Text:
-			return console.UsageError("remove one of them: they are two names for the same setting", "%s and %s have different values", same.Where, given.Where)
+			return given.withLine(console.UsageError("remove one of them: they are two names for the same setting", "%s and %s have different values", same.Where, given.Where))
 		case other == "ca-file": // ca-file required client certificates even if client-cert-auth was false (pkg/transport/listener.go)
 			delete(v, "client-cert-auth")
 		}
@@ -121,7 +129,7 @@ func (v Values) replaceOtherNames() error {
 // If ReadEtcd returns an error, it also returns the settings that it could read.
 func ReadEtcd(args []string, getenv func(string) string) (Values, error) {
 	values := variables(getenv)
-	argsErr := values.readArgs(args)
+	_, argsErr := values.readArgs(args)
 
 	file := values[FileFlag]
 	if file.Text == "" {
@@ -139,8 +147,8 @@ func ReadEtcd(args []string, getenv func(string) string) (Values, error) {
 }
 
 // readArgs reads the command line of any version of etcd. An unknown flag has no value if another flag
-// follows it.
-func (v Values) readArgs(args []string) error {
+// follows it. With an error, it returns the word that is wrong.
+func (v Values) readArgs(args []string) (wrong string, _ error) {
 	isSwitch := map[string]bool{}
 	for _, o := range new(Config).options() {
 		isSwitch[o.name] = o.kind == kindSwitch
@@ -153,12 +161,12 @@ func (v Values) readArgs(args []string) error {
 		isBool, isKnown := isSwitch[name]
 		switch {
 		case !strings.HasPrefix(word, "-") || name == "":
-			return console.UsageError("etcd's flags begin with --, for example: `etcdops member start -- --name m1`", "%q isn't a flag of etcd", word)
+			return word, console.UsageError("etcd's flags begin with --, for example: `etcdops member start -- --name m1`", "%q isn't a flag of etcd", word)
 		case name == "etcd":
-			return console.UsageError("put --etcd before the --, for example: `etcdops member start --etcd PATH -- --name m1`", "--etcd isn't a flag of etcd")
+			return word, console.UsageError("put --etcd before the --, for example: `etcdops member start --etcd PATH -- --name m1`", "--etcd isn't a flag of etcd")
 		case hasValue: // the value follows the "="
 		case name == "config" && len(args) > 0 && !strings.HasPrefix(args[0], "-"):
-			return console.UsageError("did you mean --config-file?", "etcd's --config takes no file")
+			return word, console.UsageError("did you mean --config-file?", "etcd's --config takes no file")
 		case isBool, !isKnown && (len(args) == 0 || strings.HasPrefix(args[0], "-")):
 			value = "true"
 		case len(args) > 0:
@@ -166,7 +174,7 @@ func (v Values) readArgs(args []string) error {
 		}
 		v[name] = flagValue(name, value)
 	}
-	return nil
+	return "", nil
 }
 
 // DataDir returns --data-dir, or its default.

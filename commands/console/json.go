@@ -1,26 +1,18 @@
 package console
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
 	"reflect"
 	"strings"
 
-	"etcdops/commands/compat"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 )
 
-// PrintJSON prints a value to standard output, with the command's former fields.
-func (c *Console) PrintJSON(value any) error {
-	var text bytes.Buffer
-	if err := WriteJSON(&text, value, ""); err != nil {
-		return err
-	}
-	return WriteJSON(c.Stdout, json.RawMessage(compat.AddFields(c.Command, bytes.TrimSpace(text.Bytes()))), jsonIndent)
-}
+// PrintJSON prints a value to standard output.
+func (c *Console) PrintJSON(value any) error { return WriteJSON(c.Stdout, value, jsonIndent) }
 
 const jsonIndent = "  "
 

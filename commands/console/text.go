@@ -6,7 +6,6 @@ import (
 
 	"github.com/fatih/color"
 
-	"etcdops/commands/compat"
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 )
@@ -81,13 +80,6 @@ func (c *Console) Sayf(format string, args ...any) {
 
 // Notef prints a line about how the command works.
 func (c *Console) Notef(format string, args ...any) { c.Sayf("note: %s", Textf(format, args...)) }
-
-// SayNotes prints one line for each note.
-func (c *Console) SayNotes(notes compat.Notes) {
-	for _, note := range notes {
-		c.Sayf("%s", note.Text())
-	}
-}
 
 // Quote returns a command line for a shell. Use it for each name, URL or path in a command that people paste.
 func Quote(words ...string) string { return quote.Shell(words...) }

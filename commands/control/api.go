@@ -2,11 +2,10 @@
 // data directory. api.go lists the requests with their types.
 //
 // A command calls the methods of a [Client], which it gets from a [Registration]. The agent calls [Listen] and
-// [Register], and has a handler for each [Route]. New commands must work with the agents of earlier releases.
+// [Register], and has a handler for each [Route]. New commands must work with the agent of the last release: see version.go.
 package control
 
 import (
-	"cmp"
 	"time"
 
 	"etcdops/commands/console"
@@ -31,15 +30,14 @@ const (
 
 // The requests. Each has a method of Client, and a handler that commands/agent/handlers.go lists.
 var (
-	ReportRoute     = Route[struct{}, admin.Report]{"GET", "/v1/report", quick}
-	MembersRoute    = Route[MembersRequest, Members]{"GET", "/v1/members", slow} // see Client.Members for its time limit
-	AllMembersRoute = Route[MembersRequest, Members]{"GET", "/v1/maintenance/members", heartbeatsTimeout}
-	AcceptRoute     = Route[AcceptRequest, AcceptAnswer]{"POST", "/v1/cluster/accept", slow}
-	DiscoveryRoute  = Route[struct{}, Discovery]{"GET", "/v1/discovery", 4 * slow} // each source has its own time limits
-	StateRoute      = Route[struct{}, State]{"GET", "/v1/promotion", quick}
-	RecoverRoute    = Route[RecoverRequest, Recovery]{"POST", "/v1/recovery", heartbeatsTimeout}
-	RecoveryRoute   = Route[struct{}, Recovery]{"GET", "/v1/recovery", quick}
-	trafficRoute    = Route[traffic.Filter, struct{}]{"GET", "/v1/traffic", quick} // the answer is a stream: see traffic.go
+	ReportRoute    = Route[struct{}, admin.Report]{"GET", "/v1/report", quick}
+	MembersRoute   = Route[MembersRequest, Members]{"GET", "/v1/members", slow} // see Client.Members for its time limit
+	AcceptRoute    = Route[AcceptRequest, AcceptAnswer]{"POST", "/v1/cluster/accept", slow}
+	DiscoveryRoute = Route[struct{}, Discovery]{"GET", "/v1/discovery", 4 * slow} // each source has its own time limits
+	StateRoute     = Route[struct{}, State]{"GET", "/v1/promotion", quick}
+	RecoverRoute   = Route[RecoverRequest, Recovery]{"POST", "/v1/recovery", heartbeatsTimeout}
+	RecoveryRoute  = Route[struct{}, Recovery]{"GET", "/v1/recovery", quick}
+	trafficRoute   = Route[traffic.Filter, struct{}]{"GET", "/v1/traffic", quick} // the answer is a stream: see traffic.go
 )
 
 // MeasureRoute is a GET, so that the agent stops measuring when the command ends.
@@ -57,21 +55,11 @@ func ChangeRoute(action Action) Route[ChangeRequest, ChangeAnswer] {
 	return Route[ChangeRequest, ChangeAnswer]{"POST", "/v1/promotion/" + string(action), heartbeatsTimeout}
 }
 
-// MembersRequest has no Depth if it is from an earlier release.
+// MembersRequest asks for evidence.
 type MembersRequest struct {
 	remote.Credentials
-	Depth health.Depth `json:"depth"`
-	// Fresh turns health.DepthLinks into health.DepthFreshLinks, a value that 0.4.0 would take for DepthStatus.
-	Fresh       bool     `json:"fresh,omitempty"`
-	MetricsURLs []string `json:"metrics_urls,omitempty"` // see health.Inspector
-}
-
-// Wanted returns the depth that the command asks for.
-func (r MembersRequest) Wanted() health.Depth {
-	if r.Fresh {
-		return health.DepthFreshLinks
-	}
-	return cmp.Or(r.Depth, health.DepthStatus)
+	Depth       health.Depth `json:"depth"`
+	MetricsURLs []string     `json:"metrics_urls,omitempty"` // see health.Inspector
 }
 
 // Members is the evidence about a cluster, and how the cluster was found.
@@ -82,8 +70,8 @@ type Members struct {
 	ClusterID    member.ClusterID   `json:"cluster_id"`
 	ListAt       time.Time          `json:"list_at"` // when the member list was received
 	RefreshError prose.Text         `json:"refresh_error,omitempty"`
-	Fallbacks    []string           `json:"fallbacks,omitempty"`          // the URLs that the proxy uses instead of the advertised ones
-	TLS          remote.TLSSettings `json:"tls_settings,omitempty"`       // agents up to 0.5.0 only send TLSFiles
+	Fallbacks    []string           `json:"fallbacks,omitempty"` // the URLs that the proxy uses instead of the advertised ones
+	TLS          remote.TLSSettings `json:"tls_settings,omitempty"`
 	TLSFiles     *remote.TLSFiles   `json:"tls_files,omitempty"`          // TLS.Files; nil if they are unknown
 	OwnFailure   *MemberFailure     `json:"own_member_failure,omitempty"` // nil unless the etcd of Own has failed
 	OwnTLSFault  prose.Text         `json:"own_tls_fault,omitempty"`      // what to correct in the agent's files for members, or ""
@@ -96,7 +84,7 @@ const BootstrapWait = 10 * time.Second
 // Discovery is the result of one search for the cluster.
 type Discovery struct {
 	Resolution *discover.Resolution `json:"resolution"`
-	Precedence *discover.Precedence `json:"precedence,omitempty"` // nil if the settings are unknown, as with agents up to 0.4.0
+	Precedence *discover.Precedence `json:"precedence,omitempty"` // nil if the settings are unknown
 	Failure    *console.Failure     `json:"failure,omitempty"`    // the error if no cluster was found
 }
 
@@ -127,14 +115,6 @@ type State struct {
 	Failure *console.Failure `json:"failure,omitempty"` // the error of the last operation
 	Busy    bool             `json:"busy,omitempty"`    // the operation changed nothing, because another change was in the way
 	PID     int              `json:"pid"`
-
-	// Earlier releases have these fields instead of the phase.
-	Member   bool `json:"member"`
-	Undoing  bool `json:"undoing,omitempty"` // also during a demotion
-	Demoting bool `json:"demoting,omitempty"`
-
-	// ReopeningPID is PID for the agent of 0.2.0, which closes its socket for a moment during a demotion. Otherwise, it is 0.
-	ReopeningPID int `json:"-"`
 }
 
 // Action is what to do about a promotion or demotion.

@@ -9,16 +9,15 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"time"
 
-	"etcdops/commands/compat"
 	"etcdops/commands/defrag/maintenance"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
-	"etcdops/promote"
 	"etcdops/proxy/admin"
 )
 
@@ -41,7 +40,7 @@ func IsNotRunning(err error) bool {
 
 // Client sends requests to a running proxy. Its errors wrap os.ErrPermission if the socket belongs
 // to another user, os.ErrNotExist or ECONNREFUSED if no proxy is running, and ErrNoAnswer after a
-// timeout. They are an *OldAgentError if the proxy must be restarted first.
+// timeout. They are an *OldAgentError if the agent must be restarted first.
 type Client struct {
 	Path string // the path of the control socket
 	// Named means that the operator named the data directory. In this case, root also sends requests
@@ -49,7 +48,8 @@ type Client struct {
 	// user, because they may contain a password.
 	Named bool
 
-	serviceUser int // root also trusts the user of an active service
+	serviceUser int         // root also trusts the user of an active service
+	isCurrent   atomic.Bool // checkVersion has passed
 }
 
 // IsListening reports whether an agent may be listening on the socket. It sends no request.
@@ -61,37 +61,18 @@ func (c *Client) IsListening(ctx context.Context) bool {
 	return !IsNotRunning(err)
 }
 
-// Report returns the agent's state and counters.
+// Report returns the agent's state and counters. An agent that is too old for other requests may still answer this one.
 func (c *Client) Report(ctx context.Context) (*admin.Report, error) {
-	report, err := ReportRoute.call(ctx, c, struct{}{})
-	if errors.Is(err, errUnknownRoute) {
-		return c.oldReport(ctx)
-	}
-	return report, err
+	return ReportRoute.call(ctx, c, struct{}{})
 }
 
-// Members makes the agent collect evidence. The user may be empty. An earlier release may answer at a lower depth.
+// Members makes the agent collect evidence. The user may be empty.
 func (c *Client) Members(ctx context.Context, user remote.Credentials, depth health.Depth, metricsURLs ...string) (*Members, error) {
 	route := MembersRoute
 	if depth != health.DepthStatus {
 		route.timeout = heartbeatsTimeout
 	}
-	request := MembersRequest{Credentials: user, Depth: depth, MetricsURLs: metricsURLs}
-	if depth == health.DepthFreshLinks {
-		request.Depth, request.Fresh = health.DepthLinks, true
-	}
-
-	answer, err := route.call(ctx, c, request)
-	if err == nil && answer.Depth == "" {
-		compat.CompleteEvidence(&answer.Evidence)
-	}
-	return answer, err
-}
-
-// AllMembers is like Members, but uses the only route at which agents up to 1.0.0 log in to get the member list.
-func (c *Client) AllMembers(ctx context.Context, user remote.Credentials, depth health.Depth, metricsURLs ...string) (*Members, error) {
-	answer, err := AllMembersRoute.call(ctx, c, MembersRequest{Credentials: user, Depth: depth, MetricsURLs: metricsURLs})
-	return answer, c.oldAgent(ctx, err)
+	return route.call(ctx, c, MembersRequest{Credentials: user, Depth: depth, MetricsURLs: metricsURLs})
 }
 
 // Call implements maintenance.Caller.
@@ -105,14 +86,12 @@ func (c *Client) Call(ctx context.Context, r maintenance.Request) (maintenance.A
 
 // Measure makes the agent read the members' metrics twice, d apart. The user may be empty.
 func (c *Client) Measure(ctx context.Context, user remote.Credentials, d time.Duration, metricsURLs ...string) (*health.Measurement, error) {
-	answer, err := MeasureRoute(d).call(ctx, c, MeasureRequest{user, d, metricsURLs})
-	return answer, c.oldAgent(ctx, err)
+	return MeasureRoute(d).call(ctx, c, MeasureRequest{user, d, metricsURLs})
 }
 
 // Discover makes the agent search for its cluster once more, as it does at a start.
 func (c *Client) Discover(ctx context.Context) (*Discovery, error) {
-	answer, err := DiscoveryRoute.call(ctx, c, struct{}{})
-	return answer, c.oldAgent(ctx, err)
+	return DiscoveryRoute.call(ctx, c, struct{}{})
 }
 
 // AcceptCluster makes the agent follow another cluster. If it refuses, the error is a *RefusedError.
@@ -122,34 +101,12 @@ func (c *Client) AcceptCluster(ctx context.Context, id member.ClusterID) (*Accep
 
 // Change starts, continues or ends a promotion or demotion.
 func (c *Client) Change(ctx context.Context, action Action, r ChangeRequest) (*ChangeAnswer, error) {
-	answer, err := ChangeRoute(action).call(ctx, c, r)
-	return answer, c.oldAgent(ctx, err)
+	return ChangeRoute(action).call(ctx, c, r)
 }
 
-// State returns the agent's phase. If an earlier release reports no phase, State derives one that commands treat in the
-// same way.
+// State returns the agent's phase.
 func (c *Client) State(ctx context.Context) (*State, error) {
-	s, err := StateRoute.call(ctx, c, struct{}{})
-	if err != nil || s.Phase != "" {
-		return s, c.oldAgent(ctx, err)
-	}
-
-	s.ReopeningPID = s.PID
-	switch {
-	case s.Plan == nil:
-		s.Phase = promote.PhaseProxy
-	case s.Demoting:
-		s.Phase = promote.PhaseLeaving
-	case s.Undoing:
-		s.Phase = promote.PhaseUndoing
-	case !s.Member:
-		s.Phase = promote.PhaseLearner
-	case len(s.Left) > 0:
-		s.Phase = promote.PhaseFinishing
-	default:
-		s.Phase = promote.PhaseMember
-	}
-	return s, nil
+	return StateRoute.call(ctx, c, struct{}{})
 }
 
 // failure explains why a request has no complete response.

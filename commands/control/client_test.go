@@ -7,14 +7,12 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"etcdops/promote"
 	"etcdops/scripts/testkit/needs"
 )
 
@@ -74,30 +72,6 @@ func TestRoutesHaveATimeout(t *testing.T) {
 	soon.timeout = time.Millisecond
 	if _, err := soon.call(t.Context(), &Client{Path: frozenProxy(t, t.TempDir())}, struct{}{}); !errors.Is(err, ErrNoAnswer) {
 		t.Errorf("got %v", err)
-	}
-}
-
-// The agent of release 0.2.0 reports no phase.
-func TestStateOfAnOldAgent(t *testing.T) {
-	for answer, want := range map[string]promote.Phase{
-		`{"member":false}`:                            promote.PhaseProxy,
-		`{"plan":{},"left":["hand-over","finish"]}`:   promote.PhaseLearner,
-		`{"plan":{},"member":true,"left":["finish"]}`: promote.PhaseFinishing,
-		`{"plan":{},"member":true}`:                   promote.PhaseMember,
-		`{"plan":{},"undoing":true}`:                  promote.PhaseUndoing,
-		`{"plan":{},"undoing":true,"demoting":true}`:  promote.PhaseLeaving,
-		`{"plan":{},"phase":"voter"}`:                 promote.PhaseVoter,
-	} {
-		client := &Client{Path: filepath.Join(t.TempDir(), "control.sock")}
-		l, err := net.Listen("unix", client.Path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		go http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, answer) }))
-		if state, err := client.State(t.Context()); err != nil || state.Phase != want {
-			t.Errorf("%s: got %+v, %v, want %s", answer, state, err, want)
-		}
-		l.Close()
 	}
 }
 

@@ -54,7 +54,6 @@ func (e *RefusedError) Error() string { return e.Reason }
 func (e *RefusedError) Unwrap() error { return e.Code.Err() }
 
 func refuse(w http.ResponseWriter, reason error) {
-	w.Header().Set(marksField, "1")
 	w.WriteHeader(http.StatusConflict)
 	_ = json.NewEncoder(w).Encode(RefusedError{reason.Error(), CodeOf(reason)})
 }

@@ -24,6 +24,7 @@ func TestEndlessAnswer(t *testing.T) {
 		"HTTP/1.1 200 OK\r\nX: y":       "headers exceeded 65536 bytes",
 	} {
 		client := &Client{Path: filepath.Join(t.TempDir(), "control.sock")}
+		client.isCurrent.Store(true)
 		l, err := net.Listen("unix", client.Path)
 		if err != nil {
 			t.Fatal(err)
@@ -46,7 +47,7 @@ var slowRoute = Route[string, string]{"POST", "/test", time.Minute}
 
 func TestLargeRequest(t *testing.T) {
 	const want = "request is larger than the limit of 4.0 MiB"
-	if _, err := slowRoute.call(t.Context(), &Client{}, strings.Repeat("x", requestLimit)); err == nil || !strings.Contains(err.Error(), want) {
+	if _, err := slowRoute.call(t.Context(), &Client{Path: Socket(serve(t, reporting(oldestAgent)))}, strings.Repeat("x", requestLimit)); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("the command got %v", err)
 	}
 	mux := http.NewServeMux()

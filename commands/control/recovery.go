@@ -30,8 +30,7 @@ type Recovery struct {
 
 // Recover returns the plan, and begins the recovery unless it is a dry run. If one is running, it returns that.
 func (c *Client) Recover(ctx context.Context, r RecoverRequest) (*Recovery, error) {
-	answer, err := RecoverRoute.call(ctx, c, r)
-	return answer, c.oldAgent(ctx, err)
+	return RecoverRoute.call(ctx, c, r)
 }
 
 // Recovery returns the agent's last recovery.

@@ -15,7 +15,6 @@ import (
 	"syscall"
 	"time"
 
-	"etcdops/commands/compat"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/promote"
@@ -29,8 +28,8 @@ type Registration struct {
 	Control          string    `json:"control"` // path of the control socket
 	ListenClientURLs []string  `json:"listen_client_urls"`
 	Started          time.Time `json:"started"`
-	Network          string    `json:"network,omitempty"` // the network namespace where its addresses are valid; "" if unknown, as with 0.1.0
-	// ReadOnly tells the proxy's mode to users who can't ask the proxy. Releases up to 0.4.0 don't set it.
+	Network          string    `json:"network,omitempty"` // the network namespace where its addresses are valid; "" if unknown
+	// ReadOnly tells the proxy's mode to users who can't ask the proxy.
 	ReadOnly bool `json:"read_only,omitempty"`
 
 	ClusterID member.ClusterID `json:"cluster_id,omitempty"` // the ID can change, so it is announced, but isn't in the file
@@ -163,7 +162,7 @@ func (r *Registration) Ask(ctx context.Context) bool {
 func (r *Registration) SetStatus(s *admin.Status) {
 	r.Mode, r.ListenClientURLs, r.ClusterID = s.Mode, s.ListenClientURLs, s.ClusterID
 	r.PID = cmp.Or(r.PID, s.PID)
-	r.IsMember = promote.Phase(s.Phase).IsMember() || (s.Phase == "" && compat.IsMember(s.Mode))
+	r.IsMember = promote.Phase(s.Phase).IsMember()
 }
 
 // networkNamespace returns the ID of this process's network namespace: namespaces(7).

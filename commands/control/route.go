@@ -9,12 +9,10 @@ import (
 	"net/http"
 	"time"
 
-	"etcdops/commands/console"
 	"etcdops/discover/remote"
 )
 
-// marksField is in the header of requests and answers whose sender knows error codes and the marks of prose.Text.
-// Releases up to 0.3.0 know neither.
+// marksField must be in the header of each request. Without it, the agent of 1.3.0 removes the marks of prose.Text.
 const marksField = "Etcdops-Marks"
 
 // Route is one request, with the types of its body and of its answer.
@@ -40,14 +38,18 @@ func (r Route[Request, Answer]) call(ctx context.Context, c *Client, request Req
 	if err := json.Unmarshal(body, answer); err != nil {
 		return nil, fmt.Errorf("read the response of the proxy at %s: %w", c.Path, err)
 	}
-	if res.Header.Get(marksField) == "" {
-		translate(answer)
-	}
 	return answer, nil
 }
 
 // send returns a successful response, whose body the caller must close.
 func (r Route[Request, Answer]) send(ctx context.Context, c *Client, request Request) (*http.Response, error) {
+	isReport := r.path == ReportRoute.path
+	if !isReport {
+		if err := c.checkVersion(ctx); err != nil {
+			return nil, err
+		}
+	}
+
 	asked, _ := json.Marshal(request) // can't fail for these types
 	if len(asked) > requestLimit {    // the agent would close the connection while this is being sent
 		return nil, c.failure(ctx, &remote.TooLargeError{What: "request", Limit: requestLimit})
@@ -55,7 +57,7 @@ func (r Route[Request, Answer]) send(ctx context.Context, c *Client, request Req
 
 	req, _ := http.NewRequestWithContext(ctx, r.method, "http://proxy"+r.path, bytes.NewReader(asked)) // can't fail for these paths
 	req.Header.Set(marksField, "1")
-	if r, ok := any(request).(MembersRequest); ok && r.Name != "" {
+	if r, ok := any(request).(MembersRequest); ok && r.Name != "" { // the agent of 1.3.0 ignores the login in the body
 		req.SetBasicAuth(r.Name, r.Password)
 	}
 
@@ -77,12 +79,9 @@ func (r Route[Request, Answer]) send(ctx context.Context, c *Client, request Req
 	case err != nil:
 		return nil, c.failure(ctx, err)
 	case res.StatusCode == http.StatusConflict && json.Unmarshal(body, &refusal) == nil && refusal.Reason != "":
-		if res.Header.Get(marksField) == "" {
-			translate(&refusal)
-		}
 		return nil, &refusal
-	case res.StatusCode == http.StatusNotFound:
-		return nil, errUnknownRoute
+	case res.StatusCode == http.StatusNotFound && isReport: // only one release lacks that route
+		return nil, &OldAgentError{"0.1.0"}
 	}
 	return nil, fmt.Errorf("the proxy at %s responded with %s: %s", c.Path, res.Status, body)
 }
@@ -95,9 +94,6 @@ func (r Route[Request, Answer]) Handle(mux *http.ServeMux, f func(context.Contex
 		if !decodeRequest(w, req, &asked) {
 			return
 		}
-		if r, ok := any(&asked).(*MembersRequest); ok { // earlier releases send the user only in the header
-			r.Name, r.Password, _ = req.BasicAuth()
-		}
 
 		ctx := req.Context()
 		if r.method == http.MethodPost {
@@ -108,12 +104,6 @@ func (r Route[Request, Answer]) Handle(mux *http.ServeMux, f func(context.Contex
 			refuse(w, err)
 			return
 		}
-
-		if req.Header.Get(marksField) == "" {
-			_ = json.NewEncoder(w).Encode(console.ForOutput(answer))
-			return
-		}
-		w.Header().Set(marksField, "1")
 		_ = json.NewEncoder(w).Encode(answer)
 	})
 }

@@ -68,7 +68,7 @@ func (c *Client) Listen(ctx context.Context, filter traffic.Filter) (*Traffic, e
 	lasting = httptrace.WithClientTrace(lasting, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { t.conn = got.Conn }})
 	res, err := trafficRoute.send(lasting, c, filter) //nolint:bodyclose // Close closes it
 	if err != nil {
-		return nil, c.oldAgent(ctx, err)
+		return nil, err
 	}
 	t.body, t.hasPIDs, t.records = res.Body, res.Header.Get(pidSpaceField) == pidSpace(), traffic.NewReader(t)
 	return t, nil

@@ -77,7 +77,6 @@ func (r *run) read(ctx context.Context, depth health.Depth) error {
 		return console.WithReason(console.ReasonPermission, refusal(lookup.AsRoot, "this user has no certificates for the members"))
 	}
 
-	answer.Wanted = depth
 	r.cluster = &cluster{health.Judge(answer.Evidence), answer.ClusterID, answer.Through, answer.Caller, answer.Login}
 	return r.cluster.usable()
 }

@@ -2,7 +2,6 @@ package defrag
 
 import (
 	"context"
-	"flag"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -10,12 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"etcdops/commands/config"
 	"etcdops/commands/control"
 	"etcdops/commands/defrag/maintenance"
 	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/choose"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
@@ -82,7 +82,7 @@ func (f *fakeCluster) serve() string {
 	must(f.t, err)
 
 	mux := http.NewServeMux()
-	control.AllMembersRoute.Handle(mux, f.read)
+	control.MembersRoute.Handle(mux, f.read)
 	control.MaintenanceRoute("").Handle(mux, f.call)
 	control.DiscoveryRoute.Handle(mux, f.discover)
 	control.ReportRoute.Handle(mux, f.report)
@@ -98,13 +98,13 @@ func (f *fakeCluster) discover(context.Context, struct{}) (control.Discovery, er
 }
 
 func (f *fakeCluster) report(context.Context, struct{}) (admin.Report, error) {
-	return admin.Report{Status: admin.Status{ListenClientURLs: []string{f.listener}}}, nil
+	return admin.Report{Status: admin.Status{Version: "1.3.0", ListenClientURLs: []string{f.listener}}}, nil
 }
 
 func (f *fakeCluster) read(_ context.Context, r control.MembersRequest) (control.Members, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.depth = r.Wanted()
+	f.depth = r.Depth
 
 	members := f.members
 	if f.faultLeft > 0 {
@@ -205,13 +205,9 @@ func (f *fakeCluster) change(r maintenance.Request) error {
 // targetIn returns the target of a command with --data-dir.
 func targetIn(t *testing.T, finder lookup.Finder, dataDir string) *lookup.Target {
 	t.Helper()
-	flags := flag.NewFlagSet("defrag", flag.ContinueOnError)
-	must(t, lookup.DataDirFlag().Apply(flags))
-	must(t, flags.Set("data-dir", dataDir))
-	c := cli.NewContext(cli.NewApp(), flags, nil)
-	c.Command.Flags = []cli.Flag{lookup.DataDirFlag()}
-
-	target, err := finder.ForMembers(t.Context(), c, lookup.ToChange, remote.Credentials{})
+	given := config.Given{Variables: config.Values{}, Flags: config.Values{}}
+	given.AddFlag("data-dir", dataDir)
+	target, err := finder.ForCluster(t.Context(), choose.Defrag, given, remote.Credentials{})
 	must(t, err)
 	return target
 }

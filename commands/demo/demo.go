@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/discover/datadir"
+	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/promote/etcd"
 )
@@ -34,9 +34,6 @@ const (
 	lockFile     = "lock"
 )
 
-// tooOld matches the versions of etcd before 3.4.
-var tooOld = regexp.MustCompile(`^([0-2]|3\.[0-3])\.`)
-
 // Options are the flags of the demo.
 type Options struct {
 	Size       int
@@ -45,7 +42,6 @@ type Options struct {
 	ListenURLs string
 	KillEvery  time.Duration // 0: never
 	Command    []string      // nil: run until a signal
-	Once       bool          // check the proxy and exit: see compat.Names
 }
 
 type demo struct {
@@ -89,10 +85,6 @@ func Run(ctx context.Context, env *console.Console, opts Options) (err error) {
 		return err
 	}
 
-	if d.Once {
-		return d.smokeTest(ctx)
-	}
-
 	if d.KillEvery > 0 {
 		var killing sync.WaitGroup
 		killing.Go(func() { d.killLeaders(ctx) })
@@ -121,8 +113,6 @@ func (d *demo) check(context.Context) error {
 		return console.UsageError("for example: --kill-leader-every=10s", "--kill-leader-every must be greater than zero")
 	case d.KillEvery > 0 && d.Size < DefaultMembers:
 		return console.UsageError("use --members=3 or more", "--kill-leader-every: a cluster of %d loses its quorum without the leader", d.Size)
-	case d.Once && (len(d.Command) > 0 || d.KillEvery > 0):
-		return console.UsageError("remove --once: with a command, the demo ends when the command does", "--once runs its own checks, without a command or --kill-leader-every")
 	case len(d.Command) == 0:
 		return nil
 	}
@@ -145,7 +135,7 @@ func (d *demo) findEtcd(ctx context.Context) (err error) {
 	if d.binary, err = etcd.Find(ctx, d.Etcd); err != nil {
 		return console.UsageError(etcd.FindHint(err, hint), "--etcd: %w", err)
 	}
-	if tooOld.MatchString(d.binary.Version) {
+	if member.IsVersionIn(d.binary.Version, "0.0", "3.4") {
 		return console.UsageError(hint, "--etcd: %s is etcd %s", d.Etcd, d.binary.Version)
 	}
 	return nil

@@ -45,9 +45,6 @@ func OfCluster(answers *lookup.Members) *Cluster {
 	e.ViaProxy = answers.HasProxy
 	e.OwnFailed = answers.OwnFailure != nil
 	e.OwnTLSFails = answers.OwnTLSFault != ""
-	if slices.ContainsFunc(e.Members, func(m health.Row) bool { return m.ID == 0 }) {
-		e.ListUnconfirmed = true // agents up to 1.0.0 don't set this field
-	}
 
 	c := &Cluster{health.Judge(*e), missedList}
 	if c.Writes() { // the agent's last failure is over

@@ -60,8 +60,8 @@ func TestChecks(t *testing.T) {
 			m := &s.Cluster.Evidence.Members[0]
 			m.Status, m.Serves = member.Unreachable, false
 		}, WritesFail, Unhealthy, Passed},
-		"another user":          {func(s *lookup.Status) { s.Cluster.Limit = health.NeedsLogin }, Passed, Limited, Limited},
-		"old agent without IDs": {func(s *lookup.Status) { s.Cluster.Evidence.Members[0].ID = 0 }, Passed, Passed, Unconfirmed},
+		"another user":  {func(s *lookup.Status) { s.Cluster.Limit = health.NeedsLogin }, Passed, Limited, Limited},
+		"a hidden list": {func(s *lookup.Status) { s.Cluster.ListUnconfirmed = true }, Passed, Passed, Unconfirmed},
 		"no list after a login": {func(s *lookup.Status) {
 			s.Cluster.ListUnconfirmed = true
 			s.Cluster.Login.Name = "root"

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"etcdops/commands/config"
@@ -15,7 +17,6 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
-	"etcdops/promote"
 )
 
 // Agent is an agent on this machine that a command has chosen.
@@ -69,12 +70,7 @@ type socket struct {
 
 func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	a, files := s.agent, s.agent.finder.memberFiles()
-	ask := a.Client().Members
-	if q.ToMaintain {
-		ask = a.Client().AllMembers
-	}
-
-	answer, err := ask(ctx, q.login, q.Depth, metricsURLs(files)...)
+	answer, err := a.Client().Members(ctx, q.login, q.Depth, metricsURLs(files)...)
 	// The service of a failed member may be restarted again and again, before it has found the cluster.
 	isGone := control.IsNotRunning(err) || errors.Is(err, control.ErrExiting)
 	if isGone || (err == nil && answer.ClusterID == 0 && answer.OwnFailure != nil) {
@@ -86,8 +82,6 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	switch {
 	case errors.Is(err, os.ErrPermission):
 		return nil, console.Fail(console.ExitFailed, err, AsRoot+", or add --endpoints URL")
-	case errors.As(err, new(*control.OldAgentError)):
-		return nil, console.Fail(console.ExitRefused, err, "to do without it, add --endpoints with a member's URL, and for TLS --cacert, --cert and --key")
 	case err != nil:
 		return nil, a.Failure(ctx, err)
 	case answer.ClusterID == 0 && answer.OwnFailure != nil:
@@ -102,19 +96,13 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 		return nil, a.finder.withBlocker(ctx, err, files)
 	}
 
-	through := a.Describe(ctx)
-	if answer.Depth == health.DepthStatus && (q.Depth == health.DepthHeartbeats || q.Depth == health.DepthFreshLinks) {
-		a.finder.Notef("%s runs an earlier version, which checks less; to check everything, add --endpoints", through)
-	}
-
-	members := &Members{Members: *answer, Through: through, HasProxy: true, NamedDir: a.NamedDir, Caller: a.Client(), guard: a.guard()}
-	members.NeedsEndpoints = !q.ToMaintain && !a.Client().CanMaintain(ctx)
+	members := &Members{Members: *answer, Through: a.Describe(ctx), HasProxy: true, NamedDir: a.NamedDir, Caller: a.Client(), guard: a.guard()}
 	a.finder.addLocal(ctx, members, files)
 	return members, nil
 }
 
 func (s *socket) noClusterYet(err error) error {
-	return console.Fail(console.ExitNoCluster, err, prose.F("see why with: `etcdops proxy discover%s`", s.agent.Flag()))
+	return console.Fail(console.ExitNoCluster, prose.AlsoWrap(err, errSilent), prose.F("see why with: `etcdops proxy discover%s`", s.agent.Flag()))
 }
 
 func (s *socket) Measure(ctx context.Context, login remote.Credentials, d time.Duration) (*Measurement, error) {
@@ -134,17 +122,10 @@ func (s *socket) Measure(ctx context.Context, login remote.Credentials, d time.D
 func (s *socket) Discover(ctx context.Context) (*Discovery, error) {
 	a := s.agent
 	d, err := a.Client().Discover(ctx)
-	old, isOld := errors.AsType[*control.OldAgentError](err)
 	switch {
 	case err == nil:
-		if d.Precedence == nil {
-			a.finder.Notef("%s runs an earlier version, which doesn't show the precedence of its sources", a.Describe(ctx))
-		}
 		return &Discovery{Discovery: *d, Origin: "These are the settings of " + a.Describe(ctx) + "."}, nil
-	case isOld:
-		a.finder.Notef("%s runs version %s, which can't show its search; using its saved member list", a.Describe(ctx), old.Version)
-		s.conf.DataDir, s.conf.Sources.PreferFile = a.DataDir, true
-	case a.NamedDir == "" || errors.Is(err, control.ErrNoAnswer):
+	case a.NamedDir == "", errors.Is(err, control.ErrNoAnswer), errors.As(err, new(*control.OldAgentError)):
 		return nil, a.Failure(ctx, err)
 	default: // the agent in the named directory has just stopped, so search as it would at its next start
 	}
@@ -153,13 +134,14 @@ func (s *socket) Discover(ctx context.Context) (*Discovery, error) {
 
 func (s *socket) Status(ctx context.Context) (*Status, error) {
 	status := &Status{Agent: s.agent}
-	err := s.addReport(ctx, status)
-	if err == nil {
-		status.State, err = s.state(ctx)
+	if err := s.addReport(ctx, status); err != nil {
+		return nil, s.agent.Failure(ctx, err)
 	}
+	state, err := s.agent.Client().State(ctx)
 	if err != nil {
 		return nil, s.agent.Failure(ctx, err)
 	}
+	status.State = *state
 	return status, nil
 }
 
@@ -185,19 +167,6 @@ func (s *socket) addReport(ctx context.Context, status *Status) error {
 	return nil
 }
 
-// state returns the state of the agent's promotion.
-func (s *socket) state(ctx context.Context) (control.State, error) {
-	state, err := s.agent.Client().State(ctx)
-	if errors.As(err, new(*control.OldAgentError)) { // the agent of 0.1.0 doesn't know the journal
-		onDisk, _, _ := promote.ReadState(s.agent.DataDir)
-		return control.State{State: onDisk}, nil
-	}
-	if err != nil {
-		return control.State{}, err
-	}
-	return *state, nil
-}
-
 // whoAnswersInstead returns the agent's evidence, which has no members, if it shows that another cluster or only
 // removed members answer. Otherwise, it returns nil.
 func (s *socket) whoAnswersInstead(ctx context.Context) *Members {
@@ -206,4 +175,26 @@ func (s *socket) whoAnswersInstead(ctx context.Context) *Members {
 		return nil
 	}
 	return &Members{Members: *answer, HasProxy: true, NamedDir: s.agent.NamedDir}
+}
+
+// isEtcdctlEndpoint reports whether ETCDCTL_ENDPOINTS is one of the agent's client URLs.
+func (a *Agent) isEtcdctlEndpoint(ctx context.Context) bool {
+	asked := *a.Registration // Ask also sets Forbidden, which would change the choice of the target
+	if asked.ListenClientURLs == nil {
+		asked.Ask(ctx)
+	}
+	return slices.Contains(asked.ListenClientURLs, a.finder.Getenv("ETCDCTL_ENDPOINTS"))
+}
+
+// guard returns the protection for the TLS files that an agent names.
+func (a *Agent) guard() *config.Guard {
+	// UID is also 0 if the agent wasn't found in the process table. Its socket then shows its user.
+	uid := uint32(a.UID)
+	if info, err := os.Lstat(a.Control); err == nil && uid == 0 {
+		uid = info.Sys().(*syscall.Stat_t).Uid
+	}
+	if uid == 0 || int(uid) == os.Geteuid() { // we trust root, and ourselves
+		return nil
+	}
+	return &config.Guard{Author: uid}
 }

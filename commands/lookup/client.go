@@ -16,6 +16,7 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/lookup/choose"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
@@ -51,18 +52,23 @@ func ClientFlags() []cli.Flag {
 // verdict can't be about another cluster.
 func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Credentials) (*Client, error) {
 	given := config.NewGiven(c, f.Getenv)
-	if err := f.DropEmpty(ctx, toConnect, given); err != nil {
+	if err := f.DropEmpty(ctx, choose.SmokeTest, given); err != nil {
 		return nil, err
 	}
-	k, err := f.readSettings(ctx, toConnect, given)
+	k, err := f.readSettings(ctx, choose.SmokeTest, given)
 	if err != nil {
 		return nil, err
 	}
 
-	client, values := &Client{URLs: k.conf.Sources.Endpoints}, k.values
-	if k.usesNamedCluster() {
-		with, _ := k.conf.WithEtcdctlFiles(f.Getenv)
-		client.target = f.Endpoints(cmp.Or(with, k.conf), client.URLs, login)
+	conf, err := k.values.Parse()
+	if err != nil {
+		return nil, err
+	}
+
+	client, values := &Client{URLs: conf.Sources.Endpoints}, k.values
+	if ways, _ := choose.Ways(k.Facts); len(ways) > 0 && ways[0].Place == choose.Sources {
+		with, _ := conf.WithEtcdctlFiles(f.Getenv)
+		client.target = f.Endpoints(cmp.Or(with, conf), client.URLs, login)
 		client.Flags = " " + console.Quote("--endpoints", strings.Join(client.URLs, ","))
 		for _, name := range clientTLSFlags {
 			if c.IsSet(name) {
@@ -82,13 +88,13 @@ func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Cred
 		}
 
 		listener := preferredURL(a.ListenClientURLs, slices.ContainsFunc(clientTLSFlags, c.IsSet))
-		client = &Client{URLs: []string{dialURL(listener, a.PID, isAutoTLS)}, Agent: a.Describe(ctx), Flags: a.Flag()}
-		client.target = a.target(a.asker(ctx, k.conf)) // for a guest, this sets a.ClusterID
+		client = &Client{URLs: []string{DialURL(listener, a.PID, isAutoTLS)}, Agent: a.Describe(ctx), Flags: a.Flag()}
+		client.target = a.target(ctx, conf) // for a guest, this sets a.ClusterID
 		client.Expected = a.expected(ctx)
 	}
 
-	if slices.ContainsFunc(client.URLs, isSecure) || slices.ContainsFunc(clientTLSFlags, c.IsSet) {
-		client.Access, err = f.clientTLS(ctx, values)
+	if slices.ContainsFunc(client.URLs, member.UsesTLS) || slices.ContainsFunc(clientTLSFlags, c.IsSet) {
+		client.Access, err = f.ClientTLS(ctx, values)
 	}
 	client.Access.Login = login
 	return client, err
@@ -141,8 +147,8 @@ func (f Finder) listening(ctx context.Context, k *facts) (*Agent, error) {
 	return a, nil
 }
 
-// clientTLS loads the TLS files in the settings or, if there are none, those in etcdctl's variables.
-func (f Finder) clientTLS(ctx context.Context, values config.Values) (remote.Access, error) {
+// ClientTLS loads the TLS files in the settings or, if there are none, those in etcdctl's variables.
+func (f Finder) ClientTLS(ctx context.Context, values config.Values) (remote.Access, error) {
 	conf, err := values.Parse()
 	if err != nil {
 		return remote.Access{}, err
@@ -162,11 +168,6 @@ func (f Finder) clientTLS(ctx context.Context, values config.Values) (remote.Acc
 	return conf.Discovery(files, nil).Members, nil
 }
 
-func isSecure(raw string) bool {
-	u, err := url.Parse(raw)
-	return err == nil && member.IsSecure(u)
-}
-
 // preferredURL returns the listener that needs the fewest permissions and files, unless the operator wants TLS.
 func preferredURL(listeners []string, wantsTLS bool) string {
 	schemes := []string{"http", "unix", "https", "unixs"}
@@ -180,8 +181,8 @@ func preferredURL(listeners []string, wantsTLS bool) string {
 	return slices.MinFunc(listeners, func(a, b string) int { return rank(a) - rank(b) })
 }
 
-// dialURL returns the URL at which this process reaches a listener of the process pid.
-func dialURL(listener string, pid int, isAutoTLS bool) string {
+// DialURL returns the URL at which this process reaches a listener of the process pid.
+func DialURL(listener string, pid int, isAutoTLS bool) string {
 	u, err := url.Parse(listener)
 	if err != nil {
 		return listener

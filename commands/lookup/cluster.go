@@ -13,11 +13,12 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"etcdops/commands/cmdline"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/defrag/maintenance"
+	"etcdops/commands/flagspec"
+	"etcdops/commands/lookup/choose"
 	"etcdops/commands/platform"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
@@ -34,7 +35,7 @@ import (
 type cluster struct {
 	finder Finder
 	conf   *config.Config
-	reason reason
+	way    choose.Way
 
 	file        *platform.Etcd // etcd's settings file from which conf was made, or nil
 	alsoMembers *platform.Etcd // the config file of conf, if it describes a member too
@@ -149,7 +150,7 @@ func (c *cluster) Discover(ctx context.Context) (*Discovery, error) {
 	// The verdict names the source by its flag. Origin says if the setting really came from elsewhere.
 	if c.file != nil {
 		d.Origin = "The settings are from " + c.file.Path + "."
-	} else if source := d.Resolution.UsedSource(); source != "" && c.describe(source) != cmdline.Dashed(source) {
+	} else if source := d.Resolution.UsedSource(); source != "" && c.describe(source) != flagspec.Dashed(source) {
 		d.Origin = "The search used " + c.describe(source) + "."
 	}
 	return d, nil
@@ -194,12 +195,6 @@ func (s *search) hasTLSError() bool {
 
 func (s *search) isLoginRefused() bool { return errors.Is(s.Explained(), rpctypes.ErrAuthFailed) }
 
-// isUnanswered reports whether requests to servers have failed, and no server has refused a login or a TLS file.
-func (s *search) isUnanswered() bool {
-	hasFailedRequests := s.Resolution != nil && len(s.Errors()) > 0
-	return hasFailedRequests && !s.isLoginRefused() && (!s.hasTLSFiles() || !s.hasTLSError())
-}
-
 // resolve finds the cluster.
 func (c *cluster) resolve(ctx context.Context, login remote.Credentials) (*discover.Resolution, *health.Inspector, error) {
 	s := c.searched
@@ -230,6 +225,9 @@ func (c *cluster) failure(s *search, err error) error {
 	if s.isLoginRefused() {
 		return loginFailure(err)
 	}
+	if !s.hasTLSError() {
+		err = prose.AlsoWrap(err, errSilent)
+	}
 
 	// etcd accepts connections, but serves no clients before it has had a quorum. A wrong scheme can look the same.
 	if slices.ContainsFunc(s.Errors(), isSilence) && !errors.Is(s.Explained(), discover.ErrPeerScheme) {
@@ -248,9 +246,19 @@ func (c *cluster) failure(s *search, err error) error {
 	}
 
 	if s.sources.NamesCluster() {
-		return console.Fail(console.ExitNoCluster, err, c.noClusterHint(s.Resolution, err, "to see each step, run `etcdops proxy discover` with the same settings"))
+		hint := c.variableHint(s) + "to see each step, run `etcdops proxy discover` with the same settings"
+		return console.Fail(console.ExitNoCluster, err, c.noClusterHint(s.Resolution, err, hint))
 	}
 	return console.Fail(console.ExitNoCluster, err, c.noClusterHint(s.Resolution, err, "name the cluster with --initial-cluster, --endpoints or --config-file"))
+}
+
+// variableHint begins a hint with the variable that has named the cluster, because the operator may not know of it.
+func (c *cluster) variableHint(s *search) prose.Text {
+	i := slices.IndexFunc(discover.SourceFlags, func(name string) bool { return s.sources.Origins[name].SetBy == discover.SetByVariable })
+	if i < 0 || (c.way.Level != choose.OnlyVariables && c.way.Place != choose.EtcdctlVariables) {
+		return ""
+	}
+	return prose.F("correct %s, or unset it; ", c.conf.WhereName(discover.SourceFlags[i]))
 }
 
 const waitsForQuorum = "if etcd was just started there, it waits for a quorum: " + promote.NoQuorumHint
@@ -266,7 +274,7 @@ func isSilence(err error) bool {
 func (c *cluster) askedMember(r *discover.Resolution) *platform.Etcd {
 	for _, file := range c.memberFiles() {
 		// The default URLs fit any etcd, so they don't show that this member was meant. An empty file has only those.
-		mayMatchByChance := c.reason == byDefaults || file.IsEmpty()
+		mayMatchByChance := c.way.Place == choose.DefaultPeerURLs || file.IsEmpty()
 		isAsked := func(a discover.PeerAnswer) bool { return file.IsAt([]string{a.URL}) }
 		if file == c.file || (!mayMatchByChance && slices.ContainsFunc(r.Peers, isAsked)) {
 			return file
@@ -281,13 +289,13 @@ func (c *cluster) noClusterHint(r *discover.Resolution, err error, hint prose.Te
 	const forService = "the service isn't running: see `journalctl -u etcdops -n 200`; to ask its cluster without it, add: --config /etc/etcdops/proxy.yaml"
 	file := c.askedMember(r)
 	switch known := control.KnownCause(r, err); {
-	case c.reason == byDefaultPort:
+	case c.way.Place == choose.DefaultClientURL:
 		return "no known file has the settings of that member: add --config-file FILE, or --endpoints with --cacert, --cert and --key"
 	case known != "" && file != nil && file.Platform.ManagesMembers() && slices.ContainsFunc(r.Errors(), remote.HasBadCertificate):
 		return known + "; to renew them: " + file.Platform.Renew
 	case known != "":
 		return known
-	case c.reason == byDefaults && c.finder.hasService():
+	case c.way.Place == choose.DefaultPeerURLs && c.finder.hasService():
 		return forService
 	case file == nil:
 		return hint
@@ -321,7 +329,7 @@ func (c *cluster) describe(source string) string {
 		return "the saved member list in " + c.conf.DataDir
 	case source == discover.SourceDefault:
 		return "etcd's default peer URLs on localhost"
-	case c.reason == byDefaultPort:
+	case c.way.Place == choose.DefaultClientURL:
 		return "the member at " + c.conf.Sources.Endpoints[0]
 	}
 	return c.conf.WhereName(source)

@@ -2,7 +2,9 @@ package lookup
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,87 +13,39 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
+	"etcdops/commands/lookup/choose"
 	"etcdops/commands/platform"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
+	"etcdops/discover/remote"
 	"etcdops/discover/userfile"
 	"etcdops/promote/etcd"
 )
 
-// Purpose is what a command does with the cluster or the agent that it asks.
-type Purpose int
-
-// The purposes.
-const (
-	ToShow       Purpose = iota // it only prints, and says what it has asked
-	ToCheck                     // its exit code is a verdict
-	ToChange                    // it changes something, so it refuses if the operator may mean another cluster
-	ToDelete                    // it deletes data, so it also refuses if two clusters can't be compared
-	toRunEtcdctl                // like ToChange, but it accepts any etcd at the default URLs, as etcdctl does
-	toDiscover                  // it shows a search
-	toControl                   // it needs an agent
-	toConnect                   // it is an ordinary client of an agent, or of named URLs
-)
-
-func (p Purpose) changes() bool { return p == ToChange || p == ToDelete || p == toRunEtcdctl }
-
-func (p Purpose) acts() bool { return p == ToCheck || p.changes() }
-
-func (p Purpose) needsAgent() bool { return p == toControl || p == toConnect }
-
-// facts are all that choose knows.
+// facts are what package choose needs, and the things that its ways refer to.
 type facts struct {
-	purpose Purpose
+	choose.Facts
 
 	given   config.Given
 	values  config.Values  // the settings in given, without the config file
-	conf    *config.Config // the settings as a proxy reads them; after a refusal, only values, or nil
+	all     config.Values  // the settings as a proxy reads them; after a refusal, the same as values
+	inFile  config.Values  // the settings in a proxy's config file alone
 	refusal error          // why a proxy would refuse the config file, or nil
-	file    *etcdFile      // the config file, unless it is only a proxy's
+	file    *platform.Etcd // the config file, unless it is only a proxy's
 
-	inDemo   bool
-	hasState bool                  // etcdops has used dataDir
-	dataDir  string                // see Finder.NamedDir
-	inDir    *control.Registration // the agent in dataDir, which may not be running
+	dataDir string                // see Finder.NamedDir
+	inDir   *control.Registration // the agent in dataDir, which may not be running
 
-	etcdctlVariables                   []string // see config.EtcdctlVariables
-	etcdctlHasCluster, etcdctlHasFiles bool     // whether those variables name a cluster, and TLS files
-
-	// These are only gathered if the settings name nothing, because a frozen agent makes that slow.
-	agents    searchResult
-	othersErr error // the error that lists agents.others; nil if there are none
-	service   service
-	files     []*etcdFile // etcd's settings files on this machine, in the order of the platforms
-}
-
-// service is what the packaged service has left in its data directory.
-type service struct {
-	dataDir                             string
-	hasList, hasMember, hasFailedMember bool
-	foundPortTaken                      bool // it has found another program's member at its port, and has recorded that
-}
-
-// etcdFile is a file with etcd's settings, and what only the disk or DNS can tell about it.
-type etcdFile struct {
-	*platform.Etcd
-	isMember       bool // it has a member's settings, rather than a client's
-	isOurs         bool // it is in etcdops's directory, or names a data directory that etcdops has used
-	hasDefaultPort bool // its member listens where an etcd without settings would
-}
-
-func newEtcdFile(ctx context.Context, file *platform.Etcd) *etcdFile {
-	listeners := slices.Concat(file.ListenURLs(), file.ListenPeerURLs())
-	return &etcdFile{
-		Etcd: file, isMember: file.IsMember(), isOurs: file.IsOurs(),
-		hasDefaultPort: file.IsMember() && collide(ctx, listeners, []string{platform.DefaultClientURL, platform.DefaultPeerURL}),
-	}
+	// These are only gathered if the choice depends on the machine, because a frozen agent makes that slow.
+	agents searchResult
+	files  map[string]*platform.Etcd // choose.Machine.Files, by their paths
 }
 
 // DropEmpty removes the flags that could choose a cluster, but are empty. A script's variable is then probably unset, so
 // it returns an error unless another flag names the cluster. Before a change, the same holds for a config file of zero bytes.
-func (f Finder) DropEmpty(ctx context.Context, purpose Purpose, given config.Given) error {
+func (f Finder) DropEmpty(ctx context.Context, command choose.Command, given config.Given) error {
 	empty := ""
-	for _, name := range append([]string{"cluster-id", "discovery-endpoints", "discovery-srv-name"}, choosingFlags...) {
+	for _, name := range append([]string{"cluster-id", "discovery-endpoints", "discovery-srv-name"}, ChoosingFlags...) {
 		if flag, isSet := given.Flags[name]; isSet && strings.Trim(flag.Text, ", \t\r\n") == "" {
 			empty = flag.Where
 			delete(given.Flags, name)
@@ -102,7 +56,7 @@ func (f Finder) DropEmpty(ctx context.Context, purpose Purpose, given config.Giv
 	if given.HasFlag("data-dir") || given.HasFlag(discover.SourceFlags...) {
 		return nil
 	}
-	if path := given.File(); purpose.changes() && isEmptyFile(ctx, path.Text) {
+	if path := given.File(); command.Changes() && isEmptyFile(ctx, path.Text) {
 		return console.UsageError("write the settings into that file, or leave it out", "%s: %s is empty", path.Where, path.Text)
 	}
 
@@ -124,50 +78,78 @@ func isEmptyFile(ctx context.Context, path string) bool {
 }
 
 // readSettings returns the facts in a command's flags, variables and config file.
-func (f Finder) readSettings(ctx context.Context, purpose Purpose, given config.Given) (_ *facts, err error) {
-	k := &facts{purpose: purpose, given: given, inDemo: f.demoDir(given) != ""}
+func (f Finder) readSettings(ctx context.Context, command choose.Command, given config.Given) (_ *facts, err error) {
+	k := &facts{given: given, Facts: choose.Facts{
+		Command: command, DataDirFlag: given.HasFlag("data-dir"), DataDirVariable: given.Variables["data-dir"].Text != "",
+		InDemo: f.demoDir(given) != "", EndpointsFlag: given.HasFlag("endpoints"), SourceFlag: given.HasFlag(discover.SourceFlags...),
+		EtcdctlCluster: config.EtcdctlNamesCluster(f.Getenv),
+		EtcdctlFiles:   slices.ContainsFunc(config.EtcdctlFileVariables, func(name string) bool { return f.Getenv(name) != "" }),
+	}}
+	k.HasSearchFlags = !given.HasFlag(config.FileFlag) && (len(given.Flags) > 1 || (len(given.Flags) == 1 && !k.DataDirFlag))
 	if k.values, err = given.WithoutFile(); err != nil {
 		return nil, err
 	}
 
-	all, refusal := given.Read(ctx)
-	k.dataDir = f.namedDir(given, all)
-	k.hasState = datadir.Exists(filepath.Join(k.dataDir, datadir.StateDir))
-	if purpose == toConnect { // a proxy's file has the members' URLs and TLS files, not those for its clients
-		f.noteUnread(ctx, given, refusal)
-		k.conf, err = k.values.Parse()
-		return k, err
+	k.all, k.refusal = given.Read(ctx)
+	k.dataDir = f.namedDir(given, k.all)
+	k.DataDirIsOurs = k.dataDir != "" && datadir.Exists(filepath.Join(k.dataDir, datadir.StateDir))
+	if command == choose.SmokeTest { // a proxy's file has the members' URLs and TLS files, not those for its clients
+		f.noteUnread(ctx, given, k.refusal)
+		k.all, k.SourceVariable = k.values, k.values["endpoints"].Text != ""
+		return k, nil
 	}
 
-	if refusal == nil {
-		k.conf, refusal = all.Parse()
+	if err := f.addConfig(ctx, k); err != nil {
+		return nil, err
 	}
-	if path := given.File().Text; path != "" {
-		if file, _ := platform.Named(ctx, f.Root, path); file != nil && (!file.IsYAML || file.IsMember()) {
-			k.file = newEtcdFile(ctx, file)
-		}
-	}
-
-	k.refusal = refusal
-	switch {
-	case refusal == nil:
-		f.SayNotes(k.conf.Notes)
-	case k.file == nil:
-		return nil, refusal
-	default:
-		// The file may be etcd's, so parse the other settings without it. They may be incomplete, such as --cert without
-		// --key. If the command uses the file, that may complete them. k.conf then stays nil, and the
-		// file's candidate makes its settings from k.values.
-		k.conf, err = k.values.Parse()
-		if err != nil && !k.usesNamedCluster() {
-			return nil, err
-		}
-	}
-
-	if k.inDemo {
-		k.conf.DataDir = k.dataDir
-	}
+	k.SourceVariable = k.all.HasSourceFrom(discover.SetByVariable)
 	return k, nil
+}
+
+// addConfig adds the facts about the config file, if there is one. It returns an error if a proxy would refuse the
+// settings, unless the file may be etcd's.
+func (f Finder) addConfig(ctx context.Context, k *facts) error {
+	var conf *config.Config
+	if k.refusal == nil {
+		conf, k.refusal = k.all.Parse()
+	}
+	if k.refusal == nil {
+		f.SayNotes(conf.Notes)
+		k.HasTLSFiles = k.EtcdctlFiles || conf.MemberFiles() != remote.TLSFiles{}
+	} else {
+		k.all = k.values
+	}
+
+	path := k.given.File()
+	if path.Text == "" {
+		return k.refusal
+	}
+	k.inFile, _ = config.Given{Flags: config.Values{config.FileFlag: path}}.Read(ctx) // any error is in k.refusal too
+	file, _ := platform.Named(ctx, f.Root, path.Text)
+	k.Config = choose.Config{IsFlag: k.given.HasFlag(config.FileFlag), HasSource: k.inFile.HasSource(), Owner: k.ownerOf(file)}
+	if k.Config.Owner == choose.OfProxy {
+		return k.refusal
+	}
+	k.file = file
+	return nil
+}
+
+// ownerOf says whose settings the config file has. file is nil if it can't be read.
+func (k *facts) ownerOf(file *platform.Etcd) choose.Owner {
+	isAccepted, isDiscover := k.refusal == nil, k.Command == choose.Discover
+	switch {
+	case file == nil, file.IsYAML && !file.IsMember(), isAccepted && k.dataDir != "":
+		return choose.OfProxy
+	case file.Platform != nil, !isAccepted && !file.IsYAML: // it is in a platform's place, or in a format that no proxy reads
+		return choose.OfEtcd
+	case !isAccepted && isDiscover && (file.IsOurs() || k.dataDir != ""): // people check a proxy's file with "discover"
+		return choose.OfProxy
+	case !isAccepted:
+		return choose.OfEtcdOrBroken
+	case !k.all.HasSource(), k.all.OnlyEndpointsVariable() && !isDiscover: // as a proxy's file, it would name no cluster
+		return choose.OfEtcd
+	}
+	return choose.OfEither
 }
 
 // namedDir is NamedDir, for settings that have been read.
@@ -191,46 +173,51 @@ func (f Finder) noteUnread(ctx context.Context, given config.Given, err error) {
 	}
 }
 
-// addEtcdctl adds the facts in etcdctl's variables.
-func (f Finder) addEtcdctl(k *facts) {
-	k.etcdctlVariables, k.etcdctlHasCluster = config.EtcdctlVariables(f.Getenv), config.EtcdctlNamesCluster(f.Getenv)
-	k.etcdctlHasFiles = slices.ContainsFunc(config.EtcdctlFileVariables, func(name string) bool { return f.Getenv(name) != "" })
-}
-
 // addMachine adds the facts about this machine, as far as the settings leave the choice open.
 func (f Finder) addMachine(ctx context.Context, k *facts) {
-	if k.usesNamedCluster() {
-		return
-	}
 	if k.dataDir != "" {
 		k.inDir = f.agentIn(ctx, k.dataDir)
+		k.ProxyIsOtherUsers = k.inDir.Forbidden
+	}
+	if !k.DependsOnMachine() {
 		return
 	}
 
 	k.agents = f.search(ctx)
-	if len(k.agents.others) > 0 {
-		k.othersErr = skippedFailure(k.agents.others)
+	k.Machine = choose.Machine{
+		Proxies: len(k.agents.proxies), ProxyIsOtherUsers: len(k.agents.proxies) == 1 && k.agents.proxies[0].Forbidden,
+		IsProxyBlocked:   k.agents.skips(notStarted) || k.agents.skips(silent),
+		ServiceHasMember: f.serviceHas(etcd.MemberDir), ServiceHasFailed: f.serviceHasFailedMember(),
 	}
-	k.service = service{
-		dataDir: f.ServiceDataDir, hasList: f.serviceHas(datadir.ProxyDir), hasMember: f.serviceHas(etcd.MemberDir),
-		hasFailedMember: f.serviceHasFailedMember(), foundPortTaken: f.serviceFoundPortTaken(),
+	hasHadCluster := k.ServiceHasMember || f.serviceHas(datadir.ProxyDir)
+	k.IsProxyUnused = !k.agents.skips(silent) && !k.ServiceHasFailed && (!hasHadCluster || f.serviceFoundPortTaken())
+	if k.Proxies == 0 && !k.Command.NeedsProxy() {
+		f.addFiles(k)
 	}
-	if k.purpose.needsAgent() {
-		return
-	}
+}
 
-	if info, err := os.Stat(k.conf.DataDir); err == nil && !datadir.Trusted(info) {
-		k.conf.DataDir = "" // another user owns the directory, and may have put other servers into its cluster file
-	}
-
-	if len(k.agents.proxies) > 0 {
-		return
-	}
+// addFiles adds the files in which the platforms keep etcd's settings.
+func (f Finder) addFiles(k *facts) {
+	k.Files, k.files = nil, map[string]*platform.Etcd{}
 	for _, file := range platform.Find(f.Root) {
 		if file.Err != nil || file.HasSource() {
-			k.files = append(k.files, newEtcdFile(ctx, file))
+			k.files[file.Path] = file
+			k.Files = append(k.Files, choose.File{
+				Path: file.Path, IsMember: file.IsMember(), Data: dataOf(file), Identifies: file.NamesCluster(),
+				IsEmpty: file.IsEmpty(), IsUnreadable: file.Err != nil,
+			})
 		}
 	}
+}
+
+func dataOf(file *platform.Etcd) choose.Data {
+	switch _, err := os.Stat(filepath.Join(file.DataDir(), etcd.MemberDir)); {
+	case file.DataDir() == "", errors.Is(err, os.ErrPermission):
+		return choose.DataUnknown
+	case err != nil:
+		return choose.DataGone
+	}
+	return choose.DataPresent
 }
 
 // agentIn returns the agent in a data directory. If this user can't enter the directory, a search may still
@@ -246,4 +233,35 @@ func (f Finder) agentIn(ctx context.Context, namedDir string) *control.Registrat
 		}
 	}
 	return control.Named(namedDir)
+}
+
+// DemoVariable tells the commands inside "etcdops demo -- COMMAND" which proxy is the demo's. ETCD_DATA_DIR can't do
+// that: an etcd or a proxy that COMMAND starts would use it, too.
+const DemoVariable = "ETCDOPS_DEMO"
+
+// DemoEntry returns DemoVariable as NAME=value, for a command with these other variables.
+func DemoEntry(environ []string, dataDir string) string {
+	return DemoVariable + "=" + fingerprint(&console.Console{Environ: environ}) + dataDir
+}
+
+// fingerprint changes with each variable that chooses a cluster or a proxy. It ends with a space.
+func fingerprint(c *console.Console) string {
+	hash := sha256.New()
+	for _, name := range ChoosingFlags {
+		fmt.Fprintln(hash, c.Getenv(etcd.Variable(name)))
+	}
+	return fmt.Sprintf("%.8x ", hash.Sum(nil))
+}
+
+// ChoosingFlags are the settings that choose a cluster or a proxy.
+var ChoosingFlags = append([]string{"data-dir", config.FileFlag}, discover.SourceFlags...)
+
+// demoDir returns the data directory of the demo in which this command runs. It returns "" outside a demo, and if a
+// flag or a variable that was changed inside the demo chooses something else.
+func (f Finder) demoDir(given config.Given) string {
+	dir, found := strings.CutPrefix(f.Getenv(DemoVariable), fingerprint(f.Console))
+	if !found || given.HasFlag(ChoosingFlags...) {
+		return ""
+	}
+	return dir
 }

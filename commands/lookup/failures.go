@@ -12,6 +12,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/control"
+	"etcdops/commands/lookup/choose"
 	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
 	"etcdops/promote"
@@ -24,8 +25,8 @@ const StartAgain = "restart the proxy with the same flags as before"
 
 var (
 	// ErrNoProxy is wrapped by the errors of commands that have found no agent.
-	ErrNoProxy       = errors.New("no proxy is running")
-	errNotStarted    = errors.New("the agent can't start yet")
+	ErrNoProxy       = choose.ErrNoProxy
+	errSilent        = errors.New("nothing answers") // see Target.withAlternative
 	errStartedByHand = errors.New("its member was added with --stage env, so etcdops doesn't run it")
 )
 
@@ -96,7 +97,7 @@ func skippedFailure(others []foundAgent) error {
 	if slices.ContainsFunc(others, func(r foundAgent) bool { return r.skipReason == silent }) {
 		code = console.ExitFailed // a script must not restart it
 	} else if others[0].skipReason == notStarted {
-		err = prose.AlsoWrap(err, errNotStarted)
+		err = prose.AlsoWrap(err, errSilent)
 	}
 	return console.Fail(code, err, hints[0])
 }
@@ -112,13 +113,24 @@ func (a *Agent) Failure(ctx context.Context, err error) error {
 	case errors.Is(err, os.ErrPermission):
 		return console.Fail(console.ExitFailed, err, AsRoot)
 	case errors.As(err, new(*control.OldAgentError)):
-		return console.Fail(console.ExitRefused, err, "if it is a service: `systemctl restart NAME` (for a member, see `etcdops help restart`); then run this command again")
+		return a.tooOldFailure(ctx, err)
 	case control.IsNotRunning(err) && a.NamedDir != "":
 		return a.noProxyFailure(ctx, "")
 	case control.IsNotRunning(err), errors.Is(err, control.ErrExiting): // the agent was there a moment ago
 		return console.Fail(console.ExitFailed, control.ErrExiting, "if it is being restarted, run this command again")
 	}
 	return console.Fail(console.ExitFailed, err, "check the proxy's log, and whether its process is running")
+}
+
+// tooOldFailure ends a command whose agent is too old to be asked.
+func (a *Agent) tooOldFailure(ctx context.Context, err error) error {
+	err = fmt.Errorf("%s %w", a.Describe(ctx), err)
+	condition, name, url := prose.Text("if it is a member, "), "NAME", "URL"
+	if own, isMember := strings.CutPrefix(a.Mode, "member "); isMember && len(a.ListenClientURLs) > 0 {
+		condition, name, url = "", own, DialURL(a.ListenClientURLs[0], a.PID, false)
+	}
+	return console.Fail(console.ExitRefused, err, prose.F("%sfirst ask: `%s`, for TLS with --cacert, --cert and --key; to restart a service: `systemctl restart %s`",
+		condition, console.Quote("etcdops", "members", "--may-stop", name, "--endpoints", url), console.Quote(cmp.Or(a.Unit, "UNIT"))))
 }
 
 // noProxyFailure ends a command that has found no agent in the named data directory. hint is used unless there is a

@@ -7,11 +7,15 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/control"
+	"etcdops/commands/lookup/choose"
 	"etcdops/discover/remote"
 )
 
@@ -26,49 +30,56 @@ func DataDirFlag() cli.Flag {
 	return &cli.StringFlag{Name: "data-dir", Usage: "`DIR` of the proxy or member, if several run here or another user has started it"}
 }
 
-// ForMembers returns the target of "proxy members" and "defrag". login is from the flags, and may be empty.
-func (f Finder) ForMembers(ctx context.Context, c *cli.Context, purpose Purpose, login remote.Credentials) (*Target, error) {
-	given := config.NewGiven(c, f.Getenv)
-	if err := f.DropEmpty(ctx, purpose, given); err != nil {
+// ForCluster returns the target of a command that doesn't need an agent. login is from the flags, and may be empty.
+// Before a change, call Target.CheckRivals. If the settings can be read, there is a target even after an error.
+func (f Finder) ForCluster(ctx context.Context, command choose.Command, given config.Given, login remote.Credentials) (*Target, error) {
+	if err := f.DropEmpty(ctx, command, given); err != nil {
 		return nil, err
 	}
-
-	k, err := f.readSettings(ctx, purpose, given)
+	k, err := f.readSettings(ctx, command, given)
 	if err != nil {
 		return nil, err
 	}
-	f.addEtcdctl(k)
 
-	t, err := f.find(ctx, k, login)
-	if err == nil {
-		err = t.checkRivals(ctx, k)
-	}
-	return t, err
+	t := f.find(ctx, k, login)
+	return t, t.withAlternative(ctx, t.err)
 }
 
-// find chooses the target for settings that have been read. After an error, the target is only good for identify.
-func (f Finder) find(ctx context.Context, k *facts, login remote.Credentials) (*Target, error) {
+// find chooses the target for settings that have been read. If that fails, the target has the error.
+func (f Finder) find(ctx context.Context, k *facts, login remote.Credentials) *Target {
 	f.addMachine(ctx, k)
-	used, err := f.try(ctx, k, choose(k), login)
-	t := &Target{attempt: cmp.Or(used, &attempt{err: err}), finder: f, login: login, purpose: k.purpose}
+	ways, err := choose.Ways(k.Facts)
+	t := &Target{attempt: &attempt{err: f.refusal(ctx, k, err)}, finder: f, login: login, facts: k, ways: ways}
 	if err != nil {
-		return t, err
+		return t
 	}
 
-	if own := config.EtcdctlLogin(f.Getenv); used.reason == byEtcdctl && own.Password != "" {
+	var tried []*attempt
+	t.attempt, tried = f.try(ctx, k, ways, login)
+	f.explain(ctx, k, t.attempt, tried)
+	if t.conf != nil {
+		t.pin = t.conf.Sources.ClusterID
+	}
+	if own := config.EtcdctlLogin(f.Getenv); t.Place == choose.EtcdctlVariables && own.Password != "" {
 		t.login = cmp.Or(login, own)
 	}
-	conf := k.conf
-	if used.cluster != nil {
-		conf = used.cluster.conf
-	}
-	t.pin, t.rivals = conf.Sources.ClusterID, rivalsOf(k, used)
-	return t, nil
+	return t
 }
 
-// ForDiscover returns the target of "proxy discover".
-func (f Finder) ForDiscover(ctx context.Context, c *cli.Context) (*Target, error) {
-	return f.ForMembers(ctx, c, toDiscover, remote.Credentials{})
+// refusal returns an error of choose.Ways with an exit code and a hint. err may be nil.
+func (f Finder) refusal(ctx context.Context, k *facts, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, choose.ErrSeveralProxies):
+		return severalFailure(k.agents.proxies)
+	case len(k.agents.others) > 0:
+		return skippedFailure(k.agents.others)
+	case k.agents.hidden:
+		return console.Fail(console.ExitNoProxy, errors.New("found no proxy, but can't see all processes"),
+			"if one is running, add its --data-dir, or run this command as root")
+	}
+	return f.noAgentFailure(ctx)
 }
 
 // ForStatus returns the target of "proxy status", which is always an agent.
@@ -77,12 +88,12 @@ func (f Finder) ForStatus(ctx context.Context, c *cli.Context) (*Target, error) 
 	if err != nil {
 		return nil, err
 	}
-	a, err := f.chooseAgent(ctx, &facts{purpose: toControl, dataDir: namedDir})
+	a, err := f.chooseAgent(ctx, inDir(namedDir))
 	if err != nil {
 		return nil, err
 	}
 	if !a.Forbidden {
-		return a.target(a.asker(ctx, nil)), nil
+		return a.target(ctx, nil), nil
 	}
 
 	values, err := config.NewGiven(c, f.Getenv).Read(ctx) // for the TLS files in the variables
@@ -93,13 +104,13 @@ func (f Finder) ForStatus(ctx context.Context, c *cli.Context) (*Target, error) 
 	if err != nil {
 		return nil, err
 	}
-	return a.target(a.asker(ctx, conf)), nil
+	return a.target(ctx, conf), nil
 }
 
 // Agent is like ForStatus, for a command that needs the control socket. namedDir is from NamedDir. An agent in a
 // named data directory may not be running.
 func (f Finder) Agent(ctx context.Context, namedDir string) (*Agent, error) {
-	a, err := f.chooseAgent(ctx, &facts{purpose: toControl, dataDir: namedDir})
+	a, err := f.chooseAgent(ctx, inDir(namedDir))
 	if err == nil && a.Forbidden {
 		return nil, console.Fail(console.ExitFailed, fmt.Errorf("this user may not control %s: %w", a.Describe(ctx), os.ErrPermission), AsRoot)
 	}
@@ -111,7 +122,7 @@ func (f Finder) Agent(ctx context.Context, namedDir string) (*Agent, error) {
 // directory. The error is that of DropEmpty.
 func (f Finder) NamedDir(c *cli.Context) (string, error) {
 	given := config.NewGiven(c, f.Getenv)
-	if err := f.DropEmpty(c.Context, toControl, given); err != nil {
+	if err := f.DropEmpty(c.Context, choose.Status, given); err != nil {
 		return "", err
 	}
 	if dir := f.namedDir(given, nil); dir != "" {
@@ -128,24 +139,47 @@ func (f Finder) Quiet() Finder {
 	return f
 }
 
-// chooseAgent returns the agent for a command that needs one. There is never a second candidate.
-func (f Finder) chooseAgent(ctx context.Context, k *facts) (*Agent, error) {
-	f.addMachine(ctx, k)
-	c := choose(k)
-	switch {
-	case errors.Is(c.otherwise, ErrNoProxy):
-		return nil, f.noAgentFailure(ctx)
-	case c.otherwise != nil:
-		return nil, c.otherwise
-	}
-	f.note(c.candidates[0])
-	return f.agentOf(c.candidates[0]), nil
+// WithoutEtcdctl returns a Finder that doesn't see etcdctl's variables.
+func (f Finder) WithoutEtcdctl() Finder {
+	f.Console = new(*f.Console)
+	f.Environ = slices.DeleteFunc(slices.Clone(f.Environ), func(entry string) bool { return strings.HasPrefix(entry, "ETCDCTL_") })
+	return f
 }
 
-func (f Finder) agentOf(c candidate) *Agent { return &Agent{c.agent, c.dataDir, f} }
+// inDir returns the facts of a command that only reads a data directory: see NamedDir.
+func inDir(namedDir string) *facts {
+	return &facts{Facts: choose.Facts{Command: choose.Status, DataDirFlag: namedDir != ""}, dataDir: namedDir}
+}
 
-func (a *Agent) target(way asker) *Target {
-	return &Target{attempt: &attempt{candidate: candidate{agent: a.Registration}, asker: way}, finder: a.finder}
+// chooseAgent returns the agent for a command that needs one. There is never a second way.
+func (f Finder) chooseAgent(ctx context.Context, k *facts) (*Agent, error) {
+	f.addMachine(ctx, k)
+	ways, err := choose.Ways(k.Facts)
+	if err != nil {
+		return nil, f.refusal(ctx, k, err)
+	}
+	if ways[0].Place == choose.Proxy {
+		f.noteOtherAgents(k)
+	}
+	return f.agentAt(k, ways[0].Place), nil
+}
+
+// agentAt returns the agent that a place stands for, or nil.
+func (f Finder) agentAt(k *facts, place choose.Place) *Agent {
+	switch place {
+	case choose.DataDir:
+		return &Agent{k.inDir, k.dataDir, f}
+	case choose.Proxy:
+		return &Agent{k.agents.proxies[0].Registration, "", f}
+	case choose.Service:
+		return &Agent{control.Named(f.ServiceDataDir), f.ServiceDataDir, f}
+	default:
+		return nil
+	}
+}
+
+func (a *Agent) target(ctx context.Context, conf *config.Config) *Target {
+	return &Target{attempt: &attempt{agent: a, asker: a.asker(ctx, conf)}, finder: a.finder}
 }
 
 // asker decides how an agent is asked. conf has the command's own settings.

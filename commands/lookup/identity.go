@@ -8,7 +8,7 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
-	"etcdops/discover/health"
+	"etcdops/commands/platform"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/discover/source"
@@ -28,7 +28,7 @@ type identity struct {
 	isSilent  bool             // nothing answers at etcdctl's variables, although they are valid
 	members   []member.Member  // the member list; empty if err is set, or if the list needs a login
 	addresses []string         // the URLs and IP addresses that lead to the cluster: see addressesOf
-	file      *etcdFile        // etcd's settings file that describes the cluster, or nil
+	file      *platform.Etcd   // etcd's settings file that describes the cluster, or nil
 
 	// compare ignores these fields. They are for messages, and for asking the other side.
 	name, flag string        // how the cluster was found, and the flag that selects it
@@ -56,7 +56,7 @@ func compare(a, b identity) relation {
 		return same
 	case b.id == 0 && b.file != nil && b.file.Names(a.members): // b hasn't answered, but its file describes a's cluster
 		return same
-	case b.id == 0 && b.file != nil && b.file.isMember && len(a.members) > 0: // b's file describes a member that a lacks
+	case b.id == 0 && b.file != nil && b.file.IsMember() && len(a.members) > 0: // b's file describes a member that a lacks
 		return different
 	case overlap(a.addresses, b.addresses):
 		return same
@@ -77,7 +77,7 @@ func (t *Target) identify(ctx context.Context) identity {
 	who := identity{err: t.err, file: t.file}
 	var answer *Members
 	if who.err == nil {
-		answer, who.err = t.asker.Members(ctx, Question{Depth: health.DepthStatus, login: t.login})
+		answer, who.err = t.MembersAs(ctx, t.login)
 	}
 
 	var urls []string

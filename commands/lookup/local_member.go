@@ -91,7 +91,7 @@ func markForced(members health.Rows, files []*platform.Etcd) {
 func (f Finder) addFileMember(ctx context.Context, answer *Members, file *platform.Etcd, m *health.Row) {
 	answer.fileID = m.ID
 	answer.Platform = cmp.Or(file.Platform, answer.Platform)
-	answer.isFileHere = file.Platform != nil
+	answer.IsFileHere = file.Platform != nil
 	if len(answer.Evidence.Members) == 1 && m.Serves {
 		answer.NewPeerURLs = NewPeerURLs(ctx, file, m.PeerURLs)
 	}
@@ -237,4 +237,12 @@ func (m *Machine) memberHasDefaultPort(ctx context.Context) bool {
 func (m *Machine) serviceFoundPortTaken() bool {
 	record, _ := control.ReadMemberPorts(m.ServiceDataDir)
 	return m.ServiceDataDir != "" && len(record) > 0
+}
+
+// IsHere reports whether one of the URLs has an address of this machine.
+func IsHere(ctx context.Context, urls []string) bool {
+	return slices.ContainsFunc(urls, func(raw string) bool {
+		u, err := url.Parse(raw)
+		return err == nil && reachesListener(ctx, []string{"http://0.0.0.0:" + u.Port()}, []string{raw})
+	})
 }

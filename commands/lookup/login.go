@@ -78,7 +78,8 @@ func (t *Target) neededLogin(ctx context.Context) remote.Credentials {
 
 // EtcdctlLogin returns the login in etcdctl's variables if the agent's cluster asks for one: see takeEtcdctlLogin.
 func (a *Agent) EtcdctlLogin(ctx context.Context) remote.Credentials {
-	return a.target(&socket{agent: a}).neededLogin(ctx)
+	t := &Target{attempt: &attempt{agent: a, asker: &socket{agent: a}}, finder: a.finder}
+	return t.neededLogin(ctx)
 }
 
 // readPassword returns the first line of a file. Its spaces are a part of the password.
@@ -89,7 +90,10 @@ func readPassword(ctx context.Context, file string) (string, error) {
 	} else if err != nil {
 		return "", console.UsageError(prose.F("check the path and the permissions with: `ls -l %s`", console.Quote(file)), "--password-file: %w", err)
 	}
-	password, _, _ := strings.Cut(userfile.Text(content), "\n")
+	password, _, _ := strings.Cut(userfile.Decode(file, content).Text, "\n")
+	if userfile.Undecoded.MatchString(password) { // the line is a secret, so it isn't quoted
+		return "", console.UsageError(userfile.NotTextHint, "--password-file: %s %s (line 1)", file, userfile.NotText)
+	}
 	if password == "" {
 		return "", console.UsageError("write the password on the first line of that file", "no password in --password-file %s", file)
 	}

@@ -11,7 +11,7 @@ import (
 	"etcdops/discover/datadir"
 )
 
-// serviceDataDir is the data directory of the packaged service, and of the unit in 0.1.0's docs.
+// serviceDataDir is the data directory of the packaged service.
 const serviceDataDir = "/var/lib/etcdops"
 
 // Machine says where commands look for agents and for etcd. An empty field means nowhere.
@@ -52,6 +52,11 @@ type searchResult struct {
 	proxies []foundAgent // a command without --data-dir means one of these
 	others  []foundAgent // these are only listed
 	hidden  bool         // this user can't see all processes, so there may be more
+}
+
+// skips reports whether there is an agent that commands don't use for this reason.
+func (r searchResult) skips(reason skipReason) bool {
+	return slices.ContainsFunc(r.others, func(a foundAgent) bool { return a.skipReason == reason })
 }
 
 // search finds the agents in this network namespace: those that have registered, the service's, and those in

@@ -3,70 +3,50 @@ package lookup
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/lookup/choose"
 	"etcdops/discover"
+	"etcdops/discover/health"
+	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
 
-// A command that changes something doesn't guess between two clusters (law 7 in docs/design.md). The order in choose.go
-// passes over settings with which the operator may mean another cluster. Those are the rivals of the choice.
-
-// rivalsOf returns what must lead to the same cluster as the attempt that is used. It does no I/O.
-func rivalsOf(k *facts, used *attempt) (rivals []candidate) {
-	// The first rival is the file in --config-file, if --data-dir or a variable may have overridden its cluster.
-	mayOverrideFile := k.given.HasFlag("data-dir") || slices.ContainsFunc(slices.Collect(maps.Keys(k.given.Variables)), choosesCluster)
-	if k.given.HasFlag(config.FileFlag) && mayOverrideFile && !k.given.HasFlag(discover.SourceFlags...) {
-		rivals = append(rivals, candidate{reason: byConfigFile})
-	}
-	if k.isDecided() { // a flag overrides the other two rivals
-		return rivals
-	}
-
-	// The second is the cluster in etcdctl's variables.
-	if k.etcdctlHasCluster && used.reason != byEtcdctl {
-		rivals = append(rivals, candidate{reason: byEtcdctl})
-	}
-
-	// The third is a member in this machine's files, if the command has only found whatever answers at the default URLs.
-	describesUsed := func(file *etcdFile) bool { return file.isMember && file.NamesCluster() && file.Names(used.members) }
-	if used.meansOneCluster() || k.purpose == toRunEtcdctl || slices.ContainsFunc(k.files, describesUsed) {
-		return rivals
-	}
-	for _, file := range k.files {
-		isUnreadable := file.Err != nil && file.Platform != nil
-		if (file.isMember && file.NamesCluster()) || isUnreadable {
-			rivals = append(rivals, candidate{reason: byPlatform, file: file})
-		}
-	}
-	return rivals
-}
+// A command that changes something doesn't guess between two clusters (law 7 in docs/design.md). So it compares its
+// target with choose.Rivals.
 
 // choosesCluster reports whether a setting can change which cluster is found.
 func choosesCluster(name string) bool {
-	return slices.Contains(choosingFlags, name) || name == "discovery-endpoints" || name == "discovery-srv-name"
+	return slices.Contains(ChoosingFlags, name) || config.IsSource(name)
 }
 
-// checkRivals returns an error if a command would change one of two clusters.
-func (t *Target) checkRivals(ctx context.Context, k *facts) error {
-	if !k.purpose.changes() || len(t.rivals) == 0 {
+// CheckRivals returns an error if a command would change one of two clusters. If it deletes data, it also refuses if
+// the two can't be compared.
+func (t *Target) CheckRivals(ctx context.Context, deletesData bool) error {
+	k, rivals := t.facts, t.rivals()
+	if len(rivals) == 0 {
 		return nil
 	}
 	chosen := t.identify(ctx)
 	if chosen.err != nil {
-		return chosen.err
+		return t.withAlternative(ctx, chosen.err)
 	}
 	t.pin = cmp.Or(t.pin, chosen.id) // a source that is silent now may answer the next question
-	for _, rival := range t.rivals {
+	for _, rival := range rivals {
 		other := t.finder.Quiet().identifyRival(ctx, k, rival, chosen)
+		if rival.Place == choose.DefaultPeerURLs { // with --endpoints, the command would lack the file's certificates
+			chosen.flag = t.file.Flag()
+		}
 		switch found := compare(chosen, other); {
-		case found == different, found == unknown && k.purpose == ToDelete:
-			return twoClusters(k.purpose != toRunEtcdctl && !k.given.HasFlag("data-dir"), chosen, other)
+		case rival.Place == choose.DefaultPeerURLs && other.err != nil: // a guess has to answer
+		case found == different, found == unknown && deletesData:
+			return twoClusters(k.Command == choose.Defrag && !k.DataDirFlag, chosen, other)
 		case found == unknown:
 			t.finder.Notef("using %s; it can't be compared with %s", chosen.describe(), other.describe())
 		}
@@ -74,10 +54,17 @@ func (t *Target) checkRivals(ctx context.Context, k *facts) error {
 	return nil
 }
 
+func (t *Target) rivals() []choose.Way {
+	if t.facts == nil {
+		return nil
+	}
+	return choose.Rivals(t.facts.Facts, t.Way)
+}
+
 // identifyRival asks a rival, without a login. A config file that names no cluster stands for the chosen one.
-func (f Finder) identifyRival(ctx context.Context, k *facts, rival candidate, chosen identity) identity {
-	switch rival.reason {
-	case byEtcdctl:
+func (f Finder) identifyRival(ctx context.Context, k *facts, rival choose.Way, chosen identity) identity {
+	switch rival.Place {
+	case choose.EtcdctlVariables:
 		who := f.etcdctlsCluster(ctx, chosen.tls)
 		if who.flag == "" || k.given.File().Text == "" {
 			return who
@@ -89,35 +76,66 @@ func (f Finder) identifyRival(ctx context.Context, k *facts, rival candidate, ch
 			}
 		}
 		return who
-	case byConfigFile:
+	case choose.ConfigAlone:
 		return *cmp.Or(f.filesCluster(ctx, k.given), &chosen)
 	default:
-		who := (&Target{attempt: f.open(ctx, k, rival, nil)}).identify(ctx)
-		who.name, who.flag = rival.file.Path, rival.file.Flag()
-		return who
+		return f.identifyWay(ctx, k, rival)
 	}
+}
+
+// identifyWay asks a way that the command doesn't use, without a login.
+func (f Finder) identifyWay(ctx context.Context, k *facts, way choose.Way) identity {
+	a := f.open(ctx, k, way)
+	if a.asker == nil && a.err == nil {
+		return identity{err: errSilent}
+	}
+	who := (&Target{attempt: a}).identify(ctx)
+	switch {
+	case a.file != nil && !a.file.IsEmpty():
+		who.name, who.flag = a.file.Path, a.file.Flag()
+	case who.name != "": // it has answered
+	case a.agent != nil:
+		who.name = a.agent.DataDir
+	default:
+		who.name = "the ETCD_ variables"
+	}
+	return who
 }
 
 // filesCluster identifies the cluster that the config file names without the variables, or returns nil if there is none.
 func (f Finder) filesCluster(ctx context.Context, given config.Given) *identity {
 	given.Variables = maps.Clone(given.Variables)
 	maps.DeleteFunc(given.Variables, func(name string, _ config.Value) bool { return choosesCluster(name) })
-	k, err := f.readSettings(ctx, ToCheck, given)
+	k, err := f.readSettings(ctx, choose.Members, given)
 	if err != nil || !k.identifiesCluster() {
 		return nil
 	}
-	t, _ := f.find(ctx, k, remote.Credentials{})
-	who := t.identify(ctx)
+	who := f.find(ctx, k, remote.Credentials{}).identify(ctx)
 	who.name, who.file = given.File().Text, k.file
 	return &who
 }
 
 // identifiesCluster reports whether the settings stand for one cluster, rather than for whatever runs on this machine.
 func (k *facts) identifiesCluster() bool {
-	if k.dataDir != "" {
-		return true
+	return k.dataDir != "" || k.all.HasSource() || (k.file != nil && k.file.NamesCluster())
+}
+
+// CheckEtcdctlsVariables returns an error if etcdctl's variables may lead to another cluster than the config file.
+func (f Finder) CheckEtcdctlsVariables(ctx context.Context, given config.Given) error {
+	f = f.Quiet()
+	inFile := f.filesCluster(ctx, given)
+	if inFile == nil {
+		return nil
 	}
-	return (k.refusal == nil && k.conf.Sources.NamesCluster()) || (k.file != nil && k.file.NamesCluster())
+	switch named := f.etcdctlsCluster(ctx, inFile.tls); {
+	case compare(named, *inFile) == same: // it doesn't matter which of the two etcdctl follows
+	case named.err == nil:
+		return twoClusters(false, named, *inFile)
+	case named.isSilent: // etcdctl would wait for whatever starts there
+		return console.Fail(console.ExitFailed, fmt.Errorf("etcdctl's variables may name another cluster than %s: %w", inFile.name, named.err),
+			"unset ETCDCTL_ENDPOINTS and ETCDCTL_DISCOVERY_SRV, or add --endpoints")
+	}
+	return nil // etcdctl reports other errors, or has been told not to verify
 }
 
 // etcdctlsCluster identifies the cluster in etcdctl's variables. tls has the files that those lack.
@@ -166,6 +184,15 @@ func strayFailure(answer *Members) error {
 	return twoClusters(false, larger, strayOf(answer))
 }
 
+// HiddenStrayFailure is the same refusal, if auth has hidden the larger cluster at first.
+func HiddenStrayFailure(cluster, strayMember *Members) error {
+	var larger, stray identity
+	larger.add(cluster)
+	stray.add(strayMember)
+	stray.name = "the stray member " + strayMember.Evidence.Members.Answering().Names("and")
+	return twoClusters(false, larger, stray)
+}
+
 func (who identity) flagFor(offersDataDir bool) string {
 	if who.dataDir != "" && offersDataDir {
 		return console.Quote("--data-dir", who.dataDir)
@@ -178,4 +205,56 @@ func (who identity) describe() prose.Text {
 		return prose.F("the cluster in %s, which can't be asked: %s", who.name, prose.OfError(who.err))
 	}
 	return prose.F("cluster %s (through %s)", who.id, who.name)
+}
+
+// CheckStock returns an error if a stock etcd has answered on this machine, but the target was named by a URL that may
+// lead to another one. Both would advertise localhost, and have the same IDs: see member.IsStock.
+func (t *Target) CheckStock(ctx context.Context, members health.Rows) error {
+	isLocalStock := len(members) == 1 && member.IsStock(memberOf(&members[0])) && member.OnlyLocal(members[0].AnsweredAt)
+	if !isLocalStock || t.Place == choose.PlatformFile { // a platform's file is about this machine's etcd
+		return nil
+	}
+
+	m := members[0]
+	own := addressesOf(ctx, slices.Concat([]string{m.AnsweredAt}, m.ClientURLs, m.PeerURLs))
+	named, err := t.namedOtherThan(ctx, own)
+	if err != nil {
+		return err
+	}
+	for _, url := range named {
+		if !t.finder.isProxyFor(ctx, url, own) {
+			return console.UsageError(
+				prose.F("for this machine's, use `%s`; for another one, use --endpoints with its own client URL", console.Quote("--endpoints", m.AnsweredAt)),
+				"can't tell the etcd behind %s from the one at %s: all etcds with the default peer URL have the same IDs", url, m.AnsweredAt)
+		}
+	}
+	return nil
+}
+
+// isProxyFor reports whether a URL leads to a proxy on this machine whose sources only name these addresses.
+func (f Finder) isProxyFor(ctx context.Context, url string, addresses []string) bool {
+	return slices.ContainsFunc(f.search(ctx).proxies, func(p foundAgent) bool {
+		if !p.Ask(ctx) || p.Forbidden || !reachesListener(ctx, p.ListenClientURLs, []string{url}) {
+			return false
+		}
+		a := &Agent{Registration: p.Registration, finder: f.Quiet()}
+		others, err := a.target(ctx, new(config.Config)).namedOtherThan(ctx, addresses)
+		return err == nil && len(others) == 0
+	})
+}
+
+// namedOtherThan returns the URLs in the target's sources that lead to none of these addresses: see addressesOf.
+func (t *Target) namedOtherThan(ctx context.Context, addresses []string) (urls []string, _ error) {
+	found, err := t.Discover(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, source := range found.Resolution.Sources {
+		// The other sources count even if they weren't used, because the saved list only has the advertised URLs.
+		isUnusedSavedList := source.Name == discover.SourceClusterFile && source.State != discover.SourceUsed
+		if source.Name != discover.SourceDefault && !isUnusedSavedList {
+			urls = append(urls, source.URLs...)
+		}
+	}
+	return slices.DeleteFunc(urls, func(url string) bool { return overlap(addressesOf(ctx, []string{url}), addresses) }), nil
 }

@@ -2,13 +2,11 @@ package lookup
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/commands/platform"
+	"etcdops/commands/lookup/choose"
 	"etcdops/discover/member"
 )
 
@@ -20,17 +18,17 @@ type fixedAnswer struct {
 
 func (f *fixedAnswer) Members(context.Context, Question) (*Members, error) { return &f.answer, nil }
 
-func targetFor(purpose Purpose, cluster asker) *Target {
-	return &Target{attempt: &attempt{asker: cluster}, finder: Finder{Console: new(console.Console)}.Quiet(), purpose: purpose}
+func targetFor(command choose.Command, cluster asker) *Target {
+	return &Target{attempt: &attempt{asker: cluster}, finder: Finder{Console: new(console.Console)}.Quiet(), facts: &facts{Facts: choose.Facts{Command: command}}}
 }
 
 // Settings that lead to a stray member and to the cluster that lists it may mean either, so neither is changed.
 func TestNoChangeBesideAStrayMember(t *testing.T) {
 	cluster := &fixedAnswer{answer: Members{Members: control.Members{ClusterID: 7}, stray: &member.Member{ClusterID: 8, Name: "m3"}}}
 
-	for purpose, isRefused := range map[Purpose]bool{ToShow: false, ToChange: true, ToDelete: true} {
-		if _, err := targetFor(purpose, cluster).Members(t.Context(), Question{}); (err != nil) != isRefused {
-			t.Errorf("purpose %d: got %v", purpose, err)
+	for command, isRefused := range map[choose.Command]bool{choose.Members: false, choose.Defrag: true, choose.Etcdctl: true} {
+		if _, err := targetFor(command, cluster).Members(t.Context(), Question{}); (err != nil) != isRefused {
+			t.Errorf("command %d: got %v", command, err)
 		}
 	}
 }
@@ -38,31 +36,12 @@ func TestNoChangeBesideAStrayMember(t *testing.T) {
 // The comparison with the rivals only holds for the cluster that has answered then.
 func TestComparedClusterIsPinned(t *testing.T) {
 	cluster := &fixedAnswer{answer: Members{Members: control.Members{ClusterID: 7}}}
-	target := targetFor(ToChange, cluster)
-	target.rivals = []candidate{{reason: byConfigFile}}
-	must(t, target.checkRivals(t.Context(), &facts{purpose: ToChange}))
+	target := targetFor(choose.Defrag, cluster)
+	target.facts.Config.IsFlag, target.facts.SourceVariable = true, true
+	must(t, target.CheckRivals(t.Context(), false))
 
 	cluster.answer.ClusterID = 8
 	if _, err := target.Members(t.Context(), Question{}); err == nil {
 		t.Error("another cluster was accepted")
-	}
-}
-
-// The operator may mean the member in this machine's settings, rather than whatever has the default port.
-func TestMembersFileIsARival(t *testing.T) {
-	for name, create := range map[string]func(path string) error{
-		"it describes another member": func(path string) error {
-			return os.WriteFile(path, []byte("ETCD_NAME=m1\nETCD_INITIAL_ADVERTISE_PEER_URLS=http://192.0.2.1:2380\n"), 0o600)
-		},
-		"it can't be read": func(path string) error { return os.Mkdir(path, 0o700) },
-	} {
-		root := t.TempDir()
-		must(t, os.Mkdir(filepath.Join(root, "etc"), 0o700))
-		must(t, create(filepath.Join(root, "etc/etcd.env")))
-		k := &facts{purpose: ToChange, files: []*etcdFile{newEtcdFile(t.Context(), platform.Find(root)[0])}}
-
-		if rivals := rivalsOf(k, &attempt{candidate: candidate{reason: byDefaultPort}}); len(rivals) != 1 {
-			t.Errorf("%s: got the rivals %+v", name, rivals)
-		}
 	}
 }

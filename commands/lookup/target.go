@@ -1,8 +1,9 @@
-// Package lookup decides whom a command asks, and asks. Start with a [Finder], in find.go. It returns a [Target]
-// for the commands that look, and an [Agent] for those that need the control socket.
+// Package lookup finds the agents and clusters that a command can reach, and asks them. Start with a [Finder], in
+// find.go. It returns a [Target] for the commands that look, and an [Agent] for those that need the control socket.
 //
-// facts.go gathers what the choice depends on, choose.go turns that into ordered candidates without I/O, and try.go
-// asks them. Before a change, rivals.go compares the result with the other clusters that the operator may mean.
+// facts.go gathers what package choose decides by, and try.go opens the ways that it returns. Before a change, rivals.go
+// compares the result with the other clusters that the operator may mean. Package etcdctl builds on this one.
+//
 // A target asks in one of four ways, each in its own file: the agent, the agent as a guest, the saved member list of
 // an agent that isn't running, and the cluster itself. Callers don't need to know which one they have.
 package lookup
@@ -16,6 +17,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/defrag/maintenance"
+	"etcdops/commands/lookup/choose"
 	"etcdops/commands/platform"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
@@ -28,12 +30,13 @@ import (
 // the members' cluster with --cluster-id.
 type Target struct {
 	*attempt
-	finder  Finder
-	login   remote.Credentials
-	pin     member.ClusterID // 0 = any
-	purpose Purpose
-	rivals  []candidate // see rivalsOf
+	finder Finder
+	login  remote.Credentials
+	pin    member.ClusterID // 0 = any
+	facts  *facts           // nil unless ForCluster has chosen the target
+	ways   []choose.Way     // those among which it was chosen
 
+	hasAnswered     bool // see withAlternative
 	hasTriedEtcdctl bool // see takeEtcdctlLogin
 }
 
@@ -43,9 +46,10 @@ func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
 	q.login = t.login
 	answer, err := t.asker.Members(ctx, q)
 	if err != nil {
-		return nil, err
+		return nil, t.withAlternative(ctx, err)
 	}
-	if answer.stray != nil && t.purpose.changes() {
+	t.hasAnswered = true
+	if answer.stray != nil && t.facts != nil && t.facts.Command.Changes() {
 		return nil, strayFailure(answer)
 	}
 	if err := t.checkPin(answer.ClusterID); err != nil {
@@ -63,11 +67,20 @@ func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 
 	answer.Login = t.login
-	if len(t.rivals) > 0 || answer.stray != nil {
+	mayRefuse := func(rival choose.Way) bool { return rival.Place != choose.DefaultPeerURLs } // a second etcd is too rare
+	if slices.ContainsFunc(t.rivals(), mayRefuse) || answer.stray != nil {
 		t.nameInAdvice(ctx, answer)
 	}
 	return answer, nil
 }
+
+// MembersAs asks once with a login, and takes any cluster's answer.
+func (t *Target) MembersAs(ctx context.Context, login remote.Credentials) (*Members, error) {
+	return t.asker.Members(ctx, Question{Depth: health.DepthStatus, login: login})
+}
+
+// MayBeAnyEtcd reports whether the target is whatever etcd runs on this machine, and nothing tells its cluster from others.
+func (t *Target) MayBeAnyEtcd() bool { return t.IsLocalEtcd() && !t.File.Identifies && t.pin == 0 }
 
 // nameInAdvice makes the commands in the advice name this target with a flag. Without one, a command that changes
 // something might refuse to choose between two clusters.
@@ -75,7 +88,7 @@ func (t *Target) nameInAdvice(ctx context.Context, answer *Members) {
 	switch {
 	case t.agent == nil:
 		answer.NeedsEndpoints = true
-	case !t.finder.agentOf(t.candidate).isEtcdctlEndpoint(ctx): // etcdctl's variables are no rival if they name this agent
+	case !t.agent.isEtcdctlEndpoint(ctx): // etcdctl's variables are no rival if they name this agent
 		answer.NamedDir = t.agent.DataDir
 	}
 }
@@ -84,7 +97,7 @@ func (t *Target) nameInAdvice(ctx context.Context, answer *Members) {
 func (t *Target) Measure(ctx context.Context, d time.Duration) (*Measurement, error) {
 	m, err := t.asker.Measure(ctx, t.neededLogin(ctx), d)
 	if err != nil {
-		return nil, err
+		return nil, t.withAlternative(ctx, err)
 	}
 	return m, t.checkPin(m.ClusterID)
 }
@@ -115,7 +128,7 @@ type Question struct {
 	Depth health.Depth
 	// Collector remembers earlier answers while a command asks repeatedly. It may be nil. An agent has its own.
 	Collector *health.Collector
-	// ToMaintain means that the command will use Members.Caller, which the agents of earlier releases lack.
+	// ToMaintain means that the command will use Members.Caller, and so needs its login.
 	ToMaintain bool
 
 	login remote.Credentials // the Target sets it
@@ -140,10 +153,29 @@ type Members struct {
 	Platform *platform.Platform // the platform of this machine's member, or else of File; may be nil
 	Blocker  *Blocker           // nil unless a proxy has the port of this machine's member
 
-	stray      *member.Member  // see discover.Resolution.Stray
-	fileID     member.MemberID // the member that a file describes, or 0
-	isFileHere bool            // the member's file is in a platform's place, so it isn't a copy from another machine
-	guard      *config.Guard   // the protection for TLSFiles
+	IsFileHere bool // the member's file is in a platform's place, so it isn't a copy from another machine
+
+	fileID member.MemberID // the member that a file describes, or 0
+	stray  *member.Member  // see discover.Resolution.Stray
+	guard  *config.Guard   // the protection for TLSFiles
+}
+
+// IsInFile reports whether etcd's settings file describes this member.
+func (answer *Members) IsInFile(m *health.Row) bool { return m.ID != 0 && m.ID == answer.fileID }
+
+// ProbeWrites adds a health.WriteProbe to the evidence. It only returns an error if it is interrupted: the verdict says
+// if the probe wasn't possible.
+func (answer *Members) ProbeWrites(ctx context.Context) error {
+	answer.Probe = new(health.WriteProbe)
+	leader := health.Judge(answer.Evidence).ToProbe()
+	if leader == nil {
+		return nil
+	}
+	result, err := answer.Caller.Call(ctx, maintenance.Request{
+		Operation: maintenance.ProbeWrites, ClusterID: answer.ClusterID, Member: leader.ID, URL: leader.AnsweredAt, User: answer.Login,
+	})
+	answer.Probe = &health.WriteProbe{Done: err == nil, Failure: result.Failure}
+	return ctx.Err()
 }
 
 // Measurement is the result of Target.Measure.

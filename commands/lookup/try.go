@@ -3,206 +3,184 @@ package lookup
 import (
 	"cmp"
 	"context"
+	"maps"
+	"os"
 	"slices"
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/lookup/choose"
 	"etcdops/commands/platform"
-	"etcdops/discover/health"
+	"etcdops/discover"
+	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
 
-// attempt is a candidate, and what it has answered.
+// EtcdctlsDefault is the endpoint of an etcdctl without settings.
+const EtcdctlsDefault = "127.0.0.1:2379"
+
+// attempt is a way that has been opened, and may have been asked.
 type attempt struct {
-	candidate
-	asker                   // nil if the candidate doesn't exist, or after err
-	cluster *cluster        // the asker, unless that is an agent
-	err     error           // why its settings can't be used
-	members []member.Member // empty if it hasn't answered, or wasn't asked
-	outcome outcome
+	choose.Way
+	asker // nil if there is nothing to ask, or after err
+
+	agent   *Agent          // the agent that is asked, or nil
+	cluster *cluster        // the asker, unless there is an agent
+	file    *platform.Etcd  // etcd's settings file that describes the cluster, or nil
+	conf    *config.Config  // the settings of the asker
+	err     error           // why the settings can't be used
+	members []member.Member // empty if the cluster hasn't answered, or wasn't asked
 }
 
-// outcome ranks attempts, the best first. If no cluster answers, the command reports the failure that says most.
-type outcome int
+// try opens the ways in their order, and returns the one that the command uses. If there is a choice, it asks them.
+func (f Finder) try(ctx context.Context, k *facts, ways []choose.Way, login remote.Credentials) (used *attempt, tried []*attempt) {
+	if len(ways) == 1 && !ways[0].NeedsMember {
+		used = f.open(ctx, k, ways[0])
+		return used, []*attempt{used}
+	}
 
-const (
-	found         outcome = iota // no other candidate is needed
-	withoutMember                // the cluster answers, but the file is a client's, or the file's member has left
-	retryFailed                  // the previous attempt was repeated with etcdctl's TLS files, and has failed again
-	unusable                     // the candidate's settings can't be read, so they may name the intended cluster
-	namedFailed                  // the cluster that it names doesn't answer
-	memberFailed                 // a member listens there, but doesn't answer this command
-	fileFailed                   // the file names no cluster, and may never have been used
-	defaultsFailed
-	skipped // it doesn't count
-)
-
-// try asks the candidates in their order, and returns the best attempt. A single candidate isn't asked here, unless
-// it needs a member. The error is c.otherwise, or that of the attempt.
-func (f Finder) try(ctx context.Context, k *facts, c choice, login remote.Credentials) (*attempt, error) {
-	var tried []*attempt
-	var best *attempt
-	for _, next := range c.candidates {
-		a := f.open(ctx, k, next, best)
-		if len(c.candidates) > 1 || a.needsMember {
-			a.ask(ctx, k.purpose, login)
-		}
-		a.outcome = a.judge()
-		tried = append(tried, a)
-		best = bestOf(tried, k.purpose)
-		if best != nil && best.outcome == found {
+	var answers []choose.Attempt
+	for _, way := range ways {
+		a := f.open(ctx, k, way)
+		answer := a.ask(ctx, login)
+		tried, answers = append(tried, a), append(answers, choose.Attempt{Way: way, Answer: answer})
+		if answer == choose.Found {
 			break
 		}
 	}
-	if best == nil {
-		return nil, c.otherwise
+	if best := choose.Best(answers); best >= 0 {
+		return tried[best], tried
 	}
-
-	if best.file != nil {
-		best.file.IsAmbiguous = best.mayBeAnother(tried)
-	}
-	f.noteEtcdctl(ctx, k, c, best)
-	f.explain(ctx, k, best, tried)
-	return best, best.err
+	return &attempt{err: k.refusal}, tried // a doubtful config file has turned out to be no member's
 }
 
-// bestOf returns the attempt that a command uses, or nil. It does no I/O. This is law 7: after a named cluster has
-// failed, a command that acts may fall back to another way to the same cluster, but never to another cluster.
-func bestOf(tried []*attempt, purpose Purpose) *attempt {
-	usable := slices.DeleteFunc(slices.Clone(tried), func(a *attempt) bool {
-		return a.outcome == skipped || (purpose.acts() && a.mayBeAnother(tried))
-	})
-	if len(usable) == 0 {
-		return nil
-	}
-	return slices.MinFunc(usable, func(a, b *attempt) int { return cmp.Compare(a.outcome, b.outcome) })
-}
-
-// mayBeAnother reports whether a has found a cluster, while another candidate names a cluster that hasn't answered,
-// and nothing shows that the two are the same.
-func (a *attempt) mayBeAnother(tried []*attempt) bool {
-	if !a.outcome.isSuccess() {
-		return false
-	}
-	return slices.ContainsFunc(tried, func(other *attempt) bool {
-		switch {
-		case other.outcome.isSuccess(), other.hasAnswered(): // a skipped candidate may have answered too
-			return false
-		case a.reason == byLocalProxy: // the other candidate is ETCD_ENDPOINTS
-			return !advertises(a.members, other.cluster.conf.Sources.Endpoints)
-		}
-		return other.reason == byPlatform && other.file.NamesCluster() && !other.file.Names(a.members)
-	})
-}
-
-func (o outcome) isSuccess() bool { return o == found || o == withoutMember }
-
-func (a *attempt) hasAnswered() bool { return len(a.members) > 0 }
-
-// advertises reports whether a member has one of the client URLs, other than the default ones.
-func advertises(members []member.Member, urls []string) bool {
-	return slices.ContainsFunc(urls, func(u string) bool { return !member.IsDefaultURL(u) && member.Advertisers(members, u) > 0 })
-}
-
-// judge returns the outcome of an attempt. One that wasn't asked counts as failed, which doesn't matter, because it is
-// the only candidate.
-func (a *attempt) judge() outcome {
-	isAgent := a.asker != nil && a.cluster == nil
-	isAbsent := a.asker == nil && a.err == nil
+// ask searches for the cluster, which keeps the result for the command's own question.
+func (a *attempt) ask(ctx context.Context, login remote.Credentials) choose.Answer {
 	switch {
-	case isAgent: // it counts even if it has found no cluster
-		return found
-	case a.hasAnswered() && (a.file == nil || slices.ContainsFunc(a.members, a.file.Is)):
-		return found
-	case isAbsent, a.needsMember: // the case above would have found its member
-		return skipped
-	case a.err != nil && a.reason == byEtcdctlFiles: // those files may be another user's
-		return skipped
-	case a.hasAnswered():
-		return withoutMember
 	case a.err != nil:
-		return unusable
-	case a.reason == byEtcdctlFiles:
-		return retryFailed
-	case a.reason == byDefaultPort:
-		return memberFailed
-	case a.reason == byDefaults:
-		return defaultsFailed
-	case !a.meansOneCluster():
-		return fileFailed
+		return choose.Unusable
+	case a.cluster == nil:
+		return choose.Absent
 	}
-	return namedFailed
+
+	found := a.cluster.search(ctx, login)
+	a.cluster.searched = found
+	if found.err != nil {
+		return choose.Silent
+	}
+	a.members = found.Members
+	if a.file != nil && !slices.ContainsFunc(a.members, a.file.Is) {
+		return choose.WithoutMember
+	}
+	return choose.Found
 }
 
-// open returns an attempt with the candidate's asker. before is the best attempt so far. For byLocalProxy and
-// byEtcdctlFiles, that is the failed attempt with the settings, which always comes first.
-func (f Finder) open(ctx context.Context, k *facts, c candidate, before *attempt) *attempt {
-	a := &attempt{candidate: c}
-
-	// A search for proxies can be slow, so it only happens here, once ETCD_ENDPOINTS has failed.
-	if c.reason == byLocalProxy && before.cluster.searched.isUnanswered() {
-		if proxies := f.search(ctx).proxies; len(proxies) == 1 {
-			a.agent, a.dataDir = proxies[0].Registration, proxies[0].DataDir // for the commands in the advice
-		}
+// open returns an attempt with the asker for a way.
+func (f Finder) open(ctx context.Context, k *facts, way choose.Way) *attempt {
+	a := &attempt{Way: way, agent: f.agentAt(k, way.Place), file: k.files[way.File.Path]}
+	if way.Place == choose.EtcdConfig {
+		a.file = k.file
 	}
-	if a.agent != nil {
-		a.asker = f.agentOf(a.candidate).asker(ctx, k.narrowed(k.conf))
+
+	a.conf, a.err = f.configOf(ctx, k, a)
+	if a.err == nil && way.WithEtcdctlFiles {
+		a.conf, a.err = f.withEtcdctlFiles(ctx, a.conf)
+	}
+	switch {
+	case a.err != nil, a.conf == nil:
 		return a
-	}
-
-	conf, err := f.configOf(ctx, k, c, before)
-	if err != nil || conf == nil {
-		a.err = err
+	case a.agent != nil:
+		a.asker = a.agent.asker(ctx, a.conf)
 		return a
+	case k.EndpointsFlag && k.Command != choose.Discover:
+		// For a proxy, other sources come before --endpoints. A command with that flag means exactly those URLs.
+		askOnly(a.conf, a.conf.Sources.Endpoints)
 	}
 
-	// For a proxy, other sources come before --endpoints. A command with that flag means exactly those URLs.
-	if k.given.HasFlag("endpoints") && k.purpose != toDiscover && len(conf.Sources.Endpoints) > 0 {
-		askOnly(conf, conf.Sources.Endpoints)
-	}
-
-	a.cluster = &cluster{finder: f, conf: k.narrowed(conf), reason: c.reason}
-	if c.file != nil {
-		a.cluster.file = c.file.Etcd
-	} else if k.hasEtcdFile() {
-		a.cluster.alsoMembers = k.file.Etcd
-	}
+	a.cluster = &cluster{finder: f, conf: a.conf, way: way, file: a.file, alsoMembers: k.file}
 	a.asker = a.cluster
 	return a
 }
 
-// configOf returns the settings with which this process asks a candidate's cluster, or nil if there is none.
-func (f Finder) configOf(ctx context.Context, k *facts, c candidate, before *attempt) (*config.Config, error) {
-	switch {
-	case c.reason == bySettings, c.reason == byDefaults:
-		k.conf.Sources.Expected = c.expected
-		return k.conf, nil
-	case c.reason == byEtcdctl:
-		return k.conf.WithEtcdctl(f.Getenv)
-	case c.file != nil:
-		conf, err := c.file.Config(ctx, k.values)
+// configOf returns the settings with which this process asks, or nil if there is nothing to ask.
+func (f Finder) configOf(ctx context.Context, k *facts, a *attempt) (*config.Config, error) {
+	if a.file != nil {
+		conf, err := a.file.Config(ctx, k.values)
 		if err == nil && !conf.Sources.NamesCluster() {
-			err = console.UsageError("add --initial-cluster or --endpoints", "%s names no cluster", c.file.Path)
+			err = console.UsageError("add --initial-cluster or --endpoints", "%s names no cluster", a.file.Path)
 		}
 		return conf, err
-	case c.reason == byEtcdctlFiles && before.outcome == namedFailed:
-		conf, err := before.cluster.conf.WithEtcdctlFiles(f.Getenv)
-		if conf != nil {
-			_, err = loadSources(ctx, conf, remote.Credentials{})
-		}
-		return conf, err
-	case c.reason == byDefaultPort && f.memberHasDefaultPort(ctx):
-		return f.atDefaultPort(ctx, k)
 	}
-	return nil, nil
+
+	conf, err := k.parse(a.Level)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := os.Stat(conf.DataDir); k.dataDir == "" && k.DependsOnMachine() && err == nil && !datadir.Trusted(info) {
+		conf.DataDir = "" // another user owns the default directory, and may have put other servers into its cluster file
+	}
+
+	switch {
+	case a.Place == choose.EtcdctlVariables:
+		return conf.WithEtcdctl(f.Getenv)
+	case a.Place == choose.DefaultClientURL && f.memberHasDefaultPort(ctx):
+		return f.atDefaultPort(ctx, k, conf)
+	case a.Place == choose.DefaultClientURL:
+		return nil, nil
+	case a.Place == choose.Sources && k.isMembersOwnFile():
+		conf.Sources.Expected = k.file // another cluster may have the file's URLs by now
+	}
+	return conf, nil
+}
+
+// parse returns the settings as a proxy reads them, with only the sources of one level.
+func (k *facts) parse(level choose.Level) (*config.Config, error) {
+	values := maps.Clone(k.all)
+	for name, inFile := range k.inFile {
+		if level == choose.OnlyConfig && config.IsSource(name) && inFile.Text != "" { // no variable overrides it
+			values[name] = inFile
+		}
+	}
+	conf, err := values.Parse()
+	if err != nil {
+		return nil, err
+	}
+
+	if level != choose.AllLevels {
+		conf.KeepSources(setBy[level])
+	}
+	if k.InDemo {
+		conf.DataDir = k.dataDir
+	}
+	return conf, nil
+}
+
+var setBy = map[choose.Level]discover.SetBy{
+	choose.OnlyFlags: discover.SetByFlag, choose.OnlyVariables: discover.SetByVariable, choose.OnlyConfig: discover.SetByFile,
+	choose.NoSources: discover.SetByFlag, // there is no such flag, or it would have come first
+}
+
+// isMembersOwnFile reports whether the sources stand for the cluster of the member in the config file. A proxy's file
+// doesn't have its own name in its initial-cluster.
+func (k *facts) isMembersOwnFile() bool {
+	return k.file != nil && k.file.ListsItself() && !k.file.IsOurs() && !k.SourceFlag && k.Command != choose.Discover
+}
+
+// withEtcdctlFiles returns conf with the TLS files in etcdctl's variables, or nil if they change nothing.
+func (f Finder) withEtcdctlFiles(ctx context.Context, conf *config.Config) (*config.Config, error) {
+	conf, err := conf.WithEtcdctlFiles(f.Getenv)
+	if conf != nil {
+		_, err = loadSources(ctx, conf, remote.Credentials{})
+	}
+	return conf, err
 }
 
 // atDefaultPort returns the settings for the member at etcd's default client port. As etcdctl does, it uses TLS if there
 // are TLS files, unless the member speaks no TLS.
-func (f Finder) atDefaultPort(ctx context.Context, k *facts) (*config.Config, error) {
-	conf, endpoint := new(*k.conf), platform.DefaultClientURL
-	if secure := "https://" + etcdctlsDefault; k.hasTLSFiles() && hasCertificate(ctx, secure) {
+func (f Finder) atDefaultPort(ctx context.Context, k *facts, conf *config.Config) (*config.Config, error) {
+	endpoint := platform.DefaultClientURL
+	if secure := "https://" + EtcdctlsDefault; k.HasTLSFiles && hasCertificate(ctx, secure) {
 		with, err := conf.WithEtcdctlFiles(f.Getenv)
 		if err != nil {
 			return nil, err
@@ -218,23 +196,4 @@ func (f Finder) atDefaultPort(ctx context.Context, k *facts) (*config.Config, er
 func hasCertificate(ctx context.Context, url string) bool {
 	answer, _ := new(remote.Access).InteractiveDialer("").Get(ctx, url, "/version")
 	return answer.Certificate != nil
-}
-
-// ask gets the member list, if the choice can depend on it. A cluster keeps the result for the command's own question.
-func (a *attempt) ask(ctx context.Context, purpose Purpose, login remote.Credentials) {
-	switch {
-	case a.cluster != nil:
-		a.cluster.searched = a.cluster.search(ctx, login)
-		if a.cluster.searched.err == nil {
-			a.members = a.cluster.searched.Members
-		}
-	case a.asker != nil && purpose.acts():
-		answer, err := a.Members(ctx, Question{login: login, Depth: health.DepthStatus})
-		if err != nil {
-			return
-		}
-		for _, row := range answer.Evidence.Members {
-			a.members = append(a.members, memberOf(&row))
-		}
-	}
 }

@@ -39,7 +39,7 @@ func (cmd *command) find(ctx context.Context) (localMember, error) {
 		agent, err := cmd.Agent(ctx, dataDir)
 		if err == nil {
 			switch state, err := agent.Client().State(ctx); {
-			case control.IsNotRunning(err), errors.As(err, new(*control.OldAgentError)): // that release runs no etcd
+			case control.IsNotRunning(err):
 				dataDir = agent.NamedDir
 			case err != nil:
 				return nil, agent.Failure(ctx, err)

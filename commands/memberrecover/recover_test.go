@@ -23,6 +23,7 @@ import (
 	"etcdops/promote"
 	"etcdops/promote/recovery"
 	"etcdops/promote/recovery/storage"
+	"etcdops/proxy/admin"
 	"etcdops/scripts/testkit/needs"
 )
 
@@ -56,6 +57,9 @@ func codeOf(err error) int {
 func serveAgent(t *testing.T, dataDir string) *atomic.Bool {
 	t.Helper()
 	hasBegun, mux := new(atomic.Bool), http.NewServeMux()
+	control.ReportRoute.Handle(mux, func(context.Context, struct{}) (admin.Report, error) {
+		return admin.Report{Status: admin.Status{Version: "1.3.0"}}, nil
+	})
 	control.StateRoute.Handle(mux, func(context.Context, struct{}) (control.State, error) {
 		return control.State{State: promote.State{Phase: promote.PhaseMember}}, nil
 	})

@@ -22,9 +22,7 @@ type running struct {
 
 func (m *running) check(ctx context.Context) (*control.Recovery, error) {
 	r, err := m.agent.Client().Recover(ctx, control.RecoverRequest{Etcd: m.etcd, DryRun: true})
-	if errors.As(err, new(*control.OldAgentError)) {
-		return control.MustStop(m.agent.DataDir, "an earlier version of etcdops runs the member"), nil
-	} else if err != nil {
+	if err != nil {
 		return nil, m.agent.Failure(ctx, err)
 	}
 	return r, nil

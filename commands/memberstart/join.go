@@ -74,7 +74,7 @@ func (m *starter) discovery() string {
 }
 
 func (m *starter) peerURLs() []string {
-	return config.SplitURLs(cmp.Or(m.values["initial-advertise-peer-urls"].Text, defaultPeerURL))
+	return config.SplitList(cmp.Or(m.values["initial-advertise-peer-urls"].Text, defaultPeerURL))
 }
 
 // defaultPeerURL is the default of etcd's --initial-advertise-peer-urls.

@@ -187,7 +187,7 @@ func (m *starter) startPromoted(ctx context.Context, valuesErr error) error {
 // checkNames returns an error if a peer URL in --initial-cluster has no name. A proxy accepts that, but
 // etcd would only report an empty URL.
 func checkNames(initialCluster config.Value) error {
-	for _, entry := range config.SplitURLs(initialCluster.Text) {
+	for _, entry := range config.SplitList(initialCluster.Text) {
 		if urls, err := source.ParseInitialCluster(entry); err == nil && !strings.Contains(entry, "=") {
 			return console.UsageError(prose.F("put each member's --name before its URL: NAME=%s", urls[0]), "%s: %s has no name, and a member needs the names", initialCluster.Where, urls[0])
 		}

@@ -129,9 +129,9 @@ func (c *container) settings() (config.Values, error) {
 	if env.isTooLarge() {
 		return nil, console.UsageError("check that this is the right file", "%s is too large: its variables expand to more than %d MiB", c.file.Path, userfile.TextLimit>>20)
 	}
-	values, err := config.ParseEtcdLine(c.file.Path, flags, env.values)
+	values, err := config.ParseEtcdLine(c.file.File, flags, env.values)
 	if err != nil {
-		return nil, cmp.Or(c.file.CauseFrom(c.node.Line), err)
+		return nil, err
 	}
 	if c.role == apiServer {
 		all := values
@@ -140,7 +140,7 @@ func (c *container) settings() (config.Values, error) {
 			values[name] = all[flag]
 		}
 	}
-	return values, unlessLocated(values, cmp.Or(unreadFlags, unreadVariables, c.file.CauseFrom(c.node.Line)))
+	return values, unlessLocated(values, cmp.Or(unreadFlags, unreadVariables, c.file.CheckInvisible(c.node.Line)))
 }
 
 // checkLists returns an error if the words or the variables are in a form that Kubernetes refuses.
@@ -148,18 +148,18 @@ func (c *container) checkLists() error {
 	texts := slices.Concat(c.list("command"), c.list("args"))
 	for _, variable := range c.list("env") {
 		if variable.Kind != yaml.MappingNode {
-			return console.UsageError("write each variable as {name: NAME, value: VALUE}", "%s has a variable without the key name", c.file.Line(variable.Line))
+			return c.file.ErrorAt(variable.Line, "write each variable as {name: NAME, value: VALUE}", "%s has a variable without the key name", c.file.Path)
 		}
 		texts = append(texts, yamlfile.Get(variable, "value"))
 	}
 	for _, key := range []string{"command", "args", "env"} {
 		if node := yamlfile.Get(c.node, key); node.Kind != yaml.SequenceNode && !yamlfile.IsNull(node) {
-			return cmp.Or(c.file.CauseOn(node.Line), console.UsageError(`write each item on a line of its own, after "- "`, "%s on %s isn't a list", key, c.file.Line(node.Line)))
+			return c.file.ErrorAt(node.Line, `write each item on a line of its own, after "- "`, "%s in %s isn't a list", key, c.file.Path)
 		}
 	}
 	for _, node := range texts {
 		if len(node.Content) > 0 {
-			return cmp.Or(c.file.CauseOn(node.Line), console.UsageError("write a flag as --name=value, or put the text in quotes", "%s has a nested value", c.file.Line(node.Line)))
+			return c.file.ErrorAt(node.Line, "write a flag as --name=value, or put the text in quotes", "%s has a nested value", c.file.Path)
 		}
 	}
 	return nil

@@ -28,7 +28,7 @@ type Etcd struct {
 	Err      error     // why the file can't be used, with an exit code and a hint
 
 	IsOverridden bool // Config was given other settings too
-	IsAmbiguous  bool // a check needs Flag, because another file names a cluster too
+	HasOtherURLs bool // one of those is a flag that replaces the file's URLs
 
 	// Guard is for the TLS files. It is nil if the operator has named the file.
 	Guard *config.Guard
@@ -70,7 +70,7 @@ func (e *Etcd) PeerURLs() []string {
 // AdvertisedPeerURLs returns the peer URLs for the member's first start. There may be duplicates.
 func (e *Etcd) AdvertisedPeerURLs() []string {
 	urls := e.urls("initial-advertise-peer-urls")
-	for _, entry := range config.SplitURLs(e.values["initial-cluster"].Text) {
+	for _, entry := range config.SplitList(e.values["initial-cluster"].Text) {
 		if name, u, found := strings.Cut(entry, "="); found && name == e.values["name"].Text {
 			urls = append(urls, u)
 		}
@@ -132,7 +132,7 @@ func (e *Etcd) MetricsURLs() []string {
 
 func (e *Etcd) urls(names ...string) (urls []string) {
 	for _, name := range names {
-		urls = append(urls, config.SplitURLs(e.values[name].Text)...)
+		urls = append(urls, config.SplitList(e.values[name].Text)...)
 	}
 	return urls
 }

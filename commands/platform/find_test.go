@@ -84,7 +84,7 @@ func TestBadFiles(t *testing.T) {
 	for text, want := range map[string]string{
 		podOf + "name: nginx": "neither etcd nor kube-apiserver",
 		podOf + "{name: etcd, command: [sh, -c, etcd $FLAGS]}": "shell script",
-		podOf + "[": "yaml",
+		podOf + "[": "valid YAML",
 		podOf + "[" + strings.Repeat("a,", 20_000) + "]": "too large",
 		strings.Repeat("#", 2<<20):                       "too large",
 		"ETCD_INITIAL_CLUSTER=a=http://${IP}:2380":       "variable or template isn't expanded",

@@ -11,7 +11,6 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/yamlfile"
-	"etcdops/discover/userfile"
 )
 
 const flagsHint = "name the cluster with --endpoints, --cacert, --cert and --key, instead of this file"
@@ -27,11 +26,11 @@ var (
 func (e *Etcd) parse(root string, content []byte) (err error) {
 	file := yamlfile.Parse(e.Path, content)
 	paths := hostPaths{dirs: e.dirs(root)}
-	switch text := userfile.Text(content); {
+	switch text := file.Text; {
 	case file.IsManifest:
 		paths.container, err = e.parseManifest(file)
 	case variableLine.MatchString(text) && !keyLine.MatchString(text), e.Platform != nil && !anyKey.MatchString(text):
-		err = e.parseVariables(text)
+		err = e.parseVariables(file)
 	default:
 		e.IsYAML = true
 		err = e.parseConfig(file)
@@ -66,11 +65,11 @@ func (e *Etcd) parseConfig(file *yamlfile.File) (err error) {
 	return err
 }
 
-// locators are the settings that say where a cluster is.
-var locators = []string{
-	"advertise-client-urls", "initial-advertise-peer-urls", "listen-client-urls", "listen-peer-urls", "initial-cluster",
-	"endpoints", "discovery", "discovery-srv", "discovery-token", config.FileFlag,
-}
+var (
+	urlSettings = []string{"advertise-client-urls", "initial-advertise-peer-urls", "listen-client-urls", "listen-peer-urls", "initial-cluster", "endpoints"}
+	// locators are the settings that say where a cluster is.
+	locators = slices.Concat(urlSettings, []string{"discovery", "discovery-srv", "discovery-token", config.FileFlag})
+)
 
 // isLocated reports whether settings say where the cluster is.
 func isLocated(values config.Values) bool {

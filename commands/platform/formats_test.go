@@ -42,7 +42,6 @@ var readFiles = map[string]string{
 	"after a service":      aService + etcdPod,
 	"indented":             "  " + strings.ReplaceAll(etcdPod, "\n", "\n  "),
 	"JSON":                 jsonPod,
-	"JSON's escapes":       strings.ReplaceAll(jsonPod, "/", `\/`),
 	"List":                 "{\n\t\"kind\": \"List\",\n\t\"items\": [" + jsonPod + "]\n}",
 	"StatefulSet":          "kind: StatefulSet\nspec: {template: " + jsonPod + "}",
 	"static pod":           etcdPod + "---\n" + otherPod + "---\n[",
@@ -76,18 +75,26 @@ func TestFilesAsPeopleHaveThem(t *testing.T) {
 	}
 }
 
+func TestCommentsInLatin1(t *testing.T) {
+	for _, text := range []string{etcdPod, "ETCD_ADVERTISE_CLIENT_URLS=http://a:1 # \xfc\nDESC=B\xfcro\n"} {
+		if e := named(t, "# K\xf6ln\n"+text); !e.IsMember() || e.values["advertise-client-urls"].Text != "http://a:1" {
+			t.Errorf("%q: got %v, %v", text, e.values, e.Err)
+		}
+	}
+}
+
 // refusedFiles are files with a part of their error.
 var refusedFiles = [][2]string{
 	{aService + etcdPod + "---\n" + otherPod, "several containers that run etcd, on lines 8 and 16"},
 	{podOf + "image: etcd\n  - image: etcd", "several containers"},
-	{"```yaml\n" + etcdPod, "code fence"},
+	{"```yaml\n" + etcdPod, "(line 1: \"```yaml\")"},
 	{aService, "without containers (kind: Service)"},
 	{podOf + "image: etcd-backup:1", "neither etcd"},
 	{"metadata:\n\tname: etcd\n" + etcdPod, "with a tab"},
-	{strings.Replace(etcdPod, " ", "\u00a0", 1), "no-break space"},
-	{strings.Replace(etcdPod, "  containers", "\u00a0 containers", 1), "no-break space"},
-	{etcdPod + "    - --name=$(NAME)\n  x", "yaml: line"},
-	{etcdPod + "    - {{ flags }}", "template"},
+	{strings.Replace(etcdPod, " ", "\u00a0", 1), `\u00a0`},
+	{strings.Replace(etcdPod, "  containers", "\u00a0 containers", 1), `\u00a0 containers`},
+	{etcdPod + "    - --name=$(NAME)\n  x", `"  x")`},
+	{etcdPod + "    - {{ flags }}", `- {{ flags }}")`},
 	{etcdPod + "    - --name: a", "nested value"},
 	{podOf + "{name: etcd, command: etcd --name a}", "isn't a list"},
 	{podOf + "&a {name: etcd, <<: *a}", "too large"},
@@ -100,7 +107,16 @@ var refusedFiles = [][2]string{
 	{unknownIP + "]}", "isn't expanded"},
 	{scriptPod("if x; then etcd " + advertise + "; else etcd; fi"), "shell script"},
 	{scriptPod("HOST=b; etcd --advertise-client-urls=http://$HOST:1"), "shell script"},
+	{etcdPod + "    - --name=K\xf6ln", `isn't text in UTF-8 (line 8: "    - --name=K\xf6ln")`},
+	{etcdPod + "    - --name=a\n    - stray", `(line 9: "    - stray")`},
+	{etcdPod + "    - --tls-min-version=TLS9", `(line 8: "    - --tls-min-version=TLS9")`},
+	{"# K\xf6ln\nETCD_NAME=a # \xfc\nETCD_OPTS='--a \\\n--name=\xf6'", `isn't text in UTF-8 (line 4: "--name=\xf6'")`},
+	{"E\x00T\x00C\x00D\x00_\x00A\x00=\x00", "isn't text in UTF-8 (line 1: "},
+	{"ETCD_CLUSTER_ID=1\nETCD_CLUSTER_ID=xy\n#ETCD_CLUSTER_ID=xy", `(line 2: "ETCD_CLUSTER_ID=xy")`},
+	{"ETCD_ADVERTISE_CLIENT_URLS='http://a:1/ http://b:1/'", `" " doesn't separate the items of a list (line 1: `},
+	{etcdPod + "    - --initial-cluster=a=htp://a:2", `(line 8: "    - --initial-cluster=a=htp://a:2")`},
 	{"MY_OPTS=" + advertise, "MY_OPTS in"},
+	{"ETCD_NAME=a\nETCD_CERT_FILE=“/a”", `typographic quotes (line 2: "ETCD_CERT_FILE=“/a”")`},
 	{"ETCD_OPTS=$MORE", "ETCD_OPTS in"},
 	{"ETCD_ADVERTISE_CLIENT_URLS=http://$IP:1", "isn't expanded"},
 	{"ETCD_ADVERTISE_CLIENT_URLS=https://a:1\nETCD_TRUSTED_CA_FILE=${PKI}/ca", "isn't expanded"},
@@ -190,7 +206,7 @@ func FuzzFormats(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		e, file := new(Etcd), yamlfile.Parse("file", []byte(text))
 		_, manifestErr := e.parseManifest(file)
-		for _, err := range []error{manifestErr, e.parseVariables(text), e.parseConfig(file)} {
+		for _, err := range []error{manifestErr, e.parseVariables(file), e.parseConfig(file)} {
 			if err != nil && console.Hint(err) == "" {
 				t.Fatalf("no hint for %v", err)
 			}

@@ -40,6 +40,11 @@ func (e *Etcd) Is(m member.Member) bool {
 	return shareURL(clientURLs, m.ClientURLs) && (name == m.Name || (name == "" && shareURL(e.PeerURLs(), m.PeerURLs)))
 }
 
+// Member returns the URLs of the file's member.
+func (e *Etcd) Member() member.Member {
+	return member.Member{PeerURLs: e.PeerURLs(), ClientURLs: e.clientURLs()}
+}
+
 // IsAt reports whether the file's member has one of the URLs. That is only enough to choose advice.
 func (e *Etcd) IsAt(urls []string) bool {
 	return shareURL(slices.Concat(e.PeerURLs(), e.clientURLs()), urls)

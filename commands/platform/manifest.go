@@ -51,7 +51,7 @@ func etcdContainers(file *yamlfile.File) (found []*container, _ error) {
 	case file.Err != nil:
 		return nil, file.Err
 	case len(found) == 0:
-		return nil, cmp.Or(file.CauseFrom(1), withoutEtcd(file.Path, objects))
+		return nil, cmp.Or(file.CheckInvisible(1), withoutEtcd(file.Path, objects))
 	case slices.ContainsFunc(found, isMember):
 		return slices.DeleteFunc(found, func(c *container) bool { return !isMember(c) }), nil
 	}
@@ -105,7 +105,7 @@ func withoutEtcd(path string, objects []*yaml.Node) error {
 func isOneCluster(a, b config.Values) bool {
 	names := func(v config.Values) []string {
 		list := cmp.Or(v["initial-cluster"].Text, v["advertise-client-urls"].Text, v["endpoints"].Text)
-		return slices.Sorted(slices.Values(config.SplitURLs(list)))
+		return slices.Sorted(slices.Values(config.SplitList(list)))
 	}
 	return len(names(a)) > 0 && slices.Equal(names(a), names(b))
 }

@@ -29,11 +29,12 @@ func (e *Etcd) Config(ctx context.Context, given config.Values) (*config.Config,
 		return nil, e.Err
 	}
 	e.IsOverridden = slices.ContainsFunc(slices.Collect(maps.Keys(given)), func(name string) bool { return name != config.FileFlag })
+	e.HasOtherURLs = given.HasSourceFrom(discover.SetByFlag)
 
 	values, given, isExpected := e.sources(), maps.Clone(given), e.IsMember()
 	given.SetLastResortAside(values, given)
 	switch {
-	case given.HasSourceFlag(), !values.HasSource(), !e.hasAddress() && given.HasSource() && !given.OnlyEndpointsVariable():
+	case e.HasOtherURLs, !values.HasSource(), !e.hasAddress() && given.HasSource() && !given.OnlyEndpointsVariable():
 		values, isExpected = config.Values{}, false
 	case given.HasSource():
 		addVariables(values, given)
@@ -61,10 +62,31 @@ func (e *Etcd) Config(ctx context.Context, given config.Values) (*config.Config,
 	}
 
 	conf, err := parse(values, given)
-	if err == nil && isExpected {
+	if err != nil {
+		return nil, cmp.Or(e.wrongURL(values), err)
+	}
+	if isExpected {
 		conf.Sources.Expected = e
 	}
-	return conf, err
+	return conf, nil
+}
+
+// wrongURL returns the error for the setting from which sources has a wrong URL, or nil. Unlike the joined URLs, that
+// setting has a line in the file.
+func (e *Etcd) wrongURL(sources config.Values) error {
+	if _, err := parse(config.Values{"initial-cluster": sources["initial-cluster"], "endpoints": sources["endpoints"]}, nil); err == nil {
+		return nil
+	}
+	for _, name := range urlSettings {
+		source := "endpoints"
+		if name == "initial-cluster" {
+			source = name
+		}
+		if _, err := parse(config.Values{source: e.values[name]}, nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // addVariables moves the URLs in given behind those of a file, and drops the other sources: the variables may be
@@ -78,8 +100,7 @@ func addVariables(file, given config.Values) {
 		}
 	}
 	maps.DeleteFunc(given, func(name string, v config.Value) bool {
-		isSource := slices.Contains(discover.SourceFlags, name) || name == "discovery-srv-name" || name == "discovery-endpoints"
-		return isSource && v.Origin.SetBy == discover.SetByVariable
+		return config.IsSource(name) && v.Origin.SetBy == discover.SetByVariable
 	})
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/yamlfile"
+	"etcdops/discover/userfile"
 )
 
 // etcdctlVariables maps the variables of etcdctl to our settings.
@@ -26,20 +28,26 @@ var flagsVariable = regexp.MustCompile(`^(ETCD_|DAEMON_)?(EXTRA_)?(OPTS|OPTIONS|
 var neededVariable = regexp.MustCompile(`^(ETCD_(\w*(ADVERTISE_\w+|CLIENT_URLS)|INITIAL_CLUSTER|CONFIG_FILE|TRUSTED_CA_FILE)|DAEMON_ARGS)$`)
 
 // parseVariables reads a file such as /etc/default/etcd. Like systemd, it expands no variables.
-func (e *Etcd) parseVariables(text string) (err error) {
-	variables, unclosed := assignments(text)
+func (e *Etcd) parseVariables(file *yamlfile.File) (err error) {
+	variables, unclosed := assignments(file.Text)
+	if line := undecodedLine(file.File, variables); line > 0 {
+		return file.ErrorAt(line, userfile.NotTextHint, "%s %s", e.Path, userfile.NotText)
+	}
 	var unread error
 	for _, name := range unclosed {
-		unread = console.UsageError("add the closing quote", "%.80s in %s has a quote that isn't closed", name, e.Path)
+		unread = file.ErrorAt(file.FindSetting(name, ""), "add the closing quote", "%.80s in %s has a quote that isn't closed", name, e.Path)
 		if neededVariable.MatchString(name) {
 			return unread
 		}
 	}
-	if e.values, err = config.ParseEtcdLine(e.Path, splitWords(variables[debianFlags]), variables); err != nil {
+	if e.values, err = config.ParseEtcdLine(file.File, splitWords(variables[debianFlags]), variables); err != nil {
 		return cmp.Or(unread, err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
-		unread = cmp.Or(unread, e.addFlags(name, variables[name]))
+		if err := yamlfile.CheckValue(name+" in "+e.Path, variables[name]); err != nil && strings.HasPrefix(name, "ETCD") && strings.HasSuffix(name, "_FILE") {
+			return file.ErrorAt(file.FindSetting(name, ""), console.Hint(err), "%w", err) // etcd can't open that file either
+		}
+		unread = cmp.Or(unread, e.addFlags(file, name, variables[name]))
 	}
 	for variable, name := range etcdctlVariables {
 		if value := strings.TrimSpace(variables[variable]); value != "" {
@@ -50,16 +58,30 @@ func (e *Etcd) parseVariables(text string) (err error) {
 	return unlessLocated(e.values, unread)
 }
 
+// zeroByte shows a wide encoding that hasn't been decoded, in which no variable would be found.
+var zeroByte = regexp.MustCompile(`\x00`)
+
+// undecodedLine returns a line with a value that isn't text, or 0.
+func undecodedLine(file userfile.File, variables map[string]string) int {
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		isRead := strings.HasPrefix(name, "ETCD") || flagsVariable.MatchString(name)
+		if isRead && userfile.Undecoded.MatchString(variables[name]) {
+			return file.Find(userfile.Undecoded, file.FindSetting(name, ""))
+		}
+	}
+	return file.Find(zeroByte, 1)
+}
+
 // addFlags adds the flags in a variable, if it has any. They replace no setting: etcd refuses a flag beside its
 // variable, so the unit can't be passing that flag.
-func (e *Etcd) addFlags(variable, text string) error {
+func (e *Etcd) addFlags(file *yamlfile.File, variable, text string) error {
 	if !flagsVariable.MatchString(variable) {
 		if memberFlag.MatchString(text) {
-			return console.UsageError(flagsHint, "%.80s in %s has flags of etcd, but those are only read from variables such as ETCD_OPTS and DAEMON_ARGS", variable, e.Path)
+			return file.ErrorAt(file.FindSetting(variable, ""), flagsHint, "%.80s in %s has flags of etcd, but those are only read from variables such as ETCD_OPTS and DAEMON_ARGS", variable, e.Path)
 		}
 		return nil
 	}
-	values, err := config.ParseEtcdLine(e.Path, splitWords(text), nil)
+	values, err := config.ParseEtcdLine(file.File, splitWords(text), nil)
 	if err != nil {
 		return console.UsageError(console.Hint(err)+"; as in systemd, no variables are expanded", "%s in %w", variable, err)
 	}

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"syscall"
 	"time"
 
 	"etcdops/commands/console"
@@ -38,8 +37,6 @@ type command struct {
 	plan    *promote.Plan      // the last plan that the agent has reported
 	phase   promote.Phase      // the last phase that the agent has reported
 	changed bool               // see Result
-
-	reopeningPID int // see control.State
 
 	deadline time.Time // when --wait runs out
 	awaited  string    // the last problem that was waited for
@@ -205,8 +202,6 @@ func (cmd *command) follow(ctx context.Context) (*control.State, error) {
 		case ctx.Err() != nil:
 			return nil, cmd.interrupted(ctx)
 		case errors.Is(err, control.ErrNoAnswer): // the agent may only be slow, so ask again
-		case err != nil && cmd.reopeningPID != 0 && !errors.Is(syscall.Kill(cmd.reopeningPID, 0), syscall.ESRCH):
-			// The agent of 0.2.0 closes its socket for a moment during a demotion. Its process is alive, so ask again.
 		case err != nil:
 			return nil, proxyEnded()
 		case state.Busy && cmd.waitsFor("another member is joining or leaving"):
@@ -234,7 +229,7 @@ func (cmd *command) follow(ctx context.Context) (*control.State, error) {
 func (cmd *command) state(ctx context.Context) (*control.State, error) {
 	state, err := cmd.client.State(ctx)
 	if err == nil {
-		cmd.reopeningPID, cmd.phase, cmd.plan = state.ReopeningPID, state.Phase, cmp.Or(state.Plan, cmd.plan)
+		cmd.phase, cmd.plan = state.Phase, cmp.Or(state.Plan, cmd.plan)
 	}
 	return state, err
 }

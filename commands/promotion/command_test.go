@@ -12,9 +12,9 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/lookup"
 	"etcdops/discover/datadir"
-	"etcdops/discover/health"
 	"etcdops/promote"
 	"etcdops/promote/preflight"
+	"etcdops/proxy/admin"
 )
 
 // TestDemoteActions checks what "proxy demote" asks the agent to do. Without Yes, nobody confirms.
@@ -85,21 +85,6 @@ func TestPromoteActions(t *testing.T) {
 	}
 }
 
-// If --replace has a name and an ID, the agent gets the ID, because another member may have the same name.
-func TestReplaceByNameAndID(t *testing.T) {
-	a := &fakeAgent{phase: promote.PhaseProxy, members: health.Rows{{ID: 0xa1, Name: "m1"}, {ID: 0xa2, Name: "m1"}}}
-	opts := &Options{}
-	if err := opts.SetReplace([]string{"m1", "a2"}); err != nil {
-		t.Fatal(err)
-	}
-
-	err := a.connect(t, opts).checkReplaced(t.Context(), a.state())
-
-	if want := "00000000000000a2"; err != nil || opts.Request.Replace != want {
-		t.Errorf("got %q, %v; want %s", opts.Request.Replace, err, want)
-	}
-}
-
 // --stage env removes no member, so it refuses --replace.
 func TestStageRefusesReplace(t *testing.T) {
 	opts := &Options{StallTimeout: time.Minute, Request: promote.Request{Name: "m4", AddOnly: true, Replace: "m1"}}
@@ -110,8 +95,7 @@ func TestStageRefusesReplace(t *testing.T) {
 
 // fakeAgent records the actions that a command sends. Its plan is that m4 replaces m1.
 type fakeAgent struct {
-	members health.Rows
-	next    promote.Phase // the phase after any action except a preview
+	next promote.Phase // the phase after any action except a preview
 
 	mu    sync.Mutex
 	phase promote.Phase
@@ -122,10 +106,10 @@ type fakeAgent struct {
 func (a *fakeAgent) connect(t *testing.T, opts *Options) *command {
 	t.Helper()
 	mux := http.NewServeMux()
-	control.StateRoute.Handle(mux, func(context.Context, struct{}) (control.State, error) { return *a.state(), nil })
-	control.MembersRoute.Handle(mux, func(context.Context, control.MembersRequest) (control.Members, error) {
-		return control.Members{Evidence: health.Evidence{Depth: health.DepthStatus, Members: a.members}}, nil
+	control.ReportRoute.Handle(mux, func(context.Context, struct{}) (admin.Report, error) {
+		return admin.Report{Status: admin.Status{Version: "1.3.0"}}, nil
 	})
+	control.StateRoute.Handle(mux, func(context.Context, struct{}) (control.State, error) { return *a.state(), nil })
 	for _, action := range []control.Action{control.Preview, control.Start, control.Continue, control.Abort, control.Discard} {
 		control.ChangeRoute(action).Handle(mux, func(context.Context, control.ChangeRequest) (control.ChangeAnswer, error) {
 			return a.change(action), nil
@@ -158,7 +142,7 @@ func (a *fakeAgent) change(action control.Action) control.ChangeAnswer {
 		return control.ChangeAnswer{Preview: &preflight.Preview{Plan: plan, Members: 3}}
 	}
 	a.phase = a.next
-	return control.ChangeAnswer{}
+	return control.ChangeAnswer{Preview: new(preflight.Preview)}
 }
 
 func (a *fakeAgent) state() *control.State {

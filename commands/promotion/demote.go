@@ -66,7 +66,7 @@ func (cmd *command) demote(ctx context.Context, state *control.State) (err error
 // discard deletes the data that demotions have kept.
 func (cmd *command) discard(ctx context.Context) error {
 	answer, err := cmd.ask(ctx, control.Discard)
-	if err == nil && (answer == nil || !answer.Unchanged) { // agents up to 0.5.0 don't tell
+	if err == nil && !answer.Unchanged {
 		cmd.changed = true
 		cmd.sayf("deleted the data of members that have left the cluster")
 	}

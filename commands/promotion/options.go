@@ -34,10 +34,7 @@ type Options struct {
 	Output       string
 	User         string
 	PasswordFile string
-	Expected     Expected
 	Environ      []string // the operator's variables, for the commands in hints
-
-	replaced []string // the different values of --replace
 }
 
 // Flags returns the flags that promote and demote have in common.

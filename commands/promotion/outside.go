@@ -23,12 +23,11 @@ import (
 	"etcdops/promote/etcd"
 )
 
-// This file is about members whose etcd isn't the agent's child: the operator has started it after
-// --stage env, or release 0.1.0 has.
+// This file is about members whose etcd isn't the agent's child, because the operator starts it after --stage env.
 
-// showManualSteps says how to go on after --stage env. Agents up to 0.5.0 report neither the owner nor etcdctl's flags.
+// showManualSteps says how to go on after --stage env.
 func (cmd *command) showManualSteps(id member.MemberID, variables promote.Variables) {
-	dir, etcdctl := cmd.plan.DataDir, cmp.Or(cmd.preview.Etcdctl, console.Quote("etcdctl", "--endpoints", cmd.preview.Endpoint))
+	dir, etcdctl := cmd.plan.DataDir, cmd.preview.Etcdctl
 	if len(cmd.preview.Notes) > 0 { // the variables may have pushed the notes off the screen
 		cmd.sayf("%s", cmd.env.Err.Warn.Sprint("First read the notes in the plan above: etcd may need more settings."))
 	}
@@ -47,7 +46,7 @@ func (cmd *command) showManualSteps(id member.MemberID, variables promote.Variab
 }
 
 // withoutAgent answers "proxy promote" from a data directory in which no agent is running. It returns
-// lookup.ErrNoProxy unless the directory has a member whose etcd the agent doesn't run.
+// lookup.ErrNoProxy unless the directory has a member from --stage env.
 func (cmd *command) withoutAgent(ctx context.Context) error {
 	o := cmd.opts
 	if o.DataDir == "" || o.Abort || o.Request.Demote || o.Request.AddOnly {
@@ -62,21 +61,12 @@ func (cmd *command) withoutAgent(ctx context.Context) error {
 // showOutside is the part of withoutAgent that runs as the owner of the data directory, which it reaches at dir.
 func (cmd *command) showOutside(ctx context.Context, dir string) error {
 	o := cmd.opts
-	state, outside, _ := promote.ReadState(dir)
-	isAskedFor := func(name string) bool { return o.Request.Name == "" || o.Request.Name == name }
-	switch plan := state.Plan; {
-	case state.Staged != nil && isAskedFor(state.Staged.Name) && (o.Continue || datadir.Exists(filepath.Join(dir, etcd.MemberDir))):
+	state, _, _ := promote.ReadState(dir)
+	isAskedFor := state.Staged != nil && (o.Request.Name == "" || o.Request.Name == state.Staged.Name)
+	if isAskedFor && (o.Continue || datadir.Exists(filepath.Join(dir, etcd.MemberDir))) {
 		if err := cmd.finishStaged(ctx, state.Staged); !errors.Is(err, errNotStarted) {
 			return err
 		}
-	case state.Phase.IsMember() && plan.Outside != nil && isAskedFor(plan.Name):
-		cmd.sayf("%s is a member of cluster %s (member ID %s)", plan.Name, plan.ClusterID, state.MemberID)
-		if outside != nil {
-			cmd.sayf("note: its etcd is run by %s, not by etcdops", outside.RunBy)
-		} else {
-			cmd.sayf("note: its etcd isn't running; to start it, %s", lookup.StartAgain)
-		}
-		return cmd.document(StateMember, &control.State{State: state})
 	}
 	return lookup.ErrNoProxy
 }

@@ -3,13 +3,10 @@ package promotion
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
 
-	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/lookup"
@@ -34,12 +31,6 @@ func (cmd *command) promote(ctx context.Context, state *control.State) (err erro
 		return errBusy
 	}
 
-	if r := &cmd.opts.Request; state.Phase == promote.PhaseProxy && len(r.PeerURLs) == 0 {
-		r.PeerURLs = r.ListenPeerURLs
-	}
-	if err := cmd.checkReplaced(ctx, state); err != nil {
-		return err
-	}
 	if err := cmd.opts.checkPromotion(state); err != nil {
 		return err
 	}
@@ -48,9 +39,6 @@ func (cmd *command) promote(ctx context.Context, state *control.State) (err erro
 	case state.Phase == promote.PhaseProxy && len(cmd.opts.Request.Lacks()) > 0:
 		return cmd.missingValues(ctx)
 	case state.Phase == promote.PhaseProxy:
-		if err := cmd.checkExpected(ctx, cmd.opts.Expected); err != nil {
-			return err
-		}
 		state, err = cmd.start(ctx, cmd.showPromotionPlan)
 	case state.Phase.IsMember() && state.Running:
 		state, err = cmd.follow(ctx)
@@ -75,7 +63,7 @@ func (cmd *command) promote(ctx context.Context, state *control.State) (err erro
 }
 
 // missingValues returns the error for a request without a name or a peer URL. It names all that is missing, and has
-// the agent's proposal. An agent has no proposal if it knows no cluster, or is from an earlier release.
+// the agent's proposal. An agent has no proposal if it knows no cluster.
 func (cmd *command) missingValues(ctx context.Context) error {
 	if err := cmd.logIn(ctx); err != nil {
 		return err
@@ -119,43 +107,4 @@ func (cmd *command) finishPromotion(state *control.State) error {
 	}
 	cmd.sayf("%s promotion undone: this machine is still a proxy", done)
 	return cmd.undone(StateUndone, state)
-}
-
-// Expected is what flags in compat.Names expect of a plan. They can't change it.
-type Expected struct {
-	ListenURLs []string
-	Service    bool // a systemd service starts the member after a boot
-}
-
-// checkExpected returns an error if the plan isn't as expected.
-func (cmd *command) checkExpected(ctx context.Context, want Expected) error {
-	if len(want.ListenURLs) == 0 && !want.Service {
-		return nil
-	}
-
-	answer, err := cmd.client.Change(ctx, control.Preview, control.ChangeRequest{Request: cmd.opts.Request, DryRun: true})
-	if err != nil {
-		return cmd.proxy.Failure(ctx, err)
-	} else if answer.Failure != nil {
-		return answer.Failure
-	}
-
-	if want.Service && answer.Preview.Unit == "" {
-		return console.UsageError("run the proxy as a systemd service first, or remove --supervisor",
-			"--supervisor systemd: no unit is written for etcd, and this proxy has none, so nothing would start the member after a boot")
-	}
-	planned := variableMap(answer.Preview.Variables)["ETCD_LISTEN_CLIENT_URLS"]
-	if len(want.ListenURLs) > 0 && !slices.Equal(urlSet(want.ListenURLs), urlSet(config.SplitURLs(planned))) {
-		return console.UsageError(prose.F("remove this flag; for other URLs, first restart the proxy with --listen-client-urls %s", console.Quote(strings.Join(want.ListenURLs, ","))),
-			"--listen-client-urls can't be chosen here: the member will listen on %s", planned)
-	}
-	return nil
-}
-
-func urlSet(urls []string) (set []string) {
-	for _, u := range urls {
-		set = append(set, strings.TrimSuffix(u, "/"))
-	}
-	slices.Sort(set)
-	return slices.Compact(set)
 }

@@ -20,7 +20,7 @@ func (a *adviser) forCluster(words []string) string {
 	case a.DataDir != "":
 		words = append(words, "--data-dir", a.DataDir)
 	case a.File != nil && !a.File.IsOverridden:
-		if a.File.IsNamed() || a.File.IsAmbiguous {
+		if a.File.IsNamed() {
 			words = append(words, "--config-file", a.File.Path)
 		}
 	case !a.HasProxy:
@@ -53,7 +53,7 @@ func (a *adviser) withEndpoints(words []string) string {
 // removeLost returns the command that removes a member. A platform's long paths would take three more rows.
 func (a *adviser) removeLost(m *health.Row) string {
 	file, hasAuth := a.File, slices.ContainsFunc(a.all, func(m health.Row) bool { return m.Auth })
-	isDefaultFile := file != nil && !file.IsOverridden && !file.IsNamed() && !file.IsAmbiguous
+	isDefaultFile := file != nil && !file.IsOverridden && !file.IsNamed()
 	etcdctlUsesSameFile := isDefaultFile && len(plan.VariableNames(a.Environ)) == 0 && m.OtherClusterID == 0
 	if etcdctlUsesSameFile && plan.UsesTLS(a.all) && !hasAuth && !m.Answers() {
 		return "etcdops etcdctl member remove " + m.ID.String()

@@ -31,7 +31,7 @@ func (a *adviser) full(s plan.Step) words {
 			s.Others.Names("and")+english.PluralWord(len(s.Others), " has", " each have"), s.Others.CopySize(), s.Others[0].Version), a.defrag(s))
 	case s.Action == health.Disarm:
 		w = say("There is room again, but the alarm stays until you disarm it:", a.defrag(s))
-	case largest.DBInUse == 0: // the agent is an earlier release
+	case largest.DBInUse == 0: // the space in use is unknown
 		w = say("Defragment the members, and disarm the alarm:", a.defrag(s))
 	case !s.Defrag.Compact:
 		w = say(prose.F("%s can be reclaimed. Defragment the members, and disarm the alarm:", free), a.defrag(s))

@@ -39,6 +39,7 @@ type Members struct {
 	restart prose.Text // how to restart a member; "" if that is unknown
 	join    prose.Text // how the platform adds a member; "" if a promotion does that
 	through string     // see lookup.Members
+	foundIn string     // the sentence that names ConfigFile; "" if a flag has named the cluster instead
 	user    string     // who has logged in, or ""
 
 	diagnosis  *diagnosis.Cluster
@@ -61,6 +62,9 @@ func membersReport(answers *lookup.Members, d *diagnosis.Cluster, user string, e
 	if answers.File != nil {
 		r.ConfigFile = answers.File.Path
 	}
+	if answers.File != nil && !answers.File.HasOtherURLs {
+		r.foundIn = FoundIn(r.ClusterID, r.ConfigFile)
+	}
 
 	r.adviser = newAdviser(verdict, &r.Members, caller{
 		HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform,
@@ -76,7 +80,7 @@ func (r *Members) Rows() health.Rows { return r.Members.Members }
 // Page returns the screen for a format.
 func (r *Members) Page(c *console.Console, format string) console.Page {
 	page := console.Page{Verdict: r.verdict(c.Out), Lines: simpleMembers(r.Rows()), Advice: r.Advice, Healthy: r.diagnosis.IsHealthy()}
-	page.Origin = cmp.Or(FoundIn(r.ClusterID, r.ConfigFile), fmt.Sprintf("Cluster %s, through %s.", r.ClusterID, r.through))
+	page.Origin = cmp.Or(r.foundIn, fmt.Sprintf("Cluster %s, through %s.", r.ClusterID, r.through))
 
 	t := console.Table{
 		Header: []string{"NAME", "STATUS", "ROLE", "VERSION", "DB SIZE", "CLIENT URL"},
@@ -98,7 +102,7 @@ func (r *Members) Page(c *console.Console, format string) console.Page {
 	}
 
 	noteFallbacks(&page, r.Fallbacks)
-	r.note(c, &page, r.Rows(), format)
+	r.note(&page, r.Rows(), format)
 	r.noteOwnFailure(&page)
 	if r.RefreshError != "" && !r.isDisplaced() {
 		page.Note("", prose.F("This list is %v old. The last refresh failed: %s", time.Since(r.ListAt).Round(time.Second), r.RefreshError))
@@ -122,7 +126,7 @@ func (r *Members) isDisplaced() bool {
 
 // stopPage returns the screen of --may-stop.
 func (r *Members) stopPage(c *console.Console) console.Page {
-	page := console.Page{Origin: FoundIn(r.ClusterID, r.ConfigFile), Lines: simpleMembers(r.Rows())}
+	page := console.Page{Origin: r.foundIn, Lines: simpleMembers(r.Rows())}
 	reason := console.Textf(" %s.", r.Stop.Reason)
 	if r.Stop.MayStop {
 		page.Verdict = c.Out.Good.Sprint(r.Stop.Name+" may stop:") + reason
@@ -160,8 +164,7 @@ func (r *Members) verdict(p console.Palette) console.Text {
 	return p.Bad.Sprint(r.Health)
 }
 
-// statusCell returns a member's cell in the column STATUS. In a pipe, it has no time, so that the later
-// columns are the same fields for awk as in earlier releases.
+// statusCell returns a member's cell in the column STATUS.
 func (r *Members) statusCell(c *console.Console, m *health.Row) console.Text {
 	cell := paint(c.Out, m.Status)
 	switch {
@@ -176,14 +179,14 @@ func (r *Members) statusCell(c *console.Console, m *health.Row) console.Text {
 	case m.Problem == health.Defragmenting:
 		cell = c.Out.Warn.Sprint("defragmenting")
 	}
-	if m.Since != nil && c.StdoutWidth > 0 {
+	if m.Since != nil {
 		cell += console.Textf(" for %s", console.Duration(time.Since(*m.Since)))
 	}
 	return cell
 }
 
 // note adds what the table doesn't say about these members.
-func (r *Members) note(c *console.Console, page *console.Page, members health.Rows, format string) {
+func (r *Members) note(page *console.Page, members health.Rows, format string) {
 	for _, m := range members {
 		if m.Serves && len(m.Alarms) > 0 {
 			m.Reason = "" // an alarm is the cluster's, so it is in the verdict
@@ -207,9 +210,6 @@ func (r *Members) note(c *console.Console, page *console.Page, members health.Ro
 		}
 		if m.Problem == health.DataDiffers {
 			page.Note(m.Name, fmt.Sprintf("its revision %d doesn't fit the others' at entry %d of the log (asked twice)", m.Revision, m.RaftAppliedIndex))
-		}
-		if m.Since != nil && c.StdoutWidth == 0 {
-			page.Note(m.Name, "not healthy for "+console.Duration(time.Since(*m.Since)))
 		}
 		if m.Fallback != "" {
 			page.Note(m.Name, "it answers at "+m.Fallback+", but not at a client URL of its own")

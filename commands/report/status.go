@@ -106,7 +106,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	page.Note("", r.Promotion)
 	r.noteTLSLoads(&page)
 	if r.member != "" || r.Limited {
-		r.cluster.note(c, &page, r.cluster.Rows().Where(func(m *health.Row) bool { return !r.Limited || m.ID != 0 }), format)
+		r.cluster.note(&page, r.cluster.Rows().Where(func(m *health.Row) bool { return !r.Limited || m.ID != 0 }), format)
 		return page // there are no counters
 	}
 
@@ -139,7 +139,7 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 	}
 
 	noteFallbacks(&page, r.Status.UsedFallbacks())
-	r.cluster.note(c, &page, r.cluster.Rows(), format)
+	r.cluster.note(&page, r.cluster.Rows(), format)
 	if limit := int64(stats.ConnectionLimit); limit > 0 && sum(stats.Connections, "") >= limit {
 		page.Note("", "The connection limit is reached: a new connection replaces an idle one, or is refused. Raise --max-connections or the limit on open files.")
 	}
@@ -241,32 +241,26 @@ func (r *Status) verdict(c *console.Console) console.Text {
 	if r.member == "" && !r.Limited {
 		lines = append(lines, console.Escape(r.traffic()))
 	}
-	switch {
-	case r.member != "" || s.Route == nil: // there is no route to describe
-	case c.StdoutWidth > 0:
+	if r.member == "" && s.Route != nil {
 		lines = append(lines, console.Escape(describeRoute(s.Route)))
-	default: // in a pipe, the rows are in the same lines as in earlier releases
-		lines[len(lines)-1] += console.Textf(" %s", describeRoute(s.Route))
 	}
 	return console.JoinLines(lines...)
 }
 
 // traffic says what the clients have experienced.
 func (r *Status) traffic() string {
-	stats, answered, failed := &r.Stats, int64(0), r.Stats.Failed
+	stats, answered := &r.Stats, int64(0)
 	for _, q := range stats.Requests {
 		answered += q.Count
 	}
-	if f := stats.Failures; f != nil {
-		failed = f.Errors + f.Timeouts + f.Lost
-	}
+	f := cmp.Or(stats.Failures, new(admin.Failures))
 	up := time.Since(r.Status.Started).Round(time.Second).String()
 	if days := int(time.Since(r.Status.Started).Hours() / 24); days > 1 {
 		up = fmt.Sprintf("%d days", days)
 	}
-	return fmt.Sprintf("%s in %s: %s failed, %s refused. %s, %s.", console.Counted(answered, "request"), up, humanize.Comma(failed),
+	return fmt.Sprintf("%s in %s: %s failed, %s refused. %s, %s.", console.Counted(answered, "request"), up, humanize.Comma(f.Errors+f.Timeouts+f.Lost),
 		humanize.Comma(sum(stats.Refusals, "")-sum(stats.Refusals, "idle")), console.Counted(sum(stats.Connections, ""), "connection"),
-		console.Counted(cmp.Or(stats.Watches, sum(stats.Open, "watch")), "watch")) // earlier releases only count the streams
+		console.Counted(stats.Watches, "watch"))
 }
 
 // failures says how requests have failed, or returns "".

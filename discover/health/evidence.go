@@ -39,9 +39,6 @@ type Evidence struct {
 	// Recovering is the name of this machine's member while "member recover" works on it, or "".
 	Recovering string `json:"recovering,omitempty"`
 
-	// Wanted is the depth that "members" has asked for. The agent of an earlier release may answer with less.
-	Wanted Depth `json:"-"`
-
 	// Probe is nil unless the command is "members --check".
 	Probe *WriteProbe `json:"-"`
 
@@ -66,8 +63,7 @@ type Evidence struct {
 	OnlyRemoved  *member.OnlyRemovedError  `json:"only_removed,omitempty"`
 }
 
-// Own is the member that the proxy on this machine has become. An earlier release only reports ID, PeerURLs and
-// DataDir.
+// Own is the member that the proxy on this machine has become.
 type Own struct {
 	ID         member.MemberID `json:"id"`
 	PeerURLs   []string        `json:"peer_urls"` // the peer URLs that etcd is started with

@@ -116,7 +116,7 @@ func change(t *testing.T, e *Evidence, m *Row, what string, others []string) {
 	case "look":
 		e.Depth = DepthLinks
 	case "check":
-		e.Depth, e.Wanted = DepthFreshLinks, DepthFreshLinks
+		e.Depth = DepthFreshLinks
 	case "auth":
 		m.NeedsUser = true
 	case "nearly-full":
@@ -155,8 +155,6 @@ func TestJudge(t *testing.T) {
 		"2; all check":                           "good: 2 members, all healthy. Losing one stops writes. Not checked: packet loss.",
 		"3; all check":                           "good: 3 members, all healthy. Writes survive the loss of 1. Not checked: packet loss.",
 		"3; all check; m2 down m3":               "degraded: 3 members serve, but m2 can't reach m3. Writes work; losing one may stop them.",
-		"2; all check; all glance":               "good: 2 members, all healthy. Losing one stops writes. Not checked: the links between them; packet loss.",
-		"2; all check; all look":                 "good: 2 members, all healthy. Losing one stops writes. Not checked: packet loss; whether links or peer certificates changed in the last five seconds, because the proxy runs an earlier version.",
 		"3; m1 misses m3":                        "good: 3 members, all healthy. Writes survive the loss of 1.",
 		"3; m1 down m3; all glance; m3 untested": "degraded: 3 members serve, but m3 may have lost its link to the leader. Writes work; losing one may stop them.",
 		"3; all glance":                          "good: 3 members, all healthy. Writes work. Not checked: the links between them.",

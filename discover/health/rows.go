@@ -145,7 +145,7 @@ func (r *Row) Answers() bool { return r.Status == member.Healthy || r.Status == 
 // Runs reports whether there is evidence that the member's etcd runs.
 func (r *Row) Runs() bool { return r.Answers() || r.PeerAnswers || r.Heard }
 
-// ClientURL returns the URL at which the member has answered. An earlier release doesn't report that.
+// ClientURL returns the URL at which the member has answered, or else its first client URL.
 func (r *Row) ClientURL() string { return cmp.Or(append([]string{r.AnsweredAt}, r.ClientURLs...)...) }
 
 // ReachablePeerURL returns the member's peer URL with the host at which it has answered, or "" if other machines
@@ -182,11 +182,8 @@ func (r *Row) link(to member.MemberID) string {
 
 // MinorOf returns a number for the major and minor version, such as 3005 for 3.5.35, or 0 if it is unknown.
 func MinorOf(version string) int {
-	var major, minor int
-	if n, _ := fmt.Sscanf(version, "%d.%d", &major, &minor); n < 2 {
-		return 0
-	}
-	return major*1000 + minor
+	v := member.ParseVersion(version)
+	return int(v.Major*1000 + v.Minor)
 }
 
 // markSkew sets Skew for members whose versions are more than one minor version apart, because etcd

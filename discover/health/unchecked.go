@@ -25,7 +25,6 @@ const (
 	NoMetrics      Gap = "links"             // these members don't show their links
 	NoStatus       Gap = "status"            // these members run, but their client URLs only work on their own machines
 	OldList        Gap = "member_list"       // see Evidence.OldList and Evidence.ListUnconfirmed
-	OldLinks       Gap = "recent_links"      // the agent has answered DepthFreshLinks with DepthLinks
 	WhoseData      Gap = "data"              // the alarm CORRUPT doesn't say whose data is wrong
 	NotListened    Gap = "silent_links"      // the depth wasn't DepthHeartbeats, so a link that drops all packets may count as up
 	NoHeartbeats   Gap = "heartbeats"        // the same at DepthHeartbeats: see Row.Uncounted
@@ -55,18 +54,12 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 		add(NoMembers, v.Members)
 	case depth == DepthStatus:
 		add(NotAsked, linked)
-		if v.evidence.Wanted == DepthFreshLinks {
-			add(NotListened, linked)
-		}
 	default:
 		read := linked.Where(func(m *Row) bool { return len(m.Links) > 0 })
 		add(NoMetrics, linked.Answering().Without(read...))
 		add(NoHeartbeats, read.Where(func(m *Row) bool { return m.Uncounted }))
 		if depth != DepthHeartbeats {
 			add(NotListened, read)
-		}
-		if depth == DepthLinks && v.evidence.Wanted == DepthFreshLinks {
-			add(OldLinks, linked)
 		}
 		add(PeerPortClosed, members.Where(func(m *Row) bool {
 			return len(v.Members) > 1 && m.PeerCertificate == nil && !m.PeerNoTLS && len(securePeerURLs(m.PeerURLs)) > 0
@@ -136,8 +129,6 @@ func (v *Verdict) describeGap(code Gap, members Rows) string {
 			return "whether the cluster has other members"
 		}
 		return "whether members were added or removed, because the list can't be refreshed"
-	case OldLinks:
-		return "whether links or peer certificates changed in the last five seconds, because the proxy runs an earlier version"
 	case WhoseData:
 		return "whose data is wrong, because the alarm doesn't say"
 	case NotListened:

@@ -156,7 +156,7 @@ func (v *Verdict) maySurviveLoss() bool { return v.evidence.Depth == DepthStatus
 // routineGaps returns the gaps that the verdict doesn't mention. Every command has them on every cluster, so they are
 // only worth a sentence where they limit a claim. NoUser has a warning of its own.
 func (v *Verdict) routineGaps() []Gap {
-	isPassedCheck := v.evidence.Wanted == DepthFreshLinks && v.State == Good
+	isPassedCheck := v.evidence.Depth == DepthFreshLinks && v.State == Good
 	switch {
 	case v.Survives > 0, isPassedCheck: // both are claims
 		return []Gap{NoUser}

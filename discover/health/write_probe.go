@@ -1,8 +1,9 @@
 package health
 
 import (
-	"regexp"
 	"slices"
+
+	"etcdops/discover/member"
 )
 
 // A read usually proves that writes work. But etcd 3.4 and 3.5 also start with a database and no log. They then skip each
@@ -15,8 +16,8 @@ type WriteProbe struct {
 	Failure string // why the leader hasn't listed them, or ""
 }
 
-// panicsAfterProbe matches the versions that may panic at their next start if the alarms were listed.
-var panicsAfterProbe = regexp.MustCompile(`^3\.5\.[34]\b`)
+// panicsAfterProbe reports whether a version may panic at its next start if the alarms were listed.
+func panicsAfterProbe(version string) bool { return member.IsVersionIn(version, "3.5.3", "3.5.5") }
 
 // mayHideFailingWrites reports whether a member has a version whose reads don't prove that writes work.
 func (r *Row) mayHideFailingWrites() bool {
@@ -26,7 +27,7 @@ func (r *Row) mayHideFailingWrites() bool {
 // ToProbe returns the leader if a write probe is needed and safe, or else nil. All members apply the probe's entry, so
 // the versions of all must be known.
 func (v *Verdict) ToProbe() *Row {
-	isUnfit := func(m Row) bool { return !m.mayHideFailingWrites() || panicsAfterProbe.MatchString(m.Version) }
+	isUnfit := func(m Row) bool { return !m.mayHideFailingWrites() || panicsAfterProbe(m.Version) }
 	knowsAll := v.evidence.Limit == NoLimit && !v.evidence.ListUnconfirmed
 	leaders := v.PossibleLeaders().Serving()
 	if !v.Writes() || v.Has(Split) || !knowsAll || len(leaders) != 1 || slices.ContainsFunc(v.Members, isUnfit) {

@@ -26,7 +26,7 @@ func (a Alarm) String() string { return strings.TrimSpace(a.Kind + " " + a.Membe
 // MarshalText implements encoding.TextMarshaler.
 func (a Alarm) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
 
-// UnmarshalText implements encoding.TextUnmarshaler. The agents of earlier releases may send an ID of zeros.
+// UnmarshalText implements encoding.TextUnmarshaler. The ID may be missing.
 func (a *Alarm) UnmarshalText(text []byte) error {
 	kind, hex, _ := strings.Cut(string(text), " ")
 	id, _ := strconv.ParseUint(hex, 16, 64)

@@ -35,7 +35,7 @@ func CleanCAs(path string, content []byte) []byte {
 
 // parseCAs is like ReadCAs, for a file that has been read.
 func parseCAs(path string, content []byte) (Bundle, *prose.Problem) {
-	cas, text := Bundle{Path: path}, plainPEM(content)
+	cas, text := Bundle{Path: path}, plainPEM(Decode(path, content).Text)
 	var skipped []string
 	for _, part := range strings.Split("\n"+text, "\n"+pemBegin)[1:] {
 		label, _, _ := strings.Cut(part, "\n")

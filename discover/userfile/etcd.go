@@ -1,12 +1,10 @@
 package userfile
 
 import (
-	"bytes"
+	"cmp"
 	"crypto/x509"
 	"fmt"
-
-	"etcdops/discover/prose"
-	"etcdops/discover/quote"
+	"regexp"
 )
 
 // This file checks the TLS files of a member. etcd reads fewer forms than the proxy does.
@@ -43,20 +41,15 @@ func checkCAsForEtcd(path string, content []byte) error {
 	return checkForEtcd(path, content)
 }
 
+// misplacedMarker matches a line in which etcd doesn't find the beginning or the end of a block.
+var misplacedMarker = regexp.MustCompile(`^[^#]+-----(BEGIN|END) `)
+
 // checkForEtcd returns a *prose.Problem if etcd wouldn't find all the blocks in a file that PEM finds.
 func checkForEtcd(path string, content []byte) error {
-	if len(decode(content)) >= len(decode([]byte(plainPEM(content)))) {
+	if len(decode(content)) >= len(decode([]byte(plainPEM(Decode(path, content).Text)))) {
 		return nil
 	}
-	const tidy = `sed 's/\xef\xbb\xbf//g; s/^\s*//; s/\r\s*/\n/g; s/-\{10\}B/-----\n-----B/g'`
-	if name, _ := encodingOf(content); name != "" {
-		return badContent(path, "is in "+name, ConvertHint(path, content, tidy, ".pem"))
-	}
-
-	problem := "has indented lines, or lacks a line feed"
-	if bytes.Contains(content, []byte(byteOrderMark)) {
-		problem = "has a byte order mark"
-	}
-	// The file keeps its path, which a running member's settings have.
-	return badContent(path, problem, prose.F("repair it with: `%s -i --follow-symlinks %s`", tidy, quote.Shell(path)))
+	raw := File{Text: string(content)} // as etcd sees it
+	return badContent(path, "isn't plain PEM"+raw.Cite(cmp.Or(raw.Find(misplacedMarker, 1), 1)),
+		"save it as UTF-8 without a byte order mark or indentation, with a line feed after each line")
 }

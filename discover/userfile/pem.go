@@ -2,15 +2,15 @@ package userfile
 
 import (
 	"bytes"
-	"crypto/x509"
+	"cmp"
 	"encoding/asn1"
 	"encoding/pem"
+	"errors"
 	"fmt"
-	"slices"
+	"regexp"
 	"strings"
 
 	"etcdops/discover/prose"
-	"etcdops/discover/quote"
 )
 
 // Kind is what a setting expects in a TLS file. It is the end of the type of a PEM block.
@@ -32,13 +32,17 @@ func (k Kind) matches(block *pem.Block) bool {
 type Blocks struct {
 	DER     [][]byte
 	Skipped int // parts that are damaged, or in a form that Go can't read
+
+	// Line cites the first of the skipped parts, for the end of a message.
+	Line string
 }
 
-// PEM returns the parts of one kind in a file's content. Beyond what Text does, it accepts indented lines, files that
-// were joined without a line break, and revocation lists in DER. If there is no such part and PEM can tell why, the
+// PEM returns the parts of one kind in a file's content. Beyond what Decode does, it accepts indented lines, files that
+// were joined without a line break, and revocation lists in DER. If there is no such part and the file is complete, the
 // error is a *prose.Problem. After any other error, the file may be incomplete.
 func PEM(path string, content []byte, kind Kind) (Blocks, error) {
-	text := plainPEM(content)
+	file := Decode(path, content)
+	text := plainPEM(file.Text)
 	blocks := decode([]byte(text))
 	var found Blocks
 	for _, block := range blocks {
@@ -64,13 +68,36 @@ func PEM(path string, content []byte, kind Kind) (Blocks, error) {
 		found.Skipped++
 	}
 
+	if found.Skipped > 0 || len(found.DER) == 0 {
+		found.Line = file.Cite(unreadableLine(file, kind))
+	}
 	if len(found.DER) > 0 {
 		return found, nil
 	}
-	if problem, hint := explain(path, text, content, blocks, kind); problem != "" {
-		return found, badContent(path, problem, hint)
+
+	hint := prose.F("use unencrypted PEM: the line %s%s-----, lines of base64, and the END line; convert DER or PKCS #12 with openssl", pemBegin, string(kind))
+	message := fmt.Sprintf("there is no %s in %s%s", nouns[kind], path, found.Line)
+	if inDER, _ := splitDER(content); len(inDER) > 0 || (len(blocks) > 0 && len(blocks) == strings.Count(text, pemBegin)) {
+		return found, &prose.Problem{Message: message, Hint: hint}
 	}
-	return found, fmt.Errorf("there is no PEM %s in %s", nouns[kind], path)
+	return found, errors.New(message)
+}
+
+var (
+	pemBlock   = regexp.MustCompile(`(?s)-----BEGIN .*?(-----END [A-Z0-9 ]*-{0,5}[^-\n]*|$)`)
+	notASCII   = regexp.MustCompile(`[^\t -~]`)
+	binaryPart = regexp.MustCompile("[" + binaryBytes + "]")
+)
+
+// unreadableLine returns the line that best shows why a file, or a part of it, can't be used.
+func unreadableLine(file File, kind Kind) int {
+	for _, at := range pemBlock.FindAllStringIndex(file.Text, maxBlocks) {
+		if part := file.Text[at[0]:at[1]]; strings.Count(part, pemBegin) > 1 || len(decode([]byte(plainPEM(part)))) == 0 {
+			begin := 1 + strings.Count(file.Text[:at[0]], "\n")
+			return cmp.Or(File{Text: file.Text[:at[1]]}.Find(notASCII, begin), begin)
+		}
+	}
+	return cmp.Or(file.Find(binaryPart, 1), file.Find(regexp.MustCompile(string(kind)+"-----"), 1), file.Find(pemBlock, 1))
 }
 
 const (
@@ -78,12 +105,11 @@ const (
 	binaryBytes = "\x00\x01\x02\x03" // DER has such bytes, and so has UTF-16 text that was appended to UTF-8
 )
 
-var nouns = map[Kind]string{Certificate: "certificate", Key: "private key", RevocationList: "revocation list"}
+var nouns = map[Kind]string{Certificate: "PEM certificate", Key: "unencrypted PEM private key", RevocationList: "PEM revocation list"}
 
 // plainPEM returns a text in the only form that encoding/pem reads.
-func plainPEM(content []byte) string {
+func plainPEM(text string) string {
 	var plain strings.Builder
-	text := strings.ReplaceAll(Text(content), byteOrderMark, "")
 	for line := range strings.Lines(strings.ReplaceAll(text, "-----"+pemBegin, "-----\n"+pemBegin)) {
 		if line = strings.TrimSpace(line); line != "" {
 			plain.WriteString(line)
@@ -116,65 +142,7 @@ func splitDER(content []byte) (parts [][]byte, _ []byte) {
 	return nil, content
 }
 
-func isEncrypted(block *pem.Block) bool {
-	return block.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED")
-}
-
-func isUnusableKey(block *pem.Block) bool { return isEncrypted(block) || block.Type == openSSHKey }
-
-const openSSHKey = "OPENSSH PRIVATE KEY"
-
-// explain says what a file is, if it has no usable block of a kind, and what to do. It returns "" if it doesn't know.
-func explain(path, text string, content []byte, blocks []*pem.Block, kind Kind) (problem string, hint prose.Text) {
-	has := func(kind string) bool {
-		return slices.ContainsFunc(blocks, func(b *pem.Block) bool { return b.Type == kind })
-	}
-	files := strings.NewReplacer("FILE", quote.Shell(path), "NEW", quote.Shell(path+".pem"))
-	run := func(advice prose.Text, command string) prose.Text {
-		return prose.F("%s`%s`", advice, files.Replace(command))
-	}
-
-	switch first, _, _ := strings.Cut(strings.TrimSpace(text), "\n"); {
-	case kind == Key && slices.ContainsFunc(blocks, isEncrypted):
-		return "is encrypted with a passphrase", run("decrypt it, and use the new file: ", "openssl pkey -in FILE -out NEW")
-	case kind == Key && has(openSSHKey):
-		return "is a key in the format of OpenSSH", run("use the key that belongs to the certificate, or convert this one: ", "ssh-keygen -p -m PEM -f FILE")
-	case kind == Certificate && has("TRUSTED CERTIFICATE"):
-		return "has trust settings of OpenSSL", run(convert, "openssl x509 -in FILE -out NEW")
-	case kind == Certificate && has("PKCS7"):
-		return "is in the format PKCS #7", run(convert, "openssl pkcs7 -print_certs -in FILE -out NEW")
-	case len(blocks) > 0 && !strings.Contains(text, string(kind)+"-----"):
-		return fmt.Sprintf("contains no %s, but %q", nouns[kind], pemBegin[5:]+blocks[0].Type), prose.F("use the file with the line %s%s", pemBegin[5:], string(kind))
-	case strings.HasPrefix(first, "LS0tLS1CRUdJTi"): // the first line of a PEM block
-		return "is PEM that was encoded in base64 once more, as in a kubeconfig file", run(convert, "base64 -di FILE > NEW")
-	case strings.Contains(first, pemBegin) && strings.Contains(first, `-----\n`):
-		return `has \n instead of line breaks`, run(convert, `sed 's/\\r//g; s/\\n/\n/g; s/"//g' FILE > NEW`)
-	case strings.HasPrefix(first, pemBegin) && strings.Contains(first, "-----END "):
-		return "has lost its line breaks", run(convert, `sed -E 's/(-----[A-Z0-9 ]+-----) */\n\1\n/g' FILE > NEW`)
-	}
-
-	if parts, _ := splitDER(content); len(parts) > 0 {
-		problem, command := explainDER(parts[0], kind)
-		return problem, run(convert, command)
-	}
-	return "", ""
-}
-
-// explainDER names a binary format, and returns the command that converts it.
-func explainDER(der []byte, kind Kind) (problem, command string) {
-	var pkcs12 struct { // RFC 7292, section 4
-		Version int
-		Safe    struct{ Type asn1.ObjectIdentifier }
-	}
-	var pkcs7 struct{ Type asn1.ObjectIdentifier } // RFC 2315, section 7
-	if _, err := asn1.Unmarshal(der, &pkcs12); err == nil && pkcs12.Version == 3 {
-		return "is in the format PKCS #12, not PEM", "openssl pkcs12 -in FILE -out NEW " + map[bool]string{true: "-nocerts -nodes", false: "-nokeys"}[kind == Key]
-	}
-	if _, err := asn1.Unmarshal(der, &pkcs7); err == nil {
-		return "is in the format PKCS #7 (DER), not PEM", "openssl pkcs7 -print_certs -inform DER -in FILE -out NEW"
-	}
-	if _, err := x509.ParseCertificate(der); err != nil && kind == Key {
-		return "is in the format DER, not PEM", "openssl pkey -inform DER -in FILE -out NEW"
-	}
-	return "is in the format DER, not PEM", "openssl x509 -inform DER -in FILE -out NEW"
+// isUnusableKey reports whether a key is encrypted, or in the format of OpenSSH.
+func isUnusableKey(block *pem.Block) bool {
+	return block.Type == "ENCRYPTED PRIVATE KEY" || block.Type == "OPENSSH PRIVATE KEY" || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED")
 }

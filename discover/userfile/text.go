@@ -1,59 +1,37 @@
 package userfile
 
 import (
-	"bytes"
+	"regexp"
 	"strings"
 
-	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/encoding/unicode/utf32"
-
-	"etcdops/discover/prose"
-	"etcdops/discover/quote"
+	"golang.org/x/text/transform"
 )
+
+// File is a text file.
+type File struct {
+	Path string
+	Text string // the content in UTF-8, with line feeds
+}
 
 const byteOrderMark = "\ufeff"
 
 // lineEnds makes line feeds of all line ends. Files that were joined with cat have a byte order mark in the middle.
-var lineEnds = strings.NewReplacer("\n"+byteOrderMark, "\n", "\r\n"+byteOrderMark, "\n", "\r\n", "\n", "\r", "\n")
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n", byteOrderMark, "")
 
-// Text returns the content of a text file without byte order marks, and with line feeds. It converts UTF-16 and
-// UTF-32 to UTF-8, and leaves other bytes as they are.
-func Text(content []byte) string {
-	if _, wide := encodingOf(content); wide != nil {
-		content, _ = wide.NewDecoder().Bytes(content) // it replaces what is invalid
-	}
-	text := strings.TrimLeft(string(content), byteOrderMark)
-	return strings.TrimRight(lineEnds.Replace(text), "\x00\x1a") // some programs pad a file, and DOS ends it with Ctrl-Z
+// Decode returns the text of a file in UTF-8, or in UTF-16 with a byte order mark. It keeps what it can't decode,
+// because a comment may be in any encoding. So the caller must check each value with [Undecoded].
+func Decode(path string, content []byte) File {
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), content) // these decoders never fail
+	return File{path, lineEnds.Replace(string(text))}
 }
 
-const convert = "convert it, and use the new file: "
+// Undecoded matches what isn't text: invalid UTF-8, the decoder's replacement for invalid UTF-16, the zero bytes of
+// other wide encodings, and the Ctrl-Z with which DOS ends a file.
+var Undecoded = regexp.MustCompile(`[\x{fffd}\x00\x1a]`)
 
-// ConvertHint returns the hint to pass a file's text through a command, into a file whose name has one more suffix.
-func ConvertHint(path string, content []byte, filter, suffix string) prose.Text {
-	command := filter + " " + quote.Shell(path)
-	if name, _ := encodingOf(content); name != "" {
-		command = quote.Shell("iconv", "-f", name, "-t", "UTF-8", path) + " | " + filter
-	}
-	return prose.F("%s`%s > %s`", convert, command, quote.Shell(path+suffix))
-}
-
-// encodingOf returns the encoding of a text and its name for iconv, or nil for UTF-8. Without a byte order mark,
-// it relies on the first two characters being ASCII.
-func encodingOf(content []byte) (name string, _ encoding.Encoding) {
-	zeros := make([]byte, min(len(content), 4))
-	for i := range zeros {
-		zeros[i] = "0x"[min(content[i], 1)]
-	}
-	switch pattern := string(zeros); {
-	case pattern == "x000", bytes.HasPrefix(content, []byte("\xff\xfe\x00\x00")):
-		return "UTF-32LE", utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)
-	case pattern == "000x", bytes.HasPrefix(content, []byte("\x00\x00\xfe\xff")):
-		return "UTF-32BE", utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)
-	case pattern == "x0x0", bytes.HasPrefix(content, []byte("\xff\xfe")):
-		return "UTF-16LE", unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
-	case pattern == "0x0x", bytes.HasPrefix(content, []byte("\xfe\xff")):
-		return "UTF-16BE", unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
-	}
-	return "", nil
-}
+// These are the problem and the hint for a value that Undecoded matches.
+const (
+	NotText     = "has a byte that isn't text in UTF-8"
+	NotTextHint = "save the file as UTF-8, and check that line"
+)

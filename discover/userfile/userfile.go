@@ -1,5 +1,6 @@
 // Package userfile reads the files that users name in settings: config files, passwords, certificates and keys.
-// Call [Read], and then [Text] or [PEM], which accept the forms in which editors and other programs save them.
+// Call [Read], and then [Decode] or [PEM], which accept the forms in which editors and other programs save them.
+// End each error about the content with [File.Cite].
 package userfile
 
 import (

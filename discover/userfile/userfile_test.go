@@ -13,7 +13,6 @@ import (
 
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/encoding/unicode/utf32"
 
 	"etcdops/discover/prose"
 )
@@ -54,11 +53,12 @@ func TestPipe(t *testing.T) {
 // savedForms returns a text as different programs save it.
 func savedForms(t *testing.T, text string) (forms [][]byte) {
 	t.Helper()
-	for _, e := range []encoding.Encoding{
-		unicode.UTF8, unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM),
-		utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM), utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM),
+	for e, marks := range map[encoding.Encoding][]string{
+		unicode.UTF8: {"", byteOrderMark},
+		unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM): {byteOrderMark},
+		unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM):    {byteOrderMark},
 	} {
-		for _, mark := range []string{"", byteOrderMark} {
+		for _, mark := range marks {
 			for _, end := range []string{"\n", "\r\n", "\r"} {
 				form, err := e.NewEncoder().Bytes([]byte(mark + strings.ReplaceAll(text, "\n", end)))
 				if err != nil {
@@ -71,16 +71,22 @@ func savedForms(t *testing.T, text string) (forms [][]byte) {
 	return forms
 }
 
-func TestText(t *testing.T) {
+func TestDecode(t *testing.T) {
 	for _, want := range []string{"", "x\n", "a pässword 🔑 \nsecond\n"} {
 		for _, form := range savedForms(t, want) {
-			if got := Text(form); got != want {
+			if got := Decode("f", form).Text; got != want || Undecoded.MatchString(got) {
 				t.Errorf("%q: got %q", form, got)
 			}
 		}
 	}
-	if latin1 := "p\xe4ss"; Text([]byte(latin1)) != latin1 {
-		t.Error("a password that isn't UTF-8 has changed")
+	for name, content := range map[string]string{
+		"Latin-1": "p\xe4ss", "Latin-1 after a mark": byteOrderMark + "p\xe4ss", "UTF-16 without a mark": "a\x00b\x00",
+		"half a surrogate pair": "\xff\xfe\x00\xd8a\x00", "half a character": "\xff\xfea\x00b", "Ctrl-Z": "a\x1a",
+		"UTF-32LE": "\xff\xfe\x00\x00a\x00\x00\x00", "UTF-32BE": "\x00\x00\xfe\xff\x00\x00\x00a",
+	} {
+		if got := Decode("f", []byte(content)).Text; !Undecoded.MatchString(got) {
+			t.Errorf("%s passes as %q", name, got)
+		}
 	}
 }
 
@@ -111,29 +117,32 @@ func TestPEM(t *testing.T) {
 	}
 }
 
-// testdata/long/files-converted.txtar runs the commands in the hints, with real files.
-func TestPEMNamesTheCause(t *testing.T) {
-	one := block("CERTIFICATE", nil)
+func TestPEMErrors(t *testing.T) {
+	one, key := block("CERTIFICATE", nil), block("PRIVATE KEY", nil)
 	for _, test := range []struct {
-		content string
-		kind    Kind
-		want    string
+		content    string
+		kind       Kind
+		isComplete bool // otherwise, the file may still be being written
+		end        string
 	}{
-		{block("ENCRYPTED PRIVATE KEY", nil), Key, "encrypted"},
-		{block("EC PARAMETERS", nil) + block("EC PRIVATE KEY", map[string]string{"Proc-Type": "4,ENCRYPTED"}), Key, "encrypted"},
-		{block("OPENSSH PRIVATE KEY", nil), Key, "OpenSSH"},
-		{block("PUBLIC KEY", nil), Key, "PUBLIC KEY"},
-		{block("CERTIFICATE REQUEST", nil), Certificate, "REQUEST"},
-		{block("TRUSTED CERTIFICATE", nil), Certificate, "trust settings"},
-		{"\x30\x03\x02\x01\x01", Certificate, "DER"},
-		{strings.ReplaceAll(one, "\n", " "), Certificate, "line breaks"},
-		{strings.ReplaceAll(one, "\n", `\n`), Certificate, `\n instead`},
-		{"", Certificate, ""},
-		{one[:80], Certificate, ""}, // the file may still be being written
+		{block("ENCRYPTED PRIVATE KEY", nil), Key, true, `(line 1: "-----BEGIN ENCRYPTED PRIVATE KEY-----")`},
+		{block("EC PARAMETERS", nil) + block("EC PRIVATE KEY", map[string]string{"Proc-Type": "4,ENCRYPTED"}), Key, true, `(line 6: "-----BEGIN EC PRIVATE KEY-----")`},
+		{block("OPENSSH PRIVATE KEY", nil), Key, true, `OPENSSH PRIVATE KEY-----")`},
+		{"# a\n" + key, Certificate, true, `(line 2: "-----BEGIN PRIVATE KEY-----")`},
+		{block("TRUSTED CERTIFICATE", nil), Certificate, true, `TRUSTED CERTIFICATE-----")`},
+		{"\x30\x03\x02\x01\x01", Certificate, true, `(line 1: "***\x03\x02\x01\x01")`},
+		{strings.ReplaceAll(key, "\n", " "), Key, false, `(line 1: "-----BEGIN PRIVATE KEY-----***")`},
+		{key[:100] + "\xe4" + key[100:], Key, false, `(line 3: "***")`},
+		{one[:100] + "\u200b" + one[100:], Certificate, false, `(line 3: "***\u200b***")`},
+		{one[:80], Certificate, false, `(line 1: "-----BEGIN CERTIFICATE-----")`},
+		{"", Certificate, false, " in f"},
 	} {
 		_, err := PEM("f", []byte(test.content), test.kind)
-		if err == nil || errors.As(err, new(*prose.Problem)) != (test.want != "") || !strings.Contains(err.Error(), test.want) {
-			t.Errorf("%q: got %v, want %s", test.content, err, test.want)
+		if err == nil || errors.As(err, new(*prose.Problem)) != test.isComplete || !strings.HasSuffix(err.Error(), test.end) {
+			t.Errorf("%q: got %v, want %s", test.content, err, test.end)
 		}
+	}
+	if got, err := PEM("f", []byte("# K\xf6ln\n"+one+one[:80]+"\n"+one), Certificate); err != nil || got.Skipped != 1 || !strings.Contains(got.Line, "line 7:") {
+		t.Errorf("a bundle: got %d skipped%s, %v", got.Skipped, got.Line, err)
 	}
 }

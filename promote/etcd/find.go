@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
@@ -151,8 +152,11 @@ func Cause(err error) error {
 // 2 (server/etcdmain/config.go).
 var versionLine = regexp.MustCompile(`(?m)^etcd Version: (\d+\.\d+\.\d+\S*)`)
 
-// Minor returns the first two parts of a version, such as 3.7.
+// Minor returns the first two parts of a version, such as 3.7, or "" if it is unknown.
 func Minor(version string) string {
-	parts := strings.SplitN(version, ".", 3)
-	return strings.Join(parts[:min(2, len(parts))], ".")
+	v := member.ParseVersion(version)
+	if v.Major == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d.%d", v.Major, v.Minor)
 }

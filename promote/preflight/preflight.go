@@ -15,7 +15,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"syscall"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -36,7 +35,6 @@ type Preview struct {
 	MemberID  member.MemberID   `json:"member_id"` // the member that a demotion removes, or an update changes
 	Closed    []string          `json:"closed"`    // client URLs of that member that the proxy doesn't have
 	Members   int               `json:"members"`   // the current number of voters
-	Endpoint  string            `json:"endpoint"`  // client URLs of one voter
 	Unit      string            `json:"unit"`      // the systemd service of this process, or ""
 	Variables promote.Variables `json:"variables"` // expected settings of the new member
 	Refusals  []Refusal         `json:"refusals"`
@@ -216,7 +214,6 @@ func (c *check) promotion(ctx context.Context) error {
 	for _, m := range c.members {
 		if m.Role == health.RoleVoter {
 			c.Members++
-			c.Endpoint = cmp.Or(c.Endpoint, strings.Join(member.Member{ClientURLs: m.ClientURLs}.OwnURLs(members), ","))
 		}
 	}
 	return nil

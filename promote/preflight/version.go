@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/version"
 
 	"etcdops/discover/health"
+	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
@@ -17,7 +18,7 @@ import (
 
 // upgradeFix is the first release of etcd 3.5 that repairs what earlier ones forget: that a learner has
 // become a voter. Without that, etcd 3.6 doesn't start (etcd-io/etcd#19557 and #20793).
-const upgradeFix = 26
+const upgradeFix = "3.5.26"
 
 // minor is a version without its patch level, as health.MinorOf returns it; 0 = unknown.
 type minor int
@@ -210,9 +211,8 @@ func (c *check) noteTooNew() {
 // noteUpgrade adds a note if one of the versions is before upgradeFix.
 func (c *check) noteUpgrade(versions []string) {
 	for _, one := range versions {
-		var patch int
-		if _, err := fmt.Sscanf(one, "3.5.%d", &patch); err == nil && patch < upgradeFix {
-			c.note("etcd %s can't be upgraded directly to 3.6 after a promotion: upgrade all members to 3.5.%d or later first", one, upgradeFix)
+		if member.IsVersionIn(one, "3.5", upgradeFix) {
+			c.note("etcd %s can't be upgraded directly to 3.6 after a promotion: upgrade all members to %s or later first", one, upgradeFix)
 			return
 		}
 	}

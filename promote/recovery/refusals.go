@@ -99,7 +99,7 @@ const oldestVersion = "3.4"
 // the data, and a newer one upgrades it. But during an upgrade, the member's own etcd may be one version ahead of its
 // cluster.
 func checkVersion(data string, binary etcd.Binary, isOwn bool) error {
-	minor := func(version string) int { return health.MinorOf(etcd.Minor(version) + ".0") }
+	minor := health.MinorOf
 	has, wants := minor(binary.Version), minor(data)
 	switch {
 	case data == "" && !isOwn && has <= minor(oldestVersion):

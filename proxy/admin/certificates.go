@@ -30,7 +30,7 @@ type CertificateFile struct {
 	File      string    `json:"file"`
 	Subject   string    `json:"subject"`
 	IsCA      bool      `json:"ca"`
-	NotBefore time.Time `json:"not_before,omitzero"` // agents up to 1.2.0 don't report it
+	NotBefore time.Time `json:"not_before,omitzero"`
 	NotAfter  time.Time `json:"not_after"`
 	WarnAt    time.Time `json:"warn_at"` // when warnings about its end begin
 

@@ -22,7 +22,7 @@ type Report struct {
 type Status struct {
 	Version          string            `json:"version"`
 	PID              int               `json:"pid"`
-	Phase            string            `json:"phase"` // see promote.Phase; "" if the agent is older than this field
+	Phase            string            `json:"phase"` // see promote.Phase
 	Mode             string            `json:"mode"`  // "on", "readonly" or, after a promotion, "member NAME"
 	DataDir          string            `json:"data_dir"`
 	ListenClientURLs []string          `json:"listen_client_urls"`
@@ -41,7 +41,7 @@ type Status struct {
 	NotReady         []prose.Text      `json:"not_ready"`               // why /readyz fails; empty if it succeeds
 	WrongCluster     member.ClusterID  `json:"wrong_cluster,omitempty"` // the other cluster that answers, if no request can be served
 
-	OpenTo      string     `json:"open_to,omitempty"`      // the setting --open-to; "" if the agent is older than it
+	OpenTo      string     `json:"open_to,omitempty"`      // the setting --open-to; "" from an agent up to 1.3.0
 	RefusedURLs []string   `json:"refused_urls,omitempty"` // the URLs that would be open, but refuse clients without a certificate
 	RefusedHint prose.Text `json:"refused_hint,omitempty"` // how to serve those clients
 }
@@ -72,7 +72,7 @@ type Stats struct {
 	Failed   int64          `json:"failed"` // requests without a complete response from a member
 	Retries  []Count        `json:"retries"`
 	Refusals []Count        `json:"refusals"`
-	Failures *Failures      `json:"failures,omitempty"`    // nil if the agent is older than this field
+	Failures *Failures      `json:"failures,omitempty"`    // nil if only the client URL was asked
 	Held     *HeldWrites    `json:"held_writes,omitempty"` // likewise
 
 	Open              []Count           `json:"open_requests"`      // now, by kind
@@ -82,7 +82,7 @@ type Stats struct {
 	Bytes       ByteCount   `json:"client_bytes"`
 	MemberBytes []ByteCount `json:"member_bytes"`
 
-	MemberLatency []Latency `json:"member_latency"` // the histograms that have requests; none if the agent is older than this field
+	MemberLatency []Latency `json:"member_latency"` // the histograms that have requests
 
 	Refreshes    []Count       `json:"refreshes"` // the refreshes of the member list, by result
 	Certificates []Certificate `json:"certificates"`

@@ -1,10 +1,10 @@
 package plan
 
 import (
-	"fmt"
 	"slices"
 
 	"etcdops/discover/health"
+	"etcdops/discover/member"
 )
 
 // This file has the rules for a safe defragmentation, which "etcdops defrag" and the advice share.
@@ -37,10 +37,7 @@ func Downtime(v *health.Verdict, m *health.Row) string {
 // CrashesWithoutSpace reports whether a member's etcd crashes after a defragmentation that has run out of disk space.
 // That was fixed in 3.4.35 and 3.5.17.
 func CrashesWithoutSpace(m *health.Row) bool {
-	var minor, patch int
-	_, err := fmt.Sscanf(m.Version, "3.%d.%d", &minor, &patch)
-	lacksBackport := (minor == 4 && patch < 35) || (minor == 5 && patch < 17)
-	return err == nil && (minor < 4 || lacksBackport)
+	return member.IsVersionIn(m.Version, "3.0", "3.4.35") || member.IsVersionIn(m.Version, "3.5", "3.5.17")
 }
 
 // MayCrash returns the members whose defragmentation could cost the quorum for good, so that not even NOSPACE

@@ -34,7 +34,7 @@ func (p *planner) full() {
 	p.steps = append(p.steps, step)
 }
 
-// needsCompaction is false if the space in use is unknown, as with the agent of an earlier release.
+// needsCompaction is false if the space in use is unknown.
 func needsCompaction(m health.Row) bool { return m.DBInUse > 0 && !m.OnlyNeedsDefrag() }
 
 // nearlyFull is for files that will soon raise the alarm, such as that of a member that was away when the others

@@ -3,7 +3,6 @@ package probe
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
 
@@ -51,11 +51,7 @@ func (c *conn) askVersion(ctx context.Context) string {
 // checksTokensWithoutAuth reports whether a version of etcd is known to refuse a token while auth is off, as those
 // before 3.4.28 and 3.5.10 do (server/auth/store.go, AuthInfoFromCtx).
 func checksTokensWithoutAuth(version string) bool {
-	var minor, patch int
-	if _, err := fmt.Sscanf(version, "3.%d.%d", &minor, &patch); err != nil {
-		return false
-	}
-	return minor < 4 || (minor == 4 && patch < 28) || (minor == 5 && patch < 10)
+	return member.IsVersionIn(version, "3.0", "3.4.28") || member.IsVersionIn(version, "3.5", "3.5.10")
 }
 
 // certName returns the common name in our certificate, or "".

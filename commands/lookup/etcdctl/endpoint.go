@@ -1,0 +1,118 @@
+package etcdctl
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"etcdops/commands/console"
+	"etcdops/commands/lookup"
+	"etcdops/discover/health"
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+)
+
+// connection returns an endpoint and TLS files for a line of etcdctl that names no cluster.
+func (cmd *command) connection(ctx context.Context) (Connection, error) {
+	answer, err := cmd.target.Members(ctx, lookup.Question{Depth: health.DepthStatus})
+	if err != nil {
+		return Connection{}, err
+	}
+	conn := Connection{TLS: answer.TLSForOthers()}
+
+	if cmd.line.SavesSnapshot() {
+		if err := cmd.checkBackup(ctx, answer); err != nil {
+			return conn, err
+		}
+	}
+	if cmd.line.PrefersProxy() && !health.Judge(answer.Evidence).Has(health.Split) {
+		if through, found := cmd.throughProxy(ctx, answer, conn); found {
+			return through, nil
+		}
+	}
+	conn.Endpoint, err = cmd.endpointOf(ctx, answer)
+	return conn, err
+}
+
+// endpointOf returns the URL of the preferred member or, for a command that must outlive that member, those of all
+// voters that serve.
+func (cmd *command) endpointOf(ctx context.Context, answer *lookup.Members) (string, error) {
+	here := membersHere(ctx, answer)
+	members := byPreference(answer, here)
+	if plain := answer.Evidence.Members.Answering(); len(members) == 0 && len(plain) > 0 {
+		if len(answer.Fallbacks) > 0 {
+			cmd.Notef("the endpoint is %s, because no member advertises a URL with TLS", answer.Fallbacks[0])
+			return answer.Fallbacks[0], nil
+		}
+		return "", console.Fail(console.ExitNoCluster, errors.New("no member answers with TLS, which all of the proxy's endpoints use"),
+			prose.F("to do without TLS, add `%s`", console.Quote("--endpoints", plain[0].AnsweredAt)))
+	}
+	if len(members) == 0 {
+		return "", console.Fail(console.ExitNoCluster, errors.New("no member answers at its client URL"), "see why with: `etcdops members`")
+	}
+	m := &members[0]
+
+	staysHere := cmd.line.PrefersOwnMember() && len(here) == 1 && here.Voters().Serving().Has(m)
+	if cmd.line.NeedsAllVoters() && !staysHere {
+		urls := withOtherVoters(m.AnsweredAt, members)
+		if len(urls) > 1 && !health.Judge(answer.Evidence).Has(health.Split) { // in a split, the voters have different data
+			return strings.Join(urls, ","), nil
+		}
+	}
+
+	// Commands such as defrag only act on their endpoint, so name the member unless the operator expects it.
+	switch {
+	case len(here) == 1 && here.Has(m): // it is this machine's
+	case len(here) == 1 && !answer.IsInFile(m): // no file has chosen m, so only its health can have
+		cmd.Notef("the member on this machine can't serve, so the endpoint is %s (%s)", m.Name, m.AnsweredAt)
+	default:
+		cmd.Notef("the endpoint is %s (%s); to use another member, add --endpoints", m.Name, m.AnsweredAt)
+	}
+	return m.AnsweredAt, nil
+}
+
+// byPreference returns the members that answer, the best endpoint first. A member may appear more than once.
+func byPreference(answer *lookup.Members, here health.Rows) health.Rows {
+	// Among equally healthy members, the one in the config file comes first, and then this machine's.
+	all := answer.Evidence.Members
+	answering := slices.Concat(all.Where(answer.IsInFile), here, all).Answering().Where(func(m *health.Row) bool {
+		return !answer.OnlyTLS || member.UsesTLS(m.AnsweredAt)
+	})
+
+	usable := answering.Voters().Serving().Where(func(m *health.Row) bool { return m.Used })
+	return slices.Concat(usable, answering.Voters(), answering)
+}
+
+// withOtherVoters returns first, and the URLs of the voters that serve with the same scheme: etcdctl decides by its
+// first endpoint whether all of them use TLS.
+func withOtherVoters(first string, members health.Rows) []string {
+	urls := []string{first}
+	scheme, _, _ := strings.Cut(first, ":")
+	for _, m := range members.Voters().Serving() {
+		if strings.HasPrefix(m.AnsweredAt, scheme+":") && !slices.Contains(urls, m.AnsweredAt) {
+			urls = append(urls, m.AnsweredAt)
+		}
+	}
+	return urls
+}
+
+// membersHere returns the member that the agent or a platform runs, or else all with an address of this machine.
+func membersHere(ctx context.Context, answer *lookup.Members) health.Rows {
+	all := answer.Evidence.Members
+	here := all.Where(func(m *health.Row) bool {
+		isAgents := m.ID != 0 && answer.Own != nil && m.ID == answer.Own.ID
+		return isAgents || (answer.IsFileHere && answer.IsInFile(m))
+	})
+	if len(here) > 0 {
+		return here
+	}
+
+	return all.Where(func(m *health.Row) bool {
+		urls := slices.DeleteFunc(slices.Clone(m.PeerURLs), member.IsDefaultURL)
+		if slices.Contains(m.ClientURLs, m.AnsweredAt) {
+			urls = append(urls, m.AnsweredAt)
+		}
+		return lookup.IsHere(ctx, urls)
+	})
+}

@@ -1,0 +1,105 @@
+// Package etcdctl finds the endpoints and the TLS files that a command line of etcdctl lacks. Start with [Connect].
+//
+// Package lookup chooses the cluster. endpoint.go chooses among its members, proxy.go decides whether a lock goes through
+// this machine's proxy instead, and backup.go refuses to save a member that may lack the cluster's data.
+package etcdctl
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"etcdops/commands/cmdline"
+	"etcdops/commands/config"
+	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/choose"
+	"etcdops/discover"
+	"etcdops/discover/remote"
+)
+
+// Connection is how etcdctl reaches the cluster that "proxy members" would ask.
+type Connection struct {
+	Endpoint string // a client URL, or several with the same scheme, separated by commas
+	lookup.TLS
+}
+
+// HasSeveralEndpoints reports whether Endpoint is a list.
+func (c Connection) HasSeveralEndpoints() bool { return strings.Contains(c.Endpoint, ",") }
+
+// command is a command line of etcdctl, and the target that has been chosen for it.
+type command struct {
+	lookup.Finder
+	line   *cmdline.Etcdctl
+	target *lookup.Target // nil before the choice, or if the settings can't be read
+}
+
+// Connect returns the TLS files of "proxy members" and, unless the line has endpoints, a member that answers. The
+// TLS files on the line itself replace those that would be found. given has the ETCD_ variables.
+func Connect(ctx context.Context, finder lookup.Finder, given config.Given, line *cmdline.Etcdctl) (Connection, error) {
+	for name, text := range line.Given { // these are from etcdctl's flags, or from its variables
+		isTLSFile := text != "" && slices.Contains([]string{"cacert", "cert", "key"}, name)
+		isChoosingFlag := slices.Contains(lookup.ChoosingFlags, name) && slices.Contains(line.Flags, name)
+		if isTLSFile || isChoosingFlag {
+			given.AddFlag(name, text)
+		}
+	}
+	if err := finder.DropEmpty(ctx, choose.Etcdctl, given); err != nil {
+		return Connection{}, err
+	}
+
+	cmd := &command{Finder: finder.WithoutEtcdctl(), line: line} // etcdctl reads its variables, and logs in, by itself
+	if !line.NamesCluster() {
+		return cmd.connect(ctx, given)
+	}
+
+	areEndpointsFromVariable := !given.HasFlag(discover.SourceFlags...)
+	if areEndpointsFromVariable && given.HasFlag(config.FileFlag) {
+		if err := finder.CheckEtcdctlsVariables(ctx, given); err != nil {
+			return Connection{}, err
+		}
+	}
+	return cmd.onlyTLS(ctx, given)
+}
+
+// connect is for a line that names no cluster.
+func (cmd *command) connect(ctx context.Context, given config.Given) (conn Connection, err error) {
+	kind := choose.Etcdctl
+	if cmd.line.OnlyReads() {
+		kind = choose.EtcdctlRead
+	}
+	if cmd.target, err = cmd.ForCluster(ctx, kind, given, remote.Credentials{}); err == nil {
+		if refusal := cmd.target.CheckRivals(ctx, false); refusal != nil {
+			return conn, refusal
+		}
+		conn, err = cmd.connection(ctx)
+	}
+
+	// An operator who brings a CA may also have flags that we lack, such as --insecure-skip-tls-verify. So etcdctl gets
+	// its own chance, unless its default endpoint could be another cluster than the intended one.
+	if err != nil && cmd.target != nil && given.HasFlag("cacert") && cmd.target.MayBeAnyEtcd() {
+		cmd.Notef("etcdctl uses its default endpoint, %s: %v", lookup.EtcdctlsDefault, err)
+		return Connection{Endpoint: lookup.EtcdctlsDefault}, nil
+	}
+	return conn, err
+}
+
+// onlyTLS is for a line that has its endpoints, and may only lack TLS files.
+func (cmd *command) onlyTLS(ctx context.Context, given config.Given) (conn Connection, err error) {
+	own := cmd.line.Given
+	hasFiles := own["cacert"] != "" && own["cert"] != "" && own["key"] != ""
+	if hasFiles || strings.HasPrefix(own["endpoints"], "unix:") { // with files, etcdctl would speak TLS there
+		return conn, nil
+	}
+
+	maps.DeleteFunc(given.Flags, func(name string, _ config.Value) bool { return slices.Contains(discover.SourceFlags, name) })
+	target, err := cmd.ForCluster(ctx, choose.Members, given, remote.Credentials{})
+	if err == nil {
+		conn.TLS, err = target.TLSFor(ctx, own["endpoints"])
+	}
+	if err != nil && !given.HasFlag(config.FileFlag) { // the operator's flags may be enough
+		cmd.Notef("etcdctl gets only your own flags: %v", err)
+		return Connection{}, nil
+	}
+	return conn, err
+}
