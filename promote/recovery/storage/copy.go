@@ -88,15 +88,22 @@ func copyFile(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	for err == nil {
-		if err = ctx.Err(); err == nil {
-			_, err = io.CopyN(target, source, copyChunk)
-		}
-	}
-	if errors.Is(err, io.EOF) {
+	if err = CopyAll(ctx, target, source); err == nil {
 		err = target.Sync()
 	}
 	return errors.Join(err, target.Close())
+}
+
+// CopyAll is like io.Copy, but can be interrupted.
+func CopyAll(ctx context.Context, to io.Writer, from io.Reader) error {
+	for ctx.Err() == nil {
+		if _, err := io.CopyN(to, from, copyChunk); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
 }
 
 // Move renames a file or a directory so that both it and its new name survive a power cut.

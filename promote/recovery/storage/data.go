@@ -1,5 +1,5 @@
 // Package storage reads and changes the files of a stopped member, with etcd's own libraries. Their formats are the
-// same from etcd 3.4 on. Call [Paths.Lock], and then [Read].
+// same from etcd 3.4 on. Call [Paths.Lock], and then [Read]. For a snapshot file, call [VerifySnapshot].
 //
 // The package follows links as etcd does, so the process must run as the owner of the data.
 package storage
@@ -103,7 +103,7 @@ type Data struct {
 	MaxLearners int // the largest number of learners that the cluster has had at once since the last snapshot
 
 	Version  string   // the cluster's version, such as "3.5"; "" if it is only known to be at least 3.5
-	Revision int64    // the revision of the newest key in the database
+	Revision int64    // the revision of the database
 	Alarms   []string // the kinds of the active alarms, such as NOSPACE
 
 	log *raftLog

@@ -17,11 +17,14 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/schema"
 	"google.golang.org/protobuf/proto"
 
+	"etcdops/discover/member"
 	"etcdops/promote/etcd"
 )
 
 // database is what etcd's database has apart from the keys. etcd's own reader would write to the file.
 type database struct {
+	compaction compaction
+
 	path     string
 	applied  uint64 // the index of the last entry that was applied to the database
 	revision int64
@@ -31,6 +34,9 @@ type database struct {
 	removed  []string // IDs in hex
 	alarms   []string
 }
+
+// compaction has the revisions up to which the history is being deleted, and has been deleted. They are 0 before the first one.
+type compaction struct{ scheduled, finished int64 }
 
 // ReadVersion returns the oldest minor version of etcd that can use the data, or "" if the database can't be read.
 func ReadVersion(p Paths) string {
@@ -48,7 +54,7 @@ func readDatabase(path string) (*database, error) {
 		return nil, err
 	}
 	defer file.Close()
-	db := &database{path: path, members: map[uint64]membership.Member{}}
+	db := &database{path: path}
 	return db, file.View(db.read)
 }
 
@@ -57,17 +63,20 @@ func (db *database) read(tx *bolt.Tx) error {
 	if keys == nil {
 		return errors.New("it isn't etcd's")
 	}
-	if last, _ := keys.Cursor().Last(); last != nil {
-		db.revision = mvcc.BytesToRev(last).Main
-	}
 
+	// A compaction may have deleted the newest record, if that was a deletion.
 	meta := readBucket(tx, schema.Meta)
+	last, _ := keys.Cursor().Last()
+	db.compaction = compaction{revisionIn(meta[string(schema.ScheduledCompactKeyName)]), revisionIn(meta[string(schema.FinishedCompactKeyName)])}
+	db.revision = max(member.EmptyRevision, revisionIn(last), db.compaction.scheduled)
+
 	if index := meta[string(schema.MetaConsistentIndexKeyName)]; index != nil {
 		db.applied = binary.BigEndian.Uint64(index)
 	}
 	db.version = versionOf(readBucket(tx, schema.Cluster), meta)
 	db.format = etcd.Minor(string(meta[string(schema.MetaStorageVersionName)]))
 
+	db.members = map[uint64]membership.Member{}
 	for _, text := range readBucket(tx, schema.Members) {
 		var m membership.Member
 		if err := json.Unmarshal(text, &m); err != nil {
@@ -89,6 +98,14 @@ func (db *database) read(tx *bolt.Tx) error {
 	slices.Sort(db.alarms)
 	db.alarms = slices.Compact(db.alarms)
 	return nil
+}
+
+// revisionIn returns the revision in etcd's encoding of one, or 0 for nil.
+func revisionIn(encoded []byte) int64 {
+	if encoded == nil {
+		return 0
+	}
+	return mvcc.BytesToRev(encoded).Main
 }
 
 // raiseRevision makes etcd continue after a higher revision, and compact the history up to it at its next start. A watch

@@ -55,13 +55,14 @@ func (d *Data) readMembers() error {
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(list)) {
-		m := list[id]
-		d.Members = append(d.Members, member.Member{
-			ClusterID: d.ClusterID, ID: member.MemberID(id), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: m.IsLearner,
-		})
+		d.Members = append(d.Members, memberOf(d.ClusterID, id, list[id]))
 	}
 	slices.SortStableFunc(d.Members, func(a, b member.Member) int { return cmp.Compare(a.Name, b.Name) })
 	return nil
+}
+
+func memberOf(cluster member.ClusterID, id uint64, m membership.Member) member.Member {
+	return member.Member{ClusterID: cluster, ID: member.MemberID(id), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: m.IsLearner}
 }
 
 func (d *Data) snapshotMembers() (memberList, error) {

@@ -1,0 +1,212 @@
+package storage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	bolt "go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/server/v3/storage/mvcc"
+	"go.etcd.io/etcd/server/v3/storage/schema"
+	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
+
+	"etcdops/discover/member"
+)
+
+// Snapshot describes a snapshot file. Such a file is a member's database, followed by the SHA-256 of that database.
+// It has neither the cluster's ID nor the keys of the v2 API.
+type Snapshot struct {
+	Revision int64    `json:"revision"`
+	Keys     int64    `json:"keys"` // without the deleted ones
+	Size     int64    `json:"size"`
+	Version  string   `json:"data_version,omitempty"` // see ReadVersion
+	Alarms   []string `json:"alarms,omitempty"`
+
+	Members []member.Member `json:"-"`
+}
+
+// DamagedError says why a file is no intact snapshot. Its text continues a sentence that begins with the file's name.
+type DamagedError string
+
+func (e DamagedError) Error() string { return string(e) }
+
+// The kinds of damage that callers tell apart.
+const (
+	ErrNoSnapshot DamagedError = "isn't a snapshot of etcd, or its beginning is damaged"
+	ErrNoChecksum DamagedError = "has no checksum at its end: it was cut short, or is a copy of member/snap/db"
+)
+
+// ErrInUse means that a file is the database of a running etcd.
+var ErrInUse = errors.New("a running etcd has locked it")
+
+// VerifySnapshot is like ReadSnapshot, but also requires the right checksum.
+func VerifySnapshot(ctx context.Context, file *os.File) (*Snapshot, error) {
+	err := compareChecksum(ctx, file)
+	if err != nil && !errors.Is(err, ErrNoChecksum) {
+		return nil, err
+	}
+
+	// Without a checksum, the content may show better what is wrong.
+	s, readErr := ReadSnapshot(ctx, file)
+	return s, cmp.Or(readErr, err)
+}
+
+// compareChecksum finds the checksum as etcd does: the size of a database is a multiple of 512.
+func compareChecksum(ctx context.Context, file *os.File) error {
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	if info.Size()%512 != sha256.Size {
+		return ErrNoChecksum
+	}
+
+	hash, stored := sha256.New(), make([]byte, sha256.Size)
+	end := info.Size() - sha256.Size
+	if err := CopyAll(ctx, hash, io.NewSectionReader(file, 0, end)); err != nil {
+		return err
+	}
+	if _, err := file.ReadAt(stored, end); err != nil {
+		return err
+	}
+	if !bytes.Equal(hash.Sum(nil), stored) {
+		return DamagedError("is damaged: its content doesn't match its SHA-256 checksum")
+	}
+	return nil
+}
+
+// ReadSnapshot reads all records of a snapshot, or of a copy of a database. It ignores the checksum.
+func ReadSnapshot(ctx context.Context, file *os.File) (*Snapshot, error) {
+	s := new(Snapshot)
+	return s, viewSnapshot(file, func(tx *bolt.Tx, db *database, size int64) error {
+		*s = Snapshot{Revision: db.revision, Size: size, Version: cmp.Or(db.format, db.version), Alarms: db.alarms}
+		for _, id := range slices.Sorted(maps.Keys(db.members)) {
+			s.Members = append(s.Members, memberOf(0, id, db.members[id]))
+		}
+
+		counter := keyCounter{compaction: db.compaction, seen: map[string]bool{}}
+		err := tx.ForEach(func(name []byte, bucket *bolt.Bucket) error {
+			if bytes.Equal(name, schema.Key.Name()) {
+				return walkBackwards(ctx, bucket, counter.add)
+			}
+			return walkBackwards(ctx, bucket, func(_, _ []byte) error { return nil })
+		})
+		s.Keys = counter.keys
+		return err
+	})
+}
+
+// SnapshotRevision returns the revision of a snapshot. It only reads a few pages, so it misses most damage.
+func SnapshotRevision(file *os.File) (revision int64, err error) {
+	err = viewSnapshot(file, func(_ *bolt.Tx, db *database, _ int64) error {
+		revision = db.revision
+		return nil
+	})
+	return revision, err
+}
+
+// viewSnapshot calls read in a transaction. bbolt reports most damage with a panic, which becomes a DamagedError.
+func viewSnapshot(file *os.File, read func(tx *bolt.Tx, db *database, size int64) error) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if recover() != nil {
+			err = errUnreadable
+		}
+	}()
+
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	if info.Size() == 0 {
+		return DamagedError("is empty")
+	}
+
+	// bbolt closes the file that it gets. This process may no longer be allowed to open the path.
+	duplicate := func(string, int, os.FileMode) (*os.File, error) {
+		fd, err := unix.FcntlInt(file.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+		return os.NewFile(uintptr(fd), file.Name()), err
+	}
+	bolted, err := bolt.Open(file.Name(), 0, &bolt.Options{ReadOnly: true, Timeout: time.Second, OpenFile: duplicate})
+	switch {
+	case errors.Is(err, bolterrors.ErrTimeout):
+		return ErrInUse
+	case errors.As(err, new(unix.Errno)):
+		return err
+	case err != nil:
+		return ErrNoSnapshot
+	}
+	defer bolted.Close()
+
+	return bolted.View(func(tx *bolt.Tx) error {
+		if tx.Size() > info.Size() {
+			return DamagedError(fmt.Sprintf("is cut short: it has %d of at least %d bytes", info.Size(), tx.Size()))
+		}
+		db := new(database)
+		if db.read(tx) != nil {
+			return ErrNoSnapshot
+		}
+		return read(tx, db, info.Size())
+	})
+}
+
+const errUnreadable DamagedError = "is damaged: the database in it has records that can't be read"
+
+// walkBackwards visits each record of a bucket. Records out of order show a page in the wrong place, at which etcd would panic.
+func walkBackwards(ctx context.Context, bucket *bolt.Bucket, visit func(key, value []byte) error) error {
+	var later []byte
+	cursor := bucket.Cursor()
+	for key, value := cursor.Last(); key != nil && ctx.Err() == nil; key, value = cursor.Prev() {
+		if isOutOfOrder := later != nil && bytes.Compare(key, later) >= 0; isOutOfOrder || visit(key, value) != nil {
+			return errUnreadable
+		}
+		later = key
+	}
+	return ctx.Err()
+}
+
+// keyCounter counts the keys that exist, from the records of their history, the newest first. A set of all keys would
+// grow with the file, so it only remembers those that an unfinished compaction has yet to reach.
+type keyCounter struct {
+	compaction compaction
+	seen       map[string]bool
+	keys       int64
+}
+
+func (c *keyCounter) add(key, value []byte) error {
+	var kv mvccpb.KeyValue
+	if err := proto.Unmarshal(value, &kv); err != nil {
+		return err
+	}
+	revision, isDeletion := mvcc.BytesToRev(key).Main, mvcc.IsTombstone(key)
+
+	switch {
+	case len(kv.Key) == 0: // see raiseRevision
+	case revision > c.compaction.scheduled && isDeletion: // the history is complete here, so each creation and deletion counts
+		c.keys--
+	case revision > c.compaction.scheduled:
+		if kv.Version == 1 {
+			c.keys++
+		}
+	case !c.seen[string(kv.Key)]: // this is the key's state at the time of the compaction
+		if !isDeletion {
+			c.keys++
+		}
+		if revision > c.compaction.finished { // the key may still have older records
+			c.seen[string(kv.Key)] = true
+		}
+	}
+	return nil
+}
