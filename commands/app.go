@@ -124,6 +124,7 @@ func newApp(env *Env) *cli.App {
 		Commands: []*cli.Command{
 			newDemoCommand(env),
 			newProxyCommand(env),
+			newBackupCommand(env),
 			newDefragCommand(env),
 			newMemberCommand(env),
 			newEtcdCommand(env),

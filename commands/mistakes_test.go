@@ -37,7 +37,13 @@ member recover --config-file missing.yaml
 --endpoints http://10.0.0.1:2379
 proxy stop
 split
-backup x.db
+backup
+backup x.db --keep 7
+backup . --keep 0
+backup missing/x.db
+backup /dev/null
+backup check x.db
+backup --check .
 restore x.db
 compact
 help topics

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"etcdops/commands/backup"
 	"etcdops/commands/clients"
 	"etcdops/commands/control"
 	"etcdops/commands/defrag"
@@ -20,6 +21,8 @@ import (
 
 // documents contains what each command prints with -o json.
 var documents = map[string]reflect.Type{
+	"backup":                  reflect.TypeFor[backup.Result](),
+	"backup --check":          reflect.TypeFor[backup.Checked](),
 	"defrag":                  reflect.TypeFor[defrag.Result](),
 	"member recover":          reflect.TypeFor[memberrecover.Result](),
 	"proxy accept-cluster":    reflect.TypeFor[control.AcceptAnswer](),

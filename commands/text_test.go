@@ -30,6 +30,7 @@ var printsItself = map[string]string{
 	"logs/logs.go":          "it escapes the log",
 	"logs/terminal.go":      "it escapes the log",
 	"memberstart/join.go":   "etcd's own output",
+	"etcdutl.go":            "etcdutl's own output",
 	"members.go":            "a time",
 	"lookup/login.go":       "it prints console.Text",
 	"clients/log.go":        "it escapes keys in a form that --key reads",

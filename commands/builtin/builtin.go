@@ -9,11 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"time"
 
 	"go.etcd.io/etcd/etcdctl/v3/ctlv3"
-	"go.etcd.io/etcd/etcdutl/v3/etcdutl"
 )
 
 // The tools.
@@ -38,7 +35,9 @@ func Main() (code int, isTool bool) {
 	case Etcdctl:
 		ctlv3.MustStart()
 	case Etcdutl:
-		if runSnapshot(os.Args[1:]) != nil { // it has printed the error
+		command, args := snapshotCommand(os.Args[1:])
+		command.SetArgs(args)
+		if command.Execute() != nil { // it has printed the error
 			code = 1
 		}
 	default:
@@ -46,18 +45,4 @@ func Main() (code int, isTool bool) {
 		return 0, false
 	}
 	return code, true
-}
-
-// runSnapshot runs "etcdutl snapshot". etcdutl's global flags are in its package main, which can't be imported.
-func runSnapshot(args []string) error {
-	command := etcdutl.NewSnapshotCommand()
-	command.Annotations = map[string]string{"cobra_annotation_command_display_name": "etcdops etcdutl snapshot"}
-	command.CompletionOptions.DisableDefaultCmd = true
-	command.PersistentFlags().StringVarP(&etcdutl.OutputFormat, "write-out", "w", "simple", "print as simple, table, json, fields or protobuf")
-	command.PersistentFlags().DurationVar(&etcdutl.FlockTimeout, "timeout", 10*time.Second, "wait this long for a locked database; 0 means no limit")
-	if n := slices.Index(args, "snapshot"); n >= 0 {
-		args = slices.Delete(args, n, n+1)
-	}
-	command.SetArgs(args)
-	return command.Execute()
 }

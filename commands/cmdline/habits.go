@@ -139,9 +139,9 @@ var oneMemberHints = map[string]prose.Text{
 	"endpoint hashkv":  "ask all members, with --rev during writes: `etcdops etcdctl endpoint hashkv --cluster --command-timeout 10m`",
 	"move-leader":      "ask the leader: `etcdops etcdctl --endpoints LEADER_URL move-leader NEW_LEADER_ID`; for URLs and IDs: `etcdops proxy members -o wide`",
 	"remove":           removeHint,
-	"snapshot":         "to save one: `etcdops etcdctl snapshot save backup.db`",
+	"snapshot":         "to save one: `etcdops backup backup.db`",
 	"snapshot restore": "that takes several steps: see `etcdops help restore`",
-	"snapshot status":  "use etcdutl for that: `etcdops etcdutl snapshot status FILE`",
+	"snapshot status":  "to verify one: `etcdops backup --check FILE`",
 }
 
 // oneMemberHint returns the entry of oneMemberHints for a command and the words after it, or "".

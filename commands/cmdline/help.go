@@ -42,7 +42,9 @@ func PrintHelp(c *console.Console, l *Line) {
 	if l.HelpAll && d.details != "" {
 		h.paragraph("\n" + d.details)
 	}
-	if d.note != "" {
+	if len(l.Path) == 1 { // the list of all commands leaves no room for an empty line
+		h.paragraph(d.note)
+	} else if d.note != "" {
 		h.paragraph("\n" + d.note)
 	}
 }
@@ -227,7 +229,7 @@ func flagUsage(flag cli.DocGenerationFlag) string {
 	if choice, ok := flag.(*flagspec.Choice); ok {
 		notes = append(notes, strings.Join(choice.Values, "|"))
 	}
-	if value := flag.GetValue(); flag.TakesValue() && value != "" && value != "0s" {
+	if value := flag.GetValue(); flag.TakesValue() && !slices.Contains([]string{"", "0", "0s"}, value) {
 		notes = append(notes, "default "+value)
 	}
 	if len(notes) > 0 {

@@ -16,9 +16,9 @@ func TestOneMemberHints(t *testing.T) {
 		"endpoint --cluster hashkv": "etcdctl endpoint hashkv --cluster --command-timeout 10m\n",
 		"endpoint status":           "etcdops proxy members",
 		"move-leader 4f285d21":      "etcdctl --endpoints LEADER_URL move-leader NEW_LEADER_ID;",
-		"snapshot save a.db":        "etcdops etcdctl snapshot save backup.db\n",
+		"snapshot save a.db":        "etcdops backup backup.db\n",
 		"snapshot restore a.db":     "etcdops help restore\n",
-		"snapshot status a.db":      "etcdutl snapshot status FILE\n",
+		"snapshot status a.db":      "etcdops backup --check FILE\n",
 	} {
 		t.Run(line, func(t *testing.T) {
 			_, err := Parse(program, strings.Fields(line))

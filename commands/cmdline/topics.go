@@ -25,6 +25,7 @@ var topics = map[string]string{
 	"restart":       markdownSection(docs.Maintenance, "Restarting members"),
 	"upgrade":       markdownSection(docs.Maintenance, "Upgrading etcd"),
 	"backup":        markdownSection(docs.Maintenance, "Backups"),
+	"backup-timer":  markdownSection(docs.Maintenance, "A daily backup"),
 	"replace":       markdownSection(docs.Promote, "Replacing a member"),
 	"restore":       markdownSection(docs.Restore, "Restoring a snapshot"),
 	"certificates":  markdownSection(docs.Security, "Renewing certificates"),

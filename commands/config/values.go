@@ -48,7 +48,7 @@ func (g Given) Read(ctx context.Context) (Values, error) { return g.read(ctx, tr
 func (g Given) ReadForStart(ctx context.Context) (Values, error) { return g.read(ctx, false) }
 
 // WithoutFile is like Read, but doesn't open the config file.
-func (g Given) WithoutFile() (Values, error) { return g.override(Values{}) }
+func (g Given) WithoutFile() (Values, error) { return g.Override(Values{}) }
 
 func (g Given) read(ctx context.Context, resolvesPaths bool) (Values, error) {
 	fromFile := Values{}
@@ -61,7 +61,7 @@ func (g Given) read(ctx context.Context, resolvesPaths bool) (Values, error) {
 			fromFile.resolvePaths(file.Text)
 		}
 	}
-	return g.override(fromFile)
+	return g.Override(fromFile)
 }
 
 // settingNames returns the names of all flags, which are also those of the variables and keys.
@@ -82,7 +82,8 @@ func flags(c *cli.Context) Values {
 	return values
 }
 
-func (g Given) override(fromFile Values) (Values, error) {
+// Override returns the settings of a file or an agent, with the variables and flags in their place.
+func (g Given) Override(fromFile Values) (Values, error) {
 	fromVariables, fromFlags := maps.Clone(g.Variables), maps.Clone(g.Flags)
 	fromVariables.SetLastResortAside(fromFile, fromVariables, fromFlags)
 	values := Values{}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -41,6 +43,19 @@ func (d Direct) Call(ctx context.Context, r Request) (answer Answer, err error) 
 		err = ErrNotRoot
 	}
 	return answer, err
+}
+
+// Snapshot writes the snapshot of the request's member. It takes as long as the member answers PINGs.
+func (d Direct) Snapshot(ctx context.Context, r Request, to io.Writer) error {
+	s, err := d.open(ctx, r)
+	if err != nil {
+		return remote.Explain(d.Access.Explain, err)
+	}
+	defer s.client.Close()
+	if err = s.snapshot(ctx, to); remote.IsDenied(err) {
+		return ErrNotRoot
+	}
+	return err
 }
 
 // ServerName returns the name that the certificate at a URL must have, or "" for its host.
@@ -87,6 +102,11 @@ func (d Direct) open(ctx context.Context, r Request) (*session, error) {
 func (s *session) identify(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	if s.Operation == Snapshot { // it changes nothing, so the member may be behind a proxy
+		header, err := remote.Header(ctx, s.client)
+		return cmp.Or(err, remote.CheckMember(header, member.Member{ClusterID: s.ClusterID, ID: s.Member}))
+	}
+
 	header, isProxy, err := remote.Identify(ctx, s.client)
 	switch {
 	case isProxy:
@@ -151,6 +171,22 @@ func (s *session) do(ctx context.Context) (answer Answer, _ error) {
 		err = fmt.Errorf("unknown operation %q", s.Operation)
 	}
 	return answer, err
+}
+
+func (s *session) snapshot(ctx context.Context, to io.Writer) error {
+	asUser, err := s.logIn(ctx)
+	if err != nil {
+		return err
+	}
+	response, err := s.client.SnapshotWithVersion(asUser)
+	if err == nil {
+		defer response.Snapshot.Close()
+		_, err = io.Copy(to, response.Snapshot)
+	}
+	if err == nil || errors.As(err, new(*fs.PathError)) { // the writer's
+		return err
+	}
+	return remote.ExplainCall(ctx, err)
 }
 
 // probeWrites lists the alarms. It only logs in if the member requires that, because a login goes through the log too.

@@ -11,7 +11,7 @@ const (
 	Discover
 	// Defrag changes the cluster. It stands for "member recover" too, which only shares the check for empty flags.
 	Defrag
-	// Etcdctl may change the cluster, or replace a backup. etcdctl reads its own --endpoints and ETCDCTL_ENDPOINTS, so with
+	// Etcdctl may change the cluster, or replace a backup. It stands for "backup" too. etcdctl reads its own --endpoints and ETCDCTL_ENDPOINTS, so with
 	// one of those, the list only chooses the TLS files.
 	Etcdctl
 	// EtcdctlRead is Etcdctl with a command that changes neither the cluster nor a backup, such as get.

@@ -1,10 +1,10 @@
 package etcdctl
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
+	"etcdops/commands/backup"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
@@ -19,14 +19,14 @@ import (
 
 // checkBackup returns an error if the member that would be saved may lack the cluster's data.
 func (cmd *command) checkBackup(ctx context.Context, answer *lookup.Members) error {
-	choices := byPreference(answer, membersHere(ctx, answer))
+	choices := answer.ByPreference(answer.Here(ctx))
 	if len(choices) == 0 { // endpointOf says why
 		return nil
 	}
 	if err := cmd.confirmForBackup(ctx, answer, &choices[0], config.LoginOfEtcdctl(cmd.line.Given["user"], cmd.line.Given["password"])); err != nil {
 		return err
 	}
-	if err := refuseBackup(&choices[0], answer.Evidence); err != nil {
+	if err := backup.CheckStray(&choices[0], answer.Evidence, choices[0].Revision); err != nil {
 		return err
 	}
 
@@ -34,32 +34,6 @@ func (cmd *command) checkBackup(ctx context.Context, answer *lookup.Members) err
 	if m, file := &choices[0], cmd.line.SnapshotFile(); m.Revision == member.EmptyRevision && len(answer.Silent) > 0 && datadir.Exists(file) {
 		return console.UsageError(prose.F("if %s has lost its data, start the other members; to replace the file anyway, add `%s`", m.Name, console.Quote("--endpoints", m.AnsweredAt)),
 			"%s isn't replaced: %s has never stored a key, and %s doesn't answer", file, m.Name, answer.Silent[0])
-	}
-	return nil
-}
-
-// refuseBackup returns an error if a member is a stray member that nobody has chosen, or is empty beside another
-// cluster or half. It does no I/O.
-func refuseBackup(m *health.Row, e health.Evidence) error {
-	verdict := health.Judge(e)
-	hint := prose.F("to see which data counts, run `etcdops members`; to save %s anyway, add `%s`", m.Name, console.Quote("--endpoints", m.AnsweredAt))
-	for _, other := range e.Foreign {
-		isStray := other.ListsMember && verdict.Has(health.Stray)
-		mayBeStray := other.NeedsUser && other.Revision > m.Revision
-		if (isStray || mayBeStray) && !e.IsChosen {
-			hint = prose.F("to save that cluster, add `%s`; to save %s, add `%s`",
-				console.Quote("--endpoints", cmp.Or(other.ClientURL, "URL")), m.Name, console.Quote("--endpoints", m.AnsweredAt))
-			return console.UsageError(hint, "%s runs alone, and may be a stray member of cluster %s", m.Name, other.ClusterID)
-		}
-	}
-	if e.StrayOf != 0 {
-		return console.UsageError(hint, "%s runs alone, and cluster %s has had a higher revision", m.Name, e.StrayOf)
-	}
-
-	isInPlaceOf := func(other health.Row) bool { return other.OtherClusterID != 0 }
-	hasRival := len(e.Foreign) > 0 || verdict.Has(health.Split) || slices.ContainsFunc(e.Members, isInPlaceOf)
-	if m.Revision == member.EmptyRevision && hasRival {
-		return console.UsageError(hint, "%s has never stored a key, and isn't the only etcd that the settings lead to", m.Name)
 	}
 	return nil
 }
@@ -96,7 +70,7 @@ func (cmd *command) confirmForBackup(ctx context.Context, answer *lookup.Members
 	if verdict := health.Judge(asUser.Evidence); verdict.Has(health.Split) {
 		return cmd.confirmHalf(chosen, verdict)
 	}
-	return refuseBackup(chosen, asUser.Evidence)
+	return backup.CheckStray(chosen, asUser.Evidence, chosen.Revision)
 }
 
 // confirmHalf returns an error if the chosen member is in the smaller half of a split cluster, and the larger one serves.

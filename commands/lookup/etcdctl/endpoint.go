@@ -9,7 +9,6 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
 	"etcdops/discover/health"
-	"etcdops/discover/member"
 	"etcdops/discover/prose"
 )
 
@@ -38,8 +37,8 @@ func (cmd *command) connection(ctx context.Context) (Connection, error) {
 // endpointOf returns the URL of the preferred member or, for a command that must outlive that member, those of all
 // voters that serve.
 func (cmd *command) endpointOf(ctx context.Context, answer *lookup.Members) (string, error) {
-	here := membersHere(ctx, answer)
-	members := byPreference(answer, here)
+	here := answer.Here(ctx)
+	members := answer.ByPreference(here)
 	if plain := answer.Evidence.Members.Answering(); len(members) == 0 && len(plain) > 0 {
 		if len(answer.Fallbacks) > 0 {
 			cmd.Notef("the endpoint is %s, because no member advertises a URL with TLS", answer.Fallbacks[0])
@@ -72,18 +71,6 @@ func (cmd *command) endpointOf(ctx context.Context, answer *lookup.Members) (str
 	return m.AnsweredAt, nil
 }
 
-// byPreference returns the members that answer, the best endpoint first. A member may appear more than once.
-func byPreference(answer *lookup.Members, here health.Rows) health.Rows {
-	// Among equally healthy members, the one in the config file comes first, and then this machine's.
-	all := answer.Evidence.Members
-	answering := slices.Concat(all.Where(answer.IsInFile), here, all).Answering().Where(func(m *health.Row) bool {
-		return !answer.OnlyTLS || member.UsesTLS(m.AnsweredAt)
-	})
-
-	usable := answering.Voters().Serving().Where(func(m *health.Row) bool { return m.Used })
-	return slices.Concat(usable, answering.Voters(), answering)
-}
-
 // withOtherVoters returns first, and the URLs of the voters that serve with the same scheme: etcdctl decides by its
 // first endpoint whether all of them use TLS.
 func withOtherVoters(first string, members health.Rows) []string {
@@ -95,24 +82,4 @@ func withOtherVoters(first string, members health.Rows) []string {
 		}
 	}
 	return urls
-}
-
-// membersHere returns the member that the agent or a platform runs, or else all with an address of this machine.
-func membersHere(ctx context.Context, answer *lookup.Members) health.Rows {
-	all := answer.Evidence.Members
-	here := all.Where(func(m *health.Row) bool {
-		isAgents := m.ID != 0 && answer.Own != nil && m.ID == answer.Own.ID
-		return isAgents || (answer.IsFileHere && answer.IsInFile(m))
-	})
-	if len(here) > 0 {
-		return here
-	}
-
-	return all.Where(func(m *health.Row) bool {
-		urls := slices.DeleteFunc(slices.Clone(m.PeerURLs), member.IsDefaultURL)
-		if slices.Contains(m.ClientURLs, m.AnsweredAt) {
-			urls = append(urls, m.AnsweredAt)
-		}
-		return lookup.IsHere(ctx, urls)
-	})
 }

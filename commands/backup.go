@@ -1,0 +1,77 @@
+package commands
+
+import (
+	"context"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"etcdops/commands/backup"
+	"etcdops/commands/cmdline"
+	"etcdops/commands/config"
+	"etcdops/commands/console"
+	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/choose"
+)
+
+func newBackupCommand(env *Env) *cli.Command {
+	return &cli.Command{
+		Name:      "backup",
+		Category:  categoryChange,
+		Usage:     "save a snapshot and verify it, or check a file",
+		ArgsUsage: "PATH",
+		Description: `Saves a snapshot of the cluster, and gives the file its name once it is verified. If PATH is a directory,
+the name has the cluster ID, the time and the revision. For a timer, see "etcdops help backup-timer".
+
+It finds the cluster as "etcdops etcdctl" does, and takes a voter that has all the data. A worse backup never
+replaces a better one: it gets another name, and the command exits with 1.
+
+Usual flags: keep check user password-file endpoints
+
+Examples:
+  etcdops backup backup.db
+  etcdops backup /var/backups/etcd --keep 7
+  etcdops backup --check backup.db`,
+		Flags: slices.Concat([]cli.Flag{
+			&cli.IntFlag{Name: "keep", Usage: "after a success, keep only this cluster's newest `N` backups in the directory (default: all)"},
+			&cli.BoolFlag{Name: "check", Usage: "only verify the snapshot in PATH, which needs no cluster"},
+			cmdline.OutputFlag(console.FormatJSON),
+		}, lookup.LoginFlags(), []cli.Flag{lookup.DataDirFlag()}, config.SourceFlags()),
+		Action: interruptible(func(ctx context.Context, c *cli.Context) error { return runBackup(ctx, env, c) }),
+	}
+}
+
+func runBackup(ctx context.Context, env *Env, c *cli.Context) error {
+	path, format := c.Args().First(), c.String(cmdline.Output)
+	switch {
+	case c.Args().Len() > 1:
+		return console.UsageError("name one path; to check a file, use `etcdops backup --check FILE`", "unexpected argument %q", c.Args().Get(1))
+	case path == "":
+		return console.UsageError("name a file, or for a new backup also a directory", "the path is missing")
+	case c.IsSet("keep") && c.Bool("check"):
+		return console.UsageError("leave one of them out", "--keep and --check can't be combined")
+	case c.IsSet("keep") && c.Int("keep") < 1:
+		return console.UsageError("to keep all backups, leave it out", "--keep must be at least 1")
+	case c.Bool("check"):
+		return backup.Check(ctx, &env.Console, path, format)
+	}
+
+	destination, err := backup.Open(path, c.Int("keep"))
+	if err != nil {
+		return err
+	}
+	defer destination.Close()
+
+	login, err := lookup.Login(ctx, &env.Console, c.String("user"), c.String("password-file"))
+	if err != nil {
+		return err
+	}
+	target, err := env.finder().ForCluster(ctx, choose.Etcdctl, config.NewGiven(c, env.Getenv), login)
+	if err != nil {
+		return err
+	}
+	if err := target.CheckRivals(ctx, false); err != nil {
+		return err
+	}
+	return backup.Run(ctx, &env.Console, target, destination, format)
+}
