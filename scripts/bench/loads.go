@@ -134,6 +134,18 @@ func loads() []*workload {
 			limits: []limit{{metric: memberCPU, atMost: 2.5}},
 		},
 		{
+			name: "backup-100mb", summary: "\"etcdops backup\" beside etcdctl's \"snapshot save\" and etcdutl's \"snapshot status\", with 100 MB in values of 1 kB",
+			run: backup{keys: 75_000, valueSize: 1000}.run, rounds: 15, limits: backupLimits, keepLimits: true,
+		},
+		{
+			name: "backup-1gb", summary: "The same with 1 GB",
+			run: backup{keys: 750_000, valueSize: 1000}.run, rounds: 5, limits: backupLimits, keepLimits: true,
+		},
+		{
+			name: "backup-1gb-large", summary: "The same with 1 GB in values of 100 kB, for which the checksum is most of the work",
+			run: backup{keys: 10_000, valueSize: 100_000}.run, rounds: 5, limits: backupLimits, keepLimits: true,
+		},
+		{
 			name: "promotion", summary: "A proxy becomes the second member of its cluster while some clients use its port and others use the first member directly",
 			run: promotion, rounds: 3,
 			limits: []limit{
