@@ -226,6 +226,8 @@ type State struct {
 	Left     []string        `json:"left,omitempty"`
 	Staged   *Staged         `json:"staged,omitempty"` // only in PhaseProxy
 
+	InitialCluster string `json:"-"` // the members when this one joined
+
 	// The following fields are about the last operation.
 	Running    bool              `json:"running"`
 	Err        error             `json:"-"`
@@ -250,7 +252,7 @@ func (p *Promoter) State() State {
 	s, j := p.last, p.journal
 	s.Phase, s.Staged = j.phase(), p.staged
 	if j != nil {
-		s.Plan, s.MemberID = new(j.Plan), j.MemberID
+		s.Plan, s.MemberID, s.InitialCluster = new(j.Plan), j.MemberID, j.InitialCluster
 		s.Done, s.Left = j.steps()
 		if j.MemberID != 0 {
 			s.Variables = p.Variables(s.Plan, j.InitialCluster)

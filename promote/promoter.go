@@ -26,6 +26,7 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/access"
 	"etcdops/discover/datadir"
+	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/discover/source"
 	"etcdops/promote/cluster"
@@ -130,6 +131,11 @@ func ReadState(dataDir string) (State, *OutsideError, error) {
 	err := p.Open()
 	defer p.CloseJournal()
 	return p.State(), p.Outside(), err
+}
+
+// Member returns the member as its plan describes it. s must have a plan.
+func (s State) Member() member.Member {
+	return member.Member{ID: s.MemberID, Name: s.Plan.Name, PeerURLs: s.Plan.PeerURLs, ClientURLs: s.Plan.AdvertiseClientURLs}
 }
 
 // ReadMember takes the read-only steps of a member's start. State then has the plan that etcd would get.

@@ -137,6 +137,8 @@ func (p *Promoter) restartAround(ctx context.Context, work func(context.Context)
 	if err == nil {
 		err = work(ctx)
 	}
+	p.locked(p.readChanges) // a restore changes the IDs
+	p.storeChanges()
 	startErr := p.startAgain(ctx)
 	if err != nil {
 		return err

@@ -42,7 +42,7 @@ func (h *handlers) serve(ctx context.Context) (stop func(), err error) {
 	control.DiscoveryRoute.Handle(mux, h.discovery)
 	control.AcceptRoute.Handle(mux, h.acceptCluster)
 	control.StateRoute.Handle(mux, h.state)
-	control.RecoverRoute.Handle(mux, h.recoverMember)
+	control.HandleRecover(mux, h.recoverMember)
 	control.RecoveryRoute.Handle(mux, h.recoveryState)
 	control.HandleTraffic(mux, h.traffic)
 	for _, action := range []control.Action{control.Preview, control.Propose, control.Start, control.Continue, control.Abort, control.Discard, control.Update} {

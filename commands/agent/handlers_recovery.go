@@ -37,36 +37,53 @@ func (l *lastRecovery) Sayf(format string, args ...any) {
 }
 
 // recoverMember checks a recovery, and begins it in the background. If the recovery is refused, etcd keeps running.
-func (h *handlers) recoverMember(ctx context.Context, request control.RecoverRequest) (control.Recovery, error) {
+func (h *handlers) recoverMember(ctx context.Context, request control.RecoverRequest) control.Recovery {
 	h.checking.Lock()
 	defer h.checking.Unlock()
 
 	state, dataDir := h.promoter.State(), h.promoter.DataDir
-	if last := h.recovery.state(); last.Running {
-		return last, nil
-	} else if state.Phase != promote.PhaseMember {
-		return *control.MustStop(dataDir, "the member's "+control.ChangeOf(state.Phase.IsDemotion()).Noun+" is in progress"), nil
-	}
-	list, isListed := h.listWith(ctx, state.MemberID)
-	if !isListed {
-		return *control.MustStop(dataDir, "etcdops runs the member, but has no member list that contains it"), nil
+	switch last := h.recovery.state(); {
+	case last.Running && request.Snapshot != nil && !request.Snapshot.Is(last.Plan.Snapshot):
+		return *control.RecoveryOf(nil, recovery.RefuseLocked(dataDir))
+	case last.Running:
+		return last
+	case state.Phase != promote.PhaseMember:
+		return *control.MustStop(dataDir, request.Snapshot, "the member's "+control.ChangeOf(state.Phase.IsDemotion()).Noun+" is in progress")
 	}
 
 	r := &recovery.Recovery{
 		Shown: dataDir, Etcd: cmp.Or(request.Etcd, state.Plan.EtcdPath()), IsOwnEtcd: request.Etcd == "",
 		Inspector: h.follower.Inspector(remote.Credentials{}), Environ: h.Environ, Progress: &h.recovery, Journaled: h.Journaled,
+		Snapshot: request.Snapshot, Settings: recovery.Settings{Own: state.Member(), Members: h.follower.Last().Members},
 	}
 	r.DataDir, r.WALDir = dataDir, state.Plan.WALDir
-	plan, err := r.CheckRunning(ctx, state.MemberID, list)
-	if err != nil || request.DryRun || plan.IsAlone() {
-		return *control.RecoveryOf(plan, err), nil
+	checked := h.checkRecovery(ctx, r, state.MemberID)
+	plan := checked.Plan
+	if checked.Failure != nil || request.DryRun || plan.IsAlone() {
+		return *checked
+	}
+	if r.Snapshot != nil {
+		if err := r.Receive(ctx, request.Content); err != nil {
+			return *control.RecoveryOf(plan, err)
+		}
 	}
 
 	h.recovery.Lock()
 	defer h.recovery.Unlock()
 	h.recovery.Recovery = control.Recovery{Plan: plan, Running: true}
 	go h.runRecovery(ctx, r)
-	return h.recovery.Recovery, nil
+	return h.recovery.Recovery
+}
+
+func (h *handlers) checkRecovery(ctx context.Context, r *recovery.Recovery, id member.MemberID) *control.Recovery {
+	if r.Snapshot != nil {
+		return control.RecoveryOf(r.CheckRestore(ctx))
+	}
+	list, isListed := h.listWith(ctx, id)
+	if !isListed {
+		return control.MustStop(r.DataDir, nil, "etcdops runs the member, but has no member list that contains it")
+	}
+	return control.RecoveryOf(r.CheckRunning(ctx, id, list))
 }
 
 // listWith waits a short time for a member list that has this member. After a restart, only the member's own etcd can
@@ -94,9 +111,16 @@ func (h *handlers) runRecovery(ctx context.Context, r *recovery.Recovery) {
 		return err
 	})
 
+	r.Close()
+	if plan != nil && plan.NewClusterID != 0 {
+		if _, err := h.acceptCluster(ctx, control.AcceptRequest{ClusterID: plan.NewClusterID}); err != nil {
+			h.logger.Warn("commands won't find the restored cluster until the next start", "error", err)
+		}
+	}
+
 	result := control.RecoveryOf(plan, err)
 	if errors.Is(err, promote.ErrNotOpen) {
-		result = control.MustStop(r.DataDir, "etcdops runs the member, but can't start its etcd")
+		result = control.MustStop(r.DataDir, r.Snapshot, "etcdops runs the member, but can't start its etcd")
 	}
 	if err != nil {
 		h.logger.Error("the recovery has failed", "error", err)

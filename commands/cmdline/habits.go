@@ -140,7 +140,7 @@ var oneMemberHints = map[string]prose.Text{
 	"move-leader":      "ask the leader: `etcdops etcdctl --endpoints LEADER_URL move-leader NEW_LEADER_ID`; for URLs and IDs: `etcdops proxy members -o wide`",
 	"remove":           removeHint,
 	"snapshot":         "to save one: `etcdops backup backup.db`",
-	"snapshot restore": "that takes several steps: see `etcdops help restore`",
+	"snapshot restore": "use `etcdops member recover --snapshot FILE`: see `etcdops help restore`",
 	"snapshot status":  "to verify one: `etcdops backup --check FILE`",
 }
 

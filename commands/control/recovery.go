@@ -3,7 +3,10 @@ package control
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"io"
+	"net/http"
 
 	"etcdops/commands/console"
 	"etcdops/discover/datadir"
@@ -17,7 +20,14 @@ import (
 type RecoverRequest struct {
 	Etcd   string `json:"etcd,omitempty"` // instead of the member's own
 	DryRun bool   `json:"dry_run,omitempty"`
+
+	Snapshot *recovery.Snapshot `json:"snapshot,omitempty"`
+	// Content is the snapshot's file, which the agent may not be allowed to open. It follows the JSON, except in a dry run.
+	Content io.Reader `json:"-"`
 }
+
+// ErrNoRestore means that an agent is too old for a RecoverRequest with a snapshot.
+var ErrNoRestore = errors.New("the member runs under an earlier etcdops, which can't restore a snapshot")
 
 // Recovery is the plan, the progress or the result of a recovery. It is empty if the agent has begun none.
 type Recovery struct {
@@ -30,7 +40,28 @@ type Recovery struct {
 
 // Recover returns the plan, and begins the recovery unless it is a dry run. If one is running, it returns that.
 func (c *Client) Recover(ctx context.Context, r RecoverRequest) (*Recovery, error) {
+	if r.Snapshot != nil {
+		return restoreRoute.call(ctx, c, r)
+	}
 	return RecoverRoute.call(ctx, c, r)
+}
+
+// HandleRecover answers the requests of Client.Recover with f, which must not use the Content after it has returned.
+func HandleRecover(mux *http.ServeMux, f func(context.Context, RecoverRequest) Recovery) {
+	handle := func(w http.ResponseWriter, req *http.Request) {
+		var asked RecoverRequest
+		decoder := json.NewDecoder(io.LimitReader(req.Body, requestLimit))
+		if err := decoder.Decode(&asked); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		asked.Content = io.MultiReader(decoder.Buffered(), req.Body)
+		answer := f(context.WithoutCancel(req.Context()), asked)
+		_, _ = io.Copy(io.Discard, req.Body) // otherwise, the command gets a broken pipe instead of a refusal
+		_ = json.NewEncoder(w).Encode(answer)
+	}
+	mux.HandleFunc(RecoverRoute.method+" "+RecoverRoute.path, handle)
+	mux.HandleFunc(restoreRoute.method+" "+restoreRoute.path, handle)
 }
 
 // Recovery returns the agent's last recovery.
@@ -53,7 +84,7 @@ func RecoveryOf(plan *recovery.Plan, err error) *Recovery {
 		}
 	case errors.Is(err, promote.ErrNotServing):
 		f.Message, f.Hint = "the member is a cluster of one, but "+f.Message, "see why with: `etcdops status`"
-	case errors.Is(err, recovery.ErrMayBeDone):
+	case errors.Is(err, recovery.ErrMayBeDone), errors.Is(err, recovery.ErrHalfRestored):
 		f.Hint = "check the disk, and run this command again"
 	default:
 		f.Code, f.Message = console.ExitFailed, "the member's data is unchanged: "+f.Message
@@ -63,8 +94,8 @@ func RecoveryOf(plan *recovery.Plan, err error) *Recovery {
 	return r
 }
 
-// MustStop returns the refusal for a member whose agent can't do the work.
-func MustStop(dataDir, why string) *Recovery {
-	hint := prose.F("stop its service, and run: `etcdops member recover --data-dir %s`", console.Quote(dataDir))
+// MustStop returns the refusal for a member whose agent can't do the work. snapshot may be nil.
+func MustStop(dataDir string, snapshot *recovery.Snapshot, why string) *Recovery {
+	hint := prose.F("stop its service, and run: %s", snapshot.Command(dataDir))
 	return RecoveryOf(nil, &recovery.RefusedError{Code: recovery.EtcdRuns, Problem: prose.Problem{Message: why, Hint: hint}})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"time"
@@ -55,7 +56,11 @@ func (r Route[Request, Answer]) send(ctx context.Context, c *Client, request Req
 		return nil, c.failure(ctx, &remote.TooLargeError{What: "request", Limit: requestLimit})
 	}
 
-	req, _ := http.NewRequestWithContext(ctx, r.method, "http://proxy"+r.path, bytes.NewReader(asked)) // can't fail for these paths
+	var content io.Reader = bytes.NewReader(asked)
+	if r, ok := any(request).(RecoverRequest); ok && r.Content != nil {
+		content = io.MultiReader(content, r.Content)
+	}
+	req, _ := http.NewRequestWithContext(ctx, r.method, "http://proxy"+r.path, content) // can't fail for these paths
 	req.Header.Set(marksField, "1")
 	if r, ok := any(request).(MembersRequest); ok && r.Name != "" { // the agent of 1.3.0 ignores the login in the body
 		req.SetBasicAuth(r.Name, r.Password)
@@ -82,6 +87,8 @@ func (r Route[Request, Answer]) send(ctx context.Context, c *Client, request Req
 		return nil, &refusal
 	case res.StatusCode == http.StatusNotFound && isReport: // only one release lacks that route
 		return nil, &OldAgentError{"0.1.0"}
+	case res.StatusCode == http.StatusNotFound && r.path == restoreRoute.path:
+		return nil, ErrNoRestore
 	}
 	return nil, fmt.Errorf("the proxy at %s responded with %s: %s", c.Path, res.Status, body)
 }

@@ -44,7 +44,7 @@ func (cmd *command) find(ctx context.Context) (localMember, error) {
 			case err != nil:
 				return nil, agent.Failure(ctx, err)
 			case state.Phase != promote.PhaseProxy:
-				return &running{cmd.Console, agent, cmd.Etcd}, cmd.checkVariables(ctx, agent.DataDir)
+				return &running{cmd, agent}, cmd.checkVariables(ctx, agent.DataDir)
 			}
 		} else if !errors.Is(err, lookup.ErrNoProxy) {
 			return nil, console.Fail(console.ExitRefused, err, nameDataHint+", as its user or as root")
@@ -56,7 +56,11 @@ func (cmd *command) find(ctx context.Context) (localMember, error) {
 			return nil, err
 		}
 	}
-	if cmd.Flags["data-dir"].Text == "" && file != nil && file.Platform.ManagesMembers() {
+	switch {
+	case file == nil || !file.Platform.ManagesMembers():
+	case cmd.snapshot != nil && file.Platform.Restore != "":
+		return nil, console.Fail(console.ExitRefused, fmt.Errorf("%s manages this member, and has its own way to restore a snapshot", file.Platform.Name), file.Platform.Restore)
+	case cmd.snapshot == nil && cmd.Flags["data-dir"].Text == "":
 		return nil, console.Fail(console.ExitRefused, fmt.Errorf("%s manages this member, and has its own way to recover it", file.Platform.Name),
 			prose.F("a recovery loses the writes that this member lacks; only if `etcdops members` advises one here, keep all other members off, and %s", file.Platform.Recover))
 	}
@@ -110,22 +114,33 @@ func (cmd *command) namedFile(ctx context.Context) (file *platform.Etcd, err err
 // is "", it returns the settings of the only member, or an error.
 func (cmd *command) localFile(dataDir string) (*platform.Etcd, error) {
 	var unread error
-	var found []*platform.Etcd
+	var found, withoutData []*platform.Etcd
 	for _, file := range platform.Find(cmd.Root) {
 		unread = cmp.Or(unread, file.Err)
-		isIn := func(dir string) bool { return sameFile(dir, file.DataDir()) }
+		isIn := func(dir string) bool {
+			return dir != "" && (filepath.Clean(dir) == filepath.Clean(file.DataDir()) || sameFile(dir, file.DataDir()))
+		}
 		switch {
 		case !file.IsMember(), slices.ContainsFunc(found, func(other *platform.Etcd) bool { return isIn(other.DataDir()) }):
 			// The file describes no member, or a member that an earlier file has described.
 		case isIn(dataDir), dataDir == "" && (file.Platform.ManagesMembers() || mayHaveData(file.DataDir())):
 			found = append(found, file)
+		case dataDir == "" && file.DataDir() != "":
+			withoutData = append(withoutData, file)
 		}
 	}
+	if len(found) == 0 && cmd.snapshot != nil {
+		found = withoutData
+	}
+
 	switch {
 	case dataDir != "":
 		return cmp.Or(found...), nil
 	case unread != nil: // the unreadable file may describe the member that is meant
 		return nil, unread
+	case len(found) == 0 && cmd.snapshot != nil:
+		return nil, console.UsageError("name its etcd settings with --config-file, such as kubeadm's etcd.yaml, or a promoted member's directory with --data-dir",
+			"found no member's settings on this machine")
 	case len(found) == 0:
 		return nil, console.UsageError(nameDataHint, "found no member's data on this machine")
 	case len(found) > 1:

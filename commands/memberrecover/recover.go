@@ -24,6 +24,7 @@ type Options struct {
 	config.Given        // the variables may be meant for another etcd, so they are only compared
 	DataDir      string // see lookup.Finder.NamedDir
 	Etcd         string // a path, "embedded" or ""
+	Snapshot     string // the file to restore, or ""
 	DryRun       bool
 	Yes          bool
 	AsJSON       bool
@@ -61,6 +62,9 @@ type command struct {
 	Options
 	start prose.Text     // the sentence that tells the operator to start the member; "" if its agent starts it
 	file  *platform.Etcd // the settings of a stopped member; may be nil
+
+	snapshot *recovery.Snapshot // nil without --snapshot
+	content  io.Reader          // the snapshot's file
 }
 
 // Run makes this machine's member a cluster of one.
@@ -70,6 +74,19 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 	}
 
 	d := &command{Finder: finder, Options: opts}
+	if d.Snapshot != "" {
+		file, err := openSnapshot(d.Snapshot)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		if err := d.checkSnapshot(ctx, file); errors.As(err, new(*recovery.RefusedError)) {
+			return d.finish(ctx, control.RecoveryOf(nil, err))
+		} else if err != nil {
+			return err
+		}
+	}
+
 	member, err := d.find(ctx)
 	if refusals := console.RefusalsOf(err); len(refusals) > 0 && d.AsJSON {
 		return errors.Join(d.PrintJSON(Result{State: StateRefused, Refusals: refusals}), err)
@@ -82,6 +99,9 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 	switch {
 	case err != nil:
 		return err
+	case d.DryRun && r.Plan != nil && len(r.Plan.Obstacles) > 0: // people try a backup while the cluster still serves
+		d.showPlan(r.Plan)
+		return d.document(StatePlanned, &control.Recovery{Plan: r.Plan})
 	case r.Failure != nil || r.Plan.IsAlone():
 		return d.finish(ctx, r)
 	case r.Running:

@@ -164,7 +164,7 @@ func TestOwnerRefuses(t *testing.T) {
 	needs.Root(t)
 	const etcd, third = 12345, 12346
 	dir := t.TempDir()
-	m := &stopped{recovery.Recovery{Paths: storage.Paths{DataDir: dir}}}
+	m := &stopped{Recovery: recovery.Recovery{Paths: storage.Paths{DataDir: dir}}}
 	writeFile(t, m.Database(), "")
 	must(t, os.Chown(m.Database(), etcd, etcd))
 
@@ -178,7 +178,7 @@ func TestOwnerRefuses(t *testing.T) {
 
 	// The relative path needs no access to the directories above.
 	t.Chdir(dir)
-	relative := &stopped{recovery.Recovery{Paths: storage.Paths{DataDir: "."}}}
+	relative := &stopped{Recovery: recovery.Recovery{Paths: storage.Paths{DataDir: "."}}}
 	must(t, os.Chmod(dir, 0o755), os.Chmod("member", 0o755), os.Chmod("member/snap", 0o755), syscall.Seteuid(third))
 	_, err := relative.owner(nil)
 	must(t, syscall.Seteuid(0))
@@ -191,5 +191,39 @@ func TestOwnerRefuses(t *testing.T) {
 	must(t, os.Chown(theirs, third, third), os.Symlink(filepath.Join(theirs, "wal"), m.WAL()))
 	if _, err := m.owner(nil); codeOf(err) != console.ExitRefused {
 		t.Errorf("with a third user's directory: got %v", err)
+	}
+}
+
+// A restore also takes a member without data, but not one of a platform with its own restore.
+func TestFindForRestore(t *testing.T) {
+	const (
+		ofA     = "name: a\ndata-dir: ROOT/a\nlisten-peer-urls: http://192.0.2.1:2380\n"
+		ofGone  = "name: gone\ndata-dir: ROOT/gone\nlisten-peer-urls: http://192.0.2.2:2380\n"
+		pod     = "apiVersion: v1\nkind: Pod\nspec:\n  containers:\n  - name: etcd\n    command: [etcd, --data-dir=ROOT/gone]\n"
+		yml     = "etc/etcd/etcd.conf.yml"
+		kubeadm = "etc/kubernetes/manifests/etcd.yaml"
+	)
+	for name, test := range map[string]struct {
+		files map[string]string
+		hint  string // "" if the member is found
+	}{
+		"one of two has data":     {map[string]string{yml: ofGone, "etc/etcd/etcd.conf.yaml": ofA}, ""},
+		"its owner is unknown":    {map[string]string{yml: ofGone}, "install -d"},
+		"a pod of another user":   {map[string]string{kubeadm: pod + "    securityContext: {runAsUser: 1000}\n"}, "install -d"},
+		"the manifest is missing": {nil, "--config-file"},
+		"k3s":                     {map[string]string{"var/lib/rancher/k3s/server/db/etcd/config": ofA}, "k3s server --cluster-reset --cluster-reset-restore-path"},
+		"RKE2":                    {map[string]string{"var/lib/rancher/rke2/server/db/etcd/config": ofA}, "rke2 server --cluster-reset --cluster-reset-restore-path"},
+	} {
+		root := t.TempDir()
+		writeFile(t, filepath.Join(root, "a/member/snap/db"), "")
+		for path, text := range test.files {
+			writeFile(t, filepath.Join(root, path), strings.ReplaceAll(text, "ROOT", root))
+		}
+
+		cmd := newCommand(root)
+		cmd.snapshot = new(recovery.Snapshot)
+		if _, err := cmd.find(t.Context()); (err == nil) != (test.hint == "") || (err != nil && !strings.Contains(string(console.Hint(err)), test.hint)) {
+			t.Errorf("%s: got %v, with the hint %q", name, err, console.Hint(err))
+		}
 	}
 }

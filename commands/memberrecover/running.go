@@ -8,6 +8,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/lookup"
+	"etcdops/discover/prose"
 )
 
 // followInterval is the time between two requests for the agent's progress.
@@ -15,14 +16,22 @@ const followInterval = 100 * time.Millisecond
 
 // running is a promoted member whose agent runs, and does the work.
 type running struct {
-	*console.Console
+	*command
 	agent *lookup.Agent
-	etcd  string
 }
 
 func (m *running) check(ctx context.Context) (*control.Recovery, error) {
-	r, err := m.agent.Client().Recover(ctx, control.RecoverRequest{Etcd: m.etcd, DryRun: true})
-	if err != nil {
+	r, err := m.agent.Client().Recover(ctx, control.RecoverRequest{Etcd: m.Etcd, DryRun: true, Snapshot: m.snapshot})
+	switch {
+	case errors.Is(err, control.ErrNoRestore) && m.DryRun: // this process can make the plan, too
+		stopped, err := m.openStopped(ctx, m.agent.DataDir, nil)
+		if err != nil {
+			return nil, err
+		}
+		return stopped.check(ctx)
+	case errors.Is(err, control.ErrNoRestore):
+		return control.MustStop(m.agent.DataDir, m.snapshot, err.Error()), nil
+	case err != nil:
 		return nil, m.agent.Failure(ctx, err)
 	}
 	return r, nil
@@ -30,14 +39,17 @@ func (m *running) check(ctx context.Context) (*control.Recovery, error) {
 
 func (m *running) recover(ctx context.Context) (*control.Recovery, error) {
 	client := m.agent.Client()
-	r, err := client.Recover(ctx, control.RecoverRequest{Etcd: m.etcd})
+	r, err := client.Recover(ctx, control.RecoverRequest{Etcd: m.Etcd, Snapshot: m.snapshot, Content: m.content})
 	for shown := 0; ; r, err = client.Recovery(ctx) {
 		switch {
 		case ctx.Err() != nil:
-			return nil, console.Fail(console.ExitInterrupted, errors.New("interrupted, but the recovery continues without this command"),
+			return nil, console.Fail(console.ExitInterrupted, errors.New("interrupted, but a recovery that has begun continues without this command"),
 				"run this command again to see the progress")
 		case errors.Is(err, control.ErrNoAnswer):
 			continue
+		case m.snapshot != nil && (err != nil || r.Plan == nil && r.Failure == nil):
+			return nil, console.Fail(console.ExitHalfway, errors.New("the member's process has exited, and the restore may be incomplete"),
+				prose.F("stop its service, and run: %s", m.snapshot.Command(m.agent.DataDir)))
 		case err != nil, r.Plan == nil && r.Failure == nil: // a new agent knows nothing about it
 			return nil, console.Fail(console.ExitHalfway, errors.New("the member's process has exited; its data is either unchanged or recovered"),
 				"start it again with the same flags as before, then repeat this command")

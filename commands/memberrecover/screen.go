@@ -3,6 +3,7 @@ package memberrecover
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -11,15 +12,31 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
 	"etcdops/commands/platform"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/promote/recovery"
 )
 
-func (cmd *command) showPlan(plan *recovery.Plan) {
-	var rows []console.Definition
-	add := func(term, format string, args ...any) {
-		rows = append(rows, console.Definition{Term: term, Text: console.Textf(format, args...)})
+type planRows []console.Definition
+
+func (r *planRows) add(term, format string, args ...any) {
+	*r = append(*r, console.Definition{Term: term, Text: console.Textf(format, args...)})
+}
+
+func (cmd *command) showRows(rows planRows) {
+	for _, line := range console.Definitions(rows, len("keep off"), cmd.StderrWidth) {
+		cmd.Sayf("%s", line)
 	}
+}
+
+func (cmd *command) showPlan(plan *recovery.Plan) {
+	if plan.Snapshot != nil {
+		cmd.showRestorePlan(plan)
+		return
+	}
+
+	var rows planRows
+	add := rows.add
 	add("data", "%s", plan.DataDir)
 	if plan.LastIndex > 0 {
 		add("log", "ends at term %d, index %d", plan.LastTerm, plan.LastIndex)
@@ -41,11 +58,54 @@ func (cmd *command) showPlan(plan *recovery.Plan) {
 	add("keep off", "%s", describe(plan.Removed))
 
 	cmd.Sayf("%s becomes the only member of cluster %s.\n", plan.Name(), plan.ClusterID)
-	for _, line := range console.Definitions(rows, len("keep off"), cmd.StderrWidth) {
-		cmd.Sayf("%s", line)
-	}
+	cmd.showRows(rows)
 	cmd.Sayf("\nWrites that %s lacks are lost, and all watchers must read their keys again.", plan.Name())
 	cmd.Sayf("Make sure that the other members are off, and stay off. If only the network has failed, they could go on as a second cluster with the same ID.\n")
+}
+
+func (cmd *command) showRestorePlan(plan *recovery.Plan) {
+	var rows planRows
+	s := plan.Snapshot
+	rows.add("snapshot", "%s", s.Path)
+	rows.add("content", "intact: revision %d, %s, %s", s.Revision, english.Plural(int(s.Keys), "key", ""), humanize.Bytes(uint64(s.Size)))
+	if plan.MembersDiffer && len(s.Members) > 0 {
+		rows.add("members", "the snapshot has other members than this cluster: %s", describe(s.Members))
+	}
+	if len(s.Alarms) > 0 {
+		rows.add("alarms", "the snapshot has %s, which the restore disarms", strings.Join(s.Alarms, " and "))
+	}
+	rows.add("data", "%s", plan.DataDir)
+	rows.add("lost", "%s", describeLoss(plan))
+	if plan.Backup != "" {
+		rows.add("copy", "%s (%s)", plan.Backup, humanize.Bytes(uint64(plan.BackupSize)))
+	}
+	rows.add("revision", "raised and compacted, which ends all watches and the history")
+	rows.add("etcd", "%s (%s)", plan.Etcd.Version, plan.Etcd.Path)
+	if len(plan.Removed) > 0 {
+		rows.add("keep off", "%s", describe(plan.Removed))
+	}
+
+	cmd.Sayf("%s becomes a new cluster of one, at %s.\n", plan.Name(), strings.Join(plan.Member.PeerURLs, ","))
+	cmd.showRows(rows)
+	cmd.Sayf("")
+	for _, obstacle := range plan.Obstacles {
+		cmd.Sayf("%s %s; %s", cmd.Err.Bad.Sprint("A real run refuses:"), obstacle.Message, obstacle.Hint)
+	}
+}
+
+// describeLoss says what a restore loses. The revisions only show the amount if the snapshot is of this data.
+func describeLoss(plan *recovery.Plan) string {
+	loss := "all writes since the snapshot"
+	if plan.MembersDiffer {
+		loss = "all that the snapshot lacks"
+	}
+	if plan.Revision > 0 {
+		loss += fmt.Sprintf(" (the data is at revision %d)", plan.Revision)
+	}
+	if health.MinorOf(plan.Etcd.Version) < health.MinorOf("3.6") { // later versions have no such keys
+		loss += ", and any keys of the v2 API"
+	}
+	return loss
 }
 
 // describe names members with their addresses: "m2 (10.0.0.2) and m3 (10.0.0.3, a learner)".
@@ -66,6 +126,12 @@ func (cmd *command) showResult(ctx context.Context, plan *recovery.Plan) {
 	if cmd.start == "" && len(plan.Alarms) == 0 {
 		is = "serves as"
 	}
+	if plan.Snapshot != nil {
+		cmd.Sayf("%s %s %s a cluster of one, with the snapshot's keys and a new ID", cmd.Err.Good.Sprint("✓"), plan.Name(), is)
+		cmd.showRestoreSteps(ctx, plan)
+		return
+	}
+
 	cmd.Sayf("%s %s %s a cluster of one, with the same cluster ID", cmd.Err.Good.Sprint("✓"), plan.Name(), is)
 	if cmd.start != "" {
 		cmd.Sayf("%s", cmd.start)
@@ -75,6 +141,18 @@ func (cmd *command) showResult(ctx context.Context, plan *recovery.Plan) {
 	}
 	cmd.noteOldPeerURL(ctx, plan.Member)
 	cmd.Sayf("Restart the clients, and add members: see `etcdops help no-quorum`")
+}
+
+func (cmd *command) showRestoreSteps(ctx context.Context, plan *recovery.Plan) {
+	if cmd.start != "" {
+		cmd.Sayf("%s", cmd.start)
+	}
+	cmd.Sayf("On each machine with a proxy, run: `etcdops proxy accept-cluster %s`", plan.NewClusterID)
+	cmd.Sayf("Restart the programs that watch keys or log in.")
+	cmd.noteOldPeerURL(ctx, plan.Member)
+	if len(plan.Removed) > 0 {
+		cmd.Sayf("Move the other members' data aside, or they will restart as the old cluster. Then add them again: see `etcdops help restore`")
+	}
 }
 
 // noteOldPeerURL is for a member that was recovered at another address. A new member couldn't reach it, so adding one

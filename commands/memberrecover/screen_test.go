@@ -7,8 +7,10 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/promote/etcd"
 	"etcdops/promote/recovery"
+	"etcdops/promote/recovery/storage"
 	"etcdops/scripts/testkit/screentest"
 )
 
@@ -30,6 +32,19 @@ func TestScreen(t *testing.T) {
 	d := &command{Finder: lookup.Finder{Console: &c}, start: "Start etcd: `systemctl start etcd`"}
 	d.showPlan(plan)
 	d.showResult(t.Context(), plan)
+
+	screen.WriteString("\n--- with --snapshot\n")
+	plan.Member.PeerURLs, plan.Removed, plan.Alarms = []string{"http://localhost:2380"}, plan.Removed[:2], nil
+	plan.Snapshot = &recovery.Snapshot{Path: "/var/backups/etcd/backup.db", Snapshot: storage.Snapshot{Revision: 80000, Keys: 1520, Size: 290e6}}
+	plan.Revision, plan.NewClusterID = 81200, 0x37ab768d04d792c2
+	d.showPlan(plan)
+	d.showResult(t.Context(), plan)
+
+	screen.WriteString("\n--- a dry run with another cluster's snapshot\n")
+	plan.MembersDiffer, plan.Snapshot.Alarms = true, []string{"NOSPACE"}
+	plan.Snapshot.Members = []member.Member{{Name: "other", PeerURLs: []string{"http://10.0.1.1:2380"}}}
+	plan.Obstacles = []*recovery.RefusedError{{Problem: prose.Problem{Message: "the etcd of m1 is running", Hint: "stop it with `systemctl stop etcd`, and run this command again"}}}
+	d.showPlan(plan)
 
 	const path = "../../testdata/screens/recover.txt"
 	screentest.Compare(t, path, screen.String())

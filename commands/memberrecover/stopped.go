@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"os"
@@ -24,24 +25,36 @@ import (
 )
 
 // stopped is a member that no agent runs. This process does the work.
-type stopped struct{ recovery.Recovery }
+type stopped struct {
+	recovery.Recovery
+	content io.Reader // the snapshot's file, if there is one
+}
 
 func (m *stopped) check(ctx context.Context) (*control.Recovery, error) {
 	return control.RecoveryOf(m.Check(ctx)), nil
 }
 
 func (m *stopped) recover(ctx context.Context) (*control.Recovery, error) {
+	if m.Snapshot != nil {
+		if err := m.Receive(ctx, m.content); err != nil {
+			return control.RecoveryOf(&recovery.Plan{DataDir: m.Shown}, err), nil
+		}
+		defer m.Close()
+	}
 	return control.RecoveryOf(m.Run(ctx)), nil
 }
 
 // openStopped makes this process the owner of the data, before it reads any data or runs a program. file may be nil.
 func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platform.Etcd) (_ localMember, err error) {
-	m := &stopped{recovery.Recovery{Etcd: cmd.Etcd, Environ: cmd.Environ, Progress: cmd.Console, Journaled: cmd.Journaled}}
+	m := &stopped{recovery.Recovery{Etcd: cmd.Etcd, Environ: cmd.Environ, Progress: cmd.Console, Journaled: cmd.Journaled, Snapshot: cmd.snapshot}, cmd.content}
 	m.WALDir, cmd.start = cmd.Flags["wal-dir"].Text, "Start etcd as usual."
 	if file != nil {
 		m.WALDir, cmd.file = cmp.Or(m.WALDir, file.WALDir()), file
 		if file.Platform != nil {
 			cmd.start = prose.F("Start etcd: %s", file.Platform.Start)
+		}
+		if m.Snapshot != nil {
+			cmd.addSettings(m, file)
 		}
 	}
 
@@ -60,21 +73,33 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 	if m.Inspector, err = cmd.inspector(ctx, file); err != nil {
 		return nil, err
 	}
-	if m.DataDir, err = owner.Become(m.DataDir); err != nil {
+	dir, missing := m.DataDir, ""
+	if !datadir.Exists(dir) { // a restore creates it
+		dir, missing = filepath.Split(dir)
+	}
+	if dir, err = owner.Become(dir); err != nil {
 		return nil, fmt.Errorf("become user %s: %w", datadir.UserName(owner.UID), err)
 	}
+	m.DataDir = filepath.Join(dir, missing)
 	return m, cmd.addPromotion(m)
 }
 
 // owner returns the user who has the data, if this process may work as that user.
-func (m *stopped) owner(file *platform.Etcd) (datadir.Owner, error) {
-	owner, err := datadir.OwnerOf(m.Database())
+func (m *stopped) owner(file *platform.Etcd) (owner datadir.Owner, err error) {
+	path := m.Database()
+	if m.Snapshot != nil {
+		if path, err = m.ownersFile(file); err != nil {
+			return owner, err
+		}
+	}
+
+	owner, err = datadir.OwnerOf(path)
 	name := datadir.UserName(owner.UID)
 	switch {
 	case errors.Is(err, os.ErrPermission):
 		return owner, console.Fail(console.ExitRefused, err, "run this command as etcd's user or as root")
 	case err != nil:
-		return owner, console.UsageError(nameDataHint+"; if no member has its data, see docs/restore.md",
+		return owner, console.UsageError(nameDataHint+"; if no member has its data, see `etcdops help restore`",
 			"there is no member's data in %s: %s: %v", m.Shown, etcd.Database, etcd.Cause(err))
 	case os.Geteuid() != 0 && os.Geteuid() != owner.UID:
 		return owner, console.Fail(console.ExitRefused, fmt.Errorf("the data belongs to user %s: %w", name, os.ErrPermission), "run this command as that user or as root")
@@ -135,6 +160,10 @@ func (cmd *command) addPromotion(m *stopped) error {
 			"recover another member; if this one has the only data, "+copyHint)
 	}
 	m.WALDir, m.Etcd, m.IsOwnEtcd = cmp.Or(m.WALDir, state.Plan.WALDir), cmp.Or(cmd.Etcd, state.Plan.EtcdPath()), cmd.Etcd == ""
+	if m.Snapshot != nil {
+		m.Settings = recovery.Settings{Own: state.Member(), Members: membersIn(state.InitialCluster)}
+		m.Settings.StopHint = prose.F("stop its service, and run: %s", m.Snapshot.Command(m.Shown))
+	}
 	cmd.start = "Start the member's service as usual."
 	return nil
 }

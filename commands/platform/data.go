@@ -2,6 +2,7 @@ package platform
 
 import (
 	"path/filepath"
+	"regexp"
 	"strings"
 )
 
@@ -16,3 +17,17 @@ func (e *Etcd) DataDir() string {
 
 // WALDir returns the member's --wal-dir, or "".
 func (e *Etcd) WALDir() string { return e.values["wal-dir"].Text }
+
+// imageVersion matches the version in an image such as registry.k8s.io/etcd:3.6.4-0.
+var imageVersion = regexp.MustCompile(`:v?(\d+\.\d+\.\d+)[^/]*$`)
+
+// ImageVersion returns the version of etcd in the tag of Image, or "".
+func (e *Etcd) ImageVersion() string {
+	if found := imageVersion.FindStringSubmatch(e.Image); found != nil {
+		return found[1]
+	}
+	return ""
+}
+
+// InitialCluster returns the member's --initial-cluster, or "".
+func (e *Etcd) InitialCluster() string { return e.values["initial-cluster"].Text }

@@ -27,6 +27,9 @@ type Etcd struct {
 	IsYAML   bool      // it is in the format of a proxy's config file
 	Err      error     // why the file can't be used, with an exit code and a hint
 
+	Image      string // the image of etcd's container; "" unless the file is a manifest
+	RunsAsRoot bool   // the file is a manifest that names no user
+
 	IsOverridden bool // Config was given other settings too
 	HasOtherURLs bool // one of those is a flag that replaces the file's URLs
 

@@ -20,6 +20,8 @@ func (e *Etcd) parseManifest(file *yamlfile.File) (*container, error) {
 	}
 	first := found[0]
 	e.isClient = first.role == apiServer
+	e.Image = textAt(first.node, "image")
+	e.RunsAsRoot = cmp.Or(textAt(first.node, "securityContext", "runAsUser"), textAt(first.pod, "securityContext", "runAsUser"), "0") == "0"
 	if e.values, err = first.settings(); err != nil {
 		return first, err
 	}

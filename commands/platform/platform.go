@@ -31,6 +31,8 @@ type Platform struct {
 	// Join and Recover say how to add a member, and how to make a survivor a cluster of one. Both are "" unless
 	// the platform manages the members.
 	Join, Recover prose.Text
+	// Restore says how to restore a snapshot. It is "" unless the platform has its own way.
+	Restore prose.Text
 
 	client    string   // its client certificate, beside the CA and without .crt or .key
 	workDirs  []string // the directories in which etcd usually runs
@@ -114,6 +116,7 @@ var k3s = &Platform{
 	RenewBy: "`systemctl restart k3s`",
 	Join:    joinAsServer,
 	Recover: "stop k3s, copy its server/db, run `k3s server --cluster-reset` with the service's flags and settings except server, and start k3s",
+	Restore: "stop k3s on all servers, and run `k3s server --cluster-reset --cluster-reset-restore-path FILE`" + seeHelp,
 }
 
 // RKE2's etcd keeps running when the service stops or restarts, so the advice stops etcd itself. RKE2's script that
@@ -129,4 +132,5 @@ var rke2 = &Platform{
 	RenewBy: "`systemctl restart rke2-server`",
 	Join:    joinAsServer,
 	Recover: "stop rke2-server, send etcd SIGTERM, copy server/db to another disk, run `rke2 server --cluster-reset` without the setting server, and start rke2-server",
+	Restore: "stop RKE2 and its etcd on all servers, and run `rke2 server --cluster-reset --cluster-reset-restore-path FILE`" + seeHelp,
 }

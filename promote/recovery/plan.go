@@ -12,7 +12,6 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
-	"etcdops/discover/quote"
 	"etcdops/promote/etcd"
 	"etcdops/promote/recovery/storage"
 )
@@ -37,16 +36,34 @@ type Plan struct {
 	BackupSize int64       `json:"backup_size,omitempty"`
 	// RaisesRevision means that the history is compacted, which ends all watches. It is false from an agent up to 1.3.0.
 	RaisesRevision bool `json:"raises_revision,omitempty"`
+
+	// These are only for a restore.
+	Snapshot      *Snapshot        `json:"snapshot,omitempty"`
+	MembersDiffer bool             `json:"members_differ,omitempty"` // the snapshot has other members than this cluster
+	Revision      int64            `json:"data_revision,omitempty"`  // that of the old data; 0 if it is unknown
+	Obstacles     []*RefusedError  `json:"obstacles,omitempty"`      // the refusals that aren't the snapshot's fault
+	NewClusterID  member.ClusterID `json:"new_cluster_id,omitempty"` // 0 until the restore is done
 }
 
-// IsAlone reports whether the member is a cluster of one already.
-func (p *Plan) IsAlone() bool { return len(p.Removed) == 0 }
+// firstObstacle returns nil if there is none. p may be nil.
+func (p *Plan) firstObstacle() error {
+	if p == nil || len(p.Obstacles) == 0 {
+		return nil
+	}
+	return p.Obstacles[0]
+}
+
+// IsAlone reports whether there is nothing to do, because the member is a cluster of one already, and keeps its data.
+func (p *Plan) IsAlone() bool { return len(p.Removed) == 0 && p.Snapshot == nil }
 
 // Name returns the member's name or, if it has none yet, its ID.
 func (p *Plan) Name() string { return cmp.Or(p.Member.Name, p.Member.ID.String()) }
 
 // Check returns the plan for a stopped member, and changes nothing. With a *RefusedError, there may be a plan too.
 func (r *Recovery) Check(ctx context.Context) (*Plan, error) {
+	if r.Snapshot != nil {
+		return r.checkBeforeRestore(ctx)
+	}
 	unlock, err := r.lock()
 	if err != nil {
 		return nil, err
@@ -64,7 +81,7 @@ func (r *Recovery) CheckRunning(ctx context.Context, id member.MemberID, list me
 	switch {
 	case !plan.IsAlone(): // the usual case: there are members to remove, so the checks below apply
 	case rows[0].Problem == health.Hangs, rows[0].Problem == health.NoLeader: // only its log shows if it waits for a removed member
-		return plan, refuse(EtcdRuns, prose.F("unless it is still starting, stop its service, and run: `etcdops member recover --data-dir %s`", quote.Shell(r.Shown)),
+		return plan, refuse(EtcdRuns, prose.F("unless it is still starting, stop its service, and run: %s", r.Snapshot.Command(r.Shown)),
 			"%s lists no other member, but doesn't serve", plan.Name())
 	default:
 		return plan, nil
@@ -79,18 +96,31 @@ func (r *Recovery) CheckRunning(ctx context.Context, id member.MemberID, list me
 }
 
 func (r *Recovery) lock() (unlock func(), err error) {
-	switch unlock, err = r.Lock(); {
-	case errors.Is(err, storage.ErrEtcdRuns):
-		return nil, refuse(EtcdRuns, "stop its service, and run this command again", "etcd is running in %s", r.Shown)
-	case errors.Is(err, storage.ErrLocked):
-		return nil, refuse(Locked, "wait until it has ended", "another recovery is running in %s", r.Shown)
-	case errors.Is(err, storage.ErrNoLog):
-		return nil, refuse(NoLog, "if the member has a --wal-dir, add that flag; otherwise, "+otherDataHint, "there is no log in %s", cmp.Or(r.WALDir, r.Shown))
-	}
-	return unlock, err
+	unlock, err = r.Lock()
+	return unlock, r.explainLock(err)
 }
 
-const otherDataHint prose.Text = "recover another member, or restore a snapshot: see docs/restore.md"
+func (r *Recovery) explainLock(err error) error {
+	switch {
+	case errors.Is(err, storage.ErrEtcdRuns):
+		return refuse(EtcdRuns, cmp.Or(r.Settings.StopHint, stopHint), "etcd is running in %s", r.Shown)
+	case errors.Is(err, storage.ErrLocked):
+		return RefuseLocked(r.Shown)
+	case errors.Is(err, storage.ErrNoLog):
+		return refuse(NoLog, "if the member has a --wal-dir, add that flag; otherwise, "+otherDataHint, "there is no log in %s", cmp.Or(r.WALDir, r.Shown))
+	}
+	return err
+}
+
+// RefuseLocked returns the refusal for a data directory in which another recovery is running.
+func RefuseLocked(dataDir string) error {
+	return refuse(Locked, "wait until it has ended", "another recovery is running in %s", dataDir)
+}
+
+const (
+	stopHint      prose.Text = "stop its service, and run this command again"
+	otherDataHint prose.Text = "recover another member, or add --snapshot FILE: see `etcdops help restore`"
+)
 
 func (r *Recovery) checkStopped(ctx context.Context) (*storage.Data, *Plan, error) {
 	data, err := storage.Read(r.Paths)
@@ -164,7 +194,7 @@ func (r *Recovery) complete(ctx context.Context, plan *Plan, own health.Row, oth
 	}
 	plan.Backup = filepath.Join(r.Shown, BackupName(r.DataDir))
 	plan.RaisesRevision = true
-	return r.checkSpace(plan.BackupSize)
+	return r.checkSpace(plan.BackupSize, plan.BackupSize)
 }
 
 // BackupName returns the directory in a data directory in which the next recovery keeps its copy.

@@ -3,6 +3,9 @@
 //
 // A temporary etcd does the work on a copy, and the result replaces the member's data with one rename. So there is
 // no journal: after a crash, the member is either as it was, or recovered. Package storage handles the files.
+//
+// With a [Snapshot], the recovery is a restore: the member gets the snapshot's keys and new IDs, whatever is left of its
+// data. Call [Recovery.Receive] before Run. After a crash, etcd may also refuse to start, until the restore is repeated.
 package recovery
 
 import (
@@ -32,6 +35,10 @@ type Recovery struct {
 	Inspector     *health.Inspector
 	Environ       []string
 
+	Snapshot *Snapshot // nil unless this is a restore
+	Settings Settings  // only for a restore
+	received *os.File  // see Receive
+
 	Progress  Progress
 	Journaled io.Writer // receives a line "recover STEP" after each step
 }
@@ -41,7 +48,7 @@ type Progress interface {
 	Sayf(format string, args ...any)
 }
 
-// ErrMayBeDone is wrapped by the only error of Run after which the member may have changed.
+// ErrMayBeDone is wrapped by the only error of Run after which the member may have changed, apart from ErrHalfRestored.
 var ErrMayBeDone = errors.New("the last step may not have reached the disk")
 
 // tempBackup is the name of the backup until it is complete.
@@ -49,6 +56,9 @@ const tempBackup = "backup.tmp"
 
 // Run checks again, because time has passed since the plan, and recovers the member unless it is alone.
 func (r *Recovery) Run(ctx context.Context) (*Plan, error) {
+	if r.Snapshot != nil {
+		return r.restore(ctx)
+	}
 	unlock, err := r.lock()
 	if err != nil {
 		return nil, err
@@ -61,12 +71,9 @@ func (r *Recovery) Run(ctx context.Context) (*Plan, error) {
 	r.clean()
 	defer r.clean()
 
-	r.Progress.Sayf("copying the data to %s", plan.Backup)
-	backup := filepath.Join(r.DataDir, tempBackup)
-	if err := data.CopyTo(ctx, backup); err != nil {
-		return plan, fmt.Errorf("copy the data: %w", err)
+	if err := r.copyData(ctx, plan, data); err != nil {
+		return plan, err
 	}
-	r.reached("copied")
 
 	r.Progress.Sayf("removing the other members from a second copy, with etcd %s", plan.Etcd.Version)
 	draft, err := data.NewDraft(ctx)
@@ -93,14 +100,36 @@ func (r *Recovery) commit(ctx context.Context, plan *Plan, data *storage.Data, d
 	if err := cmp.Or(ctx.Err(), checkVoters(own, others)); err != nil {
 		return err
 	}
-	if err := storage.Move(filepath.Join(r.DataDir, tempBackup), filepath.Join(r.DataDir, filepath.Base(plan.Backup))); err != nil {
-		return fmt.Errorf("keep the copy: %w", err)
+	if err := r.keepCopy(plan); err != nil {
+		return err
 	}
-	r.reached("kept")
 	if err := draft.Commit(); err != nil {
 		return fmt.Errorf("%w: %w", ErrMayBeDone, err)
 	}
 	r.reached("committed")
+	return nil
+}
+
+// copier is a member's data, intact or not.
+type copier interface {
+	CopyTo(ctx context.Context, dataDir string) error
+}
+
+func (r *Recovery) copyData(ctx context.Context, plan *Plan, data copier) error {
+	r.Progress.Sayf("copying the data to %s", plan.Backup)
+	if err := data.CopyTo(ctx, filepath.Join(r.DataDir, tempBackup)); err != nil {
+		return fmt.Errorf("copy the data: %w", err)
+	}
+	r.reached("copied")
+	return nil
+}
+
+// keepCopy gives the copy its name, after which nothing deletes it.
+func (r *Recovery) keepCopy(plan *Plan) error {
+	if err := storage.Move(filepath.Join(r.DataDir, tempBackup), filepath.Join(r.DataDir, filepath.Base(plan.Backup))); err != nil {
+		return fmt.Errorf("keep the copy: %w", err)
+	}
+	r.reached("kept")
 	return nil
 }
 

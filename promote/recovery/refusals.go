@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -28,6 +29,7 @@ const (
 	NoEtcd       Code = "no_etcd"
 	WrongVersion Code = "wrong_version"
 	NoSpace      Code = "no_space"
+	NoSettings   Code = "no_settings"
 )
 
 // RefusedError means that a recovery isn't safe, or can't work. Nothing was changed.
@@ -50,7 +52,7 @@ func checkVoters(own health.Row, others health.Rows) error {
 			serving.Names("and"), english.PluralWord(len(serving), "serves", "serve"))
 	}
 
-	voters := others.Voters().Where(func(m *health.Row) bool { return m.Runs() || holdsClientPort(m, &own) })
+	voters := runningVoters(own, others)
 	running := slices.Concat(voters, plan.LearnersAhead(others, append(health.Rows{own}, voters...)))
 	if len(running) == 0 {
 		return nil
@@ -74,6 +76,15 @@ func checkVoters(own health.Row, others health.Rows) error {
 	if own.Role == health.RoleVoter && len(voters) > 0 && 2*(len(voters)+1) > len(others.Voters())+1 {
 		e.Hint = prose.F("if %s runs and reaches %s, they have a quorum without a recovery; otherwise, %s", own.Name, voters.Names("and"), e.Hint)
 	}
+	return explainUnasked(running, e)
+}
+
+func runningVoters(own health.Row, others health.Rows) health.Rows {
+	return others.Voters().Where(func(m *health.Row) bool { return m.Runs() || holdsClientPort(m, &own) })
+}
+
+// explainUnasked returns e, with other words if one of the running members may be a proxy.
+func explainUnasked(running health.Rows, e *RefusedError) *RefusedError {
 	if unasked := running.Where(func(m *health.Row) bool { return !m.Runs() && m.Problem != health.Hangs }); len(unasked) > 0 {
 		e.Message = fmt.Sprintf("etcd or a proxy runs on %s, but can't be asked: %s", unasked.Names("and"), unasked[0].Reason)
 		e.Hint = "add --cacert, --cert and --key; if that is a proxy, you can stop it instead"
@@ -112,6 +123,20 @@ func checkVersion(data string, binary etcd.Binary, isOwn bool) error {
 			hint = "use a later etcdops; or " + hint
 		}
 		return refuse(WrongVersion, hint, "this etcdops only knows the files of etcd %s to %s, not %s", oldestVersion, etcd.Minor(version.Version), binary.Version)
+	}
+	return nil
+}
+
+// checkSnapshotVersion refuses an etcd that can't start from a snapshot. Without a version, a snapshot is at least from 3.5.
+func checkSnapshotVersion(s *Snapshot, binary etcd.Binary) error {
+	has := health.MinorOf(binary.Version)
+	switch from := cmp.Or(s.Version, "3.5"); {
+	case has < health.MinorOf(from):
+		return refuse(WrongVersion, "upgrade the member's etcd, or use an older backup; if the member runs another etcd, name it with --etcd PATH",
+			"%s is from etcd %s, which is newer than the member's %s (%s)", s.Path, from, binary.Version, binary.Path)
+	case has < health.MinorOf(oldestVersion) || has > health.MinorOf(version.Version):
+		return refuse(WrongVersion, "restore it with that version's etcdutl: see docs/restore.md",
+			"this etcdops only knows the files of etcd %s to %s, not %s", oldestVersion, etcd.Minor(version.Version), binary.Version)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package recovery
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -12,13 +13,13 @@ import (
 	"etcdops/promote/recovery/storage"
 )
 
-// checkSpace refuses unless there is room for the backup, the draft, and the files that the logs allocate. Each may be
+// checkSpace refuses unless there is room for the copies, the draft, and the files that the logs allocate. Each may be
 // on another disk. What an interrupted recovery has left counts as free.
-func (r *Recovery) checkSpace(size int64) error {
+func (r *Recovery) checkSpace(copies, draft int64) error {
 	parts := []struct {
 		dir   string
 		bytes int64
-	}{{r.DataDir, size}, {r.Snap(), size + storage.SegmentSize()}, {r.WAL(), 2 * storage.SegmentSize()}}
+	}{{existing(r.DataDir), copies}, {existing(r.Snap()), draft + storage.SegmentSize()}, {existing(r.WAL()), 2 * storage.SegmentSize()}}
 
 	for _, part := range parts {
 		var disk unix.Statfs_t
@@ -44,6 +45,14 @@ func (r *Recovery) checkSpace(size int64) error {
 		}
 	}
 	return nil
+}
+
+// existing returns an absolute path or, if that is missing, the directory in which it would be created.
+func existing(path string) string {
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return existing(filepath.Dir(path))
+	}
+	return path
 }
 
 func onSameDisk(path, other string) bool {

@@ -17,13 +17,23 @@ const copyChunk = 64 << 20
 
 // CopyTo makes a data directory with the member's database, snapshots and log, and syncs it to disk.
 func (d *Data) CopyTo(ctx context.Context, dataDir string) error {
+	return d.copyWith(ctx, dataDir, slices.Compact([]string{d.Database(), d.db.path}))
+}
+
+// CopyTo is like Data.CopyTo for files that may be damaged, so it copies all databases.
+func (p Paths) CopyTo(ctx context.Context, dataDir string) error {
+	databases, _ := filesIn(p.Snap(), "db") // copyWith reports the error
+	return p.copyWith(ctx, dataDir, databases)
+}
+
+func (p Paths) copyWith(ctx context.Context, dataDir string, databases []string) error {
 	to := Paths{DataDir: dataDir}
-	snapshots, err := filesIn(d.Snap(), ".snap")
-	segments, logErr := filesIn(d.WAL(), ".wal")
+	snapshots, err := filesIn(p.Snap(), ".snap")
+	segments, logErr := filesIn(p.WAL(), ".wal")
 	if err = errors.Join(err, logErr); err != nil {
 		return err
 	}
-	if err := copyFiles(ctx, to.Snap(), slices.Compact(append(snapshots, d.Database(), d.db.path))...); err != nil {
+	if err := copyFiles(ctx, to.Snap(), append(snapshots, databases...)...); err != nil {
 		return err
 	}
 	if err := copyFiles(ctx, to.WAL(), segments...); err != nil {

@@ -46,7 +46,9 @@ var (
 
 // Lock keeps etcd and other callers away from the data. An etcd that starts meanwhile waits for the database, which
 // it opens before it reads any other file.
-func (p Paths) Lock() (unlock func(), err error) {
+func (p Paths) Lock() (unlock func(), err error) { return p.lock(true) }
+
+func (p Paths) lock(needsLog bool) (unlock func(), err error) {
 	dir, err := flock(p.Snap(), unix.LOCK_EX, ErrLocked)
 	if err != nil {
 		return nil, err
@@ -56,7 +58,7 @@ func (p Paths) Lock() (unlock func(), err error) {
 	if err == nil {
 		err = p.checkLogIsFree()
 	}
-	if err != nil {
+	if err != nil && (needsLog || !errors.Is(err, ErrNoLog)) {
 		unlock()
 		return nil, err
 	}

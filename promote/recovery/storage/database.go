@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"runtime/debug"
 	"slices"
 	"time"
 
@@ -39,13 +38,13 @@ type database struct {
 type compaction struct{ scheduled, finished int64 }
 
 // ReadVersion returns the oldest minor version of etcd that can use the data, or "" if the database can't be read.
-func ReadVersion(p Paths) string {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() { _ = recover() }() // see Read
-	if db, err := readDatabase(p.Database()); err == nil {
-		return cmp.Or(db.format, db.version) // in a downgrade, the format changes last
-	}
-	return ""
+func ReadVersion(p Paths) (version string) {
+	ignoreDamage(func() {
+		if db, err := readDatabase(p.Database()); err == nil {
+			version = cmp.Or(db.format, db.version) // in a downgrade, the format changes last
+		}
+	})
+	return version
 }
 
 func readDatabase(path string) (*database, error) {

@@ -1,0 +1,220 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"etcdops/discover/health"
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+	"etcdops/discover/quote"
+	"etcdops/promote/etcd"
+	"etcdops/promote/recovery/storage"
+)
+
+// Snapshot is a file that storage.VerifySnapshot has accepted. The data's owner may be unable to read it.
+type Snapshot struct {
+	Path string `json:"path"`
+	storage.Snapshot
+	Members []member.Member `json:"members"`
+}
+
+// Is reports whether other, which may be nil, is the same snapshot.
+func (s *Snapshot) Is(other *Snapshot) bool {
+	return other != nil && s.Path == other.Path && s.Revision == other.Revision
+}
+
+// Command returns the command line that recovers the member in a data directory. s may be nil.
+func (s *Snapshot) Command(dataDir string) prose.Text {
+	if s == nil {
+		return prose.F("`etcdops member recover --data-dir %s`", quote.Shell(dataDir))
+	}
+	return prose.F("`etcdops member recover --data-dir %s --snapshot %s`", quote.Shell(dataDir), quote.Shell(s.Path))
+}
+
+// Settings are what a restore knows about a member without its data. Any of them may be missing.
+type Settings struct {
+	Own      member.Member
+	Members  []member.Member
+	Image    etcd.Binary // the etcd of a container, which replaces Recovery.Etcd
+	StopHint prose.Text  // how to stop the member's etcd, and to continue
+}
+
+// CheckRestore returns the plan for a restore. It takes no lock, and accepts that the member's etcd runs.
+func (r *Recovery) CheckRestore(ctx context.Context) (*Plan, error) {
+	plan, _, err := r.planRestore(ctx)
+	return plan, cmp.Or(err, plan.firstObstacle())
+}
+
+// checkStoppedRestore is like CheckRestore, but the member's etcd must not run. isLocked means that it has its files open.
+func (r *Recovery) checkStoppedRestore(ctx context.Context, isLocked bool) (*Plan, error) {
+	plan, answers, err := r.planRestore(ctx)
+	if err == nil && (isLocked || answers) { // etcd keeps running after its files were deleted
+		plan.Obstacles = append(plan.Obstacles, refuse(EtcdRuns, cmp.Or(r.Settings.StopHint, stopHint), "the etcd of %s is running", plan.Name()))
+	}
+	return plan, cmp.Or(err, plan.firstObstacle())
+}
+
+// checkBeforeRestore creates nothing, so it only looks at the lock.
+func (r *Recovery) checkBeforeRestore(ctx context.Context) (*Plan, error) {
+	unlock, err := r.Lock()
+	switch {
+	case err == nil:
+		unlock()
+	case !errors.Is(err, storage.ErrEtcdRuns) && !errors.Is(err, storage.ErrNoLog) && !errors.Is(err, fs.ErrNotExist):
+		return nil, r.explainLock(err)
+	}
+	return r.checkStoppedRestore(ctx, errors.Is(err, storage.ErrEtcdRuns))
+}
+
+// planRestore also reports whether an etcd answers at the member's own peer URL.
+func (r *Recovery) planRestore(ctx context.Context) (plan *Plan, answers bool, err error) {
+	old, backup := r.Paths, BackupName(r.DataDir)
+	if kept, found := r.InterruptedRestore(); found {
+		old, backup = storage.Paths{DataDir: filepath.Join(r.DataDir, kept)}, kept
+	}
+	data := storage.Salvage(old)
+	plan = chooseMembers(data.ID, data.Members, r.Settings, r.Snapshot)
+	plan.ClusterID, plan.Version, plan.Revision = data.ClusterID, data.Version, data.Revision
+	plan.DataDir, plan.WALDir, plan.Etcd, plan.RaisesRevision = r.Shown, r.WALDir, r.Settings.Image, true
+	if plan.BackupSize = old.Size(); plan.BackupSize > 0 {
+		plan.Backup = filepath.Join(r.Shown, backup)
+	}
+	if len(plan.Member.PeerURLs) == 0 {
+		return nil, false, refuse(NoSettings, "name the file with its etcd settings with --config-file; or see `etcdops help restore`",
+			"neither data nor settings show the peer URL of the member in %s", r.Shown)
+	}
+
+	if plan.Etcd.Version == "" {
+		if plan.Etcd, err = etcd.Find(ctx, r.Etcd); err != nil {
+			return nil, false, refuse(NoEtcd, etcd.FindHint(err, etcdHint("")), "%v", err)
+		}
+	}
+	if err := checkSnapshotVersion(r.Snapshot, plan.Etcd); err != nil {
+		return nil, false, err
+	}
+
+	own, answers := r.askForRestore(ctx, plan)
+	if answers { // its database can't be read meanwhile
+		plan.Revision = max(plan.Revision, own.Revision)
+	}
+
+	copies := plan.BackupSize
+	if old != r.Paths {
+		copies = 0
+	}
+	if r.received == nil {
+		copies += r.Snapshot.Size
+	}
+	err = r.checkSpace(copies, r.Snapshot.Size)
+	if refusal, ok := errors.AsType[*RefusedError](err); ok {
+		plan.Obstacles, err = append(plan.Obstacles, refusal), nil
+	}
+	return plan, answers, cmp.Or(ctx.Err(), err)
+}
+
+// askForRestore adds an obstacle to the plan if other voters run. A proxy may have the member's client URL, so only
+// the peer port shows whether its own etcd answers.
+func (r *Recovery) askForRestore(ctx context.Context, plan *Plan) (own health.Row, answers bool) {
+	rows := r.inspect(ctx, append([]member.Member{plan.Member, {PeerURLs: plan.Member.PeerURLs}}, plan.Removed...))
+	own, peerPort, others := rows[0], rows[1], rows[2:]
+	if voters := runningVoters(own, others); len(voters) > 0 {
+		plan.Obstacles = append(plan.Obstacles, explainUnasked(voters, refuse(VoterRuns,
+			"a restore replaces the whole cluster, so stop etcd there first; to repair only this member, see `etcdops help lost-data`",
+			"etcd still runs on %s", voters.Names("and"))))
+	}
+	return own, peerPort.Runs()
+}
+
+// Receive copies the snapshot's content to the data's disk, for Run. The copy has no name, so nothing is left after a crash.
+func (r *Recovery) Receive(ctx context.Context, content io.Reader) (err error) {
+	if err := os.MkdirAll(r.DataDir, 0o700); err != nil {
+		return err
+	}
+	if r.received, err = os.CreateTemp(r.DataDir, "snapshot.tmp"); err != nil {
+		return err
+	}
+	if err = os.Remove(r.received.Name()); err == nil {
+		err = storage.CopyAll(ctx, r.received, content)
+	}
+	if err != nil {
+		r.Close()
+		return fmt.Errorf("copy the snapshot: %w", err)
+	}
+	return nil
+}
+
+// Close frees the space that Receive has taken, if any.
+func (r *Recovery) Close() { _ = r.received.Close() }
+
+// restore is Run with a snapshot.
+func (r *Recovery) restore(ctx context.Context) (*Plan, error) {
+	unlock, err := r.LockForRestore()
+	if err != nil {
+		return nil, r.explainLock(err)
+	}
+	defer unlock()
+	plan, err := r.checkStoppedRestore(ctx, false)
+	if err != nil {
+		return plan, err
+	}
+	r.clean()
+	defer r.clean()
+
+	_, isCopied := r.InterruptedRestore()
+	needsCopy := !isCopied && plan.Backup != ""
+	if needsCopy {
+		if err := r.copyData(ctx, plan, r.Paths); err != nil {
+			return plan, err
+		}
+	}
+
+	r.Progress.Sayf("restoring %s", r.Snapshot.Path)
+	restored, err := r.Restore(fmt.Sprint("/proc/self/fd/", r.received.Fd()), plan.Member, max(plan.Revision, r.Snapshot.Revision))
+	if err != nil {
+		return plan, fmt.Errorf("restore the snapshot: %w", err)
+	}
+	id, cluster, err := etcd.ReadIDs(restored.DataDir, restored.WALDir)
+	if err != nil {
+		return plan, fmt.Errorf("read the new IDs: %w", err)
+	}
+	r.reached("staged")
+
+	r.askForRestore(ctx, plan) // copying may have taken minutes
+	if err = cmp.Or(ctx.Err(), plan.firstObstacle()); err == nil && needsCopy {
+		err = r.keepCopy(plan)
+	}
+	if err != nil {
+		return plan, err
+	}
+	if err := r.replaceData(plan, restored); err != nil {
+		return plan, fmt.Errorf("%w: %w", ErrHalfRestored, err)
+	}
+	plan.Member.ID, plan.NewClusterID = id, cluster
+	return plan, nil
+}
+
+// ErrHalfRestored is wrapped by an error after which etcd may refuse to start, until the restore is repeated.
+var ErrHalfRestored = errors.New("the member's files are only partly replaced")
+
+func (r *Recovery) replaceData(plan *Plan, restored *storage.Restored) error {
+	if err := restored.Invalidate(filepath.Base(cmp.Or(plan.Backup, "none"))); err != nil {
+		return err
+	}
+	r.reached("invalidated")
+	if err := restored.ReplaceLog(); err != nil {
+		return err
+	}
+	r.reached("replaced")
+	if err := restored.ReplaceDatabase(); err != nil {
+		return err
+	}
+	r.reached("committed")
+	return nil
+}
