@@ -111,16 +111,29 @@ func revisionIn(encoded []byte) int64 {
 // that resumes at an earlier revision then fails. The keys keep their own revisions. "etcdutl snapshot restore" writes the
 // same for --bump-revision and --mark-compacted (modifyLatestRevision in etcdutl/snapshot/v3_snapshot.go).
 func raiseRevision(path string, revision int64) error {
+	key := mvcc.RevToBytes(mvcc.Revision{Main: revision}, mvcc.NewRevBytes())
+	return updateDatabase(path, func(tx *bolt.Tx) error {
+		keys, meta := tx.Bucket(schema.Key.Name()), tx.Bucket(schema.Meta.Name())
+		return errors.Join(keys.Put(key, []byte{}), meta.Put(schema.ScheduledCompactKeyName, key))
+	})
+}
+
+// deleteAlarms ends all alarms. etcd raises NOSPACE again if it still applies.
+func deleteAlarms(path string) error {
+	return updateDatabase(path, func(tx *bolt.Tx) (err error) {
+		for key := range readBucket(tx, schema.Alarm) {
+			err = errors.Join(err, tx.Bucket(schema.Alarm.Name()).Delete([]byte(key)))
+		}
+		return err
+	})
+}
+
+func updateDatabase(path string, change func(*bolt.Tx) error) error {
 	file, err := bolt.Open(path, 0, &bolt.Options{NoFreelistSync: true, Timeout: time.Second})
 	if err != nil {
 		return err
 	}
-	key := mvcc.RevToBytes(mvcc.Revision{Main: revision}, mvcc.NewRevBytes())
-	err = file.Update(func(tx *bolt.Tx) error {
-		keys, meta := tx.Bucket(schema.Key.Name()), tx.Bucket(schema.Meta.Name())
-		return errors.Join(keys.Put(key, []byte{}), meta.Put(schema.ScheduledCompactKeyName, key))
-	})
-	return errors.Join(err, file.Close())
+	return errors.Join(file.Update(change), file.Close())
 }
 
 // versionOf returns Data.Version. A cluster has the version 3.0 until all its members have been seen.

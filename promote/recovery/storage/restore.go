@@ -12,9 +12,7 @@ import (
 	"strings"
 	"time"
 
-	bolt "go.etcd.io/bbolt"
 	"go.etcd.io/etcd/etcdutl/v3/snapshot"
-	"go.etcd.io/etcd/server/v3/storage/schema"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
@@ -83,6 +81,8 @@ func (p Paths) Restore(file string, m member.Member, last int64) (*Restored, err
 	if err != nil {
 		return nil, err
 	}
+
+	// The alarms are about members of the old cluster, and would keep this one from serving.
 	return r, errors.Join(deleteAlarms(r.Database()), raiseRevision(r.Database(), unseenRevision(last, time.Now())))
 }
 
@@ -122,21 +122,6 @@ func (f fatalErrors) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field
 	}
 	f.report(err)
 	runtime.Goexit()
-}
-
-// deleteAlarms ends the alarms, which are about members of the old cluster. etcd raises NOSPACE again if it applies.
-func deleteAlarms(path string) error {
-	file, err := bolt.Open(path, 0, &bolt.Options{NoFreelistSync: true, Timeout: time.Second})
-	if err != nil {
-		return err
-	}
-	err = file.Update(func(tx *bolt.Tx) (err error) {
-		for key := range readBucket(tx, schema.Alarm) {
-			err = errors.Join(err, tx.Bucket(schema.Alarm.Name()).Delete([]byte(key)))
-		}
-		return err
-	})
-	return errors.Join(err, file.Close())
 }
 
 // invalidText is the content of the database while a restore replaces the files. The name of the backup follows.
