@@ -23,8 +23,8 @@ func newBackupCommand(env *Env) *cli.Command {
 		Description: `Saves a snapshot of the cluster, and gives the file its name once it is verified. If PATH is a directory,
 the name has the cluster ID, the time and the revision. For a timer, see "etcdops help backup-timer".
 
-It finds the cluster as "etcdops etcdctl" does, and takes a voter that has all the data. A worse backup never
-replaces a better one: it gets another name, and the command exits with 1.
+It finds the cluster as "etcdops etcdctl" does, and takes a voter that has all the data. It never deletes or
+replaces a backup with a higher revision: the new one then gets another name, and the command exits with 1.
 
 Usual flags: keep check user password-file endpoints
 

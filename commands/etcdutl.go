@@ -59,7 +59,7 @@ func runRestore(ctx context.Context, env *Env, args []string, undo func()) error
 	child := exec.CommandContext(ctx, program, args...)
 	child.Args[0] = builtin.Etcdutl
 	child.Env = builtin.Mark(args, env.Environ)
-	child.Stdout, child.Stderr = env.Stdout, env.Stderr
+	child.Stdin, child.Stdout, child.Stderr = env.Stdin, env.Stdout, env.Stderr
 	if err = child.Run(); err == nil {
 		return nil
 	}

@@ -71,7 +71,7 @@ var mayImport = map[string]string{
 	"commands/flagspec":           "commands/console",
 	"commands/lookup/choose":      "",
 	"commands/lookup/etcdctl":     "commands/backup commands/cmdline commands/config commands/console commands/lookup commands/lookup/choose discover discover/health",
-	"commands/memberrecover":      "commands/config commands/console commands/control commands/lookup commands/platform discover/health promote promote/etcd promote/recovery promote/recovery/storage",
+	"commands/memberrecover":      "commands/backup commands/config commands/console commands/control commands/lookup commands/platform discover/health promote promote/etcd promote/recovery promote/recovery/storage",
 	"promote/recovery":            "discover/health discover/health/plan promote/etcd promote/recovery/storage",
 	"promote/recovery/storage":    "promote/etcd",
 }

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -24,7 +23,6 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
-	"etcdops/discover/remote"
 	"etcdops/promote/recovery/storage"
 )
 
@@ -71,7 +69,7 @@ func Run(ctx context.Context, c *console.Console, target *lookup.Target, to *Des
 	}
 
 	result := &Result{Snapshot: *snapshot, ClusterID: answer.ClusterID, Member: from.Name, Quorum: from.Serves, Deleted: []string{}}
-	doubt := doubtAbout(from, answer.Evidence.Members.MayDiffer() || slices.Contains(snapshot.Alarms, remote.AlarmCorrupt))
+	doubt := doubtAbout(from, answer.Evidence, snapshot.Alarms)
 	return finish(c, to, temp, result, newBackup{answer.ClusterID, began, snapshot.Revision, doubt}, format)
 }
 

@@ -136,5 +136,5 @@ func (d *Destination) olderFile() ([]oldBackup, error) {
 	if err != nil && !errors.As(err, new(storage.DamagedError)) {
 		return nil, &fs.PathError{Op: "read", Path: file.Name(), Err: err}
 	}
-	return []oldBackup{{d.file, revision}}, nil
+	return []oldBackup{{name: d.file, revision: revision}}, nil
 }

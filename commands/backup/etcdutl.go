@@ -18,7 +18,8 @@ func CheckForEtcdutl(ctx context.Context, call *builtin.SnapshotCall) error {
 	if call.SkipsHashCheck {
 		reader = storage.ReadSnapshot
 	}
-	_, err := read(ctx, call.File, reader)
+	file, _, err := open(ctx, call.File, reader)
+	_ = file.Close() // nil is allowed
 
 	mayBeCopy := errors.Is(err, storage.ErrNoChecksum) && !call.Restores()
 	if errors.As(err, new(storage.DamagedError)) && !mayBeCopy {

@@ -22,8 +22,9 @@ type newBackup struct {
 
 // oldBackup is a file that the new backup may replace.
 type oldBackup struct {
-	name     string
-	revision int64 // 0 if it is no snapshot, or is damaged
+	name       string
+	revision   int64 // 0 if it is no snapshot, or is damaged
+	isDoubtful bool
 }
 
 // outcome says what to do with the files.
@@ -35,8 +36,8 @@ type outcome struct {
 	hint      prose.Text
 }
 
-// decide never lets a worse backup replace a better one. file is the name that the operator has chosen, and older then
-// has that file if it exists. Otherwise, older has the cluster's backups, of which keep says how many remain; 0 = all.
+// decide says what happens to the older backups, of which keep remain; 0 = all. If the operator has named a file, older
+// has at most that one. Otherwise, file is "", and older has the cluster's backups in the directory.
 func decide(saved newBackup, file string, older []oldBackup, keep int) outcome {
 	slices.SortFunc(older, func(a, b oldBackup) int { // the best first
 		return cmp.Or(cmp.Compare(b.revision, a.revision), cmp.Compare(b.name, a.name))
@@ -56,21 +57,30 @@ func decide(saved newBackup, file string, older []oldBackup, keep int) outcome {
 		return outcome{name: cmp.Or(file, name)}
 	}
 
-	// The new backup counts as one. A second one in the same second, at the same revision, has the same name.
-	result := outcome{name: name}
-	older = slices.DeleteFunc(older, func(b oldBackup) bool { return b.name == name })
-	for _, b := range older[min(keep-1, len(older)):] {
-		result.expired = append(result.expired, b.name)
+	// Doubtful backups don't count, so that they can't push the last good one out.
+	result, kept := outcome{name: name}, 1
+	for _, b := range older {
+		switch {
+		case b.name == name: // it was saved in the same second, at the same revision
+		case kept >= keep:
+			result.expired = append(result.expired, b.name)
+		case !b.isDoubtful:
+			kept++
+		}
 	}
 	return result
 }
 
 // standardName returns the name of a backup in a directory. These names are stored, so namePattern must always match them.
 func (b newBackup) standardName() string {
-	return fmt.Sprintf("etcd-%s-%s-%d.db", b.cluster, b.began.UTC().Format("20060102T150405Z"), b.revision)
+	name := fmt.Sprintf("etcd-%s-%s-%d", b.cluster, b.began.UTC().Format("20060102T150405Z"), b.revision)
+	if b.doubt != "" {
+		name += "-doubtful"
+	}
+	return name + ".db"
 }
 
-var namePattern = regexp.MustCompile(`^etcd-([0-9a-f]+)-\d{8}T\d{6}Z-(\d{1,18})\.db$`)
+var namePattern = regexp.MustCompile(`^etcd-([0-9a-f]+)-\d{8}T\d{6}Z-(\d{1,18})(-doubtful)?\.db$`)
 
 // parseName reports whether a name is that of one of a cluster's backups.
 func parseName(name string, cluster member.ClusterID) (_ oldBackup, isOurs bool) {
@@ -79,5 +89,5 @@ func parseName(name string, cluster member.ClusterID) (_ oldBackup, isOurs bool)
 		return oldBackup{}, false
 	}
 	revision, _ := strconv.ParseInt(match[2], 10, 64) // the pattern only lets numbers pass
-	return oldBackup{name, revision}, true
+	return oldBackup{name: name, revision: revision, isDoubtful: match[3] != ""}, true
 }

@@ -10,6 +10,7 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/remote"
 )
 
 // chooseSource returns the member to save. candidates are the members that answer, the preferred one first. named is the
@@ -47,10 +48,12 @@ func chooseSource(e health.Evidence, candidates health.Rows, named *health.Row) 
 	return &from, CheckStray(&from, e, 0)
 }
 
-// doubtAbout says why a member's snapshot may lack some of the cluster's data, or returns "".
-func doubtAbout(from *health.Row, isCorrupt bool) string {
+// doubtAbout says why a member's snapshot may lack some of the cluster's data, or returns "". alarms are the snapshot's.
+func doubtAbout(from *health.Row, e health.Evidence, alarms []string) string {
 	switch {
-	case isCorrupt:
+	case health.Judge(e).Has(health.Split):
+		return fmt.Sprintf("the cluster is split, so the backup only has the data of %s's half", from.Name)
+	case e.Members.MayDiffer(), slices.Contains(alarms, remote.AlarmCorrupt):
 		return fmt.Sprintf("the members have different data (CORRUPT), so the backup from %s may be wrong", from.Name)
 	case !from.Serves:
 		return fmt.Sprintf("no voter that answers has a quorum, so the backup from %s may lack the last writes", from.Name)

@@ -125,7 +125,7 @@ func (cmd *command) localFile(dataDir string) (*platform.Etcd, error) {
 			// The file describes no member, or a member that an earlier file has described.
 		case isIn(dataDir), dataDir == "" && (file.Platform.ManagesMembers() || mayHaveData(file.DataDir())):
 			found = append(found, file)
-		case dataDir == "" && file.DataDir() != "":
+		case dataDir == "" && file.DataDir() != "" && !file.IsEmpty(): // a package leaves an empty file even if its etcd isn't used
 			withoutData = append(withoutData, file)
 		}
 	}

@@ -75,16 +75,11 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 
 	d := &command{Finder: finder, Options: opts}
 	if d.Snapshot != "" {
-		file, err := openSnapshot(d.Snapshot)
+		file, err := d.openSnapshot(ctx)
 		if err != nil {
 			return err
 		}
 		defer file.Close()
-		if err := d.checkSnapshot(ctx, file); errors.As(err, new(*recovery.RefusedError)) {
-			return d.finish(ctx, control.RecoveryOf(nil, err))
-		} else if err != nil {
-			return err
-		}
 	}
 
 	member, err := d.find(ctx)

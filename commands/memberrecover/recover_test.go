@@ -202,6 +202,9 @@ func TestFindForRestore(t *testing.T) {
 		pod     = "apiVersion: v1\nkind: Pod\nspec:\n  containers:\n  - name: etcd\n    command: [etcd, --data-dir=ROOT/gone]\n"
 		yml     = "etc/etcd/etcd.conf.yml"
 		kubeadm = "etc/kubernetes/manifests/etcd.yaml"
+
+		variables = "ETCD_DATA_DIR=ROOT/a\nETCD_LISTEN_PEER_URLS=http://192.0.2.1:2380\n"
+		unit      = "etc/systemd/system/etcd.service.d/override.conf"
 	)
 	for name, test := range map[string]struct {
 		files map[string]string
@@ -210,6 +213,9 @@ func TestFindForRestore(t *testing.T) {
 		"one of two has data":     {map[string]string{yml: ofGone, "etc/etcd/etcd.conf.yaml": ofA}, ""},
 		"its owner is unknown":    {map[string]string{yml: ofGone}, "install -d"},
 		"a pod of another user":   {map[string]string{kubeadm: pod + "    securityContext: {runAsUser: 1000}\n"}, "install -d"},
+		"a package's empty file":  {map[string]string{"etc/default/etcd": "# ETCD_NAME=a\n"}, "--config-file"},
+		"the log is lost":         {map[string]string{"etc/etcd.env": variables, unit: "# --wal-dir=/wal\n"}, ""},
+		"the unit has the log":    {map[string]string{"etc/etcd.env": variables, unit: "ExecStart=etcd --wal-dir=/wal\n"}, "--wal-dir"},
 		"the manifest is missing": {nil, "--config-file"},
 		"k3s":                     {map[string]string{"var/lib/rancher/k3s/server/db/etcd/config": ofA}, "k3s server --cluster-reset --cluster-reset-restore-path"},
 		"RKE2":                    {map[string]string{"var/lib/rancher/rke2/server/db/etcd/config": ofA}, "rke2 server --cluster-reset --cluster-reset-restore-path"},

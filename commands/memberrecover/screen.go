@@ -74,7 +74,14 @@ func (cmd *command) showRestorePlan(plan *recovery.Plan) {
 	if len(s.Alarms) > 0 {
 		rows.add("alarms", "the snapshot has %s, which the restore disarms", strings.Join(s.Alarms, " and "))
 	}
-	rows.add("data", "%s", plan.DataDir)
+	if !s.Auth {
+		rows.add("auth", "off in the snapshot, and therefore afterwards")
+	}
+	if plan.Backup == "" {
+		rows.add("data", "%s, which has no data now", plan.DataDir)
+	} else {
+		rows.add("data", "%s", plan.DataDir)
+	}
 	rows.add("lost", "%s", describeLoss(plan))
 	if plan.Backup != "" {
 		rows.add("copy", "%s (%s)", plan.Backup, humanize.Bytes(uint64(plan.BackupSize)))
@@ -102,7 +109,7 @@ func describeLoss(plan *recovery.Plan) string {
 	if plan.Revision > 0 {
 		loss += fmt.Sprintf(" (the data is at revision %d)", plan.Revision)
 	}
-	if health.MinorOf(plan.Etcd.Version) < health.MinorOf("3.6") { // later versions have no such keys
+	if health.MinorOf(cmp.Or(plan.Version, plan.Etcd.Version)) < health.MinorOf("3.6") { // later versions have no such keys
 		loss += ", and any keys of the v2 API"
 	}
 	return loss

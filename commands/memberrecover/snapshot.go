@@ -1,6 +1,7 @@
 package memberrecover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,8 +10,10 @@ import (
 	"path/filepath"
 	"strings"
 
+	"etcdops/commands/backup"
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/control"
 	"etcdops/commands/platform"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
@@ -20,34 +23,20 @@ import (
 	"etcdops/promote/recovery/storage"
 )
 
-// openSnapshot opens the file of --snapshot. This comes first, because the data's owner usually can't read a backup.
-func openSnapshot(path string) (*os.File, error) {
-	hint := prose.F("check it with: `ls -lL %s`", console.Quote(path))
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // opening a named pipe would block
-		return nil, console.UsageError(hint, "--snapshot: %s isn't a regular file", path)
-	}
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, console.UsageError(hint, "--snapshot: %w", err)
-	}
-	return file, nil
-}
-
-// checkSnapshot reads the whole file. If that is damaged, the error is a *recovery.RefusedError.
-func (cmd *command) checkSnapshot(ctx context.Context, file *os.File) error {
-	content, err := storage.VerifySnapshot(ctx, file)
-	if damage, ok := errors.AsType[storage.DamagedError](err); ok {
-		problem := prose.Problem{Message: cmd.Snapshot + " " + string(damage), Hint: "use another backup; for a copy of a database, see docs/restore.md"}
-		return &recovery.RefusedError{Code: recovery.Damaged, Problem: problem}
-	}
-	if err != nil {
-		return console.Fail(console.ExitFailed, fmt.Errorf("read %s: %w", cmd.Snapshot, err), "check the file, or use another backup")
+// openSnapshot verifies the file of --snapshot. This comes first, because the data's owner usually can't read a backup.
+func (cmd *command) openSnapshot(ctx context.Context) (*os.File, error) {
+	file, content, err := backup.Verify(ctx, cmd.Console, cmd.Snapshot)
+	if errors.As(err, new(storage.DamagedError)) {
+		refusal := &recovery.RefusedError{Code: recovery.Damaged, Problem: prose.Problem{Message: err.Error(), Hint: console.Hint(err)}}
+		return nil, cmd.finish(ctx, control.RecoveryOf(nil, refusal))
+	} else if err != nil {
+		return nil, err
 	}
 
 	path, _ := filepath.Abs(cmd.Snapshot) // hints and the agent have other working directories
 	cmd.snapshot = &recovery.Snapshot{Path: path, Snapshot: *content, Members: content.Members}
 	cmd.content = io.NewSectionReader(file, 0, content.Size)
-	return nil
+	return file, nil
 }
 
 // The places of kubeadm's manifest while etcd runs, and while it is stopped.
@@ -109,4 +98,21 @@ func (m *stopped) ownersFile(file *platform.Etcd) (string, error) {
 			prose.F("if the path is right, create it for etcd's user, and run this command again: `%s`", console.Quote("install", "-d", "-m", "700", "-o", "etcd", m.Shown)))
 	}
 	return parent, nil
+}
+
+// checkLogPlace refuses if the member has no log where a file of variables says, and flags may be the reason. etcd would
+// ignore a database in the wrong place, and replay a log in another place over the snapshot. file may be nil.
+func (cmd *command) checkLogPlace(m *stopped, file *platform.Etcd) error {
+	if file == nil || file.IsYAML || file.Image != "" || m.WALDir != "" || datadir.Exists(m.WAL()) {
+		return nil
+	}
+	flags := platform.UnitWithDirectories(cmd.Root)
+	if file.Platform == nil && datadir.Exists(m.Database()) { // it is unknown what starts this etcd
+		flags = cmp.Or(flags, "etcd's command line")
+	}
+	if flags == "" {
+		return nil
+	}
+	return console.Fail(console.ExitRefused, fmt.Errorf("there is no log in %s, and %s may name other directories", m.Shown, flags),
+		prose.F("add the member's --data-dir and --wal-dir; if only its log is lost, add `%s`", console.Quote("--wal-dir", m.WAL())))
 }

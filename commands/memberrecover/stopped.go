@@ -70,6 +70,11 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 	if err != nil {
 		return nil, err
 	}
+	if m.Snapshot != nil {
+		if err := cmd.checkLogPlace(m, file); err != nil {
+			return nil, err
+		}
+	}
 	if m.Inspector, err = cmd.inspector(ctx, file); err != nil {
 		return nil, err
 	}

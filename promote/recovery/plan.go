@@ -45,9 +45,9 @@ type Plan struct {
 	NewClusterID  member.ClusterID `json:"new_cluster_id,omitempty"` // 0 until the restore is done
 }
 
-// firstObstacle returns nil if there is none. p may be nil.
+// firstObstacle returns nil if there is none.
 func (p *Plan) firstObstacle() error {
-	if p == nil || len(p.Obstacles) == 0 {
+	if len(p.Obstacles) == 0 {
 		return nil
 	}
 	return p.Obstacles[0]
@@ -62,7 +62,7 @@ func (p *Plan) Name() string { return cmp.Or(p.Member.Name, p.Member.ID.String()
 // Check returns the plan for a stopped member, and changes nothing. With a *RefusedError, there may be a plan too.
 func (r *Recovery) Check(ctx context.Context) (*Plan, error) {
 	if r.Snapshot != nil {
-		return r.checkBeforeRestore(ctx)
+		return r.checkStoppedRestore(ctx)
 	}
 	unlock, err := r.lock()
 	if err != nil {

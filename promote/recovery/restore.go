@@ -46,37 +46,39 @@ type Settings struct {
 	StopHint prose.Text  // how to stop the member's etcd, and to continue
 }
 
+// ownEtcd is what a check knows about the member's own etcd.
+type ownEtcd int
+
+const (
+	etcdIsManaged ownEtcd = iota // the caller stops it for the restore
+	etcdHasLock                  // it has the member's files open
+	etcdMayRun                   // it keeps running after its files were deleted, so it is asked
+)
+
 // CheckRestore returns the plan for a restore. It takes no lock, and accepts that the member's etcd runs.
 func (r *Recovery) CheckRestore(ctx context.Context) (*Plan, error) {
-	plan, _, err := r.planRestore(ctx)
-	return plan, cmp.Or(err, plan.firstObstacle())
+	return r.planRestore(ctx, etcdIsManaged)
 }
 
-// checkStoppedRestore is like CheckRestore, but the member's etcd must not run. isLocked means that it has its files open.
-func (r *Recovery) checkStoppedRestore(ctx context.Context, isLocked bool) (*Plan, error) {
-	plan, answers, err := r.planRestore(ctx)
-	if err == nil && (isLocked || answers) { // etcd keeps running after its files were deleted
-		plan.Obstacles = append(plan.Obstacles, refuse(EtcdRuns, cmp.Or(r.Settings.StopHint, stopHint), "the etcd of %s is running", plan.Name()))
-	}
-	return plan, cmp.Or(err, plan.firstObstacle())
-}
-
-// checkBeforeRestore creates nothing, so it only looks at the lock.
-func (r *Recovery) checkBeforeRestore(ctx context.Context) (*Plan, error) {
-	unlock, err := r.Lock()
-	switch {
+// checkStoppedRestore creates nothing, so it only looks at the lock.
+func (r *Recovery) checkStoppedRestore(ctx context.Context) (*Plan, error) {
+	switch unlock, err := r.Lock(); {
 	case err == nil:
 		unlock()
-	case !errors.Is(err, storage.ErrEtcdRuns) && !errors.Is(err, storage.ErrNoLog) && !errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, storage.ErrEtcdRuns):
+		return r.planRestore(ctx, etcdHasLock)
+	case !errors.Is(err, storage.ErrNoLog) && !errors.Is(err, fs.ErrNotExist):
 		return nil, r.explainLock(err)
 	}
-	return r.checkStoppedRestore(ctx, errors.Is(err, storage.ErrEtcdRuns))
+	return r.planRestore(ctx, etcdMayRun)
 }
 
-// planRestore also reports whether an etcd answers at the member's own peer URL.
-func (r *Recovery) planRestore(ctx context.Context) (plan *Plan, answers bool, err error) {
+// planRestore returns the plan. If that has obstacles, the error is the first one.
+func (r *Recovery) planRestore(ctx context.Context, state ownEtcd) (plan *Plan, err error) {
+	// After an interruption, the old data is only in its copy.
 	old, backup := r.Paths, BackupName(r.DataDir)
-	if kept, found := r.InterruptedRestore(); found {
+	kept, isCopied := r.InterruptedRestore()
+	if isCopied {
 		old, backup = storage.Paths{DataDir: filepath.Join(r.DataDir, kept)}, kept
 	}
 	data := storage.Salvage(old)
@@ -87,36 +89,45 @@ func (r *Recovery) planRestore(ctx context.Context) (plan *Plan, answers bool, e
 		plan.Backup = filepath.Join(r.Shown, backup)
 	}
 	if len(plan.Member.PeerURLs) == 0 {
-		return nil, false, refuse(NoSettings, "name the file with its etcd settings with --config-file; or see `etcdops help restore`",
+		return nil, refuse(NoSettings, "name the file with its etcd settings with --config-file; or see `etcdops help restore`",
 			"neither data nor settings show the peer URL of the member in %s", r.Shown)
 	}
 
 	if plan.Etcd.Version == "" {
 		if plan.Etcd, err = etcd.Find(ctx, r.Etcd); err != nil {
-			return nil, false, refuse(NoEtcd, etcd.FindHint(err, etcdHint("")), "%v", err)
+			return nil, refuse(NoEtcd, etcd.FindHint(err, etcdHint("")), "%v", err)
 		}
-	}
-	if err := checkSnapshotVersion(r.Snapshot, plan.Etcd); err != nil {
-		return nil, false, err
 	}
 
 	own, answers := r.askForRestore(ctx, plan)
 	if answers { // its database can't be read meanwhile
-		plan.Revision = max(plan.Revision, own.Revision)
+		plan.Revision, plan.Version = max(plan.Revision, own.Revision), etcd.Minor(own.Version)
+	}
+	if state == etcdHasLock || (state == etcdMayRun && answers) {
+		plan.Obstacles = append(plan.Obstacles, refuse(EtcdRuns, cmp.Or(r.Settings.StopHint, stopHint), "the etcd of %s is running", plan.Name()))
 	}
 
-	copies := plan.BackupSize
-	if old != r.Paths {
-		copies = 0
+	// The etcd in PATH may be newer than the one that the member runs.
+	runs := plan.Etcd
+	if isGuess := r.Etcd == "" && r.Settings.Image.Version == ""; isGuess && plan.Version != "" && health.MinorOf(plan.Version) < health.MinorOf(runs.Version) {
+		runs = etcd.Binary{Version: plan.Version, Path: "according to its data"}
+	}
+	if err := checkSnapshotVersion(r.Snapshot, runs); err != nil {
+		return nil, err
+	}
+
+	var missing int64 // the size of the copies that don't exist yet
+	if !isCopied {
+		missing += plan.BackupSize
 	}
 	if r.received == nil {
-		copies += r.Snapshot.Size
+		missing += r.Snapshot.Size
 	}
-	err = r.checkSpace(copies, r.Snapshot.Size)
+	err = r.checkSpace(missing, r.Snapshot.Size)
 	if refusal, ok := errors.AsType[*RefusedError](err); ok {
 		plan.Obstacles, err = append(plan.Obstacles, refusal), nil
 	}
-	return plan, answers, cmp.Or(ctx.Err(), err)
+	return plan, cmp.Or(ctx.Err(), err, plan.firstObstacle())
 }
 
 // askForRestore adds an obstacle to the plan if other voters run. A proxy may have the member's client URL, so only
@@ -160,7 +171,7 @@ func (r *Recovery) restore(ctx context.Context) (*Plan, error) {
 		return nil, r.explainLock(err)
 	}
 	defer unlock()
-	plan, err := r.checkStoppedRestore(ctx, false)
+	plan, err := r.planRestore(ctx, etcdMayRun)
 	if err != nil {
 		return plan, err
 	}
@@ -176,7 +187,7 @@ func (r *Recovery) restore(ctx context.Context) (*Plan, error) {
 	}
 
 	r.Progress.Sayf("restoring %s", r.Snapshot.Path)
-	restored, err := r.Restore(fmt.Sprint("/proc/self/fd/", r.received.Fd()), plan.Member, max(plan.Revision, r.Snapshot.Revision))
+	restored, err := r.Restore(fmt.Sprint("/dev/fd/", r.received.Fd()), plan.Member, max(plan.Revision, r.Snapshot.Revision))
 	if err != nil {
 		return plan, fmt.Errorf("restore the snapshot: %w", err)
 	}

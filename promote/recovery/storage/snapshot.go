@@ -33,6 +33,7 @@ type Snapshot struct {
 	Size     int64    `json:"size"`
 	Version  string   `json:"data_version,omitempty"` // see ReadVersion
 	Alarms   []string `json:"alarms,omitempty"`
+	Auth     bool     `json:"auth"` // auth is enabled
 
 	Members []member.Member `json:"-"`
 }
@@ -60,6 +61,9 @@ func VerifySnapshot(ctx context.Context, file *os.File) (*Snapshot, error) {
 
 	// Without a checksum, the content may show better what is wrong.
 	s, readErr := ReadSnapshot(ctx, file)
+	if readErr == nil && err != nil && s.Size%512 != 0 { // so it is no copy of a database either
+		return nil, DamagedError("is damaged: its end is missing, or has other bytes than its checksum")
+	}
 	return s, cmp.Or(readErr, err)
 }
 
@@ -92,6 +96,7 @@ func ReadSnapshot(ctx context.Context, file *os.File) (*Snapshot, error) {
 	s := new(Snapshot)
 	return s, viewSnapshot(file, func(tx *bolt.Tx, db *database, size int64) error {
 		*s = Snapshot{Revision: db.revision, Size: size, Version: cmp.Or(db.format, db.version), Alarms: db.alarms}
+		s.Auth = bytes.Equal(readBucket(tx, schema.Auth)[string(schema.AuthEnabledKeyName)], []byte{1})
 		for _, id := range slices.Sorted(maps.Keys(db.members)) {
 			s.Members = append(s.Members, memberOf(0, id, db.members[id]))
 		}

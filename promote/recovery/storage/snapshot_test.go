@@ -136,7 +136,7 @@ func TestDamagedSnapshots(t *testing.T) {
 		"cut at a page":               {good[:3*page], "is cut short"},
 		"cut anywhere":                {good[:3*page+1], "is cut short"},
 		"cut where a checksum fits":   {good[:3*page+sha256.Size], "SHA-256"},
-		"cut in the checksum":         {good[:len(good)-1], string(ErrNoChecksum)},
+		"cut in the checksum":         {good[:len(good)-1], "its end is missing"},
 		"a copy of the database":      {database, string(ErrNoChecksum)},
 		"a changed byte":              {changed(good, leaf+page-1, []byte{7}), "SHA-256"},
 		"damaged before it was saved": {withChecksum(changed(database, leaf, make([]byte, page))), string(errUnreadable)},
